@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -78,9 +79,9 @@ func benchMillionPeer(b *testing.B, path, store string) {
 	}
 	b.ReportMetric(float64(diskBytes(b, dir))/float64(*millionPins), "disk-B/pin")
 
-	face := httptest.NewServer(kuboFace{p.node})
-	defer face.Close()
-	up, _ := runWith(b, path, p.dir, "ipfs.node=kubo", "ipfs.api="+face.URL, "give=1TB")
+	kubo := httptest.NewServer(ipfsclienttest.KuboAPI(p.node))
+	defer kubo.Close()
+	up, _ := runWith(b, path, p.dir, "ipfs.node=kubo", "ipfs.api="+kubo.URL, "give=1TB")
 	up.calm(b)
 	b.ReportMetric(up.resident(b), "idle-MiB")
 	b.ReportMetric(up.peak(b), "start-peak-MiB")
@@ -94,7 +95,7 @@ func benchMillionPeer(b *testing.B, path, store string) {
 	}{{"stop", syscall.SIGTERM}, {"kill", syscall.SIGKILL}} {
 		up.end(b, tc.last)
 		var ready time.Duration
-		up, ready = runWith(b, path, p.dir, "ipfs.node=kubo", "ipfs.api="+face.URL, "give=1TB")
+		up, ready = runWith(b, path, p.dir, "ipfs.node=kubo", "ipfs.api="+kubo.URL, "give=1TB")
 		b.ReportMetric(float64(ready.Milliseconds()), "ready-"+tc.name+"-ms")
 		b.Logf("ready after %s in %s, %s of processor, load %s", tc.name, ready.Round(time.Millisecond), up.spent(b), schedLatency(b))
 	}

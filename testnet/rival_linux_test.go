@@ -100,7 +100,7 @@ func buildRival() (string, error) {
 }
 
 // freePort returns a TCP port that is free at the moment.
-func freePort(t *testing.T) string {
+func freePort(t testing.TB) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func freePort(t *testing.T) string {
 
 // configure changes the default configuration: it sets addresses, makes the peer fast, and
 // lets members find each other within seconds.
-func (r *rival) configure(t *testing.T, node string) {
+func (r *rival) configure(t testing.TB, node string) {
 	t.Helper()
 	init := exec.Command(r.exe, "--config", r.dir, "init")
 	init.Env = append(os.Environ(), "CLUSTER_SECRET="+r.secret)
@@ -167,18 +167,23 @@ func (r *rival) configure(t *testing.T, node string) {
 }
 
 // start runs the peer until the test or this process ends.
-func (r *rival) start(t *testing.T, others []*rival) {
+func (r *rival) start(t testing.TB, others []*rival) {
 	t.Helper()
 	args := []string{"--config", r.dir, "daemon"}
 	if len(others) > 0 {
 		args = append(args, "--bootstrap", "/ip4/127.0.0.1/tcp/"+others[0].swarm+"/p2p/"+others[0].id)
 	}
 	r.log = filepath.Join(r.dir, "log")
-	log, err := os.Create(r.log)
+	runInBackground(t, exec.Command(r.exe, args...), r.log)
+}
+
+// runInBackground runs a command until the test or this process ends.
+func runInBackground(t testing.TB, cmd *exec.Cmd, logFile string) {
+	t.Helper()
+	log, err := os.Create(logFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(r.exe, args...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started, over := make(chan error), make(chan struct{})
@@ -202,7 +207,7 @@ func (r *rival) start(t *testing.T, others []*rival) {
 }
 
 // awaitMembers waits until the peer has received the metrics of all members.
-func (r *rival) awaitMembers(t *testing.T, want int) {
+func (r *rival) awaitMembers(t testing.TB, want int) {
 	t.Helper()
 	kubotest.Eventually(t, patience, "ipfs-cluster's peers know each other", func() error {
 		for _, metric := range []string{"ping", "freespace", "tag:group"} {

@@ -1,0 +1,109 @@
+package ipfsclienttest
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// KuboAPI serves the commands of Kubo's RPC API that pinfold and ipfs-cluster need to pin
+// simulated DAGs recursively. Benchmarks use it as a Kubo that answers at once.
+func KuboAPI(node ipfsclient.Node) http.Handler { return kuboAPI{node} }
+
+type kuboAPI struct{ node ipfsclient.Node }
+
+func (k kuboAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	q := r.URL.Query()
+	answer := func(v any, err error) {
+		if err != nil {
+			w.WriteHeader(http.StatusInternalServerError)
+			v = map[string]any{"Message": err.Error(), "Code": 0, "Type": "error"}
+		}
+		_ = json.NewEncoder(w).Encode(v)
+	}
+	at, _ := cid.Decode(q.Get("arg"))
+	mode, _ := pinset.ParseMode(q.Get("type"))
+	switch strings.TrimPrefix(r.URL.Path, "/api/v0/") {
+	case "version":
+		answer(map[string]string{"Version": "0.42.0"}, nil)
+	case "id":
+		id, err := k.node.Identity(r.Context())
+		answer(map[string]any{"ID": id.Peer.String(), "Addresses": []string{}, "AgentVersion": "kubo/0.42.0/"}, err)
+	case "repo/stat":
+		answer(map[string]uint64{"RepoSize": 1, "StorageMax": 1 << 50}, nil)
+	case "diag/sys":
+		answer(map[string]any{"diskinfo": map[string]uint64{"free_space": 1 << 50, "total_space": 1 << 50}}, nil)
+	case "bitswap/stat", "swarm/connect":
+		answer(map[string]uint64{}, nil)
+	case "key/sign":
+		_, head, err := r.FormFile("data")
+		if err != nil {
+			answer(nil, err)
+			return
+		}
+		f, err := head.Open()
+		if err != nil {
+			answer(nil, err)
+			return
+		}
+		data, _ := io.ReadAll(f)
+		sig, err := k.node.Sign(r.Context(), []byte(strings.TrimPrefix(string(data), "libp2p-key signed message:")))
+		answer(map[string]string{"Signature": "m" + base64.RawStdEncoding.EncodeToString(sig)}, err)
+	case "pin/ls":
+		k.list(r.Context(), w, q, mode, answer)
+	case "pin/add":
+		var size pinset.Progress
+		err := k.node.Pin(r.Context(), at, pinset.PinOptions{Name: q.Get("name"), Progress: func(p pinset.Progress) { size = p }})
+		answer(map[string]any{"Progress": size.Blocks, "Bytes": size.Bytes, "Pins": []string{at.String()}}, err)
+	case "dag/stat", "block/stat":
+		size, err := k.node.DAGSize(r.Context(), at, pinset.Recursive)
+		answer(map[string]uint64{"UniqueBlocks": size.Blocks, "TotalSize": size.Bytes, "Size": size.Bytes}, err)
+	default:
+		answer(nil, errors.New("unknown command"))
+	}
+}
+
+// list answers pin/ls. Like Kubo, it stops at the first CID that is not pinned.
+func (k kuboAPI) list(ctx context.Context, w http.ResponseWriter, q url.Values, mode pinset.Mode, answer func(any, error)) {
+	if mode == pinset.Direct { // the simulated node has only recursive pins
+		if at := q.Get("arg"); at != "" {
+			answer(nil, fmt.Errorf("path '%s' is not pinned", at))
+		}
+		return
+	}
+	lines := json.NewEncoder(w)
+	line := func(p pinset.NodePin) {
+		_ = lines.Encode(map[string]string{"Cid": p.CID.String(), "Name": p.Name, "Type": p.Mode.String()})
+	}
+	wanted := q["arg"]
+	for i, text := range wanted {
+		at, _ := cid.Decode(text)
+		p, err := k.node.PinOf(ctx, at)
+		if err != nil {
+			if i == 0 {
+				answer(nil, fmt.Errorf("path '%s' is not pinned", at))
+			}
+			return
+		}
+		line(p)
+	}
+	if len(wanted) > 0 {
+		return
+	}
+	for p, err := range k.node.Pins(ctx) {
+		if err == nil {
+			line(p)
+		}
+	}
+}

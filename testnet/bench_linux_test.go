@@ -1,0 +1,254 @@
+package testnet_test
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+)
+
+// The benchmarks in this file run five peers as separate processes. Each peer has a
+// simulated Kubo that answers at once.
+const benchPeers = 5
+
+var compareWith = flag.String("compare", "", "also run the benchmarks with these `programs`: absolute paths of pinfold or ipfs-cluster-service, separated by commas")
+
+// BenchmarkAccept measures how many pins per second a peer accepts over the REST API.
+func BenchmarkAccept(b *testing.B) {
+	for _, clients := range []int{1, 16} {
+		forEachProgram(b, fmt.Sprint("clients=", clients), func(b *testing.B, c *benchCluster) {
+			c.grow(b, benchPeers)
+			c.measure(b, clients, c.restURL+"/pins/%s?name=benchmark")
+		})
+	}
+}
+
+// BenchmarkWait measures `ipfs pin add` through the IPFS proxy, which answers when the pin
+// has its minimum number of copies.
+func BenchmarkWait(b *testing.B) {
+	for _, clients := range []int{1, 16} {
+		forEachProgram(b, fmt.Sprint("clients=", clients), func(b *testing.B, c *benchCluster) {
+			if c.isIPFSCluster() {
+				b.Skip("ipfs-cluster does not wait for copies")
+			}
+			c.grow(b, benchPeers)
+			c.transport.DisableKeepAlives = true // like the ipfs command
+			c.measure(b, clients, c.proxyURL+"/api/v0/pin/add?arg=%s")
+		})
+	}
+}
+
+// BenchmarkHandover measures how long a new member takes from the invite until its Kubo has
+// pinned all items. Four members join, one after the other.
+func BenchmarkHandover(b *testing.B) {
+	const pins, part = 100_000, 10_000 // ipfs-cluster refuses pins if too many are queued
+	forEachProgram(b, "pins=100000", func(b *testing.B, c *benchCluster) {
+		c.grow(b, 1)
+		for range pins / part {
+			c.pin(b, 64, part, c.restURL+"/pins/%s?name=benchmark&replication-min=-1&replication-max=-1")
+			c.awaitPinned(b)
+		}
+		for c.peers < benchPeers {
+			awaitIdle(b)
+			began := time.Now()
+			c.grow(b, c.peers+1)
+			c.awaitPinned(b)
+			b.ReportMetric(time.Since(began).Seconds(), fmt.Sprint("s/member-", c.peers))
+		}
+	})
+}
+
+// benchCluster is a cluster of pinfold or ipfs-cluster peers.
+type benchCluster struct {
+	exe       string
+	kubos     []string                  // multiaddress of each peer's Kubo
+	pinned    [benchPeers]atomic.Uint64 // number of pin/add requests that each Kubo has answered
+	peers     int                       // number of running peers
+	rivals    []*rival
+	transport http.Transport
+	sent      uint64 // number of pins that clients have requested
+
+	founderDir, restURL, proxyURL, token string // of the first peer
+}
+
+// forEachProgram runs a benchmark with this version of pinfold, and then with each program
+// in the flag -compare.
+func forEachProgram(b *testing.B, name string, run func(*testing.B, *benchCluster)) {
+	for _, path := range strings.FieldsFunc(exe+","+*compareWith, func(r rune) bool { return r == ',' }) {
+		b.Run(name+"/"+filepath.Base(path), func(b *testing.B) {
+			c := &benchCluster{exe: path, transport: http.Transport{MaxIdleConnsPerHost: 64}}
+			b.Cleanup(c.transport.CloseIdleConnections)
+			world := &ipfsclienttest.World{Open: true, SimulatedDAG: ipfsclienttest.Everything}
+			for peer := range benchPeers {
+				api := ipfsclienttest.KuboAPI(world.Node())
+				server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					api.ServeHTTP(w, r)
+					if strings.HasSuffix(r.URL.Path, "/pin/add") {
+						c.pinned[peer].Add(1)
+					}
+				}))
+				b.Cleanup(server.Close)
+				c.kubos = append(c.kubos, "/ip4/127.0.0.1/tcp/"+strings.TrimPrefix(server.URL, "http://127.0.0.1:"))
+			}
+			run(b, c)
+			b.ReportMetric(0, "ns/op") // hide it, because it includes the start of the peers
+		})
+	}
+}
+
+func (c *benchCluster) isIPFSCluster() bool {
+	return strings.HasPrefix(filepath.Base(c.exe), "ipfs-cluster")
+}
+
+// grow starts peers until the cluster has the given number of them.
+func (c *benchCluster) grow(b *testing.B, peers int) {
+	for ; c.peers < peers; c.peers++ {
+		if c.isIPFSCluster() {
+			c.addIPFSCluster(b)
+		} else {
+			c.addPinfold(b)
+		}
+	}
+}
+
+func (c *benchCluster) addIPFSCluster(b *testing.B) {
+	r := &rival{dir: b.TempDir(), exe: c.exe, secret: strings.Repeat("5e", 32), swarm: freePort(b), rest: freePort(b)}
+	r.configure(b, c.kubos[c.peers])
+	r.start(b, c.rivals)
+	c.rivals = append(c.rivals, r)
+	r.awaitMembers(b, len(c.rivals))
+	c.restURL = "http://127.0.0.1:" + c.rivals[0].rest
+}
+
+var invitePattern = regexp.MustCompile(`\S{100,}`)
+
+// addPinfold starts a peer. It does not use package testnet, which writes a configuration
+// file that older versions of pinfold cannot read.
+func (c *benchCluster) addPinfold(b *testing.B) {
+	dir, rest, proxy := b.TempDir(), "127.0.0.1:"+freePort(b), "127.0.0.1:"+freePort(b)
+	pinfold := func(args ...string) *exec.Cmd {
+		cmd := exec.Command(c.exe, append([]string{"--dir", dir}, args...)...)
+		cmd.Env = append(os.Environ(), fmt.Sprint("PINFOLD_NAME=p", c.peers+1), "PINFOLD_GIVE=1TB",
+			"PINFOLD_IPFS_NODE=kubo", "PINFOLD_IPFS_API="+c.kubos[c.peers], "PINFOLD_API_LISTEN="+rest, "PINFOLD_PROXY_LISTEN="+proxy,
+			"PINFOLD_NETWORK_LISTEN=/ip4/127.0.0.1/tcp/0", "PINFOLD_NETWORK_BOOTSTRAP=", "PINFOLD_NETWORK_MDNS=false",
+			"PINFOLD_NETWORK_PORT_MAP=false", "PINFOLD_NETWORK_RELAY=false")
+		return cmd
+	}
+	if c.peers > 0 {
+		invite, err := exec.Command(c.exe, "--dir", c.founderDir, "invite").Output()
+		if err != nil {
+			b.Fatalf("invite: %v", err)
+		}
+		if out, err := pinfold("join", string(invitePattern.Find(invite))).CombinedOutput(); err != nil {
+			b.Fatalf("join: %v: %s", err, out)
+		}
+	}
+	runInBackground(b, pinfold("up"), filepath.Join(dir, "log"))
+	peer := client.New(daemon.Dir(dir).Socket(), "")
+	b.Cleanup(peer.Close)
+	kubotest.Eventually(b, patience, "the peer knows all members", func() error {
+		a, err := peer.Agreement(b.Context())
+		if err == nil && a.Members <= c.peers {
+			err = fmt.Errorf("it knows %d", a.Members)
+		}
+		return err
+	})
+	if c.peers == 0 {
+		token, err := os.ReadFile(daemon.Dir(dir).Token())
+		if err != nil {
+			b.Fatal(err)
+		}
+		c.founderDir, c.restURL, c.proxyURL, c.token = dir, "http://"+rest, "http://"+proxy, strings.TrimSpace(string(token))
+	}
+}
+
+// measure pins for ten seconds, and reports the speed. See pin for the format of the URL.
+func (c *benchCluster) measure(b *testing.B, clients int, urlFormat string) {
+	awaitIdle(b)
+	began, pins := time.Now(), 0
+	_, cpu := processorTime()
+	for time.Since(began) < 10*time.Second {
+		c.pin(b, clients, 100*clients, urlFormat)
+		pins += 100 * clients
+	}
+	b.ReportMetric(float64(pins)/time.Since(began).Seconds(), "pins/s")
+	_, cpuNow := processorTime()
+	b.ReportMetric(float64((cpuNow-cpu).Microseconds())/float64(pins), "cpu-us/pin")
+}
+
+// pin sends one request for each of the given number of new CIDs. The URL has %s in place
+// of the CID.
+func (c *benchCluster) pin(b *testing.B, clients, pins int, urlFormat string) {
+	var next atomic.Uint64
+	next.Store(c.sent)
+	c.sent += uint64(pins)
+	var running errgroup.Group
+	for range clients {
+		running.Go(func() (err error) {
+			for i := next.Add(1); i <= c.sent && err == nil; i = next.Add(1) {
+				err = c.post(fmt.Sprintf(urlFormat, ipfsclienttest.CID(i)))
+			}
+			return err
+		})
+	}
+	if err := running.Wait(); err != nil {
+		b.Fatal(err)
+	}
+}
+
+func (c *benchCluster) post(url string) error {
+	req, err := http.NewRequest(http.MethodPost, url, nil)
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Bearer "+c.token)
+	resp, err := c.transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if late := resp.Trailer.Get("X-Stream-Error"); err == nil && (resp.StatusCode != http.StatusOK || late != "") {
+		err = fmt.Errorf("%s: %s: %s %s", url, resp.Status, body, late)
+	}
+	return err
+}
+
+// awaitPinned waits until the Kubo of the newest peer has all pins.
+func (c *benchCluster) awaitPinned(b *testing.B) {
+	kubotest.Eventually(b, time.Hour, "Kubo has all pins", func() error {
+		if n := c.pinned[c.peers-1].Load(); n < c.sent {
+			return fmt.Errorf("%d of %d", n, c.sent)
+		}
+		return nil
+	})
+}
+
+// awaitIdle waits until all peers together use less than a tenth of a processor core.
+func awaitIdle(b *testing.B) {
+	const window = 2 * time.Second
+	for began := time.Now(); time.Since(began) < patience; {
+		_, before := processorTime()
+		<-time.After(window)
+		if _, after := processorTime(); after-before < window/10 {
+			return
+		}
+	}
+	b.Fatal("the peers do not become idle")
+}
