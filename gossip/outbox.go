@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -10,9 +11,9 @@ import (
 )
 
 const (
-	singleGap        = 4 * time.Millisecond  // pause before a message with one delta; short, because clients often wait for a pin before they add the next one
-	minGap           = 10 * time.Millisecond // pause before a message with several deltas or none; more can be added during the pause
-	busyGap          = 50 * time.Millisecond // used instead of minGap if this peer announces deltas faster than busyRate
+	gapPerDelta      = 4 * time.Millisecond  // pause before a message, for each delta in it; more deltas can be added during the pause
+	maxGap           = 20 * time.Millisecond // limit of this pause; also the pause before a message without deltas
+	busyGap          = 50 * time.Millisecond // replaces this pause if this peer announces deltas faster than busyRate
 	busyRate         = 400 << 10             // threshold for busyGap, in bytes of deltas per second
 	maxQueuedBlocks  = 40 << 10              // maximum total size of the deltas in a message in bytes; larger ones must be fetched
 	maxQueuedRecords = 16                    // maximum number of compaction records in a message; members get the others in exchanges
@@ -27,18 +28,37 @@ type outbox struct {
 	wake      chan struct{}
 }
 
-// gap returns the minimum time between this peer's messages: singleGap, minGap or
-// busyGap.
+// gap returns the minimum time between this peer's last message and the next one. It is
+// short for a single delta, because clients often wait for a pin before they add the next.
 func (o *outbox) gap(sinceLast time.Duration) time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.next.Blocks) == 1 {
-		return singleGap
-	}
-	if float64(o.announced) > busyRate*max(sinceLast, minGap).Seconds() {
+	switch deltas := len(o.next.Blocks); {
+	case deltas != 1 && float64(o.announced) > busyRate*max(sinceLast, maxGap).Seconds():
 		return busyGap
+	case deltas == 0:
+		return maxGap
+	default:
+		return min(time.Duration(deltas)*gapPerDelta, maxGap)
 	}
-	return minGap
+}
+
+// collect waits until the next message may be sent, so that several announcements can
+// share it. It returns false if ctx ends first.
+func (o *outbox) collect(ctx context.Context, lastMessage time.Time) bool {
+	for {
+		since := time.Since(lastMessage)
+		wait := o.gap(since) - since
+		if wait <= 0 {
+			return true
+		}
+		select {
+		case <-time.After(wait):
+		case <-o.wake: // the first delta makes the pause shorter
+		case <-ctx.Done():
+			return false
+		}
+	}
 }
 
 // announce adds a new head and its delta to the next message. Other members must fetch

@@ -11,24 +11,26 @@ import (
 
 func TestGapBetweenMessagesGrowsUnderLoad(t *testing.T) {
 	for _, c := range []struct {
-		name      string
-		announced int // bytes
-		since     time.Duration
-		want      time.Duration
+		name         string
+		deltas, size int
+		since, want  time.Duration
 	}{
-		{"nothing", 0, time.Minute, minGap},
-		{"a pin a millisecond", 10 * 130, 10 * time.Millisecond, minGap},
-		{"one large delta after a quiet time", 60 << 10, time.Minute, minGap},
-		{"one large delta at once", 60 << 10, 0, busyGap},
-		{"a flood", 8 << 10, 10 * time.Millisecond, busyGap},
-		{"the same bytes in ten times the time", 8 << 10, 100 * time.Millisecond, minGap},
+		{"nothing", 0, 0, time.Minute, maxGap},
+		{"one pin", 1, 130, time.Millisecond, gapPerDelta},
+		{"two pins", 2, 130, time.Millisecond, 2 * gapPerDelta},
+		{"a pin a millisecond", 20, 130, 20 * time.Millisecond, maxGap},
+		{"large deltas after a quiet time", 2, 30 << 10, time.Minute, maxGap},
+		{"large deltas at once", 2, 30 << 10, 0, busyGap},
+		{"a flood", 16, 1 << 10, 20 * time.Millisecond, busyGap},
+		{"the same bytes in ten times the time", 16, 1 << 10, 200 * time.Millisecond, maxGap},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			o := &outbox{wake: make(chan struct{}, 1)}
-			o.announce(cid.Undef, make([]byte, c.announced/2))
-			o.announce(cid.Undef, make([]byte, c.announced/2))
+			for range c.deltas {
+				o.announce(cid.Undef, make([]byte, c.size))
+			}
 			if got := o.gap(c.since); got != c.want {
-				t.Errorf("%d bytes in %s: a gap of %s, want %s", c.announced, c.since, got, c.want)
+				t.Errorf("a gap of %s, want %s", got, c.want)
 			}
 		})
 	}
@@ -40,8 +42,8 @@ func TestGapShrinksAfterAMessage(t *testing.T) {
 	if o.take(false) == nil {
 		t.Fatal("no message to send")
 	}
-	if got := o.gap(minGap); got != minGap {
-		t.Errorf("a gap of %s after everything was sent, want %s", got, minGap)
+	if got := o.gap(maxGap); got != maxGap {
+		t.Errorf("a gap of %s after everything was sent, want %s", got, maxGap)
 	}
 }
 
@@ -71,6 +73,20 @@ func TestRestIsProportionalToWork(t *testing.T) {
 		cancel()
 		if rest(ctx, time.Second) {
 			t.Error("rest did not notice that the context has ended")
+		}
+	})
+}
+
+// A message without deltas has a long pause. A delta that arrives during this pause must
+// shorten it. Otherwise, a client that adds one pin after the other waits for it each time.
+func TestDeltaShortensThePause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := &outbox{wake: make(chan struct{}, 1)}
+		time.AfterFunc(time.Millisecond, func() { o.announce(emptyHead(t), make([]byte, 130)) })
+		lastMessage := time.Now()
+		o.collect(t.Context(), lastMessage)
+		if got := time.Since(lastMessage); got != gapPerDelta {
+			t.Errorf("waited %s, want %s", got, gapPerDelta)
 		}
 	})
 }

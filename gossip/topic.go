@@ -199,7 +199,7 @@ func (n *Network) publish(ctx context.Context, topic *pubsub.Topic) {
 		case <-tick.C:
 			p.soon = p.soon || len(p.topicPeers) == 0 && len(topic.ListPeers()) > 0 // the last message had no receivers; a heartbeat tells new subscribers what they have missed
 		case <-n.outbox.wake:
-			if !n.collect(ctx, p.lastMessage) {
+			if !n.outbox.collect(ctx, p.lastMessage) {
 				return
 			}
 		}
@@ -215,18 +215,6 @@ func (n *Network) publish(ctx context.Context, topic *pubsub.Topic) {
 					_ = n.host.Network().ClosePeer(p)
 				}
 			}
-		}
-	}
-}
-
-// collect waits until the next message may be sent, so that several announcements can
-// share it. It returns false if ctx ends first.
-func (n *Network) collect(ctx context.Context, lastMessage time.Time) bool {
-	for {
-		since := time.Since(lastMessage)
-		wait := n.outbox.gap(since) - since
-		if wait <= 0 || !sleep(ctx, wait) {
-			return ctx.Err() == nil
 		}
 	}
 }
