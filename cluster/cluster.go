@@ -304,6 +304,8 @@ type Network interface {
 	Addrs() []ma.Multiaddr
 	InviteAddrs(context.Context) []ma.Multiaddr
 	Peers() []pinset.PeerState
+	// Connected returns the IDs of the connected peers. It is much faster than Peers.
+	Connected() []peer.ID
 	// Connectivity leaves the field Members of the result empty.
 	Connectivity() pinset.Connectivity
 	Ping(context.Context, peer.ID) (time.Duration, error)

@@ -10,6 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	dssync "github.com/ipfs/go-datastore/sync"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/internal/copies"
 	"github.com/pinfold/pinfold/crdtstate"
@@ -43,6 +44,8 @@ func (n *connectedNet) Peers() []pinset.PeerState {
 	}
 	return n.peers
 }
+
+func (n *connectedNet) Connected() []peer.ID { return connectedIDs(n.peers) }
 
 func (n *connectedNet) Connectivity() pinset.Connectivity { return pinset.Connectivity{Online: true} }
 

@@ -20,9 +20,9 @@ import (
 
 func (c *Cluster) connected() map[peer.ID]bool {
 	out := map[peer.ID]bool{}
-	for _, p := range c.network.Peers() {
-		if p.Connected && p.ID != c.self && c.IsMember(p.ID) {
-			out[p.ID] = true
+	for _, id := range c.network.Connected() {
+		if c.IsMember(id) {
+			out[id] = true
 		}
 	}
 	return out

@@ -378,6 +378,17 @@ func (n *fakeNet) Peers() []pinset.PeerState {
 	return out
 }
 
+func (n *fakeNet) Connected() []peer.ID { return connectedIDs(n.Peers()) }
+
+func connectedIDs(peers []pinset.PeerState) (ids []peer.ID) {
+	for _, p := range peers {
+		if p.Connected {
+			ids = append(ids, p.ID)
+		}
+	}
+	return ids
+}
+
 func (n *fakeNet) stateOf(i int) pinset.PeerState {
 	n.mu.Lock()
 	defer n.mu.Unlock()

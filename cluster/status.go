@@ -25,7 +25,7 @@ func (c *Cluster) Status(ctx context.Context, k cid.Cid, local bool) (pinset.Sum
 		return pinset.Summary{}, err
 	}
 	if !local {
-		return a.Summary(k, c.holdings(ctx, k, a, c.askItem)), nil
+		return a.Summary(k, c.holdings(ctx, k, a, nil)), nil
 	}
 	h := c.newHolding(a, c.self)
 	h.Local, err = c.tracker.Local(ctx, k)
@@ -45,9 +45,9 @@ func (c *Cluster) assignmentOf(ctx context.Context, k cid.Cid) (a copies.Assignm
 const askAllLimit = 48
 
 // holdings returns the status of a CID at this peer, at the members that should have it,
-// and at other connected members. It asks each member with the given function. If a
-// member does not answer, holdings uses the member's last status report.
-func (c *Cluster) holdings(ctx context.Context, k cid.Cid, a copies.Assignment, askMember func(context.Context, cid.Cid, peer.ID) (pinset.Local, error)) []pinset.Holding {
+// and at other connected members. If a member does not answer, holdings uses the member's
+// last status report. If w is not nil, it asks only members whose status w does not know.
+func (c *Cluster) holdings(ctx context.Context, k cid.Cid, a copies.Assignment, w *watch) []pinset.Holding {
 	connected := c.connected()
 	ids := a.All()
 	for _, id := range c.memberIDs() {
@@ -59,36 +59,39 @@ func (c *Cluster) holdings(ctx context.Context, k cid.Cid, a copies.Assignment, 
 	g := new(errgroup.Group)
 	g.SetLimit(requestLimit)
 	for i, id := range ids {
-		g.Go(func() error {
-			if !connected[id] && id != c.self {
-				out[i] = c.lastReported(ctx, k, a, id, nil)
-				return nil
-			}
-			l, err := askMember(ctx, k, id)
-			if err != nil {
-				out[i] = c.lastReported(ctx, k, a, id, err)
-				return nil
-			}
-			out[i] = c.newHolding(a, id)
+		out[i] = c.newHolding(a, id)
+		if !connected[id] && id != c.self {
+			out[i] = c.lastReported(ctx, k, a, id, nil)
+		} else if l, known := c.reportOf(ctx, w, id); known {
 			out[i].Local = l
-			return nil
-		})
+		} else {
+			g.Go(func() (err error) {
+				if out[i].Local, err = c.askItem(ctx, k, id, w); err != nil {
+					out[i] = c.lastReported(ctx, k, a, id, err)
+				}
+				return nil
+			})
+		}
 	}
 	_ = g.Wait()
 	markOffline(out, c.Offline())
 	return out
 }
 
-func (c *Cluster) askItem(ctx context.Context, k cid.Cid, id peer.ID) (l pinset.Local, err error) {
+func (c *Cluster) askItem(ctx context.Context, k cid.Cid, id peer.ID, w *watch) (l pinset.Local, err error) {
 	if id == c.self {
 		return c.tracker.Local(ctx, k)
 	}
+	began := time.Now()
 	f, err := c.askOne(ctx, id, ask.Request{What: ask.Item, CID: k})
 	if err != nil {
 		return l, err
 	}
 	if len(f.Locals) != 1 || pinset.V1(f.Locals[0].CID) != pinset.V1(k) {
 		return l, pinset.Errorf(pinset.KindUnavailable, "ask %s about %s: the answer is about another CID", id, k)
+	}
+	if w != nil {
+		c.watches.answered(id, w.cid, report{f.Locals[0], began})
 	}
 	return f.Locals[0], nil
 }

@@ -34,6 +34,7 @@ type watch struct {
 	cid     cid.Cid // always converted to CIDv1
 	began   time.Time
 	changed chan struct{}
+	again   bool // whether to ask again all members that have not pinned the CID
 }
 
 // followed is a member that reports status changes to this peer.
@@ -161,33 +162,20 @@ func (c *Cluster) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary
 		defer c.watches.locked(func() { delete(c.watches.running, w) })
 		ticker := time.NewTicker(watchInterval)
 		defer ticker.Stop()
-		for again := false; ; {
+		for {
 			a, err := c.assignmentOf(ctx, k)
 			if err != nil {
 				yield(pinset.Summary{}, err)
 				return
 			}
-			holdings := c.holdings(ctx, k, a, func(ctx context.Context, k cid.Cid, id peer.ID) (pinset.Local, error) {
-				if l, known := c.reportOf(ctx, w, id, again); known {
-					return l, nil
-				}
-				at := time.Now()
-				l, err := c.askItem(ctx, k, id)
-				c.watches.locked(func() {
-					if f := c.watches.followed[id]; err == nil && f != nil && !f.reports[w.cid].at.After(at) {
-						f.reports[w.cid] = report{l, at}
-					}
-				})
-				return l, err
-			})
-			if !yield(a.Summary(k, holdings), nil) {
+			if !yield(a.Summary(k, c.holdings(ctx, k, a, w)), nil) {
 				return
 			}
 			select {
 			case <-w.changed:
-				again = false
+				w.again = false
 			case <-ticker.C:
-				again = true
+				w.again = true
 			case <-ctx.Done():
 				yield(pinset.Summary{}, context.Cause(ctx))
 				return
@@ -198,8 +186,8 @@ func (c *Cluster) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary
 
 // reportOf returns what a member has reported about the watched CID. If known is false,
 // the caller must ask the member.
-func (c *Cluster) reportOf(ctx context.Context, w *watch, id peer.ID, again bool) (l pinset.Local, known bool) {
-	if id == c.self {
+func (c *Cluster) reportOf(ctx context.Context, w *watch, id peer.ID) (l pinset.Local, known bool) {
+	if w == nil || id == c.self {
 		return l, false
 	}
 	c.watches.mu.Lock()
@@ -211,14 +199,14 @@ func (c *Cluster) reportOf(ctx context.Context, w *watch, id peer.ID, again bool
 		c.inBackground(ctx, func(ctx context.Context) { c.follow(ctx, id, f) })
 	}
 	if r, ok := f.reports[w.cid]; ok {
-		return r.Local, r.Status == pinset.StatusPinned || !again
+		return r.Local, r.Status == pinset.StatusPinned || !w.again
 	}
 	// The member has not reported this CID. If it began to report changes only recently, it
 	// may have pinned the CID before that, and the caller must ask it.
 	if f.since.IsZero() {
-		return l, !again && time.Since(w.began) < time.Second
+		return l, !w.again && time.Since(w.began) < time.Second
 	}
-	return l, !again && w.began.After(f.since.Add(time.Second))
+	return l, !w.again && w.began.After(f.since.Add(time.Second))
 }
 
 // follow records the status changes that a member sends, for at most changesTime.
@@ -237,6 +225,15 @@ func (c *Cluster) follow(ctx context.Context, id peer.ID, f *followed) {
 		return
 	}
 	c.watches.wake(cid.Undef)
+}
+
+// answered stores a member's answer about a CID, unless the member has sent a newer status.
+func (w *watches) answered(id peer.ID, k cid.Cid, r report) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if f := w.followed[id]; f != nil && !f.reports[k].at.After(r.at) {
+		f.reports[k] = r
+	}
 }
 
 func (w *watches) received(f *followed, locals []pinset.Local) {

@@ -149,6 +149,11 @@ func (n *Network) Peers() (out []pinset.PeerState) {
 	return out
 }
 
+// Connected returns the IDs of all peers that Peers lists as connected.
+func (n *Network) Connected() []peer.ID {
+	return slices.DeleteFunc(n.others(), func(p peer.ID) bool { return n.host.Network().Connectedness(p) != network.Connected })
+}
+
 func (n *Network) state(p peer.ID) (s pinset.PeerState) {
 	n.peers.update(p, func(info *peerInfo) {
 		s = info.PeerState
