@@ -16,11 +16,16 @@ import (
 )
 
 const (
-	batchSize  = 1024             // maximum number of items in one write to the ledger
-	stateRetry = 5 * time.Second  // delay before the next attempt to read the pinset
-	restPerCID = time.Millisecond // minimum pause after an evaluation, for each changed CID
-	restFactor = 10               // while no client waits, the pause is at least this many times as long as the evaluation
-	maxRest    = time.Second
+	batchSize  = 1024            // maximum number of items in one write to the ledger
+	stateRetry = 5 * time.Second // delay before the next attempt to read the pinset
+)
+
+// Pauses between two evaluations.
+const (
+	restPerCID        = 20 * time.Millisecond // pause for each changed CID
+	watchedRestPerCID = 2 * time.Millisecond  // replaces restPerCID while a client waits for copies
+	restFactor        = 10                    // pause after an evaluation of all items, as a multiple of the time that it took
+	maxRest           = time.Second
 )
 
 // listen sends all changes of the pinset to evaluate, until ctx is cancelled or the
@@ -37,17 +42,25 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+		t.rest(ctx, len(c.CIDs))
 	}
 }
 
-// restAfter returns the length of the pause after an evaluation. The pause is longer if
-// no client is waiting for copies.
-func restAfter(changed int, worked time.Duration, watched bool) time.Duration {
-	rest := time.Duration(changed) * restPerCID
-	if !watched {
-		rest = max(rest, restFactor*worked)
+// rest pauses after some CIDs have changed, so that the next changes share one write to the
+// ledger. If more than 50 CIDs change per second, each pause is longer than the one before,
+// up to maxRest. A client that waits for copies is delayed by at most restPerCID.
+func (t *Tracker) rest(ctx context.Context, changed int) {
+	if t.cfg.Watched() {
+		pause(ctx, min(time.Duration(changed)*watchedRestPerCID, restPerCID))
+		return
 	}
-	return min(rest, maxRest)
+	t.burst.Store(changed >= burstSize)
+	defer t.burst.Store(false)
+	for range min(changed, int(maxRest/restPerCID)) {
+		if !pause(ctx, restPerCID) || t.cfg.Watched() {
+			return
+		}
+	}
 }
 
 // evaluate queues the items whose ledger entry differs from the assignment. It checks all
@@ -88,13 +101,13 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 			err = t.evaluateChanges(ctx, view, c)
 		}
 		t.setProblem(&t.problems.Pinset, err)
-		rest := restAfter(len(c.CIDs), time.Since(began), t.cfg.Watched())
+		var rest time.Duration
 		if err != nil {
 			view, rest = nil, stateRetry // evaluate all items again in the next iteration
 		} else {
 			t.changesEvaluated.Store(taken)
-			if t.deps.Views.View() != view {
-				rest = 0 // the members have changed in the meantime, so evaluate all items again at once
+			if all && !t.cfg.Watched() && t.deps.Views.View() == view { // if the members have changed again, do not pause
+				rest = min(restFactor*time.Since(began), maxRest)
 			}
 		}
 		if !pause(ctx, rest) {

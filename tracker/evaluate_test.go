@@ -2,6 +2,7 @@ package tracker
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -169,4 +170,65 @@ func (r *rig) cached() (cids []cid.Cid) {
 		}
 	}
 	return cids
+}
+
+// pinAtRate adds the given number of pins each second, and returns their number.
+func (r *rig) pinAtRate(perSecond int, d time.Duration) (pins int) {
+	for end := time.Now().Add(d); time.Now().Before(end); pins++ {
+		r.sets.pin(pinAt(ipfsclienttest.CID(uint64(pins)), "x"))
+		settle(time.Second / time.Duration(perSecond))
+	}
+	return pins
+}
+
+func TestFetchesDuringAndAfterABurst(t *testing.T) {
+	const seconds = 5
+	for name, tc := range map[string]struct {
+		perSecond   int
+		watched     bool
+		least, most uint64 // number of fetches when the last pin arrives
+	}{
+		"single pins are fetched at once":      {10, false, 50, 50},
+		"a fast script waits at most a second": {200, false, 800, 1000},
+		"a burst leaves time to accept pins":   {500, false, 4 * 64, 500},
+		"a client that waits is not held back": {500, true, 2490, 2500},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := newRig(t)
+				r.cfg.Watched = func() bool { return tc.watched }
+				defer r.start().stop()
+				settle(time.Second)
+				pins := r.pinAtRate(tc.perSecond, seconds*time.Second)
+				if n := r.Stats().Fetched; n < tc.least || n > tc.most {
+					t.Errorf("%d of %d pins are fetched, want %d to %d", n, pins, tc.least, tc.most)
+				}
+				settle(2*maxRest + burstPause)
+				if n := r.Stats().Fetched; n != uint64(pins) {
+					t.Errorf("after the last pin, only %d of %d are fetched", n, pins)
+				}
+			})
+		})
+	}
+}
+
+func TestWaitingClientEndsThePause(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t)
+		var watched atomic.Bool
+		r.cfg.Watched = watched.Load
+		defer r.start().stop()
+		settle(time.Second)
+		var pins []pinset.Pin
+		for i := range uint64(burstSize) {
+			pins = append(pins, pinAt(ipfsclienttest.CID(i), "x"))
+		}
+		r.sets.pin(pins...)
+		settle(maxRest / 10)
+		wanted := pinAt(ipfsclienttest.CID(burstSize), "x")
+		r.sets.pin(wanted)
+		watched.Store(true)
+		settle(restPerCID)
+		r.wantStatus(wanted.CID, pinset.StatusPinned)
+	})
 }
