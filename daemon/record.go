@@ -66,7 +66,7 @@ func (d *Daemon) syncRecord(ctx context.Context) error {
 	d.resumeSigning(ctx)
 	joining, paused := d.joining(), d.state.SigningPaused() != nil
 	if !paused { // signing is paused until the pinset is complete
-		d.setSynced()
+		defer d.setSynced() // write the record first, or the tracker of a new member would evaluate all pins twice
 	} else if joining {
 		return nil
 	}
