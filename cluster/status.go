@@ -60,21 +60,26 @@ func (c *Cluster) holdings(ctx context.Context, k cid.Cid, a copies.Assignment, 
 	g.SetLimit(requestLimit)
 	for i, id := range ids {
 		out[i] = c.newHolding(a, id)
-		if !connected[id] && id != c.self {
+		update := func() (err error) {
+			if out[i].Local, err = c.askItem(ctx, k, id, w); err != nil {
+				out[i] = c.lastReported(ctx, k, a, id, err)
+			}
+			return nil
+		}
+		if id == c.self {
+			_ = update()
+		} else if !connected[id] {
 			out[i] = c.lastReported(ctx, k, a, id, nil)
 		} else if l, known := c.reportOf(ctx, w, id); known {
 			out[i].Local = l
 		} else {
-			g.Go(func() (err error) {
-				if out[i].Local, err = c.askItem(ctx, k, id, w); err != nil {
-					out[i] = c.lastReported(ctx, k, a, id, err)
-				}
-				return nil
-			})
+			g.Go(update)
 		}
 	}
 	_ = g.Wait()
-	markOffline(out, c.Offline())
+	if slices.ContainsFunc(out, func(h pinset.Holding) bool { return h.Age > 0 }) { // usually, all members have answered
+		markOffline(out, c.Offline())
+	}
 	return out
 }
 

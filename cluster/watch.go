@@ -187,7 +187,7 @@ func (c *Cluster) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary
 // reportOf returns what a member has reported about the watched CID. If known is false,
 // the caller must ask the member.
 func (c *Cluster) reportOf(ctx context.Context, w *watch, id peer.ID) (l pinset.Local, known bool) {
-	if w == nil || id == c.self {
+	if w == nil {
 		return l, false
 	}
 	c.watches.mu.Lock()
