@@ -12,7 +12,7 @@ import (
 
 const (
 	gapPerDelta      = 4 * time.Millisecond  // pause before a message, for each delta in it; more deltas can be added during the pause
-	maxGap           = 20 * time.Millisecond // limit of this pause; also the pause before a message without deltas
+	maxGap           = 10 * time.Millisecond // limit of this pause; also the pause before a message without deltas
 	busyGap          = 50 * time.Millisecond // replaces this pause if this peer announces deltas faster than busyRate
 	busyRate         = 400 << 10             // threshold for busyGap, in bytes of deltas per second
 	maxQueuedBlocks  = 40 << 10              // maximum total size of the deltas in a message in bytes; larger ones must be fetched

@@ -25,7 +25,7 @@ const (
 	restPerCID        = 20 * time.Millisecond // pause for each changed CID
 	watchedRestPerCID = 2 * time.Millisecond  // replaces restPerCID while a client waits for copies
 	restFactor        = 10                    // pause after an evaluation of all items, as a multiple of the time that it took
-	maxRest           = time.Second
+	maxRest           = 2 * time.Second
 )
 
 // listen sends all changes of the pinset to evaluate, until ctx is cancelled or the
@@ -50,12 +50,12 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 // ledger. If more than 50 CIDs change per second, each pause is longer than the one before,
 // up to maxRest. A client that waits for copies is delayed by at most restPerCID.
 func (t *Tracker) rest(ctx context.Context, changed int) {
+	t.restingAfter.Store(int64(changed))
+	defer t.restingAfter.Store(0)
 	if t.cfg.Watched() {
 		pause(ctx, min(time.Duration(changed)*watchedRestPerCID, restPerCID))
 		return
 	}
-	t.burst.Store(changed >= burstSize)
-	defer t.burst.Store(false)
 	for range min(changed, int(maxRest/restPerCID)) {
 		if !pause(ctx, restPerCID) || t.cfg.Watched() {
 			return
@@ -107,7 +107,7 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 		} else {
 			t.changesEvaluated.Store(taken)
 			if all && !t.cfg.Watched() && t.deps.Views.View() == view { // if the members have changed again, do not pause
-				rest = min(restFactor*time.Since(began), maxRest)
+				rest = min(restFactor*time.Since(began), time.Second)
 			}
 		}
 		if !pause(ctx, rest) {

@@ -189,7 +189,7 @@ func TestFetchesDuringAndAfterABurst(t *testing.T) {
 		least, most uint64 // number of fetches when the last pin arrives
 	}{
 		"single pins are fetched at once":      {10, false, 50, 50},
-		"a fast script waits at most a second": {200, false, 800, 1000},
+		"a fast script waits for one pause":    {200, false, 600, 1000},
 		"a burst leaves time to accept pins":   {500, false, 4 * 64, 500},
 		"a client that waits is not held back": {500, true, 2490, 2500},
 	} {

@@ -30,10 +30,11 @@ const (
 	cacheTime      = 30 * time.Second // without this limit, slow fetches would keep the items in memory for days
 )
 
-// isCurrent reports whether a cached item is still valid. While the tracker has changes of the
-// pinset to evaluate, an item is valid for only one second.
+// isCurrent reports whether a cached item is still valid. While the tracker may have changes
+// of the pinset to evaluate, an item is valid for only one second.
 func (t *Tracker) isCurrent(c *cachedItem) bool {
-	return c.view == t.deps.Views.View() && (time.Since(c.at) < answerTime || t.changesEvaluated.Load() == t.changesReceived.Load())
+	upToDate := t.restingAfter.Load() == 0 && t.changesEvaluated.Load() == t.changesReceived.Load()
+	return c.view == t.deps.Views.View() && (upToDate || time.Since(c.at) < answerTime)
 }
 
 // dropCached empties the cache if its oldest item was added at least cacheTime ago.

@@ -20,7 +20,7 @@ const tick = 5 * time.Second
 // slots only once every burstPause, which leaves the processor free to accept and merge the
 // pins. With 32 slots, it still starts 128 fetches per second.
 const (
-	burstSize  = 250 // the pause after this many changed CIDs is a burst; see Tracker.rest
+	burstSize  = 500 // the pause after this many changed CIDs is a burst; see Tracker.rest
 	burstPause = 250 * time.Millisecond
 )
 
@@ -68,7 +68,7 @@ func (t *Tracker) dispatch(ctx context.Context) error {
 	var started time.Time
 	for {
 		next, ok := started.Add(burstPause), true
-		if !t.burst.Load() || !time.Now().Before(next) {
+		if t.restingAfter.Load() < burstSize || !time.Now().Before(next) {
 			started = time.Now()
 			next, ok = t.start(ctx, &workers)
 		}

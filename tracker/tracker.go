@@ -30,9 +30,9 @@ type Tracker struct {
 	uploading atomic.Uint64 // number of bytes that the running uploads have read so far
 	fetched   atomic.Uint64 // number of successful fetches since the start
 	failed    atomic.Uint64 // number of failed fetches since the start
-	burst     atomic.Bool   // whether pins are arriving in a burst; see burstSize
 
 	changesReceived, changesEvaluated atomic.Uint64 // how many pinset.Changes the tracker has received, and how many of them it has evaluated
+	restingAfter                      atomic.Int64  // number of changed CIDs that caused the current pause, or 0; see rest
 
 	work        chan *run     // passes jobs to idle workers
 	dispatchNow chan struct{} // wakes the dispatcher
