@@ -2,6 +2,7 @@ package merge
 
 import (
 	"encoding/base32"
+	"encoding/binary"
 	"fmt"
 	"strings"
 
@@ -9,7 +10,6 @@ import (
 	"github.com/multiformats/go-multibase"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // Prefixes of the store keys under which the key states are stored. The keys of pins and
@@ -111,19 +111,35 @@ func ParseSizeKey(storeKey []byte) (cid.Cid, error) {
 
 // packCID is like pack, but takes a CID of version 1 instead of its text.
 func packCID(tag byte, c cid.Cid) []byte {
-	key, err := pack(tag, pinset.CIDText(c))
-	if err != nil {
-		panic(err) // cannot happen, because CIDText uses base32
-	}
-	return key
+	letters := (c.ByteLen()*8 + 4) / 5
+	key := append(make([]byte, 0, 2+c.ByteLen()+8), keyPrefix, tag)
+	return appendShifted(key, []byte(c.KeyString()), letters, digits)
 }
 
-// Both encodings use the same letters, but sortedBase32 gives them values in the order of
-// ASCII.
-var (
-	sortedBase32 = base32.NewEncoding("234567abcdefghijklmnopqrstuvwxyz").WithPadding(base32.NoPadding)
-	cidBase32    = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
-)
+// sortedBase32 has the same letters as the base32 of CIDs, but its six digits come first
+// and not last. So the value of each letter is higher by six, modulo 32.
+var sortedBase32 = base32.NewEncoding("234567abcdefghijklmnopqrstuvwxyz").WithPadding(base32.NoPadding)
+
+const digits = 6
+
+// appendShifted reads the given number of five-bit letters from src, adds shift to each of
+// them modulo 32, and appends them to dst. This is several times faster than a
+// conversion to text and back.
+func appendShifted(dst, src []byte, letters int, shift uint64) []byte {
+	end := len(dst) + packedSize(letters)
+	for ; letters > 0; letters -= 8 {
+		var group [8]byte // the first five bytes contain eight letters
+		src = src[copy(group[:5], src):]
+		in, out := binary.BigEndian.Uint64(group[:]), uint64(0)
+		for i := range min(letters, 8) {
+			at := 59 - 5*i
+			out |= (in>>at + shift) & 31 << at
+		}
+		binary.BigEndian.PutUint64(group[:], out)
+		dst = append(dst, group[:5]...)
+	}
+	return dst[:end]
+}
 
 // pack builds a store key from a tag and the base32 text of a CID.
 func pack(tag byte, text string) ([]byte, error) {
@@ -143,11 +159,9 @@ func packedSize(letters int) int { return (letters*5 + 7) / 8 }
 // unpack decodes the CID at the beginning of b, and returns the bytes after it.
 func unpack(b []byte) (cid.Cid, []byte, error) {
 	// The length of the CID is only known after it was decoded, so decode the whole slice.
-	raw, err := cidBase32.AppendDecode(nil, sortedBase32.AppendEncode(nil, b))
-	if err != nil {
-		return cid.Undef, nil, err
-	}
-	n, c, err := cid.CidFromBytes(raw)
+	letters := len(b) * 8 / 5
+	raw := appendShifted(make([]byte, 0, len(b)+5), b, letters, 32-digits)
+	n, c, err := cid.CidFromBytes(raw[:letters*5/8])
 	if err != nil {
 		return cid.Undef, nil, fmt.Errorf("decode the CID at the beginning of %x: %w", b, err)
 	}
