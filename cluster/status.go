@@ -112,7 +112,7 @@ func markOffline(holdings []pinset.Holding, offline []peer.ID) {
 
 // newHolding returns a Holding for a member, without the status of its copy.
 func (c *Cluster) newHolding(a copies.Assignment, id peer.ID) pinset.Holding {
-	h := pinset.Holding{Peer: id, Assigned: a.Includes(id), Required: a.Required[id]}
+	h := pinset.Holding{Peer: id, Assigned: a.Includes(id), Required: slices.Contains(a.Required, id)}
 	if m, ok := c.state.Authority().Member(id); ok {
 		h.Name, h.IPFS = m.Name, m.IPFSPeer
 	}

@@ -143,7 +143,7 @@ func (c *Cluster) listedHoldings(ctx context.Context, k cid.Cid, a copies.Assign
 		}
 		l := lists[i]
 		h := l.empty
-		h.CID, h.Mode, h.Assigned, h.Required = k, a.Mode, a.Includes(id), a.Required[id]
+		h.CID, h.Mode, h.Assigned, h.Required = k, a.Mode, a.Includes(id), slices.Contains(a.Required, id)
 		switch item := l.peek(); {
 		case item != nil && sameCID(item.CID, k):
 			h.Local = *item
@@ -163,54 +163,66 @@ func (c *Cluster) listedHoldings(ctx context.Context, k cid.Cid, a copies.Assign
 }
 
 // reader reads a sequence in its own goroutine, so that several sequences can be read at
-// the same time.
+// the same time. The goroutine passes on the elements in pages, which is faster than one
+// by one.
 type reader[T any] struct {
-	elements chan T
-	stopped  chan struct{}
-	next     T // element that peek returns, if hasNext is true
-	hasNext  bool
-	failed   error // error that ended the sequence; valid when elements is closed
-	err      error // set to failed once the caller has read all elements
+	pages   chan []T
+	stopped chan struct{}
+	page    []T   // remaining elements of the current page
+	failed  error // error that ended the sequence; valid when pages is closed
+	err     error // set to failed once the caller has read all elements
 }
 
+const (
+	pageSize   = 256
+	pagesAhead = 4 // number of full pages that can wait for the caller
+)
+
 func startReader[T any](seq iter.Seq2[T, error]) *reader[T] {
-	r := &reader[T]{elements: make(chan T, 1024), stopped: make(chan struct{})}
+	r := &reader[T]{pages: make(chan []T, pagesAhead), stopped: make(chan struct{})}
 	go func() {
-		defer close(r.elements)
+		defer close(r.pages)
+		var ring [pagesAhead + 2][]T // the waiting pages, the one that the caller reads, and the one that is being filled
+		at := 0
 		for v, err := range seq {
 			if r.failed = err; err != nil {
-				return
+				break
+			}
+			if ring[at] = append(ring[at], v); len(ring[at]) < pageSize {
+				continue
 			}
 			select {
-			case r.elements <- v:
+			case r.pages <- ring[at]:
 			case <-r.stopped:
 				return
 			}
+			at = (at + 1) % len(ring)
+			ring[at] = ring[at][:0]
 		}
+		r.pages <- ring[at] // stop also receives this page
 	}()
 	return r
 }
 
 // peek returns the next element of the sequence, or nil at the end. It returns the same
-// element again until the caller calls skip.
+// element again until the caller calls skip. The pointer is invalid after that.
 func (r *reader[T]) peek() *T {
-	if r.hasNext {
-		return &r.next
+	for open := true; len(r.page) == 0; {
+		if r.page, open = <-r.pages; !open {
+			r.err = r.failed
+			return nil
+		}
 	}
-	if r.next, r.hasNext = <-r.elements; r.hasNext {
-		return &r.next
-	}
-	r.err = r.failed
-	return nil
+	return &r.page[0]
 }
 
-func (r *reader[T]) skip() { r.hasNext = false }
+func (r *reader[T]) skip() { r.page = r.page[1:] }
 
 // stop ends the goroutine that reads the sequence. If the goroutine may be waiting for a
 // request, cancel the request first.
 func (r *reader[T]) stop() {
 	close(r.stopped)
-	for range r.elements {
+	for range r.pages {
 	}
 }
 

@@ -20,27 +20,19 @@ type Assignment struct {
 	Needed      int    // how many copies the CID needs: the highest minimum of all its pins
 	Reason      string // why fewer copies than Needed are assigned, "" if there are enough
 	Holders     []peer.ID
-	Required    map[peer.ID]bool // holders whose copies count towards the minimum
+	Required    []peer.ID // holders whose copies count towards the minimum
 	Mirrors     []peer.ID
 }
 
 // Assign returns the members that should hold a CID with the given pins. The size is 0 if
 // it is unknown.
 func Assign(view *allocation.View, pins []pinset.Pin, size uint64) Assignment {
-	a := Assignment{Pins: pins, Size: size, Mode: pinset.Direct, Required: map[peer.ID]bool{}}
+	a := Assignment{Pins: pins, Size: size, Mode: pinset.Direct}
 	for _, p := range pins {
 		placed := view.Allocate(allocation.ItemOf(p, size))
-		for i, id := range placed.Holders {
-			if !slices.Contains(a.Holders, id) {
-				a.Holders = append(a.Holders, id)
-			}
-			a.Required[id] = a.Required[id] || i < placed.Required
-		}
-		for _, id := range placed.Mirrors {
-			if !slices.Contains(a.Mirrors, id) {
-				a.Mirrors = append(a.Mirrors, id)
-			}
-		}
+		a.Holders = union(a.Holders, placed.Holders)
+		a.Required = union(a.Required, placed.Holders[:min(placed.Required, len(placed.Holders))])
+		a.Mirrors = union(a.Mirrors, placed.Mirrors)
 		if placed.Short > 0 && a.Reason == "" {
 			a.Reason = placed.Reason
 		}
@@ -55,21 +47,28 @@ func Assign(view *allocation.View, pins []pinset.Pin, size uint64) Assignment {
 	return a
 }
 
+// union returns the members of a, followed by those of b that are not in a. The result
+// can share memory with a or b, but appending to it changes neither.
+func union(a, b []peer.ID) []peer.ID {
+	if len(a) == 0 && len(b) > 0 {
+		return slices.Clip(b)
+	}
+	a = slices.Clip(a)
+	for _, id := range b {
+		if !slices.Contains(a, id) {
+			a = append(a, id)
+		}
+	}
+	return a
+}
+
 // Includes reports whether a member should hold the CID, as a holder or a mirror.
 func (a Assignment) Includes(id peer.ID) bool {
 	return slices.Contains(a.Holders, id) || slices.Contains(a.Mirrors, id)
 }
 
 // All returns all members that should hold the CID: first Holders, then Mirrors.
-func (a Assignment) All() []peer.ID {
-	out := slices.Clip(a.Holders) // Clip makes append copy the slice, so that a.Holders does not change
-	for _, id := range a.Mirrors {
-		if !slices.Contains(a.Holders, id) {
-			out = append(out, id)
-		}
-	}
-	return out
-}
+func (a Assignment) All() []peer.ID { return union(a.Holders, a.Mirrors) }
 
 // Summary counts the copies of a CID, given its status at each member.
 func (a Assignment) Summary(k cid.Cid, holdings []pinset.Holding) pinset.Summary {
