@@ -58,8 +58,8 @@ func openHistory(ctx context.Context, store ds.Datastore) (*history, error) {
 const (
 	pruneInterval = time.Hour
 	saveInterval  = 256 // number of log entries after which the progress is saved
-	restFactor    = 100 // pause between two reads of the log, as a multiple of the time that the last read took
-	maxRest       = time.Second
+	restFactor    = 20  // pause between two reads of the log, as a multiple of the time that the last read took
+	maxRest       = 100 * time.Millisecond
 )
 
 // recordHistory records new log entries until ctx ends, and returns the error of ctx.
