@@ -29,6 +29,8 @@ const benchPeers = 5
 
 var compareWith = flag.String("compare", "", "also run the benchmarks with these `programs`: absolute paths of pinfold or ipfs-cluster-service, separated by commas")
 
+var pinFor = flag.Duration("pinfor", 10*time.Second, "how long the clients of BenchmarkAccept and BenchmarkWait add pins")
+
 // BenchmarkAccept measures how many pins per second a peer accepts over the REST API.
 func BenchmarkAccept(b *testing.B) {
 	for _, clients := range []int{1, 16} {
@@ -178,12 +180,12 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 	}
 }
 
-// measure pins for ten seconds, and reports the speed. See pin for the format of the URL.
+// measure pins for the time in the flag -pinfor, and reports the speed. See pin for the format of the URL.
 func (c *benchCluster) measure(b *testing.B, clients int, urlFormat string) {
 	awaitIdle(b)
 	began, pins := time.Now(), 0
 	_, cpu := processorTime()
-	for time.Since(began) < 10*time.Second {
+	for time.Since(began) < *pinFor {
 		c.pin(b, clients, 100*clients, urlFormat)
 		pins += 100 * clients
 	}

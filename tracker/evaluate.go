@@ -28,9 +28,18 @@ const (
 	maxRest           = 2 * time.Second
 )
 
+// During a burst of new pins, the tracker throttles its jobs. This leaves the processor and
+// the disk to the clients that add the pins.
+const (
+	burstSize  = 250              // number of CIDs that must change during one pause to count as a burst
+	burstPause = time.Second      // while it is throttled, the tracker fills its free slots only this often
+	maxBurst   = 30 * time.Second // after this time, the tracker works at full speed again, so that copies are not delayed for long
+)
+
 // listen sends all changes of the pinset to evaluate, until ctx is cancelled or the
 // pinset cannot be read.
 func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
+	var burst time.Duration // how long the current burst has lasted
 	for {
 		c, err := t.deps.Feed.Next(ctx)
 		if err != nil {
@@ -42,24 +51,31 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		t.rest(ctx, len(c.CIDs))
+		if burst += maxRest; len(c.CIDs) < burstSize {
+			burst = 0
+		}
+		t.rest(ctx, len(c.CIDs), 0 < burst && burst <= maxBurst)
 	}
 }
 
 // rest pauses after some CIDs have changed, so that the next changes share one write to the
 // ledger. If more than 50 CIDs change per second, each pause is longer than the one before,
 // up to maxRest. A client that waits for copies is delayed by at most restPerCID.
-func (t *Tracker) rest(ctx context.Context, changed int) {
-	t.restingAfter.Store(int64(changed))
-	defer t.restingAfter.Store(0)
+func (t *Tracker) rest(ctx context.Context, changed int, throttle bool) {
+	t.resting.Store(true)
+	defer t.resting.Store(false)
 	if t.cfg.Watched() {
 		pause(ctx, min(time.Duration(changed)*watchedRestPerCID, restPerCID))
 		return
 	}
+	t.throttled.Store(throttle)
 	for range min(changed, int(maxRest/restPerCID)) {
 		if !pause(ctx, restPerCID) || t.cfg.Watched() {
-			return
+			break
 		}
+	}
+	if t.throttled.Swap(false) {
+		wake(t.dispatchNow)
 	}
 }
 

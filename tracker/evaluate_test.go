@@ -182,16 +182,16 @@ func (r *rig) pinAtRate(perSecond int, d time.Duration) (pins int) {
 }
 
 func TestFetchesDuringAndAfterABurst(t *testing.T) {
-	const seconds = 5
 	for name, tc := range map[string]struct {
-		perSecond   int
-		watched     bool
-		least, most uint64 // number of fetches when the last pin arrives
+		perSecond, seconds int
+		watched            bool
+		least, most        uint64 // number of fetches when the last pin arrives
 	}{
-		"single pins are fetched at once":      {10, false, 50, 50},
-		"a fast script waits for one pause":    {200, false, 600, 1000},
-		"a burst leaves time to accept pins":   {500, false, 4 * 64, 500},
-		"a client that waits is not held back": {500, true, 2490, 2500},
+		"single pins are fetched at once":        {10, 5, false, 50, 50},
+		"a fast script waits for one pause":      {100, 5, false, 300, 500},
+		"a burst leaves time to accept pins":     {500, 5, false, 150, 300},
+		"a long burst is not throttled for ever": {200, 40, false, 7600, 8000},
+		"a client that waits is not held back":   {500, 5, true, 2490, 2500},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -199,7 +199,7 @@ func TestFetchesDuringAndAfterABurst(t *testing.T) {
 				r.cfg.Watched = func() bool { return tc.watched }
 				defer r.start().stop()
 				settle(time.Second)
-				pins := r.pinAtRate(tc.perSecond, seconds*time.Second)
+				pins := r.pinAtRate(tc.perSecond, time.Duration(tc.seconds)*time.Second)
 				if n := r.Stats().Fetched; n < tc.least || n > tc.most {
 					t.Errorf("%d of %d pins are fetched, want %d to %d", n, pins, tc.least, tc.most)
 				}
@@ -219,16 +219,14 @@ func TestWaitingClientEndsThePause(t *testing.T) {
 		r.cfg.Watched = watched.Load
 		defer r.start().stop()
 		settle(time.Second)
-		var pins []pinset.Pin
-		for i := range uint64(burstSize) {
-			pins = append(pins, pinAt(ipfsclienttest.CID(i), "x"))
+		pins := r.pinAtRate(500, 4100*time.Millisecond)
+		if !r.throttled.Load() {
+			t.Fatal("no burst")
 		}
-		r.sets.pin(pins...)
-		settle(maxRest / 10)
-		wanted := pinAt(ipfsclienttest.CID(burstSize), "x")
-		r.sets.pin(wanted)
 		watched.Store(true)
 		settle(restPerCID)
-		r.wantStatus(wanted.CID, pinset.StatusPinned)
+		if n := r.Stats().Fetched; n != uint64(pins) {
+			t.Errorf("only %d of %d pins are fetched", n, pins)
+		}
 	})
 }

@@ -33,7 +33,7 @@ const (
 // isCurrent reports whether a cached item is still valid. While the tracker may have changes
 // of the pinset to evaluate, an item is valid for only one second.
 func (t *Tracker) isCurrent(c *cachedItem) bool {
-	upToDate := t.restingAfter.Load() == 0 && t.changesEvaluated.Load() == t.changesReceived.Load()
+	upToDate := !t.resting.Load() && t.changesEvaluated.Load() == t.changesReceived.Load()
 	return c.view == t.deps.Views.View() && (upToDate || time.Since(c.at) < answerTime)
 }
 

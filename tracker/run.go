@@ -16,14 +16,6 @@ const searches = 32
 
 const tick = 5 * time.Second
 
-// In a burst, pins arrive faster than Kubo can fetch them. The tracker then fills its free
-// slots only once every burstPause, which leaves the processor free to accept and merge the
-// pins. With 32 slots, it still starts 128 fetches per second.
-const (
-	burstSize  = 500 // the pause after this many changed CIDs is a burst; see Tracker.rest
-	burstPause = 250 * time.Millisecond
-)
-
 // run is the state of a worker while it works on one item.
 type run struct {
 	// Tracker.mu guards the following fields.
@@ -68,7 +60,7 @@ func (t *Tracker) dispatch(ctx context.Context) error {
 	var started time.Time
 	for {
 		next, ok := started.Add(burstPause), true
-		if t.restingAfter.Load() < burstSize || !time.Now().Before(next) {
+		if !t.throttled.Load() || !time.Now().Before(next) {
 			started = time.Now()
 			next, ok = t.start(ctx, &workers)
 		}

@@ -32,7 +32,8 @@ type Tracker struct {
 	failed    atomic.Uint64 // number of failed fetches since the start
 
 	changesReceived, changesEvaluated atomic.Uint64 // how many pinset.Changes the tracker has received, and how many of them it has evaluated
-	restingAfter                      atomic.Int64  // number of changed CIDs that caused the current pause, or 0; see rest
+	resting                           atomic.Bool   // whether the tracker is pausing before it reads the next changes
+	throttled                         atomic.Bool   // whether it starts fewer jobs because of a burst; see burstSize
 
 	work        chan *run     // passes jobs to idle workers
 	dispatchNow chan struct{} // wakes the dispatcher
