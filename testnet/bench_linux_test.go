@@ -23,7 +23,7 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
-// The benchmarks in this file run five peers as separate processes. Each peer has a
+// The benchmarks in this file run up to five peers as separate processes. Each peer has a
 // simulated Kubo that answers at once.
 const benchPeers = 5
 
@@ -57,7 +57,7 @@ func BenchmarkWait(b *testing.B) {
 }
 
 // BenchmarkHandover measures how long a new member takes from the invite until its Kubo has
-// pinned all items. Four members join, one after the other.
+// pinned all items. With -benchtime 4x, four members join, one after the other.
 func BenchmarkHandover(b *testing.B) {
 	const pins, part = 100_000, 10_000 // ipfs-cluster refuses pins if too many are queued
 	forEachProgram(b, "pins=100000", func(b *testing.B, c *benchCluster) {
@@ -66,7 +66,10 @@ func BenchmarkHandover(b *testing.B) {
 			c.pin(b, 64, part, c.restURL+"/pins/%s?name=benchmark&replication-min=-1&replication-max=-1")
 			c.awaitPinned(b)
 		}
-		for c.peers < benchPeers {
+		for b.Loop() {
+			if c.peers == benchPeers {
+				b.Fatalf("at most %d members can join", benchPeers-1)
+			}
 			awaitIdle(b)
 			began := time.Now()
 			c.grow(b, c.peers+1)
