@@ -46,7 +46,8 @@ const askAllLimit = 48
 
 // holdings returns the status of a CID at this peer, at the members that should have it,
 // and at other connected members. If a member does not answer, holdings uses the member's
-// last status report. If w is not nil, it asks only members whose status w does not know.
+// last status report. If w is not nil, holdings does not ask members that have already
+// reported the status.
 func (c *Cluster) holdings(ctx context.Context, k cid.Cid, a copies.Assignment, w *watch) []pinset.Holding {
 	connected := c.connected()
 	ids := a.All()
@@ -77,7 +78,7 @@ func (c *Cluster) holdings(ctx context.Context, k cid.Cid, a copies.Assignment, 
 		}
 	}
 	_ = g.Wait()
-	if slices.ContainsFunc(out, func(h pinset.Holding) bool { return h.Age > 0 }) { // usually, all members have answered
+	if slices.ContainsFunc(out, func(h pinset.Holding) bool { return h.Age > 0 }) { // skip the call to Offline if all members have answered
 		markOffline(out, c.Offline())
 	}
 	return out

@@ -199,13 +199,13 @@ func startReader[T any](seq iter.Seq2[T, error]) *reader[T] {
 			at = (at + 1) % len(ring)
 			ring[at] = ring[at][:0]
 		}
-		r.pages <- ring[at] // stop also receives this page
+		r.pages <- ring[at] // cannot block for ever, because stop drains the channel
 	}()
 	return r
 }
 
 // peek returns the next element of the sequence, or nil at the end. It returns the same
-// element again until the caller calls skip. The pointer is invalid after that.
+// element again until the caller calls skip. The pointer is valid only until then.
 func (r *reader[T]) peek() *T {
 	for open := true; len(r.page) == 0; {
 		if r.page, open = <-r.pages; !open {

@@ -34,7 +34,7 @@ type watch struct {
 	cid     cid.Cid // always converted to CIDv1
 	began   time.Time
 	changed chan struct{}
-	again   bool // whether to ask again all members that have not pinned the CID
+	again   bool // whether to ask members again if they have not pinned the CID yet
 }
 
 // followed is a member that reports status changes to this peer.

@@ -93,7 +93,7 @@ func BenchmarkJoin(b *testing.B) {
 			r.end(r.peers[0])
 			fill(b, r.peers[0].dir, tc.pins, tc.perDelta)
 			r.again(r.peers[0])
-			atRest() // the first peer pins everything, which would slow down the new one
+			atRest() // wait until the first peer has pinned everything, so that it does not slow down the new peer
 			b.ResetTimer()
 			for b.Loop() {
 				r.joinFrom(b, roundTrip, tc.pins)

@@ -51,7 +51,7 @@ func BenchmarkPinThroughLevels(b *testing.B) {
 }
 
 // BenchmarkAddThroughLevels adds files of 256 MiB. The client sends them as fast as it can, or
-// at 1 Gbit/s. docs/benchmarks.md explains what the figures mean.
+// at 1 Gbit/s.
 func BenchmarkAddThroughLevels(b *testing.B) {
 	const size, block = 256 << 20, 256 << 10
 	data := make([]byte, size)

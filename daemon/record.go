@@ -66,7 +66,7 @@ func (d *Daemon) syncRecord(ctx context.Context) error {
 	d.resumeSigning(ctx)
 	joining, paused := d.joining(), d.state.SigningPaused() != nil
 	if !paused { // signing is paused until the pinset is complete
-		defer d.setSynced() // write the record first, or the tracker of a new member would evaluate all pins twice
+		defer d.setSynced() // deferred until the record is written; otherwise a new member's tracker evaluates all pins once more
 	} else if joining {
 		return nil
 	}

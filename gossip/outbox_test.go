@@ -77,8 +77,8 @@ func TestRestIsProportionalToWork(t *testing.T) {
 	})
 }
 
-// A message without deltas has a long pause. A delta that arrives during this pause must
-// shorten it. Otherwise, a client that adds one pin after the other waits for it each time.
+// The pause before a message without deltas is long. A new delta must shorten it, or a
+// client that adds pins one by one waits maxGap for each pin.
 func TestDeltaShortensThePause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &outbox{wake: make(chan struct{}, 1)}

@@ -29,7 +29,7 @@ const benchPeers = 5
 
 var compareWith = flag.String("compare", "", "also run the benchmarks with these `programs`: absolute paths of pinfold or ipfs-cluster-service, separated by commas")
 
-var pinFor = flag.Duration("pinfor", 10*time.Second, "how long the clients of BenchmarkAccept and BenchmarkWait add pins")
+var pinFor = flag.Duration("pinfor", 10*time.Second, "duration for which BenchmarkAccept and BenchmarkWait add pins")
 
 // BenchmarkAccept measures how many pins per second a peer accepts over the REST API.
 func BenchmarkAccept(b *testing.B) {
@@ -112,7 +112,7 @@ func forEachProgram(b *testing.B, name string, run func(*testing.B, *benchCluste
 				c.kubos = append(c.kubos, "/ip4/127.0.0.1/tcp/"+strings.TrimPrefix(server.URL, "http://127.0.0.1:"))
 			}
 			run(b, c)
-			b.ReportMetric(0, "ns/op") // hide it, because it includes the start of the peers
+			b.ReportMetric(0, "ns/op") // hide ns/op, which includes the time to start the peers
 		})
 	}
 }
@@ -183,7 +183,8 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 	}
 }
 
-// measure pins for the time in the flag -pinfor, and reports the speed. See pin for the format of the URL.
+// measure adds pins for the duration of -pinfor, and reports the rate. urlFormat has %s in
+// place of the CID.
 func (c *benchCluster) measure(b *testing.B, clients int, urlFormat string) {
 	awaitIdle(b)
 	began, pins := time.Now(), 0

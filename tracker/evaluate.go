@@ -23,44 +23,47 @@ const (
 // Pauses between two evaluations.
 const (
 	restPerCID        = 20 * time.Millisecond // pause for each changed CID
-	watchedRestPerCID = 2 * time.Millisecond  // replaces restPerCID while a client waits for copies
-	restFactor        = 10                    // pause after an evaluation of all items, as a multiple of the time that it took
-	maxRest           = 2 * time.Second
+	watchedRestPerCID = 2 * time.Millisecond  // pause for each changed CID while a client waits for copies
+	restFactor        = 10                    // pause after an evaluation of all items, as a multiple of its duration; at most one second
+	maxRest           = 2 * time.Second       // longest pause after changed CIDs
 )
 
 // During a burst of new pins, the tracker throttles its jobs. This leaves the processor and
 // the disk to the clients that add the pins.
 const (
 	burstSize  = 250              // number of CIDs that must change during one pause to count as a burst
-	burstPause = time.Second      // while it is throttled, the tracker fills its free slots only this often
-	maxBurst   = 30 * time.Second // after this time, the tracker works at full speed again, so that copies are not delayed for long
+	burstPause = time.Second      // time between two rounds of starting jobs while the tracker is throttled
+	maxBurst   = 30 * time.Second // longest time for which a burst throttles the tracker, so that copies are not delayed for long
 )
 
 // listen sends all changes of the pinset to evaluate, until ctx is cancelled or the
 // pinset cannot be read.
 func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
-	var burst time.Duration // how long the current burst has lasted
+	beforeBurst := time.Now() // last time at which there was no burst
 	for {
+		asked := time.Now()
 		c, err := t.deps.Feed.Next(ctx)
 		if err != nil {
 			return pinset.Wrap(pinset.KindInternal, err, "read changes of the pinset")
 		}
 		t.changesReceived.Add(1)
+		burst := len(c.CIDs) >= burstSize && time.Since(asked) < restPerCID // if Next had to wait, the changes did not arrive during a pause
+		if !burst {
+			beforeBurst = time.Now()
+		}
 		select {
 		case out <- c:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if burst += maxRest; len(c.CIDs) < burstSize {
-			burst = 0
-		}
-		t.rest(ctx, len(c.CIDs), 0 < burst && burst <= maxBurst)
+		t.rest(ctx, len(c.CIDs), burst && time.Since(beforeBurst) < maxBurst)
 	}
 }
 
 // rest pauses after some CIDs have changed, so that the next changes share one write to the
-// ledger. If more than 50 CIDs change per second, each pause is longer than the one before,
-// up to maxRest. A client that waits for copies is delayed by at most restPerCID.
+// ledger. A longer pause collects more changes, so above 50 changes per second the pauses
+// grow until they reach maxRest. If throttle is true, the tracker starts fewer jobs during
+// the pause. If a client waits for copies, rest returns within restPerCID.
 func (t *Tracker) rest(ctx context.Context, changed int, throttle bool) {
 	t.resting.Store(true)
 	defer t.resting.Store(false)

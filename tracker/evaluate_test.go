@@ -172,7 +172,7 @@ func (r *rig) cached() (cids []cid.Cid) {
 	return cids
 }
 
-// pinAtRate adds the given number of pins each second, and returns their number.
+// pinAtRate adds perSecond pins each second for the duration d, and returns the total.
 func (r *rig) pinAtRate(perSecond int, d time.Duration) (pins int) {
 	for end := time.Now().Add(d); time.Now().Before(end); pins++ {
 		r.sets.pin(pinAt(ipfsclienttest.CID(uint64(pins)), "x"))
@@ -185,13 +185,13 @@ func TestFetchesDuringAndAfterABurst(t *testing.T) {
 	for name, tc := range map[string]struct {
 		perSecond, seconds int
 		watched            bool
-		least, most        uint64 // number of fetches when the last pin arrives
+		least, most        uint64 // range of completed fetches when the last pin arrives
 	}{
-		"single pins are fetched at once":        {10, 5, false, 50, 50},
-		"a fast script waits for one pause":      {100, 5, false, 300, 500},
-		"a burst leaves time to accept pins":     {500, 5, false, 150, 300},
-		"a long burst is not throttled for ever": {200, 40, false, 7600, 8000},
-		"a client that waits is not held back":   {500, 5, true, 2490, 2500},
+		"single pins are fetched at once":      {10, 5, false, 50, 50},
+		"fetches lag by at most one pause":     {100, 5, false, 300, 500},
+		"a burst throttles fetches":            {500, 5, false, 150, 300},
+		"throttling ends after maxBurst":       {200, 40, false, 7600, 8000},
+		"a client that waits is not held back": {500, 5, true, 2490, 2500},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -30,8 +30,8 @@ const (
 	cacheTime      = 30 * time.Second // without this limit, slow fetches would keep the items in memory for days
 )
 
-// isCurrent reports whether a cached item is still valid. While the tracker may have changes
-// of the pinset to evaluate, an item is valid for only one second.
+// isCurrent reports whether a cached item is still valid. If the pinset may have changes
+// that the tracker has not evaluated, an item is valid for only one second.
 func (t *Tracker) isCurrent(c *cachedItem) bool {
 	upToDate := !t.resting.Load() && t.changesEvaluated.Load() == t.changesReceived.Load()
 	return c.view == t.deps.Views.View() && (upToDate || time.Since(c.at) < answerTime)

@@ -17,8 +17,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// KuboAPI serves the commands of Kubo's RPC API that pinfold and ipfs-cluster need to pin
-// simulated DAGs recursively. Benchmarks use it as a Kubo that answers at once.
+// KuboAPI returns a handler that serves a node through Kubo's RPC API. It supports only the
+// commands that pinfold and ipfs-cluster need for recursive pins.
 func KuboAPI(node ipfsclient.Node) http.Handler { return kuboAPI{node} }
 
 type kuboAPI struct{ node ipfsclient.Node }

@@ -47,7 +47,7 @@ func Assign(view *allocation.View, pins []pinset.Pin, size uint64) Assignment {
 	return a
 }
 
-// union returns the members of a, followed by those of b that are not in a. The result
+// union returns the IDs in a, followed by the IDs in b that are not in a. The result
 // can share memory with a or b, but appending to it changes neither.
 func union(a, b []peer.ID) []peer.ID {
 	if len(a) == 0 && len(b) > 0 {

@@ -116,22 +116,21 @@ func packCID(tag byte, c cid.Cid) []byte {
 	return appendShifted(key, []byte(c.KeyString()), letters, digits)
 }
 
-// sortedBase32 has the same letters as the base32 of CIDs, but its six digits come first
-// and not last. So the value of each letter is higher by six, modulo 32.
+// sortedBase32 uses the same characters as base32 CIDs, but puts the six digits first. Each
+// character's value is therefore six higher, modulo 32.
 var sortedBase32 = base32.NewEncoding("234567abcdefghijklmnopqrstuvwxyz").WithPadding(base32.NoPadding)
 
 const digits = 6
 
-// appendShifted reads the given number of five-bit letters from src, adds shift to each of
-// them modulo 32, and appends them to dst. This is several times faster than a
-// conversion to text and back.
-func appendShifted(dst, src []byte, letters int, shift uint64) []byte {
-	end := len(dst) + packedSize(letters)
-	for ; letters > 0; letters -= 8 {
-		var group [8]byte // the first five bytes contain eight letters
+// appendShifted reads n five-bit values from src, adds shift to each modulo 32, and appends
+// them to dst as packed bits. This is faster than a conversion to text and back.
+func appendShifted(dst, src []byte, n int, shift uint64) []byte {
+	end := len(dst) + packedSize(n)
+	for ; n > 0; n -= 8 {
+		var group [8]byte // the first five bytes contain eight values
 		src = src[copy(group[:5], src):]
 		in, out := binary.BigEndian.Uint64(group[:]), uint64(0)
-		for i := range min(letters, 8) {
+		for i := range min(n, 8) {
 			at := 59 - 5*i
 			out |= (in>>at + shift) & 31 << at
 		}
