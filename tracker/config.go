@@ -47,7 +47,9 @@ type Config struct {
 	RecheckInterval time.Duration // time until the first check whether an unassigned copy can be removed; later checks are less frequent
 
 	StatusChanged func(cid.Cid) // called when the result of Tracker.Local for a CID has changed; must not block or call the tracker
-	Watched       func() bool   // reports whether a client is waiting for copies
+	// Watched reports whether a client is waiting for copies. The channel closes when the next
+	// client begins to wait.
+	Watched func() (bool, <-chan struct{})
 
 	GracePeriod func() time.Duration // returns how long an unassigned copy stays once enough other members hold the item
 

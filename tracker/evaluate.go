@@ -23,7 +23,7 @@ const (
 // Pauses between two evaluations.
 const (
 	restPerCID        = 20 * time.Millisecond // pause for each changed CID
-	watchedRestPerCID = 2 * time.Millisecond  // pause for each changed CID while a client waits for copies
+	watchedRestPerCID = 2 * time.Millisecond  // pause for each changed CID but the first, while a client waits for copies
 	restFactor        = 10                    // pause after an evaluation of all items, as a multiple of its duration; at most one second
 	maxRest           = 2 * time.Second       // longest pause after changed CIDs
 )
@@ -63,19 +63,20 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 // rest pauses after some CIDs have changed, so that the next changes share one write to the
 // ledger. A longer pause collects more changes, so above 50 changes per second the pauses
 // grow until they reach maxRest. If throttle is true, the tracker starts fewer jobs during
-// the pause. If a client waits for copies, rest returns within restPerCID.
+// the pause. The pause ends when a client begins to wait for copies.
 func (t *Tracker) rest(ctx context.Context, changed int, throttle bool) {
 	t.resting.Store(true)
 	defer t.resting.Store(false)
-	if t.cfg.Watched() {
-		pause(ctx, min(time.Duration(changed)*watchedRestPerCID, restPerCID))
+	watched, clientWaits := t.cfg.Watched()
+	if watched {
+		pause(ctx, min(time.Duration(changed-1)*watchedRestPerCID, restPerCID))
 		return
 	}
 	t.throttled.Store(throttle)
-	for range min(changed, int(maxRest/restPerCID)) {
-		if !pause(ctx, restPerCID) || t.cfg.Watched() {
-			break
-		}
+	select {
+	case <-time.After(min(time.Duration(changed)*restPerCID, maxRest)):
+	case <-clientWaits:
+	case <-ctx.Done():
 	}
 	if t.throttled.Swap(false) {
 		wake(t.dispatchNow)
@@ -125,7 +126,7 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 			view, rest = nil, stateRetry // evaluate all items again in the next iteration
 		} else {
 			t.changesEvaluated.Store(taken)
-			if all && !t.cfg.Watched() && t.deps.Views.View() == view { // if the members have changed again, do not pause
+			if watched, _ := t.cfg.Watched(); all && !watched && t.deps.Views.View() == view { // if the members have changed again, do not pause
 				rest = min(restFactor*time.Since(began), time.Second)
 			}
 		}

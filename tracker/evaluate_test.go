@@ -196,7 +196,7 @@ func TestFetchesDuringAndAfterABurst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				r := newRig(t)
-				r.cfg.Watched = func() bool { return tc.watched }
+				r.cfg.Watched = func() (bool, <-chan struct{}) { return tc.watched, nil }
 				defer r.start().stop()
 				settle(time.Second)
 				pins := r.pinAtRate(tc.perSecond, time.Duration(tc.seconds)*time.Second)
@@ -216,7 +216,8 @@ func TestWaitingClientEndsThePause(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
 		var watched atomic.Bool
-		r.cfg.Watched = watched.Load
+		begins := make(chan struct{})
+		r.cfg.Watched = func() (bool, <-chan struct{}) { return watched.Load(), begins }
 		defer r.start().stop()
 		settle(time.Second)
 		pins := r.pinAtRate(500, 4100*time.Millisecond)
@@ -224,7 +225,8 @@ func TestWaitingClientEndsThePause(t *testing.T) {
 			t.Fatal("no burst")
 		}
 		watched.Store(true)
-		settle(restPerCID)
+		close(begins)
+		settle(0)
 		if n := r.Stats().Fetched; n != uint64(pins) {
 			t.Errorf("only %d of %d pins are fetched", n, pins)
 		}
