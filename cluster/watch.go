@@ -28,7 +28,7 @@ type watches struct {
 	running   map[*watch]struct{}
 	followed  map[peer.ID]*followed
 	listeners map[*listener]struct{}
-	begins    chan struct{} // see Watched; nil if nobody needs it
+	begins    chan struct{} // closed when a client begins to wait; nil until the next call of Watched
 }
 
 type watch struct {
@@ -94,7 +94,7 @@ func (c *Cluster) Watched() (watched bool, begins <-chan struct{}) {
 	return len(w.running)+len(w.listeners) > 0, w.begins
 }
 
-// begin closes the channel that Watched has returned. w.mu must be held.
+// begin tells the callers of Watched that a client has begun to wait. w.mu must be held.
 func (w *watches) begin() {
 	if w.begins != nil {
 		close(w.begins)

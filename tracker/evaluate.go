@@ -24,7 +24,7 @@ const (
 const (
 	restPerCID        = 20 * time.Millisecond // pause for each changed CID
 	watchedRestPerCID = 2 * time.Millisecond  // pause for each changed CID but the first, while a client waits for copies
-	restFactor        = 10                    // pause after an evaluation of all items, as a multiple of its duration; at most one second
+	restFactor        = 10                    // after it has evaluated all items, the tracker pauses this many times as long, up to a second
 	maxRest           = 2 * time.Second       // longest pause after changed CIDs
 )
 
@@ -33,7 +33,7 @@ const (
 const (
 	burstSize  = 250              // number of CIDs that must change during one pause to count as a burst
 	burstPause = time.Second      // time between two rounds of starting jobs while the tracker is throttled
-	maxBurst   = 30 * time.Second // longest time for which a burst throttles the tracker, so that copies are not delayed for long
+	maxBurst   = 30 * time.Second // throttling ends after this time, even if the burst continues
 )
 
 // listen sends all changes of the pinset to evaluate, until ctx is cancelled or the

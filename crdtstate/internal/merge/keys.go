@@ -127,7 +127,7 @@ const digits = 6
 func appendShifted(dst, src []byte, n int, shift uint64) []byte {
 	end := len(dst) + packedSize(n)
 	for ; n > 0; n -= 8 {
-		var group [8]byte // the first five bytes contain eight values
+		var group [8]byte // five bytes of src contain eight five-bit values
 		src = src[copy(group[:5], src):]
 		in, out := binary.BigEndian.Uint64(group[:]), uint64(0)
 		for i := range min(n, 8) {
