@@ -97,12 +97,15 @@ func (t *Tracker) Stats() Stats {
 // Local returns the status of a CID on this peer.
 func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 	k := pinset.V1(c)
+	t.mu.Lock()
+	r := t.runs[k]
+	t.mu.Unlock()
 	e, err := t.ledger.Get(ctx, k)
 	if err != nil {
 		return pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "status of %s", c)
 	}
 	if e.Exists() {
-		return t.local(item{CID: k, Entry: e}), nil
+		return t.local(item{CID: k, Entry: e}, r), nil
 	}
 	pins, err := t.deps.State.PinsOf(ctx, c)
 	if err != nil {
@@ -118,19 +121,24 @@ func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 // All streams the status of all items that this peer holds or should hold, sorted by key.
 func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 	return func(yield func(pinset.Local, error) bool) {
+		t.mu.Lock()
+		runs := maps.Clone(t.runs)
+		t.mu.Unlock()
 		for it, err := range t.ledger.All(ctx) {
 			if err != nil {
 				yield(pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this peer"))
 				return
 			}
-			if it.Entry.Exists() && !yield(t.local(it), nil) {
+			if it.Entry.Exists() && !yield(t.local(it, runs[it.CID]), nil) {
 				return
 			}
 		}
 	}
 }
 
-func (t *Tracker) local(it item) pinset.Local {
+// local returns the status of an item. r is the item's run, or nil. Look up r before reading
+// the ledger entry. Otherwise the run can end in between, and a pinned item seems queued.
+func (t *Tracker) local(it item, r *run) pinset.Local {
 	e := it.Entry
 	l := pinset.Local{
 		CID: e.PinnedCID(it.CID), Status: e.State, Since: time.UnixMilli(e.Since), Size: max(e.Size, e.Expected),
@@ -153,7 +161,6 @@ func (t *Tracker) local(it item) pinset.Local {
 		l.Status, l.Since, l.Error = pinset.StatusUnexpected, t.problems.Identity.Since, t.problems.Identity.Err.Error()
 		return l
 	}
-	r := t.runs[it.CID]
 	switch {
 	case r == nil && e.State == pinset.StatusQueued && l.Error == "":
 		if j := t.queue.Find(it.CID); j != nil {

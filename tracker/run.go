@@ -176,6 +176,7 @@ func (t *Tracker) startFetch(r *run, cancel context.CancelCauseFunc, temporary b
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.cancel, r.temporary, r.lastProgress, r.progress, r.missing = cancel, temporary, time.Now(), pinset.Progress{}, ""
+	r.confirmed = false
 	r.stallTimer = time.AfterFunc(t.patience(r), func() { t.checkProgress(r) })
 	r.cancelUnwanted()
 }
@@ -334,7 +335,7 @@ func (t *Tracker) setPinCount(r *run, e entry, pinCount int) {
 func (t *Tracker) setUnpinning(r *run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r.unpinning = true
+	r.unpinning, r.confirmed = true, false
 	t.cfg.StatusChanged(r.cid())
 }
 

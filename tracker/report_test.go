@@ -1,0 +1,86 @@
+package tracker
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	ds "github.com/ipfs/go-datastore"
+	"github.com/ipfs/go-datastore/query"
+
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// lateStore returns what it has read a minute late, if the context has the key lateStore{}.
+type lateStore struct{ ds.Batching }
+
+func delayIfLate(ctx context.Context) {
+	if ctx.Value(lateStore{}) != nil {
+		time.Sleep(time.Minute)
+	}
+}
+
+func (s lateStore) Get(ctx context.Context, k ds.Key) ([]byte, error) {
+	defer delayIfLate(ctx)
+	return s.Batching.Get(ctx, k)
+}
+
+func (s lateStore) Query(ctx context.Context, q query.Query) (query.Results, error) {
+	defer delayIfLate(ctx)
+	return s.Batching.Query(ctx, q)
+}
+
+// An item counts as pinned while its worker counts the blocks, although the ledger does not
+// say so yet. The worker can finish just after a caller has read the ledger.
+func TestPinnedItemIsNotReportedAsQueuedAgain(t *testing.T) {
+	c := testCID(1)
+	for name, read := range map[string]func(*rig, context.Context) (pinset.Local, error){
+		"Local": func(r *rig, ctx context.Context) (pinset.Local, error) { return r.Local(ctx, c) },
+		"All": func(r *rig, ctx context.Context) (l pinset.Local, err error) {
+			for l, err = range r.All(ctx) {
+			}
+			return l, err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := newRig(t)
+				r.world.SimulatedDAG = sized(80*mb, nil)
+				r.deps = func(d *Deps) { d.Ledger = lateStore{d.Ledger} }
+				r.start()
+				defer r.stop()
+				r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(10*time.Second), ipfsclienttest.OpDAGSize)})
+				r.sets.pin(pinAt(c, "file"))
+				settle(time.Second)
+				r.wantStatus(c, pinset.StatusPinned)
+				if l, err := read(r, context.WithValue(t.Context(), lateStore{}, true)); l.Status != pinset.StatusPinned {
+					t.Errorf("status = %s (%v), want pinned", l.Status, err)
+				}
+			})
+		})
+	}
+}
+
+// The item turns out to exceed the disk quota when its blocks are counted.
+func TestItemIsNotReportedAsPinnedWhileItIsUnpinnedAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, c := newRig(t), testCID(1)
+		r.world.SimulatedDAG = sized(80*mb, nil)
+		var lent atomic.Uint64
+		lent.Store(100 * mb)
+		r.cfg.Lent = lent.Load
+		r.start()
+		defer r.stop()
+		r.node.Break(ipfsclienttest.Faults{Before: func(ctx context.Context, call ipfsclienttest.Call) error {
+			if call.Op == ipfsclienttest.OpDAGSize && r.node.Calls(ipfsclienttest.OpPin) > 0 {
+				lent.Store(mb)
+			}
+			return ipfsclienttest.On(ipfsclienttest.Slow(10*time.Second), ipfsclienttest.OpUnpin)(ctx, call)
+		}})
+		r.sets.pin(pinAt(c, "file"))
+		settle(time.Second)
+		r.wantStatus(c, pinset.StatusUnpinning)
+	})
+}
