@@ -53,6 +53,7 @@ type Feed struct {
 
 	// feeds.mu guards the following fields.
 	cids      map[cid.Cid]bool // changed CIDs; the value is true if only the size has changed (see changedCID)
+	count     int              // see Count
 	rescan    bool
 	authority bool
 	closed    bool
@@ -103,6 +104,13 @@ func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {
 	}
 }
 
+// Count returns how many changes of pins the feed has seen since it was opened.
+func (f *Feed) Count() int {
+	f.feeds.mu.Lock()
+	defer f.feeds.mu.Unlock()
+	return f.count
+}
+
 func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 	f.feeds.mu.Lock()
 	defer f.feeds.mu.Unlock()
@@ -150,16 +158,17 @@ func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authori
 // add records changes that the next call of Feed.Next returns. feeds.mu must be held.
 func (f *Feed) add(changed []changedCID, authority bool) {
 	f.authority = f.authority || authority
-	if !f.rescan {
-		for _, c := range changed {
-			if sized, found := f.cids[c.cid]; !found || sized {
-				f.cids[c.cid] = c.sized
-			}
+	for _, c := range changed {
+		if !c.sized {
+			f.count++
 		}
-		if len(f.cids) > maxChanges {
-			f.rescan = true
-			f.cids = map[cid.Cid]bool{}
+		if sized, found := f.cids[c.cid]; !f.rescan && (!found || sized) {
+			f.cids[c.cid] = c.sized
 		}
+	}
+	if len(f.cids) > maxChanges {
+		f.rescan = true
+		f.cids = map[cid.Cid]bool{}
 	}
 	if authority || len(changed) > 0 {
 		signal(f.wake)

@@ -22,65 +22,59 @@ const (
 
 // Pauses between two evaluations.
 const (
-	restPerCID        = 20 * time.Millisecond // pause for each changed CID
-	watchedRestPerCID = 2 * time.Millisecond  // pause for each changed CID but the first, while a client waits for copies
-	restFactor        = 10                    // after it has evaluated all items, the tracker pauses this many times as long, up to a second
-	maxRest           = 2 * time.Second       // longest pause after changed CIDs
+	restPerCID        = 20 * time.Millisecond  // pause for each changed CID
+	watchedRestPerCID = 2 * time.Millisecond   // pause for each changed CID but the first, while a client waits for copies
+	maxRest           = 500 * time.Millisecond // longest pause after changed CIDs
+	restFactor        = 10                     // after it has evaluated all items, the tracker pauses this many times as long, up to a second
 )
 
-// During a burst of new pins, the tracker throttles its jobs. This leaves the processor and
+// During a burst of new pins, the tracker repeats its pause. This leaves the processor and
 // the disk to the clients that add the pins.
 const (
-	burstSize  = 250              // number of CIDs that must change during one pause to count as a burst
-	burstPause = time.Second      // time between two rounds of starting jobs while the tracker is throttled
-	maxBurst   = 30 * time.Second // throttling ends after this time, even if the burst continues
+	burstSize = 63               // number of pins that must change during one pause to count as a burst
+	maxBurst  = 30 * time.Second // limit for the total time of the repeated pauses
 )
 
 // listen sends all changes of the pinset to evaluate, until ctx is cancelled or the
 // pinset cannot be read.
 func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
-	beforeBurst := time.Now() // last time at which there was no burst
 	for {
-		asked := time.Now()
 		c, err := t.deps.Feed.Next(ctx)
 		if err != nil {
 			return pinset.Wrap(pinset.KindInternal, err, "read changes of the pinset")
 		}
 		t.changesReceived.Add(1)
-		burst := len(c.CIDs) >= burstSize && time.Since(asked) < restPerCID // if Next had to wait, the changes did not arrive during a pause
-		if !burst {
-			beforeBurst = time.Now()
-		}
 		select {
 		case out <- c:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		t.rest(ctx, len(c.CIDs), burst && time.Since(beforeBurst) < maxBurst)
+		t.resting.Store(true)
+		began, changed := time.Now(), t.rest(ctx, len(c.CIDs))
+		for changed >= burstSize && time.Since(began) < maxBurst {
+			changed = t.rest(ctx, changed)
+		}
+		t.resting.Store(false)
 	}
 }
 
 // rest pauses after some CIDs have changed, so that the next changes share one write to the
-// ledger. A longer pause collects more changes, so above 50 changes per second the pauses
-// grow until they reach maxRest. If throttle is true, the tracker starts fewer jobs during
-// the pause. The pause ends when a client begins to wait for copies.
-func (t *Tracker) rest(ctx context.Context, changed int, throttle bool) {
-	t.resting.Store(true)
-	defer t.resting.Store(false)
+// ledger. It returns how many pins have changed during the pause. If a client waits for
+// copies, the pause is short, and rest returns 0.
+func (t *Tracker) rest(ctx context.Context, changed int) int {
 	watched, clientWaits := t.cfg.Watched()
 	if watched {
 		pause(ctx, min(time.Duration(changed-1)*watchedRestPerCID, restPerCID))
-		return
+		return 0
 	}
-	t.throttled.Store(throttle)
+	before := t.deps.Feed.Count()
 	select {
 	case <-time.After(min(time.Duration(changed)*restPerCID, maxRest)):
+		return t.deps.Feed.Count() - before
 	case <-clientWaits:
 	case <-ctx.Done():
 	}
-	if t.throttled.Swap(false) {
-		wake(t.dispatchNow)
-	}
+	return 0
 }
 
 // evaluate queues the items whose ledger entry differs from the assignment. It checks all

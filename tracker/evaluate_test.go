@@ -187,11 +187,11 @@ func TestFetchesDuringAndAfterABurst(t *testing.T) {
 		watched            bool
 		least, most        uint64 // range of completed fetches when the last pin arrives
 	}{
-		"single pins are fetched at once":      {10, 5, false, 50, 50},
-		"fetches lag by at most one pause":     {100, 5, false, 300, 500},
-		"a burst throttles fetches":            {500, 5, false, 150, 300},
-		"throttling ends after maxBurst":       {200, 40, false, 7600, 8000},
-		"a client that waits is not held back": {500, 5, true, 2490, 2500},
+		"single pins are fetched at once":                    {10, 5, false, 50, 50},
+		"fetches lag by at most one pause":                   {100, 5, false, 450, 500},
+		"a burst postpones fetches":                          {500, 5, false, 1, 150},
+		"a long burst postpones fetches by at most maxBurst": {200, 40, false, 6000, 6200},
+		"a client that waits is not held back":               {500, 5, true, 2490, 2500},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -203,7 +203,7 @@ func TestFetchesDuringAndAfterABurst(t *testing.T) {
 				if n := r.Stats().Fetched; n < tc.least || n > tc.most {
 					t.Errorf("%d of %d pins are fetched, want %d to %d", n, pins, tc.least, tc.most)
 				}
-				settle(2*maxRest + burstPause)
+				settle(2 * maxRest)
 				if n := r.Stats().Fetched; n != uint64(pins) {
 					t.Errorf("after the last pin, only %d of %d are fetched", n, pins)
 				}
@@ -221,8 +221,8 @@ func TestWaitingClientEndsThePause(t *testing.T) {
 		defer r.start().stop()
 		settle(time.Second)
 		pins := r.pinAtRate(500, 4100*time.Millisecond)
-		if !r.throttled.Load() {
-			t.Fatal("no burst")
+		if n := r.Stats().Fetched; n > uint64(pins)/2 {
+			t.Fatalf("%d of %d pins are fetched during the burst", n, pins)
 		}
 		watched.Store(true)
 		close(begins)

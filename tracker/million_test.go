@@ -86,6 +86,8 @@ func (c *crowd) Declined(cid.Cid) []peer.ID                        { return nil 
 
 func (c *crowd) CoveredEarlier(context.Context, pinset.Pin, peer.ID) bool { return false }
 func (c *crowd) Refuses(context.Context, pinset.Pin, peer.ID) bool        { return false }
+func (c *crowd) Count() int                                               { return 0 }
+
 func (c *crowd) Next(ctx context.Context) (pinset.Changes, error) {
 	<-ctx.Done()
 	return pinset.Changes{}, ctx.Err()

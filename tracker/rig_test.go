@@ -236,6 +236,12 @@ func (s *sets) Vector() map[peer.ID]uint64 {
 	return map[peer.ID]uint64{"author": s.seq}
 }
 
+func (s *sets) Count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return int(s.seq)
+}
+
 func (s *sets) Next(ctx context.Context) (pinset.Changes, error) {
 	for {
 		s.mu.Lock()

@@ -57,13 +57,8 @@ func (t *Tracker) dispatch(ctx context.Context) error {
 	defer ticker.Stop()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var started time.Time
 	for {
-		next, ok := started.Add(burstPause), true
-		if !t.throttled.Load() || !time.Now().Before(next) {
-			started = time.Now()
-			next, ok = t.start(ctx, &workers)
-		}
+		next, ok := t.start(ctx, &workers)
 		timer.Stop()
 		if ok {
 			timer.Reset(time.Until(next))

@@ -33,7 +33,6 @@ type Tracker struct {
 
 	changesReceived, changesEvaluated atomic.Uint64 // how many pinset.Changes the tracker has received, and how many of them it has evaluated
 	resting                           atomic.Bool   // whether the tracker is pausing before it reads the next changes
-	throttled                         atomic.Bool   // whether the tracker starts fewer jobs because of a burst; see burstSize
 
 	work        chan *run     // passes jobs to idle workers
 	dispatchNow chan struct{} // wakes the dispatcher
