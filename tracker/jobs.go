@@ -34,6 +34,7 @@ type outcome struct {
 	assigned assignment
 	at       time.Time // time of the next check; not used after a failure, when the ledger entry contains the time of the next attempt
 	isNew    bool      // true if the pin was just added; false if the copy moved to this peer or is being repaired
+	quiet    bool      // true if the item has only been queued or left to other members; no waiting client needs to know that
 }
 
 // finishJob updates a job after the work on its item, and puts it back into the queue if
@@ -65,7 +66,9 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 	default:
 		t.queue.Schedule(j, time.Now(), due)
 	}
-	t.cfg.StatusChanged(j.CID)
+	if !o.quiet {
+		t.cfg.StatusChanged(j.CID)
+	}
 	wake(t.dispatchNow)
 }
 

@@ -66,7 +66,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 		if e, err = t.ledger.Get(ctx, it.cid); err != nil {
 			break
 		}
-		out[i] = outcome{entry: planned(time.Now(), e, it.assigned, len(it.pins)), assigned: it.assigned, isNew: isNew}
+		out[i] = outcome{entry: planned(time.Now(), e, it.assigned, len(it.pins)), assigned: it.assigned, isNew: isNew, quiet: !e.Exists() && len(it.pins) > 0}
 		if to := out[i].entry; to != e {
 			puts = append(puts, change{CID: it.cid, Old: e, New: to})
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 
@@ -82,5 +83,26 @@ func TestItemIsNotReportedAsPinnedWhileItIsUnpinnedAgain(t *testing.T) {
 		r.sets.pin(pinAt(c, "file"))
 		settle(time.Second)
 		r.wantStatus(c, pinset.StatusUnpinning)
+	})
+}
+
+// Each call of StatusChanged makes the peers of waiting clients read the status again.
+func TestStatusChangedSkipsPinsThatAreLeftToOthers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, c := newRig(t, self, other), testCID(1)
+		var calls atomic.Int64
+		r.cfg.StatusChanged = func(cid.Cid) { calls.Add(1) }
+		defer r.start().stop()
+		settle(time.Second)
+		r.sets.pin(pinAt(c, "file", other))
+		settle(time.Second)
+		if n := calls.Load(); n != 0 {
+			t.Errorf("%d calls for a new pin, want none", n)
+		}
+		r.sets.unpin(c, "")
+		settle(time.Second)
+		if calls.Load() == 0 {
+			t.Error("no call when the pin was removed")
+		}
 	})
 }
