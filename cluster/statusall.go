@@ -245,7 +245,7 @@ func readAhead[T any](seq iter.Seq2[T, error]) iter.Seq2[T, error] {
 }
 
 // sameCID reports whether two CIDs are equal, apart from their version.
-func sameCID(a, b cid.Cid) bool { return a == b || pinset.CompareCIDs(a, b) == 0 }
+func sameCID(a, b cid.Cid) bool { return pinset.CompareCIDs(a, b) == 0 }
 
 // groupByCID yields the pins of each CID as one group. The pins must be sorted.
 func groupByCID(pins iter.Seq2[pinset.Pin, error]) iter.Seq2[[]pinset.Pin, error] {

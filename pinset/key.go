@@ -58,6 +58,9 @@ const keyBufferSize = 128
 
 // CompareCIDs compares two CIDs by their text as CIDv1 in base32.
 func CompareCIDs(a, b cid.Cid) int {
+	if a == b {
+		return 0
+	}
 	x, y := V1(a).KeyString(), V1(b).KeyString()
 	same := 0
 	for same < min(len(x), len(y)) && x[same] == y[same] {

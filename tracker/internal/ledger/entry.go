@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -56,6 +57,43 @@ type Entry struct {
 	Retry        int64         `cbor:"next,omitempty"`
 	Covered      int64         `cbor:"cov,omitempty"` // start of the grace period before the copy is unpinned, or 0
 	Error        string        `cbor:"err,omitempty"`
+}
+
+// decode decodes an entry. It reads the fields of a queued or pinned item itself, because
+// reflection is too slow for long lists.
+func decode(b []byte) (e Entry, err error) {
+	r := cbor.ReadMap(b)
+	for key, more := r.Next(); more; key, more = r.Next() {
+		switch string(key) {
+		case "at":
+			e.Since = r.Int()
+		case "st":
+			e.State = pinset.Status(r.Uint())
+		case "v0":
+			e.V0 = r.Bool()
+		case "have":
+			e.Placed = Extent(r.Uint())
+		case "name":
+			e.Name = r.Text()
+		case "seen":
+			e.Seen = r.Bool()
+		case "size":
+			e.Size = r.Uint()
+		case "want":
+			e.Assigned = Extent(r.Uint())
+		default:
+			return decodeAny(b)
+		}
+	}
+	if !r.Complete() {
+		return decodeAny(b)
+	}
+	return e, nil
+}
+
+func decodeAny(b []byte) (e Entry, err error) {
+	err = cbor.Unmarshal(b, &e)
+	return e, err
 }
 
 // Exists reports whether this peer holds the item or should hold it.
