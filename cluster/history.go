@@ -57,9 +57,8 @@ func openHistory(ctx context.Context, store ds.Datastore) (*history, error) {
 
 const (
 	pruneInterval = time.Hour
-	saveInterval  = 256 // number of log entries after which the progress is saved
-	restFactor    = 20  // pause between two reads of the log, as a multiple of the time that the last read took
-	maxRest       = 100 * time.Millisecond
+	saveInterval  = 256                    // number of log entries after which the progress is saved
+	historyPause  = 100 * time.Millisecond // pause between two reads of the log; short, because a compaction deletes the log
 )
 
 // recordHistory records new log entries until ctx ends, and returns the error of ctx.
@@ -76,7 +75,6 @@ func (c *Cluster) recordHistory(ctx context.Context) error {
 		case <-h.wake:
 		case <-tick.C:
 		}
-		begin := time.Now()
 		err := h.merges.finish(ctx, c.now().Add(-mergeIdle))
 		if err == nil {
 			err = c.readLog(ctx)
@@ -88,7 +86,7 @@ func (c *Cluster) recordHistory(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			c.cfg.Log.Error("cannot record removed pins, so they cannot be restored; will retry", "err", err)
 		}
-		_ = sleep(ctx, min(restFactor*time.Since(begin), maxRest)) // wait, so that the next read finds several new entries
+		_ = sleep(ctx, historyPause) // wait, so that the next read finds several new entries
 	}
 }
 
