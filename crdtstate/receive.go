@@ -97,8 +97,8 @@ type delivery struct {
 
 const (
 	maxStagedBlocks = 1024
-	maxStagedBytes  = 4 << 20
-	maxForeignBytes = 64 << 20 // maximum total size of the blocks that keepUnconfirmed keeps, in bytes
+	maxStagedBytes  = 512 << 10 // small, so that merging begins while more blocks are on their way
+	maxForeignBytes = 64 << 20  // maximum total size of the blocks that keepUnconfirmed keeps, in bytes
 )
 
 func (d *delivery) stageAll(ctx context.Context, blocks []blocklog.Checked) error {

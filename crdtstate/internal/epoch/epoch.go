@@ -13,13 +13,12 @@
 package epoch
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -291,8 +290,13 @@ func (e *Epoch) Commit(durable bool) (Result, error) {
 	if err := e.merger.Merge(cids); err != nil {
 		return r, err
 	}
+	r.Changed = slices.Collect(e.merger.Changes())
+	hash := e.hash
+	var hashing sync.WaitGroup
+	defer hashing.Wait()
+	hashing.Go(func() { hash.update(r.Changed) }) // takes about as long as the write to the store
 	next := checkpoint{
-		Blocks: e.log.Len(), Commit: e.checkpoint.Commit + 1, Pins: e.checkpoint.Pins, Set: e.controls.current,
+		Blocks: e.log.Len(), Commit: e.checkpoint.Commit + 1, Pins: countPins(e.checkpoint.Pins, r.Changed), Set: e.controls.current,
 		Uncounted: true, Changes: e.checkpoint.Changes + uint64(e.log.UncommittedChanges()),
 	}
 	var err error
@@ -303,8 +307,6 @@ func (e *Epoch) Commit(durable bool) (Result, error) {
 	e.log.Write(&b)
 	e.controls.write(&b)
 	e.merger.Write(&b)
-	hash := e.hash
-	r.Changed = updateTotals(&next, &hash, e.merger.Changes())
 	b.Put([]byte{checkpointKey}, next.encode())
 	if err := e.db.Apply(&b, durable); err != nil {
 		return r, err
@@ -312,32 +314,35 @@ func (e *Epoch) Commit(durable bool) (Result, error) {
 	e.log.MarkCommitted()
 	e.controls.markCommitted()
 	e.merger.MarkCommitted()
+	hashing.Wait()
 	e.checkpoint, e.hash = next, hash
 	return r, nil
 }
 
-// updateTotals updates the number of pins and the hash of the state.
-func updateTotals(next *checkpoint, hash *SetHash, changes iter.Seq[merge.Change]) (changed []merge.Change) {
-	for c := range changes {
-		changed = append(changed, c)
-		if c.Old != nil && c.New != nil && bytes.Equal(c.Old, c.New) {
-			continue
-		}
-		isPin := strings.HasPrefix(c.Key, pinset.PinPrefix)
-		if c.Old != nil {
-			hash.Remove(HashEntry(c.Key, c.Old))
-			if isPin {
-				next.Pins--
-			}
-		}
-		if c.New != nil {
-			hash.Add(HashEntry(c.Key, c.New))
-			if isPin {
-				next.Pins++
-			}
+// countPins returns the number of pins after some changes.
+func countPins(pins uint64, changes []merge.Change) uint64 {
+	for _, c := range changes {
+		switch {
+		case !strings.HasPrefix(c.Key, pinset.PinPrefix):
+		case c.Old == nil:
+			pins++
+		case c.New == nil:
+			pins--
 		}
 	}
-	return changed
+	return pins
+}
+
+// update changes the hash of the state to include some changes.
+func (s *SetHash) update(changes []merge.Change) {
+	for _, c := range changes {
+		if c.Old != nil {
+			s.Remove(HashEntry(c.Key, c.Old))
+		}
+		if c.New != nil {
+			s.Add(HashEntry(c.Key, c.New))
+		}
+	}
 }
 
 // Sync returns when everything that was committed is on disk.
