@@ -12,7 +12,7 @@ import (
 
 const (
 	gapPerDelta      = 4 * time.Millisecond  // pause before a message, for each delta in it; more deltas can be added during the pause
-	maxGap           = 10 * time.Millisecond // upper limit for the sum of gapPerDelta; also the pause before a message without deltas
+	maxGap           = 20 * time.Millisecond // upper limit for the sum of gapPerDelta; also the pause before a message without deltas
 	busyGap          = 50 * time.Millisecond // pause if this peer announces deltas faster than busyRate, unless the message has exactly one delta
 	busyRate         = 400 << 10             // threshold for busyGap, in bytes of deltas per second
 	maxQueuedBlocks  = 40 << 10              // maximum total size of the deltas in a message in bytes; larger ones must be fetched
