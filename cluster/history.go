@@ -58,7 +58,7 @@ func openHistory(ctx context.Context, store ds.Datastore) (*history, error) {
 const (
 	pruneInterval = time.Hour
 	saveInterval  = 256                    // number of log entries after which the progress is saved
-	historyPause  = 100 * time.Millisecond // pause between two reads of the log; short, because a compaction deletes the log
+	historyPause  = 100 * time.Millisecond // pause between two reads of the log; keep it short, or a compaction can delete entries before they are read
 )
 
 // recordHistory records new log entries until ctx ends, and returns the error of ctx.

@@ -104,7 +104,8 @@ func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {
 	}
 }
 
-// Count returns how many changes of pins the feed has seen since it was opened.
+// Count returns the number of changes since the feed was opened. Changes of a size below
+// pinset.LargeDAG do not count.
 func (f *Feed) Count() int {
 	f.feeds.mu.Lock()
 	defer f.feeds.mu.Unlock()

@@ -46,7 +46,7 @@ type Config struct {
 	SweepInterval   time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later
 	RecheckInterval time.Duration // time until the first check whether an unassigned copy can be removed; later checks are less frequent
 
-	StatusChanged func(cid.Cid) // called when the result of Tracker.Local for a CID has changed, except when a new pin is queued; must not block or call the tracker
+	StatusChanged func(cid.Cid) // called when the result of Tracker.Local for a CID has changed, but not for a new pin that is only queued or left to other members; must not block or call the tracker
 	// Watched reports whether a client is waiting for copies. The channel closes when the next
 	// client begins to wait.
 	Watched func() (bool, <-chan struct{})
@@ -72,7 +72,7 @@ type State interface {
 type Feed interface {
 	// Next waits for changes, and returns all since the last call.
 	Next(ctx context.Context) (pinset.Changes, error)
-	// Count returns how many times a pin has changed so far.
+	// Count returns the number of changes since the feed was opened.
 	Count() int
 }
 

@@ -31,7 +31,7 @@ const (
 // During a burst of new pins, the tracker repeats its pause. This leaves the processor and
 // the disk to the clients that add the pins.
 const (
-	burstSize = 63               // number of pins that must change during one pause to count as a burst
+	burstSize = 63               // minimum number of changes during one pause that counts as a burst
 	maxBurst  = 30 * time.Second // limit for the total time of the repeated pauses
 )
 
@@ -59,8 +59,8 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 }
 
 // rest pauses after some CIDs have changed, so that the next changes share one write to the
-// ledger. It returns how many pins have changed during the pause. If a client waits for
-// copies, the pause is short, and rest returns 0.
+// ledger. It returns the number of changes during the pause. If a client waits for copies
+// or begins to wait, rest cuts the pause short and returns 0.
 func (t *Tracker) rest(ctx context.Context, changed int) int {
 	watched, clientWaits := t.cfg.Watched()
 	if watched {

@@ -34,7 +34,7 @@ type outcome struct {
 	assigned assignment
 	at       time.Time // time of the next check; not used after a failure, when the ledger entry contains the time of the next attempt
 	isNew    bool      // true if the pin was just added; false if the copy moved to this peer or is being repaired
-	quiet    bool      // true if the item has only been queued or left to other members; no waiting client needs to know that
+	quiet    bool      // true if the item had no ledger entry and was only queued or left to other members; StatusChanged is then not called
 }
 
 // finishJob updates a job after the work on its item, and puts it back into the queue if

@@ -136,8 +136,9 @@ func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 	}
 }
 
-// local returns the status of an item. r is the item's run, or nil. Look up r before reading
-// the ledger entry. Otherwise the run can end in between, and a pinned item seems queued.
+// local returns the status of an item. r is the item's run, or nil. The caller must look up
+// r before it reads the ledger entry. Otherwise the run can end between the two reads, and a
+// pinned item is reported as queued.
 func (t *Tracker) local(it item, r *run) pinset.Local {
 	e := it.Entry
 	l := pinset.Local{

@@ -14,7 +14,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// lateStore returns what it has read a minute late, if the context has the key lateStore{}.
+// lateStore reads at once but returns a minute later, if the context has the key lateStore{}.
 type lateStore struct{ ds.Batching }
 
 func delayIfLate(ctx context.Context) {
@@ -86,7 +86,7 @@ func TestItemIsNotReportedAsPinnedWhileItIsUnpinnedAgain(t *testing.T) {
 	})
 }
 
-// Each call of StatusChanged makes the peers of waiting clients read the status again.
+// Each call of StatusChanged makes every peer with a waiting client read the status again.
 func TestStatusChangedSkipsPinsThatAreLeftToOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r, c := newRig(t, self, other), testCID(1)

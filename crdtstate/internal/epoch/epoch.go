@@ -294,7 +294,7 @@ func (e *Epoch) Commit(durable bool) (Result, error) {
 	hash := e.hash
 	var hashing sync.WaitGroup
 	defer hashing.Wait()
-	hashing.Go(func() { hash.update(r.Changed) }) // takes about as long as the write to the store
+	hashing.Go(func() { hash.update(r.Changed) }) // hash in parallel, because hashing takes about as long as writing to the store
 	next := checkpoint{
 		Blocks: e.log.Len(), Commit: e.checkpoint.Commit + 1, Pins: countPins(e.checkpoint.Pins, r.Changed), Set: e.controls.current,
 		Uncounted: true, Changes: e.checkpoint.Changes + uint64(e.log.UncommittedChanges()),
@@ -319,7 +319,7 @@ func (e *Epoch) Commit(durable bool) (Result, error) {
 	return r, nil
 }
 
-// countPins returns the number of pins after some changes.
+// countPins returns the new number of pins, given the old number and the changes.
 func countPins(pins uint64, changes []merge.Change) uint64 {
 	for _, c := range changes {
 		switch {
@@ -333,7 +333,7 @@ func countPins(pins uint64, changes []merge.Change) uint64 {
 	return pins
 }
 
-// update changes the hash of the state to include some changes.
+// update applies changes to the hash.
 func (s *SetHash) update(changes []merge.Change) {
 	for _, c := range changes {
 		if c.Old != nil {

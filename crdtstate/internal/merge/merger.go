@@ -208,8 +208,8 @@ func (m *Merger) loadKey(key string) (*change, error) {
 	return c, nil
 }
 
-// preload reads the states of the keys that the next blocks set, up to the position end. It
-// uses all processor cores, whereas go-ds-crdt would read the keys one by one.
+// preload reads the state of each key that the unmerged blocks before position end will set.
+// It reads in parallel, because go-ds-crdt would read the keys one by one.
 func (m *Merger) preload(end uint64) error {
 	var unread []*change
 	for pos := m.next; pos < end; pos++ {

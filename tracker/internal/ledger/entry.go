@@ -59,8 +59,8 @@ type Entry struct {
 	Error        string        `cbor:"err,omitempty"`
 }
 
-// decode decodes an entry. It reads the fields of a queued or pinned item itself, because
-// reflection is too slow for long lists.
+// decode decodes an entry. Reflection is too slow for long lists, so decode reads the
+// common fields by hand. It calls decodeAny if the entry has other fields.
 func decode(b []byte) (e Entry, err error) {
 	r := cbor.ReadMap(b)
 	for key, more := r.Next(); more; key, more = r.Next() {
