@@ -101,6 +101,10 @@ func (o Options) chooseNode(ctx context.Context, cfg *Config) {
 	if cfg.IPFS.Path != "" {
 		return // the user has set ipfs.path, which only the embedded node uses
 	}
+	if cfg.IPFS.API != "" {
+		cfg.IPFS.Node = "kubo"
+		return
+	}
 	found, err := ipfsclient.Detect(ctx)
 	switch {
 	case err == nil:

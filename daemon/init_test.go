@@ -14,6 +14,19 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+func TestAddressOfKuboSelectsKubo(t *testing.T) {
+	t.Setenv("HOME", t.TempDir())
+	dir := daemon.Dir(t.TempDir())
+	flags := map[string]string{"ipfs.api": "/ip4/127.0.0.1/tcp/1"}
+	if _, err := daemon.Init(t.Context(), daemon.Options{Dir: dir, Flags: flags}, ""); err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := daemon.Load(dir.Config(), nil)
+	if err != nil || cfg.IPFS.Node != "kubo" || cfg.IPFS.API != flags["ipfs.api"] {
+		t.Errorf("node %q at %q, %v; want the Kubo at %s", cfg.IPFS.Node, cfg.IPFS.API, err, flags["ipfs.api"])
+	}
+}
+
 // A Kubo that was found through IPFS_PATH is used at later starts without that variable.
 func TestKuboFromEnvironmentIsSaved(t *testing.T) {
 	mux := http.NewServeMux()
