@@ -214,7 +214,10 @@ func (c *Cluster) reportOf(ctx context.Context, w *watch, id peer.ID) (l pinset.
 		c.inBackground(ctx, func(ctx context.Context) { c.follow(ctx, id, f) })
 	}
 	if r, ok := f.reports[w.cid]; ok {
-		return r.Local, r.Status == pinset.StatusPinned || !w.again
+		if r.Status == pinset.StatusPinned {
+			return r.Local, !r.at.Before(w.began) // after an older report, the member may have unpinned the CID
+		}
+		return r.Local, !w.again
 	}
 	// The member has not reported this CID. If it began to report changes only recently, it
 	// may have pinned the CID before that, and the caller must ask it.

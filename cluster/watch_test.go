@@ -163,3 +163,25 @@ func TestWatchedSignalsANewClient(t *testing.T) {
 		}
 	})
 }
+
+func TestWatchDoesNotCountACopyFromBeforeAnUnpin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // wait until the ask.Changes requests have ended
+		r := newRig(t, 2)
+		a := r.peers[0]
+		p := a.pin(pinset.Pin{CID: cidN(1)})
+		r.hold(p, 0)
+		time.Sleep(time.Millisecond)
+		a.awaitCopies(t, p.CID, 2)
+		for _, member := range r.peers {
+			member.tracker.set(pinset.Local{CID: p.CID, Status: pinset.StatusUnpinned})
+		}
+		time.Sleep(time.Second)
+		for s, err := range a.Watch(t.Context(), p.CID) {
+			if s.Copies != 0 || err != nil {
+				t.Errorf("%d copies (%v), want none", s.Copies, err)
+			}
+			break
+		}
+	})
+}
