@@ -160,11 +160,32 @@ func TestEvictedAdminCannotEvictOthers(t *testing.T) {
 	}
 }
 
+// recordOwnChange records this peer's latest change in the history, as one that sets the
+// given pins.
+func (p *rigPeer) recordOwnChange(t *testing.T, pins ...string) {
+	p.state.history = &changeLog{}
+	p.state.history.add(pinset.LogEntry{Author: p.self, Seq: p.state.Vector()[p.self], Set: pins})
+	must(t, 0, p.readLog(t.Context()))
+}
+
+// The other members have not reported the peer's member record yet.
+func TestEvictedPeerWithoutOwnPinsGetsNoWarningAboutThem(t *testing.T) {
+	r := newRig(t, 3)
+	r.peers[1].pin(pinset.Pin{CID: cidN(1)})
+	r.peers[0].recordOwnChange(t)
+	r.peers[0].net.evicted = []peer.ID{r.ids.ID(0)}
+	must(t, 0, r.peers[0].monitorOnce(t.Context(), 0))
+	if !hasFault(r.peers[0], "not-a-member") || hasFault(r.peers[0], "unshared-pins") {
+		t.Errorf("health: %v", faults(r.peers[0]))
+	}
+}
+
 // After a restart, an evicted admin still knows that it is evicted, although it is not
 // connected to a member yet. So it can leave, and accepts no pins.
 func TestEvictionIsKnownAfterRestart(t *testing.T) {
 	r := newRig(t, 3)
 	r.peers[0].pin(pinset.Pin{CID: cidN(1)})
+	r.peers[0].recordOwnChange(t, keyN(1))
 	r.peers[0].net.evicted = []peer.ID{r.ids.ID(0)}
 	must(t, 0, r.peers[0].monitorOnce(t.Context(), 0))
 	r.split(0)

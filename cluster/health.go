@@ -332,7 +332,7 @@ func checkStatusReport(c *Cluster) []health.Finding {
 }
 
 // checkUnsharedChanges warns if this peer was evicted before the other members received
-// its latest changes.
+// its latest pins.
 func checkUnsharedChanges(c *Cluster) []health.Finding {
 	if !c.isEvicted() || c.state.Summary().Count == 0 {
 		return nil
@@ -343,7 +343,9 @@ func checkUnsharedChanges(c *Cluster) []health.Finding {
 			shared = max(shared, c.statusReports.Latest(id).Vector[c.self])
 		}
 	}
-	if c.state.Vector()[c.self] <= shared {
+	c.history.reading.Lock()
+	defer c.history.reading.Unlock()
+	if c.history.progress.OwnPin <= shared {
 		return nil
 	}
 	return []health.Finding{{

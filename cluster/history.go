@@ -30,7 +30,8 @@ type history struct {
 
 type progress struct {
 	Position pinset.LogPosition `cbor:"place"`
-	Joined   bool               `cbor:"joined"` // whether this peer was already a member at this position of the log; earlier changes are not recorded
+	Joined   bool               `cbor:"joined"`        // whether this peer was already a member at this position of the log; earlier changes are not recorded
+	OwnPin   uint64             `cbor:"own,omitempty"` // sequence number of this peer's latest change that set a pin, or 0
 }
 
 func progressKey() ds.Key { return ds.NewKey("/annals/mark") }
@@ -58,11 +59,13 @@ func openHistory(ctx context.Context, store ds.Datastore) (*history, error) {
 const (
 	pruneInterval = time.Hour
 	saveInterval  = 256                    // number of log entries after which the progress is saved
-	historyPause  = 100 * time.Millisecond // pause between two reads of the log; keep it short, or a compaction can delete entries before they are read
+	historyPause  = 100 * time.Millisecond // pause between two reads of the log
 )
 
 // recordHistory records new log entries until ctx ends, and returns the error of ctx.
 func (c *Cluster) recordHistory(ctx context.Context) error {
+	c.state.BeforeCompaction(func(ctx context.Context) { _ = c.readLog(ctx) }) // the loop below logs lasting errors
+	defer c.state.BeforeCompaction(func(context.Context) {})
 	h := c.history
 	tick := time.NewTicker(mergeIdle)
 	defer tick.Stop()
@@ -104,6 +107,9 @@ func (c *Cluster) readLog(ctx context.Context) error {
 			clear(h.merges.recentRemovals) // the log was compacted, so the positions are invalid
 		}
 		h.progress.Joined = h.progress.Joined || e.Author == c.self
+		if e.Author == c.self && len(e.Set) > 0 {
+			h.progress.OwnPin = max(h.progress.OwnPin, e.Seq)
+		}
 		if h.progress.Joined {
 			if err := c.recordEntry(ctx, e); err != nil {
 				return err

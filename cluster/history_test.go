@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"iter"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	ds "github.com/ipfs/go-datastore"
+	dssync "github.com/ipfs/go-datastore/sync"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -285,4 +289,34 @@ func TestFailedWriteIsRetried(t *testing.T) {
 	if n := len(w.list()); n != 1 {
 		t.Errorf("%d removals, want 1", n)
 	}
+}
+
+func TestPinRemovedJustBeforeACompactionCanBeRestored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := crdtstatetest.New(t, 1)
+		state := ids.All()[0]
+		c, err := New(t.Context(), Config{
+			Key: ids.Keys[0], Secret: ids.Secret, Founding: ids.Founding, State: sizedState{state},
+			Node: new(ipfsclienttest.World).Node(), Store: dssync.MutexWrap(ds.NewMapDatastore()),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Connect(Parts{Network: &connectedNet{}, Tracker: &fakeTracker{}, Feed: state.Subscribe()})
+		go c.recordHistory(t.Context())
+		synctest.Wait() // recordHistory now pauses
+		p := crdtstatetest.Pin(1)
+		ids.Commit(state, crdtstatetest.PinOp(p))
+		ids.Commit(state, crdtstatetest.UnpinOp(p))
+		state.Compact()
+		if synctest.Wait(); state.Epoch() != 1 {
+			t.Fatal("no compaction")
+		}
+		for r, err := range c.Removed(t.Context(), pinset.RemovedFilter{}) {
+			if err == nil && r.Pin.CID == p.CID {
+				return
+			}
+		}
+		t.Error("the pin is not in the list of removed pins")
+	})
 }

@@ -237,6 +237,8 @@ func (s *fakeState) History(ctx context.Context, from pinset.LogPosition) iter.S
 	return s.history.History(ctx, from)
 }
 
+func (s *fakeState) BeforeCompaction(func(context.Context)) {}
+
 func (s *fakeState) DescendsFrom(ctx context.Context, later, earlier uint64) (bool, error) {
 	return s.history.DescendsFrom(ctx, later, earlier)
 }

@@ -46,6 +46,10 @@ func (s *State) History(ctx context.Context, from pinset.LogPosition) iter.Seq2[
 	}
 }
 
+// BeforeCompaction sets a function that each compaction calls before it drops old changes.
+// The function can still read these changes with History.
+func (s *State) BeforeCompaction(f func(context.Context)) { s.beforeCompaction.Store(&f) }
+
 // DescendsFrom reports whether the later delta descends from the earlier one, given their
 // log positions. If the search takes too long, the result is true.
 func (s *State) DescendsFrom(ctx context.Context, later, earlier uint64) (yes bool, err error) {

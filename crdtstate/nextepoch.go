@@ -114,6 +114,9 @@ func (s *State) installNext(ctx context.Context, d compaction.Decision) error {
 // activateNext makes the next epoch the current one. Writers only have to wait while
 // swapEpochs copies the last few blocks.
 func (s *State) activateNext(ctx context.Context) error {
+	if f := s.beforeCompaction.Load(); f != nil {
+		(*f)(ctx)
+	}
 	err := s.copyTail(ctx)
 	if err == nil {
 		err = s.next.epoch.Sync()

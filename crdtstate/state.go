@@ -76,6 +76,8 @@ type State struct {
 	writeErr error  // error of the last write; if set, the epoch must be opened again
 	unsigned bool   // true if the epoch may contain deltas that this peer has to sign again; guarded by State.write
 
+	beforeCompaction atomic.Pointer[func(context.Context)] // see BeforeCompaction
+
 	compactor compactor
 	seqFile   *epoch.SeqFile // nil if the store is in memory
 	rollback  rollback
