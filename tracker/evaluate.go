@@ -32,7 +32,7 @@ const (
 // the disk to the clients that add the pins.
 const (
 	burstSize = 63               // minimum number of changes during one pause that counts as a burst
-	maxBurst  = 30 * time.Second // limit for the total time of the repeated pauses
+	maxBurst  = 10 * time.Second // limit for the total time of the repeated pauses
 )
 
 // listen sends all changes of the pinset to evaluate, until ctx is cancelled or the
@@ -72,6 +72,7 @@ func (t *Tracker) rest(ctx context.Context, changed int) int {
 	case <-time.After(min(time.Duration(changed)*restPerCID, maxRest)):
 		return t.deps.Feed.Count() - before
 	case <-clientWaits:
+	case <-t.evaluateNow:
 	case <-ctx.Done():
 	}
 	return 0

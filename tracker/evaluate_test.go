@@ -190,7 +190,7 @@ func TestFetchesDuringAndAfterABurst(t *testing.T) {
 		"single pins are fetched at once":                    {10, 5, false, 50, 50},
 		"fetches lag by at most one pause":                   {100, 5, false, 450, 500},
 		"a burst postpones fetches":                          {500, 5, false, 1, 150},
-		"a long burst postpones fetches by at most maxBurst": {200, 40, false, 6000, 6200},
+		"a long burst postpones fetches by at most maxBurst": {200, 15, false, 2000, 2200},
 		"a client that waits is not held back":               {500, 5, true, 2490, 2500},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -229,6 +229,36 @@ func TestWaitingClientEndsThePause(t *testing.T) {
 		settle(0)
 		if n := r.Stats().Fetched; n != uint64(pins) {
 			t.Errorf("only %d of %d pins are fetched", n, pins)
+		}
+	})
+}
+
+func TestGarbageCollectionDuringABurstFindsTheDataUnpinned(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, c := newRig(t), testCID(1)
+		defer r.start().stop()
+		r.sets.pin(pinAt(c, "file"))
+		settle(time.Second)
+		r.pinAtRate(500, 2100*time.Millisecond)
+		r.sets.unpin(c, "")
+		began := time.Now()
+		r.AwaitUnpins(t.Context())
+		if took := time.Since(began); took > 100*time.Millisecond {
+			t.Errorf("AwaitUnpins took %s", took)
+		}
+		r.wantPinned(c, "")
+	})
+}
+
+func TestQueueShowsThePinsOfABurst(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t).start()
+		defer r.stop()
+		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Hang, ipfsclienttest.OpPin)})
+		pins := r.pinAtRate(500, 2100*time.Millisecond)
+		q, err := r.Queue(t.Context(), pins)
+		if n := len(q.Running) + q.Waiting + q.Delayed; n != pins || err != nil {
+			t.Errorf("the queue has %d of %d pins (%v)", n, pins, err)
 		}
 	})
 }

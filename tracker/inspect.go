@@ -178,7 +178,7 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 	if !g.isOurs(g.node) || g.node.extent < g.assigned.extent || e.Placed == g.node.extent && e.Size > 0 {
 		return
 	}
-	t.setConfirmed(r)
+	t.setConfirmed(r, true)
 	c := g.pinnedCID()
 	size, err := t.sizeOf(ctx, r, g, c)
 	switch {
@@ -189,6 +189,7 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 		}
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		g.broken = true
+		t.setConfirmed(r, false)
 	default:
 		e.Size = max(e.Size, e.Expected, t.progressOf(r).Bytes)
 	}

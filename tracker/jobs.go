@@ -121,19 +121,35 @@ func (t *Tracker) updateJob(j *queue.Job, change func()) {
 func (t *Tracker) AwaitUnpins(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	removed := t.deps.State.Vector()
-	for t.isUnpinning(removed) && pause(ctx, 50*time.Millisecond) {
+	t.awaitEvaluation(ctx)
+	for t.isUnpinning() && pause(ctx, 50*time.Millisecond) {
 	}
 }
 
-func (t *Tracker) isUnpinning(vector map[peer.ID]uint64) bool {
+// awaitEvaluation waits until the tracker has evaluated all changes so far, or ctx ends.
+func (t *Tracker) awaitEvaluation(ctx context.Context) {
+	vector := t.deps.State.Vector()
+	for !t.hasEvaluated(vector) {
+		if wake(t.evaluateNow); !pause(ctx, 10*time.Millisecond) {
+			return
+		}
+	}
+}
+
+func (t *Tracker) hasEvaluated(vector map[peer.ID]uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for author, seq := range vector {
 		if t.evaluated.vector[author] < seq {
-			return true
+			return false
 		}
 	}
+	return true
+}
+
+func (t *Tracker) isUnpinning() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for j := range t.queue.All() {
 		if !j.Assigned && !j.Temporary && j.Due().IsZero() {
 			return true

@@ -106,3 +106,24 @@ func TestStatusChangedSkipsPinsThatAreLeftToOthers(t *testing.T) {
 		}
 	})
 }
+
+// The list begins while the item is fetched. Then blocks turn out to be missing.
+func TestSlowListDoesNotReportAFailedItemAsPinned(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t)
+		r.world.SimulatedDAG = sized(80*mb, nil)
+		r.deps = func(d *Deps) { d.Ledger = lateStore{d.Ledger} }
+		defer r.start().stop()
+		r.node.Break(ipfsclienttest.Faults{
+			Before: ipfsclienttest.On(ipfsclienttest.Fail(pinset.NotFound("a block")), ipfsclienttest.OpDAGSize),
+			After:  ipfsclienttest.On(ipfsclienttest.Slow(3*time.Second), ipfsclienttest.OpPin),
+		})
+		r.sets.pin(pinAt(testCID(1), "file"))
+		settle(time.Second)
+		for l, err := range r.All(context.WithValue(t.Context(), lateStore{}, true)) {
+			if l.Status == pinset.StatusPinned || err != nil {
+				t.Errorf("status = %s (%v)", l.Status, err)
+			}
+		}
+	})
+}

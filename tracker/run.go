@@ -171,7 +171,6 @@ func (t *Tracker) startFetch(r *run, cancel context.CancelCauseFunc, temporary b
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.cancel, r.temporary, r.lastProgress, r.progress, r.missing = cancel, temporary, time.Now(), pinset.Progress{}, ""
-	r.confirmed = false
 	r.stallTimer = time.AfterFunc(t.patience(r), func() { t.checkProgress(r) })
 	r.cancelUnwanted()
 }
@@ -313,10 +312,10 @@ func (t *Tracker) progressOf(r *run) pinset.Progress {
 	return r.progress
 }
 
-func (t *Tracker) setConfirmed(r *run) {
+func (t *Tracker) setConfirmed(r *run, confirmed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r.confirmed = true
+	r.confirmed = confirmed
 	t.cfg.StatusChanged(r.cid())
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -12,6 +13,11 @@ import (
 // Queue describes the jobs of this peer for users. The lists of ready jobs and of
 // postponed jobs have at most limit entries each.
 func (t *Tracker) Queue(ctx context.Context, limit int) (q pinset.Queue, err error) {
+	if t.resting.Load() { // the newest pins may not be in the queue yet
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		t.awaitEvaluation(short)
+	}
 	running, ready, postponed := t.firstJobs(limit)
 	t.mu.Lock()
 	q.Waiting, q.Delayed = t.queue.Ready(), t.queue.Later()
