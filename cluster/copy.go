@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -38,7 +39,7 @@ func (c *Cluster) copyFromHolders(ctx context.Context, k cid.Cid, holders []peer
 	}
 	for ctx.Err() == nil {
 		for _, id := range c.sources(ctx, k, holders) {
-			if !peerStates(c.network)[id].Connected {
+			if !slices.Contains(c.network.Connected(), id) {
 				continue
 			}
 			if node, _ := c.nodeOf(ctx, id); !isService(own) && !isService(node) { // if nodeOf failed, the next round tries again

@@ -39,7 +39,7 @@ func (k kuboAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer(map[string]string{"Version": "0.42.0"}, nil)
 	case "id":
 		id, err := k.node.Identity(r.Context())
-		answer(map[string]any{"ID": id.Peer.String(), "Addresses": []string{}, "AgentVersion": "kubo/0.42.0/"}, err)
+		answer(map[string]any{"ID": id.Peer.String(), "Addresses": id.Addresses, "AgentVersion": "kubo/0.42.0/"}, err)
 	case "repo/stat":
 		answer(map[string]uint64{"RepoSize": 1, "StorageMax": 1 << 50}, nil)
 	case "diag/sys":
