@@ -288,7 +288,7 @@ type State interface {
 	Summary() pinset.StateSummary
 	// History yields the effects of each change on the pins, starting at a position in the log.
 	History(ctx context.Context, from pinset.LogPosition) iter.Seq2[pinset.LogEntry, error]
-	// BeforeCompaction sets a function that is called before old changes leave the log.
+	// BeforeCompaction sets a function that runs before a compaction deletes old log entries.
 	BeforeCompaction(func(context.Context))
 	// DescendsFrom reports whether the author of the later change knew the earlier one. The
 	// arguments are the positions of both changes in the log.

@@ -31,7 +31,7 @@ type history struct {
 type progress struct {
 	Position pinset.LogPosition `cbor:"place"`
 	Joined   bool               `cbor:"joined"`        // whether this peer was already a member at this position of the log; earlier changes are not recorded
-	OwnPin   uint64             `cbor:"own,omitempty"` // sequence number of this peer's latest change that set a pin, or 0
+	OwnPin   uint64             `cbor:"own,omitempty"` // sequence number of the last delta in which this peer added or changed a pin, or 0
 }
 
 func progressKey() ds.Key { return ds.NewKey("/annals/mark") }
@@ -64,7 +64,9 @@ const (
 
 // recordHistory records new log entries until ctx ends, and returns the error of ctx.
 func (c *Cluster) recordHistory(ctx context.Context) error {
-	c.state.BeforeCompaction(func(ctx context.Context) { _ = c.readLog(ctx) }) // the loop below logs lasting errors
+	// A compaction deletes old log entries, so read them first. The error is ignored here,
+	// because the loop below also reads the log and reports errors.
+	c.state.BeforeCompaction(func(ctx context.Context) { _ = c.readLog(ctx) })
 	defer c.state.BeforeCompaction(func(context.Context) {})
 	h := c.history
 	tick := time.NewTicker(mergeIdle)
@@ -89,7 +91,7 @@ func (c *Cluster) recordHistory(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			c.cfg.Log.Error("cannot record removed pins, so they cannot be restored; will retry", "err", err)
 		}
-		_ = sleep(ctx, historyPause) // wait, so that the next read finds several new entries
+		_ = sleep(ctx, historyPause) // the next read can then handle several entries at once
 	}
 }
 

@@ -94,7 +94,8 @@ func (c *Cluster) Watched() (watched bool, begins <-chan struct{}) {
 	return len(w.running)+len(w.listeners) > 0, w.begins
 }
 
-// begin tells the callers of Watched that a client has begun to wait. w.mu must be held.
+// begin closes the channel from Watched, because a client has begun to wait for copies.
+// w.mu must be held.
 func (w *watches) begin() {
 	if w.begins != nil {
 		close(w.begins)
@@ -215,7 +216,7 @@ func (c *Cluster) reportOf(ctx context.Context, w *watch, id peer.ID) (l pinset.
 	}
 	if r, ok := f.reports[w.cid]; ok {
 		if r.Status == pinset.StatusPinned {
-			return r.Local, !r.at.Before(w.began) // after an older report, the member may have unpinned the CID
+			return r.Local, !r.at.Before(w.began) // if the report is older than the watch, the member may have unpinned the CID since
 		}
 		return r.Local, !w.again
 	}

@@ -46,8 +46,8 @@ func (s *State) History(ctx context.Context, from pinset.LogPosition) iter.Seq2[
 	}
 }
 
-// BeforeCompaction sets a function that each compaction calls before it drops old changes.
-// The function can still read these changes with History.
+// BeforeCompaction sets a function that runs before a compaction deletes old log entries.
+// The function can still read these entries with History.
 func (s *State) BeforeCompaction(f func(context.Context)) { s.beforeCompaction.Store(&f) }
 
 // DescendsFrom reports whether the later delta descends from the earlier one, given their

@@ -97,7 +97,7 @@ type delivery struct {
 
 const (
 	maxStagedBlocks = 1024
-	maxStagedBytes  = 512 << 10 // small, so that merging begins while more blocks are on their way
+	maxStagedBytes  = 512 << 10 // small, so that merging begins before the transfer has ended
 	maxForeignBytes = 64 << 20  // maximum total size of the blocks that keepUnconfirmed keeps, in bytes
 )
 

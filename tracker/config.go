@@ -46,7 +46,10 @@ type Config struct {
 	SweepInterval   time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later
 	RecheckInterval time.Duration // time until the first check whether an unassigned copy can be removed; later checks are less frequent
 
-	StatusChanged func(cid.Cid) // called when the result of Tracker.Local for a CID has changed, but not for a new pin that is only queued or left to other members; must not block or call the tracker
+	// StatusChanged is called when the status of a CID on this peer changes. It is not called
+	// when a new pin is only queued, or assigned to other members. It must not block or call
+	// the tracker.
+	StatusChanged func(cid.Cid)
 	// Watched reports whether a client is waiting for copies. The channel closes when the next
 	// client begins to wait.
 	Watched func() (bool, <-chan struct{})
@@ -70,9 +73,9 @@ type State interface {
 
 // Feed reports changes of the pinset.
 type Feed interface {
-	// Next waits for changes, and returns all since the last call.
+	// Next waits until the pinset changes, and returns all changes since the last call.
 	Next(ctx context.Context) (pinset.Changes, error)
-	// Count returns the number of changes since the feed was opened.
+	// Count returns how many pins were added, changed or removed so far.
 	Count() int
 }
 

@@ -28,11 +28,11 @@ const (
 	restFactor        = 10                     // after it has evaluated all items, the tracker pauses this many times as long, up to a second
 )
 
-// During a burst of new pins, the tracker repeats its pause. This leaves the processor and
-// the disk to the clients that add the pins.
+// During a burst of new pins, the tracker postpones all changes of the pinset. This leaves
+// the processor and the disk to the clients that add the pins.
 const (
-	burstSize = 63               // minimum number of changes during one pause that counts as a burst
-	maxBurst  = 10 * time.Second // limit for the total time of the repeated pauses
+	burstSize = 63               // a burst has at least this many changes per pause, which is about 125 per second
+	maxBurst  = 10 * time.Second // longest time for which a burst postpones changes
 )
 
 // listen sends all changes of the pinset to evaluate, until ctx is cancelled or the
@@ -58,9 +58,9 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 	}
 }
 
-// rest pauses after some CIDs have changed, so that the next changes share one write to the
-// ledger. It returns the number of changes during the pause. If a client waits for copies
-// or begins to wait, rest cuts the pause short and returns 0.
+// rest sleeps so that the next changes of the pinset are processed as one batch. The sleep
+// is longer if more CIDs changed in the last batch. rest returns how many changes arrived
+// meanwhile. If a client waits for the tracker, rest ends early and returns 0.
 func (t *Tracker) rest(ctx context.Context, changed int) int {
 	watched, clientWaits := t.cfg.Watched()
 	if watched {

@@ -34,7 +34,7 @@ type outcome struct {
 	assigned assignment
 	at       time.Time // time of the next check; not used after a failure, when the ledger entry contains the time of the next attempt
 	isNew    bool      // true if the pin was just added; false if the copy moved to this peer or is being repaired
-	quiet    bool      // true if the item had no ledger entry and was only queued or left to other members; StatusChanged is then not called
+	quiet    bool      // true if finishJob need not call Config.StatusChanged
 }
 
 // finishJob updates a job after the work on its item, and puts it back into the queue if
@@ -126,7 +126,8 @@ func (t *Tracker) AwaitUnpins(ctx context.Context) {
 	}
 }
 
-// awaitEvaluation waits until the tracker has evaluated all changes so far, or ctx ends.
+// awaitEvaluation ends the tracker's pause, and waits until the queue reflects the current
+// pinset or ctx ends.
 func (t *Tracker) awaitEvaluation(ctx context.Context) {
 	vector := t.deps.State.Vector()
 	for !t.hasEvaluated(vector) {
