@@ -168,16 +168,6 @@ type change struct {
 	dirty    bool
 }
 
-// load reads the committed state of the key.
-func (c *change) load(db store.DB) (err error) {
-	if c.storeKey, err = StoreKey(c.key); err != nil {
-		return err
-	}
-	c.KeyState, err = getKeyState(db, c.storeKey)
-	c.old = c.Value
-	return err
-}
-
 func (c *change) addLive(pos uint64) {
 	if i, found := slices.BinarySearch(c.Live, pos); !found {
 		c.Live = slices.Insert(c.Live, i, pos)

@@ -14,7 +14,6 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -24,7 +23,6 @@ import (
 	crdt "github.com/ipfs/go-ds-crdt"
 	ipld "github.com/ipfs/go-ipld-format"
 	logging "github.com/ipfs/go-log/v2"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
@@ -90,9 +88,6 @@ func newLibrary(store ds.Datastore, dag ipld.NodeGetter, feed *broadcaster, log 
 // Merge merges the next blocks. After an error, start a new merger from the store.
 func (m *Merger) Merge(blocks []cid.Cid) error {
 	want := m.next + uint64(len(blocks))
-	if err := m.preload(want); err != nil {
-		return err
-	}
 	if len(m.heads) == 0 && len(blocks) > 1 {
 		// If there are no heads yet, go-ds-crdt turns all blocks of the first message into heads
 		// before it merges them. So send the first block in a message of its own.
@@ -200,49 +195,17 @@ func (m *Merger) loadKey(key string) (*change, error) {
 	if c := m.keys[key]; c != nil {
 		return c, nil
 	}
-	c := &change{key: key}
-	if err := c.load(m.db); err != nil {
+	k, err := StoreKey(key)
+	if err != nil {
 		return nil, err
 	}
+	state, err := getKeyState(m.db, k)
+	if err != nil {
+		return nil, err
+	}
+	c := &change{KeyState: state, key: key, storeKey: k, old: state.Value}
 	m.keys[key] = c
 	return c, nil
-}
-
-// preload reads the state of each key that the unmerged blocks before position end will set.
-// It reads in parallel, because go-ds-crdt would read the keys one by one.
-func (m *Merger) preload(end uint64) error {
-	var unread []*change
-	for pos := m.next; pos < end; pos++ {
-		b, err := m.log.Block(pos)
-		if err != nil {
-			return err
-		}
-		for _, e := range b.Delta.Elements {
-			if m.keys[e.Key] == nil {
-				unread = append(unread, &change{key: e.Key})
-			}
-		}
-	}
-	const keysPerReader = 256
-	if len(unread) <= keysPerReader {
-		return nil // loadKey reads them later
-	}
-	var readers errgroup.Group
-	for part := range slices.Chunk(unread, keysPerReader) {
-		readers.Go(func() (err error) {
-			for i := 0; i < len(part) && err == nil; i++ {
-				err = part[i].load(m.db)
-			}
-			return err
-		})
-	}
-	if err := readers.Wait(); err != nil {
-		return err
-	}
-	for _, c := range unread {
-		m.keys[c.key] = c
-	}
-	return nil
 }
 
 func (m *Merger) isMerged(c cid.Cid) (bool, error) {
