@@ -386,8 +386,9 @@ func TestConnectHoldersRetries(t *testing.T) {
 				}
 				p.net.set(1, nil)
 				time.Sleep(requestTimeout + 2*retryInterval)
-				if n := p.node.Calls(ipfsclienttest.OpConnect); n != 1 {
-					t.Errorf("%d connections, want 1", n)
+				// If the first connection is early, the next one follows after reconnectInterval.
+				if n := p.node.Calls(ipfsclienttest.OpConnect); n != 1 && n != 2 {
+					t.Errorf("%d connections, want 1 or 2", n)
 				}
 				cancel()
 				beside.Wait()
