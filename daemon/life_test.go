@@ -232,16 +232,7 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 		if _, err := other.SetPolicy(t.Context(), map[string]string{"grace": "1h"}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a keeper changes the policy: %v", err)
 		}
-		if _, err := boss.SetPolicy(t.Context(), map[string]string{"replication": "1..2", "grace": "1h"}); err != nil {
-			t.Fatal(err)
-		}
-		kubotest.Eventually(t, rigPatience, "the other knows the policy", func() error {
-			rules, err := other.Policy(t.Context())
-			if err == nil && !slices.ContainsFunc(rules, func(r pinset.Rule) bool { return r.Key == "replication" && r.Value == "1..2" }) {
-				err = fmt.Errorf("it knows %v", rules)
-			}
-			return err
-		})
+		r.setPolicy("replication", "1..2")
 		if err := boss.RemovePeer(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
@@ -287,16 +278,12 @@ func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 		r := newRig(t, 3, map[string]string{"network.heartbeat": "1s", "tracker.grace": "1s"})
 		const n = 12
 		r.kept(n, 2)
-		if _, err := r.peers[0].SetPolicy(t.Context(), map[string]string{"absent": "5s"}); err != nil {
-			t.Fatal(err)
-		}
+		r.setPolicy("absent", "5s")
 		p := r.peers[2]
 		r.end(p)
 		r.peers = r.peers[:2]
 		members(t, r.peers[0], 2)
-		if _, err := r.peers[0].SetPolicy(t.Context(), map[string]string{"absent": "1h"}); err != nil { // a busy computer can miss heartbeats
-			t.Fatal(err)
-		}
+		r.setPolicy("absent", "1h") // a busy computer can miss heartbeats
 		kubotest.Eventually(t, rigPatience, "the remaining members hold two copies of everything", func() error {
 			if have := r.copies(n); slices.Min(have) < 2 {
 				return fmt.Errorf("copies: %v", have)

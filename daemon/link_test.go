@@ -244,9 +244,7 @@ func TestSlowPeerAboveRemovesNoPins(t *testing.T) {
 		top.joinAbove(base, nil)
 		r.net.Slow(r.net.hosts, 300*time.Millisecond)
 		top.joinAbove(base, nil)
-		if _, err := top.peers[0].SetPolicy(t.Context(), map[string]string{"replication": "1"}); err != nil {
-			t.Fatal(err)
-		}
+		top.setPolicy("replication", "1")
 		const pins = 10
 		for i := range pins {
 			for _, p := range []*rigPeer{base.peers[0], top.peers[i%2]} {

@@ -38,9 +38,7 @@ func newChurn(t *testing.T, items int) *churn {
 		c.below[name] = r.cluster("below-"+name, 2+i, nil)
 		c.top.joinAbove(c.below[name], nil)
 	}
-	if _, err := c.top.peers[0].SetPolicy(t.Context(), map[string]string{"replication": "1"}); err != nil {
-		t.Fatal(err)
-	}
+	c.top.setPolicy("replication", "1")
 	dir := map[string]files.Node{}
 	for i := range items {
 		dir[fmt.Sprint(i)] = files.NewBytesFile(fmt.Appendf(nil, "item %d", i))
@@ -160,7 +158,8 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 			for _, k := range c.items {
 				if owners[k] != 1 {
 					time.Sleep(20 * time.Second)
-					return fmt.Errorf("%d pins of %s", owners[k], k)
+					s, _ := c.top.peers[0].Status(t.Context(), k, false)
+					return fmt.Errorf("%s has %d pins below, and these copies on top: %+v", k, owners[k], s.Holdings)
 				}
 			}
 			return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -259,6 +260,24 @@ func (r *rig) all(count int) {
 		}
 		return nil
 	})
+}
+
+// setPolicy changes the policy at the first peer, and waits until every peer has the change.
+func (r *rig) setPolicy(key, value string) {
+	r.t.Helper()
+	want, err := r.peers[0].SetPolicy(r.t.Context(), map[string]string{key: value})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for _, p := range r.peers {
+		kubotest.Eventually(r.t, rigPatience, "every peer has the new policy", func() error {
+			got, err := p.Policy(r.t.Context())
+			if err == nil && !slices.Equal(got, want) {
+				err = fmt.Errorf("%s has %v", p.dir, got)
+			}
+			return err
+		})
+	}
 }
 
 // simulatedCID returns the i-th CID of data that does not exist.
