@@ -37,6 +37,7 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 // Call Leave after this peer has left the cluster, and after Run has ended. After an
 // error, the next call continues.
 func (t *Tracker) Leave(ctx context.Context) (w pinset.LeaveResult, err error) {
+	t.awaitSettled(ctx)
 	if err = t.checkIdentity(ctx); err == nil {
 		err = t.wrongNode()
 	}
@@ -53,6 +54,17 @@ func (t *Tracker) Leave(ctx context.Context) (w pinset.LeaveResult, err error) {
 	}
 	err = errors.Join(err, t.ledger.Flush(context.WithoutCancel(ctx)))
 	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this peer has left")
+}
+
+// awaitSettled waits until no cancelled fetch can create a pin anymore, or until ctx ends.
+func (t *Tracker) awaitSettled(ctx context.Context) {
+	var settled int64
+	t.mu.Lock()
+	for j := range t.queue.All() {
+		settled = max(settled, j.Settled)
+	}
+	t.mu.Unlock()
+	pause(ctx, time.Until(time.UnixMilli(settled)))
 }
 
 func (t *Tracker) leaveItem(ctx context.Context, view *allocation.View, it item, w *pinset.LeaveResult) error {
@@ -74,7 +86,8 @@ func (t *Tracker) leaveItem(ctx context.Context, view *allocation.View, it item,
 		switch {
 		case err != nil:
 			return err
-		case !goes: // a crash has undone the record of the fetch, or blocks of the pin are missing
+		case !goes: // the fetch was cancelled, a crash has undone its record, or blocks are missing
+			w.Need(c.String(), it.Entry.Expected)
 			to = it.Entry
 			to.Placed = f.node.extent
 		case !claimed:

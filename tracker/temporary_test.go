@@ -129,6 +129,8 @@ func TestTemporaryCopyOfRemovedPinGoes(t *testing.T) {
 		settle(time.Second) // the fetch is running, and would continue for three seconds
 		r.sets.unpin(late, "")
 		settle(500 * time.Millisecond)
+		r.wantStatus(late, pinset.StatusUnpinQueued)
+		settle(settleTime)
 		r.wantStatus(late, pinset.StatusUnpinned)
 	})
 }

@@ -75,6 +75,7 @@ type Job struct {
 	CID       cid.Cid       // always a CIDv1
 	Owner     string        // owner of the pin in the cluster; owners take turns
 	Need      uint64        // size of the item in bytes, 0 if unknown
+	Settled   int64         // time until which a failed pin request can still create a pin, in Unix milliseconds
 	place     *list.Element // position of a ready job in its lane
 	due       int64         // time at which a postponed job becomes ready, in Unix milliseconds
 	index     int32         // position in the heap of postponed jobs
