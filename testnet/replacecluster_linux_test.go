@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/ipfs/go-cid"
 
@@ -28,6 +27,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	awaitConnected(t, above)
 	p1, p2, p3 := above.Peers[0].Client, above.Peers[1].Client, above.Peers[2]
 	self, err := p3.Client.Self(t.Context())
 	if err == nil {
@@ -46,7 +46,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 		}
 	}
 	for i, p := range []*client.Client{p1, p2} {
-		kubotest.Eventually(t, time.Minute, "the others have all data of a draining peer", func() error {
+		kubotest.Eventually(t, patience, "the others have all data of a draining peer", func() error {
 			if a, err := p.Agreement(t.Context()); err != nil || a.Members != 4-i {
 				return fmt.Errorf("the cluster has %d members: %w", a.Members, err)
 			}
@@ -68,7 +68,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	kubotest.Eventually(t, time.Minute, "all pins are in the new cluster only", func() error {
+	kubotest.Eventually(t, patience, "all pins are in the new cluster only", func() error {
 		if pins := linkedPins(t, old); pins != 2 { // for each link, a small pin stays that says who has used the invite
 			return fmt.Errorf("the old cluster still has %d pins", pins)
 		}
@@ -114,6 +114,28 @@ func TestReplaceTheClusterAbove(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkFiles(t, fresh, files)
+}
+
+// awaitConnected waits until every peer is connected to all others and knows that they are members.
+func awaitConnected(t *testing.T, n *testnet.Network) {
+	t.Helper()
+	for _, p := range n.Peers {
+		kubotest.Eventually(t, patience, p.Name+" is connected to all members", func() error {
+			others := 0
+			for m, err := range p.Client.Peers(t.Context()) {
+				if err != nil {
+					return err
+				}
+				if m.Connected && m.Name != p.Name {
+					others++
+				}
+			}
+			if others < len(n.Peers)-1 {
+				return fmt.Errorf("it has %d connections", others)
+			}
+			return nil
+		})
+	}
 }
 
 func inviteLink(t *testing.T, n *testnet.Network, name string) string {
