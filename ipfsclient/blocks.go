@@ -156,6 +156,29 @@ func (c *Client) block(ctx context.Context, k cid.Cid, offline bool) ([]byte, er
 	return b, nil
 }
 
+const (
+	firstRetry = 5 * time.Second        // timeout of awaitBlock's first request; it doubles with each request
+	lastRetry  = 10 * time.Minute       // limit for the doubled timeout; after that, SlowIdleTimeout applies
+	cancelTime = 100 * time.Millisecond // time that Kubo gets to drop a cancelled request
+)
+
+// awaitBlock makes Kubo fetch a block, and repeats the request while there is no answer.
+// When a request begins, Kubo chooses which of its connected nodes to ask. If Connect adds
+// one of the others to the peering list later, only a new request reaches that node.
+func (c *Client) awaitBlock(ctx context.Context, k cid.Cid) ([]byte, error) {
+	for timeout := firstRetry; timeout < lastRetry && !c.isCluster(); timeout *= 2 {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		data, err := c.block(attempt, k, false)
+		expired := attempt.Err() != nil && ctx.Err() == nil
+		cancel()
+		if err == nil || !expired {
+			return data, err
+		}
+		time.Sleep(cancelTime)
+	}
+	return c.block(ctx, k, false)
+}
+
 // verifyBlock returns an error if the data does not match the CID. It accepts all data if
 // pinfold does not know the CID's hash function.
 func verifyBlock(k cid.Cid, data []byte) error {

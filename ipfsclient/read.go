@@ -122,7 +122,7 @@ func (c *Client) List(ctx context.Context, path string) iter.Seq2[pinset.Link, e
 type nodeGetter struct{ client *Client }
 
 func (g nodeGetter) Get(ctx context.Context, k cid.Cid) (ipld.Node, error) {
-	data, err := g.client.block(ctx, k, false)
+	data, err := g.client.awaitBlock(ctx, k)
 	if err != nil {
 		return nil, err
 	}

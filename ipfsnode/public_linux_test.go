@@ -2,6 +2,7 @@ package ipfsnode
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -154,5 +155,38 @@ func TestPublicNetwork(t *testing.T) {
 	kubotest.Eventually(t, time.Minute, "the file is announced", func() error { return second.finds(ours, n.swarm.host.ID()) })
 	if err := second.Pin(fetch, ours, pinset.PinOptions{}); err != nil {
 		t.Errorf("a public Kubo fetches data of this node: %v", err)
+	}
+}
+
+// Kubo sends a request for a block only to some of the nodes that it is connected to. Connect
+// adds a node to these, but Kubo does not send it the requests that are already waiting.
+func TestKuboReadsFromNodeThatConnectedFirst(t *testing.T) {
+	if !inOwnNetwork(t) {
+		return
+	}
+	d := kubotest.Start(t, kubotest.Set("Addresses.Swarm", []string{"/ip4/11.1.0.1/tcp/4001"}), kubotest.Set("Swarm.AddrFilters", nil))
+	reader, err := ipfsclient.New(ipfsclient.Config{API: d.API})
+	if err != nil {
+		t.Fatal(err)
+	}
+	holder := testNode(t, func(c *Config) { c.Listen = []ma.Multiaddr{ma.StringCast("/ip4/11.2.0.1/tcp/4001")} })
+	k := add(t, holder, file([]byte("Dear Alice")), pinset.AddOptions{}, "letter")
+	connect(t, holder, reader)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	opened := make(chan error, 1)
+	go func() {
+		_, err := reader.Open(ctx, "/ipfs/"+k.String())
+		opened <- err
+	}()
+	kubotest.Eventually(t, time.Minute, "Kubo waits for the block", func() error {
+		if d.Run("bitswap", "wantlist") == "" && len(opened) == 0 {
+			return errors.New("its wantlist is empty")
+		}
+		return nil
+	})
+	connect(t, reader, holder)
+	if err := <-opened; err != nil {
+		t.Fatal(err)
 	}
 }

@@ -186,7 +186,7 @@ func (d *Daemon) Run(args ...string) string {
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		d.t.Fatalf("ipfs %s: %v\n%s", strings.Join(args, " "), err, stderr.Bytes())
+		d.t.Fatalf("ipfs %s: %v\n%s\n%s", strings.Join(args, " "), err, stderr.Bytes(), d.log)
 	}
 	return string(out)
 }
