@@ -16,7 +16,8 @@ import (
 
 // StatusAll yields the status of every CID that is pinned or that a connected member has.
 // It reads the sorted lists of all members side by side, so it needs little memory. If
-// local is true, it asks only this peer.
+// local is true, it asks only this peer. The next iteration overwrites the slices Pins and
+// Holdings, so clone them if you keep a summary.
 func (c *Cluster) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summary, error] {
 	return func(yield func(pinset.Summary, error) bool) {
 		ctx, cancel := context.WithTimeout(ctx, streamTimeout)
@@ -29,6 +30,8 @@ func (c *Cluster) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Su
 			}
 		}()
 		view, offline := c.View(), c.Offline()
+		var group []pinset.Pin
+		var holdings []pinset.Holding
 		for {
 			k, err := nextCID(pins, lists)
 			if err == nil && !k.Defined() {
@@ -40,13 +43,16 @@ func (c *Cluster) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Su
 			if err != nil || !k.Defined() {
 				return
 			}
-			var group []pinset.Pin
+			group = group[:0]
 			for p := pins.peek(); p != nil && sameCID(p.CID, k); p = pins.peek() {
 				group = append(group, *p)
 				pins.skip()
 			}
+			if len(group) == 0 {
+				group = nil // as in the result of Status
+			}
 			a := copies.Assign(view, group, 0) // size 0, because pins from SizedPins already contain their size
-			holdings := c.listedHoldings(ctx, k, a, lists, local)
+			holdings = c.appendHoldings(ctx, holdings[:0], k, a, lists, local)
 			markOffline(holdings, offline)
 			if !yield(a.Summary(k, holdings), nil) {
 				return
@@ -123,10 +129,10 @@ func nextCID(pins *reader[pinset.Pin], lists []memberList) (k cid.Cid, err error
 	return k, lists[0].err
 }
 
-// listedHoldings returns the status of a CID at each member. Connected members have sent
+// appendHoldings appends the status of a CID at each member. Connected members have sent
 // their current lists of CIDs (see memberLists). For the others, the last status report
 // counts.
-func (c *Cluster) listedHoldings(ctx context.Context, k cid.Cid, a copies.Assignment, lists []memberList, local bool) (out []pinset.Holding) {
+func (c *Cluster) appendHoldings(ctx context.Context, out []pinset.Holding, k cid.Cid, a copies.Assignment, lists []memberList, local bool) []pinset.Holding {
 	ids := a.All()
 	for _, l := range lists {
 		if !a.Includes(l.peer) {

@@ -31,10 +31,9 @@ func V1(c cid.Cid) cid.Cid {
 
 // ParseCID is like cid.Decode, but faster for CIDv1 in base32.
 func ParseCID(text string) (cid.Cid, error) {
-	var buf [128]byte
-	if len(text) > 1 && text[0] == multibase.Base32 && ownerCode.DecodedLen(len(text)-1) <= len(buf) {
-		if n, err := ownerCode.Decode(buf[:], []byte(text[1:])); err == nil {
-			return cid.Cast(buf[:n])
+	if len(text) > 1 && text[0] == multibase.Base32 {
+		if raw, err := ownerCode.DecodeString(text[1:]); err == nil {
+			return cid.Cast(raw)
 		}
 	}
 	return cid.Decode(text)

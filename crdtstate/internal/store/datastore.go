@@ -130,20 +130,21 @@ func (d *Datastore) Query(ctx context.Context, q query.Query) (query.Results, er
 	}
 	ctx = context.WithoutCancel(ctx) // the results are read later, when the caller may have cancelled ctx
 	from, to := []byte(prefix), PrefixEnd([]byte(prefix))
-	var page []query.Entry
+	var page, unread []query.Entry
 	results := query.ResultsFromIterator(q, query.Iterator{Next: func() (query.Result, bool) {
-		if len(page) == 0 && from != nil {
+		if len(unread) == 0 && from != nil {
 			var err error
-			if page, from, err = d.page(ctx, from, to, q.KeysOnly); err != nil {
+			if page, from, err = d.page(ctx, page[:0], from, to, q.KeysOnly); err != nil {
 				from = nil
 				return query.Result{Error: err}, true
 			}
+			unread = page
 		}
-		if len(page) == 0 {
+		if len(unread) == 0 {
 			return query.Result{}, false
 		}
-		e := page[0]
-		page = page[1:]
+		e := unread[0]
+		unread = unread[1:]
 		return query.Result{Entry: e}, true
 	}})
 	q.Prefix = ""
@@ -153,10 +154,9 @@ func (d *Datastore) Query(ctx context.Context, q query.Query) (query.Results, er
 	return query.NaiveQueryApply(q, results), nil
 }
 
-// page returns the first entries in a range of keys, at most entriesPerPage. It also
+// page appends entries from a range of keys to page, until it has entriesPerPage. It also
 // returns the key at which the next page begins, or nil if there are no more entries.
-func (d *Datastore) page(ctx context.Context, from, to []byte, keysOnly bool) (page []query.Entry, next []byte, err error) {
-	page = make([]query.Entry, 0, entriesPerPage)
+func (d *Datastore) page(ctx context.Context, page []query.Entry, from, to []byte, keysOnly bool) (_ []query.Entry, next []byte, err error) {
 	err = d.use(ctx, func(db DB) error {
 		return db.Scan(from, to, func(k, v []byte) error {
 			if len(page) == entriesPerPage {
