@@ -16,8 +16,8 @@ import (
 
 // StatusAll yields the status of every CID that is pinned or that a connected member has.
 // It reads the sorted lists of all members side by side, so it needs little memory. If
-// local is true, it asks only this peer. The next iteration overwrites the slices Pins and
-// Holdings, so clone them if you keep a summary.
+// local is true, it asks only this peer. StatusAll reuses each summary's Pins and Holdings
+// slices. Clone them to keep them past the current iteration.
 func (c *Cluster) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summary, error] {
 	return func(yield func(pinset.Summary, error) bool) {
 		ctx, cancel := context.WithTimeout(ctx, streamTimeout)
@@ -129,7 +129,7 @@ func nextCID(pins *reader[pinset.Pin], lists []memberList) (k cid.Cid, err error
 	return k, lists[0].err
 }
 
-// appendHoldings appends the status of a CID at each member. Connected members have sent
+// appendHoldings appends each member's status for k to out. Connected members have sent
 // their current lists of CIDs (see memberLists). For the others, the last status report
 // counts.
 func (c *Cluster) appendHoldings(ctx context.Context, out []pinset.Holding, k cid.Cid, a copies.Assignment, lists []memberList, local bool) []pinset.Holding {

@@ -159,7 +159,7 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 				if owners[k] != 1 {
 					time.Sleep(20 * time.Second)
 					s, _ := c.top.peers[0].Status(t.Context(), k, false)
-					return fmt.Errorf("%s has %d pins below, and these copies on top: %+v", k, owners[k], s.Holdings)
+					return fmt.Errorf("%s has %d pins in the clusters below, want 1; holdings in the cluster above: %+v", k, owners[k], s.Holdings)
 				}
 			}
 			return nil

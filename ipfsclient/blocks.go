@@ -157,16 +157,16 @@ func (c *Client) block(ctx context.Context, k cid.Cid, offline bool) ([]byte, er
 }
 
 const (
-	firstRetry = 5 * time.Second        // timeout of awaitBlock's first request; it doubles with each request
-	lastRetry  = 10 * time.Minute       // limit for the doubled timeout; after that, SlowIdleTimeout applies
-	cancelTime = 100 * time.Millisecond // time that Kubo gets to drop a cancelled request
+	initialBlockTimeout = 5 * time.Second        // timeout of the first request; each retry doubles it
+	maxBlockTimeout     = 10 * time.Minute       // once the timeout reaches this value, a final request uses SlowIdleTimeout
+	retryDelay          = 100 * time.Millisecond // pause before a retry, so that Kubo can drop the cancelled request
 )
 
-// awaitBlock makes Kubo fetch a block, and repeats the request while there is no answer.
-// When a request begins, Kubo chooses which of its connected nodes to ask. If Connect adds
-// one of the others to the peering list later, only a new request reaches that node.
+// awaitBlock makes Kubo fetch a block, and retries on timeout. Kubo chooses which nodes to
+// ask when a request starts. If Connect adds a node to the peering list later, Kubo asks that
+// node only in a new request. Pin does not use awaitBlock, because the tracker retries pins.
 func (c *Client) awaitBlock(ctx context.Context, k cid.Cid) ([]byte, error) {
-	for timeout := firstRetry; timeout < lastRetry && !c.isCluster(); timeout *= 2 {
+	for timeout := initialBlockTimeout; timeout < maxBlockTimeout && !c.isCluster(); timeout *= 2 {
 		attempt, cancel := context.WithTimeout(ctx, timeout)
 		data, err := c.block(attempt, k, false)
 		expired := attempt.Err() != nil && ctx.Err() == nil
@@ -174,7 +174,7 @@ func (c *Client) awaitBlock(ctx context.Context, k cid.Cid) ([]byte, error) {
 		if err == nil || !expired {
 			return data, err
 		}
-		time.Sleep(cancelTime)
+		time.Sleep(retryDelay)
 	}
 	return c.block(ctx, k, false)
 }

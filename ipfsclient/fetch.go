@@ -75,7 +75,7 @@ func errOverQuota(root cid.Cid) error {
 // fetchRoot fetches the root block. It returns an error if opts.Announced reports that
 // the DAG is too large.
 func (c *Client) fetchRoot(ctx context.Context, k cid.Cid, opts pinset.PinOptions) error {
-	data, err := c.awaitBlock(ctx, k)
+	data, err := c.block(ctx, k, false)
 	if err != nil || opts.Announced == nil || k.Type() == cid.Raw {
 		return err
 	}

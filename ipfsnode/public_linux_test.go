@@ -158,9 +158,9 @@ func TestPublicNetwork(t *testing.T) {
 	}
 }
 
-// Kubo sends a request for a block only to some of the nodes that it is connected to. Connect
-// adds a node to these, but Kubo does not send it the requests that are already waiting.
-func TestKuboReadsFromNodeThatConnectedFirst(t *testing.T) {
+// Kubo asks only some of its connected nodes for a block. After Connect, Kubo also asks the
+// new node, but only in new requests.
+func TestKuboReadsFromNodePeeredDuringRequest(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return
 	}

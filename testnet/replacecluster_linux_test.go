@@ -116,7 +116,7 @@ func TestReplaceTheClusterAbove(t *testing.T) {
 	checkFiles(t, fresh, files)
 }
 
-// awaitConnected waits until every peer is connected to all others and knows that they are members.
+// awaitConnected waits until each peer lists every other peer as a connected member.
 func awaitConnected(t *testing.T, n *testnet.Network) {
 	t.Helper()
 	for _, p := range n.Peers {
@@ -131,7 +131,7 @@ func awaitConnected(t *testing.T, n *testnet.Network) {
 				}
 			}
 			if others < len(n.Peers)-1 {
-				return fmt.Errorf("it has %d connections", others)
+				return fmt.Errorf("connected to %d of %d other members", others, len(n.Peers)-1)
 			}
 			return nil
 		})

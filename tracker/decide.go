@@ -14,25 +14,25 @@ import (
 
 // facts is the input of the function decide.
 type facts struct {
-	cid           cid.Cid // always a CIDv1
-	assigned      assignment
-	pinCount      int       // number of pins of the CID in the pinset, by all owners
-	entry         entry     // the item's ledger entry; zero if there is none
-	node          nodePin   // the node's direct or recursive pin of the CID; zero if there is none, or if it is incomplete
-	incomplete    nodePin   // the node's pin of the CID if the node reports missing blocks, otherwise zero
-	sharedPin     bool      // pinfold made the pin on the node for a cluster that this peer has left
-	heldElsewhere bool      // a cluster that this peer has left still needs the copy
-	importing     bool      // the DAG was just imported, and its pin is not in the pinset yet
-	covered       bool      // this peer can remove data that is not assigned to it, because enough other members hold it
-	broken        bool      // pinfold has counted the blocks of its pin, and some are missing
-	fetched       bool      // the worker has just fetched the item, and the node has confirmed the pin
-	settled       time.Time // until this time, a failed pin request can still create a pin
-	space         quota.Space
-	traffic       quota.Decision // whether the traffic limits allow a fetch
-	prefix        pinPrefix
-	grace         time.Duration
-	keepsUnpinned bool // the node keeps unpinned data until the next garbage collection
-	collected     bool // the node no longer has the DAG's root block
+	cid             cid.Cid // always a CIDv1
+	assigned        assignment
+	pinCount        int       // number of pins of the CID in the pinset, by all owners
+	entry           entry     // the item's ledger entry; zero if there is none
+	node            nodePin   // the node's direct or recursive pin of the CID; zero if there is none, or if it is incomplete
+	incomplete      nodePin   // the node's pin of the CID if the node reports missing blocks, otherwise zero
+	sharedPin       bool      // pinfold made the pin on the node for a cluster that this peer has left
+	heldElsewhere   bool      // a cluster that this peer has left still needs the copy
+	importing       bool      // the DAG was just imported, and its pin is not in the pinset yet
+	covered         bool      // this peer can remove data that is not assigned to it, because enough other members hold it
+	broken          bool      // pinfold has counted the blocks of its pin, and some are missing
+	fetched         bool      // the worker has just fetched the item, and the node has confirmed the pin
+	latePinDeadline time.Time // a cancelled or failed request can still create a pin until this time
+	space           quota.Space
+	traffic         quota.Decision // whether the traffic limits allow a fetch
+	prefix          pinPrefix
+	grace           time.Duration
+	keepsUnpinned   bool // the node keeps unpinned data until the next garbage collection
+	collected       bool // the node no longer has the DAG's root block
 }
 
 // assignment says what this peer should hold of a CID, according to all its pins.
@@ -94,9 +94,10 @@ func decide(now time.Time, f facts) action {
 		f.node, ours = f.incomplete, true // the item is no longer needed, so remove its incomplete pin
 	}
 	switch {
-	case target == nothing && !ours && now.Before(f.settled):
-		e.SetState(pinset.StatusUnpinQueued, now)
-		return action{verb: actKeep, entry: *e, at: f.settled}
+	case target == nothing && !ours && e.Held() == nothing && now.Before(f.latePinDeadline):
+		kept := entry{Name: e.Name, V0: e.V0, Seen: e.Seen, Partial: e.UsedBytes()}
+		kept.SetState(pinset.StatusUnpinQueued, now)
+		return action{verb: actKeep, entry: kept, at: f.latePinDeadline}
 	case target == nothing && (!ours || f.heldElsewhere || !known):
 		return action{verb: actForget, entry: leftover(now, &f)}
 	case target == nothing:

@@ -39,7 +39,7 @@ func (t *Tracker) inspect(ctx context.Context, r *run, stored entry) (*inspectio
 		facts: facts{cid: r.cid(), entry: stored, prefix: t.prefix, grace: t.cfg.GracePeriod(), keepsUnpinned: t.cfg.KeepsUnpinned},
 		now:   time.Now(), view: t.deps.Views.View(), stored: stored, reservation: &r.reservation,
 	}
-	g.settled = time.UnixMilli(r.slot.Job.Settled)
+	g.latePinDeadline = time.UnixMilli(r.slot.Job.LatePinDeadline)
 	if err := t.askPins(ctx, r, g); err != nil {
 		return nil, err
 	}

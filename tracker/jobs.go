@@ -152,7 +152,7 @@ func (t *Tracker) isUnpinning() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for j := range t.queue.All() {
-		if !j.Assigned && !j.Temporary && j.Due().IsZero() {
+		if !j.Assigned && !j.Temporary && (j.Due().IsZero() || j.LatePinDeadline > time.Now().UnixMilli()) {
 			return true
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// lateNode finishes a pin request one second after it was cancelled.
+// lateNode creates the pin one second after the request is cancelled.
 type lateNode struct{ Node }
 
 func (n lateNode) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
@@ -43,8 +43,8 @@ func TestCancelledFetchLeavesNoPin(t *testing.T) {
 	})
 }
 
-// A pin that appears while the peer leaves is removed if another member has a copy.
-// Otherwise it stays, and the user is told.
+// A cancelled fetch can create a pin during Leave. Leave removes the pin if another member
+// has a copy. Otherwise Leave keeps the pin and reports it.
 func TestLeaveFindsPinOfCancelledFetch(t *testing.T) {
 	for name, covered := range map[string]bool{"other copy": true, "only copy": false} {
 		t.Run(name, func(t *testing.T) {
@@ -61,4 +61,26 @@ func TestLeaveFindsPinOfCancelledFetch(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The ledger entry of a cancelled fetch does not affect a new pin of the same CID.
+func TestPinAgainAfterCancelledFetch(t *testing.T) {
+	now := time.Now()
+	old := entry{Name: "late", Seen: true, State: pinset.StatusQueued, Expected: gb, Error: "limit reached", TrafficWait: true, Retry: now.Add(time.Hour).UnixMilli()}
+	kept := decide(now, facts{entry: old, latePinDeadline: now.Add(time.Second)}).entry
+	got := planned(now, kept, assignment{extent: oneBlock}, 1)
+	if want := (entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Assigned: oneBlock}); got != want {
+		t.Errorf("entry %+v, want %+v", got, want)
+	}
+}
+
+func TestGarbageCollectionWaitsForLatePin(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := testCID(1)
+		r := startLateFetch(t, c)
+		defer r.stop()
+		r.sets.unpin(c, "")
+		r.AwaitUnpins(t.Context())
+		r.wantStatus(c, pinset.StatusUnpinned)
+	})
 }

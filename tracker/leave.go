@@ -37,7 +37,7 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 // Call Leave after this peer has left the cluster, and after Run has ended. After an
 // error, the next call continues.
 func (t *Tracker) Leave(ctx context.Context) (w pinset.LeaveResult, err error) {
-	t.awaitSettled(ctx)
+	t.awaitLatePins(ctx)
 	if err = t.checkIdentity(ctx); err == nil {
 		err = t.wrongNode()
 	}
@@ -56,15 +56,15 @@ func (t *Tracker) Leave(ctx context.Context) (w pinset.LeaveResult, err error) {
 	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this peer has left")
 }
 
-// awaitSettled waits until no cancelled fetch can create a pin anymore, or until ctx ends.
-func (t *Tracker) awaitSettled(ctx context.Context) {
-	var settled int64
+// awaitLatePins waits until every job's LatePinDeadline has passed, or until ctx ends.
+func (t *Tracker) awaitLatePins(ctx context.Context) {
+	var deadline int64
 	t.mu.Lock()
 	for j := range t.queue.All() {
-		settled = max(settled, j.Settled)
+		deadline = max(deadline, j.LatePinDeadline)
 	}
 	t.mu.Unlock()
-	pause(ctx, time.Until(time.UnixMilli(settled)))
+	pause(ctx, min(time.Until(time.UnixMilli(deadline)), latePinWindow)) // min, because the clock can go back
 }
 
 func (t *Tracker) leaveItem(ctx context.Context, view *allocation.View, it item, w *pinset.LeaveResult) error {
@@ -86,7 +86,7 @@ func (t *Tracker) leaveItem(ctx context.Context, view *allocation.View, it item,
 		switch {
 		case err != nil:
 			return err
-		case !goes: // the fetch was cancelled, a crash has undone its record, or blocks are missing
+		case !goes: // the fetch was cancelled, or its ledger update was lost in a crash, or blocks are missing
 			w.Need(c.String(), it.Entry.Expected)
 			to = it.Entry
 			to.Placed = f.node.extent

@@ -279,7 +279,7 @@ func TestUnpinCancelsTheFetch(t *testing.T) {
 		r.sets.unpin(c, "")
 		settle(time.Second)
 		r.wantStatus(c, pinset.StatusUnpinQueued)
-		settle(settleTime)
+		settle(latePinWindow)
 		r.wantStatus(c, pinset.StatusUnpinned)
 		if s := r.Stats(); s.Fetching != 0 || s.Reserved != 0 || s.Queued+s.Postponed != 0 {
 			t.Errorf("stats %+v, want nothing under way", s)

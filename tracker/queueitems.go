@@ -111,6 +111,9 @@ func planned(now time.Time, e entry, w assignment, pinCount int) entry {
 	if e.State == pinset.StatusPinned && e.Held() < e.Assigned { // a direct pin has become recursive
 		e.SetState(pinset.StatusQueued, now)
 	}
+	if e.Unpinning() && e.Held() == nothing && e.Assigned > nothing { // the item is assigned again after a cancelled fetch
+		e.SetState(pinset.StatusQueued, now)
+	}
 	return e
 }
 

@@ -16,10 +16,10 @@ const searches = 32
 
 const tick = 5 * time.Second
 
-// settleTime is how long the IPFS node can still create a pin after the request was
+// latePinWindow is how long the IPFS node can still create a pin after the request was
 // cancelled or has failed. The tracker keeps the item's ledger entry for this long, because
 // it never removes a pin that is not in the ledger.
-const settleTime = 5 * time.Second
+const latePinWindow = 5 * time.Second
 
 // run is the state of a worker while it works on one item.
 type run struct {
@@ -195,7 +195,7 @@ func (t *Tracker) endFetch(r *run, ok bool) {
 		t.queue.Fetched(r.slot)
 		wake(t.dispatchNow)
 	} else {
-		r.slot.Job.Settled = time.Now().Add(settleTime).UnixMilli()
+		r.slot.Job.LatePinDeadline = time.Now().Add(latePinWindow).UnixMilli()
 	}
 	r.stallTimer.Stop()
 	r.cancel = nil

@@ -130,7 +130,7 @@ func TestTemporaryCopyOfRemovedPinGoes(t *testing.T) {
 		r.sets.unpin(late, "")
 		settle(500 * time.Millisecond)
 		r.wantStatus(late, pinset.StatusUnpinQueued)
-		settle(settleTime)
+		settle(latePinWindow)
 		r.wantStatus(late, pinset.StatusUnpinned)
 	})
 }

@@ -134,7 +134,7 @@ func (d *Datastore) Query(ctx context.Context, q query.Query) (query.Results, er
 	results := query.ResultsFromIterator(q, query.Iterator{Next: func() (query.Result, bool) {
 		if len(unread) == 0 && from != nil {
 			var err error
-			if page, from, err = d.page(ctx, page[:0], from, to, q.KeysOnly); err != nil {
+			if page, from, err = d.appendPage(ctx, page[:0], from, to, q.KeysOnly); err != nil {
 				from = nil
 				return query.Result{Error: err}, true
 			}
@@ -154,9 +154,9 @@ func (d *Datastore) Query(ctx context.Context, q query.Query) (query.Results, er
 	return query.NaiveQueryApply(q, results), nil
 }
 
-// page appends entries from a range of keys to page, until it has entriesPerPage. It also
-// returns the key at which the next page begins, or nil if there are no more entries.
-func (d *Datastore) page(ctx context.Context, page []query.Entry, from, to []byte, keysOnly bool) (_ []query.Entry, next []byte, err error) {
+// appendPage appends entries in [from, to) to page, up to entriesPerPage in total. It also
+// returns the first key of the next page, or nil if there are no more entries.
+func (d *Datastore) appendPage(ctx context.Context, page []query.Entry, from, to []byte, keysOnly bool) (_ []query.Entry, next []byte, err error) {
 	err = d.use(ctx, func(db DB) error {
 		return db.Scan(from, to, func(k, v []byte) error {
 			if len(page) == entriesPerPage {

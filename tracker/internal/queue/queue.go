@@ -75,7 +75,6 @@ type Job struct {
 	CID       cid.Cid       // always a CIDv1
 	Owner     string        // owner of the pin in the cluster; owners take turns
 	Need      uint64        // size of the item in bytes, 0 if unknown
-	Settled   int64         // time until which a failed pin request can still create a pin, in Unix milliseconds
 	place     *list.Element // position of a ready job in its lane
 	due       int64         // time at which a postponed job becomes ready, in Unix milliseconds
 	index     int32         // position in the heap of postponed jobs
@@ -91,6 +90,8 @@ type Job struct {
 	Suspect   bool     // the pin is perhaps missing on the node, so a worker must check the item
 	Changed   bool     // the item has changed since a worker took the job
 	Cached    any      // data about the item that its next worker can use; nil for most jobs, to save memory
+
+	LatePinDeadline int64 // a cancelled or failed request can still create a pin until this time, in Unix milliseconds
 }
 
 // Missing reports whether the item is assigned to this peer, but perhaps not pinned on
