@@ -386,7 +386,7 @@ func TestConnectHoldersRetries(t *testing.T) {
 				}
 				p.net.set(1, nil)
 				time.Sleep(requestTimeout + 2*retryInterval)
-				// If the first connection is early, the next one follows after reconnectInterval.
+				// A successful connection is repeated after reconnectInterval.
 				if n := p.node.Calls(ipfsclienttest.OpConnect); n != 1 && n != 2 {
 					t.Errorf("%d connections, want 1 or 2", n)
 				}

@@ -331,8 +331,8 @@ func checkStatusReport(c *Cluster) []health.Finding {
 	}}
 }
 
-// checkUnsharedChanges warns if this peer was evicted, and no member has reported that it
-// received the pins that this peer added last.
+// checkUnsharedChanges warns an evicted peer if no other member has confirmed its latest
+// pins.
 func checkUnsharedChanges(c *Cluster) []health.Finding {
 	if !c.isEvicted() || c.state.Summary().Count == 0 {
 		return nil

@@ -91,7 +91,7 @@ func (c *Cluster) recordHistory(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			c.cfg.Log.Error("cannot record removed pins, so they cannot be restored; will retry", "err", err)
 		}
-		_ = sleep(ctx, historyPause) // the next read can then handle several entries at once
+		_ = sleep(ctx, historyPause) // let new log entries accumulate
 	}
 }
 

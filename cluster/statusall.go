@@ -49,7 +49,7 @@ func (c *Cluster) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Su
 				pins.skip()
 			}
 			if len(group) == 0 {
-				group = nil // as in the result of Status
+				group = nil // Status also returns nil if a CID has no pins
 			}
 			a := copies.Assign(view, group, 0) // size 0, because pins from SizedPins already contain their size
 			holdings = c.appendHoldings(ctx, holdings[:0], k, a, lists, local)
@@ -129,9 +129,8 @@ func nextCID(pins *reader[pinset.Pin], lists []memberList) (k cid.Cid, err error
 	return k, lists[0].err
 }
 
-// appendHoldings appends each member's status for k to out. Connected members have sent
-// their current lists of CIDs (see memberLists). For the others, the last status report
-// counts.
+// appendHoldings appends each member's status for k to out. It takes the status of connected
+// members from lists, and the status of other members from their last status reports.
 func (c *Cluster) appendHoldings(ctx context.Context, out []pinset.Holding, k cid.Cid, a copies.Assignment, lists []memberList, local bool) []pinset.Holding {
 	ids := a.All()
 	for _, l := range lists {

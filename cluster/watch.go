@@ -94,8 +94,8 @@ func (c *Cluster) Watched() (watched bool, begins <-chan struct{}) {
 	return len(w.running)+len(w.listeners) > 0, w.begins
 }
 
-// begin closes the channel from Watched, because a client has begun to wait for copies.
-// w.mu must be held.
+// begin closes the channel that Watched returns. Call it with w.mu held when a client starts
+// to wait for copies.
 func (w *watches) begin() {
 	if w.begins != nil {
 		close(w.begins)
@@ -216,7 +216,7 @@ func (c *Cluster) reportOf(ctx context.Context, w *watch, id peer.ID) (l pinset.
 	}
 	if r, ok := f.reports[w.cid]; ok {
 		if r.Status == pinset.StatusPinned {
-			return r.Local, !r.at.Before(w.began) // if the report is older than the watch, the member may have unpinned the CID since
+			return r.Local, !r.at.Before(w.began) // an older report is not enough, because the member may have unpinned the CID after sending it
 		}
 		return r.Local, !w.again
 	}

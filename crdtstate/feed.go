@@ -104,8 +104,8 @@ func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {
 	}
 }
 
-// Count returns how many pins were added, changed or removed since the feed was opened. It
-// also counts updates of a DAG's size, if the size is at least pinset.LargeDAG.
+// Count returns how many pins were added, changed or removed since the feed was opened. A
+// size update counts too, if the DAG has at least pinset.LargeDAG bytes.
 func (f *Feed) Count() int {
 	f.feeds.mu.Lock()
 	defer f.feeds.mu.Unlock()

@@ -36,7 +36,7 @@ type Config struct {
 	Household string   `key:"household" options:"live" doc:"home in which this peer is; copies are kept in different homes where possible"`
 
 	IPFS struct {
-		Node      string   `key:"ipfs.node" doc:"'kubo', 'embedded' (the embedded node), 'link' (another cluster, see 'pinfold link join'), 'pinning-service' (a remote service), or 'auto'. At the first start, 'auto' selects Kubo if Kubo is running or 'ipfs.api' is set"`
+		Node      string   `key:"ipfs.node" doc:"which IPFS node stores the data: 'kubo', 'embedded' (built into pinfold), 'link' (another cluster, see 'pinfold link join'), 'pinning-service' (a remote service), or 'auto'. At the first start, 'auto' selects Kubo if Kubo is running or 'ipfs.api' is set, and the embedded node otherwise"`
 		API       string   `key:"ipfs.api" default:"Kubo's default" doc:"address of Kubo's RPC API (multiaddress, URL or unix socket), or URL of the Pinning Service"`
 		Auth      string   `key:"ipfs.auth" options:"secret" doc:"login for Kubo's RPC API or the Pinning Service: 'bearer:TOKEN' or 'basic:USER:PASSWORD'"`
 		ID        string   `key:"ipfs.id" doc:"peer ID of your IPFS node; change it only when you switch to another IPFS node"`

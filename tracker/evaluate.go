@@ -31,7 +31,7 @@ const (
 // During a burst of new pins, the tracker postpones all changes of the pinset. This leaves
 // the processor and the disk to the clients that add the pins.
 const (
-	burstSize = 63               // a burst has at least this many changes per pause, which is about 125 per second
+	burstSize = 63               // this many changes during one pause start a burst; about 125 changes per second
 	maxBurst  = 10 * time.Second // longest time for which a burst postpones changes
 )
 
@@ -58,9 +58,9 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 	}
 }
 
-// rest sleeps so that the next changes of the pinset are processed as one batch. The sleep
-// is longer if more CIDs changed in the last batch. rest returns how many changes arrived
-// meanwhile. If a client waits for the tracker, rest ends early and returns 0.
+// rest sleeps so that pinset changes can accumulate into a batch. The larger the last batch
+// was, the longer it sleeps. It returns the number of changes that arrived during the sleep.
+// If a client is waiting, rest wakes early and returns 0.
 func (t *Tracker) rest(ctx context.Context, changed int) int {
 	watched, clientWaits := t.cfg.Watched()
 	if watched {

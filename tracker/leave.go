@@ -64,7 +64,7 @@ func (t *Tracker) awaitLatePins(ctx context.Context) {
 		deadline = max(deadline, j.LatePinDeadline)
 	}
 	t.mu.Unlock()
-	pause(ctx, min(time.Until(time.UnixMilli(deadline)), latePinWindow)) // min, because the clock can go back
+	pause(ctx, min(time.Until(time.UnixMilli(deadline)), latePinWindow)) // limit the wait in case the clock was set back
 }
 
 func (t *Tracker) leaveItem(ctx context.Context, view *allocation.View, it item, w *pinset.LeaveResult) error {

@@ -136,9 +136,9 @@ func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 	}
 }
 
-// local returns the status of an item. r is the state of the worker that handles the item,
-// or nil. Callers must get r before they read the ledger. Otherwise the worker can finish
-// between the two reads, and a pinned item is reported as queued.
+// local returns the status of an item. r is the item's entry in t.runs, or nil if no worker
+// is handling the item. Read t.runs before the ledger. In the other order, the worker can
+// finish between the two reads, and local would report a pinned item as queued.
 func (t *Tracker) local(it item, r *run) pinset.Local {
 	e := it.Entry
 	l := pinset.Local{
