@@ -37,9 +37,10 @@ func TestCancelledFetchLeavesNoPin(t *testing.T) {
 		r := startLateFetch(t, c)
 		defer r.stop()
 		r.sets.unpin(c, "")
+		r.AwaitUnpins(t.Context()) // as garbage collection does
+		r.wantStatus(c, pinset.StatusUnpinned)
 		settle(time.Minute)
 		r.wantPinned(c, "")
-		r.wantStatus(c, pinset.StatusUnpinned)
 	})
 }
 
@@ -72,15 +73,4 @@ func TestPinAgainAfterCancelledFetch(t *testing.T) {
 	if want := (entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Assigned: oneBlock}); got != want {
 		t.Errorf("entry %+v, want %+v", got, want)
 	}
-}
-
-func TestGarbageCollectionWaitsForLatePin(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		c := testCID(1)
-		r := startLateFetch(t, c)
-		defer r.stop()
-		r.sets.unpin(c, "")
-		r.AwaitUnpins(t.Context())
-		r.wantStatus(c, pinset.StatusUnpinned)
-	})
 }
