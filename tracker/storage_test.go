@@ -192,10 +192,10 @@ func TestHealthExplainsWrongAPI(t *testing.T) {
 				t.Errorf("health %+v, want it to say %q and to do %q", h, tc.detail, tc.do)
 			}
 			until(t, "status says it", func() bool { return strings.Contains(r.status(c).Error, tc.detail) })
-			q, err := r.Queue(t.Context(), 10)
-			if err != nil || len(q.Running)+len(q.Ready)+len(q.Later) != 1 {
-				t.Errorf("queue %+v, %v", q, err)
-			}
+			until(t, "the item is in the queue", func() bool {
+				q, err := r.Queue(t.Context(), 10)
+				return err == nil && len(q.Running)+len(q.Ready)+len(q.Later) == 1
+			})
 		})
 	}
 }
