@@ -10,6 +10,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -168,10 +169,17 @@ func (s kuboStage) owner(step string, c cid.Cid, mode pinset.Mode) {
 func (s kuboStage) cluster(p pinset.Pin, on bool) { fakeStage{s.rig}.cluster(p, on) }
 
 func (s kuboStage) show(what string, want map[cid.Cid]string) {
-	if err := s.RecoverAll(s.t.Context()); err != nil { // request a sweep, because the next one would be in an hour
-		s.t.Fatal(err)
-	}
 	for c, w := range want {
-		s.awaitPinned(c, what, w)
+		kubotest.Eventually(s.t, kuboTime, what, func() error {
+			// The next regular sweep would be in an hour. One extra sweep is not enough,
+			// because it skips a pin that is not in the ledger yet.
+			if err := s.RecoverAll(s.t.Context()); err != nil {
+				return err
+			}
+			if got := s.pinned(c); got != w {
+				return fmt.Errorf("pinned as %q, want %q", got, w)
+			}
+			return nil
+		})
 	}
 }

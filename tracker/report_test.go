@@ -64,6 +64,25 @@ func TestPinnedItemIsNotReportedAsQueuedAgain(t *testing.T) {
 	}
 }
 
+// After a restart, the worker finds the pin on the node and counts its blocks without a fetch.
+func TestPinnedItemHasATimeWhileItsBlocksAreCounted(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, c := newRig(t), testCID(1)
+		r.world.SimulatedDAG = sized(80*mb, nil)
+		r.start()
+		defer func() { r.stop() }()
+		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(10*time.Second), ipfsclienttest.OpDAGSize)})
+		r.sets.pin(pinAt(c, "file"))
+		settle(time.Second)
+		r.kill()
+		r.start()
+		settle(time.Second)
+		if l := r.wantStatus(c, pinset.StatusPinned); l.Since.IsZero() {
+			t.Errorf("the status has no time: %+v", l)
+		}
+	})
+}
+
 // The item turns out to exceed the disk quota when its blocks are counted.
 func TestItemIsNotReportedAsPinnedWhileItIsUnpinnedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {

@@ -108,7 +108,7 @@ func (t *Tracker) start(ctx context.Context, workers *sync.WaitGroup) (next time
 			break
 		}
 		j := slot.Job
-		r := &run{slot: slot, suspect: j.Suspect, began: now, traffic: quota.TrafficReservation{Bulk: j.Lane.CanWait()}}
+		r := &run{slot: slot, suspect: j.Suspect, began: now, lastProgress: now, traffic: quota.TrafficReservation{Bulk: j.Lane.CanWait()}}
 		t.runs[r.cid()] = r
 		select {
 		case t.work <- r: // an idle worker takes the job
