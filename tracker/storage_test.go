@@ -100,7 +100,9 @@ func TestHealthReportsDiskFilledByOthers(t *testing.T) {
 		}
 		r.sets.pin(pinAt(testCID(1), "x"))
 		settle(time.Second)
-		r.wantStatus(testCID(1), pinset.StatusRefused)
+		if l := r.wantStatus(testCID(1), pinset.StatusRefused); l.Error != "the disk is full" {
+			t.Errorf("reason %q", l.Error)
+		}
 		r.node.Occupy(0)
 		settle(15 * time.Second)
 		r.wantStatus(testCID(1), pinset.StatusPinned)

@@ -223,6 +223,9 @@ func (s Space) Refusal(need uint64) string {
 		if s.Cluster != "" {
 			return fmt.Sprintf("cluster %s has only %s free", s.Cluster, pinset.FormatSize(s.Free))
 		}
+		if s.Free == 0 {
+			return "the disk is full"
+		}
 		return fmt.Sprintf("the disk has %s free, and %s must stay free",
 			pinset.FormatSize(s.Free), pinset.FormatSize(s.Reserve))
 	}
