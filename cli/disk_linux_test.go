@@ -8,6 +8,7 @@ import (
 	"net/http/cookiejar"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -189,14 +190,16 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 	_, theirs, _ := bob.run("add", "-Q", small(t, "theirs"))
 	theirs = strings.TrimSpace(theirs)
 	p.says(says{"add " + small(t, "full"), 5, []string{"the disk is full", "hint: free some disk space"}})
+	// The message depends on what happens first: a write fails, or the peer measures the free space.
+	diskFull := regexp.MustCompile(`the disk (of the IPFS node )?is (nearly )?full`)
 	kubotest.Eventually(t, patience, "it says why it is not pinned", func() error {
-		if _, out, _ := p.run("status", theirs); !strings.Contains(unwrap(out), "the disk is full") {
+		if _, out, _ := p.run("status", theirs); !diskFull.MatchString(unwrap(out)) {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
 	})
 	kubotest.Eventually(t, patience, "health says so too", func() error { // health counts only pins that the ledger has written to disk
-		if code, out, _ := p.run("health"); code != 7 || !strings.Contains(out, "ipfs-disk-full") || !strings.Contains(unwrap(out), "free some disk space") {
+		if code, out, _ := p.run("health"); code != 7 || !diskFull.MatchString(unwrap(out)) || !strings.Contains(unwrap(out), "free some disk space") {
 			return fmt.Errorf("%d %s", code, out)
 		}
 		return nil

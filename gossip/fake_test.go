@@ -15,6 +15,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	ma "github.com/multiformats/go-multiaddr"
 	"github.com/multiformats/go-multihash"
 
@@ -386,6 +387,9 @@ func (c *testCluster) start(k identity.Key, tune func(*Config, *Deps)) *testPeer
 		})
 	}
 	c.t.Cleanup(p.stop)
+	for _, proto := range []protocol.ID{syncProtocol, joinProtocol, askProtocol} {
+		eventually(c.t, "the peer answers requests", func() bool { return slices.Contains(n.host.Mux().Protocols(), proto) })
+	}
 	return p
 }
 
