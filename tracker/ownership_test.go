@@ -171,8 +171,8 @@ func (s kuboStage) cluster(p pinset.Pin, on bool) { fakeStage{s.rig}.cluster(p, 
 func (s kuboStage) show(what string, want map[cid.Cid]string) {
 	for c, w := range want {
 		kubotest.Eventually(s.t, kuboTime, what, func() error {
-			// The next regular sweep would be in an hour. One extra sweep is not enough,
-			// because it skips a pin that is not in the ledger yet.
+			// Request a sweep on every attempt, because a sweep skips pins that are not in
+			// the ledger yet. The next regular sweep would be in an hour.
 			if err := s.RecoverAll(s.t.Context()); err != nil {
 				return err
 			}

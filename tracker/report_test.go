@@ -65,7 +65,7 @@ func TestPinnedItemIsNotReportedAsQueuedAgain(t *testing.T) {
 }
 
 // After a restart, the worker finds the pin on the node and counts its blocks without a fetch.
-func TestPinnedItemHasATimeWhileItsBlocksAreCounted(t *testing.T) {
+func TestPinnedItemHasATimestampWhileItsBlocksAreCounted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r, c := newRig(t), testCID(1)
 		r.world.SimulatedDAG = sized(80*mb, nil)
@@ -78,7 +78,7 @@ func TestPinnedItemHasATimeWhileItsBlocksAreCounted(t *testing.T) {
 		r.start()
 		settle(time.Second)
 		if l := r.wantStatus(c, pinset.StatusPinned); l.Since.IsZero() {
-			t.Errorf("the status has no time: %+v", l)
+			t.Errorf("Since is zero: %+v", l)
 		}
 	})
 }
