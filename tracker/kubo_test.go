@@ -81,11 +81,15 @@ func (k *kuboRig) awaitPinned(c cid.Cid, what, want string) {
 	})
 }
 
+// awaitStatus waits for the status, and then until the workers have written the ledger.
 func (k *kuboRig) awaitStatus(c cid.Cid, what string, want pinset.Status) {
 	k.t.Helper()
 	kubotest.Eventually(k.t, kuboTime, what, func() error {
 		if l := k.status(c); l.Status != want {
 			return fmt.Errorf("%s (%s), want %s", l.Status, l.Error, want)
+		}
+		if q, err := k.Queue(k.t.Context(), 1); err != nil || len(q.Running) > 0 {
+			return errors.Join(err, errors.New("a worker is still running"))
 		}
 		return nil
 	})
