@@ -297,7 +297,8 @@ func TestPeerEvictedRightAfterJoiningGetsNoNewChanges(t *testing.T) {
 	c.addMember(k)
 	c.remove(k.ID())
 	a.Announce(a.log.write([]byte("eviction")))
-	awaitAgreement(t, a, j)
+	// If the peer is disconnected before it gets the delta, it is told when it connects again.
+	eventually(t, "it knows of the eviction", func() bool { return j.log.size() == 2 || slices.Contains(j.Evicted(), j.ID()) })
 	a.Announce(a.log.write([]byte("secret")))
 	eventually(t, "dropped", func() bool { return a.host.Network().Connectedness(k.ID()) == network.NotConnected })
 	if j.log.size() > 2 {
