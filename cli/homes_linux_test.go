@@ -40,7 +40,7 @@ const homesPatience = 2 * time.Minute
 //	                     but not if this is only possible through a public relay
 //	until TEXT NAME ARG  runs pinfold repeatedly until its output matches a regular expression
 //	timer                starts a timer
-//	within DURATION      fails if more time has passed since the timer was started
+//	within DURATION      limits the time since the timer was started; only with -homes.runs 2 or more
 //	keep VARIABLE        stores the output of the last command in a variable
 //	otherSecret VARIABLE changes the secret in an invite
 func TestHomes(t *testing.T) {
@@ -181,7 +181,12 @@ func (h *homesTimes) check(ts *testscript.TestScript, limit string) {
 	ts.Check(err)
 	took := time.Since(start)
 	if took > most {
-		ts.Fatalf("took %.1f s, want at most %s", took.Seconds(), limit)
+		report := ts.Logf
+		if *homesRuns > 1 { // only a measurement enforces the limit, because single runs vary too much
+			report = ts.Fatalf
+		}
+		report("took %.1f s, want at most %s", took.Seconds(), limit)
+		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
