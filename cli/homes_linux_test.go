@@ -40,7 +40,7 @@ const homesPatience = 2 * time.Minute
 //	                     but not if this is only possible through a public relay
 //	until TEXT NAME ARG  runs pinfold repeatedly until its output matches a regular expression
 //	timer                starts a timer
-//	within DURATION      limits the time since the timer was started; only with -homes.runs 2 or more
+//	within DURATION      fails if the timer exceeds DURATION; with -homes.runs 1, it only logs this
 //	keep VARIABLE        stores the output of the last command in a variable
 //	otherSecret VARIABLE changes the secret in an invite
 func TestHomes(t *testing.T) {
@@ -182,7 +182,7 @@ func (h *homesTimes) check(ts *testscript.TestScript, limit string) {
 	took := time.Since(start)
 	if took > most {
 		report := ts.Logf
-		if *homesRuns > 1 { // only a measurement enforces the limit, because single runs vary too much
+		if *homesRuns > 1 { // a single run varies too much, so only repeated runs enforce the limit
 			report = ts.Fatalf
 		}
 		report("took %.1f s, want at most %s", took.Seconds(), limit)

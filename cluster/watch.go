@@ -94,8 +94,8 @@ func (c *Cluster) Watched() (watched bool, begins <-chan struct{}) {
 	return len(w.running)+len(w.listeners) > 0, w.begins
 }
 
-// begin closes the channel that Watched returns. Call it with w.mu held when a client starts
-// to wait for copies.
+// begin signals that a client has started to wait for copies, by closing the channel that
+// Watched returned. w.mu must be held.
 func (w *watches) begin() {
 	if w.begins != nil {
 		close(w.begins)

@@ -297,7 +297,7 @@ func TestPeerEvictedRightAfterJoiningGetsNoNewChanges(t *testing.T) {
 	c.addMember(k)
 	c.remove(k.ID())
 	a.Announce(a.log.write([]byte("eviction")))
-	// If the peer is disconnected before it gets the delta, it is told when it connects again.
+	// The peer learns of its eviction from the delta, or from the other peer when it reconnects.
 	eventually(t, "it knows of the eviction", func() bool { return j.log.size() == 2 || slices.Contains(j.Evicted(), j.ID()) })
 	a.Announce(a.log.write([]byte("secret")))
 	eventually(t, "dropped", func() bool { return a.host.Network().Connectedness(k.ID()) == network.NotConnected })

@@ -19,7 +19,7 @@ type facts struct {
 	pinCount        int       // number of pins of the CID in the pinset, by all owners
 	entry           entry     // the item's ledger entry; zero if there is none
 	node            nodePin   // the node's direct or recursive pin of the CID; zero if there is none, or if it is incomplete
-	incomplete      nodePin   // the node's pin of the CID if the node reports missing blocks, otherwise zero
+	incomplete      nodePin   // the node's pin if some of its blocks are missing; otherwise zero
 	sharedPin       bool      // pinfold made the pin on the node for a cluster that this peer has left
 	heldElsewhere   bool      // a cluster that this peer has left still needs the copy
 	importing       bool      // the DAG was just imported, and its pin is not in the pinset yet

@@ -31,7 +31,7 @@ const (
 // During a burst of new pins, the tracker postpones all changes of the pinset. This leaves
 // the processor and the disk to the clients that add the pins.
 const (
-	burstSize = 63               // this many changes during one pause start a burst; about 125 changes per second
+	burstSize = 63               // minimum number of changes per pause that counts as a burst (about 125 per second)
 	maxBurst  = 10 * time.Second // longest time for which a burst postpones changes
 )
 

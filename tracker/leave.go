@@ -56,7 +56,8 @@ func (t *Tracker) Leave(ctx context.Context) (w pinset.LeaveResult, err error) {
 	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this peer has left")
 }
 
-// awaitLatePins waits until every job's LatePinDeadline has passed, or until ctx ends.
+// awaitLatePins waits until no cancelled or failed request can still create a pin on the
+// IPFS node, or until ctx ends.
 func (t *Tracker) awaitLatePins(ctx context.Context) {
 	var deadline int64
 	t.mu.Lock()
