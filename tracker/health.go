@@ -72,9 +72,13 @@ func (t *Tracker) Health() (out []health.Finding) {
 		addProblem(p.Storage, f)
 		addProblem(p.Disk, health.Finding{Code: "disk-unknown", Severity: health.Warning, Title: "the IPFS node does not report its free disk space"})
 	}
+	space := pinset.FormatSize(free) + " are free"
+	if reserve > 0 {
+		space += ", but " + pinset.FormatSize(reserve) + " must stay free"
+	}
 	add(belowReserve && !p.Storage.Present(), health.Finding{Code: "disk-reserve", Severity: health.Error,
 		Title:  "the disk of the IPFS node is nearly full; nothing new is fetched",
-		Detail: fmt.Sprintf("%s are free, but %s must stay free", pinset.FormatSize(free), pinset.FormatSize(reserve)),
+		Detail: space,
 		Advice: "free some disk space; pinfold continues by itself"})
 	addProblem(p.Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of pins; nothing new is pinned",
 		Advice: "check that the disk with pinfold's directory has free space and is writable: df, mount, dmesg; if the problem stays, restart pinfold"})

@@ -126,6 +126,20 @@ func TestHealthReportsFullDiskSoonAfterStart(t *testing.T) {
 	})
 }
 
+func TestHealthDoesNotMentionAReserveOfZero(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t)
+		r.node, r.cfg.Reserve = r.world.NodeWith(ipfsclienttest.Config{Disk: gb}), 0
+		defer r.start().stop()
+		settle(time.Minute)
+		r.node.Occupy(gb)
+		settle(time.Minute)
+		if h := r.Health(); len(h) != 1 || h[0].Detail != "0 B are free" {
+			t.Errorf("health %+v", h)
+		}
+	})
+}
+
 // If a full disk prevents unpinning, the node does not count as offline. The health
 // finding disappears once there is nothing left to write.
 func TestFullDiskKeepsPins(t *testing.T) {
