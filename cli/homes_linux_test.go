@@ -40,7 +40,7 @@ const homesPatience = 2 * time.Minute
 //	                     but not if this is only possible through a public relay
 //	until TEXT NAME ARG  runs pinfold repeatedly until its output matches a regular expression
 //	timer                starts a timer
-//	within DURATION      fails if the timer exceeds DURATION; with -homes.runs 1, it only logs this
+//	within DURATION      fails if more time has passed since the timer was started
 //	keep VARIABLE        stores the output of the last command in a variable
 //	otherSecret VARIABLE changes the secret in an invite
 func TestHomes(t *testing.T) {
@@ -181,12 +181,7 @@ func (h *homesTimes) check(ts *testscript.TestScript, limit string) {
 	ts.Check(err)
 	took := time.Since(start)
 	if took > most {
-		report := ts.Logf
-		if *homesRuns > 1 { // a single run varies too much, so only repeated runs enforce the limit
-			report = ts.Fatalf
-		}
-		report("took %.1f s, want at most %s", took.Seconds(), limit)
-		return
+		ts.Fatalf("took %.1f s, want at most %s", took.Seconds(), limit)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
