@@ -30,53 +30,52 @@ import (
 func (s *State) Receive(ctx context.Context, heads []cid.Cid, nextBlock func() ([]byte, error)) (admitted int, err error) {
 	d := &delivery{s: s, wanted: heads, staged: map[cid.Cid]int{}, tooNew: map[cid.Cid]struct{}{}}
 	arrived := context.WithoutCancel(ctx) // the time limit of the transfer must not prevent this peer from storing the blocks that have arrived
+	reading, stopReading := context.WithCancel(ctx)
+	defer stopReading()
+	groups := make(chan []blocklog.Checked, groupsAhead)
 	var readErr, stageErr error
-	var next chan []blocklog.Checked // while one group of blocks is staged, the next group is checked and then sent to this channel
-	for stageErr == nil && (readErr == nil || next != nil) {
-		group := next
-		next = nil
-		if readErr == nil {
-			var raws [][]byte
-			raws, readErr = readGroup(ctx, nextBlock)
-			next = make(chan []blocklog.Checked, 1)
-			go s.check(raws, next)
+	go func() {
+		defer close(groups)
+		for readErr == nil {
+			var group []blocklog.Checked
+			group, readErr = s.readGroup(reading, nextBlock)
+			groups <- group
 		}
-		if group != nil {
-			stageErr = d.stageAll(arrived, <-group)
+	}()
+	for group := range groups { // read the channel to its end, so that nextBlock is not called after Receive has returned
+		if stageErr == nil {
+			stageErr = d.stageAll(arrived, group)
+		}
+		if stageErr != nil {
+			stopReading()
 		}
 	}
-	if errors.Is(readErr, io.EOF) && !errors.Is(readErr, io.ErrUnexpectedEOF) {
+	if stageErr != nil || errors.Is(readErr, io.EOF) && !errors.Is(readErr, io.ErrUnexpectedEOF) {
 		readErr = nil
 	}
 	return d.finish(ctx, stageErr, readErr)
 }
 
-// Limits for the blocks that are checked together.
+// Receive reads and verifies blocks in groups, while it merges earlier groups.
 const (
 	groupBlocks = 64
 	groupBytes  = 256 << 10
+	groupsAhead = 8 // enough to continue merging while the sender waits for flow control
 )
 
-func readGroup(ctx context.Context, nextBlock func() ([]byte, error)) (raws [][]byte, err error) {
-	for bytes := 0; len(raws) < groupBlocks && bytes < groupBytes; {
+// readGroup reads and verifies the next blocks. It can return blocks together with an error.
+func (s *State) readGroup(ctx context.Context, nextBlock func() ([]byte, error)) (group []blocklog.Checked, err error) {
+	for bytes := 0; len(group) < groupBlocks && bytes < groupBytes; {
 		if err := ctx.Err(); err != nil {
-			return raws, err
+			return group, err
 		}
 		raw, err := nextBlock()
 		if err != nil {
-			return raws, err
+			return group, err
 		}
-		raws, bytes = append(raws, raw), bytes+len(raw)
+		group, bytes = append(group, blocklog.Check(string(s.cfg.Founding.ID()), raw)), bytes+len(raw)
 	}
-	return raws, nil
-}
-
-func (s *State) check(raws [][]byte, result chan<- []blocklog.Checked) {
-	out := make([]blocklog.Checked, len(raws))
-	for i, raw := range raws {
-		out[i] = blocklog.Check(string(s.cfg.Founding.ID()), raw)
-	}
-	result <- out
+	return group, nil
 }
 
 // delivery is the state of one call to Receive. A received block is first staged, which
