@@ -146,7 +146,9 @@ var invitePattern = regexp.MustCompile(`\S{100,}`)
 // addPinfold starts a peer. It does not use package testnet, which writes a configuration
 // file that older versions of pinfold cannot read.
 func (c *benchCluster) addPinfold(b *testing.B) {
-	dir, rest, proxy := b.TempDir(), "127.0.0.1:"+freePort(b), "127.0.0.1:"+freePort(b)
+	// Each listener gets its own IP address. On 127.0.0.1, another socket could take the port first.
+	dir, port := b.TempDir(), freePort(b)
+	rest, proxy := fmt.Sprintf("127.0.1.%d:%s", c.peers+1, port), fmt.Sprintf("127.0.2.%d:%s", c.peers+1, port)
 	pinfold := func(args ...string) *exec.Cmd {
 		cmd := exec.Command(c.exe, append([]string{"--dir", dir}, args...)...)
 		cmd.Env = append(os.Environ(), fmt.Sprint("PINFOLD_NAME=p", c.peers+1), "PINFOLD_GIVE=1TB",
