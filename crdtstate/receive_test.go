@@ -84,6 +84,24 @@ func TestInvalidDeliveries(t *testing.T) {
 	}
 }
 
+// Receive reads ahead, but stops soon after an invalid block, even if the sender never stops.
+func TestReceiveStopsReadingAfterAnInvalidBlock(t *testing.T) {
+	const tooMany = 10_000
+	read := 0 // the race detector reports an access after Receive has returned
+	_, err := crdtstatetest.New(t, 1).Founded().Receive(t.Context(), nil, func() ([]byte, error) {
+		if read++; read == tooMany {
+			return nil, io.EOF
+		}
+		return []byte("garbage"), nil
+	})
+	if !errors.Is(err, crdtstate.ErrRefused) || errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want only ErrRefused", err)
+	}
+	if read == tooMany {
+		t.Errorf("Receive has read all %d blocks", read)
+	}
+}
+
 // spoiltRoot returns a valid first delta that was not signed by the founder.
 func spoiltRoot(t *testing.T, c *crdtstatetest.Cluster, log []*blocklog.Block) []byte {
 	b, err := blocklog.Sign(string(c.Founding.ID()), outsiderKey(t).Private(),
