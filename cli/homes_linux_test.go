@@ -40,7 +40,7 @@ const homesPatience = 2 * time.Minute
 //	                     but not if this is only possible through a public relay
 //	until TEXT NAME ARG  runs pinfold repeatedly until its output matches a regular expression
 //	timer                starts a timer
-//	within DURATION      fails if more time has passed since the timer was started
+//	within DURATION      fails if more than DURATION has passed since the timer started
 //	keep VARIABLE        stores the output of the last command in a variable
 //	otherSecret VARIABLE changes the secret in an invite
 func TestHomes(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 
 // Receive admits blocks from another peer: the announced heads, and all of their
 // ancestors that are missing here. The function nextBlock returns the blocks one by one,
-// each after its parents, and then io.EOF.
+// each after its parents, and then io.EOF. Receive calls it from another goroutine.
 //
 // Receive returns the number of new blocks, which are kept even after an error. They are
 // synced to disk soon. To sync them at once, call Sync.
@@ -30,52 +30,64 @@ import (
 func (s *State) Receive(ctx context.Context, heads []cid.Cid, nextBlock func() ([]byte, error)) (admitted int, err error) {
 	d := &delivery{s: s, wanted: heads, staged: map[cid.Cid]int{}, tooNew: map[cid.Cid]struct{}{}}
 	arrived := context.WithoutCancel(ctx) // the time limit of the transfer must not prevent this peer from storing the blocks that have arrived
-	reading, stopReading := context.WithCancel(ctx)
-	defer stopReading()
-	groups := make(chan []blocklog.Checked, groupsAhead)
+	reading, stopReading := context.WithCancelCause(ctx)
+	defer stopReading(nil)
+	groups := make(chan [][]byte, groupsAhead)
 	var readErr, stageErr error
 	go func() {
 		defer close(groups)
 		for readErr == nil {
-			var group []blocklog.Checked
-			group, readErr = s.readGroup(reading, nextBlock)
-			groups <- group
+			var raws [][]byte
+			raws, readErr = readGroup(reading, nextBlock)
+			groups <- raws
 		}
 	}()
-	for group := range groups { // read the channel to its end, so that nextBlock is not called after Receive has returned
+	checked := make(chan []blocklog.Checked) // no buffer, because a decoded block can need 80 times more memory than a raw one
+	go s.check(groups, checked)
+	for group := range checked { // drain the channel, so that both goroutines end before Receive returns
 		if stageErr == nil {
 			stageErr = d.stageAll(arrived, group)
 		}
 		if stageErr != nil {
-			stopReading()
+			stopReading(io.EOF)
 		}
 	}
-	if stageErr != nil || errors.Is(readErr, io.EOF) && !errors.Is(readErr, io.ErrUnexpectedEOF) {
+	if errors.Is(readErr, io.EOF) && !errors.Is(readErr, io.ErrUnexpectedEOF) {
 		readErr = nil
 	}
 	return d.finish(ctx, stageErr, readErr)
 }
 
-// Receive reads and verifies blocks in groups, while it merges earlier groups.
+// Receive reads and checks blocks in groups, while it merges earlier groups.
 const (
 	groupBlocks = 64
 	groupBytes  = 256 << 10
-	groupsAhead = 8 // enough to continue merging while the sender waits for flow control
+	groupsAhead = 8 // maximum number of groups that wait; merging them takes longer than a network round trip
 )
 
-// readGroup reads and verifies the next blocks. It can return blocks together with an error.
-func (s *State) readGroup(ctx context.Context, nextBlock func() ([]byte, error)) (group []blocklog.Checked, err error) {
-	for bytes := 0; len(group) < groupBlocks && bytes < groupBytes; {
-		if err := ctx.Err(); err != nil {
-			return group, err
+func readGroup(ctx context.Context, nextBlock func() ([]byte, error)) (raws [][]byte, err error) {
+	for bytes := 0; len(raws) < groupBlocks && bytes < groupBytes; {
+		if err := context.Cause(ctx); err != nil {
+			return raws, err
 		}
 		raw, err := nextBlock()
 		if err != nil {
-			return group, err
+			return raws, err
 		}
-		group, bytes = append(group, blocklog.Check(string(s.cfg.Founding.ID()), raw)), bytes+len(raw)
+		raws, bytes = append(raws, raw), bytes+len(raw)
 	}
-	return group, nil
+	return raws, nil
+}
+
+func (s *State) check(groups <-chan [][]byte, checked chan<- []blocklog.Checked) {
+	defer close(checked)
+	for raws := range groups {
+		group := make([]blocklog.Checked, len(raws))
+		for i, raw := range raws {
+			group[i] = blocklog.Check(string(s.cfg.Founding.ID()), raw)
+		}
+		checked <- group
+	}
 }
 
 // delivery is the state of one call to Receive. A received block is first staged, which

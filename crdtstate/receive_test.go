@@ -87,7 +87,7 @@ func TestInvalidDeliveries(t *testing.T) {
 // Receive reads ahead, but stops soon after an invalid block, even if the sender never stops.
 func TestReceiveStopsReadingAfterAnInvalidBlock(t *testing.T) {
 	const tooMany = 10_000
-	read := 0 // the race detector reports an access after Receive has returned
+	read := 0 // not locked, so that the race detector catches a late call of nextBlock
 	_, err := crdtstatetest.New(t, 1).Founded().Receive(t.Context(), nil, func() ([]byte, error) {
 		if read++; read == tooMany {
 			return nil, io.EOF

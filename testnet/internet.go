@@ -115,8 +115,8 @@ func (n *Internet) startPublicNode(ctx context.Context, dir string, i int, boots
 	if err := n.StartKubo(ctx, host, repo, bootstrap,
 		[]string{"config", "Routing.Type", "dhtserver"},
 		[]string{"config", "Internal.Libp2pForceReachability", "public"}, // without this setting, the node becomes a relay only after some time
-		// By default, a node answers only 30 AutoNAT requests per minute. With so few nodes, a peer
-		// would then need up to a minute to find out that it is reachable and can act as a relay.
+		// By default, a node answers only 30 AutoNAT requests per minute. This network has few nodes,
+		// so a peer could wait a minute to learn that it is reachable. Until then, it is no relay.
 		[]string{"config", "--json", "AutoNAT.Throttle", `{"GlobalLimit": 0, "PeerLimit": 3}`},
 	); err != nil {
 		return nil, err
