@@ -94,8 +94,8 @@ func (c *Cluster) Watched() (watched bool, begins <-chan struct{}) {
 	return len(w.running)+len(w.listeners) > 0, w.begins
 }
 
-// begin signals that a client has started to wait for copies, by closing the channel that
-// Watched returned. w.mu must be held.
+// begin tells the callers of Watched that a client now waits for a pin. It closes the
+// channel that Watched gave them. w.mu must be held.
 func (w *watches) begin() {
 	if w.begins != nil {
 		close(w.begins)

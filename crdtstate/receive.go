@@ -15,14 +15,15 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Receive admits blocks from another peer: the announced heads, and all of their
-// ancestors that are missing here. The function nextBlock returns the blocks one by one,
-// each after its parents, and then io.EOF. Receive calls it from another goroutine.
+// Receive verifies and merges blocks from another peer. It expects the given heads and
+// all their ancestors that this peer lacks. nextBlock must return the blocks one by one,
+// parents first, and then io.EOF. It runs in a separate goroutine, and is not called after
+// Receive has returned.
 //
 // Receive returns the number of new blocks, which are kept even after an error. They are
 // synced to disk soon. To sync them at once, call Sync.
 //
-// A block is admitted if a current member has signed it or one of its descendants, or if
+// Receive accepts a block if a current member has signed it or one of its descendants, or if
 // it is the first block of a new member.
 //
 // Errors wrap ErrRefused (sometimes together with ErrNotMember), ErrNewerVersion,
@@ -42,14 +43,14 @@ func (s *State) Receive(ctx context.Context, heads []cid.Cid, nextBlock func() (
 			groups <- raws
 		}
 	}()
-	checked := make(chan []blocklog.Checked) // no buffer, because a decoded block can need 80 times more memory than a raw one
+	checked := make(chan []blocklog.Checked) // unbuffered, because decoded blocks can need far more memory than encoded ones
 	go s.check(groups, checked)
 	for group := range checked { // drain the channel, so that both goroutines end before Receive returns
 		if stageErr == nil {
 			stageErr = d.stageAll(arrived, group)
 		}
 		if stageErr != nil {
-			stopReading(io.EOF)
+			stopReading(io.EOF) // with this cause, the stop does not count as a read error
 		}
 	}
 	if errors.Is(readErr, io.EOF) && !errors.Is(readErr, io.ErrUnexpectedEOF) {
@@ -58,11 +59,12 @@ func (s *State) Receive(ctx context.Context, heads []cid.Cid, nextBlock func() (
 	return d.finish(ctx, stageErr, readErr)
 }
 
-// Receive reads and checks blocks in groups, while it merges earlier groups.
+// Receive reads blocks in groups. It reads ahead while it merges, so that flow control
+// does not pause the sender.
 const (
-	groupBlocks = 64
-	groupBytes  = 256 << 10
-	groupsAhead = 8 // maximum number of groups that wait; merging them takes longer than a network round trip
+	groupBlocks = 64        // a group ends after this many blocks
+	groupBytes  = 256 << 10 // or after this many bytes
+	groupsAhead = 8         // size of the read-ahead buffer, in groups
 )
 
 func readGroup(ctx context.Context, nextBlock func() ([]byte, error)) (raws [][]byte, err error) {

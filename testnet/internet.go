@@ -115,8 +115,8 @@ func (n *Internet) startPublicNode(ctx context.Context, dir string, i int, boots
 	if err := n.StartKubo(ctx, host, repo, bootstrap,
 		[]string{"config", "Routing.Type", "dhtserver"},
 		[]string{"config", "Internal.Libp2pForceReachability", "public"}, // without this setting, the node becomes a relay only after some time
-		// By default, a node answers only 30 AutoNAT requests per minute. This network has few nodes,
-		// so a peer could wait a minute to learn that it is reachable. Until then, it is no relay.
+		// Remove Kubo's limit of 30 AutoNAT requests per minute, which parallel tests exceed.
+		// A peer starts its relay service only after AutoNAT has confirmed that it is reachable.
 		[]string{"config", "--json", "AutoNAT.Throttle", `{"GlobalLimit": 0, "PeerLimit": 3}`},
 	); err != nil {
 		return nil, err

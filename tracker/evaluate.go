@@ -31,7 +31,7 @@ const (
 // During a burst of new pins, the tracker postpones all changes of the pinset. This leaves
 // the processor and the disk to the clients that add the pins.
 const (
-	burstSize = 63               // minimum number of changes per pause that counts as a burst (about 125 per second)
+	burstSize = 63               // a burst is at least this many changes within maxRest, or about 125 per second
 	maxBurst  = 10 * time.Second // longest time for which a burst postpones changes
 )
 

@@ -56,8 +56,8 @@ func (t *Tracker) Leave(ctx context.Context) (w pinset.LeaveResult, err error) {
 	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this peer has left")
 }
 
-// awaitLatePins waits until no cancelled or failed request can still create a pin on the
-// IPFS node, or until ctx ends.
+// awaitLatePins waits until latePinWindow has passed since the last cancelled or failed pin
+// request, or until ctx ends. During this time, the IPFS node may still create the pin.
 func (t *Tracker) awaitLatePins(ctx context.Context) {
 	var deadline int64
 	t.mu.Lock()
