@@ -10,10 +10,11 @@ import (
 )
 
 func TestDaemonOfAnotherUserIsFound(t *testing.T) {
-	dir := newDir(t)
-	if err := os.Mkdir(dir, 0o700); err != nil {
+	dir, err := os.MkdirTemp("", "pfc") // use a short path, because the path of a Unix socket has a maximum length
+	if err != nil {
 		t.Fatal(err)
 	}
+	defer os.RemoveAll(dir)
 	socket := filepath.Join(dir, "api.sock")
 	l, err := net.Listen("unix", socket)
 	if err != nil {

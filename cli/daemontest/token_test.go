@@ -1,15 +1,16 @@
-package cli
+package daemontest
 
 import (
 	"encoding/json"
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/cli/clitest"
 	"github.com/pinfold/pinfold/httpapi/api"
 )
 
 func TestTokenCommands(t *testing.T) {
-	run := startPeer(t, "p1", "").run
+	run := clitest.Start(t, "p1", "").Run
 	for _, tc := range []struct {
 		args string
 		code int
@@ -41,7 +42,7 @@ func TestTokenCommands(t *testing.T) {
 	}
 	code, out, _ = run("token", "ls")
 	for _, want := range []string{"administrator never", "read pin, pins of alice, pins named a/*", "by hand", "from now"} {
-		if !strings.Contains(unwrap(out), want) {
+		if !strings.Contains(clitest.Unwrap(out), want) {
 			t.Errorf("ls: %d, lacks %q:\n%s", code, want, out)
 		}
 	}

@@ -1,4 +1,4 @@
-package cli
+package bridgetest
 
 import (
 	"bufio"
@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/cli/clitest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -45,18 +46,18 @@ func post(t *testing.T, base, path string, header ...string) (int, string) {
 // bridge. They may do what that member's token for this peer allows, until the token is
 // revoked.
 func TestBridge(t *testing.T) {
-	alice := startPeer(t, "alice", "")
-	_, invite, _ := alice.run("invite", "--json")
+	alice := clitest.Start(t, "alice", "")
+	_, invite, _ := alice.Run("invite", "--json")
 	var inv struct{ Invite string }
 	if err := json.Unmarshal([]byte(invite), &inv); err != nil || inv.Invite == "" {
 		t.Fatalf("%v: %s", err, invite)
 	}
-	bob := startPeer(t, "bob", inv.Invite)
-	kubotest.Eventually(t, patience, "both are members, and connected", func() error {
-		if _, _, errs := bob.run("bridge", "alice", "--listen", "192.0.2.1:1"); !strings.Contains(errs, "192.0.2.1") {
+	bob := clitest.Start(t, "bob", inv.Invite)
+	kubotest.Eventually(t, clitest.Patience, "both are members, and connected", func() error {
+		if _, _, errs := bob.Run("bridge", "alice", "--listen", "192.0.2.1:1"); !strings.Contains(errs, "192.0.2.1") {
 			return fmt.Errorf("%s", errs)
 		}
-		if _, out, _ := alice.run("peers", "--json"); !strings.Contains(out, "\"bob\"") {
+		if _, out, _ := alice.Run("peers", "--json"); !strings.Contains(out, "\"bob\"") {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
@@ -69,7 +70,7 @@ func TestBridge(t *testing.T) {
 		{"bridge", 2, "usage: pinfold bridge NAME"}, {"bridge nobody", 3, "nobody"}, {"bridge alice --listen 0.0.0.0:0", 5, "with your permissions"},
 		{"bridge alice --listen here", 2, "want an address"},
 	} {
-		if code, _, errs := bob.run(strings.Fields(tc.args)...); code != tc.code || !strings.Contains(errs, tc.says) {
+		if code, _, errs := bob.Run(strings.Fields(tc.args)...); code != tc.code || !strings.Contains(errs, tc.says) {
 			t.Errorf("%s: %d %s", tc.args, code, errs)
 		}
 	}
@@ -77,7 +78,7 @@ func TestBridge(t *testing.T) {
 	in, out := io.Pipe()
 	var errs bytes.Buffer
 	ended := make(chan int, 1)
-	go func() { ended <- bob.runInto(ctx, out, &errs, "bridge", "alice", "--listen", "127.0.0.1:0", "--json") }()
+	go func() { ended <- bob.RunInto(ctx, out, &errs, "bridge", "alice", "--listen", "127.0.0.1:0", "--json") }()
 	said, err := bufio.NewReader(in).ReadString('\n')
 	var where struct{ Listen, Peer string }
 	if err != nil || json.Unmarshal([]byte(said), &where) != nil || where.Listen == "" {
@@ -87,7 +88,7 @@ func TestBridge(t *testing.T) {
 	if code, body := post(t, base, "id"); code != 401 || !strings.Contains(body, "token add NOTE --peer") {
 		t.Errorf("a key of which nothing was said: %d %s", code, body)
 	}
-	if code, out, errs := alice.run("token", "add", "bob's key", "--peer", "bob", "--scope", "read"); code != 0 || strings.Contains(out, "pinfold-token") {
+	if code, out, errs := alice.Run("token", "add", "bob's key", "--peer", "bob", "--scope", "read"); code != 0 || strings.Contains(out, "pinfold-token") {
 		t.Fatalf("%d %s %s", code, out, errs)
 	}
 	code, body := post(t, base, "id")
@@ -105,14 +106,14 @@ func TestBridge(t *testing.T) {
 			t.Errorf("%s: %d %s", h, code, body)
 		}
 	}
-	_, list, _ := alice.run("token", "ls", "--json")
+	_, list, _ := alice.Run("token", "ls", "--json")
 	for line := range strings.Lines(list) {
 		var tok struct{ ID, Peer string }
 		if err := json.Unmarshal([]byte(line), &tok); err != nil {
 			t.Fatal(err)
 		}
 		if tok.Peer != "" {
-			alice.run("token", "rm", tok.ID)
+			alice.Run("token", "rm", tok.ID)
 		}
 	}
 	if code, body := post(t, base, "id"); code != 401 {
@@ -131,15 +132,15 @@ func TestBridge(t *testing.T) {
 // uses another member's IPFS API with the permissions of this peer.
 func TestKuboCommandsThroughABridge(t *testing.T) {
 	bin := kubotest.Binary(t)
-	alice := startPeer(t, "alice", "")
-	_, invite, _ := alice.run("invite", "--json")
+	alice := clitest.Start(t, "alice", "")
+	_, invite, _ := alice.Run("invite", "--json")
 	var inv struct{ Invite string }
 	if err := json.Unmarshal([]byte(invite), &inv); err != nil {
 		t.Fatalf("%v: %s", err, invite)
 	}
-	bob := startPeer(t, "bob", inv.Invite)
-	kubotest.Eventually(t, patience, "alice knows bob", func() error {
-		if code, _, errs := alice.run("token", "add", "bob's key", "--peer", "bob", "--scope", "read", "--scope", "add", "--scope", "pin"); code != 0 {
+	bob := clitest.Start(t, "bob", inv.Invite)
+	kubotest.Eventually(t, clitest.Patience, "alice knows bob", func() error {
+		if code, _, errs := alice.Run("token", "add", "bob's key", "--peer", "bob", "--scope", "read", "--scope", "add", "--scope", "pin"); code != 0 {
 			return fmt.Errorf("%s", errs)
 		}
 		return nil
@@ -148,10 +149,10 @@ func TestKuboCommandsThroughABridge(t *testing.T) {
 	in, out := io.Pipe()
 	ended := make(chan int, 1)
 	var where struct{ Listen string }
-	kubotest.Eventually(t, patience, "the bridge stands", func() error {
+	kubotest.Eventually(t, clitest.Patience, "the bridge stands", func() error {
 		var errs bytes.Buffer
 		go func() {
-			ended <- bob.runInto(ctx, out, &errs, "bridge", "alice", "--listen", "127.0.0.1:0", "--json")
+			ended <- bob.RunInto(ctx, out, &errs, "bridge", "alice", "--listen", "127.0.0.1:0", "--json")
 		}()
 		said := make(chan string, 1)
 		go func() {
@@ -173,7 +174,7 @@ func TestKuboCommandsThroughABridge(t *testing.T) {
 	}
 	_, port, _ := strings.Cut(where.Listen, ":")
 	ipfs := func(args ...string) (string, int) {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, bin, append([]string{"--api", "/ip4/127.0.0.1/tcp/" + port}, args...)...)
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "IPFS_PATH="+filepath.Join(dir, "none"), "IPFS_TELEMETRY=off")

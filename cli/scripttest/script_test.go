@@ -1,4 +1,4 @@
-package cli
+package scripttest
 
 import (
 	"errors"
@@ -13,13 +13,11 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/pinfold/pinfold/cli/clitest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
-// TestMain lets scripts run this test binary as the program pinfold.
-func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"pinfold": func() { os.Exit(Main()) }})
-}
+func TestMain(m *testing.M) { clitest.Main(m) }
 
 // scriptPatience is how long the script command until waits.
 const scriptPatience = 5 * time.Minute
@@ -39,12 +37,12 @@ func TestScripts(t *testing.T) {
 		t.Skip("starts daemons: not with -short")
 	}
 	testscript.Run(t, testscript.Params{
-		Dir:           "testdata/script",
+		Dir:           "testdata",
 		UpdateScripts: os.Getenv("PINFOLD_UPDATE_SCRIPTS") != "",
 		Setup:         func(e *testscript.Env) error { return setUpScript(t, e) },
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exit": exits,
-			"keep": keep,
+			"keep": clitest.Keep,
 			"until": func(ts *testscript.TestScript, _ bool, args []string) {
 				kubotest.Eventually(t, scriptPatience, strings.Join(args, " "), func() error {
 					err := ts.Exec("pinfold", args[1:]...)
@@ -77,11 +75,6 @@ func setUpScript(t *testing.T, e *testscript.Env) error {
 		e.Setenv(name, value)
 	}
 	return nil
-}
-
-// keep stores the output of the last command in a variable.
-func keep(ts *testscript.TestScript, _ bool, args []string) {
-	ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile("stdout")))
 }
 
 func exits(ts *testscript.TestScript, _ bool, args []string) {

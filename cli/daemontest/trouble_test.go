@@ -1,8 +1,7 @@
-package cli
+package daemontest
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -18,45 +17,9 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/cli/clitest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
-
-// nobodys is the CID of data that no node has.
-const nobodys = "bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy"
-
-// says contains a command line, its expected exit code and parts of its expected output.
-type says struct {
-	args string
-	code int
-	text []string
-}
-
-func (p peerHere) says(all ...says) {
-	p.t.Helper()
-	for _, s := range all {
-		code, out, errs := p.run(strings.Fields(s.args)...)
-		if code != s.code {
-			p.t.Errorf("pinfold %s: exit code %d, want %d\n%s%s", s.args, code, s.code, out, errs)
-		}
-		for _, text := range s.text {
-			if !strings.Contains(unwrap(out+errs), text) {
-				p.t.Errorf("pinfold %s does not say %q:\n%s%s", s.args, text, out, errs)
-			}
-		}
-	}
-}
-
-// unwrap joins the lines of wrapped text.
-func unwrap(text string) string { return strings.Join(strings.Fields(text), " ") }
-
-func (p peerHere) invite() string {
-	p.t.Helper()
-	var made struct{ Invite string }
-	if _, out, errs := p.run("--json", "invite"); json.Unmarshal([]byte(out), &made) != nil {
-		p.t.Fatalf("%s%s", out, errs)
-	}
-	return made.Invite
-}
 
 func answers(status int, body string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -90,28 +53,28 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 			if tc.handler == nil {
 				srv.Close()
 			}
-			p := startPeerWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL, "ipfs.auth": tc.auth})
-			kubotest.Eventually(t, patience, "health", func() error {
-				if _, out, _ := p.run("health"); !strings.Contains(out, "ipfs-offline") {
+			p := clitest.StartWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL, "ipfs.auth": tc.auth})
+			kubotest.Eventually(t, clitest.Patience, "health", func() error {
+				if _, out, _ := p.Run("health"); !strings.Contains(out, "ipfs-offline") {
 					return fmt.Errorf("%s", out)
 				}
 				return nil
 			})
-			p.says(
-				says{"health", 7, []string{tc.why, tc.do}},
-				says{"add trouble_test.go", 7, []string{tc.why, tc.do}},
-				says{"pin add " + nobodys, 0, []string{"accepted"}},
+			p.Expect(
+				clitest.Command{Args: "health", Code: 7, Text: []string{tc.why, tc.do}},
+				clitest.Command{Args: "add trouble_test.go", Code: 7, Text: []string{tc.why, tc.do}},
+				clitest.Command{Args: "pin add " + clitest.MissingCID, Code: 0, Text: []string{"accepted"}},
 			)
-			kubotest.Eventually(t, patience, "this peer has heard of the pin", func() error {
-				if _, out, _ := p.run("queue"); !strings.Contains(out, "1 waiting") {
+			kubotest.Eventually(t, clitest.Patience, "this peer has heard of the pin", func() error {
+				if _, out, _ := p.Run("queue"); !strings.Contains(out, "1 waiting") {
 					return fmt.Errorf("%s", out)
 				}
 				return nil
 			})
-			p.says(
-				says{"status", 0, []string{"error: the IPFS node does not work", tc.why, "pins with too few copies: 1 of 1"}},
-				says{"status " + nobodys, 0, []string{": 0 of", tc.why}},
-				says{"queue", 0, []string{"error: the IPFS node does not work", "1 waiting"}},
+			p.Expect(
+				clitest.Command{Args: "status", Code: 0, Text: []string{"error: the IPFS node does not work", tc.why, "pins with too few copies: 1 of 1"}},
+				clitest.Command{Args: "status " + clitest.MissingCID, Code: 0, Text: []string{": 0 of", tc.why}},
+				clitest.Command{Args: "queue", Code: 0, Text: []string{"error: the IPFS node does not work", "1 waiting"}},
 			)
 		})
 	}
@@ -152,9 +115,9 @@ func TestStartSaysWhyKuboCannotBeUsed(t *testing.T) {
 			ctx, end := context.WithCancel(t.Context())
 			defer end()
 			out := &greeted{end: end}
-			peerHere{newDir(t), t}.runInto(ctx, out, out, "up", "--set", "ipfs.node="+tc.node, "--set", "network.listen=/ip4/127.0.0.1/tcp/0",
-				"--set", "ipfs.listen=/ip4/127.0.0.1/tcp/0", "--set", "api.listen=", "--set", "proxy.listen=", "--set", "network.mdns=false", "--set", "network.port_map=false")
-			if text := unwrap(out.String()); !strings.Contains(text, tc.want) || !strings.Contains(text, "no secret is set") {
+			clitest.PeerIn(t, clitest.NewDir(t)).RunInto(ctx, out, out, "up", "--set", "ipfs.node="+tc.node, "--set", "network.listen=/ip4/127.0.0.1/tcp/0",
+				"--set", "ipfs.listen=/ip4/127.0.0.1/tcp/0", "--set", "api.listen=", "--set", "proxy.listen=", "--set", "network.mdns=false", "--set", "network.bootstrap=", "--set", "network.port_map=false")
+			if text := clitest.Unwrap(out.String()); !strings.Contains(text, tc.want) || !strings.Contains(text, "no secret is set") {
 				t.Errorf("it does not say %q:\n%s", tc.want, text)
 			}
 		})
@@ -183,16 +146,16 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 		pass.ServeHTTP(w, r)
 	}))
 	defer srv.Close()
-	p := startPeerWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL})
-	p.says(says{"pin add bafkqabtimvwgy3yk", 0, []string{"accepted"}}) // the CID itself contains the data
+	p := clitest.StartWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL})
+	p.Expect(clitest.Command{Args: "pin add bafkqabtimvwgy3yk", Code: 0, Text: []string{"accepted"}}) // the CID itself contains the data
 	open.Store(true)
-	kubotest.Eventually(t, patience, "it is pinned", func() error {
-		if _, out, _ := p.run("status", "bafkqabtimvwgy3yk"); !strings.Contains(out, "  pinned  ") {
+	kubotest.Eventually(t, clitest.Patience, "it is pinned", func() error {
+		if _, out, _ := p.Run("status", "bafkqabtimvwgy3yk"); !strings.Contains(out, "  pinned  ") {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
 	})
-	p.says(says{"health", 0, []string{"info: you are the only member"}}) // and no other problem
+	p.Expect(clitest.Command{Args: "health", Code: 0, Text: []string{"info: you are the only member"}}) // and no other problem
 }
 
 func TestJoinWithoutOnlineMembers(t *testing.T) {
@@ -201,15 +164,15 @@ func TestJoinWithoutOnlineMembers(t *testing.T) {
 	}
 	t.Setenv("PINFOLD_NETWORK_BOOTSTRAP", "") // with the public IPFS network, join tries for 90 s
 	var invite string
-	t.Run("before", func(t *testing.T) { invite = startPeer(t, "alice", "").invite() })
-	peerHere{newDir(t), t}.says(says{"join " + invite, 7, []string{"join cluster", "ask for a new invite"}})
+	t.Run("before", func(t *testing.T) { invite = clitest.Start(t, "alice", "").Invite() })
+	clitest.PeerIn(t, clitest.NewDir(t)).Expect(clitest.Command{Args: "join " + invite, Code: 7, Text: []string{"join cluster", "ask for a new invite"}})
 }
 
 func TestJoinTheOwnClusterAgain(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a daemon: not with -short")
 	}
-	p := startPeer(t, "alice", "")
-	p.says(says{"join --name bob --give 5GB " + p.invite(), 0, []string{"this peer is already in cluster \"alice's archive\"",
+	p := clitest.Start(t, "alice", "")
+	p.Expect(clitest.Command{Args: "join --name bob --give 5GB " + p.Invite(), Code: 0, Text: []string{"this peer is already in cluster \"alice's archive\"",
 		"the options were ignored", "pinfold --dir DIR join"}})
 }

@@ -1,4 +1,4 @@
-package cli
+package fulldisktest
 
 import (
 	"errors"
@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pinfold/pinfold/cli/clitest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -56,10 +57,10 @@ func fill(t *testing.T, dir string) (free func()) {
 	}
 }
 
-func (p peerHere) becomesWell() {
-	p.t.Helper()
-	kubotest.Eventually(p.t, patience, "no problems", func() error {
-		if code, out, _ := p.run("health"); code != 0 {
+func becomesWell(t *testing.T, p clitest.Peer) {
+	t.Helper()
+	kubotest.Eventually(t, clitest.Patience, "no problems", func() error {
+		if code, out, _ := p.Run("health"); code != 0 {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
@@ -97,36 +98,36 @@ func webPage(t *testing.T, link string) string {
 // TestFullDisk checks that a peer with a full disk still serves its data, and explains
 // why it refuses changes. When space is free again, the peer accepts changes.
 func TestFullDisk(t *testing.T) {
-	dir := newDir(t)
+	dir := clitest.NewDir(t)
 	smallDisk(t, dir)
-	p := runPeer(t, dir, "", map[string]string{"tracker.reserve": "0B", "give": "100MB", "api.listen": "127.0.0.1:0"})
+	p := clitest.StartIn(t, dir, "", map[string]string{"tracker.reserve": "0B", "give": "100MB", "api.listen": "127.0.0.1:0"})
 	first, second := small(t, "first"), small(t, "second")
-	_, id, _ := p.run("add", "-Q", first)
+	_, id, _ := p.Run("add", "-Q", first)
 	free := fill(t, dir)
-	p.says(
-		says{"add " + second, 5, []string{"the disk is full", "hint: free some disk space"}},
-		says{"pin add " + nobodys, 5, []string{"disk is full", "free some disk space"}},
-		says{"pin rm " + id, 5, []string{"disk is full"}},
-		says{"health", 7, []string{"state-disk-full", "free some disk space"}},
-		says{"status", 0, []string{"error: the disk is full", "1 pin"}},
-		says{"cat " + id, 0, []string{"first"}},
+	p.Expect(
+		clitest.Command{Args: "add " + second, Code: 5, Text: []string{"the disk is full", "hint: free some disk space"}},
+		clitest.Command{Args: "pin add " + clitest.MissingCID, Code: 5, Text: []string{"disk is full", "free some disk space"}},
+		clitest.Command{Args: "pin rm " + id, Code: 5, Text: []string{"disk is full"}},
+		clitest.Command{Args: "health", Code: 7, Text: []string{"state-disk-full", "free some disk space"}},
+		clitest.Command{Args: "status", Code: 0, Text: []string{"error: the disk is full", "1 pin"}},
+		clitest.Command{Args: "cat " + id, Code: 0, Text: []string{"first"}},
 	)
-	_, link, _ := p.run("web", "--no-browser")
+	_, link, _ := p.Run("web", "--no-browser")
 	if page := webPage(t, strings.TrimSpace(link)); !strings.Contains(page, "The disk is full") {
 		t.Errorf("the web page does not say that the disk is full:\n%s", page)
 	}
 	free()
-	p.becomesWell()
-	p.says(says{"add " + second, 0, nil}, says{"pin rm " + id, 0, nil})
+	becomesWell(t, p)
+	p.Expect(clitest.Command{Args: "add " + second, Code: 0}, clitest.Command{Args: "pin rm " + id, Code: 0})
 }
 
 // TestAddLeavesTheReserveFree checks that `pinfold add` refuses data if the disk has less
 // free space than tracker.reserve.
 func TestAddLeavesTheReserveFree(t *testing.T) {
-	dir := newDir(t)
+	dir := clitest.NewDir(t)
 	smallDisk(t, dir)
-	p := runPeer(t, dir, "", map[string]string{"tracker.reserve": "1GB", "give": "100MB"})
-	p.says(says{"add " + small(t, "first"), 5, []string{"error: the disk is full: ", "pinfold leaves 1 GB for other programs", "hint: free some disk space"}})
+	p := clitest.StartIn(t, dir, "", map[string]string{"tracker.reserve": "1GB", "give": "100MB"})
+	p.Expect(clitest.Command{Args: "add " + small(t, "first"), Code: 5, Text: []string{"error: the disk is full: ", "pinfold leaves 1 GB for other programs", "hint: free some disk space"}})
 }
 
 // TestStartWithoutAWritableDisk checks that the start fails immediately and explains why,
@@ -134,13 +135,13 @@ func TestAddLeavesTheReserveFree(t *testing.T) {
 func TestStartWithoutAWritableDisk(t *testing.T) {
 	for _, below := range []string{"", "ipfs"} {
 		t.Run(filepath.Join("p", below), func(t *testing.T) {
-			dir := newDir(t)
+			dir := clitest.NewDir(t)
 			disk := filepath.Join(dir, below)
 			smallDisk(t, disk)
-			t.Run("before", func(t *testing.T) { runPeer(t, dir, "", map[string]string{"give": "100MB"}) })
+			t.Run("before", func(t *testing.T) { clitest.StartIn(t, dir, "", map[string]string{"give": "100MB"}) })
 			up := func(code int, text, hint string) {
 				t.Helper()
-				peerHere{dir, t}.says(says{"up --set network.listen=/ip4/127.0.0.1/tcp/0 --set ipfs.listen=/ip4/127.0.0.1/tcp/0 --set api.listen= --set proxy.listen=", code, []string{text, "hint: " + hint}})
+				clitest.PeerIn(t, dir).Expect(clitest.Command{Args: "up --set network.listen=/ip4/127.0.0.1/tcp/0 --set ipfs.listen=/ip4/127.0.0.1/tcp/0 --set api.listen= --set proxy.listen=", Code: code, Text: []string{text, "hint: " + hint}})
 			}
 			free := fill(t, disk)
 			up(5, "the disk is full", "free some disk space")
@@ -155,11 +156,11 @@ func TestStartWithoutAWritableDisk(t *testing.T) {
 
 // TestStartOnANearlyFullDisk checks that a peer can start with little free space.
 func TestStartOnANearlyFullDisk(t *testing.T) {
-	dir := newDir(t)
+	dir := clitest.NewDir(t)
 	smallDisk(t, dir)
 	more := map[string]string{"tracker.reserve": "0B", "give": "100MB"}
 	var id string
-	t.Run("before", func(t *testing.T) { _, id, _ = runPeer(t, dir, "", more).run("add", "-Q", small(t, "first")) })
+	t.Run("before", func(t *testing.T) { _, id, _ = clitest.StartIn(t, dir, "", more).Run("add", "-Q", small(t, "first")) })
 	fill(t, dir)
 	filler := filepath.Join(dir, "filler")
 	at, err := os.Stat(filler)
@@ -169,44 +170,44 @@ func TestStartOnANearlyFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runPeer(t, dir, "", more).says(says{"cat " + id, 0, []string{"first"}})
+	clitest.StartIn(t, dir, "", more).Expect(clitest.Command{Args: "cat " + id, Code: 0, Text: []string{"first"}})
 }
 
 // TestEmbeddedNodeWithAFullDisk uses a separate disk for the blocks of the embedded IPFS
 // node. Only this disk is full, and later read-only.
 func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
-	dir := newDir(t)
+	dir := clitest.NewDir(t)
 	blocks := filepath.Join(dir, "ipfs", "blocks")
 	smallDisk(t, blocks)
-	bob := startPeer(t, "bob", "")
-	p := runPeer(t, dir, bob.invite(), map[string]string{"tracker.reserve": "0B", "give": "100MB"})
-	kubotest.Eventually(t, patience, "both know each other", func() error {
-		if _, out, _ := bob.run("peers"); !strings.Contains(out, "2 members") {
+	bob := clitest.Start(t, "bob", "")
+	p := clitest.StartIn(t, dir, bob.Invite(), map[string]string{"tracker.reserve": "0B", "give": "100MB"})
+	kubotest.Eventually(t, clitest.Patience, "both know each other", func() error {
+		if _, out, _ := bob.Run("peers"); !strings.Contains(out, "2 members") {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
 	})
 	free := fill(t, blocks)
-	_, theirs, _ := bob.run("add", "-Q", small(t, "theirs"))
+	_, theirs, _ := bob.Run("add", "-Q", small(t, "theirs"))
 	theirs = strings.TrimSpace(theirs)
-	p.says(says{"add " + small(t, "full"), 5, []string{"the disk is full", "hint: free some disk space"}})
+	p.Expect(clitest.Command{Args: "add " + small(t, "full"), Code: 5, Text: []string{"the disk is full", "hint: free some disk space"}})
 	// The message depends on what happens first: a write fails, or the peer measures the free space.
 	diskFull := regexp.MustCompile(`the disk (of the IPFS node )?is (nearly )?full`)
-	kubotest.Eventually(t, patience, "it says why it is not pinned", func() error {
-		if _, out, _ := p.run("status", theirs); !diskFull.MatchString(unwrap(out)) {
+	kubotest.Eventually(t, clitest.Patience, "it says why it is not pinned", func() error {
+		if _, out, _ := p.Run("status", theirs); !diskFull.MatchString(clitest.Unwrap(out)) {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
 	})
-	kubotest.Eventually(t, patience, "health says so too", func() error { // health counts only pins that the ledger has written to disk
-		if code, out, _ := p.run("health"); code != 7 || !diskFull.MatchString(unwrap(out)) || !strings.Contains(unwrap(out), "free some disk space") {
+	kubotest.Eventually(t, clitest.Patience, "health says so too", func() error { // health counts only pins that the ledger has written to disk
+		if code, out, _ := p.Run("health"); code != 7 || !diskFull.MatchString(clitest.Unwrap(out)) || !strings.Contains(clitest.Unwrap(out), "free some disk space") {
 			return fmt.Errorf("%d %s", code, out)
 		}
 		return nil
 	})
 	free()
-	kubotest.Eventually(t, patience, "it is pinned", func() error {
-		if _, out, _ := p.run("status", theirs); strings.Count(out, "  pinned  ") != 2 {
+	kubotest.Eventually(t, clitest.Patience, "it is pinned", func() error {
+		if _, out, _ := p.Run("status", theirs); strings.Count(out, "  pinned  ") != 2 {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
@@ -214,10 +215,10 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 	if err := syscall.Mount("tmpfs", blocks, "tmpfs", syscall.MS_REMOUNT|syscall.MS_RDONLY, "size=256m,mode=700"); err != nil {
 		t.Fatal(err)
 	}
-	p.says(says{"add " + small(t, "read-only"), 7, []string{"cannot be written", "hint: make " + blocks}})
+	p.Expect(clitest.Command{Args: "add " + small(t, "read-only"), Code: 7, Text: []string{"cannot be written", "hint: make " + blocks}})
 	if err := syscall.Mount("tmpfs", blocks, "tmpfs", syscall.MS_REMOUNT, "size=256m,mode=700"); err != nil {
 		t.Fatal(err)
 	}
-	p.says(says{"add " + small(t, "mended"), 0, nil})
-	p.becomesWell()
+	p.Expect(clitest.Command{Args: "add " + small(t, "mended"), Code: 0})
+	becomesWell(t, p)
 }

@@ -1,4 +1,4 @@
-package cli
+package daemontest
 
 import (
 	"bufio"
@@ -12,6 +12,9 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pinfold/pinfold/cli"
+	"github.com/pinfold/pinfold/cli/clitest"
 )
 
 // openTerminal opens a pseudo terminal. It returns the file that the program uses, and the
@@ -67,12 +70,12 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 			defer stop()
 			done := make(chan int, 1)
 			go func() {
-				args := []string{"pinfold", "--dir", newDir(t), "up", "--name", "alice", "--give", "1GB"}
+				args := []string{"pinfold", "--dir", clitest.NewDir(t), "up", "--name", "alice", "--give", "1GB"}
 				for _, set := range []string{"network.listen=/ip4/127.0.0.1/tcp/0", "network.mdns=false", "network.bootstrap=", "network.port_map=false",
 					"network.relay=false", "api.listen=", "proxy.listen=", "ipfs.listen=/ip4/127.0.0.1/tcp/0"} {
 					args = append(args, "--set", set)
 				}
-				done <- Run(ctx, args, Streams{In: program, Out: printed, Err: program})
+				done <- cli.Run(ctx, args, cli.Streams{In: program, Out: printed, Err: program})
 				printed.Close()
 				program.Close()
 			}()

@@ -1,4 +1,4 @@
-package cli
+package clitest
 
 import (
 	"errors"
@@ -22,14 +22,14 @@ import (
 	"github.com/pinfold/pinfold/testnet"
 )
 
-var homesRuns = flag.Int("homes.runs", 1, "how often TestHomes runs each scenario; with -v, it prints how long the runs took")
+var homesRuns = flag.Int("homes.runs", 1, "how often each scenario in homes runs; with -v, it prints how long the runs took")
 
 // homesPatience is the timeout of the script commands connected and until.
 const homesPatience = 2 * time.Minute
 
-// TestHomes runs peers behind routers, in a small Internet with public IPFS nodes. The peers
-// have their default settings. Each script is a scenario, and can use these commands besides
-// those of testscript:
+// RunHomes runs peers behind routers, in a small Internet with public IPFS nodes. The peers
+// have their default settings. Each script in the folder testdata is a scenario, and can use
+// these commands besides those of testscript:
 //
 //	home NAME PLACE      adds a home; PLACE is one of testnet.Places
 //	NAME ARG...          runs pinfold in this home; must follow exec or until
@@ -43,7 +43,7 @@ const homesPatience = 2 * time.Minute
 //	within DURATION      fails if more than DURATION has passed since the timer started
 //	keep VARIABLE        stores the output of the last command in a variable
 //	otherSecret VARIABLE changes the secret in an invite
-func TestHomes(t *testing.T) {
+func RunHomes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}
@@ -113,7 +113,7 @@ func TestHomes(t *testing.T) {
 				until(ts, fmt.Sprintf(`"peername":"%s","connected":true`, args[1]), args[0], "--json", "peers")
 			},
 			"until": func(ts *testscript.TestScript, _ bool, args []string) { until(ts, args[0], args[1:]...) },
-			"keep":  keep,
+			"keep":  Keep,
 			"timer": func(ts *testscript.TestScript, _ bool, _ []string) {
 				ts.Setenv("TIMER", time.Now().Format(time.RFC3339Nano))
 			},
@@ -132,7 +132,7 @@ func TestHomes(t *testing.T) {
 // homesScripts returns the directory of the scripts. If each scenario runs several times,
 // the directory contains a copy of the script for each run.
 func homesScripts(t *testing.T) string {
-	const scripts = "testdata/homes"
+	const scripts = "testdata"
 	if *homesRuns == 1 {
 		return scripts
 	}

@@ -1,4 +1,4 @@
-package cli
+package daemontest
 
 import (
 	"bytes"
@@ -18,6 +18,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
+	"github.com/pinfold/pinfold/cli/clitest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -28,7 +29,7 @@ func TestNginx(t *testing.T) {
 	if err != nil || testing.Short() {
 		t.Skip("needs nginx, and not with -short")
 	}
-	guide, err := os.ReadFile("../docs/guide/access-tokens.md")
+	guide, err := os.ReadFile("../../docs/guide/access-tokens.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +42,7 @@ func TestNginx(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "conf"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := startPeerWith(t, map[string]string{"api.listen": "127.0.0.1:" + api, "proxy.listen": "127.0.0.1:" + proxy, "proxy.anonymous": ""})
+	p := clitest.StartWith(t, map[string]string{"api.listen": "127.0.0.1:" + api, "proxy.listen": "127.0.0.1:" + proxy, "proxy.anonymous": ""})
 	var log strings.Builder
 	cmd := exec.CommandContext(t.Context(), nginx, "-p", dir, "-e", "stderr", "-c", filepath.Join(dir, "conf"))
 	cmd.Stderr = &log
@@ -49,11 +50,11 @@ func TestNginx(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = cmd.Process.Signal(os.Interrupt); _ = cmd.Wait() }()
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, Timeout: patience}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, Timeout: clitest.Patience}
 	defer client.CloseIdleConnections()
 	ask := func(method, path, token string) (code int, body string) {
 		t.Helper()
-		kubotest.Eventually(t, patience, "nginx answers", func() error {
+		kubotest.Eventually(t, clitest.Patience, "nginx answers", func() error {
 			r, err := http.NewRequest(method, "https://127.0.0.1:"+https+path, nil)
 			if err != nil {
 				return err
@@ -72,7 +73,7 @@ func TestNginx(t *testing.T) {
 		})
 		return code, body
 	}
-	token, err := os.ReadFile(filepath.Join(p.dir, "admin.token"))
+	token, err := os.ReadFile(filepath.Join(p.Dir, "admin.token"))
 	if err != nil {
 		t.Fatal(err)
 	}
