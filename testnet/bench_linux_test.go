@@ -21,6 +21,8 @@ import (
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/testnet/ipfsclustertest"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
 // The benchmarks in this file run up to five peers as separate processes. Each peer has a
@@ -85,7 +87,7 @@ type benchCluster struct {
 	kubos     []string                  // multiaddress of each peer's Kubo
 	pinned    [benchPeers]atomic.Uint64 // number of pin/add requests that each Kubo has answered
 	peers     int                       // number of running peers
-	rivals    []*rival
+	rivals    []*ipfsclustertest.Peer
 	transport http.Transport
 	sent      uint64 // number of pins that clients have requested
 
@@ -95,7 +97,7 @@ type benchCluster struct {
 // forEachProgram runs a benchmark with this version of pinfold, and then with each program
 // in the flag -compare.
 func forEachProgram(b *testing.B, name string, run func(*testing.B, *benchCluster)) {
-	for _, path := range strings.FieldsFunc(exe+","+*compareWith, func(r rune) bool { return r == ',' }) {
+	for _, path := range strings.FieldsFunc(testnettest.Exe+","+*compareWith, func(r rune) bool { return r == ',' }) {
 		b.Run(name+"/"+filepath.Base(path), func(b *testing.B) {
 			c := &benchCluster{exe: path, transport: http.Transport{MaxIdleConnsPerHost: 64}}
 			b.Cleanup(c.transport.CloseIdleConnections)
@@ -133,12 +135,13 @@ func (c *benchCluster) grow(b *testing.B, peers int) {
 }
 
 func (c *benchCluster) addIPFSCluster(b *testing.B) {
-	r := &rival{dir: b.TempDir(), exe: c.exe, secret: strings.Repeat("5e", 32), swarm: freePort(b), rest: freePort(b)}
-	r.configure(b, c.kubos[c.peers])
-	r.start(b, c.rivals)
+	r := ipfsclustertest.NewPeer(b, c.exe)
+	r.Fetches = *rivalFetches
+	r.Configure(b, c.kubos[c.peers])
+	r.Start(b, c.rivals)
 	c.rivals = append(c.rivals, r)
-	r.awaitMembers(b, len(c.rivals))
-	c.restURL = "http://127.0.0.1:" + c.rivals[0].rest
+	r.AwaitMembers(b, len(c.rivals))
+	c.restURL = "http://127.0.0.1:" + c.rivals[0].REST
 }
 
 var invitePattern = regexp.MustCompile(`\S{100,}`)
@@ -147,7 +150,7 @@ var invitePattern = regexp.MustCompile(`\S{100,}`)
 // file that older versions of pinfold cannot read.
 func (c *benchCluster) addPinfold(b *testing.B) {
 	// Each listener gets its own IP address. On 127.0.0.1, another socket could take the port first.
-	dir, port := b.TempDir(), freePort(b)
+	dir, port := b.TempDir(), testnettest.FreePort(b)
 	rest, proxy := fmt.Sprintf("127.0.1.%d:%s", c.peers+1, port), fmt.Sprintf("127.0.2.%d:%s", c.peers+1, port)
 	pinfold := func(args ...string) *exec.Cmd {
 		cmd := exec.Command(c.exe, append([]string{"--dir", dir}, args...)...)
@@ -166,10 +169,10 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 			b.Fatalf("join: %v: %s", err, out)
 		}
 	}
-	runInBackground(b, pinfold("up"), filepath.Join(dir, "log"))
+	testnettest.RunInBackground(b, pinfold("up"), filepath.Join(dir, "log"))
 	peer := client.New(daemon.Dir(dir).Socket(), "")
 	b.Cleanup(peer.Close)
-	kubotest.Eventually(b, patience, "the peer knows all members", func() error {
+	kubotest.Eventually(b, testnettest.Patience, "the peer knows all members", func() error {
 		a, err := peer.Agreement(b.Context())
 		if err == nil && a.Members <= c.peers {
 			err = fmt.Errorf("it knows %d", a.Members)
@@ -251,7 +254,7 @@ func (c *benchCluster) awaitPinned(b *testing.B) {
 // awaitIdle waits until all peers together use less than a tenth of a processor core.
 func awaitIdle(b *testing.B) {
 	const window = 2 * time.Second
-	for began := time.Now(); time.Since(began) < patience; {
+	for began := time.Now(); time.Since(began) < testnettest.Patience; {
 		_, before := processorTime()
 		<-time.After(window)
 		if _, after := processorTime(); after-before < window/10 {

@@ -22,6 +22,7 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
 var (
@@ -50,7 +51,7 @@ func TestPinWhileKillingPeersAndKubos(t *testing.T) {
 		t.Skip("skipped with -short: starts Kubo")
 	}
 	c := newChaos(t)
-	c.net = start(t, testnet.Options{Peers: 3, APIs: []string{c.kubos[0].API, c.kubos[1].API, c.kubos[2].API}})
+	c.net = testnettest.Start(t, testnet.Options{Peers: 3, APIs: []string{c.kubos[0].API, c.kubos[1].API, c.kubos[2].API}})
 	c.pinAt = func(ctx context.Context, n int, k cid.Cid) error {
 		_, err := clienttest.Pin(ctx, c.net.Peers[n].Client, pinset.Pin{CID: k, Name: "chaos", Replication: pinset.Replication{Min: 3, Max: 3}}, "")
 		return err
@@ -165,7 +166,7 @@ func (c *chaos) pinAll() {
 }
 
 func (c *chaos) pin(ctx context.Context, w int, k cid.Cid) {
-	ctx, cancel := context.WithTimeout(ctx, 3*patience)
+	ctx, cancel := context.WithTimeout(ctx, 3*testnettest.Patience)
 	defer cancel()
 	again := time.NewTicker(50 * time.Millisecond)
 	defer again.Stop()
@@ -217,7 +218,7 @@ func (c *chaos) awaitNodes() {
 	for _, k := range c.cids {
 		wanted[k] = true
 	}
-	within := patience + time.Duration(len(c.cids))*time.Second
+	within := testnettest.Patience + time.Duration(len(c.cids))*time.Second
 	for n, node := range c.nodes {
 		var rest time.Time
 		kubotest.Eventually(c.t, within, fmt.Sprintf("Kubo %d has all pins", n+1), func() error {
@@ -245,7 +246,7 @@ func (c *chaos) awaitNodes() {
 // awaitCopies waits until the cluster reports three copies of every pin.
 func (c *chaos) awaitCopies() {
 	c.t.Helper()
-	within := patience + time.Duration(len(c.cids))*200*time.Millisecond
+	within := testnettest.Patience + time.Duration(len(c.cids))*200*time.Millisecond
 	kubotest.Eventually(c.t, within, "all pins have three copies", func() error {
 		for s, err := range c.net.Peers[0].Client.StatusAll(c.t.Context(), nil, nil) {
 			if err != nil {

@@ -3,17 +3,13 @@ package testnet_test
 import (
 	"bytes"
 	"context"
-	"flag"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
 
-	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
 
@@ -21,69 +17,16 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-// exe is the path of the pinfold program, which TestMain builds.
-var exe string
-
-func TestMain(m *testing.M) {
-	flag.Parse()
-	if testing.Short() { // no test needs the program
-		os.Exit(m.Run())
-	}
-	dir, err := os.MkdirTemp("", "pinfold-exe")
-	if err == nil {
-		exe = filepath.Join(dir, "pinfold")
-		var out []byte
-		if out, err = exec.Command("go", "build", "-o", exe, "..").CombinedOutput(); err != nil {
-			err = fmt.Errorf("%w: %s", err, out)
-		}
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "build pinfold:", err)
-		os.Exit(1)
-	}
-	code := m.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
-}
-
-// start starts a network. Its directory has a short path, because unix sockets need one.
-func start(t *testing.T, opts testnet.Options) *testnet.Network {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("skipped with -short: starts processes")
-	}
-	dir, err := os.MkdirTemp("", "pft")
-	if err != nil {
-		t.Fatal(err)
-	}
-	opts.Dir, opts.Exe, opts.Give = dir, exe, "10GB"
-	n, err := testnet.Start(t.Context(), opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			for _, p := range n.Peers {
-				log, _ := os.ReadFile(filepath.Join(p.Dir, "log"))
-				t.Logf("log of %s:\n%s", p.Name, log[max(0, len(log)-8000):])
-			}
-		}
-		if err := n.Close(); err != nil {
-			t.Errorf("close the network: %v", err)
-		}
-	})
-	return n
-}
-
-const patience = 5 * time.Minute
+func TestMain(m *testing.M) { testnettest.Main(m) }
 
 // awaitCopies waits until all peers agree on the number of pins, and every pin has enough
 // copies.
 func awaitCopies(t *testing.T, n *testnet.Network, count int) {
 	t.Helper()
-	kubotest.Eventually(t, patience, fmt.Sprintf("all agree on %d pins that have their copies", count), func() error {
+	kubotest.Eventually(t, testnettest.Patience, fmt.Sprintf("all agree on %d pins that have their copies", count), func() error {
 		digest := ""
 		for _, p := range n.Peers {
 			a, err := p.Client.Agreement(t.Context())
@@ -109,25 +52,9 @@ func awaitCopies(t *testing.T, n *testnet.Network, count int) {
 	})
 }
 
-// add adds a file at a peer and returns its CID.
-func add(t *testing.T, p *testnet.Peer, content []byte, copies int) cid.Cid {
-	t.Helper()
-	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(content)})
-	var root cid.Cid
-	for a, err := range p.Client.Add(t.Context(), dir, url.Values{"name": {"f"}, "replication": {fmt.Sprint(copies)}}) {
-		if err != nil {
-			t.Fatalf("add at %s: %v", p.Name, err)
-		}
-		if a.CID != nil {
-			root = cid.MustParse(*a.CID)
-		}
-	}
-	return root
-}
-
 // read returns what a peer gives for a CID.
 func read(ctx context.Context, p *testnet.Peer, c cid.Cid) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, testnettest.Patience)
 	defer cancel()
 	body, _, err := p.Client.Read(ctx, c.String())
 	if err != nil {
@@ -151,18 +78,18 @@ func blob(i, size int) []byte {
 }
 
 func TestAddedFileIsReadableAtEveryPeer(t *testing.T) {
-	n := start(t, testnet.Options{Peers: 3})
+	n := testnettest.Start(t, testnet.Options{Peers: 3})
 	content := blob(1, 2_000_000)
-	root := add(t, n.Peers[0], content, 2)
+	root := testnettest.Add(t, n.Peers[0], content, 2)
 	awaitCopies(t, n, 1)
 	allRead(t, n, root, content)
 }
 
 func TestAddedFileSurvivesKill9(t *testing.T) {
-	n := start(t, testnet.Options{Peers: 2})
+	n := testnettest.Start(t, testnet.Options{Peers: 2})
 	adder := n.Peers[0]
 	content := blob(2, 3_000_000)
-	root := add(t, adder, content, 2)
+	root := testnettest.Add(t, adder, content, 2)
 	if err := adder.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -177,15 +104,15 @@ func TestAddedFileSurvivesKill9(t *testing.T) {
 }
 
 func TestPinOnBothSidesOfASplit(t *testing.T) {
-	n := start(t, testnet.Options{Peers: 3})
+	n := testnettest.Start(t, testnet.Options{Peers: 3})
 	p1, p3 := n.Peers[0], n.Peers[2]
 	before := blob(7, 100_000)
-	allRead(t, n, add(t, p3, before, 3), before) // now their IPFS nodes are connected
+	allRead(t, n, testnettest.Add(t, p3, before, 3), before) // now their IPFS nodes are connected
 	if err := n.Cut(t.Context(), "p1,p2", "p3"); err != nil {
 		t.Fatal(err)
 	}
 	here, there := blob(3, 100_000), blob(4, 100_000)
-	a, b := add(t, p1, here, 2), add(t, p3, there, 2)
+	a, b := testnettest.Add(t, p1, here, 2), testnettest.Add(t, p3, there, 2)
 	for p, c := range map[*testnet.Peer]cid.Cid{p1: b, p3: a} {
 		if _, _, err := p.Client.PinOf(t.Context(), c, ""); pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("%s knows %s from the other side: %v", p.Name, c, err)
@@ -220,14 +147,14 @@ func TestPinOnBothSidesOfASplit(t *testing.T) {
 
 // One peer pins without a pause, and is killed again and again.
 func TestAcknowledgedPinsSurviveKill9(t *testing.T) {
-	n := start(t, testnet.Options{Peers: 2})
+	n := testnettest.Start(t, testnet.Options{Peers: 2})
 	victim := n.Peers[1]
 	var acknowledged []cid.Cid
 	for round := range 5 {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan []cid.Cid)
 		go func() { done <- pinUntil(ctx, victim, round) }()
-		kubotest.Eventually(t, patience, "some pins are acknowledged", func() error {
+		kubotest.Eventually(t, testnettest.Patience, "some pins are acknowledged", func() error {
 			a, err := victim.Client.Agreement(t.Context())
 			if err == nil && int(a.Count) < len(acknowledged)+20 {
 				err = fmt.Errorf("%d pins", a.Count)
@@ -274,10 +201,10 @@ func TestKuboAndEmbeddedNodesExchangeData(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
-	n := start(t, testnet.Options{Peers: 2, Kubos: 1})
+	n := testnettest.Start(t, testnet.Options{Peers: 2, Kubos: 1})
 	first, second := n.Peers[0], n.Peers[1]
 	a, b := blob(5, 1_500_000), blob(6, 1_500_000)
-	fromKubo, fromEmbedded := add(t, first, a, 2), add(t, second, b, 2)
+	fromKubo, fromEmbedded := testnettest.Add(t, first, a, 2), testnettest.Add(t, second, b, 2)
 	awaitCopies(t, n, 2)
 	allRead(t, n, fromKubo, a)
 	allRead(t, n, fromEmbedded, b)

@@ -15,12 +15,13 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
 // A peer stores its copies at a Pinning Service, which has to fetch them from a member.
 func TestPinningServiceAsNode(t *testing.T) {
 	member, remote := kubotest.Start(t), kubotest.Start(t)
-	n := start(t, testnet.Options{Peers: 1, APIs: []string{member.API}})
+	n := testnettest.Start(t, testnet.Options{Peers: 1, APIs: []string{member.API}})
 	kubo, err := ipfsclient.New(ipfsclient.Config{API: remote.API})
 	if err != nil {
 		t.Fatal(err)
@@ -41,10 +42,10 @@ func TestPinningServiceAsNode(t *testing.T) {
 	}
 	peer := n.Peers[1]
 
-	content := random(1_000_000)
-	file := add(t, n.Peers[0], content, 2)
+	content := testnettest.Random(1_000_000)
+	file := testnettest.Add(t, n.Peers[0], content, 2)
 	awaitCopies(t, n, 1)
-	awaitPins(t, remote, map[cid.Cid]string{file: "recursive"})
+	testnettest.AwaitPins(t, remote, map[cid.Cid]string{file: "recursive"})
 
 	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(content)})
 	for _, err := range peer.Client.Add(t.Context(), dir, nil) {

@@ -12,13 +12,14 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
 // The peers of a cluster use the cluster "old" as their IPFS node. New peers, which use the
 // cluster "new", take their place. Every pin has a copy all the time.
 func TestReplaceTheClusterBelow(t *testing.T) {
-	old, fresh := start(t, testnet.Options{Peers: 1, Cluster: "old"}), start(t, testnet.Options{Peers: 1, Cluster: "new"})
-	above := start(t, testnet.Options{Peers: 2, Links: []string{inviteLink(t, old, "p1"), inviteLink(t, old, "p2")}})
+	old, fresh := testnettest.Start(t, testnet.Options{Peers: 1, Cluster: "old"}), testnettest.Start(t, testnet.Options{Peers: 1, Cluster: "new"})
+	above := testnettest.Start(t, testnet.Options{Peers: 2, Links: []string{inviteLink(t, old, "p1"), inviteLink(t, old, "p2")}})
 	setPolicy(t, above, "replication", "1")
 	files := addFiles(t, above.Peers[0])
 
@@ -46,7 +47,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 		}
 	}
 	for i, p := range []*client.Client{p1, p2} {
-		kubotest.Eventually(t, patience, "the others have all data of a draining peer", func() error {
+		kubotest.Eventually(t, testnettest.Patience, "the others have all data of a draining peer", func() error {
 			if a, err := p.Agreement(t.Context()); err != nil || a.Members != 4-i {
 				return fmt.Errorf("the cluster has %d members: %w", a.Members, err)
 			}
@@ -68,7 +69,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	kubotest.Eventually(t, patience, "all pins are in the new cluster only", func() error {
+	kubotest.Eventually(t, testnettest.Patience, "all pins are in the new cluster only", func() error {
 		if pins := linkedPins(t, old); pins != 2 { // for each link, a small pin stays that says who has used the invite
 			return fmt.Errorf("the old cluster still has %d pins", pins)
 		}
@@ -83,11 +84,11 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 // A new cluster takes over the pins of an old one. Both use the same cluster as their IPFS
 // node, which keeps the data.
 func TestReplaceTheClusterAbove(t *testing.T) {
-	below := start(t, testnet.Options{Peers: 1})
-	old := start(t, testnet.Options{Peers: 1, Links: []string{inviteLink(t, below, "old")}}).Peers[0]
+	below := testnettest.Start(t, testnet.Options{Peers: 1})
+	old := testnettest.Start(t, testnet.Options{Peers: 1, Links: []string{inviteLink(t, below, "old")}}).Peers[0]
 	files := addFiles(t, old)
 
-	fresh := start(t, testnet.Options{Peers: 1, Links: []string{inviteLink(t, below, "new")}}).Peers[0]
+	fresh := testnettest.Start(t, testnet.Options{Peers: 1, Links: []string{inviteLink(t, below, "new")}}).Peers[0]
 	var export bytes.Buffer
 	for line, err := range old.Client.Export(t.Context()) {
 		if err != nil {
@@ -99,7 +100,7 @@ func TestReplaceTheClusterAbove(t *testing.T) {
 		t.Fatal(err)
 	}
 	for k := range files {
-		awaitStored(t, fresh, k)
+		testnettest.AwaitStored(t, fresh, k)
 	}
 	base := below.Peers[0].Client
 	if err := base.RemoveLink(t.Context(), "old"); err != nil {
@@ -120,7 +121,7 @@ func TestReplaceTheClusterAbove(t *testing.T) {
 func awaitConnected(t *testing.T, n *testnet.Network) {
 	t.Helper()
 	for _, p := range n.Peers {
-		kubotest.Eventually(t, patience, p.Name+" is connected to all members", func() error {
+		kubotest.Eventually(t, testnettest.Patience, p.Name+" is connected to all members", func() error {
 			others := 0
 			for m, err := range p.Client.Peers(t.Context()) {
 				if err != nil {
@@ -174,9 +175,9 @@ func addFiles(t *testing.T, p *testnet.Peer) map[cid.Cid][]byte {
 	for i := range 20 {
 		content := blob(i, 10_000)
 		if i == 0 {
-			content = random(5_000_000)
+			content = testnettest.Random(5_000_000)
 		}
-		out[add(t, p, content, 0)] = content
+		out[testnettest.Add(t, p, content, 0)] = content
 	}
 	return out
 }

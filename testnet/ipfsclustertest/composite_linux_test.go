@@ -1,12 +1,10 @@
-package testnet_test
+package ipfsclustertest
 
 import (
 	"bufio"
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"maps"
-	"math/rand/v2"
 	"mime/multipart"
 	"net/http"
 	"os"
@@ -25,7 +23,10 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
+
+func TestMain(m *testing.M) { testnettest.Main(m) }
 
 // No IPFS node can provide these CIDs.
 var (
@@ -37,16 +38,16 @@ var (
 // command `pinfold bridge` on another member's computer.
 func TestIPFSClusterUsesPinfoldAsNode(t *testing.T) {
 	t.Run("directly", func(t *testing.T) {
-		port := freePort(t)
+		port := testnettest.FreePort(t)
 		t.Setenv("PINFOLD_PROXY_LISTEN", "127.0.0.1:"+port)
 		kubo := kubotest.Start(t)
-		peers := start(t, testnet.Options{Peers: 1, APIs: []string{kubo.API}}).Peers
+		peers := testnettest.Start(t, testnet.Options{Peers: 1, APIs: []string{kubo.API}}).Peers
 		testIPFSClusterAbove(t, port, peers[0], kubo)
 	})
 	t.Run("through a bridge", func(t *testing.T) {
-		port := freePort(t)
+		port := testnettest.FreePort(t)
 		kubo := kubotest.Start(t)
-		peers := start(t, testnet.Options{Peers: 2, APIs: []string{kubo.API}}).Peers
+		peers := testnettest.Start(t, testnet.Options{Peers: 2, APIs: []string{kubo.API}}).Peers
 		bridge(t, peers[1], peers[0], port)
 		testIPFSClusterAbove(t, port, peers[0], kubo)
 	})
@@ -63,7 +64,7 @@ func bridge(t *testing.T, from, to *testnet.Peer, port string) {
 	if _, err := to.Client.AddToken(t.Context(), api.Token{Note: "bridge", Peer: self.ID.String(), Scopes: []string{"add", "pin", "read"}}, ""); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), exe, "--dir", from.Dir, "bridge", to.Name, "--listen", "127.0.0.1:"+port)
+	cmd := exec.CommandContext(t.Context(), testnettest.Exe, "--dir", from.Dir, "bridge", to.Name, "--listen", "127.0.0.1:"+port)
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -80,9 +81,9 @@ func bridge(t *testing.T, from, to *testnet.Peer, port string) {
 // testIPFSClusterAbove starts an ipfs-cluster that uses a peer's IPFS proxy at a local port.
 func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo *kubotest.Daemon) {
 	above := newIPFSCluster(t)
-	above.configure(t, "/ip4/127.0.0.1/tcp/"+port)
-	above.start(t, nil)
-	above.awaitMembers(t, 1)
+	above.Configure(t, "/ip4/127.0.0.1/tcp/"+port)
+	above.Start(t, nil)
+	above.AwaitMembers(t, 1)
 
 	above.change(t, http.MethodPost, "/pins/"+nobodyHas.String())
 	file, block, lost := addUnpinned(t, kubo, 1_000_000), addUnpinned(t, kubo, 1000), addUnpinned(t, kubo, 2000)
@@ -92,9 +93,9 @@ func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo
 	for _, k := range []cid.Cid{file, block, lost} {
 		above.awaitStatus(t, k, "pinned")
 	}
-	awaitPins(t, kubo, map[cid.Cid]string{file: "recursive", lost: "recursive", block: "direct"})
+	testnettest.AwaitPins(t, kubo, map[cid.Cid]string{file: "recursive", lost: "recursive", block: "direct"})
 
-	content := random(20_000_000)
+	content := testnettest.Random(20_000_000)
 	added := above.add(t, content)
 	above.awaitStatus(t, added, "pinned")
 	if got := kubo.Run("--timeout=20s", "cat", added.String()); got != string(content) {
@@ -108,7 +109,7 @@ func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo
 		above.change(t, http.MethodDelete, "/pins/"+k.String())
 		above.awaitStatus(t, k, "unpinned")
 	}
-	awaitPins(t, kubo, map[cid.Cid]string{})
+	testnettest.AwaitPins(t, kubo, map[cid.Cid]string{})
 	if got, err := above.status(t, nobodyHas); got != "pinning" {
 		t.Errorf("status of a CID that nobody has: %s, %v, want pinning", got, err)
 	}
@@ -118,11 +119,11 @@ func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo
 func TestPinfoldUsesIPFSClusterAsNode(t *testing.T) {
 	below := newIPFSCluster(t)
 	kubo := kubotest.Start(t)
-	below.proxy = freePort(t)
-	below.configure(t, kubo.API)
-	below.start(t, nil)
-	below.awaitMembers(t, 1)
-	peer := start(t, testnet.Options{Peers: 1, APIs: []string{"/ip4/127.0.0.1/tcp/" + below.proxy}}).Peers[0]
+	below.proxy = testnettest.FreePort(t)
+	below.Configure(t, kubo.API)
+	below.Start(t, nil)
+	below.AwaitMembers(t, 1)
+	peer := testnettest.Start(t, testnet.Options{Peers: 1, APIs: []string{"/ip4/127.0.0.1/tcp/" + below.proxy}}).Peers[0]
 	pinfold := peer.Client
 
 	file, block := addUnpinned(t, kubo, 1_000_000), addUnpinned(t, kubo, 1000)
@@ -133,17 +134,17 @@ func TestPinfoldUsesIPFSClusterAsNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	awaitStored(t, peer, file)
-	awaitStored(t, peer, block)
-	awaitPins(t, kubo, map[cid.Cid]string{file: "recursive", block: "direct"})
+	testnettest.AwaitStored(t, peer, file)
+	testnettest.AwaitStored(t, peer, block)
+	testnettest.AwaitPins(t, kubo, map[cid.Cid]string{file: "recursive", block: "direct"})
 
 	if _, findings, err := pinfold.Health(t.Context()); err != nil || !slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Code == "ipfs-cluster" }) {
 		t.Errorf("no warning about the ipfs-cluster: %v, %+v", err, findings)
 	}
 
-	content := random(20_000_000)
-	added := add(t, peer, content, 1)
-	awaitStored(t, peer, added)
+	content := testnettest.Random(20_000_000)
+	added := testnettest.Add(t, peer, content, 1)
+	testnettest.AwaitStored(t, peer, added)
 	if got := kubo.Run("--timeout=20s", "cat", added.String()); got != string(content) {
 		t.Errorf("Kubo has %d bytes of the added file, want %d", len(got), len(content))
 	}
@@ -155,7 +156,7 @@ func TestPinfoldUsesIPFSClusterAsNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	awaitPins(t, kubo, map[cid.Cid]string{block: "direct", added: "recursive"})
+	testnettest.AwaitPins(t, kubo, map[cid.Cid]string{block: "direct", added: "recursive"})
 	for _, k := range []cid.Cid{nobodyHas, neverThere} {
 		if s, err := pinfold.Status(t.Context(), k, false); err != nil || s.Copies > 0 {
 			t.Errorf("%d copies of %s, which nobody has: %v", s.Copies, k, err)
@@ -164,27 +165,27 @@ func TestPinfoldUsesIPFSClusterAsNode(t *testing.T) {
 }
 
 // newIPFSCluster returns a new ipfs-cluster with one peer, which is not running yet.
-func newIPFSCluster(t *testing.T) *rival {
+func newIPFSCluster(t *testing.T) *Peer {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("skipped with -short: starts ipfs-cluster")
 	}
-	exe, err := buildRival()
+	exe, err := Build()
 	if err != nil {
 		t.Skipf("needs ipfs-cluster: %v", err)
 	}
-	return &rival{dir: t.TempDir(), exe: exe, secret: strings.Repeat("5e", 32), swarm: freePort(t), rest: freePort(t)}
+	return NewPeer(t, exe)
 }
 
-func (r *rival) change(t *testing.T, method, path string) {
+func (r *Peer) change(t *testing.T, method, path string) {
 	t.Helper()
-	if _, err := r.ask(t.Context(), http.DefaultClient, method, path, "", nil); err != nil {
+	if _, err := r.Ask(t.Context(), http.DefaultClient, method, path, "", nil); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// add adds a file to ipfs-cluster and returns its CID.
-func (r *rival) add(t *testing.T, content []byte) cid.Cid {
+// Add adds a file to ipfs-cluster and returns its CID.
+func (r *Peer) add(t *testing.T, content []byte) cid.Cid {
 	t.Helper()
 	var body bytes.Buffer
 	form := multipart.NewWriter(&body)
@@ -195,7 +196,7 @@ func (r *rival) add(t *testing.T, content []byte) cid.Cid {
 	if err != nil || form.Close() != nil {
 		t.Fatal(err)
 	}
-	reply, err := r.ask(t.Context(), http.DefaultClient, http.MethodPost, "/add?stream-channels=false", form.FormDataContentType(), &body)
+	reply, err := r.Ask(t.Context(), http.DefaultClient, http.MethodPost, "/add?stream-channels=false", form.FormDataContentType(), &body)
 	var added []struct{ CID string }
 	if err == nil {
 		err = json.Unmarshal(reply, &added)
@@ -208,9 +209,9 @@ func (r *rival) add(t *testing.T, content []byte) cid.Cid {
 
 // status returns the status of a CID at the only peer of an ipfs-cluster, and the error that
 // this peer reports.
-func (r *rival) status(t *testing.T, k cid.Cid) (string, error) {
+func (r *Peer) status(t *testing.T, k cid.Cid) (string, error) {
 	t.Helper()
-	reply, err := r.ask(t.Context(), http.DefaultClient, http.MethodGet, "/pins/"+k.String(), "", nil)
+	reply, err := r.Ask(t.Context(), http.DefaultClient, http.MethodGet, "/pins/"+k.String(), "", nil)
 	var m struct {
 		Peers map[string]struct{ Status, Error string } `json:"peer_map"`
 	}
@@ -223,7 +224,7 @@ func (r *rival) status(t *testing.T, k cid.Cid) (string, error) {
 	return m.Peers[r.id].Status, fmt.Errorf("error %q", m.Peers[r.id].Error)
 }
 
-func (r *rival) awaitStatus(t *testing.T, k cid.Cid, want string) {
+func (r *Peer) awaitStatus(t *testing.T, k cid.Cid, want string) {
 	t.Helper()
 	kubotest.Eventually(t, 30*time.Second, "ipfs-cluster reports that "+k.String()+" is "+want, func() error {
 		if got, err := r.status(t, k); got != want {
@@ -233,50 +234,12 @@ func (r *rival) awaitStatus(t *testing.T, k cid.Cid, want string) {
 	})
 }
 
-func awaitStored(t *testing.T, p *testnet.Peer, k cid.Cid) {
-	t.Helper()
-	kubotest.Eventually(t, 30*time.Second, "pinfold has a copy of "+k.String(), func() error {
-		s, err := p.Client.Status(t.Context(), k, false)
-		if err == nil && !s.Stored() {
-			err = fmt.Errorf("%+v", s.Holdings)
-		}
-		return err
-	})
-}
-
-// awaitPins waits until a Kubo has exactly the given pins. The values are the types of the
-// pins.
-func awaitPins(t *testing.T, kubo *kubotest.Daemon, want map[cid.Cid]string) {
-	t.Helper()
-	kubotest.Eventually(t, 30*time.Second, "Kubo has the right pins", func() error { return checkPins(kubo, want) })
-}
-
-func checkPins(kubo *kubotest.Daemon, want map[cid.Cid]string) error {
-	got := map[cid.Cid]string{}
-	for _, kind := range []string{"direct", "recursive"} {
-		for _, k := range strings.Fields(kubo.Run("pin", "ls", "-q", "--type="+kind)) {
-			got[cid.MustParse(k)] = kind
-		}
-	}
-	delete(got, cid.MustParse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn")) // Kubo pins this empty directory itself
-	if !maps.Equal(got, want) {
-		return fmt.Errorf("pins %v, want %v", got, want)
-	}
-	return nil
-}
-
 // addUnpinned adds a file with random content to a Kubo, without a pin.
 func addUnpinned(t *testing.T, kubo *kubotest.Daemon, size int) cid.Cid {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "f")
-	if err := os.WriteFile(file, random(size), 0o600); err != nil {
+	if err := os.WriteFile(file, testnettest.Random(size), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return cid.MustParse(strings.TrimSpace(kubo.Run("add", "-Q", "--pin=false", "--cid-version=1", file)))
-}
-
-func random(size int) []byte {
-	out := make([]byte, size)
-	_, _ = rand.NewChaCha8([32]byte{byte(size)}).Read(out) // never fails
-	return out
 }

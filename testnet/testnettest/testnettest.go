@@ -1,0 +1,149 @@
+// Package testnettest runs networks of package testnet in tests, with a pinfold program that
+// it builds from the source.
+package testnettest
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/testnet"
+)
+
+// Exe is the path of the pinfold program, which Main builds.
+var Exe string
+
+// Main builds the pinfold program and runs the tests. Call it from TestMain.
+func Main(m *testing.M) {
+	flag.Parse()
+	if testing.Short() { // no test needs the program
+		os.Exit(m.Run())
+	}
+	dir, err := os.MkdirTemp("", "pinfold-exe")
+	if err == nil {
+		Exe = filepath.Join(dir, "pinfold")
+		var out []byte
+		if out, err = exec.Command("go", "build", "-o", Exe, "github.com/pinfold/pinfold").CombinedOutput(); err != nil {
+			err = fmt.Errorf("%w: %s", err, out)
+		}
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "build pinfold:", err)
+		os.Exit(1)
+	}
+	code := m.Run()
+	os.RemoveAll(dir)
+	os.Exit(code)
+}
+
+// Start starts a network. Its directory has a short path, because unix sockets need one.
+func Start(t *testing.T, opts testnet.Options) *testnet.Network {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("skipped with -short: starts processes")
+	}
+	dir, err := os.MkdirTemp("", "pft")
+	if err != nil {
+		t.Fatal(err)
+	}
+	opts.Dir, opts.Exe, opts.Give = dir, Exe, "10GB"
+	n, err := testnet.Start(t.Context(), opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			for _, p := range n.Peers {
+				log, _ := os.ReadFile(filepath.Join(p.Dir, "log"))
+				t.Logf("log of %s:\n%s", p.Name, log[max(0, len(log)-8000):])
+			}
+		}
+		if err := n.Close(); err != nil {
+			t.Errorf("close the network: %v", err)
+		}
+	})
+	return n
+}
+
+// Patience is how long tests wait for peers.
+const Patience = 5 * time.Minute
+
+// Add adds a file at a peer and returns its CID.
+func Add(t *testing.T, p *testnet.Peer, content []byte, copies int) cid.Cid {
+	t.Helper()
+	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(content)})
+	var root cid.Cid
+	for a, err := range p.Client.Add(t.Context(), dir, url.Values{"name": {"f"}, "replication": {fmt.Sprint(copies)}}) {
+		if err != nil {
+			t.Fatalf("add at %s: %v", p.Name, err)
+		}
+		if a.CID != nil {
+			root = cid.MustParse(*a.CID)
+		}
+	}
+	return root
+}
+
+// AwaitStored waits until a peer reports that a CID has a copy.
+func AwaitStored(t *testing.T, p *testnet.Peer, k cid.Cid) {
+	t.Helper()
+	kubotest.Eventually(t, 30*time.Second, "pinfold has a copy of "+k.String(), func() error {
+		s, err := p.Client.Status(t.Context(), k, false)
+		if err == nil && !s.Stored() {
+			err = fmt.Errorf("%+v", s.Holdings)
+		}
+		return err
+	})
+}
+
+// AwaitPins waits until a Kubo has exactly the given pins. The values are the types of the
+// pins.
+func AwaitPins(t *testing.T, kubo *kubotest.Daemon, want map[cid.Cid]string) {
+	t.Helper()
+	kubotest.Eventually(t, 30*time.Second, "Kubo has the right pins", func() error { return checkPins(kubo, want) })
+}
+
+func checkPins(kubo *kubotest.Daemon, want map[cid.Cid]string) error {
+	got := map[cid.Cid]string{}
+	for _, kind := range []string{"direct", "recursive"} {
+		for _, k := range strings.Fields(kubo.Run("pin", "ls", "-q", "--type="+kind)) {
+			got[cid.MustParse(k)] = kind
+		}
+	}
+	delete(got, cid.MustParse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn")) // Kubo pins this empty directory itself
+	if !maps.Equal(got, want) {
+		return fmt.Errorf("pins %v, want %v", got, want)
+	}
+	return nil
+}
+
+// Random returns random bytes. The same size gives the same bytes.
+func Random(size int) []byte {
+	out := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{byte(size)}).Read(out) // never fails
+	return out
+}
+
+// FreePort returns a TCP port that is free at the moment.
+func FreePort(t testing.TB) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	_, port, _ := net.SplitHostPort(l.Addr().String())
+	return port
+}
