@@ -58,7 +58,9 @@ func buildOnce(dir, bin string) error {
 		return err
 	}
 	temp := bin + ".part"
-	cmd := exec.Command("go", "build", "-C", src, "-trimpath", "-o", temp, "github.com/ipfs/kubo/cmd/ipfs")
+	// Flags for the compiler, such as -trimpath, would keep the build from reusing the packages
+	// that go test has already compiled.
+	cmd := exec.Command("go", "build", "-C", src, "-ldflags=-s -w", "-o", temp, "github.com/ipfs/kubo/cmd/ipfs")
 	cmd.Env = append(os.Environ(), "GOWORK=off", "GOFLAGS=-mod=readonly")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w\n%s", err, out)
