@@ -1,0 +1,33 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # As root on Debian, .ci/run installs the programs that some tests need. These tests also
+    # create network namespaces and mount small disks. Many tests keep their files in /dev/shm.
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --shm-size=6g
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4 # for the test with Kubo's JavaScript client
+        with:
+          node-version: 22
+      - name: Let git read the checkout, which belongs to another user
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
