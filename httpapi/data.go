@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/boxo/verifcid"
 	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/httpserver"
@@ -35,17 +37,21 @@ func (p params) addOptions() pinset.AddOptions {
 	if name := p.Get("pin-name"); name != "" {
 		o.Name = name
 	}
-	p.oneOf("layout", "balanced")
-	p.oneOf("hash", "sha2-256")
+	o.Layout.Trickle = p.oneOf("layout", "balanced", "trickle") == "trickle"
+	if name := strings.ToLower(p.Get("hash")); name != "" && name != "sha2-256" {
+		code, known := multihash.Names[name]
+		if !known || !verifcid.DefaultAllowlist.IsAllowed(code) || code == multihash.IDENTITY {
+			p.bad("hash", "a secure hash function, such as sha2-256 or blake3")
+		}
+		o.Layout.Hash, o.CIDVersion = code, 1 // CIDs of version 0 support only sha2-256
+	}
+	o.NoPin = p.flag("no-pin") || !p.flagOr("pin", true)
 	p.oneOf("format", "unixfs")
 	p.oneOf("encoding", "json")
-	for _, name := range []string{"shard", "nocopy", "no-pin"} {
+	for _, name := range []string{"shard", "nocopy"} {
 		if p.flag(name) {
 			p.bad(name, "false, because pinfold does not support it")
 		}
-	}
-	if !p.flagOr("pin", true) && !o.OnlyHash {
-		p.bad("pin", "true, because pinfold always pins added files")
 	}
 	for _, name := range []string{"local", "recursive", "quiet", "quieter", "silent"} {
 		p.flag(name) // pinfold accepts these options of ipfs-cluster, but ignores them
@@ -80,6 +86,15 @@ func (s *Server) add(c *call) error {
 		return pinset.Wrap(pinset.KindInternal, err, "begin the response before the whole request was read")
 	}
 	added := httpserver.AfterUpload(c.r, c.daemon.Add(c.ctx(), dir, opts, template))
+	object := func(a pinset.Added) api.Added {
+		o := api.NewAdded(a)
+		if opts.IsRoot(a) {
+			if p, err := c.daemon.PinOf(c.ctx(), a.CID, template.Owner); err == nil { // the pin can already have been removed again
+				o.Allocations = c.daemon.Allocate(p)
+			}
+		}
+		return o
+	}
 	if !stream {
 		all := []api.Added{} // leave out progress reports, as ipfs-cluster does
 		for a, err := range added {
@@ -87,13 +102,13 @@ func (s *Server) add(c *call) error {
 				return err
 			}
 			if a.CID.Defined() {
-				all = append(all, api.NewAdded(a))
+				all = append(all, object(a))
 			}
 		}
 		return c.json(all, nil)
 	}
 	c.w.Header().Set("X-Chunked-Output", "1")
-	return jsonLines(c, added, api.NewAdded)
+	return jsonLines(c, added, object)
 }
 
 // data responds with the bytes of a file, a tar archive, or the entries of a directory.

@@ -306,9 +306,14 @@ func TestTokensOfOneOwner(t *testing.T) {
 // Unclean paths do not exist either, because not all programs interpret them in the same way.
 func TestUnknownPathsAndMethods(t *testing.T) {
 	s := serve(t, Config{})
-	for _, row := range [][2]string{{"PUT", "/pins/x"}, {"POST", "/version"}, {"GET", "/nothing"}, {"GET", "/id//"}, {"GET", "/pins/../id"}, {"GET", "/version/../config"}} {
+	for _, row := range [][2]string{{"GET", "/nothing"}, {"GET", "/id//"}, {"GET", "/pins/../id"}, {"GET", "/version/../config"}} {
 		if code, _, p := ask(t, http.DefaultClient, row[0], s.tcp+row[1], "Authorization: Bearer admin"); code != 404 {
 			t.Errorf("%s: %d %s", row, code, p.Message)
+		}
+	}
+	for _, row := range [][3]string{{"PUT", "/pins/x", "DELETE, GET, POST"}, {"POST", "/version", "GET"}} {
+		if code, h, p := ask(t, http.DefaultClient, row[0], s.tcp+row[1], "Authorization: Bearer admin"); code != 405 || h.Get("Allow") != row[2] {
+			t.Errorf("%s: %d %s, Allow: %s", row, code, p.Message, h.Get("Allow"))
 		}
 	}
 	if s.count() != 0 {

@@ -73,13 +73,19 @@ func (c *call) members() ([]pinset.Peer, error) {
 
 func (s *Server) id(c *call) error {
 	self := c.daemon.Self(c.ctx())
-	out := api.Peer{Peer: self, ClusterID: c.s.cfg.ClusterID, ClusterName: c.s.cfg.ClusterName, Peers: []peer.ID{self.ID}}
+	out := api.NewPeer(self, c.connectedMembers(self.ID)...)
+	out.ClusterID, out.ClusterName = c.s.cfg.ClusterID, c.s.cfg.ClusterName
+	return c.json(out, nil)
+}
+
+// connectedMembers returns the other members that this peer is connected to.
+func (c *call) connectedMembers(self peer.ID) (connected []pinset.Peer) {
 	for _, p := range c.daemon.KnownPeers(c.ctx()) {
-		if p.Connected && p.ID != self.ID {
-			out.Peers = append(out.Peers, p.ID)
+		if p.Connected && p.ID != self {
+			connected = append(connected, p)
 		}
 	}
-	return c.json(out, nil)
+	return connected
 }
 
 // peers shows the connections of this peer, but not those between other members.
@@ -96,11 +102,13 @@ func (s *Server) peers(c *call) error {
 		}
 	}
 	return jsonLines(c, members, func(p pinset.Peer) api.Peer {
-		out := api.Peer{Peer: p, Peers: []peer.ID{p.ID}}
-		if p.Connected && p.ID != self.ID {
-			out.Peers = append(out.Peers, self.ID)
+		switch {
+		case p.ID == self.ID:
+			return api.NewPeer(p, c.connectedMembers(self.ID)...)
+		case p.Connected:
+			return api.NewPeer(p, self)
 		}
-		return out
+		return api.NewPeer(p)
 	})
 }
 

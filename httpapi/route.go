@@ -153,6 +153,17 @@ func (t router) find(r *http.Request) (found route, arg string, ok bool) {
 	return found, strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, before), after), ok
 }
 
+// methods returns the methods that have a route for the path of a request.
+func (t router) methods(r *http.Request) (allowed []string) {
+	other := *r
+	for _, other.Method = range []string{http.MethodDelete, http.MethodGet, http.MethodPost} {
+		if _, _, ok := t.find(&other); ok {
+			allowed = append(allowed, other.Method)
+		}
+	}
+	return allowed
+}
+
 type call struct {
 	w      http.ResponseWriter
 	r      *http.Request
@@ -207,6 +218,10 @@ func (c *call) serve() (err error) {
 		return err
 	}
 	if !known {
+		if allowed := strings.Join(c.s.router.methods(c.r), ", "); allowed != "" {
+			header.Set("Allow", allowed)
+			return &httpserver.StatusError{Status: http.StatusMethodNotAllowed, Err: pinset.Invalid("%s %s: this path supports only %s", c.r.Method, c.r.URL.Path, allowed)}
+		}
 		return pinset.NotFound("%s %s does not exist", c.r.Method, c.r.URL.Path).WithHint("docs/openapi.json lists all paths")
 	}
 	if c.params, err = parseParams(c.r.URL.RawQuery, c.route.query); err != nil {

@@ -1,6 +1,7 @@
 package ipfsclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	chunk "github.com/ipfs/boxo/chunker"
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/kuborpc"
 	"github.com/pinfold/pinfold/pinset"
@@ -110,8 +112,9 @@ func addQuery(opts pinset.AddOptions) (url.Values, error) {
 	if _, err := chunk.FromString(strings.NewReader(""), chunker); err != nil {
 		return nil, pinset.Invalid("chunker %q: %v", chunker, err)
 	}
+	hash := multihash.Codes[cmp.Or(opts.Layout.Hash, multihash.SHA2_256)]
 	return args("cid-version", strconv.Itoa(opts.CIDVersion), "raw-leaves", strconv.FormatBool(rawLeaves),
-		"chunker", chunker, "hash", "sha2-256", "trickle", "false", "inline", "false",
+		"chunker", chunker, "hash", hash, "trickle", strconv.FormatBool(opts.Layout.Trickle), "inline", "false",
 		"max-file-links", "174", "max-directory-links", "0", "max-hamt-fanout", "256", "empty-dirs", "true",
 		"wrap-with-directory", strconv.FormatBool(opts.Wrap), "only-hash", strconv.FormatBool(opts.OnlyHash),
 		"progress", strconv.FormatBool(opts.Progress), "pin", "false", "stream-channels", "true",

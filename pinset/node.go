@@ -61,6 +61,7 @@ type AddOptions struct {
 }
 
 // Layout controls how the embedded node splits data into blocks. Zero is Kubo's default.
+// For a Kubo node, only Hash and Trickle have an effect.
 type Layout struct {
 	Hash    uint64 // multihash code of the hash function; 0 means sha2-256
 	Trickle bool   // build trickle DAGs instead of balanced ones

@@ -20,6 +20,8 @@ type Added struct {
 	CID   *string `json:"cid"`
 	Bytes uint64  `json:"bytes,omitempty"`
 	Size  uint64  `json:"size,omitempty"`
+
+	Allocations []peer.ID `json:"allocations,omitempty"` // members that are assigned to the new pin; empty for files below a pinned directory
 }
 
 // NewAdded returns the JSON object of an added file.
@@ -51,6 +53,20 @@ type Peer struct {
 	Peers       []peer.ID `json:"cluster_peers"`          // members that this member is connected to, including the member itself
 	ClusterID   string    `json:"cluster_id,omitempty"`   // ID of the cluster, set only in the response to GET /id
 	ClusterName string    `json:"cluster_name,omitempty"` // name of the cluster, set only in the response to GET /id
+
+	PeerAddresses []string `json:"cluster_peers_addresses"` // multiaddresses of the other members in cluster_peers
+	Commit        string   `json:"commit"`                  // always empty; the field exists for clients of ipfs-cluster
+	Protocol      string   `json:"rpc_protocol_version"`    // always empty; the field exists for clients of ipfs-cluster
+	Failure       string   `json:"error"`                   // always empty, because clients of ipfs-cluster hide a member with an error; see peer_error
+}
+
+// NewPeer returns the JSON object of a member that is connected to the given other members.
+func NewPeer(p pinset.Peer, connected ...pinset.Peer) Peer {
+	o := Peer{Peer: p, Peers: []peer.ID{p.ID}}
+	for _, other := range connected {
+		o.Peers, o.PeerAddresses = append(o.Peers, other.ID), append(o.PeerAddresses, other.Addresses...)
+	}
+	return o
 }
 
 // Graph shows which members are connected, as far as the peer knows. It corresponds to
@@ -163,22 +179,28 @@ type SettingsChanged struct {
 // ipfs-cluster. If several owners have pinned the CID, the name, origins, created and
 // metadata are those of the first owner in alphabetical order.
 type Status struct {
-	CID      string                    `json:"cid"`
-	Name     string                    `json:"name"`
-	Origins  []string                  `json:"origins"`
-	Created  time.Time                 `json:"created"`
-	Metadata map[string]string         `json:"metadata"`
-	PeerMap  map[string]pinset.Holding `json:"peer_map"`               // maps the peer ID of each member to the state of the CID there
-	Min      int                       `json:"replication_factor_min"` // minimum number of copies; with fewer copies, the CID counts as short
-	Max      int                       `json:"replication_factor_max"`
+	CID      string             `json:"cid"`
+	Name     string             `json:"name"`
+	Origins  []string           `json:"origins"`
+	Created  time.Time          `json:"created"`
+	Metadata map[string]string  `json:"metadata"`
+	PeerMap  map[string]Holding `json:"peer_map"`               // maps the peer ID of each member to the state of the CID there
+	Min      int                `json:"replication_factor_min"` // minimum number of copies; with fewer copies, the CID counts as short
+	Max      int                `json:"replication_factor_max"`
 	pinset.Summary
+}
+
+// Holding is the state of a CID on a member. It corresponds to PinInfoShort in ipfs-cluster.
+type Holding struct {
+	pinset.Holding
+	Priority bool `json:"priority_pin"` // always false; the field exists for clients of ipfs-cluster
 }
 
 // NewStatus converts the status of a CID to its JSON object.
 func NewStatus(s pinset.Summary) Status {
-	o := Status{CID: s.CID.String(), PeerMap: map[string]pinset.Holding{}, Min: s.Want.Min, Max: s.Want.Max, Summary: s}
+	o := Status{CID: s.CID.String(), PeerMap: map[string]Holding{}, Min: s.Want.Min, Max: s.Want.Max, Summary: s}
 	for _, h := range s.Holdings {
-		o.PeerMap[h.Peer.String()] = h
+		o.PeerMap[h.Peer.String()] = Holding{Holding: h}
 	}
 	if len(s.Pins) > 0 {
 		o.Name, o.Origins, o.Created, o.Metadata = s.Pins[0].Name, s.Pins[0].Origins, s.Pins[0].Created, s.Pins[0].Metadata
@@ -199,7 +221,7 @@ func (o Status) Value() (s pinset.Summary, err error) {
 		if h.Peer, err = peer.Decode(id); err != nil {
 			return s, pinset.Wrap(pinset.KindInternal, err, "decode a status in the response")
 		}
-		s.Holdings = append(s.Holdings, h)
+		s.Holdings = append(s.Holdings, h.Holding)
 	}
 	rank := func(h pinset.Holding) int {
 		if i := slices.Index(s.Allocation, h.Peer); i >= 0 {

@@ -99,7 +99,7 @@ func (e *Encoder) holding(b []byte, h pinset.Holding) []byte {
 	common := pinset.Holding{Peer: h.Peer, Name: h.Name, IPFS: h.IPFS, Assigned: h.Assigned, Required: h.Required,
 		Local: pinset.Local{CID: h.CID, Mode: h.Mode, Status: h.Status, Since: h.Since, Size: h.Size}}
 	if h != common { // leave all other fields to encoding/json
-		text, _ := Marshal(h) // cannot fail, because JSON supports all fields
+		text, _ := Marshal(Holding{Holding: h}) // cannot fail, because JSON supports all fields
 		return append(b, text...)
 	}
 	b = appendText(append(b, `{"mode":`...), h.Mode.String())
@@ -118,7 +118,7 @@ func (e *Encoder) holding(b []byte, h pinset.Holding) []byte {
 	if h.Required {
 		b = append(b, `,"required":true`...)
 	}
-	return append(b, '}')
+	return append(b, `,"priority_pin":false}`...)
 }
 
 func (e *Encoder) hasRareFields(p pinset.Pin) bool {
