@@ -85,6 +85,7 @@ func (s *Server) add(c *call) error {
 	if err := http.NewResponseController(c.w).EnableFullDuplex(); err != nil {
 		return pinset.Wrap(pinset.KindInternal, err, "begin the response before the whole request was read")
 	}
+	dir = httpserver.NewUpload(dir, &opts)
 	added := httpserver.AfterUpload(c.r, c.daemon.Add(c.ctx(), dir, opts, template))
 	object := func(a pinset.Added) api.Added {
 		o := api.NewAdded(a)

@@ -44,6 +44,7 @@ type AddOptions struct {
 	RawLeaves      *bool  // store file data in raw blocks; nil means true if CIDVersion is 1
 	Chunker        string // how files are split into blocks; "" means size-262144
 	Wrap           bool   // wrap the files in a directory
+	UnnamedDir     bool   // the files are one directory without a name, so the paths of its entries have no prefix
 	Progress       bool   // report how many bytes of each file have been read
 	Name           string // name of the pin; "" means the name of the added file
 	Unnamed        bool   // leave the pin without a name, instead of naming it after the file
@@ -98,7 +99,7 @@ func (o AddOptions) IsRoot(e Added) bool {
 	switch {
 	case !e.CID.Defined() || o.OnlyHash || o.NoPin:
 		return false
-	case o.Wrap:
+	case o.Wrap, o.UnnamedDir:
 		return e.Path == ""
 	}
 	return !strings.Contains(e.Path, "/")
