@@ -28,7 +28,6 @@ type watches struct {
 	running   map[*watch]struct{}
 	followed  map[peer.ID]*followed
 	listeners map[*listener]struct{}
-	begins    chan struct{} // closed when a client begins to wait; nil until the next call of Watched
 }
 
 type watch struct {
@@ -82,27 +81,6 @@ func (c *Cluster) StatusChanged(k cid.Cid) {
 	c.watches.wake(k)
 }
 
-// Watched reports whether anybody waits for a status to change on this peer. The channel
-// closes when the next caller or member begins to wait.
-func (c *Cluster) Watched() (watched bool, begins <-chan struct{}) {
-	w := &c.watches
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.begins == nil {
-		w.begins = make(chan struct{})
-	}
-	return len(w.running)+len(w.listeners) > 0, w.begins
-}
-
-// begin tells the callers of Watched that a client now waits for a pin. It closes the
-// channel that Watched gave them. w.mu must be held.
-func (w *watches) begin() {
-	if w.begins != nil {
-		close(w.begins)
-		w.begins = nil
-	}
-}
-
 // wake wakes the callers that watch a CID, or all if it is undefined. w.mu must be held.
 func (w *watches) wake(k cid.Cid) {
 	for one := range w.running {
@@ -120,7 +98,6 @@ func (c *Cluster) sendChanges(ctx context.Context, send func(ask.Frame) error, f
 	w.locked(func() {
 		if tooMany = len(w.listeners) >= maxListeners; !tooMany {
 			w.listeners[l] = struct{}{}
-			w.begin()
 		}
 	})
 	if tooMany {
@@ -174,7 +151,7 @@ func isBeforePinning(s pinset.Status) bool {
 func (c *Cluster) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary, error] {
 	return func(yield func(pinset.Summary, error) bool) {
 		w := &watch{cid: pinset.V1(k), began: time.Now(), changed: make(chan struct{}, 1)}
-		c.watches.locked(func() { c.watches.running[w] = struct{}{}; c.watches.begin() })
+		c.watches.locked(func() { c.watches.running[w] = struct{}{} })
 		defer c.watches.locked(func() { delete(c.watches.running, w) })
 		ticker := time.NewTicker(watchInterval)
 		defer ticker.Stop()

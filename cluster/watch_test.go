@@ -139,31 +139,6 @@ func TestWatchSurvivesFailures(t *testing.T) {
 	}
 }
 
-// The trackers of all holders must learn at once that a client has begun to wait.
-func TestWatchedSignalsANewClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // wait until the ask.Changes requests have ended
-		r := newRig(t, 2)
-		var begins []<-chan struct{}
-		for _, p := range r.peers {
-			watched, ch := p.Watched()
-			if begins = append(begins, ch); watched {
-				t.Error("watched without a client")
-			}
-		}
-		p := r.peers[0].pin(pinset.Pin{CID: cidN(1)})
-		r.hold(p, time.Millisecond)
-		r.peers[0].awaitCopies(t, p.CID, 2)
-		for i, ch := range begins {
-			select {
-			case <-ch:
-			default:
-				t.Errorf("peer %d got no signal", i)
-			}
-		}
-	})
-}
-
 func TestWatchDoesNotCountACopyFromBeforeAnUnpin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // wait until the ask.Changes requests have ended

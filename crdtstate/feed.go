@@ -53,7 +53,6 @@ type Feed struct {
 
 	// feeds.mu guards the following fields.
 	cids      map[cid.Cid]bool // changed CIDs; the value is true if only the size has changed (see changedCID)
-	count     int              // see Count
 	rescan    bool
 	authority bool
 	closed    bool
@@ -104,14 +103,6 @@ func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {
 	}
 }
 
-// Count returns how many pins were added, changed or removed since the feed was opened. A
-// size update counts too, if the DAG has at least pinset.LargeDAG bytes.
-func (f *Feed) Count() int {
-	f.feeds.mu.Lock()
-	defer f.feeds.mu.Unlock()
-	return f.count
-}
-
 func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 	f.feeds.mu.Lock()
 	defer f.feeds.mu.Unlock()
@@ -160,9 +151,6 @@ func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authori
 func (f *Feed) add(changed []changedCID, authority bool) {
 	f.authority = f.authority || authority
 	for _, c := range changed {
-		if !c.sized {
-			f.count++
-		}
 		if sized, found := f.cids[c.cid]; !f.rescan && (!found || sized) {
 			f.cids[c.cid] = c.sized
 		}

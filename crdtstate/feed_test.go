@@ -43,9 +43,6 @@ func TestFeed(t *testing.T) {
 	if len(got.CIDs) != 1 || len(got.Sized) != 1 || !got.Sized[0].Equals(crdtstatetest.CID(2)) || got.Rescan || got.Authority || got.Vector[c.ID(0)] != r.Seq {
 		t.Errorf("changes %+v", got)
 	}
-	if n := f.Count(); n != 1 {
-		t.Errorf("count = %d after a pin and a small size, want 1", n)
-	}
 	c.Commit(s[1], crdtstatetest.UnpinOp(p))
 	if got := next(t, f); len(got.CIDs) != 1 || !got.CIDs[0].Equals(p.CID) {
 		t.Errorf("own removal: %+v", got)
@@ -74,7 +71,6 @@ func TestFeed(t *testing.T) {
 		t.Errorf("a record: %+v", got)
 	}
 	// The feed is not read here, so it has to limit its memory.
-	before := f.Count()
 	for i := 0; i < 36000; i += 450 {
 		var ops []pinset.Op
 		for j := i; j < i+450; j++ {
@@ -84,9 +80,6 @@ func TestFeed(t *testing.T) {
 	}
 	if got := next(t, f); !got.Rescan || len(got.CIDs) != 0 {
 		t.Errorf("36,000 changes: %d named, rescan %v", len(got.CIDs), got.Rescan)
-	}
-	if n := f.Count() - before; n != 36000 {
-		t.Errorf("%d of 36,000 changes were counted", n)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()

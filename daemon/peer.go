@@ -119,7 +119,7 @@ func (d *Daemon) openNetwork(ctx context.Context) error {
 		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, fetches),
 		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
 		SweepInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID, KeepsUnpinned: !d.node.embedded && d.node.link == nil && !d.node.service, CollectGarbage: d.collectGarbage(),
-		StatusChanged: d.cluster.StatusChanged, Watched: d.cluster.Watched,
+		StatusChanged: d.cluster.StatusChanged,
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: d.cluster, Node: d.node, Coverage: d.cluster, Absence: d.cluster, Connector: d.cluster, Sizes: d.cluster,
 		Ledger: ledger, CaughtUp: d.synced.Done(),

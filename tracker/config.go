@@ -50,9 +50,6 @@ type Config struct {
 	// when a new pin is only queued, or assigned to other members. It must not block or call
 	// the tracker.
 	StatusChanged func(cid.Cid)
-	// Watched reports whether a client is waiting for copies. The channel closes when the next
-	// client begins to wait.
-	Watched func() (bool, <-chan struct{})
 
 	GracePeriod func() time.Duration // returns how long an unassigned copy stays once enough other members hold the item
 
@@ -75,8 +72,6 @@ type State interface {
 type Feed interface {
 	// Next waits until the pinset changes, and returns all changes since the last call.
 	Next(ctx context.Context) (pinset.Changes, error)
-	// Count returns how many pins were added, changed or removed so far.
-	Count() int
 }
 
 // Views provides the current members and policy.

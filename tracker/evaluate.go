@@ -20,19 +20,13 @@ const (
 	stateRetry = 5 * time.Second // delay before the next attempt to read the pinset
 )
 
-// Pauses between two evaluations.
+// After an evaluation, the tracker pauses in proportion to the work, so that more changes
+// can arrive and then be evaluated together.
 const (
-	restPerCID        = 20 * time.Millisecond  // pause for each changed CID
-	watchedRestPerCID = 2 * time.Millisecond   // pause for each changed CID but the first, while a client waits for copies
-	maxRest           = 500 * time.Millisecond // longest pause after changed CIDs
-	restFactor        = 10                     // after it has evaluated all items, the tracker pauses this many times as long, up to a second
-)
-
-// During a burst of new pins, the tracker postpones all changes of the pinset. This leaves
-// the processor and the disk to the clients that add the pins.
-const (
-	burstSize = 63               // a burst is at least this many changes within maxRest, or about 125 per second
-	maxBurst  = 10 * time.Second // longest time for which a burst postpones changes
+	restFactor    = 3                      // after it has evaluated changed pins, the tracker pauses this many times as long
+	maxRest       = 100 * time.Millisecond // longest pause after changed pins
+	restFactorAll = 10                     // after it has evaluated all items, the tracker pauses this many times as long
+	maxRestAll    = time.Second            // longest pause after all items
 )
 
 // listen sends all changes of the pinset to evaluate, until ctx is cancelled or the
@@ -49,33 +43,7 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		t.resting.Store(true)
-		began, changed := time.Now(), t.rest(ctx, len(c.CIDs))
-		for changed >= burstSize && time.Since(began) < maxBurst {
-			changed = t.rest(ctx, changed)
-		}
-		t.resting.Store(false)
 	}
-}
-
-// rest sleeps so that pinset changes can accumulate into a batch. The larger the last batch
-// was, the longer it sleeps. It returns the number of changes that arrived during the sleep.
-// If a client is waiting, rest wakes early and returns 0.
-func (t *Tracker) rest(ctx context.Context, changed int) int {
-	watched, clientWaits := t.cfg.Watched()
-	if watched {
-		pause(ctx, min(time.Duration(changed-1)*watchedRestPerCID, restPerCID))
-		return 0
-	}
-	before := t.deps.Feed.Count()
-	select {
-	case <-time.After(min(time.Duration(changed)*restPerCID, maxRest)):
-		return t.deps.Feed.Count() - before
-	case <-clientWaits:
-	case <-t.evaluateNow:
-	case <-ctx.Done():
-	}
-	return 0
 }
 
 // evaluate queues the items whose ledger entry differs from the assignment. It checks all
@@ -121,8 +89,11 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 			view, rest = nil, stateRetry // evaluate all items again in the next iteration
 		} else {
 			t.changesEvaluated.Store(taken)
-			if watched, _ := t.cfg.Watched(); all && !watched && t.deps.Views.View() == view { // if the members have changed again, do not pause
-				rest = min(restFactor*time.Since(began), time.Second)
+			switch {
+			case !all:
+				rest = min(restFactor*time.Since(began), maxRest)
+			case t.deps.Views.View() == view: // if the members have changed again, do not pause
+				rest = min(restFactorAll*time.Since(began), maxRestAll)
 			}
 		}
 		if !pause(ctx, rest) {

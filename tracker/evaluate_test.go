@@ -2,7 +2,6 @@ package tracker
 
 import (
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -181,56 +180,20 @@ func (r *rig) pinAtRate(perSecond int, d time.Duration) (pins int) {
 	return pins
 }
 
-func TestFetchesDuringAndAfterABurst(t *testing.T) {
-	for name, tc := range map[string]struct {
-		perSecond, seconds int
-		watched            bool
-		least, most        uint64 // range of completed fetches when the last pin arrives
-	}{
-		"single pins are fetched at once":                    {10, 5, false, 50, 50},
-		"fetches lag by at most one pause":                   {100, 5, false, 450, 500},
-		"a burst postpones fetches":                          {500, 5, false, 1, 150},
-		"a long burst postpones fetches by at most maxBurst": {200, 15, false, 2000, 2200},
-		"a client that waits is not held back":               {500, 5, true, 2490, 2500},
-	} {
+func TestFetchesKeepUpWithNewPins(t *testing.T) {
+	for name, perSecond := range map[string]int{"single pins": 10, "a burst": 500} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r := newRig(t)
-				r.cfg.Watched = func() (bool, <-chan struct{}) { return tc.watched, nil }
-				defer r.start().stop()
+				r := newRig(t).start()
+				defer r.stop()
 				settle(time.Second)
-				pins := r.pinAtRate(tc.perSecond, time.Duration(tc.seconds)*time.Second)
-				if n := r.Stats().Fetched; n < tc.least || n > tc.most {
-					t.Errorf("%d of %d pins are fetched, want %d to %d", n, pins, tc.least, tc.most)
-				}
-				settle(2 * maxRest)
+				pins := r.pinAtRate(perSecond, 2*time.Second)
 				if n := r.Stats().Fetched; n != uint64(pins) {
-					t.Errorf("after the last pin, only %d of %d are fetched", n, pins)
+					t.Errorf("when the last pin arrives, only %d of %d are fetched", n, pins)
 				}
 			})
 		})
 	}
-}
-
-func TestWaitingClientEndsThePause(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		r := newRig(t)
-		var watched atomic.Bool
-		begins := make(chan struct{})
-		r.cfg.Watched = func() (bool, <-chan struct{}) { return watched.Load(), begins }
-		defer r.start().stop()
-		settle(time.Second)
-		pins := r.pinAtRate(500, 4100*time.Millisecond)
-		if n := r.Stats().Fetched; n > uint64(pins)/2 {
-			t.Fatalf("%d of %d pins are fetched during the burst", n, pins)
-		}
-		watched.Store(true)
-		close(begins)
-		settle(0)
-		if n := r.Stats().Fetched; n != uint64(pins) {
-			t.Errorf("only %d of %d pins are fetched", n, pins)
-		}
-	})
 }
 
 func TestGarbageCollectionDuringABurstFindsTheDataUnpinned(t *testing.T) {

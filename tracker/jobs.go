@@ -126,16 +126,15 @@ func (t *Tracker) AwaitUnpins(ctx context.Context) {
 	}
 }
 
-// awaitEvaluation ends the tracker's pause, and waits until the queue reflects the current
-// pinset or ctx ends.
+// awaitEvaluation waits until the queue reflects the current pinset or ctx ends.
 func (t *Tracker) awaitEvaluation(ctx context.Context) {
 	vector := t.deps.State.Vector()
-	for !t.hasEvaluated(vector) {
-		if wake(t.evaluateNow); !pause(ctx, 10*time.Millisecond) {
-			return
-		}
+	for !t.hasEvaluated(vector) && pause(ctx, 10*time.Millisecond) {
 	}
 }
+
+// isUpToDate reports whether the tracker has evaluated all changes that it has received.
+func (t *Tracker) isUpToDate() bool { return t.changesEvaluated.Load() == t.changesReceived.Load() }
 
 func (t *Tracker) hasEvaluated(vector map[peer.ID]uint64) bool {
 	t.mu.Lock()

@@ -86,7 +86,6 @@ func (c *crowd) Declined(cid.Cid) []peer.ID                        { return nil 
 
 func (c *crowd) CoveredEarlier(context.Context, pinset.Pin, peer.ID) bool { return false }
 func (c *crowd) Refuses(context.Context, pinset.Pin, peer.ID) bool        { return false }
-func (c *crowd) Count() int                                               { return 0 }
 
 func (c *crowd) Next(ctx context.Context) (pinset.Changes, error) {
 	<-ctx.Done()

@@ -33,8 +33,7 @@ const (
 // isCurrent reports whether a cached item is still valid. If the pinset may have changes
 // that the tracker has not evaluated, an item is valid for only one second.
 func (t *Tracker) isCurrent(c *cachedItem) bool {
-	upToDate := !t.resting.Load() && t.changesEvaluated.Load() == t.changesReceived.Load()
-	return c.view == t.deps.Views.View() && (upToDate || time.Since(c.at) < answerTime)
+	return c.view == t.deps.Views.View() && (t.isUpToDate() || time.Since(c.at) < answerTime)
 }
 
 // dropCached empties the cache if its oldest item was added at least cacheTime ago.

@@ -236,12 +236,6 @@ func (s *sets) Vector() map[peer.ID]uint64 {
 	return map[peer.ID]uint64{"author": s.seq}
 }
 
-func (s *sets) Count() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return int(s.seq)
-}
-
 func (s *sets) Next(ctx context.Context) (pinset.Changes, error) {
 	for {
 		s.mu.Lock()
@@ -395,7 +389,7 @@ func newRig(t testing.TB, members ...peer.ID) *rig {
 	r := &rig{t: t, world: w, sets: newSets(members...), store: newDisk(), stop: func() {}}
 	r.cfg = Config{
 		Self: self, Cluster: "cluster", PinPrefix: testMark, Lent: func() uint64 { return 1000 * gb }, TrafficLimits: func() TrafficLimits { return TrafficLimits{} },
-		Fetches: 16, SweepInterval: time.Hour, RecheckInterval: time.Minute, StatusChanged: func(cid.Cid) {}, Watched: func() (bool, <-chan struct{}) { return false, nil },
+		Fetches: 16, SweepInterval: time.Hour, RecheckInterval: time.Minute, StatusChanged: func(cid.Cid) {},
 		GracePeriod: func() time.Duration { return 24 * time.Hour }, Log: slog.New(slog.DiscardHandler),
 	}
 	if os.Getenv("TRACKER_LOG") != "" {

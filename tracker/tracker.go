@@ -32,10 +32,8 @@ type Tracker struct {
 	failed    atomic.Uint64 // number of failed fetches since the start
 
 	changesReceived, changesEvaluated atomic.Uint64 // how many pinset.Changes the tracker has received, and how many of them it has evaluated
-	resting                           atomic.Bool   // whether the tracker is pausing before it reads the next changes
 
 	work        chan *run     // passes jobs to idle workers
-	evaluateNow chan struct{} // ends the pause between two evaluations
 	dispatchNow chan struct{} // wakes the dispatcher
 	sweepNow    chan struct{} // requests an immediate comparison of the ledger with the node's pins
 	diskLow     chan struct{} // tells the dispatcher that the free disk space could be below the reserve
@@ -77,7 +75,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	return &Tracker{
 		cfg: cfg, deps: deps, prefix: pinPrefix(cfg.PinPrefix), ledger: led, traffic: traffic,
 		usage: usage{DiskQuota: quota.NewDiskQuota(cfg.Lent, cfg.Reserve)}, counted: make(chan struct{}),
-		work: make(chan *run), evaluateNow: make(chan struct{}, 1), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1), uploaded: make(chan struct{}, 1),
+		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1), uploaded: make(chan struct{}, 1),
 		queue: queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
 	}, nil
 }
