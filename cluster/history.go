@@ -29,12 +29,12 @@ type history struct {
 }
 
 type progress struct {
-	Position pinset.LogPosition `cbor:"place"`
+	Position pinset.LogPosition `cbor:"position"`
 	Joined   bool               `cbor:"joined"`        // whether this peer was already a member at this position of the log; earlier changes are not recorded
 	OwnPin   uint64             `cbor:"own,omitempty"` // sequence number of the last delta in which this peer added or changed a pin, or 0
 }
 
-func progressKey() ds.Key { return ds.NewKey("/annals/mark") }
+func progressKey() ds.Key { return ds.NewKey("/history/progress") }
 
 func openHistory(ctx context.Context, store ds.Datastore) (*history, error) {
 	h := &history{wake: make(chan struct{}, 1), merges: &mergeLog{recentRemovals: map[string]recentRemoval{}}}

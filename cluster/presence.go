@@ -62,7 +62,7 @@ const (
 	recentReturn = 5 * time.Minute
 )
 
-func presenceKey() ds.Key { return ds.NewKey("/silence") }
+func presenceKey() ds.Key { return ds.NewKey("/presence") }
 
 type presenceRecord struct {
 	Rows []presenceRow `cbor:"rows"`

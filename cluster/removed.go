@@ -23,7 +23,7 @@ const (
 	maxRemovals    = 100_000 // maximum number of records; each record contains the pins that one change removed
 )
 
-const removedPrefix = "/annals/gone/"
+const removedPrefix = "/history/removed/"
 
 // removedPins stores one record for each change that removed pins.
 type removedPins struct {

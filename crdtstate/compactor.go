@@ -37,7 +37,7 @@ const (
 // does not contradict its signed records after a restart.
 type savedCompaction struct {
 	Records  [][]byte `cbor:"records"`
-	Frontier [][]byte `cbor:"cut,omitempty"`
+	Frontier [][]byte `cbor:"frontier,omitempty"`
 	Root     []byte   `cbor:"root,omitempty"`
 }
 

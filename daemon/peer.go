@@ -202,7 +202,7 @@ func (c clusterDir) mayHaveSigned(self peer.ID, f *identity.Founding) bool {
 }
 
 func (c clusterDir) knownPeers() []peer.AddrInfo {
-	return append(c.readPeers("book"), c.readPeers("peers")...)
+	return append(c.readPeers("addresses"), c.readPeers("peers")...)
 }
 
 func (c clusterDir) readPeers(name string) (infos []peer.AddrInfo) {
@@ -220,7 +220,7 @@ func (c clusterDir) savePeers(infos []peer.AddrInfo, saved []byte) []byte {
 	}
 	slices.SortFunc(infos, func(a, b peer.AddrInfo) int { return strings.Compare(string(a.ID), string(b.ID)) })
 	raw, err := json.Marshal(infos)
-	if err != nil || len(infos) == 0 || bytes.Equal(raw, saved) || disk.WriteFile(c.path("book"), raw) != nil {
+	if err != nil || len(infos) == 0 || bytes.Equal(raw, saved) || disk.WriteFile(c.path("addresses"), raw) != nil {
 		return saved
 	}
 	return raw

@@ -37,7 +37,7 @@ func (r *rig) restartBoth(t *testing.T, a, b *rigPeer) {
 	t.Helper()
 	for _, pair := range [][2]*rigPeer{{a, b}, {b, a}} {
 		kubotest.Eventually(t, rigPatience, "each peer has saved the other's address", func() error {
-			books, err := filepath.Glob(filepath.Join(string(pair[0].dir), "clusters", "*", "book"))
+			books, err := filepath.Glob(filepath.Join(string(pair[0].dir), "clusters", "*", "addresses"))
 			if err != nil || len(books) != 1 {
 				return fmt.Errorf("books: %v, %v", books, err)
 			}

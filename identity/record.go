@@ -61,7 +61,7 @@ type Record struct {
 	IPFSPeer    peer.ID     `cbor:"ipfs,omitempty"`      // peer id of the member's IPFS node, if known
 	Seq         uint64      `cbor:"seq"`                 // sequence number of this record, counted from 1
 	Level       uint64      `cbor:"level"`               // highest feature level that the member supports
-	Replaces    peer.ID     `cbor:"seat,omitempty"`      // former member whose place this member takes, if any
+	Replaces    peer.ID     `cbor:"replaces,omitempty"`      // former member whose place this member takes, if any
 	IPFSProof   []byte      `cbor:"ipfsproof,omitempty"` // signature of IPFSProofMessage by the IPFS node, if any
 
 	extra cbor.Extra

@@ -81,7 +81,7 @@ type Member struct {
 	Used      uint64   `cbor:"used,omitempty"`   // disk space in bytes that the cluster uses on the IPFS node
 	Queued    uint64   `cbor:"queued,omitempty"` // number of CIDs that wait to be pinned
 	Pins      uint64   `cbor:"pins,omitempty"`   // number of pins in the member's pinset
-	Traffic   string   `cbor:"line,omitempty"`   // description of the traffic limits, "" if there are none
+	Traffic   string   `cbor:"traffic,omitempty"`   // description of the traffic limits, "" if there are none
 
 	// Links contains when each peer of another cluster has last used this member, in Unix
 	// milliseconds. The keys are peer IDs.

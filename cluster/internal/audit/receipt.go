@@ -49,7 +49,7 @@ type Receipt struct {
 	SizeBy   Change                `cbor:"sizeby,omitzero"`
 	PolicyBy Change                `cbor:"policyby,omitzero"` // change that set the policy, zero if the policy has not changed since the founding
 	Founder  []byte                `cbor:"founder,omitempty"` // founder's latest status report, nil if the founder has left or is offline
-	Holders  []HolderStatusReports `cbor:"words"`
+	Holders  []HolderStatusReports `cbor:"holders"`
 }
 
 // ReceiptPin is a pin together with the change that added it.

@@ -44,7 +44,7 @@ type Entry struct {
 	Placed       Extent        `cbor:"have,omitempty"` // part of the DAG that pinfold's pin holds, as confirmed by the node
 	External     Extent        `cbor:"lend,omitempty"` // part of the DAG that the node's owner has pinned
 	ExternalName string        `cbor:"onam,omitempty"` // name of the owner's pin
-	Temporary    Extent        `cbor:"intr,omitempty"` // part of the DAG that this peer keeps without an assignment, until enough other members hold it
+	Temporary    Extent        `cbor:"temp,omitempty"` // part of the DAG that this peer keeps without an assignment, until enough other members hold it
 	Seen         bool          `cbor:"seen,omitempty"` // the pinset has or had a pin of the item, or will soon have one
 	State        pinset.Status `cbor:"st"`
 	Since        int64         `cbor:"at"`             // time of the last change of State
@@ -52,7 +52,7 @@ type Entry struct {
 	Expected     uint64        `cbor:"need,omitempty"` // total size in bytes of the data to fetch, 0 if unknown
 	Partial      uint64        `cbor:"got,omitempty"`  // bytes that failed fetches have left on the node
 	MaxPartial   uint64        `cbor:"risk,omitempty"` // the running fetch has received at most this number of bytes; after a crash, these bytes count as used
-	TrafficWait  bool          `cbor:"line,omitempty"` // the fetch is postponed until Retry because of the traffic limits
+	TrafficWait  bool          `cbor:"wait,omitempty"` // the fetch is postponed until Retry because of the traffic limits
 	Attempts     uint64        `cbor:"try,omitempty"`  // number of failed attempts since the last success
 	Retry        int64         `cbor:"next,omitempty"`
 	Covered      int64         `cbor:"cov,omitempty"` // start of the grace period before the copy is unpinned, or 0
