@@ -279,7 +279,7 @@ func TestAChangeMovesLittleMoreThanItMust(t *testing.T) {
 		members := d.sites(c.n)
 		slices.SortFunc(members, func(a, b Member) int { return int(int64(b.Cap) - int64(a.Cap)) })
 		large := c.n / 10
-		joiner := Member{ID: d.peerID(), Cap: 10_000_000_000_000 >> 20, FillFactor: FullFillFactor, Domains: []string{"new"}}
+		joiner := Member{ID: d.peerID(), Cap: 10_000_000_000_000 >> 20, Domains: []string{"new"}}
 		median := 0 // relative to the capacity, because changes of less than 1 % of the copies are noise
 		for sum := members[0].Cap; sum < total(members)/2; sum += members[median].Cap {
 			median++

@@ -60,7 +60,7 @@ func TestChoicesFillTwentyPeersEvenly(t *testing.T) {
 			v := NewView(members, Policy{})
 			items := placed(&d, v, authors, 10_000, copies)
 			worst := unevenness(v, items, copies)
-			joined := NewView(append(slices.Clone(members), Member{ID: d.peerID(), Cap: 4 << 20, FillFactor: FullFillFactor}), Policy{})
+			joined := NewView(append(slices.Clone(members), Member{ID: d.peerID(), Cap: 4 << 20}), Policy{})
 			after := unevenness(joined, items, copies)
 			t.Logf("%d authors: %.2f %% off, %.2f %% when one has joined", authors, 100*worst, 100*after)
 			if worst > within || after > 2*within {

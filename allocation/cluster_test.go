@@ -99,7 +99,7 @@ func (d *dice) plain(n int) []Member {
 		for range 1 + d.below(4) {
 			if len(out) < n {
 				out = append(out, Member{
-					ID: d.peerID(), Cap: d.capacity(), FillFactor: FullFillFactor,
+					ID: d.peerID(), Cap: d.capacity(),
 					Domains: []string{region, fmt.Sprintf("site-%d", site)},
 				})
 			}
@@ -138,7 +138,7 @@ func (d *dice) motley(n int) []Member {
 			}
 		}
 		if d.chance(25) {
-			m.FillFactor = uint32(d.below(FullFillFactor + 1))
+			m.Cap = m.Cap / 100 * uint64(d.below(101))
 		}
 		if d.chance(25) {
 			m.DailyCap = uint64(1 + d.below(100_000))

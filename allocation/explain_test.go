@@ -54,7 +54,7 @@ func TestExplainSaysWhy(t *testing.T) {
 	for i := range members {
 		members[i].Cap, members[i].Domains = 1<<20, []string{string(rune('a' + i/2))}
 	}
-	members[0].State, members[1].Mirror, members[2].FillFactor = Draining, true, 0
+	members[0].State, members[1].Mirror, members[2].Cap = Draining, true, 0
 	members[4].Cap = 4096
 	members[6].Cap, members[7].Cap = 1<<21, 1<<21 // site d has half of the capacity
 	it := Item{Hash: d.hash(), Size: 1 << 30, Include: []peer.ID{members[8].ID}}

@@ -66,11 +66,11 @@ func TestViewIsItsOwn(t *testing.T) {
 }
 
 func TestEveryFieldOfARecordIsInTheDigest(t *testing.T) {
-	base := Member{ID: "id", Cap: 5, DailyCap: 6, FillFactor: 7, Domains: []string{"a", "b"}, Tags: []string{"x", "y"}}
+	base := Member{ID: "id", Cap: 5, DailyCap: 6, Domains: []string{"a", "b"}, Tags: []string{"x", "y"}}
 	seen := map[[32]byte]string{NewView(nil, Policy{}).Digest(): "nothing"}
 	for name, edit := range map[string]func(*Member){
 		"base": func(*Member) {}, "id": func(m *Member) { m.ID = "ie" }, "cap": func(m *Member) { m.Cap++ },
-		"inCap": func(m *Member) { m.DailyCap++ }, "phi": func(m *Member) { m.FillFactor++ },
+		"inCap":  func(m *Member) { m.DailyCap++ },
 		"domain": func(m *Member) { m.Domains = []string{"a", "c"} }, "order of domains": func(m *Member) { m.Domains = []string{"b", "a"} },
 		"one domain": func(m *Member) { m.Domains = []string{"ab"} }, "tag": func(m *Member) { m.Tags = []string{"x"} },
 		"joined tags": func(m *Member) { m.Tags = []string{"xy"} }, "moved": func(m *Member) { m.Domains, m.Tags = []string{"a", "b", "x"}, []string{"y"} },
@@ -241,7 +241,7 @@ func TestUnusedTagsDoNotMatter(t *testing.T) {
 func TestDrainingAndMirrorsAreNotChosen(t *testing.T) {
 	var d dice
 	members := d.flat(10)
-	members[0].State, members[1].Mirror, members[2].FillFactor = Draining, true, 0
+	members[0].State, members[1].Mirror, members[2].Cap = Draining, true, 0
 	v := NewView(members, Policy{})
 	for range 300 {
 		it := Item{Hash: d.hash(), Replication: pinset.Replication{Min: 2, Max: 5}}
@@ -355,7 +355,7 @@ func TestShortageIsExplained(t *testing.T) {
 	var d dice
 	members := d.flat(6)
 	members[0].State, members[1].State, members[2].Mirror = Left, Draining, true
-	members[3].Cap, members[4].FillFactor, members[5].Tags = 4096, 0, []string{"eu"}
+	members[3].Cap, members[4].Cap, members[5].Tags = 4096, 0, []string{"eu"}
 	got := NewView(members, Policy{}).Allocate(Item{Hash: d.hash(), Size: 1 << 30, Tags: []string{"eu"}})
 	const want = `1 of 5 members can hold the pin; 1 draining; 1 used as a mirror, for extra copies only; 1 without free capacity; 1 without the tags eu`
 	if got.Reason != want || got.Short != 1 || len(got.Holders) != 1 {

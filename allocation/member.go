@@ -13,9 +13,6 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// FullFillFactor is the fill factor of a member that gets its full share of the data.
-const FullFillFactor = 1 << 16
-
 // maxCap is the highest capacity in MiB that the algorithm uses, to prevent overflows.
 const maxCap = 1 << 44
 
@@ -33,7 +30,6 @@ type Member struct {
 	ID          peer.ID
 	Cap         uint64   // capacity in MiB, as configured
 	DailyCap    uint64   // MiB that the member can fetch per day, 0 means no limit
-	FillFactor  uint32   // share of the capacity that the member wants to fill, in units of 1/65536
 	Domains     []string // failure domains from coarse to fine, such as region and household
 	Tags        []string
 	Mirror      bool      // whether the member holds extra copies of everything
@@ -52,8 +48,7 @@ func (m *Member) placementID() peer.ID {
 	return m.ID
 }
 
-// effective returns the member's capacity in MiB, reduced by its daily limit and fill
-// factor.
+// effective returns the member's capacity in MiB, reduced by its daily limit.
 func (m *Member) effective(fillDays uint64) uint64 {
 	lent := min(m.Cap, maxCap)
 	if m.DailyCap > 0 {
@@ -61,7 +56,7 @@ func (m *Member) effective(fillDays uint64) uint64 {
 			lent = min(lent, lo)
 		}
 	}
-	return lent * uint64(min(m.FillFactor, FullFillFactor)) >> 16
+	return lent
 }
 
 func (m *Member) in(path []string) bool {
@@ -120,7 +115,6 @@ const digestDomain = "pinfold/members/1"
 //
 //	ID            length as uvarint, then the bytes
 //	Cap, DailyCap 8 bytes each, big-endian, in MiB and MiB per day
-//	FillFactor    4 bytes, big-endian
 //	Domains       number of domains as uvarint, then each domain in the same form
 //	              as ID, in the recorded order
 //	Tags          same form as Domains, sorted bytewise and without duplicates
@@ -137,7 +131,6 @@ func (m *Member) tuple() []byte {
 	b = appendText(b, string(m.ID))
 	b = binary.BigEndian.AppendUint64(b, m.Cap)
 	b = binary.BigEndian.AppendUint64(b, m.DailyCap)
-	b = binary.BigEndian.AppendUint32(b, m.FillFactor)
 	b = appendTexts(b, m.Domains)
 	b = appendTexts(b, m.Tags)
 	mirror := byte(0)

@@ -32,7 +32,7 @@ func TestAMirrorOfAMemberHoldsWhatItHoldsAndNothingElse(t *testing.T) {
 	var d dice
 	members := d.plain(8)
 	for i := range members {
-		members[i].Cap, members[i].DailyCap, members[i].FillFactor = 1<<20, 0, FullFillFactor
+		members[i].Cap, members[i].DailyCap = 1<<20, 0
 	}
 	members[0].Mirrors = []peer.ID{members[1].ID}
 	members[2].Mirrors = []peer.ID{members[0].ID} // mirrors another mirror

@@ -46,11 +46,7 @@ func naiveShare(m Member, days uint64) *big.Int {
 			e = in
 		}
 	}
-	phi := int64(m.FillFactor)
-	if phi > 65536 {
-		phi = 65536
-	}
-	return e.Rsh(e.Mul(e, big.NewInt(phi)), 16)
+	return e
 }
 
 // naiveRow is a member in the naive plan.

@@ -14,7 +14,7 @@ func TestPerRegionPutsOneCopyInEachRegion(t *testing.T) {
 	region := map[peer.ID]string{}
 	var members []Member
 	join := func(name string, gib uint64) {
-		m := Member{ID: d.peerID(), Cap: gib << 10, FillFactor: FullFillFactor}
+		m := Member{ID: d.peerID(), Cap: gib << 10}
 		region[m.ID] = "none " + string(m.ID)
 		if name != "" {
 			m.Domains, region[m.ID] = []string{name, fmt.Sprint("home ", len(members))}, name

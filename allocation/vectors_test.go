@@ -151,18 +151,18 @@ func floatText(in []float64) string {
 
 func memberText(m Member) string {
 	escape := strings.NewReplacer(" ", "_")
-	return fmt.Sprintf("%x %d %d %d %s %s %v %s %d", string(m.ID), m.Cap, m.DailyCap, m.FillFactor,
+	return fmt.Sprintf("%x %d %d %s %s %v %s %d", string(m.ID), m.Cap, m.DailyCap,
 		listText(m.Domains, "/"), escape.Replace(listText(m.Tags, ",")), m.Mirror, stateNames[m.State], m.Incarnation)
 }
 
 func parseMember(f []string) Member {
 	id, _ := hex.DecodeString(f[0])
 	m := Member{
-		ID: peer.ID(id), Cap: number(f[1], 10), DailyCap: number(f[2], 10), FillFactor: uint32(number(f[3], 10)),
-		Domains: list(f[4], "/"), Tags: list(strings.ReplaceAll(f[5], "_", " "), ","), Mirror: f[6] == "true",
-		Incarnation: number(f[8], 10),
+		ID: peer.ID(id), Cap: number(f[1], 10), DailyCap: number(f[2], 10),
+		Domains: list(f[3], "/"), Tags: list(strings.ReplaceAll(f[4], "_", " "), ","), Mirror: f[5] == "true",
+		Incarnation: number(f[7], 10),
 	}
-	m.State = State(slices.Index(stateNames, f[7]))
+	m.State = State(slices.Index(stateNames, f[6]))
 	return m
 }
 
@@ -253,7 +253,7 @@ func writeVectors() string {
 # log     number, its negative natural logarithm (IEEE 754 bits, hex)
 # solve   copies, shares of groups, their weights (IEEE 754 bits, hex): to the last bit
 # policy  algo, days to fill, do mirrors count, default copies
-# member  id (hex), MiB lent, MiB/day in, phi, domains, tags (_ for a space), mirror, state, incarnation
+# member  id (hex), MiB lent, MiB/day in, domains, tags (_ for a space), mirror, state, incarnation
 # mirrors a member and those it mirrors (members by their number from 0)
 # digest  M
 # rates   copies, size class, tags, rate of each member by id (IEEE 754 bits, hex; c: certain, -: not eligible)
@@ -364,7 +364,7 @@ func naiveDigest(members []Member) [32]byte {
 	for _, m := range members {
 		tags := slices.Clone(m.Tags)
 		slices.Sort(tags)
-		t := short(string(m.ID)) + wide(m.Cap) + wide(m.DailyCap) + wide(uint64(m.FillFactor))[4:]
+		t := short(string(m.ID)) + wide(m.Cap) + wide(m.DailyCap)
 		for _, names := range [][]string{m.Domains, tags} {
 			t += string([]byte{byte(len(names))})
 			for _, s := range names {

@@ -56,17 +56,17 @@ func TestChangeRecordWritesOnlyChanges(t *testing.T) {
 	if err := p.changeRecord(context.Background(), func(*identity.Record) error { return nil }); err != nil || len(r.log.commits) != before {
 		t.Errorf("no change: %v, %d deltas", err, len(r.log.commits)-before)
 	}
-	if err := p.changeRecord(context.Background(), func(rec *identity.Record) error { rec.FillFactor = 7; return nil }); err != nil {
+	if err := p.changeRecord(context.Background(), func(rec *identity.Record) error { rec.Lent = 7; return nil }); err != nil {
 		t.Fatal(err)
 	}
-	if m, _ := r.log.authority.Member(p.self); m.FillFactor != 7 || m.Seq != 2 {
-		t.Errorf("the record has phi %d, seq %d", m.FillFactor, m.Seq)
+	if m, _ := r.log.authority.Member(p.self); m.Lent != 7 || m.Seq != 2 {
+		t.Errorf("the record lends %d bytes and has seq %d", m.Lent, m.Seq)
 	}
-	if err := p.changeRecord(context.Background(), func(rec *identity.Record) error { rec.FillFactor = identity.FullFillFactor + 1; return nil }); pinset.KindOf(err) != pinset.KindInvalid {
+	if err := p.changeRecord(context.Background(), func(rec *identity.Record) error { rec.Proof = nil; return nil }); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("an invalid record: %v", err)
 	}
 	r.log.fail = errors.New("disk full")
-	if err := p.changeRecord(context.Background(), func(rec *identity.Record) error { rec.FillFactor = 8; return nil }); err == nil {
+	if err := p.changeRecord(context.Background(), func(rec *identity.Record) error { rec.Lent = 8; return nil }); err == nil {
 		t.Error("no error though nothing could be written")
 	}
 }

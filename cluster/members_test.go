@@ -68,7 +68,6 @@ func TestRecordsBecomeAllocationInput(t *testing.T) {
 		{"bytes are rounded down to MiB", func(r *identity.Record) { r.Lent = 5<<20 + 1<<20 - 1 }, 0, func(m *allocation.Member) { m.Cap = 5 }},
 		{"a very small traffic limit", func(r *identity.Record) { r.InPerDay = 1000 }, 0, func(m *allocation.Member) { m.DailyCap = 1 }},
 		{"a limit a day", func(r *identity.Record) { r.InPerDay = 7 << 20 }, 0, func(m *allocation.Member) { m.DailyCap = 7 }},
-		{"phi", func(r *identity.Record) { r.FillFactor = 77 }, 0, func(m *allocation.Member) { m.FillFactor = 77 }},
 		{"domains and tags", func(r *identity.Record) { r.Domains, r.Tags = []string{"fr", "h1"}, []string{"ssd"} }, 0,
 			func(m *allocation.Member) { m.Domains, m.Tags = []string{"fr", "h1"}, []string{"ssd"} }},
 		{"a mirror of the whole pinset", func(r *identity.Record) { r.Mirrors = []string{pinset.MirrorAll} }, 0, func(m *allocation.Member) { m.Mirror = true }},
@@ -87,7 +86,7 @@ func TestRecordsBecomeAllocationInput(t *testing.T) {
 		if tc.role != 0 {
 			r.setRole(1, tc.role)
 		}
-		want := allocation.Member{ID: r.ids.ID(1), Cap: 1e12 >> 20, FillFactor: identity.FullFillFactor}
+		want := allocation.Member{ID: r.ids.ID(1), Cap: 1e12 >> 20}
 		tc.want(&want)
 		members, policy := membership.AllocationInput(r.log.authority)
 		var got allocation.Member

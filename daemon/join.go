@@ -213,7 +213,7 @@ func memberRecord(cfg Config, key identity.Key, secret identity.Secret, cluster 
 	if ipfs != "" {
 		r.IPFSPeer = ipfs
 	}
-	r.Seq, r.State, r.FillFactor = max(1, r.Seq), cmp.Or(r.State, identity.Active), identity.FullFillFactor
+	r.Seq, r.State = max(1, r.Seq), cmp.Or(r.State, identity.Active)
 	return r
 }
 

@@ -306,7 +306,7 @@ func (c *testCluster) joinRecord(k identity.Key) []byte {
 }
 
 func (c *testCluster) recordAt(k identity.Key, seq uint64) []byte {
-	raw, err := identity.Record{Peer: k.ID(), Name: "m", Proof: c.secret.Proof(c.founding.ID(), k.ID()), Seq: seq, Level: identity.OwnLevel, FillFactor: identity.FullFillFactor, State: identity.Active}.Seal(k, c.founding.ID())
+	raw, err := identity.Record{Peer: k.ID(), Name: "m", Proof: c.secret.Proof(c.founding.ID(), k.ID()), Seq: seq, Level: identity.OwnLevel, State: identity.Active}.Seal(k, c.founding.ID())
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -27,7 +27,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 func fullRecord(c *identitytest.Cluster) identity.Record {
 	r := c.Record(1)
-	r.Name, r.InPerDay, r.FillFactor, r.Domains, r.Tags, r.Mirrors = "böb", 5e9, 1024, []string{"fr", "household-12"}, []string{"eu", "ssd"}, []string{"alice"}
+	r.Name, r.InPerDay, r.Domains, r.Tags, r.Mirrors = "böb", 5e9, []string{"fr", "household-12"}, []string{"eu", "ssd"}, []string{"alice"}
 	r.State, r.Incarnation, r.IPFSPeer, r.Seq, r.Level = identity.Draining, 2, c.ID(2), 7, 1
 	return r
 }
@@ -175,7 +175,6 @@ func TestInvalidRecords(t *testing.T) {
 		"no name":            func(r *identity.Record) { r.Name = "" },
 		"no seq":             func(r *identity.Record) { r.Seq = 0 },
 		"no level":           func(r *identity.Record) { r.Level = 0 },
-		"phi above 1":        func(r *identity.Record) { r.FillFactor = identity.FullFillFactor + 1 },
 		"short proof":        func(r *identity.Record) { r.Proof = r.Proof[:31] },
 		"last incarnation":   func(r *identity.Record) { r.Incarnation = identity.LastIncarnation },
 		"tags out of order":  func(r *identity.Record) { r.Tags = []string{"b", "a"} },

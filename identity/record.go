@@ -23,9 +23,6 @@ const (
 	Draining MemberState = "draining" // keeps its data until other members have copies, and takes no new data
 )
 
-// FullFillFactor is the fill factor of a member that takes its full share of the data.
-const FullFillFactor = 65536
-
 // LastIncarnation marks a permanent removal, because no member record may have it.
 const LastIncarnation = math.MaxUint64
 
@@ -52,7 +49,6 @@ type Record struct {
 	Proof       []byte      `cbor:"proof"`             // proof that the peer has the cluster secret, see Secret.Proof
 	Lent        uint64      `cbor:"lent"`              // disk space that the member lends to the cluster, in bytes
 	InPerDay    uint64      `cbor:"in,omitempty"`      // maximum download per day, in bytes; 0 means no limit
-	FillFactor  uint32      `cbor:"phi"`               // how much of its full share of the data the member takes; from 0 (nothing) to FullFillFactor (everything)
 	Domains     []string    `cbor:"domains,omitempty"` // location of the member, from the largest area to the smallest, such as a region and a home
 	Tags        []string    `cbor:"tags,omitempty"`    // labels of the member; sorted, without duplicates
 	Mirrors     []string    `cbor:"mirrors,omitempty"` // members whose pins this member also keeps; sorted, without duplicates
@@ -61,7 +57,7 @@ type Record struct {
 	IPFSPeer    peer.ID     `cbor:"ipfs,omitempty"`      // peer id of the member's IPFS node, if known
 	Seq         uint64      `cbor:"seq"`                 // sequence number of this record, counted from 1
 	Level       uint64      `cbor:"level"`               // highest feature level that the member supports
-	Replaces    peer.ID     `cbor:"replaces,omitempty"`      // former member whose place this member takes, if any
+	Replaces    peer.ID     `cbor:"replaces,omitempty"`  // former member whose place this member takes, if any
 	IPFSProof   []byte      `cbor:"ipfsproof,omitempty"` // signature of IPFSProofMessage by the IPFS node, if any
 
 	extra cbor.Extra
@@ -153,8 +149,6 @@ func (r Record) Validate() error {
 	switch {
 	case len(r.Proof) != 32:
 		return fmt.Errorf("the proof that the member was invited has %d bytes, want 32", len(r.Proof))
-	case r.FillFactor > FullFillFactor:
-		return fmt.Errorf("the field phi, which pinfold sets itself, is %d: want at most %d", r.FillFactor, FullFillFactor)
 	case r.Seq == 0 || r.Level == 0:
 		return fmt.Errorf("sequence number %d and feature level %d: both must be 1 or more", r.Seq, r.Level)
 	case len(r.IPFSProof) > maxIPFSProof:

@@ -41,7 +41,7 @@ func newCrowd(n int) *crowd {
 	slices.SortFunc(c.cids, pinset.CompareCIDs)
 	var members []allocation.Member
 	for _, id := range []peer.ID{self, other, "third"} {
-		members = append(members, allocation.Member{ID: id, Cap: 1 << 20, FillFactor: allocation.FullFillFactor})
+		members = append(members, allocation.Member{ID: id, Cap: 1 << 20})
 	}
 	c.view = allocation.NewView(members, allocation.Policy{Replication: pinset.Replication{Min: 3, Max: 3}})
 	return c

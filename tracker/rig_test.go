@@ -77,7 +77,7 @@ func (s *sets) setMembers(ids ...peer.ID) {
 	defer s.mu.Unlock()
 	var members []allocation.Member
 	for _, id := range ids {
-		members = append(members, allocation.Member{ID: id, Cap: 1 << 20, FillFactor: allocation.FullFillFactor})
+		members = append(members, allocation.Member{ID: id, Cap: 1 << 20})
 	}
 	s.view = allocation.NewView(members, allocation.Policy{Replication: pinset.Replication{Min: 1, Max: 1}})
 	close(s.moved)

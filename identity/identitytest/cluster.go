@@ -65,7 +65,7 @@ func (c *Cluster) ID(i int) peer.ID { return c.Keys[i].ID() }
 func (c *Cluster) Record(i int) identity.Record {
 	return identity.Record{
 		Peer: c.ID(i), Name: fmt.Sprintf("peer%d", i), Proof: c.Secret.Proof(c.Founding.ID(), c.ID(i)),
-		Lent: 1e12, FillFactor: identity.FullFillFactor, State: identity.Active, Seq: 1, Level: identity.OwnLevel,
+		Lent: 1e12, State: identity.Active, Seq: 1, Level: identity.OwnLevel,
 	}
 }
 

@@ -116,7 +116,7 @@ func (p *Peer) record(seq uint64) ([]byte, error) {
 	id := p.cluster.Founding.ID()
 	return identity.Record{
 		Peer: p.Key.ID(), Name: fmt.Sprintf("peer-%d", p.Number), Proof: p.cluster.Secret.Proof(id, p.Key.ID()),
-		Lent: uint64(p.Number+1) << 30, FillFactor: identity.FullFillFactor, State: identity.Active, Seq: seq, Level: identity.OwnLevel,
+		Lent: uint64(p.Number+1) << 30, State: identity.Active, Seq: seq, Level: identity.OwnLevel,
 		Domains: []string{fmt.Sprintf("home-%d", p.Number)},
 	}.Seal(p.Key, id)
 }

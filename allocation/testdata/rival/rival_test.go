@@ -42,7 +42,7 @@ func turns(b *testing.B, n int) {
 	metrics := api.MetricsSet{}
 	for i := range members {
 		id, lent := peer.ID(hash("member", i)), uint64(i%8+1)<<20
-		members[i] = allocation.Member{ID: id, Cap: lent, Phi: allocation.FullPhi}
+		members[i] = allocation.Member{ID: id, Cap: lent}
 		for name, value := range map[string]string{"tag:group": "default", "freespace": fmt.Sprint(lent << 20)} {
 			m := api.Metric{Name: name, Peer: id, Value: value, Valid: true, Weight: int64(lent << 20), Partitionable: name != "freespace"}
 			m.SetTTL(time.Hour)

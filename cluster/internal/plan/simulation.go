@@ -74,7 +74,7 @@ func (s *Simulation) join(text, rest string) error {
 	sum := sha256.Sum256(fmt.Appendf(nil, "pinfold/joiner/%d", len(s.joiners)+1))
 	id := peer.ID(sum[:])
 	s.joiners = append(s.joiners, id)
-	s.members = append(s.members, allocation.Member{ID: id, Cap: size >> 20, FillFactor: identity.FullFillFactor, Domains: s.domains(home)})
+	s.members = append(s.members, allocation.Member{ID: id, Cap: size >> 20, Domains: s.domains(home)})
 	s.lent[id] = size
 	return nil
 }
