@@ -43,7 +43,7 @@ func TestHealthNamesPeersWithInvalidMessages(t *testing.T) {
 	said := byte(0)
 	eventually(t, "health names the peer that sends forged records", func() bool {
 		said++
-		raw, err := p.Pack(&wire.Message{CompactionRecords: [][]byte{{said, 1, 2}}}, nil)
+		raw, err := p.Pack(&wire.Message{CompactionRecords: [][]byte{{said, 1, 2}}})
 		if err == nil {
 			err = topic.Publish(t.Context(), raw)
 		}

@@ -113,7 +113,7 @@ func TestFloodOnTheTopicDelaysNobody(t *testing.T) {
 		defer close(done)
 		for i := 0; ctx.Err() == nil; i++ { // heads that do not exist; pubsub drops many messages on a busy machine
 			head := cidOf(fmt.Append(nil, i))
-			raw, _ := p.Pack(&wire.Message{Heads: [][]byte{head.Bytes()}}, nil)
+			raw, _ := p.Pack(&wire.Message{Heads: [][]byte{head.Bytes()}})
 			_ = topic.Publish(ctx, raw)
 		}
 	}()

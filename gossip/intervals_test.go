@@ -125,7 +125,7 @@ func TestOnlySignedMessagesAreForwarded(t *testing.T) {
 	signed := pubsub.WithSecretKeyAndPeerId(c.keys[2].Private(), far)
 	say := func(count uint64, opts ...pubsub.PubOpt) {
 		said++
-		raw, err := p.Pack(&wire.Message{Heartbeat: &wire.Heartbeat{Number: 1000*count + said, Count: count, Digest: make([]byte, 32)}}, nil)
+		raw, err := p.Pack(&wire.Message{Heartbeat: &wire.Heartbeat{Number: 1000*count + said, Count: count, Digest: make([]byte, 32)}})
 		if err == nil {
 			err = topic.Publish(t.Context(), raw, opts...)
 		}

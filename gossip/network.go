@@ -33,16 +33,15 @@ type Network struct {
 	deps Deps
 	log  *slog.Logger
 
-	host     host.Host
-	hasHost  atomic.Bool
-	traffic  trafficCounter
-	gater    *gater
-	peers    *peerTable
-	public   *publicNetwork // nil if this peer does not use the public IPFS network
-	outbox   outbox
-	inbox    inbox
-	packer   *wire.Packer
-	received map[peer.ID]*wire.History // maps each author to the recent messages that came directly from the author; needs no lock, because only validate uses it
+	host    host.Host
+	hasHost atomic.Bool
+	traffic trafficCounter
+	gater   *gater
+	peers   *peerTable
+	public  *publicNetwork // nil if this peer does not use the public IPFS network
+	outbox  outbox
+	inbox   inbox
+	packer  *wire.Packer
 
 	asks sync.Map // maps each member to a channel that limits how many requests this peer sends to it at a time
 
@@ -83,8 +82,8 @@ func New(cfg Config, deps Deps) (*Network, error) {
 		cfg: cfg, deps: deps, log: cfg.Log.With("component", "gossip"),
 		peers: newPeerTable(), packer: packer,
 		outbox: outbox{wake: make(chan struct{}, 1)}, inbox: inbox{wake: make(chan struct{}, 1)},
-		received: make(map[peer.ID]*wire.History), heartbeatSoon: make(chan struct{}, 1),
-		wanted: make(map[peer.ID][]cid.Cid), evictions: make(map[string]identity.Entry), offenders: make(map[peer.ID]health.Finding),
+		heartbeatSoon: make(chan struct{}, 1),
+		wanted:        make(map[peer.ID][]cid.Cid), evictions: make(map[string]identity.Entry), offenders: make(map[peer.ID]health.Finding),
 		tunnels: make(map[peer.ID]net.Listener),
 	}
 	n.exchanges, n.transfers = newQueue(maxExchanges, n.exchangeAndJoin), newQueue(1, n.fetchWanted)

@@ -3,7 +3,6 @@ package gossip
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -26,11 +25,10 @@ import (
 const farewellTime = 500 * time.Millisecond
 
 const (
-	statusReportInterval = 5 * time.Second  // minimum time between two status reports that this peer sends on the topic
-	changeInterval       = 5 * time.Second  // minimum time between two heartbeats that this peer sends because its state has changed
-	addrsInterval        = 5 * time.Minute  // time between two heartbeats that contain this peer's addresses
-	historyInterval      = 10 * time.Second // time after which the compression starts afresh; a peer that has missed a message can then read new messages again
-	outboundQueue        = 256              // maximum number of messages that wait to be sent to one peer
+	statusReportInterval = 5 * time.Second // minimum time between two status reports that this peer sends on the topic
+	changeInterval       = 5 * time.Second // minimum time between two heartbeats that this peer sends because its state has changed
+	addrsInterval        = 5 * time.Minute // time between two heartbeats that contain this peer's addresses
+	outboundQueue        = 256             // maximum number of messages that wait to be sent to one peer
 )
 
 // topicName returns the last four characters of the cluster ID. The name is short,
@@ -115,18 +113,7 @@ func (n *Network) validate(_ context.Context, from peer.ID, m *pubsub.Message) p
 	if n.gater.Status(author) == unknownPeer { // the author was removed, or is a new member whose member record has not arrived yet
 		return pubsub.ValidationIgnore
 	}
-	var history *wire.History
-	if m.Signature == nil {
-		if n.received[from] == nil {
-			n.received[from] = &wire.History{}
-		}
-		history = n.received[from]
-	}
-	msg, err := n.packer.Unpack(m.GetData(), history)
-	if errors.Is(err, wire.ErrMissed) {
-		n.queueExchange(from)
-		return pubsub.ValidationIgnore
-	}
+	msg, err := n.packer.Unpack(m.GetData())
 	if err != nil {
 		n.blame(author, err)
 		return pubsub.ValidationReject
@@ -169,14 +156,11 @@ func (n *Network) restoreSubscriptions(ctx context.Context, topic *pubsub.Topic)
 type publisher struct {
 	lastMessage, lastHeartbeat, lastStatusReport, lastAddrs time.Time
 
-	summary pinset.StateSummary // state that this peer described in its last heartbeat
-	addrs   string              // signed peer record in the last heartbeat that contained addresses
-	regular time.Time           // time of the next regular heartbeat
-	soon    bool                // true if an event requires a heartbeat before the regular one
-
-	history      wire.History // messages that this peer has sent to all members since historyStart
-	historyStart time.Time
-	topicPeers   []peer.ID // peers that were subscribed to the topic when this peer sent its last message
+	summary      pinset.StateSummary // state that this peer described in its last heartbeat
+	addrs        string              // signed peer record in the last heartbeat that contained addresses
+	regular      time.Time           // time of the next regular heartbeat
+	soon         bool                // true if an event requires a heartbeat before the regular one
+	hadReceivers bool                // whether any peer was subscribed to the topic when this peer sent its last message
 }
 
 func (p *publisher) heartbeatDue(now time.Time, s pinset.StateSummary, changeInterval time.Duration) bool {
@@ -197,7 +181,7 @@ func (n *Network) publish(ctx context.Context, topic *pubsub.Topic) {
 		case <-n.heartbeatSoon:
 			p.soon = true
 		case <-tick.C:
-			p.soon = p.soon || len(p.topicPeers) == 0 && len(topic.ListPeers()) > 0 // the last message had no receivers; a heartbeat tells new subscribers what they have missed
+			p.soon = p.soon || !p.hadReceivers && len(topic.ListPeers()) > 0 // the last message had no receivers; a heartbeat tells new subscribers what they have missed
 		case <-n.outbox.wake:
 			if !n.outbox.collect(ctx, p.lastMessage) {
 				return
@@ -267,19 +251,15 @@ func (n *Network) reachesAll(topicPeers []peer.ID, m *wire.Message) bool {
 
 func (n *Network) send(ctx context.Context, topic *pubsub.Topic, p *publisher, m *wire.Message) {
 	var signed []pubsub.PubOpt
-	history, topicPeers := &p.history, topic.ListPeers()
+	topicPeers := topic.ListPeers()
 	if !n.reachesAll(topicPeers, m) { // other members must forward the message, which requires a signature
-		signed, history = append(signed, pubsub.WithSecretKeyAndPeerId(n.cfg.Key.Private(), n.ID())), nil
+		signed = append(signed, pubsub.WithSecretKeyAndPeerId(n.cfg.Key.Private(), n.ID()))
 	}
-	isNew := func(q peer.ID) bool { return !slices.Contains(p.topicPeers, q) }
-	if now := time.Now(); now.Sub(p.historyStart) > historyInterval || slices.ContainsFunc(topicPeers, isNew) {
-		p.history, p.historyStart = wire.History{}, now
-	}
-	p.topicPeers = topicPeers
-	b, err := n.packer.Pack(m, history)
+	p.hadReceivers = len(topicPeers) > 0
+	b, err := n.packer.Pack(m)
 	if err == nil && len(b) > wire.MaxMessage-1024 { // pubsub adds fields to the message, and these need space, too
-		m.Blocks, p.history = nil, wire.History{}
-		b, err = n.packer.Pack(m, history)
+		m.Blocks = nil
+		b, err = n.packer.Pack(m)
 	}
 	if err == nil {
 		err = topic.Publish(ctx, b, signed...)

@@ -55,40 +55,26 @@ func TestFrames(t *testing.T) {
 	}
 }
 
-func TestMessagesAreCompressedWithEarlierOnes(t *testing.T) {
+func TestPackedMessagesAreSmallAndComplete(t *testing.T) {
 	p, err := NewPacker()
 	if err != nil {
 		t.Fatal(err)
 	}
-	var author, receiver, late History
-	same := slices.Concat(cidFor("a"), cidFor("b"), cidFor("c"), cidFor("d"))
-	pack := func(i int) (*Message, []byte) {
-		delta := append([]byte{byte(i)}, same...)
-		m := &Message{Heads: [][]byte{headOf([][]byte{delta})}, Blocks: [][]byte{delta}}
-		b, err := p.Pack(m, &author)
-		if err != nil {
-			t.Fatal(err)
+	small, large := [][]byte{[]byte("a delta")}, slices.Repeat([][]byte{cidFor("a")}, 100)
+	for name, tc := range map[string]struct {
+		m    *Message
+		most int // size in bytes
+	}{
+		"the head is the last delta": {&Message{Heads: [][]byte{headOf(small)}, Blocks: small}, 13},
+		"another head":               {&Message{Heads: [][]byte{cidFor("a")}, Blocks: small}, 54},
+		"many similar deltas":        {&Message{Heads: [][]byte{headOf(large)}, Blocks: large}, 100},
+	} {
+		b, err := p.Pack(tc.m)
+		if err != nil || len(b) > tc.most {
+			t.Errorf("%s: %d bytes, %v; want at most %d", name, len(b), err, tc.most)
 		}
-		return m, b
-	}
-	for i := range 100 {
-		m, b := pack(i)
-		if i > 0 && len(b) > 40 {
-			t.Fatalf("message %d has %d bytes", i, len(b))
-		}
-		if got, err := p.Unpack(b, &receiver); err != nil || !cmp.Equal(m, got, cmpopts.EquateEmpty()) {
-			t.Fatalf("message %d: %v, %v", i, got, err)
-		}
-	}
-	_, b := pack(100)
-	if _, err := p.Unpack(b, &late); !errors.Is(err, ErrMissed) {
-		t.Errorf("without the earlier messages: %v", err)
-	}
-	author = History{}
-	for i := range 2 {
-		m, b := pack(i)
-		if got, err := p.Unpack(b, &late); err != nil || !cmp.Equal(m, got, cmpopts.EquateEmpty()) {
-			t.Errorf("message %d after a new start: %v, %v", i, got, err)
+		if got, err := p.Unpack(b); err != nil || !cmp.Equal(tc.m, got, cmpopts.EquateEmpty()) {
+			t.Errorf("%s: got %v, %v", name, got, err)
 		}
 	}
 }
@@ -106,7 +92,7 @@ func TestDecompressionBombIsRefused(t *testing.T) {
 	if len(bomb) > MaxMessage {
 		t.Fatalf("the bomb is %d bytes", len(bomb))
 	}
-	if _, err := p.Unpack(bomb, nil); !errors.Is(err, ErrForm) {
+	if _, err := p.Unpack(bomb); !errors.Is(err, ErrForm) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -243,19 +229,19 @@ func FuzzUnpack(f *testing.F) {
 		{Heads: [][]byte{cidFor("a")}, Blocks: [][]byte{bytes.Repeat([]byte("x"), 1000)}},
 		{StatusReport: []byte("s")},
 	} {
-		b, _ := p.Pack(&m, nil)
+		b, _ := p.Pack(&m)
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		m, err := p.Unpack(b, nil)
+		m, err := p.Unpack(b)
 		if err != nil {
 			return
 		}
-		again, err := p.Pack(m, nil)
+		again, err := p.Pack(m)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if back, err := p.Unpack(again, nil); err != nil || !cmp.Equal(m, back, cmpopts.EquateEmpty()) {
+		if back, err := p.Unpack(again); err != nil || !cmp.Equal(m, back, cmpopts.EquateEmpty()) {
 			t.Fatalf("%v: %s", err, cmp.Diff(m, back))
 		}
 	})
