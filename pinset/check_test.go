@@ -13,42 +13,42 @@ import (
 	"github.com/multiformats/go-multibase"
 )
 
-// TestFastCheckMatchesSlowCheck checks that Check and checkSlowly return the same results. It uses
-// random pins, and encoded pins in which some bytes were changed.
-func TestFastCheckMatchesSlowCheck(t *testing.T) {
+// TestCheckAcceptsOnlyWhatEncodeWrites uses random pins, and encoded pins in which some
+// bytes were changed. Decode must read everything that Check accepts as the same pin.
+func TestCheckAcceptsOnlyWhatEncodeWrites(t *testing.T) {
 	rng := rand.New(rand.NewSource(1))
-	quick, passed := 0, 0
-	compare := func(p Pin, value []byte) {
+	passed := 0
+	check := func(p Pin, value []byte) error {
 		t.Helper()
-		c := V1(p.CID)
-		got, err := Check(Key(c, p.Owner), value)
-		want, wantErr := checkSlowly(c, p.Owner, value)
-		if (err == nil) != (wantErr == nil) || err != nil && err.Error() != wantErr.Error() {
-			t.Fatalf("%x: %v, want %v", value, err, wantErr)
+		checked, err := Check(p.Key(), value)
+		if err != nil {
+			return err
 		}
-		if diff := cmp.Diff(want, got, cmp.AllowUnexported(Pin{}), cmpopts.EquateComparable(cid.Cid{})); diff != "" {
-			t.Fatalf("%x: (-thorough +quick)\n%s", value, diff)
+		passed++
+		if again, err := checked.Encode(); err != nil || !slices.Equal(again, value) {
+			t.Fatalf("%x is encoded again as %x, %v", value, again, err)
 		}
-		if err == nil {
-			passed++
+		decoded, err := Decode(V1(p.CID), p.Owner, value)
+		if diff := cmp.Diff(checked, decoded, cmpopts.IgnoreUnexported(Pin{}), cmpopts.EquateComparable(cid.Cid{})); diff != "" || err != nil {
+			t.Fatalf("%x: %v (-Check +Decode)\n%s", value, err, diff)
 		}
+		return nil
 	}
 	for range 1000 {
 		p := anyPin(t, rng)
 		value, err := p.Encode()
+		if err == nil {
+			err = check(p, value)
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, ok := decodeCommon(V1(p.CID), p.Owner, value); ok {
-			quick++
-		}
-		compare(p, value)
 		for range 20 {
-			compare(p, mutate(rng, value))
+			_ = check(p, mutate(rng, value))
 		}
 	}
-	if quick < 300 || passed < 1300 {
-		t.Errorf("%d plain records, %d that passed: the test looks at too little", quick, passed)
+	if passed < 1300 {
+		t.Errorf("%d records passed: the test looks at too little", passed)
 	}
 }
 

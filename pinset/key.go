@@ -169,15 +169,6 @@ func Check(key string, value []byte) (Pin, error) {
 	if err != nil {
 		return Pin{}, err
 	}
-	if p, ok := decodeCommon(c, owner, value); ok && p.Validate() == nil {
-		return p, nil
-	}
-	return checkSlowly(c, owner, value)
-}
-
-// checkSlowly decodes and checks a pin that decodeCommon cannot decode. If the pin is
-// invalid, the error says what is wrong.
-func checkSlowly(c cid.Cid, owner string, value []byte) (Pin, error) {
 	var r pinRecord
 	extra, err := cbor.UnmarshalWithExtra(value, &r)
 	if err != nil {
@@ -201,9 +192,6 @@ func checkSlowly(c cid.Cid, owner string, value []byte) (Pin, error) {
 // Decode reads a value that Check has accepted. It is faster, but drops unknown fields,
 // so use Check for a pin that will be written back.
 func Decode(c cid.Cid, owner string, value []byte) (Pin, error) {
-	if p, ok := decodeCommon(c, owner, value); ok {
-		return p, nil
-	}
 	var r pinRecord
 	if err := cbor.Unmarshal(value, &r); err != nil {
 		return Pin{}, Invalid("pin %s: %v", c, err)
@@ -225,54 +213,6 @@ func (r *pinRecord) pin(c cid.Cid, owner string) (p Pin, err error) {
 	p.Replication = Replication{Min: r.Min, Max: r.Max}
 	p.Created, p.ExpireAt = fromUnix(r.Created), fromUnix(r.ExpireAt)
 	return p, nil
-}
-
-// decodeCommon quickly decodes a pin that has only common fields. It returns false for
-// other pins.
-func decodeCommon(c cid.Cid, owner string, value []byte) (p Pin, ok bool) {
-	p.CID, p.Owner = c, owner
-	r := cbor.ReadMap(value)
-	for key, more := r.Next(); more; key, more = r.Next() {
-		switch string(key) {
-		case "at":
-			p.Created = fromUnix(r.Int())
-			ok = !p.Created.IsZero()
-		case "v0":
-			ok = r.Bool()
-			if v0, err := toV0(c); err == nil {
-				p.CID = v0
-			} else {
-				return Pin{}, false
-			}
-		case "max":
-			n := r.Int()
-			p.Replication.Max, ok = int(n), n != 0 && Everywhere <= n && n <= MaxCopies
-		case "min":
-			n := r.Int()
-			p.Replication.Min, ok = int(n), n != 0 && Everywhere <= n && n <= MaxCopies
-		case "name":
-			p.Name = r.Text()
-			ok = p.Name != ""
-		case "salt":
-			n := r.Uint()
-			p.Salt, ok = uint8(n), 0 < n && n < 256
-		case "size":
-			p.Size = r.Uint()
-			ok = p.Size != 0
-		case "tags":
-			p.Tags = r.Texts()
-			ok = len(p.Tags) > 0
-		case "expire":
-			p.ExpireAt = fromUnix(r.Int())
-			ok = !p.ExpireAt.IsZero()
-		default:
-			return Pin{}, false
-		}
-		if !ok {
-			return Pin{}, false
-		}
-	}
-	return p, r.Complete()
 }
 
 func unix(t time.Time) int64 {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -57,43 +56,6 @@ type Entry struct {
 	Retry        int64         `cbor:"next,omitempty"`
 	Covered      int64         `cbor:"cov,omitempty"` // start of the grace period before the copy is unpinned, or 0
 	Error        string        `cbor:"err,omitempty"`
-}
-
-// decode decodes an entry. Reflection is too slow for long lists, so decode reads the
-// common fields by hand. It calls decodeAny if the entry has other fields.
-func decode(b []byte) (e Entry, err error) {
-	r := cbor.ReadMap(b)
-	for key, more := r.Next(); more; key, more = r.Next() {
-		switch string(key) {
-		case "at":
-			e.Since = r.Int()
-		case "st":
-			e.State = pinset.Status(r.Uint())
-		case "v0":
-			e.V0 = r.Bool()
-		case "have":
-			e.Placed = Extent(r.Uint())
-		case "name":
-			e.Name = r.Text()
-		case "seen":
-			e.Seen = r.Bool()
-		case "size":
-			e.Size = r.Uint()
-		case "want":
-			e.Assigned = Extent(r.Uint())
-		default:
-			return decodeAny(b)
-		}
-	}
-	if !r.Complete() {
-		return decodeAny(b)
-	}
-	return e, nil
-}
-
-func decodeAny(b []byte) (e Entry, err error) {
-	err = cbor.Unmarshal(b, &e)
-	return e, err
 }
 
 // Exists reports whether this peer holds the item or should hold it.

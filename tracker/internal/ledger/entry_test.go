@@ -25,7 +25,8 @@ func TestEachFieldSurvivesEncoding(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := decode(raw); got != want || err != nil {
+		var got Entry
+		if err := cbor.Unmarshal(raw, &got); got != want || err != nil {
 			t.Errorf("got %+v (%v), want %+v", got, err, want)
 		}
 	}
@@ -37,7 +38,8 @@ func TestTruncatedEntryIsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	for n := range raw {
-		if e, err := decode(raw[:n]); err == nil {
+		var e Entry
+		if err := cbor.Unmarshal(raw[:n], &e); err == nil {
 			t.Errorf("%d of %d bytes were decoded as %+v", n, len(raw), e)
 		}
 	}

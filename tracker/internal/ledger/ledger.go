@@ -78,7 +78,7 @@ func getEntry(ctx context.Context, store ds.Read, at ds.Key) (e Entry, err error
 		return Entry{}, nil
 	}
 	if err == nil {
-		e, err = decode(b)
+		err = cbor.Unmarshal(b, &e)
 	}
 	if err != nil {
 		return Entry{}, fmt.Errorf("read ledger entry %s: %w", at.Name(), err)
@@ -237,8 +237,8 @@ func readItem(r query.Result) (Item, error) {
 	if err != nil {
 		return Item{}, fmt.Errorf("entry %s: %w", r.Key, err)
 	}
-	e, err := decode(r.Value)
-	if err != nil {
+	var e Entry
+	if err := cbor.Unmarshal(r.Value, &e); err != nil {
 		return Item{}, fmt.Errorf("entry %s: %w", r.Key, err)
 	}
 	return Item{CID: pinset.V1(c), Entry: e}, nil
