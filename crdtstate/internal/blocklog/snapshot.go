@@ -97,7 +97,7 @@ func (r *Reader) Tombstone(c cid.Cid) (height uint64, control []uint64, found bo
 	s := r.snapshot
 	b, err := r.db.Get(pieceKey(len(s.Counts) + compaction.Bucket(h[2:], s.Bits)))
 	if err == nil {
-		err = compaction.FindTombstones(b, h[2:], s.Bits, func(t compaction.Tombstone) bool {
+		err = compaction.FindTombstones(b, h[2:], func(t compaction.Tombstone) bool {
 			if found = int(t.Set) < len(s.ControlSets()); found {
 				height, control = uint64(t.Height), s.ControlSets()[t.Set]
 			}
@@ -297,7 +297,7 @@ func (r *Reader) keptPosition(c cid.Cid) (int64, error) {
 	b, err := r.db.Get(bucketKey(compaction.Bucket(h[2:], r.snapshot.bits)))
 	if err == nil {
 		var metaErr error
-		err = compaction.FindTombstones(b, h[2:], r.snapshot.bits, func(t compaction.Tombstone) bool {
+		err = compaction.FindTombstones(b, h[2:], func(t compaction.Tombstone) bool {
 			var m Meta
 			if m, metaErr = r.Meta(uint64(t.Height)); metaErr == nil && m.CID == c {
 				pos = int64(t.Height)

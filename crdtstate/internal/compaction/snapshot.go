@@ -65,14 +65,14 @@ type Author struct {
 type Root struct {
 	Version    uint64   `cbor:"v"`
 	Epoch      uint64   `cbor:"epoch"`
-	Prev       []byte   `cbor:"prev"`    // hash of the previous snapshot's root; empty in the first snapshot
-	Heads      []uint64 `cbor:"heads"`   // indexes of the heads in the list of kept blocks, in ascending order
-	Authors    []Author `cbor:"authors"` // sorted by peer ID
-	Sets       []byte   `cbor:"sets"`    // control sets, encoded by PackSets; the control set of a block contains all control blocks among its ancestors, and the block itself if it is one
-	Chunks     []byte   `cbor:"chunks"`  // concatenated hashes of the chunks
-	Counts     []uint64 `cbor:"counts"`  // number of kept blocks in each chunk
-	Bits       uint64   `cbor:"bits"`    // number of hash bits that select the bucket of a tombstone
-	Tombstones []byte   `cbor:"stubs"`   // concatenated hashes of the buckets of tombstones
+	Prev       []byte   `cbor:"prev"`       // hash of the previous snapshot's root; empty in the first snapshot
+	Heads      []uint64 `cbor:"heads"`      // indexes of the heads in the list of kept blocks, in ascending order
+	Authors    []Author `cbor:"authors"`    // sorted by peer ID
+	Sets       []byte   `cbor:"sets"`       // control sets, encoded by PackSets; the control set of a block contains all control blocks among its ancestors, and the block itself if it is one
+	Chunks     []byte   `cbor:"chunks"`     // concatenated hashes of the chunks
+	Counts     []uint64 `cbor:"counts"`     // number of kept blocks in each chunk
+	Bits       uint64   `cbor:"bits"`       // number of hash bits that select the bucket of a tombstone
+	Tombstones []byte   `cbor:"tombstones"` // concatenated hashes of the buckets of tombstones
 }
 
 // Snapshot is the decoded root of a snapshot, together with its encoding.

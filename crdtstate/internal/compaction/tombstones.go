@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"math/bits"
 	"slices"
 	"sort"
 )
@@ -56,7 +55,7 @@ func PackBuckets(all []Tombstone, emit func(bucket int, raw []byte) error) (bits
 	}
 	for bucket := range 1 << bits {
 		n := sort.Search(len(all), func(i int) bool { return bucketOf(all[i].Hash, bits) > bucket })
-		if err := emit(bucket, packBucket(all[:n], bucket, bits)); err != nil {
+		if err := emit(bucket, packBucket(all[:n])); err != nil {
 			return bits, err
 		}
 		all = all[n:]
@@ -69,179 +68,40 @@ func Bucket(hash []byte, bits uint64) int { return bucketOf(ShortHash(hash), bit
 
 func bucketOf(short, bits uint64) int { return int(short >> (hashBits - bits)) } // if bits is 0, this is a shift by 64 bits, which gives 0
 
-// packBucket encodes one bucket of tombstones, which must be sorted by hash. It stores
-// the differences between the hashes in Rice coding.
-func packBucket(all []Tombstone, bucket int, bucketBits uint64) []byte {
-	if len(all) == 0 {
-		return nil
-	}
-	minHeight, minSet := all[0].Height, all[0].Set
-	maxHeight, maxSet := minHeight, minSet
+// tombstoneSize is the length of an encoded tombstone in bytes.
+const tombstoneSize = 16
+
+// packBucket encodes one bucket of tombstones, which must be sorted by hash.
+func packBucket(all []Tombstone) []byte {
+	b := make([]byte, 0, len(all)*tombstoneSize)
 	for _, t := range all {
-		minHeight, maxHeight = min(minHeight, t.Height), max(maxHeight, t.Height)
-		minSet, maxSet = min(minSet, t.Set), max(maxSet, t.Set)
+		b = binary.BigEndian.AppendUint64(b, t.Hash)
+		b = binary.BigEndian.AppendUint32(b, t.Height)
+		b = binary.BigEndian.AppendUint32(b, t.Set)
 	}
-	h := bucketHeader{
-		n: uint64(len(all)), height: uint64(minHeight), set: uint64(minSet),
-		heightBits: bits.Len32(maxHeight - minHeight), setBits: bits.Len32(maxSet - minSet),
-	}
-	maxDistance := ^uint64(0) >> bucketBits
-	h.riceBits = max(0, bits.Len64(maxDistance/h.n)-1)
-	w := bitWriter{b: h.encode()}
-	before := firstHash(bucket, bucketBits)
-	for _, t := range all {
-		distance := t.Hash - before
-		before = t.Hash
-		for q := distance >> h.riceBits; q > 0; q-- {
-			w.put(1, 1)
-		}
-		w.put(0, 1)
-		w.put(distance, h.riceBits)
-		w.put(uint64(t.Height-minHeight), h.heightBits)
-		w.put(uint64(t.Set-minSet), h.setBits)
-	}
-	return w.end()
+	return b
 }
 
-func firstHash(bucket int, bits uint64) uint64 {
-	if bits == 0 {
-		return 0
-	}
-	return uint64(bucket) << (hashBits - bits)
-}
-
-type bucketHeader struct {
-	n, height, set                uint64 // number of tombstones in the bucket, and the lowest values of their fields Height and Set
-	riceBits, heightBits, setBits int
-}
-
-func (h bucketHeader) encode() []byte {
-	b := binary.AppendUvarint(nil, h.n)
-	b = append(b, byte(h.riceBits), byte(h.heightBits), byte(h.setBits))
-	b = binary.AppendUvarint(b, h.height)
-	return binary.AppendUvarint(b, h.set)
+// tombstoneAt decodes the i-th tombstone of a bucket.
+func tombstoneAt(bucket []byte, i int) Tombstone {
+	b := bucket[i*tombstoneSize:]
+	return Tombstone{Hash: binary.BigEndian.Uint64(b), Height: binary.BigEndian.Uint32(b[8:]), Set: binary.BigEndian.Uint32(b[12:])}
 }
 
 var errBucket = errors.New("damaged bucket of tombstones")
 
-func decodeHeader(b []byte) (h bucketHeader, rest []byte, err error) {
-	next := func() uint64 {
-		v, n := binary.Uvarint(b)
-		if n <= 0 {
-			err = errBucket
-			return 0
-		}
-		b = b[n:]
-		return v
-	}
-	h.n = next()
-	if err != nil || len(b) < 3 {
-		return h, nil, errBucket
-	}
-	h.riceBits, h.heightBits, h.setBits = int(b[0]), int(b[1]), int(b[2])
-	b = b[3:]
-	h.height, h.set = next(), next()
-	if h.n > uint64(len(b))*8 || h.riceBits > hashBits || h.heightBits > 32 || h.setBits > 32 {
-		err = errBucket
-	}
-	return h, b, err
-}
-
 // FindTombstones calls f for each tombstone in a bucket that matches a block's hash,
 // until f returns false.
-func FindTombstones(bucket, hash []byte, bucketBits uint64, f func(Tombstone) bool) error {
-	if len(bucket) == 0 {
-		return nil
+func FindTombstones(bucket, hash []byte, f func(Tombstone) bool) error {
+	if len(bucket)%tombstoneSize != 0 {
+		return errBucket
 	}
-	h, rest, err := decodeHeader(bucket)
-	if err != nil {
-		return err
-	}
-	want, r := ShortHash(hash), bitReader{b: rest}
-	at := firstHash(bucketOf(want, bucketBits), bucketBits)
-	for range h.n {
-		distance := r.unary()<<h.riceBits | r.get(h.riceBits)
-		t := Tombstone{Height: uint32(h.height + r.get(h.heightBits)), Set: uint32(h.set + r.get(h.setBits))}
-		if r.bad {
-			return errBucket
-		}
-		at += distance
-		if t.Hash = at; at > want || at == want && !f(t) {
-			return nil
-		}
-	}
-	return nil
-}
-
-// bitWriter appends bits to a byte slice, the highest bit of each byte first.
-type bitWriter struct {
-	b    []byte
-	last byte // last byte, which is not complete yet
-	n    int  // number of bits that the last byte contains so far
-}
-
-func (w *bitWriter) put(v uint64, width int) {
-	for width > 0 {
-		take := min(8-w.n, width)
-		width -= take
-		w.last = w.last<<take | byte(v>>width)&(1<<take-1)
-		if w.n += take; w.n == 8 {
-			w.b, w.last, w.n = append(w.b, w.last), 0, 0
-		}
-	}
-}
-
-func (w *bitWriter) end() []byte {
-	if w.n > 0 {
-		w.put(0, 8-w.n)
-	}
-	return w.b
-}
-
-// bitReader reads bits that a bitWriter has written.
-type bitReader struct {
-	b   []byte
-	at  int  // position of the next bit
-	bad bool // true after an attempt to read beyond the end
-}
-
-// peek returns the next bits without advancing. Only the 57 highest bits of the result
-// are valid.
-func (r *bitReader) peek() uint64 {
-	i := r.at / 8
-	if i+8 <= len(r.b) {
-		return binary.BigEndian.Uint64(r.b[i:]) << (r.at % 8)
-	}
-	var tail [8]byte
-	copy(tail[:], r.b[min(i, len(r.b)):])
-	return binary.BigEndian.Uint64(tail[:]) << (r.at % 8)
-}
-
-func (r *bitReader) skip(width int) {
-	r.at += width
-	r.bad = r.bad || r.at > 8*len(r.b)
-}
-
-func (r *bitReader) get(width int) (v uint64) {
-	if width > 32 {
-		v = r.get(width-32) << 32
-		width = 32
-	}
-	v |= r.peek() >> (64 - width) // if width is 0, this is a shift by 64 bits, which gives 0
-	r.skip(width)
-	return v
-}
-
-// unary reads a number n that is encoded as n ones, followed by a zero.
-func (r *bitReader) unary() (n uint64) {
-	for !r.bad {
-		ones := min(bits.LeadingZeros64(^r.peek()), 57)
-		n += uint64(ones)
-		r.skip(ones)
-		if ones < 57 {
-			r.skip(1)
+	want, n := ShortHash(hash), len(bucket)/tombstoneSize
+	first := sort.Search(n, func(i int) bool { return tombstoneAt(bucket, i).Hash >= want })
+	for i := first; i < n; i++ {
+		if t := tombstoneAt(bucket, i); t.Hash != want || !f(t) {
 			break
 		}
 	}
-	return n
+	return nil
 }

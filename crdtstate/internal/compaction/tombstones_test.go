@@ -3,6 +3,7 @@ package compaction
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"math/rand"
 	"testing"
 )
@@ -41,7 +42,7 @@ func TestTombstonesAreFound(t *testing.T) {
 		for i := range 2 * max(n, 100) {
 			h := sum(uint64(i))
 			found, got := false, Tombstone{}
-			err := FindTombstones(buckets[Bucket(h, g.Bits)], h, g.Bits, func(t Tombstone) bool { got, found = t, true; return false })
+			err := FindTombstones(buckets[Bucket(h, g.Bits)], h, func(t Tombstone) bool { got, found = t, true; return false })
 			s, there := want[ShortHash(h)]
 			if err != nil || found != there || found && got != s {
 				t.Fatalf("%d tombstones: block %d: %+v, %v, %v, want %+v, %v", n, i, got, found, err, s, there)
@@ -52,8 +53,8 @@ func TestTombstonesAreFound(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if each := float64(size) / float64(max(n, 1)); n > 5000 && each > 9 {
-			t.Errorf("%d tombstones take %.2f bytes each, want less than 9", n, each)
+		if size != 16*n {
+			t.Errorf("%d tombstones take %d bytes, want 16 each", n, size)
 		}
 	}
 }
@@ -64,13 +65,13 @@ func TestTombstoneLimits(t *testing.T) {
 	for _, short := range []uint64{0, 1, 1 << 63, ^uint64(0)} {
 		var raw []byte
 		tombstones := []Tombstone{{short, 9, 1}, {short, 5, 2}, {0, 4, 4}, {^uint64(0), 1 << 31, 1 << 31}}
-		bits, err := PackBuckets(tombstones, func(_ int, b []byte) error { raw = b; return nil })
+		_, err := PackBuckets(tombstones, func(_ int, b []byte) error { raw = b; return nil })
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got []uint32
 		h := append(binary.BigEndian.AppendUint64(nil, short), make([]byte, 24)...)
-		if err := FindTombstones(raw, h, bits, func(s Tombstone) bool { got = append(got, s.Height); return true }); err != nil {
+		if err := FindTombstones(raw, h, func(s Tombstone) bool { got = append(got, s.Height); return true }); err != nil {
 			t.Fatal(err)
 		}
 		count := 2
@@ -83,6 +84,16 @@ func TestTombstoneLimits(t *testing.T) {
 	}
 }
 
+func TestBucketFormat(t *testing.T) {
+	bucket := packBucket([]Tombstone{{0x0102030405060708, 9, 10}})
+	if got, want := hex.EncodeToString(bucket), "0102030405060708"+"00000009"+"0000000a"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if err := FindTombstones(bucket[:15], sum(1), func(Tombstone) bool { return true }); err == nil {
+		t.Error("a bucket that is cut off was accepted")
+	}
+}
+
 func FuzzTombstones(f *testing.F) {
 	_, err := PackBuckets([]Tombstone{{1, 2, 3}, {4 << 40, 5, 6}, {7 << 50, 8, 9}}, func(_ int, raw []byte) error { f.Add(raw); return nil })
 	if err != nil {
@@ -90,8 +101,8 @@ func FuzzTombstones(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, bucket []byte) {
 		n := 0
-		_ = FindTombstones(bucket, sum(1), 0, func(Tombstone) bool { n++; return true })
-		if n > 8*len(bucket) {
+		_ = FindTombstones(bucket, sum(1), func(Tombstone) bool { n++; return true })
+		if n*tombstoneSize > len(bucket) {
 			t.Errorf("%d tombstones in %d bytes", n, len(bucket))
 		}
 	})
