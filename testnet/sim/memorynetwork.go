@@ -64,9 +64,24 @@ func (w *MemoryNetwork) HostConfig(i int) HostConfig {
 				return &memoryTransport{net: w, addr: addr, upgrader: u}
 			}),
 			libp2p.DisableIdentifyAddressDiscovery(),
+			libp2p.MultiaddrResolver(noDNS{}),
 			libp2p.ResourceManager(&network.NullResourceManager{}),
 		)...)
 	}}
+}
+
+// noDNS finds no names. Go's own resolver would ask the real network, and it crashes if
+// two tests in virtual time use it.
+type noDNS struct{}
+
+var errNoDNS = errors.New("the simulated network has no DNS")
+
+func (noDNS) ResolveDNSAddr(context.Context, peer.ID, ma.Multiaddr, int, int) ([]ma.Multiaddr, error) {
+	return nil, errNoDNS
+}
+
+func (noDNS) ResolveDNSComponent(context.Context, ma.Multiaddr, int) ([]ma.Multiaddr, error) {
+	return nil, errNoDNS
 }
 
 type memoryTransport struct {
