@@ -5,15 +5,18 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"flag"
 	"log/slog"
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	ma "github.com/multiformats/go-multiaddr"
@@ -22,13 +25,17 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/testnet/sim"
 )
 
-// TestMain runs eight tests in parallel by default, because most of them wait for timeouts
-// or for other peers.
-func TestMain(m *testing.M) {
-	flag.Set("test.parallel", "8")
-	os.Exit(m.Run())
+// simulated runs a test in virtual time, in parallel with other tests.
+func simulated(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // some goroutines of libp2p end later
+		test(t)
+	})
 }
 
 // fakeLog implements Blocks. It accepts a delta if it has the parents.
@@ -265,12 +272,28 @@ type testCluster struct {
 	founding *identity.Founding
 	keys     []identity.Key
 
+	net   *sim.MemoryNetwork // nil if the peers use real sockets
+	hosts atomic.Int64       // number of hosts in net
+
 	mu        sync.Mutex
 	authority *identity.Authority
 	seq       uint64
 }
 
+// latency is the time that data needs from one peer to another in virtual time.
+const latency = time.Millisecond
+
+// newTestCluster returns a cluster whose peers connect in memory. Start them inside simulated.
 func newTestCluster(t testing.TB, members int) *testCluster {
+	t.Helper()
+	c := newTestClusterOverTCP(t, members)
+	c.net = sim.NewMemoryNetwork(latency)
+	return c
+}
+
+// newTestClusterOverTCP returns a cluster whose peers use real sockets and real time. It is
+// for tests of what a MemoryNetwork leaves out: transports, relays and the limits of libp2p.
+func newTestClusterOverTCP(t testing.TB, members int) *testCluster {
 	t.Helper()
 	c := &testCluster{t: t}
 	for range members {
@@ -338,6 +361,18 @@ func (c *testCluster) Authority() *identity.Authority {
 	return c.authority
 }
 
+// bareHost returns a host with a new key, on which no Network runs.
+func (c *testCluster) bareHost() host.Host {
+	c.t.Helper()
+	cfg := c.config(c.key()).withDefaults()
+	h, err := cfg.NewHost(libp2p.ListenAddrs(cfg.Listen...), libp2p.DisableMetrics(), libp2p.DisableRelay())
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { _ = h.Close() })
+	return h
+}
+
 // testPeer is a running network.
 type testPeer struct {
 	*Network
@@ -350,6 +385,10 @@ func (c *testCluster) config(k identity.Key) Config {
 	cfg := Config{
 		Key: k, Secret: c.secret, Founding: c.founding, Heartbeat: 2 * time.Second,
 		Listen: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")},
+	}
+	if c.net != nil {
+		h := c.net.HostConfig(int(c.hosts.Add(1)))
+		cfg.Listen, cfg.NewHost = []ma.Multiaddr{h.Listen}, h.NewHost
 	}
 	if os.Getenv("GOSSIP_LOG") != "" {
 		cfg.Log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("me", k.ID().String()[44:])

@@ -12,7 +12,7 @@ func TestTransports(t *testing.T) {
 	for _, listen := range []string{"/ip4/127.0.0.1/tcp/0", "/ip4/127.0.0.1/tcp/0/ws", "/ip4/127.0.0.1/udp/0/quic-v1", "/ip6/::1/tcp/0"} {
 		t.Run(listen, func(t *testing.T) {
 			t.Parallel()
-			c := newTestCluster(t, 2)
+			c := newTestClusterOverTCP(t, 2)
 			tune := func(cfg *Config, _ *Deps) { cfg.Listen = []ma.Multiaddr{ma.StringCast(listen)} }
 			a := c.start(c.keys[0], tune)
 			b := c.start(c.keys[1], func(cfg *Config, d *Deps) { tune(cfg, d); bootstrap(a)(cfg, d) })
@@ -35,7 +35,7 @@ func TestConnectionsDoNotDependOnClocks(t *testing.T) {
 	if c := alwaysValid(); c.NotBefore.Year() > 1970 || c.NotAfter.Year() < 9999 {
 		t.Errorf("the certificate is valid from %s to %s", c.NotBefore, c.NotAfter)
 	}
-	c := newTestCluster(t, 2)
+	c := newTestClusterOverTCP(t, 2)
 	a := c.start(c.keys[0], nil)
 	b := c.start(c.keys[1], bootstrap(a))
 	awaitConnected(t, a, b)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -26,36 +27,37 @@ func checkDelivery(t *testing.T, ps ...*testPeer) {
 }
 
 func TestGarbageOnEveryProtocol(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3)
-	a := c.start(c.keys[0], nil)
-	b := c.start(c.keys[1], bootstrap(a))
-	awaitConnected(t, a, b)
-	h := c.fakePeer(t, 2, func(network.Stream, *wire.Request) {})
-	if err := h.Connect(t.Context(), a.info()); err != nil {
-		t.Fatal(err)
-	}
-	noise := make([]byte, 100<<10)
-	_, _ = rand.Read(noise)
-	for _, proto := range []protocol.ID{syncProtocol, joinProtocol, askProtocol, "/meshsub/1.1.0"} {
-		for name, raw := range map[string][]byte{
-			"noise": noise, "huge length": {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f}, "endless length": []byte(strings.Repeat("\xff", 20)),
-			"promised, not sent": {0xc0, 0x84, 0x3d, 1, 2, 3}, "nothing": nil, "empty frame": {0}, "empty map": {1, 0xa0}, "nested": append([]byte{200, 1}, []byte(strings.Repeat("\x81", 200))...),
-		} {
-			s, err := h.NewStream(t.Context(), a.ID(), proto)
-			if err != nil {
-				t.Fatalf("%s: %v", proto, err)
-			}
-			_, _ = s.Write(raw)
-			_ = s.CloseWrite()
-			_ = s.SetReadDeadline(time.Now().Add(2 * time.Second))
-			if n, err := io.Copy(io.Discard, s); err != nil && n > 100<<10 {
-				t.Errorf("%s: %s: %d bytes of answer", proto, name, n)
-			}
-			_ = s.Reset()
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		a := c.start(c.keys[0], nil)
+		b := c.start(c.keys[1], bootstrap(a))
+		awaitConnected(t, a, b)
+		h := c.fakePeer(t, 2, func(network.Stream, *wire.Request) {})
+		if err := h.Connect(t.Context(), a.info()); err != nil {
+			t.Fatal(err)
 		}
-	}
-	checkDelivery(t, a, b)
+		noise := make([]byte, 100<<10)
+		_, _ = rand.Read(noise)
+		for _, proto := range []protocol.ID{syncProtocol, joinProtocol, askProtocol, "/meshsub/1.1.0"} {
+			for name, raw := range map[string][]byte{
+				"noise": noise, "huge length": {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f}, "endless length": []byte(strings.Repeat("\xff", 20)),
+				"promised, not sent": {0xc0, 0x84, 0x3d, 1, 2, 3}, "nothing": nil, "empty frame": {0}, "empty map": {1, 0xa0}, "nested": append([]byte{200, 1}, []byte(strings.Repeat("\x81", 200))...),
+			} {
+				s, err := h.NewStream(t.Context(), a.ID(), proto)
+				if err != nil {
+					t.Fatalf("%s: %v", proto, err)
+				}
+				_, _ = s.Write(raw)
+				_ = s.CloseWrite()
+				_ = s.SetReadDeadline(time.Now().Add(2 * time.Second))
+				if n, err := io.Copy(io.Discard, s); err != nil && n > 100<<10 {
+					t.Errorf("%s: %s: %d bytes of answer", proto, name, n)
+				}
+				_ = s.Reset()
+			}
+		}
+		checkDelivery(t, a, b)
+	})
 }
 
 // joinTopicAsMember returns the topic as seen by a member that can publish anything.
@@ -79,80 +81,97 @@ func (c *testCluster) joinTopicAsMember(t *testing.T, i int, to *testPeer) *pubs
 }
 
 func TestGarbageOnTheTopic(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3)
-	a := c.start(c.keys[0], nil)
-	b := c.start(c.keys[1], bootstrap(a))
-	awaitConnected(t, a, b)
-	topic := c.joinTopicAsMember(t, 2, a)
-	for i := range 200 {
-		noise := make([]byte, 1+i%50*20)
-		_, _ = rand.Read(noise)
-		noise[0] = byte(i % 3)
-		if err := topic.Publish(t.Context(), noise); err != nil {
-			t.Fatal(err)
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		a := c.start(c.keys[0], nil)
+		b := c.start(c.keys[1], bootstrap(a))
+		awaitConnected(t, a, b)
+		topic := c.joinTopicAsMember(t, 2, a)
+		for i := range 200 {
+			noise := make([]byte, 1+i%50*20)
+			_, _ = rand.Read(noise)
+			noise[0] = byte(i % 3)
+			if err := topic.Publish(t.Context(), noise); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	checkDelivery(t, a, b)
+		checkDelivery(t, a, b)
+	})
 }
 
 func TestFloodOnTheTopicDelaysNobody(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3)
-	a := c.start(c.keys[0], nil)
-	b := c.start(c.keys[1], bootstrap(a))
-	awaitConnected(t, a, b)
-	topic := c.joinTopicAsMember(t, 2, a)
-	p, err := wire.NewPacker()
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for i := 0; ctx.Err() == nil; i++ { // heads that do not exist; pubsub drops many messages on a busy machine
-			head := cidOf(fmt.Append(nil, i))
-			raw, _ := p.Pack(&wire.Message{Heads: [][]byte{head.Bytes()}})
-			_ = topic.Publish(ctx, raw)
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		a := c.start(c.keys[0], nil)
+		b := c.start(c.keys[1], bootstrap(a))
+		awaitConnected(t, a, b)
+		topic := c.joinTopicAsMember(t, 2, a)
+		p, err := wire.NewPacker()
+		if err != nil {
+			t.Fatal(err)
 		}
-	}()
-	checkDelivery(t, a, b)
-	eventually(t, "the heads arrive", func() bool {
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			for i := 0; ctx.Err() == nil; i++ { // heads that do not exist; pubsub drops many messages on a busy machine
+				head := cidOf(fmt.Append(nil, i))
+				raw, _ := p.Pack(&wire.Message{Heads: [][]byte{head.Bytes()}})
+				_ = topic.Publish(ctx, raw)
+				if i%10 == 9 {
+					time.Sleep(time.Millisecond) // virtual time passes only while everybody waits
+				}
+			}
+		}()
+		checkDelivery(t, a, b)
+		eventually(t, "the heads arrive", func() bool {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			return len(a.wanted) > 0
+		})
+		cancel()
+		<-done
+		checkDelivery(t, b, a)
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		return len(a.wanted) > 0
+		if n := len(a.wanted[c.keys[2].ID()]); n > maxWanted {
+			t.Errorf("%d heads of one peer are wanted, want at most %d", n, maxWanted)
+		}
 	})
-	cancel()
-	<-done
-	checkDelivery(t, b, a)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if n := len(a.wanted[c.keys[2].ID()]); n > maxWanted {
-		t.Errorf("%d heads of one peer are wanted, want at most %d", n, maxWanted)
-	}
 }
 
 func TestIdleConnectionsDelayNobody(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 2)
+	c := newTestClusterOverTCP(t, 2)
 	a := c.start(c.keys[0], nil)
 	addr, err := manet.ToNetAddr(a.Addrs()[0])
 	if err != nil {
 		t.Fatal(err)
 	}
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+	ctx, cancel := context.WithCancel(t.Context())
+	var idle sync.WaitGroup
+	defer idle.Wait()
+	defer cancel()
 	for range maxConnsPerIP {
-		conn, err := d.Dial("tcp", addr.String())
+		conn, err := d.DialContext(ctx, "tcp", addr.String())
 		if err != nil {
 			t.Skip("one loopback address only:", err)
 		}
-		defer conn.Close()
+		idle.Go(func() { // libp2p closes idle connections after 15 seconds; replace them, so that waiting does not help
+			for ; err == nil; conn, err = d.DialContext(ctx, "tcp", addr.String()) {
+				closeWhenDone(ctx, conn)
+			}
+		})
 	}
-	start := time.Now()
 	b := c.start(c.keys[1], bootstrap(a))
 	checkDelivery(t, a, b)
-	if waited := time.Since(start); waited > 10*time.Second { // libp2p closes idle connections after 15 seconds
-		t.Errorf("a member needed %v to connect", waited)
-	}
+}
+
+// closeWhenDone closes a connection when the other side has closed it or ctx ends.
+func closeWhenDone(ctx context.Context, conn net.Conn) {
+	defer conn.Close()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	_, _ = io.Copy(io.Discard, conn)
 }

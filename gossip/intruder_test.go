@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/event"
@@ -75,7 +76,7 @@ func echo(l net.Listener) {
 // relay for them.
 func TestIntrudersGetNowhere(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3)
+	c := newTestClusterOverTCP(t, 3)
 	public := startRelay(t, c.key())
 	r := c.start(c.keys[1], func(cfg *Config, _ *Deps) { cfg.Relay, cfg.NewHost = true, newReachableHost })
 	node, err := net.Listen("tcp4", "127.0.0.1:0")
@@ -112,7 +113,7 @@ func TestIntrudersGetNowhere(t *testing.T) {
 			_, err := client.Reserve(t.Context(), a.host, relay)
 			return err == nil && h.Connect(t.Context(), through(relay, a.ID())) == nil
 		})
-		if err := tryProtocol(t.Context(), h, a.ID(), rpcProtocol); err != nil {
+		if err := tryProtocol(t.Context(), h, a.ID(), rpcProtocol, patience); err != nil {
 			t.Errorf("a friend gets no answer through %s: %v", name, err)
 		}
 	}
@@ -130,7 +131,7 @@ func TestIntrudersGetNowhere(t *testing.T) {
 				t.Errorf("%s cannot ask to join %s: %v", name, way, err)
 			}
 			for _, proto := range []protocol.ID{syncProtocol, askProtocol, nodeProtocol, rpcProtocol, "/meshsub/1.1.0"} {
-				if err := tryProtocol(t.Context(), h, a.ID(), proto); err == nil || errors.Is(err, io.EOF) {
+				if err := tryProtocol(t.Context(), h, a.ID(), proto, 2*time.Second); err == nil || errors.Is(err, io.EOF) {
 					t.Errorf("%s got an answer %s from %s (%v)", name, way, proto, err)
 				}
 			}

@@ -23,13 +23,14 @@ func startThree(t *testing.T) (*testCluster, []*testPeer) {
 }
 
 func TestSmallAndLargeDeltasReachAllMembers(t *testing.T) {
-	t.Parallel()
-	_, ps := startThree(t)
-	for i, size := range []int{10, 100, wire.MaxInline - 100, wire.MaxInline + 1, 100 << 10, 900 << 10} {
-		from := ps[i%len(ps)]
-		from.Announce(from.log.write(bytes.Repeat([]byte{byte(i)}, size)))
-		awaitAgreement(t, ps...)
-	}
+	simulated(t, func(t *testing.T) {
+		_, ps := startThree(t)
+		for i, size := range []int{10, 100, wire.MaxInline - 100, wire.MaxInline + 1, 100 << 10, 900 << 10} {
+			from := ps[i%len(ps)]
+			from.Announce(from.log.write(bytes.Repeat([]byte{byte(i)}, size)))
+			awaitAgreement(t, ps...)
+		}
+	})
 }
 
 // pubsubStream returns the stream on which p sends the messages of the topic to another
@@ -46,84 +47,89 @@ func (p *testPeer) pubsubStream(to *testPeer) network.Stream {
 }
 
 func TestMemberReconnectsIfPubsubForgetsIt(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 2)
-	a := c.start(c.keys[0], nil)
-	b := c.start(c.keys[1], bootstrap(a))
-	awaitConnected(t, a, b)
-	conn := a.host.Network().ConnsToPeer(b.ID())[0]
-	eventually(t, "the connection is closed", func() bool {
-		s := a.pubsubStream(b)
-		if !conn.IsClosed() && s != nil {
-			_ = s.Reset() // as if the stream belonged to an older connection that has ended
-		}
-		return conn.IsClosed()
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 2)
+		a := c.start(c.keys[0], nil)
+		b := c.start(c.keys[1], bootstrap(a))
+		awaitConnected(t, a, b)
+		conn := a.host.Network().ConnsToPeer(b.ID())[0]
+		eventually(t, "the connection is closed", func() bool {
+			s := a.pubsubStream(b)
+			if !conn.IsClosed() && s != nil {
+				_ = s.Reset() // as if the stream belonged to an older connection that has ended
+			}
+			return conn.IsClosed()
+		})
+		awaitConnected(t, a, b)
+		a.Announce(a.log.write([]byte("new")))
+		awaitAgreement(t, a, b)
 	})
-	awaitConnected(t, a, b)
-	a.Announce(a.log.write([]byte("new")))
-	awaitAgreement(t, a, b)
 }
 
 func TestMembersLearnAddressesFromEachOther(t *testing.T) {
-	t.Parallel()
-	_, ps := startThree(t) // the second and third do not know each other's address
-	if ps[1].host.Network().Connectedness(ps[2].ID()) != network.Connected {
-		t.Error("the second and third are not connected")
-	}
+	simulated(t, func(t *testing.T) {
+		_, ps := startThree(t) // the second and third do not know each other's address
+		if ps[1].host.Network().Connectedness(ps[2].ID()) != network.Connected {
+			t.Error("the second and third are not connected")
+		}
+	})
 }
 
 func TestMembersAgreeAfterAPartition(t *testing.T) {
-	t.Parallel()
-	_, ps := startThree(t)
-	ps[2].Cut(ps[0].ID(), ps[1].ID())
-	eventually(t, "cut", func() bool { return len(ps[2].connected()) == 0 })
-	for i, p := range ps {
-		for j := range 20 {
-			p.Announce(p.log.write(fmt.Appendf(nil, "%d in the split %d", i, j)))
+	simulated(t, func(t *testing.T) {
+		_, ps := startThree(t)
+		ps[2].Cut(ps[0].ID(), ps[1].ID())
+		eventually(t, "cut", func() bool { return len(ps[2].connected()) == 0 })
+		for i, p := range ps {
+			for j := range 20 {
+				p.Announce(p.log.write(fmt.Appendf(nil, "%d in the split %d", i, j)))
+			}
 		}
-	}
-	awaitAgreement(t, ps[0], ps[1])
-	if ps[2].log.size() != 20 {
-		t.Fatalf("the cut peer has %d deltas, want its own 20", ps[2].log.size())
-	}
-	ps[2].Heal()
-	awaitAgreement(t, ps...)
-	if ps[0].log.size() != 60 {
-		t.Errorf("%d deltas after the split, want 60", ps[0].log.size())
-	}
+		awaitAgreement(t, ps[0], ps[1])
+		if ps[2].log.size() != 20 {
+			t.Fatalf("the cut peer has %d deltas, want its own 20", ps[2].log.size())
+		}
+		ps[2].Heal()
+		awaitAgreement(t, ps...)
+		if ps[0].log.size() != 60 {
+			t.Errorf("%d deltas after the split, want 60", ps[0].log.size())
+		}
+	})
 }
 
 func TestStatusReportsReachAllMembers(t *testing.T) {
-	t.Parallel()
-	_, ps := startThree(t)
-	raw := statusReportOf(ps[0].ID(), 1, 100)
-	_, _ = ps[0].records.Accept(t.Context(), raw)
-	ps[0].ShareStatusReport(raw)
-	large := statusReportOf(ps[1].ID(), 7, 200<<10) // too large for the topic
-	_, _ = ps[1].records.Accept(t.Context(), large)
-	ps[1].ShareStatusReport(large)
-	for _, p := range ps {
-		eventually(t, "statements", func() bool {
-			s := p.records.Seqs()
-			return s[ps[0].ID()] == 1 && s[ps[1].ID()] == 7
-		})
-	}
+	simulated(t, func(t *testing.T) {
+		_, ps := startThree(t)
+		raw := statusReportOf(ps[0].ID(), 1, 100)
+		_, _ = ps[0].records.Accept(t.Context(), raw)
+		ps[0].ShareStatusReport(raw)
+		large := statusReportOf(ps[1].ID(), 7, 200<<10) // too large for the topic
+		_, _ = ps[1].records.Accept(t.Context(), large)
+		ps[1].ShareStatusReport(large)
+		for _, p := range ps {
+			eventually(t, "statements", func() bool {
+				s := p.records.Seqs()
+				return s[ps[0].ID()] == 1 && s[ps[1].ID()] == 7
+			})
+		}
+	})
 }
 
 func TestRunWithEndedContext(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1)
-	p := newFakeLog(c.keys[0])
-	n, err := New(c.config(c.keys[0]), Deps{Blocks: p, Summary: p.summary, Authority: c.Authority})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := n.Run(ctx); err != nil {
-		t.Errorf("Run: %v", err)
-	}
-	if err := n.Close(); err != nil {
-		t.Errorf("Close after Run: %v", err)
-	}
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		p := newFakeLog(c.keys[0])
+		n, err := New(c.config(c.keys[0]), Deps{Blocks: p, Summary: p.summary, Authority: c.Authority})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := n.Run(ctx); err != nil {
+			t.Errorf("Run: %v", err)
+		}
+		if err := n.Close(); err != nil {
+			t.Errorf("Close after Run: %v", err)
+		}
+	})
 }

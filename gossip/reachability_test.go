@@ -13,46 +13,59 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func TestConnectionAndRoundTripAreKnown(t *testing.T) {
+func TestPingMeasuresTheRoundTrip(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		_, ps := startThree(t)
+		for _, s := range ps[0].Peers() {
+			if took, err := ps[0].Ping(t.Context(), s.ID); err != nil || took != 2*latency {
+				t.Errorf("ping %s, %v; want %s", took, err, 2*latency)
+			}
+		}
+	})
+}
+
+func TestLocalConnectionIsKnown(t *testing.T) {
 	t.Parallel()
-	_, ps := startThree(t)
-	for _, s := range ps[0].Peers() {
-		took, err := ps[0].Ping(t.Context(), s.ID)
-		if err != nil || took <= 0 || s.Connection != pinset.ConnectionLocal || s.Relay != "" {
-			t.Errorf("%+v, ping %s, %v", s, took, err)
+	c := newTestClusterOverTCP(t, 2)
+	a := c.start(c.keys[0], nil)
+	awaitConnected(t, a, c.start(c.keys[1], bootstrap(a)))
+	for _, s := range a.Peers() {
+		if s.Connection != pinset.ConnectionLocal || s.Relay != "" {
+			t.Errorf("%+v", s)
 		}
 	}
-	c := ps[0].Connectivity()
-	if !c.Online || c.PublicNetwork || c.Reachable || c.PortMapping || len(c.Relays) > 0 || c.Port == 0 {
+	if c := a.Connectivity(); !c.Online || c.PublicNetwork || c.Reachable || c.PortMapping || len(c.Relays) > 0 || c.Port == 0 {
 		t.Errorf("%+v", c)
 	}
 }
 
 func TestInviteAddrsDoesNotWaitWithoutInternet(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1)
-	a := c.start(c.keys[0], func(cfg *Config, _ *Deps) {
-		cfg.Public = []peer.AddrInfo{{ID: c.key().ID(), Addrs: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/1")}}}
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		a := c.start(c.keys[0], func(cfg *Config, _ *Deps) {
+			cfg.Public = []peer.AddrInfo{{ID: c.key().ID(), Addrs: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/1")}}}
+		})
+		began := time.Now()
+		addrs := a.InviteAddrs(t.Context())
+		if took := time.Since(began); took > 8*time.Second || len(addrs) == 0 {
+			t.Errorf("got %s after %s", addrs, took)
+		}
 	})
-	began := time.Now()
-	addrs := a.InviteAddrs(t.Context())
-	if took := time.Since(began); took > 8*time.Second || len(addrs) == 0 {
-		t.Errorf("got %s after %s", addrs, took)
-	}
 }
 
 func TestMembersLearnAnnouncedAddresses(t *testing.T) {
-	t.Parallel()
-	name := ma.StringCast("/dns4/home.example.org/tcp/9096")
-	c := newTestCluster(t, 2)
-	a := c.start(c.keys[0], func(cfg *Config, _ *Deps) { cfg.Announce = []ma.Multiaddr{name} })
-	b := c.start(c.keys[1], bootstrap(a))
-	eventually(t, "the announced address", func() bool { return slices.ContainsFunc(b.addrsOf(a.ID()), name.Equal) })
+	simulated(t, func(t *testing.T) {
+		name := ma.StringCast("/dns4/home.example.org/tcp/9096")
+		c := newTestCluster(t, 2)
+		a := c.start(c.keys[0], func(cfg *Config, _ *Deps) { cfg.Announce = []ma.Multiaddr{name} })
+		b := c.start(c.keys[1], bootstrap(a))
+		eventually(t, "the announced address", func() bool { return slices.ContainsFunc(b.addrsOf(a.ID()), name.Equal) })
+	})
 }
 
 func TestRequestsOverRelayEndBeforeItIsClosed(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 2)
+	c := newTestClusterOverTCP(t, 2)
 	relay := make(chan peer.AddrInfo, 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	stopped := make(chan error, 1)

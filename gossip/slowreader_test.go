@@ -41,7 +41,7 @@ func inUse() uint64 {
 // goroutines must stay bounded, and other members must be served.
 func TestPeerThatNeverReadsUsesFewResources(t *testing.T) {
 	const streams, statusReport = 100, 400 << 10
-	c := newTestCluster(t, 3) // not parallel, because it counts goroutines
+	c := newTestClusterOverTCP(t, 3) // not parallel, because it counts goroutines
 	for _, tc := range []struct {
 		name   string
 		deltas int

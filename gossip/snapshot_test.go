@@ -77,26 +77,27 @@ func (e *fakeEpochs) at(also func(*Config, *Deps)) func(*Config, *Deps) {
 
 // If a snapshot cannot be installed yet, the status reports of the exchange are kept.
 func TestSnapshotThatCannotBeInstalledYet(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 2)
-	ahead := &fakeEpochs{number: 1, pieces: [][]byte{[]byte("root"), []byte("piece")}}
-	a := c.start(c.keys[0], ahead.at(nil))
-	a.records.by[a.ID()] = statusReportOf(a.ID(), 7, 100)
-	here := &fakeEpochs{adopt: errUnread}
-	b := c.start(c.keys[1], here.at(bootstrap(a)))
-	awaitConnected(t, a, b)
-	eventually(t, "the statement has arrived", func() bool { return b.records.Seqs()[a.ID()] == 7 })
-	eventually(t, "the snapshot has arrived", func() bool {
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 2)
+		ahead := &fakeEpochs{number: 1, pieces: [][]byte{[]byte("root"), []byte("piece")}}
+		a := c.start(c.keys[0], ahead.at(nil))
+		a.records.by[a.ID()] = statusReportOf(a.ID(), 7, 100)
+		here := &fakeEpochs{adopt: errUnread}
+		b := c.start(c.keys[1], here.at(bootstrap(a)))
+		awaitConnected(t, a, b)
+		eventually(t, "the statement has arrived", func() bool { return b.records.Seqs()[a.ID()] == 7 })
+		eventually(t, "the snapshot has arrived", func() bool {
+			here.mu.Lock()
+			defer here.mu.Unlock()
+			return here.tried > 0
+		})
 		here.mu.Lock()
-		defer here.mu.Unlock()
-		return here.tried > 0
-	})
-	here.mu.Lock()
-	here.adopt = nil
-	here.mu.Unlock()
-	eventually(t, "the snapshot is installed", func() bool {
-		_ = b.exchange(t.Context(), a.ID(), false)
-		return here.Epoch() == 1
+		here.adopt = nil
+		here.mu.Unlock()
+		eventually(t, "the snapshot is installed", func() bool {
+			_ = b.exchange(t.Context(), a.ID(), false)
+			return here.Epoch() == 1
+		})
 	})
 }
 
@@ -109,12 +110,13 @@ func (crowdedEpochs) CompactionRecords() [][]byte {
 }
 
 func TestTooManyCompactionRecords(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 2)
-	a := c.start(c.keys[0], func(_ *Config, d *Deps) { d.Epochs = crowdedEpochs{&fakeEpochs{}} })
-	b := c.start(c.keys[1], bootstrap(a))
-	awaitConnected(t, a, b)
-	if err := b.exchange(t.Context(), a.ID(), false); err != nil {
-		t.Error(err)
-	}
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 2)
+		a := c.start(c.keys[0], func(_ *Config, d *Deps) { d.Epochs = crowdedEpochs{&fakeEpochs{}} })
+		b := c.start(c.keys[1], bootstrap(a))
+		awaitConnected(t, a, b)
+		if err := b.exchange(t.Context(), a.ID(), false); err != nil {
+			t.Error(err)
+		}
+	})
 }
