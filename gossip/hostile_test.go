@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -142,36 +141,25 @@ func TestFloodOnTheTopicDelaysNobody(t *testing.T) {
 
 func TestIdleConnectionsDelayNobody(t *testing.T) {
 	t.Parallel()
-	c := newTestClusterOverTCP(t, 2)
+	c := newTestClusterOverTCP(t, 3)
 	a := c.start(c.keys[0], nil)
 	addr, err := manet.ToNetAddr(a.Addrs()[0])
 	if err != nil {
 		t.Fatal(err)
 	}
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
-	ctx, cancel := context.WithCancel(t.Context())
-	var idle sync.WaitGroup
-	defer idle.Wait()
-	defer cancel()
 	for range maxConnsPerIP {
-		conn, err := d.DialContext(ctx, "tcp", addr.String())
+		conn, err := d.Dial("tcp", addr.String())
 		if err != nil {
 			t.Skip("one loopback address only:", err)
 		}
-		idle.Go(func() { // libp2p closes idle connections after 15 seconds; replace them, so that waiting does not help
-			for ; err == nil; conn, err = d.DialContext(ctx, "tcp", addr.String()) {
-				closeWhenDone(ctx, conn)
-			}
-		})
+		defer conn.Close()
+	}
+	// Only the first attempt counts, because libp2p closes idle connections after 15 seconds.
+	first := c.fakePeer(t, 2, func(network.Stream, *wire.Request) {})
+	if err := first.Connect(t.Context(), a.info()); err != nil {
+		t.Fatal("a member cannot connect:", err)
 	}
 	b := c.start(c.keys[1], bootstrap(a))
 	checkDelivery(t, a, b)
-}
-
-// closeWhenDone closes a connection when the other side has closed it or ctx ends.
-func closeWhenDone(ctx context.Context, conn net.Conn) {
-	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	defer stop()
-	_, _ = io.Copy(io.Discard, conn)
 }
