@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	chunk "github.com/ipfs/boxo/chunker"
 	"github.com/ipfs/boxo/verifcid"
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
@@ -54,6 +55,14 @@ func (c *call) add() error {
 func (c *call) embeddedAddOptions(o *pinset.AddOptions) error {
 	if c.flag("nocopy", false) {
 		return errorf("add --nocopy: not available with pinfold's embedded IPFS node")
+	}
+	for _, other := range []string{"only-hash", "wrap-with-directory"} {
+		if c.has("to-files") && c.flag(other, false) {
+			return errorf("%s and to-files options are not compatible", other)
+		}
+	}
+	if _, err := chunk.FromString(strings.NewReader(""), c.options["chunker"]); err != nil {
+		return err
 	}
 	if c.has("pin-name") && !c.flag("pin", true) {
 		return errorf("pin-name option requires pin to be set")
@@ -120,11 +129,12 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 	if err != nil {
 		return err
 	}
-	out, silent := c.newStream(), c.flag("silent", false)
+	uploaded := httpserver.NewUpload(dir, &opts)
+	out, silent, roots := c.newStream(), c.flag("silent", false), 0
 	var incomplete []cid.Cid // CIDs of new pins that could still lack copies
-	for e, err := range httpserver.AfterUpload(c.request, c.s.deps.Cluster.Add(c.ctx, dir, opts, pinset.Pin{Owner: c.grant.Owner, Name: opts.Name})) {
+	for e, err := range httpserver.AfterUpload(c.request, c.s.deps.Cluster.Add(c.ctx, uploaded, opts, pinset.Pin{Owner: c.grant.Owner, Name: opts.Name})) {
 		if err != nil {
-			return out.end(err)
+			return out.end(plain(err))
 		}
 		if level != waitOne && opts.IsRoot(e) {
 			incomplete = append(incomplete, e.CID)
@@ -133,7 +143,8 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 			err = out.send(c.newAddedMessage(e))
 		}
 		if err == nil && c.has("to-files") && c.s.deps.Kubo == nil && e.CID.Defined() && !strings.Contains(e.Path, "/") {
-			err = c.copyToFiles(e)
+			err = c.copyToFiles(e, uploaded.IsUnnamed(roots), roots)
+			roots++
 		}
 		if err != nil {
 			return out.end(err)

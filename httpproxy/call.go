@@ -127,6 +127,9 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 		if c.cmd.file == "" {
 			c.body.drainInBackground()
 		}
+		if err := c.checkMFSPaths(); err != nil && !c.grant.Link { // linkRead checks the paths of other clusters
+			return err
+		}
 	}
 	return c.cmd.run(c)
 }

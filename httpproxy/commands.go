@@ -48,7 +48,7 @@ func clusterCommands() []command {
 func nodeCommands() []command {
 	read, files := pinset.ScopeRead, pinset.ScopeFiles
 	path, root, block, sourceAndDest := []string{"path"}, []string{"root"}, []string{"cid"}, []string{"source", "dest"}
-	all := []command{
+	return []command{
 		{name: "commands", scope: read, run: (*call).listCommands},
 		{name: "cat", scope: read, args: path, stdin: true, run: (*call).cat},
 		{name: "get", scope: read, args: path, run: (*call).get},
@@ -56,7 +56,7 @@ func nodeCommands() []command {
 		{name: "refs", scope: read, args: path, stdin: true, run: (*call).refs},
 		{name: "refs/local", scope: read, run: (*call).refsLocal},
 		{name: "resolve", scope: read, args: []string{"name"}, run: (*call).resolveName},
-		{name: "name/resolve", scope: read, args: []string{"name"}, run: (*call).resolveName},
+		{name: "name/resolve", scope: read, run: (*call).resolveName},
 		{name: "block/get", scope: read, args: block, run: (*call).blockGet},
 		{name: "block/stat", scope: read, args: block, run: (*call).blockStat},
 		{name: "dag/get", scope: read, args: []string{"ref"}, run: (*call).dagGet},
@@ -81,12 +81,31 @@ func nodeCommands() []command {
 		{name: "files/touch", scope: files, args: path, run: (*call).filesTouch},
 		{name: "log/ls", scope: read, run: (*call).logLs},
 		{name: "pin/remote/service/ls", scope: read, run: (*call).remoteServices},
+		{name: "repo/ls", scope: read, run: (*call).refsLocal},
+		{name: "repo/version", scope: read, run: (*call).repoVersion},
+		{name: "swarm/addrs", scope: read, run: (*call).swarmAddrs},
+		{name: "swarm/addrs/listen", scope: read, run: (*call).ownAddrs},
+		{name: "swarm/addrs/local", scope: read, run: (*call).ownAddrs},
+		{name: "bitswap/stat", scope: read, run: (*call).bitswapStat},
+		{name: "stats/bitswap", scope: read, run: (*call).bitswapStat},
+		{name: "bitswap/wantlist", scope: read, run: (*call).bitswapWantlist},
+		{name: "bitswap/ledger", scope: read, args: []string{"peer"}, run: (*call).bitswapLedger},
+		{name: "routing/findpeer", scope: read, args: []string{"peerID"}, run: (*call).findPeer},
+		{name: "cid/base32", scope: read, args: block, stdin: true, run: (*call).cidBase32},
+		{name: "cid/format", scope: read, args: block, stdin: true, run: (*call).cidFormat},
+		{name: "cid/inspect", scope: read, args: block, stdin: true, run: (*call).cidInspect},
+		{name: "cid/bases", scope: read, run: (*call).listBases},
+		{name: "cid/codecs", scope: read, run: (*call).listCodecs},
+		{name: "cid/hashes", scope: read, run: (*call).listHashes},
+		{name: "multibase/list", scope: read, run: (*call).listBases},
+		{name: "multibase/encode", scope: read, file: "file", run: (*call).multibase},
+		{name: "multibase/decode", scope: read, file: "encoded_file", run: (*call).multibase},
+		{name: "multibase/transcode", scope: read, file: "encoded_file", run: (*call).multibase},
+		{name: "routing/provide", scope: pinset.ScopePin},
+		{name: "provide/stat", scope: read},
+		{name: "object/diff", scope: read},
+		{name: "swarm/peering/ls", scope: read},
 	}
-	for name := range strings.FieldsSeq("bitswap/ledger bitswap/stat bitswap/wantlist object/diff provide/stat repo/ls repo/version " +
-		"routing/findpeer stats/bitswap swarm/addrs swarm/addrs/listen swarm/addrs/local swarm/peering/ls") {
-		all = append(all, command{name: name, scope: read})
-	}
-	return all
 }
 
 func (s *Server) commandTable() map[string]*command {

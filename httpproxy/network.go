@@ -1,15 +1,20 @@
 package httpproxy
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/ipfs/go-cid"
 	logging "github.com/ipfs/go-log/v2"
+	"github.com/libp2p/go-libp2p/core/metrics"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/core/routing"
 
 	"github.com/pinfold/pinfold/internal/kuborpc"
@@ -53,17 +58,26 @@ type swarmStream struct{ Protocol string }
 
 func (c *call) swarmPeers() error {
 	var peers []swarmPeer
-	verbose := c.flag("verbose", false)
+	wants := func(option string) bool { return c.flag("verbose", false) || c.flag(option, false) }
 	for _, conn := range c.s.deps.Embedded.Connections() {
 		id := conn.RemotePeer()
 		p := swarmPeer{Addr: conn.RemoteMultiaddr().String(), Peer: id.String()}
-		if verbose {
-			p.Latency, p.Direction = c.s.deps.Embedded.Peerstore().LatencyEWMA(id).String(), conn.Stat().Direction
+		if wants("direction") {
+			p.Direction = conn.Stat().Direction
+		}
+		if wants("latency") {
+			p.Latency = "n/a"
+			if d := c.s.deps.Embedded.Peerstore().LatencyEWMA(id); d > 0 {
+				p.Latency = d.String()
+			}
+		}
+		if wants("streams") {
 			for _, s := range conn.GetStreams() {
 				p.Streams = append(p.Streams, swarmStream{printable(string(s.Protocol()))})
 			}
+			slices.SortFunc(p.Streams, func(a, b swarmStream) int { return strings.Compare(a.Protocol, b.Protocol) })
 		}
-		if verbose || c.flag("identify", false) {
+		if wants("identify") {
 			p.Identify = c.identifyInfo(id)
 		}
 		peers = append(peers, p)
@@ -93,13 +107,121 @@ func (c *call) swarmConnect() error {
 	return c.writeJSON(struct{ Strings []string }{out})
 }
 
+// swarmAddrs lists the addresses of all nodes that the embedded node knows.
+func (c *call) swarmAddrs() error {
+	store, addrs := c.s.deps.Embedded.Peerstore(), map[string][]string{}
+	for _, id := range store.PeersWithAddrs() {
+		for _, a := range store.Addrs(id) {
+			addrs[id.String()] = append(addrs[id.String()], a.String())
+		}
+		slices.Sort(addrs[id.String()])
+	}
+	return c.writeJSON(struct{ Addrs map[string][]string }{addrs})
+}
+
+// ownAddrs answers the commands swarm/addrs/local and swarm/addrs/listen.
+func (c *call) ownAddrs() error {
+	node, err := c.s.deps.Node.Identity(c.ctx)
+	if err != nil {
+		return err
+	}
+	var addrs []string
+	for _, a := range node.Addresses {
+		if !c.flag("id", false) {
+			a = strings.TrimSuffix(a, "/p2p/"+node.Peer.String())
+		}
+		addrs = append(addrs, a)
+	}
+	slices.Sort(addrs)
+	return c.writeJSON(struct{ Strings []string }{addrs})
+}
+
+// minInterval limits how often stats/bw --poll answers. The figures change only once a second.
+const minInterval = 10 * time.Millisecond
+
 func (c *call) bandwidth() error {
-	out := c.newStream()
-	return out.end(out.send(c.s.deps.Embedded.Bandwidth()))
+	counters := c.s.deps.Embedded.Bandwidth()
+	stats := counters.GetBandwidthTotals
+	switch {
+	case c.has("peer") && c.has("proto"):
+		return clientError("please only specify peer OR protocol")
+	case c.has("proto"):
+		stats = func() metrics.Stats { return counters.GetBandwidthForProtocol(protocol.ID(c.options["proto"])) }
+	case c.has("peer"):
+		id, err := peer.Decode(c.options["peer"])
+		if err != nil {
+			return err
+		}
+		stats = func() metrics.Stats { return counters.GetBandwidthForPeer(id) }
+	}
+	interval, err := time.ParseDuration(cmp.Or(c.options["interval"], "1s"))
+	if err != nil {
+		return err
+	}
+	for out := c.newStream(); ; {
+		if err := out.send(stats()); err != nil || !c.flag("poll", false) {
+			return out.end(err)
+		}
+		select {
+		case <-time.After(max(interval, minInterval)):
+		case <-c.ctx.Done():
+			return out.end(c.ctx.Err())
+		}
+	}
+}
+
+func (c *call) bitswapStat() error {
+	stat, err := c.s.deps.Embedded.Bitswap().Stat()
+	if err != nil {
+		return err
+	}
+	return c.writeJSON(stat)
+}
+
+// bitswapWantlist lists the blocks that the embedded node wants, or with --peer those that
+// another node wants from it.
+func (c *call) bitswapWantlist() error {
+	node, err := c.s.deps.Node.Identity(c.ctx)
+	if err != nil {
+		return err
+	}
+	id, err := peer.Decode(cmp.Or(c.options["peer"], node.Peer.String()))
+	if err != nil {
+		return err
+	}
+	return c.writeJSON(struct{ Keys []cid.Cid }{c.s.deps.Embedded.Bitswap().WantlistForPeer(id)})
+}
+
+func (c *call) bitswapLedger() error {
+	id, err := peer.Decode(c.args[0])
+	if err != nil {
+		return err
+	}
+	return c.writeJSON(c.s.deps.Embedded.Bitswap().LedgerForPeer(id))
+}
+
+// findPeer returns the addresses of a node that the embedded node knows. It does not search
+// the DHT.
+func (c *call) findPeer() error {
+	id, err := peer.Decode(c.args[0])
+	if err != nil {
+		return err
+	}
+	if node, err := c.s.deps.Node.Identity(c.ctx); err != nil || node.Peer == id {
+		return cmp.Or(err, errors.New("finding your own node in the DHT is currently not supported"))
+	}
+	out, info := c.newStream(), c.s.deps.Embedded.Peerstore().PeerInfo(id)
+	if len(info.Addrs) == 0 {
+		return out.end(cmp.Or(out.send(&routing.QueryEvent{Type: routing.QueryError, Extra: routing.ErrNotFound.Error()}), routing.ErrNotFound))
+	}
+	return out.end(out.send(&routing.QueryEvent{Type: routing.FinalPeer, Responses: []*peer.AddrInfo{&info}}))
 }
 
 // findProviders lists the members' IPFS nodes that hold a CID. It does not search the DHT.
 func (c *call) findProviders() error {
+	if c.number("num-providers", 1) < 1 {
+		return errors.New("number of providers must be greater than 0")
+	}
 	k, err := cid.Parse(c.args[0])
 	if err != nil {
 		return err

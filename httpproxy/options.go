@@ -18,9 +18,11 @@ import (
 type options map[string]string
 
 var (
-	boolOptions = []string{"compress", "create", "empty-dirs", "force", "identify", "inline", "local-only", "long", "names", "nocopy", "offline", "only-hash", "parents", "pin", "pin-roots", "pinfold-tree", "preserve-mode", "preserve-mtime", "progress", "quiet",
-		"raw-leaves", "recursive", "silent", "size-only", "stream", "stream-errors", "trickle", "truncate", "unpin", "upgrade-cidv0-in-output", "verbose", "wrap-with-directory"}
-	numberOptions = []string{"cid-version", "count", "inline-limit", "length", "max-directory-links", "max-file-links", "max-hamt-fanout", "mhlen", "mtime", "num-providers", "offset"}
+	boolOptions = []string{"all", "allow-big-block", "archive", "commit", "compress", "create", "direction", "edges", "empty-dirs", "flush", "force", "human", "id", "identify",
+		"inline", "latency", "local-only", "long", "names", "nocache", "nocopy", "number", "numeric", "offline", "only-hash", "parents", "pin", "pin-roots",
+		"pinfold-tree", "poll", "prefix", "preserve-mode", "preserve-mtime", "progress", "quiet", "raw-leaves", "recursive", "repo", "resolve-type", "silent", "size", "size-only",
+		"stats", "stream", "stream-errors", "streams", "supported", "trickle", "truncate", "unique", "unpin", "upgrade-cidv0-in-output", "verbose", "with-local", "wrap-with-directory"}
+	numberOptions = []string{"cid-version", "compression-level", "count", "inline-limit", "length", "max-depth", "max-directory-links", "max-file-links", "max-hamt-fanout", "mhlen", "mtime", "num-providers", "offset"}
 )
 
 // shortNames maps the short names of options to the long ones. If a short name has another
@@ -32,6 +34,8 @@ var shortNames = map[string]string{
 	"add n": "only-hash", "add p": "progress", "add s": "chunker", "add t": "trickle", "block/put f": "format", "cat l": "length",
 	"files/read n": "count", "files/write n": "count", "files/write t": "truncate", "refs e": "edges", "repo/stat s": "size-only",
 	"routing/findprovs n": "num-providers", "stats/repo s": "size-only",
+	"a": "archive", "u": "unique", "cid-ver": "cid-version", "dhtt": "dht-timeout", "get l": "compression-level", "name/resolve n": "nocache",
+	"bitswap/wantlist p": "peer", "stats/bw i": "interval", "stats/bw p": "peer", "stats/bw t": "proto", "cid/codecs s": "supported", "cid/format v": "v", "files/rm f": "flush",
 }
 
 // parseOptions returns the options in a query by their long names.
@@ -54,7 +58,7 @@ func parseOptions(command string, query url.Values) (options, error) {
 		} else if slices.Contains(numberOptions, name) {
 			kind = "int"
 			_, err = strconv.ParseInt(values[0], 0, 64)
-		} else if name == "mode" || name == "mtime-nsecs" {
+		} else if name == "mode" || name == "mtime-nsecs" || name == "dht-record-count" {
 			kind = "uint"
 			_, err = strconv.ParseUint(values[0], 0, 32)
 		}
@@ -81,6 +85,14 @@ func (o options) number(name string, def int64) int64 {
 	}
 	v, _ := strconv.ParseInt(o[name], 0, 64)
 	return v
+}
+
+// text returns the value of an option, or the given default if the client has not set it.
+func (o options) text(name, def string) string {
+	if !o.has(name) {
+		return def
+	}
+	return o[name]
 }
 
 func (o options) has(name string) bool {

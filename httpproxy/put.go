@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 
@@ -60,14 +61,10 @@ func (c *call) blockPut() error {
 	if c.s.deps.Kubo != nil {
 		return c.putWithKubo()
 	}
-	if c.has("format") {
-		return errorf("block put: pinfold's embedded IPFS node does not support --format, use --cid-codec")
-	}
-	prefix, err := newPrefix(cmp.Or(c.options["cid-codec"], "raw"), cmp.Or(c.options["mhtype"], "sha2-256"))
+	prefix, err := c.blockPrefix()
 	if err != nil {
 		return err
 	}
-	prefix.MhLength = int(c.number("mhlen", -1))
 	return c.put(func(r io.Reader) (blocks.Block, error) {
 		data, err := io.ReadAll(io.LimitReader(r, maxBlock+1))
 		if err != nil {
@@ -79,15 +76,33 @@ func (c *call) blockPut() error {
 	})
 }
 
+// blockPrefix returns the kind of CID that block/put must create. Kubo's Go client still
+// sends the old option format.
+func (c *call) blockPrefix() (cid.Prefix, error) {
+	codec, format := cmp.Or(c.options["cid-codec"], "raw"), c.options["format"]
+	if format != "" && codec != "raw" {
+		return cid.Prefix{}, errors.New(`unable to use "format" (deprecated) and a custom "cid-codec" at the same time`)
+	}
+	oldNames := map[string]string{"v0": "dag-pb", "protobuf": "dag-pb", "cbor": "dag-cbor"}
+	prefix, err := newPrefix(cmp.Or(oldNames[format], format, codec), cmp.Or(c.options["mhtype"], "sha2-256"))
+	prefix.MhLength = int(c.number("mhlen", -1))
+	if err == nil && format == "v0" {
+		if prefix.Version = 0; prefix.MhType != uint64(mc.Sha2_256) || prefix.MhLength != -1 && prefix.MhLength != 32 {
+			err = errors.New("only sha2-255-32 is allowed with CIDv0")
+		}
+	}
+	return prefix, err
+}
+
 func (c *call) dagPut() error {
 	if c.s.deps.Kubo != nil {
 		return c.putWithKubo()
 	}
-	prefix, err := newPrefix(cmp.Or(c.options["store-codec"], "dag-cbor"), cmp.Or(c.options["hash"], "sha2-256"))
+	prefix, err := newPrefix(c.text("store-codec", "dag-cbor"), cmp.Or(c.options["hash"], "sha2-256"))
 	if err != nil {
 		return err
 	}
-	from, err := newPrefix(cmp.Or(c.options["input-codec"], "dag-json"), "sha2-256")
+	from, err := newPrefix(c.text("input-codec", "dag-json"), "sha2-256")
 	if err != nil {
 		return err
 	}
@@ -104,11 +119,23 @@ func newPrefix(codec, hash string) (cid.Prefix, error) {
 // maxBlock is the maximum size of a block that IPFS nodes can exchange, in bytes.
 const maxBlock = 2 << 20
 
+// errBigBlock is Kubo's error for a block that is larger than maxBlock.
+var errBigBlock = errors.New("produced block is over 2MiB: big blocks can't be exchanged with other peers. " +
+	"consider using UnixFS for automatic chunking of bigger files, or pass --allow-big-block to override")
+
 func checkSize(n int) error {
 	if n > maxBlock {
-		return errors.New("the block is over 2MiB, so other members could not fetch it (ipfs add splits files into smaller blocks)")
+		return errBigBlock
 	}
 	return nil
+}
+
+// explainBigBlock replaces errBigBlock if the client has already followed its advice.
+func (c *call) explainBigBlock(err error) error {
+	if errors.Is(err, errBigBlock) && c.flag("allow-big-block", false) {
+		return errors.New("the block is over 2MiB, so other members could not fetch it (ipfs add splits files into smaller blocks)")
+	}
+	return err
 }
 
 func newBlock(data []byte, prefix cid.Prefix) (blocks.Block, error) {
@@ -174,7 +201,7 @@ func (c *call) put(read func(io.Reader) (blocks.Block, error), line func(blocks.
 		c.body.drainInBackground()
 		return c.pinReceived(roots...)
 	})
-	return c.writeAfterBody(lines, err)
+	return c.writeAfterBody(lines, c.explainBigBlock(err))
 }
 
 // putWithKubo answers block/put and dag/put if this peer's IPFS node is a Kubo, which
@@ -212,6 +239,9 @@ func (c *call) putWithKubo() error {
 
 func (c *call) dagImport() error {
 	pins := c.flag("pin-roots", true) && !c.flag("local-only", false)
+	if c.flag("local-only", false) && c.flag("pin-roots", false) {
+		return errors.New("--local-only implies --pin-roots=false and cannot be combined with --pin-roots=true; please drop one of them")
+	}
 	if c.s.deps.Kubo != nil && !pins {
 		return c.forward()
 	}
@@ -225,34 +255,49 @@ func (c *call) dagImport() error {
 	}
 	var lines []byte
 	err = c.s.deps.Embedded.Import(c.ctx, func(dag ipld.DAGService) error {
-		lines, err = c.importCARs(dir, func(file io.Reader) error {
+		lines, err = c.importCARs(dir, func(file io.Reader, stats *importStats) error {
 			return ipfsclient.DecodeCAR(file, func(b blocks.Block) error {
 				if err := checkSize(len(b.RawData())); err != nil {
-					return err
+					return fmt.Errorf("import failed at block %q: %w", b.Cid(), err)
 				}
+				stats.BlockCount++
+				stats.BlockBytesCount += uint64(len(b.RawData()))
 				return dag.Add(c.ctx, &ipldlegacy.LegacyNode{Block: b})
 			})
 		}, pins)
 		return err
 	})
-	return c.writeAfterBody(lines, err)
+	return c.writeAfterBody(lines, c.explainBigBlock(err))
 }
 
-func (c *call) sendCAR(file io.Reader) error {
+// importStats counts the blocks in CAR files, for dag/import --stats.
+type importStats struct{ BlockCount, BlockBytesCount uint64 }
+
+func (c *call) sendCAR(file io.Reader, stats *importStats) error {
 	form := files.NewMultiFileReader(files.NewMapDirectory(map[string]files.Node{"car": files.NewReaderFile(file)}), false, false)
 	query := c.query()
 	query.Set("pin-roots", "false")
+	query.Set("stats", "true")
 	r, err := c.sendBody(query, form, "multipart/form-data; boundary="+form.Boundary(), true)
-	if err == nil {
-		_, err = readResponse(r)
+	if err != nil {
+		return err
 	}
+	text, err := readResponse(r)
+	var m struct{ Stats importStats }
+	if err == nil && len(text) > 0 {
+		err = json.Unmarshal(text, &m)
+	}
+	stats.BlockCount += m.Stats.BlockCount
+	stats.BlockBytesCount += m.Stats.BlockBytesCount
 	return err
 }
 
 // importCARs stores uploaded CAR files and pins their roots. It returns the lines of the
 // response.
-func (c *call) importCARs(dir files.Directory, store func(io.Reader) error, pins bool) (lines []byte, err error) {
+func (c *call) importCARs(dir files.Directory, store func(io.Reader, *importStats) error, pins bool) (lines []byte, err error) {
 	var roots []cid.Cid
+	var stats importStats
+	seen := cid.NewSet()
 	for f, err := range uploadedFiles(dir) {
 		if err != nil {
 			return nil, err
@@ -262,14 +307,21 @@ func (c *call) importCARs(dir files.Directory, store func(io.Reader) error, pins
 		if err != nil {
 			return nil, err
 		}
-		roots = append(roots, in.Roots...)
-		if err := store(io.MultiReader(&header, f)); err != nil {
+		for _, k := range in.Roots {
+			if seen.Visit(k) {
+				roots = append(roots, k)
+			}
+		}
+		if err := store(io.MultiReader(&header, f), &stats); err != nil {
 			return nil, err
 		}
 	}
 	c.body.drainInBackground()
 	if pins {
 		lines = c.pinRoots(roots)
+	}
+	if c.flag("stats", false) {
+		lines = append(lines, encodeJSON(struct{ Stats importStats }{stats})...)
 	}
 	return lines, nil
 }
@@ -290,8 +342,10 @@ func (c *call) pinRoots(roots []cid.Cid) (lines []byte) {
 		if err == nil {
 			err = c.pinReceived(k)
 		}
-		if err != nil {
-			m.Root.PinErrorMsg = errorText(err)
+		if missing := (ipld.ErrNotFound{}); errors.As(err, &missing) {
+			m.Root.PinErrorMsg = missing.Error()
+		} else if err != nil {
+			m.Root.PinErrorMsg = errorText(plain(err))
 		}
 		lines = append(lines, encodeJSON(m)...)
 	}

@@ -2,20 +2,20 @@ package httpproxy
 
 import (
 	"cmp"
+	"compress/gzip"
+	"errors"
 	"io"
 	"math"
 	"net/url"
 	gopath "path"
 	"strings"
+	"time"
 
 	"github.com/ipfs/boxo/files"
-	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
-	ipldlegacy "github.com/ipfs/go-ipld-legacy"
-	"github.com/ipld/go-ipld-prime/multicodec"
+	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/kuborpc"
-	"github.com/pinfold/pinfold/ipfsclient"
 )
 
 // This file contains the commands with which clients read data from the embedded node.
@@ -25,7 +25,7 @@ import (
 func (c *call) ipfsPath(arg string) (k cid.Cid, path string, err error) {
 	if c.s.deps.Kubo == nil && strings.HasPrefix(arg, "/ipns/") {
 		if arg, err = c.s.deps.Embedded.ResolveName(c.ctx, arg, 0); err != nil {
-			return cid.Undef, "", err
+			return cid.Undef, "", plain(err)
 		}
 	}
 	return parsePath(arg)
@@ -37,7 +37,8 @@ func (c *call) resolve(arg string) (cid.Cid, error) {
 		return k, err
 	}
 	if c.s.deps.Kubo == nil {
-		return c.s.deps.Embedded.Resolve(c.ctx, path)
+		k, err = c.s.deps.Embedded.Resolve(c.ctx, path)
+		return k, plain(err)
 	}
 	var m struct{ Cid kuborpc.Link }
 	if err := c.askKubo("dag/resolve", url.Values{"arg": {path}}, &m); err != nil {
@@ -48,6 +49,16 @@ func (c *call) resolve(arg string) (cid.Cid, error) {
 
 // resolveName answers the commands resolve and name/resolve.
 func (c *call) resolveName() error {
+	if len(c.args) == 0 { // name/resolve without a name resolves the name of the node
+		node, err := c.s.deps.Node.Identity(c.ctx)
+		if err != nil {
+			return err
+		}
+		c.args = []string{node.Peer.String()}
+	}
+	if d, err := time.ParseDuration(cmp.Or(c.options["dht-timeout"], "0")); err != nil || d < 0 {
+		return cmp.Or(err, errors.New("DHT timeout value must be >= 0"))
+	}
 	arg := c.args[0]
 	if c.cmd.name == "name/resolve" && !strings.HasPrefix(arg, "/ipns/") {
 		arg = "/ipns/" + arg
@@ -59,7 +70,11 @@ func (c *call) resolveName() error {
 		}
 		to, err := c.s.deps.Embedded.ResolveName(c.ctx, arg, steps)
 		if err != nil {
-			return err
+			return plain(err)
+		}
+		if c.flag("stream", false) {
+			out := c.newStream()
+			return out.end(out.send(struct{ Path string }{to}))
 		}
 		return c.writeJSON(struct{ Path string }{to})
 	}
@@ -75,8 +90,11 @@ func (c *call) cat() error { return c.sendFiles(c.args, c.number("length", math.
 // sendFiles sends the content of files, one after the other, from --offset on.
 func (c *call) sendFiles(args []string, length int64) error {
 	offset, total := c.number("offset", 0), int64(0)
-	if offset < 0 || length < 0 {
-		return errorf("the offset and the length cannot be negative")
+	if offset < 0 {
+		return errorf("cannot specify negative offset")
+	}
+	if length < 0 {
+		return errorf("cannot specify negative length")
 	}
 	var parts []io.Reader
 	for _, arg := range args {
@@ -87,7 +105,7 @@ func (c *call) sendFiles(args []string, length int64) error {
 		defer nd.Close()
 		f, ok := nd.(io.ReadSeeker)
 		if !ok {
-			return errorf("%s is a directory", arg)
+			return errorf("this dag node is a directory")
 		}
 		size, err := nd.Size()
 		if err != nil {
@@ -112,13 +130,16 @@ func (c *call) open(arg string) (files.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.s.deps.Cluster.Open(c.ctx, path)
+	nd, err := c.s.deps.Cluster.Open(c.ctx, path)
+	return nd, plain(err)
 }
 
-// get answers `ipfs get` with a tar archive of the file or directory.
+// get answers `ipfs get` with a tar archive of the file or directory. With --compress
+// but without --archive, it sends one file in the format of gzip.
 func (c *call) get() error {
-	if c.flag("compress", false) {
-		return errorf("get --compress: not available with pinfold's embedded IPFS node")
+	compress, level := c.flag("compress", false), int(c.number("compression-level", gzip.DefaultCompression))
+	if compress && level != gzip.DefaultCompression && (level < gzip.BestSpeed || level > gzip.BestCompression) {
+		return errorf("compression level must be between 1 and 9")
 	}
 	nd, err := c.open(c.args[0])
 	if err != nil {
@@ -129,93 +150,34 @@ func (c *call) get() error {
 	if err != nil {
 		size = -1
 	}
-	w, err := files.NewTarWriter(c.startBytes("application/x-tar", size))
-	if err == nil {
-		err = w.WriteFile(nd, gopath.Base(c.args[0]))
+	name, file, archive := gopath.Base(c.args[0]), files.ToFile(nd), c.flag("archive", false)
+	if !compress {
+		return writeTar(c.startBytes("application/x-tar", size), name, nd)
 	}
-	return cmp.Or(err, w.Close())
+	if !archive && file == nil {
+		return errorf("file is not regular")
+	}
+	w, err := gzip.NewWriterLevel(c.startBytes("application/gzip", size), level)
+	if err != nil {
+		return err
+	}
+	if archive {
+		err = writeTar(w, name, nd)
+	} else {
+		_, err = io.Copy(w, file)
+	}
+	if err != nil {
+		return err // without the end of the gzip stream, so that the data does not look complete
+	}
+	return w.Close()
 }
 
-func (c *call) ls() error {
-	stream := c.flag("stream", false)
-	out, complete := c.newStream(), kuborpc.List{}
-	for _, arg := range c.args {
-		_, path, err := c.ipfsPath(arg)
-		if err != nil {
-			return out.end(err)
-		}
-		object := kuborpc.Directory{Hash: arg, Links: []kuborpc.Entry{}}
-		for l, err := range c.s.deps.Cluster.List(c.ctx, path) {
-			if err != nil {
-				return out.end(err)
-			}
-			link := kuborpc.Entry{Name: l.Name, Hash: c.enc.encode(l.CID), Size: l.Size, Type: kuborpc.TypeFile, ModTime: "0001-01-01T00:00:00Z"}
-			if l.Dir {
-				link.Type, link.Size = kuborpc.TypeDirectory, 0
-			}
-			if !stream {
-				object.Links = append(object.Links, link)
-			} else if err := out.send(kuborpc.List{Objects: []kuborpc.Directory{{Hash: arg, Links: []kuborpc.Entry{link}}}}); err != nil {
-				return out.end(err)
-			}
-		}
-		complete.Objects = append(complete.Objects, object)
+func writeTar(out io.Writer, name string, nd files.Node) error {
+	w, err := files.NewTarWriter(out)
+	if err != nil {
+		return err
 	}
-	if stream {
-		return out.end(c.ctx.Err())
-	}
-	return c.writeJSON(complete)
-}
-
-type refMessage struct{ Ref, Err string }
-
-func (c *call) refs() error {
-	if c.flag("edges", false) || c.number("max-depth", -1) >= 0 || cmp.Or(c.options["format"], "<dst>") != "<dst>" {
-		return errorf("refs: pinfold's embedded IPFS node does not support --edges, --max-depth and --format")
-	}
-	out := c.newStream()
-	for _, arg := range c.args {
-		root, err := c.resolve(arg)
-		if err != nil {
-			return out.end(err)
-		}
-		if !c.flag("recursive", false) {
-			data, err := c.s.deps.Embedded.Block(c.ctx, root)
-			if err != nil {
-				return out.end(err)
-			}
-			links, err := ipfsclient.Links(root, data)
-			for _, l := range links {
-				err = cmp.Or(err, out.send(refMessage{Ref: c.enc.encode(l.CID)}))
-			}
-			if err != nil {
-				return out.end(err)
-			}
-			continue
-		}
-		for b, err := range c.s.deps.Embedded.DAG(c.ctx, root) {
-			if err == nil && !b.Cid().Equals(root) {
-				err = out.send(refMessage{Ref: c.enc.encode(b.Cid())})
-			}
-			if err != nil {
-				return out.end(err)
-			}
-		}
-	}
-	return out.end(nil)
-}
-
-func (c *call) refsLocal() error {
-	out := c.newStream()
-	for k, err := range c.s.deps.Embedded.LocalBlocks(c.ctx) {
-		if err == nil {
-			err = out.send(refMessage{Ref: c.enc.encode(k)})
-		}
-		if err != nil {
-			return out.end(err)
-		}
-	}
-	return out.end(c.ctx.Err())
+	return cmp.Or(w.WriteFile(nd, name), w.Close())
 }
 
 func (c *call) block() (cid.Cid, []byte, error) {
@@ -224,7 +186,7 @@ func (c *call) block() (cid.Cid, []byte, error) {
 		return k, nil, err
 	}
 	data, err := c.s.deps.Embedded.Block(c.ctx, k)
-	return k, data, err
+	return k, data, plain(err)
 }
 
 func (c *call) blockGet() error {
@@ -244,82 +206,13 @@ func (c *call) blockStat() error {
 	return c.writeJSON(kuborpc.Block{Key: c.enc.encode(k), Size: uint64(len(data))})
 }
 
-func (c *call) dagGet() error {
-	prefix, err := newPrefix(cmp.Or(c.options["output-codec"], "dag-json"), "sha2-256")
+// node returns the block that an argument refers to, and a DAG service to read its links.
+func (c *call) node(arg string) (ipld.Node, ipld.DAGService, error) {
+	k, err := c.resolve(arg)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	encode, err := multicodec.LookupEncoder(prefix.Codec)
-	if err != nil {
-		return err
-	}
-	k, data, err := c.block()
-	if err != nil {
-		return err
-	}
-	b, err := blocks.NewBlockWithCid(data, k)
-	if err != nil {
-		return err
-	}
-	nd, err := ipldlegacy.NewDecoder().DecodeNode(c.ctx, b)
-	if err != nil {
-		return err
-	}
-	return encode(nd, c.startBytes("text/plain", -1))
-}
-
-func (c *call) dagResolve() error {
-	k, err := c.resolve(c.args[0])
-	if err != nil {
-		return err
-	}
-	return c.writeJSON(struct {
-		Cid     kuborpc.Link
-		RemPath string
-	}{kuborpc.LinkTo(k), ""})
-}
-
-func (c *call) dagStat() error {
-	if len(c.args) > 1 {
-		return errorf("dag stat: pinfold's embedded IPFS node accepts only one CID")
-	}
-	root, err := c.resolve(c.args[0])
-	if err != nil {
-		return err
-	}
-	type dagStat struct {
-		Cid             string
-		Size, NumBlocks uint64
-	}
-	stat := dagStat{Cid: root.String()}
-	for b, err := range c.s.deps.Embedded.DAG(c.ctx, root) {
-		if err != nil {
-			return err
-		}
-		stat.NumBlocks++
-		stat.Size += uint64(len(b.RawData()))
-	}
-	out := c.newStream()
-	return out.end(out.send(struct {
-		UniqueBlocks, TotalSize uint64
-		Ratio                   float32
-		DagStats                []dagStat
-	}{stat.NumBlocks, stat.Size, 1, []dagStat{stat}}))
-}
-
-func (c *call) dagExport() error {
-	if c.flag("local-only", false) {
-		return errorf("dag export --local-only: not available with pinfold's embedded IPFS node")
-	}
-	root, err := c.resolve(c.args[0])
-	if err != nil {
-		return err
-	}
-	if _, err := c.s.deps.Embedded.Block(c.ctx, root); err != nil { // an error before the first byte can still have its own HTTP status
-		return err
-	}
-	file := ipfsclient.EncodeCAR(root, c.s.deps.Embedded.DAG(c.ctx, root))
-	defer file.Close()
-	_, err = io.Copy(c.startBytes("application/vnd.ipld.car", -1), file)
-	return err
+	dag := c.s.deps.Embedded.Reader(c.ctx)
+	nd, err := dag.Get(c.ctx, k)
+	return nd, dag, plain(err)
 }

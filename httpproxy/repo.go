@@ -30,9 +30,9 @@ func (c *call) id() error {
 	if len(c.args) > 0 && c.args[0] != node.Peer.String() {
 		other, err := peer.Decode(c.args[0])
 		if err != nil {
-			return err
+			return errorf("invalid peer id")
 		}
-		if len(c.s.deps.Embedded.Peerstore().Addrs(other)) == 0 {
+		if !c.flag("offline", false) && len(c.s.deps.Embedded.Peerstore().Addrs(other)) == 0 {
 			return routing.ErrNotFound
 		}
 		return c.writeJSON(c.identifyInfo(other))
@@ -86,6 +86,8 @@ func (c *call) repoStat() error {
 	}
 	return c.writeJSON(m)
 }
+
+func (c *call) repoVersion() error { return c.writeJSON(struct{ Version string }{repoVersion}) }
 
 func (c *call) repoGC() error {
 	out, streamErrors, silent := c.newStream(), c.flag("stream-errors", false), c.flag("silent", false)

@@ -2,6 +2,7 @@ package httpproxy
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,8 +11,11 @@ import (
 	"strconv"
 	"strings"
 
+	ipld "github.com/ipfs/go-ipld-format"
+
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/kuborpc"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -186,6 +190,11 @@ func badRequest(format string, args ...any) error {
 	return &textError{http.StatusBadRequest, fmt.Sprintf(format, args...)}
 }
 
+// clientError returns an error with status 400 that Kubo sends as JSON.
+func clientError(text string) error {
+	return &httpserver.StatusError{Status: http.StatusBadRequest, Err: errors.New(text)}
+}
+
 // errorf returns an error with status 500, which Kubo uses for most errors.
 func errorf(format string, args ...any) error {
 	return &httpserver.StatusError{Status: http.StatusInternalServerError, Err: pinset.Invalid(format, args...)}
@@ -210,4 +219,35 @@ func errorText(err error) string {
 		return err.Error() + " (" + hint + ")"
 	}
 	return err.Error()
+}
+
+// plain returns an error of the IPFS node as Kubo would report it, without the prefixes
+// that pinfold has added. Errors of pinfold itself, such as a full disk, stay as they are.
+func plain(err error) error {
+	var fromKubo *ipfsclient.RPCError
+	var missing ipld.ErrNotFound
+	var e *pinset.Error
+	kind := pinset.KindOf(err)
+	switch {
+	case err == nil, pinset.HintOf(err) != "", statusOf(err) != http.StatusInternalServerError:
+		return err
+	case errors.As(err, &fromKubo):
+		if fromKubo.Command == "" { // the error comes from another cluster, and the prefix says from which one
+			return err
+		}
+		return errors.New(fromKubo.Message)
+	case errors.Is(err, context.DeadlineExceeded):
+		return context.DeadlineExceeded
+	case errors.As(err, &missing): // only a request with --offline does not wait for a missing block
+		return fmt.Errorf("block was not found locally (offline): %w", missing)
+	case kind != pinset.KindNotFound && kind != pinset.KindInvalid:
+		return err
+	}
+	for errors.As(err, &e) {
+		if e.Err == nil {
+			return e
+		}
+		err = e.Err
+	}
+	return err
 }

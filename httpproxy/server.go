@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/ipfs/boxo/bitswap"
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
@@ -102,7 +103,6 @@ type Cluster interface {
 	Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error]
 	StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summary, error]
 	Open(ctx context.Context, path string) (files.Node, error)
-	List(ctx context.Context, path string) iter.Seq2[pinset.Link, error]
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]
@@ -127,6 +127,9 @@ type Embedded interface {
 	Offline(ctx context.Context) context.Context
 	Block(ctx context.Context, c cid.Cid) ([]byte, error)
 	DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, error]
+	LocalDAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, error]
+	LocalSize(ctx context.Context, root cid.Cid) (size uint64, complete bool, err error)
+	Reader(ctx context.Context) ipld.DAGService
 	LocalBlocks(ctx context.Context) iter.Seq2[cid.Cid, error]
 	IndirectPins(ctx context.Context, include func(pin cid.Cid) bool) iter.Seq2[cid.Cid, error]
 	PinAbove(ctx context.Context, c cid.Cid, include func(pin cid.Cid) bool) (cid.Cid, error)
@@ -135,7 +138,8 @@ type Embedded interface {
 	ResolveName(ctx context.Context, path string, steps uint) (string, error)
 	MFS(ctx context.Context) (ipld.Node, ipld.DAGService, error)
 	UpdateMFS(ctx context.Context, change func(ipld.DAGService, ipld.Node) (ipld.Node, error), newDAGs ...cid.Cid) error
-	Bandwidth() metrics.Stats
+	Bandwidth() metrics.Reporter
+	Bitswap() *bitswap.Bitswap
 	Connections() []network.Conn
 	Peerstore() peerstore.Peerstore
 }

@@ -98,6 +98,8 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 			if c.grant.Link { // tell the other cluster the size of the data, and not the total size of all copies
 				at.Bytes = sizeOf(s)
 				at.Blocks = max(at.Blocks, min(at.Bytes, 1))
+			} else if done && at.Blocks == 0 { // like Kubo, also report the size of data that nobody had to fetch
+				at.Progress = c.localSize(ctx, k)
 			}
 			if done && at.Blocks == 0 {
 				return nil
@@ -111,6 +113,25 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// countTime limits how long localSize delays a response.
+const countTime = 200 * time.Millisecond
+
+// localSize returns the size of a new pin on this peer's IPFS node. It returns zero if the
+// data is not there, or if counting takes too long.
+func (c *call) localSize(ctx context.Context, k cid.Cid) pinset.Progress {
+	ctx, cancel := context.WithTimeout(ctx, countTime)
+	defer cancel()
+	mode := pinset.Recursive
+	if !c.flag("recursive", true) {
+		mode = pinset.Direct
+	}
+	size, err := c.s.deps.Node.DAGSize(ctx, k, mode)
+	if err != nil {
+		return pinset.Progress{}
+	}
+	return size
 }
 
 func fetched(s pinset.Summary) (sum pinset.Progress) {

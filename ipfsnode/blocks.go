@@ -106,7 +106,7 @@ var mfsKey = []byte("mfs")
 // MFS returns the root of the mutable file system (`ipfs files`), and a DAG service to read
 // it.
 func (n *Node) MFS(ctx context.Context) (ipld.Node, ipld.DAGService, error) {
-	dag := n.reader(ctx)
+	dag := n.Reader(ctx)
 	c, err := n.mfsRoot()
 	if err != nil {
 		return nil, nil, err

@@ -9,8 +9,10 @@ import (
 
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	_ "github.com/ipld/go-ipld-prime/codec/dagcbor" // this import and the next one register codecs, which are needed to find the links in blocks
 	_ "github.com/ipld/go-ipld-prime/codec/dagjson"
+	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode/store"
@@ -21,8 +23,8 @@ import (
 // its children, and each block once. It fetches missing blocks.
 func (n *Node) DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, error] {
 	return func(yield func(blocks.Block, error) bool) {
-		dag := n.reader(ctx)
-		err := walkInOrder(ctx, store.NewBlockSet(), root, func(c cid.Cid) ([]pinset.Link, error) {
+		dag := n.Reader(ctx)
+		err := walkInOrder(ctx, store.NewBlockSet().Add, root, func(c cid.Cid) ([]pinset.Link, error) {
 			nd, err := dag.Get(ctx, c)
 			if err != nil {
 				return nil, err
@@ -38,9 +40,72 @@ func (n *Node) DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, er
 	}
 }
 
-// walkInOrder visits the blocks of a DAG, depth first, except those in the set visited. The
+// LocalDAG is like DAG, but yields only the blocks on disk. It skips missing blocks, and
+// blocks that are stored inside their CID.
+func (n *Node) LocalDAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, error] {
+	return func(yield func(blocks.Block, error) bool) {
+		err := walkInOrder(ctx, store.NewBlockSet().Add, root, func(c cid.Cid) ([]pinset.Link, error) {
+			b, err := n.store.Get(ctx, c)
+			if ipld.IsNotFound(err) {
+				return nil, nil
+			}
+			if err != nil {
+				return nil, err
+			}
+			if c.Prefix().MhType != multihash.IDENTITY && !yield(b, nil) {
+				return nil, errStopped
+			}
+			return ipfsclient.Links(c, b.RawData())
+		})
+		if err != nil && !errors.Is(err, errStopped) {
+			yield(nil, err)
+		}
+	}
+}
+
+// LocalSize returns the size of the blocks of a DAG that are on disk, and reports whether
+// all blocks are. As in Kubo, a block counts once for each path that leads to it.
+func (n *Node) LocalSize(ctx context.Context, root cid.Cid) (size uint64, complete bool, err error) {
+	type level struct {
+		cid   cid.Cid
+		size  uint64        // size of the block and of the links that were visited
+		links []pinset.Link // links that were not visited yet
+	}
+	sizes := map[cid.Cid]uint64{} // of the finished blocks with links, so that a repeated part of the DAG is read only once
+	path, complete := []level{{links: []pinset.Link{{CID: root}}}}, true
+	for ctx.Err() == nil {
+		at := &path[len(path)-1]
+		if len(at.links) == 0 {
+			if path = path[:len(path)-1]; len(path) == 0 {
+				return at.size, complete, nil
+			}
+			sizes[at.cid] = at.size
+			path[len(path)-1].size += at.size
+			continue
+		}
+		c := at.links[0].CID
+		at.links = at.links[1:]
+		if known, ok := sizes[c]; ok {
+			at.size += known
+			continue
+		}
+		switch links, size, err := n.localLinks(ctx, c); {
+		case ipld.IsNotFound(err):
+			complete = false
+		case err != nil:
+			return 0, false, err
+		case len(links) == 0:
+			at.size += size
+		default:
+			path = append(path, level{c, size, links})
+		}
+	}
+	return 0, false, ctx.Err()
+}
+
+// walkInOrder visits the blocks of a DAG, depth first, except those that are not new. The
 // function visit returns the links in a block.
-func walkInOrder(ctx context.Context, visited *store.BlockSet, root cid.Cid, visit func(cid.Cid) ([]pinset.Link, error)) error {
+func walkInOrder(ctx context.Context, isNew func(cid.Cid) bool, root cid.Cid, visit func(cid.Cid) ([]pinset.Link, error)) error {
 	levels := [][]pinset.Link{{{CID: root}}} // for each level of the DAG, the blocks that were not visited yet
 	for len(levels) > 0 {
 		if err := ctx.Err(); err != nil {
@@ -53,7 +118,7 @@ func walkInOrder(ctx context.Context, visited *store.BlockSet, root cid.Cid, vis
 		}
 		c := levels[last][0].CID
 		levels[last] = levels[last][1:]
-		if !visited.Add(c) {
+		if !isNew(c) {
 			continue
 		}
 		links, err := visit(c)
@@ -69,13 +134,14 @@ func walkInOrder(ctx context.Context, visited *store.BlockSet, root cid.Cid, vis
 // for which filter(pin) returns false.
 func (n *Node) IndirectPins(ctx context.Context, filter func(pin cid.Cid) bool) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
-		seen := store.NewBlockSet()
+		seen := [2]*store.BlockSet{store.NewBlockSet(), store.NewBlockSet()} // one for each CID version, because Kubo lists both CIDs of a block
+		isNew := func(c cid.Cid) bool { return seen[c.Version()].Add(c) }
 		for pin, err := range n.pins.all(ctx) {
 			if err == nil && (pin.mode != pinset.Recursive || pin.incomplete || !filter(pin.cid)) {
 				continue
 			}
 			if err == nil {
-				err = walkInOrder(ctx, seen, pin.cid, func(c cid.Cid) ([]pinset.Link, error) {
+				err = walkInOrder(ctx, isNew, pin.cid, func(c cid.Cid) ([]pinset.Link, error) {
 					if !c.Equals(pin.cid) && !yield(c, nil) {
 						return nil, errStopped
 					}
@@ -107,7 +173,7 @@ func (n *Node) PinAbove(ctx context.Context, c cid.Cid, filter func(pin cid.Cid)
 		if err != nil {
 			return cid.Undef, err
 		}
-		if bytes.Equal(found.Hash(), c.Hash()) { // compare only the hashes, because a block can have several CIDs and IndirectPins yields only one of them
+		if bytes.Equal(found.Hash(), c.Hash()) { // compare only the hashes, because a block can have several CIDs
 			return pin, nil
 		}
 	}

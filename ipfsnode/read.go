@@ -22,26 +22,26 @@ import (
 )
 
 func (n *Node) Open(ctx context.Context, path string) (files.Node, error) {
-	return unixfs.Open(ctx, n.reader(ctx), path)
+	return unixfs.Open(ctx, n.Reader(ctx), path)
 }
 
 func (n *Node) List(ctx context.Context, path string) iter.Seq2[pinset.Link, error] {
 	return func(yield func(pinset.Link, error) bool) {
 		ctx, cancel := context.WithCancel(ctx) // cancel ends the bitswap session
 		defer cancel()
-		unixfs.List(ctx, n.reader(ctx), path)(yield)
+		unixfs.List(ctx, n.Reader(ctx), path)(yield)
 	}
 }
 
-// reader returns a DAG service for reading. If this node does not have a block, the
+// Reader returns a DAG service for reading. If this node does not have a block, the
 // service fetches it from other IPFS nodes. It fetches all blocks in one bitswap session.
-func (n *Node) reader(ctx context.Context) ipld.DAGService {
+func (n *Node) Reader(ctx context.Context) ipld.DAGService {
 	return merkledag.NewReadOnlyDagService(merkledag.NewSession(ctx, n.dag))
 }
 
 // Resolve returns the CID of the file or directory at a path.
 func (n *Node) Resolve(ctx context.Context, path string) (cid.Cid, error) {
-	nd, err := unixfs.Resolve(ctx, n.reader(ctx), path)
+	nd, err := unixfs.Resolve(ctx, n.Reader(ctx), path)
 	if err != nil {
 		return cid.Undef, err
 	}

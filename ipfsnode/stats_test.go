@@ -21,7 +21,7 @@ func TestNetworkStats(t *testing.T) {
 		t.Fatal(err)
 	}
 	kubotest.Eventually(t, 2*time.Minute, "the traffic is counted", func() error { // the counters are updated once per second
-		if s := b.Bandwidth(); s.TotalIn < size || s.TotalIn > size+size/20 {
+		if s := b.Bandwidth().GetBandwidthTotals(); s.TotalIn < size || s.TotalIn > size+size/20 {
 			return fmt.Errorf("%+v", s)
 		}
 		return nil

@@ -230,8 +230,11 @@ func (n *Node) Heal() {
 	}
 }
 
-// Bandwidth returns the total traffic of the node.
-func (n *Node) Bandwidth() metrics.Stats { return n.swarm.bandwidth.GetBandwidthTotals() }
+// Bandwidth returns the counters of the node's traffic. The caller must not change them.
+func (n *Node) Bandwidth() metrics.Reporter { return n.swarm.bandwidth }
+
+// Bitswap returns the node's bitswap, so that the caller can read its statistics.
+func (n *Node) Bitswap() *bitswap.Bitswap { return n.swarm.bitswap }
 
 // Connections returns the node's libp2p connections. There can be several to the same
 // peer.

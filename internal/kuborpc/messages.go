@@ -74,6 +74,7 @@ type Directory struct {
 const (
 	TypeDirectory = 1
 	TypeFile      = 2
+	TypeSymlink   = 4
 )
 
 // Entry is a directory entry in the response to Kubo's command ls.
@@ -91,6 +92,9 @@ type FileStat struct {
 	Size, CumulativeSize uint64
 	Blocks               int
 	Type                 string
+	WithLocality         bool   `json:",omitempty"` // whether Local and SizeLocal are set
+	Local                bool   `json:",omitempty"` // whether the node has all blocks
+	SizeLocal            uint64 `json:",omitempty"` // size of the blocks that the node has
 	Mtime                int64  `json:",omitempty"`
 	MtimeNsecs           int    `json:",omitempty"`
 	Mode                 string `json:",omitempty"`
