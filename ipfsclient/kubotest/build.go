@@ -2,6 +2,7 @@ package kubotest
 
 import (
 	"fmt"
+	"hash/crc32"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,27 @@ const Version = "v0.42.0"
 // done yet. With go test -short, it skips the test instead.
 func Binary(t testing.TB) string {
 	t.Helper()
+	return build(t, "ipfs", "github.com/ipfs/kubo/cmd/ipfs")
+}
+
+// GoClient is like Binary, but returns the program in kubo/goclient, which uses Kubo's Go
+// client.
+func GoClient(t testing.TB) string {
+	t.Helper()
+	dir, err := moduleDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	source, err := os.ReadFile(filepath.Join(dir, "goclient", "main.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return build(t, fmt.Sprintf("goclient-%08x", crc32.ChecksumIEEE(source)), "./goclient") // a changed program gets a new name
+}
+
+// build builds a package of the module kubo/, unless the cache has a program with this name.
+func build(t testing.TB, name, pkg string) string {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("needs a real Kubo")
 	}
@@ -28,17 +50,17 @@ func Binary(t testing.TB) string {
 	}
 	goVersion, _, _ := strings.Cut(runtime.Version(), " ") // remove additions from the version, as in "go1.26.4 X:…"
 	dir := filepath.Join(cache, "pinfold-test", "kubo-"+Version+"-"+goVersion)
-	bin := filepath.Join(dir, "ipfs")
+	bin := filepath.Join(dir, name)
 	if runtime.GOOS == "windows" {
 		bin += ".exe"
 	}
-	if err := buildOnce(dir, bin); err != nil {
-		t.Fatalf("build Kubo %s: %v\nto run only the tests that do not need it: go test -short", Version, err)
+	if err := buildOnce(dir, bin, pkg); err != nil {
+		t.Fatalf("build %s with Kubo %s: %v\nto run only the tests that do not need it: go test -short", pkg, Version, err)
 	}
 	return bin
 }
 
-func buildOnce(dir, bin string) error {
+func buildOnce(dir, bin, pkg string) error {
 	if _, err := os.Stat(bin); err == nil {
 		return nil
 	}
@@ -60,7 +82,7 @@ func buildOnce(dir, bin string) error {
 	temp := bin + ".part"
 	// Flags for the compiler, such as -trimpath, would keep the build from reusing the packages
 	// that go test has already compiled.
-	cmd := exec.Command("go", "build", "-C", src, "-ldflags=-s -w", "-o", temp, "github.com/ipfs/kubo/cmd/ipfs")
+	cmd := exec.Command("go", "build", "-C", src, "-ldflags=-s -w", "-o", temp, pkg)
 	cmd.Env = append(os.Environ(), "GOWORK=off", "GOFLAGS=-mod=readonly")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w\n%s", err, out)

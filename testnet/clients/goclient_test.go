@@ -1,0 +1,30 @@
+package clients
+
+import (
+	"os/exec"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+)
+
+// Kubo's Go client adds, lists, reads and pins files and directories with the same results
+// as on a plain Kubo. The program in ipfsclient/kubotest/kubo/goclient makes the calls.
+func TestKubosGoClient(t *testing.T) {
+	t.Parallel()
+	program := kubotest.GoClient(t)
+	run := func(t *testing.T, api string) string {
+		out, err := exec.CommandContext(t.Context(), program, api).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return string(out)
+	}
+	want := run(t, kubotest.Start(t).API)
+	onBothNodes(t, func(t *testing.T, p *peer, _ bool) {
+		if diff := cmp.Diff(want, run(t, p.proxy)); diff != "" {
+			t.Errorf("-Kubo +proxy:\n%s", diff)
+		}
+	})
+}
