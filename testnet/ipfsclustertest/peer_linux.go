@@ -102,7 +102,7 @@ func (r *Peer) Configure(t testing.TB, node string) {
 		"cluster.pubsub.heartbeat_interval":                "1s",
 		"consensus.crdt.batching.max_batch_size":           500,
 		"consensus.crdt.batching.max_batch_age":            "200ms",
-		"api.RESTapi.http_listen_multiaddress":             "/ip4/127.0.0.1/tcp/" + r.REST,
+		"api.restapi.http_listen_multiaddress":             "/ip4/127.0.0.1/tcp/" + r.REST,
 		"ipfs_connector.ipfshttp.node_multiaddress":        node,
 		"ipfs_connector.ipfshttp.connect_swarms_delay":     "1s",
 		"pin_tracker.stateless.concurrent_pins":            r.Fetches,
