@@ -79,7 +79,7 @@ func (s *Server) pin(c *call) error {
 			return err
 		}
 	}
-	reply := api.Pin{Pin: done, Change: api.NewChange(change)}
+	reply := api.Pin{Pin: done, Allocations: c.daemon.Allocate(done), Change: api.NewChange(change)}
 	if found {
 		reply.Changed = api.ChangedOptions(old, done)
 	}

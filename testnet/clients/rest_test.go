@@ -151,7 +151,7 @@ func TestRESTAnswersHaveTheShapeOfIPFSCluster(t *testing.T) {
 	const missing = "bafkreibm6jg3ux5qumhcn2b3flc3tyu6dmlb4xa7u5bf44yegnrjhc4yeq"
 	options := "?name=n&mode=recursive&replication-min=1&replication-max=2&shard-size=0&meta-k=v&expire-in=1h&user-allocations=" + otherID + "&origins=/ip4/127.0.0.1/tcp/1/p2p/" + otherID
 	withOptions := with(pinShape, object{"name": "n", "replication_factor_min": 1.0, "replication_factor_max": 2.0, "metadata": object{"k": "v"},
-		"user_allocations": filled{otherID}, "origins": filled{address}})
+		"user_allocations": filled{otherID}, "allocations": filled{peerID}, "origins": filled{address}})
 
 	for _, row := range []struct {
 		request, file string
