@@ -98,10 +98,14 @@ func printable(text string) string {
 func (c *call) swarmConnect() error {
 	var out []string
 	for _, a := range c.args {
-		if err := c.s.deps.Node.Connect(context.WithoutCancel(c.ctx), a); err != nil {
-			return err
-		}
 		_, id, _ := strings.Cut(a, "/p2p/")
+		err := c.s.deps.Node.Connect(context.WithoutCancel(c.ctx), a)
+		if e := new(pinset.Error); errors.As(err, &e) && e.Kind == pinset.KindUnavailable && e.Err != nil {
+			return errorf("connect %s failure: %v", id, e.Err)
+		}
+		if err != nil {
+			return plain(err)
+		}
 		out = append(out, "connect "+id+" success")
 	}
 	return c.writeJSON(struct{ Strings []string }{out})
