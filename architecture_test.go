@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"os"
 	"path"
@@ -34,7 +35,7 @@ func TestArchitecture(t *testing.T) {
 		for _, imp := range s.imports() {
 			dir, ours := strings.CutPrefix(imp, module+"/")
 			target := ownerOf(dir)
-			if !ours || target == owner || isTestSupport(s.dir) {
+			if !ours || target == owner || isTestSupport(s.dir) || isBelow(owner, dir) {
 				continue
 			}
 			used[owner+" "+target] = true
@@ -198,3 +199,41 @@ var readSources = sync.OnceValues(func() (out []source, err error) {
 	})
 	return out, err
 })
+
+// TestCoreImportsNoFeature keeps the features on top of the core, whatever the table allows.
+func TestCoreImportsNoFeature(t *testing.T) {
+	core := []string{"cluster", "cluster/ask", "cluster/members", "cluster/fetch", "cluster/status"}
+	for _, s := range sources(t) {
+		for _, imp := range s.imports() {
+			dir, _ := strings.CutPrefix(imp, module+"/")
+			if !s.test && slices.Contains(core, ownerOf(s.dir)) && !isTestSupport(s.dir) && strings.HasPrefix(dir, "cluster/") && !slices.Contains(core, ownerOf(dir)) {
+				t.Errorf("%s belongs to the core, and imports the feature %s", s.path, dir)
+			}
+		}
+	}
+}
+
+// TestNoTypeDoesEverything limits the methods of each type below cluster.
+func TestNoTypeDoesEverything(t *testing.T) {
+	const limit = 60
+	methods := map[string]int{}
+	for _, s := range sources(t) {
+		for _, d := range s.tree.Decls {
+			if f, ok := d.(*ast.FuncDecl); ok && f.Recv != nil && !s.test && strings.HasPrefix(s.path, "cluster/") {
+				methods[s.dir+"."+strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")]++
+			}
+		}
+	}
+	for name, n := range methods {
+		if n > limit {
+			t.Errorf("%s has %d methods: move some into a package or type of their own, so that at most %d are left", name, n, limit)
+		}
+	}
+}
+
+// isBelow reports whether an internal package serves the given one, because that lies below
+// its parent.
+func isBelow(dir, internal string) bool {
+	parent, _, found := strings.Cut(internal, "/internal/")
+	return found && strings.HasPrefix(dir, parent+"/")
+}

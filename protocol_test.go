@@ -15,7 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
@@ -72,10 +72,10 @@ func TestTheProtocolsExamplesAreTrue(t *testing.T) {
 	if policy, err := identity.DecodePolicy(fromHex(t, ex["policy"])); err != nil || policy.Min != 2 || policy.Max != 3 {
 		t.Errorf("policy: %+v, %v", policy, err)
 	}
-	var doc pinset.SignedReceipt
+	var doc audit.SignedReceipt
 	if err := json.Unmarshal([]byte(strings.Join(ex["receipt"], "\n")), &doc); err != nil {
 		t.Error("receipt:", err)
-	} else if got, err := cluster.VerifyReceipt(doc, nil); err != nil || !got.Valid || got.Claims.Cluster != string(id) {
+	} else if got, err := audit.Verify(doc, nil); err != nil || !got.Valid || got.Claims.Cluster != string(id) {
 		t.Errorf("receipt: %q, %v", got.Faults, err)
 	}
 	if err := cbor.Check(fromHex(t, ex["removal"][1:])); err != nil || !strings.HasPrefix(ex["removal"][0], identity.RemovalPrefix) {

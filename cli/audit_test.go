@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestAuditExitCode(t *testing.T) {
@@ -25,7 +25,7 @@ func TestAuditExitCode(t *testing.T) {
 				t.Errorf("asked for %s", r.URL)
 			}
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(pinset.Audit{Pins: 3, Broken: tc.broken, Members: []pinset.AuditedPeer{{Peer: key.ID(), Name: "bob", Promised: 3, Lost: uint64(tc.broken)}}})
+			_ = json.NewEncoder(w).Encode(audit.Audit{Pins: 3, Broken: tc.broken, Members: []audit.AuditedPeer{{Peer: key.ID(), Name: "bob", Promised: 3, Lost: uint64(tc.broken)}}})
 		}))
 		defer srv.Close()
 		for _, flags := range [][]string{nil, {"--json"}} {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -67,9 +67,9 @@ func withPeer(do func(*cli.Context, *client.Client) error) cli.ActionFunc {
 }
 
 // shows returns the Action of a command that gets a value from the peer and prints it.
-func shows[T any](get func(*client.Client, context.Context) (T, error), text func(*cli.Context, T)) cli.ActionFunc {
+func shows[T any](e api.Endpoint[api.None, T], text func(*cli.Context, T)) cli.ActionFunc {
 	return withPeer(func(c *cli.Context, running *client.Client) error {
-		v, err := get(running, c.Context)
+		v, err := client.Get(c.Context, running, e)
 		if err != nil {
 			return err
 		}

@@ -2,12 +2,11 @@ package cli
 
 import (
 	"fmt"
-	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -40,11 +39,11 @@ func eventsCommand() *cli.Command {
 			&cli.IntFlag{Name: "limit", Value: 50, Usage: "show the latest `N` events; 0 shows all"},
 		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
-			query := url.Values{"limit": {strconv.Itoa(c.Int("limit"))}, "severity": {c.String("severity")}}
+			query := events.Query{Last: c.Int("limit"), Severity: health.Severity(c.String("severity"))}
 			if c.Bool("follow") {
 				return followEvents(c, running, query)
 			}
-			n, err := forEach(running.Events(c.Context, query), func(e health.Event) error { return show(c, e, printEvent) })
+			n, err := forEach(client.Stream(c.Context, running, events.List, query), func(e health.Event) error { return show(c, e, printEvent) })
 			if n == 0 && err == nil && !c.Bool("json") {
 				_, err = fmt.Fprintln(c.App.Writer, "no events")
 			}
@@ -55,15 +54,14 @@ func eventsCommand() *cli.Command {
 
 // followEvents prints each event as it happens, until the user stops the command. If the
 // peer restarts in the meantime, no event is left out or printed twice.
-func followEvents(c *cli.Context, running *client.Client, query url.Values) error {
-	query.Set("follow", "true")
+func followEvents(c *cli.Context, running *client.Client, query events.Query) error {
+	query.Follow = true
 	for hasSaid := false; ; {
-		n, err := forEach(running.Events(c.Context, query), func(e health.Event) error {
-			query.Set("after", strconv.FormatUint(e.ID, 10))
-			query.Del("limit")
+		n, err := forEach(client.Stream(c.Context, running, events.List, query), func(e health.Event) error {
+			query.After, query.Last = int(e.ID), 0
 			return show(c, e, printEvent)
 		})
-		mayReturn := err == nil || pinset.KindOf(err) == pinset.KindUnavailable && query.Has("after")
+		mayReturn := err == nil || pinset.KindOf(err) == pinset.KindUnavailable && query.After > 0
 		if c.Context.Err() != nil || !mayReturn {
 			return err
 		}

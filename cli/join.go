@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -31,7 +32,7 @@ func inviteCommand() *cli.Command {
 			running.Notify = func() {
 				fmt.Fprintln(c.App.ErrWriter, "your peer is still looking for its public address; this takes up to ten seconds")
 			}
-			invite, err := running.Invite(c.Context)
+			invite, err := client.Get(c.Context, running, members.Invite)
 			if err != nil {
 				return err
 			}

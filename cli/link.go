@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -41,14 +42,14 @@ func linkCommand() *cli.Command {
 			Action: linkJoin,
 		}, {
 			Name: "ls", Usage: "list this cluster's links, and the cluster that this peer uses",
-			Action: shows((*client.Client).Links, printLinks),
+			Action: shows(link.List, printLinks),
 		}, {
 			Name: "rm", Usage: "remove a link", ArgsUsage: "NAME",
 			Description: "The pins of the other cluster stay. To remove them, too:\n" +
 				"pinfold pin rm --owner NAME CID",
 			Action: withPeer(func(c *cli.Context, running *client.Client) error {
 				name := c.Args().First()
-				if err := running.RemoveLink(c.Context, name); err != nil {
+				if err := client.Do(c.Context, running, link.Remove, link.ByName{Name: name}); err != nil {
 					return err
 				}
 				return printResult(c, map[string]string{"removed": name}, "removed link "+name)
@@ -58,14 +59,14 @@ func linkCommand() *cli.Command {
 }
 
 func linkInvite(c *cli.Context, running *client.Client) error {
-	l := api.LinkRequest{Name: c.Args().First(), Scope: c.String("scope")}
+	l := link.LinkRequest{Name: c.Args().First(), Scope: c.String("scope")}
 	if text := c.String("quota"); text != "" {
 		var err error
 		if l.Quota, err = pinset.ParseSize(text); err != nil {
 			return fmt.Errorf("--quota: %w", err)
 		}
 	}
-	invite, err := running.InviteLink(c.Context, l)
+	invite, err := client.Call(c.Context, running, link.Invite, api.BodyOf(l))
 	if err != nil {
 		return err
 	}
@@ -99,7 +100,7 @@ func linkJoin(c *cli.Context) error {
 		used.Name, pinset.FormatSize(used.Free), options.Dir.Program()))
 }
 
-func printLinks(c *cli.Context, l pinset.ClusterLinks) {
+func printLinks(c *cli.Context, l link.ClusterLinks) {
 	if u := l.Uses; u != nil {
 		if u.Error != "" {
 			fmt.Fprintf(c.App.Writer, "This peer uses cluster %q, which is unavailable: %s\n", u.Name, u.Error)
@@ -131,7 +132,7 @@ func treeCommand() *cli.Command {
 		Name: "tree", Usage: "show this cluster, and the clusters that it uses as IPFS nodes",
 		Description: "The clusters that a cluster uses are listed below it, indented. See\n" +
 			"`pinfold link --help`.",
-		Action: shows((*client.Client).Tree, printTree),
+		Action: shows(link.GetTree, printTree),
 	}
 }
 

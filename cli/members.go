@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +10,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -36,18 +37,18 @@ func peersCommand() *cli.Command {
 	}
 }
 
-func printPeers(c *cli.Context, running *client.Client, members []pinset.Peer) error {
-	agreement, err := running.Agreement(c.Context)
+func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) error {
+	agreement, err := client.Get(c.Context, running, members.GetAgreement)
 	if err != nil {
 		return err
 	}
-	capacity, err := running.Capacity(c.Context)
+	capacity, err := client.Get(c.Context, running, cluster.GetCapacity)
 	if err != nil {
 		return err
 	}
-	slices.SortStableFunc(members, func(a, b pinset.Peer) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(peers, func(a, b pinset.Peer) int { return strings.Compare(a.Name, b.Name) })
 	names := map[peer.ID]string{}
-	for _, p := range members {
+	for _, p := range peers {
 		names[p.ID] = p.Name
 	}
 	out, now, wide := c.App.Writer, time.Now(), c.Bool("wide")
@@ -57,7 +58,7 @@ func printPeers(c *cli.Context, running *client.Client, members []pinset.Peer) e
 	}
 	t := newTable(c, append(titles, "NOTE")...)
 	usedByNode := map[peer.ID]uint64{} // members can share an IPFS node, so count the disk usage of each node only once
-	for _, p := range members {
+	for _, p := range peers {
 		node := cmp.Or(p.IPFS.Peer, p.ID)
 		usedByNode[node] = max(usedByNode[node], p.Used)
 		cells := []string{p.Name, memberState(p, slices.Contains(agreement.Offline, p.ID), now),
@@ -147,9 +148,9 @@ func drainCommand() *cli.Command {
 			"An admin can drain another member by its name.",
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
 			if name := c.Args().First(); name != "" {
-				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), running.Drain(c.Context, id)
+				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), client.Do(c.Context, running, members.Drain, members.ByID{ID: id})
 			}
-			return "This peer hands over its data. `pinfold status` shows when you can leave.", running.Drain(c.Context, id)
+			return "This peer hands over its data. `pinfold status` shows when you can leave.", client.Do(c.Context, running, members.Drain, members.ByID{ID: id})
 		}),
 	}
 }
@@ -158,7 +159,7 @@ func undrainCommand() *cli.Command {
 	return &cli.Command{
 		Name: "undrain", Usage: "stop draining and take new pins again", ArgsUsage: "[NAME]",
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
-			return "The peer takes new pins again.", running.Undrain(c.Context, id)
+			return "The peer takes new pins again.", client.Do(c.Context, running, members.Undrain, members.ByID{ID: id})
 		}),
 	}
 }
@@ -192,7 +193,7 @@ func roleCommand() *cli.Command {
 			"Example: pinfold role bob writer",
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
 			name, role := c.Args().Get(0), c.Args().Get(1)
-			return fmt.Sprintf("%s now has the role %s.", name, role), running.SetRole(c.Context, id, role)
+			return fmt.Sprintf("%s now has the role %s.", name, role), client.Do(c.Context, running, members.SetRole, members.RoleChange{ID: id, Role: role})
 		}),
 	}
 }
@@ -210,7 +211,7 @@ func replaceCommand() *cli.Command {
 				return "", err
 			}
 			return fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: pinfold evict %[2]s", c.Args().Get(1), c.Args().Get(0)),
-				running.Replace(c.Context, old, by)
+				client.Do(c.Context, running, members.Replace, members.Replacement{ID: old, By: by})
 		}),
 	}
 }
@@ -240,14 +241,14 @@ func memberAction(do func(*cli.Context, *client.Client, peer.ID) (string, error)
 }
 
 func mirrorCommand() *cli.Command {
-	change := func(name, usage, all, done string, do func(*client.Client, context.Context, string) error) *cli.Command {
+	change := func(name, usage, all, done string, do api.Endpoint[members.Mirrored, api.None]) *cli.Command {
 		return &cli.Command{
 			Name: name, Usage: usage, ArgsUsage: "[NAME]", Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: all}},
 			Action: withPeer(func(c *cli.Context, running *client.Client) error {
 				if c.Bool("all") == c.Args().Present() {
 					return pinset.Invalid("%s: give the name of a member, or --all", c.Command.HelpName).WithHint("pinfold peers")
 				}
-				if err := do(running, c.Context, cmp.Or(c.Args().First(), pinset.MirrorAll)); err != nil {
+				if err := client.Do(c.Context, running, do, members.Mirrored{Of: cmp.Or(c.Args().First(), pinset.MirrorAll)}); err != nil {
 					return err
 				}
 				return printDone(c, done)
@@ -260,10 +261,10 @@ func mirrorCommand() *cli.Command {
 			"held before. It never uses more disk space than it lends.\n\nExample: pinfold mirror add bob",
 		Subcommands: []*cli.Command{
 			change("add", "mirror a member, or with --all the whole cluster", "mirror all pins of the cluster",
-				"This peer now makes the copies. `pinfold mirror ls` shows the progress.", (*client.Client).AddMirror),
-			{Name: "ls", Usage: "list all mirrors, and what they still have to fetch", Action: shows((*client.Client).Mirrors, printMirrors)},
+				"This peer now makes the copies. `pinfold mirror ls` shows the progress.", members.AddMirror),
+			{Name: "ls", Usage: "list all mirrors, and what they still have to fetch", Action: shows(cluster.ListMirrors, printMirrors)},
 			change("rm", "stop mirroring a member, or with --all the whole cluster", "stop mirroring all pins of the cluster",
-				"This peer deletes the extra copies after the grace period.", (*client.Client).RemoveMirror),
+				"This peer deletes the extra copies after the grace period.", members.RemoveMirror),
 		},
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -73,7 +73,7 @@ func networkCommand() *cli.Command {
 	return &cli.Command{
 		Name: "network", Usage: "show how this computer and the members are connected",
 		Description: "Explains whether other members can reach this computer, and what would help.",
-		Action: shows((*client.Client).Connectivity, func(c *cli.Context, n pinset.Connectivity) {
+		Action: shows(cluster.GetNetwork, func(c *cli.Context, n pinset.Connectivity) {
 			printNetwork(c.App.Writer, n, time.Now())
 		}),
 	}

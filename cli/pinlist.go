@@ -14,6 +14,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -145,10 +147,8 @@ func restore(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if c.Bool("all") {
-		filter.Set("all", "true")
-	}
-	n, err := forEach(running.Restore(c.Context, filter), func(p pinset.Pin) error {
+	n, err := forEach(client.Stream(c.Context, running, history.Restore, history.RestoreQuery{All: c.Bool("all"), Query: filter}), func(restored api.Pin) error {
+		p := restored.Pin
 		if c.Bool("json") {
 			return printJSON(c, p)
 		}
@@ -161,13 +161,12 @@ func restore(c *cli.Context, running *client.Client) error {
 	return err
 }
 
-func removedFilter(c *cli.Context, running *client.Client) (url.Values, error) {
-	var cids []string
+func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err error) {
 	for _, arg := range c.Args().Slice() {
 		id, err := cid.Decode(strings.TrimPrefix(arg, "/ipfs/"))
 		if err != nil {
 			id, err = findName(arg, func(yield func(pinset.Pin, error) bool) {
-				for r, err := range running.Removed(c.Context, url.Values{"name": {arg}}) {
+				for r, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg}) {
 					if !yield(r.Pin, err) {
 						return
 					}
@@ -178,15 +177,18 @@ func removedFilter(c *cli.Context, running *client.Client) (url.Values, error) {
 			}
 		}
 		if err != nil {
-			return nil, err
+			return q, err
 		}
-		cids = append(cids, id.String())
+		q.CIDs = append(q.CIDs, id)
 	}
-	filter := givenFlags(c, removedFlags())
-	if len(cids) > 0 {
-		filter.Set("cids", strings.Join(cids, ","))
+	q.Name = c.String("name")
+	if c.IsSet("owner") {
+		q.Owner = new(c.String("owner"))
 	}
-	return filter, nil
+	if text := c.String("since"); text != "" {
+		q.Since, err = api.ParsePast(text, time.Now())
+	}
+	return q, pinset.Wrap(pinset.KindInvalid, err, "--since")
 }
 
 func listRemoved(c *cli.Context, running *client.Client) error {
@@ -195,7 +197,7 @@ func listRemoved(c *cli.Context, running *client.Client) error {
 		return err
 	}
 	names := namesOf(c, running)
-	_, err = forEach(running.Removed(c.Context, filter), func(r pinset.Removed) (err error) {
+	_, err = forEach(client.Stream(c.Context, running, history.ListRemoved, filter), func(r history.Removed) (err error) {
 		out := c.App.Writer
 		switch {
 		case c.Bool("json"):

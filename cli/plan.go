@@ -11,6 +11,8 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -26,11 +28,11 @@ func explainCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			e, err := running.Explain(c.Context, cids[0])
+			e, err := client.Call(c.Context, running, plan.Explain, api.ByCID{CID: cids[0]})
 			if err != nil {
 				return err
 			}
-			return show(c, e, func(c *cli.Context, e pinset.Explanation) {
+			return show(c, e, func(c *cli.Context, e plan.Explanation) {
 				for _, p := range e.Pins {
 					printExplained(c, p)
 				}
@@ -39,7 +41,7 @@ func explainCommand() *cli.Command {
 	}
 }
 
-func printExplained(c *cli.Context, p pinset.ExplainedPin) {
+func printExplained(c *cli.Context, p plan.ExplainedPin) {
 	out := c.App.Writer
 	fmt.Fprintf(out, "%s%s: %s %s", cmp.Or(oneLine(p.Name), "unnamed pin"), owned(p.Owner),
 		replicationText(pinset.Replication{Min: p.Min, Max: p.Max}), english.PluralWord(p.Max, "copy", ""))
@@ -75,7 +77,7 @@ func planCommand() *cli.Command {
 			"Example: pinfold plan --if join:2TB@attic --if leave:alice",
 		Flags: []cli.Flag{&cli.StringSliceFlag{Name: "if", Usage: "`CHANGE` to simulate; can be repeated"}},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
-			plan, err := running.Plan(c.Context, c.StringSlice("if")...)
+			plan, err := client.Call(c.Context, running, plan.Get, plan.Query{If: c.StringSlice("if")})
 			if err != nil {
 				return err
 			}
@@ -84,7 +86,7 @@ func planCommand() *cli.Command {
 	}
 }
 
-func printPlan(c *cli.Context, o pinset.Plan) {
+func printPlan(c *cli.Context, o plan.Plan) {
 	out := c.App.Writer
 	for _, w := range o.Warnings {
 		printProblem(c.App.ErrWriter, "warning", w)
@@ -122,7 +124,7 @@ func printPlan(c *cli.Context, o pinset.Plan) {
 	printUsable(out, o.Usable)
 }
 
-func printUsable(out io.Writer, usable []pinset.Usable) {
+func printUsable(out io.Writer, usable []plan.Usable) {
 	fmt.Fprintln(out)
 	for _, u := range usable {
 		fmt.Fprintf(out, "capacity with %s of each file: %s\n", count(u.Copies, "copy"), fromTo(u.Bytes, pinset.FormatSize))
@@ -130,7 +132,7 @@ func printUsable(out io.Writer, usable []pinset.Usable) {
 }
 
 // fromTo returns text such as "1 TB → 2 TB", or "1 TB" if nothing changes.
-func fromTo(b pinset.BeforeAfter, text func(uint64) string) string {
+func fromTo(b plan.BeforeAfter, text func(uint64) string) string {
 	before, after := text(b.Before), text(b.After)
 	if before == after {
 		return after
@@ -152,11 +154,11 @@ func volume(a pinset.Amount) string {
 func balanceCommand() *cli.Command {
 	return &cli.Command{
 		Name: "balance", Usage: "show how evenly the members are filled",
-		Action: shows((*client.Client).Balance, printBalance),
+		Action: shows(plan.GetBalance, printBalance),
 	}
 }
 
-func printBalance(c *cli.Context, b pinset.Balance) {
+func printBalance(c *cli.Context, b plan.Balance) {
 	out := c.App.Writer
 	fmt.Fprintf(out, "%s%s\n", amount(b.Pins, "pin", b.Bytes), unsized(b.Unsized))
 	fmt.Fprintf(out, "members are %s to %s full, on average %s\n\n", percent(b.Spread.Least), percent(b.Spread.Most), percent(b.Spread.Mean))

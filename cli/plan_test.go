@@ -7,19 +7,20 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestPrintPlan(t *testing.T) {
-	o := pinset.Plan{
+	o := plan.Plan{
 		If: []string{"join:2TB@home3", "leave:alice"}, Pins: 1, Bytes: 5e9, Unsized: 3, Moved: pinset.Amount{Copies: 7, Bytes: 30e9},
-		AtRisk: 2, Lost: 1, Short: pinset.BeforeAfter{After: 1},
-		Members: []pinset.PlannedMember{
-			{Name: "alice", Site: "home1", Lent: pinset.BeforeAfter{Before: 1e12}, Before: pinset.Amount{Copies: 1, Bytes: 4e9}, Out: pinset.Amount{Copies: 1, Bytes: 4e9}, Note: "leaves"},
-			{Name: "joiner 1", Site: "home3", Lent: pinset.BeforeAfter{After: 2e12}, In: pinset.Amount{Copies: 7}, After: pinset.Amount{Copies: 7}, Note: "joins"},
+		AtRisk: 2, Lost: 1, Short: plan.BeforeAfter{After: 1},
+		Members: []plan.PlannedMember{
+			{Name: "alice", Site: "home1", Lent: plan.BeforeAfter{Before: 1e12}, Before: pinset.Amount{Copies: 1, Bytes: 4e9}, Out: pinset.Amount{Copies: 1, Bytes: 4e9}, Note: "leaves"},
+			{Name: "joiner 1", Site: "home3", Lent: plan.BeforeAfter{After: 2e12}, In: pinset.Amount{Copies: 7}, After: pinset.Amount{Copies: 7}, Note: "joins"},
 		},
-		Below:    []pinset.ShortPin{{CID: "bafy", Short: 1, Reason: "1 of 2 members can take it"}},
-		Usable:   []pinset.Usable{{Copies: 2, Bytes: pinset.BeforeAfter{Before: 1e12, After: 15e11}}},
+		Below:    []plan.ShortPin{{CID: "bafy", Short: 1, Reason: "1 of 2 members can take it"}},
+		Usable:   []plan.Usable{{Copies: 2, Bytes: plan.BeforeAfter{Before: 1e12, After: 15e11}}},
 		Warnings: []string{"nobody stands at home3"},
 	}
 	var out, errs bytes.Buffer

@@ -42,13 +42,13 @@ func file(name string, mode int64) tar.Header {
 	return tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode, ModTime: time.Unix(1e9, 0)}
 }
 
-func link(name, target string) tar.Header {
+func symlink(name, target string) tar.Header {
 	return tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target}
 }
 
 func TestUnpackKeepsFilesButNotTheSetUserIDBit(t *testing.T) {
 	to := filepath.Join(t.TempDir(), "saved")
-	if err := unpack(pack(t, dir("x", 0o555), file("x/tool", 0o4755), dir("x/below", 0o755), file("x/below/f", 0o600), link("x/l", "tool")), to); err != nil {
+	if err := unpack(pack(t, dir("x", 0o555), file("x/tool", 0o4755), dir("x/below", 0o755), file("x/below/f", 0o600), symlink("x/l", "tool")), to); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{"tool": "x/tool", "below/f": "x/below/f", "l": "x/tool"} {
@@ -70,15 +70,15 @@ func TestUnpackKeepsFilesButNotTheSetUserIDBit(t *testing.T) {
 // anything outside the directory that `pinfold get` creates.
 func TestHostileArchivesCannotLeaveTheTarget(t *testing.T) {
 	for name, entries := range map[string][]tar.Header{
-		"a directory that a link replaces": {dir("x", 0o755), dir("x/a", 0o777), link("x/a", "../victim")},
-		"a file behind a link":             {dir("x", 0o755), link("x/a", ".."), file("x/a/new", 0o777)},
-		"a directory behind a link":        {dir("x", 0o755), link("x/a", ".."), dir("x/a/new", 0o777)},
-		"a file through a link":            {dir("x", 0o755), link("x/a", "../victim"), file("x/a", 0o777)},
+		"a directory that a link replaces": {dir("x", 0o755), dir("x/a", 0o777), symlink("x/a", "../victim")},
+		"a file behind a link":             {dir("x", 0o755), symlink("x/a", ".."), file("x/a/new", 0o777)},
+		"a directory behind a link":        {dir("x", 0o755), symlink("x/a", ".."), dir("x/a/new", 0o777)},
+		"a file through a link":            {dir("x", 0o755), symlink("x/a", "../victim"), file("x/a", 0o777)},
 		"a path upwards":                   {dir("x", 0o755), file("x/../new", 0o777)},
 		"an absolute path":                 {dir("x", 0o755), file("x//new", 0o777)},
 		"a file that exists twice":         {dir("x", 0o755), file("x/a", 0o644), file("x/a", 0o644)},
 		"a file after a single file":       {file("x", 0o644), file("x/new", 0o644)},
-		"a file after a single link":       {link("x", "."), file("x/new", 0o644)},
+		"a file after a single link":       {symlink("x", "."), file("x/new", 0o644)},
 		"a device":                         {dir("x", 0o755), {Typeflag: tar.TypeChar, Name: "x/null", Devmajor: 1, Devminor: 3}},
 		"nothing":                          {},
 	} {

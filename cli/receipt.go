@@ -12,6 +12,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -27,7 +29,7 @@ func receiptCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			doc, err := running.Receipt(c.Context, cids[0])
+			doc, err := client.Call(c.Context, running, audit.GetReceipt, api.ByCID{CID: cids[0]})
 			if err != nil {
 				return err
 			}
@@ -61,7 +63,7 @@ func verifyReceipt(c *cli.Context) error {
 	return pinset.Errorf(pinset.KindInternal, "the receipt is not valid: %s", found.Faults[0]).WithHint("do not rely on it, and ask for a new one")
 }
 
-func readReceipt(c *cli.Context, name string) (doc pinset.SignedReceipt, err error) {
+func readReceipt(c *cli.Context, name string) (doc audit.SignedReceipt, err error) {
 	in := c.App.Reader
 	if name != "-" {
 		f, err := openFile(name)
@@ -77,7 +79,7 @@ func readReceipt(c *cli.Context, name string) (doc pinset.SignedReceipt, err err
 	return doc, nil
 }
 
-func printReceipt(c *cli.Context, r pinset.ReceiptCheck) {
+func printReceipt(c *cli.Context, r audit.ReceiptCheck) {
 	out := c.App.Writer
 	for _, f := range r.Faults {
 		fmt.Fprintf(out, "NOT VALID: %s\n", wrap(f, 2))
@@ -126,11 +128,11 @@ func auditCommand() *cli.Command {
 			&cli.IntFlag{Name: "challenge", Usage: "make `N` random challenges", DefaultText: "none"},
 		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
-			a, err := running.Audit(c.Context, c.Duration("since"), c.Int("challenge"))
+			a, err := client.Call(c.Context, running, audit.Get, audit.Query{Since: c.Duration("since"), Challenges: c.Int("challenge")})
 			if err != nil {
 				return err
 			}
-			err = show(c, a, func(c *cli.Context, a pinset.Audit) { printAudit(c.App.Writer, a, c.Bool("wide")) })
+			err = show(c, a, func(c *cli.Context, a audit.Audit) { printAudit(c.App.Writer, a, c.Bool("wide")) })
 			if err == nil && a.Broken > 0 {
 				err = pinset.Errorf(pinset.KindInternal, "found problems at %d of %s: reported pins are missing, or a check failed", a.Broken, count(len(a.Members), "member"))
 			}
@@ -139,7 +141,7 @@ func auditCommand() *cli.Command {
 	}
 }
 
-func printAudit(out io.Writer, a pinset.Audit, wide bool) {
+func printAudit(out io.Writer, a audit.Audit, wide bool) {
 	now := time.Now()
 	fmt.Fprintf(out, "%s, %s, since %s\n", count(a.Pins, "pin"), count(len(a.Members), "member"), a.From.Local().Format(time.DateOnly))
 	t := tableTo(out, "MEMBER", "LOST", "MISSING", "HELD", "ASSIGNED", "LAST REPORT", "NOTE")
@@ -177,7 +179,7 @@ func printAudit(out io.Writer, a pinset.Audit, wide bool) {
 	}
 }
 
-func auditNote(m pinset.AuditedPeer, now time.Time) string {
+func auditNote(m audit.AuditedPeer, now time.Time) string {
 	var notes []string
 	if !m.Online {
 		notes = append(notes, "offline")

@@ -10,7 +10,7 @@ import (
 
 // TestVerifyReceiptWithoutADaemon checks the example receipt in docs/protocol.md.
 func TestVerifyReceiptWithoutADaemon(t *testing.T) {
-	whole, err := os.ReadFile("../cluster/internal/audit/testdata/receipt.json")
+	whole, err := os.ReadFile("../cluster/audit/testdata/receipt.json")
 	if err != nil {
 		t.Fatal(err)
 	}

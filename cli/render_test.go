@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -213,7 +214,7 @@ func TestMemberState(t *testing.T) {
 }
 
 func TestAudit(t *testing.T) {
-	a := pinset.Audit{Pins: 1, Members: []pinset.AuditedPeer{{Name: "ann", Online: true, Reports: 3, Contradictions: []pinset.Contradiction{
+	a := audit.Audit{Pins: 1, Members: []audit.AuditedPeer{{Name: "ann", Online: true, Reports: 3, Contradictions: []audit.Contradiction{
 		{Seq: 7, Detail: "there are two with the number 7"},
 	}}}}
 	var out strings.Builder

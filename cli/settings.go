@@ -8,7 +8,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -146,7 +148,7 @@ func policyCommand() *cli.Command {
 		Name: "policy", Usage: "show or change the rules for the whole cluster",
 		Subcommands: []*cli.Command{{
 			Name: "show", Usage: "print the policy",
-			Action: shows((*client.Client).Policy, printRules),
+			Action: shows(members.GetPolicy, printRules),
 		}, {
 			Name: "set", Usage: "change the policy (admins only)", ArgsUsage: "KEY=VALUE [KEY=VALUE …]",
 			Description: "The change applies to all members. `pinfold policy show` lists the keys.\n\n" +
@@ -160,7 +162,7 @@ func policyCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
-				rules, err := running.SetPolicy(c.Context, changes)
+				rules, err := client.Call(c.Context, running, members.SetPolicy, api.BodyOf(changes))
 				if err != nil {
 					return err
 				}

@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -41,7 +42,7 @@ func stateCommand() *cli.Command {
 			Action: stateImport,
 		}, {
 			Name: "info", Usage: "show the length of the history and when it is compacted",
-			Action: shows((*client.Client).StateInfo, func(c *cli.Context, info pinset.StateInfo) { printState(c.App.Writer, info) }),
+			Action: shows(api.GetState, func(c *cli.Context, info pinset.StateInfo) { printState(c.App.Writer, info) }),
 		}, {
 			Name: "compact", Usage: "replace the history by a snapshot of the current pins",
 			Description: "This needs an answer from every member, but nobody has to stop working.\n" +

@@ -12,6 +12,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -70,7 +73,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
 	list := running.StatusAll(c.Context, filter, nil)
 	if deficit {
-		list = running.Deficit(c.Context)
+		list = client.Summaries(client.Stream(c.Context, running, overview.ListDeficit, api.None{}))
 	}
 	pins, err := forEach(list, func(sum pinset.Summary) error {
 		if sum.Short > 0 {
@@ -89,11 +92,11 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		_, err = fmt.Fprintf(out, "%s on this peer\n", count(pins, "pin"))
 		return err
 	}
-	overview, err := running.Overview(c.Context)
+	state, err := client.Get(c.Context, running, overview.Get)
 	if err != nil {
 		return err
 	}
-	lost := overview.Counts[pinset.ItemLost]
+	lost := state.Counts[overview.ItemLost]
 	switch {
 	case short > 0:
 		fmt.Fprintf(out, "pins with too few copies: %d of %d\n", short, pins)
@@ -118,7 +121,7 @@ func printOverview(c *cli.Context, running *client.Client) error {
 	if self.State == "left" {
 		fmt.Fprintln(out, "This peer is no longer a member and gets no new pins: see `pinfold health`.")
 	} else {
-		agreement, err := running.Agreement(c.Context)
+		agreement, err := client.Get(c.Context, running, members.GetAgreement)
 		if err != nil {
 			return err
 		}
@@ -145,11 +148,11 @@ func printSummary(c *cli.Context, s pinset.Summary) error {
 }
 
 func statusMerges(c *cli.Context, running *client.Client) error {
-	merges, err := running.Merges(c.Context)
+	merges, err := client.Get(c.Context, running, history.ListMerges)
 	if err != nil {
 		return err
 	}
-	return show(c, merges, func(c *cli.Context, merges []pinset.Merge) {
+	return show(c, merges, func(c *cli.Context, merges []history.Merge) {
 		if len(merges) == 0 {
 			fmt.Fprintln(c.App.Writer, "no conflicts, and no late changes after a network split")
 		}
@@ -327,7 +330,7 @@ func copyProgress(s pinset.Summary) string {
 	return out
 }
 
-func printMerges(out io.Writer, merges []pinset.Merge, names func(peer.ID) string) {
+func printMerges(out io.Writer, merges []history.Merge, names func(peer.ID) string) {
 	for _, m := range merges {
 		fmt.Fprintln(out, m.Began.Local().Format(time.DateTime))
 		for _, f := range m.From {
@@ -342,7 +345,7 @@ func printMerges(out io.Writer, merges []pinset.Merge, names func(peer.ID) strin
 	}
 }
 
-func resolution(t pinset.ContestedPin, names func(peer.ID) string) string {
+func resolution(t history.ContestedPin, names func(peer.ID) string) string {
 	others := make([]string, len(t.Others))
 	for i, id := range t.Others {
 		others[i] = names(id)

@@ -82,12 +82,12 @@ func (c *Cluster) Adopt(ctx context.Context, template pinset.Pin, roots ...pinse
 
 // checkTemplate checks the options of new pins before Add reads any data.
 func (c *Cluster) checkTemplate(template pinset.Pin) error {
-	if err := c.checkWriter(); err != nil {
+	if err := c.members.CheckWriter(); err != nil {
 		return err
 	}
 	template.CID = cid.NewCidV1(cid.Raw, []byte{0x00, 0x00}) // a placeholder, because the real CID is not known yet
 	template.Normalise()
-	return c.checkPin(template, nil, c.now())
+	return c.checkPin(template, nil, c.members.Now())
 }
 
 // adder pins the roots of added data. It commits several pins at once, because each
@@ -119,14 +119,14 @@ func (a *adder) add(ctx context.Context, e pinset.Added, yield func(pinset.Added
 			return false
 		}
 		if len(a.held) == 0 {
-			a.heldSince = a.c.now()
+			a.heldSince = a.c.members.Now()
 		}
 	}
 	if !isRoot && len(a.held) == 0 {
 		return yield(e, nil)
 	}
 	a.held = append(a.held, e)
-	if len(a.pins) >= addGroup || len(a.held) >= 4*addGroup || a.c.now().Sub(a.heldSince) >= addDelay {
+	if len(a.pins) >= addGroup || len(a.held) >= 4*addGroup || a.c.members.Now().Sub(a.heldSince) >= addDelay {
 		return a.flush(ctx, yield)
 	}
 	return true
@@ -155,10 +155,10 @@ func (a *adder) withExisting(p, old pinset.Pin) (pinset.Pin, error) {
 	switch {
 	case !strings.HasPrefix(old.Name, a.opts.NamePrefix):
 		return p, pinset.Errorf(pinset.KindForbidden, "%s is already pinned as %q, and your token may only change pins whose name starts with %q", p.CID, old.Name, a.opts.NamePrefix)
-	case a.opts.RenameExisting && !old.Expired(a.c.now()):
+	case a.opts.RenameExisting && !old.Expired(a.c.members.Now()):
 		old.CID, old.Name, old.Mode, old.Size = p.CID, cmp.Or(p.Name, old.Name), p.Mode, max(p.Size, old.Size)
 		return old, nil
-	case !old.Expired(a.c.now()): // another user may have added the same data and rely on the existing pin
+	case !old.Expired(a.c.members.Now()): // another user may have added the same data and rely on the existing pin
 		p.Replication = p.Replication.Or(old.Replication)
 		if old.ExpireAt.IsZero() || !p.ExpireAt.IsZero() && old.ExpireAt.After(p.ExpireAt) {
 			p.ExpireAt = old.ExpireAt

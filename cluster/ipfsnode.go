@@ -4,11 +4,9 @@ import (
 	"context"
 	"iter"
 	"strings"
-	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -30,32 +28,6 @@ func (c *Cluster) List(ctx context.Context, path string) iter.Seq2[pinset.Link, 
 	}
 }
 
-// connectForPath connects this peer's IPFS node to the members that hold the file or
-// directory at an IPFS path, so that the node can read it. In the background, it keeps trying
-// until ctx ends, because all holders can be offline when a user starts to read.
-func (c *Cluster) connectForPath(ctx context.Context, path string) {
-	root, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(path, "/ipfs"), "/"), "/")
-	k, err := cid.Decode(root)
-	if err != nil {
-		return
-	}
-	if l, err := c.tracker.Local(ctx, k); err == nil && l.Status == pinset.StatusPinned && l.Mode == pinset.Recursive {
-		return
-	}
-	c.startBackground(ctx, func(ctx context.Context) {
-		var holders []peer.ID
-		if a, err := c.assignmentOf(ctx, k); err == nil {
-			holders = a.All()
-		}
-		// Stop ConnectHolders after a while, because it can copy the whole DAG, and the user may need
-		// only a part.
-		limited, cancel := context.WithTimeout(ctx, requestTimeout+nodeTimeout)
-		defer cancel()
-		c.ConnectHolders(limited, k, holders, func() {})
-		c.keepConnecting(ctx, k, holders)
-	})
-}
-
 // GC collects garbage on this peer's IPFS node and yields the removed blocks.
 func (c *Cluster) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
@@ -74,34 +46,17 @@ func (c *Cluster) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return c.node.Verify(ctx)
 }
 
-// isService reports whether a peer uses another cluster or a Pinning Service instead of
-// an IPFS node.
-func isService(n pinset.NodeID) bool { return n.Peer != "" && len(n.Addresses) == 0 }
-
-// identityTimeout is short, because other members wait for the answer.
-const identityTimeout = time.Second
-
-// identifyNode asks this peer's IPFS node for its ID and addresses. After an error, it
-// also returns the last known ones.
-func (c *Cluster) identifyNode(ctx context.Context) (pinset.NodeID, error) {
-	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
-	defer cancel()
-	id, err := c.node.Identity(ctx)
+// connectForPath connects this peer's IPFS node to the members that hold the file or
+// directory at an IPFS path, so that the node can read it. In the background, it keeps trying
+// until ctx ends, because all holders can be offline when a user starts to read.
+func (c *Cluster) connectForPath(ctx context.Context, path string) {
+	root, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(path, "/ipfs"), "/"), "/")
+	k, err := cid.Decode(root)
 	if err != nil {
-		return c.nodes.get(c.self).NodeID, err
+		return
 	}
-	c.nodes.learn(c.self, id, c.now())
-	return id, nil
-}
-
-// nodeOf returns the identity of a member's IPFS node, and asks for it if necessary.
-func (c *Cluster) nodeOf(ctx context.Context, id peer.ID) (pinset.NodeID, error) {
-	if node := c.nodes.get(id); node.Peer != "" {
-		return node.NodeID, nil
+	if l, err := c.tracker.Local(ctx, k); err == nil && l.Status == pinset.StatusPinned && l.Mode == pinset.Recursive {
+		return
 	}
-	if id == c.self {
-		return c.identifyNode(ctx)
-	}
-	about, err := c.askAbout(ctx, id)
-	return about.IPFS(), err
+	c.fetcher.ConnectForReading(ctx, k)
 }

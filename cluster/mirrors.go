@@ -8,47 +8,10 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/internal/copies"
 	"github.com/pinfold/pinfold/cluster/internal/membership"
-	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/cluster/internal/stream"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// AddMirror makes this peer also hold the pins of another member, given by name or peer
-// id. With pinset.MirrorAll, it holds the whole pinset.
-func (c *Cluster) AddMirror(ctx context.Context, of string) error {
-	a, setting := c.state.Authority(), of
-	if of != pinset.MirrorAll {
-		m, err := membership.Find(a, of)
-		if err != nil {
-			return err
-		}
-		if m.Peer == c.self {
-			return pinset.Invalid("mirror %q: that is this peer", of).WithHint("pinfold peers")
-		}
-		setting = m.Peer.String()
-	}
-	if a.Role(c.self) == identity.RoleObserver {
-		return pinset.Errorf(pinset.KindForbidden, "mirror %q: this peer is an observer, which stores nothing", of).
-			WithHint("ask an admin of the cluster for the role keeper")
-	}
-	return c.changeRecord(ctx, func(r *identity.Record) error {
-		mirrors := append(slices.Clone(r.Mirrors), setting)
-		slices.Sort(mirrors)
-		r.Mirrors = slices.Compact(mirrors)
-		return nil
-	})
-}
-
-// RemoveMirror undoes AddMirror.
-func (c *Cluster) RemoveMirror(ctx context.Context, of string) error {
-	return c.changeRecord(ctx, func(r *identity.Record) error {
-		setting, err := membership.FindMirror(c.state.Authority(), r.Mirrors, of)
-		if err != nil {
-			return err
-		}
-		r.Mirrors = slices.DeleteFunc(slices.Clone(r.Mirrors), func(m string) bool { return m == setting })
-		return nil
-	})
-}
 
 // Mirrors returns all mirrors and their progress. This peer comes first.
 func (c *Cluster) Mirrors(ctx context.Context) ([]pinset.Mirror, error) {
@@ -56,13 +19,13 @@ func (c *Cluster) Mirrors(ctx context.Context) ([]pinset.Mirror, error) {
 	if len(mirrors) == 0 {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
+	ctx, cancel := context.WithTimeout(ctx, members.StreamTimeout)
 	defer cancel()
-	for pins, err := range groupByCID(c.state.SizedPins(ctx, "")) {
+	for pins, err := range stream.GroupByCID(c.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
 		}
-		a := copies.Assign(c.View(), pins, 0) // size 0, because pins from SizedPins already contain their size
+		a := copies.Assign(c.reports.View(), pins, 0) // size 0, because pins from SizedPins already contain their size
 		for i := range mirrors {
 			c.countMirrored(ctx, &mirrors[i], a)
 		}
@@ -80,7 +43,7 @@ func (c *Cluster) mirrorSettings() []pinset.Mirror {
 				rec, _ := a.Member(of)
 				m.OfName = rec.Name
 			}
-			if s := c.statusReports.Latest(r.Peer); s != nil {
+			if s := c.reports.Latest(r.Peer); s != nil {
 				m.LastReport = s.At
 			}
 			if m.Self {
@@ -111,7 +74,7 @@ func (c *Cluster) countMirrored(ctx context.Context, m *pinset.Mirror, a copies.
 	if size == 0 {
 		m.Unsized += n
 	}
-	if !c.CoversAll(ctx, a, m.Peer) {
+	if !c.reports.CoversAll(ctx, a, m.Peer) {
 		m.Behind += n
 		m.Missing += size
 	}

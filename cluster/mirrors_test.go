@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -10,16 +10,17 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestAddAndRemoveMirror(t *testing.T) {
-	r := newRig(t, 3)
-	p := r.peers[0]
-	alice := r.ids.ID(1).String()
+	r := clustertest.New(t, 3)
+	p := r.Peers[0]
+	alice := r.IDs.ID(1).String()
 	wishes := func() []string {
-		rec, _ := p.state.Authority().Member(p.self)
+		rec, _ := p.State.Authority().Member(p.ID())
 		return rec.Mirrors
 	}
 	for _, step := range []struct {
@@ -54,41 +55,35 @@ func TestAddAndRemoveMirror(t *testing.T) {
 			t.Errorf("%s: %v (hint %q), want %v that says %q, with a hint", tc.of, err, pinset.HintOf(err), tc.kind, tc.say)
 		}
 	}
-	r.setRole(2, identity.RoleObserver)
-	if err := r.peers[2].AddMirror(t.Context(), "peer1"); pinset.KindOf(err) != pinset.KindForbidden {
+	r.GiveRole(2, identity.RoleObserver)
+	if err := r.Peers[2].AddMirror(t.Context(), "peer1"); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("an observer: %v, want it forbidden", err)
 	}
 }
 
 // It is removed by the id that pinfold mirror ls shows.
 func TestMirrorOfFormerMemberCanBeRemoved(t *testing.T) {
-	r := newRig(t, 3)
-	if err := r.peers[0].AddMirror(t.Context(), "peer1"); err != nil {
+	r := clustertest.New(t, 3)
+	if err := r.Peers[0].AddMirror(t.Context(), "peer1"); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.peers[1].Leave(t.Context()); err != nil {
+	if err := r.Peers[1].Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	rows := r.peers[0].mirrorsNow(t)
+	rows := r.Peers[0].MirrorsNow(t)
 	if len(rows) != 1 || rows[0].Idle != "the mirrored peer is no longer a member" || rows[0].OfName != "" {
 		t.Errorf("mirrors %+v, want one that is idle", rows)
 	}
-	if err := r.peers[0].RemoveMirror(t.Context(), rows[0].Of); err != nil {
+	if err := r.Peers[0].RemoveMirror(t.Context(), rows[0].Of); err != nil {
 		t.Error(err)
 	}
 }
 
-func (p *rigPeer) mirrorsNow(t *testing.T) []pinset.Mirror {
-	t.Helper()
-	out, err := p.Mirrors(t.Context())
-	return must(t, out, err)
-}
-
 func TestMirrorsAreCounted(t *testing.T) {
-	r := newRig(t, 5)
-	p, q := r.peers[0], r.peers[2]
-	alice, bob := r.ids.ID(1), r.ids.ID(3)
-	for of, who := range map[string]*rigPeer{"peer1": p, "peer3": p, pinset.MirrorAll: q} {
+	r := clustertest.New(t, 5)
+	p, q := r.Peers[0], r.Peers[2]
+	alice, bob := r.IDs.ID(1), r.IDs.ID(3)
+	for of, who := range map[string]*clustertest.Peer{"peer1": p, "peer3": p, pinset.MirrorAll: q} {
 		if err := who.AddMirror(t.Context(), of); err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +92,7 @@ func TestMirrorsAreCounted(t *testing.T) {
 	var want pinset.Mirror
 	var missing []cid.Cid
 	for i := range pins {
-		pin := p.pin(pinset.Pin{CID: cidN(i), Replication: pinset.Replication{Min: 1, Max: 1}, Size: 100})
+		pin := p.MustPin(pinset.Pin{CID: clustertest.CID(i), Replication: pinset.Replication{Min: 1, Max: 1}, Size: 100})
 		if slices.Contains(p.Allocate(pin), alice) {
 			want.Pins++
 			want.Bytes += 100
@@ -112,11 +107,11 @@ func TestMirrorsAreCounted(t *testing.T) {
 	if want.Behind == 0 || want.Pins == pins {
 		t.Fatalf("the test places %d of %d pins at alice", want.Pins, pins)
 	}
-	p.says(missing...)
-	q.says(cidN(0), cidN(1))
-	got := slices.DeleteFunc(p.mirrorsNow(t), func(m pinset.Mirror) bool { return m.Of == bob.String() })
-	want.Peer, want.Name, want.Self, want.Of, want.OfName = p.self, "peer0", true, alice.String(), "peer1"
-	all := pinset.Mirror{Peer: q.self, Name: "peer2", Of: pinset.MirrorAll, Pins: pins, Bytes: 100 * pins, Behind: 2, Missing: 200}
+	p.Says(missing...)
+	q.Says(clustertest.CID(0), clustertest.CID(1))
+	got := slices.DeleteFunc(p.MirrorsNow(t), func(m pinset.Mirror) bool { return m.Of == bob.String() })
+	want.Peer, want.Name, want.Self, want.Of, want.OfName = p.ID(), "peer0", true, alice.String(), "peer1"
+	all := pinset.Mirror{Peer: q.ID(), Name: "peer2", Of: pinset.MirrorAll, Pins: pins, Bytes: 100 * pins, Behind: 2, Missing: 200}
 	times := cmpopts.IgnoreFields(pinset.Mirror{}, "Changed", "LastReport")
 	if diff := cmp.Diff([]pinset.Mirror{want, all}, got, times); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)

@@ -14,7 +14,7 @@ import (
 	"github.com/multiformats/go-multibase"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/cluster/internal/membership"
+	"github.com/pinfold/pinfold/cluster/internal/stream"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -49,6 +49,8 @@ func (c *Cluster) ChangePin(ctx context.Context, k cid.Cid, owner string, edit f
 
 // pinLocks makes changes of the same pin wait for each other.
 type pinLocks [1 << 14]sync.Mutex
+
+var hashSeed = maphash.MakeSeed()
 
 func (l *pinLocks) lock(keys ...string) (unlock func()) {
 	var chosen []uint64
@@ -88,10 +90,10 @@ func userPin(pins []pinset.Pin, owner string) (p pinset.Pin, exists bool) {
 // pin's lock, and commit even an unchanged pin. This protects the pin from a concurrent
 // removal.
 func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stored pinset.Pin, err error) {
-	if err := c.checkWriter(); err != nil {
+	if err := c.members.CheckWriter(); err != nil {
 		return op, p, err
 	}
-	now := c.now()
+	now := c.members.Now()
 	old, exists := pinBy(existing, p.Owner)
 	if exists && old.Mode == pinset.Recursive && p.Mode == pinset.Direct && !old.Expired(now) {
 		return op, p, pinset.Errorf(pinset.KindConflict, "%s is already pinned recursively", p.CID).
@@ -163,7 +165,7 @@ func (c *Cluster) chooseSalt(p pinset.Pin, existing []pinset.Pin) uint8 {
 	if len(existing) > 0 {
 		return existing[0].Salt
 	}
-	return c.salts.ChooseSalt(c.View(), allocation.ItemOf(p, 0))
+	return c.salts.ChooseSalt(c.reports.View(), allocation.ItemOf(p, 0))
 }
 
 // checkPin validates a pin. Former members may stay in p.Include, but cannot be added to
@@ -181,7 +183,7 @@ func (c *Cluster) checkPin(p pinset.Pin, alreadyIncluded []peer.ID, now time.Tim
 		return pinset.Invalid("pin %s: it would have expired already, at %s", p.CID, p.ExpireAt.Format(time.RFC3339))
 	}
 	for _, id := range p.Include {
-		if !c.IsMember(id) && !slices.Contains(alreadyIncluded, id) {
+		if !c.members.IsMember(id) && !slices.Contains(alreadyIncluded, id) {
 			return pinset.Invalid("pin %s: %s is not a member", p.CID, id).WithHint("pinfold peers")
 		}
 	}
@@ -198,14 +200,6 @@ func (c *Cluster) checkPin(p pinset.Pin, alreadyIncluded []peer.ID, now time.Tim
 	return nil
 }
 
-func (c *Cluster) checkWriter() error {
-	a := c.state.Authority()
-	if c.isEvicted() {
-		return membership.RemovedError(a, c.self)
-	}
-	return membership.CheckWriter(a, c.self)
-}
-
 // PinOf returns one owner's pin, or an error with KindNotFound.
 func (c *Cluster) PinOf(ctx context.Context, k cid.Cid, owner string) (pinset.Pin, error) {
 	if !k.Defined() {
@@ -219,7 +213,7 @@ func (c *Cluster) PinOf(ctx context.Context, k cid.Cid, owner string) (pinset.Pi
 
 // Pins yields all owners' pins, sorted by key.
 func (c *Cluster) Pins(ctx context.Context) iter.Seq2[pinset.Pin, error] {
-	return readAhead(c.state.Pins(ctx, ""))
+	return stream.Ahead(c.state.Pins(ctx, ""))
 }
 
 // QueryPins yields the pins that match a query. It may miss pins that change meanwhile.
@@ -229,5 +223,5 @@ func (c *Cluster) QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pi
 
 // Allocate returns the members that should hold a pin, first those that the pin names.
 func (c *Cluster) Allocate(p pinset.Pin) []peer.ID {
-	return c.View().Allocate(allocation.ItemOf(p, 0)).Holders
+	return c.reports.View().Allocate(allocation.ItemOf(p, 0)).Holders
 }

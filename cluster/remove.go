@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -12,13 +11,14 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Unpin removes one owner's pin and returns it. It refuses to remove too many pins within
 // a short time.
 func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
-	if err := c.checkWriter(); err != nil {
+	if err := c.members.CheckWriter(); err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
 	p, err := c.PinOf(ctx, r.CID, r.Owner)
@@ -57,7 +57,7 @@ func keptError(r pinset.Removal, why string, args ...any) error {
 // removal. Pins that are younger than a day can always be removed. batch is the number of
 // pins that the client wants to remove.
 func (c *Cluster) checkRemoval(ctx context.Context, p pinset.Pin, batch uint64) error {
-	now := c.now()
+	now := c.members.Now()
 	isOld := now.Sub(p.Created).Abs() >= 24*time.Hour // a date in the far future comes from a wrong clock, so such a pin counts as old
 	if batch > removalsAlways {
 		// The limit does not apply to pins of the last day. Assume that the batch contains all of
@@ -110,36 +110,9 @@ func (g *removalGuard) allow(now time.Time, pins, planned, percent uint64) error
 	return nil
 }
 
-// Restore adds removed pins again, with the same options, unless they have expired. It
-// yields each pin once it is on this peer's disk.
-func (c *Cluster) Restore(ctx context.Context, f pinset.RemovedFilter) iter.Seq2[pinset.Pin, error] {
-	return func(yield func(pinset.Pin, error) bool) {
-		var removed []pinset.Pin
-		for r, err := range c.Removed(ctx, f) {
-			if err != nil {
-				yield(pinset.Pin{}, err)
-				return
-			}
-			removed = append(removed, r.Pin)
-		}
-		for group := range slices.Chunk(removed, groupSize) {
-			restored, err := c.restoreGroup(ctx, group)
-			if err != nil {
-				yield(pinset.Pin{}, err)
-				return
-			}
-			for _, p := range restored {
-				if !yield(p, nil) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// restoreGroup adds the given removed pins again, and returns them. It leaves out pins
+// Repin adds the given removed pins again, and returns them. It leaves out pins
 // that have expired, and pins that somebody has already added again.
-func (c *Cluster) restoreGroup(ctx context.Context, removed []pinset.Pin) (restored []pinset.Pin, err error) {
+func (c *Cluster) Repin(ctx context.Context, removed []pinset.Pin) (restored []pinset.Pin, err error) {
 	_, err = c.changePins(ctx, removed, func(i int, existing []pinset.Pin) (pinset.Op, error) {
 		if _, exists := pinBy(existing, removed[i].Owner); exists {
 			return pinset.Op{}, nil
@@ -163,30 +136,30 @@ const (
 	maxExpired     = 1 << 16 // maximum number of pins that one scan removes
 )
 
-// removeExpired removes expired pins from the pinset until ctx ends. It searches for them
+// Run removes expired pins from the pinset until ctx ends. It searches for them
 // when the pinset has changed, and when the next pin expires.
-func (c *Cluster) removeExpired(ctx context.Context) error {
+func (c *Cluster) Run(ctx context.Context) error {
 	var seen map[peer.ID]uint64 // sequence number of each member's latest change at the time of the last scan
 	var next time.Time          // time at which the next pin expires, according to the last scan
 	rest := expiryInterval      // time to wait before the next scan; the first scan also waits, so that more urgent tasks run first
 	for {
-		if err := sleep(ctx, rest); err != nil {
+		if err := wait.Sleep(ctx, rest); err != nil {
 			return err
 		}
 		rest = expiryInterval
-		now, vector := c.correctedNow(), c.state.Vector()
+		now, vector := c.members.CorrectedNow(), c.state.Vector()
 		if maps.Equal(seen, vector) && (next.IsZero() || now.Before(next)) || !c.mayExpirePins() {
 			continue
 		}
-		began := c.now()
+		began := c.members.Now()
 		expired, soonest, err := c.expiredPins(ctx, now)
-		rest = max(rest, expiryShare*c.now().Sub(began))
+		rest = max(rest, expiryShare*c.members.Now().Sub(began))
 		if err == nil && len(expired) > 0 {
 			// Each member waits for a random time. Normally, the member with the shortest wait then
 			// removes the pins for all. The wait also protects against a clock that has just jumped
 			// ahead: the next messages of the other members show that this machine's clock is wrong.
-			wait := expiryInterval + rand.N(time.Duration(max(1, min(c.agreement().Online, 10)))*expiryInterval)
-			if err = sleep(ctx, wait); c.correctedNow().Before(now) || !c.mayExpirePins() {
+			delay := expiryInterval + rand.N(time.Duration(max(1, min(c.members.Count().Online, 10)))*expiryInterval)
+			if err = wait.Sleep(ctx, delay); c.members.CorrectedNow().Before(now) || !c.mayExpirePins() {
 				continue
 			}
 		}
@@ -196,7 +169,7 @@ func (c *Cluster) removeExpired(ctx context.Context) error {
 		if err == nil {
 			seen, next = vector, soonest
 		} else if ctx.Err() == nil {
-			c.cfg.Log.Warn("cannot remove expired pins, will retry", "err", err)
+			c.log.Warn("cannot remove expired pins, will retry", "err", err)
 		}
 	}
 }
@@ -204,7 +177,7 @@ func (c *Cluster) removeExpired(ctx context.Context) error {
 // mayExpirePins reports whether this peer may remove expired pins. Without contact to
 // another member, its clock may be wrong.
 func (c *Cluster) mayExpirePins() bool {
-	a := c.agreement()
+	a := c.members.Count()
 	return c.state.Authority().CanWrite(c.self) && (a.Online > 1 || a.Members == 1)
 }
 
@@ -235,7 +208,7 @@ func (c *Cluster) unpinExpired(ctx context.Context, expired []pinset.Pin) error 
 			if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 				return err
 			}
-			if now := c.correctedNow(); err == nil && p.Expired(now) {
+			if now := c.members.CorrectedNow(); err == nil && p.Expired(now) {
 				ops = append(ops, pinset.Op{Key: p.Key(), ExpiredAt: now})
 			}
 		}
@@ -245,28 +218,7 @@ func (c *Cluster) unpinExpired(ctx context.Context, expired []pinset.Pin) error 
 		if _, err := c.state.Commit(ctx, ops...); err != nil {
 			return fmt.Errorf("remove %d expired pins: %w", len(ops), err)
 		}
-		c.cfg.Log.Info("removed expired pins", "count", len(ops))
+		c.log.Info("removed expired pins", "count", len(ops))
 	}
 	return nil
 }
-
-// clockAhead returns how far this machine's clock is ahead of the median clock of the
-// online members, or 0 if no other member is online.
-func (c *Cluster) clockAhead() time.Duration {
-	offsets := []time.Duration{0} // the median includes this machine, which is 0 ahead of itself
-	for _, s := range c.network.Peers() {
-		if s.ID != c.self && c.IsMember(s.ID) && !s.LastSeen.IsZero() && c.now().Sub(s.LastSeen) < c.cfg.OnlineTimeout {
-			offsets = append(offsets, s.ClockAhead)
-		}
-	}
-	return -lowerMedian(offsets)
-}
-
-func lowerMedian(offsets []time.Duration) time.Duration {
-	slices.Sort(offsets)
-	return offsets[(len(offsets)-1)/2]
-}
-
-// correctedNow returns the current time, or the members' median if this machine's clock
-// is ahead.
-func (c *Cluster) correctedNow() time.Time { return c.now().Add(-max(0, c.clockAhead())) }

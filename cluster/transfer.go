@@ -15,7 +15,7 @@ import (
 // Export passes the pins to writePin, sorted by key, after one call of writeHeader. The
 // returned signature proves that no pin is missing.
 func (c *Cluster) Export(ctx context.Context, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	e = pinset.Export{Cluster: string(c.cfg.Founding.ID()), Name: c.cfg.Founding.Name(), By: c.self, At: c.now().UTC().Truncate(time.Second)}
+	e = pinset.Export{Cluster: string(c.state.Authority().Founding().ID()), Name: c.state.Authority().Founding().Name(), By: c.self, At: c.members.Now().UTC().Truncate(time.Second)}
 	if signature, err = c.cfg.Key.Private().Sign(e.Head()); err == nil {
 		err = writeHeader(e, signature)
 	}
@@ -39,13 +39,13 @@ func (c *Cluster) Export(ctx context.Context, writeHeader func(e pinset.Export, 
 	return e, signature, err
 }
 
-// groupSize is the number of pins that Import and Restore read and commit together.
+// groupSize is the number of pins that Import reads and commits together.
 const groupSize = maxOps
 
 // Import adds the listed pins, and skips invalid lines. It changes existing pins only if
 // o.Replace is set. After an error, some pins may have been imported.
 func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine, error], o pinset.ImportOptions) (pinset.Import, error) {
-	if err := c.checkWriter(); err != nil {
+	if err := c.members.CheckWriter(); err != nil {
 		return pinset.Import{}, err
 	}
 	out := pinset.Import{DryRun: o.DryRun}
@@ -94,7 +94,7 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 // importPin checks one line of an import, and counts it in the statistics. It returns the
 // change that must be committed, or an empty one.
 func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, out *pinset.Import) (op pinset.Op, err error) {
-	if l.Pin.Expired(c.now()) {
+	if l.Pin.Expired(c.members.Now()) {
 		out.Expired++
 		return op, nil
 	}
@@ -135,6 +135,6 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 }
 
 func (c *Cluster) withoutFormerMembers(p pinset.Pin) pinset.Pin {
-	p.Include = slices.DeleteFunc(slices.Clone(p.Include), func(id peer.ID) bool { return !c.IsMember(id) })
+	p.Include = slices.DeleteFunc(slices.Clone(p.Include), func(id peer.ID) bool { return !c.members.IsMember(id) })
 	return p
 }

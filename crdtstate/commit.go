@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -353,12 +354,12 @@ func hasForeignHeads(e *epoch.Epoch, authority *identity.Authority) bool {
 // delta. s.write must be held.
 func (s *State) coverForeignHeads() {
 	if s.unsigned {
-		signal(s.queue.wake) // let runCommits call signAgain, which may have waited until this peer is a member again
+		wait.Signal(s.queue.wake) // let runCommits call signAgain, which may have waited until this peer is a member again
 	}
 	authority := s.Authority()
 	if authority.IsMember(s.self) && hasForeignHeads(s.epoch, authority) {
 		s.foreignHeads.Store(true)
-		signal(s.queue.wake)
+		wait.Signal(s.queue.wake)
 	}
 }
 

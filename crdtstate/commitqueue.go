@@ -68,11 +68,3 @@ func (q *commitQueue) nextGroup(ctx context.Context) (group []*request, ok bool)
 func (q *commitQueue) done(calls int, took time.Duration) {
 	q.expected, q.lastTook = max(calls+len(q.requests), q.expected/2), took
 }
-
-// signal sends to a channel with a buffer of one. It does nothing if the buffer is full.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

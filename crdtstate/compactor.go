@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/compaction"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // compactor holds the progress of the next compaction. Package compaction decides which
@@ -121,7 +122,7 @@ func (s *State) AddCompactionRecord(ctx context.Context, raw []byte) (isNew bool
 		return false, nil
 	}
 	if isNew = s.addRecord(p, a); isNew {
-		signal(s.compactor.wake)
+		wait.Signal(s.compactor.wake)
 	}
 	return isNew, nil
 }
@@ -155,7 +156,7 @@ func (s *State) Compact() {
 	s.compactor.mu.Lock()
 	s.compactor.requested = true
 	s.compactor.mu.Unlock()
-	signal(s.compactor.wake)
+	wait.Signal(s.compactor.wake)
 }
 
 func (s *State) runCompactor(ctx context.Context) {

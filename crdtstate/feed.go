@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -81,7 +82,7 @@ func (f *Feed) Close() {
 	defer f.feeds.mu.Unlock()
 	delete(f.feeds.open, f)
 	f.closed = true
-	signal(f.wake)
+	wait.Signal(f.wake)
 }
 
 // Next waits for changes, and returns all changes since the last call. The field Vector
@@ -160,7 +161,7 @@ func (f *Feed) add(changed []changedCID, authority bool) {
 		f.cids = map[cid.Cid]bool{}
 	}
 	if authority || len(changed) > 0 {
-		signal(f.wake)
+		wait.Signal(f.wake)
 	}
 }
 
@@ -170,7 +171,7 @@ func (fs *feeds) rescan() {
 	for f := range fs.open {
 		f.rescan, f.authority = true, true
 		clear(f.cids)
-		signal(f.wake)
+		wait.Signal(f.wake)
 	}
 }
 
@@ -179,7 +180,7 @@ func (fs *feeds) close() {
 	defer fs.mu.Unlock()
 	for f := range fs.open {
 		f.closed = true
-		signal(f.wake)
+		wait.Signal(f.wake)
 	}
 	clear(fs.open)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/compaction"
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -203,7 +204,7 @@ func (s *State) swapEpochs(ctx context.Context) (old *epoch.Epoch, err error) {
 	if canDiffer {
 		s.feeds.rescan()
 	}
-	signal(s.queue.wake)
+	wait.Signal(s.queue.wake)
 	s.log.Info("compacted the history", "epoch", n.number, "pins", n.epoch.Pins(), "blocks", n.epoch.Blocks())
 	return old, err
 }

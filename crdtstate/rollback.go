@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -119,8 +120,8 @@ func (s *State) ResumeSigning(ctx context.Context, heads []cid.Cid) error {
 		return s.writeFailed(err)
 	}
 	s.log.Info("changes are possible again", "seq", s.epoch.Seq(s.self))
-	signal(s.queue.wake)
-	signal(s.compactor.wake)
+	wait.Signal(s.queue.wake)
+	wait.Signal(s.compactor.wake)
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -133,7 +134,7 @@ func Open(ctx context.Context, cfg Config) (*State, error) {
 	}
 	s.syncer.schedule() // the previous process may have ended before it synced all received deltas
 	s.coverForeignHeads()
-	signal(s.queue.wake)
+	wait.Signal(s.queue.wake)
 	ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	s.background.Go(func() { s.runCommits(ctx) })
 	s.background.Go(func() { s.runSyncs(ctx) })

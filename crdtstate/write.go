@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -113,7 +114,7 @@ type syncer struct {
 
 func (s *syncer) schedule() {
 	s.due.Store(true)
-	signal(s.wake)
+	wait.Signal(s.wake)
 }
 
 // Sync returns when everything that was merged so far is on disk.

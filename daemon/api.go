@@ -11,10 +11,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/httpapi"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/web"
@@ -46,8 +49,13 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 			return err
 		}
 	}
+	functions := apiDaemon{d.cluster, d.status, d.members, d}
+	routes := httpapi.AdminRoutes(functions, d.web)
+	for _, p := range d.parts {
+		routes = append(routes, p.routes...)
+	}
 	d.api, err = httpapi.New(cfg, httpapi.Deps{
-		Daemon: apiDaemon{d.cluster, d}, Authorise: d.authorise, Metrics: d.metrics.Handler(), Requests: d.metrics.Request, Web: d.web,
+		Daemon: functions, Routes: routes, Authorise: d.authorise, Metrics: d.metrics.Handler(), Requests: d.metrics.Request, Web: d.web,
 	})
 	if err != nil {
 		return err
@@ -59,12 +67,12 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 // apiDaemon implements the functions of the REST API.
 type apiDaemon struct {
 	*cluster.Cluster
+	*status.Reporter
+	*members.Members
 	d *Daemon
 }
 
-func (a apiDaemon) UsedCluster(ctx context.Context) *pinset.UsedCluster {
-	return a.d.node.usedCluster(ctx)
-}
+func (a apiDaemon) Health(ctx context.Context) []health.Finding { return a.d.health(ctx) }
 
 func (a apiDaemon) StateInfo() (pinset.StateInfo, error)          { return a.d.state.Info() }
 func (a apiDaemon) Compact()                                      { a.d.state.Compact() }
@@ -111,7 +119,7 @@ func (d *Daemon) authorise(_ context.Context, text string) (httpserver.Grant, er
 // authorisePeer returns what a member, or a peer with a link, may do with the IPFS proxy.
 func (d *Daemon) authorisePeer(_ context.Context, id peer.ID) (httpserver.Grant, error) {
 	if l, ok := d.state.Authority().Link(id); ok {
-		d.cluster.NoteLink(id)
+		d.links.NoteLink(id)
 		return linkGrant(l)
 	}
 	t, err := d.tokens.AuthorisePeer(id.String(), time.Now())

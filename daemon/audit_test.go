@@ -10,10 +10,13 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // TestAuditOfWholeCluster first finds nothing wrong, then blocks that a member lost, and
@@ -33,9 +36,9 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			}
 			root = cid.MustParse(*e.CID)
 		}
-		var a pinset.Audit
+		var a audit.Audit
 		kubotest.Eventually(t, rigPatience, "both members have reported the pin", func() (err error) {
-			if a, err = r.peers[0].Audit(t.Context(), time.Hour, 0); err != nil {
+			if a, err = client.Call(t.Context(), r.peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 0}); err != nil {
 				return err
 			}
 			for _, m := range a.Members {
@@ -46,7 +49,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			return nil
 		})
 		short := func() (n int, err error) {
-			for s, err := range r.peers[0].Deficit(t.Context()) {
+			for s, err := range client.Summaries(client.Stream(t.Context(), r.peers[0], overview.ListDeficit, api.None{})) {
 				if err != nil || s.CID != root || s.Short != 1 {
 					return n, fmt.Errorf("%+v, %w", s, err)
 				}
@@ -59,7 +62,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		}
 		challenged := func(what string, met bool, broken int) {
 			kubotest.Eventually(t, rigPatience, what, func() error { // a busy peer may answer late
-				a, err := r.peers[0].Audit(t.Context(), time.Hour, 5)
+				a, err := client.Call(t.Context(), r.peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 5})
 				if err == nil && (len(a.Tests) != 1 || a.Tests[0].Met != met || a.Broken != broken) {
 					err = fmt.Errorf("%+v", a)
 				}
@@ -67,9 +70,9 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			})
 		}
 		challenged("a member with the blocks passes the check", true, 0)
-		var doc pinset.SignedReceipt
+		var doc audit.SignedReceipt
 		kubotest.Eventually(t, rigPatience, "a receipt", func() (err error) {
-			doc, err = r.peers[1].Receipt(t.Context(), root)
+			doc, err = client.Call(t.Context(), r.peers[1], audit.GetReceipt, api.ByCID{CID: root})
 			if err == nil && len(doc.Claims.Holders) != 2 {
 				err = fmt.Errorf("%+v", doc.Claims)
 			}

@@ -11,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -114,7 +116,7 @@ func joinMillion(b *testing.B, path string, at *process) {
 	join(b, path, dir, inv)
 	fresh, _ := runWith(b, path, dir, "ipfs.node=kubo", "ipfs.api=http://127.0.0.1:1")
 	kubotest.Eventually(b, time.Hour, "the new peer has all pins", func() error {
-		a, err := fresh.Agreement(b.Context())
+		a, err := client.Get(b.Context(), fresh, members.GetAgreement)
 		if err == nil && int(a.Count) != *millionPins {
 			err = fmt.Errorf("%d", a.Count)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsnode"
 )
 
@@ -26,7 +27,7 @@ func (d *Daemon) runControl(ctx context.Context) error {
 	if path == "" {
 		return nil
 	}
-	for sleep(ctx, 50*time.Millisecond) == nil {
+	for wait.Sleep(ctx, 50*time.Millisecond) == nil {
 		raw, err := os.ReadFile(path)
 		if err != nil {
 			continue // the file exists only after `pinfold testnet cut` or `pinfold testnet heal`

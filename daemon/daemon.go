@@ -16,13 +16,18 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 
+	ds "github.com/ipfs/go-datastore"
 	manet "github.com/multiformats/go-multiaddr/net"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/fetch"
+	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi"
@@ -82,7 +87,6 @@ type Daemon struct {
 	opts     Options
 	cfg      Config
 	settings *liveSettings
-	notify   []*notifier
 	log      *slog.Logger
 	closers  []func() error // functions that close the open parts, in the order in which the parts were opened
 	key      identity.Key
@@ -92,15 +96,20 @@ type Daemon struct {
 	founding *identity.Founding
 	secret   identity.Secret
 	state    *crdtstate.State
-	timed    *timedState // same as state, but also measures how long commits take; only package cluster uses it
-	cluster  *cluster.Cluster
+	timed    *timedState // same as state, but also measures how long commits take; only the packages below cluster use it
+	record   *members.Record
+	store    ds.Datastore // stores status reports, offline times, events and the history
 	network  *gossip.Network
+	members  *members.Members
+	fetcher  *fetch.Fetcher
 	tracker  *tracker.Tracker
 	ready    atomic.Bool // true once all fields above are set; the IPFS node and the network already run before that
 
-	recordLock sync.Mutex      // locked while the member record is compared and written
-	synced     context.Context // cancelled once this peer has the complete pinset
-	setSynced  context.CancelFunc
+	status   *status.Reporter
+	cluster  *cluster.Cluster
+	overview *overview.Surveyor
+	links    *link.Linker
+	parts    []part
 
 	metrics *metrics.Metrics
 	tokens  *identity.TokenStore
@@ -153,12 +162,10 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 		return nil, err
 	}
 	d.settings = &liveSettings{path: o.Dir.Config(), cfg: d.cfg}
-	d.synced, d.setSynced = context.WithCancel(context.Background())
-	d.notify = []*notifier{{send: callWebhook}, {send: runCommand}}
 	if d.key, err = o.Dir.loadKey(); err != nil {
 		return nil, err
 	}
-	for _, step := range []func(context.Context) error{d.openNode, d.openCluster, d.openNetwork, d.openMetrics, d.openAPI, d.openProxy} {
+	for _, step := range []func(context.Context) error{d.openNode, d.openCluster, d.openNetwork, d.openCore, d.openFeatures, d.openMetrics, d.openAPI, d.openProxy} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
@@ -184,7 +191,7 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	if err := checkLent(d.cfg.Give, repo); err != nil { // the disk can have less space than at the last start, because of other programs
 		g.Notes = append(g.Notes, fmt.Sprintf("%v. The cluster stores the rest of the data on other members", err))
 	}
-	for _, h := range d.cluster.Health(ctx) {
+	for _, h := range d.health(ctx) {
 		if h.Severity == health.Error {
 			g.Notes = append(g.Notes, fmt.Sprintf("problem: %s\n  what to do: %s", h.Title, h.Advice))
 		}
@@ -211,17 +218,12 @@ func (d *Daemon) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	parts := map[string]func(context.Context) error{
 		"API": d.api.Run, "leaving": d.leave, "testnet": d.runControl,
-		"network": d.network.Run, "tracker": d.tracker.Run, "cluster": d.cluster.Run,
-		"member record": d.keepRecord, "announcements": d.announce, "address book": d.saveAddresses,
+		"announcements": d.announce, "address book": d.saveAddresses,
 	}
-	for i, n := range d.notify {
-		parts[fmt.Sprint("notifications ", i)] = func(ctx context.Context) error { return d.runNotifier(ctx, n) }
-	}
-	if d.opts.Event != nil {
-		parts["events"] = d.watchMembers
-	}
-	if d.node.run != nil {
-		parts["IPFS node"] = d.node.run
+	for _, p := range d.parts {
+		if p.run != nil {
+			parts[p.name] = p.run
+		}
 	}
 	if d.proxy != nil {
 		parts["proxy"] = d.proxy.Run
@@ -246,7 +248,7 @@ func (d *Daemon) run(ctx context.Context) error {
 func (d *Daemon) leave(ctx context.Context) error {
 	if !exists(d.dir.path("leaving")) {
 		select {
-		case <-d.cluster.Left():
+		case <-d.members.Left():
 		case <-ctx.Done():
 			return nil
 		}

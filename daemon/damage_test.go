@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -113,7 +115,7 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 			r.holders(k, self)
 		}
 		kubotest.Eventually(t, rigPatience, d.what+": they agree, and all is well", func() error {
-			a, err := bob.Agreement(t.Context())
+			a, err := client.Get(t.Context(), bob, members.GetAgreement)
 			if err == nil && a.Agree != 2 {
 				err = fmt.Errorf("%+v", a)
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/gofrs/flock"
 	ds "github.com/ipfs/go-datastore"
 
-	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
@@ -271,11 +271,11 @@ func (d *Daemon) openStore(dir, consequence string) (ds.Batching, error) {
 }
 
 // VerifyReceipt checks a receipt. It also works while no daemon is running.
-func (d Dir) VerifyReceipt(doc pinset.SignedReceipt) (pinset.ReceiptCheck, error) {
-	return cluster.VerifyReceipt(doc, func(id identity.ClusterID) *identity.Secret {
+func (d Dir) VerifyReceipt(doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
+	return audit.Verify(doc, func(id identity.ClusterID) *identity.Secret {
 		_, secret, err := clusterDir{d, id}.load()
 		if err != nil {
-			return nil // without the secret, cluster.VerifyReceipt relies on the founder's signature
+			return nil // without the secret, audit.Verify relies on the founder's signature
 		}
 		return &secret
 	})

@@ -44,13 +44,13 @@ func StateDir(dir Dir) (string, error) {
 
 // CoveredEarlier reports whether a member has reported that it holds a pin.
 func (d *Daemon) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID) bool {
-	return d.cluster.CoveredEarlier(ctx, p, by)
+	return d.members.Reports().CoveredEarlier(ctx, p, by)
 }
 
 // Covered reports whether a member has reported that it holds a pin, under the current
 // membership.
 func (d *Daemon) Covered(ctx context.Context, p pinset.Pin, by peer.ID) bool {
-	return d.cluster.Covered(ctx, p, by)
+	return d.members.Reports().Covered(ctx, p, by)
 }
 
 // Traffic returns the bytes that this peer received and sent.

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,7 +23,7 @@ func unequal(t *testing.T, pins int) *rig {
 	r.all(pins)
 	kubotest.Eventually(t, rigPatience, "all peers know all sizes", func() error {
 		for _, p := range r.peers {
-			if o, err := p.Plan(t.Context()); err != nil || o.Unsized > 0 {
+			if o, err := client.Call(t.Context(), p, plan.Get, plan.Query{}); err != nil || o.Unsized > 0 {
 				return fmt.Errorf("%s does not know the size of %d pins: %w", p.dir, o.Unsized, err)
 			}
 		}
@@ -35,7 +38,7 @@ func TestPlanComesTrue(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T) {
 		r := unequal(t, 60)
-		o, err := r.peers[0].Plan(t.Context(), "leave:p4")
+		o, err := client.Call(t.Context(), r.peers[0], plan.Get, plan.Query{If: []string{"leave:p4"}})
 		if err != nil || o.Pins != 60 || o.Moved.Copies == 0 || o.Moved.Bytes == 0 || o.Short.After != 0 {
 			t.Fatalf("%+v, %v", o, err)
 		}
@@ -45,7 +48,7 @@ func TestPlanComesTrue(t *testing.T) {
 		<-r.peers[3].done
 		r.peers[3].stop = nil
 		r.peers = r.peers[:3]
-		members(t, r.peers[0], 3)
+		awaitMembers(t, r.peers[0], 3)
 		held := map[string]uint64{}
 		kubotest.Eventually(t, rigPatience, "the others hold it", func() error {
 			clear(held)
@@ -77,7 +80,7 @@ func TestExplainAndBalance(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T) {
 		r := unequal(t, 40)
-		e, err := r.peers[1].Explain(t.Context(), simulatedCID(7))
+		e, err := client.Call(t.Context(), r.peers[1], plan.Explain, api.ByCID{CID: simulatedCID(7)})
 		if err != nil || len(e.Pins) != 1 {
 			t.Fatalf("%+v, %v", e, err)
 		}
@@ -90,12 +93,12 @@ func TestExplainAndBalance(t *testing.T) {
 				t.Errorf("row %d is %+v, the holders are %v", i, m, holders)
 			}
 		}
-		b, err := r.peers[1].Balance(t.Context())
+		b, err := client.Get(t.Context(), r.peers[1], plan.GetBalance)
 		if err != nil || len(b.Members) != 4 || b.Pins != 40 || b.Spread.Mean <= 0 || b.Spread.Most < b.Spread.Mean {
 			t.Errorf("%+v, %v", b, err)
 		}
 		kubotest.Eventually(t, rigPatience, "the members use what is assigned to them", func() error {
-			b, err := r.peers[1].Balance(t.Context())
+			b, err := client.Get(t.Context(), r.peers[1], plan.GetBalance)
 			for _, m := range b.Members {
 				if err == nil && m.Used != m.Assigned.Bytes {
 					err = fmt.Errorf("%s uses %d bytes and is assigned %d", m.Name, m.Used, m.Assigned.Bytes)
@@ -103,7 +106,7 @@ func TestExplainAndBalance(t *testing.T) {
 			}
 			return err
 		})
-		_, err = r.peers[0].Plan(t.Context(), "leave:p9")
+		_, err = client.Call(t.Context(), r.peers[0], plan.Get, plan.Query{If: []string{"leave:p9"}})
 		if pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("plan for an unknown member: %v", err)
 		}

@@ -265,14 +265,3 @@ func (d *Daemon) keepPrivate() error {
 	cfg.IPFS.Public = false
 	return Save(d.opts.Dir.Config(), cfg)
 }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}

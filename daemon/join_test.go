@@ -11,7 +11,9 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"
 )
 
@@ -124,7 +126,7 @@ func (r *rig) joinFrom(b *testing.B, roundTrip time.Duration, pins int) {
 	r.start(p)
 	defer r.end(p)
 	for tick := time.NewTicker(10 * time.Millisecond); ; <-tick.C {
-		if a, err := p.Agreement(b.Context()); err == nil && int(a.Count) == pins {
+		if a, err := client.Get(b.Context(), p, members.GetAgreement); err == nil && int(a.Count) == pins {
 			tick.Stop()
 			return
 		}
@@ -134,7 +136,7 @@ func (r *rig) joinFrom(b *testing.B, roundTrip time.Duration, pins int) {
 // farInvite returns an invite with the address of farAway.
 func (r *rig) farInvite(t testing.TB, roundTrip time.Duration) string {
 	t.Helper()
-	text, err := r.peers[0].Invite(t.Context())
+	text, err := client.Get(t.Context(), r.peers[0], members.Invite)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,11 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -185,7 +189,7 @@ func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 		const n = 30
 		r.kept(n, 2)
 		p := r.peers[3]
-		if err := r.peers[0].Drain(t.Context(), p.id(t)); err != nil { // the founder is an admin
+		if err := client.Do(t.Context(), r.peers[0], members.Drain, members.ByID{ID: p.id(t)}); err != nil { // the founder is an admin
 			t.Fatal(err)
 		}
 		r.watched(n, 2, "the draining member has handed over all pins", func() error {
@@ -197,7 +201,7 @@ func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 			return nil
 		})
 		r.peers[1].eventually(t, p, "the others see the member as draining", func(m pinset.Peer) bool { return m.State == "draining" })
-		if err := p.Undrain(t.Context(), p.id(t)); err != nil {
+		if err := client.Do(t.Context(), p, members.Undrain, members.ByID{ID: p.id(t)}); err != nil {
 			t.Fatal(err)
 		}
 		r.watched(n, 2, "the member holds its share again", func() error {
@@ -217,8 +221,8 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 		r := newRig(t, 2, nil)
 		boss, other := r.peers[0], r.peers[1]
 		id := other.id(t)
-		members(t, boss, 2)
-		if err := boss.SetRole(t.Context(), id, "keeper"); err != nil {
+		awaitMembers(t, boss, 2)
+		if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: id, Role: "keeper"}); err != nil {
 			t.Fatal(err)
 		}
 		boss.eventually(t, other, "the member is a keeper", func(m pinset.Peer) bool { return m.Role == "keeper" })
@@ -229,14 +233,14 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := other.SetPolicy(t.Context(), map[string]string{"grace": "1h"}); pinset.KindOf(err) != pinset.KindForbidden {
+		if _, err := client.Call(t.Context(), other, members.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a keeper changes the policy: %v", err)
 		}
 		r.setPolicy("replication", "1..2")
 		if err := boss.RemovePeer(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		members(t, boss, 1)
+		awaitMembers(t, boss, 1)
 	})
 }
 
@@ -254,7 +258,7 @@ func TestSharedIPFSNodeIsReported(t *testing.T) {
 		r.peers[0].eventually(t, p, "the other peers see the shared IPFS node", func(m pinset.Peer) bool {
 			return slices.Equal(m.SharesIPFS, []peer.ID{r.peers[1].id(t)})
 		})
-		sum, err := r.peers[0].Capacity(t.Context())
+		sum, err := client.Get(t.Context(), r.peers[0], cluster.GetCapacity)
 		if err != nil || sum.Members != 3 || sum.Lent>>20 != 2*(uint64(1e12)>>20) || len(sum.Shared) != 1 || sum.Usable[1].Bytes>>20 != uint64(1e12)>>20 {
 			t.Errorf("capacity %+v, %v", sum, err)
 		}
@@ -282,7 +286,7 @@ func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 		p := r.peers[2]
 		r.end(p)
 		r.peers = r.peers[:2]
-		members(t, r.peers[0], 2)
+		awaitMembers(t, r.peers[0], 2)
 		r.setPolicy("absent", "1h") // a busy computer can miss heartbeats
 		kubotest.Eventually(t, rigPatience, "the remaining members hold two copies of everything", func() error {
 			if have := r.copies(n); slices.Min(have) < 2 {
@@ -292,7 +296,7 @@ func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 		})
 		r.peers = r.peers[:1] // start waits until the peer knows more than one member
 		r.start(p)
-		members(t, r.peers[0], 3)
+		awaitMembers(t, r.peers[0], 3)
 		r.peers[0].eventually(t, p, "the member is active", func(m pinset.Peer) bool { return m.State == "active" && m.Connected })
 	})
 }
@@ -417,8 +421,8 @@ func TestReplaceMovesNothingElse(t *testing.T) {
 			}
 		}
 		by := r.join(map[string]string{"tracker.grace": "10m"})
-		members(t, r.peers[0], 4)
-		if err := r.peers[0].Replace(t.Context(), old.id(t), by.id(t)); err != nil {
+		awaitMembers(t, r.peers[0], 4)
+		if err := client.Do(t.Context(), r.peers[0], members.Replace, members.Replacement{ID: old.id(t), By: by.id(t)}); err != nil {
 			t.Fatal(err)
 		}
 		r.watched(n, 2, "the new member has taken over all copies", func() error {

@@ -15,10 +15,12 @@ import (
 	"github.com/ipfs/boxo/files"
 	ma "github.com/multiformats/go-multiaddr"
 
+	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -34,25 +36,25 @@ func linkGrant(l identity.Link) (httpserver.Grant, error) {
 	return g, nil
 }
 
-// link is a connection to another cluster, which this peer uses as its IPFS node.
-type link struct {
+// linkedCluster is a connection to another cluster, which this peer uses as its IPFS node.
+type linkedCluster struct {
 	invite  identity.LinkInvite
 	network *gossip.Link
 	client  *ipfsclient.Client
 }
 
-func (l *link) close() error { return errors.Join(l.client.Close(), l.network.Close()) }
+func (l *linkedCluster) close() error { return errors.Join(l.client.Close(), l.network.Close()) }
 
 var portNumber = regexp.MustCompile(`/(tcp|udp)/\d+`)
 
 // dialLink creates a client for another cluster, but does not connect yet. The names of
 // this peer's pins on that cluster begin with prefix.
-func (o Options) dialLink(cfg Config, invite identity.LinkInvite, prefix string) (*link, error) {
+func (o Options) dialLink(cfg Config, invite identity.LinkInvite, prefix string) (*linkedCluster, error) {
 	network := o.network(cfg, invite.Key, identity.Secret{})
 	for i, a := range network.Listen { // the system chooses the ports, because the peer itself uses the configured ones
 		network.Listen[i] = ma.StringCast(portNumber.ReplaceAllString(a.String(), "/$1/0"))
 	}
-	l := &link{invite: invite}
+	l := &linkedCluster{invite: invite}
 	var err error
 	if l.network, err = gossip.OpenLink(network, invite); err != nil {
 		return nil, err
@@ -93,17 +95,17 @@ const (
 
 // follow regularly asks the other cluster for the addresses of its members and its free
 // space, and saves them.
-func (l *link) follow(ctx context.Context, dir Dir, settings *liveSettings) error {
+func (l *linkedCluster) follow(ctx context.Context, dir Dir, settings *liveSettings) error {
 	invite := l.invite
 	for {
-		wait := followAgain
+		delay := followAgain
 		about, err := l.client.Cluster(ctx)
 		var stat pinset.RepoStat
 		if err == nil {
 			stat, err = l.client.RepoStat(ctx)
 		}
 		if err == nil {
-			wait = followEvery
+			delay = followEvery
 			if members, err := parsePeers("addresses", about.Addresses); err == nil && len(members) > 0 {
 				l.network.SetMembers(members)
 				invite.Peers = members
@@ -112,7 +114,7 @@ func (l *link) follow(ctx context.Context, dir Dir, settings *liveSettings) erro
 				return err
 			}
 		}
-		if sleep(ctx, wait) != nil {
+		if wait.Sleep(ctx, delay) != nil {
 			return nil
 		}
 	}
@@ -159,11 +161,11 @@ func parseLinkInvite(text string) (identity.LinkInvite, error) {
 
 // usedCluster describes the other cluster in which this peer stores its data, or returns
 // nil if there is none.
-func (n *ipfsNode) usedCluster(ctx context.Context) *pinset.UsedCluster {
+func (n *ipfsNode) usedCluster(ctx context.Context) *link.UsedCluster {
 	if n.link == nil {
 		return nil
 	}
-	out := &pinset.UsedCluster{Cluster: string(n.link.invite.Cluster), Name: n.link.invite.Name}
+	out := &link.UsedCluster{Cluster: string(n.link.invite.Cluster), Name: n.link.invite.Name}
 	about, err := n.link.client.Cluster(ctx)
 	if err == nil {
 		out.Member = about.Member
@@ -201,23 +203,23 @@ func (n *ipfsNode) clustersBelow(ctx context.Context, passed []string) []pinset.
 // JoinLink makes a stopped peer use another cluster as its IPFS node. The peer lends the
 // disk space in the flag "give" to its own cluster. Without this flag, it lends all the
 // space that it can use in the other cluster.
-func JoinLink(ctx context.Context, o Options, text string) (pinset.UsedCluster, error) {
+func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, error) {
 	lock, err := o.lock()
 	if err != nil {
-		return pinset.UsedCluster{}, err
+		return link.UsedCluster{}, err
 	}
 	defer lock.Unlock()
 	invite, err := parseLinkInvite(text)
 	if err != nil {
-		return pinset.UsedCluster{}, err
+		return link.UsedCluster{}, err
 	}
 	own, err := o.Dir.clusters()
 	if err != nil {
-		return pinset.UsedCluster{}, err
+		return link.UsedCluster{}, err
 	}
 	used, err := o.tryLink(ctx, invite, own)
 	if err != nil {
-		return pinset.UsedCluster{}, err
+		return link.UsedCluster{}, err
 	}
 	if o.Flags["give"] == "" {
 		o.Flags["give"] = "0"
@@ -232,7 +234,7 @@ func JoinLink(ctx context.Context, o Options, text string) (pinset.UsedCluster, 
 
 // tryLink connects to the cluster in the invite, and checks that this peer can use it as
 // its IPFS node.
-func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []clusterDir) (*pinset.UsedCluster, error) {
+func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []clusterDir) (*link.UsedCluster, error) {
 	for _, c := range own {
 		if c.id == invite.Cluster {
 			return nil, pinset.Errorf(pinset.KindConflict, "loop: this peer is a member of cluster %q, so it cannot use that cluster as its IPFS node", invite.Name)
@@ -282,7 +284,7 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 
 // markInviteUsed pins a small file in the cluster that has created the invite. If another
 // peer tries the same invite, tryLink finds this pin and returns an error.
-func (l *link) markInviteUsed(ctx context.Context, peerName string) error {
+func (l *linkedCluster) markInviteUsed(ctx context.Context, peerName string) error {
 	text := files.NewBytesFile(fmt.Appendf(nil, "The pinfold peer %s has used this link since %s.\n", peerName, time.Now().UTC().Format(time.RFC3339)))
 	dir := files.NewMapDirectory(map[string]files.Node{"link": text})
 	for _, err := range l.client.Add(ctx, dir, pinset.AddOptions{CIDVersion: 1}, "link used by "+peerName) {

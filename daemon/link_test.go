@@ -13,8 +13,10 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -44,7 +46,7 @@ func (r *rig) joinAbove(below *rig, set map[string]string) *rigPeer {
 // link returns the invite of a new link.
 func (r *rig) link(name string, quota uint64) string {
 	r.t.Helper()
-	invite, err := r.peers[0].InviteLink(r.t.Context(), api.LinkRequest{Name: name, Scope: identity.LinkPin, Quota: quota})
+	invite, err := client.Call(r.t.Context(), r.peers[0], link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: identity.LinkPin, Quota: quota}))
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -52,7 +54,7 @@ func (r *rig) link(name string, quota uint64) string {
 }
 
 // useCluster makes a stopped peer use another cluster as its IPFS node.
-func (p *rigPeer) useCluster(invite string) (pinset.UsedCluster, error) {
+func (p *rigPeer) useCluster(invite string) (link.UsedCluster, error) {
 	o := p.options()
 	o.Flags = map[string]string{}
 	return daemon.JoinLink(context.Background(), o, invite)
@@ -119,7 +121,7 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 			func(t *testing.T, c *clusterBelow) { c.each(func(p *rigPeer) { p.give(t, "2GB") }) }},
 		{"closed", pinset.StatusQueued, `cluster base: access denied: an admin has removed the link "top-p1"`,
 			func(t *testing.T, c *clusterBelow) {
-				if err := c.peers[0].RemoveLink(t.Context(), "top-p1"); err != nil {
+				if err := client.Do(t.Context(), c.peers[0], link.Remove, link.ByName{Name: "top-p1"}); err != nil {
 					t.Fatal(err)
 				}
 			}, nil},

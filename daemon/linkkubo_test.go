@@ -16,6 +16,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -235,7 +237,7 @@ func (l *kuboLevels) lostData(t *testing.T) {
 	proven := func(want bool) {
 		t.Helper()
 		kubotest.Eventually(t, time.Minute, fmt.Sprintf("the member proves that it has the data: %v", want), func() error {
-			a, err := auditor.Audit(t.Context(), time.Hour, 100)
+			a, err := client.Call(t.Context(), auditor, audit.Get, audit.Query{Since: time.Hour, Challenges: 100})
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -115,7 +116,7 @@ func (a apiDaemon) Set(ctx context.Context, changes map[string]string) (warnings
 	if err := d.settings.set(changes); err != nil {
 		return nil, err
 	}
-	if err := d.syncRecord(ctx); err != nil {
+	if err := d.record.Sync(ctx, d.network.Peers()); err != nil {
 		return nil, err
 	}
 	give := d.settings.lent()
@@ -187,4 +188,9 @@ func (a apiDaemon) Queue(ctx context.Context, most int) (pinset.Queue, error) {
 		q.PausedUntil = end
 	}
 	return q, err
+}
+
+func (o *liveSettings) notify() events.Notify {
+	n := o.config().Notify
+	return events.Notify{Webhook: n.Webhook, Command: n.Command, Severity: n.Severity}
 }

@@ -14,7 +14,10 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 
+	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -31,18 +34,18 @@ func (r *rig) lone() *rigPeer {
 
 func (r *rig) invite() string {
 	r.t.Helper()
-	inv, err := r.peers[0].Invite(r.t.Context())
+	inv, err := client.Get(r.t.Context(), r.peers[0], members.Invite)
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	return inv.Text
 }
 
-// members waits until a peer knows this number of members.
-func members(t testing.TB, p *rigPeer, want int) {
+// awaitMembers waits until a peer knows this number of members.
+func awaitMembers(t testing.TB, p *rigPeer, want int) {
 	t.Helper()
 	kubotest.Eventually(t, rigPatience, fmt.Sprintf("%d members", want), func() error {
-		a, err := p.Agreement(t.Context())
+		a, err := client.Get(t.Context(), p, members.GetAgreement)
 		if err == nil && a.Members != want {
 			err = fmt.Errorf("%d members, want %d", a.Members, want)
 		}
@@ -66,7 +69,7 @@ func TestJoinOnRunningDaemonReplacesEmptyCluster(t *testing.T) {
 			t.Fatalf("the daemon ended with %v, want ErrRestart", err)
 		}
 		r.start(p)
-		members(t, r.peers[0], 2)
+		awaitMembers(t, r.peers[0], 2)
 		now, err := p.Self(t.Context())
 		if err != nil || now.Name != "robert" || now.Lent != 5e9 || !slices.Equal(now.Domains, []string{"fr"}) || now.ClusterID == old.ClusterID {
 			t.Errorf("after joining: %+v, %v", now, err)
@@ -169,7 +172,7 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 		}
 		r.peers = r.peers[:1]
 		r.start(p)
-		members(t, r.peers[0], 2)
+		awaitMembers(t, r.peers[0], 2)
 		if p.id(t) != before {
 			t.Error("the peer has a new ID")
 		}
@@ -197,7 +200,7 @@ func TestLeaveStopsDaemon(t *testing.T) {
 			t.Fatalf("the daemon ended with %v", err)
 		}
 		p.stop = nil
-		members(t, r.peers[0], 1)
+		awaitMembers(t, r.peers[0], 1)
 		left := p.d.StartInfo(t.Context()).Cluster
 		r.elsewhere().start(p) // a later start creates its own cluster
 		now, err := p.Self(t.Context())
@@ -214,8 +217,8 @@ func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := newRig(t, 2, nil)
 		stays, goes := r.peers[0], r.peers[1]
-		members(t, stays, 2) // before that, all pins are assigned to it
-		var part []int       // assigned to the leaving member
+		awaitMembers(t, stays, 2) // before that, all pins are assigned to it
+		var part []int            // assigned to the leaving member
 		pins := 0
 		for ; pins < 12 || len(part) == 0; pins++ { // the allocation depends on the keys, which are random
 			if r.pinOnce(stays, pins) == goes.id(t) {
@@ -260,13 +263,13 @@ func TestFormerMemberJoinsAgain(t *testing.T) {
 		}
 		<-p.done
 		p.stop = nil
-		members(t, r.peers[0], 1)
+		awaitMembers(t, r.peers[0], 1)
 		if _, err := daemon.Join(t.Context(), p.options(), r.invite()); err != nil {
 			t.Fatal(err)
 		}
 		r.peers = r.peers[:1]
 		r.start(p)
-		members(t, r.peers[0], 2)
+		awaitMembers(t, r.peers[0], 2)
 		awaitReport(t, r.peers[0], p.id(t))
 	})
 }
@@ -276,11 +279,11 @@ func TestFormerMemberJoinsAgain(t *testing.T) {
 func awaitReport(t *testing.T, at *rigPeer, id peer.ID) {
 	t.Helper()
 	kubotest.Eventually(t, rigPatience, "the member has reported what it holds", func() error {
-		a, err := at.Audit(t.Context(), time.Hour, 0)
+		a, err := client.Call(t.Context(), at, audit.Get, audit.Query{Since: time.Hour, Challenges: 0})
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(a.Members, func(m pinset.AuditedPeer) bool { return m.Peer == id })
+		i := slices.IndexFunc(a.Members, func(m audit.AuditedPeer) bool { return m.Peer == id })
 		if i < 0 || a.Members[i].Promised == 0 {
 			return fmt.Errorf("%+v", a.Members)
 		}
@@ -356,7 +359,7 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	}
 	<-p.done
 	p.stop = nil
-	members(t, r.peers[0], 1)
+	awaitMembers(t, r.peers[0], 1)
 	r.end(r.peers[0])
 	left := node.Calls("unpin") // what the other member already held when this one left
 	fill(t, r.peers[0].dir, 20_000, 500)
@@ -366,10 +369,10 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	}
 	r.peers = r.peers[:1]
 	r.start(p)
-	members(t, r.peers[0], 2)
+	awaitMembers(t, r.peers[0], 2)
 	r.peers = append(r.peers, p)
 	r.all(20_000)
-	members(t, r.peers[0], 2)
+	awaitMembers(t, r.peers[0], 2)
 	if n := node.Calls("unpin") - left; n > 0 {
 		t.Errorf("%d pins were removed because the member came back", n)
 	}

@@ -8,6 +8,9 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -60,7 +63,7 @@ func (r *rig) heldBy(c cid.Cid, want ...peer.ID) {
 func (p *rigPeer) mirror(t *testing.T, what string, want func(pinset.Mirror) bool) {
 	t.Helper()
 	kubotest.Eventually(t, rigPatience, what, func() error {
-		all, err := p.Mirrors(t.Context())
+		all, err := client.Get(t.Context(), p, cluster.ListMirrors)
 		if err == nil && (len(all) != 1 || !want(all[0])) {
 			err = fmt.Errorf("the mirrors are %+v", all)
 		}
@@ -76,7 +79,7 @@ func TestMirrorFollowsMember(t *testing.T) {
 		r := newRig(t, 3, map[string]string{"tracker.grace": "1s"})
 		alice, mirror := r.peers[0].id(t), r.peers[2]
 		self := mirror.id(t)
-		if err := mirror.AddMirror(t.Context(), "p1"); err != nil {
+		if err := client.Do(t.Context(), mirror, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
 			t.Fatal(err)
 		}
 		r.peers[0].mirror(t, "the mirrored member sees the mirror", func(m pinset.Mirror) bool { return m.Peer == self && m.OfName == "p1" && !m.Self })
@@ -93,7 +96,7 @@ func TestMirrorFollowsMember(t *testing.T) {
 		caught := func(m pinset.Mirror) bool { return m.Pins == uint64(hers) && m.Behind == 0 && !m.Changed.IsZero() }
 		mirror.mirror(t, "the mirror is complete", func(m pinset.Mirror) bool { return m.Self && caught(m) })
 		r.peers[1].mirror(t, "the others know the state of the mirror", caught)
-		if err := mirror.RemoveMirror(t.Context(), "p1"); err != nil {
+		if err := client.Do(t.Context(), mirror, members.RemoveMirror, members.Mirrored{Of: "p1"}); err != nil {
 			t.Fatal(err)
 		}
 		kubotest.Eventually(t, rigPatience, "the mirror unpins what is not assigned to it", func() error {

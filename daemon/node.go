@@ -25,7 +25,7 @@ type ipfsNode struct {
 	ipfsclient.Node
 	description string                      // name and address of the node, shown when the daemon has started
 	embedded    bool                        // true for pinfold's embedded node, false for Kubo
-	link        *link                       // connection to another cluster, if this peer uses that as its IPFS node; otherwise nil
+	link        *linkedCluster              // connection to another cluster, if this peer uses that as its IPFS node; otherwise nil
 	service     bool                        // true for a remote Pinning Service
 	run         func(context.Context) error // background work of the embedded node; nil for Kubo, which is a separate process
 	notes       []string                    // messages for the user, shown when the daemon has started

@@ -2,11 +2,8 @@ package daemon
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -15,14 +12,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker"
 )
 
 // openCluster opens the state of this peer's cluster. If the peer has no cluster yet,
@@ -62,80 +59,10 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	}
 	d.closers = append(d.closers, d.state.Close)
 	d.timed = &timedState{State: d.state}
-	if err := d.syncRecord(ctx); err != nil && d.state.SigningPaused() == nil { // while signing is paused, keepRecord writes the record later
+	d.record = members.NewRecord(members.RecordConfig{Key: d.key, State: d.timed, Node: d.node, Peer: ownRecord{d}, Log: d.log})
+	if err := d.record.Sync(ctx, nil); err != nil && d.state.SigningPaused() == nil { // while signing is paused, Record.Run writes the record later
 		return err
 	}
-	return nil
-}
-
-// openNetwork creates d.network, which connects this peer to the other members, and also
-// d.cluster and d.tracker, which use this connection.
-func (d *Daemon) openNetwork(ctx context.Context) error {
-	ledger, err := d.openStore(d.opts.Dir.path("ledger"),
-		"The pins on your IPFS node are not lost. If the cluster no longer needs some of them, unpin them yourself")
-	if err != nil {
-		return err
-	}
-	reports, err := d.openStore(d.dir.path("members"), "The other members then send their status reports again")
-	if err != nil {
-		return err
-	}
-	if d.cluster, err = cluster.New(ctx, cluster.Config{
-		Key: d.key, Secret: d.secret, Founding: d.founding, Version: d.opts.Version, Log: d.log, OnlineTimeout: 3 * d.cfg.Network.Heartbeat,
-		Outage: d.cfg.Tracker.Outage, State: d.timed, Node: d.node, Store: reports,
-	}); err != nil {
-		return err
-	}
-	cfg := d.opts.network(d.cfg, d.key, d.secret)
-	configured := cfg.Listen
-	if cfg.NewHost == nil {
-		cfg.Listen = d.dir.lastPorts(configured)
-	}
-	cfg.Founding, cfg.Bootstrap = d.founding, d.dir.knownPeers()
-	cfg.Relayed = func(bytes uint64) bool { return d.ready.Load() && d.tracker.Relayed(bytes) }
-	if cfg.Record, err = d.joinRecord(); err != nil {
-		return err
-	}
-	if d.network, err = gossip.New(cfg, gossip.Deps{
-		Blocks: d.state, Summary: d.state.Summary, Authority: d.state.Authority,
-		StatusReports: d.cluster, Answerer: d.cluster, Epochs: d.state, NodeAddrs: d.node.addrs,
-		Refused: func(err error) bool { return errors.Is(err, crdtstate.ErrRefused) }, // do not blame the sender of a delta that is only too old or too new
-	}); err != nil {
-		return err
-	}
-	d.closers = append(d.closers, d.network.Close)
-	if err := d.dir.savePorts(configured, d.network.Listening()); err != nil {
-		d.log.Warn("cannot save the ports for the next start", "err", err)
-	}
-	fetches, reserve := 32, d.cfg.Tracker.Reserve
-	if d.node.embedded {
-		fetches = 16
-	}
-	if d.node.link != nil || d.node.service {
-		reserve = 0 // the data is on other machines, which leave space free themselves
-	}
-	d.tracker, err = tracker.New(ctx, tracker.Config{
-		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,
-		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, fetches),
-		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
-		SweepInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID, KeepsUnpinned: !d.node.embedded && d.node.link == nil && !d.node.service, CollectGarbage: d.collectGarbage(),
-		StatusChanged: d.cluster.StatusChanged,
-	}, tracker.Deps{
-		State: d.state, Feed: d.state.Subscribe(), Views: d.cluster, Node: d.node, Coverage: d.cluster, Absence: d.cluster, Connector: d.cluster, Sizes: d.cluster,
-		Ledger: ledger, CaughtUp: d.synced.Done(),
-	})
-	if err != nil {
-		return err
-	}
-	if kubo, ok := d.node.Node.(*ipfsclient.Client); ok && d.node.link == nil {
-		kubo.CountUploads(func(ctx context.Context, data io.Reader) ipfsclient.Upload { return d.tracker.Upload(ctx, data) })
-	}
-	d.cluster.Connect(cluster.Parts{
-		Network: d.network, Tracker: d.tracker, Feed: d.state.Subscribe(),
-		Health:   []cluster.HealthSource{d.state, d.network, d.tracker, d.node, d.settings, d.notify[0], d.notify[1]},
-		Exchange: d.node.exchanged, Below: d.node.clustersBelow,
-	})
-	d.ready.Store(true)
 	return nil
 }
 
@@ -166,25 +93,8 @@ func (d *Daemon) saveAddresses(ctx context.Context) error {
 	var saved []byte
 	for {
 		saved = d.dir.savePeers(d.network.KnownAddrs(), saved)
-		if sleep(ctx, 2*time.Second) != nil {
+		if wait.Sleep(ctx, 2*time.Second) != nil {
 			return nil
-		}
-	}
-}
-
-// resumeSigning lets this peer sign changes again if it now has all changes that a
-// connected member has. Signing is paused at the start if the peer may have lost some of
-// its own changes, for example because it was restored from a backup.
-func (d *Daemon) resumeSigning(ctx context.Context) {
-	if d.network == nil || d.state.SigningPaused() == nil {
-		return
-	}
-	for _, s := range d.network.Peers() {
-		if s.LastSeen.IsZero() || !d.state.Authority().IsMember(s.ID) {
-			continue
-		}
-		if err := d.state.ResumeSigning(ctx, s.Heads); err != nil {
-			d.log.Warn("cannot compare the state with another member", "peer", s.ID, "err", err)
 		}
 	}
 }

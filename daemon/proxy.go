@@ -18,12 +18,26 @@ import (
 	"os"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/httpproxy"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
+
+// proxyCluster implements the functions of the IPFS proxy.
+type proxyCluster struct {
+	*cluster.Cluster
+	*status.Reporter
+	*members.Members
+	*overview.Surveyor
+	*link.Linker
+}
 
 func (d *Daemon) openProxy(context.Context) (err error) {
 	at := d.cfg.Proxy
@@ -55,7 +69,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
 	}
 	deps := httpproxy.Deps{
-		Requests: d.metrics.ProxyRequest, Cluster: d.cluster, Node: d.node, Authorise: d.authorise,
+		Requests: d.metrics.ProxyRequest, Cluster: proxyCluster{d.cluster, d.status, d.members, d.overview, d.links}, Node: d.node, Authorise: d.authorise,
 	}
 	switch n := d.node.Node.(type) {
 	case *ipfsclient.Client:

@@ -11,6 +11,10 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -40,7 +44,7 @@ func (r *rig) meet() {
 // line returns the members that can hold a pin, in the order of its allocation.
 func (r *rig) line(c cid.Cid) (line []peer.ID) {
 	r.t.Helper()
-	e, err := r.peers[0].Explain(r.t.Context(), c)
+	e, err := client.Call(r.t.Context(), r.peers[0], plan.Explain, api.ByCID{CID: c})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -183,7 +187,7 @@ func (r *rig) refused(c cid.Cid, by peer.ID) {
 func (r *rig) notShort(c cid.Cid) {
 	r.t.Helper()
 	kubotest.Eventually(r.t, rigPatience, "not listed as lacking copies", func() error {
-		for s, err := range r.peers[0].Deficit(r.t.Context()) {
+		for s, err := range client.Summaries(client.Stream(r.t.Context(), r.peers[0], overview.ListDeficit, api.None{})) {
 			if err != nil {
 				return err
 			}
@@ -200,7 +204,7 @@ func (r *rig) notShort(c cid.Cid) {
 func (r *rig) lineSays(c cid.Cid, refuser, standIn peer.ID) {
 	r.t.Helper()
 	kubotest.Eventually(r.t, rigPatience, "explain shows who refuses and who keeps a temporary copy", func() error {
-		e, err := r.peers[0].Explain(r.t.Context(), c)
+		e, err := client.Call(r.t.Context(), r.peers[0], plan.Explain, api.ByCID{CID: c})
 		if err != nil {
 			return err
 		}

@@ -3,13 +3,16 @@ package daemon_test
 import (
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
@@ -46,7 +49,7 @@ func TestRestoreRemovedPins(t *testing.T) {
 		}
 		kubotest.Eventually(t, rigPatience, "the other peer knows what was removed, and by whom", func() error {
 			n := 0
-			for g, err := range bob.Removed(t.Context(), nil) {
+			for g, err := range client.Stream(t.Context(), bob, history.ListRemoved, history.Query{}) {
 				if err != nil {
 					return err
 				}
@@ -67,8 +70,9 @@ func TestRestoreRemovedPins(t *testing.T) {
 func restoreAll(t *testing.T, r *rig, before map[string]pinset.Pin) {
 	t.Helper()
 	pins := len(before)
-	restore := func(f url.Values) (n int) {
-		for p, err := range r.peers[1].Restore(t.Context(), f) {
+	restore := func(f history.RestoreQuery) (n int) {
+		for restored, err := range client.Stream(t.Context(), r.peers[1], history.Restore, f) {
+			p := restored.Pin
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -79,12 +83,12 @@ func restoreAll(t *testing.T, r *rig, before map[string]pinset.Pin) {
 		}
 		return n
 	}
-	if n := restore(url.Values{"name": {"pin number 3"}}); n != 1 {
+	if n := restore(history.RestoreQuery{Query: history.Query{Name: "pin number 3"}}); n != 1 {
 		t.Errorf("by name: %d restored", n)
 	}
 	kubotest.Eventually(t, rigPatience, "the events tell that the pin was restored", func() error {
 		var texts []string
-		for e, err := range r.peers[0].Events(t.Context(), nil) {
+		for e, err := range client.Stream(t.Context(), r.peers[0], events.List, events.Query{}) {
 			if err != nil {
 				return err
 			}
@@ -95,17 +99,17 @@ func restoreAll(t *testing.T, r *rig, before map[string]pinset.Pin) {
 		}
 		return nil
 	})
-	if n := restore(url.Values{"name": {"pin number 2*"}, "since": {"1h"}}); n != 11 { // 2, 20 to 29
+	if n := restore(history.RestoreQuery{Query: history.Query{Name: "pin number 2*", Since: time.Now().Add(-time.Hour)}}); n != 11 { // 2, 20 to 29
 		t.Errorf("by the prefix of the name: %d restored", n)
 	}
-	if n := restore(url.Values{"all": {"true"}}); n != pins-12 {
+	if n := restore(history.RestoreQuery{All: true}); n != pins-12 {
 		t.Errorf("all: %d restored", n)
 	}
 	r.all(pins)
-	if n := restore(url.Values{"all": {"true"}}); n != 0 {
+	if n := restore(history.RestoreQuery{All: true}); n != 0 {
 		t.Errorf("once more: %d restored", n)
 	}
-	a, err := r.peers[0].Agreement(t.Context())
+	a, err := client.Get(t.Context(), r.peers[0], members.GetAgreement)
 	if err != nil || len(a.Groups) == 0 || len(a.Groups[0].Members) == 0 {
 		t.Errorf("agreement %+v, %v", a, err)
 	}
@@ -160,7 +164,7 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 			r := newRig(t, 2, nil)
 			boss, out := r.peers[0], r.peers[1]
 			if !founderStays {
-				if err := boss.SetRole(t.Context(), out.id(t), "admin"); err != nil {
+				if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: out.id(t), Role: "admin"}); err != nil {
 					t.Fatal(err)
 				}
 				boss, out = out, boss
@@ -200,7 +204,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := newRig(t, 3, nil)
 		founder, admin := r.peers[0], r.peers[1]
-		if err := founder.SetRole(t.Context(), admin.id(t), "admin"); err != nil {
+		if err := client.Do(t.Context(), founder, members.SetRole, members.RoleChange{ID: admin.id(t), Role: "admin"}); err != nil {
 			t.Fatal(err)
 		}
 		admin.eventually(t, admin, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
@@ -216,7 +220,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 		}
 		founder.stop = nil
 		for _, p := range r.peers[1:] {
-			inv, err := p.Invite(t.Context())
+			inv, err := client.Get(t.Context(), p, members.Invite)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -237,7 +241,7 @@ func TestOneOfTwoAdminsStaysAfterPartition(t *testing.T) {
 			n := sides[0] + sides[1]
 			r := newRig(t, n, nil)
 			boss, rival := r.peers[0], r.peers[sides[0]]
-			if err := boss.SetRole(t.Context(), rival.id(t), "admin"); err != nil {
+			if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: rival.id(t), Role: "admin"}); err != nil {
 				t.Fatal(err)
 			}
 			boss.eventually(t, rival, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
@@ -268,7 +272,7 @@ func TestOneOfTwoAdminsStaysAfterPartition(t *testing.T) {
 			})
 			kubotest.Eventually(t, rigPatience, "the others are members of one cluster", func() error {
 				for _, p := range r.peers {
-					if a, err := p.Agreement(t.Context()); p != rival && (err != nil || a.Members != n-1 || a.Agree != n-1) {
+					if a, err := client.Get(t.Context(), p, members.GetAgreement); p != rival && (err != nil || a.Members != n-1 || a.Agree != n-1) {
 						return fmt.Errorf("%s: %+v, %v", p.dir, a, err)
 					}
 				}
@@ -298,7 +302,7 @@ func evictInCircle(t *testing.T, next, others int) {
 	r := newRig(t, 3+others, nil)
 	admins := r.peers[:3]
 	for _, p := range admins[1:] {
-		if err := admins[0].SetRole(t.Context(), p.id(t), "admin"); err != nil {
+		if err := client.Do(t.Context(), admins[0], members.SetRole, members.RoleChange{ID: p.id(t), Role: "admin"}); err != nil {
 			t.Fatal(err)
 		}
 		for _, q := range r.peers {
@@ -331,7 +335,7 @@ func evictInCircle(t *testing.T, next, others int) {
 	})
 	kubotest.Eventually(t, rigPatience, "the others are members of one cluster", func() error {
 		for i, p := range r.peers {
-			if a, err := p.Agreement(t.Context()); i != 1 && i != 2 && (err != nil || a.Members != 1+others || a.Agree != 1+others) {
+			if a, err := client.Get(t.Context(), p, members.GetAgreement); i != 1 && i != 2 && (err != nil || a.Members != 1+others || a.Agree != 1+others) {
 				return fmt.Errorf("peer %d: %+v, %v", i, a, err)
 			}
 		}

@@ -7,8 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -23,7 +25,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 			boss, old := r.peers[0], r.peers[1]
 			join := func() (joined api.Joined, question string, p *rigPeer) {
 				p = r.prepare(map[string]string{"name": "p2"})
-				inv, err := boss.Invite(t.Context())
+				inv, err := client.Get(t.Context(), boss, members.Invite)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -15,8 +15,10 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/gossip"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpproxy"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
@@ -118,7 +120,7 @@ func (r *rig) add(p *rigPeer, link string) *rigPeer {
 	r.t.Helper()
 	switch {
 	case len(r.peers) > 0:
-		inv, err := r.peers[0].Invite(r.t.Context())
+		inv, err := client.Get(r.t.Context(), r.peers[0], members.Invite)
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -138,7 +140,7 @@ func (r *rig) add(p *rigPeer, link string) *rigPeer {
 	r.start(p)
 	r.peers = append(r.peers, p)
 	for _, q := range r.peers {
-		members(r.t, q, len(r.peers))
+		awaitMembers(r.t, q, len(r.peers))
 	}
 	return p
 }
@@ -229,7 +231,7 @@ func (r *rig) start(p *rigPeer) {
 	r.t.Helper()
 	r.run(p)
 	kubotest.Eventually(r.t, rigPatience, "the peer is a member", func() error {
-		a, err := p.Agreement(r.t.Context())
+		a, err := client.Get(r.t.Context(), p, members.GetAgreement)
 		if err == nil && a.Members <= len(r.peers) {
 			err = fmt.Errorf("it knows %d members", a.Members)
 		}
@@ -250,7 +252,7 @@ func (r *rig) all(count int) {
 	r.t.Helper()
 	kubotest.Eventually(r.t, rigPatience, fmt.Sprintf("all peers know %d pins", count), func() error {
 		for _, p := range r.peers {
-			a, err := p.Agreement(r.t.Context())
+			a, err := client.Get(r.t.Context(), p, members.GetAgreement)
 			if err != nil {
 				return err
 			}
@@ -265,13 +267,13 @@ func (r *rig) all(count int) {
 // setPolicy changes the policy at the first peer, and waits until every peer has the change.
 func (r *rig) setPolicy(key, value string) {
 	r.t.Helper()
-	want, err := r.peers[0].SetPolicy(r.t.Context(), map[string]string{key: value})
+	want, err := client.Call(r.t.Context(), r.peers[0], members.SetPolicy, api.BodyOf(map[string]string{key: value}))
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	for _, p := range r.peers {
 		kubotest.Eventually(r.t, rigPatience, "every peer has the new policy", func() error {
-			got, err := p.Policy(r.t.Context())
+			got, err := client.Get(r.t.Context(), p, members.GetPolicy)
 			if err == nil && !slices.Equal(got, want) {
 				err = fmt.Errorf("%s has %v", p.dir, got)
 			}

@@ -8,6 +8,9 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -35,7 +38,7 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 		r := newRig(t, 4, map[string]string{"network.heartbeat": "1s", "tracker.outage": "3s", "tracker.grace": "2s"})
 		alice, away := r.peers[0], r.peers[3]
 		self := away.id(t)
-		members(t, alice, 4)
+		awaitMembers(t, alice, 4)
 		r.pinAt(alice, 1, self)
 		r.holders(1, self)
 		kubotest.Eventually(t, rigPatience, "the holder has reported the pin", func() error {
@@ -95,7 +98,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		away, alice := r.join(set), r.peers[0]
 		r.peers = r.peers[:3] // the members that stay online
 		self := away.id(t)
-		members(t, alice, 4)
+		awaitMembers(t, alice, 4)
 		r.end(away)
 		for i := range 4 {
 			r.pinAt(alice, i, self)
@@ -126,7 +129,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 			t.Errorf("%+v", short)
 		}
 		kubotest.Eventually(t, rigPatience, "the list of pins with too few copies shows it, too", func() error {
-			for s, err := range alice.Deficit(t.Context()) {
+			for s, err := range client.Summaries(client.Stream(t.Context(), alice, overview.ListDeficit, api.None{})) {
 				if err != nil {
 					return err
 				}

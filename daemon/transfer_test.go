@@ -14,6 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -76,7 +78,7 @@ func TestExportAndImport(t *testing.T) {
 		if diff := cmp.Diff(want, fresh.takeIn(t, lines, pinset.ImportOptions{DryRun: true})); diff != "" {
 			t.Errorf("dry (-want +got)\n%s", diff)
 		}
-		if a, err := fresh.Agreement(t.Context()); err != nil || a.Count != 0 {
+		if a, err := client.Get(t.Context(), fresh, members.GetAgreement); err != nil || a.Count != 0 {
 			t.Fatalf("a dry run pinned %d, %v", a.Count, err)
 		}
 		part := lines[:len(lines)/2] // ends in the middle of a line

@@ -13,6 +13,8 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -216,7 +218,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 
 	leaver := r.peers[3]
 	id := leaver.id(t)
-	if err := leaver.Drain(t.Context(), id); err != nil {
+	if err := client.Do(t.Context(), leaver, members.Drain, members.ByID{ID: id}); err != nil {
 		t.Fatal(err)
 	}
 	looks := 0
@@ -236,7 +238,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 	<-leaver.done
 	leaver.stop = nil
 	r.peers = slices.DeleteFunc(r.peers, func(p *rigPeer) bool { return p == leaver })
-	members(t, r.peers[0], 8)
+	awaitMembers(t, r.peers[0], 8)
 	left := r.settled("nothing moves when it has left", quiet)
 	delete(drained, id)
 	if moved, _ := movement(drained, left); moved != 0 {

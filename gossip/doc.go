@@ -23,5 +23,5 @@
 // have changed find each other again through the public IPFS network.
 //
 // A change is called a delta in the code. Package crdtstate verifies the deltas, and
-// package cluster the status reports.
+// package members the status reports.
 package gossip

@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // inbox collects messages from the topic while this peer is still processing earlier
@@ -55,7 +56,7 @@ func (i *inbox) add(author, from peer.ID, m *wire.Message) {
 		b.CompactionRecords = m.CompactionRecords // drop the records of earlier messages, because the next exchange delivers them
 	}
 	i.mu.Unlock()
-	signal(i.wake)
+	wait.Signal(i.wake)
 }
 
 func (i *inbox) take() []*batch {
@@ -98,7 +99,7 @@ func (n *Network) process(ctx context.Context, b *batch) {
 		if err != nil {
 			n.log.Debug("cannot store changes that another peer has announced", "peer", b.author, "err", err)
 		} else if !fromMember {
-			signal(n.heartbeatSoon) // some members ignore deltas of a peer that is still joining; a heartbeat tells them about the new heads
+			wait.Signal(n.heartbeatSoon) // some members ignore deltas of a peer that is still joining; a heartbeat tells them about the new heads
 		}
 	}
 	if n.anyMissing(ctx, heads) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // In a cluster of up to fullMeshMembers members, every member connects to all others, so
@@ -40,26 +42,8 @@ const (
 // rest pauses after work, so that more deltas can arrive and then be processed together.
 // It returns false if ctx ends.
 func rest(ctx context.Context, worked time.Duration) bool {
-	return sleep(ctx, min(restFactor*worked, maxRest))
+	return wait.Sleep(ctx, min(restFactor*worked, maxRest)) == nil
 }
 
 // jitter returns the given duration, randomly changed by up to an eighth.
 func jitter(d time.Duration) time.Duration { return d*7/8 + rand.N(d/4+1) }
-
-// sleep waits for the given duration. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// signal wakes the goroutine that receives from c. It does not block.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

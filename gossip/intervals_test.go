@@ -27,7 +27,7 @@ func TestIntervalsGrowWithTheCluster(t *testing.T) {
 	if got := scale(5*time.Minute, 500); got != 5*time.Minute {
 		t.Errorf("a long interval became %v", got)
 	}
-	for n := range 5000 { // package cluster relies on a heartbeat every two minutes
+	for n := range 5000 { // package members relies on a heartbeat every two minutes
 		if worst := scale(defaultHeartbeat, n) * 9 / 8; worst >= 2*time.Minute {
 			t.Fatalf("%d members: %v between heartbeats", n, worst)
 		}

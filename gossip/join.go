@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 const joinProtocol protocol.ID = "/pinfold/join/1"
@@ -186,7 +187,7 @@ func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, reco
 		if failed == nil || ctx.Err() == nil { // if ctx ended during this attempt, the errors of the previous one say more
 			failed = errors.Join(problems...)
 		}
-		if problems[0] == ErrJoinRefused || len(cfg.Public) == 0 || !sleep(ctx, invitePause) {
+		if problems[0] == ErrJoinRefused || len(cfg.Public) == 0 || wait.Sleep(ctx, invitePause) != nil {
 			return nil, failed
 		}
 		found, err := publishedPeers(ctx, &publicNetwork{bootstrap: cfg.Public}, invite.Secret)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // Link connects to the members of another cluster, which this peer uses as its IPFS node.
@@ -111,7 +112,7 @@ func (l *Link) Dial(ctx context.Context) (net.Conn, error) {
 	results := make(chan result)
 	for i, p := range members {
 		go func() {
-			sleep(ctx, time.Duration(i)*failoverDelay)
+			_ = wait.Sleep(ctx, time.Duration(i)*failoverDelay) // fails if ctx ends
 			c, err := l.dial(ctx, p)
 			select {
 			case results <- result{c, p, err}:

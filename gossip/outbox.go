@@ -8,6 +8,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 const (
@@ -75,7 +76,7 @@ func (o *outbox) announce(head cid.Cid, block []byte) {
 		o.bytes += len(block)
 	}
 	o.mu.Unlock()
-	signal(o.wake)
+	wait.Signal(o.wake)
 }
 
 // take removes the collected content and returns it as a message, or nil if there is
@@ -102,13 +103,13 @@ func (n *Network) Announce(head cid.Cid, block []byte) { n.outbox.announce(head,
 // waits for the network.
 func (n *Network) ShareStatusReport(raw []byte) {
 	if len(raw) > wire.MaxMessage/2 { // members fetch a large status report when they see its sequence number in a heartbeat
-		signal(n.heartbeatSoon)
+		wait.Signal(n.heartbeatSoon)
 		return
 	}
 	n.outbox.mu.Lock()
 	n.outbox.next.StatusReport = raw
 	n.outbox.mu.Unlock()
-	signal(n.outbox.wake)
+	wait.Signal(n.outbox.wake)
 }
 
 // ShareCompactionRecord sends a compaction record of this peer to the other members. It
@@ -119,5 +120,5 @@ func (n *Network) ShareCompactionRecord(raw []byte) {
 		n.outbox.next.CompactionRecords = append(n.outbox.next.CompactionRecords, raw)
 	}
 	n.outbox.mu.Unlock()
-	signal(n.outbox.wake)
+	wait.Signal(n.outbox.wake)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -123,12 +124,12 @@ func (n *Network) findMembers(ctx context.Context) {
 	}
 	var tried, published publication
 	var next time.Time
-	wait := minLookup
-	for sleep(ctx, jitter(minLookup*5/4)) {
+	delay := minLookup
+	for wait.Sleep(ctx, jitter(minLookup*5/4)) == nil {
 		own := publication{string(n.signedAddrs(n.ID())), time.Now().UTC().Truncate(publishInterval)}
 		publish := own != published && n.deps.Authority().IsMember(n.ID()) // a joining peer does not know all members, so it would remove the addresses of others
 		if own != tried || !publish && !n.hasLostMember() {
-			wait = minLookup
+			delay = minLookup
 		}
 		if !publish && !n.hasLostMember() || own == tried && time.Now().Before(next) {
 			continue
@@ -141,7 +142,7 @@ func (n *Network) findMembers(ctx context.Context) {
 		if found {
 			published = own
 		}
-		next, wait = time.Now().Add(wait), min(2*wait, maxLookup)
+		next, delay = time.Now().Add(delay), min(2*delay, maxLookup)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // Members with a reachable address act as relays: they connect members that cannot reach
@@ -33,7 +34,7 @@ const (
 
 func (n *Network) reserveAtMembers(ctx context.Context) {
 	due := map[string]time.Time{} // maps the ID of each connection to the time of the next request for a relay reservation
-	for n.cfg.Relay && sleep(ctx, reserveInterval) {
+	for n.cfg.Relay && wait.Sleep(ctx, reserveInterval) == nil {
 		open := map[string]time.Time{}
 		for _, c := range n.relayingMembers() {
 			next := due[c.ID()]

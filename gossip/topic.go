@@ -17,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -145,7 +146,7 @@ func (n *Network) restoreSubscriptions(ctx context.Context, topic *pubsub.Topic)
 			return
 		}
 		connected := n.host.Network().Connectedness(e.Peer) == network.Connected
-		if e.Type == pubsub.PeerLeave && connected && sleep(ctx, resubscribeTime) && !slices.Contains(topic.ListPeers(), e.Peer) {
+		if e.Type == pubsub.PeerLeave && connected && wait.Sleep(ctx, resubscribeTime) == nil && !slices.Contains(topic.ListPeers(), e.Peer) {
 			_ = n.host.Network().ClosePeer(e.Peer)
 		}
 	}
@@ -194,7 +195,7 @@ func (n *Network) publish(ctx context.Context, topic *pubsub.Topic) {
 		if current := n.deps.Authority(); current != authority {
 			authority = current
 			removed := slices.DeleteFunc(n.host.Network().Peers(), func(p peer.ID) bool { return !current.EverMember(p) || n.gater.Status(p) != unknownPeer })
-			if len(removed) > 0 && sleep(ctx, farewellTime) {
+			if len(removed) > 0 && wait.Sleep(ctx, farewellTime) == nil {
 				for _, p := range removed {
 					_ = n.host.Network().ClosePeer(p)
 				}

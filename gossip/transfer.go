@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -187,7 +188,7 @@ func (n *Network) fetchSnapshot(ctx context.Context, p peer.ID, epoch uint64) (i
 	if err != nil {
 		return false, fmt.Errorf("install snapshot from %s: %w", p, err)
 	}
-	signal(n.heartbeatSoon)
+	wait.Signal(n.heartbeatSoon)
 	return true, nil
 }
 

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -10,92 +11,102 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func (s *Server) setConfig(c *call) error {
-	var settings map[string]string
-	c.body(&settings)
-	warnings, err := c.daemon.Set(c.ctx(), settings)
-	return c.json(api.SettingsChanged{Warnings: warnings}, err)
+// Admin manages the peer itself. Package daemon implements and documents the methods.
+type Admin interface {
+	StateInfo() (pinset.StateInfo, error)
+	Compact()
+	Join(ctx context.Context, invite string, settings map[string]string) (api.Joined, error)
+	PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
+	Leave(ctx context.Context) error
+	Queue(ctx context.Context, most int) (pinset.Queue, error)
+	Pause(ctx context.Context, d time.Duration) error
+	Resume(ctx context.Context) error
+	Config(ctx context.Context) ([]api.Setting, error)
+	Set(ctx context.Context, settings map[string]string) (warnings []string, err error)
+	Tokens(ctx context.Context) ([]api.Token, error)
+	AddToken(ctx context.Context, t api.Token, secret string) (text string, made api.Token, err error)
+	RevokeToken(ctx context.Context, id string) error
 }
 
-func (c *call) peerID() peer.ID {
-	id, err := peer.Decode(c.arg)
-	if err != nil {
-		c.params.fail(pinset.Invalid("peer ID %q: %v", c.arg, err).WithHint("to list the peer IDs: pinfold peers"))
+// AdminRoutes returns the endpoints that manage the peer itself, with their handlers. web is
+// nil if the peer has no web page.
+func AdminRoutes(a Admin, web Web) []api.Route {
+	h := adminHandlers{a, web}
+	return []api.Route{
+		api.Answer(api.GetState, func(context.Context) (pinset.StateInfo, error) { return a.StateInfo() }),
+		api.Act(api.Compact, func(context.Context, api.None) error { a.Compact(); return nil }),
+		api.Handle(api.JoinCluster, func(ctx context.Context, in api.Body[api.Join]) (api.Joined, error) {
+			return a.Join(ctx, in.Value.Invite, in.Value.Settings)
+		}),
+		api.Handle(api.LeaveCluster, h.leave),
+		api.Handle(api.GetQueue, h.queue),
+		api.Act(api.Pause, func(ctx context.Context, q api.PauseQuery) error { return a.Pause(ctx, q.For) }),
+		api.Act(api.Resume, func(ctx context.Context, _ api.None) error { return a.Resume(ctx) }),
+		api.Answer(api.GetConfig, a.Config),
+		api.Handle(api.SetConfig, h.setConfig),
+		api.Answer(api.LoginLinks, h.loginLinks),
+		api.Answer(api.ListTokens, h.tokens),
+		api.Handle(api.AddToken, h.addToken),
+		api.Act(api.RevokeToken, func(ctx context.Context, in api.ByToken) error { return a.RevokeToken(ctx, in.ID) }),
 	}
-	return id
 }
 
-func (c *call) changeMember(act func(context.Context, peer.ID) error) error {
-	return c.done(act(c.ctx(), c.peerID()))
+type adminHandlers struct {
+	Admin
+	web Web
 }
 
-func (s *Server) setRole(c *call) error {
-	role := c.params.Get("role")
-	if role == "" {
-		c.params.bad("role", "admin, writer, keeper, observer or default")
+func (h adminHandlers) leave(ctx context.Context, q api.LeaveQuery) (pinset.LeaveResult, error) {
+	result, err := h.PreviewLeave(ctx) // call PreviewLeave first, because the daemon exits after it has left the cluster
+	if err == nil && !q.DryRun {
+		err = h.Leave(ctx)
 	}
-	return c.changeMember(func(ctx context.Context, id peer.ID) error { return c.daemon.SetRole(ctx, id, role) })
+	return result, err
 }
 
-// replace moves a member's copies to the member in the query parameter "by".
-func (s *Server) replace(c *call) error {
-	by, err := peer.Decode(c.params.Get("by"))
-	if err != nil {
-		c.params.bad("by", "the peer ID of a member")
+func (h adminHandlers) queue(ctx context.Context, in api.QueueQuery) (pinset.Queue, error) {
+	q, err := h.Queue(ctx, in.Limit)
+	if owner, only := api.CallerOf(ctx).Bound(); only {
+		for _, items := range []*[]pinset.QueueItem{&q.Running, &q.Ready, &q.Later} {
+			*items = slices.DeleteFunc(slices.Clone(*items), func(i pinset.QueueItem) bool { return i.Owner != owner })
+		}
 	}
-	return c.changeMember(func(ctx context.Context, id peer.ID) error { return c.daemon.Replace(ctx, id, by) })
+	return q, err
 }
 
-func (s *Server) setPolicy(c *call) error {
-	var rules map[string]string
-	c.body(&rules)
-	if err := c.daemon.SetPolicy(c.ctx(), rules); err != nil {
-		return err
+func (h adminHandlers) setConfig(ctx context.Context, in api.Body[map[string]string]) (api.SettingsChanged, error) {
+	warnings, err := h.Set(ctx, in.Value)
+	return api.SettingsChanged{Warnings: warnings}, err
+}
+
+func (h adminHandlers) loginLinks(context.Context) ([]string, error) {
+	if h.web == nil {
+		return nil, pinset.NotFound("this peer has no web page")
 	}
-	return c.json(c.daemon.Policy(c.ctx()))
+	return h.web.LoginLinks(), nil
 }
 
-func (s *Server) pause(c *call) error {
-	return c.done(c.daemon.Pause(c.ctx(), c.params.duration("for", 0)))
-}
-
-func (s *Server) stateInfo(c *call) error { return c.json(c.daemon.StateInfo()) }
-
-func (s *Server) compact(c *call) error {
-	c.daemon.Compact()
-	return c.done(nil)
-}
-
-func (s *Server) loginLinks(c *call) error {
-	if s.deps.Web == nil {
-		return pinset.NotFound("this peer has no web page")
-	}
-	return c.json(s.deps.Web.LoginLinks(), nil)
-}
-
-func (s *Server) tokens(c *call) error {
-	all, err := c.daemon.Tokens(c.ctx())
+func (h adminHandlers) tokens(ctx context.Context) ([]api.Token, error) {
+	all, err := h.Tokens(ctx)
 	for i := range all {
-		all[i].Expired = !all[i].Expires.IsZero() && !s.now().Before(all[i].Expires)
+		all[i].Expired = !all[i].Expires.IsZero() && !time.Now().Before(all[i].Expires)
 	}
-	return c.json(all, err)
+	return all, err
 }
 
-func (s *Server) addToken(c *call) error {
-	var request api.NewToken
-	c.body(&request)
-	if err := s.checkToken(request.Token); err != nil {
-		return err
+func (h adminHandlers) addToken(ctx context.Context, in api.Body[api.NewToken]) (api.MadeToken, error) {
+	if err := checkToken(in.Value.Token); err != nil {
+		return api.MadeToken{}, err
 	}
-	text, made, err := c.daemon.AddToken(c.ctx(), request.Token, request.Secret)
-	return c.json(api.MadeToken{Token: made, Text: text}, err)
+	text, made, err := h.AddToken(ctx, in.Value.Token, in.Value.Secret)
+	return api.MadeToken{Token: made, Text: text}, err
 }
 
-func (s *Server) checkToken(t api.Token) error {
+func checkToken(t api.Token) error {
 	switch {
 	case len(t.Scopes) == 0:
 		return pinset.Invalid("the request contains no scope").WithHint("for example: {\"note\": \"cron\", \"scopes\": [\"read\", \"pin\"]}")
-	case !t.Expires.IsZero() && !t.Expires.After(s.now()):
+	case !t.Expires.IsZero() && !t.Expires.After(time.Now()):
 		return pinset.Invalid("expires %s: want a time in the future", t.Expires.Format(time.RFC3339))
 	}
 	for _, name := range t.Scopes {
@@ -109,20 +120,4 @@ func (s *Server) checkToken(t api.Token) error {
 		}
 	}
 	return pinset.ValidateOwner(t.Owner)
-}
-
-func (s *Server) links(c *call) error {
-	all, err := c.daemon.Links(c.ctx())
-	if err != nil {
-		return err
-	}
-	return c.json(pinset.ClusterLinks{Links: all, Uses: c.daemon.UsedCluster(c.ctx())}, nil)
-}
-
-func (s *Server) tree(c *call) error { return c.json(c.daemon.Tree(c.ctx(), nil)) }
-
-func (s *Server) inviteLink(c *call) error {
-	var request api.LinkRequest
-	c.body(&request)
-	return c.json(c.daemon.InviteLink(c.ctx(), pinset.ClusterLink{Name: request.Name, Scope: request.Scope, Quota: request.Quota}))
 }

@@ -10,6 +10,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -32,23 +35,23 @@ func (f *fakeAudit) Deficit(context.Context) iter.Seq2[pinset.Summary, error] {
 	}
 }
 
-func (f *fakeAudit) Audit(_ context.Context, since time.Duration, challenges int) (pinset.Audit, error) {
+func (f *fakeAudit) Audit(_ context.Context, since time.Duration, challenges int) (audit.Audit, error) {
 	at := time.Unix(1e9, 0).UTC()
-	return pinset.Audit{From: at.Add(-since), At: at, Pins: 3, Broken: 1,
-		Members: []pinset.AuditedPeer{{Peer: testPeer("bob"), Name: "bob", Assigned: 3, Promised: 2, Held: 1, Lost: 1, LastReport: at, Refused: 1,
-			Contradictions: []pinset.Contradiction{{Seq: 7, At: at, Detail: "two"}}}},
-		Lost:  []pinset.LostPromise{{CID: "bafy", Peer: testPeer("bob"), Name: "bob", Promised: at, Lost: at}, {CID: "bafz", Owner: "alice", Peer: testPeer("bob")}},
-		Tests: slices.Repeat([]pinset.Challenge{{CID: "bafy", Peer: testPeer("bob"), Blocks: 4, Met: true}}, challenges),
+	return audit.Audit{From: at.Add(-since), At: at, Pins: 3, Broken: 1,
+		Members: []audit.AuditedPeer{{Peer: testPeer("bob"), Name: "bob", Assigned: 3, Promised: 2, Held: 1, Lost: 1, LastReport: at, Refused: 1,
+			Contradictions: []audit.Contradiction{{Seq: 7, At: at, Detail: "two"}}}},
+		Lost:  []audit.LostPromise{{CID: "bafy", Peer: testPeer("bob"), Name: "bob", Promised: at, Lost: at}, {CID: "bafz", Owner: "alice", Peer: testPeer("bob")}},
+		Tests: slices.Repeat([]audit.Challenge{{CID: "bafy", Peer: testPeer("bob"), Blocks: 4, Met: true}}, challenges),
 	}, nil
 }
 
-func (f *fakeAudit) Receipt(_ context.Context, c cid.Cid) (pinset.SignedReceipt, error) {
+func (f *fakeAudit) Receipt(_ context.Context, c cid.Cid) (audit.SignedReceipt, error) {
 	if c == testCID("none") {
-		return pinset.SignedReceipt{}, pinset.NotFound("not pinned")
+		return audit.SignedReceipt{}, pinset.NotFound("not pinned")
 	}
 	at := time.Unix(1e9, 0).UTC()
-	return pinset.SignedReceipt{Format: pinset.ReceiptFormat, Signed: []byte{1, 2, 255}, Claims: pinset.ReceiptClaims{CID: c.String(), At: at, Issuer: testPeer("bob"), Members: 2,
-		Pins: []pinset.ReceiptPin{{Owner: f.owner, Mode: "direct", Author: testPeer("bob"), Seq: 1 << 60}}, Holders: []pinset.Holder{{Peer: testPeer("bob"), Since: at, LastReport: at, StatusReport: 3}}}}, nil
+	return audit.SignedReceipt{Format: audit.ReceiptFormat, Signed: []byte{1, 2, 255}, Claims: audit.ReceiptClaims{CID: c.String(), At: at, Issuer: testPeer("bob"), Members: 2,
+		Pins: []audit.ReceiptPin{{Owner: f.owner, Mode: "direct", Author: testPeer("bob"), Seq: 1 << 60}}, Holders: []audit.Holder{{Peer: testPeer("bob"), Since: at, LastReport: at, StatusReport: 3}}}}, nil
 }
 
 // TestReceiptThroughTheClient checks that a receipt arrives unchanged. A caller who may
@@ -60,20 +63,20 @@ func TestReceiptThroughTheClient(t *testing.T) {
 	c := client.New(s.socket, "")
 	defer c.Close()
 	want, _ := f.Receipt(t.Context(), testCID("x"))
-	got, err := c.Receipt(t.Context(), testCID("x"))
+	got, err := client.Call(t.Context(), c, audit.GetReceipt, api.ByCID{CID: testCID("x")})
 	if diff := cmp.Diff(want, got, same); err != nil || diff != "" {
 		t.Errorf("%v %s", err, diff)
 	}
-	if _, err := c.Receipt(t.Context(), testCID("none")); pinset.KindOf(err) != pinset.KindNotFound {
+	if _, err := client.Call(t.Context(), c, audit.GetReceipt, api.ByCID{CID: testCID("none")}); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("of what is not pinned: %v", err)
 	}
 	alice := client.New(s.tcp, "alice")
 	defer alice.Close()
-	if _, err := alice.Receipt(t.Context(), testCID("x")); err != nil {
+	if _, err := client.Call(t.Context(), alice, audit.GetReceipt, api.ByCID{CID: testCID("x")}); err != nil {
 		t.Errorf("of her own pin: %v", err)
 	}
 	f.owner = "bob"
-	if _, err := alice.Receipt(t.Context(), testCID("x")); pinset.KindOf(err) != pinset.KindForbidden {
+	if _, err := client.Call(t.Context(), alice, audit.GetReceipt, api.ByCID{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("of another's pin: %v", err)
 	}
 }
@@ -84,13 +87,13 @@ func TestAuditThroughTheClient(t *testing.T) {
 	defer c.Close()
 	f := &fakeAudit{}
 	s.fakeAudit = f
-	got, err := c.Audit(t.Context(), 48*time.Hour, 2)
+	got, err := client.Call(t.Context(), c, audit.Get, audit.Query{Since: 48 * time.Hour, Challenges: 2})
 	want, _ := f.Audit(t.Context(), 48*time.Hour, 2)
 	if diff := cmp.Diff(want, got, same); err != nil || diff != "" {
 		t.Errorf("%v\n%s", err, diff)
 	}
 	for _, bad := range [][2]int{{0, 1}, {-1, 1}, {1, -1}, {1, 1001}} {
-		if _, err := c.Audit(t.Context(), time.Duration(bad[0])*time.Hour, bad[1]); pinset.KindOf(err) != pinset.KindInvalid {
+		if _, err := client.Call(t.Context(), c, audit.Get, audit.Query{Since: time.Duration(bad[0]) * time.Hour, Challenges: bad[1]}); pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("%v: %v", bad, err)
 		}
 	}
@@ -106,12 +109,12 @@ func TestDeficitThroughTheClient(t *testing.T) {
 	defer c.Close()
 	f := &fakeAudit{}
 	s.fakeAudit = f
-	for range c.Deficit(t.Context()) {
+	for range client.Summaries(client.Stream(t.Context(), c, overview.ListDeficit, api.None{})) {
 		t.Error("an empty list has a row")
 	}
 	f.short = []pinset.Summary{shortOf(""), shortOf("alice")}
 	var got []pinset.Summary
-	for sum, err := range c.Deficit(t.Context()) {
+	for sum, err := range client.Summaries(client.Stream(t.Context(), c, overview.ListDeficit, api.None{})) {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -20,6 +20,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -173,7 +175,7 @@ func conformStatuses(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("recover all: %d left, want 1", len(got))
 	}
 	wantA, _ := s.Agreement(ctx)
-	if a, err := c.Agreement(ctx); err != nil || cmp.Diff(wantA, a, same) != "" {
+	if a, err := client.Get(ctx, c, members.GetAgreement); err != nil || cmp.Diff(wantA, a, same) != "" {
 		t.Errorf("agreement: %+v, %v", a, err)
 	}
 	_, err = c.PinWith(ctx, testCID("x").String(), query(t, "wait=pinned:1&wait-timeout=30ms"))
@@ -206,7 +208,7 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 	if diff := cmp.Diff(all(t, s.Peers(ctx)), all(t, c.Peers(ctx)), same); diff != "" {
 		t.Errorf("peers (-want +got)\n%s", diff)
 	}
-	i, err := c.Invite(ctx)
+	i, err := client.Get(ctx, c, members.Invite)
 	if wantI, _ := s.Invite(ctx); err != nil || cmp.Diff(wantI, i, same) != "" {
 		t.Errorf("invite: %+v, %v", i, err)
 	}
@@ -246,11 +248,11 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 	if err != nil || len(settings) != 1 || settings[0].Key != "give" {
 		t.Errorf("config: %v, %v", settings, err)
 	}
-	network, err := c.Connectivity(ctx)
+	network, err := client.Get(ctx, c, cluster.GetNetwork)
 	if want, _ := s.Connectivity(ctx); err != nil || cmp.Diff(want, network, same) != "" {
 		t.Errorf("connectivity: %+v, %v", network, err)
 	}
-	sum, err := c.Capacity(ctx)
+	sum, err := client.Get(ctx, c, cluster.GetCapacity)
 	if want := s.Capacity(); err != nil || cmp.Diff(want, sum, same) != "" {
 		t.Errorf("capacity: %+v, %v", sum, err)
 	}
@@ -396,15 +398,15 @@ func TestNobodyAnswers(t *testing.T) {
 func conformAdmin(t *testing.T, s *served, c *client.Client) {
 	ctx, bob := context.Background(), testPeer("bob")
 	s.adminCalls = nil
-	for what, err := range map[string]error{"drain": c.Drain(ctx, bob), "undrain": c.Undrain(ctx, bob), "role": c.SetRole(ctx, bob, "keeper")} {
+	for what, err := range map[string]error{"drain": client.Do(ctx, c, members.Drain, members.ByID{ID: bob}), "undrain": client.Do(ctx, c, members.Undrain, members.ByID{ID: bob}), "role": client.Do(ctx, c, members.SetRole, members.RoleChange{ID: bob, Role: "keeper"})} {
 		if err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if err := c.SetRole(ctx, bob, ""); pinset.KindOf(err) != pinset.KindInvalid {
+	if err := client.Do(ctx, c, members.SetRole, members.RoleChange{ID: bob, Role: ""}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("no role: %v", err)
 	}
-	if err := c.Replace(ctx, bob, testPeer("carol")); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
+	if err := client.Do(ctx, c, members.Replace, members.Replacement{ID: bob, By: testPeer("carol")}); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
 		t.Errorf("replace: %v, %v", s.adminCalls, err)
 	}
 	s.adminCalls = s.adminCalls[:len(s.adminCalls)-1]
@@ -412,10 +414,10 @@ func conformAdmin(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("pause and resume: %v", err)
 	}
 	want, _ := s.Policy(ctx)
-	if got, err := c.Policy(ctx); err != nil || cmp.Diff(want, got, same) != "" {
+	if got, err := client.Get(ctx, c, members.GetPolicy); err != nil || cmp.Diff(want, got, same) != "" {
 		t.Errorf("policy: %v, %v", got, err)
 	}
-	if got, err := c.SetPolicy(ctx, map[string]string{"grace": "1h"}); err != nil || cmp.Diff(want, got, same) != "" {
+	if got, err := client.Call(ctx, c, members.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); err != nil || cmp.Diff(want, got, same) != "" {
 		t.Errorf("set policy: %v, %v", got, err)
 	}
 	slices.Sort(s.adminCalls)

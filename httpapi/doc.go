@@ -11,5 +11,6 @@
 //   - Lists and files are streamed, so memory use does not depend on their size. An error in
 //     the middle of a stream is reported in the trailer X-Stream-Error.
 //
+// Each feature declares its own endpoints (see api.Endpoint), and this package serves them.
 // Package client is the client, and package api defines the JSON objects of both.
 package httpapi

@@ -22,6 +22,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
@@ -61,14 +69,14 @@ type fake struct {
 	addSeq       func(files.Directory) iter.Seq2[pinset.Added, error] // if set, replaces the result of Add
 	entries      []health.Finding
 	statusSeq    []pinset.Summary
-	removed      []pinset.Removed
-	merged       []pinset.Merge
+	removed      []history.Removed
+	merged       []history.Merge
 	events       []health.Event
-	samples      []pinset.Sample
-	overview     pinset.Overview
-	itemQuery    pinset.ItemQuery // of the last list of items
-	key          identity.Key     // key that signs exports
-	imported     []pinset.Pin     // pins that were imported
+	samples      []events.Sample
+	overview     overview.Overview
+	itemQuery    overview.ItemQuery // of the last list of items
+	key          identity.Key       // key that signs exports
+	imported     []pinset.Pin       // pins that were imported
 	dial         func(context.Context, peer.ID) (net.Conn, error)
 	queue        func(context.Context, int) (pinset.Queue, error)
 	previewLeave func(context.Context) (pinset.LeaveResult, error)
@@ -95,8 +103,8 @@ func (f *fake) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
 
 func (f *fake) AdoptPin(ctx context.Context, c cid.Cid) error { return f.adopt(ctx, c) }
 
-func (f *fake) UsedCluster(context.Context) *pinset.UsedCluster {
-	return &pinset.UsedCluster{Name: "north"}
+func (f *fake) UsedCluster(context.Context) *link.UsedCluster {
+	return &link.UsedCluster{Name: "north"}
 }
 
 func (f *fake) Remove(_ context.Context, id peer.ID) error { return f.recordCall("remove", id) }
@@ -224,8 +232,8 @@ func (f *fake) Unpin(_ context.Context, r pinset.Removal) (pinset.Pin, pinset.Ch
 	return p, pinset.ChangeID{Author: testPeer("self"), Seq: f.seq, Head: testCID("head")}, f.err
 }
 
-func (f *fake) Removed(_ context.Context, w pinset.RemovedFilter) iter.Seq2[pinset.Removed, error] {
-	var out []pinset.Removed
+func (f *fake) Removed(_ context.Context, w history.RemovedFilter) iter.Seq2[history.Removed, error] {
+	var out []history.Removed
 	for _, r := range f.removed {
 		if w.Match(&r) {
 			out = append(out, r)
@@ -234,7 +242,7 @@ func (f *fake) Removed(_ context.Context, w pinset.RemovedFilter) iter.Seq2[pins
 	return sequence(out, f.err)
 }
 
-func (f *fake) Restore(ctx context.Context, w pinset.RemovedFilter) iter.Seq2[pinset.Pin, error] {
+func (f *fake) Restore(ctx context.Context, w history.RemovedFilter) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		for r, err := range f.Removed(ctx, w) {
 			if err == nil {
@@ -247,19 +255,19 @@ func (f *fake) Restore(ctx context.Context, w pinset.RemovedFilter) iter.Seq2[pi
 	}
 }
 
-func (f *fake) Events(_ context.Context, q health.EventQuery) iter.Seq2[health.Event, error] {
+func (f *fake) Events(_ context.Context, q events.Query) iter.Seq2[health.Event, error] {
 	return func(yield func(health.Event, error) bool) {
 		for _, e := range f.events {
-			if e.ID > q.After && e.Severity.AtLeast(q.Severity) && !yield(e, f.err) {
+			if e.ID > uint64(q.After) && e.Severity.AtLeast(q.Severity) && !yield(e, f.err) {
 				return
 			}
 		}
 	}
 }
 
-func (f *fake) Samples(context.Context) ([]pinset.Sample, error) { return f.samples, f.err }
+func (f *fake) Samples(context.Context) ([]events.Sample, error) { return f.samples, f.err }
 
-func (f *fake) Merges(context.Context) ([]pinset.Merge, error) { return f.merged, f.err }
+func (f *fake) Merges(context.Context) ([]history.Merge, error) { return f.merged, f.err }
 
 func (f *fake) PinOf(_ context.Context, c cid.Cid, owner string) (pinset.Pin, error) {
 	f.mu.Lock()
@@ -555,7 +563,7 @@ func serve(t testing.TB, cfg Config) *served {
 	t.Helper()
 	f := newFake()
 	cfg.Socket, cfg.Listen, cfg.Version, cfg.ClusterID, cfg.ClusterName = filepath.Join(t.TempDir(), "api"), []string{"127.0.0.1:0"}, "1.2.3", "bafycluster", "home"
-	s, err := New(cfg, Deps{Daemon: f, Authorise: grants, Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "pinfold_pins 1") })})
+	s, err := New(cfg, Deps{Daemon: f, Routes: f.routes(), Authorise: grants, Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "pinfold_pins 1") })})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -609,19 +617,39 @@ func (f *fake) Import(_ context.Context, lines iter.Seq2[pinset.ImportLine, erro
 
 func (f *fake) IsMember(id peer.ID) bool { return id == f.key.ID() }
 
-func (f *fake) Overview(context.Context) (pinset.Overview, error) { return f.overview, f.err }
+func (f *fake) Overview(context.Context) (overview.Overview, error) { return f.overview, f.err }
 
-func (f *fake) OverviewOf(_ context.Context, owner string) (pinset.Overview, error) {
+func (f *fake) OverviewOf(_ context.Context, owner string) (overview.Overview, error) {
 	o := f.overview
-	o.Fetching = slices.DeleteFunc(slices.Clone(o.Fetching), func(it pinset.Item) bool { return it.Pin.Owner != owner })
+	o.Fetching = slices.DeleteFunc(slices.Clone(o.Fetching), func(it overview.Item) bool { return it.Pin.Owner != owner })
 	return o, f.err
 }
 
-func (f *fake) Items(_ context.Context, q pinset.ItemQuery) (pinset.ItemPage, error) {
+func (f *fake) Items(_ context.Context, q overview.ItemQuery) (overview.ItemPage, error) {
 	f.itemQuery = q
-	return pinset.ItemPage{Items: f.overview.Fetching, Total: 1}, f.err
+	return overview.ItemPage{Items: f.overview.Fetching, Total: 1}, f.err
 }
 
-func (f *fake) Item(_ context.Context, id cid.Cid) (pinset.Item, error) {
-	return pinset.Item{Pin: pinset.Pin{CID: id, Name: "of another owner"}}, f.err
+func (f *fake) Item(_ context.Context, id cid.Cid) (overview.Item, error) {
+	return overview.Item{Pin: pinset.Pin{CID: id, Name: "of another owner"}}, f.err
+}
+
+func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.Item, error) {
+	p, err := f.PinOf(ctx, id, owner)
+	return overview.Item{Pin: p}, err
+}
+
+// routes returns the declared endpoints of all packages, which the fake answers.
+func (f *fake) routes() []api.Route {
+	return slices.Concat(AdminRoutes(f, f.web), members.Routes(f), cluster.Routes(f), overview.Routes(f), events.Routes(f),
+		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f))
+}
+
+// allRoutes returns the routes with handlers of their own, and those of the declared endpoints.
+func allRoutes() []route {
+	routes := (&Server{}).routes()
+	for _, r := range newFake().routes() {
+		routes = append(routes, declared(r))
+	}
+	return routes
 }

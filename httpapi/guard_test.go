@@ -81,7 +81,7 @@ func TestCSRFMatrix(t *testing.T) {
 	client := &http.Client{}
 	defer client.CloseIdleConnections()
 	combinations := 0
-	for _, r := range (&Server{}).routes() {
+	for _, r := range allRoutes() {
 		for _, method := range []string{"GET", "POST", "DELETE", "PUT", "OPTIONS"} {
 			for _, o := range origins {
 				for _, ref := range referers {
@@ -171,7 +171,7 @@ func TestHost(t *testing.T) {
 // that do not exist.
 func TestRights(t *testing.T) {
 	s := serve(t, Config{})
-	routes := append((&Server{}).routes(), route{method: "GET", path: "/nothing", scope: "none"}, route{method: "POST", path: "/api/v0/id", scope: "none"})
+	routes := append(allRoutes(), route{method: "GET", path: "/nothing", scope: "none"}, route{method: "POST", path: "/api/v0/id", scope: "none"})
 	scopes := map[string][]pinset.Scope{"": nil, "wrong": nil}
 	for _, token := range []string{"admin", "reader", "pinner", "adder"} {
 		g, _ := grants(context.Background(), token)

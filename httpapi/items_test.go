@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -21,38 +23,38 @@ func TestOverviewAndItems(t *testing.T) {
 	fill(t, reflect.ValueOf(&s.overview).Elem())
 	it := &s.overview.Fetching[0]
 	it.Pin.CID = testCID("x")
-	got, err := c.Overview(t.Context())
+	got, err := client.Get(t.Context(), c, overview.Get)
 	if diff := cmp.Diff(s.overview, got, same); err != nil || diff != "" {
 		t.Errorf("overview: %v\n%s", err, diff)
 	}
-	for first, err := range c.FollowOverview(t.Context()) {
+	for first, err := range client.Stream(t.Context(), c, overview.Follow, overview.Query{Follow: true}) {
 		if diff := cmp.Diff(s.overview, first, same); err != nil || diff != "" {
 			t.Errorf("followed overview: %v\n%s", err, diff)
 		}
 		break
 	}
-	q := pinset.ItemQuery{
-		Search: "lake & house", States: []pinset.ItemState{pinset.ItemShort, pinset.ItemLost}, Here: true, Peer: testPeer("x"), Holder: testPeer("y"),
-		Order: pinset.ItemsLargest, Before: time.Unix(1e9, 0).UTC(), Offset: 100, Limit: 20,
+	q := overview.ItemQuery{
+		Search: "lake & house", States: []overview.ItemState{overview.ItemShort, overview.ItemLost}, Here: true, Peer: testPeer("x"), Holder: testPeer("y"),
+		Order: overview.ItemsLargest, Before: time.Unix(1e9, 0).UTC(), Offset: 100, Limit: 20,
 	}
-	page, err := c.Items(t.Context(), q)
+	page, err := client.Call(t.Context(), c, overview.ListItems, q)
 	if diff := cmp.Diff(s.overview.Fetching, page.Items, same); err != nil || diff != "" || page.Total != 1 {
 		t.Errorf("items: %+v, %v\n%s", page, err, diff)
 	}
 	if diff := cmp.Diff(q, s.itemQuery); diff != "" {
 		t.Errorf("query: %s", diff)
 	}
-	if _, err := c.Items(t.Context(), pinset.ItemQuery{States: []pinset.ItemState{"gone"}}); pinset.KindOf(err) != pinset.KindInvalid {
+	if _, err := client.Call(t.Context(), c, overview.ListItems, overview.ItemQuery{States: []overview.ItemState{"gone"}}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("unknown state: %v", err)
 	}
 
-	if o, err := alice.Overview(t.Context()); err != nil || len(o.Fetching) > 0 {
+	if o, err := client.Get(t.Context(), alice, overview.Get); err != nil || len(o.Fetching) > 0 {
 		t.Errorf("one owner's overview: %+v, %v", o, err)
 	}
-	if _, err := alice.Items(t.Context(), pinset.ItemQuery{}); err != nil || !s.itemQuery.Owned || s.itemQuery.Owner != "alice" {
+	if _, err := client.Call(t.Context(), alice, overview.ListItems, overview.ItemQuery{}); err != nil || !s.itemQuery.Owned || s.itemQuery.Owner != "alice" {
 		t.Errorf("one owner's items: %+v, %v", s.itemQuery, err)
 	}
-	if it, err := alice.Item(t.Context(), testCID("x")); pinset.KindOf(err) != pinset.KindNotFound {
+	if it, err := client.Call(t.Context(), alice, overview.GetItem, api.ByCID{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("another owner's item: %+v, %v", it, err)
 	}
 }

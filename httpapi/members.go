@@ -113,13 +113,11 @@ func (s *Server) peers(c *call) error {
 }
 
 func (s *Server) removePeer(c *call) error {
-	self := c.daemon.Self(c.ctx())
-	return c.changeMember(func(ctx context.Context, id peer.ID) error {
-		if id == self.ID {
-			return c.daemon.Leave(ctx)
-		}
-		return c.daemon.Remove(ctx, id)
-	})
+	id := c.peerID()
+	if id == c.daemon.Self(c.ctx()).ID {
+		return c.done(c.daemon.Leave(c.ctx()))
+	}
+	return c.done(c.daemon.Remove(c.ctx(), id))
 }
 
 func (s *Server) graph(c *call) error {
@@ -198,21 +196,6 @@ func unixNano(t time.Time) int64 {
 		return 0
 	}
 	return t.UnixNano()
-}
-
-func (s *Server) join(c *call) error {
-	var request api.Join
-	c.body(&request)
-	return c.json(c.daemon.Join(c.ctx(), request.Invite, request.Settings))
-}
-
-func (s *Server) leave(c *call) error {
-	dry := c.params.flag("dry-run")
-	result, err := c.daemon.PreviewLeave(c.ctx()) // call PreviewLeave first, because the daemon exits after it has left the cluster
-	if err == nil && !dry {
-		err = c.daemon.Leave(c.ctx())
-	}
-	return c.json(result, err)
 }
 
 // tunnel connects the client to the IPFS API of a member.

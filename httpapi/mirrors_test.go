@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -44,19 +46,19 @@ func TestMirrorsThroughTheClient(t *testing.T) {
 	f := &fakeMirrors{}
 	s.fakeMirrors = f
 	for _, of := range []string{pinset.MirrorAll, "a b/ü"} {
-		if err := c.AddMirror(t.Context(), of); err != nil {
+		if err := client.Do(t.Context(), c, members.AddMirror, members.Mirrored{Of: of}); err != nil {
 			t.Fatal(err)
 		}
-		got, err := c.Mirrors(t.Context())
+		got, err := client.Get(t.Context(), c, cluster.ListMirrors)
 		want, _ := f.Mirrors(t.Context())
 		if diff := cmp.Diff(want, got, same); diff != "" || err != nil || got[0].Of != of {
 			t.Errorf("%q: %v\n%s", of, err, diff)
 		}
-		if err := c.RemoveMirror(t.Context(), of); err != nil {
+		if err := client.Do(t.Context(), c, members.RemoveMirror, members.Mirrored{Of: of}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := c.RemoveMirror(t.Context(), "alice"); pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(pinset.HintOf(err), "mirror ls") {
+	if err := client.Do(t.Context(), c, members.RemoveMirror, members.Mirrored{Of: "alice"}); pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(pinset.HintOf(err), "mirror ls") {
 		t.Errorf("remove what is not there: %v", err)
 	}
 }

@@ -268,7 +268,7 @@ func (s *Server) allocations(c *call) error {
 	}
 	pins := c.daemon.Pins(c.ctx())
 	if f.any {
-		pins = pinsOf(filterSeq(c.pinStatuses(q, false), f.matches))
+		pins = pinsOf(api.Filter(c.pinStatuses(q, false), f.matches))
 	} else if q.given || q.Owned {
 		pins = c.daemon.QueryPins(c.ctx(), q.PinQuery)
 	}
@@ -294,18 +294,4 @@ func (s *Server) allocation(c *call) error {
 		return err
 	}
 	return c.json(api.Pin{Pin: p, Allocations: c.daemon.Allocate(p)}, nil)
-}
-
-// filterSeq yields the elements for which the function want returns true, and all errors.
-func filterSeq[T any](seq iter.Seq2[T, error], want func(*T) bool) iter.Seq2[T, error] {
-	return func(yield func(T, error) bool) {
-		for v, err := range seq {
-			if err == nil && !want(&v) {
-				continue
-			}
-			if !yield(v, err) {
-				return
-			}
-		}
-	}
 }

@@ -175,7 +175,7 @@ func TestQueueThroughTheClient(t *testing.T) {
 	if diff := cmp.Diff(own, got, same); err != nil || diff != "" {
 		t.Errorf("alice's: %v\n%s", err, diff)
 	}
-	if _, err := admin.Queue(t.Context(), maxQueueLimit+1); pinset.KindOf(err) != pinset.KindInvalid {
-		t.Errorf("limit %s: %v", fmt.Sprint(maxQueueLimit+1), err)
+	if _, err := admin.Queue(t.Context(), 10_000+1); pinset.KindOf(err) != pinset.KindInvalid {
+		t.Errorf("limit %s: %v", fmt.Sprint(10_000+1), err)
 	}
 }

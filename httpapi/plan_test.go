@@ -7,6 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -14,24 +16,24 @@ import (
 // fakePlanner returns results in which every important field is set.
 type fakePlanner struct{ asked []string }
 
-func (f *fakePlanner) Explain(_ context.Context, c cid.Cid) (pinset.Explanation, error) {
+func (f *fakePlanner) Explain(_ context.Context, c cid.Cid) (plan.Explanation, error) {
 	row := pinset.RankedMember{Rank: 1, Peer: testPeer("bob"), Name: "bob", Role: "required", Lent: 1e12, Share: 0.25, Site: "fr/home", Rule: "drawn"}
-	return pinset.Explanation{CID: c.String(), Pins: []pinset.ExplainedPin{
+	return plan.Explanation{CID: c.String(), Pins: []plan.ExplainedPin{
 		{Name: "ours", Min: 2, Max: 3, Members: []pinset.RankedMember{row}},
 		{Owner: "alice", Name: "hers", Min: -1, Max: -1, Short: 1, Reason: "why", Members: []pinset.RankedMember{}},
 	}}, nil
 }
 
-func (f *fakePlanner) Outlook(_ context.Context, changes []string) (pinset.Plan, error) {
+func (f *fakePlanner) Outlook(_ context.Context, changes []string) (plan.Plan, error) {
 	f.asked = changes
-	return pinset.Plan{If: changes, Pins: 3, Moved: pinset.Amount{Copies: 2, Bytes: 200}, AtRisk: 1,
-		Members: []pinset.PlannedMember{{Name: "joiner 1", Lent: pinset.BeforeAfter{After: 2e12}, Note: "joins"}, {Peer: testPeer("bob"), Name: "bob"}},
-		Below:   []pinset.ShortPin{{CID: testCID("x").String(), Short: 1, Reason: "why"}}}, nil
+	return plan.Plan{If: changes, Pins: 3, Moved: pinset.Amount{Copies: 2, Bytes: 200}, AtRisk: 1,
+		Members: []plan.PlannedMember{{Name: "joiner 1", Lent: plan.BeforeAfter{After: 2e12}, Note: "joins"}, {Peer: testPeer("bob"), Name: "bob"}},
+		Below:   []plan.ShortPin{{CID: testCID("x").String(), Short: 1, Reason: "why"}}}, nil
 }
 
-func (f *fakePlanner) Balance(context.Context) (pinset.Balance, error) {
-	return pinset.Balance{Members: []pinset.Fill{{Peer: testPeer("bob"), Lent: 10, Fill: 0.5}}, Spread: pinset.Spread{Mean: 0.5, Points: 3},
-		Limits: []pinset.Limit{{Code: "tags", Title: "some", Advice: "this"}}}, nil
+func (f *fakePlanner) Balance(context.Context) (plan.Balance, error) {
+	return plan.Balance{Members: []plan.Fill{{Peer: testPeer("bob"), Lent: 10, Fill: 0.5}}, Spread: plan.Spread{Mean: 0.5, Points: 3},
+		Limits: []plan.Limit{{Code: "tags", Title: "some", Advice: "this"}}}, nil
 }
 
 func TestPlannerThroughTheClient(t *testing.T) {
@@ -40,22 +42,22 @@ func TestPlannerThroughTheClient(t *testing.T) {
 	defer c.Close()
 	f := &fakePlanner{}
 	s.fakePlanner = f
-	e, err := c.Explain(t.Context(), testCID("x"))
+	e, err := client.Call(t.Context(), c, plan.Explain, api.ByCID{CID: testCID("x")})
 	want, _ := f.Explain(t.Context(), testCID("x"))
 	if diff := cmp.Diff(want, e, same); err != nil || diff != "" {
 		t.Errorf("explain: %v\n%s", err, diff)
 	}
 	for _, changes := range [][]string{nil, {"join:2TB@fr/home 3", "give:zoë & bob=1TB", "replication=2..3"}} {
-		o, err := c.Plan(t.Context(), changes...)
+		o, err := client.Call(t.Context(), c, plan.Get, plan.Query{If: changes})
 		want, _ := f.Outlook(t.Context(), f.asked)
 		if diff := cmp.Diff(want, o, same); err != nil || diff != "" || cmp.Diff(changes, f.asked, same) != "" {
 			t.Errorf("plan %q, asked %q: %v\n%s", changes, f.asked, err, diff)
 		}
 	}
-	if _, err := c.Plan(t.Context(), "leave:a,b"); pinset.KindOf(err) != pinset.KindInvalid || pinset.HintOf(err) == "" {
+	if _, err := client.Call(t.Context(), c, plan.Get, plan.Query{If: []string{"leave:a,b"}}); pinset.KindOf(err) != pinset.KindInvalid || pinset.HintOf(err) == "" {
 		t.Errorf("a comma: %v", err)
 	}
-	b, err := c.Balance(t.Context())
+	b, err := client.Get(t.Context(), c, plan.GetBalance)
 	wantB, _ := f.Balance(t.Context())
 	if diff := cmp.Diff(wantB, b, same); err != nil || diff != "" {
 		t.Errorf("balance: %v\n%s", err, diff)
@@ -69,11 +71,11 @@ func TestExplainHidesPinsOfOtherOwners(t *testing.T) {
 	s.fakePlanner = &fakePlanner{}
 	c := client.New(s.tcp, "alice")
 	defer c.Close()
-	e, err := c.Explain(t.Context(), testCID("x"))
+	e, err := client.Call(t.Context(), c, plan.Explain, api.ByCID{CID: testCID("x")})
 	if err != nil || len(e.Pins) != 1 || e.Pins[0].Name != "hers" {
 		t.Errorf("%+v, %v", e, err)
 	}
-	if o, err := c.Plan(t.Context()); err != nil || o.Pins != 3 || len(o.Below) != 0 {
+	if o, err := client.Call(t.Context(), c, plan.Get, plan.Query{}); err != nil || o.Pins != 3 || len(o.Below) != 0 {
 		t.Errorf("%+v, %v", o, err)
 	}
 }

@@ -120,12 +120,9 @@ func (p params) pastTime(name string, now time.Time) time.Time {
 	if v == "" {
 		return time.Time{}
 	}
-	if d, err := time.ParseDuration(v); err == nil && d > 0 {
-		return now.Add(-d)
-	}
-	at, err := time.Parse(time.RFC3339, v)
+	at, err := api.ParsePast(v, now)
 	if err != nil {
-		p.bad(name, "a time as in 2027-01-31T12:00:00Z, or how long ago, as in 2h")
+		p.fail(pinset.Wrap(pinset.KindInvalid, err, "query parameter %s", name))
 	}
 	return at
 }
@@ -136,6 +133,14 @@ func (p params) oneOf(name string, possible ...string) string {
 		p.bad(name, strings.Join(possible, " or "))
 	}
 	return v
+}
+
+// optional returns nil if the parameter is missing, and otherwise its value, which can be "".
+func (p params) optional(name string) *string {
+	if !p.Has(name) {
+		return nil
+	}
+	return new(p.Get(name))
 }
 
 // words reads a comma-separated list.
@@ -264,7 +269,7 @@ func withLimit[T any](c *call, q pinFilter, seq iter.Seq2[T, error], lastPin fun
 // pins appears once for each of them.
 func (c *call) pinStatuses(q pinFilter, local bool) iter.Seq2[pinset.Summary, error] {
 	if q.Order == pinset.ByCID {
-		return filterSeq(c.daemon.StatusAll(c.ctx(), local), func(s *pinset.Summary) bool {
+		return api.Filter(c.daemon.StatusAll(c.ctx(), local), func(s *pinset.Summary) bool {
 			s.Pins = slices.DeleteFunc(slices.Clone(s.Pins), func(p pinset.Pin) bool {
 				return !q.Match(&p) || !q.After.IsZero() && strings.Compare(p.Key(), q.After.Key) <= 0
 			})

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
@@ -27,10 +29,9 @@ type route struct {
 
 // Query parameters that several endpoints have in common.
 var (
-	pinQuery     = append(api.PinParameters(), "expire-in", "shard-size", "owner", "wait", "wait-timeout")
-	unpinQuery   = []string{"owner", "batch", "force"}
-	removedQuery = []string{"cids", "name", "since", "owner"}
-	addQuery     = []string{"layout", "chunker", "raw-leaves", "progress", "cid-version", "hash", "nocopy", "local", "recursive", "hidden",
+	pinQuery   = append(api.PinParameters(), "expire-in", "shard-size", "owner", "wait", "wait-timeout")
+	unpinQuery = []string{"owner", "batch", "force"}
+	addQuery   = []string{"layout", "chunker", "raw-leaves", "progress", "cid-version", "hash", "nocopy", "local", "recursive", "hidden",
 		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "quiet", "quieter", "silent", "encoding"}
 )
 
@@ -38,6 +39,9 @@ func changes() []string {
 	return slices.Concat(pinQuery, []string{"merge", "pin-update", "unpin", "adopt"})
 }
 
+// routes returns the endpoints that need handlers of their own: those of ipfs-cluster, uploads
+// and downloads. These handlers must hide pins that the client may not see. All other
+// endpoints are declared as an api.Endpoint, and come from Deps.Routes.
 func (s *Server) routes() []route {
 	read, pin, admin := pinset.ScopeRead, pinset.ScopePin, pinset.ScopeAdmin
 	return []route{
@@ -47,82 +51,26 @@ func (s *Server) routes() []route {
 		{"GET", "/id", read, nil, s.id},
 		{"GET", "/health/graph", read, nil, s.graph},
 		{"GET", "/health/alerts", read, nil, s.alerts},
-		{"GET", "/events", read, []string{"after", "limit", "severity", "follow"}, s.events},
-		{"GET", "/history", read, nil, answer(Daemon.Samples)},
 		{"GET", "/monitor/metrics", read, nil, s.metricNames},
 		{"GET", "/monitor/metrics/{name}", read, nil, s.metricValues},
-		{"GET", "/agreement", read, nil, answer(Daemon.Agreement)},
 		{"GET", "/peers", read, []string{"local"}, s.peers},
 		{"DELETE", "/peers/{id}", admin, nil, s.removePeer},
-		{"POST", "/peers/{id}/drain", admin, nil, func(c *call) error { return c.changeMember(c.daemon.Drain) }},
-		{"POST", "/peers/{id}/undrain", admin, nil, func(c *call) error { return c.changeMember(c.daemon.Undrain) }},
-		{"POST", "/peers/{id}/role", admin, []string{"role"}, s.setRole},
-		{"GET", "/network", read, nil, answer(Daemon.Connectivity)},
-		{"GET", "/capacity", read, nil, func(c *call) error { return c.json(c.daemon.Capacity(), nil) }},
-		{"GET", "/disk", read, nil, answer(Daemon.RepoStat)},
-		{"GET", "/policy", read, nil, answer(Daemon.Policy)},
-		{"POST", "/policy", admin, nil, s.setPolicy},
-		{"GET", "/overview", read, []string{"follow"}, s.overview},
-		{"GET", "/items", read, []string{"search", "state", "here", "peer", "holder", "sort", "before", "offset", "limit"}, s.items},
-		{"GET", "/items/{cid}", read, nil, s.item},
 		{"GET", "/pins", read, append([]string{"filter", "local", "cids"}, filterParams...), s.statuses},
 		{"GET", "/pins/{path...}", read, []string{"local"}, s.status},
 		{"POST", "/pins/{path...}", pin, changes(), s.pin},
 		{"DELETE", "/pins/{path...}", pin, unpinQuery, s.unpin},
 		{"POST", "/pins/{cid}/recover", pin, []string{"local"}, s.recover},
 		{"POST", "/pins/recover", pin, []string{"local"}, s.recoverAll},
-		{"GET", "/removed", read, removedQuery, s.removed},
-		{"POST", "/removed/restore", pin, append([]string{"all"}, removedQuery...), s.restore},
 		{"GET", "/state/export", admin, nil, s.export},
 		{"POST", "/state/import", admin, []string{"dry-run", "replace"}, s.importPins},
-		{"GET", "/merges", read, nil, s.merges},
 		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations"}, filterParams...), s.allocations},
 		{"GET", "/allocations/{cid}", read, []string{"owner"}, s.allocation},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add},
 		{"GET", "/data/{path...}", read, []string{"format", "type"}, s.data},
 		{"POST", "/ipfs/gc", pinset.ScopeGC, []string{"local"}, s.gc},
 		{"POST", "/ipfs/verify", pinset.ScopeGC, nil, s.verify},
-		{"GET", "/allocations/{cid}/explain", read, nil, s.explain},
-		{"GET", "/allocations/{cid}/receipt", read, nil, s.receipt},
-		{"GET", "/plan", read, []string{"if"}, s.plan},
-		{"GET", "/balance", read, nil, answer(Daemon.Balance)},
-		{"GET", "/state", read, nil, s.stateInfo},
-		{"POST", "/state/compact", admin, nil, s.compact},
-		{"GET", "/audit", read, []string{"since", "challenge"}, s.audit},
-		{"GET", "/deficit", read, nil, s.deficit},
-		{"GET", "/mirrors", read, nil, answer(Daemon.Mirrors)},
-		{"POST", "/mirrors/{of...}", admin, nil, act(Daemon.AddMirror)},
-		{"DELETE", "/mirrors/{of...}", admin, nil, act(Daemon.RemoveMirror)},
-		{"POST", "/cluster/join", admin, nil, s.join},
-		{"POST", "/cluster/invite", admin, nil, answer(Daemon.Invite)},
-		{"POST", "/cluster/leave", admin, []string{"dry-run"}, s.leave},
-		{"POST", "/peers/{id}/replace", admin, []string{"by"}, s.replace},
 		{"POST", "/peers/{id}/tunnel", admin, nil, s.tunnel},
-		{"GET", "/queue", read, []string{"limit"}, s.queue},
-		{"POST", "/pause", admin, []string{"for"}, s.pause},
-		{"POST", "/resume", admin, nil, func(c *call) error { return c.done(c.daemon.Resume(c.ctx())) }},
-		{"POST", "/login-links", admin, nil, s.loginLinks},
-		{"GET", "/tokens", admin, nil, s.tokens},
-		{"POST", "/tokens", admin, nil, s.addToken},
-		{"DELETE", "/tokens/{id}", admin, nil, act(Daemon.RevokeToken)},
-		{"GET", "/links", read, nil, s.links},
-		{"GET", "/tree", read, nil, s.tree},
-		{"POST", "/links", admin, nil, s.inviteLink},
-		{"DELETE", "/links/{name...}", admin, nil, act(Daemon.RemoveLink)},
-		{"GET", "/config", admin, nil, answer(Daemon.Config)},
-		{"POST", "/config", admin, nil, s.setConfig},
 	}
-}
-
-// answer returns a handler that responds with the result of a method of Daemon.
-func answer[T any](method func(Daemon, context.Context) (T, error)) func(*call) error {
-	return func(c *call) error { return c.json(method(c.daemon, c.ctx())) }
-}
-
-// act returns a handler that calls a method of Daemon with the variable part of the URL's
-// path, such as NAME in /links/NAME.
-func act(method func(d Daemon, ctx context.Context, arg string) error) func(*call) error {
-	return func(c *call) error { return c.done(method(c.daemon, c.ctx(), c.arg)) }
 }
 
 type router struct {
@@ -266,12 +214,6 @@ func (c *call) authorise(known bool) error {
 	return nil
 }
 
-// boundOwner returns the owner in the client's token, and whether the client may see only
-// the pins of this owner.
-func (c *call) boundOwner() (owner string, restricted bool) {
-	return c.grant.Owner, c.grant.Owner != "" && !c.grant.Has(pinset.ScopeAdmin)
-}
-
 // cid returns the CID in the URL's path.
 func (c *call) cid() cid.Cid {
 	id, err := parseCID(c.arg)
@@ -281,32 +223,35 @@ func (c *call) cid() cid.Cid {
 	return id
 }
 
+// caller describes the client's token.
+func (c *call) caller() api.Caller {
+	return api.Caller{Name: c.grant.Name(), Admin: c.grant.Has(pinset.ScopeAdmin), Owner: c.grant.Owner, NamePrefix: c.grant.NamePrefix}
+}
+
 // listedOwner returns the owner whose pins the client wants to list, or false if the
 // client wants to list the pins of all owners.
 func (c *call) listedOwner() (owner string, restricted bool) {
-	if own, bound := c.boundOwner(); bound {
-		return c.ownerParam(own), true
+	owner, restricted, err := c.caller().Listed(c.params.optional("owner"))
+	if err != nil {
+		c.params.fail(err)
 	}
-	return c.params.Get("owner"), c.params.Has("owner")
+	return owner, restricted
 }
 
 // requestOwner returns the owner of the pins that the request changes. Only admins can choose
 // another owner than that of their token.
 func (c *call) requestOwner() string {
-	if !c.grant.Has(pinset.ScopeAdmin) || !c.params.Has("owner") {
-		return c.ownerParam(c.grant.Owner)
-	}
-	owner := c.params.Get("owner")
-	if err := pinset.ValidateOwner(owner); err != nil {
+	owner, err := c.caller().Changed(c.params.optional("owner"))
+	if err != nil {
 		c.params.fail(err)
 	}
 	return owner
 }
 
-// ownerParam returns the owner in the client's token. Requests for another owner fail.
-func (c *call) ownerParam(own string) string {
-	if owner := c.params.Get("owner"); c.params.Has("owner") && owner != own {
-		c.params.fail(pinset.Forbidden("%s may only use pins of owner %q, not of %q", c.grant.Name(), own, owner))
+func (c *call) peerID() peer.ID {
+	id, err := peer.Decode(c.arg)
+	if err != nil {
+		c.params.fail(pinset.Invalid("peer ID %q: %v", c.arg, err).WithHint("to list the peer IDs: pinfold peers"))
 	}
-	return own
+	return id
 }

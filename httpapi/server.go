@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/httpserver"
 )
 
@@ -35,6 +36,7 @@ type Config struct {
 // Deps are the parts of the daemon that a Server uses.
 type Deps struct {
 	Daemon    Daemon
+	Routes    []api.Route          // the declared endpoints of all parts of the program
 	Authorise httpserver.Authorise // function that returns what a token allows
 	Metrics   http.Handler         // handler that answers GET /metrics
 	Web       Web                  // the web page; nil for none
@@ -58,7 +60,11 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if cfg.Log == nil {
 		s.cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	s.router = newRouter(s.routes())
+	routes := s.routes()
+	for _, r := range deps.Routes {
+		routes = append(routes, declared(r))
+	}
+	s.router = newRouter(routes)
 	var err error
 	if s.Listeners, err = (httpserver.Config{Name: "api", AllowRemote: cfg.AllowRemote}).Open(cfg.Socket, cfg.Listen); err != nil {
 		return nil, err

@@ -47,7 +47,7 @@ func (p *pipes) dial() net.Conn {
 // pipes.
 func slow(t *testing.T, f *fake, test func(t *testing.T, p *pipes)) {
 	synctest.Test(t, func(t *testing.T) {
-		s, err := New(Config{}, Deps{Daemon: f, Web: f.web})
+		s, err := New(Config{}, Deps{Daemon: f, Routes: f.routes(), Web: f.web})
 		if err != nil {
 			t.Fatal(err)
 		}

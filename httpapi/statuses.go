@@ -65,14 +65,14 @@ func (s *Server) statuses(c *call) error {
 		if len(ids) > 0 {
 			return pinset.Invalid("query parameter cids can be combined only with filter and local")
 		}
-		seq := filterSeq(c.pinStatuses(q, local), f.matches)
+		seq := api.Filter(c.pinStatuses(q, local), f.matches)
 		return c.statusLines(withLimit(c, q, seq, func(s *pinset.Summary) *pinset.Pin { return &s.Pins[len(s.Pins)-1] }))
 	}
 	seq := c.daemon.StatusAll(c.ctx(), local)
 	if len(ids) > 0 {
 		seq = c.statusesOf(ids, local)
 	}
-	return c.statusLines(filterSeq(seq, func(s *pinset.Summary) bool { return (c.hideOtherOwners(s) || len(ids) > 0) && f.matches(s) }))
+	return c.statusLines(api.Filter(seq, func(s *pinset.Summary) bool { return (c.hideOtherOwners(s) || len(ids) > 0) && f.matches(s) }))
 }
 
 func (c *call) statusesOf(ids []cid.Cid, local bool) iter.Seq2[pinset.Summary, error] {
@@ -94,12 +94,9 @@ func (c *call) statusLines(seq iter.Seq2[pinset.Summary, error]) error {
 // hideOtherOwners removes the pins that the client may not see. It returns false if the
 // client may see none.
 func (c *call) hideOtherOwners(s *pinset.Summary) bool {
-	owner, only := c.boundOwner()
-	if !only {
-		return true
-	}
-	s.Pins = slices.DeleteFunc(slices.Clone(s.Pins), func(p pinset.Pin) bool { return p.Owner != owner })
-	return len(s.Pins) > 0
+	_, only := c.caller().Bound()
+	s.Pins = c.caller().VisiblePins(s.Pins)
+	return !only || len(s.Pins) > 0
 }
 
 func (s *Server) status(c *call) error {
@@ -129,7 +126,7 @@ func (s *Server) recoverAll(c *call) error {
 	if err := c.daemon.RecoverAll(c.ctx()); err != nil {
 		return err
 	}
-	return c.statusLines(filterSeq(c.daemon.StatusAll(c.ctx(), local), func(st *pinset.Summary) bool {
+	return c.statusLines(api.Filter(c.daemon.StatusAll(c.ctx(), local), func(st *pinset.Summary) bool {
 		return c.hideOtherOwners(st) && unsettled(st)
 	}))
 }
@@ -138,22 +135,4 @@ func unsettled(s *pinset.Summary) bool {
 	return slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool {
 		return h.Status != pinset.StatusPinned && h.Status != pinset.StatusRemote && h.Status != pinset.StatusUnpinned
 	})
-}
-
-// defaultQueueLimit is the maximum number of waiting items in the response if the request
-// sets no limit. maxQueueLimit is the highest limit that a request can set.
-const (
-	defaultQueueLimit = 100
-	maxQueueLimit     = 10_000
-)
-
-func (s *Server) queue(c *call) error {
-	limit := c.params.integer("limit", defaultQueueLimit, 0, maxQueueLimit)
-	q, err := c.daemon.Queue(c.ctx(), limit)
-	if owner, only := c.boundOwner(); only {
-		for _, items := range []*[]pinset.QueueItem{&q.Running, &q.Ready, &q.Later} {
-			*items = slices.DeleteFunc(slices.Clone(*items), func(i pinset.QueueItem) bool { return i.Owner != owner })
-		}
-	}
-	return c.json(q, err)
 }

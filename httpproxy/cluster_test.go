@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -22,7 +23,7 @@ func startClusterWith(t *testing.T, set [][]string) []*peer {
 	n := len(set)
 	peers := []*peer{startPeer(t, nil, set[0]...)}
 	for i := 1; i < n; i++ {
-		inv, err := client.New(peers[0].dir.Socket(), "").Invite(t.Context())
+		inv, err := client.Get(t.Context(), client.New(peers[0].dir.Socket(), ""), members.Invite)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -92,7 +92,7 @@ type Deps struct {
 	AuthorisePeer func(context.Context, peer.ID) (httpserver.Grant, error)
 }
 
-// Cluster contains those methods of cluster.Cluster that the server uses.
+// Cluster contains those methods of the packages in cluster/ that the server uses.
 type Cluster interface {
 	Pin(ctx context.Context, p pinset.Pin) (pinset.Pin, pinset.ChangeID, error)
 	ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -152,7 +154,7 @@ func TestRepoStatShowsUsableSpace(t *testing.T) {
 	peers := startClusterWith(t, set)
 	rest := client.New(peers[0].dir.Socket(), "")
 	for _, copies := range []int{1, 2, 3, 4} {
-		if _, err := rest.SetPolicy(t.Context(), map[string]string{"replication": fmt.Sprint(copies)}); err != nil {
+		if _, err := client.Call(t.Context(), rest, members.SetPolicy, api.BodyOf(map[string]string{"replication": fmt.Sprint(copies)})); err != nil {
 			t.Fatal(err)
 		}
 		var usable uint64 // by trying

@@ -1,5 +1,5 @@
-// Package metrics exports metrics of this peer to Prometheus. daemon/metrics.go defines
-// most of them.
+// Package metrics exports metrics of this peer to Prometheus. The parts in daemon/parts.go
+// define most of them.
 //
 // A label must never have many different values, even if clients send unusual requests,
 // because Prometheus stores a time series for each of them.
@@ -23,8 +23,11 @@ type Metric struct {
 	Labels  []string
 	// Read calls add for each current value, with its labels in the order of the field
 	// Labels. It must be fast and safe for concurrent use.
-	Read func(add func(value uint64, labels ...string))
+	Read func(add Add)
 }
+
+// Add passes one value of a metric to Prometheus.
+type Add = func(value uint64, labels ...string)
 
 // Metrics holds all metrics of this peer.
 type Metrics struct {

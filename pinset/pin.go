@@ -366,3 +366,17 @@ func (p Priority) Before(other Priority) bool {
 	rank := [...]int{PriorityHigh: 0, PriorityNormal: 1, PriorityBulk: 2}
 	return rank[p] < rank[other]
 }
+
+// Removal is a request to remove one owner's pin of a CID.
+type Removal struct {
+	CID   cid.Cid
+	Owner string
+	// Batch is the number of pins that the caller is about to remove, if there are
+	// several. The limit on mass removal is checked for all of them at once.
+	Batch uint64
+	Force bool // remove the pin even if that exceeds the limit on mass removal
+	// ReplacedBy is the CID of the pin that replaces the removed one, or undefined. The
+	// removal fails if somebody has changed one of them in the meantime.
+	ReplacedBy cid.Cid
+	Replaced   ChangeID // change that added the new pin
+}

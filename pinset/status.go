@@ -165,3 +165,22 @@ func TimeLeft(size, bytes, rate uint64) time.Duration {
 	}
 	return time.Duration(float64(size-bytes) / float64(rate) * float64(time.Second)).Round(time.Second)
 }
+
+// Amount is a number of copies and their total size. Copies of unknown size count as 0
+// bytes.
+type Amount struct {
+	Copies uint64 `json:"copies"`
+	Bytes  uint64 `json:"bytes"`
+}
+
+// RankedMember shows whether one member should hold a pin, and why.
+type RankedMember struct {
+	Rank  int     `json:"rank,omitempty"` // place of the member in the ranking for the pin, counted from 1; 0 for members without a rank
+	Peer  peer.ID `json:"peer"`
+	Name  string  `json:"name"`
+	Role  string  `json:"role"`           // named (chosen by the user), required (for the minimum number of copies), extra, spare (holds no copy, but can replace a holder), mirror or none
+	Lent  uint64  `json:"lent"`           // disk space that the member lends, in bytes
+	Share float64 `json:"share"`          // fraction of all pins that the member gets, from 0 to 1
+	Site  string  `json:"site,omitempty"` // region or region/household that gets at most one copy of the pin; "" if there is no such limit
+	Rule  string  `json:"rule"`
+}

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -173,7 +174,7 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 	peer := client.New(daemon.Dir(dir).Socket(), "")
 	b.Cleanup(peer.Close)
 	kubotest.Eventually(b, testnettest.Patience, "the peer knows all members", func() error {
-		a, err := peer.Agreement(b.Context())
+		a, err := client.Get(b.Context(), peer, members.GetAgreement)
 		if err == nil && a.Members <= c.peers {
 			err = fmt.Errorf("it knows %d", a.Members)
 		}

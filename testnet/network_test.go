@@ -13,6 +13,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -29,7 +31,7 @@ func awaitCopies(t *testing.T, n *testnet.Network, count int) {
 	kubotest.Eventually(t, testnettest.Patience, fmt.Sprintf("all agree on %d pins that have their copies", count), func() error {
 		digest := ""
 		for _, p := range n.Peers {
-			a, err := p.Client.Agreement(t.Context())
+			a, err := client.Get(t.Context(), p.Client, members.GetAgreement)
 			if err != nil {
 				return err
 			}
@@ -155,7 +157,7 @@ func TestAcknowledgedPinsSurviveKill9(t *testing.T) {
 		done := make(chan []cid.Cid)
 		go func() { done <- pinUntil(ctx, victim, round) }()
 		kubotest.Eventually(t, testnettest.Patience, "some pins are acknowledged", func() error {
-			a, err := victim.Client.Agreement(t.Context())
+			a, err := client.Get(t.Context(), victim.Client, members.GetAgreement)
 			if err == nil && int(a.Count) < len(acknowledged)+20 {
 				err = fmt.Errorf("%d pins", a.Count)
 			}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -105,11 +106,11 @@ func (p *Peer) Start(ctx context.Context) error {
 
 // awaitMembers waits until the peer knows the given number of members. Then the peer can
 // change pins.
-func (p *Peer) awaitMembers(ctx context.Context, members int) error {
+func (p *Peer) awaitMembers(ctx context.Context, count int) error {
 	return p.await(ctx, func(ctx context.Context) error {
-		a, err := p.Client.Agreement(ctx)
-		if err == nil && a.Members < members {
-			err = fmt.Errorf("the peer knows %d of %d members", a.Members, members)
+		a, err := client.Get(ctx, p.Client, members.GetAgreement)
+		if err == nil && a.Members < count {
+			err = fmt.Errorf("the peer knows %d of %d members", a.Members, count)
 		}
 		return err
 	})

@@ -7,6 +7,8 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -32,7 +34,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 	p1, p2, p3 := above.Peers[0].Client, above.Peers[1].Client, above.Peers[2]
 	self, err := p3.Client.Self(t.Context())
 	if err == nil {
-		err = p1.SetRole(t.Context(), self.Peer.ID, "admin") // the last admin cannot leave
+		err = client.Do(t.Context(), p1, members.SetRole, members.RoleChange{ID: self.Peer.ID, Role: "admin"}) // the last admin cannot leave
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -42,13 +44,13 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := p.Drain(t.Context(), self.Peer.ID); err != nil {
+		if err := client.Do(t.Context(), p, members.Drain, members.ByID{ID: self.Peer.ID}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for i, p := range []*client.Client{p1, p2} {
 		kubotest.Eventually(t, testnettest.Patience, "the others have all data of a draining peer", func() error {
-			if a, err := p.Agreement(t.Context()); err != nil || a.Members != 4-i {
+			if a, err := client.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 4-i {
 				return fmt.Errorf("the cluster has %d members: %w", a.Members, err)
 			}
 			for s, err := range p3.Client.StatusAll(t.Context(), nil, nil) {
@@ -103,7 +105,7 @@ func TestReplaceTheClusterAbove(t *testing.T) {
 		testnettest.AwaitStored(t, fresh, k)
 	}
 	base := below.Peers[0].Client
-	if err := base.RemoveLink(t.Context(), "old"); err != nil {
+	if err := client.Do(t.Context(), base, link.Remove, link.ByName{Name: "old"}); err != nil {
 		t.Fatal(err)
 	}
 	for k := range files {
@@ -141,7 +143,7 @@ func awaitConnected(t *testing.T, n *testnet.Network) {
 
 func inviteLink(t *testing.T, n *testnet.Network, name string) string {
 	t.Helper()
-	invite, err := n.Peers[0].Client.InviteLink(t.Context(), api.LinkRequest{Name: name, Scope: string(pinset.ScopePin)})
+	invite, err := client.Call(t.Context(), n.Peers[0].Client, link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: string(pinset.ScopePin)}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +153,7 @@ func inviteLink(t *testing.T, n *testnet.Network, name string) string {
 // linkedPins returns how many pins other clusters have in this one.
 func linkedPins(t *testing.T, n *testnet.Network) (pins uint64) {
 	t.Helper()
-	links, err := n.Peers[0].Client.Links(t.Context())
+	links, err := client.Get(t.Context(), n.Peers[0].Client, link.List)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +165,7 @@ func linkedPins(t *testing.T, n *testnet.Network) (pins uint64) {
 
 func setPolicy(t *testing.T, n *testnet.Network, key, value string) {
 	t.Helper()
-	if _, err := n.Peers[0].Client.SetPolicy(t.Context(), map[string]string{key: value}); err != nil {
+	if _, err := client.Call(t.Context(), n.Peers[0].Client, members.SetPolicy, api.BodyOf(map[string]string{key: value})); err != nil {
 		t.Fatal(err)
 	}
 }

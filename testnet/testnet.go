@@ -18,7 +18,9 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -139,7 +141,7 @@ func (n *Network) startPeer(ctx context.Context, p *Peer, i int, link string) (e
 	if _, err := os.Stat(filepath.Join(p.Dir, "clusters")); err != nil { // the peer has no cluster from an earlier run with Options.Keep
 		join := []string{"init", "--cluster", n.opts.Cluster}
 		if i > 0 {
-			invite, err := n.Peers[0].Client.Invite(ctx)
+			invite, err := client.Get(ctx, n.Peers[0].Client, members.Invite)
 			if err != nil {
 				return fmt.Errorf("get invite from %s: %w", n.Peers[0].Name, err)
 			}

@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -47,7 +50,7 @@ func StartLinked(ctx context.Context, topology string, opts Options) (out []*Net
 	for _, c := range clusters {
 		opts.Peers, opts.Cluster, opts.Dir, opts.Links = 2, c.name, DefaultDir()+"-"+c.name, nil
 		for i, below := range c.uses {
-			invite, err := started[below].Peers[0].Client.InviteLink(ctx, api.LinkRequest{Name: fmt.Sprintf("%s-p%d", c.name, i+1), Scope: string(pinset.ScopePin)})
+			invite, err := client.Call(ctx, started[below].Peers[0].Client, link.Invite, api.BodyOf(link.LinkRequest{Name: fmt.Sprintf("%s-p%d", c.name, i+1), Scope: string(pinset.ScopePin)}))
 			if err != nil {
 				return out, fmt.Errorf("create a link to %s: %w", below, err)
 			}
@@ -60,7 +63,7 @@ func StartLinked(ctx context.Context, topology string, opts Options) (out []*Net
 		out, started[c.name] = append(out, n), n
 		if len(c.uses) > 0 && c.uses[0] == c.uses[1] { // both peers use the same cluster as their IPFS node, so their copies count as one
 			n.copies = 1
-			if _, err := n.Peers[0].Client.SetPolicy(ctx, map[string]string{"replication": "1"}); err != nil {
+			if _, err := client.Call(ctx, n.Peers[0].Client, members.SetPolicy, api.BodyOf(map[string]string{"replication": "1"})); err != nil {
 				return out, fmt.Errorf("set the policy of cluster %s: %w", c.name, err)
 			}
 		}

@@ -46,11 +46,6 @@ type Config struct {
 	SweepInterval   time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later
 	RecheckInterval time.Duration // time until the first check whether an unassigned copy can be removed; later checks are less frequent
 
-	// StatusChanged is called when the status of a CID on this peer changes. It is not called
-	// when a new pin is only queued, or assigned to other members. It must not block or call
-	// the tracker.
-	StatusChanged func(cid.Cid)
-
 	GracePeriod func() time.Duration // returns how long an unassigned copy stays once enough other members hold the item
 
 	Log *slog.Logger

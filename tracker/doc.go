@@ -22,6 +22,6 @@
 // A network partition does not change assignments. If a holder stays offline for too long
 // or has no space, another member keeps a temporary copy.
 //
-// Package allocation decides which members hold an item, package cluster publishes and
+// Package allocation decides which members hold an item, package status publishes and
 // collects the status, and package ipfsclient talks to the node.
 package tracker

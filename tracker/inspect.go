@@ -187,6 +187,7 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 		e.Size = max(size.Bytes, 1) // in the ledger, 0 means that the size is unknown
 		if g.node.extent == wholeDAG && g.assigned.rank >= 0 {
 			t.deps.Sizes.PublishSize(c, size.Bytes, g.assigned.rank)
+			t.subscribers.notify(c)
 		}
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		g.broken = true

@@ -34,7 +34,7 @@ type outcome struct {
 	assigned assignment
 	at       time.Time // time of the next check; not used after a failure, when the ledger entry contains the time of the next attempt
 	isNew    bool      // true if the pin was just added; false if the copy moved to this peer or is being repaired
-	quiet    bool      // true if finishJob need not call Config.StatusChanged
+	quiet    bool      // true if finishJob need not notify the subscribers
 }
 
 // finishJob updates a job after the work on its item, and puts it back into the queue if
@@ -67,7 +67,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 		t.queue.Schedule(j, time.Now(), due)
 	}
 	if !o.quiet {
-		t.cfg.StatusChanged(j.CID)
+		t.subscribers.notify(j.CID)
 	}
 	wake(t.dispatchNow)
 }

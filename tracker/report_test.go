@@ -105,13 +105,13 @@ func TestItemIsNotReportedAsPinnedWhileItIsUnpinnedAgain(t *testing.T) {
 	})
 }
 
-// Each call of StatusChanged makes every peer with a waiting client read the status again.
+// Each call of a subscriber makes every peer with a waiting client read the status again.
 func TestStatusChangedSkipsPinsThatAreLeftToOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r, c := newRig(t, self, other), testCID(1)
 		var calls atomic.Int64
-		r.cfg.StatusChanged = func(cid.Cid) { calls.Add(1) }
 		defer r.start().stop()
+		r.Subscribe(func(cid.Cid) { calls.Add(1) })
 		settle(time.Second)
 		r.sets.pin(pinAt(c, "file", other))
 		settle(time.Second)

@@ -323,7 +323,7 @@ func (t *Tracker) setConfirmed(r *run, confirmed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.confirmed = confirmed
-	t.cfg.StatusChanged(r.cid())
+	t.subscribers.notify(r.cid())
 }
 
 func (t *Tracker) setPinCount(r *run, e entry, pinCount int) {
@@ -337,7 +337,7 @@ func (t *Tracker) setUnpinning(r *run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.unpinning, r.confirmed = true, false
-	t.cfg.StatusChanged(r.cid())
+	t.subscribers.notify(r.cid())
 }
 
 // checkLimits cancels fetches when disk space or traffic runs out, and wakes waiting jobs

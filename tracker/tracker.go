@@ -20,6 +20,8 @@ import (
 // Tracker pins the items that the cluster has assigned to this peer. It is safe for
 // concurrent use.
 type Tracker struct {
+	subscribers subscribers
+
 	cfg       Config
 	deps      Deps
 	prefix    pinPrefix

@@ -9,6 +9,8 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -21,13 +23,13 @@ type addData struct {
 }
 
 func (s *Server) add(r *http.Request, v *view) (string, error) {
-	page, err := s.API.Items(r.Context(), pinset.ItemQuery{Order: pinset.ItemsNewest, Limit: maxAdded + 1})
+	page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: maxAdded + 1})
 	if err != nil {
 		return "", err
 	}
 	d := &addData{Room: v.Self.Lent - min(v.Self.Lent, v.Self.Used)}
 	for _, it := range page.Items {
-		if daysBetween(it.Pin.Created.Local(), v.Now.Local()) <= 0 || it.State != pinset.ItemSafe && v.Now.Sub(it.Pin.Created) < 7*24*time.Hour {
+		if daysBetween(it.Pin.Created.Local(), v.Now.Local()) <= 0 || it.State != overview.ItemSafe && v.Now.Sub(it.Pin.Created) < 7*24*time.Hour {
 			d.Added = append(d.Added, newItemRow(&it, v.Members, v.Now))
 		}
 	}

@@ -6,50 +6,50 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/cluster/overview"
 )
 
 // answer tells whether all items have enough copies, and what to do if not.
 type answer struct {
-	State   pinset.Safety
+	State   overview.Safety
 	Icon    string
-	Title   string // such as "All 1,204 items are safe"
-	Text    string // explanation below the title
-	Short   string // short form of Title, for the top of all pages except the overview
-	Actions []link // what the user can do, the best action first
+	Title   string   // such as "All 1,204 items are safe"
+	Text    string   // explanation below the title
+	Short   string   // short form of Title, for the top of all pages except the overview
+	Actions []action // what the user can do, the best action first
 }
 
-type link struct{ Text, URL string }
+type action struct{ Text, URL string }
 
 var (
-	inviteSomeone = link{"Invite someone", "/web/members?invite"}
-	lendMore      = link{"Lend more disk", "/web/computer"}
-	addFiles      = link{"Add files", "/web/add"}
+	inviteSomeone = action{"Invite someone", "/web/members?invite"}
+	lendMore      = action{"Lend more disk", "/web/computer"}
+	addFiles      = action{"Add files", "/web/add"}
 )
 
-func answerTo(o *pinset.Overview, now time.Time, diskIsFull bool) answer {
+func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	a := answer{State: o.State}
-	unsafe := o.Items - o.Counts[pinset.ItemSafe]
+	unsafe := o.Items - o.Counts[overview.ItemSafe]
 	switch {
 	case o.Reading:
-		a.State, a.Icon, a.Title, a.Short = pinset.SafetyUnknown, "clock", "Reading the archive", "Reading"
+		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "clock", "Reading the archive", "Reading"
 		a.Text = "This takes a few seconds after a start."
-	case o.State == pinset.SafetyUnknown:
+	case o.State == overview.SafetyUnknown:
 		a.Icon, a.Title, a.Short = "wifi-off", "This computer is offline", "Offline"
 		a.Text = fmt.Sprintf("At %s, %s. This page updates itself when another member answers.", o.At.Local().Format("15:04"), lastKnown(o))
 	case o.Items == 0:
-		a.State, a.Icon, a.Title, a.Short = pinset.SafetyUnknown, "folder-open", "The archive is empty", "Empty"
-		a.Text, a.Actions = "Add the first files, or invite the people who will keep them with you.", []link{addFiles, inviteSomeone}
-	case o.State == pinset.SafetyLost:
-		lost := o.Counts[pinset.ItemLost] + o.Counts[pinset.ItemFailed]
+		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "folder-open", "The archive is empty", "Empty"
+		a.Text, a.Actions = "Add the first files, or invite the people who will keep them with you.", []action{addFiles, inviteSomeone}
+	case o.State == overview.SafetyLost:
+		lost := o.Counts[overview.ItemLost] + o.Counts[overview.ItemFailed]
 		a.Icon, a.Title = "octagon-x", items(lost, "has", "have")+" no copy online"
-		a.Text, a.Actions = whyLost(o, now), []link{{"Show " + these(lost), "/web/items?state=lost,failed"}}
-	case o.State == pinset.SafetyShort:
-		a.Icon, a.Title = "triangle-alert", items(o.Counts[pinset.ItemShort], "needs", "need")+" another copy"
+		a.Text, a.Actions = whyLost(o, now), []action{{"Show " + these(lost), "/web/items?state=lost,failed"}}
+	case o.State == overview.SafetyShort:
+		a.Icon, a.Title = "triangle-alert", items(o.Counts[overview.ItemShort], "needs", "need")+" another copy"
 		a.Text, a.Actions = whatHelps(o, diskIsFull)
-	case o.State == pinset.SafetyBusy:
+	case o.State == overview.SafetyBusy:
 		a.Icon, a.Title = "circle-arrow-down", items(unsafe, "is", "are")+" being copied"
-		if safe := o.Counts[pinset.ItemSafe]; safe > 0 {
+		if safe := o.Counts[overview.ItemSafe]; safe > 0 {
 			a.Text = fmt.Sprintf("The other %s safe. ", strings.Replace(items(safe, "is", "are"), " items", "", 1))
 		}
 		if o.Left > 0 {
@@ -89,8 +89,8 @@ func allSafe(items int) string {
 	return fmt.Sprintf("All %s items are safe", count(items))
 }
 
-func lastKnown(o *pinset.Overview) string {
-	if safe := o.Counts[pinset.ItemSafe]; safe < o.Items {
+func lastKnown(o *overview.Overview) string {
+	if safe := o.Counts[overview.ItemSafe]; safe < o.Items {
 		return fmt.Sprintf("%s of %s items were safe", count(safe), count(o.Items))
 	}
 	return fmt.Sprintf("all %s items were safe", count(o.Items))
@@ -110,12 +110,12 @@ func howSafe(items, copies int) string {
 	return fmt.Sprintf("%s %d copies. If any %d members lose their disks, nothing is lost.", it, copies, copies-1)
 }
 
-func whyLost(o *pinset.Overview, now time.Time) string {
+func whyLost(o *overview.Overview, now time.Time) string {
 	for _, b := range o.Obstacles {
 		switch b.Cause {
-		case pinset.CauseOffline:
+		case overview.CauseOffline:
 			return fmt.Sprintf("Only members that are offline have the data. %s is %s. Ask its owner to switch it on.", b.Name, offline(b.MissingCopy, now))
-		case pinset.CauseNoProvider:
+		case overview.CauseNoProvider:
 			return "Nobody who is online has the data. Ask the person who shared it to switch on their computer."
 		}
 	}
@@ -123,9 +123,9 @@ func whyLost(o *pinset.Overview, now time.Time) string {
 }
 
 // whatHelps says how the missing copies can be made, and returns the matching actions.
-func whatHelps(o *pinset.Overview, diskIsFull bool) (string, []link) {
+func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 	each, copies := "each", "a copy"
-	if o.Items-o.Counts[pinset.ItemSafe] == 1 {
+	if o.Items-o.Counts[overview.ItemSafe] == 1 {
 		each = "it"
 	}
 	if o.Fewest > 1 {
@@ -133,19 +133,19 @@ func whatHelps(o *pinset.Overview, diskIsFull bool) (string, []link) {
 	}
 	text := fmt.Sprintf("Nothing is lost: %s still has %s. ", each, copies)
 	for _, b := range o.Obstacles {
-		if b.Cause == pinset.CauseTooFew {
-			return text + "Invite someone who keeps another copy.", []link{inviteSomeone}
+		if b.Cause == overview.CauseTooFew {
+			return text + "Invite someone who keeps another copy.", []action{inviteSomeone}
 		}
 	}
 	if o.NeedSpace > 0 {
-		help, actions := "or invite someone", []link{inviteSomeone}
+		help, actions := "or invite someone", []action{inviteSomeone}
 		if !diskIsFull {
-			help, actions = "lend "+size(o.NeedSpace)+" more, "+help, []link{lendMore, inviteSomeone}
+			help, actions = "lend "+size(o.NeedSpace)+" more, "+help, []action{lendMore, inviteSomeone}
 		}
-		if i := slices.IndexFunc(o.Obstacles, func(b pinset.Obstacle) bool { return b.Cause == pinset.CauseOffline }); i >= 0 {
+		if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == overview.CauseOffline }); i >= 0 {
 			help = "ask the owner of " + isolate(o.Obstacles[i].Name) + " to switch it on, " + help
 		}
 		return text + sentence(strings.TrimPrefix(help, "or ")), actions
 	}
-	return text, []link{{"Show items", "/web/items?state=short"}}
+	return text, []action{{"Show items", "/web/items?state=short"}}
 }

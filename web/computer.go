@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +12,10 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -61,14 +64,14 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		from, to, _ := strings.Cut(hours, "-")
 		d.Hours = []string{from, to}
 	}
-	if d.Network, err = s.network.get("", 0, func() (pinset.Connectivity, error) { return s.API.Connectivity(r.Context()) }); err != nil {
+	if d.Network, err = s.network.get("", 0, func() (pinset.Connectivity, error) { return client.Get(r.Context(), s.API, cluster.GetNetwork) }); err != nil {
 		return "", err
 	}
 	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity == health.Info })
 	if err := s.addQueue(r, d, v.Now); err != nil {
 		return "", err
 	}
-	stat, err := s.API.Disk(r.Context())
+	stat, err := client.Get(r.Context(), s.API, cluster.GetDisk)
 	if err != nil && len(d.Problems) == 0 { // if there are problems, show them even without the size of the disk
 		return "", err
 	}
@@ -96,7 +99,7 @@ func (s *Server) addEvents(r *http.Request, d *computerData, now time.Time) erro
 		limit = 0
 	}
 	var all []health.Event
-	for e, err := range s.API.Events(r.Context(), url.Values{"limit": {strconv.Itoa(limit)}}) {
+	for e, err := range client.Stream(r.Context(), s.API, events.List, events.Query{Last: limit}) {
 		if err != nil {
 			return err
 		}
@@ -178,7 +181,7 @@ type lentDisk struct {
 	More             uint64 // disk space in bytes to lend so that the archive has enough; 0 if the disk is too small
 }
 
-func newLentDisk(self *pinset.Peer, stat pinset.RepoStat, reserve string, o *pinset.Overview) lentDisk {
+func newLentDisk(self *pinset.Peer, stat pinset.RepoStat, reserve string, o *overview.Overview) lentDisk {
 	keep, _ := pinset.ParseSize(reserve)
 	most := self.Used + stat.Free - min(stat.Free, keep)
 	all := max(most, self.Lent)
@@ -189,7 +192,7 @@ func newLentDisk(self *pinset.Peer, stat pinset.RepoStat, reserve string, o *pin
 	}
 	d.Lent, d.Most = number(float64(self.Lent)/unit), number(float64(all)/unit)
 	d.Bar.Lent, d.Bar.Used = percent(self.Lent, all), percent(self.Used, all)
-	if o.State == pinset.SafetyShort {
+	if o.State == overview.SafetyShort {
 		if d.Need = o.NeedSpace; self.Lent+d.Need <= most {
 			d.More = self.Lent + d.Need
 		}

@@ -14,6 +14,9 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -68,7 +71,7 @@ func (s *Server) openDownload(r *http.Request, at string) (*downloadItem, error)
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "download %q", at)
 	}
-	if it, err := s.API.Item(r.Context(), id); err == nil {
+	if it, err := client.Call(r.Context(), s.API, overview.GetItem, api.ByCID{CID: id}); err == nil {
 		if !isWithin {
 			name = nameOf(&it.Pin)
 		}

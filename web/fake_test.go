@@ -24,6 +24,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -37,9 +40,9 @@ import (
 type archive struct {
 	mu         sync.Mutex
 	name       string
-	overview   pinset.Overview
-	items      []pinset.Item
-	removed    []pinset.Item
+	overview   overview.Overview
+	items      []overview.Item
+	removed    []overview.Item
 	files      map[string]string // content of each file by its path in the form CID/name
 	members    []pinset.Peer
 	offline    []peer.ID
@@ -103,8 +106,8 @@ func harbourStreet() *archive {
 }
 
 // add adds an item with three copies.
-func (a *archive) add(name string, size uint64, created time.Time) *pinset.Item {
-	it := pinset.Item{Pin: pinset.Pin{CID: testCID(name), Name: name, Created: created}, State: pinset.ItemSafe, Size: size, Copies: 3, Want: 3}
+func (a *archive) add(name string, size uint64, created time.Time) *overview.Item {
+	it := overview.Item{Pin: pinset.Pin{CID: testCID(name), Name: name, Created: created}, State: overview.ItemSafe, Size: size, Copies: 3, Want: 3}
 	for i := range 3 {
 		it.Holders = append(it.Holders, a.members[(len(a.items)+i)%len(a.members)].ID)
 	}
@@ -141,34 +144,34 @@ func (a *archive) goOffline(name string, since time.Time) {
 		it := &a.items[i]
 		if at := slices.Index(it.Holders, id); at >= 0 {
 			it.Holders = slices.Delete(it.Holders, at, at+1)
-			it.State, it.Copies = pinset.ItemShort, it.Copies-1
-			it.Missing = append(it.Missing, pinset.MissingCopy{Cause: pinset.CauseOffline, Peer: id, Name: name, Since: since})
+			it.State, it.Copies = overview.ItemShort, it.Copies-1
+			it.Missing = append(it.Missing, overview.MissingCopy{Cause: overview.CauseOffline, Peer: id, Name: name, Since: since})
 		}
 	}
 }
 
 // state returns the overview that follows from the items.
-func (a *archive) state() pinset.Overview {
+func (a *archive) state() overview.Overview {
 	o := a.overview
-	o.Items, o.Copies, o.Fewest, o.Counts, o.At = len(a.items), 3, 3, map[pinset.ItemState]int{}, time.Now()
-	obstacles := map[string]*pinset.Obstacle{}
+	o.Items, o.Copies, o.Fewest, o.Counts, o.At = len(a.items), 3, 3, map[overview.ItemState]int{}, time.Now()
+	obstacles := map[string]*overview.Obstacle{}
 	for _, it := range a.items {
 		o.Counts[it.State]++
 		o.Fewest = min(o.Fewest, it.Copies)
 		if slices.Contains(it.Holders, a.members[0].ID) {
 			o.Here++
 		}
-		if it.State == pinset.ItemFetching {
+		if it.State == overview.ItemFetching {
 			o.Fetching = append(o.Fetching, it)
 		}
 		for _, m := range it.Missing {
-			if m.Cause == pinset.CauseFetching {
+			if m.Cause == overview.CauseFetching {
 				o.Left, o.Missing = max(o.Left, m.Left), o.Missing+it.Size-m.Progress.Bytes
 				continue
 			}
 			key := string(m.Cause) + m.Name
 			if obstacles[key] == nil {
-				obstacles[key] = &pinset.Obstacle{MissingCopy: m}
+				obstacles[key] = &overview.Obstacle{MissingCopy: m}
 			}
 			obstacles[key].Items++
 			obstacles[key].Bytes += it.Size
@@ -178,13 +181,13 @@ func (a *archive) state() pinset.Overview {
 	for _, b := range obstacles {
 		o.Obstacles = append(o.Obstacles, *b)
 	}
-	slices.SortFunc(o.Obstacles, func(a, b pinset.Obstacle) int { return cmp.Or(b.Items-a.Items, strings.Compare(a.Name, b.Name)) })
+	slices.SortFunc(o.Obstacles, func(a, b overview.Obstacle) int { return cmp.Or(b.Items-a.Items, strings.Compare(a.Name, b.Name)) })
 	if o.State == "" {
-		o.State = pinset.SafetySafe
+		o.State = overview.SafetySafe
 		for _, s := range []struct {
-			item pinset.ItemState
-			all  pinset.Safety
-		}{{pinset.ItemFetching, pinset.SafetyBusy}, {pinset.ItemWaiting, pinset.SafetyBusy}, {pinset.ItemShort, pinset.SafetyShort}, {pinset.ItemFailed, pinset.SafetyLost}, {pinset.ItemLost, pinset.SafetyLost}} {
+			item overview.ItemState
+			all  overview.Safety
+		}{{overview.ItemFetching, overview.SafetyBusy}, {overview.ItemWaiting, overview.SafetyBusy}, {overview.ItemShort, overview.SafetyShort}, {overview.ItemFailed, overview.SafetyLost}, {overview.ItemLost, overview.SafetyLost}} {
 			if o.Counts[s.item] > 0 {
 				o.State = s.all
 			}
@@ -194,16 +197,16 @@ func (a *archive) state() pinset.Overview {
 }
 
 // page returns the items that a request for GET /items selects.
-func (a *archive) page(r *http.Request) pinset.ItemPage {
+func (a *archive) page(r *http.Request) overview.ItemPage {
 	q := r.URL.Query()
-	page := pinset.ItemPage{Counts: map[pinset.ItemState]int{}}
+	page := overview.ItemPage{Counts: map[overview.ItemState]int{}}
 	before, _ := time.Parse(time.RFC3339, q.Get("before"))
 	for _, it := range a.items {
 		if !before.IsZero() && !it.Pin.Created.Before(before) {
 			page.Newer++
 			continue
 		}
-		if ask := (pinset.ItemQuery{Search: q.Get("search")}); !ask.Finds(&it.Pin) {
+		if ask := (overview.ItemQuery{Search: q.Get("search")}); !ask.Finds(&it.Pin) {
 			continue
 		}
 		here := slices.Contains(it.Holders, a.members[0].ID)
@@ -212,20 +215,20 @@ func (a *archive) page(r *http.Request) pinset.ItemPage {
 		if here {
 			page.Here++
 		}
-		waits := slices.ContainsFunc(it.Missing, func(m pinset.MissingCopy) bool { return m.Peer.String() == q.Get("peer") })
+		waits := slices.ContainsFunc(it.Missing, func(m overview.MissingCopy) bool { return m.Peer.String() == q.Get("peer") })
 		if s := q.Get("state"); s != "" && !strings.Contains(s, string(it.State)) || q.Get("here") == "true" && !here || q.Get("peer") != "" && !waits {
 			continue
 		}
 		page.Items = append(page.Items, it)
 	}
 	page.Total = len(page.Items)
-	slices.SortStableFunc(page.Items, func(a, b pinset.Item) int {
-		switch pinset.ItemOrder(q.Get("sort")) {
-		case pinset.ItemsByName:
+	slices.SortStableFunc(page.Items, func(a, b overview.Item) int {
+		switch overview.ItemOrder(q.Get("sort")) {
+		case overview.ItemsByName:
 			return strings.Compare(a.Pin.Name, b.Pin.Name)
-		case pinset.ItemsLargest:
+		case overview.ItemsLargest:
 			return cmp.Compare(b.Size, a.Size)
-		case pinset.ItemsOldest:
+		case overview.ItemsOldest:
 			return a.Pin.Created.Compare(b.Pin.Created)
 		}
 		return b.Pin.Created.Compare(a.Pin.Created)
@@ -263,7 +266,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "GET /peers":
 		for _, m := range a.members {
 			for _, it := range a.items {
-				if slices.Contains(it.Holders, m.ID) || slices.ContainsFunc(it.Missing, func(c pinset.MissingCopy) bool { return c.Peer == m.ID && c.Cause == pinset.CauseOffline }) {
+				if slices.Contains(it.Holders, m.ID) || slices.ContainsFunc(it.Missing, func(c overview.MissingCopy) bool { return c.Peer == m.ID && c.Cause == overview.CauseOffline }) {
 					m.Held++
 				}
 			}
@@ -284,7 +287,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, c)
 	case "GET /removed":
 		for _, it := range a.removed {
-			lines = append(lines, pinset.Removed{Pin: it.Pin, By: a.members[0].ID, At: time.Now(), RestorableUntil: time.Now().Add(30 * 24 * time.Hour)})
+			lines = append(lines, history.Removed{Pin: it.Pin, By: a.members[0].ID, At: time.Now(), RestorableUntil: time.Now().Add(30 * 24 * time.Hour)})
 		}
 	case "POST /removed/restore":
 		for id := range strings.SplitSeq(r.URL.Query().Get("cids"), ",") {
@@ -296,7 +299,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, pinset.Invite{Text: "pinfold1" + strings.Repeat("mz4kq7d2xw", 200), Short: "pinfold1" + strings.Repeat("mz4kq7d2xw", 60), LocalOnly: a.isolated})
 	case "GET /events":
 		for i := range 20 {
-			if limit := r.URL.Query().Get("limit"); limit == "0" || i >= 4 {
+			if limit := r.URL.Query().Get("limit"); limit == "" || i >= 4 {
 				lines = append(lines, health.Event{Time: time.Now(), Text: fmt.Sprintf("yuki 雪 added %d items", i+3), Severity: health.Info})
 			}
 		}
@@ -362,7 +365,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			lines = append(lines, line)
 		}
 		if id, found := strings.CutPrefix(path, "GET /allocations/"); found {
-			i := slices.IndexFunc(a.items, func(it pinset.Item) bool { return it.Pin.CID.String() == id })
+			i := slices.IndexFunc(a.items, func(it overview.Item) bool { return it.Pin.CID.String() == id })
 			lines = append(lines, a.items[i].Pin)
 		}
 		if rest, found := strings.CutPrefix(r.URL.Path, "/peers/"); found {
@@ -440,13 +443,13 @@ func (a *archive) upload(w http.ResponseWriter, r *http.Request) {
 		a.requests = append(a.requests, fmt.Sprintf("%s has %d bytes", path, n))
 	}
 	it := a.add(name, uint64(bytes), time.Now())
-	it.State, it.Copies, it.Missing = pinset.ItemFetching, 1, []pinset.MissingCopy{{Cause: pinset.CauseFetching, Name: "bilal-nas", Peer: testPeer("bilal-nas")}}
+	it.State, it.Copies, it.Missing = overview.ItemFetching, 1, []overview.MissingCopy{{Cause: overview.CauseFetching, Name: "bilal-nas", Peer: testPeer("bilal-nas")}}
 	_, _ = io.WriteString(w, "[]")
 }
 
 // move moves an item between the items and the removed items, and returns its pin.
-func (a *archive) move(id string, from, to *[]pinset.Item) pinset.Pin {
-	i := slices.IndexFunc(*from, func(it pinset.Item) bool { return it.Pin.CID.String() == id })
+func (a *archive) move(id string, from, to *[]overview.Item) pinset.Pin {
+	i := slices.IndexFunc(*from, func(it overview.Item) bool { return it.Pin.CID.String() == id })
 	it := (*from)[i]
 	*from, *to = slices.Delete(*from, i, i+1), append(*to, it)
 	return it.Pin
@@ -454,10 +457,10 @@ func (a *archive) move(id string, from, to *[]pinset.Item) pinset.Pin {
 
 // samples returns the history of 30 days in which the archive has grown, and in which
 // items were short of copies twice.
-func (a *archive) samples() (out []pinset.Sample) {
+func (a *archive) samples() (out []events.Sample) {
 	now := a.state()
 	for day := 30; day >= 0; day-- {
-		s := pinset.Sample{Time: time.Now().Add(-time.Duration(day) * 24 * time.Hour), Items: now.Items, Safe: now.Items}
+		s := events.Sample{Time: time.Now().Add(-time.Duration(day) * 24 * time.Hour), Items: now.Items, Safe: now.Items}
 		for _, m := range a.members {
 			s.Lent, s.Used = s.Lent+m.Lent, s.Used+m.Used*uint64(100-day)/100
 		}
@@ -465,7 +468,7 @@ func (a *archive) samples() (out []pinset.Sample) {
 		case 21, 20, 19:
 			s.Safe -= []int{3, 9, 5}[21-day]
 		case 0:
-			s.Safe = now.Counts[pinset.ItemSafe]
+			s.Safe = now.Counts[overview.ItemSafe]
 		}
 		if day > 22 {
 			s.Lent -= a.members[1].Lent / 2

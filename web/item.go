@@ -12,6 +12,9 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,7 +41,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	if err != nil {
 		return "", pinset.Wrap(pinset.KindInvalid, err, "the address of this page contains no valid CID")
 	}
-	it, err := s.API.Item(r.Context(), id)
+	it, err := client.Call(r.Context(), s.API, overview.GetItem, api.ByCID{CID: id})
 	if err != nil {
 		return "", err
 	}
@@ -63,7 +66,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	return "item", nil
 }
 
-func (d *itemData) addMembers(it *pinset.Item, members []memberBar, now time.Time) {
+func (d *itemData) addMembers(it *overview.Item, members []memberBar, now time.Time) {
 	var missing []itemMember
 	for _, m := range members {
 		row := itemMember{ID: m.ID, Name: m.Name, Icon: "check", Text: m.Place}
@@ -105,7 +108,7 @@ func (s *Server) changeItem(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "change the item")
 	}
-	it, err := s.API.Item(r.Context(), id)
+	it, err := client.Call(r.Context(), s.API, overview.GetItem, api.ByCID{CID: id})
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,9 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -67,7 +70,7 @@ func (s *Server) items(r *http.Request, v *view) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	page, err := s.API.Items(r.Context(), ask)
+	page, err := client.Call(r.Context(), s.API, overview.ListItems, ask)
 	if err != nil {
 		return "", err
 	}
@@ -89,7 +92,7 @@ func (s *Server) items(r *http.Request, v *view) (string, error) {
 	return "items", nil
 }
 
-func (d *itemsData) addRows(page *pinset.ItemPage, cutoff time.Time, v *view) {
+func (d *itemsData) addRows(page *overview.ItemPage, cutoff time.Time, v *view) {
 	shown := cmp.Or(cutoff, v.Now.Add(time.Second))
 	for _, it := range page.Items {
 		row := newItemRow(&it, v.Members, v.Now)
@@ -107,8 +110,8 @@ func (d *itemsData) addRows(page *pinset.ItemPage, cutoff time.Time, v *view) {
 
 // itemQuery returns the query for the requested page. When an open page is updated, the
 // query leaves out newer items, so that no row moves.
-func itemQuery(r *http.Request, d *itemsData) (ask pinset.ItemQuery, err error) {
-	ask = pinset.ItemQuery{Search: d.Search, Order: pinset.ItemOrder(d.Sort), Limit: pageSize}
+func itemQuery(r *http.Request, d *itemsData) (ask overview.ItemQuery, err error) {
+	ask = overview.ItemQuery{Search: d.Search, Order: overview.ItemOrder(d.Sort), Limit: pageSize}
 	ask.Before, _ = time.Parse(time.RFC3339, r.Header.Get("Shown"))
 	ask.Offset, _ = strconv.Atoi(r.URL.Query().Get("offset"))
 	ask.Offset = max(0, ask.Offset)
@@ -128,7 +131,7 @@ func itemQuery(r *http.Request, d *itemsData) (ask pinset.ItemQuery, err error) 
 		ask.Limit = 0
 	default:
 		for state := range strings.SplitSeq(d.State, ",") {
-			ask.States = append(ask.States, pinset.ItemState(state))
+			ask.States = append(ask.States, overview.ItemState(state))
 		}
 	}
 	return ask, nil
@@ -150,7 +153,7 @@ func (d *itemsData) link(name, value string) string {
 
 // addFilters adds the filters, each with its number of items. It returns the removed
 // items, because it has loaded them to count them.
-func (s *Server) addFilters(r *http.Request, d *itemsData, page *pinset.ItemPage) (removed []pinset.Removed, err error) {
+func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPage) (removed []history.Removed, err error) {
 	if d.State == "removed" || d.Search != "" {
 		if removed, err = s.removedItems(r, d.Search); err != nil {
 			return nil, err
@@ -167,7 +170,7 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *pinset.ItemPage
 			n = len(removed)
 		default:
 			for state := range strings.SplitSeq(f.URL, ",") {
-				n += page.Counts[pinset.ItemState(state)]
+				n += page.Counts[overview.ItemState(state)]
 			}
 		}
 		f.Current, f.Count = f.URL == d.State, count(n)
@@ -182,9 +185,9 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *pinset.ItemPage
 	return removed, nil
 }
 
-func (s *Server) removedItems(r *http.Request, search string) (out []pinset.Removed, err error) {
-	q := pinset.ItemQuery{Search: search}
-	for it, err := range s.API.Removed(r.Context(), nil) {
+func (s *Server) removedItems(r *http.Request, search string) (out []history.Removed, err error) {
+	q := overview.ItemQuery{Search: search}
+	for it, err := range client.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
 		if err != nil {
 			return nil, err
 		}
@@ -195,7 +198,7 @@ func (s *Server) removedItems(r *http.Request, search string) (out []pinset.Remo
 	return out, nil
 }
 
-func (d *itemsData) addRemoved(removed []pinset.Removed, members []memberBar, now time.Time) {
+func (d *itemsData) addRemoved(removed []history.Removed, members []memberBar, now time.Time) {
 	for _, r := range removed {
 		row := removedRow{CID: r.Pin.CID.String(), Name: nameOf(&r.Pin), Icon: itemIcon(r.Pin.Name, r.Pin.Size), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
 		if r.Pin.Size > 0 {
@@ -225,7 +228,7 @@ func (d *itemsData) addPages(offset, total int) {
 	}
 }
 
-func newItemRow(it *pinset.Item, members []memberBar, now time.Time) itemRow {
+func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
 	row := itemRow{CID: it.Pin.CID.String(), Name: nameOf(&it.Pin), Added: when(it.Pin.Created, now), Icon: itemIcon(it.Pin.Name, it.Size),
 		Copies: newCopiesBar(it), Reason: whyUnsafe(it, members, now)}
 	if it.Size > 0 {
@@ -316,12 +319,20 @@ func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 
 func (s *Server) restoreItems(r *http.Request) (*notice, error) {
 	var restored []string
+	var q history.RestoreQuery
 	selected := strings.Fields(strings.Join(r.PostForm["cid"], " "))
-	for p, err := range s.API.Restore(r.Context(), url.Values{"cids": {strings.Join(selected, ",")}}) {
+	for _, text := range selected {
+		id, err := cid.Decode(text)
+		if err != nil {
+			return nil, pinset.Invalid("%q is not a CID", text)
+		}
+		q.CIDs = append(q.CIDs, id)
+	}
+	for p, err := range client.Stream(r.Context(), s.API, history.Restore, q) {
 		if err != nil {
 			return nil, err
 		}
-		restored = append(restored, nameOf(&p))
+		restored = append(restored, nameOf(&p.Pin))
 	}
 	switch len(restored) {
 	case 0:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,7 +25,7 @@ func troubled() *archive {
 	for i := range a.members {
 		a.members[i].Used = a.members[i].Lent
 	}
-	missing := func(i int, state pinset.ItemState, copies int, m ...pinset.MissingCopy) {
+	missing := func(i int, state overview.ItemState, copies int, m ...overview.MissingCopy) {
 		it := &a.items[i]
 		it.State, it.Copies, it.Holders, it.Missing = state, copies, it.Holders[:copies], m
 		for i := range m {
@@ -32,13 +33,13 @@ func troubled() *archive {
 		}
 	}
 	progress := pinset.Progress{Bytes: 2.1 * gb}
-	missing(0, pinset.ItemFetching, 1, pinset.MissingCopy{Cause: pinset.CauseFetching, Name: "yuki 雪", Progress: progress, Left: 12 * time.Minute},
-		pinset.MissingCopy{Cause: pinset.CauseFetching, Name: "bilal-nas"})
-	missing(6, pinset.ItemShort, 2, pinset.MissingCopy{Cause: pinset.CauseFull, Name: "City Library, Harbour Street branch, reading room"})
-	missing(7, pinset.ItemWaiting, 2, pinset.MissingCopy{Cause: pinset.CausePaused, Name: "bilal-nas", Retry: time.Date(2026, 12, 24, 22, 0, 0, 0, time.Local)})
+	missing(0, overview.ItemFetching, 1, overview.MissingCopy{Cause: overview.CauseFetching, Name: "yuki 雪", Progress: progress, Left: 12 * time.Minute},
+		overview.MissingCopy{Cause: overview.CauseFetching, Name: "bilal-nas"})
+	missing(6, overview.ItemShort, 2, overview.MissingCopy{Cause: overview.CauseFull, Name: "City Library, Harbour Street branch, reading room"})
+	missing(7, overview.ItemWaiting, 2, overview.MissingCopy{Cause: overview.CausePaused, Name: "bilal-nas", Retry: time.Date(2026, 12, 24, 22, 0, 0, 0, time.Local)})
 	a.items[10].Size = 0
-	missing(10, pinset.ItemFailed, 0, pinset.MissingCopy{Cause: pinset.CauseNoProvider, Name: "bilal-nas"})
-	missing(11, pinset.ItemLost, 0, pinset.MissingCopy{Cause: pinset.CauseOffline, Name: "attic", Since: time.Now().Add(-50 * time.Hour)})
+	missing(10, overview.ItemFailed, 0, overview.MissingCopy{Cause: overview.CauseNoProvider, Name: "bilal-nas"})
+	missing(11, overview.ItemLost, 0, overview.MissingCopy{Cause: overview.CauseOffline, Name: "attic", Since: time.Now().Add(-50 * time.Hour)})
 	return a
 }
 

@@ -11,6 +11,11 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,7 +43,7 @@ var memberRoles = []struct{ ID, Name, Text string }{
 
 // members returns all members, sorted by name. Those with a problem come first.
 func (s *Server) members(r *http.Request, v *view) ([]memberBar, error) {
-	agreement, err := s.API.Agreement(r.Context())
+	agreement, err := client.Get(r.Context(), s.API, members.GetAgreement)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +100,7 @@ func newMemberBar(p pinset.Peer, offline bool, v *view) memberBar {
 	}
 	m.Problem = stateOf(&p, offline, v.Now)
 	for _, b := range v.Overview.Obstacles {
-		if b.Peer != p.ID || b.Cause == pinset.CauseNoProvider {
+		if b.Peer != p.ID || b.Cause == overview.CauseNoProvider {
 			continue
 		}
 		m.Waiting += b.Items
@@ -127,13 +132,13 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 // obstacleState returns the icon and the text for an online member that is full or
 // paused, or whose IPFS node reports an error. For all other causes of a missing copy, it
 // returns nil.
-func obstacleState(m pinset.MissingCopy) *memberState {
+func obstacleState(m overview.MissingCopy) *memberState {
 	switch m.Cause {
-	case pinset.CauseFull:
+	case overview.CauseFull:
 		return &memberState{"hard-drive", "short", "No disk space left"}
-	case pinset.CauseError:
+	case overview.CauseError:
 		return &memberState{"triangle-alert", "short", "Its IPFS node reports an error"}
-	case pinset.CausePaused:
+	case overview.CausePaused:
 		return &memberState{"pause", "unknown", "Paused"}
 	}
 	return nil
@@ -197,7 +202,7 @@ The invite is secret, because anyone who has it can join. Please keep it to your
 func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 	v.Title = "Members"
 	all := v.Members
-	capacity, err := s.API.Capacity(r.Context())
+	capacity, err := client.Get(r.Context(), s.API, cluster.GetCapacity)
 	if err != nil {
 		return "", err
 	}
@@ -209,7 +214,7 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 	if len(all) > maxListed {
 		d.filter(r.FormValue("search"), r.FormValue("show"))
 	}
-	tree, err := s.tree.get("", 0, func() ([]pinset.TreeCluster, error) { return s.API.Tree(r.Context()) })
+	tree, err := s.tree.get("", 0, func() ([]pinset.TreeCluster, error) { return client.Get(r.Context(), s.API, link.GetTree) })
 	if err != nil {
 		return "", err
 	}
@@ -254,7 +259,7 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 	if r.Form.Has("invite") {
 		d.Do = "invite"
 		var err error
-		d.Invite, err = s.invite.get("", time.Minute, func() (pinset.Invite, error) { return s.API.Invite(r.Context()) })
+		d.Invite, err = s.invite.get("", time.Minute, func() (pinset.Invite, error) { return client.Get(r.Context(), s.API, members.Invite) })
 		d.Message = inviteMessage(v.Cluster, d.Invite.Text)
 		return d, err
 	}
@@ -269,21 +274,21 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 // memberActions are the changes that an admin can make to a member.
 var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error){
 	"role": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		return &notice{Text: "Changed the role of " + name}, s.API.SetRole(r.Context(), id, r.PostForm.Get("role"))
+		return &notice{Text: "Changed the role of " + name}, client.Do(r.Context(), s.API, members.SetRole, members.RoleChange{ID: id, Role: r.PostForm.Get("role")})
 	},
 	"drain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		undo := map[string]string{"do": "undrain", "member": id.String(), "name": name}
-		return &notice{"The other members now copy what " + name + " has", "/web/members/change", undo}, s.API.Drain(r.Context(), id)
+		return &notice{"The other members now copy what " + name + " has", "/web/members/change", undo}, client.Do(r.Context(), s.API, members.Drain, members.ByID{ID: id})
 	},
 	"undrain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		return &notice{Text: name + " keeps its copies"}, s.API.Undrain(r.Context(), id)
+		return &notice{Text: name + " keeps its copies"}, client.Do(r.Context(), s.API, members.Undrain, members.ByID{ID: id})
 	},
 	"replace": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		by, err := peer.Decode(r.PostForm.Get("by"))
 		if err != nil {
 			return nil, pinset.Invalid("choose the member that takes over the copies")
 		}
-		return &notice{Text: "The copies of " + name + " now move to the other member"}, s.API.Replace(r.Context(), id, by)
+		return &notice{Text: "The copies of " + name + " now move to the other member"}, client.Do(r.Context(), s.API, members.Replace, members.Replacement{ID: id, By: by})
 	},
 	"remove": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		return &notice{Text: name + " is no longer a member"}, s.API.RemovePeer(r.Context(), id)

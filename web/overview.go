@@ -9,6 +9,9 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -23,7 +26,7 @@ type overviewData struct {
 	Fetches     []fetch
 	FetchLeft   string
 	MoreFetches int
-	Newest      []pinset.Item // items that were added last; set only if nothing is missing and nothing is being fetched
+	Newest      []overview.Item // items that were added last; set only if nothing is missing and nothing is being fetched
 	Plots       []plot
 	Online      string // number of members that are online
 	Members     []memberBar
@@ -51,9 +54,9 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 			d.FetchLeft += ", " + left(o.Left)
 		}
 	}
-	d.MoreFetches = o.Counts[pinset.ItemFetching] - len(d.Fetches)
+	d.MoreFetches = o.Counts[overview.ItemFetching] - len(d.Fetches)
 	if len(d.Fetches) == 0 && len(d.Reasons) == 0 {
-		page, err := s.API.Items(r.Context(), pinset.ItemQuery{Order: pinset.ItemsNewest, Limit: 5})
+		page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: 5})
 		if err != nil {
 			return "", err
 		}
@@ -68,17 +71,17 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 	return "overview", s.addMembers(r, &d, v)
 }
 
-func reasons(o *pinset.Overview, now time.Time) (out []reason) {
-	if o.State != pinset.SafetyShort && o.State != pinset.SafetyLost {
+func reasons(o *overview.Overview, now time.Time) (out []reason) {
+	if o.State != overview.SafetyShort && o.State != overview.SafetyLost {
 		return nil
 	}
 	for _, b := range o.Obstacles {
 		r := reason{Icon: causeIcon(b.Cause), Title: items(b.Items, "waits", "wait"), Text: sentence("it " + why(b.MissingCopy, now)), URL: "/web/items?state=short"}
 		switch b.Cause {
-		case pinset.CauseTooFew:
+		case overview.CauseTooFew:
 			r.Title += " for a new member"
 			r.Text = "The archive has fewer members than an item should have copies."
-		case pinset.CauseNoProvider:
+		case overview.CauseNoProvider:
 			r.Title += " for a computer that has the data"
 			r.Text, r.URL = "The members keep trying.", "/web/items?state=lost,failed"
 		}
@@ -91,7 +94,7 @@ func reasons(o *pinset.Overview, now time.Time) (out []reason) {
 	return out
 }
 
-func fetches(all []pinset.Item) (out []fetch) {
+func fetches(all []overview.Item) (out []fetch) {
 	for _, i := range all {
 		who, bytes, longest := fetchers(&i)
 		f := fetch{CID: i.Pin.CID.String(), Name: nameOf(&i.Pin), Left: left(longest), Amount: size(bytes)}
@@ -132,7 +135,7 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 		d.Members = slices.DeleteFunc(all, func(m memberBar) bool { return m.Problem == nil })
 		d.Members, d.MoreMembers = d.Members[:min(len(d.Members), maxListed)], true
 	}
-	capacity, err := s.API.Capacity(r.Context())
+	capacity, err := client.Get(r.Context(), s.API, cluster.GetCapacity)
 	if err != nil {
 		return err
 	}
@@ -149,13 +152,13 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 // ifOffline returns a text which says that the other members will take over the copies of
 // the members that are offline. It leaves out the members in o.Obstacles, because the
 // page shows other advice about them.
-func ifOffline(all []memberBar, o *pinset.Overview) string {
+func ifOffline(all []memberBar, o *overview.Overview) string {
 	var away []string
 	online := 0
 	for _, m := range all {
 		if !m.Offline {
 			online++
-		} else if !slices.ContainsFunc(o.Obstacles, func(b pinset.Obstacle) bool { return b.Peer == m.Peer.ID }) {
+		} else if !slices.ContainsFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Peer == m.Peer.ID }) {
 			away = append(away, isolate(m.Name))
 		}
 	}

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/httpapi/client"
 )
 
 type planData struct {
@@ -33,7 +35,9 @@ func (s *Server) plan(r *http.Request, v *view) (string, error) {
 	v.Title = "Plan"
 	d := newPlanData(r.URL.Query(), v.Members)
 	v.Data = d
-	p, err := s.plans.get(d.change(), 0, func() (pinset.Plan, error) { return s.API.Plan(r.Context(), d.change()) })
+	p, err := s.plans.get(d.change(), 0, func() (plan.Plan, error) {
+		return client.Call(r.Context(), s.API, plan.Get, plan.Query{If: []string{d.change()}})
+	})
 	if err != nil {
 		v.Problem = &problem{"plan", sentence(err.Error()), ""}
 		return "plan", nil
@@ -80,42 +84,42 @@ func nameOfMember(id string, all []memberBar) string {
 	return id
 }
 
-func (d *planData) answer(p *pinset.Plan, v *view) answer {
+func (d *planData) answer(p *plan.Plan, v *view) answer {
 	name := nameOfMember(d.Who, d.Members)
 	lacking := lackingSpace(p)
 	risk, short := int(p.AtRisk), int(p.Short.After)
-	a := answer{State: pinset.SafetySafe, Icon: "circle-check", Title: "All items would stay safe", Text: d.room(p, &v.Overview)}
+	a := answer{State: overview.SafetySafe, Icon: "circle-check", Title: "All items would stay safe", Text: d.room(p, &v.Overview)}
 	switch {
 	case p.Lost > 0:
-		a.State, a.Icon, a.Title = pinset.SafetyLost, "octagon-x", items(int(p.Lost), "would be lost", "would be lost")
+		a.State, a.Icon, a.Title = overview.SafetyLost, "octagon-x", items(int(p.Lost), "would be lost", "would be lost")
 		a.Text = "No other member has them. Let " + name + " hand over its copies before it leaves."
 	case d.hasTooFewMembers(p):
-		a.State, a.Icon, a.Title = pinset.SafetyShort, "triangle-alert", "There are too few members for "+d.Copies+" copies"
+		a.State, a.Icon, a.Title = overview.SafetyShort, "triangle-alert", "There are too few members for "+d.Copies+" copies"
 		a.Text = "Each copy needs a member of its own. Invite someone, or keep fewer copies."
 	case short > int(p.Short.Before):
-		a.State, a.Icon, a.Title = pinset.SafetyShort, "triangle-alert", items(short, "would", "would")+" have too few copies"
+		a.State, a.Icon, a.Title = overview.SafetyShort, "triangle-alert", items(short, "would", "would")+" have too few copies"
 		a.Text = "Nothing would be lost, but the archive needs more members for this number of copies."
 	case lacking > 0:
-		a.State, a.Icon, a.Title = pinset.SafetyShort, "triangle-alert", "The members would need "+size(lacking)+" more disk space"
+		a.State, a.Icon, a.Title = overview.SafetyShort, "triangle-alert", "The members would need "+size(lacking)+" more disk space"
 		a.Text = fmt.Sprintf("Nothing would be lost. The members have room for %s of the %s that they would have to copy.", size(p.Moved.Bytes-min(p.Moved.Bytes, lacking)), size(p.Moved.Bytes))
 	case risk > 0:
-		a.State, a.Icon, a.Title = pinset.SafetyBusy, "circle-arrow-down", items(risk, "would", "would")+" get a new copy"
+		a.State, a.Icon, a.Title = overview.SafetyBusy, "circle-arrow-down", items(risk, "would", "would")+" get a new copy"
 		a.Text = "Nothing would be lost, and the other members have room for all copies. " + a.Text
-	case v.Answer.State != pinset.SafetySafe:
-		a.State, a.Title, a.Text = pinset.SafetyUnknown, "Nothing would get worse", v.Answer.Title+" now. "+a.Text
+	case v.Answer.State != overview.SafetySafe:
+		a.State, a.Title, a.Text = overview.SafetyUnknown, "Nothing would get worse", v.Answer.Title+" now. "+a.Text
 	}
 	return a
 }
 
 // hasTooFewMembers reports whether the user asks for more copies than the members can
 // hold. The plan covers only up to five copies.
-func (d *planData) hasTooFewMembers(p *pinset.Plan) bool {
+func (d *planData) hasTooFewMembers(p *plan.Plan) bool {
 	n, _ := strconv.Atoi(d.Copies)
-	isPossible := slices.ContainsFunc(p.Usable, func(u pinset.Usable) bool { return u.Copies == n && u.Bytes.After > 0 })
+	isPossible := slices.ContainsFunc(p.Usable, func(u plan.Usable) bool { return u.Copies == n && u.Bytes.After > 0 })
 	return d.Who == "copies" && (n > len(d.Members) || n <= 5 && !isPossible)
 }
 
-func lackingSpace(p *pinset.Plan) (sum uint64) {
+func lackingSpace(p *plan.Plan) (sum uint64) {
 	for _, m := range p.Members {
 		if m.Lent.After > 0 {
 			sum += m.After.Bytes - min(m.After.Bytes, m.Lent.After)
@@ -124,7 +128,7 @@ func lackingSpace(p *pinset.Plan) (sum uint64) {
 	return sum
 }
 
-func (d *planData) room(p *pinset.Plan, o *pinset.Overview) string {
+func (d *planData) room(p *plan.Plan, o *overview.Overview) string {
 	copies := o.Copies
 	if d.Who == "copies" {
 		copies, _ = strconv.Atoi(d.Copies)
@@ -137,7 +141,7 @@ func (d *planData) room(p *pinset.Plan, o *pinset.Overview) string {
 	return "Afterwards, there would be no room for new items."
 }
 
-func (d *planData) addRows(p *pinset.Plan) {
+func (d *planData) addRows(p *plan.Plan) {
 	var largest uint64
 	fetching := 0
 	for _, m := range p.Members {
@@ -147,7 +151,7 @@ func (d *planData) addRows(p *pinset.Plan) {
 		}
 	}
 	members := slices.Clone(p.Members)
-	slices.SortStableFunc(members, func(a, b pinset.PlannedMember) int {
+	slices.SortStableFunc(members, func(a, b plan.PlannedMember) int {
 		return cmp.Or(cmp.Compare(b.Note, a.Note), cmp.Compare(max(b.Lent.Before, b.Lent.After), max(a.Lent.Before, a.Lent.After)))
 	})
 	for _, m := range members {

@@ -6,13 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // plan predicts what happens if a member leaves or joins. All other members share its data.
-func (a *archive) plan(r *http.Request) pinset.Plan {
+func (a *archive) plan(r *http.Request) plan.Plan {
 	verb, rest, _ := strings.Cut(r.URL.Query().Get("if"), ":")
-	p := pinset.Plan{Bytes: 2400 * gb, Usable: []pinset.Usable{{Copies: 3, Bytes: pinset.BeforeAfter{Before: 2700 * gb, After: 3100 * gb}}}}
+	p := plan.Plan{Bytes: 2400 * gb, Usable: []plan.Usable{{Copies: 3, Bytes: plan.BeforeAfter{Before: 2700 * gb, After: 3100 * gb}}}}
 	var moved, lent uint64
 	for _, m := range a.members {
 		if lent += m.Lent; m.ID.String() == rest {
@@ -20,7 +21,7 @@ func (a *archive) plan(r *http.Request) pinset.Plan {
 		}
 	}
 	for _, m := range a.members {
-		row := pinset.PlannedMember{Peer: m.ID, Name: m.Name, Before: pinset.Amount{Bytes: m.Used}, Lent: pinset.BeforeAfter{Before: m.Lent, After: m.Lent}}
+		row := plan.PlannedMember{Peer: m.ID, Name: m.Name, Before: pinset.Amount{Bytes: m.Used}, Lent: plan.BeforeAfter{Before: m.Lent, After: m.Lent}}
 		if m.ID.String() == rest {
 			row.Note, row.Lent.After = "leaves", 0
 		} else {
@@ -33,7 +34,7 @@ func (a *archive) plan(r *http.Request) pinset.Plan {
 	if verb == "join" {
 		give, _ := pinset.ParseSize(rest)
 		p.Moved.Bytes = give / 2
-		p.Members = append(p.Members, pinset.PlannedMember{Name: "joiner 1", Note: "joins", Lent: pinset.BeforeAfter{After: give}, In: p.Moved, After: p.Moved})
+		p.Members = append(p.Members, plan.PlannedMember{Name: "joiner 1", Note: "joins", Lent: plan.BeforeAfter{After: give}, In: p.Moved, After: p.Moved})
 	}
 	return p
 }

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/httpapi/client"
 )
 
 const plotHeight = 100 // height of a plot in its own units; the width is 300
@@ -61,7 +64,7 @@ const plotTime = 30 * 24 * time.Hour
 // plots draws how much disk space was in use, and how many items lacked copies, in the
 // last 30 days. It returns nothing until the peer has run for some hours.
 func (s *Server) plots(r *http.Request, now time.Time) ([]plot, error) {
-	samples, err := s.API.Samples(r.Context())
+	samples, err := client.Get(r.Context(), s.API, events.GetSamples)
 	if err != nil || len(samples) < 3 {
 		return nil, err
 	}

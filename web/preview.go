@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -50,7 +50,7 @@ type previewEntry struct {
 
 // preview returns the file that the query parameter "file" selects. If the parameter
 // selects a folder, preview returns the first image in it.
-func (s *Server) preview(r *http.Request, it *pinset.Item) *preview {
+func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 	if len(it.Holders) == 0 {
 		return &preview{Away: true}
 	}

@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"path"
 
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
@@ -32,7 +34,7 @@ type Server struct {
 	tree    resultCache[[]pinset.TreeCluster]
 	invite  resultCache[pinset.Invite]
 	network resultCache[pinset.Connectivity]
-	plans   resultCache[pinset.Plan]
+	plans   resultCache[plan.Plan]
 }
 
 // New returns a Server with all pages of the web interface.
@@ -136,7 +138,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	for _, err := range s.API.FollowOverview(ctx) {
+	for _, err := range client.Stream(ctx, s.API, overview.Follow, overview.Query{Follow: true}) {
 		if err != nil || !s.loggedIn(r) || !send("event: change\ndata:\n\n") {
 			return
 		}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -24,7 +26,7 @@ type view struct {
 	Self     pinset.Peer
 	Remote   bool   // whether the browser runs on another device than this peer
 	Answer   answer // whether all items have enough copies
-	Overview pinset.Overview
+	Overview overview.Overview
 	Members  []memberBar
 	Findings []health.Finding // problems of this computer, such as a full disk
 	Notice   *notice          // result of the user's last action, or nil
@@ -173,7 +175,7 @@ func (s *Server) load(r *http.Request, v *view) error {
 		_, v.Findings, err = s.API.Health(r.Context())
 	}
 	if err == nil {
-		v.Overview, err = s.API.Overview(r.Context())
+		v.Overview, err = client.Get(r.Context(), s.API, overview.Get)
 	}
 	if err != nil {
 		return err

@@ -6,44 +6,44 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/cluster/overview"
 )
 
-func causeIcon(c pinset.Cause) string {
+func causeIcon(c overview.Cause) string {
 	switch c {
-	case pinset.CauseFetching:
+	case overview.CauseFetching:
 		return "circle-arrow-down"
-	case pinset.CauseUnconfirmed, pinset.CauseQueued, pinset.CausePaused:
+	case overview.CauseUnconfirmed, overview.CauseQueued, overview.CausePaused:
 		return "clock"
-	case pinset.CauseOffline:
+	case overview.CauseOffline:
 		return "wifi-off"
-	case pinset.CauseFull:
+	case overview.CauseFull:
 		return "hard-drive"
-	case pinset.CauseTooFew:
+	case overview.CauseTooFew:
 		return "users"
 	}
 	return "circle-x"
 }
 
 // why says what keeps a member from making a copy, as in "is offline since Monday 18:40".
-func why(m pinset.MissingCopy, now time.Time) string {
+func why(m overview.MissingCopy, now time.Time) string {
 	switch m.Cause {
-	case pinset.CauseFetching:
+	case overview.CauseFetching:
 		return "is fetching it now"
-	case pinset.CauseUnconfirmed:
+	case overview.CauseUnconfirmed:
 		return "has not confirmed its copy yet"
-	case pinset.CausePaused:
+	case overview.CausePaused:
 		if m.Retry.IsZero() {
 			return "has paused fetching"
 		}
 		return "fetches again at " + m.Retry.Local().Format("15:04")
-	case pinset.CauseOffline:
+	case overview.CauseOffline:
 		return "is " + offline(m, now)
-	case pinset.CauseFull:
+	case overview.CauseFull:
 		return "has no disk space left"
-	case pinset.CauseNoProvider:
+	case overview.CauseNoProvider:
 		return "finds no computer that has it"
-	case pinset.CauseError:
+	case overview.CauseError:
 		return "tries again after an error: " + m.Error
 	}
 	return "fetches other items first"
@@ -53,44 +53,44 @@ type itemReason struct{ Icon, Class, Text string }
 
 // whyUnsafe returns a text and an icon that explain why an item is not safe. It returns
 // nil if the item is safe.
-func whyUnsafe(it *pinset.Item, members []memberBar, now time.Time) *itemReason {
-	if it.State == pinset.ItemSafe || len(it.Missing) == 0 {
+func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReason {
+	if it.State == overview.ItemSafe || len(it.Missing) == 0 {
 		return nil
 	}
 	m := it.Missing[0]
 	m.Name = isolate(m.Name)
 	r := &itemReason{"clock", "busy", m.Name + " " + strings.TrimSuffix(why(m, now), ".") + "."}
 	switch it.State {
-	case pinset.ItemFetching:
+	case overview.ItemFetching:
 		r.Icon, r.Text = "circle-arrow-down", progressOf(it)
-	case pinset.ItemShort:
+	case overview.ItemShort:
 		r.Icon, r.Class = "triangle-alert", "short"
 		switch m.Cause {
-		case pinset.CauseOffline:
+		case overview.CauseOffline:
 			r.Text = "Waits for " + m.Name + ", " + offline(m, now) + "." + whyNoOther(it, members)
-		case pinset.CauseFull:
+		case overview.CauseFull:
 			r.Text = "Waits for " + m.Name + ", which has no disk space left."
-		case pinset.CauseTooFew:
+		case overview.CauseTooFew:
 			r.Text = fmt.Sprintf("There are too few members for %d copies.", it.Want)
 		}
-	case pinset.ItemFailed:
+	case overview.ItemFailed:
 		r.Icon, r.Class, r.Text = "circle-x", "lost", "Nobody who is online has it. Ask the person who shared it to switch on their computer."
 		if !m.Retry.IsZero() {
 			r.Text += " Next try at " + m.Retry.Local().Format("15:04") + "."
 		}
-	case pinset.ItemLost:
+	case overview.ItemLost:
 		r.Icon, r.Class = "circle-x", "lost"
 		r.Text = "Only members that are offline have it. " + m.Name + " is " + offline(m, now) + "."
 	}
 	return r
 }
 
-func offline(m pinset.MissingCopy, now time.Time) string {
+func offline(m overview.MissingCopy, now time.Time) string {
 	return strings.TrimSpace("offline " + since(m.Since, now))
 }
 
 // whyNoOther explains why no other member replaces the copy of an offline member.
-func whyNoOther(it *pinset.Item, members []memberBar) string {
+func whyNoOther(it *overview.Item, members []memberBar) string {
 	others := 0
 	for _, m := range members {
 		if m.Offline || m.Peer.Lent == 0 || slices.Contains(it.Holders, m.Peer.ID) {
@@ -108,7 +108,7 @@ func whyNoOther(it *pinset.Item, members []memberBar) string {
 
 // progressOf returns a text such as "attic and study-pc are fetching it, 62 %, 12 minutes
 // left".
-func progressOf(it *pinset.Item) string {
+func progressOf(it *overview.Item) string {
 	who, bytes, longest := fetchers(it)
 	text := names(who) + " are fetching it"
 	if len(who) == 1 {
@@ -125,9 +125,9 @@ func progressOf(it *pinset.Item) string {
 
 // fetchers returns the members that are fetching an item, how many bytes the fastest one has,
 // and how long the slowest one still needs.
-func fetchers(it *pinset.Item) (who []string, bytes uint64, longest time.Duration) {
+func fetchers(it *overview.Item) (who []string, bytes uint64, longest time.Duration) {
 	for _, m := range it.Missing {
-		if m.Cause == pinset.CauseFetching {
+		if m.Cause == overview.CauseFetching {
 			who, bytes, longest = append(who, isolate(m.Name)), max(bytes, m.Progress.Bytes), max(longest, m.Left)
 		}
 	}
@@ -138,12 +138,12 @@ func fetchers(it *pinset.Item) (who []string, bytes uint64, longest time.Duratio
 type copiesBar struct {
 	Boxes []string // "full", "coming" or "missing"
 	Text  string
-	State pinset.ItemState
+	State overview.ItemState
 }
 
 const maxBoxes = 5
 
-func newCopiesBar(it *pinset.Item) copiesBar {
+func newCopiesBar(it *overview.Item) copiesBar {
 	b := copiesBar{Text: fmt.Sprintf("%d of %d", it.Copies, it.Want), State: it.State}
 	switch { // show "2 of 3" only if copies are missing, because an item can have more copies than it needs
 	case it.Copies < it.Want:

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bytes"
@@ -18,6 +18,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -45,9 +47,9 @@ func testPeer(text string) peer.ID {
 
 var texts = []string{"", "plain", "two words", `quo"te`, `back\slash`, "<script>&", "<", ">", "&", "tab\tnew\nline\x01\x7f", "žluťoučký", "\u2028\u2029", "😀", "%2f/.."}
 
-func randomPin(r *rand.Rand) Pin {
+func randomPin(r *rand.Rand) api.Pin {
 	pick := func() string { return texts[r.IntN(len(texts))] }
-	p := Pin{Pin: pinset.Pin{CID: testCID(uint64(r.IntN(2)), fmt.Sprint(r.IntN(1000))), Name: pick(), Owner: pick(), Mode: pinset.Mode(r.IntN(2)), Priority: pinset.Priority(max(0, r.IntN(6)-3))}}
+	p := api.Pin{Pin: pinset.Pin{CID: testCID(uint64(r.IntN(2)), fmt.Sprint(r.IntN(1000))), Name: pick(), Owner: pick(), Mode: pinset.Mode(r.IntN(2)), Priority: pinset.Priority(max(0, r.IntN(6)-3))}}
 	p.Replication = pinset.Replication{Min: r.IntN(4) - 1, Max: r.IntN(70000)}
 	for range r.IntN(3) {
 		p.Tags = append(p.Tags, pick()+"t")
@@ -101,10 +103,10 @@ func randomSummary(r *rand.Rand) pinset.Summary {
 }
 
 func TestEncoderMatchesEncodingJSON(t *testing.T) {
-	r, e := rand.New(rand.NewPCG(1, 2)), &Encoder{}
+	r, e := rand.New(rand.NewPCG(1, 2)), &api.Encoder{}
 	for range 5000 {
 		p := randomPin(r)
-		want, err := json.Marshal(p.object())
+		want, err := json.Marshal(p.PlainObject())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -115,10 +117,10 @@ func TestEncoderMatchesEncodingJSON(t *testing.T) {
 }
 
 func TestEncoderMatchesEncodingJSONForStatuses(t *testing.T) {
-	r, e := rand.New(rand.NewPCG(7, 8)), &Encoder{}
+	r, e := rand.New(rand.NewPCG(7, 8)), &api.Encoder{}
 	for range 5000 {
 		s := randomSummary(r)
-		if r.IntN(2) == 0 { // the case that the Encoder writes itself
+		if r.IntN(2) == 0 { // the case that the api.Encoder writes itself
 			for i := range s.Pins {
 				p := &s.Pins[i]
 				*p = pinset.Pin{CID: p.CID, Name: p.Name, Owner: p.Owner, Created: p.Created, Replication: p.Replication}
@@ -129,7 +131,7 @@ func TestEncoderMatchesEncodingJSONForStatuses(t *testing.T) {
 				h.Local = pinset.Local{CID: h.CID, Mode: h.Mode, Status: h.Status, Since: h.Since, Size: h.Size * uint64(r.IntN(2))}
 			}
 		}
-		want, err := Marshal(NewStatus(s))
+		want, err := api.Marshal(api.NewStatus(s))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,11 +142,11 @@ func TestEncoderMatchesEncodingJSONForStatuses(t *testing.T) {
 }
 
 func TestPinRoundTrip(t *testing.T) {
-	r, e := rand.New(rand.NewPCG(3, 4)), &Encoder{}
+	r, e := rand.New(rand.NewPCG(3, 4)), &api.Encoder{}
 	for range 5000 {
 		p := randomPin(r)
 		line := e.Pin(nil, p)
-		var got Pin
+		var got api.Pin
 		if err := json.Unmarshal(line, &got); err != nil {
 			t.Fatalf("read %s: %v", line, err)
 		}
@@ -158,11 +160,11 @@ func TestStatusRoundTrip(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for range 1000 {
 		want := randomSummary(r)
-		text, err := json.Marshal(NewStatus(want))
+		text, err := json.Marshal(api.NewStatus(want))
 		if err != nil {
 			t.Fatal(err)
 		}
-		var o Status
+		var o api.Status
 		if err := json.Unmarshal(text, &o); err != nil {
 			t.Fatalf("read %s: %v", text, err)
 		}
@@ -177,9 +179,9 @@ func TestStatusRoundTrip(t *testing.T) {
 func TestGolden(t *testing.T) {
 	at := time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
 	id, other := testPeer("self"), testPeer("other")
-	pin := Pin{Pin: pinset.Pin{CID: testCID(0, "file"), Name: "holiday", Owner: "alice", Tags: []string{"eu"}, Size: 1234, Replication: pinset.Replication{Min: 2, Max: 3},
+	pin := api.Pin{Pin: pinset.Pin{CID: testCID(0, "file"), Name: "holiday", Owner: "alice", Tags: []string{"eu"}, Size: 1234, Replication: pinset.Replication{Min: 2, Max: 3},
 		Include: []peer.ID{id}, Origins: []string{"/ip4/1.2.3.4/tcp/4001/p2p/" + id.String()}, Metadata: map[string]string{"k": "v"}, Created: at, ExpireAt: at.AddDate(1, 0, 0)},
-		Allocations: []peer.ID{id, other}, Change: NewChange(pinset.ChangeID{Author: id, Seq: 7, Head: testCID(1, "head")})}
+		Allocations: []peer.ID{id, other}, Change: api.NewChange(pinset.ChangeID{Author: id, Seq: 7, Head: testCID(1, "head")})}
 	status := pinset.Summary{CID: pin.CID, Pins: []pinset.Pin{pin.Pin}, Allocation: pin.Allocations, Want: pin.Replication, Copies: 1, Short: 1, Reason: "1 of 2 members have the tags", Holdings: []pinset.Holding{
 		{Local: pinset.Local{Status: pinset.StatusPinned, Since: at, Size: 1234}, Peer: id, Name: "home", IPFS: testPeer("ipfs"), Assigned: true, Required: true},
 		{Local: pinset.Local{Status: pinset.StatusPinError, Since: at, Attempts: 2, Retry: at, Error: "no provider"}, Peer: other, Name: "bob", Age: time.Minute}}}
@@ -188,25 +190,25 @@ func TestGolden(t *testing.T) {
 	added := pinset.Added{Path: "a/b", CID: pin.CID, Size: 9}
 	for name, v := range map[string]any{
 		"pin":      pin,
-		"pin_bare": Pin{Pin: pinset.Pin{CID: testCID(1, "file"), Mode: pinset.Direct}},
-		"status":   NewStatus(status),
-		"peer":     Peer{Peer: member, Peers: []peer.ID{id, other}},
-		"added":    NewAdded(added),
-		"progress": NewAdded(pinset.Added{Path: "a/b", Bytes: 4}),
-		"link":     NewLink(pinset.Link{Name: "b", CID: pin.CID, Size: 9}),
+		"pin_bare": api.Pin{Pin: pinset.Pin{CID: testCID(1, "file"), Mode: pinset.Direct}},
+		"status":   api.NewStatus(status),
+		"peer":     api.Peer{Peer: member, Peers: []peer.ID{id, other}},
+		"added":    api.NewAdded(added),
+		"progress": api.NewAdded(pinset.Added{Path: "a/b", Bytes: 4}),
+		"link":     api.NewLink(pinset.Link{Name: "b", CID: pin.CID, Size: 9}),
 		"agreement": pinset.Agreement{Members: 3, Online: 2, Agree: 1, Behind: []peer.ID{other}, Count: 5, Digest: "ab", Sync: "synchronising: 4 deltas",
 			Groups: []pinset.AgreeingGroup{{Members: []peer.ID{id}, Online: true, Count: 5, Digest: "ab"}, {Members: []peer.ID{other}, Online: true, Since: at, Count: 6, Digest: "cd", Behind: 2, Unknown: 1}}},
-		"removed": pinset.Removed{Pin: pin.Pin, By: other, At: at, RestorableUntil: at.AddDate(0, 1, 0)},
-		"merge":   pinset.Merge{Began: at, Ended: at, From: []pinset.MergeSource{{Author: other, Deltas: 3, Pinned: 2, Removed: 1}}, Contested: []pinset.ContestedPin{{CID: pin.CID.String(), Owner: "alice", Kept: true, Winner: id, Others: []peer.ID{other}}}, More: 1},
+		"removed": history.Removed{Pin: pin.Pin, By: other, At: at, RestorableUntil: at.AddDate(0, 1, 0)},
+		"merge":   history.Merge{Began: at, Ended: at, From: []history.MergeSource{{Author: other, Deltas: 3, Pinned: 2, Removed: 1}}, Contested: []history.ContestedPin{{CID: pin.CID.String(), Owner: "alice", Kept: true, Winner: id, Others: []peer.ID{other}}}, More: 1},
 		"invite":  pinset.Invite{Text: "pinfold-1-…", Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}},
-		"problem": NewProblem(pinset.NotFound("pin %s: not in the pinset", pin.CID).WithHint("pinfold pin ls"), 0),
-		"health":  Health{OK: true, Entries: []health.Finding{{Code: "ipfs-offline", Severity: health.Warning, Title: "the IPFS node does not answer", Advice: "start it", Since: at}}},
-		"alert":   Alert{Metric: Metric{Name: "ipfs-offline", Peer: id.String()}, Triggered: at, Severity: "warning", Title: "t"},
-		"version": Version{Version: "0.1.0", Software: "pinfold"},
-		"graph":   Graph{Self: id.String(), Names: map[string]string{id.String(): "home"}, IPFSLinks: map[string][]string{}, Links: map[string][]string{id.String(): {other.String()}}, TrustLinks: map[string]bool{other.String(): true}, ToIPFS: map[string]string{}},
+		"problem": api.NewProblem(pinset.NotFound("pin %s: not in the pinset", pin.CID).WithHint("pinfold pin ls"), 0),
+		"health":  api.Health{OK: true, Entries: []health.Finding{{Code: "ipfs-offline", Severity: health.Warning, Title: "the IPFS node does not answer", Advice: "start it", Since: at}}},
+		"alert":   api.Alert{Metric: api.Metric{Name: "ipfs-offline", Peer: id.String()}, Triggered: at, Severity: "warning", Title: "t"},
+		"version": api.Version{Version: "0.1.0", Software: "pinfold"},
+		"graph":   api.Graph{Self: id.String(), Names: map[string]string{id.String(): "home"}, IPFSLinks: map[string][]string{}, Links: map[string][]string{id.String(): {other.String()}}, TrustLinks: map[string]bool{other.String(): true}, ToIPFS: map[string]string{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			text, err := Marshal(v)
+			text, err := api.Marshal(v)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -235,8 +237,8 @@ func TestGolden(t *testing.T) {
 func TestProblemKeepsKindMessageAndHint(t *testing.T) {
 	for k := pinset.KindInternal; k <= pinset.KindTimeout; k++ {
 		in := pinset.Errorf(k, "pin x: broken").WithHint("do this")
-		raw, _ := json.Marshal(NewProblem(in, 0))
-		out := DecodeProblem(k.Info().HTTP, raw)
+		raw, _ := json.Marshal(api.NewProblem(in, 0))
+		out := api.DecodeProblem(k.Info().HTTP, raw)
 		if pinset.KindOf(out) != k || out.Error() != in.Error() || pinset.HintOf(out) != "do this" {
 			t.Errorf("kind %s came back as %s: %v (hint %q)", k.Info().Name, pinset.KindOf(out).Info().Name, out, pinset.HintOf(out))
 		}
@@ -246,15 +248,15 @@ func TestProblemKeepsKindMessageAndHint(t *testing.T) {
 // The answer can come from a reverse proxy or from Kubo.
 func TestForeignErrorBodies(t *testing.T) {
 	for _, body := range []string{"<html>Bad Gateway", "", "{}", "405 - Method Not Allowed\n"} {
-		if err := DecodeProblem(502, []byte(body)); pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(pinset.HintOf(err), "api.listen") {
+		if err := api.DecodeProblem(502, []byte(body)); pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(pinset.HintOf(err), "api.listen") {
 			t.Errorf("%q: %v (%s)", body, err, pinset.HintOf(err))
 		}
 	}
 }
 
 func BenchmarkEncodePin(b *testing.B) {
-	p := Pin{Pin: pinset.Pin{CID: testCID(1, "x"), Name: "item-000001", Created: time.Unix(1.7e9, 0).UTC(), Replication: pinset.Replication{Min: 2, Max: 3}}}
-	var e Encoder
+	p := api.Pin{Pin: pinset.Pin{CID: testCID(1, "x"), Name: "item-000001", Created: time.Unix(1.7e9, 0).UTC(), Replication: pinset.Replication{Min: 2, Max: 3}}}
+	var e api.Encoder
 	var buf []byte
 	b.ReportAllocs()
 	for b.Loop() {

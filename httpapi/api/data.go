@@ -159,14 +159,6 @@ type MadeToken struct {
 	Text string `json:"token,omitempty"`
 }
 
-// LinkRequest asks for a link, with which a peer of another cluster can use this cluster
-// as its IPFS node.
-type LinkRequest struct {
-	Name  string `json:"name"`            // owner of the pins that the other cluster makes
-	Scope string `json:"scope"`           // "read", or "pin" if the other cluster may also add and pin data
-	Quota uint64 `json:"quota,omitempty"` // maximum size of the pins in bytes; 0 means no limit
-}
-
 // TunnelProtocol is the Upgrade header of a connection to the IPFS API of a member.
 const TunnelProtocol = "pinfold-tunnel"
 

@@ -156,3 +156,15 @@ func parse(v reflect.Value, text string) error {
 	}
 	return nil
 }
+
+// ParsePast reads a time in the format of RFC 3339, or how long ago it was, such as 48h.
+func ParsePast(text string, now time.Time) (time.Time, error) {
+	if d, err := time.ParseDuration(text); err == nil && d > 0 {
+		return now.Add(-d), nil
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return at, pinset.Invalid("%q: want a time as in 2027-01-31T12:00:00Z, or how long ago, as in 2h", text)
+	}
+	return at, nil
+}

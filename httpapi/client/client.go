@@ -1,6 +1,9 @@
 // Package client is the client of pinfold's REST API. It connects over a Unix socket or
 // TCP.
 //
+// Call, Get, Do and Stream reach every declared endpoint, such as audit.Get. Client has
+// methods for the endpoints of ipfs-cluster, for data, and for managing the peer itself.
+//
 // Methods that list something return an iterator, so a caller can stop early. Every error
 // is a *pinset.Error with the kind, message and hint of the server, even if a stream
 // fails in the middle.
@@ -71,7 +74,7 @@ func NewWithDialer(base string, dial func(ctx context.Context, network, addr str
 
 // LoginLinks returns new links to the web page, one for each of its addresses.
 func (c *Client) LoginLinks(ctx context.Context) ([]string, error) {
-	return post[[]string](ctx, c, "/login-links", nil)
+	return Get(ctx, c, api.LoginLinks)
 }
 
 // Close closes idle connections.
@@ -193,20 +196,8 @@ func post[T any](ctx context.Context, c *Client, path string, query url.Values) 
 	return out, err
 }
 
-func (c *Client) post(ctx context.Context, path string, query url.Values) error {
-	return c.doJSON(ctx, request{method: http.MethodPost, path: path, query: query}, nil)
-}
-
 func (c *Client) delete(ctx context.Context, path string) error {
 	return c.doJSON(ctx, request{method: http.MethodDelete, path: path}, nil)
-}
-
-func (c *Client) postJSON(ctx context.Context, path string, body, value any) error {
-	raw, err := json.Marshal(body)
-	if err != nil {
-		return pinset.Wrap(pinset.KindInternal, err, "encode the request")
-	}
-	return c.doJSON(ctx, request{method: http.MethodPost, path: path, kind: "application/json", body: bytes.NewReader(raw)}, value)
 }
 
 // eachLine yields the decoded lines of a response. It stops at the first error.

@@ -109,7 +109,7 @@ func TestNotifyWhenAnAnswerIsLate(t *testing.T) {
 			c := New("http://peer", "")
 			c.http.Transport = delayedAnswer(delay)
 			c.Notify = func() { calls++ }
-			if _, err := c.Balance(t.Context()); err != nil || calls != want {
+			if _, err := c.StateInfo(t.Context()); err != nil || calls != want {
 				t.Errorf("after %s: %d calls, want %d, error %v", delay, calls, want, err)
 			}
 		})

@@ -13,7 +13,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -101,31 +100,17 @@ func (c *Client) RecoverAll(ctx context.Context) iter.Seq2[pinset.Summary, error
 	return eachLine(ctx, c, request{method: http.MethodPost, path: "/pins/recover"}, decodeStatus)
 }
 
-// Removed lists removed pins that can be restored, the latest first. The filter consists of
-// the query parameters of GET /removed in docs/openapi.json.
-func (c *Client) Removed(ctx context.Context, filter url.Values) iter.Seq2[pinset.Removed, error] {
-	return eachLine(ctx, c, request{method: http.MethodGet, path: "/removed", query: filter}, decodeJSON[pinset.Removed])
-}
-
-// Restore pins removed CIDs again. The filter is the same as for Removed. To restore all
-// removed CIDs, set the parameter "all" to "true".
-func (c *Client) Restore(ctx context.Context, filter url.Values) iter.Seq2[pinset.Pin, error] {
-	return eachLine(ctx, c, request{method: http.MethodPost, path: "/removed/restore", query: filter}, decodeJSON[pinset.Pin])
-}
-
-// Merges lists how the daemon's peer has merged concurrent changes, the latest first.
-func (c *Client) Merges(ctx context.Context) ([]pinset.Merge, error) {
-	return get[[]pinset.Merge](ctx, c, "/merges", nil)
-}
-
-// Events lists what has happened, the oldest first. The query consists of the parameters of
-// GET /events in docs/openapi.json.
-func (c *Client) Events(ctx context.Context, query url.Values) iter.Seq2[health.Event, error] {
-	return eachLine(ctx, c, request{method: http.MethodGet, path: "/events", query: query}, decodeJSON[health.Event])
-}
-
-// Samples returns the size of the collection, and how many of its items had enough
-// copies, for each hour of the last weeks.
-func (c *Client) Samples(ctx context.Context) ([]pinset.Sample, error) {
-	return get[[]pinset.Sample](ctx, c, "/history", nil)
+// Summaries converts the lines of a stream of statuses.
+func Summaries(lines iter.Seq2[api.Status, error]) iter.Seq2[pinset.Summary, error] {
+	return func(yield func(pinset.Summary, error) bool) {
+		for line, err := range lines {
+			var s pinset.Summary
+			if err == nil {
+				s, err = line.Value()
+			}
+			if !yield(s, err) || err != nil {
+				return
+			}
+		}
+	}
 }

@@ -65,14 +65,6 @@ const (
 	EventSolved   EventCode = "problem-solved"
 )
 
-// EventQuery selects events. The zero value selects all past events.
-type EventQuery struct {
-	After    uint64   // only events with a higher ID
-	Last     int      // only this many events, the latest ones; 0 for all
-	Severity Severity // only events that are at least as severe; "" for all
-	Follow   bool     // wait for further events instead of ending after the latest one
-}
-
 // Severities lists all severities, the least urgent first.
 func Severities() []Severity { return []Severity{Info, Warning, Error} }
 

@@ -191,3 +191,13 @@ func (c *Coverage) KnowledgeOf(ctx context.Context, p pinset.Pin, size uint64) (
 	}
 	return func(s *StatusReport) bool { return s.Knows(author, seq) && c.knowsSize(ctx, s, p, size) }, nil
 }
+
+// AssignmentOf returns the pins of a CID, and the members that should hold it.
+func (c *Coverage) AssignmentOf(ctx context.Context, k cid.Cid) (a Assignment, err error) {
+	pins, err := c.state.PinsOf(ctx, k)
+	if err != nil {
+		return a, err
+	}
+	size, err := c.state.Size(ctx, k)
+	return Assign(c.View(), pins, size), err
+}

@@ -1,0 +1,61 @@
+package audit
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The endpoints of this package.
+var (
+	Get = api.Endpoint[Query, Audit]{Method: "GET", Path: "/audit", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Compare what the members reported earlier with what they report now."}
+	GetReceipt = api.Endpoint[api.ByCID, SignedReceipt]{Method: "GET", Path: "/allocations/{cid}/receipt", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Return a signed document that proves which members hold a CID. Its format is described in docs/protocol.md."}
+)
+
+// Query contains the parameters of Get.
+type Query struct {
+	Since      time.Duration `query:"since" default:"720h"` // how far to look back, such as 720h
+	Challenges int           `query:"challenge" max:"1000"` // how many random pins to test by requesting blocks from the members that report them, from 0 to 1000
+}
+
+// service contains the methods of Auditor that the endpoints use.
+type service interface {
+	Audit(ctx context.Context, maxAge time.Duration, challenges int) (Audit, error)
+	Receipt(ctx context.Context, c cid.Cid) (SignedReceipt, error)
+}
+
+// Routes returns the endpoints of this package with their handlers.
+func Routes(s service) []api.Route {
+	h := handlers{s}
+	return []api.Route{api.Handle(Get, h.audit), api.Handle(GetReceipt, h.receipt)}
+}
+
+type handlers struct{ service }
+
+func (h handlers) audit(ctx context.Context, q Query) (Audit, error) {
+	out, err := h.Audit(ctx, q.Since, q.Challenges)
+	if owner, only := api.CallerOf(ctx).Bound(); only {
+		out.Lost = slices.DeleteFunc(out.Lost, func(l LostPromise) bool { return l.Owner != owner })
+		out.Tests = nil // remove this list, because it can contain pins of other owners
+	}
+	return out, err
+}
+
+func (h handlers) receipt(ctx context.Context, in api.ByCID) (SignedReceipt, error) {
+	doc, err := h.Receipt(ctx, in.CID)
+	if owner, only := api.CallerOf(ctx).Bound(); only {
+		// The signature covers the pins of all owners, so the pins of other owners cannot be
+		// removed from the receipt.
+		if slices.ContainsFunc(doc.Claims.Pins, func(p ReceiptPin) bool { return p.Owner != owner }) {
+			return doc, pinset.Errorf(pinset.KindForbidden, "the receipt of %s would also show pins of other owners than %q", in.CID, owner)
+		}
+	}
+	return doc, err
+}

@@ -1,0 +1,113 @@
+package clustertest
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Tracker returns what the test has set.
+type Tracker struct {
+	Mu           sync.Mutex
+	Items        map[string]pinset.Local // by the key's prefix
+	Holding      pinset.HoldingReport
+	Recovered    []cid.Cid
+	AllRecovered int
+	Protected    []cid.Cid
+	Charged      uint64 // bytes of the DAG that was protected last
+	Settled      int    // of them
+	Fail         error  // of Protect
+	order        *[]string
+	subscribers  []func(cid.Cid)
+}
+
+// Set sets the status of an item.
+func (f *Tracker) Set(l pinset.Local) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.Items[pinset.Key(l.CID, "")] = l
+	for _, changed := range f.subscribers {
+		changed(l.CID)
+	}
+}
+
+func (f *Tracker) Local(_ context.Context, c cid.Cid) (pinset.Local, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	if l, ok := f.Items[pinset.Key(c, "")]; ok {
+		return l, nil
+	}
+	return pinset.Local{CID: c, Status: pinset.StatusRemote}, nil
+}
+
+func (f *Tracker) All(context.Context) iter.Seq2[pinset.Local, error] {
+	f.Mu.Lock()
+	items := maps.Clone(f.Items)
+	f.Mu.Unlock()
+	return func(yield func(pinset.Local, error) bool) {
+		for _, k := range slices.Sorted(maps.Keys(items)) {
+			if !yield(items[k], nil) {
+				return
+			}
+		}
+	}
+}
+
+func (f *Tracker) Fetches(context.Context, int) (out []pinset.Local, err error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	for _, k := range slices.Sorted(maps.Keys(f.Items)) {
+		if f.Items[k].Status != pinset.StatusPinned {
+			out = append(out, f.Items[k])
+		}
+	}
+	return out, nil
+}
+
+func (f *Tracker) Recover(_ context.Context, c cid.Cid) error {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.Recovered = append(f.Recovered, c)
+	return nil
+}
+
+func (f *Tracker) RecoverAll(context.Context) error {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.AllRecovered++
+	return nil
+}
+
+func (f *Tracker) Protect(_ context.Context, c cid.Cid, _ string, size uint64) (settled func(), err error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	if f.Fail != nil {
+		return nil, f.Fail
+	}
+	f.Protected, f.Charged = append(f.Protected, c), size
+	*f.order = append(*f.order, "protect")
+	return func() {
+		f.Mu.Lock()
+		defer f.Mu.Unlock()
+		f.Settled++
+		*f.order = append(*f.order, "settled")
+	}, nil
+}
+
+func (f *Tracker) PinName(name string) string  { return "mark " + name }
+func (f *Tracker) AwaitUnpins(context.Context) {}
+func (f *Tracker) Usage() pinset.Usage         { return pinset.Usage{Used: 42, Queued: 7} }
+
+func (f *Tracker) Report() pinset.HoldingReport {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	return f.Holding
+}
+
+func (f *Tracker) Subscribe(changed func(cid.Cid)) { f.subscribers = append(f.subscribers, changed) }

@@ -1,0 +1,191 @@
+package events
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+)
+
+const (
+	notifyTimeout = time.Minute     // timeout of one request or command
+	notifyRetry   = 5 * time.Second // time until the first retry; it doubles with each further one
+	notifyMaxWait = 10 * time.Minute
+	notifyFor     = 24 * time.Hour // older events are no longer sent
+)
+
+// notifier sends events to the user's webhook or command, and repeats failed attempts.
+type notifier struct {
+	// send returns errRejected if a retry would not help.
+	send func(context.Context, Notify, health.Event) error
+
+	mu      sync.Mutex
+	failure error
+	since   time.Time
+}
+
+var errRejected = errors.New("the receiver rejects it")
+
+func (ev *Log) runNotifier(ctx context.Context, n *notifier) error {
+	start := time.Now().Truncate(time.Second)
+	for e, err := range ev.Events(ctx, Query{Follow: true}) {
+		if err != nil {
+			return err
+		}
+		if !e.Time.Before(start) {
+			n.notify(ctx, ev.cfg.Notify, e)
+		}
+	}
+	return nil
+}
+
+// notify sends an event, and retries until the event is accepted, rejected or too old.
+func (n *notifier) notify(ctx context.Context, config func() Notify, e health.Event) {
+	for delay := notifyRetry; ; delay = min(2*delay, notifyMaxWait) {
+		cfg := config() // read the settings each time, because the user can have corrected them
+		if !e.Severity.AtLeast(health.Severity(cfg.Severity)) || time.Since(e.Time) > notifyFor {
+			return
+		}
+		try, cancel := context.WithTimeout(ctx, notifyTimeout)
+		err := n.send(try, cfg, e)
+		cancel()
+		n.setFailure(err)
+		if err == nil || errors.Is(err, errRejected) || wait.Sleep(ctx, delay) != nil {
+			return
+		}
+	}
+}
+
+func (n *notifier) setFailure(err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.failure == nil {
+		n.since = time.Now()
+	}
+	n.failure = err
+}
+
+func (n *notifier) Health() []health.Finding {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.failure == nil {
+		return nil
+	}
+	return []health.Finding{{Code: "notifications", Severity: health.Warning, Since: n.since, Title: "notifications cannot be sent", Detail: n.failure.Error(),
+		Advice: "check notify.webhook and notify.command in config.toml"}}
+}
+
+func callWebhook(ctx context.Context, cfg Notify, e health.Event) error {
+	if cfg.Webhook == "" {
+		return nil
+	}
+	body, err := json.Marshal(e)
+	if err != nil {
+		return err
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, cfg.Webhook, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	r.Header.Set("Content-Type", "application/json")
+	r.Header.Set("User-Agent", "pinfold")
+	resp, err := http.DefaultClient.Do(r)
+	var failed *url.Error
+	if errors.As(err, &failed) {
+		return fmt.Errorf("notify.webhook: %w", failed.Err) // leave out the URL, because it can contain a secret
+	}
+	resp.Body.Close()
+	switch {
+	case resp.StatusCode < 300:
+		return nil
+	case resp.StatusCode < 500 && resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusRequestTimeout:
+		return fmt.Errorf("notify.webhook: %w: %s", errRejected, resp.Status)
+	}
+	return fmt.Errorf("notify.webhook: the server answers %s", resp.Status)
+}
+
+func runCommand(ctx context.Context, cfg Notify, e health.Event) error {
+	if cfg.Command == "" {
+		return nil
+	}
+	shell := []string{"sh", "-c"}
+	if runtime.GOOS == "windows" {
+		shell = []string{"cmd", "/C"}
+	}
+	cmd := exec.CommandContext(ctx, shell[0], shell[1], cfg.Command)
+	cmd.WaitDelay = time.Second // the command can have started other programs that keep its output open
+	cmd.Env = append(os.Environ(), eventEnv(e)...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("notify.command: %w: %s", err, bytes.TrimSpace(out[max(0, len(out)-500):]))
+	}
+	return nil
+}
+
+// eventEnv returns a variable for each field of an event, such as PINFOLD_EVENT_TEXT.
+func eventEnv(e health.Event) (env []string) {
+	raw, _ := json.Marshal(e) // cannot fail, because JSON supports all fields
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(raw, &fields)
+	for name, value := range fields {
+		text := string(value)
+		if json.Unmarshal(value, &text) != nil { // the value is not a string, so use its JSON
+			text = string(value)
+		}
+		env = append(env, "PINFOLD_EVENT_"+strings.ToUpper(name)+"="+text)
+	}
+	return env
+}
+
+// watchMembers reports when members join, leave, come online or go offline. Unlike the
+// history of events, it also reports short absences.
+func (ev *Log) watchMembers(ctx context.Context) error {
+	type member struct {
+		name   string
+		online bool
+	}
+	var before map[peer.ID]member // nil until this peer is a member
+	for wait.Sleep(ctx, 2*time.Second) == nil {
+		authority, offline := ev.members.Authority(), ev.members.Offline()
+		if !authority.IsMember(ev.members.ID()) {
+			continue
+		}
+		now := map[peer.ID]member{}
+		for _, m := range authority.Members() {
+			if m.Peer == ev.members.ID() {
+				continue
+			}
+			now[m.Peer] = member{m.Name, !slices.Contains(offline, m.Peer)}
+			was, known := before[m.Peer]
+			switch {
+			case !known && before != nil:
+				ev.cfg.Print(m.Name + " has joined the cluster")
+			case now[m.Peer].online && !was.online:
+				ev.cfg.Print(m.Name + " is online")
+			case !now[m.Peer].online && was.online:
+				ev.cfg.Print(m.Name + " is offline")
+			}
+		}
+		for id, m := range before {
+			if _, ok := now[id]; !ok {
+				ev.cfg.Print(m.name + " is no longer a member")
+			}
+		}
+		before = now
+	}
+	return nil
+}

@@ -1,0 +1,184 @@
+package events
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/internal/journal"
+	"github.com/pinfold/pinfold/internal/health"
+)
+
+const (
+	maxEvents = 1000
+	maxItems  = 10 // maximum length of health.Event.Items
+
+	quiet    = 3 * time.Second  // changes of pins become an event when their author has changed nothing for this long
+	maxDelay = 10 * time.Minute // maximum time between a change and its event
+)
+
+// State contains what a Recorder compares to find events: which members are offline, and
+// which health problems exist.
+type State struct {
+	Members  []Member // all other members; nil if this peer is not a member
+	Findings []health.Finding
+}
+
+// Member describes another member of the cluster.
+type Member struct {
+	ID   peer.ID
+	Name string
+	Away bool // whether the member is offline, and not just restarting
+
+	// Offline is also true for a member that has not sent a message yet since this peer started
+	// or its machine woke up.
+	Offline bool
+}
+
+// Recorder finds out what has happened, and stores the events. It is safe for concurrent
+// use, except that only one goroutine may call Flush and Update.
+type Recorder struct {
+	data ds.Datastore
+	*journal.Journal[health.Event]
+	last lastState
+
+	mu      sync.Mutex
+	changes []Change // changes of the pinset for which there is no event yet
+}
+
+// Change describes how one member has changed the pinset.
+type Change struct {
+	Code  health.EventCode // EventAdded, EventRemoved, EventRestored or EventExpired
+	By    peer.ID          // member that made the change
+	Items []health.EventItem
+	Count int // number of pins; Items may list fewer
+
+	began, ended time.Time
+}
+
+func stateKey() ds.Key { return ds.NewKey("/events-state") }
+
+// openRecorder reads the stored events.
+func openRecorder(ctx context.Context, store ds.Datastore, now time.Time) (*Recorder, error) {
+	j, err := journal.Open[health.Event](ctx, store, "/events", maxEvents)
+	if err != nil {
+		return nil, fmt.Errorf("read events: %w", err)
+	}
+	r := &Recorder{data: store, Journal: j}
+	raw, err := store.Get(ctx, stateKey())
+	if err != nil && !errors.Is(err, ds.ErrNotFound) {
+		return nil, fmt.Errorf("read events: %w", err)
+	}
+	if err != nil || json.Unmarshal(raw, &r.last) != nil {
+		r.last = lastState{} // begin without a previous state at the first start, or if the stored one is damaged
+	}
+	for _, p := range r.last.Problems {
+		p.began, p.seen = now, now // treat known problems as if they had just been seen, because after a start the health checks need some time to find them again
+	}
+	return r, nil
+}
+
+// Changed records a change of the pinset. Changes that the same member makes shortly after
+// each other become a single event.
+func (r *Recorder) Changed(now time.Time, c Change) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	i := slices.IndexFunc(r.changes, func(o Change) bool { return o.Code == c.Code && o.By == c.By })
+	if i < 0 {
+		i, c.began = len(r.changes), now
+		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, began: now})
+	}
+	sum := &r.changes[i]
+	sum.Count, sum.ended = sum.Count+c.Count, now
+	sum.Items = append(sum.Items, c.Items[:min(len(c.Items), maxItems-len(sum.Items))]...)
+}
+
+// Flush stores recorded changes as events. Unless all is set, it keeps the latest changes
+// for later, because similar ones may follow.
+func (r *Recorder) Flush(ctx context.Context, now time.Time, name func(peer.ID) string, all bool) error {
+	r.mu.Lock()
+	var due []Change
+	r.changes = slices.DeleteFunc(r.changes, func(c Change) bool {
+		isDue := all || now.Sub(c.ended) >= quiet || now.Sub(c.began) >= maxDelay
+		if isDue {
+			due = append(due, c)
+		}
+		return isDue
+	})
+	r.mu.Unlock()
+	var err error
+	for _, c := range due {
+		err = errors.Join(err, r.add(ctx, c.ended, c.event(name(c.By))))
+	}
+	return err
+}
+
+func (c Change) event(author string) health.Event {
+	e := health.Event{Code: c.Code, Severity: health.Info, Peer: c.By, Name: author, Items: c.Items, Count: c.Count}
+	switch list := listItems(c.Items, c.Count); c.Code {
+	case health.EventAdded:
+		e.Text = author + " added " + list
+	case health.EventRemoved:
+		e.Text = author + " removed " + list
+	case health.EventRestored:
+		e.Text = author + " restored " + list
+	default:
+		e.Text, e.Peer, e.Name = list+" expired", "", ""
+	}
+	return e
+}
+
+// Update compares the state of the cluster with the state at the last call, and stores an
+// event for each difference.
+func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
+	isFirst := r.last.Members == nil && s.Members != nil
+	found := slices.Concat(r.last.updateMembers(s.Members), r.last.updateProblems(now, s.Findings))
+	var errs error
+	for _, e := range found {
+		errs = errors.Join(errs, r.add(ctx, now, e))
+	}
+	if errs != nil || len(found) == 0 && !isFirst {
+		return errs
+	}
+	raw, err := json.Marshal(r.last)
+	if err == nil {
+		err = r.data.Put(ctx, stateKey(), raw)
+	}
+	return err
+}
+
+func (r *Recorder) add(ctx context.Context, now time.Time, e health.Event) error {
+	e.ID, e.Time = r.Latest().ID+1, now.UTC().Truncate(time.Second)
+	for _, text := range []*string{&e.Text, &e.Detail, &e.Name} { // replace control characters, because names of members and pins can contain them
+		*text = strings.Join(strings.FieldsFunc(*text, unicode.IsControl), " ")
+	}
+	return r.Add(ctx, e)
+}
+
+// listItems names one or two items, and counts the others.
+func listItems(items []health.EventItem, count int) string {
+	var names []string
+	for _, i := range items[:min(2, len(items))] {
+		if i.Name == "" {
+			names = append(names, i.CID)
+		} else {
+			names = append(names, "“"+i.Name+"”")
+		}
+	}
+	switch others := count - len(names); {
+	case others == 1:
+		return strings.Join(names, ", ") + " and 1 other item"
+	case others > 0:
+		return fmt.Sprintf("%s and %d other items", strings.Join(names, ", "), others)
+	}
+	return strings.Join(names, " and ")
+}

@@ -1,0 +1,38 @@
+package fetch
+
+import (
+	"context"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/members"
+)
+
+// This file gives the tests in package fetch_test access to unexported names.
+
+const (
+	ReconnectInterval = reconnectInterval
+	RetryInterval     = retryInterval
+	MaxSources        = maxSources
+	SizeInterval      = sizeInterval
+)
+
+var CopyOverlap = &copyOverlap
+
+func (ft *Fetcher) StopBackground() { ft.tasks.Stop() }
+
+func (ft *Fetcher) InBackground(ctx context.Context, f func(context.Context)) {
+	ft.tasks.Detach(ctx, members.TaskTimeout, f)
+}
+
+func (ft *Fetcher) ConnectOnce(ctx context.Context, k cid.Cid, holders []peer.ID) {
+	ft.connectOnce(ctx, k, holders)
+}
+
+func (ft *Fetcher) ConnectedAt(id peer.ID) time.Time { return ft.nodes.get(id).connected }
+
+func (ft *Fetcher) CopyFrom(ctx context.Context, id peer.ID, k cid.Cid, received func()) error {
+	return ft.copyFrom(ctx, id, k, received)
+}

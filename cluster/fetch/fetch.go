@@ -1,0 +1,87 @@
+// Package fetch helps this peer's IPFS node to get data from the members. It connects the
+// IPFS nodes, copies the data itself if they cannot transfer it, and publishes the sizes of
+// DAGs. Package tracker decides what to fetch.
+package fetch
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"sync"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a Fetcher uses.
+type Config struct {
+	State   State
+	Node    Node
+	Network Network
+}
+
+// Fetcher connects IPFS nodes and copies data. It is safe for concurrent use.
+type Fetcher struct {
+	members *members.Members
+	reports *members.Reports
+	self    peer.ID
+	log     *slog.Logger
+	state   State
+	node    Node
+	network Network
+	tasks   *wait.Tasks
+
+	nodes       knownNodes
+	sizes       sizes
+	copying     chan struct{} // limits the number of concurrent copies to maxCopies
+	interrupted sync.Map      // maps the CID of each interrupted copy to the position in the CAR file at which to continue
+}
+
+// New returns a Fetcher, which answers the requests of other members at once.
+func New(ms *members.Members, cfg Config) *Fetcher {
+	ft := &Fetcher{
+		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, node: cfg.Node, network: cfg.Network, tasks: wait.NewTasks(),
+		nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}}, copying: make(chan struct{}, maxCopies),
+	}
+	ask.Handle(ms.Mux(), nodeRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (NodeInfo, error) { return ft.OwnNode(ctx), nil })
+	ask.HandleStream(ms.Mux(), exportRequest, ft.export)
+	return ft
+}
+
+// State is the replicated state. Its errors have a pinset.Kind.
+type State interface {
+	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	// Size returns the published size of a CID in bytes, or 0 if there is none.
+	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	// Commit returns once the changes are on this peer's disk. After an error, they may still
+	// take effect, and it is safe to commit them again.
+	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+	// SizeOp returns the change that publishes the size of a CID.
+	SizeOp(c cid.Cid, bytes uint64) pinset.Op
+	// Origin returns the author and the sequence number of the change that has set the
+	// current value of a key.
+	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
+}
+
+// Node is this peer's IPFS node; see package ipfsclient.
+type Node interface {
+	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
+	ExportCAR(ctx context.Context, root cid.Cid) (io.ReadCloser, error)
+	ImportCAR(ctx context.Context, data io.Reader) error
+	Identity(ctx context.Context) (pinset.NodeID, error)
+	Connect(ctx context.Context, addrs ...string) error
+}
+
+// Network connects this peer to the other members.
+type Network interface {
+	// Connected returns the IDs of the connected peers. It is much faster than Peers.
+	Connected() []peer.ID
+	// NodeTunnel returns a local address that leads to the IPFS node of a member.
+	NodeTunnel(peer.ID) (ma.Multiaddr, error)
+}

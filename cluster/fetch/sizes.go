@@ -1,0 +1,116 @@
+package fetch
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	sizeInterval = 5 * time.Second // time between two commits of sizes
+	sizeLimit    = 65536           // maximum number of sizes that wait to be published
+	sizeBatch    = 500             // maximum number of sizes in one commit
+)
+
+// sizes contains the DAG sizes that this peer will publish.
+type sizes struct {
+	mu      sync.Mutex
+	waiting map[cid.Cid]foundSize
+}
+
+type foundSize struct {
+	bytes uint64
+	due   time.Time
+}
+
+// PublishSize publishes the size of a DAG that this peer has fetched. The holder with
+// rank n waits n hours, so that usually only the first holder publishes the size.
+func (ft *Fetcher) PublishSize(k cid.Cid, bytes uint64, rank int) {
+	s := &ft.sizes
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.waiting) < sizeLimit {
+		s.waiting[k] = foundSize{bytes, ft.members.Now().Add(time.Duration(max(rank, 0)) * time.Hour)}
+	}
+}
+
+// UnpublishedSize returns the size in bytes that this peer will publish for a DAG, or 0.
+func (ft *Fetcher) UnpublishedSize(k cid.Cid) uint64 {
+	s := &ft.sizes
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.waiting[k].bytes
+}
+
+func (s *sizes) due(now time.Time) map[cid.Cid]foundSize {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	due := map[cid.Cid]foundSize{}
+	for k, f := range s.waiting {
+		if !f.due.After(now) && len(due) < sizeBatch {
+			due[k] = f
+		}
+	}
+	return due
+}
+
+func (s *sizes) remove(published map[cid.Cid]foundSize) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k, f := range published {
+		if s.waiting[k] == f {
+			delete(s.waiting, k)
+		}
+	}
+}
+
+// Run publishes sizes until ctx ends. It then stops all work in the background.
+func (ft *Fetcher) Run(ctx context.Context) error {
+	defer ft.tasks.Stop()
+	for {
+		if err := wait.Sleep(ctx, sizeInterval); err != nil {
+			return err
+		}
+		due := ft.sizes.due(ft.members.Now())
+		if err := ft.commitSizes(ctx, due); err == nil {
+			ft.sizes.remove(due)
+		} else if ctx.Err() == nil {
+			ft.log.Warn("cannot publish the sizes of pins, will retry", "err", err)
+		}
+	}
+}
+
+// commitSizes writes the measured sizes of pinned DAGs to the replicated pinset, except
+// those that another member has already published.
+func (ft *Fetcher) commitSizes(ctx context.Context, due map[cid.Cid]foundSize) error {
+	if !ft.members.IsMember(ft.self) {
+		return nil
+	}
+	var ops []pinset.Op
+	for k, f := range due {
+		published, err := ft.state.Size(ctx, k)
+		if err != nil {
+			return err
+		}
+		pins, err := ft.state.PinsOf(ctx, k)
+		if err != nil {
+			return err
+		}
+		for _, p := range pins {
+			published = max(published, p.Size)
+		}
+		if len(pins) > 0 && f.bytes > published {
+			ops = append(ops, ft.state.SizeOp(k, f.bytes))
+		}
+	}
+	if len(ops) == 0 {
+		return nil
+	}
+	_, err := ft.state.Commit(ctx, ops...)
+	return err
+}

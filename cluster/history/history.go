@@ -1,0 +1,259 @@
+// Package history records what the current pinset does not show: removed pins, which users
+// can restore, and merges of changes that arrived after members had been disconnected.
+//
+// Each peer makes its own history from the log of changes. Changes have no timestamps, so
+// the recorded times are those at which this peer received them.
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/cluster/internal/journal"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a History uses.
+type Config struct {
+	State  State
+	Feed   Feed
+	Store  ds.Datastore
+	Pins   Pins
+	Events Events
+}
+
+// State is the replicated state. Its errors have a pinset.Kind.
+type State interface {
+	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	Authority() *identity.Authority // members, roles and policy
+	Summary() pinset.StateSummary
+	// History yields the effects of each change on the pins, starting at a position in the log.
+	History(ctx context.Context, from pinset.LogPosition) iter.Seq2[pinset.LogEntry, error]
+	// BeforeCompaction sets a function that runs before a compaction deletes old log entries.
+	BeforeCompaction(func(context.Context))
+	// DescendsFrom reports whether the author of the later change knew the earlier one. The
+	// arguments are the positions of both changes in the log.
+	DescendsFrom(ctx context.Context, later, earlier uint64) (bool, error)
+}
+
+// Feed reports changes of the replicated state. If Next fails, Run stops.
+type Feed interface {
+	Next(ctx context.Context) (pinset.Changes, error)
+}
+
+// Pins adds removed pins again; see package cluster.
+type Pins interface {
+	Repin(ctx context.Context, removed []pinset.Pin) ([]pinset.Pin, error)
+}
+
+// Events is told about each change in the log; see package events.
+type Events interface {
+	NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved func(ctx context.Context, key string, since time.Time) bool)
+}
+
+// History reads the log of changes. It is safe for concurrent use.
+type History struct {
+	cfg      Config
+	members  *members.Members
+	reports  *members.Reports
+	self     peer.ID
+	log      *slog.Logger
+	state    State
+	pins     Pins
+	diverged func(peer.ID) bool
+
+	wake    chan struct{}
+	removed *removedPins
+	merges  *mergeLog
+
+	reading  sync.Mutex // held while the log is read; guards progress
+	progress progress
+}
+
+type progress struct {
+	Position pinset.LogPosition `cbor:"position"`
+	Joined   bool               `cbor:"joined"`        // whether this peer was already a member at this position of the log; earlier changes are not recorded
+	OwnPin   uint64             `cbor:"own,omitempty"` // sequence number of the last delta in which this peer added or changed a pin, or 0
+}
+
+func progressKey() ds.Key { return ds.NewKey("/history/progress") }
+
+// New reads the stored history. Call Run to record new changes.
+func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error) {
+	store := cfg.Store
+	h := &History{
+		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, pins: cfg.Pins, diverged: ms.Diverged,
+		wake: make(chan struct{}, 1), merges: &mergeLog{recentRemovals: map[string]recentRemoval{}},
+	}
+	raw, err := store.Get(ctx, progressKey())
+	switch {
+	case errors.Is(err, ds.ErrNotFound):
+	case err != nil:
+		return nil, fmt.Errorf("open history: %w", err)
+	case cbor.Unmarshal(raw, &h.progress) != nil:
+		h.progress = progress{} // the stored position is damaged, so read the whole log again
+	}
+	if h.removed, err = openRemovedPins(ctx, store); err != nil {
+		return nil, fmt.Errorf("open history: %w", err)
+	}
+	if h.merges.finished, err = journal.Open[Merge](ctx, store, "/merges", maxMerges); err != nil {
+		return nil, fmt.Errorf("open history: %w", err)
+	}
+	wait.Signal(h.wake)
+	return h, nil
+}
+
+const (
+	pruneInterval = time.Hour
+	saveInterval  = 256                    // number of log entries after which the progress is saved
+	historyPause  = 100 * time.Millisecond // pause between two reads of the log
+)
+
+// Run records new log entries until ctx ends or the feed fails.
+func (h *History) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return h.recordHistory(ctx) })
+	g.Go(func() error {
+		for {
+			if _, err := h.cfg.Feed.Next(ctx); err != nil {
+				return pinset.Wrap(pinset.KindInternal, err, "read changes of the pinset")
+			}
+			wait.Signal(h.wake)
+		}
+	})
+	return g.Wait()
+}
+
+// recordHistory records new log entries until ctx ends, and returns the error of ctx.
+func (h *History) recordHistory(ctx context.Context) error {
+	// A compaction deletes old log entries, so read them first. The error is ignored here,
+	// because the loop below also reads the log and reports errors.
+	h.state.BeforeCompaction(func(ctx context.Context) { _ = h.readLog(ctx) })
+	defer h.state.BeforeCompaction(func(context.Context) {})
+	tick := time.NewTicker(mergeIdle)
+	defer tick.Stop()
+	var pruned time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			_ = h.merges.finish(context.WithoutCancel(ctx), h.members.Now()) // if the disk fails now, this merge is lost
+			return ctx.Err()
+		case <-h.wake:
+		case <-tick.C:
+		}
+		err := h.merges.finish(ctx, h.members.Now().Add(-mergeIdle))
+		if err == nil {
+			err = h.readLog(ctx)
+		}
+		if now := h.members.Now(); err == nil && now.Sub(pruned) >= pruneInterval {
+			err = h.removed.prune(ctx, now.Add(-h.state.Authority().Policy().Retention))
+			pruned = now
+		}
+		if err != nil && ctx.Err() == nil {
+			h.log.Error("cannot record removed pins, so they cannot be restored; will retry", "err", err)
+		}
+		_ = wait.Sleep(ctx, historyPause) // let new log entries accumulate
+	}
+}
+
+// readLog reads the new changes in the log, and stores removed pins, merges and events.
+func (h *History) readLog(ctx context.Context) error {
+	h.reading.Lock()
+	defer h.reading.Unlock()
+	unsaved := 0
+	for e, err := range h.state.History(ctx, h.progress.Position) {
+		if err != nil {
+			return err
+		}
+		if e.Next.Epoch != h.progress.Position.Epoch {
+			clear(h.merges.recentRemovals) // the log was compacted, so the positions are invalid
+		}
+		h.progress.Joined = h.progress.Joined || e.Author == h.self
+		if e.Author == h.self && len(e.Set) > 0 {
+			h.progress.OwnPin = max(h.progress.OwnPin, e.Seq)
+		}
+		if h.progress.Joined {
+			if err := h.recordEntry(ctx, e); err != nil {
+				return err
+			}
+		}
+		h.progress.Position = e.Next
+		if unsaved++; unsaved >= saveInterval {
+			if err := h.saveProgress(ctx); err != nil {
+				return err
+			}
+			unsaved = 0
+		}
+	}
+	if unsaved == 0 {
+		return nil
+	}
+	return h.saveProgress(ctx)
+}
+
+func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
+	now := h.members.Now()
+	if err := h.removed.add(ctx, e, now); err != nil {
+		return err
+	}
+	kept, err := h.findRepinned(ctx, e)
+	if err != nil {
+		return err
+	}
+	h.cfg.Events.NoteChange(ctx, e, h.removed.contains)
+	if e.Author != h.self {
+		h.merges.add(e, kept, now, h.diverged(e.Author))
+	}
+	return nil
+}
+
+func (h *History) saveProgress(ctx context.Context) error {
+	raw, err := cbor.Marshal(h.progress)
+	if err == nil {
+		err = h.cfg.Store.Put(ctx, progressKey(), raw)
+	}
+	if err != nil {
+		return fmt.Errorf("write history: %w", err)
+	}
+	return nil
+}
+
+// Health warns an evicted peer if no other member has confirmed its latest
+// pins.
+func (h *History) Health() []health.Finding {
+	if !h.members.IsEvicted() || h.state.Summary().Count == 0 {
+		return nil
+	}
+	shared := uint64(0)
+	for id := range h.reports.Seqs() {
+		if id != h.self {
+			shared = max(shared, h.reports.Latest(id).Vector[h.self])
+		}
+	}
+	h.reading.Lock()
+	defer h.reading.Unlock()
+	if h.progress.OwnPin <= shared {
+		return nil
+	}
+	return []health.Finding{{
+		Code: "unshared-pins", Severity: health.Warning,
+		Title:  "the pins that you added last may exist only here",
+		Detail: "the other members no longer accept changes from this peer",
+		Advice: "before you leave, save the list of pins with `pinfold state export FILE`, and files that nobody else has with `pinfold get CID`",
+	}}
+}

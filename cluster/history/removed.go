@@ -1,0 +1,220 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	ds "github.com/ipfs/go-datastore"
+	"github.com/ipfs/go-datastore/query"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	maxRemovedPins = 1_000_000
+	maxRemovals    = 100_000 // maximum number of records; each record contains the pins that one change removed
+)
+
+const removedPrefix = "/history/removed/"
+
+// removedPins stores one record for each change that removed pins.
+type removedPins struct {
+	store ds.Datastore
+
+	mu    sync.Mutex
+	index []removal // sorted by key, so the oldest removal comes first
+	count int       // number of pins in all records
+}
+
+type removal struct {
+	key  string
+	at   int64 // time of the removal in Unix seconds
+	pins int
+}
+
+type removalRecord struct {
+	Author []byte              `cbor:"by"`
+	Seq    uint64              `cbor:"seq"`
+	At     int64               `cbor:"at"`
+	Pins   []pinset.RemovedKey `cbor:"pins"`
+}
+
+func openRemovedPins(ctx context.Context, store ds.Datastore) (*removedPins, error) {
+	p := &removedPins{store: store}
+	rows, err := store.Query(ctx, query.Query{Prefix: removedPrefix})
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for row := range rows.Next() {
+		if row.Error != nil {
+			return nil, row.Error
+		}
+		var r removalRecord
+		if cbor.Unmarshal(row.Value, &r) == nil { // skip damaged records
+			p.index = append(p.index, removal{row.Key, r.At, len(r.Pins)})
+			p.count += len(r.Pins)
+		}
+	}
+	slices.SortFunc(p.index, func(a, b removal) int { return strings.Compare(a.key, b.key) })
+	return p, nil
+}
+
+// add stores the pins that a log entry removed.
+func (p *removedPins) add(ctx context.Context, e pinset.LogEntry, now time.Time) error {
+	if len(e.Removed) == 0 {
+		return nil
+	}
+	key := fmt.Sprintf("%s%08x-%016x", removedPrefix, e.Next.Epoch, e.Block)
+	raw, err := cbor.Marshal(removalRecord{[]byte(e.Author), e.Seq, now.Unix(), e.Removed})
+	if err == nil {
+		err = p.store.Put(ctx, ds.NewKey(key), raw)
+	}
+	if err != nil {
+		return fmt.Errorf("store removed pins: %w", err)
+	}
+	p.mu.Lock()
+	if i, exists := slices.BinarySearchFunc(p.index, key, func(r removal, k string) int { return strings.Compare(r.key, k) }); !exists {
+		p.index = slices.Insert(p.index, i, removal{key, now.Unix(), len(e.Removed)})
+		p.count += len(e.Removed)
+	}
+	// Deleting records is slow, so do it only when a limit is exceeded by 1/64.
+	tooMany := p.count > maxRemovedPins+maxRemovedPins/64 || len(p.index) > maxRemovals+maxRemovals/64
+	p.mu.Unlock()
+	if tooMany {
+		return p.prune(ctx, time.Time{})
+	}
+	return nil
+}
+
+// prune deletes all removals before the given time, and the oldest if there are too many.
+func (p *removedPins) prune(ctx context.Context, before time.Time) error {
+	p.mu.Lock()
+	n, left := 0, p.count
+	for n < len(p.index) && (p.index[n].at < before.Unix() || left > maxRemovedPins || len(p.index)-n > maxRemovals) {
+		left -= p.index[n].pins
+		n++
+	}
+	expired := slices.Clone(p.index[:n])
+	p.mu.Unlock()
+	for _, r := range expired {
+		if err := p.store.Delete(ctx, ds.NewKey(r.key)); err != nil {
+			return fmt.Errorf("delete removed pins: %w", err)
+		}
+	}
+	if n == 0 {
+		return nil
+	}
+	p.mu.Lock()
+	p.index, p.count = slices.Delete(p.index, 0, n), left
+	p.mu.Unlock()
+	if g, ok := p.store.(ds.GCDatastore); ok {
+		return g.CollectGarbage(ctx)
+	}
+	return nil
+}
+
+// latest returns the newest removals, sorted from old to new.
+func (p *removedPins) latest(limit int) []removal {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.index[max(0, len(p.index)-limit):])
+}
+
+// contains reports whether a pin was removed after the given time. It searches only the
+// latest 50 removals.
+func (p *removedPins) contains(ctx context.Context, key string, since time.Time) bool {
+	for _, row := range slices.Backward(p.latest(50)) {
+		if row.at < since.Unix() {
+			return false
+		}
+		rec, err := p.read(ctx, row.key)
+		if err == nil && slices.ContainsFunc(rec.Pins, func(k pinset.RemovedKey) bool { return k.Key == key }) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *removedPins) read(ctx context.Context, key string) (rec removalRecord, err error) {
+	raw, err := p.store.Get(ctx, ds.NewKey(key))
+	if err == nil {
+		err = cbor.Unmarshal(raw, &rec)
+	}
+	return rec, err
+}
+
+// Removed yields the removed pins that can be restored, the latest removal first.
+func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Removed, error] {
+	return func(yield func(Removed, error) bool) {
+		_ = h.readLog(ctx) // before the first result, record the latest removals; ignore the error, because recordHistory logs it and retries
+		retention := h.state.Authority().Policy().Retention
+		oldest, seen, p := h.members.Now().Add(-retention).Unix(), map[string]bool{}, h.removed
+		for _, row := range slices.Backward(p.latest(maxRemovals)) {
+			if row.at < oldest {
+				return
+			}
+			rec, err := p.read(ctx, row.key)
+			if errors.Is(err, ds.ErrNotFound) {
+				continue // prune has deleted the record in the meantime
+			}
+			if err != nil {
+				yield(Removed{}, pinset.Wrap(pinset.KindUnavailable, err, "list removed pins"))
+				return
+			}
+			for _, g := range rec.Pins {
+				if seen[g.Key] {
+					continue
+				}
+				seen[g.Key] = true
+				r := Removed{By: peer.ID(rec.Author), At: time.Unix(rec.At, 0).UTC()}
+				r.RestorableUntil = r.At.Add(retention)
+				if r.Pin, err = pinset.Check(g.Key, g.Value); err != nil || !f.Match(&r) {
+					continue
+				}
+				_, err = h.state.Pin(ctx, r.Pin.CID, r.Pin.Owner)
+				if pinset.KindOf(err) == pinset.KindNotFound && !yield(r, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Restore adds removed pins again, with the same options, unless they have expired. It
+// yields each pin once it is on this peer's disk.
+func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[pinset.Pin, error] {
+	return func(yield func(pinset.Pin, error) bool) {
+		var removed []pinset.Pin
+		for r, err := range h.Removed(ctx, f) {
+			if err != nil {
+				yield(pinset.Pin{}, err)
+				return
+			}
+			removed = append(removed, r.Pin)
+		}
+		for group := range slices.Chunk(removed, restoreGroup) {
+			restored, err := h.pins.Repin(ctx, group)
+			if err != nil {
+				yield(pinset.Pin{}, err)
+				return
+			}
+			for _, p := range restored {
+				if !yield(p, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// restoreGroup is the number of pins that Restore commits together.
+const restoreGroup = 500

@@ -1,0 +1,195 @@
+package members
+
+import (
+	"context"
+	"errors"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/internal/membership"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// changeRequest asks a member to change its record. Only admins may send it.
+const changeRequest ask.Kind[recordChange, ask.None] = "change"
+
+// recordChange contains the arguments of changeRequest.
+type recordChange struct {
+	Command string  `cbor:"c"`           // "drain", "undrain" or "replace"
+	Peer    peer.ID `cbor:"p,omitempty"` // member whose pins the receiver of "replace" takes over
+}
+
+// Check returns an error if the change is unknown or incomplete.
+func (rc recordChange) Check() error {
+	if rc.Command == "drain" || rc.Command == "undrain" || rc.Command == "replace" && rc.Peer != "" {
+		return nil
+	}
+	return errors.New("the change is unknown, or the peer to replace is missing")
+}
+
+func (rc recordChange) apply(r *identity.Record) error {
+	switch rc.Command {
+	case "drain":
+		r.State = identity.Draining
+	case "undrain":
+		r.State = identity.Active
+	case "replace":
+		r.Replaces = rc.Peer
+	}
+	return nil
+}
+
+// changeMember asks another member to change its record, because only it can sign that.
+func (ms *Members) changeMember(ctx context.Context, id peer.ID, r recordChange) error {
+	if id == ms.self {
+		return ms.cfg.Record.change(ctx, r.apply)
+	}
+	if err := ms.CheckAdmin(id); err != nil {
+		return err
+	}
+	if !ms.Connected()[id] {
+		return pinset.Errorf(pinset.KindUnavailable, "%s is offline, and only it can change its record", ms.NameOf(id)).
+			WithHint("if it is gone for good: pinfold evict %s", ms.NameOf(id))
+	}
+	_, err := Ask(ctx, ms, id, changeRequest, r)
+	return err
+}
+
+func (ms *Members) answerChange(ctx context.Context, from peer.ID, r recordChange) (ask.None, error) {
+	a := ms.state.Authority()
+	if !a.IsMember(from) || a.Role(from) != identity.RoleAdmin {
+		return ask.None{}, pinset.Errorf(pinset.KindForbidden, "%s is not an admin", from)
+	}
+	ms.cfg.Log.Info("an admin has run a command for this peer", "peer", from, "command", "pinfold "+r.Command)
+	return ask.None{}, ms.cfg.Record.change(ctx, r.apply)
+}
+
+// Drain makes a member hand over its data to others. Only admins can drain other members.
+func (ms *Members) Drain(ctx context.Context, id peer.ID) error {
+	return ms.changeMember(ctx, id, recordChange{Command: "drain"})
+}
+
+// Undrain makes a draining member take pins again.
+func (ms *Members) Undrain(ctx context.Context, id peer.ID) error {
+	return ms.changeMember(ctx, id, recordChange{Command: "undrain"})
+}
+
+// Replace makes one member take over the pins of another. The old member then drains, if
+// it has not left yet.
+func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
+	a := ms.state.Authority()
+	if err := ms.CheckAdmin(by); err != nil {
+		return err
+	}
+	switch {
+	case old == by:
+		return pinset.Invalid("cannot replace %s with itself", ms.NameOf(old))
+	case !a.EverMember(old):
+		return pinset.NotFound("%s was never a member", old).WithHint("pinfold peers")
+	}
+	original := old
+	if m, ok := a.Member(old); ok && m.Replaces != "" {
+		original = m.Replaces // if B replaced A, and C now replaces B, then C's record names A
+	}
+	if err := ms.changeMember(ctx, by, recordChange{Command: "replace", Peer: original}); err != nil || !a.IsMember(old) || old != ms.self && !ms.Connected()[old] {
+		return err
+	}
+	if err := ms.Drain(ctx, old); err != nil {
+		return pinset.Errorf(pinset.KindOf(err), "%s now gets the pins of %s, but the old member does not hand over its data yet: %w", ms.NameOf(by), ms.NameOf(old), err).
+			WithHint("try again: pinfold drain %s", ms.NameOf(old))
+	}
+	return nil
+}
+
+// CheckAdmin returns an error unless this peer is an admin and target is a member.
+func (ms *Members) CheckAdmin(target peer.ID) error {
+	a := ms.state.Authority()
+	if ms.IsEvicted() {
+		return membership.RemovedError(a, ms.self)
+	}
+	return membership.CheckAdmin(a, ms.self, target)
+}
+
+// Policy returns the keys of the cluster's policy with their values.
+func (ms *Members) Policy(context.Context) ([]pinset.Rule, error) {
+	return membership.ListPolicy(ms.state.Authority().Policy()), nil
+}
+
+// SetPolicy changes several keys of the policy, or none if one change is invalid.
+func (ms *Members) SetPolicy(ctx context.Context, changes map[string]string) error {
+	if err := ms.CheckAdmin(ms.self); err != nil {
+		return err
+	}
+	p, err := membership.ChangePolicy(ms.state.Authority().Policy(), changes)
+	if err != nil {
+		return err
+	}
+	value, err := p.Encode()
+	if err != nil {
+		return pinset.Wrap(pinset.KindInvalid, err, "change policy")
+	}
+	if p.Min == pinset.PerRegion {
+		if err := ms.raiseLevel(ctx, identity.RegionLevel); err != nil {
+			return err
+		}
+	}
+	_, err = ms.state.Commit(ctx, pinset.Op{Key: identity.PolicyKey, Value: value})
+	return err
+}
+
+// raiseLevel raises the cluster's feature level, if all members' versions support it.
+func (ms *Members) raiseLevel(ctx context.Context, level uint64) error {
+	a := ms.state.Authority()
+	if a.Level() >= level {
+		return nil
+	}
+	for _, m := range a.Members() {
+		if m.State == identity.Active && m.Level < level {
+			return pinset.Errorf(pinset.KindConflict, "%s has an older version of pinfold, which does not support this setting", m.Name).
+				WithHint("update pinfold on that computer and start it, then try again")
+		}
+	}
+	value, err := identity.EncodeFormat(level)
+	if err == nil {
+		_, err = ms.state.Commit(ctx, pinset.Op{Key: identity.FormatKey, Value: value})
+	}
+	return err
+}
+
+// SetRole changes a member's role. The cluster must keep at least one admin.
+func (ms *Members) SetRole(ctx context.Context, id peer.ID, role string) error {
+	if err := ms.CheckAdmin(id); err != nil {
+		return err
+	}
+	parsed, err := identity.ParseRole(role)
+	if err != nil {
+		return pinset.Invalid("%v", err).Suggest(role, []string{"admin", "writer", "keeper", "observer", "default"})
+	}
+	value, err := parsed.Encode()
+	if err != nil {
+		return err
+	}
+	op := pinset.Op{Key: identity.RoleKey(id), Value: value}
+	after := ms.state.Authority().With(identity.Entry{Author: ms.self, Priority: 1 << 62, Key: op.Key, Value: op.Value})
+	if !membership.HasAdmin(after) {
+		return ms.onlyAdminError(id)
+	}
+	_, err = ms.state.Commit(ctx, op)
+	return err
+}
+
+func (ms *Members) onlyAdminError(id peer.ID) error {
+	return pinset.Errorf(pinset.KindConflict, "%s is the only admin, and the cluster needs one", ms.NameOf(id)).
+		WithHint("make another member an admin first: pinfold role NAME admin")
+}
+
+// CheckWriter returns an error unless this peer may change pins.
+func (ms *Members) CheckWriter() error {
+	a := ms.state.Authority()
+	if ms.IsEvicted() {
+		return membership.RemovedError(a, ms.self)
+	}
+	return membership.CheckWriter(a, ms.self)
+}

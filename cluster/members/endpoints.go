@@ -1,0 +1,91 @@
+package members
+
+import (
+	"context"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The endpoints of this package.
+var (
+	GetAgreement = api.Endpoint[api.None, pinset.Agreement]{Method: "GET", Path: "/agreement", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Show whether the members have the same pins."}
+	Drain = api.Endpoint[ByID, api.None]{Method: "POST", Path: "/peers/{id}/drain", Scope: pinset.ScopeAdmin,
+		Doc: "Make a member hand over its copies to other members and take no new ones."}
+	Undrain = api.Endpoint[ByID, api.None]{Method: "POST", Path: "/peers/{id}/undrain", Scope: pinset.ScopeAdmin,
+		Doc: "Give a draining member its share of the pins again."}
+	SetRole = api.Endpoint[RoleChange, api.None]{Method: "POST", Path: "/peers/{id}/role", Scope: pinset.ScopeAdmin,
+		Doc: "Change the role of a member. This peer must be an admin."}
+	Replace = api.Endpoint[Replacement, api.None]{Method: "POST", Path: "/peers/{id}/replace", Scope: pinset.ScopeAdmin,
+		Doc: "Make another member take over the copies of this one. The old member then drains."}
+	GetPolicy = api.Endpoint[api.None, []pinset.Rule]{Method: "GET", Path: "/policy", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Return the cluster's policy."}
+	SetPolicy = api.Endpoint[api.Body[map[string]string], []pinset.Rule]{Method: "POST", Path: "/policy", Scope: pinset.ScopeAdmin,
+		Doc: "Change keys of the cluster's policy. If one of the values is invalid, nothing changes."}
+	AddMirror = api.Endpoint[Mirrored, api.None]{Method: "POST", Path: "/mirrors/{of...}", Scope: pinset.ScopeAdmin,
+		Doc: "Make this peer hold copies of all pins of another member."}
+	RemoveMirror = api.Endpoint[Mirrored, api.None]{Method: "DELETE", Path: "/mirrors/{of...}", Scope: pinset.ScopeAdmin,
+		Doc: "Stop mirroring a member."}
+	Invite = api.Endpoint[api.None, pinset.Invite]{Method: "POST", Path: "/cluster/invite", Scope: pinset.ScopeAdmin,
+		Doc: "Create an invite. Its text is secret."}
+)
+
+// ByID is the parameter of an endpoint that is about one member.
+type ByID struct {
+	ID peer.ID `path:"id"` // peer ID of a member
+}
+
+// RoleChange contains the parameters of SetRole.
+type RoleChange struct {
+	ID   peer.ID `path:"id"`                    // peer ID of a member
+	Role string  `query:"role" required:"true"` // admin, writer, keeper, observer or default
+}
+
+// Replacement contains the parameters of Replace.
+type Replacement struct {
+	ID peer.ID `path:"id"`                  // peer ID of a member
+	By peer.ID `query:"by" required:"true"` // peer ID of the new member
+}
+
+// Mirrored is the parameter of AddMirror and RemoveMirror.
+type Mirrored struct {
+	Of string `path:"of"` // name or peer ID of the mirrored member, or * for all pins in the cluster
+}
+
+// service contains the methods of Members that the endpoints use.
+type service interface {
+	Agreement(ctx context.Context) (pinset.Agreement, error)
+	Drain(ctx context.Context, id peer.ID) error
+	Undrain(ctx context.Context, id peer.ID) error
+	SetRole(ctx context.Context, id peer.ID, role string) error
+	Replace(ctx context.Context, old, by peer.ID) error
+	Policy(ctx context.Context) ([]pinset.Rule, error)
+	SetPolicy(ctx context.Context, rules map[string]string) error
+	AddMirror(ctx context.Context, of string) error
+	RemoveMirror(ctx context.Context, of string) error
+	Invite(ctx context.Context) (pinset.Invite, error)
+}
+
+// Routes returns the endpoints of this package with their handlers.
+func Routes(s service) []api.Route {
+	return []api.Route{
+		api.Answer(GetAgreement, s.Agreement),
+		api.Act(Drain, func(ctx context.Context, in ByID) error { return s.Drain(ctx, in.ID) }),
+		api.Act(Undrain, func(ctx context.Context, in ByID) error { return s.Undrain(ctx, in.ID) }),
+		api.Act(SetRole, func(ctx context.Context, in RoleChange) error { return s.SetRole(ctx, in.ID, in.Role) }),
+		api.Act(Replace, func(ctx context.Context, in Replacement) error { return s.Replace(ctx, in.ID, in.By) }),
+		api.Answer(GetPolicy, s.Policy),
+		api.Handle(SetPolicy, func(ctx context.Context, in api.Body[map[string]string]) ([]pinset.Rule, error) {
+			if err := s.SetPolicy(ctx, in.Value); err != nil {
+				return nil, err
+			}
+			return s.Policy(ctx)
+		}),
+		api.Act(AddMirror, func(ctx context.Context, in Mirrored) error { return s.AddMirror(ctx, in.Of) }),
+		api.Act(RemoveMirror, func(ctx context.Context, in Mirrored) error { return s.RemoveMirror(ctx, in.Of) }),
+		api.Answer(Invite, s.Invite),
+	}
+}

@@ -1,0 +1,202 @@
+package members
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/internal/membership"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Health returns the problems with members, and with this peer's membership.
+func (ms *Members) Health() []health.Finding {
+	return slices.Concat(checkOffline(ms), checkNamesakes(ms), checkDivergence(ms), checkMembership(ms), checkClock(ms), checkAbsence(ms), checkDraining(ms))
+}
+
+// Present prepares findings for users. It sorts them, most severe first, and replaces the IDs
+// of members by their names, because some parts of the program know only the IDs.
+func (ms *Members) Present(findings []health.Finding) []health.Finding {
+	a := ms.state.Authority()
+	for i := range findings {
+		f := &findings[i]
+		for _, m := range a.Members() {
+			if id := m.Peer.String(); strings.Contains(f.Title+f.Detail, id) {
+				names := strings.NewReplacer(id, membership.Ref(a, m.Peer))
+				f.Title, f.Detail = names.Replace(f.Title), names.Replace(f.Detail)
+			}
+		}
+	}
+	rank := health.Severities()
+	slices.SortStableFunc(findings, func(a, b health.Finding) int {
+		return slices.Index(rank, b.Severity) - slices.Index(rank, a.Severity)
+	})
+	return findings
+}
+
+func checkOffline(ms *Members) []health.Finding {
+	a := ms.Count()
+	if len(a.Offline) == 0 || ms.Now().Sub(ms.presence.awakeSince()) < startTime {
+		return nil
+	}
+	var last time.Time
+	for _, id := range a.Offline {
+		if at := ms.LastSeen(id); at.After(last) {
+			last = at
+		}
+	}
+	names, advice := membership.Names(ms.state.Authority(), a.Offline), "no action is needed if it will be back"
+	if a.Online == 1 {
+		advice = freshInviteAdvice
+	}
+	switch {
+	case a.Online == 1 && !ms.network.Connectivity().Online:
+		return []health.Finding{{
+			Code: "no-internet", Severity: health.Warning, Since: last,
+			Title:  "pinfold cannot reach the Internet from this computer",
+			Advice: noInternetAdvice,
+		}}
+	case a.Online == 1 && len(a.Offline) > 1:
+		return []health.Finding{{
+			Code: "alone", Severity: health.Warning, Since: last,
+			Title:  "this peer cannot find any other member",
+			Advice: advice,
+		}}
+	case len(a.Offline) == 1:
+		return []health.Finding{{
+			Code: "members-offline", Severity: health.Info, Since: last,
+			Title:  names + " is offline",
+			Advice: advice,
+		}}
+	}
+	return []health.Finding{{
+		Code: "members-offline", Severity: health.Info,
+		Title:  fmt.Sprintf("%d of %d members are offline", len(a.Offline), a.Members),
+		Detail: "offline: " + names,
+		Advice: "no action is needed if they will be back. To see all members: pinfold peers",
+	}}
+}
+
+// checkNamesakes reports offline members that have probably joined again under the same
+// name.
+func checkNamesakes(ms *Members) (out []health.Finding) {
+	a, offline := ms.state.Authority(), ms.Count().Offline
+	for _, old := range offline {
+		m, _ := a.Member(old)
+		for _, by := range a.Members() {
+			if by.Peer == old || by.Name != m.Name || slices.Contains(offline, by.Peer) {
+				continue
+			}
+			advice := fmt.Sprintf("pinfold evict %s", membership.Ref(a, old))
+			if by.Replaces != old {
+				advice = fmt.Sprintf("pinfold replace %s %s; then %s", membership.Ref(a, old), membership.Ref(a, by.Peer), advice)
+			}
+			out = append(out, health.Finding{
+				Code: "same-name", Severity: health.Warning, Since: ms.LastSeen(old),
+				Title:  fmt.Sprintf("there are two members called %s, and one of them is offline", m.Name),
+				Advice: "if the online member has replaced the offline one, run this as an admin: " + advice,
+			})
+		}
+	}
+	return out
+}
+
+func checkDivergence(ms *Members) []health.Finding {
+	var differ []peer.ID
+	var since time.Time
+	for _, id := range ms.Count().Behind {
+		at := ms.presence.of(id).differs
+		if at.IsZero() || ms.Now().Sub(at) <= 2*time.Minute { // a change takes a while to reach every member
+			continue
+		}
+		if differ = append(differ, id); since.IsZero() || at.Before(since) {
+			since = at
+		}
+	}
+	if len(differ) == 0 {
+		return nil
+	}
+	return []health.Finding{{
+		Code: "disagreement", Severity: health.Warning, Since: since,
+		Title:  "this peer has a different pinset than " + membership.Names(ms.state.Authority(), differ),
+		Advice: "wait until the pinsets are in sync. If that takes long, run this on the other computer: pinfold health",
+	}}
+}
+
+func checkMembership(ms *Members) []health.Finding {
+	a := ms.state.Authority()
+	m, ok := a.Member(ms.self)
+	switch {
+	case !ok && a.EverMember(ms.self), ms.IsEvicted():
+		return []health.Finding{{
+			Code: "not-a-member", Severity: health.Warning,
+			Title:  "this peer was removed from the cluster",
+			Detail: "it can read the pinset, but not change it",
+			Advice: pinset.HintOf(membership.RemovedError(a, ms.self)),
+		}}
+	case !ok:
+		return []health.Finding{{
+			Code: "not-a-member", Severity: health.Warning,
+			Title:  "this peer is not a member of the cluster yet",
+			Detail: "it can read the pinset, but not change it",
+			Advice: "wait until the first sync is complete",
+		}}
+	case m.Lent == 0:
+		return []health.Finding{{
+			Code: "nothing-lent", Severity: health.Info,
+			Title:  "this peer lends no disk space",
+			Advice: "pinfold give SIZE",
+		}}
+	}
+	return nil
+}
+
+func checkClock(ms *Members) []health.Finding {
+	ahead := ms.clockAhead()
+	if ahead.Abs() < 2*time.Minute {
+		return nil
+	}
+	direction := "ahead of"
+	if ahead < 0 {
+		direction = "behind"
+	}
+	return []health.Finding{{
+		Code: "clock", Severity: health.Warning,
+		Title:  fmt.Sprintf("this machine's clock is %s %s the other members' clocks", ahead.Abs().Round(time.Second), direction),
+		Detail: "the other members see wrong times in the reports of this peer, and pins may expire late",
+		Advice: "synchronise the clock with a time server (NTP)",
+	}}
+}
+
+func checkAbsence(ms *Members) (out []health.Finding) {
+	a := ms.state.Authority()
+	for _, m := range a.Members() {
+		votes, active, _ := a.AbsenceVotes(m.Peer, ms.self)
+		if votes == 0 {
+			continue
+		}
+		out = append(out, health.Finding{
+			Code: "member-absent", Severity: health.Warning,
+			Title:  fmt.Sprintf("%s has been offline for a long time", m.Name),
+			Detail: fmt.Sprintf("%d of %d members confirm this; if more than half do, the member is evicted, and others replace its copies", votes, active),
+			Advice: "start pinfold on this member's computer if it should stay a member",
+		})
+	}
+	return out
+}
+
+func checkDraining(ms *Members) []health.Finding {
+	if m, ok := ms.state.Authority().Member(ms.self); !ok || m.State != identity.Draining {
+		return nil
+	}
+	return []health.Finding{{
+		Code: "draining", Severity: health.Info,
+		Title:  "this peer is draining: it takes no new pins",
+		Advice: "`pinfold leave` works as soon as other members have its data. To stop draining: pinfold undrain",
+	}}
+}

@@ -1,0 +1,149 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	invitePeers = 6 // maximum number of peers in an invite, including this one
+	inviteAddrs = 6 // maximum number of addresses of each peer in an invite
+)
+
+// Invite returns an invite with the cluster secret and the addresses of some members.
+func (ms *Members) Invite(ctx context.Context) (pinset.Invite, error) {
+	if !ms.IsMember(ms.self) {
+		return pinset.Invite{}, ms.CheckWriter()
+	}
+	peers, out := ms.ReachablePeers(ms.network.InviteAddrs(ctx))
+	if len(peers) == 0 {
+		return out, NoAddressError()
+	}
+	invite := identity.Invite{Cluster: ms.state.Authority().Founding().ID(), Name: ms.state.Authority().Founding().Name(), Secret: ms.cfg.Secret, Peers: peers}
+	if out.Text = invite.String(); out.Text == "" {
+		return pinset.Invite{}, pinset.Errorf(pinset.KindInternal, "invite: the addresses of the members are too long; shorten network.announce in the configuration")
+	}
+	invite.Peers = peers[:1]
+	out.Short = invite.String()
+	return out, nil
+}
+
+// NoAddressError returns the error for an invite without an address.
+func NoAddressError() error {
+	return pinset.Errorf(pinset.KindUnavailable, "invite: others cannot reach this peer, because it has no address").
+		WithHint("check the setting network.listen: pinfold config show")
+}
+
+// ReachablePeers returns the addresses of this peer and some connected members. The
+// invite contains the same addresses.
+func (ms *Members) ReachablePeers(own []ma.Multiaddr) (reachable []peer.AddrInfo, out pinset.Invite) {
+	peers := []peer.AddrInfo{{ID: ms.self, Addrs: own}}
+	for _, s := range ms.network.Peers() {
+		if s.Connected && ms.IsMember(s.ID) && len(peers) < invitePeers {
+			peers = append(peers, peer.AddrInfo{ID: s.ID, Addrs: s.Addrs})
+		}
+	}
+	public := false
+	for _, p := range peers {
+		p.Addrs = chooseAddrs(p.Addrs, inviteAddrs)
+		for _, a := range p.Addrs {
+			public = public || isPublic(a)
+			out.Addresses = append(out.Addresses, a.String()+"/p2p/"+p.ID.String())
+		}
+		if len(p.Addrs) > 0 {
+			reachable = append(reachable, p)
+		}
+	}
+	switch n := ms.network.Connectivity(); {
+	case !n.Online:
+		out.LocalOnly = "this computer cannot reach the Internet at the moment. When you are online again, create a new invite"
+	case !n.PublicNetwork && !public:
+		out.LocalOnly = "this computer has no public address, and does not use the public IPFS network, which could help. To change this, " + localOnlyAdvice(n.Port)
+	}
+	return reachable, out
+}
+
+// chooseAddrs alternates between public, relayed and local addresses, because any of
+// these kinds can be the only one that works. It returns loopback addresses only if there
+// are no others.
+func chooseAddrs(addrs []ma.Multiaddr, limit int) []ma.Multiaddr {
+	var kinds [4][]ma.Multiaddr
+	for _, a := range addrs {
+		_, err := a.ValueForProtocol(ma.P_CIRCUIT)
+		switch relayed := err == nil; {
+		case relayed && a[0].Code() != ma.P_IP6:
+			kinds[1] = append(kinds[1], a)
+		case relayed:
+			kinds[2] = append(kinds[2], a)
+		case isPublic(a):
+			kinds[0] = append(kinds[0], a)
+		case !manet.IsIPLoopback(a) && !manet.IsIP6LinkLocal(a) && !manet.IsIPUnspecified(a):
+			kinds[3] = append(kinds[3], a)
+		}
+	}
+	var out []ma.Multiaddr
+	for i := range addrs {
+		for _, kind := range kinds {
+			if i < len(kind) {
+				out = append(out, kind[i])
+			}
+		}
+	}
+	if len(out) == 0 {
+		out = addrs
+	}
+	return out[:min(len(out), limit)]
+}
+
+// isPublic reports whether an address has a public IP address or a DNS name.
+func isPublic(a ma.Multiaddr) bool {
+	first, _ := ma.SplitFirst(a)
+	return manet.IsPublicAddr(a) || first != nil && strings.HasPrefix(first.Protocol().Name, "dns")
+}
+
+const (
+	noInternetAdvice = "check the cable or Wi-Fi of this computer, and your router; pinfold then connects by itself. " +
+		"If your browser works, check your firewall, DNS, and network.bootstrap in the configuration"
+	freshInviteAdvice = "wait until your friends are online; if they are, ask one of them for a new invite, and run: pinfold join NEW-INVITE"
+)
+
+func localOnlyAdvice(port int) string {
+	return fmt.Sprintf("remove network.bootstrap from the configuration, or forward port %d (TCP and UDP) on your router to this computer", port)
+}
+
+// NetworkAdvice returns what the user can do to improve the peer's connections, or "" if
+// they are good.
+func NetworkAdvice(n pinset.Connectivity) string {
+	var notDirect []string
+	connected, others := false, len(n.Members) > 1
+	for _, p := range n.Members {
+		connected = connected || p.Connection != pinset.NotConnected
+		others = others || p.State == "joining" // there are others, although a joining peer does not know them yet
+		if p.Connection == pinset.ConnectionRelayed || p.Connection == pinset.NotConnected && !p.Self && n.HolePunching == "fails" {
+			notDirect = append(notDirect, p.Name)
+		}
+	}
+	switch {
+	case !n.Online:
+		return noInternetAdvice
+	case others && !connected && n.HolePunching == "fails" && !n.Reachable:
+		return "turn on UPnP in your router, or ask a friend to do that; it is enough if one router opens a port. " +
+			"If no router can do that, see: pinfold relay --help"
+	case others && !connected:
+		return freshInviteAdvice
+	case len(notDirect) > 0 && !n.Reachable:
+		return fmt.Sprintf("for a direct connection to %s, turn on UPnP in your router, or forward port %d (TCP and UDP) to this computer",
+			strings.Join(notDirect, ", "), n.Port)
+	case !n.PublicNetwork && !n.Reachable:
+		return localOnlyAdvice(n.Port)
+	}
+	return ""
+}

@@ -1,0 +1,58 @@
+package members_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestInviteSaysFromWhereFriendsCanJoin(t *testing.T) {
+	r := clustertest.New(t, 4)
+	for _, p := range r.Peers {
+		p.Net.OwnAddrs = members.ParseAddrs(members.HomeAddr)
+	}
+	r.Split(2, 3)
+	for _, tc := range []struct {
+		name  string
+		state pinset.Connectivity
+		addr  string
+		want  string // part of the reason why only friends in the local network can join
+	}{
+		{"public IPFS network", pinset.Connectivity{Online: true, PublicNetwork: true}, members.HomeAddr, ""},
+		{"no public IPFS network", pinset.Connectivity{Online: true, Port: 9096}, members.HomeAddr, "forward port 9096"},
+		{"relay", pinset.Connectivity{Online: true}, members.RelayAddr, ""},
+		{"no Internet", pinset.Connectivity{PublicNetwork: true}, members.HomeAddr, "cannot reach the Internet"},
+	} {
+		r.Peers[0].Net.Connection, r.Peers[0].Net.OwnAddrs = tc.state, members.ParseAddrs(tc.addr)
+		got, err := r.Peers[0].Invite(t.Context())
+		if err != nil || (got.LocalOnly == "") != (tc.want == "") || !strings.Contains(got.LocalOnly, tc.want) {
+			t.Errorf("%s: %+v, %v", tc.name, got, err)
+		}
+		i, err := identity.ParseInvite(got.Text)
+		if err != nil || i.Cluster != r.IDs.Founding.ID() || i.Secret != r.IDs.Secret || i.Name != "test" || len(i.Peers) != 2 || len(got.Addresses) != 2 {
+			t.Errorf("%s: %+v, %v", tc.name, i, err)
+		}
+	}
+}
+
+func TestHealthOfAPeerThatFindsNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		time.Sleep(time.Minute)
+		r.Split(0)
+		time.Sleep(5 * time.Minute)
+		for online, want := range map[bool]string{true: "pinfold join NEW-INVITE", false: "Wi-Fi"} {
+			r.Peers[0].Net.Connection.Online = online
+			found := r.Peers[0].Health(t.Context())
+			if len(found) == 0 || !strings.Contains(found[0].Advice, want) {
+				t.Errorf("online %v: %+v", online, found)
+			}
+		}
+	})
+}

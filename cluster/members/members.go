@@ -1,0 +1,128 @@
+// Package members knows the members of this peer's cluster: who is online, and what each one
+// has last reported. It sends requests to them, and changes the membership and the policy.
+//
+// Every request to another member has a timeout. Only this package writes this peer's member
+// record.
+package members
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config configures Members. Zero durations mean the default.
+type Config struct {
+	Key    identity.Key
+	Secret identity.Secret
+
+	State   State
+	Network Network
+	Mux     *ask.Mux // answers the requests that Network receives
+	Record  *Record
+	Reports *Reports
+	Store   ds.Datastore // stores offline times, and whether this peer was evicted
+
+	OnlineTimeout time.Duration // time without a message after which a member counts as offline, 90 s by default
+	Outage        time.Duration // offline time after which other members make temporary copies of a member's pins, 10 min by default
+
+	Clock func() time.Time // time.Now by default
+	Log   *slog.Logger
+}
+
+// Members is this peer's view of the members of its cluster. It is safe for concurrent use.
+type Members struct {
+	cfg     Config
+	self    peer.ID
+	state   State
+	network Network
+	reports *Reports
+
+	presence   *presence
+	timeouts   sync.Map // maps each member to the time at which a request to it last timed out
+	total      atomic.Pointer[Totals]
+	wasEvicted atomic.Bool // whether this peer was evicted when followEvictions last ran; also stored on disk
+
+	left  context.Context // cancelled when this peer has left the cluster
+	leave context.CancelFunc
+}
+
+// New reads the stored offline times. Call Run to keep them up to date.
+func New(ctx context.Context, cfg Config) (_ *Members, err error) {
+	cfg.OnlineTimeout = cmp.Or(max(cfg.OnlineTimeout, 0), 90*time.Second)
+	cfg.Outage = max(cmp.Or(max(cfg.Outage, 0), 10*time.Minute), cfg.OnlineTimeout)
+	if cfg.Clock == nil {
+		cfg.Clock = time.Now
+	}
+	cfg.Log = cfg.Log.With("component", "cluster")
+	ms := &Members{cfg: cfg, self: cfg.Key.ID(), state: cfg.State, network: cfg.Network, reports: cfg.Reports}
+	evicted, err := cfg.Store.Has(ctx, evictedKey)
+	if err == nil {
+		ms.presence, err = openPresence(ctx, cfg.Store, cfg.Outage, ms.Now())
+	}
+	if err != nil {
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
+	}
+	ms.wasEvicted.Store(evicted)
+	ms.left, ms.leave = context.WithCancel(context.Background())
+	ask.Handle(cfg.Mux, changeRequest, ms.answerChange)
+	return ms, nil
+}
+
+// ID returns the ID of this peer.
+func (ms *Members) ID() peer.ID { return ms.self }
+
+// Now returns the time on this machine's clock.
+func (ms *Members) Now() time.Time { return ms.cfg.Clock() }
+
+// Authority returns the members, their roles and the policy.
+func (ms *Members) Authority() *identity.Authority { return ms.state.Authority() }
+
+// Reports returns the latest status reports of the members.
+func (ms *Members) Reports() *Reports { return ms.reports }
+
+// Mux returns the Mux with which other packages register the handlers of their requests.
+func (ms *Members) Mux() *ask.Mux { return ms.cfg.Mux }
+
+// Log returns the log for the packages below cluster.
+func (ms *Members) Log() *slog.Logger { return ms.cfg.Log }
+
+// State is the replicated state. Its errors have a pinset.Kind.
+type State interface {
+	// Commit returns once the changes are on this peer's disk. After an error, they may still
+	// take effect, and it is safe to commit them again.
+	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+	// Vector returns the sequence number of each member's latest known change.
+	Vector() map[peer.ID]uint64
+	Authority() *identity.Authority // members, roles and policy
+	Summary() pinset.StateSummary
+	Known(ctx context.Context, delta cid.Cid) (bool, error) // reports whether the log contains a delta
+}
+
+// Network connects this peer to the other members.
+type Network interface {
+	InviteAddrs(context.Context) []ma.Multiaddr
+	Peers() []pinset.PeerState
+	// Connected returns the IDs of the connected peers. It is much faster than Peers.
+	Connected() []peer.ID
+	// Connectivity leaves the field Members of the result empty.
+	Connectivity() pinset.Connectivity
+	// Evicted returns the evicted members that the state still shows as members. This peer
+	// can be one of them.
+	Evicted() []peer.ID
+	// Ask sends a request to a connected member and yields the frames of the answer.
+	Ask(ctx context.Context, to peer.ID, request []byte) iter.Seq2[[]byte, error]
+}

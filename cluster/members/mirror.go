@@ -1,0 +1,48 @@
+package members
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pinfold/pinfold/cluster/internal/membership"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// AddMirror makes this peer also hold the pins of another member, given by name or peer
+// id. With pinset.MirrorAll, it holds the whole pinset.
+func (ms *Members) AddMirror(ctx context.Context, of string) error {
+	a, setting := ms.state.Authority(), of
+	if of != pinset.MirrorAll {
+		m, err := membership.Find(a, of)
+		if err != nil {
+			return err
+		}
+		if m.Peer == ms.self {
+			return pinset.Invalid("mirror %q: that is this peer", of).WithHint("pinfold peers")
+		}
+		setting = m.Peer.String()
+	}
+	if a.Role(ms.self) == identity.RoleObserver {
+		return pinset.Errorf(pinset.KindForbidden, "mirror %q: this peer is an observer, which stores nothing", of).
+			WithHint("ask an admin of the cluster for the role keeper")
+	}
+	return ms.cfg.Record.change(ctx, func(r *identity.Record) error {
+		mirrors := append(slices.Clone(r.Mirrors), setting)
+		slices.Sort(mirrors)
+		r.Mirrors = slices.Compact(mirrors)
+		return nil
+	})
+}
+
+// RemoveMirror undoes AddMirror.
+func (ms *Members) RemoveMirror(ctx context.Context, of string) error {
+	return ms.cfg.Record.change(ctx, func(r *identity.Record) error {
+		setting, err := membership.FindMirror(ms.state.Authority(), r.Mirrors, of)
+		if err != nil {
+			return err
+		}
+		r.Mirrors = slices.DeleteFunc(slices.Clone(r.Mirrors), func(m string) bool { return m == setting })
+		return nil
+	})
+}

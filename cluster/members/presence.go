@@ -1,0 +1,282 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Away returns the members that have been offline for longer than Config.Outage. The
+// second map contains only members whose copies no longer count. The channel is closed
+// when the caller should check its pins again. Do not modify the maps.
+func (ms *Members) Away() (away, absent map[peer.ID]bool, changed <-chan struct{}) {
+	return ms.presence.offlineMembers()
+}
+
+// presence records when members were last seen, and for how long they have been offline.
+type presence struct {
+	store  ds.Datastore
+	outage time.Duration // time offline after which other members make temporary copies of the member's pins
+
+	mu      sync.Mutex
+	members map[peer.ID]memberPresence
+	awake   time.Time // time at which this peer started or its machine last woke up
+	saved   time.Time
+
+	away    map[peer.ID]bool
+	absent  map[peer.ID]bool
+	changed chan struct{} // closed when away or absent changes, or when a member starts or stops refusing a pin
+
+	notifiedVersion uint64    // value of Store.RefusalVersion when the tracker was last notified
+	settled         time.Time // last time at which the tracker knew which pins each member refuses
+}
+
+type memberPresence struct {
+	lastSeen time.Time     // time of the member's last message; stored on disk, so that it is known after a restart
+	offline  time.Duration // how long the member has been offline while this peer was online
+	unlinked time.Time     // time at which this peer noticed that it is not connected to the member, zero if it is connected
+	differs  time.Time     // time since which the member has been offline or has had a different pinset than this peer, or zero
+	returned time.Time     // last time at which the member got back in sync, after it had been offline or out of sync for longer than settleTime
+}
+
+const (
+	// After a pause of sleepGap between two updates, this machine was probably asleep.
+	sleepGap = 2 * time.Minute
+
+	// savePresence is the time between two writes of the offline times to disk.
+	savePresence = 10 * time.Minute
+
+	settleTime = 90 * time.Second // maximum time that a change normally takes to reach all members
+
+	// recentReturn is how long a returned member normally needs to send its changes.
+	recentReturn = 5 * time.Minute
+)
+
+func presenceKey() ds.Key { return ds.NewKey("/presence") }
+
+type presenceRecord struct {
+	Rows []presenceRow `cbor:"rows"`
+}
+
+type presenceRow struct {
+	Peer     peer.ID `cbor:"peer"`
+	Seconds  uint64  `cbor:"s"`
+	LastSeen uint64  `cbor:"at,omitempty"` // time of the member's last message, in Unix seconds
+}
+
+// openPresence reads the stored offline times, and ignores damaged ones.
+func openPresence(ctx context.Context, store ds.Datastore, outage time.Duration, now time.Time) (*presence, error) {
+	p := &presence{store: store, outage: outage, members: map[peer.ID]memberPresence{}, awake: now, saved: now, settled: now, changed: make(chan struct{})}
+	raw, err := store.Get(ctx, presenceKey())
+	if err != nil && !errors.Is(err, ds.ErrNotFound) {
+		return nil, fmt.Errorf("read offline times: %w", err)
+	}
+	var rec presenceRecord
+	if err == nil && cbor.Unmarshal(raw, &rec) == nil {
+		for _, r := range rec.Rows {
+			m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second}
+			if r.LastSeen > 0 {
+				m.lastSeen = time.Unix(int64(min(r.LastSeen, uint64(now.Unix()))), 0)
+			}
+			p.members[r.Peer] = m
+		}
+	}
+	return p, nil
+}
+
+func (p *presence) noteConnections(now time.Time, states map[peer.ID]pinset.PeerState) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, s := range states {
+		m := p.members[id]
+		if s.Connected {
+			m.unlinked = time.Time{}
+		} else if m.unlinked.IsZero() {
+			m.unlinked = now
+		}
+		p.members[id] = m
+	}
+}
+
+// update processes the latest state of the other members. The copies of a member that has
+// been offline for absentAfter no longer count. If absentAfter is 0, they always count.
+func (p *presence) update(ctx context.Context, now time.Time, passed time.Duration, a pinset.Agreement, states map[peer.ID]pinset.PeerState, absentAfter time.Duration) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if a.Online < 2 {
+		passed = 0 // if all other members seem to be offline, probably only this peer is offline
+	}
+	members, away, absent := map[peer.ID]memberPresence{}, map[peer.ID]bool{}, map[peer.ID]bool{}
+	save := now.Sub(p.saved) >= savePresence
+	for id, s := range states {
+		m, isOffline := p.members[id], slices.Contains(a.Offline, id)
+		if s.LastSeen.After(m.lastSeen) {
+			m.lastSeen = s.LastSeen
+		}
+		wasOffline := m.offline > 0
+		if m.offline += passed; !isOffline {
+			m.offline = 0
+		}
+		save = save || wasOffline != (m.offline > 0)
+		m.noteSync(now, isOffline || slices.Contains(a.Behind, id))
+		members[id] = m
+		if now.Sub(m.lastSeen) > p.outage && now.Sub(p.awake) > p.outage {
+			away[id] = true
+			if absentAfter > 0 && m.offline >= absentAfter {
+				absent[id] = true
+			}
+		}
+	}
+	p.members = members
+	if !maps.Equal(away, p.away) || !maps.Equal(absent, p.absent) {
+		p.away, p.absent = away, absent
+		p.notify()
+	}
+	if !save {
+		return nil
+	}
+	p.saved = now
+	return p.save(ctx)
+}
+
+// noteSync records when a member's pinset begins or ceases to differ from this peer's.
+func (m *memberPresence) noteSync(now time.Time, outOfSync bool) {
+	switch {
+	case outOfSync && m.differs.IsZero():
+		m.differs = now
+	case !outOfSync && m.isLong(now):
+		m.differs, m.returned = time.Time{}, now
+	case !outOfSync:
+		m.differs = time.Time{}
+	}
+}
+
+// isLong reports whether a member is out of sync for longer than changes normally take.
+func (m *memberPresence) isLong(now time.Time) bool {
+	return !m.differs.IsZero() && now.Sub(m.differs) > settleTime
+}
+
+// save writes the offline times to disk. p.mu must be held.
+func (p *presence) save(ctx context.Context) error {
+	var rec presenceRecord
+	for _, id := range slices.Sorted(maps.Keys(p.members)) {
+		m := p.members[id]
+		rec.Rows = append(rec.Rows, presenceRow{id, uint64(m.offline / time.Second), uint64(max(m.lastSeen.Unix(), 0))})
+	}
+	raw, err := cbor.Marshal(rec)
+	if err == nil {
+		err = p.store.Put(ctx, presenceKey(), raw)
+	}
+	if err != nil {
+		return fmt.Errorf("write offline times: %w", err)
+	}
+	return nil
+}
+
+func (p *presence) of(id peer.ID) memberPresence {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.members[id]
+}
+
+// diverged reports whether a member is out of sync, or was so in the last few minutes.
+func (p *presence) diverged(id peer.ID, now time.Time) bool {
+	m := p.of(id)
+	return m.isLong(now) || !m.returned.IsZero() && now.Sub(m.returned) <= recentReturn
+}
+
+func (p *presence) woke(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.awake = now
+}
+
+func (p *presence) awakeSince() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.awake
+}
+
+// updateRefusals makes the tracker check all pins after members have started or stopped
+// refusing pins. It first waits for a minute or longer, so that one check covers many
+// changes.
+func (p *presence) updateRefusals(now time.Time, version uint64, scanTime time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if version == p.notifiedVersion {
+		p.settled = now
+	} else if now.Sub(p.settled) >= max(p.outage/10, 30*scanTime) {
+		p.notifiedVersion, p.settled = version, now
+		p.notify()
+	}
+}
+
+// notify closes the channel that Away has returned. p.mu must be held.
+func (p *presence) notify() {
+	close(p.changed)
+	p.changed = make(chan struct{})
+}
+
+func (p *presence) offlineMembers() (away, absent map[peer.ID]bool, changed <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.away, p.absent, p.changed
+}
+
+const monitorInterval = 10 * time.Second
+
+// Run records which members are offline, and votes to evict absent ones.
+func (ms *Members) Run(ctx context.Context) error {
+	for last := ms.Now(); ; {
+		now := ms.Now()
+		passed := max(now.Sub(last), 0)
+		if last = now; passed > sleepGap {
+			ms.presence.woke(now)
+			passed = 0
+		}
+		if err := ms.Monitor(ctx, passed); err != nil && ctx.Err() == nil {
+			ms.cfg.Log.Warn("cannot record which members are offline, will retry", "err", err)
+		}
+		interval := min(monitorInterval, ms.cfg.Outage/4)
+		if limit := ms.state.Authority().Policy().Absent; limit > 0 {
+			interval = min(interval, max(limit/10, time.Second))
+		}
+		if err := wait.Sleep(ctx, interval); err != nil {
+			return err
+		}
+	}
+}
+
+// scanTimePerPin is a rough estimate of how long the tracker needs to check one pin.
+const scanTimePerPin = 10 * time.Microsecond
+
+// Monitor is one round of Run. passed is the time for which this peer has run since the last
+// round.
+func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
+	a, all, states := ms.state.Authority(), ms.States(), map[peer.ID]pinset.PeerState{}
+	for _, m := range a.Members() {
+		if m.Peer != ms.self {
+			states[m.Peer] = all[m.Peer]
+		}
+	}
+	ms.presence.noteConnections(ms.Now(), states) // call this before ms.Count, which uses the result
+	ms.presence.updateRefusals(ms.Now(), ms.reports.RefusalVersion(), time.Duration(ms.state.Summary().Count)*scanTimePerPin)
+	if err := ms.presence.update(ctx, ms.Now(), passed, ms.Count(), states, a.Policy().Absent); err != nil {
+		return err
+	}
+	if err := ms.followEvictions(ctx); err != nil {
+		return err
+	}
+	return ms.voteOnAbsence(ctx)
+}

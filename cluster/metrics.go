@@ -1,0 +1,32 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/pinfold/pinfold/metrics"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Metrics returns the metrics about each member.
+func (c *Cluster) Metrics() []metrics.Metric {
+	perMember := func(value func(m pinset.Peer) uint64) func(metrics.Add) {
+		return func(add metrics.Add) {
+			for _, m := range c.Disks() {
+				add(value(m), m.ID.String(), m.Name)
+			}
+		}
+	}
+	return []metrics.Metric{
+		{Name: "member_online", Help: "Whether a member is online (1) or offline (0).", Labels: []string{"peer", "name"},
+			Read: perMember(func(m pinset.Peer) uint64 {
+				if slices.Contains(c.members.Offline(), m.ID) {
+					return 0
+				}
+				return 1
+			})},
+		{Name: "member_lent_bytes", Help: "Disk space that a member lends.", Labels: []string{"peer", "name"},
+			Read: perMember(func(m pinset.Peer) uint64 { return m.Lent })},
+		{Name: "member_used_bytes", Help: "Disk space that a member uses for pins of the cluster, according to its latest report.", Labels: []string{"peer", "name"},
+			Read: perMember(func(m pinset.Peer) uint64 { return m.Used })},
+	}
+}

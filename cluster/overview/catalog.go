@@ -1,0 +1,224 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"hash/maphash"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multibase"
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// catalog keeps the most important fields of all pins in memory, to search them and to
+// add up their sizes. A million pins need about 180 MB.
+type catalog struct {
+	changed changedItems // changed pins whose rows are out of date
+
+	mu   sync.Mutex  // guards the fields below
+	rows []pinRow    // one for each pin, unsorted
+	idle *time.Timer // calls drop after catalogIdle; nil if there are no rows
+}
+
+type pinRow struct {
+	cid     string // binary CID, converted to CIDv1
+	hash    uint64 // hash of the CID (see hashOf)
+	name    string // name of the pin, converted by fold
+	owner   string
+	size    uint64
+	created int64 // in Unix seconds
+	here    bool  // whether this peer has the data
+	further bool  // whether an earlier row contains another owner's pin of the same CID
+}
+
+// catalogIdle is the time without a query after which the catalog is dropped.
+const catalogIdle = 10 * time.Minute
+
+// pinRows brings the catalog up to date, and returns its rows. The caller must hold
+// sv.catalog.mu until it no longer needs the rows.
+func (sv *Surveyor) pinRows(ctx context.Context) (rows []pinRow, err error) {
+	t := &sv.catalog
+	if t.idle == nil {
+		t.idle = time.AfterFunc(catalogIdle, t.drop)
+	}
+	t.idle.Reset(catalogIdle)
+	changed, all, count := t.changed.list()
+	switch {
+	case t.rows == nil || all:
+		rows, err = sv.readRows(sv.tasks.Context()) // finish even if the request is cancelled, because the next one needs the rows, too
+	case len(changed) > 0:
+		rows, err = sv.replaceRows(ctx, changed)
+	default:
+		return t.rows, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.rows = rows
+	t.changed.forget(count)
+	return rows, nil
+}
+
+func (t *catalog) drop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.rows, t.idle = nil, nil
+}
+
+func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
+	here := map[uint64]bool{}
+	for l, err := range sv.tracker.All(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if l.Status == pinset.StatusPinned {
+			here[hashOf(l.CID)] = true
+		}
+	}
+	rows := make([]pinRow, 0, sv.state.Summary().Count)
+	for p, err := range sv.state.SizedPins(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		r := sv.newRow(&p)
+		r.here, r.further = here[r.hash], len(rows) > 0 && rows[len(rows)-1].cid == r.cid
+		rows = append(rows, r)
+	}
+	return rows, ctx.Err()
+}
+
+// replaceRows returns all rows of the catalog, with new rows for the given CIDs.
+func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([]pinRow, error) {
+	hashes := make(map[uint64]bool, len(cids))
+	var rows []pinRow
+	for k := range cids {
+		hashes[hashOf(k)] = true
+		pins, err := sv.state.PinsOf(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		if len(pins) == 0 {
+			continue
+		}
+		size, err := sv.state.Size(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		l, err := sv.tracker.Local(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		for i, p := range pins {
+			p.Size = max(p.Size, size)
+			r := sv.newRow(&p)
+			r.here, r.further = l.Status == pinset.StatusPinned, i > 0
+			rows = append(rows, r)
+		}
+	}
+	return append(slices.DeleteFunc(sv.catalog.rows, func(r pinRow) bool { return hashes[r.hash] }), rows...), nil
+}
+
+func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
+	r := pinRow{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), name: fold(p.Name), owner: p.Owner, size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
+	if !p.Created.IsZero() {
+		r.created = p.Created.Unix()
+	}
+	return r
+}
+
+var hashSeed = maphash.MakeSeed()
+
+// hashOf returns a short hash of a CID. After a restart of the program, the same CID has
+// a different hash.
+func hashOf(k cid.Cid) uint64 { return maphash.String(hashSeed, pinset.V1(k).KeyString()) }
+
+func (r *pinRow) compare(o *pinRow, order ItemOrder) int {
+	result := 0
+	switch order {
+	case ItemsOldest:
+		result = cmp.Compare(r.created, o.created)
+	case ItemsByName:
+		result = strings.Compare(r.name, o.name)
+	case ItemsLargest:
+		result = cmp.Compare(o.size, r.size)
+	default:
+		result = cmp.Compare(o.created, r.created)
+	}
+	return cmp.Or(result, strings.Compare(r.cid, o.cid))
+}
+
+// fold converts a text for a search that ignores upper and lower case.
+func fold(s string) string {
+	if strings.IndexFunc(s, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {
+		return strings.ToLower(s) // for ASCII texts, ToLower does the same as the slower Fold
+	}
+	return cases.Fold().String(norm.NFC.String(s))
+}
+
+// search returns a function that reports whether a row's name contains all words of the
+// text, or its CID begins with the text.
+func search(text string) func(*pinRow) bool {
+	words, hasCID := strings.Fields(fold(text)), cidPrefix(text)
+	return func(r *pinRow) bool {
+		for _, word := range words {
+			if !strings.Contains(r.name, word) {
+				return hasCID(r.cid)
+			}
+		}
+		return true
+	}
+}
+
+// minCIDPrefix is long, because the first characters are the same for most CIDs.
+const minCIDPrefix = 8
+
+// cidPrefix returns a function that reports whether a CID of version 1 begins with text.
+func cidPrefix(text string) func(cid string) bool {
+	text = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(text), "ipfs://"), "/ipfs/")
+	first, last := text, text // smallest and largest CID that begin with the text
+	if n := len(text); n >= minCIDPrefix && n < 46 && strings.HasPrefix(text, "Qm") {
+		first, last = text+strings.Repeat("1", 46-n), text+strings.Repeat("z", 46-n)
+	}
+	from, err := cid.Decode(first)
+	to, err2 := cid.Decode(last)
+	if err == nil && err2 == nil {
+		from, to = pinset.V1(from), pinset.V1(to)
+		return func(c string) bool { return c >= from.KeyString() && c <= to.KeyString() }
+	}
+	if len(text) < minCIDPrefix || text[0] != multibase.Base32 {
+		return func(string) bool { return false }
+	}
+	_, raw, _ := multibase.Decode(text[:1+(len(text)-1)/8*8]) // 8 characters encode 5 bytes; invalid text matches no CID below
+	begin := string(raw)
+	return func(c string) bool {
+		if !strings.HasPrefix(c, begin) {
+			return false
+		}
+		k, err := cid.Cast([]byte(c))
+		return err == nil && strings.HasPrefix(pinset.CIDText(k), text)
+	}
+}
+
+// Owned returns the number and size of an owner's pins, and the size of all pins.
+func (sv *Surveyor) Owned(ctx context.Context, owner string) (own pinset.Amount, all uint64, err error) {
+	sv.catalog.mu.Lock()
+	defer sv.catalog.mu.Unlock()
+	rows, err := sv.pinRows(ctx)
+	for _, r := range rows {
+		if r.owner == owner {
+			own.Add(r.size)
+		}
+		if !r.further {
+			all += r.size
+		}
+	}
+	return own, all, err
+}

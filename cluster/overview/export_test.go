@@ -1,0 +1,58 @@
+package overview
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// This file gives the tests in package overview_test access to unexported names.
+
+const (
+	MaxNewest = maxNewest
+)
+
+var FewPins = &fewPins
+
+type Survey = survey
+
+func (s *Survey) Short() int  { return s.short }
+func (s *Survey) Listed() int { return len(s.listed) }
+
+// Newest returns the newest items with the times of their creation.
+func (s *Survey) Newest() (cids []cid.Cid, created []int64) {
+	for _, k := range s.newest.items {
+		cids, created = append(cids, k.cid), append(created, k.created)
+	}
+	return cids, created
+}
+
+func (sv *Surveyor) StoredSurvey() *atomic.Pointer[Survey]             { return &sv.survey }
+func (sv *Surveyor) ScanCopies(ctx context.Context) error              { return sv.scanCopies(ctx) }
+func (sv *Surveyor) UpdateSurvey(ctx context.Context) (bool, error)    { return sv.updateSurvey(ctx) }
+func (sv *Surveyor) LatestSurvey(ctx context.Context) (*Survey, error) { return sv.latestSurvey(ctx) }
+func (sv *Surveyor) DropCatalog()                                      { sv.catalog.drop() }
+func (sv *Surveyor) Rescan()                                           { sv.changed.add(pinset.Changes{Rescan: true}) }
+
+func (sv *Surveyor) Tally(ctx context.Context, s *Survey) Overview {
+	return sv.tally(s, sv.listedItems(ctx, s, time.Hour)).Overview
+}
+
+func (sv *Surveyor) FirstPage(q ItemQuery, s *Survey) (ItemPage, []cid.Cid, bool) {
+	return sv.firstPage(q, s, nil)
+}
+
+func (sv *Surveyor) FindItems(ctx context.Context, q ItemQuery, s *Survey) (ItemPage, []cid.Cid, error) {
+	return sv.findItems(ctx, q, s, nil)
+}
+
+// ReadFeed passes all new changes of the pinset to the survey and the catalog.
+func (sv *Surveyor) ReadFeed() {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel() // do not wait for changes
+	_ = sv.followState(ctx)
+}

@@ -1,0 +1,89 @@
+package overview
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Health reports items with too few copies, according to the last survey. It does not wait.
+func (sv *Surveyor) Health() []health.Finding { return sv.checkCopies(sv.survey.Load()) }
+
+// LatestHealth is like Health, but first updates the survey.
+func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
+	s := sv.survey.Load()
+	if s != nil { // do not wait for the first survey, which runs in the background
+		if latest, err := sv.latestSurvey(ctx); err == nil {
+			s = latest
+		}
+	}
+	return sv.checkCopies(s)
+}
+
+// longShort is how long an item may have too few copies before this is a warning.
+const longShort = time.Hour
+
+func (sv *Surveyor) checkCopies(d *survey) []health.Finding {
+	if d == nil || d.short == 0 || !sv.members.IsMember(sv.self) || sv.members.IsEvicted() {
+		return nil
+	}
+	if len(sv.state.Authority().Members()) == 1 {
+		return []health.Finding{{
+			Code: "only-member", Severity: health.Info,
+			Title:  "you are the only member, so your pins have a single copy",
+			Advice: "invite a friend: pinfold invite",
+		}}
+	}
+	var oldest *incomplete
+	for _, it := range d.listed {
+		if it.Short > 0 && (oldest == nil || it.Since.Before(oldest.Since)) {
+			oldest = it
+		}
+	}
+	if oldest == nil || sv.members.Now().Sub(oldest.Since) < 30*time.Second { // a new pin has too few copies until the members have fetched it
+		return nil
+	}
+	items, severity := sv.listedItems(sv.tasks.Context(), d, time.Minute), health.Info
+	for _, it := range items {
+		if it.State == ItemShort || it.State == ItemFailed || it.State == ItemLost || sv.members.Now().Sub(oldest.Since) >= longShort {
+			severity = health.Warning
+			break
+		}
+	}
+	title, reason := "1 pin has too few copies", reasonFor(items[pinset.V1(oldest.CID)])
+	if n := d.short + len(d.others); n > 1 {
+		title = fmt.Sprintf("%d pins have too few copies", n)
+		if reason != "" { // the reason explains only the pin that has lacked copies longest
+			reason = "for example, " + reason
+		}
+	}
+	return []health.Finding{{
+		Code: "copies-missing", Severity: severity, Since: oldest.Since,
+		Title:  title,
+		Detail: reason,
+		Advice: "to see which and why: pinfold status --deficit",
+	}}
+}
+
+func reasonFor(it Item) string {
+	if len(it.Missing) == 0 {
+		return ""
+	}
+	m := it.Missing[0]
+	switch m.Cause {
+	case CauseOffline:
+		return m.Name + " is offline"
+	case CauseFull:
+		return m.Name + " has no disk space left"
+	case CauseNoProvider:
+		return "no IPFS node that is online has the data"
+	case CauseError:
+		return m.Name + " reports an error: " + m.Error
+	case CauseTooFew:
+		return "the cluster has too few members"
+	}
+	return m.Name + " has not fetched the data yet"
+}

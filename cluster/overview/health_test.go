@@ -1,0 +1,97 @@
+package overview_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestMissingCopiesAreReportedAfterAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		p := r.Peers[0]
+		want := func(when string, severity health.Severity, title string) {
+			t.Helper()
+			found := slices.DeleteFunc(p.Health(t.Context()), func(h health.Finding) bool { return h.Code != "copies-missing" })
+			if title == "" && len(found) == 0 {
+				return
+			}
+			if len(found) != 1 || found[0].Severity != severity || found[0].Title != title {
+				t.Errorf("%s: %+v, want %s %q", when, found, severity, title)
+			}
+		}
+		p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		time.Sleep(29 * time.Second)
+		want("at first", "", "")
+		time.Sleep(time.Second)
+		want("after half a minute", health.Info, "1 pin has too few copies")
+		p.MustPin(pinset.Pin{CID: clustertest.CID(2)})
+		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		want("a second one", health.Info, "2 pins have too few copies")
+		time.Sleep(time.Hour)
+		want("after an hour", health.Warning, "2 pins have too few copies")
+		for _, o := range r.Peers {
+			o.Says()
+		}
+		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		want("when they have their copies", "", "")
+	})
+}
+
+// If nobody has the data of a pin, the metrics and the health findings say so. They do not
+// wait until somebody opens the web page.
+func TestPinWithoutProviderIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		defer r.Run(t, 0)()
+		pin := r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		for _, p := range r.Peers {
+			p.Says(pin.CID)
+			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinning})
+		}
+		time.Sleep(10 * time.Second) // until the survey contains the pin
+		for _, p := range r.Peers {
+			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusWaiting})
+		}
+		time.Sleep(2 * time.Minute)
+		if items, _ := r.Peers[0].Collection(); items.Counts[overview.ItemFailed] != 1 {
+			t.Errorf("the metrics say %v", items)
+		}
+		found := slices.DeleteFunc(r.Peers[0].Health(t.Context()), func(h health.Finding) bool { return h.Code != "copies-missing" })
+		if len(found) != 1 || found[0].Severity != health.Warning || found[0].Detail != "no IPFS node that is online has the data" {
+			t.Errorf("health says %+v", found)
+		}
+	})
+}
+
+// Even if new pins keep arriving, health stops reporting missing copies soon after these
+// copies have been made.
+func TestMissingCopiesEndWhilePinsArrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		p := r.Peers[0]
+		defer r.Run(t, 0)()
+		p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		time.Sleep(time.Minute)
+		if !clustertest.HasProblem(p, "copies-missing") {
+			t.Fatalf("no copies, but health says %v", clustertest.Problems(p))
+		}
+		for i := range 4 {
+			p.MustPin(pinset.Pin{CID: clustertest.CID(2 + i)})
+			for _, o := range r.Peers {
+				o.Says()
+			}
+			time.Sleep(4 * time.Second)
+		}
+		if clustertest.HasProblem(p, "copies-missing") {
+			t.Errorf("all pins have their copies, but health says %v", clustertest.Problems(p))
+		}
+	})
+}

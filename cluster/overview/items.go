@@ -1,0 +1,320 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/internal/copies"
+	"github.com/pinfold/pinfold/cluster/internal/stream"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Items returns one page of the list of items, and counts the items that match the query.
+func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
+	s, err := sv.latestSurvey(ctx)
+	if err != nil {
+		return ItemPage{}, err
+	}
+	listed := sv.listedItems(ctx, s, fetchesAge)
+	page, cids, ok := sv.firstPage(q, s, listed)
+	if ok { // people often search after they have seen the first page, so prepare the catalog
+		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
+			sv.catalog.mu.Lock()
+			defer sv.catalog.mu.Unlock()
+			_, _ = sv.pinRows(ctx) // after an error, the search tries again
+		})
+	} else if page, cids, err = sv.findItems(ctx, q, s, listed); err != nil {
+		return page, err
+	}
+	for _, k := range cids {
+		it, ok := listed[k]
+		if !ok {
+			found, err := sv.inspect(ctx, k, s.basis.offline)
+			if err != nil {
+				return page, err
+			}
+			if found == nil {
+				continue // the pin was removed in the meantime
+			}
+			it = found.item(sv.circumstances(s.basis.offline), nil)
+		}
+		if q.Owned && it.Pin.Owner != q.Owner {
+			if it.Pin, err = sv.state.Pin(ctx, k, q.Owner); err != nil {
+				continue
+			}
+		}
+		page.Items = append(page.Items, it)
+	}
+	return page, nil
+}
+
+// listedItems returns the state of the items in s.listed. maxAge is the maximum age of
+// the members' answers.
+func (sv *Surveyor) listedItems(ctx context.Context, s *survey, maxAge time.Duration) map[cid.Cid]Item {
+	out := make(map[cid.Cid]Item, len(s.listed))
+	if len(s.listed) == 0 {
+		return out
+	}
+	fetches, now := sv.currentFetches(ctx, maxAge), sv.circumstances(s.basis.offline)
+	now.busy = fetches.busy()
+	for k, it := range s.listed {
+		out[k] = it.item(now, fetches[k])
+	}
+	return out
+}
+
+// findItems returns the CIDs on one page, and counts all items that match the query.
+func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, cids []cid.Cid, err error) {
+	states, waitsForPeer := map[uint64]ItemState{}, map[uint64]bool{}
+	for k, it := range listed {
+		hash := hashOf(k)
+		states[hash] = it.State
+		waitsForPeer[hash] = it.State != ItemSafe && slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Peer == q.Peer })
+	}
+	held, err := sv.itemsHeldBy(ctx, q.Holder)
+	if err != nil {
+		return page, nil, err
+	}
+	for k, it := range listed {
+		if slices.Contains(it.Holders, q.Holder) {
+			held[hashOf(k)] = true
+		}
+	}
+	sv.catalog.mu.Lock()
+	defer sv.catalog.mu.Unlock()
+	rows, err := sv.pinRows(ctx)
+	if err != nil {
+		return page, nil, err
+	}
+	anyState, before, matches := len(q.States) == 0 || slices.Contains(q.States, ""), q.Before.Add(time.Second-1).Unix(), search(q.Search)
+	compare := func(a, b *pinRow) int { return a.compare(b, q.Order) }
+	var found []*pinRow // matching rows; complete up to the end of the requested page
+	var last *pinRow    // rows that sort after this one are on later pages
+	end := q.Offset + max(q.Limit, 1)
+	page.Counts = map[ItemState]int{}
+	for i := range rows {
+		r := &rows[i]
+		if !q.Owned && r.further || q.Owned && r.owner != q.Owner || q.Peer != "" && !waitsForPeer[r.hash] || q.Holder != "" && !held[r.hash] || !matches(r) {
+			continue
+		}
+		if !q.Before.IsZero() && r.created >= before {
+			page.Newer++
+			continue
+		}
+		state := ItemSafe
+		if known, ok := states[r.hash]; ok {
+			state = known
+		} else if s.others[r.hash] {
+			state = ItemWaiting
+		}
+		page.All++
+		page.Counts[state]++
+		if r.here {
+			page.Here++
+		}
+		if !anyState && !slices.Contains(q.States, state) || q.Here && !r.here {
+			continue
+		}
+		page.Total++
+		if last == nil || compare(r, last) < 0 {
+			found = append(found, r)
+		}
+		if len(found) > 2*end+1000 { // sorting all rows would take long
+			slices.SortFunc(found, compare)
+			found, last = found[:end], found[end-1]
+		}
+	}
+	slices.SortFunc(found, compare)
+	found = found[min(q.Offset, len(found)):min(q.Offset+max(q.Limit, 0), len(found))]
+	for _, r := range found {
+		k, err := cid.Cast([]byte(r.cid))
+		if err != nil {
+			return page, nil, err
+		}
+		cids = append(cids, k)
+	}
+	return page, cids, nil
+}
+
+// itemsHeldBy returns hashes of the items that a member holds, except temporary copies.
+func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID) (map[uint64]bool, error) {
+	out, s := map[uint64]bool{}, sv.survey.Load()
+	if id == "" {
+		return out, nil
+	}
+	if last := sv.held.Load(); last != nil && last.peer == id && last.survey == s {
+		return maps.Clone(last.hashes), nil
+	}
+	scan := sv.newScan(ctx)
+	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+		if err != nil {
+			return nil, err
+		}
+		isAssigned := func(p pinset.Pin) bool { return scan.view.Holds(id, allocation.ItemOf(p, 0)) }
+		if !slices.ContainsFunc(pins, isAssigned) {
+			continue
+		}
+		if len(pins) == 1 && scan.reports.AllHold(ctx, &pins[0], []peer.ID{id}) || sv.reports.CoversAll(ctx, copies.Assignment{Pins: pins, Size: pins[0].Size}, id) {
+			out[hashOf(pins[0].CID)] = true
+		}
+	}
+	sv.held.Store(&heldItems{id, s, maps.Clone(out)})
+	return out, nil
+}
+
+// heldItems caches the last result of itemsHeldBy for the next page of the same list.
+type heldItems struct {
+	peer   peer.ID
+	survey *survey
+	hashes map[uint64]bool
+}
+
+// newestItems contains the newest items, for the first page of a list.
+type newestItems struct {
+	items []newItemKey // the latest first
+	last  newItemKey   // items that are older than this one may be missing; undefined if the list is complete
+}
+
+type newItemKey struct {
+	created int64 // in Unix seconds
+	cid     cid.Cid
+}
+
+const maxNewest = 100
+
+func (a newItemKey) compare(b newItemKey) int {
+	return cmp.Or(cmp.Compare(b.created, a.created), strings.Compare(a.cid.KeyString(), b.cid.KeyString()))
+}
+
+func (n *newestItems) add(p *pinset.Pin) {
+	k := newItemKey{cid: pinset.V1(p.CID)}
+	if !p.Created.IsZero() {
+		k.created = p.Created.Unix()
+	}
+	if n.last.cid.Defined() && k.compare(n.last) > 0 {
+		return
+	}
+	i, _ := slices.BinarySearchFunc(n.items, k, newItemKey.compare)
+	if n.items = slices.Insert(n.items, i, k); len(n.items) > maxNewest {
+		n.items = n.items[:maxNewest]
+		n.last = n.items[maxNewest-1]
+	}
+}
+
+func (n *newestItems) remove(k cid.Cid) {
+	n.items = slices.DeleteFunc(n.items, func(i newItemKey) bool { return i.cid.Equals(k) })
+}
+
+// firstPage returns the newest items without reading the catalog. It returns false if the
+// caller must use the catalog.
+func (sv *Surveyor) firstPage(q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, cids []cid.Cid, ok bool) {
+	isPlain := reflect.DeepEqual(q, ItemQuery{Order: q.Order, Limit: q.Limit}) && (q.Order == "" || q.Order == ItemsNewest)
+	if !isPlain || int(s.pins) < fewPins {
+		return page, nil, false
+	}
+	t := sv.tally(s, listed)
+	n := min(q.Limit, t.Items)
+	if n > len(s.newest.items) {
+		return page, nil, false
+	}
+	for _, k := range s.newest.items[:n] {
+		cids = append(cids, k.cid)
+	}
+	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: sv.itemsHere()}, cids, true
+}
+
+const (
+	fetchesAge  = 2 * time.Second        // maximum age of the members' answers while a person looks at items
+	fetchesWait = 150 * time.Millisecond // maximum time that a caller waits for the members' answers
+)
+
+// fetches is what the members are fetching now, and what they will fetch next.
+type fetches struct {
+	mu     sync.Mutex
+	asked  time.Time
+	done   chan struct{} // closed when all members have answered
+	latest memberFetches
+}
+
+// memberFetches maps CIDs of version 1 to the status at each member that fetches them.
+type memberFetches map[cid.Cid]map[peer.ID]pinset.Local
+
+func (f memberFetches) busy() map[peer.ID]bool {
+	out := map[peer.ID]bool{}
+	for _, members := range f {
+		for id, l := range members {
+			if l.Status == pinset.StatusPinning {
+				out[id] = true
+			}
+		}
+	}
+	return out
+}
+
+// currentFetches returns what the members are fetching. It asks them if their last answers
+// are older than maxAge. The caller must not change the result.
+func (sv *Surveyor) currentFetches(ctx context.Context, maxAge time.Duration) memberFetches {
+	f := &sv.fetches
+	f.mu.Lock()
+	maxAge = max(maxAge, maxAge/40*time.Duration(len(sv.members.IDs()))) // with many members, ask them less often what they are fetching
+	if now := sv.members.Now(); now.Sub(f.asked) >= maxAge {
+		done := make(chan struct{})
+		f.asked, f.done = now, done
+		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
+			defer close(done)
+			latest := sv.askFetches(ctx)
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.latest = latest
+		})
+	}
+	done := f.done
+	f.mu.Unlock()
+	select {
+	case <-done:
+	case <-time.After(fetchesWait):
+	case <-ctx.Done():
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.latest
+}
+
+// fetchesRequest returns the member's status of the CIDs that it is fetching now or will fetch
+// next, at most ask.BatchStatuses.
+const fetchesRequest ask.Kind[ask.None, ask.Statuses] = "fetches"
+
+func (sv *Surveyor) answerFetches(ctx context.Context, _ peer.ID, _ ask.None) (ask.Statuses, error) {
+	return sv.tracker.Fetches(ctx, ask.BatchStatuses)
+}
+
+func (sv *Surveyor) askFetches(ctx context.Context) memberFetches {
+	own, err := sv.tracker.Fetches(ctx, ask.BatchStatuses)
+	answers := members.AskConnected(ctx, sv.members, fetchesRequest, ask.None{}) // if a member does not answer, callers use its status report
+	if err == nil {
+		answers[sv.self] = own
+	}
+	out := memberFetches{}
+	for id, statuses := range answers {
+		for _, l := range statuses {
+			k := pinset.V1(l.CID)
+			if out[k] == nil {
+				out[k] = map[peer.ID]pinset.Local{}
+			}
+			out[k][id] = l
+		}
+	}
+	return out
+}

@@ -1,0 +1,225 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const maxFetching = 10
+
+// fewPins is a number of pins that this peer can read and compare without a noticeable delay.
+var fewPins = 20_000
+
+// Overview returns whether all items have their copies, according to the latest reports.
+func (sv *Surveyor) Overview(ctx context.Context) (Overview, error) {
+	joining := !sv.members.IsMember(sv.self) && !sv.members.IsEvicted()
+	if pins := sv.state.Summary().Count; joining || sv.survey.Load() == nil && int(pins) > fewPins {
+		t := newTally()
+		t.Reading, t.Items = true, int(pins)
+		return sv.finishOverview(t), nil
+	}
+	s, err := sv.latestSurvey(ctx)
+	if err != nil {
+		return Overview{}, err
+	}
+	t := sv.tally(s, sv.listedItems(ctx, s, fetchesAge))
+	t.Here = sv.itemsHere()
+	return sv.finishOverview(t), nil
+}
+
+func (sv *Surveyor) itemsHere() int {
+	if r := sv.reports.Latest(sv.self); r != nil {
+		return int(r.Items)
+	}
+	return 0
+}
+
+// tally estimates how many items are in each state. listed contains the states of the
+// items in s.listed.
+func (sv *Surveyor) tally(s *survey, listed map[cid.Cid]Item) *tally {
+	t := newTally()
+	for _, it := range listed {
+		t.add(it)
+	}
+	if n := len(s.listed); n > 0 {
+		t.Missing += t.Missing / uint64(n) * uint64(len(s.others)) // an estimate for the items that the survey does not list
+	}
+	added := int(sv.state.Summary().Count) - int(s.pins) // number of pins that were added since the survey
+	items := s.items + added
+	if rest := items - t.Items; rest > 0 {
+		t.noteCopies(s.fewest)
+		t.Items = items
+		waiting := min(max(added, 0)+len(s.others), rest)
+		for state, n := range map[ItemState]int{ItemSafe: rest - waiting, ItemWaiting: waiting} {
+			if n > 0 {
+				t.Counts[state] += n
+			}
+		}
+	}
+	return t
+}
+
+// Collection is the size and the state of all items.
+type Collection struct {
+	Items  int
+	Counts map[ItemState]int // number of items in each state
+	Bytes  uint64            // total size of the items, without those of unknown size
+}
+
+// Collection returns the result of the last survey. It returns false if the copies have not
+// been counted yet.
+func (sv *Surveyor) Collection() (Collection, bool) {
+	s := sv.survey.Load()
+	if s == nil {
+		return Collection{}, false
+	}
+	t := sv.tally(s, sv.listedItems(sv.tasks.Context(), s, time.Minute))
+	return Collection{t.Items, t.Counts, s.bytes}, true
+}
+
+// ShortItems returns the number of items that have too few copies.
+func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
+	s, err := sv.latestSurvey(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return s.short + len(s.others), nil
+}
+
+// OverviewOf is like Overview, but only looks at the pins of one owner.
+func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, error) {
+	t := newTally()
+	s, err := sv.latestSurvey(ctx)
+	if err != nil {
+		return t.Overview, err
+	}
+	for _, it := range sv.listedItems(ctx, s, fetchesAge) {
+		i := slices.IndexFunc(s.listed[pinset.V1(it.Pin.CID)].Pins, func(p pinset.Pin) bool { return p.Owner == owner })
+		if i >= 0 {
+			it.Pin = s.listed[pinset.V1(it.Pin.CID)].Pins[i]
+			t.add(it)
+		}
+	}
+	page, err := sv.Items(ctx, ItemQuery{Owner: owner, Owned: true})
+	if err != nil {
+		return t.Overview, err
+	}
+	if page.All > t.Items { // also count the items that have all their copies, which the survey does not list
+		t.noteCopies(s.fewest)
+	}
+	t.Items, t.Counts, t.Here = page.All, page.Counts, page.Here
+	return sv.finishOverview(t), nil
+}
+
+func (sv *Surveyor) finishOverview(t *tally) Overview {
+	_, isolated := sv.members.OfflineSince()
+	t.At, t.Copies = sv.members.Now().UTC(), sv.reports.View().Replication().Min
+	if isolated {
+		t.At = sv.lastContact()
+	}
+	t.finish(isolated)
+	return t.Overview
+}
+
+func (sv *Surveyor) lastContact() (last time.Time) {
+	for _, id := range sv.members.IDs() {
+		if at := sv.members.LastSeen(id); id != sv.self && at.After(last) {
+			last = at
+		}
+	}
+	return last.UTC()
+}
+
+// tally is an overview that is being computed.
+type tally struct{ Overview }
+
+func newTally() *tally {
+	return &tally{Overview{Counts: map[ItemState]int{}, Obstacles: []Obstacle{}, Fetching: []Item{}}}
+}
+
+func (t *tally) add(it Item) {
+	t.noteCopies(it.Copies)
+	t.Items++
+	t.Counts[it.State]++
+	isFetching := false
+	for _, m := range it.Missing {
+		switch m.Cause {
+		case CauseFetching, CauseUnconfirmed, CauseQueued:
+			t.Missing += it.Size - min(it.Size, m.Progress.Bytes)
+			isFetching = isFetching || m.Cause == CauseFetching
+			t.Left = max(t.Left, m.Left)
+		}
+	}
+	if isFetching {
+		t.Fetching = append(t.Fetching, it)
+	}
+	if it.State != ItemSafe {
+		t.addObstacles(it)
+	}
+}
+
+func (t *tally) noteCopies(n int) {
+	if t.Items == 0 || n < t.Fewest {
+		t.Fewest = n
+	}
+}
+
+func (t *tally) addObstacles(it Item) {
+	if it.State == ItemShort && it.Missing[0].Cause != CauseTooFew {
+		t.NeedSpace += it.Size * uint64(it.Want-it.Copies)
+	}
+	missing := it.Missing
+	if it.State == ItemFailed || it.State == ItemLost { // no member can make a copy, and missing[0] contains the reason
+		missing = missing[:1]
+	}
+	for _, m := range missing {
+		switch m.Cause {
+		case CauseFetching, CauseUnconfirmed, CauseQueued:
+			continue
+		case CauseNoProvider: // nobody has the data, so list this once and not for each member
+			m.Peer, m.Name = "", ""
+		}
+		i := slices.IndexFunc(t.Obstacles, func(o Obstacle) bool { return o.Cause == m.Cause && o.Peer == m.Peer })
+		if i < 0 {
+			i, m.Progress, m.Left = len(t.Obstacles), pinset.Progress{}, 0
+			t.Obstacles = append(t.Obstacles, Obstacle{MissingCopy: m})
+		}
+		o := &t.Obstacles[i]
+		if m.Since.Before(o.Since) {
+			o.Since, o.Error = m.Since, m.Error
+		}
+		if !m.Retry.IsZero() && (o.Retry.IsZero() || m.Retry.Before(o.Retry)) {
+			o.Retry = m.Retry
+		}
+		o.Items++
+		o.Bytes += it.Size
+	}
+}
+
+func (t *tally) finish(isolated bool) {
+	slices.SortFunc(t.Obstacles, func(a, b Obstacle) int {
+		return cmp.Or(cmp.Compare(b.Items, a.Items), cmp.Compare(a.Cause, b.Cause), cmp.Compare(a.Peer, b.Peer))
+	})
+	slices.SortFunc(t.Fetching, func(a, b Item) int { // oldest first, so that a new fetch does not move the others in the list
+		return cmp.Or(a.Missing[0].Since.Compare(b.Missing[0].Since), pinset.CompareCIDs(a.Pin.CID, b.Pin.CID))
+	})
+	t.Fetching = t.Fetching[:min(len(t.Fetching), maxFetching)]
+	switch {
+	case isolated || t.Reading:
+		t.State = SafetyUnknown
+	case t.Counts[ItemLost]+t.Counts[ItemFailed] > 0:
+		t.State = SafetyLost
+	case t.Counts[ItemShort] > 0:
+		t.State = SafetyShort
+	case t.Counts[ItemFetching]+t.Counts[ItemWaiting] > 0:
+		t.State = SafetyBusy
+	default:
+		t.State = SafetySafe
+	}
+}

@@ -1,0 +1,368 @@
+package overview
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/cluster/internal/copies"
+	"github.com/pinfold/pinfold/cluster/internal/stream"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// survey tells which items (pinned CIDs) lack copies. It is never modified, only
+// replaced.
+type survey struct {
+	basis  basis
+	pins   uint64 // number of pins
+	items  int    // number of items; between two scans, each new pin counts as an item
+	bytes  uint64 // total size of the items at the last scan, without those of unknown size
+	short  int    // number of listed items with fewer copies than their minimum
+	fewest int    // smallest number of copies of any item that has enough copies
+	newest newestItems
+	listed map[cid.Cid]*incomplete // items that lack a copy, or of which no copy can be reached; at most maxIncomplete
+	others map[uint64]bool         // hashes of further items that may lack a copy; users see them as ItemWaiting
+}
+
+// maxIncomplete limits survey.listed, because a new member can lack a million items.
+const maxIncomplete = 1 << 13
+
+type incomplete struct {
+	pinset.Summary
+	size          uint64
+	spares        int       // number of members that make temporary copies of the item
+	absentHolders []peer.ID // members that have the item, but have been offline for so long that their copies no longer count
+}
+
+// basis is the state of the cluster when a survey was made.
+type basis struct {
+	authority *identity.Authority              // members and policy
+	vector    map[peer.ID]uint64               // sequence number of each member's latest change of the replicated state
+	reports   map[peer.ID]*copies.StatusReport // latest status report of each member
+	absent    map[peer.ID]bool                 // members that have been offline for so long that their copies no longer count
+	offline   map[peer.ID]time.Time
+}
+
+func (sv *Surveyor) basis() basis {
+	b := basis{authority: sv.state.Authority(), vector: sv.state.Vector(), reports: map[peer.ID]*copies.StatusReport{}}
+	for _, m := range b.authority.Members() {
+		b.reports[m.Peer] = sv.reports.Latest(m.Peer)
+	}
+	_, b.absent, _ = sv.members.Away()
+	b.offline, _ = sv.members.OfflineSince()
+	return b
+}
+
+func (b basis) equal(o basis) bool {
+	anyTime := func(time.Time, time.Time) bool { return true }
+	return b.authority == o.authority && maps.Equal(b.vector, o.vector) && maps.Equal(b.reports, o.reports) &&
+		maps.Equal(b.absent, o.absent) && maps.EqualFunc(b.offline, o.offline, anyTime)
+}
+
+// watchCopies updates the survey when pins, members or status reports have changed. It
+// does so more often while somebody looks at the results.
+func (sv *Surveyor) watchCopies(ctx context.Context) error {
+	for {
+		began := sv.members.Now()
+		if _, err := sv.updateSurvey(ctx); err != nil && ctx.Err() == nil {
+			sv.log.Warn("cannot list the pins that have too few copies, will retry", "err", err)
+		}
+		took := sv.members.Now().Sub(began)
+		if err := wait.Sleep(ctx, max(2*time.Second, 20*took)); err != nil {
+			return err
+		}
+		select {
+		case <-sv.surveyUsed:
+		case <-time.After(max(20*time.Second, 100*took)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (sv *Surveyor) updateSurvey(ctx context.Context) (scanned bool, err error) {
+	changed, all, count := sv.changed.list()
+	if last := sv.survey.Load(); last != nil && len(changed) == 0 && !all && last.basis.equal(sv.basis()) {
+		return false, nil
+	}
+	if err = sv.scanCopies(ctx); err == nil {
+		sv.changed.forget(count)
+	}
+	return true, err
+}
+
+// maxRecent is the maximum number of items that latestSurvey updates in a large pinset.
+const maxRecent = 500
+
+// latestSurvey returns a survey that includes the latest changes. After too many changes,
+// it returns the previous survey instead.
+func (sv *Surveyor) latestSurvey(ctx context.Context) (*survey, error) {
+	wait.Signal(sv.surveyUsed)
+	recent, all, count := sv.changed.list() // read this before the survey, because a new survey removes its changes from sv.changed
+	s := sv.survey.Load()
+	if s == nil || int(s.pins) < fewPins {
+		_, err := sv.updateSurvey(ctx)
+		return sv.survey.Load(), err
+	}
+	if len(recent)+len(s.listed) <= maxRecent {
+		for k := range s.listed {
+			recent[k] = count
+		}
+	}
+	if all || len(recent) == 0 || len(recent) > maxRecent {
+		return s, nil
+	}
+	return sv.withItems(ctx, s, recent)
+}
+
+// withItems returns a copy of a survey with the present state of the given CIDs. The
+// other CIDs keep their earlier state.
+func (sv *Surveyor) withItems(ctx context.Context, last *survey, cids map[cid.Cid]uint64) (*survey, error) {
+	next, s := *last, sv.newScan(ctx)
+	next.basis, next.pins = sv.basis(), sv.state.Summary().Count
+	next.items += int(next.pins) - int(last.pins)
+	next.listed, next.newest.items = maps.Clone(last.listed), slices.Clone(last.newest.items)
+	next.others = maps.Clone(last.others)
+	for k := range cids {
+		pins, err := sv.state.PinsOf(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		next.remove(k)
+		if len(pins) > 0 {
+			if err := sv.surveyItem(ctx, &next, s, slices.Clone(pins), last); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return &next, nil
+}
+
+func (s *survey) remove(k cid.Cid) {
+	if old := s.listed[k]; old != nil {
+		delete(s.listed, k)
+		if old.Short > 0 {
+			s.short--
+		}
+	}
+	s.newest.remove(k)
+	delete(s.others, hashOf(k))
+}
+
+func (sv *Surveyor) scanCopies(ctx context.Context) error {
+	last := sv.survey.Load()
+	next := &survey{
+		basis: sv.basis(), pins: sv.state.Summary().Count, listed: map[cid.Cid]*incomplete{}, others: map[uint64]bool{},
+	}
+	s := sv.newScan(ctx)
+	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+		if err == nil {
+			next.items++
+			next.bytes += pins[0].Size
+			err = sv.surveyItem(ctx, next, s, pins, last)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	sv.survey.CompareAndSwap(last, next) // fails if another scan, which began at the same time, was faster
+	return nil
+}
+
+func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins []pinset.Pin, last *survey) error {
+	next.newest.add(&pins[0])
+	if n := s.copies(ctx, pins); n > 0 {
+		next.noteComplete(n)
+		return nil
+	}
+	if len(next.listed) >= maxIncomplete {
+		next.others[hashOf(pins[0].CID)] = true
+		return nil
+	}
+	it, err := sv.inspect(ctx, pins[0].CID, s.offline)
+	if err != nil || it == nil {
+		return err
+	}
+	k := pinset.V1(it.CID)
+	if state := it.item(sv.circumstances(s.offline), nil); state.State == ItemSafe && len(state.Missing) == 0 {
+		next.noteComplete(it.Copies)
+		return nil
+	}
+	if it.Short > 0 {
+		next.short++
+		it.Since = sv.members.Now()
+		if last != nil && len(last.basis.authority.Members()) > 1 { // while this peer was alone, no item could have enough copies
+			if old := last.listed[k]; old != nil && !old.Since.IsZero() {
+				it.Since = old.Since
+			}
+		}
+	}
+	next.listed[k] = it
+	return nil
+}
+
+func (s *survey) noteComplete(copies int) {
+	if s.fewest == 0 || copies < s.fewest {
+		s.fewest = copies
+	}
+}
+
+// scan quickly finds the items that certainly have all their copies.
+type scan struct {
+	view    *allocation.View
+	reports *copies.Snapshot
+	offline map[peer.ID]time.Time
+}
+
+func (sv *Surveyor) newScan(ctx context.Context) *scan {
+	_, absent, _ := sv.members.Away()
+	except := map[peer.ID]bool{}
+	maps.Copy(except, absent)
+	for _, g := range sv.members.Totals().Shared.Groups { // members that share an IPFS node have only one copy, but the quick check would count several
+		for _, id := range g.Members {
+			except[id] = true
+		}
+	}
+	s := &scan{view: sv.reports.View(), reports: sv.reports.Snapshot(ctx, except)}
+	s.offline, _ = sv.members.OfflineSince()
+	return s
+}
+
+// copies returns the number of a CID's copies, or 0 if only the slower inspect can count
+// them.
+func (s *scan) copies(ctx context.Context, pins []pinset.Pin) int {
+	if len(pins) != 1 {
+		return 0
+	}
+	placed := s.view.Allocate(allocation.ItemOf(pins[0], 0))
+	holders := placed.Holders
+	for _, id := range placed.Mirrors {
+		if !slices.Contains(holders, id) {
+			holders = append(holders, id)
+		}
+	}
+	isOnline := func(id peer.ID) bool { _, offline := s.offline[id]; return !offline }
+	if placed.Short > 0 || !slices.ContainsFunc(holders, isOnline) || !s.reports.AllHold(ctx, &pins[0], holders) {
+		return 0
+	}
+	return len(holders)
+}
+
+// inspect returns the copies and the size of a CID, or nil if the CID is not pinned.
+func (sv *Surveyor) inspect(ctx context.Context, k cid.Cid, offline map[peer.ID]time.Time) (*incomplete, error) {
+	s, err := sv.status.ReportedCopies(ctx, k)
+	if err != nil || len(s.Pins) == 0 {
+		return nil, err
+	}
+	return sv.withCircumstances(ctx, s, offline)
+}
+
+// Deficit yields the CIDs that have too few copies. It asks no other members.
+func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error] {
+	return func(yield func(pinset.Summary, error) bool) {
+		last, err := sv.latestSurvey(ctx)
+		if err != nil {
+			yield(pinset.Summary{}, err)
+			return
+		}
+		cids := slices.SortedFunc(maps.Keys(last.listed), pinset.CompareCIDs)
+		if len(last.others) > 0 {
+			cids = nil
+			for p, err := range sv.state.Pins(ctx, "") {
+				if err != nil {
+					yield(pinset.Summary{}, err)
+					return
+				}
+				if k := pinset.V1(p.CID); last.listed[k] != nil || last.others[hashOf(k)] {
+					cids = append(cids, k)
+				}
+			}
+			cids = slices.Compact(cids)
+		}
+		offline := sv.members.Offline()
+		for _, k := range cids {
+			s, err := sv.status.ReportedCopies(ctx, k)
+			if err != nil {
+				yield(s, err)
+				return
+			}
+			if s.Short == 0 {
+				continue
+			}
+			if it := last.listed[k]; it != nil {
+				s.Since = it.Since
+			}
+			sv.status.ExplainCopies(&s, offline)
+			if !yield(s, nil) {
+				return
+			}
+		}
+	}
+}
+
+// followState tells the survey and the catalog about changes of the pinset.
+func (sv *Surveyor) followState(ctx context.Context) error {
+	for {
+		changes, err := sv.feed.Next(ctx)
+		if err != nil {
+			return pinset.Wrap(pinset.KindInternal, err, "read changes of the pinset")
+		}
+		sv.changed.add(changes)
+		sv.catalog.changed.add(changes)
+	}
+}
+
+// changedItems collects changed CIDs until they have been processed.
+type changedItems struct {
+	mu    sync.Mutex
+	count uint64             // number of batches of changes that were added so far
+	cids  map[cid.Cid]uint64 // maps each changed CID, converted to version 1, to the index of the last batch that contains it, counted from 1
+	all   uint64             // index of the last batch that did not list all changed CIDs, or 0
+}
+
+func (c *changedItems) add(changes pinset.Changes) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.cids == nil {
+		c.cids = map[cid.Cid]uint64{}
+	}
+	c.count++
+	for _, cids := range [][]cid.Cid{changes.CIDs, changes.Sized} {
+		for _, k := range cids {
+			c.cids[pinset.V1(k)] = c.count
+		}
+	}
+	if changes.Rescan || len(c.cids) > maxIncomplete {
+		c.all = c.count
+		clear(c.cids)
+	}
+}
+
+// list returns the changed CIDs, and the number of batches so far. The result all is true
+// if any other CID may have changed, too.
+func (c *changedItems) list() (cids map[cid.Cid]uint64, all bool, count uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	cids = make(map[cid.Cid]uint64, len(c.cids))
+	maps.Copy(cids, c.cids)
+	return cids, c.all > 0, c.count
+}
+
+// forget removes the changes up to the given batch.
+func (c *changedItems) forget(batch uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.cids, func(_ cid.Cid, n uint64) bool { return n <= batch })
+	if c.all <= batch {
+		c.all = 0
+	}
+}

@@ -1,0 +1,74 @@
+package overview_test
+
+import (
+	"fmt"
+	"math/rand"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// While pins change, an update of the survey has the same result as a scan of all pins.
+func TestUpdatedSurveyEqualsScan(t *testing.T) {
+	defer func(old int) { *overview.FewPins = old }(*overview.FewPins)
+	*overview.FewPins = 0
+	rnd := rand.New(rand.NewSource(1))
+	r := clustertest.New(t, 5)
+	p := r.Peers[0]
+	clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+	for step := range 200 {
+		if k := clustertest.CID(rnd.Intn(40)); rnd.Intn(4) > 0 {
+			p.MustPin(pinset.Pin{CID: k, Name: fmt.Sprint(step)})
+		} else {
+			_, _, _ = p.Unpin(t.Context(), pinset.Removal{CID: k, Force: true})
+		}
+		if rnd.Intn(10) == 0 {
+			for _, o := range r.Peers {
+				o.Says()
+			}
+		}
+		p.ReadFeed()
+		updated := clustertest.Value(p.LatestSurvey(t.Context()))
+		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		scanned := p.StoredSurvey().Load()
+		got, want := p.Tally(t.Context(), updated), p.Tally(t.Context(), scanned)
+		if diff := cmp.Diff(want.Counts, got.Counts); diff != "" || updated.Short() != scanned.Short() || got.Items != want.Items {
+			t.Fatalf("step %d: %d of %d items are short, want %d of %d\n%s", step, updated.Short(), got.Items, scanned.Short(), want.Items, diff)
+		}
+		if diff := cmp.Diff(fmt.Sprint(scanned.Newest()), fmt.Sprint(updated.Newest())); diff != "" {
+			t.Fatalf("step %d: the newest items differ\n%s", step, diff)
+		}
+		p.StoredSurvey().Store(updated)
+	}
+}
+
+// While nobody looks at a large collection, its copies are counted rarely. When somebody
+// looks, they are counted again soon.
+func TestLookingUpdatesTheSurvey(t *testing.T) {
+	defer func(old int) { *overview.FewPins = old }(*overview.FewPins)
+	*overview.FewPins = 0
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		defer r.Run(t, 0)()
+		p := r.Peers[0]
+		p.MustPin(pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 3, Max: 3}})
+		for _, o := range r.Peers {
+			o.Says()
+		}
+		time.Sleep(67 * time.Second)
+		r.Peers[1].Says(clustertest.CID(1))
+		if s := clustertest.Value(p.LatestSurvey(t.Context())); s.Short() != 0 {
+			t.Fatalf("%d items lack copies at the first look, so this test shows nothing", s.Short())
+		}
+		time.Sleep(3 * time.Second)
+		if s := clustertest.Value(p.LatestSurvey(t.Context())); s.Short() != 1 {
+			t.Errorf("%d items lack copies, want 1", s.Short())
+		}
+	})
+}

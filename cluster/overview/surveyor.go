@@ -1,0 +1,135 @@
+// Package overview tells whether the collection is safe. Its survey counts the copies of all
+// pins from the latest status reports, and its catalog lets people search and sort the items.
+//
+// An item counts as safe only if enough members have reported that they hold it.
+package overview
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"sync/atomic"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/metrics"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a Surveyor uses.
+type Config struct {
+	State   State
+	Feed    Feed
+	Tracker Tracker
+	Status  Status
+	Sizes   Sizes
+}
+
+// Surveyor counts the copies of all items. It is safe for concurrent use.
+type Surveyor struct {
+	members *members.Members
+	reports *members.Reports
+	self    peer.ID
+	log     *slog.Logger
+	state   State
+	feed    Feed
+	tracker Tracker
+	status  Status
+	sizes   Sizes
+	tasks   *wait.Tasks
+
+	changed    changedItems           // changes that the survey does not contain yet
+	survey     atomic.Pointer[survey] // nil until the first scan of the pinset
+	surveyUsed chan struct{}          // tells watchCopies that somebody looks at the survey
+	fetches    fetches
+	catalog    catalog
+	held       atomic.Pointer[heldItems]
+}
+
+// New returns a Surveyor. Call Run to keep its results up to date.
+func New(ms *members.Members, cfg Config) *Surveyor {
+	sv := &Surveyor{
+		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, sizes: cfg.Sizes,
+		tasks: wait.NewTasks(), surveyUsed: make(chan struct{}, 1),
+	}
+	cfg.Tracker.Subscribe(func(k cid.Cid) { sv.catalog.changed.add(pinset.Changes{CIDs: []cid.Cid{k}}) })
+	ask.Handle(ms.Mux(), fetchesRequest, sv.answerFetches)
+	return sv
+}
+
+// Run follows the pinset and the status reports until ctx ends or the feed fails.
+func (sv *Surveyor) Run(ctx context.Context) error {
+	defer sv.tasks.Stop()
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return sv.followState(ctx) })
+	g.Go(func() error { return sv.watchCopies(ctx) })
+	return g.Wait()
+}
+
+// Metrics returns the metrics about the collection.
+func (sv *Surveyor) Metrics() []metrics.Metric {
+	return []metrics.Metric{
+		{Name: "collection_items", Help: "CIDs that are pinned in the cluster, by state. Items that are short, failed or lost need attention.", Labels: []string{"state"},
+			Read: func(add metrics.Add) {
+				all, _ := sv.Collection()
+				for _, s := range ItemStates() {
+					add(uint64(all.Counts[s]), string(s))
+				}
+			}},
+		{Name: "collection_bytes", Help: "Total size of the CIDs that are pinned in the cluster. Each CID counts once, and CIDs of unknown size do not count.",
+			Read: func(add metrics.Add) {
+				all, _ := sv.Collection()
+				add(all.Bytes)
+			}},
+	}
+}
+
+// State is the replicated state. Its errors have a pinset.Kind.
+type State interface {
+	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	// Pins yields all pins with a higher key than the given one, sorted by key.
+	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
+	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	// Size returns the published size of a CID in bytes, or 0 if there is none.
+	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	// Vector returns the sequence number of each member's latest known change.
+	Vector() map[peer.ID]uint64
+	Authority() *identity.Authority // members, roles and policy
+	Summary() pinset.StateSummary
+}
+
+// Feed reports changes of the replicated state. If Next fails, Run stops.
+type Feed interface {
+	Next(ctx context.Context) (pinset.Changes, error)
+}
+
+// Tracker pins content on this peer's IPFS node.
+type Tracker interface {
+	Local(ctx context.Context, c cid.Cid) (pinset.Local, error)
+	// All yields the status of this peer's CIDs, in the order of the pinset.
+	All(ctx context.Context) iter.Seq2[pinset.Local, error]
+	// Fetches returns the running fetches and then the next ones, up to the given number.
+	Fetches(ctx context.Context, most int) ([]pinset.Local, error)
+	// Subscribe calls a function whenever the status or the measured size of a CID changes.
+	Subscribe(changed func(cid.Cid))
+}
+
+// Status tells which members have a copy of a CID; see package status.
+type Status interface {
+	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
+	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
+	ExplainCopies(s *pinset.Summary, offline []peer.ID)
+}
+
+// Sizes knows the sizes that this peer has measured; see package fetch.
+type Sizes interface {
+	UnpublishedSize(c cid.Cid) uint64
+}

@@ -1,0 +1,161 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Safety tells whether every item in the collection has enough copies.
+type Safety string
+
+const (
+	SafetyUnknown Safety = "unknown" // not known, because this computer is offline or the peer is still reading its state
+	SafetyLost    Safety = "lost"    // at least one item has no copy online
+	SafetyShort   Safety = "short"   // copies are missing, and a person must do something about it
+	SafetyBusy    Safety = "busy"    // copies are missing, and the members are making them
+	SafetySafe    Safety = "safe"    // every item has all its copies
+)
+
+// ItemState is the state of a pinned CID.
+type ItemState string
+
+const (
+	ItemSafe     ItemState = "safe"     // the CID has at least its minimum number of copies
+	ItemFetching ItemState = "fetching" // a member is fetching a missing copy
+	ItemWaiting  ItemState = "waiting"  // a member will fetch a missing copy later, and nobody has to do anything
+	ItemShort    ItemState = "short"    // copies are missing, and a person must do something about it
+	ItemFailed   ItemState = "failed"   // no IPFS node that is online has the data
+	ItemLost     ItemState = "lost"     // only members that are offline have the data
+)
+
+// ParseItemState returns the state with the given name.
+func ParseItemState(name string) (ItemState, error) {
+	if !slices.Contains(ItemStates(), ItemState(name)) {
+		return "", pinset.Invalid("state %q: want one of %s", name, fmt.Sprint(ItemStates()))
+	}
+	return ItemState(name), nil
+}
+
+// ItemStates returns all values of ItemState.
+func ItemStates() []ItemState {
+	return []ItemState{ItemSafe, ItemFetching, ItemWaiting, ItemShort, ItemFailed, ItemLost}
+}
+
+// Cause is the reason why a copy is missing.
+type Cause string
+
+const (
+	CauseFetching    Cause = "fetching"    // the member is fetching it
+	CauseUnconfirmed Cause = "unconfirmed" // the member has not reported yet whether it has the item, for example because the pin has just changed
+	CauseQueued      Cause = "queued"      // the member fetches other items first
+	CausePaused      Cause = "paused"      // fetching is paused, or allowed only at certain hours
+	CauseOffline     Cause = "offline"     // the member is offline
+	CauseFull        Cause = "full"        // the member has no disk space left
+	CauseNoProvider  Cause = "no_provider" // no IPFS node that is online has the data
+	CauseError       Cause = "error"       // the member's IPFS node reports an error
+	CauseTooFew      Cause = "too_few"     // the cluster has too few members for this number of copies
+)
+
+// MissingCopy describes a copy that a member should have but does not have.
+type MissingCopy struct {
+	Cause    Cause           `json:"cause"`
+	Peer     peer.ID         `json:"peer,omitempty"` // member that should make the copy, or that has one but is offline; "" for CauseTooFew
+	Name     string          `json:"peername,omitempty"`
+	Since    time.Time       `json:"since,omitzero"` // when the member went offline, or when the problem began
+	Retry    time.Time       `json:"retry_at,omitzero"`
+	Error    string          `json:"error,omitempty"` // the message of the member's IPFS node
+	Progress pinset.Progress `json:"progress,omitzero"`
+	Left     time.Duration   `json:"left,omitempty"` // estimated time until the copy is complete in nanoseconds, 0 if not known
+}
+
+// Item is a pinned CID with its state in the cluster.
+type Item struct {
+	Pin     pinset.Pin    `json:"pin"` // if several owners have pinned the CID, the pin of the first owner in alphabetical order
+	State   ItemState     `json:"state"`
+	Size    uint64        `json:"size"` // size in bytes, 0 if not known
+	Copies  int           `json:"copies"`
+	Want    int           `json:"want"`              // number of copies that the item needs to be safe, but never less than Copies
+	Holders []peer.ID     `json:"holders,omitempty"` // members that have the item
+	Missing []MissingCopy `json:"missing,omitempty"` // copies that do not exist yet, the most important one first
+}
+
+// Obstacle counts the items that lack copies for the same reason. An item can count for
+// several reasons.
+type Obstacle struct {
+	MissingCopy
+	Items int    `json:"items"`
+	Bytes uint64 `json:"bytes"` // total size of the counted items, without those of unknown size
+}
+
+// Overview answers whether the collection is safe, and what is missing if it is not.
+type Overview struct {
+	State     Safety            `json:"state"`
+	Reading   bool              `json:"reading,omitempty"` // whether the peer is still reading its state after a start
+	At        time.Time         `json:"at"`                // time at which this peer last knew the state of the collection; earlier than now if this peer is offline
+	Items     int               `json:"items"`
+	Counts    map[ItemState]int `json:"counts"`     // number of items in each state
+	Here      int               `json:"here"`       // number of items that this computer has
+	Copies    int               `json:"copies"`     // minimum number of copies according to the cluster's policy
+	Fewest    int               `json:"fewest"`     // smallest number of copies that any item has
+	Obstacles []Obstacle        `json:"obstacles"`  // reasons why members cannot make the missing copies now, the one with the most items first
+	Fetching  []Item            `json:"fetching"`   // some of the items that members are fetching now
+	Missing   uint64            `json:"missing"`    // number of bytes that the members still have to fetch
+	Left      time.Duration     `json:"left"`       // estimated time until all missing copies exist, in nanoseconds; 0 if not known
+	NeedSpace uint64            `json:"need_space"` // disk space that the members would have to lend in addition, in bytes
+}
+
+// ItemQuery selects and sorts items.
+type ItemQuery struct {
+	Search string      `query:"search"`                                  // words that the name contains, regardless of upper and lower case; or a CID, or at least its first eight characters
+	States []ItemState `query:"state"`                                   // only items in one of these states, separated by commas: safe, fetching, waiting, short, failed, lost
+	Here   bool        `query:"here"`                                    // only items that this computer has
+	Peer   peer.ID     `query:"peer"`                                    // peer ID of a member; only items with a missing copy that this member should have
+	Holder peer.ID     `query:"holder"`                                  // peer ID of a member; only items that this member has
+	Order  ItemOrder   `query:"sort" oneof:"newest,oldest,name,largest"` // newest (the default), oldest, name or largest
+	Before time.Time   `query:"before"`                                  // only items that were added before this time, such as 2027-01-31T12:00:00Z, or 2h for two hours ago
+	Offset int         `query:"offset"`                                  // number of items to leave out at the beginning
+	Limit  int         `query:"limit" default:"50" max:"1000"`           // maximum length of the list, 50 by default
+
+	Owner string // owner of the pins, where "" is the default owner; used only if Owned is set
+	Owned bool
+}
+
+// Finds reports whether the query's search text matches a pin.
+func (q *ItemQuery) Finds(p *pinset.Pin) bool {
+	if q.Search == "" || strings.HasPrefix(p.CID.String(), q.Search) {
+		return true
+	}
+	name := strings.ToLower(p.Name)
+	for word := range strings.FieldsSeq(strings.ToLower(q.Search)) {
+		if !strings.Contains(name, word) {
+			return false
+		}
+	}
+	return true
+}
+
+// ItemOrder is the order of a list of items.
+type ItemOrder string
+
+const (
+	ItemsNewest  ItemOrder = "newest"
+	ItemsOldest  ItemOrder = "oldest"
+	ItemsByName  ItemOrder = "name"
+	ItemsLargest ItemOrder = "largest"
+)
+
+// ItemPage is one page of the items that match an ItemQuery.
+type ItemPage struct {
+	Items  []Item            `json:"items"`
+	Total  int               `json:"total"`  // number of items on all pages
+	Counts map[ItemState]int `json:"counts"` // number of items in each state, even if the query selects only some states
+	Here   int               `json:"here"`   // number of items that this computer has
+	All    int               `json:"all"`    // number of items in all states, even if the query selects only some
+	Newer  int               `json:"newer"`  // number of items that were added after ItemQuery.Before
+}

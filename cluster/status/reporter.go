@@ -1,0 +1,120 @@
+// Package status tells which members have a copy of a CID. It asks the connected members,
+// and reads the signed status reports of the others. It also publishes this peer's reports,
+// and wakes clients that wait for copies.
+//
+// A pin is shown as pinned only if the member that holds it has reported this.
+package status
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"sync"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The requests of this package.
+const (
+	itemRequest    ask.Kind[ask.Item, ask.Statuses] = "item"    // returns the member's status of one CID
+	allRequest     ask.Kind[ask.None, ask.Statuses] = "all"     // returns the member's status of all its CIDs, in the order of the pinset
+	changesRequest ask.Kind[ask.None, ask.Statuses] = "changes" // sends the member's status of a CID whenever this status changes; the answer ends after some seconds
+	recoverRequest ask.Kind[recoverArgs, ask.None]  = "recover" // retries one failed CID, or all failed CIDs
+)
+
+type recoverArgs struct {
+	CID cid.Cid `cbor:"c,omitempty"` // undefined for all CIDs
+}
+
+// Config contains the parts of the program that a Reporter uses.
+type Config struct {
+	State   State
+	Tracker Tracker
+	Network Network
+	Nodes   Nodes
+}
+
+// Reporter reports the status of CIDs. It is safe for concurrent use.
+type Reporter struct {
+	members *members.Members
+	reports *members.Reports
+	self    peer.ID
+	log     *slog.Logger
+	state   State
+	tracker Tracker
+	network Network
+	nodes   Nodes
+	tasks   *wait.Tasks
+	watches watches
+
+	mu              sync.Mutex
+	statusReportErr error // error of the last attempt to publish a status report, or nil
+}
+
+// New returns a Reporter, which answers the requests of other members at once.
+func New(ms *members.Members, cfg Config) *Reporter {
+	rp := &Reporter{
+		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, tasks: wait.NewTasks(),
+		watches: watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
+	}
+	cfg.Tracker.Subscribe(rp.statusChanged)
+	ask.Handle(ms.Mux(), itemRequest, rp.answerItem)
+	ask.HandleStream(ms.Mux(), allRequest, rp.sendAll)
+	ask.HandleStream(ms.Mux(), changesRequest, rp.sendChanges)
+	ask.Handle(ms.Mux(), recoverRequest, rp.answerRecover)
+	return rp
+}
+
+func (rp *Reporter) answerItem(ctx context.Context, _ peer.ID, item ask.Item) (ask.Statuses, error) {
+	l, err := rp.tracker.Local(ctx, item.CID)
+	return ask.Statuses{l}, err
+}
+
+func (rp *Reporter) answerRecover(ctx context.Context, _ peer.ID, r recoverArgs) (ask.None, error) {
+	if r.CID.Defined() {
+		return ask.None{}, rp.tracker.Recover(ctx, r.CID)
+	}
+	return ask.None{}, rp.tracker.RecoverAll(ctx)
+}
+
+// State is the replicated state. Its errors have a pinset.Kind.
+type State interface {
+	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
+	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	// Vector returns the sequence number of each member's latest known change.
+	Vector() map[peer.ID]uint64
+	// Sync returns once all changes that Vector includes are on disk.
+	Sync(ctx context.Context) error
+	Authority() *identity.Authority // members, roles and policy
+	Summary() pinset.StateSummary
+}
+
+// Tracker pins content on this peer's IPFS node.
+type Tracker interface {
+	Local(ctx context.Context, c cid.Cid) (pinset.Local, error)
+	// All yields the status of this peer's CIDs, in the order of the pinset.
+	All(ctx context.Context) iter.Seq2[pinset.Local, error]
+	Recover(ctx context.Context, c cid.Cid) error
+	RecoverAll(ctx context.Context) error
+	Report() pinset.HoldingReport
+	// Subscribe calls a function whenever the status or the measured size of a CID changes.
+	Subscribe(changed func(cid.Cid))
+}
+
+// Network connects this peer to the other members.
+type Network interface {
+	// ShareStatusReport sends a new status report to the others. It does not block.
+	ShareStatusReport(statusReport []byte)
+}
+
+// Nodes knows the IPFS nodes of the members; see package fetch.
+type Nodes interface {
+	KnownNode(id peer.ID) pinset.NodeID
+}

@@ -1,0 +1,243 @@
+package status
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/internal/copies"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Status returns the status of a CID at each member that has the CID or should have it.
+// If local is true, it asks only this peer.
+func (rp *Reporter) Status(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error) {
+	if !k.Defined() {
+		return pinset.Summary{}, pinset.Invalid("cid: missing")
+	}
+	a, err := rp.reports.AssignmentOf(ctx, k)
+	if err != nil {
+		return pinset.Summary{}, err
+	}
+	if !local {
+		return a.Summary(k, rp.holdings(ctx, k, a, nil)), nil
+	}
+	h := rp.newHolding(a, rp.self)
+	h.Local, err = rp.tracker.Local(ctx, k)
+	return a.Summary(k, []pinset.Holding{h}), err
+}
+
+// askAllLimit is the number of members above which Status asks only the CID's holders.
+const askAllLimit = 48
+
+// holdings returns the status of a CID at this peer, at the members that should have it,
+// and at other connected members. If a member does not answer, holdings uses the member's
+// last status report. If w is not nil, holdings does not ask members that have already
+// reported the status.
+func (rp *Reporter) holdings(ctx context.Context, k cid.Cid, a copies.Assignment, w *watch) []pinset.Holding {
+	connected := rp.members.Connected()
+	ids := a.All()
+	for _, id := range rp.members.IDs() {
+		if !slices.Contains(ids, id) && (id == rp.self || connected[id] && len(connected) <= askAllLimit) {
+			ids = append(ids, id)
+		}
+	}
+	out := make([]pinset.Holding, len(ids))
+	g := new(errgroup.Group)
+	g.SetLimit(members.RequestLimit)
+	for i, id := range ids {
+		out[i] = rp.newHolding(a, id)
+		update := func() (err error) {
+			if out[i].Local, err = rp.askItem(ctx, k, id, w); err != nil {
+				out[i] = rp.lastReported(ctx, k, a, id, err)
+			}
+			return nil
+		}
+		if id == rp.self {
+			_ = update()
+		} else if !connected[id] {
+			out[i] = rp.lastReported(ctx, k, a, id, nil)
+		} else if l, known := rp.reportOf(ctx, w, id); known {
+			out[i].Local = l
+		} else {
+			g.Go(update)
+		}
+	}
+	_ = g.Wait()
+	if slices.ContainsFunc(out, func(h pinset.Holding) bool { return h.Age > 0 }) { // skip the call to Offline if all members have answered
+		markOffline(out, rp.members.Offline())
+	}
+	return out
+}
+
+func (rp *Reporter) askItem(ctx context.Context, k cid.Cid, id peer.ID, w *watch) (l pinset.Local, err error) {
+	if id == rp.self {
+		return rp.tracker.Local(ctx, k)
+	}
+	began := time.Now()
+	f, err := members.Ask(ctx, rp.members, id, itemRequest, ask.Item{CID: k})
+	if err != nil {
+		return l, err
+	}
+	if len(f) != 1 || pinset.V1(f[0].CID) != pinset.V1(k) {
+		return l, pinset.Errorf(pinset.KindUnavailable, "ask %s about %s: the answer is about another CID", id, k)
+	}
+	if w != nil {
+		rp.watches.answered(id, w.cid, report{f[0], began})
+	}
+	return f[0], nil
+}
+
+// markOffline sets the field Offline for all offline members, except those that have just
+// answered.
+func markOffline(holdings []pinset.Holding, offline []peer.ID) {
+	for i := range holdings {
+		h := &holdings[i]
+		h.Offline = h.Age > 0 && slices.Contains(offline, h.Peer)
+	}
+}
+
+// newHolding returns a Holding for a member, without the status of its copy.
+func (rp *Reporter) newHolding(a copies.Assignment, id peer.ID) pinset.Holding {
+	h := pinset.Holding{Peer: id, Assigned: a.Includes(id), Required: slices.Contains(a.Required, id)}
+	if m, ok := rp.state.Authority().Member(id); ok {
+		h.Name, h.IPFS = m.Name, m.IPFSPeer
+	}
+	if n := rp.nodes.KnownNode(id); n.Peer != "" {
+		h.IPFS = n.Peer
+	}
+	return h
+}
+
+// reported returns the status of a CID at a member, according to status reports. hasCopy
+// is the result of CoversAll.
+func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy bool) pinset.Holding {
+	h := rp.newHolding(a, id)
+	h.CID, h.Mode = k, a.Mode
+	_, absent, _ := rp.members.Away()
+	switch {
+	case !absent[id] && hasCopy:
+		h.Status = pinset.StatusPinned
+	case slices.Contains(rp.reports.Declined(k), id):
+		h.Status, h.Error = pinset.StatusRefused, "this member reports that it has no space for the pin"
+	}
+	return h
+}
+
+// explain adds the age of the member's latest status report to a Holding, and why the
+// copy is missing.
+func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool) {
+	s := rp.reports.Latest(h.Peer)
+	if s != nil && h.Peer != rp.self {
+		h.Age = max(rp.members.Now().Sub(rp.members.LastSeen(h.Peer)), time.Second) // an age of 0 would mean that the member has answered just now
+	}
+	switch {
+	case h.Status == pinset.StatusPinned:
+		if s.CompleteSince.IsZero() { // a member that lacks other pins does not report since when it has held this one
+			return
+		}
+		h.Since = s.CompleteSince
+		added := slices.MinFunc(a.Pins, func(p, o pinset.Pin) int { return p.Created.Compare(o.Created) }).Created
+		if added.After(h.Since) {
+			h.Since = added
+		}
+		return
+	case h.Status == pinset.StatusRefused:
+	case s == nil:
+		h.Error = "this member has never reported what it holds"
+	case s.NotHeld.Has(copies.ItemHash(h.CID.Hash())):
+		h.Error = "this member has not fetched the data yet"
+	default:
+		h.Error = "the pin or the list of members has changed, and this member has not reported since then"
+	}
+	if offline {
+		h.Status, h.Since = pinset.StatusClusterError, rp.members.LastSeen(h.Peer)
+	}
+}
+
+// ExplainCopies adds to a result of ReportedCopies why each copy is missing, and which
+// members are offline.
+func (rp *Reporter) ExplainCopies(s *pinset.Summary, offline []peer.ID) {
+	for i := range s.Holdings {
+		rp.explain(&s.Holdings[i], copies.Assignment{Pins: s.Pins}, slices.Contains(offline, s.Holdings[i].Peer))
+	}
+	markOffline(s.Holdings, offline)
+}
+
+// lastReported returns the status of a CID at a member that does not answer.
+func (rp *Reporter) lastReported(ctx context.Context, k cid.Cid, a copies.Assignment, id peer.ID, failure error) pinset.Holding {
+	h := rp.reported(k, a, id, rp.reports.CoversAll(ctx, a, id))
+	rp.explain(&h, a, failure == nil)
+	if failure != nil && h.Status != pinset.StatusPinned {
+		h.Status, h.Error = pinset.StatusClusterError, "no answer: "+failure.Error()
+	}
+	return h
+}
+
+// ReportedCopies counts the copies of a CID according to the latest status reports.
+func (rp *Reporter) ReportedCopies(ctx context.Context, k cid.Cid) (pinset.Summary, error) {
+	a, err := rp.reports.AssignmentOf(ctx, k)
+	if err != nil || len(a.Pins) == 0 {
+		return pinset.Summary{}, err
+	}
+	k = a.Pins[0].CID
+	var holdings []pinset.Holding
+	assigned := a.All()
+	covers := rp.reports.Covering(ctx, a, assigned...)
+	for _, id := range assigned {
+		holdings = append(holdings, rp.reported(k, a, id, covers[id]))
+	}
+	away, _, _ := rp.members.Away()
+	for _, id := range rp.reports.Declined(k) {
+		if !a.Includes(id) && !away[id] {
+			holdings = append(holdings, rp.reported(k, a, id, false))
+		}
+	}
+	for _, id := range rp.reports.TemporaryHolders(copies.ItemHash(k.Hash())) {
+		s := rp.reports.Latest(id)
+		outdated := s == nil || slices.ContainsFunc(a.Pins, func(p pinset.Pin) bool { return !rp.reports.Knows(ctx, s, p.Key()) })
+		if !outdated && !a.Includes(id) && !away[id] {
+			h := rp.reported(k, a, id, false)
+			h.Status, h.Temporary, h.Error = pinset.StatusPinned, true, ""
+			holdings = append(holdings, h)
+		}
+	}
+	return a.Summary(k, holdings), nil
+}
+
+// Recover retries a failed CID at once, on all connected members.
+func (rp *Reporter) Recover(ctx context.Context, k cid.Cid) (pinset.Summary, error) {
+	if !k.Defined() {
+		return pinset.Summary{}, pinset.Invalid("cid: missing")
+	}
+	if err := rp.tracker.Recover(ctx, k); err != nil && pinset.KindOf(err) != pinset.KindNotFound {
+		return pinset.Summary{}, err
+	}
+	members.AskConnected(ctx, rp.members, recoverRequest, recoverArgs{k})
+	return rp.Status(ctx, k, false)
+}
+
+// RecoverAll retries all failed CIDs at once, on all connected members.
+func (rp *Reporter) RecoverAll(ctx context.Context) error {
+	members.AskConnected(ctx, rp.members, recoverRequest, recoverArgs{})
+	return rp.tracker.RecoverAll(ctx)
+}
+
+// Seen returns how many members are known to have received a change, including this peer.
+func (rp *Reporter) Seen(_ context.Context, r pinset.ChangeID) (int, error) {
+	n, states, digest := 0, rp.members.States(), rp.state.Summary().Digest
+	for _, m := range rp.state.Authority().Members() {
+		p, s := states[m.Peer], rp.reports.Latest(m.Peer)
+		agrees := !p.LastSeen.IsZero() && p.Digest == digest
+		if m.Peer == rp.self || agrees || slices.Contains(p.Heads, r.Head) || s != nil && s.Knows(r.Author, r.Seq) {
+			n++
+		}
+	}
+	return n, nil
+}

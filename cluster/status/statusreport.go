@@ -1,0 +1,121 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster/internal/copies"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const statusReportInterval = 2 * time.Second // minimum time between two status reports
+
+// Run publishes status reports until ctx ends. It then stops all work in the background.
+func (rp *Reporter) Run(ctx context.Context) error {
+	defer rp.tasks.Stop()
+	for {
+		began := time.Now()
+		err := rp.Publish(ctx)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err != nil {
+			rp.log.Error("cannot report to the other members which pins this peer holds, will retry", "err", err)
+		}
+		rp.mu.Lock()
+		rp.statusReportErr = err
+		rp.mu.Unlock()
+		// It takes long to make a status report if many pins are missing. Spend at most 5 % of
+		// the time on this.
+		if err := wait.Sleep(ctx, max(statusReportInterval, 20*time.Since(began))); err != nil {
+			return err
+		}
+	}
+}
+
+// Publish tells the other members which pins this peer holds, unless the last
+// report says the same.
+func (rp *Reporter) Publish(ctx context.Context) error {
+	if !rp.members.IsMember(rp.self) {
+		return nil
+	}
+	r := rp.tracker.Report()
+	if !r.Ready {
+		return nil
+	}
+	last := rp.reports.Latest(rp.self)
+	next := rp.newStatusReport(r, last)
+	if last != nil && !rp.reports.IsBehind() && last.SameContent(&next) {
+		return nil
+	}
+	if err := rp.state.Sync(ctx); err != nil { // the status report says that this peer has these changes, so write them to disk first
+		return err
+	}
+	raw, err := rp.reports.Sign(ctx, next)
+	if raw != nil {
+		rp.network.ShareStatusReport(raw)
+	}
+	return err
+}
+
+func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusReport) copies.StatusReport {
+	s := copies.StatusReport{At: rp.members.Now(), View: r.View, Vector: r.Vector, Items: r.Items, Bytes: r.Bytes, Refused: r.RefusedItems}
+	s.Missing, s.NotHeld = uint64(len(r.Missing)), copies.NewHashSet(slices.Values(itemHashes(r.Missing)))
+	temporary, refused := inTurn(r.RefusedTemporary, s.At), inTurn(r.Refused, s.At)
+	half := min(len(temporary), copies.MaxHashes/2)
+	s.Refusing = copies.HashSet{}.WithExact(slices.Values(slices.Concat(temporary[:half], refused, temporary[half:])))
+	s.Temporary = copies.HashSet{}.WithExact(slices.Values(itemHashes(r.Temporary)))
+	if s.Missing == 0 {
+		if s.CompleteSince = s.At; last != nil && !last.CompleteSince.IsZero() && last.CompleteSince.Before(s.At) {
+			s.CompleteSince = last.CompleteSince
+		}
+	}
+	// The digest must describe the pinset after exactly the changes in s.Vector. If the
+	// pinset has changed since, leave the digest out.
+	sum := rp.state.Summary()
+	if maps.Equal(r.Vector, rp.state.Vector()) && sum.Digest == rp.state.Summary().Digest {
+		s.Digest, s.Count = sum.Digest[:], sum.Count
+	}
+	return s
+}
+
+// inTurn returns the hashes of CIDs in an order that changes each hour. If a report has
+// no space for all hashes, each still gets its turn.
+func inTurn(cids []cid.Cid, now time.Time) []uint64 {
+	first := uint64(now.Unix()/3600) * 0x9e3779b97f4a7c15 // makes each hour begin far from the previous ones, so that every hash soon has its turn
+	hashes := itemHashes(cids)
+	slices.SortFunc(hashes, func(a, b uint64) int { return cmp.Compare(a-first, b-first) })
+	return hashes
+}
+
+// itemHashes returns the hashes of CIDs, sorted.
+func itemHashes(cids []cid.Cid) []uint64 {
+	hashes := make([]uint64, len(cids))
+	for i, c := range cids {
+		hashes[i] = copies.ItemHash(c.Hash())
+	}
+	slices.Sort(hashes)
+	return hashes
+}
+
+// Health reports if this peer cannot publish its status reports.
+func (rp *Reporter) Health() []health.Finding {
+	rp.mu.Lock()
+	defer rp.mu.Unlock()
+	if rp.statusReportErr == nil {
+		return nil
+	}
+	return []health.Finding{{
+		Code: "report", Severity: health.Error,
+		Title:  "this peer cannot report to the other members which pins it holds",
+		Detail: rp.statusReportErr.Error(),
+		Advice: "check that the disk with pinfold's directory has free space and is writable (df, mount, dmesg)",
+	}}
+}

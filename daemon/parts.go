@@ -1,0 +1,184 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/cluster/fetch"
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/cluster/status"
+	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/gossip"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/metrics"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker"
+)
+
+// part is a part of the peer, with what it adds to the daemon. All fields but the name are
+// optional.
+type part struct {
+	name    string
+	run     func(context.Context) error
+	routes  []api.Route
+	health  func() []health.Finding
+	metrics []metrics.Metric
+}
+
+// openNetwork creates d.network, which connects this peer to the other members, and
+// d.members, which knows who is online.
+func (d *Daemon) openNetwork(ctx context.Context) (err error) {
+	if d.store, err = d.openStore(d.dir.path("members"), "The other members then send their status reports again"); err != nil {
+		return err
+	}
+	reports, err := members.OpenReports(ctx, d.store, d.key, d.timed, d.log)
+	if err != nil {
+		return err
+	}
+	cfg, mux := d.opts.network(d.cfg, d.key, d.secret), new(ask.Mux)
+	configured := cfg.Listen
+	if cfg.NewHost == nil {
+		cfg.Listen = d.dir.lastPorts(configured)
+	}
+	cfg.Founding, cfg.Bootstrap = d.founding, d.dir.knownPeers()
+	cfg.Relayed = func(bytes uint64) bool { return d.ready.Load() && d.tracker.Relayed(bytes) }
+	if cfg.Record, err = d.joinRecord(); err != nil {
+		return err
+	}
+	if d.network, err = gossip.New(cfg, gossip.Deps{
+		Blocks: d.state, Summary: d.state.Summary, Authority: d.state.Authority,
+		StatusReports: reports, Answerer: mux, Epochs: d.state, NodeAddrs: d.node.addrs,
+		Refused: func(err error) bool { return errors.Is(err, crdtstate.ErrRefused) }, // do not blame the sender of a delta that is only too old or too new
+	}); err != nil {
+		return err
+	}
+	d.closers = append(d.closers, d.network.Close)
+	if err := d.dir.savePorts(configured, d.network.Listening()); err != nil {
+		d.log.Warn("cannot save the ports for the next start", "err", err)
+	}
+	d.members, err = members.New(ctx, members.Config{
+		Key: d.key, Secret: d.secret, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
+		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log,
+	})
+	return err
+}
+
+// openCore creates the parts that pin, fetch and count copies.
+func (d *Daemon) openCore(ctx context.Context) error {
+	ms := d.members
+	d.fetcher = fetch.New(ms, fetch.Config{State: d.timed, Node: d.node, Network: d.network})
+	if err := d.openTracker(ctx); err != nil {
+		return err
+	}
+	d.status = status.New(ms, status.Config{State: d.timed, Tracker: d.tracker, Network: d.network, Nodes: d.fetcher})
+	d.cluster = cluster.New(ms, cluster.Config{
+		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.node, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
+	})
+	changes := d.state.Subscribe()
+	d.parts = []part{
+		{name: "state", health: d.state.Health},
+		{name: "network", run: d.network.Run, health: d.network.Health},
+		{name: "tracker", run: d.tracker.Run, health: d.tracker.Health},
+		{name: "IPFS node", run: d.node.run, health: d.node.Health},
+		{name: "settings", health: d.settings.Health},
+		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},
+		{name: "members", run: ms.Run, routes: members.Routes(ms), health: ms.Health, metrics: ms.Metrics()},
+		{name: "fetch", run: d.fetcher.Run, health: d.fetcher.Health},
+		{name: "status", run: d.status.Run, health: d.status.Health},
+		{name: "cluster", run: d.cluster.Run, routes: cluster.Routes(d.cluster), metrics: d.cluster.Metrics()},
+	}
+	return nil
+}
+
+func (d *Daemon) openTracker(ctx context.Context) error {
+	ledger, err := d.openStore(d.opts.Dir.path("ledger"),
+		"The pins on your IPFS node are not lost. If the cluster no longer needs some of them, unpin them yourself")
+	if err != nil {
+		return err
+	}
+	fetches, reserve := 32, d.cfg.Tracker.Reserve
+	if d.node.embedded {
+		fetches = 16
+	}
+	if d.node.link != nil || d.node.service {
+		reserve = 0 // the data is on other machines, which leave space free themselves
+	}
+	reports := d.members.Reports()
+	d.tracker, err = tracker.New(ctx, tracker.Config{
+		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,
+		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, fetches),
+		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
+		SweepInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID, KeepsUnpinned: !d.node.embedded && d.node.link == nil && !d.node.service, CollectGarbage: d.collectGarbage(),
+	}, tracker.Deps{
+		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.node, Coverage: reports, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
+		Ledger: ledger, CaughtUp: d.record.CaughtUp(),
+	})
+	if err != nil {
+		return err
+	}
+	if kubo, ok := d.node.Node.(*ipfsclient.Client); ok && d.node.link == nil {
+		kubo.CountUploads(func(ctx context.Context, data io.Reader) ipfsclient.Upload { return d.tracker.Upload(ctx, data) })
+	}
+	d.ready.Store(true)
+	return nil
+}
+
+// openFeatures creates the features, which stand on the core. A new feature needs its
+// constructor and one row here.
+func (d *Daemon) openFeatures(ctx context.Context) error {
+	ms := d.members
+	d.overview = overview.New(ms, overview.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher})
+	log, err := events.New(ctx, ms, events.Config{
+		Store: d.store, Pin: d.state.Pin, Collection: d.overview.Collection, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
+		Findings: func() []health.Finding { return d.findings(d.overview.Health()) },
+	})
+	if err != nil {
+		return err
+	}
+	past, err := history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.Subscribe(), Store: d.store, Pins: d.cluster, Events: log})
+	if err != nil {
+		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
+	}
+	auditor := audit.New(ms, audit.Config{Key: d.key, Secret: d.secret, State: d.timed, Node: d.node})
+	d.links = link.New(ms, link.Config{
+		State: d.timed, Network: d.network, Items: d.overview, Capacity: d.cluster.Capacity, Used: d.node.usedCluster, Below: d.node.clustersBelow,
+	})
+	d.parts = append(d.parts, []part{
+		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},
+		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
+		{name: "history", run: past.Run, routes: history.Routes(past), health: past.Health},
+		{name: "audit", routes: audit.Routes(auditor)},
+		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
+		{name: "link", routes: link.Routes(d.links)},
+	}...)
+	return nil
+}
+
+// health returns the current problems, most severe first.
+func (d *Daemon) health(ctx context.Context) []health.Finding {
+	return d.findings(d.overview.LatestHealth(ctx))
+}
+
+// findings returns the problems of all parts, and the given ones about missing copies. Counting
+// the copies takes time, so the caller decides how recent these must be.
+func (d *Daemon) findings(copies []health.Finding) (out []health.Finding) {
+	for _, p := range d.parts {
+		if p.health != nil {
+			out = append(out, p.health()...)
+		}
+	}
+	return d.members.Present(append(out, copies...))
+}

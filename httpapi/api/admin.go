@@ -1,0 +1,65 @@
+package api
+
+import (
+	"time"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The endpoints that manage the peer itself.
+var (
+	GetState = Endpoint[None, pinset.StateInfo]{Method: "GET", Path: "/state", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Describe this peer's replicated state."}
+	Compact = Endpoint[None, None]{Method: "POST", Path: "/state/compact", Scope: pinset.ScopeAdmin,
+		Doc: "Propose a new epoch, in which a snapshot replaces the older history. The response does not wait for it."}
+	JoinCluster = Endpoint[Body[Join], Joined]{Method: "POST", Path: "/cluster/join", Scope: pinset.ScopeAdmin,
+		Doc: "Join a cluster. The current one must have no pins and no other members. The daemon then restarts."}
+	LeaveCluster = Endpoint[LeaveQuery, pinset.LeaveResult]{Method: "POST", Path: "/cluster/leave", Scope: pinset.ScopeAdmin,
+		Doc: "Leave the cluster. The daemon then exits."}
+	GetQueue = Endpoint[QueueQuery, pinset.Queue]{Method: "GET", Path: "/queue", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List what this peer is fetching, and what it will fetch next."}
+	Pause = Endpoint[PauseQuery, None]{Method: "POST", Path: "/pause", Scope: pinset.ScopeAdmin,
+		Doc: "Stop new fetches on this peer."}
+	Resume = Endpoint[None, None]{Method: "POST", Path: "/resume", Scope: pinset.ScopeAdmin,
+		Doc: "Allow new fetches again."}
+	GetConfig = Endpoint[None, []Setting]{Method: "GET", Path: "/config", Scope: pinset.ScopeAdmin,
+		Doc: "List the daemon's effective settings."}
+	SetConfig = Endpoint[Body[map[string]string], SettingsChanged]{Method: "POST", Path: "/config", Scope: pinset.ScopeAdmin,
+		Doc: "Change settings of the running daemon. If one of them is invalid, nothing changes."}
+	LoginLinks = Endpoint[None, []string]{Method: "POST", Path: "/login-links", Scope: pinset.ScopeAdmin,
+		Doc: "Create links to the web page, one for each address of this peer. Each link lets one browser log in."}
+	ListTokens = Endpoint[None, []Token]{Method: "GET", Path: "/tokens", Scope: pinset.ScopeAdmin,
+		Doc: "List the API tokens, the oldest first."}
+	AddToken = Endpoint[Body[NewToken], MadeToken]{Method: "POST", Path: "/tokens", Scope: pinset.ScopeAdmin,
+		Doc: "Create an API token. Its text cannot be read again later."}
+	RevokeToken = Endpoint[ByToken, None]{Method: "DELETE", Path: "/tokens/{id}", Scope: pinset.ScopeAdmin,
+		Doc: "Revoke an API token."}
+)
+
+// Body is the parameter of an endpoint that has only a body.
+type Body[T any] struct {
+	Value T `body:"json"`
+}
+
+// BodyOf returns the parameter of an endpoint that has only a body.
+func BodyOf[T any](value T) Body[T] { return Body[T]{value} }
+
+// LeaveQuery contains the parameters of LeaveCluster.
+type LeaveQuery struct {
+	DryRun bool `query:"dry-run"` // change nothing, and return what would happen
+}
+
+// QueueQuery contains the parameters of GetQueue.
+type QueueQuery struct {
+	Limit int `query:"limit" default:"100" max:"10000"` // maximum length of each list, up to 10000
+}
+
+// PauseQuery contains the parameters of Pause.
+type PauseQuery struct {
+	For time.Duration `query:"for"` // how long, as in 2h; without this parameter until POST /resume
+}
+
+// ByToken is the parameter of RevokeToken.
+type ByToken struct {
+	ID string `path:"id"` // ID of the token in GET /tokens
+}
