@@ -61,5 +61,7 @@ func (lk *Linker) belowSelf(ctx context.Context, passed []string) []pinset.TreeC
 	// Give up a little earlier than the members that wait for this answer.
 	ctx, cancel := context.WithTimeout(ctx, (treeTimeout>>len(passed))*3/4)
 	defer cancel()
-	return lk.cfg.Below(ctx, passed)
+	below := lk.cfg.Below(ctx, passed)
+	clusters(below).Clean() // the list comes from another cluster
+	return below
 }
