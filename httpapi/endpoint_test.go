@@ -29,3 +29,11 @@ func TestOwnersNeedAnEndpointThatAdmitsThem(t *testing.T) {
 		}
 	}
 }
+
+// A route without a scope needs no token, which must not happen by accident.
+func TestEndpointNeedsAScope(t *testing.T) {
+	e := api.Endpoint[api.None, string]{Method: "GET", Path: "/new"}
+	if _, err := New(Config{}, Deps{Authorise: grants, Routes: []api.Route{api.Answer(e, func(context.Context) (string, error) { return "secret", nil })}}); err == nil {
+		t.Error("the server accepts an endpoint that everybody can use")
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -62,6 +63,9 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 	routes := s.routes()
 	for _, r := range deps.Routes {
+		if r.Scope == "" { // clients would need no token
+			return nil, pinset.Errorf(pinset.KindInternal, "the endpoint %s %s declares no scope", r.Method, r.Path)
+		}
 		routes = append(routes, declared(r))
 	}
 	s.router = newRouter(routes)
