@@ -99,6 +99,8 @@ func (f cidForm) apply(text string) (string, error) {
 		k = pinset.V1(k)
 	case f.version == "0" && k.Type() != cid.DagProtobuf:
 		return "", errors.New("can't convert non-dag-pb nodes to cidv0")
+	case f.version == "0" && (k.Prefix().MhType != multihash.SHA2_256 || k.Prefix().MhLength != 32):
+		return "", errors.New("can't convert to cidv0: the hash must be sha2-256 with 32 bytes")
 	case f.version == "0":
 		k = cid.NewCidV0(k.Hash())
 	}
