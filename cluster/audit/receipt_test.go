@@ -18,7 +18,7 @@ import (
 )
 
 // withReceipt runs f in a cluster of four. The founder, 0, holds nothing. 1 and 2 have said for
-// two hours that they hold cidN(1), and 3 issues the receipt.
+// two hours that they hold clustertest.CID(1), and 3 issues the receipt.
 func withReceipt(t *testing.T, f func(t *testing.T, r *clustertest.Rig, doc audit.SignedReceipt)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 4)
