@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -96,7 +97,7 @@ func (c *call) readQuery(p api.Parameter, field reflect.Value) {
 		readText(q, p, field)
 	}
 	if isMissing {
-		q.bad(name, cmp.Or(strings.ReplaceAll(tag.Get("oneof"), ",", " or "), "a value"))
+		q.bad(name, cmp.Or(english.WordSeries(strings.Split(tag.Get("oneof"), ","), "or"), "a value"))
 	}
 }
 

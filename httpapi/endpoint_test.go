@@ -6,7 +6,10 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -35,5 +38,42 @@ func TestEndpointNeedsAScope(t *testing.T) {
 	e := api.Endpoint[api.None, string]{Method: "GET", Path: "/new"}
 	if _, err := New(Config{}, Deps{Authorise: grants, Routes: []api.Route{api.Answer(e, func(context.Context) (string, error) { return "secret", nil })}}); err == nil {
 		t.Error("the server accepts an endpoint that everybody can use")
+	}
+}
+
+// The command line turns "query parameter NAME" into the name of its flag.
+func TestErrorsNameTheQueryParameter(t *testing.T) {
+	s := serve(t, Config{})
+	c := client.New(s.tcp, "admin")
+	_, err := client.Call(t.Context(), c, plan.Get, plan.Query{If: []string{"a,b"}})
+	if want := `query parameter if: "a,b": commas are not allowed`; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+	_, err = client.Call(t.Context(), c, overview.ListItems, overview.ItemQuery{Order: "x"})
+	if want := `query parameter sort: "x": want newest, oldest, name or largest`; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+func TestNameInThePath(t *testing.T) {
+	type byName struct {
+		Name string `path:"name"`
+	}
+	e := api.Endpoint[byName, string]{Method: "GET", Path: "/new/{name...}", Scope: pinset.ScopeRead}
+	echo := api.Handle(e, func(_ context.Context, in byName) (string, error) { return in.Name, nil })
+	s, err := New(Config{}, Deps{Authorise: grants, Routes: []api.Route{echo}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(handler{s, httpserver.Rules{}})
+	defer server.Close()
+	c := client.New(server.URL, "admin")
+	for _, name := range []string{"a/b c", "a.b"} {
+		if got, err := client.Call(t.Context(), c, e, byName{name}); err != nil || got != name {
+			t.Errorf("name %q: got %q, %v", name, got, err)
+		}
+	}
+	if _, err := client.Call(t.Context(), c, e, byName{}); pinset.KindOf(err) != pinset.KindInvalid {
+		t.Errorf("an empty name: %v", err)
 	}
 }

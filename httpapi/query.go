@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -130,7 +131,7 @@ func (p params) pastTime(name string, now time.Time) time.Time {
 func (p params) oneOf(name string, possible ...string) string {
 	v := p.Get(name)
 	if v != "" && !slices.Contains(possible, v) {
-		p.bad(name, strings.Join(possible, " or "))
+		p.bad(name, english.WordSeries(possible, "or"))
 	}
 	return v
 }

@@ -73,11 +73,14 @@ func newRequest(e api.Spec, in any) (request, error) {
 		}
 		text, err := parameterText(v)
 		if err != nil {
-			return q, pinset.Wrap(pinset.KindInvalid, err, "parameter %s", p.Name)
+			return q, pinset.Wrap(pinset.KindInvalid, err, "%s parameter %s", p.In, p.Name)
 		}
 		if p.In == "query" {
 			q.query.Set(p.Name, text)
 			continue
+		}
+		if text == "" {
+			return q, pinset.Invalid("the %s must not be empty", p.Name)
 		}
 		before, rest, _ := strings.Cut(e.Path, "{")
 		_, after, _ := strings.Cut(rest, "}")
