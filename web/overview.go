@@ -54,7 +54,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 			d.FetchLeft += ", " + left(o.Left)
 		}
 	}
-	d.MoreFetches = o.Counts[overview.ItemFetching] - len(d.Fetches)
+	d.MoreFetches = max(0, o.Counts[overview.ItemFetching]-len(d.Fetches)) // d.Fetches can also contain items that count as short
 	if len(d.Fetches) == 0 && len(d.Reasons) == 0 {
 		page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: 5})
 		if err != nil {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/pinfold/pinfold/cluster/overview"
 )
 
 func TestOverview(t *testing.T) {
@@ -72,5 +74,30 @@ func TestScreenshots(t *testing.T) {
 		b.do(chromedp.Navigate(b.address + path))
 		b.await("document.fonts.status === 'loaded' && !loading")
 		b.picture(name)
+	}
+}
+
+// A member can fetch an item that lacks further copies. Such an item counts as short, not as
+// fetching.
+func TestNoLinkToMoreFetchesIfAllAreShown(t *testing.T) {
+	a := harbourStreet()
+	it := &a.items[0]
+	it.State, it.Missing = overview.ItemShort, []overview.MissingCopy{{Cause: overview.CauseFetching, Name: "bilal-nas"}}
+	a.overview.Fetching = []overview.Item{*it}
+	b := open(t, a, "/", desktop)
+	b.sees("bilal-nas fetches it")
+	if text := b.text("main"); strings.Contains(text, "Show -1 more") {
+		t.Errorf("the page offers a negative number of items:\n%s", text)
+	}
+}
+
+// Disk space does not help if, for example, the cluster has too few members.
+func TestNoOfferToLendIfNoSpaceIsNeeded(t *testing.T) {
+	a := harbourStreet()
+	a.items[0].State = overview.ItemShort
+	b := open(t, a, "/web/computer", desktop)
+	b.sees("You lend")
+	if text := b.text("main"); strings.Contains(text, "They fit if you lend") {
+		t.Errorf("the page offers to lend more disk:\n%s", text)
 	}
 }
