@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"path"
 	"slices"
 	"time"
 
@@ -18,6 +19,9 @@ import (
 func (lk *Linker) InviteLink(ctx context.Context, l ClusterLink) (pinset.Invite, error) {
 	if err := lk.members.CheckAdmin(lk.self); err != nil {
 		return pinset.Invite{}, err
+	}
+	if p := "/" + l.Name; l.Name == "" || path.Clean(p) != p { // the endpoint Remove could not be called with such a name
+		return pinset.Invite{}, pinset.Invalid("a link cannot have the name %q", l.Name).WithHint("choose a name such as south")
 	}
 	if slices.ContainsFunc(lk.state.Authority().Links(), func(o identity.Link) bool { return o.Name == l.Name }) {
 		return pinset.Invite{}, pinset.Errorf(pinset.KindConflict, "there is already a link with the name %q", l.Name).

@@ -36,3 +36,15 @@ func TestLinkCannotTakeOverPinsOfAnExistingOwner(t *testing.T) {
 		}
 	}
 }
+
+// The name is part of the path of the request that removes the link.
+func TestLinkNeedsANameByWhichItCanBeRemoved(t *testing.T) {
+	p := clustertest.New(t, 1).Peers[0]
+	p.Net.OwnAddrs = []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/203.0.113.7/tcp/9096")}
+	for name, valid := range map[string]bool{"a/b c": true, "a.b": true, ".": false, "..": false, "south/": false, "/south": false, "a//b": false, "a/../b": false} {
+		_, err := p.InviteLink(t.Context(), link.ClusterLink{Name: name, Scope: identity.LinkPin})
+		if valid && err != nil || !valid && pinset.KindOf(err) != pinset.KindInvalid {
+			t.Errorf("name %q: %v", name, err)
+		}
+	}
+}
