@@ -245,7 +245,7 @@ func mirrorCommand() *cli.Command {
 		return &cli.Command{
 			Name: name, Usage: usage, ArgsUsage: "[NAME]", Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: all}},
 			Action: withPeer(func(c *cli.Context, running *client.Client) error {
-				if c.Bool("all") == c.Args().Present() {
+				if c.Bool("all") == (c.Args().First() != "") {
 					return pinset.Invalid("%s: give the name of a member, or --all", c.Command.HelpName).WithHint("pinfold peers")
 				}
 				if err := client.Do(c.Context, running, do, members.Mirrored{Of: cmp.Or(c.Args().First(), pinset.MirrorAll)}); err != nil {
