@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -139,9 +137,9 @@ const (
 // Run removes expired pins from the pinset until ctx ends. It searches for them
 // when the pinset has changed, and when the next pin expires.
 func (c *Cluster) Run(ctx context.Context) error {
-	var seen map[peer.ID]uint64 // sequence number of each member's latest change at the time of the last scan
-	var next time.Time          // time at which the next pin expires, according to the last scan
-	rest := expiryInterval      // time to wait before the next scan; the first scan also waits, so that more urgent tasks run first
+	var seen pinset.Vector // known changes at the time of the last scan
+	var next time.Time     // time at which the next pin expires, according to the last scan
+	rest := expiryInterval // time to wait before the next scan; the first scan also waits, so that more urgent tasks run first
 	for {
 		if err := wait.Sleep(ctx, rest); err != nil {
 			return err

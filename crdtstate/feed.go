@@ -64,7 +64,8 @@ type Feed struct {
 type feeds struct {
 	mu     sync.Mutex
 	open   map[*Feed]struct{}
-	vector map[peer.ID]uint64 // highest sequence number of each author's merged deltas
+	vector pinset.Vector
+	late   uint64 // number of deltas that arrived after one with the same or a higher sequence number
 }
 
 // Subscribe opens a feed of all changes that are merged after this call.
@@ -140,9 +141,14 @@ func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authori
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	clear(fs.vector)
+	late := uint64(0)
 	for _, a := range authors {
-		fs.vector[a.ID] = a.Seq
+		fs.vector[a.ID] = pinset.DeltaSet{Seq: a.Seq, Sum: a.Sum}
+		late += a.Late.Count
 	}
+	// Other peers cannot use a vector that lacks a late delta, so wake the readers even if the
+	// delta has changed nothing.
+	authority, fs.late = authority || late > fs.late, late
 	for f := range fs.open {
 		f.add(changed, authority)
 	}
@@ -191,9 +197,24 @@ func (s *State) Authority() *identity.Authority { return s.view.Load().authority
 // Summary returns the heads, a digest of the state, and the number of pins and deltas.
 func (s *State) Summary() pinset.StateSummary { return s.view.Load().StateSummary }
 
-// Vector returns the highest sequence number of each author's merged deltas.
-func (s *State) Vector() map[peer.ID]uint64 {
+// Vector returns which deltas of each author are merged.
+func (s *State) Vector() pinset.Vector {
 	s.feeds.mu.Lock()
 	defer s.feeds.mu.Unlock()
 	return maps.Clone(s.feeds.vector)
+}
+
+// KnownUpTo returns a sequence number up to which a peer with the vector v has every delta
+// of an author that this peer has. This holds even if the author has used numbers twice.
+// The result is 0 if this peer cannot tell, for example because v contains deltas that
+// have not arrived here. To check a delta, call Origin first.
+func (s *State) KnownUpTo(v pinset.Vector, author peer.ID) (seq uint64) {
+	err := s.read(func(e *epoch.Epoch) (err error) {
+		seq, err = e.KnownUpTo(author, v[author])
+		return err
+	})
+	if err != nil {
+		s.log.Debug("cannot tell which changes a report covers, so it covers none", "err", err)
+	}
+	return seq
 }

@@ -40,7 +40,7 @@ func TestFeed(t *testing.T) {
 	r := c.Commit(s[0], crdtstatetest.PinOp(p), crdtstate.SizeOp(crdtstatetest.CID(2), 5))
 	c.Pull(s[1], s[0])
 	got := next(t, f)
-	if len(got.CIDs) != 1 || len(got.Sized) != 1 || !got.Sized[0].Equals(crdtstatetest.CID(2)) || got.Rescan || got.Authority || got.Vector[c.ID(0)] != r.Seq {
+	if len(got.CIDs) != 1 || len(got.Sized) != 1 || !got.Sized[0].Equals(crdtstatetest.CID(2)) || got.Rescan || got.Authority || got.Vector[c.ID(0)].Seq != r.Seq {
 		t.Errorf("changes %+v", got)
 	}
 	c.Commit(s[1], crdtstatetest.UnpinOp(p))
@@ -55,7 +55,7 @@ func TestFeed(t *testing.T) {
 	// If a pin is set again without a change, its copies are only reported once every member
 	// has seen the new delta. So the feed has to deliver the new vector.
 	r = c.Commit(s[1], crdtstatetest.PinOp(p))
-	if got := next(t, f); len(got.CIDs) != 1 || got.Vector[c.ID(1)] != r.Seq {
+	if got := next(t, f); len(got.CIDs) != 1 || got.Vector[c.ID(1)].Seq != r.Seq {
 		t.Errorf("the same pin again: %+v", got)
 	}
 	c.Commit(s[1], crdtstate.SizeOp(p.CID, 6))
@@ -290,7 +290,7 @@ func TestConcurrentFeedMatchesVector(t *testing.T) {
 	f := s.Subscribe()
 	defer f.Close()
 	const pins = 4000
-	first := s.Vector()[c.ID(0)]
+	first := s.Vector()[c.ID(0)].Seq
 	go func() {
 		for i := range pins {
 			_, _ = s.Commit(t.Context(), crdtstatetest.PinOp(crdtstatetest.Pin(i)))
@@ -300,7 +300,7 @@ func TestConcurrentFeedMatchesVector(t *testing.T) {
 	for named < pins {
 		got := next(t, f)
 		named += uint64(len(got.CIDs))
-		if told := got.Vector[c.ID(0)] - first; told != named {
+		if told := got.Vector[c.ID(0)].Seq - first; told != named {
 			t.Fatalf("the feed has reported %d pins, but the vector covers %d", named, told)
 		}
 	}

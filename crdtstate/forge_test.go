@@ -46,7 +46,7 @@ func forge(t testing.TB, c *crdtstatetest.Cluster, s *crdtstate.State, spoil fun
 	op := crdtstatetest.PinOp(crdtstatetest.Pin(77))
 	f := &forgery{
 		key: c.Keys[0], cluster: string(c.Founding.ID()), parents: sum.Heads, head: sum.Heads[0], height: sum.Height,
-		env:   blocklog.Envelope{Author: c.ID(0), Seq: s.Vector()[c.ID(0)] + 1},
+		env:   blocklog.Envelope{Author: c.ID(0), Seq: s.Vector()[c.ID(0)].Seq + 1},
 		delta: &pb.Delta{Priority: sum.Height + 1, Elements: []*pb.Element{{Key: op.Key, Value: op.Value}}},
 	}
 	f.sign = func(f *forgery) []byte {

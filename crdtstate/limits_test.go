@@ -34,7 +34,7 @@ func newFlooder(t *testing.T, c *crdtstatetest.Cluster, i int, s *crdtstate.Stat
 	if len(sum.Heads) != 1 {
 		t.Fatalf("%d heads", len(sum.Heads))
 	}
-	return &flooder{t: t, c: c, i: i, seq: s.Vector()[c.ID(i)], root: sum.Heads[0], high: sum.Height}
+	return &flooder{t: t, c: c, i: i, seq: s.Vector()[c.ID(i)].Seq, root: sum.Heads[0], high: sum.Height}
 }
 
 // delta signs one more delta with approximately the given size. height is the height of

@@ -179,6 +179,9 @@ func (s *State) swapEpochs(ctx context.Context) (old *epoch.Epoch, err error) {
 	if err := n.epoch.KeepRejected(s.epoch, n.rejected); err != nil {
 		return nil, err
 	}
+	if err := n.epoch.KeepSums(s.epoch); err != nil {
+		return nil, err
+	}
 	if err := n.epoch.RaiseSeq(s.self, s.epoch.Seq(s.self)); err != nil {
 		return nil, err
 	}

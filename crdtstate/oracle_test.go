@@ -142,8 +142,8 @@ func checkVector(t testing.TB, s *crdtstate.State, log []*blocklog.Block) {
 		want[b.Author.String()] = max(want[b.Author.String()], b.Seq)
 	}
 	got := map[string]uint64{}
-	for id, seq := range s.Vector() {
-		got[id.String()] = seq
+	for id, p := range s.Vector() {
+		got[id.String()] = p.Seq
 	}
 	if !maps.Equal(want, got) {
 		t.Fatalf("vector %v, want %v", got, want)

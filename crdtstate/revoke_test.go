@@ -118,7 +118,7 @@ func hostile(t *testing.T, c *crdtstatetest.Cluster, x *crdtstate.State) map[str
 			f.key = c.Keys[3]
 			f.parents = []cid.Cid{log[i].CID}
 			f.delta.Priority = log[i].Delta.Priority + 1
-			f.env.Seq = x.Vector()[c.ID(3)] + 1
+			f.env.Seq = x.Vector()[c.ID(3)].Seq + 1
 		}
 	}
 	mine := 0

@@ -225,7 +225,7 @@ func TestRemovalRemovesAllValues(t *testing.T) {
 	if n := s[0].Summary().Count; n != 0 {
 		t.Errorf("%d pins after all were removed", n)
 	}
-	if heads := s[0].Summary().Heads; len(heads) != 1 || heads[0] != r.Head || s[0].Vector()[c.ID(0)] != r.Seq {
+	if heads := s[0].Summary().Heads; len(heads) != 1 || heads[0] != r.Head || s[0].Vector()[c.ID(0)].Seq != r.Seq {
 		t.Errorf("receipt %+v, heads %v", r, heads)
 	}
 	check(t, s[0])

@@ -125,7 +125,7 @@ func Open(ctx context.Context, cfg Config) (*State, error) {
 	}
 	s := &State{
 		cfg: cfg, self: cfg.Key.ID(), log: cfg.Log.With("component", "crdtstate"),
-		health: &problems{found: map[problemKey]*problem{}}, feeds: feeds{open: map[*Feed]struct{}{}, vector: map[peer.ID]uint64{}}, announced: make(chan Announcement, maxAnnounced),
+		health: &problems{found: map[problemKey]*problem{}}, feeds: feeds{open: map[*Feed]struct{}{}, vector: pinset.Vector{}}, announced: make(chan Announcement, maxAnnounced),
 		queue: newCommitQueue(),
 	}
 	s.syncer.wake = make(chan struct{}, 1)

@@ -1,7 +1,9 @@
 package gossip
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
@@ -90,6 +92,7 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 	defer cancel()
 	a, _, end, err := n.request(ctx, p, wire.Request{
 		Heartbeat: n.heartbeat(true), Exchange: true, Addresses: withAddresses, Seqs: wire.SeqsOf(n.deps.StatusReports.Seqs()),
+		OwnReport: n.reportHash(n.ID()),
 	})
 	if err != nil {
 		return err
@@ -136,7 +139,7 @@ func (n *Network) acceptStatusReports(ctx context.Context, statusReports [][]byt
 
 // newerStatusReports returns status reports that are newer than seqs, as many as fit into
 // one message.
-func (n *Network) newerStatusReports(seqs []wire.Seq) [][]byte {
+func (n *Network) newerStatusReports(from peer.ID, seqs []wire.Seq, ownReport []byte) [][]byte {
 	theirs := make(map[peer.ID]uint64, len(seqs))
 	for _, s := range seqs {
 		theirs[peer.ID(s.Peer)] = s.Seq
@@ -144,7 +147,9 @@ func (n *Network) newerStatusReports(seqs []wire.Seq) [][]byte {
 	var out [][]byte
 	total := 0
 	for p, seq := range n.deps.StatusReports.Seqs() {
-		if seq <= theirs[p] {
+		// A peer that was restored can use a number again. It must learn of the first report.
+		reused := p == from && seq == theirs[p] && !bytes.Equal(ownReport, n.reportHash(p))
+		if seq <= theirs[p] && !reused {
 			continue
 		}
 		raw := n.deps.StatusReports.StatusReport(p)
@@ -157,4 +162,10 @@ func (n *Network) newerStatusReports(seqs []wire.Seq) [][]byte {
 		out = append(out, raw)
 	}
 	return out
+}
+
+// reportHash returns a short hash of a member's latest status report.
+func (n *Network) reportHash(p peer.ID) []byte {
+	h := sha256.Sum256(n.deps.StatusReports.StatusReport(p))
+	return h[:8]
 }

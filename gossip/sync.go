@@ -112,7 +112,7 @@ func (n *Network) answer(p peer.ID, req *wire.Request) wire.Answer {
 		a.Addresses = n.allSignedAddrs()
 	}
 	if req.Exchange {
-		a.StatusReports = n.newerStatusReports(req.Seqs)
+		a.StatusReports = n.newerStatusReports(p, req.Seqs, req.OwnReport)
 		if !n.deps.Authority().IsMember(p) { // a former member needs its last status report to join again, because it continues the numbering of its reports
 			if raw := n.deps.StatusReports.StatusReport(p); len(raw) > 0 && len(raw) <= wire.MaxStatusReport {
 				a.StatusReports = append(a.StatusReports, raw)

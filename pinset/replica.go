@@ -17,14 +17,24 @@ type Op struct {
 	Before    cid.Cid   // if set, remove the pin only if it is older than this delta
 }
 
+// Vector says which changes of each author a peer has merged.
+type Vector map[peer.ID]DeltaSet
+
+// DeltaSet identifies a set of one author's changes. The sequence number alone does not: a
+// peer whose directory was restored, or exists twice, uses numbers again.
+type DeltaSet struct {
+	Seq uint64 // highest sequence number of the changes
+	Sum uint64 // sum of the first 8 bytes of the hashes of their deltas
+}
+
 // Changes lists what has changed in the replicated state since the reader received the
 // previous Changes.
 type Changes struct {
-	CIDs      []cid.Cid          // CIDs whose pins or sizes may have changed, converted to CIDv1
-	Sized     []cid.Cid          // CIDs whose size has changed, without consequences for the allocation (see LargeDAG)
-	Rescan    bool               // whether every pin must be checked, because there are too many changes to list
-	Authority bool               // whether members, roles or the policy may have changed
-	Vector    map[peer.ID]uint64 // for each author, the sequence number of the latest merged change
+	CIDs      []cid.Cid // CIDs whose pins or sizes may have changed, converted to CIDv1
+	Sized     []cid.Cid // CIDs whose size has changed, without consequences for the allocation (see LargeDAG)
+	Rescan    bool      // whether every pin must be checked, because there are too many changes to list
+	Authority bool      // whether members, roles or the policy may have changed
+	Vector    Vector    // the merged changes of each author
 }
 
 // StateSummary describes a peer's replicated state. Two peers agree when their digests are equal.
@@ -118,18 +128,18 @@ func (p *SyncProgress) String() string {
 
 // HoldingReport describes which pins this peer holds. Lists contain sorted CIDv1.
 type HoldingReport struct {
-	Ready            bool               // whether all pins have been checked at least once
-	Version          uint64             // version of the report, which increases with each change
-	View             [32]byte           // digest of the member list on which the assignments are based
-	Vector           map[peer.ID]uint64 // for each author, the sequence number of the latest change that the report includes
-	Items            uint64             // number of assigned pins that this peer holds
-	Bytes            uint64             // total size of the held pins in bytes, without pins of unknown size
-	Need             uint64             // total size of the missing pins in bytes, without pins of unknown size
-	Missing          []cid.Cid          // assigned pins that this peer does not hold yet
-	RefusedItems     uint64             // number of pins that this peer refuses (StatusRefused)
-	Refused          []cid.Cid          // missing pins for which this peer has no space
-	RefusedTemporary []cid.Cid          // temporary copies for which this peer has no space
-	Temporary        []cid.Cid          // temporary copies that this peer holds
+	Ready            bool      // whether all pins have been checked at least once
+	Version          uint64    // version of the report, which increases with each change
+	View             [32]byte  // digest of the member list on which the assignments are based
+	Vector           Vector    // the changes that the report includes
+	Items            uint64    // number of assigned pins that this peer holds
+	Bytes            uint64    // total size of the held pins in bytes, without pins of unknown size
+	Need             uint64    // total size of the missing pins in bytes, without pins of unknown size
+	Missing          []cid.Cid // assigned pins that this peer does not hold yet
+	RefusedItems     uint64    // number of pins that this peer refuses (StatusRefused)
+	Refused          []cid.Cid // missing pins for which this peer has no space
+	RefusedTemporary []cid.Cid // temporary copies for which this peer has no space
+	Temporary        []cid.Cid // temporary copies that this peer holds
 }
 
 // Usage describes how much of this peer's IPFS node the cluster uses.

@@ -82,7 +82,7 @@ func TestMemory(t *testing.T) {
 			until(t, "settled", func() bool {
 				s := r.Stats()
 				r.mu.Lock()
-				evaluated := r.evaluated.complete && r.evaluated.vector["author"] == uint64(n)
+				evaluated := r.evaluated.complete && r.evaluated.vector["author"].Seq == uint64(n)
 				r.mu.Unlock()
 				return evaluated && (tc.dead && s.Missing == n || s.Assigned == uint64(n) && s.Queued+s.Postponed == 0)
 			})

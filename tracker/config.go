@@ -59,8 +59,8 @@ type State interface {
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	// Size returns the size of a DAG in bytes, or 0 if unknown.
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
-	// Vector returns the sequence number of each member's latest known change.
-	Vector() map[peer.ID]uint64
+	// Vector returns which changes of each member are known.
+	Vector() pinset.Vector
 }
 
 // Feed reports changes of the pinset.

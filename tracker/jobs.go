@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -136,11 +135,11 @@ func (t *Tracker) awaitEvaluation(ctx context.Context) {
 // isUpToDate reports whether the tracker has evaluated all changes that it has received.
 func (t *Tracker) isUpToDate() bool { return t.changesEvaluated.Load() == t.changesReceived.Load() }
 
-func (t *Tracker) hasEvaluated(vector map[peer.ID]uint64) bool {
+func (t *Tracker) hasEvaluated(vector pinset.Vector) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for author, seq := range vector {
-		if t.evaluated.vector[author] < seq {
+	for author, p := range vector {
+		if t.evaluated.vector[author].Seq < p.Seq {
 			return false
 		}
 	}

@@ -78,7 +78,7 @@ func (c *crowd) SizedPins(context.Context, string) iter.Seq2[pinset.Pin, error] 
 }
 
 func (c *crowd) Size(context.Context, cid.Cid) (uint64, error)     { return 0, nil }
-func (c *crowd) Vector() map[peer.ID]uint64                        { return map[peer.ID]uint64{"author": 1} }
+func (c *crowd) Vector() pinset.Vector                             { return pinset.Vector{"author": {Seq: 1}} }
 func (c *crowd) View() *allocation.View                            { return c.view }
 func (c *crowd) Changed() <-chan struct{}                          { return nil }
 func (c *crowd) Covered(context.Context, pinset.Pin, peer.ID) bool { return false }

@@ -223,7 +223,7 @@ func (l *life) checkReport() {
 	l.t.Helper()
 	now := l.nodePins()
 	rep := l.Report()
-	if !rep.Ready || rep.Vector["author"] != l.sets.Vector()["author"] || rep.View != l.sets.View().Digest() {
+	if !rep.Ready || rep.Vector["author"].Seq != l.sets.Vector()["author"].Seq || rep.View != l.sets.View().Digest() {
 		return
 	}
 	missing := rep.Missing

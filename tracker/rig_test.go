@@ -230,10 +230,10 @@ func (s *sets) PublishSize(cid.Cid, uint64, int) {}
 
 func (s *sets) Size(context.Context, cid.Cid) (uint64, error) { return 0, nil }
 
-func (s *sets) Vector() map[peer.ID]uint64 {
+func (s *sets) Vector() pinset.Vector {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return map[peer.ID]uint64{"author": s.seq}
+	return pinset.Vector{"author": {Seq: s.seq}}
 }
 
 func (s *sets) Next(ctx context.Context) (pinset.Changes, error) {
@@ -241,7 +241,7 @@ func (s *sets) Next(ctx context.Context) (pinset.Changes, error) {
 		s.mu.Lock()
 		if s.told != s.seq || s.rescan {
 			c := pinset.Changes{CIDs: slices.Collect(maps.Values(s.changed)), Rescan: s.rescan,
-				Vector: map[peer.ID]uint64{"author": s.seq}}
+				Vector: pinset.Vector{"author": {Seq: s.seq}}}
 			s.told, s.rescan = s.seq, false
 			clear(s.changed)
 			s.mu.Unlock()

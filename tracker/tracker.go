@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -58,9 +57,9 @@ type Tracker struct {
 
 // evaluated identifies the members and the pins that the tracker has last evaluated.
 type evaluated struct {
-	complete bool               // whether the tracker has checked all items for these members
-	digest   [32]byte           // hash of the members; see allocation.View.Digest
-	vector   map[peer.ID]uint64 // sequence number of each author's latest change that was taken into account
+	complete bool          // whether the tracker has checked all items for these members
+	digest   [32]byte      // hash of the members; see allocation.View.Digest
+	vector   pinset.Vector // sequence number of each author's latest change that was taken into account
 }
 
 // New returns a tracker that does nothing until Run is called.

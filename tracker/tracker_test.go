@@ -22,7 +22,7 @@ func TestAssignedItemIsPinnedAndLaterUnpinned(t *testing.T) {
 		if s := r.Stats(); s.Used != 1024 || s.Assigned != 1 {
 			t.Errorf("stats %+v, want 1024 bytes used by 1 item", s)
 		}
-		if rep := r.Report(); !rep.Ready || rep.Items != 1 || len(rep.Missing) != 0 || rep.Vector["author"] != 1 {
+		if rep := r.Report(); !rep.Ready || rep.Items != 1 || len(rep.Missing) != 0 || rep.Vector["author"].Seq != 1 {
 			t.Errorf("report %+v", rep)
 		}
 		r.sets.unpin(c, "")

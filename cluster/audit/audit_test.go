@@ -83,7 +83,7 @@ func TestAuditListsLostPins(t *testing.T) {
 func TestAuditFindsContradictingStatusReports(t *testing.T) {
 	r := clustertest.New(t, 3)
 	forger := func(seq, items uint64, prev []byte) []byte {
-		s := copies.StatusReport{Seq: seq, Items: items, View: r.Peers[0].View().Digest(), At: time.Now(), Vector: map[peer.ID]uint64{}}
+		s := copies.StatusReport{Seq: seq, Items: items, View: r.Peers[0].View().Digest(), At: time.Now(), Vector: pinset.Vector{}}
 		if prev != nil {
 			h := copies.HashOf(prev)
 			s.PrevHash = h[:]

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/internal/copies"
@@ -29,7 +28,7 @@ func sampleReceipt(t testing.TB) (*identitytest.Cluster, Receipt) {
 	view := allocation.NewView(membership.AllocationInput(a))
 	at := identitytest.Start()
 	say := func(i int, seq uint64, after time.Duration) []byte {
-		s := copies.StatusReport{Seq: seq, At: at.Add(after), View: view.Digest(), Vector: map[peer.ID]uint64{c.ID(0): 3, c.ID(1): 1}, Items: 1, Bytes: 1e6, CompleteSince: at}
+		s := copies.StatusReport{Seq: seq, At: at.Add(after), View: view.Digest(), Vector: pinset.Vector{c.ID(0): {Seq: 3}, c.ID(1): {Seq: 1}}, Items: 1, Bytes: 1e6, CompleteSince: at}
 		raw, err := s.Seal(c.Keys[i], c.Founding.ID())
 		if err != nil {
 			t.Fatal(err)

@@ -202,7 +202,7 @@ func (i Issuer) addPins(ctx context.Context, r *Receipt) error {
 // CID.
 func (i Issuer) addHolder(ctx context.Context, r *Receipt, view *allocation.View, id peer.ID) error {
 	latest := i.Store.Latest(id)
-	if latest == nil || r.whyNotCovered(view, latest) != "" {
+	if latest == nil || r.whyNotCovered(i.State, view, latest) != "" {
 		return nil
 	}
 	h := HolderStatusReports{Holder: id, Latest: i.Store.LatestRaw(id)}
@@ -214,7 +214,7 @@ func (i Issuer) addHolder(ctx context.Context, r *Receipt, view *allocation.View
 		if s.Seq >= latest.Seq {
 			continue
 		}
-		if r.whyNotCovered(view, s.StatusReport) != "" {
+		if r.whyNotCovered(i.State, view, s.StatusReport) != "" {
 			break
 		}
 		h.First = s.Raw
@@ -224,11 +224,11 @@ func (i Issuer) addHolder(ctx context.Context, r *Receipt, view *allocation.View
 }
 
 // whyNotCovered returns why a report does not show that its author holds the CID, or "".
-func (r *Receipt) whyNotCovered(v *allocation.View, s *copies.StatusReport) string {
+func (r *Receipt) whyNotCovered(log copies.Log, v *allocation.View, s *copies.StatusReport) string {
 	if s.View != r.View {
 		return "the members have changed between the report and the receipt"
 	}
-	if r.PolicyBy.Author != "" && !s.Knows(r.PolicyBy.Author, r.PolicyBy.Seq) {
+	if r.PolicyBy.Author != "" && !s.Knows(log, r.PolicyBy.Author, r.PolicyBy.Seq) {
 		return "the report was made before the policy changed, so it does not count"
 	}
 	if s.NotHeld.Has(copies.ItemHash(r.CID.Hash())) {
@@ -239,7 +239,7 @@ func (r *Receipt) whyNotCovered(v *allocation.View, s *copies.StatusReport) stri
 		sizeMatters := r.Size >= pinset.LargeDAG && r.Size > p.Pin.Size
 		switch {
 		case !v.Holds(s.Author, allocation.ItemOf(p.Pin, r.Size)):
-		case !s.Knows(p.By.Author, p.By.Seq), sizeMatters && !s.Knows(r.SizeBy.Author, r.SizeBy.Seq):
+		case !s.Knows(log, p.By.Author, p.By.Seq), sizeMatters && !s.Knows(log, r.SizeBy.Author, r.SizeBy.Seq):
 			why = "the report was made before the pin changed, so it does not count"
 		default:
 			return ""

@@ -216,7 +216,7 @@ func (v *verification) openStatusReport(m identity.Record, which string, raw []b
 	case s.Author != m.Peer:
 		v.fault("%s: the %s report is signed by %s", m.Name, which, s.Author)
 	default:
-		why := v.whyNotCovered(v.view, s)
+		why := v.whyNotCovered(byNumber{}, v.view, s)
 		if why == "" {
 			return s
 		}
@@ -224,3 +224,9 @@ func (v *verification) openStatusReport(m identity.Record, which string, raw []b
 	}
 	return nil
 }
+
+// byNumber takes the place of the log for somebody who only has a receipt. The issuer has
+// checked that the numbers in the reports stand for the changes in the receipt.
+type byNumber struct{}
+
+func (byNumber) KnownUpTo(v pinset.Vector, author peer.ID) uint64 { return v[author].Seq }

@@ -192,11 +192,18 @@ func (s *State) Origin(_ context.Context, key string) (peer.ID, uint64, error) {
 	return row.author, row.seq, err
 }
 
-func (s *State) Vector() map[peer.ID]uint64 {
+func (s *State) Vector() pinset.Vector {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
-	return maps.Clone(s.seqs)
+	v := pinset.Vector{}
+	for id, seq := range s.seqs {
+		v[id] = pinset.DeltaSet{Seq: seq}
+	}
+	return v
 }
+
+// KnownUpTo goes by the number, because no author of a SharedState uses a number twice.
+func (s *State) KnownUpTo(v pinset.Vector, author peer.ID) uint64 { return v[author].Seq }
 
 func (s *State) Authority() *identity.Authority {
 	s.Mu.Lock()

@@ -242,7 +242,7 @@ func (h *History) Health() []health.Finding {
 	shared := uint64(0)
 	for id := range h.reports.Seqs() {
 		if id != h.self {
-			shared = max(shared, h.reports.Latest(id).Vector[h.self])
+			shared = max(shared, h.reports.KnownUpTo(h.reports.Latest(id), h.self))
 		}
 	}
 	h.reading.Lock()

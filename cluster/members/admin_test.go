@@ -165,7 +165,7 @@ func TestEvictedAdminCannotEvictOthers(t *testing.T) {
 // given pins.
 func recordOwnChange(t *testing.T, p *clustertest.Peer, pins ...string) {
 	p.State.Changes = &clustertest.ChangeLog{}
-	p.State.Changes.Add(pinset.LogEntry{Author: p.ID(), Seq: p.State.Vector()[p.ID()], Set: pins})
+	p.State.Changes.Add(pinset.LogEntry{Author: p.ID(), Seq: p.State.Vector()[p.ID()].Seq, Set: pins})
 	for range p.Removed(t.Context(), history.RemovedFilter{}) { // reads the log
 	}
 }

@@ -105,8 +105,8 @@ type State interface {
 	// Commit returns once the changes are on this peer's disk. After an error, they may still
 	// take effect, and it is safe to commit them again.
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
-	// Vector returns the sequence number of each member's latest known change.
-	Vector() map[peer.ID]uint64
+	// Vector returns which changes of each member are known.
+	Vector() pinset.Vector
 	Authority() *identity.Authority // members, roles and policy
 	Summary() pinset.StateSummary
 	Known(ctx context.Context, delta cid.Cid) (bool, error) // reports whether the log contains a delta

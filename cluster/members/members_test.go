@@ -150,7 +150,7 @@ func TestCovered(t *testing.T) {
 		{"it excepts it", func(r *clustertest.Rig, p pinset.Pin, h int) { r.Peers[h].Holds(p.CID) }, nil, false, false},
 		{"it excepts another", func(r *clustertest.Rig, _ pinset.Pin, h int) { r.Peers[h].Holds(clustertest.CID(500)) }, nil, true, true},
 		{"the report is older than the pin", func(r *clustertest.Rig, _ pinset.Pin, h int) {
-			r.Peers[h].Tracker.Holding.Vector = map[peer.ID]uint64{r.IDs.ID(0): 1}
+			r.Peers[h].Tracker.Holding.Vector = pinset.Vector{r.IDs.ID(0): {Seq: 1}}
 		}, nil, false, false},
 		{"the pin changed since", nil, func(r *clustertest.Rig, p pinset.Pin, _ int) { p.Name = "new"; r.Peers[0].MustPin(p) }, false, false},
 		{"another pin changed since", nil, func(r *clustertest.Rig, p pinset.Pin, _ int) {

@@ -161,8 +161,10 @@ func (ms *Members) UnconfirmedChanges(id peer.ID) (n uint64) {
 	if s == nil {
 		return 0
 	}
-	for author, seq := range ms.state.Vector() {
-		n += seq - min(seq, s.Vector[author])
+	for author, p := range ms.state.Vector() {
+		if s.Vector[author].Seq <= p.Seq { // a member that is ahead of this peer lacks nothing
+			n += p.Seq - ms.reports.KnownUpTo(s, author)
+		}
 	}
 	return n
 }

@@ -46,7 +46,7 @@ type incomplete struct {
 // basis is the state of the cluster when a survey was made.
 type basis struct {
 	authority *identity.Authority              // members and policy
-	vector    map[peer.ID]uint64               // sequence number of each member's latest change of the replicated state
+	vector    pinset.Vector                    // known changes of the replicated state
 	reports   map[peer.ID]*copies.StatusReport // latest status report of each member
 	absent    map[peer.ID]bool                 // members that have been offline for so long that their copies no longer count
 	offline   map[peer.ID]time.Time
@@ -55,7 +55,7 @@ type basis struct {
 func (sv *Surveyor) basis() basis {
 	b := basis{authority: sv.state.Authority(), vector: sv.state.Vector(), reports: map[peer.ID]*copies.StatusReport{}}
 	for _, m := range b.authority.Members() {
-		b.reports[m.Peer] = sv.reports.Latest(m.Peer)
+		b.reports[m.Peer] = sv.reports.Counted(m.Peer)
 	}
 	_, b.absent, _ = sv.members.Away()
 	b.offline, _ = sv.members.OfflineSince()

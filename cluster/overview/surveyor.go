@@ -100,8 +100,8 @@ type State interface {
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	// Size returns the published size of a CID in bytes, or 0 if there is none.
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
-	// Vector returns the sequence number of each member's latest known change.
-	Vector() map[peer.ID]uint64
+	// Vector returns which changes of each member are known.
+	Vector() pinset.Vector
 	Authority() *identity.Authority // members, roles and policy
 	Summary() pinset.StateSummary
 }

@@ -88,8 +88,8 @@ func (rp *Reporter) answerRecover(ctx context.Context, _ peer.ID, r recoverArgs)
 type State interface {
 	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
-	// Vector returns the sequence number of each member's latest known change.
-	Vector() map[peer.ID]uint64
+	// Vector returns which changes of each member are known.
+	Vector() pinset.Vector
 	// Sync returns once all changes that Vector includes are on disk.
 	Sync(ctx context.Context) error
 	Authority() *identity.Authority // members, roles and policy

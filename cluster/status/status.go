@@ -235,7 +235,7 @@ func (rp *Reporter) Seen(_ context.Context, r pinset.ChangeID) (int, error) {
 	for _, m := range rp.state.Authority().Members() {
 		p, s := states[m.Peer], rp.reports.Latest(m.Peer)
 		agrees := !p.LastSeen.IsZero() && p.Digest == digest
-		if m.Peer == rp.self || agrees || slices.Contains(p.Heads, r.Head) || s != nil && s.Knows(r.Author, r.Seq) {
+		if m.Peer == rp.self || agrees || slices.Contains(p.Heads, r.Head) || s != nil && rp.reports.KnownUpTo(s, r.Author) >= r.Seq {
 			n++
 		}
 	}

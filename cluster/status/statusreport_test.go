@@ -46,9 +46,9 @@ func TestFailedStatusReportIsRetriedAndReported(t *testing.T) {
 		r := clustertest.New(t, 2)
 		p := r.Peers[0]
 		p.Holds()
-		p.Tracker.Holding.Vector = map[pid]uint64{}
+		p.Tracker.Holding.Vector = pinset.Vector{}
 		for i := range 9000 { // more authors than a status report may contain
-			p.Tracker.Holding.Vector[pid(fmt.Sprintf("%08d%064d", i, i))] = 1
+			p.Tracker.Holding.Vector[pid(fmt.Sprintf("%08d%064d", i, i))] = pinset.DeltaSet{Seq: 1}
 		}
 		stop := r.Run(t, 0)
 		time.Sleep(time.Minute)
@@ -101,7 +101,7 @@ func TestStatusReportsArePublishedWhenChanged(t *testing.T) {
 			p.Holds()
 		}, true},
 		{"after restoring an old disk", func() {
-			ahead := copies.StatusReport{Seq: 99, Vector: map[peer.ID]uint64{}}
+			ahead := copies.StatusReport{Seq: 99, Vector: pinset.Vector{}}
 			raw, err := ahead.Seal(r.IDs.Keys[0], r.IDs.Founding.ID())
 			clustertest.Must(t, raw, err)
 			clustertest.Value(p.Accept(t.Context(), raw))

@@ -229,6 +229,6 @@ func (p *simulation) signRemoval(ctx context.Context, o, signer *Peer) (bool, er
 	if _, err := signer.State.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value}); err != nil {
 		return false, err
 	}
-	p.oracle.forget(o.Key.ID(), signer.State.Vector()[o.Key.ID()])
+	p.oracle.forget(o.Key.ID(), signer.State.Vector()[o.Key.ID()].Seq)
 	return true, nil
 }

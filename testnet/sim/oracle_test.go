@@ -14,8 +14,8 @@ type write struct {
 	acked      bool // acknowledged; other writes may have happened as well
 	author     peer.ID
 	seq        uint64
-	seenBefore map[peer.ID]uint64 // what the peer had seen before the write, as numbers of each author's deltas
-	seenAfter  map[peer.ID]uint64 // what it had seen after the write
+	seenBefore pinset.Vector // what the peer had seen before the write, as numbers of each author's deltas
+	seenAfter  pinset.Vector // what it had seen after the write
 	step       int
 	info       string // for error messages
 }
@@ -65,7 +65,7 @@ func (w *write) removed(a *write) (surely, perhaps bool) {
 	if !a.acked { // its number is unknown
 		return false, true
 	}
-	return a.seq <= w.seenBefore[a.author], a.seq <= w.seenAfter[a.author]
+	return a.seq <= w.seenBefore[a.author].Seq, a.seq <= w.seenAfter[a.author].Seq
 }
 
 func (o *oracle) verdict(key string) verdict {

@@ -14,12 +14,13 @@ import (
 
 // State is the part of the replicated state that Coverage needs.
 type State interface {
+	Log
 	Authority() *identity.Authority
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	SizeOp(c cid.Cid, bytes uint64) pinset.Op
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
-	Vector() map[peer.ID]uint64
+	Vector() pinset.Vector
 }
 
 // Coverage tells which members hold a pin, according to their latest status reports. A
@@ -35,6 +36,26 @@ type Coverage struct {
 // NewCoverage creates a Coverage, which tells which members hold a pin.
 func NewCoverage(state State, store *Store, views *membership.Views) *Coverage {
 	return &Coverage{views, state, store}
+}
+
+// Counted returns the status report by which a member's copies count, or nil. This is its
+// latest report. But a report can arrive before the changes that it names, and cannot be
+// checked until they are here. The report before it then counts for up to maxReportLead.
+func (c *Coverage) Counted(id peer.ID) *StatusReport {
+	return c.store.counted(id, func(s *StatusReport) bool {
+		for author, p := range c.state.Vector() {
+			if s.Vector[author].Seq > p.Seq {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// KnownUpTo returns a sequence number up to which the author of a status report knew every
+// change of a member.
+func (c *Coverage) KnownUpTo(s *StatusReport, member peer.ID) uint64 {
+	return c.state.KnownUpTo(s.Vector, member)
 }
 
 // Covered reports whether a member certainly holds a pin that is assigned to it.
@@ -61,7 +82,7 @@ func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) m
 				continue
 			}
 			held := false
-			if s := c.store.Latest(id); err == nil && s != nil && !s.NotHeld.Has(hash) && knows(s) && knowsPolicy(s) {
+			if s := c.Counted(id); err == nil && s != nil && !s.NotHeld.Has(hash) && knows(s) && knowsPolicy(s) {
 				then := c.ByDigest(s.View)
 				held = then != nil && then.Holds(id, it)
 			}
@@ -75,7 +96,7 @@ func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) m
 // CoveredEarlier reports whether a member held a pin when it signed its latest status
 // report. If in doubt, it returns true, to avoid unnecessary temporary copies.
 func (c *Coverage) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID) bool {
-	s := c.store.Latest(by)
+	s := c.Counted(by)
 	if s == nil || s.NotHeld.Has(ItemHash(p.CID.Hash())) || !c.Knows(ctx, s, p.Key()) {
 		return false
 	}
@@ -86,7 +107,7 @@ func (c *Coverage) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID)
 
 // Refuses reports whether a member certainly refuses to hold a pin.
 func (c *Coverage) Refuses(ctx context.Context, p pinset.Pin, by peer.ID) bool {
-	s := c.store.Latest(by)
+	s := c.Counted(by)
 	return s != nil && s.Refusing.IsExact() && s.Refusing.Has(ItemHash(p.CID.Hash())) && !c.Covered(ctx, p, by)
 }
 
@@ -96,7 +117,7 @@ func (c *Coverage) Declined(k cid.Cid) []peer.ID { return c.store.Refusing(ItemH
 // Knows reports whether the author of a status report knew the latest change of a key.
 func (c *Coverage) Knows(ctx context.Context, s *StatusReport, key string) bool {
 	author, seq, err := c.state.Origin(ctx, key)
-	return err == nil && s.Knows(author, seq)
+	return err == nil && s.Knows(c.state, author, seq)
 }
 
 // KnowsPolicy reports whether the author of a status report knew the current policy.
@@ -107,7 +128,7 @@ func (c *Coverage) KnowsPolicy(ctx context.Context, s *StatusReport) bool {
 func (c *Coverage) knowledgeOfPolicy(ctx context.Context) func(*StatusReport) bool {
 	author, seq, err := c.state.Origin(ctx, identity.PolicyKey)
 	unchanged := pinset.KindOf(err) == pinset.KindNotFound // the policy has never changed, so every member knows it
-	return func(s *StatusReport) bool { return unchanged || err == nil && s.Knows(author, seq) }
+	return func(s *StatusReport) bool { return unchanged || err == nil && s.Knows(c.state, author, seq) }
 }
 
 // knowsSize reports whether the author of a status report knew the size of a DAG. For
@@ -135,13 +156,13 @@ func (c *Coverage) Snapshot(ctx context.Context, except map[peer.ID]bool) *Snaps
 	out := &Snapshot{c, c.View(), map[peer.ID]reporter{}}
 	vector, knowsPolicy := c.state.Vector(), c.knowledgeOfPolicy(ctx)
 	for _, m := range c.state.Authority().Members() {
-		s := c.store.Latest(m.Peer)
+		s := c.Counted(m.Peer)
 		if s == nil || except[m.Peer] || !knowsPolicy(s) {
 			continue
 		}
 		r := reporter{s, c.ByDigest(s.View), true}
-		for author, seq := range vector {
-			r.knowsAll = r.knowsAll && s.Knows(author, seq)
+		for author, p := range vector {
+			r.knowsAll = r.knowsAll && s.Knows(c.state, author, p.Seq)
 		}
 		if r.view != nil {
 			out.members[m.Peer] = r
@@ -189,7 +210,7 @@ func (c *Coverage) KnowledgeOf(ctx context.Context, p pinset.Pin, size uint64) (
 	if err != nil {
 		return nil, err
 	}
-	return func(s *StatusReport) bool { return s.Knows(author, seq) && c.knowsSize(ctx, s, p, size) }, nil
+	return func(s *StatusReport) bool { return s.Knows(c.state, author, seq) && c.knowsSize(ctx, s, p, size) }, nil
 }
 
 // AssignmentOf returns the pins of a CID, and the members that should hold it.

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func sealed(t *testing.T, c *identitytest.Cluster, author int, s StatusReport) []byte {
@@ -28,7 +27,7 @@ func TestStatusReportsFormAChain(t *testing.T) {
 	var before []byte
 	say := func() {
 		t.Helper()
-		raw, err := b.Sign(ctx, StatusReport{Vector: map[peer.ID]uint64{}, PrevHash: []byte("not the caller's to say")})
+		raw, err := b.Sign(ctx, StatusReport{Vector: pinset.Vector{}, PrevHash: []byte("not the caller's to say")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,8 +60,8 @@ func TestHistoryKeepsContradictingStatusReports(t *testing.T) {
 	st := store()
 	b := open(t, c, 0, st, 0, 1)
 	at := identitytest.Start()
-	honest := sealed(t, c, 1, StatusReport{Seq: 1, At: at, Vector: map[peer.ID]uint64{}})
-	newer := sealed(t, c, 1, StatusReport{Seq: 2, At: at, Vector: map[peer.ID]uint64{}})
+	honest := sealed(t, c, 1, StatusReport{Seq: 1, At: at, Vector: pinset.Vector{}})
+	newer := sealed(t, c, 1, StatusReport{Seq: 2, At: at, Vector: pinset.Vector{}})
 	for _, raw := range [][]byte{honest, newer, honest, newer, honest} {
 		if _, err := b.Accept(ctx, raw); err != nil {
 			t.Fatal(err)
@@ -71,7 +70,7 @@ func TestHistoryKeepsContradictingStatusReports(t *testing.T) {
 	if forks := b.Forks(c.ID(1)); len(forks) != 0 || len(must(b.Earlier(ctx, c.ID(1)))) != 2 {
 		t.Errorf("replays: forks %v", forks)
 	}
-	lie := sealed(t, c, 1, StatusReport{Seq: 1, At: at, Items: 5, Vector: map[peer.ID]uint64{}})
+	lie := sealed(t, c, 1, StatusReport{Seq: 1, At: at, Items: 5, Vector: pinset.Vector{}})
 	for range 2 {
 		if fresh, err := b.Accept(ctx, lie); fresh || err != nil {
 			t.Errorf("fresh %v, %v", fresh, err)
@@ -85,7 +84,7 @@ func TestHistoryKeepsContradictingStatusReports(t *testing.T) {
 			t.Errorf("the first is kept as %+v", kept[0])
 		}
 	}
-	stranger := sealed(t, c, 1, StatusReport{Seq: 1, At: at, Items: 6, Vector: map[peer.ID]uint64{}})
+	stranger := sealed(t, c, 1, StatusReport{Seq: 1, At: at, Items: 6, Vector: pinset.Vector{}})
 	if alone := open(t, c, 0, store(), 0); must(alone.Accept(ctx, stranger)) || len(must(alone.Earlier(ctx, c.ID(1)))) != 0 {
 		t.Error("a stranger's report is kept")
 	}

@@ -25,6 +25,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -37,22 +38,22 @@ const (
 
 // StatusReport is a member's report about the pins that are assigned to it.
 type StatusReport struct {
-	Author        peer.ID            `cbor:"-"`
-	Seq           uint64             `cbor:"seq"`               // sequence number; each new report of the author has a higher one
-	At            time.Time          `cbor:"-"`                 // time of the status report according to the author's clock, in whole seconds
-	View          [32]byte           `cbor:"-"`                 // digest of the list of members that the author knew
-	Vector        map[peer.ID]uint64 `cbor:"-"`                 // the author had processed each member's changes up to this sequence number
-	Items         uint64             `cbor:"items"`             // number of pins that are assigned to the author and held by it
-	Bytes         uint64             `cbor:"bytes"`             // total size in bytes of the pins that the author holds
-	Missing       uint64             `cbor:"missing,omitempty"` // number of pins that are assigned to the author but not held by it
-	NotHeld       HashSet            `cbor:"-"`                 // the missing pins; if there are very many, ranges that include other pins too
-	Refused       uint64             `cbor:"refused,omitempty"` // number of missing pins that the author refuses, for example for lack of space
-	Refusing      HashSet            `cbor:"-"`                 // pins that the author refuses to hold, either as an assigned member or in place of an offline one
-	Temporary     HashSet            `cbor:"-"`                 // pins that the author holds in place of offline members; incomplete if there are very many
-	CompleteSince time.Time          `cbor:"-"`                 // time since which the author has held all pins that are assigned to it, zero if any is missing now
-	Count         uint64             `cbor:"count,omitempty"`   // number of pins in the pinset; valid only if Digest is set
-	Digest        []byte             `cbor:"digest,omitempty"`  // digest of the author's pinset at the time of the report, 32 bytes, or nil
-	PrevHash      []byte             `cbor:"prev,omitempty"`    // hash of the author's previous status report, 32 bytes, or nil
+	Author        peer.ID       `cbor:"-"`
+	Seq           uint64        `cbor:"seq"`               // sequence number; each new report of the author has a higher one
+	At            time.Time     `cbor:"-"`                 // time of the status report according to the author's clock, in whole seconds
+	View          [32]byte      `cbor:"-"`                 // digest of the list of members that the author knew
+	Vector        pinset.Vector `cbor:"-"`                 // the author had processed these changes of each member
+	Items         uint64        `cbor:"items"`             // number of pins that are assigned to the author and held by it
+	Bytes         uint64        `cbor:"bytes"`             // total size in bytes of the pins that the author holds
+	Missing       uint64        `cbor:"missing,omitempty"` // number of pins that are assigned to the author but not held by it
+	NotHeld       HashSet       `cbor:"-"`                 // the missing pins; if there are very many, ranges that include other pins too
+	Refused       uint64        `cbor:"refused,omitempty"` // number of missing pins that the author refuses, for example for lack of space
+	Refusing      HashSet       `cbor:"-"`                 // pins that the author refuses to hold, either as an assigned member or in place of an offline one
+	Temporary     HashSet       `cbor:"-"`                 // pins that the author holds in place of offline members; incomplete if there are very many
+	CompleteSince time.Time     `cbor:"-"`                 // time since which the author has held all pins that are assigned to it, zero if any is missing now
+	Count         uint64        `cbor:"count,omitempty"`   // number of pins in the pinset; valid only if Digest is set
+	Digest        []byte        `cbor:"digest,omitempty"`  // digest of the author's pinset at the time of the report, 32 bytes, or nil
+	PrevHash      []byte        `cbor:"prev,omitempty"`    // hash of the author's previous status report, 32 bytes, or nil
 }
 
 type statusReportRecord struct {
@@ -71,10 +72,21 @@ type statusReportRecord struct {
 type vectorEntry struct {
 	Author []byte `cbor:"a"`
 	Seq    uint64 `cbor:"s"`
+	Sum    uint64 `cbor:"h"`
 }
 
-// Knows reports whether the author had processed a change when it made the status report.
-func (s *StatusReport) Knows(author peer.ID, seq uint64) bool { return s.Vector[author] >= seq }
+// Log compares the changes that a status report names with those that this peer has.
+type Log interface {
+	// KnownUpTo returns a sequence number up to which a vector includes every change of an
+	// author that this peer has.
+	KnownUpTo(v pinset.Vector, author peer.ID) uint64
+}
+
+// Knows reports whether the author had processed a change in the log when it made the status
+// report.
+func (s *StatusReport) Knows(log Log, author peer.ID, seq uint64) bool {
+	return s.Vector[author].Seq >= seq && log.KnownUpTo(s.Vector, author) >= seq
+}
 
 // SameContent compares two reports, except their times and sequence numbers.
 func (s *StatusReport) SameContent(o *StatusReport) bool {
@@ -90,7 +102,7 @@ func (s *StatusReport) Seal(k identity.Key, c identity.ClusterID) ([]byte, error
 		Bits: uint64(s.NotHeld.bits), Except: s.NotHeld.bytes(), DBits: uint64(s.Refusing.bits), Decline: s.Refusing.bytes(), Stands: s.Temporary.bytes(),
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Vector)) {
-		r.Vector = append(r.Vector, vectorEntry{[]byte(id), s.Vector[id]})
+		r.Vector = append(r.Vector, vectorEntry{[]byte(id), s.Vector[id].Seq, s.Vector[id].Sum})
 	}
 	payload, err := cbor.Marshal(r)
 	if err != nil {
@@ -126,7 +138,7 @@ func OpenStatusReport(c identity.ClusterID, raw []byte) (*StatusReport, error) {
 
 func (r statusReportRecord) statusReport() (*StatusReport, error) {
 	s := &r.StatusReport
-	s.At, s.CompleteSince, s.Vector = fromUnix(r.At), fromUnix(r.Since), make(map[peer.ID]uint64, len(r.Vector))
+	s.At, s.CompleteSince, s.Vector = fromUnix(r.At), fromUnix(r.Since), make(pinset.Vector, len(r.Vector))
 	if r.Seq == 0 || r.At > maxUnix || r.Since > maxUnix {
 		return nil, fmt.Errorf("report number %d, or a date in it, is out of range", r.Seq)
 	}
@@ -143,7 +155,7 @@ func (r statusReportRecord) statusReport() (*StatusReport, error) {
 			return nil, fmt.Errorf("the list of known changes is not sorted")
 		}
 		last = string(e.Author)
-		s.Vector[peer.ID(last)] = e.Seq
+		s.Vector[peer.ID(last)] = pinset.DeltaSet{Seq: e.Seq, Sum: e.Sum}
 	}
 	var err error
 	if s.NotHeld, err = parseHashSet(r.Bits, r.Except); err != nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -30,7 +31,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 func full(c *identitytest.Cluster) StatusReport {
 	return StatusReport{
 		Author: c.ID(1), Seq: 7, At: identitytest.Start(), View: [32]byte{1, 2, 3},
-		Vector: map[peer.ID]uint64{c.ID(0): 12, c.ID(1): 3, c.ID(2): 1 << 40},
+		Vector: pinset.Vector{c.ID(0): {Seq: 12}, c.ID(1): {Seq: 3}, c.ID(2): {Seq: 1 << 40}},
 		Items:  1200, Bytes: 6e11, Missing: 2, NotHeld: NewHashSet(slices.Values([]uint64{9, 1 << 63})),
 		CompleteSince: identitytest.Start().Add(-time.Hour), Count: 4000, Digest: bytes.Repeat([]byte{4}, 32),
 	}
@@ -42,10 +43,10 @@ func TestStatusReportEncodingIsStable(t *testing.T) {
 	c := identitytest.New(t, 3)
 	for name, s := range map[string]StatusReport{
 		"full":     full(c),
-		"chained":  {Author: c.ID(1), Seq: 2, At: identitytest.Start(), Vector: map[peer.ID]uint64{}, Refused: 3, PrevHash: bytes.Repeat([]byte{5}, 32)},
-		"tight":    {Author: c.ID(1), Seq: 3, At: identitytest.Start(), Vector: map[peer.ID]uint64{}, Refusing: NewHashSet(slices.Values([]uint64{7}))},
-		"standing": {Author: c.ID(1), Seq: 4, At: identitytest.Start(), Vector: map[peer.ID]uint64{}, Temporary: NewHashSet(slices.Values([]uint64{3, 8}))},
-		"empty":    {Author: c.ID(1), Seq: 1, At: identitytest.Start(), Vector: map[peer.ID]uint64{}},
+		"chained":  {Author: c.ID(1), Seq: 2, At: identitytest.Start(), Vector: pinset.Vector{}, Refused: 3, PrevHash: bytes.Repeat([]byte{5}, 32)},
+		"tight":    {Author: c.ID(1), Seq: 3, At: identitytest.Start(), Vector: pinset.Vector{}, Refusing: NewHashSet(slices.Values([]uint64{7}))},
+		"standing": {Author: c.ID(1), Seq: 4, At: identitytest.Start(), Vector: pinset.Vector{}, Temporary: NewHashSet(slices.Values([]uint64{3, 8}))},
+		"empty":    {Author: c.ID(1), Seq: 1, At: identitytest.Start(), Vector: pinset.Vector{}},
 	} {
 		raw, err := s.Seal(c.Keys[1], c.Founding.ID())
 		if err != nil {
@@ -80,8 +81,8 @@ func TestInvalidStatusReportsAreRefused(t *testing.T) {
 		"short view":               func(r *statusReportRecord) { r.View = r.View[1:] },
 		"short digest":             func(r *statusReportRecord) { r.Digest = []byte{1} },
 		"a time after 9999":        func(r *statusReportRecord) { r.At = maxUnix + 1 },
-		"an author twice":          func(r *statusReportRecord) { r.Vector = []vectorEntry{{[]byte("a"), 1}, {[]byte("a"), 2}} },
-		"authors unsorted":         func(r *statusReportRecord) { r.Vector = []vectorEntry{{[]byte("b"), 1}, {[]byte("a"), 2}} },
+		"an author twice":          func(r *statusReportRecord) { r.Vector = []vectorEntry{{[]byte("a"), 1, 0}, {[]byte("a"), 2, 0}} },
+		"authors unsorted":         func(r *statusReportRecord) { r.Vector = []vectorEntry{{[]byte("b"), 1, 0}, {[]byte("a"), 2, 0}} },
 		"65 bits":                  func(r *statusReportRecord) { r.Bits, r.Except = 65, make([]byte, 8) },
 		"a first one after one":    func(r *statusReportRecord) { r.PrevHash = make([]byte, 32) },
 		"a short hash":             func(r *statusReportRecord) { r.Seq, r.PrevHash = 2, []byte{1} },
@@ -229,7 +230,7 @@ func TestStoreKeepsLatestStatusReports(t *testing.T) {
 	st := store()
 	b := open(t, c, 0, st, 0, 1, 2)
 	say := func(author int, seq uint64) []byte {
-		s := StatusReport{Seq: seq, Vector: map[peer.ID]uint64{}}
+		s := StatusReport{Seq: seq, Vector: pinset.Vector{}}
 		raw, err := s.Seal(c.Keys[author], c.Founding.ID())
 		if err != nil {
 			t.Fatal(err)
@@ -278,7 +279,7 @@ func TestStatusReportNumberRisesAfterRestartAndLoss(t *testing.T) {
 	b := open(t, c, 0, st, 0, 1)
 	var last []byte
 	for want := uint64(1); want < 4; want++ {
-		raw, err := b.Sign(ctx, StatusReport{Vector: map[peer.ID]uint64{}})
+		raw, err := b.Sign(ctx, StatusReport{Vector: pinset.Vector{}})
 		if err != nil || b.Seqs()[c.ID(0)] != want {
 			t.Fatalf("seq %d, want %d: %v", b.Seqs()[c.ID(0)], want, err)
 		}
@@ -292,7 +293,7 @@ func TestStatusReportNumberRisesAfterRestartAndLoss(t *testing.T) {
 	if !lost.IsBehind() {
 		t.Error("it does not know that it is behind")
 	}
-	if _, err := lost.Sign(ctx, StatusReport{Vector: map[peer.ID]uint64{}}); err != nil || lost.Seqs()[c.ID(0)] != 4 || lost.IsBehind() {
+	if _, err := lost.Sign(ctx, StatusReport{Vector: pinset.Vector{}}); err != nil || lost.Seqs()[c.ID(0)] != 4 || lost.IsBehind() {
 		t.Errorf("after the loss: seq %v, %v", lost.Seqs(), err)
 	}
 }
@@ -304,7 +305,7 @@ func TestSignFailsIfDiskFails(t *testing.T) {
 	b := open(t, c, 0, st, 0)
 	for _, fail := range []string{"put", "sync"} {
 		st.fail = fail
-		if raw, err := b.Sign(ctx, StatusReport{Vector: map[peer.ID]uint64{}}); err == nil || raw != nil {
+		if raw, err := b.Sign(ctx, StatusReport{Vector: pinset.Vector{}}); err == nil || raw != nil {
 			t.Errorf("%s: said %x", fail, raw)
 		}
 		if b.Latest(c.ID(0)) != nil {
@@ -312,7 +313,7 @@ func TestSignFailsIfDiskFails(t *testing.T) {
 		}
 	}
 	st.fail = ""
-	if _, err := b.Sign(ctx, StatusReport{Vector: map[peer.ID]uint64{}}); err != nil || b.Seqs()[c.ID(0)] != 1 {
+	if _, err := b.Sign(ctx, StatusReport{Vector: pinset.Vector{}}); err != nil || b.Seqs()[c.ID(0)] != 1 {
 		t.Errorf("afterwards: %v %v", b.Seqs(), err)
 	}
 }
@@ -365,4 +366,24 @@ func FuzzOpenStatusReport(f *testing.F) {
 			t.Fatalf("%x: %v", payload, err)
 		}
 	})
+}
+
+// A restored peer can reach the number of a report that it has lost.
+func TestReusedReportNumberIsNoticed(t *testing.T) {
+	ctx, c := context.Background(), identitytest.New(t, 1)
+	first, restored := open(t, c, 0, store(), 0), open(t, c, 0, store(), 0)
+	lost, err := first.Sign(ctx, StatusReport{Items: 5})
+	own, err2 := restored.Sign(ctx, StatusReport{})
+	if err != nil || err2 != nil {
+		t.Fatal(err, err2)
+	}
+	if _, err := restored.Accept(ctx, own); err != nil || restored.IsBehind() {
+		t.Errorf("its own report makes it behind: %v", err)
+	}
+	if _, err := restored.Accept(ctx, lost); err != nil || !restored.IsBehind() {
+		t.Errorf("it does not know that others have another report: %v", err)
+	}
+	if _, err := restored.Sign(ctx, StatusReport{}); err != nil || restored.IsBehind() || restored.Seqs()[c.ID(0)] != 2 {
+		t.Errorf("after a new report: %v, %v", restored.Seqs(), err)
+	}
 }

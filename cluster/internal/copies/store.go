@@ -10,6 +10,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"time"
 
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
@@ -35,7 +36,17 @@ type Store struct {
 	temporary      map[peer.ID]HashSet // pins that each member holds in place of offline members; contains only members with such pins
 	refusalVersion uint64              // increases each time that a member starts or stops refusing a pin
 	lost           Signed              // this peer's newest status report, if it came back from another member because this store had lost it
+	replaced       map[peer.ID]replacedReport
 }
+
+// replacedReport is a report that counts while a newer one names unknown changes.
+type replacedReport struct {
+	*StatusReport
+	until time.Time
+}
+
+// maxReportLead is how long a report may wait for the changes that it names.
+const maxReportLead = time.Minute
 
 // Signed is a status report together with its signed encoding. Both are nil if the member
 // has not sent a report yet.
@@ -58,7 +69,7 @@ func statusReportKey(id peer.ID) ds.Key { return ds.RawKey(statusReportPrefix + 
 // OpenStore reads the stored reports. It skips damaged ones, because there will be new
 // ones.
 func OpenStore(ctx context.Context, data ds.Datastore, k identity.Key, c identity.ClusterID, isMember func(peer.ID) bool) (*Store, error) {
-	s := &Store{key: k, cluster: c, data: data, isMember: isMember, latest: map[peer.ID]Signed{}, refusing: map[peer.ID]HashSet{}, temporary: map[peer.ID]HashSet{}}
+	s := &Store{key: k, cluster: c, data: data, isMember: isMember, latest: map[peer.ID]Signed{}, replaced: map[peer.ID]replacedReport{}, refusing: map[peer.ID]HashSet{}, temporary: map[peer.ID]HashSet{}}
 	var err error
 	if s.history, err = openHistory(ctx, data); err != nil {
 		return nil, err
@@ -117,6 +128,27 @@ func (s *Store) Latest(id peer.ID) *StatusReport {
 	return s.latest[id].StatusReport
 }
 
+// counted returns a member's latest report, or the one that it has recently replaced if the
+// latest one is ahead of this peer.
+func (s *Store) counted(id peer.ID, isAhead func(*StatusReport) bool) *StatusReport {
+	latest := s.Latest(id)
+	s.mu.RLock()
+	old, waits := s.replaced[id]
+	s.mu.RUnlock()
+	if !waits || latest == nil {
+		return latest
+	}
+	if time.Now().Before(old.until) && isAhead(latest) {
+		return old.StatusReport
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.latest[id].StatusReport == latest {
+		delete(s.replaced, id)
+	}
+	return latest
+}
+
 // LatestRaw returns the signed bytes of the latest report of a present or former member.
 func (s *Store) LatestRaw(id peer.ID) []byte {
 	s.mu.RLock()
@@ -138,7 +170,8 @@ func (s *Store) Accept(ctx context.Context, raw []byte) (isNew bool, err error) 
 	s.mu.Lock()
 	switch {
 	case x.Author == s.key.ID():
-		if x.Seq > max(s.latest[x.Author].seq(), s.lost.seq()) {
+		// Others ignore a second report with the same number, so that one is lost, too.
+		if own := s.latest[x.Author]; x.Seq > s.lost.seq() && x.Seq >= own.seq() && !bytes.Equal(raw, own.Raw) {
 			s.lost = Signed{x, raw}
 		}
 		s.mu.Unlock()
@@ -148,6 +181,9 @@ func (s *Store) Accept(ctx context.Context, raw []byte) (isNew bool, err error) 
 		return false, nil
 	}
 	if isNew = x.Seq > s.latest[x.Author].seq(); isNew {
+		if old := s.latest[x.Author].StatusReport; old != nil && !time.Now().Before(s.replaced[x.Author].until) {
+			s.replaced[x.Author] = replacedReport{old, time.Now().Add(maxReportLead)}
+		}
 		s.setLatest(Signed{x, raw})
 	}
 	s.mu.Unlock()
@@ -198,7 +234,7 @@ func (s *Store) Sign(ctx context.Context, x StatusReport) ([]byte, error) {
 func (s *Store) IsBehind() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.lost.seq() > s.latest[s.key.ID()].seq()
+	return s.lost.seq() >= max(1, s.latest[s.key.ID()].seq())
 }
 
 // Refusing returns the members that refuse to hold a pin, sorted by id.

@@ -19,6 +19,7 @@ const (
 	metaPrefix   = 'm' // Meta of each block, indexed by position
 	indexPrefix  = 'i' // position of each block, indexed by the sha2-256 of the block
 	authorPrefix = 'v' // the table of authors, indexed by Meta.Author
+	sumPrefix    = 'u' // the state of an author after each of its blocks, indexed by Author.Sum
 
 	// Do not use the prefix 'f'. Older versions have stored other data under it.
 )
@@ -40,8 +41,11 @@ type SetID [16]byte
 
 // Author is a peer that has signed a block in the log.
 type Author struct {
-	ID  peer.ID
-	Seq uint64 // highest sequence number of the author's admitted blocks
+	ID   peer.ID
+	Seq  uint64 // highest sequence number of the author's admitted blocks
+	Sum  uint64 // sum of the Checksums of these blocks
+	End  uint64 // position after the author's last block; 0 if the snapshot has replaced all of them
+	Late Late
 }
 
 var errDamaged = errors.New("damaged record")
@@ -119,14 +123,20 @@ func (f *fields) varint() int64 {
 }
 
 func (a Author) encode() []byte {
-	return append(binary.BigEndian.AppendUint64(nil, a.Seq), a.ID...)
+	var b []byte
+	for _, v := range []uint64{a.Seq, a.Sum, a.End, a.Late.Count, a.Late.Lowest} {
+		b = binary.AppendUvarint(b, v)
+	}
+	return append(b, a.ID...)
 }
 
 func decodeAuthor(b []byte) (Author, error) {
-	if len(b) < 9 {
+	f := fields{b: b}
+	a := Author{Seq: f.uvarint(), Sum: f.uvarint(), End: f.uvarint(), Late: Late{f.uvarint(), f.uvarint()}}
+	if a.ID = peer.ID(f.b); f.bad || a.ID == "" {
 		return Author{}, errDamaged
 	}
-	return Author{ID: peer.ID(b[8:]), Seq: binary.BigEndian.Uint64(b)}, nil
+	return a, nil
 }
 
 // First byte of a stored block. It says whether the remaining bytes are compressed.

@@ -25,18 +25,20 @@ type Log struct {
 	authors []Author
 	numbers map[peer.ID]uint32
 	touched map[uint32]struct{} // authors of the uncommitted blocks; the keys are indexes in Log.authors
+	moments moments
 }
 
 type appended struct {
-	block *Block
-	meta  Meta
+	block  *Block
+	meta   Meta
+	author Author // the author after this block; zero if the store already has it
 }
 
 // NewLog returns a Log that begins with the first n blocks of a Reader.
 func NewLog(r *Reader, n uint64) (*Log, error) {
 	l := &Log{
 		Reader: r, committed: n, index: map[cid.Cid]uint64{}, numbers: map[peer.ID]uint32{},
-		touched: map[uint32]struct{}{},
+		touched: map[uint32]struct{}{}, moments: moments{late: map[peer.ID]Late{}, asked: map[authorSum]moment{}},
 	}
 	var err error
 	if l.authors, err = r.Authors(); err != nil {
@@ -44,6 +46,7 @@ func NewLog(r *Reader, n uint64) (*Log, error) {
 	}
 	for i, a := range l.authors {
 		l.numbers[a.ID] = uint32(i)
+		l.moments.setLate(a)
 	}
 	return l, nil
 }
@@ -100,10 +103,10 @@ func (l *Log) number(id peer.ID) uint32 {
 func (l *Log) Append(b *Block, m Meta) {
 	n := l.number(b.Author)
 	m.CID, m.Author, m.Seq = b.CID, n, b.Seq
-	l.authors[n].Seq = max(l.authors[n].Seq, b.Seq)
+	author := l.count(n, b, l.Len())
 	l.touched[n] = struct{}{}
 	l.index[b.CID] = l.Len()
-	l.uncommitted = append(l.uncommitted, appended{b, m})
+	l.uncommitted = append(l.uncommitted, appended{b, m, author})
 	l.bytes += len(b.Raw)
 	l.changes += len(b.Delta.Elements) + len(b.Delta.Tombstones)
 }
@@ -152,6 +155,9 @@ func (l *Log) Write(b *store.Batch) {
 		b.Put(positionKey(blockPrefix, pos), l.compressor.compress(a.block.Raw))
 		b.Put(positionKey(metaPrefix, pos), a.meta.encode(pos))
 		b.Put(hashKey(indexPrefix, a.block.CID), binary.AppendUvarint(nil, pos))
+		if a.author.ID != "" {
+			moment{a.author.Seq, a.author.Late.Count}.put(b, a.author.Sum)
+		}
 	}
 	for n := range l.touched {
 		b.Put(positionKey(authorPrefix, uint64(n)), l.authors[n].encode())

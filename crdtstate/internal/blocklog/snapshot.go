@@ -146,7 +146,8 @@ func (r *Reader) PutPiece(b *store.Batch, n int, raw []byte, isChunk bool) {
 // PutSnapshot puts the root of a snapshot into a batch. The pieces must be in the store.
 func PutSnapshot(b *store.Batch, s *compaction.Snapshot) {
 	for n, a := range s.Authors {
-		b.Put(positionKey(authorPrefix, uint64(n)), Author{peer.ID(a.Peer), a.Seq}.encode())
+		b.Put(positionKey(authorPrefix, uint64(n)), Author{ID: peer.ID(a.Peer), Seq: a.Seq, Sum: a.Sum}.encode())
+		moment{seq: a.Seq}.put(b, a.Sum)
 	}
 	b.Put([]byte{rootKey}, s.Raw)
 }

@@ -25,7 +25,7 @@ const (
 )
 
 // Version is the version of the snapshot format. OpenRoot refuses all other versions.
-const Version = 2
+const Version = 3
 
 // ErrSnapshot means that data is invalid, or does not belong to the snapshot.
 var ErrSnapshot = errors.New("invalid snapshot")
@@ -58,6 +58,7 @@ type Author struct {
 	_    struct{} `cbor:",toarray"`
 	Peer []byte
 	Seq  uint64 // highest sequence number among the author's replaced blocks
+	Sum  uint64 // sum of the first 8 bytes of these blocks' hashes
 }
 
 // Root contains the metadata of a snapshot. The hash of the encoded Root identifies the

@@ -29,7 +29,7 @@ type Source func(f func(*Epoch) error) error
 func BuildSnapshot(ctx context.Context, from Source, number uint64, frontier []cid.Cid, emit func(isChunk bool, raw []byte) error) (*compaction.Snapshot, []identity.Entry, error) {
 	b := &builder{
 		ctx: ctx, from: from, root: compaction.Root{Epoch: number},
-		setNumbers: map[blocklog.SetID]uint32{}, seqs: map[uint32]uint64{}, heads: map[uint64]bool{},
+		setNumbers: map[blocklog.SetID]uint32{}, seqs: map[uint32]uint64{}, sums: map[uint32]uint64{}, heads: map[uint64]bool{},
 	}
 	if err := b.begin(frontier); err != nil {
 		return nil, nil, err
@@ -54,6 +54,7 @@ type builder struct {
 
 	heads   map[uint64]bool
 	seqs    map[uint32]uint64 // highest sequence number of each author; the keys are indexes in the log's table of authors
+	sums    map[uint32]uint64 // sum of each author's blocks, with the same keys
 	removed []valueID         // values that the replaced blocks have removed, sorted
 
 	kept       []keptBlock            // blocks whose current values the snapshot keeps
@@ -98,6 +99,7 @@ func (b *builder) begin(frontier []cid.Cid) error {
 			b.root.Prev = s.Hash()
 			for n, a := range s.Authors {
 				b.seqs[uint32(n)] = a.Seq // an author's index in the snapshot is also its index in the log's table of authors
+				b.sums[uint32(n)] = a.Sum
 			}
 			for _, h := range s.Heads {
 				b.heads[h] = true
@@ -144,6 +146,7 @@ func (b *builder) forEach(positions []uint64, f func(pos uint64, m blocklog.Meta
 func (b *builder) findRemoved() error {
 	err := b.forEach(b.replaced[b.old:], func(pos uint64, m blocklog.Meta, block *blocklog.Block) error {
 		b.seqs[m.Author] = max(b.seqs[m.Author], m.Seq)
+		b.sums[m.Author] += blocklog.Checksum(m.CID)
 		for _, p := range m.Parents {
 			delete(b.heads, p)
 		}
@@ -317,7 +320,7 @@ func (b *builder) encodeAuthors() (map[uint32]uint64, error) {
 	old := map[peer.ID]uint32{}
 	for n, seq := range b.seqs {
 		old[authors[n].ID] = n
-		b.root.Authors = append(b.root.Authors, compaction.Author{Peer: []byte(authors[n].ID), Seq: seq})
+		b.root.Authors = append(b.root.Authors, compaction.Author{Peer: []byte(authors[n].ID), Seq: seq, Sum: b.sums[n]})
 	}
 	slices.SortFunc(b.root.Authors, func(x, y compaction.Author) int { return bytes.Compare(x.Peer, y.Peer) })
 	out := map[uint32]uint64{}

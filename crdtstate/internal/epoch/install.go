@@ -182,3 +182,10 @@ func (e *Epoch) copyBlock(c blocklog.Checked, rejected func(c blocklog.Checked, 
 	}
 	return nil
 }
+
+// KeepSums lets KnownUpTo answer what it has answered in the old epoch.
+func (e *Epoch) KeepSums(old *Epoch) error {
+	var b store.Batch
+	e.log.KeepSums(&b, old.log)
+	return e.db.Apply(&b, false)
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/merge"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // DB returns the store. It only contains committed changes.
@@ -105,4 +106,10 @@ func (e *Epoch) setsValue(pos uint64, key string, value []byte) (bool, error) {
 	return slices.ContainsFunc(b.Delta.Elements, func(el *pb.Element) bool {
 		return el.Key == key && bytes.Equal(el.Value, value)
 	}), nil
+}
+
+// KnownUpTo returns a sequence number up to which a peer with the given deltas has every
+// block of an author that this epoch has. It is safe for concurrent use.
+func (e *Epoch) KnownUpTo(author peer.ID, p pinset.DeltaSet) (uint64, error) {
+	return e.log.KnownUpTo(author, p)
 }

@@ -110,6 +110,7 @@ type Message struct {
 type Request struct {
 	Heartbeat Heartbeat        `cbor:"g"`
 	Seqs      []Seq            `cbor:"q,omitempty"` // sequence number of the latest status report that the sender has, for each member
+	OwnReport []byte           `cbor:"o,omitempty"` // first bytes of the hash of the sender's latest status report
 	Exchange  bool             `cbor:"t,omitempty"` // request the status reports that are newer than those in Seqs
 	Addresses bool             `cbor:"k,omitempty"` // request the addresses of all members
 	Want      [][]byte         `cbor:"w,omitempty"` // heads to request, together with their ancestors
