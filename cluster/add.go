@@ -167,6 +167,10 @@ func (a *adder) withExisting(p, old pinset.Pin) (pinset.Pin, error) {
 	return p, nil
 }
 
+// maxGuessed is the largest size in bytes that may be charged with repeated blocks counted each
+// time, if counting them once is slow.
+const maxGuessed = 4 << 20
+
 // measure returns the size of a DAG's distinct blocks, or 0 if counting them takes too
 // long. The tracker then measures the DAG later.
 func (a *adder) measure(ctx context.Context, e pinset.Added) uint64 {
@@ -176,6 +180,8 @@ func (a *adder) measure(ctx context.Context, e pinset.Added) uint64 {
 	limit := 100 * time.Millisecond
 	if e.Size == 0 { // the disk quota needs the size, so allow more time
 		limit = time.Minute
+	} else if e.Size > maxGuessed {
+		limit = time.Hour
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -56,7 +56,8 @@ func (a *adder) addRoot(ctx context.Context, im *unixfs.Importer, name string, f
 	a.metadata = metadataOf(f)
 	session := a.node.store.NewSession()
 	defer session.End()
-	dag := ipld.NewBufferedDAG(ctx, a.dag(session))
+	folders := &folderDAG{DAGService: a.dag(session), sizes: map[cid.Cid]uint64{}}
+	dag := ipld.NewBufferedDAG(ctx, folders)
 	root, err := im.Import(ctx, dag, name, f)
 	if err = cmp.Or(err, dag.Commit(), ctx.Err(), a.node.store.Flush()); err != nil {
 		return err
@@ -70,8 +71,12 @@ func (a *adder) addRoot(ctx context.Context, im *unixfs.Importer, name string, f
 			return err
 		}
 	}
-	if _, isDir := f.(files.Directory); !isDir {
-		root.Distinct = session.Size() // the size of a directory stays unknown, because the session also contains earlier versions of the directory
+	if !a.opts.OnlyHash {
+		unused, err := folders.unused(ctx, root.CID)
+		if err != nil {
+			return err
+		}
+		root.Distinct = session.Size() - min(unused, session.Size())
 	}
 	return a.send(root)
 }

@@ -158,7 +158,13 @@ const flushStep = 64 << 20
 // there is not enough space, even after a garbage collection.
 func (ss *Session) Put(ctx context.Context, b blocks.Block) error {
 	isNew := ss.Protect(b.Cid())
+	wasExact := ss.store.usage.isExact()
 	err := ss.store.put(ctx, b)
+	if pinset.KindOf(err) == pinset.KindRefused && !wasExact { // only the upper bound may be too high, so wait for the real usage
+		if err = ss.store.Recover(ctx); err == nil {
+			err = ss.store.put(ctx, b)
+		}
+	}
 	if pinset.KindOf(err) == pinset.KindRefused {
 		ss.store.cfg.MakeSpace(ctx)
 		err = ss.store.put(ctx, b)

@@ -97,7 +97,7 @@ func TestUsageIsExactAfterACrash(t *testing.T) {
 
 	b = openStore(t, dir, func(c *Config) { c.Limit = func() uint64 { return 200*800 + 1000 } })
 	ss = b.NewSession()
-	if err := ss.Put(t.Context(), block(1000, 800)); pinset.KindOf(err) != pinset.KindRefused {
+	if err := b.Store.put(t.Context(), block(1000, 800)); pinset.KindOf(err) != pinset.KindRefused {
 		t.Errorf("the used space is not known, but the store accepts a block: %v", err)
 	}
 	if err := b.Recover(t.Context()); err != nil {
@@ -268,5 +268,25 @@ func TestCollectKeepsNeededBlocks(t *testing.T) {
 		if got := b.has(t, block(i, 80)); got != (i < 100) {
 			t.Errorf("block %d there: %v", i, got)
 		}
+	}
+}
+
+// After a crash, the upper bound of the usage is far too high. It must not refuse data that fits.
+func TestCrashTakesNoSpace(t *testing.T) {
+	dir, limit := t.TempDir(), func(c *Config) { c.Limit = func() uint64 { return 2000 } }
+	crashed := openStore(t, dir, limit)
+	crashed.put(t, crashed.NewSession(), block(1, 800))
+	if err := crashed.Checkpoint(); err != nil {
+		t.Fatal(err)
+	}
+	crashed.put(t, crashed.NewSession(), block(2, 800))
+	openStore(t, dir, limit) // crashes before it has recovered
+	b := openStore(t, dir, limit)
+	if got := b.Used(); got < 800 || got > 1600 {
+		t.Errorf("%d bytes used, want 800 to 1600", got)
+	}
+	b.put(t, b.NewSession(), block(3, 300))
+	if err := b.NewSession().Put(t.Context(), block(4, 300)); pinset.KindOf(err) != pinset.KindRefused {
+		t.Errorf("a block beyond the limit: %v", err)
 	}
 }

@@ -28,6 +28,7 @@ type usage struct {
 
 	mu      sync.Mutex
 	used    int64 // total size of all blocks in bytes; after a crash, only an upper bound until Recover has finished
+	slack   int64 // how much of used is probably not in use; 0 if exact is true
 	saved   usageRecord
 	exact   bool             // false if the total size can be too high
 	written map[ds.Key]int64 // sizes of the blocks that were written since Recover began; nil if Recover is not running
@@ -45,6 +46,7 @@ func Exists(dir string) bool {
 // space the blocks use, and which of them a power cut can have damaged.
 type usageRecord struct {
 	Bound  int64     // upper limit for the total size of all blocks, in bytes
+	Slack  int64     // how much higher Bound is than the total size was when the record was saved
 	Synced time.Time // a power cut cannot damage blocks that were written before this time
 	Clean  bool      // whether the store was closed normally, so that Bound is the exact size of all blocks
 }
@@ -62,10 +64,10 @@ func (u *usage) open(dir string) error {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("read disk usage: %w", err)
 	case json.Unmarshal(raw, &u.saved) != nil: // the file is damaged or missing, so store nothing before Recover has finished
-		u.saved = usageRecord{Bound: math.MaxInt64 / 2}
+		u.saved = usageRecord{Bound: math.MaxInt64 / 2, Slack: math.MaxInt64 / 2}
 	}
-	u.used, u.exact = u.saved.Bound, u.saved.Clean
-	return u.save(usageRecord{Bound: u.used + boundStep, Synced: u.saved.Synced})
+	u.used, u.slack, u.exact = u.saved.Bound, u.saved.Slack, u.saved.Clean
+	return u.save(usageRecord{Bound: u.used + boundStep, Slack: u.slack + boundStep, Synced: u.saved.Synced})
 }
 
 // hasBlocks reports whether the directory contains subdirectories of flatfs, whose names
@@ -110,7 +112,7 @@ func (s *Store) save(clean bool) error {
 	if clean {
 		return u.save(usageRecord{Bound: u.used, Synced: synced, Clean: true})
 	}
-	return u.save(usageRecord{Bound: u.used + boundStep, Synced: synced})
+	return u.save(usageRecord{Bound: u.used + boundStep, Slack: u.slack + boundStep, Synced: synced})
 }
 
 func (u *usage) save(r usageRecord) error {
@@ -146,7 +148,7 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 			WithHint("free some disk space, or unpin something and then run: pinfold gc")
 	}
 	if total > u.saved.Bound {
-		if err := u.save(usageRecord{Bound: total + boundStep, Synced: u.saved.Synced}); err != nil {
+		if err := u.save(usageRecord{Bound: total + boundStep, Slack: u.slack + boundStep, Synced: u.saved.Synced}); err != nil {
 			return err
 		}
 	}
@@ -165,11 +167,12 @@ func (u *usage) remove(key ds.Key, n int64) {
 	delete(u.written, key)
 }
 
-// Used returns the total size of all blocks, or a higher number until Recover has finished.
+// Used returns the total size of all blocks, or an estimate until Recover has finished. The
+// estimate lacks the blocks that were written shortly before the crash.
 func (s *Store) Used() uint64 {
 	s.usage.mu.Lock()
 	defer s.usage.mu.Unlock()
-	return uint64(max(0, s.usage.used))
+	return uint64(max(0, s.usage.used-s.usage.slack))
 }
 
 // Recover counts the blocks after a crash, and deletes damaged ones. Meanwhile, blocks can
@@ -195,7 +198,7 @@ func (s *Store) Recover(ctx context.Context) error {
 	}
 	u.written = nil
 	if err == nil {
-		u.used, u.exact = sum, true
+		u.used, u.slack, u.exact = sum, 0, true
 	}
 	return err
 }
