@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -227,6 +228,8 @@ func (l *fakeLog) size() int {
 type fakeRecords struct {
 	mu sync.Mutex
 	by map[peer.ID][]byte
+
+	conflicts int // number of received reports that differ from a stored one with the same number
 }
 
 func statusReportOf(p peer.ID, seq uint64, size int) []byte {
@@ -259,6 +262,9 @@ func (r *fakeRecords) Accept(_ context.Context, raw []byte) (bool, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if old := r.by[p]; old != nil && binary.BigEndian.Uint64(old) >= binary.BigEndian.Uint64(raw) {
+		if bytes.Equal(old[:8], raw[:8]) && !bytes.Equal(old, raw) {
+			r.conflicts++
+		}
 		return false, nil
 	}
 	r.by[p] = raw

@@ -115,6 +115,23 @@ func TestStatusReportsReachAllMembers(t *testing.T) {
 	})
 }
 
+// A restored peer has signed another report with the same number. It learns of the first one.
+func TestReportWithReusedNumberComesBack(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		_, ps := startThree(t)
+		lost, own := statusReportOf(ps[0].ID(), 3, 100), statusReportOf(ps[0].ID(), 3, 50)
+		_, _ = ps[0].records.Accept(t.Context(), own)
+		for _, p := range ps[1:] {
+			_, _ = p.records.Accept(t.Context(), lost)
+		}
+		eventually(t, "the lost report", func() bool {
+			ps[0].records.mu.Lock()
+			defer ps[0].records.mu.Unlock()
+			return ps[0].records.conflicts > 0
+		})
+	})
+}
+
 func TestRunWithEndedContext(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/overview"
@@ -71,4 +72,18 @@ func TestLookingUpdatesTheSurvey(t *testing.T) {
 			t.Errorf("%d items lack copies, want 1", s.Short())
 		}
 	})
+}
+
+// A pin that arrives during a scan is newer than the reports with which the scan began.
+func TestScanDoesNotCountNewerPin(t *testing.T) {
+	r := clustertest.New(t, 2)
+	p := r.Peers[0]
+	for _, o := range r.Peers {
+		o.Says()
+	}
+	reports := p.Reports.Snapshot(t.Context(), nil)
+	pin := p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+	if reports.AllHold(t.Context(), &pin, []peer.ID{r.Peers[1].ID()}) {
+		t.Error("a report covers a pin that was added after it")
+	}
 }

@@ -21,6 +21,7 @@ type State interface {
 	SizeOp(c cid.Cid, bytes uint64) pinset.Op
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	Vector() pinset.Vector
+	Summary() pinset.StateSummary
 }
 
 // Coverage tells which members hold a pin, according to their latest status reports. A
@@ -143,6 +144,7 @@ type Snapshot struct {
 	c       *Coverage
 	view    *allocation.View
 	members map[peer.ID]reporter
+	digest  [32]byte // of the state for which reporter.knowsAll is valid
 }
 
 type reporter struct {
@@ -153,7 +155,7 @@ type reporter struct {
 
 // Snapshot returns a snapshot of all status reports, except those of the given members.
 func (c *Coverage) Snapshot(ctx context.Context, except map[peer.ID]bool) *Snapshot {
-	out := &Snapshot{c, c.View(), map[peer.ID]reporter{}}
+	out := &Snapshot{c, c.View(), map[peer.ID]reporter{}, c.state.Summary().Digest}
 	vector, knowsPolicy := c.state.Vector(), c.knowledgeOfPolicy(ctx)
 	for _, m := range c.state.Authority().Members() {
 		s := c.Counted(m.Peer)
@@ -178,13 +180,14 @@ func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID
 		return false // the size influences which members hold a large pin, but the author of a report may not have known it
 	}
 	hash := ItemHash(p.CID.Hash())
+	unchanged := s.c.state.Summary().Digest == s.digest // otherwise the pin can be newer than the snapshot
 	var knows func(*StatusReport) bool
 	for _, id := range holders {
 		r, ok := s.members[id]
 		if !ok || r.NotHeld.Has(hash) || r.view != s.view && !r.view.Holds(id, allocation.ItemOf(*p, 0)) {
 			return false
 		}
-		if r.knowsAll {
+		if r.knowsAll && unchanged {
 			continue
 		}
 		if knows == nil {

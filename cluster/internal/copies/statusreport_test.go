@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -386,4 +387,28 @@ func TestReusedReportNumberIsNoticed(t *testing.T) {
 	if _, err := restored.Sign(ctx, StatusReport{}); err != nil || restored.IsBehind() || restored.Seqs()[c.ID(0)] != 2 {
 		t.Errorf("after a new report: %v, %v", restored.Seqs(), err)
 	}
+}
+
+// A report that names unknown changes cannot be checked, so the one before it counts for a while.
+func TestReportWaitsForItsChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := identitytest.New(t, 2)
+		b := open(t, c, 0, store(), 0, 1)
+		step := func(seq uint64, ahead bool, want uint64) {
+			t.Helper()
+			if _, err := b.Accept(t.Context(), sealed(t, c, 1, StatusReport{Seq: seq})); err != nil {
+				t.Fatal(err)
+			}
+			if got := b.counted(c.ID(1), func(*StatusReport) bool { return ahead }).Seq; got != want {
+				t.Errorf("after report %d, report %d counts, want %d", seq, got, want)
+			}
+		}
+		step(1, false, 1)
+		step(2, true, 1)
+		step(3, true, 1)
+		step(3, false, 3)
+		step(4, true, 3)
+		time.Sleep(maxReportLead)
+		step(4, true, 4)
+	})
 }
