@@ -86,6 +86,9 @@ func (a apiDaemon) DialProxy(ctx context.Context, id peer.ID) (net.Conn, error) 
 // with ErrRestart, and the next start opens the new cluster.
 func (a apiDaemon) Join(ctx context.Context, invite string, settings map[string]string) (api.Joined, error) {
 	d := a.d
+	if err := checkAPISettings(settings); err != nil {
+		return api.Joined{}, err
+	}
 	if err := d.checkGive(ctx, settings); err != nil {
 		return api.Joined{}, err
 	}
@@ -100,6 +103,19 @@ func (a apiDaemon) Join(ctx context.Context, invite string, settings map[string]
 	}
 	d.stopWith(ErrRestart)
 	return joined, nil
+}
+
+// checkAPISettings returns an error if a client of the API may not change one of the
+// settings. Clients may change only live settings, because others run programs, name files
+// or open ports.
+func checkAPISettings(changes map[string]string) error {
+	for _, s := range settings() {
+		if _, ok := changes[s.key]; ok && !s.has("live") {
+			return pinset.Forbidden("%s cannot be changed through the API", s.key).
+				WithHint("restart pinfold with: pinfold up --set %s=VALUE", s.key)
+		}
+	}
+	return nil
 }
 
 func (a apiDaemon) Config(context.Context) ([]api.Setting, error) { return a.d.settings.list() }

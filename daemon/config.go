@@ -28,6 +28,8 @@ import (
 //   - "options" can contain "live" (the setting can change while the daemon runs),
 //     "secret" (the value is never shown) and "sorted" (the value is a list of words, and
 //     their order does not matter).
+//
+// The APIs can change live settings, so these must never run a program or name a file.
 type Config struct {
 	Name      string   `key:"name" default:"name of the machine" options:"live" doc:"name of this peer, as other members see it"`
 	Give      uint64   `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this peer lends to the cluster"`

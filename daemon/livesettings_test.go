@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -48,6 +49,16 @@ func TestLentSpaceFollowsClusterBelowInSteps(t *testing.T) {
 	} {
 		if lent := s.updateLinkSpace(m.measured); lent != m.lent {
 			t.Errorf("measurement %d, %d bytes: %d bytes are lent, want %d", i, m.measured, lent, m.lent)
+		}
+	}
+}
+
+// The APIs can change the live settings. So none of them may run a program or name a file.
+func TestLiveSettingsAreHarmless(t *testing.T) {
+	harmless := strings.Fields("name give tags region household notify.webhook notify.severity traffic.day traffic.month traffic.schedule traffic.paused_until")
+	for _, s := range settings() {
+		if s.has("live") && !slices.Contains(harmless, s.key) {
+			t.Errorf("the APIs can change %s; if it neither runs a program nor names a file, add it to this test", s.key)
 		}
 	}
 }

@@ -409,3 +409,28 @@ func TestOnlyOneDaemonRuns(t *testing.T) {
 		r.again(p)
 	})
 }
+
+// Whoever has an admin token must not be able to run programs or to reach files.
+func TestAPIsChangeOnlyLiveSettings(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		r := newRig(t, 1, nil)
+		p := r.elsewhere().lone()
+		before, _ := os.ReadFile(p.dir.Config())
+		for key, value := range map[string]string{
+			"notify.command": "touch owned", "ipfs.path": "/etc", "ipfs.api": "/unix/run/docker.sock", "proxy.socket": "/tmp/x.sock",
+			"proxy.certificate": "/etc/passwd", "proxy.certificate_key": "/etc/shadow", "proxy.allow_remote": "true",
+		} {
+			changes := map[string]string{key: value}
+			if _, err := p.Join(t.Context(), r.invite(), changes); err == nil || !strings.Contains(pinset.HintOf(err), "pinfold up --set "+key) {
+				t.Fatalf("join with %s: %v", key, err)
+			}
+			if _, err := p.Set(t.Context(), changes); err == nil {
+				t.Errorf("the API has set %s", key)
+			}
+		}
+		if after, _ := os.ReadFile(p.dir.Config()); string(after) != string(before) {
+			t.Errorf("the configuration has changed:\n%s", after)
+		}
+	})
+}
