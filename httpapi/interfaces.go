@@ -67,6 +67,7 @@ type Daemon interface {
 // Web is the web page. It answers all requests for / and for paths below /web.
 type Web interface {
 	http.Handler
-	Session(*http.Request) (token string) // returns "" if the browser is not logged in
+	StripPrefix(*http.Request) *http.Request // removes the secret prefix that the paths of a session have
+	Session(*http.Request) (token string)    // returns "" if the browser is not logged in
 	LoginLinks() []string
 }

@@ -135,6 +135,9 @@ type handler struct {
 
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
+	if web := h.server.deps.Web; web != nil {
+		r = web.StripPrefix(r)
+	}
 	c := &call{w: w, r: r, s: h.server, guard: h.guard}
 	defer func() { h.server.observe(c, time.Since(start)) }()
 	if err := c.serve(); err != nil {

@@ -76,7 +76,7 @@ func TestMain(m *testing.M) {
 type tab struct {
 	t       *testing.T
 	ctx     context.Context
-	address string
+	address string // URL of the web page, with the prefix of the session
 
 	mu     sync.Mutex
 	errors []string // messages on the browser's console
@@ -120,7 +120,7 @@ func open(t *testing.T, a *archive, path string, s size) *tab {
 		return err
 	}))
 	b.login(page.LoginLinks()[0])
-	b.do(chromedp.Navigate(address + path))
+	b.do(chromedp.Navigate(b.address + path))
 	return b
 }
 
@@ -136,10 +136,11 @@ func (b *tab) login(link string) {
 	defer resp.Body.Close()
 	for _, c := range resp.Cookies() {
 		b.do(chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
-			_, err := cdp.Call(ctx, t, network.SetCookie, network.SetCookieParams{Name: c.Name, Value: c.Value, URL: b.address, HTTPOnly: new(true)})
+			_, err := cdp.Call(ctx, t, network.SetCookie, network.SetCookieParams{Name: c.Name, Value: c.Value, URL: b.address, Path: c.Path, HTTPOnly: new(true)})
 			return err
 		}))
 	}
+	b.address += strings.TrimSuffix(resp.Header.Get("Location"), "/")
 }
 
 // resize changes the size of the window and the colour scheme.

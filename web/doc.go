@@ -13,6 +13,7 @@
 //
 //   - Other websites can neither read nor change anything, nor show the page in a frame.
 //     Package httpserver checks where each request comes from.
+//   - Servers on other ports of the same computer do not receive the cookie. See session.go.
 //   - HTML and scripts in the names of files and members have no effect.
 //   - The browser sends no requests to other hosts.
 package web

@@ -47,7 +47,8 @@ type archive struct {
 	members    []pinset.Peer
 	offline    []peer.ID
 	linked     []pinset.TreeCluster
-	refuse     error  // answer to uploads, nil to accept them
+	refuse     error // answer to uploads, nil to accept them
+	server     *web.Server
 	lan        string // address of the page on the local network
 	isolated   string // why only computers on the local network can join
 	settings   map[string]string
@@ -542,8 +543,9 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 		if a.stopped.Load() {
 			panic(http.ErrAbortHandler) // closes the connection without an answer
 		}
-		both.ServeHTTP(w, r)
+		both.ServeHTTP(w, page.StripPrefix(r))
 	}))
+	a.server = page
 	a.disconnect = site().CloseClientConnections
 	return site().URL, page
 }

@@ -76,7 +76,7 @@ func TestDownload(t *testing.T) {
 		{"cid=" + text + "&cid=" + text, `"notes.txt and 1 more.zip"`, "notes (2).txt"},
 		{"cid=" + failed, "null", "No member has “House papers” now."},
 	} {
-		got := eval[string](b, fmt.Sprintf("fetch('/web/download?%s').then(async r => r.headers.get('Content-Disposition') + await r.text())", row.query))
+		got := eval[string](b, fmt.Sprintf("fetch(prefix + '/web/download?%s').then(async r => r.headers.get('Content-Disposition') + await r.text())", row.query))
 		if !strings.Contains(got, row.name) || !strings.Contains(got, row.content) {
 			t.Errorf("%s: %.300q, want %s with %s", row.query, got, row.name, row.content)
 		}

@@ -88,12 +88,15 @@ func (s *Server) Session(r *http.Request) string {
 	return token
 }
 
-// cookie returns the ID and the text of the API token in the browser's cookie.
+// cookie returns the ID and the text of the API token in the browser's cookie. A cookie
+// counts only under the prefix of its session.
 func (s *Server) cookie(r *http.Request) (id, token string) {
-	if c, err := r.Cookie(s.cookieName()); err == nil {
-		id, token, _ = strings.Cut(c.Value, ".")
+	for _, c := range r.CookiesNamed(s.cookieName()) { // servers on other ports can set cookies with this name too
+		if id, token, _ = strings.Cut(c.Value, "."); prefixFor(token) == prefixOf(r) {
+			return id, token
+		}
 	}
-	return id, token
+	return "", ""
 }
 
 // login answers a browser that has opened a login link. It creates an API token for the
@@ -101,10 +104,10 @@ func (s *Server) cookie(r *http.Request) (id, token string) {
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	if !s.logins.use(r.URL.Query().Get("code")) {
 		if s.loggedIn(r) {
-			http.Redirect(w, r, "/", http.StatusSeeOther)
+			redirect(w, r, "/")
 			return
 		}
-		s.render(w, http.StatusUnauthorized, "login", &view{Title: "Log in", Data: "used"})
+		s.render(w, r, http.StatusUnauthorized, "login", &view{Title: "Log in", Data: "used"})
 		return
 	}
 	s.removeExpired(r)
@@ -119,13 +122,14 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	s.setCookie(w, r, made.ID+"."+made.Text, int(sessionTime/time.Second))
-	http.Redirect(w, r, "/", http.StatusSeeOther)
+	prefix := prefixFor(made.Text)
+	s.setCookie(w, r, prefix, made.ID+"."+made.Text, int(sessionTime/time.Second))
+	http.Redirect(w, r, prefix+"/", http.StatusSeeOther)
 }
 
-func (s *Server) setCookie(w http.ResponseWriter, r *http.Request, value string, maxAge int) {
+func (s *Server) setCookie(w http.ResponseWriter, r *http.Request, prefix, value string, maxAge int) {
 	http.SetCookie(w, &http.Cookie{
-		Name: s.cookieName(), Value: value, Path: "/", MaxAge: maxAge, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode,
+		Name: s.cookieName(), Value: value, Path: prefix + "/", MaxAge: maxAge, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode,
 	})
 }
 
@@ -150,8 +154,8 @@ func (s *Server) logout(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	s.setCookie(w, r, "", -1)
-	http.Redirect(w, r, "/", http.StatusSeeOther)
+	s.setCookie(w, r, prefixOf(r), "", -1)
+	redirect(w, r, "/")
 }
 
 // browserName describes a browser, for the list of sessions in `pinfold token ls`.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chromedp/chromedp"
+
 	"github.com/pinfold/pinfold/httpapi"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/web"
@@ -19,6 +21,7 @@ import (
 type visitor struct {
 	t       *testing.T
 	base    string
+	prefix  string // the beginning of all paths of the session
 	cookies []*http.Cookie
 }
 
@@ -26,7 +29,7 @@ type visitor struct {
 // have the form "Name: value".
 func (v *visitor) visit(method, path string, headers ...string) (status int, body string, header http.Header) {
 	v.t.Helper()
-	r, err := http.NewRequest(method, v.base+path, nil)
+	r, err := http.NewRequest(method, v.base+v.prefix+path, nil)
 	if err != nil {
 		v.t.Fatal(err)
 	}
@@ -55,7 +58,7 @@ func (v *visitor) login(link string) int {
 	v.t.Helper()
 	code, _, h := v.visit("GET", strings.TrimPrefix(link, v.base), typed...)
 	if c, err := http.ParseSetCookie(h.Get("Set-Cookie")); err == nil {
-		v.cookies = []*http.Cookie{c}
+		v.cookies, v.prefix = []*http.Cookie{c}, strings.TrimSuffix(h.Get("Location"), "/")
 	}
 	return code
 }
@@ -140,4 +143,38 @@ func TestHiddenPageDoesNotListen(t *testing.T) {
 	b.await("changes.readyState === EventSource.CLOSED")
 	eval[bool](b, fmt.Sprintf(show, false))
 	b.await("changes.readyState === EventSource.OPEN")
+}
+
+// Browsers do not keep the cookies of different ports apart.
+func TestOtherPortsGetNoCookie(t *testing.T) {
+	a := harbourStreet()
+	b := open(t, a, "/", desktop)
+	b.do(chromedp.Navigate(a.server.LoginLinks()[0]))
+	b.sees("All 12 items are safe")
+	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Get("Cookie") + r.Referer(); strings.Contains(got, "pinfold") || strings.Contains(got, "session") {
+			t.Errorf("another port has received %s", got)
+		}
+		_, _ = io.WriteString(w, `<!doctype html><link rel="icon" href="data:,">another server`)
+	}))
+	defer other.Close()
+	eval[string](b, fmt.Sprintf("location.href = %q", other.URL+"/web/items"))
+	b.do(chromedp.WaitNotPresent("main"))
+	b.sees("another server")
+
+	b.do(chromedp.Navigate(site().URL + "/web/members")) // the user types the address
+	b.do(chromedp.WaitReady("body.members"))
+	b.expectError("401")
+}
+
+func TestCookieWorksOnlyUnderItsPrefix(t *testing.T) {
+	v, page := newVisitor(t, harbourStreet())
+	v.login(page.LoginLinks()[0])
+	for _, v.prefix = range []string{"", "/session/" + strings.Repeat("0", 32)} {
+		for _, path := range []string{"/", "/web/items", "/tokens"} {
+			if code, _, _ := v.visit("GET", path, typed...); code != 401 {
+				t.Errorf("%s%s: %d, want 401", v.prefix, path, code)
+			}
+		}
+	}
 }

@@ -86,7 +86,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Server) private(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !s.loggedIn(r) {
-			s.render(w, http.StatusUnauthorized, "login", &view{Title: "Log in"})
+			s.render(w, r, http.StatusUnauthorized, "login", &view{Title: "Log in"})
 			return
 		}
 		next(w, r)

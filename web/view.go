@@ -98,7 +98,7 @@ func dict(pairs ...any) map[string]any {
 	return out
 }
 
-func (s *Server) render(w http.ResponseWriter, status int, name string, v *view) {
+func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, name string, v *view) {
 	v.Name, v.Now = name, time.Now()
 	var page bytes.Buffer
 	if err := templates[name].ExecuteTemplate(&page, "layout.html", v); err != nil {
@@ -108,7 +108,7 @@ func (s *Server) render(w http.ResponseWriter, status int, name string, v *view)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = w.Write(page.Bytes())
+	_, _ = w.Write(withPrefix(r, page.Bytes()))
 }
 
 // pageFunc sets the data of a page, and returns the name of its template.
@@ -133,9 +133,9 @@ func (s *Server) action(pattern string, page pageFunc, process func(*http.Reques
 			return
 		}
 		if n != nil {
-			s.setNotice(w, n)
+			s.setNotice(w, r, n)
 		}
-		http.Redirect(w, r, returnPath(r), http.StatusSeeOther)
+		redirect(w, r, returnPath(r))
 	}))
 }
 
@@ -146,7 +146,7 @@ func returnPath(r *http.Request) string {
 		return path.Clean(then)
 	}
 	if from, err := url.Parse(r.Referer()); err == nil && from.Path != "" {
-		return from.RequestURI()
+		return strings.TrimPrefix(from.RequestURI(), prefixOf(r))
 	}
 	return "/"
 }
@@ -160,7 +160,7 @@ func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f p
 	if err == nil {
 		var name string
 		if name, err = f(r, v); err == nil {
-			s.render(w, status, name, v)
+			s.render(w, r, status, name, v)
 			return
 		}
 	}
@@ -191,26 +191,26 @@ func (v *view) DiskIsFull() bool {
 	return slices.ContainsFunc(v.Findings, func(f health.Finding) bool { return f.Code == "disk-reserve" || f.Code == "ipfs-disk-full" })
 }
 
-func (s *Server) fail(w http.ResponseWriter, _ *http.Request, err error) {
-	s.render(w, pinset.KindOf(err).Info().HTTP, "error", &view{Title: "Error", Data: problem{Text: sentence(err.Error()), Hint: sentence(pinset.HintOf(err))}})
+func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
+	s.render(w, r, pinset.KindOf(err).Info().HTTP, "error", &view{Title: "Error", Data: problem{Text: sentence(err.Error()), Hint: sentence(pinset.HintOf(err))}})
 }
 
 // noticeCookie returns the name of the cookie that carries a notice to the next page. The
-// name differs between the peers on a computer, because browsers send the cookies of one
-// peer also to the others.
-func (s *Server) noticeCookie() string { return s.cookieName() + "-notice" }
+// name contains the session's secret, so that a server on another port cannot set this cookie
+// and choose what the Undo button does.
+func noticeCookie(r *http.Request) string { return "pinfold-notice-" + path.Base(prefixOf(r)) }
 
-func (s *Server) setNotice(w http.ResponseWriter, n *notice) {
+func (s *Server) setNotice(w http.ResponseWriter, r *http.Request, n *notice) {
 	raw, _ := json.Marshal(n)
-	http.SetCookie(w, &http.Cookie{Name: s.noticeCookie(), Value: url.QueryEscape(string(raw)), Path: "/", MaxAge: 60, HttpOnly: true, SameSite: http.SameSiteStrictMode})
+	http.SetCookie(w, &http.Cookie{Name: noticeCookie(r), Value: url.QueryEscape(string(raw)), Path: prefixOf(r) + "/", MaxAge: 60, HttpOnly: true, SameSite: http.SameSiteStrictMode})
 }
 
 func (s *Server) takeNotice(w http.ResponseWriter, r *http.Request) *notice {
-	c, err := r.Cookie(s.noticeCookie())
+	c, err := r.Cookie(noticeCookie(r))
 	if err != nil {
 		return nil
 	}
-	http.SetCookie(w, &http.Cookie{Name: s.noticeCookie(), Path: "/", MaxAge: -1})
+	http.SetCookie(w, &http.Cookie{Name: noticeCookie(r), Path: prefixOf(r) + "/", MaxAge: -1})
 	var n notice
 	raw, err := url.QueryUnescape(c.Value)
 	if err != nil || json.Unmarshal([]byte(raw), &n) != nil || n.Undo != "" && !strings.HasPrefix(n.Undo, "/web/") {

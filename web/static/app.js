@@ -3,6 +3,18 @@
 // focus, the scroll position and what the user types.
 'use strict'
 
+// All paths of a session begin with a secret prefix; see session.go. The browser remembers it
+// for people who type the address of the page. Unlike a cookie, localStorage belongs to one port.
+const prefix = location.pathname.match(/^\/session\/[0-9a-f]{32}/)?.[0] ?? ''
+try {
+	const known = localStorage.getItem('prefix')
+	if (document.getElementById('offline')) localStorage.setItem('prefix', prefix)
+	else if (document.body.classList.contains('login') && known) {
+		if (known === prefix) localStorage.removeItem('prefix')
+		else location.replace(known + location.pathname.slice(prefix.length) + location.search + location.hash)
+	}
+} catch {} // the user has turned localStorage off
+
 // replace changes the page to the given HTML document.
 function replace(html) {
 	const next = new DOMParser().parseFromString(html, 'text/html')
@@ -161,7 +173,7 @@ function listen() {
 	changes.close()
 	clearTimeout(lost)
 	if (document.hidden || !document.getElementById('logged-out').hidden) return
-	changes = new EventSource('/web/live')
+	changes = new EventSource(prefix + '/web/live')
 	changes.addEventListener('change', refresh)
 	changes.onopen = () => { clearTimeout(lost); connected(true) }
 	changes.onerror = () => {

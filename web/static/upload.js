@@ -52,7 +52,7 @@ function send(upload) {
 	request.onload = () => request.status === 200 ? finish(upload) : explain(upload, request.responseText)
 	request.onerror = () => fail(upload, 'The connection to pinfold was lost.')
 	request.onabort = () => fail(upload, 'You have cancelled it.')
-	request.open('POST', '/add?stream-channels=false')
+	request.open('POST', prefix + '/add?stream-channels=false')
 	request.send(body)
 	show(upload, 'Uploading', 0)
 }
@@ -132,14 +132,14 @@ addEventListener('drop', async (event) => {
 	event.preventDefault()
 	document.documentElement.classList.remove('dropping')
 	const entries = [...event.dataTransfer.items].map((item) => item.webkitGetAsEntry()).filter(Boolean)
-	if (!document.getElementById('uploads')) await load('/web/add')
+	if (!document.getElementById('uploads')) await load(prefix + '/web/add')
 	for (const entry of entries) addUpload(entry.name, await filesIn(entry))
 })
 
 // Opening another page would end the uploads, so links only replace the content of this
 // page while an upload runs.
 document.addEventListener('click', async (event) => {
-	const link = event.target.closest('a[href^="/"]:not([href^="/web/download"])')
+	const link = event.target.closest(`a[href^="/"]:not([href^="${prefix}/web/download"])`)
 	if (!current || !link || event.ctrlKey || event.metaKey || event.shiftKey) return
 	event.preventDefault()
 	await load(link.href)
