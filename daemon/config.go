@@ -58,7 +58,7 @@ type Config struct {
 		MDNS      bool          `key:"network.mdns" doc:"find members on the local network"`
 		PortMap   bool          `key:"network.port_map" doc:"ask the router to forward the port"`
 		Relay     bool          `key:"network.relay" doc:"act as a relay for members that cannot reach each other directly, and use other members as relays"`
-		Relays    []string      `key:"network.relays" doc:"addresses that the command 'pinfold relay' has printed; only needed if the members cannot reach each other without that relay"`
+		Relays    []string      `key:"network.relays" options:"secret" doc:"addresses that the command 'pinfold relay' has printed; only needed if the members cannot reach each other without that relay"`
 		Heartbeat time.Duration `key:"network.heartbeat" doc:"time between two heartbeats to other members"`
 	}
 
@@ -182,10 +182,11 @@ func (c Config) Validate() error {
 			return err
 		}
 	}
-	for key, addrs := range map[string][]string{"network.bootstrap": c.Network.Bootstrap, "network.relays": c.Network.Relays} {
-		if _, err := parsePeers(key, addrs); err != nil {
-			return err
-		}
+	if _, err := parsePeers("network.bootstrap", c.Network.Bootstrap); err != nil {
+		return err
+	}
+	if _, _, err := parseRelays(c.Network.Relays); err != nil {
+		return err
 	}
 	for _, r := range c.Network.Delegated {
 		if u, err := url.Parse(r); err != nil || u.Host == "" || r != u.Scheme+"://"+u.Host {

@@ -139,10 +139,11 @@ func (c clusterDir) savePeers(infos []peer.AddrInfo, saved []byte) []byte {
 func (o Options) network(cfg Config, key identity.Key, secret identity.Secret) gossip.Config {
 	at := cfg.Network
 	out := gossip.Config{
-		Public: peersIn(at.Bootstrap), Relays: peersIn(at.Relays),
-		Key: key, Secret: secret, Listen: addrsIn(at.Listen), Announce: addrsIn(at.Announce), MDNS: at.MDNS,
+		Public: peersIn(at.Bootstrap),
+		Key:    key, Secret: secret, Listen: addrsIn(at.Listen), Announce: addrsIn(at.Announce), MDNS: at.MDNS,
 		PortMap: at.PortMap, Relay: at.Relay, Heartbeat: at.Heartbeat, Log: o.log(),
 	}
+	out.Relays, out.RelaySecrets, _ = parseRelays(at.Relays) // there is no error, because the configuration was validated
 	if o.Network != nil {
 		o.Network(&out)
 	}

@@ -2,14 +2,19 @@ package daemon
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/gossip"
 )
 
-// RunRelay relays connections for any cluster. It passes its best address to started.
+// RunRelay relays connections to the peers that know its secret. It passes the value for
+// their setting network.relays to started.
 func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 	lock, err := o.lock()
 	if err != nil {
@@ -29,13 +34,39 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 	if err != nil {
 		return err
 	}
-	return gossip.RunRelay(ctx, key, addrsIn(cfg.Network.Listen), func(addrs []ma.Multiaddr) {
+	signature, err := key.Private().Sign([]byte("pinfold/relay-secret/1")) // Ed25519 always gives the same signature, so the secret lasts as long as the key
+	if err != nil {
+		return err
+	}
+	sum := sha256.Sum256(signature)
+	secret := hex.EncodeToString(sum[:16])
+	return gossip.RunRelay(ctx, key, secret, addrsIn(cfg.Network.Listen), func(addrs []ma.Multiaddr) {
 		best := addrs[0]
 		for _, a := range addrs {
 			if !manet.IsIPLoopback(a) && (manet.IsIPLoopback(best) || manet.IsPublicAddr(a) && !manet.IsPublicAddr(best)) {
 				best = a
 			}
 		}
-		started(best.String())
+		started(secret + "@" + best.String())
 	})
+}
+
+// parseRelays reads the setting network.relays. Each entry has the form SECRET@ADDRESS, or
+// only ADDRESS for a libp2p relay that needs no secret.
+func parseRelays(texts []string) (relays []peer.AddrInfo, secrets map[peer.ID]string, err error) {
+	secrets = map[peer.ID]string{}
+	var addrs []string
+	for _, text := range texts {
+		secret, addr, ok := strings.Cut(text, "@")
+		if !ok {
+			secret, addr = "", text
+		}
+		one, err := parsePeers("network.relays", []string{addr})
+		if err != nil {
+			return nil, nil, err
+		}
+		secrets[one[0].ID], addrs = secret, append(addrs, addr)
+	}
+	relays, err = parsePeers("network.relays", addrs)
+	return relays, secrets, err
 }

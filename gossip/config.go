@@ -29,7 +29,8 @@ type Config struct {
 	PortMap bool // ask the router to forward a port (UPnP or NAT-PMP)
 	Relay   bool // relay connections for other members if this peer is reachable, and use other members as relays
 
-	Relays []peer.AddrInfo // relays without a data limit; see RunRelay
+	Relays       []peer.AddrInfo    // relays without a data limit; see RunRelay
+	RelaySecrets map[peer.ID]string // the secret of each of the Relays
 
 	// Relayed counts data that this peer relays for other members. It returns false if the
 	// traffic limits allow no more. If it is nil, there is no limit.

@@ -15,6 +15,7 @@
 //   - /pinfold/join/1 lets a peer join if it proves that it has the cluster secret.
 //   - /pinfold/ask/1 sends a request to a member and returns its answer.
 //   - /pinfold/rpc/1 carries HTTP connections to a member's IPFS proxy.
+//   - /pinfold/relay/1 tells a relay its secret.
 //   - /pinfold/node/1 carries connections between the members' IPFS nodes, if these cannot
 //     reach each other directly.
 //

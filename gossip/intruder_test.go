@@ -35,12 +35,14 @@ func newReachableHost(opts ...libp2p.Option) (host.Host, error) {
 	return h, errors.Join(e.Emit(event.EvtLocalReachabilityChanged{Reachability: network.ReachabilityPublic}), e.Close())
 }
 
-// startRelay starts a relay that serves everybody, and returns its address.
+const relaySecret = "open sesame"
+
+// startRelay starts a relay with relaySecret, and returns its address.
 func startRelay(t *testing.T, key identity.Key) peer.AddrInfo {
 	ctx, stop := context.WithCancel(t.Context())
 	started, done := make(chan []ma.Multiaddr, 1), make(chan error, 1)
 	go func() {
-		done <- RunRelay(ctx, key, []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}, func(addrs []ma.Multiaddr) { started <- addrs })
+		done <- RunRelay(ctx, key, relaySecret, []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}, func(addrs []ma.Multiaddr) { started <- addrs })
 	}()
 	t.Cleanup(func() {
 		stop()
@@ -88,6 +90,7 @@ func TestIntrudersGetNowhere(t *testing.T) {
 	a := c.start(c.keys[0], func(cfg *Config, d *Deps) {
 		bootstrap(r)(cfg, d)
 		cfg.Relay, cfg.Relays = true, []peer.AddrInfo{public}
+		cfg.RelaySecrets = map[peer.ID]string{public.ID: relaySecret}
 		d.NodeAddrs = func(context.Context) ([]ma.Multiaddr, error) {
 			addr, err := manet.FromNetAddr(node.Addr())
 			return []ma.Multiaddr{addr}, err
@@ -135,6 +138,24 @@ func TestIntrudersGetNowhere(t *testing.T) {
 					t.Errorf("%s got an answer %s from %s (%v)", name, way, proto, err)
 				}
 			}
+		}
+	}
+}
+
+func TestRelayServesOnlyPeersWithItsSecret(t *testing.T) {
+	t.Parallel()
+	relay := startRelay(t, newTestClusterOverTCP(t, 1).key())
+	for _, secret := range []string{"", "guess", relaySecret} {
+		h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.DisableMetrics())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer h.Close()
+		if secret != "" {
+			answerRelays(h, map[peer.ID]string{relay.ID: secret})
+		}
+		if _, err := client.Reserve(t.Context(), h, relay); (err == nil) != (secret == relaySecret) {
+			t.Errorf("reservation with the secret %q: %v", secret, err)
 		}
 	}
 }

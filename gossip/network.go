@@ -94,6 +94,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	if n.host, err = newHost(cfg, n.gater, &n.traffic, n.relays, &n.nat); err != nil {
 		return nil, err
 	}
+	answerRelays(n.host, n.cfg.RelaySecrets)
 	n.hasHost.Store(true)
 	for _, p := range cfg.Bootstrap {
 		n.host.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.PermanentAddrTTL)

@@ -70,7 +70,7 @@ func TestRequestsOverRelayEndBeforeItIsClosed(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	stopped := make(chan error, 1)
 	go func() {
-		stopped <- RunRelay(ctx, c.key(), []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}, func(addrs []ma.Multiaddr) {
+		stopped <- RunRelay(ctx, c.key(), relaySecret, []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}, func(addrs []ma.Multiaddr) {
 			p, err := peer.AddrInfosFromP2pAddrs(addrs...)
 			if err != nil {
 				t.Error(err)
@@ -95,6 +95,7 @@ func TestRequestsOverRelayEndBeforeItIsClosed(t *testing.T) {
 	})
 	b := c.start(c.keys[1], func(cfg *Config, _ *Deps) { cfg.Relay = true })
 	r := <-relay
+	answerRelays(a.host, map[peer.ID]string{r.ID: relaySecret})
 	if err := a.host.Connect(ctx, r); err != nil {
 		t.Fatal(err)
 	}

@@ -117,16 +117,16 @@ func (relayLimit) ReservationAllowed(bool)             {}
 func (relayLimit) ReservationClosed(int)               {}
 func (relayLimit) ReservationRequestHandled(pb.Status) {}
 
-// RunRelay relays connections for the members of any cluster until ctx ends. It cannot
+// RunRelay relays connections to the peers that know the secret, until ctx ends. It cannot
 // read their data. Once it runs, it passes its addresses to onStart.
-func RunRelay(ctx context.Context, key identity.Key, listen []ma.Multiaddr, onStart func([]ma.Multiaddr)) (err error) {
+func RunRelay(ctx context.Context, key identity.Key, secret string, listen []ma.Multiaddr, onStart func([]ma.Multiaddr)) (err error) {
 	h, err := newLibp2pHost(append(transportOptions(), libp2p.Identity(key.Private()), libp2p.ListenAddrs(listen...),
 		libp2p.UserAgent("pinfold"), libp2p.DisableMetrics())...)
 	if err != nil {
 		return fmt.Errorf("start the relay: %w", err)
 	}
 	defer func() { err = errors.Join(err, h.Close()) }()
-	r, err := relay.New(h, relay.WithResources(relayResources()), relay.WithInfiniteLimits())
+	r, err := relay.New(h, relay.WithACL(relayACL{h, secret}), relay.WithResources(relayResources()), relay.WithInfiniteLimits())
 	if err != nil {
 		return fmt.Errorf("start the relay: %w", err)
 	}
