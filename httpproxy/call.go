@@ -20,19 +20,20 @@ import (
 // call is a request with its response.
 type call struct {
 	options
-	s       *Server
-	ctx     context.Context // context of the request, which also ends after the time in the client's option --timeout
-	cancel  context.CancelCauseFunc
-	request *http.Request
-	body    *body
-	args    []string
-	enc     cidEncoder
-	cmd     *command
-	grant   httpserver.Grant // permissions of the client
-	w       http.ResponseWriter
-	rc      *http.ResponseController
-	status  int    // HTTP status of the response; 0 until the response has begun
-	maxSize uint64 // maximum size of the DAG that the command pins, in bytes; 0 means no limit
+	s         *Server
+	ctx       context.Context // context of the request, which also ends after the time in the client's option --timeout
+	cancel    context.CancelCauseFunc
+	request   *http.Request
+	body      *body
+	args      []string
+	enc       cidEncoder
+	cmd       *command
+	grant     httpserver.Grant // permissions of the client
+	w         http.ResponseWriter
+	rc        *http.ResponseController
+	status    int    // HTTP status of the response; 0 until the response has begun
+	maxSize   uint64 // maximum size of the DAG that the command pins, in bytes; 0 means no limit
+	wasDirect bool   // whether the command makes a direct pin recursive
 }
 
 func newCall(s *Server, w http.ResponseWriter, r *http.Request) *call {
@@ -107,9 +108,12 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 			return failed
 		}
 		run := c.s.quotas.start(c.grant.Owner, cid.Undef, left)
-		defer func() { c.s.quotas.end(run, err == nil && c.cmd.name == "add", true) }() // the other commands pin nothing
+		pins := c.cmd.name == "add" && c.flag("pin", true) // the other commands pin nothing
+		defer func() { c.s.quotas.end(run, err == nil && pins, true) }()
+		counted := uint64(0)
 		c.body.check = func(read uint64) error {
-			if c.s.quotas.fits(run, read) {
+			if c.s.quotas.fits(run, read) && (pins || c.flag("only-hash", false) && c.cmd.name == "add" || c.s.quotas.addLoose(c.grant.Owner, read-counted, c.grant.Quota)) {
+				counted = read
 				return nil
 			}
 			return c.errQuota()

@@ -29,7 +29,7 @@ import (
 // function means that the command works as for other clients.
 func linkCommands() map[string]func(*call) error {
 	return map[string]func(*call) error{
-		"version": (*call).linkVersion, "pin/add": nil, "pin/rm": nil, "add": nil, "swarm/connect": nil,
+		"version": (*call).linkVersion, "pin/add": nil, "pin/rm": nil, "add": nil, "swarm/connect": (*call).linkConnect,
 		"block/put": (*call).linkPut, "dag/import": (*call).linkPut,
 		"pin/ls": (*call).linkPinLs, "id": (*call).linkID, "key/sign": (*call).linkSign, "repo/stat": (*call).linkRepoStat,
 		"dag/stat": (*call).linkSize, "block/stat": (*call).linkSize,
@@ -272,8 +272,9 @@ func (c *call) quotaLeft() (uint64, error) {
 // add or pin data. Cluster.Owned counts this data only at the end of a request, when its
 // size is known.
 type linkQuotas struct {
-	mu   sync.Mutex
-	runs []*quotaRequest // running and interrupted requests, the oldest first
+	mu    sync.Mutex
+	runs  []*quotaRequest      // running and interrupted requests, the oldest first
+	loose map[string]looseData // by owner
 }
 
 type quotaRequest struct {
@@ -281,6 +282,8 @@ type quotaRequest struct {
 	cid   cid.Cid // CID that the request pins, or cid.Undef if the request adds data
 	left  uint64  // bytes that the owner's quota allowed at the start of the request, minus the data of requests that have ended since then
 	size  uint64  // size of the DAG in bytes, as far as it is known
+
+	watched bool // whether watchQuota checks the size
 }
 
 // start registers a request that adds or pins data. It returns nil if the CID was already
@@ -321,8 +324,8 @@ func (q *linkQuotas) fits(r *quotaRequest, size uint64) bool {
 	return true // another request for the same CID has ended in the meantime
 }
 
-// end deletes a finished request. An interrupted request stays, because the client will
-// repeat it.
+// end deletes a finished request. An interrupted request stays, because the members
+// continue to fetch its data.
 func (q *linkQuotas) end(r *quotaRequest, pinned, refused bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -331,8 +334,10 @@ func (q *linkQuotas) end(r *quotaRequest, pinned, refused bool) {
 		return
 	}
 	if !pinned && !refused {
-		r.size = 0
 		return
+	}
+	if pinned {
+		q.notePinned(r)
 	}
 	q.runs = slices.Delete(q.runs, i, i+1)
 	for _, o := range q.runs {

@@ -9,12 +9,15 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -94,11 +97,19 @@ func (n *northCluster) Forward(_ context.Context, command, _ string, _ http.Head
 
 // ask sends a request as a peer of the cluster "south".
 func (n *northCluster) ask(path string, body io.Reader, contentType string) *httptest.ResponseRecorder {
-	s := &Server{log: discard(), deps: Deps{Cluster: n, Node: brokenNode{err: n.nodeErr}, Kubo: n, AuthorisePeer: func(context.Context, peer.ID) (httpserver.Grant, error) {
+	return send(n.server(), path, body, contentType)
+}
+
+func (n *northCluster) server() *Server {
+	s := &Server{log: discard(), tasks: wait.NewTasks(), deps: Deps{Cluster: n, Node: brokenNode{err: n.nodeErr}, Kubo: n, AuthorisePeer: func(context.Context, peer.ID) (httpserver.Grant, error) {
 		return httpserver.Grant{User: "south", Owner: "south", Link: true, Quota: n.quota, Scopes: []pinset.Scope{pinset.ScopeRead, pinset.ScopePin, pinset.ScopeAdd}}, n.refused
 	}}}
 	s.cfg = Config{ClusterName: "north", Member: func() string { return "alice" }}
 	s.commands = s.commandTable()
+	return s
+}
+
+func send(s *Server, path string, body io.Reader, contentType string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest("POST", "http://localhost/api/v0/"+path, body)
 	r.RemoteAddr = "12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf"
 	r.Header.Set("Content-Type", contentType)
@@ -279,5 +290,66 @@ func TestParallelPinsShareTheQuota(t *testing.T) {
 	q.end(third, false, true)
 	if q.end(other, true, false); len(q.runs) > 0 {
 		t.Errorf("%d owners remain", len(q.runs))
+	}
+}
+
+// growingCluster finds out after a minute that a new pin has 20 MB.
+type growingCluster struct {
+	*northCluster
+	known time.Time
+}
+
+func (n growingCluster) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary, error] {
+	return func(yield func(pinset.Summary, error) bool) {
+		if err := wait.Sleep(ctx, time.Until(n.known)); err != nil {
+			yield(pinset.Summary{}, err)
+			return
+		}
+		yield(pinset.Summary{CID: k, Pins: []pinset.Pin{{CID: k, Owner: "south", Size: 20e6}}}, nil)
+	}
+}
+
+func TestQuotaHoldsIfClientDoesNotWait(t *testing.T) {
+	for _, option := range []string{"pinfold-wait=accepted", "timeout=1s"} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &northCluster{quota: 2e6}
+			s := n.server()
+			s.deps.Cluster = growingCluster{n, time.Now().Add(time.Minute)}
+			send(s, "pin/add?"+option+"&arg="+held.String(), nil, "")
+			time.Sleep(time.Hour)
+			if s.tasks.Stop(); len(n.removed) != 1 {
+				t.Errorf("%s: the pin of 20 MB has stayed", option)
+			}
+		})
+	}
+}
+
+func TestQuotaCountsRepeatedUploads(t *testing.T) {
+	body := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"f\"\r\n\r\n" + strings.Repeat("x", 900e3) + "\r\n--b--\r\n"
+	for _, path := range []string{"block/put", "dag/import?pin-roots=false", "add?pin=false"} {
+		s := (&northCluster{quota: 2e6}).server()
+		for range 3 {
+			send(s, path, strings.NewReader(body), "multipart/form-data; boundary=b")
+		}
+		if s.quotas.addLoose("south", 900e3, 2e6) {
+			t.Errorf("%s: earlier uploads do not count", path)
+		}
+		pin := s.quotas.start("south", held, 2e6)
+		s.quotas.fits(pin, 900e3)
+		if s.quotas.end(pin, true, false); !s.quotas.addLoose("south", 900e3, 2e6) {
+			t.Errorf("%s: data still counts as an upload after it was pinned", path)
+		}
+	}
+}
+
+func TestLinkedClusterCannotDialPrivateAddresses(t *testing.T) {
+	for _, addr := range []string{"/ip4/127.0.0.1/tcp/22", "/ip4/192.168.1.1/tcp/80", "/ip6/::ffff:10.0.0.1/tcp/80", "/ip4/169.254.169.254/tcp/80", "/dns4/example.org/tcp/80", "/unix/run/x"} {
+		n := newNorth()
+		if w := n.ask("swarm/connect?arg="+addr+"/p2p/12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf", nil, ""); w.Code != http.StatusForbidden || len(n.sent) > 0 {
+			t.Errorf("%s: %d %s", addr, w.Code, w.Body)
+		}
+	}
+	if !isPublicIP("/ip4/8.8.8.8/tcp/4001") {
+		t.Error("a public address is refused")
 	}
 }

@@ -100,7 +100,8 @@ func (c *call) pin(k cid.Cid, recursive bool) error {
 	}
 	c.maxSize = 0 // an existing pin stays, whatever its size
 	_, _, err = c.s.deps.Cluster.ChangePin(c.ctx, k, c.grant.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
-		if !exists {
+		c.wasDirect = exists && !p.Expired(time.Now()) && recursive && p.Mode == pinset.Direct
+		if !exists || p.Expired(time.Now()) || c.wasDirect { // the pin needs more space than before
 			if left == 0 {
 				return p, c.errQuota()
 			}

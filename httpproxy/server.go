@@ -21,6 +21,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peerstore"
 
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -50,6 +51,7 @@ type Server struct {
 	log      *slog.Logger
 	mfs      mfsPin
 	quotas   linkQuotas
+	tasks    *wait.Tasks // checks of quotas that outlast their requests
 }
 
 // companionOrigins contains the origins of the IPFS Companion browser extension.
@@ -57,7 +59,7 @@ var companionOrigins = []string{"chrome-extension://nibjojkomfdiaoajekhjakgkdhao
 
 // New opens the listeners of a new Server. The caller must then call Run or Close.
 func New(cfg Config, deps Deps) (*Server, error) {
-	s := &Server{cfg: cfg, deps: deps, log: cfg.Log.With("component", "proxy")}
+	s := &Server{cfg: cfg, deps: deps, log: cfg.Log.With("component", "proxy"), tasks: wait.NewTasks()}
 	s.commands = s.commandTable()
 	cfg.Origins = slices.Concat(companionOrigins, cfg.Origins)
 	var err error
@@ -72,6 +74,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 
 // Run serves requests until ctx ends or a listener fails.
 func (s *Server) Run(ctx context.Context) error {
+	defer s.tasks.Stop()
 	return s.Listeners.Serve(ctx, s.log, func(g httpserver.Rules) http.Handler { return handler{s, g} })
 }
 

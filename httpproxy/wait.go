@@ -62,6 +62,9 @@ const progressDelay = 500 * time.Millisecond
 // returns an error if ctx ends first, or if the pin cannot get enough copies. It calls
 // report every few seconds, even without progress.
 func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(waitProgress) error) error {
+	if w == waitAccepted && c.grant.Quota > 0 { // only a complete copy shows whether the data fits
+		w = waitOne
+	}
 	if w == waitAccepted {
 		return nil
 	}
@@ -72,7 +75,12 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 	done := false
 	if c.grant.Quota > 0 {
 		quota = c.s.quotas.start(c.grant.Owner, k, c.maxSize)
-		defer func() { c.s.quotas.end(quota, done, refused) }()
+		defer func() {
+			if quota != nil && !done && !refused {
+				c.s.watchQuota(quota, c.wasDirect)
+			}
+			c.s.quotas.end(quota, done, refused)
+		}()
 	}
 	for s, err := range c.s.deps.Cluster.Watch(ctx, k) {
 		if err != nil && missing != "" {
@@ -85,8 +93,7 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 		isOld := done && c.maxSize == 0 // the pin was complete before this request, so it must stay
 		if quota != nil && !isOld && !c.s.quotas.fits(quota, sizeOf(s)) {
 			done, refused = false, true
-			_, _, err := c.s.deps.Cluster.Unpin(ctx, pinset.Removal{CID: k, Owner: c.grant.Owner, Force: true})
-			return cmp.Or(err, c.errQuota())
+			return cmp.Or(c.s.undoPin(context.WithoutCancel(ctx), quota, c.wasDirect), c.errQuota())
 		}
 		if missing = w.missing(s); !done {
 			if err := c.cannotComplete(s, missing); err != nil {

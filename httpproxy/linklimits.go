@@ -1,0 +1,137 @@
+package httpproxy
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ma "github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// linkConnect answers swarm/connect for a peer of another cluster, which must not reach
+// this computer's private network.
+func (c *call) linkConnect() error {
+	public := slices.DeleteFunc(slices.Clone(c.args), func(a string) bool { return !isPublicIP(a) })
+	if len(public) == 0 {
+		return pinset.Forbidden("swarm/connect: peers of other clusters may only use public IP addresses")
+	}
+	if err := c.s.deps.Node.Connect(c.ctx, public...); err != nil {
+		return plain(err)
+	}
+	var out []string
+	for _, a := range public {
+		_, id, _ := strings.Cut(a, "/p2p/")
+		out = append(out, "connect "+id+" success")
+	}
+	return c.writeJSON(struct{ Strings []string }{out})
+}
+
+// isPublicIP reports whether a multiaddress leads to a public IP address. Host names do not
+// count, because they can point anywhere.
+func isPublicIP(text string) bool {
+	a, err := ma.NewMultiaddr(text)
+	if err != nil || len(a) == 0 || a[0].Code() != ma.P_IP4 && a[0].Code() != ma.P_IP6 {
+		return false
+	}
+	isHost := func(c ma.Component) bool {
+		name := c.Protocol().Name
+		return strings.HasPrefix(name, "ip") || strings.HasPrefix(name, "dns") || name == "unix"
+	}
+	return manet.IsPublicAddr(a[:1]) && !slices.ContainsFunc(a[1:], isHost)
+}
+
+// watchQuota checks the size of a pin whose request has ended before the data was complete.
+// It removes the pin if the data exceeds the owner's quota.
+func (s *Server) watchQuota(r *quotaRequest, wasDirect bool) {
+	if !s.quotas.setWatched(r, true) {
+		return
+	}
+	s.tasks.Go(context.Background(), func(ctx context.Context) {
+		defer s.quotas.setWatched(r, false)
+		for status, err := range s.deps.Cluster.Watch(ctx, r.cid) {
+			switch {
+			case err != nil:
+				return
+			case !slices.ContainsFunc(status.Pins, func(p pinset.Pin) bool { return p.Owner == r.owner }):
+				s.quotas.end(r, false, true)
+				return
+			case !s.quotas.fits(r, sizeOf(status)):
+				if err := s.undoPin(ctx, r, wasDirect); err != nil {
+					s.log.Warn("cannot remove a pin that exceeds the quota of a link", "cid", r.cid, "link", r.owner, "err", err)
+					continue
+				}
+				s.quotas.end(r, false, true)
+				return
+			case status.Copies > 0:
+				s.quotas.end(r, true, false)
+				return
+			}
+		}
+	})
+}
+
+// undoPin removes a pin that exceeds the quota, or makes it a direct pin again.
+func (s *Server) undoPin(ctx context.Context, r *quotaRequest, wasDirect bool) (err error) {
+	if !wasDirect {
+		_, _, err = s.deps.Cluster.Unpin(ctx, pinset.Removal{CID: r.cid, Owner: r.owner, Force: true})
+		return err
+	}
+	_, _, err = s.deps.Cluster.ChangePin(ctx, r.cid, r.owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
+		if !exists {
+			return p, pinset.NotFound("the pin was removed in the meantime")
+		}
+		p.Mode = pinset.Direct
+		return p, nil
+	})
+	return err
+}
+
+// setWatched records whether watchQuota watches a request, and reports whether this is a change.
+func (q *linkQuotas) setWatched(r *quotaRequest, watched bool) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	was := r.watched
+	r.watched = watched
+	return was != watched
+}
+
+// looseTime is how long uploaded data counts if its owner does not pin it.
+const looseTime = 24 * time.Hour
+
+// looseData is data that a peer of another cluster has uploaded, but not pinned.
+type looseData struct {
+	bytes uint64
+	since time.Time
+}
+
+// addLoose counts uploaded bytes that have no pin. It counts nothing and returns false if
+// the owner's unpinned data would then exceed limit.
+func (q *linkQuotas) addLoose(owner string, bytes, limit uint64) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	l := q.loose[owner]
+	if l.bytes == 0 || time.Since(l.since) > looseTime {
+		l = looseData{since: time.Now()}
+	}
+	if l.bytes += bytes; l.bytes > limit {
+		return false
+	}
+	if q.loose == nil {
+		q.loose = map[string]looseData{}
+	}
+	q.loose[owner] = l
+	return true
+}
+
+// notePinned stops counting uploaded data that has now got a pin. q.mu must be held.
+func (q *linkQuotas) notePinned(r *quotaRequest) {
+	if l, ok := q.loose[r.owner]; ok && r.cid != cid.Undef {
+		l.bytes -= min(l.bytes, r.size+r.size/8+4096) // the upload also contained the framing of the form and the CAR file
+		q.loose[r.owner] = l
+	}
+}
