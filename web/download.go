@@ -3,8 +3,10 @@ package web
 import (
 	"archive/tar"
 	"archive/zip"
+	"cmp"
 	"fmt"
 	"io"
+	"io/fs"
 	"mime"
 	"net/http"
 	"path"
@@ -83,7 +85,7 @@ func (s *Server) openDownload(r *http.Request, at string) (*downloadItem, error)
 	if err != nil {
 		return nil, err
 	}
-	d := &downloadItem{name: fileName(name), files: tar.NewReader(body), body: body}
+	d := &downloadItem{name: cmp.Or(fileName(name), "_"), files: tar.NewReader(body), body: body}
 	if d.header, err = d.files.Next(); err != nil {
 		body.Close()
 		return nil, fmt.Errorf("download %s: %w", name, err)
@@ -92,13 +94,14 @@ func (s *Server) openDownload(r *http.Request, at string) (*downloadItem, error)
 }
 
 // fileName returns a name under which every system can save a file.
-func fileName(name string) string {
-	return strings.TrimLeft(strings.Map(func(r rune) rune {
-		if strings.ContainsRune(`/\:*?"<>|`, r) || !unicode.IsPrint(r) {
-			return '_'
-		}
-		return r
-	}, name), ". ")
+func fileName(name string) string { return strings.TrimLeft(strings.Map(safeRune, name), ". ") }
+
+// safeRune replaces the characters that some systems do not allow in the name of a file.
+func safeRune(r rune) rune {
+	if strings.ContainsRune(`/\:*?"<>|`, r) || !unicode.IsPrint(r) {
+		return '_'
+	}
+	return r
 }
 
 func (s *Server) writeZIP(r *http.Request, out io.Writer, item *downloadItem, more []string) error {
@@ -125,12 +128,14 @@ func (s *Server) writeZIP(r *http.Request, out io.Writer, item *downloadItem, mo
 }
 
 func (d *downloadItem) addTo(archive *zip.Writer, name string) error {
+	taken := zipNames{map[string]string{"": ""}, map[string]bool{}}
 	for h, err := d.header, error(nil); err != io.EOF; h, err = d.files.Next() {
 		if err != nil {
 			return err
 		}
 		_, within, _ := strings.Cut(strings.TrimSuffix(h.Name, "/"), "/")
-		file := &zip.FileHeader{Name: path.Join(name, within)}
+		file := &zip.FileHeader{Name: taken.path(name, within), Modified: h.ModTime}
+		file.SetMode(h.FileInfo().Mode() & (fs.ModeDir | fs.ModePerm))
 		switch h.Typeflag {
 		case tar.TypeDir:
 			file.Name += "/"
@@ -147,4 +152,29 @@ func (d *downloadItem) addTo(archive *zip.Writer, name string) error {
 		}
 	}
 	return nil
+}
+
+// zipNames gives the files of an item names that are safe to unpack on every system.
+type zipNames struct {
+	safe map[string]string // maps paths within the item to paths in the archive
+	used map[string]bool   // the values of safe
+}
+
+// path returns the path in the archive for a path within the item with the given name.
+func (z zipNames) path(item, within string) string {
+	if safe, ok := z.safe[within]; ok {
+		return path.Join(item, safe)
+	}
+	folder, name := path.Split(within)
+	folder = z.path("", strings.TrimSuffix(folder, "/"))
+	name = strings.Map(safeRune, name)
+	if strings.Trim(name, ". ") == "" { // Windows also takes ".. " for the parent folder
+		name = "_"
+	}
+	safe := path.Join(folder, name)
+	for n, extension := 2, path.Ext(name); z.used[safe]; n++ {
+		safe = path.Join(folder, fmt.Sprintf("%s (%d)%s", strings.TrimSuffix(name, extension), n, extension))
+	}
+	z.safe[within], z.used[safe] = safe, true
+	return path.Join(item, safe)
 }
