@@ -24,6 +24,7 @@ func addCommand() *cli.Command {
 			"input.\n\nExample: pinfold add -r holiday/",
 		Flags: slices.Concat(pinFlags(), importFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},
+			&cli.BoolFlag{Name: "dereference-symlinks", Usage: "also follow symbolic links inside directories"},
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			&cli.BoolFlag{Name: "quieter", Aliases: []string{"Q"}, Usage: "print only the last CID"},
 			&cli.BoolFlag{Name: "no-progress", Usage: "do not show a progress bar"},
@@ -40,12 +41,14 @@ func importFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "raw-leaves", Usage: "use raw blocks for file data (default with CID version 1)"},
 		&cli.StringFlag{Name: "chunker", Usage: "split files with `CHUNKER`, as in size-1048576, rabin or buzhash", DefaultText: "size-262144"},
 		&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "include files whose name begins with a dot"},
+		&cli.BoolFlag{Name: "preserve-mtime", Usage: "store when files and directories were last changed; this changes the CIDs"},
+		&cli.BoolFlag{Name: "preserve-mode", Usage: "store the permissions of files and directories; this changes the CIDs"},
 		&cli.BoolFlag{Name: "only-hash", Aliases: []string{"n"}, Usage: "print the CIDs without adding anything"},
 	}
 }
 
 func add(c *cli.Context) error {
-	tree, total, err := readTree(c)
+	tree, summary, err := readTree(c)
 	if err != nil {
 		return err
 	}
@@ -62,7 +65,11 @@ func add(c *cli.Context) error {
 	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
 		options.Set("progress", "true")
 	}
-	return printAdded(c, running, tree, total, options)
+	if err := printAdded(c, running, tree, summary.total(), options); err != nil {
+		return err
+	}
+	summary.print(c)
+	return nil
 }
 
 func printAdded(c *cli.Context, running *client.Client, tree files.Directory, total int64, options url.Values) error {
@@ -97,41 +104,44 @@ func printAdded(c *cli.Context, running *client.Client, tree files.Directory, to
 	return err
 }
 
-// readTree returns the files and directories that the user wants to add, and their total
-// size in bytes. The size is -1 if it is unknown because the data comes from standard
-// input.
-func readTree(c *cli.Context) (files.Directory, int64, error) {
+// readTree returns the files and directories that the user wants to add, and their summary.
+// It follows symbolic links that the user has named.
+func readTree(c *cli.Context) (files.Directory, *addSummary, error) {
 	var entries []files.DirEntry
-	var total int64
+	filter, err := files.NewFilter("", nil, c.Bool("hidden"))
+	if err != nil {
+		return nil, nil, err
+	}
+	summary := &addSummary{filter: filter, followLinks: c.Bool("dereference-symlinks")}
 	for _, arg := range c.Args().Slice() {
 		if arg == "-" {
 			entries = append(entries, files.FileEntry("", files.NewReaderFile(c.App.Reader)))
-			total = -1
+			summary.stdin = true
 			continue
 		}
-		st, err := os.Lstat(arg)
+		st, err := os.Stat(arg)
 		if err != nil {
-			return nil, 0, pinset.Wrap(pinset.KindNotFound, err, "add %s", arg)
+			return nil, nil, pinset.Wrap(pinset.KindNotFound, err, "add %s", arg)
 		}
 		if st.IsDir() && !c.Bool("recursive") {
-			return nil, 0, pinset.Invalid("%s is a directory", arg).WithHint("pinfold add -r %s", arg)
+			return nil, nil, pinset.Invalid("%s is a directory", arg).WithHint("pinfold add -r %s", arg)
 		}
-		node, err := files.NewSerialFile(arg, c.Bool("hidden"), st)
+		node, err := files.NewSerialFileWithOptions(arg, st, files.SerialFileOptions{Filter: filter, DereferenceSymlinks: summary.followLinks})
 		if err != nil {
-			return nil, 0, pinset.Wrap(pinset.KindInvalid, err, "add %s", arg)
+			return nil, nil, pinset.Wrap(pinset.KindInvalid, err, "add %s", arg)
 		}
 		name, err := filepath.Abs(arg)
 		if err != nil {
-			return nil, 0, err
+			return nil, nil, err
 		}
 		name = filepath.Base(name)
 		if slices.ContainsFunc(entries, func(e files.DirEntry) bool { return e.Name() == name }) {
-			return nil, 0, pinset.Invalid("two files have the name %q", name).WithHint("add them with separate commands")
+			return nil, nil, pinset.Invalid("two files have the name %q", name).WithHint("add them with separate commands")
 		}
-		if size, err := node.Size(); err == nil && total >= 0 {
-			total += size
+		if err := summary.count(arg, st, nil); err != nil {
+			return nil, nil, pinset.Wrap(pinset.KindInvalid, err, "add %s", arg)
 		}
 		entries = append(entries, files.FileEntry(name, node))
 	}
-	return files.NewSliceDirectory(entries), total, nil
+	return files.NewSliceDirectory(entries), summary, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -49,7 +50,7 @@ func connect(c *cli.Context) (*client.Client, error) {
 // listening reports whether a daemon listens on the socket. It also returns true if the
 // user has no access to the socket.
 func listening(socket string) bool {
-	conn, err := net.Dial("unix", socket)
+	conn, err := disk.WithSocketPath(socket, func(at string) (net.Conn, error) { return net.Dial("unix", at) })
 	if err == nil {
 		conn.Close()
 	}

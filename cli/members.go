@@ -170,10 +170,14 @@ func evictCommand() *cli.Command {
 		Description: "The member cannot join again with the same key. With a new key, it can still use\n" +
 			"an old invite. You do not need this for members that are offline for long: the\n" +
 			"others remove them by themselves, and let them return.\n\nExample: pinfold evict bob",
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "evict the member even if it has the only copy of an item"}},
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
 			name := c.Args().First()
 			if self, err := running.Self(c.Context); err == nil && self.ID == id {
 				return "", pinset.Invalid("evict %s: this is your own peer", name).WithHint("pinfold leave")
+			}
+			if err := checkOnlyCopies(c, running, id, name); err != nil {
+				return "", err
 			}
 			return fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.", name), running.RemovePeer(c.Context, id)
 		}),

@@ -169,6 +169,7 @@ func (s *State) load() error {
 	if err != nil {
 		return errors.Join(err, s.epoch.Close())
 	}
+	s.saveFormat()
 	return nil
 }
 
@@ -203,6 +204,11 @@ func (s *State) founding() *identity.Authority {
 }
 
 func (s *State) unreadable(err error) error {
+	if s.hasOtherFormat() {
+		return pinset.Errorf(pinset.KindUnavailable, "cannot read the state in %s, which another version of pinfold has written: %v", s.cfg.Dir, err).
+			WithHint("start that version, and save the pins: pinfold state export > pins.json. Then move %s away and start this version. "+
+				"It downloads the state from members that run this version. If there are none: pinfold state import pins.json", s.cfg.Dir)
+	}
 	return pinset.Errorf(pinset.KindUnavailable, "cannot read the state in %s: %v", s.cfg.Dir, err).
 		WithHint("check the disk. If the files are damaged, move %s away and start pinfold again. It then downloads the state from the other members", s.cfg.Dir)
 }

@@ -99,6 +99,7 @@ func (d Dir) flock() *flock.Flock { return flock.New(d.path("lock")) }
 
 // checkPermissions returns an error if other users could replace the keys.
 func (d Dir) checkPermissions() error {
+	_ = os.Chmod(d.path("lock"), 0o600)  // undoes a chmod -R, so that the mode tells whether the file system has permissions
 	lock, err := os.Stat(d.path("lock")) // package flock creates this file with the mode 0600, unless the file system has no permissions
 	if err != nil {
 		return d.writeError("read", err)
@@ -113,7 +114,7 @@ func (d Dir) checkPermissions() error {
 		return pinset.Invalid("%s is on a file system without permissions and sockets, such as exFAT or FAT", d).
 			WithHint("store only the IPFS data on this disk, and pinfold's keys on another one: pinfold up --set ipfs.node=embedded --set ipfs.path=%s", d)
 	case dir.Mode().Perm()&0o022 != 0:
-		return pinset.Invalid("other users can change the files in %s", d).WithHint("chmod 700 %s", d)
+		return pinset.Invalid("other users can change the files in %s", d).WithHint("chmod -R go-rwx %s", d)
 	}
 	return nil
 }
@@ -138,7 +139,7 @@ func (d Dir) loadKey() (identity.Key, error) {
 		return key, nil
 	}
 	if errors.Is(err, identity.ErrExposed) {
-		return key, pinset.Invalid("%w", err).WithHint("chmod 600 %s", d.key())
+		return key, pinset.Invalid("%w", err).WithHint("chmod -R go-rwx %s", d)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return key, pinset.Invalid("%w", err).
@@ -225,7 +226,7 @@ func (d Dir) create(f *identity.Founding, secret identity.Secret, files map[stri
 func (c clusterDir) load() (*identity.Founding, identity.Secret, error) {
 	f, secret, err := c.read()
 	if errors.Is(err, identity.ErrExposed) {
-		err = pinset.Invalid("%w", err).WithHint("chmod 600 %s", c.path("secret"))
+		err = pinset.Invalid("%w", err).WithHint("chmod -R go-rwx %s", c.Dir)
 	} else if err != nil {
 		err = pinset.Invalid("read %s: %w", c.path(), err).
 			WithHint("restore the file from a backup, or join again: pinfold --dir OTHER join")

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -155,7 +156,8 @@ func TestBadDataDirectory(t *testing.T) {
 		spoil func(dir string) error
 		hint  string
 	}{
-		"other users can write to it": {func(dir string) error { return os.Chmod(dir, 0o775) }, "chmod 700 "},
+		"other users can write to it": {func(dir string) error { return os.Chmod(dir, 0o775) }, "chmod -R go-rwx "},
+		"chmod -R g+rwX":              {func(dir string) error { return exec.Command("chmod", "-R", "g+rwX", dir).Run() }, "chmod -R go-rwx "},
 		"the node's key is cut":       {func(dir string) error { return os.Truncate(filepath.Join(dir, "ipfs", "key"), 20) }, "/ipfs/key away"},
 		"the list of tokens is empty": {func(dir string) error { return os.Truncate(filepath.Join(dir, "tokens"), 0) }, "/tokens away"},
 	} {

@@ -418,7 +418,7 @@ func TestAPIsChangeOnlyLiveSettings(t *testing.T) {
 		p := r.elsewhere().lone()
 		before, _ := os.ReadFile(p.dir.Config())
 		for key, value := range map[string]string{
-			"notify.command": "touch owned", "ipfs.path": "/etc", "ipfs.api": "/unix/run/docker.sock", "proxy.socket": "/tmp/x.sock",
+			"notify.command": "touch owned", "ipfs.path": "/etc", "ipfs.api": "/unix/run/docker.sock", "proxy.socket": "x.sock",
 			"proxy.certificate": "/etc/passwd", "proxy.certificate_key": "/etc/shadow", "proxy.allow_remote": "true",
 		} {
 			changes := map[string]string{key: value}

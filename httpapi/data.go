@@ -34,6 +34,13 @@ func (p params) addOptions() pinset.AddOptions {
 		raw := p.flag("raw-leaves")
 		o.RawLeaves = &raw
 	}
+	o.Layout.KeepMode, o.Layout.KeepMtime = p.flag("preserve-mode"), p.flag("preserve-mtime")
+	if o.Layout.KeepMode || o.Layout.KeepMtime {
+		if p.flag("raw-leaves") {
+			p.bad("raw-leaves", "false, because raw blocks cannot store times and permissions")
+		}
+		o.RawLeaves = new(bool)
+	}
 	if name := p.Get("pin-name"); name != "" {
 		o.Name = name
 	}

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -374,7 +375,7 @@ func TestAddresses(t *testing.T) {
 		{"any address", Config{Listen: []string{":0"}}, pinset.KindRefused, "without TLS"},
 		{"taken", Config{Listen: []string{taken.Addr().String()}}, pinset.KindConflict, taken.Addr().String()},
 		{"no port", Config{Listen: []string{"127.0.0.1"}}, pinset.KindInvalid, "host:port"},
-		{"long path", Config{Socket: "/" + strings.Repeat("x", 120)}, pinset.KindInvalid, "the limit is"},
+		{"long name", Config{Socket: filepath.Join(t.TempDir(), strings.Repeat("x", 120))}, pinset.KindInvalid, "the limit is"},
 	} {
 		s, err := New(row.cfg, Deps{})
 		if pinset.KindOf(err) != row.kind || !strings.Contains(err.Error(), row.says) {

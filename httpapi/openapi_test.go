@@ -91,6 +91,8 @@ var parameterDocs = map[string]string{
 	"name":                "name of the pins, or its beginning followed by an asterisk",
 	"no-pin":              "boolean: do not pin, so the next garbage collection removes the data",
 	"nocopy":              "boolean: only false",
+	"preserve-mtime":      "boolean: store when files and directories were last changed",
+	"preserve-mode":       "boolean: store the permissions of files and directories",
 	"only-hash":           "boolean: compute the CIDs without storing anything",
 	"owner":               "owner of the pins; empty for the default owner",
 	"path":                "CID, or ipfs/CID/name/name",

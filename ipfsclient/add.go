@@ -116,6 +116,7 @@ func addQuery(opts pinset.AddOptions) (url.Values, error) {
 	return args("cid-version", strconv.Itoa(opts.CIDVersion), "raw-leaves", strconv.FormatBool(rawLeaves),
 		"chunker", chunker, "hash", hash, "trickle", strconv.FormatBool(opts.Layout.Trickle), "inline", "false",
 		"max-file-links", "174", "max-directory-links", "0", "max-hamt-fanout", "256", "empty-dirs", "true",
+		"preserve-mode", strconv.FormatBool(opts.Layout.KeepMode), "preserve-mtime", strconv.FormatBool(opts.Layout.KeepMtime),
 		"wrap-with-directory", strconv.FormatBool(opts.Wrap), "only-hash", strconv.FormatBool(opts.OnlyHash),
 		"progress", strconv.FormatBool(opts.Progress), "pin", "false", "stream-channels", "true",
 		"offline", "true"), nil // without this, Kubo would search the network for new blocks that a garbage collection has just removed
@@ -141,6 +142,9 @@ func (a *adder) receive(ctx context.Context, r *response) error {
 		}
 		if a.pinName != "" && a.opts.IsRoot(added) {
 			size, err := a.client.pinAdded(ctx, added.CID, pinset.PinOptions{Name: a.pinName, Metadata: a.opts.Metadata})
+			if isNotFound(err) {
+				return errCollected(err)
+			}
 			if err != nil {
 				return err
 			}
@@ -154,6 +158,10 @@ func (a *adder) receive(ctx context.Context, r *response) error {
 
 func (c *Client) PinAdded(ctx context.Context, root cid.Cid, name string) error {
 	_, err := c.pinAdded(ctx, root, pinset.PinOptions{Name: name})
+	if isNotFound(err) {
+		return pinset.Invalid("the uploaded data is incomplete: %w", err).
+			WithHint("upload all blocks, for example a complete CAR file from `ipfs dag export`. To fetch the rest from the network: ipfs pin add %s", root)
+	}
 	return err
 }
 
@@ -176,9 +184,6 @@ func (c *Client) pinAdded(ctx context.Context, root cid.Cid, opts pinset.PinOpti
 	}
 	opts.Progress = func(p pinset.Progress) { size = p }
 	err = c.pin(ctx, root, opts, true)
-	if isNotFound(err) {
-		err = errCollected(err)
-	}
 	return size, err
 }
 

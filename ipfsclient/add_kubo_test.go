@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -174,4 +175,29 @@ type waits struct {
 func (w waits) Read([]byte) (int, error) {
 	<-w.until
 	return 0, w.err
+}
+
+// A client has uploaded a CAR file that lacks blocks.
+func TestKuboBlamesIncompleteUpload(t *testing.T) {
+	c := kuboWithoutPins(t)
+	root := lastAdded(t, c, fileOf(ipfsclienttest.Noise(t.Name(), 1000)), pinset.AddOptions{OnlyHash: true}, "").CID
+	if err := c.PinAdded(t.Context(), root, "ours"); err == nil || !strings.Contains(err.Error(), "incomplete") || strings.Contains(err.Error(), "garbage") {
+		t.Error(err)
+	}
+}
+
+func TestKuboPreservesTimes(t *testing.T) {
+	c := kuboWithoutPins(t)
+	var opts pinset.AddOptions
+	opts.Layout.KeepMtime = true
+	dated := func() files.Directory {
+		info, err := os.Stat("doc.go")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderStatFile(strings.NewReader("x"), info)})
+	}
+	if lastAdded(t, c, dated(), opts, "").CID == lastAdded(t, c, dated(), pinset.AddOptions{}, "").CID {
+		t.Error("Kubo has not stored the time")
+	}
 }

@@ -210,6 +210,9 @@ func (a *archive) page(r *http.Request) overview.ItemPage {
 		if ask := (overview.ItemQuery{Search: q.Get("search")}); !ask.Finds(&it.Pin) {
 			continue
 		}
+		if q.Get("only") == "true" && (len(it.Holders) != 1 || it.Holders[0].String() != q.Get("holder")) {
+			continue
+		}
 		here := slices.Contains(it.Holders, a.members[0].ID)
 		page.All++
 		page.Counts[it.State]++

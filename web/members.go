@@ -172,7 +172,8 @@ type membersData struct {
 type memberDialog struct {
 	Do      string // invite, or an action in memberActions
 	Member  memberBar
-	Others  []memberBar // members that can take the place of Member
+	Others  []memberBar       // members that can take the place of Member
+	Only    overview.ItemPage // items of which Member has the only copy, if Do is "remove"
 	Roles   any
 	Invite  pinset.Invite
 	Message string // text with which the user invites a friend
@@ -268,7 +269,16 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 		return nil, nil
 	}
 	d.Member, d.Others = all[i], slices.Delete(slices.Clone(all), i, i+1)
-	return d, nil
+	var err error
+	if d.Do == "remove" {
+		d.Only, err = s.onlyCopies(r, d.Member.Peer.ID)
+	}
+	return d, err
+}
+
+// onlyCopies returns the first of the items that would be lost without a member.
+func (s *Server) onlyCopies(r *http.Request, id peer.ID) (overview.ItemPage, error) {
+	return client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Holder: id, Only: true, Limit: 5})
 }
 
 // memberActions are the changes that an admin can make to a member.
@@ -291,6 +301,15 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 		return &notice{Text: "The copies of " + name + " now move to the other member"}, client.Do(r.Context(), s.API, members.Replace, members.Replacement{ID: id, By: by})
 	},
 	"remove": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
+		if r.PostForm.Get("lose") == "" {
+			only, err := s.onlyCopies(r, id)
+			if err != nil {
+				return nil, err
+			}
+			if only.Total > 0 {
+				return nil, pinset.Errorf(pinset.KindRefused, "nothing was changed, because items would be lost").WithHint("move the copies to others first, or tick the box")
+			}
+		}
 		return &notice{Text: name + " is no longer a member"}, s.API.RemovePeer(r.Context(), id)
 	},
 }

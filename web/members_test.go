@@ -139,3 +139,17 @@ func TestMembersKeepTheirPlaces(t *testing.T) {
 	b.do(chromedp.Navigate(b.address + "/web/members"))
 	b.await("document.querySelector('.people strong').innerText === 'yuki 雪'") // a member with a problem
 }
+
+func TestRemovingTheOnlyHolderNeedsConfirmation(t *testing.T) {
+	a := harbourStreet()
+	a.items[0].Holders = append(a.items[0].Holders[:0:0], testPeer("attic"))
+	b := open(t, a, "/web/members?do=remove&member="+testPeer("attic").String(), desktop)
+	b.sees("attic has the only copy of 1 item")
+	b.accessible()
+	b.press("Remove attic")
+	b.sees("Nothing was changed")
+	b.press("Lose these items")
+	b.press("Remove attic")
+	b.sees("attic is no longer a member")
+	b.expectError("422")
+}

@@ -83,12 +83,17 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 		states[hash] = it.State
 		waitsForPeer[hash] = it.State != ItemSafe && slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Peer == q.Peer })
 	}
-	held, err := sv.itemsHeldBy(ctx, q.Holder)
+	var held map[uint64]bool
+	if q.Only && q.Holder != "" {
+		held, err = sv.itemsOnlyOn(ctx, q.Holder, s)
+	} else {
+		held, err = sv.itemsHeldBy(ctx, q.Holder)
+	}
 	if err != nil {
 		return page, nil, err
 	}
 	for k, it := range listed {
-		if slices.Contains(it.Holders, q.Holder) {
+		if !q.Only && slices.Contains(it.Holders, q.Holder) {
 			held[hashOf(k)] = true
 		}
 	}

@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -54,7 +55,9 @@ func New(address, token string) *Client {
 	case strings.ContainsAny(address, `/\`), strings.HasSuffix(address, ".sock"):
 		base = "http://pinfold"
 		path, tcp := strings.TrimPrefix(address, "unix:"), dial
-		dial = func(ctx context.Context, _, _ string) (net.Conn, error) { return tcp(ctx, "unix", path) }
+		dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return disk.WithSocketPath(path, func(at string) (net.Conn, error) { return tcp(ctx, "unix", at) })
+		}
 	}
 	c := NewWithDialer(base, dial)
 	c.token, c.address = token, address

@@ -22,6 +22,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -32,8 +33,7 @@ const (
 	StallTime     = 2 * time.Minute  // maximum time without progress while a client sends a request or receives a response
 	MaxHeader     = 64 << 10         // maximum size of a request's header in bytes; large, because clients of Kubo put many arguments into the URL
 
-	maxSocketPath = 100 // maximum length of a socket's path in bytes; some systems allow a little more
-	shutdownTime  = 5 * time.Second
+	shutdownTime = 5 * time.Second
 )
 
 // Config configures the listeners of an API.
@@ -116,10 +116,10 @@ func (c Config) FromPeers(l net.Listener) Listener {
 // openSocket opens a unix socket that only the current user can connect to. It creates the
 // socket in a private directory, so that others cannot connect before its mode is set.
 func (c Config) openSocket(path string) (Listener, error) {
-	if len(path) > maxSocketPath {
-		return Listener{}, pinset.Invalid("%s socket %q: the path has %d bytes, the limit is %d", c.Name, path, len(path), maxSocketPath).WithHint("use a directory with a shorter path")
+	if name := filepath.Base(path); len(name) > disk.MaxSocketName && len(path) > disk.MaxSocketPath {
+		return Listener{}, pinset.Invalid("%s socket %q: the name has %d bytes, the limit is %d", c.Name, path, len(name), disk.MaxSocketName).WithHint("use a shorter name")
 	}
-	if conn, err := net.Dial("unix", path); err == nil {
+	if conn, err := disk.WithSocketPath(path, func(at string) (net.Conn, error) { return net.Dial("unix", at) }); err == nil {
 		_ = conn.Close()
 		return Listener{}, pinset.Errorf(pinset.KindConflict, "%s socket %s: another daemon is already running", c.Name, path).
 			WithHint("stop it first, or use another directory")
@@ -130,7 +130,9 @@ func (c Config) openSocket(path string) (Listener, error) {
 	}
 	defer os.RemoveAll(dir)
 	temp := filepath.Join(dir, "s")
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: temp, Net: "unix"})
+	l, err := disk.WithSocketPath(temp, func(at string) (*net.UnixListener, error) {
+		return net.ListenUnix("unix", &net.UnixAddr{Name: at, Net: "unix"})
+	})
 	if err != nil {
 		return Listener{}, pinset.Wrap(pinset.KindUnavailable, err, "create %s socket", c.Name)
 	}

@@ -119,7 +119,7 @@ func (d Dir) Open(n uint64) (store.DB, error) {
 		return nil, fmt.Errorf("read state directory: %w", err)
 	case string(have) != want:
 		return nil, pinset.Invalid("%s has the format %q, but the settings require %q", dir, strings.TrimSpace(string(have)), strings.TrimSpace(want)).
-			WithHint("use the --datastore that the state was made with, or export the pinset and import it again")
+			WithHint("start pinfold with the version and the setting state.store that the state was made with. To change either, export the pinset and import it again")
 	}
 	db, err := store.Open(d.Store, filepath.Join(dir, "store"))
 	if err != nil {
