@@ -123,10 +123,10 @@ func TestAnswersOfOtherPeers(t *testing.T) {
 	defer srv.Close()
 	for command, want := range map[string]string{
 		"peers":  " 5 MB used", // of the first two members, only the larger value counts
-		"verify": "1 block damaged\nnext: ipfs repo verify --heal",
+		"verify": "ipfs repo verify --heal",
 	} {
 		var out strings.Builder
-		if code := Run(t.Context(), []string{"pinfold", "--api", srv.URL, command}, Streams{Out: &out, Err: &out}); code != 0 || !strings.Contains(out.String(), want) {
+		if code := Run(t.Context(), []string{"pinfold", "--api", srv.URL, command}, Streams{Out: &out, Err: &out}); (code != 0) != (command == "verify") || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: exit code %d: %s", command, code, out.String())
 		}
 	}

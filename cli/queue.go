@@ -143,9 +143,8 @@ func gcCommand() *cli.Command {
 func verifyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "verify", Usage: "look for damaged data on this peer's IPFS node",
-		Description: "Reads all blocks, which can take hours. The embedded IPFS node fetches damaged\n" +
-			"blocks again from other members. Kubo keeps them; to replace them, run:\n" +
-			"ipfs repo verify --heal",
+		Description: "Reads all blocks, which can take hours, and fails if any are damaged or missing.\n" +
+			"Such a copy does not count until pinfold has fetched the lost blocks again.",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			damaged, err := running.Verify(c.Context)
 			for _, id := range damaged {
@@ -153,14 +152,17 @@ func verifyCommand() *cli.Command {
 					return err
 				}
 			}
-			if err != nil || c.Bool("json") {
+			if err == nil && !c.Bool("json") {
+				fmt.Fprintf(c.App.Writer, "%s damaged\n", count(len(damaged), "block"))
+			}
+			if err != nil || len(damaged) == 0 {
 				return err
 			}
-			fmt.Fprintf(c.App.Writer, "%s damaged\n", count(len(damaged), "block"))
-			if self, err := running.Self(c.Context); err == nil && len(damaged) > 0 && strings.HasPrefix(self.IPFS.Agent, "kubo") {
-				fmt.Fprintln(c.App.Writer, "next: ipfs repo verify --heal")
+			hint := "pinfold repairs the cluster's data by itself; to see the result: pinfold health"
+			if self, err := running.Self(c.Context); err == nil && strings.HasPrefix(self.IPFS.Agent, "kubo") {
+				hint += ". To repair your own pins: ipfs repo verify --heal"
 			}
-			return nil
+			return pinset.Errorf(pinset.KindInternal, "data on this peer's IPFS node is damaged or missing").WithHint("%s", hint)
 		}),
 	}
 }

@@ -129,8 +129,6 @@ type Node interface {
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]
 	PinAdded(ctx context.Context, root cid.Cid, pinName string) error
 	Sync(ctx context.Context) error
-	Open(ctx context.Context, path string) (files.Node, error)
-	List(ctx context.Context, path string) iter.Seq2[pinset.Link, error]
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)

@@ -27,6 +27,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gossip"
@@ -102,6 +103,7 @@ type Daemon struct {
 	network  *gossip.Network
 	members  *members.Members
 	fetcher  *fetch.Fetcher
+	repair   *repair.Node
 	tracker  *tracker.Tracker
 	ready    atomic.Bool // true once all fields above are set; the IPFS node and the network already run before that
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/pinfold/pinfold/httpproxy"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -148,3 +149,5 @@ func BenchmarkMillionLists(b *testing.B) {
 		}
 	})
 }
+
+func (b blocky) Reader(ctx context.Context) ipld.DAGService { return b.Fake.Reader(ctx) }

@@ -7,6 +7,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/audit"
@@ -17,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gossip"
@@ -79,13 +82,23 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 // openCore creates the parts that pin, fetch and count copies.
 func (d *Daemon) openCore(ctx context.Context) error {
 	ms := d.members
-	d.fetcher = fetch.New(ms, fetch.Config{State: d.timed, Node: d.node, Network: d.network})
+	d.fetcher = fetch.New(ms, fetch.Config{
+		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
+		Suspect: func(ctx context.Context, root cid.Cid) {
+			if d.ready.Load() {
+				d.repair.Suspect(ctx, root)
+			}
+		},
+	})
+	if err := d.openRepair(ctx); err != nil {
+		return err
+	}
 	if err := d.openTracker(ctx); err != nil {
 		return err
 	}
 	d.status = status.New(ms, status.Config{State: d.timed, Tracker: d.tracker, Network: d.network, Nodes: d.fetcher})
 	d.cluster = cluster.New(ms, cluster.Config{
-		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.node, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
+		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
 	})
 	changes := d.state.Subscribe()
 	d.parts = []part{
@@ -97,10 +110,30 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},
 		{name: "members", run: ms.Run, routes: members.Routes(ms), health: ms.Health, metrics: ms.Metrics()},
 		{name: "fetch", run: d.fetcher.Run, health: d.fetcher.Health},
+		{name: "repair", run: d.repair.Run, health: d.repair.Health},
 		{name: "status", run: d.status.Run, health: d.status.Health},
 		{name: "cluster", run: d.cluster.Run, routes: cluster.Routes(d.cluster), metrics: d.cluster.Metrics()},
 	}
 	return nil
+}
+
+// openRepair creates d.repair, through which the tracker sees the IPFS node.
+func (d *Daemon) openRepair(ctx context.Context) (err error) {
+	cfg := repair.Config{
+		Node: d.node, Store: d.store, Log: d.log, Pins: d.timed.Pins, Block: d.fetcher.Blocks().Get,
+		Recover: func(ctx context.Context, c cid.Cid) error { return d.tracker.Recover(ctx, c) },
+		Local: func(ctx context.Context, c cid.Cid) (pinset.Local, error) {
+			if d.node.link != nil || d.node.service { // the data is on other machines, which check it themselves
+				return pinset.Local{}, nil
+			}
+			return d.tracker.Local(ctx, c)
+		},
+	}
+	if kubo, ok := d.node.Node.(*ipfsclient.Client); ok {
+		cfg.DropDamaged = kubo.DropDamaged
+	}
+	d.repair, err = repair.New(ctx, cfg)
+	return err
 }
 
 func (d *Daemon) openTracker(ctx context.Context) error {
@@ -123,7 +156,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
 		SweepInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID, KeepsUnpinned: !d.node.embedded && d.node.link == nil && !d.node.service, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
-		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.node, Coverage: reports, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
+		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
 		Ledger: ledger, CaughtUp: d.record.CaughtUp(),
 	})
 	if err != nil {
@@ -152,7 +185,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
-	auditor := audit.New(ms, audit.Config{Key: d.key, Secret: d.secret, State: d.timed, Node: d.node})
+	auditor := audit.New(ms, audit.Config{Key: d.key, Secret: d.secret, State: d.timed, Blocks: d.fetcher.Blocks()})
 	d.links = link.New(ms, link.Config{
 		State: d.timed, Network: d.network, Items: d.overview, Capacity: d.cluster.Capacity, Used: d.node.usedCluster, Below: d.node.clustersBelow,
 	})
@@ -160,7 +193,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: past.Run, routes: history.Routes(past), health: past.Health},
-		{name: "audit", routes: audit.Routes(auditor)},
+		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
 		{name: "link", routes: link.Routes(d.links)},
 	}...)

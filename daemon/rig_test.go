@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	ma "github.com/multiformats/go-multiaddr"
 	"github.com/multiformats/go-multihash"
 
@@ -80,6 +81,8 @@ type embeddedNode struct {
 	ipfsclient.Node
 	httpproxy.Embedded
 }
+
+func (n embeddedNode) Reader(ctx context.Context) ipld.DAGService { return n.Node.Reader(ctx) }
 
 func (embeddedNode) Offline(ctx context.Context) context.Context { return ctx }
 

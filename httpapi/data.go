@@ -121,7 +121,11 @@ func (s *Server) add(c *call) error {
 
 // data responds with the bytes of a file, a tar archive, or the entries of a directory.
 func (s *Server) data(c *call) error {
-	format, media := c.params.oneOf("format", "raw", "tar", "list"), c.params.Get("type")
+	format, media := c.params.oneOf("format", "raw", "tar", "list", "stat"), c.params.Get("type")
+	offset, err := strconv.ParseInt(cmp.Or(c.params.Get("offset"), "0"), 10, 64)
+	if err != nil || offset < 0 || offset > 0 && (media != "" || cmp.Or(format, "raw") != "raw") {
+		c.params.bad("offset", "a number of bytes, and only with the format raw")
+	}
 	if media != "" && !mediaType.MatchString(media) {
 		c.params.bad("type", "the content type of an image, audio or video, such as image/png")
 	}
@@ -132,6 +136,10 @@ func (s *Server) data(c *call) error {
 	path := "/ipfs/" + c.arg
 	if format == "list" {
 		return jsonLines(c, c.daemon.List(c.ctx(), path), api.NewLink)
+	}
+	if format == "stat" {
+		l, err := c.daemon.Stat(c.ctx(), path)
+		return c.json(api.NewLink(l), err)
 	}
 	node, err := c.daemon.Open(c.ctx(), path)
 	if err != nil {
@@ -144,7 +152,7 @@ func (s *Server) data(c *call) error {
 			return c.media(content, media)
 		}
 		if format != "tar" {
-			return c.file(n, path)
+			return c.file(n, path, offset)
 		}
 	case files.Directory:
 		if format != "tar" {
@@ -204,10 +212,20 @@ func (c *call) endData(trailers bool, err error) error {
 	return nil
 }
 
-func (c *call) file(f files.File, path string) error {
+func (c *call) file(f files.File, path string, offset int64) error {
 	size, err := f.Size()
 	if err != nil {
 		size = -1
+	}
+	if offset > 0 {
+		content, canSeek := f.(io.Seeker)
+		if !canSeek || offset > size {
+			return pinset.Invalid("read %s: the file has no offset %d", path, offset)
+		}
+		if _, err := content.Seek(offset, io.SeekStart); err != nil {
+			return pinset.Wrap(pinset.KindOf(err), err, "read %s", path)
+		}
+		size -= offset
 	}
 	trailers := c.beginData("application/octet-stream", size)
 	_, err = io.Copy(c.w, f)

@@ -506,6 +506,10 @@ func (f *fake) Open(_ context.Context, p string) (files.Node, error) {
 	return files.NewSliceDirectory(under), nil
 }
 
+func (f *fake) Stat(_ context.Context, p string) (pinset.Link, error) {
+	return pinset.Link{Name: p, CID: testCID(p), Size: uint64(len(f.files[p]))}, f.err
+}
+
 func (f *fake) List(_ context.Context, p string) iter.Seq2[pinset.Link, error] {
 	var out []pinset.Link
 	for _, name := range slices.Sorted(maps.Keys(f.files)) {

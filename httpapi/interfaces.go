@@ -46,6 +46,7 @@ type Daemon interface {
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	Open(ctx context.Context, path string) (files.Node, error)
 	List(ctx context.Context, path string) iter.Seq2[pinset.Link, error]
+	Stat(ctx context.Context, path string) (pinset.Link, error)
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
 	Verify(ctx context.Context) iter.Seq2[cid.Cid, error]

@@ -125,7 +125,8 @@ var parameterDocs = map[string]string{
 
 	"GET /allocations filter":          "types of pins in ipfs-cluster, separated by commas; pinfold has only the type pin",
 	"GET /data/{path} path":            "CID, or CID/name/name",
-	"GET /data/{path} format":          "raw for the bytes of a file, tar for an archive, or list for the entries of a directory",
+	"GET /data/{path} format":          "raw for the bytes of a file, tar for an archive, list for the entries of a directory, or stat for the entry of the path itself",
+	"GET /data/{path} offset":          "number of bytes to skip at the beginning of a file",
 	"GET /data/{path} type":            "content type of the response if a web page shows the file as an image, audio or video; the client can then request parts of the file",
 	"GET /monitor/metrics/{name} name": "name of a metric",
 	"GET /pins filter":                 "only CIDs that have one of these statuses on a member, separated by commas: the names in the response, error, queued, or short for CIDs with too few copies",

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/httpserver"
@@ -29,6 +30,7 @@ type call struct {
 	enc       cidEncoder
 	cmd       *command
 	grant     httpserver.Grant // permissions of the client
+	remote    ipld.DAGService  // reads the data of other members; nil if the IPFS node reads the data
 	w         http.ResponseWriter
 	rc        *http.ResponseController
 	status    int    // HTTP status of the response; 0 until the response has begun

@@ -12,11 +12,12 @@ import (
 type command struct {
 	name      string // such as "pin/add"
 	scope     pinset.Scope
-	args      []string // names of the required arguments, for error messages
-	stdin     bool     // whether the request body can contain more arguments, one per line
-	file      string   // name of the file that the client must upload, or "" if the command needs no file
-	forwarded bool     // whether pinfold forwards the command to Kubo, which also checks the arguments and applies the timeout
-	unlisted  bool     // whether the command is missing in the table of commands
+	args      []string          // names of the required arguments, for error messages
+	stdin     bool              // whether the request body can contain more arguments, one per line
+	file      string            // name of the file that the client must upload, or "" if the command needs no file
+	own       func(*call) error // answers a reading command without Kubo; nil for other commands
+	forwarded bool              // whether pinfold forwards the command to Kubo, which also checks the arguments and applies the timeout
+	unlisted  bool              // whether the command is missing in the table of commands
 	run       func(*call) error
 }
 
@@ -114,6 +115,9 @@ func (s *Server) commandTable() map[string]*command {
 		out[c.name] = &c
 	}
 	for _, c := range nodeCommands() {
+		if readsData(c.name) {
+			c.own = c.run
+		}
 		switch {
 		case s.deps.Kubo != nil && s.cfg.KeepFiles && changesMFS(c.name):
 			c.run, c.forwarded = (*call).forwardMFSChange, true

@@ -46,7 +46,7 @@ func (c *call) valueAt(arg string) (v value, err error) {
 }
 
 func (c *call) valueOf(k cid.Cid) (value, error) {
-	data, err := c.s.deps.Embedded.Block(c.ctx, k)
+	data, err := c.source().Block(c.ctx, k)
 	if err != nil {
 		return value{}, plain(err)
 	}
@@ -129,7 +129,7 @@ func (c *call) dagStat() error {
 			return err
 		}
 		stat := dagStat{Cid: c.enc.encode(root)}
-		for b, err := range c.s.deps.Embedded.DAG(c.ctx, root) {
+		for b, err := range c.source().DAG(c.ctx, root) {
 			if err != nil {
 				return plain(err)
 			}
@@ -154,7 +154,7 @@ func (c *call) dagStat() error {
 }
 
 func (c *call) dagExport() error {
-	dag := c.s.deps.Embedded.DAG
+	dag := c.source().DAG
 	if c.flag("local-only", false) {
 		if !c.flag("offline", true) {
 			return errors.New("--local-only implies --offline and cannot be combined with --offline=false; please drop one of them")
@@ -165,7 +165,7 @@ func (c *call) dagExport() error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.s.deps.Embedded.Block(c.ctx, root); err != nil { // an error before the first byte can still have its own HTTP status
+	if _, err := c.source().Block(c.ctx, root); err != nil { // an error before the first byte can still have its own HTTP status
 		return plain(err)
 	}
 	file := ipfsclient.EncodeCAR(root, dag(c.ctx, root))

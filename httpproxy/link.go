@@ -243,9 +243,12 @@ func (c *call) linkRead() error {
 		if full = path.Clean(full); !strings.HasPrefix(full, "/ipfs/") { // do not let files/stat read the mutable file system
 			return pinset.Forbidden("%s %s: peers of other clusters may only use paths that begin with /ipfs/", c.cmd.name, arg)
 		}
-		if node, err := c.s.deps.Cluster.Open(c.ctx, full); err == nil { // ignore errors, because the command below can still find the data without these connections
-			_ = node.Close()
+		if c.remote == nil {
+			c.s.deps.Cluster.ConnectForPath(c.ctx, full)
 		}
+	}
+	if c.remote != nil {
+		return c.cmd.own(c)
 	}
 	return c.s.commands[c.cmd.name].run(c)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/httpserver"
@@ -67,6 +68,10 @@ func (n *northCluster) ChangePin(_ context.Context, k cid.Cid, owner string, edi
 func (n *northCluster) Open(context.Context, string) (files.Node, error) {
 	return nil, errors.New("no such file")
 }
+
+func (n *northCluster) RemoteReader(context.Context, string) ipld.DAGService { return nil }
+
+func (n *northCluster) ConnectForPath(context.Context, string) {}
 
 func (n *northCluster) Owned(context.Context, string) (pinset.Amount, uint64, error) {
 	return pinset.Amount{Bytes: 1000}, 1000, nil

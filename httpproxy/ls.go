@@ -210,7 +210,7 @@ func (w *refWalk) visit(k cid.Cid, depth int) (send, descend bool) {
 
 // links returns the links in a block.
 func (c *call) links(k cid.Cid) ([]pinset.Link, error) {
-	data, err := c.s.deps.Embedded.Block(c.ctx, k)
+	data, err := c.source().Block(c.ctx, k)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/kuborpc"
+	"github.com/pinfold/pinfold/internal/unixfs"
 )
 
 // This file contains the commands with which clients read data from the embedded node.
@@ -36,8 +37,8 @@ func (c *call) resolve(arg string) (cid.Cid, error) {
 	if err != nil || k.Defined() {
 		return k, err
 	}
-	if c.s.deps.Kubo == nil {
-		k, err = c.s.deps.Embedded.Resolve(c.ctx, path)
+	if c.s.deps.Kubo == nil || c.remote != nil {
+		k, err = c.source().Resolve(c.ctx, path)
 		return k, plain(err)
 	}
 	var m struct{ Cid kuborpc.Link }
@@ -130,6 +131,10 @@ func (c *call) open(arg string) (files.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.remote != nil || c.flag("offline", false) {
+		nd, err := unixfs.Open(c.ctx, c.source().Reader(c.ctx), path)
+		return nd, plain(err)
+	}
 	nd, err := c.s.deps.Cluster.Open(c.ctx, path)
 	return nd, plain(err)
 }
@@ -185,7 +190,7 @@ func (c *call) block() (cid.Cid, []byte, error) {
 	if err != nil {
 		return k, nil, err
 	}
-	data, err := c.s.deps.Embedded.Block(c.ctx, k)
+	data, err := c.source().Block(c.ctx, k)
 	return k, data, plain(err)
 }
 
@@ -212,7 +217,7 @@ func (c *call) node(arg string) (ipld.Node, ipld.DAGService, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	dag := c.s.deps.Embedded.Reader(c.ctx)
+	dag := c.source().Reader(c.ctx)
 	nd, err := dag.Get(c.ctx, k)
 	return nd, dag, plain(err)
 }

@@ -21,7 +21,7 @@ import (
 func (c *call) parse(pathArgs []string) error {
 	query := c.request.URL.Query()
 	c.args = append(pathArgs, query["arg"]...)
-	if c.cmd.forwarded {
+	if c.chooseSource(query); c.cmd.forwarded {
 		return nil
 	}
 	var err error

@@ -106,6 +106,8 @@ type Cluster interface {
 	Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error]
 	StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summary, error]
 	Open(ctx context.Context, path string) (files.Node, error)
+	RemoteReader(ctx context.Context, path string) ipld.DAGService
+	ConnectForPath(ctx context.Context, path string)
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]

@@ -7,16 +7,14 @@ import (
 	"io"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
-	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
-	ipld "github.com/ipfs/go-ipld-format"
-	ipldlegacy "github.com/ipfs/go-ipld-legacy"
 	"github.com/multiformats/go-multihash"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -25,7 +23,7 @@ func Links(c cid.Cid, data []byte) ([]pinset.Link, error) {
 	if c.Type() == cid.Raw {
 		return nil, nil
 	}
-	nd, err := decodeNode(c, data)
+	nd, err := unixfs.DecodeNode(c, data)
 	if err != nil {
 		return nil, pinset.Invalid("block %s: cannot read its links: %w", c, err)
 	}
@@ -34,20 +32,6 @@ func Links(c cid.Cid, data []byte) ([]pinset.Link, error) {
 		out = append(out, pinset.Link{Name: l.Name, CID: l.Cid, Size: l.Size})
 	}
 	return out, nil
-}
-
-func decodeNode(c cid.Cid, data []byte) (ipld.Node, error) {
-	b, err := blocks.NewBlockWithCid(data, c)
-	if err != nil {
-		return nil, err
-	}
-	switch c.Type() {
-	case cid.DagProtobuf:
-		return merkledag.DecodeProtobufBlock(b)
-	case cid.Raw:
-		return merkledag.DecodeRawBlock(b)
-	}
-	return ipldlegacy.NewDecoder().DecodeNode(context.Background(), b)
 }
 
 // DeclaredSize returns the size of a DAG according to its root block, or 0 if the links in
@@ -139,6 +123,9 @@ func (c *Client) block(ctx context.Context, k cid.Cid, offline bool) ([]byte, er
 		q.idle = c.cfg.IdleTimeout
 	}
 	r, err := c.do(ctx, q)
+	if err != nil && strings.Contains(err.Error(), "block in storage has different hash") { // Kubo with Datastore.HashOnRead
+		err = pinset.ErrDamaged
+	}
 	if err != nil {
 		return nil, onCID("get block", k, err)
 	}
@@ -183,7 +170,7 @@ func (c *Client) awaitBlock(ctx context.Context, k cid.Cid) ([]byte, error) {
 // pinfold does not know the CID's hash function.
 func verifyBlock(k cid.Cid, data []byte) error {
 	if got, err := k.Prefix().Sum(data); err == nil && !got.Equals(k) {
-		return fmt.Errorf("%w: the data of the block does not match its CID", ErrTruncated)
+		return fmt.Errorf("%w: %w", ErrTruncated, pinset.ErrDamaged)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -77,6 +78,9 @@ type Reader interface {
 	// List yields the entries of a directory, and nothing for a file. It fetches missing
 	// blocks. The size of a subdirectory can be 0, which means unknown.
 	List(ctx context.Context, path string) iter.Seq2[pinset.Link, error]
+
+	// Reader returns a read-only DAG service that fetches missing blocks, until ctx ends.
+	Reader(ctx context.Context) ipld.DAGService
 
 	// DAGSize counts the distinct blocks of a DAG, or only the root block with mode Direct.
 	// If a block is missing on this node, the error is KindNotFound.

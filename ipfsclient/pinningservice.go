@@ -18,11 +18,13 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/boxo/pinning/remote/client/openapi"
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -363,4 +365,8 @@ func (s *PinningService) LocalBlock(context.Context, cid.Cid) ([]byte, error) {
 
 func (s *PinningService) ExportCAR(context.Context, cid.Cid) (io.ReadCloser, error) {
 	return nil, errNoReading
+}
+
+func (s *PinningService) Reader(context.Context) ipld.DAGService {
+	return unixfs.NewReader(1, s.LocalBlock)
 }

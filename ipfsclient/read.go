@@ -9,17 +9,15 @@ import (
 	"strconv"
 
 	"github.com/ipfs/boxo/files"
-	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func (c *Client) Open(ctx context.Context, path string) (files.Node, error) {
-	nd, err := unixfs.Open(ctx, merkledag.NewReadOnlyDagService(nodeGetter{c}), path)
+	nd, err := unixfs.Open(ctx, c.Reader(ctx), path)
 	if err != nil {
 		return nil, err
 	}
@@ -115,36 +113,11 @@ func (f *remoteFile) Close() error {
 }
 
 func (c *Client) List(ctx context.Context, path string) iter.Seq2[pinset.Link, error] {
-	return unixfs.List(ctx, merkledag.NewReadOnlyDagService(nodeGetter{c}), path)
+	return unixfs.List(ctx, c.Reader(ctx), path)
 }
 
-// nodeGetter reads the nodes of DAGs from Kubo, which fetches missing ones.
-type nodeGetter struct{ client *Client }
-
-func (g nodeGetter) Get(ctx context.Context, k cid.Cid) (ipld.Node, error) {
-	data, err := g.client.awaitBlock(ctx, k)
-	if err != nil {
-		return nil, err
-	}
-	return decodeNode(k, data)
-}
-
-func (g nodeGetter) GetMany(ctx context.Context, ks []cid.Cid) <-chan *ipld.NodeOption {
-	out := make(chan *ipld.NodeOption, len(ks))
-	go func() {
-		defer close(out)
-		var reads errgroup.Group
-		reads.SetLimit(fetchWorkers)
-		for _, k := range ks {
-			reads.Go(func() error {
-				nd, err := g.Get(ctx, k)
-				out <- &ipld.NodeOption{Node: nd, Err: err}
-				return nil
-			})
-		}
-		_ = reads.Wait()
-	}()
-	return out
+func (c *Client) Reader(context.Context) ipld.DAGService {
+	return unixfs.NewReader(fetchWorkers, c.awaitBlock)
 }
 
 // DAGSize implements Reader. For a single block, it uses the command block/stat, because

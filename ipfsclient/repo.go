@@ -75,14 +75,23 @@ func (c *Client) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 // them.
 func (c *Client) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
-		if err := c.verify(ctx, func(k cid.Cid) bool { return yield(k, nil) }); err != nil {
+		if err := c.verify(ctx, nil, func(k cid.Cid) bool { return yield(k, nil) }); err != nil {
 			yield(cid.Undef, fmt.Errorf("verify blocks: %w", err))
 		}
 	}
 }
 
-func (c *Client) verify(ctx context.Context, damaged func(cid.Cid) bool) error {
-	r, err := c.do(ctx, request{command: "repo/verify", idle: c.cfg.SlowIdleTimeout})
+// DropDamaged makes Kubo delete the blocks whose data does not match their hash, so that it can
+// fetch them again. Kubo reads all its blocks for that, and changes no pin.
+func (c *Client) DropDamaged(ctx context.Context) error {
+	if err := c.verify(ctx, args("drop", "true"), func(cid.Cid) bool { return true }); err != nil {
+		return fmt.Errorf("delete damaged blocks: %w", err)
+	}
+	return nil
+}
+
+func (c *Client) verify(ctx context.Context, options url.Values, damaged func(cid.Cid) bool) error {
+	r, err := c.do(ctx, request{command: "repo/verify", args: options, idle: c.cfg.SlowIdleTimeout})
 	if err != nil {
 		return err
 	}

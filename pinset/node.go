@@ -218,6 +218,12 @@ const (
 	MaxSentBlock = 4 << 20 // maximum size of a block that IPFS nodes exchange
 )
 
+// ErrDamaged is the reason why an IPFS node cannot read a block that has changed on its disk.
+var ErrDamaged = errors.New("the data of the block does not match its CID")
+
+// ErrMissing is the reason why a read fails if nobody has sent a block in time.
+var ErrMissing = errors.New("data is missing")
+
 // ErrBigBlock is the reason why a block larger than MaxSentBlock cannot be copied.
 var ErrBigBlock = errors.New("the data is a single block of more than 4 MiB, and IPFS nodes cannot send such blocks to each other; add the data as a file instead")
 
@@ -234,6 +240,12 @@ type Link struct {
 	CID  cid.Cid
 	Size uint64 // size of the file, or of the DAG of a directory, in bytes
 	Dir  bool
+
+	// Only the entries of directories have the following fields.
+	Target  string      // where a symbolic link points, "" for everything else
+	Mode    fs.FileMode // permissions, 0 if they were not stored
+	ModTime time.Time   // zero if it was not stored
+	Missing bool        // whether the entry's own block is missing, so that only its name and CID are certain
 }
 
 // Invite is an invitation to a cluster. Its text is secret.

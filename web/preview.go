@@ -80,6 +80,9 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 	}
 	for _, l := range links {
 		e := previewEntry{Name: l.Name, URL: fileAddress(root, path.Join(folder, l.Name)), Icon: fileIcon(l.Name), Size: size(l.Size), Current: l.Name == d.Name}
+		if l.Missing {
+			e.Size = "missing"
+		}
 		if l.Dir {
 			e.Icon = "folder"
 		} else if e.Icon == "folder" {

@@ -3,7 +3,6 @@ package audit
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/internal/copies"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
@@ -156,6 +154,7 @@ func (au *Auditor) challengeAll(ctx context.Context, a *Audit, pins []reportedPi
 	}
 	_ = g.Wait()
 	for i, t := range tests {
+		au.record(t)
 		if !t.Met && !t.Inconclusive {
 			a.Members[pins[i].row].Failed++
 		}
@@ -171,13 +170,13 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 	t := Challenge{CID: p.pin.CID.String(), Peer: p.member, Name: name}
 	for k := p.pin.CID; k.Defined() && t.Error == ""; {
 		t.Blocks++
-		block, err := members.AskSlow(ctx, au.members, p.member, blockRequest, ask.Item{CID: k})
+		block, err := au.cfg.Blocks.From(ctx, p.member, p.pin.CID, k)
 		if err != nil {
-			t.Inconclusive, t.Error = true, err.Error()
-			return t
+			t.Error = err.Error()
 		}
-		if sum, err := k.Prefix().Sum(block); err != nil || !sum.Equals(k) {
-			t.Error = fmt.Sprintf("this member does not have block %s", k)
+		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
+			t.Inconclusive = true
+			return t
 		}
 		if k = RandomLink(k, block); p.pin.Mode == pinset.Direct {
 			break
@@ -188,22 +187,6 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 		t.Inconclusive, t.Error = true, "since the request, this member has reported that it does not hold the pin"
 	}
 	return t
-}
-
-// localBlock returns the data of a block for a challenge, or no data if this peer's IPFS
-// node does not have the block.
-func (au *Auditor) localBlock(ctx context.Context, _ peer.ID, item ask.Item) ([]byte, error) {
-	k := item.CID
-	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
-	defer cancel()
-	b, err := au.cfg.Node.LocalBlock(ctx, k)
-	if pinset.KindOf(err) == pinset.KindNotFound {
-		return nil, nil
-	}
-	if len(b) > maxBlock {
-		return nil, pinset.Errorf(pinset.KindRefused, "%s: a block of %d bytes is too large to send", k, len(b))
-	}
-	return b, err
 }
 
 // Receipt returns a signed document that shows to people outside the cluster which

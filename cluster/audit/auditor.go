@@ -7,30 +7,23 @@ package audit
 import (
 	"context"
 	"iter"
+	"sync"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/internal/copies"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// blockRequest returns one block, or no data if the member does not have it.
-const blockRequest ask.Kind[ask.Item, []byte] = "block"
-
-// maxBlock is the maximum size in bytes of a block in an answer. Files usually have blocks
-// of 256 KiB. The limit keeps challenges cheap on a slow connection.
-const maxBlock = 300 << 10
-
 // Config contains the parts of the program that an Auditor uses.
 type Config struct {
 	Key    identity.Key
 	Secret identity.Secret
 	State  State
-	Node   Node
+	Blocks Blocks
 }
 
 // Auditor audits the members. It is safe for concurrent use.
@@ -40,13 +33,13 @@ type Auditor struct {
 	reports *members.Reports
 	self    peer.ID
 	state   State
+
+	failures sync.Map // maps the ID of each member to its latest failure
 }
 
-// New returns an Auditor, which answers the challenges of other members at once.
+// New returns an Auditor.
 func New(ms *members.Members, cfg Config) *Auditor {
-	au := &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), state: cfg.State}
-	ask.Handle(ms.Mux(), blockRequest, au.localBlock)
-	return au
+	return &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), state: cfg.State}
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.
@@ -56,7 +49,8 @@ type State interface {
 	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 }
 
-// Node is this peer's IPFS node; see package ipfsclient.
-type Node interface {
-	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
+// Blocks asks members for blocks; see package fetch.
+type Blocks interface {
+	// From returns KindNotFound if the member does not send the right data.
+	From(ctx context.Context, member peer.ID, root, c cid.Cid) ([]byte, error)
 }

@@ -195,7 +195,7 @@ func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, n
 		Findings: func() []health.Finding { return p.findings(p.Surveyor.Health()) },
 	}))
 	p.History = Value(history.New(ctx, p.Members, history.Config{State: state, Feed: historyFeed, Store: p.Store, Pins: p.Cluster, Events: p.Log}))
-	p.Auditor = audit.New(p.Members, audit.Config{Key: key, Secret: secret, State: state, Node: p.Node})
+	p.Auditor = audit.New(p.Members, audit.Config{Key: key, Secret: secret, State: state, Blocks: p.Fetcher.Blocks()})
 	p.Planner = plan.New(p.Members, state, p.Cluster)
 	p.Linker = link.New(p.Members, link.Config{
 		State: state, Network: net, Items: p.Surveyor, Capacity: p.Capacity,

@@ -20,7 +20,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func TestReadingConnectsTheHolders(t *testing.T) {
+func TestReadingGetsTheDataOfHolders(t *testing.T) {
 	r := clustertest.New(t, 4)
 	p := r.Peers[1]
 	out, err := clustertest.AddFiles(t, p, clustertest.Nested(), pinset.AddOptions{}, pinset.Pin{Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})

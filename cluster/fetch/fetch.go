@@ -1,6 +1,7 @@
 // Package fetch helps this peer's IPFS node to get data from the members. It connects the
 // IPFS nodes, copies the data itself if they cannot transfer it, and publishes the sizes of
-// DAGs. Package tracker decides what to fetch.
+// DAGs. Package tracker decides what to fetch. For users who only read data, package fetch gets
+// the blocks from the members, and stores nothing.
 package fetch
 
 import (
@@ -8,8 +9,10 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
@@ -24,6 +27,11 @@ type Config struct {
 	State   State
 	Node    Node
 	Network Network
+
+	// Suspect is called when the IPFS node cannot read a block of a DAG. It can be nil.
+	Suspect func(ctx context.Context, root cid.Cid)
+
+	SendRate, FetchRate uint64 // limits for the blocks that members read from each other, in bytes per second; 0 means no limit
 }
 
 // Fetcher connects IPFS nodes and copies data. It is safe for concurrent use.
@@ -37,6 +45,8 @@ type Fetcher struct {
 	network Network
 	tasks   *wait.Tasks
 
+	blocks      *Blocks
+	gaveUp      atomic.Int64 // time at which a read last gave up on a block, in Unix nanoseconds
 	nodes       knownNodes
 	sizes       sizes
 	copying     chan struct{} // limits the number of concurrent copies to maxCopies
@@ -47,7 +57,7 @@ type Fetcher struct {
 func New(ms *members.Members, cfg Config) *Fetcher {
 	ft := &Fetcher{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, node: cfg.Node, network: cfg.Network, tasks: wait.NewTasks(),
-		nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}}, copying: make(chan struct{}, maxCopies),
+		blocks: newBlocks(ms, cfg), nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}}, copying: make(chan struct{}, maxCopies),
 	}
 	ask.Handle(ms.Mux(), nodeRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (NodeInfo, error) { return ft.OwnNode(ctx), nil })
 	ask.HandleStream(ms.Mux(), exportRequest, ft.export)
@@ -72,6 +82,7 @@ type State interface {
 // Node is this peer's IPFS node; see package ipfsclient.
 type Node interface {
 	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
+	Reader(ctx context.Context) ipld.DAGService
 	ExportCAR(ctx context.Context, root cid.Cid) (io.ReadCloser, error)
 	ImportCAR(ctx context.Context, data io.Reader) error
 	Identity(ctx context.Context) (pinset.NodeID, error)

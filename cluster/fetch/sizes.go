@@ -76,6 +76,7 @@ func (ft *Fetcher) Run(ctx context.Context) error {
 		if err := wait.Sleep(ctx, sizeInterval); err != nil {
 			return err
 		}
+		ft.blocks.dropExpired()
 		due := ft.sizes.due(ft.members.Now())
 		if err := ft.commitSizes(ctx, due); err == nil {
 			ft.sizes.remove(due)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -40,11 +41,24 @@ type Link struct {
 	CID  string `json:"cid"`
 	Size uint64 `json:"size"`
 	Dir  bool   `json:"dir,omitempty"`
+
+	RawName []byte    `json:"raw_name,omitempty"` // the exact name in base64, if it is not valid UTF-8
+	Target  []byte    `json:"target,omitempty"`   // where a symbolic link points, in base64
+	Mode    uint32    `json:"mode,omitempty"`     // permissions, if they were stored
+	ModTime time.Time `json:"mtime,omitzero"`     // time of the last change, if it was stored
+	Missing bool      `json:"missing,omitempty"`  // whether no member has sent the entry's block, so that its type and size are not known
 }
 
 // NewLink returns the JSON object of a directory entry.
 func NewLink(l pinset.Link) Link {
-	return Link{Name: l.Name, CID: l.CID.String(), Size: l.Size, Dir: l.Dir}
+	out := Link{Name: l.Name, CID: l.CID.String(), Size: l.Size, Dir: l.Dir, Target: []byte(l.Target), Mode: uint32(l.Mode), Missing: l.Missing}
+	if t := l.ModTime.UTC(); t.Year() >= 0 && t.Year() <= 9999 { // JSON has no other years
+		out.ModTime = t
+	}
+	if !utf8.ValidString(l.Name) {
+		out.RawName = []byte(l.Name)
+	}
+	return out
 }
 
 // Peer is a member. It has all fields of ID in ipfs-cluster, and some more.

@@ -58,17 +58,29 @@ func (c *Client) List(ctx context.Context, path string) iter.Seq2[api.Link, erro
 
 // Read opens a file. The size is -1 if it is not known.
 func (c *Client) Read(ctx context.Context, path string) (body io.ReadCloser, size int64, err error) {
-	return c.read(ctx, path, "raw")
+	return c.read(ctx, path, url.Values{"format": {"raw"}})
+}
+
+// ReadFrom opens a file, and skips the given number of bytes.
+func (c *Client) ReadFrom(ctx context.Context, path string, offset int64) (io.ReadCloser, error) {
+	body, _, err := c.read(ctx, path, url.Values{"format": {"raw"}, "offset": {strconv.FormatInt(offset, 10)}})
+	return body, err
+}
+
+// Stat describes a file, directory or symbolic link.
+func (c *Client) Stat(ctx context.Context, path string) (l api.Link, err error) {
+	err = c.doJSON(ctx, request{method: http.MethodGet, path: "/data/" + escapePath(path), query: url.Values{"format": {"stat"}}}, &l)
+	return l, err
 }
 
 // Tar returns a file or directory as a tar archive.
 func (c *Client) Tar(ctx context.Context, path string) (io.ReadCloser, error) {
-	body, _, err := c.read(ctx, path, "tar")
+	body, _, err := c.read(ctx, path, url.Values{"format": {"tar"}})
 	return body, err
 }
 
-func (c *Client) read(ctx context.Context, path, format string) (io.ReadCloser, int64, error) {
-	q := request{method: http.MethodGet, path: "/data/" + escapePath(path), query: url.Values{"format": {format}}, trailers: true}
+func (c *Client) read(ctx context.Context, path string, query url.Values) (io.ReadCloser, int64, error) {
+	q := request{method: http.MethodGet, path: "/data/" + escapePath(path), query: query, trailers: true}
 	ctx, cancel := context.WithCancel(ctx)
 	resp, err := c.send(ctx, q)
 	if err != nil {

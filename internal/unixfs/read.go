@@ -1,11 +1,13 @@
 package unixfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"os"
+	gopath "path"
 	"slices"
 	"strings"
 
@@ -38,6 +40,8 @@ func Open(ctx context.Context, dag ipld.DAGService, path string) (files.Node, er
 var errStopped = errors.New("the caller has stopped the iteration")
 
 // List yields the entries of the directory at a path. It yields nothing for a file.
+// If the error for an entry's block wraps pinset.ErrMissing, List marks the entry as missing.
+// If a block of the directory itself is missing, List yields the error after all other entries.
 func List(ctx context.Context, dag ipld.DAGService, path string) iter.Seq2[pinset.Link, error] {
 	return func(yield func(pinset.Link, error) bool) {
 		if err := list(ctx, dag, path, yield); err != nil && !errors.Is(err, errStopped) {
@@ -51,16 +55,16 @@ func list(ctx context.Context, dag ipld.DAGService, path string, yield func(pins
 	if err != nil {
 		return err
 	}
-	dir, err := uio.NewDirectoryFromNode(dag, nd)
+	_, err = uio.NewDirectoryFromNode(dag, nd)
 	if errors.Is(err, uio.ErrNotADir) {
 		return nil
 	}
 	if err != nil {
 		return pinset.Wrap(pinset.KindInvalid, err, "list %s", path)
 	}
-	links, err := dir.Links(ctx)
-	if err != nil {
-		return fmt.Errorf("list %s: %w", path, err)
+	links, missing := linksOf(ctx, dag, nd)
+	if missing != nil && !errors.Is(missing, pinset.ErrMissing) {
+		return fmt.Errorf("list %s: %w", path, missing)
 	}
 	for part := range slices.Chunk(links, readAhead) {
 		entries := make([]pinset.Link, len(part))
@@ -80,7 +84,85 @@ func list(ctx context.Context, dag ipld.DAGService, path string, yield func(pins
 			}
 		}
 	}
+	if missing != nil {
+		return fmt.Errorf("list %s: some names are unknown: %w", path, missing)
+	}
 	return ctx.Err()
+}
+
+// maxShardDepth is the maximum depth of a sharded directory, which uses hashes of 64 bits.
+const maxShardDepth = 64
+
+// linksOf returns the entries of a directory. If blocks of a sharded directory are missing, it
+// returns the entries in the other blocks, and an error that wraps pinset.ErrMissing.
+func linksOf(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node) (links []*ipld.Link, missing error) {
+	seen := cid.NewSet()
+	for level, depth := []ipld.Node{dir}, 0; len(level) > 0; depth++ {
+		var below []cid.Cid
+		for _, nd := range level {
+			fsn, err := unixfs.ExtractFSNode(nd)
+			if err == nil && depth == 0 && fsn.Type() != unixfs.THAMTShard {
+				return nd.Links(), nil
+			}
+			if err != nil || fsn.Type() != unixfs.THAMTShard || depth > maxShardDepth {
+				return nil, pinset.Invalid("block %s is not a valid part of a directory", nd.Cid())
+			}
+			prefix := len(fmt.Sprintf("%X", fsn.Fanout()-1)) // each name begins with its position in the block
+			for _, l := range nd.Links() {
+				if len(l.Name) > prefix {
+					links = append(links, &ipld.Link{Name: l.Name[prefix:], Size: l.Size, Cid: l.Cid})
+				} else if seen.Visit(l.Cid) {
+					below = append(below, l.Cid)
+				}
+			}
+		}
+		level = make([]ipld.Node, len(below))
+		errs := make([]error, len(below))
+		var g errgroup.Group
+		g.SetLimit(readAhead)
+		for i, k := range below {
+			g.Go(func() error { level[i], errs[i] = dag.Get(ctx, k); return nil })
+		}
+		_ = g.Wait()
+		for _, err := range errs {
+			if err != nil && !errors.Is(err, pinset.ErrMissing) {
+				return nil, err
+			}
+			missing = cmp.Or(missing, err)
+		}
+		level = slices.DeleteFunc(level, func(nd ipld.Node) bool { return nd == nil })
+	}
+	return links, missing
+}
+
+// Stat describes the file, directory or symbolic link at a path.
+func Stat(ctx context.Context, dag ipld.DAGService, path string) (pinset.Link, error) {
+	nd, err := Resolve(ctx, dag, path)
+	if err != nil {
+		return pinset.Link{}, err
+	}
+	out := pinset.Link{Name: gopath.Base(path), CID: nd.Cid(), Size: uint64(len(nd.RawData()))}
+	if nd.Cid().Type() != cid.Raw && !describe(&out, nd) {
+		return out, pinset.Invalid("%s is neither a file nor a directory", path).WithHint("to save it as a CAR file: ipfs dag export %s", nd.Cid())
+	}
+	return out, nil
+}
+
+// describe adds what the block of an entry says about it. It reports whether the block is a
+// UnixFS node.
+func describe(l *pinset.Link, nd ipld.Node) bool {
+	fsn, err := unixfs.ExtractFSNode(nd)
+	if err != nil {
+		return false
+	}
+	if l.Dir = fsn.IsDir(); !l.Dir {
+		l.Size = fsn.FileSize()
+	}
+	if fsn.Type() == unixfs.TSymlink {
+		l.Target = string(fsn.Data())
+	}
+	l.Mode, l.ModTime = fsn.Mode().Perm(), fsn.ModTime()
+	return true
 }
 
 // readAhead is the number of directory entries that are fetched at the same time.
@@ -93,16 +175,13 @@ func readEntry(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) (pinset.L
 		return out, nil
 	}
 	nd, err := dag.Get(ctx, l.Cid)
+	if out.Missing = errors.Is(err, pinset.ErrMissing); out.Missing {
+		return out, nil
+	}
 	if err != nil {
 		return out, fmt.Errorf("read entry %q: %w", l.Name, err)
 	}
-	fsn, err := unixfs.ExtractFSNode(nd)
-	if err != nil {
-		return out, nil // the entry is not a UnixFS file or directory
-	}
-	if out.Dir = fsn.IsDir(); !out.Dir {
-		out.Size = fsn.FileSize()
-	}
+	describe(&out, nd)
 	return out, nil
 }
 

@@ -24,6 +24,20 @@ func (f *Fake) Open(ctx context.Context, path string) (node files.Node, err erro
 	return node, err
 }
 
+// Reader implements ipfsclient.Reader. Each block counts as a call of Open.
+func (f *Fake) Reader(context.Context) ipld.DAGService {
+	return unixfs.NewReader(8, func(ctx context.Context, c cid.Cid) (data []byte, err error) {
+		err = f.do(ctx, Call{Op: OpOpen}, func() error {
+			nd, err := f.dag().online.Get(ctx, c)
+			if err == nil {
+				data = nd.RawData()
+			}
+			return err
+		})
+		return data, err
+	})
+}
+
 // List implements ipfsclient.Reader.
 func (f *Fake) List(ctx context.Context, path string) iter.Seq2[pinset.Link, error] {
 	return func(yield func(pinset.Link, error) bool) {

@@ -1,0 +1,65 @@
+package audit
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+)
+
+const (
+	challengeInterval = time.Hour // average time between two rounds of challenges
+	roundChallenges   = 4         // number of copies that a round tests
+)
+
+// Run challenges other members at a low rate, until ctx ends. A member that fails a challenge
+// checks its copy, stops counting it, and repairs it.
+func (au *Auditor) Run(ctx context.Context) error {
+	for took := time.Duration(0); ; {
+		if err := wait.Sleep(ctx, max(challengeInterval/2+rand.N(challengeInterval), 200*took)); err != nil {
+			return err
+		}
+		began := time.Now()
+		if len(au.members.Connected()) > 0 {
+			if _, err := au.Audit(ctx, 0, roundChallenges); err != nil && ctx.Err() == nil {
+				au.members.Log().Warn("cannot challenge the other members, will retry", "err", err)
+			}
+		}
+		took = time.Since(began)
+	}
+}
+
+// failure is a member's latest failed challenge.
+type failure struct {
+	Challenge
+	at time.Time
+}
+
+// record keeps a failed challenge for the health check, until the member passes one for the
+// same CID.
+func (au *Auditor) record(t Challenge) {
+	if last, ok := au.failures.Load(t.Peer); ok && t.Met && last.(failure).CID == t.CID {
+		au.failures.Delete(t.Peer)
+	} else if !t.Met && !t.Inconclusive {
+		au.failures.Store(t.Peer, failure{t, au.members.Now()})
+	}
+}
+
+// Health reports the members that have failed a challenge within the last day.
+func (au *Auditor) Health() (out []health.Finding) {
+	for _, m := range au.state.Authority().Members() {
+		last, _ := au.failures.Load(m.Peer)
+		if f, ok := last.(failure); ok && au.members.Now().Sub(f.at) < 24*time.Hour {
+			out = append(out, health.Finding{
+				Code: "failed-challenge", Severity: health.Warning, Since: f.at,
+				Title:  fmt.Sprintf("%s could not send data that it had reported as held", f.Name),
+				Detail: f.CID + ": " + f.Error,
+				Advice: "its peer repairs the copy by itself. Ask its user to check all other data: pinfold verify",
+			})
+		}
+	}
+	return out
+}

@@ -1,0 +1,259 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multihash"
+	"golang.org/x/time/rate"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	cacheBytes    = 64 << 20         // maximum size of the blocks in memory
+	cacheEntries  = 1 << 14          // maximum number of blocks and misses in memory
+	cacheTime     = 30 * time.Second // how long a block stays usable in memory
+	missTime      = time.Second      // how long the members are not asked again for a block that none of them had
+	blockTimeout  = 2 * time.Minute  // timeout of a request for a block, which can wait for a slow connection
+	slowSource    = 5 * time.Second  // time after which the other members are asked, too
+	blockRequests = 3                // maximum number of concurrent requests for blocks to one member, so that other requests need not wait
+)
+
+// blockRequest returns one block in pieces. The answer has no frames if the member does not
+// have the block.
+const blockRequest ask.Kind[blockArgs, []byte] = "block"
+
+type blockArgs struct {
+	ask.Item
+	Root cid.Cid `cbor:"r,omitempty"` // root of the DAG that contains the block, if the sender knows it
+}
+
+// Blocks is a read-only store of the blocks that any connected member has. It never writes
+// to disk, and never asks the public network. It is safe for concurrent use.
+type Blocks struct {
+	members       *members.Members
+	node          Node
+	suspect       func(ctx context.Context, root cid.Cid)
+	send, receive *rate.Limiter
+	last          atomic.Value // peer.ID of the member that has sent the latest block
+	slots         sync.Map     // maps the ID of each member to a channel that limits the requests to it
+
+	mu     sync.Mutex
+	cache  *simplelru.LRU[cid.Cid, cached]
+	cached int // size of the blocks in cache, in bytes
+}
+
+// cached is a block in memory, or the fact that no member had it.
+type cached struct {
+	data    []byte
+	missing bool
+	until   time.Time
+}
+
+func newBlocks(ms *members.Members, cfg Config) *Blocks {
+	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, send: newLimiter(cfg.SendRate), receive: newLimiter(cfg.FetchRate)}
+	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ cid.Cid, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
+	ask.HandleStream(ms.Mux(), blockRequest, b.answer)
+	return b
+}
+
+func newLimiter(bytesPerSecond uint64) *rate.Limiter {
+	if bytesPerSecond == 0 {
+		return rate.NewLimiter(rate.Inf, 0)
+	}
+	return rate.NewLimiter(rate.Limit(bytesPerSecond), pinset.MaxSentBlock)
+}
+
+// Get returns the data of a block from this peer's IPFS node, or else from a member. The error
+// is KindNotFound if nobody has sent it. root is the DAG that the caller reads, or cid.Undef.
+// The caller must not change the data.
+func (b *Blocks) Get(ctx context.Context, root, k cid.Cid) ([]byte, error) {
+	if data, err := b.stored(ctx, root, k); err == nil {
+		return data, nil
+	}
+	return b.remote(ctx, root, k)
+}
+
+// stored returns a block from this peer's IPFS node. If that fails, a copy of root is suspect.
+func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
+	if h, err := multihash.Decode(k.Hash()); err == nil && h.Code == multihash.IDENTITY {
+		return h.Digest, nil
+	}
+	if matches(k, nil) { // nodes do not always store the empty block
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
+	defer cancel()
+	data, err := b.node.LocalBlock(ctx, k)
+	if isLost(err) && root.Defined() && b.suspect != nil {
+		b.suspect(ctx, root)
+	}
+	return data, err
+}
+
+func matches(k cid.Cid, data []byte) bool {
+	sum, err := k.Prefix().Sum(data)
+	return err == nil && sum.Equals(k)
+}
+
+// remote returns a block from memory, or from another member.
+func (b *Blocks) remote(ctx context.Context, root, k cid.Cid) ([]byte, error) {
+	c, ok := b.recall(k)
+	if !ok {
+		c.data, ok = b.search(ctx, root, k)
+		if !ok && ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		c.missing = !ok
+		b.remember(k, c)
+	}
+	if c.missing {
+		return nil, pinset.NotFound("no member that is online has block %s", k)
+	}
+	return c.data, nil
+}
+
+// search asks the member that has sent the latest block. If that one lacks the block or is
+// slow, search asks all other connected members.
+func (b *Blocks) search(ctx context.Context, root, k cid.Cid) (data []byte, found bool) {
+	type answer struct {
+		from peer.ID
+		data []byte
+		err  error
+	}
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	rest := b.members.Connected()
+	answers, waiting := make(chan answer, len(rest)), 0
+	start := func(id peer.ID) {
+		delete(rest, id)
+		waiting++
+		asking.Go(func() {
+			data, err := b.From(ctx, id, root, k)
+			answers <- answer{id, data, err}
+		})
+	}
+	if last, _ := b.last.Load().(peer.ID); rest[last] {
+		start(last)
+	}
+	slow := time.NewTimer(slowSource)
+	defer slow.Stop()
+	for askAll := waiting == 0; ; askAll = true {
+		for id := range rest {
+			if askAll {
+				start(id)
+			}
+		}
+		if waiting == 0 {
+			return nil, false
+		}
+		select {
+		case a := <-answers:
+			if waiting--; a.err == nil {
+				b.last.Store(a.from)
+				return a.data, true
+			}
+		case <-slow.C:
+		}
+	}
+}
+
+// From asks one member for a block, and checks the data against the CID. The error is
+// KindNotFound if the member lacks the block or sends other data, and KindUnavailable if it
+// does not answer. root is the DAG that contains the block, or cid.Undef.
+func (b *Blocks) From(ctx context.Context, id peer.ID, root, k cid.Cid) ([]byte, error) {
+	slots, _ := b.slots.LoadOrStore(id, make(chan struct{}, blockRequests))
+	select {
+	case slots.(chan struct{}) <- struct{}{}:
+		defer func() { <-slots.(chan struct{}) }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	limited, cancel := context.WithTimeout(ctx, blockTimeout)
+	defer cancel()
+	var data []byte
+	for piece, err := range members.AskStream(limited, b.members, id, blockRequest, blockArgs{ask.Item{CID: k}, root}) {
+		if err != nil {
+			return nil, pinset.Errorf(pinset.KindUnavailable, "%w", err)
+		}
+		if data = append(data, piece...); len(data) > pinset.MaxSentBlock {
+			break
+		}
+	}
+	if !matches(k, data) {
+		return nil, pinset.NotFound("this member does not have block %s", k)
+	}
+	return data, b.receive.WaitN(ctx, min(len(data), pinset.MaxSentBlock))
+}
+
+// answer sends a block of this peer's IPFS node to a member.
+func (b *Blocks) answer(ctx context.Context, _ peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
+	data, err := b.stored(ctx, r.Root, r.CID)
+	if isLost(err) {
+		return nil
+	}
+	if err == nil && len(data) > pinset.MaxSentBlock {
+		err = pinset.ErrBigBlock
+	}
+	if err != nil {
+		return err
+	}
+	for piece := range slices.Chunk(data, copyPiece) {
+		if err := b.send.WaitN(ctx, len(piece)); err != nil {
+			return err
+		}
+		if err := reply.Send(piece); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isLost reports whether an error of the IPFS node says that a block is missing or damaged.
+func isLost(err error) bool {
+	return pinset.KindOf(err) == pinset.KindNotFound || errors.Is(err, pinset.ErrDamaged)
+}
+
+func (b *Blocks) recall(k cid.Cid) (cached, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c, ok := b.cache.Get(k)
+	if !ok || time.Now().After(c.until) {
+		return cached{}, false
+	}
+	return c, true
+}
+
+func (b *Blocks) remember(k cid.Cid, c cached) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if c.until = time.Now().Add(cacheTime); c.missing {
+		c.until = time.Now().Add(missTime)
+	}
+	b.cache.Remove(k)
+	b.cache.Add(k, c)
+	for b.cached += len(c.data); b.cached > cacheBytes; {
+		b.cache.RemoveOldest()
+	}
+}
+
+// dropExpired frees the memory of blocks that are no longer usable.
+func (b *Blocks) dropExpired() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c, ok := b.cache.GetOldest(); ok && time.Now().After(c.until); _, c, ok = b.cache.GetOldest() {
+		b.cache.RemoveOldest()
+	}
+}

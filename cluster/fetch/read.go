@@ -1,0 +1,172 @@
+package fetch
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// How long a read waits for a block that no connected member has.
+const (
+	pinnedPatience   = 20 * time.Second // for a block of a pin, so that a member has time to connect
+	unpinnedPatience = 2 * time.Minute  // for other blocks, which the IPFS node searches in the public network
+	shortPatience    = 2 * time.Second  // for a block of a pin, if a read has given up within the last minute
+)
+
+const parallelReads = 16 // maximum number of blocks of one file that are read at the same time
+
+// Blocks returns the store of the blocks that the members have.
+func (ft *Fetcher) Blocks() *Blocks { return ft.blocks }
+
+// Reader returns a read-only DAG service for the DAG below root, which works until ctx ends.
+// It reads from this peer's IPFS node and from the members, and stores nothing of that. The
+// IPFS node fetches only the blocks that no connected member has. If such a block does not
+// arrive in time, the error is KindNotFound. Only for a root that is not pinned, the service
+// waits until ctx ends.
+func (ft *Fetcher) Reader(ctx context.Context, root cid.Cid) ipld.DAGService {
+	r := &reading{ft: ft, root: root, pinned: ft.isPinned(ctx, root)}
+	r.network = sync.OnceValue(func() ipld.DAGService {
+		ft.ConnectForReading(ctx, root)
+		return ft.node.Reader(ctx)
+	})
+	own, _ := ft.nodeOf(ctx, ft.self) // after an error, the members can still send the data
+	r.service = isService(own)
+	return unixfs.NewReader(parallelReads, r.block)
+}
+
+// OnMembers reports whether a CID is pinned, or whether only other members have its block.
+func (ft *Fetcher) OnMembers(ctx context.Context, k cid.Cid) bool {
+	if ft.isPinned(ctx, k) {
+		return true
+	}
+	if _, err := ft.blocks.stored(ctx, cid.Undef, k); err == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
+	defer cancel()
+	_, err := ft.blocks.remote(ctx, cid.Undef, k)
+	return err == nil
+}
+
+func (ft *Fetcher) isPinned(ctx context.Context, k cid.Cid) bool {
+	pins, err := ft.state.PinsOf(ctx, k)
+	return err == nil && len(pins) > 0
+}
+
+// reading is one read of a DAG.
+type reading struct {
+	ft      *Fetcher
+	root    cid.Cid
+	pinned  bool
+	service bool                   // whether the IPFS node is another cluster or a Pinning Service
+	network func() ipld.DAGService // reads with the IPFS node, which fetches and stores missing blocks
+	missed  atomic.Int64           // time at which the members last lacked a block, in Unix nanoseconds
+}
+
+func (r *reading) block(ctx context.Context, k cid.Cid) ([]byte, error) {
+	if !r.service { // a service needs a long time to find out that it lacks a block, so fetch asks it
+		if data, err := r.ft.blocks.stored(ctx, r.root, k); err == nil {
+			return data, nil
+		}
+	}
+	return r.fetch(ctx, k)
+}
+
+type fetched struct {
+	data []byte
+	err  error
+}
+
+// fetch gets a block that this peer lacks. It keeps asking the members. Once they have
+// failed, the IPFS node searches for the block, too.
+func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results, missed := make(chan fetched, 2), make(chan struct{})
+	running.Go(func() { r.askMembers(ctx, k, sync.OnceFunc(func() { close(missed) }), results) })
+	slow := time.NewTimer(slowSource)
+	defer slow.Stop()
+	askNode := sync.OnceFunc(func() { running.Go(func() { results <- r.askNode(ctx, k) }) })
+	var giveUp <-chan time.Time
+	for unanswered := missed; ; {
+		select {
+		case f := <-results:
+			return f.data, f.err
+		case <-unanswered:
+			unanswered, giveUp = nil, r.patience(k)
+			askNode()
+		case <-slow.C:
+			if !r.pinned || r.service { // a member that hangs must not block data that may not need it
+				askNode()
+			}
+		case <-giveUp:
+			r.ft.gaveUp.Store(time.Now().UnixNano())
+			return nil, errMissing(k)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// askMembers asks the members until one sends the block. It calls missed after each round in
+// which none has.
+func (r *reading) askMembers(ctx context.Context, k cid.Cid, missed func(), results chan<- fetched) {
+	// If the members lack data that is not pinned, they probably lack the next blocks, too.
+	skip := !r.pinned && time.Since(time.Unix(0, r.missed.Load())) < retryInterval
+	for ; ; skip = false {
+		if !skip {
+			data, err := r.ft.blocks.remote(ctx, r.root, k)
+			if err == nil {
+				results <- fetched{data: data}
+			}
+			if err == nil || ctx.Err() != nil {
+				return
+			}
+			r.missed.Store(time.Now().UnixNano())
+		}
+		missed()
+		if wait.Sleep(ctx, retryInterval) != nil {
+			return
+		}
+	}
+}
+
+func (r *reading) askNode(ctx context.Context, k cid.Cid) fetched {
+	nd, err := r.network().Get(ctx, k)
+	switch {
+	case err == nil:
+		return fetched{data: nd.RawData()}
+	case isLost(err):
+		err = errMissing(k)
+	}
+	return fetched{err: err}
+}
+
+// patience returns a channel that receives when the read should give up on a block.
+func (r *reading) patience(k cid.Cid) <-chan time.Time {
+	switch {
+	case !r.pinned && k.Equals(r.root):
+		return nil
+	case !r.pinned:
+		return time.After(unpinnedPatience)
+	case !r.service && time.Since(time.Unix(0, r.ft.gaveUp.Load())) < time.Minute:
+		return time.After(shortPatience)
+	}
+	return time.After(pinnedPatience)
+}
+
+func errMissing(k cid.Cid) error {
+	return pinset.NotFound("%w: no member that is online has block %s", pinset.ErrMissing, k).
+		WithHint("try again when more members are online; to see who is: pinfold peers")
+}

@@ -1,0 +1,70 @@
+package cluster
+
+import (
+	"context"
+	"iter"
+	"strings"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Open opens the file or directory at a path that starts with /ipfs/CID. Data of other members
+// is not stored on this peer's IPFS node. If a block is on no member and does not arrive in
+// time, the error wraps pinset.ErrMissing. Cancel ctx when you have finished reading.
+func (c *Cluster) Open(ctx context.Context, path string) (files.Node, error) {
+	return unixfs.Open(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)
+}
+
+// List yields the entries of the directory at a path that starts with /ipfs/CID. It reads as
+// Open does, and continues after a missing block; see unixfs.List.
+func (c *Cluster) List(ctx context.Context, path string) iter.Seq2[pinset.Link, error] {
+	return func(yield func(pinset.Link, error) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		unixfs.List(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)(yield)
+	}
+}
+
+// Stat describes the file, directory or symbolic link at a path. It reads as Open does.
+func (c *Cluster) Stat(ctx context.Context, path string) (pinset.Link, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	return unixfs.Stat(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)
+}
+
+// RemoteReader returns a DAG service that reads the data at a path from the other members,
+// without storing it. It returns nil if this peer's IPFS node should read the data itself,
+// because it holds the data or because the members do not.
+func (c *Cluster) RemoteReader(ctx context.Context, path string) ipld.DAGService {
+	root := rootOf(path)
+	if !root.Defined() || c.holds(ctx, root) || !c.fetcher.OnMembers(ctx, root) {
+		return nil
+	}
+	return c.fetcher.Reader(ctx, root)
+}
+
+// ConnectForPath connects this peer's IPFS node to the members that hold the file or
+// directory at an IPFS path, so that the node can read it. In the background, it keeps trying
+// until ctx ends, because all holders can be offline when a user starts to read.
+func (c *Cluster) ConnectForPath(ctx context.Context, path string) {
+	if root := rootOf(path); root.Defined() && !c.holds(ctx, root) {
+		c.fetcher.ConnectForReading(ctx, root)
+	}
+}
+
+func (c *Cluster) holds(ctx context.Context, root cid.Cid) bool {
+	l, err := c.tracker.Local(ctx, root)
+	return err == nil && l.Status == pinset.StatusPinned && l.Mode == pinset.Recursive
+}
+
+// rootOf returns the CID with which a path begins, or cid.Undef.
+func rootOf(path string) cid.Cid {
+	root, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(path, "/ipfs"), "/"), "/")
+	k, _ := cid.Decode(root) // the result is cid.Undef after an error
+	return k
+}

@@ -1,0 +1,303 @@
+// Package repair makes sure that a copy counts only while the IPFS node can read all of it.
+//
+// A Node wraps the IPFS node. Once it has found that a block of a copy is missing or damaged,
+// it reports the pin as incomplete, also after a restart. The tracker then stops counting the
+// copy, and pins it again, which replaces the lost blocks. The pin itself stays on the node all
+// the time, so the intact blocks are safe, and a pin of the node's owner does not change.
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/ipfs/go-datastore/query"
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	storePrefix  = "/damaged"
+	blockTimeout = 30 * time.Second // how long a repair waits for one block, before it continues with the others
+	parallel     = 8                // number of blocks that are read at the same time
+	repairedTime = 24 * time.Hour   // how long the health check mentions a repair
+)
+
+// Config contains the parts of the program that a Node uses.
+type Config struct {
+	Node  ipfsclient.Node
+	Store ds.Datastore
+	Log   *slog.Logger
+
+	// Pins yields the pins of the cluster with a higher key than the given one.
+	Pins func(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	// Local returns the status of this peer's copy of a CID.
+	Local func(ctx context.Context, c cid.Cid) (pinset.Local, error)
+	// Recover makes the tracker look at the node's pin of a CID.
+	Recover func(ctx context.Context, c cid.Cid) error
+	// Block returns a block from any member.
+	Block func(ctx context.Context, root, c cid.Cid) ([]byte, error)
+	// DropDamaged deletes the damaged blocks of the node. It is nil if the node does that itself.
+	DropDamaged func(ctx context.Context) error
+}
+
+// Node is an IPFS node that knows which of its pins have lost blocks. It is safe for
+// concurrent use.
+type Node struct {
+	ipfsclient.Node
+	cfg      Config
+	tasks    *wait.Tasks
+	suspects chan cid.Cid
+
+	mu       sync.Mutex
+	damaged  map[string]time.Time // maps the key of each damaged copy to the time at which it was found
+	queued   map[cid.Cid]bool     // the CIDs in suspects
+	repaired time.Time            // time of the latest repair
+	dropping *drop                // the running call of DropDamaged, or nil
+}
+
+// New returns a Node. Call Run to check copies in the background.
+func New(ctx context.Context, cfg Config) (*Node, error) {
+	n := &Node{
+		Node: cfg.Node, cfg: cfg, tasks: wait.NewTasks(), suspects: make(chan cid.Cid, maxSuspects),
+		damaged: map[string]time.Time{}, queued: map[cid.Cid]bool{},
+	}
+	for e, err := range ds.QueryIter(ctx, cfg.Store, query.Query{Prefix: storePrefix, KeysOnly: true}) {
+		if err != nil {
+			return nil, fmt.Errorf("read the list of damaged copies: %w", err)
+		}
+		n.damaged[e.Key] = time.Now()
+	}
+	return n, nil
+}
+
+// keyOf returns the same key for all CIDs under which the node can pin an item: both versions,
+// and a CID that only contains a link to the item.
+func keyOf(c cid.Cid) string {
+	if data, ok := inlineData(c); ok && c.Type() == cid.DagCBOR {
+		if links, _ := ipfsclient.Links(c, data); len(links) == 1 {
+			c = links[0].CID
+		}
+	}
+	return storePrefix + "/" + c.Hash().B58String()
+}
+
+// inlineData returns the data of a block that no node needs to store.
+func inlineData(c cid.Cid) ([]byte, bool) {
+	if h, err := multihash.Decode(c.Hash()); err == nil && h.Code == multihash.IDENTITY {
+		return h.Digest, true
+	}
+	empty, err := c.Prefix().Sum(nil)
+	return nil, err == nil && empty.Equals(c)
+}
+
+func (n *Node) isDamaged(c cid.Cid) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.damaged) > 0 && !n.damaged[keyOf(c)].IsZero()
+}
+
+// mark records that a copy is damaged, and tells the tracker.
+func (n *Node) mark(ctx context.Context, root, block cid.Cid) {
+	key := keyOf(root)
+	n.mu.Lock()
+	isNew := n.damaged[key].IsZero()
+	if isNew {
+		n.damaged[key] = time.Now()
+	}
+	n.mu.Unlock()
+	if !isNew {
+		return
+	}
+	n.cfg.Log.Warn("a copy has lost a block, and does not count until it is repaired", "cid", root, "block", block)
+	err := errors.Join(n.cfg.Store.Put(ctx, ds.RawKey(key), nil), n.cfg.Store.Sync(ctx, ds.RawKey(key)), n.cfg.Recover(ctx, root))
+	if err != nil {
+		n.cfg.Log.Warn("cannot record a damaged copy", "cid", root, "err", err)
+	}
+}
+
+func (n *Node) unmark(ctx context.Context, c cid.Cid) error {
+	if !n.isDamaged(c) {
+		return nil
+	}
+	if err := n.cfg.Store.Delete(ctx, ds.RawKey(keyOf(c))); err != nil {
+		return fmt.Errorf("update the list of damaged copies: %w", err)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.damaged, keyOf(c))
+	return nil
+}
+
+// PinOf implements ipfsclient.Pinner. A pin that has lost blocks is incomplete.
+func (n *Node) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
+	pin, err := n.Node.PinOf(ctx, c)
+	pin.Incomplete = pin.Incomplete || err == nil && n.isDamaged(c)
+	return pin, err
+}
+
+// Pins implements ipfsclient.Pinner. It leaves out the pins that have lost blocks.
+func (n *Node) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
+	return func(yield func(pinset.NodePin, error) bool) {
+		for pin, err := range n.Node.Pins(ctx) {
+			if (err != nil || !n.isDamaged(pin.CID)) && !yield(pin, err) {
+				return
+			}
+		}
+	}
+}
+
+// Pin implements ipfsclient.Pinner. If the copy is damaged, Pin replaces the lost blocks. If
+// its pin has another name, Pin leaves the pin as it is, and returns pinset.ErrPinnedByOwner.
+func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
+	if !n.isDamaged(c) {
+		return n.Node.Pin(ctx, c, opts)
+	}
+	pin, err := n.Node.PinOf(ctx, c)
+	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
+		return err
+	}
+	pinned := err == nil
+	if err := n.repair(ctx, c, opts); err != nil {
+		return fmt.Errorf("repair %s: %w", c, err)
+	}
+	if !pinned { // the owner can have pinned the CID during the repair
+		pin, err = n.Node.PinOf(ctx, c)
+		pinned = err == nil
+	}
+	foreign := pinned && pin.Name != opts.Name && !opts.ReplaceExternal && !pin.Incomplete
+	if foreign || pinned && pin == (pinset.NodePin{CID: pin.CID, Mode: opts.Mode, Name: opts.Name}) { // Kubo would drop the pin for a moment
+		err = n.Sync(ctx)
+	} else {
+		err = n.Node.Pin(ctx, c, opts)
+	}
+	if err == nil {
+		err = n.unmark(ctx, c)
+	}
+	if err != nil {
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.repaired = time.Now(); foreign {
+		return pinset.ErrPinnedByOwner
+	}
+	return nil
+}
+
+// repair replaces as many lost blocks of a DAG as possible. It fails if any are left.
+func (n *Node) repair(ctx context.Context, root cid.Cid, opts pinset.PinOptions) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	network := n.Reader(ctx)
+	var mu sync.Mutex
+	var done pinset.Progress
+	var received uint64
+	var failed error
+	err := n.walk(ctx, root, opts.Mode, func(ctx context.Context, k cid.Cid, data []byte, lost error) []byte {
+		var err error
+		if errors.Is(lost, pinset.ErrDamaged) {
+			err = n.dropDamaged(ctx, k)
+		}
+		if lost != nil && err == nil {
+			limited, cancel := context.WithTimeout(ctx, blockTimeout)
+			defer cancel()
+			if _, err = network.Get(limited, k); err == nil {
+				data, err = n.read(ctx, k)
+			}
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil { // not wrapped, because one block says nothing about whether the node works
+			failed = fmt.Errorf("block %s is lost, and could not be fetched again: %v", k, err)
+			return nil
+		}
+		if lost != nil && opts.Received != nil {
+			received += uint64(len(data))
+			opts.Received(received)
+		}
+		if done.Blocks, done.Bytes = done.Blocks+1, done.Bytes+uint64(len(data)); opts.Progress != nil {
+			opts.Progress(done)
+		}
+		return data
+	})
+	return errors.Join(err, failed)
+}
+
+// drop is a call of Config.DropDamaged.
+type drop struct {
+	done chan struct{}
+	err  error
+}
+
+// dropDamaged makes the node delete a damaged block, if a member has an intact one. The node
+// reads all its blocks for that, so it continues in the background if ctx ends.
+func (n *Node) dropDamaged(ctx context.Context, k cid.Cid) error {
+	if _, err := n.cfg.Block(ctx, cid.Undef, k); err != nil || n.cfg.DropDamaged == nil {
+		return err
+	}
+	n.mu.Lock()
+	d, running := n.dropping, n.dropping != nil
+	if !running {
+		d = &drop{done: make(chan struct{})}
+		n.dropping = d
+	}
+	n.mu.Unlock()
+	if !running {
+		n.tasks.Go(n.tasks.Context(), func(ctx context.Context) {
+			defer close(d.done)
+			d.err = n.cfg.DropDamaged(ctx)
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.dropping = nil
+		})
+	}
+	select {
+	case <-d.done:
+		return d.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Unpin implements ipfsclient.Pinner.
+func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
+	if err := n.Node.Unpin(ctx, c, mode); err != nil {
+		return err
+	}
+	return n.unmark(ctx, c)
+}
+
+// Health reports damaged copies, and recent repairs.
+func (n *Node) Health() []health.Finding {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	const advice = "check the disk, for example with smartctl. Then check all blocks: pinfold verify"
+	if len(n.damaged) == 0 && time.Since(n.repaired) < repairedTime {
+		return []health.Finding{{Code: "repaired-copies", Severity: health.Info, Since: n.repaired, Title: "data on this peer was damaged or missing, and has been repaired", Advice: advice}}
+	}
+	if len(n.damaged) == 0 {
+		return nil
+	}
+	since := time.Now()
+	for _, found := range n.damaged {
+		if found.Before(since) {
+			since = found
+		}
+	}
+	return []health.Finding{{
+		Code: "damaged-copies", Severity: health.Warning, Since: since,
+		Title:  "copies on this peer are damaged, and do not count until pinfold has fetched the lost data again",
+		Detail: fmt.Sprintf("number of damaged copies: %d; pinfold queue lists them", len(n.damaged)), Advice: advice,
+	}}
+}

@@ -1,0 +1,152 @@
+package httpproxy_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cli"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+)
+
+// pinfold runs a command on the peer, and returns its output and exit code.
+func (p *peer) pinfold(args ...string) (string, int) {
+	var out bytes.Buffer
+	code := cli.Run(p.t.Context(), append([]string{"pinfold", "--dir", string(p.dir)}, args...), cli.Streams{Out: &out, Err: &out})
+	return out.String(), code
+}
+
+// blockFile returns the file below a directory that contains a block with the given text.
+func blockFile(dir, text string) (found string) {
+	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+		if strings.HasSuffix(path, ".data") {
+			if data, _ := os.ReadFile(path); bytes.Contains(data, []byte(text)) {
+				found = path
+			}
+		}
+		return nil
+	})
+	return found
+}
+
+func TestLostBlocksAreRepaired(t *testing.T) {
+	for _, node := range []string{"embedded", "kubo", "owner"} {
+		t.Run(node, func(t *testing.T) {
+			t.Parallel()
+			var kubo *kubotest.Daemon
+			var set []string
+			if node != "embedded" {
+				kubo = kubotest.Start(t)
+				set = []string{"ipfs.node=kubo", "ipfs.api=" + kubo.API}
+			}
+			peers := startClusterWith(t, [][]string{nil, set})
+			good, bad := peers[0], peers[1]
+			blocks, text := string(bad.dir), "a block that gets lost"
+			source := filepath.Join(t.TempDir(), "d")
+			if err := errors.Join(os.Mkdir(source, 0o755), os.WriteFile(source+"/a", []byte(text), 0o644), os.WriteFile(source+"/b", []byte("intact"), 0o644)); err != nil {
+				t.Fatal(err)
+			}
+			if kubo != nil {
+				blocks = kubo.Repo
+			}
+			if node == "owner" {
+				kubo.Run("add", "-r", "--pin-name=mine", source)
+			}
+			if out, code := good.pinfold("add", "-r", "--name", "d", source); code != 0 {
+				t.Fatal(out)
+			}
+			repaired := func(what string) {
+				t.Helper()
+				kubotest.Eventually(t, 30*time.Second, what, func() error {
+					status, _ := bad.pinfold("--json", "status", "--local", "d")
+					health, _ := bad.pinfold("health")
+					if blockFile(blocks, text) == "" || !strings.Contains(status, `"pinned"`) || strings.Contains(health, "do not count") {
+						return errors.New(status + health)
+					}
+					return nil
+				})
+			}
+			rot := func() error { return os.WriteFile(blockFile(blocks, text), []byte("rotten"), 0o600) }
+			vanish := func() error { return os.Remove(blockFile(blocks, text)) }
+			repaired("the first copy")
+			for _, c := range []struct {
+				lose    func() error
+				command string
+				code    int
+			}{{vanish, "verify", 1}, {rot, "verify", 1}, {rot, "cat d/a", 0}} {
+				if err := c.lose(); err != nil {
+					t.Fatal(err)
+				}
+				if out, code := bad.pinfold(strings.Fields(c.command)...); code != c.code {
+					t.Fatalf("%s: exit code %d: %s", c.command, code, out)
+				}
+				repaired("the repair after " + c.command)
+			}
+			if err := vanish(); err != nil {
+				t.Fatal(err)
+			}
+			kubotest.Eventually(t, 30*time.Second, "a challenge meets the lost block", func() error {
+				if out, _ := good.pinfold("audit", "--challenge", "1"); blockFile(blocks, text) == "" {
+					return errors.New(out)
+				}
+				return nil
+			})
+			repaired("the repair after a challenge")
+			if node == "owner" {
+				if pins := kubo.Run("pin", "ls", "--names", "--type=recursive"); !strings.Contains(pins, "mine") {
+					t.Errorf("the owner's pin has changed: %s", pins)
+				}
+				return
+			}
+
+			// Without an intact block anywhere, the copy does not count.
+			if err := errors.Join(vanish(), os.Remove(blockFile(string(good.dir), text))); err != nil {
+				t.Fatal(err)
+			}
+			bad.pinfold("verify")
+			kubotest.Eventually(t, 30*time.Second, "the copy stops counting", func() error {
+				status, _ := bad.pinfold("--json", "status", "--local", "d")
+				if health, _ := bad.pinfold("health"); strings.Contains(status, `"status":"pinned"`) || !strings.Contains(health, "do not count") {
+					return errors.New(status + health)
+				}
+				return nil
+			})
+		})
+	}
+}
+
+func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
+	t.Parallel()
+	kubo := kubotest.Start(t)
+	peers := startClusterWith(t, [][]string{{"name=holder"}, {"ipfs.node=kubo", "ipfs.api=" + kubo.API}})
+	source, text := t.TempDir(), "data of another member"
+	if err := os.WriteFile(source+"/a", []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	out, code := peers[0].pinfold("add", "-r", "-Q", "--name", "d", "--replication", "1", "--on", "holder", source)
+	if code != 0 {
+		t.Fatal(out)
+	}
+	root, to := strings.Fields(out)[0], filepath.Join(t.TempDir(), "all")
+	kubotest.Eventually(t, patience, "get --all saves the item", func() error {
+		out, _ := peers[1].pinfold("get", "--all", "-o", to)
+		if got, _ := os.ReadFile(to + "/d/a"); string(got) != text {
+			return fmt.Errorf("%q: %s", got, out)
+		}
+		return nil
+	})
+	for _, path := range []string{"cat?arg=" + root + "/a", "get?arg=" + root, "dag/export?arg=" + root, "block/get?arg=" + root + "/a"} {
+		if r := ask(t, peers[1].api, request{path: path}); !strings.Contains(r.body, text) {
+			t.Errorf("%s: %d %q", path, r.status, r.body)
+		}
+	}
+	if file := blockFile(kubo.Repo, text); file != "" {
+		t.Errorf("Kubo has stored %s", file)
+	}
+}

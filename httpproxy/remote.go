@@ -1,0 +1,103 @@
+package httpproxy
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"net/url"
+	"slices"
+	"strings"
+
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/internal/unixfs"
+)
+
+// This file lets the reading commands get other members' data without storing it in the IPFS
+// node, where it would exceed what the peer lends.
+
+// source provides the data for the reading commands.
+type source interface {
+	Block(ctx context.Context, c cid.Cid) ([]byte, error)
+	DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, error]
+	Reader(ctx context.Context) ipld.DAGService
+	Resolve(ctx context.Context, path string) (cid.Cid, error)
+}
+
+func (c *call) source() source {
+	if c.remote != nil {
+		return remoteSource{c.remote}
+	}
+	return c.s.deps.Embedded
+}
+
+// readsData reports whether a command only reads the DAGs that its arguments name.
+func readsData(name string) bool {
+	return slices.Contains([]string{"cat", "get", "ls", "refs", "block/get", "block/stat", "dag/get", "dag/resolve", "dag/stat", "dag/export"}, name)
+}
+
+// chooseSource makes pinfold answer a reading command itself, if an argument names data of
+// other members.
+func (c *call) chooseSource(query url.Values) {
+	isSet := func(name string) bool { return query.Has(name) && query.Get(name) != "false" }
+	if c.cmd.own == nil || isSet("offline") || isSet("local-only") || cmp.Or(query.Get("encoding"), "json") != "json" {
+		return
+	}
+	if slices.ContainsFunc(c.args, func(arg string) bool { return strings.HasPrefix(arg, "/ipns/") }) {
+		return // only the IPFS node can resolve names
+	}
+	for _, arg := range c.args {
+		if c.remote = c.s.deps.Cluster.RemoteReader(c.ctx, arg); c.remote != nil {
+			own := *c.cmd
+			own.forwarded = false
+			if !c.grant.Link { // linkRead checks the paths first
+				own.run = own.own
+			}
+			c.cmd = &own
+			return
+		}
+	}
+}
+
+// remoteSource reads from the other members.
+type remoteSource struct{ dag ipld.DAGService }
+
+func (s remoteSource) Reader(context.Context) ipld.DAGService { return s.dag }
+
+func (s remoteSource) Block(ctx context.Context, c cid.Cid) ([]byte, error) {
+	nd, err := s.dag.Get(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return nd.RawData(), nil
+}
+
+func (s remoteSource) Resolve(ctx context.Context, path string) (cid.Cid, error) {
+	nd, err := unixfs.Resolve(ctx, s.dag, path)
+	if err != nil {
+		return cid.Undef, err
+	}
+	return nd.Cid(), nil
+}
+
+// DAG yields the blocks of a DAG in the order of CAR files.
+func (s remoteSource) DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, error] {
+	return func(yield func(blocks.Block, error) bool) {
+		seen := cid.NewSet()
+		for todo := []cid.Cid{root}; len(todo) > 0; {
+			k := todo[len(todo)-1]
+			if todo = todo[:len(todo)-1]; !seen.Visit(k) {
+				continue
+			}
+			nd, err := s.dag.Get(ctx, k)
+			if !yield(nd, err) || err != nil {
+				return
+			}
+			for _, l := range slices.Backward(nd.Links()) {
+				todo = append(todo, l.Cid)
+			}
+		}
+	}
+}

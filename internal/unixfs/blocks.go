@@ -1,0 +1,69 @@
+package unixfs
+
+import (
+	"context"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	ipldlegacy "github.com/ipfs/go-ipld-legacy"
+	"golang.org/x/sync/errgroup"
+)
+
+// DecodeNode decodes the data of a block.
+func DecodeNode(c cid.Cid, data []byte) (ipld.Node, error) {
+	b, err := blocks.NewBlockWithCid(data, c)
+	if err != nil {
+		return nil, err
+	}
+	switch c.Type() {
+	case cid.DagProtobuf:
+		return merkledag.DecodeProtobufBlock(b)
+	case cid.Raw:
+		return merkledag.DecodeRawBlock(b)
+	}
+	return ipldlegacy.NewDecoder().DecodeNode(context.Background(), b)
+}
+
+// NewReader returns a read-only DAG service that gets its blocks from a function. GetMany
+// reads at most parallel blocks at the same time.
+func NewReader(parallel int, block func(context.Context, cid.Cid) ([]byte, error)) ipld.DAGService {
+	return merkledag.NewReadOnlyDagService(nodeGetter{parallel, block})
+}
+
+type nodeGetter struct {
+	parallel int
+	block    func(context.Context, cid.Cid) ([]byte, error)
+}
+
+func (g nodeGetter) Get(ctx context.Context, k cid.Cid) (ipld.Node, error) {
+	data, err := g.block(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	return DecodeNode(k, data)
+}
+
+// GetMany sends errors last, because readers of files drop all blocks that follow an error.
+func (g nodeGetter) GetMany(ctx context.Context, ks []cid.Cid) <-chan *ipld.NodeOption {
+	out := make(chan *ipld.NodeOption, len(ks))
+	go func() {
+		defer close(out)
+		var reads errgroup.Group
+		reads.SetLimit(g.parallel)
+		for _, k := range ks {
+			reads.Go(func() error {
+				nd, err := g.Get(ctx, k)
+				if err == nil {
+					out <- &ipld.NodeOption{Node: nd}
+				}
+				return err
+			})
+		}
+		if err := reads.Wait(); err != nil {
+			out <- &ipld.NodeOption{Err: err}
+		}
+	}()
+	return out
+}
