@@ -99,7 +99,7 @@ func saveOne(ctx context.Context, source dataSource, from, to string) ([]unsaved
 		return nil, err
 	}
 	defer parent.Close()
-	e := entry{Link: top, from: from, dir: parent, name: filepath.Base(to)}
+	e := entry{Link: top, from: from, dir: parent, name: filepath.Base(to), hasRecord: top.Dir}
 	if top.Dir {
 		if err := e.mkdir(); err != nil {
 			return nil, err
@@ -112,7 +112,7 @@ func saveOne(ctx context.Context, source dataSource, from, to string) ([]unsaved
 	s.save(e)
 	problems, err := s.result(to)
 	if top.Dir && err == nil && len(problems) == 0 {
-		err = os.Remove(record)
+		err = errors.Join(os.Remove(record), e.restoreDirTime(), e.restoreDirMode())
 	}
 	return problems, err
 }

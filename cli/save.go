@@ -44,6 +44,8 @@ type entry struct {
 	from string // IPFS path
 	dir  *os.Root
 	name string // name in dir
+
+	hasRecord bool // whether saveOne still has to remove its record from this directory
 }
 
 // saver saves files and directories. The data can come from an attacker, so a saver writes
@@ -103,6 +105,10 @@ func (s *saver) save(e entry) {
 		s.fail(e, fmt.Errorf("no member that is online has block %s", e.CID))
 	case e.Dir:
 		s.fail(e, s.saveDir(e))
+		if !e.hasRecord && s.isComplete() { // a later run could not continue in a read-only directory
+			s.fail(e, e.restoreDirMode())
+		}
+		s.fail(e, e.restoreDirTime())
 	case len(e.Target) > 0:
 		if target, err := e.dir.Readlink(e.name); err != nil || target != string(e.Target) {
 			s.fail(e, e.dir.Symlink(string(e.Target), e.name))
@@ -123,6 +129,31 @@ func (e entry) mkdir() error {
 		return nil
 	}
 	return e.dir.Mkdir(e.name, e.perm(0o755)|0o700)
+}
+
+// isComplete reports whether everything has been saved so far.
+func (s *saver) isComplete() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.problems) == 0 && s.ctx.Err() == nil
+}
+
+// restoreDirMode takes away the permissions that mkdir has added to the stored ones.
+func (e entry) restoreDirMode() error {
+	added := 0o700 &^ e.perm(0o755)
+	st, err := e.dir.Lstat(e.name)
+	if err != nil || added == 0 || !st.IsDir() {
+		return err
+	}
+	return e.dir.Chmod(e.name, st.Mode()&^added)
+}
+
+// restoreDirTime gives a directory its stored time. Each later change of its entries undoes this.
+func (e entry) restoreDirTime() error {
+	if st, err := e.dir.Lstat(e.name); err != nil || !st.IsDir() || e.ModTime.IsZero() {
+		return nil // if the directory is missing, saveDir has reported why
+	}
+	return e.dir.Chtimes(e.name, e.ModTime, e.ModTime)
 }
 
 func (s *saver) saveDir(e entry) error {
