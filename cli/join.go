@@ -169,7 +169,7 @@ func leave(c *cli.Context, running *client.Client) error {
 			return err
 		}
 		if n := preview.Needed; n.Copies > 0 {
-			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this peer", count(n.Copies, "pin"), pinset.FormatSize(n.Bytes)).
+			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this peer%s", count(n.Copies, "pin"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
 				WithHint("run `pinfold drain` and wait, or leave anyway: pinfold leave --now")
 		}
 	}

@@ -150,7 +150,14 @@ func drainCommand() *cli.Command {
 			if name := c.Args().First(); name != "" {
 				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), client.Do(c.Context, running, members.Drain, members.ByID{ID: id})
 			}
-			return "This peer hands over its data. `pinfold status` shows when you can leave.", client.Do(c.Context, running, members.Drain, members.ByID{ID: id})
+			if err := client.Do(c.Context, running, members.Drain, members.ByID{ID: id}); err != nil {
+				return "", err
+			}
+			text := "This peer hands over its data. `pinfold status` shows when you can leave."
+			if preview, err := running.PreviewLeave(c.Context); err == nil && len(preview.WaitsFor) > 0 { // the drain has begun even if this fails
+				text += "\nNow " + draining(preview, namesOf(c, running)) + "."
+			}
+			return text, nil
 		}),
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/history"
@@ -132,16 +133,16 @@ func restoreCommand() *cli.Command {
 		Name: "restore", Usage: "bring removed pins back", ArgsUsage: "[CID …]",
 		Description: "Restores pins by CID, by name, by the time of their removal, or all. A peer\n" +
 			"knows the pins that were removed since it joined, for the retention time in\n" +
-			"`pinfold policy show`. Members fetch the data again if they no longer have it.\n\n" +
+			"`pinfold policy show`. The data stays for 7 days: see `pinfold trash`.\n\n" +
 			"Example: pinfold pin restore --since 2h",
-		Flags:  append(removedFlags(), &cli.BoolFlag{Name: "all", Usage: "restore every removed pin"}),
+		Flags:  append(removalFlags(), &cli.BoolFlag{Name: "all", Usage: "restore every removed pin"}),
 		Action: withPeer(restore),
 	}
 }
 
 func restore(c *cli.Context, running *client.Client) error {
-	if some := c.Args().Present() || c.String("name") != "" || c.String("since") != ""; some == c.Bool("all") {
-		return pinset.Invalid("pin restore: give CIDs, --name, --since or --all").WithHint("list removed pins with: pinfold pin ls --removed")
+	if some := c.Args().Present() || c.String("name") != "" || c.String("since") != "" || c.String("by") != ""; some == c.Bool("all") {
+		return pinset.Invalid("pin restore: give CIDs, --name, --since, --by or --all").WithHint("list removed pins with: pinfold pin ls --removed")
 	}
 	filter, err := removedFilter(c, running)
 	if err != nil {
@@ -181,6 +182,11 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 		}
 		q.CIDs = append(q.CIDs, id)
 	}
+	if name := c.String("by"); name != "" {
+		if q.By, err = memberNamed(c, running, name); err != nil {
+			return q, err
+		}
+	}
 	q.Name = c.String("name")
 	if c.IsSet("owner") {
 		q.Owner = new(c.String("owner"))
@@ -197,23 +203,29 @@ func listRemoved(c *cli.Context, running *client.Client) error {
 		return err
 	}
 	names := namesOf(c, running)
-	_, err = forEach(client.Stream(c.Context, running, history.ListRemoved, filter), func(r history.Removed) (err error) {
-		out := c.App.Writer
-		switch {
-		case c.Bool("json"):
-			err = printJSON(c, r)
-		case c.Bool("quiet"):
-			_, err = fmt.Fprintln(out, r.Pin.CID)
-		default:
-			how := "removed by " + names(r.By)
-			if r.Pin.Expired(r.At) { // any member can remove an expired pin, so do not show who did it
-				how = "expired"
-			}
-			when := fmt.Sprintf("%s on %s, can be restored until %s", how, r.At.Local().Format("2006-01-02 15:04"), r.RestorableUntil.Local().Format(time.DateOnly))
-			_, err = fmt.Fprintf(out, "%s\n  %s\n  %s\n", pinName(r.Pin), r.Pin.CID, wrap(when, 2))
+	_, err = forEach(client.Stream(c.Context, running, history.ListRemoved, filter), func(r history.Removed) error { return printRemoved(c, r, names) })
+	return err
+}
+
+func printRemoved(c *cli.Context, r history.Removed, names func(peer.ID) string) (err error) {
+	out := c.App.Writer
+	switch {
+	case c.Bool("json"):
+		err = printJSON(c, r)
+	case c.Bool("quiet"):
+		_, err = fmt.Fprintln(out, r.Pin.CID)
+	default:
+		how := "removed by " + names(r.By)
+		if r.Pin.Expired(r.At) { // any member can remove an expired pin, so do not show who did it
+			how = "expired"
 		}
-		return err
-	})
+		when := fmt.Sprintf("%s on %s, can be restored until %s", how, r.At.Local().Format("2006-01-02 15:04"), r.RestorableUntil.Local().Format(time.DateOnly))
+		data := r.Data()
+		if r.Pin.Size > 0 {
+			data = pinset.FormatSize(r.Pin.Size) + "; " + data
+		}
+		_, err = fmt.Fprintf(out, "%s\n  %s\n  %s\n  %s\n", pinName(r.Pin), r.Pin.CID, wrap(when, 2), wrap(data, 2))
+	}
 	return err
 }
 

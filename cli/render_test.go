@@ -239,8 +239,9 @@ func TestQueueCountsSearchesSeparately(t *testing.T) {
 }
 
 func TestDraining(t *testing.T) {
-	contains(t, "done", draining(pinset.Amount{}), "you can leave now (pinfold leave)")
-	contains(t, "not yet", draining(pinset.Amount{Copies: 2, Bytes: 3e9}), "others still need 2 pins (3 GB)")
+	contains(t, "done", draining(pinset.LeaveResult{}, nil), "you can leave now (pinfold leave)")
+	preview := pinset.LeaveResult{Needed: pinset.Amount{Copies: 2, Bytes: 3e9}, WaitsFor: []peer.ID{"a"}}
+	contains(t, "not yet", draining(preview, func(peer.ID) string { return "bob" }), "others still need 2 pins (3 GB) from it; it waits for bob")
 }
 
 func TestNextCompaction(t *testing.T) {

@@ -95,7 +95,7 @@ func app(s Streams) *cli.App {
 			section("Every day", upCommand(), inviteCommand(), joinCommand(), addCommand(), pinCommand(), getCommand(),
 				statusCommand(), webCommand(), peersCommand(), networkCommand(), queueCommand(), healthCommand(), eventsCommand()),
 			section("Read files", lsCommand(), catCommand()),
-			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), gcCommand(), verifyCommand(),
+			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), gcCommand(), verifyCommand(),
 				configCommand(), idCommand(), initCommand(), serviceCommand()),
 			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), roleCommand(), policyCommand()),
 			section("Check and plan copies", explainCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -129,7 +130,7 @@ func printOverview(c *cli.Context, running *client.Client) error {
 	}
 	if self.State == "draining" {
 		if preview, err := running.PreviewLeave(c.Context); err == nil { // fails if the user's token only allows reading
-			fmt.Fprintln(out, draining(preview.Needed))
+			fmt.Fprintln(out, draining(preview, namesOf(c, running)))
 		}
 	}
 	if self.Traffic != "" {
@@ -160,11 +161,24 @@ func statusMerges(c *cli.Context, running *client.Client) error {
 	})
 }
 
-func draining(needed pinset.Amount) string {
+func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
+	needed := preview.Needed
 	if needed.Copies == 0 {
 		return "the others have all data of this peer, so you can leave now (pinfold leave)"
 	}
-	return fmt.Sprintf("this peer is draining: others still need %s (%s) from it", count(needed.Copies, "pin"), pinset.FormatSize(needed.Bytes))
+	return fmt.Sprintf("this peer is draining: others still need %s (%s) from it", count(needed.Copies, "pin"), pinset.FormatSize(needed.Bytes)) + waitsFor(preview, names)
+}
+
+// waitsFor names the members that a leaving peer waits for, as the end of a sentence.
+func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
+	var list []string
+	for _, id := range preview.WaitsFor {
+		list = append(list, names(id))
+	}
+	if slices.Sort(list); len(list) == 0 {
+		return ""
+	}
+	return "; it waits for " + strings.Join(list, ", ") + " to confirm a copy"
 }
 
 func printAgreement(out io.Writer, a pinset.Agreement, names func(peer.ID) string, now time.Time) {

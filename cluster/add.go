@@ -36,7 +36,7 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 		defer a.settle()
 		for e, err := range c.node.Add(ctx, dir, opts, pinName) {
 			if err != nil {
-				yield(pinset.Added{}, addError(err))
+				yield(pinset.Added{}, c.addError(err))
 				return
 			}
 			if !a.add(ctx, e, yield) {
@@ -49,10 +49,13 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 
 // addError returns the error that users see if an import fails. It explains a full disk
 // in plain words.
-func addError(err error) error {
+func (c *Cluster) addError(err error) error {
 	var e *pinset.Error
 	switch {
 	case !errors.As(err, &e):
+	case e.Kind == pinset.KindRefused && c.tracker.Usage().Trash > 0 && !errors.Is(err, pinset.ErrDiskFull):
+		return pinset.Errorf(e.Kind, "cannot store this, because %s are in the trash: %w", pinset.FormatSize(c.tracker.Usage().Trash), e).
+			WithHint("an admin can delete that data for good: pinfold trash empty. Or lend more disk space: pinfold give SIZE")
 	case e.Kind == pinset.KindRefused:
 		return e
 	case errors.Is(err, pinset.ErrDiskFull):
@@ -115,7 +118,7 @@ func (a *adder) add(ctx context.Context, e pinset.Added, yield func(pinset.Added
 	isRoot := a.opts.IsRoot(e)
 	if isRoot {
 		if err := a.protect(ctx, e); err != nil {
-			yield(pinset.Added{}, err)
+			yield(pinset.Added{}, a.c.addError(err))
 			return false
 		}
 		if len(a.held) == 0 {

@@ -26,6 +26,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/boxo/files"
@@ -67,6 +68,7 @@ type Cluster struct {
 	tracker Tracker
 	fetcher *fetch.Fetcher
 
+	beforeGC atomic.Pointer[func(context.Context)]
 	changing pinLocks
 	removals removalGuard
 	salts    allocation.Balancer

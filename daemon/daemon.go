@@ -24,6 +24,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/fetch"
+	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
@@ -110,6 +111,7 @@ type Daemon struct {
 	status   *status.Reporter
 	cluster  *cluster.Cluster
 	overview *overview.Surveyor
+	history  *history.History
 	links    *link.Linker
 	parts    []part
 

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -217,6 +219,25 @@ func memberRecord(cfg Config, key identity.Key, secret identity.Secret, cluster 
 	return r
 }
 
+// evictedFile exists if the others had already removed this peer when it left.
+const evictedFile = "left-evicted"
+
+// Leave removes this peer from the cluster. It first asks the other holders to confirm their
+// copies, because nobody answers a former member.
+func (a apiDaemon) Leave(ctx context.Context) error {
+	d := a.d
+	if !d.fetcher.MayAsk() {
+		if err := disk.WriteFile(d.dir.path(evictedFile), nil); err != nil {
+			return err
+		}
+	} else if err := os.Remove(d.dir.path(evictedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	} else if _, err := d.tracker.PreviewLeave(ctx); err != nil {
+		return err
+	}
+	return d.members.Leave(ctx)
+}
+
 func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
 	w, err := a.d.tracker.PreviewLeave(ctx)
 	if w.Needed.Copies > 0 {
@@ -236,7 +257,7 @@ func (d *Daemon) unpinAfterLeave() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	w, err := d.tracker.Leave(ctx)
+	w, err := d.tracker.Leave(ctx, exists(d.dir.path(evictedFile)))
 	if err != nil {
 		return pinset.Errorf(pinset.KindUnavailable, "%w", err).
 			WithHint("%s. When you start pinfold again, it continues to leave the cluster", cmp.Or(pinset.HintOf(err), "make sure that the IPFS node runs"))

@@ -129,6 +129,11 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		Bootstrap: peersIn(cfg.Network.Bootstrap), Delegated: cfg.Network.Delegated, Records: records,
 		Dir: dir.ipfs(), Blocks: dir.blocks(cfg), Listen: addrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
 		StorageMax: d.settings.lent, KeepFree: cfg.Tracker.Reserve, Log: d.log, SendRate: cfg.IPFS.SendRate, FetchRate: cfg.IPFS.FetchRate,
+		MakeRoom: func(ctx context.Context) {
+			if d.ready.Load() {
+				d.tracker.MakeMoreRoom(ctx)
+			}
+		},
 		Public: func() bool {
 			return d.ready.Load() && cfg.IPFS.Public && d.state.Authority().Policy().Public
 		},

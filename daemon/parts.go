@@ -154,9 +154,10 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,
 		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, fetches),
 		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
+		TrashPeriod:   func() time.Duration { return d.state.Authority().Policy().Trash },
 		SweepInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID, KeepsUnpinned: !d.node.embedded && d.node.link == nil && !d.node.service, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
-		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
+		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
 		Ledger: ledger, CaughtUp: d.record.CaughtUp(),
 	})
 	if err != nil {
@@ -181,7 +182,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	past, err := history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.Subscribe(), Store: d.store, Pins: d.cluster, Events: log})
+	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.Subscribe(), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker})
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
@@ -192,7 +193,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	d.parts = append(d.parts, []part{
 		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
-		{name: "history", run: past.Run, routes: history.Routes(past), health: past.Health},
+		{name: "history", run: d.history.Run, routes: history.Routes(d.history), health: d.history.Health},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
 		{name: "link", routes: link.Routes(d.links)},

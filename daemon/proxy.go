@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
@@ -37,6 +38,16 @@ type proxyCluster struct {
 	*members.Members
 	*overview.Surveyor
 	*link.Linker
+	history *history.History
+}
+
+// Unpin removes a pin. If a linked cluster removes it, its data does not go into the trash.
+func (c proxyCluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
+	p, change, err := c.Cluster.Unpin(ctx, r)
+	if err == nil {
+		c.history.RemovedThroughLink(ctx, p)
+	}
+	return p, change, err
 }
 
 func (d *Daemon) openProxy(context.Context) (err error) {
@@ -69,7 +80,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
 	}
 	deps := httpproxy.Deps{
-		Requests: d.metrics.ProxyRequest, Cluster: proxyCluster{d.cluster, d.status, d.members, d.overview, d.links}, Node: d.node, Authorise: d.authorise,
+		Requests: d.metrics.ProxyRequest, Cluster: proxyCluster{d.cluster, d.status, d.members, d.overview, d.links, d.history}, Node: d.node, Authorise: d.authorise,
 	}
 	switch n := d.node.Node.(type) {
 	case *ipfsclient.Client:

@@ -115,8 +115,8 @@ func restoreAll(t *testing.T, r *rig, before map[string]pinset.Pin) {
 	}
 }
 
-// An evicted member learns about it, and after the grace period unpins what others hold.
-func TestEvictedMemberUnpinsWhatOthersHold(t *testing.T) {
+// An evicted member cannot ask the others whether they have an item, so it keeps its copy.
+func TestEvictedMemberKeepsItsData(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T) {
 		r := newRig(t, 3, map[string]string{"tracker.grace": "3s"})
@@ -137,17 +137,8 @@ func TestEvictedMemberUnpinsWhatOthersHold(t *testing.T) {
 		if err := boss.RemovePeer(t.Context(), out.id(t)); err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, rigPatience, "the member unpins what the others hold", func() error {
-			_, err := out.node.PinOf(t.Context(), all.CID)
-			switch {
-			case err == nil:
-				return errors.New("it is still pinned there")
-			case pinset.KindOf(err) == pinset.KindNotFound:
-				return nil
-			}
-			return err
-		})
-		for _, p := range r.peers[:2] {
+		time.Sleep(10 * time.Minute)
+		for _, p := range r.peers {
 			if _, err := p.node.PinOf(t.Context(), all.CID); err != nil {
 				t.Errorf("at a member: %v", err)
 			}

@@ -657,3 +657,14 @@ func allRoutes() []route {
 	}
 	return routes
 }
+
+func (f *fake) WithData(_ context.Context, list iter.Seq2[history.Removed, error]) iter.Seq2[history.Removed, error] {
+	return list
+}
+
+func (f *fake) EmptyTrash(context.Context, *history.RemovedFilter) (history.Emptied, error) {
+	f.changed()
+	return history.Emptied{}, f.err
+}
+
+func (f *fake) MassRemovals(context.Context) ([]history.MassRemoval, error) { return nil, f.err }

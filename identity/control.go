@@ -209,6 +209,7 @@ type Policy struct {
 	Grace        time.Duration `cbor:"-"`       // how long a member keeps a copy that is no longer assigned to it, after enough other members hold the data
 	MassRemoval  uint64        `cbor:"mass"`    // maximum percentage of the pins that one peer may remove within ten minutes, unless the user forces it
 	Retention    time.Duration `cbor:"-"`       // time for which removed pins can be restored
+	Trash        time.Duration `cbor:"-"`       // how long the holders keep the data of a removed pin
 
 	Public bool `cbor:"public,omitempty"` // whether the members' embedded IPFS nodes give the cluster's data to everybody
 
@@ -219,16 +220,19 @@ type Policy struct {
 func DefaultPolicy() Policy {
 	return Policy{
 		Writers: AllMembers, Min: 2, Max: 3, Algo: 1, FillDays: 30, StrictShare: 50,
-		Absent: 72 * time.Hour, Grace: 24 * time.Hour, MassRemoval: 20, Retention: 30 * 24 * time.Hour,
+		Absent: 72 * time.Hour, Grace: 24 * time.Hour, MassRemoval: 20, Retention: 30 * 24 * time.Hour, Trash: defaultTrash,
 	}
 }
+
+const defaultTrash = 7 * 24 * time.Hour
 
 // policyRecord is the encoded form of a Policy. Its times are in seconds.
 type policyRecord struct {
 	Policy
-	Absent    uint64 `cbor:"absent"`
-	Grace     uint64 `cbor:"grace"`
-	Retention uint64 `cbor:"retain"`
+	Absent    uint64  `cbor:"absent"`
+	Grace     uint64  `cbor:"grace"`
+	Retention uint64  `cbor:"retain"`
+	Trash     *uint64 `cbor:"trash,omitempty"` // nil for defaultTrash
 }
 
 // Encode returns the value to store under PolicyKey.
@@ -238,6 +242,9 @@ func (p Policy) Encode() ([]byte, error) {
 	}
 	seconds := func(d time.Duration) uint64 { return uint64(d / time.Second) }
 	r := policyRecord{Policy: p, Absent: seconds(p.Absent), Grace: seconds(p.Grace), Retention: seconds(p.Retention)}
+	if p.Trash != defaultTrash {
+		r.Trash = new(seconds(p.Trash))
+	}
 	return cbor.MarshalWithExtra(r, p.extra)
 }
 
@@ -249,7 +256,10 @@ func DecodePolicy(value []byte) (Policy, error) {
 		return Policy{}, fmt.Errorf("decode policy: %w", err)
 	}
 	p := r.Policy
-	p.extra = extra
+	p.extra, p.Trash = extra, defaultTrash
+	if r.Trash != nil {
+		p.Trash = time.Duration(min(*r.Trash, longestTime+1)) * time.Second
+	}
 	for _, t := range []struct {
 		seconds uint64
 		field   *time.Duration
@@ -278,7 +288,7 @@ func (p Policy) Validate() error {
 	case p.StrictShare > 100 || p.MassRemoval > 100:
 		return fmt.Errorf("policy: strict_share is %d %% and mass_removal is %d %%: want at most 100 %%", p.StrictShare, p.MassRemoval)
 	}
-	for _, d := range []time.Duration{p.Absent, p.Grace, p.Retention} {
+	for _, d := range []time.Duration{p.Absent, p.Grace, p.Retention, p.Trash} {
 		if d < 0 || d > longestTime*time.Second {
 			return fmt.Errorf("policy: time %v: want 0 to 100 years", d)
 		}

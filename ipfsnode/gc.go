@@ -118,3 +118,16 @@ func (n *Node) makeSpace(ctx context.Context) {
 	g.garbage, g.used = garbage, n.store.Used()
 	n.cfg.Log.Info("collected garbage", "blocks", count, "used", g.used, "dur", time.Since(start))
 }
+
+// adding is the context key that marks the blocks of Add.
+type adding struct{}
+
+// makeSpaceForBlock is called when a block does not fit. If garbage collection is not enough
+// for data that a user adds, it asks the daemon to unpin something.
+func (n *Node) makeSpaceForBlock(ctx context.Context) {
+	n.makeSpace(ctx)
+	if limit := n.cfg.StorageMax(); ctx.Value(adding{}) != nil && n.cfg.MakeRoom != nil && limit > 0 && n.store.Used()+pinset.MaxSentBlock > limit {
+		n.cfg.MakeRoom(ctx)
+		n.makeSpace(ctx)
+	}
+}

@@ -30,21 +30,22 @@ import (
 
 // Config contains the settings of a Node.
 type Config struct {
-	Dir        string             // directory with the node's data; only one process at a time can use it
-	Blocks     string             // directory with the blocks; its parent directory must exist
-	Listen     []ma.Multiaddr     // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
-	StorageMax func() uint64      // returns the maximum total size of all blocks in bytes, where 0 means no limit; called before each new block is stored
-	KeepFree   uint64             // disk space in bytes that must stay free for other programs
-	SendRate   uint64             // limit for sending blocks, in bytes per second; 0 means no limit
-	FetchRate  uint64             // limit for fetching blocks, in bytes per second; 0 means no limit
-	Allowed    func(peer.ID) bool // reports whether a peer may receive blocks; must return quickly
-	Bootstrap  []peer.AddrInfo    // nodes of the public IPFS network; if empty, the node does not use this network
-	Delegated  []string           // URLs of delegated routers, which are asked for providers in addition to the DHT; not used if Bootstrap is empty
-	Records    ds.Batching        // stores DHT records and the state of the announcements; needed if Bootstrap is not empty
-	Public     func() bool        // reports whether all peers may receive blocks, whatever Allowed returns; must return quickly
-	Agent      string             // libp2p agent version that other nodes see
-	PortMap    bool               // ask the router to forward the node's ports, so that nodes on the Internet can connect
-	PinsLost   func()             // called when pins have lost blocks, so that the caller can pin them again
+	Dir        string                // directory with the node's data; only one process at a time can use it
+	Blocks     string                // directory with the blocks; its parent directory must exist
+	Listen     []ma.Multiaddr        // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
+	StorageMax func() uint64         // returns the maximum total size of all blocks in bytes, where 0 means no limit; called before each new block is stored
+	MakeRoom   func(context.Context) // called when Add has reached StorageMax; it can unpin data, which is then collected; may be nil
+	KeepFree   uint64                // disk space in bytes that must stay free for other programs
+	SendRate   uint64                // limit for sending blocks, in bytes per second; 0 means no limit
+	FetchRate  uint64                // limit for fetching blocks, in bytes per second; 0 means no limit
+	Allowed    func(peer.ID) bool    // reports whether a peer may receive blocks; must return quickly
+	Bootstrap  []peer.AddrInfo       // nodes of the public IPFS network; if empty, the node does not use this network
+	Delegated  []string              // URLs of delegated routers, which are asked for providers in addition to the DHT; not used if Bootstrap is empty
+	Records    ds.Batching           // stores DHT records and the state of the announcements; needed if Bootstrap is not empty
+	Public     func() bool           // reports whether all peers may receive blocks, whatever Allowed returns; must return quickly
+	Agent      string                // libp2p agent version that other nodes see
+	PortMap    bool                  // ask the router to forward the node's ports, so that nodes on the Internet can connect
+	PinsLost   func()                // called when pins have lost blocks, so that the caller can pin them again
 	Log        *slog.Logger
 }
 
@@ -91,7 +92,7 @@ func New(cfg Config) (n *Node, err error) {
 	n.store, err = store.Open(store.Config{
 		Dir: cfg.Blocks, Limit: cfg.StorageMax, KeepFree: cfg.KeepFree,
 		OnNewBlock: func(ctx context.Context, b blocks.Block) { n.swarm.notifyNewBlock(ctx, b) },
-		OnDamaged:  n.recordDamage, MakeSpace: n.makeSpace,
+		OnDamaged:  n.recordDamage, MakeSpace: n.makeSpaceForBlock,
 	})
 	if err != nil {
 		return n, err

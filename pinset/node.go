@@ -366,13 +366,14 @@ const MaxLeaveExamples = 20
 
 // LeaveResult describes what happens to a cluster's pins when a peer leaves the cluster.
 type LeaveResult struct {
-	Unpinned  Amount   `json:"unpinned"`             // copies that the peer unpins, because enough other members hold the data or the cluster no longer needs it
-	Needed    Amount   `json:"needed"`               // copies that stay pinned, because too few other members hold them
-	Claimed   Amount   `json:"claimed"`              // copies that stay pinned, because another cluster that this peer has left still needs them
-	Owned     uint64   `json:"owned"`                // number of CIDs that stay pinned, because the owner of the IPFS node has pinned them
-	Examples  []string `json:"examples"`             // CIDs of the copies that Needed counts, at most MaxLeaveExamples
-	Advice    string   `json:"advice,omitempty"`     // how the user can also unpin the copies that the cluster still needs
-	NodeError string   `json:"node_error,omitempty"` // error of the IPFS node, or ""; after an error, the daemon unpins the copies at its next start
+	Unpinned  Amount    `json:"unpinned"`             // copies that the peer unpins, because enough other members hold the data or the cluster no longer needs it
+	Needed    Amount    `json:"needed"`               // copies that stay pinned, because too few other members hold them
+	Claimed   Amount    `json:"claimed"`              // copies that stay pinned, because another cluster that this peer has left still needs them
+	Owned     uint64    `json:"owned"`                // number of CIDs that stay pinned, because the owner of the IPFS node has pinned them
+	Examples  []string  `json:"examples"`             // CIDs of the copies that Needed counts, at most MaxLeaveExamples
+	WaitsFor  []peer.ID `json:"waits_for,omitempty"`  // members that should hold the copies that Needed counts, and have not confirmed that they do
+	Advice    string    `json:"advice,omitempty"`     // how the user can also unpin the copies that the cluster still needs
+	NodeError string    `json:"node_error,omitempty"` // error of the IPFS node, or ""; after an error, the daemon unpins the copies at its next start
 }
 
 // Add increases the number of copies by one, and the number of bytes by the given size.

@@ -146,6 +146,7 @@ type HoldingReport struct {
 type Usage struct {
 	Used    uint64 // disk space that the pins use, in bytes
 	Queued  uint64 // number of pins that wait to be fetched
+	Trash   uint64 // the part of Used that the data of removed pins uses, in bytes
 	Traffic string // how much of its traffic limits this peer has used, as text; "" if there are no limits
 }
 

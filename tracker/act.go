@@ -122,7 +122,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 func (t *Tracker) unpinOversized(ctx context.Context, g *inspection, a *action) {
 	call, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if err := t.deps.Node.Unpin(call, a.entry.PinnedCID(g.cid), a.mode); err != nil {
+	if err := t.unpinOnNode(call, g.cid, a.entry, a.mode); err != nil {
 		t.cfg.Log.Warn("the cluster that you use as your IPFS node keeps fetching data that exceeds the disk space you lend; unpin the data there", "cluster", g.space.Cluster, "cid", g.cid, "err", err)
 		return
 	}
@@ -153,7 +153,7 @@ func (t *Tracker) write(ctx context.Context, g *inspection, to entry) error {
 // change need not be on disk immediately.
 func onlyRecordsFetch(from, to entry) bool {
 	return to.State == pinset.StatusPinned && from.State != pinset.StatusPinned && !from.Unpinning() && from.Held() == nothing &&
-		from.Name == to.Name && from.V0 == to.V0 && from.Assigned == to.Assigned && to.External == nothing && to.Temporary == nothing
+		from.Name == to.Name && from.V0 == to.V0 && from.Wrapped == to.Wrapped && from.Assigned == to.Assigned && to.External == nothing && to.Temporary == nothing
 }
 
 // pin lets the node pin an item. If that takes long, it connects the node to the members
@@ -171,7 +171,7 @@ func (t *Tracker) pin(ctx context.Context, r *run, g *inspection, a *action) err
 		Fetched: func() { t.endFetch(r, true) },
 	}
 	t.limitFetch(ctx, r, g, &opts)
-	err := t.deps.Node.Pin(ctx, a.entry.PinnedCID(g.cid), opts)
+	err := t.pinOnNode(ctx, g.cid, a.entry, opts)
 	t.endFetch(r, err == nil)
 	if t.noteStorage(err) {
 		return err
@@ -253,7 +253,7 @@ func (t *Tracker) unpin(ctx context.Context, r *run, g *inspection, a *action) e
 	t.setUnpinning(r)
 	call, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	err := t.deps.Node.Unpin(call, g.pinnedCID(), a.mode)
+	err := t.unpinOnNode(call, g.cid, a.entry, a.mode)
 	if err == nil {
 		return nil
 	}

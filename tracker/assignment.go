@@ -30,6 +30,7 @@ func (t *Tracker) assignmentOf(ctx context.Context, view *allocation.View, pins 
 		w.name = t.prefix.PinName("")
 		return w
 	}
+	needed := false
 	for _, p := range pins {
 		it := allocation.ItemOf(p, size)
 		if !view.Holds(t.cfg.Self, it) {
@@ -44,6 +45,7 @@ func (t *Tracker) assignmentOf(ctx context.Context, view *allocation.View, pins 
 		if rank >= 0 && (w.rank < 0 || rank < w.rank) {
 			w.rank = rank
 		}
+		needed = needed || rank < at.Required || rank < len(p.Include) || t.takesOver(ctx, p, at, rank)
 		w.required = w.required || rank >= 0 && rank < at.Required
 		if w.extent == nothing || p.Priority.Before(w.priority) {
 			w.owner, w.priority = p.Owner, p.Priority
@@ -62,46 +64,19 @@ func (t *Tracker) assignmentOf(ctx context.Context, view *allocation.View, pins 
 	if w.temporary <= w.extent {
 		w.temporary = nothing
 	}
+	w.spare = w.extent > nothing && !needed && w.temporary == nothing
 	return w
 }
 
-// enoughCopies is how many other members must hold a pin before a removed peer deletes
-// its copy, even if every member should hold the pin. Some members can be full or offline
-// for ever.
-const enoughCopies = 2
-
-// isCovered reports whether enough other members hold an item, so that this peer can
-// remove its surplus copy.
-func (t *Tracker) isCovered(ctx context.Context, view *allocation.View, f *facts, pins []pinset.Pin) (bool, error) {
-	for _, p := range pins {
-		if ledger.ExtentOf(p.Mode) <= f.assigned.extent {
-			continue
-		}
-		size, err := t.deps.State.Size(ctx, p.CID)
-		if err != nil {
-			return false, err
-		}
-		it := allocation.ItemOf(p, size)
-		at := view.Allocate(it)
-		among, need, short := at.Holders, at.Required, at.Short > 0
-		switch {
-		case !view.Has(t.cfg.Self):
-			among, need, short = slices.Concat(at.Holders, at.Mirrors), max(1, at.Required), false
-			if view.Everywhere(it) {
-				need = min(need, enoughCopies)
-			}
-		case f.entry.Temporary > nothing:
-			among = slices.Concat(at.Holders, at.Mirrors)
-		}
-		have := 0
-		for _, id := range among {
-			if id != t.cfg.Self && t.copyCounts(ctx, p, id) {
-				have++
-			}
-		}
-		if short || have < need {
-			return false, nil
+// takesOver reports whether a pin needs this peer's copy for its minimum, although this peer is
+// ranked after the required holders. That is so if some of these refuse it, or are absent.
+func (t *Tracker) takesOver(ctx context.Context, p pinset.Pin, at allocation.Placement, rank int) bool {
+	_, absent, _ := t.deps.Absence.Away()
+	refusing, able := t.deps.Coverage.Declined(p.CID), 0
+	for _, id := range at.Holders[:rank] {
+		if !absent[id] && !(slices.Contains(refusing, id) && t.deps.Coverage.Refuses(ctx, p, id)) {
+			able++
 		}
 	}
-	return true, nil
+	return able < at.Required
 }

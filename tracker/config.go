@@ -47,6 +47,7 @@ type Config struct {
 	RecheckInterval time.Duration // time until the first check whether an unassigned copy can be removed; later checks are less frequent
 
 	GracePeriod func() time.Duration // returns how long an unassigned copy stays once enough other members hold the item
+	TrashPeriod func() time.Duration // returns how long the data of a removed pin stays in the trash
 
 	Log *slog.Logger
 }
@@ -59,6 +60,8 @@ type State interface {
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	// Size returns the size of a DAG in bytes, or 0 if unknown.
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	// Origin returns the author of the change that has set the current value of a key.
+	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	// Vector returns which changes of each member are known.
 	Vector() pinset.Vector
 }
@@ -86,11 +89,22 @@ type Coverage interface {
 	// CoveredEarlier reports whether a member held a pin when it signed its latest status
 	// report, even if the pin is no longer assigned to it. If in doubt, it returns true.
 	CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID) bool
+	// Temporary returns the members that report a temporary copy of a CID.
+	Temporary(c cid.Cid) []peer.ID
 	// Declined returns all members that refuse to hold a CID. In rare cases, it also returns
 	// members that do not refuse it.
 	Declined(c cid.Cid) []peer.ID
 	// Refuses reports whether a member certainly refuses to hold this pin.
 	Refuses(ctx context.Context, p pinset.Pin, by peer.ID) bool
+}
+
+// Holders asks other members for their copies, before this peer deletes its own.
+type Holders interface {
+	// Confirm asks a member for at most 256 CIDs, and returns those that it holds and intends
+	// to keep; see Tracker.Kept. It fails at once if the member is not connected.
+	Confirm(ctx context.Context, member peer.ID, cids []cid.Cid) ([]pinset.Local, error)
+	// MayAsk reports whether this peer is a member, so that others answer it.
+	MayAsk() bool
 }
 
 // Absence reports which members are offline. Offline members keep their assignments.
@@ -133,6 +147,7 @@ type Deps struct {
 	Views     Views
 	Node      Node
 	Coverage  Coverage
+	Holders   Holders
 	Absence   Absence
 	Connector Connector
 	Sizes     Sizes

@@ -42,8 +42,9 @@ func TestCopyOutlivesItsCoverByTheGrace(t *testing.T) {
 	})
 }
 
-// A member that has been offline for long may never come back, so its copy does not count.
-func TestCopyStaysWhileAHolderIsAbsent(t *testing.T) {
+// A member that has been offline for long cannot answer, so it counts by its report. But it may
+// never come back, so another holder must have answered.
+func TestCopyStaysWhileAllHoldersAreAbsent(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other, third, "fourth").start()
 		defer r.stop()
@@ -56,11 +57,11 @@ func TestCopyStaysWhileAHolderIsAbsent(t *testing.T) {
 		r.sets.cover(func(pinset.Pin, peer.ID) bool { return true })
 		r.sets.pin(pinAt(c, "x", self))
 		settle(time.Minute)
-		r.sets.setOffline(absent)
+		r.sets.setOffline(map[peer.ID]bool{other: true, third: true})
 		r.sets.pin(p)
 		settle(2 * 24 * time.Hour)
 		r.wantStatus(c, pinset.StatusPinned)
-		r.sets.setOffline(nil)
+		r.sets.setOffline(absent)
 		settle(2 * 24 * time.Hour)
 		r.wantStatus(c, pinset.StatusRemote)
 	})

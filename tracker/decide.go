@@ -22,8 +22,11 @@ type facts struct {
 	incomplete      nodePin   // the node's pin if some of its blocks are missing; otherwise zero
 	sharedPin       bool      // pinfold made the pin on the node for a cluster that this peer has left
 	heldElsewhere   bool      // a cluster that this peer has left still needs the copy
+	pinnedByOthers  bool      // this peer has no wrapper, but the node has another pin of the CID
 	importing       bool      // the DAG was just imported, and its pin is not in the pinset yet
 	covered         bool      // this peer can remove data that is not assigned to it, because enough other members hold it
+	unconfirmed     bool      // too few of these members have confirmed their copies yet
+	pinned          extent    // largest part of the DAG that a pin in the pinset needs
 	broken          bool      // pinfold has counted the blocks of its pin, and some are missing
 	fetched         bool      // the worker has just fetched the item, and the node has confirmed the pin
 	latePinDeadline time.Time // a cancelled or failed request can still create a pin until this time
@@ -31,6 +34,7 @@ type facts struct {
 	traffic         quota.Decision // whether the traffic limits allow a fetch
 	prefix          pinPrefix
 	grace           time.Duration
+	trash           time.Duration
 	keepsUnpinned   bool // the node keeps unpinned data until the next garbage collection
 	collected       bool // the node no longer has the DAG's root block
 }
@@ -40,6 +44,7 @@ type assignment struct {
 	extent    extent
 	temporary extent // part of the DAG that this peer should hold as a temporary copy, because other members are offline or full
 	required  bool   // the copy counts towards the pin's minimum number of copies
+	spare     bool   // the copy is assigned, but the holders that are ranked before this peer make enough copies
 	rank      int    // this peer's position in the list of holders, starting at 0, or -1 if it is not in the list
 	v0        bool   // the pin uses CID version 0
 	name      string // name of pinfold's pin on the node, including the prefix
@@ -95,7 +100,7 @@ func decide(now time.Time, f facts) action {
 	}
 	switch {
 	case target == nothing && !ours && e.Held() == nothing && now.Before(f.latePinDeadline):
-		kept := entry{Name: e.Name, V0: e.V0, Seen: e.Seen, Partial: e.UsedBytes()}
+		kept := entry{Name: e.Name, V0: e.V0, Wrapped: e.Wrapped, Seen: e.Seen, Partial: e.UsedBytes()}
 		kept.SetState(pinset.StatusUnpinQueued, now)
 		return action{verb: actKeep, entry: kept, at: f.latePinDeadline}
 	case target == nothing && (!ours || f.heldElsewhere || !known):
@@ -125,7 +130,7 @@ func (f *facts) isOurs(p nodePin) bool {
 // item's data counts towards the disk quota until the IPFS node has deleted it.
 func leftover(now time.Time, f *facts) entry {
 	bytes := f.entry.UsedBytes()
-	if !f.keepsUnpinned || f.collected || bytes == 0 || f.node.extent > nothing {
+	if !f.keepsUnpinned || f.collected || bytes == 0 || f.node.extent > nothing || f.pinnedByOthers {
 		return entry{}
 	}
 	if f.entry.IsLeftover() {
@@ -145,6 +150,9 @@ func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time) {
 	}
 	if f.isOurs(f.incomplete) {
 		held = max(held, f.incomplete.extent) // the node still has some blocks, and other members could need them
+	}
+	if end := trashEnd(now, f, ours); now.Before(end) {
+		return held, end
 	}
 	switch {
 	case held <= f.assigned.extent:
@@ -170,6 +178,9 @@ func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time) {
 	}
 	if end := time.UnixMilli(e.Covered).Add(f.grace); now.Before(end) {
 		return held, end
+	}
+	if f.unconfirmed && f.pinCount > 0 {
+		return held, time.Time{}
 	}
 	return f.assigned.extent, time.Time{}
 }
@@ -218,6 +229,7 @@ func recordExternalPin(e *entry, by nodePin) {
 }
 
 func clearFailure(e *entry) {
+	e.Garbage = false
 	e.Attempts, e.Retry, e.Error, e.Expected, e.Partial, e.MaxPartial, e.TrafficWait = 0, 0, "", 0, 0, 0, false
 }
 
@@ -304,7 +316,7 @@ func fetchMissing(now time.Time, f *facts, target extent) action {
 		e.SetState(pinset.StatusQueued, now)
 		e.Error = ""
 	}
-	e.TrafficWait = false
+	e.TrafficWait, e.Garbage = false, false
 	if e.Name == "" {
 		// Keep the name if the entry already has one. An earlier fetch can still succeed and
 		// create a pin with this name.

@@ -13,7 +13,10 @@
 //     compare-and-set, so the owner could still pin the same CID between the check and the
 //     action.
 //   - It keeps a copy that is no longer assigned here until enough other members have
-//     reported that they hold it, plus a grace period.
+//     reported that they hold it, plus a grace period. It then asks them, and deletes the
+//     copy only if they confirm theirs (confirm.go).
+//   - It keeps the data of a removed pin in the trash for some days (trash.go).
+//   - When space is short, it gives up extra copies for those that a pin needs (room.go).
 //   - It never exceeds the disk quota. The quota is checked before and during each fetch.
 //   - It reports a pin as pinned only after the node has confirmed it.
 //   - Slow fetches do not delay other fetches. CIDs without a provider wait in a queue of

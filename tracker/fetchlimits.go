@@ -32,6 +32,9 @@ func (t *Tracker) reserveImport(ctx context.Context, c *quota.Reservation, e ent
 		t.usage.NoteStored(c, bytes)
 		_, ok = t.usage.Reserve(c, e.UsedBytes(), bytes)
 	}
+	if !ok && t.makeRoom(ctx, bytes-min(bytes, e.UsedBytes()), importRoomWait) {
+		_, ok = t.usage.Reserve(c, e.UsedBytes(), bytes)
+	}
 	return ok
 }
 

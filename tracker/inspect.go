@@ -36,7 +36,7 @@ type inspection struct {
 // stored is the item's ledger entry.
 func (t *Tracker) inspect(ctx context.Context, r *run, stored entry) (*inspection, error) {
 	g := &inspection{
-		facts: facts{cid: r.cid(), entry: stored, prefix: t.prefix, grace: t.cfg.GracePeriod(), keepsUnpinned: t.cfg.KeepsUnpinned},
+		facts: facts{cid: r.cid(), entry: stored, prefix: t.prefix, trash: t.cfg.TrashPeriod(), keepsUnpinned: t.cfg.KeepsUnpinned},
 		now:   time.Now(), view: t.deps.Views.View(), stored: stored, reservation: &r.reservation,
 	}
 	g.latePinDeadline = time.UnixMilli(r.slot.Job.LatePinDeadline)
@@ -72,6 +72,9 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 	t.findStored(ctx, r, g)
 	g.now = time.Now()
 	g.space, g.traffic = t.usage.Space(&r.reservation, g.stored.UsedBytes()), quota.Decision{}
+	if g.assigned.spare && !g.fetched {
+		g.space.Wanted = t.wantedRoom()
+	}
 	if !g.fetched && r.slot.Class != queue.Checking { // the traffic limits matter only if a fetch can follow
 		g.traffic = t.traffic.May(time.Now(), &r.traffic, r.fetchRequest(g.entry, g.assigned))
 	}
@@ -85,13 +88,19 @@ func (t *Tracker) askPins(ctx context.Context, r *run, g *inspection) (err error
 	} else if err := t.askState(ctx, g); err != nil {
 		return err
 	}
-	g.pinCount = len(g.pins)
+	if r.givingUp != nil && r.givingUp.isValid(g) {
+		g.assigned.extent, g.entry.Assigned = nothing, nothing
+		g.pinCount, g.pinned, g.covered, g.unconfirmed, g.grace = len(g.pins), pinnedExtent(g.pins), true, false, 0
+		return nil
+	}
+	g.pinCount, g.pinned, g.grace = len(g.pins), pinnedExtent(g.pins), t.cfg.GracePeriod()
+	t.notePins(ctx, &g.entry, g.pins)
 	t.setPinCount(r, g.entry, g.pinCount)
 	g.entry.Temporary = max(g.entry.Temporary, g.assigned.temporary)
 	if max(g.entry.Held(), g.entry.Temporary) > g.assigned.extent {
-		g.covered, err = t.isCovered(ctx, g.view, &g.facts, g.pins)
+		return t.checkSurplus(ctx, g)
 	}
-	return err
+	return nil
 }
 
 func (t *Tracker) askState(ctx context.Context, g *inspection) (err error) {
@@ -119,7 +128,7 @@ func (g *inspection) pinnedCID() cid.Cid {
 func (t *Tracker) askNode(ctx context.Context, g *inspection) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	p, err := t.deps.Node.PinOf(ctx, g.pinnedCID())
+	p, err := t.findOwnPin(ctx, g)
 	g.node, g.incomplete = nodePin{}, nodePin{}
 	switch {
 	case err == nil && p.Incomplete:

@@ -78,7 +78,7 @@ func nextStep(o outcome) (l queue.Lane, due time.Time, done bool) {
 	l = queue.LaneFor(o.assigned.priority, o.isNew, o.assigned.required)
 	retry := time.UnixMilli(e.Retry)
 	switch {
-	case !e.Exists():
+	case !e.Exists(), e.InTrash() && !e.Released: // the sweep notices when the time in the trash is over
 		return l, due, true
 	case e.State == pinset.StatusUnpinError:
 		return queue.Recheck, retry, false

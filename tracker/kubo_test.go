@@ -215,7 +215,7 @@ func TestKuboLeaving(t *testing.T) {
 	k.stop()
 	k.sets.setMembers(other)
 	k.sets.coveredEarlier = map[cid.Cid]bool{held: true, mine: true}
-	w, err := k.Leave(t.Context())
+	w, err := k.Leave(t.Context(), true)
 	if err != nil || w.Needed.Copies != 1 {
 		t.Errorf("%+v, %v", w, err)
 	}
@@ -297,4 +297,41 @@ func TestKuboKeepsItsLimitForUnpinnedData(t *testing.T) {
 
 func noiseDir(name string, size int) files.Directory {
 	return files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(ipfsclienttest.Noise(name, size))})
+}
+
+// Kubo has one pin for each CID, so the second daemon must not rely on that of the first.
+func TestTwoDaemonsShareOneKubo(t *testing.T) {
+	a := newKuboRig(t)
+	b := &kuboRig{rig: newRig(t), kubo: a.kubo, client: a.client}
+	b.cfg.PinPrefix, b.cfg.Cluster = "0123456789abcdef", "second"
+	b.deps = a.deps
+	b.start()
+	defer b.stop()
+	hasData := func(c cid.Cid) bool {
+		for _, err := range a.client.GC(t.Context()) {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		_, err := a.client.DAGSize(t.Context(), c, pinset.Direct)
+		return err == nil
+	}
+	for _, mode := range []pinset.Mode{pinset.Recursive, pinset.Direct} {
+		p := pinAt(a.add("shared "+mode.String()), "x")
+		p.Mode = mode
+		a.sets.pin(p)
+		a.awaitStatus(p.CID, "the first daemon pins", pinset.StatusPinned)
+		b.sets.pin(p)
+		b.awaitStatus(p.CID, "the second daemon pins", pinset.StatusPinned)
+		a.sets.unpin(p.CID, "")
+		a.awaitPinned(p.CID, "the first daemon unpins", "")
+		if kept, err := b.Kept(t.Context(), []cid.Cid{p.CID}); !hasData(p.CID) || err != nil || len(kept) != 1 || kept[0].Mode != mode {
+			t.Fatalf("%s: the second daemon has lost its data, or confirms %+v, %v", mode, kept, err)
+		}
+		b.sets.unpin(p.CID, "")
+		b.awaitStatus(p.CID, "the second daemon unpins", pinset.StatusUnpinned)
+		if hasData(p.CID) {
+			t.Errorf("%s: the data stays after both have unpinned it", mode)
+		}
+	}
 }

@@ -3,8 +3,11 @@ package tracker
 import (
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"time"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
@@ -12,17 +15,17 @@ import (
 )
 
 // PreviewLeave returns what would happen to the copies on this peer if the peer left the
-// cluster now.
+// cluster now. It asks the other holders to confirm their copies, and stores the answers for
+// Leave.
 func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
 	w := pinset.LeaveResult{Examples: []string{}}
-	view := t.deps.Views.View().Without(t.cfg.Self)
-	for it, err := range t.ledger.All(ctx) {
-		if err == nil {
-			_, err = t.addToLeaveResult(ctx, view, it, &w)
-		}
-		if err != nil {
-			return w, pinset.Wrap(pinset.KindOf(err), err, "list the pins of this cluster")
-		}
+	how := askHolders
+	if !t.deps.Holders.MayAsk() {
+		how = trustReports
+	}
+	err := t.visitForLeave(ctx, how, &w, func(it item, goes bool) error { return t.addToLeaveResult(ctx, it, goes, &w) })
+	if err != nil {
+		return w, pinset.Wrap(pinset.KindOf(err), err, "list the pins of this cluster")
 	}
 	if err := t.pingNode(ctx); err != nil {
 		w.NodeError = err.Error()
@@ -35,22 +38,20 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 // user unpins them. If this peer joins the cluster again, the cluster uses them again.
 //
 // Call Leave after this peer has left the cluster, and after Run has ended. After an
-// error, the next call continues.
-func (t *Tracker) Leave(ctx context.Context) (w pinset.LeaveResult, err error) {
+// error, the next call continues. By then, nobody can be asked any more, so Leave relies on the
+// confirmations that PreviewLeave has stored. If this peer was evicted before it left, it could
+// not ask, and the status reports decide alone.
+func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult, err error) {
 	t.awaitLatePins(ctx)
 	if err = t.checkIdentity(ctx); err == nil {
 		err = t.wrongNode()
 	}
-	view := t.deps.Views.View().Without(t.cfg.Self)
+	how := storedAnswers
+	if evicted {
+		how = trustReports
+	}
 	if err == nil {
-		for it, failed := range t.ledger.All(ctx) {
-			if err = failed; err == nil {
-				err = t.leaveItem(ctx, view, it, &w)
-			}
-			if err != nil {
-				break
-			}
-		}
+		err = t.visitForLeave(ctx, how, &w, func(it item, goes bool) error { return t.leaveItem(ctx, it, goes, &w) })
 	}
 	err = errors.Join(err, t.ledger.Flush(context.WithoutCancel(ctx)))
 	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this peer has left")
@@ -68,14 +69,14 @@ func (t *Tracker) awaitLatePins(ctx context.Context) {
 	pause(ctx, min(time.Until(time.UnixMilli(deadline)), latePinWindow)) // limit the wait in case the clock was set back
 }
 
-func (t *Tracker) leaveItem(ctx context.Context, view *allocation.View, it item, w *pinset.LeaveResult) error {
-	goes, err := t.addToLeaveResult(ctx, view, it, w)
+func (t *Tracker) leaveItem(ctx context.Context, it item, goes bool, w *pinset.LeaveResult) error {
+	err := t.addToLeaveResult(ctx, it, goes, w)
 	if err != nil || !goes && it.Entry.Placed > nothing {
 		return err
 	}
 	f := facts{entry: it.Entry, keepsUnpinned: t.cfg.KeepsUnpinned}
 	c := it.Entry.PinnedCID(it.CID)
-	pin, err := t.deps.Node.PinOf(ctx, c)
+	pin, err := t.findPin(ctx, it.CID, it.Entry)
 	if err == nil {
 		f.node = nodePin{ledger.ExtentOf(pin.Mode), pin.Name}
 	} else if pinset.KindOf(err) != pinset.KindNotFound {
@@ -92,8 +93,11 @@ func (t *Tracker) leaveItem(ctx context.Context, view *allocation.View, it item,
 			to = it.Entry
 			to.Placed = f.node.extent
 		case !claimed:
-			if err := t.deps.Node.Unpin(ctx, c, pin.Mode); err != nil {
+			if err := t.unpinOnNode(ctx, it.CID, it.Entry, pin.Mode); err != nil {
 				return err
+			}
+			if it.Entry.Wrapped && pin.Mode == pinset.Recursive {
+				_ = t.unpinOnNode(ctx, it.CID, it.Entry, pinset.Direct) // this wrapper exists only if the pin was once direct
 			}
 			f.node = nodePin{}
 			to = leftover(time.Now(), &f)
@@ -102,13 +106,10 @@ func (t *Tracker) leaveItem(ctx context.Context, view *allocation.View, it item,
 	return t.ledger.Note(ctx, change{CID: it.CID, Old: it.Entry, New: to})
 }
 
-// addToLeaveResult counts a copy in the LeaveResult. It returns true if this peer can
+// addToLeaveResult counts a copy in the LeaveResult. goes is true if this peer can
 // unpin the copy.
-func (t *Tracker) addToLeaveResult(ctx context.Context, view *allocation.View, it item, w *pinset.LeaveResult) (goes bool, err error) {
+func (t *Tracker) addToLeaveResult(ctx context.Context, it item, goes bool, w *pinset.LeaveResult) error {
 	e := it.Entry
-	if goes, err = t.isRemovable(ctx, view, it); err != nil {
-		return false, err
-	}
 	switch {
 	case e.Placed == nothing && e.External > nothing:
 		w.Owned++
@@ -118,7 +119,7 @@ func (t *Tracker) addToLeaveResult(ctx context.Context, view *allocation.View, i
 	default:
 		claimed, err := isKeptForFormerCluster(t.ledger.Others(ctx, it.CID))
 		if err != nil {
-			return false, err
+			return err
 		}
 		if claimed {
 			w.Claimed.Add(e.Size)
@@ -126,7 +127,7 @@ func (t *Tracker) addToLeaveResult(ctx context.Context, view *allocation.View, i
 			w.Unpinned.Add(e.Size)
 		}
 	}
-	return goes, nil
+	return nil
 }
 
 // isKeptForFormerCluster reports whether this peer keeps a copy for a cluster that it has
@@ -135,16 +136,95 @@ func isKeptForFormerCluster(others []entry, err error) (bool, error) {
 	return slices.ContainsFunc(others, func(o entry) bool { return o.Assigned > nothing || o.Held() > nothing }), err
 }
 
-func (t *Tracker) isRemovable(ctx context.Context, view *allocation.View, it item) (bool, error) {
+// evidence is what a leaving peer relies on when it deletes a copy.
+type evidence int
+
+const (
+	askHolders    evidence = iota // reports and confirmations, for which the peer asks now
+	storedAnswers                 // reports and the confirmations that it has stored
+	trustReports                  // only reports, because nobody answers an evicted peer
+)
+
+// visitForLeave calls visit for each ledger entry, and tells it whether this peer can unpin the
+// copy. It adds the members that still have to confirm a copy to w.
+func (t *Tracker) visitForLeave(ctx context.Context, how evidence, w *pinset.LeaveResult, visit func(it item, goes bool) error) error {
+	view := t.deps.Views.View().Without(t.cfg.Self)
+	for batch, err := range inBatches(t.ledger.All(ctx), confirmBatch) {
+		if err != nil {
+			return err
+		}
+		required := map[cid.Cid][]requirement{}
+		for _, it := range batch {
+			if required[it.CID], err = t.requiredForLeave(ctx, view, it); err != nil {
+				return err
+			}
+		}
+		got, err := t.collectConfirmations(ctx, required, how == askHolders)
+		if err != nil {
+			return err
+		}
+		for _, it := range batch {
+			list := required[it.CID]
+			goes := t.isCovered(ctx, new(facts), list) && (how == trustReports || t.isConfirmed(ctx, list, got[it.CID]))
+			if !goes && it.Entry.Placed > nothing {
+				t.addAwaited(ctx, list, got[it.CID], w)
+			}
+			if err := visit(it, goes); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// requiredForLeave returns the copies that must exist before a leaving peer unpins an item.
+func (t *Tracker) requiredForLeave(ctx context.Context, view *allocation.View, it item) ([]requirement, error) {
+	impossible := []requirement{{need: 1}}
 	if it.Entry.Placed == nothing && it.Entry.Name == "" {
-		return true, nil
+		return nil, nil
 	}
 	if !t.hasPinset() {
-		return false, nil // this peer may not have received all pins of the item yet
+		return impossible, nil // this peer may not have received all pins of the item yet
 	}
 	pins, err := t.deps.State.PinsOf(ctx, it.CID)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	return t.isCovered(ctx, view, &facts{entry: it.Entry}, pins)
+	required, possible, err := t.requirementsOf(ctx, view, &facts{entry: it.Entry}, pins)
+	if !possible {
+		return impossible, err
+	}
+	return required, err
+}
+
+func (t *Tracker) addAwaited(ctx context.Context, required []requirement, got confirmations, w *pinset.LeaveResult) {
+	for _, r := range required {
+		for _, id := range r.among {
+			if i, listed := slices.BinarySearch(w.WaitsFor, id); !listed && !t.confirms(ctx, &r, id, got) {
+				w.WaitsFor = slices.Insert(w.WaitsFor, i, id)
+			}
+		}
+	}
+}
+
+// inBatches yields the items in groups of the given size. It reuses the slice.
+func inBatches(items iter.Seq2[item, error], size int) iter.Seq2[[]item, error] {
+	return func(yield func([]item, error) bool) {
+		var batch []item
+		for it, err := range items {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if batch = append(batch, it); len(batch) == size {
+				if !yield(batch, nil) {
+					return
+				}
+				batch = batch[:0]
+			}
+		}
+		if len(batch) > 0 {
+			yield(batch, nil)
+		}
+	}
 }

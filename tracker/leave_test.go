@@ -68,7 +68,10 @@ func (h *leaveTest) leave() (pinset.LeaveResult, error) {
 	if err != nil {
 		return pinset.LeaveResult{}, err
 	}
-	return tr.Leave(context.Background())
+	if _, err := tr.PreviewLeave(context.Background()); err != nil { // collects the confirmations
+		return pinset.LeaveResult{}, err
+	}
+	return tr.Leave(context.Background(), false)
 }
 
 func (h *leaveTest) checkPins(t *testing.T, when string) {
@@ -101,7 +104,7 @@ func TestLeavingUnpinsWhatOthersHold(t *testing.T) {
 		h := newLeaveHome(t)
 		w, err := h.leave()
 		one := pinset.Amount{Copies: 1, Bytes: 1024}
-		want := pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 3, Bytes: 3 * 1024}, Needed: one, Claimed: one, Owned: 1, Examples: []string{testCID(3).String()}}
+		want := pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 3, Bytes: 3 * 1024}, Needed: one, Claimed: one, Owned: 1, WaitsFor: []peer.ID{other}, Examples: []string{testCID(3).String()}}
 		if diff := cmp.Diff(want, w); err != nil || diff != "" {
 			t.Errorf("%v\n%s", err, diff)
 		}
@@ -136,7 +139,7 @@ func TestUnpinnedDataCountsAfterLeaving(t *testing.T) {
 		settle(time.Minute)
 		r.stop()
 		r.sets.unpin(after, "")
-		if _, err := r.Leave(t.Context()); err != nil {
+		if _, err := r.Leave(t.Context(), false); err != nil {
 			t.Fatal(err)
 		}
 		r.cfg.Cluster = "next"

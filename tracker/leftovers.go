@@ -37,12 +37,14 @@ func (t *Tracker) forgetLeftovers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !it.Entry.IsLeftover() {
+		if !it.Entry.HasGarbage() {
 			continue
 		}
 		gone, err := t.isGone(ctx, it)
-		if gone {
+		if gone && it.Entry.IsLeftover() {
 			err = t.forgetLeftover(ctx, it.CID)
+		} else if gone {
+			t.scheduleUnassigned(it.CID) // the worker finds that the data is gone
 		}
 		if err != nil {
 			return err
@@ -77,7 +79,7 @@ func (t *Tracker) forgetLeftover(ctx context.Context, k cid.Cid) error {
 func (t *Tracker) collectGarbage(ctx context.Context) error {
 	s := t.Stats()
 	_, _, scarce := t.usage.BelowReserve()
-	needed := s.Leftovers > s.Lent/10 || s.Leftovers > 0 && (scarce || s.Used > s.Lent || s.Items[pinset.StatusRefused] > 0)
+	needed := s.Leftovers > s.Lent/10 || s.Leftovers > 0 && (scarce || s.Used > s.Lent || t.wantedRoom() > t.usage.Left() || s.Items[pinset.StatusRefused] > 0)
 	if t.cfg.CollectGarbage == nil || !needed || s.Fetching > s.Searching || t.wrongNode() != nil {
 		return nil
 	}
@@ -145,11 +147,20 @@ func (u *Upload) start() error {
 	if u.t.usage.Left() < maxUploadStep {
 		_ = u.t.refreshDisk(u.ctx) // the real disk usage can be lower, because items can share blocks
 	}
+	if u.ctx.Value(markerUpload{}) == nil { // Kubo cannot collect garbage during an upload, so make room before it
+		u.t.makeRoom(u.ctx, u.t.roomStep(), uploadRoomWait)
+	}
 	left, uploading := u.t.usage.Left(), u.t.uploading.Load()
 	u.left = left - min(left, uploading)
 	held, fetches := u.t.usage.Held()
 	if u.ctx.Value(markerUpload{}) == nil && held+fetches+uploading > u.t.cfg.Lent()+uploadStep { // check small uploads, too, because there can be many of them
 		return u.refused()
+	}
+	if u.t.askDisk(u.ctx); u.ctx.Value(markerUpload{}) == nil && u.t.usage.MayBeBelowReserve() {
+		_ = u.t.refreshDisk(u.ctx) // refreshDisk has recorded the error
+		if free, reserve, below := u.t.usage.BelowReserve(); below {
+			return reserveError(free, reserve)
+		}
 	}
 	u.fetches = fetches
 	u.next = min(max(u.left/2, uploadStep), maxUploadStep)
@@ -165,8 +176,7 @@ func (u *Upload) checkSpace() error {
 		return err
 	}
 	if reserve := u.t.cfg.Reserve; stat.Free > 0 && stat.Free < reserve { // 0 means that the free space is not known
-		return pinset.Errorf(pinset.KindRefused, "%w: %s are free, but %s must stay free", errDiskReserve, pinset.FormatSize(stat.Free), pinset.FormatSize(reserve)).
-			WithHint("free some disk space")
+		return reserveError(stat.Free, reserve)
 	}
 	if u.size == 0 {
 		u.before, u.size = u.read, stat.Used
@@ -176,15 +186,21 @@ func (u *Upload) checkSpace() error {
 	// upload alone fits into the quota, but not all of them together.
 	used := min(u.read, u.grown)
 	if used > u.left || u.grown > u.left+u.fetches {
+		u.t.wantRoom(2 * u.read) // so that the next attempt gets further
 		return u.refused()
 	}
 	u.next = u.read + min(max(u.left-used, uploadStep), maxUploadStep)
 	return nil
 }
 
+func reserveError(free, reserve uint64) error {
+	return pinset.Errorf(pinset.KindRefused, "%w: %s are free, but %s must stay free", errDiskReserve, pinset.FormatSize(free), pinset.FormatSize(reserve)).
+		WithHint("free some disk space")
+}
+
 // refusedAddHint tells the user how to make space for an upload.
 func (t *Tracker) refusedAddHint() string {
-	hint := "lend more disk space with `pinfold give SIZE`, or unpin something"
+	hint := t.trashHint() + "lend more disk space with `pinfold give SIZE`, or unpin something"
 	if t.cfg.KeepsUnpinned && t.cfg.CollectGarbage == nil {
 		hint += ". Kubo keeps what it has already received until you run `ipfs repo gc`, which also deletes everything that you have not pinned yourself. " +
 			"To let pinfold do this when it needs space, restart your peer with: pinfold up --set ipfs.gc=true"

@@ -246,3 +246,7 @@ var epoch = time.Now()
 func now() span { return span{time.Since(epoch), processorTime()} }
 
 func (s span) since(o span) span { return span{s.wall - o.wall, s.cpu - o.cpu} }
+
+func (c *crowd) Origin(context.Context, string) (peer.ID, uint64, error) { return self, 1, nil }
+
+func (c *crowd) Temporary(cid.Cid) []peer.ID { return nil }

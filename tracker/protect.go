@@ -65,7 +65,7 @@ func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, si
 		return err
 	}
 	if g.node.extent == wholeDAG {
-		_ = t.deps.Node.Unpin(ctx, e.PinnedCID(g.cid), pinset.Recursive) // if the node cannot unpin the data, it only uses more disk space
+		_ = t.unpinOnNode(ctx, g.cid, *e, pinset.Recursive) // if the node cannot unpin the data, it only uses more disk space
 	}
 	if !g.stored.Exists() && t.cfg.KeepsUnpinned {
 		err = errors.Join(err, t.write(ctx, g, ledger.Leftover(e.V0, size, time.Now())))
@@ -163,7 +163,7 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x extent, size uint6
 			}
 			call, cancel := context.WithTimeout(ctx, measureTime)
 			defer cancel()
-			if err := t.deps.Node.Pin(call, e.PinnedCID(g.cid), pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.extent > nothing && !t.prefix.Matches(g.node.name)}); err != nil {
+			if err := t.pinOnNode(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.extent > nothing && !t.prefix.Matches(g.node.name)}); err != nil {
 				return err
 			}
 		}

@@ -66,6 +66,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 			break
 		}
 		out[i] = outcome{entry: planned(time.Now(), e, it.assigned, len(it.pins)), assigned: it.assigned, isNew: isNew, quiet: !e.Exists() && len(it.pins) > 0}
+		t.notePins(ctx, &out[i].entry, it.pins)
 		if to := out[i].entry; to != e {
 			puts = append(puts, change{CID: it.cid, Old: e, New: to})
 		}
@@ -103,7 +104,7 @@ func planned(now time.Time, e entry, w assignment, pinCount int) entry {
 		if w.extent == nothing && w.temporary == nothing {
 			return e
 		}
-		e = entry{Name: w.name, V0: w.v0, Expected: w.size, Partial: e.Partial}
+		e = entry{Name: w.name, V0: w.v0, Expected: w.size, Partial: e.Partial, Garbage: e.HasGarbage()}
 		e.SetState(pinset.StatusQueued, now)
 	}
 	recordAssignment(&e, w, pinCount)

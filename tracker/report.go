@@ -51,24 +51,25 @@ func (t *Tracker) Report() pinset.HoldingReport {
 // IPFS node.
 func (t *Tracker) Usage() pinset.Usage {
 	s := t.Stats()
-	return pinset.Usage{Used: s.Used, Queued: uint64(s.Queued + s.Postponed), Traffic: s.Traffic.Limits()}
+	return pinset.Usage{Used: s.Used, Trash: s.Trash.Bytes, Queued: uint64(s.Queued + s.Postponed), Traffic: s.Traffic.Limits()}
 }
 
 // Stats counts this peer's items, their disk space and the running jobs.
 type Stats struct {
 	Items     map[pinset.Status]uint64
-	Lent      uint64 // bytes that pinfold may use
-	Used      uint64 // bytes of pinfold's pins, partial fetches and leftovers
-	Leftovers uint64 // bytes of unpinned data that the node has not deleted yet
-	Reserved  uint64 // bytes reserved for running fetches
-	Assigned  uint64 // number of assigned items that this peer holds
-	Queued    int    // number of jobs that are ready to start
-	Postponed int    // number of jobs that are postponed until a certain time
-	Fetching  int    // number of running fetches
-	Searching int    // number of running searches for a provider
-	Missing   int    // number of assigned items that this peer does not hold
-	Fetched   uint64 // number of successful fetches since the start
-	Failed    uint64 // number of failed fetches since the start
+	Lent      uint64        // bytes that pinfold may use
+	Used      uint64        // bytes of pinfold's pins, partial fetches and leftovers
+	Leftovers uint64        // bytes of unpinned data that the node has not deleted yet
+	Trash     pinset.Amount // copies of removed pins, which count in Used
+	Reserved  uint64        // bytes reserved for running fetches
+	Assigned  uint64        // number of assigned items that this peer holds
+	Queued    int           // number of jobs that are ready to start
+	Postponed int           // number of jobs that are postponed until a certain time
+	Fetching  int           // number of running fetches
+	Searching int           // number of running searches for a provider
+	Missing   int           // number of assigned items that this peer does not hold
+	Fetched   uint64        // number of successful fetches since the start
+	Failed    uint64        // number of failed fetches since the start
 	Traffic   quota.TrafficUse
 }
 
@@ -90,6 +91,7 @@ func (t *Tracker) Stats() Stats {
 		}
 	}
 	s.Used, s.Reserved = t.usage.Held()
+	s.Trash = t.usage.trash
 	s.Assigned, s.Leftovers = t.usage.assigned, s.Leftovers+t.usage.leftovers
 	return s
 }
@@ -104,7 +106,7 @@ func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 	if err != nil {
 		return pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "status of %s", c)
 	}
-	if e.Exists() {
+	if e.Exists() && !e.InTrash() {
 		return t.local(item{CID: k, Entry: e}, r), nil
 	}
 	pins, err := t.deps.State.PinsOf(ctx, c)
@@ -129,7 +131,7 @@ func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 				yield(pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this peer"))
 				return
 			}
-			if it.Entry.Exists() && !yield(t.local(it, runs[it.CID]), nil) {
+			if it.Entry.Exists() && !it.Entry.InTrash() && !yield(t.local(it, runs[it.CID]), nil) {
 				return
 			}
 		}

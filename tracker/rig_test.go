@@ -60,8 +60,11 @@ type sets struct {
 	away             map[peer.ID]bool    // offline members; true means offline for long
 	gone             chan struct{}       // closed when away or the refusals change
 	full             map[cid.Cid][]peer.ID
-	onlyRanges       bool  // members with refusals only publish ranges
-	fails            error // error when pins are read
+	confirms         func(cid.Cid, peer.ID) (kept bool, err error) // nil if the members confirm what their reports cover
+	evicted          bool
+	author           peer.ID // of all pins
+	onlyRanges       bool    // members with refusals only publish ranges
+	fails            error   // error when pins are read
 }
 
 func newSets(members ...peer.ID) *sets {
@@ -390,6 +393,7 @@ func newRig(t testing.TB, members ...peer.ID) *rig {
 	r.cfg = Config{
 		Self: self, Cluster: "cluster", PinPrefix: testMark, Lent: func() uint64 { return 1000 * gb }, TrafficLimits: func() TrafficLimits { return TrafficLimits{} },
 		Fetches: 16, SweepInterval: time.Hour, RecheckInterval: time.Minute,
+		TrashPeriod: func() time.Duration { return 0 },
 		GracePeriod: func() time.Duration { return 24 * time.Hour }, Log: slog.New(slog.DiscardHandler),
 	}
 	if os.Getenv("TRACKER_LOG") != "" {
@@ -403,7 +407,7 @@ func (r *rig) allDeps() Deps {
 	caughtUp := make(chan struct{})
 	close(caughtUp)
 	deps := Deps{
-		State: r.sets, Feed: r.sets, Views: r.sets, Coverage: r.sets, Absence: r.sets, Connector: r.sets, Sizes: r.sets,
+		State: r.sets, Feed: r.sets, Views: r.sets, Coverage: r.sets, Holders: r.sets, Absence: r.sets, Connector: r.sets, Sizes: r.sets,
 		Node: r.node, Ledger: r.store, CaughtUp: caughtUp,
 	}
 	if r.deps != nil {
@@ -528,3 +532,47 @@ func (r *rig) exceptions() []cid.Cid {
 }
 
 func mapStore() ds.Batching { return dssync.MutexWrap(ds.NewMapDatastore()) }
+
+func (s *sets) Origin(context.Context, string) (peer.ID, uint64, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.author, 1, nil
+}
+
+func (s *sets) Temporary(cid.Cid) []peer.ID { return nil }
+
+func (s *sets) MayAsk() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.evicted
+}
+
+func (s *sets) Confirm(ctx context.Context, id peer.ID, cids []cid.Cid) (out []pinset.Local, err error) {
+	s.mu.Lock()
+	confirms := s.confirms
+	_, offline := s.away[id]
+	s.mu.Unlock()
+	if offline {
+		return nil, errors.New("not connected")
+	}
+	for _, c := range cids {
+		pins, _ := s.PinsOf(ctx, c)
+		kept := slices.ContainsFunc(pins, func(p pinset.Pin) bool { return s.Covered(ctx, p, id) })
+		if confirms != nil {
+			if kept, err = confirms(c, id); err != nil {
+				return nil, err
+			}
+		}
+		if kept {
+			out = append(out, pinset.Local{CID: c, Status: pinset.StatusPinned})
+		}
+	}
+	return out, nil
+}
+
+// set changes the fake while the tracker runs.
+func (s *sets) set(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
+}

@@ -45,6 +45,7 @@ type run struct {
 	traffic     quota.TrafficReservation
 
 	// Only the worker and its fetch use the following fields.
+	givingUp    *spareCopy  // set if the holders have confirmed that this peer may give up its copy
 	read        *cachedItem // used for the first inspection, then nil
 	asking      sync.Mutex
 	askPerBlock bool   // the node asks the tracker for space before it stores each block

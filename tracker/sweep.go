@@ -24,7 +24,7 @@ func (t *Tracker) sweepAlways(ctx context.Context) error {
 		if !t.nodeOffline() { // when the node is back, t.probe requests a sweep
 			err := t.sweep(ctx)
 			if err == nil {
-				err = t.collectGarbage(ctx)
+				err = errors.Join(t.collectGarbage(ctx), t.forgetConfirmations(ctx))
 			}
 			if err != nil && !errors.Is(err, errNodeOffline) {
 				t.cfg.Log.Debug("cannot check the pins on the IPFS node, will retry", "err", err)
@@ -65,7 +65,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			return err
 		}
 		e := it.Entry
-		if e.IsLeftover() {
+		if e.HasGarbage() {
 			if leftovers++; rand.IntN(leftovers) == 0 {
 				leftover = it
 			}
@@ -73,8 +73,12 @@ func (t *Tracker) sweep(ctx context.Context) error {
 		if e.Held() == nothing {
 			continue
 		}
-		pin := pinset.NodePin{CID: e.PinnedCID(it.CID), Mode: e.Held().Mode(), Name: e.NodeName()}
-		if _, found := slices.BinarySearch(listed, maphash.Comparable(seed, pin)); !found {
+		pin := pinset.NodePin{Name: e.NodeName()}
+		pin.CID, pin.Mode = t.pinTarget(it.CID, e, e.Held().Mode())
+		switch _, found := slices.BinarySearch(listed, maphash.Comparable(seed, pin)); {
+		case e.InTrash() && (!found || e.Released || time.Since(time.UnixMilli(e.Trashed)).Abs() >= t.cfg.TrashPeriod()):
+			t.scheduleUnassigned(it.CID)
+		case !found:
 			t.scheduleCheck(it.CID)
 		}
 	}

@@ -66,10 +66,3 @@ func (t *Tracker) memberReturned(was, away map[peer.ID]bool) {
 	t.queue.RetryNow(time.Now(), func(j *queue.Job) bool { return j.Lane == queue.NoProvider })
 	wake(t.dispatchNow)
 }
-
-// copyCounts reports whether a member has a copy of a pin and has not been offline for
-// long.
-func (t *Tracker) copyCounts(ctx context.Context, p pinset.Pin, by peer.ID) bool {
-	_, long, _ := t.deps.Absence.Away()
-	return !long[by] && t.deps.Coverage.Covered(ctx, p, by)
-}

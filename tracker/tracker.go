@@ -20,6 +20,7 @@ import (
 // concurrent use.
 type Tracker struct {
 	subscribers subscribers
+	room        room
 
 	cfg       Config
 	deps      Deps
@@ -76,6 +77,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	return &Tracker{
 		cfg: cfg, deps: deps, prefix: pinPrefix(cfg.PinPrefix), ledger: led, traffic: traffic,
 		usage: usage{DiskQuota: quota.NewDiskQuota(cfg.Lent, cfg.Reserve)}, counted: make(chan struct{}),
+		room: room{turn: make(chan struct{}, 1), givingUp: map[cid.Cid]bool{}},
 		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1), uploaded: make(chan struct{}, 1),
 		queue: queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
 	}, nil
@@ -107,6 +109,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 	g.Go(func() error { return t.sweepAlways(gctx) })
 	g.Go(func() error { return t.probe(gctx) })
 	g.Go(func() error { return t.recordUploads(gctx) })
+	g.Go(func() error { return t.keepRoom(gctx) })
 	err := g.Wait()
 	// If the flush fails, some successful fetches are not recorded. The next start then asks
 	// the node about them.

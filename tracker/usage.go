@@ -12,9 +12,10 @@ type usage struct {
 
 	mu        sync.Mutex
 	items     [pinset.StatusClusterError + 1]uint64
-	assigned  uint64 // number of assigned items that this peer holds
-	bytes     uint64 // total size in bytes of the assigned items that this peer holds
-	leftovers uint64 // bytes of unpinned data that the node has not deleted yet
+	assigned  uint64        // number of assigned items that this peer holds
+	bytes     uint64        // total size in bytes of the assigned items that this peer holds
+	leftovers uint64        // bytes of unpinned data that the node has not deleted yet
+	trash     pinset.Amount // copies of removed pins
 }
 
 // update adjusts the numbers of items and bytes after a ledger entry has changed.
@@ -31,10 +32,15 @@ func (a *usage) update(reservation *quota.Reservation, c change) {
 // subtracts it from them if n is -1.
 func (a *usage) count(e entry, n int) {
 	m := uint64(n)
-	if e.IsLeftover() {
+	if e.HasGarbage() {
 		a.leftovers += m * e.Partial
 	}
 	if !e.Exists() {
+		return
+	}
+	if e.InTrash() {
+		a.trash.Copies += m
+		a.trash.Bytes += m * e.Size
 		return
 	}
 	a.items[e.State] += m
@@ -42,4 +48,14 @@ func (a *usage) count(e entry, n int) {
 		a.assigned += m
 		a.bytes += m * e.Size
 	}
+}
+
+// Space returns the disk limits, how much all other items use, and how much of that is in the
+// trash.
+func (a *usage) Space(c *quota.Reservation, size uint64) quota.Space {
+	s := a.DiskQuota.Space(c, size)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s.Trash = a.trash.Bytes
+	return s
 }

@@ -139,8 +139,11 @@ func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 	}
 	if o.NeedSpace > 0 {
 		help, actions := "or invite someone", []action{inviteSomeone}
-		if !diskIsFull {
-			help, actions = "lend "+size(o.NeedSpace)+" more, "+help, []action{lendMore, inviteSomeone}
+		other := slices.IndexFunc(o.NeedAt, func(n overview.SpaceNeed) bool { return !n.Self })
+		if o.NeedHere() > 0 && !diskIsFull {
+			help, actions = "lend "+size(o.NeedHere())+" more, "+help, []action{lendMore, inviteSomeone}
+		} else if other >= 0 {
+			help = "ask the owner of " + isolate(o.NeedAt[other].Name) + " to lend " + size(o.NeedAt[other].Bytes) + " more, " + help
 		}
 		if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == overview.CauseOffline }); i >= 0 {
 			help = "ask the owner of " + isolate(o.Obstacles[i].Name) + " to switch it on, " + help

@@ -192,8 +192,8 @@ func newLentDisk(self *pinset.Peer, stat pinset.RepoStat, reserve string, o *ove
 	}
 	d.Lent, d.Most = number(float64(self.Lent)/unit), number(float64(all)/unit)
 	d.Bar.Lent, d.Bar.Used = percent(self.Lent, all), percent(self.Used, all)
-	if o.State == overview.SafetyShort && o.NeedSpace > 0 {
-		if d.Need = o.NeedSpace; self.Lent+d.Need <= most {
+	if o.State == overview.SafetyShort && o.NeedHere() > 0 {
+		if d.Need = o.NeedHere(); self.Lent+d.Need <= most {
 			d.More = self.Lent + d.Need
 		}
 	}

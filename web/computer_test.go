@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -42,6 +43,9 @@ func (a *archive) computer(r *http.Request) any {
 	case "GET /network":
 		return pinset.Connectivity{Online: true, PublicNetwork: true, Reachable: true, PortMapping: true, Members: a.members}
 	case "GET /health":
+		if len(a.removed) >= massRemoval {
+			return api.Health{OK: true, Entries: []health.Finding{{Code: history.MassRemovalCode, Severity: health.Warning, Title: "many pins were removed"}}}
+		}
 		if a.free == 0 {
 			return api.Health{Entries: []health.Finding{{Code: "disk-reserve", Severity: health.Error, Title: "the disk is full"}}}
 		}

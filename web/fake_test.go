@@ -177,6 +177,7 @@ func (a *archive) state() overview.Overview {
 			obstacles[key].Items++
 			obstacles[key].Bytes += it.Size
 			o.NeedSpace += it.Size
+			o.NeedAt = []overview.SpaceNeed{{Peer: a.members[0].ID, Self: true, Bytes: o.NeedSpace}}
 		}
 	}
 	for _, b := range obstacles {
@@ -291,9 +292,21 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, c)
 	case "GET /removed":
 		for _, it := range a.removed {
-			lines = append(lines, history.Removed{Pin: it.Pin, By: a.members[0].ID, At: time.Now(), RestorableUntil: time.Now().Add(30 * 24 * time.Hour)})
+			lines = append(lines, history.Removed{Pin: it.Pin, By: a.members[0].ID, At: time.Now(), RestorableUntil: time.Now().Add(30 * 24 * time.Hour),
+				Holders: []peer.ID{a.members[0].ID}, DataUntil: time.Now().Add(7 * 24 * time.Hour)})
 		}
+	case "GET /removed/mass":
+		lines = append(lines, []history.MassRemoval{{By: a.members[1].ID, Name: "attic", Since: time.Now(), Pins: len(a.removed), Of: uint64(len(a.items) + len(a.removed))}})
+	case "POST /trash/empty":
+		a.removed = nil
+		lines = append(lines, history.Emptied{Members: []history.EmptiedAt{
+			{Peer: a.members[0].ID, Name: "study-pc", Freed: pinset.Amount{Bytes: 2 * gb}},
+			{Peer: a.members[1].ID, Name: "attic", Error: "offline"},
+		}})
 	case "POST /removed/restore":
+		for r.URL.Query().Get("by") == a.members[1].ID.String() && len(a.removed) > 0 {
+			lines = append(lines, a.move(a.removed[0].Pin.CID.String(), &a.removed, &a.items))
+		}
 		for id := range strings.SplitSeq(r.URL.Query().Get("cids"), ",") {
 			if len(a.removed) > 0 {
 				lines = append(lines, a.move(id, &a.removed, &a.items))

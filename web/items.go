@@ -32,6 +32,7 @@ type itemsData struct {
 	Filters               []filter
 	Rows                  []itemRow
 	Removed               []removedRow
+	InTrash               int    // number of removed items whose data a member still has
 	Shown                 string // time of the list; it does not contain items that were added later
 	Newer                 string // text of the link to the list with the later items, such as "3 new items"
 	Address, Query        string // address of this list, and the part of it that begins with "?"
@@ -209,7 +210,13 @@ func (d *itemsData) addRemoved(removed []history.Removed, members []memberBar, n
 				row.Text += " by " + m.Name
 			}
 		}
-		row.Text += ". You can restore it until " + r.RestorableUntil.Local().Format("2 January") + ", if a member still has the data then."
+		switch {
+		case len(r.Holders) > 0:
+			row.Text += ". You can restore it until " + r.DataUntil.Local().Format("2 January") + "."
+			d.InTrash++
+		default:
+			row.Text += ". " + sentence(r.Data()) + " Restoring it helps only if somebody else has it."
+		}
 		d.Removed = append(d.Removed, row)
 	}
 }
@@ -318,8 +325,7 @@ func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 }
 
 func (s *Server) restoreItems(r *http.Request) (*notice, error) {
-	var restored []string
-	var q history.RestoreQuery
+	var q history.Query
 	selected := strings.Fields(strings.Join(r.PostForm["cid"], " "))
 	for _, text := range selected {
 		id, err := cid.Decode(text)
@@ -328,7 +334,12 @@ func (s *Server) restoreItems(r *http.Request) (*notice, error) {
 		}
 		q.CIDs = append(q.CIDs, id)
 	}
-	for p, err := range client.Stream(r.Context(), s.API, history.Restore, q) {
+	return s.restore(r, q)
+}
+
+func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
+	var restored []string
+	for p, err := range client.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: q}) {
 		if err != nil {
 			return nil, err
 		}

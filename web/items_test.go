@@ -210,6 +210,32 @@ func TestRestoreRemovedItem(t *testing.T) {
 	b.sees("There are no removed items")
 }
 
+// massRemoval is the number of removed items from which the fictional archive warns.
+const massRemoval = 5
+
+func TestUndoMassRemoval(t *testing.T) {
+	a := harbourStreet()
+	for range massRemoval {
+		a.move(a.items[0].Pin.CID.String(), &a.items, &a.removed)
+	}
+	b := open(t, a, "/", phone)
+	b.sees("attic has removed 5 of")
+	b.accessible()
+	b.picture("mass-removal")
+	b.press("Undo")
+	b.sees("Restored")
+}
+
+func TestEmptyTheTrash(t *testing.T) {
+	a := harbourStreet()
+	a.move(a.items[0].Pin.CID.String(), &a.items, &a.removed)
+	b := open(t, a, "/web/items?state=removed", desktop)
+	b.press("Empty the trash")
+	b.press("Delete for good")
+	b.sees("No answer from attic")
+	b.sees("There are no removed items")
+}
+
 func TestHostileNames(t *testing.T) {
 	a := harbourStreet()
 	a.items = nil

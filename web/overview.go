@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -22,6 +23,7 @@ const maxListed = 20
 
 type overviewData struct {
 	Problems    []health.Finding // problems of this computer, such as a full disk
+	Removals    []history.MassRemoval
 	Reasons     []reason
 	Fetches     []fetch
 	FetchLeft   string
@@ -62,8 +64,11 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 		}
 		d.Newest = page.Items
 	}
-	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity != health.Error })
 	var err error
+	if d.Removals, err = s.massRemovals(r, v); err != nil {
+		return "", err
+	}
+	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity != health.Error })
 	if d.Plots, err = s.plots(r, v.Now); err != nil {
 		return "", err
 	}

@@ -54,6 +54,8 @@ func New(c Config) *Server {
 	s.routes.HandleFunc("GET /web/download", s.private(s.download))
 	s.action("POST /web/items/remove", s.items, s.removeItems)
 	s.action("POST /web/items/restore", s.items, s.restoreItems)
+	s.action("POST /web/items/empty", s.items, s.emptyTrash)
+	s.action("POST /web/undo", s.overview, s.undoRemoval)
 	s.page("GET /web/members", s.memberPage)
 	s.action("POST /web/members/change", s.memberPage, s.changeMember)
 	s.page("GET /web/plan", s.plan)

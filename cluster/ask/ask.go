@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"unicode"
@@ -40,6 +41,19 @@ type Item struct {
 func (i Item) Check() error {
 	if !i.CID.Defined() {
 		return errors.New("the CID is missing")
+	}
+	return nil
+}
+
+// Items contains the arguments of a request about several CIDs.
+type Items struct {
+	CIDs []cid.Cid `cbor:"c,omitempty"`
+}
+
+// Check returns an error if a CID is missing, or if there are more than BatchStatuses.
+func (i Items) Check() error {
+	if len(i.CIDs) > BatchStatuses || slices.Contains(i.CIDs, cid.Undef) {
+		return fmt.Errorf("want at most %d valid CIDs", BatchStatuses)
 	}
 	return nil
 }

@@ -194,7 +194,7 @@ func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, n
 		Store: p.Store, Pin: state.Pin, Collection: p.Collection, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
 		Findings: func() []health.Finding { return p.findings(p.Surveyor.Health()) },
 	}))
-	p.History = Value(history.New(ctx, p.Members, history.Config{State: state, Feed: historyFeed, Store: p.Store, Pins: p.Cluster, Events: p.Log}))
+	p.History = Value(history.New(ctx, p.Members, history.Config{State: state, Feed: historyFeed, Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
 	p.Auditor = audit.New(p.Members, audit.Config{Key: key, Secret: secret, State: state, Blocks: p.Fetcher.Blocks()})
 	p.Planner = plan.New(p.Members, state, p.Cluster)
 	p.Linker = link.New(p.Members, link.Config{

@@ -6,8 +6,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -25,6 +27,8 @@ type Tracker struct {
 	Fail         error  // of Protect
 	order        *[]string
 	subscribers  []func(cid.Cid)
+	Trash        map[cid.Cid]time.Time // until when the data of each removed pin is kept
+	Released     []cid.Cid             // arguments of ReleaseSole
 }
 
 // Set sets the status of an item.
@@ -111,3 +115,39 @@ func (f *Tracker) Report() pinset.HoldingReport {
 }
 
 func (f *Tracker) Subscribe(changed func(cid.Cid)) { f.subscribers = append(f.subscribers, changed) }
+
+func (f *Tracker) Kept(ctx context.Context, cids []cid.Cid) (out []pinset.Local, err error) {
+	for _, c := range cids {
+		if l, _ := f.Local(ctx, c); l.Status == pinset.StatusPinned {
+			out = append(out, l)
+		}
+	}
+	return out, nil
+}
+
+func (f *Tracker) Removed(context.Context, cid.Cid, peer.ID) error { return nil }
+
+func (f *Tracker) ReleaseSole(_ context.Context, c cid.Cid) error {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.Released = append(f.Released, c)
+	return nil
+}
+
+func (f *Tracker) EmptyTrash(_ context.Context, cids []cid.Cid) (freed pinset.Amount, err error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	for c := range f.Trash {
+		if cids == nil || slices.Contains(cids, c) {
+			delete(f.Trash, c)
+			freed.Add(100)
+		}
+	}
+	return freed, nil
+}
+
+func (f *Tracker) TrashedUntil(_ context.Context, c cid.Cid) (time.Time, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	return f.Trash[c], nil
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
@@ -18,6 +19,10 @@ var (
 		Doc: "List removed pins that can be restored, the latest removal first."}
 	Restore = api.Stream[RestoreQuery, api.Pin]{Method: "POST", Path: "/removed/restore", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Pin removed pins again."}
+	EmptyTrash = api.Endpoint[EmptyQuery, Emptied]{Method: "POST", Path: "/trash/empty", Scope: pinset.ScopeAdmin,
+		Doc: "Make the members that are online delete the data of removed pins now. This cannot be undone. This peer must be an admin."}
+	ListMassRemovals = api.Endpoint[api.None, []MassRemoval]{Method: "GET", Path: "/removed/mass", Scope: pinset.ScopeRead,
+		Doc: "List the removals of a large part of the pins that nobody has undone, the oldest first."}
 	ListMerges = api.Endpoint[api.None, []Merge]{Method: "GET", Path: "/merges", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List merges of concurrent changes, the latest first."}
 )
@@ -27,6 +32,7 @@ type Query struct {
 	CIDs  []cid.Cid `query:"cids"`  // only these CIDs, separated by commas
 	Name  string    `query:"name"`  // name of the pins, or its beginning followed by an asterisk
 	Since time.Time `query:"since"` // only pins that were removed since this time, such as 2027-01-31T12:00:00Z, or 2h for the last two hours
+	By    peer.ID   `query:"by"`    // only pins that the member with this peer ID has removed
 	Owner *string   `query:"owner"` // owner of the pins; empty for the default owner
 }
 
@@ -36,23 +42,39 @@ type RestoreQuery struct {
 	Query
 }
 
+// EmptyQuery contains the parameters of EmptyTrash.
+type EmptyQuery struct {
+	All bool `query:"all"` // empty the whole trash; required if no other parameter selects pins
+	Query
+}
+
+func (q Query) selects() bool {
+	return len(q.CIDs) > 0 || q.Name != "" || !q.Since.IsZero() || q.By != ""
+}
+
 // service contains the methods of History that the endpoints use.
 type service interface {
 	Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Removed, error]
 	Restore(ctx context.Context, f RemovedFilter) iter.Seq2[pinset.Pin, error]
 	Merges(ctx context.Context) ([]Merge, error)
+	WithData(ctx context.Context, list iter.Seq2[Removed, error]) iter.Seq2[Removed, error]
+	EmptyTrash(ctx context.Context, f *RemovedFilter) (Emptied, error)
+	MassRemovals(ctx context.Context) ([]MassRemoval, error)
 }
 
 // Routes returns the endpoints of this package with their handlers.
 func Routes(s service) []api.Route {
 	h := handlers{s}
-	return []api.Route{api.HandleStream(ListRemoved, h.removed), api.HandleStream(Restore, h.restore), api.Answer(ListMerges, h.merges)}
+	return []api.Route{
+		api.HandleStream(ListRemoved, h.removed), api.HandleStream(Restore, h.restore), api.Answer(ListMerges, h.merges),
+		api.Handle(EmptyTrash, h.empty), api.Answer(ListMassRemovals, s.MassRemovals),
+	}
 }
 
 type handlers struct{ service }
 
 func (q Query) filter(c api.Caller) (f RemovedFilter, err error) {
-	f.CIDs, f.Name, f.Prefix, f.Since = q.CIDs, q.Name, c.NamePrefix, q.Since
+	f.CIDs, f.Name, f.Prefix, f.Since, f.By = q.CIDs, q.Name, c.NamePrefix, q.Since, q.By
 	f.Owner, f.Owned, err = c.Listed(q.Owner)
 	return f, err
 }
@@ -62,7 +84,20 @@ func (h handlers) removed(ctx context.Context, q Query) iter.Seq2[Removed, error
 	if err != nil {
 		return api.Failed[Removed](err)
 	}
-	return h.Removed(ctx, f)
+	return h.WithData(ctx, h.Removed(ctx, f))
+}
+
+func (h handlers) empty(ctx context.Context, q EmptyQuery) (Emptied, error) {
+	f, err := q.filter(api.CallerOf(ctx))
+	switch everything := !q.selects() && !f.Owned && f.Prefix == ""; {
+	case err != nil:
+		return Emptied{}, err
+	case everything && !q.All:
+		return Emptied{}, pinset.Invalid("the request does not say which data to delete").WithHint("select pins with the parameter cids, name, since, by or owner, or all of them with all=true")
+	case everything:
+		return h.EmptyTrash(ctx, nil)
+	}
+	return h.EmptyTrash(ctx, &f)
 }
 
 // restore restores removed pins. The request needs a filter or all=true, so that nobody
@@ -70,7 +105,7 @@ func (h handlers) removed(ctx context.Context, q Query) iter.Seq2[Removed, error
 func (h handlers) restore(ctx context.Context, q RestoreQuery) iter.Seq2[api.Pin, error] {
 	c := api.CallerOf(ctx)
 	f, err := q.filter(c)
-	if err == nil && !q.All && len(f.CIDs) == 0 && f.Name == "" && f.Since.IsZero() {
+	if err == nil && !q.All && !q.selects() {
 		err = pinset.Invalid("the request does not say which pins to restore").WithHint("select them with the parameter cids, name or since, or all of them with all=true")
 	}
 	if err == nil {

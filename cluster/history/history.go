@@ -19,6 +19,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/internal/journal"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
@@ -35,6 +36,7 @@ type Config struct {
 	Store  ds.Datastore
 	Pins   Pins
 	Events Events
+	Trash  Trash
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.
@@ -59,6 +61,8 @@ type Feed interface {
 // Pins adds removed pins again; see package cluster.
 type Pins interface {
 	Repin(ctx context.Context, removed []pinset.Pin) ([]pinset.Pin, error)
+	// BeforeGC sets a function that runs before a user's garbage collection.
+	BeforeGC(func(context.Context))
 }
 
 // Events is told about each change in the log; see package events.
@@ -80,9 +84,12 @@ type History struct {
 	wake    chan struct{}
 	removed *removedPins
 	merges  *mergeLog
+	mass    *massRemovals
+	tasks   *wait.Tasks
 
-	reading  sync.Mutex // held while the log is read; guards progress
+	reading  sync.Mutex // held while the log is read; guards the fields below
 	progress progress
+	unlinked map[unlinked]time.Time // halves of removals through a link, with the times of their arrival
 }
 
 type progress struct {
@@ -98,6 +105,7 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 	store := cfg.Store
 	h := &History{
 		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, pins: cfg.Pins, diverged: ms.Diverged,
+		tasks: wait.NewTasks(), unlinked: map[unlinked]time.Time{},
 		wake: make(chan struct{}, 1), merges: &mergeLog{recentRemovals: map[string]recentRemoval{}},
 	}
 	raw, err := store.Get(ctx, progressKey())
@@ -114,18 +122,27 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 	if h.merges.finished, err = journal.Open[Merge](ctx, store, "/merges", maxMerges); err != nil {
 		return nil, fmt.Errorf("open history: %w", err)
 	}
+	if h.mass, err = openMassRemovals(ctx, store); err != nil {
+		return nil, fmt.Errorf("open history: %w", err)
+	}
+	ask.Handle(ms.Mux(), trashRequest, h.answerTrash)
+	ask.Handle(ms.Mux(), emptyRequest, h.answerEmpty)
+	ask.Handle(ms.Mux(), unlinkRequest, h.answerUnlink)
+	cfg.Pins.BeforeGC(func(ctx context.Context) { _ = h.readLog(ctx) }) // after an error, the data stays in the trash
 	wait.Signal(h.wake)
 	return h, nil
 }
 
 const (
-	pruneInterval = time.Hour
-	saveInterval  = 256                    // number of log entries after which the progress is saved
-	historyPause  = 100 * time.Millisecond // pause between two reads of the log
+	pruneInterval    = time.Hour
+	massSaveInterval = 5 * time.Second        // minimum time between two writes of the mass removals
+	saveInterval     = 256                    // number of log entries after which the progress is saved
+	historyPause     = 100 * time.Millisecond // pause between two reads of the log
 )
 
 // Run records new log entries until ctx ends or the feed fails.
 func (h *History) Run(ctx context.Context) error {
+	defer h.tasks.Stop()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return h.recordHistory(ctx) })
 	g.Go(func() error {
@@ -147,11 +164,12 @@ func (h *History) recordHistory(ctx context.Context) error {
 	defer h.state.BeforeCompaction(func(context.Context) {})
 	tick := time.NewTicker(mergeIdle)
 	defer tick.Stop()
-	var pruned time.Time
+	var pruned, saved time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			_ = h.merges.finish(context.WithoutCancel(ctx), h.members.Now()) // if the disk fails now, this merge is lost
+			_ = h.mass.save(context.WithoutCancel(ctx), h.members.Now(), h.state.Authority().Policy())
 			return ctx.Err()
 		case <-h.wake:
 		case <-tick.C:
@@ -159,6 +177,9 @@ func (h *History) recordHistory(ctx context.Context) error {
 		err := h.merges.finish(ctx, h.members.Now().Add(-mergeIdle))
 		if err == nil {
 			err = h.readLog(ctx)
+		}
+		if now := h.members.Now(); err == nil && now.Sub(saved) >= massSaveInterval {
+			err, saved = h.mass.save(ctx, now, h.state.Authority().Policy()), now
 		}
 		if now := h.members.Now(); err == nil && now.Sub(pruned) >= pruneInterval {
 			err = h.removed.prune(ctx, now.Add(-h.state.Authority().Policy().Retention))
@@ -215,6 +236,10 @@ func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
 	if err != nil {
 		return err
 	}
+	h.mass.note(e, now, h.state.Summary().Count)
+	if err := h.noteRemovals(ctx, e); err != nil {
+		return err
+	}
 	h.cfg.Events.NoteChange(ctx, e, h.removed.contains)
 	if e.Author != h.self {
 		h.merges.add(e, kept, now, h.diverged(e.Author))
@@ -233,9 +258,14 @@ func (h *History) saveProgress(ctx context.Context) error {
 	return nil
 }
 
-// Health warns an evicted peer if no other member has confirmed its latest
-// pins.
+// Health reports mass removals, and pins that may exist only here.
 func (h *History) Health() []health.Finding {
+	return append(h.checkMassRemovals(), h.checkUnsharedChanges()...)
+}
+
+// checkUnsharedChanges warns an evicted peer if no other member has confirmed its latest
+// pins.
+func (h *History) checkUnsharedChanges() []health.Finding {
 	if !h.members.IsEvicted() || h.state.Summary().Count == 0 {
 		return nil
 	}

@@ -316,14 +316,14 @@ func TestPolicyRoundTrip(t *testing.T) {
 		t.Errorf("without a change: %v, %+v", err, r.Shared.Current.Policy())
 	}
 	if err := c.SetPolicy(ctx, map[string]string{
-		"writers": "list", "replication": "1..4", "absent": "96h", "grace": "1h", "retention": "0s",
+		"writers": "list", "replication": "1..4", "absent": "96h", "grace": "1h", "retention": "0s", "trash": "48h",
 		"mass_removal": "5", "fill_days": "7", "strict_share": "60", "mirrors_count": "true",
 	}); err != nil {
 		t.Fatal(err)
 	}
 	want := identity.Policy{
 		Writers: identity.ListedWriters, Min: 1, Max: 4, Algo: 1, FillDays: 7, StrictShare: 60, MirrorsCount: true,
-		Absent: 96 * time.Hour, Grace: time.Hour, MassRemoval: 5,
+		Absent: 96 * time.Hour, Grace: time.Hour, Trash: 48 * time.Hour, MassRemoval: 5,
 	}
 	if got := r.Peers[1].State.Authority().Policy(); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %+v, want %+v", got, want)

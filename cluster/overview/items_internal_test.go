@@ -34,7 +34,7 @@ func TestObstacles(t *testing.T) {
 			[]Obstacle{{MissingCopy: copyAt("a", CauseFull), Items: 2, Bytes: 20}, {MissingCopy: copyAt("b", CauseOffline), Items: 2, Bytes: 20}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			o := newTally()
+			o := newTally("")
 			for range 2 {
 				o.add(Item{State: tc.state, Size: 10, Missing: tc.copies})
 			}
@@ -45,7 +45,7 @@ func TestObstacles(t *testing.T) {
 		})
 	}
 	for _, order := range [][]time.Time{{earlier, later}, {later, earlier}} { // items come in any order
-		o := newTally()
+		o := newTally("")
 		for _, at := range order {
 			o.add(Item{State: ItemFailed, Missing: []MissingCopy{{Cause: CauseNoProvider, Since: at, Retry: at, Error: at.String()}}})
 		}

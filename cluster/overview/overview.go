@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,7 +21,7 @@ var fewPins = 20_000
 func (sv *Surveyor) Overview(ctx context.Context) (Overview, error) {
 	joining := !sv.members.IsMember(sv.self) && !sv.members.IsEvicted()
 	if pins := sv.state.Summary().Count; joining || sv.survey.Load() == nil && int(pins) > fewPins {
-		t := newTally()
+		t := newTally(sv.self)
 		t.Reading, t.Items = true, int(pins)
 		return sv.finishOverview(t), nil
 	}
@@ -43,7 +44,7 @@ func (sv *Surveyor) itemsHere() int {
 // tally estimates how many items are in each state. listed contains the states of the
 // items in s.listed.
 func (sv *Surveyor) tally(s *survey, listed map[cid.Cid]Item) *tally {
-	t := newTally()
+	t := newTally(sv.self)
 	for _, it := range listed {
 		t.add(it)
 	}
@@ -94,7 +95,7 @@ func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
 
 // OverviewOf is like Overview, but only looks at the pins of one owner.
 func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, error) {
-	t := newTally()
+	t := newTally(sv.self)
 	s, err := sv.latestSurvey(ctx)
 	if err != nil {
 		return t.Overview, err
@@ -137,10 +138,13 @@ func (sv *Surveyor) lastContact() (last time.Time) {
 }
 
 // tally is an overview that is being computed.
-type tally struct{ Overview }
+type tally struct {
+	Overview
+	self peer.ID
+}
 
-func newTally() *tally {
-	return &tally{Overview{Counts: map[ItemState]int{}, Obstacles: []Obstacle{}, Fetching: []Item{}}}
+func newTally(self peer.ID) *tally {
+	return &tally{self: self, Overview: Overview{Counts: map[ItemState]int{}, Obstacles: []Obstacle{}, Fetching: []Item{}}}
 }
 
 func (t *tally) add(it Item) {
@@ -173,6 +177,7 @@ func (t *tally) noteCopies(n int) {
 func (t *tally) addObstacles(it Item) {
 	if it.State == ItemShort && it.Missing[0].Cause != CauseTooFew {
 		t.NeedSpace += it.Size * uint64(it.Want-it.Copies)
+		t.addNeeds(it)
 	}
 	missing := it.Missing
 	if it.State == ItemFailed || it.State == ItemLost { // no member can make a copy, and missing[0] contains the reason
@@ -202,7 +207,31 @@ func (t *tally) addObstacles(it Item) {
 	}
 }
 
+// addNeeds counts an item for the members that would make a copy of it if they had space. These
+// are the ones that refuse it. If none does, this peer can help, unless it has a copy already.
+func (t *tally) addNeeds(it Item) {
+	var helpers []MissingCopy
+	for _, m := range it.Missing {
+		if m.Cause == CauseFull {
+			helpers = append(helpers, m)
+		}
+	}
+	if len(helpers) == 0 && !slices.Contains(it.Holders, t.self) {
+		helpers = []MissingCopy{{Peer: t.self}}
+	}
+	for _, m := range helpers {
+		i := slices.IndexFunc(t.NeedAt, func(n SpaceNeed) bool { return n.Peer == m.Peer })
+		if i < 0 {
+			i = len(t.NeedAt)
+			t.NeedAt = append(t.NeedAt, SpaceNeed{Peer: m.Peer, Self: m.Peer == t.self})
+		}
+		t.NeedAt[i].Name = cmp.Or(t.NeedAt[i].Name, m.Name)
+		t.NeedAt[i].Bytes += it.Size
+	}
+}
+
 func (t *tally) finish(isolated bool) {
+	slices.SortFunc(t.NeedAt, func(a, b SpaceNeed) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Peer, b.Peer)) })
 	slices.SortFunc(t.Obstacles, func(a, b Obstacle) int {
 		return cmp.Or(cmp.Compare(b.Items, a.Items), cmp.Compare(a.Cause, b.Cause), cmp.Compare(a.Peer, b.Peer))
 	})

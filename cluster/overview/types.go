@@ -99,15 +99,16 @@ type Overview struct {
 	Reading   bool              `json:"reading,omitempty"` // whether the peer is still reading its state after a start
 	At        time.Time         `json:"at"`                // time at which this peer last knew the state of the collection; earlier than now if this peer is offline
 	Items     int               `json:"items"`
-	Counts    map[ItemState]int `json:"counts"`     // number of items in each state
-	Here      int               `json:"here"`       // number of items that this computer has
-	Copies    int               `json:"copies"`     // minimum number of copies according to the cluster's policy
-	Fewest    int               `json:"fewest"`     // smallest number of copies that any item has
-	Obstacles []Obstacle        `json:"obstacles"`  // reasons why members cannot make the missing copies now, the one with the most items first
-	Fetching  []Item            `json:"fetching"`   // some of the items that members are fetching now
-	Missing   uint64            `json:"missing"`    // number of bytes that the members still have to fetch
-	Left      time.Duration     `json:"left"`       // estimated time until all missing copies exist, in nanoseconds; 0 if not known
-	NeedSpace uint64            `json:"need_space"` // disk space that the members would have to lend in addition, in bytes
+	Counts    map[ItemState]int `json:"counts"`                  // number of items in each state
+	Here      int               `json:"here"`                    // number of items that this computer has
+	Copies    int               `json:"copies"`                  // minimum number of copies according to the cluster's policy
+	Fewest    int               `json:"fewest"`                  // smallest number of copies that any item has
+	Obstacles []Obstacle        `json:"obstacles"`               // reasons why members cannot make the missing copies now, the one with the most items first
+	Fetching  []Item            `json:"fetching"`                // some of the items that members are fetching now
+	Missing   uint64            `json:"missing"`                 // number of bytes that the members still have to fetch
+	Left      time.Duration     `json:"left"`                    // estimated time until all missing copies exist, in nanoseconds; 0 if not known
+	NeedSpace uint64            `json:"need_space"`              // disk space that the members would have to lend in addition, in bytes
+	NeedAt    []SpaceNeed       `json:"need_space_at,omitempty"` // members that would make missing copies if they lent more, the largest amount first
 }
 
 // ItemQuery selects and sorts items.
@@ -159,4 +160,22 @@ type ItemPage struct {
 	Here   int               `json:"here"`   // number of items that this computer has
 	All    int               `json:"all"`    // number of items in all states, even if the query selects only some
 	Newer  int               `json:"newer"`  // number of items that were added after ItemQuery.Before
+}
+
+// SpaceNeed is the disk space that one member would have to lend in addition.
+type SpaceNeed struct {
+	Peer  peer.ID `json:"peer"`
+	Name  string  `json:"peername"`
+	Self  bool    `json:"self,omitempty"` // whether the member is the responding peer
+	Bytes uint64  `json:"bytes"`
+}
+
+// NeedHere returns how many more bytes the responding peer should lend, or 0 if that would not help.
+func (o *Overview) NeedHere() uint64 {
+	for _, n := range o.NeedAt {
+		if n.Self {
+			return n.Bytes
+		}
+	}
+	return 0
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -69,6 +70,9 @@ func New(ms *members.Members, cfg Config) *Reporter {
 	ask.HandleStream(ms.Mux(), allRequest, rp.sendAll)
 	ask.HandleStream(ms.Mux(), changesRequest, rp.sendChanges)
 	ask.Handle(ms.Mux(), recoverRequest, rp.answerRecover)
+	ask.Handle(ms.Mux(), fetch.KeptRequest, func(ctx context.Context, _ peer.ID, items ask.Items) (ask.Statuses, error) {
+		return cfg.Tracker.Kept(ctx, items.CIDs)
+	})
 	return rp
 }
 
@@ -104,6 +108,8 @@ type Tracker interface {
 	Recover(ctx context.Context, c cid.Cid) error
 	RecoverAll(ctx context.Context) error
 	Report() pinset.HoldingReport
+	// Kept returns those of the given CIDs that this peer holds and intends to keep.
+	Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, error)
 	// Subscribe calls a function whenever the status or the measured size of a CID changes.
 	Subscribe(changed func(cid.Cid))
 }

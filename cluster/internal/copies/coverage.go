@@ -225,3 +225,8 @@ func (c *Coverage) AssignmentOf(ctx context.Context, k cid.Cid) (a Assignment, e
 	size, err := c.state.Size(ctx, k)
 	return Assign(c.View(), pins, size), err
 }
+
+// Temporary returns the members that report a temporary copy of a CID.
+func (c *Coverage) Temporary(k cid.Cid) []peer.ID {
+	return c.store.TemporaryHolders(ItemHash(k.Hash()))
+}

@@ -1,12 +1,15 @@
 package ledger
 
 import (
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -56,6 +59,18 @@ type Entry struct {
 	Retry        int64         `cbor:"next,omitempty"`
 	Covered      int64         `cbor:"cov,omitempty"` // start of the grace period before the copy is unpinned, or 0
 	Error        string        `cbor:"err,omitempty"`
+	Garbage      bool          `cbor:"garb,omitempty"` // Partial is a copy that pinfold has unpinned, and that the node has not deleted yet
+	Wrapped      bool          `cbor:"wrap,omitempty"` // pinfold pins a wrapper of the item, because another pinfold has pinned the item on the same node
+
+	// The following fields decide whether the copy goes into the trash when its pin is removed.
+	FirstSeen int64  `cbor:"first,omitempty"` // when this peer first saw a pin of the item, or 0
+	AddedBy   uint64 `cbor:"by,omitempty"`    // hash of the member that had just added the only pin then, or 0
+	FilesRoot bool   `cbor:"root,omitempty"`  // this member has made the pin for `ipfs files`
+	Shared    bool   `cbor:"many,omitempty"`  // several owners have had pins of the item at the same time
+	Expires   int64  `cbor:"exp,omitempty"`   // when the last pin expires, or 0 for never
+	Shortened int64  `cbor:"short,omitempty"` // when somebody last brought Expires forward, or 0
+	Trashed   int64  `cbor:"trash,omitempty"` // start of the copy's time in the trash, or 0
+	Released  bool   `cbor:"free,omitempty"`  // the pin was removed, and the copy need not stay in the trash
 }
 
 // Exists reports whether this peer holds the item or should hold it.
@@ -142,3 +157,30 @@ func (m PinPrefix) PinName(s string) string {
 
 // Matches reports whether a pin's name shows that this daemon made the pin.
 func (m PinPrefix) Matches(name string) bool { return strings.HasPrefix(name, m.prefix()) }
+
+// InTrash reports whether this peer keeps the item only in case that its removal is undone.
+func (e Entry) InTrash() bool {
+	return e.Trashed > 0 && e.Assigned == Nothing && e.State == pinset.StatusPinned
+}
+
+// HasGarbage reports whether the entry counts unpinned data that a garbage collection frees.
+func (e Entry) HasGarbage() bool { return e.IsLeftover() || e.Garbage && e.Partial > 0 }
+
+// IsForeign reports whether a pin's name shows that another pinfold daemon made the pin.
+func (m PinPrefix) IsForeign(name string) bool {
+	rest, ok := strings.CutPrefix(name, "pinfold:")
+	return ok && len(rest) > PrefixLen && rest[PrefixLen] == ' ' && !m.Matches(name)
+}
+
+// Wrapper returns an identity CID whose block is the dag-cbor list [PinPrefix, link to c]. A
+// recursive pin of it holds the given part of the DAG, and belongs to this daemon alone.
+func (m PinPrefix) Wrapper(c cid.Cid, x Extent) cid.Cid {
+	if x == OneBlock {
+		c = cid.NewCidV1(cid.Raw, c.Hash()) // a raw block has no links to follow
+	}
+	prefix, _ := cbor.Marshal(string(m))                                 // cannot fail for a text
+	link, _ := cbor.Marshal(append([]byte{0}, c.Bytes()...))             // cannot fail for bytes
+	block := slices.Concat([]byte{0x82}, prefix, []byte{0xd8, 42}, link) // a list of two; without tag 42, the link would pin nothing
+	hash, _ := multihash.Encode(block, multihash.IDENTITY)               // never returns an error
+	return cid.NewCidV1(cid.DagCBOR, hash)
+}

@@ -196,6 +196,8 @@ type Space struct {
 	Used    uint64 // bytes used by all other items, including reservations
 	Free    uint64 // free bytes on the disk, valid if Known is set
 	Reserve uint64 // bytes that must stay free on the disk
+	Trash   uint64 // the part of Used that the data of removed pins uses
+	Wanted  uint64 // bytes that the item must leave for more important data
 	Known   bool
 	Cluster string // name of the cluster that provides the space, or "" if a disk does
 }
@@ -207,10 +209,17 @@ func (s Space) Over(size uint64) bool { return s.Used > s.Lent || size > s.Lent-
 // unknown.
 func (s Space) Reason(need uint64) string {
 	if need == 0 {
-		return fmt.Sprintf("%s of the %s lent by this peer are used", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent))
+		return fmt.Sprintf("%s of the %s lent by this peer are used", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)) + s.aboutTrash()
 	}
 	return fmt.Sprintf("the data needs %s, but %s of the %s lent by this peer are used",
-		pinset.FormatSize(need), pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent))
+		pinset.FormatSize(need), pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)) + s.aboutTrash()
+}
+
+func (s Space) aboutTrash() string {
+	if s.Trash == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; %s are in the trash, which an admin can empty: pinfold trash empty", pinset.FormatSize(s.Trash))
 }
 
 // Refusal returns why an item of the given size cannot be fetched, or "". The size is 0
@@ -219,6 +228,8 @@ func (s Space) Refusal(need uint64) string {
 	switch {
 	case s.Over(max(need, 1)):
 		return s.Reason(need)
+	case s.Wanted > 0 && s.Over(need+s.Wanted):
+		return "this copy is an extra one, and this peer needs its remaining space for pins with too few copies"
 	case s.Known && (s.Free < s.Reserve || need > s.Free-s.Reserve):
 		if s.Cluster != "" {
 			return fmt.Sprintf("cluster %s has only %s free", s.Cluster, pinset.FormatSize(s.Free))

@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func trashCommand() *cli.Command {
+	list := &cli.Command{Name: "ls", Usage: "list removed pins whose data is still there", ArgsUsage: "[NAME or CID …]", Flags: removalFlags(), Action: withPeer(listTrash)}
+	return &cli.Command{
+		Name: "trash", Usage: "list or delete the data of removed pins",
+		Description: "When a pin is removed, the members keep its data for 7 days (`trash` in\n" +
+			"`pinfold policy show`), so that `pinfold pin restore` can bring it back. It\n" +
+			"counts as used disk space. A pin that you add and remove within a day does not\n" +
+			"go into the trash.",
+		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			if c.Args().Present() {
+				return commandMissing(c)
+			}
+			return listTrash(c, running)
+		}),
+		Subcommands: []*cli.Command{list, {
+			Name: "empty", Usage: "delete the data on all online members (admins only)", ArgsUsage: "[NAME or CID …]",
+			Description: "Without arguments, this deletes everything in the trash.\n\nExample: pinfold trash empty holiday",
+			Flags:       append(removalFlags(), &cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "do not ask"}),
+			Action:      withPeer(emptyTrash),
+		}},
+	}
+}
+
+// removalFlags returns the flags that select removed pins.
+func removalFlags() []cli.Flag {
+	return append(removedFlags(), &cli.StringFlag{Name: "by", Usage: "only pins that the member `NAME` has removed"})
+}
+
+// trashed yields the removed pins of which a member still has the data.
+func trashed(c *cli.Context, running *client.Client, q history.Query) iter.Seq2[history.Removed, error] {
+	return api.Filter(client.Stream(c.Context, running, history.ListRemoved, q), func(r *history.Removed) bool { return len(r.Holders) > 0 })
+}
+
+func listTrash(c *cli.Context, running *client.Client) error {
+	q, err := removedFilter(c, running)
+	if err != nil {
+		return err
+	}
+	names := namesOf(c, running)
+	n, err := forEach(trashed(c, running, q), func(r history.Removed) error { return printRemoved(c, r, names) })
+	switch {
+	case err != nil || c.Bool("json"):
+	case n == 0:
+		_, err = fmt.Fprintln(c.App.Writer, "the trash is empty")
+	default:
+		_, err = fmt.Fprintf(c.App.Writer, "%s in the trash. To bring one back: pinfold pin restore NAME\n", count(n, "pin"))
+	}
+	return err
+}
+
+func emptyTrash(c *cli.Context, running *client.Client) error {
+	q, err := removedFilter(c, running)
+	if err != nil {
+		return err
+	}
+	if ask := asker(c); ask != nil && !c.Bool("force") {
+		n, err := forEach(trashed(c, running, q), func(history.Removed) error { return nil })
+		if err != nil {
+			return err
+		}
+		if n > 0 && !ask(fmt.Sprintf("Delete the data of %s for good?", count(n, "removed pin"))) {
+			return nil
+		}
+	}
+	emptied, err := client.Call(c.Context, running, history.EmptyTrash, history.EmptyQuery{All: true, Query: q})
+	if err != nil {
+		return err
+	}
+	return show(c, emptied, func(c *cli.Context, e history.Emptied) {
+		slices.SortFunc(e.Members, func(a, b history.EmptiedAt) int { return strings.Compare(a.Name, b.Name) })
+		for _, m := range e.Members {
+			if m.Error != "" {
+				fmt.Fprintf(c.App.Writer, "%s keeps its trash: %s. Run this command again later\n", m.Name, m.Error)
+			} else {
+				fmt.Fprintf(c.App.Writer, "%s has deleted %s (%s)\n", m.Name, count(m.Freed.Copies, "pin"), pinset.FormatSize(m.Freed.Bytes))
+			}
+		}
+	})
+}

@@ -1,0 +1,229 @@
+package history
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	massPeriod = 10 * time.Minute // removals by one member belong together if no pause between them is longer
+	massFewest = 5                // fewer pins are never a mass removal
+	maxRecent  = 200_000          // when recent has more entries, it is cleared, and more removals count
+)
+
+// MassRemoval describes pins that one member has removed within a short time, and that are more
+// than the policy's mass_removal allows without force.
+type MassRemoval struct {
+	By    peer.ID   `json:"by"`
+	Name  string    `json:"name"`  // name of this member
+	Since time.Time `json:"since"` // when this peer learned of the first removal
+	Pins  int       `json:"pins"`  // number of these pins that nobody has restored yet
+	Of    uint64    `json:"of"`    // number of pins before the removal
+}
+
+// removalRun collects the removals of one member.
+type removalRun struct {
+	By    peer.ID         `json:"by"`
+	First int64           `json:"first"` // in Unix seconds
+	Last  int64           `json:"last"`
+	Left  uint64          `json:"left"` // number of pins in the pinset after the last removal
+	Keys  map[string]bool `json:"keys"` // pins that are still removed
+}
+
+// massRemovals finds mass removals, and remembers them until they are undone or accepted.
+type massRemovals struct {
+	store ds.Datastore
+
+	mu     sync.Mutex
+	runs   []*removalRun
+	dirty  bool                    // whether runs has changed since it was stored
+	recent map[uint64]recentChange // by the hash of the pin's key
+	seed   maphash.Seed
+}
+
+// recentChange says how a pin was set since this peer started.
+type recentChange struct {
+	adder   uint64 // hash of the member that has added the pin, or 0
+	at      int64  // when it did so, in Unix seconds
+	changed bool   // whether somebody has changed the pin, and so perhaps its expiry
+}
+
+func massKey() ds.Key { return ds.NewKey("/history/mass") }
+
+func openMassRemovals(ctx context.Context, store ds.Datastore) (*massRemovals, error) {
+	m := &massRemovals{store: store, recent: map[uint64]recentChange{}, seed: maphash.MakeSeed()}
+	raw, err := store.Get(ctx, massKey())
+	if err == nil && json.Unmarshal(raw, &m.runs) != nil {
+		m.runs = nil // the record is damaged; the removed pins can still be restored
+	}
+	if errors.Is(err, ds.ErrNotFound) {
+		err = nil
+	}
+	return m, err
+}
+
+// note processes a log entry. pins is the number of pins now.
+func (m *massRemovals) note(e pinset.LogEntry, now time.Time, pins uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.recent) > maxRecent {
+		clear(m.recent)
+	}
+	author := maphash.String(m.seed, string(e.Author))
+	for _, key := range e.Set {
+		hash := maphash.String(m.seed, key)
+		c := m.recent[hash]
+		c.changed = true
+		m.recent[hash] = c
+	}
+	for _, key := range e.Added {
+		m.recent[maphash.String(m.seed, key)] = recentChange{adder: author, at: now.Unix()}
+		m.drop(key)
+	}
+	for _, r := range e.Removed {
+		if m.counts(r, author, now) {
+			run := m.runOf(e.Author, now)
+			run.Keys[r.Key], run.Last, m.dirty = true, now.Unix(), true
+		}
+	}
+	if len(e.Removed) > 0 {
+		for _, run := range m.runs {
+			if run.By == e.Author && run.Last == now.Unix() {
+				run.Left = pins
+			}
+		}
+	}
+}
+
+// counts reports whether a removal can be part of a mass removal. Pins that have expired as
+// planned are not, and neither are those that skip the trash.
+func (m *massRemovals) counts(r pinset.RemovedKey, author uint64, now time.Time) bool {
+	c := m.recent[maphash.String(m.seed, r.Key)]
+	p, err := pinset.Check(r.Key, r.Value)
+	switch {
+	case err != nil, p.Metadata[pinset.FilesMetadata] != "" && !c.changed:
+		return false
+	case p.Expired(now):
+		return c.changed
+	}
+	return c.adder != author || now.Sub(time.Unix(c.at, 0)) >= 24*time.Hour
+}
+
+func (m *massRemovals) runOf(by peer.ID, now time.Time) *removalRun {
+	for _, run := range m.runs {
+		if run.By == by && now.Sub(time.Unix(run.Last, 0)) <= massPeriod {
+			return run
+		}
+	}
+	run := &removalRun{By: by, First: now.Unix(), Keys: map[string]bool{}}
+	m.runs = append(m.runs, run)
+	return run
+}
+
+// drop takes a pin out of all runs. m.mu must be held.
+func (m *massRemovals) drop(key string) {
+	for _, run := range m.runs {
+		if run.Keys[key] {
+			delete(run.Keys, key)
+			m.dirty = true
+		}
+	}
+}
+
+func (m *massRemovals) forget(key string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.drop(key)
+}
+
+// accept ends the warning for the given CIDs, or for all if cids is nil.
+func (m *massRemovals) accept(cids []cid.Cid) {
+	accepted := map[cid.Cid]bool{}
+	for _, k := range cids {
+		accepted[pinset.V1(k)] = true
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, run := range m.runs {
+		maps.DeleteFunc(run.Keys, func(key string, _ bool) bool {
+			k, _, _ := pinset.ParseKey(key)
+			return cids == nil || accepted[pinset.V1(k)]
+		})
+	}
+	m.dirty = true
+}
+
+// isMass reports whether enough pins of a run are still removed for a warning.
+func (r *removalRun) isMass(percent uint64) bool {
+	n := uint64(len(r.Keys))
+	return n >= massFewest && n*100 > (n+r.Left)*percent
+}
+
+// save forgets the runs that are over, and stores the others if they have changed.
+func (m *massRemovals) save(ctx context.Context, now time.Time, p identity.Policy) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	before := len(m.runs)
+	m.runs = slices.DeleteFunc(m.runs, func(r *removalRun) bool {
+		age := now.Sub(time.Unix(r.Last, 0))
+		return len(r.Keys) == 0 || age > massPeriod && !r.isMass(p.MassRemoval) || age > max(p.Trash, 24*time.Hour)
+	})
+	if !m.dirty && len(m.runs) == before {
+		return nil
+	}
+	raw, err := json.Marshal(m.runs)
+	if err == nil {
+		err = m.store.Put(ctx, massKey(), raw)
+	}
+	m.dirty = err != nil
+	return err
+}
+
+// MassRemovals returns the mass removals that nobody has undone, and whose data no admin has
+// deleted from the trash. The oldest comes first.
+func (h *History) MassRemovals(context.Context) ([]MassRemoval, error) {
+	h.mass.mu.Lock()
+	defer h.mass.mu.Unlock()
+	out := []MassRemoval{}
+	for _, r := range h.mass.runs {
+		if n := len(r.Keys); r.isMass(h.state.Authority().Policy().MassRemoval) {
+			out = append(out, MassRemoval{By: r.By, Name: h.members.NameOf(r.By), Since: time.Unix(r.First, 0).UTC(), Pins: n, Of: uint64(n) + r.Left})
+		}
+	}
+	return out, nil
+}
+
+// MassRemovalCode is the code of the health finding about a mass removal.
+const MassRemovalCode = "mass-removal"
+
+func (h *History) checkMassRemovals() (out []health.Finding) {
+	all, _ := h.MassRemovals(context.Background()) // cannot fail
+	for _, m := range all {
+		detail := "the members have not kept the data, because the policy's trash is 0"
+		if trash := h.state.Authority().Policy().Trash; trash > 0 {
+			detail = "the members keep the data in the trash until " + m.Since.Add(trash).Local().Format("2006-01-02 15:04")
+		}
+		out = append(out, health.Finding{
+			Code: MassRemovalCode, Severity: health.Warning, Since: m.Since,
+			Title:  fmt.Sprintf("%s has removed %d of %d pins", m.Name, m.Pins, m.Of),
+			Detail: detail,
+			Advice: fmt.Sprintf("to undo this: pinfold pin restore --by %s --since %s. If it was intended, an admin can free the space: pinfold trash empty", m.By, m.Since.Format(time.RFC3339)),
+		})
+	}
+	return out
+}

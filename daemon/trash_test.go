@@ -1,0 +1,136 @@
+package daemon_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func finding(t *testing.T, p *rigPeer, code string) *health.Finding {
+	t.Helper()
+	_, all, err := p.Health(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if i := slices.IndexFunc(all, func(f health.Finding) bool { return f.Code == code }); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}
+
+// nodePins returns the number of pins on the IPFS nodes of all peers, after a garbage collection.
+func (r *rig) nodePins() (n int) {
+	for _, p := range r.peers {
+		if _, _, err := p.GC(r.t.Context()); err != nil {
+			r.t.Fatal(err)
+		}
+		for range p.node.Pins(r.t.Context()) {
+			n++
+		}
+	}
+	return n
+}
+
+// A writer removes everything. All members notice, and the admin gets all data back.
+func TestMassRemovalCanBeUndone(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		const pins = 12
+		r := newRig(t, 3, nil)
+		admin, writer := r.peers[0], r.peers[1]
+		for i := range pins {
+			if _, err := clienttest.Pin(t.Context(), admin, pinset.Pin{CID: simulatedCID(i)}, "pinned:3"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		remove := func(by *rigPeer) {
+			for i := range pins {
+				if _, err := by.Unpin(t.Context(), pinset.Removal{CID: simulatedCID(i), Force: true}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r.all(0)
+			time.Sleep(2 * time.Minute)
+		}
+		remove(writer)
+		r.end(admin)
+		r.run(admin)
+		time.Sleep(time.Minute)
+		for i, p := range r.peers {
+			if f := finding(t, p, history.MassRemovalCode); f == nil || !strings.Contains(f.Title, "removed 12 of 12 pins") {
+				t.Errorf("peer %d warns: %+v", i, f)
+			}
+		}
+		notified := false
+		for e := range client.Stream(t.Context(), r.peers[2], events.List, events.Query{Severity: health.Warning}) {
+			notified = notified || e.Problem == history.MassRemovalCode
+		}
+		if n := r.nodePins(); n != 3*pins || !notified {
+			t.Fatalf("%d copies are left, want %d; notified: %v", n, 3*pins, notified)
+		}
+		for g, err := range client.Stream(t.Context(), admin, history.ListRemoved, history.Query{}) {
+			if err != nil || len(g.Holders) != 3 || time.Until(g.DataUntil) < 6*24*time.Hour {
+				t.Fatalf("%+v, %v", g, err)
+			}
+		}
+		mass, err := client.Get(t.Context(), admin, history.ListMassRemovals)
+		if err != nil || len(mass) != 1 {
+			t.Fatalf("%+v, %v", mass, err)
+		}
+		for range client.Stream(t.Context(), admin, history.Restore, history.RestoreQuery{Query: history.Query{By: mass[0].By, Since: mass[0].Since}}) {
+		}
+		r.all(pins)
+		time.Sleep(time.Minute)
+		if f := finding(t, writer, history.MassRemovalCode); f != nil {
+			t.Errorf("after the undo: %+v", f)
+		}
+
+		remove(writer)
+		if _, err := client.Call(t.Context(), writer, history.EmptyTrash, history.EmptyQuery{All: true}); pinset.KindOf(err) != pinset.KindForbidden {
+			t.Errorf("a writer empties the trash: %v", err)
+		}
+		for _, step := range []struct {
+			q    history.EmptyQuery
+			left int
+		}{{history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{simulatedCID(0)}}}, 3 * (pins - 1)}, {history.EmptyQuery{All: true}, 0}} {
+			if _, err := client.Call(t.Context(), admin, history.EmptyTrash, step.q); err != nil || r.nodePins() != step.left {
+				t.Errorf("%+v: %v, and %d copies are left, want %d", step.q, err, r.nodePins(), step.left)
+			}
+		}
+		if f := finding(t, writer, history.MassRemovalCode); f != nil {
+			t.Errorf("after the trash was emptied: %+v", f)
+		}
+	})
+}
+
+// Somebody who tries pinfold out gets the space back at once, and alarms nobody.
+func TestOwnNewPinsSkipTheTrash(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		r := newRig(t, 2, nil)
+		for i := range 6 {
+			if _, err := clienttest.Pin(t.Context(), r.peers[1], pinset.Pin{CID: simulatedCID(i)}, "pinned:2"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for i := range 6 {
+			if _, err := r.peers[1].Unpin(t.Context(), pinset.Removal{CID: simulatedCID(i)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.all(0)
+		if n, f := r.nodePins(), finding(t, r.peers[0], history.MassRemovalCode); n != 0 || f != nil {
+			t.Errorf("%d copies are left; %+v", n, f)
+		}
+	})
+}

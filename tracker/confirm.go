@@ -1,0 +1,294 @@
+package tracker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/ipfs/go-datastore/query"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
+)
+
+// Before this peer deletes a copy of an item that is still pinned, two things must hold. The
+// status reports of enough holders cover the item, and these holders confirm their copies when
+// they are asked. A report covers all pins at once, so a single mistake in it could otherwise
+// cost any number of files.
+
+// enoughCopies is how many other members must hold a pin before a removed peer deletes
+// its copy, even if every member should hold the pin. Some members can be full or offline
+// for ever.
+const enoughCopies = 2
+
+const (
+	confirmBatch = 256                 // maximum number of CIDs in one request
+	confirmFresh = time.Minute         // a member is not asked again for this long after it has confirmed a copy
+	confirmValid = 30 * 24 * time.Hour // time for which the confirmation of a member that is offline counts
+)
+
+// requirement says which members must hold a pin before this peer deletes its copy.
+type requirement struct {
+	pin   pinset.Pin
+	among []peer.ID // the members whose copies count, without this peer
+	need  int       // how many of them must hold the pin
+}
+
+// requirementsOf returns a requirement for each pin that needs more of the DAG than is assigned
+// to this peer. It returns false if the cluster has too few members for one of these pins.
+func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *facts, pins []pinset.Pin) (out []requirement, possible bool, err error) {
+	for _, p := range pins {
+		if ledger.ExtentOf(p.Mode) <= f.assigned.extent {
+			continue
+		}
+		size, err := t.deps.State.Size(ctx, p.CID)
+		if err != nil {
+			return nil, false, err
+		}
+		it := allocation.ItemOf(p, size)
+		at := view.Allocate(it)
+		among, need, short := at.Holders, at.Required, at.Short > 0
+		switch {
+		case !view.Has(t.cfg.Self):
+			among, need, short = slices.Concat(at.Holders, at.Mirrors), max(1, at.Required), false
+			if view.Everywhere(it) {
+				need = min(need, enoughCopies)
+			}
+		case f.entry.Temporary > nothing:
+			among = slices.Concat(at.Holders, at.Mirrors)
+		}
+		if short {
+			return nil, false, nil
+		}
+		others := slices.DeleteFunc(slices.Sorted(slices.Values(among)), func(id peer.ID) bool { return id == t.cfg.Self })
+		out = append(out, requirement{p, slices.Compact(others), max(need, 1)})
+	}
+	return out, true, nil
+}
+
+// isCovered reports whether the status reports of enough other members say that they hold an
+// item. A copy that this peer keeps in place of other members is never covered.
+func (t *Tracker) isCovered(ctx context.Context, f *facts, required []requirement) bool {
+	return f.assigned.temporary == nothing && allMet(required, func(r *requirement, id peer.ID) bool { return t.deps.Coverage.Covered(ctx, r.pin, id) })
+}
+
+func allMet(required []requirement, counts func(*requirement, peer.ID) bool) bool {
+	for i := range required {
+		r, have := &required[i], 0
+		for _, id := range r.among {
+			if counts(r, id) {
+				have++
+			}
+		}
+		if have < r.need {
+			return false
+		}
+	}
+	return true
+}
+
+// confirmations contains the members that have confirmed their copies of one item, by the
+// text of their IDs.
+type confirmations map[string]confirmation
+
+type confirmation struct {
+	Extent extent `cbor:"have"`
+	At     int64  `cbor:"at"` // in Unix milliseconds
+}
+
+// has reports whether a member has confirmed a pin within the given time.
+func (c confirmations) has(p pinset.Pin, id peer.ID, within time.Duration) bool {
+	answer := c[id.String()]
+	return answer.Extent >= ledger.ExtentOf(p.Mode) && time.Since(time.UnixMilli(answer.At)).Abs() < within
+}
+
+// isConfirmed reports whether enough holders have confirmed their copies, which their reports
+// must still cover. An absent holder cannot answer, so it counts by its report. But at least one
+// holder must have answered, because all absent ones may be gone for good.
+func (t *Tracker) isConfirmed(ctx context.Context, required []requirement, got confirmations) bool {
+	_, absent, _ := t.deps.Absence.Away()
+	for _, r := range required {
+		if !slices.ContainsFunc(r.among, func(id peer.ID) bool { return !absent[id] && t.confirms(ctx, &r, id, got) }) {
+			return false
+		}
+	}
+	return allMet(required, func(r *requirement, id peer.ID) bool {
+		return t.confirms(ctx, r, id, got) || absent[id] && t.deps.Coverage.Covered(ctx, r.pin, id)
+	})
+}
+
+func (t *Tracker) confirms(ctx context.Context, r *requirement, id peer.ID, got confirmations) bool {
+	return got.has(r.pin, id, confirmValid) && t.deps.Coverage.Covered(ctx, r.pin, id)
+}
+
+// askHolders asks the members in the requirements for their copies, and updates the
+// confirmations of each item. If a member does not answer, its earlier confirmation stays.
+func (t *Tracker) askHolders(ctx context.Context, required map[cid.Cid][]requirement, got map[cid.Cid]confirmations) {
+	questions := map[peer.ID][]cid.Cid{}
+	for k, list := range required {
+		if got[k] == nil {
+			got[k] = confirmations{}
+		}
+		for _, r := range list {
+			for _, id := range r.among {
+				if asked := questions[id]; !got[k].has(r.pin, id, confirmFresh) && (len(asked) == 0 || asked[len(asked)-1] != k) {
+					questions[id] = append(asked, k)
+				}
+			}
+		}
+	}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for id, cids := range questions {
+		asking.Go(func() {
+			for part := range slices.Chunk(cids, confirmBatch) {
+				kept, err := t.deps.Holders.Confirm(ctx, id, part)
+				if err != nil {
+					return // the caller asks again later
+				}
+				mu.Lock()
+				recordAnswer(got, id, part, kept)
+				mu.Unlock()
+			}
+		})
+	}
+	asking.Wait()
+}
+
+func recordAnswer(got map[cid.Cid]confirmations, id peer.ID, asked []cid.Cid, kept []pinset.Local) {
+	for _, k := range asked {
+		delete(got[k], id.String())
+	}
+	for _, l := range kept {
+		if k := pinset.V1(l.CID); slices.Contains(asked, k) && l.Status == pinset.StatusPinned {
+			got[k][id.String()] = confirmation{ledger.ExtentOf(l.Mode), time.Now().UnixMilli()}
+		}
+	}
+}
+
+func (t *Tracker) confirmationsKey() ds.Key { return ds.NewKey("/tracker/confirmed/" + t.cfg.Cluster) }
+
+// collectConfirmations returns the stored confirmations of some items. If ask is set, it first
+// asks the holders. The answers are stored, because the holders may be online on different days.
+func (t *Tracker) collectConfirmations(ctx context.Context, required map[cid.Cid][]requirement, ask bool) (map[cid.Cid]confirmations, error) {
+	got, stored := map[cid.Cid]confirmations{}, map[cid.Cid]confirmations{}
+	for k := range required {
+		raw, err := t.deps.Ledger.Get(ctx, t.confirmationsKey().ChildString(pinset.CIDText(k)))
+		if err != nil && !errors.Is(err, ds.ErrNotFound) {
+			return nil, fmt.Errorf("read confirmations: %w", err)
+		}
+		var list confirmations
+		if err == nil && cbor.Unmarshal(raw, &list) == nil { // if the record is damaged, the members are asked again
+			got[k], stored[k] = list, maps.Clone(list)
+		}
+	}
+	if !ask {
+		return got, nil
+	}
+	t.askHolders(ctx, required, got)
+	for k, list := range got {
+		if maps.Equal(list, stored[k]) {
+			continue
+		}
+		raw, err := cbor.Marshal(list)
+		if err == nil {
+			err = t.deps.Ledger.Put(ctx, t.confirmationsKey().ChildString(pinset.CIDText(k)), raw)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("store confirmations: %w", err)
+		}
+	}
+	return got, nil
+}
+
+// forgetConfirmations deletes the confirmations of items that this peer no longer holds.
+func (t *Tracker) forgetConfirmations(ctx context.Context) error {
+	rows, err := t.deps.Ledger.Query(ctx, query.Query{Prefix: t.confirmationsKey().String(), KeysOnly: true})
+	if err != nil {
+		return err
+	}
+	all, err := rows.Rest()
+	for _, row := range all {
+		key := ds.RawKey(row.Key)
+		var e entry
+		if k, invalid := pinset.ParseCID(key.BaseNamespace()); invalid == nil && err == nil {
+			e, err = t.ledger.Get(ctx, pinset.V1(k))
+		}
+		if err == nil && e.Placed == nothing {
+			err = t.deps.Ledger.Delete(ctx, key)
+		}
+	}
+	return err
+}
+
+// checkSurplus finds out whether this peer may delete the part of an item that is not assigned
+// to it. It asks the holders only when the grace period is over.
+func (t *Tracker) checkSurplus(ctx context.Context, g *inspection) error {
+	g.covered, g.unconfirmed = false, true
+	required, possible, err := t.requirementsOf(ctx, g.view, &g.facts, g.pins)
+	if err != nil || !possible {
+		return err
+	}
+	g.covered, g.unconfirmed = t.isCovered(ctx, &g.facts, required), len(required) > 0
+	graceIsOver := g.grace == 0 || g.entry.Covered > 0 && time.Since(time.UnixMilli(g.entry.Covered)) >= g.grace
+	if !g.covered || !g.unconfirmed || !graceIsOver || !t.deps.Holders.MayAsk() {
+		return nil
+	}
+	got, err := t.collectConfirmations(ctx, map[cid.Cid][]requirement{g.cid: required}, true)
+	g.unconfirmed = err != nil || !t.isConfirmed(ctx, required, got[g.cid])
+	return err
+}
+
+// Kept answers another member that wants to delete its copies. It returns those of the given
+// CIDs that the IPFS node holds, and that this peer intends to keep. So two members that both
+// want to delete a copy never rely on each other.
+func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) (out []pinset.Local, err error) {
+	if err := t.wrongNode(); err != nil {
+		return nil, err
+	}
+	if !t.hasPinset() {
+		return nil, pinset.Errorf(pinset.KindUnavailable, "this peer does not have the complete pinset yet")
+	}
+	for _, c := range cids {
+		x, err := t.keptExtent(ctx, pinset.V1(c))
+		if err != nil {
+			return nil, err
+		}
+		if x > nothing {
+			out = append(out, pinset.Local{CID: c, Mode: x.Mode(), Status: pinset.StatusPinned})
+		}
+	}
+	return out, nil
+}
+
+func (t *Tracker) keptExtent(ctx context.Context, k cid.Cid) (extent, error) {
+	if t.isGivingUp(k) {
+		return nothing, nil
+	}
+	e, err := t.ledger.Get(ctx, k)
+	if err != nil || e.State != pinset.StatusPinned {
+		return nothing, err
+	}
+	_, w, err := t.readAssignment(ctx, t.deps.Views.View(), k)
+	if err != nil || max(w.extent, w.temporary) == nothing {
+		return nothing, err
+	}
+	pin, err := t.findPin(ctx, k, e)
+	switch {
+	case err != nil && pinset.KindOf(err) != pinset.KindNotFound:
+		return nothing, err
+	case err != nil || pin.Incomplete || t.prefix.IsForeign(pin.Name):
+		t.scheduleCheck(k)
+		return nothing, nil
+	}
+	return min(e.Held(), ledger.ExtentOf(pin.Mode), max(w.extent, w.temporary)), nil
+}

@@ -1,0 +1,94 @@
+package tracker
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// surplusRig returns a running tracker whose copy of a CID has just moved to two other members.
+// Their reports say that they have it.
+func surplusRig(t *testing.T, c cid.Cid, confirms func(cid.Cid, peer.ID) (bool, error)) *rig {
+	r := newRig(t, self, other, third)
+	r.cfg.GracePeriod = func() time.Duration { return 10 * time.Second }
+	r.sets.confirms = confirms
+	r.start()
+	t.Cleanup(func() { r.stop() })
+	r.sets.pin(pinAt(c, "x", self))
+	settle(time.Minute)
+	r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by != self })
+	r.sets.pin(pinAt(c, "x", other, third))
+	return r
+}
+
+func TestWrongReportsCostNoCopy(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := testCID(1)
+		r := surplusRig(t, c, func(_ cid.Cid, id peer.ID) (bool, error) { return id == other, nil })
+		settle(5 * time.Hour)
+		r.wantStatus(c, pinset.StatusPinned)
+		if w, err := r.PreviewLeave(t.Context()); err != nil || w.Needed.Copies != 1 || !slices.Equal(w.WaitsFor, []peer.ID{third}) {
+			t.Errorf("%+v, %v, want to wait for the third member", w, err)
+		}
+		r.sets.set(func() { r.sets.confirms = nil })
+		settle(time.Hour)
+		r.wantPinned(c, "")
+	})
+}
+
+func TestHoldersCanConfirmOnDifferentDays(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, online := testCID(1), other
+		r := surplusRig(t, c, func(_ cid.Cid, id peer.ID) (bool, error) {
+			if id != online {
+				return false, errors.New("not connected")
+			}
+			return true, nil
+		})
+		settle(24 * time.Hour)
+		r.wantStatus(c, pinset.StatusPinned)
+		r.stop()
+		online = third
+		r.start()
+		settle(time.Hour)
+		r.wantPinned(c, "")
+	})
+}
+
+func TestEvictedPeerKeepsItsDataUntilItLeaves(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := testCID(1)
+		r := surplusRig(t, c, nil)
+		r.sets.set(func() { r.sets.evicted = true })
+		r.sets.setMembers(other, third)
+		settle(5 * time.Hour)
+		r.wantStatus(c, pinset.StatusPinned)
+		r.stop()
+		for _, evicted := range []bool{false, true} {
+			if _, err := r.Leave(t.Context(), evicted); err != nil || (r.pinned(c) == "") != evicted {
+				t.Errorf("evicted %v: the pin is %q, %v", evicted, r.pinned(c), err)
+			}
+		}
+	})
+}
+
+// Two members that both want to delete their copies must not rely on each other.
+func TestOnlyCopiesThatStayAreConfirmed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		surplus, assigned, vanished := testCID(1), testCID(2), testCID(3)
+		r := surplusRig(t, surplus, func(cid.Cid, peer.ID) (bool, error) { return false, nil })
+		r.sets.pin(pinAt(assigned, "a", self), pinAt(vanished, "v", self))
+		settle(time.Minute)
+		r.node.Forget(vanished)
+		kept, err := r.Kept(t.Context(), []cid.Cid{surplus, assigned, vanished, testCID(4)})
+		if err != nil || len(kept) != 1 || kept[0].CID != assigned {
+			t.Errorf("%+v, %v, want only %s", kept, err, assigned)
+		}
+	})
+}

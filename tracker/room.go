@@ -1,0 +1,384 @@
+package tracker
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/queue"
+	"github.com/pinfold/pinfold/tracker/internal/quota"
+)
+
+// When the disk quota has no space for a copy that a pin needs, or for data that a user adds,
+// this peer gives up spare copies. It first takes those that are not assigned to it, without
+// their grace period. Then it takes those for which it is ranked after the required holders.
+// In both cases, enough other members must confirm their copies at that moment.
+
+const (
+	roomInterval   = 2 * time.Second  // minimum time between two searches for spare copies in the background
+	maxRoomRest    = time.Minute      // time between two such searches if they find nothing
+	roomKept       = 10 * time.Minute // time for which extra copies do not take the space that was freed for an upload
+	reportWait     = 15 * time.Second // maximum time until this peer's status report lists a refusal
+	uploadRoomWait = 20 * time.Second // how long an upload waits for space that it may not need
+	importRoomWait = time.Minute      // how long an import waits for space that it needs
+)
+
+// room coordinates the searches for spare copies.
+type room struct {
+	turn chan struct{} // contains a value while a search runs
+
+	mu         sync.Mutex
+	givingUp   map[cid.Cid]bool // copies that this peer no longer confirms to others
+	forFetches uint64           // bytes that refused fetches need, as far as spare copies can provide them
+	forUploads uint64           // bytes that the last upload has asked for
+	uploadAt   time.Time
+	uploadDue  bool // no search has run for forUploads yet
+}
+
+// spareCopy is a copy that this peer could give up.
+type spareCopy struct {
+	assignedItem
+	view     *allocation.View
+	bytes    uint64
+	required []requirement
+}
+
+// isValid reports whether the item's pins and holders are still those that were checked.
+func (c *spareCopy) isValid(g *inspection) bool {
+	return g.view == c.view && g.assigned == c.assigned && reflect.DeepEqual(g.pins, c.pins)
+}
+
+func (t *Tracker) isGivingUp(k cid.Cid) bool {
+	t.room.mu.Lock()
+	defer t.room.mu.Unlock()
+	return t.room.givingUp[k]
+}
+
+// wantedRoom returns how many bytes of the quota extra copies must leave free.
+func (t *Tracker) wantedRoom() uint64 {
+	t.room.mu.Lock()
+	defer t.room.mu.Unlock()
+	if time.Since(t.room.uploadAt) > roomKept {
+		return t.room.forFetches
+	}
+	return t.room.forFetches + t.room.forUploads
+}
+
+// wantRoom makes keepRoom free space for the next upload.
+func (t *Tracker) wantRoom(bytes uint64) {
+	t.room.mu.Lock()
+	defer t.room.mu.Unlock()
+	t.room.forUploads, t.room.uploadAt, t.room.uploadDue = bytes, time.Now(), true
+}
+
+// roomStep returns how much space to free at once for an upload of unknown size.
+func (t *Tracker) roomStep() uint64 { return min(t.cfg.Lent()/10, 256<<20) }
+
+// MakeMoreRoom gives up spare copies for data that a user is adding, and for which the IPFS node
+// has no space left. It waits at most a minute, for example until other members have fetched
+// the data that was added before. The node must then collect garbage.
+func (t *Tracker) MakeMoreRoom(ctx context.Context) {
+	_ = t.refreshDisk(ctx) // refreshDisk has recorded the error
+	t.makeRoom(ctx, t.usage.Left()+t.roomStep(), importRoomWait)
+}
+
+// makeRoom gives up spare copies until the given number of bytes of the quota are free, and
+// reports whether they are. It waits for copies that other members are about to make.
+func (t *Tracker) makeRoom(ctx context.Context, bytes uint64, patience time.Duration) bool {
+	if t.usage.Left() >= bytes || bytes > t.cfg.Lent() || !t.hasPinset() {
+		return t.usage.Left() >= bytes
+	}
+	t.wantRoom(bytes)
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for delay := 50 * time.Millisecond; t.usage.Left() < bytes; delay = min(2*delay, time.Second) {
+		freed, soon, err := t.freeSpace(ctx, []uint64{bytes}, true)
+		collecting := t.cfg.CollectGarbage != nil && t.Stats().Leftovers > 0
+		if collecting {
+			wake(t.sweepNow)
+		}
+		if err != nil || freed == 0 && !soon && !collecting || t.usage.Left() < bytes && !pause(ctx, delay) {
+			break
+		}
+	}
+	return t.usage.Left() >= bytes
+}
+
+// keepRoom gives up spare copies for fetches that were refused for lack of space.
+func (t *Tracker) keepRoom(ctx context.Context) error {
+	if !t.awaitPinset(ctx) {
+		return ctx.Err()
+	}
+	var rest time.Duration
+	var next time.Time
+	for last := 0; pause(ctx, roomInterval); {
+		t.mu.Lock()
+		refused := t.refusedCount
+		t.mu.Unlock()
+		t.room.mu.Lock()
+		upload, due := t.room.forUploads, t.room.uploadDue
+		t.room.uploadDue = false
+		t.room.mu.Unlock()
+		if !due && refused == last && time.Now().Before(next) || t.nodeOffline() {
+			continue
+		}
+		began := time.Now()
+		freed, err := t.freeForFetches(ctx)
+		if due && err == nil {
+			_, _, err = t.freeSpace(ctx, []uint64{upload}, true)
+		}
+		if err != nil && ctx.Err() == nil {
+			t.cfg.Log.Debug("cannot give up extra copies, will retry", "err", err)
+		}
+		if rest = min(max(2*rest, roomInterval), maxRoomRest); freed > 0 || refused != last {
+			rest = 0
+		}
+		last, next = refused, time.Now().Add(rest)
+		pause(ctx, min(10*time.Since(began), maxRoomRest)-roomInterval)
+	}
+	return ctx.Err()
+}
+
+// freeForFetches makes space for refused copies that their pins need, and retries them.
+func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) {
+	refused := map[cid.Cid]uint64{}
+	t.mu.Lock()
+	for j := range t.queue.All() {
+		if t.refusedCount == 0 {
+			break
+		}
+		if j.Refused && j.Lacks == queue.Space && !t.queue.IsBusy(j.CID) {
+			refused[j.CID] = max(j.Need, 1)
+		}
+	}
+	t.mu.Unlock()
+	var needs []uint64
+	for k, need := range refused {
+		_, w, err := t.readAssignment(ctx, t.deps.Views.View(), k)
+		if err != nil {
+			return 0, err
+		}
+		if w.spare || max(w.extent, w.temporary) == nothing {
+			delete(refused, k)
+		} else {
+			needs = append(needs, need)
+		}
+	}
+	freed, _, err = t.freeSpace(ctx, needs, false)
+	if left := t.usage.Left(); len(refused) > 0 && (freed > 0 || t.wantedRoom() > 0) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.queue.RetryNow(time.Now(), func(j *queue.Job) bool { return refused[j.CID] > 0 && refused[j.CID] <= left })
+		wake(t.dispatchNow)
+	}
+	return freed, err
+}
+
+// freeSpace gives up spare copies so that items of the given sizes fit, as many as possible. It
+// gives up nothing for an item that would still not fit, except for an upload, whose size is
+// only a guess. soon is true if further copies will probably become spare in a moment.
+func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (freed uint64, soon bool, err error) {
+	select {
+	case t.room.turn <- struct{}{}:
+		defer func() { <-t.room.turn }()
+	case <-ctx.Done():
+		return 0, false, ctx.Err()
+	}
+	space := t.usage.Space(new(quota.Reservation), 0)
+	space.Used -= min(space.Used, t.Stats().Leftovers) // the next garbage collection frees these bytes
+	target := fitting(needs, space.Lent)
+	var spare []spareCopy
+	if target > 0 && space.Over(target) && t.deps.Holders.MayAsk() {
+		if spare, soon, err = t.findSpare(ctx, space.Used+target-space.Lent); err != nil {
+			return 0, false, err
+		}
+	}
+	if !upload {
+		reachable := space.Lent + totalBytes(spare)
+		target = fitting(needs, reachable-min(reachable, space.Used))
+		if !space.Over(target) && !t.usage.Space(new(quota.Reservation), 0).Over(target) && space.Refusal(target) != "" {
+			target = 0 // the disk is full, and not the quota
+		}
+		t.room.mu.Lock()
+		t.room.forFetches = target
+		t.room.mu.Unlock()
+	}
+	n := 0
+	for ; n < len(spare) && target > 0 && space.Over(target); n++ {
+		space.Used -= min(space.Used, spare[n].bytes)
+	}
+	if freed = t.giveUp(ctx, spare[:n]); freed > 0 && t.cfg.CollectGarbage != nil {
+		wake(t.sweepNow)
+	}
+	return freed, soon || n > 0, nil
+}
+
+// fitting returns the total size of as many items as fit into the given space.
+func fitting(sizes []uint64, space uint64) (total uint64) {
+	for _, size := range slices.Sorted(slices.Values(sizes)) {
+		if size > space-total {
+			break
+		}
+		total += size
+	}
+	return total
+}
+
+func totalBytes(copies []spareCopy) (total uint64) {
+	for _, c := range copies {
+		total += c.bytes
+	}
+	return total
+}
+
+// findSpare returns copies that enough other members confirm, until they have the given total
+// size. Those that are not assigned to this peer come first.
+func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCopy, soon bool, err error) {
+	for _, assigned := range []bool{false, true} {
+		for batch, err := range inBatches(t.ledger.All(ctx), confirmBatch) {
+			if err != nil {
+				return nil, false, err
+			}
+			var candidates []spareCopy
+			for _, it := range batch {
+				if e := it.Entry; e.Placed == nothing || e.Trashed > 0 || e.State != pinset.StatusPinned || (e.Assigned > nothing) != assigned {
+					continue
+				}
+				if c, err := t.asSpare(ctx, it); err != nil {
+					return nil, false, err
+				} else if c != nil {
+					candidates = append(candidates, *c)
+				}
+			}
+			confirmed := t.confirmedNow(ctx, candidates)
+			soon = soon || len(confirmed) < len(candidates) && slices.ContainsFunc(candidates, func(c spareCopy) bool { return t.isBeingCopied(ctx, &c) })
+			if found = append(found, confirmed...); totalBytes(found) >= bytes {
+				return found, soon, nil
+			}
+		}
+	}
+	return found, soon, nil
+}
+
+// asSpare returns nil if a pin needs this peer's copy of an item, or if the copy is not pinned
+// any more, and so belongs into the trash.
+func (t *Tracker) asSpare(ctx context.Context, it item) (*spareCopy, error) {
+	view := t.deps.Views.View()
+	pins, w, err := t.readAssignment(ctx, view, it.CID)
+	if err != nil || pinnedExtent(pins) < it.Entry.Placed || w.temporary > nothing || w.extent > nothing && !w.spare {
+		return nil, err
+	}
+	required, possible, err := t.requirementsOf(ctx, view, &facts{entry: it.Entry}, pins)
+	if err != nil || !possible {
+		return nil, err
+	}
+	for i := range required {
+		for _, id := range t.deps.Coverage.Temporary(it.CID) { // these members stand in for holders that have no space
+			if r := &required[i]; id != t.cfg.Self && !slices.Contains(r.among, id) {
+				r.among = append(r.among, id)
+			}
+		}
+	}
+	return &spareCopy{assignedItem{it.CID, w, pins}, view, it.Entry.Size, required}, nil
+}
+
+// isBeingCopied reports whether enough members are online and willing to hold an item, although
+// their reports do not cover it yet.
+func (t *Tracker) isBeingCopied(ctx context.Context, c *spareCopy) bool {
+	away, _, _ := t.deps.Absence.Away()
+	young := slices.ContainsFunc(c.pins, func(p pinset.Pin) bool { return time.Since(p.Created) < roomKept })
+	return young && allMet(c.required, func(_ *requirement, id peer.ID) bool { return !away[id] }) && !t.isCovered(ctx, new(facts), c.required)
+}
+
+// confirmedNow asks the holders, and returns the copies that enough of them confirm. Earlier
+// answers do not count, because other members may be giving up their copies, too.
+func (t *Tracker) confirmedNow(ctx context.Context, copies []spareCopy) []spareCopy {
+	required, got := map[cid.Cid][]requirement{}, map[cid.Cid]confirmations{}
+	for _, c := range copies {
+		required[c.cid] = c.required
+	}
+	t.askHolders(ctx, required, got)
+	return slices.DeleteFunc(slices.Clone(copies), func(c spareCopy) bool {
+		return !allMet(c.required, func(r *requirement, id peer.ID) bool { return got[c.cid].has(r.pin, id, confirmFresh) })
+	})
+}
+
+// giveUp unpins spare copies, and returns their total size. This peer first stops confirming
+// them, and reports the assigned ones as refused. Only then does it ask the holders again.
+func (t *Tracker) giveUp(ctx context.Context, copies []spareCopy) (freed uint64) {
+	for part := range slices.Chunk(copies, confirmBatch) {
+		jobs := t.beginGivingUp(part)
+		part = slices.DeleteFunc(slices.Clone(part), func(c spareCopy) bool { return jobs[c.cid] == nil })
+		for _, c := range t.confirmedNow(ctx, t.awaitRefusals(ctx, part)) {
+			if t.unpinSpare(ctx, jobs[c.cid], &c) {
+				freed += c.bytes
+			}
+		}
+		t.room.mu.Lock()
+		clear(t.room.givingUp)
+		t.room.mu.Unlock()
+		for _, j := range jobs {
+			t.requeue(j) // the worker finds out whether the copy is still there
+		}
+	}
+	return freed
+}
+
+// beginGivingUp takes the jobs of the given copies, except those on which a worker is busy.
+func (t *Tracker) beginGivingUp(copies []spareCopy) map[cid.Cid]*queue.Job {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.room.mu.Lock()
+	defer t.room.mu.Unlock()
+	jobs := map[cid.Cid]*queue.Job{}
+	for _, c := range copies {
+		if t.queue.IsBusy(c.cid) {
+			continue
+		}
+		j := t.queue.GetOrAdd(c.cid)
+		t.queue.Take(j)
+		if c.assigned.extent > nothing {
+			t.updateJob(j, func() { j.Assigned, j.Confirmed, j.Refused = true, false, true })
+		}
+		jobs[c.cid], t.room.givingUp[c.cid] = j, true
+	}
+	return jobs
+}
+
+// awaitRefusals waits until this peer's own status report no longer claims the given copies. It
+// returns those for which that has happened in time.
+func (t *Tracker) awaitRefusals(ctx context.Context, copies []spareCopy) []spareCopy {
+	ctx, cancel := context.WithTimeout(ctx, reportWait)
+	defer cancel()
+	isClaimed := func(c spareCopy) bool {
+		return slices.ContainsFunc(c.pins, func(p pinset.Pin) bool {
+			return t.deps.Coverage.CoveredEarlier(context.WithoutCancel(ctx), p, t.cfg.Self) && c.assigned.extent > nothing
+		})
+	}
+	for slices.ContainsFunc(copies, isClaimed) && pause(ctx, 50*time.Millisecond) {
+	}
+	return slices.DeleteFunc(copies, isClaimed)
+}
+
+// unpinSpare unpins a copy in the same way as a worker, and reports whether it is gone.
+func (t *Tracker) unpinSpare(ctx context.Context, j *queue.Job, c *spareCopy) bool {
+	r := &run{slot: &queue.Slot{Job: j, Class: queue.Checking}, givingUp: c}
+	defer t.usage.Release(&r.reservation)
+	out, err := t.advance(ctx, r)
+	if next := planned(time.Now(), out.entry, c.assigned, len(c.pins)); err == nil && !out.entry.Exists() && next != out.entry {
+		next.Expected = max(next.Expected, c.bytes)
+		refused := change{CID: c.cid, Old: out.entry, New: next}
+		err = t.countWrite(ctx, t.ledger.Put(ctx, refused), nil, refused)
+	}
+	if err != nil {
+		t.cfg.Log.Debug("cannot give up an extra copy", "cid", c.cid, "err", err)
+	}
+	return err == nil && out.entry.Placed == nothing
+}

@@ -1,0 +1,114 @@
+package tracker
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// rankedPin returns the nth pin of 1 KiB with one required and one extra copy, for which this
+// peer has the given rank.
+func (r *rig) rankedPin(rank, n int) pinset.Pin {
+	for i := uint64(1); ; i++ {
+		p := pinAt(testCID(i), "x")
+		p.Replication, p.Size = pinset.Replication{Min: 1, Max: 2}, 1024
+		if slices.Index(r.sets.View().Allocate(allocation.ItemOf(p, 0)).Holders, self) == rank {
+			if n--; n < 0 {
+				return p
+			}
+		}
+	}
+}
+
+// fullRig returns a tracker that is full with an extra copy and one that is not assigned to it.
+func fullRig(t *testing.T) (r *rig, extra, unassigned cid.Cid) {
+	r = newRig(t, self, other, third)
+	r.cfg.Lent = func() uint64 { return 2500 }
+	r.start()
+	t.Cleanup(func() { r.stop() })
+	p, moved := r.rankedPin(1, 0), testCID(1000)
+	r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by != self })
+	r.sets.pin(p, pinAt(moved, "moved", self))
+	settle(time.Minute)
+	r.sets.pin(pinAt(moved, "moved", other))
+	settle(time.Minute)
+	return r, p.CID, moved
+}
+
+func TestSpareCopiesMakeRoomForRequiredOnes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, extra, unassigned := fullRig(t)
+		r.sets.pin(r.rankedPin(1, 1))
+		settle(time.Minute)
+		r.wantStatus(unassigned, pinset.StatusPinned) // an extra copy pushes nothing out
+
+		first, second := r.rankedPin(0, 0), r.rankedPin(0, 1)
+		r.sets.pin(first)
+		settle(time.Minute)
+		r.wantStatus(first.CID, pinset.StatusPinned)
+		r.wantStatus(extra, pinset.StatusPinned)
+		r.wantPinned(unassigned, "")
+
+		r.sets.pin(second)
+		settle(time.Hour)
+		r.wantStatus(second.CID, pinset.StatusPinned)
+		r.wantStatus(extra, pinset.StatusRefused)
+		if report := r.Report(); r.pinned(extra) != "" || !slices.Contains(report.Refused, extra) || !slices.Contains(report.Missing, extra) {
+			t.Errorf("the extra copy is %q, and the report says %+v", r.pinned(extra), report)
+		}
+	})
+}
+
+func TestSpareCopiesStayWithoutConfirmation(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, extra, unassigned := fullRig(t)
+		var asked atomic.Int32
+		r.sets.set(func() {
+			r.sets.confirms = func(c cid.Cid, _ peer.ID) (bool, error) {
+				if c != extra {
+					return false, nil
+				}
+				if !slices.Contains(r.Report().Refused, extra) {
+					return true, nil // the holder gives up its own copy between the two questions
+				}
+				asked.Add(1)
+				return false, nil
+			}
+		})
+		r.sets.pin(r.rankedPin(0, 0))
+		settle(10 * time.Minute)
+		if r.pinned(extra) == "" || r.pinned(unassigned) == "" || asked.Load() == 0 {
+			t.Errorf("the pins are %q and %q, after %d questions during a refusal", r.pinned(extra), r.pinned(unassigned), asked.Load())
+		}
+	})
+}
+
+func TestNothingIsGivenUpForAnItemThatNeverFits(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, extra, unassigned := fullRig(t)
+		huge := pinAt(testCID(2000), "huge", self)
+		huge.Size = 3000
+		r.sets.pin(huge)
+		settle(10 * time.Minute)
+		r.wantStatus(extra, pinset.StatusPinned)
+		r.wantStatus(unassigned, pinset.StatusPinned)
+	})
+}
+
+func TestImportMakesRoom(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, extra, unassigned := fullRig(t)
+		if err := r.bringIn(t.Context(), testCID(2000), "new", 1024); err != nil {
+			t.Fatal(err)
+		}
+		r.wantPinned(unassigned, "")
+		r.wantStatus(extra, pinset.StatusPinned)
+	})
+}
