@@ -218,7 +218,7 @@ func (f *Fake) mark(ctx context.Context, b *content) (map[string]bool, error) {
 		f.mu.Lock()
 		p := f.pins[c]
 		f.mu.Unlock()
-		if p.simulated || p.lost {
+		if p.simulated || p.lost && !f.Holds(c) { // a repair can have fetched the lost block again
 			continue
 		}
 		if p.mode == pinset.Direct {

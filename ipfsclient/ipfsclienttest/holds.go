@@ -1,0 +1,28 @@
+package ipfsclienttest
+
+import (
+	"context"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+)
+
+// Holds reports whether the node has a pin of a DAG and all of its blocks. It also works while
+// the node is stopped, and does not count as a call.
+func (f *Fake) Holds(c cid.Cid) bool {
+	f.mu.Lock()
+	p, pinned := f.pins[c]
+	f.mu.Unlock()
+	if !pinned || p.simulated {
+		return pinned && !p.lost
+	}
+	links := func(ctx context.Context, c cid.Cid) ([]*ipld.Link, error) {
+		n, err := f.dag().offline.Get(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		return n.Links(), nil
+	}
+	return merkledag.Walk(context.Background(), links, c, cid.NewSet().Visit) == nil
+}

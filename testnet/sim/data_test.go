@@ -1,0 +1,199 @@
+package sim_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+var (
+	dataFrom  = flag.Uint64("data.from", 1, "first seed of TestDataIsSafe")
+	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of TestDataIsSafe; default 10, or 2 with -short")
+	dataLog   = flag.Bool("data.log", false, "show the logs of the peers in the tests of the data")
+)
+
+const mb = 1 << 20
+
+// TestDataIsSafe adds and removes files on members that are nearly full, while directories go
+// back in time, peers run twice and nodes lose blocks. The seed determines the steps, but not
+// the keys and the order of goroutines, so use -count to repeat a failure.
+func TestDataIsSafe(t *testing.T) {
+	n := *dataSeeds
+	if n == 0 {
+		if n = 10; testing.Short() {
+			n = 2
+		}
+	}
+	for seed := *dataFrom; seed < *dataFrom+n; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 0))
+			lent := make([]uint64, 3+r.IntN(2))
+			for i := range lent {
+				lent[i] = mb + r.Uint64N(mb)
+			}
+			simulate(t, seed, lent, func(w *world) {
+				s := &steps{world: w, snapshots: map[*computer]*snapshot{}}
+				for range 16 {
+					s.next()
+					time.Sleep([]time.Duration{0, 100 * time.Millisecond, 3 * time.Second, 12 * time.Second}[w.rand.IntN(4)])
+					s.running().checkCounts()
+				}
+			})
+		})
+	}
+}
+
+// steps makes random steps.
+type steps struct {
+	*world
+	snapshots map[*computer]*snapshot
+	removed   []cid.Cid
+}
+
+func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
+
+// running returns a random computer, and starts it if necessary.
+func (s *steps) running() *computer {
+	for range 3 {
+		if c := pick(s.rand, s.computers); c.api != nil {
+			return c
+		}
+	}
+	c := pick(s.rand, s.computers)
+	c.start()
+	return c
+}
+
+func (s *steps) next() {
+	c, n := s.running(), s.rand.IntN(100)
+	switch {
+	case n < 40 || len(s.order) == 0:
+		s.addSome(c)
+	case n < 50:
+		c.shutDown()
+	case n < 58:
+		pick(s.rand, s.computers).start()
+	case n < 74:
+		s.goBack(c)
+	case n < 79 && len(s.computers) == len(s.members):
+		s.addSome(c.clone(s.rand.IntN(3) > 0))
+	case n < 86:
+		if f := pick(s.rand, s.order); c.node.Holds(f.cid) {
+			c.lose(f)
+			_, err := c.api.Verify(s.t.Context()) // the checks in the background take days
+			s.note("%s verifies: %v", c, err)
+		}
+	case n < 94 || len(s.removed) == 0:
+		f := pick(s.rand, s.order)
+		_, err := c.api.Unpin(s.t.Context(), pinset.Removal{CID: f.cid, Force: true})
+		s.removed = append(s.removed, f.cid)
+		s.note("%s removes %s: %v", c, f.name, err)
+	default:
+		for p, err := range client.Stream(s.t.Context(), c.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: s.removed}}) {
+			s.note("%s restores %s: %v", c, p.Name, err)
+		}
+	}
+}
+
+func (s *steps) addSome(c *computer) {
+	for range 1 + s.rand.IntN(3) {
+		if size := 50_000 + s.rand.IntN(250_000); s.rand.IntN(4) == 0 {
+			c.add(size, 1, 1, pick(s.rand, s.members))
+		} else {
+			c.add(size, 2, 2+s.rand.IntN(2))
+		}
+	}
+}
+
+// goBack takes a snapshot of a computer, or rolls it back to the last one. The peer then often
+// signs changes before it meets a member that knows what it has forgotten.
+func (s *steps) goBack(c *computer) {
+	if s.snapshots[c] == nil {
+		s.snapshots[c] = c.snapshot()
+		s.addSome(c)
+		if time.Sleep(5 * time.Second); s.rand.IntN(2) == 0 {
+			return
+		}
+	}
+	alone := s.rand.IntN(2) == 0
+	for _, other := range s.computers {
+		if alone {
+			other.shutDown()
+		}
+	}
+	c.rollBack(s.snapshots[c], s.rand.IntN(3) > 0)
+	c.start()
+	s.addSome(c)
+	if alone {
+		pick(s.rand, s.computers).start()
+	}
+}
+
+// B is rolled back and signs numbers again, which an old report of A includes.
+func TestOldReportDoesNotCoverNewPin(t *testing.T) {
+	simulate(t, 0, []uint64{50 * mb, 50 * mb, 50 * mb}, func(w *world) {
+		a, b, c := w.computers[0], w.computers[1], w.computers[2]
+		before := b.snapshot()
+		for range 5 {
+			b.add(1000, 2, 3)
+		}
+		time.Sleep(20 * time.Second)
+		a.shutDown()
+		c.shutDown()
+		b.rollBack(before, true)
+		b.start()
+		if b.add(1000, 1, 1, a.member) == nil {
+			w.t.Fatal("B has noticed the rollback")
+		}
+		c.start()
+		time.Sleep(3 * time.Minute)
+		b.checkCounts()
+		c.checkCounts()
+	})
+}
+
+// Only A has space left. The others are full of copies beyond the minimum, and must give up
+// some of them for the second copies of new files.
+func TestExtraCopiesMakeRoom(t *testing.T) {
+	simulate(t, 0, []uint64{20 * mb, 2 * mb, 2 * mb, 2 * mb}, func(w *world) {
+		a := w.computers[0]
+		for range 8 {
+			a.add(250_000, 1, 4)
+		}
+		time.Sleep(20 * time.Second)
+		for range 6 {
+			if a.add(250_000, 2, 3) == nil {
+				w.t.Error("A refuses a file")
+			}
+		}
+	})
+}
+
+// B's directory is restored, but its node still has a file. When B learns of the file again,
+// its space is used up. It must keep the file, because nobody else has it.
+func TestRestoredPeerKeepsOnlyCopy(t *testing.T) {
+	simulate(t, 0, []uint64{2 * mb, 2 * mb}, func(w *world) {
+		a, b := w.computers[0], w.computers[1]
+		before := b.snapshot()
+		f := a.add(3*mb/2, 1, 1, b.member)
+		time.Sleep(time.Minute)
+		a.shutDown()
+		b.shutDown()
+		b.restore(before, true)
+		b.unknown[f.cid] = true
+		b.start()
+		b.add(3*mb/2, 1, 1, b.member)
+		a.start()
+		if time.Sleep(2 * time.Minute); !b.node.Holds(f.cid) {
+			w.t.Error("the only copy is gone")
+		}
+	})
+}

@@ -1,0 +1,412 @@
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/gossip"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/testnet/sim"
+)
+
+// world is a cluster of complete daemons with fake IPFS nodes, in virtual time. It knows
+// what the nodes really store, and compares that with what the peers say and do.
+type world struct {
+	t       *testing.T
+	rand    *rand.Rand
+	network *sim.MemoryNetwork
+	ipfs    *ipfsclienttest.World
+	began   time.Time
+	hosts   int
+
+	mu        sync.Mutex // guards the following fields, and the maps and flags of members and computers
+	members   []*member
+	computers []*computer // one for each member, and then the twins
+	files     map[cid.Cid]*file
+	order     []*file
+	story     []string
+}
+
+type file struct {
+	cid    cid.Cid
+	name   string
+	size   uint64 // of all blocks
+	adding bool   // the node has the data, but the peer may still refuse it
+}
+
+type member struct {
+	name string
+	id   peer.ID
+	lent uint64
+	had  map[cid.Cid]time.Time // when the member first had each file
+	lost map[cid.Cid]bool      // copies that a fault has destroyed, and that the member has not fetched again
+	met  map[*member]time.Time // when both last ran at the same time
+}
+
+// computer runs a peer with a member's key.
+type computer struct {
+	*member
+	w    *world
+	dir  string
+	host sim.HostConfig
+	node *ipfsclienttest.Fake
+	as   *ipfsclienttest.Fake // the node whose key this computer's node has
+	twin bool
+
+	fetched map[cid.Cid]time.Time
+	// unknown contains the pins that are newer than a restored directory. The ledger lacks them, so
+	// they belong to the node's owner: pinfold never removes them, and they use nothing that is lent.
+	unknown map[cid.Cid]bool
+
+	api  *client.Client // nil while the peer is stopped
+	stop func() error
+}
+
+// simulate starts a member for each size in lent, runs the scenario, and makes the final checks.
+func simulate(t *testing.T, seed uint64, lent []uint64, scenario func(w *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{
+			t: t, rand: rand.New(rand.NewPCG(seed, 1)), network: sim.NewMemoryNetwork(time.Millisecond),
+			ipfs: &ipfsclienttest.World{Open: true}, began: time.Now(), files: map[cid.Cid]*file{},
+		}
+		defer w.end()
+		for _, bytes := range lent {
+			w.join(bytes)
+		}
+		time.Sleep(5 * time.Second)
+		scenario(w)
+		w.settle()
+	})
+}
+
+func (w *world) end() {
+	for _, c := range w.computers {
+		c.shutDown()
+	}
+	time.Sleep(time.Minute) // some goroutines of libp2p end later
+	if w.t.Failed() {
+		for _, line := range w.story {
+			w.t.Log(line)
+		}
+	}
+}
+
+// note adds a line to the story, which a failed test prints.
+func (w *world) note(format string, args ...any) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.noteLocked(format, args...)
+}
+
+func (w *world) noteLocked(format string, args ...any) {
+	w.story = append(w.story, fmt.Sprintf("%9.3fs ", time.Since(w.began).Seconds())+fmt.Sprintf(format, args...))
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) newComputer(m *member) *computer {
+	c := &computer{member: m, w: w, dir: filepath.Join(w.t.TempDir(), "p"), host: w.network.HostConfig(w.hosts), node: w.ipfs.Node()}
+	c.as, c.fetched, c.unknown = c.node, map[cid.Cid]time.Time{}, map[cid.Cid]bool{}
+	w.hosts++
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.computers = append(w.computers, c)
+	return c
+}
+
+func (w *world) join(lent uint64) {
+	m := &member{
+		name: string(rune('A' + len(w.members))), lent: lent,
+		had: map[cid.Cid]time.Time{}, lost: map[cid.Cid]bool{}, met: map[*member]time.Time{},
+	}
+	c := w.newComputer(m)
+	w.must(os.MkdirAll(c.dir, 0o700))
+	path := daemon.Dir(c.dir).Config()
+	cfg, err := daemon.Load(path, map[string]string{
+		"name": m.name, "give": fmt.Sprint(lent, "B"), "tracker.grace": "10s", "ipfs.gc": "true", "state.store": "pebble",
+		"network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false",
+		"network.relay": "false", "network.heartbeat": "10s", "api.listen": "", "proxy.listen": "",
+	})
+	w.must(err)
+	w.must(daemon.Save(path, cfg))
+	if len(w.members) > 0 {
+		invite, err := client.Get(w.t.Context(), w.computers[0].api, members.Invite)
+		w.must(err)
+		_, err = daemon.Join(w.t.Context(), c.options(newPipeListener()), invite.Text)
+		w.must(err)
+	}
+	w.members = append(w.members, m)
+	c.start()
+	time.Sleep(time.Second)
+	w.note("%s lends %d", m.name, lent)
+}
+
+func (c *computer) options(api *pipeListener) daemon.Options {
+	o := daemon.Options{Dir: daemon.Dir(c.dir), Node: watchedNode{c.node, c}, API: api, Network: func(cfg *gossip.Config) {
+		cfg.Listen, cfg.NewHost = []ma.Multiaddr{c.host.Listen}, c.host.NewHost
+	}}
+	if *dataLog {
+		o.Log = slog.New(slog.NewTextHandler(c.w.t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})).With("at", c.String())
+	}
+	return o
+}
+
+func (c *computer) String() string {
+	if c.twin {
+		return c.name + "'"
+	}
+	return c.name
+}
+
+func (c *computer) start() {
+	if c.api != nil {
+		return
+	}
+	c.node.Start()
+	api := newPipeListener()
+	d, err := daemon.New(c.w.t.Context(), c.options(api))
+	c.w.must(err)
+	id, err := peer.Decode(d.StartInfo(c.w.t.Context()).Peer)
+	c.w.must(err)
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	c.w.mu.Lock()
+	c.id, c.api, c.stop = id, client.NewWithDialer("http://pinfold", api.Dial), func() error { cancel(); return <-done }
+	c.w.noteLocked("%s starts", c)
+	c.w.mu.Unlock()
+	go func() { done <- d.Run(ctx) }()
+}
+
+func (c *computer) shutDown() {
+	if c.api == nil {
+		return
+	}
+	c.api.Close()
+	if err := c.stop(); err != nil && !errors.Is(err, context.Canceled) {
+		c.w.t.Errorf("%s: %v", c, err)
+	}
+	c.node.Stop()
+	c.w.mu.Lock()
+	defer c.w.mu.Unlock()
+	c.w.noteMeetings()
+	c.api = nil
+	c.w.noteLocked("%s stops", c)
+}
+
+// noteMeetings records which members run at the same time. w.mu must be held.
+func (w *world) noteMeetings() {
+	for _, a := range w.computers {
+		for _, b := range w.computers {
+			if a.api != nil && b.api != nil {
+				a.met[b.member] = time.Now()
+			}
+		}
+	}
+}
+
+// add adds a new file, and returns nil if the peer refuses it.
+func (c *computer) add(size, low, high int, on ...*member) *file {
+	w, data := c.w, make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{byte(len(w.order)), byte(len(w.order) >> 8)}).Read(data)
+	f := &file{name: fmt.Sprint("f", len(w.order)), adding: true}
+	dir := func() files.Directory {
+		return files.NewMapDirectory(map[string]files.Node{f.name: files.NewBytesFile(data)})
+	}
+	for a, err := range c.node.Add(w.t.Context(), dir(), pinset.AddOptions{CIDVersion: 1, OnlyHash: true}, "") {
+		w.must(err)
+		f.cid, f.size = a.CID, a.Size
+	}
+	w.mu.Lock()
+	w.files[f.cid], w.order, c.had[f.cid] = f, append(w.order, f), time.Now()
+	w.mu.Unlock()
+	q := url.Values{"cid-version": {"1"}, "replication-min": {strconv.Itoa(low)}, "replication-max": {strconv.Itoa(high)}}
+	for _, m := range on {
+		q.Add("user-allocations", m.id.String())
+	}
+	ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Minute)
+	defer cancel()
+	var refused error
+	for _, err := range c.api.Add(ctx, dir(), q) {
+		refused = errors.Join(refused, err)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f.adding = false
+	w.noteLocked("%s adds %s (…%s), %d bytes, %d..%d copies: %v", c, f.name, f.cid.String()[52:], f.size, low, high, refused)
+	if pinset.KindOf(refused) == pinset.KindInvalid && refused != nil {
+		w.t.Errorf("add: %v", refused)
+	}
+	if refused != nil {
+		return nil
+	}
+	return f
+}
+
+// snapshot is a copy of a computer's disk.
+type snapshot struct {
+	dir  string
+	pins map[cid.Cid]string // names of the node's pins
+}
+
+// snapshot copies the disk, as it would be after a power cut.
+func (c *computer) snapshot() *snapshot {
+	synctest.Wait()
+	s := &snapshot{dir: filepath.Join(c.w.t.TempDir(), "p"), pins: map[cid.Cid]string{}}
+	c.w.must(copyDir(s.dir, c.dir))
+	for _, f := range c.w.order {
+		if pin, err := c.node.PinOf(c.w.t.Context(), f.cid); err == nil && c.node.Holds(f.cid) {
+			s.pins[f.cid] = pin.Name
+		}
+	}
+	c.w.note("%s: snapshot", c)
+	return s
+}
+
+func copyDir(to, from string) error {
+	return filepath.WalkDir(from, func(path string, e os.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		target := filepath.Join(to, path[len(from):])
+		if e.IsDir() {
+			return os.MkdirAll(target, 0o700)
+		}
+		data, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(target, data, 0o600)
+	})
+}
+
+// restore replaces the directory of a stopped peer. If unnoticed is true, the peer cannot tell,
+// as after the rollback of a whole disk, which keeps the inode numbers.
+func (c *computer) restore(s *snapshot, unnoticed bool) {
+	c.w.must(os.RemoveAll(c.dir))
+	c.w.must(copyDir(c.dir, s.dir))
+	if unnoticed {
+		marks, _ := filepath.Glob(filepath.Join(c.dir, "clusters", "*", "state", "mark"))
+		if len(marks) != 1 {
+			c.w.t.Fatalf("files with the inode numbers: %v", marks)
+		}
+		c.w.must(os.Remove(marks[0]))
+	}
+	c.w.note("%s gets the directory of the snapshot, unnoticed: %v", c, unnoticed)
+}
+
+// rollBack stops the peer, and restores its directory. If wholeDisk is true, the node also loses
+// what it has got since the snapshot.
+func (c *computer) rollBack(s *snapshot, wholeDisk bool) {
+	c.shutDown()
+	c.restore(s, wholeDisk)
+	c.node.Start()
+	defer c.node.Stop()
+	for _, f := range c.w.order {
+		_, old := s.pins[f.cid]
+		if _, err := c.node.PinOf(c.w.t.Context(), f.cid); old || err != nil {
+			continue
+		}
+		if c.unknown[f.cid] = !wholeDisk; wholeDisk {
+			c.lose(f)
+			c.node.Forget(f.cid)
+		}
+	}
+}
+
+// lose deletes a block of a file, but not its pin.
+func (c *computer) lose(f *file) {
+	c.w.mu.Lock()
+	defer c.w.mu.Unlock()
+	c.lost[f.cid] = true
+	c.node.Lose(f.cid)
+	c.w.noteLocked("%s loses %s", c, f.name)
+}
+
+// clone starts a second computer from a copy of a running one.
+func (c *computer) clone(unnoticed bool) *computer {
+	s, twin := c.snapshot(), c.w.newComputer(c.member)
+	twin.twin, twin.as, twin.unknown = true, c.node, maps.Clone(c.unknown)
+	twin.restore(s, unnoticed)
+	for k, name := range s.pins {
+		c.w.must(twin.node.Pin(c.w.t.Context(), k, pinset.PinOptions{Name: name}))
+	}
+	twin.start()
+	return twin
+}
+
+// discard stops a twin for good. Its copies are lost.
+func (c *computer) discard() {
+	c.shutDown()
+	for _, f := range c.w.order {
+		if c.node.Holds(f.cid) {
+			c.lose(f)
+			c.node.Forget(f.cid)
+		}
+	}
+}
+
+// pipeListener is a listener for connections inside this process.
+type pipeListener struct {
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+}
+
+func newPipeListener() *pipeListener {
+	return &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+}
+
+func (l *pipeListener) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	here, there := net.Pipe()
+	select {
+	case l.conns <- there:
+		return here, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (l *pipeListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *pipeListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return nil
+}
+
+func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Net: "memory"} }
