@@ -17,6 +17,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -174,6 +175,19 @@ func (l *kuboLevels) owners(t *testing.T) {
 			}
 		}
 	}
+	// A link cannot delete data for good that other owners have removed and may want back.
+	l.awaitTypes(shared, "recursive")
+	kubotest.Eventually(t, time.Minute, "all members know of the removal", func() error {
+		for _, p := range l.base.peers {
+			if s, err := p.Status(t.Context(), shared, true); err != nil || len(s.Pins) > 0 {
+				return fmt.Errorf("%+v, %w", s, err)
+			}
+		}
+		return nil
+	})
+	if _, err := client.Call(t.Context(), l.base.peers[0], history.EmptyTrash, history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{shared}}}); err != nil {
+		t.Fatal(err)
+	}
 	l.awaitTypes(shared, "")
 }
 
@@ -202,6 +216,11 @@ func (l *kuboLevels) severalPins(t *testing.T) {
 		t.Fatal(err)
 	}
 	ipfs("pin/rm")
+	// The admin's removal can be undone, until the trash is emptied.
+	l.awaitTypes(a, "recursive")
+	if _, err := client.Call(t.Context(), l.mid.peers[0], history.EmptyTrash, history.EmptyQuery{All: true}); err != nil {
+		t.Fatal(err)
+	}
 	l.awaitTypes(a, "")
 	l.awaitTypes(b, "")
 	kubotest.Eventually(t, time.Minute, "both are unpinned without an error", func() error {
