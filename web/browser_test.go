@@ -275,6 +275,9 @@ func (b *tab) focus(element string) {
 		return
 	}
 	b.do(chromedp.KeyEvent(kb.Tab, chromedp.KeyModifiers(chromedp.ModifierShift)), chromedp.KeyEvent(kb.Tab))
+	if !eval[bool](b, reached+" || (wanted.focus(), false)") { // nothing comes before the first control of a dialog
+		b.do(chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Tab, chromedp.KeyModifiers(chromedp.ModifierShift)))
+	}
 	if !eval[bool](b, reached) {
 		b.t.Fatalf("the tab key does not lead to %s, but to %s", eval[string](b, "wanted.outerHTML"), eval[string](b, "document.activeElement.outerHTML.slice(0, 200)"))
 	}
