@@ -112,6 +112,7 @@ func (t *Tracker) queueCheck(k cid.Cid) {
 	j := t.queue.Find(k)
 	if t.queue.IsBusy(k) {
 		j.Changed = true // the worker can have looked at the item before its pin disappeared, so it must check again
+		t.updateJob(j, func() { j.Suspect = true })
 		return
 	}
 	if j == nil {
