@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -145,6 +146,24 @@ func (s *State) copyTail(ctx context.Context) (err error) {
 	return err
 }
 
+// keepRejected saves the changes that the next epoch may lack, so that this peer signs them
+// again. s.write must be held.
+func (s *State) keepRejected() (err error) {
+	n := s.next
+	var forked []blocklog.Checked
+	if n.differs {
+		if forked, err = n.epoch.Forked(s.epoch, s.self, n.skipped > 0); err != nil {
+			return err
+		}
+	}
+	forked = slices.DeleteFunc(forked, func(b blocklog.Checked) bool {
+		// Without a skipped epoch, copyTail has already kept this peer's blocks. And a peer that
+		// has noticed its restore has signed nothing since.
+		return b.Author == s.self && (n.skipped == 0 || s.SigningPaused() != nil)
+	})
+	return n.epoch.KeepRejected(s.epoch, append(forked, n.rejected...))
+}
+
 func (s *State) replaceEpoch(ctx context.Context) error {
 	n := s.next
 	old, err := s.swapEpochs(ctx)
@@ -176,7 +195,7 @@ func (s *State) swapEpochs(ctx context.Context) (old *epoch.Epoch, err error) {
 	if err := s.copyTail(ctx); err != nil {
 		return nil, err
 	}
-	if err := n.epoch.KeepRejected(s.epoch, n.rejected); err != nil {
+	if err := s.keepRejected(); err != nil {
 		return nil, err
 	}
 	if err := n.epoch.KeepSums(s.epoch); err != nil {
