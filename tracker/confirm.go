@@ -260,6 +260,9 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) (out []pinset.Local,
 	}
 	for _, c := range cids {
 		x, err := t.keptExtent(ctx, pinset.V1(c))
+		if err == nil && x > nothing {
+			err = t.dropConfirmations(ctx, pinset.V1(c))
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -268,6 +271,16 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) (out []pinset.Local,
 		}
 	}
 	return out, nil
+}
+
+// dropConfirmations deletes the confirmations of an item before this peer confirms its own copy.
+// The member that asks may then delete its copy, so its earlier answer is no longer true.
+func (t *Tracker) dropConfirmations(ctx context.Context, k cid.Cid) error {
+	key := t.confirmationsKey().ChildString(pinset.CIDText(k))
+	if has, err := t.deps.Ledger.Has(ctx, key); err != nil || !has {
+		return err
+	}
+	return errors.Join(t.deps.Ledger.Delete(ctx, key), t.deps.Ledger.Sync(ctx, key))
 }
 
 func (t *Tracker) keptExtent(ctx context.Context, k cid.Cid) (extent, error) {

@@ -92,3 +92,29 @@ func TestOnlyCopiesThatStayAreConfirmed(t *testing.T) {
 		}
 	})
 }
+
+// A member confirms its copy. Later it deletes the copy, because this peer has confirmed its own.
+// It then stays offline, so that its old report still counts.
+func TestConfirmationEndsWhenThisPeerConfirms(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, online := testCID(1), other
+		r := surplusRig(t, c, func(_ cid.Cid, id peer.ID) (bool, error) {
+			if id != online {
+				return false, errors.New("not connected")
+			}
+			return true, nil
+		})
+		settle(time.Hour)
+		r.sets.pin(pinAt(c, "x", self))
+		settle(time.Minute)
+		if kept, err := r.Kept(t.Context(), []cid.Cid{c}); err != nil || len(kept) != 1 {
+			t.Fatal(kept, err)
+		}
+		r.stop()
+		online = third
+		r.sets.pin(pinAt(c, "x", other, third))
+		r.start()
+		settle(time.Hour)
+		r.wantStatus(c, pinset.StatusPinned)
+	})
+}
