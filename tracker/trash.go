@@ -72,12 +72,12 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, pins []pinset.Pin) {
 	}
 	isRoot := pins[0].Metadata[pinset.FilesMetadata] != ""
 	if first {
-		e.FirstSeen, e.FilesRoot = now.UnixMilli(), isRoot
+		e.FirstSeen, e.FilesRoot, e.Owner = now.UnixMilli(), isRoot, pins[0].Owner
 		if isRoot || now.Sub(pins[0].Created).Abs() < youngPin { // a new holder also sees old pins for the first time
 			e.AddedBy = author()
 		}
 	}
-	if e.FilesRoot = e.FilesRoot && isRoot; len(pins) > 1 {
+	if e.FilesRoot = e.FilesRoot && isRoot; len(pins) > 1 || pins[0].Owner != e.Owner {
 		e.AddedBy, e.Shared = 0, true
 	}
 	if expires > 0 && (e.Expires == 0 || expires < e.Expires) && !skipsTrash(now, e, author()) {
@@ -115,9 +115,9 @@ func (t *Tracker) Removed(ctx context.Context, c cid.Cid, by peer.ID) error {
 	return err
 }
 
-// ReleaseSole frees the copy of a removed pin at once, unless the item has had several owners.
-func (t *Tracker) ReleaseSole(ctx context.Context, c cid.Cid) error {
-	_, err := t.release(ctx, pinset.V1(c), func(e *entry) bool { return !e.Shared })
+// ReleaseSole frees the copy of a removed pin at once, unless the item has had another owner.
+func (t *Tracker) ReleaseSole(ctx context.Context, c cid.Cid, owner string) error {
+	_, err := t.release(ctx, pinset.V1(c), func(e *entry) bool { return !e.Shared && e.Owner == owner })
 	return err
 }
 

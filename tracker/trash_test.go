@@ -139,3 +139,30 @@ func TestRestoreAndEmptyTrash(t *testing.T) {
 		r.wantStatus(restored, pinset.StatusPinned)
 	})
 }
+
+// A link's removals skip the trash. That must not free data which somebody else had pinned.
+func TestLinkFreesOnlyItsOwnData(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := trashRig(t)
+		own, trashed, unseen := newPin(testCID(1)), newPin(testCID(2)), newPin(testCID(3))
+		own.Owner = "tenant"
+		r.sets.pin(own, trashed, unseen)
+		settle(time.Minute)
+		r.sets.unpin(trashed.CID, "")
+		r.sets.unpin(unseen.CID, "") // the link's pin comes and goes before the tracker looks
+		settle(time.Minute)
+		trashed.Owner = "tenant"
+		r.sets.pin(trashed)
+		settle(time.Minute)
+		for _, p := range []pinset.Pin{own, trashed, unseen} {
+			r.sets.unpin(p.CID, "tenant")
+			if err := r.ReleaseSole(t.Context(), p.CID, "tenant"); err != nil {
+				t.Fatal(err)
+			}
+			settle(time.Minute)
+			if kept := r.pinned(p.CID) != ""; kept == (p.CID == own.CID) {
+				t.Errorf("%s: kept is %v", p.CID, kept)
+			}
+		}
+	})
+}

@@ -127,7 +127,7 @@ func (f *Tracker) Kept(ctx context.Context, cids []cid.Cid) (out []pinset.Local,
 
 func (f *Tracker) Removed(context.Context, cid.Cid, peer.ID) error { return nil }
 
-func (f *Tracker) ReleaseSole(_ context.Context, c cid.Cid) error {
+func (f *Tracker) ReleaseSole(_ context.Context, c cid.Cid, _ string) error {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	f.Released = append(f.Released, c)

@@ -25,7 +25,7 @@ type Trash interface {
 	// EmptyTrash frees the data of the given removed pins, or of all if cids is nil.
 	EmptyTrash(ctx context.Context, cids []cid.Cid) (pinset.Amount, error)
 	// ReleaseSole frees the data of a removed pin, unless another owner has had a pin of it.
-	ReleaseSole(ctx context.Context, c cid.Cid) error
+	ReleaseSole(ctx context.Context, c cid.Cid, owner string) error
 	// TrashedUntil returns until when this peer keeps the data of a removed pin, or zero.
 	TrashedUntil(ctx context.Context, c cid.Cid) (time.Time, error)
 }
@@ -244,7 +244,8 @@ func (h *History) matchUnlinked(ctx context.Context, k cid.Cid, half unlinked) e
 	if at, ok := h.unlinked[other]; ok && now.Sub(at) < unlinkTime {
 		delete(h.unlinked, other)
 		h.mass.forget(half.key)
-		return h.cfg.Trash.ReleaseSole(ctx, k)
+		_, owner, _ := pinset.ParseKey(half.key) // cannot fail, because one half comes from the log
+		return h.cfg.Trash.ReleaseSole(ctx, k, owner)
 	}
 	if len(h.unlinked) >= maxUnlinked {
 		clear(h.unlinked)

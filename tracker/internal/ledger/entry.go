@@ -66,7 +66,8 @@ type Entry struct {
 	FirstSeen int64  `cbor:"first,omitempty"` // when this peer first saw a pin of the item, or 0
 	AddedBy   uint64 `cbor:"by,omitempty"`    // hash of the member that had just added the only pin then, or 0
 	FilesRoot bool   `cbor:"root,omitempty"`  // this member has made the pin for `ipfs files`
-	Shared    bool   `cbor:"many,omitempty"`  // several owners have had pins of the item at the same time
+	Owner     string `cbor:"own,omitempty"`   // owner of the first pin that this peer saw
+	Shared    bool   `cbor:"many,omitempty"`  // several owners have had pins of the item
 	Expires   int64  `cbor:"exp,omitempty"`   // when the last pin expires, or 0 for never
 	Shortened int64  `cbor:"short,omitempty"` // when somebody last brought Expires forward, or 0
 	Trashed   int64  `cbor:"trash,omitempty"` // start of the copy's time in the trash, or 0
