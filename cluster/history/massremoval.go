@@ -61,6 +61,7 @@ type recentChange struct {
 	adder   uint64 // hash of the member that has added the pin, or 0
 	at      int64  // when it did so, in Unix seconds
 	changed bool   // whether somebody has changed the pin, and so perhaps its expiry
+	trashed bool   // whether a removal of the pin has counted, so that adding it again only restores it
 }
 
 func massKey() ds.Key { return ds.NewKey("/history/mass") }
@@ -92,11 +93,16 @@ func (m *massRemovals) note(e pinset.LogEntry, now time.Time, pins uint64) {
 		m.recent[hash] = c
 	}
 	for _, key := range e.Added {
-		m.recent[maphash.String(m.seed, key)] = recentChange{adder: author, at: now.Unix()}
-		m.drop(key)
+		hash := maphash.String(m.seed, key)
+		if m.drop(key) || m.recent[hash].trashed {
+			m.recent[hash] = recentChange{changed: true, trashed: true}
+		} else {
+			m.recent[hash] = recentChange{adder: author, at: now.Unix()}
+		}
 	}
 	for _, r := range e.Removed {
 		if m.counts(r, author, now) {
+			m.recent[maphash.String(m.seed, r.Key)] = recentChange{changed: true, trashed: true}
 			run := m.runOf(e.Author, now)
 			run.Keys[r.Key], run.Last, m.dirty = true, now.Unix(), true
 		}
@@ -135,20 +141,22 @@ func (m *massRemovals) runOf(by peer.ID, now time.Time) *removalRun {
 	return run
 }
 
-// drop takes a pin out of all runs. m.mu must be held.
-func (m *massRemovals) drop(key string) {
+// drop takes a pin out of all runs, and reports whether it was in one. m.mu must be held.
+func (m *massRemovals) drop(key string) (found bool) {
 	for _, run := range m.runs {
 		if run.Keys[key] {
 			delete(run.Keys, key)
-			m.dirty = true
+			m.dirty, found = true, true
 		}
 	}
+	return found
 }
 
 func (m *massRemovals) forget(key string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.drop(key)
+	delete(m.recent, maphash.String(m.seed, key))
 }
 
 // accept ends the warning for the given CIDs, or for all if cids is nil.

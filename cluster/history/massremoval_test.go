@@ -1,0 +1,41 @@
+package history
+
+import (
+	"testing"
+	"time"
+
+	ds "github.com/ipfs/go-datastore"
+
+	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A member that restores old pins has not just added them, so it cannot remove them silently.
+func TestRemovingRestoredPinsIsAMassRemoval(t *testing.T) {
+	remove, restore := pinset.LogEntry{Author: "\x00\x03ann"}, pinset.LogEntry{Author: "\x00\x03ann"}
+	for n := range massFewest {
+		op := crdtstatetest.PinOp(crdtstatetest.Pin(n))
+		remove.Removed = append(remove.Removed, pinset.RemovedKey{Key: op.Key, Value: op.Value})
+		restore.Added, restore.Set = append(restore.Added, op.Key), append(restore.Set, op.Key)
+	}
+	for _, restart := range []bool{false, true} {
+		store, now := ds.NewMapDatastore(), time.Now()
+		m, err := openMassRemovals(t.Context(), store)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.note(remove, now, 0)
+		if err = m.save(t.Context(), now, identity.Policy{}); err == nil && restart {
+			m, err = openMassRemovals(t.Context(), store)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.note(restore, now, massFewest)
+		m.note(remove, now, 0)
+		if len(m.runs) != 1 || !m.runs[0].isMass(50) {
+			t.Errorf("restart %v: no warning", restart)
+		}
+	}
+}
