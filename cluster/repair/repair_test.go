@@ -1,0 +1,115 @@
+package repair_test
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	dssync "github.com/ipfs/go-datastore/sync"
+
+	"github.com/pinfold/pinfold/cluster/repair"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// rig is a node that holds one file of several blocks.
+type rig struct {
+	t          *testing.T
+	fake       *ipfsclienttest.Fake
+	store      ds.Datastore
+	root, leaf cid.Cid
+}
+
+func newRig(t *testing.T) *rig {
+	r := &rig{t: t, fake: new(ipfsclienttest.World).Node(), store: dssync.MutexWrap(ds.NewMapDatastore())}
+	r.add()
+	data, err := r.fake.LocalBlock(t.Context(), r.root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	links, err := ipfsclient.Links(r.root, data)
+	if err != nil || len(links) == 0 {
+		t.Fatal(links, err)
+	}
+	r.leaf = links[0].CID
+	return r
+}
+
+// add stores all blocks of the file.
+func (r *rig) add() {
+	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile([]byte(strings.Repeat("data ", 10)))})
+	for e, err := range r.fake.Add(r.t.Context(), dir, pinset.AddOptions{CIDVersion: 1, Chunker: "size-16"}, "ours") {
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		r.root = e.CID
+	}
+}
+
+func (r *rig) open() *repair.Node {
+	n, err := repair.New(r.t.Context(), repair.Config{
+		Node: r.fake, Store: r.store, Log: slog.New(slog.DiscardHandler),
+		Pins: func(context.Context, string) iter.Seq2[pinset.Pin, error] {
+			return func(yield func(pinset.Pin, error) bool) { yield(pinset.Pin{CID: r.root}, nil) }
+		},
+		Local: func(_ context.Context, c cid.Cid) (pinset.Local, error) {
+			return pinset.Local{CID: c, Status: pinset.StatusPinned}, nil
+		},
+		Recover: func(context.Context, cid.Cid) error { return nil },
+	})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return n
+}
+
+func (r *rig) wantDamaged(when string, n *repair.Node, want bool) {
+	r.t.Helper()
+	pin, err := n.PinOf(r.t.Context(), r.root)
+	findings := n.Health()
+	if warns := len(findings) > 0 && findings[0].Code == "damaged-copies"; err != nil || pin.Incomplete != want || warns != want {
+		r.t.Errorf("%s: %+v, %+v, %v", when, pin, findings, err)
+	}
+}
+
+func TestDamageOutlastsARestart(t *testing.T) {
+	r := newRig(t)
+	r.fake.Lose(r.leaf)
+	for range r.open().Verify(t.Context()) {
+	}
+	n := r.open()
+	r.wantDamaged("after a restart", n, true)
+	r.add()
+	if err := n.Pin(t.Context(), r.root, pinset.PinOptions{Name: "ours"}); err != nil {
+		t.Fatal(err)
+	}
+	r.wantDamaged("after the repair", n, false)
+	r.wantDamaged("after the repair and a restart", r.open(), false)
+}
+
+func TestBackgroundCheckFindsLostBlocks(t *testing.T) {
+	for _, lostRoot := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			if r.fake.Lose(r.leaf); lostRoot {
+				r.fake.Lose(r.root)
+			}
+			n := r.open()
+			go func() { _ = n.Run(t.Context()) }()
+			time.Sleep(time.Minute)
+			r.wantDamaged("after the start", n, lostRoot)
+			for month := 0; month < 30 && len(n.Health()) == 0; month++ { // the check is random, and misses a copy for this long once in 10^13 runs
+				time.Sleep(30 * 24 * time.Hour)
+			}
+			r.wantDamaged("later", n, true)
+		})
+	}
+}
