@@ -168,8 +168,9 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 	ctx, cancel := context.WithTimeout(ctx, 2*members.NodeTimeout)
 	defer cancel()
 	t := Challenge{CID: p.pin.CID.String(), Peer: p.member, Name: name}
+	var last cid.Cid
 	for k := p.pin.CID; k.Defined() && t.Error == ""; {
-		t.Blocks++
+		t.Blocks, last = t.Blocks+1, k
 		block, err := au.cfg.Blocks.From(ctx, p.member, p.pin.CID, k)
 		if err != nil {
 			t.Error = err.Error()
@@ -183,7 +184,11 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 		}
 	}
 	t.Met = t.Error == ""
-	if !t.Met && !au.reports.Covered(ctx, p.pin, p.member) {
+	switch {
+	case t.Met:
+	case au.reports.Covered(ctx, p.pin, p.member) || au.reports.Disputed(p.member, copies.ItemHash(p.pin.CID.Hash())):
+		au.openDispute(dispute{p.member, p.pin.CID, last})
+	default:
 		t.Inconclusive, t.Error = true, "since the request, this member has reported that it does not hold the pin"
 	}
 	return t

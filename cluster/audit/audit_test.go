@@ -178,3 +178,35 @@ func TestChallengeAcceptsChangedStatusReport(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 }
+
+// A member keeps reporting a copy that it cannot send. The copy counts again when it can.
+func TestFailedChallengeStopsTheCopyFromCounting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		p, me := r.AddFile(0, 1), r.Peers[0]
+		r.Peers[1].Says()
+		want := func(when string, copies, findings int) {
+			t.Helper()
+			reported, err := me.ReportedCopies(t.Context(), p.CID)
+			clustertest.Must(t, reported, err)
+			asked, err := me.Status(t.Context(), p.CID, false)
+			clustertest.Must(t, asked, err)
+			if reported.Copies != copies || asked.Copies != copies || len(me.Auditor.Health()) != findings {
+				t.Errorf("%s: %d copies by reports, %d by answers, %+v", when, reported.Copies, asked.Copies, me.Auditor.Health())
+			}
+		}
+		r.Peers[1].Tracker.Set(pinset.Local{CID: p.CID, Status: pinset.StatusPinned})
+		want("before", 1, 0)
+		me.Net.Set(1, replacedBy([]byte("else")))
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() { _ = me.Auditor.Run(ctx) }()
+		time.Sleep(4 * time.Hour)
+		cancel()
+		synctest.Wait()
+		me.Net.Set(1, nil)
+		want("after the hourly challenges", 0, 1)
+		go func() { _ = me.Auditor.Run(t.Context()) }()
+		time.Sleep(2 * time.Minute)
+		want("after the repair", 1, 0)
+	})
+}

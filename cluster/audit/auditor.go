@@ -35,11 +35,14 @@ type Auditor struct {
 	state   State
 
 	failures sync.Map // maps the ID of each member to its latest failure
+
+	disputing sync.Mutex
+	disputes  map[dispute]disputeTimes
 }
 
 // New returns an Auditor.
 func New(ms *members.Members, cfg Config) *Auditor {
-	return &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), state: cfg.State}
+	return &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), state: cfg.State, disputes: map[dispute]disputeTimes{}}
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
@@ -18,6 +19,9 @@ const (
 // Run challenges other members at a low rate, until ctx ends. A member that fails a challenge
 // checks its copy, stops counting it, and repairs it.
 func (au *Auditor) Run(ctx context.Context) error {
+	var retests sync.WaitGroup
+	defer retests.Wait()
+	retests.Go(func() { au.retestAlways(ctx) })
 	for took := time.Duration(0); ; {
 		if err := wait.Sleep(ctx, max(challengeInterval/2+rand.N(challengeInterval), 200*took)); err != nil {
 			return err
@@ -38,12 +42,9 @@ type failure struct {
 	at time.Time
 }
 
-// record keeps a failed challenge for the health check, until the member passes one for the
-// same CID.
+// record keeps a failed challenge for the health check, until its dispute is settled.
 func (au *Auditor) record(t Challenge) {
-	if last, ok := au.failures.Load(t.Peer); ok && t.Met && last.(failure).CID == t.CID {
-		au.failures.Delete(t.Peer)
-	} else if !t.Met && !t.Inconclusive {
+	if !t.Met && !t.Inconclusive {
 		au.failures.Store(t.Peer, failure{t, au.members.Now()})
 	}
 }

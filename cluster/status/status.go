@@ -70,6 +70,7 @@ func (rp *Reporter) holdings(ctx context.Context, k cid.Cid, a copies.Assignment
 		}
 	}
 	_ = g.Wait()
+	rp.markDisputed(k, out)
 	if slices.ContainsFunc(out, func(h pinset.Holding) bool { return h.Age > 0 }) { // skip the call to Offline if all members have answered
 		markOffline(out, rp.members.Offline())
 	}
@@ -92,6 +93,18 @@ func (rp *Reporter) askItem(ctx context.Context, k cid.Cid, id peer.ID, w *watch
 		rp.watches.answered(id, w.cid, report{f[0], began})
 	}
 	return f[0], nil
+}
+
+const failedChallenge = "this member could not send a part of the data when this peer asked for it"
+
+// markDisputed stops counting the copies of members that have failed a challenge.
+func (rp *Reporter) markDisputed(k cid.Cid, holdings []pinset.Holding) {
+	hash := copies.ItemHash(k.Hash())
+	for i := range holdings {
+		if h := &holdings[i]; h.Status == pinset.StatusPinned && rp.reports.Disputed(h.Peer, hash) {
+			h.Status, h.Error = pinset.StatusPinError, failedChallenge
+		}
+	}
 }
 
 // markOffline sets the field Offline for all offline members, except those that have just
@@ -151,6 +164,8 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 	case h.Status == pinset.StatusRefused:
 	case s == nil:
 		h.Error = "this member has never reported what it holds"
+	case rp.reports.Disputed(h.Peer, copies.ItemHash(h.CID.Hash())):
+		h.Error = failedChallenge
 	case s.NotHeld.Has(copies.ItemHash(h.CID.Hash())):
 		h.Error = "this member has not fetched the data yet"
 	default:

@@ -55,6 +55,7 @@ func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.
 			a := copies.Assign(view, group, 0) // size 0, because pins from SizedPins already contain their size
 			holdings = rp.appendHoldings(ctx, holdings[:0], k, a, lists, local)
 			markOffline(holdings, offline)
+			rp.markDisputed(k, holdings)
 			if !yield(a.Summary(k, holdings), nil) {
 				return
 			}

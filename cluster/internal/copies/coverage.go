@@ -83,7 +83,7 @@ func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) m
 				continue
 			}
 			held := false
-			if s := c.Counted(id); err == nil && s != nil && !s.NotHeld.Has(hash) && knows(s) && knowsPolicy(s) {
+			if s := c.Counted(id); err == nil && s != nil && !s.NotHeld.Has(hash) && !c.store.Disputed(id, hash) && knows(s) && knowsPolicy(s) {
 				then := c.ByDigest(s.View)
 				held = then != nil && then.Holds(id, it)
 			}
@@ -97,8 +97,8 @@ func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) m
 // CoveredEarlier reports whether a member held a pin when it signed its latest status
 // report. If in doubt, it returns true, to avoid unnecessary temporary copies.
 func (c *Coverage) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID) bool {
-	s := c.Counted(by)
-	if s == nil || s.NotHeld.Has(ItemHash(p.CID.Hash())) || !c.Knows(ctx, s, p.Key()) {
+	s, hash := c.Counted(by), ItemHash(p.CID.Hash())
+	if s == nil || s.NotHeld.Has(hash) || c.store.Disputed(by, hash) || !c.Knows(ctx, s, p.Key()) {
 		return false
 	}
 	view := c.ByDigest(s.View)
@@ -184,7 +184,7 @@ func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID
 	var knows func(*StatusReport) bool
 	for _, id := range holders {
 		r, ok := s.members[id]
-		if !ok || r.NotHeld.Has(hash) || r.view != s.view && !r.view.Holds(id, allocation.ItemOf(*p, 0)) {
+		if !ok || r.NotHeld.Has(hash) || s.c.store.Disputed(id, hash) || r.view != s.view && !r.view.Holds(id, allocation.ItemOf(*p, 0)) {
 			return false
 		}
 		if r.knowsAll && unchanged {

@@ -37,6 +37,7 @@ type Store struct {
 	refusalVersion uint64              // increases each time that a member starts or stops refusing a pin
 	lost           Signed              // this peer's newest status report, if it came back from another member because this store had lost it
 	replaced       map[peer.ID]replacedReport
+	disputed       map[heldBy]bool
 }
 
 // replacedReport is a report that counts while a newer one names unknown changes.
@@ -70,6 +71,7 @@ func statusReportKey(id peer.ID) ds.Key { return ds.RawKey(statusReportPrefix + 
 // ones.
 func OpenStore(ctx context.Context, data ds.Datastore, k identity.Key, c identity.ClusterID, isMember func(peer.ID) bool) (*Store, error) {
 	s := &Store{key: k, cluster: c, data: data, isMember: isMember, latest: map[peer.ID]Signed{}, replaced: map[peer.ID]replacedReport{}, refusing: map[peer.ID]HashSet{}, temporary: map[peer.ID]HashSet{}}
+	s.disputed = map[heldBy]bool{}
 	var err error
 	if s.history, err = openHistory(ctx, data); err != nil {
 		return nil, err
