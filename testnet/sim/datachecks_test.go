@@ -179,8 +179,9 @@ func (w *world) settle() {
 }
 
 // shortItems describes the items that lack their minimum although a member without a copy has
-// room. A copy counts as room if the member is not a required holder, and the item has more
-// copies than its minimum. Items whose last copy a fault has destroyed cannot be copied.
+// room. A copy counts as room if the holders that are ranked before the member have the minimum.
+// Otherwise the member stands in for one of them. Items whose last copy a fault has destroyed
+// cannot be copied.
 func (w *world) shortItems(all []pinset.Summary) (short []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -193,21 +194,40 @@ func (w *world) shortItems(all []pinset.Summary) (short []string) {
 		}
 	}
 	for _, c := range w.computers[:len(w.members)] {
-		needed := c.used()
+		needed, spare := c.used(), ""
+		for k, unknown := range c.unknown {
+			if unknown && c.node.Holds(k) {
+				needed += w.files[k].size // the peer counts such a pin again if it recognises the name
+			}
+		}
 		for _, s := range all {
-			required := slices.Contains(s.Allocation[:min(len(s.Allocation), s.Want.Min)], c.id)
-			if c.node.Holds(s.CID) && !c.unknown[s.CID] && !required && copies[s.CID] > s.Want.Min {
+			if c.node.Holds(s.CID) && !c.unknown[s.CID] && w.copiesBefore(c.member, s) >= s.Want.Min {
 				needed -= w.files[s.CID].size
+				spare += fmt.Sprintf("\n\textra: %s, %d bytes: %s", w.files[s.CID].name, w.files[s.CID].size, describe(s))
 			}
 		}
 		for _, s := range all {
 			f, n := w.files[s.CID], copies[s.CID]
 			if n > 0 && n < s.Want.Min && !c.node.Holds(s.CID) && needed+f.size <= c.lent {
-				short = append(short, fmt.Sprintf("%s (%d bytes) has %d of %d copies, but %s needs only %d of its %d bytes; %s", f.name, f.size, n, s.Want.Min, c, needed, c.lent, describe(s)))
+				short = append(short, fmt.Sprintf("%s (%d bytes) has %d of %d copies, but %s needs only %d of its %d bytes; %s", f.name, f.size, n, s.Want.Min, c, needed, c.lent, describe(s)+spare))
 			}
 		}
 	}
 	return short
+}
+
+// copiesBefore counts the copies of the holders that are ranked before a member. w.mu must be held.
+func (w *world) copiesBefore(m *member, s pinset.Summary) (n int) {
+	before := s.Allocation
+	if i := slices.Index(before, m.id); i >= 0 {
+		before = before[:i]
+	}
+	for _, other := range w.members {
+		if slices.Contains(before, other.id) && w.holds(other, w.files[s.CID]) {
+			n++
+		}
+	}
+	return n
 }
 
 func describe(s pinset.Summary) (text string) {
