@@ -57,6 +57,14 @@ func (c *Cluster) ConnectForPath(ctx context.Context, path string) {
 	}
 }
 
+// Suspect has this peer's copy of the data at a path checked soon, if it has one. Call it when
+// a read has broken off.
+func (c *Cluster) Suspect(ctx context.Context, path string) {
+	if root := rootOf(path); root.Defined() {
+		c.fetcher.Blocks().Suspect(ctx, root)
+	}
+}
+
 func (c *Cluster) holds(ctx context.Context, root cid.Cid) bool {
 	l, err := c.tracker.Local(ctx, root)
 	return err == nil && l.Status == pinset.StatusPinned && l.Mode == pinset.Recursive

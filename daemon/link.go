@@ -36,6 +36,17 @@ func linkGrant(l identity.Link) (httpserver.Grant, error) {
 	return g, nil
 }
 
+// linkQuotas returns the quota of each link that has one, in bytes, by the owner of its pins.
+func (d *Daemon) linkQuotas() map[string]uint64 {
+	quotas := map[string]uint64{}
+	for _, l := range d.state.Authority().Links() {
+		if l.Quota > 0 {
+			quotas[l.Name] = l.Quota
+		}
+	}
+	return quotas
+}
+
 // linkedCluster is a connection to another cluster, which this peer uses as its IPFS node.
 type linkedCluster struct {
 	invite  identity.LinkInvite

@@ -93,6 +93,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	}
 	if at.Members {
 		deps.PeerListener, deps.AuthorisePeer = d.network.ListenProxy(), d.authorisePeer
+		deps.Quotas = d.linkQuotas
 	}
 	d.proxy, err = httpproxy.New(cfg, deps)
 	if err != nil {

@@ -29,6 +29,8 @@ type northCluster struct {
 	kubo string
 	sent []string // commands that Kubo has received
 
+	suspects []string
+	failure  string // error that Kubo sends after the data, or ""
 	removed  []pinset.Removal
 	holdings []pinset.Holding // where new pins are; nil means that they are complete
 	quota    uint64
@@ -71,6 +73,8 @@ func (n *northCluster) Open(context.Context, string) (files.Node, error) {
 
 func (n *northCluster) RemoteReader(context.Context, string) ipld.DAGService { return nil }
 
+func (n *northCluster) Suspect(_ context.Context, path string) { n.suspects = append(n.suspects, path) }
+
 func (n *northCluster) ConnectForPath(context.Context, string) {}
 
 func (n *northCluster) Owned(context.Context, string) (pinset.Amount, uint64, error) {
@@ -97,7 +101,7 @@ func (n *northCluster) Forward(_ context.Context, command, _ string, _ http.Head
 		_, _ = io.Copy(io.Discard, body)
 	}
 	n.sent = append(n.sent, command)
-	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(n.kubo))}, nil
+	return &http.Response{StatusCode: http.StatusOK, Trailer: http.Header{errorTrailer: {n.failure}}, Body: io.NopCloser(strings.NewReader(n.kubo))}, nil
 }
 
 // ask sends a request as a peer of the cluster "south".
@@ -326,6 +330,40 @@ func TestQuotaHoldsIfClientDoesNotWait(t *testing.T) {
 				t.Errorf("%s: the pin of 20 MB has stayed", option)
 			}
 		})
+	}
+}
+
+// restartedCluster has a pin that was accepted before this peer started.
+type restartedCluster struct{ growingCluster }
+
+func (restartedCluster) QueryPins(context.Context, pinset.PinQuery) iter.Seq2[pinset.Pin, error] {
+	return func(yield func(pinset.Pin, error) bool) { yield(pinset.Pin{CID: held, Owner: "south"}, nil) }
+}
+
+func (restartedCluster) Status(context.Context, cid.Cid, bool) (pinset.Summary, error) {
+	return pinset.Summary{}, nil
+}
+
+func TestQuotaHoldsAfterRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &northCluster{}
+		s := n.server()
+		s.deps.Cluster = restartedCluster{growingCluster{n, time.Now().Add(time.Minute)}}
+		s.deps.Quotas = func() map[string]uint64 { return map[string]uint64{"south": 2e6} }
+		s.resumeQuotas(t.Context())
+		time.Sleep(time.Hour)
+		if s.tasks.Stop(); len(n.removed) != 1 {
+			t.Error("the pin of 20 MB has stayed")
+		}
+	})
+}
+
+func TestReadThatBreaksOffChecksTheCopy(t *testing.T) {
+	for failure, want := range map[string]int{"": 0, "block was not found locally": 1} {
+		n := &northCluster{failure: failure}
+		if n.ask("dag/export?arg="+held.String(), nil, ""); len(n.suspects) != want {
+			t.Errorf("error %q: checks of %v", failure, n.suspects)
+		}
 	}
 }
 

@@ -75,6 +75,30 @@ func (s *Server) watchQuota(r *quotaRequest, wasDirect bool) {
 	})
 }
 
+// resumeQuotas watches the pins of links that have no copy yet. Their requests ended when this
+// peer stopped.
+func (s *Server) resumeQuotas(ctx context.Context) {
+	for owner, quota := range s.deps.Quotas() {
+		own, _, err := s.deps.Cluster.Owned(ctx, owner)
+		if err != nil {
+			s.log.Warn("cannot check the quota of a link", "link", owner, "err", err)
+			continue
+		}
+		for p, err := range s.deps.Cluster.QueryPins(ctx, pinset.PinQuery{Owner: owner, Owned: true}) {
+			if err != nil {
+				s.log.Warn("cannot check the quota of a link", "link", owner, "err", err)
+				break
+			}
+			if p.Size > 0 {
+				continue
+			}
+			if status, err := s.deps.Cluster.Status(ctx, p.CID, false); err == nil && status.Copies == 0 && sizeOf(status) == 0 {
+				s.watchQuota(s.quotas.start(owner, p.CID, max(1, quota-min(quota, own.Bytes))), false)
+			}
+		}
+	}
+}
+
 // undoPin removes a pin that exceeds the quota, or makes it a direct pin again.
 func (s *Server) undoPin(ctx context.Context, r *quotaRequest, wasDirect bool) (err error) {
 	if !wasDirect {

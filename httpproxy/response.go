@@ -70,6 +70,11 @@ func (c *call) writeError(err error) {
 // abort reports an error that occurred after the response had begun, in a trailer. The client
 // of ipfs-cluster ignores trailers, so abort closes its connection instead.
 func (c *call) abort(message string) {
+	if c.cmd != nil && readsData(c.cmd.name) && c.request.Context().Err() == nil { // the node may have lost a block
+		for _, arg := range c.args {
+			c.s.deps.Cluster.Suspect(c.request.Context(), arg)
+		}
+	}
 	if strings.HasPrefix(c.request.UserAgent(), "Go-http-client") {
 		c.s.log.Debug("response aborted", "path", c.request.URL.Path, "err", message)
 		panic(http.ErrAbortHandler)

@@ -75,6 +75,9 @@ func New(cfg Config, deps Deps) (*Server, error) {
 // Run serves requests until ctx ends or a listener fails.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.tasks.Stop()
+	if s.deps.Quotas != nil {
+		s.tasks.Go(ctx, s.resumeQuotas)
+	}
 	return s.Listeners.Serve(ctx, s.log, func(g httpserver.Rules) http.Handler { return handler{s, g} })
 }
 
@@ -93,6 +96,8 @@ type Deps struct {
 	// fields are nil if these peers may not use this API.
 	PeerListener  net.Listener
 	AuthorisePeer func(context.Context, peer.ID) (httpserver.Grant, error)
+	// Quotas returns the quota of each link that has one, in bytes, by its owner. It may be nil.
+	Quotas func() map[string]uint64
 }
 
 // Cluster contains those methods of the packages in cluster/ that the server uses.
@@ -108,6 +113,7 @@ type Cluster interface {
 	Open(ctx context.Context, path string) (files.Node, error)
 	RemoteReader(ctx context.Context, path string) ipld.DAGService
 	ConnectForPath(ctx context.Context, path string)
+	Suspect(ctx context.Context, path string)
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]

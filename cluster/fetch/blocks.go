@@ -95,10 +95,17 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
 	defer cancel()
 	data, err := b.node.LocalBlock(ctx, k)
-	if isLost(err) && root.Defined() && b.suspect != nil {
-		b.suspect(ctx, root)
+	if isLost(err) && root.Defined() {
+		b.Suspect(ctx, root)
 	}
 	return data, err
+}
+
+// Suspect has this peer's copy of a DAG checked soon, if it has one.
+func (b *Blocks) Suspect(ctx context.Context, root cid.Cid) {
+	if b.suspect != nil {
+		b.suspect(ctx, root)
+	}
 }
 
 func matches(k cid.Cid, data []byte) bool {
