@@ -1,39 +1,89 @@
 package web
 
 import (
-	"archive/tar"
 	"archive/zip"
 	"bytes"
+	"context"
+	"io"
+	"iter"
 	"slices"
+	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/pinset"
 )
 
-func TestZIPHasSafeNamesAndTimes(t *testing.T) {
-	var in, out bytes.Buffer
-	w, changed := tar.NewWriter(&in), time.Unix(1e9, 0)
-	for _, name := range []string{"cid/", `cid/..\..\x`, "cid/.._.._x", "cid/.. /", "cid/.. /C:y", "cid/.hidden"} {
-		if err := w.WriteHeader(&tar.Header{Name: name, Mode: 0o755, ModTime: changed}); err != nil {
-			t.Fatal(err)
+// folders is a data source. Reading fails at the end of each path that ends in "cut".
+type folders map[string][]api.Link
+
+func (f folders) List(_ context.Context, path string) iter.Seq2[api.Link, error] {
+	return func(yield func(api.Link, error) bool) {
+		for _, l := range f[path] {
+			yield(l, nil)
+		}
+		if strings.HasSuffix(path, "cut") {
+			yield(api.Link{}, pinset.NotFound("lost"))
 		}
 	}
-	d := &downloadItem{files: tar.NewReader(&in)}
-	d.header, _ = d.files.Next()
-	archive := zip.NewWriter(&out)
-	if err := d.addTo(archive, "top"); err != nil || archive.Close() != nil {
+}
+
+func (f folders) ReadFrom(_ context.Context, path string, _ int64) (io.ReadCloser, error) {
+	end := io.EOF
+	if strings.HasSuffix(path, "cut") {
+		end = pinset.NotFound("lost")
+	}
+	return io.NopCloser(io.MultiReader(strings.NewReader(path), iotest.ErrReader(end))), nil
+}
+
+// zipOf returns the archive of the folder "cid", and the names in it.
+func zipOf(t *testing.T, data folders, top downloadItem) (r *zip.Reader, names []string) {
+	var out bytes.Buffer
+	z := newZIPWriter(t.Context(), &out, data)
+	top.at, top.Dir = "cid", true
+	if err := z.add("top", top); err != nil || z.close() != nil {
 		t.Fatal(err)
 	}
 	r, err := zip.NewReader(bytes.NewReader(out.Bytes()), int64(out.Len()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var names []string
 	for _, f := range r.File {
-		if names = append(names, f.Name); !f.Modified.Equal(changed) {
+		names = append(names, f.Name)
+	}
+	return r, names
+}
+
+func TestZIPHasSafeNamesAndTimes(t *testing.T) {
+	changed := time.Unix(1e9, 0)
+	link := func(name string, dir bool) api.Link { return api.Link{Name: name, Dir: dir, ModTime: changed} }
+	r, names := zipOf(t, folders{
+		"cid":     {link(`..\..\x`, false), link(".._.._x", false), link(".. ", true), link(".hidden", false)},
+		"cid/.. ": {link("C:y", false)},
+	}, downloadItem{Link: link("", true)})
+	for _, f := range r.File {
+		if !f.Modified.Equal(changed) {
 			t.Errorf("%s has the time %s", f.Name, f.Modified)
 		}
 	}
 	if want := []string{"top/", "top/.._.._x", "top/.._. (2)._x", "top/_/", "top/_/C_y", "top/.hidden"}; !slices.Equal(names, want) {
 		t.Errorf("%q, want %q", names, want)
+	}
+}
+
+func TestZIPHasAllCompleteFilesAndListsTheOthers(t *testing.T) {
+	r, names := zipOf(t, folders{
+		"cid": {{Name: "large cut", Size: maxBuffered + 1}, {Name: "small cut"}, {Name: "gone", Missing: true},
+			{Name: "folder cut", Dir: true}, {Name: "large", Size: maxBuffered + 1}},
+		"cid/folder cut": {{Name: "small"}},
+	}, downloadItem{partial: true})
+	if want := []string{"top/", "top/folder cut/", "top/folder cut/small", "top/large", missingList}; !slices.Equal(names, want) {
+		t.Fatalf("%q, want %q", names, want)
+	}
+	f, _ := r.Open(missingList)
+	if list, _ := io.ReadAll(f); !strings.Contains(string(list), "top/large cut\r\ntop/small cut\r\ntop/gone\r\ntop/folder cut/: some") {
+		t.Errorf("the list says %q", list)
 	}
 }

@@ -1,7 +1,6 @@
 package web_test
 
 import (
-	"archive/tar"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -410,7 +409,6 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // data answers like GET /data/{path} of the REST API.
 func (a *archive) data(w http.ResponseWriter, r *http.Request, path string) {
 	file, isFile := a.files[path]
-	archive := tar.NewWriter(w)
 	switch kind := r.URL.Query().Get("type"); {
 	case r.URL.Query().Get("format") == "list":
 		for _, name := range slices.Sorted(maps.Keys(a.files)) {
@@ -419,22 +417,18 @@ func (a *archive) data(w http.ResponseWriter, r *http.Request, path string) {
 				_, _ = w.Write(append(line, '\n'))
 			}
 		}
-	case r.URL.Query().Get("format") != "tar":
+	case r.URL.Query().Get("format") == "stat":
+		isDir := slices.ContainsFunc(slices.Collect(maps.Keys(a.files)), func(name string) bool { return strings.HasPrefix(name, path+"/") })
+		if !isFile && !isDir {
+			w.WriteHeader(http.StatusNotFound)
+			_ = json.NewEncoder(w).Encode(api.NewProblem(pinset.NotFound("data is missing"), 0))
+			return
+		}
+		line, _ := api.Marshal(api.Link{Dir: isDir, Size: uint64(len(file))})
+		_, _ = w.Write(line)
+	default:
 		w.Header().Set("Content-Type", cmp.Or(kind, "application/octet-stream"))
 		_, _ = io.WriteString(w, file)
-	case isFile:
-		_ = archive.WriteHeader(&tar.Header{Name: path, Size: int64(len(file)), Typeflag: tar.TypeReg})
-		_, _ = io.WriteString(archive, file)
-		_ = archive.Close()
-	default:
-		_ = archive.WriteHeader(&tar.Header{Name: path, Typeflag: tar.TypeDir})
-		for _, name := range slices.Sorted(maps.Keys(a.files)) {
-			if strings.HasPrefix(name, path+"/") {
-				_ = archive.WriteHeader(&tar.Header{Name: name, Size: int64(len(a.files[name])), Typeflag: tar.TypeReg})
-				_, _ = io.WriteString(archive, a.files[name])
-			}
-		}
-		_ = archive.Close()
 	}
 }
 

@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -22,6 +23,7 @@ type itemData struct {
 	itemRow
 	State   itemReason // why the item is safe or not
 	Ready   bool       // whether a member has all data
+	Partial bool       // whether the item is a folder of which the members have only a part
 	Owners  []string   // owners of the pins, except the default owner
 	Link    string     // address of the item on a public gateway
 	Members []itemMember
@@ -61,9 +63,17 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		}
 	}
 	d.addMembers(&it, v.Members, v.Now)
-	d.File = s.preview(r, &it)
+	d.File, d.Partial = s.preview(r, &it), !d.Ready && s.isReadableFolder(r.Context(), id)
 	v.Title, v.Data = d.Name, d
 	return "item", nil
+}
+
+// isReadableFolder reports whether a CID is a folder whose first block arrives at once.
+func (s *Server) isReadableFolder(ctx context.Context, id cid.Cid) bool {
+	ctx, cancel := context.WithTimeout(ctx, previewTime/4)
+	defer cancel()
+	l, err := s.API.Stat(ctx, id.String())
+	return err == nil && l.Dir
 }
 
 func (d *itemData) addMembers(it *overview.Item, members []memberBar, now time.Time) {

@@ -74,6 +74,7 @@ func TestDownload(t *testing.T) {
 		{"cid=" + folder + "/letter.txt", `filename=letter.txt`, "Dear <b>Minka</b>"},
 		{"cid=" + folder, `.zip`, "Lake house, summer 2019 🌊/letter.txt"},
 		{"cid=" + text + "&cid=" + text, `"notes.txt and 1 more.zip"`, "notes (2).txt"},
+		{"cid=" + failed + "&cid=" + text, `"House papers and 1 more.zip"`, "House papers: no member has"},
 		{"cid=" + failed, "null", "No member has “House papers” now."},
 	} {
 		got := eval[string](b, fmt.Sprintf("fetch(prefix + '/web/download?%s').then(async r => r.headers.get('Content-Disposition') + await r.text())", row.query))
@@ -86,6 +87,12 @@ func TestDownload(t *testing.T) {
 		t.Error("the page offers to download an item that nobody has")
 	}
 	b.expectError("503")
+}
+
+func TestDownloadWhatExistsOfAnIncompleteFolder(t *testing.T) {
+	a, folder, _ := withFiles()
+	a.items[1].Holders = nil
+	open(t, a, "/web/items/"+folder, desktop).sees("Download what exists")
 }
 
 func TestChangeAndRemoveItem(t *testing.T) {
