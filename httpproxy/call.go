@@ -29,8 +29,9 @@ type call struct {
 	args      []string
 	enc       cidEncoder
 	cmd       *command
-	grant     httpserver.Grant // permissions of the client
-	remote    ipld.DAGService  // reads the data of other members; nil if the IPFS node reads the data
+	grant     httpserver.Grant  // permissions of the client
+	remote    ipld.DAGService   // reads the data of other members; nil if the IPFS node reads the data
+	resolved  map[string]string // maps IPNS paths among the arguments to the paths that Kubo has found
 	w         http.ResponseWriter
 	rc        *http.ResponseController
 	status    int    // HTTP status of the response; 0 until the response has begun

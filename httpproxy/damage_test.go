@@ -123,7 +123,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 
 func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 	t.Parallel()
-	kubo := kubotest.Start(t)
+	kubo := kubotest.Start(t, kubotest.Set("Routing.Type", "dhtclient")) // stores IPNS records
 	peers := startClusterWith(t, [][]string{{"name=holder"}, {"ipfs.node=kubo", "ipfs.api=" + kubo.API}})
 	source, text := t.TempDir(), "data of another member"
 	if err := os.WriteFile(source+"/a", []byte(text), 0o644); err != nil {
@@ -141,7 +141,11 @@ func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 		}
 		return nil
 	})
-	for _, path := range []string{"cat?arg=" + root + "/a", "get?arg=" + root, "dag/export?arg=" + root, "block/get?arg=" + root + "/a"} {
+	name := strings.TrimSpace(kubo.Run("name", "publish", "-Q", "--allow-offline", "--resolve=false", root))
+	if r := ask(t, peers[1].api, request{path: "cat", files: []file{{data: root + "/a\n"}}}); r.body != text {
+		t.Errorf("cat with the path on standard input: %d %q", r.status, r.body)
+	}
+	for _, path := range []string{"cat?arg=/ipns/" + name + "/a", "cat?arg=" + root + "/a", "get?arg=" + root, "dag/export?arg=" + root, "block/get?arg=" + root + "/a"} {
 		if r := ask(t, peers[1].api, request{path: path}); !strings.Contains(r.body, text) {
 			t.Errorf("%s: %d %q", path, r.status, r.body)
 		}

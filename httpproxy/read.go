@@ -29,7 +29,7 @@ func (c *call) ipfsPath(arg string) (k cid.Cid, path string, err error) {
 			return cid.Undef, "", plain(err)
 		}
 	}
-	return parsePath(arg)
+	return parsePath(cmp.Or(c.resolved[arg], arg))
 }
 
 func (c *call) resolve(arg string) (cid.Cid, error) {

@@ -1,9 +1,12 @@
 package httpproxy
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"io"
 	"iter"
+	"mime"
 	"net/url"
 	"slices"
 	"strings"
@@ -40,15 +43,33 @@ func readsData(name string) bool {
 
 // chooseSource makes pinfold answer a reading command itself, if an argument names data of
 // other members.
-func (c *call) chooseSource(query url.Values) {
+func (c *call) chooseSource(query url.Values) error {
 	isSet := func(name string) bool { return query.Has(name) && query.Get(name) != "false" }
 	if c.cmd.own == nil || isSet("offline") || isSet("local-only") || cmp.Or(query.Get("encoding"), "json") != "json" {
-		return
+		return nil
 	}
-	if slices.ContainsFunc(c.args, func(arg string) bool { return strings.HasPrefix(arg, "/ipns/") }) {
-		return // only the IPFS node can resolve names
+	args := slices.Concat(c.args, c.peekStdin())
+	for i, arg := range args {
+		if !strings.HasPrefix(arg, "/ipns/") {
+			continue
+		}
+		if c.s.deps.Kubo == nil || c.grant.Link {
+			return nil // the command resolves or refuses the name
+		}
+		var to struct{ Path string }
+		q := url.Values{"arg": {arg}}
+		if query.Has("timeout") {
+			q["timeout"] = query["timeout"]
+		}
+		if err := c.askKubo("name/resolve", q, &to); err != nil {
+			return err
+		}
+		if c.resolved == nil {
+			c.resolved = map[string]string{}
+		}
+		c.resolved[arg], args[i] = to.Path, to.Path
 	}
-	for _, arg := range c.args {
+	for _, arg := range args {
 		if c.remote = c.s.deps.Cluster.RemoteReader(c.ctx, arg); c.remote != nil {
 			own := *c.cmd
 			own.forwarded = false
@@ -56,9 +77,26 @@ func (c *call) chooseSource(query url.Values) {
 				own.run = own.own
 			}
 			c.cmd = &own
-			return
+			break
 		}
 	}
+	return nil
+}
+
+// peekStdin returns the arguments in the request body, and leaves the body as it was.
+func (c *call) peekStdin() []string {
+	kind, params, _ := mime.ParseMediaType(c.request.Header.Get("Content-Type"))
+	if !c.cmd.stdin || kind != "multipart/form-data" || c.request.Body == nil {
+		return nil
+	}
+	var read bytes.Buffer
+	rest := c.request.Body
+	args, _ := stdinArgs(io.TeeReader(io.LimitReader(rest, maxStdin), &read), params["boundary"]) // the next reader reports errors
+	c.request.Body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(&read, rest), rest}
+	return args
 }
 
 // remoteSource reads from the other members.

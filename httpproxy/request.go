@@ -21,8 +21,8 @@ import (
 func (c *call) parse(pathArgs []string) error {
 	query := c.request.URL.Query()
 	c.args = append(pathArgs, query["arg"]...)
-	if c.chooseSource(query); c.cmd.forwarded {
-		return nil
+	if err := c.chooseSource(query); err != nil || c.cmd.forwarded {
+		return err
 	}
 	var err error
 	if c.options, err = parseOptions(c.cmd.name, query); err != nil {
@@ -43,9 +43,11 @@ func (c *call) parse(pathArgs []string) error {
 		return badRequest("file argument '%s' is required", c.cmd.file)
 	}
 	if c.cmd.stdin && isForm {
-		if err := c.readStdin(params["boundary"]); err != nil {
+		more, err := stdinArgs(c.body, params["boundary"])
+		if err != nil {
 			return err
 		}
+		c.args = append(c.args, more...)
 	}
 	if len(c.args) < len(c.cmd.args) {
 		return badRequest("argument %q is required", c.cmd.args[len(c.args)])
@@ -55,29 +57,29 @@ func (c *call) parse(pathArgs []string) error {
 
 const maxStdin = 4 << 20 // maximum size of the arguments in the request body, in bytes
 
-// readStdin reads additional arguments from the first file in the request body, one per line.
-func (c *call) readStdin(boundary string) error {
-	part, err := multipart.NewReader(c.body, boundary).NextPart()
+// stdinArgs reads additional arguments from the first file in the request body, one per line.
+func stdinArgs(body io.Reader, boundary string) (args []string, err error) {
+	part, err := multipart.NewReader(body, boundary).NextPart()
 	if err == io.EOF {
-		return nil
+		return nil, nil
 	}
 	if err != nil {
-		return badRequest("%v", err)
+		return nil, badRequest("%v", err)
 	}
 	limited := &io.LimitedReader{R: part, N: maxStdin}
 	lines := bufio.NewScanner(limited)
 	for lines.Scan() {
 		if text := strings.TrimSuffix(lines.Text(), "\r"); text != "" {
-			c.args = append(c.args, text)
+			args = append(args, text)
 		}
 	}
 	if limited.N <= 0 {
-		return pinset.Invalid("the arguments in the request body are longer than %d bytes", maxStdin)
+		return nil, pinset.Invalid("the arguments in the request body are longer than %d bytes", maxStdin)
 	}
 	if err := lines.Err(); err != nil {
-		return badRequest("%v", err)
+		return nil, badRequest("%v", err)
 	}
-	return nil
+	return args, nil
 }
 
 func (c *call) applyTimeout() (cancel func(), err error) {
