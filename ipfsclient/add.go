@@ -33,8 +33,6 @@ func (c *Client) Add(ctx context.Context, dir files.Directory, opts pinset.AddOp
 		if !opts.OnlyHash {
 			a.pinName = pinName
 		}
-		c.gcLock.RLock()
-		defer c.gcLock.RUnlock()
 		err := a.run(ctx, dir)
 		dir.Close()
 		if err != nil && !errors.Is(err, errStop) {
@@ -57,8 +55,13 @@ func (a *adder) run(ctx context.Context, dir files.Directory) (err error) {
 	}
 	form := files.NewMultiFileReader(dir, true, false) // true adds the mode and the modification time of each file
 	data := io.Reader(form)
+	var upload Upload
 	if start := a.client.startUpload; start != nil && !a.opts.OnlyHash {
-		upload := start(ctx, form)
+		upload = start(ctx, form) // can wait for a garbage collection, so it comes before the lock
+	}
+	a.client.gcLock.RLock()
+	defer a.client.gcLock.RUnlock()
+	if upload != nil {
 		data = upload
 		defer func() { upload.Done(a.pinName != "" && (err == nil || errors.Is(err, errStop))) }()
 	}

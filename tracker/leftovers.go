@@ -100,6 +100,8 @@ type Upload struct {
 	left    uint64 // number of bytes of the quota that were free when the upload began
 	fetches uint64 // space that running fetches had used or reserved when the upload began, in bytes
 
+	unprepared error // result of prepare
+
 	// The upload needs no space for blocks that the node already has. The quota therefore
 	// counts how much the repository grows, and not how much the client sends.
 	before uint64 // number of bytes that were uploaded before the node was first asked for its disk usage
@@ -117,8 +119,13 @@ const (
 // Upload returns a reader for data that a user sends to the node. The reader fails with
 // KindRefused once the data no longer fits into the disk quota, or once the node's disk is
 // nearly full. The caller must call Done at the end.
+//
+// Upload can wait for a garbage collection, so call it before the request is sent: Kubo blocks
+// garbage collection as soon as it has received the headers.
 func (t *Tracker) Upload(ctx context.Context, data io.Reader) *Upload {
-	return &Upload{t: t, ctx: ctx, data: data}
+	u := &Upload{t: t, ctx: ctx, data: data}
+	u.unprepared = u.prepare()
+	return u
 }
 
 // Read implements io.Reader.
@@ -138,7 +145,8 @@ func (u *Upload) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (u *Upload) start() error {
+// prepare waits until the used space is known, and makes room for the upload.
+func (u *Upload) prepare() error {
 	select {
 	case <-u.t.counted:
 	case <-u.ctx.Done():
@@ -149,6 +157,13 @@ func (u *Upload) start() error {
 	}
 	if u.ctx.Value(markerUpload{}) == nil { // Kubo cannot collect garbage during an upload, so make room before it
 		u.t.makeRoom(u.ctx, u.t.roomStep(), uploadRoomWait)
+	}
+	return nil
+}
+
+func (u *Upload) start() error {
+	if u.unprepared != nil {
+		return u.unprepared
 	}
 	left, uploading := u.t.usage.Left(), u.t.uploading.Load()
 	u.left = left - min(left, uploading)

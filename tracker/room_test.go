@@ -112,3 +112,19 @@ func TestImportMakesRoom(t *testing.T) {
 		r.wantStatus(extra, pinset.StatusPinned)
 	})
 }
+
+// Kubo blocks garbage collection from the moment at which a request begins, so the first Read
+// is too late to make room.
+func TestUploadMakesRoomBeforeItsFirstRead(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, _, unassigned := fullRig(t)
+		if err := r.bringIn(t.Context(), testCID(2000), "new", 400); err != nil {
+			t.Fatal(err)
+		}
+		if r.pinned(unassigned) == "" {
+			t.Fatal("the spare copy is gone before the upload")
+		}
+		defer r.Upload(t.Context(), zeros{}).Done(true)
+		r.wantPinned(unassigned, "")
+	})
+}
