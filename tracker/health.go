@@ -95,8 +95,8 @@ func (t *Tracker) Health() (out []health.Finding) {
 		Advice: "wait until other members have copies, or lend more disk space: pinfold give SIZE"})
 	add(s.Trash.Bytes > 0 && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
 		Title:  fmt.Sprintf("this peer cannot store some pins, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
-		Advice: "see what is in it: pinfold trash. An admin can delete that data for good: pinfold trash empty"})
-	add(s.Leftovers > 0 && (s.Used > s.Lent || refused > 0), health.Finding{Code: "garbage", Severity: health.Warning,
+		Advice: "see what is in it: pinfold trash\nAn admin can delete that data for good: pinfold trash empty"})
+	add(s.Leftovers > 0 && t.cfg.CollectGarbage == nil && (s.Used > s.Lent || refused > 0), health.Finding{Code: "garbage", Severity: health.Warning,
 		Title: fmt.Sprintf("%s of removed pins are still on the disk of the IPFS node, and pinfold needs the space", pinset.FormatSize(s.Leftovers)),
 		Advice: "run `ipfs repo gc`, which also deletes everything that you have not pinned yourself. " +
 			"To let pinfold do this when it needs space, restart your peer with: pinfold up --set ipfs.gc=true"})

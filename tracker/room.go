@@ -26,6 +26,7 @@ const (
 	maxRoomRest    = time.Minute      // time between two such searches if they find nothing
 	roomKept       = 10 * time.Minute // time for which extra copies do not take the space that was freed for an upload
 	reportWait     = 15 * time.Second // maximum time until this peer's status report lists a refusal
+	refusalSettles = 20 * time.Second // time that a full member may need to make room for a new pin
 	uploadRoomWait = 20 * time.Second // how long an upload waits for space that it may not need
 	importRoomWait = time.Minute      // how long an import waits for space that it needs
 )
@@ -255,6 +256,8 @@ func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCop
 					return nil, false, err
 				} else if c != nil {
 					candidates = append(candidates, *c)
+				} else if !soon {
+					soon = t.standsInBriefly(ctx, it.CID)
 				}
 			}
 			confirmed := t.confirmedNow(ctx, candidates)
@@ -295,6 +298,16 @@ func (t *Tracker) isBeingCopied(ctx context.Context, c *spareCopy) bool {
 	away, _, _ := t.deps.Absence.Away()
 	young := slices.ContainsFunc(c.pins, func(p pinset.Pin) bool { return time.Since(p.Created) < roomKept })
 	return young && allMet(c.required, func(_ *requirement, id peer.ID) bool { return !away[id] }) && !t.isCovered(ctx, new(facts), c.required)
+}
+
+// standsInBriefly reports whether this peer holds a new item only because its required holders
+// have just refused it. They are then giving up their own spare copies, which takes a moment.
+func (t *Tracker) standsInBriefly(ctx context.Context, k cid.Cid) bool {
+	if len(t.deps.Coverage.Declined(k)) == 0 {
+		return false
+	}
+	pins, w, err := t.readAssignment(ctx, t.deps.Views.View(), k)
+	return err == nil && !w.required && slices.ContainsFunc(pins, func(p pinset.Pin) bool { return time.Since(p.Created).Abs() < refusalSettles })
 }
 
 // confirmedNow asks the holders, and returns the copies that enough of them confirm. Earlier

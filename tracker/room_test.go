@@ -128,3 +128,25 @@ func TestUploadMakesRoomBeforeItsFirstRead(t *testing.T) {
 		r.wantPinned(unassigned, "")
 	})
 }
+
+func TestImportWaitsWhileAFullHolderMakesRoom(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t, self, other, third)
+		r.cfg.Lent = func() uint64 { return 1500 }
+		r.start()
+		defer r.stop()
+		p := r.rankedPin(1, 0)
+		p.Created = time.Now()
+		r.sets.setRefusals(p.CID, r.sets.View().Allocate(allocation.ItemOf(p, 0)).Holders[0])
+		r.sets.pin(p)
+		settle(time.Second)
+		r.wantStatus(p.CID, pinset.StatusPinned)
+		time.AfterFunc(3*time.Second, func() {
+			r.sets.setRefusals(p.CID)
+			r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by != self })
+		})
+		if err := r.bringIn(t.Context(), testCID(2000), "new", 1024); err != nil {
+			t.Error(err)
+		}
+	})
+}

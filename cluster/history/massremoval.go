@@ -230,7 +230,7 @@ func (h *History) checkMassRemovals() (out []health.Finding) {
 			Code: MassRemovalCode, Severity: health.Warning, Since: m.Since,
 			Title:  fmt.Sprintf("%s has removed %d of %d pins", m.Name, m.Pins, m.Of),
 			Detail: detail,
-			Advice: fmt.Sprintf("to undo this: pinfold pin restore --by %s --since %s. If it was intended, an admin can free the space: pinfold trash empty", m.By, m.Since.Format(time.RFC3339)),
+			Advice: fmt.Sprintf("to undo this: pinfold pin restore --by %s --since %s\nIf it was intended, an admin can free the space: pinfold trash empty", m.By, m.Since.Format(time.RFC3339)),
 		})
 	}
 	return out
