@@ -62,7 +62,7 @@ func (c *Cluster) usedBy(id peer.ID) uint64 {
 		return c.tracker.Usage().Used
 	}
 	if s := c.reports.Latest(id); s != nil {
-		return s.Bytes
+		return s.Bytes + s.Trash
 	}
 	return 0
 }

@@ -42,7 +42,7 @@ func (t *Tracker) Report() pinset.HoldingReport {
 	t.mu.Unlock()
 	t.usage.mu.Lock()
 	defer t.usage.mu.Unlock()
-	r.Items, r.Bytes = t.usage.assigned, t.usage.bytes
+	r.Items, r.Bytes, r.Trash = t.usage.assigned, t.usage.bytes, t.usage.trash.Bytes
 	r.RefusedItems = t.usage.items[pinset.StatusRefused]
 	return r
 }

@@ -98,7 +98,7 @@ func TestTrashCountsAsUsedUntilItsTimeIsOver(t *testing.T) {
 		r.start()
 		settle(3 * time.Hour)
 		r.wantStatus(old, pinset.StatusUnpinned)
-		if l := r.wantStatus(next.CID, pinset.StatusRefused); !strings.Contains(l.Error, "pinfold trash empty") || r.pinned(old) == "" || r.Stats().Trash.Bytes != 1024 {
+		if l := r.wantStatus(next.CID, pinset.StatusRefused); !strings.Contains(l.Error, "pinfold trash empty") || r.pinned(old) == "" || r.Stats().Trash.Bytes != 1024 || r.Report().Trash != 1024 {
 			t.Errorf("%q, %+v", l.Error, r.Stats())
 		}
 		settle(4 * time.Hour)

@@ -45,6 +45,7 @@ type StatusReport struct {
 	Vector        pinset.Vector `cbor:"-"`                 // the author had processed these changes of each member
 	Items         uint64        `cbor:"items"`             // number of pins that are assigned to the author and held by it
 	Bytes         uint64        `cbor:"bytes"`             // total size in bytes of the pins that the author holds
+	Trash         uint64        `cbor:"trash,omitempty"`   // total size in bytes of the author's copies of removed pins
 	Missing       uint64        `cbor:"missing,omitempty"` // number of pins that are assigned to the author but not held by it
 	NotHeld       HashSet       `cbor:"-"`                 // the missing pins; if there are very many, ranges that include other pins too
 	Refused       uint64        `cbor:"refused,omitempty"` // number of missing pins that the author refuses, for example for lack of space
@@ -90,7 +91,7 @@ func (s *StatusReport) Knows(log Log, author peer.ID, seq uint64) bool {
 
 // SameContent compares two reports, except their times and sequence numbers.
 func (s *StatusReport) SameContent(o *StatusReport) bool {
-	return s.View == o.View && maps.Equal(s.Vector, o.Vector) && s.Items == o.Items && s.Bytes == o.Bytes &&
+	return s.View == o.View && maps.Equal(s.Vector, o.Vector) && s.Items == o.Items && s.Bytes == o.Bytes && s.Trash == o.Trash &&
 		s.Missing == o.Missing && s.Refused == o.Refused && bytes.Equal(s.Digest, o.Digest) &&
 		s.NotHeld.Equal(o.NotHeld) && s.Refusing.Equal(o.Refusing) && s.Temporary.Equal(o.Temporary)
 }
