@@ -41,6 +41,9 @@ type Config struct {
 	// CollectGarbage deletes all unpinned data from the node. It is nil if the node's owner
 	// has not allowed this.
 	CollectGarbage func(context.Context) error
+	// Restored is called when a copy comes back from the trash, where nothing has checked its
+	// blocks. It must not block, and can be nil.
+	Restored func(cid.Cid)
 
 	Fetches         int           // maximum number of concurrent downloads
 	SweepInterval   time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later

@@ -188,8 +188,9 @@ func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time) {
 func useOurPin(now time.Time, f *facts, target extent, at time.Time) action {
 	e := &f.entry
 	due := target == f.assigned.extent
-	// If the ledger knows of no fetch, it was restored, and other members can rely on the copy.
-	unrecorded := due && e.Placed == nothing && e.UsedBytes() > 0
+	// If the ledger does not know the end of a fetch, other members can still rely on the copy: the
+	// ledger was restored, or a crash has lost that record. So keep it, unless it is larger than expected.
+	unrecorded := due && e.Placed == nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.size)
 	fresh := f.fetched && (due || e.Placed < target) || unrecorded // a copy that was just fetched must fit into the disk quota, even if it is only temporary
 	if fresh && !f.sharedPin && f.space.Over(e.Size) {
 		e.Expected, e.Partial, e.MaxPartial = max(e.Expected, e.Size), max(e.Partial, e.Size), 0

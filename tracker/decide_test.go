@@ -139,7 +139,7 @@ func naive(now time.Time, f facts) verb {
 		return actFetch
 	case !mine || f.node.extent < goal || f.broken:
 		return actRefuse
-	case (f.fetched && e.Placed < goal || (f.fetched || e.Placed == nothing && e.Partial+e.MaxPartial > 0) && !obliged) && !f.sharedPin && (f.space.Used > f.space.Lent || e.Size > f.space.Lent-f.space.Used):
+	case (f.fetched && e.Placed < goal || (f.fetched || e.Placed == nothing && e.Partial+e.MaxPartial > 0 && e.Size > max(e.Expected, f.assigned.size)) && !obliged) && !f.sharedPin && (f.space.Used > f.space.Lent || e.Size > f.space.Lent-f.space.Used):
 		return actUnpin
 	case obliged:
 		return actKeep

@@ -172,6 +172,9 @@ func (t *Tracker) countWrite(ctx context.Context, err error, reservation *quota.
 			c.New = now
 		}
 		t.usage.update(reservation, c)
+		if c.Old.InTrash() && !c.New.InTrash() && c.New.State == pinset.StatusPinned && t.cfg.Restored != nil {
+			t.cfg.Restored(c.CID)
+		}
 	}
 	t.ledgerFailed(err)
 	return err

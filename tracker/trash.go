@@ -96,7 +96,8 @@ func skipsTrash(now time.Time, e *entry, member uint64) bool {
 // It records when this time has begun.
 func trashEnd(now time.Time, f *facts, ours bool) time.Time {
 	e := &f.entry
-	if f.trash == 0 || e.Released || e.FirstSeen == 0 || e.Placed <= f.pinned || !ours {
+	// The node's pin counts, too, because a crash can lose the record of a fetch together with the pin's delta.
+	if f.trash == 0 || e.Released || e.FirstSeen == 0 || max(e.Placed, f.node.extent) <= f.pinned || !ours {
 		return time.Time{}
 	}
 	if e.Trashed == 0 || e.Trashed > now.UnixMilli() { // a time in the future comes from a wrong clock

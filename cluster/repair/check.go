@@ -89,6 +89,11 @@ func (n *Node) Suspect(ctx context.Context, root cid.Cid) {
 	if l, err := n.cfg.Local(ctx, root); err != nil || l.Status != pinset.StatusPinned {
 		return
 	}
+	n.CheckSoon(root)
+}
+
+// CheckSoon is like Suspect, but never blocks.
+func (n *Node) CheckSoon(root cid.Cid) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if root = pinset.V1(root); !n.queued[root] && len(n.queued) < maxSuspects {

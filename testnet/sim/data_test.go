@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -194,6 +196,42 @@ func TestRestoredPeerKeepsOnlyCopy(t *testing.T) {
 		a.start()
 		if time.Sleep(2 * time.Minute); !b.node.Holds(f.cid) {
 			w.t.Error("the only copy is gone")
+		}
+	})
+}
+
+// A copy loses a block while it is in the trash, where nothing checks it.
+func TestCopyFromTheTrashIsChecked(t *testing.T) {
+	simulate(t, 0, []uint64{2 * mb, 2 * mb}, func(w *world) {
+		a, b := w.computers[0], w.computers[1]
+		f := a.add(300_000, 2, 2)
+		time.Sleep(time.Minute)
+		_, err := b.api.Unpin(w.t.Context(), pinset.Removal{CID: f.cid})
+		w.must(err)
+		time.Sleep(time.Minute)
+		b.lose(f)
+		for _, err := range client.Stream(w.t.Context(), b.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{f.cid}}}) {
+			w.must(err)
+		}
+	})
+}
+
+// B's snapshot has a copy, but not yet the record that its fetch has ended. After the rollback,
+// B has less space than it needs. It must not take the copy for a fetch that it may undo.
+func TestCopyWithoutRecordIsKept(t *testing.T) {
+	simulate(t, 0, []uint64{2 * mb, 2 * mb}, func(w *world) {
+		a, b := w.computers[0], w.computers[1]
+		f := a.add(mb, 2, 2)
+		time.Sleep(100 * time.Millisecond)
+		before := b.snapshot()
+		time.Sleep(time.Minute)
+		b.rollBack(before, true)
+		path := daemon.Dir(b.dir).Config()
+		cfg, err := daemon.Load(path, map[string]string{"give": fmt.Sprint(mb, "B")})
+		w.must(errors.Join(err, daemon.Save(path, cfg)))
+		b.start()
+		if time.Sleep(time.Minute); !b.node.Holds(f.cid) {
+			w.t.Error("B has deleted its copy")
 		}
 	})
 }

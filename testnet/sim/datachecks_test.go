@@ -195,9 +195,9 @@ func (w *world) shortItems(all []pinset.Summary) (short []string) {
 	}
 	for _, c := range w.computers[:len(w.members)] {
 		needed, spare := c.used(), ""
-		for k, unknown := range c.unknown {
-			if unknown && c.node.Holds(k) {
-				needed += w.files[k].size // the peer counts such a pin again if it recognises the name
+		for _, f := range w.order { // the peer can also count pins from before a restore, and lost copies in the trash
+			if c.unknown[f.cid] && c.node.Holds(f.cid) || c.lost[f.cid] && !c.node.Holds(f.cid) && !slices.ContainsFunc(all, func(s pinset.Summary) bool { return s.CID == f.cid }) {
+				needed += f.size
 			}
 		}
 		for _, s := range all {
