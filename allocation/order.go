@@ -100,6 +100,9 @@ func key[T ~string | ~[]byte](domain string, b T) uint64 {
 }
 
 func (it *Item) key() uint64 {
+	if it.Place != 0 {
+		return uint64(it.Place)
+	}
 	if it.Salt == 0 {
 		return key(itemDomain, it.Hash)
 	}

@@ -15,6 +15,7 @@ import (
 type Item struct {
 	Hash        multihash.Multihash // multihash of the root; the CID's version and codec do not matter
 	Salt        uint8               // selects one of several possible placements; see Balancer
+	Place       pinset.Place        // if it is not 0, it replaces Hash and Salt
 	Replication pinset.Replication  // minimum and maximum number of copies; zero means the policy's default
 	Tags        []string            // only members with all of these tags can hold the pin
 	Include     []peer.ID           // members that the user chose for the pin
@@ -23,7 +24,13 @@ type Item struct {
 
 // ItemOf returns the Item of a pin. size is the published size of the DAG, or 0.
 func ItemOf(p pinset.Pin, size uint64) Item {
-	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Replication: p.Replication, Tags: p.Tags, Include: p.Include, Size: max(p.Size, size)}
+	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, Size: max(p.Size, size)}
+}
+
+// PlaceOf returns the place that gives another CID the same holders as a pin has.
+func PlaceOf(p pinset.Pin) pinset.Place {
+	it := ItemOf(p, 0)
+	return pinset.Place(it.key())
 }
 
 // Placement lists the members that hold a pin.

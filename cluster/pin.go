@@ -47,6 +47,27 @@ func (c *Cluster) ChangePin(ctx context.Context, k cid.Cid, owner string, edit f
 	return p, change, nil
 }
 
+// ChangePins is like ChangePin for many pins, of which only the CID and the owner matter. For
+// each one, edit receives its index and the current pin. If edit returns false, the pin stays as
+// it is. No pin may occur twice. After an error, some pins may have changed.
+func (c *Cluster) ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error {
+	for first := 0; first < len(pins); first += maxOps {
+		group := pins[first:min(first+maxOps, len(pins))]
+		_, err := c.changePins(ctx, group, func(i int, existing []pinset.Pin) (op pinset.Op, err error) {
+			current, exists := pinBy(existing, group[i].Owner)
+			if p, change := edit(first+i, current, exists); change {
+				p.CID, p.Owner = group[i].CID, group[i].Owner
+				op, _, err = c.pinOp(c.withoutFormerMembers(p), existing)
+			}
+			return op, err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // pinLocks makes changes of the same pin wait for each other.
 type pinLocks [1 << 14]sync.Mutex
 

@@ -87,12 +87,14 @@ func checkOp(op pinset.Op) error {
 	case op.Value != nil:
 		return blocklog.CheckValue(op.Key, op.Value)
 	case !isRemovable(op.Key):
-		return fmt.Errorf("key %q: only pins can be removed", op.Key)
+		return fmt.Errorf("key %q: only pins and records can be removed", op.Key)
 	}
 	return blocklog.CheckKey(op.Key)
 }
 
-func isRemovable(key string) bool { return strings.HasPrefix(key, pinset.PinPrefix) }
+func isRemovable(key string) bool {
+	return strings.HasPrefix(key, pinset.PinPrefix) || strings.HasPrefix(key, pinset.RecordPrefix)
+}
 
 func (s *State) runCommits(ctx context.Context) {
 	defer close(s.queue.ended)

@@ -56,6 +56,7 @@ type Feed struct {
 	cids      map[cid.Cid]bool // changed CIDs; the value is true if only the size has changed (see changedCID)
 	rescan    bool
 	authority bool
+	records   bool
 	closed    bool
 }
 
@@ -108,7 +109,7 @@ func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {
 func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 	f.feeds.mu.Lock()
 	defer f.feeds.mu.Unlock()
-	c = pinset.Changes{Vector: maps.Clone(f.feeds.vector), Rescan: f.rescan, Authority: f.authority}
+	c = pinset.Changes{Vector: maps.Clone(f.feeds.vector), Rescan: f.rescan, Authority: f.authority, Records: f.records}
 	for k, sized := range f.cids {
 		if sized {
 			c.Sized = append(c.Sized, k)
@@ -117,8 +118,8 @@ func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 		}
 	}
 	clear(f.cids)
-	f.rescan, f.authority = false, false
-	return c, c.Rescan || c.Authority || len(c.CIDs)+len(c.Sized) > 0, f.closed
+	f.rescan, f.authority, f.records = false, false, false
+	return c, c.Rescan || c.Authority || c.Records || len(c.CIDs)+len(c.Sized) > 0, f.closed
 }
 
 type changedCID struct {
@@ -137,7 +138,16 @@ func changedCIDs(r epoch.Result) []changedCID {
 	return out
 }
 
-func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authority bool) {
+func changesRecords(r epoch.Result) bool {
+	for _, c := range r.Changed {
+		if strings.HasPrefix(c.Key, pinset.RecordPrefix) {
+			return true
+		}
+	}
+	return false
+}
+
+func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authority, records bool) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	clear(fs.vector)
@@ -150,13 +160,13 @@ func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authori
 	// delta has changed nothing.
 	authority, fs.late = authority || late > fs.late, late
 	for f := range fs.open {
-		f.add(changed, authority)
+		f.add(changed, authority, records)
 	}
 }
 
 // add records changes that the next call of Feed.Next returns. feeds.mu must be held.
-func (f *Feed) add(changed []changedCID, authority bool) {
-	f.authority = f.authority || authority
+func (f *Feed) add(changed []changedCID, authority, records bool) {
+	f.authority, f.records = f.authority || authority, f.records || records
 	for _, c := range changed {
 		if sized, found := f.cids[c.cid]; !f.rescan && (!found || sized) {
 			f.cids[c.cid] = c.sized
@@ -166,7 +176,7 @@ func (f *Feed) add(changed []changedCID, authority bool) {
 		f.rescan = true
 		f.cids = map[cid.Cid]bool{}
 	}
-	if authority || len(changed) > 0 {
+	if authority || records || len(changed) > 0 {
 		wait.Signal(f.wake)
 	}
 }
@@ -175,7 +185,7 @@ func (fs *feeds) rescan() {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for f := range fs.open {
-		f.rescan, f.authority = true, true
+		f.rescan, f.authority, f.records = true, true, true
 		clear(f.cids)
 		wait.Signal(f.wake)
 	}

@@ -2,6 +2,7 @@ package crdtstate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -193,6 +194,27 @@ func addSizes(db store.DB, pins []pinset.Pin) error {
 			pins[i].Size = max(pins[i].Size, size)
 		}
 		return err
+	})
+}
+
+// Records returns the values of all records whose key has the given prefix, by their keys; see
+// pinset.RecordKind.
+func (s *State) Records(ctx context.Context, prefix string) (map[string][]byte, error) {
+	from, err := merge.StoreKey(prefix)
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		return nil, err
+	}
+	out := map[string][]byte{}
+	return out, s.read(func(e *epoch.Epoch) error {
+		return e.DB().Scan(from, store.PrefixEnd(from), func(k, v []byte) error {
+			state, err := merge.DecodeKeyState(v)
+			if err != nil || state.Value == nil {
+				return err
+			}
+			key, err := merge.ParseStoreKey(k)
+			out[key] = bytes.Clone(state.Value)
+			return err
+		})
 	})
 }
 

@@ -90,7 +90,7 @@ func (s *State) publish(r epoch.Result) error {
 	}
 	changed := changedCIDs(r)
 	s.view.Store(&view{summarise(e), authority, e.Reader().KeptBlocks(), e.Changes()})
-	s.feeds.notify(e.Authors(), changed, r.Control)
+	s.feeds.notify(e.Authors(), changed, r.Control, changesRecords(r))
 	return nil
 }
 

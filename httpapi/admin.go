@@ -119,5 +119,5 @@ func checkToken(t api.Token) error {
 			return pinset.Invalid("peer %q: want a peer ID", t.Peer).WithHint("to list the peer IDs: pinfold peers")
 		}
 	}
-	return pinset.ValidateOwner(t.Owner)
+	return pinset.ValidateUserOwner(t.Owner)
 }

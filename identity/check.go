@@ -29,7 +29,7 @@ func (a *Authority) Check(author peer.ID, elems []Element) error {
 	role := a.Role(author)
 	for i := range elems {
 		e := &elems[i]
-		if prefix(e.Key) == 'p' {
+		if p := prefix(e.Key); p == 'p' || p == 'r' {
 			if role < RoleWriter {
 				return fmt.Errorf("%s: %s has the role %s and may not write pins", e.Key, author, role)
 			}

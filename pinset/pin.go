@@ -182,6 +182,7 @@ type Pin struct {
 	Include     []peer.ID         `cbor:"include,omitempty" json:"-" query:"user-allocations"`       // members that always hold the pin
 	Size        uint64            `cbor:"size,omitempty" json:"size,omitempty"`                      // size in bytes, with repeated blocks counted once; 0 if not known
 	Salt        uint8             `cbor:"salt,omitempty" json:"salt,omitempty"`                      // number that influences which members hold the pin; set when the CID is pinned for the first time
+	Place       Place             `cbor:"place,omitempty" json:"place,omitempty"`                    // selects the holders in place of CID and salt; all versions of an item have the same one
 	Origins     []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                // addresses of peers that have the data, as multiaddresses with /p2p/
 	Metadata    map[string]string `cbor:"meta,omitempty" json:"-" query:"meta-*"`                    // key-value pairs that the user can choose freely
 	Priority    Priority          `cbor:"prio,omitempty" json:"priority,omitempty" query:"priority"` // high, normal or bulk
@@ -222,6 +223,9 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	}
 	if p.Size == 0 {
 		p.Size = old.Size
+	}
+	if p.Place == 0 {
+		p.Place = old.Place
 	}
 	p.Salt, p.extra = old.Salt, old.extra
 	return p
@@ -326,6 +330,21 @@ func sortedSet[T ~string](in []T) []T {
 
 func hasRepeats[T comparable](sorted []T) bool {
 	return len(slices.Compact(slices.Clone(sorted))) != len(sorted)
+}
+
+// Place is the key by which the allocation chooses the holders of a pin. Pins with the same place
+// and options have the same holders. Zero means that the key comes from the CID and the salt.
+type Place uint64
+
+// MarshalText returns 16 hexadecimal digits, because JavaScript would round a number.
+func (p Place) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%016x", uint64(p)), nil }
+
+func (p *Place) UnmarshalText(text []byte) error {
+	n, err := strconv.ParseUint(string(text), 16, 64)
+	if *p = Place(n); err != nil {
+		return Invalid("place %q: want 16 hexadecimal digits", text)
+	}
+	return nil
 }
 
 // Priority decides which pins a member fetches first. It does not affect the allocation.

@@ -34,6 +34,7 @@ type Changes struct {
 	Sized     []cid.Cid // CIDs whose size has changed, without consequences for the allocation (see LargeDAG)
 	Rescan    bool      // whether every pin must be checked, because there are too many changes to list
 	Authority bool      // whether members, roles or the policy may have changed
+	Records   bool      // whether records may have changed; see RecordKind
 	Vector    Vector    // the merged changes of each author
 }
 

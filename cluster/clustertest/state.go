@@ -119,6 +119,18 @@ func (s *State) PinsOf(_ context.Context, c cid.Cid) (out []pinset.Pin, err erro
 	return out, nil
 }
 
+func (s *State) Records(_ context.Context, prefix string) (map[string][]byte, error) {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	out := map[string][]byte{}
+	for k, row := range s.Rows {
+		if strings.HasPrefix(k, prefix) {
+			out[k] = row.Value
+		}
+	}
+	return out, nil
+}
+
 func (s *State) Pins(_ context.Context, after string) iter.Seq2[pinset.Pin, error] {
 	s.Mu.Lock()
 	rows := maps.Clone(s.Rows)

@@ -59,7 +59,7 @@ func (lk *Linker) checkLinkName(ctx context.Context, name string) error {
 func (lk *Linker) storeLink(ctx context.Context, l identity.Link) error {
 	value, err := l.Encode()
 	if err == nil {
-		err = pinset.ValidateOwner(l.Name)
+		err = pinset.ValidateUserOwner(l.Name)
 	}
 	if err != nil {
 		return pinset.Wrap(pinset.KindInvalid, err, "store link")

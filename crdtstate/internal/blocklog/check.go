@@ -126,6 +126,9 @@ func CheckKey(key string) error {
 	case pinset.PinPrefix:
 		_, _, err := pinset.ParseKey(key)
 		return err
+	case pinset.RecordPrefix:
+		_, _, err := pinset.ParseRecordKey(key)
+		return err
 	case identity.SizePrefix:
 		c, err := pinset.ParseCID(key[3:])
 		if err != nil {
