@@ -7,9 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipfs/boxo/ipns"
 	"github.com/ipfs/boxo/namesys"
+	"github.com/ipfs/boxo/path"
 	routinghelpers "github.com/libp2p/go-libp2p-routing-helpers"
+	"github.com/libp2p/go-libp2p/core/crypto"
+	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -62,5 +67,36 @@ func TestResolveDNSLink(t *testing.T) {
 		if got != tc.want || tc.fail == "" && err != nil || tc.fail != "" && (pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(err.Error(), tc.fail)) {
 			t.Errorf("%s after %d: %q, %v; want %q, %s", tc.path, tc.names, got, err, tc.want, tc.fail)
 		}
+	}
+}
+
+func TestNodeKeepsTheBestNameRecord(t *testing.T) {
+	n, ctx := testNode(t), t.Context()
+	key, _, _ := crypto.GenerateEd25519Key(nil)
+	forger, _, _ := crypto.GenerateEd25519Key(nil)
+	id, _ := peer.IDFromPrivateKey(key)
+	name := ipns.NameFromPeer(id)
+	put := func(key crypto.PrivKey, seq uint64, life time.Duration) error {
+		value, _ := path.NewPath(somewhere)
+		record, _ := ipns.NewRecord(key, value, seq, time.Now().Add(life), 0)
+		data, _ := ipns.MarshalRecord(record)
+		return n.PutNameRecord(ctx, name, data)
+	}
+	if _, err := n.NameRecord(ctx, name); pinset.KindOf(err) != pinset.KindNotFound {
+		t.Errorf("unknown name: %v", err)
+	}
+	if err := put(key, 2, time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	if put(key, 1, time.Hour) == nil || put(forger, 3, time.Hour) == nil || put(key, 4, -time.Hour) == nil {
+		t.Error("the node has accepted an older, forged or expired record")
+	}
+	t.Setenv("IPFS_NS_MAP", "site.example:/ipns/"+name.String()+"/a")
+	got, err := ipfsclient.ResolveName(ctx, n, "/ipns/site.example/b")
+	if err != nil || got.Path != somewhere+"/a/b" || got.Record.Seq != 2 {
+		t.Errorf("resolved to %+v, %v", got, err)
+	}
+	if got, err := n.ResolveName(ctx, "/ipns/"+name.String(), 0); got != somewhere {
+		t.Errorf("the node resolves the key to %q, %v", got, err)
 	}
 }

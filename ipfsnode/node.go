@@ -13,11 +13,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ipfs/boxo/ipns"
 	"github.com/ipfs/boxo/namesys"
+	"github.com/ipfs/boxo/routing/offline"
 	blocks "github.com/ipfs/go-block-format"
 	ds "github.com/ipfs/go-datastore"
+	dssync "github.com/ipfs/go-datastore/sync"
 	ipld "github.com/ipfs/go-ipld-format"
-	routinghelpers "github.com/libp2p/go-libp2p-routing-helpers"
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/routing"
@@ -57,6 +59,8 @@ type Node struct {
 	swarm *swarm
 	dag   ipld.DAGService // reads blocks from disk, and fetches missing ones from other nodes
 	names namesys.NameSystem
+
+	records routing.ValueStore // IPNS records
 
 	announcer *announcer // nil if the node does not use the public network
 
@@ -104,11 +108,11 @@ func New(cfg Config) (n *Node, err error) {
 	if cfg.usesPublicNetwork() {
 		n.announcer = newAnnouncer(n)
 	}
-	var records routing.ValueStore = routinghelpers.Null{}
+	n.records = offline.NewOfflineRouter(dssync.MutexWrap(ds.NewMapDatastore()), ipns.Validator{})
 	if n.swarm.dht != nil {
-		records = n.swarm.dht
+		n.records = n.swarm.dht
 	}
-	if n.names, err = namesys.NewNameSystem(records); err != nil {
+	if n.names, err = namesys.NewNameSystem(n.records); err != nil {
 		return n, fmt.Errorf("start name system of the IPFS node: %w", err)
 	}
 	return n, nil
