@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"iter"
 	"maps"
 	"net/url"
 	"os"
@@ -12,7 +13,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -21,9 +21,10 @@ func addCommand() *cli.Command {
 		Name: "add", Usage: "add files and keep them", ArgsUsage: "FILE [FILE …]",
 		Description: "The files are safe on this machine when the command returns. Other members then\n" +
 			"make copies. The CIDs are the same as with `ipfs add`. With -, reads standard\n" +
-			"input.\n\nExample: pinfold add -r holiday/",
+			"input.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n\nExample: pinfold add -r holiday/",
 		Flags: slices.Concat(pinFlags(), importFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},
+			&cli.BoolFlag{Name: "new-version", Usage: "make a new version without asking, even if another member or folder has used the name"},
 			&cli.BoolFlag{Name: "dereference-symlinks", Usage: "also follow symbolic links inside directories"},
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			&cli.BoolFlag{Name: "quieter", Aliases: []string{"Q"}, Usage: "print only the last CID"},
@@ -48,11 +49,11 @@ func importFlags() []cli.Flag {
 }
 
 func add(c *cli.Context) error {
-	tree, summary, err := readTree(c)
+	entries, summary, err := readTree(c)
 	if err != nil {
 		return err
 	}
-	defer tree.Close()
+	defer files.NewSliceDirectory(entries).Close()
 	running, err := connect(c)
 	if err != nil {
 		return err
@@ -65,19 +66,23 @@ func add(c *cli.Context) error {
 	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
 		options.Set("progress", "true")
 	}
-	if err := printAdded(c, running, tree, summary.total(), options); err != nil {
+	uploads, err := planUploads(c, running, entries, options)
+	if err != nil {
+		return err
+	}
+	if err := printAdded(c, uploadAll(c, running, uploads), summary.total(), options); err != nil {
 		return err
 	}
 	summary.print(c)
 	return nil
 }
 
-func printAdded(c *cli.Context, running *client.Client, tree files.Directory, total int64, options url.Values) error {
+func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, options url.Values) error {
 	bar := newProgressBar(c, "adding", total, options.Has("progress"))
 	defer bar.Clear()
 	read := map[string]uint64{} // how many bytes of each file the daemon has read so far, by file name
 	var last api.Added
-	_, err := forEach(running.Add(c.Context, tree, options), func(a api.Added) error {
+	_, err := forEach(added, func(a api.Added) error {
 		if a.CID == nil {
 			more := a.Bytes - read[a.Name]
 			read[a.Name] = a.Bytes
@@ -106,7 +111,7 @@ func printAdded(c *cli.Context, running *client.Client, tree files.Directory, to
 
 // readTree returns the files and directories that the user wants to add, and their summary.
 // It follows symbolic links that the user has named.
-func readTree(c *cli.Context) (files.Directory, *addSummary, error) {
+func readTree(c *cli.Context) ([]files.DirEntry, *addSummary, error) {
 	var entries []files.DirEntry
 	filter, err := files.NewFilter("", nil, c.Bool("hidden"))
 	if err != nil {
@@ -143,5 +148,5 @@ func readTree(c *cli.Context) (files.Directory, *addSummary, error) {
 		}
 		entries = append(entries, files.FileEntry(name, node))
 	}
-	return files.NewSliceDirectory(entries), summary, nil
+	return entries, summary, nil
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"net/url"
 	"os"
 	"path"
 	"path/filepath"
@@ -31,6 +32,7 @@ func getCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "save as `PATH`", DefaultText: "the last part of the path"},
 			&cli.BoolFlag{Name: "all", Usage: "save every pin under its name, in the directory that -o names"},
+			versionFlag(), allVersionsFlag("with --all, save older versions, too"),
 		},
 		Action: func(c *cli.Context) error {
 			if c.Bool("all") == c.Args().Present() || c.Bool("all") && c.String("output") == "" {
@@ -52,7 +54,7 @@ func getCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			problems, err := saveAll(c.Context, running, running.Pins(c.Context), to)
+			problems, err := saveAll(c.Context, running, running.QueryPins(c.Context, url.Values{"newest": {newestOnly(c)}}, nil), to)
 			return printSaved(c, "", to, problems, err)
 		},
 	}

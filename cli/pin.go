@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -49,11 +50,14 @@ func pinCommand() *cli.Command {
 			Name: "rm", Usage: "unpin CIDs", ArgsUsage: "CID [CID …]",
 			Description: "To protect you from mistakes, this fails if a large part of the pinset would\n" +
 				"be removed within ten minutes. The limit is mass_removal in `pinfold policy\n" +
-				"show`. For some time, `pinfold pin restore` brings removed pins back.\n\n" +
+				"show`. For some time, `pinfold pin restore` brings removed pins back.\n" +
+				"A name stands for all versions, and the command asks before it removes several.\n\n" +
 				"Example: pinfold pin rm CID",
-			Flags:  []cli.Flag{ownerFlag(), &cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset"}},
+			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"),
+				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset"}},
 			Action: withPeer(pinRemove),
 		},
+			versionsCommand(),
 			restoreCommand(),
 			pinListCommand(),
 		},
@@ -124,59 +128,99 @@ func findCIDs(c *cli.Context, running *client.Client) ([]cid.Cid, error) {
 		if err != nil {
 			return nil, err
 		}
-		id, err := cid.Decode(path)
+		id, err := onlyCID(arg, path)
 		if err != nil {
-			return nil, pinset.Invalid("%s: this command needs a CID without a path", arg).WithHint("find the CID with: pinfold ls --wide %s", arg)
+			return nil, err
 		}
 		out = append(out, id)
 	}
 	return out, nil
 }
 
+// onlyCID returns the CID of an argument whose path must consist of nothing else.
+func onlyCID(arg, path string) (cid.Cid, error) {
+	id, err := cid.Decode(path)
+	if err != nil {
+		return id, pinset.Invalid("%s: this command needs a CID without a path", arg).WithHint("find the CID with: pinfold ls --wide %s", arg)
+	}
+	return id, nil
+}
+
 // findPath replaces the name of a pin at the beginning of a path by its CID.
 func findPath(c *cli.Context, running *client.Client, arg string) (string, error) {
+	path, _, err := findVersions(c, running, arg)
+	return path, err
+}
+
+// findVersions is like findPath. If the path begins with a name, it also returns the versions that
+// the name stands for: the one in the option --version, or else all, the oldest first. The path
+// then begins with the CID of the last one.
+func findVersions(c *cli.Context, running *client.Client, arg string) (string, []pinset.Pin, error) {
 	if strings.HasPrefix(arg, "/ipns/") {
-		return "", pinset.Invalid("%s is an IPNS name, and this command needs a CID", arg).WithHint("to see what the name points to now: ipfs resolve %s", arg)
+		return "", nil, pinset.Invalid("%s is an IPNS name, and this command needs a CID", arg).WithHint("to see what the name points to now: ipfs resolve %s", arg)
 	}
 	path := strings.Trim(strings.TrimPrefix(arg, "/ipfs/"), "/")
 	root, _, _ := strings.Cut(path, "/")
 	if _, err := cid.Decode(root); err == nil {
-		return path, nil
+		if c.IsSet("version") {
+			return "", nil, pinset.Invalid("--version needs the name of a pin, because a CID already stands for one version")
+		}
+		return path, nil, nil
 	}
 	for name, below := path, ""; ; { // a name can contain slashes, so try the whole path first, and then shorter beginnings of it
-		id, err := findName(name, running.QueryPins(c.Context, url.Values{"name": {name}}, nil))
+		versions, err := findName(c, name, running.QueryPins(c.Context, url.Values{"name": {name}}, nil))
+		if err == nil {
+			if versions, err = chosenVersion(c, versions); err != nil {
+				return "", nil, err
+			}
+			return versions[len(versions)-1].CID.String() + below, versions, nil
+		}
 		if pinset.KindOf(err) != pinset.KindNotFound {
-			return id.String() + below, err
+			return "", nil, err
 		}
 		at := strings.LastIndexByte(name, '/')
 		if at < 0 {
-			return "", pinset.NotFound("%q is neither a CID nor the name of a pin", arg).WithHint("list your pins with: pinfold pin ls")
+			return "", nil, pinset.NotFound("%q is neither a CID nor the name of a pin", arg).WithHint("list your pins with: pinfold pin ls")
 		}
 		name, below = name[:at], path[at:]
 	}
 }
 
-// findName returns the CID of the pins with the given name. It returns an error if there
-// are no such pins, or if they have different CIDs.
-func findName(name string, pins iter.Seq2[pinset.Pin, error]) (cid.Cid, error) {
-	var found []string
-	var last cid.Cid
+// findName returns the versions of the item with the given name, the oldest first. It prefers the
+// owner in the option --owner. It returns an error if there is no such item, or if there are
+// several whose newest versions have different CIDs.
+func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([]pinset.Pin, error) {
+	var named []pinset.Pin
 	_, err := forEach(pins, func(p pinset.Pin) error {
-		if p.Name == name && !slices.Contains(found, p.CID.String()) { // the API treats a * at the end of the name as a wildcard, so it can also return pins with other names
-			found, last = append(found, p.CID.String()), p.CID
+		if p.Name == name && !strings.HasPrefix(p.Owner, pinset.RuleOwner) { // the API treats a * at the end of the name as a wildcard, so it can also return pins with other names
+			named = append(named, p)
 		}
 		return nil
 	})
+	isOwn := func(p pinset.Pin) bool { return p.Owner == c.String("owner") }
+	if c.IsSet("owner") && slices.ContainsFunc(named, isOwn) {
+		named = slices.DeleteFunc(named, func(p pinset.Pin) bool { return !isOwn(p) })
+	}
+	var found []string
+	var item []pinset.Pin
+	for _, versions := range allocation.GroupVersions(named) {
+		if newest := versions[len(versions)-1].CID.String(); !slices.Contains(found, newest) {
+			found = append(found, newest)
+		}
+		if item == nil || isOwn(versions[0]) {
+			item = versions
+		}
+	}
 	switch {
 	case err != nil:
-		return cid.Undef, err
+		return nil, err
 	case len(found) == 0:
-		return cid.Undef, pinset.NotFound("no pin has the name %q", name)
+		return nil, pinset.NotFound("no pin has the name %q", name)
 	case len(found) > 1:
-		return cid.Undef, pinset.Errorf(pinset.KindConflict, "%d pins have the name %q:\n  %s", len(found), name, strings.Join(found, "\n  ")).
+		return nil, pinset.Errorf(pinset.KindConflict, "%d pins have the name %q:\n  %s", len(found), name, strings.Join(found, "\n  ")).
 			WithHint("use the CID of the one you mean")
 	}
-	return last, nil
+	return item, nil
 }
 
 func pinAdd(c *cli.Context, running *client.Client) error {
@@ -184,12 +228,16 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 		return pinset.Invalid("--wait %q: want seen:N, pinned:N or pinned", wait).WithHint("pinfold pin add CID --wait pinned --wait-timeout 3s")
 	}
 	var paths []string
+	var older []pinset.Pin                 // older versions, which get a new name together with the newest
 	for _, arg := range c.Args().Slice() { // check all arguments before pinning anything
-		path, err := findPath(c, running, arg)
+		path, versions, err := findVersions(c, running, arg)
 		if err != nil {
 			return err
 		}
 		paths = append(paths, path)
+		if n := len(versions); n > 1 && c.IsSet("name") && !strings.Contains(path, "/") && versions[0].Owner == c.String("owner") {
+			older = append(older, versions[:n-1]...)
+		}
 	}
 	options, err := pinOptions(c, running)
 	if err != nil {
@@ -232,7 +280,7 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 		}
 		fmt.Fprintf(c.App.Writer, "%s %s\n%snext: pinfold status %[2]s\n", state, p.Pin.CID, note)
 	}
-	return nil
+	return rename(c, running, older)
 }
 
 func pinUpdate(c *cli.Context, running *client.Client) error {
@@ -290,14 +338,18 @@ func pinWatched(c *cli.Context, running *client.Client, path string, options url
 }
 
 func pinRemove(c *cli.Context, running *client.Client) error {
-	cids, err := findCIDs(c, running)
-	if err != nil {
-		return err
+	var removals []pinset.Removal
+	for _, arg := range c.Args().Slice() {
+		more, err := findRemovals(c, running, arg)
+		if err != nil {
+			return err
+		}
+		removals = append(removals, more...)
 	}
-	for i, id := range cids {
-		r := pinset.Removal{CID: id, Owner: c.String("owner"), Force: c.Bool("force")}
+	for i, r := range removals {
+		r.Force = c.Bool("force")
 		if i == 0 {
-			r.Batch = uint64(len(cids)) // the daemon compares this total with its limit before it removes the first pin
+			r.Batch = uint64(len(removals)) // the daemon compares this total with its limit before it removes the first pin
 		}
 		removed, err := running.Unpin(c.Context, r)
 		if err != nil {
@@ -306,7 +358,7 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		if c.Bool("json") {
 			err = printJSON(c, removed)
 		} else {
-			_, err = fmt.Fprintf(c.App.Writer, "unpinned %s\n", id)
+			_, err = fmt.Fprintf(c.App.Writer, "unpinned %s\n", r.CID)
 		}
 		if err != nil {
 			return err

@@ -28,6 +28,7 @@ func pinListCommand() *cli.Command {
 			"If there are more pins than --limit, the last line shows how to continue.\n\n" +
 			"Example: pinfold pin ls --name 'holiday*'",
 		Flags: append(filterFlags(), &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
+			allVersionsFlag("list older versions, too"),
 			&cli.BoolFlag{Name: "removed", Usage: "list removed pins that can be restored, the latest first"}),
 		Action: withPeer(pinList),
 	}
@@ -85,6 +86,7 @@ func pinList(c *cli.Context, running *client.Client) error {
 		return err
 	}
 	out, rest := c.App.Writer, ""
+	filter.Set("newest", newestOnly(c))
 	pins := running.QueryPins(c.Context, filter, func(cursor string) { rest = cursor })
 	if len(cids) > 0 {
 		pins = pinsOf(c, running, cids)
@@ -121,7 +123,13 @@ func pinName(p pinset.Pin) string {
 func pinsOf(c *cli.Context, running *client.Client, cids []cid.Cid) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		for _, id := range cids {
-			if p, _, err := running.PinOf(c.Context, id, c.String("owner")); !yield(p, err) {
+			p, _, err := running.PinOf(c.Context, id, c.String("owner"))
+			if pinset.KindOf(err) == pinset.KindNotFound && !c.IsSet("owner") { // a source may have pinned the CID
+				if s, statusErr := running.Status(c.Context, id, true); statusErr == nil && len(s.Pins) > 0 && strings.HasPrefix(s.Pins[0].Owner, pinset.FollowOwner) {
+					p, err = s.Pins[0], nil
+				}
+			}
+			if !yield(p, err) {
 				return
 			}
 		}
@@ -165,8 +173,9 @@ func restore(c *cli.Context, running *client.Client) error {
 func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err error) {
 	for _, arg := range c.Args().Slice() {
 		id, err := cid.Decode(strings.TrimPrefix(arg, "/ipfs/"))
+		versions := []pinset.Pin{{CID: id}}
 		if err != nil {
-			id, err = findName(arg, func(yield func(pinset.Pin, error) bool) {
+			versions, err = findName(c, arg, func(yield func(pinset.Pin, error) bool) {
 				for r, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg}) {
 					if !yield(r.Pin, err) {
 						return
@@ -180,7 +189,9 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 		if err != nil {
 			return q, err
 		}
-		q.CIDs = append(q.CIDs, id)
+		for _, p := range versions {
+			q.CIDs = append(q.CIDs, p.CID)
+		}
 	}
 	if name := c.String("by"); name != "" {
 		if q.By, err = memberNamed(c, running, name); err != nil {

@@ -15,6 +15,7 @@ func catCommand() *cli.Command {
 	return &cli.Command{
 		Name: "cat", Usage: "print the content of a file", ArgsUsage: "CID[/PATH]",
 		Description: "Example: pinfold cat CID/notes.txt",
+		Flags:       []cli.Flag{versionFlag()},
 		Action: func(c *cli.Context) error {
 			return download(c, func(running *client.Client, path string) error {
 				body, _, err := running.Read(c.Context, path)
@@ -35,6 +36,7 @@ func catCommand() *cli.Command {
 func lsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "ls", Usage: "list the files in a directory; with --wide, also their CIDs", ArgsUsage: "CID[/PATH]",
+		Flags: []cli.Flag{versionFlag()},
 		Action: func(c *cli.Context) error {
 			return download(c, func(running *client.Client, path string) error {
 				entries, err := forEach(running.List(c.Context, path), func(link api.Link) error {

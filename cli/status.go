@@ -27,6 +27,7 @@ func statusCommand() *cli.Command {
 		Description: "Without a CID, lists the pins that have too few copies.\n\nExample: pinfold status --all",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "all", Usage: "list every pin"},
+			allVersionsFlag("with --all, also list older versions that have enough copies"),
 			&cli.BoolFlag{Name: "local", Usage: "ask only this peer"},
 			&cli.StringFlag{Name: "filter", Usage: "list pins in one of these `STATES`, as in error,short (an error on a member, or too few copies)"},
 			&cli.BoolFlag{Name: "deficit", Usage: "list pins with too few copies, without asking other members"},
@@ -72,6 +73,9 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	everything := c.Bool("json") || c.Bool("all") || c.Bool("local") || c.IsSet("filter") || deficit
 	short := 0
 	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
+	if c.Bool("all") {
+		filter.Set("newest", newestOnly(c))
+	}
 	list := running.StatusAll(c.Context, filter, nil)
 	if deficit {
 		list = client.Summaries(client.Stream(c.Context, running, overview.ListDeficit, api.None{}))

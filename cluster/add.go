@@ -101,6 +101,9 @@ type adder struct {
 	template pinset.Pin
 	pinName  string // name of the new pins on the IPFS node
 
+	from  string     // hash of opts.From
+	items namedItems // items of which the roots can be new versions; nil without opts.From
+
 	held      []pinset.Added // entries that Add will yield after the next commit
 	heldSince time.Time
 	pins      []pinset.Pin // pins of the added roots, for the next commit
@@ -200,13 +203,17 @@ func (a *adder) commit(ctx context.Context) error {
 		if err := a.c.node.Sync(ctx); err != nil {
 			return err
 		}
+		if err := a.findVersions(ctx); err != nil {
+			return err
+		}
 		_, err := a.c.changePins(ctx, a.pins, func(i int, existing []pinset.Pin) (op pinset.Op, err error) {
 			p := a.pins[i]
-			if old, exists := userPin(existing, p.Owner); exists {
+			old, exists := userPin(existing, p.Owner)
+			if exists {
 				p, err = a.withExisting(p, old)
 			}
 			if err == nil {
-				op, _, err = a.c.pinOp(p, existing)
+				op, _, err = a.c.pinOp(a.asVersion(p, old), existing)
 			}
 			return op, err
 		})

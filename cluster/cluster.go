@@ -95,6 +95,8 @@ type State interface {
 	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	// Size returns the published size of a CID in bytes, or 0 if there is none.
+	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	// Commit returns once the changes are on this peer's disk. After an error, they may still
 	// take effect, and it is safe to commit them again.

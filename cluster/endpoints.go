@@ -2,6 +2,9 @@ package cluster
 
 import (
 	"context"
+	"time"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
@@ -17,7 +20,24 @@ var (
 		Doc: "Return the disk usage of this peer's IPFS node."}
 	ListMirrors = api.Endpoint[api.None, []pinset.Mirror]{Method: "GET", Path: "/mirrors", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List the members that hold extra copies of all pins of another member."}
+	ListVersions = api.Endpoint[VersionQuery, []Version]{Method: "GET", Path: "/versions/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List all versions of the item that a pin belongs to, the oldest first."}
+	FindNameConflicts = api.Endpoint[NameQuery, []pinset.Pin]{Method: "POST", Path: "/name-conflicts", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Return the newest pin of each name that only other members or other folders have used. This changes nothing."}
 )
+
+// VersionQuery contains the parameters of ListVersions.
+type VersionQuery struct {
+	CID     cid.Cid       `path:"cid"`      // CID of any version
+	Owner   *string       `query:"owner"`   // owner of the pin; by default, the first one who has pinned the CID
+	Compare time.Duration `query:"compare"` // maximum time for finding out which files have changed, such as 10s; by default, the versions are not compared
+}
+
+// NameQuery contains the parameters of FindNameConflicts.
+type NameQuery struct {
+	Owner *string   `query:"owner"` // owner of the new pins
+	Names []NewName `body:"json"`
+}
 
 // service contains the methods of Cluster that the endpoints use.
 type service interface {
@@ -25,6 +45,8 @@ type service interface {
 	Capacity() pinset.Capacity
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
 	Mirrors(ctx context.Context) ([]pinset.Mirror, error)
+	Versions(ctx context.Context, k cid.Cid, owner *string, compare time.Duration) ([]Version, error)
+	NameConflicts(ctx context.Context, owner string, names []NewName) ([]pinset.Pin, error)
 }
 
 // Routes returns the endpoints of this package with their handlers. Package httpapi has those
@@ -35,5 +57,22 @@ func Routes(s service) []api.Route {
 		api.Answer(GetCapacity, func(context.Context) (pinset.Capacity, error) { return s.Capacity(), nil }),
 		api.Answer(GetDisk, s.RepoStat),
 		api.Answer(ListMirrors, s.Mirrors),
+		api.Handle(ListVersions, func(ctx context.Context, q VersionQuery) ([]Version, error) {
+			owner, only, err := api.CallerOf(ctx).Listed(q.Owner)
+			if err != nil {
+				return nil, err
+			}
+			if only {
+				q.Owner = &owner
+			}
+			return s.Versions(ctx, q.CID, q.Owner, q.Compare)
+		}),
+		api.Handle(FindNameConflicts, func(ctx context.Context, q NameQuery) ([]pinset.Pin, error) {
+			owner, err := api.CallerOf(ctx).Changed(q.Owner)
+			if err != nil {
+				return nil, err
+			}
+			return s.NameConflicts(ctx, owner, q.Names)
+		}),
 	}
 }

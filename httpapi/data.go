@@ -44,6 +44,13 @@ func (p params) addOptions() pinset.AddOptions {
 	if name := p.Get("pin-name"); name != "" {
 		o.Name = name
 	}
+	o.From = p.Get("from")
+	if text := p.Get("version-of"); text != "" {
+		var err error
+		if o.VersionOf, err = cid.Decode(text); err != nil || o.From == "" || o.Name == "" {
+			p.bad("version-of", "the CID of a pin, and from and name as well")
+		}
+	}
 	o.Layout.Trickle = p.oneOf("layout", "balanced", "trickle") == "trickle"
 	if name := strings.ToLower(p.Get("hash")); name != "" && name != "sha2-256" {
 		code, known := multihash.Names[name]

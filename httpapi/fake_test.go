@@ -413,6 +413,14 @@ func (f *fake) Invite(context.Context) (pinset.Invite, error) {
 	return pinset.Invite{Text: "pinfold-secret", Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}}, f.err
 }
 
+func (f *fake) Versions(context.Context, cid.Cid, *string, time.Duration) ([]cluster.Version, error) {
+	return []cluster.Version{}, f.err
+}
+
+func (f *fake) NameConflicts(context.Context, string, []cluster.NewName) ([]pinset.Pin, error) {
+	return []pinset.Pin{}, f.err
+}
+
 func (f *fake) Connectivity(context.Context) (pinset.Connectivity, error) {
 	return pinset.Connectivity{Online: true, Relays: []peer.ID{testPeer("bob")}, Port: 9096, Members: []pinset.Peer{{ID: testPeer("bob"), Connection: pinset.ConnectionRelayed, RoundTrip: time.Second}}}, f.err
 }

@@ -89,6 +89,9 @@ var parameterDocs = map[string]string{
 	"local":               "boolean: show only this peer",
 	"merge":               "boolean: if the CID is already pinned, change only the options in the request; an empty value clears an option",
 	"name":                "name of the pins, or its beginning followed by an asterisk",
+	"newest":              "boolean: leave out older versions of items, unless the request asks for a status; GET /pins still lists those with too few copies",
+	"from":                "where the files come from, such as the path of their folder; a file that this peer has added before with the same name and from gets a new version. Other members see only a keyed hash",
+	"version-of":          "CID of a pin with the given name; the new pin becomes the newest version of that item, whoever has added it; needs from and name",
 	"no-pin":              "boolean: do not pin, so the next garbage collection removes the data",
 	"nocopy":              "boolean: only false",
 	"preserve-mtime":      "boolean: store when files and directories were last changed",
@@ -155,7 +158,7 @@ type object = map[string]any
 // TestOpenAPI compares docs/openapi.json with the document that the routes, the types and
 // their comments result in. With -update, it writes the file.
 func TestOpenAPI(t *testing.T) {
-	g := &schemas{t: t, comments: readComments(t, "../pinset", "api", "../internal/health", "../identity", "../cluster/*"), out: object{}}
+	g := &schemas{t: t, comments: readComments(t, "../pinset", "api", "../internal/health", "../identity", "../cluster", "../cluster/*"), out: object{}}
 	options, paths := pinOptionDocs(g), map[string]object{}
 	for _, r := range (&Server{}).routes() {
 		path := strings.ReplaceAll(r.path, "...}", "}")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -121,7 +122,7 @@ func (ch change) template(c *call, id cid.Cid, owner string) (pinset.Pin, error)
 	if err != nil {
 		return old, err
 	}
-	return old.ForCID(id), c.grant.CheckName(old.Name)
+	return allocation.NextVersion(old, id, c.s.now()), c.grant.CheckName(old.Name)
 }
 
 // withOptions applies the options in the request to a pin. An empty value clears an
@@ -272,7 +273,24 @@ func (s *Server) allocations(c *call) error {
 	} else if q.given || q.Owned {
 		pins = c.daemon.QueryPins(c.ctx(), q.PinQuery)
 	}
+	newest, err := c.newestVersions(q)
+	if err != nil {
+		return err
+	}
+	if len(newest) > 0 && !f.any {
+		pins = api.Filter(pins, func(p *pinset.Pin) bool { return !newest.Replaces(*p) })
+	}
 	return c.pinLines(withLimit(c, q, pins, func(p *pinset.Pin) *pinset.Pin { return p }), with)
+}
+
+// newestVersions returns the newest versions among the pins that a filter selects, on all pages of
+// the list. It returns nil unless the request has newest=true.
+func (c *call) newestVersions(q pinFilter) (allocation.Newest, error) {
+	if !c.params.flag("newest") {
+		return nil, nil
+	}
+	q.Order, q.After = pinset.ByCID, pinset.Cursor{}
+	return allocation.FindNewest(func(yield func(pinset.Pin, error) bool) { c.daemon.QueryPins(c.ctx(), q.PinQuery)(yield) })
 }
 
 func (c *call) pinLines(pins iter.Seq2[pinset.Pin, error], allocations bool) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -50,6 +51,7 @@ func TestPinUpdate(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := old.ForCID(next)
+	want.Place = allocation.PlaceOf(old)
 	want.Name = "site 2"
 	if diff := cmp.Diff(want, got, same, cmpopts.IgnoreFields(pinset.Pin{}, "Created")); diff != "" {
 		t.Errorf("the new pin (-want +got)\n%s", diff)

@@ -32,7 +32,7 @@ var (
 	pinQuery   = append(api.PinParameters(), "expire-in", "shard-size", "owner", "wait", "wait-timeout")
 	unpinQuery = []string{"owner", "batch", "force"}
 	addQuery   = []string{"layout", "chunker", "raw-leaves", "progress", "cid-version", "hash", "nocopy", "local", "recursive", "hidden",
-		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "quiet", "quieter", "silent", "encoding"}
+		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "quiet", "quieter", "silent", "encoding", "from", "version-of"}
 )
 
 func changes() []string {
@@ -55,7 +55,7 @@ func (s *Server) routes() []route {
 		{"GET", "/monitor/metrics/{name}", read, nil, s.metricValues},
 		{"GET", "/peers", read, []string{"local"}, s.peers},
 		{"DELETE", "/peers/{id}", admin, nil, s.removePeer},
-		{"GET", "/pins", read, append([]string{"filter", "local", "cids"}, filterParams...), s.statuses},
+		{"GET", "/pins", read, append([]string{"filter", "local", "cids", "newest"}, filterParams...), s.statuses},
 		{"GET", "/pins/{path...}", read, []string{"local"}, s.status},
 		{"POST", "/pins/{path...}", pin, changes(), s.pin},
 		{"DELETE", "/pins/{path...}", pin, unpinQuery, s.unpin},
@@ -63,7 +63,7 @@ func (s *Server) routes() []route {
 		{"POST", "/pins/recover", pin, []string{"local"}, s.recoverAll},
 		{"GET", "/state/export", admin, nil, s.export},
 		{"POST", "/state/import", admin, []string{"dry-run", "replace"}, s.importPins},
-		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations"}, filterParams...), s.allocations},
+		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations", "newest"}, filterParams...), s.allocations},
 		{"GET", "/allocations/{cid}", read, []string{"owner"}, s.allocation},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add},
 		{"GET", "/data/{path...}", read, []string{"format", "type", "offset"}, s.data},

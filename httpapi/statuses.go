@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -17,6 +18,7 @@ type filter struct {
 	any      bool // whether the filter has any condition; without conditions it selects all CIDs
 	statuses [pinset.StatusClusterError + 1]bool
 	short    bool
+	newest   allocation.Newest // without conditions, older versions are left out if they have enough copies
 }
 
 // filter reads a list of status names. It accepts the names of pinset.Status, the groups
@@ -52,6 +54,9 @@ func (p params) filter(param string) (f filter) {
 }
 
 func (f *filter) matches(s *pinset.Summary) bool {
+	if !f.any && s.Short == 0 && len(s.Pins) > 0 {
+		return slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return !f.newest.Replaces(p) })
+	}
 	if !f.any || f.short && s.Short > 0 {
 		return true
 	}
@@ -61,6 +66,10 @@ func (f *filter) matches(s *pinset.Summary) bool {
 func (s *Server) statuses(c *call) error {
 	f, local, ids := c.params.filter("filter"), c.params.flag("local"), c.params.cids("cids")
 	q := c.pinFilter()
+	var err error
+	if f.newest, err = c.newestVersions(q); err != nil {
+		return err
+	}
 	if q.given || c.params.Has("owner") {
 		if len(ids) > 0 {
 			return pinset.Invalid("query parameter cids can be combined only with filter and local")

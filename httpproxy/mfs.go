@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -73,7 +74,7 @@ func (c *call) mfsRoot() (cid.Cid, error) {
 func (c *call) pinMFSRoot(root cid.Cid) error {
 	_, _, err := c.s.deps.Cluster.ChangePin(c.ctx, root, "", func(p pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists || p.Expired(time.Now()) {
-			return pinset.Pin{CID: root, Name: c.mfsPinName(), Metadata: map[string]string{pinset.FilesMetadata: c.s.cfg.Self.String()}}, nil
+			return pinset.Pin{CID: root, Name: c.mfsPinName(), Place: allocation.PlaceFor(c.mfsPinName()), Metadata: map[string]string{pinset.FilesMetadata: c.s.cfg.Self.String()}}, nil
 		}
 		p.Mode, p.ExpireAt = pinset.Recursive, time.Time{} // a user has pinned the same CID: keep that pin, but make it permanent and recursive
 		return p, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/kuborpc"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -209,7 +210,7 @@ func (c *call) movePin(old pinset.Pin, to cid.Cid, level waitLevel) error {
 	if err := c.checkExistingPin(to); err != nil { // the CID can already have a direct pin that the token may not change
 		return err
 	}
-	pin := old.ForCID(to)
+	pin := allocation.NextVersion(old, to, time.Now())
 	// The old pin can refer to members that have left the cluster. Remove them, because a new
 	// pin must not refer to former members.
 	pin.Include = slices.DeleteFunc(slices.Clone(pin.Include), func(id peer.ID) bool { return !c.s.deps.Cluster.IsMember(id) })

@@ -55,6 +55,13 @@ type AddOptions struct {
 	NamePrefix     string            // fail if the CID already has a pin whose name does not begin with this text
 	Layout         Layout
 
+	// From says where the files come from, such as the path of their folder. If it is set, a file
+	// that this peer has added before with the same name and From gets a new version.
+	From string
+	// VersionOf is the CID of a pin with the name in Name, or undefined. If it is set, the new pin
+	// becomes the newest version of that item, whoever has added it. It needs From.
+	VersionOf cid.Cid
+
 	// Kubo contains query parameters for Kubo's command add. If it is set, a Kubo node
 	// creates the blocks according to these parameters and its own configuration, and not the
 	// options above.

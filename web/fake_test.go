@@ -23,6 +23,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/overview"
@@ -42,6 +43,7 @@ type archive struct {
 	overview   overview.Overview
 	items      []overview.Item
 	removed    []overview.Item
+	versions   []cluster.Version // versions of every item
 	files      map[string]string // content of each file by its path in the form CID/name
 	members    []pinset.Peer
 	offline    []peer.ID
@@ -323,6 +325,16 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, a.plan(r))
 	case "GET /tree":
 		lines = append(lines, append([]pinset.TreeCluster{{Name: a.name, Members: len(a.members), Online: len(a.members) - len(a.offline)}}, a.linked...))
+	case "POST /name-conflicts":
+		var names []cluster.NewName
+		_ = json.NewDecoder(r.Body).Decode(&names)
+		conflicts := []pinset.Pin{}
+		for _, it := range a.items {
+			if it.Pin.Name == names[0].Name {
+				conflicts = append(conflicts, it.Pin)
+			}
+		}
+		lines = append(lines, conflicts)
 	case "POST /add":
 		a.upload(w, r)
 		return
@@ -342,7 +354,9 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.tokens = append(a.tokens, api.MadeToken{Token: ask.Token, Text: "secret-" + ask.ID})
 		lines = append(lines, a.tokens[len(a.tokens)-1])
 	default:
-		if name, found := strings.CutPrefix(path, "GET /items/"); found {
+		if strings.HasPrefix(path, "GET /versions/") {
+			lines = append(lines, append([]cluster.Version{}, a.versions...))
+		} else if name, found := strings.CutPrefix(path, "GET /items/"); found {
 			for _, it := range a.items {
 				if it.Pin.CID.String() == name {
 					lines = append(lines, it)
@@ -544,6 +558,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 	both.Handle("/", page)
 	both.Handle("/data/", a)
 	both.Handle("/add", a)
+	both.Handle("/name-conflicts", a)
 	both.HandleFunc("/axe.js", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, "testdata/axe.min.js") })
 	both.HandleFunc("/empty", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cross-Origin-Opener-Policy", "same-origin") // like all pages, so that the browser keeps its process

@@ -29,6 +29,9 @@ type itemData struct {
 	Members []itemMember
 	Want    []copiesChoice
 	File    *preview
+
+	Versions []versionRow // the newest first; empty if there is only one
+	IsOlder  bool         // whether the page is about an older version
 }
 
 type itemMember struct{ ID, Name, Icon, Class, Text string }
@@ -62,6 +65,11 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 			d.Owners = append(d.Owners, p.Owner)
 		}
 	}
+	versions, err := s.versionsOf(r, &it.Pin, previewTime)
+	if err != nil {
+		return "", err
+	}
+	d.addVersions(&it.Pin, versions, v.Now)
 	d.addMembers(&it, v.Members, v.Now)
 	d.File, d.Partial = s.preview(r, &it), !d.Ready && s.isReadableFolder(r.Context(), id)
 	v.Title, v.Data = d.Name, d
@@ -138,6 +146,11 @@ func (s *Server) changeItem(r *http.Request) (*notice, error) {
 	} else {
 		options.Set("replication-min", strconv.Itoa(copies.Min))
 		options.Set("replication-max", strconv.Itoa(copies.Max))
+	}
+	if options.Has("name") {
+		if err := s.renameVersions(r, &it.Pin, options.Get("name")); err != nil {
+			return nil, err
+		}
 	}
 	_, err = s.API.PinWith(r.Context(), id.String(), options)
 	return &notice{Text: "Saved"}, err

@@ -48,6 +48,7 @@ type filter struct {
 
 type itemRow struct {
 	CID, Name, Size, Added, Icon string
+	Note                         string // such as "3 versions"
 	Copies                       copiesBar
 	Reason                       *itemReason
 	Selected                     bool
@@ -241,6 +242,11 @@ func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
 	if it.Size > 0 {
 		row.Size = size(it.Size)
 	}
+	if it.Older {
+		row.Note = "older version"
+	} else if it.Versions > 1 {
+		row.Note = plural(it.Versions, "version")
+	}
 	return row
 }
 
@@ -280,10 +286,18 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 	var removed []string
-	for i, p := range pins {
+	var all []pinset.Pin
+	for _, p := range pins {
+		versions, err := s.withOlderVersions(r, p)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, versions...)
+	}
+	for i, p := range all {
 		removal := pinset.Removal{CID: p.CID}
 		if i == 0 {
-			removal.Batch = uint64(len(pins)) // the peer compares this number with its limit for removals before it removes the first pin
+			removal.Batch = uint64(len(all)) // the peer compares this number with its limit for removals before it removes the first pin
 		}
 		_, err := s.API.Unpin(r.Context(), removal)
 		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {

@@ -51,6 +51,7 @@ func New(c Config) *Server {
 	s.page("GET /web/items/{cid}", s.item)
 	s.action("POST /web/items/{cid}", s.item, s.changeItem)
 	s.action("POST /web/items/{cid}/remove", s.item, s.removeItems)
+	s.action("POST /web/items/{cid}/remove-version", s.item, s.removeVersion)
 	s.routes.HandleFunc("GET /web/download", s.private(s.download))
 	s.action("POST /web/items/remove", s.items, s.removeItems)
 	s.action("POST /web/items/restore", s.items, s.restoreItems)

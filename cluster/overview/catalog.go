@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,9 +35,12 @@ type pinRow struct {
 	name    string // name of the pin, converted by fold
 	owner   string
 	size    uint64
-	created int64 // in Unix seconds
-	here    bool  // whether this peer has the data
-	further bool  // whether an earlier row contains another owner's pin of the same CID
+	created int64  // in Unix seconds
+	item    uint64 // hash of the pin's allocation.VersionKey, or 0 if it has none
+	seq     uint64 // sequence number of the version
+	placed  bool   // whether the pin has a place; an item with several versions has such a pin
+	here    bool   // whether this peer has the data
+	further bool   // whether an earlier row contains another owner's pin of the same CID
 }
 
 // catalogIdle is the time without a query after which the catalog is dropped.
@@ -131,7 +135,56 @@ func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
 	if !p.Created.IsZero() {
 		r.created = p.Created.Unix()
 	}
+	if k, ok := allocation.VersionKeyOf(*p); ok {
+		r.item, r.placed = maphash.Comparable(hashSeed, k), p.Place != 0
+	}
+	if len(p.Metadata) > 0 {
+		r.seq = p.Seq()
+	}
 	return r
+}
+
+// countVersions returns the number of versions for the CID of each newest version, and 0 for CIDs
+// that are only older versions. Its keys are hashes of CIDs. It leaves out most items that have
+// only one version.
+func countVersions(rows []pinRow, q *ItemQuery) map[uint64]int {
+	items := map[uint64][]*pinRow{}
+	for i := range rows {
+		if rows[i].placed {
+			items[rows[i].item] = nil
+		}
+	}
+	if len(items) == 0 {
+		return nil
+	}
+	counts := func(r *pinRow) bool {
+		return (!q.Owned || r.owner == q.Owner) && !strings.HasPrefix(r.owner, pinset.RuleOwner)
+	}
+	for i := range rows {
+		if versions, ok := items[rows[i].item]; ok && counts(&rows[i]) {
+			items[rows[i].item] = append(versions, &rows[i])
+		}
+	}
+	out := map[uint64]int{}
+	for _, versions := range items {
+		slices.SortFunc(versions, func(a, b *pinRow) int { // the reverse of pinset.CompareVersions
+			return cmp.Or(cmp.Compare(b.seq, a.seq), cmp.Compare(b.created, a.created), strings.Compare(b.cid, a.cid))
+		})
+		for i, r := range versions {
+			n := 0
+			if i == 0 {
+				n = len(versions)
+			}
+			out[r.hash] = max(out[r.hash], n)
+		}
+	}
+	for i := range rows { // another owner can have pinned an older version as an item of its own
+		r := &rows[i]
+		if n, ok := out[r.hash]; ok && n == 0 && items[r.item] == nil && counts(r) {
+			out[r.hash] = 1
+		}
+	}
+	return out
 }
 
 var hashSeed = maphash.MakeSeed()

@@ -55,8 +55,12 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 				continue
 			}
 		}
+		if n, ok := page.versions[hashOf(k)]; ok && n != 1 {
+			it.Versions, it.Older = n, n == 0
+		}
 		page.Items = append(page.Items, it)
 	}
+	page.versions = nil
 	return page, nil
 }
 
@@ -108,14 +112,11 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 	var found []*pinRow // matching rows; complete up to the end of the requested page
 	var last *pinRow    // rows that sort after this one are on later pages
 	end := q.Offset + max(q.Limit, 1)
-	page.Counts = map[ItemState]int{}
+	page.Counts, page.versions = map[ItemState]int{}, countVersions(rows, &q)
+	hasCID := cidPrefix(q.Search)
 	for i := range rows {
 		r := &rows[i]
 		if !q.Owned && r.further || q.Owned && r.owner != q.Owner || q.Peer != "" && !waitsForPeer[r.hash] || q.Holder != "" && !held[r.hash] || !matches(r) {
-			continue
-		}
-		if !q.Before.IsZero() && r.created >= before {
-			page.Newer++
 			continue
 		}
 		state := ItemSafe
@@ -123,6 +124,14 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 			state = known
 		} else if s.others[r.hash] {
 			state = ItemWaiting
+		}
+		// An older version is listed only if it lacks copies, or if the query is about a CID or a member.
+		if n, ok := page.versions[r.hash]; ok && n == 0 && state == ItemSafe && q.Holder == "" && !hasCID(r.cid) {
+			continue
+		}
+		if !q.Before.IsZero() && r.created >= before {
+			page.Newer++
+			continue
 		}
 		page.All++
 		page.Counts[state]++
@@ -190,6 +199,8 @@ type heldItems struct {
 type newestItems struct {
 	items []newItemKey // the latest first
 	last  newItemKey   // items that are older than this one may be missing; undefined if the list is complete
+
+	versions bool // whether some items may be older versions of others
 }
 
 type newItemKey struct {
@@ -204,6 +215,7 @@ func (a newItemKey) compare(b newItemKey) int {
 }
 
 func (n *newestItems) add(p *pinset.Pin) {
+	n.versions = n.versions || p.Place != 0
 	k := newItemKey{cid: pinset.V1(p.CID)}
 	if !p.Created.IsZero() {
 		k.created = p.Created.Unix()
@@ -226,7 +238,7 @@ func (n *newestItems) remove(k cid.Cid) {
 // caller must use the catalog.
 func (sv *Surveyor) firstPage(q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, cids []cid.Cid, ok bool) {
 	isPlain := reflect.DeepEqual(q, ItemQuery{Order: q.Order, Limit: q.Limit}) && (q.Order == "" || q.Order == ItemsNewest)
-	if !isPlain || int(s.pins) < fewPins {
+	if !isPlain || int(s.pins) < fewPins || s.newest.versions {
 		return page, nil, false
 	}
 	t := sv.tally(s, listed)

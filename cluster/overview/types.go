@@ -83,6 +83,9 @@ type Item struct {
 	Want    int           `json:"want"`              // number of copies that the item needs to be safe, but never less than Copies
 	Holders []peer.ID     `json:"holders,omitempty"` // members that have the item
 	Missing []MissingCopy `json:"missing,omitempty"` // copies that do not exist yet, the most important one first
+
+	Versions int  `json:"versions,omitempty"` // only in lists: number of versions, if this is the newest of several
+	Older    bool `json:"older,omitempty"`    // only in lists: whether the item has a newer version
 }
 
 // Obstacle counts the items that lack copies for the same reason. An item can count for
@@ -160,6 +163,8 @@ type ItemPage struct {
 	Here   int               `json:"here"`   // number of items that this computer has
 	All    int               `json:"all"`    // number of items in all states, even if the query selects only some
 	Newer  int               `json:"newer"`  // number of items that were added after ItemQuery.Before
+
+	versions map[uint64]int // result of countVersions
 }
 
 // SpaceNeed is the disk space that one member would have to lend in addition.

@@ -10,7 +10,7 @@ let current // the running upload
 // path, which begins with the item's name, and a File.
 function addUpload(name, files) {
 	const row = document.getElementById('upload').content.firstElementChild.cloneNode(true)
-	const upload = { files, row, bytes: files.reduce((sum, f) => sum + f.file.size, 0), waits: true }
+	const upload = { name, files, row, bytes: files.reduce((sum, f) => sum + f.file.size, 0), waits: true }
 	row.querySelector('bdi').textContent = name
 	row.querySelector('.cancel').onclick = () => {
 		if (upload === current) return upload.request.abort()
@@ -18,6 +18,9 @@ function addUpload(name, files) {
 		row.remove()
 	}
 	row.querySelector('.again').onclick = () => { upload.waits = true; show(upload, 'Waits for the other uploads'); uploadNext() }
+	for (const choice of ['version', 'both']) {
+		row.querySelector('.' + choice).onclick = () => { upload.choice = choice; row.querySelector('.again').onclick() }
+	}
 	uploads.push(upload)
 	document.getElementById('uploads').append(row)
 	uploadNext()
@@ -35,7 +38,32 @@ function uploadNext() {
 		return fail(next, `It is ${size(next.bytes)}, and this computer has ${left} left for the archive.`, true)
 	}
 	current = next
-	send(next)
+	if (next.choice) send(next)
+	else checkName(next)
+}
+
+// A browser does not tell the path of a file, so all uploads to this computer count as
+// coming from one folder.
+const uploadFolder = 'web page'
+
+// checkName sends an upload, unless another member or folder has used its name. In that case,
+// it asks the user, and the other uploads go on.
+function checkName(upload) {
+	const request = upload.request = new XMLHttpRequest()
+	request.onload = () => {
+		if (request.status !== 200) return explain(upload, request.responseText)
+		upload.other = JSON.parse(request.responseText)[0]
+		if (!upload.other) return send(upload)
+		show(upload, 'An item with this name was added by another member or from another folder.')
+		upload.row.querySelectorAll('.version, .both').forEach((e) => { e.hidden = false })
+		current = undefined
+		uploadNext()
+	}
+	request.onerror = () => fail(upload, 'The connection to pinfold was lost.')
+	request.onabort = () => fail(upload, 'You have cancelled it.')
+	request.open('POST', prefix + '/name-conflicts')
+	request.setRequestHeader('Content-Type', 'application/json')
+	request.send(JSON.stringify([{ name: upload.name, from: uploadFolder }]))
 }
 
 function send(upload) {
@@ -52,7 +80,12 @@ function send(upload) {
 	request.onload = () => request.status === 200 ? finish(upload) : explain(upload, request.responseText)
 	request.onerror = () => fail(upload, 'The connection to pinfold was lost.')
 	request.onabort = () => fail(upload, 'You have cancelled it.')
-	request.open('POST', prefix + '/add?stream-channels=false')
+	const query = new URLSearchParams({ 'stream-channels': false, from: uploadFolder })
+	if (upload.choice === 'version') {
+		query.set('name', upload.name)
+		query.set('version-of', upload.other.cid)
+	}
+	request.open('POST', prefix + '/add?' + query)
 	request.send(body)
 	show(upload, 'Uploading', 0)
 }
@@ -86,7 +119,7 @@ function fail(upload, why, isFull = false) {
 function show(upload, text, part) {
 	const progress = upload.row.querySelector('progress')
 	upload.row.classList.remove('failed')
-	upload.row.querySelectorAll('.again, .lend').forEach((e) => { e.hidden = true })
+	upload.row.querySelectorAll('.again, .lend, .version, .both').forEach((e) => { e.hidden = true })
 	upload.row.querySelector('small').textContent = text
 	upload.row.querySelector('.cancel').textContent = 'Cancel'
 	progress.hidden = part === undefined

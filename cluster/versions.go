@@ -1,0 +1,218 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/cluster/fetch"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Version is one version of an item.
+type Version struct {
+	Pin     pinset.Pin          `json:"pin"`
+	Size    uint64              `json:"size"`              // size in bytes, 0 if not known
+	Changes *pinset.FileChanges `json:"changes,omitempty"` // difference from the version before; missing for the first one, and if the data could not be read in time
+}
+
+// Versions returns all versions of the item that a pin belongs to, the oldest first. If owner is
+// nil, it uses the first pin of the CID. For at most the given time, it compares each version with
+// the one before, beginning with the newest.
+func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compare time.Duration) ([]Version, error) {
+	pins, err := c.state.PinsOf(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return owner == nil || p.Owner == *owner })
+	if i < 0 {
+		return nil, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
+	}
+	item := pins[i : i+1]
+	if key, ok := allocation.VersionKeyOf(pins[i]); ok {
+		items, err := itemsWith(ctx, c.state, key.Owner, func(p *pinset.Pin) bool { return p.Name == key.Name && allocation.PlaceOf(*p) == key.Place })
+		if err != nil {
+			return nil, err
+		}
+		item = slices.Concat(items[key.Name]...)
+	}
+	versions := make([]Version, len(item))
+	for i, p := range item {
+		size, err := c.state.Size(ctx, p.CID)
+		if err != nil {
+			return nil, err
+		}
+		versions[i] = Version{Pin: p, Size: max(p.Size, size)}
+	}
+	compareVersions(ctx, c.fetcher, versions, compare)
+	return versions, nil
+}
+
+// compareVersions sets the field Changes. One comparison gets at most half of the time, so that a
+// version whose data is missing leaves time for the others.
+func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Version, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for i := len(versions) - 1; i > 0 && ctx.Err() == nil; i-- {
+		ctx, cancel := context.WithTimeout(ctx, limit/2)
+		tree := func(v Version) unixfs.Tree {
+			return unixfs.Tree{DAG: fetcher.Reader(ctx, v.Pin.CID), Root: v.Pin.CID}
+		}
+		if changes, err := unixfs.Diff(ctx, tree(versions[i-1]), tree(versions[i])); err == nil {
+			versions[i].Changes = &changes
+		}
+		cancel()
+	}
+}
+
+// namedItems maps a name to the items that have it. An item is a list of its versions, the oldest
+// first.
+type namedItems map[string][][]pinset.Pin
+
+// itemsWith groups those of an owner's named, recursive pins for which want returns true.
+func itemsWith(ctx context.Context, state State, owner string, want func(*pinset.Pin) bool) (namedItems, error) {
+	var pins []pinset.Pin
+	for p, err := range state.Pins(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		if p.Owner == owner && p.Name != "" && p.Mode == pinset.Recursive && want(&p) {
+			pins = append(pins, p)
+		}
+	}
+	items := namedItems{}
+	for _, versions := range allocation.GroupVersions(pins) {
+		items[versions[0].Name] = append(items[versions[0].Name], versions)
+	}
+	return items, nil
+}
+
+// newest returns the newest pin of all items with a name that have a version for which has
+// returns true.
+func (items namedItems) newest(name string, has func(pinset.Pin) bool) (p pinset.Pin, found bool) {
+	for _, versions := range items[name] {
+		if last := versions[len(versions)-1]; slices.ContainsFunc(versions, has) && (!found || pinset.CompareVersions(last, p) > 0) {
+			p, found = last, true
+		}
+	}
+	return p, found
+}
+
+// NewName is the name of something that a user is about to add.
+type NewName struct {
+	Name string `json:"name"`
+	From string `json:"from"` // value of the parameter from of POST /add
+}
+
+// NameConflicts returns the newest pin of each name that only other members or other folders have
+// used. Add keeps the new data apart from such a pin, unless AddOptions.VersionOf names the pin.
+func (c *Cluster) NameConflicts(ctx context.Context, owner string, names []NewName) ([]pinset.Pin, error) {
+	wanted := map[string]bool{}
+	for _, n := range names {
+		wanted[n.Name] = true
+	}
+	items, err := itemsWith(ctx, c.state, owner, func(p *pinset.Pin) bool { return wanted[p.Name] })
+	if err != nil {
+		return nil, err
+	}
+	conflicts := []pinset.Pin{}
+	for _, n := range names {
+		from, err := hashFrom(c.cfg.Key, n.From)
+		if err != nil {
+			return nil, err
+		}
+		_, isOwn := items.newest(n.Name, func(p pinset.Pin) bool { return isFrom(&p, from) })
+		if other, taken := items.newest(n.Name, func(pinset.Pin) bool { return true }); taken && !isOwn {
+			conflicts = append(conflicts, other)
+		}
+	}
+	return conflicts, nil
+}
+
+// hashFrom returns the hash that stands for this peer and a folder in pinset.FromMetadata. It
+// depends on the private key, so other members cannot test a guess of the folder's path.
+func hashFrom(key identity.Key, from string) (string, error) {
+	secret, err := key.Private().Raw()
+	mac := hmac.New(sha256.New, secret)
+	mac.Write([]byte("pinfold from " + from))
+	return hex.EncodeToString(mac.Sum(nil)[:8]), err
+}
+
+func isFrom(p *pinset.Pin, hash string) bool {
+	return strings.Contains(p.Metadata[pinset.FromMetadata], hash)
+}
+
+// maxFrom is the number of hashes in pinset.FromMetadata that a new version keeps.
+const maxFrom = 16
+
+// withFrom returns a pin whose pinset.FromMetadata contains the hashes in the given lists.
+func withFrom(p pinset.Pin, lists ...string) pinset.Pin {
+	var hashes []string
+	for hash := range strings.FieldsSeq(strings.Join(lists, " ")) {
+		if len(hashes) < maxFrom && !slices.Contains(hashes, hash) {
+			hashes = append(hashes, hash)
+		}
+	}
+	if len(hashes) > 0 {
+		meta := map[string]string{}
+		maps.Copy(meta, p.Metadata)
+		meta[pinset.FromMetadata] = strings.Join(hashes, " ")
+		p.Metadata = meta
+	}
+	return p
+}
+
+// findVersions finds the items of which the added roots can be new versions. Without a name in
+// the options, it keeps only pins from the same folder, because all pins may not fit into memory.
+func (a *adder) findVersions(ctx context.Context) (err error) {
+	if a.opts.From == "" || a.items != nil {
+		return nil
+	}
+	if a.from, err = hashFrom(a.c.cfg.Key, a.opts.From); err != nil {
+		return err
+	}
+	a.items, err = itemsWith(ctx, a.c.state, a.template.Owner, func(p *pinset.Pin) bool {
+		return p.Name == a.template.Name || a.template.Name == "" && isFrom(p, a.from)
+	})
+	return err
+}
+
+// asVersion makes a new pin the newest version of its item, if there is one. old is the owner's
+// existing pin of the same CID, or zero.
+func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
+	last, found := a.items.newest(p.Name, func(v pinset.Pin) bool {
+		if a.opts.VersionOf.Defined() {
+			return pinset.V1(v.CID).Equals(pinset.V1(a.opts.VersionOf))
+		}
+		return isFrom(&v, a.from)
+	})
+	if !found {
+		if from := old.Metadata[pinset.FromMetadata]; old.Name == p.Name && from != "" {
+			return withFrom(p, from) // somebody else has added the same data, and the item stays theirs
+		}
+		return withFrom(p, a.from)
+	}
+	if last.Key() != p.Key() {
+		p.Place, p.Created = allocation.PlaceOf(last), last.NextCreated(a.c.members.Now())
+	}
+	// These options also decide which members hold a pin.
+	p.Replication = cmp.Or(a.template.Replication, last.Replication, p.Replication)
+	if len(p.Tags) == 0 {
+		p.Tags = last.Tags
+	}
+	if len(p.Include) == 0 {
+		p.Include = a.c.withoutFormerMembers(last).Include
+	}
+	return withFrom(p, a.from, last.Metadata[pinset.FromMetadata])
+}

@@ -1,0 +1,58 @@
+package cluster_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestVersionsStayOnTheSameMembers(t *testing.T) {
+	r := clustertest.New(t, 8)
+	alice, bob := r.Peers[0], r.Peers[1]
+	add := func(p *clustertest.Peer, file string, o pinset.AddOptions, template pinset.Pin) pinset.Pin {
+		template.Name = "Photos"
+		added := clustertest.Value(clustertest.AddFiles(t, p, clustertest.Dir(file), o, template))
+		return clustertest.Value(p.PinOf(t.Context(), added[len(added)-1].CID, ""))
+	}
+	conflicts := func(p *clustertest.Peer) int {
+		return len(clustertest.Value(p.NameConflicts(t.Context(), "", []cluster.NewName{{Name: "Photos", From: "home"}})))
+	}
+	home := pinset.AddOptions{From: "home"}
+	first := add(alice, "a", home, pinset.Pin{Replication: pinset.Replication{Min: 2, Max: 2}})
+	second := add(alice, "b", home, pinset.Pin{})
+	if conflicts(alice) != 0 || conflicts(bob) != 1 {
+		t.Errorf("conflicts: %d for the same member, %d for another", conflicts(alice), conflicts(bob))
+	}
+	add(bob, "c", home, pinset.Pin{})
+	add(alice, "d", pinset.AddOptions{}, pinset.Pin{})
+	third := add(bob, "e", pinset.AddOptions{From: "work", VersionOf: first.CID}, pinset.Pin{})
+	add(alice, "a", home, pinset.Pin{})
+
+	want := []pinset.Pin{second, third, first}
+	versions := clustertest.Value(bob.Versions(t.Context(), second.CID, nil, 0))
+	if !slices.EqualFunc(versions, want, func(v cluster.Version, p pinset.Pin) bool { return v.Pin.CID == p.CID }) {
+		t.Fatalf("versions: %v, want %v", versions, want)
+	}
+	for i, v := range versions {
+		if got := alice.Allocate(v.Pin); len(got) != 2 || !slices.Equal(got, alice.Allocate(first)) {
+			t.Errorf("version %d is on %v, and the first was on %v", i+1, got, alice.Allocate(first))
+		}
+	}
+
+	list := func() []overview.Item {
+		return clustertest.Value(alice.Items(t.Context(), overview.ItemQuery{Limit: 10})).Items
+	}
+	if got := list(); len(got) != 5 {
+		t.Errorf("without copies, the list has %d items, want every version", len(got))
+	}
+	for _, p := range r.Peers {
+		p.Says()
+	}
+	if got := list(); len(got) != 3 || got[0].Pin.CID != first.CID || got[0].Versions != 3 {
+		t.Errorf("with copies, the list is %+v, want 3 items", got)
+	}
+}

@@ -1,0 +1,90 @@
+package web
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+type versionRow struct {
+	CID, Owner, Added, Size, Changes string
+	Number                           int
+	Shown                            bool // whether the page is about this version
+}
+
+// versionsOf returns the versions of the item that a pin belongs to, the oldest first.
+func (s *Server) versionsOf(r *http.Request, p *pinset.Pin, compare time.Duration) ([]cluster.Version, error) {
+	return client.Call(r.Context(), s.API, cluster.ListVersions, cluster.VersionQuery{CID: p.CID, Owner: &p.Owner, Compare: compare})
+}
+
+// addVersions lists the versions of an item that has several, the newest first.
+func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, now time.Time) {
+	if len(versions) < 2 {
+		return
+	}
+	for i, v := range slices.Backward(versions) {
+		row := versionRow{CID: v.Pin.CID.String(), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key()}
+		if v.Size > 0 {
+			row.Size = size(v.Size)
+		}
+		if v.Changes != nil {
+			row.Changes = v.Changes.String()
+		}
+		d.Versions = append(d.Versions, row)
+	}
+	d.IsOlder = !d.Versions[0].Shown
+}
+
+// withOlderVersions returns a pin, and all older versions if it is the newest one.
+func (s *Server) withOlderVersions(r *http.Request, p pinset.Pin) (pins []pinset.Pin, err error) {
+	if p.Place == 0 { // this is the first version
+		return []pinset.Pin{p}, nil
+	}
+	versions, err := s.versionsOf(r, &p, 0)
+	if err != nil || len(versions) == 0 || versions[len(versions)-1].Pin.Key() != p.Key() {
+		return []pinset.Pin{p}, err
+	}
+	for _, v := range versions {
+		pins = append(pins, v.Pin)
+	}
+	return pins, nil
+}
+
+// renameVersions gives all versions of an item a new name, so that they stay together.
+func (s *Server) renameVersions(r *http.Request, p *pinset.Pin, name string) error {
+	versions, err := s.versionsOf(r, p, 0)
+	for _, v := range versions {
+		if err == nil && v.Pin.Key() != p.Key() {
+			_, err = s.API.PinWith(r.Context(), v.Pin.CID.String(), url.Values{"merge": {"true"}, "name": {name}})
+		}
+	}
+	return err
+}
+
+// removeVersion removes one version of an item, which can also be one of a source.
+func (s *Server) removeVersion(r *http.Request) (*notice, error) {
+	id, err := cid.Decode(r.PostForm.Get("cid"))
+	if err != nil {
+		return nil, pinset.Wrap(pinset.KindInvalid, err, "remove the version")
+	}
+	owner := r.PostForm.Get("owner")
+	if owner != "" && !strings.HasPrefix(owner, pinset.FollowOwner) {
+		return nil, pinset.Errorf(pinset.KindRefused, "this version stays, because %s keeps it", owner).
+			WithHint("to remove that pin, type: pinfold pin rm --owner %s %s", owner, id)
+	}
+	removed, err := s.API.Unpin(r.Context(), pinset.Removal{CID: id, Owner: owner})
+	if err != nil {
+		return nil, err
+	}
+	return &notice{Text: fmt.Sprintf("Removed one version of %s", nameOf(&removed.Pin)), Undo: "/web/items/restore",
+		With: map[string]string{"form": "restore", "cid": id.String()}}, nil
+}

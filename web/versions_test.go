@@ -1,0 +1,34 @@
+package web_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestVersionsOfAnItem(t *testing.T) {
+	a := harbourStreet()
+	a.versions = []cluster.Version{{Pin: a.items[11].Pin, Size: gb}, {Pin: a.items[10].Pin, Size: gb, Changes: &pinset.FileChanges{Added: 2, Removed: 1}}}
+	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
+	b.sees("2 files added, 1 removed")
+	b.accessible()
+	b.picture("item-versions")
+	b.press("Version 1")
+	b.sees("This is an older version.")
+	b.press("Remove version 1")
+	b.sees("Removed one version")
+}
+
+func TestUploadAsksAboutAName(t *testing.T) {
+	a := harbourStreet()
+	_, long := folder(t)
+	a.items[0].Pin.Name = filepath.Base(long)
+	b := open(t, a, "/web/add", desktop)
+	b.drop(long)
+	b.sees("was added by another member or from another folder")
+	b.accessible()
+	b.press("Add as new version")
+	b.sees("bilal-nas is fetching it")
+}
