@@ -17,7 +17,7 @@ func TestVersionsOfAnItem(t *testing.T) {
 	b.picture("item-versions")
 	b.press("Version 1")
 	b.sees("This is an older version.")
-	b.press("Remove version 1")
+	b.press("Remove") // the last of these buttons is that of version 1
 	b.sees("Removed one version")
 }
 
