@@ -10,11 +10,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	car "github.com/ipld/go-car/v2"
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,6 +40,8 @@ func exportOf(n int, fail error) iter.Seq2[[]byte, error] {
 	}
 }
 
+var nobody = exportdag.About{Members: []byte("{}"), Allocations: []byte("{}")}
+
 func numbered(i int) cid.Cid {
 	h, err := multihash.Sum(fmt.Append(nil, i), multihash.SHA2_256, -1)
 	if err != nil {
@@ -48,9 +52,9 @@ func numbered(i int) cid.Cid {
 
 func TestExportToCARFileAndBack(t *testing.T) {
 	for n, want := range map[int]string{
-		0:    "bafyreignil3w33glbbhvl7jpsbbxkvxj2p7k6uny7g7nv6zhi727h52uo4",
-		1:    "bafyreiewjb3e5jtg4gycabshnhemi5f2iy3lwwdjhdkcznnmpdl6nvwe3i",
-		2500: "bafyreih47eqt5r7favjxrnagceefo7zn4j2pbbahh5qfkmzooy4xfwvjri",
+		0:    "bafyreibj3k3p6ozltmocxad5r7yzdykk4h43buib5i5uu7772vczvvlzzm",
+		1:    "bafyreiawexackngfyc6jmuzzr4wdy2wazfuvbwtl2mb4vmysr4qtaduldy",
+		2500: "bafyreigw54h7sclvlaveh2qbulqizw445mdvbjgvdbhuu5eiockf7pqlwi",
 	} {
 		path := filepath.Join(t.TempDir(), "x.car")
 		f, err := os.Create(path)
@@ -58,9 +62,9 @@ func TestExportToCARFileAndBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		root, err := writeCAR(t.Context(), f, exportOf(n, nil))
+		root, err := writeCAR(t.Context(), f, exportOf(n, nil), nobody)
 		if err != nil || root.String() != want {
-			t.Fatalf("%d pins: root %s, want %s, error %v", n, root, want, err)
+			t.Errorf("%d pins: root %s, want %s, error %v", n, root, want, err)
 		}
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
 			t.Fatal(err)
@@ -76,7 +80,7 @@ func TestExportToCARFileAndBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		if err := readCAR(f, &out); err != nil {
+		if err := readCAR(t.Context(), f, &out); err != nil {
 			t.Fatal(err)
 		}
 		lines := bytes.Split(bytes.TrimSpace(out.Bytes()), []byte("\n"))
@@ -107,7 +111,7 @@ func TestDamagedCARFilesAreRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	if _, err := writeCAR(t.Context(), file, exportOf(5, errors.New("the daemon went away"))); err == nil {
+	if _, err := writeCAR(t.Context(), file, exportOf(5, errors.New("the daemon went away")), nobody); err == nil {
 		t.Error("no error for an incomplete export")
 	}
 	if err := file.Truncate(0); err != nil {
@@ -116,7 +120,7 @@ func TestDamagedCARFilesAreRejected(t *testing.T) {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := writeCAR(t.Context(), file, exportOf(2500, nil)); err != nil {
+	if _, err := writeCAR(t.Context(), file, exportOf(2500, nil), nobody); err != nil {
 		t.Fatal(err)
 	}
 	whole, err := os.ReadFile(path)
@@ -132,7 +136,7 @@ func TestDamagedCARFilesAreRejected(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		return readCAR(f, new(bytes.Buffer))
+		return readCAR(t.Context(), f, new(bytes.Buffer))
 	}
 	spoilt := bytes.Clone(whole)
 	spoilt[len(spoilt)/2] ^= 1
@@ -140,5 +144,28 @@ func TestDamagedCARFilesAreRejected(t *testing.T) {
 		if err := read(b); pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestOneNewPinChangesFewBlocks(t *testing.T) {
+	known, fresh := map[cid.Cid]bool{}, 0
+	for _, first := range []int{1, 0} { // the second export has one more pin at the beginning
+		fresh = 0
+		lines := func(yield func([]byte, error) bool) {
+			i := 0
+			exportOf(5000, nil)(func(line []byte, err error) bool { i++; return i == 2 && first == 1 || yield(line, err) })
+		}
+		if _, err := exportdag.Write(lines, nobody, "", func(b blocks.Block) error {
+			if !known[b.Cid()] {
+				known[b.Cid()] = true
+				fresh++
+			}
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if fresh > 4 || len(known) < 20 {
+		t.Errorf("%d of %d blocks are new", fresh, len(known))
 	}
 }

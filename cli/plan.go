@@ -43,10 +43,20 @@ func explainCommand() *cli.Command {
 
 func printExplained(c *cli.Context, p plan.ExplainedPin) {
 	out := c.App.Writer
-	fmt.Fprintf(out, "%s%s: %s %s", cmp.Or(oneLine(p.Name), "unnamed pin"), owned(p.Owner),
+	owner := owned(p.Owner)
+	if p.Rule != "" {
+		owner = ""
+	}
+	fmt.Fprintf(out, "%s%s: %s %s", cmp.Or(oneLine(p.Name), "unnamed pin"), owner,
 		replicationText(pinset.Replication{Min: p.Min, Max: p.Max}), english.PluralWord(p.Max, "copy", ""))
 	if p.Size > 0 {
 		fmt.Fprintf(out, ", %s each", pinset.FormatSize(p.Size))
+	}
+	if p.Rule != "" {
+		fmt.Fprintf(out, ", because of rule %s", oneLine(p.Rule))
+	}
+	if !p.Until.IsZero() {
+		fmt.Fprintf(out, ", until %s", p.Until.Local().Format("2 January 2006"))
 	}
 	fmt.Fprintln(out)
 	if len(p.Tags) > 0 {

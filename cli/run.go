@@ -98,7 +98,7 @@ func app(s Streams) *cli.App {
 			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), gcCommand(), verifyCommand(),
 				configCommand(), idCommand(), initCommand(), serviceCommand()),
 			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), roleCommand(), policyCommand()),
-			section("Check and plan copies", explainCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),
+			section("Check and plan copies", explainCommand(), ruleCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),
 			section("Backup and access", stateCommand(), tokenCommand(), bridgeCommand(), linkCommand(), treeCommand()),
 			section("Other", relayCommand(), testnetCommand(), versionCommand()),
 		),

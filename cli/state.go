@@ -8,13 +8,16 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -29,10 +32,21 @@ func stateCommand() *cli.Command {
 			Flags:  []cli.Flag{&cli.BoolFlag{Name: "car", Usage: "write a CAR file instead"}},
 			Action: withPeer(stateExport),
 		}, {
+			Name: "publish", Usage: "keep the list of pins under an IPNS name (admins only)",
+			Description: "Anybody can then read all CIDs and pin names, and the members' names and sizes.\n" +
+				"This peer publishes again each hour if something has changed. The cluster must\n" +
+				"be public: pinfold policy set public=true",
+			Flags: []cli.Flag{
+				&cli.BoolFlag{Name: "stop", Usage: "stop publishing"},
+				&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "do not ask"},
+			},
+			Action: withPeer(statePublish),
+		}, {
 			Name: "import", Usage: "add the pins of an export from pinfold or ipfs-cluster", ArgsUsage: "FILE",
 			Description: "Checks the whole FILE first, and changes nothing if a line is wrong. Existing\n" +
 				"pins keep their options. If it is interrupted, you can run it again. With -,\n" +
-				"reads standard input, without checking it first.\n\n" +
+				"reads standard input, without checking it first. FILE can also be the\n" +
+				"/ipns/ name or the CID of a published state.\n\n" +
 				"Example: pinfold state import --dry-run pins.jsonl",
 			Flags: []cli.Flag{
 				&cli.BoolFlag{Name: "dry-run", Usage: "show what would change, without changing it"},
@@ -73,7 +87,10 @@ func stateExport(c *cli.Context, running *client.Client) error {
 	done := "saved the list of pins in " + file
 	if c.Bool("car") {
 		var root cid.Cid
-		root, err = writeCAR(c.Context, f, running.Export(c.Context))
+		var about exportdag.About
+		if about, err = client.Get(c.Context, running, publish.GetAbout); err == nil {
+			root, err = writeCAR(c.Context, f, running.Export(c.Context), about)
+		}
 		done = root.String()
 	} else {
 		err = writeLines(c, running, f)
@@ -113,7 +130,16 @@ func stateImport(c *cli.Context) error {
 		out, err := running.Import(c.Context, onePerLine(c.App.Reader), o)
 		return reportImport(c, out, err)
 	}
-	f, err := openFile(c.Args().First())
+	open := openFile
+	if isPublished(c.Args().First()) {
+		tmp, err := os.MkdirTemp("", "pinfold-import-")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(tmp)
+		open = func(path string) (*os.File, error) { return fetchPublished(c, path, filepath.Join(tmp, "pins.jsonl")) }
+	}
+	f, err := open(c.Args().First())
 	if err != nil {
 		return err
 	}
@@ -132,12 +158,58 @@ func stateImport(c *cli.Context) error {
 	return reportImport(c, out, err)
 }
 
+// isPublished reports whether an argument names a published state, and not a file.
+func isPublished(arg string) bool {
+	_, missing := os.Stat(arg)
+	_, invalid := cid.Decode(strings.TrimPrefix(arg, "/ipfs/"))
+	return missing != nil && (invalid == nil || strings.HasPrefix(arg, "/ipns/"))
+}
+
+// fetchPublished saves a published state in a new file, so that the check and the import read
+// the same version.
+func fetchPublished(c *cli.Context, path, file string) (*os.File, error) {
+	running, err := connect(c)
+	if err != nil {
+		return nil, err
+	}
+	f, err := os.Create(file)
+	if err != nil {
+		return nil, err
+	}
+	lines := json.NewEncoder(f)
+	if _, err := forEach(client.Stream(c.Context, running, publish.Read, publish.Source{Path: path}), func(line json.RawMessage) error { return lines.Encode(line) }); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+func statePublish(c *cli.Context, running *client.Client) error {
+	if c.Bool("stop") {
+		if _, err := client.Get(c.Context, running, publish.Stop); err != nil {
+			return err
+		}
+		return printDone(c, "stopped publishing; those who have read the state can keep it")
+	}
+	if ask := asker(c); ask != nil && !c.Bool("force") && !ask("Show all CIDs, pin names and members' names to everybody?") {
+		return nil
+	}
+	p, err := client.Get(c.Context, running, publish.Start)
+	if err != nil {
+		return err
+	}
+	text := fmt.Sprintf("published %s as\n  %s\nwhich now points to\n  %s", count(p.Pins, "pin"), p.Name, p.CID)
+	if p.Error != "" {
+		text += "\n" + wrap("The name does not work yet, and pinfold tries again: "+p.Error, 0)
+	}
+	return printResult(c, p, text)
+}
+
 func importFile(c *cli.Context, running *client.Client, f *os.File, o pinset.ImportOptions) (pinset.Import, error) {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return pinset.Import{}, pinset.Wrap(pinset.KindInternal, err, "read %s", f.Name())
 	}
 	if isCAR(f) {
-		return running.Import(c.Context, piped(func(out io.Writer) error { return readCAR(f, out) }), o)
+		return running.Import(c.Context, piped(func(out io.Writer) error { return readCAR(c.Context, f, out) }), o)
 	}
 	var in io.Reader = f
 	if info, err := f.Stat(); err == nil && onTerminal(c.App.ErrWriter) && !c.Bool("json") {
@@ -257,6 +329,7 @@ func printImported(out io.Writer, i pinset.Import) {
 		n    uint64
 		text string
 	}{
+		{i.Records, "sources and rules " + would + "imported"},
 		{i.Same, "already pinned, with the same options"},
 		{i.Kept, "already pinned with other options, which stay unchanged (see --replace)"},
 		{i.Expired, "skipped, because they have expired"},

@@ -69,6 +69,7 @@ type Cluster struct {
 	fetcher *fetch.Fetcher
 
 	beforeGC atomic.Pointer[func(context.Context)]
+	onRead   atomic.Pointer[func(root cid.Cid, path string)]
 	changing pinLocks
 	removals removalGuard
 	salts    allocation.Balancer
@@ -98,6 +99,7 @@ type State interface {
 	// Size returns the published size of a CID in bytes, or 0 if there is none.
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
+	Records(ctx context.Context, prefix string) (map[string][]byte, error)
 	// Commit returns once the changes are on this peer's disk. After an error, they may still
 	// take effect, and it is safe to commit them again.
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/internal/stream"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -232,9 +233,9 @@ func (c *Cluster) PinOf(ctx context.Context, k cid.Cid, owner string) (pinset.Pi
 	return c.state.Pin(ctx, k, owner)
 }
 
-// Pins yields all owners' pins, sorted by key.
+// Pins yields all owners' pins, sorted by key. It leaves out derived pins.
 func (c *Cluster) Pins(ctx context.Context) iter.Seq2[pinset.Pin, error] {
-	return stream.Ahead(c.state.Pins(ctx, ""))
+	return stream.Ahead(api.Filter(c.state.Pins(ctx, ""), func(p *pinset.Pin) bool { return !p.IsDerived() }))
 }
 
 // QueryPins yields the pins that match a query. It may miss pins that change meanwhile.

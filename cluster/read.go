@@ -17,7 +17,18 @@ import (
 // is not stored on this peer's IPFS node. If a block is on no member and does not arrive in
 // time, the error wraps pinset.ErrMissing. Cancel ctx when you have finished reading.
 func (c *Cluster) Open(ctx context.Context, path string) (files.Node, error) {
+	c.NoteRead(path)
 	return unixfs.Open(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)
+}
+
+// OnRead sets a function that is called when a user of this peer reads a file. It must not block.
+func (c *Cluster) OnRead(f func(root cid.Cid, path string)) { c.onRead.Store(&f) }
+
+// NoteRead records that a user reads the data at a path in another way than with Open.
+func (c *Cluster) NoteRead(path string) {
+	if f, root := c.onRead.Load(), rootOf(path); f != nil && root.Defined() {
+		(*f)(root, path)
+	}
 }
 
 // List yields the entries of the directory at a path that starts with /ipfs/CID. It reads as

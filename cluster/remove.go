@@ -6,8 +6,11 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -33,7 +36,11 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "%s was unpinned in the meantime", r.ReplacedBy)
 		}
 	}
-	change, err := c.state.Commit(ctx, pinset.Op{Key: p.Key(), Before: r.Replaced.Head})
+	ops, err := removalOps(ctx, c.state, p, r.Replaced.Head)
+	if err != nil {
+		return pinset.Pin{}, pinset.ChangeID{}, err
+	}
+	change, err := c.state.Commit(ctx, ops...)
 	if err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
@@ -43,6 +50,23 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		}
 	}
 	return p, change, nil
+}
+
+// removalOps returns the changes that remove a pin; see pinset.Op for before. The pins of rules
+// go together with the last other pin of a CID.
+func removalOps(ctx context.Context, state State, p pinset.Pin, before cid.Cid) ([]pinset.Op, error) {
+	all, err := state.PinsOf(ctx, p.CID)
+	ops := []pinset.Op{{Key: p.Key(), Before: before}}
+	for _, other := range all {
+		switch {
+		case other.Owner == p.Owner:
+		case !strings.HasPrefix(other.Owner, pinset.RuleOwner):
+			return ops[:1], nil
+		case len(ops) < maxOps:
+			ops = append(ops, pinset.Op{Key: other.Key()})
+		}
+	}
+	return ops, err
 }
 
 // keptError says why `pinfold pin update` has not removed the old pin.
@@ -146,23 +170,23 @@ func (c *Cluster) Run(ctx context.Context) error {
 		}
 		rest = expiryInterval
 		now, vector := c.members.CorrectedNow(), c.state.Vector()
-		if maps.Equal(seen, vector) && (next.IsZero() || now.Before(next)) || !c.mayExpirePins() {
+		if maps.Equal(seen, vector) && (next.IsZero() || now.Before(next)) || !mayExpirePins(c) {
 			continue
 		}
 		began := c.members.Now()
-		expired, soonest, err := c.expiredPins(ctx, now)
+		expired, soonest, err := expiredPins(ctx, c, now)
 		rest = max(rest, expiryShare*c.members.Now().Sub(began))
 		if err == nil && len(expired) > 0 {
 			// Each member waits for a random time. Normally, the member with the shortest wait then
 			// removes the pins for all. The wait also protects against a clock that has just jumped
 			// ahead: the next messages of the other members show that this machine's clock is wrong.
 			delay := expiryInterval + rand.N(time.Duration(max(1, min(c.members.Count().Online, 10)))*expiryInterval)
-			if err = wait.Sleep(ctx, delay); c.members.CorrectedNow().Before(now) || !c.mayExpirePins() {
+			if err = wait.Sleep(ctx, delay); c.members.CorrectedNow().Before(now) || !mayExpirePins(c) {
 				continue
 			}
 		}
 		if err == nil {
-			err = c.unpinExpired(ctx, expired)
+			err = unpinExpired(ctx, c, expired)
 		}
 		if err == nil {
 			seen, next = vector, soonest
@@ -174,14 +198,14 @@ func (c *Cluster) Run(ctx context.Context) error {
 
 // mayExpirePins reports whether this peer may remove expired pins. Without contact to
 // another member, its clock may be wrong.
-func (c *Cluster) mayExpirePins() bool {
+func mayExpirePins(c *Cluster) bool {
 	a := c.members.Count()
 	return c.state.Authority().CanWrite(c.self) && (a.Online > 1 || a.Members == 1)
 }
 
 // expiredPins returns up to maxExpired expired pins, and the time at which the next pin
 // expires, if any.
-func (c *Cluster) expiredPins(ctx context.Context, now time.Time) (expired []pinset.Pin, next time.Time, err error) {
+func expiredPins(ctx context.Context, c *Cluster, now time.Time) (expired []pinset.Pin, next time.Time, err error) {
 	for p, err := range c.state.Pins(ctx, "") {
 		switch {
 		case err != nil:
@@ -198,7 +222,7 @@ func (c *Cluster) expiredPins(ctx context.Context, now time.Time) (expired []pin
 
 // unpinExpired removes the given pins, except those that a member has extended in the
 // meantime.
-func (c *Cluster) unpinExpired(ctx context.Context, expired []pinset.Pin) error {
+func unpinExpired(ctx context.Context, c *Cluster, expired []pinset.Pin) error {
 	for group := range slices.Chunk(expired, maxOps) {
 		var ops []pinset.Op
 		for _, old := range group {

@@ -4,18 +4,54 @@ import (
 	"bytes"
 	"context"
 	"iter"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Export passes the pins to writePin, sorted by key, after one call of writeHeader. The
 // returned signature proves that no pin is missing.
 func (c *Cluster) Export(ctx context.Context, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
+	return export(ctx, c, c.state.Pins(ctx, ""), writeHeader, writePin)
+}
+
+// ExportSized is like Export, but the pins contain the sizes that members have published.
+func (c *Cluster) ExportSized(ctx context.Context, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
+	return export(ctx, c, c.state.SizedPins(ctx, ""), writeHeader, writePin)
+}
+
+// exportedRecords contains the prefixes of the records that an export carries.
+var exportedRecords = []string{pinset.RecordPrefix + "follow/", pinset.RecordPrefix + "rule/"}
+
+// isExported is false for the pins that the cluster makes again by itself. With those of the
+// published state, each version would cause the next one.
+func isExported(p *pinset.Pin) bool {
+	return !strings.HasPrefix(p.Owner, pinset.RuleOwner) && !strings.HasPrefix(p.Owner, pinset.StateOwner)
+}
+
+func definitions(ctx context.Context, state State) (map[string][]byte, error) {
+	all := map[string][]byte{}
+	for _, prefix := range exportedRecords {
+		entries, err := state.Records(ctx, prefix)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(all, entries)
+	}
+	return all, nil
+}
+
+func export(ctx context.Context, c *Cluster, pins iter.Seq2[pinset.Pin, error], writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
 	e = pinset.Export{Cluster: string(c.state.Authority().Founding().ID()), Name: c.state.Authority().Founding().Name(), By: c.self, At: c.members.Now().UTC().Truncate(time.Second)}
+	if e.Records, err = definitions(ctx, c.state); err != nil {
+		return e, nil, err
+	}
 	if signature, err = c.cfg.Key.Private().Sign(e.Head()); err == nil {
 		err = writeHeader(e, signature)
 	}
@@ -23,7 +59,7 @@ func (c *Cluster) Export(ctx context.Context, writeHeader func(e pinset.Export, 
 		return e, nil, err
 	}
 	var digest pinset.ExportDigest
-	for p, err := range c.state.Pins(ctx, "") {
+	for p, err := range api.Filter(pins, isExported) {
 		if err == nil {
 			err = digest.Add(p)
 		}
@@ -50,10 +86,15 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 	}
 	out := pinset.Import{DryRun: o.DryRun}
 	var group []pinset.ImportLine
+	var records map[string][]byte
 	seen := map[string]bool{}
 	for l, err := range lines {
 		if err != nil {
 			return out, err
+		}
+		if l.Records != nil {
+			records = l.Records
+			continue
 		}
 		out.Lines++
 		if l.Err != nil {
@@ -62,7 +103,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 		}
 		key := l.Pin.Key()
 		if len(group) == groupSize || seen[key] { // importGroup needs different pins, so import the earlier line about this pin first
-			if err := c.importGroup(ctx, group, o, &out); err != nil {
+			if err := importGroup(ctx, c, group, o, &out); err != nil {
 				return out, err
 			}
 			group = nil
@@ -71,18 +112,36 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 		seen[key] = true
 		group = append(group, l)
 	}
-	err := c.importGroup(ctx, group, o, &out)
+	err := importGroup(ctx, c, group, o, &out)
+	if err == nil {
+		err = importRecords(ctx, c.state, records, o, &out)
+	}
 	return out, err
 }
 
+// importRecords adds the definitions of sources and rules.
+func importRecords(ctx context.Context, state State, records map[string][]byte, o pinset.ImportOptions, out *pinset.Import) error {
+	existing, err := definitions(ctx, state)
+	for key, value := range records {
+		isDefinition := slices.ContainsFunc(exportedRecords, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+		if old := existing[key]; err != nil || !isDefinition || len(value) == 0 || old != nil && (!o.Replace || bytes.Equal(old, value)) {
+			continue
+		}
+		if out.Records++; !o.DryRun {
+			_, err = state.Commit(ctx, pinset.Op{Key: key, Value: value})
+		}
+	}
+	return err
+}
+
 // importGroup imports several pins at once. No pin may occur twice.
-func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o pinset.ImportOptions, out *pinset.Import) error {
+func importGroup(ctx context.Context, c *Cluster, group []pinset.ImportLine, o pinset.ImportOptions, out *pinset.Import) error {
 	pins := make([]pinset.Pin, len(group))
 	for i, l := range group {
 		pins[i] = l.Pin
 	}
 	_, err := c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (pinset.Op, error) {
-		op, err := c.importPin(group[i], existing, o, out)
+		op, err := importPin(c, group[i], existing, o, out)
 		if o.DryRun {
 			op = pinset.Op{}
 		}
@@ -93,7 +152,7 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 
 // importPin checks one line of an import, and counts it in the statistics. It returns the
 // change that must be committed, or an empty one.
-func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, out *pinset.Import) (op pinset.Op, err error) {
+func importPin(c *Cluster, l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, out *pinset.Import) (op pinset.Op, err error) {
 	if l.Pin.Expired(c.members.Now()) {
 		out.Expired++
 		return op, nil

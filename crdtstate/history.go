@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"strings"
 
 	"github.com/ipfs/go-ds-crdt/pb"
 
@@ -81,7 +80,7 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 		replaced[t.Key] = true
 	}
 	for _, el := range b.Delta.Elements {
-		if !strings.HasPrefix(el.Key, pinset.PinPrefix) {
+		if !pinset.IsListedKey(el.Key) {
 			continue
 		}
 		if out.Set = append(out.Set, el.Key); !replaced[el.Key] {
@@ -104,7 +103,7 @@ func removedPins(r *blocklog.Reader, d *pb.Delta) (out []pinset.RemovedKey, err 
 	index, winners := map[string]int{}, []merge.KeyState{} // index maps the key of a pin to its position in both out and winners
 	reader := elementReader{r: r}
 	for _, t := range d.Tombstones {
-		if isSet[t.Key] || !strings.HasPrefix(t.Key, pinset.PinPrefix) {
+		if isSet[t.Key] || !pinset.IsListedKey(t.Key) {
 			continue
 		}
 		value, height, err := reader.read(t)

@@ -19,7 +19,9 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/cluster/repair"
+	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gossip"
@@ -191,12 +193,17 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	d.links = link.New(ms, link.Config{
 		State: d.timed, Network: d.network, Items: d.overview, Capacity: d.cluster.Capacity, Used: d.node.usedCluster, Below: d.node.clustersBelow,
 	})
+	copyRules := rules.New(ms, rules.Config{State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster})
+	d.cluster.OnRead(copyRules.NoteRead)
+	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
 	d.parts = append(d.parts, []part{
 		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: d.history.Run, routes: history.Routes(d.history), health: d.history.Health},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
+		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
+		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		{name: "link", routes: link.Routes(d.links)},
 	}...)
 	return nil

@@ -80,7 +80,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
 	}
 	deps := httpproxy.Deps{
-		Requests: d.metrics.ProxyRequest, Cluster: proxyCluster{d.cluster, d.status, d.members, d.overview, d.links, d.history}, Node: d.node, Authorise: d.authorise,
+		Requests: d.metrics.ProxyRequest, Read: d.cluster.NoteRead, Cluster: proxyCluster{d.cluster, d.status, d.members, d.overview, d.links, d.history}, Node: d.node, Authorise: d.authorise,
 	}
 	switch n := d.node.Node.(type) {
 	case *ipfsclient.Client:

@@ -30,6 +30,8 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/cluster/publish"
+	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
@@ -654,7 +656,7 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 // routes returns the declared endpoints of all packages, which the fake answers.
 func (f *fake) routes() []api.Route {
 	return slices.Concat(AdminRoutes(f, f.web), members.Routes(f), cluster.Routes(f), overview.Routes(f), events.Routes(f),
-		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f))
+		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), publish.Routes(f))
 }
 
 // allRoutes returns the routes with handlers of their own, and those of the declared endpoints.

@@ -88,7 +88,8 @@ func (r *importReader) invalidLine(text []byte, err error) pinset.ImportLine {
 }
 
 // read decodes a line of an import, and returns its pin or the error in it. It returns
-// false for a valid first or last line of an export, because these lines contain no pin.
+// false for a valid first or last line of an export, because these lines contain no pin, unless
+// the line has records.
 func (r *importReader) read(text []byte) (l pinset.ImportLine, hasResult bool) {
 	if r.ended {
 		return r.invalidLine(text, errors.New("there is more text after the last line of the export")), true
@@ -96,7 +97,9 @@ func (r *importReader) read(text []byte) (l pinset.ImportLine, hasResult bool) {
 	var err error
 	switch {
 	case r.line == 1 && isEdge(text, `"pinfold_export":`):
-		err = r.head(text)
+		if err = r.head(text); err == nil && len(r.export.Records) > 0 {
+			return pinset.ImportLine{Records: r.export.Records}, true
+		}
 	case r.fromPinfold && isEdge(text, `"pinfold_export_pins":`):
 		err = r.end(text)
 	default:

@@ -138,6 +138,7 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 			return err
 		}
 	}
+	c.noteRead()
 	return c.cmd.run(c)
 }
 

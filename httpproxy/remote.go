@@ -99,6 +99,16 @@ func (c *call) peekStdin() []string {
 	return args
 }
 
+// noteRead counts a read for the rules on demand, unless Cluster.Open will count it.
+func (c *call) noteRead() {
+	opens := c.s.deps.Kubo == nil && c.remote == nil
+	if name := c.cmd.name; c.s.deps.Read != nil && (name == "dag/export" || !opens && (name == "cat" || name == "get")) {
+		for _, arg := range c.args {
+			c.s.deps.Read(arg)
+		}
+	}
+}
+
 // remoteSource reads from the other members.
 type remoteSource struct{ dag ipld.DAGService }
 

@@ -86,6 +86,7 @@ type Deps struct {
 	// Requests is called after each response with the name of Kubo's command, or "" if the
 	// command is not known. It may be nil.
 	Requests  func(command string, code int)
+	Read      func(path string) // is called when a client reads a file in another way than with Cluster.Open; may be nil
 	Cluster   Cluster
 	Node      Node
 	Kubo      Kubo

@@ -18,17 +18,20 @@ type Export struct {
 	Name    string    `json:"name"`        // name of the cluster
 	By      peer.ID   `json:"exported_by"` // peer that signs the export
 	At      time.Time `json:"exported_at"` // time of the export, in whole seconds and UTC
-	Pins    uint64    `json:"-"`
-	Digest  [32]byte  `json:"-"` // digest of the exported pins, computed by ExportDigest
+	// Records contains the definitions of sources and rules, by their keys; see RecordKind.
+	Records map[string][]byte `json:"records,omitempty"`
+	Pins    uint64            `json:"-"`
+	Digest  [32]byte          `json:"-"` // digest of the exported pins, computed by ExportDigest
 }
 
 type exportRecord struct {
-	Cluster string `cbor:"cluster"`
-	Name    string `cbor:"name"`
-	By      []byte `cbor:"by"`
-	At      int64  `cbor:"at"`
-	Pins    uint64 `cbor:"pins,omitempty"`
-	Digest  []byte `cbor:"digest,omitempty"`
+	Cluster string            `cbor:"cluster"`
+	Name    string            `cbor:"name"`
+	By      []byte            `cbor:"by"`
+	At      int64             `cbor:"at"`
+	Pins    uint64            `cbor:"pins,omitempty"`
+	Digest  []byte            `cbor:"digest,omitempty"`
+	Records map[string][]byte `cbor:"records,omitempty"`
 }
 
 // Prefixes of the bytes that the exporting peer signs, each followed by a zero byte.
@@ -39,12 +42,12 @@ const (
 
 // Head returns the bytes that the exporting peer signs at the beginning of the export.
 func (e Export) Head() []byte {
-	return signedExport(exportHead, exportRecord{Cluster: e.Cluster, Name: e.Name, By: []byte(e.By), At: e.At.Unix()})
+	return signedExport(exportHead, exportRecord{Cluster: e.Cluster, Name: e.Name, By: []byte(e.By), At: e.At.Unix(), Records: e.Records})
 }
 
 // End returns the bytes that the exporting peer signs at the end of the export.
 func (e Export) End() []byte {
-	return signedExport(exportEnd, exportRecord{e.Cluster, e.Name, []byte(e.By), e.At.Unix(), e.Pins, e.Digest[:]})
+	return signedExport(exportEnd, exportRecord{e.Cluster, e.Name, []byte(e.By), e.At.Unix(), e.Pins, e.Digest[:], e.Records})
 }
 
 func signedExport(domain string, r exportRecord) []byte {
@@ -112,6 +115,7 @@ func (d *ExportDigest) Sum() (n uint64, digest [32]byte) {
 type Import struct {
 	DryRun  bool   `json:"dry_run"`
 	Lines   uint64 `json:"lines"`
+	Records uint64 `json:"records,omitempty"` // number of sources and rules that were added or replaced
 	Added   uint64 `json:"added"`
 	Same    uint64 `json:"same"`    // number of pins that already existed with the same options
 	Kept    uint64 `json:"kept"`    // number of pins that already existed with other options and were not changed
@@ -163,4 +167,6 @@ type ImportLine struct {
 	Err  error
 	// Foreign reports whether the pin comes from ipfs-cluster. Such a pin has no Salt yet.
 	Foreign bool
+	// Records is set only for the first line of an export, which has no pin; see Export.Records.
+	Records map[string][]byte
 }

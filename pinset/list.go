@@ -45,9 +45,10 @@ type PinQuery struct {
 	After Cursor // start after this position of the list; zero means the beginning
 }
 
-// Match reports whether the query selects a pin. It ignores the field After.
+// Match reports whether the query selects a pin. It ignores the field After. Only a query for
+// their owner selects derived pins.
 func (q *PinQuery) Match(p *Pin) bool {
-	if q.Owned && p.Owner != q.Owner || !strings.HasPrefix(p.Name, q.Prefix) {
+	if q.Owned && p.Owner != q.Owner || !q.Owned && p.IsDerived() || !strings.HasPrefix(p.Name, q.Prefix) {
 		return false
 	}
 	if begin, open := strings.CutSuffix(q.Name, "*"); open && !strings.HasPrefix(p.Name, begin) || !open && q.Name != "" && p.Name != q.Name {

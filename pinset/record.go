@@ -66,12 +66,13 @@ func ParseRecordKey(key string) (kind, id string, err error) {
 const (
 	FollowOwner = "follow:" // followed by the name of a source
 	RuleOwner   = "rule:"   // followed by the name of a rule
+	StateOwner  = "state:"  // followed by the ID of the admin who publishes the state
 )
 
 // IsReservedOwner reports whether pinfold itself makes the pins of an owner. Tokens and links cannot
 // have such an owner.
 func IsReservedOwner(owner string) bool {
-	return strings.HasPrefix(owner, FollowOwner) || strings.HasPrefix(owner, RuleOwner)
+	return strings.HasPrefix(owner, FollowOwner) || strings.HasPrefix(owner, StateOwner) || IsDerivedOwner(owner)
 }
 
 // ValidateUserOwner returns an error if a token or a link cannot have this owner.
@@ -80,4 +81,20 @@ func ValidateUserOwner(owner string) error {
 		return Invalid("owner %q: pinfold uses this name for its own pins", owner).WithHint("choose another name")
 	}
 	return ValidateOwner(owner)
+}
+
+// IsDerivedOwner reports whether the pins of an owner exist only because of other pins. Lists,
+// counts and the history leave such pins out.
+func IsDerivedOwner(owner string) bool { return strings.HasPrefix(owner, RuleOwner) }
+
+// IsDerived reports whether a pin exists only because of another one; see IsDerivedOwner.
+func (p Pin) IsDerived() bool { return IsDerivedOwner(p.Owner) }
+
+// IsListedKey reports whether a key belongs to a pin that is not derived.
+func IsListedKey(key string) bool {
+	if !strings.HasPrefix(key, PinPrefix) {
+		return false
+	}
+	owner, _ := ParseOwner(key[strings.LastIndexByte(key, '/')+1:]) // the state has only valid keys
+	return !IsDerivedOwner(owner)
 }

@@ -41,7 +41,7 @@ type Changes struct {
 // StateSummary describes a peer's replicated state. Two peers agree when their digests are equal.
 type StateSummary struct {
 	Heads  []cid.Cid // heads of the DAG of deltas, sorted; a head is a delta that no other delta refers to
-	Count  uint64    // number of pins; a CID with two owners counts twice
+	Count  uint64    // number of pins; a CID with two owners counts twice, and derived pins do not count
 	Digest [32]byte  // digest of all keys and values of the replicated state
 	Height uint64    // height of the DAG of deltas
 	Blocks uint64    // number of deltas in this peer's log

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -59,6 +61,9 @@ func memberHash(id peer.ID) uint64 {
 // notePins records in a ledger entry what the trash needs to know about the item's pins, which
 // will be gone by then. It takes the item out of the trash if it is pinned again.
 func (t *Tracker) notePins(ctx context.Context, e *entry, pins []pinset.Pin) {
+	if isRule := func(p pinset.Pin) bool { return strings.HasPrefix(p.Owner, pinset.RuleOwner) }; slices.ContainsFunc(pins, isRule) {
+		pins = slices.DeleteFunc(slices.Clone(pins), isRule) // a rule only adds copies, and does not decide about the trash
+	}
 	if !e.Exists() || pinnedExtent(pins) < max(e.Placed, oneBlock) {
 		return
 	}

@@ -60,6 +60,8 @@ func New(c Config) *Server {
 	s.page("GET /web/members", s.memberPage)
 	s.action("POST /web/members/change", s.memberPage, s.changeMember)
 	s.page("GET /web/plan", s.plan)
+	s.page("GET /web/rules", s.rulePage)
+	s.action("POST /web/rules", s.rulePage, s.changeRules)
 	s.page("GET /web/computer", s.computer)
 	s.action("POST /web/computer/settings", s.computer, s.changeSettings)
 	s.action("POST /web/computer/pause", s.computer, s.pause)

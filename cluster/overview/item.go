@@ -160,7 +160,7 @@ func (it *incomplete) item(now circumstances, fetches map[peer.ID]pinset.Local) 
 	}
 	now.spares, now.absentHolders = it.spares, it.absentHolders
 	out := newItem(s, it.size, now)
-	out.Pin = it.Pins[0]
+	out.Pin = it.Pins[max(0, slices.IndexFunc(it.Pins, func(p pinset.Pin) bool { return !p.IsDerived() }))]
 	return out
 }
 

@@ -117,6 +117,10 @@ func (pl *Planner) explainPin(p pinset.Pin, size uint64) ExplainedPin {
 	out := ExplainedPin{
 		Owner: p.Owner, Name: p.Name, Min: want.Min, Max: want.Max, Size: it.Size, Tags: p.Tags, Short: placed.Short, Reason: placed.Reason,
 	}
+	if rule, ok := strings.CutPrefix(p.Owner, pinset.RuleOwner); ok {
+		out.Rule = rule
+	}
+	out.Until = p.ExpireAt
 	members, hash := view.Explain(it), copies.ItemHash(p.CID.Hash())
 	refusing, temporary := pl.reports.Refusing(hash), pl.reports.TemporaryHolders(hash)
 	for _, m := range members {

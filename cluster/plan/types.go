@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"time"
+
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -105,6 +107,8 @@ type Explanation struct {
 type ExplainedPin struct {
 	Owner   string                `json:"owner"`
 	Name    string                `json:"name"`
+	Rule    string                `json:"rule,omitempty"`  // name of the rule that has made this pin, or ""
+	Until   time.Time             `json:"until,omitzero"`  // when the pin expires
 	Min     int                   `json:"replication_min"` // minimum number of copies, from the pin or the cluster's policy
 	Max     int                   `json:"replication_max"`
 	Size    uint64                `json:"size"` // size of the data in bytes, 0 if not known

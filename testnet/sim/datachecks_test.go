@@ -195,8 +195,8 @@ func (w *world) shortItems(all []pinset.Summary) (short []string) {
 	}
 	for _, c := range w.computers[:len(w.members)] {
 		needed, spare := c.used(), ""
-		for _, f := range w.order { // the peer can also count pins from before a restore, and lost copies in the trash
-			if c.unknown[f.cid] && c.node.Holds(f.cid) || c.lost[f.cid] && !c.node.Holds(f.cid) && !slices.ContainsFunc(all, func(s pinset.Summary) bool { return s.CID == f.cid }) {
+		for _, f := range w.order { // the peer can also count pins from before a restore, and what is left of lost copies
+			if c.unknown[f.cid] && c.node.Holds(f.cid) || c.lost[f.cid] && !c.node.Holds(f.cid) {
 				needed += f.size
 			}
 		}

@@ -329,8 +329,8 @@ func (c *computer) rollBack(s *snapshot, wholeDisk bool) {
 	c.node.Start()
 	defer c.node.Stop()
 	for _, f := range c.w.order {
-		_, old := s.pins[f.cid]
-		if _, err := c.node.PinOf(c.w.t.Context(), f.cid); old || err != nil {
+		name, old := s.pins[f.cid]
+		if pin, err := c.node.PinOf(c.w.t.Context(), f.cid); old && pin.Name == name || err != nil { // a copy that was fetched again has another name
 			continue
 		}
 		if c.unknown[f.cid] = !wholeDisk; wholeDisk {

@@ -140,7 +140,7 @@ func (e *Epoch) recount() error {
 			return err
 		}
 		e.hash.Add(HashEntry(key, c.Value))
-		if strings.HasPrefix(key, pinset.PinPrefix) {
+		if pinset.IsListedKey(key) {
 			e.checkpoint.Pins++
 		}
 		return nil
@@ -323,7 +323,7 @@ func (e *Epoch) Commit(durable bool) (Result, error) {
 func countPins(pins uint64, changes []merge.Change) uint64 {
 	for _, c := range changes {
 		switch {
-		case !strings.HasPrefix(c.Key, pinset.PinPrefix):
+		case !pinset.IsListedKey(c.Key):
 		case c.Old == nil:
 			pins++
 		case c.New == nil:

@@ -1,0 +1,268 @@
+// Package publish keeps the list of pins under an IPNS name, so that any IPFS node can read it,
+// and a group that has lost all its state can import it again.
+//
+// The name is the peer ID of the admin who publishes. There is no shared key, because an evicted
+// member would keep it. Each version is an ordinary pin on all members, and carries its IPNS
+// record, so every member can keep the name alive.
+package publish
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"io"
+	"iter"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ipfs/boxo/ipns"
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/exportdag"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a Publisher uses.
+type Config struct {
+	Key     identity.Key
+	Store   ds.Datastore // remembers whether this peer publishes; a writer must not be able to switch that on
+	Cluster Cluster
+	Node    Node
+	Names   ipfsclient.Namer
+	Reader  func(ctx context.Context, root cid.Cid) ipld.DAGService // see fetch.Fetcher.Reader
+}
+
+// Cluster contains methods of package cluster.
+type Cluster interface {
+	Pins(ctx context.Context) iter.Seq2[pinset.Pin, error]
+	ExportSized(ctx context.Context, head func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (pinset.Export, []byte, error)
+	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
+	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
+}
+
+// Node is this peer's IPFS node; see package ipfsclient.
+type Node interface {
+	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
+	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
+	ImportCAR(ctx context.Context, data io.Reader) error
+}
+
+// Publisher publishes this peer's state, and announces the names of all admins. It is safe for
+// concurrent use.
+type Publisher struct {
+	cfg     Config
+	members *members.Members
+	writing sync.Mutex // held while a version is made or removed
+
+	mu          sync.Mutex
+	failed      error             // why this peer could not publish last time, or nil
+	unannounced map[peer.ID]error // why the name of each admin could not be announced last time
+}
+
+// New returns a Publisher. Call Run to keep the names alive.
+func New(ms *members.Members, cfg Config) *Publisher {
+	return &Publisher{cfg: cfg, members: ms, unannounced: map[peer.ID]error{}}
+}
+
+const (
+	firstRound  = time.Minute     // time from the start until the first round, in which the node finds the DHT
+	retryRound  = 5 * time.Minute // time between two rounds after an error
+	nameTimeout = 2 * time.Minute // timeout for announcing or resolving a name
+)
+
+func activeKey() ds.Key { return ds.NewKey("/publish/active") }
+
+// Run publishes changes and announces the names once an hour, until ctx ends.
+func (pb *Publisher) Run(ctx context.Context) error {
+	for pause := firstRound; wait.Sleep(ctx, pause) == nil; {
+		pause = time.Hour
+		if err := errors.Join(pb.publishIfActive(ctx), pb.announceAll(ctx)); err != nil {
+			pause = retryRound
+		}
+	}
+	return ctx.Err()
+}
+
+func (pb *Publisher) publishIfActive(ctx context.Context) error {
+	pb.writing.Lock()
+	defer pb.writing.Unlock()
+	active, err := pb.cfg.Store.Has(ctx, activeKey())
+	if active {
+		_, err = pb.publish(ctx)
+	}
+	pb.setFailed(err)
+	return err
+}
+
+func (pb *Publisher) setFailed(err error) {
+	pb.mu.Lock()
+	defer pb.mu.Unlock()
+	pb.failed = err
+}
+
+// StartPublishing publishes the state now, and again when it has changed. The error is
+// KindForbidden unless this peer is an admin, and KindConflict unless the cluster is public.
+func (pb *Publisher) StartPublishing(ctx context.Context) (Published, error) {
+	pb.writing.Lock()
+	defer pb.writing.Unlock()
+	p, err := pb.publish(ctx)
+	if err == nil {
+		err = errors.Join(pb.cfg.Store.Put(ctx, activeKey(), []byte{1}), pb.cfg.Store.Sync(ctx, activeKey()))
+	}
+	if err != nil {
+		return Published{}, err
+	}
+	pb.setFailed(nil)
+	_ = pb.announce(ctx, pb.members.ID(), p) // describe reports the error, and Run tries again
+	return pb.describe(pb.members.ID(), p), nil
+}
+
+// StopPublishing lets this peer's versions expire, so that the members stop announcing its name.
+func (pb *Publisher) StopPublishing(ctx context.Context) error {
+	pb.writing.Lock()
+	defer pb.writing.Unlock()
+	if err := errors.Join(pb.cfg.Store.Delete(ctx, activeKey()), pb.cfg.Store.Sync(ctx, activeKey())); err != nil {
+		return err
+	}
+	pb.mu.Lock()
+	pb.failed = nil
+	delete(pb.unannounced, pb.members.ID())
+	pb.mu.Unlock()
+	all, err := pb.versions(ctx)
+	if err != nil {
+		return err
+	}
+	return pb.retire(ctx, all[pb.members.ID()])
+}
+
+// versions returns the versions of each admin that are not about to expire, the newest last.
+func (pb *Publisher) versions(ctx context.Context) (map[peer.ID][]pinset.Pin, error) {
+	all := map[peer.ID][]pinset.Pin{}
+	for p, err := range pb.cfg.Cluster.Pins(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if text, ok := strings.CutPrefix(p.Owner, pinset.StateOwner); ok && p.ExpireAt.IsZero() {
+			if id, err := peer.Decode(text); err == nil {
+				all[id] = append(all[id], p)
+			}
+		}
+	}
+	for _, list := range all {
+		slices.SortFunc(list, pinset.CompareVersions)
+	}
+	return all, nil
+}
+
+func (pb *Publisher) announceAll(ctx context.Context) error {
+	if !pb.members.Authority().Policy().Public {
+		return nil
+	}
+	all, err := pb.versions(ctx)
+	for id, list := range all {
+		err = errors.Join(err, pb.announce(ctx, id, list[len(list)-1]))
+	}
+	return err
+}
+
+// announce puts the IPNS record of a version into the DHT.
+func (pb *Publisher) announce(ctx context.Context, admin peer.ID, version pinset.Pin) error {
+	ctx, cancel := context.WithTimeout(ctx, nameTimeout)
+	defer cancel()
+	record, err := recordOf(admin, version)
+	if err == nil {
+		err = pb.cfg.Names.PutNameRecord(ctx, record.Name, record.Data)
+	}
+	pb.mu.Lock()
+	defer pb.mu.Unlock()
+	pb.unannounced[admin] = err
+	return err
+}
+
+func recordOf(admin peer.ID, version pinset.Pin) (ipfsclient.NameRecord, error) {
+	data, _ := base64.StdEncoding.DecodeString(version.Metadata[recordKey]) // CheckNameRecord refuses anything else
+	return ipfsclient.CheckNameRecord(ipns.NameFromPeer(admin), data)
+}
+
+// ListPublished returns the newest version of each admin.
+func (pb *Publisher) ListPublished(ctx context.Context) ([]Published, error) {
+	all, err := pb.versions(ctx)
+	out := []Published{}
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		out = append(out, pb.describe(id, all[id][len(all[id])-1]))
+	}
+	return out, err
+}
+
+func (pb *Publisher) describe(admin peer.ID, version pinset.Pin) Published {
+	out := Published{Name: ipns.NameFromPeer(admin).AsPath().String(), By: pb.members.NameOf(admin), CID: version.CID.String(), At: version.Created}
+	out.Pins, _ = strconv.ParseUint(version.Metadata[pinsKey], 10, 64) // only for display
+	pb.mu.Lock()
+	defer pb.mu.Unlock()
+	if err := pb.unannounced[admin]; err != nil {
+		out.Error = err.Error()
+	}
+	return out
+}
+
+// ReadPublished yields the lines of the export at /ipns/NAME, /ipfs/CID or a CID. It does not
+// check the export's signatures; an import does.
+func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[json.RawMessage, error] {
+	if !strings.HasPrefix(path, "/") {
+		path = "/ipfs/" + path
+	}
+	limited, cancel := context.WithTimeout(ctx, nameTimeout)
+	defer cancel()
+	to, err := ipfsclient.ResolveName(limited, pb.cfg.Names, path)
+	if pinset.KindOf(err) == pinset.KindNotFound {
+		err = pinset.NotFound("%w", err).WithHint("a name ends two days after the last member has stopped. Use the CID of the \"%s\" in `ipfs pin ls --names`", pinName)
+	}
+	if err != nil {
+		return api.Failed[json.RawMessage](err)
+	}
+	root, err := cid.Decode(strings.TrimPrefix(to.Path, "/ipfs/"))
+	if err != nil {
+		return api.Failed[json.RawMessage](pinset.Invalid("%s is not a published state", path))
+	}
+	dag := pb.cfg.Reader(ctx, root)
+	return exportdag.Read(func(k cid.Cid) ([]byte, error) {
+		ctx, cancel := context.WithTimeout(ctx, nameTimeout)
+		defer cancel()
+		nd, err := dag.Get(ctx, k)
+		if err != nil {
+			return nil, pinset.Wrap(pinset.KindOf(err), err, "fetch the published state")
+		}
+		return nd.RawData(), nil
+	}, root)
+}
+
+// Health reports that this peer cannot publish, or cannot announce its own name.
+func (pb *Publisher) Health() []health.Finding {
+	pb.mu.Lock()
+	defer pb.mu.Unlock()
+	err := pb.failed
+	if err == nil {
+		err = pb.unannounced[pb.members.ID()]
+	}
+	if err == nil {
+		return nil
+	}
+	return []health.Finding{{
+		Code: "publish-failed", Severity: health.Warning, Title: "the published list of pins is out of date", Detail: err.Error(),
+		Advice: "pinfold tries again by itself. To stop: pinfold state publish --stop",
+	}}
+}

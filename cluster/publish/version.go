@@ -1,0 +1,193 @@
+package publish
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"strconv"
+	"time"
+
+	"github.com/ipfs/boxo/ipns"
+	"github.com/ipfs/boxo/path"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/exportdag"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	pinName    = "published state"
+	keep       = 10                   // number of versions that stay
+	recordLife = 365 * 24 * time.Hour // validity of an IPNS record; a new version is made when half of it is over
+	allMembers = 1000                 // number of copies; with pinset.Everywhere, each offline member would make the pin unsafe
+)
+
+// Metadata keys of a version.
+const (
+	recordKey = "ipns"   // the signed IPNS record, in base64
+	digestKey = "digest" // hash of everything in the version but its time
+	pinsKey   = "pins"   // number of pins
+)
+
+// publish makes a new version, unless nothing has changed. It returns the newest version.
+// pb.writing must be held.
+func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
+	self := pb.members.ID()
+	if err := pb.members.CheckAdmin(self); err != nil {
+		return pinset.Pin{}, err
+	}
+	if !pb.members.Authority().Policy().Public {
+		return pinset.Pin{}, pinset.Errorf(pinset.KindConflict, "only a public cluster can publish its list of pins").
+			WithHint("open the cluster with `pinfold policy set public=true`, or save the list in a file: pinfold state export FILE")
+	}
+	all, err := pb.versions(ctx)
+	if err != nil {
+		return pinset.Pin{}, err
+	}
+	var last pinset.Pin
+	if own := all[self]; len(own) > 0 {
+		last = own[len(own)-1]
+	}
+	about, err := pb.About(ctx)
+	if err != nil {
+		return last, err
+	}
+	end, _, err := pb.cfg.Cluster.ExportSized(ctx, func(pinset.Export, []byte) error { return nil }, func(pinset.Pin) error { return nil })
+	if err != nil {
+		return last, err
+	}
+	digest := sha256.Sum256(fmt.Appendf(nil, "%x %v %s %s", end.Digest, end.Records, about.Members, about.Allocations))
+	next := pinset.Pin{
+		Owner: pinset.StateOwner + self.String(), Name: pinName, Replication: pinset.Replication{Min: 1, Max: allMembers},
+		Metadata: map[string]string{digestKey: hex.EncodeToString(digest[:]), pinsKey: strconv.FormatUint(end.Pins, 10)},
+	}
+	if record, err := recordOf(self, last); err == nil && last.Metadata[digestKey] == next.Metadata[digestKey] && record.Ends.Sub(pb.members.Now()) > recordLife/2 {
+		return last, nil
+	}
+	if next, err = pb.addVersion(ctx, next, last, about); err != nil {
+		return last, err
+	}
+	return next, pb.retire(ctx, all[self][:max(0, len(all[self])+1-keep)])
+}
+
+// addVersion stores and pins the present state. last is the previous version, or zero.
+func (pb *Publisher) addVersion(ctx context.Context, next, last pinset.Pin, about exportdag.About) (_ pinset.Pin, err error) {
+	if next.CID, err = pb.store(ctx, last.CID, about); err != nil {
+		return next, fmt.Errorf("store the published state: %w", err)
+	}
+	next.Created, next.Place = pb.members.Now().UTC().Truncate(time.Second), allocation.PlaceOf(next)
+	if last.CID.Defined() {
+		next.Place = allocation.PlaceOf(last)
+	}
+	seq := max(last.Seq()+1, uint64(next.Created.Unix())) // the time keeps the numbers rising after the state was lost
+	record, err := ipns.NewRecord(pb.cfg.Key.Private(), path.FromCid(next.CID), seq, next.Created.Add(recordLife), ipns.DefaultRecordTTL)
+	if err != nil {
+		return next, err
+	}
+	signed, err := ipns.MarshalRecord(record)
+	if err != nil {
+		return next, err
+	}
+	next.Metadata[recordKey], next.Metadata[pinset.SeqMetadata] = base64.StdEncoding.EncodeToString(signed), strconv.FormatUint(seq, 10)
+	return next, pb.cfg.Cluster.Adopt(ctx, next, pinset.Added{CID: next.CID})
+}
+
+// store writes the blocks of the present state to the IPFS node, except the chunks that the
+// previous version has there.
+func (pb *Publisher) store(ctx context.Context, previous cid.Cid, about exportdag.About) (root cid.Cid, err error) {
+	stored, parent := map[cid.Cid]bool{}, ""
+	if previous.Defined() {
+		parent = previous.String()
+		if _, err := pb.cfg.Node.DAGSize(ctx, previous, pinset.Recursive); err == nil {
+			_, chunks, _ := exportdag.Index(func(k cid.Cid) ([]byte, error) { return pb.cfg.Node.LocalBlock(ctx, k) }, previous) // after an error, all chunks are written
+			for _, k := range chunks {
+				stored[k] = true
+			}
+		}
+	}
+	placeholder, err := exportdag.Format.Sum(nil) // the root is not known yet, and ImportCAR does not need it
+	if err != nil {
+		return root, err
+	}
+	written := make(chan cid.Cid, 1)
+	car := ipfsclient.EncodeCAR(placeholder, func(yield func(blocks.Block, error) bool) {
+		root, err := exportdag.Write(pb.lines(ctx), about, parent, func(b blocks.Block) error {
+			if !stored[b.Cid()] && !yield(b, nil) {
+				return errStopped
+			}
+			return nil
+		})
+		if written <- root; err != nil && !errors.Is(err, errStopped) {
+			yield(nil, err)
+		}
+	})
+	defer car.Close()
+	if err := pb.cfg.Node.ImportCAR(ctx, car); err != nil {
+		return root, err
+	}
+	return <-written, nil
+}
+
+var errStopped = errors.New("the reader has stopped")
+
+// lines yields the JSON lines of an export.
+func (pb *Publisher) lines(ctx context.Context) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		send := func(line []byte, err error) error {
+			if err == nil && !yield(line, nil) {
+				return errStopped
+			}
+			return err
+		}
+		var encoder api.Encoder
+		end, signature, err := pb.cfg.Cluster.ExportSized(ctx, func(e pinset.Export, signature []byte) error {
+			return send(json.Marshal(api.ExportHead{Version: api.ExportVersion, Export: e, Signature: signature}))
+		}, func(p pinset.Pin) error { return send(encoder.Pin(nil, api.Pin{Pin: p}), nil) })
+		if err == nil {
+			err = send(json.Marshal(api.ExportEnd{Pins: &end.Pins, Digest: hex.EncodeToString(end.Digest[:]), Signature: signature}))
+		}
+		if err != nil && !errors.Is(err, errStopped) {
+			yield(nil, err)
+		}
+	}
+}
+
+// retire lets versions expire in an hour, in which their readers can finish.
+func (pb *Publisher) retire(ctx context.Context, versions []pinset.Pin) error {
+	return pb.cfg.Cluster.ChangePins(ctx, versions, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
+		p.ExpireAt = pb.members.Now().Add(time.Hour)
+		return p, exists
+	})
+}
+
+// About returns the members, and the inputs of the allocation.
+func (pb *Publisher) About(context.Context) (about exportdag.About, err error) {
+	type entry struct {
+		Key   string `json:"key"`
+		Value []byte `json:"value"`
+	}
+	a := pb.members.Authority()
+	var evidence []entry
+	for _, e := range a.Evidence() {
+		evidence = append(evidence, entry{e.Key, e.Value})
+	}
+	policy, err := a.Policy().Encode()
+	if err != nil {
+		return about, err
+	}
+	if about.Members, err = json.Marshal(map[string]any{"founding": a.Founding().Marshal(), "evidence": evidence}); err != nil {
+		return about, err
+	}
+	view := pb.members.Reports().View().Digest()
+	about.Allocations, err = json.Marshal(map[string]any{"algo": a.Policy().Algo, "policy": policy, "view": hex.EncodeToString(view[:])})
+	return about, err
+}
