@@ -148,7 +148,14 @@ func (a *adder) protect(ctx context.Context, e pinset.Added) error {
 		p.Name = strings.ToValidUTF8(e.Path[:min(len(e.Path), pinset.MaxName)], "")
 	}
 	p.Size = a.measure(ctx, e)
-	settled, err := a.c.tracker.Protect(ctx, e.CID, a.pinName, cmp.Or(p.Size, e.Size))
+	if err := a.findVersions(ctx); err != nil {
+		return err
+	}
+	place := p.Place
+	if a.items != nil {
+		place = a.asVersion(p, pinset.Pin{}).Place
+	}
+	settled, err := a.c.tracker.Protect(pinset.WithPlace(ctx, place), e.CID, a.pinName, cmp.Or(p.Size, e.Size))
 	if err != nil {
 		return err
 	}

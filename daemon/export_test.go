@@ -5,9 +5,11 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker"
 )
 
 // OpenState opens the state in the directory of a stopped peer.
@@ -63,3 +65,7 @@ func (d *Daemon) Node() ipfsclient.Node { return d.node.Node }
 func (d *Daemon) Cut(ids ...peer.ID) { d.network.Cut(ids...) }
 
 func (d *Daemon) Heal() { d.network.Heal() }
+
+func (d *Daemon) Cluster() *cluster.Cluster { return d.cluster }
+
+func (d *Daemon) Tracker() *tracker.Tracker { return d.tracker }

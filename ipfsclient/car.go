@@ -33,8 +33,14 @@ func (e export) Close() error {
 	return nil
 }
 
+type countedKey struct{}
+
+// Counted returns a context for a call of ImportCAR whose data the caller counts towards the
+// disk quota itself.
+func Counted(ctx context.Context) context.Context { return context.WithValue(ctx, countedKey{}, true) }
+
 func (c *Client) ImportCAR(ctx context.Context, data io.Reader) error {
-	if c.startUpload != nil {
+	if c.startUpload != nil && ctx.Value(countedKey{}) == nil {
 		upload := c.startUpload(ctx, data)
 		defer upload.Done(true)
 		data = upload

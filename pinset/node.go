@@ -205,6 +205,14 @@ type PinOptions struct {
 	ReplaceExternal bool
 }
 
+// CopyOptions control a copy of a DAG from other members. Of the PinOptions, a copy uses Mode,
+// Progress, Received, Reserve and Announced. If Progress is nil, the blocks count as an upload.
+type CopyOptions struct {
+	PinOptions
+	OnlyNew bool   // Progress and Reserve leave out the blocks that the node already has
+	Active  func() // called from any goroutine while the copy is not stalled; may be nil
+}
+
 // Continue returns the options for another attempt to pin the same DAG. This attempt does
 // not report blocks that the previous one has already reported.
 func (o PinOptions) Continue(previous Progress) PinOptions {

@@ -82,7 +82,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	decision := t.traffic.Reserve(now, &r.traffic, r.fetchRequest(a.entry, g.assigned))
 	if !reserved || decision.Reason != "" { // since the inspection, other fetches have reserved the space or the traffic
 		if !reserved {
-			a.entry = refuse(now, &facts{cid: g.cid, entry: a.entry}, g.space.Reason(a.entry.Expected)).entry
+			a.entry = refuse(now, &facts{cid: g.cid, entry: a.entry}, g.space.Reason(a.entry.Need())).entry
 		} else {
 			a.entry = waitForTraffic(now, g.cid, a.entry, decision)
 		}
@@ -171,7 +171,7 @@ func (t *Tracker) pin(ctx context.Context, r *run, g *inspection, a *action) err
 		Fetched: func() { t.endFetch(r, true) },
 	}
 	t.limitFetch(ctx, r, g, &opts)
-	err := t.pinOnNode(ctx, g.cid, a.entry, opts)
+	err := t.fetchAndPin(ctx, r, g, a.entry, opts)
 	t.endFetch(r, err == nil)
 	if t.noteStorage(err) {
 		return err
@@ -226,7 +226,7 @@ func (t *Tracker) connect(ctx context.Context, r *run, g *inspection) (end func(
 	late := time.AfterFunc(connectAfter, func() {
 		defer close(over)
 		if t.isFetching(r) {
-			t.deps.Connector.ConnectHolders(ctx, g.cid, holdersOf(g.view, g.pins), func() { t.recordCopyProgress(r) })
+			t.deps.Connector.ConnectHolders(ctx, g.cid, holdersOf(g.view, g.pins))
 		}
 	})
 	return func() {

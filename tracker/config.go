@@ -131,9 +131,14 @@ type Node interface {
 }
 
 // Connector connects the IPFS node to the members that hold a CID, or copies the data
-// itself. It calls reportProgress when data arrives.
+// itself.
 type Connector interface {
-	ConnectHolders(ctx context.Context, c cid.Cid, holders []peer.ID, reportProgress func())
+	ConnectHolders(ctx context.Context, c cid.Cid, holders []peer.ID)
+	// CopySources returns members that have the root block of a DAG. needed is false if the node
+	// has the whole DAG, or cannot store copies.
+	CopySources(ctx context.Context, c cid.Cid, mode pinset.Mode, holders []peer.ID) (from []peer.ID, needed bool)
+	// Copy stores the missing blocks of a DAG on the node. If from is empty, the node fetches them.
+	Copy(ctx context.Context, c cid.Cid, from []peer.ID, opts pinset.CopyOptions) error
 }
 
 // Sizes publishes the measured size of a DAG to the other members. rank is this peer's

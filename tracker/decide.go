@@ -30,6 +30,7 @@ type facts struct {
 	broken          bool      // pinfold has counted the blocks of its pin, and some are missing
 	fetched         bool      // the worker has just fetched the item, and the node has confirmed the pin
 	latePinDeadline time.Time // a cancelled or failed request can still create a pin until this time
+	baseSize        uint64    // size in bytes of an earlier version that the node holds, or 0
 	space           quota.Space
 	traffic         quota.Decision // whether the traffic limits allow a fetch
 	prefix          pinPrefix
@@ -136,7 +137,7 @@ func leftover(now time.Time, f *facts) entry {
 	if f.entry.IsLeftover() {
 		now = time.UnixMilli(f.entry.Since)
 	}
-	return ledger.Leftover(f.entry.V0, bytes, now)
+	return ledger.Leftover(f.entry.V0, bytes, now).WithBaseOf(f.entry)
 }
 
 // keepExtent returns which part of the DAG this peer should keep now. A copy that is no
@@ -195,6 +196,9 @@ func useOurPin(now time.Time, f *facts, target extent, at time.Time) action {
 	if fresh && !f.sharedPin && f.space.Over(e.Size) {
 		e.Expected, e.Partial, e.MaxPartial = max(e.Expected, e.Size), max(e.Partial, e.Size), 0
 		e.Error = f.space.Reason(e.Expected)
+		if e.Growth > 0 {
+			e.Growth = max(e.Growth, e.Size-e.Overlap)
+		}
 		e.SetState(pinset.StatusRefused, now)
 		return unpinOurs(now, f)
 	}
@@ -230,7 +234,7 @@ func recordExternalPin(e *entry, by nodePin) {
 }
 
 func clearFailure(e *entry) {
-	e.Garbage = false
+	e.Garbage, e.Growth = false, 0
 	e.Attempts, e.Retry, e.Error, e.Expected, e.Partial, e.MaxPartial, e.TrafficWait = 0, 0, "", 0, 0, 0, false
 }
 
@@ -307,7 +311,7 @@ func fetchMissing(now time.Time, f *facts, target extent) action {
 		e.Error = ""
 	}
 	e.Expected = max(e.Expected, f.assigned.size)
-	if why := f.space.Refusal(e.Expected); why != "" {
+	if why := f.space.Refusal(e.Need()); why != "" {
 		return refuse(now, f, why)
 	}
 	if f.traffic.Reason != "" {
@@ -374,6 +378,9 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 	case errors.Is(f.err, errOverQuota), errors.Is(f.err, errDiskReserve):
 		e.SetState(pinset.StatusRefused, now)
 		e.Expected = max(e.Expected, f.received, f.size)
+		if errors.Is(f.err, errOverQuota) {
+			tooLarge(&e, f.space)
+		}
 		switch {
 		case errors.Is(f.err, errDiskReserve):
 			e.Error = "stopped after " + pinset.FormatSize(f.received) + ": " + errDiskReserve.Error()

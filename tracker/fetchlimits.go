@@ -39,8 +39,9 @@ func (t *Tracker) reserveImport(ctx context.Context, c *quota.Reservation, e ent
 }
 
 func (t *Tracker) reserveSpace(r *run, e entry) bool {
-	left, ok := t.usage.Reserve(&r.reservation, e.UsedBytes(), e.Expected)
-	r.askPerBlock, r.need, r.allowed = left < reportLag, 0, e.MaxPartial
+	left, ok := t.usage.Reserve(&r.reservation, e.UsedBytes(), e.Need())
+	r.askPerBlock, r.need, r.allowed = left < reportLag || e.Growth > 0, 0, e.MaxPartial
+	r.usedBefore, r.onlyNew = e.UsedBytes(), e.Growth > 0
 	r.askSize = e.Expected == 0 && left < unknownSizeSpace
 	return ok
 }
@@ -126,6 +127,9 @@ func (t *Tracker) sizeAnnounced(ctx context.Context, r *run, g *inspection, byte
 // upper bound if the exact number is unknown.
 func (t *Tracker) receivedBytes(ctx context.Context, r *run, g *inspection, err error) uint64 {
 	got := t.progressOf(r).Bytes
+	if r.onlyNew { // a copy reports each block at once
+		return max(got, r.usedBefore)
+	}
 	if r.allowed <= got || pinset.KindOf(err) == pinset.KindRefused && got > 0 {
 		return got
 	}

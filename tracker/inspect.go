@@ -69,9 +69,11 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 			return err
 		}
 	}
+	t.findBase(ctx, g)
 	t.findStored(ctx, r, g)
 	g.now = time.Now()
 	g.space, g.traffic = t.usage.Space(&r.reservation, g.stored.UsedBytes()), quota.Decision{}
+	g.entry.Growth = growth(&g.facts)
 	if g.assigned.spare && !g.fetched {
 		g.space.Wanted = t.wantedRoom()
 	}

@@ -47,7 +47,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 		j.Refused = failed && max(e.Assigned, e.Temporary) > nothing
 		j.Temporary = o.assigned.temporary > nothing && e.Assigned == nothing && e.Temporary > nothing && e.Held() >= e.Temporary
 	})
-	j.Owner, j.Priority, j.Need, j.Lacks = o.assigned.owner, o.assigned.priority, e.Expected, queue.Nothing
+	j.Owner, j.Priority, j.Need, j.Lacks = o.assigned.owner, o.assigned.priority, e.Need(), queue.Nothing
 	if e.TrafficWait {
 		j.Lacks = queue.Traffic
 	} else if e.State == pinset.StatusRefused {

@@ -436,7 +436,15 @@ func TestFetchedRawBlockIsNotMeasuredAgain(t *testing.T) {
 // stuckConnector takes as long as the fetch.
 type stuckConnector struct{ calls atomic.Int64 }
 
-func (s *stuckConnector) ConnectHolders(ctx context.Context, _ cid.Cid, holders []peer.ID, _ func()) {
+func (*stuckConnector) CopySources(context.Context, cid.Cid, pinset.Mode, []peer.ID) ([]peer.ID, bool) {
+	return nil, false
+}
+
+func (*stuckConnector) Copy(context.Context, cid.Cid, []peer.ID, pinset.CopyOptions) error {
+	return nil
+}
+
+func (s *stuckConnector) ConnectHolders(ctx context.Context, _ cid.Cid, holders []peer.ID) {
 	s.calls.Add(int64(len(holders)))
 	<-ctx.Done()
 }
@@ -466,27 +474,31 @@ func TestHoldersAreConnectedDuringFetch(t *testing.T) {
 }
 
 // copyingConnector receives data every second, which the IPFS node does not report.
-type copyingConnector struct{}
+type copyingConnector struct{ node *ipfsclienttest.Fake }
 
-func (copyingConnector) ConnectHolders(ctx context.Context, _ cid.Cid, _ []peer.ID, received func()) {
-	for {
-		select {
-		case <-time.After(time.Second):
-			received()
-		case <-ctx.Done():
-			return
-		}
+func (copyingConnector) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
+
+func (copyingConnector) CopySources(context.Context, cid.Cid, pinset.Mode, []peer.ID) ([]peer.ID, bool) {
+	return []peer.ID{other}, true
+}
+
+func (c copyingConnector) Copy(ctx context.Context, _ cid.Cid, _ []peer.ID, opts pinset.CopyOptions) error {
+	for i := 0; i < 600 && pause(ctx, time.Second); i++ {
+		opts.Active()
 	}
+	c.node.Break(ipfsclienttest.Faults{}) // only a new call of Pin notices the blocks
+	return ctx.Err()
 }
 
 // When an interrupted copy continues, it can take long until the first new block arrives.
+// A Pin that began before the copy can miss its blocks, so the tracker pins again.
 func TestFetchGoesOnWhileMemberSendsData(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other)
-		r.deps = func(d *Deps) { d.Connector = copyingConnector{} }
+		r.deps = func(d *Deps) { d.Connector = copyingConnector{r.node} }
 		r.start()
 		defer r.stop()
-		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(10*time.Minute), ipfsclienttest.OpPin)})
+		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(time.Hour), ipfsclienttest.OpPin)})
 		r.sets.pin(pinAt(testCID(1), "x", self, other))
 		settle(9 * time.Minute)
 		r.wantStatus(testCID(1), pinset.StatusPinning)

@@ -20,7 +20,8 @@ import (
 // be added to it.
 //
 // The error is KindConflict if the node's owner has pinned only the root block, and
-// KindRefused if the DAG exceeds the disk quota.
+// KindRefused if the DAG exceeds the disk quota. If the DAG will be pinned with a place, pass it
+// with pinset.WithPlace. The blocks of an earlier version then need no further space.
 func (t *Tracker) Protect(ctx context.Context, c cid.Cid, pinName string, size uint64) (settled func(), err error) {
 	if !t.prefix.Matches(pinName) {
 		pinName = t.prefix.PinName(pinName)
@@ -148,6 +149,10 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x extent, size uint6
 		var reservation quota.Reservation // reserve the space, so that two imports cannot use the same space
 		defer t.usage.Release(&reservation)
 		g.reservation = &reservation
+		if place := pinset.PlaceIn(ctx); place != 0 && g.stored.Placed < x && x == wholeDAG {
+			e.Place = uint64(place)
+			t.usage.NoteOverlap(&reservation, t.measureOverlap(ctx, g.cid, e, size))
+		}
 		if g.stored.Placed < x && !t.reserveImport(ctx, &reservation, g.stored, size) {
 			return pinset.Errorf(pinset.KindRefused, "the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
 				WithHint("lend more disk space with `pinfold give SIZE`, or unpin something")

@@ -227,7 +227,13 @@ func (s *sets) SizedPins(_ context.Context, after string) iter.Seq2[pinset.Pin, 
 	}
 }
 
-func (s *sets) ConnectHolders(context.Context, cid.Cid, []peer.ID, func()) {}
+func (*sets) CopySources(context.Context, cid.Cid, pinset.Mode, []peer.ID) ([]peer.ID, bool) {
+	return nil, false
+}
+
+func (*sets) Copy(context.Context, cid.Cid, []peer.ID, pinset.CopyOptions) error { return nil }
+
+func (s *sets) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 
 func (s *sets) PublishSize(cid.Cid, uint64, int) {}
 

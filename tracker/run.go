@@ -50,6 +50,8 @@ type run struct {
 	asking      sync.Mutex
 	askPerBlock bool   // the node asks the tracker for space before it stores each block
 	askSize     bool   // the node reports the DAG's size once it has the root block
+	usedBefore  uint64 // bytes that the item used when the fetch began
+	onlyNew     bool   // the fetch counts only the blocks that the node lacks
 	need        uint64 // size of the DAG in bytes, as reported by the node, 0 if unknown
 	allowed     uint64 // number of bytes that the tracker has allowed the fetch to store; only used if askPerBlock is set
 }
@@ -311,6 +313,9 @@ func (t *Tracker) Relayed(bytes uint64) bool { return t.traffic.Relayed(time.Now
 
 func (r *run) fetchRequest(e entry, w assignment) quota.FetchRequest {
 	need := max(e.Expected, w.size)
+	if e.Growth > 0 {
+		need = e.Growth
+	}
 	return quota.FetchRequest{Size: need - min(need, e.Partial), Bulk: r.traffic.Bulk}
 }
 

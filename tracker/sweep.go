@@ -80,6 +80,10 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			t.scheduleUnassigned(it.CID)
 		case !found:
 			t.scheduleCheck(it.CID)
+		case t.usage.lacksBase(it.CID):
+			if err := t.renewBase(ctx, it); err != nil {
+				return err
+			}
 		}
 	}
 	if leftovers > 0 && t.wrongNode() == nil {

@@ -129,7 +129,7 @@ func (t *Tracker) countHeld(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t.usage.update(nil, change{New: it.Entry})
+		t.usage.update(nil, change{CID: it.CID, New: it.Entry})
 	}
 	for it, err := range t.ledger.AllOthers(ctx) {
 		if err != nil {

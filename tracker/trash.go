@@ -75,6 +75,7 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, pins []pinset.Pin) {
 		}
 		return memberHash(id)
 	}
+	e.Place = placeOf(pins)
 	isRoot := pins[0].Metadata[pinset.FilesMetadata] != ""
 	if first {
 		e.FirstSeen, e.FilesRoot, e.Owner = now.UnixMilli(), isRoot, pins[0].Owner

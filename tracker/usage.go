@@ -16,14 +16,16 @@ type usage struct {
 	bytes     uint64        // total size in bytes of the assigned items that this peer holds
 	leftovers uint64        // bytes of unpinned data that the node has not deleted yet
 	trash     pinset.Amount // copies of removed pins
+	versions  versions
 }
 
 // update adjusts the numbers of items and bytes after a ledger entry has changed.
 // reservation belongs to the item's running fetch, or is nil.
 func (a *usage) update(reservation *quota.Reservation, c change) {
-	a.UpdateHeld(reservation, c.Old.UsedBytes(), c.New.UsedBytes())
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.versions.set(c.CID, c.New)
+	a.UpdateShared(reservation, c.Old.UsedBytes(), c.New.UsedBytes(), a.versions.shared)
 	a.count(c.Old, -1)
 	a.count(c.New, 1)
 }

@@ -64,6 +64,8 @@ func newBlocks(ms *members.Members, cfg Config) *Blocks {
 	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, send: newLimiter(cfg.SendRate), receive: newLimiter(cfg.FetchRate)}
 	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ cid.Cid, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
 	ask.HandleStream(ms.Mux(), blockRequest, b.answer)
+	ask.HandleStream(ms.Mux(), blocksRequest, b.answerBlocks)
+	ask.Handle(ms.Mux(), hasRequest, b.answerHas)
 	return b
 }
 
@@ -85,6 +87,7 @@ func (b *Blocks) Get(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 }
 
 // stored returns a block from this peer's IPFS node. If that fails, a copy of root is suspect.
+// It is the only source of the blocks that this peer sends to members.
 func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 	if h, err := multihash.Decode(k.Hash()); err == nil && h.Code == multihash.IDENTITY {
 		return h.Digest, nil

@@ -69,12 +69,10 @@ func (k *knownNodes) learn(id peer.ID, node pinset.NodeID, now time.Time) {
 }
 
 // ConnectHolders connects this peer's IPFS node to nodes that may have the data of a CID.
-// It keeps trying until ctx ends. If the IPFS nodes cannot transfer the data, pinfold
-// copies it, and calls received whenever it makes progress.
-func (ft *Fetcher) ConnectHolders(ctx context.Context, k cid.Cid, holders []peer.ID, received func()) {
+// It keeps trying until ctx ends.
+func (ft *Fetcher) ConnectHolders(ctx context.Context, k cid.Cid, holders []peer.ID) {
 	var others sync.WaitGroup
 	defer others.Wait()
-	others.Go(func() { ft.copyFromHolders(ctx, k, holders, received) })
 	others.Go(func() { ft.connectOrigins(ctx, k) })
 	ft.keepConnecting(ctx, k, holders)
 }
@@ -221,11 +219,13 @@ func (ft *Fetcher) ConnectForReading(ctx context.Context, k cid.Cid) {
 		if a, err := ft.reports.AssignmentOf(ctx, k); err == nil {
 			holders = a.All()
 		}
-		// Stop ConnectHolders after a while, because it can copy the whole DAG, and the user may need
+		// Stop the copy after a while, because it takes the whole DAG, and the user may need
 		// only a part.
 		limited, cancel := context.WithTimeout(ctx, members.TaskTimeout)
 		defer cancel()
-		ft.ConnectHolders(limited, k, holders, func() {})
-		ft.keepConnecting(ctx, k, holders)
+		var copying sync.WaitGroup
+		defer copying.Wait()
+		copying.Go(func() { ft.copyForReading(limited, k, holders) })
+		ft.ConnectHolders(ctx, k, holders)
 	})
 }

@@ -125,7 +125,7 @@ func TestConnectHoldersUsesTheOrigins(t *testing.T) {
 		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Owner: "alice", Origins: []string{second}})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		r.Peers[0].ConnectHolders(ctx, clustertest.CID(1), nil, func() {})
+		r.Peers[0].ConnectHolders(ctx, clustertest.CID(1), nil)
 		if n := r.Peers[0].Node.Calls(ipfsclienttest.OpConnect); n != 4 {
 			t.Errorf("%d connections", n)
 		}
@@ -137,7 +137,7 @@ func TestConnectHoldersUsesTheOrigins(t *testing.T) {
 func TestConnectHoldersRetries(t *testing.T) {
 	for name, begin := range map[string]func(ctx context.Context, p *clustertest.Peer, holder peer.ID){
 		"pin": func(ctx context.Context, p *clustertest.Peer, holder peer.ID) {
-			p.ConnectHolders(ctx, clustertest.CID(1), []peer.ID{holder}, func() {})
+			p.ConnectHolders(ctx, clustertest.CID(1), []peer.ID{holder})
 		},
 		"read": func(ctx context.Context, p *clustertest.Peer, _ peer.ID) {
 			_, _ = p.Open(ctx, "/ipfs/"+clustertest.CID(1).String())
@@ -176,7 +176,7 @@ func TestConnectHoldersFindsMovedNode(t *testing.T) {
 		p := r.Peers[0]
 		ctx, cancel := context.WithCancel(t.Context())
 		var beside sync.WaitGroup
-		beside.Go(func() { p.ConnectHolders(ctx, clustertest.CID(1), []peer.ID{r.IDs.ID(1)}, func() {}) })
+		beside.Go(func() { p.ConnectHolders(ctx, clustertest.CID(1), []peer.ID{r.IDs.ID(1)}) })
 		defer beside.Wait()
 		defer cancel()
 		time.Sleep(time.Second)

@@ -1,171 +1,271 @@
 package fetch
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"encoding/binary"
+	"errors"
 	"io"
-	"slices"
 	"sync"
 	"time"
 
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/ask"
-	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// A copy walks a DAG on the receiving side, and asks members for the blocks that the IPFS node
+// lacks, many at a time. So nothing is sent twice, and an interrupted copy needs no state.
+
 const (
-	maxCopies   = 2              // maximum number of DAGs to copy at the same time, so that other requests to a member need not wait
-	maxCopyTime = 24 * time.Hour // timeout for copying one DAG
-	copyPiece   = 512 << 10      // size of the pieces in which a member sends a DAG, in bytes
+	checkWorkers = 8       // number of blocks that are looked up on the IPFS node at the same time
+	nodeWorkers  = 32      // number of blocks that the IPFS node fetches at the same time
+	maxLinks     = 4 << 20 // maximum number of links that wait; only a DAG that was built to do harm needs more
 )
 
-// exportRequest returns the DAG of a pinned CID as a CAR file, in pieces.
-const exportRequest ask.Kind[exportArgs, []byte] = "export"
+var errNoSource = pinset.NotFound("no member that is online has the rest of the data")
 
-type exportArgs struct {
-	ask.Item
-	Offset uint64 `cbor:"o,omitempty"` // the answer leaves out the blocks before this position in the CAR file
-}
-
-// copyOverlap is how much of an interrupted copy is sent again, in bytes, because the IPFS
-// node may not have stored the latest blocks. Kubo stores up to 100 MiB at once.
-var copyOverlap uint64 = 128 << 20
-
-// copyFromHolders copies a DAG to this peer's IPFS node, if the members' IPFS nodes
-// cannot transfer it themselves.
-func (ft *Fetcher) copyFromHolders(ctx context.Context, k cid.Cid, holders []peer.ID, received func()) {
-	own, err := ft.nodeOf(ctx, ft.self)
-	if err != nil {
-		return
+// Copy stores the missing blocks of a DAG on this peer's IPFS node, without pinning them. They
+// come from the given members, or, if there are none, the node fetches them itself. The error is
+// KindRefused if opts.Reserve or opts.Announced refuses.
+//
+// Do not pin the DAG at the same time: a running Pin can miss the blocks that Copy stores.
+func (ft *Fetcher) Copy(ctx context.Context, root cid.Cid, from []peer.ID, opts pinset.CopyOptions) error {
+	c := &copier{ft: ft, root: root, opts: opts, seen: cid.NewSet(), sources: len(from) * copyRequests}
+	c.changed.L = &c.mu
+	ctx, c.stop = context.WithCancelCause(ctx)
+	defer c.stop(nil)
+	defer context.AfterFunc(ctx, func() { c.update(func() {}) })()
+	c.update(func() { c.add([]pinset.Link{{CID: root}}) })
+	var workers sync.WaitGroup
+	for range checkWorkers {
+		workers.Go(func() { c.each(ctx, &c.unchecked, c.check) })
 	}
-	if pins, err := ft.state.PinsOf(ctx, k); err == nil && len(pins) > 0 {
-		k = pins[0].CID // use the CID version of the pin, because the IPFS node waits for exactly this CID
-	}
-	for ctx.Err() == nil {
-		for _, id := range ft.sources(ctx, k, holders) {
-			if !slices.Contains(ft.network.Connected(), id) {
-				continue
-			}
-			if node, _ := ft.nodeOf(ctx, id); !isService(own) && !isService(node) { // if nodeOf failed, the next round tries again
-				continue
-			}
-			err := ft.copyFrom(ctx, id, k, received)
-			if err == nil {
-				return
-			}
-			ft.log.Debug("cannot copy data from a member", "cid", k, "peer", id, "err", err)
-		}
-		if wait.Sleep(ctx, retryInterval) != nil {
-			return
+	if len(from) == 0 {
+		network := ft.node.Reader(ctx)
+		for range nodeWorkers {
+			workers.Go(func() {
+				c.each(ctx, &c.missing, func(ctx context.Context, l pinset.Link) error { return c.fetchByNode(ctx, network, l) })
+			})
 		}
 	}
-}
-
-func (ft *Fetcher) copyFrom(ctx context.Context, id peer.ID, k cid.Cid, received func()) error {
-	select {
-	case ft.copying <- struct{}{}:
-		defer func() { <-ft.copying }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	ctx, cancel := context.WithTimeout(ctx, maxCopyTime)
-	defer cancel()
-	offset := uint64(0)
-	if v, ok := ft.interrupted.LoadAndDelete(k); ok {
-		offset = v.(uint64)
-	}
-	car, pieces := io.Pipe()
-	bytes := uint64(0)
-	var reading sync.WaitGroup
-	reading.Go(func() {
-		for piece, err := range members.AskStream(ctx, ft.members, id, exportRequest, exportArgs{ask.Item{CID: k}, offset}) {
-			if err == nil {
-				received()
-				_, err = pieces.Write(piece)
-				bytes += uint64(len(piece))
-			}
-			if err != nil {
-				_ = pieces.CloseWithError(err) // CloseWithError always returns nil
-				return
-			}
+	for _, id := range from {
+		for range copyRequests {
+			workers.Go(func() { c.fetchFrom(ctx, id) })
 		}
-		_ = pieces.Close() // Close always returns nil
-	})
-	err := ft.node.ImportCAR(ctx, car)
-	_ = car.Close() // Close always returns nil; if ImportCAR failed, Close also ends the request to the member
-	cancel()
-	reading.Wait()
-	if offset += bytes - min(bytes, copyOverlap); err != nil && offset > 0 {
-		ft.interrupted.Store(k, offset)
+	}
+	workers.Wait()
+	err := context.Cause(ctx)
+	if c.importer != nil {
+		err = errors.Join(err, c.importer.finish())
 	}
 	return err
 }
 
-func (ft *Fetcher) export(ctx context.Context, _ peer.ID, r exportArgs, reply ask.Reply[[]byte]) error {
-	k := r.CID
-	if pins, err := ft.state.PinsOf(ctx, k); err != nil || len(pins) == 0 {
-		return pinset.NotFound("%s is not pinned", k)
-	}
-	if _, err := ft.node.LocalBlock(ctx, k); err != nil {
-		return err
-	}
-	file, err := ft.node.ExportCAR(ctx, k)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	car, err := skipBlocks(file, r.Offset, func() error { return reply.Send(nil) })
-	if err != nil {
-		return err
-	}
-	out := bufio.NewWriterSize(carSender(reply.Send), copyPiece)
-	if _, err := io.Copy(out, car); err != nil {
-		return err
-	}
-	return out.Flush()
+// copier is the state of one call of Copy.
+type copier struct {
+	ft   *Fetcher
+	root cid.Cid
+	opts pinset.CopyOptions
+	stop context.CancelCauseFunc
+
+	mu        sync.Mutex
+	changed   sync.Cond
+	seen      *cid.Set
+	unchecked []pinset.Link // blocks that the node may have
+	missing   []pinset.Link // blocks that the node lacks, and that nobody was asked for yet
+	open      int           // number of blocks in the two lists or in the hands of a worker
+	sources   int           // number of workers whose member has not failed
+
+	counting sync.Mutex // guards the following fields, and the calls of the functions in opts
+	done     pinset.Progress
+	received uint64 // bytes
+	expected uint64 // bytes that are reserved for blocks which the node is fetching
+
+	nearLimit   sync.RWMutex // locked by a worker that lets the node fetch a block into the last free space
+	startImport sync.Once
+	importer    *importer
 }
 
-// carSender sends each written piece of a CAR file to the member that has requested the
-// file.
-type carSender func([]byte) error
+func (c *copier) update(change func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change()
+	c.changed.Broadcast()
+}
 
-func (send carSender) Write(b []byte) (int, error) { return len(b), send(b) }
-
-// skipBlocks returns a CAR file with the same header, but without the blocks before the
-// given position. It calls progress after every 16 MiB, so that the request does not time
-// out.
-func skipBlocks(file io.Reader, offset uint64, progress func() error) (io.Reader, error) {
-	in, header := bufio.NewReader(file), new(bytes.Buffer)
-	at, err := copySection(header, in)
-	for err == nil && at < offset {
-		var size uint64
-		if size, err = copySection(io.Discard, in); err == nil && at>>24 < (at+size)>>24 {
-			err = progress()
+// add queues the links that are new. c.mu must be held.
+func (c *copier) add(links []pinset.Link) {
+	for _, l := range links {
+		if c.seen.Visit(l.CID) {
+			c.unchecked = append(c.unchecked, pinset.Link{CID: l.CID, Size: l.Size})
+			c.open++
 		}
-		at += size
 	}
-	if err != nil && err != io.EOF {
-		return nil, err
+	if c.open > maxLinks {
+		c.stop(pinset.Invalid("the DAG has too many links: more than %d blocks wait to be read", maxLinks))
 	}
-	return io.MultiReader(header, in), nil
 }
 
-// copySection copies the header or the next block of a CAR file.
-func copySection(out io.Writer, in *bufio.Reader) (size uint64, err error) {
-	n, err := binary.ReadUvarint(in)
+// finished ends the work on a block, and queues its links.
+func (c *copier) finished(links []pinset.Link) {
+	c.update(func() {
+		if c.open--; c.opts.Mode != pinset.Direct {
+			c.add(links)
+		}
+	})
+}
+
+// await waits until a list has a link. It returns false if the copy has ended. c.mu must be held.
+func (c *copier) await(ctx context.Context, list *[]pinset.Link) bool {
+	for len(*list) == 0 && c.open > 0 && ctx.Err() == nil {
+		c.changed.Wait()
+	}
+	return c.open > 0 && ctx.Err() == nil
+}
+
+// each takes links from a list until the copy ends. It takes the latest first, which keeps the
+// list short.
+func (c *copier) each(ctx context.Context, list *[]pinset.Link, do func(context.Context, pinset.Link) error) {
+	for {
+		c.mu.Lock()
+		if !c.await(ctx, list) {
+			c.mu.Unlock()
+			return
+		}
+		l := (*list)[len(*list)-1]
+		*list = (*list)[:len(*list)-1]
+		c.mu.Unlock()
+		if err := do(ctx, l); err != nil {
+			c.stop(err)
+		}
+	}
+}
+
+// check looks for a block on the IPFS node.
+func (c *copier) check(ctx context.Context, l pinset.Link) error {
+	node := c.ft.node
+	size, err := node.DAGSize(ctx, l.CID, pinset.Direct)
+	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
+		c.update(func() { c.missing = append(c.missing, l) })
+		return nil
+	}
 	if err != nil {
-		return 0, err
+		return err
 	}
-	length := binary.AppendUvarint(nil, n)
-	_, err = io.CopyN(out, io.MultiReader(bytes.NewReader(length), in), int64(n)+int64(len(length)))
-	if err == io.EOF {
-		err = io.ErrUnexpectedEOF
+	var links []pinset.Link
+	if l.CID.Type() != cid.Raw && !(c.opts.OnlyNew && c.isComplete(ctx, l.CID)) {
+		data, err := node.LocalBlock(ctx, l.CID)
+		if err == nil {
+			links, err = ipfsclient.Links(l.CID, data)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return n + uint64(len(length)), err
+	if err := c.count(ctx, l.CID, size.Bytes, links, false); err != nil {
+		return err
+	}
+	c.finished(links)
+	return nil
+}
+
+func (c *copier) isComplete(ctx context.Context, k cid.Cid) bool {
+	defer c.keepActive()()
+	_, err := c.ft.node.DAGSize(ctx, k, c.opts.Mode)
+	return err == nil
+}
+
+// count reports a block to the caller of Copy. After an error, the block must not be stored.
+func (c *copier) count(ctx context.Context, k cid.Cid, size uint64, links []pinset.Link, isNew bool) error {
+	c.counting.Lock()
+	defer c.counting.Unlock()
+	o := &c.opts
+	if isNew {
+		if c.received += size; o.Received != nil {
+			o.Received(c.received)
+		}
+	}
+	if o.Active != nil {
+		o.Active()
+	}
+	if !isNew && o.OnlyNew {
+		return nil
+	}
+	if k == c.root && o.Announced != nil && o.Mode != pinset.Direct && !o.Announced(ipfsclient.DeclaredSize(size, links)) ||
+		o.Reserve != nil && !o.Reserve(c.done.Bytes+c.expected+size) {
+		return c.noSpace()
+	}
+	if c.done.Blocks, c.done.Bytes = c.done.Blocks+1, c.done.Bytes+size; o.Progress != nil {
+		o.Progress(c.done)
+	}
+	return context.Cause(ctx) // the caller's functions can have ended the copy
+}
+
+func (c *copier) noSpace() error {
+	return pinset.Errorf(pinset.KindRefused, "copy %s: not enough space left in the disk quota", c.root)
+}
+
+// store hands a block that a member has sent to the IPFS node.
+func (c *copier) store(ctx context.Context, k cid.Cid, data []byte) error {
+	links, err := ipfsclient.Links(k, data)
+	if err != nil {
+		return err
+	}
+	if err := c.count(ctx, k, uint64(len(data)), links, true); err != nil {
+		return err
+	}
+	b, err := blocks.NewBlockWithCid(data, k)
+	if err != nil {
+		return err
+	}
+	c.startImport.Do(func() { c.importer = c.newImporter(ctx) })
+	select {
+	case c.importer.blocks <- b:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	c.finished(links)
+	return nil
+}
+
+// importer sends blocks to the IPFS node, as one CAR file.
+type importer struct {
+	blocks chan blocks.Block
+	result chan error
+	cancel context.CancelFunc
+}
+
+// newImporter starts an import that outlives ctx. Kubo would drop the latest blocks of an
+// import that breaks off.
+func (c *copier) newImporter(ctx context.Context) *importer {
+	im := &importer{blocks: make(chan blocks.Block, 8), result: make(chan error, 1)}
+	if ctx, im.cancel = context.WithCancel(context.WithoutCancel(ctx)); c.opts.Progress != nil {
+		ctx = ipfsclient.Counted(ctx)
+	}
+	car := ipfsclient.EncodeCAR(c.root, func(yield func(blocks.Block, error) bool) {
+		for b := range im.blocks {
+			if !yield(b, nil) {
+				return
+			}
+		}
+	})
+	go func() {
+		err := c.ft.node.ImportCAR(ctx, struct{ io.Reader }{car})
+		_ = car.Close() // Close always returns nil
+		if err != nil {
+			c.stop(err)
+		}
+		im.result <- err
+	}()
+	return im
+}
+
+// finish waits until the node has stored all blocks.
+func (im *importer) finish() error {
+	close(im.blocks)
+	defer im.cancel()
+	defer time.AfterFunc(blockTimeout, im.cancel).Stop()
+	return <-im.result
 }

@@ -6,15 +6,13 @@ import (
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
-	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestInterruptedCopyContinues(t *testing.T) {
-	defer func(old uint64) { *fetch.CopyOverlap = old }(*fetch.CopyOverlap)
-	*fetch.CopyOverlap = 300_000 // more than one block
 	r := clustertest.New(t, 2)
 	from, to := r.Peers[1], r.Peers[0]
 	content := make([]byte, 5_000_000)
@@ -28,14 +26,18 @@ func TestInterruptedCopyContinues(t *testing.T) {
 	}
 	from.MustPin(pinset.Pin{CID: file})
 
-	pieces := 0
+	var first, second uint64
+	copyCounting := func(received *uint64) error {
+		opts := pinset.CopyOptions{PinOptions: pinset.PinOptions{Received: func(bytes uint64) { *received = bytes }}}
+		return to.Copy(t.Context(), file, []peer.ID{r.IDs.ID(1)}, opts)
+	}
 	to.Net.Set(1, clustertest.TornAfter(7))
-	if err := to.CopyFrom(t.Context(), r.IDs.ID(1), file, func() { pieces++ }); err == nil || pieces != 7 {
-		t.Fatalf("interrupted copy: %d pieces, %v", pieces, err)
+	if err := copyCounting(&first); err == nil || first == 0 {
+		t.Fatalf("interrupted copy: %d bytes, %v", first, err)
 	}
 	to.Net.Set(1, nil)
-	if err := to.CopyFrom(t.Context(), r.IDs.ID(1), file, func() { pieces++ }); err != nil || pieces > 7+4 {
-		t.Errorf("%d pieces in total, %v, want at most 11", pieces, err)
+	if err := copyCounting(&second); err != nil || first+second > 5_010_000 {
+		t.Errorf("%d and %d bytes, %v, want each block once", first, second, err)
 	}
 	if size, err := to.Node.DAGSize(t.Context(), file, pinset.Recursive); err != nil || size.Bytes < uint64(len(content)) {
 		t.Errorf("the copy has %d bytes: %v", size.Bytes, err)

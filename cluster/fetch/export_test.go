@@ -19,8 +19,6 @@ const (
 	SizeInterval      = sizeInterval
 )
 
-var CopyOverlap = &copyOverlap
-
 func (ft *Fetcher) StopBackground() { ft.tasks.Stop() }
 
 func (ft *Fetcher) InBackground(ctx context.Context, f func(context.Context)) {
@@ -32,7 +30,3 @@ func (ft *Fetcher) ConnectOnce(ctx context.Context, k cid.Cid, holders []peer.ID
 }
 
 func (ft *Fetcher) ConnectedAt(id peer.ID) time.Time { return ft.nodes.get(id).connected }
-
-func (ft *Fetcher) CopyFrom(ctx context.Context, id peer.ID, k cid.Cid, received func()) error {
-	return ft.copyFrom(ctx, id, k, received)
-}

@@ -45,22 +45,20 @@ type Fetcher struct {
 	network Network
 	tasks   *wait.Tasks
 
-	blocks      *Blocks
-	gaveUp      atomic.Int64 // time at which a read last gave up on a block, in Unix nanoseconds
-	nodes       knownNodes
-	sizes       sizes
-	copying     chan struct{} // limits the number of concurrent copies to maxCopies
-	interrupted sync.Map      // maps the CID of each interrupted copy to the position in the CAR file at which to continue
+	blocks  *Blocks
+	gaveUp  atomic.Int64 // time at which a read last gave up on a block, in Unix nanoseconds
+	nodes   knownNodes
+	sizes   sizes
+	copying sync.Map // maps the ID of each member to a channel that limits the requests of copies to it
 }
 
 // New returns a Fetcher, which answers the requests of other members at once.
 func New(ms *members.Members, cfg Config) *Fetcher {
 	ft := &Fetcher{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, node: cfg.Node, network: cfg.Network, tasks: wait.NewTasks(),
-		blocks: newBlocks(ms, cfg), nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}}, copying: make(chan struct{}, maxCopies),
+		blocks: newBlocks(ms, cfg), nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}},
 	}
 	ask.Handle(ms.Mux(), nodeRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (NodeInfo, error) { return ft.OwnNode(ctx), nil })
-	ask.HandleStream(ms.Mux(), exportRequest, ft.export)
 	return ft
 }
 
@@ -83,7 +81,7 @@ type State interface {
 type Node interface {
 	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
 	Reader(ctx context.Context) ipld.DAGService
-	ExportCAR(ctx context.Context, root cid.Cid) (io.ReadCloser, error)
+	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
 	ImportCAR(ctx context.Context, data io.Reader) error
 	Identity(ctx context.Context) (pinset.NodeID, error)
 	Connect(ctx context.Context, addrs ...string) error

@@ -62,6 +62,14 @@ type Entry struct {
 	Garbage      bool          `cbor:"garb,omitempty"` // Partial is a copy that pinfold has unpinned, and that the node has not deleted yet
 	Wrapped      bool          `cbor:"wrap,omitempty"` // pinfold pins a wrapper of the item, because another pinfold has pinned the item on the same node
 
+	// The following fields let the blocks that two versions have in common count once.
+	Place    uint64 `cbor:"place,omitempty"` // see allocation.PlaceOf
+	Growth   uint64 `cbor:"grow,omitempty"`  // if not 0, the fetch counts only new blocks, which have at least this many bytes
+	Base     string `cbor:"base,omitempty"`  // CID of another version
+	BaseSize uint64 `cbor:"bsiz,omitempty"`  // size of Base in bytes
+	OwnSize  uint64 `cbor:"osiz,omitempty"`  // size of the item in bytes; unlike Size, it stays after unpinning
+	Overlap  uint64 `cbor:"over,omitempty"`  // bytes that the item has in common with Base
+
 	// The following fields decide whether the copy goes into the trash when its pin is removed.
 	FirstSeen int64  `cbor:"first,omitempty"` // when this peer first saw a pin of the item, or 0
 	AddedBy   uint64 `cbor:"by,omitempty"`    // hash of the member that had just added the only pin then, or 0
@@ -101,6 +109,20 @@ func (e Entry) UsedBytes() uint64 {
 		return max(e.Size, e.Partial, e.MaxPartial)
 	}
 	return max(e.Partial, e.MaxPartial)
+}
+
+// Need returns how many bytes must be free for a fetch, or 0 if that is unknown.
+func (e Entry) Need() uint64 {
+	if e.Growth > 0 {
+		return e.Growth
+	}
+	return e.Expected
+}
+
+// WithBaseOf returns the entry with the base of another entry of the same item.
+func (e Entry) WithBaseOf(o Entry) Entry {
+	e.Base, e.BaseSize, e.OwnSize, e.Overlap = o.Base, o.BaseSize, o.OwnSize, o.Overlap
+	return e
 }
 
 // NodeName returns the name of the item's pin on the IPFS node.
@@ -184,4 +206,16 @@ func (m PinPrefix) Wrapper(c cid.Cid, x Extent) cid.Cid {
 	block := slices.Concat([]byte{0x82}, prefix, []byte{0xd8, 42}, link) // a list of two; without tag 42, the link would pin nothing
 	hash, _ := multihash.Encode(block, multihash.IDENTITY)               // never returns an error
 	return cid.NewCidV1(cid.DagCBOR, hash)
+}
+
+// Pair returns an identity CID whose block is a dag-cbor list of two links, and the size of this
+// block. The DAG below it has the blocks of both DAGs once.
+func Pair(a, b cid.Cid) (cid.Cid, uint64) {
+	block := []byte{0x82}
+	for _, c := range []cid.Cid{a, b} {
+		link, _ := cbor.Marshal(append([]byte{0}, c.Bytes()...)) // cannot fail for bytes
+		block = slices.Concat(block, []byte{0xd8, 42}, link)
+	}
+	hash, _ := multihash.Encode(block, multihash.IDENTITY) // never returns an error
+	return cid.NewCidV1(cid.DagCBOR, hash), uint64(len(block))
 }

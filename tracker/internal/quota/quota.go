@@ -18,6 +18,7 @@ type DiskQuota struct {
 	running  uint64 // total size of the items with a reservation, in bytes; a part of their data can still be missing on the disk
 	reserved uint64 // number of bytes that running fetches may still add
 	growth   uint64 // by how many bytes items with a reservation have grown since the reservation was made
+	shared   uint64 // bytes that held counts twice, because versions have them in common
 	disk     diskState
 }
 
@@ -42,7 +43,7 @@ func (q *DiskQuota) Held() (held, reserved uint64) {
 // usedByOthers returns how many bytes all other items use. The mutex must be held.
 func (q *DiskQuota) usedByOthers(c *Reservation, size uint64) uint64 {
 	running := q.running - c.held
-	complete := q.held - min(q.held, running+size)
+	complete := q.held - min(q.held, running+size+q.shared+c.overlap)
 	return running + min(complete, q.disk.repoSize(c.stored))
 }
 
@@ -50,6 +51,28 @@ func (q *DiskQuota) usedByOthers(c *Reservation, size uint64) uint64 {
 func (q *DiskQuota) UpdateHeld(c *Reservation, was, now uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.updateHeld(c, was, now)
+}
+
+// UpdateShared is like UpdateHeld. It also sets how many bytes the sum of all items counts twice.
+func (q *DiskQuota) UpdateShared(c *Reservation, was, now, shared uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if c != nil && shared > q.shared {
+		c.overlap = 0 // shared now includes it
+	}
+	q.shared = shared
+	q.updateHeld(c, was, now)
+}
+
+// NoteOverlap records how many bytes an item has in common with another one that counts in full.
+func (q *DiskQuota) NoteOverlap(c *Reservation, bytes uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	c.overlap = bytes
+}
+
+func (q *DiskQuota) updateHeld(c *Reservation, was, now uint64) {
 	q.held += now - was
 	if c == nil || !c.active {
 		q.disk.added += now - min(now, was)
@@ -73,6 +96,7 @@ type Reservation struct {
 	added    uint64 // how many bytes the item has added since the reservation was made
 	reserved uint64 // how many bytes the item may still add
 	received uint64
+	overlap  uint64 // see NoteOverlap
 	stored   uint64 // size of the item if the node already had all of its data, otherwise 0
 }
 

@@ -1,0 +1,375 @@
+package fetch
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	copyRequests = 2         // maximum number of concurrent requests of all copies to one member, so that other requests need not wait
+	copyPiece    = 64 << 10  // size of the pieces in which a member sends blocks, in bytes
+	usualBlock   = 256 << 10 // assumed size of a block whose link does not tell it, in bytes
+	readAhead    = 4         // number of blocks that a sender reads ahead
+
+	// The bytes that one request asks for follow the speed of the line, so that its answer takes
+	// about batchTime.
+	batchTime  = 3 * time.Second
+	firstBatch = 4 << 20
+	maxBatch   = 64 << 20
+	maxCIDs    = 56 << 10 // maximum total size of the CIDs in a request, in bytes
+
+	hasTimeout = 5 * time.Second        // how long the members have to say that they have a block
+	hasSpread  = 100 * time.Millisecond // how long the others have after the first one has said so
+)
+
+// hasRequest reports whether the member has a block.
+const hasRequest ask.Kind[ask.Item, bool] = "has"
+
+// blocksRequest returns blocks in the order of the request, as one stream of bytes in pieces.
+// Each block begins with its size plus 1 as a varint. A 0 stands for a block that the member
+// lacks.
+const blocksRequest ask.Kind[blocksArgs, []byte] = "blocks"
+
+type blocksArgs struct {
+	Root cid.Cid   `cbor:"r"` // root of the DAG that contains the blocks
+	CIDs []cid.Cid `cbor:"c"`
+}
+
+// Check returns an error if a CID is missing.
+func (a blocksArgs) Check() error {
+	if !a.Root.Defined() || slices.Contains(a.CIDs, cid.Undef) {
+		return errors.New("a CID is missing")
+	}
+	return nil
+}
+
+// CopySources returns the connected members that have the root block of a DAG. needed is false
+// if this peer's IPFS node has the whole DAG, or cannot store copies.
+func (ft *Fetcher) CopySources(ctx context.Context, k cid.Cid, mode pinset.Mode, holders []peer.ID) (from []peer.ID, needed bool) {
+	if _, err := ft.node.DAGSize(ctx, k, mode); err == nil || pinset.KindOf(err) == pinset.KindConflict {
+		return nil, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, hasTimeout)
+	defer cancel()
+	var asking sync.WaitGroup
+	ids, connected := ft.sources(ctx, k, holders), ft.network.Connected()
+	found := make(chan peer.ID, len(ids))
+	for _, id := range ids {
+		if !slices.Contains(connected, id) {
+			continue
+		}
+		asking.Go(func() {
+			if has, err := members.AskSlow(ctx, ft.members, id, hasRequest, ask.Item{CID: k}); has && err == nil {
+				found <- id
+				time.AfterFunc(hasSpread, cancel)
+			}
+		})
+	}
+	asking.Wait()
+	for len(found) > 0 {
+		from = append(from, <-found)
+	}
+	return from, true
+}
+
+// fetchFrom asks a member for missing blocks, until the copy ends or the member lacks a block.
+func (c *copier) fetchFrom(ctx context.Context, id peer.ID) {
+	for budget := uint64(firstBatch); ; {
+		c.mu.Lock()
+		more := c.await(ctx, &c.missing)
+		c.mu.Unlock()
+		if !more {
+			return
+		}
+		release, ok := c.awaitTurn(ctx, id)
+		if !ok {
+			return
+		}
+		batch, bytes := c.takeBatch(budget)
+		began := time.Now()
+		lacking, err := c.request(ctx, id, batch)
+		release()
+		if len(lacking) > 0 {
+			c.ft.log.Debug("cannot copy data from a member", "cid", c.root, "peer", id, "err", err)
+			c.update(func() {
+				c.missing = append(c.missing, lacking...)
+				if c.sources--; c.sources == 0 {
+					c.stop(errNoSource)
+				}
+			})
+			return
+		}
+		if took := time.Since(began); took > 2*batchTime {
+			budget = max(bytes/4, usualBlock)
+		} else if took < batchTime && bytes >= budget {
+			budget = min(2*budget, maxBatch)
+		}
+	}
+}
+
+// awaitTurn waits until the other copies leave room for a request to a member.
+func (c *copier) awaitTurn(ctx context.Context, id peer.ID) (release func(), ok bool) {
+	v, _ := c.ft.copying.LoadOrStore(id, make(chan struct{}, copyRequests))
+	slots := v.(chan struct{})
+	defer c.keepActive()()
+	select {
+	case slots <- struct{}{}:
+		return func() { <-slots }, true
+	case <-ctx.Done():
+		return nil, false
+	}
+}
+
+// keepActive tells the caller of Copy that the copy has not stalled, until end is called.
+func (c *copier) keepActive() (end func()) {
+	done := make(chan struct{})
+	var ticking sync.WaitGroup
+	ticking.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(time.Second / 2):
+				c.active()
+			}
+		}
+	})
+	return func() { close(done); ticking.Wait() }
+}
+
+func (c *copier) active() {
+	if c.opts.Active != nil {
+		c.opts.Active()
+	}
+}
+
+// takeBatch takes missing blocks until they have about the given size, which it returns.
+func (c *copier) takeBatch(budget uint64) (batch []pinset.Link, bytes uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for cids := 0; len(c.missing) > 0 && bytes < budget; {
+		l := c.missing[len(c.missing)-1]
+		if cids += l.CID.ByteLen() + 8; cids > maxCIDs && len(batch) > 0 {
+			break
+		}
+		c.missing, batch = c.missing[:len(c.missing)-1], append(batch, l)
+		if l.Size == 0 || l.Size > pinset.MaxBlock {
+			l.Size = usualBlock
+		}
+		bytes += l.Size
+	}
+	return batch, bytes
+}
+
+// request asks a member for blocks and stores them. It returns those that have not arrived.
+func (c *copier) request(ctx context.Context, id peer.ID, batch []pinset.Link) (lacking []pinset.Link, err error) {
+	if len(batch) == 0 {
+		return nil, nil
+	}
+	answer, end := c.ask(ctx, id, batch)
+	defer end()
+	for i, l := range batch {
+		data, found, err := readBlock(answer)
+		if err == nil && found && !matches(l.CID, data) {
+			err = pinset.ErrDamaged
+		}
+		if err != nil {
+			return append(lacking, batch[i:]...), err
+		}
+		if !found {
+			lacking = append(lacking, l)
+		} else if err := c.store(ctx, l.CID, data); err != nil {
+			c.stop(err)
+			return nil, err
+		}
+	}
+	return lacking, nil
+}
+
+// ask sends a blocksRequest and returns the answer. The caller must call end.
+func (c *copier) ask(ctx context.Context, id peer.ID, batch []pinset.Link) (answer *bufio.Reader, end func()) {
+	args := blocksArgs{Root: c.root}
+	for _, l := range batch {
+		args.CIDs = append(args.CIDs, l.CID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 24*time.Hour) // without a deadline, a request ends after 30 seconds
+	idle := time.AfterFunc(blockTimeout, cancel)
+	r, w := io.Pipe()
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		defer w.Close()
+		for piece, err := range members.AskStream(ctx, c.ft.members, id, blocksRequest, args) {
+			if idle.Stop(); err == nil && len(piece) == 0 {
+				err = io.ErrNoProgress
+			}
+			if err == nil {
+				c.active()
+				if err = c.ft.blocks.receive.WaitN(ctx, len(piece)); err == nil {
+					_, err = w.Write(piece)
+				}
+			}
+			if err != nil {
+				_ = w.CloseWithError(err) // CloseWithError always returns nil
+				return
+			}
+			idle.Reset(blockTimeout)
+		}
+	})
+	return bufio.NewReaderSize(r, copyPiece), func() {
+		cancel()
+		_ = r.Close() // Close always returns nil
+		reading.Wait()
+		idle.Stop()
+	}
+}
+
+func readBlock(r *bufio.Reader) (data []byte, found bool, err error) {
+	n, err := binary.ReadUvarint(r)
+	if err != nil || n == 0 {
+		return nil, false, err
+	}
+	if n-1 > pinset.MaxSentBlock {
+		return nil, false, pinset.ErrBigBlock
+	}
+	data = make([]byte, n-1)
+	_, err = io.ReadFull(r, data)
+	return data, true, err
+}
+
+// fetchByNode lets the IPFS node fetch a block. The node stores the block before its size is
+// known. So if there is no space for a block of the maximum size, only one is fetched at a time.
+func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, l pinset.Link) error {
+	most := uint64(pinset.MaxSentBlock)
+	if c.nearLimit.RLock(); c.expect(most) {
+		defer c.nearLimit.RUnlock()
+	} else {
+		c.nearLimit.RUnlock()
+		c.nearLimit.Lock()
+		defer c.nearLimit.Unlock()
+		if most = pinset.MaxBlock; l.Size > 0 {
+			most = min(l.Size, most)
+		}
+		if !c.expect(most) {
+			return c.noSpace()
+		}
+	}
+	b, err := network.Get(ctx, l.CID)
+	if err != nil {
+		return err
+	}
+	links, err := ipfsclient.Links(l.CID, b.RawData())
+	if err != nil {
+		return err
+	}
+	c.counting.Lock()
+	c.expected -= most
+	c.counting.Unlock()
+	if err := c.count(ctx, l.CID, uint64(len(b.RawData())), links, true); err != nil {
+		c.counting.Lock()
+		defer c.counting.Unlock()
+		if pinset.KindOf(err) == pinset.KindRefused && c.opts.Progress != nil { // the block is on the disk all the same
+			c.done.Bytes += uint64(len(b.RawData()))
+			c.opts.Progress(c.done)
+		}
+		return err
+	}
+	c.finished(links)
+	return nil
+}
+
+// expect reserves space for a block that the node is about to fetch.
+func (c *copier) expect(bytes uint64) bool {
+	c.counting.Lock()
+	defer c.counting.Unlock()
+	if c.opts.Reserve != nil && !c.opts.Reserve(c.done.Bytes+c.expected+bytes) {
+		return false
+	}
+	c.expected += bytes
+	return true
+}
+
+func (b *Blocks) answerHas(ctx context.Context, _ peer.ID, r ask.Item) (bool, error) {
+	_, err := b.stored(ctx, cid.Undef, r.CID)
+	return err == nil, nil
+}
+
+// answerBlocks sends blocks to a member. Like all that this peer sends, they come from b.stored.
+func (b *Blocks) answerBlocks(ctx context.Context, _ peer.ID, r blocksArgs, reply ask.Reply[[]byte]) error {
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	read := func(k cid.Cid) chan []byte {
+		result := make(chan []byte, 1)
+		reading.Go(func() {
+			data, err := b.stored(ctx, r.Root, k)
+			if err != nil || len(data) > pinset.MaxSentBlock {
+				result <- []byte{0}
+				return
+			}
+			result <- append(binary.AppendUvarint(nil, uint64(len(data))+1), data...)
+		})
+		return result
+	}
+	out := bufio.NewWriterSize(pieceWriter(func(piece []byte) error {
+		if err := b.send.WaitN(ctx, len(piece)); err != nil {
+			return err
+		}
+		return errors.Join(reply.Send(piece), reply.Flush())
+	}), copyPiece)
+	var ahead []chan []byte
+	for rest := r.CIDs; len(rest)+len(ahead) > 0; ahead = ahead[1:] {
+		for ; len(rest) > 0 && len(ahead) < readAhead; rest = rest[1:] {
+			ahead = append(ahead, read(rest[0]))
+		}
+		if _, err := out.Write(<-ahead[0]); err != nil {
+			return err
+		}
+	}
+	return out.Flush()
+}
+
+// pieceWriter passes what is written on to a function, in pieces of at most copyPiece bytes.
+type pieceWriter func([]byte) error
+
+func (send pieceWriter) Write(b []byte) (int, error) {
+	for piece := range slices.Chunk(b, copyPiece) {
+		if err := send(piece); err != nil {
+			return 0, err
+		}
+	}
+	return len(b), nil
+}
+
+// copyForReading copies a DAG that a user reads, if this peer or a member that has the DAG uses
+// another cluster as its IPFS node. IPFS nodes cannot connect to a cluster.
+func (ft *Fetcher) copyForReading(ctx context.Context, k cid.Cid, holders []peer.ID) {
+	own, err := ft.nodeOf(ctx, ft.self)
+	viaService := func(id peer.ID) bool { return isService(own) || isService(ft.KnownNode(id)) }
+	for err == nil {
+		if slices.ContainsFunc(ft.sources(ctx, k, holders), viaService) && ft.isPinned(ctx, k) {
+			from, needed := ft.CopySources(ctx, k, pinset.Recursive, holders)
+			from = slices.DeleteFunc(from, func(id peer.ID) bool { return !viaService(id) })
+			if !needed || len(from) > 0 && ft.Copy(ctx, k, from, pinset.CopyOptions{}) == nil {
+				return
+			}
+		}
+		err = wait.Sleep(ctx, retryInterval/3)
+	}
+}

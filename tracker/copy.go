@@ -1,0 +1,207 @@
+package tracker
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// An IPFS node asks for a fixed number of blocks at a time, which is slow if they are small. And
+// some nodes cannot exchange data at all. In both cases, the tracker interrupts the node, copies
+// the missing blocks from members, and then pins again. The two never run at the same time:
+// they would fetch the same blocks, and a running Pin can miss blocks that are stored beside it.
+
+const (
+	firstBlockTime = 700 * time.Millisecond // time that the node has for the first block
+	nextBlockTime  = 5 * time.Second        // time that the node has for each further block
+	manyBlocks     = 64                     // number of blocks from which their average size counts
+	smallBlock     = 64 << 10               // average size in bytes below which a copy is faster
+
+	// The pauses between two looks at a fetch grow with its age.
+	minWatchPause = 100 * time.Millisecond
+	maxWatchPause = 20 * time.Second
+)
+
+var errTakenOver = errors.New("members send the data instead")
+
+// transfer brings the blocks of one item to the node, and pins it.
+type transfer struct {
+	t       *Tracker
+	r       *run
+	g       *inspection
+	entry   entry
+	opts    pinset.PinOptions
+	holders func() []peer.ID
+
+	mu       sync.Mutex
+	step     pinset.Progress // progress of the current step
+	stepAt   time.Time       // when the current step began or last made progress
+	stored   uint64          // bytes that count towards the disk quota so far
+	received uint64          // bytes received in all steps
+}
+
+// fetchAndPin pins an item on the node, and copies it from members where that is better.
+func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entry, opts pinset.PinOptions) error {
+	x := &transfer{t: t, r: r, g: g, entry: e, opts: opts, stored: e.Partial}
+	x.holders = sync.OnceValue(func() []peer.ID { return holdersOf(g.view, g.pins) })
+	var from []peer.ID
+	if e.Growth > 0 { // a copy knows the size of each block before the node stores it
+		x.stored = r.usedBefore
+		var needed bool
+		if from, needed = t.deps.Connector.CopySources(ctx, e.PinnedCID(g.cid), opts.Mode, x.holders()); !needed {
+			return x.pinStored(ctx)
+		}
+	}
+	for calm, again := time.Duration(0), false; ; calm, again = 2*calm+time.Second, true {
+		if len(from) > 0 {
+			err := x.copy(ctx, from)
+			if err == nil {
+				return x.pinStored(ctx)
+			}
+			if ctx.Err() != nil || pinset.KindOf(err) == pinset.KindRefused {
+				return err
+			}
+			t.cfg.Log.Debug("cannot copy data from members, so the IPFS node fetches it", "cid", g.cid, "err", err)
+		}
+		var err error
+		if from, err = x.byNode(ctx, calm, again); len(from) == 0 {
+			return err
+		}
+	}
+}
+
+// byNode lets the node fetch and pin the item. If members should send the data instead, it stops
+// the node and returns them, but not before the time calm is over.
+func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (from []peer.ID, err error) {
+	attempt, cancel := context.WithCancelCause(ctx)
+	opts := x.beginStep()
+	watched := make(chan struct{})
+	watcher := time.AfterFunc(calm+minWatchPause, func() {
+		defer close(watched)
+		if from = x.watch(attempt); len(from) > 0 {
+			cancel(errTakenOver)
+		}
+	})
+	if again {
+		err = x.checkOwner(attempt)
+	}
+	if err == nil && x.entry.Growth > 0 {
+		err = x.copy(attempt, nil)
+	} else if err == nil {
+		err = x.t.pinOnNode(attempt, x.g.cid, x.entry, opts)
+	}
+	if cancel(nil); !watcher.Stop() {
+		<-watched
+	}
+	switch {
+	case err == nil && x.entry.Growth > 0:
+		return nil, x.pinStored(ctx)
+	case err == nil || ctx.Err() != nil || !errors.Is(context.Cause(attempt), errTakenOver):
+		return nil, err
+	}
+	return from, nil
+}
+
+// watch waits until the node is slow and members have the data, and returns them. It returns nil
+// if ctx ends or no copy is needed.
+func (x *transfer) watch(ctx context.Context) []peer.ID {
+	for began, rest := time.Now(), time.Duration(0); pause(ctx, rest); {
+		rest = min(max(time.Since(began)/4, minWatchPause), maxWatchPause)
+		if !x.isSlow() {
+			continue
+		}
+		from, needed := x.t.deps.Connector.CopySources(ctx, x.entry.PinnedCID(x.g.cid), x.opts.Mode, x.holders())
+		if !needed || len(from) > 0 && x.isSlow() {
+			return from
+		}
+		rest = min(max(time.Since(began), time.Second), maxWatchPause)
+	}
+	return nil
+}
+
+func (x *transfer) isSlow() bool {
+	if !x.t.isFetching(x.r) { // the node only writes the blocks to disk
+		return false
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.step.Blocks == 0 {
+		return time.Since(x.stepAt) >= firstBlockTime
+	}
+	return time.Since(x.stepAt) >= nextBlockTime || x.step.Blocks >= manyBlocks && x.step.Bytes/x.step.Blocks < smallBlock
+}
+
+// beginStep returns the options for a call of Pin or Copy, each of which counts from zero.
+func (x *transfer) beginStep() pinset.PinOptions {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.step, x.stepAt = pinset.Progress{}, time.Now()
+	opts, received, before := x.opts, x.received, uint64(0)
+	if opts.FetchedEarlier = x.stored; x.entry.Growth > 0 { // only the new blocks count, so they add to those of earlier steps
+		before, opts.Announced = x.stored, nil
+		opts.Reserve = func(most uint64) bool { return x.opts.Reserve(before + most) }
+	}
+	opts.Received = func(bytes uint64) {
+		x.mu.Lock()
+		x.received = received + bytes
+		x.mu.Unlock()
+		x.opts.Received(received + bytes)
+	}
+	opts.Progress = func(p pinset.Progress) {
+		x.noteStep(p, before+p.Bytes)
+		p.Bytes += before
+		x.opts.Progress(p)
+	}
+	return opts
+}
+
+func (x *transfer) noteStep(p pinset.Progress, stored uint64) {
+	x.mu.Lock()
+	moved := p.Blocks > x.step.Blocks
+	if x.stored = max(x.stored, stored); moved {
+		x.step, x.stepAt = p, time.Now()
+	}
+	x.mu.Unlock()
+	if moved { // also while the step passes the blocks of earlier ones
+		x.t.recordCopyProgress(x.r)
+	}
+}
+
+// copy stores the missing blocks on the node. If from is empty, the node fetches them.
+func (x *transfer) copy(ctx context.Context, from []peer.ID) error {
+	opts := pinset.CopyOptions{PinOptions: x.beginStep(), OnlyNew: x.entry.Growth > 0, Active: func() { x.t.recordCopyProgress(x.r) }}
+	return x.t.deps.Connector.Copy(ctx, x.entry.PinnedCID(x.g.cid), from, opts)
+}
+
+// pinStored pins the item after all its blocks were stored and counted.
+func (x *transfer) pinStored(ctx context.Context) error {
+	if err := x.checkOwner(ctx); err != nil {
+		return err
+	}
+	opts := x.beginStep()
+	opts.Reserve, opts.Announced = nil, nil
+	if x.entry.Growth > 0 {
+		opts.Received, opts.Progress = nil, func(p pinset.Progress) { x.noteStep(p, 0) }
+	}
+	return x.t.pinOnNode(ctx, x.g.cid, x.entry, opts)
+}
+
+// checkOwner returns pinset.ErrPinnedByOwner if the node's owner has pinned the item during an
+// earlier step.
+func (x *transfer) checkOwner(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	p, err := x.t.findPin(ctx, x.g.cid, x.entry)
+	switch {
+	case err != nil && pinset.KindOf(err) != pinset.KindNotFound:
+		return err
+	case err == nil && !p.Incomplete && !x.t.prefix.Matches(p.Name):
+		return pinset.ErrPinnedByOwner
+	}
+	return nil
+}
