@@ -92,7 +92,7 @@ func app(s Streams) *cli.App {
 			&cli.BoolFlag{Name: "verbose", Usage: "log more to standard error", DisableDefaultText: true},
 		},
 		Commands: slices.Concat(
-			section("Every day", upCommand(), inviteCommand(), joinCommand(), addCommand(), pinCommand(), getCommand(),
+			section("Every day", upCommand(), inviteCommand(), joinCommand(), addCommand(), pinCommand(), followCommand(), getCommand(),
 				statusCommand(), webCommand(), peersCommand(), networkCommand(), queueCommand(), healthCommand(), eventsCommand()),
 			section("Read files", lsCommand(), catCommand()),
 			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), gcCommand(), verifyCommand(),

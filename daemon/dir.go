@@ -35,7 +35,7 @@ import (
 //	join-failed       exists if the last attempt to join a cluster has failed
 //	ledger/           a list of the pins that pinfold made on the IPFS node
 //	ipfs/             the embedded IPFS node; its blocks are elsewhere if ipfs.path is set
-//	clusters/ID/      founding record, secret, addresses of members, ports, state/, members/
+//	clusters/ID/      founding record, secret, addresses of members, ports, state/, members/, follows/
 type Dir string
 
 func (d Dir) path(parts ...string) string {

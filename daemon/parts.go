@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/cluster/fetch"
+	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
@@ -196,6 +197,13 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	copyRules := rules.New(ms, rules.Config{State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster})
 	d.cluster.OnRead(copyRules.NoteRead)
 	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
+	sources, err := follow.New(ms, follow.Config{
+		Dir: d.dir.path("follows"), DataDir: string(d.opts.Dir), State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Node: d.node.Node,
+		Status: d.status.Status, Reader: d.fetcher.Reader,
+	})
+	if err != nil {
+		return err
+	}
 	d.parts = append(d.parts, []part{
 		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
@@ -205,6 +213,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		{name: "link", routes: link.Routes(d.links)},
+		{name: "follow", run: sources.Run, routes: follow.Routes(sources), health: sources.Health, metrics: sources.Metrics()},
 	}...)
 	return nil
 }

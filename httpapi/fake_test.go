@@ -25,6 +25,7 @@ import (
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
@@ -656,7 +657,7 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 // routes returns the declared endpoints of all packages, which the fake answers.
 func (f *fake) routes() []api.Route {
 	return slices.Concat(AdminRoutes(f, f.web), members.Routes(f), cluster.Routes(f), overview.Routes(f), events.Routes(f),
-		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), publish.Routes(f))
+		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}))
 }
 
 // allRoutes returns the routes with handlers of their own, and those of the declared endpoints.

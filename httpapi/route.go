@@ -228,7 +228,8 @@ func (c *call) cid() cid.Cid {
 
 // caller describes the client's token.
 func (c *call) caller() api.Caller {
-	return api.Caller{Name: c.grant.Name(), Admin: c.grant.Has(pinset.ScopeAdmin), Owner: c.grant.Owner, NamePrefix: c.grant.NamePrefix}
+	return api.Caller{Name: c.grant.Name(), Admin: c.grant.Has(pinset.ScopeAdmin), Owner: c.grant.Owner, NamePrefix: c.grant.NamePrefix,
+		Local: c.guard.Socket && c.guard.IsLocal(c.r)}
 }
 
 // listedOwner returns the owner whose pins the client wants to list, or false if the

@@ -38,6 +38,12 @@ func NamerOf(n Node) Namer {
 	return noNamer{}
 }
 
+// SupportsNames reports whether a node can read and store IPNS records.
+func SupportsNames(n Node) bool {
+	_, lacks := NamerOf(n).(noNamer)
+	return !lacks
+}
+
 type noNamer struct{}
 
 func (n noNamer) NameRecord(ctx context.Context, name ipns.Name) ([]byte, error) {

@@ -138,3 +138,12 @@ func (c *Client) DAGSize(ctx context.Context, k cid.Cid, mode pinset.Mode) (pins
 	}
 	return pinset.Progress{Blocks: m.UniqueBlocks, Bytes: m.TotalSize}, nil
 }
+
+// MFSRoot returns the root of the node's mutable file system (`ipfs files`).
+func (c *Client) MFSRoot(ctx context.Context) (cid.Cid, error) {
+	var m struct{ Hash string }
+	if err := c.call(ctx, request{command: "files/stat", args: args("arg", "/"), idle: c.cfg.IdleTimeout}, &m); err != nil {
+		return cid.Undef, fmt.Errorf("read MFS root: %w", err)
+	}
+	return decodeCID(m.Hash)
+}

@@ -123,6 +123,15 @@ func (n *Node) MFS(ctx context.Context) (ipld.Node, ipld.DAGService, error) {
 	return root, dag, nil
 }
 
+// MFSRoot returns the CID of the root that MFS returns.
+func (n *Node) MFSRoot(ctx context.Context) (cid.Cid, error) {
+	root, _, err := n.MFS(ctx)
+	if err != nil {
+		return cid.Undef, err
+	}
+	return root.Cid(), nil
+}
+
 // mfsRoot returns the root of the MFS, or cid.Undef if the MFS was never changed.
 func (n *Node) mfsRoot() (root cid.Cid, err error) {
 	err = n.pins.db.View(func(tx *bolt.Tx) error {

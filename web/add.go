@@ -71,8 +71,8 @@ func parseAddress(text string) (at, name string, err error) {
 		}
 	}
 	if strings.HasPrefix(text, "/ipns/") {
-		return "", "", pinset.Invalid("this is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it").
-			WithHint("paste the CID of the present content. To find it, type in a terminal: ipfs resolve -r /ipns/NAME")
+		return "", "", pinset.Invalid("this is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it as one item").
+			WithHint("to keep each of its versions, follow it with the link below")
 	}
 	at = strings.Trim(strings.TrimPrefix(text, "/ipfs/"), "/")
 	root, within, _ := strings.Cut(at, "/")

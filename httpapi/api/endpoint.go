@@ -118,6 +118,7 @@ func Parameters(in reflect.Type) (out []Parameter) {
 type Caller struct {
 	Name       string // name of the token in messages
 	Admin      bool
+	Local      bool   // whether the request came through the unix socket, and so from the user who runs the peer
 	Owner      string // owner of the pins that the token makes; "" for the default owner
 	NamePrefix string // the token may change only pins whose names begin with this text
 }

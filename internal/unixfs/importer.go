@@ -109,6 +109,8 @@ func (im *Importer) addNode(ctx context.Context, path string, f files.Node) (ipl
 		return nil, err
 	}
 	switch f := f.(type) {
+	case importedFile:
+		return f.node, nil
 	case files.Directory:
 		return im.addDir(ctx, path, f)
 	case *files.Symlink:

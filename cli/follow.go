@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/cluster/follow"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func followCommand() *cli.Command {
+	force := &cli.BoolFlag{Name: "force", Usage: "let the pins that a node has lost expire, however many"}
+	options := slices.DeleteFunc(pinFlags(), func(f cli.Flag) bool {
+		return slices.Contains([]string{"name", "owner", "expire-in"}, f.Names()[0])
+	})
+	return &cli.Command{
+		Name: "follow", Usage: "keep a folder, an IPNS name or a node while it changes",
+		Subcommands: []*cli.Command{{
+			Name: "add", Usage: "follow a source", ArgsUsage: "SOURCE",
+			Description: "SOURCE is a folder on this computer, /ipns/NAME, mfs:/PATH, node (all that\n" +
+				"you have pinned on your IPFS node) or node:ADDRESS (the API of any Kubo).\n" +
+				"To change the options of a source, add it again with all of them.\n\n" +
+				"Example: pinfold follow add ~/Photos --keep 5",
+			Flags: append([]cli.Flag{
+				&cli.StringFlag{Name: "name", Usage: "name the source and its versions `NAME`"},
+				&cli.IntFlag{Name: "keep", Usage: "keep the newest `N` versions", DefaultText: "3"},
+				&cli.DurationFlag{Name: "hold", Usage: "keep older versions and removed pins for this `TIME`", DefaultText: "168h"},
+				&cli.DurationFlag{Name: "every", Usage: "look at the source after this `TIME`", DefaultText: "names 10m, folders 1h, MFS 1m"},
+				&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "include files whose name begins with a dot"},
+				&cli.StringFlag{Name: "auth", Usage: "`SECRET` for the API of a node, as in bearer:TOKEN", EnvVars: []string{"PINFOLD_NODE_AUTH"}},
+				&cli.BoolFlag{Name: "once", Usage: "look only now, and do not remember the source"},
+				force,
+			}, options...),
+			Action: withPeer(followAdd),
+		}, {
+			Name: "ls", Usage: "list the sources",
+			Action: shows(follow.List, printSources),
+		}, {
+			Name: "sync", Usage: "look at a source now", ArgsUsage: "NAME",
+			Flags: []cli.Flag{force},
+			Action: withPeer(func(c *cli.Context, running *client.Client) error {
+				running.Notify = nil // reading a folder can take long
+				s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: c.Args().First(), Force: c.Bool("force")})
+				if err != nil {
+					return err
+				}
+				return show(c, s, func(c *cli.Context, s follow.Source) { printSources(c, []follow.Source{s}) })
+			}),
+		}, {
+			Name: "rm", Usage: "stop following a source", ArgsUsage: "NAME",
+			Description: "Its pins stay, unless you give --unpin. Those that were about to expire still\nexpire.",
+			Flags: []cli.Flag{&cli.BoolFlag{Name: "unpin", Usage: "also remove its pins"},
+				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset"}},
+			Action: withPeer(followRemove),
+		}},
+	}
+}
+
+func followAdd(c *cli.Context, running *client.Client) error {
+	r, err := sourceRequest(c)
+	if err != nil {
+		return err
+	}
+	options, err := pinOptions(c, running)
+	if err != nil {
+		return err
+	}
+	options.Del("name")
+	for name := range options {
+		r.Options[name] = options.Get(name)
+	}
+	running.Notify = func() { fmt.Fprintln(c.App.ErrWriter, "still reading the source (Ctrl-C cancels)") }
+	s, err := client.Call(c.Context, running, follow.Add, api.BodyOf(r))
+	if err != nil {
+		return err
+	}
+	has := count(s.Pins, "pin")
+	if len(s.Versions) > 0 {
+		has = "now " + s.Versions[0].CID.String()
+	}
+	text := fmt.Sprintf("following %q: %s\nnext: pinfold follow ls", s.Name, has)
+	if r.Once {
+		text = fmt.Sprintf("looked at %q: %s", s.Name, has)
+	}
+	if s.State == follow.StateHeld && !c.Bool("json") {
+		printProblem(c.App.ErrWriter, "warning", s.Detail)
+	}
+	return printResult(c, s, text)
+}
+
+func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
+	r = follow.SourceRequest{Source: c.Args().First(), Name: c.String("name"), Options: map[string]string{},
+		Hidden: c.Bool("hidden"), Once: c.Bool("once"), Force: c.Bool("force")}
+	switch prefix, _, _ := strings.Cut(r.Source, ":"); {
+	case prefix == follow.KindNode:
+		r.Auth = c.String("auth")
+	case strings.HasPrefix(r.Source, "/ipns/"), strings.HasPrefix(r.Source, "mfs:"), r.Source == "":
+	default:
+		if r.Source, err = filepath.Abs(r.Source); err != nil {
+			return r, err
+		}
+	}
+	if n := c.Int("keep"); c.IsSet("keep") && (n < 1 || n > math.MaxInt32) {
+		return r, pinset.Invalid("--keep %d: want at least 1", n)
+	}
+	for _, name := range []string{"hold", "every"} {
+		if d := c.Duration(name); c.IsSet(name) && (d < time.Second || d/time.Second > math.MaxUint32) {
+			return r, pinset.Invalid("--%s %s: want a time between one second and 100 years", name, d)
+		}
+	}
+	r.Keep, r.Hold, r.Every = uint32(c.Int("keep")), uint32(c.Duration("hold")/time.Second), uint32(c.Duration("every")/time.Second)
+	return r, nil
+}
+
+func followRemove(c *cli.Context, running *client.Client) error {
+	q := follow.RemoveQuery{Name: c.Args().First(), Unpin: c.Bool("unpin"), Force: c.Bool("force")}
+	if err := client.Do(c.Context, running, follow.Remove, q); err != nil {
+		return err
+	}
+	pins := "its pins stay"
+	if q.Unpin {
+		pins = "removed its pins"
+	}
+	return printResult(c, map[string]string{"removed": q.Name}, fmt.Sprintf("no longer following %q; %s", q.Name, pins))
+}
+
+func printSources(c *cli.Context, sources []follow.Source) {
+	if len(sources) == 0 {
+		fmt.Fprintln(c.App.Writer, "the cluster follows nothing\nnext: pinfold follow add --help")
+		return
+	}
+	t := newTable(c, "NAME", "SOURCE", "VERSIONS", "CHANGED", "STATE")
+	var notes []string
+	for _, s := range sources {
+		source, versions, changed := s.Source, fmt.Sprint(s.Pins), "never"
+		if c.Bool("wide") && s.Path != "" {
+			source += ": " + s.Path
+		} else if letters := []rune(source); !c.Bool("wide") && len(letters) > 32 {
+			source = string(letters[:20]) + "…" + string(letters[len(letters)-8:])
+		}
+		if s.Kind == follow.KindNode {
+			versions = count(s.Pins, "pin")
+		}
+		if !s.Changed.IsZero() {
+			changed = ago(s.Changed)
+		}
+		t.Row(s.Name, source, versions, changed, string(s.State))
+		notes = append(notes, sourceNotes(s)...)
+	}
+	t.Flush()
+	for _, note := range notes {
+		fmt.Fprintln(c.App.Writer, wrap(note, 2))
+	}
+}
+
+func sourceNotes(s follow.Source) (notes []string) {
+	if s.Detail != "" {
+		notes = append(notes, s.Name+": "+s.Detail)
+	}
+	if s.Advice != "" {
+		notes = append(notes, "what to do: "+s.Advice)
+	}
+	if !s.RecordEnds.IsZero() {
+		note := s.Name + ": its IPNS record is valid until " + s.RecordEnds.Local().Format("2 Jan 2006 15:04")
+		if time.Until(s.RecordEnds) < 30*24*time.Hour {
+			note += ". Only its owner can extend that: ipfs name publish --lifetime 8760h"
+		}
+		notes = append(notes, note)
+	}
+	return notes
+}

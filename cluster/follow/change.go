@@ -1,0 +1,183 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// AddSource makes the first pass of a source, and stores its definition if that succeeds. If the
+// source exists already, AddSource replaces its options.
+func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, error) {
+	s, err := f.newSource(r)
+	if err != nil {
+		return Source{}, err
+	}
+	unlock, err := s.lock(ctx)
+	if err != nil {
+		return Source{}, err
+	}
+	defer unlock()
+	defer wait.Signal(s.wake)
+	if err := s.checkNameIsFree(ctx); err != nil {
+		return Source{}, err
+	}
+	if err := s.pass(ctx, r.Force); err != nil {
+		return Source{}, fmt.Errorf("follow %q: %w", s.name, err)
+	}
+	if !r.Once {
+		if err := s.define(ctx); err != nil {
+			return Source{}, err
+		}
+	}
+	return s.describe(ctx)
+}
+
+func (f *Follower) newSource(r SourceRequest) (source, error) {
+	text, at, name, err := parseSource(r.Source, f.members.NameOf(f.members.ID()))
+	name = cmp.Or(r.Name, shorten(name, maxName))
+	def := Definition{Source: text, Keep: r.Keep, Hold: r.Hold, Every: r.Every, Options: r.Options}
+	_, optionsErr := def.options()
+	if err := cmp.Or(err, checkName(name), optionsErr, f.members.CheckWriter()); err != nil {
+		return source{}, err
+	}
+	if def.kind() != KindName {
+		def.Peer = f.members.ID()
+	}
+	at.Hidden, at.Auth = r.Hidden, r.Auth
+	return source{f, f.watcherOf(name), name, def, at}, nil
+}
+
+// checkNameIsFree returns an error if another source has the name. A source of the same kind
+// that no member watches can be taken over.
+func (s source) checkNameIsFree(ctx context.Context) error {
+	defs, err := s.definitions(ctx)
+	if err != nil {
+		return err
+	}
+	taken := pinset.Errorf(pinset.KindConflict, "another source has the name %q", s.name)
+	def, exists := defs[s.name]
+	other := s.source(s.name, def)
+	switch isSame := def.Peer == s.def.Peer && other.at.Path == s.at.Path; {
+	case exists && (def.Source != s.def.Source || !isSame && other.abandoned() == ""):
+		return taken.WithHint("choose another name with --name, or first run: pinfold follow rm %q", s.name)
+	case !exists && len(defs) >= maxSources:
+		return pinset.Errorf(pinset.KindRefused, "a cluster can follow at most %d sources", maxSources)
+	}
+	// The pins of a removed source go on as those of the new one. But the pins of a node are not
+	// versions, and versions are not the pins of a node.
+	pins, err := s.pins(ctx)
+	if len(pins) > 0 && (pins[0].Place == 0) != (s.def.kind() == KindNode) {
+		return taken.WithHint("choose another name with --name, or remove its pins: pinfold follow rm --unpin %q", s.name)
+	}
+	return err
+}
+
+// define stores both parts of a source.
+func (s source) define(ctx context.Context) error {
+	op, err := Records.Set(s.name, s.def)
+	if err != nil {
+		return err
+	}
+	s.defining.Lock()
+	defer s.defining.Unlock()
+	if s.def.kind() != KindName {
+		if err := s.local.set(s.name, s.at); err != nil {
+			return fmt.Errorf("save the location of %q: %w", s.name, err)
+		}
+	}
+	_, err = s.cfg.State.Commit(ctx, op)
+	return err
+}
+
+func errUnknown(name string) error {
+	return pinset.NotFound("no source has the name %q", name).WithHint("pinfold follow ls")
+}
+
+// SyncSource makes a pass now.
+func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) {
+	defs, err := f.definitions(ctx)
+	def, exists := defs[q.Name]
+	if !exists {
+		return Source{}, cmp.Or(err, errUnknown(q.Name))
+	}
+	s := f.source(q.Name, def)
+	switch why := s.abandoned(); {
+	case why != "":
+		return Source{}, pinset.Errorf(pinset.KindConflict, "source %q is inactive: %s", s.name, why).WithHint("%s", s.reviveAdvice())
+	case def.kind() != KindName && !s.isWatchedHere():
+		return Source{}, pinset.Errorf(pinset.KindConflict, "only %s can look at source %q", f.members.NameOf(def.Peer), s.name).
+			WithHint("run this command on that computer")
+	}
+	if err := f.members.CheckWriter(); err != nil {
+		return Source{}, err
+	}
+	unlock, err := s.lock(ctx)
+	if err != nil {
+		return Source{}, err
+	}
+	defer unlock()
+	defer wait.Signal(s.wake)
+	if err := s.pass(ctx, q.Force); err != nil {
+		return Source{}, fmt.Errorf("look at %q: %w", s.name, err)
+	}
+	return s.describe(ctx)
+}
+
+// RemoveSource removes the definition of a source, and with q.Unpin also its pins.
+func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
+	defs, err := f.definitions(ctx)
+	if err := cmp.Or(err, checkName(q.Name), f.members.CheckWriter()); err != nil {
+		return err
+	}
+	def, exists := defs[q.Name]
+	s := f.source(q.Name, def)
+	pins, err := s.pins(ctx)
+	if q.Unpin = q.Unpin && len(pins) > 0; err != nil || !exists && !q.Unpin {
+		return cmp.Or(err, errUnknown(q.Name))
+	}
+	if q.Unpin { // the first removal fails if all of them are too many, and then nothing has changed
+		if _, _, err := f.cfg.Pins.Unpin(ctx, pinset.Removal{CID: pins[0].CID, Owner: s.owner(), Batch: uint64(len(pins)), Force: q.Force}); err != nil {
+			return pinset.Errorf(pinset.KindOf(err), "%v", err).WithHint("to remove them anyway, add --force")
+		}
+	}
+	if exists {
+		if _, err := f.cfg.State.Commit(ctx, Records.Remove(q.Name)); err != nil {
+			return err
+		}
+	}
+	if _, err := f.reload(ctx); err != nil || !q.Unpin {
+		return err
+	}
+	return s.unpinAll(ctx)
+}
+
+// unpinAll removes the pins of the source, after a running pass has ended.
+func (s source) unpinAll(ctx context.Context) error {
+	unlock, err := s.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	pins, err := s.pins(ctx)
+	if err != nil {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(256) // removals at the same time share one write to the disk
+	for _, p := range pins {
+		g.Go(func() error {
+			_, _, err := s.cfg.Pins.Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true})
+			if pinset.KindOf(err) == pinset.KindNotFound {
+				return nil
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}

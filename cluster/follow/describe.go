@@ -1,0 +1,173 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/metrics"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Sources describes all sources, sorted by name.
+func (f *Follower) Sources(ctx context.Context) ([]Source, error) {
+	defs, err := f.definitions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]Source, len(defs))
+	for i, name := range slices.Sorted(maps.Keys(defs)) {
+		if out[i], err = f.source(name, defs[name]).describe(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+func (s source) observed() observation {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.seen
+}
+
+func (s source) describe(ctx context.Context) (Source, error) {
+	pins, err := s.pins(ctx)
+	if err != nil {
+		return Source{}, err
+	}
+	d := Source{Name: s.name, Kind: s.def.kind(), Source: s.def.Source, Peer: s.def.Peer, Pins: len(pins), Looked: s.observed().looked}
+	if s.members.IsMember(d.Peer) {
+		d.Source += " at " + s.members.NameOf(d.Peer)
+	}
+	if api.CallerOf(ctx).Local && d.Kind != KindNode {
+		d.Path = s.at.Path
+	}
+	if len(pins) > 0 {
+		d.Changed, d.RecordEnds = pins[len(pins)-1].Created, recordEnd(pins[len(pins)-1])
+	}
+	if d.Kind != KindNode {
+		d.Keep = s.def.keep()
+		for _, v := range slices.Backward(pins) {
+			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: v.Size, Expires: v.ExpireAt, Held: v.Metadata[heldKey]})
+		}
+	}
+	if problems := s.problems(ctx); len(problems) > 0 {
+		d.State, d.Detail, d.Advice = problems[0].state, problems[0].Detail, problems[0].Advice
+		return d, nil
+	}
+	d.State, d.Detail, err = s.progress(ctx, pins)
+	return d, err
+}
+
+// progress returns the state of a source that has no problem.
+func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, string, error) {
+	switch {
+	case slices.Contains(s.members.Offline(), s.def.Peer):
+		return StateOffline, "changes arrive when " + s.members.NameOf(s.def.Peer) + " is online again", nil
+	case s.def.kind() == KindNode:
+		return StateFollowed, "", nil
+	case len(pins) == 0:
+		return StateCopying, "it has no version yet", nil
+	}
+	switch c, err := s.copiesOf(ctx, pins[len(pins)-1]); {
+	case err != nil:
+		return "", "", err
+	case c.safe:
+		return StateSafe, "", nil
+	case c.reached:
+		return StateShort, "the cluster has too few members for all copies", nil
+	case c.exist:
+		return StateCopying, "the newest version has not reached all its holders", nil
+	}
+	return StateCopying, "no member has the newest version yet", nil
+}
+
+type problem struct {
+	health.Finding
+	state SourceState
+}
+
+func (s source) reviveAdvice() string {
+	return fmt.Sprintf("run `pinfold follow add --name %q` on the computer that has the source, or remove it: pinfold follow rm %[1]q", s.name)
+}
+
+// problems returns what is wrong with a source, the most urgent problem first.
+func (s source) problems(ctx context.Context) (out []problem) {
+	add := func(state SourceState, severity health.Severity, title, detail, advice string, since time.Time) {
+		out = append(out, problem{health.Finding{Code: "source-" + string(state), Severity: severity,
+			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Advice: advice, Since: since}, state})
+	}
+	seen := s.observed()
+	if why := s.abandoned(); why != "" {
+		add(StateInactive, health.Warning, "is inactive", why, s.reviveAdvice(), time.Time{})
+	} else if seen.err != nil && s.isWatchedHere() {
+		advice := cmp.Or(pinset.HintOf(seen.err), fmt.Sprintf("to try again now: pinfold follow sync %q", s.name))
+		add(StateFailed, health.Error, "cannot be followed, and its pins stay as they are", seen.err.Error(), advice, seen.failing)
+	}
+	for _, k := range seen.held {
+		p, err := s.cfg.State.Pin(ctx, k, s.owner())
+		if err != nil || !isHeld(p) { // somebody has dealt with it since the last pass
+			continue
+		}
+		detail := fmt.Sprintf("%s; the version of %s stays until you remove it", p.Metadata[heldKey], p.Created.Local().Format("2 Jan 15:04"))
+		advice := fmt.Sprintf("to get the files back: pinfold get %s. If the change was intended: pinfold pin rm --owner %q %[1]s", p.CID, p.Owner)
+		if s.def.kind() == KindNode {
+			detail = p.Metadata[heldKey] + "; the cluster keeps them"
+			advice = fmt.Sprintf("if that was intended, run on %s: pinfold follow sync --force %q", s.members.NameOf(s.def.Peer), s.name)
+		}
+		add(StateHeld, health.Warning, "has lost much at once", detail, advice, time.Time{})
+		break
+	}
+	return out
+}
+
+// defined returns the sources that Run knows, sorted by name.
+func (f *Follower) defined() (out []source) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(f.watchers)) {
+		if w := f.watchers[name]; w.seen.def != nil {
+			out = append(out, source{f, w, name, *w.seen.def, f.local.get(name)})
+		}
+	}
+	return out
+}
+
+// Health returns the problems of all sources.
+func (f *Follower) Health() (out []health.Finding) {
+	for _, s := range f.defined() {
+		for _, p := range s.problems(context.Background()) {
+			out = append(out, p.Finding)
+		}
+	}
+	return out
+}
+
+// Metrics returns the metrics about sources.
+func (f *Follower) Metrics() []metrics.Metric {
+	return []metrics.Metric{
+		{Name: "sources", Help: "Followed sources, by their most urgent problem on this peer.", Labels: []string{"problem"},
+			Read: func(add metrics.Add) {
+				count := map[SourceState]uint64{}
+				for _, s := range f.defined() {
+					count[append(s.problems(context.Background()), problem{state: "none"})[0].state]++
+				}
+				for _, state := range []SourceState{"none", StateInactive, StateFailed, StateHeld} {
+					add(count[state], string(state))
+				}
+			}},
+		{Name: "source_pins", Help: "Pins of followed sources, at the last count.",
+			Read: func(add metrics.Add) {
+				var pins uint64
+				for _, s := range f.defined() {
+					pins += uint64(s.observed().pins)
+				}
+				add(pins)
+			}},
+	}
+}

@@ -1,0 +1,233 @@
+// Package follow keeps pins in step with sources that change: an IPNS name, a folder, a path in
+// the MFS, or all pins of an IPFS node.
+//
+// The definition of a source is a record in the replicated state. A pass reads the source,
+// compares it with the pins of the owner "follow:NAME", and commits the difference. Every writer
+// watches a name. Only the peer in the definition watches the other kinds.
+//
+// The package guarantees:
+//
+//   - A pass never removes a pin. It only sets the time at which the pin expires.
+//   - A source that is missing, empty or unreadable changes nothing.
+//   - Paths and addresses of APIs never come from the replicated state; see local.go.
+package follow
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a Follower uses.
+type Config struct {
+	Dir     string // directory for what is not replicated
+	DataDir string // the peer's data directory, which a followed folder must not contain
+
+	State State
+	Feed  members.Feed
+	Pins  Pins
+	Node  ipfsclient.Node
+
+	// Status asks the members for their copies of a CID; see package status.
+	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
+	// Reader reads a DAG from the members; see package fetch.
+	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
+}
+
+// State is the replicated state. Its errors have a pinset.Kind.
+type State interface {
+	Records(ctx context.Context, prefix string) (map[string][]byte, error)
+	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
+	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+}
+
+// Pins changes the pinset; see package cluster.
+type Pins interface {
+	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
+	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
+	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
+	Allocate(p pinset.Pin) []peer.ID
+	Replication() pinset.Replication
+	Stat(ctx context.Context, path string) (pinset.Link, error)
+}
+
+// Follower watches the sources of a cluster. It is safe for concurrent use.
+type Follower struct {
+	cfg     Config
+	members *members.Members
+	local   *localFile
+
+	defining sync.Mutex // held while the definitions and the local file are changed or compared
+
+	mu       sync.Mutex
+	watchers map[string]*watcher // by the name of the source
+}
+
+// New returns a Follower. Call Run to watch the sources.
+func New(ms *members.Members, cfg Config) (*Follower, error) {
+	local, err := openLocal(cfg.Dir)
+	return &Follower{cfg: cfg, members: ms, local: local, watchers: map[string]*watcher{}}, err
+}
+
+// watcher is what this peer remembers about a source while it runs.
+type watcher struct {
+	turn chan struct{} // held during a pass
+	wake chan struct{}
+
+	// These fields belong to the holder of turn.
+	next     time.Time // when the next pass is due
+	failures int       // number of passes in a row that have failed
+	current  cid.Cid   // what the source had in the last pass; undefined after a failure
+	settleAt time.Time // when to look again whether new versions have reached their holders; zero if none is awaited
+	renewed  time.Time // when this peer last announced the IPNS record
+	repoSize uint64    // size of a followed node before its pins were last listed
+	rested   time.Time // when its pins may be listed again
+
+	seen observation // guarded by Follower.mu
+}
+
+// observation is what health checks and lists know about a source.
+type observation struct {
+	def     *Definition // nil if the source is not defined
+	looked  time.Time
+	err     error     // why the last pass has failed
+	failing time.Time // since when passes fail
+	pins    int
+	held    []cid.Cid
+}
+
+func (f *Follower) watcherOf(name string) *watcher {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.watchers[name] == nil {
+		f.watchers[name] = &watcher{turn: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	}
+	return f.watchers[name]
+}
+
+func (f *Follower) observe(w *watcher, change func(*observation)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	change(&w.seen)
+}
+
+// lock waits until no other pass of the source runs.
+func (w *watcher) lock(ctx context.Context) (unlock func(), err error) {
+	select {
+	case w.turn <- struct{}{}:
+		return func() { <-w.turn }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// Run watches the sources until ctx ends.
+func (f *Follower) Run(ctx context.Context) error {
+	type worker struct {
+		def  Definition
+		stop context.CancelFunc
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	workers := map[string]worker{}
+	for {
+		defs, err := f.reload(ctx)
+		if err != nil {
+			return err
+		}
+		for name, w := range workers {
+			if def, ok := defs[name]; !ok || !reflect.DeepEqual(def, w.def) {
+				w.stop()
+				delete(workers, name)
+				f.observe(f.watcherOf(name), func(o *observation) { o.def = nil })
+			}
+		}
+		for name, def := range defs {
+			if _, ok := workers[name]; !ok {
+				ctx, stop := context.WithCancel(ctx)
+				workers[name] = worker{def, stop}
+				f.observe(f.watcherOf(name), func(o *observation) { o.def = &def })
+				running.Go(func() { f.watch(ctx, name, def) })
+			}
+		}
+		if err := f.awaitRecords(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (f *Follower) awaitRecords(ctx context.Context) error {
+	for {
+		if c, err := f.cfg.Feed.Next(ctx); err != nil || c.Records || c.Rescan {
+			return err
+		}
+	}
+}
+
+// maxSources limits the work that a writer can cause on other members.
+const maxSources = 1000
+
+// definitions returns the sources by their names. It leaves out those with invalid names.
+func (f *Follower) definitions(ctx context.Context) (map[string]Definition, error) {
+	entries, err := f.cfg.State.Records(ctx, Records.Prefix())
+	defs := Records.Decode(entries)
+	maps.DeleteFunc(defs, func(name string, _ Definition) bool { return checkName(name) != nil })
+	return defs, err
+}
+
+// reload returns the sources to watch. It forgets the local part of sources that were removed,
+// so that another member cannot bring them back.
+func (f *Follower) reload(ctx context.Context) (map[string]Definition, error) {
+	f.defining.Lock()
+	defer f.defining.Unlock()
+	defs, err := f.definitions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = f.local.retain(func(name string, l location) bool {
+		return defs[name].Peer == f.members.ID() && defs[name].Source == l.Kind
+	})
+	if err != nil {
+		f.members.Log().Warn("cannot forget the location of a removed source", "err", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(defs))[min(len(defs), maxSources):] {
+		delete(defs, name)
+	}
+	return defs, nil
+}
+
+// watch looks after one source until ctx ends. It begins after a random time, so that the members
+// do not all look at a name at once.
+func (f *Follower) watch(ctx context.Context, name string, def Definition) {
+	w := f.watcherOf(name)
+	for delay := rand.N(min(def.every(), 10*time.Second)); ; {
+		select {
+		case <-time.After(delay):
+		case <-w.wake:
+		case <-ctx.Done():
+			return
+		}
+		unlock, err := w.lock(ctx)
+		if err != nil {
+			return
+		}
+		delay = f.source(name, def).step(ctx)
+		unlock()
+	}
+}

@@ -1,0 +1,90 @@
+package follow
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ipfs/boxo/ipns"
+	"github.com/ipfs/boxo/path"
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/crypto"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestUnfetchedVersionPushesNothingOut(t *testing.T) {
+	old := withMeta(pinset.Pin{CID: clustertest.CID(1)}, checkedKey, "true")
+	versions := []pinset.Pin{old, {CID: clustertest.CID(2)}}
+	for _, reached := range []bool{false, true} {
+		got := planExpiry(versions, []copies{{exist: true, reached: true}, {exist: true, reached: reached}}, cid.Undef, 1, time.Now())
+		if got[0].ExpireAt.IsZero() == reached || !got[1].ExpireAt.IsZero() {
+			t.Errorf("reached=%v: %+v", reached, got)
+		}
+	}
+}
+
+func TestNodeThatLosesManyPinsKeepsThemUntilForced(t *testing.T) {
+	listed := map[string]pinset.NodePin{}
+	for i := range 30 {
+		listed[pinset.Key(clustertest.CID(i), "")] = pinset.NodePin{CID: clustertest.CID(i), Name: fmt.Sprint(i)}
+	}
+	pins := planNode(nil, listed, pinset.Pin{}, 25, false, time.Now())
+	held := planNode(pins, nil, pinset.Pin{}, 25, false, time.Now())
+	if len(held) != 30 || !isHeld(held[0]) || !held[0].ExpireAt.IsZero() || len(planNode(held, nil, pinset.Pin{}, 25, false, time.Now())) > 0 {
+		t.Errorf("after the loss: %+v", held)
+	}
+	if forced := planNode(held, nil, pinset.Pin{}, 25, true, time.Now()); len(forced) != 30 || forced[0].ExpireAt.IsZero() {
+		t.Errorf("with force: %+v", forced)
+	}
+}
+
+// oneRecord is a Namer that always answers with the same record.
+type oneRecord []byte
+
+func (r oneRecord) NameRecord(context.Context, ipns.Name) ([]byte, error)  { return r, nil }
+func (r oneRecord) PutNameRecord(context.Context, ipns.Name, []byte) error { return nil }
+
+func TestOlderAndForgedRecordsAreRefused(t *testing.T) {
+	key, _, _ := crypto.GenerateEd25519Key(nil)
+	forger, _, _ := crypto.GenerateEd25519Key(nil)
+	name := ipns.NameFromPeer(clustertest.Value(peer.IDFromPrivateKey(key)))
+	sign := func(key crypto.PrivKey, seq int) oneRecord {
+		r := clustertest.Value(ipns.NewRecord(key, path.FromCid(clustertest.CID(seq)), uint64(seq), time.Now().Add(time.Hour), 0))
+		return clustertest.Value(ipns.MarshalRecord(r))
+	}
+	stored := clustertest.Value(ipfsclient.CheckNameRecord(name, sign(key, 5)))
+	version, _ := planVersion(nil, content{root: clustertest.CID(5), record: &stored}, pinset.Pin{}, time.Now())
+	resolve := func(r oneRecord) (ipfsclient.Resolved, error) {
+		return ipfsclient.ResolveName(t.Context(), &bestRecords{Namer: r, versions: []pinset.Pin{version}}, "/ipns/"+name.String())
+	}
+	if got, err := resolve(sign(key, 4)); err != nil || got.Record.Seq != 5 {
+		t.Errorf("older record: %+v, %v", got, err)
+	}
+	if _, err := resolve(sign(forger, 6)); err == nil {
+		t.Error("a forged record was accepted")
+	}
+}
+
+func TestOnlyTheLocalUserChoosesPaths(t *testing.T) {
+	p := clustertest.New(t, 2).Peers[0]
+	f := clustertest.Value(New(p.Members, Config{Dir: t.TempDir(), State: p.State}))
+	for _, text := range []string{KindFolder, KindMFS, KindNode, "/etc", "node:http://localhost:5001"} {
+		if s := f.source("x", Definition{Source: text, Peer: p.Members.ID()}); s.isWatchedHere() || s.abandoned() == "" {
+			t.Errorf("another member's definition of %q is active", text)
+		}
+		routes := Routes(f)
+		_, err := routes[len(routes)-1].Call(api.WithCaller(t.Context(), api.Caller{Admin: true}), api.BodyOf(SourceRequest{Source: text}))
+		if pinset.KindOf(err) != pinset.KindForbidden {
+			t.Errorf("a token follows %q: %v", text, err)
+		}
+	}
+	if _, _, _, err := parseSource("/ipns/../etc/x.y", ""); err == nil {
+		t.Error("a name leads to a folder")
+	}
+}

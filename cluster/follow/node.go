@@ -1,0 +1,202 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ma "github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	nodePoll    = 5 * time.Second  // how often a watcher asks a node for its size
+	inexactRest = 30 * time.Second // time between two listings if the size does not show changes
+	restFactor  = 10               // a watcher rests this many times as long as a listing has taken
+	maxOrigins  = 4                // number of a node's addresses that each of its pins contains
+)
+
+// openNode returns the followed node, and a function that closes it.
+func (s source) openNode() (ipfsclient.Node, func() error, error) {
+	if s.at.Path == "" {
+		return s.cfg.Node, func() error { return nil }, nil
+	}
+	client, err := ipfsclient.New(ipfsclient.Config{API: s.at.Path, Auth: s.at.Auth})
+	if err != nil {
+		return nil, nil, err
+	}
+	return client, client.Close, nil
+}
+
+// nodeHasChanged reports whether the pins of a node should be listed now. Kubo has no feed of
+// changes, but each change of its pins changes the size of its repository.
+func (s source) nodeHasChanged(ctx context.Context) bool {
+	now := s.members.Now()
+	if now.Before(s.rested) {
+		return false
+	}
+	node, closeNode, err := s.openNode()
+	if err != nil {
+		return false
+	}
+	defer closeNode()
+	stat, err := node.RepoStat(ctx)
+	if err != nil {
+		return s.failures == 0 // the pass reports the error
+	}
+	return stat.Used != s.repoSize || !stat.Exact && now.Sub(s.rested) >= inexactRest
+}
+
+// passNode gives the cluster a pin for each pin of a node's owner.
+func (s source) passNode(ctx context.Context, force bool) error {
+	began := s.members.Now()
+	listed, template, err := s.readNode(ctx)
+	var existing []pinset.Pin
+	if err == nil {
+		existing, err = s.pins(ctx)
+	}
+	s.rested = s.members.Now().Add(restFactor * min(s.members.Now().Sub(began), time.Minute))
+	if err != nil {
+		if s.at.Path != "" && pinset.KindOf(err) == pinset.KindUnavailable { // the client's hints are about this peer's own node
+			return pinset.Errorf(pinset.KindUnavailable, "%v", err).WithHint("check that Kubo runs there. If its API needs a secret, add the source with --auth")
+		}
+		return err
+	}
+	percent := s.members.Authority().Policy().MassRemoval
+	changed := planNode(existing, listed, template, percent, force, s.members.CorrectedNow().Add(s.def.hold()+time.Second))
+	if err := s.commit(ctx, existing, changed); err != nil || len(changed) == 0 {
+		return err
+	}
+	_, err = s.pins(ctx)
+	return err
+}
+
+// readNode returns the pins of a node's owner by their keys in the cluster, and the options for
+// new pins.
+func (s source) readNode(ctx context.Context) (listed map[string]pinset.NodePin, template pinset.Pin, err error) {
+	node, closeNode, err := s.openNode()
+	if err != nil {
+		return nil, template, err
+	}
+	defer closeNode()
+	if stat, err := node.RepoStat(ctx); err == nil {
+		s.repoSize = stat.Used
+	}
+	if template, err = s.nodeTemplate(ctx, node); err != nil {
+		return nil, template, err
+	}
+	listed = map[string]pinset.NodePin{}
+	for p, err := range node.Pins(ctx) {
+		if err != nil {
+			return nil, template, fmt.Errorf("list the pins of the IPFS node: %w", err)
+		}
+		// A new Kubo has pinned the empty directory by itself.
+		if strings.HasPrefix(p.Name, "pinfold:") || p.CID.Type() == cid.Libp2pKey || p.Name == "" && isEmpty(p.CID) {
+			continue
+		}
+		key := pinset.Key(p.CID, s.owner()) // the same for both versions of a CID
+		if other, ok := listed[key]; !ok || cmp.Or(cmp.Compare(p.Mode, other.Mode), cmp.Compare(p.CID.Version(), other.CID.Version())) < 0 {
+			listed[key] = p
+		}
+	}
+	if len(listed) == 0 {
+		return nil, template, pinset.NotFound("the IPFS node has no pins, except those of pinfold").WithHint("pin something there: ipfs pin add CID")
+	}
+	return listed, template, nil
+}
+
+// nodeTemplate returns the options for the pins of a node. They tell the holders where the data is.
+func (s source) nodeTemplate(ctx context.Context, node ipfsclient.Node) (pinset.Pin, error) {
+	if s.at.Path == "" {
+		return s.template(true)
+	}
+	id, err := node.Identity(ctx)
+	if err != nil {
+		return pinset.Pin{}, err
+	}
+	if own, err := s.cfg.Node.Identity(ctx); err == nil && own.Peer == id.Peer {
+		return s.template(true)
+	}
+	p, err := s.template(false)
+	if len(p.Origins) == 0 {
+		p.Origins = originsOf(id)
+	}
+	return p, err
+}
+
+// originsOf returns a few addresses of a node. It takes them in turns from the public, private and
+// loopback addresses, because a holder can be anywhere.
+func originsOf(id pinset.NodeID) (origins []string) {
+	var groups [3][]string
+	addrs := slices.SortedFunc(slices.Values(id.Addresses), func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
+	for _, text := range addrs {
+		suffix := "/p2p/" + id.Peer.String()
+		text = strings.TrimSuffix(text, suffix) + suffix
+		switch a, err := ma.NewMultiaddr(text); {
+		case err != nil || len(text) > 512:
+		case manet.IsPublicAddr(a):
+			groups[0] = append(groups[0], text)
+		case !manet.IsIPLoopback(a):
+			groups[1] = append(groups[1], text)
+		default:
+			groups[2] = append(groups[2], text)
+		}
+	}
+	for i := range maxOrigins {
+		for _, g := range groups {
+			if i < len(g) && len(origins) < maxOrigins {
+				origins = append(origins, g[i])
+			}
+		}
+	}
+	return origins
+}
+
+// planNode returns the pins that must change, so that the cluster has the listed pins of a node.
+// Pins that the node has lost expire at the given time. If they are more than the given
+// percentage, they are held instead, until a pass with force.
+func planNode(existing []pinset.Pin, listed map[string]pinset.NodePin, template pinset.Pin, percent uint64, force bool, expiry time.Time) (changed []pinset.Pin) {
+	listed = maps.Clone(listed)
+	var lost []pinset.Pin
+	var total uint64
+	for _, old := range existing {
+		active := old.ExpireAt.IsZero() && (force || !isHeld(old))
+		if active {
+			total++
+		}
+		key := old.Key()
+		if found, ok := listed[key]; ok {
+			delete(listed, key)
+			p := withMeta(old, heldKey, "")
+			p.Name, p.Mode, p.ExpireAt = shorten(found.Name, pinset.MaxName), min(found.Mode, old.Mode), time.Time{} // a recursive pin cannot become direct
+			if !isSame(p, old) {
+				changed = append(changed, p)
+			}
+		} else if active {
+			lost = append(lost, old)
+		}
+	}
+	for _, p := range lost {
+		if !force && isMassLoss(uint64(len(lost)), total, percent) {
+			p = withMeta(p, heldKey, fmt.Sprintf("%d of %d pins were removed", len(lost), total))
+		} else {
+			p = withMeta(p, heldKey, "")
+			p.ExpireAt = expiry
+		}
+		changed = append(changed, p)
+	}
+	for _, key := range slices.Sorted(maps.Keys(listed)) {
+		p, found := template, listed[key]
+		p.CID, p.Name, p.Mode = found.CID, shorten(found.Name, pinset.MaxName), found.Mode
+		changed = append(changed, p)
+	}
+	return changed
+}

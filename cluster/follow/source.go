@@ -1,0 +1,195 @@
+package follow
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// source is a source with all that this peer knows about it. Methods that make a pass need the
+// watcher's turn.
+type source struct {
+	*Follower
+	*watcher
+	name string
+	def  Definition
+	at   location
+}
+
+func (f *Follower) source(name string, def Definition) source {
+	return source{f, f.watcherOf(name), name, def, f.local.get(name)}
+}
+
+func (s source) owner() string { return pinset.FollowOwner + s.name }
+
+// abandoned says why no member watches the source, or returns "".
+func (s source) abandoned() string {
+	switch kind := s.def.kind(); {
+	case kind == "":
+		return "this version of pinfold does not know its kind"
+	case kind == KindName:
+		return ""
+	case !s.members.IsMember(s.def.Peer):
+		return "the peer that watched it is not a member"
+	case s.def.Peer == s.members.ID() && s.at.Kind != kind:
+		return "it was not added on this computer"
+	case !s.members.Authority().CanWrite(s.def.Peer):
+		return s.members.NameOf(s.def.Peer) + " may not add pins"
+	}
+	return ""
+}
+
+// isWatchedHere reports whether this peer makes passes.
+func (s source) isWatchedHere() bool {
+	if s.def.kind() == KindName {
+		return s.members.Authority().CanWrite(s.members.ID()) && ipfsclient.SupportsNames(s.cfg.Node)
+	}
+	return s.def.Peer == s.members.ID() && s.abandoned() == ""
+}
+
+const (
+	surveyInterval = 5 * time.Minute // how often a peer counts the pins of a source that others watch
+	firstRetry     = time.Minute
+)
+
+// step does what is due, and returns the time until more can be due.
+func (s source) step(ctx context.Context) time.Duration {
+	if !s.isWatchedHere() {
+		_, _ = s.pins(ctx) // after an error, the last figures stay
+		return surveyInterval
+	}
+	if now := s.members.Now(); !now.Before(s.next) || s.def.kind() == KindNode && s.nodeHasChanged(ctx) {
+		_ = s.pass(ctx, false) // health shows the error
+	} else if !s.settleAt.IsZero() && !now.Before(s.settleAt) {
+		s.noteResult(ctx, s.settle(ctx))
+	}
+	now := s.members.Now()
+	delay := s.next.Sub(now)
+	if !s.settleAt.IsZero() {
+		delay = min(delay, s.settleAt.Sub(now))
+	}
+	if s.def.kind() == KindNode {
+		delay = min(delay, nodePoll)
+	}
+	return min(delay, surveyInterval) // timers stand still while the computer sleeps
+}
+
+// pass reads the source, and brings its pins up to date. With force, the pins that a node has
+// lost expire, however many they are.
+func (s source) pass(ctx context.Context, force bool) (err error) {
+	s.settleAt = time.Time{}
+	switch s.def.kind() {
+	case KindName:
+		err = s.passVersions(ctx, s.readName)
+	case KindFolder:
+		err = s.passVersions(ctx, s.readFolder)
+	case KindMFS:
+		err = s.passVersions(ctx, s.readMFS)
+	case KindNode:
+		err = s.passNode(ctx, force)
+	}
+	s.next = s.members.Now().Add(s.def.every())
+	s.noteResult(ctx, err)
+	return err
+}
+
+// noteResult records how a pass has ended. After a failure, it plans an earlier one.
+func (s source) noteResult(ctx context.Context, err error) {
+	now := s.members.Now()
+	if err != nil {
+		s.next = now.Add(min(s.def.every(), firstRetry<<min(s.failures, 10)))
+		s.failures, s.settleAt = s.failures+1, time.Time{}
+	} else {
+		s.failures = 0
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	s.observe(s.watcher, func(o *observation) {
+		if o.err == nil {
+			o.failing = now
+		}
+		o.looked, o.err = now, err
+	})
+}
+
+// pins returns the pins of the source, the oldest version first.
+func (s source) pins(ctx context.Context) (all []pinset.Pin, err error) {
+	var held []cid.Cid
+	for p, err := range s.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: s.owner(), Owned: true}) {
+		if err != nil {
+			return nil, fmt.Errorf("list the pins of %q: %w", s.name, err)
+		}
+		if all = append(all, p); isHeld(p) {
+			held = append(held, p.CID)
+		}
+	}
+	slices.SortFunc(all, pinset.CompareVersions)
+	s.observe(s.watcher, func(o *observation) { o.pins, o.held = len(all), held })
+	return all, nil
+}
+
+// template returns a new pin of the source, without a CID. With here, this peer is a holder.
+func (s source) template(here bool) (pinset.Pin, error) {
+	p, err := s.def.options()
+	p.Owner, p.Replication = s.owner(), p.Replication.Complete(s.cfg.Pins.Replication())
+	p.Include = slices.DeleteFunc(p.Include, func(id peer.ID) bool { return !s.members.IsMember(id) })
+	if here {
+		p.Include = append(p.Include, s.members.ID())
+	}
+	p.Normalise()
+	return p, err
+}
+
+// commit stores changed pins. before contains the pins from which the changes were planned. A pin
+// that somebody has changed or removed since then stays as it is.
+func (s source) commit(ctx context.Context, before, changed []pinset.Pin) error {
+	if len(changed) == 0 {
+		return nil
+	}
+	known := make(map[string]pinset.Pin, len(before))
+	for _, p := range before {
+		known[p.Key()] = p
+	}
+	return s.cfg.Pins.ChangePins(ctx, changed, func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
+		old, existed := known[changed[i].Key()]
+		return changed[i], exists == existed && (!exists || isSame(old, current)) && !changed[i].Expired(s.members.Now())
+	})
+}
+
+// isSame reports whether two states of a pin agree in all that a pass changes.
+func isSame(a, b pinset.Pin) bool {
+	return a.Name == b.Name && a.Mode == b.Mode && a.Created.Equal(b.Created) && a.ExpireAt.Equal(b.ExpireAt) && maps.Equal(a.Metadata, b.Metadata)
+}
+
+func isHeld(p pinset.Pin) bool { return p.Metadata[heldKey] != "" }
+
+// withMeta returns a copy of a pin with one changed entry of its metadata. "" removes the entry.
+func withMeta(p pinset.Pin, key, value string) pinset.Pin {
+	if p.Metadata[key] == value {
+		return p
+	}
+	meta := map[string]string{}
+	maps.Copy(meta, p.Metadata)
+	if meta[key] = value; value == "" {
+		delete(meta, key)
+	}
+	p.Metadata = meta
+	return p
+}
+
+// fewFiles is the number of files or pins up to which a source may lose all of them at once.
+const fewFiles = 20
+
+// isMassLoss reports whether a source has lost more than the given percentage at once.
+func isMassLoss(lost, total, percent uint64) bool {
+	return total > fewFiles && lost*100 > total*percent
+}

@@ -1,0 +1,61 @@
+package web
+
+import (
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/pinfold/pinfold/cluster/follow"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func (s *Server) sources(r *http.Request, v *view) (string, error) {
+	all, err := client.Get(r.Context(), s.API, follow.List)
+	v.Title, v.Data = "Sources", all
+	return "sources", err
+}
+
+// followName follows an IPNS name. s.API may also follow folders and nodes, so the source must
+// begin with /ipns/, whatever the browser has sent.
+func (s *Server) followName(r *http.Request) (*notice, error) {
+	keep, err := strconv.ParseUint(r.PostForm.Get("keep"), 10, 31)
+	if err != nil || keep == 0 {
+		return nil, pinset.Invalid("keep at least one version")
+	}
+	request := follow.SourceRequest{Source: "/ipns/" + parseName(r.PostForm.Get("address")), Name: strings.TrimSpace(r.PostForm.Get("name")), Keep: uint32(keep)}
+	added, err := client.Call(r.Context(), s.API, follow.Add, api.BodyOf(request))
+	if err != nil {
+		return nil, err
+	}
+	return &notice{Text: "Following " + isolate(added.Name)}, nil
+}
+
+// parseName returns what follows /ipns/ in a name, a path, or the address of a page.
+func parseName(text string) string {
+	text = strings.TrimSpace(text)
+	if u, err := url.Parse(text); err == nil && u.Host != "" {
+		label, domain, _ := strings.Cut(u.Hostname(), ".")
+		switch {
+		case strings.HasPrefix(u.Path, "/ipns/"):
+			text = u.Path
+		case strings.HasPrefix(domain, "ipns."):
+			text = strings.NewReplacer("--", "-", "-", ".").Replace(label) + u.Path // as gateways encode a domain
+		default:
+			text = u.Hostname() + u.Path
+		}
+	}
+	return strings.TrimPrefix(text, "/ipns/")
+}
+
+// changeSource looks at a source now, or stops following it.
+func (s *Server) changeSource(r *http.Request) (*notice, error) {
+	name := r.PostForm.Get("source")
+	if r.PostForm.Get("do") == "remove" {
+		return &notice{Text: "No longer following " + isolate(name) + ". Its items stay"}, client.Do(r.Context(), s.API, follow.Remove, follow.RemoveQuery{Name: name})
+	}
+	_, err := client.Call(r.Context(), s.API, follow.Sync, follow.SyncQuery{Name: name})
+	return &notice{Text: "Looked at " + isolate(name)}, err
+}
