@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,7 @@ type SharedState struct {
 	Mu       sync.Mutex
 	Rows     map[string]fakeRow
 	seqs     map[peer.ID]uint64
+	owners   []string // last parts of the keys of all pins that were written
 	Current  *identity.Authority
 	Fail     error         // of the next commits
 	Unsynced error         // of Sync
@@ -58,6 +60,7 @@ func (l *SharedState) Write(author peer.ID, ops ...pinset.Op) (pinset.ChangeID, 
 		}
 		if k, _, err := pinset.ParseKey(op.Key); err == nil {
 			ch.CIDs = append(ch.CIDs, k)
+			l.owners = withOwners(l.owners, path.Base(op.Key))
 		}
 		if op.Value == nil {
 			delete(l.Rows, op.Key)
@@ -72,6 +75,10 @@ func (l *SharedState) Write(author peer.ID, ops ...pinset.Op) (pinset.ChangeID, 
 		p.historyFeed.put(ch)
 	}
 	return pinset.ChangeID{Author: author, Seq: seq, Head: ipfsclienttest.CID(uint64(len(l.Commits)))}, nil
+}
+
+func withOwners(owners []string, more ...string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(owners, more))))
 }
 
 // State is the state as one peer sees it.
@@ -107,7 +114,7 @@ func (s *State) PinsOf(_ context.Context, c cid.Cid) (out []pinset.Pin, err erro
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	prefix := strings.TrimSuffix(pinset.Key(c, ""), "-")
-	for _, owner := range []string{"-", "o" + "mfwgsy3f", "o" + "mjxwe"} { // those of the tests: alice, bob
+	for _, owner := range withOwners(s.owners, "-", "o"+"mfwgsy3f", "o"+"mjxwe") { // those of the tests: alice, bob
 		if row, ok := s.Rows[prefix+owner]; ok {
 			p, err := pinset.Check(prefix+owner, row.Value)
 			if err != nil {

@@ -3,6 +3,8 @@ package fetch_test
 import (
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
@@ -41,5 +43,25 @@ func TestInterruptedCopyContinues(t *testing.T) {
 	}
 	if size, err := to.Node.DAGSize(t.Context(), file, pinset.Recursive); err != nil || size.Bytes < uint64(len(content)) {
 		t.Errorf("the copy has %d bytes: %v", size.Bytes, err)
+	}
+}
+
+func TestCopyKeepsTheRateLimits(t *testing.T) {
+	for _, limits := range []struct{ send, receive uint64 }{{send: 10_000}, {receive: 10_000}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := clustertest.New(t, 2)
+			from, to := r.Peers[1], r.Peers[0]
+			from.LimitRates(limits.send, 0)
+			to.LimitRates(0, limits.receive)
+			content := make([]byte, pinset.MaxSentBlock+3_000_000) // the limits allow a burst of one block
+			_, _ = rand.NewChaCha8([32]byte{}).Read(content)       // never fails
+			dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(content)})
+			file := clustertest.Value(clustertest.AddFiles(t, from, dir, pinset.AddOptions{CIDVersion: 1}, pinset.Pin{}))[0].CID
+			began := time.Now()
+			err := to.Copy(t.Context(), file, []peer.ID{r.IDs.ID(1)}, pinset.CopyOptions{})
+			if took := time.Since(began); err != nil || took < 300*time.Second || took > 330*time.Second {
+				t.Errorf("limits %+v: the copy took %s, want 5 minutes: %v", limits, took, err)
+			}
+		})
 	}
 }

@@ -30,3 +30,7 @@ func (ft *Fetcher) ConnectOnce(ctx context.Context, k cid.Cid, holders []peer.ID
 }
 
 func (ft *Fetcher) ConnectedAt(id peer.ID) time.Time { return ft.nodes.get(id).connected }
+
+func (ft *Fetcher) LimitRates(send, receive uint64) {
+	ft.blocks.send, ft.blocks.receive = newLimiter(send), newLimiter(receive)
+}
