@@ -85,7 +85,7 @@ func (c *Cluster) Adopt(ctx context.Context, template pinset.Pin, roots ...pinse
 
 // checkTemplate checks the options of new pins before Add reads any data.
 func (c *Cluster) checkTemplate(template pinset.Pin) error {
-	if err := c.members.CheckWriter(); err != nil {
+	if err := cmp.Or(c.members.CheckWriter(), checkNotDerived(template.Owner)); err != nil {
 		return err
 	}
 	template.CID = cid.NewCidV1(cid.Raw, []byte{0x00, 0x00}) // a placeholder, because the real CID is not known yet

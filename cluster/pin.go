@@ -30,6 +30,9 @@ func (c *Cluster) ChangePin(ctx context.Context, k cid.Cid, owner string, edit f
 	if !k.Defined() {
 		return p, change, pinset.Invalid("cid: missing")
 	}
+	if err := checkNotDerived(owner); err != nil {
+		return p, change, err
+	}
 	change, err = c.changePins(ctx, []pinset.Pin{{CID: k, Owner: owner}}, func(_ int, existing []pinset.Pin) (op pinset.Op, err error) {
 		if p, err = edit(userPin(existing, owner)); err != nil {
 			return op, err
@@ -65,6 +68,15 @@ func (c *Cluster) ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i
 		if err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkNotDerived returns an error if a user cannot make pins for an owner. No list would show such
+// a pin, and the cluster would soon remove it, without history or trash.
+func checkNotDerived(owner string) error {
+	if pinset.IsDerivedOwner(owner) {
+		return pinset.ValidateUserOwner(owner)
 	}
 	return nil
 }

@@ -97,6 +97,9 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			continue
 		}
 		out.Lines++
+		if l.Err == nil {
+			l.Err = checkNotDerived(l.Pin.Owner)
+		}
 		if l.Err != nil {
 			out.AddBadLine(l.Line, l.Text, l.Err)
 			continue

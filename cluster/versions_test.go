@@ -56,3 +56,19 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 		t.Errorf("with copies, the list is %+v, want 3 items", got)
 	}
 }
+
+func TestUsersCannotMakePinsOfRules(t *testing.T) {
+	p := clustertest.New(t, 1).Peers[0]
+	pin := pinset.Pin{CID: clustertest.CID(1), Owner: pinset.RuleOwner + "x"}
+	if _, _, err := p.Pin(t.Context(), pin); pinset.KindOf(err) != pinset.KindInvalid {
+		t.Errorf("Pin: %v", err)
+	}
+	if _, err := clustertest.AddFiles(t, p, clustertest.Dir("a"), pinset.AddOptions{}, pin); pinset.KindOf(err) != pinset.KindInvalid {
+		t.Errorf("Add: %v", err)
+	}
+	pin.CID = clustertest.CID(2)
+	lines := func(yield func(pinset.ImportLine, error) bool) { yield(pinset.ImportLine{Pin: pin}, nil) }
+	if got, err := p.Import(t.Context(), lines, pinset.ImportOptions{}); err != nil || got.Added > 0 {
+		t.Errorf("Import: %+v, %v", got, err)
+	}
+}
