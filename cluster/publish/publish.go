@@ -157,7 +157,7 @@ func (pb *Publisher) versions(ctx context.Context) (map[peer.ID][]pinset.Pin, er
 			return nil, err
 		}
 		if text, ok := strings.CutPrefix(p.Owner, pinset.StateOwner); ok && p.ExpireAt.IsZero() {
-			if id, err := peer.Decode(text); err == nil {
+			if id, err := peer.Decode(text); err == nil && isSignedBy(id, p) {
 				all[id] = append(all[id], p)
 			}
 		}
@@ -166,6 +166,22 @@ func (pb *Publisher) versions(ctx context.Context) (map[peer.ID][]pinset.Pin, er
 		slices.SortFunc(list, pinset.CompareVersions)
 	}
 	return all, nil
+}
+
+// isSignedBy reports whether an admin has signed the CID and the sequence number of a version, even
+// if the record has ended. Any writer can make a pin with the owner of the admin's versions.
+func isSignedBy(admin peer.ID, version pinset.Pin) bool {
+	data, _ := base64.StdEncoding.DecodeString(version.Metadata[recordKey]) // the next call refuses anything else
+	record, err := ipns.UnmarshalRecord(data)
+	if err != nil {
+		return false
+	}
+	if err := ipns.ValidateWithName(record, ipns.NameFromPeer(admin)); err != nil && !errors.Is(err, ipns.ErrExpiredRecord) {
+		return false
+	}
+	seq, seqErr := record.Sequence()
+	value, err := record.Value()
+	return seqErr == nil && err == nil && seq == version.Seq() && value.String() == "/ipfs/"+version.CID.String()
 }
 
 func (pb *Publisher) announceAll(ctx context.Context) error {

@@ -1,0 +1,28 @@
+package publish
+
+import (
+	"math"
+	"strconv"
+	"testing"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// After a record with the highest sequence number, the admin's name could never change again.
+func TestWriterCannotChooseTheSequenceNumber(t *testing.T) {
+	r := clustertest.New(t, 2)
+	r.ChangePolicy(func(p *identity.Policy) { p.Public = true })
+	admin, writer := r.Peers[0], r.Peers[1]
+	pb := New(admin.Members, Config{Key: r.IDs.Keys[0], Cluster: admin.Cluster, Node: admin.Node})
+	first := clustertest.Value(pb.publish(t.Context()))
+	forged := pinset.Pin{CID: clustertest.CID(1), Owner: first.Owner, Name: first.Name, Metadata: map[string]string{
+		recordKey: first.Metadata[recordKey], pinset.SeqMetadata: strconv.FormatUint(math.MaxUint64-1, 10),
+	}}
+	writer.MustPin(forged)
+	writer.MustPin(pinset.Pin{CID: clustertest.CID(2)})
+	if next := clustertest.Value(pb.publish(t.Context())); next.Seq() <= first.Seq() || next.Seq() > first.Seq()+3600 {
+		t.Errorf("sequence number %d after %d", next.Seq(), first.Seq())
+	}
+}
