@@ -50,6 +50,7 @@ func (f *Follower) newSource(r SourceRequest) (source, error) {
 		def.Peer = f.members.ID()
 	}
 	at.Hidden, at.Auth = r.Hidden, r.Auth
+	at.Keep, at.Hold, at.Every, at.Options = def.Keep, def.Hold, def.Every, def.Options
 	return source{f, f.watcherOf(name), name, def, at}, nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/ipfs/boxo/files"
@@ -235,11 +236,35 @@ func (im *folderImport) open(e entry) (files.Node, error) {
 		return unixfs.Imported(known.CID, known.DAGSize), nil
 	}
 	im.reading, im.openedAt = e, time.Now()
-	f, err := os.Open(im.onDisk(e.path))
+	f, err := os.OpenFile(im.onDisk(e.path), os.O_RDONLY|syscall.O_NONBLOCK, 0) // opening a pipe would wait
 	if err != nil {
 		return nil, err
 	}
+	if !im.isInFolder(f, e) {
+		f.Close()
+		return nil, fmt.Errorf("%s was replaced while the folder was read", f.Name())
+	}
 	return files.NewReaderFile(f), nil
+}
+
+// isInFolder reports whether an open file is the regular file at the path of an entry. Whoever can
+// write to the folder can have put a symbolic link to a secret there since the scan.
+func (sc *scan) isInFolder(f *os.File, e entry) bool {
+	opened, err := f.Stat()
+	if err != nil || !opened.Mode().IsRegular() {
+		return false
+	}
+	if os.SameFile(opened, e.info) {
+		return true
+	}
+	// Editors replace files, and some file systems have no lasting inode numbers.
+	now, err := os.Lstat(sc.onDisk(e.path))
+	for dir := path.Dir(e.path); dir != "."; dir = path.Dir(dir) {
+		if info, err := os.Lstat(sc.onDisk(dir)); err != nil || !info.IsDir() {
+			return false
+		}
+	}
+	return err == nil && os.SameFile(opened, now)
 }
 
 func (im *folderImport) directory(entries []entry) files.Directory {

@@ -20,6 +20,13 @@ type location struct {
 	Path   string `json:"path,omitempty"`   // path of a folder or in the MFS, or address of a node's API; "" for the own node
 	Auth   string `json:"auth,omitempty"`   // secret for that API
 	Hidden bool   `json:"hidden,omitempty"` // whether a folder includes names that begin with a dot
+
+	// The user's options; see Definition. A writer who changes the replicated ones could otherwise
+	// make this peer read the source all the time, or let its versions expire.
+	Keep    uint32            `json:"keep,omitempty"`
+	Hold    uint32            `json:"hold,omitempty"`
+	Every   uint32            `json:"every,omitempty"`
+	Options map[string]string `json:"options,omitempty"`
 }
 
 // localFile stores the locations of this peer's sources.

@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"path"
 	"slices"
 	"strings"
@@ -102,6 +103,9 @@ func isOutdated(r ipfsclient.NameRecord, versions []pinset.Pin) bool {
 	return slices.ContainsFunc(versions, func(v pinset.Pin) bool {
 		stored, err := ipns.UnmarshalRecord(storedRecord(v, r.Name))
 		if err != nil {
+			return false
+		}
+		if err := ipns.ValidateWithName(stored, r.Name); err != nil && !errors.Is(err, ipns.ErrExpiredRecord) { // any writer can have stored it
 			return false
 		}
 		seq, err := stored.Sequence()

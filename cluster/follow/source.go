@@ -25,7 +25,11 @@ type source struct {
 }
 
 func (f *Follower) source(name string, def Definition) source {
-	return source{f, f.watcherOf(name), name, def, f.local.get(name)}
+	at := f.local.get(name)
+	if at.Kind == def.Source && def.Peer == f.members.ID() {
+		def.Keep, def.Hold, def.Every, def.Options = at.Keep, at.Hold, at.Every, at.Options
+	}
+	return source{f, f.watcherOf(name), name, def, at}
 }
 
 func (s source) owner() string { return pinset.FollowOwner + s.name }

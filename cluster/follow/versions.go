@@ -141,7 +141,7 @@ func (s source) settle(ctx context.Context) error {
 	}
 	spread := make([]copies, len(versions))
 	if !isSettled(versions, s.current, s.def.keep()) {
-		first := slices.IndexFunc(versions, func(v pinset.Pin) bool { return v.ExpireAt.IsZero() && !isHeld(v) })
+		first := slices.IndexFunc(versions, func(v pinset.Pin) bool { return v.ExpireAt.IsZero() && !isHeld(v) || awaitsComparison(v) })
 		for i := max(first, 0); i < len(versions); i++ {
 			if spread[i], err = s.copiesOf(ctx, versions[i]); err != nil {
 				return err
@@ -172,12 +172,16 @@ func (s source) settle(ctx context.Context) error {
 func isSettled(versions []pinset.Pin, current cid.Cid, keep int) bool {
 	for i, v := range versions[:len(versions)-1] {
 		surplus := len(versions)-1-i >= keep && !isRoot(v, current)
-		if v.ExpireAt.IsZero() && !isHeld(v) && (surplus || v.Metadata[checkedKey] == "") {
+		if v.ExpireAt.IsZero() && !isHeld(v) && surplus || awaitsComparison(v) {
 			return false
 		}
 	}
 	return true
 }
+
+// awaitsComparison reports whether a version may still turn out to be the last good one. That holds
+// until it has expired, because its holders can have been offline or cut off so far.
+func awaitsComparison(v pinset.Pin) bool { return !isHeld(v) && v.Metadata[checkedKey] == "" }
 
 func isRoot(v pinset.Pin, root cid.Cid) bool {
 	return root.Defined() && pinset.V1(v.CID) == pinset.V1(root)
@@ -189,7 +193,7 @@ func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, spre
 	versions = slices.Clone(versions)
 	for i, v := range versions {
 		after := slices.IndexFunc(spread[i+1:], func(c copies) bool { return c.exist })
-		if after < 0 || !spread[i].exist || !v.ExpireAt.IsZero() || isHeld(v) || v.Metadata[checkedKey] != "" {
+		if after < 0 || !spread[i].exist || !awaitsComparison(v) {
 			continue
 		}
 		loss, err := s.suddenLoss(ctx, v.CID, versions[i+1+after].CID)
