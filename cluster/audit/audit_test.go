@@ -206,7 +206,7 @@ func TestFailedChallengeStopsTheCopyFromCounting(t *testing.T) {
 		me.Net.Set(1, nil)
 		want("after the hourly challenges", 0, 1)
 		go func() { _ = me.Auditor.Run(t.Context()) }()
-		time.Sleep(2 * time.Minute)
+		time.Sleep(25 * time.Minute) // the pause between two requests is a tenth of the dispute's age
 		want("after the repair", 1, 0)
 	})
 }
