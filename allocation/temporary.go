@@ -6,7 +6,7 @@ import "github.com/libp2p/go-libp2p/core/peer"
 // some of its holders are offline. These are the next online members in the pin's
 // ranking, as many as the pin needs to reach its minimum number of copies.
 func (v *View) TemporaryHolders(it Item, away map[peer.ID]bool) []peer.ID {
-	if len(away) == 0 {
+	if len(away) == 0 || it.Split {
 		return nil
 	}
 	q := v.query(&it)

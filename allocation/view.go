@@ -20,11 +20,15 @@ type Item struct {
 	Tags        []string            // only members with all of these tags can hold the pin
 	Include     []peer.ID           // members that the user chose for the pin
 	Size        uint64              // size in bytes, 0 if unknown
+	Split       bool                // the data is in parts, so the pin itself has no holders
+	Raid        pinset.Raid         // erasure code of a split pin or a shard
+	Shard       uint8               // number of a shard in its stripe, counted from 1; 0 for other pins
 }
 
 // ItemOf returns the Item of a pin. size is the published size of the DAG, or 0.
 func ItemOf(p pinset.Pin, size uint64) Item {
-	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, Size: max(p.Size, size)}
+	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, Size: max(p.Size, size),
+		Split: p.Split, Raid: p.Raid, Shard: p.Shard}
 }
 
 // PlaceOf returns the place that gives another CID the same holders as a pin has.
@@ -119,8 +123,12 @@ func (v *View) Usable(r int) uint64 {
 	return usable(groups, r)
 }
 
-// Allocate returns the holders of a pin, and the reason if there are too few.
+// Allocate returns the holders of a pin, and the reason if there are too few. A split pin lacks
+// all its copies here, so that only a look at its parts can make it safe.
 func (v *View) Allocate(it Item) Placement {
+	if it.Split {
+		return Placement{Short: max(1, v.CopiesOf(it).Min)}
+	}
 	q := v.query(&it)
 	out := Placement{Holders: v.ids(q.include)}
 	p, copies := v.plan(&q), q.copies()
@@ -137,6 +145,15 @@ func (v *View) Allocate(it Item) Placement {
 	return out
 }
 
+// CopiesOf returns the number of copies that a pin asks for. For a split pin with an erasure
+// code, it is the number of whole copies that would survive the same losses.
+func (v *View) CopiesOf(it Item) pinset.Replication {
+	if it.Split && it.Raid != 0 {
+		return pinset.Replication{Min: it.Raid.Parity() + 1, Max: it.Raid.Parity() + 1}
+	}
+	return it.Replication.Or(v.replication)
+}
+
 // Ranked returns the members that can hold the pin, best first. Mirrors are not included.
 func (v *View) Ranked(it Item) []peer.ID {
 	q := v.query(&it)
@@ -147,7 +164,7 @@ func (v *View) Ranked(it Item) []peer.ID {
 // Holds reports whether a member should hold the pin, as a holder or a mirror.
 func (v *View) Holds(id peer.ID, it Item) bool {
 	i, ok := v.index[id]
-	if !ok {
+	if !ok || it.Split {
 		return false
 	}
 	q := v.query(&it)

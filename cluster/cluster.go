@@ -70,6 +70,7 @@ type Cluster struct {
 
 	beforeGC atomic.Pointer[func(context.Context)]
 	onRead   atomic.Pointer[func(root cid.Cid, path string)]
+	splitter Splitter // nil in a peer that cannot split pins
 	changing pinLocks
 	removals removalGuard
 	salts    allocation.Balancer

@@ -133,6 +133,10 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 		return op, p, pinset.Errorf(pinset.KindConflict, "%s is already pinned recursively", p.CID).
 			WithHint("to keep only its root block, unpin it first: pinfold pin rm %s", p.CID)
 	}
+	if exists && old.Split && p.Raid != 0 && p.Raid != old.Raid && p.Manifest == "" {
+		return op, p, pinset.Errorf(pinset.KindConflict, "%s is already kept in parts, and their erasure code cannot change", p.CID).
+			WithHint("pin it again with another --owner, and then remove the old pin")
+	}
 	if exists {
 		p = p.InPlaceOf(old)
 	}
@@ -159,8 +163,13 @@ func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i
 	for i, p := range pins {
 		keys[i] = p.Key()
 	}
+	var ops, parents []pinset.Op
+	defer func() { // runs after the locks are released
+		if err == nil {
+			err = rewriteParts(ctx, c.splitter, parents)
+		}
+	}()
 	defer c.changing.lock(keys...)()
-	var ops []pinset.Op
 	for i, p := range pins {
 		existing, err := c.state.PinsOf(ctx, p.CID)
 		if err != nil {
@@ -172,6 +181,9 @@ func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i
 		}
 		if op.Value != nil {
 			ops = append(ops, op)
+		}
+		if old, _ := pinBy(existing, p.Owner); op.Value != nil && old.Split {
+			parents = append(parents, op)
 		}
 	}
 	for len(ops) > 0 {

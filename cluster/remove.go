@@ -36,6 +36,17 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "%s was unpinned in the meantime", r.ReplacedBy)
 		}
 	}
+	if r.ReplacedBy.Defined() && p.Split {
+		return c.ChangePin(ctx, p.CID, p.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
+			if !exists {
+				return p, pinset.NotFound("%s is not pinned", r.CID)
+			}
+			meta := map[string]string{}
+			maps.Copy(meta, p.Metadata)
+			meta[pinset.ReplacedByMetadata], p.Metadata = r.ReplacedBy.String(), meta
+			return p, nil
+		})
+	}
 	ops, err := removalOps(ctx, c.state, p, r.Replaced.Head)
 	if err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
@@ -48,6 +59,9 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		if _, err := c.PinOf(ctx, r.CID, r.Owner); err == nil {
 			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "it was pinned again in the meantime")
 		}
+	}
+	if p.Split && c.splitter != nil {
+		c.splitter.Removed(ctx, p)
 	}
 	return p, change, nil
 }

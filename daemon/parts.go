@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/cluster/rules"
+	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gossip"
@@ -99,7 +100,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	if err := d.openTracker(ctx); err != nil {
 		return err
 	}
-	d.status = status.New(ms, status.Config{State: d.timed, Tracker: d.tracker, Network: d.network, Nodes: d.fetcher})
+	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher})
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
 	})
@@ -157,9 +158,10 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,
 		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, fetches),
 		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
-		TrashPeriod:   func() time.Duration { return d.state.Authority().Policy().Trash },
-		Restored:      d.repair.CheckSoon,
-		SweepInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID, KeepsUnpinned: !d.node.embedded && d.node.link == nil && !d.node.service, CollectGarbage: d.collectGarbage(),
+		TrashPeriod:    func() time.Duration { return d.state.Authority().Policy().Trash },
+		ConfirmArchive: func(ctx context.Context, p pinset.Pin) bool { return d.status.ConfirmArchive(ctx, p) },
+		Restored:       d.repair.CheckSoon,
+		SweepInterval:  time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID, KeepsUnpinned: !d.node.embedded && d.node.link == nil && !d.node.service, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
 		Ledger: ledger, CaughtUp: d.record.CaughtUp(),
@@ -178,6 +180,13 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 // constructor and one row here.
 func (d *Daemon) openFeatures(ctx context.Context) error {
 	ms := d.members
+	splitter, err := split.New(ms, split.Config{
+		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Fetcher: d.fetcher, SpoolDir: d.dir.path("spool"), Reserve: d.cfg.Tracker.Reserve,
+	})
+	if err != nil {
+		return err
+	}
+	d.cluster.SetSplitter(splitter)
 	d.overview = overview.New(ms, overview.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher})
 	log, err := events.New(ctx, ms, events.Config{
 		Store: d.store, Pin: d.state.Pin, Collection: d.overview.Collection, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
@@ -210,6 +219,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "history", run: d.history.Run, routes: history.Routes(d.history), health: d.history.Health},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
+		{name: "split", run: splitter.Run, health: splitter.Health},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		{name: "link", routes: link.Routes(d.links)},

@@ -50,7 +50,7 @@ func fill(t *testing.T, v reflect.Value) {
 		v.SetBool(true)
 	case reflect.Int, reflect.Int64:
 		v.SetInt(1)
-	case reflect.Uint8, reflect.Uint32, reflect.Uint64:
+	case reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		v.SetUint(1)
 	default:
 		t.Fatalf("fill does not know the type %s", v.Type())
@@ -64,6 +64,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	var want pinset.Pin
 	fill(t, reflect.ValueOf(&want).Elem())
 	want.CID = testCID("x")
+	want.Mode, want.Raid, want.Shard, want.Manifest = pinset.Recursive, 4<<8|2, 0, want.CID.String() // a split pin is recursive, and no shard
 	check := func(codec string, got pinset.Pin, err error, ignore ...string) {
 		t.Helper()
 		if diff := cmp.Diff(want, got, same, cmpopts.IgnoreFields(pinset.Pin{}, ignore...)); err != nil || diff != "" {
@@ -82,7 +83,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 
 	got = pinset.Pin{}
 	err = api.SetOptions(&got, clienttest.Options(want))
-	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Place", "Created") // the server sets these fields
+	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Place", "Scale", "Parts", "Manifest", "Created") // the server sets these fields
 
 	s := serve(t, Config{})
 	c := client.New(s.socket, "")

@@ -1,6 +1,7 @@
 package pinset
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -186,6 +187,12 @@ type Pin struct {
 	Origins     []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                // addresses of peers that have the data, as multiaddresses with /p2p/
 	Metadata    map[string]string `cbor:"meta,omitempty" json:"-" query:"meta-*"`                    // key-value pairs that the user can choose freely
 	Priority    Priority          `cbor:"prio,omitempty" json:"priority,omitempty" query:"priority"` // high, normal or bulk
+	Split       bool              `cbor:"split,omitempty" json:"split,omitempty" query:"split"`      // keep the data in parts, on different members
+	Raid        Raid              `cbor:"raid,omitempty" json:"raid,omitempty" query:"raid"`         // erasure code of the parts, such as 4+2
+	Scale       uint8             `cbor:"scale,omitempty" json:"scale,omitempty"`                    // the parts of a split pin are smaller than usual by the factor 2^(scale-1); 0 if that is not decided yet
+	Parts       uint32            `cbor:"parts,omitempty" json:"parts,omitempty"`                    // number of parts of a split pin; 0 until all are made
+	Manifest    string            `cbor:"manifest,omitempty" json:"manifest,omitempty"`              // CID of the part that lists the others; "" until all are made
+	Shard       uint8             `cbor:"shard,omitempty" json:"shard,omitempty"`                    // for a shard, its number in the stripe, counted from 1
 	Created     time.Time         `cbor:"-" json:"-"`                                                // when the pin was created, in whole seconds and UTC
 	ExpireAt    time.Time         `cbor:"-" json:"-" query:"expire-at"`                              // when the pin expires, in whole seconds and UTC; zero means never
 
@@ -198,6 +205,7 @@ func (p Pin) Key() string { return Key(p.CID, p.Owner) }
 // ForCID returns a copy of the pin for another CID, with the same owner and options.
 func (p Pin) ForCID(to cid.Cid) Pin {
 	p.CID, p.Size, p.Salt, p.Created = to, 0, 0, time.Time{}
+	p.Parts, p.Manifest = 0, ""
 	return p
 }
 
@@ -226,6 +234,9 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	}
 	if p.Place == 0 {
 		p.Place = old.Place
+	}
+	if old.Split && p.Manifest == "" { // a pin is never joined again
+		p.Split, p.Raid, p.Scale, p.Parts, p.Manifest = true, old.Raid, cmp.Or(old.Scale, p.Scale), old.Parts, old.Manifest
 	}
 	p.Salt, p.extra = old.Salt, old.extra
 	return p
@@ -256,6 +267,9 @@ func (p Pin) Validate() error {
 	if err := p.Replication.Validate(); err != nil {
 		return err
 	}
+	if err := p.validateSplit(); err != nil {
+		return err
+	}
 	if err := ValidateTags(p.Tags); err != nil {
 		return err
 	}
@@ -284,6 +298,7 @@ func (p Pin) Validate() error {
 
 // Normalise sorts lists and rounds times. Call it before Validate on pins from users.
 func (p *Pin) Normalise() {
+	p.Split = p.Split || p.Raid != 0 && p.Shard == 0
 	p.Tags = sortedSet(p.Tags)
 	p.Include = sortedSet(p.Include)
 	p.Created = p.Created.UTC().Truncate(time.Second)

@@ -66,6 +66,7 @@ func ParseRecordKey(key string) (kind, id string, err error) {
 const (
 	FollowOwner = "follow:" // followed by the name of a source
 	RuleOwner   = "rule:"   // followed by the name of a rule
+	PartOwner   = "part-"   // followed by a hash; see Pin.OwnerOfParts
 	StateOwner  = "state:"  // followed by the ID of the admin who publishes the state
 )
 
@@ -85,7 +86,9 @@ func ValidateUserOwner(owner string) error {
 
 // IsDerivedOwner reports whether the pins of an owner exist only because of other pins. Lists,
 // counts and the history leave such pins out.
-func IsDerivedOwner(owner string) bool { return strings.HasPrefix(owner, RuleOwner) }
+func IsDerivedOwner(owner string) bool {
+	return strings.HasPrefix(owner, RuleOwner) || strings.HasPrefix(owner, PartOwner)
+}
 
 // IsDerived reports whether a pin exists only because of another one; see IsDerivedOwner.
 func (p Pin) IsDerived() bool { return IsDerivedOwner(p.Owner) }

@@ -99,6 +99,7 @@ type Summary struct {
 	Copies     int         `json:"copies"`                 // number of members that hold the CID
 	Short      int         `json:"short"`                  // number of missing copies
 	Reason     string      `json:"short_reason,omitempty"` // why the assigned members cannot hold enough copies, or ""
+	Archive    *Archive    `json:"archive,omitempty"`      // copies of the parts, if a pin of the CID is split
 	Since      time.Time   `json:"short_since,omitzero"`   // when the number of copies fell below the minimum; zero if it is high enough or the time is not known
 }
 

@@ -50,6 +50,12 @@ func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *
 		if ledger.ExtentOf(p.Mode) <= f.assigned.extent {
 			continue
 		}
+		if p.Split {
+			if t.cfg.ConfirmArchive == nil || !t.cfg.ConfirmArchive(ctx, p) {
+				return nil, false, nil
+			}
+			continue
+		}
 		size, err := t.deps.State.Size(ctx, p.CID)
 		if err != nil {
 			return nil, false, err

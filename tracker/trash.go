@@ -69,11 +69,15 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, pins []pinset.Pin) {
 	}
 	now, first, expires := time.Now(), e.FirstSeen == 0, lastExpiry(pins)
 	author := func() uint64 {
-		id, _, err := t.deps.State.Origin(ctx, pins[0].Key())
-		if err != nil || len(pins) > 1 {
-			return 0 // if in doubt, the copy goes into the trash
+		var all peer.ID
+		for _, p := range pins {
+			id, _, err := t.deps.State.Origin(ctx, p.Key())
+			if err != nil || len(pins) > 1 && !p.IsPart() || all != "" && id != all {
+				return 0 // if in doubt, the copy goes into the trash
+			}
+			all = id
 		}
-		return memberHash(id)
+		return memberHash(all)
 	}
 	e.Place = placeOf(pins)
 	isRoot := pins[0].Metadata[pinset.FilesMetadata] != ""
@@ -84,7 +88,10 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, pins []pinset.Pin) {
 		}
 	}
 	if e.FilesRoot = e.FilesRoot && isRoot; len(pins) > 1 || pins[0].Owner != e.Owner {
-		e.AddedBy, e.Shared = 0, true
+		// A part changes its owner when its split pin is finished.
+		if e.Shared = true; e.AddedBy != 0 && (!pins[0].IsPart() || !strings.HasPrefix(e.Owner, pinset.PartOwner) || author() != e.AddedBy) {
+			e.AddedBy = 0
+		}
 	}
 	if expires > 0 && (e.Expires == 0 || expires < e.Expires) && !skipsTrash(now, e, author()) {
 		e.Shortened = now.UnixMilli()

@@ -45,6 +45,7 @@ type Blocks struct {
 	node          Node
 	suspect       func(ctx context.Context, root cid.Cid)
 	send, receive *rate.Limiter
+	spool         atomic.Pointer[func(cid.Cid) ([]byte, bool)]
 	last          atomic.Value // peer.ID of the member that has sent the latest block
 	slots         sync.Map     // maps the ID of each member to a channel that limits the requests to it
 
@@ -95,6 +96,9 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 	if matches(k, nil) { // nodes do not always store the empty block
 		return nil, nil
 	}
+	if data, ok := b.spooled(k); ok {
+		return data, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
 	defer cancel()
 	data, err := b.node.LocalBlock(ctx, k)
@@ -102,6 +106,17 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 		b.Suspect(ctx, root)
 	}
 	return data, err
+}
+
+// SetSpool sets a source of blocks that this peer hands to their holders without storing them
+// on its IPFS node. The function returns false if it does not have a block.
+func (b *Blocks) SetSpool(get func(cid.Cid) ([]byte, bool)) { b.spool.Store(&get) }
+
+func (b *Blocks) spooled(k cid.Cid) ([]byte, bool) {
+	if get := b.spool.Load(); get != nil {
+		return (*get)(k)
+	}
+	return nil, false
 }
 
 // Suspect has this peer's copy of a DAG checked soon, if it has one.

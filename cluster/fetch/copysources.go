@@ -65,6 +65,9 @@ func (ft *Fetcher) CopySources(ctx context.Context, k cid.Cid, mode pinset.Mode,
 	if _, err := ft.node.DAGSize(ctx, k, mode); err == nil || pinset.KindOf(err) == pinset.KindConflict {
 		return nil, false
 	}
+	if _, ok := ft.blocks.spooled(k); ok {
+		from = append(from, ft.self)
+	}
 	ctx, cancel := context.WithTimeout(ctx, hasTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
@@ -182,10 +185,17 @@ func (c *copier) request(ctx context.Context, id peer.ID, batch []pinset.Link) (
 	if len(batch) == 0 {
 		return nil, nil
 	}
-	answer, end := c.ask(ctx, id, batch)
-	defer end()
+	read := func(k cid.Cid) ([]byte, bool, error) {
+		data, err := c.ft.blocks.stored(ctx, cid.Undef, k)
+		return data, err == nil, nil
+	}
+	if id != c.ft.self {
+		answer, end := c.ask(ctx, id, batch)
+		defer end()
+		read = func(cid.Cid) ([]byte, bool, error) { return readBlock(answer) }
+	}
 	for i, l := range batch {
-		data, found, err := readBlock(answer)
+		data, found, err := read(l.CID)
 		if err == nil && found && !matches(l.CID, data) {
 			err = pinset.ErrDamaged
 		}

@@ -128,7 +128,8 @@ func plan(rules map[string]Rule, it item, def pinset.Replication, now time.Time)
 // follows the one that lasts longest.
 func (r Rule) pinFor(it item, def pinset.Replication, now time.Time) (best pinset.Pin, found bool) {
 	for _, p := range it.pins {
-		if p.IsDerived() || strings.HasPrefix(p.Owner, pinset.StateOwner) || !r.matches(p) || !r.addsCopies(p.Replication.Or(def)) {
+		// A rule cannot add copies to shards, or to parts that are not listed yet.
+		if p.IsDerived() || p.Raid != 0 || p.Split && p.Manifest == "" || strings.HasPrefix(p.Owner, pinset.StateOwner) || !r.matches(p) || !r.addsCopies(p.Replication.Or(def)) {
 			continue
 		}
 		if r.Younger > 0 {
@@ -165,6 +166,6 @@ func earlier(a, b time.Time) time.Time {
 
 // sameOptions reports whether writing pin a in place of pin b would change nothing that matters.
 func sameOptions(a, b pinset.Pin) bool {
-	return slices.Equal(a.Include, b.Include) && a.Replication == b.Replication && a.ExpireAt.Equal(b.ExpireAt) && a.Mode == b.Mode &&
+	return slices.Equal(a.Include, b.Include) && a.Replication == b.Replication && a.ExpireAt.Equal(b.ExpireAt) && a.Mode == b.Mode && (a.Manifest == "" || a.Manifest == b.Manifest) &&
 		a.Name == b.Name && a.Priority == b.Priority && slices.Equal(a.Tags, b.Tags) && (a.Place == 0 || a.Place == b.Place)
 }

@@ -40,20 +40,23 @@ type Config struct {
 	Tracker Tracker
 	Network Network
 	Nodes   Nodes
+	Feed    Feed // if it is nil, each question about a split pin reads the whole pinset
 }
 
 // Reporter reports the status of CIDs. It is safe for concurrent use.
 type Reporter struct {
-	members *members.Members
-	reports *members.Reports
-	self    peer.ID
-	log     *slog.Logger
-	state   State
-	tracker Tracker
-	network Network
-	nodes   Nodes
-	tasks   *wait.Tasks
-	watches watches
+	members  *members.Members
+	reports  *members.Reports
+	self     peer.ID
+	log      *slog.Logger
+	state    State
+	tracker  Tracker
+	network  Network
+	nodes    Nodes
+	tasks    *wait.Tasks
+	watches  watches
+	feed     Feed
+	archives archiveIndex
 
 	mu              sync.Mutex
 	statusReportErr error // error of the last attempt to publish a status report, or nil
@@ -62,7 +65,7 @@ type Reporter struct {
 // New returns a Reporter, which answers the requests of other members at once.
 func New(ms *members.Members, cfg Config) *Reporter {
 	rp := &Reporter{
-		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, tasks: wait.NewTasks(),
+		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, feed: cfg.Feed, tasks: wait.NewTasks(),
 		watches: watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
 	}
 	cfg.Tracker.Subscribe(rp.statusChanged)

@@ -26,7 +26,7 @@ func (rp *Reporter) Status(ctx context.Context, k cid.Cid, local bool) (pinset.S
 		return pinset.Summary{}, err
 	}
 	if !local {
-		return a.Summary(k, rp.holdings(ctx, k, a, nil)), nil
+		return rp.withParts(ctx, a.Summary(k, rp.holdings(ctx, k, a, nil)))
 	}
 	h := rp.newHolding(a, rp.self)
 	h.Local, err = rp.tracker.Local(ctx, k)
@@ -179,6 +179,9 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 // ExplainCopies adds to a result of ReportedCopies why each copy is missing, and which
 // members are offline.
 func (rp *Reporter) ExplainCopies(s *pinset.Summary, offline []peer.ID) {
+	if s.Archive != nil {
+		return // the members' shares are explained already
+	}
 	for i := range s.Holdings {
 		rp.explain(&s.Holdings[i], copies.Assignment{Pins: s.Pins}, slices.Contains(offline, s.Holdings[i].Peer))
 	}
@@ -197,6 +200,15 @@ func (rp *Reporter) lastReported(ctx context.Context, k cid.Cid, a copies.Assign
 
 // ReportedCopies counts the copies of a CID according to the latest status reports.
 func (rp *Reporter) ReportedCopies(ctx context.Context, k cid.Cid) (pinset.Summary, error) {
+	s, err := rp.reportedCopies(ctx, k)
+	if err != nil {
+		return s, err
+	}
+	return rp.withParts(ctx, s)
+}
+
+// reportedCopies is like ReportedCopies, but ignores the parts of a split pin.
+func (rp *Reporter) reportedCopies(ctx context.Context, k cid.Cid) (pinset.Summary, error) {
 	a, err := rp.reports.AssignmentOf(ctx, k)
 	if err != nil || len(a.Pins) == 0 {
 		return pinset.Summary{}, err

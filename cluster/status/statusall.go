@@ -56,7 +56,10 @@ func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.
 			holdings = rp.appendHoldings(ctx, holdings[:0], k, a, lists, local)
 			markOffline(holdings, offline)
 			rp.markDisputed(k, holdings)
-			if !yield(a.Summary(k, holdings), nil) {
+			if len(group) > 0 && !slices.ContainsFunc(group, func(p pinset.Pin) bool { return !p.IsPart() }) {
+				continue // the status of its split pin includes a part
+			}
+			if s, err := rp.withParts(ctx, a.Summary(k, holdings)); !yield(s, err) || err != nil {
 				return
 			}
 		}

@@ -155,8 +155,14 @@ func (rp *Reporter) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summa
 				yield(pinset.Summary{}, err)
 				return
 			}
-			if !yield(a.Summary(k, rp.holdings(ctx, k, a, w)), nil) {
+			began := time.Now()
+			s, err := rp.withParts(ctx, a.Summary(k, rp.holdings(ctx, k, a, w)))
+			took := time.Since(began)
+			if !yield(s, err) || err != nil {
 				return
+			}
+			if s.Archive != nil { // the parts change, and not the CID itself
+				ticker.Reset(max(archiveInterval, 10*took))
 			}
 			select {
 			case <-w.changed:

@@ -38,7 +38,7 @@ func Assign(view *allocation.View, pins []pinset.Pin, size uint64) Assignment {
 		}
 		if needed := placed.Required + placed.Short; needed > a.Needed || a.Replication.IsDefault() {
 			a.Needed = max(needed, a.Needed)
-			a.Replication = p.Replication.Or(view.Replication())
+			a.Replication = view.CopiesOf(allocation.ItemOf(p, size))
 		}
 		if p.Mode == pinset.Recursive {
 			a.Mode = pinset.Recursive

@@ -54,6 +54,12 @@ func Options(p pinset.Pin) url.Values {
 	if p.Priority != pinset.PriorityNormal {
 		q.Set("priority", p.Priority.String())
 	}
+	if p.Split {
+		q.Set("split", "true")
+	}
+	if p.Raid != 0 {
+		q.Set("raid", p.Raid.String())
+	}
 	if !p.ExpireAt.IsZero() {
 		q.Set("expire-at", p.ExpireAt.Format(time.RFC3339Nano))
 	}

@@ -1,0 +1,161 @@
+// Package split keeps pins that are too large for one member in parts.
+//
+// A part is an ordinary recursive pin, so the tracker, the reports and the audit work as they do
+// for other pins. Package internal/parts cuts the DAG, and package status counts the copies.
+//
+//   - handover.go: the parts go through a spool (spool.go) to their holders. A pin gets its
+//     manifest only when all have arrived.
+//   - choose.go: which pins are split, and by whom.
+//   - maintain.go: the parts follow their split pin when it is changed, restored or removed.
+package split
+
+import (
+	"context"
+	"iter"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/cluster/fetch"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a Splitter uses.
+type Config struct {
+	State   State
+	Feed    Feed
+	Pins    Pins
+	Status  Status
+	Fetcher *fetch.Fetcher
+
+	SpoolDir string // folder for parts that wait for their holders; New empties it
+	Reserve  uint64 // bytes that must stay free on the disk of SpoolDir
+}
+
+// State is the replicated state.
+type State interface {
+	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
+	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+}
+
+// Feed reports changes of the replicated state.
+type Feed interface {
+	Next(ctx context.Context) (pinset.Changes, error)
+}
+
+// Pins contains methods of package cluster.
+type Pins interface {
+	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
+	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
+}
+
+// Status contains methods of package status.
+type Status interface {
+	Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error]
+	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
+	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
+	Archives(ctx context.Context) (parents []pinset.Pin, orphans map[string][]cid.Cid, err error)
+	ConfirmArchive(ctx context.Context, parent pinset.Pin) bool
+}
+
+// Splitter splits pins, and keeps their parts. It is safe for concurrent use.
+type Splitter struct {
+	cfg     Config
+	members *members.Members
+	spool   *spool
+	wake    chan struct{} // makes maintain run
+
+	writing sync.Mutex // held while the parts of a finished pin are written or removed
+
+	mu       sync.Mutex
+	orphaned map[string]time.Time // when this peer first saw each owner of parts without its split pin
+	failures map[string]failure   // by the key of the split pin
+	jobs     map[string]func()    // cancels the running split of each pin, by its key
+}
+
+// failure says why a pin could not be split or completed.
+type failure struct {
+	pin   pinset.Pin
+	err   error
+	since time.Time
+	retry time.Time
+}
+
+// New returns a Splitter. Call Run to split pins in the background.
+func New(ms *members.Members, cfg Config) (*Splitter, error) {
+	sp, err := openSpool(cfg.SpoolDir, cfg.Reserve)
+	if err != nil {
+		return nil, err
+	}
+	cfg.Fetcher.Blocks().SetSpool(sp.get)
+	return &Splitter{
+		cfg: cfg, members: ms, spool: sp, wake: make(chan struct{}, 1),
+		orphaned: map[string]time.Time{}, failures: map[string]failure{}, jobs: map[string]func(){},
+	}, nil
+}
+
+// Run splits the pins that do not fit whole, and keeps the parts in step with their split pins,
+// until ctx ends.
+func (s *Splitter) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.followState(ctx) })
+	g.Go(func() error { return s.keepMaintaining(ctx, g) })
+	return g.Wait()
+}
+
+func (s *Splitter) reader(ctx context.Context, root cid.Cid) ipld.DAGService {
+	return s.cfg.Fetcher.Reader(ctx, root)
+}
+
+const (
+	retryTime   = time.Minute      // time after which a failed split is tried again
+	problemTime = 10 * time.Minute // time after which a failure is a problem
+)
+
+// noteResult records whether the work on a split pin has failed.
+func (s *Splitter) noteResult(p pinset.Pin, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f, known := s.failures[p.Key()]
+	if delete(s.failures, p.Key()); err == nil {
+		return
+	}
+	s.members.Log().Warn("cannot keep a pin in parts, will retry", "cid", p.CID, "err", err)
+	now := time.Now()
+	if !known {
+		f.since = now
+	}
+	s.failures[p.Key()] = failure{p, err, f.since, now.Add(min(retryTime+now.Sub(f.since), time.Hour))}
+	wait.Signal(s.wake)
+}
+
+// Health reports the pins whose parts this peer cannot make.
+func (s *Splitter) Health() (out []health.Finding) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range s.failures {
+		if time.Since(f.since) < problemTime && pinset.KindOf(f.err) != pinset.KindRefused {
+			continue
+		}
+		name := f.pin.Name
+		if name == "" {
+			name = f.pin.CID.String()
+		}
+		out = append(out, health.Finding{
+			Code: "split-failed", Severity: health.Warning, Since: f.since, Title: "cannot keep " + name + " in parts", Detail: f.err.Error(),
+			Advice: "pinfold tries again by itself. To see what is missing: pinfold status " + f.pin.CID.String(),
+		})
+	}
+	return out
+}

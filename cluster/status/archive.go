@@ -1,0 +1,233 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/fetch"
+	"github.com/pinfold/pinfold/cluster/internal/copies"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// archiveInterval is the time between two looks of Watch at a split pin, if a look takes no time.
+const archiveInterval = 250 * time.Millisecond
+
+// withParts adds the copies of parts to the status of a CID. A split pin has as many copies as its worst part. Whole
+// copies from the time before it was split count, too. Each member that has or should have parts
+// gets a Holding for its share, which is pinned once the member has the whole share.
+func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
+	for _, p := range s.Pins {
+		if !p.Split {
+			continue
+		}
+		a, err := rp.ArchiveOf(ctx, p)
+		if err != nil {
+			return s, err
+		}
+		if s.Archive == nil || a.Copies > s.Archive.Copies {
+			s.Archive = a
+		}
+	}
+	if s.Archive == nil {
+		return s, nil
+	}
+	if a := s.Archive; a.Copies >= s.Copies {
+		s.Copies, s.Short = a.Copies, max(a.Short, s.Short+s.Copies-a.Copies)
+	}
+	s.Holdings = slices.DeleteFunc(slices.Clone(s.Holdings), func(h pinset.Holding) bool { return !h.Assigned && h.Status != pinset.StatusPinned })
+	s.Allocation = slices.Clip(s.Allocation)
+	for _, m := range s.Archive.Members {
+		if !slices.Contains(s.Allocation, m.Peer) {
+			s.Allocation = append(s.Allocation, m.Peer)
+		}
+		if !slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer == m.Peer }) {
+			s.Holdings = append(s.Holdings, rp.shareHolding(s, m))
+		}
+	}
+	return s, nil
+}
+
+func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset.Holding {
+	h := pinset.Holding{Peer: m.Peer, Name: m.Name, Assigned: true, Required: true, Offline: m.Offline}
+	h.CID, h.Size, h.Progress.Bytes = s.CID, m.Held+m.Missing+m.Refused, m.Held
+	if m.Offline {
+		h.Age = max(rp.members.Now().Sub(rp.members.LastSeen(m.Peer)), time.Second)
+	}
+	switch {
+	case m.Missing > 0 && m.Offline:
+		h.Status, h.Since, h.Error = pinset.StatusClusterError, rp.members.LastSeen(m.Peer), "this member has not reported all its parts"
+	case m.Missing > 0 || !s.Archive.Complete:
+		h.Status = pinset.StatusPinning
+	case m.Refused > 0 && s.Archive.Short > 0:
+		h.Status, h.Error = pinset.StatusRefused, "this member has no space for "+pinset.FormatSize(m.Refused)+" of its parts"
+	default:
+		h.Status = pinset.StatusPinned
+	}
+	return h
+}
+
+// partCopies lists who has one part. Members that share an IPFS node appear once.
+type partCopies struct {
+	pin             pinset.Pin
+	needed          int
+	holders, online []peer.ID
+}
+
+// ArchiveOf counts the copies of a split pin's parts, according to the latest status reports.
+func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.Archive, error) {
+	cids, err := rp.PartsOf(ctx, parent)
+	if err != nil {
+		return nil, err
+	}
+	offline, _ := rp.members.OfflineSince()
+	view, owner, shares := rp.reports.View(), parent.OwnerOfParts(), map[peer.ID]pinset.ArchiveShare{}
+	var all []partCopies
+	for _, k := range cids {
+		s, err := rp.reportedCopies(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		i := slices.IndexFunc(s.Pins, func(p pinset.Pin) bool { return p.Owner == owner })
+		if i < 0 {
+			continue // the part was removed a moment ago
+		}
+		c := newPartCopies(view, s.Pins[i], s.Holdings, offline)
+		for _, h := range s.Holdings {
+			if h.Assigned || h.Status == pinset.StatusPinned {
+				_, isOffline := offline[h.Peer]
+				shares[h.Peer] = addToShare(shares[h.Peer], h, c.pin.Size, isOffline)
+			}
+		}
+		all = append(all, c)
+	}
+	a := countArchive(parent, all)
+	a.Members = slices.SortedFunc(maps.Values(shares), func(a, b pinset.ArchiveShare) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Peer, b.Peer))
+	})
+	return a, nil
+}
+
+func newPartCopies(view *allocation.View, p pinset.Pin, holdings []pinset.Holding, offline map[peer.ID]time.Time) partCopies {
+	placed := view.Allocate(allocation.ItemOf(p, 0))
+	c := partCopies{pin: p, needed: max(1, placed.Required+placed.Short)}
+	for _, h := range holdings {
+		node := cmp.Or(h.IPFS, h.Peer)
+		if h.Status == pinset.StatusPinned && !slices.Contains(c.holders, node) {
+			c.holders = append(c.holders, node)
+		}
+		if _, isOffline := offline[h.Peer]; h.Status == pinset.StatusPinned && !isOffline {
+			c.online = append(c.online, node)
+		}
+	}
+	return c
+}
+
+func addToShare(m pinset.ArchiveShare, h pinset.Holding, bytes uint64, offline bool) pinset.ArchiveShare {
+	m.Peer, m.Name, m.Offline = h.Peer, h.Name, offline
+	switch h.Status {
+	case pinset.StatusPinned:
+		m.Held += bytes
+	case pinset.StatusRefused:
+		m.Refused += bytes
+	default:
+		m.Missing += bytes
+	}
+	return m
+}
+
+// countArchive returns the figures of a split pin, without the members' shares.
+func countArchive(parent pinset.Pin, all []partCopies) *pinset.Archive {
+	a := &pinset.Archive{Raid: parent.Raid, Parts: len(all), Complete: parent.Parts > 0 && len(all) >= int(parent.Parts), Thin: map[cid.Cid]int{}, ByCopies: []uint64{0}}
+	a.Copies = pinset.MaxCopies
+	count := func(group []partCopies, copies, needed int, reachable bool) {
+		a.ByCopies = append(a.ByCopies, make([]uint64, max(0, copies+1-len(a.ByCopies)))...)
+		a.Copies, a.Short = min(a.Copies, copies), max(a.Short, needed-copies)
+		for _, c := range group {
+			a.Bytes, a.ByCopies[copies] = a.Bytes+c.pin.Size, a.ByCopies[copies]+c.pin.Size
+			if !reachable {
+				a.Unreachable += c.pin.Size
+			}
+			if len(c.online) == 0 || copies < needed && c.pin.Shard == 0 {
+				a.Thin[c.pin.CID] = copies
+			}
+		}
+	}
+	stripes := map[pinset.Place][]partCopies{}
+	for i, c := range all {
+		if c.pin.Shard > 0 {
+			stripes[c.pin.Place] = append(stripes[c.pin.Place], c)
+		} else {
+			count(all[i:i+1], len(c.holders), c.needed, len(c.online) > 0)
+		}
+	}
+	for _, shards := range stripes {
+		copies, reachable := stripeCopies(shards, parent.Raid)
+		count(shards, copies, parent.Raid.Parity()+1, reachable)
+	}
+	if !a.Complete {
+		a.Copies, a.Short = 0, max(a.Short, 1)
+	}
+	return a
+}
+
+// stripeCopies returns how many members must be lost to lose a stripe, and whether the members
+// who are online have enough shards. If several members have a shard, it counts for one.
+func stripeCopies(shards []partCopies, raid pinset.Raid) (copies int, reachable bool) {
+	left := min(0, raid.Shards()-len(shards)) // in rare cases, two stripes have the same place; assume the worst then
+	byMember, online := map[peer.ID]int{}, left
+	for _, c := range shards {
+		if len(c.holders) > 0 {
+			byMember[c.holders[0]]++
+			left++
+		}
+		online += min(len(c.online), 1)
+	}
+	for _, n := range slices.Backward(slices.Sorted(maps.Values(byMember))) {
+		if left >= raid.Data() {
+			copies, left = copies+1, left-n
+		}
+	}
+	return copies, online >= raid.Data()
+}
+
+// ConfirmArchive reports whether the holders of a split pin's parts confirm at this moment that
+// each part has its minimum of copies. Only then may a whole copy be deleted.
+func (rp *Reporter) ConfirmArchive(ctx context.Context, parent pinset.Pin) bool {
+	if a, err := rp.ArchiveOf(ctx, parent); err != nil || a.Short > 0 {
+		return false
+	}
+	cids, err := rp.PartsOf(ctx, parent)
+	for group := range slices.Chunk(cids, ask.BatchStatuses) {
+		kept := rp.askKept(ctx, group)
+		for _, k := range group {
+			if a, err := rp.reports.AssignmentOf(ctx, k); err != nil || a.Summary(k, kept[k]).Copies < max(a.Needed, 1) {
+				return false
+			}
+		}
+	}
+	return err == nil && len(cids) >= int(parent.Parts)
+}
+
+// askKept asks this peer and all connected members which of the CIDs they hold and intend to keep.
+func (rp *Reporter) askKept(ctx context.Context, cids []cid.Cid) map[cid.Cid][]pinset.Holding {
+	answers := members.AskConnected(ctx, rp.members, fetch.KeptRequest, ask.Items{CIDs: cids})
+	answers[rp.self], _ = rp.tracker.Kept(ctx, cids) // after an error, this peer confirms nothing
+	kept := map[cid.Cid][]pinset.Holding{}
+	for id, list := range answers {
+		h := rp.newHolding(copies.Assignment{}, id)
+		h.IPFS = cmp.Or(h.IPFS, id) // an answer that repeats a CID counts once
+		for _, h.Local = range list {
+			kept[pinset.V1(h.CID)] = append(kept[pinset.V1(h.CID)], h)
+		}
+	}
+	return kept
+}

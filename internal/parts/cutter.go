@@ -1,0 +1,193 @@
+package parts
+
+import (
+	"context"
+
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Sizes in bytes at scale 1. Each further step of the scale halves them.
+const (
+	minWeight   = 32 << 10 // an entry weighs at least this, which limits the links of a part to 4,096
+	minPart     = 32 << 20 // weight from which a part can end
+	averagePart = 2 * minPart
+	maxPart     = 4 * minPart
+	maxSubtree  = 2 << 20 // a subtree up to this size is one entry
+)
+
+const (
+	smallestSubtree = 1<<20 + 1<<10 // at every scale, the usual blocks of files need not be read
+	partsPerMember  = 30
+	maxSeen         = 1 << 20 // number of remembered CIDs; beyond it, a repeated block can be in two parts
+	maxDepth        = 10_000
+	readAhead       = 16
+)
+
+// ScaleFor returns the scale at which a member who lends the given bytes holds about 30 parts
+// or more. With a code, that refers to the shards.
+func ScaleFor(lent uint64, raid pinset.Raid) uint8 {
+	scale := uint8(1)
+	for scale < pinset.MaxScale && averagePart>>(scale-1)/uint64(max(raid.Data(), 1)) > lent/partsPerMember {
+		scale++
+	}
+	return scale
+}
+
+// Cutter receives the blocks of a DAG, children first, and cuts them into parts. It keeps at
+// most one data part and one index part in memory. It is not safe for concurrent use.
+type Cutter struct {
+	shift uint8
+	raid  pinset.Raid
+	emit  func([]Part) error
+
+	seen        map[cid.Cid]bool
+	data, index run
+	listed      []Listing
+	emitted     map[cid.Cid]bool
+	bytes       uint64
+}
+
+// run contains the entries of the next part.
+type run struct {
+	entries []Entry
+	weight  uint64
+}
+
+// NewCutter returns a Cutter for a split pin, whose Scale must be set. It calls emit with each
+// part, or with all shards of a stripe. An error of emit ends the cutting.
+func NewCutter(parent pinset.Pin, emit func([]Part) error) *Cutter {
+	return &Cutter{shift: max(parent.Scale, 1) - 1, raid: parent.Raid, emit: emit, seen: map[cid.Cid]bool{}, emitted: map[cid.Cid]bool{}}
+}
+
+// Bytes returns the size of the DAG so far, with repeated blocks counted once.
+func (c *Cutter) Bytes() uint64 { return c.bytes }
+
+// Add adds a block whose children were added before. The Cutter keeps the block's data.
+func (c *Cutter) Add(nd ipld.Node) error {
+	e := Entry{nd.Cid(), uint64(len(nd.RawData())), append([]byte{}, nd.RawData()...)}
+	return c.add(e, len(nd.Links()) > 0)
+}
+
+func (c *Cutter) add(e Entry, isInner bool) error {
+	if c.seen[e.CID] || isInline(e.CID) {
+		return nil
+	}
+	if len(c.seen) >= maxSeen {
+		clear(c.seen)
+	}
+	c.seen[e.CID] = true
+	if c.bytes += e.Size; isInner {
+		e.CID = Raw(e.CID)
+		return c.extend(&c.index, e)
+	}
+	return c.extend(&c.data, e)
+}
+
+func (c *Cutter) extend(r *run, e Entry) error {
+	weight, least := max(e.Size, uint64(minWeight)>>c.shift), uint64(minPart>>c.shift)
+	r.entries, r.weight = append(r.entries, e), r.weight+weight
+	if r.weight >= maxPart>>c.shift || r.weight >= least && hashOf(e.CID, 1)%least < weight {
+		return c.cut(r)
+	}
+	return nil
+}
+
+// cut ends a part. The blocks of data parts also go into the index, so that anybody can find out
+// what a lost part contained.
+func (c *Cutter) cut(r *run) error {
+	entries := r.entries
+	if *r = (run{}); len(entries) == 0 {
+		return nil
+	}
+	p, err := newPart(entries, "")
+	made := []Part{p}
+	if made[0].Index = r == &c.index; err == nil && c.raid != 0 && r == &c.data {
+		made, err = encodeStripe(p, c.raid)
+	}
+	if err != nil || c.emitted[made[0].CID] {
+		return err
+	}
+	if err := c.emit(made); err != nil {
+		return err
+	}
+	for _, p := range made {
+		c.listed, c.emitted[p.CID] = append(c.listed, p.Listing), true
+		if !p.Index {
+			if err := c.extend(&c.index, Entry{Raw(p.CID), uint64(len(p.Block)), p.Block}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Finish cuts the last parts, and the manifest. It returns all parts, the manifest last.
+func (c *Cutter) Finish() ([]Listing, error) {
+	if err := c.cut(&c.data); err != nil {
+		return nil, err
+	}
+	if err := c.cut(&c.index); err != nil {
+		return nil, err
+	}
+	manifest, err := newManifest(c.listed)
+	if err == nil {
+		err = c.emit([]Part{manifest})
+	}
+	return append(c.listed, manifest.Listing), err
+}
+
+// Walk adds a whole DAG. Without a code, it reads only the blocks above the small subtrees, and
+// believes the sizes that their links declare.
+func (c *Cutter) Walk(ctx context.Context, dag ipld.NodeGetter, root cid.Cid) error {
+	nd, err := dag.Get(ctx, root)
+	if err != nil {
+		return err
+	}
+	return c.walk(ctx, dag, nd, 0)
+}
+
+func (c *Cutter) walk(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, depth int) error {
+	if depth > maxDepth {
+		return pinset.Invalid("the DAG has more than %d levels", maxDepth)
+	}
+	for links := nd.Links(); len(links) > 0; {
+		group := links[:min(len(links), max(1, readAhead-depth))] // deep DAGs must not fill the memory
+		children, err := c.read(ctx, dag, group)
+		for i, l := range group {
+			switch {
+			case err != nil:
+				return err
+			case c.seen[l.Cid]:
+			case children[i] == nil && !c.isEntry(l): // the block was seen before, but the list has just been cleared
+			case children[i] == nil:
+				err = c.add(Entry{CID: l.Cid, Size: l.Size}, false)
+			default:
+				err = c.walk(ctx, dag, children[i], depth+1)
+			}
+		}
+		if links = links[len(group):]; err != nil {
+			return err
+		}
+	}
+	return c.Add(nd)
+}
+
+// read returns the blocks of those links that cannot be entries as they are.
+func (c *Cutter) read(ctx context.Context, dag ipld.NodeGetter, links []*ipld.Link) ([]ipld.Node, error) {
+	out := make([]ipld.Node, len(links))
+	g, ctx := errgroup.WithContext(ctx)
+	for i, l := range links {
+		if !c.isEntry(l) && !c.seen[l.Cid] {
+			g.Go(func() (err error) { out[i], err = dag.Get(ctx, l.Cid); return err })
+		}
+	}
+	return out, g.Wait()
+}
+
+func (c *Cutter) isEntry(l *ipld.Link) bool {
+	return c.raid == 0 && !isInline(l.Cid) && l.Size > 0 && l.Size <= max(uint64(maxSubtree)>>c.shift, smallestSubtree)
+}

@@ -1,0 +1,65 @@
+package parts
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The manifest is the part that lists all others. With it, any member can write the pins of the
+// parts again, for example when a removed pin is restored.
+
+const (
+	manifestLabel = " manifest"
+	pageListings  = 4096 // number of parts in one block of the manifest
+)
+
+func newManifest(listed []Listing) (Part, error) {
+	var pages []Entry
+	for page := range slices.Chunk(listed, pageListings) {
+		data, err := cbor.Marshal(page)
+		if err != nil {
+			return Part{}, err
+		}
+		pages = append(pages, Entry{merkledag.NewRawNode(data).Cid(), uint64(len(data)), data})
+	}
+	p, err := newPart(pages, manifestLabel)
+	p.Index = true
+	return p, err
+}
+
+// ReadManifest returns all parts of a split pin, the manifest last. The error is KindInvalid if
+// the pin has no manifest, or if the manifest does not fit it.
+func ReadManifest(ctx context.Context, dag ipld.NodeGetter, parent pinset.Pin) (listed []Listing, err error) {
+	invalid := pinset.Invalid("the list of the parts of %s is not valid", parent.CID)
+	root, err := cid.Decode(parent.Manifest)
+	if err != nil {
+		return nil, invalid
+	}
+	nd, err := dag.Get(ctx, root)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range nd.Links() {
+		block, err := dag.Get(ctx, l.Cid)
+		if err != nil {
+			return nil, err
+		}
+		var page []Listing
+		if cbor.Unmarshal(block.RawData(), &page) != nil || len(listed)+len(page) >= int(parent.Parts) {
+			return nil, invalid
+		}
+		listed = append(listed, page...)
+	}
+	manifest, err := newManifest(listed)
+	if err != nil || manifest.CID != root || len(listed)+1 != int(parent.Parts) {
+		return nil, invalid
+	}
+	return append(listed, manifest.Listing), nil
+}

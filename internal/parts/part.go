@@ -1,0 +1,98 @@
+// Package parts cuts a DAG into parts, each of which can be an ordinary recursive pin.
+// docs/protocol.md describes the blocks.
+//
+// A data part links to blocks without links, and to small subtrees. An index part links to all
+// other blocks, under the raw CID of the same hash, so that a pin does not follow their links.
+// Where a part ends depends only on the blocks near that place, so two versions of a DAG share
+// most parts. The package knows nothing about files or directories.
+package parts
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"math"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// marker begins the data field of a part's block.
+const marker = "pinfold/part/1"
+
+// Entry is a link of a part.
+type Entry struct {
+	CID  cid.Cid
+	Size uint64 // size of the block in bytes, or what its parent declares for the subtree
+	Data []byte // the block, or nil if it was not read
+}
+
+// Listing is what the manifest says about a part.
+type Listing struct {
+	CID   cid.Cid      `cbor:"c"`
+	Size  uint64       `cbor:"s"` // size of the part's DAG, in bytes
+	Place pinset.Place `cbor:"p"` // the shards of a stripe have the same place
+	Index bool         `cbor:"i,omitempty"`
+	Shard uint8        `cbor:"n,omitempty"` // number in the stripe, counted from 1; 0 for other parts
+}
+
+// Part is a part that has just been cut.
+type Part struct {
+	Listing
+	Block   []byte // the part's own block
+	Entries []Entry
+}
+
+// newPart returns the part that links to the entries. label follows the marker in its block.
+func newPart(entries []Entry, label string) (Part, error) {
+	nd := merkledag.NodeWithData([]byte(marker + label))
+	err := nd.SetCidBuilder(merkledag.V1CidPrefix())
+	p := Part{Entries: entries, Listing: Listing{Place: math.MaxUint64}}
+	for _, e := range entries {
+		if err == nil {
+			err = nd.AddRawLink("", &ipld.Link{Cid: e.CID, Size: e.Size})
+		}
+		p.Size += e.Size
+		// A changed part keeps most of its blocks, and so probably this place and its holders.
+		p.Place = min(p.Place, pinset.Place(max(1, hashOf(e.CID, 0))))
+	}
+	if err == nil {
+		p.Block, err = nd.EncodeProtobuf(false)
+	}
+	p.CID, p.Size = nd.Cid(), p.Size+uint64(len(p.Block))
+	return p, err
+}
+
+// hashOf returns one of four independent hashes of a CID.
+func hashOf(k cid.Cid, n int) uint64 {
+	sum := sha256.Sum256(k.Hash())
+	return binary.BigEndian.Uint64(sum[8*n:])
+}
+
+// Raw returns the CID under which an index part links to a block.
+func Raw(k cid.Cid) cid.Cid { return cid.NewCidV1(cid.Raw, k.Hash()) }
+
+func isInline(k cid.Cid) bool { return k.Prefix().MhType == multihash.IDENTITY }
+
+// Pin returns the pin of a part that belongs to a split pin.
+func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
+	p := pinset.Pin{
+		CID: l.CID, Owner: parent.OwnerOfParts(), Size: l.Size, Place: l.Place, Shard: l.Shard, Name: parent.Name, Created: parent.Created,
+		Replication: parent.Replication, Tags: parent.Tags, Include: parent.Include, Priority: parent.Priority, Origins: parent.Origins,
+	}
+	switch copies := parent.Raid.Parity() + 1; {
+	case l.Shard > 0:
+		p.Raid, p.Replication, p.Include = parent.Raid, pinset.Replication{Min: 1, Max: 1}, nil
+	case parent.Raid != 0:
+		p.Replication, p.Include = pinset.Replication{Min: copies, Max: copies}, nil
+	}
+	return p
+}
+
+// ListingOf is the inverse of Listing.Pin, except for the field Index.
+func ListingOf(part pinset.Pin) Listing {
+	return Listing{CID: part.CID, Size: part.Size, Place: part.Place, Shard: part.Shard}
+}

@@ -1,0 +1,113 @@
+package pinset
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+)
+
+// A pin that is too large for the members is split. Such a pin, the parent, has no holders
+// itself. Its data is in parts, each of which is an ordinary recursive pin. The parent and its
+// parts are an archive.
+
+// MaxScale is the highest value of Pin.Scale.
+const MaxScale = 11
+
+// MaxShards is the maximum number of shards in a stripe.
+const MaxShards = 32
+
+// ReplacedByMetadata is the metadata key of a split pin that `pin update` has replaced. The value
+// is the new CID. The old pin stays until the new one has its copies, because they share blocks.
+const ReplacedByMetadata = "pinfold-replaced-by"
+
+// Raid is an erasure code: the number of data shards in a stripe times 256, plus the number of
+// parity shards. Zero means no code.
+type Raid uint16
+
+// Data returns the number of data shards in a stripe. Any that many shards rebuild the others.
+func (r Raid) Data() int { return int(r >> 8) }
+
+// Parity returns the number of parity shards in a stripe.
+func (r Raid) Parity() int { return int(r & 0xff) }
+
+// Shards returns the number of all shards in a stripe.
+func (r Raid) Shards() int { return r.Data() + r.Parity() }
+
+func (r Raid) String() string { return fmt.Sprintf("%d+%d", r.Data(), r.Parity()) }
+
+func (r Raid) isValid() bool { return r.Data() >= 2 && r.Parity() >= 1 && r.Shards() <= MaxShards }
+
+func (r Raid) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
+
+// UnmarshalText reads a text such as "4+2". It also accepts a space, to which URLs decode a plus.
+func (r *Raid) UnmarshalText(text []byte) error {
+	first, second, _ := strings.Cut(strings.Replace(string(text), " ", "+", 1), "+")
+	data, err := strconv.ParseUint(first, 10, 8)
+	parity, err2 := strconv.ParseUint(second, 10, 8)
+	if *r = Raid(data<<8 | parity); err != nil || err2 != nil || *r != 0 && !r.isValid() {
+		return Invalid("raid %q: want DATA+PARITY as in 4+2, with at least 2+1 and at most %d shards", text, MaxShards)
+	}
+	return nil
+}
+
+// IsPart reports whether a pin is a part of a split pin. Shards are parts, too.
+func (p Pin) IsPart() bool { return strings.HasPrefix(p.Owner, PartOwner) }
+
+// OwnerOfParts returns the owner of a split pin's parts. It depends on the manifest, so parts
+// that were cut in another way never count for this pin.
+func (p Pin) OwnerOfParts() string {
+	sum := sha256.Sum256([]byte(p.Key() + " " + p.Manifest))
+	return PartOwner + hex.EncodeToString(sum[:12])
+}
+
+func (p Pin) validateSplit() error {
+	var err error
+	if p.Manifest != "" {
+		_, err = cid.Decode(p.Manifest)
+	}
+	switch {
+	case p.Split && (p.Mode == Direct || p.IsPart()):
+		return Invalid("pin %s: only a recursive pin can be split", p.CID)
+	case p.Raid != 0 && !p.Raid.isValid(), int(p.Shard) > p.Raid.Shards(), p.Shard > 0 && !p.IsPart(), p.Raid != 0 && p.Shard == 0 && !p.Split:
+		return Invalid("pin %s: invalid shard %d of the code %s", p.CID, p.Shard, p.Raid)
+	case err != nil, p.Scale > MaxScale, (p.Manifest == "") != (p.Parts == 0), !p.Split && (p.Scale > 0 || p.Parts > 0):
+		return Invalid("pin %s: the description of its parts is invalid", p.CID)
+	}
+	return nil
+}
+
+// Archive describes the copies of a split pin's parts, according to the members' reports.
+type Archive struct {
+	Raid     Raid `json:"raid,omitempty"`
+	Parts    int  `json:"parts"`    // number of parts in the pinset
+	Complete bool `json:"complete"` // whether all parts are made and in the pinset
+
+	Bytes uint64 `json:"bytes"` // total size of the parts, with parity; each counts once
+	// ByCopies[n] is the part of Bytes that has exactly n copies. A stripe that survives the loss
+	// of n-1 members has n copies.
+	ByCopies    []uint64 `json:"bytes_by_copies"`
+	Unreachable uint64   `json:"unreachable_bytes"` // the part of Bytes that the members who are online cannot provide
+
+	Copies  int            `json:"copies"` // copies of the worst part or stripe; 0 unless the archive is complete
+	Short   int            `json:"short"`  // number of copies that the worst part or stripe lacks
+	Members []ArchiveShare `json:"members"`
+
+	// Thin contains the parts that have too few copies or none online, with their number of
+	// copies. For a stripe, it contains all shards that no member who is online has.
+	Thin map[cid.Cid]int `json:"-"`
+}
+
+// ArchiveShare is what one member has of a split pin, in bytes.
+type ArchiveShare struct {
+	Peer    peer.ID `json:"peer"`
+	Name    string  `json:"name"`
+	Held    uint64  `json:"held"`
+	Missing uint64  `json:"missing"` // parts that the member should hold and has not reported yet, without the refused ones
+	Refused uint64  `json:"refused"` // parts that the member should hold, but has no space for
+	Offline bool    `json:"offline,omitempty"`
+}
