@@ -53,7 +53,11 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	if d.Kind != KindNode {
 		d.Keep = s.def.keep()
 		for _, v := range slices.Backward(pins) {
-			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: v.Size, Expires: v.ExpireAt, Held: v.Metadata[heldKey]})
+			measured, err := s.cfg.State.Size(ctx, v.CID) // the version of a name is pinned before its size is known
+			if err != nil {
+				return Source{}, err
+			}
+			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: v.ExpireAt, Held: v.Metadata[heldKey]})
 		}
 	}
 	if problems := s.problems(ctx); len(problems) > 0 {
@@ -93,7 +97,12 @@ type problem struct {
 }
 
 func (s source) reviveAdvice() string {
-	return fmt.Sprintf("run `pinfold follow add --name %q` on the computer that has the source, or remove it: pinfold follow rm %[1]q", s.name)
+	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"}[s.def.kind()], "SOURCE")
+	advice := fmt.Sprintf("run `pinfold follow add %s --name %q` on the computer that has the source", what, s.name)
+	if s.def.kind() == KindNode {
+		advice += " (for another Kubo than the peer's own, write node:ADDRESS)"
+	}
+	return advice + fmt.Sprintf(", or remove it: pinfold follow rm %q", s.name)
 }
 
 // problems returns what is wrong with a source, the most urgent problem first.

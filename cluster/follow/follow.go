@@ -52,6 +52,7 @@ type State interface {
 	Records(ctx context.Context, prefix string) (map[string][]byte, error)
 	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
+	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 }
 

@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -86,5 +87,36 @@ func TestOnlyTheLocalUserChoosesPaths(t *testing.T) {
 	}
 	if _, _, _, err := parseSource("/ipns/../etc/x.y", ""); err == nil {
 		t.Error("a name leads to a folder")
+	}
+}
+
+// fixedHolders allocates every pin to the same members.
+type fixedHolders struct {
+	Pins
+	holders []peer.ID
+}
+
+func (f fixedHolders) Allocate(pinset.Pin) []peer.ID { return f.holders }
+
+// With two members, of which one is a mirror, the second copy is the mirror's.
+func TestVersionWaitsForTheMirror(t *testing.T) {
+	alice := pinset.Holding{Peer: "alice", Assigned: true, Local: pinset.Local{Status: pinset.StatusPinned}}
+	mirror := pinset.Holding{Peer: "bob", Assigned: true, Local: pinset.Local{Status: pinset.StatusQueued}}
+	for _, holdings := range [][]pinset.Holding{{alice}, {alice, mirror}} {
+		status := pinset.Summary{Allocation: []peer.ID{alice.Peer}, Holdings: holdings, Want: pinset.Replication{Min: 2, Max: 3}, Copies: 1, Short: 1}
+		s := source{Follower: &Follower{cfg: Config{Pins: fixedHolders{holders: status.Allocation},
+			Status: func(context.Context, cid.Cid, bool) (pinset.Summary, error) { return status, nil }}}}
+		if got, err := s.copiesOf(t.Context(), pinset.Pin{}); err != nil || got != (copies{exist: true, reached: len(holdings) == 1}) {
+			t.Errorf("%d members: %+v, %v", len(holdings), got, err)
+		}
+	}
+}
+
+func TestAdviceForAnInactiveSourceNamesTheSource(t *testing.T) {
+	for kind, want := range map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"} {
+		got := source{name: "old", def: Definition{Source: kind}}.reviveAdvice()
+		if !strings.Contains(got, "`pinfold follow add "+want+` --name "old"`) {
+			t.Errorf("%s: %s", kind, got)
+		}
 	}
 }

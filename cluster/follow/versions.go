@@ -127,6 +127,9 @@ func (s source) copiesOf(ctx context.Context, v pinset.Pin) (copies, error) {
 	status, err := s.cfg.Status(ctx, v.CID, false)
 	v.Size = 0 // a version that is too large for some members has fewer holders than the others
 	hasAllHolders := len(status.Allocation) >= len(s.cfg.Pins.Allocate(v))
+	if slices.ContainsFunc(status.Holdings, func(h pinset.Holding) bool { return h.Assigned && h.Status != pinset.StatusPinned }) {
+		hasAllHolders = false // Stored does not wait for mirrors
+	}
 	safe := status.Stored() && status.Short == 0
 	return copies{exist: status.Copies > 0, reached: safe || status.Stored() && hasAllHolders, safe: safe}, err
 }
