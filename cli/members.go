@@ -297,7 +297,7 @@ func printMirrors(c *cli.Context, all []pinset.Mirror) {
 		if !m.Changed.IsZero() {
 			changed = ago(m.Changed)
 		}
-		t.Row(who, of, behind(m), fmt.Sprint(m.Pins), pinset.FormatSize(m.Bytes), changed, m.Idle)
+		t.Row(who, of, behind(m), fmt.Sprint(m.Pins), pinset.FormatSize(m.Bytes)+unsized(m.Unsized), changed, m.Idle)
 	}
 	t.Flush()
 }
