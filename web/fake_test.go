@@ -25,8 +25,11 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/publish"
+	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -45,6 +48,9 @@ type archive struct {
 	removed    []overview.Item
 	versions   []cluster.Version // versions of every item
 	files      map[string]string // content of each file by its path in the form CID/name
+	sources    []follow.Source
+	rules      []rules.Listed
+	published  []publish.Published
 	members    []pinset.Peer
 	offline    []peer.ID
 	linked     []pinset.TreeCluster
@@ -325,6 +331,32 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, a.plan(r))
 	case "GET /tree":
 		lines = append(lines, append([]pinset.TreeCluster{{Name: a.name, Members: len(a.members), Online: len(a.members) - len(a.offline)}}, a.linked...))
+	case "GET /sources":
+		lines = append(lines, a.sources)
+	case "POST /sources":
+		var ask follow.SourceRequest
+		_ = json.NewDecoder(r.Body).Decode(&ask)
+		a.sources = append(a.sources, follow.Source{Name: ask.Name, Kind: "name", Source: ask.Source, State: follow.StateSafe})
+		lines = append(lines, a.sources[len(a.sources)-1])
+	case "POST /sources/docs":
+		lines = append(lines, a.sources[len(a.sources)-1])
+	case "DELETE /sources/docs":
+		a.sources = a.sources[:len(a.sources)-1]
+	case "GET /rules":
+		lines = append(lines, a.rules)
+	case "POST /rules/news":
+		added := rules.Listed{ID: "news", Pins: 2, Bytes: gb}
+		_ = json.NewDecoder(r.Body).Decode(&added.Rule)
+		a.rules, lines = append(a.rules, added), append(lines, added)
+	case "DELETE /rules/news":
+		a.rules = a.rules[:len(a.rules)-1]
+	case "GET /state/published":
+		lines = append(lines, a.published)
+	case "POST /state/published":
+		a.published = []publish.Published{{Name: "/ipns/" + testKey, By: a.members[0].Name}}
+		lines = append(lines, a.published[0])
+	case "DELETE /state/published":
+		a.published = nil
 	case "POST /name-conflicts":
 		var names []cluster.NewName
 		_ = json.NewDecoder(r.Body).Decode(&names)

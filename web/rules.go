@@ -16,6 +16,11 @@ type rulesData struct {
 	Published []publish.Published
 }
 
+// Effect says to how much data a rule applies.
+func (rulesData) Effect(r rules.Listed) string {
+	return plural(int(r.Pins), "item") + " with " + size(r.Bytes)
+}
+
 func (s *Server) rulePage(r *http.Request, v *view) (_ string, err error) {
 	d := &rulesData{}
 	v.Title, v.Data = "Rules", d
