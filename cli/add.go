@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/urfave/cli/v2"
@@ -21,7 +22,8 @@ func addCommand() *cli.Command {
 		Name: "add", Usage: "add files and keep them", ArgsUsage: "FILE [FILE …]",
 		Description: "The files are safe on this machine when the command returns. Other members then\n" +
 			"make copies. The CIDs are the same as with `ipfs add`. With -, reads standard\n" +
-			"input.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n\nExample: pinfold add -r holiday/",
+			"input.\n\nData that is too large for one member goes to the members in parts. The command\n" +
+			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n\nExample: pinfold add -r holiday/",
 		Flags: slices.Concat(pinFlags(), importFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},
 			&cli.BoolFlag{Name: "new-version", Usage: "make a new version without asking, even if another member or folder has used the name"},
@@ -66,13 +68,15 @@ func add(c *cli.Context) error {
 	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
 		options.Set("progress", "true")
 	}
-	uploads, err := planUploads(c, running, entries, options)
+	uploads, err := planUploads(c, running, entries, summary.sizes, options)
 	if err != nil {
 		return err
 	}
+	began := time.Now()
 	if err := printAdded(c, uploadAll(c, running, uploads), summary.total(), options); err != nil {
 		return err
 	}
+	summary.findChanged(c.Args().Slice(), began)
 	summary.print(c)
 	return nil
 }
@@ -82,7 +86,18 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 	defer bar.Clear()
 	read := map[string]uint64{} // how many bytes of each file the daemon has read so far, by file name
 	var last api.Added
+	var parts *handoverProgress
 	_, err := forEach(added, func(a api.Added) error {
+		if a.Handover != nil {
+			if parts == nil {
+				parts = newHandoverProgress(c, bar)
+			}
+			parts.update(*a.Handover)
+			return nil
+		}
+		if a.CID == nil && parts != nil {
+			return nil // the bar shows what has arrived, and not what was read
+		}
 		if a.CID == nil {
 			more := a.Bytes - read[a.Name]
 			read[a.Name] = a.Bytes
@@ -119,6 +134,7 @@ func readTree(c *cli.Context) ([]files.DirEntry, *addSummary, error) {
 	}
 	summary := &addSummary{filter: filter, followLinks: c.Bool("dereference-symlinks")}
 	for _, arg := range c.Args().Slice() {
+		summary.sizes, summary.large = append(summary.sizes, 0), map[fileSample]bool{}
 		if arg == "-" {
 			entries = append(entries, files.FileEntry("", files.NewReaderFile(c.App.Reader)))
 			summary.stdin = true

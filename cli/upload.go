@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ipfs/boxo/files"
@@ -28,7 +29,7 @@ type upload struct {
 
 // planUploads divides the entries, one for each argument, among requests. It asks the user about
 // names that another member or another folder has used.
-func planUploads(c *cli.Context, running *client.Client, entries []files.DirEntry, options url.Values) ([]upload, error) {
+func planUploads(c *cli.Context, running *client.Client, entries []files.DirEntry, sizes []uint64, options url.Values) ([]upload, error) {
 	names, err := newNames(c, entries)
 	if err != nil {
 		return nil, err
@@ -42,6 +43,12 @@ func planUploads(c *cli.Context, running *client.Client, entries []files.DirEntr
 		u := upload{entries[i : i+1 : i+1], maps.Clone(options)}
 		if c.Bool("wrap-with-directory") {
 			u.entries = entries
+			for _, more := range sizes[1:] {
+				sizes[0] += more
+			}
+		}
+		if wantsWhole := c.IsSet("split") && !c.Bool("split"); sizes[i] >= largeFile && !wantsWhole {
+			u.options.Set("size", strconv.FormatUint(sizes[i], 10))
 		}
 		u.options.Set("from", n.From)
 		if other, taken := conflicts[n.Name]; taken && wantsVersion(c, other) {

@@ -17,7 +17,8 @@ import (
 
 // Add imports the entries of dir into the IPFS node and pins each root with the options
 // in template, unless opts.OnlyHash or opts.NoPin is set. It yields a root once the pin
-// is on disk and the data is safe from garbage collection.
+// is on disk and the data is safe from garbage collection. Data that is split goes to the
+// members instead, and Add yields its root once they have it.
 func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error] {
 	return func(yield func(pinset.Added, error) bool) {
 		defer dir.Close()
@@ -34,6 +35,15 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 		}
 		a := adder{c: c, opts: opts, template: template, pinName: pinName}
 		defer a.settle()
+		dir, split, err := a.planSplit(ctx, dir)
+		if err != nil {
+			yield(pinset.Added{}, err)
+			return
+		}
+		if split {
+			a.addSplit(ctx, dir, yield)
+			return
+		}
 		for e, err := range c.node.Add(ctx, dir, opts, pinName) {
 			if err != nil {
 				yield(pinset.Added{}, c.addError(err))
@@ -141,12 +151,7 @@ func (a *adder) add(ctx context.Context, e pinset.Added, yield func(pinset.Added
 // protect keeps the data of an added root until other members have a copy. It also
 // prepares the root's pin for the next commit.
 func (a *adder) protect(ctx context.Context, e pinset.Added) error {
-	p := a.template
-	p.CID, p.Mode = e.CID, pinset.Recursive
-	// Without a name, e.Path is the CID, which is no useful name for a pin.
-	if p.Name == "" && !a.opts.Unnamed && e.Path != e.CID.String() {
-		p.Name = strings.ToValidUTF8(e.Path[:min(len(e.Path), pinset.MaxName)], "")
-	}
+	p := a.newPin(e)
 	p.Size = a.measure(ctx, e)
 	if err := a.findVersions(ctx); err != nil {
 		return err
@@ -161,6 +166,17 @@ func (a *adder) protect(ctx context.Context, e pinset.Added) error {
 	}
 	a.settled, a.pins = append(a.settled, settled), append(a.pins, p)
 	return nil
+}
+
+// newPin returns the pin of an added root, without its size.
+func (a *adder) newPin(e pinset.Added) pinset.Pin {
+	p := a.template
+	p.CID, p.Mode = e.CID, pinset.Recursive
+	// Without a name, e.Path is the CID, which is no useful name for a pin.
+	if p.Name == "" && !a.opts.Unnamed && e.Path != e.CID.String() {
+		p.Name = strings.ToValidUTF8(e.Path[:min(len(e.Path), pinset.MaxName)], "")
+	}
+	return p
 }
 
 // withExisting combines a new pin with the owner's existing pin of the same CID.
@@ -213,24 +229,29 @@ func (a *adder) commit(ctx context.Context) error {
 		if err := a.findVersions(ctx); err != nil {
 			return err
 		}
-		_, err := a.c.changePins(ctx, a.pins, func(i int, existing []pinset.Pin) (op pinset.Op, err error) {
-			p := a.pins[i]
-			old, exists := userPin(existing, p.Owner)
-			if exists {
-				p, err = a.withExisting(p, old)
-			}
-			if err == nil {
-				op, _, err = a.c.pinOp(a.asVersion(p, old), existing)
-			}
-			return op, err
-		})
-		if err != nil {
+		if err := a.write(ctx, a.pins, func(p pinset.Pin) pinset.Pin { return p }); err != nil {
 			return err
 		}
 		a.pins = nil
 	}
 	a.settle()
 	return nil
+}
+
+// write stores the pins of added roots. finish can change each one at the end.
+func (a *adder) write(ctx context.Context, pins []pinset.Pin, finish func(pinset.Pin) pinset.Pin) error {
+	_, err := a.c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (op pinset.Op, err error) {
+		p := pins[i]
+		old, exists := userPin(existing, p.Owner)
+		if exists {
+			p, err = a.withExisting(p, old)
+		}
+		if err == nil {
+			op, _, err = a.c.pinOp(finish(a.asVersion(p, old)), existing)
+		}
+		return op, err
+	})
+	return err
 }
 
 func (a *adder) settle() {

@@ -32,7 +32,7 @@ var exportedRecords = []string{pinset.RecordPrefix + "follow/", pinset.RecordPre
 // isExported is false for the pins that the cluster makes again by itself. With those of the
 // published state, each version would cause the next one.
 func isExported(p *pinset.Pin) bool {
-	return !strings.HasPrefix(p.Owner, pinset.RuleOwner) && !strings.HasPrefix(p.Owner, pinset.StateOwner)
+	return !p.IsDerived() && !strings.HasPrefix(p.Owner, pinset.StateOwner)
 }
 
 func definitions(ctx context.Context, state State) (map[string][]byte, error) {

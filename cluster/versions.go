@@ -188,15 +188,20 @@ func (a *adder) findVersions(ctx context.Context) (err error) {
 	return err
 }
 
-// asVersion makes a new pin the newest version of its item, if there is one. old is the owner's
-// existing pin of the same CID, or zero.
-func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
-	last, found := a.items.newest(p.Name, func(v pinset.Pin) bool {
+// lastVersion returns the newest version of the item of which a root is the next version.
+func (a *adder) lastVersion(name string) (last pinset.Pin, found bool) {
+	return a.items.newest(name, func(v pinset.Pin) bool {
 		if a.opts.VersionOf.Defined() {
 			return pinset.V1(v.CID).Equals(pinset.V1(a.opts.VersionOf))
 		}
 		return isFrom(&v, a.from)
 	})
+}
+
+// asVersion makes a new pin the newest version of its item, if there is one. old is the owner's
+// existing pin of the same CID, or zero.
+func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
+	last, found := a.lastVersion(p.Name)
 	if !found {
 		if from := old.Metadata[pinset.FromMetadata]; old.Name == p.Name && from != "" {
 			return withFrom(p, from) // somebody else has added the same data, and the item stays theirs

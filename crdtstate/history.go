@@ -80,7 +80,7 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 		replaced[t.Key] = true
 	}
 	for _, el := range b.Delta.Elements {
-		if !pinset.IsListedKey(el.Key) {
+		if !pinset.IsListedKey(el.Key) || pinset.IsPlaceholderKey(el.Key) {
 			continue
 		}
 		if out.Set = append(out.Set, el.Key); !replaced[el.Key] {
@@ -103,7 +103,7 @@ func removedPins(r *blocklog.Reader, d *pb.Delta) (out []pinset.RemovedKey, err 
 	index, winners := map[string]int{}, []merge.KeyState{} // index maps the key of a pin to its position in both out and winners
 	reader := elementReader{r: r}
 	for _, t := range d.Tombstones {
-		if isSet[t.Key] || !pinset.IsListedKey(t.Key) {
+		if isSet[t.Key] || !pinset.IsListedKey(t.Key) || pinset.IsPlaceholderKey(t.Key) {
 			continue
 		}
 		value, height, err := reader.read(t)

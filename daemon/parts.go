@@ -208,7 +208,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
 	sources, err := follow.New(ms, follow.Config{
 		Dir: d.dir.path("follows"), DataDir: string(d.opts.Dir), State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Node: d.node.Node,
-		Status: d.status.Status, Reader: d.fetcher.Reader,
+		Status: d.status.Status, Reader: d.fetcher.Reader, PlanSplit: splitter.Plan, Room: d.cluster.Room,
 	})
 	if err != nil {
 		return err

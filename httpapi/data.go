@@ -45,6 +45,12 @@ func (p params) addOptions() pinset.AddOptions {
 		o.Name = name
 	}
 	o.From = p.Get("from")
+	if text := p.Get("size"); text != "" {
+		var err error
+		if o.Size, err = strconv.ParseUint(text, 10, 64); err != nil {
+			p.bad("size", "a number of bytes")
+		}
+	}
 	if text := p.Get("version-of"); text != "" {
 		var err error
 		if o.VersionOf, err = cid.Decode(text); err != nil || o.From == "" || o.Name == "" {

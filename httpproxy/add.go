@@ -18,6 +18,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// splitOption makes add keep the data in parts. pinfold cannot decide that by itself, because Kubo's
+// clients do not tell the size before the data.
+const splitOption = "pinfold-split"
+
 func (c *call) add() error {
 	pins := c.flag("pin", true) && !c.flag("only-hash", false)
 	if err := validateName(c.options["pin-name"]); err != nil {
@@ -27,7 +31,7 @@ func (c *call) add() error {
 		return pinset.Forbidden("add --to-files needs scope %s", pinset.ScopeFiles)
 	}
 	opts := pinset.AddOptions{Wrap: c.flag("wrap-with-directory", false), Progress: c.flag("progress", false), Name: c.options["pin-name"], Unnamed: true, RenameExisting: true, NamePrefix: c.grant.NamePrefix}
-	if c.s.deps.Kubo != nil {
+	if c.s.deps.Kubo != nil && !(pins && c.flag(splitOption, false)) {
 		if c.flag("nocopy", false) && !c.grant.Has(pinset.ScopeAdmin) {
 			return pinset.Forbidden("add --nocopy needs scope %s, because Kubo could read any file on its machine", pinset.ScopeAdmin)
 		}
@@ -132,9 +136,12 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 	uploaded := httpserver.NewUpload(dir, &opts)
 	out, silent, roots := c.newStream(), c.flag("silent", false), 0
 	var incomplete []cid.Cid // CIDs of new pins that could still lack copies
-	for e, err := range httpserver.AfterUpload(c.request, c.s.deps.Cluster.Add(c.ctx, uploaded, opts, pinset.Pin{Owner: c.grant.Owner, Name: opts.Name})) {
+	for e, err := range httpserver.AfterUpload(c.request, c.s.deps.Cluster.Add(c.ctx, uploaded, opts, pinset.Pin{Owner: c.grant.Owner, Name: opts.Name, Split: c.flag(splitOption, false)})) {
 		if err != nil {
 			return out.end(plain(err))
+		}
+		if e.Handover != nil {
+			continue // Kubo has no such message
 		}
 		if level != waitOne && opts.IsRoot(e) {
 			incomplete = append(incomplete, e.CID)

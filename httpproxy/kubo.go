@@ -27,6 +27,7 @@ func (c *call) query() url.Values {
 		q["arg"] = c.args
 	}
 	q.Del("pinfold-wait")
+	q.Del(splitOption)
 	return q
 }
 

@@ -20,7 +20,7 @@ type options map[string]string
 var (
 	boolOptions = []string{"all", "allow-big-block", "archive", "commit", "compress", "create", "direction", "edges", "empty-dirs", "flush", "force", "human", "id", "identify",
 		"inline", "latency", "local-only", "long", "names", "nocache", "nocopy", "number", "numeric", "offline", "only-hash", "parents", "pin", "pin-roots",
-		"pinfold-tree", "poll", "prefix", "preserve-mode", "preserve-mtime", "progress", "quiet", "raw-leaves", "recursive", "repo", "resolve-type", "silent", "size", "size-only",
+		"pinfold-split", "pinfold-tree", "poll", "prefix", "preserve-mode", "preserve-mtime", "progress", "quiet", "raw-leaves", "recursive", "repo", "resolve-type", "silent", "size", "size-only",
 		"stats", "stream", "stream-errors", "streams", "supported", "trickle", "truncate", "unique", "unpin", "upgrade-cidv0-in-output", "verbose", "with-local", "wrap-with-directory"}
 	numberOptions = []string{"cid-version", "compression-level", "count", "inline-limit", "length", "max-depth", "max-directory-links", "max-file-links", "max-hamt-fanout", "mhlen", "mtime", "num-providers", "offset"}
 )

@@ -51,3 +51,45 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 		t.Errorf("cat returns %d other bytes", len(got))
 	}
 }
+
+// writeFolder writes files of 1 MiB, whose content depends on their number and on seed.
+func writeFolder(t *testing.T, dir string, seed byte, numbers ...int) {
+	t.Helper()
+	for _, i := range numbers {
+		data := make([]byte, 1<<20)
+		_, _ = rand.NewChaCha8([32]byte{seed, byte(i)}).Read(data)
+		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, fmt.Sprintf("%02d", i)), data, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestMemberAddsMoreThanItLends(t *testing.T) {
+	t.Parallel()
+	kubo, source := kubotest.Start(t), filepath.Join(t.TempDir(), "films")
+	writeFolder(t, source, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11)
+	peers := startClusterWith(t, [][]string{{"give=5MB"}, {"give=12MB"}, {"give=12MB"}, {"give=12MB", "ipfs.node=kubo", "ipfs.api=" + kubo.API}})
+	a, b := peers[0], peers[3]
+	if out, code := a.pinfold("add", "-r", "--replication", "4", "--split", source); code == 0 || !strings.Contains(out, "room for only") {
+		t.Errorf("an add that cannot fit: %s", out)
+	}
+	for version := range 2 {
+		writeFolder(t, source, byte(version), 5)
+		root := strings.TrimSpace(a.must("add", "-rQ", "--replication", "2", source))
+		if want := strings.TrimSpace(kubo.Run("add", "-rQn", source)); root != want {
+			t.Fatalf("version %d has the CID %s, want %s", version, root, want)
+		}
+		if out := a.must("pin", "ls"); strings.Count(out, "\n") != 1 || !strings.Contains(out, root) {
+			t.Errorf("pin ls: %s", out)
+		}
+	}
+	for _, name := range []string{"05", "11"} {
+		want, _ := os.ReadFile(filepath.Join(source, name))
+		kubotest.Eventually(t, patience, "the member on Kubo reads "+name, func() error {
+			if got, _ := b.pinfold("cat", "films/"+name); got != string(want) {
+				return fmt.Errorf("%.100q", got)
+			}
+			return nil
+		})
+	}
+}

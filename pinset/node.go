@@ -54,6 +54,7 @@ type AddOptions struct {
 	Metadata       map[string]string // metadata of the new pins; stored only if the peer uses another cluster as its IPFS node
 	NamePrefix     string            // fail if the CID already has a pin whose name does not begin with this text
 	Layout         Layout
+	Size           uint64 // expected size of each root in bytes, or 0; data that is too large for one member is split
 
 	// From says where the files come from, such as the path of their folder. If it is set, a file
 	// that this peer has added before with the same name and From gets a new version.
@@ -92,6 +93,8 @@ type Added struct {
 	CID   cid.Cid
 	Size  uint64 // size of the DAG in bytes, with repeated blocks counted each time, as in UnixFS
 	Bytes uint64
+
+	Handover *Handover // set only in the progress reports of data that is split
 
 	Distinct uint64 // size of the DAG in bytes, with repeated blocks counted once; 0 if not known
 

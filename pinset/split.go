@@ -4,11 +4,13 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multihash"
 )
 
 // A pin that is too large for the members is split. Such a pin, the parent, has no holders
@@ -111,3 +113,26 @@ type ArchiveShare struct {
 	Refused uint64  `json:"refused"` // parts that the member should hold, but has no space for
 	Offline bool    `json:"offline,omitempty"`
 }
+
+// Handover says how far the members are with fetching the parts of data that a user adds.
+type Handover struct {
+	Bytes    uint64   `json:"bytes"`               // size of the parts that have arrived, without parity and index
+	WaitsFor []string `json:"waits_for,omitempty"` // names of the members that have to fetch a part before the next ones can follow
+}
+
+// placeholderText begins the data in the identity CID of a placeholder. Its length makes it end
+// at a letter of the CID's text.
+const placeholderText = "pinfold-add"
+
+// PlaceholderCID returns the CID of the pin that owns the parts while a user is adding data, whose
+// own CID is not known yet. The same text gives the same CID, so the next attempt finds the parts.
+func PlaceholderCID(text string) cid.Cid {
+	sum := sha256.Sum256([]byte(text))
+	return cid.NewCidV1(cid.Raw, slices.Concat([]byte{multihash.IDENTITY, byte(len(placeholderText) + 16)}, []byte(placeholderText), sum[:16]))
+}
+
+// placeholderKeys is the beginning of the keys of all placeholders.
+var placeholderKeys = Key(PlaceholderCID(""), "")[:len(PinPrefix)+1+24]
+
+// IsPlaceholderKey reports whether a key belongs to a pin of a PlaceholderCID.
+func IsPlaceholderKey(key string) bool { return strings.HasPrefix(key, placeholderKeys) }

@@ -17,9 +17,10 @@ import (
 const maxAdded = 20
 
 type addData struct {
-	Room  uint64 // disk space that this computer has left for the archive, in bytes
-	Added []itemRow
-	More  bool
+	Room   uint64 // disk space that this computer has left for the archive, in bytes
+	Shared uint64 // the same for all other members together, for one copy
+	Added  []itemRow
+	More   bool
 }
 
 func (s *Server) add(r *http.Request, v *view) (string, error) {
@@ -28,6 +29,11 @@ func (s *Server) add(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 	d := &addData{Room: v.Self.Lent - min(v.Self.Lent, v.Self.Used)}
+	for _, m := range v.Members {
+		if !m.Self {
+			d.Shared += m.Peer.Lent - min(m.Peer.Lent, m.Peer.Used)
+		}
+	}
 	for _, it := range page.Items {
 		if daysBetween(it.Pin.Created.Local(), v.Now.Local()) <= 0 || it.State != overview.ItemSafe && v.Now.Sub(it.Pin.Created) < 7*24*time.Hour {
 			d.Added = append(d.Added, newItemRow(&it, v.Members, v.Now))

@@ -32,6 +32,7 @@ import (
 type index struct {
 	Folder  string
 	Root    cid.Cid
+	Split   bool                   // whether the version is kept in parts; the IPFS node then lacks its files
 	Listing []byte                 // hash of the names, sizes and times; nil if a file must be read again
 	Files   map[string]indexedFile // by their paths in the folder
 }
@@ -75,11 +76,44 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 
 // storeFolder imports a folder into the IPFS node, and pins its root as a version.
 func (s source) storeFolder(ctx context.Context, folder *scan, last index, versions []pinset.Pin) (index, error) {
+	template, err := s.template(false)
+	if len(versions) > 0 {
+		newest := versions[len(versions)-1]
+		template.Split, template.Scale = template.Split || newest.Split, newest.Scale
+	}
+	if err == nil {
+		// The pins of a whole folder name this peer, so it must fit here.
+		template.Split, err = s.cfg.PlanSplit(template, folder.bytes, folder.bytes <= s.cfg.Room(len(versions) > 0))
+	}
+	if err != nil {
+		return index{}, err
+	}
+	if template.Split {
+		return s.splitFolder(ctx, folder, template, versions)
+	}
 	next, err := importFolder(ctx, s.cfg.Node, folder, last)
 	if err != nil {
 		return next, err
 	}
 	return next, s.adopt(ctx, next.Root, versions)
+}
+
+// splitFolder hands a folder to the members in parts, as a version. It reads all files, because
+// the parts of the last version stay only if the blocks come in the same order.
+func (s source) splitFolder(ctx context.Context, folder *scan, template pinset.Pin, versions []pinset.Pin) (index, error) {
+	template.Name, template.Place = s.name, placeOf(s.name)
+	im := &folderImport{scan: folder}
+	dir := files.NewMapDirectory(map[string]files.Node{"folder": im.directory(folder.entries)})
+	next := index{Folder: folder.at.Path, Listing: folder.listing, Split: true}
+	for a, err := range s.cfg.Pins.Add(ctx, dir, pinset.AddOptions{RenameExisting: true}, asNewest(template, versions, s.members.Now())) {
+		if err != nil {
+			return index{}, err
+		}
+		if a.CID.Defined() {
+			next.Root = a.CID // the root comes last
+		}
+	}
+	return next, nil
 }
 
 // loadIndex returns the index of the last import. It is empty if the IPFS node no longer has that
@@ -89,7 +123,7 @@ func (s source) loadIndex(ctx context.Context) (last index) {
 	if err != nil || gob.NewDecoder(bytes.NewReader(raw)).Decode(&last) != nil || last.Folder != s.at.Path {
 		return index{}
 	}
-	if pin, err := s.cfg.Node.PinOf(ctx, last.Root); err != nil || pin.Incomplete || pin.Mode != pinset.Recursive {
+	if pin, err := s.cfg.Node.PinOf(ctx, last.Root); !last.Split && (err != nil || pin.Incomplete || pin.Mode != pinset.Recursive) {
 		return index{}
 	}
 	return last
@@ -101,6 +135,7 @@ type scan struct {
 	dataDir fs.FileInfo // nil if not known
 	entries []entry
 	files   int
+	bytes   uint64 // total size of the files
 	listing []byte
 }
 
@@ -150,7 +185,7 @@ func (sc *scan) list(ctx context.Context, dir string, info fs.FileInfo, sum hash
 		case e.info.IsDir():
 			e.entries, err = sc.list(ctx, e.path, e.info, sum)
 		case e.info.Mode().IsRegular():
-			sc.files++
+			sc.files, sc.bytes = sc.files+1, sc.bytes+uint64(e.info.Size())
 			fmt.Fprintln(sum, e.info.Size(), e.info.ModTime().UnixNano())
 		default:
 			e.target, err = os.Readlink(sc.onDisk(e.path))
@@ -177,9 +212,15 @@ func importFolder(ctx context.Context, node ipfsclient.Adder, folder *scan, last
 	var root pinset.Added
 	done := make(chan error, 1)
 	car := ipfsclient.EncodeCAR(cid.NewCidV1(cid.Raw, []byte{0, 0}), func(yield func(blocks.Block, error) bool) { // the root is not known yet
-		sink := &blockSink{yield: yield}
+		closed := false
+		sink := unixfs.NewSink(func(n ipld.Node) error {
+			if closed = closed || !unixfs.IsImported(n) && !yield(n, nil); closed {
+				return io.ErrClosedPipe
+			}
+			return nil
+		})
 		var err error
-		if root, err = importer.Import(ctx, sink, "", im.directory(folder.entries)); sink.closed {
+		if root, err = importer.Import(ctx, sink, "", im.directory(folder.entries)); closed {
 			done <- io.ErrClosedPipe
 			return
 		}
@@ -294,18 +335,4 @@ func (d *directory) Next() bool {
 	d.name, d.rest = e.info.Name(), d.rest[1:]
 	d.node, d.err = d.im.open(e)
 	return d.err == nil
-}
-
-// blockSink is a DAG service that only passes on the blocks that are added.
-type blockSink struct {
-	ipld.DAGService // nil, because the importer reads no blocks
-	yield           func(blocks.Block, error) bool
-	closed          bool
-}
-
-func (s *blockSink) Add(_ context.Context, n ipld.Node) error {
-	if s.closed = s.closed || !unixfs.IsImported(n) && !s.yield(n, nil); s.closed {
-		return io.ErrClosedPipe
-	}
-	return nil
 }

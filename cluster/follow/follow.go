@@ -22,6 +22,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -43,6 +44,10 @@ type Config struct {
 
 	// Status asks the members for their copies of a CID; see package status.
 	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
+	// PlanSplit decides whether data is kept in parts; see cluster.Splitter.
+	PlanSplit func(p pinset.Pin, size uint64, fitsHere bool) (bool, error)
+	// Room returns how large data may be on this peer; see cluster.Cluster.Room.
+	Room func(isVersion bool) uint64
 	// Reader reads a DAG from the members; see package fetch.
 	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
 }
@@ -59,6 +64,7 @@ type State interface {
 // Pins changes the pinset; see package cluster.
 type Pins interface {
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
+	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
 	Allocate(p pinset.Pin) []peer.ID

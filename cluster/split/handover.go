@@ -18,12 +18,6 @@ const (
 	fullTime   = 3 * time.Minute // time that full members have to make room for a part
 )
 
-// Progress says how far a handover is.
-type Progress struct {
-	Bytes    uint64   // size of the parts that have arrived, without parity and index
-	WaitsFor []string // names of the members that still have to fetch the oldest waiting part
-}
-
 // Handed is the result of a handover.
 type Handed struct {
 	Listed []parts.Listing // all parts, the manifest last
@@ -41,10 +35,10 @@ func (h Handed) Into(p, unfinished pinset.Pin) pinset.Pin {
 type handover struct {
 	*Splitter
 	parent pinset.Pin
-	report func(Progress)
+	report func(pinset.Handover)
 
 	mu       sync.Mutex
-	progress Progress
+	progress pinset.Handover
 }
 
 // HandOver cuts the DAG that feed passes to the Cutter, and returns when each part has its
@@ -53,7 +47,7 @@ type handover struct {
 // overlap. The error is KindRefused if the members have no space.
 //
 // To finish, call Complete.
-func (s *Splitter) HandOver(ctx context.Context, unfinished pinset.Pin, report func(Progress), feed func(context.Context, *parts.Cutter) error) (out Handed, err error) {
+func (s *Splitter) HandOver(ctx context.Context, unfinished pinset.Pin, report func(pinset.Handover), feed func(context.Context, *parts.Cutter) error) (out Handed, err error) {
 	h := &handover{Splitter: s, parent: unfinished, report: report}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxWaiting + 1)
@@ -74,6 +68,9 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 	parent, err := h.cfg.State.Pin(ctx, h.parent.CID, h.parent.Owner)
 	if err != nil {
 		return pinset.Wrap(pinset.KindOf(err), err, "the pin was removed while it was being split")
+	}
+	if err := h.extend(ctx, parent); err != nil {
+		return err
 	}
 	parent.Manifest, parent.Raid = "", h.parent.Raid // a user can change the other options meanwhile
 	listed := make([]parts.Listing, len(unit))
@@ -114,7 +111,7 @@ func (h *handover) await(ctx context.Context, unit []parts.Listing, raid pinset.
 			bytes += l.Size
 		}
 	}
-	h.update(func(p *Progress) { p.Bytes, p.WaitsFor = p.Bytes+bytes, nil })
+	h.update(func(p *pinset.Handover) { p.Bytes, p.WaitsFor = p.Bytes+bytes, nil })
 	return nil
 }
 
@@ -144,7 +141,7 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 			return false, pinset.Errorf(pinset.KindRefused, "the members have no room for a part: %s", s.Reason).
 				WithHint("lend more disk space with `pinfold give SIZE`, or invite somebody; parts that have arrived are not sent again")
 		}
-		h.update(func(p *Progress) {
+		h.update(func(p *pinset.Handover) {
 			p.WaitsFor = nil
 			for _, m := range awaited {
 				p.WaitsFor = append(p.WaitsFor, m.Name)
@@ -154,7 +151,7 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 	return false, context.Cause(ctx)
 }
 
-func (h *handover) update(change func(*Progress)) {
+func (h *handover) update(change func(*pinset.Handover)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if change(&h.progress); h.report != nil {

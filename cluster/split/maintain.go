@@ -9,7 +9,6 @@ import (
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/multiformats/go-multihash"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/parts"
@@ -34,7 +33,7 @@ const (
 // IsPlaceholder reports whether a split pin stands for data that a user is still adding. Its CID
 // is not that of the data, so nobody else can continue.
 func IsPlaceholder(p pinset.Pin) bool {
-	return p.Split && p.Manifest == "" && p.CID.Prefix().MhType == multihash.IDENTITY && p.CID.Type() == cid.Raw
+	return p.Split && p.Manifest == "" && pinset.IsPlaceholderKey(p.Key())
 }
 
 func (s *Splitter) keepMaintaining(ctx context.Context, jobs *errgroup.Group) error {

@@ -5,6 +5,7 @@
 //
 //   - handover.go: the parts go through a spool (spool.go) to their holders. A pin gets its
 //     manifest only when all have arrived.
+//   - add.go: data that a user adds goes that way as it is read.
 //   - choose.go: which pins are split, and by whom.
 //   - maintain.go: the parts follow their split pin when it is changed, restored or removed.
 package split
@@ -79,9 +80,10 @@ type Splitter struct {
 	writing sync.Mutex // held while the parts of a finished pin are written or removed
 
 	mu       sync.Mutex
-	orphaned map[string]time.Time // when this peer first saw each owner of parts without its split pin
-	failures map[string]failure   // by the key of the split pin
-	jobs     map[string]func()    // cancels the running split of each pin, by its key
+	orphaned map[string]time.Time   // when this peer first saw each owner of parts without its split pin
+	failures map[string]failure     // by the key of the split pin
+	adds     map[string]*runningAdd // by the key of the placeholder
+	jobs     map[string]func()      // cancels the running split of each pin, by its key
 }
 
 // failure says why a pin could not be split or completed.
@@ -101,7 +103,7 @@ func New(ms *members.Members, cfg Config) (*Splitter, error) {
 	cfg.Fetcher.Blocks().SetSpool(sp.get)
 	return &Splitter{
 		cfg: cfg, members: ms, spool: sp, wake: make(chan struct{}, 1),
-		orphaned: map[string]time.Time{}, failures: map[string]failure{}, jobs: map[string]func(){},
+		orphaned: map[string]time.Time{}, failures: map[string]failure{}, jobs: map[string]func(){}, adds: map[string]*runningAdd{},
 	}, nil
 }
 

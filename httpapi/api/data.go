@@ -22,12 +22,13 @@ type Added struct {
 	Bytes uint64  `json:"bytes,omitempty"`
 	Size  uint64  `json:"size,omitempty"`
 
-	Allocations []peer.ID `json:"allocations,omitempty"` // members that are assigned to the new pin; empty for files below a pinned directory
+	Handover    *pinset.Handover `json:"handover,omitempty"`    // set only in the progress reports of data that is split
+	Allocations []peer.ID        `json:"allocations,omitempty"` // members that are assigned to the new pin; empty for files below a pinned directory
 }
 
 // NewAdded returns the JSON object of an added file.
 func NewAdded(a pinset.Added) Added {
-	o := Added{Name: a.Path, Bytes: a.Bytes, Size: a.Size}
+	o := Added{Name: a.Path, Bytes: a.Bytes, Size: a.Size, Handover: a.Handover}
 	if a.CID.Defined() {
 		s := a.CID.String()
 		o.CID = &s

@@ -67,3 +67,14 @@ func (g nodeGetter) GetMany(ctx context.Context, ks []cid.Cid) <-chan *ipld.Node
 	}()
 	return out
 }
+
+// NewSink returns a DAG service that only passes on the blocks that are added. That is enough
+// for an Importer, which reads no blocks.
+func NewSink(add func(ipld.Node) error) ipld.DAGService { return sink{add: add} }
+
+type sink struct {
+	ipld.DAGService // nil
+	add             func(ipld.Node) error
+}
+
+func (s sink) Add(_ context.Context, n ipld.Node) error { return s.add(n) }

@@ -33,7 +33,8 @@ function uploadNext() {
 	next.waits = false
 	const room = Number(document.querySelector('[data-room]')?.dataset.room ?? Infinity)
 	if (!next.files.length) return fail(next, 'This folder is empty.')
-	if (next.bytes > room) {
+	const shared = Number(document.querySelector('[data-room]')?.dataset.shared ?? 0) // larger data goes to the members in parts
+	if (next.bytes > room && (next.bytes > shared || next.bytes < 4 << 20)) {
 		const left = size(room) === size(next.bytes) ? 'slightly less' : size(room)
 		return fail(next, `It is ${size(next.bytes)}, and this computer has ${left} left for the archive.`, true)
 	}
@@ -75,12 +76,12 @@ function send(upload) {
 		const part = Math.min(1, event.loaded / event.total)
 		const minutes = Math.ceil((Date.now() - began) / 60000 * (1 - part) / part)
 		const left = minutes === 1 ? 'about a minute left' : minutes < 90 ? minutes + ' minutes left' : Math.round(minutes / 60) + ' hours left'
-		show(upload, part < 1 ? `Uploading ${size(upload.bytes * part)} of ${size(upload.bytes)}, ${left}` : 'Saving it on this computer', part)
+		show(upload, part < 1 ? `Uploading ${size(upload.bytes * part)} of ${size(upload.bytes)}, ${left}` : 'Saving it', part)
 	}
 	request.onload = () => request.status === 200 ? finish(upload) : explain(upload, request.responseText)
 	request.onerror = () => fail(upload, 'The connection to pinfold was lost.')
 	request.onabort = () => fail(upload, 'You have cancelled it.')
-	const query = new URLSearchParams({ 'stream-channels': false, from: uploadFolder })
+	const query = new URLSearchParams({ 'stream-channels': false, from: uploadFolder, size: upload.bytes })
 	if (upload.choice === 'version') {
 		query.set('name', upload.name)
 		query.set('version-of', upload.other.cid)
