@@ -27,6 +27,7 @@ require (
 	github.com/ipld/go-ipld-prime v0.24.0
 	github.com/kardianos/service v1.3.0
 	github.com/klauspost/compress v1.19.1
+	github.com/klauspost/reedsolomon v1.14.2
 	github.com/libp2p/go-libp2p v0.51.0
 	github.com/libp2p/go-libp2p-pubsub v0.16.0
 	github.com/libp2p/go-libp2p-routing-helpers v0.7.5

@@ -90,6 +90,9 @@ func (c *Cutter) add(e Entry, isInner bool) error {
 func (c *Cutter) extend(r *run, e Entry) error {
 	weight, least := max(e.Size, uint64(minWeight)>>c.shift), uint64(minPart>>c.shift)
 	r.entries, r.weight = append(r.entries, e), r.weight+weight
+	if r == &c.data && len(r.entries) < c.raid.Data() {
+		return nil // a stripe with empty shards would waste space
+	}
 	if r.weight >= maxPart>>c.shift || r.weight >= least && hashOf(e.CID, 1)%least < weight {
 		return c.cut(r)
 	}

@@ -1,8 +1,163 @@
 package parts
 
-import "github.com/pinfold/pinfold/pinset"
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/go-cid"
+	"github.com/klauspost/reedsolomon"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// With an erasure code, each data part becomes a stripe of shards. The data shards divide the
+// part's blocks among them, so that any IPFS node can read these. The bytes of a shard are its
+// blocks in the order of its links, padded with zeros to the length of the longest shard. The
+// parity shards are the Reed-Solomon code of these bytes.
+
+const (
+	parityBlock = 256 << 10            // size of the blocks of a parity shard, in bytes
+	shardLabel  = " shard %d of %s %s" // number, code, and the CID that the data part would have
+)
+
+// Shard is what the block of a shard says.
+type Shard struct {
+	Stripe  string // the same for all shards of a stripe
+	Raid    pinset.Raid
+	Number  int     // counted from 1; the data shards come first
+	Entries []Entry // without their Data
+}
 
 // encodeStripe divides a data part into the shards of a stripe.
-func encodeStripe(_ Part, raid pinset.Raid) ([]Part, error) {
-	return nil, pinset.Invalid("this version of pinfold cannot make the erasure code %s", raid)
+func encodeStripe(p Part, raid pinset.Raid) ([]Part, error) {
+	runs := divide(p.Entries, raid)
+	length := uint64(1)
+	for _, run := range runs {
+		length = max(length, sizeOf(run))
+	}
+	bytes := make([][]byte, raid.Shards())
+	for i, run := range runs {
+		bytes[i] = join(run, length)
+	}
+	code, err := reedsolomon.New(raid.Data(), raid.Parity())
+	if err == nil {
+		err = code.Encode(bytes)
+	}
+	for i := raid.Data(); i < raid.Shards(); i++ {
+		for data := range slices.Chunk(bytes[i], parityBlock) {
+			runs[i] = append(runs[i], Entry{merkledag.NewRawNode(data).Cid(), uint64(len(data)), data})
+		}
+	}
+	shards := make([]Part, len(runs))
+	for i := 0; i < len(runs) && err == nil; i++ {
+		shards[i], err = newPart(runs[i], fmt.Sprintf(shardLabel, i+1, raid, p.CID))
+		shards[i].Place, shards[i].Shard = p.Place, uint8(i+1)
+	}
+	return shards, err
 }
+
+// divide returns the entries of each shard. Those of the data shards have nearly the same total
+// size, and the others are empty.
+func divide(entries []Entry, raid pinset.Raid) [][]Entry {
+	runs, total, offset := make([][]Entry, raid.Shards()), sizeOf(entries), uint64(0)
+	for _, e := range entries {
+		i := (offset + e.Size/2) * uint64(raid.Data()) / (total + 1)
+		runs[i], offset = append(runs[i], e), offset+e.Size
+	}
+	return runs
+}
+
+func sizeOf(entries []Entry) (size uint64) {
+	for _, e := range entries {
+		size += e.Size
+	}
+	return size
+}
+
+// join returns the bytes of a shard.
+func join(entries []Entry, length uint64) []byte {
+	out := make([]byte, 0, length)
+	for _, e := range entries {
+		out = append(out, e.Data...)
+	}
+	return out[:length]
+}
+
+// DecodeShard reads the block of a shard. The error is KindInvalid for other blocks, and for a
+// shard that is larger than any that a Cutter makes.
+func DecodeShard(block []byte) (s Shard, err error) {
+	invalid := pinset.Invalid("the block is not that of a shard")
+	nd, err := merkledag.DecodeProtobuf(block)
+	if err != nil {
+		return s, invalid
+	}
+	var raid string
+	_, err = fmt.Sscanf(string(nd.Data()), marker+shardLabel, &s.Number, &raid, &s.Stripe)
+	if err != nil || s.Raid.UnmarshalText([]byte(raid)) != nil || s.Number < 1 || s.Number > s.Raid.Shards() {
+		return s, invalid
+	}
+	for _, l := range nd.Links() {
+		if s.Entries = append(s.Entries, Entry{CID: l.Cid, Size: l.Size}); l.Size > pinset.MaxSentBlock {
+			return s, invalid
+		}
+	}
+	if s.Size() > uint64(maxPart/s.Raid.Data()+3*pinset.MaxSentBlock) {
+		return s, invalid
+	}
+	return s, nil
+}
+
+// Size returns the total size of the shard's blocks in bytes, without its own block.
+func (s Shard) Size() uint64 { return sizeOf(s.Entries) }
+
+// Rebuild returns the entries of a shard with their Data. bytes[i] contains the blocks of shard
+// i+1 of the stripe, one after the other, or is nil if that shard is missing. Rebuild changes
+// bytes. It checks each block that it returns against its CID.
+func (s Shard) Rebuild(bytes [][]byte) ([]Entry, error) {
+	if bytes[s.Number-1] == nil {
+		if err := s.reconstruct(bytes); err != nil {
+			return nil, fmt.Errorf("rebuild shard %d of %s: %w", s.Number, s.Stripe, err)
+		}
+	}
+	entries, rest := slices.Clone(s.Entries), bytes[s.Number-1]
+	for i := range entries {
+		e := &entries[i]
+		n := min(e.Size, uint64(len(rest)))
+		if e.Data, rest = rest[:n:n], rest[n:]; !e.Matches(e.Data) {
+			return nil, pinset.Invalid("rebuild shard %d of %s: the other shards do not yield block %s", s.Number, s.Stripe, e.CID)
+		}
+	}
+	return entries, nil
+}
+
+func (s Shard) reconstruct(bytes [][]byte) error {
+	length := 1
+	for _, b := range bytes {
+		length = max(length, len(b))
+	}
+	for i, b := range bytes {
+		if b != nil {
+			bytes[i] = append(b, make([]byte, length-len(b))...)
+		}
+	}
+	code, err := reedsolomon.New(s.Raid.Data(), s.Raid.Parity())
+	if err == nil && s.Number > s.Raid.Data() {
+		err = code.ReconstructData(bytes)
+	}
+	if err != nil {
+		return err
+	}
+	wanted := make([]bool, len(bytes))
+	wanted[s.Number-1] = true
+	return code.ReconstructSome(bytes, wanted)
+}
+
+// Matches reports whether data is the block of an entry of a shard.
+func (e Entry) Matches(data []byte) bool {
+	sum, err := e.CID.Prefix().Sum(data)
+	return err == nil && sum.Equals(e.CID) && uint64(len(data)) == e.Size
+}
+
+// Fingerprint returns a short hash of a block's CID, which ignores its version and codec.
+func Fingerprint(k cid.Cid) uint64 { return hashOf(k, 2) }
