@@ -19,10 +19,14 @@ type group struct {
 // groupsAt groups members by failure domain. Level 0 has the largest domains. At level
 // -1, each member is its own group.
 func (v *View) groupsAt(members []int32, level int) []group {
+	return v.groupsBy(members, func(i int32) string { return v.groupID(i, level) })
+}
+
+func (v *View) groupsBy(members []int32, idOf func(int32) string) []group {
 	var out []group
 	at := make(map[string]int, len(members))
 	for _, i := range members {
-		id := v.groupID(i, level)
+		id := idOf(i)
 		g, ok := at[id]
 		if !ok {
 			g = len(out)

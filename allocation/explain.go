@@ -53,6 +53,9 @@ func (v *View) Explain(it Item) []pinset.RankedMember {
 	for at := range ranked {
 		rows[at].Share /= max(total, 1)
 	}
+	if q.shards > 0 {
+		v.explainShard(&q, &it, rows)
+	}
 	for _, id := range placed.Mirrors {
 		why := "mirrors a member that holds the pin"
 		if v.members[v.index[id]].Mirror {

@@ -19,6 +19,7 @@ type query struct {
 	every    bool // whether all suitable members should hold the pin
 	min, max int
 	class    int
+	shards   int // number of shards in the stripe, if the pin is a shard
 	tags     []string
 	include  []int32 // members that the user chose for the pin, as indexes in View.members, in ascending order
 	mirrors  []int32
@@ -61,6 +62,9 @@ func (v *View) newPlan(q *query, copies int) *plan {
 		copies = max(copies, len(members))
 	}
 	groups, level := v.strictGroups(members, copies)
+	if q.shards > 0 {
+		groups, level = v.homes(members), -1
+	}
 	p := &plan{groups: len(groups), level: level}
 	for g, weight := range weights(groups, copies) {
 		for _, i := range groups[g].members {
@@ -78,6 +82,7 @@ const maxPlans = 256 // maximum number of plans in the cache of a View; a plan h
 
 type planKey struct {
 	copies  int // number of holders to choose; pinset.Everywhere means all suitable members
+	stripe  bool
 	class   int
 	tags    string
 	include string // members that the user has chosen

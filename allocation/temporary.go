@@ -13,6 +13,9 @@ func (v *View) TemporaryHolders(it Item, away map[peer.ID]bool) []peer.ID {
 	if q.every {
 		return nil // all suitable members already hold the pin
 	}
+	if q.shards > 0 {
+		return v.temporaryForShard(&q, &it, away)
+	}
 	missing := q.min
 	if v.policy.MirrorsCount {
 		missing -= v.countReachable(q.mirrors, away)

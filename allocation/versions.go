@@ -19,7 +19,7 @@ type VersionKey struct {
 // VersionKeyOf returns the key of the item that a pin is a version of. It returns false for
 // direct pins and pins without a name, which have no other versions.
 func VersionKeyOf(p pinset.Pin) (VersionKey, bool) {
-	if p.Name == "" || p.Mode != pinset.Recursive {
+	if p.Name == "" || p.Mode != pinset.Recursive || p.Shard > 0 { // the shards of a stripe have the same name and place
 		return VersionKey{}, false
 	}
 	return VersionKey{p.Owner, p.Name, PlaceOf(p)}, true

@@ -135,10 +135,15 @@ func (v *View) Allocate(it Item) Placement {
 	if q.every {
 		copies = len(p.members)
 	}
-	drawn := p.order(it.key(), copies)
+	var drawn []int32
+	if q.shards > 0 {
+		drawn = v.shardHolder(&q, &it)
+	} else {
+		drawn = p.order(it.key(), copies)
+	}
 	out.Holders = append(out.Holders, v.ids(drawn)...)
 	out.Mirrors = v.ids(v.mirrorsOf(&q, drawn))
-	q.countRequired(&out, v.policy.MirrorsCount)
+	q.countRequired(&out, v.policy.MirrorsCount && q.shards == 0)
 	if out.Short > 0 {
 		out.Reason = v.reason(&q)
 	}
@@ -157,6 +162,10 @@ func (v *View) CopiesOf(it Item) pinset.Replication {
 // Ranked returns the members that can hold the pin, best first. Mirrors are not included.
 func (v *View) Ranked(it Item) []peer.ID {
 	q := v.query(&it)
+	if q.shards > 0 {
+		ranked, _ := v.rankForShard(&q, &it)
+		return v.ids(ranked)
+	}
 	p := v.plan(&q)
 	return append(v.ids(q.include), v.ids(p.order(it.key(), len(p.members)))...)
 }
@@ -173,6 +182,8 @@ func (v *View) Holds(id peer.ID, it Item) bool {
 		return true
 	case v.mirrorsMembers(i):
 		return slices.Contains(v.Allocate(it).Mirrors, id)
+	case q.shards > 0:
+		return slices.Contains(v.shardHolder(&q, &it), i)
 	case !q.every && q.copies() == 0:
 		return false
 	}
@@ -207,13 +218,16 @@ func (v *View) query(it *Item) query {
 			q.include = append(q.include, i)
 		}
 	}
+	if it.Shard > 0 { // all shards of a stripe need the same plan
+		q = query{min: 1, max: 1, tags: it.Tags, shards: max(it.Raid.Shards(), int(it.Shard))}
+	}
 	slices.Sort(q.include)
 	for _, i := range v.fullMirrors {
 		if v.mismatch(i, &q) == notExcluded && !slices.Contains(q.include, i) {
 			q.mirrors = append(q.mirrors, i)
 		}
 	}
-	if v.policy.MirrorsCount && !q.every {
+	if v.policy.MirrorsCount && !q.every && q.shards == 0 {
 		q.max = max(0, q.max-len(q.mirrors))
 	}
 	return q
@@ -235,7 +249,7 @@ func (q *query) countRequired(out *Placement, mirrorsCount bool) {
 }
 
 func (v *View) plan(q *query) *plan {
-	k := planKey{copies: q.copies(), class: q.class}
+	k := planKey{copies: max(q.copies(), q.shards), stripe: q.shards > 0, class: q.class}
 	if q.every {
 		k.copies = pinset.Everywhere
 	}

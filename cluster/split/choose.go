@@ -49,17 +49,16 @@ func wholeItem(p pinset.Pin) allocation.Item {
 // CheckRoom returns an error of KindRefused if the members together lend too little for a split
 // pin of the given size, even if they held nothing else.
 func CheckRoom(view *allocation.View, p pinset.Pin, size uint64) error {
-	copies, needed := max(1, view.Allocate(wholeItem(p)).Required), size
+	copies := max(1, view.Allocate(wholeItem(p)).Required)
+	usable, how := view.Usable(copies)<<20, "with "+pinset.Replication{Min: copies, Max: copies}.String()+" copies"
 	if p.Raid != 0 {
-		copies, needed = p.Raid.Shards(), size/uint64(p.Raid.Data())
+		if err := view.CheckCode(allocation.ItemOf(p, 0)); err != nil {
+			return err
+		}
+		usable, how = view.UsableCoded(p.Raid, p.Tags...)<<20, "as "+p.Raid.String()
 	}
-	usable := view.Usable(copies) << 20
-	if needed <= usable {
+	if size <= usable {
 		return nil
-	}
-	how := "with " + pinset.Replication{Min: copies, Max: copies}.String() + " copies"
-	if p.Raid != 0 {
-		usable, how = usable*uint64(p.Raid.Data()), "as "+p.Raid.String()
 	}
 	return pinset.Errorf(pinset.KindRefused, "the data has %s, but the members lend room for only %s %s", pinset.FormatSize(size), pinset.FormatSize(usable), how).
 		WithHint("lend more disk space with `pinfold give SIZE`, or invite somebody")

@@ -1,0 +1,103 @@
+package allocation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const fourPlusTwo = pinset.Raid(4<<8 | 2)
+
+func viewInHomes(members, homes int) *View {
+	var list []Member
+	for i := range members {
+		list = append(list, Member{ID: peer.ID(fmt.Sprint(i%homes, "/", i)), Cap: 1000, Domains: []string{fmt.Sprint(i % homes)}})
+	}
+	return NewView(list, Policy{})
+}
+
+func shardItem(stripe, shard int) Item {
+	return Item{Place: PlaceFor(fmt.Sprint(stripe)), Raid: fourPlusTwo, Shard: uint8(shard + 1), Replication: pinset.Replication{Min: 1, Max: 1}}
+}
+
+func stripeHolders(v *View, stripe int) (out []peer.ID) {
+	for shard := range 6 {
+		out = append(out, v.Allocate(shardItem(stripe, shard)).Holders...)
+	}
+	return out
+}
+
+func TestShardsAreAsFarApartAsPossible(t *testing.T) {
+	for _, c := range []struct{ members, homes, perMember, perHome int }{{6, 6, 1, 1}, {12, 7, 1, 1}, {9, 3, 1, 2}, {4, 4, 2, 2}, {1, 1, 6, 6}} {
+		v := viewInHomes(c.members, c.homes)
+		for stripe := range 100 {
+			onMember, inHome := map[peer.ID]int{}, map[byte]int{}
+			holders := stripeHolders(v, stripe)
+			for shard, id := range holders {
+				onMember[id]++
+				inHome[id[0]]++
+				it := shardItem(stripe, shard)
+				if len(holders) != 6 || onMember[id] > c.perMember || inHome[id[0]] > c.perHome || v.Ranked(it)[0] != id || v.Explain(it)[0].Role != Required {
+					t.Fatalf("%+v: stripe %d is on %q", c, stripe, holders)
+				}
+				for _, m := range v.Members() {
+					if v.Holds(m.ID, it) != (m.ID == id) {
+						t.Fatalf("%+v: Holds and Allocate disagree", c)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestFewShardsMoveWhenAMemberLeaves(t *testing.T) {
+	before := viewInHomes(10, 10)
+	after, moved, lost := before.Without("0/0"), 0, 0
+	for stripe := range 500 {
+		was, is := stripeHolders(before, stripe), stripeHolders(after, stripe)
+		for shard := range was {
+			if was[shard] != is[shard] {
+				moved++
+			}
+		}
+		if slices.Contains(was, "0/0") {
+			lost++
+		}
+	}
+	if lost < 250 || lost > 350 || moved > lost*3/2 {
+		t.Errorf("the member had %d of 3000 shards, and %d move", lost, moved)
+	}
+}
+
+func TestTemporaryHoldersOfShardsHaveNoOtherShard(t *testing.T) {
+	for members, want := range map[int]int{6: 0, 7: 1, 8: 2} {
+		v := viewInHomes(members, members)
+		for stripe := range 50 {
+			all := stripeHolders(v, stripe)
+			away := map[peer.ID]bool{all[0]: true, all[2]: true}
+			for shard := range 6 {
+				all = append(all, v.TemporaryHolders(shardItem(stripe, shard), away)...)
+			}
+			if slices.Sort(all); len(all) != 6+want || len(slices.Compact(all)) != 6+want {
+				t.Fatalf("%d members: stripe %d is on %q", members, stripe, all)
+			}
+		}
+	}
+}
+
+func TestCodeNeedsEnoughMembersAndHomes(t *testing.T) {
+	for want, v := range map[string]*View{
+		"<nil>": viewInHomes(8, 6),
+		"needs 6 members, but the cluster has only 5":        viewInHomes(5, 5),
+		"6 different homes, but the 9 members are in only 3": viewInHomes(9, 3),
+	} {
+		if got := fmt.Sprint(v.CheckCode(Item{Split: true, Raid: fourPlusTwo})); !strings.Contains(got, want) {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
