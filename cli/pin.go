@@ -81,6 +81,8 @@ func pinFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "split", Usage: "keep the data in parts, even if it fits on one member"},
 		&cli.StringFlag{Name: "priority", Usage: "`PRIORITY` for fetching the data: high, normal or bulk", DefaultText: "normal"},
 		&cli.DurationFlag{Name: "expire-in", Usage: "unpin after this `TIME`, as in 48h", DefaultText: "never"},
+		&cli.BoolFlag{Name: "split", Usage: "keep the data in parts, even if it fits on one member"},
+		&cli.StringFlag{Name: "raid", Usage: "use an erasure `CODE` instead of copies: 4+2 needs six members and survives the loss of two"},
 		ownerFlag(),
 	}
 }

@@ -148,6 +148,11 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 	if err := c.checkPin(p, old.Include, now); err != nil {
 		return op, p, err
 	}
+	if p.Split && p.Raid != old.Raid && p.Manifest == "" { // a restored pin has its shards already
+		if err := c.fetcher.CheckCode(p); err != nil {
+			return op, p, err
+		}
+	}
 	if isNew {
 		p.Salt = c.chooseSalt(p, existing)
 	}

@@ -28,6 +28,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// PinningServiceAgent is the agent in the identity of a PinningService.
+const PinningServiceAgent = "Pinning Service"
+
 // PinningService uses an account at a remote Pinning Service as an IPFS node. The service
 // fetches data from other IPFS nodes and keeps it. It cannot add or read data, so the
 // methods for this return an error. It does not report how much space it has.
@@ -310,7 +313,7 @@ func (s *PinningService) Identity(ctx context.Context) (pinset.NodeID, error) {
 		return pinset.NodeID{}, s.failed(resp, err)
 	}
 	id, err := peer.IDFromPrivateKey(s.key)
-	return pinset.NodeID{Peer: id, Agent: "Pinning Service"}, err
+	return pinset.NodeID{Peer: id, Agent: PinningServiceAgent}, err
 }
 
 func (s *PinningService) Sign(_ context.Context, data []byte) ([]byte, error) {

@@ -28,12 +28,23 @@ var errNoSource = pinset.NotFound("no member that is online has the rest of the 
 
 // Copy stores the missing blocks of a DAG on this peer's IPFS node, without pinning them. They
 // come from the given members, or, if there are none, the node fetches them itself. The error is
-// KindRefused if opts.Reserve or opts.Announced refuses.
+// KindRefused if opts.Reserve or opts.Announced refuses. A shard that the members lack is rebuilt.
 //
 // Do not pin the DAG at the same time: a running Pin can miss the blocks that Copy stores.
 func (ft *Fetcher) Copy(ctx context.Context, root cid.Cid, from []peer.ID, opts pinset.CopyOptions) error {
-	c := &copier{ft: ft, root: root, opts: opts, seen: cid.NewSet(), sources: len(from) * copyRequests}
-	c.changed.L = &c.mu
+	c := &copier{ft: ft, root: root, opts: opts}
+	err := c.run(ctx, from)
+	if errors.Is(err, errNoSource) {
+		if pin, isShard := ft.shardPin(ctx, root); isShard {
+			return ft.repair(ctx, pin, c)
+		}
+	}
+	return err
+}
+
+func (c *copier) run(ctx context.Context, from []peer.ID) error {
+	ft, root := c.ft, c.root
+	c.seen, c.sources, c.changed.L = cid.NewSet(), len(from)*copyRequests, &c.mu
 	ctx, c.stop = context.WithCancelCause(ctx)
 	defer c.stop(nil)
 	defer context.AfterFunc(ctx, func() { c.update(func() {}) })()
@@ -69,6 +80,8 @@ type copier struct {
 	root cid.Cid
 	opts pinset.CopyOptions
 	stop context.CancelCauseFunc
+
+	rebuilt map[cid.Cid][]byte // blocks that this peer has computed
 
 	mu        sync.Mutex
 	changed   sync.Cond

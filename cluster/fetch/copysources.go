@@ -65,13 +65,19 @@ func (ft *Fetcher) CopySources(ctx context.Context, k cid.Cid, mode pinset.Mode,
 	if _, err := ft.node.DAGSize(ctx, k, mode); err == nil || pinset.KindOf(err) == pinset.KindConflict {
 		return nil, false
 	}
-	if _, ok := ft.blocks.spooled(k); ok {
+	_, isShard := ft.shardPin(ctx, k) // this peer can rebuild it
+	if _, ok := ft.blocks.spooled(k); ok || isShard {
 		from = append(from, ft.self)
 	}
+	return append(from, ft.whoHas(ctx, k, ft.sources(ctx, k, holders))...), true
+}
+
+// whoHas returns those of the given members that are connected, and quickly say that they have a block.
+func (ft *Fetcher) whoHas(ctx context.Context, k cid.Cid, ids []peer.ID) (from []peer.ID) {
 	ctx, cancel := context.WithTimeout(ctx, hasTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
-	ids, connected := ft.sources(ctx, k, holders), ft.network.Connected()
+	connected := ft.network.Connected()
 	found := make(chan peer.ID, len(ids))
 	for _, id := range ids {
 		if !slices.Contains(connected, id) {
@@ -88,7 +94,7 @@ func (ft *Fetcher) CopySources(ctx context.Context, k cid.Cid, mode pinset.Mode,
 	for len(found) > 0 {
 		from = append(from, <-found)
 	}
-	return from, true
+	return from
 }
 
 // fetchFrom asks a member for missing blocks, until the copy ends or the member lacks a block.
@@ -186,11 +192,14 @@ func (c *copier) request(ctx context.Context, id peer.ID, batch []pinset.Link) (
 		return nil, nil
 	}
 	read := func(k cid.Cid) ([]byte, bool, error) {
+		if data, ok := c.rebuilt[k]; ok {
+			return data, true, nil
+		}
 		data, err := c.ft.blocks.stored(ctx, cid.Undef, k)
 		return data, err == nil, nil
 	}
 	if id != c.ft.self {
-		answer, end := c.ask(ctx, id, batch)
+		answer, end := c.ask(ctx, id, c.root, batch)
 		defer end()
 		read = func(cid.Cid) ([]byte, bool, error) { return readBlock(answer) }
 	}
@@ -213,8 +222,8 @@ func (c *copier) request(ctx context.Context, id peer.ID, batch []pinset.Link) (
 }
 
 // ask sends a blocksRequest and returns the answer. The caller must call end.
-func (c *copier) ask(ctx context.Context, id peer.ID, batch []pinset.Link) (answer *bufio.Reader, end func()) {
-	args := blocksArgs{Root: c.root}
+func (c *copier) ask(ctx context.Context, id peer.ID, root cid.Cid, batch []pinset.Link) (answer *bufio.Reader, end func()) {
+	args := blocksArgs{Root: root}
 	for _, l := range batch {
 		args.CIDs = append(args.CIDs, l.CID)
 	}

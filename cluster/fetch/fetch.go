@@ -49,6 +49,7 @@ type Fetcher struct {
 	gaveUp  atomic.Int64 // time at which a read last gave up on a block, in Unix nanoseconds
 	nodes   knownNodes
 	sizes   sizes
+	stripes stripes
 	copying sync.Map // maps the ID of each member to a channel that limits the requests of copies to it
 }
 
@@ -57,6 +58,7 @@ func New(ms *members.Members, cfg Config) *Fetcher {
 	ft := &Fetcher{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, node: cfg.Node, network: cfg.Network, tasks: wait.NewTasks(),
 		blocks: newBlocks(ms, cfg), nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}},
+		stripes: stripes{repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1)},
 	}
 	ask.Handle(ms.Mux(), nodeRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (NodeInfo, error) { return ft.OwnNode(ctx), nil })
 	return ft

@@ -78,6 +78,9 @@ func (r *reading) block(ctx context.Context, k cid.Cid) ([]byte, error) {
 			return data, nil
 		}
 	}
+	if data, ok := r.ft.stripes.recall(k); ok {
+		return data, nil
+	}
 	return r.fetch(ctx, k)
 }
 
@@ -127,6 +130,11 @@ func (r *reading) askMembers(ctx context.Context, k cid.Cid, missed func(), resu
 	for ; ; skip = false {
 		if !skip {
 			data, err := r.ft.blocks.remote(ctx, r.root, k)
+			if err != nil {
+				if rebuilt, ok := r.fromParity(ctx, k); ok {
+					data, err = rebuilt, nil
+				}
+			}
 			if err == nil {
 				results <- fetched{data: data}
 			}

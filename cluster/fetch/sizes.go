@@ -77,6 +77,7 @@ func (ft *Fetcher) Run(ctx context.Context) error {
 			return err
 		}
 		ft.blocks.dropExpired()
+		ft.stripes.dropUnused()
 		due := ft.sizes.due(ft.members.Now())
 		if err := ft.commitSizes(ctx, due); err == nil {
 			ft.sizes.remove(due)
