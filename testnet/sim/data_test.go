@@ -88,7 +88,7 @@ func (s *steps) next() {
 	case n < 79 && len(s.computers) == len(s.members):
 		s.addSome(c.clone(s.rand.IntN(3) > 0))
 	case n < 86:
-		if f := pick(s.rand, s.order); c.node.Holds(f.cid) {
+		if f := pick(s.rand, s.order); c.node.Holds(f.cid) && !c.unknown[f.cid] { // verify does not check the owner's pins
 			c.lose(f)
 			_, err := c.api.Verify(s.t.Context()) // the checks in the background take days
 			s.note("%s verifies: %v", c, err)
