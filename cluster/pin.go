@@ -34,7 +34,8 @@ func (c *Cluster) ChangePin(ctx context.Context, k cid.Cid, owner string, edit f
 		return p, change, err
 	}
 	change, err = c.changePins(ctx, []pinset.Pin{{CID: k, Owner: owner}}, func(_ int, existing []pinset.Pin) (op pinset.Op, err error) {
-		if p, err = edit(userPin(existing, owner)); err != nil {
+		current, exists := userPin(existing, owner)
+		if p, err = edit(current.NotReplaced(), exists); err != nil {
 			return op, err
 		}
 		p.CID, p.Owner = k, owner
@@ -139,6 +140,8 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 	}
 	if exists {
 		p = p.InPlaceOf(old)
+	} else {
+		p = p.NotReplaced() // a restored pin must not be removed again
 	}
 	isNew := p.Created.IsZero() // restored and imported pins keep their time and salt
 	if isNew {

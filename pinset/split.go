@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -64,7 +65,23 @@ func (p Pin) IsPart() bool { return strings.HasPrefix(p.Owner, PartOwner) }
 // that were cut in another way never count for this pin.
 func (p Pin) OwnerOfParts() string {
 	sum := sha256.Sum256([]byte(p.Key() + " " + p.Manifest))
-	return PartOwner + hex.EncodeToString(sum[:12])
+	return PartOwnerPrefix(p.CID) + hex.EncodeToString(sum[:10])
+}
+
+// PartOwnerPrefix returns how the owners of all parts of a CID begin. It tells which data parts
+// contain when their split pin is gone.
+func PartOwnerPrefix(k cid.Cid) string {
+	sum := sha256.Sum256(k.Hash())
+	return PartOwner + hex.EncodeToString(sum[:6])
+}
+
+// NotReplaced returns p without ReplacedByMetadata.
+func (p Pin) NotReplaced() Pin {
+	if p.Metadata[ReplacedByMetadata] != "" {
+		p.Metadata = maps.Clone(p.Metadata)
+		delete(p.Metadata, ReplacedByMetadata)
+	}
+	return p
 }
 
 func (p Pin) validateSplit() error {

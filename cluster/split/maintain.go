@@ -11,6 +11,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/fetch"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -82,14 +85,64 @@ func (s *Splitter) maintain(ctx context.Context, jobs *errgroup.Group) (waiting 
 			s.start(ctx, jobs, p, work)
 		}
 	}
+	var due []string
 	for owner, cids := range orphans {
 		if waiting = true; s.isDue(ctx, owner, cids[0]) {
-			if err := s.removeOrphans(ctx, owner); err != nil {
-				return false, err
-			}
+			due = append(due, owner)
 		}
 	}
-	return waiting, nil
+	return waiting, s.removeUnneeded(ctx, due)
+}
+
+// removeUnneeded removes the parts of some owners without a split pin. Parts that another pin
+// still needs begin their wait again.
+func (s *Splitter) removeUnneeded(ctx context.Context, owners []string) error {
+	if len(owners) == 0 {
+		return nil
+	}
+	byPrefix, length := map[string][]string{}, len(pinset.PartOwnerPrefix(pinset.PlaceholderCID("")))
+	for _, owner := range owners {
+		prefix := owner[:min(len(owner), length)]
+		byPrefix[prefix] = append(byPrefix[prefix], owner)
+	}
+	for p, err := range s.cfg.State.SizedPins(ctx, "") {
+		if err != nil {
+			return err
+		}
+		if prefix := pinset.PartOwnerPrefix(p.CID); byPrefix[prefix] != nil && s.lacksCopies(ctx, p.CID) {
+			s.mu.Lock()
+			for _, owner := range byPrefix[prefix] {
+				s.orphaned[owner] = time.Now()
+			}
+			s.mu.Unlock()
+			delete(byPrefix, prefix)
+		}
+	}
+	for _, owner := range slices.Concat(slices.Collect(maps.Values(byPrefix))...) {
+		if err := s.removeOrphans(ctx, owner); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lacksCopies reports whether a CID has a recursive pin without its minimum of copies. The parts of
+// an earlier pin may then be its only source: the pin can have another owner, or have won against
+// the split pin.
+func (s *Splitter) lacksCopies(ctx context.Context, k cid.Cid) bool {
+	pins, err := s.cfg.State.PinsOf(ctx, k)
+	if err == nil && !slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Mode == pinset.Recursive && !p.Expired(s.members.Now()) }) {
+		return false
+	}
+	status, err := s.cfg.Status.ReportedCopies(ctx, k)
+	return err != nil || !status.Stored()
+}
+
+// allAnswer reports whether all members answer a request now. After a network split, they still
+// count as online for a while.
+func (s *Splitter) allAnswer(ctx context.Context) bool {
+	a := s.members.Count()
+	return a.Online == a.Members && len(members.AskConnected(ctx, s.members, fetch.KeptRequest, ask.Items{})) >= a.Members-1
 }
 
 // forgetOthers stops the work on pins that were removed, and notes new orphans.
@@ -268,19 +321,23 @@ func (s *Splitter) removeIfReplaced(ctx context.Context, p pinset.Pin) error {
 	return err
 }
 
-// Removed implements cluster.Splitter. If all members are online, nobody else can want the parts,
+// Removed implements cluster.Splitter. If all members answer, nobody else can want the parts,
 // so they go at once.
 func (s *Splitter) Removed(ctx context.Context, parent pinset.Pin) {
-	if a := s.members.Count(); a.Online < a.Members {
+	if !s.allAnswer(ctx) {
 		return
 	}
-	if err := s.removeOrphans(ctx, parent.OwnerOfParts()); err != nil {
+	if err := s.RemoveParts(ctx, parent); err != nil {
 		s.members.Log().Warn("cannot remove the parts of a pin, will retry", "cid", parent.CID, "err", err)
 	}
 }
 
 // RemoveParts removes the parts of a removed split pin now, if they are still in the pinset.
+// They stay while another pin of the CID needs them.
 func (s *Splitter) RemoveParts(ctx context.Context, parent pinset.Pin) error {
+	if s.lacksCopies(ctx, parent.CID) {
+		return nil
+	}
 	return s.removeOrphans(ctx, parent.OwnerOfParts())
 }
 
