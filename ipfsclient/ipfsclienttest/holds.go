@@ -26,3 +26,19 @@ func (f *Fake) Holds(c cid.Cid) bool {
 	}
 	return merkledag.Walk(context.Background(), links, c, cid.NewSet().Visit) == nil
 }
+
+// Blocks returns the sizes of those blocks of a DAG that the node can reach from its root, by their
+// multihashes. Like Holds, it also works while the node is stopped.
+func (f *Fake) Blocks(c cid.Cid) map[string]uint64 {
+	sizes := map[string]uint64{}
+	links := func(ctx context.Context, c cid.Cid) ([]*ipld.Link, error) {
+		n, err := f.dag().offline.Get(ctx, c)
+		if err != nil {
+			return nil, nil
+		}
+		sizes[string(c.Hash())] = uint64(len(n.RawData()))
+		return n.Links(), nil
+	}
+	_ = merkledag.Walk(context.Background(), links, c, cid.NewSet().Visit) // links returns no error
+	return sizes
+}

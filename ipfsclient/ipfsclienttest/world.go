@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 
 	blocks "github.com/ipfs/go-block-format"
@@ -29,6 +30,7 @@ type World struct {
 	mu      sync.Mutex
 	nodes   map[peer.ID]*Fake
 	links   map[[2]peer.ID]bool
+	apart   []*Fake       // nodes that Divide has cut off
 	changed chan struct{} // closed and replaced whenever a node gets new blocks or new connections
 }
 
@@ -101,6 +103,14 @@ func (w *World) connect(a *Fake, to peer.ID) bool {
 	return true
 }
 
+// Divide keeps the given nodes from exchanging blocks with all others, and ends an earlier partition.
+func (w *World) Divide(nodes ...*Fake) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.apart = nodes
+	w.wakeFetches()
+}
+
 // wakeFetches makes all waiting fetches search for their block again. w.mu must be held.
 func (w *World) wakeFetches() {
 	close(w.changed)
@@ -114,7 +124,7 @@ func (w *World) find(n *Fake, c cid.Cid) (blocks.Block, <-chan struct{}) {
 	changed := w.changed
 	var reach []*Fake
 	for id, other := range w.nodes {
-		if other != n && (w.Open || w.links[link(n.id, id)]) {
+		if other != n && slices.Contains(w.apart, n) == slices.Contains(w.apart, other) && (w.Open || w.links[link(n.id, id)]) {
 			reach = append(reach, other)
 		}
 	}

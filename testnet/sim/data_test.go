@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,8 +18,8 @@ import (
 )
 
 var (
-	dataFrom  = flag.Uint64("data.from", 1, "first seed of TestDataIsSafe")
-	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of TestDataIsSafe; default 10, or 2 with -short")
+	dataFrom  = flag.Uint64("data.from", 1, "first seed of TestDataIsSafe and TestArchivesAreSafe")
+	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of these tests; default 10 and 4, or 2 with -short")
 	dataLog   = flag.Bool("data.log", false, "show the logs of the peers in the tests of the data")
 )
 
@@ -28,13 +29,7 @@ const mb = 1 << 20
 // back in time, peers run twice and nodes lose blocks. The seed determines the steps, but not
 // the keys and the order of goroutines, so use -count to repeat a failure.
 func TestDataIsSafe(t *testing.T) {
-	n := *dataSeeds
-	if n == 0 {
-		if n = 10; testing.Short() {
-			n = 2
-		}
-	}
-	for seed := *dataFrom; seed < *dataFrom+n; seed++ {
+	for seed := *dataFrom; seed < *dataFrom+seeds(10); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			lent := make([]uint64, 3+r.IntN(2))
@@ -51,6 +46,14 @@ func TestDataIsSafe(t *testing.T) {
 			})
 		})
 	}
+}
+
+// seeds returns how many seeds a test runs.
+func seeds(usual uint64) uint64 {
+	if testing.Short() {
+		usual = 2
+	}
+	return cmp.Or(*dataSeeds, usual)
 }
 
 // steps makes random steps.
@@ -77,7 +80,7 @@ func (s *steps) running() *computer {
 func (s *steps) next() {
 	c, n := s.running(), s.rand.IntN(100)
 	switch {
-	case n < 40 || len(s.order) == 0:
+	case n < 40 || len(s.added) == 0:
 		s.addSome(c)
 	case n < 50:
 		c.shutDown()
@@ -88,16 +91,15 @@ func (s *steps) next() {
 	case n < 79 && len(s.computers) == len(s.members):
 		s.addSome(c.clone(s.rand.IntN(3) > 0))
 	case n < 86:
-		if f := pick(s.rand, s.order); c.node.Holds(f.cid) && !c.unknown[f.cid] { // verify does not check the owner's pins
+		if f := pick(s.rand, s.allFiles()); c.node.Holds(f.cid) && !c.isUnknown(f) { // verify does not check the owner's pins
 			c.lose(f)
 			_, err := c.api.Verify(s.t.Context()) // the checks in the background take days
 			s.note("%s verifies: %v", c, err)
 		}
 	case n < 94 || len(s.removed) == 0:
-		f := pick(s.rand, s.order)
-		_, err := c.api.Unpin(s.t.Context(), pinset.Removal{CID: f.cid, Force: true})
+		f := pick(s.rand, s.added)
+		_ = c.remove(f) // it may be gone already
 		s.removed = append(s.removed, f.cid)
-		s.note("%s removes %s: %v", c, f.name, err)
 	default:
 		for p, err := range client.Stream(s.t.Context(), c.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: s.removed}}) {
 			s.note("%s restores %s: %v", c, p.Name, err)

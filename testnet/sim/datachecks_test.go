@@ -3,6 +3,7 @@ package sim_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The four checks of the data. Each failure begins with the name of its check.
+// The four checks of the data; dataarchivechecks_test.go has more. Each failure begins with the name of its check.
 
 // watchedNode checks each copy that a peer fetches or deletes.
 type watchedNode struct {
@@ -45,7 +46,7 @@ func (n watchedNode) Unpin(ctx context.Context, k cid.Cid, mode pinset.Mode) err
 	w.mu.Lock()
 	api := n.c.api
 	w.mu.Unlock()
-	pin, _, notPinned := api.PinOf(ctx, k, "")
+	pin, notPinned := n.c.pinOf(ctx, api, k)
 	w.mu.Lock() // two members that delete at the same moment must not count each other's copies
 	defer w.mu.Unlock()
 	held := n.Holds(k)
@@ -53,7 +54,11 @@ func (n watchedNode) Unpin(ctx context.Context, k cid.Cid, mode pinset.Mode) err
 	if f := w.files[k]; err == nil && held && f != nil {
 		w.noteLocked("%s deletes %s", n.c, f.name)
 		if notPinned == nil && !n.c.fetched[k].Equal(time.Now()) { // a fetch that no longer fits when it ends is undone, and never counts as a copy
-			n.c.checkDeletion(f, pin.Replication.Min)
+			if pin.Split {
+				n.c.checkReplacedByParts(f, pin)
+			} else {
+				n.c.checkDeletion(f, pin.Replication.Min)
+			}
 		}
 	}
 	return err
@@ -68,6 +73,20 @@ func (w *world) fail(format string, args ...any) {
 // holds reports whether a computer of the member can read all of a file. w.mu must be held.
 func (w *world) holds(m *member, f *file) bool {
 	return slices.ContainsFunc(w.computers, func(c *computer) bool { return c.member == m && c.node.Holds(f.cid) })
+}
+
+// stored is like used, but counts a block once even if several copies contain it. w.mu must be held.
+func (c *computer) stored() (bytes uint64) {
+	blocks := map[string]uint64{}
+	for _, f := range c.w.order {
+		if !f.adding && !c.unknown[f.cid] && c.node.Holds(f.cid) {
+			maps.Copy(blocks, f.blocks)
+		}
+	}
+	for _, size := range blocks {
+		bytes += size
+	}
+	return bytes
 }
 
 // used returns the size of the copies on the node. w.mu must be held.
@@ -107,6 +126,8 @@ func (c *computer) checkDeletion(f *file, need int) {
 func (c *computer) checkFetch(k cid.Cid) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
+	c.notePart(k)
+	c.fetches++
 	c.fetched[k] = time.Now()
 	delete(c.unknown, k)
 	if _, had := c.had[k]; !had {
@@ -116,7 +137,7 @@ func (c *computer) checkFetch(k cid.Cid) {
 		delete(c.lost, k) // otherwise the copy that others rely on can be that of the other computer
 	}
 	c.w.noteLocked("%s fetches %s", c, c.w.files[k].name)
-	if used := c.used(); used > c.lent {
+	if used := c.stored(); used > c.lent {
 		c.w.fail("quota: %s has fetched %s, and stores %d bytes, but lends %d", c, c.w.files[k].name, used, c.lent)
 	}
 }
@@ -133,6 +154,10 @@ func (c *computer) checkCounts() (all []pinset.Summary) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	for _, s := range all {
+		if slices.ContainsFunc(s.Pins, isSplit) {
+			c.checkReadable(s)
+			continue
+		}
 		ever := 0
 		for _, m := range c.w.members {
 			if _, had := m.had[s.CID]; had {
@@ -153,6 +178,7 @@ const settleTime = 30 * time.Minute
 
 // settle ends all faults, and checks that the items then get their copies.
 func (w *world) settle() {
+	w.divide()
 	for _, c := range w.computers {
 		if c.twin {
 			c.discard()
@@ -164,7 +190,8 @@ func (w *world) settle() {
 	var short []string
 	for pause, end := 20*time.Second, time.Now().Add(settleTime); time.Now().Before(end); pause = min(2*pause, 2*time.Minute) {
 		time.Sleep(pause)
-		if short = w.shortItems(w.computers[0].checkCounts()); len(short) == 0 {
+		all := w.computers[0].checkCounts()
+		if short = append(w.shortItems(w.computers[0].withParts(all)), w.lostArchives(all)...); len(short) == 0 {
 			break
 		}
 	}

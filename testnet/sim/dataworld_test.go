@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -45,7 +46,8 @@ type world struct {
 	members   []*member
 	computers []*computer // one for each member, and then the twins
 	files     map[cid.Cid]*file
-	order     []*file
+	order     []*file // whole files, archives and parts
+	added     []*file // the same without the parts; only the test itself uses it
 	story     []string
 }
 
@@ -54,6 +56,10 @@ type file struct {
 	name   string
 	size   uint64 // of all blocks
 	adding bool   // the node has the data, but the peer may still refuse it
+
+	blocks  map[string]uint64 // sizes by multihash
+	part    bool
+	archive *archive // nil unless the file is a folder that can be split
 }
 
 type member struct {
@@ -75,6 +81,9 @@ type computer struct {
 	as   *ipfsclienttest.Fake // the node whose key this computer's node has
 	twin bool
 
+	apart bool // on the smaller side of a network split
+
+	fetches int // number of copies that the node has fetched
 	fetched map[cid.Cid]time.Time
 	// unknown contains the pins that are newer than a restored directory. The ledger lacks them, so
 	// they belong to the node's owner: pinfold never removes them, and they use nothing that is lent.
@@ -102,6 +111,7 @@ func simulate(t *testing.T, seed uint64, lent []uint64, scenario func(w *world))
 }
 
 func (w *world) end() {
+	w.divide()
 	for _, c := range w.computers {
 		c.shutDown()
 	}
@@ -224,18 +234,43 @@ func (c *computer) shutDown() {
 func (w *world) noteMeetings() {
 	for _, a := range w.computers {
 		for _, b := range w.computers {
-			if a.api != nil && b.api != nil {
+			if a.api != nil && b.api != nil && a.apart == b.apart {
 				a.met[b.member] = time.Now()
 			}
 		}
 	}
 }
 
+// divide cuts some computers off from the others, and ends an earlier network split.
+func (w *world) divide(apart ...*computer) {
+	var hosts []sim.HostConfig
+	var nodes []*ipfsclienttest.Fake
+	for _, c := range apart {
+		hosts, nodes = append(hosts, c.host), append(nodes, c.node)
+	}
+	w.network.Divide(hosts...)
+	w.ipfs.Divide(nodes...)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.noteMeetings()
+	for _, c := range w.computers {
+		c.apart = slices.Contains(apart, c)
+	}
+	w.noteLocked("cut off from the others: %v", apart)
+}
+
+// allFiles returns w.order, to which the peers add parts at any time.
+func (w *world) allFiles() []*file {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.order)
+}
+
 // add adds a new file, and returns nil if the peer refuses it.
 func (c *computer) add(size, low, high int, on ...*member) *file {
 	w, data := c.w, make([]byte, size)
-	_, _ = rand.NewChaCha8([32]byte{byte(len(w.order)), byte(len(w.order) >> 8)}).Read(data)
-	f := &file{name: fmt.Sprint("f", len(w.order)), adding: true}
+	_, _ = rand.NewChaCha8([32]byte{byte(len(w.added)), byte(len(w.added) >> 8)}).Read(data)
+	f := &file{name: fmt.Sprint("f", len(w.added)), adding: true}
 	dir := func() files.Directory {
 		return files.NewMapDirectory(map[string]files.Node{f.name: files.NewBytesFile(data)})
 	}
@@ -243,6 +278,7 @@ func (c *computer) add(size, low, high int, on ...*member) *file {
 		w.must(err)
 		f.cid, f.size = a.CID, a.Size
 	}
+	f.blocks, w.added = map[string]uint64{string(f.cid.Hash()): f.size}, append(w.added, f) // no other file has one of its blocks
 	w.mu.Lock()
 	w.files[f.cid], w.order, c.had[f.cid] = f, append(w.order, f), time.Now()
 	w.mu.Unlock()
@@ -280,7 +316,7 @@ func (c *computer) snapshot() *snapshot {
 	synctest.Wait()
 	s := &snapshot{dir: filepath.Join(c.w.t.TempDir(), "p"), pins: map[cid.Cid]string{}}
 	c.w.must(copyDir(s.dir, c.dir))
-	for _, f := range c.w.order {
+	for _, f := range c.w.allFiles() {
 		if pin, err := c.node.PinOf(c.w.t.Context(), f.cid); err == nil && c.node.Holds(f.cid) {
 			s.pins[f.cid] = pin.Name
 		}
@@ -328,7 +364,7 @@ func (c *computer) rollBack(s *snapshot, wholeDisk bool) {
 	c.restore(s, wholeDisk)
 	c.node.Start()
 	defer c.node.Stop()
-	for _, f := range c.w.order {
+	for _, f := range c.w.allFiles() {
 		name, old := s.pins[f.cid]
 		if pin, err := c.node.PinOf(c.w.t.Context(), f.cid); old && pin.Name == name || err != nil { // a copy that was fetched again has another name
 			continue
@@ -340,12 +376,25 @@ func (c *computer) rollBack(s *snapshot, wholeDisk bool) {
 	}
 }
 
+func (c *computer) isUnknown(f *file) bool {
+	c.w.mu.Lock()
+	defer c.w.mu.Unlock()
+	return c.unknown[f.cid]
+}
+
 // lose deletes a block of a file, but not its pin.
 func (c *computer) lose(f *file) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	c.lost[f.cid] = true
+	held := slices.DeleteFunc(slices.Clone(c.w.order), func(o *file) bool { return !c.node.Holds(o.cid) })
 	c.node.Lose(f.cid)
+	for _, other := range held { // the block can also be in an index part
+		if !c.node.Holds(other.cid) {
+			c.lost[other.cid] = true
+		}
+	}
+	c.w.noteDamage(f)
 	c.w.noteLocked("%s loses %s", c, f.name)
 }
 
@@ -354,6 +403,7 @@ func (c *computer) clone(unnoticed bool) *computer {
 	s, twin := c.snapshot(), c.w.newComputer(c.member)
 	twin.twin, twin.as, twin.unknown = true, c.node, maps.Clone(c.unknown)
 	twin.restore(s, unnoticed)
+	c.w.divide() // the new node gets its blocks over the network
 	for k, name := range s.pins {
 		c.w.must(twin.node.Pin(c.w.t.Context(), k, pinset.PinOptions{Name: name}))
 	}
@@ -364,7 +414,7 @@ func (c *computer) clone(unnoticed bool) *computer {
 // discard stops a twin for good. Its copies are lost.
 func (c *computer) discard() {
 	c.shutDown()
-	for _, f := range c.w.order {
+	for _, f := range c.w.allFiles() {
 		if c.node.Holds(f.cid) {
 			c.lose(f)
 			c.node.Forget(f.cid)

@@ -30,18 +30,20 @@ type HostConfig struct {
 }
 
 // MemoryNetwork connects hundreds of libp2p hosts in one process. It uses channels
-// instead of packets and encryption, and cannot simulate a network partition.
+// instead of packets and encryption.
 type MemoryNetwork struct {
 	latency time.Duration
 
 	mu     sync.Mutex
 	listen map[string]*memoryListener // listeners of all hosts, by their multiaddresses
 	slow   map[string]time.Duration   // latencies set by Slow, by the hosts' multiaddresses
+	apart  map[string]bool            // hosts that Divide has cut off, by their multiaddresses
+	healed chan struct{}              // closed at the next call of Divide
 }
 
 // NewMemoryNetwork returns a network in which data takes the given time to arrive.
 func NewMemoryNetwork(latency time.Duration) *MemoryNetwork {
-	return &MemoryNetwork{latency: latency, listen: make(map[string]*memoryListener), slow: make(map[string]time.Duration)}
+	return &MemoryNetwork{latency: latency, listen: make(map[string]*memoryListener), slow: make(map[string]time.Duration), healed: make(chan struct{})}
 }
 
 // Slow sets the latency of new connections to and from a host.
@@ -49,6 +51,31 @@ func (w *MemoryNetwork) Slow(host int, latency time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.slow[w.HostConfig(host).Address.String()] = latency
+}
+
+// Divide cuts the given hosts off from all others, and ends an earlier partition. Nobody notices
+// at once: connections stay open, but their data waits.
+func (w *MemoryNetwork) Divide(hosts ...HostConfig) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	close(w.healed)
+	w.apart, w.healed = map[string]bool{}, make(chan struct{})
+	for _, h := range hosts {
+		w.apart[h.Address.String()] = true
+	}
+}
+
+// awaitRoute waits while a partition separates two hosts.
+func (w *MemoryNetwork) awaitRoute(a, b string) {
+	for {
+		w.mu.Lock()
+		divided, healed := w.apart[a] != w.apart[b], w.healed
+		w.mu.Unlock()
+		if !divided {
+			return
+		}
+		<-healed
+	}
 }
 
 // HostConfig returns the configuration of a host. The hosts are numbered from 0.
@@ -99,11 +126,13 @@ func (t *memoryTransport) Proxy() bool               { return false }
 func (t *memoryTransport) Dial(ctx context.Context, to ma.Multiaddr, p peer.ID) (transport.CapableConn, error) {
 	t.net.mu.Lock()
 	l, latency := t.net.listen[to.String()], max(t.net.latency, t.net.slow[t.addr.String()], t.net.slow[to.String()])
+	a, b := t.addr.String(), to.String()
+	divided := t.net.apart[a] != t.net.apart[b]
 	t.net.mu.Unlock()
-	if l == nil {
+	if l == nil || divided {
 		return nil, errNoListener
 	}
-	here, there := delayedPipe(latency)
+	here, there := delayedPipe(latency, func() { t.net.awaitRoute(a, b) })
 	select {
 	case l.conns <- &memoryConn{Conn: there, local: to, remote: t.addr}:
 		return t.upgrader.Upgrade(ctx, t, &memoryConn{Conn: here, local: t.addr, remote: to}, network.DirOutbound, p, &network.NullScope{})
@@ -159,16 +188,16 @@ type memoryConn struct {
 func (c *memoryConn) LocalMultiaddr() ma.Multiaddr  { return c.local }
 func (c *memoryConn) RemoteMultiaddr() ma.Multiaddr { return c.remote }
 
-func delayedPipe(latency time.Duration) (a, b net.Conn) {
+func delayedPipe(latency time.Duration, awaitRoute func()) (a, b net.Conn) {
 	a, a2 := net.Pipe()
 	b, b2 := net.Pipe()
-	go carry(b2, a2, latency)
-	go carry(a2, b2, latency)
+	go carry(b2, a2, latency, awaitRoute)
+	go carry(a2, b2, latency, awaitRoute)
 	return a, b
 }
 
 // carry copies data until one of the connections is closed, and then closes the other.
-func carry(to, from net.Conn, latency time.Duration) {
+func carry(to, from net.Conn, latency time.Duration, awaitRoute func()) {
 	type packet struct {
 		arrival time.Time
 		data    []byte
@@ -187,6 +216,7 @@ func carry(to, from net.Conn, latency time.Duration) {
 	}()
 	for p := range packets {
 		time.Sleep(time.Until(p.arrival))
+		awaitRoute()
 		if _, err := to.Write(p.data); err != nil {
 			_ = from.Close()
 		}
