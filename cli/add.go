@@ -73,11 +73,13 @@ func add(c *cli.Context) error {
 		return err
 	}
 	began := time.Now()
-	if err := printAdded(c, uploadAll(c, running, uploads), summary.total(), options); err != nil {
+	var archives addedArchives
+	if err := printAdded(c, api.Filter(uploadAll(c, running, uploads), archives.note), summary.total(), options); err != nil {
 		return err
 	}
 	summary.findChanged(c.Args().Slice(), began)
 	summary.print(c)
+	archives.print(c, running)
 	return nil
 }
 

@@ -204,6 +204,9 @@ func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([
 	if c.IsSet("owner") && slices.ContainsFunc(named, isOwn) {
 		named = slices.DeleteFunc(named, func(p pinset.Pin) bool { return !isOwn(p) })
 	}
+	if slices.ContainsFunc(named, func(p pinset.Pin) bool { return !p.IsPlaceholder() }) {
+		named = slices.DeleteFunc(named, pinset.Pin.IsPlaceholder)
+	}
 	var found []string
 	var item []pinset.Pin
 	for _, versions := range allocation.GroupVersions(named) {

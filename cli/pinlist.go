@@ -29,6 +29,7 @@ func pinListCommand() *cli.Command {
 			"Example: pinfold pin ls --name 'holiday*'",
 		Flags: append(filterFlags(), &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			allVersionsFlag("list older versions, too"),
+			&cli.BoolFlag{Name: "parts", Usage: "list the parts of a pin that is kept in parts, and who has them"},
 			&cli.BoolFlag{Name: "removed", Usage: "list removed pins that can be restored, the latest first"}),
 		Action: withPeer(pinList),
 	}
@@ -85,6 +86,9 @@ func pinList(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+	if c.Bool("parts") {
+		return listParts(c, running, cids)
+	}
 	out, rest := c.App.Writer, ""
 	filter.Set("newest", newestOnly(c))
 	pins := running.QueryPins(c.Context, filter, func(cursor string) { rest = cursor })
@@ -115,7 +119,7 @@ func pinList(c *cli.Context, running *client.Client) error {
 }
 
 func pinName(p pinset.Pin) string {
-	return cmp.Or(oneLine(p.Name), "unnamed") + owned(p.Owner)
+	return cmp.Or(oneLine(p.Title()), "unnamed") + owned(p.Owner)
 }
 
 // pinsOf yields one pin for each CID: the pin of the owner in the option --owner, or of

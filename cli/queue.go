@@ -30,6 +30,9 @@ func queueCommand() *cli.Command {
 				name := func(item pinset.QueueItem) string {
 					id, _ := cid.Decode(item.CID)
 					p, _, _ := running.PinOf(c.Context, id, item.Owner) // ignore the error, because the output shows the CID if there is no name
+					if p.IsPart() {
+						return "part of " + cmp.Or(p.Name, "an unnamed pin")
+					}
 					return p.Name
 				}
 				printQueue(c.App.Writer, q, name, c.Bool("wide"))

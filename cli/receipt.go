@@ -152,7 +152,11 @@ func printAudit(out io.Writer, a audit.Audit, wide bool) {
 	}
 	t.Flush()
 	for _, l := range a.Lost {
-		fmt.Fprintf(out, "LOST: %s\n  %s\n  %s reported a copy on %s, and none on %s\n", l.Pin, l.CID, l.Name,
+		what := "a copy"
+		if l.Parts > 0 {
+			what = count(l.Parts, "part")
+		}
+		fmt.Fprintf(out, "LOST: %s\n  %s\n  %s reported %s on %s, and none on %s\n", l.Pin, l.CID, l.Name, what,
 			l.Promised.Local().Format(time.DateTime), l.Lost.Local().Format(time.DateTime))
 	}
 	for _, m := range a.Members {
@@ -166,9 +170,9 @@ func printAudit(out io.Writer, a audit.Audit, wide bool) {
 		case ch.Met:
 			passed++
 		case ch.Inconclusive:
-			fmt.Fprintf(out, "could not check whether %s has this data\n  %s\n  %s\n", ch.Name, ch.CID, wrap(ch.Error, 2))
+			fmt.Fprintf(out, "could not check whether %s has this data\n  %s\n  %s\n", ch.Name, ch.Subject(), wrap(ch.Error, 2))
 		default:
-			fmt.Fprintf(out, "FAILED: %s did not prove that it still has this data\n  %s\n  %s\n", ch.Name, ch.CID, wrap(ch.Error, 2))
+			fmt.Fprintf(out, "FAILED: %s did not prove that it still has this data\n  %s\n  %s\n", ch.Name, ch.Subject(), wrap(ch.Error, 2))
 		}
 	}
 	if len(a.Tests) > 0 {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
@@ -31,12 +32,15 @@ func statusCommand() *cli.Command {
 			&cli.BoolFlag{Name: "local", Usage: "ask only this peer"},
 			&cli.StringFlag{Name: "filter", Usage: "list pins in one of these `STATES`, as in error,short (an error on a member, or too few copies)"},
 			&cli.BoolFlag{Name: "deficit", Usage: "list pins with too few copies, without asking other members"},
+			&cli.BoolFlag{Name: "files", Usage: "list the files at risk in a pin that is kept in parts"},
 			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network split, and conflicts"},
 		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			switch {
 			case c.Args().Present() && (c.Bool("deficit") || c.Bool("merges")):
 				return pinset.Invalid("status: --deficit and --merges do not work together with CIDs")
+			case c.Bool("files") && !c.Args().Present():
+				return pinset.Invalid("status: --files needs the name or the CID of a pin").WithHint("pinfold status NAME --files")
 			case c.Bool("merges"):
 				return statusMerges(c, running)
 			case !c.Args().Present():
@@ -47,17 +51,24 @@ func statusCommand() *cli.Command {
 				return err
 			}
 			for _, id := range cids {
-				sum, err := running.Status(c.Context, id, c.Bool("local"))
-				if err != nil {
-					return err
-				}
-				if err := printSummary(c, sum); err != nil {
+				if err := statusOf(c, running, id); err != nil {
 					return err
 				}
 			}
 			return nil
 		}),
 	}
+}
+
+func statusOf(c *cli.Context, running *client.Client, id cid.Cid) error {
+	if c.Bool("files") {
+		return statusFiles(c, running, id)
+	}
+	sum, err := running.Status(c.Context, id, c.Bool("local"))
+	if err != nil {
+		return err
+	}
+	return printSummary(c, sum)
 }
 
 // shortListed is the number of pins that `pinfold status` lists without --all.
@@ -71,7 +82,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		}
 	}
 	everything := c.Bool("json") || c.Bool("all") || c.Bool("local") || c.IsSet("filter") || deficit
-	short := 0
+	short, unfinished := 0, 0
 	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
 	if c.Bool("all") {
 		filter.Set("newest", newestOnly(c))
@@ -81,7 +92,9 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		list = client.Summaries(client.Stream(c.Context, running, overview.ListDeficit, api.None{}))
 	}
 	pins, err := forEach(list, func(sum pinset.Summary) error {
-		if sum.Short > 0 {
+		if sum.IsPlaceholder() {
+			unfinished++
+		} else if sum.Short > 0 {
 			short++
 		}
 		if everything || (sum.Short > 0 && short <= shortListed) {
@@ -108,6 +121,8 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		if short > shortListed && !everything {
 			fmt.Fprintf(out, "only %d of these pins are listed. To list all pins: pinfold status --all\n", shortListed)
 		}
+	case unfinished > 0 && lost == 0:
+		fmt.Fprintln(out, "every finished pin has enough copies")
 	case (pins > 0 || deficit) && lost == 0:
 		fmt.Fprintln(out, "every pin has enough copies")
 	}
@@ -244,6 +259,10 @@ func difference(s pinset.AgreeingGroup, names func(peer.ID) string, now time.Tim
 }
 
 func writeSummary(out io.Writer, s pinset.Summary, local bool) {
+	if s.Archive != nil {
+		writeArchive(out, s, local)
+		return
+	}
 	now := time.Now()
 	line := summaryName(s)
 	switch {
@@ -275,8 +294,8 @@ func summaryName(s pinset.Summary) string {
 	}
 	var names []string
 	for _, p := range s.Pins {
-		if p.Name != "" {
-			names = append(names, oneLine(p.Name))
+		if p.Title() != "" {
+			names = append(names, oneLine(p.Title()))
 		}
 	}
 	return cmp.Or(strings.Join(names, ", "), "unnamed pin")
@@ -339,6 +358,9 @@ func isUnknown(s pinset.Summary) bool {
 }
 
 func copyProgress(s pinset.Summary) string {
+	if a := s.Archive; a != nil {
+		return a.Layout(s.ArchiveSize()) + "; " + a.Coverage()
+	}
 	out := fmt.Sprintf("%d of %d copies", s.Copies, s.Copies+s.Short)
 	for _, h := range s.Holdings {
 		if h.Assigned && h.Status != pinset.StatusPinned {

@@ -17,6 +17,8 @@ type Splitter interface {
 	Plan(p pinset.Pin, size uint64, fitsHere bool) (split bool, err error)
 	// Add hands data to the members in parts while it is read, and pins it when they have all.
 	Add(ctx context.Context, in SplitAdd) error
+	// WillSplit reports whether a whole pin is too large, so that a member splits it soon.
+	WillSplit(ctx context.Context, p pinset.Pin) bool
 	// Written is called after a split pin was written again. It writes the parts again, too, so
 	// that they win together with it against a concurrent removal.
 	Written(ctx context.Context, parent pinset.Pin) error
@@ -34,6 +36,11 @@ type SplitAdd struct {
 	Import func(context.Context, ipld.DAGService) error
 	// Write stores the pin, after describe has added the description of its parts.
 	Write func(ctx context.Context, describe func(pinset.Pin) pinset.Pin) (pinset.Pin, error)
+}
+
+// WillSplit reports whether a whole pin is too large, so that a member splits it soon.
+func (c *Cluster) WillSplit(ctx context.Context, p pinset.Pin) bool {
+	return c.splitter != nil && c.splitter.WillSplit(ctx, p)
 }
 
 // SetSplitter must be called before the first change of a pin.

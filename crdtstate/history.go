@@ -3,6 +3,7 @@ package crdtstate
 import (
 	"context"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/ipfs/go-ds-crdt/pb"
@@ -87,10 +88,25 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 			out.Added = append(out.Added, el.Key)
 		}
 	}
+	out.RemovedParts = removedParts(b.Delta)
 	if out.Removed, err = removedPins(r, b.Delta); err != nil || !out.Concurrent {
 		return out, err
 	}
 	return out, findConflicts(e, &out)
+}
+
+// removedParts returns the keys of the parts that a delta removed without setting them again.
+func removedParts(d *pb.Delta) []string {
+	keys := map[string]bool{}
+	for _, t := range d.Tombstones {
+		if pinset.IsPartKey(t.Key) {
+			keys[t.Key] = true
+		}
+	}
+	for _, el := range d.Elements {
+		delete(keys, el.Key)
+	}
+	return slices.Sorted(maps.Keys(keys))
 }
 
 // removedPins returns the pins that a delta removed without setting them again, with the

@@ -196,7 +196,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.Subscribe(), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker})
+	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.Subscribe(), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: splitter})
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
@@ -220,7 +220,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "history", run: d.history.Run, routes: history.Routes(d.history), health: d.history.Health},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
-		{name: "split", run: splitter.Run, health: splitter.Health},
+		{name: "split", run: splitter.Run, routes: split.Routes(splitter), health: splitter.Health},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		{name: "link", routes: link.Routes(d.links)},

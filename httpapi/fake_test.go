@@ -33,6 +33,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/cluster/rules"
+	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
@@ -657,7 +658,17 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 // routes returns the declared endpoints of all packages, which the fake answers.
 func (f *fake) routes() []api.Route {
 	return slices.Concat(AdminRoutes(f, f.web), members.Routes(f), cluster.Routes(f), overview.Routes(f), events.Routes(f),
-		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}))
+		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeArchives{}))
+}
+
+type fakeArchives struct{}
+
+func (fakeArchives) Parts(context.Context, cid.Cid) iter.Seq2[split.Part, error] {
+	return func(yield func(split.Part, error) bool) { yield(split.Part{Holders: []string{"ann"}}, nil) }
+}
+
+func (fakeArchives) FilesAtRisk(context.Context, cid.Cid) iter.Seq2[split.FileAtRisk, error] {
+	return func(yield func(split.FileAtRisk, error) bool) { yield(split.FileAtRisk{Path: "a", Copies: 1}, nil) }
 }
 
 // allRoutes returns the routes with handlers of their own, and those of the declared endpoints.

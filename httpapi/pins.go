@@ -213,6 +213,9 @@ func (c *call) waitPinned(ctx context.Context, id cid.Cid, copies int) (state st
 			return "", nil
 		}
 		state = fmt.Sprintf("pinned at %d of %d members", st.Copies, want)
+		if a := st.Archive; a != nil {
+			state = fmt.Sprintf("partly stored (%s; %s)", a.Layout(st.ArchiveSize()), a.Coverage())
+		}
 	}
 	return state, ctx.Err()
 }

@@ -226,6 +226,12 @@ func sizeOf(s pinset.Summary) (size uint64) {
 	for _, p := range s.Pins {
 		size = max(size, p.Size)
 	}
+	if a := s.Archive; a != nil { // a Holding has only a share, and parity is not part of the data
+		if size > 0 && a.Complete {
+			return size
+		}
+		return max(size, a.Bytes/uint64(max(1, a.Raid.Shards()))*uint64(max(1, a.Raid.Data())))
+	}
 	for _, h := range s.Holdings {
 		size = max(size, h.Size, h.Progress.Bytes)
 	}

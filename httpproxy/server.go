@@ -109,6 +109,7 @@ type Cluster interface {
 	PinOf(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
+	WillSplit(ctx context.Context, p pinset.Pin) bool
 	Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error]
 	StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summary, error]
 	Open(ctx context.Context, path string) (files.Node, error)

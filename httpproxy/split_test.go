@@ -38,17 +38,43 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 		})
 	}
 	a.must("pin", "add", "--name", "films", "--replication", "2", root)
+	if r := ask(t, a.api, request{path: "pin/add?pinfold-wait=all&arg=" + root}); r.status != 200 {
+		t.Errorf("pin/add does not wait for the parts: %+v", r)
+	}
+	if r := fmt.Sprintf("%s", ask(t, a.api, request{path: "pin/ls?type=recursive"}).body); strings.Count(r, "recursive") != 1 || !strings.Contains(r, root) {
+		t.Errorf("pin/ls: %s", r)
+	}
 	isSafe("the parts have their copies")
 	kubo.Run("pin", "rm", root)
 	kubo.Run("repo", "gc")
 	if out := b.must("pin", "ls"); strings.Count(out, "\n") != 1 {
 		t.Errorf("pin ls: %s", out)
 	}
+	for want, args := range map[string][]string{
+		"100 % has 2":                     {"status", "films"},
+		"every file of films has enough":  {"status", "--files", "films"},
+		"bafy":                            {"pin", "ls", "--parts", "films"},
+		"every member still has the pins": {"audit"},
+	} {
+		if out := b.must(args...); !strings.Contains(out, want) {
+			t.Errorf("%v: want %q in %s", args, want, out)
+		}
+	}
 	b.must("pin", "rm", root)
+	if out := b.must("trash"); !strings.Contains(out, "members together have the data until") {
+		t.Errorf("trash: %s", out)
+	}
 	b.must("pin", "restore", "films")
 	isSafe("the parts are back")
 	if got := a.must("cat", "films/3"); !bytes.Equal([]byte(got), data[9<<20:]) {
 		t.Errorf("cat returns %d other bytes", len(got))
+	}
+	b.must("pin", "rm", root)
+	if out := a.must("trash", "empty", "films"); strings.Count(out, "has deleted 1 pin") < 3 {
+		t.Errorf("trash empty: %s", out)
+	}
+	if out := a.must("trash"); !strings.Contains(out, "the trash is empty") {
+		t.Errorf("trash after it was emptied: %s", out)
 	}
 }
 
@@ -92,4 +118,11 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 			return nil
 		})
 	}
+	a.must("pin", "rm", "--all-versions", "films")
+	kubotest.Eventually(t, patience, "a young archive that its adder has removed skips the trash", func() error {
+		if out := b.must("trash"); !strings.Contains(out, "the trash is empty") {
+			return errors.New(out)
+		}
+		return nil
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +36,9 @@ func (w waitLevel) isReached(s pinset.Summary) bool {
 	case waitMin:
 		return s.Stored()
 	}
+	if a := s.Archive; a != nil && w == waitAll {
+		return s.Stored() && !slices.ContainsFunc(a.Members, func(m pinset.ArchiveShare) bool { return m.Missing > 0 })
+	}
 	return s.Copies >= w.copies(s)
 }
 
@@ -43,7 +47,7 @@ func (w waitLevel) copies(s pinset.Summary) int {
 	switch {
 	case w == waitOne:
 		return 1
-	case w == waitAll || s.Want.Min < 0:
+	case w == waitAll && s.Archive == nil || s.Want.Min < 0:
 		return max(1, holders)
 	}
 	return max(1, min(s.Want.Min, holders))
@@ -96,7 +100,7 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 			return cmp.Or(c.s.undoPin(context.WithoutCancel(ctx), quota, c.wasDirect), c.errQuota())
 		}
 		if missing = w.missing(s); !done {
-			if err := c.cannotComplete(s, missing); err != nil {
+			if err := c.cannotComplete(s, missing); err != nil && !c.willSplit(ctx, s) {
 				return err
 			}
 		}
@@ -146,6 +150,9 @@ func fetched(s pinset.Summary) (sum pinset.Progress) {
 		sum.Blocks += h.Progress.Blocks
 		sum.Bytes += h.Progress.Bytes
 	}
+	if a := s.Archive; a != nil && sum.Bytes > 0 { // members do not report the blocks of parts
+		sum.Blocks = max(sum.Blocks, uint64(a.Parts))
+	}
 	return sum
 }
 
@@ -166,6 +173,12 @@ func (w waitLevel) missing(s pinset.Summary) string {
 	return fmt.Sprintf("%d of %d copies: %s", s.Copies, w.copies(s), strings.Join(reasons, "; "))
 }
 
+// willSplit reports whether a pin that fits no member is about to be split.
+func (c *call) willSplit(ctx context.Context, s pinset.Summary) bool {
+	p := c.ownPin(s.Pins)
+	return p != nil && s.Archive == nil && c.s.deps.Cluster.WillSplit(ctx, *p)
+}
+
 // cannotComplete returns an error if the pin will not get enough copies.
 func (c *call) cannotComplete(s pinset.Summary, missing string) error {
 	what := fmt.Sprintf("pin %s: ", s.CID)
@@ -174,6 +187,9 @@ func (c *call) cannotComplete(s pinset.Summary, missing string) error {
 	}
 	if len(s.Pins) == 0 {
 		return pinset.NotFound("%sthe pin was removed in the meantime", what)
+	}
+	if s.Archive != nil && !s.Archive.Complete {
+		return nil // the parts that get holders are still being made
 	}
 	if len(s.Allocation) == 0 {
 		return pinset.Errorf(pinset.KindRefused, "%sno member has enough space", what).WithHint("pinfold keeps the pin. A member will fetch the data when it has enough space")

@@ -72,6 +72,8 @@ type LogEntry struct {
 	Conflicts  []Conflict   // keys in Set that another member changed concurrently
 	Restored   []Conflict   // keys that the author removed, but that still exist because another member changed them concurrently
 	Next       LogPosition
+
+	RemovedParts []string // keys of removed parts of split pins, which the other fields leave out
 }
 
 // RemovedKey is a removed pin with its last value.

@@ -61,6 +61,24 @@ func (r *Raid) UnmarshalText(text []byte) error {
 // IsPart reports whether a pin is a part of a split pin. Shards are parts, too.
 func (p Pin) IsPart() bool { return strings.HasPrefix(p.Owner, PartOwner) }
 
+// IsPartKey reports whether a key belongs to a part.
+func IsPartKey(key string) bool {
+	owner, _ := ParseOwner(key[strings.LastIndexByte(key, '/')+1:]) // the state has only valid keys
+	return strings.HasPrefix(key, PinPrefix) && strings.HasPrefix(owner, PartOwner)
+}
+
+// IsPlaceholder reports whether a split pin stands for data that a user is still adding. Its CID
+// is not that of the data, so nobody else can continue.
+func (p Pin) IsPlaceholder() bool { return p.Split && p.Manifest == "" && IsPlaceholderKey(p.Key()) }
+
+// Title returns the name under which people see a pin. It can be "".
+func (p Pin) Title() string {
+	if p.IsPlaceholder() {
+		return strings.TrimSpace(p.Name + " (unfinished)")
+	}
+	return p.Name
+}
+
 // OwnerOfParts returns the owner of a split pin's parts. It depends on the manifest, so parts
 // that were cut in another way never count for this pin.
 func (p Pin) OwnerOfParts() string {
@@ -116,6 +134,11 @@ type Archive struct {
 	Short   int            `json:"short"`  // number of copies that the worst part or stripe lacks
 	Members []ArchiveShare `json:"members"`
 
+	Online int       `json:"copies_online"`   // like Copies, but only on the members who are online
+	Whole  []peer.ID `json:"whole,omitempty"` // members that have a whole copy, too; the other fields do not count it
+
+	Each []PartCopies `json:"-"` // all parts, in no particular order
+
 	// Thin contains the parts that have too few copies or none online, with their number of
 	// copies. For a stripe, it contains all shards that no member who is online has.
 	Thin map[cid.Cid]int `json:"-"`
@@ -129,6 +152,18 @@ type ArchiveShare struct {
 	Missing uint64  `json:"missing"` // parts that the member should hold and has not reported yet, without the refused ones
 	Refused uint64  `json:"refused"` // parts that the member should hold, but has no space for
 	Offline bool    `json:"offline,omitempty"`
+	Sole    bool    `json:"sole,omitempty"` // whether some data would be lost without the member
+}
+
+// PartCopies says how safe the blocks of one part are.
+type PartCopies struct {
+	CID       cid.Cid
+	Size      uint64
+	Shard     uint8
+	Holders   []peer.ID // members that have reported the part
+	Copies    int       // number of members that must be lost to lose the blocks
+	Want      int
+	Reachable bool // whether the members who are online have the blocks, or can rebuild them
 }
 
 // Handover says how far the members are with fetching the parts of data that a user adds.

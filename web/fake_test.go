@@ -30,6 +30,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/cluster/rules"
+	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -388,6 +389,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		if strings.HasPrefix(path, "GET /versions/") {
 			lines = append(lines, append([]cluster.Version{}, a.versions...))
+		} else if strings.HasPrefix(path, "GET /archives/") {
+			lines = append(lines, split.FileAtRisk{Path: "1998/summer.mkv", Copies: 1, Reachable: true}, split.FileAtRisk{Path: "2003/lake.mkv", Copies: 1})
 		} else if name, found := strings.CutPrefix(path, "GET /items/"); found {
 			for _, it := range a.items {
 				if it.Pin.CID.String() == name {

@@ -30,6 +30,8 @@ type itemData struct {
 	Want    []copiesChoice
 	File    *preview
 
+	Coverage *coverage // nil unless the item is kept in parts
+
 	Versions []versionRow // the newest first; empty if there is only one
 	IsOlder  bool         // whether the page is about an older version
 }
@@ -70,8 +72,13 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 	d.addVersions(&it.Pin, versions, v.Now)
-	d.addMembers(&it, v.Members, v.Now)
-	d.File, d.Partial = s.preview(r, &it), !d.Ready && s.isReadableFolder(r.Context(), id)
+	if d.Coverage = s.coverageOf(r, &it); d.Coverage != nil {
+		d.addShares(&it, v.Members, v.Now)
+		d.Ready = len(it.Archive.Whole) > 0 || it.Archive.Copies > 0
+	} else {
+		d.addMembers(&it, v.Members, v.Now)
+	}
+	d.File, d.Partial = s.preview(r, &it), !d.Ready && !it.Pin.IsPlaceholder() && s.isReadableFolder(r.Context(), id)
 	v.Title, v.Data = d.Name, d
 	return "item", nil
 }

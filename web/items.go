@@ -212,6 +212,9 @@ func (d *itemsData) addRemoved(removed []history.Removed, members []memberBar, n
 			}
 		}
 		switch {
+		case len(r.Holders) > 0 && r.Partial:
+			row.Text += ". " + sentence(r.Data())
+			d.InTrash++
 		case len(r.Holders) > 0:
 			row.Text += ". You can restore it until " + r.DataUntil.Local().Format("2 January") + "."
 			d.InTrash++

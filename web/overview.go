@@ -118,7 +118,7 @@ func fetches(all []overview.Item) (out []fetch) {
 	return out
 }
 
-func nameOf(p *pinset.Pin) string { return visible(p.Name, p.CID.String()) }
+func nameOf(p *pinset.Pin) string { return visible(p.Title(), p.CID.String()) }
 
 // visible returns the name, or the other text if the name has no visible characters.
 func visible(name, otherwise string) string {

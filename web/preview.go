@@ -51,7 +51,7 @@ type previewEntry struct {
 // preview returns the file that the query parameter "file" selects. If the parameter
 // selects a folder, preview returns the first image in it.
 func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
-	if len(it.Holders) == 0 {
+	if len(it.Holders) == 0 || it.Pin.IsPlaceholder() {
 		return &preview{Away: true}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), previewTime)

@@ -60,6 +60,12 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 	m := it.Missing[0]
 	m.Name = isolate(m.Name)
 	r := &itemReason{"clock", "busy", m.Name + " " + strings.TrimSuffix(why(m, now), ".") + "."}
+	switch {
+	case it.Pin.IsPlaceholder():
+		r.Text = "It is still being added. If that has stopped, add it again to continue."
+	case m.Cause == overview.CauseUnfinished:
+		r.Text = "It is being split into parts, so that the members can share it."
+	}
 	switch it.State {
 	case overview.ItemFetching:
 		r.Icon, r.Text = "circle-arrow-down", progressOf(it)
@@ -81,6 +87,9 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 	case overview.ItemLost:
 		r.Icon, r.Class = "circle-x", "lost"
 		r.Text = "Only members that are offline have it. " + m.Name + " is " + offline(m, now) + "."
+		if it.Archive != nil {
+			r.Text = "Some of it is only on members that are offline. " + m.Name + " is " + offline(m, now) + "."
+		}
 	}
 	return r
 }
@@ -91,6 +100,9 @@ func offline(m overview.MissingCopy, now time.Time) string {
 
 // whyNoOther explains why no other member replaces the copy of an offline member.
 func whyNoOther(it *overview.Item, members []memberBar) string {
+	if it.Archive != nil {
+		return "" // each part has other holders
+	}
 	others := 0
 	for _, m := range members {
 		if m.Offline || m.Peer.Lent == 0 || slices.Contains(it.Holders, m.Peer.ID) {

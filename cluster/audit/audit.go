@@ -40,7 +40,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 		out.Members = append(out.Members, row)
 	}
 	view := au.reports.View()
-	sample := sample{size: challenges}
+	sample, archives := sample{size: challenges}, archiveLosses{}
 	for p, err := range au.state.Pins(ctx, "") {
 		if err != nil {
 			return out, err
@@ -54,7 +54,10 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 		if err != nil {
 			return out, err
 		}
-		out.Pins++
+		if !p.IsPart() {
+			out.Pins++
+		}
+		archives.notePin(p)
 		placed := view.Allocate(it)
 		holders := slices.Concat(placed.Holders, placed.Mirrors)
 		for i, id := range holders {
@@ -65,15 +68,16 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 			v := JudgePin(statusReports[id], copies.ItemHash(p.CID.Hash()), knows)
 			Count(&out.Members[row], v, it.Size, out.From)
 			if v.Standing == Held && id != au.self {
-				sample.add(reportedPin{row, id, p})
+				sample.add(reportedPin{row: row, member: id, pin: p})
 			}
-			if v.Standing == Lost && len(out.Lost) < maxLostListed {
-				out.Lost = append(out.Lost, LostPromise{
+			if v.Standing == Lost {
+				out.Lost = archives.add(out.Lost, p, LostPromise{
 					CID: p.CID.String(), Pin: p.Name, Owner: p.Owner, Peer: id, Name: out.Members[row].Name, Promised: v.Promised, Lost: v.Lost,
 				})
 			}
 		}
 	}
+	archives.name(out.Lost, sample.chosen)
 	au.challengeAll(ctx, &out, sample.chosen)
 	slices.SortFunc(out.Members, func(x, y AuditedPeer) int {
 		return cmp.Or(cmp.Compare(x.Name, y.Name), cmp.Compare(x.Peer, y.Peer))
@@ -128,6 +132,7 @@ type reportedPin struct {
 	row    int // index of the member in the list Audit.Members
 	member peer.ID
 	pin    pinset.Pin
+	partOf string // see Challenge.PartOf
 }
 
 // sample keeps a random selection of the pins that are passed to add.
@@ -167,7 +172,7 @@ func (au *Auditor) challengeAll(ctx context.Context, a *Audit, pins []reportedPi
 func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Challenge {
 	ctx, cancel := context.WithTimeout(ctx, 2*members.NodeTimeout)
 	defer cancel()
-	t := Challenge{CID: p.pin.CID.String(), Peer: p.member, Name: name}
+	t := Challenge{CID: p.pin.CID.String(), Peer: p.member, Name: name, PartOf: p.partOf}
 	var last cid.Cid
 	for k := p.pin.CID; k.Defined() && t.Error == ""; {
 		t.Blocks, last = t.Blocks+1, k

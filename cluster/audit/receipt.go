@@ -170,6 +170,10 @@ func (i Issuer) addPins(ctx context.Context, r *Receipt) error {
 	if err == nil && len(pins) == 0 {
 		err = pinset.NotFound("%s is not pinned", r.CID)
 	}
+	if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split }) {
+		err = pinset.Errorf(pinset.KindRefused, "%s is kept in parts, and a receipt can only prove that a member has all of a pin", r.CID).
+			WithHint("to see who has how much: pinfold status %s", r.CID)
+	}
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ type Audit struct {
 }
 
 // AuditedPeer is the audit of one member. A CID that two owners have pinned counts twice.
+// Each part of a split pin counts as a pin.
 type AuditedPeer struct {
 	Peer            peer.ID         `json:"peer"`
 	Name            string          `json:"name"`
@@ -61,6 +62,7 @@ type LostPromise struct {
 	Name     string    `json:"name"`
 	Promised time.Time `json:"promised"`
 	Lost     time.Time `json:"lost"`
+	Parts    int       `json:"parts,omitempty"` // if the pin is split, the number of its parts that the member has lost
 }
 
 // Challenge is a test in which a member must send random blocks of a pin.
@@ -68,7 +70,8 @@ type Challenge struct {
 	CID          string  `json:"cid"`
 	Peer         peer.ID `json:"peer"`
 	Name         string  `json:"name"`
-	Blocks       int     `json:"blocks"` // number of blocks that the member was asked for
+	PartOf       string  `json:"part_of,omitempty"` // if the CID is a part, the name or the CID of its split pin
+	Blocks       int     `json:"blocks"`            // number of blocks that the member was asked for
 	Met          bool    `json:"met"`
 	Inconclusive bool    `json:"inconclusive,omitempty"` // whether the challenge has no result, for example because the member did not answer
 	Error        string  `json:"error,omitempty"`
@@ -125,4 +128,12 @@ type ReceiptCheck struct {
 	Valid  bool          `json:"valid"`
 	Faults []string      `json:"faults"` // reasons why the receipt is invalid; empty if it is valid
 	Notes  []string      `json:"notes"`  // facts that the receipt does not prove
+}
+
+// Subject names the data that a challenge was about.
+func (c *Challenge) Subject() string {
+	if c.PartOf != "" {
+		return "a part of " + c.PartOf
+	}
+	return c.CID
 }

@@ -240,7 +240,7 @@ func (s *State) Summary() pinset.StateSummary {
 	h := sha256.New()
 	for _, k := range slices.Sorted(maps.Keys(s.Rows)) {
 		fmt.Fprintf(h, "%s=%x;", k, s.Rows[k].Value)
-		if strings.HasPrefix(k, pinset.PinPrefix) {
+		if pinset.IsListedKey(k) {
 			sum.Count++
 		}
 	}

@@ -37,6 +37,7 @@ type Config struct {
 	Pins   Pins
 	Events Events
 	Trash  Trash
+	Parts  Parts // can be nil if no pin is split
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.
@@ -44,6 +45,8 @@ type State interface {
 	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	Authority() *identity.Authority // members, roles and policy
 	Summary() pinset.StateSummary
+	// Vector returns which changes of each member are known.
+	Vector() pinset.Vector
 	// History yields the effects of each change on the pins, starting at a position in the log.
 	History(ctx context.Context, from pinset.LogPosition) iter.Seq2[pinset.LogEntry, error]
 	// BeforeCompaction sets a function that runs before a compaction deletes old log entries.

@@ -46,6 +46,9 @@ const (
 type emptyArgs struct {
 	ask.Items
 	All bool `cbor:"all,omitempty"`
+
+	After   uint64 `cbor:"after,omitempty"` // sequence number of a change by the sender that must have arrived first
+	archive string // key of the split pin whose parts the CIDs are; it is not sent
 }
 
 type unlinkArgs struct {
@@ -72,6 +75,9 @@ func (h *History) WithData(ctx context.Context, list iter.Seq2[Removed, error]) 
 		var batch []Removed
 		flush := func() bool {
 			h.findData(ctx, batch)
+			for i := range batch {
+				h.findParts(ctx, &batch[i])
+			}
 			defer func() { batch = nil }()
 			return !slices.ContainsFunc(batch, func(r Removed) bool { return !yield(r, nil) })
 		}
@@ -126,6 +132,11 @@ func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter) (out Emptied
 			return out, err
 		}
 	}
+	ofParts, err := h.discardParts(ctx, f)
+	if err != nil {
+		return out, err
+	}
+	requests = append(ofParts, requests...)
 	ctx, cancel := context.WithTimeout(ctx, members.StreamTimeout)
 	defer cancel()
 	ids := h.members.IDs()
@@ -157,6 +168,7 @@ func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emp
 
 func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs) EmptiedAt {
 	out := EmptiedAt{Peer: id, Name: h.members.NameOf(id)}
+	counted := map[string]bool{}
 	for _, r := range requests {
 		var freed pinset.Amount
 		var err error
@@ -171,6 +183,11 @@ func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs)
 		if err != nil {
 			out.Error = err.Error()
 			break
+		}
+		if r.archive != "" && freed.Copies > 0 { // all parts together count as one pin
+			if freed.Copies = 0; !counted[r.archive] {
+				freed.Copies, counted[r.archive] = 1, true
+			}
 		}
 		out.Freed.Copies += freed.Copies
 		out.Freed.Bytes += freed.Bytes
@@ -187,6 +204,9 @@ func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyArgs) (p
 	}
 	if r.All {
 		r.CIDs = nil
+	}
+	if err := h.awaitChange(ctx, from, r.After); err != nil {
+		return pinset.Amount{}, err
 	}
 	if err := h.readLog(ctx); err != nil {
 		return pinset.Amount{}, err
@@ -256,6 +276,12 @@ func (h *History) matchUnlinked(ctx context.Context, k cid.Cid, half unlinked) e
 
 // noteRemovals tells the trash who has removed the pins in a log entry.
 func (h *History) noteRemovals(ctx context.Context, e pinset.LogEntry) error {
+	for _, key := range e.RemovedParts {
+		k, _, _ := pinset.ParseKey(key)
+		if err := h.cfg.Trash.Removed(ctx, k, e.Author); err != nil {
+			return err
+		}
+	}
 	for _, r := range e.Removed {
 		k, owner, _ := pinset.ParseKey(r.Key) // cannot fail, because keys in the log are valid
 		var err error

@@ -21,6 +21,8 @@ type Removed struct {
 	Holders   []peer.ID `json:"holders,omitempty"`   // members that still have the data
 	DataUntil time.Time `json:"data_until,omitzero"` // when the last of them deletes it, but not later than RestorableUntil
 	NotAsked  int       `json:"not_asked,omitempty"` // number of members that are offline or did not answer, and may have the data, too
+	InParts   bool      `json:"in_parts,omitempty"`  // whether each holder has only some parts; DataUntil is then when the first data goes
+	Partial   bool      `json:"partial,omitempty"`   // whether the holders together lack some of the data
 }
 
 // RemovedFilter selects removed pins. The zero RemovedFilter selects all removed pins.
@@ -76,6 +78,12 @@ type ContestedPin struct {
 // Data tells the user whether the data of a removed pin is still there.
 func (r *Removed) Data() string {
 	switch n := len(r.Holders); {
+	case n > 0 && r.Partial && r.NotAsked > 0:
+		return "the members that are online have only some of the data"
+	case n > 0 && r.Partial:
+		return "the members have only some of the data"
+	case n > 1 && r.InParts:
+		return fmt.Sprintf("%d members together have the data until %s", n, r.DataUntil.Local().Format("2006-01-02 15:04"))
 	case n == 1:
 		return "1 member has the data until " + r.DataUntil.Local().Format("2006-01-02 15:04")
 	case n > 1:

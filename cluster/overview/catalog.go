@@ -92,6 +92,9 @@ func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
 		if err != nil {
 			return nil, err
 		}
+		if p.IsPart() {
+			continue
+		}
 		r := sv.newRow(&p)
 		r.here, r.further = here[r.hash], len(rows) > 0 && rows[len(rows)-1].cid == r.cid
 		rows = append(rows, r)
@@ -109,7 +112,7 @@ func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([
 		if err != nil {
 			return nil, err
 		}
-		if len(pins) == 0 {
+		if pins = slices.DeleteFunc(slices.Clone(pins), pinset.Pin.IsPart); len(pins) == 0 {
 			continue
 		}
 		size, err := sv.state.Size(ctx, k)

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -10,7 +11,7 @@ import (
 )
 
 // Health reports items with too few copies, according to the last survey. It does not wait.
-func (sv *Surveyor) Health() []health.Finding { return sv.checkCopies(sv.survey.Load()) }
+func (sv *Surveyor) Health() []health.Finding { return sv.check(sv.survey.Load()) }
 
 // LatestHealth is like Health, but first updates the survey.
 func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
@@ -20,7 +21,32 @@ func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
 			s = latest
 		}
 	}
-	return sv.checkCopies(s)
+	return sv.check(s)
+}
+
+func (sv *Surveyor) check(s *survey) []health.Finding {
+	return append(sv.checkCopies(s), sv.checkUnfinished(s)...)
+}
+
+// checkUnfinished reports the add that has not grown for the longest time.
+func (sv *Surveyor) checkUnfinished(s *survey) []health.Finding {
+	if s == nil {
+		return nil
+	}
+	var oldest *incomplete
+	for _, it := range s.listed {
+		if it.IsPlaceholder() && (oldest == nil || it.Since.Before(oldest.Since)) {
+			oldest = it
+		}
+	}
+	if oldest == nil || sv.members.Now().Sub(oldest.Since) < longShort {
+		return nil
+	}
+	return []health.Finding{{
+		Code: "unfinished-add", Severity: health.Warning, Since: oldest.Since,
+		Title:  fmt.Sprintf("adding %q has stopped after %s", oldest.Pins[0].Name, pinset.FormatSize(oldest.size)),
+		Advice: "to continue, add it again on the same member. To give up: pinfold pin rm " + oldest.CID.String(),
+	}}
 }
 
 // longShort is how long an item may have too few copies before this is a warning.
@@ -39,7 +65,7 @@ func (sv *Surveyor) checkCopies(d *survey) []health.Finding {
 	}
 	var oldest *incomplete
 	for _, it := range d.listed {
-		if it.Short > 0 && (oldest == nil || it.Since.Before(oldest.Since)) {
+		if it.isShort() && (oldest == nil || it.Since.Before(oldest.Since)) {
 			oldest = it
 		}
 	}
@@ -54,6 +80,9 @@ func (sv *Surveyor) checkCopies(d *survey) []health.Finding {
 		}
 	}
 	title, reason := "1 pin has too few copies", reasonFor(items[pinset.V1(oldest.CID)])
+	if it := items[pinset.V1(oldest.CID)]; it.Archive != nil {
+		reason = fmt.Sprintf("parts of %q lack copies: %s", cmp.Or(it.Pin.Name, it.Pin.CID.String()), reason)
+	}
 	if n := d.short + len(d.others); n > 1 {
 		title = fmt.Sprintf("%d pins have too few copies", n)
 		if reason != "" { // the reason explains only the pin that has lacked copies longest
@@ -82,6 +111,8 @@ func reasonFor(it Item) string {
 		return "no IPFS node that is online has the data"
 	case CauseError:
 		return m.Name + " reports an error: " + m.Error
+	case CauseUnfinished:
+		return "not all parts are made yet"
 	case CauseTooFew:
 		return "the cluster has too few members"
 	}

@@ -141,9 +141,22 @@ func (sv *Surveyor) circumstances(offline map[peer.ID]time.Time) circumstances {
 	return circumstances{now: sv.members.Now(), offline: offline, name: func(id peer.ID) string { return membership.Name(a, id) }}
 }
 
-// item returns the state of the item as users see it. The map fetches contains the status
-// of the members that are fetching the item, and can be nil.
-func (it *incomplete) item(now circumstances, fetches map[peer.ID]pinset.Local) Item {
+// item returns the state of the item as users see it. The map all contains the status
+// of the members that are fetching something, and can be nil.
+func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
+	if it.Archive != nil {
+		out = newArchiveItem(it.Summary, it.size, now, all)
+	} else {
+		out = it.wholeItem(now, all[pinset.V1(it.CID)])
+	}
+	out.Pin = it.Pins[max(0, slices.IndexFunc(it.Pins, func(p pinset.Pin) bool { return !p.IsDerived() }))]
+	return out
+}
+
+// isShort reports whether the item has too few copies, although it was added completely.
+func (it *incomplete) isShort() bool { return it.Short > 0 && !it.IsPlaceholder() }
+
+func (it *incomplete) wholeItem(now circumstances, fetches map[peer.ID]pinset.Local) Item {
 	s := it.Summary
 	if len(fetches) > 0 {
 		s.Holdings = slices.Clone(s.Holdings)
@@ -159,9 +172,7 @@ func (it *incomplete) item(now circumstances, fetches map[peer.ID]pinset.Local) 
 		}
 	}
 	now.spares, now.absentHolders = it.spares, it.absentHolders
-	out := newItem(s, it.size, now)
-	out.Pin = it.Pins[max(0, slices.IndexFunc(it.Pins, func(p pinset.Pin) bool { return !p.IsDerived() }))]
-	return out
+	return newItem(s, it.size, now)
 }
 
 // spares returns the number of temporary copies that members still have to make.
@@ -204,7 +215,7 @@ func (sv *Surveyor) Item(ctx context.Context, k cid.Cid) (Item, error) {
 	if err != nil {
 		return Item{}, err
 	}
-	if len(s.Pins) == 0 {
+	if areParts(s.Pins) {
 		return Item{}, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
 	}
 	offline, _ := sv.members.OfflineSince()
@@ -213,10 +224,14 @@ func (sv *Surveyor) Item(ctx context.Context, k cid.Cid) (Item, error) {
 		return Item{}, err
 	}
 	now := sv.circumstances(offline)
+	var ofParts memberFetches
 	if it.Short > 0 {
-		now.busy = sv.currentFetches(ctx, fetchesAge).busy()
+		fetches := sv.currentFetches(ctx, fetchesAge)
+		if now.busy = fetches.busy(); it.Archive != nil {
+			ofParts = fetches
+		}
 	}
-	return it.item(now, nil), nil
+	return it.item(now, ofParts), nil
 }
 
 // ItemOf is like Item, but returns the pin of one owner.
@@ -236,6 +251,10 @@ func (sv *Surveyor) withCircumstances(ctx context.Context, s pinset.Summary, off
 	it := &incomplete{Summary: s, size: size}
 	for _, p := range s.Pins {
 		it.size = max(it.size, p.Size)
+	}
+	if s.Archive != nil {
+		it.size = cmp.Or(it.size, s.Archive.Bytes)
+		return it, nil
 	}
 	if s.Short > 0 {
 		it.spares = sv.spares(s, it.size, offline)

@@ -74,7 +74,7 @@ func (sv *Surveyor) listedItems(ctx context.Context, s *survey, maxAge time.Dura
 	fetches, now := sv.currentFetches(ctx, maxAge), sv.circumstances(s.basis.offline)
 	now.busy = fetches.busy()
 	for k, it := range s.listed {
-		out[k] = it.item(now, fetches[k])
+		out[k] = it.item(now, fetches)
 	}
 	return out
 }
@@ -175,6 +175,19 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID) (map[uint64]boo
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
+		}
+		if areParts(pins) {
+			continue
+		}
+		if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split }) {
+			found, err := sv.inspect(ctx, pins[0].CID, scan.offline)
+			if err != nil {
+				return nil, err
+			}
+			if found != nil && slices.Contains(found.item(sv.circumstances(scan.offline), nil).Holders, id) {
+				out[hashOf(pins[0].CID)] = true
+			}
+			continue
 		}
 		isAssigned := func(p pinset.Pin) bool { return scan.view.Holds(id, allocation.ItemOf(p, 0)) }
 		if !slices.ContainsFunc(pins, isAssigned) {

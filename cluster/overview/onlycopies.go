@@ -16,6 +16,9 @@ func (sv *Surveyor) itemsOnlyOn(ctx context.Context, id peer.ID, s *survey) (map
 		if err != nil {
 			return nil, err
 		}
+		if areParts(pins) {
+			continue
+		}
 		found, err := sv.inspect(ctx, pins[0].CID, s.basis.offline)
 		if err != nil {
 			return nil, err
@@ -30,6 +33,9 @@ func (sv *Surveyor) itemsOnlyOn(ctx context.Context, id peer.ID, s *survey) (map
 // isOnlyOn reports whether no other member has reported the item, and the given member has
 // it or may have it without having reported it.
 func isOnlyOn(it Item, id peer.ID) bool {
+	if it.Archive != nil {
+		return isArchiveOnlyOn(it, id)
+	}
 	if len(it.Holders) > 0 {
 		return len(it.Holders) == 1 && it.Holders[0] == id
 	}

@@ -35,8 +35,8 @@ func (sv *Surveyor) Overview(ctx context.Context) (Overview, error) {
 }
 
 func (sv *Surveyor) itemsHere() int {
-	if r := sv.reports.Latest(sv.self); r != nil {
-		return int(r.Items)
+	if r, s := sv.reports.Latest(sv.self), sv.survey.Load(); r != nil && s != nil {
+		return max(0, int(r.Items)-s.partsHere)
 	}
 	return 0
 }
@@ -155,12 +155,12 @@ func (t *tally) add(it Item) {
 	for _, m := range it.Missing {
 		switch m.Cause {
 		case CauseFetching, CauseUnconfirmed, CauseQueued:
-			t.Missing += it.Size - min(it.Size, m.Progress.Bytes)
+			t.Missing += it.toFetch(m)
 			isFetching = isFetching || m.Cause == CauseFetching
 			t.Left = max(t.Left, m.Left)
 		}
 	}
-	if isFetching {
+	if isFetching && it.Missing[0].Cause != CauseUnfinished {
 		t.Fetching = append(t.Fetching, it)
 	}
 	if it.State != ItemSafe {
@@ -176,7 +176,7 @@ func (t *tally) noteCopies(n int) {
 
 func (t *tally) addObstacles(it Item) {
 	if it.State == ItemShort && it.Missing[0].Cause != CauseTooFew {
-		t.NeedSpace += it.Size * uint64(it.Want-it.Copies)
+		t.NeedSpace += it.lacking()
 		t.addNeeds(it)
 	}
 	missing := it.Missing
@@ -185,7 +185,7 @@ func (t *tally) addObstacles(it Item) {
 	}
 	for _, m := range missing {
 		switch m.Cause {
-		case CauseFetching, CauseUnconfirmed, CauseQueued:
+		case CauseFetching, CauseUnconfirmed, CauseQueued, CauseUnfinished:
 			continue
 		case CauseNoProvider: // nobody has the data, so list this once and not for each member
 			m.Peer, m.Name = "", ""
@@ -226,7 +226,7 @@ func (t *tally) addNeeds(it Item) {
 			t.NeedAt = append(t.NeedAt, SpaceNeed{Peer: m.Peer, Self: m.Peer == t.self})
 		}
 		t.NeedAt[i].Name = cmp.Or(t.NeedAt[i].Name, m.Name)
-		t.NeedAt[i].Bytes += it.Size
+		t.NeedAt[i].Bytes += cmp.Or(it.Share(m.Peer).Refused, it.Size)
 	}
 }
 

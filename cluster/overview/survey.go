@@ -31,6 +31,8 @@ type survey struct {
 	newest newestItems
 	listed map[cid.Cid]*incomplete // items that lack a copy, or of which no copy can be reached; at most maxIncomplete
 	others map[uint64]bool         // hashes of further items that may lack a copy; users see them as ItemWaiting
+
+	parts, partsHere int // number of parts of split pins at the last scan, and of those that this peer has
 }
 
 // maxIncomplete limits survey.listed, because a new member can lack a million items.
@@ -109,13 +111,15 @@ func (sv *Surveyor) latestSurvey(ctx context.Context) (*survey, error) {
 	wait.Signal(sv.surveyUsed)
 	recent, all, count := sv.changed.list() // read this before the survey, because a new survey removes its changes from sv.changed
 	s := sv.survey.Load()
-	if s == nil || int(s.pins) < fewPins {
+	if s == nil || int(s.pins)+s.parts < fewPins {
 		_, err := sv.updateSurvey(ctx)
 		return sv.survey.Load(), err
 	}
 	if len(recent)+len(s.listed) <= maxRecent {
-		for k := range s.listed {
-			recent[k] = count
+		for k, it := range s.listed {
+			if it.Archive == nil || it.Archive.Parts <= maxRecent {
+				recent[k] = count
+			}
 		}
 	}
 	if all || len(recent) == 0 || len(recent) > maxRecent {
@@ -138,7 +142,7 @@ func (sv *Surveyor) withItems(ctx context.Context, last *survey, cids map[cid.Ci
 			return nil, err
 		}
 		next.remove(k)
-		if len(pins) > 0 {
+		if !areParts(pins) {
 			if err := sv.surveyItem(ctx, &next, s, slices.Clone(pins), last); err != nil {
 				return nil, err
 			}
@@ -150,7 +154,7 @@ func (sv *Surveyor) withItems(ctx context.Context, last *survey, cids map[cid.Ci
 func (s *survey) remove(k cid.Cid) {
 	if old := s.listed[k]; old != nil {
 		delete(s.listed, k)
-		if old.Short > 0 {
+		if old.isShort() {
 			s.short--
 		}
 	}
@@ -165,7 +169,9 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 	}
 	s := sv.newScan(ctx)
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
-		if err == nil {
+		if err == nil && areParts(pins) {
+			err = sv.countPart(ctx, next, pins[0].CID)
+		} else if err == nil {
 			next.items++
 			next.bytes += pins[0].Size
 			err = sv.surveyItem(ctx, next, s, pins, last)
@@ -176,6 +182,14 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 	}
 	sv.survey.CompareAndSwap(last, next) // fails if another scan, which began at the same time, was faster
 	return nil
+}
+
+func (sv *Surveyor) countPart(ctx context.Context, next *survey, k cid.Cid) error {
+	l, err := sv.tracker.Local(ctx, k)
+	if next.parts++; l.Status == pinset.StatusPinned {
+		next.partsHere++
+	}
+	return err
 }
 
 func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins []pinset.Pin, last *survey) error {
@@ -197,7 +211,12 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 		next.noteComplete(it.Copies)
 		return nil
 	}
-	if it.Short > 0 {
+	if it.IsPlaceholder() { // Since is the time at which it last grew
+		if it.Since = sv.members.Now(); last != nil && last.listed[k] != nil && last.listed[k].size == it.size {
+			it.Since = last.listed[k].Since
+		}
+	}
+	if it.isShort() {
 		next.short++
 		it.Since = sv.members.Now()
 		if last != nil && len(last.basis.authority.Members()) > 1 { // while this peer was alone, no item could have enough copies
@@ -240,7 +259,7 @@ func (sv *Surveyor) newScan(ctx context.Context) *scan {
 // copies returns the number of a CID's copies, or 0 if only the slower inspect can count
 // them.
 func (s *scan) copies(ctx context.Context, pins []pinset.Pin) int {
-	if len(pins) != 1 {
+	if len(pins) != 1 || pins[0].Split {
 		return 0
 	}
 	placed := s.view.Allocate(allocation.ItemOf(pins[0], 0))

@@ -60,6 +60,7 @@ const (
 	CauseNoProvider  Cause = "no_provider" // no IPFS node that is online has the data
 	CauseError       Cause = "error"       // the member's IPFS node reports an error
 	CauseTooFew      Cause = "too_few"     // the cluster has too few members for this number of copies
+	CauseUnfinished  Cause = "unfinished"  // a user is still adding the item, or a member is still splitting it
 )
 
 // MissingCopy describes a copy that a member should have but does not have.
@@ -83,6 +84,8 @@ type Item struct {
 	Want    int           `json:"want"`              // number of copies that the item needs to be safe, but never less than Copies
 	Holders []peer.ID     `json:"holders,omitempty"` // members that have the item
 	Missing []MissingCopy `json:"missing,omitempty"` // copies that do not exist yet, the most important one first
+
+	Archive *pinset.Archive `json:"archive,omitempty"` // copies of the parts, if the item is split; each holder then has only a share
 
 	Versions int  `json:"versions,omitempty"` // only in lists: number of versions, if this is the newest of several
 	Older    bool `json:"older,omitempty"`    // only in lists: whether the item has a newer version

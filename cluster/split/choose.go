@@ -174,11 +174,7 @@ func (s *Splitter) consider(ctx context.Context, p pinset.Pin, size uint64) erro
 	if size == 0 && len(reports.Declined(p.CID)) == 0 || size > 0 && !TooLarge(reports.View(), p, size) || !s.isResponsible(ctx, p) {
 		return nil
 	}
-	declared, hasLinks := s.readRoot(ctx, p.CID)
-	if size == 0 {
-		size = declared
-	}
-	if !hasLinks || !TooLarge(reports.View(), p, size) || CheckRoom(reports.View(), p, size) != nil {
+	if !s.fitsOnlyInParts(ctx, p, size) {
 		return nil // a part of an archive is of little use, so let it not fill the disks
 	}
 	return s.cfg.Pins.ChangePins(ctx, []pinset.Pin{p}, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
@@ -186,6 +182,22 @@ func (s *Splitter) consider(ctx context.Context, p pinset.Pin, size uint64) erro
 		p.Split = true
 		return p, change
 	})
+}
+
+// WillSplit implements cluster.Splitter.
+func (s *Splitter) WillSplit(ctx context.Context, p pinset.Pin) bool {
+	size, err := s.cfg.State.Size(ctx, p.CID)
+	return err == nil && p.Mode == pinset.Recursive && p.CID.Type() != cid.Raw && s.fitsOnlyInParts(ctx, p, max(size, p.Size))
+}
+
+// fitsOnlyInParts reads the root block of a pin. size is 0 if it is unknown.
+func (s *Splitter) fitsOnlyInParts(ctx context.Context, p pinset.Pin, size uint64) bool {
+	declared, hasLinks := s.readRoot(ctx, p.CID)
+	if size == 0 {
+		size = declared
+	}
+	view := s.members.Reports().View()
+	return hasLinks && TooLarge(view, p, size) && CheckRoom(view, p, size) == nil
 }
 
 // readRoot returns the size that a root block declares, or 0. hasLinks is false if no member has

@@ -35,9 +35,7 @@ const (
 
 // IsPlaceholder reports whether a split pin stands for data that a user is still adding. Its CID
 // is not that of the data, so nobody else can continue.
-func IsPlaceholder(p pinset.Pin) bool {
-	return p.Split && p.Manifest == "" && pinset.IsPlaceholderKey(p.Key())
-}
+func IsPlaceholder(p pinset.Pin) bool { return p.IsPlaceholder() }
 
 func (s *Splitter) keepMaintaining(ctx context.Context, jobs *errgroup.Group) error {
 	for {

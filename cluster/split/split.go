@@ -6,6 +6,7 @@
 //   - handover.go: the parts go through a spool (spool.go) to their holders. A pin gets its
 //     manifest only when all have arrived.
 //   - add.go: data that a user adds goes that way as it is read.
+//   - coverage.go: which files are in the parts that lack copies.
 //   - choose.go: which pins are split, and by whom.
 //   - maintain.go: the parts follow their split pin when it is changed, restored or removed.
 package split

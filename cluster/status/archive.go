@@ -40,6 +40,11 @@ func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Sum
 	if s.Archive == nil {
 		return s, nil
 	}
+	for _, h := range s.Holdings {
+		if h.Status == pinset.StatusPinned && h.Mode == pinset.Recursive {
+			s.Archive.Whole = append(s.Archive.Whole, h.Peer)
+		}
+	}
 	if a := s.Archive; a.Copies >= s.Copies {
 		s.Copies, s.Short = a.Copies, max(a.Short, s.Short+s.Copies-a.Copies)
 	}
@@ -80,6 +85,9 @@ type partCopies struct {
 	pin             pinset.Pin
 	needed          int
 	holders, online []peer.ID
+
+	members []peer.ID // unlike holders, all members that have reported the part
+	awaited []peer.ID // members that should have the part, and may have it without having reported it
 }
 
 // ArchiveOf counts the copies of a split pin's parts, according to the latest status reports.
@@ -110,6 +118,11 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 		all = append(all, c)
 	}
 	a := countArchive(parent, all)
+	for id := range soleHolders(all, parent.Raid) {
+		m := shares[id]
+		m.Sole = true
+		shares[id] = m
+	}
 	a.Members = slices.SortedFunc(maps.Values(shares), func(a, b pinset.ArchiveShare) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Peer, b.Peer))
 	})
@@ -120,6 +133,11 @@ func newPartCopies(view *allocation.View, p pinset.Pin, holdings []pinset.Holdin
 	placed := view.Allocate(allocation.ItemOf(p, 0))
 	c := partCopies{pin: p, needed: max(1, placed.Required+placed.Short)}
 	for _, h := range holdings {
+		if h.Status == pinset.StatusPinned {
+			c.members = append(c.members, h.Peer)
+		} else if h.Assigned && h.Status != pinset.StatusRefused {
+			c.awaited = append(c.awaited, h.Peer)
+		}
 		node := cmp.Or(h.IPFS, h.Peer)
 		if h.Status == pinset.StatusPinned && !slices.Contains(c.holders, node) {
 			c.holders = append(c.holders, node)
@@ -147,11 +165,16 @@ func addToShare(m pinset.ArchiveShare, h pinset.Holding, bytes uint64, offline b
 // countArchive returns the figures of a split pin, without the members' shares.
 func countArchive(parent pinset.Pin, all []partCopies) *pinset.Archive {
 	a := &pinset.Archive{Raid: parent.Raid, Parts: len(all), Complete: parent.Parts > 0 && len(all) >= int(parent.Parts), Thin: map[cid.Cid]int{}, ByCopies: []uint64{0}}
-	a.Copies = pinset.MaxCopies
+	a.Copies, a.Online = pinset.MaxCopies, pinset.MaxCopies
 	count := func(group []partCopies, copies, needed int, reachable bool) {
 		a.ByCopies = append(a.ByCopies, make([]uint64, max(0, copies+1-len(a.ByCopies)))...)
 		a.Copies, a.Short = min(a.Copies, copies), max(a.Short, needed-copies)
+		a.Online = min(a.Online, copies, onlineCopies(group, parent.Raid))
 		for _, c := range group {
+			a.Each = append(a.Each, pinset.PartCopies{
+				CID: c.pin.CID, Size: c.pin.Size, Shard: c.pin.Shard, Holders: c.members,
+				Copies: max(copies, len(c.holders)), Want: needed, Reachable: reachable || len(c.online) > 0,
+			})
 			a.Bytes, a.ByCopies[copies] = a.Bytes+c.pin.Size, a.ByCopies[copies]+c.pin.Size
 			if !reachable {
 				a.Unreachable += c.pin.Size
@@ -174,7 +197,7 @@ func countArchive(parent pinset.Pin, all []partCopies) *pinset.Archive {
 		count(shards, copies, parent.Raid.Parity()+1, reachable)
 	}
 	if !a.Complete {
-		a.Copies, a.Short = 0, max(a.Short, 1)
+		a.Copies, a.Online, a.Short = 0, 0, max(a.Short, 1)
 	}
 	return a
 }

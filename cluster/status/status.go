@@ -29,8 +29,10 @@ func (rp *Reporter) Status(ctx context.Context, k cid.Cid, local bool) (pinset.S
 		return rp.withParts(ctx, a.Summary(k, rp.holdings(ctx, k, a, nil)))
 	}
 	h := rp.newHolding(a, rp.self)
-	h.Local, err = rp.tracker.Local(ctx, k)
-	return a.Summary(k, []pinset.Holding{h}), err
+	if h.Local, err = rp.tracker.Local(ctx, k); err != nil {
+		return pinset.Summary{}, err
+	}
+	return rp.withOwnParts(ctx, a.Summary(k, []pinset.Holding{h}))
 }
 
 // askAllLimit is the number of members above which Status asks only the CID's holders.
@@ -247,7 +249,11 @@ func (rp *Reporter) Recover(ctx context.Context, k cid.Cid) (pinset.Summary, err
 		return pinset.Summary{}, err
 	}
 	members.AskConnected(ctx, rp.members, recoverRequest, recoverArgs{k})
-	return rp.Status(ctx, k, false)
+	s, err := rp.Status(ctx, k, false)
+	if err == nil && s.Archive != nil { // one request, instead of one for each of thousands of parts
+		err = rp.RecoverAll(ctx)
+	}
+	return s, err
 }
 
 // RecoverAll retries all failed CIDs at once, on all connected members.

@@ -31,6 +31,10 @@ func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.
 			}
 		}()
 		view, offline := rp.reports.View(), rp.members.Offline()
+		withParts := rp.withParts
+		if local {
+			withParts = rp.withOwnParts
+		}
 		var group []pinset.Pin
 		var holdings []pinset.Holding
 		for {
@@ -59,7 +63,7 @@ func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.
 			if len(group) > 0 && !slices.ContainsFunc(group, func(p pinset.Pin) bool { return !p.IsPart() }) {
 				continue // the status of its split pin includes a part
 			}
-			if s, err := rp.withParts(ctx, a.Summary(k, holdings)); !yield(s, err) || err != nil {
+			if s, err := withParts(ctx, a.Summary(k, holdings)); !yield(s, err) || err != nil {
 				return
 			}
 		}

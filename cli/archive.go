@@ -1,0 +1,155 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/cluster/split"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// writeArchive is writeSummary for a split pin.
+func writeArchive(out io.Writer, s pinset.Summary, local bool) {
+	a, now := s.Archive, time.Now()
+	fmt.Fprintf(out, "%s: %s\n  %s\n", summaryName(s), a.Layout(s.ArchiveSize()), s.CID)
+	if !local {
+		for _, note := range archiveNotes(s, now) {
+			fmt.Fprintf(out, "  %s\n", wrap(note, 2))
+		}
+	}
+	t := tableTo(out)
+	for _, h := range s.Holdings {
+		i := slices.IndexFunc(a.Members, func(m pinset.ArchiveShare) bool { return m.Peer == h.Peer })
+		switch name := "  " + cmp.Or(h.Name, h.Peer.String()); {
+		case slices.Contains(a.Whole, h.Peer):
+			t.Row(name, "a whole copy", holdingNote(h, now))
+		case i >= 0:
+			t.Row(name, pinset.FormatSize(a.Members[i].Held), shareNote(a.Members[i], h, now))
+		case local:
+			t.Row(name, "no parts", "")
+		default:
+			t.Row(name, holdingStatus(h), holdingNote(h, now))
+		}
+	}
+	t.Flush()
+}
+
+func archiveNotes(s pinset.Summary, now time.Time) []string {
+	a := s.Archive
+	if s.IsPlaceholder() {
+		return []string{"it is still being added; if that has stopped, add it again to continue"}
+	}
+	notes := []string{a.Coverage()}
+	if !a.Complete {
+		return notes
+	}
+	if s.Short > 0 {
+		notes = append(notes, strings.TrimSpace(fmt.Sprintf("its worst part has %d of %d copies %s", s.Copies, s.Copies+s.Short, since(s.Since, now))))
+	}
+	if a.Unreachable > 0 && len(a.Whole) == 0 {
+		notes = append(notes, "no member who is online has confirmed "+pinset.FormatSize(a.Unreachable)+" of it")
+	}
+	if s.Short > 0 || a.Unreachable > 0 {
+		notes = append(notes, "to see the files at risk, add --files")
+	}
+	return notes
+}
+
+func shareNote(m pinset.ArchiveShare, h pinset.Holding, now time.Time) string {
+	var notes []string
+	switch {
+	case m.Missing > 0 && m.Offline:
+		notes = append(notes, pinset.FormatSize(m.Missing)+" missing")
+	case m.Missing > 0:
+		notes = append(notes, "fetching "+pinset.FormatSize(m.Missing)+" more")
+	}
+	if m.Refused > 0 {
+		notes = append(notes, "no space for "+pinset.FormatSize(m.Refused)+" more")
+	}
+	if m.Offline {
+		notes = append(notes, "offline since "+clock(now.Add(-h.Age), now))
+	}
+	return strings.Join(notes, "; ")
+}
+
+// statusFiles lists the files of a split pin that have too few copies.
+func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
+	s, err := running.Status(c.Context, id, false)
+	if err != nil {
+		return err
+	}
+	n, err := forEach(client.Stream(c.Context, running, split.ListFilesAtRisk, api.ByCID{CID: id}), func(f split.FileAtRisk) error {
+		state := count(f.Copies, "copy")
+		switch {
+		case f.Copies == 0 && s.Archive != nil && s.Archive.Raid != 0:
+			state = "cannot be rebuilt"
+		case f.Copies == 0:
+			state = "damaged"
+		case !f.Reachable:
+			state = "offline"
+		}
+		return printResult(c, f, fmt.Sprintf("%-8s  %s", state, strings.TrimSuffix(summaryName(s)+"/"+oneLine(f.Path), "/")))
+	})
+	if n == 0 && err == nil && !c.Bool("json") {
+		_, err = fmt.Fprintf(c.App.Writer, "every file of %s has enough copies\n", summaryName(s))
+	}
+	return err
+}
+
+// listParts lists the parts of split pins.
+func listParts(c *cli.Context, running *client.Client, cids []cid.Cid) error {
+	if len(cids) == 0 {
+		return pinset.Invalid("--parts needs the name or the CID of a pin").WithHint("pinfold pin ls --parts NAME")
+	}
+	for _, id := range cids {
+		_, err := forEach(client.Stream(c.Context, running, split.ListParts, api.ByCID{CID: id}), func(p split.Part) error {
+			if c.Bool("quiet") {
+				return printResult(c, p, p.CID)
+			}
+			holders := cmp.Or(strings.Join(p.Holders, ", "), "nobody")
+			if p.Shard > 0 {
+				holders += fmt.Sprintf(" (shard %d)", p.Shard)
+			}
+			return printResult(c, p, fmt.Sprintf("%s  %8s  %s", p.CID, pinset.FormatSize(p.Size), holders))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addedArchives collects the roots that `pinfold add` may have handed over in parts.
+type addedArchives struct {
+	handedOver bool
+	roots      []string
+}
+
+// note always returns true.
+func (s *addedArchives) note(a *api.Added) bool {
+	if s.handedOver = s.handedOver || a.Handover != nil; s.handedOver && a.CID != nil && !strings.Contains(a.Name, "/") {
+		s.roots = append(s.roots, fmt.Sprint(*a.CID))
+	}
+	return true
+}
+
+func (s *addedArchives) print(c *cli.Context, running *client.Client) {
+	if c.Bool("quiet") || c.Bool("quieter") || c.Bool("json") {
+		return
+	}
+	for _, root := range s.roots {
+		id, _ := cid.Decode(root)
+		if sum, err := running.Status(c.Context, id, true); err == nil && sum.Archive != nil { // the add has succeeded in any case
+			fmt.Fprintf(c.App.ErrWriter, "The members keep %s together: %s.\n", summaryName(sum), sum.Archive.Layout(sum.ArchiveSize()))
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package audit
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// archiveLosses lets an audit name split pins instead of their parts. It maps the owner of the
+// parts to their split pin.
+type archiveLosses map[string]pinset.Pin
+
+func (a archiveLosses) notePin(p pinset.Pin) {
+	if p.Split {
+		a[p.OwnerOfParts()] = p
+	}
+}
+
+// add appends the loss of a pin to a list. All parts that a member has lost of one split pin share an entry.
+func (archiveLosses) add(list []LostPromise, p pinset.Pin, l LostPromise) []LostPromise {
+	if p.IsPart() {
+		if i := slices.IndexFunc(list, func(o LostPromise) bool { return o.Owner == l.Owner && o.Peer == l.Peer }); i >= 0 {
+			list[i].Parts++
+			return list
+		}
+		l.Parts = 1
+	}
+	if len(list) >= maxLostListed {
+		return list
+	}
+	return append(list, l)
+}
+
+// name replaces parts by their split pins, once notePin has seen all pins.
+func (a archiveLosses) name(lost []LostPromise, challenged []reportedPin) {
+	for i, l := range lost {
+		if p, ok := a[l.Owner]; ok {
+			lost[i].CID, lost[i].Pin, lost[i].Owner = p.CID.String(), p.Title(), p.Owner
+		}
+	}
+	for i, c := range challenged {
+		if p, ok := a[c.pin.Owner]; ok {
+			challenged[i].partOf = cmp.Or(p.Title(), p.CID.String())
+		}
+	}
+}

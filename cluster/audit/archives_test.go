@@ -1,0 +1,29 @@
+package audit_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestAuditNamesTheArchiveOfLostParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		parent, parts := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Name: "films", Replication: pinset.Replication{Min: 3, Max: 3}}, 5)
+		for _, p := range r.Peers {
+			p.Says()
+		}
+		time.Sleep(time.Hour)
+		r.Peers[1].Says(parts[:2]...)
+		a := clustertest.Value(r.Peers[0].Audit(t.Context(), 24*time.Hour, 0))
+		if a.Pins != 1 || len(a.Lost) != 1 || a.Lost[0].CID != parent.CID.String() || a.Lost[0].Parts != 2 || a.Lost[0].Peer != r.IDs.ID(1) {
+			t.Errorf("%d pins, lost: %+v", a.Pins, a.Lost)
+		}
+		if _, err := r.Peers[0].Receipt(t.Context(), parent.CID); pinset.KindOf(err) != pinset.KindRefused {
+			t.Errorf("receipt: %v", err)
+		}
+	})
+}

@@ -1,0 +1,26 @@
+package clustertest
+
+import (
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// PinArchive writes a split pin and n parts of 1000 bytes. The pin gets a manifest unless it is a
+// placeholder. With a code, the parts are shards.
+func (r *Rig) PinArchive(parent pinset.Pin, n int) (pinset.Pin, []cid.Cid) {
+	if parent.Split = true; !parent.IsPlaceholder() {
+		parent.Parts, parent.Manifest, parent.Size = uint32(n), CID(999).String(), uint64(n)*1000
+	}
+	ops, cids := []pinset.Op{PinOpOf(parent)}, []cid.Cid{}
+	for i := range n {
+		l := parts.Listing{CID: CID(1000 + i), Size: 1000, Place: pinset.Place(i + 1)}
+		if shards := parent.Raid.Shards(); shards > 0 {
+			l.Shard, l.Place = uint8(i%shards+1), pinset.Place(i/shards+1)
+		}
+		ops, cids = append(ops, PinOpOf(l.Pin(parent))), append(cids, l.CID)
+	}
+	Value(r.Shared.Write(r.IDs.ID(0), ops...))
+	return parent, cids
+}

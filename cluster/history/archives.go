@@ -1,0 +1,120 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Parts knows the parts of removed split pins; see package split.
+type Parts interface {
+	// Listed reads the list of the parts from a member that still has it.
+	Listed(ctx context.Context, parent pinset.Pin) ([]parts.Listing, error)
+	// RemoveParts removes the parts that are still in the pinset.
+	RemoveParts(ctx context.Context, parent pinset.Pin) error
+}
+
+func cidsOf(listed []parts.Listing) (items ask.Items) {
+	items.CIDs = make([]cid.Cid, len(listed))
+	for i, l := range listed {
+		items.CIDs[i] = l.CID
+	}
+	return items
+}
+
+// findParts is findData for a removed split pin of which no member has a whole copy.
+func (h *History) findParts(ctx context.Context, r *Removed) {
+	if r.Pin.Manifest == "" || len(r.Holders) > 0 {
+		return
+	}
+	listed, err := h.cfg.Parts.Listed(ctx, r.Pin)
+	if err != nil {
+		return // without the list, the pin cannot be restored
+	}
+	latest := h.members.Now().Add(h.state.Authority().Policy().Trash).Unix() // for a part that is still pinned, and may be removed now
+	until, inTrash := map[cid.Cid]int64{}, map[peer.ID]bool{}
+	for group := range slices.Chunk(listed, ask.BatchStatuses) {
+		answers := members.AskConnected(ctx, h.members, trashRequest, cidsOf(group))
+		answers[h.self], _ = h.answerTrash(ctx, h.self, cidsOf(group)) // after an error, this peer counts as having none
+		for id, times := range answers {
+			for i, t := range times[:min(len(times), len(group))] {
+				if k := group[i].CID; t > 0 {
+					until[k], inTrash[id] = max(until[k], min(t, latest)), inTrash[id] || time.Unix(t, 0).UTC().Year() < 9999
+				}
+			}
+		}
+	}
+	end := completeUntil(listed, r.Pin.Raid, until)
+	if r.InParts, r.Partial = true, end == 0; !r.Partial {
+		r.DataUntil = time.Unix(min(end, r.RestorableUntil.Unix()), 0).UTC()
+	}
+	for _, id := range h.members.IDs() {
+		if trashed, has := inTrash[id]; trashed || has && !r.Partial { // parts that another pin shares are no remains of this one
+			r.Holders = append(r.Holders, id)
+		}
+	}
+}
+
+// completeUntil returns until when all data of an archive exists or can be rebuilt, given until
+// when each part exists. The result is 0 if some data is gone.
+func completeUntil(listed []parts.Listing, raid pinset.Raid, until map[cid.Cid]int64) int64 {
+	var ends []int64
+	stripes := map[pinset.Place][]int64{}
+	for _, l := range listed {
+		if l.Shard == 0 {
+			ends = append(ends, until[l.CID])
+		} else {
+			stripes[l.Place] = append(stripes[l.Place], until[l.CID])
+		}
+	}
+	for _, shards := range stripes {
+		slices.Sort(shards)
+		ends = append(ends, shards[min(raid.Parity(), len(shards)-1)])
+	}
+	return slices.Min(ends) // the manifest is always a part
+}
+
+// discardParts removes the parts of the removed split pins that a filter selects, or of all if it
+// is nil. It returns the requests that delete their data.
+func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emptyArgs, err error) {
+	for r, err := range h.Removed(ctx, *cmp.Or(f, &RemovedFilter{})) {
+		if err != nil {
+			return nil, err
+		}
+		if !r.Pin.Split {
+			continue
+		}
+		listed, _ := h.cfg.Parts.Listed(ctx, r.Pin) // without the list, the parts stay in the trash until all of it is emptied
+		if err := h.cfg.Parts.RemoveParts(ctx, r.Pin); err != nil {
+			return nil, err
+		}
+		for group := range slices.Chunk(listed, ask.BatchStatuses) {
+			out = append(out, emptyArgs{Items: cidsOf(group), After: h.state.Vector()[h.self].Seq, archive: r.Pin.Key()})
+		}
+	}
+	return out, nil
+}
+
+// changeTime is how long a request waits for a change that its sender has just made.
+const changeTime = 15 * time.Second
+
+func (h *History) awaitChange(ctx context.Context, author peer.ID, seq uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTime)
+	defer cancel()
+	for seq > 0 && h.state.Vector()[author].Seq < seq {
+		if wait.Sleep(ctx, historyPause) != nil {
+			return pinset.Errorf(pinset.KindUnavailable, "it has not received the removal yet")
+		}
+	}
+	return nil
+}

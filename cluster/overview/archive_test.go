@@ -1,0 +1,74 @@
+package overview_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestSplitPinIsOneItem(t *testing.T) {
+	for copies, afterLoss := range map[int]overview.ItemState{1: overview.ItemLost, 2: overview.ItemSafe} {
+		synctest.Test(t, func(t *testing.T) {
+			r := clustertest.New(t, 4)
+			me, other := r.Peers[0], r.IDs.ID(1)
+			parent, parts := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Name: "films", Replication: pinset.Replication{Min: copies, Max: copies}}, 40)
+			defer r.Run(t, 0)()
+			check := func(when string, want overview.ItemState) {
+				t.Helper()
+				time.Sleep(5 * time.Minute)
+				o, page := clustertest.Value(me.Overview(t.Context())), clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Limit: 99}))
+				if o.Items != 1 || o.Counts[want] != 1 || page.All != 1 || page.Items[0].State != want || page.Items[0].Pin.CID != parent.CID {
+					t.Errorf("%d copies, %s: want one item that is %s, got %v and %v", copies, when, want, o.Counts, page.Counts)
+				}
+			}
+			for _, p := range r.Peers {
+				p.Says(parts[0])
+			}
+			check("one part has no copy", overview.ItemWaiting)
+			if text := fmt.Sprint(me.Health(t.Context())); !strings.Contains(text, "1 pin has too few copies") || !strings.Contains(text, "films") {
+				t.Errorf("health: %s", text)
+			}
+			for _, p := range r.Peers {
+				p.Says()
+			}
+			check("all parts have arrived", overview.ItemSafe)
+			if own, all, _ := me.Owned(t.Context(), ""); own.Copies != 1 || all != parent.Size {
+				t.Errorf("owned: %v of %d bytes", own, all)
+			}
+			held := clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other}))
+			only := clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other, Only: true}))
+			if held.Total != 1 || only.Total != 2-copies {
+				t.Errorf("%d copies: a member holds %d items, and %d alone", copies, held.Total, only.Total)
+			}
+			if _, err := me.Item(t.Context(), parts[0]); pinset.KindOf(err) != pinset.KindNotFound {
+				t.Errorf("a part is an item: %v", err)
+			}
+			r.Split(1)
+			check("a member is offline", afterLoss)
+		})
+	}
+}
+
+func TestUnfinishedAddIsAProblemOnlyIfItStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		me := r.Peers[0]
+		defer r.Run(t, 0)()
+		for n := range 3 {
+			r.PinArchive(pinset.Pin{CID: pinset.PlaceholderCID("films"), Name: "films"}, n+1)
+			time.Sleep(40 * time.Minute)
+			if o := clustertest.Value(me.Overview(t.Context())); o.State != overview.SafetyBusy || clustertest.HasProblem(me, "copies-missing") || clustertest.HasProblem(me, "unfinished-add") {
+				t.Errorf("while it grows: %s, %v", o.State, clustertest.Problems(me))
+			}
+		}
+		if time.Sleep(time.Hour); !clustertest.HasProblem(me, "unfinished-add") {
+			t.Errorf("after it has stopped: %v", clustertest.Problems(me))
+		}
+	})
+}

@@ -1,0 +1,108 @@
+package pinset
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Percent returns the share of an archive that has at least the given number of copies. It
+// rounds down, so 100 means all of it.
+func (a *Archive) Percent(copies int) int {
+	var bytes uint64
+	for _, n := range a.ByCopies[min(copies, len(a.ByCopies)):] {
+		bytes += n
+	}
+	if bytes > 0 && bytes == a.Bytes {
+		return 100
+	}
+	return min(99, int(100*float64(bytes)/float64(max(a.Bytes, 1))))
+}
+
+// Levels returns the numbers of copies whose shares describe an archive, the lowest first.
+func (a *Archive) Levels() (copies []int) {
+	most := max(1, len(a.ByCopies)-1, a.Copies+a.Short)
+	for n := 1; n <= most; n++ {
+		if n > most-3 || a.Percent(n+1) < 100 {
+			copies = append(copies, n)
+		}
+	}
+	return copies
+}
+
+// Layout says how an archive is stored, as in "412 GB in 6140 parts". size is that of its DAG.
+func (a *Archive) Layout(size uint64) string {
+	switch {
+	case !a.Complete:
+		return fmt.Sprintf("%s in %s so far", FormatSize(a.Bytes), counted(a.Parts, "part", "parts"))
+	case a.Raid != 0:
+		return fmt.Sprintf("%s, stored as %s in %s", FormatSize(size), a.Raid, FormatSize(a.Bytes))
+	}
+	return FormatSize(size) + " in " + counted(a.Parts, "part", "parts")
+}
+
+// Coverage says how safe an archive is, as in "100 % has 1 copy or more, 62 % has 2".
+func (a *Archive) Coverage() string {
+	if !a.Complete {
+		return "not all parts are made yet"
+	}
+	if a.Raid != 0 {
+		return a.tolerance()
+	}
+	var shares []string
+	for i, n := range a.Levels() {
+		text := fmt.Sprint(n)
+		if i == 0 {
+			text = counted(n, "copy", "copies") + " or more"
+		}
+		shares = append(shares, fmt.Sprintf("%d %% has %s", a.Percent(n), text))
+	}
+	return strings.Join(shares, ", ")
+}
+
+// tolerance says how many more members an archive with a code may lose.
+func (a *Archive) tolerance() string {
+	var offline []string
+	for _, m := range a.Members {
+		if m.Offline && m.Held > 0 {
+			offline = append(offline, m.Name)
+		}
+	}
+	back := strings.Join(offline, ", ") + " is back"
+	if len(offline) > 1 {
+		back = strings.Join(offline, ", ") + " are back"
+	}
+	text := "survives the loss of " + counted(a.Online-1, "more member", "more members")
+	switch {
+	case a.Copies == 0:
+		return fmt.Sprintf("the members have confirmed too few shards for %d %% of it", 100-a.Percent(1))
+	case a.Online == 0:
+		return "some of it cannot be read until " + back
+	case a.Online == 1:
+		text = "does not survive the loss of another member"
+	}
+	if a.Copies > a.Online {
+		text += fmt.Sprintf(" (survives %d when %s)", a.Copies-1, back)
+	}
+	return text
+}
+
+func counted(n int, one, several string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, several)
+}
+
+// ArchiveSize returns the size of a split pin's DAG, or of its parts while that is not known.
+func (s *Summary) ArchiveSize() (size uint64) {
+	for _, p := range s.Pins {
+		size = max(size, p.Size)
+	}
+	if size == 0 {
+		return s.Archive.Bytes
+	}
+	return size
+}
+
+// IsPlaceholder reports whether the CID stands for data that a user is still adding.
+func (s *Summary) IsPlaceholder() bool { return len(s.Pins) > 0 && s.Pins[0].IsPlaceholder() }
