@@ -78,7 +78,6 @@ func pinFlags() []cli.Flag {
 		&cli.StringFlag{Name: "tags", Usage: "keep copies only on members with all these `TAGS`"},
 		&cli.StringFlag{Name: "on", Usage: "always keep copies on these `MEMBERS` (names or peer IDs)"},
 		&cli.StringSliceFlag{Name: "meta", Usage: "store `KEY=VALUE` with the pin; can be repeated"},
-		&cli.BoolFlag{Name: "split", Usage: "keep the data in parts, even if it fits on one member"},
 		&cli.StringFlag{Name: "priority", Usage: "`PRIORITY` for fetching the data: high, normal or bulk", DefaultText: "normal"},
 		&cli.DurationFlag{Name: "expire-in", Usage: "unpin after this `TIME`, as in 48h", DefaultText: "never"},
 		&cli.BoolFlag{Name: "split", Usage: "keep the data in parts, even if it fits on one member"},
