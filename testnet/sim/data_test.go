@@ -19,7 +19,7 @@ import (
 
 var (
 	dataFrom  = flag.Uint64("data.from", 1, "first seed of TestDataIsSafe and TestArchivesAreSafe")
-	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of these tests; default 10 and 4, or 2 with -short")
+	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of these tests; default 10 and 3, or 2 with -short")
 	dataLog   = flag.Bool("data.log", false, "show the logs of the peers in the tests of the data")
 )
 

@@ -86,7 +86,7 @@ func options(query string) url.Values {
 	return q
 }
 
-const split = "split=true"
+const split, coded = "split=true", "raid=2%2B1"
 
 // addArchive adds a folder with the parameters in query.
 func (c *computer) addArchive(f *file, query string) error {
@@ -153,9 +153,9 @@ func (c *computer) restorePin(f *file) {
 	c.w.note("%s restores %s", c, f.name)
 }
 
-// TestArchivesAreSafe is TestDataIsSafe with split pins and network splits.
+// TestArchivesAreSafe is TestDataIsSafe with split pins, coded pins and network splits.
 func TestArchivesAreSafe(t *testing.T) {
-	for seed := *dataFrom; seed < *dataFrom+seeds(4); seed++ {
+	for seed := *dataFrom; seed < *dataFrom+seeds(3); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			lent := make([]uint64, 4)
@@ -176,7 +176,7 @@ func TestArchivesAreSafe(t *testing.T) {
 
 // nextWithArchives makes a random step. Errors are allowed, because members are offline or full.
 func (s *steps) nextWithArchives() {
-	c, n, how := s.running(), s.rand.IntN(100), pick(s.rand, []string{split})
+	c, n, how := s.running(), s.rand.IntN(100), pick(s.rand, []string{split, coded})
 	archives := slices.DeleteFunc(slices.Clone(s.added), func(f *file) bool { return f.archive == nil })
 	switch {
 	case n < 12 || len(archives) == 0:
@@ -240,11 +240,17 @@ func TestArchiveIsRemovedAndPinnedInNetworkSplit(t *testing.T) {
 }
 
 func TestWholePinIsSplitLater(t *testing.T) {
+	for _, how := range []string{split, coded} {
+		t.Run(how, func(t *testing.T) { splitLater(t, how) })
+	}
+}
+
+func splitLater(t *testing.T, how string) {
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
 		a, f := w.computers[0], w.newArchive()
 		w.must(a.addArchive(f, ""))
 		time.Sleep(20 * time.Second)
-		w.must(w.computers[1].pin(f, "merge=true&"+split))
+		w.must(w.computers[1].pin(f, "merge=true&"+how))
 		w.expectSafe(f)
 		time.Sleep(3 * time.Minute)
 		for _, c := range w.computers {
@@ -372,6 +378,26 @@ func TestReplacedArchiveIsPinnedAgain(t *testing.T) {
 		w.must(b.pin(old, "merge=true"))
 		time.Sleep(time.Minute)
 		a.expectOnly(old, next)
+	})
+}
+
+// One member after the other loses all that its node has.
+func TestShardsAreRebuilt(t *testing.T) {
+	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
+		f := w.newArchive()
+		w.must(w.computers[0].addArchive(f, coded))
+		for _, c := range w.computers[:3] {
+			for _, part := range slices.DeleteFunc(w.allFiles(), func(f *file) bool { return !c.node.Holds(f.cid) }) {
+				c.lose(part)
+				for hash := range part.blocks {
+					c.node.Lose(cid.NewCidV1(cid.Raw, []byte(hash)))
+				}
+			}
+			_, err := c.api.Verify(w.t.Context())
+			w.must(err)
+			time.Sleep(90 * time.Second)
+			w.expectSafe(f)
+		}
 	})
 }
 
