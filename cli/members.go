@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -80,6 +81,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 	for _, u := range capacity.Usable[:min(3, len(capacity.Usable))] { // show only the first rows; --json prints all of them
 		fmt.Fprintf(out, "capacity with %s of each file: %s\n", count(u.Replication, "copy"), pinset.FormatSize(u.Bytes))
 	}
+	printCoded(out, plan.BeforeAfter{Before: capacity.Coded, After: capacity.Coded})
 	return err
 }
 

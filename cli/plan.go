@@ -47,10 +47,16 @@ func printExplained(c *cli.Context, p plan.ExplainedPin) {
 	if p.Rule != "" {
 		owner = ""
 	}
-	fmt.Fprintf(out, "%s%s: %s %s", cmp.Or(oneLine(p.Name), "unnamed pin"), owner,
-		replicationText(pinset.Replication{Min: p.Min, Max: p.Max}), english.PluralWord(p.Max, "copy", ""))
+	how, each := replicationText(pinset.Replication{Min: p.Min, Max: p.Max})+" "+english.PluralWord(p.Max, "copy", ""), " each"
+	if p.Raid != 0 {
+		how, each = "stored as "+p.Raid.String(), ""
+	}
+	fmt.Fprintf(out, "%s%s: %s", cmp.Or(oneLine(p.Name), "unnamed pin"), owner, how)
 	if p.Size > 0 {
-		fmt.Fprintf(out, ", %s each", pinset.FormatSize(p.Size))
+		fmt.Fprintf(out, ", %s%s", pinset.FormatSize(p.Size), each)
+	}
+	if p.Split {
+		fmt.Fprint(out, ", in parts")
 	}
 	if p.Rule != "" {
 		fmt.Fprintf(out, ", because of rule %s", oneLine(p.Rule))
@@ -132,12 +138,20 @@ func printPlan(c *cli.Context, o plan.Plan) {
 	}
 	t.Flush()
 	printUsable(out, o.Usable)
+	printCoded(out, o.Coded)
 }
 
 func printUsable(out io.Writer, usable []plan.Usable) {
 	fmt.Fprintln(out)
 	for _, u := range usable {
 		fmt.Fprintf(out, "capacity with %s of each file: %s\n", count(u.Copies, "copy"), fromTo(u.Bytes, pinset.FormatSize))
+	}
+}
+
+// printCoded prints the capacity with an erasure code, unless there are too few members for it.
+func printCoded(out io.Writer, bytes plan.BeforeAfter) {
+	if bytes != (plan.BeforeAfter{}) {
+		fmt.Fprintf(out, "capacity with --raid %s: %s\n", pinset.UsualRaid, fromTo(bytes, pinset.FormatSize))
 	}
 }
 
@@ -178,6 +192,7 @@ func printBalance(c *cli.Context, b plan.Balance) {
 	}
 	t.Flush()
 	printUsable(out, b.Usable)
+	printCoded(out, plan.BeforeAfter{Before: b.Coded, After: b.Coded})
 	if len(b.Limits) > 0 {
 		fmt.Fprintln(out, "\nwhat limits the balance:")
 	}

@@ -327,8 +327,9 @@ type Capacity struct {
 	Lent    uint64      `json:"lent"` // disk space that all active members lend together
 	Used    uint64      `json:"used"` // disk space that all members use together, according to their latest reports
 	Usable  []Fit       `json:"usable"`
-	Free    uint64      `json:"free"`   // number of bytes of new data that fit if each pin gets its minimum number of copies on members that are online now
-	Shared  [][]peer.ID `json:"shared"` // groups of members that share an IPFS node; only the first member of each group counts
+	Coded   uint64      `json:"usable_coded,omitempty"` // how much data fits with the erasure code 4+2
+	Free    uint64      `json:"free"`                   // number of bytes of new data that fit if each pin gets its minimum number of copies on members that are online now
+	Shared  [][]peer.ID `json:"shared"`                 // groups of members that share an IPFS node; only the first member of each group counts
 }
 
 // Fit returns how much data the members can hold with the given number of copies. A

@@ -32,6 +32,9 @@ const ReplacedByMetadata = "pinfold-replaced-by"
 // parity shards. Zero means no code.
 type Raid uint16
 
+// UsualRaid is 4+2, the code for which pinfold shows the capacity.
+const UsualRaid Raid = 4<<8 | 2
+
 // Data returns the number of data shards in a stripe. Any that many shards rebuild the others.
 func (r Raid) Data() int { return int(r >> 8) }
 

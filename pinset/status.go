@@ -179,7 +179,7 @@ type RankedMember struct {
 	Rank  int     `json:"rank,omitempty"` // place of the member in the ranking for the pin, counted from 1; 0 for members without a rank
 	Peer  peer.ID `json:"peer"`
 	Name  string  `json:"name"`
-	Role  string  `json:"role"`           // named (chosen by the user), required (for the minimum number of copies), extra, spare (holds no copy, but can replace a holder), mirror or none
+	Role  string  `json:"role"`           // named (chosen by the user), required (for the minimum number of copies), extra, spare (holds no copy, but can replace a holder), mirror, parts (of a split pin) or none
 	Lent  uint64  `json:"lent"`           // disk space that the member lends, in bytes
 	Share float64 `json:"share"`          // fraction of all pins that the member gets, from 0 to 1
 	Site  string  `json:"site,omitempty"` // region or region/household that gets at most one copy of the pin; "" if there is no such limit

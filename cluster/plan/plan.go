@@ -33,16 +33,12 @@ func (pl *Planner) Outlook(ctx context.Context, changes []string) (Plan, error) 
 	}
 	after := sim.View()
 	diff := Compare(before, after)
-	var below []ShortPin
-	for p, err := range pl.state.SizedPins(ctx, "") {
-		if err != nil {
-			return Plan{}, err
-		}
-		if placed := diff.Add(allocation.ItemOf(p, 0)); placed.Short > 0 && len(below) < maxBelow {
-			below = append(below, ShortPin{CID: p.CID.String(), Short: placed.Short, Reason: placed.Reason})
-		}
+	below, err := pl.addAll(ctx, diff)
+	if err != nil {
+		return Plan{}, err
 	}
 	out := diff.Totals
+	out.Coded = BeforeAfter{before.UsableCoded(pinset.UsualRaid) << 20, after.UsableCoded(pinset.UsualRaid) << 20}
 	out.If, out.Members, out.Below, out.Usable, out.Warnings = changes, sim.Members(diff), below, usable(before, after), sim.Warnings
 	for _, m := range out.Members {
 		if m.After.Bytes > m.Lent.After && m.Lent.After > 0 {
@@ -68,13 +64,10 @@ func (pl *Planner) Balance(ctx context.Context) (Balance, error) {
 	sim := Simulate(a)
 	view := sim.View()
 	same := Compare(view, view)
-	for p, err := range pl.state.SizedPins(ctx, "") {
-		if err != nil {
-			return Balance{}, err
-		}
-		same.Add(allocation.ItemOf(p, 0))
+	if _, err := pl.addAll(ctx, same); err != nil {
+		return Balance{}, err
 	}
-	b := Balance{Usable: usable(view, view), Pins: same.Totals.Pins, Bytes: same.Totals.Bytes, Unsized: same.Totals.Unsized}
+	b := Balance{Coded: view.UsableCoded(pinset.UsualRaid) << 20, Usable: usable(view, view), Pins: same.Totals.Pins, Bytes: same.Totals.Bytes, Unsized: same.Totals.Unsized}
 	for _, m := range sim.Members(same) {
 		r, _ := a.Member(m.Peer)
 		b.Members = append(b.Members, MemberFill(a, r, m.Before, used[m.Peer]))
@@ -105,7 +98,13 @@ func (pl *Planner) Explain(ctx context.Context, k cid.Cid) (Explanation, error) 
 	}
 	out := Explanation{CID: k.String()}
 	for _, p := range pins {
-		out.Pins = append(out.Pins, pl.explainPin(p, size))
+		explained := pl.explainPin(p, size)
+		if p.Split {
+			if err := pl.explainSplit(ctx, p, &explained); err != nil {
+				return Explanation{}, err
+			}
+		}
+		out.Pins = append(out.Pins, explained)
 	}
 	return out, nil
 }
@@ -121,6 +120,9 @@ func (pl *Planner) explainPin(p pinset.Pin, size uint64) ExplainedPin {
 		out.Rule = rule
 	}
 	out.Until = p.ExpireAt
+	if it.Split {
+		it.Size = 0 // members that are too small for the whole can hold parts
+	}
 	members, hash := view.Explain(it), copies.ItemHash(p.CID.Hash())
 	refusing, temporary := pl.reports.Refusing(hash), pl.reports.TemporaryHolders(hash)
 	for _, m := range members {

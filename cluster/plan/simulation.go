@@ -204,6 +204,19 @@ func Compare(before, after *allocation.View) *Comparison {
 // Add adds a pin to the comparison. It returns the members that hold the pin after the
 // change.
 func (c *Comparison) Add(it allocation.Item) allocation.Placement {
+	m := c.move(it)
+	c.count(it, m)
+	return m.is
+}
+
+// move says what a change does to one pin.
+type move struct {
+	was, is      allocation.Placement
+	lost, atRisk bool
+}
+
+// move counts the copies of a pin for its members.
+func (c *Comparison) move(it allocation.Item) move {
 	was := c.before.Allocate(it)
 	is := was
 	if c.after != c.before {
@@ -230,26 +243,25 @@ func (c *Comparison) Add(it allocation.Item) allocation.Placement {
 			c.Totals.Moved.Add(it.Size)
 		}
 	}
-	c.count(it, was, is)
-	if left == 0 && len(had) > 0 {
-		c.Totals.Lost++
-	}
-	if counted < is.Required+is.Short {
-		c.Totals.AtRisk++
-	}
-	return is
+	return move{was, is, left == 0 && len(had) > 0, counted < is.Required+is.Short}
 }
 
-func (c *Comparison) count(it allocation.Item, was, is allocation.Placement) {
+func (c *Comparison) count(it allocation.Item, m move) {
+	if m.lost {
+		c.Totals.Lost++
+	}
+	if m.atRisk {
+		c.Totals.AtRisk++
+	}
 	c.Totals.Pins++
 	c.Totals.Bytes += it.Size
 	if it.Size == 0 {
 		c.Totals.Unsized++
 	}
-	if was.Short > 0 {
+	if m.was.Short > 0 {
 		c.Totals.Short.Before++
 	}
-	if is.Short > 0 {
+	if m.is.Short > 0 {
 		c.Totals.Short.After++
 	}
 }

@@ -21,6 +21,7 @@ type Plan struct {
 	Lost     uint64          `json:"lost"`    // number of pins that would have no copy left if all leaving members went offline at once
 	Below    []ShortPin      `json:"below"`   // the first pins that cannot get their minimum number of copies
 	Usable   []Usable        `json:"usable"`
+	Coded    BeforeAfter     `json:"usable_coded,omitzero"` // how much data fits with the erasure code 4+2
 	Warnings []string        `json:"warnings"`
 }
 
@@ -61,7 +62,8 @@ type Usable struct {
 type Balance struct {
 	Members []Fill   `json:"members"` // members, the fullest first
 	Spread  Spread   `json:"spread"`
-	Usable  []Usable `json:"usable"` // how much data fits into the cluster, for different numbers of copies; both values of BeforeAfter are the same, because nothing changes
+	Usable  []Usable `json:"usable"`                 // how much data fits into the cluster, for different numbers of copies; both values of BeforeAfter are the same, because nothing changes
+	Coded   uint64   `json:"usable_coded,omitempty"` // how much data fits with the erasure code 4+2
 	Pins    uint64   `json:"pins"`
 	Bytes   uint64   `json:"bytes"`
 	Unsized uint64   `json:"unsized"` // number of pins of unknown size, whose data Bytes does not include
@@ -111,7 +113,9 @@ type ExplainedPin struct {
 	Until   time.Time             `json:"until,omitzero"`  // when the pin expires
 	Min     int                   `json:"replication_min"` // minimum number of copies, from the pin or the cluster's policy
 	Max     int                   `json:"replication_max"`
-	Size    uint64                `json:"size"` // size of the data in bytes, 0 if not known
+	Size    uint64                `json:"size"`            // size of the data in bytes, 0 if not known
+	Split   bool                  `json:"split,omitempty"` // whether the data is kept in parts
+	Raid    pinset.Raid           `json:"raid,omitempty"`  // erasure code of the parts
 	Tags    []string              `json:"tags,omitempty"`
 	Short   int                   `json:"short"`            // number of missing copies
 	Reason  string                `json:"reason,omitempty"` // why copies are missing, or ""

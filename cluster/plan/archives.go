@@ -1,0 +1,133 @@
+package plan
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A split pin has no holders. Its parts count for the members' disks, and it counts as one pin,
+// which is as safe as its worst part.
+
+// archive is what a Comparison knows about one split pin.
+type archive struct {
+	parent       pinset.Pin // the zero value if the split pin was removed, or has not come yet
+	was, is      allocation.Placement
+	lost, atRisk bool
+	shardsLeft   map[pinset.Place]int // for each stripe, the number of shards that remain after the change
+}
+
+// addAll adds all pins to a comparison. It returns the first ones that lack copies after the change.
+func (pl *Planner) addAll(ctx context.Context, c *Comparison) (below []ShortPin, err error) {
+	note := func(p pinset.Pin, placed allocation.Placement) {
+		if placed.Short > 0 && len(below) < maxBelow {
+			below = append(below, ShortPin{CID: p.CID.String(), Short: placed.Short, Reason: placed.Reason})
+		}
+	}
+	archives := map[string]*archive{}
+	of := func(owner string) *archive {
+		if archives[owner] == nil {
+			archives[owner] = &archive{shardsLeft: map[pinset.Place]int{}}
+		}
+		return archives[owner]
+	}
+	for p, err := range pl.state.SizedPins(ctx, "") {
+		switch {
+		case err != nil:
+			return nil, err
+		case p.Split:
+			of(p.OwnerOfParts()).parent = p
+		case p.IsPart():
+			of(p.Owner).addPart(p, c.move(allocation.ItemOf(p, 0)))
+		default:
+			note(p, c.Add(allocation.ItemOf(p, 0)))
+		}
+	}
+	for _, owner := range slices.Sorted(maps.Keys(archives)) {
+		if a := archives[owner]; a.parent.Split {
+			c.countArchive(a)
+			note(a.parent, a.is)
+		}
+	}
+	return below, nil
+}
+
+func (a *archive) addPart(p pinset.Pin, m move) {
+	a.was, a.is = worse(a.was, m.was), worse(a.is, m.is)
+	if p.Shard == 0 {
+		a.lost, a.atRisk = a.lost || m.lost, a.atRisk || m.atRisk
+		return
+	}
+	if a.shardsLeft[p.Place]++; m.lost {
+		a.shardsLeft[p.Place]--
+		a.atRisk = true
+	}
+}
+
+func worse(a, b allocation.Placement) allocation.Placement {
+	if b.Short > a.Short {
+		return b
+	}
+	return a
+}
+
+func (c *Comparison) countArchive(a *archive) {
+	it := allocation.ItemOf(a.parent, 0)
+	a.was, a.is = worse(codeShort(c.before, it), a.was), worse(codeShort(c.after, it), a.is)
+	for _, left := range a.shardsLeft {
+		a.lost = a.lost || left < it.Raid.Data() && a.parent.Manifest != ""
+	}
+	c.count(it, move{a.was, a.is, a.lost, a.atRisk})
+}
+
+// codeShort returns a placement that lacks a copy if the shards of a split pin must share members or homes.
+func codeShort(view *allocation.View, it allocation.Item) allocation.Placement {
+	if it.Raid != 0 {
+		if err := view.CheckCode(it); err != nil {
+			return allocation.Placement{Short: 1, Reason: err.Error()}
+		}
+	}
+	return allocation.Placement{}
+}
+
+// explainSplit changes the explanation of a split pin, so that it describes the parts.
+func (pl *Planner) explainSplit(ctx context.Context, parent pinset.Pin, out *ExplainedPin) error {
+	view, it, owner := pl.reports.View(), allocation.ItemOf(parent, 0), parent.OwnerOfParts()
+	worst, shares := codeShort(view, it), map[peer.ID]pinset.Amount{}
+	for p, err := range pl.state.SizedPins(ctx, "") {
+		if err != nil {
+			return err
+		}
+		if p.Owner != owner {
+			continue
+		}
+		placed := view.Allocate(allocation.ItemOf(p, 0))
+		worst = worse(worst, placed)
+		for _, id := range slices.Concat(placed.Holders, placed.Mirrors) {
+			share := shares[id]
+			share.Add(p.Size)
+			shares[id] = share
+		}
+	}
+	want := view.CopiesOf(it)
+	out.Split, out.Raid, out.Min, out.Max, out.Short, out.Reason = true, parent.Raid, want.Min, want.Max, worst.Short, worst.Reason
+	for i := range out.Members {
+		m := &out.Members[i]
+		if share := shares[m.Peer]; share.Copies > 0 {
+			m.Role, m.Rule = Parts, fmt.Sprintf("gets %d of the parts, with %s", share.Copies, pinset.FormatSize(share.Bytes))
+		} else if m.Rank > 0 {
+			m.Role, m.Rule = allocation.Spare, "gets none of the parts"
+		}
+		m.Rank = 0
+	}
+	return nil
+}
+
+// Parts is the value of pinset.RankedMember.Role for a member that holds parts of a split pin.
+const Parts = "parts"
