@@ -11,8 +11,6 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const fourPlusTwo = pinset.Raid(4<<8 | 2)
-
 func viewInHomes(members, homes int) *View {
 	var list []Member
 	for i := range members {
@@ -22,7 +20,7 @@ func viewInHomes(members, homes int) *View {
 }
 
 func shardItem(stripe, shard int) Item {
-	return Item{Place: PlaceFor(fmt.Sprint(stripe)), Raid: fourPlusTwo, Shard: uint8(shard + 1), Replication: pinset.Replication{Min: 1, Max: 1}}
+	return Item{Place: PlaceFor(fmt.Sprint(stripe)), Raid: pinset.UsualRaid, Shard: uint8(shard + 1), Replication: pinset.Replication{Min: 1, Max: 1}}
 }
 
 func stripeHolders(v *View, stripe int) (out []peer.ID) {
@@ -96,7 +94,7 @@ func TestCodeNeedsEnoughMembersAndHomes(t *testing.T) {
 		"needs 6 members, but the cluster has only 5":        viewInHomes(5, 5),
 		"6 different homes, but the 9 members are in only 3": viewInHomes(9, 3),
 	} {
-		if got := fmt.Sprint(v.CheckCode(Item{Split: true, Raid: fourPlusTwo})); !strings.Contains(got, want) {
+		if got := fmt.Sprint(v.CheckCode(Item{Split: true, Raid: pinset.UsualRaid})); !strings.Contains(got, want) {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}

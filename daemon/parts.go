@@ -181,8 +181,13 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 // constructor and one row here.
 func (d *Daemon) openFeatures(ctx context.Context) error {
 	ms := d.members
+	var upload func(context.Context, io.Reader) ipfsclient.Upload
+	if _, isKubo := d.node.Node.(*ipfsclient.Client); isKubo && d.node.link == nil {
+		upload = func(ctx context.Context, data io.Reader) ipfsclient.Upload { return d.tracker.Upload(ctx, data) }
+	}
 	splitter, err := split.New(ms, split.Config{
 		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Fetcher: d.fetcher, SpoolDir: d.dir.path("spool"), Reserve: d.cfg.Tracker.Reserve,
+		Upload: upload,
 	})
 	if err != nil {
 		return err

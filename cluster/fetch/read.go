@@ -33,7 +33,13 @@ func (ft *Fetcher) Blocks() *Blocks { return ft.blocks }
 // arrive in time, the error is KindNotFound. Only for a root that is not pinned, the service
 // waits until ctx ends.
 func (ft *Fetcher) Reader(ctx context.Context, root cid.Cid) ipld.DAGService {
-	r := &reading{ft: ft, root: root, pinned: ft.isPinned(ctx, root)}
+	return ft.CountingReader(ctx, root, nil)
+}
+
+// CountingReader is like Reader. It calls fetched, from any goroutine, with the size of each
+// block that the IPFS node has fetched and stored. An error of fetched fails the read.
+func (ft *Fetcher) CountingReader(ctx context.Context, root cid.Cid, fetched func(bytes int) error) ipld.DAGService {
+	r := &reading{ft: ft, root: root, pinned: ft.isPinned(ctx, root), onFetch: fetched}
 	r.network = sync.OnceValue(func() ipld.DAGService {
 		ft.ConnectForReading(ctx, root)
 		return ft.node.Reader(ctx)
@@ -69,6 +75,7 @@ type reading struct {
 	pinned  bool
 	service bool                   // whether the IPFS node is another cluster or a Pinning Service
 	network func() ipld.DAGService // reads with the IPFS node, which fetches and stores missing blocks
+	onFetch func(bytes int) error  // can be nil
 	missed  atomic.Int64           // time at which the members last lacked a block, in Unix nanoseconds
 }
 
@@ -153,6 +160,8 @@ func (r *reading) askMembers(ctx context.Context, k cid.Cid, missed func(), resu
 func (r *reading) askNode(ctx context.Context, k cid.Cid) fetched {
 	nd, err := r.network().Get(ctx, k)
 	switch {
+	case err == nil && r.onFetch != nil:
+		return fetched{nd.RawData(), r.onFetch(len(nd.RawData()))}
 	case err == nil:
 		return fetched{data: nd.RawData()}
 	case isLost(err):

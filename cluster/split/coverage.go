@@ -70,7 +70,7 @@ func (s *Splitter) FilesAtRisk(ctx context.Context, k cid.Cid) iter.Seq2[FileAtR
 		block := func(ctx context.Context, k cid.Cid) ([]byte, error) {
 			return s.cfg.Fetcher.Blocks().Get(ctx, cid.Undef, k)
 		}
-		filesAtRisk(ctx, a, k, s.reader(ctx, k), block)(yield)
+		filesAtRisk(ctx, a, k, s.cfg.Fetcher.Reader(ctx, k), block)(yield)
 	}
 }
 

@@ -213,7 +213,9 @@ func (s *Splitter) start(ctx context.Context, jobs *errgroup.Group, p pinset.Pin
 
 // splitByCID makes the parts of a pin whose data members or other IPFS nodes have.
 func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
-	dag, view := s.reader(ctx, p.CID), s.members.Reports().View()
+	dag, done := s.reader(ctx, p)
+	defer done()
+	view := s.members.Reports().View()
 	if _, err := dag.Get(ctx, p.CID); err != nil {
 		return err
 	}

@@ -13,12 +13,12 @@ package split
 
 import (
 	"context"
+	"io"
 	"iter"
 	"sync"
 	"time"
 
 	"github.com/ipfs/go-cid"
-	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
 
@@ -26,6 +26,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -39,6 +40,10 @@ type Config struct {
 
 	SpoolDir string // folder for parts that wait for their holders; New empties it
 	Reserve  uint64 // bytes that must stay free on the disk of SpoolDir
+
+	// Upload counts data for the disk quota; see package tracker. It is nil if the IPFS node
+	// deletes unpinned data by itself.
+	Upload func(ctx context.Context, data io.Reader) ipfsclient.Upload
 }
 
 // State is the replicated state.
@@ -115,10 +120,6 @@ func (s *Splitter) Run(ctx context.Context) error {
 	g.Go(func() error { return s.followState(ctx) })
 	g.Go(func() error { return s.keepMaintaining(ctx, g) })
 	return g.Wait()
-}
-
-func (s *Splitter) reader(ctx context.Context, root cid.Cid) ipld.DAGService {
-	return s.cfg.Fetcher.Reader(ctx, root)
 }
 
 const (

@@ -10,8 +10,6 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const fourPlusTwo = pinset.Raid(4<<8 | 2)
-
 // stripeOf returns the shards of random blocks with the given sizes.
 func stripeOf(t *testing.T, sizes ...int) []Part {
 	t.Helper()
@@ -26,7 +24,7 @@ func stripeOf(t *testing.T, sizes ...int) []Part {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shards, err := encodeStripe(p, fourPlusTwo)
+	shards, err := encodeStripe(p, pinset.UsualRaid)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +55,7 @@ func TestAnyTwoShardsAreRebuilt(t *testing.T) {
 		shards := stripeOf(t, sizes...)
 		for a := range shards {
 			s, err := DecodeShard(shards[a].Block)
-			if err != nil || s.Number != a+1 || s.Raid != fourPlusTwo {
+			if err != nil || s.Number != a+1 || s.Raid != pinset.UsualRaid {
 				t.Fatalf("shard %d is %+v: %v", a+1, s, err)
 			}
 			for b := range shards {

@@ -1,0 +1,180 @@
+package daemon_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// coded is a file that a rig keeps as 4+2.
+type coded struct {
+	*rig
+	root cid.Cid
+	data []byte
+}
+
+// lyingNode is a fake node that can claim to have all blocks, and send wrong bytes for them.
+type lyingNode struct {
+	*ipfsclienttest.Fake
+	lies atomic.Bool
+}
+
+func (n *lyingNode) LocalBlock(ctx context.Context, k cid.Cid) ([]byte, error) {
+	if n.lies.Load() {
+		return make([]byte, 50_000), nil
+	}
+	return n.Fake.LocalBlock(ctx, k)
+}
+
+// Connect never fails, because a tunnel would stop the virtual time.
+func (*lyingNode) Connect(context.Context, ...string) error { return nil }
+
+func (p *rigPeer) lying() *lyingNode { return p.node.(*lyingNode) }
+
+// newCoded starts a cluster in which only the shards have the file.
+func newCoded(t *testing.T, members int) *coded {
+	t.Helper()
+	c := &coded{rig: newRig(t, 0, nil), data: noise(1, 1_500_000)}
+	c.world.SimulatedDAG = nil
+	for range members {
+		p := c.prepare(map[string]string{"give": "8MB", "tracker.reserve": "0", "tracker.outage": "1h", "network.heartbeat": "5s"})
+		p.node = &lyingNode{Fake: p.node.(*ipfsclienttest.Fake)}
+		c.add(p, "")
+	}
+	source := c.world.Node()
+	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(c.data)})
+	for a, err := range source.Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1, Chunker: "size-50000"}, "source") {
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.root = a.CID
+	}
+	if _, err := clienttest.Pin(t.Context(), c.peers[0], pinset.Pin{CID: c.root, Raid: pinset.UsualRaid}, ""); err != nil {
+		t.Fatal(err)
+	}
+	c.awaitCopies(3)
+	source.Stop()
+	for _, p := range c.peers {
+		c.collect(p)
+	}
+	return c
+}
+
+func (c *coded) collect(p *rigPeer) {
+	for _, err := range p.node.GC(c.t.Context()) {
+		if err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+func (c *coded) awaitCopies(n int) {
+	c.t.Helper()
+	kubotest.Eventually(c.t, rigPatience, fmt.Sprintf("the archive survives the loss of %d members", n-1), func() error {
+		time.Sleep(time.Second)
+		s, err := c.peers[0].Status(c.t.Context(), c.root, false)
+		if err == nil && (s.Archive == nil || s.Archive.Copies != n || slices.ContainsFunc(s.Archive.Members, func(m pinset.ArchiveShare) bool { return m.Missing > 0 })) {
+			err = fmt.Errorf("%+v", s.Archive)
+		}
+		return err
+	})
+}
+
+// lose stops the last n members, with their IPFS nodes.
+func (c *coded) lose(t *testing.T, n int, evict bool) {
+	t.Helper()
+	lost := c.peers[len(c.peers)-n:]
+	c.peers = c.peers[:len(c.peers)-n]
+	for _, p := range lost {
+		id := p.id(t)
+		c.end(p)
+		if p.lying().Stop(); !evict {
+			continue
+		}
+		if err := c.peers[0].RemovePeer(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func (c *coded) read(p *rigPeer) error {
+	body, _, err := p.Read(c.t.Context(), c.root.String())
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	got, err := io.ReadAll(body)
+	if err == nil && !bytes.Equal(got, c.data) {
+		c.t.Fatalf("read %d other bytes", len(got))
+	}
+	return err
+}
+
+func TestLostShardsAreRebuilt(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		c := newCoded(t, 8)
+		c.lose(t, 2, true)
+		time.Sleep(10 * time.Second)
+		c.awaitCopies(3)
+		c.lose(t, 2, false)
+		if err := c.read(c.peers[1]); err != nil {
+			t.Fatal(err)
+		}
+		_, err := clienttest.Pin(t.Context(), c.peers[0], pinset.Pin{CID: simulatedCID(1), Raid: pinset.UsualRaid + 1}, "")
+		if err == nil || !strings.Contains(err.Error(), "needs 7 members") {
+			t.Errorf("4+3 on six members: %v", err)
+		}
+	})
+}
+
+func TestCodedFileIsReadableWithoutAnyTwoNodes(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		c := newCoded(t, 6)
+		for i, a := range c.peers {
+			for _, b := range c.peers[:i] {
+				a.lying().Stop()
+				b.lying().Stop()
+				reader := c.peers[slices.IndexFunc(c.peers, func(p *rigPeer) bool { return p != a && p != b })]
+				if err := c.read(reader); err != nil {
+					t.Fatal(err)
+				}
+				a.lying().Start()
+				b.lying().Start()
+				time.Sleep(31 * time.Second) // the reader forgets the blocks
+			}
+		}
+	})
+}
+
+func TestShardWithWrongBytesCountsAsMissing(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		c := newCoded(t, 6)
+		c.lose(t, 1, false)
+		c.peers[4].lying().Stop()
+		c.peers[4].lying().lies.Store(true)
+		if err := c.read(c.peers[0]); err != nil {
+			t.Fatal(err)
+		}
+		c.peers[3].lying().Stop()
+		if err := c.read(c.peers[1]); err == nil {
+			t.Error("three shards were enough")
+		}
+	})
+}
