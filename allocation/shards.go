@@ -36,10 +36,10 @@ func (v *View) CheckCode(it Item) error {
 	return nil
 }
 
-// UsableCoded returns the total size in MiB of the pins that fit with an erasure code, on the
-// members with the given tags.
-func (v *View) UsableCoded(raid pinset.Raid, tags ...string) uint64 {
-	return usable(v.homes(v.eligible(&query{tags: tags})), raid.Shards()) * uint64(raid.Data())
+// UsableCoded returns the total size in MiB of the pins that fit with the erasure code and the
+// tags of an item.
+func (v *View) UsableCoded(it Item) uint64 {
+	return usable(v.homes(v.eligible(&query{tags: it.Tags})), it.Raid.Shards()) * uint64(it.Raid.Data())
 }
 
 // stripe is the placement of all shards of a stripe.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -17,7 +18,7 @@ func (c *Cluster) Capacity() pinset.Capacity {
 	for _, g := range t.Shared.Groups {
 		out.Shared = append(out.Shared, g.Members)
 	}
-	out.Free, out.Coded = c.free(), view.UsableCoded(pinset.UsualRaid)<<20
+	out.Free, out.Coded = c.free(), view.UsableCoded(allocation.Item{Raid: pinset.UsualRaid})<<20
 	for n := 1; n <= min(max(view.Replication().Max, 5), out.Members); n++ {
 		out.Usable = append(out.Usable, pinset.Fit{Replication: n, Bytes: view.Usable(n) << 20})
 	}

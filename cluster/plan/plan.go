@@ -18,6 +18,8 @@ import (
 
 const maxBelow = 100
 
+var usualCode = allocation.Item{Raid: pinset.UsualRaid}
+
 // Outlook returns how much data would move after changes such as "join:2TB@home3",
 // "leave:alice", "drain:alice", "give:bob=1TB", "mirror:carol=alice" or "replication=3".
 // It changes nothing.
@@ -38,7 +40,7 @@ func (pl *Planner) Outlook(ctx context.Context, changes []string) (Plan, error) 
 		return Plan{}, err
 	}
 	out := diff.Totals
-	out.Coded = BeforeAfter{before.UsableCoded(pinset.UsualRaid) << 20, after.UsableCoded(pinset.UsualRaid) << 20}
+	out.Coded = BeforeAfter{before.UsableCoded(usualCode) << 20, after.UsableCoded(usualCode) << 20}
 	out.If, out.Members, out.Below, out.Usable, out.Warnings = changes, sim.Members(diff), below, usable(before, after), sim.Warnings
 	for _, m := range out.Members {
 		if m.After.Bytes > m.Lent.After && m.Lent.After > 0 {
@@ -67,7 +69,7 @@ func (pl *Planner) Balance(ctx context.Context) (Balance, error) {
 	if _, err := pl.addAll(ctx, same); err != nil {
 		return Balance{}, err
 	}
-	b := Balance{Coded: view.UsableCoded(pinset.UsualRaid) << 20, Usable: usable(view, view), Pins: same.Totals.Pins, Bytes: same.Totals.Bytes, Unsized: same.Totals.Unsized}
+	b := Balance{Coded: view.UsableCoded(usualCode) << 20, Usable: usable(view, view), Pins: same.Totals.Pins, Bytes: same.Totals.Bytes, Unsized: same.Totals.Unsized}
 	for _, m := range sim.Members(same) {
 		r, _ := a.Member(m.Peer)
 		b.Members = append(b.Members, MemberFill(a, r, m.Before, used[m.Peer]))

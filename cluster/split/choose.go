@@ -55,7 +55,7 @@ func CheckRoom(view *allocation.View, p pinset.Pin, size uint64) error {
 		if err := view.CheckCode(allocation.ItemOf(p, 0)); err != nil {
 			return err
 		}
-		usable, how = view.UsableCoded(p.Raid, p.Tags...)<<20, "as "+p.Raid.String()
+		usable, how = view.UsableCoded(allocation.ItemOf(p, 0))<<20, "as "+p.Raid.String()
 	}
 	if size <= usable {
 		return nil
