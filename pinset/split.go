@@ -76,7 +76,7 @@ func (p Pin) IsPlaceholder() bool { return p.Split && p.Manifest == "" && IsPlac
 
 // Title returns the name under which people see a pin. It can be "".
 func (p Pin) Title() string {
-	if p.IsPlaceholder() {
+	if p.IsPlaceholder() && !strings.HasSuffix(p.Name, "(unfinished)") {
 		return strings.TrimSpace(p.Name + " (unfinished)")
 	}
 	return p.Name

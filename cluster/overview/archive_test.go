@@ -72,3 +72,29 @@ func TestUnfinishedAddIsAProblemOnlyIfItStops(t *testing.T) {
 		}
 	})
 }
+
+func TestArchiveWithOfflineMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 6)
+		parent, _ := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Name: "films", Raid: 4<<8 | 2}, 6)
+		defer r.Run(t, 0)()
+		for _, p := range r.Peers {
+			p.Says()
+		}
+		archive := func() *pinset.Archive {
+			time.Sleep(3 * time.Minute)
+			return clustertest.Value(r.Peers[0].ReportedCopies(t.Context(), parent.CID)).Archive
+		}
+		archive()
+		r.Split(1, 2, 3)
+		if a := archive(); a.Unreachable < 1000 || a.Unreachable > 3000 {
+			t.Errorf("three shards of 1000 bytes are offline, but %d bytes are unreachable", a.Unreachable)
+		}
+		r.Split(1, 2, 3, 4, 5)
+		for _, m := range archive().Members {
+			if m.Offline == (m.Peer == r.IDs.ID(0)) {
+				t.Errorf("on a peer that is alone: %+v", m)
+			}
+		}
+	})
+}

@@ -96,7 +96,7 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 	if err != nil {
 		return nil, err
 	}
-	offline, _ := rp.members.OfflineSince()
+	offline, isolated := rp.members.OfflineSince()
 	view, owner, shares := rp.reports.View(), parent.OwnerOfParts(), map[peer.ID]pinset.ArchiveShare{}
 	var all []partCopies
 	for _, k := range cids {
@@ -112,7 +112,7 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 		for _, h := range s.Holdings {
 			if h.Assigned || h.Status == pinset.StatusPinned {
 				_, isOffline := offline[h.Peer]
-				shares[h.Peer] = addToShare(shares[h.Peer], h, c.pin.Size, isOffline)
+				shares[h.Peer] = addToShare(shares[h.Peer], h, c.pin.Size, isOffline || isolated && h.Peer != rp.self)
 			}
 		}
 		all = append(all, c)
@@ -176,7 +176,7 @@ func countArchive(parent pinset.Pin, all []partCopies) *pinset.Archive {
 				Copies: max(copies, len(c.holders)), Want: needed, Reachable: reachable || len(c.online) > 0,
 			})
 			a.Bytes, a.ByCopies[copies] = a.Bytes+c.pin.Size, a.ByCopies[copies]+c.pin.Size
-			if !reachable {
+			if !reachable && len(c.online) == 0 && int(c.pin.Shard) <= parent.Raid.Data() { // the other data shards can still be read
 				a.Unreachable += c.pin.Size
 			}
 			if len(c.online) == 0 || copies < needed && c.pin.Shard == 0 {
