@@ -7,6 +7,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
 type problems struct {
@@ -88,6 +89,11 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(lost > 0, health.Finding{Code: "unexpectedly-unpinned", Severity: health.Warning,
 		Title:  fmt.Sprintf("another program has removed pins from the IPFS node (%d); pinfold fetches them again", lost),
 		Advice: "list them: pinfold status --filter unexpectedly_unpinned"})
+	if refused > 0 && t.lacksOnlyExtraCopies() {
+		add(true, health.Finding{Code: "extra-refused", Severity: health.Info,
+			Title: fmt.Sprintf("this peer has no space for %d extra copies; other members make the minimum", refused)})
+		refused = 0
+	}
 	add(refused > 0, health.Finding{Code: "refused", Severity: health.Warning,
 		Title: fmt.Sprintf("this peer cannot hold %d of its pins now", refused), Advice: "see the reasons: pinfold status --filter refused"})
 	add(s.Used > s.Lent+s.Lent/100, health.Finding{Code: "quota-exceeded", Severity: health.Warning,
@@ -107,4 +113,17 @@ func (t *Tracker) Health() (out []health.Finding) {
 	}
 	add(use.TodayLimit > 0 && use.Today >= use.TodayLimit || use.MonthLimit > 0 && use.Month >= use.MonthLimit, f)
 	return out
+}
+
+// lacksOnlyExtraCopies reports whether no pin needs the copies that this peer refuses, all for
+// lack of space. That is the normal state of a cluster with room for the minimum only.
+func (t *Tracker) lacksOnlyExtraCopies() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for j := range t.queue.All() {
+		if j.Refused && (!j.Extra || j.Lacks != queue.Space) {
+			return false
+		}
+	}
+	return t.refusedCount > 0
 }

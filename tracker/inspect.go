@@ -196,8 +196,11 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 	switch {
 	case err == nil:
 		e.Size = max(size.Bytes, 1) // in the ledger, 0 means that the size is unknown
-		if g.node.extent == wholeDAG && g.assigned.rank >= 0 {
-			t.deps.Sizes.PublishSize(c, size.Bytes, g.assigned.rank)
+		if rank := g.assigned.rank; g.node.extent == wholeDAG && g.assigned.extent > nothing {
+			if rank < 0 { // a mirror is the only one that measures, if the holders rely on their owners' pins
+				rank = 1
+			}
+			t.deps.Sizes.PublishSize(c, size.Bytes, rank)
 			t.subscribers.notify(c)
 		}
 	case pinset.KindOf(err) == pinset.KindNotFound:

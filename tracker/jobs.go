@@ -48,6 +48,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 		j.Temporary = o.assigned.temporary > nothing && e.Assigned == nothing && e.Temporary > nothing && e.Held() >= e.Temporary
 	})
 	j.Owner, j.Priority, j.Need, j.Lacks = o.assigned.owner, o.assigned.priority, e.Need(), queue.Nothing
+	j.Extra = o.assigned.spare
 	if e.TrafficWait {
 		j.Lacks = queue.Traffic
 	} else if e.State == pinset.StatusRefused {

@@ -86,6 +86,7 @@ type Job struct {
 	Assigned  bool     // the item is assigned to this peer
 	Confirmed bool     // the node has confirmed the pin
 	Refused   bool     // this peer cannot hold the item, and tells the cluster so
+	Extra     bool     // the holders that are ranked before this peer make enough copies
 	Temporary bool     // this peer holds the item as a temporary copy, in place of other members
 	Suspect   bool     // the pin is perhaps missing on the node, so a worker must check the item
 	Changed   bool     // the item has changed since a worker took the job

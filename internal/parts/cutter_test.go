@@ -1,0 +1,105 @@
+package parts
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// cutTree imports 40 folders of 50 files, of which some are edited, and cuts them as `add` does.
+func cutTree(t *testing.T, edited func(n int) bool) (root cid.Cid, made []Part, blocks map[string][]byte) {
+	folders, blocks := map[string]files.Node{}, map[string][]byte{}
+	for d := range 40 {
+		folder := map[string]files.Node{}
+		for n := 50 * d; n < 50*(d+1); n++ {
+			data, seed := make([]byte, 8<<10), [32]byte{byte(n), byte(n >> 8)}
+			if edited(n) {
+				seed[2] = 1
+			}
+			_, _ = rand.NewChaCha8(seed).Read(data)
+			folder[fmt.Sprint(n)] = files.NewBytesFile(data)
+		}
+		folders[fmt.Sprint(d)] = files.NewMapDirectory(folder)
+	}
+	c := NewCutter(pinset.Pin{Scale: 8}, func(unit []Part) error { made = append(made, unit...); return nil })
+	im, _ := unixfs.NewImporter(pinset.AddOptions{}, func(pinset.Added) error { return nil })
+	added, err := im.Import(t.Context(), unixfs.NewSink(c.Add), "tree", files.NewMapDirectory(folders))
+	if err == nil {
+		_, err = c.Finish()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range made {
+		blocks[string(p.CID.Hash())] = p.Block
+		for _, e := range p.Entries {
+			blocks[string(e.CID.Hash())] = e.Data
+		}
+	}
+	return added.CID, made, blocks
+}
+
+func readerOf(blocks map[string][]byte) ipld.DAGService {
+	return unixfs.NewReader(1, func(_ context.Context, k cid.Cid) ([]byte, error) {
+		if data, ok := blocks[string(k.Hash())]; ok {
+			return data, nil
+		}
+		return nil, pinset.NotFound("no part has %s", k)
+	})
+}
+
+func TestPartsContainTheDAGAndTheManifestListsThem(t *testing.T) {
+	root, made, blocks := cutTree(t, func(int) bool { return false })
+	// With a code, the walk reads every block.
+	walker := NewCutter(pinset.Pin{Scale: 8, Raid: 4<<8 | 2}, func([]Part) error { return nil })
+	if err := walker.Walk(t.Context(), readerOf(blocks), root); err != nil {
+		t.Error(err)
+	}
+	parent := pinset.Pin{Manifest: made[len(made)-1].CID.String(), Parts: uint32(len(made))}
+	listed, err := ReadManifest(t.Context(), readerOf(blocks), parent)
+	if err != nil || !slices.EqualFunc(listed, made, func(l Listing, p Part) bool { return l == p.Listing }) {
+		t.Errorf("the manifest lists %d of %d parts: %v", len(listed), len(made), err)
+	}
+	parent.Parts--
+	if _, err := ReadManifest(t.Context(), readerOf(blocks), parent); pinset.KindOf(err) != pinset.KindInvalid {
+		t.Errorf("with a wrong number of parts: %v", err)
+	}
+}
+
+func TestNewVersionMovesLittleData(t *testing.T) {
+	var members []allocation.Member
+	for i := range 10 {
+		members = append(members, allocation.Member{ID: peer.ID(fmt.Sprint(i)), Cap: 1000})
+	}
+	view, held := allocation.NewView(members, allocation.Policy{}), map[string]bool{}
+	fetch := func(made []Part) (bytes uint64) {
+		for _, p := range made {
+			for _, id := range view.Allocate(allocation.ItemOf(p.Pin(pinset.Pin{Replication: pinset.Replication{Min: 2, Max: 2}}), 0)).Holders {
+				for _, e := range p.Entries {
+					if key := string(id) + e.CID.KeyString(); !held[key] {
+						held[key], bytes = true, bytes+e.Size
+					}
+				}
+			}
+		}
+		return bytes
+	}
+	_, first, _ := cutTree(t, func(int) bool { return false })
+	_, second, _ := cutTree(t, func(n int) bool { return n%100 == 7 })
+	all := fetch(first)
+	share := 100 * float64(fetch(second)) / float64(all)
+	if t.Logf("after 1 %% of scattered edits, each copy fetches %.1f %%", share); share > 10 {
+		t.Error("that is too much")
+	}
+}
