@@ -27,16 +27,20 @@ const (
 	maxWatchPause = 20 * time.Second
 )
 
-var errTakenOver = errors.New("members send the data instead")
+var (
+	errTakenOver    = errors.New("members send the data instead")
+	errStoredBeside = errors.New("the node has all blocks, but its running Pin has missed some")
+)
 
 // transfer brings the blocks of one item to the node, and pins it.
 type transfer struct {
-	t       *Tracker
-	r       *run
-	g       *inspection
-	entry   entry
-	opts    pinset.PinOptions
-	holders func() []peer.ID
+	t         *Tracker
+	r         *run
+	g         *inspection
+	entry     entry
+	opts      pinset.PinOptions
+	holders   func() []peer.ID
+	restarted bool // whether the pin was begun again because of errStoredBeside
 
 	mu       sync.Mutex
 	step     pinset.Progress // progress of the current step
@@ -69,7 +73,7 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 			t.cfg.Log.Debug("cannot copy data from members, so the IPFS node fetches it", "cid", g.cid, "err", err)
 		}
 		var err error
-		if from, err = x.byNode(ctx, calm, again); len(from) == 0 {
+		if from, err = x.byNode(ctx, calm, again); len(from) == 0 && !errors.Is(err, errStoredBeside) {
 			return err
 		}
 	}
@@ -85,6 +89,8 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 		defer close(watched)
 		if from = x.watch(attempt); len(from) > 0 {
 			cancel(errTakenOver)
+		} else if x.hasMissedBlocks(attempt) {
+			cancel(errStoredBeside)
 		}
 	})
 	if again {
@@ -101,6 +107,9 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 	switch {
 	case err == nil && x.entry.Growth > 0:
 		return nil, x.pinStored(ctx)
+	case err != nil && ctx.Err() == nil && errors.Is(context.Cause(attempt), errStoredBeside):
+		x.restarted = true
+		return nil, errStoredBeside
 	case err == nil || ctx.Err() != nil || !errors.Is(context.Cause(attempt), errTakenOver):
 		return nil, err
 	}
@@ -122,6 +131,22 @@ func (x *transfer) watch(ctx context.Context) []peer.ID {
 		rest = min(max(time.Since(began), time.Second), maxWatchPause)
 	}
 	return nil
+}
+
+// hasMissedBlocks reports whether the node stands still although it has all blocks. That happens
+// if a client, such as a linked cluster, has imported them beside the running Pin.
+func (x *transfer) hasMissedBlocks(ctx context.Context) bool {
+	blocks := func() uint64 {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		return x.step.Blocks
+	}
+	before := blocks()
+	if x.restarted || !pause(ctx, 2*time.Second) || blocks() > before || !x.t.isFetching(x.r) {
+		return false
+	}
+	_, err := x.t.deps.Node.DAGSize(ctx, x.entry.PinnedCID(x.g.cid), x.opts.Mode)
+	return err == nil
 }
 
 func (x *transfer) isSlow() bool {

@@ -27,8 +27,9 @@ func (t *Tracker) isGone(ctx context.Context, it item) (bool, error) {
 }
 
 // forgetLeftovers is called after a garbage collection. It deletes the ledger entries of
-// unpinned data that is gone.
-func (t *Tracker) forgetLeftovers(ctx context.Context) error {
+// unpinned data that is gone. That includes all leftovers from before the given time, at which
+// the collection had not begun. Their root block can still be there, for example in a part.
+func (t *Tracker) forgetLeftovers(ctx context.Context, before time.Time) error {
 	t.mu.Lock()
 	t.usage.UpdateHeld(nil, t.unpinned, 0)
 	t.unpinned = 0
@@ -41,7 +42,7 @@ func (t *Tracker) forgetLeftovers(ctx context.Context) error {
 			continue
 		}
 		gone, err := t.isGone(ctx, it)
-		if gone && it.Entry.IsLeftover() {
+		if it.Entry.IsLeftover() && (gone || it.Entry.Since < before.UnixMilli()) {
 			err = t.forgetLeftover(ctx, it.CID)
 		} else if gone {
 			t.scheduleUnassigned(it.CID) // the worker finds that the data is gone
@@ -83,10 +84,11 @@ func (t *Tracker) collectGarbage(ctx context.Context) error {
 	if t.cfg.CollectGarbage == nil || !needed || s.Fetching > s.Searching || t.wrongNode() != nil {
 		return nil
 	}
+	began := time.Now()
 	if err := t.cfg.CollectGarbage(ctx); err != nil {
 		return t.nodeFailed(err)
 	}
-	return t.forgetLeftovers(ctx)
+	return t.forgetLeftovers(ctx, began)
 }
 
 // Upload is data that a user sends to the node through pinfold. If it is not pinned in

@@ -89,7 +89,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 	if leftovers > 0 && t.wrongNode() == nil {
 		gone, err := t.isGone(ctx, leftover)
 		if gone { // the node has collected garbage
-			err = t.forgetLeftovers(ctx)
+			err = t.forgetLeftovers(ctx, time.UnixMilli(leftover.Entry.Since))
 		}
 		if err != nil {
 			return err
