@@ -128,6 +128,7 @@ type Node interface {
 	PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error)
 	Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error]
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
+	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
 	Identity(ctx context.Context) (pinset.NodeID, error)
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]

@@ -136,7 +136,7 @@ func (t *Tracker) receivedBytes(ctx context.Context, r *run, g *inspection, err 
 	if got == 0 && ctx.Err() == nil {
 		call, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		_, err := t.deps.Node.DAGSize(call, g.pinnedCID(), pinset.Direct)
+		err := t.findData(call, g.pinnedCID())
 		if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 			return 0 // not even the root block arrived
 		}

@@ -177,7 +177,7 @@ func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, err := t.deps.Node.DAGSize(ctx, g.pinnedCID(), pinset.Direct)
+	err := t.findData(ctx, g.pinnedCID())
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 		g.entry.Partial, g.entry.MaxPartial, g.collected = 0, 0, true
 	}

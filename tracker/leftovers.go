@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -19,11 +20,30 @@ import (
 func (t *Tracker) isGone(ctx context.Context, it item) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, err := t.deps.Node.DAGSize(ctx, it.Entry.PinnedCID(it.CID), pinset.Direct)
+	err := t.findData(ctx, it.Entry.PinnedCID(it.CID))
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		return false, t.nodeFailed(err)
 	}
 	return err != nil, nil
+}
+
+// findData returns an error of KindNotFound if the node has nothing of a DAG. Usually, the root
+// block tells that. But the block of a part is also in an index part, so there its links decide.
+func (t *Tracker) findData(ctx context.Context, k cid.Cid) error {
+	if _, err := t.deps.Node.DAGSize(ctx, k, pinset.Direct); err != nil || k.Version() == 0 || k.Type() != cid.DagProtobuf {
+		return err
+	}
+	block, _ := t.deps.Node.LocalBlock(ctx, k) // if in doubt, the data counts
+	links, isPart := parts.LinksOf(block)
+	if !isPart {
+		return nil
+	}
+	for _, l := range links {
+		if _, err := t.deps.Node.DAGSize(ctx, l.Cid, pinset.Direct); pinset.KindOf(err) != pinset.KindNotFound || err == nil {
+			return err
+		}
+	}
+	return pinset.NotFound("the IPFS node has no data of part %s", k)
 }
 
 // forgetLeftovers is called after a garbage collection. It deletes the ledger entries of

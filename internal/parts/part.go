@@ -8,6 +8,7 @@
 package parts
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"math"
@@ -70,6 +71,15 @@ func newPart(entries []Entry, label string) (Part, error) {
 func hashOf(k cid.Cid, n int) uint64 {
 	sum := sha256.Sum256(k.Hash())
 	return binary.BigEndian.Uint64(sum[8*n:])
+}
+
+// LinksOf returns the links in the block of a part. isPart is false for every other block.
+func LinksOf(block []byte) (links []*ipld.Link, isPart bool) {
+	nd, err := merkledag.DecodeProtobuf(block)
+	if err != nil || !bytes.HasPrefix(nd.Data(), []byte(marker)) {
+		return nil, false
+	}
+	return nd.Links(), true
 }
 
 // Raw returns the CID under which an index part links to a block.

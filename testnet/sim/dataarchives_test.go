@@ -183,7 +183,9 @@ func (s *steps) nextWithArchives() {
 		_ = c.addArchive(s.newArchive(), how)
 	case n < 20:
 		f := s.newArchive()
-		_ = c.addArchive(f, "")
+		if c.addArchive(f, "") != nil {
+			time.Sleep(time.Second) // the peer undoes the add, which it has not acknowledged
+		}
 		time.Sleep(pick(s.rand, []time.Duration{0, 5 * time.Second}))
 		_ = s.running().pin(f, "merge=true&"+how)
 	case n < 26:

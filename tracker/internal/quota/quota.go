@@ -91,13 +91,15 @@ func (q *DiskQuota) updateHeld(c *Reservation, was, now uint64) {
 
 // Reservation is disk space set aside for one fetch. The zero value reserves nothing.
 type Reservation struct {
-	active   bool
-	held     uint64 // number of bytes that the item already uses
-	added    uint64 // how many bytes the item has added since the reservation was made
-	reserved uint64 // how many bytes the item may still add
-	received uint64
-	overlap  uint64 // see NoteOverlap
-	stored   uint64 // size of the item if the node already had all of its data, otherwise 0
+	active    bool
+	held      uint64 // number of bytes that the item already uses
+	added     uint64 // how many bytes the item has added since the reservation was made
+	reserved  uint64 // how many bytes the item may still add
+	received  uint64
+	granted   uint64 // highest total size that Extend has allowed
+	suspended uint64 // total size that was reserved before Suspend, or 0
+	overlap   uint64 // see NoteOverlap
+	stored    uint64 // size of the item if the node already had all of its data, otherwise 0
 }
 
 // itemLimit returns the total size that an item can reach without exceeding the disk
@@ -164,19 +166,28 @@ func (q *DiskQuota) ReserveAll(c *Reservation) {
 	q.resize(c, q.itemLimit(c, lent))
 }
 
+// Suspend gives back the reserved space, except what Extend has granted. The next call of Extend
+// reserves it again, or fails.
+func (q *DiskQuota) Suspend(c *Reservation) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	c.suspended = max(c.suspended, c.held+c.reserved)
+	q.resize(c, min(c.granted, c.held+c.reserved))
+}
+
 // Extend lets an item grow to the given total size. It returns false if there is not
 // enough space.
 func (q *DiskQuota) Extend(c *Reservation, bytes uint64) bool {
 	lent := q.lent()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if bytes <= c.held+c.reserved {
-		return true
+	if total := max(bytes, c.suspended); total > c.held+c.reserved {
+		if total > q.itemLimit(c, lent) {
+			return false
+		}
+		q.resize(c, total)
 	}
-	if bytes > q.itemLimit(c, lent) {
-		return false
-	}
-	q.resize(c, bytes)
+	c.granted, c.suspended = max(c.granted, bytes), 0
 	return true
 }
 

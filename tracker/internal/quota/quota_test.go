@@ -290,3 +290,21 @@ func TestStoredItemIsDeletedAndFetchedAgain(t *testing.T) {
 		t.Errorf("%d blocks are allowed, want at most 20", bits.OnesCount64(node.blocks|next))
 	}
 }
+
+// A fetch that finds no provider must not keep its space from others.
+func TestSuspendedReservationIsAvailableToOthers(t *testing.T) {
+	q := newQuota(100, 0)
+	var x, y Reservation
+	q.Reserve(&x, 0, 60)
+	q.Extend(&x, 10)
+	q.Suspend(&x)
+	if _, ok := q.Reserve(&y, 0, 90); !ok || q.Left() != 0 {
+		t.Fatalf("90 of 100 beside a granted block of 10: %v, %d left", ok, q.Left())
+	}
+	if q.Extend(&x, 20) {
+		t.Error("the first fetch continues without space")
+	}
+	if q.Release(&y); !q.Extend(&x, 20) || q.Left() != 40 {
+		t.Errorf("after the first fetch has continued, %d are left", q.Left())
+	}
+}
