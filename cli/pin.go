@@ -99,6 +99,11 @@ func givenFlags(c *cli.Context, flags []cli.Flag) url.Values {
 func pinOptions(c *cli.Context, running *client.Client) (url.Values, error) {
 	q := givenFlags(c, pinFlags())
 	q.Del("meta")
+	for _, name := range []string{"on", "replication", "replication-min", "replication-max"} {
+		if q.Has("raid") && q.Has(name) {
+			return nil, pinset.Invalid("--%s does not work with --raid, which keeps one copy of each shard on a different member", name)
+		}
+	}
 	meta, err := keyValues("--meta", c.StringSlice("meta"))
 	if err != nil {
 		return nil, err

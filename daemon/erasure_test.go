@@ -3,6 +3,7 @@ package daemon_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -12,9 +13,13 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -175,6 +180,59 @@ func TestShardWithWrongBytesCountsAsMissing(t *testing.T) {
 		c.peers[3].lying().Stop()
 		if err := c.read(c.peers[1]); err == nil {
 			t.Error("three shards were enough")
+		}
+	})
+}
+
+// The second member goes while the others read its shards to rebuild those of the first.
+func TestRepairSurvivesAnotherLoss(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		c := newCoded(t, 8)
+		c.lose(t, 1, true)
+		time.Sleep(20 * time.Second)
+		c.lose(t, 1, true)
+		time.Sleep(10 * time.Second)
+		c.awaitCopies(3)
+		if err := c.read(c.peers[1]); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// A root declares 1 kB for a file that is larger than what any member lends.
+func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		const lent = 2_000_000
+		r := newRig(t, 0, nil)
+		r.world.SimulatedDAG = nil
+		for range 3 {
+			p := r.prepare(map[string]string{"give": fmt.Sprint(lent, "B"), "tracker.reserve": "0"})
+			p.node = &lyingNode{Fake: p.node.(*ipfsclienttest.Fake)}
+			r.add(p, "")
+		}
+		source, root := r.world.Node(), merkledag.NodeWithData(nil)
+		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(noise(1, 2*lent))})
+		for a, err := range source.Add(t.Context(), dir, pinset.AddOptions{}, "source") {
+			if err := errors.Join(err, root.AddRawLink("f", &ipld.Link{Cid: a.CID, Size: 1000})); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := source.ImportCAR(t.Context(), ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) { yield(root, nil) })); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := clienttest.Pin(t.Context(), r.peers[0], pinset.Pin{CID: root.Cid(), Split: true}, ""); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Minute)
+		if s, err := r.peers[0].Status(t.Context(), root.Cid(), false); err != nil || s.Copies > 0 || finding(t, r.peers[0], "split-failed") == nil {
+			t.Errorf("%d copies, %v, and health says %+v", s.Copies, err, r.peers[0].warnings(t))
+		}
+		for i, p := range r.peers {
+			if stat, err := p.node.RepoStat(t.Context()); err != nil || stat.Used > lent+256<<10 { // the fake node asks for space only after it has stored a block
+				t.Errorf("member %d stores %d bytes: %v", i, stat.Used, err)
+			}
 		}
 	})
 }

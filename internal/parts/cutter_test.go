@@ -18,7 +18,7 @@ import (
 )
 
 // cutTree imports 40 folders of 50 files, of which some are edited, and cuts them as `add` does.
-func cutTree(t *testing.T, edited func(n int) bool) (root cid.Cid, made []Part, blocks map[string][]byte) {
+func cutTree(t testing.TB, parent pinset.Pin, layout pinset.Layout, edited func(n int) bool) (root cid.Cid, made []Part, blocks map[string][]byte) {
 	folders, blocks := map[string]files.Node{}, map[string][]byte{}
 	for d := range 40 {
 		folder := map[string]files.Node{}
@@ -32,8 +32,8 @@ func cutTree(t *testing.T, edited func(n int) bool) (root cid.Cid, made []Part, 
 		}
 		folders[fmt.Sprint(d)] = files.NewMapDirectory(folder)
 	}
-	c := NewCutter(pinset.Pin{Scale: 8}, func(unit []Part) error { made = append(made, unit...); return nil })
-	im, _ := unixfs.NewImporter(pinset.AddOptions{}, func(pinset.Added) error { return nil })
+	c := NewCutter(parent, func(unit []Part) error { made = append(made, unit...); return nil })
+	im, _ := unixfs.NewImporter(pinset.AddOptions{Layout: layout}, func(pinset.Added) error { return nil })
 	added, err := im.Import(t.Context(), unixfs.NewSink(c.Add), "tree", files.NewMapDirectory(folders))
 	if err == nil {
 		_, err = c.Finish()
@@ -60,7 +60,7 @@ func readerOf(blocks map[string][]byte) ipld.DAGService {
 }
 
 func TestPartsContainTheDAGAndTheManifestListsThem(t *testing.T) {
-	root, made, blocks := cutTree(t, func(int) bool { return false })
+	root, made, blocks := cutTree(t, pinset.Pin{Scale: 8}, pinset.Layout{}, func(int) bool { return false })
 	// With a code, the walk reads every block.
 	walker := NewCutter(pinset.Pin{Scale: 8, Raid: 4<<8 | 2}, func([]Part) error { return nil })
 	if err := walker.Walk(t.Context(), readerOf(blocks), root); err != nil {
@@ -77,7 +77,9 @@ func TestPartsContainTheDAGAndTheManifestListsThem(t *testing.T) {
 	}
 }
 
-func TestNewVersionMovesLittleData(t *testing.T) {
+// fetchedPercent returns how much of a tree the holders fetch after 1 % of its files have changed.
+func fetchedPercent(t testing.TB, raid pinset.Raid, layout pinset.Layout) float64 {
+	parent := pinset.Pin{Scale: 8, Raid: raid, Replication: pinset.Replication{Min: 2, Max: 2}}
 	var members []allocation.Member
 	for i := range 10 {
 		members = append(members, allocation.Member{ID: peer.ID(fmt.Sprint(i)), Cap: 1000})
@@ -85,7 +87,7 @@ func TestNewVersionMovesLittleData(t *testing.T) {
 	view, held := allocation.NewView(members, allocation.Policy{}), map[string]bool{}
 	fetch := func(made []Part) (bytes uint64) {
 		for _, p := range made {
-			for _, id := range view.Allocate(allocation.ItemOf(p.Pin(pinset.Pin{Replication: pinset.Replication{Min: 2, Max: 2}}), 0)).Holders {
+			for _, id := range view.Allocate(allocation.ItemOf(p.Pin(parent), 0)).Holders {
 				for _, e := range p.Entries {
 					if key := string(id) + e.CID.KeyString(); !held[key] {
 						held[key], bytes = true, bytes+e.Size
@@ -95,11 +97,20 @@ func TestNewVersionMovesLittleData(t *testing.T) {
 		}
 		return bytes
 	}
-	_, first, _ := cutTree(t, func(int) bool { return false })
-	_, second, _ := cutTree(t, func(n int) bool { return n%100 == 7 })
+	_, first, _ := cutTree(t, parent, layout, func(int) bool { return false })
+	_, second, _ := cutTree(t, parent, layout, func(n int) bool { return n%100 == 7 })
 	all := fetch(first)
-	share := 100 * float64(fetch(second)) / float64(all)
-	if t.Logf("after 1 %% of scattered edits, each copy fetches %.1f %%", share); share > 10 {
-		t.Error("that is too much")
+	return 100 * float64(fetch(second)) / float64(all)
+}
+
+func TestNewVersionMovesLittleData(t *testing.T) {
+	if share := fetchedPercent(t, 0, pinset.Layout{}); share > 5 {
+		t.Errorf("after 1 %% of scattered edits, each copy fetches %.1f %%", share)
 	}
+}
+
+func BenchmarkNewVersion(b *testing.B) {
+	b.ReportMetric(fetchedPercent(b, 0, pinset.Layout{}), "%-plain")
+	b.ReportMetric(fetchedPercent(b, 0, pinset.Layout{DirectoryLinks: 10}), "%-sharded")
+	b.ReportMetric(fetchedPercent(b, pinset.UsualRaid, pinset.Layout{}), "%-coded")
 }
