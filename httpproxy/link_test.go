@@ -75,6 +75,8 @@ func (n *northCluster) RemoteReader(context.Context, string) ipld.DAGService { r
 
 func (n *northCluster) Suspect(_ context.Context, path string) { n.suspects = append(n.suspects, path) }
 
+func (n *northCluster) WillSplit(context.Context, pinset.Pin) bool { return false }
+
 func (n *northCluster) ConnectForPath(context.Context, string) {}
 
 func (n *northCluster) Owned(context.Context, string) (pinset.Amount, uint64, error) {

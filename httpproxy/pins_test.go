@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -90,7 +91,7 @@ func TestExpiredPinCountsAsRemoved(t *testing.T) {
 		{"what is over moves nowhere", "pin/update?arg=" + held.String() + "&arg=" + other.String(), "", pinset.Pin{ExpireAt: past},
 			map[string]pinset.Pin{held.String(): {CID: held, ExpireAt: past}}, 500},
 		{"a member that is gone is not named anew", "pin/update?arg=" + held.String() + "&arg=" + other.String(), "", pinset.Pin{Name: "a", ExpireAt: future, Include: both},
-			map[string]pinset.Pin{other.String(): {CID: other, Name: "a", ExpireAt: future, Include: []peer.ID{here}}}, 200},
+			map[string]pinset.Pin{other.String(): {CID: other, Name: "a", ExpireAt: future, Include: []peer.ID{here}, Place: allocation.PlaceOf(pinset.Pin{CID: held})}}, 200},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.old.CID = held
@@ -107,7 +108,7 @@ func TestExpiredPinCountsAsRemoved(t *testing.T) {
 			if w.Code != tc.code {
 				t.Errorf("answered %d %s, want %d", w.Code, w.Body, tc.code)
 			}
-			if diff := cmp.Diff(tc.want, k.pins, cmpopts.IgnoreUnexported(pinset.Pin{}), cmp.Comparer(cid.Cid.Equals)); diff != "" {
+			if diff := cmp.Diff(tc.want, k.pins, cmpopts.IgnoreUnexported(pinset.Pin{}), cmpopts.IgnoreFields(pinset.Pin{}, "Created"), cmp.Comparer(cid.Cid.Equals)); diff != "" {
 				t.Errorf("pins (- want, + got):\n%s", diff)
 			}
 		})
