@@ -41,7 +41,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	if r := ask(t, a.api, request{path: "pin/add?pinfold-wait=all&arg=" + root}); r.status != 200 {
 		t.Errorf("pin/add does not wait for the parts: %+v", r)
 	}
-	if r := fmt.Sprintf("%s", ask(t, a.api, request{path: "pin/ls?type=recursive"}).body); strings.Count(r, "recursive") != 1 || !strings.Contains(r, root) {
+	if r := ask(t, a.api, request{path: "pin/ls?type=recursive"}).body; strings.Count(r, "recursive") != 1 || !strings.Contains(r, root) {
 		t.Errorf("pin/ls: %s", r)
 	}
 	isSafe("the parts have their copies")
