@@ -2,6 +2,7 @@ package tracker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
@@ -133,7 +134,7 @@ func (t *Tracker) receivedBytes(ctx context.Context, r *run, g *inspection, err 
 	if r.allowed <= got || pinset.KindOf(err) == pinset.KindRefused && got > 0 {
 		return got
 	}
-	if got == 0 && ctx.Err() == nil {
+	if isPart := slices.ContainsFunc(g.pins, pinset.Pin.IsPart); (got == 0 || isPart) && ctx.Err() == nil { // the block of a part can come from the index
 		call, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		err := t.findData(call, g.pinnedCID())
