@@ -99,6 +99,27 @@ func (c *computer) used() (bytes uint64) {
 	return bytes
 }
 
+// incomplete returns how many bytes the node really has of pinned items that it could fetch only in
+// part. They use its disk, and can be the last copy. Blocks of complete copies do not count again.
+// w.mu must be held.
+func (c *computer) incomplete(all []pinset.Summary) (bytes uint64) {
+	blocks := map[string]uint64{}
+	for _, s := range all {
+		if !c.lost[s.CID] && !c.node.Holds(s.CID) {
+			maps.Copy(blocks, c.node.Blocks(s.CID))
+		}
+	}
+	for _, f := range c.w.order {
+		if c.node.Holds(f.cid) {
+			maps.DeleteFunc(blocks, func(hash string, _ uint64) bool { return f.blocks[hash] > 0 })
+		}
+	}
+	for _, size := range blocks {
+		bytes += size
+	}
+	return bytes
+}
+
 // checkDeletion checks the deletion of an item in the peer's own pinset. Enough other members
 // must have a copy, unless a fault has just destroyed it. And they must have been able to
 // confirm it: no member is offline for long enough to count by its report. w.mu must be held.
@@ -221,7 +242,7 @@ func (w *world) shortItems(all []pinset.Summary) (short []string) {
 		}
 	}
 	for _, c := range w.computers[:len(w.members)] {
-		needed, spare := c.used(), ""
+		needed, spare := c.used()+c.incomplete(all), ""
 		for _, f := range w.order { // the peer can also count pins from before a restore, and what is left of lost copies
 			if c.unknown[f.cid] && c.node.Holds(f.cid) || c.lost[f.cid] && !c.node.Holds(f.cid) {
 				needed += f.size
