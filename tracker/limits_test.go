@@ -537,7 +537,7 @@ func TestReceivedBytesAfterFailedFetch(t *testing.T) {
 		want uint64
 	}{{"stopped by others", errOverQuota, 120}, {"denied", denied, 100}} {
 		r := &run{allowed: 120, progress: pinset.Progress{Blocks: 5, Bytes: 100}}
-		if got := (&Tracker{}).receivedBytes(context.Background(), r, nil, c.err); got != c.want {
+		if got := (&Tracker{}).receivedBytes(context.Background(), r, &inspection{}, c.err); got != c.want {
 			t.Errorf("%s: %d bytes are booked, want %d", c.name, got, c.want)
 		}
 	}
