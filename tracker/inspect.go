@@ -180,6 +180,14 @@ func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
 	err := t.findData(ctx, g.pinnedCID())
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 		g.entry.Partial, g.entry.MaxPartial, g.collected = 0, 0, true
+		return
+	}
+	// Other items, such as the parts of a split pin, can have saved the root block from the
+	// collection. Counting takes time, so it is done only while space is short.
+	if err == nil && g.entry.State == pinset.StatusRefused && g.entry.Placed == nothing && g.cid.Type() != cid.Raw {
+		if found, err := t.storedBytes(ctx, g.pinnedCID(), g.entry.Partial); err == nil {
+			g.entry.Partial = found
+		}
 	}
 }
 

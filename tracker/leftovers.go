@@ -10,6 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -44,6 +45,39 @@ func (t *Tracker) findData(ctx context.Context, k cid.Cid) error {
 		}
 	}
 	return pinset.NotFound("the IPFS node has no data of part %s", k)
+}
+
+// storedBytes returns the size of those blocks of a DAG that the node has and that can be reached
+// from the root. It stops counting at limit.
+func (t *Tracker) storedBytes(ctx context.Context, root cid.Cid, limit uint64) (bytes uint64, err error) {
+	seen := cid.NewSet()
+	for todo := []cid.Cid{root}; len(todo) > 0 && bytes < limit; {
+		k := todo[len(todo)-1]
+		if todo = todo[:len(todo)-1]; !seen.Visit(k) {
+			continue
+		}
+		size, err := t.deps.Node.DAGSize(ctx, k, pinset.Direct)
+		if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
+			continue
+		} else if err != nil {
+			return 0, err
+		}
+		if bytes += size.Bytes; k.Type() == cid.Raw {
+			continue
+		}
+		block, err := t.deps.Node.LocalBlock(ctx, k)
+		if err != nil {
+			return 0, err
+		}
+		node, err := unixfs.DecodeNode(k, block)
+		if err != nil {
+			return 0, err
+		}
+		for _, l := range node.Links() {
+			todo = append(todo, l.Cid)
+		}
+	}
+	return min(bytes, limit), nil
 }
 
 // forgetLeftovers is called after a garbage collection. It deletes the ledger entries of

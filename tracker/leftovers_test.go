@@ -1,12 +1,18 @@
 package tracker
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/go-cid"
+	carv2 "github.com/ipld/go-car/v2"
+	"github.com/ipld/go-car/v2/storage"
 
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -274,6 +280,35 @@ func TestUploadWaitsForLedger(t *testing.T) {
 		defer cancel()
 		if n, err := tr.Upload(ctx, zeros{}).Read(make([]byte, 1)); n != 0 || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%d bytes, %v", n, err)
+		}
+	})
+}
+
+// The root block of a DAG can outlive a garbage collection, because a part contains it. The
+// blocks that are gone must not keep space from other items.
+func TestRefusedFetchCountsOnlyBlocksThatRemain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t)
+		r.world.SimulatedDAG = nil
+		r.node = r.world.Node()
+		r.start()
+		defer r.stop()
+		kept, gone := merkledag.NewRawNode(make([]byte, 1000)), merkledag.NewRawNode(make([]byte, 5000))
+		root := merkledag.NodeWithData(nil)
+		var car bytes.Buffer
+		err := errors.Join(root.AddNodeLink("kept", kept), root.AddNodeLink("gone", gone))
+		w, errOpen := storage.NewWritable(&car, []cid.Cid{root.Cid()}, carv2.WriteAsCarV1(true))
+		if err := errors.Join(err, errOpen); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(w.Put(t.Context(), root.Cid().KeyString(), root.RawData()),
+			w.Put(t.Context(), kept.Cid().KeyString(), kept.RawData()), r.node.ImportCAR(t.Context(), &car)); err != nil {
+			t.Fatal(err)
+		}
+		want := uint64(len(root.RawData())) + 1000
+		g := &inspection{facts: facts{cid: pinset.V1(root.Cid()), entry: entry{State: pinset.StatusRefused, Partial: want + 5000}}}
+		if r.checkPartial(t.Context(), g); g.entry.Partial != want {
+			t.Errorf("%d bytes count, want %d", g.entry.Partial, want)
 		}
 	})
 }

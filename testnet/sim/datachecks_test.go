@@ -100,22 +100,15 @@ func (c *computer) used() (bytes uint64) {
 }
 
 // incomplete returns how many bytes the node really has of pinned items that it could fetch only in
-// part. They use its disk, and can be the last copy. Blocks of complete copies do not count again.
+// part. They use its disk, and can be the last copy. Like a complete copy, each counts in full.
 // w.mu must be held.
 func (c *computer) incomplete(all []pinset.Summary) (bytes uint64) {
-	blocks := map[string]uint64{}
 	for _, s := range all {
 		if !c.lost[s.CID] && !c.node.Holds(s.CID) {
-			maps.Copy(blocks, c.node.Blocks(s.CID))
+			for _, size := range c.node.Blocks(s.CID) {
+				bytes += size
+			}
 		}
-	}
-	for _, f := range c.w.order {
-		if c.node.Holds(f.cid) {
-			maps.DeleteFunc(blocks, func(hash string, _ uint64) bool { return f.blocks[hash] > 0 })
-		}
-	}
-	for _, size := range blocks {
-		bytes += size
 	}
 	return bytes
 }
