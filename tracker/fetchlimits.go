@@ -76,9 +76,13 @@ func (t *Tracker) allowBlock(ctx context.Context, r *run, g *inspection, size ui
 	if !t.usage.Extend(&r.reservation, size) {
 		return false
 	}
+	first := r.allowed == 0
 	r.allowed = max(r.allowed, size)
 	if size <= g.stored.MaxPartial {
 		return true
+	}
+	if first && slices.ContainsFunc(g.pins, pinset.Pin.IsPart) { // its block can come from the index, although nobody has its data
+		return t.recordMaxPartial(ctx, g, size) == nil
 	}
 	// Record up to 8 MiB more in the ledger, so that not every block needs a write.
 	return t.recordMaxPartial(ctx, g, min(size+smallPartial, max(size, t.usage.Size(&r.reservation)))) == nil

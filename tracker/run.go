@@ -264,7 +264,7 @@ func (t *Tracker) checkProgress(r *run) {
 		r.cancel(errStalled)
 		return
 	}
-	if r.askPerBlock && r.progress.Blocks == 0 { // space is short, and data that nobody has must not keep it from other items
+	if r.askPerBlock && r.progress.Blocks <= 1 { // space is short, and data that nobody has must not keep it from other items
 		t.usage.Suspend(&r.reservation)
 	}
 	r.stallTimer.Reset(searchTimeout)

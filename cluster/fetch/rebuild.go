@@ -31,9 +31,6 @@ func (ft *Fetcher) repair(ctx context.Context, pin pinset.Pin, earlier *copier) 
 	if end(); ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if c.opts.Reserve != nil && !c.opts.OnlyNew && !c.opts.Reserve(pin.Size) { // before it causes any traffic
-		return c.noSpace()
-	}
 	shards, err := ft.shardsOf(ctx, func(parent pinset.Pin) bool { return parent.OwnerOfParts() == pin.Owner })
 	if err != nil {
 		return err
@@ -72,7 +69,13 @@ func (c *copier) rebuild(ctx context.Context, pin pinset.Pin, among []*knownShar
 		return nil, err
 	}
 	found, bytes := c.ft.locateStripe(ctx, pin.Place, wanted, among), make([][]byte, wanted.Raid.Shards())
-	if i := slices.IndexFunc(found, func(s locatedShard) bool { return s.Number == wanted.Number }); i >= 0 {
+	i := slices.IndexFunc(found, func(s locatedShard) bool { return s.Number == wanted.Number })
+	// A stripe that cannot be rebuilt must not keep space from other items.
+	possible := i >= 0 || len(found) >= wanted.Raid.Data()
+	if possible && c.opts.Reserve != nil && !c.opts.OnlyNew && !c.opts.Reserve(pin.Size) { // before it causes any traffic
+		return nil, c.noSpace()
+	}
+	if i >= 0 {
 		if bytes[wanted.Number-1] = c.readShard(ctx, found[i]); bytes[wanted.Number-1] != nil {
 			return wanted.Rebuild(bytes)
 		}
