@@ -151,6 +151,9 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 	if capacity.Free > 0 {
 		d.Room = fmt.Sprintf("There is room for %s of new items.", size(capacity.Free))
 	}
+	if capacity.Coded > 0 {
+		d.Room += fmt.Sprintf(" With erasure coding %s, the disks hold %s in all.", pinset.UsualRaid, size(capacity.Coded))
+	}
 	return nil
 }
 
