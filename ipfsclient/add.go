@@ -179,6 +179,8 @@ func (c *Client) pinAdded(ctx context.Context, root cid.Cid, opts pinset.PinOpti
 		pin, err = c.pinOfMode(ctx, root, pinset.Direct)
 	}
 	switch {
+	case err == nil && c.isForeign(pin.Name):
+		return size, nil // the tracker pins a wrapper
 	case err == nil && pin.Mode == pinset.Direct && pin.Name != opts.Name:
 		return size, pinset.Errorf(pinset.KindConflict, "%s was not pinned, because its root block is already pinned on the IPFS node, with the name %q", root, pin.Name).
 			WithHint("to let pinfold pin it, first run: ipfs pin rm %s", root)
@@ -186,7 +188,9 @@ func (c *Client) pinAdded(ctx context.Context, root cid.Cid, opts pinset.PinOpti
 		return size, onCID("look up pin", root, err)
 	}
 	opts.Progress = func(p pinset.Progress) { size = p }
-	err = c.pin(ctx, root, opts, true)
+	if err = c.pin(ctx, root, opts, true); errors.Is(err, pinset.ErrPinnedByOwner) {
+		return size, nil // another pinfold was faster
+	}
 	return size, err
 }
 

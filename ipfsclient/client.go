@@ -46,6 +46,7 @@ type Client struct {
 	gcLock sync.RWMutex
 
 	direct directPins
+	shared *sharedNode // nil if the client pins nothing, or uses another cluster
 }
 
 var _ Node = (*Client)(nil)
@@ -65,6 +66,9 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{cfg: cfg, baseURL: at.baseURL, auth: auth, syncDisk: syncDisk}
+	if cfg.PinPrefix != "" && !c.isCluster() {
+		c.shared = shareNode(cfg.API, cfg.PinPrefix)
+	}
 	c.conns.Store(transport(cfg, at))
 	c.direct.list, c.direct.busy = c.listDirect, make(chan struct{}, 1)
 	return c, nil

@@ -119,6 +119,11 @@ const maxMetadata = 8 << 10
 // pin pins a DAG on the node, and waits until it is complete. If offline is true, Kubo
 // does not fetch missing blocks.
 func (c *Client) pin(ctx context.Context, k cid.Cid, opts pinset.PinOptions, offline bool) error {
+	endTurn, err := c.awaitTurn(ctx, k)
+	if err != nil {
+		return err
+	}
+	defer endTurn()
 	q := args("arg", k.String(), "recursive", isRecursive(opts.Mode), "progress", "true", "offline", strconv.FormatBool(offline))
 	if opts.Name != "" {
 		q.Set("name", opts.Name)
