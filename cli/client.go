@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"os"
 	"strings"
 	"syscall"
 	"time"
@@ -19,7 +20,16 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// directory returns the data directory of the selected cluster's peer.
 func directory(c *cli.Context) (daemon.Dir, error) {
+	home, err := givenDirectory(c)
+	if err != nil {
+		return "", err
+	}
+	return home.Select(clusterOption(c))
+}
+
+func givenDirectory(c *cli.Context) (daemon.Dir, error) {
 	if d := c.String("dir"); d != "" {
 		return daemon.Dir(d), nil
 	}
@@ -37,8 +47,13 @@ func connect(c *cli.Context) (*client.Client, error) {
 		}
 		address, token = dir.Socket(), ""
 		if !listening(address) {
+			if other := anyPeer(dir); other != nil {
+				return nil, pinset.Errorf(pinset.KindUnavailable, "the peer in %s does not run", dir).WithHint("to see why: %s cluster ls", dir.Program())
+			}
 			return nil, pinset.Errorf(pinset.KindUnavailable, "no peer is running in %s", dir).WithHint("start it in another terminal: %s up", dir.Program())
 		}
+	} else if name := clusterOption(c); name != os.Getenv(clusterEnv) {
+		return nil, pinset.Invalid("--cluster does not work with --api, because each cluster has its own address and tokens").WithHint("leave out --cluster")
 	}
 	running := client.New(address, token)
 	running.Notify = func() {

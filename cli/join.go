@@ -62,6 +62,8 @@ func joinCommand() *cli.Command {
 		Description: "A member creates the invite with `pinfold invite`. Paste it when this command\n" +
 			"asks for it, or pass it on standard input. Other users of this machine can see\n" +
 			"an INVITE that is part of the command.\n\n" +
+			"If you are in a cluster already, you are then in both. Only a cluster without\n" +
+			"pins and other members is replaced. --cluster gives the new one a name.\n\n" +
 			"If your peer is not running yet, start it afterwards with `pinfold up`.\n\nExample: pinfold join --name bob --give 500GB",
 		Flags: settingFlags(),
 		Action: func(c *cli.Context) error {
@@ -100,26 +102,33 @@ func readInvite(c *cli.Context, parse func(text string) error) (string, error) {
 }
 
 func join(c *cli.Context, invite string) error {
-	options, err := daemonOptions(c)
+	options, err := namingOptions(c)
 	if err != nil {
 		return err
 	}
 	options.Event = func(text string) { fmt.Fprintln(c.App.ErrWriter, text) }
-	var joined api.Joined
-	next := "next: " + options.Dir.Program() + " up"
-	running, err := connect(c)
-	if err == nil {
-		joined, err = running.Join(c.Context, invite, options.Flags)
-		next = "the peer is restarting\nnext: " + options.Dir.Program() + " status"
-	} else if pinset.KindOf(err) == pinset.KindUnavailable {
-		joined, err = daemon.Join(c.Context, options, invite)
-	}
+	joined, err := joinWithPeer(c, options, invite)
 	if err != nil {
 		return err
 	}
+	dir, err := options.Dir.Select(joined.Cluster)
+	if err != nil { // the peer is on another computer
+		dir = options.Dir
+	}
+	next := "the peer is restarting\nnext: " + dir.Program() + " status"
+	if !joined.Restarts && c.String("api") != "" {
+		next = "next: pinfold cluster ls"
+	} else if !joined.Restarts {
+		if next, err = startCluster(c, dir, "status"); err != nil {
+			return err
+		}
+	}
 	text := fmt.Sprintf("joined cluster %q", joined.Name)
+	if joined.Added {
+		text += "; your other clusters stay as they are"
+	}
 	if joined.Known {
-		text = alreadyMember(c, options, joined.Name)
+		text = alreadyMember(c, options, dir, joined.Name)
 	}
 	if joined.Replaced != "" {
 		text += "\nthis peer replaces the old one, which an admin can now remove: pinfold evict " + joined.Replaced
@@ -127,10 +136,45 @@ func join(c *cli.Context, invite string) error {
 	return printResult(c, joined, text+"\n"+next)
 }
 
-func alreadyMember(c *cli.Context, options daemon.Options, cluster string) string {
+// joinWithPeer joins with the selected peer or a further one.
+func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined api.Joined, err error) {
+	var running *client.Client
+	switch {
+	case c.String("api") != "":
+		if running, err = connect(c); err != nil {
+			return joined, err
+		}
+	case !listening(options.Dir.Socket()):
+		joined, err = daemon.Join(c.Context, options, invite)
+		return joined, err
+	default:
+		running = client.New(options.Dir.Socket(), "")
+		all, err := client.Get(c.Context, running, api.ListClusters)
+		if err != nil {
+			return joined, err
+		}
+		parsed, _ := identity.ParseInvite(invite) // both ways explain a bad invite
+		inUse := func(k api.Cluster) bool {
+			return k.Current && k.ID != string(parsed.Cluster) && (k.Pins > 0 || k.Members != 1)
+		}
+		if slices.ContainsFunc(all, inUse) { // the peer could do this too, but it cannot ask the user
+			joined, err = daemon.JoinFurther(c.Context, options, invite)
+			return joined, err
+		}
+	}
+	if joined, err = running.Join(c.Context, invite, options.Flags); err != nil {
+		return joined, err
+	}
+	if options.ClusterName != "" && !joined.Known && c.String("api") == "" {
+		joined.Name, err = options.ClusterName, options.Dir.Rename(joined.Cluster, options.ClusterName)
+	}
+	return joined, err
+}
+
+func alreadyMember(c *cli.Context, options daemon.Options, dir daemon.Dir, cluster string) string {
 	if len(options.Flags) > 0 {
 		printProblem(c.App.ErrWriter, "warning", "the options were ignored, because this peer was already a member")
-		printProblem(c.App.ErrWriter, "hint", "to change this peer: "+options.Dir.Program()+" set")
+		printProblem(c.App.ErrWriter, "hint", "to change this peer: "+dir.Program()+" set")
 		printProblem(c.App.ErrWriter, "hint", "to add a second peer on this machine: pinfold --dir DIR join")
 	}
 	return wrap(fmt.Sprintf("this peer is already in cluster %q; the addresses from the invite were saved", cluster), 0)
@@ -196,7 +240,7 @@ func leave(c *cli.Context, running *client.Client) error {
 		defer cancel()
 		ended = dir.AwaitEnd(ctx) == nil
 	}
-	return show(c, leaveReply{true, announced, ended, result}, func(c *cli.Context, r leaveReply) {
+	return show(c, leaveReply{Left: true, Announced: announced, Ended: ended, Others: len(dir.Clusters()) > 0 && ended && c.String("api") == "", LeaveResult: result}, func(c *cli.Context, r leaveReply) {
 		printLeft(c.App.Writer, r, self.State == "left")
 	})
 }
@@ -205,6 +249,7 @@ type leaveReply struct {
 	Left      bool `json:"left"`
 	Announced bool `json:"announced"` // true if another member was online and knows that this peer has left
 	Ended     bool `json:"ended"`     // true if the daemon has exited
+	Others    bool `json:"others"`    // true if the computer is still in other clusters
 	pinset.LeaveResult
 }
 
@@ -249,6 +294,10 @@ func printLeft(out io.Writer, w leaveReply, removed bool) {
 		fmt.Fprintln(out, strings.TrimSpace(`
 If an admin evicted this peer, its key cannot join that cluster again.
 To join with a new key: pinfold --dir OTHER join`))
+		return
+	}
+	if w.Others {
+		fmt.Fprintln(out, "Your other clusters go on. `pinfold cluster ls` lists them.")
 		return
 	}
 	fmt.Fprintln(out, "Next: `pinfold join` joins a cluster, `pinfold up` starts a new one.")

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"iter"
 	"os"
@@ -91,17 +92,38 @@ func asker(c *cli.Context) func(question string) bool {
 	}
 	return func(question string) bool {
 		fmt.Fprintf(c.App.ErrWriter, "%s [Y/n] ", question)
-		answer := make(chan string, 1)
-		go func() {
-			line, _ := bufio.NewReader(c.App.Reader).ReadString('\n')
-			answer <- strings.ToLower(strings.TrimSpace(line))
-		}()
-		select {
-		case text := <-answer:
-			return !strings.HasPrefix(text, "n")
-		case <-c.Context.Done():
-			return false
+		text, ok := readAnswer(c)
+		return ok && !strings.HasPrefix(strings.ToLower(text), "n")
+	}
+}
+
+// textAsker returns the function for daemon.Options.AskText, or nil without a terminal.
+func textAsker(c *cli.Context) func(question, suggestion string) string {
+	if asker(c) == nil {
+		return nil
+	}
+	return func(question, suggestion string) string {
+		if c.Context.Err() != nil {
+			return suggestion
 		}
+		fmt.Fprintf(plain{W: c.App.ErrWriter}, "%s [%s]: ", question, suggestion)
+		text, _ := readAnswer(c)
+		return cmp.Or(text, suggestion)
+	}
+}
+
+// readAnswer reads a line from the terminal. It returns false if the user presses Ctrl-C.
+func readAnswer(c *cli.Context) (string, bool) {
+	answer := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(c.App.Reader).ReadString('\n')
+		answer <- strings.TrimSpace(line)
+	}()
+	select {
+	case text := <-answer:
+		return text, true
+	case <-c.Context.Done():
+		return "", false
 	}
 }
 

@@ -85,6 +85,7 @@ func app(s Streams) *cli.App {
 		Description: "pinfold keeps a collection on IPFS together with friends.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "dir", Usage: "use the peer in this `DIRECTORY`", DefaultText: "~/.pinfold", EnvVars: []string{"PINFOLD_PATH"}},
+			&cli.StringFlag{Name: "cluster", Usage: "use the cluster with this `NAME`, if you are in several", EnvVars: []string{clusterEnv}},
 			&cli.StringFlag{Name: "api", Usage: "use the peer at this `ADDRESS`, as in nas:9094"},
 			&cli.StringFlag{Name: "token", Usage: "access `TOKEN` for --api", EnvVars: []string{"PINFOLD_TOKEN"}},
 			&cli.BoolFlag{Name: "json", Usage: "print JSON", DisableDefaultText: true},
@@ -96,7 +97,7 @@ func app(s Streams) *cli.App {
 				statusCommand(), webCommand(), peersCommand(), networkCommand(), queueCommand(), healthCommand(), eventsCommand()),
 			section("Read files", lsCommand(), catCommand()),
 			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), gcCommand(), verifyCommand(),
-				configCommand(), idCommand(), initCommand(), serviceCommand()),
+				clusterCommand(), configCommand(), idCommand(), initCommand(), serviceCommand()),
 			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), roleCommand(), policyCommand()),
 			section("Check and plan copies", explainCommand(), ruleCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),
 			section("Backup and access", stateCommand(), tokenCommand(), bridgeCommand(), linkCommand(), treeCommand()),

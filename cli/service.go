@@ -48,7 +48,7 @@ func serviceCommand() *cli.Command {
 
 func serviceConfig(dir daemon.Dir, root bool) *service.Config {
 	name := "pinfold"
-	if dir.Program() != name { // the peer in the default directory can also have a service, so use another name
+	if def, err := daemon.DefaultDir(); err != nil || string(dir) != def { // the peer in the default directory can also have a service, so use another name
 		name = fmt.Sprintf("pinfold-%08x", crc32.ChecksumIEEE([]byte(dir)))
 	}
 	c := &service.Config{
@@ -81,14 +81,14 @@ RestartSec=10
 WantedBy={{if UserName}}multi-user.target{{else}}default.target{{end}}
 `
 
-// serviceOf returns the selected data directory and its system service. The program can
+// serviceOf returns the directory of all clusters and its system service. The program can
 // be nil, except to run the service.
 func serviceOf(c *cli.Context, program service.Interface) (daemon.Dir, service.Service, error) {
-	dir, err := directory(c)
+	dir, err := givenDirectory(c)
 	if err != nil {
 		return "", nil, err
 	}
-	path, err := filepath.Abs(string(dir))
+	path, err := filepath.Abs(string(dir.Home()))
 	if err != nil {
 		return "", nil, err
 	}
@@ -115,7 +115,6 @@ func installService(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	options.Dir = dir
 	if service.Platform() == "linux-systemd" && os.Geteuid() != 0 {
 		// Check now whether systemctl works. During the installation, the library would hide the
 		// error message of systemctl, and leave a file behind.
@@ -215,7 +214,7 @@ func printServiceStatus(c *cli.Context) error {
 	text := "not running"
 	if state == service.StatusRunning {
 		text = "starting"
-		if listening(dir.Socket()) {
+		if anyPeer(dir) != nil {
 			now.Running, text = true, "running"
 		}
 	}

@@ -26,20 +26,30 @@ func upCommand() *cli.Command {
 		Description: "The first start creates a key and a new cluster. Data goes into Kubo if it runs\n" +
 			"on this machine, otherwise into an embedded IPFS node. Unless you use --give,\n" +
 			"the peer lends half of the free disk space.\n\n" +
+			"If you are in several clusters, this starts all of them. The options then apply\n" +
+			"to the default cluster, or to the one in --cluster.\n\n" +
 			"All options are saved for the next start.\n\nExample: pinfold up --name alice --give 500GB",
 		Flags: append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
 		Action: func(c *cli.Context) error {
-			options, err := daemonOptions(c)
+			options, err := foundingOptions(c)
 			if err != nil {
 				return err
 			}
+			greeted := false
 			log.SetFlags(0)
 			log.SetOutput(slog.NewLogLogger(options.Log.Handler(), slog.LevelDebug).Writer()) // some libraries write to Go's standard logger; show this only with --verbose
 			if !c.Bool("json") {
 				options.Event = func(text string) { fmt.Fprintf(c.App.Writer, "%s  %s\n", time.Now().Format("15:04"), text) }
 			}
 			return daemon.Up(c.Context, options, func(info daemon.StartInfo) {
-				_ = show(c, info, func(c *cli.Context, info daemon.StartInfo) { printGreeting(c.App.Writer, options.Dir, info) })
+				_ = show(c, info, func(c *cli.Context, info daemon.StartInfo) {
+					if dir := daemon.Dir(info.Directory); len(dir.Clusters()) > 1 {
+						printOnline(c.App.Writer, dir, info, !greeted)
+					} else {
+						printGreeting(c.App.Writer, dir, info)
+					}
+					greeted = true
+				})
 			})
 		},
 	}
@@ -55,12 +65,12 @@ func initCommand() *cli.Command {
 			&cli.StringFlag{Name: "cluster", Usage: "`NAME` of the new cluster"},
 			&cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
 		Action: func(c *cli.Context) error {
-			options, err := daemonOptions(c)
+			options, err := namingOptions(c)
 			if err != nil {
 				return err
 			}
 			dir := options.Dir
-			made, err := daemon.Init(c.Context, options, c.String("cluster"))
+			made, err := daemon.Init(c.Context, options, options.ClusterName)
 			if err != nil {
 				return err
 			}
@@ -74,14 +84,40 @@ func initCommand() *cli.Command {
 	}
 }
 
+// daemonOptions returns the options for the peer of the selected cluster.
 func daemonOptions(c *cli.Context) (daemon.Options, error) {
-	o := daemon.Options{Flags: givenSettings(c, settingFlags()), Version: Version, Log: logger(c), Ask: asker(c)}
+	o, err := namingOptions(c)
+	if err == nil && o.ClusterName != "" {
+		_, err = directory(c)
+	}
+	return o, err
+}
+
+// foundingOptions is like daemonOptions, but --cluster can also name the computer's first cluster.
+func foundingOptions(c *cli.Context) (daemon.Options, error) {
+	if o, err := namingOptions(c); err != nil || len(o.Dir.Clusters()) == 0 {
+		return o, err
+	}
+	return daemonOptions(c)
+}
+
+// namingOptions is like daemonOptions, for commands that can make a cluster. If no cluster has
+// the name in --cluster, it selects the default one, and sets ClusterName.
+func namingOptions(c *cli.Context) (daemon.Options, error) {
+	o := daemon.Options{Flags: givenSettings(c, settingFlags()), Version: Version, Log: logger(c), Ask: asker(c), AskText: textAsker(c)}
 	more, err := keyValues("--set", c.StringSlice("set"))
 	if err != nil {
 		return o, err
 	}
 	maps.Copy(o.Flags, more)
-	o.Dir, err = directory(c)
+	home, err := givenDirectory(c)
+	if err != nil {
+		return o, err
+	}
+	if o.Dir, err = home.Select(clusterOption(c)); err != nil {
+		o.ClusterName = clusterOption(c)
+		o.Dir, err = home.Select("")
+	}
 	return o, err
 }
 

@@ -51,6 +51,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 	functions := apiDaemon{d.cluster, d.status, d.members, d}
 	routes := httpapi.AdminRoutes(functions, d.web)
+	routes = append(routes, httpapi.ClusterRoutes(functions)...)
 	for _, p := range d.parts {
 		routes = append(routes, p.routes...)
 	}
@@ -83,26 +84,42 @@ func (a apiDaemon) DialProxy(ctx context.Context, id peer.ID) (net.Conn, error) 
 }
 
 // Join replaces this peer's cluster with the cluster of the invite. It stops the daemon
-// with ErrRestart, and the next start opens the new cluster.
+// with ErrRestart, and the next start opens the new cluster. If this peer's cluster is in
+// use, Join starts a further peer instead.
 func (a apiDaemon) Join(ctx context.Context, invite string, settings map[string]string) (api.Joined, error) {
 	d := a.d
 	if err := checkAPISettings(settings); err != nil {
 		return api.Joined{}, err
+	}
+	o := d.opts
+	o.Flags, o.Ask, o.AskText, o.ClusterName = settings, nil, nil, "" // do not ask questions here, because the user is at another terminal
+	if parsed, err := identity.ParseInvite(invite); err == nil && parsed.Cluster != d.dir.id && (checkEmpty(d.state) != nil || o.Dir.belongsElsewhere(invite)) {
+		return a.joinFurther(ctx, o, invite)
 	}
 	if err := d.checkGive(ctx, settings); err != nil {
 		return api.Joined{}, err
 	}
 	joining := pinset.Errorf(pinset.KindUnavailable, "this peer is joining another cluster").WithHint("try again in a few seconds")
 	d.timed.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
-	o := d.opts
-	o.Flags, o.Ask = settings, nil // do not ask questions here, because the user is at another terminal
-	joined, err := o.join(ctx, invite, []clusterDir{d.dir}, func(clusterDir) error { return checkEmpty(d.founding.Name(), d.state) })
+	joined, err := o.joinAs(ctx, invite, []clusterDir{d.dir}, func(clusterDir) error { return checkEmpty(d.state) })
 	if err != nil {
 		d.timed.refuseCommits(nil)
+		if errors.Is(err, errInUse) { // a pin has just arrived
+			return a.joinFurther(ctx, o, invite)
+		}
 		return joined, err
 	}
 	d.stopWith(ErrRestart)
+	joined.Restarts = true
 	return joined, nil
+}
+
+func (a apiDaemon) joinFurther(ctx context.Context, o Options, invite string) (api.Joined, error) {
+	joined, err := JoinFurther(ctx, o, invite)
+	if err == nil {
+		_, err = a.StartClusters(ctx)
+	}
+	return joined, err
 }
 
 // checkAPISettings returns an error if a client of the API may not change one of the

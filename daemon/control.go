@@ -24,7 +24,7 @@ type CutRequest struct {
 
 func (d *Daemon) runControl(ctx context.Context) error {
 	path := os.Getenv(ControlEnv)
-	if path == "" {
+	if path == "" || d.opts.Dir != d.opts.Dir.Home() {
 		return nil
 	}
 	for wait.Sleep(ctx, 50*time.Millisecond) == nil {

@@ -53,6 +53,15 @@ type Options struct {
 	Ask     func(question string) bool // asks the user a yes-or-no question; nil if the daemon cannot ask the user
 	Event   func(text string)          // called with messages for the user, for example when another member goes offline; may be nil
 
+	// AskText asks the user for a line of text, and returns the suggestion if they only press
+	// Enter. It is nil if the daemon cannot ask the user.
+	AskText func(question, suggestion string) string
+
+	ClusterName string                 // name for a cluster that is created or joined; "" for the usual one
+	Policy      func(*identity.Policy) // changes the first policy of a cluster that is created, in place of the founder's question; may be nil
+
+	program *program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
+
 	// Tests use these fields to replace the network and the listener of the API.
 	Network func(*gossip.Config)
 	API     interface {
@@ -74,6 +83,7 @@ type StartInfo struct {
 	Peer        string   `json:"peer"`
 	Cluster     string   `json:"cluster"`
 	ClusterName string   `json:"cluster_name"`
+	Directory   string   `json:"directory"`
 	Node        string   `json:"ipfs_node"`
 	Readers     string   `json:"readers"` // describes who can fetch the data on this peer
 	Give        uint64   `json:"give"`
@@ -113,6 +123,7 @@ type Daemon struct {
 	overview *overview.Surveyor
 	history  *history.History
 	links    *link.Linker
+	disk     *diskWatch
 	parts    []part
 
 	metrics *metrics.Metrics
@@ -129,21 +140,6 @@ func (d *Daemon) closeAll() error {
 		errs = append(errs, closePart())
 	}
 	return errors.Join(errs...)
-}
-
-// Up runs a peer until ctx ends, and restarts it when it joins another cluster.
-func Up(ctx context.Context, o Options, started func(StartInfo)) error {
-	for {
-		d, err := New(ctx, o)
-		if err != nil {
-			return err
-		}
-		started(d.StartInfo(ctx))
-		if err := d.Run(ctx); !errors.Is(err, ErrRestart) {
-			return err
-		}
-		o.Flags = nil // use the configuration file instead, where `pinfold join` can have changed these settings
-	}
 }
 
 // New opens all parts of a peer. The caller must then call Run, which also closes them.
@@ -182,7 +178,7 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	g := StartInfo{
-		Name: d.cfg.Name, Peer: d.key.ID().String(), Cluster: string(d.founding.ID()), ClusterName: d.founding.Name(),
+		Name: d.cfg.Name, Peer: d.key.ID().String(), Cluster: string(d.founding.ID()), ClusterName: d.dir.localName(), Directory: string(d.opts.Dir),
 		Node: d.node.description, Readers: d.node.readers(d.cfg, d.state.Authority().Policy()), Give: d.settings.lent(), API: d.api.Addrs(), Notes: d.node.notes,
 	}
 	if d.proxy != nil {

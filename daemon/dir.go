@@ -36,6 +36,9 @@ import (
 //	ledger/           a list of the pins that pinfold made on the IPFS node
 //	ipfs/             the embedded IPFS node; its blocks are elsewhere if ipfs.path is set
 //	clusters/ID/      founding record, secret, addresses of members, ports, state/, members/, follows/
+//	more/NAME/        the data directories of further peers, one for each further cluster
+//	default           the ID of the cluster that commands use without --cluster
+//	up.lock           locked while `pinfold up` runs the peers
 type Dir string
 
 func (d Dir) path(parts ...string) string {
@@ -69,7 +72,10 @@ func (d Dir) blocks(cfg Config) string {
 
 // Program returns the beginning of a command that uses this directory, such as "pinfold
 // --dir DIR". Messages to users contain such commands as advice.
-func (d Dir) Program() string {
+func (d Dir) Program() string { return d.Home().command() + d.selector() }
+
+// command is like Program, but does not select one of the clusters in the directory.
+func (d Dir) command() string {
 	if def, err := DefaultDir(); err == nil && string(d) == def {
 		return "pinfold"
 	}
@@ -86,13 +92,17 @@ func (d Dir) lock() (*flock.Flock, error) {
 		return nil, d.writeError("lock", err)
 	}
 	if !ok {
-		return nil, pinset.Errorf(pinset.KindConflict, "pinfold is already running in %s", d).
-			WithHint("to see its state, use `pinfold status`. To change it, stop it first. To run a second peer, use another directory: pinfold --dir DIR up")
+		return nil, d.alreadyRunning()
 	}
 	if err := d.checkPermissions(); err != nil {
 		return nil, errors.Join(err, l.Unlock())
 	}
 	return l, nil
+}
+
+func (d Dir) alreadyRunning() error {
+	return pinset.Errorf(pinset.KindConflict, "pinfold is already running in %s", d).
+		WithHint("to see its state, use `pinfold status`. To change it, stop it first. To run a second peer, use another directory: pinfold --dir DIR up")
 }
 
 func (d Dir) flock() *flock.Flock { return flock.New(d.path("lock")) }
@@ -142,8 +152,12 @@ func (d Dir) loadKey() (identity.Key, error) {
 		return key, pinset.Invalid("%w", err).WithHint("chmod -R go-rwx %s", d)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
+		away := string(d)
+		if exists(d.path(moreDir)) { // the other clusters must stay
+			away = d.key() + " and " + d.path("clusters")
+		}
 		return key, pinset.Invalid("%w", err).
-			WithHint("restore the file from a backup. Without a backup, move %s away and join as a new member", d)
+			WithHint("restore the file from a backup. Without a backup, move %s away and join as a new member", away)
 	}
 	if key, err = identity.NewKey(); err != nil {
 		return key, err
@@ -162,10 +176,28 @@ func (c clusterDir) path(parts ...string) string {
 
 // clusters returns the clusters of this peer. It renames the directories of former
 // clusters, so no cluster may be open.
-func (d Dir) clusters() (out []clusterDir, err error) {
+func (d Dir) clusters() ([]clusterDir, error) {
+	current, former, err := d.readClusters()
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range former {
+		if err := os.Rename(c.path(), c.path()+"."+time.Now().UTC().Format("20060102T150405")); err != nil {
+			return nil, err
+		}
+	}
+	for _, c := range current {
+		_ = os.Remove(c.path("replaces")) // otherwise, this peer could never return to the clusters in this file
+	}
+	return current, nil
+}
+
+// readClusters returns the clusters of this peer, and the former ones whose directories are
+// not renamed yet. It changes nothing.
+func (d Dir) readClusters() (current, former []clusterDir, err error) {
 	entries, err := os.ReadDir(d.path("clusters"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return nil, nil, err
 	}
 	var all []clusterDir
 	replaced := "" // IDs of clusters that this peer has left by joining another one
@@ -177,15 +209,12 @@ func (d Dir) clusters() (out []clusterDir, err error) {
 	}
 	for _, c := range all {
 		if !exists(c.path("left")) && !strings.Contains(replaced, string(c.id)) {
-			out = append(out, c)
-		} else if err := os.Rename(c.path(), c.path()+"."+time.Now().UTC().Format("20060102T150405")); err != nil {
-			return nil, err
+			current = append(current, c)
+		} else {
+			former = append(former, c)
 		}
 	}
-	for _, c := range out {
-		_ = os.Remove(c.path("replaces")) // otherwise, this peer could never return to the clusters in this file
-	}
-	return out, nil
+	return current, former, nil
 }
 
 // create creates the files of a new cluster. After a crash, either all of them exist or

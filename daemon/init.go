@@ -37,11 +37,8 @@ func (o Options) configure(ctx context.Context) (Config, error) {
 	if err != nil {
 		return cfg, err
 	}
-	if cfg.Give == 0 && cfg.IPFS.Node != "link" {
-		if cfg.Give, err = o.chooseGive(cfg); err != nil {
-			return cfg, err
-		}
-		saved.Give = cfg.Give
+	if name := o.askName(cfg); name != cfg.Name {
+		cfg.Name, saved.Name = name, name
 	}
 	if cfg.IPFS.Node == "auto" && o.Node == nil {
 		o.chooseNode(ctx, &cfg)
@@ -49,6 +46,15 @@ func (o Options) configure(ctx context.Context) (Config, error) {
 			return cfg, err
 		}
 		saved.IPFS.Node, saved.IPFS.API, saved.IPFS.Path = cfg.IPFS.Node, cfg.IPFS.API, cfg.IPFS.Path
+	}
+	if cfg.Give == 0 && cfg.IPFS.Node != "link" {
+		if cfg.Give, err = o.chooseGive(ctx, cfg); err != nil {
+			return cfg, err
+		}
+		saved.Give = cfg.Give
+	}
+	if err := ctx.Err(); err != nil && o.AskText != nil { // the user has pressed Ctrl-C instead of answering
+		return cfg, err
 	}
 	if _, ok := o.Flags["give"]; ok && o.Node == nil {
 		if err := o.checkGive(ctx, cfg); err != nil {
@@ -75,10 +81,47 @@ func (o Options) checkGive(ctx context.Context, cfg Config) error {
 	} else if !exists(o.Dir.blocks(cfg)) && cfg.IPFS.Node == "embedded" {
 		repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
 	}
-	return checkLent(cfg.Give, repo)
+	if err := checkLent(cfg.Give, repo); err != nil {
+		return err
+	}
+	if before, err := load(o.Dir.Config()); err == nil && cfg.Give <= before.Give && o.Dir.clusterName() != "" {
+		return nil // lending less always helps the other clusters
+	}
+	return o.sharedDisk(ctx, cfg).check(cfg.Give)
 }
 
-func (o Options) chooseGive(cfg Config) (uint64, error) {
+// askText asks until check accepts the answer. It returns the suggestion if it cannot ask.
+func (o Options) askText(question, suggestion string, check func(string) error) string {
+	for prefix := ""; o.AskText != nil; {
+		answer := o.AskText(prefix+question, suggestion)
+		if answer == suggestion {
+			break
+		}
+		err := check(answer)
+		if err == nil {
+			return answer
+		}
+		prefix = err.Error() + "\n"
+	}
+	return suggestion
+}
+
+// askName returns the name of this peer. It asks for it if the peer is new, and the user has
+// not given a name yet.
+func (o Options) askName(cfg Config) string {
+	_, flag := o.Flags["name"]
+	_, env := environment(o.Dir.Config())["name"]
+	if flag || env || exists(o.Dir.key()) || exists(o.Dir.Config()) && o.Dir == o.Dir.Home() {
+		return cfg.Name
+	}
+	return o.askText("Your name, as the other members see it", cfg.Name, func(name string) error {
+		cfg.Name = name
+		return cfg.Validate()
+	})
+}
+
+// chooseGive suggests half of the free space that is not lent to other clusters, and asks the user.
+func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
 	if cfg.IPFS.Node == "pinning-service" {
 		return 0, pinset.Invalid("the Pinning Service does not tell how much space you have there").
 			WithHint("say how much you lend: pinfold up --give 500GB")
@@ -91,7 +134,26 @@ func (o Options) chooseGive(cfg Config) (uint64, error) {
 		return 0, pinset.Invalid("the disk of %s is full", o.Dir).
 			WithHint("free some space, or say how much you lend: pinfold up --give 500GB")
 	}
-	return max(free/2, minGive), nil
+	if shared := o.sharedDisk(ctx, cfg); shared.others > 0 {
+		if err := shared.check(minGive); err != nil {
+			return 0, err
+		}
+		free = min(free, shared.left())
+	}
+	give := max(free/2, minGive)
+	o.askText("Disk space to lend", sizeArgument(give), func(text string) (err error) {
+		if cfg.Give, err = pinset.ParseSize(text); err == nil && cfg.Give < minGive {
+			err = pinset.Invalid("%s is too little: type a size with a unit, as in 500GB", text)
+		}
+		if err == nil {
+			err = o.checkGive(ctx, cfg)
+		}
+		if err == nil {
+			give = cfg.Give
+		}
+		return err
+	})
+	return give, nil
 }
 
 // chooseNode selects Kubo if it runs or the user wants it, and otherwise the embedded
@@ -123,9 +185,18 @@ func (o Options) chooseNode(ctx context.Context, cfg *Config) {
 	}
 }
 
+// createCluster founds a cluster. If the name is "", it asks for one or uses the usual one.
 func (o Options) createCluster(ctx context.Context, name string, cfg Config) (clusterDir, error) {
+	if name == "" {
+		name = o.askText("Name of the new cluster", o.Dir.freeName(defaultClusterName(cfg.Name)), func(name string) error { return o.Dir.checkName(name, o.Dir) })
+		if err := ctx.Err(); err != nil {
+			return clusterDir{}, err
+		}
+	}
 	policy := identity.DefaultPolicy()
-	if o.Ask != nil && len(cfg.Network.Bootstrap) > 0 {
+	if o.Policy != nil {
+		o.Policy(&policy)
+	} else if o.Ask != nil && len(cfg.Network.Bootstrap) > 0 {
 		policy.Public = !o.Ask("Should only members be able to fetch the files of this cluster?\nOtherwise everyone on the Internet can, and you cannot take back what they\nhave fetched.")
 		if err := ctx.Err(); err != nil { // Ask also returns false if the user presses Ctrl-C
 			return clusterDir{}, err
@@ -154,7 +225,7 @@ func SaveSettings(ctx context.Context, o Options) error {
 		return err
 	}
 	defer lock.Unlock()
-	flags := environment()
+	flags := environment(o.Dir.Config())
 	maps.Copy(flags, o.Flags)
 	o.Flags = flags
 	_, err = o.configure(ctx)
@@ -184,9 +255,11 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 	if known {
 		return api.Joined{Cluster: string(have[0].id), Known: true}, nil
 	}
-	clusterName = cmp.Or(clusterName, defaultClusterName(cfg.Name))
 	c, err := o.createCluster(ctx, clusterName, cfg)
-	return api.Joined{Cluster: string(c.id), Name: clusterName}, err
+	if err != nil {
+		return api.Joined{}, err
+	}
+	return api.Joined{Cluster: string(c.id), Name: c.localName(), Directory: string(o.Dir)}, nil
 }
 
 func defaultClusterName(member string) string {

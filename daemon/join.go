@@ -30,8 +30,21 @@ var ErrRestart = errors.New("the daemon must be started again")
 const joinTimeout = 90 * time.Second
 
 // Join prepares a stopped peer to join the cluster in an invite. The peer becomes a
-// member at its next start.
+// member at its next start. If its present cluster has pins or other members, Join does what
+// JoinFurther does.
 func Join(ctx context.Context, o Options, invite string) (api.Joined, error) {
+	if o.Dir.belongsElsewhere(invite) {
+		return JoinFurther(ctx, o, invite)
+	}
+	joined, err := joinStopped(ctx, o, invite)
+	if errors.Is(err, errInUse) {
+		return JoinFurther(ctx, o, invite)
+	}
+	return joined, err
+}
+
+// joinStopped joins with the peer in o.Dir, and with no other.
+func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, error) {
 	lock, err := o.lock()
 	if err != nil {
 		return api.Joined{}, err
@@ -41,7 +54,7 @@ func Join(ctx context.Context, o Options, invite string) (api.Joined, error) {
 	if err != nil {
 		return api.Joined{}, err
 	}
-	joined, err := o.join(ctx, invite, old, func(c clusterDir) error { return c.checkEmpty(ctx, o.log()) })
+	joined, err := o.joinAs(ctx, invite, old, func(c clusterDir) error { return c.checkEmpty(ctx, o.log()) })
 	if err != nil && len(old) == 0 { // leave a file, so that the next start returns an error and does not create a new cluster
 		return joined, errors.Join(err, disk.WriteFile(o.Dir.joinFailed(), nil))
 	}
@@ -163,20 +176,17 @@ func (c clusterDir) checkEmpty(ctx context.Context, log *slog.Logger) error {
 		return err
 	}
 	defer s.Close()
-	return checkEmpty(f.Name(), s)
+	return checkEmpty(s)
 }
 
-func checkEmpty(cluster string, s *crdtstate.State) error {
-	pins, members := s.Summary().Count, len(s.Authority().Members())
-	if pins == 0 && members <= 1 {
-		return nil
+// errInUse means that another cluster must not replace this one.
+var errInUse = errors.New("the cluster has pins or other members")
+
+func checkEmpty(s *crdtstate.State) error {
+	if s.Summary().Count > 0 || len(s.Authority().Members()) > 1 {
+		return errInUse
 	}
-	first := "leave it first with `pinfold leave`"
-	if members <= 1 { // the last member cannot leave
-		first = "remove its pins first with `pinfold pin rm`"
-	}
-	return pinset.Errorf(pinset.KindConflict, "this peer is already in cluster %q (pins: %d, members: %d)", cluster, pins, members).
-		WithHint("%s, or join with a second peer: pinfold --dir DIR join", first)
+	return nil
 }
 
 func (c clusterDir) saveInvitePeers(invite identity.Invite) error {
@@ -226,6 +236,9 @@ const evictedFile = "left-evicted"
 // copies, because nobody answers a former member.
 func (a apiDaemon) Leave(ctx context.Context) error {
 	d := a.d
+	if members := d.state.Authority().Members(); len(members) == 1 && members[0].Peer == d.key.ID() && !d.joining() && d.opts.Dir.selector() != "" {
+		return d.endCluster()
+	}
 	if !d.fetcher.MayAsk() {
 		if err := disk.WriteFile(d.dir.path(evictedFile), nil); err != nil {
 			return err

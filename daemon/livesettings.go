@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -73,7 +71,7 @@ func (o *liveSettings) set(changes map[string]string) error {
 	if err != nil {
 		return err
 	}
-	if err := checkLive(changes); err != nil {
+	if err := checkLive(o.path, changes); err != nil {
 		return err
 	}
 	if next.Give == 0 && next.IPFS.Node != "link" {
@@ -88,7 +86,7 @@ func (o *liveSettings) set(changes map[string]string) error {
 }
 
 // checkLive returns an error if a setting needs a restart or comes from the environment.
-func checkLive(changes map[string]string) error {
+func checkLive(path string, changes map[string]string) error {
 	for _, s := range settings() {
 		if _, ok := changes[s.key]; !ok {
 			continue
@@ -97,7 +95,7 @@ func checkLive(changes map[string]string) error {
 			return pinset.Errorf(pinset.KindConflict, "%s cannot be changed while pinfold is running", s.key).
 				WithHint("restart pinfold with: pinfold up --set %s=VALUE", s.key)
 		}
-		if _, ok := os.LookupEnv(EnvName(s.key)); ok {
+		if _, ok := environment(path)[s.key]; ok {
 			return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", s.key, EnvName(s.key)).
 				WithHint("change the variable, and restart pinfold")
 		}
@@ -119,6 +117,9 @@ func (a apiDaemon) Set(ctx context.Context, changes map[string]string) (warnings
 	if err := d.record.Sync(ctx, d.network.Peers()); err != nil {
 		return nil, err
 	}
+	if _, ok := changes["give"]; ok {
+		d.opts.program.measureDisks(ctx)
+	}
 	give := d.settings.lent()
 	if used := d.tracker.Stats().Used; used > give {
 		warnings = append(warnings, fmt.Sprintf("this peer holds %s, but lends only %s. It deletes the rest once other members hold it",
@@ -139,14 +140,17 @@ func (d *Daemon) checkGive(ctx context.Context, settings map[string]string) erro
 	if err != nil {
 		return nil
 	}
-	repo, _ := d.node.RepoStat(ctx) // ignore the error, because checkLent accepts an unknown disk size
-	return checkLent(give, repo)
+	repo, _ := d.node.RepoStat(ctx)                                            // ignore the error, because checkLent accepts an unknown disk size
+	if err := checkLent(give, repo); err != nil || give <= d.settings.lent() { // lending less always helps the other clusters
+		return err
+	}
+	return d.opts.sharedDisk(ctx, d.settings.config()).check(give)
 }
 
 func checkLent(give uint64, repo pinset.RepoStat) error {
 	if most := repo.Used + repo.Free; repo.Free > 0 && give > most {
 		return pinset.Invalid("cannot lend %s: the disk has space for %s at most", pinset.FormatSize(give), pinset.FormatSize(most)).
-			WithHint("lend less, such as %s", strings.ReplaceAll(pinset.FormatSize(most/2), " ", "")) // write 10GB instead of 10 GB, so that the shell passes the size as one argument
+			WithHint("lend less, such as %s", sizeArgument(most/2))
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
@@ -101,7 +102,7 @@ func TestNoPinsBetweenJoinAndRestart(t *testing.T) {
 	})
 }
 
-func TestJoinRefusedIfClusterHasPins(t *testing.T) {
+func TestJoinKeepsClusterThatHasPins(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T) {
 		r := newRig(t, 1, nil)
@@ -109,19 +110,23 @@ func TestJoinRefusedIfClusterHasPins(t *testing.T) {
 		if _, err := clienttest.Pin(t.Context(), p, pinNumber(1), ""); err != nil {
 			t.Fatal(err)
 		}
-		refused := func(when string, err error) {
-			if pinset.KindOf(err) != pinset.KindConflict || !strings.Contains(err.Error(), "pins: ") || pinset.HintOf(err) == "" {
-				t.Errorf("%s: %v (hint %q), want a conflict that names the pin", when, err, pinset.HintOf(err))
+		own := p.dir.Clusters()[0]
+		added := func(when string, joined api.Joined, err error, clusters int) {
+			if all := p.dir.Clusters(); err != nil || !joined.Added || len(all) != clusters || all[0] != own {
+				t.Errorf("%s: %+v, %v, and the clusters are %+v; want a further one", when, joined, err, all)
 			}
 		}
-		_, err := p.Join(t.Context(), r.invite(), nil)
-		refused("running", err)
+		joined, err := p.Join(t.Context(), r.invite(), nil)
+		added("running", joined, err, 2)
 		if _, err := clienttest.Pin(t.Context(), p, pinNumber(2), ""); err != nil {
-			t.Errorf("pin after a refused join: %v", err)
+			t.Errorf("pin in the first cluster after joining another: %v", err)
 		}
 		r.end(p)
-		_, err = daemon.Join(t.Context(), p.options(), r.invite())
-		refused("stopped", err)
+		if err := os.RemoveAll(joined.Directory); err != nil {
+			t.Fatal(err)
+		}
+		joined, err = daemon.Join(t.Context(), p.options(), r.invite())
+		added("stopped", joined, err, 2)
 	})
 }
 

@@ -189,12 +189,16 @@ func (n *ipfsNode) noteUnavailable(ctx context.Context) bool {
 	return err != nil
 }
 
-func openKubo(ctx context.Context, cfg Config, prefix string) (*ipfsNode, *ipfsclient.Client, error) {
-	at := ipfsclient.Config{API: cfg.IPFS.API, Auth: cfg.IPFS.Auth, PinPrefix: prefix}
-	if at.API == "" {
-		found, _ := ipfsclient.Detect(ctx) // ignore the error: if Kubo is not running now, the user can start it later
-		at.API = cmp.Or(found.API, ipfsclient.DefaultAPI)
+func kuboAddress(ctx context.Context, cfg Config) string {
+	if cfg.IPFS.API != "" {
+		return cfg.IPFS.API
 	}
+	found, _ := ipfsclient.Detect(ctx) // ignore the error: if Kubo is not running now, the user can start it later
+	return cmp.Or(found.API, ipfsclient.DefaultAPI)
+}
+
+func openKubo(ctx context.Context, cfg Config, prefix string) (*ipfsNode, *ipfsclient.Client, error) {
+	at := ipfsclient.Config{API: kuboAddress(ctx, cfg), Auth: cfg.IPFS.Auth, PinPrefix: prefix}
 	client, err := ipfsclient.New(at)
 	if err != nil {
 		return nil, nil, err

@@ -213,13 +213,16 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	d.cluster.OnRead(copyRules.NoteRead)
 	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
 	sources, err := follow.New(ms, follow.Config{
-		Dir: d.dir.path("follows"), DataDir: string(d.opts.Dir), State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Node: d.node.Node,
+		Dir: d.dir.path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Reader: d.fetcher.Reader, PlanSplit: splitter.Plan, Room: d.cluster.Room,
 	})
 	if err != nil {
 		return err
 	}
+	d.disk = &diskWatch{d: d}
 	d.parts = append(d.parts, []part{
+		{name: "shared disk", run: d.disk.run, health: d.disk.health},
+		{name: "other clusters", health: d.otherClusters},
 		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: d.history.Run, routes: history.Routes(d.history), health: d.history.Health},

@@ -4,9 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"os"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -91,4 +94,45 @@ func portInUse(addr string) bool {
 	}
 	const windowsInUse = syscall.Errno(10048)
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsInUse)
+}
+
+func isListenSetting(s setting) bool { return strings.HasSuffix(s.key, ".listen") }
+
+// portInAddress matches the port in a list of multiaddresses, or at the end of HOST:PORT.
+var portInAddress = regexp.MustCompile(`(/tcp/|/udp/)([1-9]\d*)|(:)([1-9]\d*)$`)
+
+// portsIn returns the ports in the value of a setting, except for port 0.
+func portsIn(addrs string) map[int]bool {
+	out := map[int]bool{}
+	for _, m := range portInAddress.FindAllStringSubmatch(addrs, -1) {
+		port, _ := strconv.Atoi(m[2] + m[4])
+		out[port] = true
+	}
+	return out
+}
+
+// pickPorts moves all listeners to ports that are neither taken nor in use, in steps of ten.
+// A listener that is off, or that has port 0, stays as it is.
+func (c *Config) pickPorts(taken map[int]bool) error {
+	for _, s := range settings() {
+		addrs := s.text(c)
+		if !isListenSetting(s) || len(portsIn(addrs)) == 0 {
+			continue
+		}
+		port := slices.Min(slices.Collect(maps.Keys(portsIn(addrs))))
+		for tries := 0; taken[port] || tries == 0 || slices.ContainsFunc(strings.Split(addrs, ","), portInUse); tries++ {
+			if tries == 1000 {
+				return pinset.Errorf(pinset.KindUnavailable, "found no free port for %s", s.key).WithHint("stop some of the programs on this computer")
+			}
+			if port += 10; port > 65535 {
+				port -= 50000
+			}
+			addrs = portInAddress.ReplaceAllString(addrs, "${1}${3}"+strconv.Itoa(port))
+		}
+		taken[port] = true
+		if err := s.set(c, addrs); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -105,8 +106,13 @@ func EnvName(key string) string {
 	return "PINFOLD_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_"))
 }
 
-func environment() map[string]string {
+// environment returns the settings in environment variables, for the peer with the given
+// configuration file. Further peers have none, because they need other ports and sizes.
+func environment(path string) map[string]string {
 	out := map[string]string{}
+	if dir := Dir(filepath.Dir(path)); dir != dir.Home() {
+		return out
+	}
 	for _, s := range settings() {
 		if text, ok := os.LookupEnv(EnvName(s.key)); ok {
 			out[s.key] = text
@@ -117,7 +123,7 @@ func environment() map[string]string {
 
 // Load applies the configuration file, the environment and the flags to the defaults.
 func Load(path string, flags map[string]string) (Config, error) {
-	return load(path, environment(), flags)
+	return load(path, environment(path), flags)
 }
 
 func load(path string, changes ...map[string]string) (Config, error) {
@@ -161,7 +167,7 @@ func Settings(path string, cfg Config) ([]api.Setting, error) {
 	if err != nil {
 		return nil, err
 	}
-	env := environment()
+	env := environment(path)
 	var out []api.Setting
 	for _, s := range settings() {
 		shown := api.Setting{Key: s.key, Value: s.text(&cfg), Source: "default", Doc: s.doc, Env: EnvName(s.key)}

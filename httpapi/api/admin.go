@@ -13,7 +13,7 @@ var (
 	Compact = Endpoint[None, None]{Method: "POST", Path: "/state/compact", Scope: pinset.ScopeAdmin,
 		Doc: "Propose a new epoch, in which a snapshot replaces the older history. The response does not wait for it."}
 	JoinCluster = Endpoint[Body[Join], Joined]{Method: "POST", Path: "/cluster/join", Scope: pinset.ScopeAdmin,
-		Doc: "Join a cluster. The current one must have no pins and no other members. The daemon then restarts."}
+		Doc: "Join a cluster. It replaces the current one if that has no pins and no other members, and the peer then restarts. Otherwise the program starts a further peer."}
 	LeaveCluster = Endpoint[LeaveQuery, pinset.LeaveResult]{Method: "POST", Path: "/cluster/leave", Scope: pinset.ScopeAdmin,
 		Doc: "Leave the cluster. The daemon then exits."}
 	GetQueue = Endpoint[QueueQuery, pinset.Queue]{Method: "GET", Path: "/queue", Scope: pinset.ScopeRead, ForOwners: true,

@@ -109,10 +109,13 @@ type Join struct {
 
 // Joined is the response of POST /cluster/join.
 type Joined struct {
-	Cluster  string `json:"cluster"`
-	Name     string `json:"name"`
-	Known    bool   `json:"known"`              // the peer already belonged to the cluster
-	Replaced string `json:"replaced,omitempty"` // last characters of the ID of the offline member that this peer replaces
+	Cluster   string `json:"cluster"`
+	Name      string `json:"name"`
+	Known     bool   `json:"known"`               // the peer already belonged to the cluster
+	Added     bool   `json:"added,omitempty"`     // the computer has got a further peer for the cluster
+	Restarts  bool   `json:"restarts,omitempty"`  // the peer that has answered now restarts in the cluster
+	Directory string `json:"directory,omitempty"` // data directory of the cluster's peer
+	Replaced  string `json:"replaced,omitempty"`  // last characters of the ID of the offline member that this peer replaces
 }
 
 // Version is the response of GET /version.

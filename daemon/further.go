@@ -1,0 +1,216 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// NewCluster creates a cluster with the given name and its peer, without starting the peer.
+// The computer's other peers may be running. o.Flags are the settings of the new peer, and
+// o.Policy changes the first policy. Joined.Directory is the new peer's directory: o.Dir if
+// that was never in a cluster, and otherwise a new one.
+func NewCluster(ctx context.Context, o Options, name string) (api.Joined, error) {
+	if err := o.Dir.checkName(name, ""); err != nil {
+		return api.Joined{}, err
+	}
+	if !exists(o.Dir.path("clusters")) && len(o.Dir.localClusters()) == 0 {
+		return Init(ctx, o, name)
+	}
+	o, err := o.further(name, "")
+	var made api.Joined
+	if err == nil {
+		made, err = Init(ctx, o, name)
+	}
+	if err != nil && o.Dir != "" {
+		o.Dir.discard()
+	}
+	made.Added = true
+	return made, err
+}
+
+// discard removes the directory of a further peer that has never had a cluster.
+func (d Dir) discard() {
+	if cfg, err := load(d.Config()); err == nil && cfg.IPFS.Path != "" && filepath.Base(cfg.IPFS.Path) == d.blocksFolder() {
+		_ = os.Remove(cfg.IPFS.Path) // only succeeds if it is empty
+	}
+	_ = os.RemoveAll(string(d)) // a directory without a cluster does no harm
+}
+
+// blocksFolder is the name of a further peer's folder in the first peer's ipfs.path.
+func (d Dir) blocksFolder() string { return "pinfold-more-" + filepath.Base(string(d)) }
+
+// JoinFurther joins the cluster of an invite with a further peer, and leaves the computer's
+// other peers alone, which may be running. It does not start the new peer. If the computer
+// is in this cluster already, JoinFurther only saves the addresses in the invite.
+func JoinFurther(ctx context.Context, o Options, text string) (api.Joined, error) {
+	invite, err := identity.ParseInvite(text)
+	if err != nil {
+		return o.join(ctx, text, nil, nil) // explains what is wrong with the invite
+	}
+	if c, err := o.Dir.find(string(invite.Cluster)); err == nil {
+		o.Dir = c.Dir
+		return o.joinAs(ctx, text, []clusterDir{c.clusterDir}, nil)
+	}
+	if dir := o.Dir.vacantFor(invite.Cluster); dir != "" {
+		o.Dir = dir
+	} else if o, err = o.further(cmp.Or(o.ClusterName, invite.Name), invite.Cluster); err != nil {
+		return api.Joined{}, err
+	}
+	joined, err := joinStopped(ctx, o, text) // after an error the directory stays, because a member may have admitted its key
+	joined.Added = true
+	return joined, err
+}
+
+// joinAs is like join, and also gives the cluster a name that no other cluster of this
+// computer has.
+func (o Options) joinAs(ctx context.Context, text string, old []clusterDir, checkEmpty func(clusterDir) error) (api.Joined, error) {
+	if o.ClusterName != "" {
+		if err := o.Dir.checkName(o.ClusterName, o.Dir); err != nil {
+			return api.Joined{}, err
+		}
+	}
+	joined, err := o.join(ctx, text, old, checkEmpty)
+	if err != nil {
+		return joined, err
+	}
+	c := clusterDir{o.Dir, identity.ClusterID(joined.Cluster)}
+	joined.Name, joined.Directory = c.localName(), string(o.Dir)
+	if joined.Known {
+		return joined, nil
+	}
+	name := o.ClusterName
+	if name == "" {
+		name = o.freeName(joined.Name)
+	}
+	if name == joined.Name {
+		return joined, nil
+	}
+	if err := disk.WriteFile(c.path(nameFile), []byte(name)); err != nil { // the peer has joined all the same
+		o.log().Warn("cannot save the name of the cluster", "err", err)
+		return joined, nil
+	}
+	joined.Name = name
+	return joined, nil
+}
+
+// freeName suggests a name for the cluster that o's peer has joined. If the computer has
+// other clusters, the user can choose another one.
+func (o Options) freeName(founders string) string {
+	name := o.Dir.freeName(founders)
+	if len(o.Dir.localClusters()) > 1 {
+		name = o.askText("Name of the cluster on this computer", name, func(name string) error { return o.Dir.checkName(name, o.Dir) })
+	}
+	return name
+}
+
+// further creates the directory and the configuration of a further peer, and returns its
+// options. Their Dir is "" if the directory could not be made.
+func (o Options) further(name string, id identity.ClusterID) (Options, error) {
+	model := o.Dir.Home()
+	if !exists(model.Config()) {
+		model = o.Dir
+	}
+	flags := o.Flags
+	cfg, err := Load(model.Config(), nil)
+	if o.Dir = ""; err != nil {
+		return o, err
+	}
+	if o.Dir, err = model.makeFurther(name, id); err != nil {
+		return o, err
+	}
+	if cfg, err = o.Dir.inherit(cfg, flags); err != nil {
+		return o, err
+	}
+	return o, Save(o.Dir.Config(), cfg)
+}
+
+// notInherited lists the settings that a further peer does not take from the first one.
+var notInherited = []string{"give", "ipfs.path", "network.announce", "proxy.socket", "proxy.origins", "proxy.keep_files", "traffic.paused_until"}
+
+// inherit returns the configuration of the further peer in d: that of the first peer, with
+// ports and a place for blocks of its own. The flags are those that the caller will apply.
+func (d Dir) inherit(first Config, flags map[string]string) (Config, error) {
+	cfg, defaults := first, Defaults()
+	for _, s := range settings() {
+		if slices.Contains(notInherited, s.key) {
+			if err := s.set(&cfg, s.text(&defaults)); err != nil {
+				return cfg, err
+			}
+		}
+	}
+	node := cmp.Or(flags["ipfs.node"], first.IPFS.Node)
+	if flags["ipfs.node"] == "" && (node == "link" || node == "pinning-service") { // that space was given for the first cluster
+		node = "embedded"
+	}
+	if _, otherAPI := flags["ipfs.api"]; node != first.IPFS.Node || otherAPI {
+		cfg.IPFS.API, cfg.IPFS.Auth, cfg.IPFS.ID = "", "", ""
+	}
+	if cfg.IPFS.Node = node; node == "embedded" {
+		cfg.IPFS.ID = ""
+		if _, given := flags["ipfs.path"]; !given && first.IPFS.Path != "" {
+			cfg.IPFS.Path = filepath.Join(first.IPFS.Path, d.blocksFolder())
+			if err := os.Mkdir(cfg.IPFS.Path, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
+				return cfg, pinset.Errorf(pinset.KindUnavailable, "make a folder for the data: %w", err).WithHint("check whether its disk is connected")
+			}
+		}
+	}
+	return cfg, cfg.pickPorts(d.takenPorts())
+}
+
+// takenPorts returns the ports in the configurations of all peers in d's home directory.
+func (d Dir) takenPorts() map[int]bool {
+	taken := map[int]bool{}
+	for _, dir := range d.peerDirs() {
+		cfg, _ := Load(dir.Config(), nil) // after a mistake in the file, this contains at least the default ports
+		for _, s := range settings() {
+			if isListenSetting(s) {
+				maps.Copy(taken, portsIn(s.text(&cfg)))
+			}
+		}
+	}
+	return taken
+}
+
+// belongsElsewhere reports whether the peer in d must not use the invite, even if its own
+// cluster seems empty. That is so if another peer of this computer is in the invite's cluster.
+// It is also so if d's peer has joined a cluster, but has not received its pins and members yet.
+func (d Dir) belongsElsewhere(text string) bool {
+	invite, err := identity.ParseInvite(text)
+	if err != nil {
+		return false
+	}
+	if c, err := d.find(string(invite.Cluster)); err == nil {
+		return c.Dir != d
+	}
+	current, _, _ := d.readClusters()
+	return len(current) > 0 && exists(current[0].path("joining"))
+}
+
+// endCluster lets the last member leave a cluster without pins. The user cannot just remove
+// the data directory, because that of the first peer contains all the others.
+func (d *Daemon) endCluster() error {
+	d.timed.refuseCommits(pinset.Errorf(pinset.KindUnavailable, "%w", errLeft))
+	err := checkEmpty(d.state)
+	if err != nil {
+		err = pinset.Errorf(pinset.KindConflict, "this peer is the last member, so leaving would end the cluster and lose its pins").
+			WithHint("if you no longer need them, remove them first: %s pin rm", d.opts.Dir.Program())
+	} else {
+		err = disk.WriteFile(d.dir.path("leaving"), nil)
+	}
+	if err != nil {
+		d.timed.refuseCommits(nil)
+		return err
+	}
+	d.stopWith(errLeft)
+	return nil
+}

@@ -1,0 +1,235 @@
+package daemon
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A computer has one complete peer for each of its clusters. The data directory of the first
+// peer is the home directory, and those of the others are in its subdirectory "more".
+const (
+	moreDir     = "more"
+	defaultFile = "default"    // in the home directory: ID of the cluster that commands use without --cluster
+	nameFile    = "local-name" // in a cluster's directory: its name on this computer, if that is not the founder's
+	furtherFile = "further"    // in the directory of a further peer: ID of the cluster that it was made to join, if any
+)
+
+// Home returns the directory that contains all peers of the program: d itself, unless d
+// belongs to a further peer.
+func (d Dir) Home() Dir {
+	if more := filepath.Dir(filepath.Clean(string(d))); filepath.Base(more) == moreDir && exists(d.path(furtherFile)) {
+		return Dir(filepath.Dir(more))
+	}
+	return d
+}
+
+// peerDirs returns the home directory and those of all further peers, with or without a cluster.
+func (d Dir) peerDirs() []Dir {
+	home := d.Home()
+	out := []Dir{home}
+	entries, _ := os.ReadDir(home.path(moreDir)) // most computers have no further peers
+	for _, e := range entries {
+		if dir := Dir(home.path(moreDir, e.Name())); exists(dir.path(furtherFile)) {
+			out = append(out, dir)
+		}
+	}
+	return out
+}
+
+// localCluster is a cluster in which this computer has a peer.
+type localCluster struct {
+	clusterDir
+	name string
+}
+
+// localClusters returns the clusters of all peers in d's home directory, beginning with the
+// default one. It changes nothing, so the peers may be running.
+func (d Dir) localClusters() (out []localCluster) {
+	for _, dir := range d.peerDirs() {
+		if current, _, _ := dir.readClusters(); len(current) > 0 {
+			out = append(out, localCluster{current[0], current[0].localName()})
+		}
+	}
+	chosen, _ := os.ReadFile(d.Home().path(defaultFile))
+	if i := slices.IndexFunc(out, func(c localCluster) bool { return string(c.id) == string(chosen) }); i > 0 {
+		out = slices.Concat(out[i:i+1], out[:i], out[i+1:])
+	}
+	return out
+}
+
+// localName returns the name of the cluster on this computer. It also finds one if the
+// cluster's files are damaged.
+func (c clusterDir) localName() string {
+	if name, _ := os.ReadFile(c.path(nameFile)); len(name) > 0 {
+		return string(name)
+	}
+	raw, _ := os.ReadFile(c.path("founding"))
+	if f, err := identity.ParseFounding(raw); err == nil {
+		return f.Name()
+	}
+	return filepath.Base(string(c.Dir))
+}
+
+var notInWord = regexp.MustCompile(`[^\pL\pN]+`)
+
+// shortName returns a form of the name that needs no quotes in a shell, such as
+// "alices-archive" for "Alice's archive". Names with the same short form count as the same.
+func shortName(name string) string {
+	word := notInWord.ReplaceAllString(strings.ReplaceAll(strings.ToLower(name), "'", ""), "-")
+	return cmp.Or(strings.Trim(word, "-"), "cluster")
+}
+
+func (d Dir) find(name string) (localCluster, error) {
+	all := d.localClusters()
+	if i := slices.IndexFunc(all, func(c localCluster) bool { return string(c.id) == name }); i >= 0 {
+		return all[i], nil
+	}
+	var names []string
+	for _, c := range all {
+		if shortName(c.name) == shortName(name) {
+			return c, nil
+		}
+		names = append(names, shortName(c.name))
+	}
+	return localCluster{}, pinset.NotFound("this computer has no cluster called %q", name).
+		WithHint("list the clusters with: %s cluster ls", d.Home().command()).Suggest(name, names)
+}
+
+// Select returns the data directory of the cluster with the given name or ID. For "", it
+// returns that of the default cluster, or d if d is a further peer or has no cluster. An
+// unknown name is an error of the kind NotFound.
+func (d Dir) Select(name string) (Dir, error) {
+	if name != "" {
+		c, err := d.find(name)
+		return c.Dir, err
+	}
+	if all := d.localClusters(); len(all) > 0 && d.Home() == d {
+		return all[0].Dir, nil
+	}
+	return d, nil
+}
+
+// selector returns the option that commands need to reach the peer in d, such as
+// " --cluster family", or "" if the computer has no other cluster.
+func (d Dir) selector() string {
+	all := d.localClusters()
+	if i := slices.IndexFunc(all, func(c localCluster) bool { return c.Dir == d }); i >= 0 && len(all) > 1 {
+		return " --cluster " + shortName(all[i].name)
+	}
+	return ""
+}
+
+// Clusters lists the clusters in d's home directory as they are on disk, beginning with the
+// default one. It calls all of them stopped.
+func (d Dir) Clusters() []api.Cluster {
+	out := []api.Cluster{}
+	for i, c := range d.localClusters() {
+		cfg, _ := Load(c.Config(), nil) // the start of the peer reports a mistake in the file
+		out = append(out, api.Cluster{Name: c.name, ID: string(c.id), Directory: string(c.Dir), Default: i == 0, State: "stopped", Lends: cfg.Give})
+	}
+	return out
+}
+
+// SetDefault makes the named cluster the one that Select returns for "".
+func (d Dir) SetDefault(name string) error {
+	c, err := d.find(name)
+	if err != nil {
+		return err
+	}
+	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(d.Home().path(defaultFile), []byte(c.id)), "save the default cluster")
+}
+
+// Rename changes the name that a cluster has on this computer. Its peer may be running. A
+// name that another cluster has is an error of the kind Conflict.
+func (d Dir) Rename(name, to string) error {
+	c, err := d.find(name)
+	if err != nil {
+		return err
+	}
+	if err := d.checkName(to, c.Dir); err != nil {
+		return err
+	}
+	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(c.path(nameFile), []byte(to)), "save the name of the cluster")
+}
+
+// checkName returns an error if the cluster of the given peer cannot have this name.
+func (d Dir) checkName(name string, peer Dir) error {
+	if strings.TrimSpace(name) == "" || len(name) > pinset.MaxName || !isPrintable(name) {
+		return pinset.Invalid("name of the cluster %q: want 1 to %d bytes of text, without control characters", name, pinset.MaxName)
+	}
+	if other, err := d.find(name); err == nil && other.Dir != peer {
+		return pinset.Errorf(pinset.KindConflict, "this computer already has a cluster called %q", other.name).WithHint("choose another name")
+	}
+	return nil
+}
+
+// freeName returns the name, with a number at its end if the cluster of another peer than d has it.
+func (d Dir) freeName(name string) string {
+	free := name
+	for n := 2; pinset.KindOf(d.checkName(free, d)) == pinset.KindConflict; n++ {
+		free = fmt.Sprintf("%s %d", cut(name, pinset.MaxName-4), n)
+	}
+	return free
+}
+
+// cut returns at most the first n bytes of a text, and only whole characters.
+func cut(text string, n int) string { return strings.ToValidUTF8(text[:min(n, len(text))], "") }
+
+// makeFurther creates the empty data directory of a further peer. The ID is that of the
+// cluster that the peer will join, or "".
+func (d Dir) makeFurther(name string, id identity.ClusterID) (Dir, error) {
+	home := d.Home()
+	if err := os.MkdirAll(home.path(moreDir), 0o700); err != nil {
+		return "", home.writeError("make directory in", err)
+	}
+	base := home.path(moreDir, cut(shortName(name), 24)) // the path of a socket must be short
+	for n, path := 2, base; ; n, path = n+1, fmt.Sprintf("%s-%d", base, n) {
+		err := os.Mkdir(path, 0o700)
+		if errors.Is(err, fs.ErrExist) {
+			continue
+		}
+		if err == nil {
+			err = errors.Join(disk.WriteFile(Dir(path).path(furtherFile), []byte(id)), disk.SyncDir(home.path(moreDir)), disk.SyncDir(string(home)))
+		}
+		if err != nil {
+			return "", home.writeError("make directory in", err)
+		}
+		return Dir(path), nil
+	}
+}
+
+// vacantFor returns a directory without a cluster whose peer has been in the given cluster or
+// has tried to join it, or "". The cluster may know that peer's key, and its IPFS node may
+// still have data. The key of a peer that was removed is of no use.
+func (d Dir) vacantFor(id identity.ClusterID) Dir {
+	for _, dir := range d.peerDirs() {
+		current, _, err := dir.readClusters()
+		if err != nil || len(current) > 0 {
+			continue
+		}
+		madeFor, _ := os.ReadFile(dir.path(furtherFile))
+		known, evicted := string(madeFor) == string(id), false
+		entries, _ := os.ReadDir(dir.path("clusters"))
+		for _, e := range entries {
+			if strings.HasPrefix(e.Name(), string(id)) {
+				known, evicted = true, evicted || exists(dir.path("clusters", e.Name(), evictedFile))
+			}
+		}
+		if known && !evicted {
+			return dir
+		}
+	}
+	return ""
+}

@@ -1,0 +1,333 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gofrs/flock"
+
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// retryInterval is the time between two attempts to start a peer that has failed.
+const retryInterval = 30 * time.Second
+
+// program runs the peers of all clusters in a home directory.
+type program struct {
+	ctx     context.Context
+	opts    Options // the flags are only for the peer in opts.Dir
+	started func(StartInfo)
+	running sync.WaitGroup
+	output  sync.Mutex // held during the calls of started and opts.Event
+
+	mu    sync.Mutex
+	peers map[Dir]*runningPeer
+	over  bool // no peer runs any more, so Up returns
+}
+
+// runningPeer is the state of one peer of a program, whose mutex protects the fields.
+type runningPeer struct {
+	daemon *Daemon       // nil unless the peer runs
+	err    error         // why the peer has failed; nil while it starts or runs
+	tried  chan struct{} // closed once this attempt to start has succeeded or failed
+	told   string        // the last error that the user was told
+}
+
+// Up runs the peers of all clusters in o.Dir's home directory, and calls started whenever one
+// of them has started. If there is no cluster, it creates one. o.Flags change only the peer in
+// o.Dir, and Up fails if that peer cannot start with them.
+//
+// A peer restarts when it joins another cluster. A peer that fails is tried again for as long as
+// another one runs. Up returns when ctx ends or no peer runs, with the errors of those that failed.
+func Up(ctx context.Context, o Options, started func(StartInfo)) error {
+	unlock, err := o.lockHome()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	p := &program{ctx: ctx, opts: o, started: started, peers: map[Dir]*runningPeer{}}
+	if len(o.Flags) > 0 || len(o.Dir.localClusters()) == 0 {
+		p.mu.Lock()
+		first := p.start(o.Dir, o.Flags)
+		p.mu.Unlock()
+		if <-first.tried; p.isOver() {
+			p.running.Wait()
+			return p.failures(false)
+		}
+	}
+	p.startAll()
+	retries := make(chan struct{})
+	go func() {
+		defer close(retries)
+		for wait.Sleep(ctx, retryInterval) == nil {
+			p.startAll()
+		}
+	}()
+	p.running.Wait()
+	interrupted := ctx.Err() != nil
+	stop()
+	<-retries
+	return p.failures(interrupted)
+}
+
+// lockHome makes sure that only one program runs the peers of a home directory.
+func (o Options) lockHome() (unlock func(), err error) {
+	if len(o.Flags) > 0 || len(o.Dir.localClusters()) < 2 { // a mistake in the file of one peer must not stop the others
+		if _, err := Load(o.Dir.Config(), o.Flags); err != nil {
+			return nil, err
+		}
+	}
+	home := o.Dir.Home()
+	if err := os.MkdirAll(string(home), 0o700); err != nil {
+		return nil, home.writeError("make directory", err)
+	}
+	l := flock.New(home.path("up.lock"))
+	if ok, err := l.TryLock(); err != nil {
+		return nil, home.writeError("lock", err)
+	} else if !ok {
+		return nil, home.alreadyRunning()
+	}
+	return func() { _ = l.Unlock() }, nil
+}
+
+func (p *program) isOver() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.over
+}
+
+// startAll starts the peers that do not run. It returns channels that are closed once each
+// peer has started or failed.
+func (p *program) startAll() (tried []chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.over || p.ctx.Err() != nil {
+		return nil
+	}
+	for _, c := range p.opts.Dir.localClusters() {
+		r := p.peers[c.Dir]
+		if r == nil || r.err != nil {
+			r = p.start(c.Dir, nil)
+		}
+		tried = append(tried, r.tried)
+	}
+	return tried
+}
+
+// start runs the peer in a directory. p.mu must be held.
+func (p *program) start(dir Dir, flags map[string]string) *runningPeer {
+	r := &runningPeer{tried: make(chan struct{})}
+	if last := p.peers[dir]; last != nil {
+		r.told = last.told
+	}
+	p.peers[dir] = r
+	o := p.opts
+	o.Dir, o.Flags, o.program = dir, flags, p
+	if len(p.peers) > 1 {
+		o.Ask, o.AskText = nil, nil // other peers print to the terminal
+	}
+	if dir != p.opts.Dir {
+		o.API, o.ClusterName = nil, ""
+	}
+	if dir != dir.Home() {
+		o.Log = o.log().With("peer", filepath.Base(string(dir)))
+	}
+	if o.Event != nil {
+		o.Event = func(text string) { p.tell(dir, text) }
+	}
+	tried := sync.OnceFunc(func() { close(r.tried) })
+	p.running.Go(func() {
+		defer tried()
+		p.ended(dir, r, p.run(o, r, tried))
+	})
+	return r
+}
+
+// run runs a peer until it stops or fails, and restarts it when it joins another cluster.
+func (p *program) run(o Options, r *runningPeer, online func()) error {
+	for {
+		d, err := New(p.ctx, o)
+		if err != nil {
+			return err
+		}
+		info := d.StartInfo(p.ctx)
+		p.output.Lock()
+		p.started(info)
+		p.output.Unlock()
+		p.setDaemon(r, d)
+		online()
+		err = d.run(p.ctx)
+		p.setDaemon(r, nil)
+		if err = errors.Join(err, d.unpinAfterLeave(), d.closeAll()); !errors.Is(err, ErrRestart) {
+			return err
+		}
+		o.Flags = nil // use the configuration file instead, where `pinfold join` can have changed these settings
+	}
+}
+
+func (p *program) setDaemon(r *runningPeer, d *Daemon) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r.daemon = d
+}
+
+// ended records that a peer has stopped. It tells the user of a new error if other peers go on.
+func (p *program) ended(dir Dir, r *runningPeer, err error) {
+	p.mu.Lock()
+	if r.err = err; err == nil {
+		delete(p.peers, dir)
+	}
+	p.over = true
+	for _, other := range p.peers {
+		p.over = p.over && other.err != nil
+	}
+	news := err != nil && !p.over && p.ctx.Err() == nil && err.Error() != r.told
+	if news {
+		r.told = err.Error()
+	}
+	p.mu.Unlock()
+	if news {
+		p.opts.log().Error("a cluster does not run; the others go on, and pinfold tries again", "cluster", dir.clusterName(), "err", err, "do", pinset.HintOf(err))
+	}
+}
+
+// clusterName returns the name of the peer's cluster on this computer, or "" if it has none.
+func (d Dir) clusterName() string {
+	if current, _, _ := d.readClusters(); len(current) > 0 {
+		return current[0].localName()
+	}
+	return ""
+}
+
+// tell passes on a message for the user. With several clusters, it says which one is meant.
+func (p *program) tell(dir Dir, text string) {
+	if dir.selector() != "" {
+		text = dir.clusterName() + ": " + text
+	}
+	p.output.Lock()
+	defer p.output.Unlock()
+	p.opts.Event(text)
+}
+
+// failures returns the errors of the peers that have failed. No peer may be running. If the
+// user has stopped the program, it leaves out the errors that they already know.
+func (p *program) failures(interrupted bool) error {
+	var errs []error
+	for _, dir := range slices.Sorted(maps.Keys(p.peers)) {
+		err := p.peers[dir].err
+		if dir.selector() != "" {
+			if interrupted && err.Error() == p.peers[dir].told {
+				continue
+			}
+			err = fmt.Errorf("cluster %q: %w", dir.clusterName(), err)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// peer returns the state of the peer in a directory. known is false if the program has not
+// started it, or if p is nil.
+func (p *program) peer(dir Dir) (state runningPeer, known bool) {
+	if p == nil {
+		return state, false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r := p.peers[dir]; r != nil {
+		return *r, true
+	}
+	return state, false
+}
+
+// otherClusters returns a finding if another cluster of this computer has failed. Tokens
+// with few rights can read findings, so it says nothing about the cluster.
+func (d *Daemon) otherClusters() (out []health.Finding) {
+	for _, dir := range d.opts.Dir.peerDirs() {
+		if r, _ := d.opts.program.peer(dir); r.err != nil || r.daemon == nil && r.told != "" {
+			return []health.Finding{{Code: "other-cluster", Severity: health.Warning, Title: "another cluster of this computer does not run",
+				Advice: "to see which one, and why: pinfold cluster ls"}}
+		}
+	}
+	return nil
+}
+
+// ListClusters implements httpapi.Clusters.
+func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
+	all := a.d.opts.Dir.Clusters()
+	for i := range all {
+		c := &all[i]
+		c.Current = Dir(c.Directory) == a.d.opts.Dir
+		r, known := a.d.opts.program.peer(Dir(c.Directory))
+		if c.Current {
+			r.daemon = a.d
+		}
+		switch d := r.daemon; {
+		case d != nil:
+			c.Running, c.State, c.Lends = true, d.safety(ctx), d.settings.lent()
+			c.Members, c.Pins, c.Used = len(d.state.Authority().Members()), uint64(d.state.Summary().Count), d.tracker.Stats().Used
+		case r.err != nil:
+			c.State, c.Error, c.Advice = "failed", r.err.Error(), pinset.HintOf(r.err)
+		case known:
+			c.State = "starting"
+		}
+	}
+	return all, nil
+}
+
+// StartClusters returns once each cluster has started or failed.
+func (a apiDaemon) StartClusters(ctx context.Context) ([]api.Cluster, error) {
+	if p := a.d.opts.program; p != nil {
+		for _, tried := range p.startAll() {
+			select {
+			case <-tried:
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}
+	}
+	return a.ListClusters(ctx)
+}
+
+func (a apiDaemon) RenameCluster(_ context.Context, in api.Rename) error {
+	return a.d.opts.Dir.Rename(in.Cluster, in.Name)
+}
+
+func (a apiDaemon) DefaultCluster(_ context.Context, in api.ByCluster) error {
+	return a.d.opts.Dir.SetDefault(in.Cluster)
+}
+
+func (a apiDaemon) ClusterLogin(_ context.Context, in api.ByCluster) ([]string, error) {
+	c, err := a.d.opts.Dir.find(in.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	r, _ := a.d.opts.program.peer(c.Dir)
+	if r.daemon == nil {
+		return nil, pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", c.name).WithHint("%s", cmp.Or(pinset.HintOf(r.err), "try again in a few seconds"))
+	}
+	return r.daemon.web.LoginLinks(), nil
+}
+
+// safety returns the state in the cluster's overview.
+func (d *Daemon) safety(ctx context.Context) string {
+	o, err := d.overview.Overview(ctx)
+	if err != nil {
+		return string(overview.SafetyUnknown)
+	}
+	return string(o.State)
+}

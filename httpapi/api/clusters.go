@@ -1,0 +1,47 @@
+package api
+
+import "github.com/pinfold/pinfold/pinset"
+
+// The endpoints for the clusters that run in one program. They all need the scope admin,
+// because a token belongs to one cluster, and only the owner of the computer may see the others.
+var (
+	ListClusters = Endpoint[None, []Cluster]{Method: "GET", Path: "/clusters", Scope: pinset.ScopeAdmin,
+		Doc: "List the clusters of this computer."}
+	StartClusters = Endpoint[None, []Cluster]{Method: "POST", Path: "/clusters/start", Scope: pinset.ScopeAdmin,
+		Doc: "Start the clusters of this computer that do not run, and list all clusters."}
+	RenameCluster = Endpoint[Rename, None]{Method: "POST", Path: "/clusters/rename", Scope: pinset.ScopeAdmin,
+		Doc: "Change the name that a cluster has on this computer."}
+	DefaultCluster = Endpoint[ByCluster, None]{Method: "POST", Path: "/clusters/default", Scope: pinset.ScopeAdmin,
+		Doc: "Choose the cluster that commands use without --cluster."}
+	ClusterLogin = Endpoint[ByCluster, []string]{Method: "POST", Path: "/clusters/login", Scope: pinset.ScopeAdmin,
+		Doc: "Create links with which one browser can log in to the web page of a cluster of this computer."}
+)
+
+// ByCluster selects one of the clusters of a computer.
+type ByCluster struct {
+	Cluster string `query:"cluster" required:"true"` // name or ID of the cluster
+}
+
+// Rename contains the parameters of RenameCluster.
+type Rename struct {
+	ByCluster
+	Name string `query:"name" required:"true"` // the new name
+}
+
+// Cluster describes one of the clusters of a computer. Members, Pins and Used are 0 while
+// it does not run.
+type Cluster struct {
+	Name      string `json:"name"` // name on this computer
+	ID        string `json:"id"`
+	Directory string `json:"directory"`
+	Default   bool   `json:"default"` // commands use it without --cluster
+	Current   bool   `json:"current"` // its peer has answered this request
+	Running   bool   `json:"running"`
+	State     string `json:"state"`            // "stopped", "starting", "failed", or the state in GET /overview
+	Error     string `json:"error,omitempty"`  // why it has failed
+	Advice    string `json:"advice,omitempty"` // what to do about the error
+	Members   int    `json:"members"`
+	Pins      uint64 `json:"pins"`
+	Used      uint64 `json:"used"`  // bytes that this computer holds for it
+	Lends     uint64 `json:"lends"` // bytes that this computer lends to it
+}
