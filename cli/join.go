@@ -28,11 +28,19 @@ func inviteCommand() *cli.Command {
 		Description: "The invite is a secret: anyone who has it can join. Send it in a private\n" +
 			"message. Your friend then runs `pinfold join`, pastes the invite, and runs\n" +
 			"`pinfold up`.",
+		Flags: []cli.Flag{
+			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` peers join; 0 means any number"},
+			&cli.DurationFlag{Name: "expire-in", Value: members.DefaultInvite().ExpireIn, DefaultText: "168h, which is 7 days", Usage: "end the invite after this `TIME`; 0 means never"},
+			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
+			&cli.StringFlag{Name: "note", Usage: "`TEXT` that tells the members what the invite is for"},
+		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			running.Notify = func() {
 				fmt.Fprintln(c.App.ErrWriter, "your peer is still looking for its public address; this takes up to ten seconds")
 			}
-			invite, err := client.Get(c.Context, running, members.Invite)
+			invite, err := client.Call(c.Context, running, members.Invite, members.InviteOptions{
+				Uses: c.Int("uses"), ExpireIn: c.Duration("expire-in"), Role: c.String("role"), Note: c.String("note"),
+			})
 			if err != nil {
 				return err
 			}

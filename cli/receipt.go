@@ -53,7 +53,7 @@ func verifyReceipt(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	found, err := dir.VerifyReceipt(doc)
+	found, err := dir.VerifyReceipt(c.Context, doc)
 	if err != nil {
 		return err
 	}

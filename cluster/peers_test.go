@@ -106,11 +106,11 @@ func TestAgreement(t *testing.T) {
 
 func TestInviteNeedsAMemberWithAnAddress(t *testing.T) {
 	r := clustertest.New(t, 2)
-	if _, err := r.Peers[0].Invite(t.Context()); pinset.KindOf(err) != pinset.KindUnavailable {
+	if _, err := r.Peers[0].Invite(t.Context(), members.DefaultInvite()); pinset.KindOf(err) != pinset.KindUnavailable {
 		t.Errorf("no address: %v", err)
 	}
 	clustertest.Must(t, 0, r.Peers[1].Leave(t.Context()))
-	if _, err := r.Peers[1].Invite(t.Context()); pinset.KindOf(err) != pinset.KindForbidden {
+	if _, err := r.Peers[1].Invite(t.Context(), members.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("no member: %v", err)
 	}
 }

@@ -108,7 +108,7 @@ func check(t testing.TB, s *crdtstate.State) {
 		switch k[:3] {
 		case "/p/":
 			pins++
-		case "/m/", "/c/", "/x/", "/f/", "/s/":
+		case "/m/", "/c/", "/x/", "/i/", "/j/", "/f/", "/s/":
 		default:
 			t.Fatalf("key %s was written", k)
 		}

@@ -22,13 +22,12 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config configures a State. Founding, Secret and Key are required, and either Dir or Disk.
+// Config configures a State. Founding and Key are required, and either Dir or Disk.
 type Config struct {
 	Dir      string // created if it is missing
 	Store    string // kind of database in Dir: "badger" or "pebble"
 	Disk     Disk   // used if Dir is empty; for tests
 	Founding *identity.Founding
-	Secret   identity.Secret
 	Key      identity.Key
 	Log      *slog.Logger
 
@@ -200,7 +199,7 @@ func (s *State) openEpoch(number uint64) (*epoch.Epoch, error) {
 
 // founding returns the members and permissions before the first delta of the cluster.
 func (s *State) founding() *identity.Authority {
-	return identity.NewAuthority(s.cfg.Founding, s.cfg.Secret)
+	return identity.NewAuthority(s.cfg.Founding)
 }
 
 func (s *State) unreadable(err error) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -35,7 +36,7 @@ import (
 //	join-failed       exists if the last attempt to join a cluster has failed
 //	ledger/           a list of the pins that pinfold made on the IPFS node
 //	ipfs/             the embedded IPFS node; its blocks are elsewhere if ipfs.path is set
-//	clusters/ID/      founding record, secret, addresses of members, ports, state/, members/, follows/
+//	clusters/ID/      founding record, secret, ticket, addresses of members, ports, state/, members/, follows/
 //	more/NAME/        the data directories of further peers, one for each further cluster
 //	default           the ID of the cluster that commands use without --cluster
 //	up.lock           locked while `pinfold up` runs the peers
@@ -300,13 +301,45 @@ func (d *Daemon) openStore(dir, consequence string) (ds.Batching, error) {
 	return store, err
 }
 
-// VerifyReceipt checks a receipt. It also works while no daemon is running.
-func (d Dir) VerifyReceipt(doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
-	return audit.Verify(doc, func(id identity.ClusterID) *identity.Secret {
-		_, secret, err := clusterDir{d, id}.load()
-		if err != nil {
-			return nil // without the secret, audit.Verify relies on the founder's signature
-		}
-		return &secret
-	})
+// VerifyReceipt checks a receipt without a daemon. If a stopped peer of the receipt's cluster
+// is in this directory, its state shows who the members are.
+func (d Dir) VerifyReceipt(ctx context.Context, doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
+	return audit.Verify(doc, d.authority(ctx, doc.Claims.Cluster))
+}
+
+// authority returns the members of a cluster, or nil if its state cannot be opened.
+func (d Dir) authority(ctx context.Context, cluster string) *identity.Authority {
+	id, err := identity.ParseClusterID(cluster)
+	c := clusterDir{d, id}
+	if err != nil || !exists(c.path("state")) {
+		return nil
+	}
+	lock, err := d.lock()
+	if err != nil {
+		return nil
+	}
+	defer lock.Unlock()
+	s, err := c.openState(ctx, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil
+	}
+	defer s.Close()
+	return s.Authority()
+}
+
+// openState opens the state of a peer that is not running.
+func (c clusterDir) openState(ctx context.Context, log *slog.Logger) (*crdtstate.State, error) {
+	f, _, err := c.load()
+	if err != nil {
+		return nil, err
+	}
+	key, err := c.loadKey()
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := Load(c.Config(), nil)
+	if err != nil {
+		return nil, err
+	}
+	return crdtstate.Open(ctx, crdtstate.Config{Dir: c.path("state"), Store: cfg.State.Store, Founding: f, Key: key, Log: log})
 }

@@ -22,7 +22,7 @@ func OpenState(ctx context.Context, dir Dir) (*crdtstate.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	founding, secret, err := have[0].load()
+	founding, _, err := have[0].load()
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +31,7 @@ func OpenState(ctx context.Context, dir Dir) (*crdtstate.State, error) {
 		return nil, err
 	}
 	return crdtstate.Open(ctx, crdtstate.Config{
-		Dir: have[0].path("state"), Store: cfg.State.Store, Founding: founding, Secret: secret, Key: key,
+		Dir: have[0].path("state"), Store: cfg.State.Store, Founding: founding, Key: key,
 	})
 }
 

@@ -95,7 +95,7 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	record, err := newJoinRecord(cfg, key, invite.Secret, invite.Cluster)
+	record, err := newJoinRecord(cfg, key, invite.Cluster)
 	if err != nil {
 		return joined, err
 	}
@@ -113,14 +113,17 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 	if err != nil {
 		return joined, err
 	}
-	files := map[string][]byte{"joining": nil, "peers": peers, "replaces": replaced}
+	files := map[string][]byte{"joining": nil, "peers": peers, ticketFile: f.Ticket, "replaces": replaced}
 	if f.Namesake != "" && o.askReplace(cfg.Name, f, key.ID()) {
 		joined.Replaced = idEnd(f.Namesake)
 		files[replacedMember] = []byte(f.Namesake.String())
 	}
-	_, err = o.Dir.create(f.Founding, invite.Secret, files)
+	_, err = o.Dir.create(f.Founding, f.Secrets[0], files)
 	return joined, err
 }
+
+// ticketFile contains the proof that this peer has an invite; see gossip.Config.Ticket.
+const ticketFile = "ticket"
 
 // replacedMember is a file with the ID of the member that this peer replaces.
 const replacedMember = "replaced-member"
@@ -150,6 +153,11 @@ func joinError(err error, name string) error {
 		return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, identity.ErrEvicted).
 			WithHint("join as a new member: pinfold --dir OTHER join")
 	}
+	for _, ended := range []error{identity.ErrInviteClosed, identity.ErrInviteUsedUp, identity.ErrInviteExpired} {
+		if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), ended.Error()) {
+			return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, ended).WithHint("ask a member for a new one: pinfold invite")
+		}
+	}
 	e := pinset.Errorf(pinset.KindUnavailable, "join cluster %q: %w", name, err)
 	if errors.Is(err, gossip.ErrUnreachable) {
 		return e.WithHint("check the Internet connection of this computer, and whether one of these members is online; or ask for a new invite")
@@ -159,19 +167,7 @@ func joinError(err error, name string) error {
 
 // checkEmpty returns an error if the cluster has pins or other members.
 func (c clusterDir) checkEmpty(ctx context.Context, log *slog.Logger) error {
-	f, secret, err := c.load()
-	if err != nil {
-		return err
-	}
-	key, err := c.loadKey()
-	if err != nil {
-		return err
-	}
-	cfg, err := Load(c.Config(), nil)
-	if err != nil {
-		return err
-	}
-	s, err := crdtstate.Open(ctx, crdtstate.Config{Dir: c.path("state"), Store: cfg.State.Store, Founding: f, Secret: secret, Key: key, Log: log})
+	s, err := c.openState(ctx, log)
 	if err != nil {
 		return err
 	}
@@ -198,6 +194,17 @@ func (c clusterDir) saveInvitePeers(invite identity.Invite) error {
 		return pinset.Invalid("this invite is damaged or forged: it does not contain the secret of your cluster %q", invite.Name).
 			WithHint("if this peer cannot connect to the cluster, ask a member for a new invite")
 	}
+	key, err := c.loadKey()
+	if err != nil {
+		return err
+	}
+	ticket, err := invite.Ticket(key.ID())
+	if err == nil {
+		err = disk.WriteFile(c.path(ticketFile), ticket) // the first invite may have been closed before this peer became a member
+	}
+	if err != nil {
+		return pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
+	}
 	raw, err := json.Marshal(invite.Peers)
 	if err != nil {
 		return err
@@ -207,16 +214,16 @@ func (c clusterDir) saveInvitePeers(invite identity.Invite) error {
 
 // newJoinRecord returns the signed record with which this peer asks members to let it
 // join. Its very high sequence number makes it replace all earlier ones.
-func newJoinRecord(cfg Config, key identity.Key, secret identity.Secret, cluster identity.ClusterID) ([]byte, error) {
-	r := memberRecord(cfg, key, secret, cluster, identity.Record{}, "")
+func newJoinRecord(cfg Config, key identity.Key, cluster identity.ClusterID) ([]byte, error) {
+	r := memberRecord(cfg, key, identity.Record{}, "")
 	r.Seq, r.Incarnation = identity.LastIncarnation-1, identity.LastIncarnation-1
 	return r.Seal(key, cluster)
 }
 
 // memberRecord returns the given record with the settings in the configuration.
-func memberRecord(cfg Config, key identity.Key, secret identity.Secret, cluster identity.ClusterID, have identity.Record, ipfs peer.ID) identity.Record {
+func memberRecord(cfg Config, key identity.Key, have identity.Record, ipfs peer.ID) identity.Record {
 	r := have
-	r.Peer, r.Name, r.Proof = key.ID(), cfg.Name, secret.Proof(cluster, key.ID())
+	r.Peer, r.Name = key.ID(), cfg.Name
 	r.Lent, r.Tags = cfg.Give, cfg.Tags
 	r.Domains = slices.DeleteFunc([]string{cfg.Region, cfg.Household}, func(d string) bool { return d == "" })
 	r.Level = identity.OwnLevel

@@ -136,7 +136,7 @@ func (r *rig) joinFrom(b *testing.B, roundTrip time.Duration, pins int) {
 // farInvite returns an invite with the address of farAway.
 func (r *rig) farInvite(t testing.TB, roundTrip time.Duration) string {
 	t.Helper()
-	text, err := client.Get(t.Context(), r.peers[0], members.Invite)
+	text, err := client.Call(t.Context(), r.peers[0], members.Invite, members.DefaultInvite())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func (r *rig) lone() *rigPeer {
 
 func (r *rig) invite() string {
 	r.t.Helper()
-	inv, err := client.Get(r.t.Context(), r.peers[0], members.Invite)
+	inv, err := client.Call(r.t.Context(), r.peers[0], members.Invite, members.DefaultInvite())
 	if err != nil {
 		r.t.Fatal(err)
 	}

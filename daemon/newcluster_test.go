@@ -27,11 +27,11 @@ func TestNewClusterIsPublicOnlyIfTheUserSaysSo(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f, secret, err := c.load()
+		f, _, err := c.load()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if public := identity.NewAuthority(f, secret).Policy().Public; public != tc.want {
+		if public := identity.NewAuthority(f).Policy().Public; public != tc.want {
 			t.Errorf("%s: public: %v", name, public)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -62,11 +63,12 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	}
 	cfg.Founding, cfg.Bootstrap = d.founding, d.dir.knownPeers()
 	cfg.Relayed = func(bytes uint64) bool { return d.ready.Load() && d.tracker.Relayed(bytes) }
+	cfg.Ticket, _ = os.ReadFile(d.dir.path(ticketFile)) // a founder has none
 	if cfg.Record, err = d.joinRecord(); err != nil {
 		return err
 	}
 	if d.network, err = gossip.New(cfg, gossip.Deps{
-		Blocks: d.state, Summary: d.state.Summary, Authority: d.state.Authority,
+		Blocks: d.state, Summary: d.state.Summary, Authority: d.state.Authority, Commit: d.timed.Commit,
 		StatusReports: reports, Answerer: mux, Epochs: d.state, NodeAddrs: d.node.addrs,
 		Refused: func(err error) bool { return errors.Is(err, crdtstate.ErrRefused) }, // do not blame the sender of a delta that is only too old or too new
 	}); err != nil {
@@ -205,7 +207,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
-	auditor := audit.New(ms, audit.Config{Key: d.key, Secret: d.secret, State: d.timed, Blocks: d.fetcher.Blocks()})
+	auditor := audit.New(ms, audit.Config{Key: d.key, State: d.timed, Blocks: d.fetcher.Blocks()})
 	d.links = link.New(ms, link.Config{
 		State: d.timed, Network: d.network, Items: d.overview, Capacity: d.cluster.Capacity, Used: d.node.usedCluster, Below: d.node.clustersBelow,
 	})

@@ -51,7 +51,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 		client.SetCluster(string(d.dir.id))
 	}
 	d.state, err = crdtstate.Open(ctx, crdtstate.Config{
-		Dir: d.dir.path("state"), Store: d.cfg.State.Store, Founding: d.founding, Secret: d.secret, Key: d.key, Log: d.log,
+		Dir: d.dir.path("state"), Store: d.cfg.State.Store, Founding: d.founding, Key: d.key, Log: d.log,
 		PauseSigning: d.dir.mayHaveSigned(d.key.ID(), d.founding), Compact: d.cfg.State.Compact,
 	})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 type ownRecord struct{ *Daemon }
 
 func (r ownRecord) WithSettings(have identity.Record) identity.Record {
-	return memberRecord(r.settings.config(), r.key, r.secret, r.founding.ID(), have, have.IPFSPeer)
+	return memberRecord(r.settings.config(), r.key, have, have.IPFSPeer)
 }
 
 func (r ownRecord) Joining() bool     { return r.joining() }
@@ -41,5 +41,5 @@ func (d *Daemon) joinRecord() ([]byte, error) {
 	if id := d.key.ID(); a.EverMember(id) && !a.IsMember(id) && !d.joining() {
 		return nil, nil
 	}
-	return newJoinRecord(d.settings.config(), d.key, d.secret, d.founding.ID())
+	return newJoinRecord(d.settings.config(), d.key, d.founding.ID())
 }

@@ -211,7 +211,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 		}
 		founder.stop = nil
 		for _, p := range r.peers[1:] {
-			inv, err := client.Get(t.Context(), p, members.Invite)
+			inv, err := client.Call(t.Context(), p, members.Invite, members.DefaultInvite())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -25,7 +25,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 			boss, old := r.peers[0], r.peers[1]
 			join := func() (joined api.Joined, question string, p *rigPeer) {
 				p = r.prepare(map[string]string{"name": "p2"})
-				inv, err := client.Get(t.Context(), boss, members.Invite)
+				inv, err := client.Call(t.Context(), boss, members.Invite, members.DefaultInvite())
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -123,7 +123,7 @@ func (r *rig) add(p *rigPeer, link string) *rigPeer {
 	r.t.Helper()
 	switch {
 	case len(r.peers) > 0:
-		inv, err := client.Get(r.t.Context(), r.peers[0], members.Invite)
+		inv, err := client.Call(r.t.Context(), r.peers[0], members.Invite, members.DefaultInvite())
 		if err != nil {
 			r.t.Fatal(err)
 		}

@@ -45,6 +45,10 @@ type Config struct {
 	// know this peer yet. It is nil if the replicated state already contains the record.
 	Record []byte
 
+	// Ticket is the result of identity.Invite.Ticket, or nil. This peer sends it with Record,
+	// because the writer that has admitted it may have gone offline before the others knew.
+	Ticket []byte
+
 	Heartbeat time.Duration // time between two heartbeats while the state does not change; default: 30 s
 
 	// Clock returns the wall clock time. The default is time.Now.
@@ -146,6 +150,9 @@ type Deps struct {
 	Answerer      Answerer
 	Epochs        Epochs
 	NodeAddrs     func(context.Context) ([]ma.Multiaddr, error) // returns the addresses of this peer's IPFS node
+
+	// Commit writes the admission of a newcomer to the replicated state.
+	Commit func(context.Context, ...pinset.Op) (pinset.ChangeID, error)
 
 	// Refused reports whether an error of Blocks.Receive means that a delta is invalid.
 	// Health then names the member that has sent it.

@@ -273,10 +273,11 @@ func (r *fakeRecords) Accept(_ context.Context, raw []byte) (bool, error) {
 
 // testCluster is a cluster for tests. All peers share one Authority.
 type testCluster struct {
-	t        testing.TB
-	secret   identity.Secret
-	founding *identity.Founding
-	keys     []identity.Key
+	t         testing.TB
+	secret    identity.Secret
+	founding  *identity.Founding
+	keys      []identity.Key
+	inviteKey identity.Key // key of an invite without limits
 
 	net   *sim.MemoryNetwork // nil if the peers use real sockets
 	hosts atomic.Int64       // number of hosts in net
@@ -312,11 +313,33 @@ func newTestClusterOverTCP(t testing.TB, members int) *testCluster {
 	if c.founding, err = identity.FoundCluster(c.keys[0], "test", c.secret, identity.DefaultPolicy(), time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	c.authority = identity.NewAuthority(c.founding, c.secret)
+	c.authority = identity.NewAuthority(c.founding)
 	for _, k := range c.keys {
 		c.addMember(k)
 	}
+	c.inviteKey = c.newInvite(identity.Terms{})
 	return c
+}
+
+// newInvite returns the key of a new invite by the founder.
+func (c *testCluster) newInvite(terms identity.Terms) identity.Key {
+	k := c.key()
+	e, err := terms.Element(k.ID())
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.write(c.keys[0].ID(), e.Key, e.Value)
+	return k
+}
+
+func (c *testCluster) write(author peer.ID, key string, value []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.authority.Check(author, []identity.Element{{Key: key, Value: value}}); err != nil {
+		c.t.Error(err)
+	}
+	c.seq++
+	c.authority = c.authority.With(identity.Entry{Author: author, Priority: c.seq, Key: key, Value: value})
 }
 
 func (c *testCluster) key() identity.Key {
@@ -335,7 +358,7 @@ func (c *testCluster) joinRecord(k identity.Key) []byte {
 }
 
 func (c *testCluster) recordAt(k identity.Key, seq uint64) []byte {
-	raw, err := identity.Record{Peer: k.ID(), Name: "m", Proof: c.secret.Proof(c.founding.ID(), k.ID()), Seq: seq, Level: identity.OwnLevel, State: identity.Active}.Seal(k, c.founding.ID())
+	raw, err := identity.Record{Peer: k.ID(), Name: "m", Seq: seq, Level: identity.OwnLevel, State: identity.Active}.Seal(k, c.founding.ID())
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -392,6 +415,7 @@ func (c *testCluster) config(k identity.Key) Config {
 		Key: k, Secret: c.secret, Founding: c.founding, Heartbeat: 2 * time.Second,
 		Listen: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")},
 	}
+	cfg.Ticket, _ = c.invite().Ticket(k.ID())
 	if c.net != nil {
 		h := c.net.HostConfig(int(c.hosts.Add(1)))
 		cfg.Listen, cfg.NewHost = []ma.Multiaddr{h.Listen}, h.NewHost
@@ -410,6 +434,10 @@ func (c *testCluster) start(k identity.Key, tune func(*Config, *Deps)) *testPeer
 		Blocks: p.log, Summary: p.log.summary, Authority: c.Authority, StatusReports: p.records, Epochs: &fakeEpochs{},
 		Answerer: answerFunc(func(context.Context, peer.ID, []byte, func([]byte) error) error { return errors.New("no answer") }),
 		Refused:  func(error) bool { return false },
+		Commit: func(_ context.Context, ops ...pinset.Op) (pinset.ChangeID, error) {
+			c.write(k.ID(), ops[0].Key, ops[0].Value)
+			return pinset.ChangeID{}, nil
+		},
 	}
 	if tune != nil {
 		tune(&cfg, &deps)

@@ -68,7 +68,7 @@ func TestManyAuthorsDoNotWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		log := slowLog{newFakeLog(c.keys[0]), takes}
-		nobody := func() *identity.Authority { return identity.NewAuthority(c.founding, c.secret) }
+		nobody := func() *identity.Authority { return identity.NewAuthority(c.founding) }
 		n := &Network{deps: Deps{Blocks: log, Authority: nobody}, log: slog.New(slog.DiscardHandler), inbox: inbox{wake: make(chan struct{}, 1)}}
 		n.gater = newGater(nobody, nil)
 		for i := range authors {

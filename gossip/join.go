@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
+	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
@@ -36,6 +37,9 @@ var ErrUnreachable = errors.New("cannot reach any of the peers in the invite: th
 // join.
 var ErrJoinRefused = errors.New("the members refused this invite: ask for a new one")
 
+// ErrNoWriter means that members answered, but none of them can let this peer in yet.
+var ErrNoWriter = errors.New("no member who can let you in is online: that takes a writer or an admin who knows the invite")
+
 func (n *Network) serveJoin(ctx context.Context, s wire.TimedStream) error {
 	p := s.Conn().RemotePeer()
 	req, err := wire.ReadMessage[wire.JoinRequest](bufio.NewReader(s), maxJoinRequest)
@@ -43,16 +47,16 @@ func (n *Network) serveJoin(ctx context.Context, s wire.TimedStream) error {
 		return fmt.Errorf("read join request: %w", err)
 	}
 	n.checkEviction(ctx, p, req)
-	resp := n.joinResponse(p, req)
+	resp := n.joinResponse(ctx, p, req)
 	if resp.Refused != "" {
 		n.log.Info("refused a peer that wants to join", "peer", p, "addr", s.Conn().RemoteMultiaddr(), "reason", resp.Refused)
 	}
 	return wire.WriteMessage(s, resp)
 }
 
-// joinResponse lets a peer join if its member record proves that it has the cluster
-// secret. Otherwise, the response contains the reason for the refusal.
-func (n *Network) joinResponse(p peer.ID, req *wire.JoinRequest) wire.JoinResponse {
+// joinResponse lets a peer join if it was admitted before, or has a valid
+// invite. Otherwise, the response contains the reason for the refusal.
+func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinRequest) wire.JoinResponse {
 	if req.Cluster != string(n.cfg.Founding.ID()) {
 		return wire.JoinResponse{Refused: "the peer that was asked belongs to another cluster"}
 	}
@@ -72,10 +76,16 @@ func (n *Network) joinResponse(p peer.ID, req *wire.JoinRequest) wire.JoinRespon
 		if rec.Peer != p {
 			return wire.JoinResponse{Refused: "the member record in the request belongs to another peer"}
 		}
+		if err := n.admit(ctx, p, req.Ticket); errors.Is(err, errAskAnother) {
+			return wire.JoinResponse{Refused: err.Error(), Later: true, Addresses: n.allSignedAddrs()}
+		} else if err != nil {
+			return wire.JoinResponse{Refused: err.Error(), Unknown: errors.Is(err, identity.ErrInviteUnknown)}
+		}
 		n.gater.joining.Store(p, true)
 		n.log.Info("a peer is joining", "peer", p, "name", rec.Name)
 	}
 	resp.Founding, resp.Addresses = n.cfg.Founding.Marshal(), n.allSignedAddrs()
+	resp.Secrets = [][]byte{n.cfg.Secret[:]}
 	return resp
 }
 
@@ -105,7 +115,7 @@ func (n *Network) canRejoin(a *identity.Authority) bool {
 
 // showRecord sends this peer's member record to p, so that p lets this peer join.
 func (n *Network) showRecord(ctx context.Context, p peer.ID) error {
-	req := wire.JoinRequest{Cluster: string(n.cfg.Founding.ID()), Record: n.cfg.Record}
+	req := wire.JoinRequest{Cluster: string(n.cfg.Founding.ID()), Record: n.cfg.Record, Ticket: n.cfg.Ticket}
 	for _, id := range n.deps.Authority().EvictedBy(n.ID()) {
 		req.Evicted = append(req.Evicted, []byte(id))
 	}
@@ -150,14 +160,16 @@ func requestJoin(ctx context.Context, h host.Host, p peer.ID, req wire.JoinReque
 // Welcome is the answer of a member that lets this peer join.
 type Welcome struct {
 	*identity.Founding
-	From         peer.AddrInfo // member that has answered; it may not be in the invite
-	Namesake     peer.ID       // offline member with the same name as this peer, or ""
-	NamesakeSeen time.Time     // time at which this offline member was last seen; zero if unknown
+	Secrets      []identity.Secret // all secrets of the cluster, oldest first; never empty
+	Ticket       []byte            // for Config.Ticket
+	From         peer.AddrInfo     // member that has answered; it may not be in the invite
+	Namesake     peer.ID           // offline member with the same name as this peer, or ""
+	NamesakeSeen time.Time         // time at which this offline member was last seen; zero if unknown
 }
 
 // FetchFounding asks the peers in an invite to let this peer join, and returns the first
 // positive answer. The parameter record is this peer's signed member record. Errors are
-// ErrUnreachable and ErrJoinRefused. FetchFounding uses only the fields Key, Public,
+// ErrUnreachable, ErrNoWriter and ErrJoinRefused. FetchFounding uses only the fields Key, Public,
 // NewHost and Log of cfg.
 func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, record []byte) (*Welcome, error) {
 	cfg = cfg.withDefaults()
@@ -170,7 +182,8 @@ func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, reco
 	var failed error
 	for peers := slices.Clone(invite.Peers); ; {
 		problems := []error{ErrUnreachable}
-		for _, p := range peers {
+		for i := 0; i < len(peers); i++ {
+			p := peers[i]
 			if p.ID == h.ID() {
 				continue
 			}
@@ -180,7 +193,12 @@ func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, reco
 			}
 			cfg.Log.Info("cannot join through this member, but perhaps through another", "peer", p.ID, "err", err)
 			problems = append(problems, err)
-			if errors.Is(err, errRefused) {
+			if later, ok := errors.AsType[*laterError](err); ok {
+				peers = addPeers(peers, later.members)
+				if problems[0] == ErrUnreachable {
+					problems[0] = ErrNoWriter
+				}
+			} else if errors.Is(err, errRefused) {
 				problems[0] = ErrJoinRefused
 			}
 		}
@@ -201,6 +219,30 @@ func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, reco
 	}
 }
 
+// laterError is the answer of a member that cannot admit a newcomer, although another one may.
+type laterError struct {
+	reason  string
+	members [][]byte // signed peer records
+}
+
+func (e *laterError) Error() string { return e.reason }
+
+// addPeers adds the peers and addresses in signed peer records to a list.
+func addPeers(peers []peer.AddrInfo, envelopes [][]byte) []peer.AddrInfo {
+	for _, raw := range envelopes {
+		r, _, err := openPeerRecord(raw)
+		if err != nil {
+			continue
+		}
+		if i := slices.IndexFunc(peers, func(p peer.AddrInfo) bool { return p.ID == r.PeerID }); i >= 0 {
+			peers[i].Addrs = ma.Unique(slices.Concat(peers[i].Addrs, r.Addrs))
+		} else if len(peers) < wire.MaxAddresses {
+			peers = append(peers, peer.AddrInfo{ID: r.PeerID, Addrs: r.Addrs})
+		}
+	}
+	return peers
+}
+
 func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite identity.Invite, record []byte) (*Welcome, error) {
 	dial, cancel := context.WithTimeout(ctx, inviteTimeout)
 	defer cancel()
@@ -208,7 +250,15 @@ func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite
 	if err := h.Connect(dial, p); err != nil {
 		return nil, fmt.Errorf("connect to %s: %s", p.ID, describeDialError(err))
 	}
-	resp, err := requestJoin(ctx, h, p.ID, wire.JoinRequest{Cluster: string(invite.Cluster), Record: record})
+	ticket, err := invite.Ticket(h.ID())
+	if err != nil {
+		return nil, err
+	}
+	resp, err := requestJoin(ctx, h, p.ID, wire.JoinRequest{Cluster: string(invite.Cluster), Record: record, Ticket: ticket})
+	isMaker := len(invite.Peers) > 0 && p.ID == invite.Peers[0].ID
+	if err != nil && resp != nil && (resp.Later || resp.Unknown && !isMaker) { // a new invite may not have reached the other members yet
+		return nil, &laterError{fmt.Sprintf("%s: %s", p.ID, resp.Refused), resp.Addresses}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -219,10 +269,15 @@ func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite
 	if f.ID() != invite.Cluster {
 		return nil, fmt.Errorf("founding record from %s: it belongs to cluster %s, but the invite is for cluster %s", p.ID, f.ID(), invite.Cluster)
 	}
-	if err := f.CheckSecret(invite.Secret); err != nil {
-		return nil, fmt.Errorf("founding record from %s: %w", p.ID, err)
+	w := &Welcome{Founding: f, Ticket: ticket, From: p, Namesake: peer.ID(resp.Namesake)}
+	for _, s := range resp.Secrets {
+		if len(s) == len(identity.Secret{}) {
+			w.Secrets = append(w.Secrets, identity.Secret(s))
+		}
 	}
-	w := &Welcome{Founding: f, From: p, Namesake: peer.ID(resp.Namesake)}
+	if len(w.Secrets) == 0 || f.CheckSecret(w.Secrets[0]) != nil {
+		return nil, fmt.Errorf("secret from %s: %w", p.ID, identity.ErrSecret)
+	}
 	if resp.NamesakeSeen > 0 {
 		w.NamesakeSeen = time.Now().Add(-time.Duration(resp.NamesakeSeen) * time.Second)
 	}

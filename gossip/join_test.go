@@ -22,7 +22,7 @@ import (
 )
 
 func (c *testCluster) invite(ps ...*testPeer) identity.Invite {
-	i := identity.Invite{Cluster: c.founding.ID(), Name: "test", Secret: c.secret}
+	i := identity.Invite{Cluster: c.founding.ID(), Name: "test", Key: c.inviteKey, Secret: c.secret}
 	for _, p := range ps {
 		i.Peers = append(i.Peers, p.info())
 	}
@@ -70,7 +70,7 @@ func TestJoiningPeerFindsMembersAfterItsSponsorHasGone(t *testing.T) {
 		eventually(t, "the first member knows the other's address", func() bool { return len(a.allSignedAddrs()) == 2 })
 		k := c.key()
 		var synced atomic.Bool
-		empty := identity.NewAuthority(c.founding, c.secret)
+		empty := identity.NewAuthority(c.founding)
 		j := c.start(k, func(cfg *Config, d *Deps) {
 			bootstrap(a)(cfg, d)
 			cfg.Record = c.joinRecord(k)
@@ -116,12 +116,8 @@ func TestJoinRefused(t *testing.T) {
 		a := c.start(c.keys[0], nil)
 		other := newTestCluster(t, 1)
 		k, foreign := c.key(), c.key()
-		badProof, err := identity.Record{Peer: k.ID(), Name: "m", Proof: other.secret.Proof(c.founding.ID(), k.ID()), Seq: 1, Level: 1, State: identity.Active}.Seal(k, c.founding.ID())
-		if err != nil {
-			t.Fatal(err)
-		}
-		wrongCluster, wrongSecret := c.invite(a), c.invite(a)
-		wrongCluster.Cluster, wrongSecret.Secret = other.founding.ID(), other.secret
+		wrongCluster, wrongKey := c.invite(a), c.invite(a)
+		wrongCluster.Cluster, wrongKey.Key = other.founding.ID(), other.inviteKey
 		for _, tc := range []struct {
 			name   string
 			invite identity.Invite
@@ -129,7 +125,7 @@ func TestJoinRefused(t *testing.T) {
 			head   error
 			want   string
 		}{
-			{"wrong secret", wrongSecret, badProof, ErrJoinRefused, "secret"},
+			{"wrong key", wrongKey, c.record(k), ErrJoinRefused, "unknown"},
 			{"another cluster", wrongCluster, c.record(k), ErrJoinRefused, "another cluster"},
 			{"record of somebody else", c.invite(a), c.record(foreign), ErrJoinRefused, "belongs to another peer"},
 			{"no record", c.invite(a), nil, ErrJoinRefused, "envelope"},

@@ -51,6 +51,7 @@ type Network struct {
 	askedAddresses  atomic.Bool // true if a member has sent the addresses of all members
 	heartbeatSoon   chan struct{}
 	installSnapshot sync.Mutex
+	admitting       sync.Mutex
 
 	mu        sync.Mutex
 	runCtx    context.Context

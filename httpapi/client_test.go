@@ -208,8 +208,8 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 	if diff := cmp.Diff(all(t, s.Peers(ctx)), all(t, c.Peers(ctx)), same); diff != "" {
 		t.Errorf("peers (-want +got)\n%s", diff)
 	}
-	i, err := client.Get(ctx, c, members.Invite)
-	if wantI, _ := s.Invite(ctx); err != nil || cmp.Diff(wantI, i, same) != "" {
+	i, err := client.Call(ctx, c, members.Invite, members.DefaultInvite())
+	if wantI, _ := s.Invite(ctx, members.DefaultInvite()); err != nil || cmp.Diff(wantI, i, same) != "" {
 		t.Errorf("invite: %+v, %v", i, err)
 	}
 	name := map[string]string{"name": "bob"}

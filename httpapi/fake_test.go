@@ -412,7 +412,7 @@ func (f *fake) KnownPeers(ctx context.Context) (out []pinset.Peer) {
 	return out
 }
 
-func (f *fake) Invite(context.Context) (pinset.Invite, error) {
+func (f *fake) Invite(context.Context, members.InviteOptions) (pinset.Invite, error) {
 	f.changed()
 	return pinset.Invite{Text: "pinfold-secret", Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}}, f.err
 }

@@ -23,7 +23,7 @@ func startClusterWith(t *testing.T, set [][]string) []*peer {
 	n := len(set)
 	peers := []*peer{startPeer(t, nil, set[0]...)}
 	for i := 1; i < n; i++ {
-		inv, err := client.Get(t.Context(), client.New(peers[0].dir.Socket(), ""), members.Invite)
+		inv, err := client.Call(t.Context(), client.New(peers[0].dir.Socket(), ""), members.Invite, members.DefaultInvite())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,12 +18,12 @@ import (
 // matter, so all members get the same result. New fields must not depend on the order,
 // either. Entries that cannot be decoded are ignored.
 type Authority struct {
-	founding  *Founding
-	admission []byte // key that is derived from the cluster secret; checks the proofs in member records
-	peers     map[peer.ID]*peerInfo
-	policy    register[Policy]
-	links     map[peer.ID]register[Link] // never changed; see addLink
-	level     uint64
+	founding *Founding
+	peers    map[peer.ID]*peerInfo
+	policy   register[Policy]
+	links    map[peer.ID]register[Link] // never changed; see addLink
+	invites  map[peer.ID]inviteInfo     // never changed; see addInvite
+	level    uint64
 
 	membersOnce sync.Once
 	members     []Record
@@ -33,10 +33,11 @@ type Authority struct {
 type peerInfo struct {
 	record         register[Record]
 	role           register[Role]
-	maxSeq         uint64 // highest sequence number of the peer's records
-	maxIncarnation uint64 // highest incarnation in the peer's records; this number rises when the peer joins again
-	leftBelow      uint64 // records with an incarnation below this number are invalid, because the peer has left the cluster
-	absentBelow    uint64 // records with an incarnation below this number are invalid, because the peer was removed for absence
+	admissions     []admission // sorted by height; never changed
+	maxSeq         uint64      // highest sequence number of the peer's records
+	maxIncarnation uint64      // highest incarnation in the peer's records; this number rises when the peer joins again
+	leftBelow      uint64      // records with an incarnation below this number are invalid, because the peer has left the cluster
+	absentBelow    uint64      // records with an incarnation below this number are invalid, because the peer was removed for absence
 	absenceVotes   map[absenceVote]struct{}
 	adminSince     uint64             // 1 + the height of the lowest block that made the peer an admin; 0 if there is none
 	evictedBy      map[peer.ID]uint64 // maps each admin who has evicted the peer to a number; the peer's records with an incarnation below this number are invalid
@@ -93,13 +94,13 @@ func (r *register[T]) update(v T, e Entry) {
 
 // NewAuthority computes the members, roles and policy of a cluster from member records,
 // settings and removals in the replicated state.
-func NewAuthority(f *Founding, s Secret, entries ...Entry) *Authority {
-	a := &Authority{founding: f, admission: s.derive(admissionInfo), peers: map[peer.ID]*peerInfo{}, level: 1}
+func NewAuthority(f *Founding, entries ...Entry) *Authority {
+	a := &Authority{founding: f, peers: map[peer.ID]*peerInfo{}, level: 1}
 	return a.With(entries...)
 }
 
 // With returns a new Authority that also takes the given entries into account. They can
-// contain member records, removals, roles, links and policies.
+// contain member records, removals, roles, invites, admissions, links and policies.
 func (a *Authority) With(entries ...Entry) *Authority {
 	if len(entries) == 0 {
 		return a
@@ -121,6 +122,10 @@ func (a *Authority) With(entries ...Entry) *Authority {
 			addRecord(e, edit)
 		case strings.HasPrefix(e.Key, rolePrefix):
 			addRole(e, edit)
+		case strings.HasPrefix(e.Key, InvitePrefix):
+			b.addInvite(e)
+		case strings.HasPrefix(e.Key, AdmissionPrefix):
+			addAdmission(e, edit)
 		case strings.HasPrefix(e.Key, linkPrefix):
 			b.addLink(e)
 		case strings.HasPrefix(e.Key, RemovalPrefix):
@@ -223,7 +228,7 @@ func (a *Authority) outranks(admin, rival peer.ID) bool {
 
 func (a *Authority) clone() *Authority {
 	return &Authority{
-		founding: a.founding, admission: a.admission, peers: maps.Clone(a.peers), policy: a.policy, links: a.links, level: a.level,
+		founding: a.founding, invites: a.invites, peers: maps.Clone(a.peers), policy: a.policy, links: a.links, level: a.level,
 	}
 }
 
@@ -321,13 +326,16 @@ func (a *Authority) EverMember(id peer.ID) bool {
 }
 
 // Role returns the role of a peer. If no admin has chosen one, the founder is an admin,
-// and all other peers are writers or keepers, depending on the policy.
+// and other peers have the role from their invite. Without one, they are writers or keepers,
+// depending on the policy.
 func (a *Authority) Role(id peer.ID) Role {
 	switch p := a.peers[id]; {
 	case p != nil && p.role.value != RoleDefault:
 		return p.role.value
 	case id == a.founding.founder:
 		return RoleAdmin
+	case p.admitted().role != RoleDefault:
+		return p.admitted().role
 	case a.Policy().Writers == ListedWriters:
 		return RoleKeeper
 	}
@@ -431,7 +439,10 @@ func (a *Authority) Evidence() []Entry {
 			continue
 		}
 		out = append(out, Entry{Author: id, Key: MemberKey(id), Value: p.record.raw})
-		if p.role.raw != nil {
+		if role := p.admitted().role; role != RoleDefault && p.role.value == RoleDefault { // the role from the invite
+			value, _ := role.Encode() // encoding a single string cannot fail
+			out = append(out, Entry{Key: RoleKey(id), Value: value})
+		} else if p.role.raw != nil {
 			out = append(out, Entry{Key: RoleKey(id), Value: p.role.raw})
 		}
 	}

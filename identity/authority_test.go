@@ -142,7 +142,7 @@ func (w twin) outranks(id, other peer.ID) bool {
 func (w twin) policy(t *testing.T) identity.Policy {
 	e, ok := w.winner(identity.PolicyKey)
 	if !ok {
-		return identity.NewAuthority(w.f, identity.Secret{}).Policy()
+		return identity.NewAuthority(w.f).Policy()
 	}
 	p, err := identity.DecodePolicy(e.Value)
 	return must(t, p, err)
@@ -229,7 +229,7 @@ func TestAuthorityMatchesNaiveVersionInAnyOrder(t *testing.T) {
 	for seed := range *seeds {
 		rnd := rand.New(rand.NewSource(int64(seed)))
 		all := history(c, rnd)
-		want := identity.NewAuthority(c.Founding, c.Secret, all...)
+		want := identity.NewAuthority(c.Founding, all...)
 		w := twin{c.Founding, admitted(c, all)}
 		var members []identity.Record
 		for i := range c.Keys {
@@ -265,7 +265,7 @@ func shuffleAndCompare(t *testing.T, c *identitytest.Cluster, all []identity.Ent
 	for range 4 {
 		mixed := append(slices.Clone(all), all[:rnd.Intn(len(all))]...)
 		rnd.Shuffle(len(mixed), func(i, j int) { mixed[i], mixed[j] = mixed[j], mixed[i] })
-		a := identity.NewAuthority(c.Founding, c.Secret)
+		a := identity.NewAuthority(c.Founding)
 		for rest := mixed; len(rest) > 0; {
 			n := 1 + rnd.Intn(len(rest))
 			a, rest = a.With(rest[:n]...), rest[n:]
@@ -305,9 +305,9 @@ func TestWithDoesNotChangeItsReceiver(t *testing.T) {
 		c := identitytest.New(t, 4)
 		all := history(c, rnd)
 		i := rnd.Intn(len(all))
-		a := identity.NewAuthority(c.Founding, c.Secret, all[:i]...)
+		a := identity.NewAuthority(c.Founding, all[:i]...)
 		a.With(all[i:]...)
-		if again := identity.NewAuthority(c.Founding, c.Secret, all[:i]...); !identitytest.SameAuthority(a, again) {
+		if again := identity.NewAuthority(c.Founding, all[:i]...); !identitytest.SameAuthority(a, again) {
 			t.Fatalf("seed %d: With changed its receiver", seed)
 		}
 	}
@@ -360,7 +360,7 @@ func admins(t *testing.T) (*identitytest.Cluster, *identity.Authority) {
 			all = append(all, identity.Entry{Author: c.ID(0), Priority: at, Key: identity.RoleKey(c.ID(i)), Value: must1(identity.RoleAdmin.Encode())})
 		}
 	}
-	return c, identity.NewAuthority(c.Founding, c.Secret, all...)
+	return c, identity.NewAuthority(c.Founding, all...)
 }
 
 // During a network partition, admins evict each other. Afterwards, every member computes the

@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"crypto/hmac"
 	"errors"
 	"fmt"
 	"strings"
@@ -65,6 +64,9 @@ func (a *Authority) checkNewcomer(author peer.ID, elems []Element) (int, error) 
 	key := MemberKey(author)
 	for i, e := range elems {
 		if e.Key == key && !e.Tombstone {
+			if author != a.founding.founder && !a.EverMember(author) && a.peers[author].admitted().raw == nil {
+				return 0, fmt.Errorf("%s was not admitted by a writer", author)
+			}
 			return i, a.checkMember(author, e)
 		}
 	}
@@ -86,6 +88,10 @@ func (a *Authority) checkControl(author peer.ID, role Role, e Element) error {
 			return fmt.Errorf("%s: %s has the role %s and is not an admin", e.Key, author, role)
 		}
 		return a.checkAdminChange(e)
+	case 'i':
+		return a.checkInvite(author, e)
+	case 'j':
+		return a.checkAdmission(author, e)
 	case 'x':
 		return a.checkRemoval(author, role, e)
 	}
@@ -107,7 +113,8 @@ func (a *Authority) checkMember(author peer.ID, e Element) error {
 }
 
 // CheckRecord decodes and checks a signed member record that the member wants to publish.
-// If an admin removed the peer permanently, the error wraps ErrEvicted.
+// If an admin removed the peer permanently, the error wraps ErrEvicted. CheckRecord does not
+// check whether the peer was admitted.
 func (a *Authority) CheckRecord(value []byte) (Record, error) {
 	r, err := OpenRecord(a.founding.id, value)
 	if err != nil {
@@ -122,9 +129,6 @@ func (a *Authority) CheckRecord(value []byte) (Record, error) {
 		case r.Incarnation < a.NextIncarnation(r.Peer):
 			return Record{}, fmt.Errorf("record of %s: the peer was removed from the cluster after it had made this record", r.Peer)
 		}
-	}
-	if !hmac.Equal(r.Proof, proof(a.admission, a.founding.id, r.Peer)) {
-		return Record{}, fmt.Errorf("record of %s: invalid proof: %w", r.Peer, ErrSecret)
 	}
 	return r, nil
 }

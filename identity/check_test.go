@@ -110,14 +110,12 @@ func TestCheck(t *testing.T) {
 		{name: "a newcomer brings its record and rules", author: 4, elems: func(g *ground) []identity.Element {
 			return []identity.Element{g.record(4, nil), policyElement(listed())}
 		}, want: "not an admin"},
-		{name: "a newcomer under another secret", author: 4, elems: func(g *ground) []identity.Element {
-			return []identity.Element{g.record(4, func(r *identity.Record) {
-				r.Proof = identity.Secret{1}.Proof(g.Founding.ID(), g.ID(4))
-			})}
-		}, want: "secret"},
-		{name: "a newcomer with another's proof", author: 4, elems: func(g *ground) []identity.Element {
-			return []identity.Element{g.record(4, func(r *identity.Record) { r.Proof = g.Record(1).Proof })}
-		}, want: "secret"},
+		{name: "a newcomer that nobody has admitted", author: 4, before: func(g *ground) { g.a = identity.NewAuthority(g.Founding, g.Entry(0)) },
+			elems: func(g *ground) []identity.Element { return []identity.Element{g.record(4, nil)} }, want: "not admitted"},
+		{name: "a newcomer admits itself", author: 4, before: func(g *ground) { g.a = identity.NewAuthority(g.Founding, g.Entry(0)) },
+			elems: func(g *ground) []identity.Element {
+				return []identity.Element{identity.Admission(g.ID(4)), g.record(4, nil)}
+			}, want: "not admitted"},
 
 		{name: "a member updates its record", author: 1, elems: func(g *ground) []identity.Element {
 			return []identity.Element{g.record(1, bump)}
@@ -342,7 +340,7 @@ func allAnnounce(level uint64) func(*ground) {
 
 func TestFirstBlockMustBeTheFounders(t *testing.T) {
 	g := newGround(t, identity.DefaultPolicy())
-	a := g.Authority(0)
+	a := identity.NewAuthority(g.Founding)
 	for _, tc := range []struct {
 		name   string
 		author int

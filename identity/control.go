@@ -46,10 +46,11 @@ func Eviction(removed, admin peer.ID) Entry {
 	return Entry{Author: admin, Key: RemovalKey(removed, LastIncarnation, admin), Value: value}
 }
 
-// IsControl reports whether a key belongs to a member record, a setting or a removal.
+// IsControl reports whether a key belongs to a member record, a setting, a removal, an
+// invite or an admission.
 func IsControl(key string) bool {
 	p := prefix(key)
-	return p == 'm' || p == 'c' || p == 'x'
+	return p == 'm' || p == 'c' || p == 'x' || p == 'i' || p == 'j'
 }
 
 // Entry is a member record, a setting or a removal in the replicated state.
@@ -212,6 +213,8 @@ type Policy struct {
 	Trash        time.Duration `cbor:"-"`       // how long the holders keep the data of a removed pin
 
 	Public bool `cbor:"public,omitempty"` // whether the members' embedded IPFS nodes give the cluster's data to everybody
+
+	AdminsInvite bool `cbor:"admininvite,omitempty"` // true if writers may not invite
 
 	extra cbor.Extra
 }

@@ -35,7 +35,7 @@ func fullRecord(c *identitytest.Cluster) identity.Record {
 func testInvite(t testing.TB) identity.Invite {
 	c := identitytest.New(t, 3)
 	addr := func(s string) ma.Multiaddr { a, err := ma.NewMultiaddr(s); return must(t, a, err) }
-	return identity.Invite{Cluster: c.Founding.ID(), Name: "test", Secret: c.Secret, Peers: []peer.AddrInfo{
+	return identity.Invite{Cluster: c.Founding.ID(), Name: "test", Key: identitytest.Key(t, 9), Secret: c.Secret, Peers: []peer.AddrInfo{
 		{ID: c.ID(0), Addrs: []ma.Multiaddr{addr("/ip4/203.0.113.7/tcp/9096"), addr("/dns4/archive.example.org/tcp/9096")}},
 		{ID: c.ID(1)},
 	}}
@@ -53,6 +53,9 @@ func TestGoldenFormats(t *testing.T) {
 	must(t, sealed, err)
 	record := c.Record(1)
 	record.Level = 1
+	terms := must1(identity.Terms{Role: identity.RoleKeeper, Uses: 20, Expire: identitytest.Start().Add(time.Hour), Note: "readers"}.Element(testInvite(t).Key.ID()))
+	invited := c.Authority(1).With(identity.Entry{Author: c.ID(0), Priority: 2, Key: terms.Key, Value: terms.Value})
+	admission := must1(invited.Admit(c.ID(1), must1(testInvite(t).Ticket(c.ID(1))), identitytest.Start()))
 	for name, got := range map[string]string{
 		"founding":       hex.EncodeToString(c.Founding.Marshal()),
 		"cluster-id":     string(c.Founding.ID()),
@@ -65,7 +68,8 @@ func TestGoldenFormats(t *testing.T) {
 		"format":         hex.EncodeToString(must1(identity.EncodeFormat(2))),
 		"removal":        identity.RemovalKey(c.ID(1), 3, c.ID(0)) + " " + hex.EncodeToString(must1(identity.CauseMajority.Encode())),
 		"keys":           strings.Join([]string{identity.MemberKey(c.ID(1)), identity.RoleKey(c.ID(1))}, " "),
-		"proof":          hex.EncodeToString(c.Secret.Proof(c.Founding.ID(), c.ID(1))),
+		"invite-terms":   terms.Key + " " + hex.EncodeToString(terms.Value),
+		"admission":      admission.Key + " " + hex.EncodeToString(admission.Value),
 		"invite":         testInvite(t).String(),
 		"envelope":       hex.EncodeToString(sealed),
 	} {
@@ -93,7 +97,7 @@ func TestFoundingRoundTrip(t *testing.T) {
 	if f.ID() != c.Founding.ID() || f.Name() != "test" || f.Founder() != c.ID(0) {
 		t.Errorf("got %v %v %v", f.ID(), f.Name(), f.Founder())
 	}
-	if diff := cmp.Diff(identity.DefaultPolicy(), identity.NewAuthority(f, c.Secret).Policy(), recordEqual); diff != "" {
+	if diff := cmp.Diff(identity.DefaultPolicy(), identity.NewAuthority(f).Policy(), recordEqual); diff != "" {
 		t.Error(diff)
 	}
 	if err := f.CheckSecret(c.Secret); err != nil {
@@ -175,7 +179,6 @@ func TestInvalidRecords(t *testing.T) {
 		"no name":            func(r *identity.Record) { r.Name = "" },
 		"no seq":             func(r *identity.Record) { r.Seq = 0 },
 		"no level":           func(r *identity.Record) { r.Level = 0 },
-		"short proof":        func(r *identity.Record) { r.Proof = r.Proof[:31] },
 		"last incarnation":   func(r *identity.Record) { r.Incarnation = identity.LastIncarnation },
 		"tags out of order":  func(r *identity.Record) { r.Tags = []string{"b", "a"} },
 		"a repeated tag":     func(r *identity.Record) { r.Tags = []string{"a", "a"} },

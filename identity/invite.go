@@ -31,7 +31,8 @@ var (
 type Invite struct {
 	Cluster ClusterID
 	Name    string
-	Secret  Secret
+	Key     Key             // proves that a peer has the invite; see Ticket
+	Secret  Secret          // only finds the addresses of members
 	Peers   []peer.AddrInfo // members to connect to first
 }
 
@@ -59,7 +60,7 @@ type inviteBody struct {
 	Cluster cid.Cid      `cbor:"c"`
 	Name    string       `cbor:"n"`
 	Secret  []byte       `cbor:"s,omitempty"`
-	Seed    []byte       `cbor:"k,omitempty"` // seed of the key in a LinkInvite
+	Seed    []byte       `cbor:"k,omitempty"` // seed of the invite's key
 	Peers   []invitePeer `cbor:"p"`
 }
 
@@ -68,14 +69,14 @@ type invitePeer struct {
 	Addrs []ma.Multiaddr `cbor:"a"`
 }
 
-// String returns the text of the invite, or "" if it has no cluster or is too large.
+// String returns the text of the invite, or "" if it has no cluster or key, or is too large.
 func (i Invite) String() string {
-	return encodeInvite(inviteWord, i.Cluster, i.Peers, inviteBody{Name: i.Name, Secret: i.Secret[:]})
+	return encodeInvite(inviteWord, i.Cluster, i.Peers, inviteBody{Name: i.Name, Secret: i.Secret[:], Seed: i.Key.seed()})
 }
 
 func encodeInvite(word string, cluster ClusterID, peers []peer.AddrInfo, body inviteBody) string {
 	id, err := cid.Decode(string(cluster))
-	if err != nil {
+	if err != nil || body.Seed == nil {
 		return ""
 	}
 	body.Cluster = id
@@ -111,11 +112,14 @@ func ParseInvite(text string) (Invite, error) {
 	if err != nil {
 		return Invite{}, err
 	}
+	if i.Key, err = keyFromSeed(body.Seed); err != nil {
+		return Invite{}, fmt.Errorf("read invite: %w", err)
+	}
 	i.Secret = Secret(body.Secret)
 	return i, nil
 }
 
-// parseInvite decodes the text of an Invite or a LinkInvite. It leaves i.Secret empty.
+// parseInvite decodes the text of an Invite or a LinkInvite. It leaves i.Key and i.Secret empty.
 func parseInvite(text, prefix string, errWrongPrefix error) (i Invite, body inviteBody, err error) {
 	rest, ok := strings.CutPrefix(cleanInvite(text), prefix)
 	switch {
@@ -176,7 +180,8 @@ func unframeInvite(digits string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: it is %d characters too long. Did you paste something else after it?", ErrInviteTypo, len(digits)-want)
 	}
 	raw, err := code.DecodeString(digits)
-	if err != nil || !isSum(raw[inviteHead+size:], raw[inviteHead:inviteHead+size]) {
+	// The decoder ignores the unused bits of the last digit, so compare the spelling, too.
+	if err != nil || code.EncodeToString(raw) != digits || !isSum(raw[inviteHead+size:], raw[inviteHead:inviteHead+size]) {
 		return nil, fmt.Errorf("%w: copy it again, or ask for a new one", ErrInviteTypo)
 	}
 	return raw[inviteHead : inviteHead+size], nil

@@ -3,7 +3,6 @@ package identity
 import (
 	"bytes"
 	"crypto/hkdf"
-	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -186,7 +185,6 @@ type Secret [32]byte
 
 const (
 	admissionInfo = "pinfold/admission/1"
-	proofContext  = "pinfold/proof/1\x00"
 	hidden        = "[secret]"
 )
 
@@ -220,11 +218,6 @@ func (s Secret) Save(path string) error {
 	return nil
 }
 
-// Proof proves to other members that the peer with this id has the secret.
-func (s Secret) Proof(c ClusterID, id peer.ID) []byte {
-	return proof(s.derive(admissionInfo), c, id)
-}
-
 // AddressKey derives the key with which members sign or encrypt their published addresses
 // on the given day. The purpose is "sign" or "encrypt".
 func (s Secret) AddressKey(purpose string, day time.Time) []byte {
@@ -251,10 +244,4 @@ func (s Secret) derive(info string) []byte {
 func (s Secret) admissionHash() []byte {
 	h := sha256.Sum256(s.derive(admissionInfo))
 	return h[:]
-}
-
-func proof(admission []byte, c ClusterID, id peer.ID) []byte {
-	mac := hmac.New(sha256.New, admission)
-	mac.Write([]byte(proofContext + string(c) + "\x00" + string(id)))
-	return mac.Sum(nil)
 }

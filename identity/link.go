@@ -126,11 +126,7 @@ func (i LinkInvite) LogValue() slog.Value { return slog.StringValue("link to " +
 
 // String returns the text of the invite, or "" if it has no cluster or is too large.
 func (i LinkInvite) String() string {
-	private, err := i.Key.private.Raw()
-	if err != nil {
-		return ""
-	}
-	return encodeInvite(linkWord, i.Cluster, i.Peers, inviteBody{Name: i.Name, Seed: private[:ed25519.SeedSize]})
+	return encodeInvite(linkWord, i.Cluster, i.Peers, inviteBody{Name: i.Name, Seed: i.Key.seed()})
 }
 
 // ParseLinkInvite decodes the text of a LinkInvite.
@@ -146,6 +142,15 @@ func ParseLinkInvite(text string) (LinkInvite, error) {
 // NodeKey derives a key from the cluster secret. All members use this key when they act
 // as an IPFS node for another cluster.
 func (s Secret) NodeKey() (Key, error) { return keyFromSeed(s.derive("pinfold/node/1")) }
+
+// seed returns the argument for keyFromSeed, or nil for the zero Key.
+func (k Key) seed() []byte {
+	if k.private == nil {
+		return nil
+	}
+	private, _ := k.private.Raw() // cannot fail for an Ed25519 key
+	return private[:ed25519.SeedSize]
+}
 
 func keyFromSeed(seed []byte) (Key, error) {
 	if len(seed) != ed25519.SeedSize {

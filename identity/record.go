@@ -46,7 +46,6 @@ const (
 type Record struct {
 	Peer        peer.ID     `cbor:"peer"`
 	Name        string      `cbor:"name"`
-	Proof       []byte      `cbor:"proof"`             // proof that the peer has the cluster secret, see Secret.Proof
 	Lent        uint64      `cbor:"lent"`              // disk space that the member lends to the cluster, in bytes
 	InPerDay    uint64      `cbor:"in,omitempty"`      // maximum download per day, in bytes; 0 means no limit
 	Domains     []string    `cbor:"domains,omitempty"` // location of the member, from the largest area to the smallest, such as a region and a home
@@ -91,7 +90,7 @@ func (r Record) Same(o Record) bool {
 }
 
 // OpenRecord verifies the signature and the fields of a signed record. CheckRecord also
-// checks whether the peer has the cluster secret.
+// compares it with the earlier records of the peer.
 func OpenRecord(c ClusterID, value []byte) (Record, error) {
 	if len(value) > maxValue {
 		return Record{}, fmt.Errorf("decode member record: it has %d bytes, at most %d are allowed", len(value), maxValue)
@@ -147,8 +146,6 @@ func (r Record) Validate() error {
 		return err
 	}
 	switch {
-	case len(r.Proof) != 32:
-		return fmt.Errorf("the proof that the member was invited has %d bytes, want 32", len(r.Proof))
 	case r.Seq == 0 || r.Level == 0:
 		return fmt.Errorf("sequence number %d and feature level %d: both must be 1 or more", r.Seq, r.Level)
 	case len(r.IPFSProof) > maxIPFSProof:

@@ -272,6 +272,13 @@ type Invite struct {
 	Short     string   `json:"short,omitempty"` // an invite with the addresses of only one member, for QR codes
 	Addresses []string `json:"addresses"`
 	LocalOnly string   `json:"local_only,omitempty"` // why only computers in the local network can join, or "" if others can join, too
+
+	// The following fields are empty in the invite of a link.
+	ID       string    `json:"id,omitempty"`        // short name of the invite, which is not secret
+	Role     string    `json:"role,omitempty"`      // role of those who join
+	Uses     uint64    `json:"uses,omitempty"`      // how many peers can join, or 0 for any number
+	Expires  time.Time `json:"expires,omitzero"`    // zero if the invite does not expire
+	OnlyHere bool      `json:"only_here,omitempty"` // true if no other writer knows the invite yet, so that this peer must keep running
 }
 
 // TreeCluster describes a cluster in a tree. The children of a cluster are other clusters

@@ -162,7 +162,7 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 		return cmd
 	}
 	if c.peers > 0 {
-		invite, err := exec.Command(c.exe, "--dir", c.founderDir, "invite").Output()
+		invite, err := exec.Command(c.exe, "--dir", c.founderDir, "invite", "--uses", "0").Output()
 		if err != nil {
 			b.Fatalf("invite: %v", err)
 		}

@@ -141,7 +141,7 @@ func (n *Network) startPeer(ctx context.Context, p *Peer, i int, link string) (e
 	if _, err := os.Stat(filepath.Join(p.Dir, "clusters")); err != nil { // the peer has no cluster from an earlier run with Options.Keep
 		join := []string{"init", "--cluster", n.opts.Cluster}
 		if i > 0 {
-			invite, err := client.Get(ctx, n.Peers[0].Client, members.Invite)
+			invite, err := client.Call(ctx, n.Peers[0].Client, members.Invite, members.DefaultInvite())
 			if err != nil {
 				return fmt.Errorf("get invite from %s: %w", n.Peers[0].Name, err)
 			}

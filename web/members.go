@@ -260,7 +260,9 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 	if r.Form.Has("invite") {
 		d.Do = "invite"
 		var err error
-		d.Invite, err = s.invite.get("", time.Minute, func() (pinset.Invite, error) { return client.Get(r.Context(), s.API, members.Invite) })
+		d.Invite, err = s.invite.get("", time.Minute, func() (pinset.Invite, error) {
+			return client.Call(r.Context(), s.API, members.Invite, members.DefaultInvite())
+		})
 		d.Message = inviteMessage(v.Cluster, d.Invite.Text)
 		return d, err
 	}

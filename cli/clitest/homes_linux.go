@@ -42,7 +42,7 @@ const homesPatience = 2 * time.Minute
 //	timer                starts a timer
 //	within DURATION      fails if more than DURATION has passed since the timer started
 //	keep VARIABLE        stores the output of the last command in a variable
-//	otherSecret VARIABLE changes the secret in an invite
+//	otherSecret VARIABLE changes the key and the secret in an invite
 func RunHomes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
@@ -122,6 +122,8 @@ func RunHomes(t *testing.T) {
 				invite, err := identity.ParseInvite(ts.Getenv(args[0]))
 				ts.Check(err)
 				invite.Secret, err = identity.NewSecret()
+				ts.Check(err)
+				invite.Key, err = identity.NewKey()
 				ts.Check(err)
 				ts.Setenv(args[0], invite.String())
 			},

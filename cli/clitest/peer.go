@@ -125,11 +125,11 @@ func (p Peer) Expect(all ...Command) {
 // Unwrap joins the lines of wrapped text.
 func Unwrap(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// Invite returns an invite to the cluster of the peer.
+// Invite returns an invite without limits to the cluster of the peer.
 func (p Peer) Invite() string {
 	p.t.Helper()
 	var made struct{ Invite string }
-	if _, out, errs := p.Run("--json", "invite"); json.Unmarshal([]byte(out), &made) != nil {
+	if _, out, errs := p.Run("--json", "invite", "--uses", "0", "--expire-in", "0"); json.Unmarshal([]byte(out), &made) != nil {
 		p.t.Fatalf("%s%s", out, errs)
 	}
 	return made.Invite

@@ -202,6 +202,6 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 // Receipt returns a signed document that shows to people outside the cluster which
 // members hold a CID.
 func (au *Auditor) Receipt(ctx context.Context, k cid.Cid) (SignedReceipt, error) {
-	i := Issuer{Key: au.cfg.Key, Founding: au.state.Authority().Founding(), Secret: au.cfg.Secret, State: au.state, Store: au.reports.Store}
+	i := Issuer{Key: au.cfg.Key, Founding: au.state.Authority().Founding(), State: au.state, Store: au.reports.Store}
 	return i.Issue(ctx, k, au.members.Now(), au.members.Count().Offline)
 }

@@ -21,7 +21,6 @@ import (
 // Config contains the parts of the program that an Auditor uses.
 type Config struct {
 	Key    identity.Key
-	Secret identity.Secret
 	State  State
 	Blocks Blocks
 }

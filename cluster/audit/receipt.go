@@ -123,7 +123,6 @@ func OpenReceipt(c identity.ClusterID, raw []byte) (r Receipt, issuer peer.ID, f
 type Issuer struct {
 	Key      identity.Key
 	Founding *identity.Founding
-	Secret   identity.Secret
 	State    copies.State
 	Store    *copies.Store
 }
@@ -162,7 +161,7 @@ func (i Issuer) Issue(ctx context.Context, k cid.Cid, now time.Time, offline []p
 	if err != nil {
 		return SignedReceipt{}, err
 	}
-	return Document(i.Founding.ID(), signed, &i.Secret)
+	return Document(i.Founding.ID(), signed, a)
 }
 
 func (i Issuer) addPins(ctx context.Context, r *Receipt) error {

@@ -276,7 +276,7 @@ func TestReceiptNeedsStatusReportOfFounder(t *testing.T) {
 }
 
 // The founder has left the cluster.
-func TestReceiptVerifiedWithSecret(t *testing.T) {
+func TestReceiptVerifiedByAMember(t *testing.T) {
 	withReceipt(t, func(t *testing.T, r *clustertest.Rig, doc audit.SignedReceipt) {
 		id := r.IDs.Founding.ID()
 		left, _, _, err := audit.OpenReceipt(id, doc.Signed)
@@ -289,22 +289,21 @@ func TestReceiptVerifiedWithSecret(t *testing.T) {
 			t.Fatal(err)
 		}
 		made, _ := audit.Document(id, signed, nil)
-		with := func(s identity.Secret) audit.ReceiptCheck {
-			got, err := audit.Verify(made, func(identity.ClusterID) *identity.Secret { return &s })
+		with := func(own *identity.Authority) audit.ReceiptCheck {
+			got, err := audit.Verify(made, own)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return got
 		}
-		if got := with(r.IDs.Secret); !got.Valid {
-			t.Errorf("with the secret: %q", got.Faults)
+		if got := with(r.Shared.Current); !got.Valid {
+			t.Errorf("at a member: %q", got.Faults)
 		}
-		another, err := identity.NewSecret()
-		if err != nil {
-			t.Fatal(err)
+		if got := with(r.IDs.Authority(2)); got.Valid {
+			t.Error("valid although the receipt lists members that this peer does not know")
 		}
-		if got := with(another); got.Valid {
-			t.Error("valid with another secret")
+		if got := with(nil); got.Valid {
+			t.Error("valid for an outsider")
 		}
 	})
 }

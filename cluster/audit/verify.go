@@ -3,7 +3,6 @@ package audit
 import (
 	"bytes"
 	"cmp"
-	"crypto/hmac"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -20,18 +19,19 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Document returns a signed receipt with a readable summary of its content.
-func Document(c identity.ClusterID, signed []byte, secret *identity.Secret) (SignedReceipt, error) {
-	v, err := verify(c, signed, secret)
+// Document returns a signed receipt with a readable summary of its content. own is the
+// state of this peer, or nil.
+func Document(c identity.ClusterID, signed []byte, own *identity.Authority) (SignedReceipt, error) {
+	v, err := verify(c, signed, own)
 	if err == nil && len(v.faults) > 0 {
 		err = pinset.Errorf(pinset.KindConflict, "%s", v.faults[0])
 	}
 	return SignedReceipt{Format: ReceiptFormat, Claims: v.claims, Signed: signed}, err
 }
 
-// Verify returns the claims of a receipt and its faults. The function secretOf returns a
-// cluster's secret, or nil if it is unknown.
-func Verify(doc SignedReceipt, secretOf func(identity.ClusterID) *identity.Secret) (ReceiptCheck, error) {
+// Verify returns the claims of a receipt and its faults. own is the state of this peer,
+// or nil. It only counts if it belongs to the cluster of the receipt.
+func Verify(doc SignedReceipt, own *identity.Authority) (ReceiptCheck, error) {
 	if doc.Format != ReceiptFormat {
 		return ReceiptCheck{}, pinset.Invalid("format %q: want %s", doc.Format, ReceiptFormat)
 	}
@@ -39,11 +39,7 @@ func Verify(doc SignedReceipt, secretOf func(identity.ClusterID) *identity.Secre
 	if err != nil {
 		return ReceiptCheck{}, pinset.Invalid("%v", err)
 	}
-	var s *identity.Secret
-	if secretOf != nil {
-		s = secretOf(id)
-	}
-	v, err := verify(id, doc.Signed, s)
+	v, err := verify(id, doc.Signed, own)
 	out := ReceiptCheck{Claims: v.claims, Faults: v.faults, Notes: v.notes}
 	if err != nil {
 		out.Faults = append(out.Faults, err.Error())
@@ -78,7 +74,7 @@ func (v *verification) note(format string, args ...any) {
 	v.notes = append(v.notes, fmt.Sprintf(format, args...))
 }
 
-func verify(c identity.ClusterID, signed []byte, secret *identity.Secret) (*verification, error) {
+func verify(c identity.ClusterID, signed []byte, own *identity.Authority) (*verification, error) {
 	v := &verification{}
 	r, issuer, f, err := OpenReceipt(c, signed)
 	if err != nil {
@@ -89,7 +85,7 @@ func verify(c identity.ClusterID, signed []byte, secret *identity.Secret) (*veri
 		CID: r.CID.String(), Cluster: string(c), Name: f.Name(), At: time.Unix(r.At, 0).UTC(), Issuer: issuer, Membership: hex.EncodeToString(r.View[:]),
 	}
 	v.checkMembership()
-	v.checkMemberList(secret)
+	v.checkMemberList(own)
 	if m, ok := v.authority.Member(issuer); ok {
 		v.claims.IssuerName = m.Name
 	} else {
@@ -113,7 +109,7 @@ func (v *verification) checkMembership() {
 		}
 		entries[i].Author = r.Peer
 	}
-	v.authority = identity.NewAuthority(v.founding, identity.Secret{}, entries...)
+	v.authority = identity.NewAuthority(v.founding, entries...)
 	same := func(x, y identity.Entry) bool { return x.Key == y.Key && bytes.Equal(x.Value, y.Value) }
 	if !slices.IsSortedFunc(entries, func(x, y identity.Entry) int { return cmp.Compare(x.Key, y.Key) }) ||
 		!slices.EqualFunc(v.authority.Evidence(), entries, same) {
@@ -127,16 +123,19 @@ func (v *verification) checkMembership() {
 }
 
 // checkMemberList checks that all members in the receipt belong to the cluster. Without
-// the cluster's secret, only the founder's signature can prove this.
-func (v *verification) checkMemberList(secret *identity.Secret) {
-	if secret != nil && v.founding.CheckSecret(*secret) == nil {
-		for _, m := range v.authority.Members() {
-			if !hmac.Equal(m.Proof, secret.Proof(v.founding.ID(), m.Peer)) {
-				v.fault("%s (%s) has not proved that it had the cluster's secret", m.Name, m.Peer)
-			}
+// the cluster's state, only the founder's signature can prove this.
+func (v *verification) checkMemberList(own *identity.Authority) {
+	if own != nil && own.Founding().ID() == v.founding.ID() {
+		members := v.authority.Members()
+		i := slices.IndexFunc(members, func(m identity.Record) bool { return !own.EverMember(m.Peer) })
+		if i < 0 {
+			v.note("this peer belongs to the cluster, and has checked the list of members itself")
+			return
 		}
-		v.note("this peer belongs to the cluster, and has checked the list of members itself")
-		return
+		if v.Founder == nil { // otherwise the founder decides, because this peer's state can be out of date
+			v.fault("%s (%s) was never a member, as far as this peer knows", members[i].Name, members[i].Peer)
+			return
+		}
 	}
 	if v.Founder == nil {
 		v.fault("only a member of the cluster can verify this receipt, because the founder has not signed the list of members")

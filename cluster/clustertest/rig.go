@@ -88,7 +88,7 @@ func NewWith(t testing.TB, n int, p identity.Policy, change func(i int, r *ident
 	t.Helper()
 	r := &Rig{T: t, IDs: identitytest.NewWith(t, n, p), World: &ipfsclienttest.World{}, Cut: map[[2]int]bool{}}
 	r.Shared = &SharedState{rig: r, Rows: map[string]fakeRow{}, seqs: map[peer.ID]uint64{}}
-	r.Shared.Current = identity.NewAuthority(r.IDs.Founding, r.IDs.Secret)
+	r.Shared.Current = r.IDs.Authority(0)
 	for i := range n {
 		rec := r.IDs.Record(i)
 		if change != nil {
@@ -195,7 +195,7 @@ func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, n
 		Findings: func() []health.Finding { return p.findings(p.Surveyor.Health()) },
 	}))
 	p.History = Value(history.New(ctx, p.Members, history.Config{State: state, Feed: historyFeed, Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
-	p.Auditor = audit.New(p.Members, audit.Config{Key: key, Secret: secret, State: state, Blocks: p.Fetcher.Blocks()})
+	p.Auditor = audit.New(p.Members, audit.Config{Key: key, State: state, Blocks: p.Fetcher.Blocks()})
 	p.Planner = plan.New(p.Members, state, p.Cluster)
 	p.Linker = link.New(p.Members, link.Config{
 		State: state, Network: net, Items: p.Surveyor, Capacity: p.Capacity,

@@ -63,7 +63,7 @@ func TestChangeRecordWritesOnlyChanges(t *testing.T) {
 	if m, _ := r.Shared.Current.Member(p.ID()); m.Lent != 7 || m.Seq != 2 {
 		t.Errorf("the record lends %d bytes and has seq %d", m.Lent, m.Seq)
 	}
-	if err := p.ChangeRecord(context.Background(), func(rec *identity.Record) error { rec.Proof = nil; return nil }); pinset.KindOf(err) != pinset.KindInvalid {
+	if err := p.ChangeRecord(context.Background(), func(rec *identity.Record) error { rec.Name = ""; return nil }); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("an invalid record: %v", err)
 	}
 	r.Shared.Fail = errors.New("disk full")

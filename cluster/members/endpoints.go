@@ -2,6 +2,7 @@ package members
 
 import (
 	"context"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -29,7 +30,7 @@ var (
 		Doc: "Make this peer hold copies of all pins of another member."}
 	RemoveMirror = api.Endpoint[Mirrored, api.None]{Method: "DELETE", Path: "/mirrors/{of...}", Scope: pinset.ScopeAdmin,
 		Doc: "Stop mirroring a member."}
-	Invite = api.Endpoint[api.None, pinset.Invite]{Method: "POST", Path: "/cluster/invite", Scope: pinset.ScopeAdmin,
+	Invite = api.Endpoint[InviteOptions, pinset.Invite]{Method: "POST", Path: "/cluster/invite", Scope: pinset.ScopeAdmin,
 		Doc: "Create an invite. Its text is secret."}
 )
 
@@ -37,6 +38,17 @@ var (
 type ByID struct {
 	ID peer.ID `path:"id"` // peer ID of a member
 }
+
+// InviteOptions contains the parameters of Invite. The zero value means no limits.
+type InviteOptions struct {
+	Uses     int           `query:"uses" default:"1" max:"1000000"` // how many peers can join with the invite, or 0 for any number
+	ExpireIn time.Duration `query:"expire-in" default:"168h"`       // how long the invite works, such as 720h, or 0s for ever
+	Role     string        `query:"role"`                           // writer, keeper or observer; by default, the policy decides
+	Note     string        `query:"note"`                           // what the invite is for; all members can read this
+}
+
+// DefaultInvite returns the options of an invite for one friend.
+func DefaultInvite() InviteOptions { return InviteOptions{Uses: 1, ExpireIn: 7 * 24 * time.Hour} }
 
 // RoleChange contains the parameters of SetRole.
 type RoleChange struct {
@@ -66,7 +78,7 @@ type service interface {
 	SetPolicy(ctx context.Context, rules map[string]string) error
 	AddMirror(ctx context.Context, of string) error
 	RemoveMirror(ctx context.Context, of string) error
-	Invite(ctx context.Context) (pinset.Invite, error)
+	Invite(ctx context.Context, o InviteOptions) (pinset.Invite, error)
 }
 
 // Routes returns the endpoints of this package with their handlers.
@@ -86,6 +98,6 @@ func Routes(s service) []api.Route {
 		}),
 		api.Act(AddMirror, func(ctx context.Context, in Mirrored) error { return s.AddMirror(ctx, in.Of) }),
 		api.Act(RemoveMirror, func(ctx context.Context, in Mirrored) error { return s.RemoveMirror(ctx, in.Of) }),
-		api.Answer(Invite, s.Invite),
+		api.Handle(Invite, s.Invite),
 	}
 }

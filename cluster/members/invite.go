@@ -18,21 +18,33 @@ const (
 	inviteAddrs = 6 // maximum number of addresses of each peer in an invite
 )
 
-// Invite returns an invite with the cluster secret and the addresses of some members.
-func (ms *Members) Invite(ctx context.Context) (pinset.Invite, error) {
-	if !ms.IsMember(ms.self) {
-		return pinset.Invite{}, ms.CheckWriter()
+// Invite creates an invite, which contains the addresses of some members. It waits up to five
+// seconds until another writer knows the invite.
+func (ms *Members) Invite(ctx context.Context, o InviteOptions) (pinset.Invite, error) {
+	key, err := identity.NewKey()
+	if err != nil {
+		return pinset.Invite{}, err
+	}
+	terms, e, err := ms.newTerms(key.ID(), o)
+	if err != nil {
+		return pinset.Invite{}, err
 	}
 	peers, out := ms.ReachablePeers(ms.network.InviteAddrs(ctx))
 	if len(peers) == 0 {
 		return out, NoAddressError()
 	}
-	invite := identity.Invite{Cluster: ms.state.Authority().Founding().ID(), Name: ms.state.Authority().Founding().Name(), Secret: ms.cfg.Secret, Peers: peers}
+	invite := identity.Invite{Cluster: ms.state.Authority().Founding().ID(), Name: ms.state.Authority().Founding().Name(), Key: key, Secret: ms.cfg.Secret, Peers: peers}
 	if out.Text = invite.String(); out.Text == "" {
 		return pinset.Invite{}, pinset.Errorf(pinset.KindInternal, "invite: the addresses of the members are too long; shorten network.announce in the configuration")
 	}
 	invite.Peers = peers[:1]
 	out.Short = invite.String()
+	change, err := ms.state.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value})
+	if err != nil {
+		return pinset.Invite{}, err
+	}
+	out.ID, out.Role, out.Uses, out.Expires = identity.InviteID(key.ID()), roleGiven(ms.state.Authority(), terms), terms.Uses, terms.Expire
+	out.OnlyHere = !ms.waitForWriter(ctx, change.Head)
 	return out, nil
 }
 

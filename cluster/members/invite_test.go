@@ -30,7 +30,7 @@ func TestInviteSaysFromWhereFriendsCanJoin(t *testing.T) {
 		{"no Internet", pinset.Connectivity{PublicNetwork: true}, members.HomeAddr, "cannot reach the Internet"},
 	} {
 		r.Peers[0].Net.Connection, r.Peers[0].Net.OwnAddrs = tc.state, members.ParseAddrs(tc.addr)
-		got, err := r.Peers[0].Invite(t.Context())
+		got, err := r.Peers[0].Invite(t.Context(), members.DefaultInvite())
 		if err != nil || (got.LocalOnly == "") != (tc.want == "") || !strings.Contains(got.LocalOnly, tc.want) {
 			t.Errorf("%s: %+v, %v", tc.name, got, err)
 		}

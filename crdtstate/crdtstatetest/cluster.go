@@ -34,7 +34,7 @@ func Memory() crdtstate.Disk {
 
 // Config returns the configuration of the i-th peer, with a new disk in memory.
 func (c *Cluster) Config(i int) crdtstate.Config {
-	return crdtstate.Config{Disk: Memory(), Founding: c.Founding, Secret: c.Secret, Key: c.Keys[i]}
+	return crdtstate.Config{Disk: Memory(), Founding: c.Founding, Key: c.Keys[i]}
 }
 
 // Open opens an empty state of the i-th peer in memory, and closes it at the end of the
@@ -65,9 +65,22 @@ func (c *Cluster) Founded() *crdtstate.State {
 }
 
 // Enter makes the i-th peer a member, by adding its member record to the given state.
+// The founder also admits all other keys.
 func (c *Cluster) Enter(s *crdtstate.State, i int) {
 	c.T.Helper()
-	c.Commit(s, pinset.Op{Key: identity.MemberKey(c.ID(i)), Value: c.Seal(i, c.Record(i))})
+	ops := []pinset.Op{{Key: identity.MemberKey(c.ID(i)), Value: c.Seal(i, c.Record(i))}}
+	if i == 0 {
+		ops = append(ops, c.AdmissionOps()...)
+	}
+	c.Commit(s, ops...)
+}
+
+// AdmissionOps returns the changes with which the founder lets all other keys join.
+func (c *Cluster) AdmissionOps() (ops []pinset.Op) {
+	for _, e := range c.Admissions() {
+		ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
+	}
+	return ops
 }
 
 // All opens a state for each key. All peers are members, and their states are equal.

@@ -64,7 +64,7 @@ func (c *Cluster) ID(i int) peer.ID { return c.Keys[i].ID() }
 // Record returns a valid member record for the peer with the key Keys[i].
 func (c *Cluster) Record(i int) identity.Record {
 	return identity.Record{
-		Peer: c.ID(i), Name: fmt.Sprintf("peer%d", i), Proof: c.Secret.Proof(c.Founding.ID(), c.ID(i)),
+		Peer: c.ID(i), Name: fmt.Sprintf("peer%d", i),
 		Lent: 1e12, State: identity.Active, Seq: 1, Level: identity.OwnLevel,
 	}
 }
@@ -91,14 +91,25 @@ func (c *Cluster) Entry(i int) identity.Entry {
 	return identity.Entry{Author: c.ID(i), Priority: uint64(i) + 1, Key: e.Key, Value: e.Value}
 }
 
-// Authority returns an Authority in which the first n keys are members.
+// Admissions returns the changes with which the founder lets all other keys join.
+func (c *Cluster) Admissions() (out []identity.Element) {
+	for _, k := range c.Keys[1:] {
+		out = append(out, identity.Admission(k.ID()))
+	}
+	return out
+}
+
+// Authority returns an Authority in which the first n keys are members. The others are admitted.
 func (c *Cluster) Authority(n int) *identity.Authority {
 	c.T.Helper()
 	var all []identity.Entry
 	for i := range n {
 		all = append(all, c.Entry(i))
 	}
-	return identity.NewAuthority(c.Founding, c.Secret, all...)
+	for _, e := range c.Admissions() {
+		all = append(all, identity.Entry{Author: c.ID(0), Priority: 1, Key: e.Key, Value: e.Value})
+	}
+	return identity.NewAuthority(c.Founding, all...)
 }
 
 // SameAuthority reports whether all fields of two Authorities are equal.

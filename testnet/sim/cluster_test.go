@@ -45,6 +45,7 @@ type Cluster struct {
 type Peer struct {
 	Number            int
 	Key               identity.Key
+	Invite            identity.Key // key of the invite with which the peer joins
 	Dir               string
 	Store             string          // "badger", "pebble" or "memory"
 	Removed           bool            // the peer was removed from the cluster and is stopped
@@ -95,7 +96,23 @@ func (c *Cluster) key(number int) (identity.Key, error) {
 // NewPeer returns a stopped peer. Start makes it join the cluster.
 func (c *Cluster) NewPeer(number int, store, dir string) (*Peer, error) {
 	key, err := c.key(number)
-	return &Peer{Number: number, Key: key, Dir: dir, Store: store, cluster: c}, err
+	invite, inviteErr := c.inviteKey(number)
+	return &Peer{Number: number, Key: key, Invite: invite, Dir: dir, Store: store, cluster: c}, errors.Join(err, inviteErr)
+}
+
+func (c *Cluster) inviteKey(number int) (identity.Key, error) { return c.key(1<<20 + number) }
+
+// maxPeers is the number of peers for which the founder makes an invite.
+const maxPeers = 32
+
+// firstInvites returns the invites in the founder's first delta, one for each peer.
+func (p *Peer) firstInvites() (ops []pinset.Op) {
+	for number := 1; p.Number == 0 && number < maxPeers; number++ {
+		key, _ := p.cluster.inviteKey(number) // cannot fail, because the seed is long enough
+		e, _ := identity.Terms{Uses: 1}.Element(key.ID())
+		ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
+	}
+	return ops
 }
 
 func (p *Peer) AddrInfo() peer.AddrInfo {
@@ -115,7 +132,7 @@ func (p *Peer) authority() *identity.Authority {
 func (p *Peer) record(seq uint64) ([]byte, error) {
 	id := p.cluster.Founding.ID()
 	return identity.Record{
-		Peer: p.Key.ID(), Name: fmt.Sprintf("peer-%d", p.Number), Proof: p.cluster.Secret.Proof(id, p.Key.ID()),
+		Peer: p.Key.ID(), Name: fmt.Sprintf("peer-%d", p.Number),
 		Lent: uint64(p.Number+1) << 30, State: identity.Active, Seq: seq, Level: identity.OwnLevel,
 		Domains: []string{fmt.Sprintf("home-%d", p.Number)},
 	}.Seal(p.Key, id)
@@ -129,8 +146,9 @@ func (p *Peer) config(record []byte) gossip.Config {
 			return site.NewHost(append(opts, p.cluster.HostOptions(p.Number)...)...)
 		}
 	}
+	ticket, _ := identity.Invite{Cluster: p.cluster.Founding.ID(), Key: p.Invite}.Ticket(p.Key.ID()) // cannot fail, because NewPeer has set the key
 	return gossip.Config{
-		Key: p.Key, Secret: p.cluster.Secret, Founding: p.cluster.Founding, Record: record,
+		Key: p.Key, Secret: p.cluster.Secret, Founding: p.cluster.Founding, Record: record, Ticket: ticket,
 		Listen: []ma.Multiaddr{site.Listen}, Bootstrap: p.Bootstrap,
 		NewHost: newHost, Relay: p.cluster.HostOptions != nil, Log: p.cluster.Log.With("peer", p.Number),
 		Clock: p.clock(),
@@ -145,7 +163,7 @@ func (p *Peer) clock() func() time.Time {
 // Start starts the peer, which joins the cluster in the background.
 func (p *Peer) Start(ctx context.Context) error {
 	cfg := crdtstate.Config{
-		Dir: p.Dir, Store: p.Store, Founding: p.cluster.Founding, Secret: p.cluster.Secret, Key: p.Key,
+		Dir: p.Dir, Store: p.Store, Founding: p.cluster.Founding, Key: p.Key,
 		Log: p.cluster.Log.With("peer", p.Number),
 	}
 	if p.Store == "memory" {
@@ -164,7 +182,7 @@ func (p *Peer) Start(ctx context.Context) error {
 		return errors.Join(err, state.Close())
 	}
 	n, err := gossip.New(p.config(shown), gossip.Deps{
-		Blocks: state, Authority: state.Authority,
+		Blocks: state, Authority: state.Authority, Commit: state.Commit,
 		Refused: func(err error) bool { return errors.Is(err, crdtstate.ErrRefused) },
 		Summary: state.Summary,
 		Epochs:  state, StatusReports: &statusReports{},
@@ -204,7 +222,7 @@ func (p *Peer) announce(ctx context.Context, state *crdtstate.State, n *gossip.N
 func (p *Peer) joinCluster(ctx context.Context, s *crdtstate.State, record []byte) {
 	for !s.Authority().IsMember(p.Key.ID()) {
 		if s.Summary().Blocks > 0 || p.Number == 0 {
-			_, err := s.Commit(ctx, pinset.Op{Key: identity.MemberKey(p.Key.ID()), Value: record})
+			_, err := s.Commit(ctx, append(p.firstInvites(), pinset.Op{Key: identity.MemberKey(p.Key.ID()), Value: record})...)
 			if err == nil {
 				return
 			}

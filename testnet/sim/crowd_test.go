@@ -69,7 +69,7 @@ func newCrowd(t *testing.T, n int) *crowd {
 		peers = append(peers, p)
 		entries = append(entries, identity.Entry{Author: p.Key.ID(), Priority: uint64(i + 1), Key: identity.MemberKey(p.Key.ID()), Value: raw})
 	}
-	authority := identity.NewAuthority(cluster.Founding, cluster.Secret, entries...)
+	authority := identity.NewAuthority(cluster.Founding, entries...)
 	c := &crowd{}
 	ctx, cancel := context.WithCancel(t.Context())
 	c.cancel = cancel

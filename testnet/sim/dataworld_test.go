@@ -167,7 +167,7 @@ func (w *world) join(lent uint64) {
 	w.must(err)
 	w.must(daemon.Save(path, cfg))
 	if len(w.members) > 0 {
-		invite, err := client.Get(w.t.Context(), w.computers[0].api, members.Invite)
+		invite, err := client.Call(w.t.Context(), w.computers[0].api, members.Invite, members.DefaultInvite())
 		w.must(err)
 		_, err = daemon.Join(w.t.Context(), c.options(newPipeListener()), invite.Text)
 		w.must(err)

@@ -89,7 +89,7 @@ func TestChecksFindWrongHeadsStatesAndSnapshots(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		none := identity.NewAuthority(p.cluster.Founding, p.cluster.Secret)
+		none := identity.NewAuthority(p.cluster.Founding)
 		if err := h.checkHeads(state.Authority(), 3); err != nil {
 			t.Error(err)
 		}

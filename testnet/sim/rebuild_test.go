@@ -24,7 +24,7 @@ func (p *simulation) checkRebuilt(ctx context.Context, o *Peer, h history) (err 
 	if err != nil {
 		return err
 	}
-	rebuilt, err := crdtstate.Open(ctx, crdtstate.Config{Disk: crdtstatetest.Memory(), Founding: p.cluster.Founding, Secret: p.cluster.Secret, Key: key, Log: p.cluster.Log})
+	rebuilt, err := crdtstate.Open(ctx, crdtstate.Config{Disk: crdtstatetest.Memory(), Founding: p.cluster.Founding, Key: key, Log: p.cluster.Log})
 	if err != nil {
 		return err
 	}

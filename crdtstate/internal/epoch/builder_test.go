@@ -26,7 +26,7 @@ type bench struct {
 func (b bench) open(db store.DB) *epoch.Epoch {
 	b.t.Helper()
 	cfg := b.Config(0)
-	e, err := epoch.Open(db, identity.NewAuthority(cfg.Founding, cfg.Secret))
+	e, err := epoch.Open(db, identity.NewAuthority(cfg.Founding))
 	if err != nil {
 		b.t.Fatal(err)
 	}

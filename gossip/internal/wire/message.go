@@ -143,7 +143,8 @@ type Answer struct {
 // JoinRequest asks a member to let the sender join. It starts a /pinfold/join/1 stream.
 type JoinRequest struct {
 	Cluster string `cbor:"c"`
-	Record  []byte `cbor:"r"` // signed member record of the sender; proves that the sender has the cluster secret
+	Record  []byte `cbor:"r"`           // signed member record of the sender
+	Ticket  []byte `cbor:"i,omitempty"` // proves that the sender has an invite
 
 	// The following fields are empty if the sender has not evicted anybody.
 	Evicted [][]byte `cbor:"e,omitempty"` // IDs of the peers that the sender has evicted
@@ -154,6 +155,9 @@ type JoinRequest struct {
 // reason.
 type JoinResponse struct {
 	Refused   string   `cbor:"r,omitempty"`
+	Unknown   bool     `cbor:"u,omitempty"` // true if the sender does not know the invite
+	Later     bool     `cbor:"l,omitempty"` // true if the invite is valid, but another member must admit the receiver
+	Secrets   [][]byte `cbor:"s,omitempty"` // all secrets of the cluster, oldest first
 	EvictedBy [][]byte `cbor:"e,omitempty"` // IDs of the admins who have evicted the receiver
 	Founding  []byte   `cbor:"f,omitempty"`
 	Addresses [][]byte `cbor:"k,omitempty"` // signed peer records, which contain the addresses of the members
