@@ -3,7 +3,10 @@ package cli
 import (
 	"fmt"
 	"io"
+	"os"
+	"regexp"
 	"strconv"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -190,4 +193,28 @@ func printOnline(w io.Writer, dir daemon.Dir, g daemon.StartInfo, first bool) {
 		fmt.Fprintf(w, "  note: %s\n", wrap(note, 8))
 	}
 	fmt.Fprintln(w)
+}
+
+// noteCluster remembers the beginning of commands for the cluster in --cluster; see inCluster.
+func noteCluster(c *cli.Context) {
+	if name := clusterOption(c); name != os.Getenv(clusterEnv) {
+		if dir, err := directory(c); err == nil {
+			c.App.Metadata = map[string]any{"program": dir.Program()}
+		}
+	}
+}
+
+var commandInHint = regexp.MustCompile(`\bpinfold [a-z]+`)
+
+// inCluster adds the user's --cluster to the commands in a hint. Without it, they would change
+// the default cluster.
+func inCluster(a *cli.App, hint string) string {
+	program, selected := a.Metadata["program"].(string)
+	return commandInHint.ReplaceAllStringFunc(hint, func(found string) string {
+		name := strings.TrimPrefix(found, "pinfold ")
+		if !selected || name == "cluster" || name == "join" || findCommand(a.Commands, name) == nil {
+			return found
+		}
+		return program + " " + name
+	})
 }

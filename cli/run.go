@@ -63,7 +63,7 @@ func Run(ctx context.Context, args []string, s Streams) int {
 	}
 	printProblem(s.Err, "error", text)
 	if hint := pinset.HintOf(err); hint != "" {
-		printProblem(s.Err, "hint", hint)
+		printProblem(s.Err, "hint", inCluster(a, hint))
 	}
 	return pinset.KindOf(err).Info().Exit
 }
@@ -142,6 +142,7 @@ func prepare(cmd *cli.Command) {
 	cmd.HideHelpCommand = true // do not add urfave/cli's subcommand "help", because the user can have named a file or a member "help"
 	act := cmd.Action
 	cmd.Action = func(c *cli.Context) error {
+		noteCluster(c)
 		if err := checkArguments(c); err != nil {
 			return err
 		}

@@ -202,7 +202,7 @@ func (d *Daemon) newWeb(api *client.Client) *web.Server {
 	id := d.key.ID().String()
 	return web.New(web.Config{
 		API:       api,
-		Authorise: d.authorise, Addrs: d.webAddrs, ID: id[len(id)-8:], Log: d.log,
+		Authorise: d.authorise, Addrs: d.webAddrs, Clusters: d.clusterNames, ID: id[len(id)-8:], Log: d.log,
 	})
 }
 

@@ -331,3 +331,12 @@ func (d *Daemon) safety(ctx context.Context) string {
 	}
 	return string(o.State)
 }
+
+// clusterNames implements web.Config.Clusters.
+func (d *Daemon) clusterNames() ([]api.Cluster, string) {
+	all := d.opts.Dir.Clusters()
+	for i := range all {
+		all[i].Current = Dir(all[i].Directory) == d.opts.Dir
+	}
+	return all, d.opts.Dir.Program()
+}

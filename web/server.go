@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
@@ -24,6 +25,10 @@ type Config struct {
 	Addrs     func() []string      // returns the URLs under which browsers reach the page, without a slash at the end
 	ID        string               // a name for the cookie that differs between the peers on a computer
 	Log       *slog.Logger
+
+	// Clusters returns the names of this computer's clusters, and how commands for this one begin.
+	// Every page calls it, so it must be fast. It may be nil.
+	Clusters func() (all []api.Cluster, program string)
 }
 
 // Server answers the requests of browsers. It is safe for concurrent use.
@@ -65,6 +70,10 @@ func New(c Config) *Server {
 	s.page("GET /web/plan", s.plan)
 	s.page("GET /web/rules", s.rulePage)
 	s.action("POST /web/rules", s.rulePage, s.changeRules)
+	s.page("GET /web/clusters", s.clusterPage)
+	s.routes.HandleFunc("GET /web/clusters/open", s.private(s.openCluster))
+	s.action("POST /web/clusters/change", s.clusterPage, s.changeCluster)
+	s.action("POST /web/clusters/join", s.clusterPage, s.joinCluster)
 	s.page("GET /web/computer", s.computer)
 	s.action("POST /web/computer/settings", s.computer, s.changeSettings)
 	s.action("POST /web/computer/pause", s.computer, s.pause)

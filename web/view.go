@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -34,6 +35,10 @@ type view struct {
 	Form     url.Values // values of a rejected form, so that the user does not have to type them again
 	Now      time.Time
 	Data     any
+
+	Clusters     []api.Cluster // all clusters of this computer
+	Program      string        // beginning of commands for this cluster, such as "pinfold --cluster family"
+	LentToOthers uint64        // bytes that this computer lends to its other clusters
 }
 
 // notice is a message that appears once, after an action. It must fit into a cookie of 4096
@@ -181,6 +186,7 @@ func (s *Server) load(r *http.Request, v *view) error {
 		return err
 	}
 	v.Self, v.Cluster, v.Now = self.Peer, self.ClusterName, time.Now()
+	s.addClusters(v)
 	v.Answer = answerTo(&v.Overview, v.Now, v.DiskIsFull())
 	v.Members, err = s.members(r, v)
 	return err

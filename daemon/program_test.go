@@ -1,0 +1,214 @@
+package daemon_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// computerOptions returns the options of a new computer whose peers stay on the loopback interface.
+func computerOptions(t *testing.T, name string) daemon.Options {
+	dir, err := os.MkdirTemp("", "pf") // the path of a socket must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return daemon.Options{Dir: daemon.Dir(dir), Flags: map[string]string{
+		"name": name, "give": "10MB", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "network.listen": "/ip4/127.0.0.1/tcp/0",
+		"api.listen": "127.0.0.1:0", "proxy.listen": "", "network.bootstrap": "", "network.mdns": "false", "network.port_map": "false", "tracker.reserve": "0B",
+	}}
+}
+
+// runComputer creates clusters with these names, runs them until the test ends, and returns
+// their greetings by name.
+func runComputer(t *testing.T, o daemon.Options, names ...string) map[string]daemon.StartInfo {
+	for _, name := range names {
+		if _, err := daemon.NewCluster(t.Context(), o, name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	started, done := make(chan daemon.StartInfo, 10), make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := daemon.Up(ctx, daemon.Options{Dir: o.Dir}, func(g daemon.StartInfo) { started <- g }); err != nil {
+			t.Error(err)
+		}
+	}()
+	t.Cleanup(func() { stop(); <-done })
+	out := map[string]daemon.StartInfo{}
+	for range names {
+		select {
+		case g := <-started:
+			out[g.ClusterName] = g
+		case <-done:
+			t.FailNow()
+		}
+	}
+	return out
+}
+
+func TestPageSwitchesRenamesAndJoins(t *testing.T) {
+	t.Parallel()
+	o := computerOptions(t, "ann")
+	up := runComputer(t, o, "archive", "family")
+	jar, _ := cookiejar.New(nil)
+	browser := &http.Client{Jar: jar}
+	defer browser.CloseIdleConnections()
+	var at *url.URL
+	visit := func(link string, form url.Values, want string) string {
+		t.Helper()
+		get := browser.Get
+		if form != nil {
+			form.Set("then", "/web/clusters")
+			get = func(link string) (*http.Response, error) { return browser.PostForm(link, form) }
+		}
+		r, err := get(link)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Body.Close()
+		page, _ := io.ReadAll(r.Body)
+		if at = r.Request.URL; !strings.Contains(string(page), want) {
+			t.Fatalf("%s does not show %q:\n%s", link, want, page)
+		}
+		return string(page)
+	}
+	page := visit(up["archive"].Web, nil, "Switch to <bdi>family")
+	first := at.String()
+	visit("http://"+at.Host+regexp.MustCompile(`/session/\w+/web/clusters/open[^"]*`).FindString(page), nil, "Switch to <bdi>archive")
+	visit(first+"web/clusters/change", url.Values{"cluster": {"archive"}, "name": {"photos"}}, `href="`+strings.TrimPrefix(first, "http://"+valueOf(url.Parse(first)).Host)+`"><bdi>photos`)
+	visit(first+"web/clusters/change", url.Values{"form": {up["archive"].Cluster}, "cluster": {"photos"}, "name": {"Family"}}, "already has a cluster called")
+
+	friend := computerOptions(t, "bob")
+	runComputer(t, friend, "choir")
+	invite := inviteFrom(t, client.New(friend.Dir.Socket(), ""))
+	own := client.New(o.Dir.Socket(), "")
+	if _, err := clienttest.Pin(t.Context(), own, pinNumber(1), ""); err != nil {
+		t.Fatal(err)
+	}
+	visit(first+"web/clusters/join", url.Values{"form": {"join"}, "invite": {invite}, "give": {"1000000"}}, "Cannot lend")
+	visit(first+"web/clusters/join", url.Values{"invite": {invite}, "give": {"0.01"}}, "You have joined “choir”")
+	visit(first+"web/clusters/join", url.Values{"invite": {invite}}, "You are already in “choir”")
+	if all := valueOf(client.Get(t.Context(), own, api.ListClusters)); len(all) != 3 || slices.ContainsFunc(all, func(c api.Cluster) bool { return !c.Running }) {
+		t.Errorf("the clusters are %+v, want three that run", all)
+	}
+
+	// A limited token gets nothing from the other clusters, and no token works in another one.
+	address := func(name string) string { return valueOf(url.Parse(up[name].Web)).Host }
+	limited := valueOf(own.AddToken(t.Context(), api.Token{Scopes: []string{"read", "pin", "add"}}, "")).Text
+	guest := client.New(address("archive"), limited)
+	if _, err := client.Call(t.Context(), guest, api.ClusterLogin, api.ByCluster{Cluster: "family"}); pinset.KindOf(err) != pinset.KindForbidden {
+		t.Errorf("login link for a limited token: %v", err)
+	}
+	if _, err := client.Get(t.Context(), guest, api.ListClusters); pinset.KindOf(err) != pinset.KindForbidden {
+		t.Errorf("list of clusters for a limited token: %v", err)
+	}
+	if _, err := client.New(address("family"), limited).Self(t.Context()); pinset.KindOf(err) != pinset.KindUnauthorised {
+		t.Errorf("token of another cluster: %v", err)
+	}
+	visit("http://"+address("archive")+"/web/clusters/open?cluster=family", nil, "Log in")
+}
+
+func inviteFrom(t *testing.T, c *client.Client) string {
+	return valueOf(client.Call(t.Context(), c, members.Invite, members.DefaultInvite())).Text
+}
+
+func valueOf[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
+	t.Parallel()
+	o := computerOptions(t, "ann")
+	most := pinset.FormatSize(valueOf(disk.Free(string(o.Dir))) / 10 * 7)
+	up := runComputer(t, o, "archive", "family")
+	archive, family := client.New(o.Dir.Socket(), ""), client.New(daemon.Dir(up["family"].Directory).Socket(), "")
+	valueOf(archive.Set(t.Context(), map[string]string{"give": most}))
+	refused := func(what string, err error) {
+		if err == nil || !strings.Contains(err.Error(), "to other clusters") {
+			t.Errorf("%s: %v, want a refusal", what, err)
+		}
+	}
+	_, err := family.Set(t.Context(), map[string]string{"give": most})
+	refused("give", err)
+	_, err = daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir, Flags: map[string]string{"give": most}}, "third")
+	refused("cluster new", err)
+
+	third := daemon.Dir(valueOf(daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir}, "third")).Directory)
+	cfg := valueOf(daemon.Load(third.Config(), nil))
+	if cfg.Give > valueOf(pinset.ParseSize(most))/3 {
+		t.Errorf("a new cluster is lent %d bytes by default, although another one is lent %s", cfg.Give, most)
+	}
+	cfg.Give = valueOf(pinset.ParseSize(most))
+	if err := daemon.Save(third.Config(), cfg); err != nil {
+		t.Fatal(err)
+	}
+	valueOf(family.Set(t.Context(), map[string]string{"give": "5MB"})) // lending less always works
+	_, findings, err := family.Health(t.Context())
+	if !slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Code == "lent-too-much" }) {
+		t.Errorf("health: %+v, %v; want a warning", findings, err)
+	}
+}
+
+func TestFurtherPeersGetFreePorts(t *testing.T) {
+	t.Parallel()
+	busy := valueOf(net.Listen("tcp", "127.0.0.1:0"))
+	defer busy.Close()
+	o := computerOptions(t, "ann")
+	o.Flags["api.listen"], o.Flags["network.listen"] = busy.Addr().String(), "/ip4/127.0.0.1/tcp/9096,/ip6/::1/udp/9096/quic-v1"
+	seen := map[string]bool{}
+	for _, name := range []string{"one", "two", "three"} {
+		cfg := valueOf(daemon.Load(daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, name)).Directory).Config(), nil))
+		for _, addr := range append(cfg.Network.Listen, cfg.API.Listen) {
+			if seen[addr] {
+				t.Errorf("cluster %s listens on %s too", name, addr)
+			}
+			seen[addr] = true
+		}
+		if cfg.Name != "ann" || cfg.Proxy.Listen != "" || len(cfg.Network.Bootstrap) > 0 {
+			t.Errorf("cluster %s lacks the settings of the first peer: %+v", name, cfg)
+		}
+		o.Flags = nil
+	}
+}
+
+func TestNewPeerAsksForNamesAndSpace(t *testing.T) {
+	t.Parallel()
+	o := computerOptions(t, "")
+	delete(o.Flags, "name")
+	delete(o.Flags, "give")
+	answers := []string{"ann", "500", "900PB", "20MB", "choir"} // the peer asks again after a size that makes no sense
+	o.AskText = func(question, suggestion string) (answer string) {
+		if len(answers) == 0 || suggestion == "" {
+			t.Fatalf("asked %q and suggested %q", question, suggestion)
+		}
+		answer, answers = answers[0], answers[1:]
+		return answer
+	}
+	made := valueOf(daemon.Init(t.Context(), o, ""))
+	if cfg := valueOf(daemon.Load(o.Dir.Config(), nil)); made.Name != "choir" || cfg.Name != "ann" || cfg.Give != 20e6 {
+		t.Errorf("cluster %q, member %q, lends %d", made.Name, cfg.Name, cfg.Give)
+	}
+	valueOf(daemon.Init(t.Context(), o, "")) // a peer that exists asks nothing
+}

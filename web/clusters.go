@@ -1,0 +1,80 @@
+package web
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// addClusters adds what the layout needs for the switch between the clusters of this computer.
+func (s *Server) addClusters(v *view) {
+	if s.Clusters == nil {
+		return
+	}
+	v.Clusters, v.Program = s.Clusters()
+	for _, c := range v.Clusters {
+		if c.Current {
+			v.Cluster = c.Name
+		} else {
+			v.LentToOthers += c.Lends
+		}
+	}
+}
+
+func (s *Server) clusterPage(r *http.Request, v *view) (_ string, err error) {
+	v.Title = "Your clusters"
+	v.Data, err = client.Get(r.Context(), s.API, api.ListClusters)
+	return "clusters", err
+}
+
+// openCluster sends the browser to the page of another cluster, with a link that logs it in
+// there. It answers a link and not a form, because forms may only lead to this server. Other
+// websites cannot use that link, because they do not know the session's prefix.
+func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
+	links, err := client.Call(r.Context(), s.API, api.ClusterLogin, api.ByCluster{Cluster: r.URL.Query().Get("cluster")})
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	scheme, setting := "http://", "api.listen"
+	if r.TLS != nil {
+		scheme, setting = "https://", "web.listen"
+	}
+	for _, link := range links {
+		if strings.HasPrefix(link, scheme) {
+			http.Redirect(w, r, link, http.StatusSeeOther)
+			return
+		}
+	}
+	s.fail(w, r, pinset.Errorf(pinset.KindConflict, "the page of that cluster is off, because its setting %s is empty", setting).
+		WithHint("restart pinfold with: pinfold --cluster NAME up --set %s=ADDRESS", setting))
+}
+
+func (s *Server) changeCluster(r *http.Request) (*notice, error) {
+	which := api.ByCluster{Cluster: r.PostForm.Get("cluster")}
+	if r.PostForm.Get("do") == "default" {
+		return &notice{Text: "Commands now use this cluster."}, client.Do(r.Context(), s.API, api.DefaultCluster, which)
+	}
+	name := strings.TrimSpace(r.PostForm.Get("name"))
+	return &notice{Text: fmt.Sprintf("The cluster is now called “%s” on this computer.", name)},
+		client.Do(r.Context(), s.API, api.RenameCluster, api.Rename{ByCluster: which, Name: name})
+}
+
+func (s *Server) joinCluster(r *http.Request) (*notice, error) {
+	settings := map[string]string{}
+	if name := strings.TrimSpace(r.PostForm.Get("member")); name != "" {
+		settings["name"] = name
+	}
+	if give := strings.TrimSpace(r.PostForm.Get("give")); give != "" {
+		settings["give"] = give + "GB"
+	}
+	joined, err := s.API.Join(r.Context(), r.PostForm.Get("invite"), settings)
+	if joined.Known {
+		return &notice{Text: fmt.Sprintf("You are already in “%s”.", joined.Name)}, err
+	}
+	return &notice{Text: fmt.Sprintf("You have joined “%s”.", joined.Name)}, err
+}
