@@ -33,11 +33,12 @@ type Authority struct {
 type peerInfo struct {
 	record         register[Record]
 	role           register[Role]
-	admissions     []admission // sorted by height; never changed
-	maxSeq         uint64      // highest sequence number of the peer's records
-	maxIncarnation uint64      // highest incarnation in the peer's records; this number rises when the peer joins again
-	leftBelow      uint64      // records with an incarnation below this number are invalid, because the peer has left the cluster
-	absentBelow    uint64      // records with an incarnation below this number are invalid, because the peer was removed for absence
+	ballot         register[ballot] // the peer's vote for a new admin
+	admissions     []admission      // sorted by height; never changed
+	maxSeq         uint64           // highest sequence number of the peer's records
+	maxIncarnation uint64           // highest incarnation in the peer's records; this number rises when the peer joins again
+	leftBelow      uint64           // records with an incarnation below this number are invalid, because the peer has left the cluster
+	absentBelow    uint64           // records with an incarnation below this number are invalid, because the peer was removed for absence
 	absenceVotes   map[absenceVote]struct{}
 	adminSince     uint64             // 1 + the height of the lowest block that made the peer an admin; 0 if there is none
 	evictedBy      map[peer.ID]uint64 // maps each admin who has evicted the peer to a number; the peer's records with an incarnation below this number are invalid
@@ -130,6 +131,8 @@ func (a *Authority) With(entries ...Entry) *Authority {
 			b.addLink(e)
 		case strings.HasPrefix(e.Key, RemovalPrefix):
 			addRemoval(e, edit)
+		case strings.HasPrefix(e.Key, BallotPrefix):
+			addBallot(e, edit)
 		case e.Key == PolicyKey:
 			if p, err := DecodePolicy(e.Value); err == nil {
 				b.policy.update(p, e)

@@ -84,7 +84,7 @@ func (a *Authority) checkControl(author peer.ID, role Role, e Element) error {
 	case 'm':
 		return a.checkMember(author, e)
 	case 'c':
-		if role != RoleAdmin {
+		if role != RoleAdmin && !a.isAppointment(author, e) {
 			return fmt.Errorf("%s: %s has the role %s and is not an admin", e.Key, author, role)
 		}
 		return a.checkAdminChange(e)
@@ -92,6 +92,8 @@ func (a *Authority) checkControl(author peer.ID, role Role, e Element) error {
 		return a.checkInvite(author, e)
 	case 'j':
 		return a.checkAdmission(author, e)
+	case 'v':
+		return a.checkBallot(author, e)
 	case 'x':
 		return a.checkRemoval(author, role, e)
 	}

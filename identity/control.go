@@ -47,10 +47,10 @@ func Eviction(removed, admin peer.ID) Entry {
 }
 
 // IsControl reports whether a key belongs to a member record, a setting, a removal, an
-// invite or an admission.
+// invite, an admission or a ballot.
 func IsControl(key string) bool {
 	p := prefix(key)
-	return p == 'm' || p == 'c' || p == 'x' || p == 'i' || p == 'j'
+	return p == 'm' || p == 'c' || p == 'x' || p == 'i' || p == 'j' || p == 'v'
 }
 
 // Entry is a member record, a setting or a removal in the replicated state.

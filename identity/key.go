@@ -66,6 +66,20 @@ func LoadKey(path string) (Key, error) {
 	if err != nil {
 		return Key{}, fmt.Errorf("load key: %w", err)
 	}
+	return parseKey(path, text)
+}
+
+// ReadKeyCopy is like LoadKey, but accepts a file that other users can read, such as one on a
+// USB stick.
+func ReadKeyCopy(path string) (Key, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return Key{}, fmt.Errorf("load key: %w", err)
+	}
+	return parseKey(path, text)
+}
+
+func parseKey(path string, text []byte) (Key, error) {
 	body, ok := strings.CutPrefix(strings.TrimSpace(string(text)), keyLine)
 	if !ok {
 		return Key{}, fmt.Errorf("load key %s: the file does not start with %q", path, keyLine)

@@ -138,7 +138,7 @@ func CheckKey(key string) error {
 			return fmt.Errorf("key %q: want %q", key, SizeKey(c))
 		}
 		return nil
-	case identity.MemberPrefix, identity.ControlPrefix, identity.RemovalPrefix, identity.InvitePrefix, identity.AdmissionPrefix:
+	case identity.MemberPrefix, identity.ControlPrefix, identity.RemovalPrefix, identity.InvitePrefix, identity.AdmissionPrefix, identity.BallotPrefix:
 		return nil // identity.Authority checks the part after the prefix
 	}
 	return fmt.Errorf("key %q: unknown prefix", key)
