@@ -216,7 +216,8 @@ func replaceCommand() *cli.Command {
 		Name: "replace", Usage: "move a member's data to a new member (admins only)", ArgsUsage: "OLD NEW",
 		Description: "Both must be members. OLD hands over its data to NEW, and gets no new pins.\n" +
 			"The other members keep what they have if NEW lends as much disk space as OLD.\n" +
-			"If OLD is already gone, use its peer ID instead of its name.\n\n" +
+			"If OLD is already gone, use its peer ID instead of its name. If both have the\n" +
+			"same name, NEW also gets the role of OLD, and its place if NEW has set none.\n\n" +
 			"Example: pinfold replace old-nas new-nas",
 		Action: memberAction(func(c *cli.Context, running *client.Client, old peer.ID) (string, error) {
 			by, err := memberNamed(c, running, c.Args().Get(1))

@@ -201,6 +201,7 @@ func (a apiDaemon) RevokeToken(_ context.Context, id string) error {
 func (d *Daemon) newWeb(api *client.Client) *web.Server {
 	id := d.key.ID().String()
 	return web.New(web.Config{
+		Key:       d.downloadKey,
 		API:       api,
 		Authorise: d.authorise, Addrs: d.webAddrs, Clusters: d.clusterNames, ID: id[len(id)-8:], Log: d.log,
 	})

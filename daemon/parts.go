@@ -114,6 +114,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "tracker", run: d.tracker.Run, health: d.tracker.Health},
 		{name: "IPFS node", run: d.node.run, health: d.node.Health},
 		{name: "settings", health: d.settings.Health},
+		{name: "key", health: d.checkOnlyAdmin},
 		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},
 		{name: "members", run: ms.Run, routes: members.Routes(ms), health: ms.Health, metrics: ms.Metrics()},
 		{name: "fetch", run: d.fetcher.Run, health: d.fetcher.Health},

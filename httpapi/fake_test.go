@@ -171,7 +171,13 @@ func (f *fake) Replace(_ context.Context, old, by peer.ID) error {
 	return f.recordCall("replace by "+by.String(), old)
 }
 
-func (f *fake) Drain(_ context.Context, id peer.ID) error   { return f.recordCall("drain", id) }
+func (f *fake) Drain(_ context.Context, id peer.ID) error          { return f.recordCall("drain", id) }
+func (f *fake) Election(context.Context) (members.Election, error) { return members.Election{}, nil }
+
+func (f *fake) Vote(_ context.Context, id peer.ID) (members.Election, error) {
+	return members.Election{}, f.recordCall("vote", id)
+}
+
 func (f *fake) Undrain(_ context.Context, id peer.ID) error { return f.recordCall("undrain", id) }
 func (f *fake) SetRole(_ context.Context, id peer.ID, role string) error {
 	return f.recordCall("role "+role, id)

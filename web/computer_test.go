@@ -49,7 +49,7 @@ func (a *archive) computer(r *http.Request) any {
 		if a.free == 0 {
 			return api.Health{Entries: []health.Finding{{Code: "disk-reserve", Severity: health.Error, Title: "the disk is full"}}}
 		}
-		return api.Health{OK: true, Entries: []health.Finding{}}
+		return api.Health{OK: true, Entries: a.findings}
 	case "GET /disk":
 		return pinset.RepoStat{Used: self.Used, Free: a.free}
 	case "GET /queue":

@@ -27,6 +27,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/cluster/rules"
@@ -54,6 +55,8 @@ type archive struct {
 	published  []publish.Published
 	members    []pinset.Peer
 	offline    []peer.ID
+	findings   []health.Finding
+	election   members.Election
 	linked     []pinset.TreeCluster
 	refuse     error // answer to uploads, nil to accept them
 	server     *web.Server
@@ -285,6 +288,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			}
 			lines = append(lines, api.Peer{Peer: m})
 		}
+	case "GET /election", "POST /peers/" + testPeer("attic").String() + "/vote":
+		lines = append(lines, a.election)
 	case "GET /agreement":
 		lines = append(lines, pinset.Agreement{Members: len(a.members), Online: len(a.members) - len(a.offline), Offline: a.offline})
 	case "GET /capacity":
@@ -588,7 +593,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 		return strings.Fields(site().URL + " " + a.lan)
 	}
 	page = web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, Addrs: addrs,
-		ID: "test", Log: slog.New(slog.DiscardHandler)})
+		Key: func() ([]byte, error) { return []byte("the key"), nil }, ID: "test", Log: slog.New(slog.DiscardHandler)})
 	both := http.NewServeMux()
 	both.Handle("/", page)
 	both.Handle("/data/", a)

@@ -207,7 +207,7 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	d := &membersData{Members: all, Admin: v.Self.Role == "admin"}
+	d := &membersData{Members: all, Admin: v.IsAdmin()}
 	d.Summary = fmt.Sprintf("%s are online. Together they lend %s, and %s are in use.", onlineCount(all), size(capacity.Lent), size(capacity.Used))
 	if len(all) == 1 {
 		d.Summary = "You are alone. Invite somebody, so that your items survive a broken disk."
@@ -267,7 +267,7 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 		return d, err
 	}
 	i := slices.IndexFunc(all, func(m memberBar) bool { return m.ID == r.FormValue("member") })
-	if i < 0 || memberActions[d.Do] == nil {
+	if i < 0 || memberActions[d.Do] == nil || !v.mayChange(all[i], d.Do) {
 		return nil, nil
 	}
 	d.Member, d.Others = all[i], slices.Delete(slices.Clone(all), i, i+1)
@@ -283,8 +283,9 @@ func (s *Server) onlyCopies(r *http.Request, id peer.ID) (overview.ItemPage, err
 	return client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Holder: id, Only: true, Limit: 5})
 }
 
-// memberActions are the changes that an admin can make to a member.
+// memberActions are the changes that an admin can make to a member, and the member's own renaming.
 var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error){
+	"rename": (*Server).rename,
 	"role": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		return &notice{Text: "Changed the role of " + name}, client.Do(r.Context(), s.API, members.SetRole, members.RoleChange{ID: id, Role: r.PostForm.Get("role")})
 	},

@@ -20,10 +20,11 @@ import (
 
 // Config contains what a Server needs from the daemon.
 type Config struct {
-	API       *client.Client       // client of this peer's REST API with full access
-	Authorise httpserver.Authorise // checks the token of a session
-	Addrs     func() []string      // returns the URLs under which browsers reach the page, without a slash at the end
-	ID        string               // a name for the cookie that differs between the peers on a computer
+	API       *client.Client         // client of this peer's REST API with full access
+	Authorise httpserver.Authorise   // checks the token of a session
+	Addrs     func() []string        // returns the URLs under which browsers reach the page, without a slash at the end
+	ID        string                 // a name for the cookie that differs between the peers on a computer
+	Key       func() ([]byte, error) // returns the contents of this peer's key file, for the user to save
 	Log       *slog.Logger
 
 	// Clusters returns the names of this computer's clusters, and how commands for this one begin.
@@ -67,6 +68,8 @@ func New(c Config) *Server {
 	s.action("POST /web/sources/change", s.sources, s.changeSource)
 	s.page("GET /web/members", s.memberPage)
 	s.action("POST /web/members/change", s.memberPage, s.changeMember)
+	s.action("POST /web/members/admin", s.memberPage, s.chooseAdmin)
+	s.routes.HandleFunc("POST /web/computer/key", s.private(s.saveKey))
 	s.page("GET /web/plan", s.plan)
 	s.page("GET /web/rules", s.rulePage)
 	s.action("POST /web/rules", s.rulePage, s.changeRules)

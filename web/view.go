@@ -30,7 +30,8 @@ type view struct {
 	Overview overview.Overview
 	Members  []memberBar
 	Findings []health.Finding // problems of this computer, such as a full disk
-	Notice   *notice          // result of the user's last action, or nil
+	Admins   adminNeeds
+	Notice   *notice // result of the user's last action, or nil
 	Problem  *problem
 	Form     url.Values // values of a rejected form, so that the user does not have to type them again
 	Now      time.Time
@@ -188,7 +189,13 @@ func (s *Server) load(r *http.Request, v *view) error {
 	v.Self, v.Cluster, v.Now = self.Peer, self.ClusterName, time.Now()
 	s.addClusters(v)
 	v.Answer = answerTo(&v.Overview, v.Now, v.DiskIsFull())
-	v.Members, err = s.members(r, v)
+	if !v.Writes() {
+		v.Answer.Actions = slices.DeleteFunc(v.Answer.Actions, func(a action) bool { return a == addFiles || a == inviteSomeone })
+	}
+	if v.Members, err = s.members(r, v); err != nil {
+		return err
+	}
+	v.Admins, err = s.adminNeeds(r, v)
 	return err
 }
 

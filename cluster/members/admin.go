@@ -77,7 +77,7 @@ func (ms *Members) Undrain(ctx context.Context, id peer.ID) error {
 }
 
 // Replace makes one member take over the pins of another. The old member then drains, if
-// it has not left yet.
+// it has not left yet. If both have the same name, the new member also gets the old role.
 func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 	a := ms.state.Authority()
 	if err := ms.CheckAdmin(by); err != nil {
@@ -93,7 +93,10 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 	if m, ok := a.Member(old); ok && m.Replaces != "" {
 		original = m.Replaces // if B replaced A, and C now replaces B, then C's record names A
 	}
-	if err := ms.changeMember(ctx, by, recordChange{Command: "replace", Peer: original}); err != nil || !a.IsMember(old) || old != ms.self && !ms.Connected()[old] {
+	if err := ms.changeMember(ctx, by, recordChange{Command: "replace", Peer: original}); err != nil {
+		return err
+	}
+	if err := ms.passOnRole(ctx, old, by); err != nil || !a.IsMember(old) || old != ms.self && !ms.Connected()[old] {
 		return err
 	}
 	if err := ms.Drain(ctx, old); err != nil {
@@ -109,7 +112,7 @@ func (ms *Members) CheckAdmin(target peer.ID) error {
 	if ms.IsEvicted() {
 		return membership.RemovedError(a, ms.self)
 	}
-	return membership.CheckAdmin(a, ms.self, target)
+	return ms.leadToVote(membership.CheckAdmin(a, ms.self, target))
 }
 
 // Policy returns the keys of the cluster's policy with their values.
@@ -191,5 +194,5 @@ func (ms *Members) CheckWriter() error {
 	if ms.IsEvicted() {
 		return membership.RemovedError(a, ms.self)
 	}
-	return membership.CheckWriter(a, ms.self)
+	return ms.leadToVote(membership.CheckWriter(a, ms.self))
 }

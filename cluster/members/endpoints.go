@@ -74,6 +74,8 @@ type service interface {
 	Undrain(ctx context.Context, id peer.ID) error
 	SetRole(ctx context.Context, id peer.ID, role string) error
 	Replace(ctx context.Context, old, by peer.ID) error
+	Election(ctx context.Context) (Election, error)
+	Vote(ctx context.Context, candidate peer.ID) (Election, error)
 	Policy(ctx context.Context) ([]pinset.Rule, error)
 	SetPolicy(ctx context.Context, rules map[string]string) error
 	AddMirror(ctx context.Context, of string) error
@@ -89,6 +91,8 @@ func Routes(s service) []api.Route {
 		api.Act(Undrain, func(ctx context.Context, in ByID) error { return s.Undrain(ctx, in.ID) }),
 		api.Act(SetRole, func(ctx context.Context, in RoleChange) error { return s.SetRole(ctx, in.ID, in.Role) }),
 		api.Act(Replace, func(ctx context.Context, in Replacement) error { return s.Replace(ctx, in.ID, in.By) }),
+		api.Answer(GetElection, s.Election),
+		api.Handle(Vote, func(ctx context.Context, in ByID) (Election, error) { return s.Vote(ctx, in.ID) }),
 		api.Answer(GetPolicy, s.Policy),
 		api.Handle(SetPolicy, func(ctx context.Context, in api.Body[map[string]string]) ([]pinset.Rule, error) {
 			if err := s.SetPolicy(ctx, in.Value); err != nil {

@@ -16,7 +16,8 @@ import (
 
 // Health returns the problems with members, and with this peer's membership.
 func (ms *Members) Health() []health.Finding {
-	return slices.Concat(checkOffline(ms), checkNamesakes(ms), checkDivergence(ms), checkMembership(ms), checkClock(ms), checkAbsence(ms), checkDraining(ms))
+	return slices.Concat(checkOffline(ms), checkNamesakes(ms), checkDivergence(ms), checkMembership(ms), checkClock(ms), checkAbsence(ms), checkDraining(ms),
+		checkAdmins(ms), checkSuccessors(ms))
 }
 
 // Present prepares findings for users. It sorts them, most severe first, and replaces the IDs
@@ -93,7 +94,7 @@ func checkNamesakes(ms *Members) (out []health.Finding) {
 				continue
 			}
 			advice := fmt.Sprintf("pinfold evict %s", membership.Ref(a, old))
-			if by.Replaces != old {
+			if by.Replaces != old || lacksRole(a, old, by.Peer) {
 				advice = fmt.Sprintf("pinfold replace %s %s; then %s", membership.Ref(a, old), membership.Ref(a, by.Peer), advice)
 			}
 			out = append(out, health.Finding{

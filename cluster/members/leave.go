@@ -17,7 +17,7 @@ import (
 func (ms *Members) Left() <-chan struct{} { return ms.left.Done() }
 
 // Leave removes this peer from the cluster. It returns an error if this peer is the last
-// member or the only admin.
+// member and a writer, or the only admin.
 func (ms *Members) Leave(ctx context.Context) error {
 	a := ms.state.Authority()
 	if founder := a.Founding().Founder(); len(a.Members()) < 2 && founder != ms.self && !a.EverMember(founder) {
@@ -25,7 +25,7 @@ func (ms *Members) Leave(ctx context.Context) error {
 			WithHint("wait until `pinfold peers` lists the other members. To leave without them, stop pinfold and delete the folder \"clusters\" in this peer's directory")
 	}
 	if a.IsMember(ms.self) && !ms.IsEvicted() {
-		if len(a.Members()) < 2 {
+		if len(a.Members()) < 2 && a.CanWrite(ms.self) { // a keeper that is left alone can only take its data to a new cluster
 			return pinset.Errorf(pinset.KindConflict, "this peer is the last member, so leaving would end the cluster").
 				WithHint("stop pinfold, and remove its directory if you no longer need the pinset")
 		}
@@ -101,9 +101,9 @@ func (ms *Members) Remove(ctx context.Context, id peer.ID) error {
 	}
 	if a.IsMember(id) && (!a.IsMember(ms.self) || a.Role(ms.self) != identity.RoleAdmin) {
 		votes, active, _ := a.AbsenceVotes(id, ms.self)
-		return pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
+		return ms.leadToVote(pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
 			WithHint("ask an admin. Without an admin, %s is evicted when it has been offline for %s and more than half of the members have confirmed this. So far: offline for %s, confirmed by %d of %d members",
-				ms.NameOf(id), a.Policy().Absent, ms.presence.of(id).offline.Round(time.Second), votes, active)
+				ms.NameOf(id), a.Policy().Absent, ms.presence.of(id).offline.Round(time.Second), votes, active))
 	}
 	if err := ms.CheckAdmin(id); err != nil {
 		return err

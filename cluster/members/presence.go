@@ -278,5 +278,8 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	if err := ms.followEvictions(ctx); err != nil {
 		return err
 	}
-	return ms.voteOnAbsence(ctx)
+	if err := ms.voteOnAbsence(ctx); err != nil {
+		return err
+	}
+	return ms.followElection(ctx)
 }

@@ -158,7 +158,8 @@ const hasFiles = (event) => event.dataTransfer.types.includes('Files')
 addEventListener('dragover', (event) => {
 	if (!hasFiles(event)) return
 	event.preventDefault()
-	document.documentElement.classList.add('dropping')
+	if (document.getElementById('add')) document.documentElement.classList.add('dropping') // only writers have the button Add
+	else event.dataTransfer.dropEffect = 'none'
 })
 addEventListener('dragleave', (event) => { if (!event.relatedTarget) document.documentElement.classList.remove('dropping') })
 addEventListener('drop', async (event) => {

@@ -117,7 +117,7 @@ func CheckAdmin(a *identity.Authority, self, target peer.ID) error {
 		return notMember(target)
 	case !a.IsMember(self) || a.Role(self) != identity.RoleAdmin:
 		return pinset.Errorf(pinset.KindForbidden, "this peer has the role %s; only an admin can do this", a.Role(self)).
-			WithHint("ask an admin of the cluster. To see who is an admin: pinfold peers")
+			WithHint("ask an admin of the cluster. To see who is an admin: pinfold peers. If all admins are gone: pinfold vote")
 	}
 	return nil
 }

@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func keyCommand() *cli.Command {
+	return &cli.Command{
+		Name: "key", Usage: "save this peer's key, or restore it on a new computer",
+		Description: "With the key, a new computer is the same member again, with the same name, place\n" +
+			"and role. Anybody who has the key can act as you.\n\nExample: pinfold key save /media/stick/pinfold.key",
+		Subcommands: []*cli.Command{
+			{Name: "save", Usage: "copy the key to a file", ArgsUsage: "FILE", Action: keyAction(daemon.Dir.SaveKey,
+				"Your key is saved. Keep the file secret, and away from this computer.\nOn a new computer: %s key restore FILE")},
+			{Name: "restore", Usage: "use a saved key on this computer", ArgsUsage: "FILE", Action: keyAction(daemon.Dir.RestoreKey,
+				"Your key is restored. Never run the old computer's peer again.\nnext: ask a member for an invite, and run: %s join")},
+		},
+	}
+}
+
+// keyAction returns the action of a command that copies the key. In the text done, %s stands for
+// the program with its option --dir.
+func keyAction(do func(daemon.Dir, string) (peer.ID, error), done string) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if c.String("api") != "" {
+			return pinset.Invalid("the API never sends the key").WithHint("run this command on the peer's computer, without --api")
+		}
+		dir, err := directory(c)
+		if err != nil {
+			return err
+		}
+		id, err := do(dir, c.Args().First())
+		if err != nil {
+			return err
+		}
+		return printResult(c, map[string]peer.ID{"id": id}, fmt.Sprintf(done, dir.Program()))
+	}
+}

@@ -1,0 +1,60 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/internal/membership"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Somebody who has lost their key joins again under the old name. Anybody can choose that name,
+// so the new member gets the old role only when an admin confirms it with Replace.
+
+// passOnRole gives a member the role of the one that it replaces, if both have the same name.
+// An admin stays an admin.
+func (ms *Members) passOnRole(ctx context.Context, old, by peer.ID) error {
+	a := ms.state.Authority()
+	before, _ := a.LastRecord(old)
+	if now, _ := a.Member(by); now.Name != before.Name || !lacksRole(a, old, by) {
+		return nil
+	}
+	if err := ms.SetRole(ctx, by, a.Role(old).String()); err != nil {
+		return pinset.Wrap(pinset.KindOf(err), err, "pass on the role")
+	}
+	return nil
+}
+
+func lacksRole(a *identity.Authority, old, by peer.ID) bool {
+	return a.Role(by) != a.Role(old) && a.Role(by) != identity.RoleAdmin
+}
+
+// checkSuccessors reports members that have the name of one that was removed for absence, and
+// have not taken its place yet. checkNamesakes covers the time before the removal.
+func checkSuccessors(ms *Members) (out []health.Finding) {
+	a := ms.state.Authority()
+	for _, old := range a.Absentees() {
+		i := slices.IndexFunc(a.Members(), func(m identity.Record) bool { return m.Name == old.Name })
+		if i < 0 {
+			continue
+		}
+		by := a.Members()[i]
+		if by.Replaces != "" && (by.Replaces != old.Peer || a.Role(by.Peer) >= a.Role(old.Peer)) {
+			continue
+		}
+		if ms.self != by.Peer && a.Role(ms.self) != identity.RoleAdmin {
+			continue
+		}
+		out = append(out, health.Finding{
+			Code: "successor", Severity: health.Info,
+			Title:  fmt.Sprintf("%s has the name of a former member with the role %s", by.Name, a.Role(old.Peer)),
+			Advice: fmt.Sprintf("if it is the same person, an admin can give it the old place and role: pinfold replace %s %s", old.Peer, membership.Ref(a, by.Peer)),
+		})
+	}
+	return out
+}

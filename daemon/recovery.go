@@ -1,0 +1,140 @@
+package daemon
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// keySaved returns the path of a file that exists once the user has a copy of the key.
+func (d Dir) keySaved() string { return d.path("key-saved") }
+
+// SaveKey copies this peer's key to a file with the mode 0600, and returns the peer's ID. It never
+// overwrites another file (KindConflict), and refuses a file in the data directory (KindInvalid).
+func (d Dir) SaveKey(path string) (peer.ID, error) {
+	if !exists(d.key()) {
+		return "", pinset.NotFound("there is no peer in %s", d).WithHint("%s up", d.Program())
+	}
+	key, err := d.loadKey()
+	if err != nil {
+		return "", err
+	}
+	dir, err1 := filepath.Abs(string(d))
+	path, err2 := filepath.Abs(path)
+	if err := errors.Join(err1, err2); err != nil {
+		return "", err
+	}
+	if strings.HasPrefix(path, dir+string(filepath.Separator)) {
+		return "", pinset.Invalid("%s would be lost together with the key", path).WithHint("choose a file on another disk, such as a USB stick")
+	}
+	if there, err := identity.ReadKeyCopy(path); exists(path) && (err != nil || there.ID() != key.ID()) {
+		return "", pinset.Errorf(pinset.KindConflict, "%s exists already", path).WithHint("give the name of a new file")
+	}
+	if err := key.Save(path); err != nil {
+		return "", pinset.Invalid("%w", err).WithHint("choose a folder that exists, and that you can write to")
+	}
+	return key.ID(), disk.WriteFile(d.keySaved(), nil)
+}
+
+// RestoreKey makes a saved key the key of a new peer, and returns the peer's ID. The error has
+// KindConflict if the directory already belongs to a cluster under another key.
+func (d Dir) RestoreKey(path string) (peer.ID, error) {
+	key, err := identity.ReadKeyCopy(path)
+	if err != nil {
+		return "", pinset.Invalid("%w", err).WithHint("give the file that `pinfold key save` or the web page has made")
+	}
+	lock, err := d.lock()
+	if err != nil {
+		return "", err
+	}
+	defer lock.Unlock()
+	clusters, err := d.clusters()
+	if err != nil {
+		return "", err
+	}
+	if there, err := identity.ReadKeyCopy(d.key()); err == nil && there.ID() != key.ID() && len(clusters) > 0 {
+		return "", pinset.Errorf(pinset.KindConflict, "%s already belongs to another peer", d).
+			WithHint("move that directory away, or use a new one: pinfold --dir DIR key restore FILE")
+	}
+	if err := key.Save(d.key()); err != nil {
+		return "", err
+	}
+	return key.ID(), disk.WriteFile(d.keySaved(), nil)
+}
+
+// downloadKey returns the contents of the key file, and notes that the user has a copy.
+func (d *Daemon) downloadKey() ([]byte, error) {
+	text, err := os.ReadFile(d.dir.key())
+	if err != nil {
+		return nil, err
+	}
+	return text, disk.WriteFile(d.dir.keySaved(), nil)
+}
+
+// checkOnlyAdmin tells the only admin how the role can survive this computer. A founder without
+// other members has nobody to appoint, and nobody to rejoin with the key.
+func (d *Daemon) checkOnlyAdmin() []health.Finding {
+	a := d.state.Authority()
+	if admins := a.Admins(); len(admins) != 1 || admins[0] != d.key.ID() || len(a.Members()) < 2 || exists(d.dir.keySaved()) {
+		return nil
+	}
+	return []health.Finding{{
+		Code: "only-admin", Severity: health.Info,
+		Title:  "you are the only admin",
+		Detail: "if this computer dies, the group has no admin until the writers have voted for a new one",
+		Advice: "appoint a second admin: pinfold role NAME admin\nOr save your key on another disk: pinfold key save FILE",
+	}}
+}
+
+// placeTaken is a file that exists once this peer has taken the place of the member that it replaces.
+const placeTaken = "place-taken"
+
+// recallSettings gives a new computer the name, place and tags of the one that has died. A peer
+// that joins with a restored key finds them in its own last record. A peer with a new key finds
+// them in the record of the namesake that it replaces.
+func (d *Daemon) recallSettings(have identity.Record) error {
+	a := d.state.Authority()
+	if own, ok := a.LastRecord(d.key.ID()); ok && d.joining() {
+		return d.fillSettings(own)
+	}
+	old, ok := a.LastRecord(have.Replaces)
+	if !ok || old.Name != have.Name {
+		return nil
+	}
+	if _, err := os.Stat(d.dir.path(placeTaken)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := d.fillSettings(old); err != nil {
+		return err
+	}
+	return disk.WriteFile(d.dir.path(placeTaken), nil)
+}
+
+// fillSettings copies the settings that the user has not chosen from an earlier record.
+func (d *Daemon) fillSettings(old identity.Record) error {
+	cfg, changes := d.settings.config(), map[string]string{}
+	if cfg.Name == Defaults().Name && cfg.Name != old.Name {
+		changes["name"] = old.Name
+	}
+	if cfg.Region == "" && cfg.Household == "" {
+		for i, key := range []string{"region", "household"}[:min(2, len(old.Domains))] {
+			changes[key] = old.Domains[i]
+		}
+	}
+	if len(cfg.Tags) == 0 && len(old.Tags) > 0 {
+		changes["tags"] = strings.Join(old.Tags, ",")
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return d.settings.set(changes)
+}

@@ -1,0 +1,86 @@
+package web
+
+import (
+	"mime"
+	"net/http"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// IsAdmin reports whether this peer may change members and the policy.
+func (v *view) IsAdmin() bool { return v.Self.Role == "admin" && v.Self.State != "left" }
+
+// Writes reports whether this peer may add, change and remove items.
+func (v *view) Writes() bool { return v.IsAdmin() || v.Self.Role == "writer" && v.Self.State != "left" }
+
+// adminNeeds says what the group needs so that it keeps an admin.
+type adminNeeds struct {
+	OnlyAdmin bool              // this peer is the only admin, and its key is not saved
+	Election  *members.Election // nil unless the admins are gone
+	Choices   []memberBar       // members that can become an admin
+}
+
+func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) {
+	has := func(code string) bool {
+		return slices.ContainsFunc(v.Findings, func(f health.Finding) bool { return f.Code == code })
+	}
+	n.OnlyAdmin = has("only-admin")
+	n.Choices = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return m.Peer.Role == "admin" })
+	if has("no-admin") {
+		e, err := client.Get(r.Context(), s.API, members.GetElection)
+		if err != nil {
+			return n, err
+		}
+		n.Election = &e
+	}
+	return n, nil
+}
+
+// chooseAdmin appoints a second admin, or votes for a new one.
+func (s *Server) chooseAdmin(r *http.Request) (*notice, error) {
+	id, err := peer.Decode(r.PostForm.Get("admin"))
+	if err != nil {
+		return nil, pinset.Invalid("choose a member")
+	}
+	if !r.PostForm.Has("vote") {
+		return &notice{Text: "The archive now has a second admin"}, client.Do(r.Context(), s.API, members.SetRole, members.RoleChange{ID: id, Role: "admin"})
+	}
+	e, err := client.Call(r.Context(), s.API, members.Vote, members.ByID{ID: id})
+	if slices.Contains(e.Admins, id) {
+		return &notice{Text: "The archive has a new admin"}, err
+	}
+	return &notice{Text: "You have voted"}, err
+}
+
+// saveKey sends this peer's key as a download.
+func (s *Server) saveKey(w http.ResponseWriter, r *http.Request) {
+	key, err := s.Key()
+	if err != nil {
+		s.fail(w, r, pinset.Wrap(pinset.KindUnavailable, err, "save the key"))
+		return
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": "pinfold-" + s.ID + ".key"}))
+	w.Header().Set("Cache-Control", "no-store")
+	_, _ = w.Write(key)
+}
+
+// rename changes the name of this peer. Only a member itself can sign its name.
+func (s *Server) rename(r *http.Request, _ peer.ID, _ string) (*notice, error) {
+	_, err := s.API.Set(r.Context(), map[string]string{"name": r.PostForm.Get("to")})
+	return &notice{Text: "Changed the name"}, err
+}
+
+// mayChange reports whether this peer's role allows an action of memberActions.
+func (v *view) mayChange(m memberBar, do string) bool {
+	if do == "rename" {
+		return m.Self
+	}
+	return v.IsAdmin()
+}

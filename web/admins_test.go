@@ -1,0 +1,93 @@
+package web_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/follow"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/rules"
+	"github.com/pinfold/pinfold/internal/health"
+)
+
+func TestOnlyAdminAppointsSecondOne(t *testing.T) {
+	a := harbourStreet()
+	a.members[1].Role, a.findings = "writer", []health.Finding{{Code: "only-admin", Severity: health.Info}}
+	b := open(t, a, "/", desktop)
+	b.sees("You are the only admin")
+	b.views("only-admin")
+	if key := eval[string](b, "{const r = new XMLHttpRequest(); r.open('POST', document.querySelector('#only-admin [data-plain]').action, false); r.send(); r.responseText}"); key != "the key" {
+		t.Errorf("the download is %q", key)
+	}
+	b.choose("[name=admin]", "attic")
+	b.press("Make admin")
+	b.sees("now has a second admin")
+	if got := a.lastRequest(); got != "POST /peers/"+testPeer("attic").String()+"/role?role=admin" {
+		t.Error(got)
+	}
+}
+
+func TestWriterVotesAndRenamesItself(t *testing.T) {
+	a := harbourStreet()
+	a.members[0].Role, a.findings = "writer", []health.Finding{{Code: "no-admin", Severity: health.Warning}}
+	a.election = members.Election{Open: true, MayVote: true, LastSeen: time.Now().Add(-80 * time.Hour), Writers: 5, Online: 5, Needed: 3,
+		Candidates: []members.Candidate{{ID: testPeer("attic"), Name: "attic", Voters: []string{"attic", "yuki 雪"}}}}
+	b := open(t, a, "/web/members", desktop)
+	b.sees("attic has 2 votes")
+	b.views("election")
+	b.choose("[name=admin]", "attic")
+	b.press("Vote")
+	b.sees("You have voted")
+	if got := a.lastRequest(); got != "POST /peers/"+testPeer("attic").String()+"/vote" {
+		t.Error(got)
+	}
+	b.press("Actions for study-pc")
+	b.press("Rename")
+	b.sees("All members see this name")
+	b.enter("[name=to]", "den")
+	b.press("Save name")
+	b.sees("Changed the name")
+	a.change(func() {
+		if a.settings["name"] != "den" {
+			t.Errorf("the name is %q", a.settings["name"])
+		}
+	})
+}
+
+func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
+	a := harbourStreet()
+	a.removed, a.items = a.items[:massRemoval], a.items[massRemoval:]
+	a.versions = []cluster.Version{{Pin: a.items[0].Pin}, {Pin: a.items[1].Pin}}
+	a.sources, a.rules = []follow.Source{{Name: "docs", Kind: "name", State: "safe"}}, []rules.Listed{{ID: "news"}}
+	b := open(t, a, "/", desktop)
+	// The script lists the targets of all forms and links that change the archive.
+	const script = `['/', '/web/items', '/web/items?state=removed', '/web/items/CID', '/web/add', '/web/sources', '/web/rules', '/web/members',
+			'/web/members?do=role&member=PEER', '/web/plan', '/web/computer'].flatMap((path) => {
+		const r = new XMLHttpRequest(); r.open('GET', prefix + path, false); r.send()
+		if (r.status !== 200) return [path + ' fails']
+		return [...new DOMParser().parseFromString(r.responseText, 'text/html').querySelectorAll('form[method=post], a[href*="do="], a[href*="invite"], a[href$="/web/add"]')]
+			.map((e) => (e.getAttribute('action') ?? e.getAttribute('href')).slice(prefix.length))
+	}).filter((to) => !/^.web.(computer|logout)|do=rename/.test(to)).join(' ')`
+	offers := func(role string) string {
+		a.change(func() { a.members[0].Role = role })
+		return eval[string](b, strings.NewReplacer("CID", a.items[0].Pin.CID.String(), "PEER", a.members[2].ID.String()).Replace(script))
+	}
+	admin, writer := offers("admin"), offers("writer")
+	for _, to := range []string{"/web/add", "/web/undo", "/web/items/remove", "/web/items/restore", "/remove-version", "/web/sources/change", "/web/rules"} {
+		if !strings.Contains(writer, to) {
+			t.Errorf("a writer lacks %s: %s", to, writer)
+		}
+	}
+	for _, to := range []string{"/web/items/empty", "/web/members/change", "do=remove"} {
+		if !strings.Contains(admin, to) || strings.Contains(writer, to) {
+			t.Errorf("%s is not for admins only", to)
+		}
+	}
+	for _, role := range []string{"keeper", "observer"} {
+		if got := offers(role); got != "" {
+			t.Errorf("the role %s sees: %s", role, got)
+		}
+	}
+}
