@@ -96,10 +96,7 @@ type computer struct {
 // simulate starts a member for each size in lent, runs the scenario, and makes the final checks.
 func simulate(t *testing.T, seed uint64, lent []uint64, scenario func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{
-			t: t, rand: rand.New(rand.NewPCG(seed, 1)), network: sim.NewMemoryNetwork(time.Millisecond),
-			ipfs: &ipfsclienttest.World{Open: true}, began: time.Now(), files: map[cid.Cid]*file{},
-		}
+		w := newWorld(t, seed)
 		defer w.end()
 		for _, bytes := range lent {
 			w.join(bytes)
@@ -108,6 +105,13 @@ func simulate(t *testing.T, seed uint64, lent []uint64, scenario func(w *world))
 		scenario(w)
 		w.settle()
 	})
+}
+
+func newWorld(t *testing.T, seed uint64) *world {
+	return &world{
+		t: t, rand: rand.New(rand.NewPCG(seed, 1)), network: sim.NewMemoryNetwork(time.Millisecond),
+		ipfs: &ipfsclienttest.World{Open: true}, began: time.Now(), files: map[cid.Cid]*file{},
+	}
 }
 
 func (w *world) end() {
@@ -167,7 +171,8 @@ func (w *world) join(lent uint64) {
 	w.must(err)
 	w.must(daemon.Save(path, cfg))
 	if len(w.members) > 0 {
-		invite, err := client.Call(w.t.Context(), w.computers[0].api, members.Invite, members.DefaultInvite())
+		inviter := w.computers[slices.IndexFunc(w.computers, func(c *computer) bool { return c.api != nil })]
+		invite, err := client.Call(w.t.Context(), inviter.api, members.Invite, members.DefaultInvite())
 		w.must(err)
 		_, err = daemon.Join(w.t.Context(), c.options(newPipeListener()), invite.Text)
 		w.must(err)
