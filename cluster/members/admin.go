@@ -96,7 +96,7 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 	if err := ms.changeMember(ctx, by, recordChange{Command: "replace", Peer: original}); err != nil {
 		return err
 	}
-	if err := ms.passOnRole(ctx, old, by); err != nil || !a.IsMember(old) || old != ms.self && !ms.Connected()[old] {
+	if err := passOnRole(ctx, ms, old, by); err != nil || !a.IsMember(old) || old != ms.self && !ms.Connected()[old] {
 		return err
 	}
 	if err := ms.Drain(ctx, old); err != nil {
@@ -112,7 +112,7 @@ func (ms *Members) CheckAdmin(target peer.ID) error {
 	if ms.IsEvicted() {
 		return membership.RemovedError(a, ms.self)
 	}
-	return ms.leadToVote(membership.CheckAdmin(a, ms.self, target))
+	return leadToVote(ms, membership.CheckAdmin(a, ms.self, target))
 }
 
 // Policy returns the keys of the cluster's policy with their values.
@@ -194,5 +194,5 @@ func (ms *Members) CheckWriter() error {
 	if ms.IsEvicted() {
 		return membership.RemovedError(a, ms.self)
 	}
-	return ms.leadToVote(membership.CheckWriter(a, ms.self))
+	return leadToVote(ms, membership.CheckWriter(a, ms.self))
 }

@@ -56,7 +56,7 @@ func adminTimeout(a *identity.Authority) time.Duration {
 // The offline times of presence stand still while this peer is alone, as the survivor of two
 // members is. So the time since an admin's last message also counts, once this peer has looked
 // for the admin for a while.
-func (ms *Members) adminsAreGone(a *identity.Authority) bool {
+func adminsAreGone(ms *Members, a *identity.Authority) bool {
 	if !a.IsMember(ms.self) || ms.IsEvicted() {
 		return false
 	}
@@ -72,12 +72,12 @@ func (ms *Members) adminsAreGone(a *identity.Authority) bool {
 }
 
 // Election returns the state of the vote for a new admin.
-func (ms *Members) Election(context.Context) (Election, error) { return ms.election(), nil }
+func (ms *Members) Election(context.Context) (Election, error) { return electionOf(ms), nil }
 
-func (ms *Members) election() Election {
+func electionOf(ms *Members) Election {
 	a, offline := ms.state.Authority(), ms.Offline()
 	t := a.Tally()
-	e := Election{Open: ms.adminsAreGone(a), MayVote: a.MayVote(ms.self), Admins: a.Admins(), Writers: len(t.Voters), Needed: t.Needed()}
+	e := Election{Open: adminsAreGone(ms, a), MayVote: a.MayVote(ms.self), Admins: a.Admins(), Writers: len(t.Voters), Needed: t.Needed()}
 	for _, id := range e.Admins {
 		if at := ms.LastSeen(id); at.After(e.LastSeen) {
 			e.LastSeen = at
@@ -107,7 +107,7 @@ func (ms *Members) election() Election {
 // KindConflict if it has seen an admin lately.
 func (ms *Members) Vote(ctx context.Context, candidate peer.ID) (Election, error) {
 	a := ms.state.Authority()
-	if err := ms.checkVote(a, candidate); err != nil {
+	if err := checkVote(ms, a, candidate); err != nil {
 		return Election{}, err
 	}
 	e, err := a.Ballot(candidate, ms.self)
@@ -117,11 +117,11 @@ func (ms *Members) Vote(ctx context.Context, candidate peer.ID) (Election, error
 	if _, err := ms.state.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value}); err != nil {
 		return Election{}, err
 	}
-	err = ms.followElection(ctx)
-	return ms.election(), err
+	err = followElection(ctx, ms)
+	return electionOf(ms), err
 }
 
-func (ms *Members) checkVote(a *identity.Authority, candidate peer.ID) error {
+func checkVote(ms *Members, a *identity.Authority, candidate peer.ID) error {
 	if err := ms.CheckWriter(); err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (ms *Members) checkVote(a *identity.Authority, candidate peer.ID) error {
 	case a.Role(ms.self) == identity.RoleAdmin:
 		return pinset.Errorf(pinset.KindConflict, "this peer is an admin, so no vote is needed").
 			WithHint("pinfold role %s admin", ms.NameOf(candidate))
-	case !ms.adminsAreGone(a):
+	case !adminsAreGone(ms, a):
 		return pinset.Errorf(pinset.KindConflict, "the writers can vote only when no admin has been seen for %s", adminTimeout(a)).
 			WithHint("ask an admin (%s) to run: pinfold role %s admin", membership.Names(a, a.Admins()), ms.NameOf(candidate))
 	case a.Role(candidate) == identity.RoleAdmin:
@@ -145,14 +145,14 @@ func (ms *Members) checkVote(a *identity.Authority, candidate peer.ID) error {
 // followElection appoints the winner of the vote. A majority can also come about without a new
 // vote, when ballots meet after a split or a dead writer is removed. On an admin's peer,
 // followElection cancels the votes, with a higher incarnation in the member record.
-func (ms *Members) followElection(ctx context.Context) error {
+func followElection(ctx context.Context, ms *Members) error {
 	a := ms.state.Authority()
 	t := a.Tally()
 	if len(t.Votes) > 0 && a.IsMember(ms.self) && a.Role(ms.self) == identity.RoleAdmin {
 		return ms.cfg.Record.change(ctx, func(r *identity.Record) error { r.Incarnation++; return nil })
 	}
 	winner := t.Winner()
-	if winner == "" || !a.MayVote(ms.self) || !ms.adminsAreGone(a) {
+	if winner == "" || !a.MayVote(ms.self) || !adminsAreGone(ms, a) {
 		return nil
 	}
 	value, err := identity.RoleAdmin.Encode()
@@ -184,10 +184,10 @@ func (e Election) Advice() string {
 }
 
 func checkAdmins(ms *Members) []health.Finding {
-	if !ms.adminsAreGone(ms.state.Authority()) {
+	if !adminsAreGone(ms, ms.state.Authority()) {
 		return nil
 	}
-	e := ms.election()
+	e := electionOf(ms)
 	f := health.Finding{Code: "no-admin", Severity: health.Warning, Since: e.LastSeen, Title: "no admin has been seen for a long time", Advice: e.Advice()}
 	var votes []string
 	for _, c := range e.Candidates {
@@ -198,9 +198,9 @@ func checkAdmins(ms *Members) []health.Finding {
 }
 
 // leadToVote replaces the hint of a refusal for lack of rights if there is no admin to ask.
-func (ms *Members) leadToVote(err error) error {
-	if err == nil || pinset.KindOf(err) != pinset.KindForbidden || !ms.adminsAreGone(ms.state.Authority()) {
+func leadToVote(ms *Members, err error) error {
+	if err == nil || pinset.KindOf(err) != pinset.KindForbidden || !adminsAreGone(ms, ms.state.Authority()) {
 		return err
 	}
-	return pinset.Errorf(pinset.KindForbidden, "%v", err).WithHint("no admin has been seen for a long time; %s", ms.election().Advice())
+	return pinset.Errorf(pinset.KindForbidden, "%v", err).WithHint("no admin has been seen for a long time; %s", electionOf(ms).Advice())
 }

@@ -101,7 +101,7 @@ func (ms *Members) Remove(ctx context.Context, id peer.ID) error {
 	}
 	if a.IsMember(id) && (!a.IsMember(ms.self) || a.Role(ms.self) != identity.RoleAdmin) {
 		votes, active, _ := a.AbsenceVotes(id, ms.self)
-		return ms.leadToVote(pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
+		return leadToVote(ms, pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
 			WithHint("ask an admin. Without an admin, %s is evicted when it has been offline for %s and more than half of the members have confirmed this. So far: offline for %s, confirmed by %d of %d members",
 				ms.NameOf(id), a.Policy().Absent, ms.presence.of(id).offline.Round(time.Second), votes, active))
 	}

@@ -281,5 +281,5 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	if err := ms.voteOnAbsence(ctx); err != nil {
 		return err
 	}
-	return ms.followElection(ctx)
+	return followElection(ctx, ms)
 }

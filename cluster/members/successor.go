@@ -18,7 +18,7 @@ import (
 
 // passOnRole gives a member the role of the one that it replaces, if both have the same name.
 // An admin stays an admin.
-func (ms *Members) passOnRole(ctx context.Context, old, by peer.ID) error {
+func passOnRole(ctx context.Context, ms *Members, old, by peer.ID) error {
 	a := ms.state.Authority()
 	before, _ := a.LastRecord(old)
 	if now, _ := a.Member(by); now.Name != before.Name || !lacksRole(a, old, by) {
