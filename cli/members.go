@@ -188,7 +188,7 @@ func evictCommand() *cli.Command {
 			if err := checkOnlyCopies(c, running, id, name); err != nil {
 				return "", err
 			}
-			return fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.", name), running.RemovePeer(c.Context, id)
+			return fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the secret.", name), running.RemovePeer(c.Context, id)
 		}),
 	}
 }

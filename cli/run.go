@@ -98,7 +98,7 @@ func app(s Streams) *cli.App {
 			section("Read files", lsCommand(), catCommand()),
 			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), gcCommand(), verifyCommand(),
 				clusterCommand(), configCommand(), idCommand(), initCommand(), serviceCommand()),
-			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), roleCommand(), voteCommand(), policyCommand()),
+			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), secretCommand(), roleCommand(), voteCommand(), policyCommand()),
 			section("Check and plan copies", explainCommand(), ruleCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),
 			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), bridgeCommand(), linkCommand(), treeCommand()),
 			section("Other", relayCommand(), testnetCommand(), versionCommand()),

@@ -106,7 +106,7 @@ type Daemon struct {
 
 	dir      clusterDir
 	founding *identity.Founding
-	secret   identity.Secret
+	secrets  *identity.Secrets
 	state    *crdtstate.State
 	timed    *timedState // same as state, but also measures how long commits take; only the packages below cluster use it
 	record   *members.Record

@@ -36,7 +36,7 @@ import (
 //	join-failed       exists if the last attempt to join a cluster has failed
 //	ledger/           a list of the pins that pinfold made on the IPFS node
 //	ipfs/             the embedded IPFS node; its blocks are elsewhere if ipfs.path is set
-//	clusters/ID/      founding record, secret, ticket, addresses of members, ports, state/, members/, follows/
+//	clusters/ID/      founding record, secrets, ticket, addresses of members, ports, state/, members/, follows/
 //	more/NAME/        the data directories of further peers, one for each further cluster
 //	default           the ID of the cluster that commands use without --cluster
 //	up.lock           locked while `pinfold up` runs the peers
@@ -220,7 +220,7 @@ func (d Dir) readClusters() (current, former []clusterDir, err error) {
 
 // create creates the files of a new cluster. After a crash, either all of them exist or
 // none.
-func (d Dir) create(f *identity.Founding, secret identity.Secret, files map[string][]byte) (clusterDir, error) {
+func (d Dir) create(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (clusterDir, error) {
 	c := clusterDir{d, f.ID()}
 	if exists(c.path()) {
 		return c, pinset.Errorf(pinset.KindConflict, "this peer is already a member of cluster %s", f.ID())
@@ -232,7 +232,7 @@ func (d Dir) create(f *identity.Founding, secret identity.Secret, files map[stri
 	if err := os.MkdirAll(newDir, 0o700); err != nil {
 		return c, err
 	}
-	if err := secret.Save(filepath.Join(newDir, "secret")); err != nil {
+	if err := secrets.Save(filepath.Join(newDir, "secret")); err != nil {
 		return c, err
 	}
 	files["founding"] = f.Marshal()
@@ -253,34 +253,34 @@ func (d Dir) create(f *identity.Founding, secret identity.Secret, files map[stri
 	return c, err
 }
 
-func (c clusterDir) load() (*identity.Founding, identity.Secret, error) {
-	f, secret, err := c.read()
+func (c clusterDir) load() (*identity.Founding, *identity.Secrets, error) {
+	f, secrets, err := c.read()
 	if errors.Is(err, identity.ErrExposed) {
 		err = pinset.Invalid("%w", err).WithHint("chmod -R go-rwx %s", c.Dir)
 	} else if err != nil {
 		err = pinset.Invalid("read %s: %w", c.path(), err).
 			WithHint("restore the file from a backup, or join again: pinfold --dir OTHER join")
 	}
-	return f, secret, err
+	return f, secrets, err
 }
 
-func (c clusterDir) read() (*identity.Founding, identity.Secret, error) {
-	var secret identity.Secret
+func (c clusterDir) read() (*identity.Founding, *identity.Secrets, error) {
 	raw, err := os.ReadFile(c.path("founding"))
 	if err != nil {
-		return nil, secret, err
+		return nil, nil, err
 	}
 	f, err := identity.ParseFounding(raw)
 	if err != nil {
-		return nil, secret, fmt.Errorf("read founding record: %w", err)
+		return nil, nil, fmt.Errorf("read founding record: %w", err)
 	}
 	if f.ID() != c.id {
-		return nil, secret, fmt.Errorf("the founding record belongs to another cluster, %s", f.ID())
+		return nil, nil, fmt.Errorf("the founding record belongs to another cluster, %s", f.ID())
 	}
-	if secret, err = identity.LoadSecret(c.path("secret")); err != nil {
-		return nil, secret, err
+	secrets, err := identity.LoadSecrets(c.path("secret"))
+	if err != nil {
+		return nil, nil, err
 	}
-	return f, secret, pinset.Wrap(pinset.KindInvalid, f.CheckSecret(secret), "check the cluster's secret")
+	return f, secrets, pinset.Wrap(pinset.KindInvalid, f.CheckSecret(secrets.First()), "check the cluster's secret")
 }
 
 func exists(path string) bool {

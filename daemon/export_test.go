@@ -7,6 +7,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker"
@@ -69,3 +70,25 @@ func (d *Daemon) Heal() { d.network.Heal() }
 func (d *Daemon) Cluster() *cluster.Cluster { return d.cluster }
 
 func (d *Daemon) Tracker() *tracker.Tracker { return d.tracker }
+
+// Authority returns the members, their roles and the policy.
+func (d *Daemon) Authority() *identity.Authority { return d.state.Authority() }
+
+// SecretsOnDisk reads the secrets in the directory of a peer.
+func SecretsOnDisk(dir Dir) (*identity.Secrets, error) {
+	have, err := dir.clusters()
+	if err != nil {
+		return nil, err
+	}
+	_, secrets, err := have[0].load()
+	return secrets, err
+}
+
+// CommitSecretHash makes s the cluster's secret, but does not keep it.
+func (d *Daemon) CommitSecretHash(ctx context.Context, s identity.Secret) error {
+	e, err := d.state.Authority().SecretChange(s)
+	if err == nil {
+		_, err = d.state.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value})
+	}
+	return err
+}

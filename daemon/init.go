@@ -214,7 +214,7 @@ func (o Options) createCluster(ctx context.Context, name string, cfg Config) (cl
 	if err != nil {
 		return clusterDir{}, err
 	}
-	return o.Dir.create(f, secret, map[string][]byte{})
+	return o.Dir.create(f, identity.NewSecrets(secret), map[string][]byte{})
 }
 
 // SaveSettings saves the settings in the flags and the environment, for a peer that will

@@ -102,7 +102,7 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 	if o.Event != nil {
 		o.Event(fmt.Sprintf("looking for a member of cluster %q; this takes up to %d seconds", invite.Name, int(joinTimeout.Seconds())))
 	}
-	f, err := gossip.FetchFounding(ctx, o.network(cfg, key, invite.Secret), invite, record)
+	f, err := gossip.FetchFounding(ctx, o.network(cfg, key), invite, record)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return joined, ctx.Err()
 	}
@@ -118,7 +118,7 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 		joined.Replaced = idEnd(f.Namesake)
 		files[replacedMember] = []byte(f.Namesake.String())
 	}
-	_, err = o.Dir.create(f.Founding, f.Secrets[0], files)
+	_, err = o.Dir.create(f.Founding, identity.NewSecrets(f.Secrets[0], f.Secrets[1:]...), files)
 	return joined, err
 }
 
@@ -186,13 +186,19 @@ func checkEmpty(s *crdtstate.State) error {
 }
 
 func (c clusterDir) saveInvitePeers(invite identity.Invite) error {
-	_, secret, err := c.load()
+	_, secrets, err := c.load()
 	if err != nil {
 		return err
 	}
-	if secret != invite.Secret {
-		return pinset.Invalid("this invite is damaged or forged: it does not contain the secret of your cluster %q", invite.Name).
-			WithHint("if this peer cannot connect to the cluster, ask a member for a new invite")
+	if invite.Secret != secrets.Newest() { // the secret may have changed while this peer was off, but the invite may also be forged
+		known := c.knownPeers()
+		invite.Peers = slices.DeleteFunc(slices.Clone(invite.Peers), func(p peer.AddrInfo) bool {
+			return !slices.ContainsFunc(known, func(k peer.AddrInfo) bool { return k.ID == p.ID })
+		})
+		if len(invite.Peers) == 0 {
+			return pinset.Invalid("this invite may be forged: it contains neither the secret nor a member that this peer knows of your cluster %q", invite.Name).
+				WithHint("if this peer cannot connect to the cluster, ask for an invite from a member that it has met before")
+		}
 	}
 	key, err := c.loadKey()
 	if err != nil {

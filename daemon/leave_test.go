@@ -25,7 +25,7 @@ func TestJoinWaitsUntilThePeerHasLeft(t *testing.T) {
 	if err := os.WriteFile(c.path("leaving"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err = Join(t.Context(), o, identity.Invite{Cluster: f.ID(), Name: "test", Key: identitytest.Key(t, 9), Secret: secret}.String())
+	_, err = Join(t.Context(), o, identity.Invite{Cluster: f.ID(), Name: "test", Key: identitytest.Key(t, 9), Secret: secret.First()}.String())
 	if pinset.KindOf(err) != pinset.KindConflict || !strings.Contains(pinset.HintOf(err), "up") {
 		t.Errorf("%v, hint %q", err, pinset.HintOf(err))
 	}

@@ -61,7 +61,7 @@ var portNumber = regexp.MustCompile(`/(tcp|udp)/\d+`)
 // dialLink creates a client for another cluster, but does not connect yet. The names of
 // this peer's pins on that cluster begin with prefix.
 func (o Options) dialLink(cfg Config, invite identity.LinkInvite, prefix string) (*linkedCluster, error) {
-	network := o.network(cfg, invite.Key, identity.Secret{})
+	network := o.network(cfg, invite.Key)
 	for i, a := range network.Listen { // the system chooses the ports, because the peer itself uses the configured ones
 		network.Listen[i] = ma.StringCast(portNumber.ReplaceAllString(a.String(), "/$1/0"))
 	}

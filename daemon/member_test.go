@@ -131,7 +131,7 @@ func TestJoinKeepsClusterThatHasPins(t *testing.T) {
 }
 
 // A second invite to the same cluster only updates the addresses. An invite with another
-// secret is refused.
+// secret does so only for members that the peer knows.
 func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T) {
@@ -172,6 +172,10 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 			t.Errorf("addresses %s", now)
 		}
 		inv.Secret = identity.Secret{1}
+		if _, err := daemon.Join(t.Context(), p.options(), moved(4444)); err != nil || !strings.Contains(book(), "/tcp/4444") {
+			t.Errorf("with a newer secret: %v", err)
+		}
+		inv.Peers[0].ID = inv.Key.ID() // a stranger
 		if _, err := daemon.Join(t.Context(), p.options(), moved(5555)); pinset.KindOf(err) != pinset.KindInvalid || strings.Contains(book(), "/tcp/5555") {
 			t.Errorf("with another secret: %v", err)
 		}

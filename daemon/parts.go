@@ -56,12 +56,12 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	cfg, mux := d.opts.network(d.cfg, d.key, d.secret), new(ask.Mux)
+	cfg, mux := d.opts.network(d.cfg, d.key), new(ask.Mux)
 	configured := cfg.Listen
 	if cfg.NewHost == nil {
 		cfg.Listen = d.dir.lastPorts(configured)
 	}
-	cfg.Founding, cfg.Bootstrap = d.founding, d.dir.knownPeers()
+	cfg.Founding, cfg.Secrets, cfg.Bootstrap = d.founding, d.secrets, d.dir.knownPeers()
 	cfg.Relayed = func(bytes uint64) bool { return d.ready.Load() && d.tracker.Relayed(bytes) }
 	cfg.Ticket, _ = os.ReadFile(d.dir.path(ticketFile)) // a founder has none
 	if cfg.Record, err = d.joinRecord(); err != nil {
@@ -79,7 +79,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 		d.log.Warn("cannot save the ports for the next start", "err", err)
 	}
 	d.members, err = members.New(ctx, members.Config{
-		Key: d.key, Secret: d.secret, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
+		Key: d.key, Secrets: d.secrets, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
 		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log,
 	})
 	return err

@@ -44,7 +44,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 		return pinset.Errorf(pinset.KindConflict, "%s contains %d clusters, but pinfold runs one at a time", d.opts.Dir.path("clusters"), len(have)).
 			WithHint("keep one of these directories, and add .old to the names of the others. If `pinfold status` then shows the wrong cluster, choose another one")
 	}
-	if d.founding, d.secret, err = d.dir.load(); err != nil {
+	if d.founding, d.secrets, err = d.dir.load(); err != nil {
 		return err
 	}
 	if client, ok := d.node.Node.(*ipfsclient.Client); ok {
@@ -136,11 +136,11 @@ func (c clusterDir) savePeers(infos []peer.AddrInfo, saved []byte) []byte {
 	return raw
 }
 
-func (o Options) network(cfg Config, key identity.Key, secret identity.Secret) gossip.Config {
+func (o Options) network(cfg Config, key identity.Key) gossip.Config {
 	at := cfg.Network
 	out := gossip.Config{
 		Public: peersIn(at.Bootstrap),
-		Key:    key, Secret: secret, Listen: addrsIn(at.Listen), Announce: addrsIn(at.Announce), MDNS: at.MDNS,
+		Key:    key, Listen: addrsIn(at.Listen), Announce: addrsIn(at.Announce), MDNS: at.MDNS,
 		PortMap: at.PortMap, Relay: at.Relay, Heartbeat: at.Heartbeat, Log: o.log(),
 	}
 	out.Relays, out.RelaySecrets, _ = parseRelays(at.Relays) // there is no error, because the configuration was validated

@@ -18,7 +18,7 @@ import (
 // Config configures a Network, which connects the members of one cluster.
 type Config struct {
 	Key      identity.Key
-	Secret   identity.Secret
+	Secrets  *identity.Secrets // newcomers get them, and the members publish their addresses with the newest one
 	Founding *identity.Founding
 
 	Listen    []ma.Multiaddr

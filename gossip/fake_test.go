@@ -412,7 +412,7 @@ type testPeer struct {
 
 func (c *testCluster) config(k identity.Key) Config {
 	cfg := Config{
-		Key: k, Secret: c.secret, Founding: c.founding, Heartbeat: 2 * time.Second,
+		Key: k, Secrets: identity.NewSecrets(c.secret), Founding: c.founding, Heartbeat: 2 * time.Second,
 		Listen: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")},
 	}
 	cfg.Ticket, _ = c.invite().Ticket(k.ID())

@@ -60,6 +60,7 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 	if req.Cluster != string(n.cfg.Founding.ID()) {
 		return wire.JoinResponse{Refused: "the peer that was asked belongs to another cluster"}
 	}
+	a := n.deps.Authority() // before the checks, so that they know every eviction for which a secret was made
 	var resp wire.JoinResponse
 	rec, err := n.deps.Authority().CheckRecord(req.Record)
 	if err == nil && !n.deps.Authority().EverMember(p) {
@@ -85,7 +86,7 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 		n.log.Info("a peer is joining", "peer", p, "name", rec.Name)
 	}
 	resp.Founding, resp.Addresses = n.cfg.Founding.Marshal(), n.allSignedAddrs()
-	resp.Secrets = [][]byte{n.cfg.Secret[:]}
+	resp.Secrets = n.cfg.Secrets.Export(a)
 	return resp
 }
 
@@ -270,12 +271,7 @@ func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite
 		return nil, fmt.Errorf("founding record from %s: it belongs to cluster %s, but the invite is for cluster %s", p.ID, f.ID(), invite.Cluster)
 	}
 	w := &Welcome{Founding: f, Ticket: ticket, From: p, Namesake: peer.ID(resp.Namesake)}
-	for _, s := range resp.Secrets {
-		if len(s) == len(identity.Secret{}) {
-			w.Secrets = append(w.Secrets, identity.Secret(s))
-		}
-	}
-	if len(w.Secrets) == 0 || f.CheckSecret(w.Secrets[0]) != nil {
+	if w.Secrets, err = identity.ImportSecrets(resp.Secrets); err != nil || f.CheckSecret(w.Secrets[0]) != nil {
 		return nil, fmt.Errorf("secret from %s: %w", p.ID, identity.ErrSecret)
 	}
 	if resp.NamesakeSeen > 0 {

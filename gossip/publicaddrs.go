@@ -24,7 +24,7 @@ import (
 
 // Members whose addresses have changed find each other again through the public IPFS
 // network. The cluster publishes an IPNS record there, under a different name each day.
-// The key of the name is derived from the cluster secret and the date. The record
+// The key of the name is derived from the newest secret and the date. The record
 // contains the encrypted addresses of members.
 
 const (
@@ -124,14 +124,15 @@ func (n *Network) findMembers(ctx context.Context) {
 	}
 	var tried, published publication
 	var next time.Time
-	delay := minLookup
+	delay, lookups := minLookup, 0
 	for wait.Sleep(ctx, jitter(minLookup*5/4)) == nil {
-		own := publication{string(n.signedAddrs(n.ID())), time.Now().UTC().Truncate(publishInterval)}
+		own := publication{string(n.signedAddrs(n.ID())), time.Now().UTC().Truncate(publishInterval), n.cfg.Secrets.Newest()}
 		publish := own != published && n.deps.Authority().IsMember(n.ID()) // a joining peer does not know all members, so it would remove the addresses of others
-		if own != tried || !publish && !n.hasLostMember() {
+		misses := n.missesSomebody()
+		if own != tried || !publish && !misses {
 			delay = minLookup
 		}
-		if !publish && !n.hasLostMember() || own == tried && time.Now().Before(next) {
+		if !publish && !misses || own == tried && time.Now().Before(next) {
 			continue
 		}
 		tried = own
@@ -142,6 +143,10 @@ func (n *Network) findMembers(ctx context.Context) {
 		if found {
 			published = own
 		}
+		if misses {
+			n.findSleepers(ctx, lookups)
+			lookups++
+		}
 		next, delay = time.Now().Add(delay), min(2*delay, maxLookup)
 	}
 }
@@ -149,6 +154,7 @@ func (n *Network) findMembers(ctx context.Context) {
 type publication struct {
 	addrs       string    // this peer's signed peer record
 	periodStart time.Time // start of the current publishInterval
+	secret      identity.Secret
 }
 
 // exchangePublicAddrs reports whether the IPNS record contains this peer's current
@@ -157,17 +163,17 @@ type publication struct {
 func (n *Network) exchangePublicAddrs(ctx context.Context, publish bool, own publication) (found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*lookupTimeout)
 	defer cancel()
-	addrs, seq, err := readPublishedAddrs(ctx, n.public, n.cfg.Secret)
+	addrs, seq, err := readPublishedAddrs(ctx, n.public, own.secret)
 	n.storeAddrs(false, addrs...)
 	found = seq >= uint64(own.periodStart.Unix()) && isPublished(addrs, n.signedAddrs(n.ID()))
 	if found || !publish {
 		return found, err
 	}
-	name, err := newDailyName(n.cfg.Secret, time.Now())
+	name, err := newDailyName(own.secret, time.Now())
 	if err != nil {
 		return false, err
 	}
-	record, err := name.encode(n.allSignedAddrs(), max(seq+1, uint64(time.Now().Unix())))
+	record, err := name.encode(n.addrsToPublish(ctx, own.secret, addrs), max(seq+1, uint64(time.Now().Unix())))
 	if err != nil {
 		return false, err
 	}

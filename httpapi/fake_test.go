@@ -179,6 +179,8 @@ func (f *fake) Vote(_ context.Context, id peer.ID) (members.Election, error) {
 }
 
 func (f *fake) Undrain(_ context.Context, id peer.ID) error { return f.recordCall("undrain", id) }
+func (f *fake) RotateSecret(context.Context) error          { return nil }
+
 func (f *fake) SetRole(_ context.Context, id peer.ID, role string) error {
 	return f.recordCall("role "+role, id)
 }

@@ -24,6 +24,7 @@ type Authority struct {
 	links    map[peer.ID]register[Link] // never changed; see addLink
 	invites  map[peer.ID]inviteInfo     // never changed; see addInvite
 	level    uint64
+	secret   register[secretRecord]
 
 	membersOnce sync.Once
 	members     []Record
@@ -137,6 +138,8 @@ func (a *Authority) With(entries ...Entry) *Authority {
 			if p, err := DecodePolicy(e.Value); err == nil {
 				b.policy.update(p, e)
 			}
+		case e.Key == SecretKey:
+			b.addSecret(e)
 		case e.Key == FormatKey:
 			if level, err := decodeFormat(e.Value); err == nil {
 				b.level = max(b.level, level)
@@ -232,6 +235,7 @@ func (a *Authority) outranks(admin, rival peer.ID) bool {
 func (a *Authority) clone() *Authority {
 	return &Authority{
 		founding: a.founding, invites: a.invites, peers: maps.Clone(a.peers), policy: a.policy, links: a.links, level: a.level,
+		secret: a.secret,
 	}
 }
 
@@ -392,6 +396,16 @@ func (a *Authority) Evictors(id peer.ID) []peer.ID {
 // return without a new invite.
 func (a *Authority) MayReturn(id peer.ID) bool {
 	return a.EverMember(id) && !a.IsMember(id) && max(a.peers[id].leftBelow, a.peers[id].evictedBelow) < a.peers[id].absentBelow
+}
+
+// AnyMayReturn reports whether MayReturn is true for at least one peer.
+func (a *Authority) AnyMayReturn() bool {
+	for id := range a.peers {
+		if a.MayReturn(id) {
+			return true
+		}
+	}
+	return false
 }
 
 // AbsenceVotes counts the active members, and their votes to remove an absent member. It

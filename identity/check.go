@@ -143,6 +143,9 @@ func (a *Authority) checkAdminChange(e Element) error {
 			err = fmt.Errorf("%s: for a copy in each region, first update pinfold on the computers of all members", e.Key)
 		}
 		return err
+	case e.Key == SecretKey:
+		_, err := decodeSecretRecord(e.Value)
+		return err
 	case e.Key == FormatKey:
 		return a.checkLevel(e)
 	case strings.HasPrefix(e.Key, rolePrefix):

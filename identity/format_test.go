@@ -273,7 +273,7 @@ func TestFilesWithSecretsArePrivate(t *testing.T) {
 		want any
 	}{
 		{"key", k.Save, func(p string) (any, error) { k, err := identity.LoadKey(p); return k.ID(), err }, k.ID()},
-		{"secret", s.Save, func(p string) (any, error) { return loadSecret(p) }, s},
+		{"secret", identity.NewSecrets(s).Save, func(p string) (any, error) { return loadSecret(p) }, s},
 	} {
 		path := filepath.Join(dir, tc.name)
 		if _, err := tc.load(path); !errors.Is(err, os.ErrNotExist) {
@@ -309,4 +309,10 @@ func TestFilesWithSecretsArePrivate(t *testing.T) {
 	}
 }
 
-func loadSecret(path string) (any, error) { return identity.LoadSecret(path) }
+func loadSecret(path string) (any, error) {
+	s, err := identity.LoadSecrets(path)
+	if err != nil {
+		return nil, err
+	}
+	return s.Newest(), nil
+}

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -209,27 +208,6 @@ func NewSecret() (Secret, error) {
 		return Secret{}, fmt.Errorf("make secret: %w", err)
 	}
 	return s, nil
-}
-
-// LoadSecret reads a secret that Save has written.
-func LoadSecret(path string) (Secret, error) {
-	text, err := readPrivate(path)
-	if err != nil {
-		return Secret{}, fmt.Errorf("load secret: %w", err)
-	}
-	raw, err := hex.DecodeString(strings.TrimSpace(string(text)))
-	if err != nil || len(raw) != len(Secret{}) {
-		return Secret{}, fmt.Errorf("load secret %s: want %d hexadecimal digits", path, 2*len(Secret{}))
-	}
-	return Secret(raw), nil
-}
-
-// Save writes the secret to a file with mode 0600.
-func (s Secret) Save(path string) error {
-	if err := disk.WriteFile(path, []byte(hex.EncodeToString(s[:])+"\n")); err != nil {
-		return fmt.Errorf("save secret: %w", err)
-	}
-	return nil
 }
 
 // AddressKey derives the key with which members sign or encrypt their published addresses

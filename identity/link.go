@@ -27,6 +27,7 @@ type Link struct {
 	Name    string  `cbor:"name"`            // owner of the pins that the other cluster makes
 	Quota   uint64  `cbor:"quota,omitempty"` // maximum total size of the other cluster's pins in bytes, or 0 for no limit
 	Scope   string  `cbor:"scope"`           // LinkRead or LinkPin
+	Author  peer.ID `cbor:"-"`               // admin who has last changed the link
 	Removed bool    `cbor:"removed,omitempty"`
 }
 
@@ -69,6 +70,7 @@ func (a *Authority) addLink(e Entry) {
 	if err != nil {
 		return
 	}
+	l.Author = e.Author
 	links := maps.Clone(a.links) // other Authorities use the old map
 	if links == nil {
 		links = map[peer.ID]register[Link]{}
@@ -139,8 +141,8 @@ func ParseLinkInvite(text string) (LinkInvite, error) {
 	return LinkInvite{Cluster: i.Cluster, Name: i.Name, Key: key, Peers: i.Peers}, err
 }
 
-// NodeKey derives a key from the cluster secret. All members use this key when they act
-// as an IPFS node for another cluster.
+// NodeKey derives a key from the cluster's first secret. All members use this key when they
+// act as an IPFS node for another cluster.
 func (s Secret) NodeKey() (Key, error) { return keyFromSeed(s.derive("pinfold/node/1")) }
 
 // seed returns the argument for keyFromSeed, or nil for the zero Key.

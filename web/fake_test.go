@@ -327,6 +327,9 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	case "POST /cluster/invite":
 		lines = append(lines, pinset.Invite{Text: "pinfold1" + strings.Repeat("mz4kq7d2xw", 200), Short: "pinfold1" + strings.Repeat("mz4kq7d2xw", 60), LocalOnly: a.isolated})
+	case "POST /cluster/secret/rotate":
+		w.WriteHeader(http.StatusNoContent)
+		return
 	case "GET /events":
 		for i := range 20 {
 			if limit := r.URL.Query().Get("limit"); limit == "" || i >= 4 {

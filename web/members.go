@@ -170,7 +170,7 @@ type membersData struct {
 }
 
 type memberDialog struct {
-	Do      string // invite, or an action in memberActions
+	Do      string // invite, secret, or an action in memberActions
 	Member  memberBar
 	Others  []memberBar       // members that can take the place of Member
 	Only    overview.ItemPage // items of which Member has the only copy, if Do is "remove"
@@ -265,6 +265,9 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 		})
 		d.Message = inviteMessage(v.Cluster, d.Invite.Text)
 		return d, err
+	}
+	if d.Do == "secret" {
+		return d, nil
 	}
 	i := slices.IndexFunc(all, func(m memberBar) bool { return m.ID == r.FormValue("member") })
 	if i < 0 || memberActions[d.Do] == nil || !v.mayChange(all[i], d.Do) {

@@ -70,6 +70,7 @@ func New(c Config) *Server {
 	s.action("POST /web/members/change", s.memberPage, s.changeMember)
 	s.action("POST /web/members/admin", s.memberPage, s.chooseAdmin)
 	s.routes.HandleFunc("POST /web/computer/key", s.private(s.saveKey))
+	s.action("POST /web/members/secret", s.memberPage, s.rotateSecret)
 	s.page("GET /web/plan", s.plan)
 	s.page("GET /web/rules", s.rulePage)
 	s.action("POST /web/rules", s.rulePage, s.changeRules)

@@ -39,6 +39,7 @@ const homesPatience = 2 * time.Minute
 //	connected NAME PEER  waits until the pinfold in this home is connected to another member,
 //	                     but not if this is only possible through a public relay
 //	until TEXT NAME ARG  runs pinfold repeatedly until its output matches a regular expression
+//	sameSecret NAME NAME waits until two peers use the same secret; after !, checks that they do not
 //	timer                starts a timer
 //	within DURATION      fails if more than DURATION has passed since the timer started
 //	keep VARIABLE        stores the output of the last command in a variable
@@ -112,8 +113,9 @@ func RunHomes(t *testing.T) {
 			"connected": func(ts *testscript.TestScript, _ bool, args []string) {
 				until(ts, fmt.Sprintf(`"peername":"%s","connected":true`, args[1]), args[0], "--json", "peers")
 			},
-			"until": func(ts *testscript.TestScript, _ bool, args []string) { until(ts, args[0], args[1:]...) },
-			"keep":  Keep,
+			"until":      func(ts *testscript.TestScript, _ bool, args []string) { until(ts, args[0], args[1:]...) },
+			"keep":       Keep,
+			"sameSecret": sameSecret,
 			"timer": func(ts *testscript.TestScript, _ bool, _ []string) {
 				ts.Setenv("TIMER", time.Now().Format(time.RFC3339Nano))
 			},
@@ -205,4 +207,26 @@ func until(ts *testscript.TestScript, text string, command ...string) {
 	}
 	ts.Logf("after %.1f s", time.Since(start).Seconds())
 	ts.Check(ts.Exec(command[0], command[1:]...)) // for the script commands stdout and keep
+}
+
+func sameSecret(ts *testscript.TestScript, differ bool, homes []string) {
+	newest := func(home string) identity.Secret {
+		found, _ := filepath.Glob(filepath.Join(ts.Getenv("P"), home+".home", "pinfold", "clusters", "*", "secret"))
+		if len(found) != 1 {
+			ts.Fatalf("%s has the files %v, want one with secrets", home, found)
+		}
+		secrets, err := identity.LoadSecrets(found[0])
+		ts.Check(err)
+		return secrets.Newest()
+	}
+	start := time.Now()
+	for range time.Tick(100 * time.Millisecond) {
+		same := newest(homes[0]) == newest(homes[1])
+		if same != differ {
+			return
+		}
+		if differ || time.Since(start) > homesPatience {
+			ts.Fatalf("%v have the same secret: %t", homes, same)
+		}
+	}
 }

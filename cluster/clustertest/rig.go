@@ -74,6 +74,7 @@ type Peer struct {
 	Feed    *Feed // feed of the Surveyor
 	Store   ds.Datastore
 	Record  *members.Record
+	Secrets *identity.Secrets
 
 	Clock    func() time.Time // time.Now, unless the test replaces it
 	Findings []health.Finding // problems of other parts, which Health includes
@@ -179,9 +180,10 @@ type anyNetwork interface {
 func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, net anyNetwork, surveyFeed, historyFeed members.Feed) {
 	ctx, log := context.Background(), slog.New(slog.DiscardHandler)
 	p.Reports = Value(members.OpenReports(ctx, p.Store, key, state, log))
+	p.Secrets = identity.NewSecrets(secret)
 	p.Record = members.NewRecord(members.RecordConfig{Key: key, State: state, Log: log})
 	p.Members = Value(members.New(ctx, members.Config{
-		Key: key, Secret: secret, State: state, Network: net, Mux: new(ask.Mux), Record: p.Record, Reports: p.Reports, Store: p.Store,
+		Key: key, Secrets: p.Secrets, State: state, Network: net, Mux: new(ask.Mux), Record: p.Record, Reports: p.Reports, Store: p.Store,
 		Clock: func() time.Time { return p.Clock() }, Log: log,
 	}))
 	p.Fetcher = fetch.New(p.Members, fetch.Config{State: state, Node: p.Node, Network: net})

@@ -22,6 +22,8 @@ var (
 		Doc: "Change the role of a member. This peer must be an admin."}
 	Replace = api.Endpoint[Replacement, api.None]{Method: "POST", Path: "/peers/{id}/replace", Scope: pinset.ScopeAdmin,
 		Doc: "Make another member take over the copies of this one. The old member then drains."}
+	RotateSecret = api.Endpoint[api.None, api.None]{Method: "POST", Path: "/cluster/secret/rotate", Scope: pinset.ScopeAdmin,
+		Doc: "Give the cluster a new secret, and close the invites without limits. This peer must be an admin."}
 	GetPolicy = api.Endpoint[api.None, []pinset.Rule]{Method: "GET", Path: "/policy", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the cluster's policy."}
 	SetPolicy = api.Endpoint[api.Body[map[string]string], []pinset.Rule]{Method: "POST", Path: "/policy", Scope: pinset.ScopeAdmin,
@@ -76,6 +78,7 @@ type service interface {
 	Replace(ctx context.Context, old, by peer.ID) error
 	Election(ctx context.Context) (Election, error)
 	Vote(ctx context.Context, candidate peer.ID) (Election, error)
+	RotateSecret(ctx context.Context) error
 	Policy(ctx context.Context) ([]pinset.Rule, error)
 	SetPolicy(ctx context.Context, rules map[string]string) error
 	AddMirror(ctx context.Context, of string) error
@@ -93,6 +96,7 @@ func Routes(s service) []api.Route {
 		api.Act(Replace, func(ctx context.Context, in Replacement) error { return s.Replace(ctx, in.ID, in.By) }),
 		api.Answer(GetElection, s.Election),
 		api.Handle(Vote, func(ctx context.Context, in ByID) (Election, error) { return s.Vote(ctx, in.ID) }),
+		api.Act(RotateSecret, func(ctx context.Context, _ api.None) error { return s.RotateSecret(ctx) }),
 		api.Answer(GetPolicy, s.Policy),
 		api.Handle(SetPolicy, func(ctx context.Context, in api.Body[map[string]string]) ([]pinset.Rule, error) {
 			if err := s.SetPolicy(ctx, in.Value); err != nil {

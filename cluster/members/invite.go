@@ -33,7 +33,7 @@ func (ms *Members) Invite(ctx context.Context, o InviteOptions) (pinset.Invite, 
 	if len(peers) == 0 {
 		return out, NoAddressError()
 	}
-	invite := identity.Invite{Cluster: ms.state.Authority().Founding().ID(), Name: ms.state.Authority().Founding().Name(), Key: key, Secret: ms.cfg.Secret, Peers: peers}
+	invite := identity.Invite{Cluster: ms.state.Authority().Founding().ID(), Name: ms.state.Authority().Founding().Name(), Key: key, Secret: ms.cfg.Secrets.Newest(), Peers: peers}
 	if out.Text = invite.String(); out.Text == "" {
 		return pinset.Invite{}, pinset.Errorf(pinset.KindInternal, "invite: the addresses of the members are too long; shorten network.announce in the configuration")
 	}

@@ -93,7 +93,7 @@ func (ms *Members) followEvictions(ctx context.Context) error {
 	return nil
 }
 
-// Remove evicts a member from the cluster. Only an admin can evict members.
+// Remove evicts a member from the cluster, and changes the secret. Only an admin can evict members.
 func (ms *Members) Remove(ctx context.Context, id peer.ID) error {
 	a := ms.state.Authority()
 	if id == ms.self {
@@ -126,6 +126,7 @@ func (ms *Members) commitRemoval(ctx context.Context, id peer.ID) error {
 		for _, e := range confirmed {
 			ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
 		}
+		return commitWithNewSecret(ctx, ms, ops...)
 	}
 	_, err = ms.state.Commit(ctx, ops...)
 	return err

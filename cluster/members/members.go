@@ -26,8 +26,8 @@ import (
 
 // Config configures Members. Zero durations mean the default.
 type Config struct {
-	Key    identity.Key
-	Secret identity.Secret
+	Key     identity.Key
+	Secrets *identity.Secrets
 
 	State   State
 	Network Network
@@ -52,6 +52,7 @@ type Members struct {
 	reports *Reports
 
 	presence   *presence
+	secret     secretState
 	timeouts   sync.Map // maps each member to the time at which a request to it last timed out
 	total      atomic.Pointer[Totals]
 	wasEvicted atomic.Bool // whether this peer was evicted when followEvictions last ran; also stored on disk
@@ -79,6 +80,7 @@ func New(ctx context.Context, cfg Config) (_ *Members, err error) {
 	ms.wasEvicted.Store(evicted)
 	ms.left, ms.leave = context.WithCancel(context.Background())
 	ask.Handle(cfg.Mux, changeRequest, ms.answerChange)
+	ask.Handle(cfg.Mux, secretRequest, ms.answerSecret)
 	return ms, nil
 }
 

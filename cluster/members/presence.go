@@ -236,7 +236,8 @@ func (p *presence) offlineMembers() (away, absent map[peer.ID]bool, changed <-ch
 
 const monitorInterval = 10 * time.Second
 
-// Run records which members are offline, and votes to evict absent ones.
+// Run records which members are offline, votes to evict absent ones, and keeps the secret up to
+// date.
 func (ms *Members) Run(ctx context.Context) error {
 	for last := ms.Now(); ; {
 		now := ms.Now()
@@ -281,5 +282,5 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	if err := ms.voteOnAbsence(ctx); err != nil {
 		return err
 	}
-	return followElection(ctx, ms)
+	return errors.Join(followElection(ctx, ms), followSecret(ctx, ms))
 }

@@ -148,7 +148,7 @@ func (p *Peer) config(record []byte) gossip.Config {
 	}
 	ticket, _ := identity.Invite{Cluster: p.cluster.Founding.ID(), Key: p.Invite}.Ticket(p.Key.ID()) // cannot fail, because NewPeer has set the key
 	return gossip.Config{
-		Key: p.Key, Secret: p.cluster.Secret, Founding: p.cluster.Founding, Record: record, Ticket: ticket,
+		Key: p.Key, Secrets: identity.NewSecrets(p.cluster.Secret), Founding: p.cluster.Founding, Record: record, Ticket: ticket,
 		Listen: []ma.Multiaddr{site.Listen}, Bootstrap: p.Bootstrap,
 		NewHost: newHost, Relay: p.cluster.HostOptions != nil, Log: p.cluster.Log.With("peer", p.Number),
 		Clock: p.clock(),

@@ -1,0 +1,107 @@
+package gossip
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+)
+
+// A member that was off while the secret changed still publishes its addresses under the names
+// of an old secret. The other members read these names and dial it. They never publish there,
+// because evicted peers can read these names, too.
+
+// oldSecretsRead is the number of old secrets whose names one lookup reads.
+const oldSecretsRead = 3
+
+// oldSecrets returns the secrets for the lookup with the given number. all ends with the newest
+// secret, which is left out. If there are too many, the oldest ones take turns.
+func oldSecrets(all []identity.Secret, lookup int) []identity.Secret {
+	old := all[:len(all)-1]
+	if len(old) <= oldSecretsRead {
+		return old
+	}
+	oldest := len(old) - oldSecretsRead + 1
+	return append(slices.Clone(old[oldest:]), old[oldest-1-lookup%oldest])
+}
+
+// missesSomebody reports whether a lookup could find a member, or a peer that was removed for
+// its absence. Such a peer finds the members by itself, unless the secret has changed.
+func (n *Network) missesSomebody() bool {
+	return n.hasLostMember() || len(n.cfg.Secrets.All()) > 1 && n.deps.Authority().AnyMayReturn()
+}
+
+// findSleepers reads the names of old secrets.
+func (n *Network) findSleepers(ctx context.Context, lookup int) {
+	var reads sync.WaitGroup
+	for _, secret := range oldSecrets(n.cfg.Secrets.All(), lookup) {
+		reads.Go(func() {
+			addrs, _, err := readPublishedAddrs(ctx, n.public, secret)
+			if err != nil {
+				n.log.Debug("no member has published addresses under an old secret", "err", err)
+			}
+			n.storeAddrs(false, addrs...)
+			n.dialAbsent(ctx, addrs)
+		})
+	}
+	reads.Wait()
+}
+
+// dialAbsent dials those peers in signed peer records that were removed for their absence. They
+// then ask to join again.
+func (n *Network) dialAbsent(ctx context.Context, addrs [][]byte) {
+	dialed := map[peer.ID]bool{n.ID(): true}
+	for _, raw := range addrs {
+		r, _, err := openPeerRecord(raw)
+		if err != nil || dialed[r.PeerID] || !n.deps.Authority().MayReturn(r.PeerID) {
+			continue
+		}
+		dialed[r.PeerID] = true
+		n.storeAddrs(true, raw)
+		n.spawn(func() {
+			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+			defer cancel()
+			if err := n.dial(ctx, r.PeerID); err != nil {
+				n.log.Debug("cannot reach a member that was removed for its absence", "peer", r.PeerID, "err", err)
+			}
+		})
+	}
+}
+
+// addrsToPublish returns the signed peer records for the name of a secret, under which the given
+// ones are published now. If an evicted peer may know the secret, this peer adds only its own.
+func (n *Network) addrsToPublish(ctx context.Context, secret identity.Secret, published [][]byte) [][]byte {
+	all := n.allSignedAddrs() // first, because a member's heads arrive before the addresses that it sends
+	if n.hasHeadsOfConnected(ctx) {
+		if a := n.deps.Authority(); a.IsCurrentSecret(secret) && !a.SecretExposed() {
+			return all
+		}
+	}
+	others := slices.DeleteFunc(slices.Clone(published), func(raw []byte) bool {
+		r, _, err := openPeerRecord(raw)
+		return err != nil || r.PeerID == n.ID() || !n.deps.Authority().IsMember(r.PeerID)
+	})
+	return append([][]byte{n.signedAddrs(n.ID())}, others...)
+}
+
+// hasHeadsOfConnected reports whether this peer has all changes that the connected members have
+// announced. A missing change can be an eviction.
+func (n *Network) hasHeadsOfConnected(ctx context.Context) bool {
+	for _, s := range n.Peers() {
+		if !s.Connected {
+			continue
+		}
+		if len(s.Heads) == 0 {
+			return false
+		}
+		for _, head := range s.Heads {
+			if known, err := n.deps.Blocks.Known(ctx, head); err != nil || !known {
+				return false
+			}
+		}
+	}
+	return true
+}

@@ -1,0 +1,117 @@
+package gossip
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	dht "github.com/libp2p/go-libp2p-kad-dht"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+)
+
+func TestEveryOldSecretGetsItsTurn(t *testing.T) {
+	var all []identity.Secret
+	for i := range 7 {
+		all = append(all, identity.Secret{byte(i)})
+		read := map[identity.Secret]bool{}
+		for lookup := range max(1, i-2) {
+			old := oldSecrets(all, lookup)
+			if len(old) != min(i, oldSecretsRead) || slices.Contains(old, all[i]) || i > 0 && !slices.Contains(old, all[i-1]) {
+				t.Errorf("lookup %d with %d old secrets reads the wrong ones", lookup, i)
+			}
+			for _, s := range old {
+				read[s] = true
+			}
+		}
+		if len(read) != i {
+			t.Errorf("%d of %d old secrets were read", len(read), i)
+		}
+	}
+}
+
+// localDHT starts a DHT of one node on this computer.
+func localDHT(t *testing.T, c *testCluster) *publicNetwork {
+	h := c.bareHost()
+	d, err := dht.New(h, dht.Mode(dht.ModeServer), dht.DisableAutoRefresh())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = d.Close() })
+	return &publicNetwork{bootstrap: []peer.AddrInfo{{ID: h.ID(), Addrs: h.Addrs()}}}
+}
+
+// startWithSecrets starts a peer with its own secrets and Authority.
+func (c *testCluster) startWithSecrets(i int, secrets *identity.Secrets, a *identity.Authority, public *publicNetwork) *testPeer {
+	return c.start(c.keys[i], func(cfg *Config, deps *Deps) {
+		cfg.Secrets, cfg.Public, cfg.Record = secrets, public.bootstrap, c.joinRecord(c.keys[i])
+		deps.Authority = func() *identity.Authority { return a }
+	})
+}
+
+func (p *testPeer) publishNow(t *testing.T) {
+	t.Helper()
+	eventually(t, "the peer has signed its addresses", func() bool { return p.signedAddrs(p.ID()) != nil })
+	own := publication{periodStart: time.Now().Truncate(publishInterval), secret: p.cfg.Secrets.Newest()}
+	if _, err := p.exchangePublicAddrs(t.Context(), true, own); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOldSecretFindsNobodyButSleepersAreFound(t *testing.T) {
+	t.Parallel()
+	for name, absent := range map[string]bool{"a member": false, "removed for its absence": true} {
+		t.Run(name, func(t *testing.T) {
+			c := newTestClusterOverTCP(t, 3)
+			public, before, secret := localDHT(t, c), c.Authority(), identity.Secret{2}
+			admin, sleeperID := c.keys[0].ID(), c.keys[1].ID()
+			c.remove(c.keys[2].ID())
+			e, err := c.Authority().SecretChange(secret)
+			if err != nil {
+				t.Fatal(err)
+			}
+			now := c.Authority().With(identity.Entry{Author: admin, Key: e.Key, Value: e.Value})
+			if vote, _ := identity.CauseMajority.Encode(); absent {
+				now = now.With(identity.Entry{Author: admin, Key: identity.RemovalKey(sleeperID, 0, admin), Value: vote})
+			}
+			found := func(s identity.Secret) (ids []peer.ID) {
+				peers, _ := publishedPeers(t.Context(), public, s)
+				for _, p := range peers {
+					ids = append(ids, p.ID)
+				}
+				return ids
+			}
+			awake := c.startWithSecrets(0, identity.NewSecrets(c.secret, secret), now, public)
+			awake.publishNow(t)
+			if old, newest := found(c.secret), found(secret); len(old) > 0 || !slices.Equal(newest, []peer.ID{admin}) {
+				t.Fatalf("the old secret shows %v, the new one %v", old, newest)
+			}
+
+			sleeper := c.startWithSecrets(1, identity.NewSecrets(c.secret), before, public)
+			sleeper.publishNow(t)
+			eventually(t, "the sleeper is missed", awake.missesSomebody)
+			awake.findSleepers(t.Context(), 0)
+			eventually(t, "the sleeper is connected", func() bool { return slices.Contains(sleeper.Connected(), admin) })
+		})
+	}
+}
+
+// A member that has not got the new secret yet must not show the others to an evicted peer.
+func TestOnlyOwnAddressesGoUnderAnExposedSecret(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		a := c.start(c.keys[0], nil)
+		a.log.write([]byte("a change"))
+		b := c.start(c.keys[1], bootstrap(a))
+		awaitAgreement(t, a, b)
+		eventually(t, "it publishes both members", func() bool { return len(b.addrsToPublish(t.Context(), c.secret, nil)) == 2 })
+		c.remove(c.keys[2].ID())
+		if got := b.addrsToPublish(t.Context(), c.secret, nil); len(got) != 1 {
+			t.Errorf("it publishes the addresses of %d members", len(got))
+		}
+		if got := b.addrsToPublish(t.Context(), c.secret, a.allSignedAddrs()); len(got) != 2 {
+			t.Errorf("it keeps %d of 2 members that are published anyway", len(got))
+		}
+	})
+}

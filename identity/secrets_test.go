@@ -1,0 +1,108 @@
+package identity_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/identity/identitytest"
+)
+
+// withSecret returns the entry with which member i makes s the secret, if it knows a.
+func withSecret(t *testing.T, c *identitytest.Cluster, a *identity.Authority, i int, s identity.Secret, height uint64) identity.Entry {
+	t.Helper()
+	e, err := a.SecretChange(s)
+	must(t, e, err)
+	return identity.Entry{Author: c.ID(i), Priority: height, Key: e.Key, Value: e.Value}
+}
+
+func TestOnlyAdminsChangeTheSecret(t *testing.T) {
+	c := identitytest.New(t, 2)
+	a := c.Authority(2)
+	e, err := a.SecretChange(identity.Secret{1})
+	must(t, e, err)
+	if err := a.Check(c.ID(0), []identity.Element{e}); err != nil {
+		t.Error(err)
+	}
+	if a.Check(c.ID(1), []identity.Element{e}) == nil {
+		t.Error("a writer may change the secret")
+	}
+	if a.Check(c.ID(0), []identity.Element{{Key: e.Key, Value: []byte{0xa0}}}) == nil {
+		t.Error("an entry without a hash is valid")
+	}
+}
+
+func TestSecretExposed(t *testing.T) {
+	c := identitytest.New(t, 4)
+	start := c.Authority(4)
+	evicts := func(admin, id int, height uint64) []identity.Entry {
+		e := identity.Eviction(c.ID(id), c.ID(admin))
+		return []identity.Entry{e, withSecret(t, c, start.With(e), admin, identity.Secret{byte(admin + 1)}, height)}
+	}
+	oust := identity.Eviction(c.ID(1), c.ID(0))
+	for name, tc := range map[string]struct {
+		entries []identity.Entry
+		want    bool
+	}{
+		"nobody was evicted":               {nil, false},
+		"an eviction without a new secret": {[]identity.Entry{oust}, true},
+		"an eviction with a new secret":    {evicts(0, 2, 9), false},
+		"both sides evict the same peer":   {slices.Concat(evicts(0, 2, 9), evicts(1, 2, 10)), false},
+		"each side evicts another peer":    {slices.Concat(evicts(0, 2, 9), evicts(1, 3, 10)), true},
+		"two admins evict each other":      {slices.Concat(evicts(0, 1, 9), evicts(1, 0, 10)), true},
+		"an admin foresees its eviction":   {append(evicts(0, 1, 9), withSecret(t, c, start.With(oust), 1, identity.Secret{7}, 10)), true},
+	} {
+		if got := start.With(tc.entries...).SecretExposed(); got != tc.want {
+			t.Errorf("%s: SecretExposed = %t", name, got)
+		}
+	}
+}
+
+func TestPreparedSecretSurvivesACrash(t *testing.T) {
+	c := identitytest.New(t, 1)
+	path := filepath.Join(t.TempDir(), "secret")
+	must(t, 0, identity.NewSecrets(c.Secret).Save(path))
+	restart := func() *identity.Secrets {
+		s, err := identity.LoadSecrets(path)
+		must(t, s, err)
+		return s
+	}
+	next, err := restart().Prepare()
+	must(t, next, err)
+	s := restart()
+	must(t, 0, s.Confirm(c.Authority(1)))
+	if !slices.Equal(s.All(), []identity.Secret{c.Secret}) {
+		t.Error("uses a secret whose hash was never committed")
+	}
+	must(t, 0, s.Confirm(c.Authority(1).With(withSecret(t, c, c.Authority(1), 0, next, 9))))
+	if !slices.Equal(restart().All(), []identity.Secret{c.Secret, next}) {
+		t.Error("has lost the secret whose hash was committed")
+	}
+	must(t, 0, os.Remove(path))
+	must(t, 0, os.MkdirAll(filepath.Join(path, "in the way"), 0o700))
+	if _, err := s.Prepare(); err == nil {
+		t.Error("returns a secret that is not on disk")
+	}
+}
+
+func TestSecretsAreSharedOnlyWithTheirState(t *testing.T) {
+	c := identitytest.New(t, 1)
+	first, second, third := c.Secret, identity.Secret{2}, identity.Secret{3}
+	before := c.Authority(1)
+	now := before.With(withSecret(t, c, before, 0, third, 9))
+	admin, member := identity.NewSecrets(first, second, third), identity.NewSecrets(first)
+	if got, _ := identity.ImportSecrets(admin.Export(before)); !slices.Equal(got, []identity.Secret{first}) {
+		t.Errorf("a peer that does not know the evictions yet gives away %d secrets", len(got))
+	}
+	if member.Adopt(now, []identity.Secret{first, third, {4}}) == nil {
+		t.Error("adopted a secret with another hash")
+	}
+	theirs, err := identity.ImportSecrets(admin.Export(now))
+	must(t, theirs, err)
+	must(t, 0, member.Adopt(now, theirs))
+	if !slices.Equal(member.All(), admin.All()) {
+		t.Errorf("the member has %d secrets, or the wrong ones", len(member.All()))
+	}
+}
