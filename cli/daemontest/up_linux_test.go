@@ -70,7 +70,7 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 			defer stop()
 			done := make(chan int, 1)
 			go func() {
-				args := []string{"pinfold", "--dir", clitest.NewDir(t), "up", "--name", "alice", "--give", "1GB"}
+				args := []string{"pinfold", "--dir", clitest.NewDir(t), "up", "--name", "alice", "--cluster", "friends", "--give", "1GB"}
 				for _, set := range []string{"network.listen=/ip4/127.0.0.1/tcp/0", "network.mdns=false", "network.bootstrap=", "network.port_map=false",
 					"network.relay=false", "api.listen=", "proxy.listen=", "ipfs.listen=/ip4/127.0.0.1/tcp/0"} {
 					args = append(args, "--set", set)
