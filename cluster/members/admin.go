@@ -134,7 +134,7 @@ func (ms *Members) SetPolicy(ctx context.Context, changes map[string]string) err
 		return pinset.Wrap(pinset.KindInvalid, err, "change policy")
 	}
 	if p.Min == pinset.PerRegion {
-		if err := ms.raiseLevel(ctx, identity.RegionLevel); err != nil {
+		if err := raiseLevel(ctx, ms, identity.RegionLevel); err != nil {
 			return err
 		}
 	}
@@ -143,7 +143,7 @@ func (ms *Members) SetPolicy(ctx context.Context, changes map[string]string) err
 }
 
 // raiseLevel raises the cluster's feature level, if all members' versions support it.
-func (ms *Members) raiseLevel(ctx context.Context, level uint64) error {
+func raiseLevel(ctx context.Context, ms *Members, level uint64) error {
 	a := ms.state.Authority()
 	if a.Level() >= level {
 		return nil

@@ -43,10 +43,10 @@ type ByID struct {
 
 // InviteOptions contains the parameters of Invite. The zero value means no limits.
 type InviteOptions struct {
-	Uses     int           `query:"uses" default:"1" max:"1000000"` // how many peers can join with the invite, or 0 for any number
-	ExpireIn time.Duration `query:"expire-in" default:"168h"`       // how long the invite works, such as 720h, or 0s for ever
-	Role     string        `query:"role"`                           // writer, keeper or observer; by default, the policy decides
-	Note     string        `query:"note"`                           // what the invite is for; all members can read this
+	Uses     int           `query:"uses" default:"1" max:"1000000"`       // how many peers can join with the invite, or 0 for any number
+	ExpireIn time.Duration `query:"expire-in" default:"168h" zero:"true"` // how long the invite works, such as 720h, or 0s for ever
+	Role     string        `query:"role"`                                 // writer, keeper or observer; by default, the policy decides
+	Note     string        `query:"note"`                                 // what the invite is for; all members can read this
 }
 
 // DefaultInvite returns the options of an invite for one friend.

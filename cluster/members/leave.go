@@ -36,14 +36,14 @@ func (ms *Members) Leave(ctx context.Context) error {
 		if err := ms.commitRemoval(ctx, ms.self); err != nil {
 			return err
 		}
-		ms.waitSynced(ctx)
+		waitSynced(ctx, ms)
 	}
 	ms.leave()
 	return nil
 }
 
 // waitSynced waits up to ten seconds until a member has the same pinset as this peer.
-func (ms *Members) waitSynced(ctx context.Context) {
+func waitSynced(ctx context.Context, ms *Members) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for {
@@ -141,7 +141,7 @@ func (ms *Members) voteOnAbsence(ctx context.Context) error {
 	if !isMember {
 		return nil
 	}
-	if err := ms.refuteAbsence(ctx); err != nil || self.State != identity.Active || limit == 0 {
+	if err := refuteAbsence(ctx, ms); err != nil || self.State != identity.Active || limit == 0 {
 		return err
 	}
 	for _, m := range a.Members() {
@@ -166,7 +166,7 @@ func (ms *Members) voteOnAbsence(ctx context.Context) error {
 
 // refuteAbsence cancels the votes to evict this peer for its absence. A higher
 // incarnation number in its member record makes the votes invalid.
-func (ms *Members) refuteAbsence(ctx context.Context) error {
+func refuteAbsence(ctx context.Context, ms *Members) error {
 	if votes, _, _ := ms.state.Authority().AbsenceVotes(ms.self, ms.self); votes == 0 {
 		return nil
 	}

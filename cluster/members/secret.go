@@ -137,7 +137,7 @@ func lostSecret(ms *Members) *missingSecret {
 	return m
 }
 
-func (ms *Members) answerSecret(_ context.Context, from peer.ID, _ ask.None) ([][]byte, error) {
+func answerSecret(ms *Members, from peer.ID) ([][]byte, error) {
 	a := ms.state.Authority()
 	if !a.IsMember(from) {
 		return nil, pinset.Forbidden("only members get the secret")
