@@ -12,7 +12,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -20,47 +19,6 @@ import (
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-func inviteCommand() *cli.Command {
-	return &cli.Command{
-		Name:  "invite",
-		Usage: "print an invite for a friend",
-		Description: "The invite is a secret: anyone who has it can join. Send it in a private\n" +
-			"message. Your friend then runs `pinfold join`, pastes the invite, and runs\n" +
-			"`pinfold up`.",
-		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` peers join; 0 means any number"},
-			&cli.DurationFlag{Name: "expire-in", Value: members.DefaultInvite().ExpireIn, DefaultText: "168h, which is 7 days", Usage: "end the invite after this `TIME`; 0 means never"},
-			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
-			&cli.StringFlag{Name: "note", Usage: "`TEXT` that tells the members what the invite is for"},
-		},
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
-			running.Notify = func() {
-				fmt.Fprintln(c.App.ErrWriter, "your peer is still looking for its public address; this takes up to ten seconds")
-			}
-			invite, err := client.Call(c.Context, running, members.Invite, members.InviteOptions{
-				Uses: c.Int("uses"), ExpireIn: c.Duration("expire-in"), Role: c.String("role"), Note: c.String("note"),
-			})
-			if err != nil {
-				return err
-			}
-			if !c.Bool("json") {
-				printInviteNotes(c.App.ErrWriter, invite)
-			}
-			return printResult(c, invite, invite.Text)
-		}),
-	}
-}
-
-func printInviteNotes(out io.Writer, invite pinset.Invite) {
-	if invite.LocalOnly == "" {
-		fmt.Fprintln(out, "Friends can join with this invite from anywhere.")
-	} else {
-		fmt.Fprintln(out, wrap("Only friends in your local network can join with this invite: "+invite.LocalOnly+".", 0))
-	}
-	fmt.Fprintln(out, "The invite is a secret, because anyone who has it can join. Send this line in a\n"+
-		"private message. Your friend runs `pinfold join` and pastes it there.")
-}
 
 func joinCommand() *cli.Command {
 	return &cli.Command{
@@ -73,7 +31,7 @@ func joinCommand() *cli.Command {
 			"If you are in a cluster already, you are then in both. Only a cluster without\n" +
 			"pins and other members is replaced. --cluster gives the new one a name.\n\n" +
 			"If your peer is not running yet, start it afterwards with `pinfold up`.\n\nExample: pinfold join --name bob --give 500GB",
-		Flags: settingFlags(),
+		Flags: append(settingFlags(), &cli.BoolFlag{Name: "no-wait", Usage: "give up if no writer is online, instead of trying until one is"}),
 		Action: func(c *cli.Context) error {
 			invite := c.Args().First()
 			if invite == "" || invite == "-" {
@@ -115,6 +73,7 @@ func join(c *cli.Context, invite string) error {
 		return err
 	}
 	options.Event = func(text string) { fmt.Fprintln(c.App.ErrWriter, text) }
+	options.KeepTrying = !c.Bool("no-wait")
 	joined, err := joinWithPeer(c, options, invite)
 	if err != nil {
 		return err
@@ -170,7 +129,10 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 			return joined, err
 		}
 	}
-	if joined, err = running.Join(c.Context, invite, options.Flags); err != nil {
+	if err = options.RetryJoin(c.Context, func() (err error) {
+		joined, err = running.Join(c.Context, invite, options.Flags)
+		return err
+	}); err != nil {
 		return joined, err
 	}
 	if options.ClusterName != "" && !joined.Known && c.String("api") == "" {

@@ -55,7 +55,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 	out, now, wide := c.App.Writer, time.Now(), c.Bool("wide")
 	titles := []string{"NAME", "STATE", "CONNECTION", "USED", "LENDS", "ROLE"}
 	if wide {
-		titles = append(titles, "SHARE", "PER DAY", "WAITING", "BEHIND", "LOCATION", "IPFS NODE", "PEER ID")
+		titles = append(titles, "SHARE", "PER DAY", "WAITING", "BEHIND", "LOCATION", "INVITED BY", "IPFS NODE", "PEER ID")
 	}
 	t := newTable(c, append(titles, "NOTE")...)
 	usedByNode := map[peer.ID]uint64{} // members can share an IPFS node, so count the disk usage of each node only once
@@ -67,7 +67,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 		if wide {
 			cells = append(cells, percent(float64(p.Share)/10000), nonzero(p.InPerDay, pinset.FormatSize(p.InPerDay)),
 				nonzero(p.Queued, fmt.Sprint(p.Queued)), nonzero(p.Behind, count(p.Behind, "change")),
-				strings.Join(p.Domains, "/"), p.IPFS.Agent, p.ID.String())
+				strings.Join(p.Domains, "/"), invitedBy(p, names), p.IPFS.Agent, p.ID.String())
 		}
 		t.Row(append(cells, memberNote(p, names))...)
 	}
@@ -83,6 +83,13 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 	}
 	printCoded(out, plan.BeforeAfter{Before: capacity.Coded, After: capacity.Coded})
 	return err
+}
+
+func invitedBy(p pinset.Peer, names map[peer.ID]string) string {
+	if p.InvitedBy == "" {
+		return ""
+	}
+	return cmp.Or(names[p.InvitedBy], "a former member")
 }
 
 func nonzero(n uint64, text string) string {
@@ -176,9 +183,9 @@ func undrainCommand() *cli.Command {
 func evictCommand() *cli.Command {
 	return &cli.Command{
 		Name: "evict", Usage: "remove a member from the cluster (admins only)", ArgsUsage: "NAME",
-		Description: "The member cannot join again with the same key. With a new key, it can still use\n" +
-			"an old invite. You do not need this for members that are offline for long: the\n" +
-			"others remove them by themselves, and let them return.\n\nExample: pinfold evict bob",
+		Description: "The member cannot join again with the same key. Its invites, and the one that it\n" +
+			"came with, are closed. You do not need this for members that are offline for\n" +
+			"long: the others remove them by themselves, and let them return.\n\nExample: pinfold evict bob",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "evict the member even if it has the only copy of an item"}},
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
 			name := c.Args().First()
@@ -188,7 +195,8 @@ func evictCommand() *cli.Command {
 			if err := checkOnlyCopies(c, running, id, name); err != nil {
 				return "", err
 			}
-			return fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the secret.", name), running.RemovePeer(c.Context, id)
+			invites, err := evictWithInvites(c, running, id, name)
+			return fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the secret.", name) + invites, err
 		}),
 	}
 }

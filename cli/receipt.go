@@ -57,6 +57,13 @@ func verifyReceipt(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if !found.Valid { // a running peer has locked its state, which may confirm the list of members
+		if running, err := connect(c); err == nil {
+			if own, err := client.Call(c.Context, running, audit.VerifyReceipt, api.BodyOf(doc)); err == nil {
+				found = own
+			}
+		}
+	}
 	if err := show(c, found, printReceipt); err != nil || found.Valid {
 		return err
 	}

@@ -68,6 +68,9 @@ type Options struct {
 		net.Listener
 		Dial(ctx context.Context, network, addr string) (net.Conn, error)
 	}
+
+	// KeepTrying makes Join try until a writer is online, instead of giving up after joinTimeout.
+	KeepTrying bool
 }
 
 func (o Options) log() *slog.Logger {

@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -93,16 +94,22 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 	if err != nil {
 		return joined, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
-	defer cancel()
 	record, err := newJoinRecord(cfg, key, invite.Cluster)
 	if err != nil {
 		return joined, err
 	}
-	if o.Event != nil {
+	if o.Event != nil && o.KeepTrying {
+		o.Event(fmt.Sprintf("looking for a member of cluster %q", invite.Name))
+	} else if o.Event != nil {
 		o.Event(fmt.Sprintf("looking for a member of cluster %q; this takes up to %d seconds", invite.Name, int(joinTimeout.Seconds())))
 	}
-	f, err := gossip.FetchFounding(ctx, o.network(cfg, key), invite, record)
+	var f *gossip.Welcome
+	err = o.RetryJoin(ctx, func() (err error) {
+		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+		defer cancel()
+		f, err = gossip.FetchFounding(ctx, o.network(cfg, key), invite, record)
+		return err
+	})
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return joined, ctx.Err()
 	}
@@ -120,6 +127,24 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 	}
 	_, err = o.Dir.create(f.Founding, identity.NewSecrets(f.Secrets[0], f.Secrets[1:]...), files)
 	return joined, err
+}
+
+// RetryJoin calls join. With KeepTrying, it repeats this while no member who can let this peer
+// in is online, until ctx ends. The errors of join may have passed through the API.
+func (o Options) RetryJoin(ctx context.Context, join func() error) error {
+	for pause := time.Second; ; pause = min(2*pause, 15*time.Second) {
+		err := join()
+		if err == nil || !o.KeepTrying ||
+			!strings.Contains(err.Error(), gossip.ErrUnreachable.Error()) && !strings.Contains(err.Error(), gossip.ErrNoWriter.Error()) {
+			return err
+		}
+		if pause == time.Second && o.Event != nil {
+			o.Event(err.Error() + "\ntrying again until a member who can let you in is online; Ctrl-C stops")
+		}
+		if wait.Sleep(ctx, pause) != nil {
+			return err
+		}
+	}
 }
 
 // ticketFile contains the proof that this peer has an invite; see gossip.Config.Ticket.
@@ -159,6 +184,9 @@ func joinError(err error, name string) error {
 		}
 	}
 	e := pinset.Errorf(pinset.KindUnavailable, "join cluster %q: %w", name, err)
+	if errors.Is(err, gossip.ErrNoWriter) {
+		return e.WithHint("ask your friend to start pinfold, and try again")
+	}
 	if errors.Is(err, gossip.ErrUnreachable) {
 		return e.WithHint("check the Internet connection of this computer, and whether one of these members is online; or ask for a new invite")
 	}

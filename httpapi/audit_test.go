@@ -124,3 +124,7 @@ func TestDeficitThroughTheClient(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func (*fakeAudit) VerifyReceipt(doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
+	return audit.Verify(doc, nil)
+}

@@ -420,6 +420,12 @@ func (f *fake) KnownPeers(ctx context.Context) (out []pinset.Peer) {
 	return out
 }
 
+func (f *fake) Invites(context.Context) (members.InviteList, error) {
+	return members.InviteList{Invites: []members.ListedInvite{}, Roles: []string{"writer"}}, f.err
+}
+
+func (f *fake) CloseInvite(context.Context, string) error { return f.err }
+
 func (f *fake) Invite(context.Context, members.InviteOptions) (pinset.Invite, error) {
 	f.changed()
 	return pinset.Invite{Text: "pinfold-secret", Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}}, f.err

@@ -124,8 +124,9 @@ type Peer struct {
 	Addresses  []string  `json:"addresses"`
 	IPFS       NodeID    `json:"ipfs"`
 	Version    string    `json:"version"`
-	State      string    `json:"state,omitempty"` // joining, active, draining or left; a draining member hands over its copies to other members
-	Role       string    `json:"role,omitempty"`  // admin, writer, keeper or observer, which determines what the member may do
+	State      string    `json:"state,omitempty"`      // joining, active, draining or left; a draining member hands over its copies to other members
+	Role       string    `json:"role,omitempty"`       // admin, writer, keeper or observer, which determines what the member may do
+	InvitedBy  peer.ID   `json:"invited_by,omitempty"` // member who has let this one in; missing for the founder
 	Tags       []string  `json:"tags,omitempty"`
 	Domains    []string  `json:"domains,omitempty"`    // region and household of the member
 	Lent       uint64    `json:"lent"`                 // disk space that the member lends to the cluster, in bytes

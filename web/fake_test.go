@@ -13,6 +13,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -43,6 +44,7 @@ import (
 // archive is a fictional cluster. It answers the requests that the web page sends to the
 // REST API, so that tests and screenshots can show every state.
 type archive struct {
+	invites    []members.ListedInvite
 	mu         sync.Mutex
 	name       string
 	overview   overview.Overview
@@ -325,8 +327,18 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				lines = append(lines, a.move(id, &a.removed, &a.items))
 			}
 		}
+	case "GET /invites":
+		list := members.InviteList{Invites: a.invites}
+		if role := a.members[0].Role; role == "admin" || role == "writer" {
+			list.Roles = []string{"writer", "keeper", "observer"}
+		}
+		lines = append(lines, list)
+	case "DELETE /invites/a3f9ab":
+		a.invites = nil
 	case "POST /cluster/invite":
-		lines = append(lines, pinset.Invite{Text: "pinfold1" + strings.Repeat("mz4kq7d2xw", 200), Short: "pinfold1" + strings.Repeat("mz4kq7d2xw", 60), LocalOnly: a.isolated})
+		uses, _ := strconv.ParseUint(r.URL.Query().Get("uses"), 10, 64)
+		a.invites = []members.ListedInvite{{ID: "a3f9ab", By: "study-pc", Role: "writer", Uses: uses, State: "open", MayClose: true}}
+		lines = append(lines, pinset.Invite{ID: "a3f9ab", Text: "pinfold1" + strings.Repeat("mz4kq7d2xw", 200), Short: "pinfold1" + strings.Repeat("mz4kq7d2xw", 60), LocalOnly: a.isolated})
 	case "POST /cluster/secret/rotate":
 		w.WriteHeader(http.StatusNoContent)
 		return

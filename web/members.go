@@ -36,7 +36,7 @@ type memberState struct{ Icon, Class, Text string }
 
 var memberRoles = []struct{ ID, Name, Text string }{
 	{"admin", "Admin", "Adds and removes items, invites people, and changes members."},
-	{"writer", "Writer", "Adds and removes items."},
+	{"writer", "Writer", "Adds and removes items, and can invite people unless the admins forbid it."},
 	{"keeper", "Storage only", "Keeps copies, but cannot add or remove items."},
 	{"observer", "Read only", "Sees the archive, but keeps no copies. Those that it has now move to other members."},
 }
@@ -167,16 +167,15 @@ type membersData struct {
 	Tree    []pinset.TreeCluster
 	Admin   bool // whether this peer may change other members
 	Dialog  *memberDialog
+	Invites *invitesData
 }
 
 type memberDialog struct {
-	Do      string // invite, secret, or an action in memberActions
+	Do      string // secret, or an action in memberActions
 	Member  memberBar
 	Others  []memberBar       // members that can take the place of Member
 	Only    overview.ItemPage // items of which Member has the only copy, if Do is "remove"
 	Roles   any
-	Invite  pinset.Invite
-	Message string // text with which the user invites a friend
 	Problem *problem
 }
 
@@ -222,6 +221,9 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 	if len(tree) > 1 {
 		d.Tree = tree
 	}
+	if d.Invites, err = s.invites(r, v); err != nil {
+		return "", err
+	}
 	d.Dialog, err = s.memberDialog(r, v, all)
 	v.Data = d
 	return "members", err
@@ -257,15 +259,6 @@ func (d *membersData) filter(search, show string) {
 
 func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*memberDialog, error) {
 	d := &memberDialog{Do: r.FormValue("do"), Roles: memberRoles, Problem: v.Problem}
-	if r.Form.Has("invite") {
-		d.Do = "invite"
-		var err error
-		d.Invite, err = s.invite.get("", time.Minute, func() (pinset.Invite, error) {
-			return client.Call(r.Context(), s.API, members.Invite, members.DefaultInvite())
-		})
-		d.Message = inviteMessage(v.Cluster, d.Invite.Text)
-		return d, err
-	}
 	if d.Do == "secret" {
 		return d, nil
 	}

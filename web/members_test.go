@@ -47,6 +47,9 @@ func TestMembers(t *testing.T) {
 	b.sees("Remove this member")
 	b.picture("members-menu")
 	b.press("Invite someone")
+	b.sees("Number of people")
+	b.views("members-invite-form")
+	b.press("Create the invite")
 	b.sees("They install pinfold")
 	b.views("members-invite")
 	for _, want := range []string{"“Harbour Street photos”", "\npinfold join\n", "\npinfold up\n", "\npinfold1mz4kq7d2xw"} {
@@ -64,6 +67,9 @@ func TestMembers(t *testing.T) {
 	b.sees("Copied")
 	b.press("Done")
 	b.await("location.search === '' && !document.querySelector('dialog')")
+	b.sees("0 of 1")
+	b.press("Close invite a3f9ab")
+	b.await("!document.querySelector('#invite-a3f9ab')")
 }
 
 func TestChangeMembers(t *testing.T) {

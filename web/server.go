@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"path"
+	"sync/atomic"
 
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
@@ -38,7 +39,7 @@ type Server struct {
 	routes  http.ServeMux
 	logins  logins
 	tree    resultCache[[]pinset.TreeCluster]
-	invite  resultCache[pinset.Invite]
+	invite  atomic.Pointer[pinset.Invite] // the latest one that the user has created
 	network resultCache[pinset.Connectivity]
 	plans   resultCache[plan.Plan]
 }
@@ -71,6 +72,8 @@ func New(c Config) *Server {
 	s.action("POST /web/members/admin", s.memberPage, s.chooseAdmin)
 	s.routes.HandleFunc("POST /web/computer/key", s.private(s.saveKey))
 	s.action("POST /web/members/secret", s.memberPage, s.rotateSecret)
+	s.action("POST /web/members/invite", s.memberPage, s.createInvite)
+	s.action("POST /web/members/invite/close", s.memberPage, s.closeInvite)
 	s.page("GET /web/plan", s.plan)
 	s.page("GET /web/rules", s.rulePage)
 	s.action("POST /web/rules", s.rulePage, s.changeRules)

@@ -165,7 +165,7 @@ func TestJoinWithoutOnlineMembers(t *testing.T) {
 	t.Setenv("PINFOLD_NETWORK_BOOTSTRAP", "") // with the public IPFS network, join tries for 90 s
 	var invite string
 	t.Run("before", func(t *testing.T) { invite = clitest.Start(t, "alice", "").Invite() })
-	clitest.PeerIn(t, clitest.NewDir(t)).Expect(clitest.Command{Args: "join " + invite, Code: 7, Text: []string{"join cluster", "ask for a new invite"}})
+	clitest.PeerIn(t, clitest.NewDir(t)).Expect(clitest.Command{Args: "join --no-wait " + invite, Code: 7, Text: []string{"join cluster", "ask for a new invite"}})
 }
 
 func TestJoinTheOwnClusterAgain(t *testing.T) {

@@ -205,3 +205,8 @@ func (au *Auditor) Receipt(ctx context.Context, k cid.Cid) (SignedReceipt, error
 	i := Issuer{Key: au.cfg.Key, Founding: au.state.Authority().Founding(), State: au.state, Store: au.reports.Store}
 	return i.Issue(ctx, k, au.members.Now(), au.members.Count().Offline)
 }
+
+// VerifyReceipt is like Verify with this peer's state.
+func (au *Auditor) VerifyReceipt(doc SignedReceipt) (ReceiptCheck, error) {
+	return Verify(doc, au.state.Authority())
+}

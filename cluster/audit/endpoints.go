@@ -17,6 +17,8 @@ var (
 		Doc: "Compare what the members reported earlier with what they report now."}
 	GetReceipt = api.Endpoint[api.ByCID, SignedReceipt]{Method: "GET", Path: "/allocations/{cid}/receipt", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return a signed document that proves which members hold a CID. Its format is described in docs/protocol.md."}
+	VerifyReceipt = api.Endpoint[api.Body[SignedReceipt], ReceiptCheck]{Method: "POST", Path: "/receipts/verify", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Check a receipt, and compare its list of members with the one that this peer knows."}
 )
 
 // Query contains the parameters of Get.
@@ -29,12 +31,16 @@ type Query struct {
 type service interface {
 	Audit(ctx context.Context, maxAge time.Duration, challenges int) (Audit, error)
 	Receipt(ctx context.Context, c cid.Cid) (SignedReceipt, error)
+	VerifyReceipt(doc SignedReceipt) (ReceiptCheck, error)
 }
 
 // Routes returns the endpoints of this package with their handlers.
 func Routes(s service) []api.Route {
 	h := handlers{s}
-	return []api.Route{api.Handle(Get, h.audit), api.Handle(GetReceipt, h.receipt)}
+	return []api.Route{api.Handle(Get, h.audit), api.Handle(GetReceipt, h.receipt),
+		api.Handle(VerifyReceipt, func(_ context.Context, in api.Body[SignedReceipt]) (ReceiptCheck, error) {
+			return s.VerifyReceipt(in.Value)
+		})}
 }
 
 type handlers struct{ service }

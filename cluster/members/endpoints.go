@@ -34,6 +34,10 @@ var (
 		Doc: "Stop mirroring a member."}
 	Invite = api.Endpoint[InviteOptions, pinset.Invite]{Method: "POST", Path: "/cluster/invite", Scope: pinset.ScopeAdmin,
 		Doc: "Create an invite. Its text is secret."}
+	ListInvites = api.Endpoint[api.None, InviteList]{Method: "GET", Path: "/invites", Scope: pinset.ScopeRead,
+		Doc: "List all invites with their limits, and who has joined with them."}
+	CloseInvite = api.Endpoint[ByInvite, api.None]{Method: "DELETE", Path: "/invites/{id}", Scope: pinset.ScopeAdmin,
+		Doc: "Close an invite. This peer must be its maker or an admin."}
 )
 
 // ByID is the parameter of an endpoint that is about one member.
@@ -47,6 +51,11 @@ type InviteOptions struct {
 	ExpireIn time.Duration `query:"expire-in" default:"168h" zero:"true"` // how long the invite works, such as 720h, or 0s for ever
 	Role     string        `query:"role"`                                 // writer, keeper or observer; by default, the policy decides
 	Note     string        `query:"note"`                                 // what the invite is for; all members can read this
+}
+
+// ByInvite is the parameter of CloseInvite.
+type ByInvite struct {
+	ID string `path:"id"` // ID of an invite
 }
 
 // DefaultInvite returns the options of an invite for one friend.
@@ -84,6 +93,8 @@ type service interface {
 	AddMirror(ctx context.Context, of string) error
 	RemoveMirror(ctx context.Context, of string) error
 	Invite(ctx context.Context, o InviteOptions) (pinset.Invite, error)
+	Invites(ctx context.Context) (InviteList, error)
+	CloseInvite(ctx context.Context, id string) error
 }
 
 // Routes returns the endpoints of this package with their handlers.
@@ -107,5 +118,7 @@ func Routes(s service) []api.Route {
 		api.Act(AddMirror, func(ctx context.Context, in Mirrored) error { return s.AddMirror(ctx, in.Of) }),
 		api.Act(RemoveMirror, func(ctx context.Context, in Mirrored) error { return s.RemoveMirror(ctx, in.Of) }),
 		api.Handle(Invite, s.Invite),
+		api.Answer(ListInvites, s.Invites),
+		api.Act(CloseInvite, func(ctx context.Context, in ByInvite) error { return s.CloseInvite(ctx, in.ID) }),
 	}
 }

@@ -3,13 +3,16 @@ package members
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/internal/membership"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -61,4 +64,102 @@ func (ms *Members) waitForWriter(ctx context.Context, delta cid.Cid) bool {
 			return false
 		}
 	}
+}
+
+// InviteList contains all invites of the cluster.
+type InviteList struct {
+	Invites []ListedInvite `json:"invites"` // oldest first
+	Roles   []string       `json:"roles"`   // roles with which this peer may invite, the default first; empty if it may not invite
+}
+
+// ListedInvite describes an invite without its secret text.
+type ListedInvite struct {
+	ID       string    `json:"id"`
+	By       string    `json:"by"`               // name of the member who has made the invite
+	Role     string    `json:"role"`             // role of those who join
+	Uses     uint64    `json:"uses"`             // how many peers can join, or 0 for any number
+	Expires  time.Time `json:"expires,omitzero"` // zero if the invite does not expire
+	Note     string    `json:"note,omitempty"`
+	State    string    `json:"state"`     // open, used up, expired or closed
+	Joined   []string  `json:"joined"`    // names of the peers that were admitted with the invite
+	MayClose bool      `json:"may_close"` // whether this peer may close the invite
+}
+
+var inviteStates = map[error]string{nil: "open", identity.ErrInviteUsedUp: "used up", identity.ErrInviteExpired: "expired", identity.ErrInviteClosed: "closed"}
+
+// Invites returns all invites, including those that have ended.
+func (ms *Members) Invites(context.Context) (InviteList, error) {
+	a, out := ms.state.Authority(), InviteList{Invites: []ListedInvite{}, Roles: []string{}}
+	member := a.IsMember(ms.self) && !ms.IsEvicted()
+	for _, s := range a.Invites() {
+		i := ListedInvite{
+			ID: identity.InviteID(s.Key), By: lastName(a, s.Maker), Role: roleGiven(a, s.Terms), Uses: s.Uses, Expires: s.Expire, Note: s.Note,
+			State: inviteStates[s.Check(ms.Now())], Joined: []string{}, MayClose: member && (s.Maker == ms.self || a.Role(ms.self) == identity.RoleAdmin),
+		}
+		for _, id := range s.Joined {
+			i.Joined = append(i.Joined, lastName(a, id))
+		}
+		slices.Sort(i.Joined)
+		out.Invites = append(out.Invites, i)
+	}
+	for _, role := range []identity.Role{a.Role(""), identity.RoleWriter, identity.RoleKeeper, identity.RoleObserver} {
+		if member && a.CheckInviter(ms.self, role) == nil && !slices.Contains(out.Roles, role.String()) {
+			out.Roles = append(out.Roles, role.String())
+		}
+	}
+	return out, nil
+}
+
+// lastName returns the name of a current or former member, and otherwise the end of the peer ID.
+func lastName(a *identity.Authority, id peer.ID) string {
+	if m, ok := a.Reinstated(id).Member(id); ok {
+		return m.Name
+	}
+	text := id.String()
+	return text[max(0, len(text)-6):]
+}
+
+// CloseInvite closes the invite with the given ID for good. Members who came with it stay.
+func (ms *Members) CloseInvite(ctx context.Context, id string) error {
+	a := ms.state.Authority()
+	if !a.IsMember(ms.self) || ms.IsEvicted() {
+		return ms.CheckWriter()
+	}
+	var ops []pinset.Op
+	refusal := pinset.NotFound("there is no invite with the ID %q", id).WithHint("pinfold invite ls")
+	for _, s := range a.Invites() { // IDs are short, so two invites can have the same one
+		switch {
+		case identity.InviteID(s.Key) != id:
+		case s.Maker != ms.self && a.Role(ms.self) != identity.RoleAdmin:
+			refusal = pinset.Forbidden("only its maker or an admin can close invite %s", id).WithHint("ask %s or an admin", lastName(a, s.Maker))
+		default:
+			e := identity.CloseInvite(s.Key)
+			ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
+		}
+	}
+	if len(ops) == 0 {
+		return refusal
+	}
+	_, err := ms.state.Commit(ctx, ops...)
+	return err
+}
+
+// checkInvites reports invites with which too many members have joined. This happens if writers
+// that cannot reach each other both accept the last use.
+func checkInvites(ms *Members) (out []health.Finding) {
+	a := ms.state.Authority()
+	for _, s := range a.Invites() {
+		joined := slices.DeleteFunc(s.Joined, func(id peer.ID) bool { return !a.IsMember(id) })
+		if s.Removed || s.Uses == 0 || uint64(len(joined)) <= s.Uses {
+			continue
+		}
+		id := identity.InviteID(s.Key)
+		out = append(out, health.Finding{
+			Code: "invite-overused", Severity: health.Warning,
+			Title:  fmt.Sprintf("%d members have joined with an invite for %d: %s", len(joined), s.Uses, membership.Names(a, joined)),
+			Detail: fmt.Sprintf("%s made invite %s, and members who could not reach each other have accepted it", lastName(a, s.Maker), id),
+			Advice: "if one of them should not be a member: pinfold evict NAME. If all are welcome: pinfold invite rm " + id,
+		})
+	}
+	return out
 }

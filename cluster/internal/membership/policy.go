@@ -56,6 +56,8 @@ func policyKeys() []policyKey {
 		key("writers", "who may write pins: members (all members), or list (only members with the role writer or admin)",
 			"", func(s string) (identity.Writers, error) { return identity.Writers(s), nil }, // Policy.Encode checks the value
 			func(p *identity.Policy) *identity.Writers { return &p.Writers }),
+		key("only_admins_invite", "whether only admins may invite; otherwise writers may, too",
+			"true or false", strconv.ParseBool, func(p *identity.Policy) *bool { return &p.AdminsInvite }),
 		{"replication", "default number of copies of a pin: a range such as 2..3, a single number, 'all' for a copy on every member, or 'per-region' for a copy in each region",
 			func(p identity.Policy) string { return pinset.Replication{Min: p.Min, Max: p.Max}.String() }, setReplication},
 		key("absent", "time offline after which the others can evict a member, if more than half of them agree; 0s means never",

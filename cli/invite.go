@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func inviteCommand() *cli.Command {
+	return &cli.Command{
+		Name:  "invite",
+		Usage: "print an invite for a friend; list and close invites",
+		Description: "The invite works once, and for 7 days. It is a secret: anyone who has it can use\n" +
+			"it. Send it in a private message. Your friend then runs `pinfold join`, pastes\n" +
+			"the invite, and runs `pinfold up`.\n\n" +
+			"For scripts and containers: pinfold invite --uses 0 --expire-in 0",
+		Flags: []cli.Flag{
+			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` peers join; 0 means any number"},
+			&cli.DurationFlag{Name: "expire-in", Value: members.DefaultInvite().ExpireIn, DefaultText: "168h", Usage: "end the invite after `TIME`; 0 means never"},
+			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
+			&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"},
+		},
+		Action: withPeer(createInvite),
+		Subcommands: []*cli.Command{{
+			Name: "ls", Usage: "list the invites, and who has joined with them",
+			Action: shows(members.ListInvites, printInvites),
+		}, {
+			Name: "rm", Usage: "close an invite", ArgsUsage: "ID",
+			Description: "You can close your own invites, and an admin can close all. Members who have\n" +
+				"joined with the invite stay. `pinfold invite ls` shows the IDs.",
+			Action: withPeer(func(c *cli.Context, running *client.Client) error {
+				id := c.Args().First()
+				if err := client.Do(c.Context, running, members.CloseInvite, members.ByInvite{ID: id}); err != nil {
+					return err
+				}
+				return printResult(c, map[string]string{"closed": id}, "closed invite "+id)
+			}),
+		}},
+	}
+}
+
+func createInvite(c *cli.Context, running *client.Client) error {
+	running.Notify = func() {
+		fmt.Fprintln(c.App.ErrWriter, "your peer is still looking for its public address; this takes up to ten seconds")
+	}
+	invite, err := client.Call(c.Context, running, members.Invite, members.InviteOptions{
+		Uses: c.Int("uses"), ExpireIn: c.Duration("expire-in"), Role: c.String("role"), Note: c.String("note"),
+	})
+	if err != nil {
+		return err
+	}
+	if !c.Bool("json") {
+		printInviteNotes(c.App.ErrWriter, invite)
+	}
+	return printResult(c, invite, invite.Text)
+}
+
+const inviteTime = "2006-01-02 15:04"
+
+func printInviteNotes(out io.Writer, invite pinset.Invite) {
+	if invite.LocalOnly == "" {
+		fmt.Fprintln(out, "Friends can join with this invite from anywhere.")
+	} else {
+		fmt.Fprintln(out, wrap("Only friends in your local network can join with this invite: "+invite.LocalOnly+".", 0))
+	}
+	who, until := "any number of "+invite.Role+"s", "you close it"
+	if invite.Uses > 0 {
+		who = count(invite.Uses, invite.Role)
+	}
+	if !invite.Expires.IsZero() {
+		until = invite.Expires.Local().Format(inviteTime)
+	}
+	fmt.Fprintf(out, "It lets %s join, until %s.\nTo close it: pinfold invite rm %s\n", who, until, invite.ID)
+	if invite.OnlyHere {
+		fmt.Fprintln(out, "Keep your peer running, because no other writer knows this invite yet.")
+	}
+	fmt.Fprintln(out, "The invite is a secret, because anyone who has it can join. Send this line in a\n"+
+		"private message. Your friend runs `pinfold join` and pastes it there.")
+}
+
+func printInvites(c *cli.Context, l members.InviteList) {
+	if len(l.Invites) == 0 {
+		fmt.Fprintln(c.App.Writer, "There are no invites. To create one: pinfold invite")
+		return
+	}
+	t := newTable(c, "ID", "BY", "ROLE", "USED", "ENDS", "JOINED", "NOTE")
+	for _, i := range l.Invites {
+		ends := i.State
+		if ends == "open" && i.Expires.IsZero() {
+			ends = "never"
+		} else if ends == "open" {
+			ends = i.Expires.In(time.Local).Format(inviteTime)
+		}
+		t.Row(i.ID, i.By, i.Role, fmt.Sprint(len(i.Joined))+nonzero(i.Uses, fmt.Sprint(" of ", i.Uses)), ends, strings.Join(i.Joined, ", "), i.Note)
+	}
+	t.Flush()
+}
+
+// evictWithInvites evicts a member. It returns lines for the user about the invites that this
+// has closed, and about the members whom the evicted one had let in.
+func evictWithInvites(c *cli.Context, running *client.Client, id peer.ID, name string) (text string, err error) {
+	before, err := client.Get(c.Context, running, members.ListInvites)
+	if err != nil {
+		return "", err
+	}
+	var guests []string
+	for p, err := range running.KnownPeers(c.Context) {
+		if err != nil {
+			return "", err
+		}
+		if p.InvitedBy == id {
+			guests = append(guests, p.Name)
+		}
+	}
+	if err := running.RemovePeer(c.Context, id); err != nil {
+		return "", err
+	}
+	after, _ := client.Get(c.Context, running, members.ListInvites) // the member is evicted even if this fails
+	var closed []string
+	for _, i := range after.Invites {
+		if i.State == "closed" && slices.ContainsFunc(before.Invites, func(o members.ListedInvite) bool { return o.ID == i.ID && o.State == "open" }) {
+			closed = append(closed, i.ID)
+		}
+	}
+	if len(closed) > 0 {
+		text += "\n" + wrap(fmt.Sprintf("Closed %s that %s had made or used: %s", count(len(closed), "invite"), name, strings.Join(closed, ", ")), 0)
+	}
+	if slices.Sort(guests); len(guests) > 0 {
+		text += "\n" + wrap(fmt.Sprintf("%s had let in: %s. They stay members unless you evict them, too.", name, strings.Join(guests, ", ")), 0)
+	}
+	return text, nil
+}
