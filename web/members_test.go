@@ -68,7 +68,7 @@ func TestMembers(t *testing.T) {
 	b.press("Done")
 	b.await("location.search === '' && !document.querySelector('dialog')")
 	b.sees("0 of 1")
-	b.press("Close invite a3f9ab")
+	b.press("Close")
 	b.await("!document.querySelector('#invite-a3f9ab')")
 }
 
