@@ -16,7 +16,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func (p *rigPeer) newInvite(t *testing.T, o members.InviteOptions) pinset.Invite {
+func (p *rigPeer) createInvite(t *testing.T, o members.InviteOptions) pinset.Invite {
 	t.Helper()
 	invite, err := client.Call(t.Context(), p, members.Invite, o)
 	if err != nil {
@@ -36,7 +36,7 @@ func TestInvitesEnd(t *testing.T) {
 				t.Fatalf("join: got %v, want %v", err, want)
 			}
 		}
-		once := bob.newInvite(t, members.InviteOptions{Uses: 1, Role: "keeper"})
+		once := bob.createInvite(t, members.InviteOptions{Uses: 1, Role: "keeper"})
 		if once.OnlyHere {
 			t.Error("the other writer does not know the invite")
 		}
@@ -49,7 +49,7 @@ func TestInvitesEnd(t *testing.T) {
 			t.Errorf("a keeper invites: %v", err)
 		}
 
-		short, closed, ofBob := alice.newInvite(t, members.InviteOptions{ExpireIn: time.Second}), alice.newInvite(t, members.InviteOptions{}), bob.newInvite(t, members.InviteOptions{})
+		short, closed, ofBob := alice.createInvite(t, members.InviteOptions{ExpireIn: time.Second}), alice.createInvite(t, members.InviteOptions{}), bob.createInvite(t, members.InviteOptions{})
 		if err := client.Do(t.Context(), bob, members.CloseInvite, members.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer closes the invite of another: %v", err)
 		}
@@ -72,7 +72,7 @@ func TestNewcomerWaitsForAWriter(t *testing.T) {
 		if err := client.Do(t.Context(), maker, members.SetRole, members.RoleChange{ID: r.peers[2].id(t), Role: "keeper"}); err != nil {
 			t.Fatal(err)
 		}
-		invite := maker.newInvite(t, members.DefaultInvite())
+		invite := maker.createInvite(t, members.DefaultInvite())
 		time.Sleep(time.Second)
 		r.end(maker)
 		r.end(writer)
@@ -97,7 +97,7 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := newRig(t, 2, nil)
 		alice, bob := r.peers[0], r.peers[1]
-		invite := alice.newInvite(t, members.DefaultInvite())
+		invite := alice.createInvite(t, members.DefaultInvite())
 		carol, dave := r.prepare(map[string]string{"name": "carol"}), r.prepare(map[string]string{"name": "dave"})
 		r.end(bob)
 		_, first := daemon.Join(t.Context(), carol.options(), invite.Text)
