@@ -378,7 +378,7 @@ func TestReplacedArchiveIsPinnedAgain(t *testing.T) {
 		next.putOn(w, w.ipfs.Node())
 		w.must(b.pin(next, "unpin=true&pin-update="+old.cid.String()))
 		w.must(b.pin(old, "merge=true"))
-		time.Sleep(time.Minute)
+		time.Sleep(12 * time.Minute) // if the update has just ended, the new pin is whole, and the old parts stay for ten minutes
 		a.expectOnly(old, next)
 	})
 }
