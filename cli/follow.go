@@ -27,6 +27,7 @@ func followCommand() *cli.Command {
 			Name: "add", Usage: "follow a source", ArgsUsage: "SOURCE",
 			Description: "SOURCE is a folder on this computer, /ipns/NAME, mfs:/PATH, node (all that\n" +
 				"you have pinned on your IPFS node) or node:ADDRESS (the API of any Kubo).\n" +
+				"For list:/ipns/NAME, see `pinfold volunteer --help`.\n" +
 				"To change the options of a source, add it again with all of them.\n\n" +
 				"Example: pinfold follow add ~/Photos --keep 5",
 			Flags: append([]cli.Flag{
@@ -86,6 +87,9 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	if len(s.Versions) > 0 {
 		has = "now " + s.Versions[0].CID.String()
 	}
+	if s.Share != nil {
+		has = shareText(*s.Share)
+	}
 	text := fmt.Sprintf("following %q: %s\nnext: pinfold follow ls", s.Name, has)
 	if r.Once {
 		text = fmt.Sprintf("looked at %q: %s", s.Name, has)
@@ -102,7 +106,7 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 	switch prefix, _, _ := strings.Cut(r.Source, ":"); {
 	case prefix == follow.KindNode:
 		r.Auth = c.String("auth")
-	case strings.HasPrefix(r.Source, "/ipns/"), strings.HasPrefix(r.Source, "mfs:"), r.Source == "":
+	case strings.HasPrefix(r.Source, "/ipns/"), strings.HasPrefix(r.Source, "mfs:"), strings.HasPrefix(r.Source, "list:"), r.Source == "":
 	default:
 		if r.Source, err = filepath.Abs(r.Source); err != nil {
 			return r, err
@@ -146,7 +150,7 @@ func printSources(c *cli.Context, sources []follow.Source) {
 		} else if letters := []rune(source); !c.Bool("wide") && len(letters) > 32 {
 			source = string(letters[:20]) + "…" + string(letters[len(letters)-8:])
 		}
-		if s.Kind == follow.KindNode {
+		if s.Kind == follow.KindNode || s.Kind == follow.KindList {
 			versions = count(s.Pins, "pin")
 		}
 		if !s.Changed.IsZero() {
@@ -162,6 +166,9 @@ func printSources(c *cli.Context, sources []follow.Source) {
 }
 
 func sourceNotes(s follow.Source) (notes []string) {
+	if s.Share != nil {
+		notes = append(notes, s.Name+": "+shareText(*s.Share))
+	}
 	if s.Detail != "" {
 		notes = append(notes, s.Name+": "+s.Detail)
 	}
@@ -176,4 +183,8 @@ func sourceNotes(s follow.Source) (notes []string) {
 		notes = append(notes, note)
 	}
 	return notes
+}
+
+func shareText(s follow.Share) string {
+	return fmt.Sprintf("keeping %d of the %s of %q (%s)", s.Items, count(s.Total, "item"), s.Archive, pinset.FormatSize(s.Bytes))
 }

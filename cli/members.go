@@ -82,6 +82,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 		fmt.Fprintf(out, "capacity with %s of each file: %s\n", count(u.Replication, "copy"), pinset.FormatSize(u.Bytes))
 	}
 	printCoded(out, plan.BeforeAfter{Before: capacity.Coded, After: capacity.Coded})
+	printServingStrangers(c, peers)
 	return err
 }
 
@@ -90,6 +91,18 @@ func invitedBy(p pinset.Peer, names map[peer.ID]string) string {
 		return ""
 	}
 	return cmp.Or(names[p.InvitedBy], "a former member")
+}
+
+func printServingStrangers(c *cli.Context, peers []pinset.Peer) {
+	var names []string
+	for _, p := range peers {
+		if p.ServesStrangers {
+			names = append(names, p.Name)
+		}
+	}
+	if len(names) > 0 {
+		fmt.Fprintln(c.App.Writer, wrap("strangers who know a CID can fetch files from: "+strings.Join(names, ", "), 2))
+	}
 }
 
 func nonzero(n uint64, text string) string {

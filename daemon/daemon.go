@@ -57,8 +57,11 @@ type Options struct {
 	// Enter. It is nil if the daemon cannot ask the user.
 	AskText func(question, suggestion string) string
 
-	ClusterName string                 // name for a cluster that is created or joined; "" for the usual one
-	Policy      func(*identity.Policy) // changes the first policy of a cluster that is created, in place of the founder's question; may be nil
+	ClusterName string // name for a cluster that is created or joined; "" for the usual one
+
+	// These fields matter only when the peer creates its cluster.
+	Isolated  bool   // keep CIDs and data among the members
+	Volunteer string // name of a published archive, of which the cluster keeps a part for everyone
 
 	program *program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
 

@@ -37,6 +37,9 @@ func (o Options) configure(ctx context.Context) (Config, error) {
 	if err != nil {
 		return cfg, err
 	}
+	if err := o.isolate(&cfg, &saved); err != nil {
+		return cfg, err
+	}
 	if name := o.askName(cfg); name != cfg.Name {
 		cfg.Name, saved.Name = name, name
 	}
@@ -194,10 +197,13 @@ func (o Options) createCluster(ctx context.Context, name string, cfg Config) (cl
 		}
 	}
 	policy := identity.DefaultPolicy()
-	if o.Policy != nil {
-		o.Policy(&policy)
-	} else if o.Ask != nil && len(cfg.Network.Bootstrap) > 0 {
-		policy.Public = !o.Ask("Should only members be able to fetch the files of this cluster?\nOtherwise everyone on the Internet can, and you cannot take back what they\nhave fetched.")
+	switch {
+	case o.Isolated:
+		policy.Isolated = true
+	case o.Volunteer != "":
+		policy.Public, policy.Min, policy.Max, policy.Trash = true, 1, 1, 0
+	case o.Ask != nil && len(cfg.Network.Bootstrap) > 0:
+		policy.Public = !o.Ask(membersOnlyQuestion(cfg))
 		if err := ctx.Err(); err != nil { // Ask also returns false if the user presses Ctrl-C
 			return clusterDir{}, err
 		}
@@ -214,7 +220,20 @@ func (o Options) createCluster(ctx context.Context, name string, cfg Config) (cl
 	if err != nil {
 		return clusterDir{}, err
 	}
-	return o.Dir.create(f, identity.NewSecrets(secret), map[string][]byte{})
+	files := map[string][]byte{}
+	if o.Volunteer != "" {
+		files[volunteerFile] = []byte(o.Volunteer)
+	}
+	return o.Dir.create(f, identity.NewSecrets(secret), files)
+}
+
+func membersOnlyQuestion(cfg Config) string {
+	who := "A member who uses Kubo"
+	if cfg.IPFS.Node == "kubo" {
+		who = "Your Kubo, and that of any other member,"
+	}
+	return "Should only members be able to fetch the files of this cluster?\nOtherwise everyone on the Internet can, and you cannot take back what they\nhave fetched.\n" +
+		who + " still serves everyone who knows a CID.\nFor secret files, use: pinfold cluster new NAME --isolated"
 }
 
 // SaveSettings saves the settings in the flags and the environment, for a peer that will

@@ -261,6 +261,7 @@ func memberRecord(cfg Config, key identity.Key, have identity.Record, ipfs peer.
 	r.Lent, r.Tags = cfg.Give, cfg.Tags
 	r.Domains = slices.DeleteFunc([]string{cfg.Region, cfg.Household}, func(d string) bool { return d == "" })
 	r.Level = identity.OwnLevel
+	r.OpenNode = cfg.IPFS.Node != "embedded" && cfg.IPFS.Node != "auto"
 	limits, _ := cfg.trafficLimits() // there is no error, because the configuration was validated
 	r.InPerDay = limits.PerDay()
 	if ipfs != "" {

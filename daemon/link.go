@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -227,6 +228,9 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 	own, err := o.Dir.clusters()
 	if err != nil {
 		return link.UsedCluster{}, err
+	}
+	if isolated, err := o.isIsolated(); err != nil || isolated {
+		return link.UsedCluster{}, cmp.Or(err, pinset.Isolated("use another cluster as its IPFS node"))
 	}
 	used, err := o.tryLink(ctx, invite, own)
 	if err != nil {

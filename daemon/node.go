@@ -64,6 +64,8 @@ func (n *ipfsNode) readers(cfg Config, p identity.Policy) string {
 		return "everyone to whom the Pinning Service gives it"
 	case n.Node == nil || !n.embedded:
 		return "everyone on the Internet who knows the CID, because Kubo gives data to everybody"
+	case p.Isolated:
+		return "members of the cluster, which is isolated"
 	case !p.Public:
 		return "members of the cluster"
 	case !cfg.IPFS.Public:
@@ -118,15 +120,21 @@ func (d *Daemon) openNode(ctx context.Context) (err error) {
 
 func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 	cfg, dir := d.cfg, d.opts.Dir
+	isolated, err := d.opts.isIsolated()
+	if err != nil {
+		return nil, err
+	}
+	if isolated {
+		cfg.Network.Bootstrap = nil // only for the node; the members still find each other in the public network
+	}
 	var records ds.Batching
 	if len(cfg.Network.Bootstrap) > 0 {
-		var err error
 		if records, err = d.openStore(dir.path("ipfs", "dht"), "The embedded IPFS node then announces its files again"); err != nil {
 			return nil, err
 		}
 	}
 	node, err := ipfsnode.New(ipfsnode.Config{
-		Bootstrap: peersIn(cfg.Network.Bootstrap), Delegated: cfg.Network.Delegated, Records: records,
+		Bootstrap: peersIn(cfg.Network.Bootstrap), Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
 		Dir: dir.ipfs(), Blocks: dir.blocks(cfg), Listen: addrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
 		StorageMax: d.settings.lent, KeepFree: cfg.Tracker.Reserve, Log: d.log, SendRate: cfg.IPFS.SendRate, FetchRate: cfg.IPFS.FetchRate,
 		MakeRoom: func(ctx context.Context) {

@@ -219,6 +219,9 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		Dir: d.dir.path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Reader: d.fetcher.Reader, PlanSplit: splitter.Plan, Room: d.cluster.Room,
 	})
+	if err == nil {
+		err = d.startVolunteering(ctx, sources)
+	}
 	if err != nil {
 		return err
 	}

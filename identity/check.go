@@ -139,6 +139,9 @@ func (a *Authority) checkAdminChange(e Element) error {
 	switch {
 	case e.Key == PolicyKey:
 		p, err := DecodePolicy(e.Value)
+		if err == nil && p.Isolated != a.founding.Isolated() {
+			err = fmt.Errorf("%s: only the founding record decides whether the cluster is isolated", e.Key)
+		}
 		if err == nil && p.Min == -2 && a.level < RegionLevel {
 			err = fmt.Errorf("%s: for a copy in each region, first update pinfold on the computers of all members", e.Key)
 		}
@@ -155,6 +158,9 @@ func (a *Authority) checkAdminChange(e Element) error {
 		_, err := decodeRole(e.Value)
 		return err
 	case strings.HasPrefix(e.Key, linkPrefix):
+		if a.founding.Isolated() {
+			return fmt.Errorf("%s: an isolated cluster cannot have links", e.Key)
+		}
 		_, err := decodeLink(e)
 		return err
 	}

@@ -83,6 +83,12 @@ func listed() identity.Policy {
 	return p
 }
 
+func isolated() identity.Policy {
+	p := identity.DefaultPolicy()
+	p.Isolated = true
+	return p
+}
+
 // TestCheck has a row for each rule. Want is a part of the error, or empty if the block is accepted.
 func TestCheck(t *testing.T) {
 	bump := func(r *identity.Record) { r.Seq = 2 }
@@ -174,6 +180,10 @@ func TestCheck(t *testing.T) {
 		{name: "a role for nobody", author: 0, elems: some(identity.Element{Key: "/c/role/abc", Value: must1(identity.RoleAdmin.Encode())}), want: "/c/role/abc"},
 		{name: "an admin creates a link", author: 0, elems: some(link(t, identity.LinkPin))},
 		{name: "a member creates a link", author: 1, elems: some(link(t, identity.LinkPin)), want: "not an admin"},
+		{name: "a link in an isolated cluster", policy: isolated, author: 0, elems: some(link(t, identity.LinkPin)), want: "isolated"},
+		{name: "an admin ends the isolation", policy: isolated, author: 0, elems: some(policyElement(listed())), want: "isolated"},
+		{name: "an admin isolates a cluster", author: 0, elems: some(policyElement(isolated())), want: "isolated"},
+		{name: "an admin keeps the isolation", policy: isolated, author: 0, elems: some(policyElement(isolated()))},
 		{name: "a link with an unknown scope", author: 0, elems: some(link(t, "all")), want: "scope"},
 		{name: "an unknown setting", author: 0, elems: some(identity.Element{Key: "/c/zone", Value: []byte{0xa0}}), want: "unknown setting"},
 

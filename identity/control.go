@@ -216,6 +216,9 @@ type Policy struct {
 
 	AdminsInvite bool `cbor:"admininvite,omitempty"` // true if writers may not invite
 
+	// Isolated keeps CIDs and data among the members. It always has the value in the founding record.
+	Isolated bool `cbor:"isolated,omitempty"`
+
 	extra cbor.Extra
 }
 
@@ -282,6 +285,8 @@ func (p Policy) Validate() error {
 		return fmt.Errorf("policy: writers is %q: want 'members' (everybody) or 'list' (only writers and admins)", p.Writers)
 	case !special && (p.Min < 1 || p.Max < p.Min || p.Max > 65536):
 		return fmt.Errorf("policy: replication is %d..%d: want a range such as 2..3, a number of at least 1, all, or per-region", p.Min, p.Max)
+	case p.Isolated && p.Public:
+		return errors.New("policy: an isolated cluster cannot be public")
 	case p.Algo == 0:
 		return errors.New("policy: the field algo, which pinfold sets itself, is 0: want 1")
 	case p.Algo > 1:

@@ -132,6 +132,9 @@ func ParseFounding(raw []byte) (*Founding, error) {
 	}, nil
 }
 
+// Isolated reports whether the cluster keeps its CIDs and data among its members.
+func (f *Founding) Isolated() bool { return f.policy.Isolated }
+
 // ID returns the cluster id.
 func (f *Founding) ID() ClusterID { return f.id }
 

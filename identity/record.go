@@ -58,6 +58,7 @@ type Record struct {
 	Level       uint64      `cbor:"level"`               // highest feature level that the member supports
 	Replaces    peer.ID     `cbor:"replaces,omitempty"`  // former member whose place this member takes, if any
 	IPFSProof   []byte      `cbor:"ipfsproof,omitempty"` // signature of IPFSProofMessage by the IPFS node, if any
+	OpenNode    bool        `cbor:"open,omitempty"`      // whether the IPFS node gives data to others than the members, whatever the policy says
 
 	extra cbor.Extra
 }
@@ -198,3 +199,17 @@ func (r Record) HasValidIPFSProof(c ClusterID) bool {
 	ok, err := key.Verify(append([]byte(kuboPrefix), IPFSProofMessage(c, r.Peer)...), r.IPFSProof)
 	return err == nil && ok
 }
+
+// ServingStrangers returns the members whose IPFS nodes give data to strangers although the
+// cluster is not public.
+func (a *Authority) ServingStrangers() (out []peer.ID) {
+	for _, m := range a.Members() {
+		if a.ServesStrangers(m) {
+			out = append(out, m.Peer)
+		}
+	}
+	return out
+}
+
+// ServesStrangers reports whether ServingStrangers contains a member.
+func (a *Authority) ServesStrangers(m Record) bool { return m.OpenNode && !a.Policy().Public }

@@ -45,6 +45,7 @@ type Config struct {
 	Delegated  []string              // URLs of delegated routers, which are asked for providers in addition to the DHT; not used if Bootstrap is empty
 	Records    ds.Batching           // stores DHT records and the state of the announcements; needed if Bootstrap is not empty
 	Public     func() bool           // reports whether all peers may receive blocks, whatever Allowed returns; must return quickly
+	Isolated   bool                  // have connections only with peers that Allowed accepts; Bootstrap must be empty
 	Agent      string                // libp2p agent version that other nodes see
 	PortMap    bool                  // ask the router to forward the node's ports, so that nodes on the Internet can connect
 	PinsLost   func()                // called when pins have lost blocks, so that the caller can pin them again
@@ -72,6 +73,9 @@ type Node struct {
 
 // New opens or creates a node, and starts to listen. The caller must also call Run.
 func New(cfg Config) (n *Node, err error) {
+	if cfg.Isolated && cfg.usesPublicNetwork() {
+		return nil, errors.New("an isolated IPFS node cannot use the public network")
+	}
 	cfg.Log = cfg.Log.With("component", "ipfsnode")
 	n = &Node{cfg: cfg, mfsLock: make(chan struct{}, 1)}
 	defer func() {

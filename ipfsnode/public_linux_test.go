@@ -26,45 +26,6 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// inOwnNetwork runs the test in a second process. This process has a network of its own,
-// with the public addresses 11.1.0.1 to 11.3.0.1. IPFS nodes refuse to use private
-// addresses for the public DHT. The function reports whether it was called in the second
-// process.
-func inOwnNetwork(t *testing.T) bool {
-	t.Helper()
-	kubotest.Binary(t) // skips the test with -short
-	const env = "PINFOLD_TEST_OWN_NETWORK"
-	if os.Getenv(env) != "" {
-		for _, args := range []string{"link set lo up", "addr add 11.1.0.1/32 dev lo", "addr add 11.2.0.1/32 dev lo", "addr add 11.3.0.1/32 dev lo"} {
-			if out, err := exec.Command("ip", strings.Fields(args)...).CombinedOutput(); err != nil {
-				t.Skipf("ip %s: %v\n%s", args, err, out)
-			}
-		}
-		return true
-	}
-	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=3m")
-	cmd.Env = append(os.Environ(), env+"=1")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
-	if os.Getuid() != 0 {
-		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
-		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}
-		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
-	}
-	var out strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := cmd.Start(); err != nil {
-		t.Skipf("this system does not allow a network namespace: %v", err)
-	}
-	err := cmd.Wait()
-	t.Log(out.String())
-	if err != nil {
-		t.Error(err)
-	} else if strings.Contains(out.String(), "--- SKIP") {
-		t.Skip("needs the program ip")
-	}
-	return false
-}
-
 // publicKubo is a Kubo that serves the public DHT.
 type publicKubo struct {
 	*ipfsclient.Client
@@ -102,7 +63,7 @@ func (k publicKubo) finds(c cid.Cid, id peer.ID) error {
 }
 
 func TestPublicNetwork(t *testing.T) {
-	if !inOwnNetwork(t) {
+	if !kubotest.InOwnNetwork(t) {
 		return
 	}
 	first := startPublicKubo(t, "11.1.0.1")
@@ -161,7 +122,7 @@ func TestPublicNetwork(t *testing.T) {
 // Kubo asks only some of its connected nodes for a block. After Connect, Kubo also asks the
 // new node, but only in new requests.
 func TestKuboReadsFromNodePeeredDuringRequest(t *testing.T) {
-	if !inOwnNetwork(t) {
+	if !kubotest.InOwnNetwork(t) {
 		return
 	}
 	d := kubotest.Start(t, kubotest.Set("Addresses.Swarm", []string{"/ip4/11.1.0.1/tcp/4001"}), kubotest.Set("Swarm.AddrFilters", nil))

@@ -56,11 +56,11 @@ type swarm struct {
 }
 
 func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
-	gater, err := conngater.NewBasicConnectionGater(nil)
+	cut, err := conngater.NewBasicConnectionGater(nil)
 	if err != nil {
 		return nil, err
 	}
-	s := &swarm{cfg: cfg, key: key, gater: gater, bandwidth: metrics.NewBandwidthCounter(), started: make(chan struct{})}
+	s := &swarm{cfg: cfg, key: key, gater: cut, bandwidth: metrics.NewBandwidthCounter(), started: make(chan struct{})}
 	if s.host, err = s.newHost(); err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func (s *swarm) newHost() (host.Host, error) {
 		libp2p.Identity(s.key), libp2p.UserAgent(s.cfg.Agent), libp2p.ListenAddrs(s.cfg.Listen...),
 		libp2p.Transport(tcp.NewTCPTransport), libp2p.Security(noisesec.ID, noisesec.New),
 		libp2p.Transport(quic.NewTransport),
-		libp2p.ConnectionManager(memberConns{conns, s.cfg.Allowed}), libp2p.ConnectionGater(s.gater), libp2p.BandwidthReporter(s.bandwidth),
+		libp2p.ConnectionManager(memberConns{conns, s.cfg.Allowed}), libp2p.ConnectionGater(gater{s.gater, s.cfg}), libp2p.BandwidthReporter(s.bandwidth),
 		libp2p.DisableMetrics(),
 	}
 	if s.cfg.usesPublicNetwork() {
@@ -139,6 +139,11 @@ func (s *swarm) dropFormerMembers() {
 	for _, info := range s.peering.ListPeers() {
 		if !s.cfg.Allowed(info.ID) {
 			s.peering.RemovePeer(info.ID)
+		}
+	}
+	for _, id := range s.host.Network().Peers() {
+		if !s.cfg.mayConnect(id) {
+			_ = s.host.Network().ClosePeer(id) // the connections are closed even after an error
 		}
 	}
 }

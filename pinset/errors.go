@@ -148,3 +148,10 @@ var (
 	ErrDiskFull = errors.New("the disk is full")
 	ErrReadOnly = errors.New("the repository cannot be written")
 )
+
+// Isolated returns the error for something that an isolated cluster refuses. action continues the
+// sentence "an isolated cluster cannot".
+func Isolated(action string) error {
+	return Errorf(KindConflict, "an isolated cluster cannot %s, because it keeps its CIDs and data among its members", action).
+		WithHint("use another cluster for this: pinfold cluster new NAME")
+}

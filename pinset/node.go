@@ -144,6 +144,8 @@ type Peer struct {
 	Error      string    `json:"peer_error,omitempty"`
 	Sync       string    `json:"sync,omitempty"` // progress of the member's first synchronisation with the cluster, or ""
 
+	ServesStrangers bool `json:"serves_strangers,omitempty"` // whether the member's IPFS node gives data to strangers although the cluster is not public
+
 	Connection Connection    `json:"connection,omitempty"` // how the responding peer is connected to the member
 	Relay      peer.ID       `json:"relay,omitempty"`      // relay through which the connection goes, or ""
 	RoundTrip  time.Duration `json:"round_trip,omitempty"` // round-trip time in nanoseconds, 0 if not known

@@ -65,6 +65,7 @@ type archive struct {
 	lan        string // address of the page on the local network
 	isolated   string // why only computers on the local network can join
 	settings   map[string]string
+	policy     []pinset.Rule
 	paused     time.Time
 	free       uint64 // free disk space of this computer
 	tokens     []api.MadeToken
@@ -352,6 +353,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, a.plan(r))
 	case "GET /tree":
 		lines = append(lines, append([]pinset.TreeCluster{{Name: a.name, Members: len(a.members), Online: len(a.members) - len(a.offline)}}, a.linked...))
+	case "GET /policy":
+		lines = append(lines, a.policy)
 	case "GET /sources":
 		lines = append(lines, a.sources)
 	case "POST /sources":

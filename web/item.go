@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -59,6 +60,13 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	d := &itemData{itemRow: newItemRow(&it, v.Members, v.Now), State: itemReason{"circle-check", "safe", "Safe"}, Ready: len(it.Holders) > 0,
 		Link: "https://ipfs.io/ipfs/" + id.String() + "?" + url.Values{"filename": {it.Pin.Name}}.Encode(),
 		Want: copiesChoices(it.Pin.Replication, v.Overview.Copies, len(v.Members))}
+	policy, err := client.Get(r.Context(), s.API, members.GetPolicy)
+	if err != nil {
+		return "", err
+	}
+	if slices.ContainsFunc(policy, func(p pinset.Rule) bool { return p.Key == "isolated" }) {
+		d.Link = "" // the website would learn the CID
+	}
 	if d.Reason != nil {
 		d.State = *d.Reason
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/rules"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const testKey = "k51qzi5uqu5dkhhwedf1l0s5xi065ku4rb77hzipyrk6cdk58ol5sa7o190nep"
@@ -64,5 +65,20 @@ func TestRules(t *testing.T) {
 	b.sees("Removed the rule")
 	if got := a.lastRequest(); got != "DELETE /rules/news" {
 		t.Errorf("the last request is %s", got)
+	}
+}
+
+func TestPageShowsWhoCanFetch(t *testing.T) {
+	a := harbourStreet()
+	a.sources = []follow.Source{{Name: "maps", Kind: follow.KindList, Source: "/ipns/maps.example.org", State: follow.StateFollowed, Pins: 1205,
+		Share: &follow.Share{Archive: "Maps", Items: 1204, Total: 12408, Bytes: 49 * gb}}}
+	a.members[1].ServesStrangers = true
+	a.policy = []pinset.Rule{{Key: "isolated", Value: "true"}}
+	for page, text := range map[string]string{
+		"/web/sources": "you keep 1,204 of the 12,408 items of Maps (49 GB)",
+		"/web/members": "Gives files to strangers",
+		"/web/items/" + a.items[0].Pin.CID.String(): "This archive is isolated",
+	} {
+		t.Run(text, func(t *testing.T) { open(t, a, page, desktop).sees(text) })
 	}
 }

@@ -46,6 +46,9 @@ func (f *Follower) newSource(r SourceRequest) (source, error) {
 	if err := cmp.Or(err, checkName(name), optionsErr, f.members.CheckWriter()); err != nil {
 		return source{}, err
 	}
+	if f.members.Authority().Policy().Isolated && (def.kind() == KindName || def.kind() == KindList || def.kind() == KindNode && at.Path != "") {
+		return source{}, pinset.Isolated("follow a name or another IPFS node")
+	}
 	if def.kind() != KindName {
 		def.Peer = f.members.ID()
 	}
@@ -73,7 +76,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	// The pins of a removed source go on as those of the new one. But the pins of a node are not
 	// versions, and versions are not the pins of a node.
 	pins, err := s.pins(ctx)
-	if len(pins) > 0 && (pins[0].Place == 0) != (s.def.kind() == KindNode) {
+	if len(pins) > 0 && (pins[0].Place == 0) == s.def.hasVersions() {
 		return taken.WithHint("choose another name with --name, or remove its pins: pinfold follow rm --unpin %q", s.name)
 	}
 	return err

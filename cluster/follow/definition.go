@@ -25,7 +25,7 @@ const Records pinset.RecordKind[Definition] = "follow"
 
 // Definition is the replicated part of a source. Any writer can have written it.
 type Definition struct {
-	Source  string            `cbor:"source"`            // "/ipns/…", KindFolder, KindMFS or KindNode
+	Source  string            `cbor:"source"`            // "/ipns/…", KindFolder, KindMFS, KindNode or KindList
 	Peer    peer.ID           `cbor:"peer,omitempty"`    // the only member that watches the source; empty for a name
 	Keep    uint32            `cbor:"keep,omitempty"`    // number of versions that do not expire
 	Hold    uint32            `cbor:"hold,omitempty"`    // seconds for which a pin stays after the source no longer needs it
@@ -39,10 +39,11 @@ const (
 	KindFolder = "folder"
 	KindMFS    = "mfs"
 	KindNode   = "node"
+	KindList   = "list" // a part of another cluster's published state
 )
 
 // intervals contains the default time between two passes, for each kind of source.
-var intervals = map[string]time.Duration{KindName: 10 * time.Minute, KindFolder: time.Hour, KindMFS: time.Minute, KindNode: time.Hour}
+var intervals = map[string]time.Duration{KindName: 10 * time.Minute, KindFolder: time.Hour, KindMFS: time.Minute, KindNode: time.Hour, KindList: 10 * time.Minute}
 
 const (
 	defaultKeep = 3
@@ -69,6 +70,9 @@ func (d Definition) kind() string {
 	return d.Source
 }
 
+// hasVersions reports whether the pins of the source are versions of one item.
+func (d Definition) hasVersions() bool { return d.kind() != KindNode && d.kind() != KindList }
+
 func (d Definition) keep() int { return int(cmp.Or(min(d.Keep, 1<<30), defaultKeep)) }
 
 func (d Definition) hold() time.Duration {
@@ -82,7 +86,7 @@ func (d Definition) every() time.Duration {
 // options returns a pin without a CID that has the options of the definition.
 func (d Definition) options() (p pinset.Pin, err error) {
 	allowed := []string{"replication", "replication-min", "replication-max", "tags", "user-allocations", "origins", "priority"}
-	own := []string{pinset.SeqMetadata, pinset.FilesMetadata, heldKey, checkedKey, nameKey, recordKey}
+	own := []string{pinset.SeqMetadata, pinset.FilesMetadata, heldKey, checkedKey, nameKey, recordKey, manifestKey, archiveKey, totalKey}
 	q := url.Values{}
 	for name, value := range d.Options {
 		if key, isMeta := strings.CutPrefix(name, "meta-"); isMeta && slices.Contains(own, key) || !isMeta && !slices.Contains(allowed, name) {
@@ -127,6 +131,9 @@ func parseSource(text, self string) (source string, l location, name string, err
 			return source, l, root, nil
 		}
 		return "", l, "", pinset.Invalid("%s is neither an IPNS key nor a domain", text)
+	case prefix == KindList && strings.HasPrefix(rest, "/ipns/"):
+		rest, _, name, err = parseSource(rest, self)
+		return KindList, location{Kind: KindList, Path: rest}, name, err
 	case text == KindNode:
 		return KindNode, location{Kind: KindNode}, "node-" + self, nil
 	case prefix == KindNode && rest != "":
@@ -137,7 +144,7 @@ func parseSource(text, self string) (source string, l location, name string, err
 	case filepath.IsAbs(text):
 		return KindFolder, location{Kind: KindFolder, Path: filepath.Clean(text)}, filepath.Base(text), nil
 	}
-	return "", l, "", pinset.Invalid("%q is not a source", text).WithHint("use /ipns/NAME, the full path of a folder, mfs:/PATH, node or node:ADDRESS")
+	return "", l, "", pinset.Invalid("%q is not a source", text).WithHint("use /ipns/NAME, the full path of a folder, mfs:/PATH, node, node:ADDRESS or list:/ipns/NAME")
 }
 
 // shorten returns valid UTF-8 of at most n bytes.

@@ -50,7 +50,10 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	if len(pins) > 0 {
 		d.Changed, d.RecordEnds = pins[len(pins)-1].Created, recordEnd(pins[len(pins)-1])
 	}
-	if d.Kind != KindNode {
+	if d.Kind == KindList {
+		s.describeList(&d, pins)
+	}
+	if s.def.hasVersions() {
 		d.Keep = s.def.keep()
 		for _, v := range slices.Backward(pins) {
 			measured, err := s.cfg.State.Size(ctx, v.CID) // the version of a name is pinned before its size is known
@@ -73,7 +76,9 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 	switch {
 	case slices.Contains(s.members.Offline(), s.def.Peer):
 		return StateOffline, "changes arrive when " + s.members.NameOf(s.def.Peer) + " is online again", nil
-	case s.def.kind() == KindNode:
+	case s.def.kind() == KindList && len(pins) == 0:
+		return StateCopying, "the list of the archive has not been read yet", nil
+	case !s.def.hasVersions():
 		return StateFollowed, "", nil
 	case len(pins) == 0:
 		return StateCopying, "it has no version yet", nil
@@ -97,7 +102,10 @@ type problem struct {
 }
 
 func (s source) reviveAdvice() string {
-	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"}[s.def.kind()], "SOURCE")
+	if s.def.kind() == KindName {
+		return fmt.Sprintf("pinfold follow rm %q", s.name)
+	}
+	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node", KindList: "list:/ipns/NAME"}[s.def.kind()], "SOURCE")
 	advice := fmt.Sprintf("run `pinfold follow add %s --name %q` on the computer that has the source", what, s.name)
 	if s.def.kind() == KindNode {
 		advice += " (for another Kubo than the peer's own, write node:ADDRESS)"
@@ -125,7 +133,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		}
 		detail := fmt.Sprintf("%s; the version of %s stays until you remove it", p.Metadata[heldKey], p.Created.Local().Format("2 Jan 15:04"))
 		advice := fmt.Sprintf("to get the files back: pinfold get %s. If the change was intended: pinfold pin rm --owner %q %[1]s", p.CID, p.Owner)
-		if s.def.kind() == KindNode {
+		if !s.def.hasVersions() {
 			detail = p.Metadata[heldKey] + "; the cluster keeps them"
 			advice = fmt.Sprintf("if that was intended, run on %s: pinfold follow sync --force %q", s.members.NameOf(s.def.Peer), s.name)
 		}

@@ -25,7 +25,7 @@ var (
 
 // SourceRequest describes a source to follow. Zero values stand for the defaults.
 type SourceRequest struct {
-	Source  string            `json:"source"`                  // /ipns/NAME, the full path of a folder, mfs:/PATH, node, or node:ADDRESS
+	Source  string            `json:"source"`                  // /ipns/NAME, the full path of a folder, mfs:/PATH, node, node:ADDRESS, or list:/ipns/NAME
 	Name    string            `json:"name,omitempty"`          // name of the source and of its versions
 	Keep    uint32            `json:"keep,omitempty"`          // number of versions that do not expire
 	Hold    uint32            `json:"hold_seconds,omitempty"`  // how long a pin stays after the source no longer needs it
@@ -53,7 +53,7 @@ type RemoveQuery struct {
 // Source describes a followed source and its pins.
 type Source struct {
 	Name     string          `json:"name"`
-	Kind     string          `json:"kind"`           // name, folder, mfs or node
+	Kind     string          `json:"kind"`           // name, folder, mfs, node or list
 	Source   string          `json:"source"`         // what is followed, for people
 	Path     string          `json:"path,omitempty"` // path of a folder or in the MFS; only on the unix socket of the peer that watches it
 	Peer     peer.ID         `json:"peer,omitempty"` // the member that watches the source; all writers watch a name
@@ -63,11 +63,22 @@ type Source struct {
 	Changed  time.Time       `json:"changed,omitzero"`   // when the newest pin was made
 	Looked   time.Time       `json:"looked,omitzero"`    // when this peer last looked at the source
 
+	Share *Share `json:"share,omitempty"` // what this peer keeps of a list; nil for other sources, and before the list was read
+
 	RecordEnds time.Time `json:"record_ends,omitzero"` // when the IPNS record stops being valid
 
 	State  SourceState `json:"state"`
 	Detail string      `json:"detail,omitempty"` // explains the state
 	Advice string      `json:"advice,omitempty"`
+}
+
+// Share is what a volunteer has chosen to keep of a published archive. Each part of a split pin
+// counts as an item.
+type Share struct {
+	Archive string `json:"archive"` // name of the cluster that has published the list
+	Items   int    `json:"items"`
+	Bytes   uint64 `json:"bytes"`
+	Total   int    `json:"total"` // number of items in the archive
 }
 
 // SourceVersion is one version of a source.
@@ -86,7 +97,7 @@ const (
 	StateSafe     SourceState = "safe"     // the newest version has enough copies
 	StateCopying  SourceState = "copying"  // the newest version has not reached its holders
 	StateShort    SourceState = "short"    // the cluster has too few members for its copies
-	StateFollowed SourceState = "followed" // the cluster has the pins of a node
+	StateFollowed SourceState = "followed" // the cluster has the pins of a node, or its share of a list
 	StateHeld     SourceState = "held"     // the source has lost much at once
 	StateOffline  SourceState = "offline"  // the member that watches the source is offline
 	StateFailed   SourceState = "failed"   // the last pass on this peer has failed

@@ -1,5 +1,5 @@
 // Package follow keeps pins in step with sources that change: an IPNS name, a folder, a path in
-// the MFS, or all pins of an IPFS node.
+// the MFS, all pins of an IPFS node, or a volunteer's part of another cluster's published state.
 //
 // The definition of a source is a record in the replicated state. A pass reads the source,
 // compares it with the pins of the owner "follow:NAME", and commits the difference. Every writer
@@ -103,6 +103,7 @@ type watcher struct {
 	renewed  time.Time // when this peer last announced the IPNS record
 	repoSize uint64    // size of a followed node before its pins were last listed
 	rested   time.Time // when its pins may be listed again
+	planned  listInputs // from what the last complete pass of a list has made its choice
 
 	seen observation // guarded by Follower.mu
 }

@@ -17,7 +17,7 @@ import (
 // set it. Otherwise any writer could make this peer read its disk, or call an HTTP API.
 type location struct {
 	Kind   string `json:"kind"`
-	Path   string `json:"path,omitempty"`   // path of a folder or in the MFS, or address of a node's API; "" for the own node
+	Path   string `json:"path,omitempty"`   // path of a folder or in the MFS, name of a list, or address of a node's API; "" for the own node
 	Auth   string `json:"auth,omitempty"`   // secret for that API
 	Hidden bool   `json:"hidden,omitempty"` // whether a folder includes names that begin with a dot
 

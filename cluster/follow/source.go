@@ -39,6 +39,8 @@ func (s source) abandoned() string {
 	switch kind := s.def.kind(); {
 	case kind == "":
 		return "this version of pinfold does not know its kind"
+	case kind == KindName && s.members.Authority().Policy().Isolated:
+		return "an isolated cluster looks up no names"
 	case kind == KindName:
 		return ""
 	case !s.members.IsMember(s.def.Peer):
@@ -54,7 +56,7 @@ func (s source) abandoned() string {
 // isWatchedHere reports whether this peer makes passes.
 func (s source) isWatchedHere() bool {
 	if s.def.kind() == KindName {
-		return s.members.Authority().CanWrite(s.members.ID()) && ipfsclient.SupportsNames(s.cfg.Node)
+		return s.abandoned() == "" && s.members.Authority().CanWrite(s.members.ID()) && ipfsclient.SupportsNames(s.cfg.Node)
 	}
 	return s.def.Peer == s.members.ID() && s.abandoned() == ""
 }
@@ -99,6 +101,8 @@ func (s source) pass(ctx context.Context, force bool) (err error) {
 		err = s.passVersions(ctx, s.readMFS)
 	case KindNode:
 		err = s.passNode(ctx, force)
+	case KindList:
+		err = s.passList(ctx, force)
 	}
 	s.next = s.members.Now().Add(s.def.every())
 	s.noteResult(ctx, err)

@@ -20,6 +20,9 @@ func (lk *Linker) InviteLink(ctx context.Context, l ClusterLink) (pinset.Invite,
 	if err := lk.members.CheckAdmin(lk.self); err != nil {
 		return pinset.Invite{}, err
 	}
+	if lk.state.Authority().Policy().Isolated {
+		return pinset.Invite{}, pinset.Isolated("have links")
+	}
 	if p := "/" + l.Name; l.Name == "" || path.Clean(p) != p { // the endpoint Remove could not be called with such a name
 		return pinset.Invite{}, pinset.Invalid("a link cannot have the name %q", l.Name).WithHint("choose a name such as south")
 	}

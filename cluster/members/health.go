@@ -16,7 +16,7 @@ import (
 
 // Health returns the problems with members, and with this peer's membership.
 func (ms *Members) Health() []health.Finding {
-	return slices.Concat(checkOffline(ms), checkNamesakes(ms), checkDivergence(ms), checkMembership(ms), checkClock(ms), checkAbsence(ms), checkDraining(ms),
+	return slices.Concat(checkOffline(ms), checkNamesakes(ms), checkDivergence(ms), checkMembership(ms), checkClock(ms), checkAbsence(ms), checkDraining(ms), checkStrangers(ms),
 		checkAdmins(ms), checkSuccessors(ms), checkInvites(ms), checkSecret(ms), checkLinksOfEvicted(ms))
 }
 

@@ -241,6 +241,9 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 	if !strings.HasPrefix(path, "/") {
 		path = "/ipfs/" + path
 	}
+	if strings.HasPrefix(path, "/ipns/") && pb.members.Authority().Policy().Isolated {
+		return api.Failed[json.RawMessage](pinset.Isolated("look up a name"))
+	}
 	limited, cancel := context.WithTimeout(ctx, nameTimeout)
 	defer cancel()
 	to, err := ipfsclient.ResolveName(limited, pb.cfg.Names, path)

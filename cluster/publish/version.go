@@ -45,6 +45,9 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 	if err := pb.members.CheckAdmin(self); err != nil {
 		return pinset.Pin{}, err
 	}
+	if pb.members.Authority().Policy().Isolated {
+		return pinset.Pin{}, pinset.Isolated("publish its list of pins")
+	}
 	if !pb.members.Authority().Policy().Public {
 		return pinset.Pin{}, pinset.Errorf(pinset.KindConflict, "only a public cluster can publish its list of pins").
 			WithHint("open the cluster with `pinfold policy set public=true`, or save the list in a file: pinfold state export FILE")

@@ -19,12 +19,20 @@ func ListPolicy(p identity.Policy) []pinset.Rule {
 	for _, k := range policyKeys() {
 		out = append(out, pinset.Rule{Key: k.name, Value: k.text(p), Doc: k.doc})
 	}
+	if p.Isolated {
+		out = append(out, pinset.Rule{Key: "isolated", Value: "true", Doc: "CIDs and data stay among the members; this cannot change"})
+	}
 	return out
 }
 
 // ChangePolicy returns a copy of the policy with some keys changed.
 func ChangePolicy(p identity.Policy, changes map[string]string) (identity.Policy, error) {
+	if text, ok := changes["isolated"]; ok && text != strconv.FormatBool(p.Isolated) {
+		return p, pinset.Errorf(pinset.KindConflict, "policy: whether a cluster is isolated cannot change").
+			WithHint("create another cluster, with or without --isolated: pinfold cluster new NAME")
+	}
 	unknown := maps.Clone(changes)
+	delete(unknown, "isolated")
 	var names []string
 	for _, k := range policyKeys() {
 		names = append(names, k.name)
@@ -36,6 +44,9 @@ func ChangePolicy(p identity.Policy, changes map[string]string) (identity.Policy
 		if err := k.set(&p, text); err != nil {
 			return p, pinset.Invalid("policy: %s: %v", k.name, err)
 		}
+	}
+	if p.Isolated && p.Public {
+		return p, pinset.Isolated("be public")
 	}
 	if len(unknown) == 0 {
 		return p, nil

@@ -1,0 +1,28 @@
+package members
+
+import (
+	"slices"
+
+	"github.com/pinfold/pinfold/cluster/internal/membership"
+	"github.com/pinfold/pinfold/internal/health"
+)
+
+// checkStrangers names the members through which strangers can fetch the files of a cluster that
+// is not public.
+func checkStrangers(ms *Members) []health.Finding {
+	a := ms.state.Authority()
+	open := a.ServingStrangers()
+	if len(open) == 0 {
+		return nil
+	}
+	advice := "no action is needed if the files are not secret. Otherwise keep them in another cluster: pinfold cluster new NAME --isolated"
+	if slices.Contains(open, ms.self) {
+		advice += ". To stop this peer from serving strangers, see docs/guide/who-can-fetch.md"
+	}
+	return []health.Finding{{
+		Code: "serves-strangers", Severity: health.Info,
+		Title:  "strangers who know a CID can fetch files from " + membership.Names(a, open),
+		Detail: "the cluster is for members only, but only the embedded IPFS node can enforce that. Kubo announces its files, and gives them to everybody",
+		Advice: advice,
+	}}
+}

@@ -1,0 +1,31 @@
+package daemon
+
+// isIsolated reports whether this peer's cluster is isolated, or will be when it is created.
+func (o Options) isIsolated() (bool, error) {
+	have, err := o.Dir.clusters()
+	if err != nil || len(have) == 0 {
+		return o.Isolated, err
+	}
+	for _, c := range have {
+		f, _, err := c.load()
+		if err != nil || f.Isolated() {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// isolate chooses the embedded node for a peer of an isolated cluster, in all given
+// configurations. All other nodes would tell strangers the CIDs.
+func (o Options) isolate(configs ...*Config) error {
+	if isolated, err := o.isIsolated(); err != nil || !isolated {
+		return err
+	}
+	if node := configs[0].IPFS.Node; node != "auto" && node != "embedded" {
+		o.log().Warn("this cluster is isolated, so it uses the embedded IPFS node, and ignores the setting ipfs.node", "ipfs.node", node)
+	}
+	for _, cfg := range configs {
+		cfg.IPFS.Node, cfg.IPFS.API, cfg.IPFS.Auth = "embedded", "", ""
+	}
+	return nil
+}

@@ -1,0 +1,29 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+
+	"github.com/pinfold/pinfold/cluster/follow"
+)
+
+// volunteerFile contains Options.Volunteer, from the creation of a cluster until its first start.
+const volunteerFile = "volunteer"
+
+// startVolunteering defines the source of a volunteer's new cluster. It does not read the archive,
+// because the IPFS node has not found the public network yet.
+func (d *Daemon) startVolunteering(ctx context.Context, sources *follow.Follower) error {
+	name, err := os.ReadFile(d.dir.path(volunteerFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = sources.Volunteer(ctx, string(name))
+	}
+	if err != nil {
+		return err
+	}
+	return os.Remove(d.dir.path(volunteerFile))
+}
