@@ -39,7 +39,8 @@ func clusterCommand() *cli.Command {
 			Description: "The cluster gets a peer of its own, with free ports and the other settings of\n" +
 				"your first peer. If pinfold runs, the cluster starts at once.\n\n" +
 				"Example: pinfold cluster new family --give 50GB",
-			Flags:  append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
+			Flags:  append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"},
+				&cli.BoolFlag{Name: "isolated", Usage: "keep CIDs and data among the members; this cannot change later"}),
 			Action: newCluster,
 		}, {
 			Name: "ls", Usage: "list your clusters",
@@ -90,6 +91,7 @@ func newCluster(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	options.Isolated = c.Bool("isolated")
 	made, err := daemon.NewCluster(c.Context, options, c.Args().First())
 	if err != nil {
 		return err
@@ -157,6 +159,12 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 		members, pins, used, state := "-", "-", "-", k.State
 		if k.Running {
 			members, pins, used = strconv.Itoa(k.Members), strconv.FormatUint(k.Pins, 10), pinset.FormatSize(k.Used)
+		}
+		if k.Isolated {
+			state += ", isolated"
+		}
+		if k.Volunteer {
+			state += ", volunteer"
 		}
 		if k.Default {
 			state += " (default)"

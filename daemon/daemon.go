@@ -24,6 +24,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/fetch"
+	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
@@ -129,6 +130,7 @@ type Daemon struct {
 	overview *overview.Surveyor
 	history  *history.History
 	links    *link.Linker
+	sources  *follow.Follower
 	disk     *diskWatch
 	parts    []part
 

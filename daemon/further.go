@@ -17,7 +17,7 @@ import (
 
 // NewCluster creates a cluster with the given name and its peer, without starting the peer.
 // The computer's other peers may be running. o.Flags are the settings of the new peer, and
-// o.Policy changes the first policy. Joined.Directory is the new peer's directory: o.Dir if
+// o.Isolated and o.Volunteer set its kind. Joined.Directory is the new peer's directory: o.Dir if
 // that was never in a cluster, and otherwise a new one.
 func NewCluster(ctx context.Context, o Options, name string) (api.Joined, error) {
 	if err := o.Dir.checkName(name, ""); err != nil {

@@ -29,3 +29,17 @@ func (o Options) isolate(configs ...*Config) error {
 	}
 	return nil
 }
+
+// keepIsolatedData sets ipfs.public to false before another cluster replaces an isolated one. The
+// node can still have the data of removed pins.
+func (o Options) keepIsolatedData() error {
+	if isolated, err := o.isIsolated(); err != nil || !isolated {
+		return err
+	}
+	cfg, err := load(o.Dir.Config())
+	if err != nil {
+		return err
+	}
+	cfg.IPFS.Public = false
+	return Save(o.Dir.Config(), cfg)
+}

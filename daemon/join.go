@@ -86,6 +86,9 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 		}
 		replaced = fmt.Appendln(replaced, c.id)
 	}
+	if err := o.keepIsolatedData(); err != nil {
+		return joined, err
+	}
 	cfg, err := o.configure(ctx)
 	if err != nil {
 		return joined, err

@@ -215,12 +215,12 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	copyRules := rules.New(ms, rules.Config{State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster})
 	d.cluster.OnRead(copyRules.NoteRead)
 	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
-	sources, err := follow.New(ms, follow.Config{
+	d.sources, err = follow.New(ms, follow.Config{
 		Dir: d.dir.path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Reader: d.fetcher.Reader, PlanSplit: splitter.Plan, Room: d.cluster.Room,
 	})
 	if err == nil {
-		err = d.startVolunteering(ctx, sources)
+		err = d.startVolunteering(ctx)
 	}
 	if err != nil {
 		return err
@@ -238,7 +238,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		{name: "link", routes: link.Routes(d.links)},
-		{name: "follow", run: sources.Run, routes: follow.Routes(sources), health: sources.Health, metrics: sources.Metrics()},
+		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.sources), health: d.sources.Health, metrics: d.sources.Metrics()},
 	}...)
 	return nil
 }

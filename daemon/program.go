@@ -280,6 +280,7 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 		case d != nil:
 			c.Running, c.State, c.Lends = true, d.safety(ctx), d.settings.lent()
 			c.Members, c.Pins, c.Used = len(d.state.Authority().Members()), uint64(d.state.Summary().Count), d.tracker.Stats().Used
+			c.Volunteer = d.sources.IsVolunteer()
 		case r.err != nil:
 			c.State, c.Error, c.Advice = "failed", r.err.Error(), pinset.HintOf(r.err)
 		case known:

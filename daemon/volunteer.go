@@ -5,8 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-
-	"github.com/pinfold/pinfold/cluster/follow"
 )
 
 // volunteerFile contains Options.Volunteer, from the creation of a cluster until its first start.
@@ -14,13 +12,13 @@ const volunteerFile = "volunteer"
 
 // startVolunteering defines the source of a volunteer's new cluster. It does not read the archive,
 // because the IPFS node has not found the public network yet.
-func (d *Daemon) startVolunteering(ctx context.Context, sources *follow.Follower) error {
+func (d *Daemon) startVolunteering(ctx context.Context) error {
 	name, err := os.ReadFile(d.dir.path(volunteerFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err == nil {
-		err = sources.Volunteer(ctx, string(name))
+		err = d.sources.Volunteer(ctx, string(name))
 	}
 	if err != nil {
 		return err

@@ -57,6 +57,11 @@ func (f *Follower) Volunteer(ctx context.Context, address string) error {
 	return s.define(ctx)
 }
 
+// IsVolunteer reports whether this peer follows a list.
+func (f *Follower) IsVolunteer() bool {
+	return slices.ContainsFunc(f.defined(), func(s source) bool { return s.def.kind() == KindList && s.isWatchedHere() })
+}
+
 // listInputs contains what a choice depends on. While it stays the same, a pass need not read the
 // list.
 type listInputs struct {

@@ -44,4 +44,7 @@ type Cluster struct {
 	Pins      uint64 `json:"pins"`
 	Used      uint64 `json:"used"`  // bytes that this computer holds for it
 	Lends     uint64 `json:"lends"` // bytes that this computer lends to it
+
+	Isolated  bool `json:"isolated,omitempty"`  // it keeps its CIDs and data among its members
+	Volunteer bool `json:"volunteer,omitempty"` // this computer keeps a part of a published archive in it; known only while it runs
 }
