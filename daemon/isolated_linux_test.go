@@ -20,6 +20,10 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/follow"
+	"github.com/pinfold/pinfold/cluster/publish"
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -59,6 +63,12 @@ func startPublicNodes(t *testing.T) *publicNodes {
 		n.hosts, n.addrs = append(n.hosts, h), append(n.addrs, fmt.Sprintf("/ip4/%s/tcp/4001/p2p/%s", ip, h.ID()))
 	}
 	return n
+}
+
+// settings returns the settings of a peer that uses the public nodes.
+func (n *publicNodes) settings(node string) map[string]string {
+	return map[string]string{"ipfs.node": node, "ipfs.listen": "/ip4/11.3.0.1/tcp/0", "give": "100MB", "tracker.reserve": "1MB",
+		"network.bootstrap": strings.Join(n.addrs, ","), "network.delegated": ""}
 }
 
 type recorder struct {
@@ -123,18 +133,14 @@ func TestPublicNodesHearNoCIDOfAnIsolatedCluster(t *testing.T) {
 		return
 	}
 	n := startPublicNodes(t)
-	settings := func(node string) map[string]string {
-		return map[string]string{"ipfs.node": node, "ipfs.listen": "/ip4/11.3.0.1/tcp/0", "give": "100MB", "tracker.reserve": "1MB",
-			"network.bootstrap": strings.Join(n.addrs, ","), "network.delegated": ""}
-	}
 	isolated, public := &rig{t: t}, &rig{t: t}
-	isolated.foundIsolated(settings("embedded"))
-	isolated.join(settings("kubo"))
+	isolated.foundIsolated(n.settings("embedded"))
+	isolated.join(n.settings("kubo"))
 	secret, secretWish := n.tempt(t, isolated, 1)
 
-	public.join(settings("embedded"))
+	public.join(n.settings("embedded"))
 	public.setPolicy("public", "true")
-	public.join(settings("embedded"))
+	public.join(n.settings("embedded"))
 	open, openWish := n.tempt(t, public, 2)
 	kubotest.Eventually(t, time.Minute, "the public nodes hear the CIDs of the public cluster", func() error {
 		announced, asked := n.requestsFor(open), n.requestsFor(openWish)
@@ -148,4 +154,58 @@ func TestPublicNodesHearNoCIDOfAnIsolatedCluster(t *testing.T) {
 			t.Errorf("the public nodes have heard %s in %v", k, kinds)
 		}
 	}
+}
+
+func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
+	t.Parallel()
+	if !kubotest.InOwnNetwork(t) {
+		return
+	}
+	n, archive, volunteers := startPublicNodes(t), &rig{t: t}, &rig{t: t}
+	member := archive.join(n.settings("embedded"))
+	archive.setPolicy("public", "true")
+	item := member.addFolder(t, noise(1, 600_000))
+	var published publish.Published
+	kubotest.Eventually(t, time.Minute, "the name and the list are announced", func() (err error) {
+		if published, err = client.Get(t.Context(), member, publish.Start); err != nil {
+			return err
+		}
+		if published.Error != "" || !slices.Contains(n.requestsFor(cid.MustParse(published.CID)), "ADD_PROVIDER") {
+			return fmt.Errorf("%+v", published)
+		}
+		return nil
+	})
+	v := volunteers.prepare(n.settings("embedded"))
+	o := v.options()
+	o.Volunteer = published.Name
+	if _, err := daemon.Init(t.Context(), o, "volunteer"); err != nil {
+		t.Fatal(err)
+	}
+	volunteers.add(v, "")
+	source, _ := follow.ListName(published.Name)
+	has := func(p *rigPeer) error {
+		s, err := p.Status(t.Context(), item, false)
+		if err == nil && s.Copies == 0 {
+			err = fmt.Errorf("%+v", s.Holdings)
+		}
+		return err
+	}
+	kubotest.Eventually(t, time.Minute, "the volunteer has the item", func() error {
+		if _, err := client.Call(t.Context(), v, follow.Sync, follow.SyncQuery{Name: source}); err != nil {
+			return err
+		}
+		return has(v)
+	})
+	archive.end(member)
+	stranger := (&rig{t: t}).join(n.settings("embedded"))
+	kubotest.Eventually(t, time.Minute, "the volunteer has announced the item", func() error {
+		if found, err := n.dht.FindProviders(t.Context(), item); len(found) < 2 {
+			return fmt.Errorf("providers: %v, %v", found, err)
+		}
+		return nil
+	})
+	if _, err := clienttest.Pin(t.Context(), stranger, pinset.Pin{CID: item}, ""); err != nil {
+		t.Fatal(err)
+	}
+	kubotest.Eventually(t, time.Minute, "a stranger has the item", func() error { return has(stranger) })
 }
