@@ -136,7 +136,7 @@ func (d Dir) selector() string {
 func (d Dir) Clusters() []api.Cluster {
 	out := []api.Cluster{}
 	for i, c := range d.localClusters() {
-		cfg, _ := Load(c.Config(), nil) // the start of the peer reports a mistake in the file
+		cfg, _ := Load(c.Config(), nil)                 // the start of the peer reports a mistake in the file
 		isolated, _ := Options{Dir: c.Dir}.isIsolated() // and a damaged founding record
 		out = append(out, api.Cluster{Isolated: isolated, Name: c.name, ID: string(c.id), Directory: string(c.Dir), Default: i == 0, State: "stopped", Lends: cfg.Give})
 	}

@@ -96,13 +96,13 @@ type watcher struct {
 	wake chan struct{}
 
 	// These fields belong to the holder of turn.
-	next     time.Time // when the next pass is due
-	failures int       // number of passes in a row that have failed
-	current  cid.Cid   // what the source had in the last pass; undefined after a failure
-	settleAt time.Time // when to look again whether new versions have reached their holders; zero if none is awaited
-	renewed  time.Time // when this peer last announced the IPNS record
-	repoSize uint64    // size of a followed node before its pins were last listed
-	rested   time.Time // when its pins may be listed again
+	next     time.Time  // when the next pass is due
+	failures int        // number of passes in a row that have failed
+	current  cid.Cid    // what the source had in the last pass; undefined after a failure
+	settleAt time.Time  // when to look again whether new versions have reached their holders; zero if none is awaited
+	renewed  time.Time  // when this peer last announced the IPNS record
+	repoSize uint64     // size of a followed node before its pins were last listed
+	rested   time.Time  // when its pins may be listed again
 	planned  listInputs // from what the last complete pass of a list has made its choice
 
 	seen observation // guarded by Follower.mu
