@@ -65,6 +65,10 @@ func (n *Network) enqueue(q *queue, p peer.ID) {
 
 func (n *Network) queueExchange(p peer.ID) { n.enqueue(&n.exchanges, p) }
 
+// Refresh asks a connected member for its heads now, instead of waiting for its next heartbeat.
+// It returns at once, and Peers later shows the answer.
+func (n *Network) Refresh(p peer.ID) { n.queueExchange(p) }
+
 // exchangeAndJoin runs an exchange with p. If p may not know this peer as a member yet,
 // exchangeAndJoin also sends this peer's member record.
 func (n *Network) exchangeAndJoin(ctx context.Context, p peer.ID) error {

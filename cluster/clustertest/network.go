@@ -52,6 +52,8 @@ func (n *Network) Connectivity() pinset.Connectivity {
 
 func (n *Network) Ping(context.Context, peer.ID) (time.Duration, error) { return time.Millisecond, nil }
 
+func (n *Network) Refresh(peer.ID) {}
+
 func (n *Network) Evicted() []peer.ID { return n.EvictedPeers }
 
 func (n *Network) Peers() []pinset.PeerState {

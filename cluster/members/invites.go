@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -49,18 +50,23 @@ func roleGiven(a *identity.Authority, t identity.Terms) string {
 func (ms *Members) waitForWriter(ctx context.Context, delta cid.Cid) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	for {
-		a, own, connected := ms.state.Authority(), ms.state.Summary().Heads, false
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
+		a, own := ms.state.Authority(), ms.state.Summary().Heads
+		var writers []peer.ID
 		for _, s := range ms.network.Peers() {
 			if !s.Connected || !a.CanWrite(s.ID) {
 				continue
 			}
-			connected = true
+			writers = append(writers, s.ID)
 			if slices.Contains(s.Heads, delta) || slices.Equal(s.Heads, own) {
 				return true
 			}
 		}
-		if !connected || wait.Sleep(ctx, 20*time.Millisecond) != nil {
+		if len(writers) == 0 {
+			return false
+		}
+		ms.network.Refresh(writers[rand.IntN(len(writers))]) // its next heartbeat can be seconds away
+		if wait.Sleep(ctx, pause) != nil {
 			return false
 		}
 	}

@@ -118,6 +118,8 @@ type State interface {
 type Network interface {
 	InviteAddrs(context.Context) []ma.Multiaddr
 	Peers() []pinset.PeerState
+	// Refresh asks a connected member for its heads, which Peers then shows. It does not wait.
+	Refresh(peer.ID)
 	// Connected returns the IDs of the connected peers. It is much faster than Peers.
 	Connected() []peer.ID
 	// Connectivity leaves the field Members of the result empty.
