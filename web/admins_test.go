@@ -90,4 +90,11 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 			t.Errorf("the role %s sees: %s", role, got)
 		}
 	}
+	for _, reserved := range []bool{false, true} {
+		a.change(func() { a.members[0].Role, a.onlyAdminsInvite, a.items = "writer", reserved, nil }) // the overview of an empty archive suggests an invite
+		page := eval[string](b, "{const r = new XMLHttpRequest(); r.open('GET', prefix + '/', false); r.send(); r.responseText}")
+		if offered := strings.Contains(page, "?invite"); offered == reserved {
+			t.Errorf("only admins invite: %t, and a writer is offered an invite: %t", reserved, offered)
+		}
+	}
 }

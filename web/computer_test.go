@@ -53,6 +53,9 @@ func (a *archive) computer(r *http.Request) any {
 	case "GET /disk":
 		return pinset.RepoStat{Used: self.Used, Free: a.free}
 	case "GET /queue":
+		if len(a.items) == 0 {
+			return pinset.Queue{}
+		}
 		return pinset.Queue{PausedUntil: a.paused, Waiting: 4, Running: []pinset.QueueItem{
 			{CID: a.items[0].Pin.CID.String(), Status: "pinning", Bytes: 2.1 * gb, Size: 3.4 * gb, Left: 12 * time.Minute}}}
 	case "POST /pause":

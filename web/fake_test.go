@@ -44,7 +44,10 @@ import (
 // archive is a fictional cluster. It answers the requests that the web page sends to the
 // REST API, so that tests and screenshots can show every state.
 type archive struct {
-	invites    []members.ListedInvite
+	invites []members.ListedInvite
+
+	onlyAdminsInvite bool
+
 	mu         sync.Mutex
 	name       string
 	overview   overview.Overview
@@ -330,7 +333,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	case "GET /invites":
 		list := members.InviteList{Invites: a.invites}
-		if role := a.members[0].Role; role == "admin" || role == "writer" {
+		if role := a.members[0].Role; role == "admin" || role == "writer" && !a.onlyAdminsInvite {
 			list.Roles = []string{"writer", "keeper", "observer"}
 		}
 		lines = append(lines, list)

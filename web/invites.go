@@ -45,15 +45,16 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 		if i.State != "open" {
 			continue
 		}
-		row := inviteRow{i, inviteRoleOf(i.Role).Name, count(len(i.Joined)), "Never"}
+		row := inviteRow{i, inviteRoleOf(i.Role).Name, count(len(i.Joined)), "No end"}
 		if i.Uses > 0 {
 			row.Used += " of " + count(int(i.Uses))
 		}
+		row.Used += " joined"
 		if len(i.Joined) > 0 {
 			row.Used += ": " + strings.Join(i.Joined, ", ")
 		}
 		if !i.Expires.IsZero() {
-			row.Ends = i.Expires.In(v.Now.Location()).Format("2 Jan 2006 15:04")
+			row.Ends = "Until " + i.Expires.In(v.Now.Location()).Format("2 Jan 2006 15:04")
 		}
 		d.Open = append(d.Open, row)
 		if made := s.invite.Load(); made != nil && made.ID == i.ID && r.Form.Has("invited") {
@@ -61,6 +62,15 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 		}
 	}
 	return d, nil
+}
+
+// mayInvite reports whether this peer may invite. For a writer, that depends on the policy.
+func (s *Server) mayInvite(r *http.Request, v *view) (bool, error) {
+	if v.IsAdmin() || !v.Writes() {
+		return v.IsAdmin(), nil
+	}
+	list, err := client.Get(r.Context(), s.API, members.ListInvites)
+	return len(list.Roles) > 0, err
 }
 
 func inviteRoleOf(id string) inviteRole {

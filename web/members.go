@@ -38,7 +38,7 @@ var memberRoles = []struct{ ID, Name, Text string }{
 	{"admin", "Admin", "Adds and removes items, invites people, and changes members."},
 	{"writer", "Writer", "Adds and removes items, and can invite people unless the admins forbid it."},
 	{"keeper", "Storage only", "Keeps copies, but cannot add or remove items."},
-	{"observer", "Read only", "Sees the archive, but keeps no copies. Those that it has now move to other members."},
+	{"observer", "Read only", "Sees the archive, but keeps no copies. Any that it has move to other members."},
 }
 
 // members returns all members, sorted by name. Those with a problem come first.

@@ -21,21 +21,22 @@ import (
 
 // view contains what a template shows. The layout uses all fields except Data.
 type view struct {
-	Name     string // name of the template
-	Title    string
-	Cluster  string // name of the cluster
-	Self     pinset.Peer
-	Remote   bool   // whether the browser runs on another device than this peer
-	Answer   answer // whether all items have enough copies
-	Overview overview.Overview
-	Members  []memberBar
-	Findings []health.Finding // problems of this computer, such as a full disk
-	Admins   adminNeeds
-	Notice   *notice // result of the user's last action, or nil
-	Problem  *problem
-	Form     url.Values // values of a rejected form, so that the user does not have to type them again
-	Now      time.Time
-	Data     any
+	Name      string // name of the template
+	Title     string
+	Cluster   string // name of the cluster
+	Self      pinset.Peer
+	Remote    bool   // whether the browser runs on another device than this peer
+	Answer    answer // whether all items have enough copies
+	Overview  overview.Overview
+	Members   []memberBar
+	Findings  []health.Finding // problems of this computer, such as a full disk
+	Admins    adminNeeds
+	MayInvite bool    // whether the role and the policy let this peer invite
+	Notice    *notice // result of the user's last action, or nil
+	Problem   *problem
+	Form      url.Values // values of a rejected form, so that the user does not have to type them again
+	Now       time.Time
+	Data      any
 
 	Clusters     []api.Cluster // all clusters of this computer
 	Program      string        // beginning of commands for this cluster, such as "pinfold --cluster family"
@@ -189,9 +190,12 @@ func (s *Server) load(r *http.Request, v *view) error {
 	v.Self, v.Cluster, v.Now = self.Peer, self.ClusterName, time.Now()
 	s.addClusters(v)
 	v.Answer = answerTo(&v.Overview, v.Now, v.DiskIsFull())
-	if !v.Writes() {
-		v.Answer.Actions = slices.DeleteFunc(v.Answer.Actions, func(a action) bool { return a == addFiles || a == inviteSomeone })
+	if v.MayInvite, err = s.mayInvite(r, v); err != nil {
+		return err
 	}
+	v.Answer.Actions = slices.DeleteFunc(v.Answer.Actions, func(a action) bool {
+		return a == addFiles && !v.Writes() || a == inviteSomeone && !v.MayInvite
+	})
 	if v.Members, err = s.members(r, v); err != nil {
 		return err
 	}
