@@ -75,6 +75,11 @@ func (d Dir) blocks(cfg Config) string {
 // --dir DIR". Messages to users contain such commands as advice.
 func (d Dir) Program() string { return d.Home().command() + d.selector() }
 
+// ProgramFor is like Program, for a cluster that the computer is not in yet.
+func (d Dir) ProgramFor(cluster string) string {
+	return d.Home().command() + " --cluster " + shortName(cluster)
+}
+
 // command is like Program, but does not select one of the clusters in the directory.
 func (d Dir) command() string {
 	if def, err := DefaultDir(); err == nil && string(d) == def {

@@ -61,12 +61,16 @@ func JoinFurther(ctx context.Context, o Options, text string) (api.Joined, error
 		o.Dir = c.Dir
 		return o.joinAs(ctx, text, []clusterDir{c.clusterDir}, nil)
 	}
-	if dir := o.Dir.vacantFor(invite.Cluster); dir != "" {
+	restored := o.Dir.restoredPeer()
+	if dir := cmp.Or(restored, o.Dir.vacantFor(invite.Cluster)); dir != "" {
 		o.Dir = dir
 	} else if o, err = o.further(cmp.Or(o.ClusterName, invite.Name), invite.Cluster); err != nil {
 		return api.Joined{}, err
 	}
 	joined, err := joinStopped(ctx, o, text) // after an error the directory stays, because a member may have admitted its key
+	if err == nil && restored != "" {
+		err = disk.WriteFile(restored.path(furtherFile), []byte(invite.Cluster))
+	}
 	joined.Added = true
 	return joined, err
 }
@@ -183,7 +187,8 @@ func (d Dir) takenPorts() map[int]bool {
 
 // belongsElsewhere reports whether the peer in d must not use the invite, even if its own
 // cluster seems empty. That is so if another peer of this computer is in the invite's cluster.
-// It is also so if d's peer has joined a cluster, but has not received its pins and members yet.
+// It is also so if d's peer has joined a cluster, but has not received its pins and members yet,
+// or if a restored key awaits the invite.
 func (d Dir) belongsElsewhere(text string) bool {
 	invite, err := identity.ParseInvite(text)
 	if err != nil {
@@ -191,6 +196,9 @@ func (d Dir) belongsElsewhere(text string) bool {
 	}
 	if c, err := d.find(string(invite.Cluster)); err == nil {
 		return c.Dir != d
+	}
+	if d.restoredPeer() != "" {
+		return true
 	}
 	current, _, _ := d.readClusters()
 	return len(current) > 0 && exists(current[0].path("joining"))

@@ -21,7 +21,8 @@ func (o Options) isolate(configs ...*Config) error {
 	if isolated, err := o.isIsolated(); err != nil || !isolated {
 		return err
 	}
-	if node := configs[0].IPFS.Node; node != "auto" && node != "embedded" {
+	inherited := o.Dir != o.Dir.Home() && !exists(o.Dir.key()) && o.Flags["ipfs.node"] == "" // the user did not choose the node for this new peer
+	if node := configs[0].IPFS.Node; node != "auto" && node != "embedded" && !inherited {
 		o.log().Warn("this cluster is isolated, so it uses the embedded IPFS node, and ignores the setting ipfs.node", "ipfs.node", node)
 	}
 	for _, cfg := range configs {

@@ -48,9 +48,13 @@ func (d Dir) SaveKey(path string) (peer.ID, error) {
 // RestoreKey makes a saved key the key of a new peer, and returns the peer's ID. The error has
 // KindConflict if the directory already belongs to a cluster under another key.
 func (d Dir) RestoreKey(path string) (peer.ID, error) {
-	key, err := identity.ReadKeyCopy(path)
+	key, err := readSavedKey(path)
 	if err != nil {
-		return "", pinset.Invalid("%w", err).WithHint("give the file that `pinfold key save` or the web page has made")
+		return "", err
+	}
+	current, _, _ := d.readClusters() // before the lock, because a running peer holds it
+	if there, err := identity.ReadKeyCopy(d.key()); err == nil && there.ID() != key.ID() && len(current) > 0 {
+		return "", d.belongsToAnother()
 	}
 	lock, err := d.lock()
 	if err != nil {
@@ -62,13 +66,89 @@ func (d Dir) RestoreKey(path string) (peer.ID, error) {
 		return "", err
 	}
 	if there, err := identity.ReadKeyCopy(d.key()); err == nil && there.ID() != key.ID() && len(clusters) > 0 {
-		return "", pinset.Errorf(pinset.KindConflict, "%s already belongs to another peer", d).
-			WithHint("move that directory away, or use a new one: pinfold --dir DIR key restore FILE")
+		return "", d.belongsToAnother()
 	}
 	if err := key.Save(d.key()); err != nil {
 		return "", err
 	}
 	return key.ID(), disk.WriteFile(d.keySaved(), nil)
+}
+
+func (d Dir) belongsToAnother() error {
+	return pinset.Errorf(pinset.KindConflict, "%s already belongs to another peer", d).
+		WithHint("if the key is for a further cluster, choose a name for that: %s --cluster NAME key restore FILE", d.Home().command())
+}
+
+func readSavedKey(path string) (identity.Key, error) {
+	key, err := identity.ReadKeyCopy(path)
+	if err != nil {
+		return key, pinset.Invalid("%w", err).WithHint("give the file that `pinfold key save` or the web page has made")
+	}
+	return key, nil
+}
+
+// awaitsInvite is the contents of furtherFile while a further peer has a restored key and no
+// cluster. A key does not say to which cluster it belongs, so the next join uses this peer.
+const awaitsInvite = "restored"
+
+// restoredPeer returns the directory of the further peer that awaits an invite, or "".
+func (d Dir) restoredPeer() Dir {
+	for _, dir := range d.peerDirs() {
+		if text, _ := os.ReadFile(dir.path(furtherFile)); string(text) == awaitsInvite {
+			if current, _, err := dir.readClusters(); err == nil && len(current) == 0 {
+				return dir
+			}
+		}
+	}
+	return ""
+}
+
+// RestoreFurtherKey is like RestoreKey, for a cluster called o.ClusterName that the computer is
+// not in yet. If the computer has other clusters, which may be running, the key goes to a further
+// peer, which joins the next new cluster. The error has KindConflict if another peer has this key,
+// or if another restored key still awaits its invite.
+func RestoreFurtherKey(o Options, path string) (peer.ID, error) {
+	key, err := readSavedKey(path)
+	if err != nil {
+		return "", err
+	}
+	clusters := o.Dir.localClusters()
+	if len(clusters) == 0 {
+		return o.Dir.RestoreKey(path)
+	}
+	for _, c := range clusters {
+		if there, err := identity.ReadKeyCopy(c.Dir.key()); err == nil && there.ID() == key.ID() {
+			return "", pinset.Errorf(pinset.KindConflict, "this key is already in use for cluster %q", c.name).WithHint("give the key of the other cluster")
+		}
+	}
+	if dir := o.Dir.restoredPeer(); dir != "" {
+		if there, err := identity.ReadKeyCopy(dir.key()); err == nil && there.ID() != key.ID() {
+			return "", pinset.Errorf(pinset.KindConflict, "the key that you restored before has not joined its cluster yet").
+				WithHint("first run: %s join. If that was the wrong key, remove %s", o.Dir.Home().command(), dir)
+		}
+		return dir.RestoreKey(path)
+	}
+	if o, err = o.further(o.ClusterName, awaitsInvite); err == nil {
+		err = o.Dir.forgetIdentity()
+	}
+	if err == nil {
+		_, err = o.Dir.RestoreKey(path)
+	}
+	if err != nil && o.Dir != "" {
+		o.Dir.discard()
+	}
+	return key.ID(), err
+}
+
+// forgetIdentity removes the name, place and tags that a further peer has taken from the first
+// one, so that recallSettings brings back its own.
+func (d Dir) forgetIdentity() error {
+	cfg, err := load(d.Config())
+	if err != nil {
+		return err
+	}
+	cfg.Name, cfg.Region, cfg.Household, cfg.Tags = Defaults().Name, "", "", nil
+	return Save(d.Config(), cfg)
 }
 
 // downloadKey returns the contents of the key file, and notes that the user has a copy.
