@@ -214,8 +214,8 @@ func noteCluster(c *cli.Context) {
 
 var commandInHint = regexp.MustCompile(`\bpinfold [a-z]+`)
 
-// inCluster adds the user's --cluster to the commands in a hint. Without it, they would change
-// the default cluster.
+// inCluster adds the user's --cluster to the commands in a hint or in advice. Without it, they
+// would change the default cluster.
 func inCluster(a *cli.App, hint string) string {
 	program, selected := a.Metadata["program"].(string)
 	return commandInHint.ReplaceAllStringFunc(hint, func(found string) string {

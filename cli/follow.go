@@ -161,7 +161,7 @@ func printSources(c *cli.Context, sources []follow.Source) {
 	}
 	t.Flush()
 	for _, note := range notes {
-		fmt.Fprintln(c.App.Writer, wrap(note, 2))
+		fmt.Fprintln(c.App.Writer, wrap(inCluster(c.App, note), 2))
 	}
 }
 

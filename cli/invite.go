@@ -25,7 +25,7 @@ func inviteCommand() *cli.Command {
 			"For scripts and containers: pinfold invite --uses 0 --expire-in 0",
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` peers join; 0 means any number"},
-			&cli.DurationFlag{Name: "expire-in", Value: members.DefaultInvite().ExpireIn, DefaultText: "168h", Usage: "end the invite after `TIME`; 0 means never"},
+			&cli.StringFlag{Name: "expire-in", Value: members.DefaultInvite().ExpireIn.String(), DefaultText: "7d", Usage: "end the invite after `TIME`, as in 30d or 12h; 0 means never"},
 			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
 			&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"},
 		},
@@ -49,17 +49,23 @@ func inviteCommand() *cli.Command {
 }
 
 func createInvite(c *cli.Context, running *client.Client) error {
+	expireIn, err := parseDuration(c.String("expire-in"))
+	if err != nil {
+		return pinset.Invalid("--expire-in %q: want a time such as 30d or 12h, or 0 for never", c.String("expire-in"))
+	}
 	running.Notify = func() {
 		fmt.Fprintln(c.App.ErrWriter, "your peer is still looking for its public address; this takes up to ten seconds")
 	}
 	invite, err := client.Call(c.Context, running, members.Invite, members.InviteOptions{
-		Uses: c.Int("uses"), ExpireIn: c.Duration("expire-in"), Role: c.String("role"), Note: c.String("note"),
+		Uses: c.Int("uses"), ExpireIn: expireIn, Role: c.String("role"), Note: c.String("note"),
 	})
 	if err != nil {
 		return err
 	}
 	if !c.Bool("json") {
-		printInviteNotes(c.App.ErrWriter, invite)
+		var notes strings.Builder
+		printInviteNotes(&notes, invite)
+		fmt.Fprint(c.App.ErrWriter, inCluster(c.App, notes.String()))
 	}
 	return printResult(c, invite, invite.Text)
 }

@@ -196,9 +196,10 @@ func undrainCommand() *cli.Command {
 func evictCommand() *cli.Command {
 	return &cli.Command{
 		Name: "evict", Usage: "remove a member from the cluster (admins only)", ArgsUsage: "NAME",
-		Description: "The member cannot join again with the same key. Its invites, and the one that it\n" +
-			"came with, are closed. You do not need this for members that are offline for\n" +
-			"long: the others remove them by themselves, and let them return.\n\nExample: pinfold evict bob",
+		Description: "This is final. The member's key is banned, its invites and the one that it came\n" +
+			"with are closed, and the cluster's secret changes.\n\n" +
+			"You do not need this for members that are offline for long: the others remove\n" +
+			"them by themselves, and let them return.\n\nExample: pinfold evict bob",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "evict the member even if it has the only copy of an item"}},
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
 			name := c.Args().First()

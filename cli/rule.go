@@ -74,14 +74,18 @@ func addRule(c *cli.Context, running *client.Client) (err error) {
 	return printResult(c, added, fmt.Sprintf("rule %s gives %s more copies now", added.ID, amount(added.Pins, "pin", added.Bytes)))
 }
 
+// parseDuration is like time.ParseDuration, and also accepts whole days, such as 90d.
+func parseDuration(text string) (time.Duration, error) {
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		n, err := strconv.ParseUint(days, 10, 16)
+		return time.Duration(n) * 24 * time.Hour, err
+	}
+	return time.ParseDuration(text)
+}
+
 // parseAge returns the seconds of a time such as 12h or 90d.
 func parseAge(text string) (uint32, error) {
-	d, err := time.ParseDuration(text)
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		var n uint64
-		n, err = strconv.ParseUint(days, 10, 16)
-		d = time.Duration(n) * 24 * time.Hour
-	}
+	d, err := parseDuration(text)
 	if err != nil || d < time.Second || d/time.Second > math.MaxUint32 {
 		return 0, pinset.Invalid("--younger %q: want a time such as 90d or 12h", text)
 	}

@@ -55,5 +55,5 @@ func printElection(c *cli.Context, e members.Election) {
 		fmt.Fprintln(c.App.Writer, "No vote is needed, because this peer has seen an admin lately.\nTo see who is an admin: pinfold peers")
 		return
 	}
-	fmt.Fprintf(c.App.Writer, "No admin has been seen for a long time.\nto do: %s\n", wrap(e.Advice(), 7))
+	fmt.Fprintf(c.App.Writer, "No admin has been seen for a long time.\nto do: %s\n", wrap(inCluster(c.App, e.Advice()), 7))
 }
