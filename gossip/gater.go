@@ -54,7 +54,7 @@ func (g *gater) Status(p peer.ID) peerStatus {
 	case a.IsEvicted(p):
 		return unknownPeer
 	}
-	if _, ok := g.joining.Load(p); ok {
+	if _, ok := g.joining.Load(p); ok && a.IsAdmitted(p) { // the admission can end while the peer stays connected
 		return joiningPeer
 	}
 	return unknownPeer
