@@ -171,6 +171,26 @@ func (d Dir) inherit(first Config, flags map[string]string) (Config, error) {
 	return cfg, cfg.pickPorts(d.takenPorts())
 }
 
+// checkOwnBlocks returns an error if another peer of this computer has the same ipfs.path. Each
+// embedded node would delete the blocks of the other as garbage, and serve them to its own members.
+func (d Dir) checkOwnBlocks(cfg Config) error {
+	own, err := os.Stat(cfg.IPFS.Path)
+	if err != nil || cfg.IPFS.Node != "embedded" {
+		return nil // no path is set, or the node reports the missing folder
+	}
+	for _, dir := range d.peerDirs() {
+		if filepath.Clean(string(dir)) == filepath.Clean(string(d)) || dir.clusterName() == "" && !exists(dir.ipfs()) {
+			continue
+		}
+		other, _ := Load(dir.Config(), nil) // a peer with a mistake in its file does not start
+		if theirs, err := os.Stat(other.IPFS.Path); err == nil && os.SameFile(own, theirs) {
+			return pinset.Errorf(pinset.KindConflict, "ipfs.path %s contains the data of the peer in %s, and two clusters cannot share it", cfg.IPFS.Path, dir).
+				WithHint("set ipfs.path to another folder, which can be inside this one")
+		}
+	}
+	return nil
+}
+
 // takenPorts returns the ports in the configurations of all peers in d's home directory.
 func (d Dir) takenPorts() map[int]bool {
 	taken := map[int]bool{}

@@ -50,6 +50,9 @@ func (o Options) configure(ctx context.Context) (Config, error) {
 		}
 		saved.IPFS.Node, saved.IPFS.API, saved.IPFS.Path = cfg.IPFS.Node, cfg.IPFS.API, cfg.IPFS.Path
 	}
+	if err := o.Dir.checkOwnBlocks(cfg); err != nil {
+		return cfg, err
+	}
 	if cfg.Give == 0 && cfg.IPFS.Node != "link" {
 		if cfg.Give, err = o.chooseGive(ctx, cfg); err != nil {
 			return cfg, err

@@ -28,7 +28,7 @@ func (d Dir) SaveKey(path string) (peer.ID, error) {
 	if err != nil {
 		return "", err
 	}
-	dir, err1 := filepath.Abs(string(d))
+	dir, err1 := filepath.Abs(string(d.Home()))
 	path, err2 := filepath.Abs(path)
 	if err := errors.Join(err1, err2); err != nil {
 		return "", err
