@@ -127,6 +127,12 @@ func evictWithInvites(c *cli.Context, running *client.Client, id peer.ID, name s
 			guests = append(guests, p.Name)
 		}
 	}
+	var former []string
+	for _, m := range before.Former {
+		if m.InvitedBy == id {
+			former = append(former, m.Name)
+		}
+	}
 	if err := running.RemovePeer(c.Context, id); err != nil {
 		return "", err
 	}
@@ -142,6 +148,9 @@ func evictWithInvites(c *cli.Context, running *client.Client, id peer.ID, name s
 	}
 	if slices.Sort(guests); len(guests) > 0 {
 		text += "\n" + wrap(fmt.Sprintf("%s had let in: %s. They stay members unless you evict them, too.", name, strings.Join(guests, ", ")), 0)
+	}
+	if slices.Sort(former); len(former) > 0 {
+		text += "\n" + wrap(fmt.Sprintf("Former members whom %s had let in: %s. They can return unless you evict them, too.", name, strings.Join(former, ", ")), 0)
 	}
 	return text, nil
 }

@@ -199,9 +199,10 @@ func evictCommand() *cli.Command {
 		Description: "This is final. The member's key is banned, its invites and the one that it came\n" +
 			"with are closed, and the cluster's secret changes.\n\n" +
 			"You do not need this for members that are offline for long: the others remove\n" +
-			"them by themselves, and let them return.\n\nExample: pinfold evict bob",
+			"them by themselves, and let them return. To keep such a member out, or one\n" +
+			"that has left, evict it.\n\nExample: pinfold evict bob",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "evict the member even if it has the only copy of an item"}},
-		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
+		Action: actionOn(memberOrFormer, func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
 			name := c.Args().First()
 			if self, err := running.Self(c.Context); err == nil && self.ID == id {
 				return "", pinset.Invalid("evict %s: this is your own peer", name).WithHint("pinfold leave")
@@ -255,11 +256,16 @@ func replaceCommand() *cli.Command {
 // memberAction returns the action of a command that changes one member, by default this
 // peer. do makes the change and returns the text to print.
 func memberAction(do func(*cli.Context, *client.Client, peer.ID) (string, error)) cli.ActionFunc {
+	return actionOn(memberNamed, do)
+}
+
+// actionOn is like memberAction, with another way to find the member for a name.
+func actionOn(find func(*cli.Context, *client.Client, string) (peer.ID, error), do func(*cli.Context, *client.Client, peer.ID) (string, error)) cli.ActionFunc {
 	return withPeer(func(c *cli.Context, running *client.Client) error {
 		var id peer.ID
 		var err error
 		if name := c.Args().First(); name != "" {
-			id, err = memberNamed(c, running, name)
+			id, err = find(c, running, name)
 		} else {
 			var self api.Peer
 			self, err = running.Self(c.Context)

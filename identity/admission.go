@@ -376,6 +376,22 @@ func (a *Authority) IsAdmitted(id peer.ID) bool {
 	})
 }
 
+// MayRejoin reports whether a peer is a former member that needs no invite to join again. It
+// has left, or was removed for absence.
+func (a *Authority) MayRejoin(id peer.ID) bool {
+	return a.EverMember(id) && !a.IsMember(id) && !a.IsEvicted(id)
+}
+
+// FormerMembers returns the last records of the peers for which MayRejoin is true, sorted by peer id.
+func (a *Authority) FormerMembers() (out []Record) {
+	for _, id := range slices.Sorted(maps.Keys(a.peers)) {
+		if a.MayRejoin(id) {
+			out = append(out, a.peers[id].record.value)
+		}
+	}
+	return out
+}
+
 // Admit checks the result of Invite.Ticket, and returns the change with which a writer lets
 // the newcomer join. Errors wrap ErrForged, ErrInviteUnknown, or those of InviteState.Check.
 func (a *Authority) Admit(newcomer peer.ID, ticket []byte, now time.Time) (Element, error) {

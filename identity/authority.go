@@ -42,6 +42,7 @@ type peerInfo struct {
 	absentBelow    uint64           // records with an incarnation below this number are invalid, because the peer was removed for absence
 	absenceVotes   map[absenceVote]struct{}
 	adminSince     uint64             // 1 + the height of the lowest block that made the peer an admin; 0 if there is none
+	promotedBy     map[peer.ID]uint64 // like adminSince, for the blocks of each author
 	evictedBy      map[peer.ID]uint64 // maps each admin who has evicted the peer to a number; the peer's records with an incarnation below this number are invalid
 	evictedBelow   uint64             // records with an incarnation below this number are invalid, because an admin has evicted the peer (see settleEvictions)
 }
@@ -59,6 +60,7 @@ func (p *peerInfo) clone() *peerInfo {
 	}
 	c := *p
 	c.absenceVotes, c.evictedBy = maps.Clone(p.absenceVotes), maps.Clone(p.evictedBy)
+	c.promotedBy = maps.Clone(p.promotedBy)
 	return &c
 }
 
@@ -265,6 +267,12 @@ func addRole(e Entry, edit func(peer.ID) *peerInfo) {
 	p.role.update(role, e)
 	if role == RoleAdmin && (p.adminSince == 0 || e.Priority+1 < p.adminSince) {
 		p.adminSince = e.Priority + 1
+	}
+	if since := p.promotedBy[e.Author]; role == RoleAdmin && (since == 0 || e.Priority+1 < since) {
+		if p.promotedBy == nil {
+			p.promotedBy = map[peer.ID]uint64{}
+		}
+		p.promotedBy[e.Author] = e.Priority + 1
 	}
 }
 

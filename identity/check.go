@@ -198,7 +198,8 @@ func (a *Authority) checkRemoval(author peer.ID, role Role, e Element) error {
 		return fmt.Errorf("%s: refused, because %s has forged it in the name of %s", e.Key, author, r.signer)
 	}
 	member, ok := a.Member(r.removed)
-	if !ok && (cause != CauseAdmin || !a.IsEvicted(r.removed)) { // an admin may repeat the eviction by another admin
+	barsFormer := r.incarnation == LastIncarnation && a.MayRejoin(r.removed)
+	if !ok && (cause != CauseAdmin || !barsFormer && !a.IsEvicted(r.removed)) { // an admin may repeat the eviction by another admin
 		return fmt.Errorf("%s: %s is not a member", e.Key, r.removed)
 	}
 	if r.incarnation < member.Incarnation || cause != CauseAdmin && r.incarnation != member.Incarnation {
@@ -250,10 +251,11 @@ func (a *Authority) countVotes(id peer.ID, incarnation uint64, extraVoter peer.I
 
 // Removal returns the change with which a peer leaves the cluster or removes another
 // member. An admin removes the member permanently. Any other peer only votes, and the
-// member is removed when more than half of the active members have voted.
+// member is removed when more than half of the active members have voted. An admin can also
+// evict a former member that could still join again.
 func (a *Authority) Removal(id, signer peer.ID) (Element, error) {
 	m, ok := a.Member(id)
-	if !ok {
+	if !ok && !a.MayRejoin(id) {
 		return Element{}, fmt.Errorf("remove member: %s is not a member", id)
 	}
 	if !a.IsMember(signer) {

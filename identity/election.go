@@ -149,6 +149,24 @@ func (a *Authority) isAppointment(author peer.ID, e Element) bool {
 	return winner != "" && e.Key == RoleKey(winner)
 }
 
+// ElectedWithout returns the admins whom writers have appointed, and to whom the given admin has
+// not agreed. An admin agrees by giving them the role too.
+func (a *Authority) ElectedWithout(admin peer.ID) []peer.ID {
+	return slices.DeleteFunc(a.Admins(), func(id peer.ID) bool {
+		return id == admin || !a.wasElected(id) || a.peers[id].promotedBy[admin] > 0
+	})
+}
+
+// wasElected reports whether a member got the role admin from somebody who had never had it.
+func (a *Authority) wasElected(id peer.ID) bool {
+	for author, since := range a.peers[id].promotedBy {
+		if p := a.peers[author]; p != nil && author != a.founding.founder && (p.adminSince == 0 || p.adminSince >= since) {
+			return true
+		}
+	}
+	return false
+}
+
 // LastRecord returns the latest record of a member or former member. It returns false if the
 // peer has never been a member.
 func (a *Authority) LastRecord(id peer.ID) (Record, bool) {

@@ -197,6 +197,25 @@ func checkAdmins(ms *Members) []health.Finding {
 	return []health.Finding{f}
 }
 
+// checkElected tells an admin that the writers have appointed another one. Nobody can check
+// their claim that the admins were absent, except these admins.
+func checkElected(ms *Members) (out []health.Finding) {
+	a := ms.state.Authority()
+	if !a.IsMember(ms.self) || a.Role(ms.self) != identity.RoleAdmin {
+		return nil
+	}
+	for _, id := range a.ElectedWithout(ms.self) {
+		name := membership.Ref(a, id)
+		out = append(out, health.Finding{
+			Code: "admin-elected", Severity: health.Warning,
+			Title:  "the writers have made " + name + " an admin",
+			Detail: "they may do that only after they have seen no admin for " + adminTimeout(a).String(),
+			Advice: fmt.Sprintf("if you agree: pinfold role %s admin. If an admin was online at that time, somebody has cheated: pinfold evict %[1]s", name),
+		})
+	}
+	return out
+}
+
 // leadToVote replaces the hint of a refusal for lack of rights if there is no admin to ask.
 func leadToVote(ms *Members, err error) error {
 	if err == nil || pinset.KindOf(err) != pinset.KindForbidden || !adminsAreGone(ms, ms.state.Authority()) {

@@ -76,6 +76,15 @@ func (ms *Members) waitForWriter(ctx context.Context, delta cid.Cid) bool {
 type InviteList struct {
 	Invites []ListedInvite `json:"invites"` // oldest first
 	Roles   []string       `json:"roles"`   // roles with which this peer may invite, the default first; empty if it may not invite
+
+	Former []FormerMember `json:"former,omitempty"` // those who need no invite to return, unless an admin evicts them
+}
+
+// FormerMember is a peer that has left, or was removed for absence.
+type FormerMember struct {
+	ID        peer.ID `json:"id"`
+	Name      string  `json:"name"`
+	InvitedBy peer.ID `json:"invited_by,omitempty"` // empty for the founder
 }
 
 // ListedInvite describes an invite without its secret text.
@@ -107,6 +116,9 @@ func (ms *Members) Invites(context.Context) (InviteList, error) {
 		}
 		slices.Sort(i.Joined)
 		out.Invites = append(out.Invites, i)
+	}
+	for _, m := range a.FormerMembers() {
+		out.Former = append(out.Former, FormerMember{ID: m.Peer, Name: m.Name, InvitedBy: a.InvitedBy(m.Peer)})
 	}
 	for _, role := range []identity.Role{a.Role(""), identity.RoleWriter, identity.RoleKeeper, identity.RoleObserver} {
 		if member && a.CheckInviter(ms.self, role) == nil && !slices.Contains(out.Roles, role.String()) {

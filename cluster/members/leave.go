@@ -94,6 +94,7 @@ func (ms *Members) followEvictions(ctx context.Context) error {
 }
 
 // Remove evicts a member from the cluster, and changes the secret. Only an admin can evict members.
+// A former member can be evicted too, so that it cannot return.
 func (ms *Members) Remove(ctx context.Context, id peer.ID) error {
 	a := ms.state.Authority()
 	if id == ms.self {
@@ -105,7 +106,11 @@ func (ms *Members) Remove(ctx context.Context, id peer.ID) error {
 			WithHint("ask an admin. Without an admin, %s is evicted when it has been offline for %s and more than half of the members have confirmed this. So far: offline for %s, confirmed by %d of %d members",
 				ms.NameOf(id), a.Policy().Absent, ms.presence.of(id).offline.Round(time.Second), votes, active))
 	}
-	if err := ms.CheckAdmin(id); err != nil {
+	target := id
+	if a.MayRejoin(id) {
+		target = ms.self // CheckAdmin wants a current member
+	}
+	if err := ms.CheckAdmin(target); err != nil {
 		return err
 	}
 	return ms.commitRemoval(ctx, id)

@@ -1,0 +1,62 @@
+package members_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Both of these former members could return without an invite.
+func TestFormerMembersCanBeEvicted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 5)
+		admin := r.Peers[0]
+		r.Attest(0, 0)
+		r.Split(4)
+		r.Attest(72*time.Hour, 0, 1, 2, 3)
+		clustertest.Must(t, 0, r.Peers[3].Leave(t.Context()))
+		for _, i := range []int{3, 4} {
+			id, secret := r.IDs.ID(i), string(r.Shared.Current.SecretHash())
+			if a := r.Shared.Current; a.IsMember(id) || !a.IsAdmitted(id) {
+				t.Fatalf("peer %d is not a former member", i)
+			}
+			if err := r.Peers[1].Remove(t.Context(), id); err == nil {
+				t.Errorf("a writer has evicted peer %d", i)
+			}
+			if err := admin.Remove(t.Context(), id); err != nil {
+				t.Errorf("evict peer %d: %v", i, err)
+			}
+			if a := r.Shared.Current; a.IsAdmitted(id) || a.MayReturn(id) || string(a.SecretHash()) == secret {
+				t.Errorf("peer %d can return, or knows the secret", i)
+			}
+			if err := admin.Remove(t.Context(), id); pinset.KindOf(err) != pinset.KindNotFound {
+				t.Errorf("evict peer %d again: %v", i, err)
+			}
+		}
+	})
+}
+
+func TestAdminIsToldOfElectedAdmin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 2)
+		r.ChangePolicy(func(p *identity.Policy) { p.Absent = 0 })
+		founder, elected := r.Peers[0], r.Peers[1]
+		loseAdmin(r, 73*time.Hour)
+		clustertest.Value(elected.Vote(t.Context(), elected.ID()))
+		if !clustertest.HasProblem(founder, "admin-elected") || clustertest.HasProblem(elected, "admin-elected") {
+			t.Fatalf("after the vote: %q, %q", clustertest.Problems(founder), clustertest.Problems(elected))
+		}
+		clustertest.Must(t, 0, elected.SetRole(t.Context(), elected.ID(), "admin"))
+		if !clustertest.HasProblem(founder, "admin-elected") {
+			t.Error("the new admin has confirmed itself")
+		}
+		clustertest.Must(t, 0, founder.SetRole(t.Context(), elected.ID(), "admin"))
+		if clustertest.HasProblem(founder, "admin-elected") {
+			t.Error("the finding stays after the founder has agreed")
+		}
+	})
+}
