@@ -108,6 +108,17 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 	return data, err
 }
 
+// WaitToSend waits until this peer's upload limit allows it to send so many bytes. They count
+// against the same limit as the blocks that this peer sends to members.
+func (b *Blocks) WaitToSend(ctx context.Context, bytes int) error {
+	for ; bytes > 0; bytes -= pinset.MaxSentBlock {
+		if err := b.send.WaitN(ctx, min(bytes, pinset.MaxSentBlock)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // SetSpool sets a source of blocks that this peer hands to their holders without storing them
 // on its IPFS node. The function returns false if it does not have a block.
 func (b *Blocks) SetSpool(get func(cid.Cid) ([]byte, bool)) { b.spool.Store(&get) }
