@@ -95,7 +95,7 @@ func app(s Streams) *cli.App {
 		Commands: slices.Concat(
 			section("Every day", upCommand(), inviteCommand(), joinCommand(), addCommand(), pinCommand(), followCommand(), getCommand(),
 				statusCommand(), webCommand(), peersCommand(), networkCommand(), queueCommand(), healthCommand(), eventsCommand()),
-			section("Read files", lsCommand(), catCommand()),
+			section("Read files", lsCommand(), catCommand(), shareCommand()),
 			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), gcCommand(), verifyCommand(),
 				clusterCommand(), volunteerCommand(), configCommand(), idCommand(), initCommand(), serviceCommand()),
 			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), secretCommand(), roleCommand(), voteCommand(), policyCommand()),

@@ -147,6 +147,9 @@ func printGreeting(w io.Writer, dir daemon.Dir, g daemon.StartInfo) {
 	for _, a := range g.Proxy {
 		fmt.Fprintf(w, "  IPFS API   %s\n", a)
 	}
+	if g.Gateway != "" {
+		fmt.Fprintf(w, "  gateway    %s\n", g.Gateway)
+	}
 	fmt.Fprintf(w, "  peer ID    %s\n", g.Peer)
 	fmt.Fprintf(w, "  cluster    %s\n", g.Cluster)
 	for _, note := range g.Notes {

@@ -85,6 +85,11 @@ type Config struct {
 		Key         string   `key:"proxy.certificate_key" default:"created by pinfold" doc:"file with the private key of the certificate (PEM)"`
 	}
 
+	Gateway struct {
+		Listen string `key:"gateway.listen" doc:"address of the HTTP gateway; empty turns it off. On 127.0.0.1 it shows all pins; on other addresses only shared items, or all pins of a public cluster"`
+		URL    string `key:"gateway.url" doc:"address under which other people reach the gateway, such as 'https://files.example.org'; share links begin with it. If it is set, the gateway treats all readers as strangers"`
+	}
+
 	State struct {
 		Store   string `key:"state.store" doc:"database for the list of pins: 'badger' or 'pebble'; fixed after the first start"`
 		Compact bool   `key:"state.compact" doc:"ask the members to compact the history when it has become long"`
@@ -127,6 +132,7 @@ func Defaults() Config {
 	c.Network.MDNS, c.Network.PortMap, c.Network.Relay = true, true, true
 	c.Network.Heartbeat = 30 * time.Second
 	c.API.Listen = "127.0.0.1:9094"
+	c.Gateway.Listen = "127.0.0.1:8081"
 	c.Proxy.Listen, c.Proxy.Members = "127.0.0.1:9095", true
 	for _, s := range []pinset.Scope{pinset.ScopeAdd, pinset.ScopeFiles, pinset.ScopeGC, pinset.ScopePin, pinset.ScopeRead} {
 		c.Proxy.Anonymous = append(c.Proxy.Anonymous, string(s))
@@ -195,6 +201,9 @@ func (c Config) Validate() error {
 	}
 	if u, err := url.Parse(c.Notify.Webhook); c.Notify.Webhook != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
 		return pinset.Invalid("notify.webhook: want a URL, such as https://ntfy.sh/your-topic")
+	}
+	if err := c.validateGateway(); err != nil {
+		return err
 	}
 	if err := c.validateTraffic(); err != nil {
 		return err

@@ -32,6 +32,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi"
 	"github.com/pinfold/pinfold/httpproxy"
@@ -97,7 +98,8 @@ type StartInfo struct {
 	Addresses   []string `json:"addresses"`
 	Web         string   `json:"web,omitempty"` // link that opens the web page; it works once
 	API         []string `json:"api"`
-	Proxy       []string `json:"proxy,omitempty"` // addresses at which Kubo's clients can use this peer
+	Proxy       []string `json:"proxy,omitempty"`   // addresses at which Kubo's clients can use this peer
+	Gateway     string   `json:"gateway,omitempty"` // address with which share links begin
 	Notes       []string `json:"notes,omitempty"`
 }
 
@@ -131,6 +133,7 @@ type Daemon struct {
 	history  *history.History
 	links    *link.Linker
 	sources  *follow.Follower
+	gateway  *gateway.Gateway
 	disk     *diskWatch
 	parts    []part
 
@@ -173,7 +176,7 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 	if d.key, err = o.Dir.loadKey(); err != nil {
 		return nil, err
 	}
-	for _, step := range []func(context.Context) error{d.openNode, d.openCluster, d.openNetwork, d.openCore, d.openFeatures, d.openMetrics, d.openAPI, d.openProxy} {
+	for _, step := range []func(context.Context) error{d.openNode, d.openCluster, d.openNetwork, d.openCore, d.openFeatures, d.openGateway, d.openMetrics, d.openAPI, d.openProxy} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
@@ -192,6 +195,7 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	if d.proxy != nil {
 		g.Proxy = d.proxy.Addrs()
 	}
+	g.Gateway = d.gateway.URL()
 	if links := d.web.LoginLinks(); len(links) > 0 {
 		g.Web = links[0]
 	}

@@ -26,7 +26,7 @@ func Example() {
 		// These settings keep the example on this computer, and off the usual ports.
 		"network.listen": "/ip4/127.0.0.1/tcp/0", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
 		"network.bootstrap": "", "network.mdns": "false", "network.port_map": "false",
-		"api.listen": "", "proxy.listen": "",
+		"gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	}})
 	if err != nil {
 		log.Fatal(err)

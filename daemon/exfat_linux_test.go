@@ -34,7 +34,7 @@ func TestExFAT(t *testing.T) {
 		t.Errorf("data directory on exFAT: %v", err)
 	}
 	d, err := daemon.New(t.Context(), daemon.Options{Dir: daemon.Dir(filepath.Join(dir, "data")), Flags: map[string]string{
-		"ipfs.node": "embedded", "ipfs.path": disk, "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "network.listen": "/ip4/127.0.0.1/tcp/0", "api.listen": "", "proxy.listen": "",
+		"ipfs.node": "embedded", "ipfs.path": disk, "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	}})
 	if err != nil {
 		t.Fatalf("data on exFAT: %v", err)

@@ -77,7 +77,7 @@ func TestSaveSettingsOfTerminal(t *testing.T) {
 func TestSettingsOfFirstStartAreSaved(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	dir := daemon.Dir(t.TempDir())
-	flags := map[string]string{"ipfs.node": "kubo", "ipfs.api": "/ip4/127.0.0.1/tcp/1", "ipfs.auth": "bearer:x", "network.listen": "/ip4/127.0.0.1/tcp/0", "api.listen": "", "proxy.listen": ""}
+	flags := map[string]string{"ipfs.node": "kubo", "ipfs.api": "/ip4/127.0.0.1/tcp/1", "ipfs.auth": "bearer:x", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": ""}
 	d, err := daemon.New(t.Context(), daemon.Options{Dir: dir, Flags: flags})
 	if err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func TestInitOfExistingPeer(t *testing.T) {
 			t.Errorf("%s: refused, and the file is\n%s", name, is)
 		}
 	}
-	ports := map[string]string{"ipfs.listen": "/ip4/0.0.0.0/tcp/4021,/ip4/0.0.0.0/udp/4021/quic-v1", "api.listen": "127.0.0.1:9104"}
+	ports := map[string]string{"ipfs.listen": "/ip4/0.0.0.0/tcp/4021,/ip4/0.0.0.0/udp/4021/quic-v1", "gateway.listen": "", "api.listen": "127.0.0.1:9104"}
 	again, err := daemon.Init(t.Context(), daemon.Options{Dir: dir, Flags: ports}, "")
 	if err != nil || !again.Known || again.Cluster != first.Cluster {
 		t.Errorf("%+v, %v; want the cluster %s, known", again, err, first.Cluster)
@@ -151,7 +151,7 @@ func TestInitOfExistingPeer(t *testing.T) {
 
 // The errors about a data directory in a bad state say what to do.
 func TestBadDataDirectory(t *testing.T) {
-	flags := map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "network.listen": "/ip4/127.0.0.1/tcp/0", "api.listen": "", "proxy.listen": ""}
+	flags := map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": ""}
 	for name, tc := range map[string]struct {
 		spoil func(dir string) error
 		hint  string
@@ -194,7 +194,7 @@ func TestBadDataDirectory(t *testing.T) {
 func TestStartAfterFailedJoinCreatesNoCluster(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	o := daemon.Options{Dir: daemon.Dir(t.TempDir()), Flags: map[string]string{
-		"ipfs.node": "kubo", "ipfs.api": "/ip4/127.0.0.1/tcp/1", "network.listen": "/ip4/127.0.0.1/tcp/0", "api.listen": "", "proxy.listen": "",
+		"ipfs.node": "kubo", "ipfs.api": "/ip4/127.0.0.1/tcp/1", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	}}
 	if _, err := daemon.Join(t.Context(), o, "half an invite"); err == nil {
 		t.Fatal("joined with a wrong invite")

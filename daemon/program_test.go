@@ -32,7 +32,7 @@ func computerOptions(t *testing.T, name string) daemon.Options {
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	return daemon.Options{Dir: daemon.Dir(dir), Flags: map[string]string{
 		"name": name, "give": "10MB", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "network.listen": "/ip4/127.0.0.1/tcp/0",
-		"api.listen": "127.0.0.1:0", "proxy.listen": "", "network.bootstrap": "", "network.mdns": "false", "network.port_map": "false", "tracker.reserve": "0B",
+		"gateway.listen": "", "api.listen": "127.0.0.1:0", "proxy.listen": "", "network.bootstrap": "", "network.mdns": "false", "network.port_map": "false", "tracker.reserve": "0B",
 	}}
 }
 

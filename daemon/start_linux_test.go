@@ -38,7 +38,7 @@ type process struct {
 func runWith(b *testing.B, path string, dir daemon.Dir, set ...string) (*process, time.Duration) {
 	b.Helper()
 	args := []string{"--dir", string(dir), "up"}
-	for _, s := range append(set, "network.listen=/ip4/127.0.0.1/tcp/0", "network.mdns=false", "network.bootstrap=", "network.port_map=false", "api.listen=", "proxy.listen=", "ipfs.listen=/ip4/127.0.0.1/tcp/0") {
+	for _, s := range append(set, "network.listen=/ip4/127.0.0.1/tcp/0", "network.mdns=false", "network.bootstrap=", "network.port_map=false", "api.listen=", "gateway.listen=", "proxy.listen=", "ipfs.listen=/ip4/127.0.0.1/tcp/0") {
 		args = append(args, "--set", s)
 	}
 	p := &process{cmd: exec.Command(path, args...), Client: client.New(dir.Socket(), "")}

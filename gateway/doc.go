@@ -1,4 +1,9 @@
 // Package gateway gives the cluster's files to readers who do not run pinfold. It reads the
 // blocks from whichever member has them. A reader cannot make a member write to disk, search the
 // public network, or exceed its upload limit.
+//
+// Gateway serves them over HTTP, with boxo's gateway. It decides for each request whether the
+// first CID in the path is allowed: local readers get all pins, and strangers get shared items, or
+// all pins of a public cluster. boxo then follows only links from that CID. A share is a record in
+// the replicated state, so its link works on every member's gateway.
 package gateway

@@ -85,7 +85,7 @@ func TestPortInUse(t *testing.T) {
 	dir := t.TempDir()
 	_, err = daemon.New(t.Context(), daemon.Options{Dir: daemon.Dir(filepath.Join(dir, "p")), Flags: map[string]string{
 		"name": "p1", "give": "1GB", "network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.port_map": "false", "network.relay": "false",
-		"api.listen": "", "proxy.listen": l.Addr().String(), "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"}})
+		"gateway.listen": "", "api.listen": "", "proxy.listen": l.Addr().String(), "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"}})
 	if err == nil || !strings.Contains(err.Error(), l.Addr().String()) || !strings.Contains(err.Error(), "proxy.listen") {
 		t.Errorf("%v", err)
 	}

@@ -71,7 +71,7 @@ func runPeer(t testing.TB, invite string, set []string) *peer {
 	p := &peer{t: t, dir: daemon.Dir(filepath.Join(dir, "p"))}
 	flags := map[string]string{
 		"name": "p1", "give": "8GB", "network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false",
-		"network.relay": "false", "api.listen": "", "proxy.listen": "127.0.0.1:0", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
+		"network.relay": "false", "gateway.listen": "", "api.listen": "", "proxy.listen": "127.0.0.1:0", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
 	}
 	for _, s := range set {
 		key, value, _ := strings.Cut(s, "=")

@@ -33,6 +33,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/cluster/split"
+	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -57,6 +58,7 @@ type archive struct {
 	files      map[string]string // content of each file by its path in the form CID/name
 	sources    []follow.Source
 	rules      []rules.Listed
+	shares     []gateway.Share
 	published  []publish.Published
 	members    []pinset.Peer
 	offline    []peer.ID
@@ -369,6 +371,14 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, a.sources[len(a.sources)-1])
 	case "DELETE /sources/docs":
 		a.sources = a.sources[:len(a.sources)-1]
+	case "GET /shares":
+		lines = append(lines, gateway.Shares{Shares: a.shares, Reach: gateway.Reach{Who: "only this computer can open the link", Missing: "the gateway has no address"}})
+	case "POST /shares":
+		var ask gateway.ShareRequest
+		_ = json.NewDecoder(r.Body).Decode(&ask)
+		id := pinset.V1(a.items[0].Pin.CID)
+		a.shares = append(a.shares, gateway.Share{CID: id, Root: id, Name: ask.Path, URL: "http://127.0.0.1:8081/ipfs/" + id.String(), Expires: time.Now().Add(time.Duration(ask.ExpireIn) * time.Second)})
+		lines = append(lines, gateway.Shares{Shares: a.shares})
 	case "GET /rules":
 		lines = append(lines, a.rules)
 	case "POST /rules/news":

@@ -22,11 +22,11 @@ import (
 
 type itemData struct {
 	itemRow
-	State   itemReason // why the item is safe or not
-	Ready   bool       // whether a member has all data
-	Partial bool       // whether the item is a folder of which the members have only a part
-	Owners  []string   // owners of the pins, except the default owner
-	Link    string     // address of the item on a public gateway
+	State   itemReason  // why the item is safe or not
+	Ready   bool        // whether a member has all data
+	Partial bool        // whether the item is a folder of which the members have only a part
+	Owners  []string    // owners of the pins, except the default owner
+	Shares  *sharesData // nil in an isolated cluster
 	Members []itemMember
 	Want    []copiesChoice
 	File    *preview
@@ -58,14 +58,15 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 	d := &itemData{itemRow: newItemRow(&it, v.Members, v.Now), State: itemReason{"circle-check", "safe", "Safe"}, Ready: len(it.Holders) > 0,
-		Link: "https://ipfs.io/ipfs/" + id.String() + "?" + url.Values{"filename": {it.Pin.Name}}.Encode(),
 		Want: copiesChoices(it.Pin.Replication, v.Overview.Copies, len(v.Members))}
 	policy, err := client.Get(r.Context(), s.API, members.GetPolicy)
 	if err != nil {
 		return "", err
 	}
-	if slices.ContainsFunc(policy, func(p pinset.Rule) bool { return p.Key == "isolated" }) {
-		d.Link = "" // the website would learn the CID
+	if !slices.ContainsFunc(policy, func(p pinset.Rule) bool { return p.Key == "isolated" }) {
+		if d.Shares, err = s.sharesOf(r, id, v.Now); err != nil {
+			return "", err
+		}
 	}
 	if d.Reason != nil {
 		d.State = *d.Reason

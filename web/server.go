@@ -57,6 +57,7 @@ func New(c Config) *Server {
 	s.action("POST /web/add", s.add, s.addFromIPFS)
 	s.page("GET /web/items/{cid}", s.item)
 	s.action("POST /web/items/{cid}", s.item, s.changeItem)
+	s.action("POST /web/items/{cid}/share", s.item, s.changeShares)
 	s.action("POST /web/items/{cid}/remove", s.item, s.removeItems)
 	s.action("POST /web/items/{cid}/remove-version", s.item, s.removeVersion)
 	s.routes.HandleFunc("GET /web/download", s.private(s.download))

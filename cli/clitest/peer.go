@@ -60,7 +60,7 @@ func StartIn(t *testing.T, dir, invite string, more map[string]string) Peer {
 	p := PeerIn(t, dir)
 	opts := daemon.Options{Dir: daemon.Dir(p.Dir), Version: "test", Flags: map[string]string{
 		"name": "alice", "give": "1GB", "network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false", "network.relay": "false",
-		"api.listen": "", "proxy.listen": "", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
+		"gateway.listen": "", "api.listen": "", "proxy.listen": "", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
 	}}
 	maps.Copy(opts.Flags, more)
 	if invite != "" {

@@ -116,7 +116,7 @@ func TestStartSaysWhyKuboCannotBeUsed(t *testing.T) {
 			defer end()
 			out := &greeted{end: end}
 			clitest.PeerIn(t, clitest.NewDir(t)).RunInto(ctx, out, out, "up", "--set", "ipfs.node="+tc.node, "--set", "network.listen=/ip4/127.0.0.1/tcp/0",
-				"--set", "ipfs.listen=/ip4/127.0.0.1/tcp/0", "--set", "api.listen=", "--set", "proxy.listen=", "--set", "network.mdns=false", "--set", "network.bootstrap=", "--set", "network.port_map=false")
+				"--set", "ipfs.listen=/ip4/127.0.0.1/tcp/0", "--set", "api.listen=", "--set", "gateway.listen=", "--set", "proxy.listen=", "--set", "network.mdns=false", "--set", "network.bootstrap=", "--set", "network.port_map=false")
 			if text := clitest.Unwrap(out.String()); !strings.Contains(text, tc.want) || !strings.Contains(text, "no secret is set") {
 				t.Errorf("it does not say %q:\n%s", tc.want, text)
 			}

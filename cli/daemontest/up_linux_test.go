@@ -72,7 +72,7 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 			go func() {
 				args := []string{"pinfold", "--dir", clitest.NewDir(t), "up", "--name", "alice", "--cluster", "friends", "--give", "1GB"}
 				for _, set := range []string{"network.listen=/ip4/127.0.0.1/tcp/0", "network.mdns=false", "network.bootstrap=", "network.port_map=false",
-					"network.relay=false", "api.listen=", "proxy.listen=", "ipfs.listen=/ip4/127.0.0.1/tcp/0"} {
+					"network.relay=false", "api.listen=", "gateway.listen=", "proxy.listen=", "ipfs.listen=/ip4/127.0.0.1/tcp/0"} {
 					args = append(args, "--set", set)
 				}
 				done <- cli.Run(ctx, args, cli.Streams{In: program, Out: printed, Err: program})

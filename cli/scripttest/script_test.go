@@ -68,7 +68,7 @@ func setUpScript(t *testing.T, e *testscript.Env) error {
 	for name, value := range map[string]string{
 		"HOME": dir, "P": dir, "IPFS_PATH": filepath.Join(dir, "none"),
 		"PINFOLD_NETWORK_LISTEN": "/ip4/127.0.0.1/tcp/0", "PINFOLD_IPFS_LISTEN": "/ip4/127.0.0.1/tcp/0",
-		"PINFOLD_IPFS_NODE": "embedded", "PINFOLD_API_LISTEN": "", "PINFOLD_PROXY_LISTEN": "",
+		"PINFOLD_IPFS_NODE": "embedded", "PINFOLD_API_LISTEN": "", "PINFOLD_GATEWAY_LISTEN": "", "PINFOLD_PROXY_LISTEN": "",
 		"PINFOLD_NETWORK_MDNS": "false", "PINFOLD_NETWORK_BOOTSTRAP": "", "PINFOLD_NETWORK_PORT_MAP": "false", "PINFOLD_NETWORK_HEARTBEAT": "1s",
 		"PINFOLD_TRACKER_RESERVE": "0B", "PINFOLD_GIVE": "1GB",
 	} {

@@ -166,7 +166,7 @@ func (w *world) join(lent uint64) {
 	cfg, err := daemon.Load(path, map[string]string{
 		"name": m.name, "give": fmt.Sprint(lent, "B"), "tracker.grace": "10s", "ipfs.gc": "true", "state.store": "pebble",
 		"network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false",
-		"network.relay": "false", "network.heartbeat": "10s", "api.listen": "", "proxy.listen": "",
+		"network.relay": "false", "network.heartbeat": "10s", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	})
 	w.must(err)
 	w.must(daemon.Save(path, cfg))

@@ -1,0 +1,73 @@
+package daemontest
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cli/clitest"
+	"github.com/pinfold/pinfold/gateway"
+)
+
+func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
+	t.Parallel()
+	alice := clitest.Start(t, "alice", "")
+	alice.Expect(clitest.Command{Args: "policy set replication=1"})
+	dir, film := filepath.Join(t.TempDir(), "holiday"), strings.Repeat("sand and sea ", 100_000)
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"film.txt": film, "diary.txt": "dear diary"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, root, _ := alice.Run("add", "-rQ", "--on", "alice", dir)
+	folder := "/ipfs/" + strings.TrimSpace(root)
+	bob := clitest.StartIn(t, clitest.NewDir(t), alice.Invite(), map[string]string{"name": "bob", "gateway.listen": "127.0.0.1:0"})
+	alice.Expect(
+		clitest.Command{Args: "share holiday/film.txt --expire-in 1d", Text: []string{"?filename=film.txt", "nobody can open", "gateway.listen"}},
+		clitest.Command{Args: "share holiday/nothing.txt", Code: 3},
+		clitest.Command{Args: "share holiday --expire-in soon", Code: 2},
+	)
+	until := func(what string, done func() bool) {
+		t.Helper()
+		for end := time.Now().Add(time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatal("this did not happen: " + what)
+			}
+		}
+	}
+	var list gateway.Shares
+	until("bob knows the share", func() bool {
+		_, out, _ := bob.Run("--json", "share", "ls")
+		return json.Unmarshal([]byte(out), &list) == nil && len(list.Shares) == 1
+	})
+	answers := func(host, path string, status int, text string) func() bool {
+		return func() bool {
+			r, _ := http.NewRequestWithContext(t.Context(), "GET", list.Reach.URL+path, nil)
+			r.Host = host
+			resp, err := http.DefaultClient.Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			body, _ := io.ReadAll(resp.Body)
+			return resp.StatusCode == status && strings.Contains(string(body), text)
+		}
+	}
+	until("a stranger reads the film", answers("example.org", list.Shares[0].Path, 200, film))
+	until("bob reads the diary", answers("localhost", folder+"/diary.txt", 200, "dear diary"))
+	until("a stranger cannot read the diary", answers("example.org", folder+"/diary.txt", 404, ""))
+	bob.Expect(
+		clitest.Command{Args: "share ls", Text: []string{"holiday/film.txt", "only this computer"}},
+		clitest.Command{Args: "share rm holiday/film.txt", Text: []string{"ended the link"}},
+		clitest.Command{Args: "share rm holiday/film.txt", Code: 3},
+	)
+	until("the link has ended", answers("example.org", list.Shares[0].Path, 404, ""))
+}

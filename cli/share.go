@@ -1,0 +1,127 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func shareCommand() *cli.Command {
+	return &cli.Command{
+		Name: "share", Usage: "make a link that opens a file or folder in any browser", ArgsUsage: "NAME[/PATH]",
+		Description: "The link opens only this file or folder. People need no account and no IPFS.\n\n" +
+			"Example: pinfold share holiday/beach.jpg --expire-in 30d",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "expire-in", Value: "168h", Usage: "end the link after `TIME`, as in 12h or 30d; 0 means never"},
+			versionFlag(),
+		},
+		Action: withPeer(addShare),
+		Subcommands: []*cli.Command{{
+			Name: "ls", Usage: "list the links",
+			Action: shows(gateway.ListShares, printShares),
+		}, {
+			Name: "rm", Usage: "end a link", ArgsUsage: "NAME[/PATH]",
+			Action: withPeer(removeShare),
+		}},
+	}
+}
+
+func addShare(c *cli.Context, running *client.Client) error {
+	d, err := parseDuration(c.String("expire-in"))
+	if err != nil || d != 0 && d < time.Second || d/time.Second > math.MaxUint32 {
+		return pinset.Invalid("--expire-in %q: want a time such as 12h or 30d, or 0 for never", c.String("expire-in"))
+	}
+	path, err := findPath(c, running, c.Args().First())
+	if err != nil {
+		return err
+	}
+	made, err := client.Call(c.Context, running, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: gateway.ShareRequest{Path: path, ExpireIn: uint32(d / time.Second)}})
+	if err != nil {
+		return err
+	}
+	if c.Bool("json") {
+		return printJSON(c, made)
+	}
+	for _, s := range made.Shares {
+		fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(s.URL, s.Path), shareEnd(s))
+	}
+	printReach(c, made.Reach)
+	return nil
+}
+
+func shareEnd(s gateway.Share) string {
+	switch {
+	case s.Unpinned:
+		return "pin removed"
+	case s.Expires.IsZero():
+		return "never"
+	}
+	return s.Expires.Local().Format("2006-01-02 15:04")
+}
+
+const publicShares = "the cluster is public, so everybody who knows a CID can read it without a link, and after a link has ended"
+
+func printReach(c *cli.Context, r gateway.Reach) {
+	fmt.Fprintln(c.App.Writer, wrap(r.Who, 2))
+	if r.Missing != "" {
+		fmt.Fprintf(c.App.Writer, "%s\n%s\n", wrap("why: "+r.Missing, 2), wrap("what to do: "+r.Advice, 2))
+	}
+	if r.Public {
+		fmt.Fprintln(c.App.Writer, wrap(publicShares, 2))
+	}
+}
+
+func printShares(c *cli.Context, list gateway.Shares) {
+	if len(list.Shares) == 0 {
+		fmt.Fprintln(c.App.Writer, "nothing is shared; to make a link: pinfold share NAME")
+		return
+	}
+	for _, s := range list.Shares { // no table, because that would shorten the links
+		fmt.Fprintf(c.App.Writer, "%s (ends: %s)\n  %s\n", oneLine(s.Name), shareEnd(s), cmp.Or(s.URL, s.Path))
+	}
+	fmt.Fprintln(c.App.Writer)
+	printReach(c, list.Reach)
+}
+
+// removeShare ends all links that have the given name, CID or URL. Several versions of an item
+// have the same name.
+func removeShare(c *cli.Context, running *client.Client) error {
+	list, err := client.Get(c.Context, running, gateway.ListShares)
+	if err != nil {
+		return err
+	}
+	arg := c.Args().First()
+	id, _ := cid.Decode(arg) // the result is cid.Undef for a name
+	named := slices.DeleteFunc(slices.Clone(list.Shares), func(s gateway.Share) bool {
+		return s.Name != strings.TrimSuffix(arg, "/") && !strings.HasSuffix(arg, s.Path) && !(id.Defined() && s.CID == pinset.V1(id))
+	})
+	if len(named) == 0 {
+		return pinset.NotFound("%q is not shared", arg).WithHint("pinfold share ls")
+	}
+	for _, s := range named {
+		if _, err := client.Call(c.Context, running, gateway.RemoveShare, api.ByCID{CID: s.CID}); err != nil {
+			return err
+		}
+	}
+	text := "ended the link to " + oneLine(named[0].Name)
+	for _, s := range list.Shares {
+		if !s.Unpinned && strings.HasPrefix(named[0].Name, s.Name+"/") {
+			text += "\nit is still in the shared folder " + oneLine(s.Name)
+		}
+	}
+	if list.Reach.Public {
+		text += "\n" + wrap(publicShares, 2)
+	}
+	return printDone(c, text)
+}

@@ -1,0 +1,177 @@
+package gateway
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	boxo "github.com/ipfs/boxo/gateway"
+	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// securityHeaders are part of every response. The sandbox gives each page an origin of its own.
+// Without it, the page would be on the same site as pinfold's page, because cookies ignore ports.
+// The CID is the secret in a link, so it must not reach other websites as the referrer.
+var securityHeaders = http.Header{
+	"Content-Security-Policy": {"sandbox allow-scripts allow-downloads"},
+	"Referrer-Policy":         {"no-referrer"},
+	"X-Robots-Tag":            {"noindex"},
+}
+
+const notServed = "This link has ended, or this gateway does not serve that address."
+
+// access says for whom a root is served.
+type access int
+
+const (
+	refused     access = iota
+	forMembers         // only for local requests
+	forLink            // for everybody, until the share ends
+	forEveryone        // the cluster is public
+)
+
+// link is a CID that a served block links to. Local readers and strangers have separate entries,
+// because they can reach a block from different roots.
+type link struct {
+	cid   cid.Cid
+	local bool
+}
+
+// isLocal reports whether a request certainly comes from a program on this computer. A foreign
+// Host comes from DNS rebinding or from a reverse proxy. Without further settings, nginx hides the
+// Host and adds no header, but it uses HTTP/1.0. If gateway.url is set, something forwards
+// strangers to this port, and a tunnel would leave no trace in their requests.
+func (g *Gateway) isLocal(rules httpserver.Rules, r *http.Request) bool {
+	host := strings.ToLower((&url.URL{Host: r.Host}).Hostname())
+	return rules.IsLocal(r) && audienceOf(host) == Computer && r.ProtoAtLeast(1, 1) && g.cfg.URL == ""
+}
+
+func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
+	cors := boxo.NewHeaders(nil).WithDeprecatedXIpfsPath().ApplyCors()
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		maps.Copy(w.Header(), securityHeaders)
+		v := &visit{ResponseWriter: w, g: g, ctx: r.Context(), local: g.isLocal(rules, r)}
+		if r.ContentLength != 0 { // nobody reads the body, so do not wait for it
+			w.Header().Set("Connection", "close")
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(httpserver.HeaderTimeout))
+		}
+		if v.wait(headerSize+2*len(r.RequestURI)) != nil { // a response can repeat the path in its header
+			return
+		}
+		if !v.local {
+			select {
+			case g.turns <- struct{}{}:
+				defer func() { <-g.turns }()
+			case <-r.Context().Done():
+				return
+			case <-time.After(queueTime):
+				w.Header().Set("Retry-After", "60")
+				http.Error(v, "Too many people are reading at the moment. Try again in a minute.", http.StatusTooManyRequests)
+				return
+			}
+		}
+		next := g.route(v, r)
+		// Websites that a member visits must not read the cluster's files, or tell them from missing ones.
+		if v.access > forMembers || !v.local || g.public() {
+			next = cors.Wrap(next)
+		}
+		next.ServeHTTP(v, r.WithContext(context.WithValue(r.Context(), visitKey{}, v)))
+	})
+}
+
+// route returns boxo's handler if the request may read its path, and otherwise one that refuses it.
+func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
+	switch {
+	case r.Method == http.MethodOptions: // the answer does not depend on the path
+		v.access = forLink
+		return g.handler
+	case r.Method != http.MethodGet && r.Method != http.MethodHead:
+		v.Header().Set("Allow", "GET, HEAD, OPTIONS")
+		return refuse(http.StatusMethodNotAllowed, "This gateway is read-only.")
+	case strings.HasPrefix(r.URL.Path, "/ipns/"):
+		return g.routeName(v, r)
+	case !strings.HasPrefix(r.URL.Path, "/ipfs/"):
+		return refuse(http.StatusNotFound, "This is a pinfold gateway. Its links begin with /ipfs/.")
+	}
+	p, err := parsePath(r.URL.Path) // removes "..", as boxo does
+	if err != nil {
+		return refuse(http.StatusBadRequest, "This link is incomplete or has a typing error: want /ipfs/CID or /ipfs/CID/PATH.")
+	}
+	v.root = p.RootCid()
+	err = g.authorise(v)
+	if root, ok := g.reached.Get(link{pinset.V1(v.root), v.local}); ok && err == nil && v.access == refused {
+		v.root = root
+		err = g.authorise(v)
+	}
+	switch {
+	case err != nil:
+		g.cfg.Log.Debug("the gateway cannot read the list of pins", "err", err)
+		return refuse(http.StatusServiceUnavailable, "The gateway cannot read its list of files.")
+	case v.access == refused && r.Header.Get("Cache-Control") == "only-if-cached":
+		return refuse(http.StatusPreconditionFailed, notServed)
+	case v.access == refused:
+		return refuse(http.StatusNotFound, notServed)
+	case v.local && r.Method == http.MethodGet && v.root == p.RootCid() && readsFromStart(r):
+		g.cfg.NoteRead(p.String())
+	}
+	return g.handler
+}
+
+func refuse(status int, text string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, text, status) })
+}
+
+// readsFromStart is false for the many requests with which a player moves through a film.
+func readsFromStart(r *http.Request) bool {
+	ranges := r.Header.Get("Range")
+	return ranges == "" || strings.HasPrefix(ranges, "bytes=0-")
+}
+
+// authorise sets v.access and v.onlyRoot for v.root.
+func (g *Gateway) authorise(v *visit) error {
+	v.access, v.onlyRoot = refused, false
+	// Clients ask for the empty CID to find out whether this is a gateway. Other CIDs that contain
+	// their data would let strangers show any text under this gateway's name.
+	if p := v.root.Prefix(); v.root == boxo.EmptyIdentityCID || v.local && p.MhType == multihash.IDENTITY && p.Codec == cid.Raw {
+		v.access = forEveryone
+		return nil
+	}
+	pin, pinned, err := g.pinOf(v.ctx, v.root)
+	if err != nil {
+		return err
+	}
+	if pinned && pin.Mode == pinset.Recursive && g.public() {
+		v.access = forEveryone
+		return nil
+	}
+	shared, err := g.isShared(v.ctx, v.root)
+	switch {
+	case shared:
+		v.access = forLink
+	case pinned && g.public():
+		v.access, v.onlyRoot = forEveryone, true
+	case pinned && v.local:
+		v.access, v.onlyRoot = forMembers, pin.Mode != pinset.Recursive
+	}
+	return err
+}
+
+// routeName leads from a followed IPNS name to its newest version. It never resolves a name.
+// A share is not enough, because the redirect would tell its CID to all who know the name.
+func (g *Gateway) routeName(v *visit, r *http.Request) http.Handler {
+	name, rest, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/ipns/"), "/")
+	if v.local || g.public() {
+		if newest, err := g.cfg.Newest(v.ctx, "/ipns/"+name); err == nil && newest.Defined() {
+			to := url.URL{Path: "/ipfs/" + newest.String() + "/" + rest, RawQuery: r.URL.RawQuery}
+			return http.RedirectHandler(to.String(), http.StatusFound)
+		}
+	}
+	return refuse(http.StatusNotFound, notServed)
+}

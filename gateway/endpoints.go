@@ -1,0 +1,80 @@
+package gateway
+
+import (
+	"context"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The endpoints of this package.
+var (
+	ListShares = api.Endpoint[api.None, Shares]{Method: "GET", Path: "/shares", Scope: pinset.ScopeRead,
+		Doc: "List the share links, and say who can open them."}
+	AddShare = api.Endpoint[api.Body[ShareRequest], Shares]{Method: "POST", Path: "/shares", Scope: pinset.ScopeAdmin,
+		Doc: "Share a pin, or a file or folder in it. The answer lists only this share."}
+	RemoveShare = api.Endpoint[api.ByCID, api.None]{Method: "DELETE", Path: "/shares/{cid}", Scope: pinset.ScopeAdmin,
+		Doc: "End a share link."}
+)
+
+// ShareRequest says what to share.
+type ShareRequest struct {
+	Path     string `json:"path"`                        // CID of a pin, or CID/PATH
+	ExpireIn uint32 `json:"expire_in_seconds,omitempty"` // time after which the link ends; 0 means never
+}
+
+// Shares contains share links, and says who can open them.
+type Shares struct {
+	Shares []Share `json:"shares"`
+	Reach  Reach   `json:"reach"`
+}
+
+// Share is a file or folder that everybody with the link may read.
+type Share struct {
+	CID      cid.Cid   `json:"cid"`                // the shared file or folder
+	Root     cid.Cid   `json:"root"`               // the pin that contains it
+	Name     string    `json:"name"`               // name of the pin, followed by the path below it
+	Path     string    `json:"path"`               // the link without a host; it works on the gateway of each member
+	URL      string    `json:"url,omitempty"`      // the link on this peer's gateway; empty if that is off
+	Expires  time.Time `json:"expires,omitzero"`   // absent if the link does not end
+	Unpinned bool      `json:"unpinned,omitempty"` // whether the link does not work, because the pin was removed
+}
+
+// Reach says who can open links to this peer's gateway.
+type Reach struct {
+	Audience Audience `json:"audience"`
+	URL      string   `json:"url,omitempty"`     // address of the gateway, without a slash at the end
+	Who      string   `json:"who"`               // the audience, for people
+	Missing  string   `json:"missing,omitempty"` // why nobody on the Internet can open the links
+	Advice   string   `json:"advice,omitempty"`  // how to change that
+	Public   bool     `json:"public,omitempty"`  // whether the gateway serves all pins to everybody, so that links do not end
+}
+
+// Audience says in a word who can connect to a gateway.
+type Audience string
+
+const (
+	Nobody   Audience = "nobody"   // the gateway does not run
+	Computer Audience = "computer" // only the computer on which it runs
+	Network  Audience = "network"  // the local network
+	Internet Audience = "internet" // everybody, as far as its address tells
+)
+
+// service contains the methods of Gateway that the endpoints use.
+type service interface {
+	ListShares(ctx context.Context) (Shares, error)
+	AddShare(ctx context.Context, q ShareRequest) (Shares, error)
+	RemoveShare(ctx context.Context, c cid.Cid) error
+}
+
+// Routes returns the endpoints of this package with their handlers.
+func Routes(s service) []api.Route {
+	return []api.Route{
+		api.Answer(ListShares, s.ListShares),
+		api.Handle(AddShare, func(ctx context.Context, in api.Body[ShareRequest]) (Shares, error) { return s.AddShare(ctx, in.Value) }),
+		api.Act(RemoveShare, func(ctx context.Context, in api.ByCID) error { return s.RemoveShare(ctx, in.CID) }),
+	}
+}

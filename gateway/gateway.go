@@ -1,0 +1,167 @@
+package gateway
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/golang-lru/v2"
+	boxo "github.com/ipfs/boxo/gateway"
+	"github.com/ipfs/go-cid"
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/net/netutil"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// These limits bound the memory that readers can use.
+const (
+	maxConnections = 512
+	maxRequests    = 16     // number of strangers' requests that are answered at the same time
+	maxKnownLinks  = 50_000 // size of Gateway.reached
+)
+
+const (
+	queueTime  = 30 * time.Second   // how long a stranger's request waits for its turn
+	maxAnswer  = 7 * 24 * time.Hour // a large download with an upload limit can take days
+	retryEvery = time.Minute        // time between two attempts to open a port that is taken
+)
+
+// Config contains the settings of a Gateway, and the parts of the program that it uses.
+type Config struct {
+	Listen string // host:port; "" turns the gateway off, while shares can still be changed
+	URL    string // address under which others reach the gateway, such as https://files.example.org; may be ""
+	Public bool   // whether this peer gives all pins to strangers if the cluster's policy allows it
+
+	State   State
+	Members Members
+	Blocks  Blocks
+	Log     *slog.Logger
+
+	NoteRead func(path string)                                       // counts a read for the rules on demand
+	Newest   func(ctx context.Context, name string) (cid.Cid, error) // returns the newest version of a followed /ipns/NAME, or cid.Undef
+	LocalIP  func() string                                           // returns this computer's address in its network
+}
+
+// State is the replicated state.
+type State interface {
+	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	Records(ctx context.Context, prefix string) (map[string][]byte, error)
+	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+	Policy() identity.Policy
+}
+
+// Members knows the time and this peer's role; see package members.
+type Members interface {
+	Now() time.Time
+	CheckWriter() error
+}
+
+// Gateway serves the cluster's files over HTTP, and keeps the shares. It is safe for concurrent use.
+type Gateway struct {
+	cfg            Config
+	handler        http.Handler // boxo's gateway, which reads only within a visit
+	own, forOthers *Blockstore  // separate, so that strangers do not delay local readers
+	turns          chan struct{}
+	reached        *lru.Cache[link, cid.Cid] // maps links in the blocks that were served to their allowed root
+
+	mu        sync.Mutex // protects the fields below
+	listeners httpserver.Listeners
+	failed    error // why the port is not open
+}
+
+// New returns a gateway, and opens its port. A port that cannot be opened is no error: Health
+// reports it, and Run tries again. The caller must call Close.
+func New(cfg Config) (*Gateway, error) {
+	g := &Gateway{cfg: cfg, own: NewBlockstore(cfg.Blocks), forOthers: NewBlockstore(cfg.Blocks), turns: make(chan struct{}, maxRequests)}
+	if cfg.Listen == "" {
+		return g, nil
+	}
+	g.reached, _ = lru.New[link, cid.Cid](maxKnownLinks) // fails only if the size is not positive
+	backend, err := newBackend(g)
+	if err != nil {
+		return nil, err
+	}
+	g.handler = boxo.NewHandler(boxo.Config{
+		DeserializedResponses: true, NoDNSLink: true, DeprecatedXIpfsPath: true, MaxRequestDuration: maxAnswer,
+		MetricsRegistry: prometheus.NewRegistry(), // the default one is shared by all peers in this program
+	}, backend)
+	g.open()
+	return g, nil
+}
+
+// open opens the port unless it is open, and returns its listener, or nil.
+func (g *Gateway) open() httpserver.Listeners {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.listeners == nil {
+		g.listeners, g.failed = httpserver.Config{Name: "gateway", AllowRemote: true}.Open("", []string{g.cfg.Listen})
+		for i, l := range g.listeners {
+			g.listeners[i].Listener = netutil.LimitListener(l.Listener, maxConnections)
+		}
+	}
+	return g.listeners
+}
+
+// Run answers requests until ctx ends.
+func (g *Gateway) Run(ctx context.Context) error {
+	for g.cfg.Listen != "" {
+		if listeners := g.open(); listeners != nil {
+			return listeners.Serve(ctx, g.cfg.Log, g.newHandler)
+		}
+		if err := wait.Sleep(ctx, retryEvery); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Close closes the port.
+func (g *Gateway) Close() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.listeners.Close()
+}
+
+// listening returns the host:port of the gateway, or "" and the error that keeps it from listening.
+func (g *Gateway) listening() (string, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.listeners == nil {
+		return "", g.failed
+	}
+	return g.listeners[0].Listener.Addr().String(), nil
+}
+
+// URL returns the address with which links begin, or "" if the gateway does not listen.
+func (g *Gateway) URL() string { return g.reach().URL }
+
+func (g *Gateway) isolated() bool { return g.cfg.State.Policy().Isolated }
+
+// public reports whether strangers may read all pins.
+func (g *Gateway) public() bool { return g.cfg.Public && g.cfg.State.Policy().Public && !g.isolated() }
+
+// Health reports that the port cannot be opened. That is a warning only if the user has set up
+// the gateway for others, because many programs use the default port.
+func (g *Gateway) Health() []health.Finding {
+	_, err := g.listening()
+	if err == nil {
+		return nil
+	}
+	host, _, _ := net.SplitHostPort(g.cfg.Listen)
+	f := health.Finding{
+		Code: "gateway-port", Severity: health.Warning, Title: "the gateway has not started, so links to this computer do not work", Detail: err.Error(),
+		Advice: "pinfold tries again every minute. To use another port: pinfold up --set gateway.listen=" + net.JoinHostPort(host, "8091"),
+	}
+	if host != "" && audienceOf(host) == Computer && g.cfg.URL == "" {
+		f.Severity = health.Info
+	}
+	return []health.Finding{f}
+}

@@ -1,0 +1,275 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"net/url"
+	gopath "path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/boxo/path"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// records contains one record for each shared file or folder. Its ID is the CIDv1.
+const records = pinset.RecordKind[record]("share")
+
+// maxShareName is the maximum length of a share's name, in bytes.
+const maxShareName = 1024
+
+type record struct {
+	Root   string `cbor:"root"`             // CID of the pin that contains the shared data
+	Name   string `cbor:"name"`             // name of the pin, followed by the path below it
+	Dir    bool   `cbor:"dir,omitempty"`    // whether the shared data is a folder
+	Expire int64  `cbor:"expire,omitempty"` // in Unix seconds; 0 means never
+}
+
+func (r record) expired(now time.Time) bool { return r.Expire != 0 && now.Unix() >= r.Expire }
+
+func recordID(c cid.Cid) string { return pinset.V1(c).String() }
+
+// pinOf returns a pin of a CID that has not expired. It prefers one that includes the linked
+// blocks, and then one with a name.
+func (g *Gateway) pinOf(ctx context.Context, c cid.Cid) (best pinset.Pin, found bool, err error) {
+	pins, err := g.cfg.State.PinsOf(ctx, c)
+	for _, p := range pins {
+		if p.Expired(g.cfg.Members.Now()) {
+			continue
+		}
+		if !found || p.Mode == pinset.Recursive && (best.Mode != pinset.Recursive || best.Name == "") {
+			best, found = p, true
+		}
+	}
+	return best, found, err
+}
+
+// isShared reports whether the link to a CID works now.
+func (g *Gateway) isShared(ctx context.Context, c cid.Cid) (bool, error) {
+	entries, err := g.cfg.State.Records(ctx, records.Key(recordID(c)))
+	r, ok := records.Decode(entries)[recordID(c)]
+	if err != nil || !ok || r.expired(g.cfg.Members.Now()) || g.isolated() {
+		return false, err
+	}
+	return g.isKept(ctx, r)
+}
+
+// isKept reports whether the cluster still keeps the pin that contains a share.
+func (g *Gateway) isKept(ctx context.Context, r record) (bool, error) {
+	root, err := cid.Decode(r.Root)
+	if err != nil {
+		return false, nil // any writer can store any record
+	}
+	p, found, err := g.pinOf(ctx, root)
+	return found && p.Mode == pinset.Recursive, err
+}
+
+// AddShare lets everybody who has the link read a file or folder, on the gateways of all
+// members. If it is shared already, the new expiry time replaces the old one. The error is
+// KindNotFound if the path does not begin with a pin, and KindRefused in an isolated cluster.
+func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) {
+	if g.isolated() {
+		return Shares{}, pinset.Errorf(pinset.KindRefused, "this cluster is isolated, so only its members can read its files").
+			WithHint("add the file to another cluster, and share it there")
+	}
+	if err := g.cfg.Members.CheckWriter(); err != nil {
+		return Shares{}, err
+	}
+	target, r, err := g.describe(ctx, q.Path)
+	if err != nil {
+		return Shares{}, err
+	}
+	if q.ExpireIn > 0 {
+		r.Expire = g.cfg.Members.Now().Unix() + int64(q.ExpireIn)
+	}
+	op, err := records.Set(recordID(target), r)
+	if err != nil {
+		return Shares{}, err
+	}
+	if err := g.commit(ctx, op); err != nil {
+		return Shares{}, err
+	}
+	reach := g.reach()
+	return Shares{Shares: []Share{r.share(pinset.V1(target), reach.URL, true)}, Reach: reach}, nil
+}
+
+// describe returns the CID at a path below a pin, and its record without an expiry time.
+func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, error) {
+	p, err := parsePath("/ipfs/" + strings.TrimPrefix(text, "/ipfs/"))
+	if err != nil {
+		return cid.Undef, record{}, pinset.Invalid("path %q: want CID or CID/PATH", text)
+	}
+	root, below := p.RootCid(), p.Segments()[2:]
+	pin, found, err := g.pinOf(ctx, root)
+	if err != nil {
+		return cid.Undef, record{}, err
+	}
+	if !found || pin.Mode != pinset.Recursive {
+		return cid.Undef, record{}, pinset.NotFound("the cluster has no recursive pin of %s", root).
+			WithHint("to share a file in a folder, name the folder too: pinfold share FOLDER/FILE")
+	}
+	r := record{Root: recordID(root), Name: strings.Join(append([]string{cmp.Or(pin.Name, root.String())}, below...), "/")}
+	if len(r.Name) > maxShareName {
+		return cid.Undef, record{}, pinset.Invalid("the path has %d bytes, and the limit is %d", len(r.Name), maxShareName)
+	}
+	link, err := unixfs.Stat(ctx, unixfs.NewReader(1, func(ctx context.Context, c cid.Cid) ([]byte, error) {
+		b, err := g.block(ctx, c, false)
+		if err != nil {
+			return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the folder")
+		}
+		return b.RawData(), nil
+	}), p.String())
+	if r.Dir = link.Dir; len(below) == 0 {
+		return root, r, nil // a whole pin can be shared before its data has arrived
+	}
+	return link.CID, r, err
+}
+
+func parsePath(text string) (path.ImmutablePath, error) {
+	p, err := path.NewPath(text)
+	if err != nil {
+		return path.ImmutablePath{}, err
+	}
+	return path.NewImmutablePath(p)
+}
+
+// commit makes a change, and also removes the records that have expired.
+func (g *Gateway) commit(ctx context.Context, change pinset.Op) error {
+	entries, err := g.cfg.State.Records(ctx, records.Prefix())
+	if err != nil {
+		return err
+	}
+	const slack, most = 24 * time.Hour, 100 // slack allows for a clock that is ahead
+	ops := []pinset.Op{change}
+	for id, r := range records.Decode(entries) {
+		if r.expired(g.cfg.Members.Now().Add(-slack)) && records.Key(id) != change.Key && len(ops) < most {
+			ops = append(ops, records.Remove(id))
+		}
+	}
+	_, err = g.cfg.State.Commit(ctx, ops...)
+	return err
+}
+
+// RemoveShare ends the link to a CID. The error is KindNotFound if the CID is not shared.
+func (g *Gateway) RemoveShare(ctx context.Context, c cid.Cid) error {
+	if err := g.cfg.Members.CheckWriter(); err != nil {
+		return err
+	}
+	op := records.Remove(recordID(c))
+	entries, err := g.cfg.State.Records(ctx, op.Key)
+	if err != nil {
+		return err
+	}
+	if entries[op.Key] == nil {
+		return pinset.NotFound("%s is not shared", c).WithHint("pinfold share ls")
+	}
+	return g.commit(ctx, op)
+}
+
+// ListShares returns the shares that have not expired, sorted by name.
+func (g *Gateway) ListShares(ctx context.Context) (Shares, error) {
+	entries, err := g.cfg.State.Records(ctx, records.Prefix())
+	if err != nil {
+		return Shares{}, err
+	}
+	out := Shares{Shares: []Share{}, Reach: g.reach()}
+	for id, r := range records.Decode(entries) {
+		c, err := cid.Decode(id)
+		if err != nil || id != recordID(c) || r.expired(g.cfg.Members.Now()) {
+			continue
+		}
+		kept, err := g.isKept(ctx, r)
+		if err != nil {
+			return Shares{}, err
+		}
+		out.Shares = append(out.Shares, r.share(c, out.Reach.URL, kept))
+	}
+	slices.SortFunc(out.Shares, func(a, b Share) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.CID.KeyString(), b.CID.KeyString()))
+	})
+	return out, nil
+}
+
+func (r record) share(c cid.Cid, gatewayURL string, kept bool) Share {
+	s := Share{CID: c, Name: r.Name, Path: "/ipfs/" + c.String() + "/", Unpinned: !kept}
+	s.Root, _ = cid.Decode(r.Root) // a share with an invalid root is not kept
+	if !r.Dir {
+		s.Path = "/ipfs/" + c.String() + "?" + url.Values{"filename": {gopath.Base(r.Name)}}.Encode()
+	}
+	if gatewayURL != "" {
+		s.URL = gatewayURL + s.Path
+	}
+	if r.Expire != 0 {
+		s.Expires = time.Unix(r.Expire, 0).UTC()
+	}
+	return s
+}
+
+// reach says who can open links to this peer's gateway.
+func (g *Gateway) reach() Reach {
+	addr, err := g.listening()
+	out := reachOf(addr, g.cfg.URL, g.cfg.LocalIP)
+	if err != nil {
+		out.Missing = "this computer's gateway has not started: " + err.Error()
+	}
+	out.Public = g.public()
+	return out
+}
+
+// reachOf says who can connect to a gateway. addr is its host:port, or "" if it does not listen.
+func reachOf(addr, configured string, localIP func() string) Reach {
+	host, port, _ := net.SplitHostPort(addr)
+	switch {
+	case addr == "":
+		return Reach{Audience: Nobody, Who: "nobody can open the link on this computer's gateway", Missing: "this computer's gateway is off",
+			Advice: "restart with `pinfold up --set gateway.listen=0.0.0.0:8081`, or use the gateway of another member"}
+	case configured != "":
+		u, _ := url.Parse(configured) // the daemon has validated it
+		if audienceOf(u.Hostname()) == Internet {
+			return Reach{Audience: Internet, URL: configured,
+				Who: "everybody who has the link can open it, if " + u.Host + " leads to this computer's gateway; pinfold has not checked that"}
+		}
+		host = u.Hostname()
+	default:
+		if net.ParseIP(host).IsUnspecified() {
+			host = localIP()
+		}
+		configured = "http://" + net.JoinHostPort(host, port)
+	}
+	out := Reach{Audience: audienceOf(host), URL: configured}
+	switch out.Audience {
+	case Computer:
+		out.Who, out.Missing = "only this computer can open the link", "the gateway has no address that other computers can reach"
+		out.Advice = "for your local network, restart with `pinfold up --set gateway.listen=0.0.0.0:" + port + "`. For the Internet, also forward that port on your router, and set gateway.url"
+	case Network:
+		out.Who, out.Missing = "only people in your local network can open the link", "the gateway has no address on the Internet"
+		out.Advice = "forward port " + port + " on your router, and restart with `pinfold up --set gateway.url=http://YOUR-PUBLIC-NAME:" + port + "`"
+	default:
+		out.Who = "everybody who has the link can open it, if no firewall blocks port " + port + "; pinfold has not checked that"
+	}
+	return out
+}
+
+// carrierNAT contains the addresses that providers and VPNs use behind their routers.
+var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
+
+// audienceOf guesses from a host name or IP address who can connect to it.
+func audienceOf(host string) Audience {
+	ip, err := netip.ParseAddr(host)
+	ip = ip.Unmap()
+	switch {
+	case host == "localhost" || ip.IsLoopback():
+		return Computer
+	case ip.IsPrivate() || ip.IsLinkLocalUnicast() || carrierNAT.Contains(ip):
+		return Network
+	case err != nil && slices.Contains([]string{"", ".local", ".lan", ".internal", ".arpa"}, gopath.Ext(host)):
+		return Network
+	}
+	return Internet
+}

@@ -1,0 +1,199 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipfs/boxo/blockservice"
+	"github.com/ipfs/boxo/blockstore"
+	boxo "github.com/ipfs/boxo/gateway"
+	"github.com/ipfs/boxo/path"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	ipld "github.com/ipfs/go-ipld-format"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// boxo keeps all entries of a directory listing in memory, and the CIDs of all blocks in a CAR
+// file. So a stranger's request may follow only so many links.
+const (
+	maxListed = 20_000  // before the response begins
+	maxInCAR  = 200_000 // in a CAR file
+)
+
+const (
+	headerSize = 1 << 10     // approximate size of a response's header, in bytes
+	blockTime  = time.Minute // maximum time for reading one block
+)
+
+// visit is one request, and the writer of its response. It holds strangers to the upload limit.
+// It counts the bytes of the response, because a listing can be much larger than its blocks.
+type visit struct {
+	http.ResponseWriter
+	g     *Gateway
+	ctx   context.Context
+	local bool
+
+	root     cid.Cid // the pin or share that allows the request
+	access   access
+	onlyRoot bool // whether root has only a direct pin
+
+	begun     atomic.Bool  // whether the header was sent
+	streaming atomic.Bool  // whether the rest of the response needs no memory for links
+	links     atomic.Int64 // number of links in the blocks that were read
+}
+
+type visitKey struct{}
+
+func (v *visit) wait(bytes int) error {
+	if v.local {
+		return nil
+	}
+	return v.g.cfg.Blocks.WaitToSend(v.ctx, bytes)
+}
+
+func (v *visit) WriteHeader(status int) {
+	if v.begun.Swap(true) {
+		return
+	}
+	h := v.Header()
+	v.streaming.Store(!strings.HasPrefix(h.Get("Content-Type"), "application/vnd.ipld.car"))
+	if v.access != forEveryone || status >= http.StatusBadRequest { // a cache must not serve a link that has ended
+		h.Set("Cache-Control", "private, no-cache")
+	}
+	v.ResponseWriter.WriteHeader(status)
+}
+
+func (v *visit) Write(p []byte) (n int, err error) {
+	v.WriteHeader(http.StatusOK)
+	for n < len(p) && err == nil {
+		piece := p[n:min(len(p), n+32<<10)]
+		if err = v.wait(len(piece)); err == nil {
+			var m int
+			m, err = v.ResponseWriter.Write(piece)
+			n += m
+		}
+	}
+	return n, err
+}
+
+// Unwrap lets http.ResponseController find the methods of the original writer.
+func (v *visit) Unwrap() http.ResponseWriter { return v.ResponseWriter }
+
+// noteLinks lets later requests ask for the blocks that b links to, as directory listings and
+// clients that verify each block do. It returns an error if the request has read too many links.
+func (v *visit) noteLinks(b blocks.Block) error {
+	if b.Cid().Type() == cid.Raw || v.onlyRoot {
+		return nil
+	}
+	node, err := unixfs.DecodeNode(b.Cid(), b.RawData())
+	if err != nil {
+		return nil // the block can still be served as it is
+	}
+	links := node.Links()
+	for _, l := range links {
+		v.g.reached.Add(link{pinset.V1(l.Cid), v.local}, v.root)
+	}
+	before, most := v.links.Add(int64(len(links)))-int64(len(links)), int64(maxListed)
+	if v.begun.Load() {
+		most = maxInCAR
+	}
+	if !v.local && !v.streaming.Load() && before > most {
+		return boxo.NewErrorStatusCode(fmt.Errorf("this has more than %d entries or blocks, so ask for its parts, or for ?format=tar", most), http.StatusForbidden)
+	}
+	return nil
+}
+
+// block reads a block from this peer's IPFS node or from a member.
+func (g *Gateway) block(ctx context.Context, c cid.Cid, stranger bool) (blocks.Block, error) {
+	ctx, cancel := context.WithTimeout(ctx, blockTime)
+	defer cancel()
+	store := g.own
+	if stranger {
+		store = g.forOthers
+	}
+	b, err := blockstore.NewIdStore(store).Get(ctx, c)
+	if ipld.IsNotFound(err) {
+		return nil, fmt.Errorf("no member that is online has block %s", c)
+	}
+	return b, err
+}
+
+// exchange gives boxo the blocks of a visit. boxo reads a blockstore one block at a time, but
+// asks an exchange for several at once, which hides the delay between the members.
+type exchange struct{ g *Gateway }
+
+func (e exchange) GetBlock(ctx context.Context, c cid.Cid) (blocks.Block, error) {
+	v, ok := ctx.Value(visitKey{}).(*visit)
+	if !ok || v.onlyRoot && pinset.V1(c) != pinset.V1(v.root) {
+		return nil, ipld.ErrNotFound{Cid: c}
+	}
+	b, err := e.g.block(ctx, c, !v.local)
+	if err != nil {
+		e.g.cfg.Log.Debug("the gateway cannot read a block", "cid", c, "err", err)
+		return nil, boxo.NewErrorStatusCode(errUnavailable, http.StatusGatewayTimeout) // err can name members and their files
+	}
+	if err := v.noteLinks(b); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+var errUnavailable = errors.New("no computer that has this data is online; try again later")
+
+// GetBlocks closes the channel early if a block cannot be read.
+func (e exchange) GetBlocks(ctx context.Context, cids []cid.Cid) (<-chan blocks.Block, error) {
+	out := make(chan blocks.Block)
+	go func() {
+		defer close(out)
+		var group errgroup.Group
+		group.SetLimit(parallelReads / 2)
+		for _, c := range cids {
+			if ctx.Err() != nil {
+				break
+			}
+			group.Go(func() error {
+				b, err := e.GetBlock(ctx, c)
+				if err == nil {
+					select {
+					case out <- b:
+					case <-ctx.Done():
+					}
+				}
+				return err
+			})
+		}
+		_ = group.Wait() // the caller notices which blocks are missing
+	}()
+	return out, nil
+}
+
+func (exchange) NotifyNewBlocks(context.Context, ...blocks.Block) error { return nil }
+func (exchange) Close() error                                           { return nil }
+
+// backend is boxo's backend on a blockstore that stores nothing.
+type backend struct{ *boxo.BlocksBackend }
+
+func newBackend(g *Gateway) (backend, error) {
+	nothing := blockstore.NewIdStore(blockstore.NewBlockstore(ds.NewNullDatastore()))
+	b, err := boxo.NewBlocksBackend(blockservice.New(nothing, exchange{g}))
+	return backend{b}, err
+}
+
+// IsCached reports whether a member has the block at a path.
+func (b backend) IsCached(ctx context.Context, p path.Path) bool {
+	immutable, err := path.NewImmutablePath(p)
+	if err == nil {
+		_, _, err = b.GetBlock(ctx, immutable)
+	}
+	return err == nil
+}

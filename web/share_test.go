@@ -1,0 +1,15 @@
+package web_test
+
+import "testing"
+
+func TestShareButtonSaysWhoCanOpenTheLink(t *testing.T) {
+	a := harbourStreet()
+	b := open(t, a, "/web/items/"+a.items[0].Pin.CID.String(), desktop)
+	b.press("Share")
+	b.sees("Only this computer can open the link. The gateway has no address.")
+	b.views("share")
+	b.press("Make link")
+	b.sees("http://127.0.0.1:8081/ipfs/")
+	b.sees("Copy link")
+	b.views("shared")
+}
