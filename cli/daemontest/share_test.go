@@ -2,6 +2,7 @@ package daemontest
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/cli/clitest"
 	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
 func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
@@ -37,11 +39,12 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 	)
 	until := func(what string, done func() bool) {
 		t.Helper()
-		for end := time.Now().Add(time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatal("this did not happen: " + what)
+		kubotest.Eventually(t, time.Minute, what, func() error {
+			if !done() {
+				return errors.New("not yet")
 			}
-		}
+			return nil
+		})
 	}
 	var list gateway.Shares
 	until("bob knows the share", func() bool {
