@@ -16,10 +16,17 @@ import (
 // Version is the Kubo version in kubo/go.mod.
 const Version = "v0.42.0"
 
+// BinaryVariable is the name of an environment variable. If it contains the absolute path of an
+// ipfs program, tests use this program instead of the one with Version.
+const BinaryVariable = "PINFOLD_TEST_KUBO"
+
 // Binary returns the path of the ipfs program. It builds the program if that has not been
 // done yet. With go test -short, it skips the test instead.
 func Binary(t testing.TB) string {
 	t.Helper()
+	if bin := os.Getenv(BinaryVariable); bin != "" && !testing.Short() {
+		return bin
+	}
 	return build(t, "ipfs", "github.com/ipfs/kubo/cmd/ipfs")
 }
 

@@ -1,6 +1,7 @@
 package kubotest_test
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -9,7 +10,7 @@ import (
 
 func TestTwoDaemonsExchangeData(t *testing.T) {
 	a, b := kubotest.Start(t), kubotest.Start(t)
-	if got := a.Run("version", "-n"); "v"+strings.TrimSpace(got) != kubotest.Version {
+	if got := a.Run("version", "-n"); "v"+strings.TrimSpace(got) != kubotest.Version && os.Getenv(kubotest.BinaryVariable) == "" {
 		t.Errorf("version %q, want %s", got, kubotest.Version)
 	}
 	if peers := a.Run("swarm", "peers"); peers != "" {
