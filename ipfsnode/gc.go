@@ -23,6 +23,32 @@ func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return n.store.Collect(ctx, n.neededBlocks)
 }
 
+// RemoveBlocks deletes those of the given blocks that GC would delete. It returns one result
+// for each block: nil if it was deleted, ipld.ErrNotFound, or the reason why it was kept. If
+// err is not nil, nothing was deleted.
+func (n *Node) RemoveBlocks(ctx context.Context, blocks []cid.Cid) (results []error, err error) {
+	results, err = n.store.Remove(ctx, n.neededBlocks, blocks)
+	for i, result := range results {
+		if errors.Is(result, store.ErrNeeded) {
+			results[i] = n.whyNeeded(ctx, blocks[i])
+		}
+	}
+	return results, err
+}
+
+// whyNeeded says why a block was kept, in Kubo's words where Kubo has the same reason.
+func (n *Node) whyNeeded(ctx context.Context, c cid.Cid) error {
+	if pin, err := n.pins.get(c); err == nil && pin.mode == pinset.Direct {
+		return errors.New("pinned: direct")
+	} else if err == nil {
+		return errors.New("pinned: recursive")
+	}
+	if pin, err := n.PinAbove(ctx, c, func(cid.Cid) bool { return true }); err == nil {
+		return fmt.Errorf("pinned via %s", pin)
+	}
+	return errors.New("needed by a pin, by ipfs files, or by a command that is still running")
+}
+
 func (n *Node) neededBlocks(ctx context.Context) (*store.BlockSet, error) {
 	needed := store.NewBlockSet()
 	for pin, err := range n.pins.all(ctx) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
 )
 
@@ -37,6 +38,39 @@ func (s *Store) Collect(ctx context.Context, mark func(context.Context) (*BlockS
 			yield(cid.Undef, fmt.Errorf("delete blocks: %w", err))
 		}
 	}
+}
+
+// ErrNeeded means that Remove has kept a block.
+var ErrNeeded = errors.New("the block is needed")
+
+// Remove is like Collect, but looks only at the given blocks. It returns one result for each of
+// them: nil if it was deleted, ErrNeeded, ipld.ErrNotFound, or an error of the disk. If err is
+// not nil, nothing was deleted.
+func (s *Store) Remove(ctx context.Context, mark func(context.Context) (*BlockSet, error), blocks []cid.Cid) (results []error, err error) {
+	unlock, err := s.lockDeletions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	s.setCollecting(true)
+	defer s.setCollecting(false)
+	needed, err := mark(ctx)
+	if err != nil {
+		return nil, err
+	}
+	results = make([]error, len(blocks))
+	for i, c := range blocks {
+		deleted := false
+		if !needed.Has(c.Hash()) {
+			deleted, results[i] = s.deleteUnprotected(ctx, c.Hash())
+		}
+		if !deleted {
+			results[i] = ErrNeeded
+		} else if errors.Is(results[i], ds.ErrNotFound) {
+			results[i] = ipld.ErrNotFound{Cid: c}
+		}
+	}
+	return results, nil
 }
 
 // lockDeletions prevents garbage collections until the caller calls unlock.
