@@ -165,7 +165,7 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 			{path: "repo/gc?silent=perhaps"}, {path: "pin/ls?type=bogus"}, {path: "pin/nothing?arg=" + kept}, {path: "pin/rm/../nothing?arg=" + kept},
 		} {
 			r := ask(t, p.api, q)
-			if r.status < 400 && r.trailer == "" && !strings.Contains(r.body, `"PinErrorMsg":"`) || r.status == 404 {
+			if r.status < 400 && r.trailer == "" && !strings.Contains(r.body, `"PinErrorMsg":"`) || (r.status == 404) != strings.Contains(q.path, "/nothing?") {
 				t.Errorf("%s: %d %s", q.path, r.status, r.body)
 			}
 			mustHold(t, p, kept)

@@ -82,11 +82,14 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 	if c.request.Method == http.MethodOptions {
 		return c.preflight(rules)
 	}
+	if isWebUI(c.request) {
+		return c.serveWebUI(rules)
+	}
 	if c.request.Method != http.MethodPost {
 		c.header().Set("Allow", "OPTIONS, POST")
 		return &textError{http.StatusMethodNotAllowed, "405 - Method Not Allowed"}
 	}
-	if err := rules.Check(c.request); err != nil {
+	if err := rules.Check(withoutDesktopHeaders(c.request)); err != nil {
 		return &textError{http.StatusForbidden, "403 - Forbidden: " + err.Error()}
 	}
 	if origin := c.request.Header.Get("Origin"); rules.AllowsOrigin(origin) {
@@ -164,17 +167,18 @@ func (c *call) findCommand() (pathArgs []string, err error) {
 	}
 	name, ok := strings.CutPrefix(clean, prefix)
 	if !ok {
-		return nil, pinset.Forbidden("no such path %s: this API has only %s", c.request.URL.Path, prefix)
+		return nil, errNotFound
 	}
-	if c.cmd = c.s.commands[name]; c.cmd != nil {
+	if c.cmd = c.s.known(name); c.cmd != nil {
 		return nil, nil
 	}
 	if i := strings.LastIndexByte(name, '/'); i >= 0 {
-		if c.cmd = c.s.commands[name[:i]]; c.cmd != nil {
+		if c.cmd = c.s.known(name[:i]); c.cmd != nil {
 			return []string{name[i+1:]}, nil
 		}
 	}
-	c.cmd = c.s.unlisted(name)
+	c.cmd = c.s.unlisted(name) // a newer Kubo may know the command, so an admin can still try it
+	c.cmd.unknown = true
 	return nil, nil
 }
 
@@ -207,11 +211,13 @@ func (c *call) authorise(rules httpserver.Rules) error {
 	case !hasToken && len(c.grant.Scopes) == 0:
 		return pinset.Errorf(pinset.KindUnauthorised, "%s needs a token with scope %s", c.cmd.name, c.cmd.scope).
 			WithHint(adminTokenHint)
+	case c.cmd.unknown:
+		return errNotFound
 	case c.cmd.unlisted && c.s.deps.Kubo == nil: // only Kubo supports this command, so a token with scope admin would not help
 		return c.needsKubo()
 	}
 	hint := newTokenCommand(c.cmd.scope)
-	if c.cmd.unlisted {
+	if c.cmd.scope == pinset.ScopeAdmin {
 		hint = adminTokenHint
 	}
 	return pinset.Forbidden("%s needs scope %s, but %s has %s", c.cmd.name, c.cmd.scope, c.grant.Name(), c.grant.ScopeList()).WithHint("%s", hint)

@@ -2,6 +2,7 @@ package httpproxy
 
 import (
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -18,6 +19,7 @@ type command struct {
 	own       func(*call) error // answers a reading command without Kubo; nil for other commands
 	forwarded bool              // whether pinfold forwards the command to Kubo, which also checks the arguments and applies the timeout
 	unlisted  bool              // whether the command is missing in the table of commands
+	unknown   bool              // whether the command is also missing in adminCommands
 	run       func(*call) error
 }
 
@@ -102,25 +104,53 @@ func nodeCommands() []command {
 		{name: "multibase/encode", scope: read, file: "file", run: (*call).multibase},
 		{name: "multibase/decode", scope: read, file: "encoded_file", run: (*call).multibase},
 		{name: "multibase/transcode", scope: read, file: "encoded_file", run: (*call).multibase},
-		{name: "routing/provide", scope: pinset.ScopePin},
-		{name: "provide/stat", scope: read},
-		{name: "object/diff", scope: read},
-		{name: "swarm/peering/ls", scope: read},
+		{name: "version/deps", scope: read, run: (*call).versionDeps},
+		{name: "block/rm", scope: pinset.ScopeGC, args: block, stdin: true, run: (*call).blockRm},
 	}
 }
+
+// kuboCommands returns the commands that only Kubo answers, and that need no scope admin.
+// Those with scope read must tell no secret, and must change nothing with any of their options.
+func kuboCommands() []command {
+	out := []command{{name: "routing/provide", scope: pinset.ScopePin}, {name: "ping", scope: pinset.ScopePin}} // like swarm/connect, ping dials any address
+	for name := range strings.FieldsSeq(`
+		bootstrap bootstrap/list dht/query diag/cmds diag/healthy diag/sys filestore/dups filestore/ls
+		key/list key/ls key/verify name/get name/inspect name/pubsub/state name/pubsub/subs object/diff
+		p2p/ls p2p/stream/ls provide/stat pubsub/ls pubsub/peers routing/get stats/dht stats/provide stats/reprovide
+		swarm/addrs/autonat swarm/filters swarm/peering/ls swarm/resources version/check`) {
+		out = append(out, command{name: name, scope: pinset.ScopeRead})
+	}
+	return out
+}
+
+// adminCommands contains the names of the other commands in Kubo's RPC API.
+var adminCommands = strings.Fields(`
+	bitswap/reprovide bootstrap/add bootstrap/rm bootstrap/rm/all config config/profile/apply config/replace config/show
+	dht/findpeer dht/findprovs dht/get dht/provide dht/put diag/cmds/clear diag/cmds/set-time diag/profile filestore/verify
+	key/gen key/import key/rename key/rm key/sign log/level log/tail mount name/publish name/pubsub/cancel name/put
+	object/data object/get object/links object/new object/put object/stat
+	object/patch/add-link object/patch/append-data object/patch/rm-link object/patch/set-data
+	p2p/close p2p/forward p2p/listen p2p/stream/close
+	pin/remote/add pin/remote/ls pin/remote/rm pin/remote/service/add pin/remote/service/rm provide/clear provide/once
+	pubsub/pub pubsub/reset pubsub/sub repo/verify routing/put routing/reprovide shutdown
+	swarm/disconnect swarm/filters/add swarm/filters/rm swarm/peering/add swarm/peering/rm`)
 
 func (s *Server) commandTable() map[string]*command {
 	out := map[string]*command{}
 	for _, c := range clusterCommands() {
 		out[c.name] = &c
 	}
-	for _, c := range nodeCommands() {
+	for _, c := range slices.Concat(nodeCommands(), kuboCommands()) {
 		if readsData(c.name) {
 			c.own = c.run
 		}
 		switch {
 		case s.deps.Kubo != nil && s.cfg.KeepFiles && changesMFS(c.name):
 			c.run, c.forwarded = (*call).forwardMFSChange, true
+		case s.deps.Kubo != nil && c.name == "block/rm": // Kubo also deletes blocks that the owner's MFS needs
+			c.run, c.forwarded, c.scope = (*call).forward, true, pinset.ScopeAdmin
+		case s.deps.Kubo != nil && c.name == "diag/cmds":
+			c.run, c.forwarded = (*call).activeCommands, true
 		case s.deps.Kubo != nil:
 			c.run, c.forwarded = (*call).forward, true
 		case c.run == nil:
@@ -135,8 +165,16 @@ func changesMFS(name string) bool {
 	return strings.HasPrefix(name, "files/") && !slices.Contains([]string{"files/ls", "files/stat", "files/read"}, name)
 }
 
-// unlisted returns a command for an unknown name. The command is forwarded to Kubo, or
-// fails if there is none.
+// known returns the command with the given name, or nil if pinfold does not know the name.
+func (s *Server) known(name string) *command {
+	if slices.Contains(adminCommands, name) {
+		return s.unlisted(name)
+	}
+	return s.commands[name]
+}
+
+// unlisted returns a command for a name that is not in the table. The command is forwarded
+// to Kubo, or fails if there is none.
 func (s *Server) unlisted(name string) *command {
 	c := &command{name: name, scope: pinset.ScopeAdmin, unlisted: true, forwarded: true, run: (*call).needsKubo}
 	if s.deps.Kubo != nil {
@@ -145,7 +183,13 @@ func (s *Server) unlisted(name string) *command {
 	return c
 }
 
+// errNotFound is Kubo's response to an unknown command or path.
+var errNotFound = &textError{http.StatusNotFound, "404 page not found"}
+
 func (c *call) needsKubo() error {
+	if c.cmd.unknown {
+		return errNotFound
+	}
 	return pinset.Forbidden("%s: not available with pinfold's embedded IPFS node", c.cmd.name).WithHint("run Kubo next to pinfold. To use it, restart pinfold with: pinfold up --set ipfs.node=kubo")
 }
 

@@ -27,7 +27,10 @@ type value struct {
 	inside []string // path to the data inside this block
 }
 
-// valueAt returns the data at a path. Unlike for resolve, the path can end inside a block.
+// pathInside returns the path to the data inside its block, such as "/a/0", or "" for the whole block.
+func (v value) pathInside() string { return strings.Join(append([]string{""}, v.inside...), "/") }
+
+// valueAt returns the data at a path. The path can end inside a block.
 func (c *call) valueAt(arg string) (v value, err error) {
 	_, path, err := c.ipfsPath(arg)
 	if err != nil {
@@ -61,9 +64,9 @@ func (c *call) valueOf(k cid.Cid) (value, error) {
 // child returns a directory entry, a field or a list element. It follows links.
 func (c *call) child(v value, name string) (value, error) {
 	if v.block.Type() == cid.DagProtobuf {
-		k, err := c.resolve(v.block.String() + "/" + name)
+		k, err := c.source().Resolve(c.ctx, "/ipfs/"+v.block.String()+"/"+name)
 		if err != nil {
-			return v, err
+			return v, plain(err)
 		}
 		return c.valueOf(k)
 	}
@@ -106,7 +109,7 @@ func (c *call) dagResolve() error {
 	return c.writeJSON(struct {
 		Cid     kuborpc.Link
 		RemPath string
-	}{kuborpc.LinkTo(v.block), strings.Join(v.inside, "/")})
+	}{kuborpc.LinkTo(v.block), v.pathInside()})
 }
 
 type dagStat struct {
@@ -124,9 +127,12 @@ type dagSummary struct {
 func (c *call) dagStat() error {
 	sum, earlier := dagSummary{Ratio: 1}, cid.NewSet()
 	for i, arg := range c.args {
-		root, err := c.resolve(arg)
+		root, inside, err := c.resolveInside(arg)
 		if err != nil {
 			return err
+		}
+		if inside != "" {
+			return errorf("cannot return size for anything other than a DAG with a root CID")
 		}
 		stat := dagStat{Cid: c.enc.encode(root)}
 		for b, err := range c.source().DAG(c.ctx, root) {

@@ -159,7 +159,7 @@ func mustCover(t *testing.T) {
 }
 
 func TestEmbeddedNodeGivesSameResponsesAsKubo(t *testing.T) {
-	answersLikeKubo(t, slices.Concat(embedded(), conversions()))
+	answersLikeKubo(t, slices.Concat(embedded(), conversions(), blocksAndPaths()))
 }
 
 func TestEmbeddedNodeFilesGiveSameResponsesAsKubo(t *testing.T) {
@@ -369,8 +369,10 @@ func forwarded() []comparison {
 		get("object/diff?arg=" + rootOfD + "&arg=" + rootOfD + "/b"), get("object/diff?arg=" + rootOfD), get("swarm/peering/ls"),
 		get("files/ls"), get("files/ls?arg=/&long=true"), get("files/stat?arg=/"), get("files/mkdir?arg=/made"), get("files/mkdir?arg=/made"), get("files/cp?arg=/ipfs/" + hello + "&arg=/made/h"), get("files/read?arg=/made/h"), get("files/mv?arg=/made/h&arg=/made/i"),
 		with("files/write?arg=/made/w&create=true", file{"w", "written", false}), get("files/read?arg=/made/w"), get("files/rm?arg=/made&recursive=true"), get("files/stat?arg=/made"), get("files/flush"), get("files/rm?arg=/nothing"),
-		like(refused, "shutdown?x=1"), like(refused, "config/show"), like(refused, "config?arg=Datastore.StorageMax&arg=1MB"), like(refused, "key/list"), like(refused, "key/gen?arg=x"), like(refused, "p2p/ls"), like(refused, "bootstrap/rm/all"), like(refused, "name/publish?arg="+hello),
-		like(refused, "diag/sys"), like(refused, "swarm/disconnect?arg=x"), like(refused, "block/rm?arg="+hello), like(refused, "nothing"), like(refused, "pin/nothing/more"), like(refused, "pubsub/ls"),
+		like(refused, "shutdown?x=1"), like(refused, "config/show"), like(refused, "config?arg=Datastore.StorageMax&arg=1MB"), get("key/list?l=false&ipns-base=nothing"), like(shape, "key/list"), like(refused, "key/gen?arg=x"), get("p2p/ls"), like(refused, "bootstrap/rm/all"), like(refused, "name/publish?arg="+hello),
+		like(head, "diag/sys"), like(refused, "swarm/disconnect?arg=x"), like(refused, "block/rm?arg="+hello), get("nothing"), get("pin/nothing/more"), get("pubsub/ls"),
+		get("/nothing"), get("version/deps"), get("bootstrap/list"), get("swarm/filters"), get("stats/dht"), like(head, "diag/cmds"),
+		like(refused, "swarm/filters/add?arg=/ip4/10.0.0.0/ipcidr/8"), like(refused, "bootstrap/rm/x"), like(refused, "diag/cmds/clear"), like(refused, "repo/verify"),
 		{request: request{method: "GET", path: "id"}}, {request: request{method: "HEAD", path: "id"}}, {request: request{method: "PUT", path: "pin/ls"}}, {request: request{method: "OPTIONS", path: "id"}}, {request: request{method: "DELETE", path: "pin/rm?arg=" + hello}},
 		like(refused, "/api/v0/id/../config/show"), like(refused, "/api/v0//config/show"), get("/api/v0/pin%2Fls?arg=" + rootOfD),
 	}
@@ -464,6 +466,32 @@ func embedded() []comparison {
 	}
 }
 
+// blocksAndPaths are requests with paths into dag-cbor data, and about single blocks.
+func blocksAndPaths() []comparison {
+	doc := `{"dir":{"/":"` + rootOfD + `"},"in":{"list":[7,{"/":"` + childOfD + `"}]}}`
+	node, _ := ipld.Decode([]byte(doc), dagjson.Decode)
+	data, _ := ipld.Encode(node, dagcbor.Encode)
+	sum := func(codec uint64, data string) string {
+		k, _ := cid.V1Builder{Codec: codec, MhType: multihash.SHA2_256}.Sum([]byte(data))
+		return k.String()
+	}
+	root, loose, direct := sum(cid.DagCBOR, string(data)), sum(cid.Raw, "loose"), sum(cid.Raw, "direct")
+	all := []comparison{get("nothing"), get("pin/nothing"), like(head, "version/deps"), with("add", tree()...), with("dag/put", file{"d", doc, false})}
+	for _, command := range []string{"resolve?", "dag/get?", "dag/resolve?", "dag/stat?progress=false&", "dag/export?", "block/stat?", "cat?", "ls?", "refs?"} {
+		for _, path := range []string{"", "/in", "/in/list/0", "/in/list/1", "/in/list/2", "/dir/b", "/dir/b/c.txt", "/nothing"} {
+			all = append(all, get(command+"arg=/ipfs/"+root+path))
+		}
+	}
+	for _, format := range []string{"v0", "protobuf", "cbor", "raw", "dag-pb", "nothing", "v0&mhtype=sha2-512", "raw&cid-codec=dag-cbor"} {
+		all = append(all, with("block/put?format="+format, file{"b", "\x0a\x04\x08\x02\x18\x00", false}))
+	}
+	return append(all, get("pin/add?arg="+root+"/in/list/1"), get("pin/rm?arg="+root+"/in/list/1"), get("pin/add?arg="+root+"/in"), get("pin/rm?arg="+root+"/in"),
+		with("add?chunker=size-3&raw-leaves=true&pin=false", file{"f", "abcdefgh", false}), get("ls?arg="+sum(cid.Raw, "abc")), get("ls?stream=true&arg="+childOfD),
+		with("block/put", file{"b", "loose", false}, file{"c", "direct", false}), get("pin/add?recursive=false&arg="+direct),
+		get("block/rm"), get("block/rm?arg=bogus"), get("block/rm?arg="+rootOfD), get("block/rm?arg="+direct+"&arg="+loose), get("block/stat?offline=true&arg="+loose),
+		get("block/rm?arg="+loose), get("block/rm?force=true&arg="+loose), get("block/rm?force=true&quiet=true&arg="+loose), get("block/rm?force=true&arg="+direct))
+}
+
 // toFiles are adds with --to-files, and requests that check the result.
 func toFiles() []comparison {
 	a, b := file{"a.txt", "hello\n", false}, file{"b.txt", "another\n", false}
@@ -542,7 +570,7 @@ func mutable() []comparison {
 		get("files/rm?arg=/p&arg=/none&arg=/b&recursive=true"), get("files/rm"),
 		get("files/rm?arg=w"), get("files/rm?arg=/made/&recursive=true"),
 		get("files/rm?arg=/x&flush=false"),
-		get("files/rm?arg=/x&force=true"), get("files/rm?arg=/none/none&force=true"), get("files/ls?long=true"), get("files/stat?arg=/"), like(refused, "files/chroot"),
+		get("files/rm?arg=/x&force=true"), get("files/rm?arg=/none/none&force=true"), get("files/ls?long=true"), get("files/stat?arg=/"), get("files/chroot"),
 	}
 }
 

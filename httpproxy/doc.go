@@ -11,8 +11,8 @@
 //   - Results are true for the cluster. pin/add returns when enough members hold the
 //     data (see waitLevel), pin/ls lists only pins with enough copies, and repo/stat
 //     shows the space that the cluster can really use.
-//   - Responses have Kubo's format. An error never has status 404, which Kubo's clients
-//     take for an unknown command.
+//   - Responses have Kubo's format. Only an unknown command or path has status 404, because
+//     Kubo's clients take it to mean that.
 //   - A token needs scope admin for commands that are not in the table of commands.
 //   - Web pages cannot use the API, unless the owner allows them (see package
 //     httpserver).

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
@@ -18,6 +19,24 @@ func (c *call) forward() error {
 		return err
 	}
 	return c.relay(r)
+}
+
+// activeCommands answers diag/cmds. Only an admin sees the arguments and options of other
+// clients' commands, because they can contain secrets, as in `ipfs pin remote service add`.
+func (c *call) activeCommands() error {
+	if c.grant.Has(pinset.ScopeAdmin) {
+		return c.forward()
+	}
+	var all []struct {
+		StartTime, EndTime time.Time
+		Active             bool
+		Command            string
+		ID                 int
+	}
+	if err := c.askKubo(c.cmd.name, nil, &all); err != nil {
+		return err
+	}
+	return c.writeJSON(all)
 }
 
 // query returns the query parameters for Kubo, with the arguments from the URL's path.

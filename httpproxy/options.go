@@ -31,7 +31,7 @@ var (
 var shortNames = map[string]string{
 	"C": "compress", "E": "empty-dirs", "e": "create", "l": "long", "n": "name", "o": "offset", "p": "parents", "q": "quiet", "r": "recursive",
 	"s": "stream", "t": "type", "v": "verbose", "w": "wrap-with-directory",
-	"add n": "only-hash", "add p": "progress", "add s": "chunker", "add t": "trickle", "block/put f": "format", "cat l": "length",
+	"add n": "only-hash", "add p": "progress", "add s": "chunker", "add t": "trickle", "block/put f": "format", "block/rm f": "force", "cat l": "length",
 	"files/read n": "count", "files/write n": "count", "files/write t": "truncate", "refs e": "edges", "repo/stat s": "size-only",
 	"routing/findprovs n": "num-providers", "stats/repo s": "size-only",
 	"a": "archive", "u": "unique", "cid-ver": "cid-version", "dhtt": "dht-timeout", "get l": "compression-level", "name/resolve n": "nocache",

@@ -14,9 +14,11 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/multiformats/go-multibase"
 
 	"github.com/pinfold/pinfold/internal/kuborpc"
 	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // This file contains the commands with which clients read data from the embedded node.
@@ -32,20 +34,37 @@ func (c *call) ipfsPath(arg string) (k cid.Cid, path string, err error) {
 	return parsePath(cmp.Or(c.resolved[arg], arg))
 }
 
+// resolve returns the block in which a path ends.
 func (c *call) resolve(arg string) (cid.Cid, error) {
+	k, _, err := c.resolveInside(arg)
+	return k, err
+}
+
+// resolveInside is like resolve. If the path ends at a field inside the block, as it can in
+// dag-cbor, resolveInside also returns the path from the block to this field.
+func (c *call) resolveInside(arg string) (k cid.Cid, inside string, err error) {
 	k, path, err := c.ipfsPath(arg)
 	if err != nil || k.Defined() {
-		return k, err
+		return k, "", err
 	}
 	if c.s.deps.Kubo == nil || c.remote != nil {
 		k, err = c.source().Resolve(c.ctx, path)
-		return k, plain(err)
+		if pinset.KindOf(err) == pinset.KindNotFound {
+			if v, err := c.valueAt(path); err == nil {
+				return v.block, v.pathInside(), nil
+			}
+		}
+		return k, "", plain(err)
 	}
-	var m struct{ Cid kuborpc.Link }
+	var m struct {
+		Cid     kuborpc.Link
+		RemPath string
+	}
 	if err := c.askKubo("dag/resolve", url.Values{"arg": {path}}, &m); err != nil {
-		return cid.Undef, err
+		return cid.Undef, "", err
 	}
-	return cid.Decode(m.Cid.CID)
+	k, err = cid.Decode(m.Cid.CID)
+	return k, m.RemPath, err
 }
 
 // resolveName answers the commands resolve and name/resolve.
@@ -79,11 +98,17 @@ func (c *call) resolveName() error {
 		}
 		return c.writeJSON(struct{ Path string }{to})
 	}
-	k, err := c.resolve(arg)
+	k, inside, err := c.resolveInside(arg)
 	if err != nil {
 		return err
 	}
-	return c.writeJSON(struct{ Path string }{"/ipfs/" + c.enc.encode(k)})
+	root, _, _ := strings.Cut(strings.TrimPrefix(arg, "/ipfs/"), "/")
+	if given, err := cid.Decode(root); err == nil && given.Version() == 1 && !c.has("cid-base") { // as in Kubo, the result looks like the argument
+		if base, err := multibase.NewEncoder(multibase.Encoding(root[0])); err == nil {
+			c.enc = cidEncoder{base, true}
+		}
+	}
+	return c.writeJSON(struct{ Path string }{"/ipfs/" + c.enc.encode(k) + inside})
 }
 
 func (c *call) cat() error { return c.sendFiles(c.args, c.number("length", math.MaxInt64)) }

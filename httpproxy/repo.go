@@ -3,7 +3,10 @@ package httpproxy
 import (
 	"encoding/base64"
 	"runtime"
+	"runtime/debug"
 
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/routing"
@@ -17,6 +20,25 @@ func (c *call) version() error {
 		Version, Commit, Repo, System, Golang string
 		Pinfold                               string
 	}{kuboVersion, "", repoVersion, runtime.GOARCH + "/" + runtime.GOOS, runtime.Version(), c.s.cfg.Version})
+}
+
+// versionDeps lists the Go modules that pinfold and its embedded node were built from.
+func (c *call) versionDeps() error {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return errorf("no embedded dependency information")
+	}
+	out := c.newStream()
+	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
+		dep := struct{ Path, Version, ReplacedBy, Sum string }{Path: m.Path, Version: m.Version, Sum: m.Sum}
+		if m.Replace != nil {
+			dep.ReplacedBy = m.Replace.Path + "@" + m.Replace.Version
+		}
+		if err := out.send(dep); err != nil {
+			return out.end(err)
+		}
+	}
+	return out.end(nil)
 }
 
 func (c *call) id() error {
@@ -109,4 +131,36 @@ func (c *call) repoGC() error {
 		}
 	}
 	return out.end(c.ctx.Err())
+}
+
+// blockRm deletes blocks from the embedded node, if garbage collection would delete them too.
+func (c *call) blockRm() error {
+	var blocks []cid.Cid
+	for _, arg := range c.args {
+		k, err := c.resolve(arg)
+		if err != nil {
+			return err
+		}
+		blocks = append(blocks, k)
+	}
+	results, err := c.s.deps.Embedded.RemoveBlocks(c.ctx, blocks)
+	if err != nil {
+		return err
+	}
+	out := c.newStream()
+	for i, result := range results {
+		m := struct {
+			Hash  string
+			Error string `json:",omitempty"`
+		}{Hash: c.enc.encode(blocks[i])}
+		if result != nil && !(ipld.IsNotFound(result) && c.flag("force", false)) {
+			m.Error = result.Error()
+		} else if c.flag("quiet", false) {
+			continue
+		}
+		if err := out.send(m); err != nil {
+			return out.end(err)
+		}
+	}
+	return out.end(nil)
 }

@@ -35,7 +35,7 @@ func FuzzRequest(f *testing.F) {
 		defer c.close()
 		tail, err := c.findCommand()
 		if err != nil {
-			if k := pinset.KindOf(err); k != pinset.KindForbidden {
+			if !errors.Is(err, errNotFound) {
 				t.Fatalf("%q: %v", at, err)
 			}
 			return

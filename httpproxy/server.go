@@ -147,6 +147,7 @@ type Embedded interface {
 	IndirectPins(ctx context.Context, include func(pin cid.Cid) bool) iter.Seq2[cid.Cid, error]
 	PinAbove(ctx context.Context, c cid.Cid, include func(pin cid.Cid) bool) (cid.Cid, error)
 	Import(ctx context.Context, store func(ipld.DAGService) error) error
+	RemoveBlocks(ctx context.Context, blocks []cid.Cid) (results []error, err error)
 	Resolve(ctx context.Context, path string) (cid.Cid, error)
 	ResolveName(ctx context.Context, path string, steps uint) (string, error)
 	MFS(ctx context.Context) (ipld.Node, ipld.DAGService, error)
