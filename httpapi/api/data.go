@@ -145,10 +145,31 @@ type Alert struct {
 	Advice    string    `json:"advice,omitempty"`
 }
 
+// These names let other modules use the types of the internal package health.
+type (
+	// Finding is a current problem, with a code for scripts, a title and advice.
+	Finding = health.Finding
+	// Severity tells how urgent a Finding or an Event is.
+	Severity = health.Severity
+	// Event is something that has happened.
+	Event = health.Event
+	// EventCode is the kind of an Event, such as "member-joined".
+	EventCode = health.EventCode
+	// EventItem is an item that an Event is about.
+	EventItem = health.EventItem
+)
+
+// The values of Severity.
+const (
+	SeverityInfo    = health.Info
+	SeverityWarning = health.Warning
+	SeverityError   = health.Error
+)
+
 // Health is the response of GET /health.
 type Health struct {
-	OK      bool             `json:"ok"` // true if there are no problems, or only warnings
-	Entries []health.Finding `json:"entries"`
+	OK      bool      `json:"ok"` // true if there are no problems, or only warnings
+	Entries []Finding `json:"entries"`
 }
 
 // Setting is one key of the daemon's configuration, without the value of a secret.

@@ -3,19 +3,27 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"log"
 	"net/url"
 	"os"
 
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
 )
 
-// This example pins a CID at a running peer, and lists all pins of the cluster. It needs a token:
+// This example pins a CID at a running peer, and lists all pins of the cluster. PINFOLD_API is the
+// peer's address, such as 127.0.0.1:9094. It needs a token:
 //
 //	pinfold token add example --scope read --scope pin
 func Example() {
 	ctx := context.Background()
-	c := client.New("127.0.0.1:9094", os.Getenv("PINFOLD_TOKEN"))
+	c := client.New(os.Getenv("PINFOLD_API"), os.Getenv("PINFOLD_TOKEN"))
 	defer c.Close()
 
 	// With the option wait, PinWith returns when a member has the data.
@@ -30,4 +38,85 @@ func Example() {
 		}
 		fmt.Println(pin.CID, pin.Name)
 	}
+	// Output: bafkqabtimvwgy3yk greeting
+}
+
+// This example adds a file, reads it again, and removes its pin.
+func ExampleClient_Add() {
+	ctx := context.Background()
+	c := client.New(os.Getenv("PINFOLD_API"), os.Getenv("PINFOLD_TOKEN"))
+	defer c.Close()
+
+	dir := files.NewMapDirectory(map[string]files.Node{"note.txt": files.NewBytesFile([]byte("buy milk\n"))})
+	var root cid.Cid
+	for added, err := range c.Add(ctx, dir, nil) {
+		if err != nil {
+			log.Fatal(err)
+		}
+		if added.CID != nil { // the other lines report progress
+			root = cid.MustParse(*added.CID)
+		}
+	}
+
+	body, _, err := c.Read(ctx, root.String())
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer body.Close()
+	if _, err := io.Copy(os.Stdout, body); err != nil {
+		log.Fatal(err)
+	}
+
+	if _, err := c.Unpin(ctx, pinset.Removal{CID: root}); err != nil {
+		log.Fatal(err)
+	}
+	// Output: buy milk
+}
+
+// The kind of an error tells a program what has happened. The message and the hint are for people.
+func ExampleClient_PinOf() {
+	c := client.New(os.Getenv("PINFOLD_API"), os.Getenv("PINFOLD_TOKEN"))
+	defer c.Close()
+
+	_, _, err := c.PinOf(context.Background(), cid.MustParse("bafkqaalb"), "")
+	switch {
+	case err == nil:
+		fmt.Println("pinned")
+	case pinset.KindOf(err) == pinset.KindNotFound:
+		fmt.Println("not pinned")
+	default:
+		log.Fatal(err, "\n", pinset.HintOf(err))
+	}
+	// Output: not pinned
+}
+
+// This example prints the problems that somebody has to solve.
+func ExampleClient_Health() {
+	c := client.New(os.Getenv("PINFOLD_API"), os.Getenv("PINFOLD_TOKEN"))
+	defer c.Close()
+
+	ok, findings, err := c.Health(context.Background())
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, f := range findings {
+		if f.Severity == api.SeverityError {
+			fmt.Println(f.Code, f.Title, f.Advice)
+		}
+	}
+	fmt.Println("healthy:", ok)
+	// Output: healthy: true
+}
+
+// Each feature declares its endpoints in its own package.
+func ExampleGet() {
+	c := client.New(os.Getenv("PINFOLD_API"), os.Getenv("PINFOLD_TOKEN"))
+	defer c.Close()
+
+	agreement, err := client.Get(context.Background(), c, members.GetAgreement)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("members:", agreement.Members)
+	// Output: members: 1
 }

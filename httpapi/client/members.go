@@ -13,7 +13,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -75,7 +74,7 @@ func (c *Client) RemovePeer(ctx context.Context, id peer.ID) error {
 }
 
 // Health lists all current problems. ok is false if one of them is an error.
-func (c *Client) Health(ctx context.Context) (ok bool, entries []health.Finding, err error) {
+func (c *Client) Health(ctx context.Context) (ok bool, entries []api.Finding, err error) {
 	h, err := get[api.Health](ctx, c, "/health", nil)
 	return h.OK, h.Entries, err
 }

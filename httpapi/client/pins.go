@@ -57,7 +57,8 @@ func (c *Client) Pins(ctx context.Context) iter.Seq2[pinset.Pin, error] {
 // QueryPins lists the pins that match the query parameters of GET /allocations in
 // docs/openapi.json. If the list ends at its limit, onCursor gets a cursor for the rest.
 func (c *Client) QueryPins(ctx context.Context, filter url.Values, onCursor func(cursor string)) iter.Seq2[pinset.Pin, error] {
-	q := maps.Clone(filter)
+	q := url.Values{}
+	maps.Copy(q, filter)
 	q.Set("allocations", "false")
 	return eachLine(ctx, c, request{method: http.MethodGet, path: "/allocations", query: q, ended: cursorOf(onCursor)}, decodeJSON[pinset.Pin])
 }
