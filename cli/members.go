@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -136,13 +137,20 @@ func idCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
+			node, _ := client.Get(c.Context, running, gateway.GetNode) // the rest is useful without it
 			if c.Bool("json") {
-				return printJSON(c, p)
+				return printJSON(c, struct {
+					api.Peer
+					Node []string `json:"node_addresses,omitempty"`
+				}{p, node.Addresses})
 			}
 			t := newTable(c)
 			t.Row("name", p.Name)
 			t.Row("cluster", p.ClusterName)
 			t.Row("peer ID", p.ID.String())
+			for _, a := range node.Addresses {
+				t.Row("cluster as an IPFS node", a)
+			}
 			if x := p.Exchange; x != nil && x.FromMembers+x.FromOthers > 0 {
 				t.Row("received", fmt.Sprintf("%s from members, %s from others, since the start", pinset.FormatSize(x.FromMembers), pinset.FormatSize(x.FromOthers)))
 			}

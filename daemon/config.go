@@ -45,8 +45,8 @@ type Config struct {
 		GC        bool     `key:"ipfs.gc" doc:"collect garbage on Kubo when pinfold needs space; this also deletes everything that you have not pinned"`
 		Listen    []string `key:"ipfs.listen" default:"port 4011, TCP and QUIC" doc:"addresses on which the embedded node listens"`
 		Path      string   `key:"ipfs.path" default:"pinfold's directory" doc:"directory on another disk where the embedded node keeps its data; the disk may be exFAT"`
-		Public    bool     `key:"ipfs.public" doc:"let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members"`
-		SendRate  uint64   `key:"ipfs.send_rate" doc:"upload limit of the embedded node in bytes per second, such as '2MB'; '0' means no limit"`
+		Public    bool     `key:"ipfs.public" doc:"let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this peer, not even from Kubo"`
+		SendRate  uint64   `key:"ipfs.send_rate" doc:"upload limit of the embedded node, and of the blocks that pinfold sends itself, in bytes per second, such as '2MB'; '0' means no limit"`
 		FetchRate uint64   `key:"ipfs.fetch_rate" doc:"download limit of the embedded node in bytes per second; '0' means no limit"`
 	}
 
@@ -60,6 +60,12 @@ type Config struct {
 		Relay     bool          `key:"network.relay" doc:"act as a relay for members that cannot reach each other directly, and use other members as relays"`
 		Relays    []string      `key:"network.relays" options:"secret" doc:"addresses that the command 'pinfold relay' has printed; only needed if the members cannot reach each other without that relay"`
 		Heartbeat time.Duration `key:"network.heartbeat" doc:"time between two heartbeats to other members"`
+	}
+
+	Node struct {
+		Listen      []string `key:"node.listen" doc:"addresses at which this peer offers a public cluster as one IPFS node, such as '/ip4/0.0.0.0/tcp/4012'; empty turns it off"`
+		Announce    []string `key:"node.announce" doc:"further addresses of that node, such as '/dns4/home.example.org/tcp/4012'"`
+		PrivateKubo bool     `key:"node.private_kubo" doc:"let the cluster's IPFS node give strangers any block of your Kubo, including your own files, although your Kubo is not in the public IPFS network"`
 	}
 
 	API struct {
@@ -183,7 +189,8 @@ func (c Config) Validate() error {
 	if c.Network.Heartbeat < time.Second {
 		return pinset.Invalid("network.heartbeat %s: want at least 1s", c.Network.Heartbeat)
 	}
-	for key, addrs := range map[string][]string{"network.listen": c.Network.Listen, "network.announce": c.Network.Announce, "ipfs.listen": c.IPFS.Listen} {
+	for key, addrs := range map[string][]string{"network.listen": c.Network.Listen, "network.announce": c.Network.Announce, "ipfs.listen": c.IPFS.Listen,
+		"node.listen": c.Node.Listen, "node.announce": c.Node.Announce} {
 		if _, err := parseAddrs(key, addrs); err != nil {
 			return err
 		}

@@ -53,11 +53,17 @@ func (p *rigPeer) lying() *lyingNode { return p.node.(*lyingNode) }
 // newCoded starts a cluster in which only the shards have the file.
 func newCoded(t *testing.T, members int) *coded {
 	t.Helper()
-	c := &coded{rig: newRig(t, 0, nil), data: noise(1, 1_500_000)}
+	return newCodedOn(t, newRig(t, 0, nil), members, "")
+}
+
+// newCodedOn is like newCoded, for an empty rig. The first member gets nodeListen as node.listen.
+func newCodedOn(t *testing.T, r *rig, members int, nodeListen string) *coded {
+	t.Helper()
+	c := &coded{rig: r, data: noise(1, 1_500_000)}
 	c.world.SimulatedDAG = nil
 	for range members {
-		p := c.prepare(map[string]string{"give": "8MB", "tracker.reserve": "0", "tracker.outage": "1h", "network.heartbeat": "5s"})
-		p.node = &lyingNode{Fake: p.node.(*ipfsclienttest.Fake)}
+		p := c.prepare(map[string]string{"give": "8MB", "tracker.reserve": "0", "tracker.outage": "1h", "network.heartbeat": "5s", "node.listen": nodeListen})
+		p.node, nodeListen = &lyingNode{Fake: p.node.(*ipfsclienttest.Fake)}, ""
 		c.add(p, "")
 	}
 	source := c.world.Node()

@@ -30,6 +30,7 @@ type ipfsNode struct {
 	run         func(context.Context) error // background work of the embedded node; nil for Kubo, which is a separate process
 	notes       []string                    // messages for the user, shown when the daemon has started
 	findings    []health.Finding
+	exposure    kuboExposure
 }
 
 func (n *ipfsNode) addrs(ctx context.Context) ([]ma.Multiaddr, error) {

@@ -90,6 +90,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	ms := d.members
 	d.fetcher = fetch.New(ms, fetch.Config{
 		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
+		Open: d.servesStrangers, SendLimit: d.node.sendLimit(),
 		Suspect: func(ctx context.Context, root cid.Cid) {
 			if d.ready.Load() {
 				d.repair.Suspect(ctx, root)
@@ -225,6 +226,10 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	clusterNode, err := d.openClusterNode()
+	if err != nil {
+		return err
+	}
 	d.disk = &diskWatch{d: d}
 	d.parts = append(d.parts, []part{
 		{name: "shared disk", run: d.disk.run, health: d.disk.health},
@@ -237,6 +242,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "split", run: splitter.Run, routes: split.Routes(splitter), health: splitter.Health},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
+		clusterNode,
 		{name: "link", routes: link.Routes(d.links)},
 		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.sources), health: d.sources.Health, metrics: d.sources.Metrics()},
 	}...)

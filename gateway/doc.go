@@ -6,4 +6,7 @@
 // first CID in the path is allowed: local readers get all pins, and strangers get shared items, or
 // all pins of a public cluster. boxo then follows only links from that CID. A share is a record in
 // the replicated state, so its link works on every member's gateway.
+//
+// Node offers a public cluster as one IPFS node, over bitswap. There a reader can ask for any CID,
+// so each member decides whether strangers may have the blocks of its IPFS node.
 package gateway

@@ -47,6 +47,7 @@ type swarm struct {
 	host      host.Host
 	gater     *conngater.BasicConnectionGater // blocks the connections that Cut lists
 	bitswap   *bitswap.Bitswap
+	send      *rate.Limiter
 	fetcher   *fetcher
 	peering   *peering.PeeringService // keeps the node connected to the IPFS nodes of members
 	dag       ipld.DAGService
@@ -60,7 +61,7 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &swarm{cfg: cfg, key: key, gater: cut, bandwidth: metrics.NewBandwidthCounter(), started: make(chan struct{})}
+	s := &swarm{cfg: cfg, key: key, gater: cut, send: newLimiter(cfg.SendRate), bandwidth: metrics.NewBandwidthCounter(), started: make(chan struct{})}
 	if s.host, err = s.newHost(); err != nil {
 		return nil, err
 	}
@@ -72,7 +73,7 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 		}
 		providers = withDelegated(s.dht, cfg)
 	}
-	s.bitswap = bitswap.New(context.Background(), bsnet.NewFromIpfsHost(s.host), providers, limitedStore{st, newLimiter(cfg.SendRate)},
+	s.bitswap = bitswap.New(context.Background(), bsnet.NewFromIpfsHost(s.host), providers, limitedStore{st, s.send},
 		bitswap.WithPeerBlockRequestFilter(func(p peer.ID, _ cid.Cid) bool { return cfg.Allowed(p) || cfg.Public() }),
 		bitswap.EngineBlockstoreWorkerCount(8), bitswap.EngineTaskWorkerCount(4), bitswap.TaskWorkerCount(4),
 		bitswap.ProviderSearchDelay(time.Second),
@@ -237,6 +238,10 @@ func (n *Node) Heal() {
 
 // Bandwidth returns the counters of the node's traffic. The caller must not change them.
 func (n *Node) Bandwidth() metrics.Reporter { return n.swarm.bandwidth }
+
+// SendLimit returns the limit of Config.SendRate, in bytes. Others that send data can wait for
+// it, too, so that the limit holds for the sum.
+func (n *Node) SendLimit() *rate.Limiter { return n.swarm.send }
 
 // Bitswap returns the node's bitswap, so that the caller can read its statistics.
 func (n *Node) Bitswap() *bitswap.Bitswap { return n.swarm.bitswap }

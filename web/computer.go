@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -27,6 +28,7 @@ type computerData struct {
 	Disk     lentDisk
 	Hours    []string // times of day at which fetching of large items begins and ends; nil if there are several such periods
 	Node     string
+	AsNode   gateway.NodeInfo // the cluster as one IPFS node
 	Network  pinset.Connectivity
 	Others   []memberConnection
 	Paused   string // end of the pause, such as "until 18:00", or "" if fetching is not paused
@@ -79,6 +81,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	if v.Form.Get("unit") == d.Disk.Unit {
 		d.Disk.Lent = v.Form.Get("give")
 	}
+	d.AsNode, _ = client.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
 	d.describe(v)
 	if r.URL.Query().Has("phone") {
 		d.Phone = s.phoneDialog()

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -44,14 +45,23 @@ type Blocks struct {
 	members       *members.Members
 	node          Node
 	suspect       func(ctx context.Context, root cid.Cid)
+	open          func(context.Context) bool
+	refusals      sync.Map // maps the ID of each member that gives strangers nothing to the time at which it last said so
 	send, receive *rate.Limiter
 	spool         atomic.Pointer[func(cid.Cid) ([]byte, bool)]
 	last          atomic.Value // peer.ID of the member that has sent the latest block
 	slots         sync.Map     // maps the ID of each member to a channel that limits the requests to it
 
 	mu     sync.Mutex
-	cache  *simplelru.LRU[cid.Cid, cached]
+	cache  *simplelru.LRU[wanted, cached]
 	cached int // size of the blocks in cache, in bytes
+}
+
+// wanted is a block, and the kind of request that gets it. The cache keeps the kinds apart, so
+// that a stranger never gets what was read for a member.
+type wanted struct {
+	cid  cid.Cid
+	kind ask.Kind[blockArgs, []byte]
 }
 
 // cached is a block in memory, or the fact that no member had it.
@@ -62,9 +72,10 @@ type cached struct {
 }
 
 func newBlocks(ms *members.Members, cfg Config) *Blocks {
-	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, send: newLimiter(cfg.SendRate), receive: newLimiter(cfg.FetchRate)}
-	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ cid.Cid, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
+	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, open: cfg.Open, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
+	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ wanted, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
 	ask.HandleStream(ms.Mux(), blockRequest, b.answer)
+	ask.HandleStream(ms.Mux(), publicBlockRequest, b.answerPublic)
 	ask.HandleStream(ms.Mux(), blocksRequest, b.answerBlocks)
 	ask.Handle(ms.Mux(), hasRequest, b.answerHas)
 	return b
@@ -144,24 +155,28 @@ func matches(k cid.Cid, data []byte) bool {
 
 // remote returns a block from memory, or from another member.
 func (b *Blocks) remote(ctx context.Context, root, k cid.Cid) ([]byte, error) {
-	c, ok := b.recall(k)
+	return b.remoteFor(ctx, root, wanted{k, blockRequest})
+}
+
+func (b *Blocks) remoteFor(ctx context.Context, root cid.Cid, w wanted) ([]byte, error) {
+	c, ok := b.recall(w)
 	if !ok {
-		c.data, ok = b.search(ctx, root, k)
+		c.data, ok = b.search(ctx, root, w)
 		if !ok && ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		c.missing = !ok
-		b.remember(k, c)
+		b.remember(w, c)
 	}
 	if c.missing {
-		return nil, pinset.NotFound("no member that is online has block %s", k)
+		return nil, pinset.NotFound("no member that is online has block %s", w.cid)
 	}
 	return c.data, nil
 }
 
 // search asks the member that has sent the latest block. If that one lacks the block or is
 // slow, search asks all other connected members.
-func (b *Blocks) search(ctx context.Context, root, k cid.Cid) (data []byte, found bool) {
+func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted) (data []byte, found bool) {
 	type answer struct {
 		from peer.ID
 		data []byte
@@ -177,7 +192,7 @@ func (b *Blocks) search(ctx context.Context, root, k cid.Cid) (data []byte, foun
 		delete(rest, id)
 		waiting++
 		asking.Go(func() {
-			data, err := b.From(ctx, id, root, k)
+			data, err := b.fromMember(ctx, id, root, w)
 			answers <- answer{id, data, err}
 		})
 	}
@@ -210,6 +225,11 @@ func (b *Blocks) search(ctx context.Context, root, k cid.Cid) (data []byte, foun
 // KindNotFound if the member lacks the block or sends other data, and KindUnavailable if it
 // does not answer. root is the DAG that contains the block, or cid.Undef.
 func (b *Blocks) From(ctx context.Context, id peer.ID, root, k cid.Cid) ([]byte, error) {
+	return b.request(ctx, id, root, wanted{k, blockRequest})
+}
+
+func (b *Blocks) request(ctx context.Context, id peer.ID, root cid.Cid, w wanted) ([]byte, error) {
+	k := w.cid
 	slots, _ := b.slots.LoadOrStore(id, make(chan struct{}, blockRequests))
 	select {
 	case slots.(chan struct{}) <- struct{}{}:
@@ -220,9 +240,12 @@ func (b *Blocks) From(ctx context.Context, id peer.ID, root, k cid.Cid) ([]byte,
 	limited, cancel := context.WithTimeout(ctx, blockTimeout)
 	defer cancel()
 	var data []byte
-	for piece, err := range members.AskStream(limited, b.members, id, blockRequest, blockArgs{ask.Item{CID: k}, root}) {
+	for piece, err := range members.AskStream(limited, b.members, id, w.kind, blockArgs{ask.Item{CID: k}, root}) {
 		if err != nil {
 			return nil, pinset.Errorf(pinset.KindUnavailable, "%w", err)
+		}
+		if len(piece) == 0 && w.kind == publicBlockRequest {
+			return nil, errRefused
 		}
 		if data = append(data, piece...); len(data) > pinset.MaxSentBlock {
 			break
@@ -262,7 +285,7 @@ func isLost(err error) bool {
 	return pinset.KindOf(err) == pinset.KindNotFound || errors.Is(err, pinset.ErrDamaged)
 }
 
-func (b *Blocks) recall(k cid.Cid) (cached, bool) {
+func (b *Blocks) recall(k wanted) (cached, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c, ok := b.cache.Get(k)
@@ -272,7 +295,7 @@ func (b *Blocks) recall(k cid.Cid) (cached, bool) {
 	return c, true
 }
 
-func (b *Blocks) remember(k cid.Cid, c cached) {
+func (b *Blocks) remember(k wanted, c cached) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if c.until = time.Now().Add(cacheTime); c.missing {

@@ -15,6 +15,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
+	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/members"
@@ -30,6 +31,12 @@ type Config struct {
 
 	// Suspect is called when the IPFS node cannot read a block of a DAG. It can be nil.
 	Suspect func(ctx context.Context, root cid.Cid)
+
+	// Open reports whether strangers may have any block of the IPFS node. If it is nil, they may not.
+	Open func(ctx context.Context) bool
+
+	// SendLimit replaces SendRate with a limit that the IPFS node uses, too. It can be nil.
+	SendLimit *rate.Limiter
 
 	SendRate, FetchRate uint64 // limits for the blocks that members read from each other, in bytes per second; 0 means no limit
 }

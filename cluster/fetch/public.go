@@ -1,0 +1,78 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A stranger can ask the cluster's IPFS node for any CID, and nobody knows to which pin a block
+// belongs. So each member decides whether everything on its own IPFS node may go to strangers.
+
+// publicBlockRequest is like blockRequest, for a block that the sender passes on to a stranger.
+// A member that gives strangers nothing answers with one empty frame.
+const publicBlockRequest ask.Kind[blockArgs, []byte] = "public-block"
+
+// refusalTime is how long Refusing lists a member after its latest refusal.
+const refusalTime = time.Hour
+
+var errRefused = errors.New("this member gives no blocks to strangers")
+
+// GetPublic is like Get, but reads only from IPFS nodes that would give the block to a stranger
+// themselves. It never starts a repair.
+func (b *Blocks) GetPublic(ctx context.Context, k cid.Cid) ([]byte, error) {
+	open := b.isOpen(ctx)
+	b.noteRefusal(b.members.ID(), !open)
+	if open {
+		if data, err := b.stored(ctx, cid.Undef, k); err == nil {
+			return data, nil
+		}
+	}
+	return b.remoteFor(ctx, cid.Undef, wanted{k, publicBlockRequest})
+}
+
+// Refusing returns the members, including this peer, that have recently refused GetPublic.
+func (b *Blocks) Refusing() (out []peer.ID) {
+	for id, at := range b.refusals.Range {
+		if time.Since(at.(time.Time)) < refusalTime {
+			out = append(out, id.(peer.ID))
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+func (b *Blocks) noteRefusal(id peer.ID, refused bool) {
+	if refused {
+		b.refusals.Store(id, time.Now())
+	} else {
+		b.refusals.Delete(id)
+	}
+}
+
+func (b *Blocks) isOpen(ctx context.Context) bool { return b.open != nil && b.open(ctx) }
+
+func (b *Blocks) answerPublic(ctx context.Context, from peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
+	if !b.isOpen(ctx) {
+		return reply.Send([]byte{})
+	}
+	r.Root = cid.Undef
+	return b.answer(ctx, from, r, reply)
+}
+
+// fromMember is like From, for either kind of request.
+func (b *Blocks) fromMember(ctx context.Context, id peer.ID, root cid.Cid, w wanted) ([]byte, error) {
+	data, err := b.request(ctx, id, root, w)
+	refused := errors.Is(err, errRefused)
+	if w.kind == publicBlockRequest && (err == nil || refused || pinset.KindOf(err) == pinset.KindNotFound) {
+		b.noteRefusal(id, refused)
+	}
+	return data, err
+}

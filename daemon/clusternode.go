@@ -1,0 +1,67 @@
+package daemon
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/ipfsnode"
+)
+
+// openClusterNode returns the part that offers the cluster as one IPFS node.
+func (d *Daemon) openClusterNode() (part, error) {
+	key, err := d.secrets.First().NodeKey()
+	if err != nil {
+		return part{}, err
+	}
+	n, err := gateway.NewNode(d.members, gateway.NodeConfig{
+		Key: key.Private(), Listen: addrsIn(d.cfg.Node.Listen), Announce: addrsIn(d.cfg.Node.Announce), Agent: "pinfold/" + d.opts.Version, Blocks: d.fetcher.Blocks(),
+	})
+	if err != nil {
+		return part{}, err
+	}
+	return part{name: "cluster's IPFS node", run: n.Run, routes: gateway.NodeRoutes(n.Info), health: n.Health}, nil
+}
+
+// servesStrangers reports whether strangers may have any block of this peer's IPFS node. They
+// get no more through the cluster than the node would give them itself.
+func (d *Daemon) servesStrangers(ctx context.Context) bool {
+	// Another cluster would search the public network for a missing block, and has data of its own.
+	if !d.cfg.IPFS.Public || !d.state.Authority().Policy().Public || d.node.link != nil || d.node.service {
+		return false
+	}
+	kubo, isKubo := d.node.Node.(*ipfsclient.Client)
+	return !isKubo || d.cfg.Node.PrivateKubo || d.node.exposure.isPublic(ctx, kubo)
+}
+
+// kuboExposure remembers for a moment whether Kubo is in the public network.
+type kuboExposure struct {
+	mu      sync.Mutex
+	public  bool
+	checked time.Time
+}
+
+func (e *kuboExposure) isPublic(ctx context.Context, kubo *ipfsclient.Client) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if time.Since(e.checked) > 5*time.Second {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), members.NodeTimeout) // other requests use the result, too
+		defer cancel()
+		e.public, _ = kubo.IsPublic(ctx) // false after an error
+		e.checked = time.Now()
+	}
+	return e.public
+}
+
+// sendLimit returns the upload limit of the embedded node, or nil for other IPFS nodes.
+func (n *ipfsNode) sendLimit() *rate.Limiter {
+	if e, ok := n.Node.(*ipfsnode.Node); ok {
+		return e.SendLimit()
+	}
+	return nil
+}

@@ -1,0 +1,194 @@
+package daemon_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	ma "github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+)
+
+const anyPort = "/ip4/127.0.0.1/tcp/0"
+
+// awaitNode returns the addresses of the cluster's IPFS node, once the peer knows so many.
+func (p *rigPeer) awaitNode(t *testing.T, addrs int) []string {
+	t.Helper()
+	var info gateway.NodeInfo
+	kubotest.Eventually(t, time.Minute, fmt.Sprintf("the cluster's IPFS node has %d addresses", addrs), func() (err error) {
+		if info, err = client.Get(t.Context(), p, gateway.GetNode); err == nil && (len(info.Addresses) != addrs || addrs == 0 && info.Here) {
+			err = fmt.Errorf("%+v", info)
+		}
+		return err
+	})
+	return info.Addresses
+}
+
+func (p *rigPeer) awaitFindingCode(t *testing.T, code string) {
+	t.Helper()
+	kubotest.Eventually(t, time.Minute, "health reports "+code, func() error {
+		_, all, err := p.Health(t.Context())
+		if err == nil && !slices.ContainsFunc(all, func(f api.Finding) bool { return f.Code == code }) {
+			err = fmt.Errorf("%+v", all)
+		}
+		return err
+	})
+}
+
+func hostPort(t *testing.T, addr string) string {
+	_, at, err := manet.DialArgs(ma.StringCast(addr))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return at
+}
+
+// kuboCat is `ipfs cat`. It gives up after the timeout.
+func kuboCat(t *testing.T, kubo *kubotest.Daemon, root string, timeout time.Duration, progress io.Writer) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	req, _ := http.NewRequestWithContext(ctx, "POST", "http://"+hostPort(t, kubo.API)+"/api/v0/cat?arg="+root, nil)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	return io.ReadAll(io.TeeReader(resp.Body, progress))
+}
+
+func addUnpinned(t *testing.T, kubo *kubotest.Daemon, data []byte) string {
+	path := filepath.Join(t.TempDir(), "f")
+	if err := os.WriteFile(path, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return strings.TrimSpace(kubo.Run("add", "-Q", "--pin=false", "--cid-version=1", path))
+}
+
+// afterBytes calls do once, when so many bytes have been written.
+type afterBytes struct {
+	left int
+	do   func()
+}
+
+func (a *afterBytes) Write(p []byte) (int, error) {
+	if a.left > 0 && a.left <= len(p) {
+		a.do()
+	}
+	a.left -= len(p)
+	return len(p), nil
+}
+
+func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
+	t.Parallel()
+	data, r := noise(1, 12<<20), &rig{t: t}
+	var root string
+	var holders []*kubotest.Daemon
+	for half, listen := range []string{anyPort, ""} {
+		kubo := kubotest.Start(t)
+		root = addUnpinned(t, kubo, data)
+		leaves := strings.Fields(kubo.Run("refs", root))
+		kubo.Run(append([]string{"block", "rm"}, leaves[half*len(leaves)/2:][:len(leaves)/2]...)...)
+		r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "node.private_kubo": "true", "node.listen": listen})
+		holders = append(holders, kubo)
+	}
+	slow := r.join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": anyPort, "give": "1GB", "node.listen": anyPort, "ipfs.send_rate": "64KiB"})
+	r.setPolicy("public", "true")
+	r.peers[1].awaitNode(t, 2)
+	stranger := kubotest.Start(t)
+	stranger.Run("swarm", "peering", "add", slow.awaitNode(t, 2)[0])
+	stranger.Run("swarm", "connect", slow.awaitNode(t, 2)[0])
+	second, _, _ := strings.Cut(slow.awaitNode(t, 2)[1], "/p2p/")
+	kubotest.Eventually(t, time.Minute, "the first member has told the stranger of the second", func() error { // libp2p looks for new addresses every 5 s
+		if known := stranger.Run("swarm", "addrs"); !strings.Contains(known, second) {
+			return fmt.Errorf("it knows %s", known)
+		}
+		return nil
+	})
+
+	// The upload limit lets only 4 MiB through at once, so the first member cannot finish.
+	got, err := kuboCat(t, stranger, root, 90*time.Second, &afterBytes{1, func() { r.end(slow) }})
+	if err != nil || !bytes.Equal(got, data) {
+		t.Fatalf("got %d of %d bytes: %v", len(got), len(data), err)
+	}
+	r.peers = r.peers[:2]
+	for _, kubo := range holders {
+		if n := len(strings.Fields(kubo.Run("refs", "local"))); n > 30 {
+			t.Errorf("a member's Kubo has stored blocks of the other half: it has %d", n)
+		}
+	}
+
+	// A block arrives after the stranger has asked for it.
+	late := []byte("late")
+	lateCID := addUnpinned(t, holders[1], late)
+	holders[1].Run("block", "rm", lateCID)
+	fetched := make(chan []byte)
+	go func() {
+		got, _ := kuboCat(t, stranger, lateCID, time.Minute, io.Discard)
+		fetched <- got
+	}()
+	kubotest.Eventually(t, time.Minute, "the stranger asks", func() error {
+		if wants := stranger.Run("bitswap", "wantlist"); !strings.Contains(wants, lateCID) {
+			return fmt.Errorf("it wants %q", wants)
+		}
+		return nil
+	})
+	addUnpinned(t, holders[1], late)
+	if got := <-fetched; !bytes.Equal(got, late) {
+		t.Errorf("the late block is %q", got)
+	}
+
+	addr, _, _ := strings.Cut(r.peers[0].awaitNode(t, 1)[0], "/p2p/")
+	r.setPolicy("public", "false")
+	r.peers[0].awaitNode(t, 0)
+	r.peers[0].awaitFindingCode(t, "node-not-public")
+	if conn, err := net.Dial("tcp", hostPort(t, addr)); err == nil {
+		conn.Close()
+		t.Error("the node still listens")
+	}
+}
+
+func TestClusterNodeKeepsAPrivateKuboPrivate(t *testing.T) {
+	t.Parallel()
+	r, private, stranger := &rig{t: t}, kubotest.Start(t), kubotest.Start(t)
+	diary := addUnpinned(t, private, []byte("dear diary"))
+	offering := r.join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": anyPort, "give": "1GB", "node.listen": anyPort})
+	r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": private.API, "give": "1GB"})
+	r.setPolicy("public", "true")
+	stranger.Run("swarm", "connect", offering.awaitNode(t, 1)[0])
+
+	body, _, err := offering.Read(t.Context(), diary) // members may read it, which puts it into the cache
+	if err != nil {
+		t.Fatal(err)
+	}
+	body.Close()
+	if got, err := kuboCat(t, stranger, diary, 2*time.Second, io.Discard); err == nil {
+		t.Errorf("the stranger has read %q", got)
+	}
+	offering.awaitFindingCode(t, "node-incomplete")
+}
+
+func TestClusterNodeServesACodedArchiveAfterItsRepair(t *testing.T) {
+	t.Parallel()
+	stranger := kubotest.Start(t)
+	c := newCodedOn(t, newRigOverTCP(t, 0, nil), 8, anyPort)
+	c.setPolicy("public", "true")
+	stranger.Run("swarm", "connect", c.peers[0].awaitNode(t, 1)[0])
+	c.lose(t, 2, true)
+	if got, err := kuboCat(t, stranger, c.root.String(), 2*time.Minute, io.Discard); err != nil || !bytes.Equal(got, c.data) {
+		t.Fatalf("got %d of %d bytes: %v", len(got), len(c.data), err)
+	}
+}
