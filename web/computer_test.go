@@ -12,6 +12,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -50,6 +51,9 @@ func (a *archive) computer(r *http.Request) any {
 			return api.Health{Entries: []health.Finding{{Code: "disk-reserve", Severity: health.Error, Title: "the disk is full"}}}
 		}
 		return api.Health{OK: true, Entries: a.findings}
+	case "GET /node":
+		self := a.members[0].ID
+		return gateway.NodeInfo{ID: self, Public: true, Addresses: []string{"/dns4/home.example.org/tcp/4012/p2p/" + self.String()}}
 	case "GET /disk":
 		return pinset.RepoStat{Used: self.Used, Free: a.free}
 	case "GET /queue":
@@ -76,6 +80,7 @@ func TestComputer(t *testing.T) {
 	b := open(t, a, "/web/computer", desktop)
 	b.sees("GB of 1.43 TB")
 	b.sees("900 GB in use")
+	b.sees("/dns4/home.example.org/tcp/4012/p2p/")
 	b.sees("Street festival 2026")
 	b.sees("yuki 雪 added 22 items")
 	b.views("this-computer")
