@@ -22,7 +22,8 @@ import (
 
 // Errors that TokenStore returns.
 var (
-	ErrTokenUnknown       = errors.New("unknown or revoked token")
+	ErrTokenUnknown       = errors.New("unknown token")
+	ErrTokenRevoked       = errors.New("revoked token")
 	ErrTokenExpired       = errors.New("expired token")
 	ErrInvalidTokenSecret = errors.New("the secret cannot be used for a token")
 	ErrTokenExists        = errors.New("the token exists already")
@@ -43,6 +44,8 @@ type Token struct {
 	Owner      string    `json:"owner,omitempty"`       // owner of the pins that the client may change
 	NamePrefix string    `json:"name_prefix,omitempty"` // prefix of the names of the pins that the client may change
 	Peer       string    `json:"peer,omitempty"`        // peer ID of a client that authenticates with its own key instead of the token's text
+	Quota      uint64    `json:"quota,omitempty"`       // maximum size of the owner's pins in bytes, for a token with the scope psa; 0 means no limit
+	Endpoint   string    `json:"endpoint,omitempty"`    // URL of the Pinning Service API; set only in the response to the creation of a token with the scope psa
 	Created    time.Time `json:"created,omitzero"`
 	Expires    time.Time `json:"expires,omitzero"`  // when the token expires; zero means never
 	Expired    bool      `json:"expired,omitempty"` // whether the token has expired; set only in responses of the REST API
@@ -63,13 +66,18 @@ func (t storedToken) key() string {
 type tokenFile struct {
 	Version int           `json:"version"`
 	Tokens  []storedToken `json:"tokens"`
+	Revoked []string      `json:"revoked,omitempty"`
 }
+
+// maxRevoked is the number of revoked tokens that the store remembers. Older ones count as unknown.
+const maxRevoked = 1000
 
 // TokenStore stores the API tokens of a daemon. It is safe for concurrent use.
 type TokenStore struct {
-	path   string
-	mu     sync.RWMutex
-	tokens map[string]storedToken // indexed by storedToken.key
+	path    string
+	mu      sync.RWMutex
+	tokens  map[string]storedToken // indexed by storedToken.key
+	revoked []string               // keys of revoked tokens, the oldest first
 }
 
 // OpenTokens opens the store at path. If the file does not exist, the store is empty.
@@ -92,6 +100,7 @@ func OpenTokens(path string) (*TokenStore, error) {
 	for _, t := range file.Tokens {
 		s.tokens[t.key()] = t
 	}
+	s.revoked = file.Revoked
 	return s, nil
 }
 
@@ -155,7 +164,7 @@ func (s *TokenStore) add(t Token, secret string, now time.Time) (Token, error) {
 	}
 	hash := hashToken(secret)
 	t.ID, t.Created, t.Expires = hash[:12], now.UTC().Truncate(time.Second), t.Expires.UTC()
-	t.Scopes = slices.Clone(t.Scopes)
+	t.Scopes, t.Endpoint = slices.Clone(t.Scopes), ""
 	if t.Peer != "" {
 		hash = ""
 	}
@@ -167,7 +176,7 @@ func (s *TokenStore) add(t Token, secret string, now time.Time) (Token, error) {
 	}
 	tokens := maps.Clone(s.tokens)
 	tokens[stored.key()] = stored
-	err := s.replace(tokens)
+	err := s.replace(tokens, s.revoked)
 	if errors.Is(err, syscall.ENOSPC) && !t.Expires.IsZero() {
 		s.tokens, err = tokens, nil // keep the token in memory, so that users can still log in to the web page and see that the disk is full
 	}
@@ -181,11 +190,16 @@ func (s *TokenStore) add(t Token, secret string, now time.Time) (Token, error) {
 func (s *TokenStore) Revoke(id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	tokens := maps.Clone(s.tokens)
-	maps.DeleteFunc(tokens, func(_ string, t storedToken) bool { return t.ID == id })
+	tokens, revoked := maps.Clone(s.tokens), slices.Clone(s.revoked)
+	for key, t := range s.tokens {
+		if t.ID == id {
+			delete(tokens, key)
+			revoked = append(revoked, key)
+		}
+	}
 	err := ErrTokenUnknown
 	if len(tokens) < len(s.tokens) {
-		err = s.replace(tokens)
+		err = s.replace(tokens, revoked[max(0, len(revoked)-maxRevoked):])
 	}
 	if err != nil {
 		return fmt.Errorf("revoke token %s: %w", id, err)
@@ -205,7 +219,8 @@ func (s *TokenStore) Tokens() []Token {
 	return out
 }
 
-// Authorise returns the token with this secret, or ErrTokenUnknown or ErrTokenExpired.
+// Authorise returns the token with this secret, or ErrTokenUnknown, ErrTokenRevoked or
+// ErrTokenExpired.
 func (s *TokenStore) Authorise(secret string, now time.Time) (Token, error) {
 	return s.find(hashToken(secret), now)
 }
@@ -218,7 +233,11 @@ func (s *TokenStore) AuthorisePeer(id string, now time.Time) (Token, error) {
 func (s *TokenStore) find(key string, now time.Time) (Token, error) {
 	s.mu.RLock()
 	t, ok := s.tokens[key]
+	revoked := !ok && slices.Contains(s.revoked, key)
 	s.mu.RUnlock()
+	if revoked {
+		return Token{}, ErrTokenRevoked
+	}
 	if !ok {
 		return Token{}, ErrTokenUnknown
 	}
@@ -251,8 +270,8 @@ func (s *TokenStore) AdminToken(path string, t Token, now time.Time) (string, er
 }
 
 // replace writes the given tokens to the file, and then uses them. s.mu must be held.
-func (s *TokenStore) replace(tokens map[string]storedToken) error {
-	file := tokenFile{Version: 1, Tokens: []storedToken{}}
+func (s *TokenStore) replace(tokens map[string]storedToken, revoked []string) error {
+	file := tokenFile{Version: 1, Tokens: []storedToken{}, Revoked: revoked}
 	for _, key := range slices.Sorted(maps.Keys(tokens)) {
 		file.Tokens = append(file.Tokens, tokens[key])
 	}
@@ -263,7 +282,7 @@ func (s *TokenStore) replace(tokens map[string]storedToken) error {
 	if err := disk.WriteFile(s.path, append(raw, '\n')); err != nil {
 		return err
 	}
-	s.tokens = tokens
+	s.tokens, s.revoked = tokens, revoked
 	return nil
 }
 

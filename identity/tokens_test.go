@@ -68,7 +68,7 @@ func TestRevokedTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, s := range map[string]*identity.TokenStore{"same": s, "opened again": openTokens(t, path)} {
-		if _, err := s.Authorise(text, now); !errors.Is(err, identity.ErrTokenUnknown) {
+		if _, err := s.Authorise(text, now); !errors.Is(err, identity.ErrTokenRevoked) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -186,7 +186,7 @@ func TestTokenOfAPeerHasNoSecret(t *testing.T) {
 	if err := s.Revoke(made.ID); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.AuthorisePeer("12D3bob", now); !errors.Is(err, identity.ErrTokenUnknown) {
+	if _, err := s.AuthorisePeer("12D3bob", now); !errors.Is(err, identity.ErrTokenRevoked) {
 		t.Errorf("revoked: %v", err)
 	}
 }
