@@ -3,6 +3,7 @@ package fetch
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -73,7 +74,12 @@ func (k *knownNodes) learn(id peer.ID, node pinset.NodeID, now time.Time) {
 func (ft *Fetcher) ConnectHolders(ctx context.Context, k cid.Cid, holders []peer.ID) {
 	var others sync.WaitGroup
 	defer others.Wait()
-	others.Go(func() { ft.connectOrigins(ctx, k) })
+	others.Go(func() {
+		for tried := map[string]bool{}; ctx.Err() == nil; { // a client can name further origins while the node fetches
+			ft.connectOrigins(ctx, k, tried)
+			_ = wait.Sleep(ctx, retryInterval) // fails if ctx ends
+		}
+	})
 	ft.keepConnecting(ctx, k, holders)
 }
 
@@ -186,9 +192,20 @@ func directAddresses(n pinset.NodeID) []string {
 	return out
 }
 
+// NodeAddresses returns the addresses at which others can connect to a member's IPFS node, each with
+// /p2p/ at its end. If the member does not answer, it returns the last known ones, or none.
+func (ft *Fetcher) NodeAddresses(ctx context.Context, id peer.ID) []string {
+	if id == ft.self {
+		_, _ = ft.identifyNode(ctx)
+	} else if n := ft.nodes.get(id); ft.members.Now().Sub(n.asked) > time.Minute {
+		_, _ = ft.askNode(ctx, id)
+	}
+	return directAddresses(ft.nodes.get(id).NodeID)
+}
+
 // connectOrigins connects the IPFS node to the nodes that are listed as origins in the
-// pins of a CID.
-func (ft *Fetcher) connectOrigins(ctx context.Context, k cid.Cid) {
+// pins of a CID. It skips the addresses in tried, and adds the others to it.
+func (ft *Fetcher) connectOrigins(ctx context.Context, k cid.Cid, tried map[string]bool) {
 	pins, err := ft.state.PinsOf(ctx, k)
 	if err != nil {
 		return
@@ -197,8 +214,13 @@ func (ft *Fetcher) connectOrigins(ctx context.Context, k cid.Cid) {
 	defer cancel()
 	g := new(errgroup.Group)
 	g.SetLimit(connectLimit)
+	earlier := maps.Clone(tried)
 	for _, p := range pins {
 		for _, addr := range p.Origins {
+			if earlier[addr] {
+				continue
+			}
+			tried[addr] = true
 			g.Go(func() error {
 				if err := ft.node.Connect(ctx, addr); err != nil {
 					ft.log.Debug("cannot connect the IPFS node to a node that has the data", "cid", k, "addr", addr, "err", err)
