@@ -28,9 +28,14 @@ func tokenCommand() *cli.Command {
 				"  add     add files\n" +
 				"  files   use `ipfs files`\n" +
 				"  gc      delete unpinned data\n" +
-				"  admin   everything\n\nExample: pinfold token add website --scope read --scope pin",
+				"  admin   everything\n\n" +
+				"With --psa, the token is for `ipfs pin remote` and IPFS Desktop. Its pins belong\n" +
+				"to the owner NOTE, and it sees no others.\n\n" +
+				"Example: pinfold token add website --scope read --scope pin",
 			Flags: []cli.Flag{
 				&cli.StringSliceFlag{Name: "scope", Aliases: []string{"s"}, Usage: "allow `SCOPE`; can be repeated"},
+				&cli.BoolFlag{Name: "psa", Usage: "allow only the Pinning Service API, and print how to use it"},
+				&cli.StringFlag{Name: "quota", Usage: "with --psa, allow pins of this `SIZE` in total, as in 10GB", DefaultText: "no limit"},
 				&cli.StringFlag{Name: "owner", Usage: "allow only pins of `OWNER`"},
 				&cli.StringFlag{Name: "prefix", Usage: "allow changes only to pins whose name begins with `TEXT`"},
 				&cli.StringFlag{Name: "peer", Usage: "let the member `NAME` use `pinfold bridge` without entering a token"},
@@ -59,11 +64,10 @@ func tokenCommand() *cli.Command {
 }
 
 func tokenAdd(c *cli.Context, running *client.Client) error {
-	t := api.Token{Note: c.Args().First(), Owner: c.String("owner"), NamePrefix: c.String("prefix")}
-	if !c.IsSet("scope") {
-		return pinset.Invalid("token add: --scope is missing").WithHint("pinfold token add %s --scope read --scope pin", t.Note)
+	t, err := tokenRights(c)
+	if err != nil {
+		return err
 	}
-	t.Scopes = strings.Split(strings.Join(c.StringSlice("scope"), ","), ",")
 	if d := c.Duration("expire-in"); c.IsSet("expire-in") {
 		if d <= 0 {
 			return pinset.Invalid("--expire-in %s: want a time greater than 0", d)
@@ -81,7 +85,42 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+	if c.Bool("psa") {
+		return printResult(c, made, pinningServiceText(made.PinningService()))
+	}
 	return printResult(c, made, cmp.Or(made.Text, "created token "+made.ID))
+}
+
+// tokenRights returns a token with the scopes, the owner and the limits that the flags give.
+func tokenRights(c *cli.Context) (t api.Token, err error) {
+	t.Note = c.Args().First()
+	switch {
+	case c.Bool("psa") && (c.IsSet("scope") || c.IsSet("peer")):
+		return t, pinset.Invalid("token add: --psa cannot be combined with --scope or --peer").WithHint("pinfold token add --psa %s", t.Note)
+	case c.Bool("psa"):
+		t = api.PinningToken(t.Note, 0)
+	case !c.IsSet("scope"):
+		return t, pinset.Invalid("token add: --scope is missing").WithHint("pinfold token add %s --scope read --scope pin", t.Note)
+	default:
+		t.Scopes = strings.Split(strings.Join(c.StringSlice("scope"), ","), ",")
+	}
+	t.Owner, t.NamePrefix = cmp.Or(c.String("owner"), t.Owner), c.String("prefix")
+	if c.IsSet("quota") {
+		if t.Quota, err = pinset.ParseSize(c.String("quota")); err != nil || t.Quota == 0 {
+			return t, pinset.Invalid("--quota %s: want a size greater than 0, as in 10GB", c.String("quota"))
+		}
+	}
+	return t, nil
+}
+
+func pinningServiceText(p api.PinningService) string {
+	text := "Copy the token now, because it is not shown again. For Kubo, type:\n\n  " + p.Command() + "\n\n" +
+		"In IPFS Desktop, open Settings > Pinning Services > Add Service > Custom:\n\n" +
+		"  Nickname             " + p.Nickname + "\n  API endpoint         " + p.Endpoint + "\n  Secret access token  " + p.Secret
+	if p.IsLocal() {
+		text += "\n\nThis address works only on the computer of the peer. For others, see\ndocs/guide/pinning-service.md."
+	}
+	return text
 }
 
 func tokenList(c *cli.Context, running *client.Client) error {
@@ -107,6 +146,9 @@ func allowed(t api.Token, names func(peer.ID) string) string {
 	text := strings.Join(t.Scopes, " ")
 	if t.Owner != "" {
 		text += ", pins of " + t.Owner
+	}
+	if t.Quota > 0 {
+		text += ", up to " + pinset.FormatSize(t.Quota)
 	}
 	if t.NamePrefix != "" {
 		text += ", pins named " + t.NamePrefix + "*"

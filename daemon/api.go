@@ -49,6 +49,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 			return err
 		}
 	}
+	pinning := d.newPinningAPI()
 	functions := apiDaemon{d.cluster, d.status, d.members, d}
 	routes := httpapi.AdminRoutes(functions, d.web)
 	routes = append(routes, httpapi.ClusterRoutes(functions)...)
@@ -57,6 +58,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 	d.api, err = httpapi.New(cfg, httpapi.Deps{
 		Daemon: functions, Routes: routes, Authorise: d.authorise, Metrics: d.metrics.Handler(), Requests: d.metrics.Request, Web: d.web,
+		PinningAPI: pinning.Serve,
 	})
 	if err != nil {
 		return err
@@ -163,7 +165,7 @@ func grant(t identity.Token, err error) (httpserver.Grant, error) {
 	if err != nil {
 		return httpserver.Grant{}, pinset.Wrap(pinset.KindUnauthorised, err, "check token")
 	}
-	g := httpserver.Grant{User: t.Note, Owner: t.Owner, NamePrefix: t.NamePrefix}
+	g := httpserver.Grant{User: t.Note, Owner: t.Owner, NamePrefix: t.NamePrefix, Quota: t.Quota}
 	for _, s := range t.Scopes {
 		g.Scopes = append(g.Scopes, pinset.Scope(s))
 	}
@@ -187,6 +189,7 @@ func (a apiDaemon) AddToken(_ context.Context, t api.Token, secret string) (text
 	case errors.Is(err, identity.ErrInvalidTokenSecret):
 		return "", api.Token{}, pinset.Wrap(pinset.KindInvalid, err, "create token")
 	}
+	t.Endpoint = a.d.pinningEndpoint(t)
 	return text, t, err
 }
 

@@ -106,6 +106,10 @@ func checkToken(t api.Token) error {
 	switch {
 	case len(t.Scopes) == 0:
 		return pinset.Invalid("the request contains no scope").WithHint("for example: {\"note\": \"cron\", \"scopes\": [\"read\", \"pin\"]}")
+	case t.Quota > 0 && !slices.Equal(t.Scopes, []string{string(pinset.ScopePSA)}): // the other APIs would ignore it
+		return pinset.Invalid("quota: only a token with the scope psa, and no other, can have one").WithHint("pinfold token add --psa NAME --quota 10GB")
+	case slices.Contains(t.Scopes, string(pinset.ScopePSA)) && t.Owner == "":
+		return pinset.Invalid("owner: a token with the scope psa needs one").WithHint("pinfold token add --psa NAME")
 	case !t.Expires.IsZero() && !t.Expires.After(time.Now()):
 		return pinset.Invalid("expires %s: want a time in the future", t.Expires.Format(time.RFC3339))
 	}

@@ -163,6 +163,10 @@ func (c *call) serve() (err error) {
 		c.s.deps.Web.ServeHTTP(c.w, c.r)
 		return nil
 	}
+	if serve := c.s.deps.PinningAPI; serve != nil && strings.HasPrefix(c.r.URL.Path+"/", "/psa/") {
+		c.code = serve(c.w, c.r)
+		return nil
+	}
 	var known bool
 	c.route, c.arg, known = c.s.router.find(c.r)
 	if err := c.authorise(known); err != nil {

@@ -41,6 +41,9 @@ type Deps struct {
 	Authorise httpserver.Authorise // function that returns what a token allows
 	Metrics   http.Handler         // handler that answers GET /metrics
 	Web       Web                  // the web page; nil for none
+	// PinningAPI answers the requests below /psa, checks their tokens, and returns the HTTP status. It may
+	// be nil.
+	PinningAPI func(http.ResponseWriter, *http.Request) int
 	// Requests is called after each response. It may be nil. route is the path of the
 	// endpoint as in docs/openapi.json, or "" for the web page and for unknown paths.
 	Requests func(method, route string, code int, took time.Duration)

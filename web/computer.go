@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -37,6 +38,7 @@ type computerData struct {
 	Days     []eventDay
 	Earlier  bool // whether there are events before those in Days
 	Phone    *phoneDialog
+	Pinning  *api.PinningService // values of a new token for the Pinning Service API, or nil
 }
 
 type memberConnection struct{ Name, How string }
@@ -83,6 +85,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	}
 	d.AsNode, _ = client.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
 	d.describe(v)
+	d.Pinning = s.newPinningService(r)
 	if r.URL.Query().Has("phone") {
 		d.Phone = s.phoneDialog()
 	}

@@ -419,7 +419,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "POST /tokens":
 		var ask api.NewToken
 		_ = json.NewDecoder(r.Body).Decode(&ask)
-		ask.ID = fmt.Sprint("id", len(a.tokens))
+		ask.ID, ask.Created = fmt.Sprint("id", len(a.tokens)), time.Now()
 		a.tokens = append(a.tokens, api.MadeToken{Token: ask.Token, Text: "secret-" + ask.ID})
 		lines = append(lines, a.tokens[len(a.tokens)-1])
 	default:

@@ -36,12 +36,13 @@ type Config struct {
 // Server answers the requests of browsers. It is safe for concurrent use.
 type Server struct {
 	Config
-	routes  http.ServeMux
-	logins  logins
-	tree    resultCache[[]pinset.TreeCluster]
-	invite  atomic.Pointer[pinset.Invite] // the latest one that the user has created
-	network resultCache[pinset.Connectivity]
-	plans   resultCache[plan.Plan]
+	routes       http.ServeMux
+	logins       logins
+	tree         resultCache[[]pinset.TreeCluster]
+	invite       atomic.Pointer[pinset.Invite] // the latest one that the user has created
+	pinningToken atomic.Pointer[api.MadeToken] // the latest one that the user has created
+	network      resultCache[pinset.Connectivity]
+	plans        resultCache[plan.Plan]
 }
 
 // New returns a Server with all pages of the web interface.
@@ -84,6 +85,7 @@ func New(c Config) *Server {
 	s.action("POST /web/clusters/join", s.clusterPage, s.joinCluster)
 	s.page("GET /web/computer", s.computer)
 	s.action("POST /web/computer/settings", s.computer, s.changeSettings)
+	s.action("POST /web/computer/pinning", s.computer, s.createPinningToken)
 	s.action("POST /web/computer/pause", s.computer, s.pause)
 	return s
 }

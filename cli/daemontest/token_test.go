@@ -22,6 +22,9 @@ func TestTokenCommands(t *testing.T) {
 		{"token add cron --scope read --expire-in -1h", 2, "want a time greater than 0"},
 		{"token add cron --scope read --secret bearer:short", 2, "at least 24"},
 		{"token add cron --scope read --peer nobody", 3, "nobody"},
+		{"token add --psa app --scope read", 2, "cannot be combined"},
+		{"token add --psa app --quota lots", 2, "--quota lots"},
+		{"token add cron --scope pin --quota 1GB", 2, "only a token with the scope psa"},
 		{"token rm 0123", 3, "hint: pinfold token ls"},
 	} {
 		if code, out, errs := run(strings.Fields(tc.args)...); code != tc.code || !strings.Contains(errs, tc.says) || out != "" {
@@ -54,5 +57,12 @@ func TestTokenCommands(t *testing.T) {
 	}
 	if _, out, _ := run("token", "ls", "--json"); strings.Contains(out, made.ID) || strings.Count(out, "\n") != 2 {
 		t.Errorf("after rm: %s", out)
+	}
+	_, out, errs = run("token", "add", "--psa", "laptop", "--quota", "10GB")
+	_, list, _ := run("token", "ls")
+	for _, want := range []string{"ipfs pin remote service add pinfold http://", "/psa pinfold-token-", "API endpoint", "psa, pins of laptop, up to 10 GB"} {
+		if !strings.Contains(clitest.Unwrap(out+list), want) {
+			t.Errorf("--psa lacks %q:\n%s%s%s", want, out, errs, list)
+		}
 	}
 }

@@ -16,8 +16,9 @@ import (
 
 // Daemon is an ipfs daemon that runs until its test ends.
 type Daemon struct {
-	API  string // multiaddress of the daemon's RPC API
-	Repo string // path of the daemon's repository ($IPFS_PATH)
+	Env  []string // further environment variables of the daemon and of commands, as NAME=VALUE
+	API  string   // multiaddress of the daemon's RPC API
+	Repo string   // path of the daemon's repository ($IPFS_PATH)
 	ID   string
 
 	t      testing.TB
@@ -123,6 +124,7 @@ func isolated() []Config {
 func (d *Daemon) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(d.bin, args...)
 	cmd.Env = append(os.Environ(), "IPFS_PATH="+d.Repo, "IPFS_TELEMETRY=off", "GOLOG_LOG_LEVEL=error")
+	cmd.Env = append(cmd.Env, d.Env...)
 	return cmd
 }
 
