@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"strings"
 	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -80,7 +82,39 @@ func (c *Cluster) Adopt(ctx context.Context, template pinset.Pin, roots ...pinse
 	if err := c.checkTemplate(template); err != nil {
 		return err
 	}
-	a := adder{c: c, opts: pinset.AddOptions{RenameExisting: true}, template: template, pinName: c.tracker.PinName(template.Name)}
+	return adopt(ctx, c, pinset.AddOptions{RenameExisting: true}, template, roots)
+}
+
+// AddCAR stores the blocks of a CAR file on the IPFS node, and pins the given roots as Add does,
+// unless opts.NoPin is set. It sets the Size of each root. The error is of kind Invalid if a
+// block of a root to pin is neither in the file nor on the node.
+func AddCAR(ctx context.Context, c *Cluster, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
+	if err := c.checkTemplate(template); err != nil {
+		return err
+	}
+	if err := c.node.ImportCAR(ctx, file); err != nil {
+		return c.addError(err)
+	}
+	for i, r := range roots {
+		size, err := c.node.DAGSize(ctx, r.CID, pinset.Recursive)
+		switch {
+		case err == nil:
+			roots[i].Size, roots[i].Distinct = size.Bytes, size.Bytes
+		case !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound:
+			return err
+		case !opts.NoPin:
+			return pinset.Invalid("the CAR file does not contain all blocks of %s: %v", r.CID, err).
+				WithHint("to fetch the rest from the network: pinfold pin add %s", r.CID)
+		}
+	}
+	if opts.NoPin {
+		return nil
+	}
+	return c.addError(adopt(ctx, c, opts, template, roots))
+}
+
+func adopt(ctx context.Context, c *Cluster, opts pinset.AddOptions, template pinset.Pin, roots []pinset.Added) error {
+	a := adder{c: c, opts: opts, template: template, pinName: c.tracker.PinName(template.Name)}
 	defer a.settle()
 	for _, r := range roots {
 		if err := c.node.PinAdded(ctx, r.CID, a.pinName); err != nil {

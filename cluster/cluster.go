@@ -24,6 +24,7 @@ package cluster
 
 import (
 	"context"
+	"io"
 	"iter"
 	"log/slog"
 	"sync/atomic"
@@ -134,6 +135,7 @@ type Tracker interface {
 // Node is this peer's IPFS node; see package ipfsclient.
 type Node interface {
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]
+	ImportCAR(ctx context.Context, data io.Reader) error
 	PinAdded(ctx context.Context, root cid.Cid, pinName string) error
 	Sync(ctx context.Context) error
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"strings"
 	"time"
@@ -36,6 +37,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 		return err
 	}
 	cfg := httpapi.Config{AllowRemote: d.cfg.API.AllowRemote, Version: d.opts.Version, ClusterID: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log, Listen: []string{d.cfg.API.Listen}, WebListen: []string{d.cfg.Web.Listen}}
+	cfg.Public = d.cfg.publicURL()
 	local := client.New(d.opts.Dir.Socket(), "")
 	if d.opts.API == nil {
 		cfg.Socket = d.opts.Dir.Socket()
@@ -76,6 +78,12 @@ type apiDaemon struct {
 }
 
 func (a apiDaemon) Health(ctx context.Context) []health.Finding { return a.d.health(ctx) }
+
+func (a apiDaemon) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
+	return cluster.AddCAR(ctx, a.Cluster, file, roots, opts, template)
+}
+
+func (a apiDaemon) Bandwidth() map[string]pinset.Bandwidth { return a.d.network.Bandwidth() }
 
 func (a apiDaemon) StateInfo() (pinset.StateInfo, error)          { return a.d.state.Info() }
 func (a apiDaemon) Compact()                                      { a.d.state.Compact() }
@@ -210,9 +218,13 @@ func (d *Daemon) newWeb(api *client.Client) *web.Server {
 	})
 }
 
-// webAddrs returns the URLs of the web page, beginning with the one for this computer.
+// webAddrs returns the URLs of the web page, beginning with that of the reverse proxy, or
+// else the one for this computer.
 func (d *Daemon) webAddrs() []string {
 	var out []string
+	if public := d.cfg.publicURL().String(); public != "" && d.cfg.API.Listen != "" {
+		out = append(out, public)
+	}
 	for _, addr := range d.api.Addrs() {
 		scheme, at, isURL := strings.Cut(addr, "://")
 		if !isURL {
@@ -228,6 +240,12 @@ func (d *Daemon) webAddrs() []string {
 		out = append(out, addr)
 	}
 	return out
+}
+
+// publicURL returns the setting api.url.
+func (c Config) publicURL() httpserver.PublicURL {
+	u, _ := httpserver.ParsePublicURL(c.API.URL) // there is no error, because the configuration was validated
+	return u
 }
 
 // localIP returns this computer's address in its local network, or 127.0.0.1 if it is not

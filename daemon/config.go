@@ -12,6 +12,7 @@ import (
 	dht "github.com/libp2p/go-libp2p-kad-dht"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker"
 )
@@ -70,6 +71,7 @@ type Config struct {
 
 	API struct {
 		Listen      string `key:"api.listen" doc:"address of the REST API; empty turns it off"`
+		URL         string `key:"api.url" doc:"address under which your reverse proxy offers the web page and the APIs, such as 'https://example.org/pinfold'"`
 		AllowRemote bool   `key:"api.allow_remote" doc:"allow connections to the REST API from other computers, without encryption"`
 	}
 
@@ -211,6 +213,9 @@ func (c Config) Validate() error {
 	}
 	if err := c.validateGateway(); err != nil {
 		return err
+	}
+	if _, err := httpserver.ParsePublicURL(c.API.URL); err != nil {
+		return pinset.Wrap(pinset.KindInvalid, err, "api.url")
 	}
 	if err := c.validateTraffic(); err != nil {
 		return err

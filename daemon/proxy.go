@@ -68,7 +68,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 		return err
 	}
 	cfg := httpproxy.Config{
-		Config: httpserver.Config{Name: "proxy", AllowRemote: at.AllowRemote, Origins: at.Origins, Hosts: at.Hosts, TLS: secure},
+		Config: httpserver.Config{Name: "proxy", AllowRemote: at.AllowRemote, Origins: at.Origins, Hosts: at.Hosts, TLS: secure, Public: d.cfg.publicURL()},
 		Socket: at.Socket, KeepFiles: at.KeepFiles, Version: d.opts.Version,
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log,
 		NodeKey: nodeKey.Private(), Member: func() string { return d.settings.config().Name },

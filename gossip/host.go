@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/big"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -184,9 +185,10 @@ func (n *Network) Traffic() (in, out uint64) { return n.traffic.in.Load(), n.tra
 type trafficCounter struct {
 	metrics.Reporter
 	in, out atomic.Uint64
+
+	mu        sync.Mutex
+	protocols map[protocol.ID]*protocolTraffic
 }
 
-func (t *trafficCounter) LogSentMessage(n int64)                           { t.out.Add(uint64(n)) }
-func (t *trafficCounter) LogRecvMessage(n int64)                           { t.in.Add(uint64(n)) }
-func (t *trafficCounter) LogSentMessageStream(int64, protocol.ID, peer.ID) {}
-func (t *trafficCounter) LogRecvMessageStream(int64, protocol.ID, peer.ID) {}
+func (t *trafficCounter) LogSentMessage(n int64) { t.out.Add(uint64(n)) }
+func (t *trafficCounter) LogRecvMessage(n int64) { t.in.Add(uint64(n)) }

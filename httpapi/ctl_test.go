@@ -52,6 +52,7 @@ func TestClusterCtl(t *testing.T) {
 		{"health graph", false, []string{testPeer("bob").String()}},
 		{"health metrics", false, []string{"ping", "freespace"}},
 		{"health metrics freespace", false, []string{testPeer("bob").String() + " | freespace: 0"}},
+		{"health bandwidth", false, []string{"/meshsub/1.2.0"}},
 		{"health alerts", false, []string{"ipfs-offline"}},
 		{"add " + file, false, []string{"added", testCID("hello.txt").String(), "hello.txt"}},
 		{"add --cid-version 1 --name n -w --no-stream " + file, false, []string{"hello.txt"}},

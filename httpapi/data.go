@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"iter"
 	"net/http"
@@ -66,7 +67,9 @@ func (p params) addOptions() pinset.AddOptions {
 		o.Layout.Hash, o.CIDVersion = code, 1 // CIDs of version 0 support only sha2-256
 	}
 	o.NoPin = p.flag("no-pin") || !p.flagOr("pin", true)
-	p.oneOf("format", "unixfs")
+	if p.oneOf("format", "unixfs", "car") == "car" && (o.Wrap || o.OnlyHash) {
+		p.bad("format", "unixfs with wrap-with-directory or only-hash")
+	}
 	p.oneOf("encoding", "json")
 	for _, name := range []string{"shard", "nocopy"} {
 		if p.flag(name) {
@@ -106,7 +109,11 @@ func (s *Server) add(c *call) error {
 		return pinset.Wrap(pinset.KindInternal, err, "begin the response before the whole request was read")
 	}
 	dir = httpserver.NewUpload(dir, &opts)
-	added := httpserver.AfterUpload(c.r, c.daemon.Add(c.ctx(), dir, opts, template))
+	add := c.daemon.Add
+	if c.params.Get("format") == "car" {
+		add = c.addCARs
+	}
+	added := httpserver.AfterUpload(c.r, add(c.ctx(), dir, opts, template))
 	object := func(a pinset.Added) api.Added {
 		o := api.NewAdded(a)
 		if opts.IsRoot(a) {
@@ -130,6 +137,38 @@ func (s *Server) add(c *call) error {
 	}
 	c.w.Header().Set("X-Chunked-Output", "1")
 	return jsonLines(c, added, object)
+}
+
+// maxBlock is the maximum size of a block that IPFS nodes can exchange, in bytes.
+const maxBlock = 2 << 20
+
+// addCARs is like Daemon.Add for an upload of CAR files. It yields the roots of each file.
+func (c *call) addCARs(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error] {
+	return func(yield func(pinset.Added, error) bool) {
+		for f, err := range httpserver.CARs(dir) {
+			if err == nil && len(f.Roots) == 0 && !opts.NoPin {
+				err = errors.New("it names no root to pin")
+			}
+			if err != nil {
+				yield(pinset.Added{}, pinset.Wrap(pinset.KindInvalid, err, "read the CAR file"))
+				return
+			}
+			var roots []pinset.Added
+			for _, k := range f.Roots {
+				roots = append(roots, pinset.Added{Path: cmp.Or(f.Name, k.String()), CID: k})
+			}
+			f.MaxBlock = maxBlock
+			if err := c.daemon.AddCAR(ctx, f, roots, opts, template); err != nil {
+				yield(pinset.Added{}, cmp.Or(f.Err(), err))
+				return
+			}
+			for _, r := range roots {
+				if !yield(r, nil) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // data responds with the bytes of a file, a tar archive, or the entries of a directory.

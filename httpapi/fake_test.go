@@ -473,6 +473,15 @@ func (f *fake) Add(_ context.Context, dir files.Directory, o pinset.AddOptions, 
 	}
 }
 
+func (f *fake) AddCAR(_ context.Context, file io.Reader, _ []pinset.Added, _ pinset.AddOptions, _ pinset.Pin) error {
+	_, err := io.Copy(io.Discard, file)
+	return err
+}
+
+func (f *fake) Bandwidth() map[string]pinset.Bandwidth {
+	return map[string]pinset.Bandwidth{"/meshsub/1.2.0": {TotalIn: 1000, TotalOut: 2000}}
+}
+
 var errStopped = errors.New("stopped")
 
 func (f *fake) addDir(dir files.Directory, at string, yield func(pinset.Added, error) bool) error {

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"io"
 	"iter"
 	"net"
 	"net/http"
@@ -44,6 +45,7 @@ type Daemon interface {
 
 	// Data. Paths have the form /ipfs/CID/name/name.
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
+	AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error
 	Open(ctx context.Context, path string) (files.Node, error)
 	List(ctx context.Context, path string) iter.Seq2[pinset.Link, error]
 	Stat(ctx context.Context, path string) (pinset.Link, error)
@@ -63,6 +65,7 @@ type Daemon interface {
 
 	// This peer
 	Health(ctx context.Context) []health.Finding
+	Bandwidth() map[string]pinset.Bandwidth
 }
 
 // Web is the web page. It answers all requests for / and for paths below /web.

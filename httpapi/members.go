@@ -147,6 +147,8 @@ func (s *Server) graph(c *call) error {
 	return c.json(g, nil)
 }
 
+func (s *Server) bandwidth(c *call) error { return c.json(c.daemon.Bandwidth(), nil) }
+
 func (s *Server) alerts(c *call) error {
 	self := c.daemon.Self(c.ctx())
 	var out []api.Alert

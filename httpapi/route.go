@@ -50,6 +50,7 @@ func (s *Server) routes() []route {
 		{"GET", "/metrics", "", nil, s.metrics},
 		{"GET", "/id", read, nil, s.id},
 		{"GET", "/health/graph", read, nil, s.graph},
+		{"GET", "/health/bandwidth", read, nil, s.bandwidth},
 		{"GET", "/health/alerts", read, nil, s.alerts},
 		{"GET", "/monitor/metrics", read, nil, s.metricNames},
 		{"GET", "/monitor/metrics/{name}", read, nil, s.metricValues},
@@ -195,6 +196,9 @@ func (c *call) authorise(known bool) error {
 	}
 	scope := c.route.scope
 	if scope == "" && c.r.TLS != nil { // require a token, because everyone on the network can open the web page's address, and the metrics contain the names of members
+		scope = pinset.ScopeRead
+	}
+	if c.route.path == "/metrics" && httpserver.IsForwarded(c.r) { // for the same reason
 		scope = pinset.ScopeRead
 	}
 	public := known && scope == ""

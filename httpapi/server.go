@@ -21,13 +21,14 @@ const (
 
 // Config says where a Server listens.
 type Config struct {
-	Socket      string       // path of the unix socket, "" for none
-	Local       net.Listener // listener for connections inside this process, which have full access; nil for none
-	Listen      []string     // TCP addresses to listen on, as host:port; port 0 means any free port
-	WebListen   []string     // further TCP addresses, which use TLS, for browsers on other computers
-	WebTLS      *tls.Config  // TLS configuration for WebListen
-	WebHosts    []string     // host names under which browsers reach WebListen, in addition to its IP addresses
-	AllowRemote bool         // allow TCP without TLS on addresses other than loopback, although others on the network could then read the tokens
+	Socket      string               // path of the unix socket, "" for none
+	Local       net.Listener         // listener for connections inside this process, which have full access; nil for none
+	Listen      []string             // TCP addresses to listen on, as host:port; port 0 means any free port
+	WebListen   []string             // further TCP addresses, which use TLS, for browsers on other computers
+	WebTLS      *tls.Config          // TLS configuration for WebListen
+	WebHosts    []string             // host names under which browsers reach WebListen, in addition to its IP addresses
+	AllowRemote bool                 // allow TCP without TLS on addresses other than loopback, although others on the network could then read the tokens
+	Public      httpserver.PublicURL // address of the reverse proxy in front of Listen
 	Version     string
 	ClusterID   string
 	ClusterName string
@@ -73,7 +74,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 	s.router = newRouter(routes)
 	var err error
-	if s.Listeners, err = (httpserver.Config{Name: "api", AllowRemote: cfg.AllowRemote}).Open(cfg.Socket, cfg.Listen); err != nil {
+	if s.Listeners, err = (httpserver.Config{Name: "api", AllowRemote: cfg.AllowRemote, Public: cfg.Public}).Open(cfg.Socket, cfg.Listen); err != nil {
 		return nil, err
 	}
 	web, err := httpserver.Config{Name: "web", TLS: cfg.WebTLS, Hosts: cfg.WebHosts}.Open("", cfg.WebListen)

@@ -97,7 +97,25 @@ func (c *call) statusesOf(ids []cid.Cid, local bool) iter.Seq2[pinset.Summary, e
 
 func (c *call) statusLines(seq iter.Seq2[pinset.Summary, error]) error {
 	var e api.Encoder
-	return lines(c, seq, e.Status)
+	return lines(c, seq, func(b []byte, s pinset.Summary) []byte { return e.Status(b, c.withKnownStatuses(s)) })
+}
+
+// withKnownStatuses replaces the statuses that ipfs-cluster lacks, because its clients would show
+// them as undefined. These clients send no Accept header.
+func (c *call) withKnownStatuses(s pinset.Summary) pinset.Summary {
+	if c.r.Header.Get("Accept") != "" {
+		return s
+	}
+	s.Holdings = slices.Clone(s.Holdings)
+	for i, h := range s.Holdings {
+		switch h.Status {
+		case pinset.StatusWaiting:
+			s.Holdings[i].Status = pinset.StatusPinning
+		case pinset.StatusRefused:
+			s.Holdings[i].Status = pinset.StatusPinError
+		}
+	}
+	return s
 }
 
 // hideOtherOwners removes the pins that the client may not see. It returns false if the
@@ -125,7 +143,7 @@ func (c *call) statusBy(ask func(context.Context, cid.Cid) (pinset.Summary, erro
 	}
 	st, err := ask(c.ctx(), id)
 	c.hideOtherOwners(&st)
-	return c.json(api.NewStatus(st), err)
+	return c.json(api.NewStatus(c.withKnownStatuses(st)), err)
 }
 
 // recoverAll retries all failed pins, and lists the CIDs that some members still have to

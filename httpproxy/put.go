@@ -14,7 +14,6 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 	ipldlegacy "github.com/ipfs/go-ipld-legacy"
-	car "github.com/ipld/go-car/v2"
 	_ "github.com/ipld/go-ipld-prime/codec/cbor" // this import and the next four register the codecs of Kubo
 	_ "github.com/ipld/go-ipld-prime/codec/dagcbor"
 	_ "github.com/ipld/go-ipld-prime/codec/dagjson"
@@ -24,6 +23,7 @@ import (
 	"github.com/ipld/go-ipld-prime/node/basicnode"
 	mc "github.com/multiformats/go-multicodec"
 
+	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/kuborpc"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -298,21 +298,16 @@ func (c *call) importCARs(dir files.Directory, store func(io.Reader, *importStat
 	var roots []cid.Cid
 	var stats importStats
 	seen := cid.NewSet()
-	for f, err := range uploadedFiles(dir) {
+	for f, err := range httpserver.CARs(dir) {
 		if err != nil {
 			return nil, err
 		}
-		var header bytes.Buffer
-		in, err := car.NewBlockReader(io.TeeReader(f, &header))
-		if err != nil {
-			return nil, err
-		}
-		for _, k := range in.Roots {
+		for _, k := range f.Roots {
 			if seen.Visit(k) {
 				roots = append(roots, k)
 			}
 		}
-		if err := store(io.MultiReader(&header, f), &stats); err != nil {
+		if err := store(f, &stats); err != nil {
 			return nil, err
 		}
 	}

@@ -55,6 +55,14 @@ func (s *Status) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
+// Bandwidth is the traffic of one libp2p protocol, as in ipfs-cluster.
+type Bandwidth struct {
+	TotalIn  uint64  `json:"total_in"` // bytes
+	TotalOut uint64  `json:"total_out"`
+	RateIn   float64 `json:"rate_in"` // bytes per second
+	RateOut  float64 `json:"rate_out"`
+}
+
 // Progress counts the blocks and bytes of a DAG that the IPFS node has fetched.
 type Progress struct {
 	Blocks uint64 `json:"blocks"`

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -43,6 +44,9 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 	scheme, setting := "http://", "api.listen"
 	if r.TLS != nil {
 		scheme, setting = "https://", "web.listen"
+	}
+	if origin := httpserver.PublicURLOf(r).Origin; origin != "" {
+		scheme, setting = origin[:strings.Index(origin, "://")+len("://")], "api.url"
 	}
 	for _, link := range links {
 		if strings.HasPrefix(link, scheme) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -92,7 +93,7 @@ func (s *Server) Session(r *http.Request) string {
 // counts only under the prefix of its session.
 func (s *Server) cookie(r *http.Request) (id, token string) {
 	for _, c := range r.CookiesNamed(s.cookieName()) { // servers on other ports can set cookies with this name too
-		if id, token, _ = strings.Cut(c.Value, "."); prefixFor(token) == prefixOf(r) {
+		if id, token, _ = strings.Cut(c.Value, "."); prefixFor(token) == sessionPrefixOf(r) {
 			return id, token
 		}
 	}
@@ -112,7 +113,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	}
 	s.removeExpired(r)
 	browser := browserName(r.UserAgent())
-	if r.TLS != nil {
+	if isRemote(r) {
 		browser += " over your network"
 	}
 	token := api.Token{Note: sessionNote + " in " + browser, Scopes: []string{string(pinset.ScopeAdmin)},
@@ -122,14 +123,14 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	prefix := prefixFor(made.Text)
+	prefix := httpserver.PublicURLOf(r).Path + prefixFor(made.Text)
 	s.setCookie(w, r, prefix, made.ID+"."+made.Text, int(sessionTime/time.Second))
 	http.Redirect(w, r, prefix+"/", http.StatusSeeOther)
 }
 
 func (s *Server) setCookie(w http.ResponseWriter, r *http.Request, prefix, value string, maxAge int) {
 	http.SetCookie(w, &http.Cookie{
-		Name: s.cookieName(), Value: value, Path: prefix + "/", MaxAge: maxAge, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode,
+		Name: s.cookieName(), Value: value, Path: prefix + "/", MaxAge: maxAge, HttpOnly: true, Secure: httpserver.IsEncrypted(r), SameSite: http.SameSiteLaxMode,
 	})
 }
 

@@ -7,12 +7,15 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+
+	"github.com/pinfold/pinfold/internal/httpserver"
 )
 
 // Browsers send a cookie to every port of its host, and so to other people's servers on
 // 127.0.0.1. Each session therefore has a secret path prefix, and its cookies are limited to
 // that path. Handlers and templates use paths without the prefix: StripPrefix removes it
-// from requests, and render and redirect add it to responses.
+// from requests, and render and redirect add it to responses. Behind a reverse proxy,
+// they also add the path under which it offers the page.
 
 // prefixPattern matches the prefix at the beginning of a path. static/app.js has the same pattern.
 var prefixPattern = regexp.MustCompile(`^/session/[0-9a-f]{32}`)
@@ -37,8 +40,15 @@ func (s *Server) StripPrefix(r *http.Request) *http.Request {
 	return r
 }
 
-// prefixOf returns the prefix that StripPrefix has removed from r, or "".
-func prefixOf(r *http.Request) string {
+// prefixOf returns what the browser has put before the path of r: the path of the reverse proxy,
+// and the session's prefix. Both can be empty.
+func prefixOf(r *http.Request) string { return httpserver.PublicURLOf(r).Path + sessionPrefixOf(r) }
+
+// isRemote reports whether the browser may run on another device than this peer.
+func isRemote(r *http.Request) bool { return r.TLS != nil || httpserver.IsForwarded(r) }
+
+// sessionPrefixOf returns the prefix that StripPrefix has removed from r, or "".
+func sessionPrefixOf(r *http.Request) string {
 	prefix, _ := r.Context().Value(prefixKey{}).(string)
 	return prefix
 }

@@ -159,7 +159,7 @@ func returnPath(r *http.Request) string {
 }
 
 func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f pageFunc, failed error) {
-	v := &view{Remote: r.TLS != nil, Notice: s.takeNotice(w, r), Form: r.PostForm}
+	v := &view{Remote: isRemote(r), Notice: s.takeNotice(w, r), Form: r.PostForm}
 	if failed != nil {
 		v.Problem = &problem{r.PostForm.Get("form"), sentence(failed.Error()), sentence(pinset.HintOf(failed))}
 	}

@@ -22,34 +22,85 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
-// TestNginx runs the nginx configuration in docs/guide/access-tokens.md in front of a peer.
+// TestNginx runs the nginx configurations in docs/guide/reverse-proxy.md in front of a peer.
 // Without a token, clients must not be able to do anything.
 func TestNginx(t *testing.T) {
+	for _, tc := range []struct{ name, host, base string }{{"own host", "pins.example.org", ""}, {"path", "example.org", "/pinfold"}} {
+		t.Run(tc.name, func(t *testing.T) {
+			api, proxy, https, plain := freePort(t), freePort(t), freePort(t), freePort(t)
+			startNginx(t, strings.NewReplacer("443 ssl", https+" ssl; listen 127.0.0.1:"+plain, "9094", api, "9095", proxy).Replace(recipe(t, tc.host)))
+			public := "https://" + tc.host + ":" + https + tc.base
+			// proxy.anonymous keeps its default, because the header alone must be enough.
+			p := clitest.StartWith(t, map[string]string{"api.listen": "127.0.0.1:" + api, "proxy.listen": "127.0.0.1:" + proxy, "api.url": public})
+			t.Run("page", func(t *testing.T) { testPageBehindNginx(t, p, public) })
+			testAPIsBehindNginx(t, p, https+tc.base)
+			token, _ := os.ReadFile(filepath.Join(p.Dir, "admin.token"))
+			remote := "--api http://127.0.0.1:" + plain + tc.base + " --token " + strings.TrimSpace(string(token))
+			p.Expect(clitest.Command{Args: remote + " status"}, clitest.Command{Args: remote + " pin ls", Text: []string{"file99"}})
+		})
+	}
+}
+
+// recipe returns the guide's configuration of the server with the given name.
+func recipe(t *testing.T, host string) string {
+	t.Helper()
+	guide, err := os.ReadFile("../../docs/guide/reverse-proxy.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, rest := range strings.Split(string(guide), "```nginx\n")[1:] {
+		if server, _, _ := strings.Cut(rest, "```"); strings.Contains(server, "server_name "+host+";") {
+			return server
+		}
+	}
+	t.Fatalf("the guide has no server %s", host)
+	return ""
+}
+
+// startNginx runs nginx with the given server until the test ends.
+func startNginx(t *testing.T, server string) {
+	t.Helper()
 	nginx, err := exec.LookPath("nginx")
 	if err != nil || testing.Short() {
 		t.Skip("needs nginx, and not with -short")
 	}
-	guide, err := os.ReadFile("../../docs/guide/access-tokens.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, _ := strings.Cut(string(guide), "```nginx\n")
-	server, _, _ := strings.Cut(rest, "```")
-	dir, api, proxy, https := t.TempDir(), freePort(t), freePort(t), freePort(t)
+	dir := t.TempDir()
 	writeCertificate(t, dir)
-	server = strings.NewReplacer("443", https, "/etc/ssl", dir, "9094", api, "9095", proxy).Replace(server)
-	config := fmt.Sprintf("daemon off; pid %[1]s/pid; error_log stderr;\nevents {}\nhttp { access_log off; client_body_temp_path %[1]s/body; proxy_temp_path %[1]s/proxy;\n%[2]s}\n", dir, server)
+	config := fmt.Sprintf("daemon off; master_process off; pid %[1]s/pid; error_log stderr;\nevents {}\nhttp { access_log off; client_body_temp_path %[1]s/body; proxy_temp_path %[1]s/proxy;\n%[2]s}\n",
+		dir, strings.ReplaceAll(server, "/etc/ssl", dir))
 	if err := os.WriteFile(filepath.Join(dir, "conf"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := clitest.StartWith(t, map[string]string{"api.listen": "127.0.0.1:" + api, "proxy.listen": "127.0.0.1:" + proxy, "proxy.anonymous": ""})
-	var log strings.Builder
-	cmd := exec.CommandContext(t.Context(), nginx, "-p", dir, "-e", "stderr", "-c", filepath.Join(dir, "conf"))
-	cmd.Stderr = &log
+	cmd := exec.Command(nginx, "-p", dir, "-e", "stderr", "-c", filepath.Join(dir, "conf"))
+	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = cmd.Process.Signal(os.Interrupt); _ = cmd.Wait() }()
+	t.Cleanup(func() { _ = cmd.Process.Signal(os.Interrupt); _ = cmd.Wait() })
+	kubotest.Eventually(t, clitest.Patience, "nginx listens", func() error {
+		_, err := os.Stat(filepath.Join(dir, "pid"))
+		return err
+	})
+}
+
+// TestBareNginxIsNotLocal checks a configuration in which somebody has forgotten the headers.
+func TestBareNginxIsNotLocal(t *testing.T) {
+	proxy, port := freePort(t), freePort(t)
+	startNginx(t, "server { listen 127.0.0.1:"+port+"; location / { proxy_http_version 1.0; proxy_pass http://127.0.0.1:"+proxy+"; } }")
+	clitest.StartWith(t, map[string]string{"proxy.listen": "127.0.0.1:" + proxy})
+	for port, want := range map[string]int{port: 401, proxy: 200} {
+		resp, err := http.Post("http://127.0.0.1:"+port+"/api/v0/pin/ls", "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _ = resp.Body.Close(); resp.StatusCode != want {
+			t.Errorf("status %d, want %d", resp.StatusCode, want)
+		}
+	}
+}
+
+// testAPIsBehindNginx uses the APIs. https is the port of nginx, followed by the path.
+func testAPIsBehindNginx(t *testing.T, p clitest.Peer, https string) {
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, Timeout: clitest.Patience}
 	defer client.CloseIdleConnections()
 	ask := func(method, path, token string) (code int, body string) {
@@ -81,7 +132,10 @@ func TestNginx(t *testing.T) {
 		method, path   string
 		without, admin int
 	}{
-		{"GET", "/pins", 401, 204},
+		{"GET", "/peers", 401, 200},
+		{"GET", "/metrics", 401, 200},
+		{"GET", "/health/bandwidth", 401, 200},
+		{"PUT", "/pins", 401, 405},
 		{"POST", "/pins/bafkqabtimvwgy3yk", 401, 200},
 		{"POST", "/api/v0/pin/ls", 401, 200},
 		{"POST", "/api/v0/pin/rm?arg=bafkqabtimvwgy3yk", 401, 200},

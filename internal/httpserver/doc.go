@@ -12,7 +12,8 @@
 //     the address.
 //
 // A unix socket refuses requests from browsers. Requests that a reverse proxy has forwarded
-// do not count as local, so they need a token.
+// do not count as local, so they need a token. If the proxy's address is configured, only
+// pages from there may send such requests. See Rules.BehindProxy.
 //
 // The package also reads the token of a request. The caller's Authorise function decides
 // what the token allows.

@@ -43,6 +43,7 @@ type Config struct {
 	TLS         *tls.Config // TLS configuration of the TCP listeners; nil for unencrypted HTTP
 	Hosts       []string    // additional host names under which clients reach the API
 	Origins     []string    // origins of web pages that may use the API, such as "https://example.org"
+	Public      PublicURL   // address of the reverse proxy in front of the TCP listeners
 }
 
 // Listener is a network listener with its access rules.
@@ -92,7 +93,7 @@ func (c Config) openTCP(addr string) (Listener, error) {
 	if err != nil {
 		return Listener{}, c.listenError(addr, err)
 	}
-	rules := Rules{Remote: !local, Port: strconv.Itoa(l.Addr().(*net.TCPAddr).Port), Hosts: normalize(c.Hosts), Origins: normalize(c.Origins)}
+	rules := Rules{Remote: !local, Port: strconv.Itoa(l.Addr().(*net.TCPAddr).Port), Hosts: normalize(c.Hosts), Origins: normalize(c.Origins), Public: c.Public}
 	if c.TLS != nil {
 		return Listener{tls.NewListener(l, c.TLS), rules, "https://" + l.Addr().String()}, nil
 	}
@@ -200,7 +201,7 @@ func (ls Listeners) Serve(ctx context.Context, log *slog.Logger, newHandler func
 	servers := make([]*http.Server, len(ls))
 	for i, l := range ls {
 		servers[i] = &http.Server{
-			Handler: limitWrites(newHandler(l.Rules)), ReadHeaderTimeout: HeaderTimeout, IdleTimeout: IdleTimeout, MaxHeaderBytes: MaxHeader,
+			Handler: limitWrites(l.Rules.BehindProxy(newHandler(l.Rules))), ReadHeaderTimeout: HeaderTimeout, IdleTimeout: IdleTimeout, MaxHeaderBytes: MaxHeader,
 			BaseContext: func(net.Listener) context.Context { return ctx }, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 		}
 		running.Go(func() {

@@ -21,8 +21,9 @@ type Rules struct {
 	Peers   bool // whether the clients are cluster members; the field RemoteAddr of a request then contains the client's peer ID
 	Remote  bool // whether other machines can connect to the listener
 	Port    string
-	Hosts   []string // additional host names under which clients reach the API
-	Origins []string // origins of web pages that may use the API
+	Hosts   []string  // additional host names under which clients reach the API
+	Origins []string  // origins of web pages that may use the API
+	Public  PublicURL // address of the reverse proxy in front of the listener
 }
 
 // Check refuses requests from web pages that are not allowed to use the API.
@@ -34,13 +35,13 @@ func (g Rules) Check(r *http.Request) error {
 	allowed := false
 	for _, origin := range r.Header["Origin"] {
 		if !g.isOwnOrigin(r, origin) {
-			return pinset.Forbidden("web pages from %q may not use this API", origin)
+			return foreignOrigin(r, origin)
 		}
 		allowed = true
 	}
 	for _, referer := range r.Header["Referer"] {
 		if origin := originOf(referer); !g.isOwnOrigin(r, origin) {
-			return pinset.Forbidden("web pages from %q may not use this API", origin)
+			return foreignOrigin(r, origin)
 		}
 		allowed = true
 	}
@@ -60,6 +61,14 @@ func (g Rules) Check(r *http.Request) error {
 	return nil
 }
 
+func foreignOrigin(r *http.Request, origin string) error {
+	err := pinset.Forbidden("web pages from %q may not use this API", origin)
+	if IsForwarded(r) && PublicURLOf(r).Origin == "" {
+		return err.WithHint("if that is your own reverse proxy, restart your peer with: pinfold up --set api.url=URL")
+	}
+	return err
+}
+
 // IsNavigation reports whether the user has opened a page of this server in a browser, by
 // typing its address or following a link. The link may be on another website: opening a
 // page changes nothing in the cluster, and the other website cannot read the response.
@@ -73,21 +82,12 @@ func (g Rules) IsNavigation(r *http.Request) bool {
 
 // IsLocal reports whether a request certainly comes from this machine. It returns false
 // if a reverse proxy has forwarded the request, because the client can then be anywhere.
-func (g Rules) IsLocal(r *http.Request) bool { return !g.Remote && !isForwarded(r) }
-
-func isForwarded(r *http.Request) bool {
-	for name := range r.Header {
-		if name == "Forwarded" || name == "Via" || name == "X-Real-Ip" || strings.HasPrefix(name, "X-Forwarded-") {
-			return true
-		}
-	}
-	return false
-}
+func (g Rules) IsLocal(r *http.Request) bool { return !g.Remote && !IsForwarded(r) }
 
 // AfterUpload delays the results until a forwarded upload is complete, because nginx
 // stops an upload when the response begins. It drops progress reports.
 func AfterUpload(r *http.Request, results iter.Seq2[pinset.Added, error]) iter.Seq2[pinset.Added, error] {
-	if !isForwarded(r) {
+	if !IsForwarded(r) {
 		return results
 	}
 	return func(yield func(pinset.Added, error) bool) {
@@ -115,6 +115,9 @@ func isBrowser(r *http.Request) bool {
 
 func (g Rules) isOwnHost(host string) bool {
 	name, _ := splitHost(host)
+	if g.Public.hasHost(name) {
+		return true
+	}
 	if ip, err := netip.ParseAddr(name); err == nil {
 		return ip.Unmap().IsLoopback() || g.Remote
 	}
@@ -146,6 +149,9 @@ func (g Rules) isOwnOrigin(r *http.Request, origin string) bool {
 	scheme, host, ok := strings.Cut(origin, "://")
 	if g.Socket || !ok || scheme != "http" && scheme != "https" {
 		return false
+	}
+	if public := PublicURLOf(r); public.Origin != "" {
+		return origin == public.Origin
 	}
 	if host == strings.ToLower(r.Host) { // the Host header is valid, because Check has accepted it
 		return true

@@ -5,12 +5,14 @@
 
 // All paths of a session begin with a secret prefix; see session.go. The browser remembers it
 // for people who type the address of the page. Unlike a cookie, localStorage belongs to one port.
-const prefix = location.pathname.match(/^\/session\/[0-9a-f]{32}/)?.[0] ?? ''
+// A reverse proxy can put a path before that prefix. The address of this script contains both.
+const prefix = new URL(document.currentScript.src).pathname.slice(0, -'/web/static/app.js'.length)
+const prefixKey = 'prefix' + prefix.replace(/\/session\/[0-9a-f]{32}$/, '')
 try {
-	const known = localStorage.getItem('prefix')
-	if (document.getElementById('offline')) localStorage.setItem('prefix', prefix)
+	const known = localStorage.getItem(prefixKey)
+	if (document.getElementById('offline')) localStorage.setItem(prefixKey, prefix)
 	else if (document.body.classList.contains('login') && known) {
-		if (known === prefix) localStorage.removeItem('prefix')
+		if (known === prefix) localStorage.removeItem(prefixKey)
 		else location.replace(known + location.pathname.slice(prefix.length) + location.search + location.hash)
 	}
 } catch {} // the user has turned localStorage off
