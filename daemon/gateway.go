@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"net"
-	"net/url"
 	"strings"
 
 	"github.com/ipfs/go-cid"
@@ -11,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -49,9 +49,8 @@ func (c Config) validateGateway() error {
 	if _, _, err := net.SplitHostPort(c.Gateway.Listen); c.Gateway.Listen != "" && err != nil {
 		return pinset.Invalid("gateway.listen %q: want host:port, such as 127.0.0.1:8081", c.Gateway.Listen)
 	}
-	text := strings.TrimSuffix(c.Gateway.URL, "/")
-	if u, err := url.Parse(text); text != "" && (err != nil || u.Host == "" || text != "http://"+u.Host && text != "https://"+u.Host) {
-		return pinset.Invalid("gateway.url %q: want a URL without a path, such as https://files.example.org", c.Gateway.URL)
+	if _, err := httpserver.ParsePublicURL(c.Gateway.URL); err != nil {
+		return pinset.Wrap(pinset.KindInvalid, err, "gateway.url")
 	}
 	return nil
 }

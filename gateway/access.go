@@ -169,7 +169,7 @@ func (g *Gateway) routeName(v *visit, r *http.Request) http.Handler {
 	name, rest, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/ipns/"), "/")
 	if v.local || g.public() {
 		if newest, err := g.cfg.Newest(v.ctx, "/ipns/"+name); err == nil && newest.Defined() {
-			to := url.URL{Path: "/ipfs/" + newest.String() + "/" + rest, RawQuery: r.URL.RawQuery}
+			to := url.URL{Path: httpserver.PublicURLOf(r).Path + "/ipfs/" + newest.String() + "/" + rest, RawQuery: r.URL.RawQuery}
 			return http.RedirectHandler(to.String(), http.StatusFound)
 		}
 	}

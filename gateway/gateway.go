@@ -102,7 +102,8 @@ func (g *Gateway) open() httpserver.Listeners {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.listeners == nil {
-		g.listeners, g.failed = httpserver.Config{Name: "gateway", AllowRemote: true}.Open("", []string{g.cfg.Listen})
+		public, _ := httpserver.ParsePublicURL(g.cfg.URL) // the daemon has validated it
+		g.listeners, g.failed = httpserver.Config{Name: "gateway", AllowRemote: true, Public: public}.Open("", []string{g.cfg.Listen})
 		for i, l := range g.listeners {
 			g.listeners[i].Listener = netutil.LimitListener(l.Listener, maxConnections)
 		}
