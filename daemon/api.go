@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/web"
 )
@@ -80,7 +81,16 @@ type apiDaemon struct {
 func (a apiDaemon) Health(ctx context.Context) []health.Finding { return a.d.health(ctx) }
 
 func (a apiDaemon) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
-	return cluster.AddCAR(ctx, a.Cluster, file, roots, opts, template)
+	ctx, done := ipfsclient.PinnedLater(ctx)
+	err := cluster.AddCAR(ctx, a.Cluster, file, roots, opts, template)
+	var pinned uint64
+	if err == nil && !opts.NoPin {
+		for _, r := range roots {
+			pinned += r.Size
+		}
+	}
+	done(pinned)
+	return err
 }
 
 func (a apiDaemon) Bandwidth() map[string]pinset.Bandwidth { return a.d.network.Bandwidth() }

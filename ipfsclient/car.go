@@ -39,11 +39,41 @@ type countedKey struct{}
 // disk quota itself.
 func Counted(ctx context.Context) context.Context { return context.WithValue(ctx, countedKey{}, true) }
 
+type pendingKey struct{}
+
+// pendingImport is an upload of which it is not known yet whether it will be pinned.
+type pendingImport struct {
+	Upload
+	read uint64 // in bytes
+}
+
+func (p *pendingImport) Read(b []byte) (int, error) {
+	n, err := p.Upload.Read(b)
+	p.read += uint64(n)
+	return n, err
+}
+
+// PinnedLater returns a context for one call of ImportCAR whose data may get no pin. The caller must
+// then call done with the number of bytes that it has pinned. If the file was much larger, it counts
+// towards the disk quota until the next garbage collection.
+func PinnedLater(ctx context.Context) (_ context.Context, done func(pinned uint64)) {
+	p := new(pendingImport)
+	return context.WithValue(ctx, pendingKey{}, p), func(pinned uint64) {
+		if p.Upload != nil {
+			p.Done(pinned > 0 && p.read <= pinned+pinned/8+1024) // the file also has a header, and the CID of each block
+		}
+	}
+}
+
 func (c *Client) ImportCAR(ctx context.Context, data io.Reader) error {
 	if c.startUpload != nil && ctx.Value(countedKey{}) == nil {
 		upload := c.startUpload(ctx, data)
-		defer upload.Done(true)
-		data = upload
+		if p, ok := ctx.Value(pendingKey{}).(*pendingImport); ok && p.Upload == nil {
+			p.Upload, data = upload, p
+		} else {
+			defer upload.Done(true)
+			data = upload
+		}
 	}
 	dir := files.NewMapDirectory(map[string]files.Node{"dag.car": files.NewReaderFile(data)})
 	form := files.NewMultiFileReader(dir, true, false)
