@@ -50,11 +50,24 @@ func openCAR(name string, node files.Node) (_ *CAR, err error) {
 		return nil, errors.New("expected a file")
 	}
 	f := &CAR{Name: name, file: file}
-	if f.blocks, err = car.NewBlockReader(io.TeeReader(file, &f.parsed)); err != nil {
+	if f.blocks, err = car.NewBlockReader(io.TeeReader(file, limitedBuffer{&f.parsed})); err != nil {
 		return nil, err
 	}
 	f.Roots = f.blocks.Roots
 	return f, nil
+}
+
+// maxParsed limits CAR.parsed, in bytes. It is enough for the largest header that go-car accepts.
+const maxParsed = 33 << 20
+
+// limitedBuffer keeps a CARv2 file from filling the memory with the padding before its data.
+type limitedBuffer struct{ to *bytes.Buffer }
+
+func (b limitedBuffer) Write(p []byte) (int, error) {
+	if b.to.Len()+len(p) > maxParsed {
+		return 0, errors.New("the header or its padding is too large")
+	}
+	return b.to.Write(p)
 }
 
 // Err returns the error of kind Invalid with which Read has refused a block, or nil. It may
