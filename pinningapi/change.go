@@ -81,6 +81,9 @@ func (s *Service) admit(ctx context.Context, a *account, g httpserver.Grant, r, 
 	if g.Quota == 0 {
 		return ops, again, nil
 	}
+	if err := s.checkRecords(ctx, r.Owner, g.Quota); err != nil {
+		return nil, again, err
+	}
 	unchecked, err := s.unchecked(ctx, r.Owner, hashCID(r.cid))
 	stays := len(store) > 1 || slices.ContainsFunc(others, func(o request) bool { return o.needsPin() && o.ReplacedBy == "" })
 	if err != nil || again && stays && p.Mode == pinset.Recursive && len(unchecked) == 0 { // the data counts already
@@ -88,6 +91,24 @@ func (s *Service) admit(ctx context.Context, a *account, g httpserver.Grant, r, 
 	}
 	op, err := s.newQuotaCheck(ctx, a, r, old.id, g.Quota)
 	return append(ops, op), again, err
+}
+
+// minRecordRoom is how many bytes the requests of an owner may have, however small the quota is.
+const minRecordRoom = 1 << 20
+
+// checkRecords returns an error if an owner's requests themselves are as large as the quota. Every
+// member stores them, even if their data is tiny or never arrives.
+func (s *Service) checkRecords(ctx context.Context, owner string, quota uint64) error {
+	entries, err := s.cfg.State.Records(ctx, requests.Key(hash(owner)))
+	var bytes uint64
+	for key, value := range entries {
+		bytes += uint64(len(key) + len(value))
+	}
+	if bytes >= max(quota, minRecordRoom) {
+		return pinset.Errorf(pinset.KindRefused, "%w of %s, because the %d requests themselves have %s. Remove some requests, or ask for a larger quota",
+			errOverQuota, pinset.FormatSize(quota), len(entries), pinset.FormatSize(bytes))
+	}
+	return err
 }
 
 // newQuotaCheck returns the change that has a request checked when its size is known. It returns an

@@ -255,6 +255,19 @@ func TestReplaceAndQuota(t *testing.T) {
 		p.awaitNoPin(t, "mixed", data)
 	})
 
+	t.Run("requests cannot fill the members' disks", func(t *testing.T) {
+		a, data := p.account(t, api.PinningToken("flood", 1000)), p.addRaw(t, "tiny")
+		body, last := fmt.Sprintf(`{"cid":%q,"meta":{"a":%q}}`, data, strings.Repeat("a", 16_000)), ""
+		for range 65 { // 1 MiB
+			last = a.do("POST /pins", body, 202).RequestID
+		}
+		if got := a.do("POST /pins", body, 409); got.Error.Reason != "INSUFFICIENT_FUNDS" {
+			t.Errorf("%+v", got)
+		}
+		a.do("DELETE /pins/"+last, "", 202)
+		a.do("POST /pins", body, 202)
+	})
+
 	t.Run("quota", func(t *testing.T) {
 		a := p.account(t, api.PinningToken("limited", 1000))
 		x, y, z := strings.Repeat("x", 600), strings.Repeat("y", 600), strings.Repeat("z", 600)
