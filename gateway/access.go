@@ -118,7 +118,7 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 		return refuse(http.StatusPreconditionFailed, notServed)
 	case v.access == refused:
 		return refuse(http.StatusNotFound, notServed)
-	case v.local && r.Method == http.MethodGet && v.root == p.RootCid() && readsFromStart(r):
+	case v.local && r.Method == http.MethodGet && v.root == p.RootCid() && readsFromStart(r) && !isEmbedded(r):
 		g.cfg.NoteRead(p.String())
 	}
 	return g.handler
@@ -126,6 +126,12 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 
 func refuse(status int, text string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, text, status) })
+}
+
+// isEmbedded reports whether a web page has sent a request without showing it as a page of its own.
+// Such reads do not count, or any website could make the members store more copies.
+func isEmbedded(r *http.Request) bool {
+	return r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Header.Get("Sec-Fetch-Dest") != "document"
 }
 
 // readsFromStart is false for the many requests with which a player moves through a film.

@@ -166,6 +166,19 @@ func TestMembersReadAllPinsAndNothingElse(t *testing.T) {
 	s.expect(member, at(s.diary, ""), 404, notServed)
 }
 
+func TestReadsByOtherWebsitesDoNotCount(t *testing.T) {
+	for dest, want := range map[string]int{"image": 0, "empty": 0, "iframe": 0, "document": 1} {
+		s := newSite(t)
+		s.expect(func(r *http.Request, _ *httpserver.Rules) {
+			r.Header.Set("Sec-Fetch-Site", "cross-site")
+			r.Header.Set("Sec-Fetch-Dest", dest)
+		}, at(s.holiday, "/beach.txt"), 200, "sand")
+		if len(s.reads) != want {
+			t.Errorf("%s: counted the reads %q, want %d", dest, s.reads, want)
+		}
+	}
+}
+
 func TestDirectPinOpensOnlyItsBlock(t *testing.T) {
 	s := newSite(t)
 	s.pins[s.holiday] = pinset.Pin{CID: s.holiday, Mode: pinset.Direct}
