@@ -193,6 +193,19 @@ func TestFurtherPeersGetFreePorts(t *testing.T) {
 	}
 }
 
+// The first peer's addresses lead to its own ports, where the links of another cluster do not work.
+func TestFurtherPeersDoNotInheritPublicAddresses(t *testing.T) {
+	t.Parallel()
+	o := computerOptions(t, "ann")
+	o.Flags["api.url"], o.Flags["gateway.url"] = "https://pins.example.org", "https://files.example.org"
+	valueOf(daemon.NewCluster(t.Context(), o, "one"))
+	o.Flags = nil
+	cfg := valueOf(daemon.Load(daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, "two")).Directory).Config(), nil))
+	if cfg.API.URL != "" || cfg.Gateway.URL != "" {
+		t.Errorf("the second cluster has api.url %q and gateway.url %q, want none", cfg.API.URL, cfg.Gateway.URL)
+	}
+}
+
 func TestNewPeerAsksForNamesAndSpace(t *testing.T) {
 	t.Parallel()
 	o := computerOptions(t, "")
