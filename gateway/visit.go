@@ -50,6 +50,8 @@ type visit struct {
 	begun     atomic.Bool  // whether the header was sent
 	streaming atomic.Bool  // whether the rest of the response needs no memory for links
 	links     atomic.Int64 // number of links in the blocks that were read
+	missed    atomic.Bool  // whether a block could not be read
+	replaced  atomic.Bool  // whether boxo's response is dropped, because another one was sent
 }
 
 type visitKey struct{}
@@ -70,11 +72,19 @@ func (v *visit) WriteHeader(status int) {
 	if v.access != forEveryone || status >= http.StatusBadRequest { // a cache must not serve a link that has ended
 		h.Set("Cache-Control", "private, no-cache")
 	}
+	if status == http.StatusInternalServerError && v.missed.Load() { // GetBlocks cannot tell boxo why it has failed
+		v.replaced.Store(true)
+		http.Error(v.ResponseWriter, errUnavailable.Error(), http.StatusGatewayTimeout)
+		return
+	}
 	v.ResponseWriter.WriteHeader(status)
 }
 
 func (v *visit) Write(p []byte) (n int, err error) {
 	v.WriteHeader(http.StatusOK)
+	if v.replaced.Load() {
+		return len(p), nil
+	}
 	for n < len(p) && err == nil {
 		piece := p[n:min(len(p), n+32<<10)]
 		if err = v.wait(len(piece)); err == nil {
@@ -140,6 +150,7 @@ func (e exchange) GetBlock(ctx context.Context, c cid.Cid) (blocks.Block, error)
 	b, err := e.g.block(ctx, c, !v.local)
 	if err != nil {
 		e.g.cfg.Log.Debug("the gateway cannot read a block", "cid", c, "err", err)
+		v.missed.Store(true)
 		return nil, boxo.NewErrorStatusCode(errUnavailable, http.StatusGatewayTimeout) // err can name members and their files
 	}
 	if err := v.noteLinks(b); err != nil {
