@@ -69,15 +69,13 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, pins []pinset.Pin) {
 	}
 	now, first, expires := time.Now(), e.FirstSeen == 0, lastExpiry(pins)
 	author := func() uint64 {
-		var all peer.ID
-		for _, p := range pins {
-			id, _, err := t.deps.State.Origin(ctx, p.Key())
-			if err != nil || len(pins) > 1 && !p.IsPart() || all != "" && id != all {
-				return 0 // if in doubt, the copy goes into the trash
+		hash, err := t.authorOf(ctx, pins)
+		if err != nil && pins[0].IsPart() { // the part may have changed its owner since its pins were read
+			if current, err := t.deps.State.PinsOf(ctx, pinset.V1(pins[0].CID)); err == nil && len(current) > 0 {
+				hash, _ = t.authorOf(ctx, current)
 			}
-			all = id
 		}
-		return memberHash(all)
+		return hash
 	}
 	e.Place = placeOf(pins)
 	isRoot := pins[0].Metadata[pinset.FilesMetadata] != ""
@@ -97,6 +95,20 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, pins []pinset.Pin) {
 		e.Shortened = now.UnixMilli()
 	}
 	e.Expires, e.Trashed, e.Released = expires, 0, false
+}
+
+// authorOf returns the memberHash of the member that has written a pin, or all pins of a part. It
+// returns 0 if there is no such member.
+func (t *Tracker) authorOf(ctx context.Context, pins []pinset.Pin) (uint64, error) {
+	var all peer.ID
+	for _, p := range pins {
+		id, _, err := t.deps.State.Origin(ctx, p.Key())
+		if err != nil || len(pins) > 1 && !p.IsPart() || all != "" && id != all {
+			return 0, err // if in doubt, the copy goes into the trash
+		}
+		all = id
+	}
+	return memberHash(all), nil
 }
 
 // skipsTrash reports whether a member can end an item's pin without the trash, because it has
