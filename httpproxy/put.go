@@ -3,11 +3,13 @@ package httpproxy
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
+	"net/http"
 
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
@@ -250,7 +252,13 @@ func (c *call) dagImport() error {
 		return err
 	}
 	if c.s.deps.Kubo != nil {
-		lines, err := c.importCARs(dir, c.sendCAR, true)
+		uploads, done := ipfsclient.PinnedLater(c.ctx)
+		var pinned uint64
+		lines, err := c.importCARs(dir, func(file io.Reader, stats *importStats) error { return c.sendCAR(uploads, file, stats) }, true, func(root cid.Cid) {
+			size, _ := c.s.deps.Node.DAGSize(c.ctx, root, pinset.Recursive) // an incomplete DAG counts as unpinned
+			pinned += size.Bytes
+		})
+		done(pinned)
 		return c.writeAfterBody(lines, err)
 	}
 	var lines []byte
@@ -264,7 +272,7 @@ func (c *call) dagImport() error {
 				stats.BlockBytesCount += uint64(len(b.RawData()))
 				return dag.Add(c.ctx, &ipldlegacy.LegacyNode{Block: b})
 			})
-		}, pins)
+		}, pins, func(cid.Cid) {})
 		return err
 	})
 	return c.writeAfterBody(lines, c.explainBigBlock(err))
@@ -273,12 +281,13 @@ func (c *call) dagImport() error {
 // importStats counts the blocks in CAR files, for dag/import --stats.
 type importStats struct{ BlockCount, BlockBytesCount uint64 }
 
-func (c *call) sendCAR(file io.Reader, stats *importStats) error {
+func (c *call) sendCAR(ctx context.Context, file io.Reader, stats *importStats) error {
 	form := files.NewMultiFileReader(files.NewMapDirectory(map[string]files.Node{"car": files.NewReaderFile(file)}), false, false)
 	query := c.query()
 	query.Set("pin-roots", "false")
 	query.Set("stats", "true")
-	r, err := c.sendBody(query, form, "multipart/form-data; boundary="+form.Boundary(), true)
+	header := http.Header{"Content-Type": {"multipart/form-data; boundary=" + form.Boundary()}}
+	r, err := c.s.deps.Kubo.Forward(ctx, c.cmd.name, query.Encode(), header, form, true)
 	if err != nil {
 		return err
 	}
@@ -293,8 +302,8 @@ func (c *call) sendCAR(file io.Reader, stats *importStats) error {
 }
 
 // importCARs stores uploaded CAR files and pins their roots. It returns the lines of the
-// response.
-func (c *call) importCARs(dir files.Directory, store func(io.Reader, *importStats) error, pins bool) (lines []byte, err error) {
+// response. It calls pinned for each root that got its pin.
+func (c *call) importCARs(dir files.Directory, store func(io.Reader, *importStats) error, pins bool, pinned func(cid.Cid)) (lines []byte, err error) {
 	var roots []cid.Cid
 	var stats importStats
 	seen := cid.NewSet()
@@ -313,7 +322,7 @@ func (c *call) importCARs(dir files.Directory, store func(io.Reader, *importStat
 	}
 	c.body.drainInBackground()
 	if pins {
-		lines = c.pinRoots(roots)
+		lines = c.pinRoots(roots, pinned)
 	}
 	if c.flag("stats", false) {
 		lines = append(lines, encodeJSON(struct{ Stats importStats }{stats})...)
@@ -324,7 +333,7 @@ func (c *call) importCARs(dir files.Directory, store func(io.Reader, *importStat
 // pinRoots pins the roots of uploaded CAR files. For each root, it returns a line of the
 // response, with an error if the root could not be pinned. The root's block must already
 // be on this peer's IPFS node, but the rest of the DAG is fetched if it is missing.
-func (c *call) pinRoots(roots []cid.Cid) (lines []byte) {
+func (c *call) pinRoots(roots []cid.Cid, pinned func(cid.Cid)) (lines []byte) {
 	for _, k := range roots {
 		var m struct {
 			Root struct {
@@ -341,6 +350,8 @@ func (c *call) pinRoots(roots []cid.Cid) (lines []byte) {
 			m.Root.PinErrorMsg = missing.Error()
 		} else if err != nil {
 			m.Root.PinErrorMsg = errorText(plain(err))
+		} else {
+			pinned(k)
 		}
 		lines = append(lines, encodeJSON(m)...)
 	}

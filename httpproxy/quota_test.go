@@ -2,10 +2,16 @@ package httpproxy_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/go-cid"
+	carv2 "github.com/ipld/go-car/v2"
+	"github.com/ipld/go-car/v2/storage"
 
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -40,4 +46,32 @@ func TestUploadsToKuboRespectTheLentSpace(t *testing.T) {
 	if stat.RepoSize > lent+slack {
 		t.Errorf("%d bytes are on the disk, but only %d are lent", stat.RepoSize, lent)
 	}
+}
+
+// A CAR file can contain blocks that its root does not link to. No pin accounts for them.
+func TestImportsOfUnlinkedBlocksRespectTheLentSpace(t *testing.T) {
+	t.Parallel()
+	p := startPeer(t, kubotest.Start(t), "give=8MiB", "tracker.reserve=0B")
+	for round := range 8 {
+		root, noise := merkledag.NewRawNode(fmt.Append(nil, round)), newFresh(uint64(round+1))
+		var car strings.Builder
+		w, err := storage.NewWritable(&car, []cid.Cid{root.Cid()}, carv2.WriteAsCarV1(true))
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = w.Put(t.Context(), root.Cid().KeyString(), root.RawData())
+		for range 4 {
+			data := make([]byte, 1<<20)
+			_, readErr := io.ReadFull(noise, data)
+			err = errors.Join(err, readErr, w.Put(t.Context(), merkledag.NewRawNode(data).Cid().KeyString(), data))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := ask(t, p.api, request{path: "dag/import", files: []file{{"car", car.String(), false}}})
+		if strings.Contains(r.body+r.trailer, "lent to pinfold") {
+			return
+		}
+	}
+	t.Error("Kubo has taken 32 MiB, but only 8 MiB are lent")
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"sync/atomic"
 
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
@@ -41,39 +42,53 @@ func Counted(ctx context.Context) context.Context { return context.WithValue(ctx
 
 type pendingKey struct{}
 
-// pendingImport is an upload of which it is not known yet whether it will be pinned.
-type pendingImport struct {
-	Upload
-	read uint64 // in bytes
+// pendingImports are uploads of which it is not known yet whether they will be pinned.
+type pendingImports struct {
+	uploads []Upload
+	read    atomic.Uint64 // in bytes
 }
 
-func (p *pendingImport) Read(b []byte) (int, error) {
+// pendingImport is one of them. It ends together with the others.
+type pendingImport struct {
+	Upload
+	all *pendingImports
+}
+
+func (p pendingImport) Read(b []byte) (int, error) {
 	n, err := p.Upload.Read(b)
-	p.read += uint64(n)
+	p.all.read.Add(uint64(n))
 	return n, err
 }
 
-// PinnedLater returns a context for one call of ImportCAR whose data may get no pin. The caller must
-// then call done with the number of bytes that it has pinned. If the file was much larger, it counts
-// towards the disk quota until the next garbage collection.
+func (pendingImport) Done(bool) {}
+
+// PinnedLater returns a context for uploads, one after the other, whose data may get no pin. The
+// caller must then call done with the number of bytes that it has pinned. If the files were much
+// larger, they count towards the disk quota until the next garbage collection.
 func PinnedLater(ctx context.Context) (_ context.Context, done func(pinned uint64)) {
-	p := new(pendingImport)
+	p := new(pendingImports)
 	return context.WithValue(ctx, pendingKey{}, p), func(pinned uint64) {
-		if p.Upload != nil {
-			p.Done(pinned > 0 && p.read <= pinned+pinned/8+1024) // the file also has a header, and the CID of each block
+		for _, u := range p.uploads {
+			u.Done(pinned > 0 && p.read.Load() <= pinned+pinned/8+1024) // the file also has a header, and the CID of each block
 		}
 	}
 }
 
+// startPending starts an upload. If ctx comes from PinnedLater, only its function done ends it.
+func (c *Client) startPending(ctx context.Context, data io.Reader) Upload {
+	upload := c.startUpload(ctx, data)
+	if p, ok := ctx.Value(pendingKey{}).(*pendingImports); ok {
+		p.uploads = append(p.uploads, upload)
+		return pendingImport{upload, p}
+	}
+	return upload
+}
+
 func (c *Client) ImportCAR(ctx context.Context, data io.Reader) error {
 	if c.startUpload != nil && ctx.Value(countedKey{}) == nil {
-		upload := c.startUpload(ctx, data)
-		if p, ok := ctx.Value(pendingKey{}).(*pendingImport); ok && p.Upload == nil {
-			p.Upload, data = upload, p
-		} else {
-			defer upload.Done(true)
-			data = upload
-		}
+		upload := c.startPending(ctx, data)
+		defer upload.Done(true)
+		data = upload
 	}
 	dir := files.NewMapDirectory(map[string]files.Node{"dag.car": files.NewReaderFile(data)})
 	form := files.NewMultiFileReader(dir, true, false)

@@ -240,7 +240,7 @@ func (c *Client) callWithFile(ctx context.Context, q request, data []byte, v any
 func (c *Client) Forward(ctx context.Context, command, query string, header http.Header, body io.Reader, pinned bool) (*http.Response, error) {
 	var upload *countedBody
 	if body != nil && c.startUpload != nil && storesData(command, query) {
-		upload = &countedBody{Upload: c.startUpload(ctx, body), body: body, pinned: pinned}
+		upload = &countedBody{Upload: c.startPending(ctx, body), body: body, pinned: pinned}
 		body = upload
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.baseURL+command+"?"+query, body)
