@@ -29,20 +29,25 @@ import (
 const (
 	reserveInterval = 2 * time.Second  // time between two searches for members that act as relays
 	renewInterval   = 30 * time.Minute // time after which a reservation is renewed; libp2p keeps it for an hour
-	refusedInterval = time.Minute      // time after which this peer asks again if it got no reservation; a relay refuses peers that are still joining
+	refusedInterval = time.Minute      // longest time after which this peer asks again if it got no reservation; a relay refuses peers that are still joining
 )
 
 func (n *Network) reserveAtMembers(ctx context.Context) {
-	due := map[string]time.Time{} // maps the ID of each connection to the time of the next request for a relay reservation
+	type attempt struct {
+		at    time.Time
+		pause time.Duration // time since the last refusal; it doubles with each one
+	}
+	due := map[string]attempt{} // maps the ID of each connection to the time of the next request for a relay reservation
 	for n.cfg.Relay && wait.Sleep(ctx, reserveInterval) == nil {
-		open := map[string]time.Time{}
+		open := map[string]attempt{}
 		for _, c := range n.relayingMembers() {
 			next := due[c.ID()]
-			if time.Now().After(next) {
-				next = time.Now().Add(renewInterval)
+			if time.Now().After(next.at) {
+				pause := min(max(2*next.pause, reserveInterval/2), refusedInterval)
+				next = attempt{at: time.Now().Add(renewInterval)}
 				if _, err := client.Reserve(ctx, n.host, peer.AddrInfo{ID: c.RemotePeer()}); err != nil {
 					n.log.Debug("cannot use a member as a relay", "peer", c.RemotePeer(), "err", err)
-					next = time.Now().Add(refusedInterval)
+					next = attempt{time.Now().Add(pause), pause}
 				}
 			}
 			open[c.ID()] = next
