@@ -212,30 +212,14 @@ func (c *call) linkSize() error {
 		return err
 	}
 	p := c.ownPin(s.Pins)
-	if p == nil || !s.Stored() || sizeOf(s) == 0 {
+	if p == nil || !s.Stored() || s.DataSize() == 0 {
 		return c.s.commands[c.cmd.name].run(c)
 	}
-	size := sizeOf(s)
+	size := s.DataSize()
 	return c.writeJSON(struct {
 		Key                           string
 		Size, UniqueBlocks, TotalSize uint64
 	}{c.enc.encode(k), size, 1, size})
-}
-
-func sizeOf(s pinset.Summary) (size uint64) {
-	for _, p := range s.Pins {
-		size = max(size, p.Size)
-	}
-	if a := s.Archive; a != nil { // a Holding has only a share, and parity is not part of the data
-		if size > 0 && a.Complete {
-			return size
-		}
-		return max(size, a.Bytes/uint64(max(1, a.Raid.Shards()))*uint64(max(1, a.Raid.Data())))
-	}
-	for _, h := range s.Holdings {
-		size = max(size, h.Size, h.Progress.Bytes)
-	}
-	return size
 }
 
 // linkRead runs a command that reads data, such as cat, for a peer of another cluster.

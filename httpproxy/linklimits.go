@@ -60,7 +60,7 @@ func (s *Server) watchQuota(r *quotaRequest, wasDirect bool) {
 			case !slices.ContainsFunc(status.Pins, func(p pinset.Pin) bool { return p.Owner == r.owner }):
 				s.quotas.end(r, false, true)
 				return
-			case !s.quotas.fits(r, sizeOf(status)):
+			case !s.quotas.fits(r, status.DataSize()):
 				if err := s.undoPin(ctx, r, wasDirect); err != nil {
 					s.log.Warn("cannot remove a pin that exceeds the quota of a link", "cid", r.cid, "link", r.owner, "err", err)
 					continue
@@ -92,7 +92,7 @@ func (s *Server) resumeQuotas(ctx context.Context) {
 			if p.Size > 0 {
 				continue
 			}
-			if status, err := s.deps.Cluster.Status(ctx, p.CID, false); err == nil && status.Copies == 0 && sizeOf(status) == 0 {
+			if status, err := s.deps.Cluster.Status(ctx, p.CID, false); err == nil && status.Copies == 0 && status.DataSize() == 0 {
 				s.watchQuota(s.quotas.start(owner, p.CID, max(1, quota-min(quota, own.Bytes))), false)
 			}
 		}

@@ -95,7 +95,7 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 		}
 		done = w.isReached(s)
 		isOld := done && c.maxSize == 0 // the pin was complete before this request, so it must stay
-		if quota != nil && !isOld && !c.s.quotas.fits(quota, sizeOf(s)) {
+		if quota != nil && !isOld && !c.s.quotas.fits(quota, s.DataSize()) {
 			done, refused = false, true
 			return cmp.Or(c.s.undoPin(context.WithoutCancel(ctx), quota, c.wasDirect), c.errQuota())
 		}
@@ -107,7 +107,7 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 		if report != nil && (done || time.Since(began) >= progressDelay) {
 			at := waitProgress{fetched(s), kuborpc.Copies{Copies: s.Copies, Want: w.copies(s), Missing: missing}}
 			if c.grant.Link { // tell the other cluster the size of the data, and not the total size of all copies
-				at.Bytes = sizeOf(s)
+				at.Bytes = s.DataSize()
 				at.Blocks = max(at.Blocks, min(at.Bytes, 1))
 			} else if done && at.Blocks == 0 { // like Kubo, also report the size of data that nobody had to fetch
 				at.Progress = c.localSize(ctx, k)

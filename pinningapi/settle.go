@@ -135,7 +135,7 @@ func (s *Service) unchecked(ctx context.Context, owner, prefix string) (map[stri
 // checkQuota refuses a request whose data exceeds the quota, and then returns why. It returns ""
 // if the data fits so far. Once the data is complete, the request is never checked again.
 func (s *Service) checkQuota(ctx context.Context, r request, status pinset.Summary) (refusal string, err error) {
-	size := sizeOf(status)
+	size := status.DataSize()
 	if size == 0 && !status.Stored() {
 		return "", nil
 	}

@@ -145,23 +145,6 @@ func describe(s pinset.Summary) progress {
 	return at
 }
 
-// sizeOf returns the size of the data in bytes, or as much of it as a member has fetched.
-func sizeOf(s pinset.Summary) (size uint64) {
-	for _, p := range s.Pins {
-		size = max(size, p.Size)
-	}
-	if a := s.Archive; a != nil { // a member has only a share, and parity is not part of the data
-		if size > 0 && a.Complete {
-			return size
-		}
-		return max(size, a.Bytes/uint64(max(1, a.Raid.Shards()))*uint64(max(1, a.Raid.Data())))
-	}
-	for _, h := range s.Holdings {
-		size = max(size, h.Size, h.Progress.Bytes)
-	}
-	return size
-}
-
 const (
 	maxAddresses     = 20 // maximum number of origins and of delegates, according to the specification
 	addressesPerNode = 4  // Kubo tries one delegate after the other, and waits for each

@@ -193,3 +193,20 @@ type RankedMember struct {
 	Site  string  `json:"site,omitempty"` // region or region/household that gets at most one copy of the pin; "" if there is no such limit
 	Rule  string  `json:"rule"`
 }
+
+// DataSize returns the size of the data in bytes, or as much of it as a member has fetched.
+func (s Summary) DataSize() (size uint64) {
+	for _, p := range s.Pins {
+		size = max(size, p.Size)
+	}
+	if a := s.Archive; a != nil { // a member has only a share, and parity is not part of the data
+		if size > 0 && a.Complete {
+			return size
+		}
+		return max(size, a.Bytes/uint64(max(1, a.Raid.Shards()))*uint64(max(1, a.Raid.Data())))
+	}
+	for _, h := range s.Holdings {
+		size = max(size, h.Size, h.Progress.Bytes)
+	}
+	return size
+}
