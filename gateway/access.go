@@ -110,6 +110,12 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 		v.root = root
 		err = g.authorise(v)
 	}
+	if err == nil && v.access == refused && (v.local || g.public()) {
+		if root, ok := g.pinAround(v.ctx, p.RootCid()); ok {
+			v.root = root
+			err = g.authorise(v)
+		}
+	}
 	switch {
 	case err != nil:
 		g.cfg.Log.Debug("the gateway cannot read the list of pins", "err", err)

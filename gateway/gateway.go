@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"net"
 	"net/http"
@@ -53,6 +54,7 @@ type Config struct {
 // State is the replicated state.
 type State interface {
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	Records(ctx context.Context, prefix string) (map[string][]byte, error)
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 	Policy() identity.Policy
@@ -71,6 +73,7 @@ type Gateway struct {
 	own, forOthers *Blockstore  // separate, so that strangers do not delay local readers
 	turns          chan struct{}
 	reached        *lru.Cache[link, cid.Cid] // maps links in the blocks that were served to their allowed root
+	inside         inside
 
 	mu        sync.Mutex // protects the fields below
 	listeners httpserver.Listeners

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log/slog"
 	"net"
 	"net/http"
@@ -99,6 +100,16 @@ func (s *site) PinsOf(_ context.Context, c cid.Cid) ([]pinset.Pin, error) {
 	return nil, nil
 }
 
+func (s *site) Pins(context.Context, string) iter.Seq2[pinset.Pin, error] {
+	return func(yield func(pinset.Pin, error) bool) {
+		for _, p := range s.pins {
+			if !yield(p, nil) {
+				return
+			}
+		}
+	}
+}
+
 func (s *site) Records(context.Context, string) (map[string][]byte, error) { return s.records, nil }
 func (s *site) Policy() identity.Policy                                    { return s.policy }
 func (s *site) Now() time.Time                                             { return s.now }
@@ -164,6 +175,23 @@ func TestMembersReadAllPinsAndNothingElse(t *testing.T) {
 	s.expect(member, at(s.holiday, "/beach.txt"), 504, "try again later")
 	delete(s.pins, s.holiday)
 	s.expect(member, at(s.diary, ""), 404, notServed)
+}
+
+func TestFileInsideAPinIsServedByItsOwnCID(t *testing.T) {
+	s := newSite(t)
+	s.expect(stranger, at(s.beach, ""), 404, notServed)
+	s.expect(member, at(s.beach, ""), 200, "sand and sea")
+	s.expect(stranger, at(s.beach, ""), 404, notServed)
+	s.policy.Public = true
+	s.expect(stranger, at(s.diary, ""), 200, "dear diary")
+	s.expect(stranger, at(s.private, ""), 404, notServed)
+
+	next := s.folder(map[string]cid.Cid{"2026": s.folder(map[string]cid.Cid{"beach.txt": s.beach})})
+	s.pins = map[cid.Cid]pinset.Pin{next: {CID: next, Mode: pinset.Recursive}}
+	s.expect(stranger, at(s.beach, ""), 404, notServed) // nobody can cause one search after another
+	s.now = s.now.Add(searchEvery)
+	s.expect(stranger, at(s.beach, ""), 200, "sand and sea")
+	s.expect(stranger, at(s.diary, ""), 404, notServed)
 }
 
 func TestReadsByOtherWebsitesDoNotCount(t *testing.T) {
