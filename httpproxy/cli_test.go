@@ -62,7 +62,12 @@ func TestIPFSCommandOnNamesAndNetwork(t *testing.T) {
 // sameCommandLine compares the output for a Kubo and for a peer.
 func sameCommandLine(t *testing.T, behind *kubotest.Daemon, all []invocation) {
 	t.Helper()
-	bin, ref := kubotest.Binary(t), kubotest.Start(t)
+	bin, ref := kubotest.Binary(t), (*kubotest.Daemon)(nil)
+	if behind == nil {
+		ref = kubotest.StartModel(t)
+	} else {
+		ref = kubotest.Start(t)
+	}
 	p := startPeer(t, behind)
 	ask(t, url(t, ref), request{path: "pin/rm?arg=" + emptied}) // a new repository pins it
 	dir := t.TempDir()

@@ -168,7 +168,7 @@ func TestEmbeddedNodeFilesGiveSameResponsesAsKubo(t *testing.T) {
 
 func answersLikeKubo(t *testing.T, all []comparison) {
 	t.Helper()
-	ref := kubotest.Start(t)
+	ref := kubotest.StartModel(t)
 	p := startPeer(t, nil)
 	kubo := url(t, ref)
 	ask(t, kubo, request{path: "pin/rm?arg=" + emptied})

@@ -27,6 +27,11 @@ func Binary(t testing.TB) string {
 	if bin := os.Getenv(BinaryVariable); bin != "" && !testing.Short() {
 		return bin
 	}
+	return model(t)
+}
+
+func model(t testing.TB) string {
+	t.Helper()
 	return build(t, "ipfs", "github.com/ipfs/kubo/cmd/ipfs")
 }
 

@@ -70,7 +70,21 @@ func Start(t testing.TB, change ...Config) *Daemon {
 // Init creates a repository without starting a daemon.
 func Init(t testing.TB, change ...Config) *Daemon {
 	t.Helper()
-	d := &Daemon{t: t, bin: Binary(t), Repo: t.TempDir(), log: &logBuffer{}}
+	return initWith(t, Binary(t), change...)
+}
+
+// StartModel is like Start, but always runs Kubo in Version. The embedded node answers like this
+// version, and other versions differ from it in details.
+func StartModel(t testing.TB) *Daemon {
+	t.Helper()
+	d := initWith(t, model(t))
+	d.Start()
+	return d
+}
+
+func initWith(t testing.TB, bin string, change ...Config) *Daemon {
+	t.Helper()
+	d := &Daemon{t: t, bin: bin, Repo: t.TempDir(), log: &logBuffer{}}
 	if out, err := d.command("init", "--empty-repo", "--profile=test").CombinedOutput(); err != nil {
 		t.Fatalf("ipfs init: %v\n%s", err, out)
 	}

@@ -24,14 +24,20 @@ func TestIPFSCommand(t *testing.T) {
 	raw, err := os.ReadFile("testdata/commands.txt")
 	check(t, err)
 	lines := slices.DeleteFunc(strings.Split(string(raw), "\n"), func(l string) bool { return strings.TrimSpace(l) == "" || l[0] == '#' })
-	kubo := kubotest.Start(t)
-	kubo.Run("pin", "rm", "QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn") // a new repository pins the empty directory
-	reference := newShell(t, kubo.API)
-	var want []string
-	for _, line := range lines {
-		want = append(want, reference.run(t, line))
+	runOn := func(kubo *kubotest.Daemon) (reference *shell, want []string) {
+		kubo.Run("pin", "rm", "QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn") // a new repository pins the empty directory
+		reference = newShell(t, kubo.API)
+		for _, line := range lines {
+			want = append(want, reference.run(t, line))
+		}
+		return reference, want
 	}
+	model, modelWant := runOn(kubotest.StartModel(t))
 	onBothNodes(t, func(t *testing.T, p *peer, embedded bool) {
+		reference, want := model, modelWant
+		if !embedded && os.Getenv(kubotest.BinaryVariable) != "" {
+			reference, want = runOn(kubotest.Start(t))
+		}
 		sh := newShell(t, p.proxy)
 		for i, line := range lines {
 			if embedded && strings.HasPrefix(line, "kubo:") {
