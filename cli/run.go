@@ -26,7 +26,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Version is the version of this program. The script ./release sets it.
+// Version is the version of this program. GoReleaser sets it.
 var Version = "0.1.0-dev"
 
 // Streams are the standard input, output and error of a command.
@@ -45,6 +45,10 @@ func Main() int {
 // Run runs the command in args and returns its exit code.
 func Run(ctx context.Context, args []string, s Streams) int {
 	a := app(s)
+	if len(args) > 1 && args[1] == completeRequest {
+		complete(s.Out, a, args[2:])
+		return 0
+	}
 	err := a.RunContext(ctx, reorderFlags(a, args))
 	if err == nil {
 		return 0
@@ -101,7 +105,7 @@ func app(s Streams) *cli.App {
 			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), secretCommand(), roleCommand(), voteCommand(), policyCommand()),
 			section("Check and plan copies", explainCommand(), ruleCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),
 			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), bridgeCommand(), linkCommand(), treeCommand()),
-			section("Other", relayCommand(), testnetCommand(), versionCommand()),
+			section("Other", relayCommand(), testnetCommand(), completionCommand(), versionCommand()),
 		),
 		Reader: s.In, Writer: s.Out, ErrWriter: s.Err,
 		EnableBashCompletion:   true,

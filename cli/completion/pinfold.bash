@@ -1,0 +1,13 @@
+# Completion of pinfold for bash.
+
+_pinfold() {
+	local line=${COMP_LINE:0:COMP_POINT} words word
+	read -a words <<<"$line" # COMP_WORDS would split --api=nas:9094 into five words
+	[[ $line == *[^\\][[:space:]] ]] && words+=("")
+	COMPREPLY=()
+	while IFS=$'\t' read -r word _; do
+		COMPREPLY+=("$word")
+	done < <("${words[0]}" __complete "${words[@]:1}" 2>/dev/null)
+}
+
+complete -o default -F _pinfold pinfold
