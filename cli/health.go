@@ -16,10 +16,14 @@ func healthCommand() *cli.Command {
 	return &cli.Command{
 		Name: "health", Usage: "show problems and how to solve them",
 		Description: "The exit code is 7 if you need to do something.",
+		Flags:       []cli.Flag{&cli.BoolFlag{Name: "alive", Usage: "fail only if the peer does not answer; for the health check of a container"}},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			ok, findings, err := running.Health(c.Context)
 			if err != nil {
 				return err
+			}
+			if c.Bool("alive") {
+				return show(c, findings, printAlive)
 			}
 			if err := show(c, findings, printFindings); err != nil || ok {
 				return err

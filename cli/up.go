@@ -28,6 +28,8 @@ func upCommand() *cli.Command {
 			"the peer lends half of the free disk space.\n\n" +
 			"If you are in several clusters, this starts all of them. The options then apply\n" +
 			"to the default cluster, or to the one in --cluster.\n\n" +
+			"If the variable PINFOLD_INVITE contains an invite, the peer first joins that\n" +
+			"cluster, unless it is a member already.\n\n" +
 			"All options are saved for the next start.\n\nExample: pinfold up --name alice --give 500GB",
 		Flags: append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
 		Action: func(c *cli.Context) error {
@@ -40,6 +42,9 @@ func upCommand() *cli.Command {
 			log.SetOutput(slog.NewLogLogger(options.Log.Handler(), slog.LevelDebug).Writer()) // some libraries write to Go's standard logger; show this only with --verbose
 			if !c.Bool("json") {
 				options.Event = func(text string) { fmt.Fprintf(c.App.Writer, "%s  %s\n", time.Now().Format("15:04"), text) }
+			}
+			if err := joinFromEnvironment(c, options); err != nil {
+				return err
 			}
 			return daemon.Up(c.Context, options, func(info daemon.StartInfo) {
 				_ = show(c, info, func(c *cli.Context, info daemon.StartInfo) {
