@@ -32,13 +32,13 @@ func serviceCommand() *cli.Command {
 				"configuration file. The service would not see the environment variables of this\n" +
 				"terminal.\n\nOn Windows, use a terminal with administrator rights.",
 			Flags:  append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
-			Action: installService,
+			Action: unlessPackaged(installService),
 		}, {
 			Name: "status", Usage: "show whether the service runs, and where its log is",
-			Action: printServiceStatus,
+			Action: orPackagedStatus(printServiceStatus),
 		}, {
 			Name: "uninstall", Usage: "stop the service and remove it; your data stays",
-			Action: uninstallService,
+			Action: unlessPackaged(uninstallService),
 		}, {
 			Name: "run", Usage: "run the peer as the service does, with a log file",
 			Action: runService,
