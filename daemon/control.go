@@ -3,7 +3,10 @@ package daemon
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
+	"runtime"
+	"runtime/pprof"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -20,6 +23,10 @@ const ControlEnv = "PINFOLD_TESTNET_CONTROL"
 type CutRequest struct {
 	Members []peer.ID `json:"members"`
 	IPFS    []peer.ID `json:"ipfs"`
+
+	// Profiles, if set, leaves the connections as they are. Instead, the daemon writes its
+	// profiles to the files with this path and the endings .heap and .goroutine.
+	Profiles string `json:"profiles,omitempty"`
 }
 
 func (d *Daemon) runControl(ctx context.Context) error {
@@ -36,13 +43,35 @@ func (d *Daemon) runControl(ctx context.Context) error {
 		if err := json.Unmarshal(raw, &req); err != nil {
 			return err
 		}
-		d.network.Heal()
-		d.network.Cut(req.Members...)
-		if ipfs, ok := d.node.Node.(*ipfsnode.Node); ok {
-			ipfs.Heal()
-			ipfs.Cut(req.IPFS...)
+		if req.Profiles == "" {
+			d.cutOff(req)
+		} else if err := writeProfiles(req.Profiles); err != nil {
+			return err
 		}
 		if err := os.Remove(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *Daemon) cutOff(req CutRequest) {
+	d.network.Heal()
+	d.network.Cut(req.Members...)
+	if ipfs, ok := d.node.Node.(*ipfsnode.Node); ok {
+		ipfs.Heal()
+		ipfs.Cut(req.IPFS...)
+	}
+}
+
+func writeProfiles(path string) error {
+	runtime.GC() // the heap profile is as old as the last collection
+	for _, name := range []string{"heap", "goroutine"} {
+		file, err := os.Create(path + "." + name)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(pprof.Lookup(name).WriteTo(file, 0), file.Close()); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ package metrics
 
 import (
 	"net/http"
+	"regexp"
 	"strconv"
 	"time"
 
@@ -50,7 +51,8 @@ func New(list []Metric) *Metrics {
 		proxy: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pinfold_proxy_requests_total",
 			Help: "Requests of Kubo clients to the IPFS proxy."}, []string{"command", "code"}),
 	}
-	m.registry.MustRegister(m.commits, m.requests, m.proxy, collectors.NewGoCollector(),
+	liveHeap := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)} // unlike the usual figures, it excludes garbage
+	m.registry.MustRegister(m.commits, m.requests, m.proxy, collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(liveHeap)),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	for _, metric := range list {
 		m.registry.MustRegister(collector{metric, prometheus.NewDesc("pinfold_"+metric.Name, metric.Help, metric.Labels, nil)})
