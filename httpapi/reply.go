@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -30,13 +31,23 @@ func (c *call) fail(err error) {
 		status = http.StatusRequestEntityTooLarge
 		err = pinset.Invalid("the body is larger than %d bytes", tooLarge.Limit)
 	}
-	p := api.NewProblem(err, status)
+	p := api.NewProblem(c.explainShutdown(err), status)
 	if p.Status == http.StatusUnauthorized && c.r.Header.Get("Sec-Fetch-Site") == "" { // do not send this header to browsers, because they would ask for a user name and a password
 		c.w.Header()["Www-Authenticate"] = []string{`Bearer realm="pinfold"`, `Basic realm="pinfold", charset="UTF-8"`}
 	}
 	body, _ := json.Marshal(p) // cannot fail, because a problem contains only strings and numbers
 	c.w.Header().Set("Content-Type", "application/problem+json")
 	_ = c.raw(p.Status, append(body, '\n'))
+}
+
+// explainShutdown replaces the error of a cancelled request. Unless the client has left, and so
+// reads no answer, only the shutdown of the peer cancels a request.
+func (c *call) explainShutdown(err error) error {
+	if c.ctx().Err() == nil || !errors.Is(err, context.Canceled) || pinset.KindOf(err) != pinset.KindInternal {
+		return err
+	}
+	return pinset.Errorf(pinset.KindUnavailable, "the peer was stopped before it had finished").
+		WithHint("check that it runs again (pinfold health), then repeat the command")
 }
 
 // raw writes a complete response. Write errors only mean that the client has disconnected.
@@ -118,6 +129,7 @@ func (c *call) setTrailer(err error) {
 		h.Set(api.TrailerError, "")
 		return
 	}
+	err = c.explainShutdown(err)
 	problem, _ := json.Marshal(api.NewProblem(err, 0))
 	h.Set(api.TrailerError, oneLine(err.Error()))
 	h.Set(api.TrailerProblem, oneLine(string(problem)))
