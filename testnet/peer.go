@@ -131,6 +131,15 @@ func (p *Peer) await(ctx context.Context, ready func(context.Context) error) err
 // Kill kills the pinfold process without a clean shutdown.
 func (p *Peer) Kill() error { return p.pinfold.kill() }
 
+// Quit shuts down the pinfold process, or kills it if ctx ends first. Its Kubo keeps running.
+func (p *Peer) Quit(ctx context.Context) error { return p.pinfold.stop(ctx) }
+
+// WriteProfiles makes the peer write two files for `go tool pprof`, whose names are path with
+// the endings .heap and .goroutine. Do not call it at the same time as Cut or Heal.
+func (p *Peer) WriteProfiles(ctx context.Context, path string) error {
+	return p.setBlocked(ctx, daemon.CutRequest{Profiles: path})
+}
+
 // Stop shuts down the peer and its own Kubo, or kills them if ctx ends first.
 func (p *Peer) Stop(ctx context.Context) error {
 	return errors.Join(p.pinfold.stop(ctx), p.kubo.stop(ctx))

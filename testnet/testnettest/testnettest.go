@@ -3,6 +3,7 @@
 package testnettest
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -59,7 +60,7 @@ func Start(t *testing.T, opts testnet.Options) *testnet.Network {
 	if err != nil {
 		t.Fatal(err)
 	}
-	opts.Dir, opts.Exe, opts.Give = dir, Exe, "10GB"
+	opts.Dir, opts.Exe, opts.Give = dir, Exe, cmp.Or(opts.Give, "10GB")
 	n, err := testnet.Start(t.Context(), opts)
 	if err != nil {
 		t.Fatal(err)
