@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
@@ -66,8 +67,15 @@ func (n *Network) enqueue(q *queue, p peer.ID) {
 func (n *Network) queueExchange(p peer.ID) { n.enqueue(&n.exchanges, p) }
 
 // Refresh asks a connected member for its heads now, instead of waiting for its next heartbeat.
-// It returns at once, and Peers later shows the answer.
-func (n *Network) Refresh(p peer.ID) { n.queueExchange(p) }
+// If the member is not connected, Refresh dials it. It returns at once, and Peers later shows
+// the answer.
+func (n *Network) Refresh(p peer.ID) {
+	if n.host.Network().Connectedness(p) == network.Connected {
+		n.queueExchange(p)
+		return
+	}
+	n.peers.update(p, func(info *peerInfo) { info.nextDial = time.Time{} })
+}
 
 // exchangeAndJoin runs an exchange with p. If p may not know this peer as a member yet,
 // exchangeAndJoin also sends this peer's member record.

@@ -21,6 +21,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -51,7 +52,9 @@ type Members struct {
 	network Network
 	reports *Reports
 
+	tasks      *wait.Tasks
 	presence   *presence
+	probes     probes
 	secret     secretState
 	timeouts   sync.Map // maps each member to the time at which a request to it last timed out
 	total      atomic.Pointer[Totals]
@@ -69,7 +72,8 @@ func New(ctx context.Context, cfg Config) (_ *Members, err error) {
 		cfg.Clock = time.Now
 	}
 	cfg.Log = cfg.Log.With("component", "cluster")
-	ms := &Members{cfg: cfg, self: cfg.Key.ID(), state: cfg.State, network: cfg.Network, reports: cfg.Reports}
+	ms := &Members{cfg: cfg, self: cfg.Key.ID(), state: cfg.State, network: cfg.Network, reports: cfg.Reports, tasks: wait.NewTasks()}
+	ms.probes.silent = map[peer.ID]time.Time{}
 	evicted, err := cfg.Store.Has(ctx, evictedKey)
 	if err == nil {
 		ms.presence, err = openPresence(ctx, cfg.Store, cfg.Outage, ms.Now())
@@ -118,8 +122,11 @@ type State interface {
 type Network interface {
 	InviteAddrs(context.Context) []ma.Multiaddr
 	Peers() []pinset.PeerState
-	// Refresh asks a connected member for its heads, which Peers then shows. It does not wait.
+	// Refresh asks a connected member for its heads, which Peers then shows. It dials a member
+	// that is not connected. It does not wait.
 	Refresh(peer.ID)
+	// Ping returns how long a connected member takes to answer.
+	Ping(ctx context.Context, id peer.ID) (time.Duration, error)
 	// Connected returns the IDs of the connected peers. It is much faster than Peers.
 	Connected() []peer.ID
 	// Connectivity leaves the field Members of the result empty.

@@ -17,7 +17,7 @@ import (
 // Connected returns the members to which this peer has a connection.
 func (ms *Members) Connected() map[peer.ID]bool {
 	out := map[peer.ID]bool{}
-	for _, id := range ms.network.Connected() {
+	for _, id := range connectedPeers(ms) {
 		if ms.IsMember(id) {
 			out[id] = true
 		}
@@ -34,7 +34,7 @@ func (ms *Members) NameOf(id peer.ID) string { return membership.Ref(ms.state.Au
 // States returns what the network knows about each other peer.
 func (ms *Members) States() map[peer.ID]pinset.PeerState {
 	out := map[peer.ID]pinset.PeerState{}
-	for _, s := range ms.network.Peers() {
+	for _, s := range peerStates(ms) {
 		out[s.ID] = s
 	}
 	return out
@@ -94,7 +94,8 @@ func (ms *Members) Count() pinset.Agreement {
 	return out
 }
 
-// Offline returns the members that have sent no message for Config.OnlineTimeout.
+// Offline returns the members that have sent no message for Config.OnlineTimeout, or none since
+// this peer has lost its connection to them.
 func (ms *Members) Offline() []peer.ID { return ms.Count().Offline }
 
 // Agreement groups the members by their pinset. This peer's group comes first, and

@@ -239,6 +239,7 @@ const monitorInterval = 10 * time.Second
 // Run records which members are offline, votes to evict absent ones, and keeps the secret up to
 // date.
 func (ms *Members) Run(ctx context.Context) error {
+	defer ms.tasks.Stop()
 	for last := ms.Now(); ; {
 		now := ms.Now()
 		passed := max(now.Sub(last), 0)
