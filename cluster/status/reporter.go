@@ -10,6 +10,7 @@ import (
 	"iter"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -57,9 +58,14 @@ type Reporter struct {
 	watches  watches
 	feed     Feed
 	archives archiveIndex
+	fresh    freshReports
+
+	publishing sync.Mutex // held by Publish, so that an older state never gets a higher sequence number
+	onRequest  sync.Mutex // held while publishOnRequest publishes
 
 	mu              sync.Mutex
-	statusReportErr error // error of the last attempt to publish a status report, or nil
+	statusReportErr error     // error of the last attempt to publish a status report, or nil
+	nextOnRequest   time.Time // time from which publishOnRequest may publish again
 }
 
 // New returns a Reporter, which answers the requests of other members at once.
@@ -72,6 +78,7 @@ func New(ms *members.Members, cfg Config) *Reporter {
 	ask.Handle(ms.Mux(), itemRequest, rp.answerItem)
 	ask.HandleStream(ms.Mux(), allRequest, rp.sendAll)
 	ask.HandleStream(ms.Mux(), changesRequest, rp.sendChanges)
+	ask.Handle(ms.Mux(), reportRequest, rp.answerReport)
 	ask.Handle(ms.Mux(), recoverRequest, rp.answerRecover)
 	ask.Handle(ms.Mux(), fetch.KeptRequest, func(ctx context.Context, _ peer.ID, items ask.Items) (ask.Statuses, error) {
 		return cfg.Tracker.Kept(ctx, items.CIDs)

@@ -15,7 +15,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const statusReportInterval = 2 * time.Second // minimum time between two status reports
+const statusReportInterval = 2 * time.Second // minimum time between two status reports that nobody has asked for
 
 // Run publishes status reports until ctx ends. It then stops all work in the background.
 func (rp *Reporter) Run(ctx context.Context) error {
@@ -46,6 +46,8 @@ func (rp *Reporter) Publish(ctx context.Context) error {
 	if !rp.members.IsMember(rp.self) {
 		return nil
 	}
+	rp.publishing.Lock()
+	defer rp.publishing.Unlock()
 	r := rp.tracker.Report()
 	if !r.Ready {
 		return nil
