@@ -40,6 +40,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -75,6 +76,9 @@ type Cluster struct {
 	changing pinLocks
 	removals removalGuard
 	salts    allocation.Balancer
+
+	tasks       *wait.Tasks
+	observation observation
 }
 
 // New returns a Cluster, which answers the requests of other members at once. Call Run to
@@ -82,7 +86,7 @@ type Cluster struct {
 func New(ms *members.Members, cfg Config) *Cluster {
 	c := &Cluster{
 		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(),
-		state: cfg.State, node: cfg.Node, network: cfg.Network, tracker: cfg.Tracker, fetcher: cfg.Fetcher,
+		state: cfg.State, node: cfg.Node, network: cfg.Network, tracker: cfg.Tracker, fetcher: cfg.Fetcher, tasks: wait.NewTasks(),
 	}
 	ask.Handle(ms.Mux(), aboutRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (about, error) { return c.about(ctx), nil })
 	return c

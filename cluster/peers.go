@@ -139,6 +139,9 @@ func (c *Cluster) knownPeer(ctx context.Context, id peer.ID, s pinset.PeerState)
 	if n := c.fetcher.KnownNode(id); n.Peer != "" {
 		p.IPFS = n
 	}
+	if text, ok := c.observation.nodeErrors.Load(id); ok && p.Connected {
+		p.IPFS.Error = text.(string)
+	}
 	return p
 }
 
@@ -160,6 +163,7 @@ func (c *Cluster) peer(ctx context.Context, id peer.ID, s pinset.PeerState) pins
 		return p
 	}
 	c.fetcher.LearnNode(id, about.Node)
+	c.observation.nodeErrors.Store(id, about.Node.Error)
 	addReported(&p, about)
 	return p
 }

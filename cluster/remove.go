@@ -175,6 +175,7 @@ const (
 // Run removes expired pins from the pinset until ctx ends. It searches for them
 // when the pinset has changed, and when the next pin expires.
 func (c *Cluster) Run(ctx context.Context) error {
+	defer c.tasks.Stop()
 	var seen pinset.Vector // known changes at the time of the last scan
 	var next time.Time     // time at which the next pin expires, according to the last scan
 	rest := expiryInterval // time to wait before the next scan; the first scan also waits, so that more urgent tasks run first

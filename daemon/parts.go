@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -197,7 +199,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		return err
 	}
 	d.cluster.SetSplitter(splitter)
-	d.overview = overview.New(ms, overview.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher})
+	d.overview = overview.New(ms, overview.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Observe: d.observe})
 	log, err := events.New(ctx, ms, events.Config{
 		Store: d.store, Pin: d.state.Pin, Collection: d.overview.Collection, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
 		Findings: func() []health.Finding { return d.findings(d.overview.Health()) },
@@ -247,6 +249,16 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.sources), health: d.sources.Health, metrics: d.sources.Metrics()},
 	}...)
 	return nil
+}
+
+// observe returns a text that changes when the members, the problems or the pause of this peer change.
+func (d *Daemon) observe(ctx context.Context) string {
+	var problems []string
+	for _, f := range d.findings(nil) {
+		problems = append(problems, fmt.Sprint(f.Code, f.Severity))
+	}
+	slices.Sort(problems)
+	return fmt.Sprint(cluster.ObservePeers(ctx, d.cluster), problems, d.settings.trafficLimits().Paused.After(time.Now()))
 }
 
 // health returns the current problems, most severe first.

@@ -659,6 +659,10 @@ func (f *fake) IsMember(id peer.ID) bool { return id == f.key.ID() }
 
 func (f *fake) Overview(context.Context) (overview.Overview, error) { return f.overview, f.err }
 
+func (f *fake) FetchReports(context.Context) {}
+
+func (f *fake) Revision(context.Context) string { return f.overview.Revision }
+
 func (f *fake) OverviewOf(_ context.Context, owner string) (overview.Overview, error) {
 	o := f.overview
 	o.Fetching = slices.DeleteFunc(slices.Clone(o.Fetching), func(it overview.Item) bool { return it.Pin.Owner != owner })

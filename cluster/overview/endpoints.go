@@ -30,7 +30,7 @@ var Get = api.Endpoint[api.None, Overview](Follow)
 
 // Query contains the parameters of Follow.
 type Query struct {
-	Follow bool `query:"follow"` // keep the response open, and send a line of JSON whenever the answer has changed
+	Follow bool `query:"follow"` // keep the response open, and send a line of JSON whenever the answer, an item or a member has changed
 }
 
 // service contains the methods of Surveyor that the endpoints use.
@@ -41,6 +41,8 @@ type service interface {
 	Item(ctx context.Context, c cid.Cid) (Item, error)
 	ItemOf(ctx context.Context, c cid.Cid, owner string) (Item, error)
 	Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error]
+	FetchReports(ctx context.Context)
+	Revision(ctx context.Context) string
 }
 
 // Routes returns the endpoints of this package with their handlers.
@@ -51,11 +53,16 @@ func Routes(s service) []api.Route {
 
 type handlers struct{ service }
 
-func (h handlers) overview(ctx context.Context) (Overview, error) {
+func (h handlers) overview(ctx context.Context, q Query) (Overview, error) {
+	h.FetchReports(ctx)
 	if owner, only := api.CallerOf(ctx).Bound(); only {
 		return h.OverviewOf(ctx, owner)
 	}
-	return h.Overview(ctx)
+	o, err := h.Overview(ctx)
+	if q.Follow {
+		o.Revision = h.Revision(ctx)
+	}
+	return o, err
 }
 
 const overviewInterval = time.Second
@@ -64,10 +71,10 @@ const overviewInterval = time.Second
 // further line after each change.
 func (h handlers) follow(ctx context.Context, q Query) iter.Seq2[Overview, error] {
 	return func(yield func(Overview, error) bool) {
-		last, err := h.overview(ctx)
+		last, err := h.overview(ctx, q)
 		for more := yield(last, err); more && err == nil && q.Follow && wait.Sleep(ctx, overviewInterval) == nil; {
 			var o Overview
-			o, err = h.overview(ctx)
+			o, err = h.overview(ctx, q)
 			if last.At = o.At; err != nil || !reflect.DeepEqual(o, last) {
 				last, more = o, yield(o, err)
 			}

@@ -52,9 +52,10 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 			it.Missing = append(it.Missing, m)
 		}
 	}
+	arrives := slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == CauseFetching && m.Progress.Bytes > 0 })
 	for i := range it.Missing {
 		m := &it.Missing[i]
-		if m.Cause == CauseNoProvider && online > 0 {
+		if m.Cause == CauseNoProvider && (online > 0 || arrives) {
 			m.Cause = CauseUnconfirmed // the member has not found the other members' copies yet, but will do so soon
 		}
 		if comesLater(*m, c.now) {

@@ -79,16 +79,55 @@ func (sv *Surveyor) watchCopies(ctx context.Context) error {
 			sv.log.Warn("cannot list the pins that have too few copies, will retry", "err", err)
 		}
 		took := sv.members.Now().Sub(began)
-		if err := wait.Sleep(ctx, max(2*time.Second, 20*took)); err != nil {
+		if err := sv.rest(ctx, took); err != nil {
 			return err
 		}
+	}
+}
+
+// rest waits until the next scan is due. took is the duration of the last one. Scans use about 1 %
+// of the time while nobody looks, 5 % while somebody does, and up to a third while somebody looks
+// and members come, go or lose copies.
+func (sv *Surveyor) rest(ctx context.Context, took time.Duration) error {
+	watched := max(2*time.Second, 20*took)
+	due, unwatched := time.After(watched), time.After(watched+max(20*time.Second, 100*took))
+	if err := wait.Sleep(ctx, max(2*time.Second, 2*took)); err != nil {
+		return err
+	}
+	for used := false; due != nil || !used; {
 		select {
 		case <-sv.surveyUsed:
-		case <-time.After(max(20*time.Second, 100*took)):
+			if s := sv.survey.Load(); s != nil && sv.basis().differsMuch(s.basis) {
+				return nil
+			}
+			used = true
+		case <-due:
+			due = nil
+		case <-unwatched:
+			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
+	return nil
+}
+
+// differsMuch reports whether members have come or gone since an earlier time, or have lost copies.
+// Any item can then have another state.
+func (b basis) differsMuch(earlier basis) bool {
+	if b.authority != earlier.authority {
+		return true
+	}
+	samePins := maps.Equal(b.vector, earlier.vector) // members also lack the pins that were just added
+	for id, r := range b.reports {
+		_, isOffline := b.offline[id]
+		_, wasOffline := earlier.offline[id]
+		old := earlier.reports[id]
+		if isOffline != wasOffline || b.absent[id] != earlier.absent[id] || samePins && r != nil && old != nil && r.Missing > old.Missing {
+			return true
+		}
+	}
+	return false
 }
 
 func (sv *Surveyor) updateSurvey(ctx context.Context) (scanned bool, err error) {
@@ -181,6 +220,7 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 		}
 	}
 	sv.survey.CompareAndSwap(last, next) // fails if another scan, which began at the same time, was faster
+	sv.scans.Add(1)
 	return nil
 }
 

@@ -74,6 +74,40 @@ func TestLookingUpdatesTheSurvey(t *testing.T) {
 	})
 }
 
+// A scan of a large pinset is slow, and is repeated early only for somebody who looks at an outdated answer.
+func TestRestBetweenSlowScans(t *testing.T) {
+	defer func(old int) { *overview.FewPins = old }(*overview.FewPins)
+	*overview.FewPins = 0
+	const took = 3 * time.Second
+	for _, tc := range []struct {
+		name       string
+		looks, cut bool
+		want       time.Duration
+	}{
+		{"nobody looks", false, true, 120 * took},
+		{"nothing has happened", true, false, 20 * took},
+		{"a member has gone", true, true, 2 * took},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := clustertest.New(t, 3)
+			p := r.Peers[0]
+			time.Sleep(time.Minute)
+			clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+			if tc.cut {
+				r.Split(2)
+			}
+			if tc.looks {
+				clustertest.Value(p.LatestSurvey(t.Context()))
+			}
+			began := time.Now()
+			clustertest.Must(t, 0, p.Rest(t.Context(), took))
+			if got := time.Since(began); got != tc.want {
+				t.Errorf("%s: the next scan begins after %s, want %s", tc.name, got, tc.want)
+			}
+		})
+	}
+}
+
 // A pin that arrives during a scan is newer than the reports with which the scan began.
 func TestScanDoesNotCountNewerPin(t *testing.T) {
 	r := clustertest.New(t, 2)

@@ -29,6 +29,10 @@ type Config struct {
 	Tracker Tracker
 	Status  Status
 	Sizes   Sizes
+
+	// Observe returns a text that changes with everything else that people see, such as the
+	// members. Revision calls it. It may be nil.
+	Observe func(context.Context) string
 }
 
 // Surveyor counts the copies of all items. It is safe for concurrent use.
@@ -42,10 +46,12 @@ type Surveyor struct {
 	tracker Tracker
 	status  Status
 	sizes   Sizes
+	observe func(context.Context) string
 	tasks   *wait.Tasks
 
 	changed    changedItems           // changes that the survey does not contain yet
 	survey     atomic.Pointer[survey] // nil until the first scan of the pinset
+	scans      atomic.Uint64          // number of finished scans
 	surveyUsed chan struct{}          // tells watchCopies that somebody looks at the survey
 	fetches    fetches
 	catalog    catalog
@@ -56,7 +62,7 @@ type Surveyor struct {
 func New(ms *members.Members, cfg Config) *Surveyor {
 	sv := &Surveyor{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, sizes: cfg.Sizes,
-		tasks: wait.NewTasks(), surveyUsed: make(chan struct{}, 1),
+		observe: cfg.Observe, tasks: wait.NewTasks(), surveyUsed: make(chan struct{}, 1),
 	}
 	cfg.Tracker.Subscribe(func(k cid.Cid) { sv.catalog.changed.add(pinset.Changes{CIDs: []cid.Cid{k}}) })
 	ask.Handle(ms.Mux(), fetchesRequest, sv.answerFetches)
@@ -127,6 +133,7 @@ type Status interface {
 	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
 	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	ExplainCopies(s *pinset.Summary, offline []peer.ID)
+	FetchReports(ctx context.Context)
 }
 
 // Sizes knows the sizes that this peer has measured; see package fetch.

@@ -115,6 +115,8 @@ type Overview struct {
 	Left      time.Duration     `json:"left"`                    // estimated time until all missing copies exist, in nanoseconds; 0 if not known
 	NeedSpace uint64            `json:"need_space"`              // disk space that the members would have to lend in addition, in bytes
 	NeedAt    []SpaceNeed       `json:"need_space_at,omitempty"` // members that would make missing copies if they lent more, the largest amount first
+
+	Revision string `json:"revision,omitempty"` // only with follow: a text that changes whenever pins, copies, members or problems change
 }
 
 // ItemQuery selects and sorts items.
