@@ -68,7 +68,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		from, to, _ := strings.Cut(hours, "-")
 		d.Hours = []string{from, to}
 	}
-	if d.Network, err = s.network.get("", 0, func() (pinset.Connectivity, error) { return client.Get(r.Context(), s.API, cluster.GetNetwork) }); err != nil {
+	if d.Network, err = s.network.get(v.membersKey(), askedAge, func() (pinset.Connectivity, error) { return client.Get(r.Context(), s.API, cluster.GetNetwork) }); err != nil {
 		return "", err
 	}
 	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity == health.Info })

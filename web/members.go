@@ -125,6 +125,8 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 		return &memberState{"circle-arrow-down", "busy", "Joins now"}
 	case p.Error != "":
 		return &memberState{"triangle-alert", "short", sentence(p.Error)}
+	case p.IPFS.Error != "":
+		return &memberState{"triangle-alert", "short", "Its IPFS node does not answer"}
 	}
 	return nil
 }
@@ -214,7 +216,7 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 	if len(all) > maxListed {
 		d.filter(r.FormValue("search"), r.FormValue("show"))
 	}
-	tree, err := s.tree.get("", 0, func() ([]pinset.TreeCluster, error) { return client.Get(r.Context(), s.API, link.GetTree) })
+	tree, err := s.tree.get(v.membersKey(), askedAge, func() ([]pinset.TreeCluster, error) { return client.Get(r.Context(), s.API, link.GetTree) })
 	if err != nil {
 		return "", err
 	}

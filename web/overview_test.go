@@ -53,6 +53,8 @@ func TestPageRecovers(t *testing.T) {
 	b.sees("All 12 items are safe")
 	a.stop(true)
 	b.sees("No connection to pinfold. The page shows the state of")
+	b.sees("This page cannot tell whether your items are safe.")
+	b.await("document.title.startsWith('No connection to pinfold · ') && !document.body.classList.contains('safe')")
 	a.items = a.items[:5]
 	a.stop(false)
 	b.sees("All 5 items are safe")
@@ -62,6 +64,16 @@ func TestPageRecovers(t *testing.T) {
 	b.sees("You are logged out. To log in again, type pinfold web")
 	a.change(func() { a.tokens = sessions })
 	b.expectError("")
+}
+
+func TestHiddenPageUpdatesItsTab(t *testing.T) {
+	a := harbourStreet()
+	b := open(t, a, "/web/members", desktop)
+	b.await("!loading")
+	b.await("Object.defineProperty(document, 'hidden', { value: true }) && document.dispatchEvent(new Event('visibilitychange'))")
+	a.change(func() { a.goOffline("attic", time.Now().Add(-50*time.Hour)) })
+	b.await("Boolean(updateTab())") // instead of waiting for its timer
+	b.await("/another copy · Members · /.test(document.title) && document.querySelector('link[rel=icon]').href.includes('/short.svg')")
 }
 
 // TestScreenshots writes the pictures in the documentation; see the flag -pictures.

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
@@ -35,7 +36,7 @@ func (s *Server) plan(r *http.Request, v *view) (string, error) {
 	v.Title = "Plan"
 	d := newPlanData(r.URL.Query(), v.Members)
 	v.Data = d
-	p, err := s.plans.get(d.change(), 0, func() (plan.Plan, error) {
+	p, err := s.plans.get(d.change()+v.membersKey(), 10*time.Minute, func() (plan.Plan, error) {
 		return client.Call(r.Context(), s.API, plan.Get, plan.Query{If: []string{d.change()}})
 	})
 	if err != nil {

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"context"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -11,7 +10,6 @@ import (
 	"path"
 	"sync/atomic"
 
-	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -51,6 +49,7 @@ func New(c Config) *Server {
 	s.routes.HandleFunc("GET /web/login", s.login)
 	s.routes.HandleFunc("POST /web/logout", s.logout)
 	s.routes.HandleFunc("GET /web/live", s.private(s.live))
+	s.routes.HandleFunc("GET /web/state", s.private(s.state))
 	s.routes.Handle("GET /web/static/", http.StripPrefix("/web/static/", http.HandlerFunc(serveStatic)))
 	s.page("GET /{$}", s.overview)
 	s.page("GET /web/items", s.items)
@@ -150,24 +149,4 @@ func serveStatic(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 	}
 	http.ServeFileFS(w, r, static, path.Join("static", r.URL.Path))
-}
-
-// live tells the browser to update the page whenever the state of the collection has changed.
-func (s *Server) live(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "text/event-stream")
-	out := http.NewResponseController(w)
-	send := func(event string) bool {
-		_, err := w.Write([]byte(event))
-		return err == nil && out.Flush() == nil
-	}
-	if !send("retry: 2000\n\n") {
-		return
-	}
-	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel()
-	for _, err := range client.Stream(ctx, s.API, overview.Follow, overview.Query{Follow: true}) {
-		if err != nil || !s.loggedIn(r) || !send("event: change\ndata:\n\n") {
-			return
-		}
-	}
 }

@@ -66,6 +66,7 @@ let outdated = false // whether something has changed since that request began
 async function load(url, options = {}) {
 	if (loading) loading.abort()
 	const mine = loading = new AbortController()
+	mine.quiet = options.quiet
 	const dim = setTimeout(() => { if (!options.quiet) document.body.classList.add('loading') }, 300)
 	try {
 		const response = await fetch(url, { ...options, signal: mine.signal })
@@ -103,11 +104,14 @@ function refresh() {
 function loggedOut() {
 	document.getElementById('logged-out').hidden = false
 	changes.close()
+	clearTimeout(liveTimer)
+	showUnknown('Logged out')
 }
 
 function connected(yes) {
 	const line = document.getElementById('offline')
 	if (line) line.hidden = yes
+	if (line && !yes) showUnknown('No connection to pinfold')
 	document.querySelectorAll('main button, main input, main select').forEach((e) => {
 		if (!yes && !e.disabled) e.dataset.offline = e.disabled = true
 		if (yes && e.dataset.offline) { e.disabled = false; delete e.dataset.offline }
@@ -167,25 +171,73 @@ document.addEventListener('keydown', (event) => {
 
 addEventListener('popstate', () => load(location.href))
 
-// The server reports every change. The browser connects again by itself. Hidden pages do
-// not listen, because a browser opens at most 6 connections to one server.
+// The server reports every change, and sends a sign of life every few seconds. Hidden pages do
+// not listen, because a browser opens at most 6 connections to one server. They only ask for
+// the state that their tab shows.
+const maxSilence = 10000 // milliseconds without a sign of life after which the connection counts as lost
 let changes = { close() {} }
-let lost
+let liveTimer // for the next step if the server sends nothing
+function liveAfter(milliseconds, step) {
+	clearTimeout(liveTimer)
+	liveTimer = setTimeout(step, milliseconds)
+}
+
 function listen() {
 	changes.close()
-	clearTimeout(lost)
-	if (document.hidden || !document.getElementById('logged-out').hidden) return
-	changes = new EventSource(prefix + '/web/live')
-	changes.addEventListener('change', refresh)
-	changes.onopen = () => { clearTimeout(lost); connected(true) }
-	changes.onerror = () => {
-		clearTimeout(lost)
-		lost = setTimeout(() => {
-			connected(false)
-			if (changes.readyState === EventSource.CLOSED) refresh()
-		}, 1500)
+	clearTimeout(liveTimer)
+	if (document.getElementById('logged-out')?.hidden === false) return
+	if (document.hidden) return liveAfter(5000, updateTab)
+	const giveUp = () => {
+		connected(false)
+		if (loading?.quiet) loading.abort()
+		if (changes.readyState === EventSource.CLOSED) refresh() // finds out whether the user is logged out
+		listen()
 	}
+	liveAfter(maxSilence, giveUp)
+	changes = new EventSource(prefix + '/web/live')
+	changes.addEventListener('change', () => { liveAfter(maxSilence, giveUp); refresh() })
+	changes.addEventListener('alive', () => {
+		liveAfter(maxSilence, giveUp)
+		if (document.getElementById('offline')?.hidden === false) refresh()
+	})
+	changes.onerror = () => liveAfter(1500, giveUp)
 }
+
+async function updateTab() {
+	try {
+		const response = await fetch(prefix + '/web/state', { signal: AbortSignal.timeout(maxSilence) })
+		if (response.status === 401) return loggedOut()
+		const { title, state } = await response.json()
+		if (document.hidden) showInTab(title, state)
+	} catch {
+		if (document.hidden) connected(false)
+	}
+	if (document.hidden) listen()
+}
+
+function showInTab(title, state) {
+	document.title = document.title.replace(/^.*?(?= · )/, () => title)
+	const icon = document.querySelector('link[rel=icon]')
+	icon.href = icon.href.replace(/\w+\.svg/, state + '.svg')
+}
+
+// showUnknown replaces the answer, which may no longer be true. The next update restores it.
+function showUnknown(title) {
+	showInTab(title, 'unknown')
+	const status = document.querySelector('.top .status')
+	for (const e of [document.body, status]) {
+		e?.classList.remove('safe', 'busy', 'short', 'lost')
+		e?.classList.add('unknown')
+	}
+	if (status) status.title = status.querySelector('span').textContent = title
+	const answer = document.querySelector('body.overview .answer')
+	if (answer) {
+		answer.querySelector('h1').textContent = title
+		answer.querySelector('h1 + p').textContent = 'This page cannot tell whether your items are safe.'
+	}
+	for (const e of [status, answer]) e?.querySelector('.icon').replaceWith(document.querySelector('#offline .icon').cloneNode(true))
+}
+
 if (document.getElementById('offline')) {
 	listen()
 	document.addEventListener('visibilitychange', listen)
