@@ -54,7 +54,7 @@ func stateCommand() *cli.Command {
 				&cli.BoolFlag{Name: "partial", Usage: "skip invalid lines and import the others"},
 			},
 			Action: stateImport,
-		}, {
+		}, takeOverCommand(), {
 			Name: "info", Usage: "show the length of the history and when it is compacted",
 			Action: shows(api.GetState, func(c *cli.Context, info pinset.StateInfo) { printState(c.App.Writer, info) }),
 		}, {

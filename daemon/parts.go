@@ -28,6 +28,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/cluster/status"
+	"github.com/pinfold/pinfold/cluster/takeover"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -233,6 +234,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		return err
 	}
 	d.disk = &diskWatch{d: d}
+	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}
 	d.parts = append(d.parts, []part{
 		{name: "shared disk", run: d.disk.run, health: d.disk.health},
 		{name: "other clusters", health: d.otherClusters},
@@ -245,6 +247,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		clusterNode,
+		{name: "take-over", routes: taker.Routes(), health: taker.Health},
 		{name: "link", routes: link.Routes(d.links)},
 		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.sources), health: d.sources.Health, metrics: d.sources.Metrics()},
 	}...)
@@ -259,6 +262,12 @@ func (d *Daemon) observe(ctx context.Context) string {
 	}
 	slices.Sort(problems)
 	return fmt.Sprint(cluster.ObservePeers(ctx, d.cluster), problems, d.settings.trafficLimits().Paused.After(time.Now()))
+}
+
+// onKubo reports whether the IPFS node is a Kubo, and not a cluster that speaks its API.
+func (d *Daemon) onKubo(ctx context.Context) bool {
+	kubo, ok := d.node.Node.(*ipfsclient.Client)
+	return ok && d.node.link == nil && !kubo.IsIPFSCluster(ctx)
 }
 
 // health returns the current problems, most severe first.

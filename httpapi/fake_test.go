@@ -34,6 +34,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/cluster/split"
+	"github.com/pinfold/pinfold/cluster/takeover"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
@@ -687,7 +688,16 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 func (f *fake) routes() []api.Route {
 	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), members.Routes(f), cluster.Routes(f), overview.Routes(f), events.Routes(f),
 		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeArchives{}),
+		takeover.Taker{Tracker: fakeOldPins{}, OnKubo: func(context.Context) bool { return true }}.Routes(),
 		gateway.NodeRoutes(func() gateway.NodeInfo { return gateway.NodeInfo{Addresses: []string{}} }))
+}
+
+type fakeOldPins struct{}
+
+func (fakeOldPins) UnnamedPins() uint64 { return 0 }
+
+func (fakeOldPins) TakeOver(context.Context, cid.Cid, pinset.TakeOverOptions) (pinset.TakeOver, error) {
+	return pinset.TakeOver{Outcome: pinset.PinAbsent}, nil
 }
 
 type fakeArchives struct{}

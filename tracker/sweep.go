@@ -51,11 +51,20 @@ func (t *Tracker) sweep(ctx context.Context) error {
 	t.askDisk(ctx) // learn soon after the start whether the disk is full
 	seed := maphash.MakeSeed()
 	var listed []uint64
+	var guards []pinset.NodePin
 	for pin, err := range t.deps.Node.Pins(ctx) {
 		if err != nil {
 			return t.nodeFailed(err)
 		}
 		listed = append(listed, maphash.Comparable(seed, pin))
+		if _, _, ok := t.guarded(pin); ok {
+			guards = append(guards, pin)
+		}
+	}
+	for _, guard := range guards {
+		if err := t.clearGuard(ctx, guard); err != nil {
+			t.cfg.Log.Debug("cannot clean up after an interrupted take-over, will retry", "pin", guard.Name, "err", err)
+		}
 	}
 	slices.Sort(listed)
 	var leftover item // random ledger entry of unpinned data; if this data is gone, the node has collected garbage

@@ -16,6 +16,7 @@ type usage struct {
 	bytes     uint64        // total size in bytes of the assigned items that this peer holds
 	leftovers uint64        // bytes of unpinned data that the node has not deleted yet
 	trash     pinset.Amount // copies of removed pins
+	unnamed   uint64        // number of items that the node's owner has pinned without a name
 	versions  versions
 }
 
@@ -46,6 +47,9 @@ func (a *usage) count(e entry, n int) {
 		return
 	}
 	a.items[e.State] += m
+	if e.External > nothing && e.ExternalName == "" {
+		a.unnamed += m
+	}
 	if e.Assigned > nothing && e.Held() >= e.Assigned {
 		a.assigned += m
 		a.bytes += m * e.Size

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -35,6 +37,7 @@ type Peer struct {
 	proxy            string // TCP port of the IPFS proxy; "" if it is off
 	id               string
 	log              string
+	cmd              *exec.Cmd
 }
 
 // NewPeer returns a peer that runs the program exe. Call Configure, and then Start.
@@ -130,7 +133,22 @@ func (r *Peer) Start(t testing.TB, others []*Peer) {
 		args = append(args, "--bootstrap", "/ip4/127.0.0.1/tcp/"+others[0].swarm+"/p2p/"+others[0].id)
 	}
 	r.log = filepath.Join(r.dir, "log")
-	testnettest.RunInBackground(t, exec.Command(r.exe, args...), r.log)
+	r.cmd = exec.Command(r.exe, args...)
+	testnettest.RunInBackground(t, r.cmd, r.log)
+}
+
+// Stop stops the peer as Ctrl-C does, and waits until it has ended.
+func (r *Peer) Stop(t testing.TB) {
+	t.Helper()
+	if err := r.cmd.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	kubotest.Eventually(t, testnettest.Patience, "ipfs-cluster has stopped", func() error {
+		if r.cmd.Process.Signal(syscall.Signal(0)) == nil {
+			return errors.New("it is still running")
+		}
+		return nil
+	})
 }
 
 // AwaitMembers waits until the peer has received the metrics of all members.

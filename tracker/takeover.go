@@ -1,0 +1,221 @@
+package tracker
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/quota"
+)
+
+// To take over a pin, the tracker gives it pinfold's name. For that, Kubo removes the pin, walks
+// the DAG, and pins it again. If the request ends early, the data has no pin. So a guard holds the
+// data meanwhile: a pin of a tiny block that links to it. The sweep finds guards that a crash has
+// left, and removes them once the data has a pin of its own.
+
+// Reasons for leaving a pin alone.
+const (
+	leftNamed      = "it has a name on Kubo, and ipfs-cluster gives none"
+	leftOtherMode  = "Kubo and ipfs-cluster disagree whether it is direct or recursive"
+	leftNotPinned  = "it is not pinned in pinfold: it was not imported, has expired, or was removed"
+	leftOtherPin   = "pinfold keeps the same data with another pin"
+	leftIncomplete = "Kubo lacks some of its blocks; see `ipfs pin verify`"
+	leftNoSpace    = "it does not fit into the space that you lend; see `pinfold give`"
+)
+
+// TakeOver turns a pin that ipfs-cluster has made on the IPFS node into a pin by pinfold. Call it
+// only at the request of the node's owner, for a CID that ipfs-cluster has allocated to this node.
+// It leaves the pin alone unless the pin has no name, has the given mode, and is in the pinset.
+//
+// The data is pinned at all times, also after an error or a crash, and the call can be repeated.
+// The result's CID and Name are not set.
+func (t *Tracker) TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
+	if !t.hasPinset() {
+		return pinset.TakeOver{}, pinset.Errorf(pinset.KindUnavailable, "this peer does not have the whole list of pins yet").WithHint("try again when another member is online")
+	}
+	out, err := t.planTakeOver(ctx, c, o)
+	if err != nil || o.DryRun || out.Outcome != pinset.PinTaken {
+		return out, pinset.Wrap(pinset.KindOf(err), err, "check the pin of %s", c)
+	}
+	settled := t.markImporting(pinset.V1(c)) // the sweep must not remove the guard yet
+	err = t.pinLocalData(ctx, c, func(g *inspection) (err error) {
+		out, err = t.takeOver(ctx, g, c, o)
+		return err
+	})
+	if err != nil {
+		time.AfterFunc(latePinWindow, settled) // the node may still be working on the request
+		return pinset.TakeOver{}, pinset.Wrap(pinset.KindOf(err), err, "take over the pin of %s", c)
+	}
+	settled()
+	return out, nil
+}
+
+func leftAlone(reason string) pinset.TakeOver {
+	return pinset.TakeOver{Outcome: pinset.PinLeft, Reason: reason}
+}
+
+// planTakeOver returns what TakeOver would do now, if the data is complete and fits.
+func (t *Tracker) planTakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
+	call, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	pin, err := t.deps.Node.PinOf(call, c)
+	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
+		return pinset.TakeOver{Outcome: pinset.PinAbsent}, t.wrongNode()
+	}
+	e, ledgerErr := t.ledger.Get(ctx, pinset.V1(c))
+	pins, assigned, stateErr := t.readAssignment(ctx, t.deps.Views.View(), pinset.V1(c))
+	switch err := errors.Join(err, ledgerErr, stateErr, t.wrongNode()); {
+	case err != nil:
+		return pinset.TakeOver{}, err
+	case t.prefix.Matches(pin.Name):
+		return pinset.TakeOver{Outcome: pinset.PinOurs}, nil
+	case o.Objection != "":
+		return leftAlone(o.Objection), nil
+	case pin.Name != "":
+		return leftAlone(leftNamed), nil
+	case pin.Mode != o.Mode:
+		return leftAlone(leftOtherMode), nil
+	case pinnedExtent(pins) < ledger.ExtentOf(o.Mode):
+		return leftAlone(leftNotPinned), nil
+	case e.Exists() && (e.Wrapped || e.V0 != (c.Version() == 0)):
+		return leftAlone(leftOtherPin), nil
+	case pin.Incomplete:
+		return leftAlone(leftIncomplete), nil
+	}
+	return pinset.TakeOver{Outcome: pinset.PinTaken, Spare: assigned.extent == nothing}, nil
+}
+
+func (t *Tracker) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
+	call, cancel := context.WithTimeout(ctx, 2*measureTime)
+	defer cancel()
+	size, err := t.deps.Node.DAGSize(call, c, o.Mode)
+	switch {
+	case err != nil && pinset.KindOf(err) == pinset.KindNotFound:
+		return leftAlone(leftIncomplete), nil
+	case err != nil:
+		return pinset.TakeOver{}, err
+	case !t.fitsStored(ctx, g.stored, size.Bytes):
+		return leftAlone(leftNoSpace), nil
+	}
+	guard := t.guardOf(c, o.Mode)
+	if err := t.deps.Node.Pin(call, guard.CID, pinset.PinOptions{Name: guard.Name, ReplaceExternal: true}); err != nil {
+		return pinset.TakeOver{}, err
+	}
+	out, err := t.planTakeOver(ctx, c, o) // look again, because the steps above can take long
+	if err == nil && out.Outcome == pinset.PinTaken {
+		out.Bytes = size.Bytes
+		err = t.pinGuarded(ctx, g, c, o.Mode, size.Bytes)
+	}
+	if err != nil {
+		return pinset.TakeOver{}, err
+	}
+	return out, t.removeGuard(ctx, guard)
+}
+
+// fitsStored reports whether data that the node already has fits into the disk quota.
+func (t *Tracker) fitsStored(ctx context.Context, e entry, bytes uint64) bool {
+	select {
+	case <-t.counted:
+	case <-ctx.Done():
+		return false
+	}
+	var r quota.Reservation
+	defer t.usage.Release(&r)
+	_, ok := t.usage.Reserve(&r, e.UsedBytes(), bytes)
+	if !ok && t.refreshDisk(ctx) == nil { // the data can share blocks with other items
+		t.usage.NoteStored(&r, bytes)
+		_, ok = t.usage.Reserve(&r, e.UsedBytes(), bytes)
+	}
+	return ok
+}
+
+// pinGuarded makes pinfold's pin of data that a guard holds. A copy that is not assigned to this
+// peer becomes a temporary one, which stays until the holders confirm theirs. size is in
+// bytes, or 0 if it is unknown.
+func (t *Tracker) pinGuarded(ctx context.Context, g *inspection, c cid.Cid, mode pinset.Mode, size uint64) error {
+	if err := t.askState(ctx, g); err != nil {
+		return err
+	}
+	e, x := &g.entry, ledger.ExtentOf(mode)
+	g.node = nodePin{extent: x} // without a name, so that pinAs replaces it
+	e.Name, e.V0, e.External, e.ExternalName = g.assigned.name, c.Version() == 0, nothing, ""
+	e.SetState(pinset.StatusQueued, time.Now())
+	recordAssignment(e, g.assigned, 1) // the pinset has had a pin, even if it was just removed
+	t.notePins(ctx, e, g.pins)         // so that a removal goes through the trash from now on
+	if err := t.pinAs(ctx, g, x, size, true); err != nil {
+		return err
+	}
+	if x == wholeDAG && size > 0 && g.assigned.rank >= 0 {
+		t.deps.Sizes.PublishSize(c, size, g.assigned.rank)
+	}
+	return nil
+}
+
+const guardName = "taking over "
+
+// guardOf returns the pin that holds a DAG while its own pin is renamed.
+func (t *Tracker) guardOf(c cid.Cid, mode pinset.Mode) pinset.NodePin {
+	return pinset.NodePin{CID: (t.prefix + "+").Wrapper(c, ledger.ExtentOf(mode)), Mode: pinset.Recursive, Name: t.prefix.PinName(guardName + c.String())}
+}
+
+// guarded returns the CID and the mode of the pin that a pin on the node guards. It returns false
+// if the pin is not a guard of this peer.
+func (t *Tracker) guarded(pin pinset.NodePin) (cid.Cid, pinset.Mode, bool) {
+	if _, text, ok := strings.Cut(pin.Name, guardName); ok {
+		c, err := cid.Decode(text)
+		for _, mode := range []pinset.Mode{pinset.Recursive, pinset.Direct} {
+			if err == nil && t.guardOf(c, mode) == pin {
+				return c, mode, true
+			}
+		}
+	}
+	return cid.Undef, 0, false
+}
+
+func (t *Tracker) removeGuard(ctx context.Context, guard pinset.NodePin) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return t.deps.Node.Unpin(ctx, guard.CID, guard.Mode)
+}
+
+// clearGuard removes a guard that an interrupted TakeOver has left. If the data has lost its own
+// pin, clearGuard pins it first.
+func (t *Tracker) clearGuard(ctx context.Context, guard pinset.NodePin) error {
+	c, mode, _ := t.guarded(guard)
+	if t.isImporting(pinset.V1(c)) {
+		return nil
+	}
+	return t.pinLocalData(ctx, c, func(g *inspection) error {
+		call, cancel := context.WithTimeout(ctx, measureTime)
+		defer cancel()
+		if _, err := t.deps.Node.PinOf(call, guard.CID); err != nil { // TakeOver can have finished since the pins were listed
+			return err
+		}
+		pin, err := t.deps.Node.PinOf(call, c)
+		switch {
+		case err != nil && pinset.KindOf(err) == pinset.KindNotFound:
+			if _, err = t.deps.Node.DAGSize(call, guard.CID, guard.Mode); err == nil { // with missing blocks, Kubo would search for a long time
+				err = t.pinGuarded(ctx, g, c, mode, 0)
+			}
+		case err == nil && ledger.ExtentOf(pin.Mode) < ledger.ExtentOf(mode):
+			return nil // only the guard holds the whole DAG
+		}
+		if err != nil {
+			return err
+		}
+		return t.removeGuard(ctx, guard)
+	})
+}
+
+// UnnamedPins returns how many of this peer's copies are held by a pin that has no name, and that
+// pinfold has not made.
+func (t *Tracker) UnnamedPins() uint64 {
+	t.usage.mu.Lock()
+	defer t.usage.mu.Unlock()
+	return t.usage.unnamed
+}
