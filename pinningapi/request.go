@@ -37,6 +37,7 @@ type request struct {
 	Created    int64             `cbor:"at"`                 // in Unix milliseconds
 	ReplacedBy string            `cbor:"replaced,omitempty"` // ID of the request that replaces this one; clients no longer see this one
 	Failed     string            `cbor:"failed,omitempty"`   // why the request was refused after it had been accepted
+	pinset.UnknownFields
 
 	id  string
 	cid cid.Cid

@@ -81,6 +81,7 @@ type ExportDigest struct {
 
 // Add adds the next pin to the digest. The pins must be sorted by key.
 func (d *ExportDigest) Add(p Pin) error {
+	p.extra = nil // the lines of an export contain only the fields that this version knows
 	value, err := p.Encode()
 	if err != nil {
 		return err

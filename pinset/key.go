@@ -189,13 +189,14 @@ func Check(key string, value []byte) (Pin, error) {
 	return p, nil
 }
 
-// Decode reads a value that Check has accepted. It is faster, but drops unknown fields,
-// so use Check for a pin that will be written back.
+// Decode reads a value that Check has accepted. It is faster, and also keeps unknown fields.
 func Decode(c cid.Cid, owner string, value []byte) (Pin, error) {
 	var r pinRecord
-	if err := cbor.Unmarshal(value, &r); err != nil {
+	extra, err := cbor.UnmarshalTrusted(value, &r)
+	if err != nil {
 		return Pin{}, Invalid("pin %s: %v", c, err)
 	}
+	r.extra = extra
 	return r.pin(c, owner)
 }
 

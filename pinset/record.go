@@ -18,6 +18,14 @@ const MaxRecordID = 200
 // the values, so the feature must expect anything.
 type RecordKind[T any] string
 
+// UnknownFields holds the fields that a newer version of pinfold has added to a record. A type
+// whose records are read, changed and written again embeds it, so that these fields stay.
+type UnknownFields struct{ extra cbor.Extra }
+
+func (u *UnknownFields) unknown() *cbor.Extra { return &u.extra }
+
+type keepsUnknown interface{ unknown() *cbor.Extra }
+
 // Prefix returns the beginning of the keys of all records of this kind.
 func (k RecordKind[T]) Prefix() string { return RecordPrefix + string(k) + "/" }
 
@@ -28,7 +36,11 @@ func (k RecordKind[T]) Key(id string) string {
 
 // Set returns the change that adds or replaces a record.
 func (k RecordKind[T]) Set(id string, v T) (Op, error) {
-	value, err := cbor.Marshal(v)
+	var extra cbor.Extra
+	if u, ok := any(&v).(keepsUnknown); ok {
+		extra = *u.unknown()
+	}
+	value, err := cbor.MarshalWithExtra(v, extra)
 	return Op{Key: k.Key(id), Value: value}, err
 }
 
@@ -41,11 +53,19 @@ func (k RecordKind[T]) Decode(entries map[string][]byte) map[string]T {
 	out := make(map[string]T, len(entries))
 	for key, value := range entries {
 		var v T
-		if kind, id, err := ParseRecordKey(key); err == nil && kind == string(k) && cbor.Unmarshal(value, &v) == nil {
+		if kind, id, err := ParseRecordKey(key); err == nil && kind == string(k) && decodeRecord(value, &v) == nil {
 			out[id] = v
 		}
 	}
 	return out
+}
+
+func decodeRecord(value []byte, v any) (err error) {
+	if u, ok := v.(keepsUnknown); ok {
+		*u.unknown(), err = cbor.UnmarshalTrusted(value, v)
+		return err
+	}
+	return cbor.Unmarshal(value, v)
 }
 
 // ParseRecordKey is the inverse of RecordKind.Key. It returns an error for every other text.

@@ -33,7 +33,7 @@ func Document(c identity.ClusterID, signed []byte, own *identity.Authority) (Sig
 // or nil. It only counts if it belongs to the cluster of the receipt.
 func Verify(doc SignedReceipt, own *identity.Authority) (ReceiptCheck, error) {
 	if doc.Format != ReceiptFormat {
-		return ReceiptCheck{}, pinset.Invalid("format %q: want %s", doc.Format, ReceiptFormat)
+		return ReceiptCheck{}, pinset.Invalid("format %q: want %s", doc.Format, ReceiptFormat).WithHint("if a newer version has made this receipt, update pinfold")
 	}
 	id, err := identity.ParseClusterID(doc.Claims.Cluster)
 	if err != nil {

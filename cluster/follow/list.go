@@ -186,7 +186,10 @@ func (s source) readList(ctx context.Context, root cid.Cid) (*archive, error) {
 			a.name = shorten(ask.Clean(head.Name), pinset.MaxName)
 			continue
 		}
-		switch p, err := api.DecodeForeignPin(line); {
+		var listed api.Pin
+		err := json.Unmarshal(line, &listed) // ignores unknown fields, because the archive may have a newer version of pinfold
+		listed.Normalise()
+		switch p := listed.Pin; {
 		case err != nil, p.Validate() != nil, p.CID.Type() == cid.Libp2pKey, p.Expired(s.members.Now()): // the last line is no pin, either
 		case !p.Split:
 			a.add(item{cid: p.CID, name: p.Name, mode: p.Mode, size: p.Size})

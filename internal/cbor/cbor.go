@@ -83,6 +83,11 @@ func UnmarshalWithExtra(b []byte, v any) (Extra, error) {
 	if err := Check(b); err != nil {
 		return nil, err
 	}
+	return UnmarshalTrusted(b, v)
+}
+
+// UnmarshalTrusted is like UnmarshalWithExtra, but does not check that b is canonical.
+func UnmarshalTrusted(b []byte, v any) (Extra, error) {
 	var unknown *cbor.UnknownFieldError
 	if err := strictDec.Unmarshal(b, v); !errors.As(err, &unknown) {
 		return nil, err
