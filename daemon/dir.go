@@ -25,6 +25,7 @@ import (
 // Dir is the path of a peer's data directory. Only the user who runs the peer can read
 // the directory (mode 0700). It contains:
 //
+//	format            the number of the directory's format
 //	config.toml       the configuration
 //	identity.key      this peer's private key
 //	admin.token       the administrator's token for the REST API on TCP
@@ -88,7 +89,11 @@ func (d Dir) command() string {
 	return "pinfold --dir " + string(d)
 }
 
+// lock creates and locks the directory, and upgrades it to the format of this version.
 func (d Dir) lock() (*flock.Flock, error) {
+	if err := d.refuseNewer(); err != nil {
+		return nil, err
+	}
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return nil, d.writeError("make directory", err)
 	}
@@ -101,6 +106,9 @@ func (d Dir) lock() (*flock.Flock, error) {
 		return nil, d.alreadyRunning()
 	}
 	if err := d.checkPermissions(); err != nil {
+		return nil, errors.Join(err, l.Unlock())
+	}
+	if err := d.upgrade(upgrades); err != nil {
 		return nil, errors.Join(err, l.Unlock())
 	}
 	return l, nil

@@ -92,3 +92,12 @@ func (d *Daemon) CommitSecretHash(ctx context.Context, s identity.Secret) error 
 	}
 	return err
 }
+
+// Upgrade upgrades a directory as a later version with these steps would.
+func Upgrade(d Dir, steps ...func(Dir) error) error { return d.upgrade(steps) }
+
+// LatestFormat is the format of the directories that this version writes.
+func LatestFormat() int { return len(upgrades) + 1 }
+
+// State returns the replicated state, in which a test can write what later versions would.
+func (d *Daemon) State() *crdtstate.State { return d.state }

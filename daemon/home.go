@@ -92,6 +92,9 @@ func shortName(name string) string {
 }
 
 func (d Dir) find(name string) (localCluster, error) {
+	if err := d.refuseNewer(); err != nil {
+		return localCluster{}, err
+	}
 	all := d.localClusters()
 	if i := slices.IndexFunc(all, func(c localCluster) bool { return string(c.id) == name }); i >= 0 {
 		return all[i], nil
@@ -192,6 +195,9 @@ func cut(text string, n int) string { return strings.ToValidUTF8(text[:min(n, le
 // cluster that the peer will join, or "".
 func (d Dir) makeFurther(name string, id identity.ClusterID) (Dir, error) {
 	home := d.Home()
+	if err := home.refuseNewer(); err != nil {
+		return "", err
+	}
 	if err := os.MkdirAll(home.path(moreDir), 0o700); err != nil {
 		return "", home.writeError("make directory in", err)
 	}

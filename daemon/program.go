@@ -86,6 +86,9 @@ func Up(ctx context.Context, o Options, started func(StartInfo)) error {
 
 // lockHome makes sure that only one program runs the peers of a home directory.
 func (o Options) lockHome() (unlock func(), err error) {
+	if err := o.Dir.refuseNewer(); err != nil {
+		return nil, err
+	}
 	if len(o.Flags) > 0 || len(o.Dir.localClusters()) < 2 { // a mistake in the file of one peer must not stop the others
 		if _, err := Load(o.Dir.Config(), o.Flags); err != nil {
 			return nil, err

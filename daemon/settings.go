@@ -128,6 +128,9 @@ func Load(path string, flags map[string]string) (Config, error) {
 
 func load(path string, changes ...map[string]string) (Config, error) {
 	cfg := Defaults()
+	if err := Dir(filepath.Dir(path)).checkFormat(); err != nil { // the file of a newer version can have unknown keys
+		return cfg, err
+	}
 	file, err := readFile(path)
 	if err != nil {
 		return cfg, err

@@ -1,0 +1,114 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// formatFile contains the number of the data directory's format. The word unfinished follows
+// the number while the directory is upgraded to that format.
+const (
+	formatFile = "format"
+	unfinished = "unfinished"
+)
+
+// upgrades contains the steps from each format to the next one, beginning with the step from 1
+// to 2. A step runs while the directory is locked, and before anything in it is opened. It must
+// sync what it writes, and must be able to run again after it was stopped at any point.
+var upgrades []func(Dir) error
+
+// dirFormat is the content of formatFile.
+type dirFormat struct {
+	number     int
+	unfinished bool
+	marked     bool // false if the file does not exist
+}
+
+// readFormat returns the format of the directory. Directories from before the first release
+// have no mark, and the layout of format 1. If the format is above latest, the error wraps
+// identity.ErrNewer.
+func (d Dir) readFormat(latest int) (dirFormat, error) {
+	raw, err := os.ReadFile(d.path(formatFile))
+	if err != nil && (errors.Is(err, fs.ErrNotExist) || !exists(d.path(formatFile))) { // whoever uses a directory reports that it cannot be entered
+		return dirFormat{number: 1}, nil
+	}
+	if err != nil {
+		return dirFormat{}, d.writeError("read the format of", err)
+	}
+	first, rest, _ := strings.Cut(strings.TrimSpace(string(raw)), " ")
+	n, err := strconv.Atoi(first)
+	switch {
+	case err == nil && n > latest:
+		return dirFormat{}, pinset.Errorf(pinset.KindConflict, "%s has format %d, but this program reads only up to format %d. The directory is %w", d, n, latest, identity.ErrNewer).
+			WithHint("install the version of pinfold that has last used the directory, or a later one. Nothing in it was changed")
+	case err != nil || n < 1 || rest != "" && (rest != unfinished || n == 1):
+		return dirFormat{}, pinset.Invalid("%s is damaged: want the number of a format, not %.20q", d.path(formatFile), raw).
+			WithHint("restore the file from a backup. If this version of pinfold was the last to use the directory, write the number %d into the file", latest)
+	}
+	return dirFormat{n, rest == unfinished, true}, nil
+}
+
+// checkFormat returns an error if this program cannot read the directory. It changes nothing.
+func (d Dir) checkFormat() error {
+	_, err := d.readFormat(len(upgrades) + 1)
+	return err
+}
+
+// refuseNewer returns an error if a newer version has upgraded the directory of any peer of this
+// computer. The peers share disk space and ports, so each one must understand the others.
+func (d Dir) refuseNewer() error {
+	for _, dir := range d.peerDirs() {
+		if err := dir.checkFormat(); errors.Is(err, identity.ErrNewer) {
+			return err
+		}
+	}
+	return nil
+}
+
+// upgrade runs the steps that the directory has not finished yet. The directory must be locked.
+// Each step begins by raising the mark, so an older program never sees half of a step.
+func (d Dir) upgrade(steps []func(Dir) error) error {
+	latest := len(steps) + 1
+	have, err := d.readFormat(latest)
+	if err != nil {
+		return err
+	}
+	if !have.marked && latest == 1 {
+		_ = d.markFormat("1") // a peer must also start on a full disk, and no mark means the same
+		return nil
+	}
+	if !have.marked && !exists(d.key()) && !exists(d.path("clusters")) { // the directory is new
+		return d.markFormat(strconv.Itoa(latest))
+	}
+	if have.unfinished {
+		have.number--
+	}
+	for to := have.number + 1; to <= latest; to++ {
+		if err := d.markFormat(fmt.Sprint(to, " ", unfinished)); err != nil {
+			return err
+		}
+		if err := steps[to-2](d); err != nil {
+			return pinset.Errorf(pinset.KindUnavailable, "upgrade %s to format %d: %w", d, to, err).
+				WithHint("check the disk and its free space, and start pinfold again. It then continues the upgrade")
+		}
+		if err := d.markFormat(strconv.Itoa(to)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d Dir) markFormat(text string) error {
+	if err := disk.WriteFile(d.path(formatFile), []byte(text+"\n")); err != nil {
+		return d.writeError("save the format of", err)
+	}
+	return nil
+}

@@ -1,0 +1,130 @@
+package daemon_test
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func formatFile(dir daemon.Dir) string { return filepath.Join(string(dir), "format") }
+
+func formatOf(dir daemon.Dir) string {
+	return strings.TrimSpace(string(valueOf(os.ReadFile(formatFile(dir)))))
+}
+
+// contents returns everything below a directory, by path.
+func contents(t *testing.T, dir daemon.Dir) map[string]string {
+	t.Helper()
+	out := map[string]string{}
+	noError(t, filepath.WalkDir(string(dir), func(path string, _ fs.DirEntry, err error) error {
+		raw, _ := os.ReadFile(path) // a directory has no content
+		out[path] = string(raw)
+		return err
+	}))
+	return out
+}
+
+func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
+	for _, which := range []string{"first", "further"} {
+		t.Run(which, func(t *testing.T) {
+			ctx, o := t.Context(), computerOptions(t, "ann")
+			errOf := func(_ any, err error) error { return err }
+			noError(t, errOf(daemon.NewCluster(ctx, o, "first")))
+			noError(t, errOf(daemon.NewCluster(ctx, o, "further")))
+			newer, format := valueOf(o.Dir.Select(which)), daemon.LatestFormat()+1
+			if got := formatOf(newer); got != fmt.Sprint(format-1) {
+				t.Fatalf("a new directory has the format %q", got)
+			}
+			noError(t, os.WriteFile(formatFile(newer), fmt.Appendln(nil, format), 0o600))
+			noError(t, os.WriteFile(newer.Config(), []byte("later_setting = true\n"), 0o600))
+			noError(t, os.Remove(filepath.Join(string(newer), "lock")))
+			before, inNewer := contents(t, o.Dir), o
+			inNewer.Dir = newer
+			for command, err := range map[string]error{
+				"up":              daemon.Up(ctx, o, func(daemon.StartInfo) { t.Error("a peer has started") }),
+				"one peer":        errOf(daemon.New(ctx, inNewer)),
+				"init":            errOf(daemon.Init(ctx, o, "")),
+				"service install": daemon.SaveSettings(ctx, o),
+				"config show":     errOf(daemon.Load(newer.Config(), nil)),
+				"cluster new":     errOf(daemon.NewCluster(ctx, o, "third")),
+				"cluster rename":  o.Dir.Rename(which, "other"),
+				"cluster default": o.Dir.SetDefault(which),
+			} {
+				reason := fmt.Sprintf("%s has format %d", newer, format)
+				if !errors.Is(err, identity.ErrNewer) || !strings.Contains(err.Error(), reason) || pinset.HintOf(err) == "" {
+					t.Errorf("%s: %v, want %q and advice", command, err, reason)
+				}
+			}
+			if after := contents(t, o.Dir); !maps.Equal(before, after) {
+				t.Errorf("the directory has changed: %q", slices.Sorted(maps.Keys(after)))
+			}
+		})
+	}
+}
+
+func TestMarkOfTheFormat(t *testing.T) {
+	ctx, o := t.Context(), computerOptions(t, "ann")
+	valueOf(daemon.Init(ctx, o, "archive"))
+	noError(t, os.Remove(formatFile(o.Dir)))
+	if noError(t, daemon.SaveSettings(ctx, o)); formatOf(o.Dir) != fmt.Sprint(daemon.LatestFormat()) {
+		t.Errorf("a directory from before the first release has got the format %q", formatOf(o.Dir))
+	}
+	for _, damaged := range []string{"", "0", "one", "1 unfinished", "1 more"} {
+		noError(t, os.WriteFile(formatFile(o.Dir), []byte(damaged), 0o600))
+		if err := daemon.SaveSettings(ctx, o); err == nil || !strings.Contains(err.Error(), "is damaged") {
+			t.Errorf("mark %q: %v", damaged, err)
+		}
+	}
+	empty := daemon.Dir(t.TempDir())
+	if noError(t, daemon.Upgrade(empty, func(daemon.Dir) error { return errors.New("a new directory needs no steps") })); formatOf(empty) != "2" {
+		t.Errorf("a new directory has the format %q", formatOf(empty))
+	}
+}
+
+func TestInterruptedUpgradeCanBeRepeated(t *testing.T) {
+	for _, c := range []struct {
+		stopIn int
+		want   []int
+	}{{2, []int{2, 2, 3}}, {3, []int{2, 3, 3}}} {
+		dir := daemon.Dir(t.TempDir())
+		noError(t, os.Mkdir(filepath.Join(string(dir), "clusters"), 0o700))
+		var ran []int
+		stop := c.stopIn
+		stepTo := func(format int) func(daemon.Dir) error {
+			return func(daemon.Dir) error {
+				if ran = append(ran, format); format == stop {
+					panic("power cut")
+				}
+				return nil
+			}
+		}
+		steps := []func(daemon.Dir) error{stepTo(2), stepTo(3)}
+		func() {
+			defer func() { _ = recover() }()
+			t.Errorf("the upgrade was not interrupted: %v", daemon.Upgrade(dir, steps...))
+		}()
+		if err := daemon.Upgrade(dir, steps[:stop-2]...); !errors.Is(err, identity.ErrNewer) {
+			t.Errorf("the version before opens half of step %d: %v", stop, err)
+		}
+		full := func(daemon.Dir) error { return pinset.ErrDiskFull }
+		if err := daemon.Upgrade(dir, full, full); !errors.Is(err, pinset.ErrDiskFull) || pinset.HintOf(err) == "" {
+			t.Errorf("a step fails: %v", err)
+		}
+		stop = 0
+		noError(t, daemon.Upgrade(dir, steps...))
+		noError(t, daemon.Upgrade(dir, steps...))
+		if !slices.Equal(ran, c.want) || formatOf(dir) != "3" {
+			t.Errorf("steps %v and format %q, want %v and 3", ran, formatOf(dir), c.want)
+		}
+	}
+}
