@@ -56,7 +56,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 	out, now, wide := c.App.Writer, time.Now(), c.Bool("wide")
 	titles := []string{"NAME", "STATE", "CONNECTION", "USED", "LENDS", "ROLE"}
 	if wide {
-		titles = append(titles, "SHARE", "PER DAY", "WAITING", "BEHIND", "LOCATION", "INVITED BY", "IPFS NODE", "PEER ID")
+		titles = append(titles, "SHARE", "PER DAY", "WAITING", "BEHIND", "LOCATION", "INVITED BY", "VERSION", "IPFS NODE", "PEER ID")
 	}
 	t := newTable(c, append(titles, "NOTE")...)
 	usedByNode := map[peer.ID]uint64{} // members can share an IPFS node, so count the disk usage of each node only once
@@ -68,7 +68,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 		if wide {
 			cells = append(cells, percent(float64(p.Share)/10000), nonzero(p.InPerDay, pinset.FormatSize(p.InPerDay)),
 				nonzero(p.Queued, fmt.Sprint(p.Queued)), nonzero(p.Behind, count(p.Behind, "change")),
-				strings.Join(p.Domains, "/"), invitedBy(p, names), p.IPFS.Agent, p.ID.String())
+				strings.Join(p.Domains, "/"), invitedBy(p, names), p.Version, p.IPFS.Agent, p.ID.String())
 		}
 		t.Row(append(cells, memberNote(p, names))...)
 	}
@@ -84,7 +84,21 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 	}
 	printCoded(out, plan.BeforeAfter{Before: capacity.Coded, After: capacity.Coded})
 	printServingStrangers(c, peers)
+	printOutdated(c, peers)
 	return err
+}
+
+func printOutdated(c *cli.Context, peers []pinset.Peer) {
+	var names []string
+	newest := ""
+	for _, p := range peers {
+		if p.UpdateTo != "" {
+			names, newest = append(names, fmt.Sprintf("%s (has %s)", p.Name, cmp.Or(p.Version, "an older version"))), p.UpdateTo
+		}
+	}
+	if len(names) > 0 {
+		fmt.Fprintln(c.App.Writer, wrap("should update to pinfold "+newest+": "+strings.Join(names, ", "), 2))
+	}
 }
 
 func invitedBy(p pinset.Peer, names map[peer.ID]string) string {

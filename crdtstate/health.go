@@ -115,6 +115,9 @@ func (s *State) Health() []health.Finding {
 	} else if err == nil {
 		s.health.markSolved(codeDiskFull)
 	}
+	if level := s.Authority().Level(); level > identity.OwnLevel {
+		s.health.add(codeTooNew, "", fmt.Sprintf("the cluster uses feature level %d, and this version only %d, so it neither sees nor makes changes", level, identity.OwnLevel))
+	}
 	return slices.Concat(s.health.findings(), s.rollbackFindings(), s.compactionFindings())
 }
 

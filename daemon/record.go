@@ -15,6 +15,7 @@ func (r ownRecord) WithSettings(have identity.Record) identity.Record {
 	if err := r.recallSettings(have); err != nil {
 		r.log.Warn("cannot restore the name and place of the old computer; set them with `pinfold set`", "err", err)
 	}
+	have.Version = r.opts.Version
 	return memberRecord(r.settings.config(), r.key, have, have.IPFSPeer)
 }
 

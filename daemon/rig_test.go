@@ -73,6 +73,8 @@ type rigPeer struct {
 	d    *daemon.Daemon
 	stop context.CancelFunc
 	done chan error
+
+	version string // version of pinfold that the peer claims to have
 }
 
 // embeddedNode is a simulated node for which the IPFS proxy works, except for the commands
@@ -213,7 +215,7 @@ func (p *rigPeer) connect() *client.Client {
 }
 
 func (p *rigPeer) options() daemon.Options {
-	o := daemon.Options{Dir: p.dir, Node: p.node}
+	o := daemon.Options{Dir: p.dir, Node: p.node, Version: p.version}
 	if p.host != nil {
 		o.API = p.api.listen()
 		o.Network = func(c *gossip.Config) {

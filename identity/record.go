@@ -59,6 +59,7 @@ type Record struct {
 	Replaces    peer.ID     `cbor:"replaces,omitempty"`  // former member whose place this member takes, if any
 	IPFSProof   []byte      `cbor:"ipfsproof,omitempty"` // signature of IPFSProofMessage by the IPFS node, if any
 	OpenNode    bool        `cbor:"open,omitempty"`      // whether the IPFS node gives data to others than the members, whatever the policy says
+	Version     string      `cbor:"ver,omitempty"`       // version of pinfold, such as 1.0.0; only for people, and it can be any text
 
 	extra cbor.Extra
 }

@@ -119,7 +119,7 @@ func (rc *Record) wantedRecord(ctx context.Context, joining bool) (identity.Reco
 	}
 	r.Seq = a.NextSeq(id)
 	if member {
-		return r, !have.Same(r)
+		return r, !have.Same(r) && a.Level() <= identity.OwnLevel // a peer that is too old can write nothing, but must still start and serve its data
 	}
 	r.Incarnation = a.NextIncarnation(id)
 	if old := rc.cfg.Peer.Replaces(); joining && old != "" {

@@ -12,6 +12,8 @@ type Totals struct {
 	of     *identity.Authority
 	Shared membership.SharedNodes
 	Lent   uint64 // disk space in bytes that all members lend together
+
+	NewestVersion string // newest release of pinfold that a member has, such as 1.2.0, or ""
 }
 
 // Totals returns the totals for the current list of members.
@@ -20,7 +22,7 @@ func (ms *Members) Totals() *Totals {
 	if t := ms.total.Load(); t != nil && t.of == a {
 		return t
 	}
-	t := &Totals{of: a, Shared: membership.FindSharedNodes(a)}
+	t := &Totals{of: a, Shared: membership.FindSharedNodes(a), NewestVersion: newestVersion(a.Members())}
 	for _, r := range a.Members() {
 		t.Lent += min(t.lentBy(r), math.MaxUint64-t.Lent)
 	}
