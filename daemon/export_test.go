@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster"
@@ -101,3 +102,8 @@ func LatestFormat() int { return len(upgrades) + 1 }
 
 // State returns the replicated state, in which a test can write what later versions would.
 func (d *Daemon) State() *crdtstate.State { return d.state }
+
+// Confirm asks a member which of some CIDs it keeps.
+func (d *Daemon) Confirm(ctx context.Context, member peer.ID, cids []cid.Cid) ([]pinset.Local, error) {
+	return d.fetcher.Confirm(ctx, member, cids)
+}

@@ -134,12 +134,11 @@ func (rc *Record) Sync(ctx context.Context, peers []pinset.PeerState) error {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	rc.resumeSigning(ctx, peers)
-	joining, paused := rc.cfg.Peer.Joining(), rc.cfg.State.SigningPaused() != nil
-	if !paused { // signing is paused until the pinset is complete
-		defer rc.setSynced() // deferred until the record is written; otherwise a new member's tracker evaluates all pins once more
-	} else if joining {
+	if rc.cfg.State.SigningPaused() != nil { // signing is paused until the pinset is complete
 		return nil
 	}
+	defer rc.setSynced() // deferred until the record is written; otherwise a new member's tracker evaluates all pins once more
+	joining := rc.cfg.Peer.Joining()
 	if r, write := rc.wantedRecord(ctx, joining); write {
 		if err := rc.write(ctx, r); err != nil {
 			return err

@@ -1,0 +1,210 @@
+package daemon_test
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/rules"
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/testnet/sim"
+)
+
+// The tests in this file read what released versions have written: see testdata/formats/README.md.
+// If one of them fails, change the program, never the files.
+
+// fixtureFiles returns the data of the pins in a fixture, by the pins' names.
+func fixtureFiles() map[string][]string {
+	return map[string][]string{
+		"letter":  {"Dear Bob"},
+		"diary":   {"Monday", "Monday, Tuesday"},
+		"archive": {strings.Repeat("a split pin\n", 50_000)},
+		"latest":  {"added after the compaction"},
+	}
+}
+
+// fixtureFacts is the content of facts.json.
+type fixtureFacts struct {
+	Token, RevokedToken string
+	Invite              string
+	Digest              string // of the state, in hex
+	Export              string
+	Receipt             audit.SignedReceipt
+}
+
+func eachFixture(t *testing.T, test func(t *testing.T, fixture string)) {
+	found := valueOf(filepath.Glob("testdata/formats/*/peers.zip"))
+	if len(found) < daemon.LatestFormat() {
+		t.Fatalf("%d fixtures, want one for each format", len(found))
+	}
+	for _, path := range found {
+		t.Run(filepath.Base(filepath.Dir(path)), func(t *testing.T) { test(t, filepath.Dir(path)) })
+	}
+}
+
+func readJSON[T any](t *testing.T, path ...string) (v T) {
+	t.Helper()
+	noError(t, json.Unmarshal(valueOf(os.ReadFile(filepath.Join(path...))), &v))
+	return v
+}
+
+// unpack returns a rig with the directories of a fixture's two members. They do not run yet.
+func unpack(t *testing.T, fixture string) *rig {
+	t.Helper()
+	archive := valueOf(zip.OpenReader(filepath.Join(fixture, "peers.zip")))
+	defer archive.Close()
+	r := &rig{t: t, net: &memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
+	for _, name := range []string{"alice", "bob"} {
+		p := r.prepare(nil)
+		noError(t, os.Remove(p.dir.Config()))
+		noError(t, os.CopyFS(string(p.dir), valueOf(fs.Sub(archive, name))))
+		noError(t, filepath.WalkDir(string(p.dir), func(path string, _ fs.DirEntry, _ error) error { return os.Chmod(path, 0o700) }))
+		r.peers = append(r.peers, p)
+	}
+	return r
+}
+
+// Each member is alone, so all data comes from its own disk. The date must not matter.
+func TestFixtureDirectoriesCanBeRead(t *testing.T) {
+	t.Parallel()
+	eachFixture(t, func(t *testing.T, fixture string) {
+		facts := readJSON[fixtureFacts](t, fixture, "facts.json")
+		for i, year := range []int{2080, 2000} {
+			simulated(t, func(t *testing.T) {
+				time.Sleep(time.Until(time.Date(year, 6, 1, 0, 0, 0, 0, time.UTC)))
+				r := unpack(t, fixture)
+				p := r.peers[i]
+				r.run(p)
+				time.Sleep(time.Minute)
+				if got := fmt.Sprintf("%x", p.d.State().Summary().Digest); got != facts.Digest {
+					t.Errorf("digest of the state: %s, want %s", got, facts.Digest)
+				}
+				checkFixturePins(t, p)
+				checkFixtureSettings(t, p)
+				if i == 0 {
+					checkFixtureAccess(t, p, facts)
+				}
+			})
+		}
+	})
+}
+
+func checkFixturePins(t *testing.T, p *rigPeer) {
+	t.Helper()
+	ctx, got := t.Context(), map[string][]string{}
+	for pin, err := range p.Pins(ctx) {
+		noError(t, err)
+		if pin.Split != (pin.Name == "archive") || pin.Metadata["from"] != "fixture" {
+			t.Errorf("pin %+v", pin)
+		}
+		if l := valueOf(p.d.Tracker().Local(ctx, pin.CID)); !pin.Split && l.Status != pinset.StatusPinned {
+			t.Errorf("copy of %s: %+v", pin.Name, l)
+		}
+		got[pin.Name] = nil
+		for _, v := range valueOf(client.Call(ctx, p, cluster.ListVersions, cluster.VersionQuery{CID: pin.CID})) {
+			body, _, err := p.Read(ctx, v.Pin.CID.String())
+			noError(t, err)
+			got[pin.Name] = append(got[pin.Name], string(valueOf(io.ReadAll(body))))
+			body.Close()
+		}
+	}
+	if !maps.EqualFunc(got, fixtureFiles(), slices.Equal) {
+		t.Errorf("data: %.40q", got)
+	}
+}
+
+func checkFixtureSettings(t *testing.T, p *rigPeer) {
+	t.Helper()
+	var got []string
+	for m, err := range p.KnownPeers(t.Context()) {
+		noError(t, err)
+		got = append(got, m.Name+" "+m.Role+" "+strings.Join(m.Domains, "/"))
+	}
+	if slices.Sort(got); !slices.Equal(got, []string{"alice admin north", "bob writer south"}) {
+		t.Errorf("members: %q", got)
+	}
+	if policy := p.d.Authority().Policy(); policy.Min != 2 || policy.Max != 4 {
+		t.Errorf("policy: %+v", policy)
+	}
+	if list := valueOf(client.Get(t.Context(), p, rules.List)); len(list) != 1 || list[0].Rule.Name != "*.jpg" {
+		t.Errorf("rules: %+v", list)
+	}
+	if list := valueOf(client.Get(t.Context(), p, gateway.ListShares)); len(list.Shares) != 1 {
+		t.Errorf("shares: %+v", list)
+	}
+}
+
+func checkFixtureAccess(t *testing.T, p *rigPeer, facts fixtureFacts) {
+	t.Helper()
+	tokens := valueOf(identity.OpenTokens(filepath.Join(string(p.dir), "tokens")))
+	if token, err := tokens.Authorise(facts.Token, time.Now()); err != nil || token.Owner != "carol" {
+		t.Errorf("token: %+v, %v", token, err)
+	}
+	if _, err := tokens.Authorise(facts.RevokedToken, time.Now()); !errors.Is(err, identity.ErrTokenRevoked) {
+		t.Errorf("revoked token: %v", err)
+	}
+	if all := p.dir.Clusters(); len(all) != 2 || all[0].Name != "family" || all[1].Name != "club" {
+		t.Errorf("clusters: %+v", all)
+	}
+	if check, err := audit.Verify(facts.Receipt, nil); err != nil || !check.Valid {
+		t.Errorf("receipt: %+v, %v", check, err)
+	}
+}
+
+// The embedded nodes connect over real sockets, so this test runs in real time.
+func TestFixtureClusterGoesOn(t *testing.T) {
+	t.Parallel()
+	eachFixture(t, func(t *testing.T, fixture string) {
+		facts, r := readJSON[fixtureFacts](t, fixture, "facts.json"), unpack(t, fixture)
+		for _, p := range r.peers {
+			p.version = "99.0.0"
+			r.run(p)
+		}
+		kubotest.Eventually(t, time.Minute, "both members may sign again, and are in good health", func() error {
+			for _, p := range r.peers {
+				if _, found, err := p.Health(t.Context()); err != nil || slices.ContainsFunc(found, func(f health.Finding) bool { return f.Severity == health.Error }) {
+					return fmt.Errorf("%+v, %v", found, err)
+				}
+			}
+			return nil
+		})
+		if got := r.peers[0].takeIn(t, []byte(facts.Export), pinset.ImportOptions{DryRun: true}); !got.Signed || got.Same != 5 {
+			t.Errorf("import: %+v", got)
+		}
+		carol := r.prepare(fixtureSettings("carol", "east", "pebble"))
+		valueOf(daemon.Join(t.Context(), carol.options(), facts.Invite))
+		r.start(carol)
+		r.peers = append(r.peers, carol)
+		added := r.peers[1].addNamed(t, "new", "a new pin")
+		r.awaitAgreement()
+		body, _, err := carol.Read(t.Context(), added.String())
+		noError(t, err)
+		defer body.Close()
+		if got := valueOf(io.ReadAll(body)); !bytes.Equal(got, []byte("a new pin")) {
+			t.Errorf("read: %q", got)
+		}
+		if a := valueOf(client.Get(t.Context(), carol, members.GetAgreement)); a.Count != 6 {
+			t.Errorf("agreement: %+v", a)
+		}
+	})
+}
