@@ -33,8 +33,8 @@ func followCommand() *cli.Command {
 			Flags: append([]cli.Flag{
 				&cli.StringFlag{Name: "name", Usage: "name the source and its versions `NAME`"},
 				&cli.IntFlag{Name: "keep", Usage: "keep the newest `N` versions", DefaultText: "3"},
-				&cli.DurationFlag{Name: "hold", Usage: "keep older versions and removed pins for this `TIME`", DefaultText: "168h"},
-				&cli.DurationFlag{Name: "every", Usage: "look at the source after this `TIME`", DefaultText: "names 10m, folders 1h, MFS 1m"},
+				optionalDurationFlag("hold", "7 days", "keep older versions and removed pins for this `TIME`, as in 30d"),
+				optionalDurationFlag("every", "names 10 minutes, folders 1 hour, MFS 1 minute", "look at the source after this `TIME`, as in 30m or 1d"),
 				&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "include files whose name begins with a dot"},
 				&cli.StringFlag{Name: "auth", Usage: "`SECRET` for the API of a node, as in bearer:TOKEN", EnvVars: []string{"PINFOLD_NODE_AUTH"}},
 				&cli.BoolFlag{Name: "once", Usage: "look only now, and do not remember the source"},
@@ -117,7 +117,7 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 	}
 	for _, name := range []string{"hold", "every"} {
 		if d := c.Duration(name); c.IsSet(name) && (d < time.Second || d/time.Second > math.MaxUint32) {
-			return r, pinset.Invalid("--%s %s: want a time between one second and 100 years", name, d)
+			return r, pinset.Invalid("--%s %s: want a time between one second and 100 years", name, pinset.FormatDuration(d))
 		}
 	}
 	r.Keep, r.Hold, r.Every = uint32(c.Int("keep")), uint32(c.Duration("hold")/time.Second), uint32(c.Duration("every")/time.Second)

@@ -16,6 +16,7 @@ import (
 )
 
 func inviteCommand() *cli.Command {
+	lasts := pinset.FormatDuration(members.DefaultInvite().ExpireIn)
 	return &cli.Command{
 		Name:  "invite",
 		Usage: "print an invite for a friend; list and close invites",
@@ -25,7 +26,7 @@ func inviteCommand() *cli.Command {
 			"For scripts and containers: pinfold invite --uses 0 --expire-in 0",
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` peers join; 0 means any number"},
-			&cli.StringFlag{Name: "expire-in", Value: members.DefaultInvite().ExpireIn.String(), DefaultText: "7d", Usage: "end the invite after `TIME`, as in 30d or 12h; 0 means never"},
+			&cli.StringFlag{Name: "expire-in", Value: lasts, DefaultText: lasts, Usage: "end the invite after `TIME`, as in 30d or 12h; 0 means never"},
 			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
 			&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"},
 		},
@@ -49,7 +50,7 @@ func inviteCommand() *cli.Command {
 }
 
 func createInvite(c *cli.Context, running *client.Client) error {
-	expireIn, err := parseDuration(c.String("expire-in"))
+	expireIn, err := pinset.ParseDuration(c.String("expire-in"))
 	if err != nil {
 		return pinset.Invalid("--expire-in %q: want a time such as 30d or 12h, or 0 for never", c.String("expire-in"))
 	}

@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -106,7 +105,7 @@ func printLinks(c *cli.Context, l link.ClusterLinks) {
 			fmt.Fprintf(c.App.Writer, "This peer uses cluster %q, which is unavailable: %s\n", u.Name, u.Error)
 		} else {
 			fmt.Fprintln(c.App.Writer, wrap(fmt.Sprintf("This peer uses cluster %q through %s (%s): %s used, %s free", u.Name, u.Member,
-				u.RoundTrip.Round(100*time.Microsecond), pinset.FormatSize(u.Used), pinset.FormatSize(u.Free)), 0))
+				roundTrip(u.RoundTrip), pinset.FormatSize(u.Used), pinset.FormatSize(u.Free)), 0))
 		}
 	}
 	if len(l.Links) == 0 {
@@ -145,7 +144,7 @@ func printTree(c *cli.Context, tree []pinset.TreeCluster) {
 			continue
 		}
 		t.Row(name, pinset.FormatSize(k.Usable), fmt.Sprintf("%d of %d", k.Online, k.Members), count(k.Short, "pin"),
-			roundTrip(pinset.Peer{RoundTrip: k.RoundTrip}))
+			roundTrip(k.RoundTrip))
 	}
 	t.Flush()
 	for _, k := range tree {

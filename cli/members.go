@@ -22,6 +22,7 @@ import (
 func peersCommand() *cli.Command {
 	return &cli.Command{
 		Name: "peers", Usage: "list the members of the cluster",
+		Description: "With --wide, this also shows why a member cannot be reached.",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			var members []pinset.Peer
 			_, err := forEach(running.Peers(c.Context), func(p pinset.Peer) error {
@@ -63,14 +64,15 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 	for _, p := range peers {
 		node := cmp.Or(p.IPFS.Peer, p.ID)
 		usedByNode[node] = max(usedByNode[node], p.Used)
-		cells := []string{p.Name, memberState(p, slices.Contains(agreement.Offline, p.ID), now),
-			strings.TrimSpace(string(p.Connection) + " " + roundTrip(p)), pinset.FormatSize(p.Used), pinset.FormatSize(p.Lent), p.Role}
+		offline := slices.Contains(agreement.Offline, p.ID)
+		cells := []string{p.Name, memberState(p, offline, now),
+			strings.TrimSpace(string(p.Connection) + " " + roundTrip(p.RoundTrip)), pinset.FormatSize(p.Used), pinset.FormatSize(p.Lent), p.Role}
 		if wide {
 			cells = append(cells, percent(float64(p.Share)/10000), nonzero(p.InPerDay, pinset.FormatSize(p.InPerDay)),
 				nonzero(p.Queued, fmt.Sprint(p.Queued)), nonzero(p.Behind, count(p.Behind, "change")),
 				strings.Join(p.Domains, "/"), invitedBy(p, names), p.Version, p.IPFS.Agent, p.ID.String())
 		}
-		t.Row(append(cells, memberNote(p, names))...)
+		t.Row(append(cells, memberNote(p, names, offline, wide))...)
 	}
 	t.Flush()
 	used := uint64(0)
@@ -127,7 +129,11 @@ func nonzero(n uint64, text string) string {
 	return text
 }
 
-func memberNote(p pinset.Peer, names map[peer.ID]string) string {
+// memberNote leaves the reason why a member cannot be reached to --wide, because it lists addresses.
+func memberNote(p pinset.Peer, names map[peer.ID]string, offline, wide bool) string {
+	if !wide && (offline || unreached(p)) {
+		return ""
+	}
 	if len(p.SharesIPFS) > 0 {
 		var others []string
 		for _, id := range p.SharesIPFS {
@@ -142,6 +148,10 @@ func memberNote(p pinset.Peer, names map[peer.ID]string) string {
 	}
 	return ""
 }
+
+// unreached reports whether an attempt to connect to a member has failed. The member counts
+// as offline only after some time.
+func unreached(p pinset.Peer) bool { return !p.Self && !p.Connected && p.Error != "" }
 
 func idCommand() *cli.Command {
 	return &cli.Command{
@@ -371,9 +381,9 @@ func behind(m pinset.Mirror) string {
 	return text
 }
 
-func roundTrip(p pinset.Peer) string {
-	switch ms := p.RoundTrip.Milliseconds(); {
-	case p.RoundTrip == 0:
+func roundTrip(d time.Duration) string {
+	switch ms := d.Milliseconds(); {
+	case d == 0:
 		return ""
 	case ms == 0:
 		return "< 1 ms"
@@ -397,6 +407,8 @@ func memberState(p pinset.Peer, offline bool, now time.Time) string {
 		return "offline"
 	case offline:
 		return "offline " + since(p.LastSeen, now)
+	case unreached(p):
+		return "not connected"
 	}
 	return state
 }

@@ -27,7 +27,7 @@ func printNetwork(out io.Writer, n pinset.Connectivity, now time.Time) {
 		members := tableTo(out, "MEMBER", "CONNECTION", "ANSWERS IN")
 		for _, p := range n.Members {
 			if !p.Self {
-				members.Row(p.Name, connection(p, &n, now), roundTrip(p))
+				members.Row(p.Name, connection(p, &n, now), roundTrip(p.RoundTrip))
 			}
 		}
 		members.Flush()

@@ -35,7 +35,7 @@ func pinCommand() *cli.Command {
 				&cli.BoolFlag{Name: "direct", Usage: "pin this block only, not what it links to"},
 				&cli.BoolFlag{Name: "adopt", Usage: "let pinfold manage the pin that you made on this IPFS node"},
 				&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies), pinned:N (N copies) or seen:N (N members know the pin)"},
-				&cli.DurationFlag{Name: "wait-timeout", Usage: "with --wait, give up after this `TIME`", DefaultText: "2m"}),
+				optionalDurationFlag("wait-timeout", "2 minutes", "with --wait, give up after this `TIME`, as in 10m")),
 			Action: withPeer(pinAdd),
 		}, {
 			Name: "update", Usage: "replace a pin by a newer version", ArgsUsage: "OLD NEW",
@@ -44,7 +44,7 @@ func pinCommand() *cli.Command {
 				"command is interrupted, both stay pinned, and you can run it again.\n\n" +
 				"Example: pinfold pin update OLD NEW",
 			Flags: append(pinFlags(), &cli.BoolFlag{Name: "keep", Usage: "keep OLD pinned, too, and do not wait for copies of NEW"},
-				&cli.DurationFlag{Name: "wait-timeout", Value: time.Hour, DefaultText: "1h", Usage: "wait at most this `TIME` for copies of NEW"}),
+				durationFlag("wait-timeout", time.Hour, "wait at most this `TIME` for copies of NEW, as in 12h")),
 			Action: withPeer(pinUpdate),
 		}, {
 			Name: "rm", Usage: "unpin CIDs", ArgsUsage: "CID [CID …]",
@@ -79,7 +79,7 @@ func pinFlags() []cli.Flag {
 		&cli.StringFlag{Name: "on", Usage: "always keep copies on these `MEMBERS` (names or peer IDs)"},
 		&cli.StringSliceFlag{Name: "meta", Usage: "store `KEY=VALUE` with the pin; can be repeated"},
 		&cli.StringFlag{Name: "priority", Usage: "`PRIORITY` for fetching the data: high, normal or bulk", DefaultText: "normal"},
-		&cli.DurationFlag{Name: "expire-in", Usage: "unpin after this `TIME`, as in 48h", DefaultText: "never"},
+		optionalDurationFlag("expire-in", "never", "unpin after this `TIME`, as in 12h or 30d"),
 		&cli.BoolFlag{Name: "split", Usage: "keep the data in parts, even if it fits on one member"},
 		&cli.StringFlag{Name: "raid", Usage: "use an erasure `CODE` instead of copies: 4+2 needs six members and survives the loss of two"},
 		ownerFlag(),
@@ -304,7 +304,7 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 	}
 	options.Set("merge", "true")
 	options.Set("pin-update", cids[0].String())
-	options.Set("wait-timeout", c.Duration("wait-timeout").String())
+	options.Set("wait-timeout", c.Duration("wait-timeout").String()) // in Go's format
 	if !c.Bool("keep") {
 		options.Set("unpin", "true")
 	}

@@ -85,8 +85,8 @@ func pauseCommand() *cli.Command {
 			done := "This peer fetches nothing until you run `pinfold resume`."
 			if text := c.Args().First(); text != "" {
 				var err error
-				if d, err = time.ParseDuration(text); err != nil || d <= 0 {
-					return pinset.Invalid("pause %q: want a time such as 2h or 90m", text).WithHint("pinfold pause 2h")
+				if d, err = pinset.ParseDuration(text); err != nil || d <= 0 {
+					return pinset.Invalid("pause %q: want a time such as 90m, 2h or 3d", text).WithHint("pinfold pause 2h")
 				}
 				done = "This peer fetches nothing until " + clock(time.Now().Add(d), time.Now()) + "."
 			}
@@ -202,7 +202,7 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 			speed = pinset.FormatSize(item.Rate) + "/s"
 		}
 		if item.Left > 0 {
-			left = item.Left.Round(time.Second).String()
+			left = pinset.FormatRoughly(item.Left)
 		}
 		name := oneLine(cmp.Or(names(item), shortCID(item.CID)))
 		cells := []string{name, item.Status, size(item.Bytes), size(item.Size), speed, left, note}

@@ -129,9 +129,9 @@ func auditCommand() *cli.Command {
 		Description: "Compares the signed reports of all members. The exit code is 1 if a member lost\n" +
 			"a copy that it had reported, contradicted itself, or failed a challenge. In a\n" +
 			"challenge, a member has to send random blocks of a pin.\n\n" +
-			"Example: pinfold audit --since 168h --challenge 10",
+			"Example: pinfold audit --since 7d --challenge 10",
 		Flags: []cli.Flag{
-			&cli.DurationFlag{Name: "since", Value: 30 * 24 * time.Hour, DefaultText: "720h", Usage: "check the reports of the last `TIME`, as in 168h"},
+			durationFlag("since", 30*24*time.Hour, "check the reports of the last `TIME`, as in 7d"),
 			&cli.IntFlag{Name: "challenge", Usage: "make `N` random challenges", DefaultText: "none"},
 		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {

@@ -148,11 +148,11 @@ func TestSummary(t *testing.T) {
 	}}
 	var out strings.Builder
 	writeSummary(&out, s, false)
-	want := fmt.Sprintf("holiday: 1 of 2 copies\n  %s\n  no space\n  ann   pinned\n  bob   pinning     34 MB fetched, 2 MB/s, 30s left\n  carl  pin_queued\n  eve   unknown\n", id)
+	want := fmt.Sprintf("holiday: 1 of 2 copies\n  %s\n  no space\n  ann   pinned\n  bob   pinning     34 MB fetched, 2 MB/s, 30 seconds left\n  carl  pin_queued\n  eve   unknown\n", id)
 	if out.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}
-	if got := copyProgress(s); got != "1 of 2 copies; bob: 34 MB fetched, 2 MB/s, 30s left; carl: pin_queued; eve: unknown" {
+	if got := copyProgress(s); got != "1 of 2 copies; bob: 34 MB fetched, 2 MB/s, 30 seconds left; carl: pin_queued; eve: unknown" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -206,9 +206,19 @@ func TestMemberState(t *testing.T) {
 		{pinset.Peer{State: "draining"}, false, "draining"},
 		{pinset.Peer{State: "active", LastSeen: noon.Add(-time.Hour)}, true, "offline since 11:00"},
 		{pinset.Peer{State: "active"}, true, "offline"},
+		{pinset.Peer{State: "active", Agrees: true, Error: "not reached at /ip4/192.0.2.7/tcp/9096"}, false, "not connected"},
 	} {
 		if got := memberState(tc.p, tc.offline, noon); got != tc.want {
 			t.Errorf("%+v: %q, want %q", tc.p, got, tc.want)
+		}
+	}
+}
+
+func TestDialErrorsNeedWide(t *testing.T) {
+	p := pinset.Peer{Error: "not reached at /ip4/192.0.2.7/tcp/9096: connection refused"}
+	for _, offline := range []bool{false, true} {
+		if short, wide := memberNote(p, nil, offline, false), memberNote(p, nil, offline, true); short != "" || wide != p.Error {
+			t.Errorf("offline %v: the note is %q, and with --wide %q", offline, short, wide)
 		}
 	}
 }

@@ -3,8 +3,6 @@ package cli
 import (
 	"fmt"
 	"math"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -74,18 +72,9 @@ func addRule(c *cli.Context, running *client.Client) (err error) {
 	return printResult(c, added, fmt.Sprintf("rule %s gives %s more copies now", added.ID, amount(added.Pins, "pin", added.Bytes)))
 }
 
-// parseDuration is like time.ParseDuration, and also accepts whole days, such as 90d.
-func parseDuration(text string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		return time.Duration(n) * 24 * time.Hour, err
-	}
-	return time.ParseDuration(text)
-}
-
 // parseAge returns the seconds of a time such as 12h or 90d.
 func parseAge(text string) (uint32, error) {
-	d, err := parseDuration(text)
+	d, err := pinset.ParseDuration(text)
 	if err != nil || d < time.Second || d/time.Second > math.MaxUint32 {
 		return 0, pinset.Invalid("--younger %q: want a time such as 90d or 12h", text)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -134,7 +133,7 @@ func configCommand() *cli.Command {
 				}
 				out := c.App.Writer
 				for _, s := range settings {
-					fmt.Fprintf(out, "%s = %s  (%s)\n    %s\n", s.Key, cmp.Or(s.Value, `""`), s.Source, wrap(s.Doc, 4))
+					fmt.Fprintf(out, "%s = %s  (%s)\n    %s\n", s.Key, cmp.Or(readableValue(s.Value), `""`), s.Source, wrap(s.Doc, 4))
 				}
 				_, err = fmt.Fprintf(out, "\nTo change a setting, edit %s\nor set an environment variable such as %s.\n", dir.Config(), daemon.EnvName("api.listen"))
 				return err
@@ -152,7 +151,7 @@ func policyCommand() *cli.Command {
 		}, {
 			Name: "set", Usage: "change the policy (admins only)", ArgsUsage: "KEY=VALUE [KEY=VALUE …]",
 			Description: "The change applies to all members. `pinfold policy show` lists the keys.\n\n" +
-				"Example: pinfold policy set replication=2..3 grace=48h",
+				"Example: pinfold policy set replication=2..3 grace=2d",
 			Action: func(c *cli.Context) error {
 				changes, err := keyValues("policy set", c.Args().Slice())
 				if err != nil {
@@ -175,11 +174,7 @@ func policyCommand() *cli.Command {
 func printRules(c *cli.Context, rules []pinset.Rule) {
 	t := newTable(c, "KEY", "VALUE", "MEANING")
 	for _, r := range rules {
-		value := r.Value
-		if d, err := time.ParseDuration(value); err == nil && d > 0 && d%(24*time.Hour) == 0 {
-			value = count(int(d/(24*time.Hour)), "day")
-		}
-		t.Row(r.Key, value, r.Doc)
+		t.Row(r.Key, readableValue(r.Value), r.Doc)
 	}
 	t.Flush()
 }

@@ -23,7 +23,7 @@ func shareCommand() *cli.Command {
 		Description: "The link opens only this file or folder. People need no account and no IPFS.\n\n" +
 			"Example: pinfold share holiday/beach.jpg --expire-in 30d",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "expire-in", Value: "168h", Usage: "end the link after `TIME`, as in 12h or 30d; 0 means never"},
+			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days", Usage: "end the link after `TIME`, as in 12h or 30d; 0 means never"},
 			versionFlag(),
 		},
 		Action: withPeer(addShare),
@@ -38,7 +38,7 @@ func shareCommand() *cli.Command {
 }
 
 func addShare(c *cli.Context, running *client.Client) error {
-	d, err := parseDuration(c.String("expire-in"))
+	d, err := pinset.ParseDuration(c.String("expire-in"))
 	if err != nil || d != 0 && d < time.Second || d/time.Second > math.MaxUint32 {
 		return pinset.Invalid("--expire-in %q: want a time such as 12h or 30d, or 0 for never", c.String("expire-in"))
 	}

@@ -23,7 +23,7 @@ func versionsCommand() *cli.Command {
 			"newest one. For an older one, use its CID, or its number with --version.\n\n" +
 			"Example: pinfold pin versions Photos",
 		Flags: []cli.Flag{ownerFlag(),
-			&cli.DurationFlag{Name: "compare", Value: 30 * time.Second, DefaultText: "30s", Usage: "spend at most this `TIME` on finding out what has changed"}},
+			durationFlag("compare", 30*time.Second, "spend at most this `TIME` on finding out what has changed, as in 5m")},
 		Action: withPeer(listVersions),
 	}
 }

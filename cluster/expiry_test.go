@@ -88,7 +88,7 @@ func TestFastClockRemovesNoPinEarly(t *testing.T) {
 			t.Errorf("removed although it has expired only by the fast clock")
 		}
 		if !slices.ContainsFunc(p.Health(t.Context()), func(h health.Finding) bool {
-			return h.Code == "clock" && strings.Contains(h.Title, "5h0m0s ahead")
+			return h.Code == "clock" && strings.Contains(h.Title, "5 hours ahead")
 		}) {
 			t.Errorf("health does not mention the clock: %+v", p.Health(t.Context()))
 		}

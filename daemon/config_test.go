@@ -144,6 +144,9 @@ func TestConfigurationPage(t *testing.T) {
 		value := reflect.TypeFor[Config]().FieldByIndex(s.field).Tag.Get("default")
 		if text := s.text(&def); value == "" && text != "" {
 			value = "`" + text + "`"
+			if d, ok := reflect.ValueOf(def).FieldByIndex(s.field).Interface().(time.Duration); ok {
+				value = pinset.FormatDuration(d)
+			}
 		}
 		fmt.Fprintf(&table, "| `%s` | %s | %s |\n", s.key, value, regexp.MustCompile(`'([^' ]+( [^' ]+)*)'`).ReplaceAllString(s.doc, "`$1`"))
 	}

@@ -163,7 +163,7 @@ func (a apiDaemon) Pause(_ context.Context, d time.Duration) error {
 	until := forGood
 	switch {
 	case d < 0:
-		return pinset.Invalid("pause %s: want a time such as 2h", d)
+		return pinset.Invalid("pause %s: want a time such as 2h", pinset.FormatDuration(d))
 	case d > 0:
 		until = time.Now().Add(d).UTC()
 	}

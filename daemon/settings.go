@@ -73,8 +73,8 @@ func (s setting) set(c *Config, text string) (err error) {
 	case *uint64:
 		*v, err = pinset.ParseSize(text)
 	case *time.Duration:
-		if *v, err = time.ParseDuration(text); err != nil || *v < 0 {
-			return fmt.Errorf("%q: want a time such as 30s, 15m or 24h", text)
+		if *v, err = pinset.ParseDuration(text); err != nil || *v < 0 {
+			return fmt.Errorf("%q: want a time such as 30s, 15m, 12h or 7d", text)
 		}
 	}
 	return err

@@ -81,7 +81,7 @@ func (c *call) readQuery(p api.Parameter, field reflect.Value) {
 		highest, _ := strconv.Atoi(tag.Get("max")) // 0 if there is no such tag
 		*v = q.integer(name, 0, 0, cmp.Or(highest, math.MaxInt32))
 	case *time.Duration:
-		if d, err := time.ParseDuration(q.Get(name)); err != nil || d != 0 || tag.Get("zero") == "" {
+		if d, err := pinset.ParseDuration(q.Get(name)); err != nil || d != 0 || tag.Get("zero") == "" {
 			*v = q.duration(name, 0)
 		}
 	case *time.Time:

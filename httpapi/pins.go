@@ -139,7 +139,7 @@ func (c *call) withOptions(p pinset.Pin) (pinset.Pin, error) {
 		return p, err
 	}
 	if text := q.Get("expire-in"); text != "" {
-		d, err := time.ParseDuration(text)
+		d, err := pinset.ParseDuration(text)
 		if err != nil || d != 0 && d < time.Second {
 			return p, pinset.Invalid("query parameter expire-in: %q: want a duration of at least 1s, as in 48h, or 0 for never", text)
 		}
@@ -169,7 +169,7 @@ func (c *call) waitFor(ctx context.Context, id cid.Cid, r pinset.ChangeID, w wai
 		state, err = c.waitPinned(limited, id, w.pinned)
 	}
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		return pinset.Errorf(pinset.KindTimeout, "pin %s: the pin is saved, but after %s it is only %s. The members continue in the background", id, w.limit, cmp.Or(state, "queued")).
+		return pinset.Errorf(pinset.KindTimeout, "pin %s: the pin is saved, but after %s it is only %s. The members continue in the background", id, pinset.FormatDuration(w.limit), cmp.Or(state, "queued")).
 			WithHint("pinfold status %s", id)
 	}
 	return err

@@ -108,7 +108,7 @@ func (p params) duration(name string, defaultValue time.Duration) time.Duration 
 	if v == "" {
 		return defaultValue
 	}
-	d, err := time.ParseDuration(v)
+	d, err := pinset.ParseDuration(v)
 	if err != nil || d <= 0 {
 		p.bad(name, "a duration, as in 2h")
 	}

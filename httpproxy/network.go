@@ -158,7 +158,7 @@ func (c *call) bandwidth() error {
 		}
 		stats = func() metrics.Stats { return counters.GetBandwidthForPeer(id) }
 	}
-	interval, err := time.ParseDuration(cmp.Or(c.options["interval"], "1s"))
+	interval, err := time.ParseDuration(cmp.Or(c.options["interval"], "1s")) // in Go's format, as for Kubo
 	if err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func (c *call) resolveName() error {
 		}
 		c.args = []string{node.Peer.String()}
 	}
-	if d, err := time.ParseDuration(cmp.Or(c.options["dht-timeout"], "0")); err != nil || d < 0 {
+	if d, err := time.ParseDuration(cmp.Or(c.options["dht-timeout"], "0")); err != nil || d < 0 { // in Go's format, as for Kubo
 		return cmp.Or(err, errors.New("DHT timeout value must be >= 0"))
 	}
 	arg := c.args[0]

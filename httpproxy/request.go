@@ -87,7 +87,7 @@ func (c *call) applyTimeout() (cancel func(), err error) {
 	if text == "" {
 		return func() {}, nil
 	}
-	d, err := time.ParseDuration(text)
+	d, err := time.ParseDuration(text) // in Go's format, as for Kubo
 	if err != nil {
 		return nil, badRequest("%v", err)
 	}

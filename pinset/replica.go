@@ -124,7 +124,7 @@ func (p *SyncProgress) String() string {
 	text := fmt.Sprintf("synchronising: %d deltas, %s", p.Blocks, FormatSize(p.Bytes))
 	if took := time.Since(p.Since); p.Total > p.Blocks && p.Blocks > 0 {
 		left := time.Duration(float64(took) * float64(p.Total-p.Blocks) / float64(p.Blocks))
-		text += fmt.Sprintf(" of about %d, %s left", p.Total, left.Round(time.Second))
+		text += fmt.Sprintf(" of about %d, %s left", p.Total, FormatRoughly(left))
 	}
 	return text
 }

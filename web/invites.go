@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -84,7 +83,7 @@ func inviteRoleOf(id string) inviteRole {
 
 func (s *Server) createInvite(r *http.Request) (*notice, error) {
 	uses, err1 := strconv.Atoi(r.PostForm.Get("uses"))
-	expireIn, err2 := time.ParseDuration(r.PostForm.Get("expire"))
+	expireIn, err2 := pinset.ParseDuration(r.PostForm.Get("expire"))
 	if err1 != nil || err2 != nil {
 		return nil, pinset.Invalid("say how many people can join, and for how long")
 	}

@@ -132,7 +132,7 @@ func checkVote(ms *Members, a *identity.Authority, candidate peer.ID) error {
 		return pinset.Errorf(pinset.KindConflict, "this peer is an admin, so no vote is needed").
 			WithHint("pinfold role %s admin", ms.NameOf(candidate))
 	case !adminsAreGone(ms, a):
-		return pinset.Errorf(pinset.KindConflict, "the writers can vote only when no admin has been seen for %s", adminTimeout(a)).
+		return pinset.Errorf(pinset.KindConflict, "the writers can vote only when no admin has been seen for %s", pinset.FormatDuration(adminTimeout(a))).
 			WithHint("ask an admin (%s) to run: pinfold role %s admin", membership.Names(a, a.Admins()), ms.NameOf(candidate))
 	case a.Role(candidate) == identity.RoleAdmin:
 		return pinset.Invalid("%s is an admin already, but is offline", ms.NameOf(candidate)).WithHint("vote for another member. To see all members: pinfold peers")

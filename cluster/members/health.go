@@ -168,7 +168,7 @@ func checkClock(ms *Members) []health.Finding {
 	}
 	return []health.Finding{{
 		Code: "clock", Severity: health.Warning,
-		Title:  fmt.Sprintf("this machine's clock is %s %s the other members' clocks", ahead.Abs().Round(time.Second), direction),
+		Title:  fmt.Sprintf("this machine's clock is %s %s the other members' clocks", pinset.FormatRoughly(ahead.Abs()), direction),
 		Detail: "the other members see wrong times in the reports of this peer, and pins may expire late",
 		Advice: "synchronise the clock with a time server (NTP)",
 	}}

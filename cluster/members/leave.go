@@ -104,7 +104,7 @@ func (ms *Members) Remove(ctx context.Context, id peer.ID) error {
 		votes, active, _ := a.AbsenceVotes(id, ms.self)
 		return leadToVote(ms, pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
 			WithHint("ask an admin. Without an admin, %s is evicted when it has been offline for %s and more than half of the members have confirmed this. So far: offline for %s, confirmed by %d of %d members",
-				ms.NameOf(id), a.Policy().Absent, ms.presence.of(id).offline.Round(time.Second), votes, active))
+				ms.NameOf(id), pinset.FormatDuration(a.Policy().Absent), pinset.FormatRoughly(ms.presence.of(id).offline), votes, active))
 	}
 	target := id
 	if a.MayRejoin(id) {

@@ -125,5 +125,5 @@ func (ms *Members) checkResponsive(id peer.ID) error {
 	if ago >= retryAfter || ms.States()[id].LastSeen.After(at.(time.Time)) {
 		return nil
 	}
-	return pinset.Errorf(pinset.KindUnavailable, "a request to this member timed out %s ago", max(ago, time.Second).Round(time.Second))
+	return pinset.Errorf(pinset.KindUnavailable, "a request to this member timed out %s ago", pinset.FormatRoughly(ago))
 }

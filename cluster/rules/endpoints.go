@@ -49,14 +49,10 @@ func (r Rule) Conditions() string {
 			all = append(all, fmt.Sprintf(format, value))
 		}
 	}
-	age := (time.Duration(r.Younger) * time.Second).String()
-	if day := uint32(24 * 60 * 60); r.Younger%day == 0 {
-		age = english.Plural(int(r.Younger/day), "day", "")
-	}
 	add(r.Name != "", "named %s", r.Name)
 	add(r.Larger > 0, "larger than %s", pinset.FormatSize(r.Larger))
 	add(r.Smaller > 0, "smaller than %s", pinset.FormatSize(r.Smaller))
-	add(r.Younger > 0, "younger than %s", age)
+	add(r.Younger > 0, "younger than %s", pinset.FormatDuration(time.Duration(r.Younger)*time.Second))
 	add(r.Reads > 0, "read %s in a week", english.Plural(int(r.Reads), "time", ""))
 	add(len(all) == 0, "%s", "everything")
 	return strings.Join(all, ", ")

@@ -159,7 +159,7 @@ func parse(v reflect.Value, text string) error {
 
 // ParsePast reads a time in the format of RFC 3339, or how long ago it was, such as 48h.
 func ParsePast(text string, now time.Time) (time.Time, error) {
-	if d, err := time.ParseDuration(text); err == nil && d > 0 {
+	if d, err := pinset.ParseDuration(text); err == nil && d > 0 {
 		return now.Add(-d), nil
 	}
 	at, err := time.Parse(time.RFC3339, text)

@@ -62,7 +62,7 @@ type policyKey struct {
 }
 
 func policyKeys() []policyKey {
-	const seconds, number = "whole seconds, as in 30s, 15m or 72h", "a whole number"
+	const seconds, number = "whole seconds, as in 30s, 15m or 3d", "a whole number"
 	return []policyKey{
 		key("writers", "who may write pins: members (all members), or list (only members with the role writer or admin)",
 			"", func(s string) (identity.Writers, error) { return identity.Writers(s), nil }, // Policy.Encode checks the value
@@ -105,7 +105,7 @@ func key[T any](name, doc, want string, parse func(string) (T, error), field fun
 }
 
 func parseSeconds(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(s)
+	d, err := pinset.ParseDuration(s)
 	if err == nil && (d < 0 || d%time.Second != 0) {
 		err = errors.New("not in whole seconds")
 	}

@@ -126,7 +126,7 @@ func WithIdleTimeout[T any](timeout time.Duration, cancel func(), seq iter.Seq2[
 		defer timer.Stop()
 		for v, err := range seq {
 			if !timer.Stop() && err != nil {
-				err = pinset.Errorf(pinset.KindUnavailable, "no answer within %s: %w", timeout, err)
+				err = pinset.Errorf(pinset.KindUnavailable, "no answer within %s: %w", pinset.FormatDuration(timeout), err)
 			}
 			if !yield(v, err) || err != nil {
 				return

@@ -109,7 +109,7 @@ func TestIdleTimeout(t *testing.T) {
 				began, got := time.Now(), 0
 				for _, err := range WithIdleTimeout(5*time.Second, end, paced(ctx, tc.first, tc.then)) {
 					if err != nil {
-						if tc.want == 3 || pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(err.Error(), "no answer within 5s") {
+						if tc.want == 3 || pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(err.Error(), "no answer within 5 seconds") {
 							t.Errorf("got %v", err)
 						}
 						break

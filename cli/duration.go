@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// durationFlag returns an option that accepts times such as 7d. cli.Context.Duration reads it.
+func durationFlag(name string, value time.Duration, usage string) *cli.GenericFlag {
+	return &cli.GenericFlag{Name: name, Value: &durationValue{value}, DefaultText: pinset.FormatDuration(value), Usage: usage}
+}
+
+// optionalDurationFlag is like durationFlag for an option without a value of its own.
+// otherwise says in the help what applies if the option is missing.
+func optionalDurationFlag(name, otherwise, usage string) *cli.GenericFlag {
+	f := durationFlag(name, 0, usage)
+	f.DefaultText = otherwise
+	return f
+}
+
+type durationValue struct{ d time.Duration }
+
+func (v *durationValue) Set(text string) (err error) {
+	if v.d, err = pinset.ParseDuration(text); err != nil {
+		return pinset.Invalid("want a time such as 15m, 12h or 7d") // the caller adds the text
+	}
+	return nil
+}
+
+func (v *durationValue) Get() any { return v.d }
+
+func (v *durationValue) String() string {
+	return v.d.String() // in Go's format, because cli.Context.Duration parses it
+}
+
+// readableValue returns the value of a setting or of the policy for people. The API has
+// durations in Go's format.
+func readableValue(value string) string {
+	if d, err := time.ParseDuration(value); err == nil && d.String() == value { // in Go's format
+		return pinset.FormatDuration(d)
+	}
+	return value
+}
