@@ -75,7 +75,7 @@ func complete(out io.Writer, a *cli.App, words []string) {
 // expectedAfter returns the commands and flags that can follow the words. It reads them as
 // reorderFlags does.
 func expectedAfter(a *cli.App, words []string) (commands []*cli.Command, flags []cli.Flag) {
-	global := append(a.VisibleFlags(), cli.HelpFlag)
+	global := a.VisibleFlags()
 	commands, flags = a.Commands, global
 	for i := 0; i < len(words); i++ {
 		switch word, next := words[i], findCommand(commands, words[i]); {

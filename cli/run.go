@@ -59,7 +59,7 @@ func Run(ctx context.Context, args []string, s Streams) int {
 	}
 	var library cli.ExitCoder // urfave/cli returns an error of this type if the user asks for the help of an unknown command
 	if errors.As(err, &library) {
-		err = pinset.Invalid("%v", err).WithHint("pinfold --help")
+		err = pinset.Invalid("%v", err).WithHint("pinfold help --all")
 	}
 	text := err.Error()
 	if parameter, ok := strings.CutPrefix(text, "query parameter "); ok {
@@ -95,6 +95,7 @@ func app(s Streams) *cli.App {
 			&cli.BoolFlag{Name: "json", Usage: "print JSON", DisableDefaultText: true},
 			&cli.BoolFlag{Name: "wide", Usage: "show all columns of tables", DisableDefaultText: true},
 			&cli.BoolFlag{Name: "verbose", Usage: "log more to standard error", DisableDefaultText: true},
+			cli.HelpFlag, // urfave/cli adds this flag only together with its own help command
 		},
 		Commands: slices.Concat(
 			section("Every day", upCommand(), inviteCommand(), joinCommand(), addCommand(), pinCommand(), followCommand(), getCommand(),
@@ -105,7 +106,7 @@ func app(s Streams) *cli.App {
 			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), secretCommand(), roleCommand(), voteCommand(), policyCommand()),
 			section("Check and plan copies", explainCommand(), ruleCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),
 			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), bridgeCommand(), linkCommand(), treeCommand()),
-			section("Other", relayCommand(), testnetCommand(), completionCommand(), versionCommand()),
+			section("Other", relayCommand(), testnetCommand(), completionCommand(), versionCommand(), helpCommand()),
 		),
 		Reader: s.In, Writer: s.Out, ErrWriter: s.Err,
 		EnableBashCompletion:   true,
@@ -204,6 +205,9 @@ func commandMissing(c *cli.Context) error {
 	}
 	if near != "" {
 		return e.WithHint("%s %s", parent, near)
+	}
+	if parent == c.App.HelpName {
+		return e.WithHint("pinfold help --all")
 	}
 	return e.WithHint("%s --help", parent)
 }

@@ -37,19 +37,35 @@ func TestHelpOfEveryCommand(t *testing.T) {
 			t.Errorf("%s --help: exit code %d: %s", name, code, errs.String())
 		}
 		checkHelp(t, name, out.String())
+		var other bytes.Buffer
+		if Run(t.Context(), append([]string{"pinfold", "help"}, path...), Streams{Out: &other, Err: &other}); other.String() != out.String() && name != "help" {
+			t.Errorf("help %s differs from %[1]s --help:\n%s\n%s", name, &other, &out)
+		}
 	})
 }
 
-func TestProgramHelp(t *testing.T) {
+func TestHelpFitsOnOneScreen(t *testing.T) {
+	for _, args := range []string{"", "--help", "-h", "help"} {
+		var out bytes.Buffer
+		code := Run(t.Context(), strings.Fields("pinfold "+args), Streams{Out: &out, Err: &out})
+		checkHelp(t, "pinfold", out.String())
+		const most = 22 // of 24 lines, the command and the next prompt take one each
+		if n := strings.Count(out.String(), "\n"); code != 0 || n > most || !strings.Contains(out.String(), "pinfold help --all") {
+			t.Errorf("pinfold %s: exit code %d, and %d lines:\n%s", args, code, n, &out)
+		}
+	}
+}
+
+func TestHelpListsAllCommands(t *testing.T) {
 	var out bytes.Buffer
 	a := app(Streams{Out: &out})
-	if code := Run(t.Context(), []string{"pinfold", "--help"}, Streams{Out: &out, Err: &out}); code != 0 {
+	if code := Run(t.Context(), []string{"pinfold", "help", "--all"}, Streams{Out: &out, Err: &out}); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 	checkHelp(t, "pinfold", out.String())
 	for _, c := range a.Commands {
 		if !strings.Contains(out.String(), "\n  "+c.Name+" ") {
-			t.Errorf("pinfold --help does not list %s:\n%s", c.Name, &out)
+			t.Errorf("pinfold help --all does not list %s:\n%s", c.Name, &out)
 		}
 	}
 }
@@ -82,7 +98,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		code int
 		want []string
 	}{
-		{"bogus", 2, []string{`unknown command "bogus"`, "pinfold --help"}},
+		{"bogus", 2, []string{`unknown command "bogus"`, "pinfold help --all"}},
 		{"stauts", 2, []string{`unknown command "stauts"`, "hint: pinfold status"}},
 		{"pin ad", 2, []string{`unknown command "pin ad"`, "hint: pinfold pin add"}},
 		{"pin add", 2, []string{"wrong number of arguments (0)", "usage: pinfold pin add CID"}},
@@ -125,7 +141,10 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"pni ls", 2, []string{`"pni"`, "hint: pinfold pin"}},
 		{"pin add bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi --expire-in soon", 2, []string{`invalid value "soon" for flag --expire-in`, "pinfold pin add --help"}},
 		{"testnet --peers x", 2, []string{`invalid value "x" for flag --peers`}},
-		{"help bogus", 2, []string{"bogus", "pinfold --help"}},
+		{"--dir /nonexistent/pinfold audit --since 7d", 7, []string{"pinfold up"}},
+		{"--dir /nonexistent/pinfold pause 3d", 7, []string{"pinfold up"}},
+		{"audit --since 7", 2, []string{"--since", "12h or 7d"}},
+		{"help bogus", 2, []string{"bogus", "pinfold help --all"}},
 	} {
 		var out, errs bytes.Buffer
 		code := Run(context.Background(), append([]string{"pinfold"}, strings.Fields(tc.args)...), Streams{Out: &out, Err: &errs})
