@@ -67,15 +67,8 @@ func list(ctx context.Context, dag ipld.DAGService, path string, yield func(pins
 		return fmt.Errorf("list %s: %w", path, missing)
 	}
 	for part := range slices.Chunk(links, readAhead) {
-		entries := make([]pinset.Link, len(part))
-		g, ctx := errgroup.WithContext(ctx)
-		for i, l := range part {
-			g.Go(func() (err error) {
-				entries[i], err = readEntry(ctx, dag, l)
-				return err
-			})
-		}
-		if err := g.Wait(); err != nil {
+		entries, err := readEntries(ctx, dag, part)
+		if err != nil {
 			return fmt.Errorf("list %s: %w", path, err)
 		}
 		for _, e := range entries {

@@ -1,0 +1,205 @@
+package unixfs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	gopath "path"
+	"strings"
+	"sync"
+
+	uio "github.com/ipfs/boxo/ipld/unixfs/io"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Editor makes changed copies of folders. It keeps their new blocks in memory.
+type Editor struct {
+	Renamed []string // paths of added entries that got another name, because their own was taken
+
+	dag *overlay
+}
+
+// NewEditor returns an Editor that reads from a DAG service, and never writes to it.
+func NewEditor(dag ipld.DAGService) *Editor { return &Editor{dag: &overlay{DAGService: dag}} }
+
+// Blocks yields the blocks that the Editor has made.
+func (e *Editor) Blocks() iter.Seq2[blocks.Block, error] {
+	return func(yield func(blocks.Block, error) bool) {
+		e.dag.added.Range(func(_, nd any) bool { return yield(nd.(ipld.Node), nil) })
+	}
+}
+
+// Add returns a copy of root in which the folder at a path also has the entries of the folder
+// from. Nothing is overwritten: folders with the same name are combined, and a file whose name is
+// taken gets one such as "a (2).jpg". If base is defined, Add leaves out the entries that are the
+// same in base and in from.
+func (e *Editor) Add(ctx context.Context, root cid.Cid, path string, from, base cid.Cid) (cid.Cid, error) {
+	source, err := e.dag.Get(ctx, from)
+	var earlier ipld.Node
+	if err == nil && base.Defined() {
+		earlier, err = e.dag.Get(ctx, base)
+	}
+	if err != nil {
+		return cid.Undef, err
+	}
+	return e.change(ctx, root, path, func(dir uio.Directory) error { return e.merge(ctx, dir, path, source, earlier) })
+}
+
+// Remove returns a copy of root without the entry at a path. The error is KindConflict if the
+// entry is missing or has another CID than want.
+func (e *Editor) Remove(ctx context.Context, root cid.Cid, path string, want cid.Cid) (cid.Cid, error) {
+	folder, name := gopath.Split(path)
+	return e.change(ctx, root, folder, func(dir uio.Directory) error {
+		nd, err := find(ctx, dir, name)
+		if err != nil {
+			return err
+		}
+		if nd == nil || !nd.Cid().Equals(want) {
+			return pinset.Errorf(pinset.KindConflict, "somebody has changed or removed %q in the meantime", path).WithHint("open the newest version, and try again")
+		}
+		return dir.RemoveChild(ctx, name)
+	})
+}
+
+// change applies f to the folder at a path, and returns the new root.
+func (e *Editor) change(ctx context.Context, root cid.Cid, path string, f func(uio.Directory) error) (cid.Cid, error) {
+	nd, err := e.dag.Get(ctx, root)
+	if err == nil {
+		nd, err = e.changeBelow(ctx, nd, strings.FieldsFunc(path, func(r rune) bool { return r == '/' }), f)
+	}
+	if err != nil {
+		return cid.Undef, err
+	}
+	return nd.Cid(), nil
+}
+
+func (e *Editor) changeBelow(ctx context.Context, nd ipld.Node, names []string, f func(uio.Directory) error) (ipld.Node, error) {
+	if !isDir(nd) {
+		return nil, pinset.Invalid("this is a file, and only folders can be changed")
+	}
+	dir, err := uio.NewDirectoryFromNode(e.dag, nd)
+	if err != nil {
+		return nil, err
+	}
+	if len(names) == 0 {
+		err = f(dir)
+	} else if nd, err = find(ctx, dir, names[0]); err == nil && nd == nil {
+		err = pinset.Errorf(pinset.KindConflict, "the newest version has no folder %q", names[0]).WithHint("open the newest version, and try again")
+	} else if err == nil {
+		if nd, err = e.changeBelow(ctx, nd, names[1:], f); err == nil {
+			err = link(ctx, dir, names[0], nd)
+		}
+	}
+	if err == nil {
+		nd, err = dir.GetNode()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return nd, e.dag.Add(ctx, nd)
+}
+
+// merge adds the entries of the folder source to dir; see Add. base can be nil.
+func (e *Editor) merge(ctx context.Context, dir uio.Directory, path string, source, base ipld.Node) error {
+	if !isDir(source) {
+		return pinset.Invalid("%s is not a folder", source.Cid())
+	}
+	earlier := map[string]cid.Cid{}
+	if base != nil && isDir(base) {
+		links, err := linksOf(ctx, e.dag, base)
+		if err != nil {
+			return err
+		}
+		for _, l := range links {
+			earlier[l.Name] = l.Cid
+		}
+	}
+	links, err := linksOf(ctx, e.dag, source)
+	for _, l := range links {
+		if err == nil && !earlier[l.Name].Equals(l.Cid) {
+			err = e.mergeEntry(ctx, dir, path, l, earlier[l.Name])
+		}
+	}
+	return err
+}
+
+// mergeEntry adds one entry to dir. base is what the entry was before, or cid.Undef.
+func (e *Editor) mergeEntry(ctx context.Context, dir uio.Directory, path string, l *ipld.Link, base cid.Cid) error {
+	added, err := e.dag.Get(ctx, l.Cid)
+	if err != nil {
+		return err
+	}
+	name, extension := l.Name, gopath.Ext(l.Name)
+	for n := 2; ; n++ {
+		existing, err := find(ctx, dir, name)
+		switch {
+		case err != nil:
+			return err
+		case existing == nil:
+			if name != l.Name {
+				e.Renamed = append(e.Renamed, gopath.Join(path, name))
+			}
+			return link(ctx, dir, name, added)
+		case existing.Cid().Equals(l.Cid):
+			return nil
+		case isDir(existing) && isDir(added):
+			var earlier ipld.Node
+			if base.Defined() {
+				if earlier, err = e.dag.Get(ctx, base); err != nil {
+					return err
+				}
+			}
+			both, err := e.changeBelow(ctx, existing, nil, func(d uio.Directory) error { return e.merge(ctx, d, gopath.Join(path, name), added, earlier) })
+			if err != nil {
+				return err
+			}
+			return link(ctx, dir, name, both)
+		}
+		name = fmt.Sprintf("%s (%d)%s", strings.TrimSuffix(l.Name, extension), n, extension)
+	}
+}
+
+// find returns nil if a folder has no entry with the name.
+func find(ctx context.Context, dir uio.Directory, name string) (ipld.Node, error) {
+	nd, err := dir.Find(ctx, name)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	return nd, err
+}
+
+// link adds or replaces an entry. A sharded folder would store the entry's block again, so it
+// gets only the CID and the size.
+func link(ctx context.Context, dir uio.Directory, name string, nd ipld.Node) error {
+	size, err := nd.Size()
+	if err != nil {
+		return err
+	}
+	return dir.AddChild(ctx, name, importedNode{root: nd.Cid(), size: size})
+}
+
+// overlay keeps added blocks in memory, and reads all others from a DAG service.
+type overlay struct {
+	ipld.DAGService
+	added sync.Map // from cid.Cid to ipld.Node
+}
+
+func (o *overlay) Add(_ context.Context, nd ipld.Node) error {
+	if !IsImported(nd) {
+		o.added.Store(nd.Cid(), nd)
+	}
+	return nil
+}
+
+func (o *overlay) Get(ctx context.Context, k cid.Cid) (ipld.Node, error) {
+	if nd, ok := o.added.Load(k); ok {
+		return nd.(ipld.Node), nil
+	}
+	return o.DAGService.Get(ctx, k)
+}
