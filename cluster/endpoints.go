@@ -24,7 +24,32 @@ var (
 		Doc: "List all versions of the item that a pin belongs to, the oldest first."}
 	FindNameConflicts = api.Endpoint[NameQuery, []pinset.Pin]{Method: "POST", Path: "/name-conflicts", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the newest pin of each name that only other members or other folders have used. This changes nothing."}
+	ListFolder = api.Endpoint[FolderQuery, api.FolderPage]{Method: "GET", Path: "/folders/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Return one page of a folder, or search it for names. Names without an extension come first, and the rest is sorted by name."}
+	RemoveFromFolder = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "DELETE", Path: "/folders/{cid}", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Make a new version of an item without one file or folder. The error is 409 if that entry is another one in the newest version."}
+	MergeVersion = api.Endpoint[api.ByCID, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/merge", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Make a new version from the newest one and the files that were added in a version that is apart."}
+	RestoreVersion = api.Endpoint[RestoreQuery, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/restore", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Make an older version the newest one again."}
 )
+
+// FolderQuery contains the parameters of ListFolder.
+type FolderQuery struct {
+	CID        cid.Cid       `path:"cid"`               // CID of a folder
+	Path       string        `query:"path"`             // path of a folder inside it
+	Offset     int           `query:"offset"`           // number of entries to skip
+	Limit      int           `query:"limit" max:"1000"` // number of entries on a page; 100 by default
+	At         string        `query:"at"`               // name of an entry; if it exists, the response is the page that contains it
+	Search     string        `query:"search"`           // list the entries at any depth whose names contain all of these words, at most 1000
+	SearchTime time.Duration `query:"search-time"`      // time after which the search ends; 5s by default
+}
+
+// RestoreQuery contains the parameters of RestoreVersion.
+type RestoreQuery struct {
+	CID  cid.Cid `path:"cid"`                   // CID of the older version
+	Over string  `query:"over" required:"true"` // CID of the newest version; the error is 409 if there is a newer one
+}
 
 // VersionQuery contains the parameters of ListVersions.
 type VersionQuery struct {
@@ -47,12 +72,16 @@ type service interface {
 	Mirrors(ctx context.Context) ([]pinset.Mirror, error)
 	Versions(ctx context.Context, k cid.Cid, owner *string, compare time.Duration) ([]Version, error)
 	NameConflicts(ctx context.Context, owner string, names []NewName) ([]pinset.Pin, error)
+	ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error)
+	RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error)
+	MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error)
+	RestoreVersion(ctx context.Context, by api.Caller, k, over cid.Cid) (api.NewVersion, error)
 }
 
 // Routes returns the endpoints of this package with their handlers. Package httpapi has those
 // that ipfs-cluster also offers, such as the endpoints for pins.
 func Routes(s service) []api.Route {
-	return []api.Route{
+	return append(folderRoutes(s),
 		api.Answer(GetNetwork, s.Connectivity),
 		api.Answer(GetCapacity, func(context.Context) (pinset.Capacity, error) { return s.Capacity(), nil }),
 		api.Answer(GetDisk, s.RepoStat),
@@ -73,6 +102,25 @@ func Routes(s service) []api.Route {
 				return nil, err
 			}
 			return s.NameConflicts(ctx, owner, q.Names)
+		}),
+	)
+}
+
+func folderRoutes(s service) []api.Route {
+	return []api.Route{
+		api.Handle(ListFolder, s.ListFolder),
+		api.Handle(RemoveFromFolder, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {
+			return s.RemoveFromFolder(ctx, api.CallerOf(ctx), at)
+		}),
+		api.Handle(MergeVersion, func(ctx context.Context, q api.ByCID) (api.NewVersion, error) {
+			return s.MergeVersion(ctx, api.CallerOf(ctx), q.CID)
+		}),
+		api.Handle(RestoreVersion, func(ctx context.Context, q RestoreQuery) (api.NewVersion, error) {
+			over, err := cid.Decode(q.Over)
+			if err != nil {
+				return api.NewVersion{}, pinset.Wrap(pinset.KindInvalid, err, "over")
+			}
+			return s.RestoreVersion(ctx, api.CallerOf(ctx), q.CID, over)
 		}),
 	}
 }

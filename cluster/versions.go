@@ -25,6 +25,9 @@ type Version struct {
 	Pin     pinset.Pin          `json:"pin"`
 	Size    uint64              `json:"size"`              // size in bytes, 0 if not known
 	Changes *pinset.FileChanges `json:"changes,omitempty"` // difference from the version before; missing for the first one, and if the data could not be read in time
+
+	// Apart is true if a newer version was made at the same time, and so lacks the changes of this one.
+	Apart bool `json:"apart,omitempty"`
 }
 
 // Versions returns all versions of the item that a pin belongs to, the oldest first. If owner is
@@ -55,6 +58,7 @@ func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compar
 		}
 		versions[i] = Version{Pin: p, Size: max(p.Size, size)}
 	}
+	markApart(versions)
 	compareVersions(ctx, c.fetcher, versions, compare)
 	return versions, nil
 }

@@ -139,6 +139,17 @@ func (s *Server) add(c *call) error {
 	return jsonLines(c, added, object)
 }
 
+// addToFolder adds the uploaded files to a folder, as a new version of its item.
+func (s *Server) addToFolder(c *call) error {
+	at := api.FolderChange{CID: c.cid(), Path: c.params.Get("path")}
+	c.w.Header().Set("Connection", "close") // see add
+	dir, err := httpserver.Form(c.upload(), c.r.Header.Get("Content-Type"))
+	if err != nil {
+		return err
+	}
+	return c.json(c.daemon.AddToFolder(c.ctx(), c.caller(), at, dir))
+}
+
 // maxBlock is the maximum size of a block that IPFS nodes can exchange, in bytes.
 const maxBlock = 2 << 20
 
@@ -193,7 +204,11 @@ func (s *Server) data(c *call) error {
 		l, err := c.daemon.Stat(c.ctx(), path)
 		return c.json(api.NewLink(l), err)
 	}
-	node, err := c.daemon.Open(c.ctx(), path)
+	open := c.daemon.Open
+	if c.params.flag("preview") {
+		open = c.daemon.Preview
+	}
+	node, err := open(c.ctx(), path)
 	if err != nil {
 		return err
 	}

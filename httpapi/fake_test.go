@@ -437,6 +437,33 @@ func (f *fake) Versions(context.Context, cid.Cid, *string, time.Duration) ([]clu
 	return []cluster.Version{}, f.err
 }
 
+func (f *fake) ListFolder(context.Context, cluster.FolderQuery) (api.FolderPage, error) {
+	return api.FolderPage{Entries: []api.Link{}}, f.err
+}
+
+func (f *fake) newVersion() (api.NewVersion, error) {
+	f.changed()
+	return api.NewVersion{}, f.err
+}
+
+func (f *fake) AddToFolder(context.Context, api.Caller, api.FolderChange, files.Directory) (api.NewVersion, error) {
+	return f.newVersion()
+}
+
+func (f *fake) RemoveFromFolder(context.Context, api.Caller, api.FolderChange) (api.NewVersion, error) {
+	return f.newVersion()
+}
+
+func (f *fake) MergeVersion(context.Context, api.Caller, cid.Cid) (api.NewVersion, error) {
+	return f.newVersion()
+}
+
+func (f *fake) RestoreVersion(context.Context, api.Caller, cid.Cid, cid.Cid) (api.NewVersion, error) {
+	return f.newVersion()
+}
+
+func (f *fake) Preview(ctx context.Context, p string) (files.Node, error) { return f.Open(ctx, p) }
+
 func (f *fake) NameConflicts(context.Context, string, []cluster.NewName) ([]pinset.Pin, error) {
 	return []pinset.Pin{}, f.err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -46,7 +47,9 @@ type Daemon interface {
 	// Data. Paths have the form /ipfs/CID/name/name.
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error
+	AddToFolder(ctx context.Context, by api.Caller, at api.FolderChange, dir files.Directory) (api.NewVersion, error)
 	Open(ctx context.Context, path string) (files.Node, error)
+	Preview(ctx context.Context, path string) (files.Node, error)
 	List(ctx context.Context, path string) iter.Seq2[pinset.Link, error]
 	Stat(ctx context.Context, path string) (pinset.Link, error)
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]

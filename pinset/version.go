@@ -16,6 +16,10 @@ const SeqMetadata = "seq"
 // item were added. The value is a list of keyed hashes, separated by spaces.
 const FromMetadata = "pinfold-from"
 
+// BasesMetadata is the metadata key that says from which versions a changed folder was made. The
+// value is the pin's own CID, followed by the CIDs of those versions, separated by spaces.
+const BasesMetadata = "pinfold-bases"
+
 // CompareVersions orders the versions of an item from the oldest to the newest: by
 // sequence number, then by time of creation, then by CID. All peers get the same order.
 func CompareVersions(a, b Pin) int {

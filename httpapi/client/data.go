@@ -61,6 +61,19 @@ func (c *Client) Read(ctx context.Context, path string) (body io.ReadCloser, siz
 	return c.read(ctx, path, url.Values{"format": {"raw"}})
 }
 
+// Preview is like Read, but does not count as a read for the rules on demand.
+func (c *Client) Preview(ctx context.Context, path string) (body io.ReadCloser, size int64, err error) {
+	return c.read(ctx, path, url.Values{"format": {"raw"}, "preview": {"true"}})
+}
+
+// AddToFolder adds the entries of dir to a folder, as a new version of its item.
+func (c *Client) AddToFolder(ctx context.Context, at api.FolderChange, dir files.Directory) (v api.NewVersion, err error) {
+	tree := files.NewMultiFileReader(dir, true, false)
+	err = c.doJSON(ctx, request{method: http.MethodPost, path: "/folders/" + at.CID.String(), query: url.Values{"path": {at.Path}},
+		body: tree, kind: "multipart/form-data; boundary=" + tree.Boundary()}, &v)
+	return v, err
+}
+
 // ReadFrom opens a file, and skips the given number of bytes.
 func (c *Client) ReadFrom(ctx context.Context, path string, offset int64) (io.ReadCloser, error) {
 	body, _, err := c.read(ctx, path, url.Values{"format": {"raw"}, "offset": {strconv.FormatInt(offset, 10)}})

@@ -1,0 +1,318 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"io"
+	gopath "path"
+	"slices"
+	"strings"
+
+	"github.com/ipfs/boxo/files"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A change to a folder makes a new version of its item, and the older ones stay pinned. The change
+// applies to the newest version that this peer knows, whichever one the user has seen. Like all
+// added data, the new version is whole on this peer's IPFS node before its pin is written.
+
+// CheckChangeable returns an error of KindRefused if the files of a pin cannot be changed in the
+// name of an owner. The error says what to do instead.
+func CheckChangeable(p pinset.Pin, owner string) error {
+	refuse := func(hint, format string, a ...any) error {
+		return pinset.Errorf(pinset.KindRefused, format, a...).WithHint("%s", hint)
+	}
+	switch source, isFollowed := strings.CutPrefix(p.Owner, pinset.FollowOwner); {
+	case isFollowed:
+		return refuse("add or remove the files at the source", "this folder follows the source %q, whose next version would undo a change", source)
+	case p.Owner != owner || p.Metadata[pinset.FilesMetadata] != "":
+		return refuse("change it there, or download it and add it as a new item", "this folder belongs to another program or cluster")
+	case p.Split:
+		return refuse("change the folder on your disk, and add it again", "this folder is kept in parts, so its files cannot be changed one by one")
+	case p.Mode != pinset.Recursive:
+		return refuse("pin all of it: pinfold pin add "+p.CID.String(), "only the first block of this folder is pinned")
+	case p.Name == "":
+		return refuse("give it a name first", "an item without a name cannot have versions")
+	}
+	return nil
+}
+
+// AddToFolder adds the entries of dir to a folder of an item, and returns once the new version is
+// pinned. It overwrites nothing; see unixfs.Editor.Add. If this peer does not hold the item, it
+// first fetches all of it. The error is KindRefused if that does not fit, or if CheckChangeable
+// refuses.
+func (c *Cluster) AddToFolder(ctx context.Context, by api.Caller, at api.FolderChange, dir files.Directory) (api.NewVersion, error) {
+	var added cid.Cid
+	return c.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (_ cid.Cid, err error) {
+		if !added.Defined() {
+			if added, err = storeFiles(ctx, c.node, dir, int(at.CID.Version())); err != nil {
+				return cid.Undef, err
+			}
+		}
+		return e.Add(ctx, newestOf(versions).CID, cleanPath(at.Path), added, cid.Undef)
+	})
+}
+
+// RemoveFromFolder makes a new version without one file or folder, as AddToFolder does. The error
+// is KindConflict if the entry differs between the given version and the newest one.
+func (c *Cluster) RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
+	path := cleanPath(at.Path)
+	if path == "" {
+		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: pinfold pin rm %s", at.CID)
+	}
+	return c.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
+		seen, err := c.Stat(ctx, "/ipfs/"+at.CID.String()+"/"+path)
+		if err != nil {
+			return cid.Undef, err
+		}
+		return e.Remove(ctx, newestOf(versions).CID, path, seen.CID)
+	})
+}
+
+// MergeVersion makes a new version from the newest one and the files that were added in a version
+// that is apart; see Version.Apart. It removes no file. Otherwise it works as AddToFolder does.
+func (c *Cluster) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error) {
+	return c.changeFolder(ctx, by, k, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
+		i := indexOfVersion(versions, k)
+		if i < 0 || !versions[i].Apart {
+			return cid.Undef, pinset.Errorf(pinset.KindConflict, "the newest version already contains the changes of this one")
+		}
+		return e.Add(ctx, newestOf(versions).CID, "", k, commonBase(versions, i))
+	}, k)
+}
+
+// RestoreVersion makes an older version the newest one again. The error is KindConflict unless
+// over is the newest version now, so that nobody undoes a change that they have not seen.
+func (c *Cluster) RestoreVersion(ctx context.Context, by api.Caller, k, over cid.Cid) (api.NewVersion, error) {
+	versions, unlock, err := c.lockItem(ctx, by, k)
+	if err != nil {
+		return api.NewVersion{}, err
+	}
+	defer unlock()
+	last := newestOf(versions)
+	if !sameCID(last.CID, over) {
+		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", last.Name).
+			WithHint("look at that version, and try again")
+	}
+	_, _, err = c.ChangePin(ctx, k, by.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
+		if !exists {
+			return p, pinset.NotFound("this version was removed in the meantime")
+		}
+		p.Place, p.Created = allocation.PlaceOf(last), last.NextCreated(c.members.Now())
+		return withBases(p, last), nil
+	})
+	return api.NewVersion{CID: k.String(), Before: last.CID.String()}, err
+}
+
+// lockItem returns the versions of the item that a client wants to change, the oldest first. Other
+// changes of the item on this peer wait until unlock is called.
+func (c *Cluster) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (_ []Version, unlock func(), err error) {
+	pins, err := c.state.PinsOf(ctx, k)
+	if err != nil {
+		return nil, nil, err
+	}
+	if pins = by.VisiblePins(pins); len(pins) == 0 {
+		return nil, nil, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
+	}
+	p, own := pinBy(pins, by.Owner)
+	if !own {
+		p = pins[0]
+	}
+	if !strings.HasPrefix(p.Name, by.NamePrefix) {
+		return nil, nil, pinset.Forbidden("%s may only change pins whose name starts with %q", by.Name, by.NamePrefix)
+	}
+	if err := c.members.CheckWriter(); err != nil {
+		return nil, nil, err
+	}
+	lock := &c.editing[uint64(allocation.PlaceOf(p))%uint64(len(c.editing))]
+	lock.Lock()
+	versions, err := c.changeableVersions(ctx, p, by.Owner)
+	if err != nil {
+		lock.Unlock()
+		return nil, nil, err
+	}
+	return versions, lock.Unlock, nil
+}
+
+// changeableVersions returns the versions of a pin's item, if an owner can change the newest one.
+func (c *Cluster) changeableVersions(ctx context.Context, p pinset.Pin, owner string) ([]Version, error) {
+	versions, err := c.Versions(ctx, p.CID, &p.Owner, 0)
+	if err != nil {
+		return nil, err
+	}
+	if len(versions) == 0 {
+		return nil, pinset.NotFound("%q was removed in the meantime", p.Name)
+	}
+	return versions, CheckChangeable(newestOf(versions), owner)
+}
+
+// folderEdit returns the root of the next version. It is called again if another member has made a
+// version in the meantime.
+type folderEdit func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error)
+
+// changeFolder pins the result of an edit as the newest version of the item that k belongs to.
+// merged lists further versions whose changes the result contains.
+func (c *Cluster) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, edit folderEdit, merged ...cid.Cid) (api.NewVersion, error) {
+	versions, unlock, err := c.lockItem(ctx, by, k)
+	if err != nil {
+		return api.NewVersion{}, err
+	}
+	defer unlock()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	ctx, done := ipfsclient.PinnedLater(ctx)
+	var pinned uint64
+	defer func() { done(pinned) }()
+	for {
+		last := newestOf(versions)
+		e := unixfs.NewEditor(c.fetcher.Reader(ctx, last.CID))
+		root, err := edit(ctx, e, versions)
+		if err != nil {
+			return api.NewVersion{}, c.addError(err)
+		}
+		result := api.NewVersion{CID: root.String(), Before: last.CID.String(), Renamed: e.Renamed}
+		if root.Equals(last.CID) && len(merged) == 0 {
+			return result, nil
+		}
+		next := withBases(allocation.NextVersion(c.withoutFormerMembers(last.NotReplaced()), root, c.members.Now()), last, merged...)
+		if next.Size, err = c.storeVersion(ctx, e, root, versions); err != nil {
+			return api.NewVersion{}, c.addError(err)
+		}
+		if versions, err = c.changeableVersions(ctx, last, by.Owner); err != nil {
+			return api.NewVersion{}, err
+		}
+		if newestOf(versions).Key() != last.Key() {
+			continue
+		}
+		if err := c.pinVersion(ctx, next); err != nil {
+			return api.NewVersion{}, c.addError(err)
+		}
+		pinned = next.Size
+		return result, nil
+	}
+}
+
+// storeFiles puts a folder on the IPFS node without pinning it, and returns its CID.
+func storeFiles(ctx context.Context, node Node, dir files.Directory, cidVersion int) (cid.Cid, error) {
+	im, err := unixfs.NewImporter(pinset.AddOptions{CIDVersion: cidVersion}, func(pinset.Added) error { return nil })
+	if err != nil {
+		return cid.Undef, err
+	}
+	var root pinset.Added
+	read := make(chan error, 1)
+	car := ipfsclient.EncodeCAR(pinset.PlaceholderCID(""), func(yield func(blocks.Block, error) bool) {
+		var err error
+		closed := false
+		root, err = im.Import(ctx, unixfs.NewSink(func(nd ipld.Node) error {
+			if closed = closed || !yield(nd, nil); closed {
+				return io.ErrClosedPipe
+			}
+			return nil
+		}), "", dir)
+		if read <- err; err != nil && !closed {
+			yield(nil, err)
+		}
+	})
+	err = node.ImportCAR(ctx, car)
+	_ = car.Close() // Close always returns nil
+	if readErr := <-read; readErr != nil && (err == nil || !errors.Is(readErr, io.ErrClosedPipe)) {
+		err = pinset.Wrap(pinset.KindInvalid, readErr, "read the files")
+	}
+	return root.CID, err
+}
+
+// storeVersion brings all blocks of an edit's result to the IPFS node, and returns their size in
+// bytes.
+func (c *Cluster) storeVersion(ctx context.Context, e *unixfs.Editor, root cid.Cid, versions []Version) (uint64, error) {
+	car := ipfsclient.EncodeCAR(root, e.Blocks())
+	defer car.Close()
+	if err := c.node.ImportCAR(ctx, car); err != nil {
+		return 0, err
+	}
+	size, err := c.node.DAGSize(ctx, root, pinset.Recursive)
+	if err == nil || !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound {
+		return size.Bytes, err
+	}
+	if err := c.fetchRest(ctx, root, versions); err != nil {
+		return 0, err
+	}
+	size, err = c.node.DAGSize(ctx, root, pinset.Recursive)
+	return size.Bytes, err
+}
+
+// fetchRest copies the blocks of a new version that only the holders of the older ones have.
+func (c *Cluster) fetchRest(ctx context.Context, root cid.Cid, versions []Version) error {
+	last, room := versions[len(versions)-1], c.Room(false)
+	noRoom := pinset.Errorf(pinset.KindRefused, "to change %q, this computer must fetch all of it (%s), but it has only %s left for the archive",
+		last.Pin.Name, pinset.FormatSize(last.Size), pinset.FormatSize(room)).
+		WithHint("make the change on a member that has the item, or lend more disk space: pinfold give SIZE")
+	isHere := func(v Version) bool { return c.holds(ctx, v.Pin.CID) }
+	if last.Size > room && !slices.ContainsFunc(versions, isHere) {
+		return noRoom
+	}
+	var from []peer.ID
+	for _, v := range versions {
+		if v.Apart || v.Pin.Key() == last.Pin.Key() {
+			members, _ := c.fetcher.CopySources(ctx, v.Pin.CID, pinset.Recursive, c.Allocate(v.Pin))
+			from = append(from, members...)
+		}
+	}
+	var err error = pinset.NotFound("no member has it")
+	if slices.Sort(from); len(from) > 0 {
+		fits := func(bytes uint64) bool { return bytes <= room }
+		err = c.fetcher.Copy(ctx, root, slices.Compact(from), pinset.CopyOptions{PinOptions: pinset.PinOptions{Reserve: fits}, OnlyNew: true})
+	}
+	switch {
+	case err == nil:
+		return nil
+	case pinset.KindOf(err) == pinset.KindRefused:
+		return noRoom
+	case pinset.KindOf(err) == pinset.KindNotFound:
+		return pinset.Errorf(pinset.KindUnavailable, "no member that is online has all of %q, so nothing was changed", last.Pin.Name).
+			WithHint("try again when a member that has it is online")
+	}
+	return err
+}
+
+// pinVersion protects and pins a new version whose blocks are all on the IPFS node.
+func (c *Cluster) pinVersion(ctx context.Context, p pinset.Pin) error {
+	check := func(old pinset.Pin, exists bool) error { // an owner has only one pin for each CID
+		if exists && (old.Name != p.Name || allocation.PlaceOf(old) != p.Place) {
+			return pinset.Errorf(pinset.KindConflict, "after this change, the folder would be the same as the item %q", old.Name).
+				WithHint("remove one of the two items instead")
+		}
+		return nil
+	}
+	existing, err := c.state.PinsOf(ctx, p.CID)
+	if err == nil {
+		err = check(userPin(existing, p.Owner))
+	}
+	name := c.tracker.PinName(p.Name)
+	if err == nil {
+		err = c.node.PinAdded(ctx, p.CID, name)
+	}
+	if err != nil {
+		return err
+	}
+	settled, err := c.tracker.Protect(pinset.WithPlace(ctx, p.Place), p.CID, name, p.Size)
+	if err != nil {
+		return err
+	}
+	defer settled()
+	if err := c.node.Sync(ctx); err != nil {
+		return err
+	}
+	_, _, err = c.ChangePin(ctx, p.CID, p.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) { return p, check(old, exists) })
+	return err
+}
+
+func cleanPath(path string) string { return strings.Trim(gopath.Clean("/"+path), "/") }

@@ -1,0 +1,299 @@
+package daemon_test
+
+import (
+	"bytes"
+	"fmt"
+	"html"
+	"image"
+	"image/jpeg"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// namedFiles returns a folder in which each file contains its name, 20,000 times.
+func namedFiles(names ...string) files.Directory {
+	entries := map[string]files.Node{}
+	for _, name := range names {
+		entries[name] = files.NewBytesFile([]byte(strings.Repeat(name, 20_000)))
+	}
+	return files.NewMapDirectory(entries)
+}
+
+// addAlbum adds a folder that only the given peers hold. The first one adds it.
+func addAlbum(t testing.TB, name string, dir files.Directory, holders ...*rigPeer) (root cid.Cid) {
+	t.Helper()
+	template := pinset.Pin{Name: name, Replication: pinset.Replication{Min: len(holders), Max: len(holders)}}
+	for _, p := range holders {
+		self, err := p.Self(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		template.Include = append(template.Include, self.ID)
+	}
+	for a, err := range holders[0].d.Cluster().Add(t.Context(), files.NewMapDirectory(map[string]files.Node{name: dir}), pinset.AddOptions{}, template) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		root = a.CID
+	}
+	return root
+}
+
+// awaitVersions waits until a peer knows n versions of an item, and returns them.
+func (p *rigPeer) awaitVersions(t testing.TB, k cid.Cid, n int) (versions []cluster.Version) {
+	t.Helper()
+	kubotest.Eventually(t, time.Minute, "the peer knows all versions", func() (err error) {
+		if versions, err = client.Call(t.Context(), p, cluster.ListVersions, cluster.VersionQuery{CID: k}); err == nil && len(versions) != n {
+			err = fmt.Errorf("%d versions, want %d", len(versions), n)
+		}
+		return err
+	})
+	return versions
+}
+
+func (p *rigPeer) awaitCopy(t testing.TB, k cid.Cid) {
+	t.Helper()
+	kubotest.Eventually(t, time.Minute, "the peer holds the version", func() error {
+		if l, err := p.d.Tracker().Local(t.Context(), k); err != nil || l.Status != pinset.StatusPinned {
+			return fmt.Errorf("%+v, %w", l, err)
+		}
+		return nil
+	})
+}
+
+func (p *rigPeer) expectFiles(t *testing.T, k cid.Cid, want string) {
+	t.Helper()
+	page, err := client.Call(t.Context(), p, cluster.ListFolder, cluster.FolderQuery{CID: k, Search: "."})
+	var names []string
+	for _, e := range page.Entries {
+		names = append(names, e.Name)
+	}
+	if got := strings.Join(names, " "); err != nil || got != want || page.Incomplete {
+		t.Errorf("the folder has %q, want %q: %v", got, want, err)
+	}
+}
+
+func (p *rigPeer) addTo(t *testing.T, k cid.Cid, path string, names ...string) cid.Cid {
+	t.Helper()
+	made, err := p.AddToFolder(t.Context(), api.FolderChange{CID: k, Path: path}, namedFiles(names...))
+	if err != nil {
+		t.Errorf("add %q: %v", names, err)
+		return k
+	}
+	return cid.MustParse(made.CID)
+}
+
+func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
+	t.Parallel()
+	r := newRigOverTCP(t, 0, nil)
+	r.world = nil
+	embedded := r.join(map[string]string{"ipfs.node": "embedded", "give": "100MB", "tracker.reserve": "0"})
+	kubo := r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubotest.Start(t).API, "give": "100MB", "tracker.reserve": "0"})
+	for i, holder := range []*rigPeer{embedded, kubo} {
+		other, own := []*rigPeer{kubo, embedded}[i], fmt.Sprint("a-file-in-two-blocks.", i)
+		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": namedFiles(own, "b.jpg")}), holder)
+		other.awaitVersions(t, first, 1)
+		second := other.addTo(t, first, "d", "c.jpg")
+		other.awaitCopy(t, second) // the only copy so far
+		holder.awaitCopy(t, second)
+		third, err := client.Call(t.Context(), holder, cluster.RemoveFromFolder, api.FolderChange{CID: first, Path: "d/b.jpg"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		other.awaitVersions(t, first, 3)
+		other.expectFiles(t, cid.MustParse(third.CID), "d/"+own+" d/c.jpg")
+		other.expectFiles(t, first, "d/"+own+" d/b.jpg")
+		holder.awaitCopy(t, first)
+	}
+}
+
+func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		r := newRig(t, 0, nil)
+		r.world.SimulatedDAG = nil
+		a, b := r.join(nil), r.join(nil)
+		first := addAlbum(t, "Photos", namedFiles("1.jpg", "2.jpg"), a, b)
+		b.awaitCopy(t, first)
+		var uploads sync.WaitGroup
+		for _, name := range []string{"3.jpg", "4.jpg"} {
+			uploads.Go(func() { a.addTo(t, first, "", name) })
+		}
+		uploads.Wait()
+		common := b.awaitVersions(t, first, 3)[2].Pin.CID
+		b.awaitCopy(t, common)
+		b.expectFiles(t, common, "1.jpg 2.jpg 3.jpg 4.jpg")
+
+		a.d.Cut(b.id(t))
+		b.d.Cut(a.id(t))
+		a.addTo(t, common, "", "5.jpg")
+		time.Sleep(time.Minute)
+		if _, err := client.Call(t.Context(), b, cluster.RemoveFromFolder, api.FolderChange{CID: common, Path: "1.jpg"}); err != nil {
+			t.Fatal(err)
+		}
+		a.d.Heal()
+		b.d.Heal()
+		time.Sleep(time.Minute)
+		apart := b.awaitVersions(t, first, 5)[3]
+		merged, err := client.Call(t.Context(), b, cluster.MergeVersion, api.ByCID{CID: apart.Pin.CID})
+		if !apart.Apart || err != nil {
+			t.Fatalf("%+v, %v", apart, err)
+		}
+		if slices.ContainsFunc(a.awaitVersions(t, first, 6), func(v cluster.Version) bool { return v.Apart }) {
+			t.Error("a version is still apart")
+		}
+		a.expectFiles(t, cid.MustParse(merged.CID), "2.jpg 3.jpg 4.jpg 5.jpg")
+
+		if _, err := client.Call(t.Context(), a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: common.String()}); pinset.KindOf(err) != pinset.KindConflict {
+			t.Errorf("undoing a change that the user has not seen: %v", err)
+		}
+		_, err = client.Call(t.Context(), a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: merged.CID})
+		if newest := a.awaitVersions(t, first, 6)[5]; err != nil || newest.Pin.CID != first {
+			t.Errorf("the newest version is %s, want %s: %v", newest.Pin.CID, first, err)
+		}
+	})
+}
+
+func TestRefusedChangesToAFolder(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		r := newRig(t, 0, nil)
+		r.world.SimulatedDAG = nil
+		a, small := r.join(nil), r.join(map[string]string{"give": "200kB"})
+		root, twin := addAlbum(t, "Photos", namedFiles("1.jpg", "2.jpg", "3.jpg"), a), addAlbum(t, "Twin", namedFiles("2.jpg", "3.jpg"), a)
+		foreign := addAlbum(t, "Foreign", namedFiles("1.jpg"), a)
+		if _, _, err := a.d.Cluster().Pin(t.Context(), pinset.Pin{CID: foreign, Name: "Foreign", Owner: "app", Include: []peer.ID{a.id(t)}}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := a.Unpin(t.Context(), pinset.Removal{CID: foreign}); err != nil {
+			t.Fatal(err)
+		}
+		small.awaitVersions(t, root, 1)
+		for _, row := range []struct {
+			p    *rigPeer
+			k    cid.Cid
+			says string
+		}{{small, root, "must fetch all of it"}, {a, root, `the same as the item "Twin"`}, {a, foreign, "belongs to another program"}} {
+			if _, err := client.Call(t.Context(), row.p, cluster.RemoveFromFolder, api.FolderChange{CID: row.k, Path: "1.jpg"}); err == nil || !strings.Contains(err.Error(), row.says) {
+				t.Errorf("%v, want %q", err, row.says)
+			}
+		}
+		a.awaitVersions(t, root, 1)
+		a.awaitVersions(t, twin, 1)
+
+		var reads atomic.Int32
+		a.d.Cluster().OnRead(func(cid.Cid, string) { reads.Add(1) })
+		a.expectFiles(t, twin, "2.jpg 3.jpg")
+		body, _, err := a.Preview(t.Context(), root.String()+"/1.jpg")
+		if err != nil || reads.Load() > 0 {
+			t.Fatalf("a preview has counted as %d reads: %v", reads.Load(), err)
+		}
+		body.Close()
+	})
+}
+
+// BenchmarkFirstThumbnails measures the time from the request for the page of a folder with 10,000
+// photos until its first thumbnail, and its first five, have arrived. No cache is warm. The photos
+// on the first page have 12 megapixels. Run it with -benchtime 1x.
+func BenchmarkFirstThumbnails(b *testing.B) {
+	picture := image.NewYCbCr(image.Rect(0, 0, 4000, 3000), image.YCbCrSubsampleRatio420)
+	for i, n := range noise(1, len(picture.Y)) {
+		picture.Y[i] = byte(i%4000/20) + n%24
+	}
+	var photo bytes.Buffer
+	if err := jpeg.Encode(&photo, picture, &jpeg.Options{Quality: 85}); err != nil {
+		b.Fatal(err)
+	}
+	for _, node := range []string{"embedded", "kubo"} {
+		b.Run(node, func(b *testing.B) {
+			r := newRigOverTCP(b, 0, nil)
+			r.world = nil
+			set := map[string]string{"ipfs.node": node, "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0"}
+			if node == "kubo" {
+				set["ipfs.api"] = kubotest.Start(b).API
+			}
+			holder := r.join(set)
+			other := r.join(map[string]string{"ipfs.node": "embedded", "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0"})
+			photos := map[string]files.Node{}
+			for i := range 10_000 {
+				content := io.Reader(strings.NewReader(fmt.Sprint(i)))
+				if i < 60 {
+					content = io.MultiReader(bytes.NewReader(photo.Bytes()), content)
+				}
+				photos[fmt.Sprintf("IMG_%05d.jpg", i)] = files.NewReaderFile(content)
+			}
+			root := addAlbum(b, "Photos", files.NewMapDirectory(photos), holder)
+			for name, p := range map[string]*rigPeer{"holder": holder, "other": other} {
+				kubotest.Eventually(b, time.Minute, "the page knows the copy", func() error {
+					if it, err := client.Call(b.Context(), p, overview.GetItem, api.ByCID{CID: root}); err != nil || len(it.Holders) == 0 {
+						return fmt.Errorf("%+v, %w", it, err)
+					}
+					return nil
+				})
+				page, first, five := timeThumbnails(b, p, root)
+				b.ReportMetric(page.Seconds(), "s-page-"+name)
+				b.ReportMetric(first.Seconds(), "s-first-"+name)
+				b.ReportMetric(five.Seconds(), "s-five-"+name)
+			}
+		})
+	}
+}
+
+// timeThumbnails loads the page of an item, and then five thumbnails at once, as a browser does.
+func timeThumbnails(b *testing.B, p *rigPeer, root cid.Cid) (page, first, five time.Duration) {
+	jar, _ := cookiejar.New(nil)
+	get := func(address string) (*http.Response, []byte) {
+		resp, err := (&http.Client{Jar: jar}).Get(address)
+		if err != nil {
+			panic(err)
+		}
+		defer resp.Body.Close()
+		body, _ := io.ReadAll(resp.Body)
+		return resp, body
+	}
+	links, err := p.LoginLinks(b.Context())
+	if err != nil {
+		b.Fatal(err)
+	}
+	login, _ := get(links[0])
+	home, began := login.Request.URL, time.Now()
+	_, body := get(home.JoinPath("web/items", root.String()).String())
+	page = time.Since(began)
+	sources := regexp.MustCompile(`<img src="([^"]+)"`).FindAllSubmatch(body, 5)
+	if len(sources) < 5 {
+		b.Fatalf("the page has no thumbnails: %s", body)
+	}
+	arrived := make(chan time.Duration)
+	for _, source := range sources {
+		go func() {
+			if resp, _ := get("http://" + home.Host + html.UnescapeString(string(source[1]))); resp.Header.Get("Content-Type") != "image/jpeg" {
+				b.Errorf("%s is no thumbnail", source[1])
+			}
+			arrived <- time.Since(began)
+		}()
+	}
+	first = <-arrived
+	for range 4 {
+		five = <-arrived
+	}
+	return page, first, five
+}

@@ -1,0 +1,24 @@
+package api
+
+import "github.com/ipfs/go-cid"
+
+// FolderPage is a part of a folder, or of the results of a search in it.
+type FolderPage struct {
+	Entries    []Link `json:"entries"`              // in a search, the name of an entry is its path below the folder
+	Offset     int    `json:"offset"`               // number of entries before this page
+	Total      int    `json:"total"`                // number of entries on all pages
+	Incomplete bool   `json:"incomplete,omitempty"` // whether there may be more, because data is missing or the search has ended early
+}
+
+// FolderChange names the file or folder that a request changes.
+type FolderChange struct {
+	CID  cid.Cid `path:"cid"`   // the version of the item that the client has seen
+	Path string  `query:"path"` // path inside the item, such as 2019/beach.jpg
+}
+
+// NewVersion is the result of a change to a folder.
+type NewVersion struct {
+	CID     string   `json:"cid"`               // the newest version; the same as before if nothing had to change
+	Before  string   `json:"before"`            // the version that was the newest until now
+	Renamed []string `json:"renamed,omitempty"` // paths of added files that got another name, because their own was taken
+}
