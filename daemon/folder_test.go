@@ -29,11 +29,11 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// namedFiles returns a folder in which each file contains its name, 20,000 times.
+// namedFiles returns a folder in which each file has 20 kB for each letter of its name.
 func namedFiles(names ...string) files.Directory {
 	entries := map[string]files.Node{}
 	for _, name := range names {
-		entries[name] = files.NewBytesFile([]byte(strings.Repeat(name, 20_000)))
+		entries[name] = files.NewBytesFile(noise(name[0]+name[len(name)-1], 20_000*len(name)))
 	}
 	return files.NewMapDirectory(entries)
 }
@@ -178,8 +178,9 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := newRig(t, 0, nil)
 		r.world.SimulatedDAG = nil
-		a, small := r.join(nil), r.join(map[string]string{"give": "200kB"})
-		root, twin := addAlbum(t, "Photos", namedFiles("1.jpg", "2.jpg", "3.jpg"), a), addAlbum(t, "Twin", namedFiles("2.jpg", "3.jpg"), a)
+		a, small := r.join(nil), r.join(map[string]string{"give": "2MB"})
+		large := strings.Repeat("x", 150) + ".jpg" // 3 MB
+		root, twin := addAlbum(t, "Photos", namedFiles("1.jpg", "2.jpg", large), a), addAlbum(t, "Twin", namedFiles("2.jpg", large), a)
 		foreign := addAlbum(t, "Foreign", namedFiles("1.jpg"), a)
 		if _, _, err := a.d.Cluster().Pin(t.Context(), pinset.Pin{CID: foreign, Name: "Foreign", Owner: "app", Include: []peer.ID{a.id(t)}}); err != nil {
 			t.Fatal(err)
@@ -202,7 +203,7 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 
 		var reads atomic.Int32
 		a.d.Cluster().OnRead(func(cid.Cid, string) { reads.Add(1) })
-		a.expectFiles(t, twin, "2.jpg 3.jpg")
+		a.expectFiles(t, twin, "2.jpg "+large)
 		body, _, err := a.Preview(t.Context(), root.String()+"/1.jpg")
 		if err != nil || reads.Load() > 0 {
 			t.Fatalf("a preview has counted as %d reads: %v", reads.Load(), err)

@@ -56,6 +56,7 @@ type archive struct {
 	removed    []overview.Item
 	versions   []cluster.Version // versions of every item
 	files      map[string]string // content of each file by its path in the form CID/name
+	reads      int               // number of reads that count for the rules on demand
 	sources    []follow.Source
 	rules      []rules.Listed
 	shares     []gateway.Share
@@ -279,6 +280,9 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet {
 		a.requests = append(a.requests, r.Method+" "+r.URL.String())
 	}
+	if a.answerFolder(w, r) {
+		return
+	}
 	var lines []any
 	switch path := r.Method + " " + r.URL.Path; path {
 	case "GET /overview":
@@ -493,6 +497,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // data answers like GET /data/{path} of the REST API.
 func (a *archive) data(w http.ResponseWriter, r *http.Request, path string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	file, isFile := a.files[path]
 	switch kind := r.URL.Query().Get("type"); {
 	case r.URL.Query().Get("format") == "list":
@@ -509,9 +515,12 @@ func (a *archive) data(w http.ResponseWriter, r *http.Request, path string) {
 			_ = json.NewEncoder(w).Encode(api.NewProblem(pinset.NotFound("data is missing"), 0))
 			return
 		}
-		line, _ := api.Marshal(api.Link{Dir: isDir, Size: uint64(len(file))})
+		line, _ := api.Marshal(api.Link{CID: testCID(file).String(), Dir: isDir, Size: uint64(len(file))})
 		_, _ = w.Write(line)
 	default:
+		if !r.URL.Query().Has("preview") {
+			a.reads++
+		}
 		w.Header().Set("Content-Type", cmp.Or(kind, "application/octet-stream"))
 		_, _ = io.WriteString(w, file)
 	}
@@ -629,6 +638,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 	both.Handle("/", page)
 	both.Handle("/data/", a)
 	both.Handle("/add", a)
+	both.Handle("/folders/", a)
 	both.Handle("/name-conflicts", a)
 	both.HandleFunc("/axe.js", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, "testdata/axe.min.js") })
 	both.HandleFunc("/empty", func(w http.ResponseWriter, r *http.Request) {

@@ -24,6 +24,7 @@ type itemData struct {
 	itemRow
 	State   itemReason  // why the item is safe or not
 	Ready   bool        // whether a member has all data
+	IsHere  bool        // whether this computer has all data
 	Partial bool        // whether the item is a folder of which the members have only a part
 	Owners  []string    // owners of the pins, except the default owner
 	Shares  *sharesData // nil in an isolated cluster
@@ -33,8 +34,9 @@ type itemData struct {
 
 	Coverage *coverage // nil unless the item is kept in parts
 
-	Versions []versionRow // the newest first; empty if there is only one
-	IsOlder  bool         // whether the page is about an older version
+	Versions   []versionRow // the newest first; empty if there is only one
+	IsOlder    bool         // whether the page is about an older version
+	CanRestore bool         // whether a writer can make an older version the newest one
 }
 
 type itemMember struct{ ID, Name, Icon, Class, Text string }
@@ -76,7 +78,8 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 			d.Owners = append(d.Owners, p.Owner)
 		}
 	}
-	versions, err := s.versionsOf(r, &it.Pin, previewTime)
+	d.File = s.preview(r, &it)
+	versions, err := s.comparedVersions(r, &it.Pin, d.File.Folder)
 	if err != nil {
 		return "", err
 	}
@@ -87,7 +90,8 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	} else {
 		d.addMembers(&it, v.Members, v.Now)
 	}
-	d.File, d.Partial = s.preview(r, &it), !d.Ready && !it.Pin.IsPlaceholder() && s.isReadableFolder(r.Context(), id)
+	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
+	d.Partial = !d.Ready && !it.Pin.IsPlaceholder() && s.isReadableFolder(r.Context(), id)
 	v.Title, v.Data = d.Name, d
 	return "item", nil
 }

@@ -45,6 +45,20 @@ func TestItem(t *testing.T) {
 	b := open(t, a, "/web/items/"+folder, desktop)
 	b.sees("Waits for attic, offline since")
 	b.sees("Who has it 2 of 3")
+	b.await("document.querySelector('.tiles img').naturalWidth === 320")
+	b.press("letter.txt 17 B")
+	b.sees("Dear <b>Minka</b>")
+	b.press("Next file")
+	b.sees("The page shows no preview of such files")
+	if strings.Contains(b.text("main"), "alert(1)") {
+		t.Error("the page shows the content of an HTML file")
+	}
+	var single string
+	a.change(func() {
+		single = a.add("IMG_2043.png", 30, a.items[3].Pin.Created).Pin.CID.String()
+		a.files[single] = photo()
+	})
+	b.do(chromedp.Navigate(b.address + "/web/items/" + single))
 	b.await("document.querySelector('.preview img').naturalWidth === 640")
 	b.views("item")
 	b.resize(phone)
@@ -54,13 +68,6 @@ func TestItem(t *testing.T) {
 	b.picture("item-enlarged")
 	b.press("Close IMG_2043.png")
 	b.await("!document.querySelector('#enlarged').open")
-	b.press("letter.txt 17 B")
-	b.sees("Dear <b>Minka</b>")
-	b.press("page.html 25 B")
-	b.sees("Download only page.html")
-	if strings.Contains(b.text("main"), "alert(1)") {
-		t.Error("the page shows the content of an HTML file")
-	}
 	b.do(chromedp.Navigate(b.address + "/web/items/" + text))
 	b.sees("Milk, bread")
 }

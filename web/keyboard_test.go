@@ -19,6 +19,7 @@ func TestKeyboard(t *testing.T) {
 	a := harbourStreet()
 	a.items, a.members = a.items[:3], a.members[:3]
 	a.addSourcesAndRules()
+	a.files = map[string]string{a.items[0].Pin.CID.String() + "/2019/a.png": photo(), a.items[0].Pin.CID.String() + "/2019/b.txt": ""}
 	b := open(t, a, "/", desktop)
 	tab := chromedp.Func(func(ctx context.Context, t *chromedp.Target) error { // does not release the key, because that takes as long as pressing it
 		_, err := cdp.Call(ctx, t, input.DispatchKeyEvent, *kb.Encode('\t')[0])
@@ -26,7 +27,7 @@ func TestKeyboard(t *testing.T) {
 	})
 	for _, s := range []size{desktop, phone} {
 		b.resize(s)
-		for _, path := range []string{"/", "/web/items", "/web/items/" + a.items[0].Pin.CID.String(), "/web/add", "/web/members", "/web/computer", "/web/plan", "/web/sources", "/web/rules"} {
+		for _, path := range []string{"/", "/web/items", "/web/items/" + a.items[0].Pin.CID.String() + "?file=2019", "/web/add", "/web/members", "/web/computer", "/web/plan", "/web/sources", "/web/rules"} {
 			b.do(chromedp.Navigate(b.address + path))
 			controls := eval[int](b, `(() => { // a page that updates itself may replace its elements, so remember what they are
 				const describe = e => [e.tagName, e.getAttribute('aria-label') ?? e.innerText.trim(), e.getAttribute('href'), e.name, e.type].join(' ')

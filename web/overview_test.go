@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -81,10 +82,12 @@ func TestScreenshots(t *testing.T) {
 	if *pictures == "" {
 		t.Skip("the flag -pictures is not set")
 	}
-	b := open(t, harbourStreet(), "/", size{1120, 700, false})
-	for name, path := range map[string]string{"overview": "/", "items": "/web/items"} {
+	a, album := withAlbum(10)
+	maps.DeleteFunc(a.files, func(name, _ string) bool { return !strings.Contains(name, "IMG") && !strings.Contains(name, "Evening") })
+	b := open(t, a, "/", size{1120, 700, false})
+	for name, path := range map[string]string{"overview": "/", "items": "/web/items", "folder": "/web/items/" + album + "?file=2019/July"} {
 		b.do(chromedp.Navigate(b.address + path))
-		b.await("document.fonts.status === 'loaded' && !loading")
+		b.await("document.fonts.status === 'loaded' && !loading && [...document.images].every(i => i.complete)")
 		b.picture(name)
 	}
 }

@@ -7,17 +7,17 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/overview"
-	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
 	previewTime = 2 * time.Second // maximum time to wait for data that another member may have to send
 	previewText = 64 << 10        // maximum length of the text in a preview, in bytes
-	maxEntries  = 100             // number of files up to which the page lists a whole folder
 )
 
 // mediaTypes contains the content types of files that browsers can show, by extension. Files
@@ -32,98 +32,60 @@ var mediaTypes = map[string]string{
 
 func mediaType(name string) string { return mediaTypes[strings.ToLower(path.Ext(name))] }
 
-// preview shows a file of an item, and the other files in the same folder.
+// preview shows a file of an item, the folder that contains it, or both.
 type preview struct {
-	Name, Path string // name of the file, and its path in the form CID/name/name
-	Kind       string // "image", "audio", "video", "text", or "" if the page cannot show the file
+	Name, Path string // name of the file, and its path in the form CID/name/name; empty if no file is open
+	Kind       string // "image", "audio", "video", "text", "broken", or "" if the page cannot show the file
 	URL, Text  string // address of the image, audio or video, or the beginning of the text
-	Up         string // address of the page with the parent folder, or "" for the item's root
-	Entries    []previewEntry
-	More       string // address of the page with all files, if some are missing
 	Away       bool   // whether the data did not arrive in time
+	Top        string // address of the item's page, if the path of this page leads nowhere
+
+	Folder *folderData // nil if the item is a single file
+	Viewer *viewerData // nil unless a file in a folder is open
 }
 
-type previewEntry struct {
-	Name, URL, Icon, Size string
-	Current               bool
-}
-
-// preview returns the file that the query parameter "file" selects. If the parameter
-// selects a folder, preview returns the first image in it.
+// preview returns the file or folder that the query parameter "file" selects.
 func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 	if len(it.Holders) == 0 || it.Pin.IsPlaceholder() {
 		return &preview{Away: true}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), previewTime)
 	defer cancel()
-	all, root := r.URL.Query().Has("all"), it.Pin.CID.String()
-	file := strings.Trim(path.Clean("/"+r.URL.Query().Get("file")), "/")
-	d := &preview{Name: it.Pin.Name, Path: path.Join(root, file)}
-	folder := file
-	links, err := s.list(ctx, d.Path, all)
-	switch {
-	case err != nil:
-	case len(links) > 0:
-		d.Name, d.Path = firstImage(links), ""
-		if d.Name != "" {
-			d.Path = path.Join(root, folder, d.Name)
+	root, file, d := it.Pin.CID.String(), cleanPath(r.URL.Query().Get("file")), new(preview)
+	l, err := s.API.Stat(ctx, path.Join(root, file))
+	if err != nil {
+		if d.Away = pinset.KindOf(err) != pinset.KindInvalid; file != "" {
+			d.Top = fileAddress(root, "")
 		}
-	case file != "": // the path leads to a file, so list the folder that contains it
-		d.Name, folder = path.Base(file), parent(file)
-		links, err = s.list(ctx, path.Join(root, folder), all)
+		return d
 	}
-	if folder != "" {
-		d.Up = fileAddress(root, parent(folder))
-	}
-	if len(links) > maxEntries && !all {
-		links, d.More = links[:maxEntries], fileAddress(root, folder)+"&all"
-	}
-	for _, l := range links {
-		e := previewEntry{Name: l.Name, URL: fileAddress(root, path.Join(folder, l.Name)), Icon: fileIcon(l.Name), Size: size(l.Size), Current: l.Name == d.Name}
-		if l.Missing {
-			e.Size = "missing"
+	if !l.Dir {
+		d.Name, d.Path = it.Pin.Name, path.Join(root, file)
+		if file != "" {
+			d.Name = path.Base(file)
 		}
-		if l.Dir {
-			e.Icon = "folder"
-		} else if e.Icon == "folder" {
-			e.Icon = "file"
-		}
-		d.Entries = append(d.Entries, e)
+		d.Away = s.addContent(ctx, d) != nil
 	}
-	if err == nil && d.Path != "" {
-		err = s.addContent(ctx, d)
+	if l.Dir || file != "" {
+		d.Away = s.addFolder(r, &it.Pin, d, l.Dir) != nil || d.Away
 	}
-	d.Away = err != nil
 	return d
 }
 
+func cleanPath(file string) string { return strings.Trim(path.Clean("/"+file), "/") }
+
 func parent(file string) string { return strings.Trim(path.Dir("/"+file), "/") }
 
-func fileAddress(root, file string) string {
-	return "/web/items/" + root + "?" + url.Values{"file": {file}}.Encode()
-}
-
-func firstImage(links []api.Link) string {
-	for _, l := range links {
-		if !l.Dir && strings.HasPrefix(mediaType(l.Name), "image/") {
-			return l.Name
+// fileAddress returns the address of the page that shows a file or folder of an item. more contains
+// the names and values of further parameters. Empty values are left out.
+func fileAddress(root, file string, more ...string) string {
+	query := url.Values{}
+	for pair := range slices.Chunk(append([]string{"file", file}, more...), 2) {
+		if pair[1] != "" {
+			query.Set(pair[0], pair[1])
 		}
 	}
-	return ""
-}
-
-// list returns the files in a folder. If all is false, it returns at most maxEntries+1
-// files.
-func (s *Server) list(ctx context.Context, path string, all bool) (out []api.Link, err error) {
-	for l, err := range s.API.List(ctx, path) {
-		if err != nil {
-			return out, err
-		}
-		if out = append(out, l); len(out) > maxEntries && !all {
-			break
-		}
-	}
-	return out, nil
+	return (&url.URL{Path: "/web/items/" + root, RawQuery: query.Encode()}).String()
 }
 
 // addContent adds the text of a file, or the address of an image, audio or video.
@@ -136,6 +98,7 @@ func (s *Server) addContent(ctx context.Context, d *preview) error {
 	case "image", "audio", "video":
 		u := url.URL{Path: "/data/" + d.Path, RawQuery: url.Values{"type": {kind}}.Encode()}
 		d.URL = u.String()
+		s.checkPicture(ctx, d)
 		return nil
 	}
 	body, _, err := s.API.Read(ctx, d.Path)

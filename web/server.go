@@ -10,11 +10,13 @@ import (
 	"path"
 	"sync/atomic"
 
+	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/web/internal/thumbnail"
 )
 
 // Config contains what a Server needs from the daemon.
@@ -41,11 +43,13 @@ type Server struct {
 	pinningToken atomic.Pointer[api.MadeToken] // the latest one that the user has created
 	network      resultCache[pinset.Connectivity]
 	plans        resultCache[plan.Plan]
+	compared     resultCache[[]cluster.Version]
+	thumbnails   *thumbnail.Maker
 }
 
 // New returns a Server with all pages of the web interface.
 func New(c Config) *Server {
-	s := &Server{Config: c}
+	s := &Server{Config: c, thumbnails: thumbnail.NewMaker(thumbnailCache)}
 	s.routes.HandleFunc("GET /web/login", s.login)
 	s.routes.HandleFunc("POST /web/logout", s.logout)
 	s.routes.HandleFunc("GET /web/live", s.private(s.live))
@@ -60,6 +64,10 @@ func New(c Config) *Server {
 	s.action("POST /web/items/{cid}/share", s.item, s.changeShares)
 	s.action("POST /web/items/{cid}/remove", s.item, s.removeItems)
 	s.action("POST /web/items/{cid}/remove-version", s.item, s.removeVersion)
+	s.action("POST /web/items/{cid}/restore-version", s.item, s.restoreVersion)
+	s.action("POST /web/items/{cid}/merge-version", s.item, s.mergeVersion)
+	s.action("POST /web/items/{cid}/remove-file", s.item, s.removeFile)
+	s.routes.HandleFunc("GET /web/thumbnail", s.private(s.thumbnail))
 	s.routes.HandleFunc("GET /web/download", s.private(s.download))
 	s.action("POST /web/items/remove", s.items, s.removeItems)
 	s.action("POST /web/items/restore", s.items, s.restoreItems)

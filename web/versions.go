@@ -19,11 +19,36 @@ type versionRow struct {
 	CID, Owner, Added, Size, Changes string
 	Number                           int
 	Shown                            bool // whether the page is about this version
+	Apart                            bool // see cluster.Version
 }
 
 // versionsOf returns the versions of the item that a pin belongs to, the oldest first.
 func (s *Server) versionsOf(r *http.Request, p *pinset.Pin, compare time.Duration) ([]cluster.Version, error) {
 	return client.Call(r.Context(), s.API, cluster.ListVersions, cluster.VersionQuery{CID: p.CID, Owner: &p.Owner, Compare: compare})
+}
+
+// comparedVersions is like versionsOf, and also says which files have changed. It remembers that,
+// because the page is loaded again for each picture. folder is the open one, or nil.
+func (s *Server) comparedVersions(r *http.Request, p *pinset.Pin, folder *folderData) ([]cluster.Version, error) {
+	versions, err := s.versionsOf(r, p, 0)
+	if err != nil || len(versions) < 2 {
+		return versions, err
+	}
+	var key strings.Builder
+	for _, v := range versions {
+		key.WriteString(v.Pin.CID.KeyString())
+	}
+	limit := previewTime
+	if folder != nil && folder.Total > 1000 { // its pictures matter more
+		limit /= 4
+	}
+	compared, err := s.compared.get(key.String(), time.Minute, func() ([]cluster.Version, error) { return s.versionsOf(r, p, limit) })
+	if len(compared) == len(versions) {
+		for i := range versions {
+			versions[i].Changes = compared[i].Changes
+		}
+	}
+	return versions, err
 }
 
 // addVersions lists the versions of an item that has several, the newest first.
@@ -32,7 +57,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 		return
 	}
 	for i, v := range slices.Backward(versions) {
-		row := versionRow{CID: v.Pin.CID.String(), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key()}
+		row := versionRow{CID: v.Pin.CID.String(), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Apart: v.Apart}
 		if v.Size > 0 {
 			row.Size = size(v.Size)
 		}
@@ -41,7 +66,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 		}
 		d.Versions = append(d.Versions, row)
 	}
-	d.IsOlder = !d.Versions[0].Shown
+	d.IsOlder, d.CanRestore = !d.Versions[0].Shown, cluster.CheckChangeable(versions[len(versions)-1].Pin, "") == nil
 }
 
 // withOlderVersions returns a pin, and all older versions if it is the newest one.

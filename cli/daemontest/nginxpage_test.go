@@ -115,6 +115,23 @@ func testPageBehindNginx(t *testing.T, p clitest.Peer, public string) {
 		}
 		return nil
 	})
+	b.check("a folder", `
+		const canvas = new OffscreenCanvas(8, 8), body = new FormData()
+		canvas.getContext('2d').fillRect(0, 0, 8, 8)
+		body.append('file', new Blob(['hello']), encodeURIComponent('album/a.txt'))
+		const added = await (await fetch(prefix + '/add?stream-channels=false', { method: 'POST', body })).json()
+		for (let i = 0; i < 100 && !document.querySelector('[data-item]'); i++) {
+			await load(prefix + '/web/items/' + added.at(-1).cid)
+			await new Promise(done => setTimeout(done, 100))
+		}
+		addHere([{ path: 'b.png', file: await canvas.convertToBlob() }])
+		await additions`)
+	b.sees("2 of 2")
+	b.check("a thumbnail", `
+		const picture = document.querySelector('.tiles img')
+		picture.loading = 'eager'
+		await picture.decode()
+		if (picture.naturalWidth !== 8) return picture.src + ' is ' + picture.naturalWidth + ' pixels wide'`)
 	b.check("links", visitAllPages)
 
 	b.open(public + "/web/computer")

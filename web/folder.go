@@ -1,0 +1,222 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	folderPage = 60               // number of entries on a page; fills the rows of 3, 4, 5 or 6 pictures
+	folderTime = 15 * time.Second // maximum time to list a folder whose first block has arrived
+	searchTime = 3 * time.Second
+)
+
+// folderData is one page of a folder, or of a search in it.
+type folderData struct {
+	Path, Name string  // path inside the item, and the last name in it
+	Download   string  // the path in the form CID/name/name
+	Address    string  // address of the folder's first page, without a search
+	Above      []crumb // the folders that contain it, beginning with the item
+	Search     string
+
+	Folders, Pictures, Files []folderEntry
+	Offset                   int // number of entries before this page
+	First, Last, Total       int // numbers of the entries on this page, counted from 1
+	Incomplete               bool
+	Previous, Next           string // addresses of the pages before and after this one, or ""
+
+	Fixed string // why the files cannot be changed, or "" if they can
+}
+
+type crumb struct{ Name, URL string }
+
+type folderEntry struct{ ID, Name, URL, Icon, Size, Thumbnail string }
+
+// viewerData describes the place of an open file in its folder.
+type viewerData struct {
+	File, Size     string // path inside the item
+	Entry          string // ID of the file's element in the folder
+	Number         int    // counted from 1
+	Previous, Next string // addresses of the files before and after this one, or ""
+	Close          string // address of the folder's page that contains the file
+}
+
+// listing is the folder or search that a request selects.
+type listing struct{ cluster.FolderQuery }
+
+func (l listing) pathOf(e api.Link) string {
+	return path.Join(l.Path, cmp.Or(string(e.RawName), e.Name))
+}
+
+func (l listing) pageAddress(offset int) string {
+	return fileAddress(l.CID.String(), l.Path, "q", l.Search, "offset", strings.TrimPrefix(strconv.Itoa(offset), "0"))
+}
+
+func (l listing) entryAddress(e api.Link) string {
+	if e.Dir || l.Search == "" {
+		return fileAddress(l.CID.String(), l.pathOf(e))
+	}
+	return fileAddress(l.CID.String(), l.pathOf(e), "q", l.Search, "in", l.Path)
+}
+
+// addFolder lists the folder that the parameter "file" names, or the one that contains this file.
+// The parameter "q" is a search, and "in" is its folder if a file is open.
+func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir bool) error {
+	ctx, cancel := context.WithTimeout(r.Context(), folderTime)
+	defer cancel()
+	query := r.URL.Query()
+	file := cleanPath(query.Get("file"))
+	l := listing{cluster.FolderQuery{CID: p.CID, Path: file, Limit: folderPage, Search: strings.TrimSpace(query.Get("q")), SearchTime: searchTime}}
+	if offset, err := strconv.ParseUint(query.Get("offset"), 10, 31); err == nil {
+		l.Offset = int(offset)
+	}
+	if !isDir {
+		if l.Path = parent(file); l.Search != "" {
+			l.Path = cleanPath(query.Get("in"))
+		}
+		l.At = strings.TrimPrefix(file, l.Path+"/")
+	}
+	page, err := client.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
+	if err != nil {
+		return err
+	}
+	d.Folder = newFolderData(p, l, page)
+	if i := slices.IndexFunc(page.Entries, func(e api.Link) bool { return l.pathOf(e) == file }); i >= 0 && !isDir {
+		d.Viewer = &viewerData{File: file, Size: size(page.Entries[i].Size), Entry: entryID(file), Number: page.Offset + i + 1, Close: l.pageAddress(page.Offset),
+			Previous: s.neighbour(ctx, l, page, i, -1), Next: s.neighbour(ctx, l, page, i, 1)}
+	}
+	return nil
+}
+
+func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
+	root := p.CID.String()
+	f := &folderData{Path: l.Path, Name: nameOf(p), Download: path.Join(root, l.Path), Address: fileAddress(root, l.Path), Search: l.Search,
+		Offset: page.Offset, First: page.Offset + 1, Last: page.Offset + len(page.Entries), Total: page.Total, Incomplete: page.Incomplete}
+	above := ""
+	for name := range strings.FieldsFuncSeq(l.Path, func(r rune) bool { return r == '/' }) {
+		f.Above = append(f.Above, crumb{f.Name, fileAddress(root, above)})
+		f.Name, above = name, path.Join(above, name)
+	}
+	if page.Offset > 0 {
+		f.Previous = l.pageAddress(max(0, page.Offset-folderPage))
+	}
+	if f.Last < f.Total {
+		f.Next = l.pageAddress(f.Last)
+	}
+	if err := cluster.CheckChangeable(*p, ""); err != nil {
+		f.Fixed = sentence(err.Error()) + " " + sentence(pinset.HintOf(err))
+	}
+	for _, e := range page.Entries {
+		f.add(l, e)
+	}
+	return f
+}
+
+func (f *folderData) add(l listing, link api.Link) {
+	file := l.pathOf(link)
+	e := folderEntry{ID: entryID(file), Name: link.Name, URL: l.entryAddress(link), Icon: fileIcon(link.Name), Size: size(link.Size)}
+	if e.Icon == "folder" && !link.Dir {
+		e.Icon = "file"
+	}
+	switch {
+	case link.Missing:
+		e.Size = "missing"
+		f.Files = append(f.Files, e)
+	case link.Dir:
+		e.Icon = "folder"
+		f.Folders = append(f.Folders, e)
+	case isPictureOrVideo(link.Name):
+		if hasThumbnail(link.Name) {
+			e.Thumbnail = "/web/thumbnail?" + url.Values{"of": {l.CID.String() + "/" + file}}.Encode()
+		}
+		f.Pictures = append(f.Pictures, e)
+	default:
+		f.Files = append(f.Files, e)
+	}
+}
+
+func entryID(file string) string { return fmt.Sprintf("file-%.8x", sha256.Sum256([]byte(file))) }
+
+// neighbour returns the address of the file before (step -1) or after (step 1) entry i of a page, or
+// "". Pictures and videos form one row, and the other files another.
+func (s *Server) neighbour(ctx context.Context, l listing, page api.FolderPage, i, step int) string {
+	const maxPages = 4
+	isPicture := isPictureOrVideo(page.Entries[i].Name)
+	for range maxPages {
+		for i += step; i >= 0 && i < len(page.Entries); i += step {
+			if e := page.Entries[i]; !e.Dir && !e.Missing && isPictureOrVideo(e.Name) == isPicture {
+				return l.entryAddress(e)
+			}
+		}
+		if l.At, l.Offset = "", page.Offset+step*folderPage; l.Offset < 0 || l.Offset >= page.Total {
+			break
+		}
+		var err error
+		if page, err = client.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery); err != nil {
+			break
+		}
+		if i = -1; step < 0 {
+			i = len(page.Entries)
+		}
+	}
+	return ""
+}
+
+// itemCID returns the CID in the path of a request that changes an item.
+func itemCID(r *http.Request) (cid.Cid, error) {
+	id, err := cid.Decode(r.PathValue("cid"))
+	return id, pinset.Wrap(pinset.KindInvalid, err, "change the item")
+}
+
+// removeFile makes a new version without the file or folder in the parameter "file".
+func (s *Server) removeFile(r *http.Request) (*notice, error) {
+	id, err := itemCID(r)
+	if err != nil {
+		return nil, err
+	}
+	file := cleanPath(r.URL.Query().Get("file"))
+	made, err := client.Call(r.Context(), s.API, cluster.RemoveFromFolder, api.FolderChange{CID: id, Path: file})
+	if err != nil {
+		return nil, err
+	}
+	r.PostForm.Set("then", fileAddress(made.CID, parent(file), "offset", r.PostForm.Get("offset")))
+	return &notice{Text: fmt.Sprintf("Removed %.200s. The version before still has it.", path.Base(file)),
+		Undo: "/web/items/" + made.Before + "/restore-version", With: map[string]string{"form": "older", "over": made.CID}}, nil
+}
+
+// restoreVersion makes an older version the newest one again.
+func (s *Server) restoreVersion(r *http.Request) (*notice, error) {
+	id, err := itemCID(r)
+	if err == nil {
+		_, err = client.Call(r.Context(), s.API, cluster.RestoreVersion, cluster.RestoreQuery{CID: id, Over: r.PostForm.Get("over")})
+	}
+	r.PostForm.Set("then", fileAddress(id.String(), ""))
+	return &notice{Text: "This is the newest version again"}, err
+}
+
+// mergeVersion adds the files of a version that is apart to the newest one.
+func (s *Server) mergeVersion(r *http.Request) (*notice, error) {
+	id, err := itemCID(r)
+	if err != nil {
+		return nil, err
+	}
+	made, err := client.Call(r.Context(), s.API, cluster.MergeVersion, api.ByCID{CID: id})
+	r.PostForm.Set("then", fileAddress(made.CID, ""))
+	return &notice{Text: "The newest version now has the files of both"}, err
+}

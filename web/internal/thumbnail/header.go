@@ -1,0 +1,141 @@
+package thumbnail
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"image"
+	"image/color"
+	"io"
+)
+
+const (
+	maxHeader = 4 << 20 // number of bytes within which a file must state the size of its picture
+	maxPixels = 1 << 28 // browsers show no larger pictures
+)
+
+// Markers of JPEG.
+const (
+	baselineFrame    = 0xc0
+	progressiveFrame = 0xc2
+	startOfScan      = 0xda
+	exifSegment      = 0xe1
+)
+
+// header is what the beginning of a file says about its picture.
+type header struct {
+	image.Config
+	format      string
+	raw         []byte // the bytes that were read
+	orientation int    // as in EXIF, or 0
+	frame       []byte // the segment of a JPEG file that describes the picture, with its marker and length; nil if it was not found
+}
+
+// Check reads the header of a picture. The error is ErrUnusable if a browser should not try to
+// show it.
+func Check(ctx context.Context, r io.Reader) error {
+	_, err := readHeader(&source{ctx: ctx, r: r})
+	return err
+}
+
+func readHeader(in *source) (h header, err error) {
+	var raw bytes.Buffer
+	if h.Config, h.format, err = image.DecodeConfig(io.TeeReader(io.LimitReader(in, maxHeader), &raw)); err != nil {
+		return h, in.explain(err)
+	}
+	if h.Width <= 0 || h.Height <= 0 || h.Width > maxPixels/h.Height {
+		return h, ErrUnusable
+	}
+	if h.raw = raw.Bytes(); h.format == "jpeg" {
+		h.readSegments()
+	}
+	return h, nil
+}
+
+// readSegments sets the fields frame and orientation. It stops at anything unusual, so that it
+// never finds another frame than the decoder.
+func (h *header) readSegments() {
+	for rest := h.raw[2:]; len(rest) >= 4 && rest[0] == 0xff; {
+		marker, end := rest[1], 2+int(binary.BigEndian.Uint16(rest[2:]))
+		if end < 4 || end > len(rest) || marker < baselineFrame || marker >= 0xd0 && marker <= startOfScan || marker == 0xff {
+			return
+		}
+		if marker <= progressiveFrame {
+			h.frame = rest[:end]
+			return
+		}
+		if tiff, ok := bytes.CutPrefix(rest[4:end], []byte("Exif\x00\x00")); ok && marker == exifSegment && h.orientation == 0 {
+			h.orientation = orientationIn(tiff)
+		}
+		rest = rest[end:]
+	}
+}
+
+// orientationIn returns the orientation in EXIF data, or 0.
+func orientationIn(tiff []byte) int {
+	const orientationTag, entrySize = 0x0112, 12
+	if len(tiff) < 8 {
+		return 0
+	}
+	var order binary.ByteOrder = binary.BigEndian
+	if tiff[0] == 'I' {
+		order = binary.LittleEndian
+	}
+	start := uint64(order.Uint32(tiff[4:]))
+	if start+2 > uint64(len(tiff)) {
+		return 0
+	}
+	entries := tiff[start+2:]
+	for n := order.Uint16(tiff[start:]); n > 0 && len(entries) >= entrySize; n, entries = n-1, entries[entrySize:] {
+		if order.Uint16(entries) == orientationTag {
+			return int(order.Uint16(entries[8:]))
+		}
+	}
+	return 0
+}
+
+// memory returns how many bytes the decoder needs at most.
+func (h *header) memory() int64 {
+	const depthAt, interlaceAt = 24, 28              // positions in a PNG file
+	pixels := int64(h.Width+32) * int64(h.Height+32) // decoders round up to whole blocks, and keep some rows
+	switch h.format {
+	case "jpeg":
+		return pixels * h.jpegQuarters() / 4
+	case "png":
+		each := int64(4)
+		if h.raw[depthAt] == 16 {
+			each = 8
+		}
+		if h.raw[interlaceAt] != 0 { // each pass is a picture of its own
+			each *= 2
+		}
+		return pixels * each
+	case "webp":
+		return pixels * 8
+	}
+	return pixels * 4
+}
+
+// jpegQuarters returns the memory for four pixels of a JPEG file, in bytes.
+func (h *header) jpegQuarters() int64 {
+	const componentsAt = 10
+	samples, isProgressive := int64(16), true
+	if len(h.frame) > componentsAt {
+		var all, most int64
+		for c := h.frame[componentsAt:]; len(c) >= 3; c = c[3:] {
+			n := int64(c[1]>>4) * int64(c[1]&15)
+			all, most = all+n, max(most, n)
+		}
+		samples, isProgressive = 4*int64(len(h.frame)-componentsAt)/3, h.frame[1] == progressiveFrame
+		if c := h.frame[componentsAt:]; len(c) == 9 && c[4] == 0x11 && c[7] == 0x11 && (c[1] == 0x22 || c[1] == 0x21 || c[1] == 0x12) { // the usual ways to store less colour
+			samples = 4 * all / most
+		}
+	}
+	if isProgressive { // the decoder also keeps four bytes for each sample until the last scan
+		samples *= 5
+	}
+	if h.ColorModel != color.YCbCrModel && h.ColorModel != color.GrayModel { // the decoder converts the picture
+		samples += 16
+	}
+	return samples
+}

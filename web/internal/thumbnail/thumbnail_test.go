@@ -1,0 +1,195 @@
+package thumbnail
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"image"
+	"image/color"
+	"image/gif"
+	"image/jpeg"
+	"image/png"
+	"io"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+)
+
+// marked returns a white picture with a black square at the top left of its middle, and a red one
+// at the top right.
+func marked() *image.RGBA {
+	p := image.NewRGBA(image.Rect(0, 0, 96, 64))
+	for y := range 64 {
+		for x := range 96 {
+			p.Set(x, y, color.White)
+			if y < 32 {
+				p.Set(x, y, color.RGBA{R: uint8(x / 48 * 255), A: 255})
+			}
+		}
+	}
+	return p
+}
+
+func jpegFile() []byte {
+	var out bytes.Buffer
+	_ = jpeg.Encode(&out, marked(), nil)
+	return out.Bytes()
+}
+
+func withOrientation(order binary.AppendByteOrder, orientation uint16) []byte {
+	tiff := order.AppendUint32(order.AppendUint16([]byte(map[string]string{"BigEndian": "MM", "LittleEndian": "II"}[order.String()]), 42), 8)
+	tiff = order.AppendUint32(order.AppendUint16(order.AppendUint16(order.AppendUint16(tiff, 1), 0x0112), 3), 1)
+	tiff = append(order.AppendUint16(tiff, orientation), 0, 0)
+	return slices.Insert(jpegFile(), 2, slices.Concat([]byte{0xff, exifSegment, 0, byte(8 + len(tiff))}, []byte("Exif\x00\x00"), tiff)...)
+}
+
+func fileOf(data []byte) File {
+	return File{Key: string(data), Size: uint64(len(data)), Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }}
+}
+
+func TestThumbnailsAreUpright(t *testing.T) {
+	// The corners from the top left to the bottom right: black, red or white.
+	for orientation, want := range []string{"brww", "brww", "rbww", "wwrb", "wwbr", "bwrw", "wbwr", "wrwb", "rwbw", "brww"} {
+		for _, order := range []binary.AppendByteOrder{binary.BigEndian, binary.LittleEndian} {
+			data, err := NewMaker(1<<20).Get(t.Context(), fileOf(withOrientation(order, uint16(orientation))))
+			if err != nil {
+				t.Fatal(err)
+			}
+			p, _ := jpeg.Decode(bytes.NewReader(data))
+			got := ""
+			for corner := range 4 {
+				r, g, _, _ := p.At(16+corner%2*32, 16+corner/2*32).RGBA()
+				got += string("brw"[r>>15+g>>15])
+			}
+			if got != want {
+				t.Errorf("orientation %d, %v: %s, want %s", orientation, order, got, want)
+			}
+		}
+	}
+}
+
+func jpegOfSize(marker byte, side uint16) []byte {
+	data := jpegFile()
+	at := bytes.Index(data, []byte{0xff, baselineFrame})
+	data[at+1] = marker
+	binary.BigEndian.PutUint32(data[at+5:], uint32(side)<<16|uint32(side))
+	return data
+}
+
+func pngOfSize(side uint32) []byte {
+	var out bytes.Buffer
+	_ = png.Encode(&out, marked())
+	data := out.Bytes()
+	binary.BigEndian.PutUint64(data[16:], uint64(side)<<32|uint64(side))
+	binary.BigEndian.PutUint32(data[29:], crc32.ChecksumIEEE(data[12:29]))
+	return data
+}
+
+// jpegWithScans returns a valid progressive file with 8 × 8 grey pixels.
+func jpegWithScans(n int) []byte {
+	return slices.Concat(
+		[]byte{0xff, 0xd8, 0xff, 0xdb, 0, 67, 0}, bytes.Repeat([]byte{1}, 64),
+		[]byte{0xff, progressiveFrame, 0, 11, 8, 0, 8, 0, 8, 1, 1, 0x11, 0},
+		[]byte{0xff, 0xc4, 0, 20, 0, 1}, make([]byte, 16),
+		bytes.Repeat([]byte{0xff, startOfScan, 0, 8, 1, 1, 0, 0, 0, 0, 0x7f}, n), []byte{0xff, 0xd9})
+}
+
+func TestBadPicturesCostLittleMemory(t *testing.T) {
+	var hugeGIF bytes.Buffer
+	_ = gif.Encode(&hugeGIF, marked(), nil)
+	binary.LittleEndian.PutUint32(hugeGIF.Bytes()[6:], 50_000<<16|50_000)
+	if _, err := NewMaker(1<<20).Get(t.Context(), fileOf(jpegWithScans(10))); err != nil {
+		t.Errorf("a usual progressive JPEG: %v", err)
+	}
+	for name, data := range map[string][]byte{
+		"empty":                       nil,
+		"text":                        bytes.Repeat([]byte("no picture "), 1<<20),
+		"cut off":                     jpegFile()[:650],
+		"huge JPEG":                   jpegOfSize(baselineFrame, 50_000),
+		"huge PNG":                    pngOfSize(50_000),
+		"huge GIF":                    hugeGIF.Bytes(),
+		"small PNG with many pixels":  pngOfSize(6000),
+		"progressive JPEG":            jpegOfSize(progressiveFrame, 4000), // as a baseline JPEG, it would be decoded
+		"progressive JPEG, disguised": slices.Insert(jpegOfSize(progressiveFrame, 4000), 2, 0xff, 0xff),
+		"too many scans":              jpegWithScans(5000),
+	} {
+		f := fileOf(data)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := NewMaker(1<<20).Get(t.Context(), f)
+		runtime.ReadMemStats(&after)
+		if used := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, ErrUnusable) || used > 1<<20 {
+			t.Errorf("%s: %v, after %d bytes were allocated", name, err, used)
+		}
+	}
+}
+
+func TestCacheKeepsTheLatestThumbnailsAndNoFailedReads(t *testing.T) {
+	m, opened, lost := NewMaker(10_000), 0, errors.New("the member is gone")
+	get := func(key int, end error) error {
+		_, err := m.Get(t.Context(), File{Key: fmt.Sprint(key), Open: func() (io.ReadCloser, error) {
+			if opened++; end != nil {
+				return io.NopCloser(io.MultiReader(bytes.NewReader(jpegFile()[:650]), iotest.ErrReader(end))), nil
+			}
+			return fileOf(jpegFile()).Open()
+		}})
+		return err
+	}
+	if err := get(0, lost); !errors.Is(err, lost) {
+		t.Errorf("a failed read: %v", err)
+	}
+	for _, key := range []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 15, 14, 0} {
+		if err := get(key, nil); err != nil || m.used > m.limit {
+			t.Fatalf("%v, with %d bytes in the cache", err, m.used)
+		}
+	}
+	if opened != 18 {
+		t.Errorf("%d files were opened, want 18", opened)
+	}
+}
+
+// stalled is a file of which only the header arrives, until end is closed.
+type stalled struct {
+	decoding *atomic.Int32
+	end      chan struct{}
+}
+
+func (s stalled) Read([]byte) (int, error) {
+	s.decoding.Add(1)
+	<-s.end
+	return 0, io.EOF
+}
+
+func TestLargePicturesAreDecodedOneAfterTheOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, rest := NewMaker(1<<20), stalled{new(atomic.Int32), make(chan struct{})}
+		header := pngOfSize(6000)[:33] // the picture needs more than half of maxMemory
+		for i := range 10 {
+			go func() {
+				_, _ = m.Get(t.Context(), File{Key: fmt.Sprint(i), Size: 20 << 20, Open: func() (io.ReadCloser, error) {
+					return io.NopCloser(io.MultiReader(bytes.NewReader(header), rest)), nil
+				}})
+			}()
+		}
+		synctest.Wait()
+		if n := rest.decoding.Load(); n != 1 {
+			t.Errorf("%d pictures are decoded at the same time", n)
+		}
+		close(rest.end)
+	})
+}
+
+func FuzzHeader(f *testing.F) {
+	f.Add(withOrientation(binary.BigEndian, 6))
+	f.Add(pngOfSize(10))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if h, err := readHeader(&source{ctx: t.Context(), r: bytes.NewReader(data)}); err == nil && h.memory() <= 0 {
+			t.Errorf("a picture needs %d bytes", h.memory())
+		}
+	})
+}
