@@ -46,8 +46,8 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 		cfg.Local, local = d.opts.API, client.NewWithDialer("http://pinfold", d.opts.API.Dial)
 	}
 	d.web = d.newWeb(local)
+	cfg.WebHosts = d.cfg.Proxy.Hosts
 	if d.cfg.Web.Listen != "" {
-		cfg.WebHosts = d.cfg.Proxy.Hosts
 		if cfg.WebTLS, _, err = d.opts.Dir.certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts); err != nil {
 			return err
 		}
@@ -56,6 +56,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	functions := apiDaemon{d.cluster, d.status, d.members, d}
 	routes := httpapi.AdminRoutes(functions, d.web)
 	routes = append(routes, httpapi.ClusterRoutes(functions)...)
+	routes = append(routes, httpapi.ComputerRoutes(functions)...)
 	for _, p := range d.parts {
 		routes = append(routes, p.routes...)
 	}
@@ -119,11 +120,15 @@ func (a apiDaemon) Join(ctx context.Context, invite string, settings map[string]
 	if err := d.checkGive(ctx, settings); err != nil {
 		return api.Joined{}, err
 	}
+	if !d.replacing.TryLock() {
+		return api.Joined{}, errReplacing()
+	}
 	joining := pinset.Errorf(pinset.KindUnavailable, "this peer is joining another cluster").WithHint("try again in a few seconds")
 	d.timed.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
 	joined, err := o.joinAs(ctx, invite, []clusterDir{d.dir}, func(clusterDir) error { return checkEmpty(d.state) })
 	if err != nil {
 		d.timed.refuseCommits(nil)
+		d.replacing.Unlock()
 		if errors.Is(err, errInUse) { // a pin has just arrived
 			return a.joinFurther(ctx, o, invite)
 		}

@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	ds "github.com/ipfs/go-datastore"
@@ -62,8 +63,11 @@ type Options struct {
 	ClusterName string // name for a cluster that is created or joined; "" for the usual one
 
 	// These fields matter only when the peer creates its cluster.
+	Public    bool   // let everyone on the Internet fetch the files
 	Isolated  bool   // keep CIDs and data among the members
 	Volunteer string // name of a published archive, of which the cluster keeps a part for everyone
+
+	Autostart Autostart // nil if the program cannot install a service for itself
 
 	program *program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
 
@@ -143,6 +147,9 @@ type Daemon struct {
 	web     *web.Server
 	proxy   *httpproxy.Server // nil if the IPFS proxy is off
 	stop    context.CancelCauseFunc
+
+	phone     sync.Mutex // held while web.listen changes
+	replacing sync.Mutex // held while another cluster replaces this one, and for good once it has
 }
 
 func (d *Daemon) closeAll() error {

@@ -116,7 +116,7 @@ func (d Dir) lock() (*flock.Flock, error) {
 
 func (d Dir) alreadyRunning() error {
 	return pinset.Errorf(pinset.KindConflict, "pinfold is already running in %s", d).
-		WithHint("to see its state, use `pinfold status`. To change it, stop it first. To run a second peer, use another directory: pinfold --dir DIR up")
+		WithHint("to see its state, use `pinfold status`. To change it, stop it first with `pinfold down`. To run a second peer, use another directory: pinfold --dir DIR up")
 }
 
 func (d Dir) flock() *flock.Flock { return flock.New(d.path("lock")) }

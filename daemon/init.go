@@ -191,8 +191,9 @@ func (o Options) chooseNode(ctx context.Context, cfg *Config) {
 	}
 }
 
-// createCluster founds a cluster. If the name is "", it asks for one or uses the usual one.
-func (o Options) createCluster(ctx context.Context, name string, cfg Config) (clusterDir, error) {
+// createCluster founds a cluster. If the name is "", it asks for one or uses the usual one. It
+// also writes the given files into the cluster's directory.
+func (o Options) createCluster(ctx context.Context, name string, cfg Config, files map[string][]byte) (clusterDir, error) {
 	if name == "" {
 		name = o.askText("Name of the new cluster", o.Dir.freeName(defaultClusterName(cfg.Name)), func(name string) error { return o.Dir.checkName(name, o.Dir) })
 		if err := ctx.Err(); err != nil {
@@ -203,6 +204,8 @@ func (o Options) createCluster(ctx context.Context, name string, cfg Config) (cl
 	switch {
 	case o.Isolated:
 		policy.Isolated = true
+	case o.Public:
+		policy.Public = true
 	case o.Volunteer != "":
 		policy.Public, policy.Min, policy.Max, policy.Trash = true, 1, 1, 0
 	case o.Ask != nil && len(cfg.Network.Bootstrap) > 0:
@@ -223,7 +226,6 @@ func (o Options) createCluster(ctx context.Context, name string, cfg Config) (cl
 	if err != nil {
 		return clusterDir{}, err
 	}
-	files := map[string][]byte{}
 	if o.Volunteer != "" {
 		files[volunteerFile] = []byte(o.Volunteer)
 	}
@@ -277,7 +279,7 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 	if known {
 		return api.Joined{Cluster: string(have[0].id), Known: true}, nil
 	}
-	c, err := o.createCluster(ctx, clusterName, cfg)
+	c, err := o.createCluster(ctx, clusterName, cfg, map[string][]byte{})
 	if err != nil {
 		return api.Joined{}, err
 	}

@@ -14,7 +14,7 @@ import (
 // old pins would stay on the node for ever.
 func TestJoinWaitsUntilThePeerHasLeft(t *testing.T) {
 	o := Options{Dir: Dir(t.TempDir())}
-	c, err := o.createCluster(t.Context(), "test", Defaults())
+	c, err := o.createCluster(t.Context(), "test", Defaults(), map[string][]byte{})
 	if err != nil {
 		t.Fatal(err)
 	}

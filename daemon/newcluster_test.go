@@ -23,7 +23,7 @@ func TestNewClusterIsPublicOnlyIfTheUserSaysSo(t *testing.T) {
 		if tc.offline {
 			cfg.Network.Bootstrap = nil
 		}
-		c, err := (Options{Dir: Dir(t.TempDir()), Ask: tc.ask}).createCluster(t.Context(), "test", cfg)
+		c, err := (Options{Dir: Dir(t.TempDir()), Ask: tc.ask}).createCluster(t.Context(), "test", cfg, map[string][]byte{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,7 +37,7 @@ func TestNewClusterIsPublicOnlyIfTheUserSaysSo(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	dir := Dir(t.TempDir())
-	_, err := Options{Dir: dir, Ask: func(string) bool { cancel(); return false }}.createCluster(ctx, "test", Defaults())
+	_, err := Options{Dir: dir, Ask: func(string) bool { cancel(); return false }}.createCluster(ctx, "test", Defaults(), map[string][]byte{})
 	if have, _ := dir.clusters(); !errors.Is(err, context.Canceled) || len(have) > 0 {
 		t.Errorf("after Ctrl-C: %v, %v", have, err)
 	}

@@ -35,7 +35,11 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 			return pinset.Errorf(pinset.KindConflict, "this peer has no cluster yet, because the last `pinfold join` failed").
 				WithHint("try again: %s join; or create your own cluster: %s init", d.opts.Dir.Program(), d.opts.Dir.Program())
 		}
-		if d.dir, err = d.opts.createCluster(ctx, d.opts.ClusterName, d.cfg); err != nil {
+		files := map[string][]byte{}
+		if d.opts.isUnasked() {
+			files[firstStartFile] = nil
+		}
+		if d.dir, err = d.opts.createCluster(ctx, d.opts.ClusterName, d.cfg, files); err != nil {
 			return err
 		}
 	case 1:

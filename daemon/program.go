@@ -27,6 +27,7 @@ const retryInterval = 30 * time.Second
 // program runs the peers of all clusters in a home directory.
 type program struct {
 	ctx     context.Context
+	stop    func()  // ends ctx
 	opts    Options // the flags are only for the peer in opts.Dir
 	started func(StartInfo)
 	running sync.WaitGroup
@@ -59,7 +60,7 @@ func Up(ctx context.Context, o Options, started func(StartInfo)) error {
 	defer unlock()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	p := &program{ctx: ctx, opts: o, started: started, peers: map[Dir]*runningPeer{}}
+	p := &program{ctx: ctx, stop: stop, opts: o, started: started, peers: map[Dir]*runningPeer{}}
 	if len(o.Flags) > 0 || len(o.Dir.localClusters()) == 0 {
 		p.mu.Lock()
 		first := p.start(o.Dir, o.Flags)
@@ -277,7 +278,7 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 		c.Current = Dir(c.Directory) == a.d.opts.Dir
 		r, known := a.d.opts.program.peer(Dir(c.Directory))
 		if c.Current {
-			r.daemon = a.d
+			r.daemon, c.FirstStart = a.d, a.d.isFirstStart(ctx)
 		}
 		switch d := r.daemon; {
 		case d != nil:
@@ -341,6 +342,7 @@ func (d *Daemon) clusterNames() ([]api.Cluster, string) {
 	all := d.opts.Dir.Clusters()
 	for i := range all {
 		all[i].Current = Dir(all[i].Directory) == d.opts.Dir
+		all[i].FirstStart = all[i].Current && d.isFirstStart(context.Background())
 	}
 	return all, d.opts.Dir.Program()
 }

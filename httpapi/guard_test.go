@@ -200,6 +200,10 @@ func TestRights(t *testing.T) {
 				if code != 404 {
 					t.Errorf("%s %s with token %q: %d", r.method, r.path, token, code)
 				}
+			case granted && r.method == "POST" && (r.path == api.EnableAutostart.Path || r.path == api.StopProgram.Path): // only for the socket
+				if code != 403 {
+					t.Errorf("%s %s with token %q: %d", r.method, r.path, token, code)
+				}
 			case granted && (code == 401 || code == 403), !granted && code != 403:
 				t.Errorf("%s %s with token %q: %d %s", r.method, r.path, token, code, p.Message)
 			case !granted && !(strings.Contains(p.Message, token) && strings.Contains(p.Message, r.path) && strings.Contains(p.Message, string(r.scope))):

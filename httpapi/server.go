@@ -56,6 +56,7 @@ type Server struct {
 	cfg    Config
 	deps   Deps
 	router router
+	web    webListeners
 	now    func() time.Time
 }
 
@@ -77,11 +78,9 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if s.Listeners, err = (httpserver.Config{Name: "api", AllowRemote: cfg.AllowRemote, Public: cfg.Public}).Open(cfg.Socket, cfg.Listen); err != nil {
 		return nil, err
 	}
-	web, err := httpserver.Config{Name: "web", TLS: cfg.WebTLS, Hosts: cfg.WebHosts}.Open("", cfg.WebListen)
-	if err != nil {
+	if err := s.ListenWeb(cfg.WebTLS, cfg.WebListen...); err != nil {
 		return nil, errors.Join(err, s.Listeners.Close())
 	}
-	s.Listeners = append(s.Listeners, web...)
 	if cfg.Local != nil {
 		s.Listeners = append(s.Listeners, httpserver.Listener{Listener: cfg.Local, Rules: httpserver.Rules{Socket: true}})
 	}
@@ -90,7 +89,8 @@ func New(cfg Config, deps Deps) (*Server, error) {
 
 // Run serves requests until ctx ends or a listener fails.
 func (s *Server) Run(ctx context.Context) error {
-	return s.Listeners.Serve(ctx, s.cfg.Log, func(g httpserver.Rules) http.Handler { return handler{s, g} })
+	s.runWeb(ctx)
+	return errors.Join(s.Listeners.Serve(ctx, s.cfg.Log, s.newHandler), s.closeWeb())
 }
 
 func (s *Server) observe(c *call, took time.Duration) {

@@ -9,6 +9,8 @@ var (
 		Doc: "List the clusters of this computer."}
 	StartClusters = Endpoint[None, []Cluster]{Method: "POST", Path: "/clusters/start", Scope: pinset.ScopeAdmin,
 		Doc: "Start the clusters of this computer that do not run, and list all clusters."}
+	CreateCluster = Endpoint[Body[NewCluster], Joined]{Method: "POST", Path: "/clusters", Scope: pinset.ScopeAdmin,
+		Doc: "Create a cluster. At the first start it replaces the current one, and the peer then restarts. Otherwise the program starts a further peer."}
 	RenameCluster = Endpoint[Rename, None]{Method: "POST", Path: "/clusters/rename", Scope: pinset.ScopeAdmin,
 		Doc: "Change the name that a cluster has on this computer."}
 	DefaultCluster = Endpoint[ByCluster, None]{Method: "POST", Path: "/clusters/default", Scope: pinset.ScopeAdmin,
@@ -20,6 +22,15 @@ var (
 // ByCluster selects one of the clusters of a computer.
 type ByCluster struct {
 	Cluster string `query:"cluster" required:"true"` // name or ID of the cluster
+}
+
+// NewCluster is the body of CreateCluster. At most one of Public, Isolated and Volunteer may be set.
+type NewCluster struct {
+	Name      string            `json:"name"`                // may be empty for a volunteer
+	Public    bool              `json:"public,omitempty"`    // everyone on the Internet may fetch the files
+	Isolated  bool              `json:"isolated,omitempty"`  // keep CIDs and data among the members
+	Volunteer string            `json:"volunteer,omitempty"` // /ipns/NAME of a published archive, of which the cluster keeps a part
+	Settings  map[string]string `json:"settings,omitempty"`  // settings of the peer, such as "name" and "give"
 }
 
 // Rename contains the parameters of RenameCluster.
@@ -47,4 +58,8 @@ type Cluster struct {
 
 	Isolated  bool `json:"isolated,omitempty"`  // it keeps its CIDs and data among its members
 	Volunteer bool `json:"volunteer,omitempty"` // this computer keeps a part of a published archive in it; known only while it runs
+
+	// FirstStart means that pinfold has created the cluster without asking, and that nobody has used
+	// it yet. It is known only for the current cluster.
+	FirstStart bool `json:"first_start,omitempty"`
 }

@@ -1,0 +1,136 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gofrs/flock"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// phonePort is the first port to try for web.listen.
+const phonePort = 9443
+
+// Autostart is the system service that starts the program after a restart of the computer.
+type Autostart interface {
+	State(ctx context.Context) api.Autostart
+	Enable(ctx context.Context) error
+}
+
+func (a apiDaemon) Autostart(ctx context.Context) (api.Autostart, error) {
+	if a.d.opts.Autostart == nil {
+		return api.Autostart{Text: "Another program runs this peer."}, nil
+	}
+	return a.d.opts.Autostart.State(ctx), nil
+}
+
+func (a apiDaemon) EnableAutostart(ctx context.Context) error {
+	if a.d.opts.Autostart == nil {
+		return pinset.Errorf(pinset.KindConflict, "another program runs this peer")
+	}
+	return a.d.opts.Autostart.Enable(ctx)
+}
+
+// StopProgram makes Up return, after a delay in which the API can still send its response.
+func (a apiDaemon) StopProgram(context.Context) error {
+	if p := a.d.opts.program; p != nil {
+		time.AfterFunc(200*time.Millisecond, p.stop)
+	} else {
+		a.d.stopWith(nil)
+	}
+	return nil
+}
+
+// IsUp reports whether a program runs the peers in d's home directory, or is starting them.
+func (d Dir) IsUp() bool {
+	l := flock.New(d.Home().path("up.lock"))
+	ok, err := l.TryRLock()
+	_ = l.Unlock()
+	return err == nil && !ok
+}
+
+// PhoneAccess returns the address for other devices, and the certificate that they see there.
+func (a apiDaemon) PhoneAccess(context.Context) (out api.PhoneAccess, err error) {
+	d := a.d
+	for _, addr := range d.webAddrs() {
+		if strings.HasPrefix(addr, "https://") && addr != d.cfg.publicURL().String() {
+			out.Address = addr
+			_, out.Fingerprint, err = d.opts.Dir.certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
+		}
+	}
+	return out, err
+}
+
+// SetPhoneAccess changes web.listen for all clusters of this computer, because the page switches
+// between them. Of peers that do not run, it only closes the port.
+func (a apiDaemon) SetPhoneAccess(ctx context.Context, on bool) error {
+	errs := []error{a.d.setPhoneAccess(ctx, on)}
+	for _, c := range a.d.opts.Dir.localClusters() {
+		switch r, _ := a.d.opts.program.peer(c.Dir); {
+		case c.Dir == a.d.opts.Dir:
+		case r.daemon != nil:
+			errs = append(errs, r.daemon.setPhoneAccess(ctx, on))
+		case !on:
+			errs = append(errs, (&liveSettings{path: c.Config()}).setWebListen(""))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
+	d.phone.Lock()
+	defer d.phone.Unlock()
+	if on == (d.settings.config().Web.Listen != "") {
+		return nil
+	}
+	if _, ok := environment(d.opts.Dir.Config())["web.listen"]; ok {
+		return pinset.Errorf(pinset.KindConflict, "web.listen is set by the environment variable %s", EnvName("web.listen")).
+			WithHint("change the variable, and restart pinfold")
+	}
+	if !on { // close the port even if the disk is full
+		return errors.Join(d.api.ListenWeb(nil), d.web.LogOutPhones(ctx), d.settings.setWebListen(""))
+	}
+	config, _, err := d.opts.Dir.certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
+	if err != nil {
+		return err
+	}
+	addr := d.opts.Dir.phoneAddress()
+	if err := d.api.ListenWeb(config, addr); err != nil {
+		return err
+	}
+	if err := d.settings.setWebListen(addr); err != nil {
+		return errors.Join(err, d.api.ListenWeb(nil))
+	}
+	return nil
+}
+
+// phoneAddress returns an address on all networks, with a port that nobody else has.
+func (d Dir) phoneAddress() (addr string) {
+	taken := d.takenPorts()
+	for port := phonePort; port < phonePort+1000; port += 10 {
+		if addr = net.JoinHostPort("0.0.0.0", strconv.Itoa(port)); !taken[port] && !portInUse(addr) {
+			break
+		}
+	}
+	return addr
+}
+
+// setWebListen saves web.listen, which is not a live setting because it opens a port.
+func (o *liveSettings) setWebListen(addr string) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	saved, err := load(o.path, map[string]string{"web.listen": addr})
+	if err == nil {
+		err = Save(o.path, saved)
+	}
+	if err == nil || addr == "" {
+		o.cfg.Web.Listen = addr
+	}
+	return err
+}
