@@ -54,6 +54,11 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	if setting == "web.listen" {
+		s.fail(w, r, pinset.Errorf(pinset.KindConflict, "phones cannot open the page of that cluster").
+			WithHint("on the computer, switch to that cluster, and choose “Open on your phone” under “This computer”"))
+		return
+	}
 	s.fail(w, r, pinset.Errorf(pinset.KindConflict, "the page of that cluster is off, because its setting %s is empty", setting).
 		WithHint("restart pinfold with: pinfold --cluster NAME up --set %s=ADDRESS", setting))
 }
@@ -69,16 +74,14 @@ func (s *Server) changeCluster(r *http.Request) (*notice, error) {
 }
 
 func (s *Server) joinCluster(r *http.Request) (*notice, error) {
-	settings := map[string]string{}
-	if name := strings.TrimSpace(r.PostForm.Get("member")); name != "" {
-		settings["name"] = name
-	}
-	if give := strings.TrimSpace(r.PostForm.Get("give")); give != "" {
-		settings["give"] = give + "GB"
-	}
-	joined, err := s.API.Join(r.Context(), r.PostForm.Get("invite"), settings)
+	joined, err := s.API.Join(r.Context(), r.PostForm.Get("invite"), peerSettings(r.PostForm))
 	if joined.Known {
 		return &notice{Text: fmt.Sprintf("You are already in “%s”.", joined.Name)}, err
 	}
 	return &notice{Text: fmt.Sprintf("You have joined “%s”.", joined.Name)}, err
+}
+
+func (s *Server) newCluster(r *http.Request) (*notice, error) {
+	made, err := s.createCluster(r)
+	return &notice{Text: fmt.Sprintf("You have created “%s”.", made.Name)}, err
 }

@@ -3,7 +3,6 @@ package web
 import (
 	"cmp"
 	"fmt"
-	"html/template"
 	"net/http"
 	"slices"
 	"strconv"
@@ -37,7 +36,7 @@ type computerData struct {
 	Waiting  int // number of items that wait to be fetched
 	Days     []eventDay
 	Earlier  bool // whether there are events before those in Days
-	Phone    *phoneDialog
+	Access   *accessData
 	Pinning  *api.PinningService // values of a new token for the Pinning Service API, or nil
 }
 
@@ -86,8 +85,8 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	d.AsNode, _ = client.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
 	d.describe(v)
 	d.Pinning = s.newPinningService(r)
-	if r.URL.Query().Has("phone") {
-		d.Phone = s.phoneDialog()
+	if d.Access, err = s.access(r, v, "/web/computer"); err != nil {
+		return "", err
 	}
 	return "computer", s.addEvents(r, d, v.Now)
 }
@@ -289,18 +288,4 @@ func (s *Server) pause(r *http.Request) (*notice, error) {
 		return nil, s.API.Pause(r.Context(), time.Date(now.Year(), now.Month(), now.Day()+1, 8, 0, 0, 0, time.Local).Sub(now))
 	}
 	return nil, s.API.Pause(r.Context(), 0)
-}
-
-type phoneDialog struct {
-	Address string // address of the page on the local network, or "" if the page is only for this computer
-	QR      template.HTML
-}
-
-func (s *Server) phoneDialog() *phoneDialog {
-	for _, addr := range s.Addrs() {
-		if strings.HasPrefix(addr, "https://") {
-			return &phoneDialog{addr, qrCode(addr + "/web/login?code=" + s.logins.shared())}
-		}
-	}
-	return &phoneDialog{}
 }

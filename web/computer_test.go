@@ -70,7 +70,7 @@ func (a *archive) computer(r *http.Request) any {
 		a.paused = time.Time{}
 		return struct{}{}
 	}
-	return nil
+	return a.setup(r)
 }
 
 func TestComputer(t *testing.T) {
@@ -128,13 +128,15 @@ func TestChangeSettingsOfComputer(t *testing.T) {
 	b.press("Fetch again")
 	b.sees("Pause fetching")
 	b.press("Open on your phone")
-	b.sees("pinfold up --set web.listen=0.0.0.0:9443")
+	b.sees("Every device that can reach this computer sees the login page")
 	b.picture("this-computer-closed-phone")
-	a.change(func() { a.lan = "https://192.168.1.20:9443" })
+	b.press("Switch access on")
 	b.sees("scan the code")
 	b.picture("this-computer-open-phone")
 	b.do(chromedp.KeyEvent(kb.Escape))
-	b.await("location.search === '' && !document.querySelector('dialog')")
+	b.await("location.search === '' && !document.querySelector('dialog[open]')")
+	b.press("Switch access off")
+	b.sees("Access for phones in your network is off")
 }
 
 func TestChangeOtherSettingsOfComputer(t *testing.T) {

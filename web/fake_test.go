@@ -49,6 +49,12 @@ type archive struct {
 
 	onlyAdminsInvite bool
 
+	former    []members.FormerMember
+	clusters  []api.Cluster
+	created   api.NewCluster // the last request for a new cluster
+	autostart bool
+	needed    pinset.Amount // what the others need from this computer
+
 	mu         sync.Mutex
 	name       string
 	overview   overview.Overview
@@ -290,7 +296,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "GET /items":
 		lines = append(lines, a.page(r))
 	case "GET /id":
-		lines = append(lines, api.Peer{Peer: a.members[0], ClusterName: a.name, ClusterID: "fictional"})
+		lines = append(lines, api.Peer{Peer: a.members[0], ClusterName: a.name, ClusterID: "fictional", Peers: []peer.ID{a.members[0].ID, testPeer("attic")}})
 	case "GET /peers":
 		for _, m := range a.members {
 			for _, it := range a.items {
@@ -338,7 +344,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	case "GET /invites":
-		list := members.InviteList{Invites: a.invites}
+		list := members.InviteList{Invites: a.invites, Former: a.former}
 		if role := a.members[0].Role; role == "admin" || role == "writer" && !a.onlyAdminsInvite {
 			list.Roles = []string{"writer", "keeper", "observer"}
 		}
@@ -632,7 +638,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 		defer a.mu.Unlock()
 		return strings.Fields(site().URL + " " + a.lan)
 	}
-	page = web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, Addrs: addrs,
+	page = web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, Addrs: addrs, Clusters: a.clusterNames,
 		Key: func() ([]byte, error) { return []byte("the key"), nil }, ID: "test", Log: slog.New(slog.DiscardHandler)})
 	both := http.NewServeMux()
 	both.Handle("/", page)

@@ -17,6 +17,9 @@ type invitesData struct {
 	Form    bool         // whether to show the form for a new invite
 	Problem *problem
 
+	Former []members.FormerMember // those who can return without an invite; only for admins
+	Evict  *members.FormerMember  // the one that the dialog asks about, or nil
+
 	Invite  *pinset.Invite // the new invite, if the page shows it
 	Message string         // text with which the user invites a friend
 }
@@ -34,6 +37,12 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 		return nil, err
 	}
 	d := &invitesData{Problem: v.Problem}
+	if v.IsAdmin() {
+		d.Former = list.Former
+	}
+	if i := slices.IndexFunc(d.Former, func(m members.FormerMember) bool { return m.ID.String() == r.FormValue("former") }); i >= 0 {
+		d.Evict = &d.Former[i]
+	}
 	for _, id := range list.Roles {
 		d.Roles = append(d.Roles, inviteRoleOf(id))
 	}

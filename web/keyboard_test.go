@@ -27,7 +27,7 @@ func TestKeyboard(t *testing.T) {
 	})
 	for _, s := range []size{desktop, phone} {
 		b.resize(s)
-		for _, path := range []string{"/", "/web/items", "/web/items/" + a.items[0].Pin.CID.String() + "?file=2019", "/web/add", "/web/members", "/web/computer", "/web/plan", "/web/sources", "/web/rules"} {
+		for _, path := range []string{"/", "/web/items", "/web/items/" + a.items[0].Pin.CID.String() + "?file=2019", "/web/add", "/web/members", "/web/computer", "/web/plan", "/web/sources", "/web/rules", "/web/welcome"} {
 			b.do(chromedp.Navigate(b.address + path))
 			controls := eval[int](b, `(() => { // a page that updates itself may replace its elements, so remember what they are
 				const describe = e => [e.tagName, e.getAttribute('aria-label') ?? e.innerText.trim(), e.getAttribute('href'), e.name, e.type].join(' ')

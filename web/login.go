@@ -16,6 +16,7 @@ import (
 const (
 	sessionTime = 30 * 24 * time.Hour
 	linkTime    = 24 * time.Hour
+	qrTime      = 10 * time.Minute // short, because others can see or photograph the screen
 	maxLinks    = 100
 	sessionNote = "web page" // a browser that logs in gets an API token, whose note begins with this text
 )
@@ -44,26 +45,33 @@ func (s *Server) LoginLinks() []string {
 
 // shared returns the code of the login link that the page shows as a QR code. The page
 // updates itself while somebody scans it, so the code stays the same until a phone has
-// used it.
+// used it, or half of its time is over.
 func (l *logins) shared() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !slices.ContainsFunc(l.links, func(k loginLink) bool { return k.code == l.onPage && time.Until(k.expires) > linkTime/2 }) {
-		l.onPage = l.add()
+	if !slices.ContainsFunc(l.links, func(k loginLink) bool { return k.code == l.onPage && time.Until(k.expires) > qrTime/2 }) {
+		l.onPage = l.add(qrTime)
 	}
 	return l.onPage
+}
+
+// forgetShared makes the links that the page has shown as QR codes invalid.
+func (l *logins) forgetShared() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.links = slices.DeleteFunc(l.links, func(k loginLink) bool { return time.Until(k.expires) <= qrTime })
 }
 
 func (l *logins) create() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.add()
+	return l.add(linkTime)
 }
 
 // add stores a new login link and returns its secret code. l.mu must be held.
-func (l *logins) add() string {
+func (l *logins) add(valid time.Duration) string {
 	code := rand.Text()
-	l.links = append(l.links[max(0, len(l.links)-maxLinks+1):], loginLink{code, time.Now().Add(linkTime)})
+	l.links = append(l.links[max(0, len(l.links)-maxLinks+1):], loginLink{code, time.Now().Add(valid)})
 	return code
 }
 
@@ -113,8 +121,10 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	}
 	s.removeExpired(r)
 	browser := browserName(r.UserAgent())
-	if isRemote(r) {
-		browser += " over your network"
+	if r.TLS != nil {
+		browser += phoneNote
+	} else if isRemote(r) {
+		browser += " through your reverse proxy"
 	}
 	token := api.Token{Note: sessionNote + " in " + browser, Scopes: []string{string(pinset.ScopeAdmin)},
 		Expires: time.Now().Add(sessionTime).UTC().Truncate(time.Second)}

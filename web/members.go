@@ -188,13 +188,9 @@ func inviteMessage(cluster, invite string) string {
 
 2. Open a terminal (on Windows: PowerShell), type this command, and press Enter:
 
-pinfold join
+pinfold web
 
-3. The command asks for the invite. Copy the long line at the end of this message, and paste it there.
-
-4. Type this command, and leave the window open:
-
-pinfold up
+3. A page opens in your browser. Choose “Join an archive”, and paste the long line at the end of this message. If you use pinfold already, choose “Join or add a cluster” in the menu at the top.
 
 The invite is secret, because anyone who has it can join. Please keep it to yourself:
 

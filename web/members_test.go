@@ -11,12 +11,17 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // changeMember changes a member as the REST API does.
 func (a *archive) changeMember(r *http.Request, id, change string) error {
 	i := slices.IndexFunc(a.members, func(m pinset.Peer) bool { return m.ID.String() == id })
+	if former := slices.IndexFunc(a.former, func(m members.FormerMember) bool { return m.ID.String() == id }); former >= 0 {
+		a.former = slices.Delete(a.former, former, former+1)
+		return nil
+	}
 	if i < 0 {
 		return pinset.NotFound("no such member")
 	}
@@ -52,7 +57,7 @@ func TestMembers(t *testing.T) {
 	b.press("Create the invite")
 	b.sees("They install pinfold")
 	b.views("members-invite")
-	for _, want := range []string{"“Harbour Street photos”", "\npinfold join\n", "\npinfold up\n", "\npinfold1mz4kq7d2xw"} {
+	for _, want := range []string{"“Harbour Street photos”", "\npinfold web\n", "Join an archive", "\npinfold1mz4kq7d2xw"} {
 		if message := b.text("#message"); !strings.Contains(message, want) {
 			t.Errorf("the message to a friend lacks %q:\n%s", want, message)
 		}

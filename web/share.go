@@ -29,6 +29,9 @@ type shareRow struct {
 func (s *Server) sharesOf(r *http.Request, item cid.Cid, now time.Time) (*sharesData, error) {
 	list, err := client.Get(r.Context(), s.API, gateway.ListShares)
 	d := &sharesData{Who: sentence(list.Reach.Who), Missing: sentence(list.Reach.Missing), Advice: sentence(list.Reach.Advice), Public: list.Reach.Public}
+	var v view
+	s.addClusters(&v)
+	d.Advice = v.Commands(d.Advice)
 	for _, share := range list.Shares {
 		if share.Root != pinset.V1(item) && share.CID != pinset.V1(item) {
 			continue

@@ -69,11 +69,11 @@ var templateFiles embed.FS
 
 var templates = func() map[string]*template.Template {
 	out := map[string]*template.Template{}
-	layout := template.Must(template.New("layout").Funcs(functions).ParseFS(templateFiles, "templates/layout.html", "templates/parts.html"))
+	layout := template.Must(template.New("layout").Funcs(functions).ParseFS(templateFiles, "templates/layout.html", "templates/parts.html", "templates/access.html"))
 	files, _ := templateFiles.ReadDir("templates")
 	for _, f := range files {
 		name := strings.TrimSuffix(f.Name(), ".html")
-		if name != "layout" && name != "parts" {
+		if name != "layout" && name != "parts" && name != "access" {
 			out[name] = template.Must(template.Must(layout.Clone()).ParseFS(templateFiles, "templates/"+f.Name()))
 		}
 	}
@@ -161,9 +161,12 @@ func returnPath(r *http.Request) string {
 func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f pageFunc, failed error) {
 	v := &view{Remote: isRemote(r), Notice: s.takeNotice(w, r), Form: r.PostForm}
 	if failed != nil {
-		v.Problem = &problem{r.PostForm.Get("form"), sentence(failed.Error()), sentence(pinset.HintOf(failed))}
+		v.Problem = &problem{r.PostForm.Get("form"), sentence(failed.Error()), ""}
 	}
 	err := s.load(r, v)
+	if failed != nil {
+		v.Problem.Hint = sentence(v.Commands(pageHint(failed)))
+	}
 	if err == nil {
 		var name string
 		if name, err = f(r, v); err == nil {
@@ -209,7 +212,9 @@ func (v *view) DiskIsFull() bool {
 }
 
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
-	s.render(w, r, pinset.KindOf(err).Info().HTTP, "error", &view{Title: "Error", Data: problem{Text: sentence(err.Error()), Hint: sentence(pinset.HintOf(err))}})
+	var v view
+	s.addClusters(&v)
+	s.render(w, r, pinset.KindOf(err).Info().HTTP, "error", &view{Title: "Error", Data: problem{Text: sentence(err.Error()), Hint: sentence(v.Commands(pageHint(err)))}})
 }
 
 // noticeCookie returns the name of the cookie that carries a notice to the next page. The

@@ -1,0 +1,78 @@
+package web
+
+import (
+	"html/template"
+	"regexp"
+	"strings"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Advice and hints are written for the command line. The page shows a link in place of a command
+// that it has a button for, and makes the other commands select this cluster.
+
+// commandLinks contains the commands that the page can do. Those with the names of members stay,
+// because the name is part of the advice.
+var commandLinks = []struct {
+	command   *regexp.Regexp
+	url, text string
+}{
+	{command(`give SIZE`), "/web/computer#disk", "Change what you lend"},
+	{command(`set --traffic-day \w+ --traffic-month \w+`), "/web/computer#traffic", "Change the limits"},
+	{command(`key save FILE`), "/web/computer#key", "Save my key"},
+	{command(`resume`), "/web/computer", "Fetch again"},
+	{command(`invite rm \w+`), "/web/members", "Close the invite"},
+	{command(`invite`), "/web/members?invite", "Invite someone"},
+	{command(`(?:peers|evict NAME|role NAME admin|vote)`), "/web/members", "Show the members"},
+	{command(`(?:leave|undrain)`), "/web/computer#leave", "Leave the archive, or stay"},
+	{command(`cluster ls`), "/web/clusters", "Show your clusters"},
+	{command(`join NEW-INVITE`), "/web/clusters#join", "Join a cluster"},
+	{command(`status --deficit`), "/web/items?state=short,lost,failed", "Show items"},
+	{command(`pin restore --by \w+ --since [\w:+-]+`), "/", "Undo on the overview"},
+	{command(`trash(?: empty)?`), "/web/items?state=removed", "Show removed items"},
+	{command(`rule ls`), "/web/rules", "Show the rules"},
+}
+
+// command matches a whole command, and not the beginning of a longer one. The first group is the
+// punctuation after it.
+func command(pattern string) *regexp.Regexp {
+	return regexp.MustCompile(`(?:(?:run|type): )?pinfold ` + pattern + `([.;,)\n]|$)`)
+}
+
+// clusterCommand matches the commands that act on one cluster, and not "pinfold tries again".
+var clusterCommand = regexp.MustCompile(`\bpinfold (add|audit|balance|config|drain|evict|explain|follow|gc|get|give|health|invite|key|leave|link|` +
+	`mirror|network|pause|peers|pin|plan|policy|queue|recover|replace|resume|role|rule|secret|set|share|state|status|token|trash|undrain|up|verify|vote)\b`)
+
+// Commands returns the text with the options that its commands need to reach this cluster.
+func (v *view) Commands(text string) string { return withProgram(v.Program, text) }
+
+func withProgram(program, text string) string {
+	if program == "" {
+		return text
+	}
+	return clusterCommand.ReplaceAllStringFunc(text, func(found string) string { return program + strings.TrimPrefix(found, "pinfold") })
+}
+
+// Advice returns advice as sentences, with links in place of the commands that the page can do.
+func (v *view) Advice(text string) template.HTML {
+	var lines []string
+	for line := range strings.Lines(text) {
+		line = template.HTMLEscapeString(strings.TrimSpace(line))
+		for _, l := range commandLinks {
+			line = l.command.ReplaceAllString(line, `<a href="`+l.url+`">`+l.text+`</a>$1`)
+		}
+		if strings.HasPrefix(line, "pinfold ") { // keeps its small letter
+			line = strings.TrimSuffix(line, ".") + "."
+		} else {
+			line = sentence(line)
+		}
+		lines = append(lines, line)
+	}
+	return template.HTML(withProgram(template.HTMLEscapeString(v.Program), strings.Join(lines, " ")))
+}
+
+// pageHint returns the hint of an error for somebody who has never typed a command.
+func pageHint(err error) string {
+	return strings.NewReplacer("copy the whole line that pinfold invite printed", "copy the whole long line from your friend’s message",
+		"a new one: pinfold invite", "a new one").Replace(pinset.HintOf(err))
+}

@@ -1,0 +1,183 @@
+package web_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// setup answers the requests that create, join and leave clusters, and those below /computer.
+func (a *archive) setup(r *http.Request) any {
+	switch r.Method + " " + r.URL.Path {
+	case "GET /clusters":
+		return a.clusters
+	case "POST /clusters":
+		a.created = api.NewCluster{}
+		_ = json.NewDecoder(r.Body).Decode(&a.created)
+		first := a.clusters[0].FirstStart
+		if a.clusters[0].FirstStart = false; first {
+			a.name, a.clusters[0].Name = a.created.Name, a.created.Name
+		}
+		return api.Joined{Cluster: "fictional", Name: a.created.Name, Restarts: first}
+	case "POST /cluster/join":
+		return api.NewProblem(pinset.Invalid("this is not an invite").WithHint("copy the whole line that pinfold invite printed"), 0)
+	case "POST /cluster/leave":
+		return pinset.LeaveResult{Needed: a.needed}
+	case "GET /computer/phone":
+		return api.PhoneAccess{Address: a.lan, Fingerprint: strings.Repeat("3fa9c107", 8)}
+	case "POST /computer/phone":
+		if a.lan = ""; r.URL.Query().Get("on") == "true" {
+			a.lan = "https://192.168.1.20:9443"
+		}
+		return struct{}{}
+	case "GET /computer/autostart":
+		return api.Autostart{Enabled: a.autostart, Possible: true, Text: "It starts together with this computer."}
+	case "POST /computer/autostart":
+		a.autostart = true
+		return struct{}{}
+	}
+	return nil
+}
+
+func (a *archive) clusterNames() ([]api.Cluster, string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.clusters) > 1 {
+		return slices.Clone(a.clusters), "pinfold --cluster harbour"
+	}
+	return slices.Clone(a.clusters), "pinfold"
+}
+
+func (a *archive) expectCreated(t *testing.T, want api.NewCluster) {
+	t.Helper()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !reflect.DeepEqual(a.created, want) {
+		t.Errorf("the page has asked for %+v, want %+v", a.created, want)
+	}
+}
+
+// pick selects a radio button with the arrow keys, beginning at the first one of its group.
+func (b *tab) pick(name string, down int) {
+	b.t.Helper()
+	b.focus("document.querySelector('[name=" + name + "]:checked')")
+	b.do(chromedp.KeyEvent(strings.Repeat(kb.ArrowDown, down)))
+}
+
+func TestFirstStart(t *testing.T) {
+	a := harbourStreet()
+	a.items, a.members = nil, a.members[:1]
+	a.members[0].Used, a.members[0].Lent = 0, 265_300_000_000
+	a.clusters = []api.Cluster{{Name: "study-pc's archive", Current: true, FirstStart: true}}
+	b := open(t, a, "/", desktop)
+	b.sees("Welcome to pinfold")
+	b.sees("This computer uses Kubo")
+	b.views("first-start")
+
+	b.pick("do", 1)
+	b.enter("[name=invite]", "hello")
+	b.press("Join the archive")
+	b.sees("This is not an invite. Copy the whole long line from your friend’s message.")
+	b.expectError("422")
+	b.views("first-start-join")
+
+	b.pick("do", 2) // past the volunteer, and back to the first
+	b.enter("[name=name]", "Family photos")
+	b.pick("readers", 1)
+	b.enter("[name=member]", "Alice")
+	b.press("Start the archive")
+	b.sees("You are in Family photos")
+	a.expectCreated(t, api.NewCluster{Name: "Family photos", Isolated: true, Settings: map[string]string{"name": "Alice", "give": "265GB"}})
+	b.views("welcome")
+
+	b.press("Start pinfold automatically")
+	b.sees("pinfold runs as a service")
+	b.press("Set up a phone")
+	b.sees("download your key")
+	b.views("phone-off")
+	b.press("Switch access on")
+	b.sees("scan the code")
+	b.press("The phone warns that the connection is not private")
+	b.sees("3F A9 C1 07")
+	b.views("phone-on")
+	b.press("Done")
+	b.sees("Access is on")
+	b.await("location.search === ''")
+	b.press("Go to the overview")
+	b.sees("The archive is empty")
+}
+
+func twoClusters() *archive {
+	a := harbourStreet()
+	a.clusters = []api.Cluster{
+		{Name: a.name, ID: "harbour", Current: true, Running: true, State: "safe", Members: 8, Used: 900 * gb, Lends: tb},
+		{Name: "Choir", ID: "choir", Default: true, Running: true, State: "busy", Members: 3, Used: gb, Lends: 20 * gb},
+	}
+	return a
+}
+
+func TestCreateFurtherClusters(t *testing.T) {
+	a := twoClusters()
+	b := open(t, a, "/web/clusters", desktop)
+	b.views("clusters")
+	b.enter("#new [name=name]", "Papers")
+	b.pick("readers", 1)
+	b.press("Create the cluster")
+	b.sees("You have created “Papers”")
+	a.expectCreated(t, api.NewCluster{Name: "Papers", Isolated: true})
+	b.enter("[name=archive]", "/ipns/archive.example.org")
+	b.enter("#volunteer [name=give]", "50")
+	b.press("Help this archive")
+	b.await("!document.querySelector('#volunteer [data-dirty]')")
+	a.expectCreated(t, api.NewCluster{Volunteer: "/ipns/archive.example.org", Settings: map[string]string{"give": "50GB"}})
+}
+
+func TestKeepOutFormerMember(t *testing.T) {
+	a := harbourStreet()
+	a.members = a.members[:3]
+	a.former = []members.FormerMember{{ID: testPeer("old-laptop"), Name: "old-laptop"}}
+	b := open(t, a, "/web/members", desktop)
+	b.sees("Can return without a new invite")
+	b.picture("former")
+	b.do(chromedp.Navigate(b.address + "/web/members?former=" + a.former[0].ID.String()))
+	b.views("former-dialog")
+	b.press("Keep it out")
+	b.sees("old-laptop can no longer return")
+	b.await("!document.getElementById('former')")
+}
+
+func TestAdviceAndLeaving(t *testing.T) {
+	a := twoClusters()
+	a.needed = pinset.Amount{Copies: 2, Bytes: gb}
+	a.findings = []health.Finding{
+		{Severity: health.Warning, Title: "too much is lent", Advice: "free some disk space, or lend less: pinfold give SIZE"},
+		{Severity: health.Warning, Title: "a block is <b>damaged</b>", Advice: "pinfold tries <b>again</b>. Check all blocks: pinfold verify"},
+	}
+	b := open(t, a, "/web/computer", desktop)
+	b.sees("Free some disk space, or lend less: Change what you lend.")
+	b.sees("pinfold tries <b>again</b>. Check all blocks: pinfold --cluster harbour verify.")
+	b.picture("advice")
+	b.press("Leave the archive")
+	b.views("leave")
+	b.press("Leave now")
+	b.sees("The others still need 2 items (1 GB) from this computer")
+	b.expectError("422")
+	b.press("Move my copies to others")
+	b.sees("The others are copying what this computer has")
+	a.change(func() { a.needed = pinset.Amount{} })
+	b.press("Leave the archive")
+	b.press("Leave now")
+	b.sees("You have left the archive")
+	b.accessible()
+}
