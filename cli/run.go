@@ -102,7 +102,7 @@ func app(s Streams) *cli.App {
 				statusCommand(), webCommand(), peersCommand(), networkCommand(), queueCommand(), healthCommand(), eventsCommand()),
 			section("Read files", lsCommand(), catCommand(), shareCommand()),
 			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), gcCommand(), verifyCommand(),
-				clusterCommand(), volunteerCommand(), configCommand(), idCommand(), initCommand(), serviceCommand()),
+				clusterCommand(), volunteerCommand(), configCommand(), idCommand(), initCommand(), serviceCommand(), downCommand()),
 			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), secretCommand(), roleCommand(), voteCommand(), policyCommand()),
 			section("Check and plan copies", explainCommand(), ruleCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),
 			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), bridgeCommand(), linkCommand(), treeCommand()),

@@ -158,14 +158,13 @@ func checkPermanent(program string) error {
 // when the user logs in. Under systemd, it first enables lingering, so that the service
 // also runs while the user is not logged in.
 func whenStarted(ctx context.Context) string {
-	const always = "It starts together with this computer."
 	switch {
 	case os.Geteuid() == 0 || service.Platform() == "windows-service":
-		return always
+		return startsAtBoot
 	case service.Platform() == "darwin-launchd":
-		return "It starts when you log in."
+		return startsAtLogin
 	case exec.CommandContext(ctx, "loginctl", "enable-linger").Run() == nil:
-		return always
+		return startsAtBoot
 	}
 	return "It starts when you log in, and stops when you log out.\nTo keep it running, type: sudo loginctl enable-linger $USER"
 }
@@ -235,7 +234,7 @@ func runService(c *cli.Context) error {
 	defer file.Close()
 	c.App.ErrWriter = file
 	events := slog.New(slog.NewTextHandler(file, nil))
-	options := daemon.Options{Dir: dir, Version: Version, Log: logger(c), Event: func(text string) { events.Info(text) }}
+	options := daemon.Options{Dir: dir, Version: Version, Log: logger(c), Autostart: newAutostart(dir), Event: func(text string) { events.Info(text) }}
 	run.run = func(ctx context.Context) error {
 		err := daemon.Up(ctx, options, func(info daemon.StartInfo) {
 			events.Info("the peer is online", "name", info.Name, "cluster", info.ClusterName, "version", options.Version)

@@ -38,6 +38,7 @@ func upCommand() *cli.Command {
 				return err
 			}
 			greeted := false
+			options.Autostart = newAutostart(options.Dir)
 			log.SetFlags(0)
 			log.SetOutput(slog.NewLogLogger(options.Log.Handler(), slog.LevelDebug).Writer()) // some libraries write to Go's standard logger; show this only with --verbose
 			if !c.Bool("json") {
@@ -209,14 +210,20 @@ func webCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "web",
 		Usage: "open the web page in your browser",
-		Description: "The link lets one browser log in. It works once, and expires after a day.\n" +
+		Description: "If pinfold does not run, this starts it in the background. At the first start,\n" +
+			"the page lets you create a cluster or join one. It can also let in your phone.\n\n" +
+			"The link lets one browser log in. It works once, and expires after a day.\n" +
 			"If pinfold runs on another computer, forward the port first:\n" +
-			"  ssh -L 9094:127.0.0.1:9094 HOST\n\n" +
-			"To open the page on a phone in your network, restart your peer with this\n" +
-			"setting:\n" +
-			"  pinfold up --set web.listen=0.0.0.0:9443",
-		Flags:  []cli.Flag{&cli.BoolFlag{Name: "no-browser", Usage: "only print the link"}},
-		Action: withPeer(openWeb),
+			"  ssh -L 9094:127.0.0.1:9094 HOST",
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "no-browser", Usage: "only print the link"}},
+		Action: func(c *cli.Context) error {
+			if c.String("api") == "" {
+				if err := startInBackground(c); err != nil {
+					return err
+				}
+			}
+			return withPeer(openWeb)(c)
+		},
 	}
 }
 

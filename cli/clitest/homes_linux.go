@@ -32,6 +32,8 @@ const homesPatience = 2 * time.Minute
 // these commands besides those of testscript:
 //
 //	home NAME PLACE      adds a home; PLACE is one of testnet.Places
+//	fresh NAME PLACE     like home, but pinfold gets no directory, name or disk space
+//	started NAME         waits until the peer in a fresh home answers, without running pinfold
 //	NAME ARG...          runs pinfold in this home; must follow exec or until
 //	kubo NAME            starts Kubo in a home
 //	move NAME...         gives homes new public addresses
@@ -73,6 +75,22 @@ func RunHomes(t *testing.T) {
 			ts.Check(run(ts.Name() + "-" + name))
 		}
 	}
+	addHome := func(setUp string) func(*testscript.TestScript, bool, []string) { // setUp is a line for the shell
+		return func(ts *testscript.TestScript, _ bool, args []string) {
+			hosts(ts, args[:1], func(host string) error {
+				data := filepath.Join(ts.Getenv("P"), args[0]+".home")
+				program := internet.Command(host, "pinfold", `"$@"`)
+				script := fmt.Sprintf("#!/bin/sh\nexport HOME=%s NAME=%s\n%s\nexec %s\n", data, args[0], setUp, strings.Join(program.Args, " "))
+				_, err := internet.AddHost(t.Context(), host, args[1])
+				if err := errors.Join(err, os.MkdirAll(data, 0o700)); err != nil {
+					return err
+				}
+				syscall.ForkLock.RLock() // a program that starts now would keep the script open, so that nobody could run it
+				defer syscall.ForkLock.RUnlock()
+				return os.WriteFile(filepath.Join(ts.Getenv("P"), args[0]), []byte(script), 0o700)
+			})
+		}
+	}
 	testscript.Run(t, testscript.Params{
 		Dir: homesScripts(t),
 		Setup: func(e *testscript.Env) error {
@@ -85,18 +103,12 @@ func RunHomes(t *testing.T) {
 			return err
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"home": func(ts *testscript.TestScript, _ bool, args []string) {
-				hosts(ts, args[:1], func(host string) error {
-					data := filepath.Join(ts.Getenv("P"), args[0]+".home")
-					program := internet.Command(host, "pinfold", "--dir", filepath.Join(data, "pinfold"), `"$@"`)
-					script := fmt.Sprintf("#!/bin/sh\nexport HOME=%s PINFOLD_NAME=%s\nexec %s\n", data, args[0], strings.Join(program.Args, " "))
-					_, err := internet.AddHost(t.Context(), host, args[1])
-					if err := errors.Join(err, os.MkdirAll(data, 0o700)); err != nil {
-						return err
-					}
-					syscall.ForkLock.RLock() // a program that starts now would keep the script open, so that nobody could run it
-					defer syscall.ForkLock.RUnlock()
-					return os.WriteFile(filepath.Join(ts.Getenv("P"), args[0]), []byte(script), 0o700)
+			"home":  addHome(`export PINFOLD_NAME=$NAME; set -- --dir $HOME/pinfold "$@"`),
+			"fresh": addHome("unset PINFOLD_GIVE"),
+			"started": func(ts *testscript.TestScript, _ bool, args []string) {
+				kubotest.Eventually(t, homesPatience, args[0]+" has started", func() error {
+					_, err := os.Stat(filepath.Join(ts.Getenv("P"), args[0]+".home", ".pinfold", "api.sock"))
+					return err
 				})
 			},
 			"kubo": func(ts *testscript.TestScript, _ bool, args []string) {
