@@ -91,7 +91,7 @@ func similarFlag(flags []cli.Flag, word string) string {
 // otherNames maps commands of similar programs to those of pinfold.
 var otherNames = map[string]string{
 	"unpin": "pin rm", "rm": "pin rm", "remove": "pin rm", "delete": "pin rm", "undo": "pin restore", "list": "pin ls",
-	"members": "peers", "nodes": "peers", "start": "up", "run": "up", "daemon": "up", "upload": "add", "download": "get",
+	"members": "peers", "nodes": "peers", "start": "up", "run": "up", "daemon": "up", "stop": "down", "upload": "add", "download": "get",
 }
 
 func similarCommand(commands []*cli.Command, given string) string {

@@ -30,6 +30,7 @@ const (
 type autostart struct {
 	platform string // as in service.Platform
 	program  string // path of this program, or "" if it is unknown
+	dir      daemon.Dir
 	config   *service.Config
 
 	mu    sync.Mutex
@@ -40,7 +41,7 @@ type autostart struct {
 func newAutostart(dir daemon.Dir) *autostart {
 	home, _ := filepath.Abs(string(dir.Home())) // without a working directory, the peer does not start either
 	program, _ := os.Executable()
-	return &autostart{program: program, platform: service.Platform(), config: serviceConfig(daemon.Dir(home), os.Geteuid() == 0)}
+	return &autostart{program: program, dir: daemon.Dir(home), platform: service.Platform(), config: serviceConfig(daemon.Dir(home), os.Geteuid() == 0)}
 }
 
 func (a *autostart) State(ctx context.Context) api.Autostart {
@@ -57,7 +58,7 @@ func (a *autostart) State(ctx context.Context) api.Autostart {
 func (a *autostart) findState(ctx context.Context) api.Autostart {
 	switch a.platform {
 	case "linux-systemd":
-		if unit := a.unit(); unit.state(ctx) == "enabled" {
+		if unit := a.unit(ctx); unit.state(ctx) == "enabled" {
 			if unit.ofUser && !lingers(ctx) {
 				return api.Autostart{Enabled: true, Text: startsAtLogin + " It stops when you log out, unless an administrator types: loginctl enable-linger " + userName()}
 			}
@@ -94,7 +95,7 @@ func (a *autostart) Enable(ctx context.Context) error {
 	if a.platform != "linux-systemd" {
 		return a.install()
 	}
-	unit := a.unit()
+	unit := a.unit(ctx)
 	err := unit.run(ctx, "daemon-reload") // see installService
 	if err == nil && unit.state(ctx) == "disabled" {
 		err = unit.run(ctx, "enable", unit.name)
@@ -125,14 +126,17 @@ type unit struct {
 	ofUser bool
 }
 
-// unit returns the unit that has started this process, such as that of a package, or else the one
-// that Enable installs.
-func (a *autostart) unit() unit {
+// unit returns the unit that has started this process, or that of the packages if it is in use, or
+// else the one that Enable installs.
+func (a *autostart) unit(ctx context.Context) unit {
 	if os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid()) {
 		raw, _ := os.ReadFile("/proc/self/cgroup")
 		if group := strings.TrimSpace(string(raw)); strings.HasSuffix(group, ".service") {
 			return unit{path.Base(group), strings.Contains(group, "/user@")}
 		}
+	}
+	if name := packagedUnit(ctx, a.dir); name != "" {
+		return unit{name + ".service", false}
 	}
 	return unit{a.config.Name + ".service", os.Geteuid() != 0}
 }
