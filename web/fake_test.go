@@ -581,7 +581,7 @@ func (a *archive) samples() (out []events.Sample) {
 		case 0:
 			s.Safe = now.Counts[overview.ItemSafe]
 		}
-		if day > 22 {
+		if day > 22 && len(a.members) > 1 {
 			s.Lent -= a.members[1].Lent / 2
 		}
 		out = append(out, s)
