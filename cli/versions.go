@@ -61,6 +61,9 @@ func listVersions(c *cli.Context, running *client.Client) error {
 				what = v.Changes.String()
 			}
 			fmt.Fprintf(c.App.Writer, "%3d  %s  %10s  %s\n     %s\n", i+1, v.Pin.Created.Local().Format("2006-01-02 15:04"), cmp.Or(size(v.Size), "-"), what, v.Pin.CID)
+			if v.Apart {
+				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; to keep both, use: pinfold web")
+			}
 			if !v.Pin.ExpireAt.IsZero() {
 				fmt.Fprintf(c.App.Writer, "     expires on %s\n", v.Pin.ExpireAt.Local().Format("2006-01-02 15:04"))
 			}

@@ -14,15 +14,24 @@ import (
 // of the results is the newest version. To find the other one, each changed folder names the
 // versions that it was made from, its bases.
 
+// maxBases is the number of bases that a version keeps, the latest first.
+const maxBases = 16
+
 // withBases returns a pin that names last and the merged versions as its bases.
 func withBases(p, last pinset.Pin, merged ...cid.Cid) pinset.Pin {
 	bases := []cid.Cid{last.CID}
 	if sameCID(p.CID, last.CID) && len(basesOf(last)) > 0 { // the files have not changed
 		bases = basesOf(last)
 	}
+	return namingBases(p, append(bases, merged...))
+}
+
+func namingBases(p pinset.Pin, bases []cid.Cid) pinset.Pin {
 	words := []string{p.CID.String()}
-	for _, k := range append(bases, merged...) {
-		words = append(words, k.String())
+	for _, k := range bases {
+		if len(words) <= maxBases && !slices.Contains(words[1:], k.String()) {
+			words = append(words, k.String())
+		}
 	}
 	meta := map[string]string{}
 	maps.Copy(meta, p.Metadata)
@@ -45,7 +54,7 @@ func basesOf(p pinset.Pin) []cid.Cid {
 }
 
 // parentsOf returns the indexes of the older versions that version i continues. If its base is not
-// among them, that is the latest one that was not made from the same base.
+// among them, that is the latest one that does not come from the same base.
 func parentsOf(versions []Version, i int) (parents []int) {
 	bases := basesOf(versions[i].Pin)
 	for _, k := range bases {
@@ -56,12 +65,27 @@ func parentsOf(versions []Version, i int) (parents []int) {
 	if len(bases) > 0 && indexOfVersion(versions[:i], bases[0]) >= 0 {
 		return parents
 	}
-	for j, v := range slices.Backward(versions[:i]) {
-		if other := basesOf(v.Pin); len(bases) == 0 || len(other) == 0 || !sameCID(other[0], bases[0]) {
+	for j := i - 1; j >= 0; j-- {
+		if len(bases) == 0 || !comesFrom(versions, j, bases[0]) {
 			return append(parents, j)
 		}
 	}
 	return parents
+}
+
+// comesFrom reports whether version i was made from a base, in one step or in several.
+func comesFrom(versions []Version, i int, base cid.Cid) bool {
+	for i >= 0 {
+		bases := basesOf(versions[i].Pin)
+		if len(bases) == 0 {
+			return false
+		}
+		if sameCID(bases[0], base) {
+			return true
+		}
+		i = indexOfVersion(versions[:i], bases[0])
+	}
+	return false
 }
 
 // ancestorsOf reports for each version whether version i continues it, or is that version.

@@ -22,6 +22,8 @@ func TestVersionsThatAreApart(t *testing.T) {
 		{"added again later", "a ba ca d", "b"},
 		{"merged", "a ba ca dcb", ""},
 		{"the common base was removed", "ba ca", "b"},
+		{"one side went on, and the common base was removed", "ba db ca", "d"},
+		{"one side went on, and the other undid its change", "ba db ca ac", "d"},
 		{"a version between was removed", "a ba dc", ""},
 		{"the first version was restored", "ba cb ac", ""},
 	} {

@@ -90,8 +90,9 @@ func (c *Cluster) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (a
 	}, k)
 }
 
-// RestoreVersion makes an older version the newest one again. The error is KindConflict unless
-// over is the newest version now, so that nobody undoes a change that they have not seen.
+// RestoreVersion makes an older version the newest one again, with the copies that the newest one
+// has now. The error is KindConflict unless over is that version, so that nobody undoes a change
+// that they have not seen.
 func (c *Cluster) RestoreVersion(ctx context.Context, by api.Caller, k, over cid.Cid) (api.NewVersion, error) {
 	versions, unlock, err := c.lockItem(ctx, by, k)
 	if err != nil {
@@ -103,14 +104,27 @@ func (c *Cluster) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", last.Name).
 			WithHint("look at that version, and try again")
 	}
-	_, _, err = c.ChangePin(ctx, k, by.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
+	_, _, err = c.ChangePin(ctx, k, by.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
-			return p, pinset.NotFound("this version was removed in the meantime")
+			return old, pinset.NotFound("this version was removed in the meantime")
 		}
-		p.Place, p.Created = allocation.PlaceOf(last), last.NextCreated(c.members.Now())
-		return withBases(p, last), nil
+		p := old
+		p.Place, p.Created, p.ExpireAt = allocation.PlaceOf(last), last.NextCreated(c.members.Now()), last.ExpireAt
+		if !p.Split { // the copies of a split pin are those of its parts
+			p.Replication, p.Tags, p.Include = last.Replication, last.Tags, c.withoutFormerMembers(last).Include
+		}
+		return overOlder(withBases(p, last), old), nil
 	})
 	return api.NewVersion{CID: k.String(), Before: last.CID.String()}, err
+}
+
+// overOlder returns the pin of a new version that has the same CID as an older one, and so replaces
+// it. The data stays at least as long as before, and the older bases still count.
+func overOlder(p, older pinset.Pin) pinset.Pin {
+	if older.ExpireAt.IsZero() || !p.ExpireAt.IsZero() && older.ExpireAt.After(p.ExpireAt) {
+		p.ExpireAt = older.ExpireAt
+	}
+	return namingBases(p, append(basesOf(p), basesOf(older)...))
 }
 
 // lockItem returns the versions of the item that a client wants to change, the oldest first. Other
@@ -311,7 +325,12 @@ func (c *Cluster) pinVersion(ctx context.Context, p pinset.Pin) error {
 	if err := c.node.Sync(ctx); err != nil {
 		return err
 	}
-	_, _, err = c.ChangePin(ctx, p.CID, p.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) { return p, check(old, exists) })
+	_, _, err = c.ChangePin(ctx, p.CID, p.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
+		if !exists {
+			return p, nil
+		}
+		return overOlder(p, old), check(old, exists)
+	})
 	return err
 }
 

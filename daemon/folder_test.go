@@ -173,6 +173,43 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 	})
 }
 
+// An older version that becomes the newest one again is the model for all later ones.
+func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		r := newRig(t, 0, nil)
+		r.world.SimulatedDAG = nil
+		a, ctx := r.join(nil), t.Context()
+		first := addAlbum(t, "Photos", namedFiles("1.jpg"), a)
+		change := func(k cid.Cid, expiry time.Time, copies int) {
+			_, _, err := a.d.Cluster().ChangePin(ctx, k, "", func(p pinset.Pin, _ bool) (pinset.Pin, error) {
+				p.ExpireAt, p.Replication.Max = expiry, copies
+				return p, nil
+			})
+			noError(t, err)
+		}
+		expectFirst := func(after string, versions, copies int) {
+			all := a.awaitVersions(t, first, versions)
+			if p := all[versions-1].Pin; p.CID != first || !p.ExpireAt.IsZero() || p.Replication.Max != copies {
+				t.Errorf("after %s, the newest version is %s, with %d copies until %v", after, p.CID, p.Replication.Max, p.ExpireAt)
+			}
+			if slices.ContainsFunc(all, func(v cluster.Version) bool { return v.Apart }) {
+				t.Errorf("after %s, a version is apart", after)
+			}
+		}
+		second := a.addTo(t, first, "", "2.jpg")
+		change(second, time.Now().Add(time.Hour), 1)
+		valueOf(client.Call(ctx, a, cluster.RemoveFromFolder, api.FolderChange{CID: second, Path: "2.jpg"}))
+		expectFirst("a removal", 2, 1)
+
+		third := a.addTo(t, first, "", "3.jpg")
+		change(first, time.Now().Add(time.Hour), 1)
+		change(third, time.Time{}, 3)
+		valueOf(client.Call(ctx, a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: third.String()}))
+		expectFirst("an undo", 3, 3)
+	})
+}
+
 func TestRefusedChangesToAFolder(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T) {
