@@ -403,3 +403,13 @@ func TestAddresses(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestOnlyTheScopeAddCanUploadIntoAFolder(t *testing.T) {
+	s := serve(t, Config{})
+	for token, refused := range map[string]bool{"pinner": true, "adder": false} {
+		code, _, _ := ask(t, http.DefaultClient, "POST", s.tcp+"/folders/"+testCID("x").String(), "Authorization: Bearer "+token)
+		if (code == http.StatusForbidden) != refused {
+			t.Errorf("with the token %q: %d", token, code)
+		}
+	}
+}

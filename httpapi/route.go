@@ -68,7 +68,7 @@ func (s *Server) routes() []route {
 		{"GET", "/allocations/{cid}", read, []string{"owner"}, s.allocation},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add},
 		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview"}, s.data},
-		{"POST", "/folders/{cid}", pin, []string{"path"}, s.addToFolder},
+		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path"}, s.addToFolder},
 		{"POST", "/ipfs/gc", pinset.ScopeGC, []string{"local"}, s.gc},
 		{"POST", "/ipfs/verify", pinset.ScopeGC, nil, s.verify},
 		{"POST", "/peers/{id}/tunnel", admin, nil, s.tunnel},
