@@ -94,7 +94,11 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 			WithHint("change the variable, and restart pinfold")
 	}
 	if !on { // close the port even if the disk is full
+		ctx = context.WithoutCancel(ctx) // the request can have come through that port
 		return errors.Join(d.api.ListenWeb(nil), d.web.LogOutPhones(ctx), d.settings.setWebListen(""))
+	}
+	if err := d.web.LogOutPhones(ctx); err != nil { // the port can have been closed while this peer did not run
+		return err
 	}
 	config, _, err := d.opts.Dir.certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
 	if err != nil {
