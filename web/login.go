@@ -123,7 +123,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	browser := browserName(r.UserAgent())
 	if r.TLS != nil {
 		browser += phoneNote
-	} else if isRemote(r) {
+	} else if httpserver.IsForwarded(r) {
 		browser += " through your reverse proxy"
 	}
 	token := api.Token{Note: sessionNote + " in " + browser, Scopes: []string{string(pinset.ScopeAdmin)},

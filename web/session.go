@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"net/http"
+	"net/netip"
 	"regexp"
 	"strings"
 
@@ -45,7 +46,10 @@ func (s *Server) StripPrefix(r *http.Request) *http.Request {
 func prefixOf(r *http.Request) string { return httpserver.PublicURLOf(r).Path + sessionPrefixOf(r) }
 
 // isRemote reports whether the browser may run on another device than this peer.
-func isRemote(r *http.Request) bool { return r.TLS != nil || httpserver.IsForwarded(r) }
+func isRemote(r *http.Request) bool {
+	from, err := netip.ParseAddrPort(r.RemoteAddr) // a unix socket has no such address
+	return r.TLS != nil || httpserver.IsForwarded(r) || err == nil && !from.Addr().Unmap().IsLoopback()
+}
 
 // sessionPrefixOf returns the prefix that StripPrefix has removed from r, or "".
 func sessionPrefixOf(r *http.Request) string {

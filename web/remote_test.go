@@ -1,0 +1,24 @@
+package web_test
+
+import (
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+// With api.allow_remote, other computers reach the page without TLS and without a proxy.
+func TestOnlyABrowserOnThisComputerOpensPortsAndInstallsServices(t *testing.T) {
+	v, page := newVisitor(t, harbourStreet())
+	v.login(page.LoginLinks()[0])
+	for _, path := range []string{"/web/computer/phone", "/web/computer/autostart"} {
+		for from, refused := range map[string]bool{"192.168.1.7:5000": true, "127.0.0.1:5000": false, "[::1]:5000": false} {
+			w, r := httptest.NewRecorder(), httptest.NewRequest("POST", v.prefix+path, strings.NewReader("do=on"))
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			r.AddCookie(v.cookies[0])
+			r.RemoteAddr = from
+			if page.ServeHTTP(w, page.StripPrefix(r)); (w.Code >= 400) != refused {
+				t.Errorf("%s from %s: status %d", path, from, w.Code)
+			}
+		}
+	}
+}
