@@ -26,6 +26,7 @@ const (
 	keptFolders    = 4       // number of large folders whose names a Browser remembers
 	maxKeptNames   = 100_000 // number of names above which it does not remember a folder
 	maxFound       = 1000    // number of results at which a search ends
+	maxSearchPath  = 4096    // length in bytes above which a search leaves out a path
 	maxSearchDepth = 64      // number of folders inside each other that a search opens
 )
 
@@ -159,6 +160,10 @@ type search struct {
 func (s *search) folder(ctx context.Context, path string, links []*ipld.Link, depth int) {
 	var unknown []*ipld.Link
 	for _, l := range links {
+		if len(path)+len(l.Name) > maxSearchPath {
+			s.incomplete = true
+			continue
+		}
 		name := fold(l.Name)
 		if !slices.ContainsFunc(s.words, func(word string) bool { return !strings.Contains(name, word) }) {
 			if len(s.found) == maxFound {

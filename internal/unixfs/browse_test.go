@@ -124,6 +124,15 @@ func TestOrderAndSearch(t *testing.T) {
 	}
 }
 
+// Each result repeats the names of all folders above it, and a member can make these very long.
+func TestSearchLeavesOutEndlessPaths(t *testing.T) {
+	m, folder := newBlockMap(t), strings.Repeat("x", 100_000)+"/"
+	root := m.add(strings.Repeat(folder, 3)+"a.jpg", "b/a.jpg")
+	if p, names := m.page(unixfs.NewBrowser(), root, unixfs.PageQuery{Limit: 10, Search: "a.jpg"}); !p.Incomplete || !slices.Equal(names, []string{"b/a.jpg"}) {
+		t.Errorf("%.20q, incomplete: %v", names, p.Incomplete)
+	}
+}
+
 // An edit gives the same CID as adding the changed folder.
 func TestEditor(t *testing.T) {
 	many := photos(6000) // a sharded folder

@@ -46,8 +46,11 @@ func readHeader(in *source) (h header, err error) {
 	if h.Width <= 0 || h.Height <= 0 || h.Width > maxPixels/h.Height {
 		return h, ErrUnusable
 	}
-	if h.raw = raw.Bytes(); h.format == "jpeg" {
+	switch h.raw = raw.Bytes(); {
+	case h.format == "jpeg":
 		h.readSegments()
+	case h.format == "png" && string(h.raw[12:16]) != "IHDR": // the decoder skips unknown chunks, but memory reads fixed positions
+		return h, ErrUnusable
 	}
 	return h, nil
 }

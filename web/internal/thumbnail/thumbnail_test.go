@@ -90,6 +90,16 @@ func pngOfSize(side uint32) []byte {
 	return data
 }
 
+// disguisedPNG returns the beginning of a file with 16 bits for each colour, whose first chunk is
+// not the header.
+func disguisedPNG(side uint32) []byte {
+	data := pngOfSize(side)
+	data[24] = 16
+	binary.BigEndian.PutUint32(data[29:], crc32.ChecksumIEEE(data[12:29]))
+	chunk := append([]byte("\x00\x00\x00\x10abCd"), make([]byte, 16)...)
+	return slices.Insert(data, 8, binary.BigEndian.AppendUint32(chunk, crc32.ChecksumIEEE(chunk[4:]))...)
+}
+
 // jpegWithScans returns a valid progressive file with 8 × 8 grey pixels.
 func jpegWithScans(n int) []byte {
 	return slices.Concat(
@@ -114,6 +124,7 @@ func TestBadPicturesCostLittleMemory(t *testing.T) {
 		"huge PNG":                    pngOfSize(50_000),
 		"huge GIF":                    hugeGIF.Bytes(),
 		"small PNG with many pixels":  pngOfSize(6000),
+		"deep PNG, disguised":         disguisedPNG(3000),
 		"progressive JPEG":            jpegOfSize(progressiveFrame, 4000), // as a baseline JPEG, it would be decoded
 		"progressive JPEG, disguised": slices.Insert(jpegOfSize(progressiveFrame, 4000), 2, 0xff, 0xff),
 		"too many scans":              jpegWithScans(5000),
