@@ -32,7 +32,8 @@ func reorderFlags(a *cli.App, args []string) []string {
 			continue
 		}
 		owner, into := flags, &local
-		if len(path) == 0 || (findFlag(flags, word) == nil && findFlag(a.Flags, word) != nil) {
+		shared := findFlag(a.Flags, word)
+		if len(path) == 0 || (findFlag(flags, word) == nil && shared != nil && shared != cli.HelpFlag) { // each command has its own help
 			owner, into = a.Flags, &global
 		}
 		*into = append(*into, word)
