@@ -18,7 +18,7 @@ func pebbleOptions(fs vfs.FS) *pebble.Options {
 	o := &pebble.Options{
 		FS:                          fs,
 		Logger:                      pebbleLog{},
-		FormatMajorVersion:          pebble.FormatNewest,
+		FormatMajorVersion:          pebble.FormatValueSeparation, // not FormatNewest, with which an update of pebble would change the format of the data directory
 		MemTableSize:                8 << 20,
 		MemTableStopWritesThreshold: 3,
 		L0CompactionThreshold:       4,
