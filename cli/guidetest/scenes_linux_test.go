@@ -126,10 +126,10 @@ var scenes = map[string]func(*reader){
 		r.let("CID CID", films+" "+scans)
 		r.through("pinfold pin restore --since")
 		r.alice.await("pinfold pin add holiday --wait pinned")
-		r.alice.run("pinfold pin rm holiday")
+		r.bob.run("pinfold pin rm holiday") // what Alice removes on the day that she has added it skips the trash
 		r.alice.await("pinfold trash | grep holiday")
 		r.before("pinfold pin restore --by bob")
-		r.bob.run("pinfold pin rm scans")
+		r.bob.await("pinfold pin rm scans")
 		r.alice.await("pinfold pin ls --removed | grep scans")
 	},
 	"kubo-clients": func(r *reader) {
