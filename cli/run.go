@@ -27,7 +27,7 @@ import (
 )
 
 // Version is the version of this program. GoReleaser sets it.
-var Version = "0.1.0-dev"
+var Version = "1.0.0-dev"
 
 // Streams are the standard input, output and error of a command.
 type Streams struct {

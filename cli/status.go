@@ -319,7 +319,7 @@ func holdingNote(h pinset.Holding, now time.Time) string {
 			note += ", " + pinset.FormatSize(h.Rate) + "/s"
 		}
 		if left := pinset.TimeLeft(h.Size, h.Progress.Bytes, h.Rate); left > 0 {
-			note += ", " + left.String() + " left"
+			note += ", " + pinset.FormatRoughly(left) + " left"
 		}
 		notes = append(notes, note)
 	}

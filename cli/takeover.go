@@ -20,7 +20,7 @@ import (
 
 func takeOverCommand() *cli.Command {
 	return &cli.Command{
-		Name: "take-over", Usage: "let pinfold manage the pins that ipfs-cluster made on Kubo", ArgsUsage: "FILE",
+		Name: "take-over", Usage: "manage the pins that ipfs-cluster made on Kubo", ArgsUsage: "FILE",
 		Description: "Run this on each member, after you have stopped ipfs-cluster and imported its\n" +
 			"export FILE. It takes over the pins that were allocated to the old peer and have\n" +
 			"no name on Kubo, and lists the others. pinfold can then remove these pins, and\n" +

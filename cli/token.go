@@ -70,7 +70,7 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 	}
 	if d := c.Duration("expire-in"); c.IsSet("expire-in") {
 		if d <= 0 {
-			return pinset.Invalid("--expire-in %s: want a time greater than 0", d)
+			return pinset.Invalid("--expire-in %s: want a time greater than 0", pinset.FormatDuration(d))
 		}
 		t.Expires = time.Now().Add(d).UTC().Truncate(time.Second)
 	}

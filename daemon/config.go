@@ -189,7 +189,7 @@ func (c Config) Validate() error {
 		return pinset.Invalid("tracker.concurrency %d: want 1 to 256, or 0 for the default of the IPFS node", c.Tracker.Concurrency)
 	}
 	if c.Network.Heartbeat < time.Second {
-		return pinset.Invalid("network.heartbeat %s: want at least 1s", c.Network.Heartbeat)
+		return pinset.Invalid("network.heartbeat %s: want at least 1s", pinset.FormatDuration(c.Network.Heartbeat))
 	}
 	for key, addrs := range map[string][]string{"network.listen": c.Network.Listen, "network.announce": c.Network.Announce, "ipfs.listen": c.IPFS.Listen,
 		"node.listen": c.Node.Listen, "node.announce": c.Node.Announce} {

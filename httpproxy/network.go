@@ -68,7 +68,7 @@ func (c *call) swarmPeers() error {
 		if wants("latency") {
 			p.Latency = "n/a"
 			if d := c.s.deps.Embedded.Peerstore().LatencyEWMA(id); d > 0 {
-				p.Latency = d.String()
+				p.Latency = d.String() // in Go's format, as Kubo does
 			}
 		}
 		if wants("streams") {

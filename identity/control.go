@@ -298,7 +298,7 @@ func (p Policy) Validate() error {
 	}
 	for _, d := range []time.Duration{p.Absent, p.Grace, p.Retention, p.Trash} {
 		if d < 0 || d > longestTime*time.Second {
-			return fmt.Errorf("policy: time %v: want 0 to 100 years", d)
+			return errors.New("policy: absent, grace, retention or trash is out of range: want 0 to 100 years")
 		}
 	}
 	return nil

@@ -73,7 +73,7 @@ var durationPart = regexp.MustCompile(`^(\d+(?:\.\d+)?) *([a-z]+) *`)
 // time.ParseDuration reads. A day has 24 hours and a year 365 days. The result can be
 // negative. The error is of KindInvalid.
 func ParseDuration(text string) (time.Duration, error) {
-	if d, err := time.ParseDuration(text); err == nil {
+	if d, err := time.ParseDuration(text); err == nil { // in Go's format
 		return d, nil
 	}
 	bad := Invalid("%q: want a time such as 90s, 15m, 12h or 7d", text)

@@ -209,7 +209,7 @@ func checkElected(ms *Members) (out []health.Finding) {
 		out = append(out, health.Finding{
 			Code: "admin-elected", Severity: health.Warning,
 			Title:  "the writers have made " + name + " an admin",
-			Detail: "they may do that only after they have seen no admin for " + adminTimeout(a).String(),
+			Detail: "they may do that only after they have seen no admin for " + pinset.FormatDuration(adminTimeout(a)),
 			Advice: fmt.Sprintf("if you agree: pinfold role %s admin. If an admin was online at that time, somebody has cheated: pinfold evict %[1]s", name),
 		})
 	}
