@@ -27,7 +27,6 @@ import (
 	"io"
 	"iter"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -41,7 +40,6 @@ import (
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -75,8 +73,6 @@ type Cluster struct {
 	beforeGC atomic.Pointer[func(context.Context)]
 	onRead   atomic.Pointer[func(root cid.Cid, path string)]
 	splitter Splitter // nil in a peer that cannot split pins
-	browser  *unixfs.Browser
-	editing  [64]sync.Mutex // one of them, chosen by the item's place, is held while a folder is changed
 	changing pinLocks
 	removals removalGuard
 	salts    allocation.Balancer
@@ -91,7 +87,6 @@ func New(ms *members.Members, cfg Config) *Cluster {
 	c := &Cluster{
 		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(),
 		state: cfg.State, node: cfg.Node, network: cfg.Network, tracker: cfg.Tracker, fetcher: cfg.Fetcher, tasks: wait.NewTasks(),
-		browser: unixfs.NewBrowser(),
 	}
 	ask.Handle(ms.Mux(), aboutRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (about, error) { return c.about(ctx), nil })
 	return c

@@ -72,6 +72,10 @@ type service interface {
 	Mirrors(ctx context.Context) ([]pinset.Mirror, error)
 	Versions(ctx context.Context, k cid.Cid, owner *string, compare time.Duration) ([]Version, error)
 	NameConflicts(ctx context.Context, owner string, names []NewName) ([]pinset.Pin, error)
+}
+
+// folderService contains the methods of Folders that the endpoints use.
+type folderService interface {
 	ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error)
 	RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error)
 	MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error)
@@ -81,7 +85,7 @@ type service interface {
 // Routes returns the endpoints of this package with their handlers. Package httpapi has those
 // that ipfs-cluster also offers, such as the endpoints for pins.
 func Routes(s service) []api.Route {
-	return append(folderRoutes(s),
+	return []api.Route{
 		api.Answer(GetNetwork, s.Connectivity),
 		api.Answer(GetCapacity, func(context.Context) (pinset.Capacity, error) { return s.Capacity(), nil }),
 		api.Answer(GetDisk, s.RepoStat),
@@ -103,10 +107,11 @@ func Routes(s service) []api.Route {
 			}
 			return s.NameConflicts(ctx, owner, q.Names)
 		}),
-	)
+	}
 }
 
-func folderRoutes(s service) []api.Route {
+// FolderRoutes returns the endpoints for the files inside items, with their handlers.
+func FolderRoutes(s folderService) []api.Route {
 	return []api.Route{
 		api.Handle(ListFolder, s.ListFolder),
 		api.Handle(RemoveFromFolder, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {

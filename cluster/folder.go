@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	gopath "path"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
@@ -20,6 +23,36 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
+
+// Folders lists, previews and changes the files inside the items of a cluster. It is safe for
+// concurrent use.
+type Folders struct {
+	cluster *Cluster
+	browser *unixfs.Browser
+	editing [64]sync.Mutex // one of them, chosen by the item's place, is held while a folder is changed
+}
+
+// NewFolders returns the folders of a cluster. Call it once for each cluster, so that changes of the
+// same item wait for each other.
+func NewFolders(c *Cluster) *Folders { return &Folders{cluster: c, browser: unixfs.NewBrowser()} }
+
+// ListFolder returns one page of a folder, or of a search in it. It reads as Cluster.Open does.
+func (f *Folders) ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	page, err := f.browser.Page(ctx, f.cluster.fetcher.Reader(ctx, q.CID), q.CID.String()+"/"+cleanPath(q.Path),
+		unixfs.PageQuery{Offset: q.Offset, Limit: cmp.Or(q.Limit, 100), At: q.At, Search: q.Search, SearchTime: cmp.Or(q.SearchTime, 5*time.Second)})
+	out := api.FolderPage{Entries: []api.Link{}, Offset: page.Offset, Total: page.Total, Incomplete: page.Incomplete}
+	for _, l := range page.Entries {
+		out.Entries = append(out.Entries, api.NewLink(l))
+	}
+	return out, err
+}
+
+// Preview is like Cluster.Open, but does not count as a read for the rules on demand.
+func (f *Folders) Preview(ctx context.Context, path string) (files.Node, error) {
+	return unixfs.Open(ctx, f.cluster.fetcher.Reader(ctx, rootOf(path)), path)
+}
 
 // A change to a folder makes a new version of its item, and the older ones stay pinned. The change
 // applies to the newest version that this peer knows, whichever one the user has seen. Like all
@@ -50,11 +83,11 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 // pinned. It overwrites nothing; see unixfs.Editor.Add. If this peer does not hold the item, it
 // first fetches all of it. The error is KindRefused if that does not fit, or if CheckChangeable
 // refuses.
-func (c *Cluster) AddToFolder(ctx context.Context, by api.Caller, at api.FolderChange, dir files.Directory) (api.NewVersion, error) {
+func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderChange, dir files.Directory) (api.NewVersion, error) {
 	var added cid.Cid
-	return c.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (_ cid.Cid, err error) {
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (_ cid.Cid, err error) {
 		if !added.Defined() {
-			if added, err = storeFiles(ctx, c.node, dir, int(at.CID.Version())); err != nil {
+			if added, err = storeFiles(ctx, f.cluster.node, dir, int(at.CID.Version())); err != nil {
 				return cid.Undef, err
 			}
 		}
@@ -64,13 +97,13 @@ func (c *Cluster) AddToFolder(ctx context.Context, by api.Caller, at api.FolderC
 
 // RemoveFromFolder makes a new version without one file or folder, as AddToFolder does. The error
 // is KindConflict if the entry differs between the given version and the newest one.
-func (c *Cluster) RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
+func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
 	path := cleanPath(at.Path)
 	if path == "" {
 		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: pinfold pin rm %s", at.CID)
 	}
-	return c.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
-		seen, err := c.Stat(ctx, "/ipfs/"+at.CID.String()+"/"+path)
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
+		seen, err := f.cluster.Stat(ctx, "/ipfs/"+at.CID.String()+"/"+path)
 		if err != nil {
 			return cid.Undef, err
 		}
@@ -80,8 +113,8 @@ func (c *Cluster) RemoveFromFolder(ctx context.Context, by api.Caller, at api.Fo
 
 // MergeVersion makes a new version from the newest one and the files that were added in a version
 // that is apart; see Version.Apart. It removes no file. Otherwise it works as AddToFolder does.
-func (c *Cluster) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error) {
-	return c.changeFolder(ctx, by, k, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
+func (f *Folders) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error) {
+	return f.changeFolder(ctx, by, k, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
 		i := indexOfVersion(versions, k)
 		if i < 0 || !versions[i].Apart {
 			return cid.Undef, pinset.Errorf(pinset.KindConflict, "the newest version already contains the changes of this one")
@@ -93,8 +126,8 @@ func (c *Cluster) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (a
 // RestoreVersion makes an older version the newest one again, with the copies that the newest one
 // has now. The error is KindConflict unless over is that version, so that nobody undoes a change
 // that they have not seen.
-func (c *Cluster) RestoreVersion(ctx context.Context, by api.Caller, k, over cid.Cid) (api.NewVersion, error) {
-	versions, unlock, err := c.lockItem(ctx, by, k)
+func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid.Cid) (api.NewVersion, error) {
+	versions, unlock, err := f.lockItem(ctx, by, k)
 	if err != nil {
 		return api.NewVersion{}, err
 	}
@@ -104,14 +137,14 @@ func (c *Cluster) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", last.Name).
 			WithHint("look at that version, and try again")
 	}
-	_, _, err = c.ChangePin(ctx, k, by.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
+	_, _, err = f.cluster.ChangePin(ctx, k, by.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
 			return old, pinset.NotFound("this version was removed in the meantime")
 		}
 		p := old
-		p.Place, p.Created, p.ExpireAt = allocation.PlaceOf(last), last.NextCreated(c.members.Now()), last.ExpireAt
+		p.Place, p.Created, p.ExpireAt = allocation.PlaceOf(last), last.NextCreated(f.cluster.members.Now()), last.ExpireAt
 		if !p.Split { // the copies of a split pin are those of its parts
-			p.Replication, p.Tags, p.Include = last.Replication, last.Tags, c.withoutFormerMembers(last).Include
+			p.Replication, p.Tags, p.Include = last.Replication, last.Tags, f.cluster.withoutFormerMembers(last).Include
 		}
 		return overOlder(withBases(p, last), old), nil
 	})
@@ -129,8 +162,8 @@ func overOlder(p, older pinset.Pin) pinset.Pin {
 
 // lockItem returns the versions of the item that a client wants to change, the oldest first. Other
 // changes of the item on this peer wait until unlock is called.
-func (c *Cluster) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (_ []Version, unlock func(), err error) {
-	pins, err := c.state.PinsOf(ctx, k)
+func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (_ []Version, unlock func(), err error) {
+	pins, err := f.cluster.state.PinsOf(ctx, k)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -144,12 +177,12 @@ func (c *Cluster) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (_ []V
 	if !strings.HasPrefix(p.Name, by.NamePrefix) {
 		return nil, nil, pinset.Forbidden("%s may only change pins whose name starts with %q", by.Name, by.NamePrefix)
 	}
-	if err := c.members.CheckWriter(); err != nil {
+	if err := f.cluster.members.CheckWriter(); err != nil {
 		return nil, nil, err
 	}
-	lock := &c.editing[uint64(allocation.PlaceOf(p))%uint64(len(c.editing))]
+	lock := &f.editing[uint64(allocation.PlaceOf(p))%uint64(len(f.editing))]
 	lock.Lock()
-	versions, err := c.changeableVersions(ctx, p, by.Owner)
+	versions, err := f.changeableVersions(ctx, p, by.Owner)
 	if err != nil {
 		lock.Unlock()
 		return nil, nil, err
@@ -158,8 +191,8 @@ func (c *Cluster) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (_ []V
 }
 
 // changeableVersions returns the versions of a pin's item, if an owner can change the newest one.
-func (c *Cluster) changeableVersions(ctx context.Context, p pinset.Pin, owner string) ([]Version, error) {
-	versions, err := c.Versions(ctx, p.CID, &p.Owner, 0)
+func (f *Folders) changeableVersions(ctx context.Context, p pinset.Pin, owner string) ([]Version, error) {
+	versions, err := f.cluster.Versions(ctx, p.CID, &p.Owner, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -175,8 +208,8 @@ type folderEdit func(ctx context.Context, e *unixfs.Editor, versions []Version) 
 
 // changeFolder pins the result of an edit as the newest version of the item that k belongs to.
 // merged lists further versions whose changes the result contains.
-func (c *Cluster) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, edit folderEdit, merged ...cid.Cid) (api.NewVersion, error) {
-	versions, unlock, err := c.lockItem(ctx, by, k)
+func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, edit folderEdit, merged ...cid.Cid) (api.NewVersion, error) {
+	versions, unlock, err := f.lockItem(ctx, by, k)
 	if err != nil {
 		return api.NewVersion{}, err
 	}
@@ -188,27 +221,27 @@ func (c *Cluster) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 	defer func() { done(pinned) }()
 	for {
 		last := newestOf(versions)
-		e := unixfs.NewEditor(c.fetcher.Reader(ctx, last.CID))
+		e := unixfs.NewEditor(f.cluster.fetcher.Reader(ctx, last.CID))
 		root, err := edit(ctx, e, versions)
 		if err != nil {
-			return api.NewVersion{}, c.addError(err)
+			return api.NewVersion{}, f.cluster.addError(err)
 		}
 		result := api.NewVersion{CID: root.String(), Before: last.CID.String(), Renamed: e.Renamed}
 		if root.Equals(last.CID) && len(merged) == 0 {
 			return result, nil
 		}
-		next := withBases(allocation.NextVersion(c.withoutFormerMembers(last.NotReplaced()), root, c.members.Now()), last, merged...)
-		if next.Size, err = c.storeVersion(ctx, e, root, versions); err != nil {
-			return api.NewVersion{}, c.addError(err)
+		next := withBases(allocation.NextVersion(f.cluster.withoutFormerMembers(last.NotReplaced()), root, f.cluster.members.Now()), last, merged...)
+		if next.Size, err = f.storeVersion(ctx, e, root, versions); err != nil {
+			return api.NewVersion{}, f.cluster.addError(err)
 		}
-		if versions, err = c.changeableVersions(ctx, last, by.Owner); err != nil {
+		if versions, err = f.changeableVersions(ctx, last, by.Owner); err != nil {
 			return api.NewVersion{}, err
 		}
 		if newestOf(versions).Key() != last.Key() {
 			continue
 		}
-		if err := c.pinVersion(ctx, next); err != nil {
-			return api.NewVersion{}, c.addError(err)
+		if err := f.pinVersion(ctx, next); err != nil {
+			return api.NewVersion{}, f.cluster.addError(err)
 		}
 		pinned = next.Size
 		return result, nil
@@ -246,44 +279,44 @@ func storeFiles(ctx context.Context, node Node, dir files.Directory, cidVersion 
 
 // storeVersion brings all blocks of an edit's result to the IPFS node, and returns their size in
 // bytes.
-func (c *Cluster) storeVersion(ctx context.Context, e *unixfs.Editor, root cid.Cid, versions []Version) (uint64, error) {
+func (f *Folders) storeVersion(ctx context.Context, e *unixfs.Editor, root cid.Cid, versions []Version) (uint64, error) {
 	car := ipfsclient.EncodeCAR(root, e.Blocks())
 	defer car.Close()
-	if err := c.node.ImportCAR(ctx, car); err != nil {
+	if err := f.cluster.node.ImportCAR(ctx, car); err != nil {
 		return 0, err
 	}
-	size, err := c.node.DAGSize(ctx, root, pinset.Recursive)
+	size, err := f.cluster.node.DAGSize(ctx, root, pinset.Recursive)
 	if err == nil || !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound {
 		return size.Bytes, err
 	}
-	if err := c.fetchRest(ctx, root, versions); err != nil {
+	if err := f.fetchRest(ctx, root, versions); err != nil {
 		return 0, err
 	}
-	size, err = c.node.DAGSize(ctx, root, pinset.Recursive)
+	size, err = f.cluster.node.DAGSize(ctx, root, pinset.Recursive)
 	return size.Bytes, err
 }
 
 // fetchRest copies the blocks of a new version that only the holders of the older ones have.
-func (c *Cluster) fetchRest(ctx context.Context, root cid.Cid, versions []Version) error {
-	last, room := versions[len(versions)-1], c.Room(false)
+func (f *Folders) fetchRest(ctx context.Context, root cid.Cid, versions []Version) error {
+	last, room := versions[len(versions)-1], f.cluster.Room(false)
 	noRoom := pinset.Errorf(pinset.KindRefused, "to change %q, this computer must fetch all of it (%s), but it has only %s left for the archive",
 		last.Pin.Name, pinset.FormatSize(last.Size), pinset.FormatSize(room)).
 		WithHint("make the change on a member that has the item, or lend more disk space: pinfold give SIZE")
-	isHere := func(v Version) bool { return c.holds(ctx, v.Pin.CID) }
+	isHere := func(v Version) bool { return f.cluster.holds(ctx, v.Pin.CID) }
 	if last.Size > room && !slices.ContainsFunc(versions, isHere) {
 		return noRoom
 	}
 	var from []peer.ID
 	for _, v := range versions {
 		if v.Apart || v.Pin.Key() == last.Pin.Key() {
-			members, _ := c.fetcher.CopySources(ctx, v.Pin.CID, pinset.Recursive, c.Allocate(v.Pin))
+			members, _ := f.cluster.fetcher.CopySources(ctx, v.Pin.CID, pinset.Recursive, f.cluster.Allocate(v.Pin))
 			from = append(from, members...)
 		}
 	}
 	var err error = pinset.NotFound("no member has it")
 	if slices.Sort(from); len(from) > 0 {
 		fits := func(bytes uint64) bool { return bytes <= room }
-		err = c.fetcher.Copy(ctx, root, slices.Compact(from), pinset.CopyOptions{PinOptions: pinset.PinOptions{Reserve: fits}, OnlyNew: true})
+		err = f.cluster.fetcher.Copy(ctx, root, slices.Compact(from), pinset.CopyOptions{PinOptions: pinset.PinOptions{Reserve: fits}, OnlyNew: true})
 	}
 	switch {
 	case err == nil:
@@ -298,7 +331,7 @@ func (c *Cluster) fetchRest(ctx context.Context, root cid.Cid, versions []Versio
 }
 
 // pinVersion protects and pins a new version whose blocks are all on the IPFS node.
-func (c *Cluster) pinVersion(ctx context.Context, p pinset.Pin) error {
+func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin) error {
 	check := func(old pinset.Pin, exists bool) error { // an owner has only one pin for each CID
 		if exists && (old.Name != p.Name || allocation.PlaceOf(old) != p.Place) {
 			return pinset.Errorf(pinset.KindConflict, "after this change, the folder would be the same as the item %q", old.Name).
@@ -306,26 +339,26 @@ func (c *Cluster) pinVersion(ctx context.Context, p pinset.Pin) error {
 		}
 		return nil
 	}
-	existing, err := c.state.PinsOf(ctx, p.CID)
+	existing, err := f.cluster.state.PinsOf(ctx, p.CID)
 	if err == nil {
 		err = check(userPin(existing, p.Owner))
 	}
-	name := c.tracker.PinName(p.Name)
+	name := f.cluster.tracker.PinName(p.Name)
 	if err == nil {
-		err = c.node.PinAdded(ctx, p.CID, name)
+		err = f.cluster.node.PinAdded(ctx, p.CID, name)
 	}
 	if err != nil {
 		return err
 	}
-	settled, err := c.tracker.Protect(pinset.WithPlace(ctx, p.Place), p.CID, name, p.Size)
+	settled, err := f.cluster.tracker.Protect(pinset.WithPlace(ctx, p.Place), p.CID, name, p.Size)
 	if err != nil {
 		return err
 	}
 	defer settled()
-	if err := c.node.Sync(ctx); err != nil {
+	if err := f.cluster.node.Sync(ctx); err != nil {
 		return err
 	}
-	_, _, err = c.ChangePin(ctx, p.CID, p.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
+	_, _, err = f.cluster.ChangePin(ctx, p.CID, p.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
 			return p, nil
 		}

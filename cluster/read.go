@@ -1,17 +1,14 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"strings"
-	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -21,11 +18,6 @@ import (
 // time, the error wraps pinset.ErrMissing. Cancel ctx when you have finished reading.
 func (c *Cluster) Open(ctx context.Context, path string) (files.Node, error) {
 	c.NoteRead(path)
-	return c.Preview(ctx, path)
-}
-
-// Preview is like Open, but does not count as a read for the rules on demand.
-func (c *Cluster) Preview(ctx context.Context, path string) (files.Node, error) {
 	return unixfs.Open(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)
 }
 
@@ -47,19 +39,6 @@ func (c *Cluster) List(ctx context.Context, path string) iter.Seq2[pinset.Link, 
 		defer cancel()
 		unixfs.List(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)(yield)
 	}
-}
-
-// ListFolder returns one page of a folder, or of a search in it. It reads as Open does.
-func (c *Cluster) ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	page, err := c.browser.Page(ctx, c.fetcher.Reader(ctx, q.CID), q.CID.String()+"/"+cleanPath(q.Path),
-		unixfs.PageQuery{Offset: q.Offset, Limit: cmp.Or(q.Limit, 100), At: q.At, Search: q.Search, SearchTime: cmp.Or(q.SearchTime, 5*time.Second)})
-	out := api.FolderPage{Entries: []api.Link{}, Offset: page.Offset, Total: page.Total, Incomplete: page.Incomplete}
-	for _, l := range page.Entries {
-		out.Entries = append(out.Entries, api.NewLink(l))
-	}
-	return out, err
 }
 
 // Stat describes the file, directory or symbolic link at a path. It reads as Open does.

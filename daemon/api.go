@@ -53,7 +53,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 		}
 	}
 	pinning := d.newPinningAPI()
-	functions := apiDaemon{d.cluster, d.status, d.members, d}
+	functions := apiDaemon{d.cluster, d.folders, d.status, d.members, d}
 	routes := httpapi.AdminRoutes(functions, d.web)
 	routes = append(routes, httpapi.ClusterRoutes(functions)...)
 	routes = append(routes, httpapi.ComputerRoutes(functions)...)
@@ -74,6 +74,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 // apiDaemon implements the functions of the REST API.
 type apiDaemon struct {
 	*cluster.Cluster
+	*cluster.Folders
 	*status.Reporter
 	*members.Members
 	d *Daemon

@@ -133,6 +133,7 @@ type Daemon struct {
 
 	status   *status.Reporter
 	cluster  *cluster.Cluster
+	folders  *cluster.Folders
 	overview *overview.Surveyor
 	history  *history.History
 	links    *link.Linker

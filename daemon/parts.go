@@ -111,6 +111,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
 	})
+	d.folders = cluster.NewFolders(d.cluster)
 	changes := d.state.Subscribe()
 	d.parts = []part{
 		{name: "state", health: d.state.Health},
@@ -125,6 +126,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "repair", run: d.repair.Run, health: d.repair.Health},
 		{name: "status", run: d.status.Run, health: d.status.Health},
 		{name: "cluster", run: d.cluster.Run, routes: cluster.Routes(d.cluster), metrics: d.cluster.Metrics()},
+		{name: "folders", routes: cluster.FolderRoutes(d.folders)},
 	}
 	return nil
 }

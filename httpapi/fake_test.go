@@ -713,7 +713,7 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 
 // routes returns the declared endpoints of all packages, which the fake answers.
 func (f *fake) routes() []api.Route {
-	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), cluster.Routes(f), overview.Routes(f), events.Routes(f),
+	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), cluster.Routes(f), cluster.FolderRoutes(f), overview.Routes(f), events.Routes(f),
 		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeArchives{}),
 		takeover.Taker{Tracker: fakeOldPins{}, OnKubo: func(context.Context) bool { return true }}.Routes(),
 		gateway.NodeRoutes(func() gateway.NodeInfo { return gateway.NodeInfo{Addresses: []string{}} }))
