@@ -61,7 +61,7 @@ func TestConfigErrors(t *testing.T) {
 		{"unknown section", "version = 1\n[ipsf]\nnode = \"kubo\"\n", `unknown key "ipsf.node"`, "ipfs.node"},
 		{"bad size", "version = 1\ngive = \"much\"\n", `give: size "much"`, ""},
 		{"size without a unit", "version = 1\ngive = 5\n", "5 B is too little: want at least 1.05 MB", ""},
-		{"bad duration", "version = 1\n[tracker]\ngrace = \"1 day\"\n", "tracker.grace", ""},
+		{"bad duration", "version = 1\n[tracker]\ngrace = \"soon\"\n", "tracker.grace", ""},
 		{"bad mode", "version = 1\n[ipfs]\nnode = \"kobo\"\n", `ipfs.node "kobo"`, "kubo"},
 		{"bad bool", "version = 1\n[network]\nmdns = \"maybe\"\n", "want true or false", ""},
 		{"float", "version = 1\n[tracker]\nconcurrency = 1.5\n", "tracker.concurrency", ""},
