@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -101,10 +102,17 @@ func frameInvite(body []byte) []byte {
 	return append(out, bodySum[:inviteTail]...)
 }
 
+// inviteStart finds an invite in a message. It does not match "pinfold 1.0".
+var inviteStart = regexp.MustCompile(`(?i)` + inviteWord + `[0-9][a-z2-7]{16}`)
+
 // ParseInvite parses the result of Invite.String. It ignores white space, punctuation and
-// the case of letters, because chat programs may change them. Errors wrap ErrNotInvite,
-// ErrInviteIncomplete, ErrInviteTypo or ErrNewer, and never contain the secret.
+// the case of letters, because chat programs may change them. It also ignores text before the
+// invite, because they copy whole messages. Errors wrap ErrNotInvite, ErrInviteIncomplete,
+// ErrInviteTypo or ErrNewer, and never contain the secret.
 func ParseInvite(text string) (Invite, error) {
+	if at := inviteStart.FindStringIndex(text); at != nil {
+		text = text[at[0]:]
+	}
 	i, body, err := parseInvite(text, inviteWord, ErrNotInvite)
 	if err == nil && len(body.Secret) != len(i.Secret) {
 		err = fmt.Errorf("read invite: its secret has %d bytes, want %d", len(body.Secret), len(i.Secret))

@@ -42,6 +42,7 @@ func TestInviteChangedByChatPrograms(t *testing.T) {
 		"in angle brackets": "<" + text + ">",
 		"in curly quotes":   "“" + text + "”",
 		"zero-width spaces": text[:40] + "\u200b" + text[40:80] + "\u00a0" + text[80:] + "\ufeff",
+		"a whole message":   "Hi! Install pinfold 1.0, and type:\n\npinfold web\n\nKeep this to yourself:\n\n" + text + "\n",
 		"a full stop":       text + ".",
 	} {
 		got, err := identity.ParseInvite(s)
