@@ -63,7 +63,7 @@ func (c *Cluster) usedBy(id peer.ID) uint64 {
 		return c.tracker.Usage().Used
 	}
 	if s := c.reports.Latest(id); s != nil {
-		return s.Bytes + s.Trash
+		return s.Used()
 	}
 	return 0
 }

@@ -134,7 +134,7 @@ func (c *Cluster) knownPeer(ctx context.Context, id peer.ID, s pinset.PeerState)
 		p.Behind = c.members.UnconfirmedChanges(id)
 	}
 	if s := c.reports.Latest(id); s != nil {
-		p.Used, p.Queued = s.Bytes+s.Trash, s.Missing
+		p.Used, p.Queued = s.Used(), s.Missing
 	}
 	if n := c.fetcher.KnownNode(id); n.Peer != "" {
 		p.IPFS = n

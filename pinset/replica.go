@@ -138,6 +138,7 @@ type HoldingReport struct {
 	Items            uint64    // number of assigned pins that this peer holds
 	Bytes            uint64    // total size of the held pins in bytes, without pins of unknown size
 	Trash            uint64    // total size of the copies of removed pins in bytes
+	Shared           uint64    // bytes that Bytes and Trash count more than once, because versions share them
 	Need             uint64    // total size of the missing pins in bytes, without pins of unknown size
 	Missing          []cid.Cid // assigned pins that this peer does not hold yet
 	RefusedItems     uint64    // number of pins that this peer refuses (StatusRefused)

@@ -43,6 +43,7 @@ func (t *Tracker) Report() pinset.HoldingReport {
 	t.usage.mu.Lock()
 	defer t.usage.mu.Unlock()
 	r.Items, r.Bytes, r.Trash = t.usage.assigned, t.usage.bytes, t.usage.trash.Bytes
+	r.Shared = t.usage.versions.shared
 	r.RefusedItems = t.usage.items[pinset.StatusRefused]
 	return r
 }

@@ -76,6 +76,9 @@ func TestVersionGetsAnotherBase(t *testing.T) {
 		first, middle := add('a', 'b'), add('a', 'b', 'c')
 		add('a', 'c', 'd')
 		wantFiles("three versions", 4)
+		if report := r.Report(); report.Bytes-report.Shared < 4*size || report.Bytes-report.Shared >= 5*size {
+			t.Errorf("the report has %d bytes, of which %d are shared; want 4 files of %d", report.Bytes, report.Shared, size)
+		}
 		r.sets.unpin(middle, "")
 		settle(26 * time.Hour)
 		wantFiles("without the middle one", 4)

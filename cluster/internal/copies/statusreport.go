@@ -46,6 +46,7 @@ type StatusReport struct {
 	Items         uint64        `cbor:"items"`             // number of pins that are assigned to the author and held by it
 	Bytes         uint64        `cbor:"bytes"`             // total size in bytes of the pins that the author holds
 	Trash         uint64        `cbor:"trash,omitempty"`   // total size in bytes of the author's copies of removed pins
+	Shared        uint64        `cbor:"shared,omitempty"`  // bytes that Bytes and Trash count more than once, because versions share them
 	Missing       uint64        `cbor:"missing,omitempty"` // number of pins that are assigned to the author but not held by it
 	NotHeld       HashSet       `cbor:"-"`                 // the missing pins; if there are very many, ranges that include other pins too
 	Refused       uint64        `cbor:"refused,omitempty"` // number of missing pins that the author refuses, for example for lack of space
@@ -89,10 +90,13 @@ func (s *StatusReport) Knows(log Log, author peer.ID, seq uint64) bool {
 	return s.Vector[author].Seq >= seq && log.KnownUpTo(s.Vector, author) >= seq
 }
 
+// Used returns how many bytes of disk space the author's copies take.
+func (s *StatusReport) Used() uint64 { return s.Bytes + s.Trash - min(s.Bytes+s.Trash, s.Shared) }
+
 // SameContent compares two reports, except their times and sequence numbers.
 func (s *StatusReport) SameContent(o *StatusReport) bool {
 	return s.View == o.View && maps.Equal(s.Vector, o.Vector) && s.Items == o.Items && s.Bytes == o.Bytes && s.Trash == o.Trash &&
-		s.Missing == o.Missing && s.Refused == o.Refused && bytes.Equal(s.Digest, o.Digest) &&
+		s.Shared == o.Shared && s.Missing == o.Missing && s.Refused == o.Refused && bytes.Equal(s.Digest, o.Digest) &&
 		s.NotHeld.Equal(o.NotHeld) && s.Refusing.Equal(o.Refusing) && s.Temporary.Equal(o.Temporary)
 }
 
