@@ -30,6 +30,8 @@ var (
 		Doc: "Make a new version of an item without one file or folder. The error is 409 if that entry is another one in the newest version."}
 	MergeVersion = api.Endpoint[api.ByCID, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/merge", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version from the newest one and the files that were added in a version that is apart."}
+	RestoreFile = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/restore-file", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Make a new version from the newest one and one file or folder of an older version. This overwrites nothing."}
 	RestoreVersion = api.Endpoint[RestoreQuery, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/restore", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make an older version the newest one again."}
 )
@@ -79,6 +81,7 @@ type folderService interface {
 	ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error)
 	RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error)
 	MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error)
+	RestoreFile(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error)
 	RestoreVersion(ctx context.Context, by api.Caller, k, over cid.Cid) (api.NewVersion, error)
 }
 
@@ -119,6 +122,9 @@ func FolderRoutes(s folderService) []api.Route {
 		}),
 		api.Handle(MergeVersion, func(ctx context.Context, q api.ByCID) (api.NewVersion, error) {
 			return s.MergeVersion(ctx, api.CallerOf(ctx), q.CID)
+		}),
+		api.Handle(RestoreFile, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {
+			return s.RestoreFile(ctx, api.CallerOf(ctx), at)
 		}),
 		api.Handle(RestoreVersion, func(ctx context.Context, q RestoreQuery) (api.NewVersion, error) {
 			over, err := cid.Decode(q.Over)

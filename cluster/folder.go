@@ -111,6 +111,22 @@ func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.Fo
 	})
 }
 
+// RestoreFile makes a new version from the newest one and one file or folder of an older version.
+// Otherwise it works as AddToFolder does.
+func (f *Folders) RestoreFile(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
+	path := cleanPath(at.Path)
+	if path == "" {
+		return api.NewVersion{}, pinset.Invalid("path: missing")
+	}
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
+		old, err := f.cluster.Stat(ctx, "/ipfs/"+at.CID.String()+"/"+path)
+		if err != nil {
+			return cid.Undef, err
+		}
+		return e.Put(ctx, newestOf(versions).CID, path, old.CID)
+	})
+}
+
 // MergeVersion makes a new version from the newest one and the files that were added in a version
 // that is apart; see Version.Apart. It removes no file. Otherwise it works as AddToFolder does.
 func (f *Folders) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error) {

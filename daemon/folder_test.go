@@ -123,6 +123,25 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 		other.expectFiles(t, cid.MustParse(third.CID), "d/"+own+" d/c.jpg")
 		other.expectFiles(t, first, "d/"+own+" d/b.jpg")
 		holder.awaitCopy(t, first)
+
+		change := func(e api.Endpoint[api.FolderChange, api.NewVersion], k cid.Cid, path string) cid.Cid {
+			t.Helper()
+			made, err := client.Call(t.Context(), other, e, api.FolderChange{CID: k, Path: path})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return cid.MustParse(made.CID)
+		}
+		fourth := change(cluster.RestoreFile, first, "d/b.jpg")
+		other.expectFiles(t, fourth, "d/"+own+" d/b.jpg d/c.jpg") // the file that was added later stays
+		change(cluster.RemoveFromFolder, fourth, "d/c.jpg")
+		change(cluster.RestoreFile, fourth, "d/c.jpg")
+		if slices.ContainsFunc(other.awaitVersions(t, first, 3), func(v cluster.Version) bool { return v.Apart }) {
+			t.Error("returning to the same files twice looks like concurrent changes")
+		}
+		other.addTo(t, fourth, "", own)
+		change(cluster.RemoveFromFolder, fourth, "d")
+		other.expectFiles(t, change(cluster.RestoreFile, first, "d/b.jpg"), own+" d/b.jpg") // its folder returns, too
 	}
 }
 

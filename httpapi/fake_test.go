@@ -454,6 +454,10 @@ func (f *fake) RemoveFromFolder(context.Context, api.Caller, api.FolderChange) (
 	return f.newVersion()
 }
 
+func (f *fake) RestoreFile(context.Context, api.Caller, api.FolderChange) (api.NewVersion, error) {
+	return f.newVersion()
+}
+
 func (f *fake) MergeVersion(context.Context, api.Caller, cid.Cid) (api.NewVersion, error) {
 	return f.newVersion()
 }

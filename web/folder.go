@@ -52,7 +52,7 @@ type folderEntry struct{ ID, Name, URL, Icon, Size, Thumbnail string }
 type viewerData struct {
 	File, Size     string // path inside the item
 	Entry          string // ID of the file's element in the folder
-	Number         int    // counted from 1
+	Number, Total  int    // its place among the files, counted from 1
 	Previous, Next string // addresses of the files before and after this one, or ""
 	Close          string // address of the folder's page that contains the file
 }
@@ -98,8 +98,9 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 	}
 	d.Folder = newFolderData(p, l, page)
 	if i := slices.IndexFunc(page.Entries, func(e api.Link) bool { return l.pathOf(e) == file }); i >= 0 && !isDir {
-		d.Viewer = &viewerData{File: file, Size: size(page.Entries[i].Size), Entry: entryID(file), Number: page.Offset + i + 1, Close: l.pageAddress(page.Offset),
+		d.Viewer = &viewerData{File: file, Size: size(page.Entries[i].Size), Entry: entryID(file), Close: l.pageAddress(page.Offset),
 			Previous: s.neighbour(ctx, l, page, i, -1), Next: s.neighbour(ctx, l, page, i, 1)}
+		d.Viewer.Number, d.Viewer.Total = position(page, i)
 	}
 	return nil
 }
@@ -153,6 +154,22 @@ func (f *folderData) add(l listing, link api.Link) {
 
 func entryID(file string) string { return fmt.Sprintf("file-%.8x", sha256.Sum256([]byte(file))) }
 
+// position returns the place of entry i in its row; see neighbour. In a folder with several pages,
+// it counts all entries.
+func position(page api.FolderPage, i int) (number, total int) {
+	if len(page.Entries) < page.Total {
+		return page.Offset + i + 1, page.Total
+	}
+	for j, e := range page.Entries {
+		if j == i || !e.Dir && !e.Missing && isPictureOrVideo(e.Name) == isPictureOrVideo(page.Entries[i].Name) {
+			if total++; j == i {
+				number = total
+			}
+		}
+	}
+	return number, total
+}
+
 // neighbour returns the address of the file before (step -1) or after (step 1) entry i of a page, or
 // "". Pictures and videos form one row, and the other files another.
 func (s *Server) neighbour(ctx context.Context, l listing, page api.FolderPage, i, step int) string {
@@ -198,6 +215,27 @@ func (s *Server) removeFile(r *http.Request) (*notice, error) {
 	r.PostForm.Set("then", fileAddress(made.CID, parent(file), "offset", r.PostForm.Get("offset")))
 	return &notice{Text: fmt.Sprintf("Removed %.200s. The version before still has it.", path.Base(file)),
 		Undo: "/web/items/" + made.Before + "/restore-version", With: map[string]string{"form": "older", "over": made.CID}}, nil
+}
+
+// restoreFile adds the file or folder in the parameter "file" from an older version to the newest one.
+func (s *Server) restoreFile(r *http.Request) (*notice, error) {
+	id, err := itemCID(r)
+	if err != nil {
+		return nil, err
+	}
+	file := cleanPath(r.URL.Query().Get("file"))
+	made, err := client.Call(r.Context(), s.API, cluster.RestoreFile, api.FolderChange{CID: id, Path: file})
+	if err != nil {
+		return nil, err
+	}
+	r.PostForm.Set("then", fileAddress(made.CID, parent(file)))
+	text := "%.200s is back in the newest version."
+	if made.CID == made.Before {
+		text = "The newest version has %.200s already."
+	} else if len(made.Renamed) > 0 {
+		text += " Where a name was taken, it has got a number."
+	}
+	return &notice{Text: fmt.Sprintf(text, path.Base(file))}, nil
 }
 
 // restoreVersion makes an older version the newest one again.

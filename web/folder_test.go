@@ -270,6 +270,22 @@ func TestAddAndRemoveFilesInAFolder(t *testing.T) {
 	b.await("!document.querySelector('#add-here, [data-item]')")
 }
 
+func TestRestoreOneFile(t *testing.T) {
+	a, root := withAlbum(2)
+	newest := a.newVersion(root, root+"/2019/July/IMG_0001.jpg").CID
+	b := open(t, a, "/web/items/"+newest+"?file=2019/July", desktop)
+	b.press("Version 1") // the folder stays open
+	b.press("IMG_0001.jpg")
+	b.shows("IMG_0001.jpg")
+	b.sees("1 of 6") // only pictures and videos count
+	b.accessible()
+	b.press("Restore")
+	b.sees("IMG_0001.jpg is back in the newest version")
+	if got := a.lastRequest(); !strings.Contains(got, root+"/restore-file?path=2019%2FJuly%2FIMG_0001.jpg") {
+		t.Errorf("the page has sent %s", got)
+	}
+}
+
 func TestFoldersThatCannotBeChanged(t *testing.T) {
 	a, root := withAlbum(1)
 	b := open(t, a, "/web/items/"+root+"?file=2020/boat+%231%3F.jpg", desktop)

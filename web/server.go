@@ -68,6 +68,7 @@ func New(c Config) *Server {
 	s.action("POST /web/items/{cid}/remove", s.item, s.removeItems)
 	s.action("POST /web/items/{cid}/remove-version", s.item, s.removeVersion)
 	s.action("POST /web/items/{cid}/restore-version", s.item, s.restoreVersion)
+	s.action("POST /web/items/{cid}/restore-file", s.item, s.restoreFile)
 	s.action("POST /web/items/{cid}/merge-version", s.item, s.mergeVersion)
 	s.action("POST /web/items/{cid}/remove-file", s.item, s.removeFile)
 	s.routes.HandleFunc("GET /web/thumbnail", s.private(s.thumbnail))

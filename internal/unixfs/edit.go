@@ -7,9 +7,11 @@ import (
 	"iter"
 	"os"
 	gopath "path"
+	"slices"
 	"strings"
 	"sync"
 
+	ft "github.com/ipfs/boxo/ipld/unixfs"
 	uio "github.com/ipfs/boxo/ipld/unixfs/io"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
@@ -49,6 +51,26 @@ func (e *Editor) Add(ctx context.Context, root cid.Cid, path string, from, base 
 		return cid.Undef, err
 	}
 	return e.change(ctx, root, path, func(dir uio.Directory) error { return e.merge(ctx, dir, path, source, earlier) })
+}
+
+// Put is like Add for a single file or folder, which gets the given path. It makes the folders
+// above it if they are missing.
+func (e *Editor) Put(ctx context.Context, root cid.Cid, path string, entry cid.Cid) (cid.Cid, error) {
+	nd, err := e.dag.Get(ctx, entry)
+	if err != nil {
+		return cid.Undef, err
+	}
+	for _, name := range slices.Backward(strings.Split(path, "/")) {
+		empty := ft.EmptyDirNode()
+		if err := empty.SetCidBuilder(root.Prefix()); err != nil {
+			return cid.Undef, err
+		}
+		inner := nd
+		if nd, err = e.changeBelow(ctx, empty, nil, func(dir uio.Directory) error { return link(ctx, dir, name, inner) }); err != nil {
+			return cid.Undef, err
+		}
+	}
+	return e.Add(ctx, root, "", nd.Cid(), cid.Undef)
 }
 
 // Remove returns a copy of root without the entry at a path. The error is KindConflict if the
