@@ -25,6 +25,7 @@ type itemData struct {
 	State   itemReason  // why the item is safe or not
 	Ready   bool        // whether a member has all data
 	IsHere  bool        // whether this computer has all data
+	IsNew   bool        // see isNew
 	Partial bool        // whether the item is a folder of which the members have only a part
 	Owners  []string    // owners of the pins, except the default owner
 	Shares  *sharesData // nil in an isolated cluster
@@ -90,6 +91,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	} else {
 		d.addMembers(&it, v.Members, v.Now)
 	}
+	d.IsNew = isNew(&it.Pin, v.Now)
 	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
 	d.Partial = !d.Ready && !it.Pin.IsPlaceholder() && s.isReadableFolder(r.Context(), id)
 	v.Title, v.Data = d.Name, d

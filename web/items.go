@@ -54,7 +54,10 @@ type itemRow struct {
 	Selected                     bool
 }
 
-type removedRow struct{ CID, Name, Size, Icon, Text string }
+type removedRow struct {
+	CID, Name, Size, Icon, Text string
+	Versions                    []string // CIDs
+}
 
 // The filters "here" and "removed" are no states of items, and exist only on this page.
 var filters = []filter{{Text: "All"}, {Text: "Safe", URL: "safe"}, {Text: "Short of copies", URL: "short"}, {Text: "Fetching", URL: "fetching"},
@@ -155,7 +158,7 @@ func (d *itemsData) link(name, value string) string {
 
 // addFilters adds the filters, each with its number of items. It returns the removed
 // items, because it has loaded them to count them.
-func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPage) (removed []history.Removed, err error) {
+func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPage) (removed []removedItem, err error) {
 	if d.State == "removed" || d.Search != "" {
 		if removed, err = s.removedItems(r, d.Search); err != nil {
 			return nil, err
@@ -187,7 +190,8 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPa
 	return removed, nil
 }
 
-func (s *Server) removedItems(r *http.Request, search string) (out []history.Removed, err error) {
+func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, error) {
+	var out []history.Removed
 	q := overview.ItemQuery{Search: search}
 	for it, err := range client.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
 		if err != nil {
@@ -197,12 +201,12 @@ func (s *Server) removedItems(r *http.Request, search string) (out []history.Rem
 			out = append(out, it)
 		}
 	}
-	return out, nil
+	return groupRemoved(out), nil
 }
 
-func (d *itemsData) addRemoved(removed []history.Removed, members []memberBar, now time.Time) {
+func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now time.Time) {
 	for _, r := range removed {
-		row := removedRow{CID: r.Pin.CID.String(), Name: nameOf(&r.Pin), Icon: itemIcon(r.Pin.Name, r.Pin.Size), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
+		row := removedRow{CID: r.Pin.CID.String(), Versions: r.CIDs, Name: nameOf(&r.Pin), Icon: itemIcon(r.Pin.Name, r.Pin.Size), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
 		if r.Pin.Size > 0 {
 			row.Size = size(r.Pin.Size)
 		}
@@ -219,7 +223,7 @@ func (d *itemsData) addRemoved(removed []history.Removed, members []memberBar, n
 			row.Text += ". You can restore it until " + r.DataUntil.Local().Format("2 January") + "."
 			d.InTrash++
 		default:
-			row.Text += ". " + sentence(r.Data()) + " Restoring it helps only if somebody else has it."
+			row.Text += ". No member that is online keeps it in the trash. Restoring works only if the data is still on some computer."
 		}
 		d.Removed = append(d.Removed, row)
 	}
@@ -362,7 +366,7 @@ func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
 		}
 		restored = append(restored, nameOf(&p.Pin))
 	}
-	switch len(restored) {
+	switch names := slices.Compact(slices.Clone(restored)); len(names) { // versions have the same name
 	case 0:
 		return nil, pinset.NotFound("these items can no longer be restored")
 	case 1:

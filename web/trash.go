@@ -8,6 +8,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -51,4 +52,31 @@ func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
 		text += ". No answer from " + names(missed) + ", so try again later"
 	}
 	return &notice{Text: text}, nil
+}
+
+// isNew reports whether a pin is so new that it skips the trash if the member who added it removes it.
+func isNew(p *pinset.Pin, now time.Time) bool { return now.Sub(p.Created) < 24*time.Hour }
+
+// removedItem is the newest of the versions that were removed together.
+type removedItem struct {
+	history.Removed
+	CIDs []string // of all these versions
+}
+
+// groupRemoved makes one item of the versions that a member has removed within a minute. Those
+// whose data is gone stay apart from the others.
+func groupRemoved(all []history.Removed) (items []removedItem) {
+	latest := map[allocation.VersionKey]int{} // index in items
+	for _, r := range all {
+		key, hasKey := allocation.VersionKeyOf(r.Pin)
+		i, found := latest[key]
+		if !hasKey || !found || items[i].By != r.By || items[i].At.Sub(r.At).Abs() > time.Minute || (len(items[i].Holders) > 0) != (len(r.Holders) > 0) {
+			i, latest[key] = len(items), len(items)
+			items = append(items, removedItem{Removed: r})
+		} else if pinset.CompareVersions(r.Pin, items[i].Pin) > 0 {
+			items[i].Removed = r
+		}
+		items[i].CIDs = append(items[i].CIDs, r.Pin.CID.String())
+	}
+	return items
 }

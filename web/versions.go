@@ -20,6 +20,7 @@ type versionRow struct {
 	Number                           int
 	Shown                            bool // whether the page is about this version
 	Apart                            bool // see cluster.Version
+	IsNew                            bool // see isNew
 }
 
 // versionsOf returns the versions of the item that a pin belongs to, the oldest first.
@@ -57,7 +58,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 		return
 	}
 	for i, v := range slices.Backward(versions) {
-		row := versionRow{CID: v.Pin.CID.String(), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Apart: v.Apart}
+		row := versionRow{CID: v.Pin.CID.String(), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Apart: v.Apart, IsNew: isNew(&v.Pin, now)}
 		if v.Size > 0 {
 			row.Size = size(v.Size)
 		}

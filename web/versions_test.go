@@ -3,6 +3,7 @@ package web_test
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/pinset"
@@ -31,4 +32,31 @@ func TestUploadAsksAboutAName(t *testing.T) {
 	b.accessible()
 	b.press("Add as new version")
 	b.sees("bilal-nas is fetching it")
+}
+
+func TestRemovingANewVersionWarns(t *testing.T) {
+	a := harbourStreet()
+	a.items[10].Pin.Created = time.Now()
+	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
+	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
+	b.await("document.getElementById('remove').textContent.includes('does not go to the trash')")
+	b.press("Remove version 2")
+	b.sees("does not go to the trash")
+	b.accessible()
+	b.press("Remove this version")
+	b.sees("Removed one version")
+}
+
+func TestRemovedVersionsReturnTogether(t *testing.T) {
+	a := harbourStreet()
+	for range 3 {
+		a.items[0].Pin.Name, a.items[0].Pin.Place = "Summer", 7
+		a.move(a.items[0].Pin.CID.String(), &a.items, &a.removed)
+	}
+	b := open(t, a, "/web/items?state=removed", desktop)
+	b.sees("3 versions")
+	b.sees("1 to 1 of 1")
+	b.press("Restore")
+	b.sees("Restored Summer")
+	b.sees("There are no removed items")
 }
