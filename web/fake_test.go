@@ -234,7 +234,7 @@ func (a *archive) page(r *http.Request) overview.ItemPage {
 			page.Newer++
 			continue
 		}
-		if ask := (overview.ItemQuery{Search: q.Get("search")}); !ask.Finds(&it.Pin) {
+		if ask := (overview.ItemQuery{Search: q.Get("search")}); !ask.Finds(&it.Pin) || it.Older {
 			continue
 		}
 		if q.Get("only") == "true" && (len(it.Holders) != 1 || it.Holders[0].String() != q.Get("holder")) {

@@ -190,7 +190,7 @@ func inviteMessage(cluster, invite string) string {
 
 pinfold web
 
-3. A page opens in your browser. Choose “Join an archive”, and paste the long line at the end of this message. If you use pinfold already, choose “Join or add a cluster” in the menu at the top.
+3. A page opens in your browser. Choose “Join an archive”, and paste the long line at the end of this message. If you use pinfold already, choose “Join or start an archive” in the menu at the top.
 
 The invite is secret, because anyone who has it can join. Please keep it to yourself:
 

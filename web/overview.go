@@ -63,6 +63,9 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 			return "", err
 		}
 		d.Newest = page.Items
+		if o.State == overview.SafetySafe && !o.Reading && page.All > 0 && page.All < o.Items { // count as the list does, without older versions
+			v.Answer.Title, v.Answer.Text = allSafe(page.All), howSafe(page.All, o.Fewest)
+		}
 	}
 	var err error
 	if d.Removals, err = s.massRemovals(r, v); err != nil {
@@ -146,7 +149,7 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 	}
 	d.Room = "The disks are almost full."
 	if online := slices.DeleteFunc(slices.Clone(all), func(m memberBar) bool { return m.Offline }); len(online) < v.Overview.Copies {
-		d.Room = fmt.Sprintf("Each new item needs %d members that are online.", v.Overview.Copies)
+		d.Room = fmt.Sprintf("A new item is safe once %d members have a copy.", v.Overview.Copies)
 	}
 	if capacity.Free > 0 {
 		d.Room = fmt.Sprintf("There is room for %s of new items.", size(capacity.Free))

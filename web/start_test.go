@@ -133,7 +133,7 @@ func TestCreateFurtherClusters(t *testing.T) {
 	b.views("clusters")
 	b.enter("#new [name=name]", "Papers")
 	b.pick("readers", 1)
-	b.press("Create the cluster")
+	b.press("Start the archive")
 	b.sees("You have created “Papers”")
 	a.expectCreated(t, api.NewCluster{Name: "Papers", Isolated: true})
 	b.enter("[name=archive]", "/ipns/archive.example.org")

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -40,7 +43,8 @@ func TestRemovingANewVersionWarns(t *testing.T) {
 	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
 	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
 	b.await("document.getElementById('remove').textContent.includes('does not go to the trash')")
-	b.press("Remove version 2")
+	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
+	b.do(chromedp.KeyEvent(kb.Enter))
 	b.sees("does not go to the trash")
 	b.accessible()
 	b.press("Remove this version")
@@ -59,4 +63,11 @@ func TestRemovedVersionsReturnTogether(t *testing.T) {
 	b.press("Restore")
 	b.sees("Restored Summer")
 	b.sees("There are no removed items")
+}
+
+func TestOverviewDoesNotCountOlderVersions(t *testing.T) {
+	a := harbourStreet()
+	a.items = a.items[:3]
+	a.items[1].Older, a.items[2].Older = true, true
+	open(t, a, "/", desktop).sees("Your item is safe")
 }
