@@ -166,6 +166,9 @@ func (r *Recorder) add(ctx context.Context, now time.Time, e health.Event) error
 
 // listItems names one or two items, and counts the others.
 func listItems(items []health.EventItem, count int) string {
+	if count > 1 && len(items) == count && !slices.ContainsFunc(items, func(i health.EventItem) bool { return i.Name == "" || i.Name != items[0].Name }) {
+		return fmt.Sprintf("%d versions of “%s”", count, items[0].Name)
+	}
 	var names []string
 	for _, i := range items[:min(2, len(items))] {
 		if i.Name == "" {

@@ -211,3 +211,9 @@ func TestMemberStaysOfflineUntilItIsHeard(t *testing.T) {
 	h.state.Members = []Member{{ID: ann, Name: "ann"}}
 	h.want("back", h.after(time.Minute), "ann is online again")
 }
+
+func TestVersionsAreNamedOnce(t *testing.T) {
+	h := newHistory(t)
+	h.Changed(h.now, Change{Code: health.EventRemoved, By: ann, Count: 3, Items: []health.EventItem{{Name: "Summer"}, {Name: "Summer"}, {Name: "Summer"}}})
+	h.want("an item was removed", h.after(time.Minute), "ann removed 3 versions of “Summer”")
+}
