@@ -269,8 +269,22 @@ func (c Config) publicURL() httpserver.PublicURL {
 func localIP() string {
 	c, err := net.Dial("udp4", "192.0.2.1:9") // sends nothing; it only finds out which of its addresses this computer uses for the Internet
 	if err != nil {
-		return "127.0.0.1"
+		return privateIP()
 	}
 	defer c.Close()
 	return c.LocalAddr().(*net.UDPAddr).IP.String()
+}
+
+// privateIP is localIP for a network without a route to the Internet.
+func privateIP() string {
+	interfaces, _ := net.Interfaces() // after an error, there are none
+	for _, i := range interfaces {
+		addrs, _ := i.Addrs()
+		for _, a := range addrs {
+			if n, ok := a.(*net.IPNet); ok && i.Flags&net.FlagRunning != 0 && n.IP.To4() != nil && n.IP.IsPrivate() {
+				return n.IP.String()
+			}
+		}
+	}
+	return "127.0.0.1"
 }
