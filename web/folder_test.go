@@ -151,7 +151,8 @@ func (b *tab) shows(name string) {
 func (b *tab) swipe(from, to float64) {
 	b.t.Helper()
 	for _, touch := range []input.DispatchTouchEventParams{
-		{Type: "touchStart", TouchPoints: []*input.TouchPoint{{X: from, Y: 400}}}, {Type: "touchMove", TouchPoints: []*input.TouchPoint{{X: to, Y: 410}}},
+		{Type: "touchStart", TouchPoints: []*input.TouchPoint{{X: from, Y: 400}}}, {Type: "touchMove", TouchPoints: []*input.TouchPoint{{X: (3*from + to) / 4, Y: 402}}},
+		{Type: "touchMove", TouchPoints: []*input.TouchPoint{{X: (from + to) / 2, Y: 405}}}, {Type: "touchMove", TouchPoints: []*input.TouchPoint{{X: to, Y: 410}}},
 		{Type: "touchEnd", TouchPoints: []*input.TouchPoint{}},
 	} {
 		b.do(chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
@@ -188,7 +189,7 @@ func TestFolderWithPictures(t *testing.T) {
 	b.shows("IMG_0003.jpg")
 	b.do(chromedp.KeyEvent(kb.ArrowLeft))
 	b.shows("IMG_0002.jpg")
-	b.swipe(100, 300)
+	b.swipe(100, 900) // far enough for the browser to go back
 	b.shows("IMG_0001.jpg")
 	b.swipe(300, 100)
 	b.shows("IMG_0002.jpg")
