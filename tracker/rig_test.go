@@ -63,8 +63,9 @@ type sets struct {
 	confirms         func(cid.Cid, peer.ID) (kept bool, err error) // nil if the members confirm what their reports cover
 	evicted          bool
 	author           peer.ID // of all pins
-	onlyRanges       bool    // members with refusals only publish ranges
-	fails            error   // error when pins are read
+	originErr        error
+	onlyRanges       bool  // members with refusals only publish ranges
+	fails            error // error when pins are read
 }
 
 func newSets(members ...peer.ID) *sets {
@@ -542,7 +543,7 @@ func mapStore() ds.Batching { return dssync.MutexWrap(ds.NewMapDatastore()) }
 func (s *sets) Origin(context.Context, string) (peer.ID, uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.author, 1, nil
+	return s.author, 1, s.originErr
 }
 
 func (s *sets) Temporary(cid.Cid) []peer.ID { return nil }

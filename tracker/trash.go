@@ -71,8 +71,12 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, pins []pinset.Pin) {
 	author := func() uint64 {
 		hash, err := t.authorOf(ctx, pins)
 		if err != nil && pins[0].IsPart() { // the part may have changed its owner since its pins were read
-			if current, err := t.deps.State.PinsOf(ctx, pinset.V1(pins[0].CID)); err == nil && len(current) > 0 {
-				hash, _ = t.authorOf(ctx, current)
+			current, readErr := t.deps.State.PinsOf(ctx, pinset.V1(pins[0].CID))
+			if readErr == nil && len(current) > 0 {
+				hash, err = t.authorOf(ctx, current)
+			}
+			if err != nil && pinset.KindOf(err) == pinset.KindNotFound && readErr == nil {
+				return e.AddedBy // pins that are gone count as if this peer had never seen them
 			}
 		}
 		return hash

@@ -166,3 +166,23 @@ func TestLinkFreesOnlyItsOwnData(t *testing.T) {
 		}
 	})
 }
+
+// A worker can read the pins of a part that two versions share just before both are removed.
+func TestSharedPartThatIsRemovedMeanwhileSkipsTheTrash(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, first, second := trashRig(t), newPin(testCID(1)), newPin(testCID(1))
+		first.Owner, second.Owner = pinset.PartOwner+"1", pinset.PartOwner+"2"
+		r.sets.pin(first)
+		settle(time.Minute)
+		e, err := r.ledger.Get(t.Context(), pinset.V1(first.CID))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.sets.unpin(first.CID, first.Owner)
+		r.sets.set(func() { r.sets.originErr = pinset.NotFound("removed") })
+		r.notePins(t.Context(), &e, []pinset.Pin{first, second})
+		if !skipsTrash(time.Now(), &e, memberHash(other)) {
+			t.Error("the entry no longer says who has added the part")
+		}
+	})
+}
