@@ -284,12 +284,12 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 		b.Run(node, func(b *testing.B) {
 			r := newRigOverTCP(b, 0, nil)
 			r.world = nil
-			set := map[string]string{"ipfs.node": node, "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0"}
+			set := map[string]string{"ipfs.node": node, "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"}
 			if node == "kubo" {
 				set["ipfs.api"] = kubotest.Start(b).API
 			}
 			holder := r.join(set)
-			other := r.join(map[string]string{"ipfs.node": "embedded", "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0"})
+			other := r.join(map[string]string{"ipfs.node": "embedded", "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"})
 			photos := map[string]files.Node{}
 			for i := range 10_000 {
 				content := io.Reader(strings.NewReader(fmt.Sprint(i)))
