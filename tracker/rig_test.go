@@ -202,8 +202,9 @@ func (s *sets) PinsOf(_ context.Context, c cid.Cid) ([]pinset.Pin, error) {
 		return []pinset.Pin{p}, nil // all pins of a benchmark have the same owner
 	}
 	var out []pinset.Pin
+	prefix := strings.TrimSuffix(pinset.Key(c, ""), "-")
 	for k, p := range s.pins {
-		if strings.HasPrefix(k, strings.TrimSuffix(pinset.Key(c, ""), "-")) {
+		if strings.HasPrefix(k, prefix) {
 			out = append(out, p)
 		}
 	}
