@@ -136,6 +136,10 @@ func consistent(r *rig, t *testing.T) {
 	}
 }
 
+// lastNewEffect is the number of ledger writes in about two hours. After these, the tracker only
+// retries the refused pin, once a minute.
+const lastNewEffect = 150
+
 // Every effect fails once before it happens, and once after it, with the answer lost. In
 // both cases, the process either continues or crashes and restarts.
 func TestEveryEffectFailsBeforeAndAfter(t *testing.T) {
@@ -145,7 +149,7 @@ func TestEveryEffectFailsBeforeAndAfter(t *testing.T) {
 				t.Run(fmt.Sprintf("%s %s kills=%v", kind, when, kills), func(t *testing.T) {
 					t.Parallel()
 					for n := int64(1); ; n++ {
-						if testing.Short() {
+						if testing.Short() || n > lastNewEffect {
 							n += n / 2 // 1, 3, 6, 10, 16 and so on
 						}
 						if struck := failAt(t, &injectedFault{kind: kind, when: when, n: n, kills: kills}); !struck || t.Failed() {
