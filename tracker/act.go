@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
@@ -248,6 +249,11 @@ func (t *Tracker) unpin(ctx context.Context, r *run, g *inspection, a *action) e
 	if g.fetched { // the node's owner can have fetched and pinned the same data at the same time
 		if err := t.askNode(ctx, g); err != nil || !g.isOurs(g.node) {
 			return err
+		}
+	}
+	if held := ledger.ExtentOf(a.mode); pinnedExtent(g.pins) < held {
+		if pins, err := t.deps.State.PinsOf(ctx, g.cid); err != nil || pinnedExtent(pins) >= held {
+			return err // the removal was undone during the write
 		}
 	}
 	t.setUnpinning(r)

@@ -195,3 +195,36 @@ func failAt(t *testing.T, b *injectedFault) (struck bool) {
 	})
 	return b.struck.Load()
 }
+
+// A user undoes a removal while the tracker writes to its ledger that it will delete the copy.
+func TestPinThatReturnsDuringALedgerWriteKeepsItsCopy(t *testing.T) {
+	for n := range int64(4) {
+		synctest.Test(t, func(t *testing.T) {
+			r, p := newRig(t, self, other), pinAt(testCID(1), "back", self)
+			r.node = r.world.Node()
+			r.start()
+			defer func() { r.stop() }()
+			r.sets.pin(p)
+			settle(time.Minute)
+			var writes atomic.Int64
+			r.store.(*disk).strike = func(when string) error {
+				if when == "after" && writes.Add(1) == n+1 {
+					r.sets.pin(p)
+				}
+				return nil
+			}
+			r.node.Break(ipfsclienttest.Faults{Before: func(_ context.Context, c ipfsclienttest.Call) error {
+				if c.Op == ipfsclienttest.OpUnpin && writes.Load() > n {
+					t.Errorf("the copy is deleted, although its pin has returned during write %d", n+1)
+				}
+				return nil
+			}})
+			r.sets.unpin(p.CID, "")
+			settle(time.Hour)
+			if isBack := writes.Load() > n; isBack != (r.pinned(p.CID) != "") {
+				t.Errorf("write %d: the pin is back: %v; the node has %q", n+1, isBack, r.pinned(p.CID))
+			}
+			consistent(r, t)
+		})
+	}
+}

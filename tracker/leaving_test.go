@@ -10,10 +10,20 @@ import (
 )
 
 // If a CID is pinned again while its old copy is about to be unpinned, its status is not
-// "pinned". The copy is unpinned and then fetched again for the new pin.
+// "pinned". If it is too late to keep the copy, it is unpinned and then fetched again for the new pin.
 func TestUnpinQueuedIsNotReportedAsPinned(t *testing.T) {
-	for _, mode := range []pinset.Mode{pinset.Direct, pinset.Recursive} {
-		t.Run(mode.String(), func(t *testing.T) {
+	for _, tc := range []struct {
+		mode   pinset.Mode
+		during ipfsclienttest.Op
+		let    bool
+	}{
+		{pinset.Direct, ipfsclienttest.OpPinOf, true},
+		{pinset.Recursive, ipfsclienttest.OpPinOf, false},
+		{pinset.Direct, ipfsclienttest.OpUnpin, true},
+		{pinset.Recursive, ipfsclienttest.OpUnpin, true},
+	} {
+		mode := tc.mode
+		t.Run(mode.String()+" during "+string(tc.during), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				r := newRig(t).start()
 				defer func() { r.stop() }()
@@ -25,20 +35,18 @@ func TestUnpinQueuedIsNotReportedAsPinned(t *testing.T) {
 				again.Mode = mode
 				looked, before, let := false, pinset.StatusPinned, false
 				r.node.Break(ipfsclienttest.Faults{Before: func(_ context.Context, call ipfsclienttest.Call) error {
-					switch {
-					case call.Op == ipfsclienttest.OpPinOf && !looked: // the tracker has read the pinset already
+					if call.Op == tc.during && !looked { // the tracker has read the pinset already
 						looked = true
 						r.sets.pin(again)
 						before = r.status(c).Status
-					case call.Op == ipfsclienttest.OpUnpin:
-						let = true
 					}
+					let = let || call.Op == ipfsclienttest.OpUnpin
 					return nil
 				}})
 				r.sets.unpin(c, "")
 				settle(time.Minute)
-				if !looked || !let {
-					t.Fatalf("looked at: %v, let go: %v; want both", looked, let)
+				if !looked || let != tc.let {
+					t.Fatalf("looked at: %v, let go: %v; want true and %v", looked, let, tc.let)
 				}
 				if before == pinset.StatusPinned {
 					t.Errorf("its status was %s, and then it was let go", before)

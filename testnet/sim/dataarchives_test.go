@@ -137,6 +137,7 @@ func (c *computer) pin(f *file, query string) error {
 
 func (c *computer) remove(f *file) error {
 	c.w.mu.Lock()
+	f.removed = time.Now()
 	if f.archive != nil {
 		f.archive.mayBeGone = true
 	}

@@ -53,6 +53,9 @@ func (n watchedNode) Unpin(ctx context.Context, k cid.Cid, mode pinset.Mode) err
 	err := n.Fake.Unpin(ctx, k, mode)
 	if f := w.files[k]; err == nil && held && f != nil {
 		w.noteLocked("%s deletes %s", n.c, f.name)
+		if time.Since(f.removed) < 50*time.Millisecond {
+			return nil // a restore can arrive while the request to delete the copy is on its way to the node
+		}
 		if notPinned == nil && !n.c.fetched[k].Equal(time.Now()) { // a fetch that no longer fits when it ends is undone, and never counts as a copy
 			if pin.Split {
 				n.c.checkReplacedByParts(f, pin)

@@ -57,6 +57,8 @@ type file struct {
 	size   uint64 // of all blocks
 	adding bool   // the node has the data, but the peer may still refuse it
 
+	removed time.Time // when a user last removed its pin
+
 	blocks  map[string]uint64 // sizes by multihash
 	part    bool
 	archive *archive // nil unless the file is a folder that can be split
