@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -80,6 +81,25 @@ func TestNoMachinePaths(t *testing.T) {
 		for i, line := range strings.Split(string(text), "\n") {
 			if m := pattern.FindString(line); m != "" {
 				t.Errorf("%s:%d: %q exists only on one machine", file, i+1, m)
+			}
+		}
+	}
+}
+
+// TestLinksInDocuments finds links and pictures that point to a file that does not exist.
+func TestLinksInDocuments(t *testing.T) {
+	link := regexp.MustCompile(`\]\(([^)#:\s]+)[)#]`)
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
+		documents, _ := filepath.Glob(pattern) // the patterns are valid
+		for _, document := range documents {
+			text, err := os.ReadFile(document)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range link.FindAllSubmatch(text, -1) {
+				if _, err := os.Stat(filepath.Join(filepath.Dir(document), string(m[1]))); err != nil {
+					t.Errorf("%s: %v", document, err)
+				}
 			}
 		}
 	}
