@@ -17,10 +17,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/p2p/discovery/mdns"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/libp2p/go-libp2p/p2p/protocol/holepunch"
+	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
 	ma "github.com/multiformats/go-multiaddr"
+	"github.com/multiformats/go-multistream"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 )
@@ -160,6 +163,46 @@ func (n *Network) closeRelayed() {
 			_ = n.host.Network().ClosePeer(s.ID)
 		}
 	}
+}
+
+// probeTimeout is the time that a connection has to answer when another one is known to work.
+const probeTimeout = 3 * time.Second
+
+// closeDead closes the connections that do not answer, after a connection to the same peer
+// has proved to work. It returns at once.
+//
+// A connection can die without notice: when a laptop moves to another network, or when
+// `pinfold join` has dialed several addresses and exits. libp2p needs 30 seconds to find that
+// out. Until then, it prefers the connection with the most streams, which is often the dead one.
+func (n *Network) closeDead(ctx context.Context, working network.Conn) {
+	p := working.RemotePeer()
+	if working.Stat().Limited || n.gater.Status(p) == unknownPeer && !n.deps.Authority().IsAdmitted(p) {
+		return
+	}
+	for _, c := range n.host.Network().ConnsToPeer(p) {
+		if c.ID() == working.ID() {
+			continue
+		}
+		n.spawn(func() {
+			if isSilent(ctx, c) && !working.IsClosed() {
+				n.log.Debug("closed a connection that does not answer", "peer", p, "addr", c.RemoteMultiaddr())
+				_ = c.Close()
+				n.queueExchange(p) // an exchange may have got lost on the connection
+			}
+		})
+	}
+}
+
+// isSilent reports whether nothing comes back over a connection. A refusal counts as an answer.
+func isSilent(ctx context.Context, c network.Conn) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if s, err := c.NewStream(ctx); err == nil {
+		defer func() { _ = s.Reset() }()
+		defer context.AfterFunc(ctx, func() { _ = s.Reset() })()
+		_ = multistream.SelectProtoOrFail(protocol.ID(ping.ID), s)
+	}
+	return errors.Is(ctx.Err(), context.DeadlineExceeded)
 }
 
 // disconnectStrangers closes connections to unknown peers that have been open for too

@@ -185,6 +185,7 @@ func (n *Network) Run(ctx context.Context) (err error) {
 	var loops sync.WaitGroup
 	loops.Go(func() { n.publish(ctx, topic) })
 	loops.Go(func() { n.restoreSubscriptions(ctx, topic) })
+	loops.Go(func() { n.awaitSubscriptions(ctx, topic) })
 	loops.Go(func() { n.watchConnections(ctx, events) })
 	for _, loop := range []func(context.Context){n.processInbox, n.maintain, n.findMembers, n.reserveAtMembers} {
 		loops.Go(func() { loop(ctx) })
@@ -252,6 +253,7 @@ func (n *Network) watchConnections(ctx context.Context, events event.Subscriptio
 			switch e := e.(type) {
 			case event.EvtPeerIdentificationCompleted:
 				n.nat.observe(e.Conn, e.ObservedAddr)
+				n.closeDead(ctx, e.Conn)
 				if n.gater.Status(e.Peer) == memberPeer {
 					n.queueExchange(e.Peer)
 				}

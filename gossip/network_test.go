@@ -5,9 +5,15 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 )
@@ -63,6 +69,76 @@ func TestMemberReconnectsIfPubsubForgetsIt(t *testing.T) {
 		awaitConnected(t, a, b)
 		a.Announce(a.log.write([]byte("new")))
 		awaitAgreement(t, a, b)
+	})
+}
+
+// hearsSoon checks that announcements arrive in both directions, well before the next regular exchange.
+func hearsSoon(t *testing.T, a, b *testPeer) {
+	t.Helper()
+	for _, from := range []*testPeer{a, b} {
+		from.Announce(from.log.write([]byte(from.ID())))
+		time.Sleep(time.Second)
+		if a.log.size() != b.log.size() {
+			t.Fatalf("the members have %d and %d deltas", a.log.size(), b.log.size())
+		}
+	}
+}
+
+func TestDeadConnectionDoesNotHideALiveOne(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 2)
+		a := c.start(c.keys[0], nil)
+		old := c.start(c.keys[1], bootstrap(a))
+		awaitConnected(t, a, old)
+		time.Sleep(time.Second)
+		c.net.Divide(c.net.HostConfig(2)) // the member's connection dies without notice
+		defer c.net.Divide()
+		b := c.start(c.keys[1], bootstrap(a))
+		time.Sleep(probeTimeout + resubscribeTime + 5*time.Second)
+		hearsSoon(t, a, b)
+	})
+}
+
+func TestSecondConnectionLeavesALiveOneOpen(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 2)
+		a := c.start(c.keys[0], nil)
+		awaitConnected(t, a, c.start(c.keys[1], bootstrap(a)))
+		first := a.host.Network().ConnsToPeer(c.keys[1].ID())[0]
+		awaitConnected(t, c.start(c.keys[1], bootstrap(a)))
+		time.Sleep(probeTimeout + time.Second)
+		if first.IsClosed() {
+			t.Error("the first connection is closed")
+		}
+	})
+}
+
+// deafHost fails to open its first pubsub stream.
+type deafHost struct {
+	host.Host
+	failed atomic.Bool
+}
+
+func (h *deafHost) NewStream(ctx context.Context, p peer.ID, protocols ...protocol.ID) (network.Stream, error) {
+	if strings.HasPrefix(string(protocols[0]), "/meshsub/") && !h.failed.Swap(true) {
+		return nil, network.ErrReset
+	}
+	return h.Host.NewStream(ctx, p, protocols...)
+}
+
+func TestMemberReconnectsIfPubsubCannotOpenItsStream(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 2)
+		a := c.start(c.keys[0], func(cfg *Config, _ *Deps) {
+			newHost := cfg.NewHost
+			cfg.NewHost = func(opts ...libp2p.Option) (host.Host, error) {
+				h, err := newHost(opts...)
+				return &deafHost{Host: h}, err
+			}
+		})
+		b := c.start(c.keys[1], bootstrap(a))
+		time.Sleep(2*subscribeTime + 2*time.Second)
+		hearsSoon(t, a, b)
 	})
 }
 

@@ -152,6 +152,26 @@ func (n *Network) restoreSubscriptions(ctx context.Context, topic *pubsub.Topic)
 	}
 }
 
+// subscribeTime is the minimum time that a peer has to subscribe after it has connected.
+const subscribeTime = 10 * time.Second
+
+// awaitSubscriptions reconnects to peers that have not subscribed. If pubsub fails to open
+// its stream, it tries again only on a new connection.
+func (n *Network) awaitSubscriptions(ctx context.Context, topic *pubsub.Topic) {
+	var late []peer.ID
+	for wait.Sleep(ctx, subscribeTime) == nil {
+		subscribed := topic.ListPeers()
+		missing := slices.DeleteFunc(n.connected(), func(p peer.ID) bool { return slices.Contains(subscribed, p) })
+		late = slices.DeleteFunc(missing, func(p peer.ID) bool {
+			if !slices.Contains(late, p) {
+				return false
+			}
+			_ = n.host.Network().ClosePeer(p)
+			return true
+		})
+	}
+}
+
 // publisher records what this peer has sent on the topic, to decide what it must send
 // next.
 type publisher struct {
@@ -193,6 +213,14 @@ func (n *Network) publish(ctx context.Context, topic *pubsub.Topic) {
 			n.send(ctx, topic, &p, m)
 		}
 		if current := n.deps.Authority(); current != authority {
+			if current.IsMember(n.ID()) && !authority.IsMember(n.ID()) {
+				// The others refuse this peer's requests until they have its member record. A
+				// new connection may not carry the messages of the topic yet.
+				connected := n.connected()
+				for _, p := range connected[:min(len(connected), maxExchanges)] {
+					n.queueExchange(p)
+				}
+			}
 			authority = current
 			removed := slices.DeleteFunc(n.host.Network().Peers(), func(p peer.ID) bool { return !current.EverMember(p) || n.gater.Status(p) != unknownPeer })
 			if len(removed) > 0 && wait.Sleep(ctx, farewellTime) == nil {
