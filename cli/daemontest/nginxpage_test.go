@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
@@ -31,7 +30,7 @@ func newBrowser(t *testing.T) browser {
 	if i < 0 {
 		t.Skip("Chromium is not installed")
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*clitest.Patience) // longer than a wait, whose error says what the page shows
 	ctx, stop := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(names[i]), chromedp.Flag("no-sandbox", os.Geteuid() == 0),
 		chromedp.Flag("ignore-certificate-errors", true), chromedp.Flag("no-proxy-server", true), chromedp.Flag("host-resolver-rules", "MAP * 127.0.0.1"))...)
 	ctx, _ = chromedp.NewContext(ctx)
@@ -150,7 +149,7 @@ func testPageBehindNginx(t *testing.T, p clitest.Peer, public string) {
 
 	b.open(session + "/web/computer")
 	b.check("log out", `document.querySelector('form[action$="/web/logout"] button').click()`)
-	b.sees("pinfold web")
+	b.sees("To get a new link") // the next address would otherwise cancel the request
 	b.open(session + "/")
 	b.sees("To get a new link")
 }
