@@ -49,6 +49,7 @@ type Fake struct {
 
 	faults         atomic.Pointer[Faults]
 	down           atomic.Bool
+	diskFailed     atomic.Bool
 	otherPrograms  atomic.Uint64 // disk space that other programs use, in bytes
 	simulatedBytes atomic.Uint64 // total size of the stored parts of all simulated DAGs, in bytes
 
@@ -187,6 +188,9 @@ func (f *Fake) usedLocked() uint64 {
 // local returns a block that the node has stored. It does not find simulated DAGs,
 // because they have no blocks.
 func (f *Fake) local(c cid.Cid) (blocks.Block, error) {
+	if err := f.diskError(); err != nil {
+		return nil, err
+	}
 	f.mu.Lock()
 	b := f.blocks
 	f.mu.Unlock()
@@ -234,6 +238,7 @@ type counted struct {
 	fake  *Fake
 	mu    sync.Mutex
 	total atomic.Uint64
+	bad   sync.Map // the CIDs of the blocks that cannot be read, by their multihashes
 }
 
 func (s *counted) Put(ctx context.Context, b blocks.Block) error {
@@ -243,6 +248,9 @@ func (s *counted) Put(ctx context.Context, b blocks.Block) error {
 func (s *counted) PutMany(ctx context.Context, bs []blocks.Block) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.fake.diskError(); err != nil {
+		return err
+	}
 	for _, b := range bs {
 		if has, err := s.Has(ctx, b.Cid()); err != nil || has {
 			continue
@@ -268,6 +276,7 @@ func (s *counted) DeleteBlock(ctx context.Context, c cid.Cid) error {
 		return err
 	}
 	s.total.Add(-uint64(size))
+	s.bad.Delete(string(c.Hash()))
 	return s.Blockstore.DeleteBlock(ctx, c)
 }
 

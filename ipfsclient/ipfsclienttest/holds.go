@@ -8,14 +8,14 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 )
 
-// Holds reports whether the node has a pin of a DAG and all of its blocks. It also works while
-// the node is stopped, and does not count as a call.
+// Holds reports whether the node has a pin of a DAG and can read all of its blocks. It also
+// works while the node is stopped, and does not count as a call.
 func (f *Fake) Holds(c cid.Cid) bool {
 	f.mu.Lock()
 	p, pinned := f.pins[c]
 	f.mu.Unlock()
 	if !pinned || p.simulated {
-		return pinned && !p.lost
+		return pinned && !p.lost && !f.diskFailed.Load()
 	}
 	links := func(ctx context.Context, c cid.Cid) ([]*ipld.Link, error) {
 		n, err := f.dag().offline.Get(ctx, c)

@@ -27,6 +27,9 @@ func (f *Fake) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 			return ended(call, context.Cause(ctx))
 		}
 		defer f.gcLock.Release(1)
+		if err := f.diskError(); err != nil {
+			return err
+		}
 		if err := f.dropForRepin(c, opts.Mode); err != nil {
 			return err
 		}

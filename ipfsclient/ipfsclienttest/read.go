@@ -67,6 +67,9 @@ func (f *Fake) DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (size p
 }
 
 func (f *Fake) dagSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error) {
+	if err := f.diskError(); err != nil {
+		return pinset.Progress{}, err
+	}
 	f.mu.Lock()
 	p, ok := f.pins[c]
 	f.mu.Unlock()
@@ -164,7 +167,7 @@ func (f *Fake) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	}
 }
 
-// Verify implements ipfsclient.Storage. The fake has no damaged blocks.
+// Verify implements ipfsclient.Storage. It finds nothing, so the caller must read the blocks itself.
 func (f *Fake) Verify(context.Context) iter.Seq2[cid.Cid, error] {
 	return func(func(cid.Cid, error) bool) {}
 }
@@ -174,6 +177,9 @@ func (f *Fake) sweep(ctx context.Context) ([]cid.Cid, error) {
 		return nil, ended(Call{Op: OpGC}, context.Cause(ctx))
 	}
 	defer f.gcLock.Release(gcAlone)
+	if err := f.diskError(); err != nil {
+		return nil, err
+	}
 	var removed []cid.Cid
 	f.mu.Lock()
 	for c, n := range f.unpinned {
