@@ -17,16 +17,25 @@ import (
 )
 
 // GC deletes the blocks that neither a pin nor the mutable file system (MFS) needs, except
-// those of running calls of Add and Pin. If it cannot read a pinned block, it deletes
+// found data and those of running calls of Add and Pin. If it cannot read a pinned block, it deletes
 // nothing, because the block could link to others that must be kept.
 func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
-	return n.store.Collect(ctx, n.neededBlocks)
+	return func(yield func(cid.Cid, error) bool) {
+		if err := n.searchUnlisted(ctx); err != nil {
+			yield(cid.Undef, err)
+			return
+		}
+		n.store.Collect(ctx, n.neededBlocks)(yield)
+	}
 }
 
 // RemoveBlocks deletes those of the given blocks that GC would delete. It returns one result
 // for each block: nil if it was deleted, ipld.ErrNotFound, or the reason why it was kept. If
 // err is not nil, nothing was deleted.
 func (n *Node) RemoveBlocks(ctx context.Context, blocks []cid.Cid) (results []error, err error) {
+	if err := n.searchUnlisted(ctx); err != nil {
+		return nil, err
+	}
 	results, err = n.store.Remove(ctx, n.neededBlocks, blocks)
 	for i, result := range results {
 		if errors.Is(result, store.ErrNeeded) {
@@ -46,23 +55,44 @@ func (n *Node) whyNeeded(ctx context.Context, c cid.Cid) error {
 	if pin, err := n.PinAbove(ctx, c, func(cid.Cid) bool { return true }); err == nil {
 		return fmt.Errorf("pinned via %s", pin)
 	}
-	return errors.New("needed by a pin, by ipfs files, or by a command that is still running")
+	return errors.New("needed by a pin, by ipfs files, by data that pinfold unlisted shows, or by a command that is still running")
 }
 
+// neededBlocks returns the blocks that must stay. It fails if the node cannot be sure that all
+// others are garbage.
 func (n *Node) neededBlocks(ctx context.Context) (*store.BlockSet, error) {
+	if err := n.CheckMark(); err != nil {
+		return nil, err
+	}
+	return n.listedBlocks(ctx, false)
+}
+
+// listedBlocks returns the blocks of the found data, the pins and the MFS.
+func (n *Node) listedBlocks(ctx context.Context, ignoreMissing bool) (*store.BlockSet, error) {
 	needed := store.NewBlockSet()
-	for pin, err := range n.pins.all(ctx) {
-		if err == nil {
-			err = n.markPin(ctx, needed, pin)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read pins: %w", err)
-		}
+	if err := n.markPins(ctx, needed, pinsBucket, ignoreMissing); err != nil {
+		return nil, fmt.Errorf("read pins: %w", err)
+	}
+	if err := n.markPins(ctx, needed, foundBucket, true); err != nil {
+		return nil, fmt.Errorf("read found data: %w", err)
 	}
 	if err := n.markMFS(ctx, needed); err != nil {
 		return nil, fmt.Errorf("read MFS: %w", err)
 	}
 	return needed, nil
+}
+
+func (n *Node) markPins(ctx context.Context, needed *store.BlockSet, bucket []byte, ignoreMissing bool) error {
+	for pin, err := range n.pins.allIn(ctx, bucket) {
+		if err != nil {
+			return err
+		}
+		pin.incomplete = pin.incomplete || ignoreMissing
+		if err := n.markPin(ctx, needed, pin); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (n *Node) markPin(ctx context.Context, needed *store.BlockSet, pin pinRecord) error {

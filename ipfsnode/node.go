@@ -34,6 +34,7 @@ import (
 type Config struct {
 	Dir        string                // directory with the node's data; only one process at a time can use it
 	Blocks     string                // directory with the blocks; its parent directory must exist
+	Member     string                // name of the member, for the mark in Blocks
 	Listen     []ma.Multiaddr        // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
 	StorageMax func() uint64         // returns the maximum total size of all blocks in bytes, where 0 means no limit; called before each new block is stored
 	MakeRoom   func(context.Context) // called when Add has reached StorageMax; it can unpin data, which is then collected; may be nil
@@ -65,6 +66,9 @@ type Node struct {
 
 	announcer *announcer // nil if the node does not use the public network
 
+	folder    folder
+	searching chan struct{} // held while searchUnlisted runs
+
 	damage  damage
 	autoGC  autoGC
 	garbage atomic.Uint64 // number of events that could have left garbage: removed pins, changes of the MFS, and failed adds and pins
@@ -77,7 +81,7 @@ func New(cfg Config) (n *Node, err error) {
 		return nil, errors.New("an isolated IPFS node cannot use the public network")
 	}
 	cfg.Log = cfg.Log.With("component", "ipfsnode")
-	n = &Node{cfg: cfg, mfsLock: make(chan struct{}, 1)}
+	n = &Node{cfg: cfg, mfsLock: make(chan struct{}, 1), searching: make(chan struct{}, 1)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.Close())
@@ -105,6 +109,12 @@ func New(cfg Config) (n *Node, err error) {
 	if err != nil {
 		return n, err
 	}
+	if err := n.lockFolder(); err != nil { // a new folder could not be locked earlier
+		return n, err
+	}
+	if err := n.ownFolder(); err != nil {
+		return n, err
+	}
 	if n.swarm, err = newSwarm(cfg, key, n.store); err != nil {
 		return n, fmt.Errorf("start network of the IPFS node: %w", err)
 	}
@@ -123,16 +133,17 @@ func New(cfg Config) (n *Node, err error) {
 }
 
 // checkBlocks returns an error if the blocks are on a disk that is not mounted. Without
-// this check, the node would fetch everything again, and fill the wrong disk.
+// this check, the node would fetch everything again, and fill the wrong disk. It also locks a
+// block folder that exists.
 func (n *Node) checkBlocks() error {
 	if store.Exists(n.cfg.Blocks) {
-		return nil
+		return n.lockFolder()
 	}
 	disk := filepath.Dir(n.cfg.Blocks)
 	if _, err := os.Stat(disk); err != nil {
 		return pinset.Errorf(pinset.KindUnavailable, "open the blocks of the IPFS node: %w", err).WithHint("mount the disk. If it is mounted and new, create the directory: mkdir %s", disk)
 	}
-	pins, _, err := n.pins.page([]byte{0})
+	pins, _, err := n.pins.page(pinsBucket, []byte{0})
 	if err != nil || len(pins) == 0 {
 		return err
 	}
@@ -148,7 +159,10 @@ func (n *Node) Close() error {
 		errs = append(errs, n.swarm.close())
 	}
 	if n.store != nil {
-		errs = append(errs, n.store.Close())
+		errs = append(errs, n.store.Close(), n.closeFolder())
+	}
+	if n.folder.lock != nil {
+		errs = append(errs, n.folder.lock.Close())
 	}
 	if n.pins != nil {
 		errs = append(errs, n.pins.db.Close())
@@ -167,6 +181,11 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wg.Go(func() { n.verifySlowly(ctx) })
+	wg.Go(func() {
+		if err := n.searchUnlisted(ctx); err != nil && ctx.Err() == nil {
+			n.cfg.Log.Warn("cannot look for data that no pin lists, will retry before the next garbage collection", "err", err)
+		}
+	})
 	if n.announcer != nil {
 		wg.Go(func() { n.announcer.run(ctx) })
 	}
@@ -179,6 +198,9 @@ func (n *Node) Run(ctx context.Context) error {
 		n.swarm.dropFormerMembers()
 		if n.nearlyFull() {
 			n.makeSpace(ctx)
+		}
+		if err := n.renewList(); err != nil {
+			n.cfg.Log.Debug("cannot write the list of pins next to the blocks, will retry", "err", err)
 		}
 		err := n.store.Checkpoint()
 		if start := time.Now(); err == nil && start.After(nextCheck) {

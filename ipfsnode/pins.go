@@ -17,6 +17,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/pinfold/pinfold/internal/blockdir"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
@@ -29,7 +30,8 @@ type pins struct{ db *bolt.DB }
 // Buckets of the database.
 var (
 	pinsBucket  = []byte("pins")  // pins; the keys are CIDs, and the values are the results of pinRecord.encode
-	stateBucket = []byte("state") // other data, under the keys mfsKey and uncheckedKey
+	foundBucket = []byte("found") // roots of found data, in the same form as pins
+	stateBucket = []byte("state") // other data, under the keys mfsKey, uncheckedKey, folderKey and searchKey
 )
 
 func openPins(dir string) (*pins, error) {
@@ -42,7 +44,8 @@ func openPins(dir string) (*pins, error) {
 	err = p.change(func(tx *bolt.Tx) error {
 		_, err1 := tx.CreateBucketIfNotExists(pinsBucket)
 		_, err2 := tx.CreateBucketIfNotExists(stateBucket)
-		return errors.Join(err1, err2)
+		_, err3 := tx.CreateBucketIfNotExists(foundBucket)
+		return errors.Join(err1, err2, err3)
 	})
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
@@ -144,13 +147,18 @@ func (p *pins) checkAdded(c cid.Cid, name string) (done bool, err error) {
 	return old.mode == pinset.Recursive, nil
 }
 
-func (p *pins) put(r pinRecord) error {
-	return p.change(func(tx *bolt.Tx) error {
+// put stores a pin. It returns the roots of the found data that the pin keeps from now on.
+func (p *pins) put(r pinRecord) (replaced []cid.Cid, err error) {
+	err = p.change(func(tx *bolt.Tx) (err error) {
 		if err := checkMode(tx, r.cid, r.mode); err != nil {
+			return err
+		}
+		if replaced, err = replaceFound(tx, r); err != nil {
 			return err
 		}
 		return tx.Bucket(pinsBucket).Put(r.cid.Bytes(), r.encode())
 	})
+	return replaced, err
 }
 
 func (p *pins) markIncomplete(c cid.Cid) error {
@@ -191,12 +199,14 @@ func checkMode(tx *bolt.Tx, c cid.Cid, mode pinset.Mode) error {
 // all yields the direct and recursive pins, including those that have lost blocks. The
 // database is not locked between two pins, so the caller can take any time for each of
 // them.
-func (p *pins) all(ctx context.Context) iter.Seq2[pinRecord, error] {
+func (p *pins) all(ctx context.Context) iter.Seq2[pinRecord, error] { return p.allIn(ctx, pinsBucket) }
+
+func (p *pins) allIn(ctx context.Context, bucket []byte) iter.Seq2[pinRecord, error] {
 	return func(yield func(pinRecord, error) bool) {
 		for next := []byte{0}; next != nil; {
 			var page []pinRecord
 			var err error
-			if page, next, err = p.page(next); err == nil {
+			if page, next, err = p.page(bucket, next); err == nil {
 				err = ctx.Err()
 			}
 			if err != nil {
@@ -214,9 +224,9 @@ func (p *pins) all(ctx context.Context) iter.Seq2[pinRecord, error] {
 
 // page returns up to 100 pins, and the key at which the next page begins. This key is nil
 // if there are no more pins.
-func (p *pins) page(first []byte) (page []pinRecord, next []byte, err error) {
+func (p *pins) page(bucket, first []byte) (page []pinRecord, next []byte, err error) {
 	err = p.db.View(func(tx *bolt.Tx) error {
-		cursor := tx.Bucket(pinsBucket).Cursor()
+		cursor := tx.Bucket(bucket).Cursor()
 		key, value := cursor.Seek(first)
 		for ; key != nil && len(page) < 100; key, value = cursor.Next() {
 			r, err := decodePin(key, value)
@@ -268,11 +278,22 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 }
 
 func (n *Node) storePin(r pinRecord) error {
-	err := n.pins.put(r)
-	if err == nil && n.announcer != nil {
+	n.folder.mu.RLock()
+	defer n.folder.mu.RUnlock()
+	replaced, err := n.pins.put(r)
+	if err != nil {
+		return err
+	}
+	n.listLine(r.line())
+	for _, c := range replaced {
+		if c != r.cid {
+			n.listLine(blockdir.Line{CID: c, Removed: true})
+		}
+	}
+	if n.announcer != nil {
 		n.announcer.announceSoon(r)
 	}
-	return err
+	return nil
 }
 
 type dagFetch struct {
@@ -353,7 +374,15 @@ func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("unpin %s: %w", c, err)
 	}
+	n.folder.mu.RLock()
+	defer n.folder.mu.RUnlock()
+	if _, err := n.PinOf(ctx, c); err == nil {
+		n.listLine(blockdir.Line{CID: c, Removed: true}) // first, so that a crash does not turn the pin into found data
+	}
 	err := n.pins.remove(c, mode)
+	if err != nil {
+		n.folder.outdated.Store(true)
+	}
 	n.garbage.Add(1)
 	return err
 }

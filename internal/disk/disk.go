@@ -5,6 +5,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,7 +17,15 @@ import (
 
 // WriteFile creates or replaces a file that only the owner can read. After a crash or a
 // power failure, the file has either the old or the new content.
-func WriteFile(path string, content []byte) (err error) {
+func WriteFile(path string, content []byte) error {
+	return WriteStream(path, func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
+	})
+}
+
+// WriteStream is like WriteFile, for content that a function writes.
+func WriteStream(path string, write func(io.Writer) error) (err error) {
 	dir := filepath.Dir(path)
 	f, err := os.CreateTemp(dir, ".new-*") // CreateTemp gives the file the mode 0600
 	if err != nil {
@@ -31,7 +40,7 @@ func WriteFile(path string, content []byte) (err error) {
 		}
 		err = fmt.Errorf("write %s: %w", path, err)
 	}()
-	_, err = f.Write(content)
+	err = write(f)
 	if err == nil {
 		err = f.Sync()
 	}

@@ -40,6 +40,33 @@ func (s *Store) Collect(ctx context.Context, mark func(context.Context) (*BlockS
 	}
 }
 
+// Unneeded returns the blocks that Collect would delete.
+func (s *Store) Unneeded(ctx context.Context, mark func(context.Context) (*BlockSet, error)) (blocks []cid.Cid, err error) {
+	unlock, err := s.lockDeletions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	s.setCollecting(true)
+	defer s.setCollecting(false)
+	needed, err := mark(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for c, err := range s.All(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if !needed.Has(c.Hash()) && !s.protected(c.Hash()) {
+			blocks = append(blocks, c)
+		}
+	}
+	return blocks, nil
+}
+
+// HasBlocks reports whether the store may contain blocks.
+func (s *Store) HasBlocks() bool { return hasBlocks(s.cfg.Dir) }
+
 // ErrNeeded means that Remove has kept a block.
 var ErrNeeded = errors.New("the block is needed")
 

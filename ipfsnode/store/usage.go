@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -73,8 +74,8 @@ func (u *usage) open(dir string) error {
 // hasBlocks reports whether the directory contains subdirectories of flatfs, whose names
 // have two characters.
 func hasBlocks(dir string) bool {
-	found, _ := filepath.Glob(filepath.Join(dir, "??")) // fails only if the pattern is invalid
-	return len(found) > 0
+	entries, err := os.ReadDir(dir)
+	return err != nil || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return len(e.Name()) == 2 })
 }
 
 // isExact reports whether the total size of all blocks is known exactly. After a crash,

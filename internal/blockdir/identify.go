@@ -1,0 +1,43 @@
+package blockdir
+
+import (
+	"github.com/ipfs/boxo/ipld/merkledag"
+	ft "github.com/ipfs/boxo/ipld/unixfs"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	_ "github.com/ipld/go-ipld-prime/codec/dagcbor" // registers the codec
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/internal/unixfs"
+)
+
+// Identify guesses the CID of a block, whose file tells only its hash. It also returns the links
+// in the block.
+func Identify(hash multihash.Multihash, data []byte) (cid.Cid, []*ipld.Link) {
+	if links, isPart := parts.LinksOf(data); isPart {
+		return cid.NewCidV1(cid.DagProtobuf, hash), links
+	}
+	if nd, err := merkledag.DecodeProtobuf(data); err == nil && isUnixFS(nd) {
+		return protobufCID(hash, nd.Links()), nd.Links()
+	}
+	asCBOR := cid.NewCidV1(cid.DagCBOR, hash)
+	if nd, err := unixfs.DecodeNode(asCBOR, data); err == nil && len(nd.Links()) > 0 {
+		return asCBOR, nd.Links()
+	}
+	return cid.NewCidV1(cid.Raw, hash), nil
+}
+
+func isUnixFS(nd *merkledag.ProtoNode) bool {
+	_, err := ft.FSNodeFromBytes(nd.Data())
+	return err == nil
+}
+
+// protobufCID chooses version 0, as `ipfs add` does, unless the hash or the links tell otherwise.
+func protobufCID(hash multihash.Multihash, links []*ipld.Link) cid.Cid {
+	v0, err := cid.Cast(hash)
+	if err != nil || v0.Version() != 0 || len(links) > 0 && links[0].Cid.Version() == 1 {
+		return cid.NewCidV1(cid.DagProtobuf, hash)
+	}
+	return v0
+}
