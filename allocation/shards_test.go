@@ -99,3 +99,31 @@ func TestCodeNeedsEnoughMembersAndHomes(t *testing.T) {
 		}
 	}
 }
+
+func TestIndexIsOnEveryMemberThatCanGetAPart(t *testing.T) {
+	v, two := viewInHomes(9, 3), pinset.Replication{Min: 2, Max: 2}
+	for name, c := range map[string]struct {
+		item    Item
+		holders int
+	}{
+		"two copies":         {Item{Replication: two}, 9},
+		"the policy's":       {Item{}, 9},
+		"one named member":   {Item{Replication: two, Include: []peer.ID{"0/0"}}, 9},
+		"only named members": {Item{Replication: two, Include: []peer.ID{"0/0", "1/1"}}, 2},
+		"a tag of nobody":    {Item{Replication: two, Tags: []string{"ssd"}}, 0},
+	} {
+		part := c.item
+		part.Place = PlaceFor(name)
+		index := part
+		index.Index = true
+		got, want := v.Allocate(index), v.Allocate(part)
+		if len(got.Holders) != c.holders || got.Required != want.Required || got.Short != want.Short {
+			t.Errorf("%s: the index gets %+v, want %d holders and the minimum of %+v", name, got, c.holders, want)
+		}
+		for _, m := range v.Members() {
+			if v.Holds(m.ID, index) != slices.Contains(got.Holders, m.ID) {
+				t.Errorf("%s: Holds and Allocate disagree about %q", name, m.ID)
+			}
+		}
+	}
+}

@@ -116,7 +116,7 @@ func TestBeingOnlineIsNotAnInput(t *testing.T) {
 	got := [][]string{fields(Member{}), fields(Item{}), fields(Policy{})}
 	want := [][]string{
 		{"ID", "Cap", "DailyCap", "Domains", "Tags", "Mirror", "Mirrors", "State", "Incarnation", "Replaces"},
-		{"Hash", "Salt", "Place", "Replication", "Tags", "Include", "Size", "Split", "Raid", "Shard"},
+		{"Hash", "Salt", "Place", "Replication", "Tags", "Include", "Size", "Split", "Raid", "Shard", "Index"},
 		{"FillDays", "StrictShare", "MirrorsCount", "Replication"},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -23,12 +23,13 @@ type Item struct {
 	Split       bool                // the data is in parts, so the pin itself has no holders
 	Raid        pinset.Raid         // erasure code of a split pin or a shard
 	Shard       uint8               // number of a shard in its stripe, counted from 1; 0 for other pins
+	Index       bool                // a part without which the other parts cannot be read
 }
 
 // ItemOf returns the Item of a pin. size is the published size of the DAG, or 0.
 func ItemOf(p pinset.Pin, size uint64) Item {
 	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, Size: max(p.Size, size),
-		Split: p.Split, Raid: p.Raid, Shard: p.Shard}
+		Split: p.Split, Raid: p.Raid, Shard: p.Shard, Index: p.Index}
 }
 
 // PlaceOf returns the place that gives another CID the same holders as a pin has.
@@ -229,6 +230,9 @@ func (v *View) query(it *Item) query {
 	}
 	if v.policy.MirrorsCount && !q.every && q.shards == 0 {
 		q.max = max(0, q.max-len(q.mirrors))
+	}
+	if it.Index && q.copies() > 0 { // any member can get a part, so each gets an extra copy of the index
+		q.max = max(q.max, len(v.members))
 	}
 	return q
 }

@@ -115,6 +115,8 @@ func (p Pin) validateSplit() error {
 		return Invalid("pin %s: only a recursive pin can be split", p.CID)
 	case p.Raid != 0 && !p.Raid.isValid(), int(p.Shard) > p.Raid.Shards(), p.Shard > 0 && !p.IsPart(), p.Raid != 0 && p.Shard == 0 && !p.Split:
 		return Invalid("pin %s: invalid shard %d of the code %s", p.CID, p.Shard, p.Raid)
+	case p.Index && (!p.IsPart() || p.Shard > 0):
+		return Invalid("pin %s: only a part that is no shard can belong to the index", p.CID)
 	case err != nil, p.Scale > MaxScale, (p.Manifest == "") != (p.Parts == 0), !p.Split && (p.Scale > 0 || p.Parts > 0):
 		return Invalid("pin %s: the description of its parts is invalid", p.CID)
 	}

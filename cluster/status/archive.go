@@ -84,6 +84,7 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset
 type partCopies struct {
 	pin             pinset.Pin
 	needed          int
+	most            int // limit up to which copies count, or 0
 	holders, online []peer.ID
 
 	members []peer.ID // unlike holders, all members that have reported the part
@@ -132,6 +133,9 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 func newPartCopies(view *allocation.View, p pinset.Pin, holdings []pinset.Holding, offline map[peer.ID]time.Time) partCopies {
 	placed := view.Allocate(allocation.ItemOf(p, 0))
 	c := partCopies{pin: p, needed: max(1, placed.Required+placed.Short)}
+	if p.Index { // its further copies say nothing about how safe the data is
+		c.most = max(0, view.CopiesOf(allocation.ItemOf(p, 0)).Max)
+	}
 	for _, h := range holdings {
 		if h.Status == pinset.StatusPinned {
 			c.members = append(c.members, h.Peer)
@@ -189,7 +193,7 @@ func countArchive(parent pinset.Pin, all []partCopies) *pinset.Archive {
 		if c.pin.Shard > 0 {
 			stripes[c.pin.Place] = append(stripes[c.pin.Place], c)
 		} else {
-			count(all[i:i+1], len(c.holders), c.needed, len(c.online) > 0)
+			count(all[i:i+1], min(len(c.holders), cmp.Or(c.most, len(c.holders))), c.needed, len(c.online) > 0)
 		}
 	}
 	for _, shards := range stripes {

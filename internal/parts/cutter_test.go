@@ -71,6 +71,11 @@ func TestPartsContainTheDAGAndTheManifestListsThem(t *testing.T) {
 	if err != nil || !slices.EqualFunc(listed, made, func(l Listing, p Part) bool { return l == p.Listing }) {
 		t.Errorf("the manifest lists %d of %d parts: %v", len(listed), len(made), err)
 	}
+	for _, l := range listed {
+		if got := ListingOf(l.Pin(parent)); got != l {
+			t.Errorf("the pin of the part %+v describes it as %+v", l, got)
+		}
+	}
 	parent.Parts--
 	if _, err := ReadManifest(t.Context(), readerOf(blocks), parent); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("with a wrong number of parts: %v", err)
@@ -87,7 +92,8 @@ func fetchedPercent(t testing.TB, raid pinset.Raid, layout pinset.Layout) float6
 	view, held := allocation.NewView(members, allocation.Policy{}), map[string]bool{}
 	fetch := func(made []Part) (bytes uint64) {
 		for _, p := range made {
-			for _, id := range view.Allocate(allocation.ItemOf(p.Pin(parent), 0)).Holders {
+			placed := view.Allocate(allocation.ItemOf(p.Pin(parent), 0))
+			for _, id := range placed.Holders[:placed.Required] { // without the extra copies of the index
 				for _, e := range p.Entries {
 					if key := string(id) + e.CID.KeyString(); !held[key] {
 						held[key], bytes = true, bytes+e.Size

@@ -320,13 +320,20 @@ func TestAddContinues(t *testing.T) {
 				w.must(a.addArchive(f, split))
 				w.expectSafe(f)
 				a.expectOnly(f)
-				parts, fetches := len(w.allFiles())-1, 0
+				parts, want, fetches := len(w.allFiles())-1, 0, 0
+				for _, part := range w.allFiles()[1:] {
+					if p, err := a.pinOf(w.t.Context(), a.api, part.cid); err == nil && p.Index {
+						want += len(w.members)
+					} else {
+						want += 2
+					}
+				}
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				for _, c := range w.computers {
 					fetches += c.fetches
 				}
-				if fetches > 2*parts && name == "client ends" { // otherwise, others stand in for the adder
+				if fetches > want && name == "client ends" { // otherwise, others stand in for the adder
 					w.t.Errorf("%d fetches for two copies of %d parts", fetches, parts)
 				}
 			})
