@@ -93,6 +93,9 @@ func (v *View) perRegion() bool { return v.policy.Replication.Max == pinset.PerR
 // copy in each region, this is the number of regions.
 func (v *View) Replication() pinset.Replication { return v.replication }
 
+// Policy returns the policy with which the view was made, with its defaults.
+func (v *View) Policy() Policy { return v.policy }
+
 // Digest returns a hash of all members. Two views with the same digest and policy assign
 // every pin to the same members.
 func (v *View) Digest() [32]byte { return v.digest }

@@ -319,6 +319,7 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 		_, err = fmt.Fprintf(c.App.Writer, "accepted %s\nkept %s\n", cids[1], cids[0])
 	default:
 		_, err = fmt.Fprintf(c.App.Writer, "replaced %s\nby %s\n", cids[0], cids[1])
+		warnIfFinal(c, running, cids[:1])
 	}
 	return err
 }
@@ -356,6 +357,8 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		}
 		removals = append(removals, more...)
 	}
+	var young []cid.Cid
+	defer func() { warnIfFinal(c, running, young) }()
 	for i, r := range removals {
 		r.Force = c.Bool("force")
 		if i == 0 {
@@ -364,6 +367,9 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		removed, err := running.Unpin(c.Context, r)
 		if err != nil {
 			return err
+		}
+		if removed.IsYoung(time.Now()) {
+			young = append(young, r.CID)
 		}
 		if c.Bool("json") {
 			err = printJSON(c, removed)

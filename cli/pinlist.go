@@ -160,16 +160,31 @@ func restore(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	n, err := forEach(client.Stream(c.Context, running, history.Restore, history.RestoreQuery{All: c.Bool("all"), Query: filter}), func(restored api.Pin) error {
-		p := restored.Pin
-		if c.Bool("json") {
-			return printJSON(c, p)
+	missing := 0
+	n, err := forEach(client.Stream(c.Context, running, history.Restore, history.RestoreQuery{All: c.Bool("all"), Query: filter}), func(r history.Restored) error {
+		if r.Missing {
+			missing++
 		}
-		_, err := fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n", pinName(p), p.CID)
-		return err
+		return printRestored(c, r)
 	})
+	if err == nil && missing > 0 {
+		return pinset.NotFound("the data of %s is missing", count(missing, "pin")).
+			WithHint("pinfold fetches it if a member returns with it, or if another IPFS node has it. Otherwise add the files again. To watch: pinfold status --deficit")
+	}
 	if err == nil && n == 0 {
 		return pinset.NotFound("this peer knows no removed pin that matches").WithHint("list them with `pinfold pin ls --removed`, here or on another member")
+	}
+	return err
+}
+
+func printRestored(c *cli.Context, r history.Restored) (err error) {
+	switch p := r.Pin.Pin; {
+	case c.Bool("json"):
+		err = printJSON(c, p)
+	case r.Warning == "":
+		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n", pinName(p), p.CID)
+	default:
+		_, err = fmt.Fprintf(c.App.Writer, "pinned %s again\n  %s\n  %s\n", pinName(p), p.CID, wrap(r.Warning, 2))
 	}
 	return err
 }
@@ -231,10 +246,16 @@ func printRemoved(c *cli.Context, r history.Removed, names func(peer.ID) string)
 		_, err = fmt.Fprintln(out, r.Pin.CID)
 	default:
 		how := "removed by " + names(r.By)
-		if r.Pin.Expired(r.At) { // any member can remove an expired pin, so do not show who did it
+		switch {
+		case r.Cut:
+			how = "left with one copy by " + names(r.By)
+		case r.Pin.Expired(r.At): // any member can remove an expired pin, so do not show who did it
 			how = "expired"
 		}
 		when := fmt.Sprintf("%s on %s, can be restored until %s", how, r.At.Local().Format("2006-01-02 15:04"), r.RestorableUntil.Local().Format(time.DateOnly))
+		if r.Final && len(r.Holders) == 0 {
+			when = fmt.Sprintf("%s on %s, without the trash", how, r.At.Local().Format("2006-01-02 15:04"))
+		}
 		data := r.Data()
 		if r.Pin.Size > 0 {
 			data = pinset.FormatSize(r.Pin.Size) + "; " + data

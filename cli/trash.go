@@ -5,7 +5,9 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/history"
@@ -19,9 +21,9 @@ func trashCommand() *cli.Command {
 	return &cli.Command{
 		Name: "trash", Usage: "list or delete the data of removed pins",
 		Description: "When a pin is removed, the members keep its data for 7 days (`trash` in\n" +
-			"`pinfold policy show`), so that `pinfold pin restore` can bring it back. It\n" +
-			"counts as used disk space. A pin that you add and remove within a day does not\n" +
-			"go into the trash.",
+			"`pinfold policy show`, and each member's setting tracker.keep), so that\n" +
+			"`pinfold pin restore` can bring it back. It counts as used disk space. A pin\n" +
+			"that you add and remove within a day does not go into the trash.",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			if c.Args().Present() {
 				return commandMissing(c)
@@ -29,10 +31,15 @@ func trashCommand() *cli.Command {
 			return listTrash(c, running)
 		}),
 		Subcommands: []*cli.Command{list, {
-			Name: "empty", Usage: "delete the data on all online members (admins only)", ArgsUsage: "[NAME or CID …]",
-			Description: "Without arguments, this deletes everything in the trash.\n\nExample: pinfold trash empty holiday",
+			Name: "empty", Usage: "delete the data here, and ask the others to (admins only)", ArgsUsage: "[NAME or CID …]",
+			Description: "Without arguments, this deletes everything in the trash. The other members\ndelete their copies when their owners type `pinfold trash accept`.\n\nExample: pinfold trash empty holiday",
 			Flags:       append(removalFlags(), &cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "do not ask"}),
 			Action:      withPeer(emptyTrash),
+		}, {
+			Name: "accept", Usage: "delete the data here that an admin has asked to delete",
+			Description: "An admin's `pinfold trash empty` does not delete anything on your computer\n" +
+				"before your setting tracker.keep is over. This command deletes it now.\n\nExample: pinfold trash accept",
+			Action: withPeer(acceptEmptying),
 		}},
 	}
 }
@@ -85,11 +92,47 @@ func emptyTrash(c *cli.Context, running *client.Client) error {
 	return show(c, emptied, func(c *cli.Context, e history.Emptied) {
 		slices.SortFunc(e.Members, func(a, b history.EmptiedAt) int { return strings.Compare(a.Name, b.Name) })
 		for _, m := range e.Members {
-			if m.Error != "" {
+			switch {
+			case m.Error != "":
 				fmt.Fprintf(c.App.Writer, "%s keeps its trash: %s. Run this command again later\n", m.Name, m.Error)
-			} else {
+			case m.Waiting.Copies > 0:
+				fmt.Fprintf(c.App.Writer, "%s keeps %s (%s) until its owner types: pinfold trash accept\n", m.Name, count(m.Waiting.Copies, "pin"), pinset.FormatSize(m.Waiting.Bytes))
+			default:
 				fmt.Fprintf(c.App.Writer, "%s has deleted %s (%s)\n", m.Name, count(m.Freed.Copies, "pin"), pinset.FormatSize(m.Freed.Bytes))
 			}
 		}
 	})
+}
+
+func acceptEmptying(c *cli.Context, running *client.Client) error {
+	freed, err := client.Get(c.Context, running, history.AcceptEmptying)
+	if err != nil {
+		return err
+	}
+	return show(c, freed, func(c *cli.Context, freed pinset.Amount) {
+		if freed.Copies == 0 {
+			fmt.Fprintln(c.App.Writer, "no admin has asked to delete anything that is in this peer's trash")
+		} else {
+			fmt.Fprintf(c.App.Writer, "deleted %s from this peer's trash\n", pinset.FormatSize(freed.Bytes))
+		}
+	})
+}
+
+// warnIfFinal tells the user which of the pins that were just removed have skipped the trash.
+func warnIfFinal(c *cli.Context, running *client.Client, removed []cid.Cid) {
+	final := 0
+	for part := range slices.Chunk(removed, 50) {
+		q := history.Query{CIDs: part, Since: time.Now().Add(-time.Hour)}
+		for r, err := range client.Stream(c.Context, running, history.ListRemoved, q) {
+			if err == nil && r.Final { // the removal has worked, so an error here must not fail the command
+				final++
+			}
+		}
+	}
+	switch {
+	case final == 1 && len(removed) == 1:
+		fmt.Fprintln(c.App.ErrWriter, "This is final: you added it within the last day, so it skips the trash.")
+	case final > 0:
+		fmt.Fprintf(c.App.ErrWriter, "This is final for %s that you added within the last day, which skip the trash.\n", count(final, "pin"))
+	}
 }

@@ -1,12 +1,14 @@
 package crdtstate
 
 import (
+	"bytes"
 	"context"
 	"iter"
 	"maps"
 	"slices"
 
 	"github.com/ipfs/go-ds-crdt/pb"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
@@ -89,8 +91,13 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 		}
 	}
 	out.RemovedParts = removedParts(b.Delta)
-	if out.Removed, err = removedPins(r, b.Delta); err != nil || !out.Concurrent {
+	gone, err := removedValues(r, b.Delta)
+	if err != nil {
 		return out, err
+	}
+	out.Removed, out.Replaced = separateReplaced(gone, b.Delta)
+	if !out.Concurrent {
+		return out, nil
 	}
 	return out, findConflicts(e, &out)
 }
@@ -109,17 +116,32 @@ func removedParts(d *pb.Delta) []string {
 	return slices.Sorted(maps.Keys(keys))
 }
 
-// removedPins returns the pins that a delta removed without setting them again, with the
-// values that they had.
-func removedPins(r *blocklog.Reader, d *pb.Delta) (out []pinset.RemovedKey, err error) {
-	isSet := make(map[string]bool, len(d.Elements))
-	for _, el := range d.Elements {
-		isSet[el.Key] = true
+// separateReplaced divides the values that a delta removed into removed pins and changed ones.
+func separateReplaced(gone []pinset.RemovedKey, d *pb.Delta) (removed []pinset.RemovedKey, replaced []pinset.ReplacedKey) {
+	if len(gone) == 0 {
+		return nil, nil
 	}
+	set := make(map[string][]byte, len(d.Elements))
+	for _, el := range d.Elements {
+		set[el.Key] = el.Value
+	}
+	for _, g := range gone {
+		switch value, isSet := set[g.Key]; {
+		case !isSet:
+			removed = append(removed, g)
+		case !bytes.Equal(value, g.Value):
+			replaced = append(replaced, pinset.ReplacedKey{Key: g.Key, Old: g.Value, New: value})
+		}
+	}
+	return removed, replaced
+}
+
+// removedValues returns the pins that a delta removed or set again, with the values that they had.
+func removedValues(r *blocklog.Reader, d *pb.Delta) (out []pinset.RemovedKey, err error) {
 	index, winners := map[string]int{}, []merge.KeyState{} // index maps the key of a pin to its position in both out and winners
 	reader := elementReader{r: r}
 	for _, t := range d.Tombstones {
-		if isSet[t.Key] || !pinset.IsListedKey(t.Key) || pinset.IsPlaceholderKey(t.Key) {
+		if !pinset.IsListedKey(t.Key) || pinset.IsPlaceholderKey(t.Key) {
 			continue
 		}
 		value, height, err := reader.read(t)
@@ -137,6 +159,9 @@ func removedPins(r *blocklog.Reader, d *pb.Delta) (out []pinset.RemovedKey, err 
 		}
 		winners[i].Choose(t.Key, value, height)
 		out[i].Value = winners[i].Value
+		if bytes.Equal(value, out[i].Value) {
+			out[i].SetBy = []byte(reader.author)
+		}
 	}
 	return out, nil
 }
@@ -147,6 +172,7 @@ func removedPins(r *blocklog.Reader, d *pb.Delta) (out []pinset.RemovedKey, err 
 type elementReader struct {
 	r      *blocklog.Reader
 	id     string
+	author peer.ID
 	height uint64
 	values map[string][]byte
 }
@@ -170,6 +196,7 @@ func (r *elementReader) read(t *pb.Element) (value []byte, height uint64, err er
 	if err != nil {
 		return nil, 0, err
 	}
+	r.author = b.Author
 	r.height, r.values = b.Delta.Priority, make(map[string][]byte, len(b.Delta.Elements))
 	for _, el := range b.Delta.Elements {
 		r.values[el.Key] = el.Value

@@ -113,6 +113,7 @@ type Config struct {
 		Concurrency int           `key:"tracker.concurrency" doc:"how many pins to fetch at the same time; '0' means 32 with Kubo and 16 with the embedded node"`
 		Reserve     uint64        `key:"tracker.reserve" doc:"disk space that pinfold always leaves free for other programs"`
 		Grace       time.Duration `key:"tracker.grace" doc:"how long this peer keeps a copy after other members have taken it over; '0s' means the time in the cluster's policy"`
+		Keep        time.Duration `key:"tracker.keep" doc:"how long this peer keeps the data of a removed pin at least, counted only while it runs; no member can shorten this time; '0s' leaves it to the cluster's policy and admins"`
 		Outage      time.Duration `key:"tracker.outage" doc:"time after which this peer makes temporary copies of an offline member's pins"`
 	}
 
@@ -148,6 +149,7 @@ func Defaults() Config {
 	c.State.Store, c.State.Compact = "badger", true
 	c.Notify.Severity = string(health.Warning)
 	c.Tracker.Reserve, c.Tracker.Outage = 1<<30, 10*time.Minute
+	c.Tracker.Keep = 7 * 24 * time.Hour
 	return c
 }
 

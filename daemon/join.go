@@ -278,9 +278,10 @@ func memberRecord(cfg Config, key identity.Key, have identity.Record, ipfs peer.
 const evictedFile = "left-evicted"
 
 // Leave removes this peer from the cluster. It first asks the other holders to confirm their
-// copies, because nobody answers a former member.
-func (a apiDaemon) Leave(ctx context.Context) error {
+// copies, because nobody answers a former member. The trash is deleted only if byOwner is true.
+func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
 	d := a.d
+	d.tracker.ConsentToLeave(byOwner)
 	if members := d.state.Authority().Members(); len(members) == 1 && members[0].Peer == d.key.ID() && !d.joining() && d.opts.Dir.selector() != "" {
 		return d.endCluster()
 	}

@@ -171,6 +171,8 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		TrashPeriod:    func() time.Duration { return d.state.Authority().Policy().Trash },
 		ConfirmArchive: func(ctx context.Context, p pinset.Pin) bool { return d.status.ConfirmArchive(ctx, p) },
 		Restored:       d.repair.CheckSoon,
+		Keep:           d.keep(),
+		AwaitsParts:    func(ctx context.Context) bool { return d.status.AwaitsParts(ctx) },
 		SweepInterval:  time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID, KeepsUnpinned: !d.node.embedded && d.node.link == nil && !d.node.service, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
@@ -184,6 +186,15 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 	}
 	d.ready.Store(true)
 	return nil
+}
+
+// keep returns the setting tracker.keep. A volunteer has founded a cluster without a trash, because
+// its data belongs to somebody else's archive.
+func (d *Daemon) keep() time.Duration {
+	if d.founding.Founder() == d.key.ID() && d.founding.Policy().Trash == 0 {
+		return 0
+	}
+	return d.cfg.Tracker.Keep
 }
 
 // openFeatures creates the features, which stand on the core. A new feature needs its
@@ -210,7 +221,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.Subscribe(), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: splitter})
+	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.Subscribe(), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: splitter, Keep: d.keep()})
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}

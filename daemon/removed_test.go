@@ -72,7 +72,7 @@ func restoreAll(t *testing.T, r *rig, before map[string]pinset.Pin) {
 	pins := len(before)
 	restore := func(f history.RestoreQuery) (n int) {
 		for restored, err := range client.Stream(t.Context(), r.peers[1], history.Restore, f) {
-			p := restored.Pin
+			p := restored.Pin.Pin
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/cluster/history"
@@ -102,9 +103,21 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		for _, step := range []struct {
 			q    history.EmptyQuery
 			left int
-		}{{history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{simulatedCID(0)}}}, 3 * (pins - 1)}, {history.EmptyQuery{All: true}, 0}} {
-			if _, err := client.Call(t.Context(), admin, history.EmptyTrash, step.q); err != nil || r.nodePins() != step.left {
-				t.Errorf("%+v: %v, and %d copies are left, want %d", step.q, err, r.nodePins(), step.left)
+		}{{history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{simulatedCID(0)}}}, pins - 1}, {history.EmptyQuery{All: true}, 0}} {
+			others := r.nodePins() * 2 / 3
+			if _, err := client.Call(t.Context(), admin, history.EmptyTrash, step.q); err != nil || r.nodePins() != others+step.left {
+				t.Errorf("%+v: %v, and %d copies are left, want %d", step.q, err, r.nodePins(), others+step.left)
+			}
+			for _, p := range r.peers[1:] {
+				if finding(t, p, pinset.TrashRequestCode) == nil || finding(t, p, history.MassRemovalCode) == nil {
+					t.Error("a member does not see the request, or no longer sees the removal")
+				}
+				if _, err := client.Get(t.Context(), p, history.AcceptEmptying); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if n := r.nodePins(); n != 3*step.left {
+				t.Errorf("%+v: %d copies are left after all have accepted, want %d", step.q, n, 3*step.left)
 			}
 		}
 		if f := finding(t, writer, history.MassRemovalCode); f != nil {
@@ -131,6 +144,97 @@ func TestOwnNewPinsSkipTheTrash(t *testing.T) {
 		r.all(0)
 		if n, f := r.nodePins(), finding(t, r.peers[0], history.MassRemovalCode); n != 0 || f != nil {
 			t.Errorf("%d copies are left; %+v", n, f)
+		}
+		for g, err := range client.Stream(t.Context(), r.peers[1], history.ListRemoved, history.Query{}) {
+			if err != nil || !g.Final {
+				t.Errorf("the list does not say that the removal is final: %+v, %v", g, err)
+			}
+		}
+	})
+}
+
+// restoreBy undoes what a member has done, and returns the pins that are back.
+func restoreBy(t *testing.T, at *rigPeer, by peer.ID) (back []history.Restored) {
+	t.Helper()
+	for r, err := range client.Stream(t.Context(), at, history.Restore, history.RestoreQuery{Query: history.Query{By: by}}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		back = append(back, r)
+	}
+	return back
+}
+
+// A writer who may not remove data for good tries other changes with the same effect.
+func TestWeakeningPinsCanBeUndone(t *testing.T) {
+	t.Parallel()
+	const pins = 6
+	for name, tc := range map[string]struct {
+		change func(p *pinset.Pin)
+		title  string
+	}{
+		"one copy":       {func(p *pinset.Pin) { p.Replication = pinset.Replication{Min: 1, Max: 1} }, "has left only one copy of 6 of 6 pins"},
+		"earlier expiry": {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(30 * time.Second) }, "has removed 6 of 6 pins"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulated(t, func(t *testing.T) {
+				r := newRig(t, 3, map[string]string{"tracker.grace": "1s"})
+				admin, writer := r.peers[0], r.peers[1]
+				pinAll := func(by *rigPeer, change func(*pinset.Pin), wait string) {
+					for i := range pins {
+						p := pinset.Pin{CID: simulatedCID(i)}
+						change(&p)
+						if _, err := clienttest.Pin(t.Context(), by, p, wait); err != nil {
+							t.Fatal(err)
+						}
+					}
+				}
+				pinAll(admin, func(*pinset.Pin) {}, "pinned:3")
+				pinAll(writer, tc.change, "seen:3")
+				r.end(writer) // so another member removes the expired pins
+				time.Sleep(8 * time.Minute)
+				r.run(writer)
+				time.Sleep(2 * time.Minute)
+				self, err := writer.Self(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				f := finding(t, admin, history.MassRemovalCode)
+				if n := r.nodePins(); n != 3*pins || f == nil || !strings.Contains(f.Title, tc.title) || !strings.Contains(f.Advice, self.ID.String()) {
+					t.Fatalf("%d copies are left; %+v", n, f)
+				}
+				back := restoreBy(t, admin, self.ID)
+				for _, b := range back {
+					if p := b.Pin.Pin; !p.Replication.IsDefault() || !p.ExpireAt.IsZero() || b.Warning != "" {
+						t.Errorf("restored %+v", b)
+					}
+				}
+				time.Sleep(time.Minute)
+				if f := finding(t, admin, history.MassRemovalCode); len(back) != pins || f != nil || len(restoreBy(t, admin, self.ID)) > 0 {
+					t.Errorf("%d pins are back; %+v", len(back), f)
+				}
+			})
+		})
+	}
+}
+
+func TestPolicyOfOneCopyCanBeUndone(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		r := newRig(t, 2, map[string]string{"tracker.grace": "1s"})
+		if _, err := clienttest.Pin(t.Context(), r.peers[0], pinset.Pin{CID: simulatedCID(0)}, "pinned:2"); err != nil {
+			t.Fatal(err)
+		}
+		r.setPolicy("replication", "1")
+		time.Sleep(3 * time.Minute)
+		f := finding(t, r.peers[1], history.MassRemovalCode)
+		if n := r.nodePins(); n != 2 || f == nil || !strings.Contains(f.Advice, "policy set replication=2..3") {
+			t.Fatalf("%d copies are left; %+v", n, f)
+		}
+		r.setPolicy("replication", "2..3")
+		time.Sleep(time.Minute)
+		if f := finding(t, r.peers[1], history.MassRemovalCode); f != nil {
+			t.Errorf("after the undo: %+v", f)
 		}
 	})
 }

@@ -17,7 +17,7 @@ type Admin interface {
 	Compact()
 	Join(ctx context.Context, invite string, settings map[string]string) (api.Joined, error)
 	PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
-	Leave(ctx context.Context) error
+	Leave(ctx context.Context, byOwner bool) error
 	Queue(ctx context.Context, most int) (pinset.Queue, error)
 	Pause(ctx context.Context, d time.Duration) error
 	Resume(ctx context.Context) error
@@ -59,7 +59,7 @@ type adminHandlers struct {
 func (h adminHandlers) leave(ctx context.Context, q api.LeaveQuery) (pinset.LeaveResult, error) {
 	result, err := h.PreviewLeave(ctx) // call PreviewLeave first, because the daemon exits after it has left the cluster
 	if err == nil && !q.DryRun {
-		err = h.Leave(ctx)
+		err = h.Leave(ctx, api.CallerOf(ctx).Local && !q.KeepTrash)
 	}
 	return result, err
 }

@@ -256,13 +256,13 @@ func (f *fake) Removed(_ context.Context, w history.RemovedFilter) iter.Seq2[his
 	return sequence(out, f.err)
 }
 
-func (f *fake) Restore(ctx context.Context, w history.RemovedFilter) iter.Seq2[pinset.Pin, error] {
-	return func(yield func(pinset.Pin, error) bool) {
+func (f *fake) Restore(ctx context.Context, w history.RemovedFilter) iter.Seq2[history.Restored, error] {
+	return func(yield func(history.Restored, error) bool) {
 		for r, err := range f.Removed(ctx, w) {
 			if err == nil {
 				_, _, err = f.Pin(ctx, r.Pin)
 			}
-			if !yield(r.Pin, err) {
+			if !yield(history.Restored{Pin: api.Pin{Pin: r.Pin}}, err) {
 				return
 			}
 		}
@@ -485,7 +485,7 @@ func (f *fake) StateInfo() (pinset.StateInfo, error) { return pinset.StateInfo{}
 
 func (f *fake) Compact() { f.changed() }
 
-func (f *fake) Leave(context.Context) error { f.changed(); return f.err }
+func (f *fake) Leave(context.Context, bool) error { f.changed(); return f.err }
 
 func (f *fake) Health(context.Context) []health.Finding { return f.entries }
 
@@ -754,7 +754,12 @@ func (f *fake) WithData(_ context.Context, list iter.Seq2[history.Removed, error
 	return list
 }
 
-func (f *fake) EmptyTrash(context.Context, *history.RemovedFilter) (history.Emptied, error) {
+func (f *fake) AcceptEmptying(context.Context) (pinset.Amount, error) {
+	f.changed()
+	return pinset.Amount{}, f.err
+}
+
+func (f *fake) EmptyTrash(context.Context, *history.RemovedFilter, bool) (history.Emptied, error) {
 	f.changed()
 	return history.Emptied{}, f.err
 }

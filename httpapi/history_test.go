@@ -49,7 +49,7 @@ func TestRemovedPinsAndMerges(t *testing.T) {
 		t.Errorf("restored %d, there are %d", n, len(s.pins))
 	}
 	both := history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{testCID("other"), testCID("hers")}}}
-	if got := all(t, client.Stream(t.Context(), client.New(s.tcp, "pinner"), history.Restore, both)); len(got) != 1 || got[0].Owner != "" {
+	if got := all(t, client.Stream(t.Context(), client.New(s.tcp, "pinner"), history.Restore, both)); len(got) != 1 || got[0].Pin.Owner != "" {
 		t.Errorf("a token without an owner restores %+v, want the one that is nobody's", got)
 	}
 	if got := all(t, client.Stream(t.Context(), client.New(s.tcp, "admin"), history.Restore, both)); len(got) != 2 {

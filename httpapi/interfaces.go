@@ -63,7 +63,7 @@ type Daemon interface {
 	IsMember(id peer.ID) bool
 	Agreement(ctx context.Context) (pinset.Agreement, error)
 	DialProxy(ctx context.Context, id peer.ID) (net.Conn, error)
-	Leave(ctx context.Context) error
+	Leave(ctx context.Context, byOwner bool) error // byOwner is true if the person at this computer asks
 	Remove(ctx context.Context, id peer.ID) error
 
 	// This peer

@@ -53,6 +53,9 @@ func (s *Server) pin(c *call) error {
 			return p, err
 		}
 		p.CID, p.Owner = id, owner
+		if ch.adopt {
+			p = p.Adopted()
+		}
 		if exists {
 			if err := c.grant.CheckName(current.Name); err != nil {
 				return p, err

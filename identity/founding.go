@@ -172,3 +172,6 @@ func checkName(what, name string) error {
 	}
 	return nil
 }
+
+// Policy returns the policy with which the cluster has begun.
+func (f *Founding) Policy() Policy { return f.policy }

@@ -66,11 +66,12 @@ type LogEntry struct {
 	Seq    uint64 // sequence number among the author's deltas
 	// Concurrent reports whether the author did not know all earlier deltas in the log.
 	Concurrent bool
-	Set        []string     // keys of pins that were added or changed
-	Added      []string     // keys in Set that were not pinned before, as far as the author knew
-	Removed    []RemovedKey // pins that were removed
-	Conflicts  []Conflict   // keys in Set that another member changed concurrently
-	Restored   []Conflict   // keys that the author removed, but that still exist because another member changed them concurrently
+	Set        []string      // keys of pins that were added or changed
+	Added      []string      // keys in Set that were not pinned before, as far as the author knew
+	Removed    []RemovedKey  // pins that were removed
+	Replaced   []ReplacedKey // keys in Set whose value was changed
+	Conflicts  []Conflict    // keys in Set that another member changed concurrently
+	Restored   []Conflict    // keys that the author removed, but that still exist because another member changed them concurrently
 	Next       LogPosition
 
 	RemovedParts []string // keys of removed parts of split pins, which the other fields leave out
@@ -80,6 +81,13 @@ type LogEntry struct {
 type RemovedKey struct {
 	Key   string `cbor:"k"`
 	Value []byte `cbor:"v"`
+	SetBy []byte `cbor:"by,omitempty"` // peer ID of the member that had written the value, if known
+}
+
+// ReplacedKey is a changed pin with both of its values.
+type ReplacedKey struct {
+	Key      string
+	Old, New []byte
 }
 
 // Conflict is a key that several members changed concurrently.
@@ -191,3 +199,32 @@ type NamedPeer struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
 }
+
+// Unlisted is data that a peer holds, although no pin lists it and the peer has not seen its removal.
+type Unlisted struct {
+	CID  cid.Cid
+	Mode Mode
+	Name string // name of the pin that it once had, or ""
+	Size uint64 // in bytes, 0 if unknown
+}
+
+// TrashChoice says who wants the data in a peer's trash deleted.
+type TrashChoice uint8
+
+const (
+	// AdminRequests ends the policy's trash. The holder's own time still applies.
+	AdminRequests TrashChoice = iota
+	// OwnerAccepts deletes what an admin has requested, because the person at the holder's computer agrees.
+	OwnerAccepts
+	// OwnerDeletes is both at once, for an admin at the holder's computer.
+	OwnerDeletes
+)
+
+// EmptiedTrash says what a peer has done when it was asked to empty its trash.
+type EmptiedTrash struct {
+	Freed   Amount `cbor:"freed" json:"freed"`
+	Waiting Amount `cbor:"waiting" json:"waiting,omitzero"` // stays until the peer's owner accepts, or its own time is over
+}
+
+// TrashRequestCode is the code of the health finding about an admin's request to empty the trash.
+const TrashRequestCode = "trash-request"

@@ -123,7 +123,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 func (t *Tracker) unpinOversized(ctx context.Context, g *inspection, a *action) {
 	call, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if err := t.unpinOnNode(call, g.cid, a.entry, a.mode); err != nil {
+	if err := t.unpinOnNode(call, g.cid, a.entry, a.mode, garbage()); err != nil {
 		t.cfg.Log.Warn("the cluster that you use as your IPFS node keeps fetching data that exceeds the disk space you lend; unpin the data there", "cluster", g.space.Cluster, "cid", g.cid, "err", err)
 		return
 	}
@@ -259,7 +259,7 @@ func (t *Tracker) unpin(ctx context.Context, r *run, g *inspection, a *action) e
 	t.setUnpinning(r)
 	call, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	err := t.unpinOnNode(call, g.cid, a.entry, a.mode)
+	err := t.unpinOnNode(call, g.cid, a.entry, a.mode, a.why)
 	if err == nil {
 		return nil
 	}

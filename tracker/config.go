@@ -47,6 +47,9 @@ type Config struct {
 	// Restored is called when a copy comes back from the trash, where nothing has checked its
 	// blocks. It must not block, and can be nil.
 	Restored func(cid.Cid)
+	// AwaitsParts reports whether a split pin lacks pins of its parts, for example because it was
+	// just restored. No part leaves the trash meanwhile. It can be nil.
+	AwaitsParts func(context.Context) bool
 
 	Fetches         int           // maximum number of concurrent downloads
 	SweepInterval   time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later
@@ -54,6 +57,7 @@ type Config struct {
 
 	GracePeriod func() time.Duration // returns how long an unassigned copy stays once enough other members hold the item
 	TrashPeriod func() time.Duration // returns how long the data of a removed pin stays in the trash
+	Keep        time.Duration        // how long it stays there at least, counted only while this peer runs
 
 	Log *slog.Logger
 }
@@ -70,6 +74,10 @@ type State interface {
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	// Vector returns which changes of each member are known.
 	Vector() pinset.Vector
+	// Summary returns the heads of the deltas.
+	Summary() pinset.StateSummary
+	// Known reports whether this peer has merged a delta.
+	Known(ctx context.Context, delta cid.Cid) (bool, error)
 }
 
 // Feed reports changes of the pinset.

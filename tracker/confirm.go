@@ -245,12 +245,15 @@ func (t *Tracker) checkSurplus(ctx context.Context, g *inspection) error {
 		return err
 	}
 	g.covered, g.unconfirmed = t.isCovered(ctx, &g.facts, required), len(required) > 0
+	g.holders = countHolders(g.view, g.pins, nil, nil)
+	g.possibleHolders = countHolders(g.view, g.pins, required, func(*requirement, peer.ID) bool { return true })
 	graceIsOver := g.grace == 0 || g.entry.Covered > 0 && time.Since(time.UnixMilli(g.entry.Covered)) >= g.grace
 	if !g.covered || !g.unconfirmed || !graceIsOver || !t.deps.Holders.MayAsk() {
 		return nil
 	}
 	got, err := t.collectConfirmations(ctx, map[cid.Cid][]requirement{g.cid: required}, true)
 	g.unconfirmed = err != nil || !t.isConfirmed(ctx, required, got[g.cid])
+	g.holders = countHolders(g.view, g.pins, required, func(r *requirement, id peer.ID) bool { return t.confirms(ctx, r, id, got[g.cid]) })
 	return err
 }
 

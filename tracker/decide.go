@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -35,7 +36,10 @@ type facts struct {
 	traffic         quota.Decision // whether the traffic limits allow a fetch
 	prefix          pinPrefix
 	grace           time.Duration
-	trash           time.Duration
+	periods         periods
+	holders         int  // number of members that have confirmed their copies
+	possibleHolders int  // number of members that should have a copy
+	awaited         bool // the item is a part, and a restored archive may need it
 	keepsUnpinned   bool // the node keeps unpinned data until the next garbage collection
 	collected       bool // the node no longer has the DAG's root block
 }
@@ -79,10 +83,11 @@ func (v verb) String() string {
 // action is what the tracker does next with an item.
 type action struct {
 	verb  verb
-	entry entry       // new ledger entry of the item; stored before the IPFS node is asked to pin or unpin
-	mode  pinset.Mode // mode of the pin to add or remove; only used with actFetch and actUnpin
-	at    time.Time   // when to decide again; only used with actKeep
-	ended bool        // fetching or unpinning failed; the reason is in the ledger entry
+	entry entry            // new ledger entry of the item; stored before the IPFS node is asked to pin or unpin
+	mode  pinset.Mode      // mode of the pin to add or remove; only used with actFetch and actUnpin
+	at    time.Time        // when to decide again; only used with actKeep
+	why   deletion.Verdict // only used with actUnpin
+	ended bool             // fetching or unpinning failed; the reason is in the ledger entry
 }
 
 // decide returns what the tracker does next with an item. The result depends only on the
@@ -92,7 +97,12 @@ func decide(now time.Time, f facts) action {
 	known := e.Exists()
 	recordAssignment(e, f.assigned, f.pinCount)
 	ours := f.isOurs(f.node)
-	target, at := keepExtent(now, &f, ours)
+	target, at, why := keepExtent(now, &f, ours)
+	if e.Damaged {
+		recordMissing(now, &f, nothing, ours)
+		e.Temporary = nothing
+		return action{verb: actKeep, entry: *e, at: at}
+	}
 	if target == f.assigned.extent && !ours {
 		e.Temporary = nothing // pinfold has no pin on the node, so there is no temporary copy
 	}
@@ -107,9 +117,9 @@ func decide(now time.Time, f facts) action {
 	case target == nothing && (!ours || f.heldElsewhere || !known):
 		return action{verb: actForget, entry: leftover(now, &f)}
 	case target == nothing:
-		return unpinOurs(now, &f)
+		return unpinOurs(now, &f, why)
 	case ours && f.node.extent >= target && !f.broken:
-		return useOurPin(now, &f, target, at)
+		return useOurPin(now, &f, target, at, why)
 	case !ours && f.node.extent >= target:
 		return useExternalPin(now, &f, at)
 	case !ours && f.assigned.extent > nothing && f.node.extent >= f.assigned.extent:
@@ -142,51 +152,88 @@ func leftover(now time.Time, f *facts) entry {
 
 // keepExtent returns which part of the DAG this peer should keep now. A copy that is no
 // longer assigned to this peer stays until enough other members have one, and then for a
-// grace period. The second result is the end of this period, if it is running.
-func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time) {
+// grace period. The second result is the end of this period, if it is running. The third says
+// why the rest of the copy may be deleted.
+func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time, deletion.Verdict) {
 	e := &f.entry
-	held := max(e.Held(), e.Temporary)
+	e.Cut, e.Damaged = false, false
+	var onNode extent // pinfold's own pin; after a crash, the ledger perhaps does not list it
 	if ours {
-		held = max(held, f.node.extent) // after a crash, the ledger perhaps does not list this pin
+		onNode = f.node.extent
 	}
-	if f.isOurs(f.incomplete) {
-		held = max(held, f.incomplete.extent) // the node still has some blocks, and other members could need them
+	damaged := f.isOurs(f.incomplete)
+	if damaged {
+		onNode = f.incomplete.extent // the node still has some blocks, and other members could need them
 	}
-	if end := trashEnd(now, f, ours); now.Before(end) {
-		return held, end
+	held, why := max(e.Held(), e.Temporary, onNode), garbage()
+	// The node's pin counts, too, because a crash can lose the record of a fetch together with the pin's delta.
+	// In another cluster, an incomplete pin is one that has too few copies so far.
+	if onNode > f.pinned && (!damaged || f.space.Cluster == "") {
+		removal := f.periods.removalFacts(now, e)
+		removal.Awaited = f.awaited
+		if why = deletion.Decide(removal); !why.Allowed() {
+			e.Damaged = damaged && f.pinCount == 0
+			return held, after(now, why.Wait), why
+		}
 	}
 	switch {
 	case held <= f.assigned.extent:
 		e.Covered, e.Temporary = 0, nothing
-		return f.assigned.extent, time.Time{}
-	case e.Unpinning() && !ours && f.assigned.temporary == nothing: // pinfold has already removed the pin that is no longer needed
-		return f.assigned.extent, time.Time{}
+		return f.assigned.extent, time.Time{}, why
+	case e.Unpinning() && onNode == nothing && f.assigned.temporary == nothing: // pinfold has already removed the pin that is no longer needed
+		return f.assigned.extent, time.Time{}, why
 	case f.importing:
-		return held, time.Time{}
+		return held, time.Time{}, deletion.Verdict{}
 	case f.pinCount == 0 && (e.Seen || e.Temporary == nothing):
-		return f.assigned.extent, time.Time{}
+		return f.assigned.extent, time.Time{}, why
 	case f.pinCount > 0 && !f.covered:
 		e.Covered = 0
-		return held, time.Time{}
-	case f.pinCount > 0 && f.node.extent == nothing: // the node no longer has a copy, so there is nothing to keep
-		return f.assigned.extent, time.Time{}
+		return held, time.Time{}, deletion.Verdict{}
+	case f.pinCount > 0 && f.node.extent == nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
+		return f.assigned.extent, time.Time{}, why
 	}
-	// Enough other members have a copy, or this copy is an import that was never pinned. So
-	// start the grace period, unless it is running. If it started in the future, the clock
+	at, why := judgeSurplus(now, f, why)
+	if !why.Allowed() {
+		return held, at, why
+	}
+	return f.assigned.extent, time.Time{}, why
+}
+
+// judgeSurplus decides about a copy that enough other members report, or an import that was never
+// pinned. If the copy stays, it returns when that may change, or zero. unpinned is the verdict on
+// the part of the copy that no pin needs.
+func judgeSurplus(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time, deletion.Verdict) {
+	e := &f.entry
+	// Start the grace period, unless it is running. If it started in the future, the clock
 	// was wrong, so start it again.
 	if e.Covered == 0 || e.Covered > now.UnixMilli() {
 		e.Covered = now.UnixMilli()
 	}
+	othersHoldIt := f.pinned > f.assigned.extent
+	if best := deletion.Decide(f.periods.surplusFacts(now, e, f.possibleHolders)); othersHoldIt && !best.Allowed() {
+		e.Cut = f.isOurs(f.node) && f.assigned.extent == nothing
+		return after(now, best.Wait), best
+	}
 	if end := time.UnixMilli(e.Covered).Add(f.grace); now.Before(end) {
-		return held, end
+		return end, deletion.Verdict{}
 	}
-	if f.unconfirmed && f.pinCount > 0 {
-		return held, time.Time{}
+	if f.pinCount == 0 {
+		return time.Time{}, unpinned
 	}
-	return f.assigned.extent, time.Time{}
+	surplus := f.periods.surplusFacts(now, e, f.holders)
+	surplus.Confirmed, surplus.Changed = !f.unconfirmed, surplus.Changed && othersHoldIt
+	return time.Time{}, deletion.Decide(surplus)
 }
 
-func useOurPin(now time.Time, f *facts, target extent, at time.Time) action {
+// after returns the end of a wait, or zero if there is none.
+func after(now time.Time, wait time.Duration) time.Time {
+	if wait == 0 {
+		return time.Time{}
+	}
+	return now.Add(wait)
+}
+
+func useOurPin(now time.Time, f *facts, target extent, at time.Time, why deletion.Verdict) action {
 	e := &f.entry
 	due := target == f.assigned.extent
 	// If the ledger does not know the end of a fetch, other members can still rely on the copy: the
@@ -200,12 +247,12 @@ func useOurPin(now time.Time, f *facts, target extent, at time.Time) action {
 			e.Growth = max(e.Growth, e.Size-e.Overlap)
 		}
 		e.SetState(pinset.StatusRefused, now)
-		return unpinOurs(now, f)
+		return unpinOurs(now, f, garbage())
 	}
 	e.Placed, e.Name, e.External, e.ExternalName = f.node.extent, f.node.name, nothing, ""
 	clearFailure(e)
 	if target == f.assigned.extent && f.node.extent > target && !f.heldElsewhere && !f.sharedPin {
-		return unpinOurs(now, f) // only the root block is assigned, but the whole DAG is pinned
+		return unpinOurs(now, f, why) // only the root block is assigned, but the whole DAG is pinned
 	}
 	e.SetState(pinset.StatusPinned, now)
 	if target > f.assigned.extent {
@@ -293,13 +340,13 @@ func waitForTraffic(now time.Time, k cid.Cid, e entry, why quota.Decision) entry
 	return e
 }
 
-func unpinOurs(now time.Time, f *facts) action {
+func unpinOurs(now time.Time, f *facts, why deletion.Verdict) action {
 	e := &f.entry
 	e.Name = f.node.name
 	if e.State != pinset.StatusRefused {
 		e.SetState(pinset.StatusUnpinQueued, now)
 	}
-	return action{verb: actUnpin, entry: *e, mode: f.node.extent.Mode()}
+	return action{verb: actUnpin, entry: *e, mode: f.node.extent.Mode(), why: why}
 }
 
 func fetchMissing(now time.Time, f *facts, target extent) action {

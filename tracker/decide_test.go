@@ -67,6 +67,9 @@ func TestDecide(t *testing.T) {
 		{"disk not known", facts{assigned: whole, pinCount: 1, entry: queued, space: quota.Space{Lent: 100, Reserve: 45}}, actFetch, pinset.StatusQueued},
 	} {
 		tc.f.prefix, tc.f.cid = testMark, pinset.V1(testCID(1))
+		if tc.f.pinCount > 0 {
+			tc.f.pinned = wholeDAG
+		}
 		a := decide(testNow, tc.f)
 		if a.verb != tc.verb || a.verb != actForget && a.entry.State != tc.state {
 			t.Errorf("%s: %s, %s; want %s, %s", tc.name, a.verb, a.entry.State, tc.verb, tc.state)
@@ -157,6 +160,7 @@ func randomFacts(rng *rand.Rand) facts {
 		space: quota.Space{Lent: some(0, 9, 10, 100), Used: some(0, 5, 95, 200), Free: some(0, 50, 100), Reserve: some(0, 60), Known: flip()}}
 	if f.pinCount > 0 {
 		f.assigned = assignment{extent: extent(rng.IntN(3)), required: flip(), name: ourName, size: some(0, 10)}
+		f.pinned = wholeDAG
 		if rng.IntN(4) == 0 {
 			f.assigned.temporary = extent(rng.IntN(3))
 		}
@@ -205,6 +209,9 @@ func safe(t *testing.T, f facts, a action) {
 	exact := f.node.name == f.entry.Name && strings.HasPrefix(f.node.name, "pinfold:"+testMark+" ")
 	switch a.verb {
 	case actUnpin:
+		if !a.why.Allowed() {
+			t.Fatalf("%+v:\nunpins without a reason", f)
+		}
 		if !exact && !f.sharedPin {
 			t.Fatalf("%+v:\nunpins what ledger and node do not both call ours", f)
 		}

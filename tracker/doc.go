@@ -16,6 +16,8 @@
 //     reported that they hold it, plus a grace period. It then asks them, and deletes the
 //     copy only if they confirm theirs (confirm.go).
 //   - It keeps the data of a removed pin in the trash for some days (trash.go).
+//   - It unpins a copy only if package deletion allows it (verdict.go). A copy whose pin went
+//     missing without a removal stays (unlisted.go).
 //   - When space is short, it gives up extra copies for those that a pin needs (room.go).
 //   - It never exceeds the disk quota. The quota is checked before and during each fetch.
 //   - It reports a pin as pinned only after the node has confirmed it.

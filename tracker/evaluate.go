@@ -170,10 +170,14 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 	}
 	t.mu.Unlock()
 	var batch []assignedItem
+	policy := policyHash(view)
 	err := t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e entry) (err error) {
 		w := t.assignmentOf(ctx, view, pins, 0)
 		it := assignedItem{k, w, pins}
-		if heldAsAssigned(e, w, len(pins)) && (!e.Exists() || e.FirstSeen > 0 && e.Expires == lastExpiry(pins)) || e.InTrash() && len(pins) == 0 {
+		if e.InTrash() && !e.Cut && len(pins) == 0 {
+			return nil
+		}
+		if heldAsAssigned(e, w, len(pins)) && (!e.Exists() || hasNoted(e, policy, pins)) {
 			return nil
 		}
 		unchanged := e.Exists() && e.Held() == nothing && planned(began, e, w, len(pins)) == e

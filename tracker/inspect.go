@@ -36,7 +36,7 @@ type inspection struct {
 // stored is the item's ledger entry.
 func (t *Tracker) inspect(ctx context.Context, r *run, stored entry) (*inspection, error) {
 	g := &inspection{
-		facts: facts{cid: r.cid(), entry: stored, prefix: t.prefix, trash: t.cfg.TrashPeriod(), keepsUnpinned: t.cfg.KeepsUnpinned},
+		facts: facts{cid: r.cid(), entry: stored, prefix: t.prefix, keepsUnpinned: t.cfg.KeepsUnpinned},
 		now:   time.Now(), view: t.deps.Views.View(), stored: stored, reservation: &r.reservation,
 	}
 	g.latePinDeadline = time.UnixMilli(r.slot.Job.LatePinDeadline)
@@ -71,7 +71,8 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 	}
 	t.findBase(ctx, g)
 	t.findStored(ctx, r, g)
-	g.now = time.Now()
+	g.now, g.periods = time.Now(), t.periods()
+	g.awaited = t.isAwaited(ctx, g.entry, g.pins)
 	g.space, g.traffic = t.usage.Space(&r.reservation, g.stored.UsedBytes()), quota.Decision{}
 	g.entry.Growth = growth(&g.facts)
 	if g.assigned.spare && !g.fetched {
@@ -90,13 +91,14 @@ func (t *Tracker) askPins(ctx context.Context, r *run, g *inspection) (err error
 	} else if err := t.askState(ctx, g); err != nil {
 		return err
 	}
+	t.notePins(ctx, &g.entry, g.view, g.pins)
 	if r.givingUp != nil && r.givingUp.isValid(g) {
+		g.holders, g.possibleHolders = r.givingUp.holders, r.givingUp.holders
 		g.assigned.extent, g.entry.Assigned = nothing, nothing
 		g.pinCount, g.pinned, g.covered, g.unconfirmed, g.grace = len(g.pins), pinnedExtent(g.pins), true, false, 0
 		return nil
 	}
 	g.pinCount, g.pinned, g.grace = len(g.pins), pinnedExtent(g.pins), t.cfg.GracePeriod()
-	t.notePins(ctx, &g.entry, g.pins)
 	t.setPinCount(r, g.entry, g.pinCount)
 	g.entry.Temporary = max(g.entry.Temporary, g.assigned.temporary)
 	if max(g.entry.Held(), g.entry.Temporary) > g.assigned.extent {

@@ -79,7 +79,9 @@ func nextStep(o outcome) (l queue.Lane, due time.Time, done bool) {
 	l = queue.LaneFor(o.assigned.priority, o.isNew, o.assigned.required)
 	retry := time.UnixMilli(e.Retry)
 	switch {
-	case !e.Exists(), e.InTrash() && !e.Released: // the sweep notices when the time in the trash is over
+	case !e.Exists(), e.IsUnlisted():
+		return l, due, true
+	case e.InTrash() && !e.Released && !e.Accepted: // the sweep notices when the time in the trash is over
 		return l, due, true
 	case e.State == pinset.StatusUnpinError:
 		return queue.Recheck, retry, false

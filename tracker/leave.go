@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -23,7 +25,7 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 	if !t.deps.Holders.MayAsk() {
 		how = trustReports
 	}
-	err := t.visitForLeave(ctx, how, &w, func(it item, goes bool) error { return t.addToLeaveResult(ctx, it, goes, &w) })
+	err := t.visitForLeave(ctx, how, true, &w, func(it item, why deletion.Verdict) error { return t.addToLeaveResult(ctx, it, why.Allowed(), &w) })
 	if err != nil {
 		return w, pinset.Wrap(pinset.KindOf(err), err, "list the pins of this cluster")
 	}
@@ -51,11 +53,15 @@ func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult
 		how = trustReports
 	}
 	if err == nil {
-		err = t.visitForLeave(ctx, how, &w, func(it item, goes bool) error { return t.leaveItem(ctx, it, goes, &w) })
+		err = t.visitForLeave(ctx, how, t.leavesByChoice.Load(), &w, func(it item, why deletion.Verdict) error { return t.leaveItem(ctx, it, why, &w) })
 	}
 	err = errors.Join(err, t.ledger.Flush(context.WithoutCancel(ctx)))
 	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this peer has left")
 }
+
+// ConsentToLeave records whether the person at this computer has decided to leave. Only then does
+// Leave delete the trash before its time is over.
+func (t *Tracker) ConsentToLeave(given bool) { t.leavesByChoice.Store(given) }
 
 // awaitLatePins waits until latePinWindow has passed since the last cancelled or failed pin
 // request, or until ctx ends. During this time, the IPFS node may still create the pin.
@@ -69,7 +75,8 @@ func (t *Tracker) awaitLatePins(ctx context.Context) {
 	pause(ctx, min(time.Until(time.UnixMilli(deadline)), latePinWindow)) // limit the wait in case the clock was set back
 }
 
-func (t *Tracker) leaveItem(ctx context.Context, it item, goes bool, w *pinset.LeaveResult) error {
+func (t *Tracker) leaveItem(ctx context.Context, it item, why deletion.Verdict, w *pinset.LeaveResult) error {
+	goes := why.Allowed()
 	err := t.addToLeaveResult(ctx, it, goes, w)
 	if err != nil || !goes && it.Entry.Placed > nothing {
 		return err
@@ -93,11 +100,11 @@ func (t *Tracker) leaveItem(ctx context.Context, it item, goes bool, w *pinset.L
 			to = it.Entry
 			to.Placed = f.node.extent
 		case !claimed:
-			if err := t.unpinOnNode(ctx, it.CID, it.Entry, pin.Mode); err != nil {
+			if err := t.unpinOnNode(ctx, it.CID, it.Entry, pin.Mode, why); err != nil {
 				return err
 			}
 			if it.Entry.Wrapped && pin.Mode == pinset.Recursive {
-				_ = t.unpinOnNode(ctx, it.CID, it.Entry, pinset.Direct) // this wrapper exists only if the pin was once direct
+				_ = t.unpinOnNode(ctx, it.CID, it.Entry, pinset.Direct, why) // this wrapper exists only if the pin was once direct
 			}
 			f.node = nodePin{}
 			to = leftover(time.Now(), &f)
@@ -147,7 +154,7 @@ const (
 
 // visitForLeave calls visit for each ledger entry, and tells it whether this peer can unpin the
 // copy. It adds the members that still have to confirm a copy to w.
-func (t *Tracker) visitForLeave(ctx context.Context, how evidence, w *pinset.LeaveResult, visit func(it item, goes bool) error) error {
+func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool, w *pinset.LeaveResult, visit func(it item, why deletion.Verdict) error) error {
 	view := t.deps.Views.View().Without(t.cfg.Self)
 	for batch, err := range inBatches(t.ledger.All(ctx), confirmBatch) {
 		if err != nil {
@@ -169,12 +176,42 @@ func (t *Tracker) visitForLeave(ctx context.Context, how evidence, w *pinset.Lea
 			if !goes && it.Entry.Placed > nothing {
 				t.addAwaited(ctx, list, got[it.CID], w)
 			}
-			if err := visit(it, goes); err != nil {
+			holders := countHolders(view, pinsOf(list), list, func(r *requirement, id peer.ID) bool { return t.confirms(ctx, r, id, got[it.CID]) })
+			why, err := t.leaveVerdict(ctx, it, goes, holders, consent)
+			if err == nil {
+				err = visit(it, why)
+			}
+			if err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+func pinsOf(required []requirement) (pins []pinset.Pin) {
+	for _, r := range required {
+		pins = append(pins, r.pin)
+	}
+	return pins
+}
+
+// leaveVerdict decides about a copy of a leaving peer. confirmed is true if the other members have
+// all that the pins of the item need. The consent to leave does not cover unlisted copies.
+func (t *Tracker) leaveVerdict(ctx context.Context, it item, confirmed bool, holders int, consent bool) (deletion.Verdict, error) {
+	pins, err := t.deps.State.PinsOf(ctx, it.CID)
+	if err != nil {
+		return deletion.Verdict{}, err
+	}
+	e, now := &it.Entry, time.Now()
+	t.notePins(ctx, e, t.deps.Views.View(), pins)
+	f := t.periods().surplusFacts(now, e, holders)
+	if confirmed && isRemoved(e, pins) {
+		f = t.periods().removalFacts(now, e)
+	}
+	f.Consent = f.Consent || consent && !e.Unlisted
+	f.Confirmed = confirmed
+	return deletion.Decide(f), nil
 }
 
 // requiredForLeave returns the copies that must exist before a leaving peer unpins an item.

@@ -66,7 +66,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 			break
 		}
 		out[i] = outcome{entry: planned(time.Now(), e, it.assigned, len(it.pins)), assigned: it.assigned, isNew: isNew, quiet: !e.Exists() && len(it.pins) > 0}
-		t.notePins(ctx, &out[i].entry, it.pins)
+		t.notePins(ctx, &out[i].entry, view, it.pins)
 		if to := out[i].entry; to != e {
 			puts = append(puts, change{CID: it.cid, Old: e, New: to})
 		}
@@ -108,6 +108,9 @@ func planned(now time.Time, e entry, w assignment, pinCount int) entry {
 		e.SetState(pinset.StatusQueued, now)
 	}
 	recordAssignment(&e, w, pinCount)
+	if pinCount == 0 {
+		e.Cut = false // the pin is gone as well now, so the time in the trash begins again
+	}
 	if e.State == pinset.StatusPinned && e.Held() < e.Assigned { // a direct pin has become recursive
 		e.SetState(pinset.StatusQueued, now)
 	}

@@ -62,6 +62,8 @@ type Stats struct {
 	Used      uint64        // bytes of pinfold's pins, partial fetches and leftovers
 	Leftovers uint64        // bytes of unpinned data that the node has not deleted yet
 	Trash     pinset.Amount // copies of removed pins, which count in Used
+	Requested pinset.Amount // the part of Trash that an admin has asked to delete
+	Unlisted  pinset.Amount // see Tracker.Unlisted
 	Reserved  uint64        // bytes reserved for running fetches
 	Assigned  uint64        // number of assigned items that this peer holds
 	Queued    int           // number of jobs that are ready to start
@@ -92,7 +94,7 @@ func (t *Tracker) Stats() Stats {
 		}
 	}
 	s.Used, s.Reserved = t.usage.Held()
-	s.Trash = t.usage.trash
+	s.Trash, s.Requested, s.Unlisted = t.usage.trash, t.usage.requested, t.usage.unlisted
 	s.Assigned, s.Leftovers = t.usage.assigned, s.Leftovers+t.usage.leftovers
 	return s
 }
@@ -107,7 +109,7 @@ func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 	if err != nil {
 		return pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "status of %s", c)
 	}
-	if e.Exists() && !e.InTrash() {
+	if e.Exists() && !e.InTrash() && !e.IsUnlisted() {
 		return t.local(item{CID: k, Entry: e}, r), nil
 	}
 	pins, err := t.deps.State.PinsOf(ctx, c)
@@ -132,7 +134,10 @@ func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 				yield(pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this peer"))
 				return
 			}
-			if it.Entry.Exists() && !it.Entry.InTrash() && !yield(t.local(it, runs[it.CID]), nil) {
+			if e := it.Entry; !e.Exists() || e.InTrash() || e.IsUnlisted() {
+				continue
+			}
+			if !yield(t.local(it, runs[it.CID]), nil) {
 				return
 			}
 		}

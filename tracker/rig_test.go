@@ -49,6 +49,7 @@ type sets struct {
 	pins             map[string]pinset.Pin
 	seq              uint64
 	changed          map[cid.Cid]cid.Cid
+	deltas           map[cid.Cid]bool
 	told             uint64
 	rescan           bool
 	wake             chan struct{}
@@ -69,7 +70,7 @@ type sets struct {
 }
 
 func newSets(members ...peer.ID) *sets {
-	s := &sets{pins: map[string]pinset.Pin{}, changed: map[cid.Cid]cid.Cid{},
+	s := &sets{pins: map[string]pinset.Pin{}, changed: map[cid.Cid]cid.Cid{}, deltas: map[cid.Cid]bool{},
 		wake: make(chan struct{}, 1), moved: make(chan struct{}), gone: make(chan struct{}),
 		covers: func(pinset.Pin, peer.ID) bool { return false }}
 	s.setMembers(members...)
@@ -545,6 +546,21 @@ func (s *sets) Origin(context.Context, string) (peer.ID, uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.author, 1, s.originErr
+}
+
+// Summary returns one head for each number of changes.
+func (s *sets) Summary() pinset.StateSummary {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	head := testCID(s.seq)
+	s.deltas[head] = true
+	return pinset.StateSummary{Heads: []cid.Cid{head}}
+}
+
+func (s *sets) Known(_ context.Context, delta cid.Cid) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.deltas[delta], nil
 }
 
 func (s *sets) Temporary(cid.Cid) []peer.ID { return nil }

@@ -11,7 +11,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
@@ -49,6 +51,7 @@ type spareCopy struct {
 	view     *allocation.View
 	bytes    uint64
 	required []requirement
+	holders  int // number of members that keep the item if the requirements are met
 }
 
 // isValid reports whether the item's pins and holders are still those that were checked.
@@ -249,7 +252,7 @@ func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCop
 			}
 			var candidates []spareCopy
 			for _, it := range batch {
-				if e := it.Entry; e.Placed == nothing || e.Trashed > 0 || e.State != pinset.StatusPinned || (e.Assigned > nothing) != assigned {
+				if e := it.Entry; e.Placed == nothing || e.InTrash() || e.State != pinset.StatusPinned || (e.Assigned > nothing) != assigned {
 					continue
 				}
 				if c, err := t.asSpare(ctx, it); err != nil {
@@ -289,7 +292,33 @@ func (t *Tracker) asSpare(ctx context.Context, it item) (*spareCopy, error) {
 			}
 		}
 	}
-	return &spareCopy{assignedItem{it.CID, w, pins}, view, it.Entry.Size, required}, nil
+	c := &spareCopy{assignedItem{it.CID, w, pins}, view, it.Entry.Size, required, countHolders(view, pins, nil, nil)}
+	t.notePins(ctx, &it.Entry, view, pins)
+	if !c.requireEnough(t.periods(), &it.Entry) {
+		return nil, nil
+	}
+	return c, nil
+}
+
+// requireEnough raises the requirements if a change of options would otherwise leave too few
+// holders. It returns false if there are not that many.
+func (c *spareCopy) requireEnough(p periods, e *entry) bool {
+	isEnough := func() bool { return deletion.Decide(p.surplusFacts(time.Now(), e, c.holders)).Allowed() }
+	var widest *requirement // of those that cover all pinned data, the one with most members
+	for i := range c.required {
+		r := &c.required[i]
+		if ledger.ExtentOf(r.pin.Mode) < pinnedExtent(c.pins) {
+			continue
+		}
+		c.holders = max(c.holders, r.need)
+		if widest == nil || len(r.among) > len(widest.among) {
+			widest = r
+		}
+	}
+	if !isEnough() && widest != nil && len(widest.among) >= deletion.SafeHolders {
+		widest.need, c.holders = deletion.SafeHolders, deletion.SafeHolders
+	}
+	return isEnough()
 }
 
 // isBeingCopied reports whether enough members are online and willing to hold an item, although

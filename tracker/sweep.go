@@ -21,10 +21,11 @@ func (t *Tracker) sweepAlways(ctx context.Context) error {
 	}
 	for {
 		began := time.Now()
-		if !t.nodeOffline() { // when the node is back, t.probe requests a sweep
+		_ = t.uptime.save(ctx, uptimeInterval) // after an error, the trash only stays for longer
+		if !t.nodeOffline() {                  // when the node is back, t.probe requests a sweep
 			err := t.sweep(ctx)
 			if err == nil {
-				err = errors.Join(t.collectGarbage(ctx), t.forgetConfirmations(ctx))
+				err = errors.Join(t.collectGarbage(ctx), t.forgetConfirmations(ctx), t.forgetUnlisted(ctx))
 			}
 			if err != nil && !errors.Is(err, errNodeOffline) {
 				t.cfg.Log.Debug("cannot check the pins on the IPFS node, will retry", "err", err)
@@ -68,7 +69,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 	}
 	slices.Sort(listed)
 	var leftover item // random ledger entry of unpinned data; if this data is gone, the node has collected garbage
-	leftovers := 0
+	leftovers, periods := 0, t.periods()
 	for it, err := range t.ledger.All(ctx) {
 		if err != nil {
 			return err
@@ -79,13 +80,17 @@ func (t *Tracker) sweep(ctx context.Context) error {
 				leftover = it
 			}
 		}
+		if e.InTrash() && periods.timeInTrash(time.Now(), e) == 0 {
+			t.scheduleUnassigned(it.CID)
+			continue
+		}
 		if e.Held() == nothing {
 			continue
 		}
 		pin := pinset.NodePin{Name: e.NodeName()}
 		pin.CID, pin.Mode = t.pinTarget(it.CID, e, e.Held().Mode())
 		switch _, found := slices.BinarySearch(listed, maphash.Comparable(seed, pin)); {
-		case e.InTrash() && (!found || e.Released || time.Since(time.UnixMilli(e.Trashed)).Abs() >= t.cfg.TrashPeriod()):
+		case !found && (e.InTrash() || e.IsUnlisted()):
 			t.scheduleUnassigned(it.CID)
 		case !found:
 			t.scheduleCheck(it.CID)

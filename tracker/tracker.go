@@ -26,12 +26,15 @@ type Tracker struct {
 	deps      Deps
 	prefix    pinPrefix
 	ledger    *ledger.Ledger
+	uptime    *uptime
 	usage     usage
 	traffic   *quota.Traffic
 	counted   chan struct{} // closed once the disk usage of all ledger entries is known
 	uploading atomic.Uint64 // number of bytes that the running uploads have read so far
 	fetched   atomic.Uint64 // number of successful fetches since the start
 	failed    atomic.Uint64 // number of failed fetches since the start
+
+	leavesByChoice atomic.Bool // see ConsentToLeave
 
 	changesReceived, changesEvaluated atomic.Uint64 // how many pinset.Changes the tracker has received, and how many of them it has evaluated
 
@@ -74,13 +77,22 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
-	return &Tracker{
-		cfg: cfg, deps: deps, prefix: pinPrefix(cfg.PinPrefix), ledger: led, traffic: traffic,
+	up, err := openUptime(ctx, deps.Ledger)
+	if err != nil {
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
+	}
+	t := &Tracker{
+		cfg: cfg, deps: deps, prefix: pinPrefix(cfg.PinPrefix), ledger: led, traffic: traffic, uptime: up,
 		usage: usage{DiskQuota: quota.NewDiskQuota(cfg.Lent, cfg.Reserve)}, counted: make(chan struct{}),
 		room: room{turn: make(chan struct{}, 1), givingUp: map[cid.Cid]bool{}},
 		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1), uploaded: make(chan struct{}, 1),
 		queue: queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
-	}, nil
+	}
+	if err := t.findUnlisted(ctx); err != nil {
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "compare the list of pins on this peer with the pinset")
+	}
+	led.RecordHeads(func() []cid.Cid { return deps.State.Summary().Heads })
+	return t, nil
 }
 
 // PinName returns the name that a pin gets on the IPFS node. name is the pin's name in
@@ -113,6 +125,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 	err := g.Wait()
 	// If the flush fails, some successful fetches are not recorded. The next start then asks
 	// the node about them.
+	_ = t.uptime.save(context.WithoutCancel(ctx), time.Second) // after an error, the trash only stays for longer
 	flushed := t.ledger.Flush(context.WithoutCancel(ctx))
 	saved := t.traffic.Save(context.WithoutCancel(ctx))
 	if ctx.Err() != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -23,7 +24,7 @@ import (
 
 const (
 	// youngPin is the time in which the member that has added a pin can remove it for good.
-	youngPin = 24 * time.Hour
+	youngPin = pinset.YoungTime
 
 	// expirySlack is how much earlier than by this machine's clock a pin can expire.
 	expirySlack = 10 * time.Minute
@@ -60,11 +61,12 @@ func memberHash(id peer.ID) uint64 {
 
 // notePins records in a ledger entry what the trash needs to know about the item's pins, which
 // will be gone by then. It takes the item out of the trash if it is pinned again.
-func (t *Tracker) notePins(ctx context.Context, e *entry, pins []pinset.Pin) {
-	if isRule := func(p pinset.Pin) bool { return strings.HasPrefix(p.Owner, pinset.RuleOwner) }; slices.ContainsFunc(pins, isRule) {
-		pins = slices.DeleteFunc(slices.Clone(pins), isRule) // a rule only adds copies, and does not decide about the trash
+func (t *Tracker) notePins(ctx context.Context, e *entry, view *allocation.View, pins []pinset.Pin) {
+	if (e.Unlisted || e.Damaged) && !isRemoved(e, pins) {
+		e.Unlisted, e.Damaged, e.Accepted = false, false, false
 	}
-	if !e.Exists() || pinnedExtent(pins) < max(e.Placed, oneBlock) {
+	pins = withoutRules(pins)
+	if !e.Exists() || isRemoved(e, pins) {
 		return
 	}
 	now, first, expires := time.Now(), e.FirstSeen == 0, lastExpiry(pins)
@@ -95,10 +97,42 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, pins []pinset.Pin) {
 			e.AddedBy = 0
 		}
 	}
-	if expires > 0 && (e.Expires == 0 || expires < e.Expires) && !skipsTrash(now, e, author()) {
-		e.Shortened = now.UnixMilli()
+	if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Metadata[pinset.AdoptedMetadata] != "" }) {
+		e.AddedBy = 0
 	}
-	e.Expires, e.Trashed, e.Released = expires, 0, false
+	up := t.uptime.now()
+	isAdder := func() bool { return e.AddedBy != 0 && skipsTrash(now, e, author()) }
+	if expires > 0 && (e.Expires == 0 || expires < e.Expires) && !isAdder() {
+		e.Shortened, e.ShortenedUp = now.UnixMilli(), up.Milliseconds()
+	}
+	if expires != e.Expires && expires > 0 {
+		e.ExpiresUp = up.Milliseconds() + expires - now.UnixMilli()
+	}
+	options, policy := optionsHash(pins), policyHash(view)
+	changed := e.Options != 0 && (policy != e.Policy || options != e.Options && !isAdder())
+	if changed {
+		e.Changed, e.ChangedUp, e.Cut = now.UnixMilli(), up.Milliseconds(), false
+	}
+	if changed || e.Trashed > 0 || e.Changed == 0 || e.Assigned > nothing { // a request or consent ends with the reason for which it was given
+		e.Requested, e.Accepted = false, false
+	}
+	e.Options, e.Policy = options, policy
+	e.Expires, e.Trashed, e.TrashedUp, e.Released = expires, 0, 0, false
+}
+
+// hasNoted reports whether notePins has seen these pins, and the policy with this hash.
+func hasNoted(e entry, policy uint32, pins []pinset.Pin) bool {
+	pins = withoutRules(pins)
+	return e.FirstSeen > 0 && !e.Unlisted && e.Policy == policy && e.Expires == lastExpiry(pins) && e.Options == optionsHash(pins)
+}
+
+// withoutRules leaves out the pins of rules. A rule only adds copies, and does not decide about the trash.
+func withoutRules(pins []pinset.Pin) []pinset.Pin {
+	isRule := func(p pinset.Pin) bool { return strings.HasPrefix(p.Owner, pinset.RuleOwner) }
+	if !slices.ContainsFunc(pins, isRule) {
+		return pins
+	}
+	return slices.DeleteFunc(slices.Clone(pins), isRule)
 }
 
 // authorOf returns the memberHash of the member that has written a pin, or all pins of a part. It
@@ -121,92 +155,113 @@ func skipsTrash(now time.Time, e *entry, member uint64) bool {
 	return e.AddedBy != 0 && member == e.AddedBy && (e.FilesRoot || now.Sub(time.UnixMilli(e.FirstSeen)).Abs() < youngPin)
 }
 
-// trashEnd returns until when an item stays in the trash, or zero if it does not belong there.
-// It records when this time has begun.
-func trashEnd(now time.Time, f *facts, ours bool) time.Time {
-	e := &f.entry
-	// The node's pin counts, too, because a crash can lose the record of a fetch together with the pin's delta.
-	if f.trash == 0 || e.Released || e.FirstSeen == 0 || max(e.Placed, f.node.extent) <= f.pinned || !ours {
-		return time.Time{}
-	}
-	if e.Trashed == 0 || e.Trashed > now.UnixMilli() { // a time in the future comes from a wrong clock
-		e.Trashed = now.UnixMilli()
-		if e.Expires > 0 && now.Add(expirySlack).UnixMilli() >= e.Expires { // the pin has expired as announced
-			e.Trashed = min(max(e.Shortened, 1), e.Trashed)
-		}
-	}
-	return time.UnixMilli(e.Trashed).Add(f.trash)
+// isAwaited reports whether an item is a removed part that a restored archive may need.
+func (t *Tracker) isAwaited(ctx context.Context, e entry, pins []pinset.Pin) bool {
+	wasPart := strings.HasPrefix(e.Owner, pinset.PartOwner)
+	return wasPart && len(pins) == 0 && t.cfg.AwaitsParts != nil && t.cfg.AwaitsParts(ctx)
 }
 
 // Removed tells the tracker who has removed a pin of a CID. If this member had added the pin
 // within the last day, or for `ipfs files`, the copy does not stay in the trash.
 func (t *Tracker) Removed(ctx context.Context, c cid.Cid, by peer.ID) error {
-	_, err := t.release(ctx, pinset.V1(c), func(e *entry) bool { return skipsTrash(time.Now(), e, memberHash(by)) })
-	return err
+	return t.release(ctx, pinset.V1(c), func(e *entry) bool { return skipsTrash(time.Now(), e, memberHash(by)) })
 }
 
 // ReleaseSole frees the copy of a removed pin at once, unless the item has had another owner.
 func (t *Tracker) ReleaseSole(ctx context.Context, c cid.Cid, owner string) error {
-	_, err := t.release(ctx, pinset.V1(c), func(e *entry) bool { return !e.Shared && e.Owner == owner })
+	return t.release(ctx, pinset.V1(c), func(e *entry) bool { return !e.Shared && e.Owner == owner })
+}
+
+// release frees the copy of an item whose pins were removed, if may returns true.
+func (t *Tracker) release(ctx context.Context, k cid.Cid, may func(*entry) bool) error {
+	_, err := t.edit(ctx, k, func(e *entry, pins []pinset.Pin) {
+		if isRemoved(e, pins) && may(e) {
+			e.Released = true
+		}
+	})
 	return err
 }
 
-// EmptyTrash deletes the copies of the given CIDs that are in the trash, or all of them if cids
-// is nil. It returns what it has found. The IPFS node unpins the data a moment later.
-func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid) (emptied pinset.Amount, err error) {
+// EmptyTrash acts on the copies of the given CIDs that are in the trash, or on all of them if cids
+// is nil. It returns what it has found. The IPFS node unpins the freed data a moment later.
+func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.TrashChoice) (out pinset.EmptiedTrash, err error) {
 	if cids == nil {
 		for it, err := range t.ledger.All(ctx) {
 			if err != nil {
-				return emptied, err
+				return out, err
 			}
-			if it.Entry.Placed > it.Entry.Assigned {
+			if it.Entry.Placed > it.Entry.Assigned || it.Entry.InTrash() {
 				cids = append(cids, it.CID)
 			}
 		}
 	}
 	for _, c := range cids {
-		bytes, err := t.release(ctx, pinset.V1(c), func(*entry) bool { return true })
+		var found entry
+		_, err := t.edit(ctx, pinset.V1(c), func(e *entry, pins []pinset.Pin) {
+			found = entry{}
+			if !belongsInTrash(e, pins) || choice == pinset.OwnerAccepts && !e.Requested {
+				return
+			}
+			if !e.Cut {
+				t.periods().startTrash(time.Now(), e)
+			}
+			e.Requested, e.Accepted = true, choice != pinset.AdminRequests
+			found = *e
+		})
 		if err != nil {
-			return emptied, err
+			return out, err
 		}
-		if bytes > 0 {
-			emptied.Add(bytes)
+		switch bytes := found.UsedBytes(); {
+		case found.Placed == nothing && !found.Damaged:
+		case t.periods().timeInTrash(time.Now(), found) > 0:
+			out.Waiting.Add(max(bytes, 1))
+		default:
+			out.Freed.Add(max(bytes, 1))
 		}
 	}
-	return emptied, nil
+	return out, nil
 }
 
-// release frees the copy of an item whose pins were removed, if may returns true. It returns the
-// size of the copy, or 0 if it has freed nothing.
-func (t *Tracker) release(ctx context.Context, k cid.Cid, may func(*entry) bool) (bytes uint64, err error) {
-	if !t.hasPinset() {
-		return 0, nil // the pin may only seem to be removed
+// belongsInTrash reports whether a copy is in the trash, or will be once a worker has seen its removal.
+func belongsInTrash(e *entry, pins []pinset.Pin) bool {
+	if e.Unlisted || e.Released || e.Accepted || e.FirstSeen == 0 {
+		return false
 	}
-	mayRelease := func() (e entry, ok bool, err error) {
-		if e, err = t.ledger.Get(ctx, k); err != nil || !e.Exists() || e.Released || !may(&e) {
-			return e, false, err
+	return e.Cut || isRemoved(e, pins)
+}
+
+// edit lets a function change an item's ledger entry, given the item's pins, and makes a worker
+// look at the item. The function can be called twice. The result is zero if nothing has changed.
+func (t *Tracker) edit(ctx context.Context, k cid.Cid, edit func(*entry, []pinset.Pin)) (change, error) {
+	if !t.hasPinset() {
+		return change{}, nil // the pin may only seem to be removed
+	}
+	plan := func() (change, error) {
+		e, err := t.ledger.Get(ctx, k)
+		if err != nil || !e.Exists() {
+			return change{}, err
 		}
 		pins, err := t.deps.State.PinsOf(ctx, k)
-		return e, err == nil && pinnedExtent(pins) < max(e.Placed, oneBlock), err
+		if err != nil {
+			return change{}, err
+		}
+		c := change{CID: k, Old: e, New: e}
+		edit(&c.New, pins)
+		return c, nil
 	}
-	if _, ok, err := mayRelease(); !ok { // look first, because taking the job waits for a running fetch
-		return 0, err
+	if c, err := plan(); c.New == c.Old { // look first, because taking the job waits for a running fetch
+		return change{}, err
 	}
 	j, err := t.takeJob(ctx, k)
 	if err != nil {
-		return 0, err
+		return change{}, err
 	}
 	defer t.requeue(j)
-	old, ok, err := mayRelease()
-	if !ok {
-		return 0, err
+	c, err := plan()
+	if c.New == c.Old {
+		return change{}, err
 	}
-	c := change{CID: k, Old: old, New: old}
-	c.New.Released = true
-	if err := t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c); err != nil || old.Placed == nothing {
-		return 0, err
-	}
-	return max(old.Size, 1), nil
+	return c, t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
 }
 
 // requeue lets a worker look at an item whose job was taken.
@@ -234,23 +289,26 @@ func (t *Tracker) scheduleUnassigned(k cid.Cid) {
 
 // TrashedUntil returns until when this peer keeps the data of a removed pin, or zero if it does
 // not have the data. If the CID is still held for another reason, the time is in the year 9999.
+// If the peer is off in the meantime, it can keep the data for longer.
 func (t *Tracker) TrashedUntil(ctx context.Context, c cid.Cid) (time.Time, error) {
 	e, err := t.ledger.Get(ctx, pinset.V1(c))
-	switch {
-	case err != nil || e.State != pinset.StatusPinned || e.Released || t.wrongNode() != nil:
+	if err != nil || e.State != pinset.StatusPinned || e.Released || e.Accepted || t.wrongNode() != nil {
 		return time.Time{}, err
-	case e.Trashed > 0:
-		return time.UnixMilli(e.Trashed).Add(t.cfg.TrashPeriod()), nil
 	}
 	pins, err := t.deps.State.PinsOf(ctx, c)
-	if len(pins) > 0 {
+	if e.Unlisted || len(pins) > 0 && !e.InTrash() {
 		return time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC), err
 	}
-	f := facts{entry: e, trash: t.cfg.TrashPeriod()} // no worker has seen the removal yet
-	if end := trashEnd(time.Now(), &f, true); end.After(time.Now()) {
-		return end, err
-	}
-	return time.Time{}, err
+	now := time.Now()
+	return after(now, t.periods().timeInTrash(now, e)), err
+}
+
+// HasRemains reports whether the IPFS node still has the first block of a CID. It may then have
+// all the data, for example in another pin or until the next garbage collection.
+func (t *Tracker) HasRemains(ctx context.Context, c cid.Cid) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return t.wrongNode() == nil && !t.nodeOffline() && t.findData(ctx, c) == nil
 }
 
 // trashHint begins a hint for a user whose data does not fit. It is "" if the trash is empty.

@@ -129,7 +129,7 @@ func TestRestoreAndEmptyTrash(t *testing.T) {
 			cids []cid.Cid
 			want uint64
 		}{{[]cid.Cid{restored, chosen}, 1}, {nil, 2}} {
-			if freed, err := r.EmptyTrash(t.Context(), step.cids); err != nil || freed.Copies != step.want {
+			if freed, err := r.EmptyTrash(t.Context(), step.cids, pinset.AdminRequests); err != nil || freed.Freed.Copies != step.want {
 				t.Errorf("%v: %+v, %v", step.cids, freed, err)
 			}
 			settle(time.Second)
@@ -180,7 +180,7 @@ func TestSharedPartThatIsRemovedMeanwhileSkipsTheTrash(t *testing.T) {
 		}
 		r.sets.unpin(first.CID, first.Owner)
 		r.sets.set(func() { r.sets.originErr = pinset.NotFound("removed") })
-		r.notePins(t.Context(), &e, []pinset.Pin{first, second})
+		r.notePins(t.Context(), &e, r.sets.View(), []pinset.Pin{first, second})
 		if !skipsTrash(time.Now(), &e, memberHash(other)) {
 			t.Error("the entry no longer says who has added the part")
 		}

@@ -16,6 +16,8 @@ type usage struct {
 	bytes     uint64        // total size in bytes of the assigned items that this peer holds
 	leftovers uint64        // bytes of unpinned data that the node has not deleted yet
 	trash     pinset.Amount // copies of removed pins
+	requested pinset.Amount // those of them that an admin has asked to delete
+	unlisted  pinset.Amount // copies whose pins are missing
 	unnamed   uint64        // number of items that the node's owner has pinned without a name
 	versions  versions
 }
@@ -42,8 +44,16 @@ func (a *usage) count(e entry, n int) {
 		return
 	}
 	if e.InTrash() {
-		a.trash.Copies += m
-		a.trash.Bytes += m * e.Size
+		if !e.Accepted { // otherwise a worker is about to unpin it
+			addCopy(&a.trash, m, e)
+		}
+		if e.Requested && !e.Accepted {
+			addCopy(&a.requested, m, e)
+		}
+		return
+	}
+	if e.IsUnlisted() {
+		addCopy(&a.unlisted, m, e)
 		return
 	}
 	a.items[e.State] += m
@@ -54,6 +64,12 @@ func (a *usage) count(e entry, n int) {
 		a.assigned += m
 		a.bytes += m * e.Size
 	}
+}
+
+// addCopy adds an entry to an amount if m is 1, and subtracts it if m is -1 as a uint64.
+func addCopy(a *pinset.Amount, m uint64, e entry) {
+	a.Copies += m
+	a.Bytes += m * max(e.Size, e.Partial)
 }
 
 // Space returns the disk limits, how much all other items use, and how much of that is in the

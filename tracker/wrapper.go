@@ -5,6 +5,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -27,7 +28,12 @@ func (t *Tracker) pinOnNode(ctx context.Context, k cid.Cid, e entry, opts pinset
 	return t.deps.Node.Pin(ctx, k, opts)
 }
 
-func (t *Tracker) unpinOnNode(ctx context.Context, k cid.Cid, e entry, mode pinset.Mode) error {
+// unpinOnNode is the only way in which the tracker deletes a copy. why is the result of deletion.Decide.
+func (t *Tracker) unpinOnNode(ctx context.Context, k cid.Cid, e entry, mode pinset.Mode, why deletion.Verdict) error {
+	if !why.Allowed() {
+		return errKeep(k)
+	}
+	t.cfg.Log.Debug("unpinning", "cid", k, "reason", why.Reason)
 	k, mode = t.pinTarget(k, e, mode)
 	return t.deps.Node.Unpin(ctx, k, mode)
 }

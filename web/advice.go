@@ -29,6 +29,8 @@ var commandLinks = []struct {
 	{command(`join NEW-INVITE`), "/web/clusters#join", "Join an archive"},
 	{command(`status --deficit`), "/web/items?state=short,lost,failed", "Show items"},
 	{command(`pin restore --by \w+ --since [\w:+-]+`), "/", "Undo on the overview"},
+	{command(`policy set replication=[\w.-]*\w`), "/", "Undo on the overview"},
+	{command(`trash accept`), "/", "Accept on the overview"},
 	{command(`trash(?: empty)?`), "/web/items?state=removed", "Show removed items"},
 	{command(`rule ls`), "/web/rules", "Show the rules"},
 }

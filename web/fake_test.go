@@ -336,11 +336,11 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}})
 	case "POST /removed/restore":
 		for r.URL.Query().Get("by") == a.members[1].ID.String() && len(a.removed) > 0 {
-			lines = append(lines, a.move(a.removed[0].Pin.CID.String(), &a.removed, &a.items))
+			lines = append(lines, map[string]any{"pin": a.move(a.removed[0].Pin.CID.String(), &a.removed, &a.items)})
 		}
 		for id := range strings.SplitSeq(r.URL.Query().Get("cids"), ",") {
 			if len(a.removed) > 0 {
-				lines = append(lines, a.move(id, &a.removed, &a.items))
+				lines = append(lines, map[string]any{"pin": a.move(id, &a.removed, &a.items)})
 			}
 		}
 	case "GET /invites":

@@ -91,7 +91,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	} else {
 		d.addMembers(&it, v.Members, v.Now)
 	}
-	d.IsNew = isNew(&it.Pin, v.Now)
+	d.IsNew = it.Pin.IsYoung(v.Now)
 	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
 	d.Partial = !d.Ready && !it.Pin.IsPlaceholder() && s.isReadableFolder(r.Context(), id)
 	v.Title, v.Data = d.Name, d

@@ -207,6 +207,9 @@ func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, er
 func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now time.Time) {
 	for _, r := range removed {
 		row := removedRow{CID: r.Pin.CID.String(), Versions: r.CIDs, Name: nameOf(&r.Pin), Icon: itemIcon(r.Pin.Name, r.Pin.Size), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
+		if r.Cut {
+			row.Text = "Left with one copy" + strings.TrimPrefix(row.Text, "Removed")
+		}
 		if r.Pin.Size > 0 {
 			row.Size = size(r.Pin.Size)
 		}
@@ -222,6 +225,10 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now t
 		case len(r.Holders) > 0:
 			row.Text += ". You can restore it until " + r.DataUntil.Local().Format("2 January") + "."
 			d.InTrash++
+		case r.Cut:
+			row.Text += ". Restoring gives it as many copies as before."
+		case r.Remains > 0 || r.Unknown:
+			row.Text += ". " + sentence(r.Data())
 		default:
 			row.Text += ". No member that is online keeps it in the trash. Restoring works only if the data is still on some computer."
 		}
@@ -360,11 +367,18 @@ func (s *Server) restoreItems(r *http.Request) (*notice, error) {
 
 func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
 	var restored []string
-	for p, err := range client.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: q}) {
+	var worst history.Restored
+	for back, err := range client.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: q}) {
 		if err != nil {
 			return nil, err
 		}
-		restored = append(restored, nameOf(&p.Pin))
+		restored = append(restored, nameOf(&back.Pin.Pin))
+		if back.Warning != "" && !worst.Missing {
+			worst = back
+		}
+	}
+	if worst.Warning != "" {
+		return &notice{Text: nameOf(&worst.Pin.Pin) + " is in the list again, but " + worst.Warning}, nil
 	}
 	switch names := slices.Compact(slices.Clone(restored)); len(names) { // versions have the same name
 	case 0:

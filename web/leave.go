@@ -7,6 +7,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -20,7 +21,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 		err = s.checkLeave(r)
 	}
 	if err == nil {
-		_, err = s.API.Leave(r.Context())
+		_, err = client.Call(r.Context(), s.API, api.LeaveCluster, api.LeaveQuery{KeepTrash: isRemote(r)})
 	}
 	if err != nil {
 		s.display(w, r, http.StatusUnprocessableEntity, s.computer, err)

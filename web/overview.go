@@ -24,6 +24,7 @@ const maxListed = 20
 type overviewData struct {
 	Problems    []health.Finding // problems of this computer, such as a full disk
 	Removals    []history.MassRemoval
+	Request     *health.Finding // an admin's request to empty the trash, or nil
 	Reasons     []reason
 	Fetches     []fetch
 	FetchLeft   string
@@ -71,6 +72,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 	if d.Removals, err = s.massRemovals(r, v); err != nil {
 		return "", err
 	}
+	d.Request = trashRequest(v.Findings)
 	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity != health.Error })
 	if d.Plots, err = s.plots(r, v.Now); err != nil {
 		return "", err

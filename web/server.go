@@ -76,6 +76,7 @@ func New(c Config) *Server {
 	s.action("POST /web/items/remove", s.items, s.removeItems)
 	s.action("POST /web/items/restore", s.items, s.restoreItems)
 	s.action("POST /web/items/empty", s.items, s.emptyTrash)
+	s.action("POST /web/trash/accept", s.overview, s.acceptEmptying)
 	s.action("POST /web/undo", s.overview, s.undoRemoval)
 	s.page("GET /web/sources", s.sources)
 	s.action("POST /web/sources", s.sources, s.followName)

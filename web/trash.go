@@ -10,6 +10,8 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -26,6 +28,10 @@ func (s *Server) massRemovals(r *http.Request, v *view) ([]history.MassRemoval, 
 
 // undoRemoval restores all pins that a member has removed since a certain time.
 func (s *Server) undoRemoval(r *http.Request) (*notice, error) {
+	if old := r.PostForm.Get("replication"); old != "" {
+		_, err := client.Call(r.Context(), s.API, members.SetPolicy, api.BodyOf(map[string]string{"replication": old}))
+		return &notice{Text: "Items get as many copies as before"}, err
+	}
 	by, err := peer.Decode(r.PostForm.Get("by"))
 	since, timeErr := strconv.ParseInt(r.PostForm.Get("since"), 10, 64)
 	if err != nil || timeErr != nil {
@@ -36,26 +42,47 @@ func (s *Server) undoRemoval(r *http.Request) (*notice, error) {
 
 // emptyTrash deletes the data of all removed items.
 func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
-	emptied, err := client.Call(r.Context(), s.API, history.EmptyTrash, history.EmptyQuery{All: true})
+	emptied, err := client.Call(r.Context(), s.API, history.EmptyTrash, history.EmptyQuery{All: true, Ask: isRemote(r)})
 	if err != nil {
 		return nil, err
 	}
 	var freed uint64
-	var missed []string
+	var missed, asked []string
 	for _, m := range emptied.Members {
-		if freed += m.Freed.Bytes; m.Error != "" {
+		freed += m.Freed.Bytes
+		if m.Error != "" {
 			missed = append(missed, m.Name)
+		} else if m.Waiting.Copies > 0 {
+			asked = append(asked, m.Name)
 		}
 	}
 	text := "Freed " + size(freed)
+	if len(asked) > 0 {
+		text += ". Asked " + names(asked) + " to delete the rest"
+	}
 	if len(missed) > 0 {
 		text += ". No answer from " + names(missed) + ", so try again later"
 	}
 	return &notice{Text: text}, nil
 }
 
-// isNew reports whether a pin is so new that it skips the trash if the member who added it removes it.
-func isNew(p *pinset.Pin, now time.Time) bool { return now.Sub(p.Created) < 24*time.Hour }
+// acceptEmptying deletes the data on this computer that an admin has asked to delete.
+func (s *Server) acceptEmptying(r *http.Request) (*notice, error) {
+	if isRemote(r) {
+		return nil, errRemote()
+	}
+	freed, err := client.Get(r.Context(), s.API, history.AcceptEmptying)
+	return &notice{Text: "Freed " + size(freed.Bytes)}, err
+}
+
+// trashRequest returns the finding about an admin's request to empty the trash, or nil.
+func trashRequest(findings []health.Finding) *health.Finding {
+	i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == pinset.TrashRequestCode })
+	if i < 0 {
+		return nil
+	}
+	return new(findings[i])
+}
 
 // removedItem is the newest of the versions that were removed together.
 type removedItem struct {
@@ -70,7 +97,7 @@ func groupRemoved(all []history.Removed) (items []removedItem) {
 	for _, r := range all {
 		key, hasKey := allocation.VersionKeyOf(r.Pin)
 		i, found := latest[key]
-		if !hasKey || !found || items[i].By != r.By || items[i].At.Sub(r.At).Abs() > time.Minute || (len(items[i].Holders) > 0) != (len(r.Holders) > 0) {
+		if !hasKey || !found || items[i].Cut != r.Cut || items[i].By != r.By || items[i].At.Sub(r.At).Abs() > time.Minute || (len(items[i].Holders) > 0) != (len(r.Holders) > 0) {
 			i, latest[key] = len(items), len(items)
 			items = append(items, removedItem{Removed: r})
 		} else if pinset.CompareVersions(r.Pin, items[i].Pin) > 0 {

@@ -58,7 +58,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 		return
 	}
 	for i, v := range slices.Backward(versions) {
-		row := versionRow{CID: v.Pin.CID.String(), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Apart: v.Apart, IsNew: isNew(&v.Pin, now)}
+		row := versionRow{CID: v.Pin.CID.String(), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Apart: v.Apart, IsNew: v.Pin.IsYoung(now)}
 		if v.Size > 0 {
 			row.Size = size(v.Size)
 		}

@@ -134,17 +134,19 @@ func (f *Tracker) ReleaseSole(_ context.Context, c cid.Cid, _ string) error {
 	return nil
 }
 
-func (f *Tracker) EmptyTrash(_ context.Context, cids []cid.Cid) (freed pinset.Amount, err error) {
+func (f *Tracker) EmptyTrash(_ context.Context, cids []cid.Cid, _ pinset.TrashChoice) (done pinset.EmptiedTrash, err error) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	for c := range f.Trash {
 		if cids == nil || slices.Contains(cids, c) {
 			delete(f.Trash, c)
-			freed.Add(100)
+			done.Freed.Add(100)
 		}
 	}
-	return freed, nil
+	return done, nil
 }
+
+func (f *Tracker) HasRemains(context.Context, cid.Cid) bool { return false }
 
 func (f *Tracker) TrashedUntil(_ context.Context, c cid.Cid) (time.Time, error) {
 	f.Mu.Lock()

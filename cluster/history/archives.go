@@ -34,20 +34,25 @@ func cidsOf(listed []parts.Listing) (items ask.Items) {
 
 // findParts is findData for a removed split pin of which no member has a whole copy.
 func (h *History) findParts(ctx context.Context, r *Removed) {
-	if r.Pin.Manifest == "" || len(r.Holders) > 0 {
+	if r.Pin.Manifest == "" || len(r.Holders) > 0 || r.Cut {
 		return
 	}
 	listed, err := h.cfg.Parts.Listed(ctx, r.Pin)
 	if err != nil {
-		return // without the list, the pin cannot be restored
+		r.Unknown = true
+		return
 	}
-	latest := h.members.Now().Add(h.state.Authority().Policy().Trash).Unix() // for a part that is still pinned, and may be removed now
+	latest := h.members.Now().Add(h.trashTime()).Unix() // for a part that is still pinned, and may be removed now
 	until, inTrash := map[cid.Cid]int64{}, map[peer.ID]bool{}
+	loose := map[cid.Cid]bool{} // parts of which a member has remains
 	for group := range slices.Chunk(listed, ask.BatchStatuses) {
 		answers := members.AskConnected(ctx, h.members, trashRequest, cidsOf(group))
 		answers[h.self], _ = h.answerTrash(ctx, h.self, cidsOf(group)) // after an error, this peer counts as having none
 		for id, times := range answers {
 			for i, t := range times[:min(len(times), len(group))] {
+				if t == hasRemains && until[group[i].CID] == 0 {
+					loose[group[i].CID] = true
+				}
 				if k := group[i].CID; t > 0 {
 					until[k], inTrash[id] = max(until[k], min(t, latest)), inTrash[id] || time.Unix(t, 0).UTC().Year() < 9999
 				}
@@ -57,6 +62,13 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 	end := completeUntil(listed, r.Pin.Raid, until)
 	if r.InParts, r.Partial = true, end == 0; !r.Partial {
 		r.DataUntil = time.Unix(min(end, r.RestorableUntil.Unix()), 0).UTC()
+	}
+	for k := range loose {
+		until[k] = max(until[k], 1)
+	}
+	r.Remains = 0
+	if r.Partial && completeUntil(listed, r.Pin.Raid, until) > 0 {
+		r.Remains = 1
 	}
 	for _, id := range h.members.IDs() {
 		if trashed, has := inTrash[id]; trashed || has && !r.Partial { // parts that another pin shares are no remains of this one
@@ -95,8 +107,10 @@ func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emp
 			continue
 		}
 		listed, _ := h.cfg.Parts.Listed(ctx, r.Pin) // without the list, the parts stay in the trash until all of it is emptied
-		if err := h.cfg.Parts.RemoveParts(ctx, r.Pin); err != nil {
-			return nil, err
+		if !r.Cut {
+			if err := h.cfg.Parts.RemoveParts(ctx, r.Pin); err != nil {
+				return nil, err
+			}
 		}
 		for group := range slices.Chunk(listed, ask.BatchStatuses) {
 			out = append(out, emptyArgs{Items: cidsOf(group), After: h.state.Vector()[h.self].Seq, archive: r.Pin.Key()})

@@ -17,10 +17,13 @@ import (
 var (
 	ListRemoved = api.Stream[Query, Removed]{Method: "GET", Path: "/removed", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List removed pins that can be restored, the latest removal first."}
-	Restore = api.Stream[RestoreQuery, api.Pin]{Method: "POST", Path: "/removed/restore", Scope: pinset.ScopePin, ForOwners: true,
-		Doc: "Pin removed pins again."}
+	Restore = api.Stream[RestoreQuery, Restored]{Method: "POST", Path: "/removed/restore", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Pin removed pins again, and undo changes that have left a pin only one holder."}
 	EmptyTrash = api.Endpoint[EmptyQuery, Emptied]{Method: "POST", Path: "/trash/empty", Scope: pinset.ScopeAdmin,
-		Doc: "Make the members that are online delete the data of removed pins now. This cannot be undone. This peer must be an admin."}
+		Doc: "Ask the members that are online to delete the data of removed pins. Each does so when its owner accepts, or when its tracker.keep is over. " +
+			"Through the unix socket, this peer deletes its data at once. This cannot be undone. This peer must be an admin."}
+	AcceptEmptying = api.Endpoint[api.None, pinset.Amount]{Method: "POST", Path: "/trash/accept", Scope: pinset.ScopeAdmin,
+		Doc: "Delete the data in this peer's trash that an admin has asked to delete. This works only through the unix socket."}
 	ListMassRemovals = api.Endpoint[api.None, []MassRemoval]{Method: "GET", Path: "/removed/mass", Scope: pinset.ScopeRead,
 		Doc: "List the removals of a large part of the pins that nobody has undone, the oldest first."}
 	ListMerges = api.Endpoint[api.None, []Merge]{Method: "GET", Path: "/merges", Scope: pinset.ScopeRead, ForOwners: true,
@@ -45,6 +48,7 @@ type RestoreQuery struct {
 // EmptyQuery contains the parameters of EmptyTrash.
 type EmptyQuery struct {
 	All bool `query:"all"` // empty the whole trash; required if no other parameter selects pins
+	Ask bool `query:"ask"` // only ask this peer, like the others; for a request with a token, this is always so
 	Query
 }
 
@@ -55,10 +59,11 @@ func (q Query) selects() bool {
 // service contains the methods of History that the endpoints use.
 type service interface {
 	Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Removed, error]
-	Restore(ctx context.Context, f RemovedFilter) iter.Seq2[pinset.Pin, error]
+	Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restored, error]
 	Merges(ctx context.Context) ([]Merge, error)
 	WithData(ctx context.Context, list iter.Seq2[Removed, error]) iter.Seq2[Removed, error]
-	EmptyTrash(ctx context.Context, f *RemovedFilter) (Emptied, error)
+	EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool) (Emptied, error)
+	AcceptEmptying(ctx context.Context) (pinset.Amount, error)
 	MassRemovals(ctx context.Context) ([]MassRemoval, error)
 }
 
@@ -67,7 +72,7 @@ func Routes(s service) []api.Route {
 	h := handlers{s}
 	return []api.Route{
 		api.HandleStream(ListRemoved, h.removed), api.HandleStream(Restore, h.restore), api.Answer(ListMerges, h.merges),
-		api.Handle(EmptyTrash, h.empty), api.Answer(ListMassRemovals, s.MassRemovals),
+		api.Handle(EmptyTrash, h.empty), api.Answer(AcceptEmptying, h.accept), api.Answer(ListMassRemovals, s.MassRemovals),
 	}
 }
 
@@ -89,20 +94,28 @@ func (h handlers) removed(ctx context.Context, q Query) iter.Seq2[Removed, error
 
 func (h handlers) empty(ctx context.Context, q EmptyQuery) (Emptied, error) {
 	f, err := q.filter(api.CallerOf(ctx))
+	byOwner := api.CallerOf(ctx).Local && !q.Ask
 	switch everything := !q.selects() && !f.Owned && f.Prefix == ""; {
 	case err != nil:
 		return Emptied{}, err
 	case everything && !q.All:
 		return Emptied{}, pinset.Invalid("the request does not say which data to delete").WithHint("select pins with the parameter cids, name, since, by or owner, or all of them with all=true")
 	case everything:
-		return h.EmptyTrash(ctx, nil)
+		return h.EmptyTrash(ctx, nil, byOwner)
 	}
-	return h.EmptyTrash(ctx, &f)
+	return h.EmptyTrash(ctx, &f, byOwner)
+}
+
+func (h handlers) accept(ctx context.Context) (pinset.Amount, error) {
+	if !api.CallerOf(ctx).Local {
+		return pinset.Amount{}, pinset.Forbidden("a token may not delete the trash").WithHint("on the computer of that peer, type: pinfold trash accept")
+	}
+	return h.AcceptEmptying(ctx)
 }
 
 // restore restores removed pins. The request needs a filter or all=true, so that nobody
 // restores all of them by accident.
-func (h handlers) restore(ctx context.Context, q RestoreQuery) iter.Seq2[api.Pin, error] {
+func (h handlers) restore(ctx context.Context, q RestoreQuery) iter.Seq2[Restored, error] {
 	c := api.CallerOf(ctx)
 	f, err := q.filter(c)
 	if err == nil && !q.All && !q.selects() {
@@ -112,14 +125,12 @@ func (h handlers) restore(ctx context.Context, q RestoreQuery) iter.Seq2[api.Pin
 		_, err = c.Changed(q.Owner) // fails if the client may not change pins of this owner
 	}
 	if err != nil {
-		return api.Failed[api.Pin](err)
+		return api.Failed[Restored](err)
 	}
 	if !f.Owned && !c.Admin { // the token may see all pins, but it may restore only those of its own owner
 		f.Owner, f.Owned = c.Owner, true
 	}
-	return func(yield func(api.Pin, error) bool) {
-		h.Restore(ctx, f)(func(p pinset.Pin, err error) bool { return yield(api.Pin{Pin: p}, err) })
-	}
+	return h.Restore(ctx, f)
 }
 
 func (h handlers) merges(ctx context.Context) ([]Merge, error) {

@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -38,11 +40,14 @@ type Config struct {
 	Events Events
 	Trash  Trash
 	Parts  Parts // can be nil if no pin is split
+
+	Keep time.Duration // the setting tracker.keep; this peer remembers removed pins for at least as long
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.
 type State interface {
 	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	Authority() *identity.Authority // members, roles and policy
 	Summary() pinset.StateSummary
 	// Vector returns which changes of each member are known.
@@ -64,6 +69,7 @@ type Feed interface {
 // Pins adds removed pins again; see package cluster.
 type Pins interface {
 	Repin(ctx context.Context, removed []pinset.Pin) ([]pinset.Pin, error)
+	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 	// BeforeGC sets a function that runs before a user's garbage collection.
 	BeforeGC(func(context.Context))
 }
@@ -88,6 +94,7 @@ type History struct {
 	removed *removedPins
 	merges  *mergeLog
 	mass    *massRemovals
+	policy  policyWatch
 	tasks   *wait.Tasks
 
 	reading  sync.Mutex // held while the log is read; guards the fields below
@@ -126,6 +133,9 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 		return nil, fmt.Errorf("open history: %w", err)
 	}
 	if h.mass, err = openMassRemovals(ctx, store); err != nil {
+		return nil, fmt.Errorf("open history: %w", err)
+	}
+	if err = h.policy.load(ctx, store); err != nil {
 		return nil, fmt.Errorf("open history: %w", err)
 	}
 	ask.Handle(ms.Mux(), trashRequest, h.answerTrash)
@@ -172,7 +182,7 @@ func (h *History) recordHistory(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			_ = h.merges.finish(context.WithoutCancel(ctx), h.members.Now()) // if the disk fails now, this merge is lost
-			_ = h.mass.save(context.WithoutCancel(ctx), h.members.Now(), h.state.Authority().Policy())
+			_ = h.mass.save(context.WithoutCancel(ctx), h.members.Now(), h.state.Authority().Policy().MassRemoval, h.trashTime())
 			return ctx.Err()
 		case <-h.wake:
 		case <-tick.C:
@@ -181,11 +191,14 @@ func (h *History) recordHistory(ctx context.Context) error {
 		if err == nil {
 			err = h.readLog(ctx)
 		}
+		if err == nil {
+			err = h.notePolicy(ctx, false)
+		}
 		if now := h.members.Now(); err == nil && now.Sub(saved) >= massSaveInterval {
-			err, saved = h.mass.save(ctx, now, h.state.Authority().Policy()), now
+			err, saved = h.mass.save(ctx, now, h.state.Authority().Policy().MassRemoval, h.trashTime()), now
 		}
 		if now := h.members.Now(); err == nil && now.Sub(pruned) >= pruneInterval {
-			err = h.removed.prune(ctx, now.Add(-h.state.Authority().Policy().Retention))
+			err = errors.Join(h.removed.prune(ctx, now.Add(-h.retention())), h.pruneWeakened(ctx))
 			pruned = now
 		}
 		if err != nil && ctx.Err() == nil {
@@ -232,15 +245,12 @@ func (h *History) readLog(ctx context.Context) error {
 
 func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
 	now := h.members.Now()
-	if err := h.removed.add(ctx, e, now); err != nil {
+	h.mass.noteSet(e, now)
+	if err := h.recordRemovals(ctx, e, now); err != nil {
 		return err
 	}
 	kept, err := h.findRepinned(ctx, e)
 	if err != nil {
-		return err
-	}
-	h.mass.note(e, now, h.state.Summary().Count)
-	if err := h.noteRemovals(ctx, e); err != nil {
 		return err
 	}
 	h.cfg.Events.NoteChange(ctx, e, h.removed.contains)
@@ -248,6 +258,30 @@ func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
 		h.merges.add(e, kept, now, h.diverged(e.Author))
 	}
 	return nil
+}
+
+// recordRemovals stores the removals in a log entry, and the changes that count as removals.
+func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now time.Time) error {
+	cut, err := h.noteReplaced(ctx, e)
+	if err != nil {
+		return err
+	}
+	removals, err := h.removalsOf(ctx, e)
+	if err != nil {
+		return err
+	}
+	records := []removalRecord{{Author: []byte(e.Author), Pins: cut, Cut: true}}
+	for _, by := range slices.Sorted(maps.Keys(removals)) {
+		records = append(records, removalRecord{Author: []byte(by), Pins: removals[by]})
+	}
+	for i, r := range records {
+		r.Seq, r.At = e.Seq, now.Unix()
+		if err := h.removed.add(ctx, fmt.Sprintf("%08x-%016x-%x", e.Next.Epoch, e.Block, i), r); err != nil {
+			return err
+		}
+		h.mass.noteRemoved(r, h.state.Summary().Count)
+	}
+	return h.noteRemovals(ctx, e, removals)
 }
 
 func (h *History) saveProgress(ctx context.Context) error {

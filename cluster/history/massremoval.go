@@ -15,7 +15,6 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -29,11 +28,27 @@ const (
 // MassRemoval describes pins that one member has removed within a short time, and that are more
 // than the policy's mass_removal allows without force.
 type MassRemoval struct {
-	By    peer.ID   `json:"by"`
-	Name  string    `json:"name"`  // name of this member
-	Since time.Time `json:"since"` // when this peer learned of the first removal
-	Pins  int       `json:"pins"`  // number of these pins that nobody has restored yet
-	Of    uint64    `json:"of"`    // number of pins before the removal
+	By    peer.ID   `json:"by,omitempty"`
+	Name  string    `json:"name"`          // name of this member
+	Since time.Time `json:"since"`         // when this peer learned of the first removal
+	Pins  int       `json:"pins"`          // number of these pins that nobody has restored yet
+	Of    uint64    `json:"of"`            // number of pins before the removal
+	Cut   int       `json:"cut,omitempty"` // how many of Pins are still pinned, but with only one holder
+
+	// OldReplication is set if the policy was changed instead, so that pins need only one copy. To
+	// undo that, set the policy's replication to this value. By is then empty.
+	OldReplication string `json:"old_replication,omitempty"`
+}
+
+// Done says what the member has done to the pins, such as "removed".
+func (m MassRemoval) Done() string {
+	switch m.Cut {
+	case 0:
+		return "removed"
+	case m.Pins:
+		return "left only one copy of"
+	}
+	return "removed, or left only one copy of,"
 }
 
 // removalRun collects the removals of one member.
@@ -42,7 +57,7 @@ type removalRun struct {
 	First int64           `json:"first"` // in Unix seconds
 	Last  int64           `json:"last"`
 	Left  uint64          `json:"left"` // number of pins in the pinset after the last removal
-	Keys  map[string]bool `json:"keys"` // pins that are still removed
+	Keys  map[string]bool `json:"keys"` // pins that are still removed; false if a pin only has a single holder now
 }
 
 // massRemovals finds mass removals, and remembers them until they are undone or accepted.
@@ -78,8 +93,8 @@ func openMassRemovals(ctx context.Context, store ds.Datastore) (*massRemovals, e
 	return m, err
 }
 
-// note processes a log entry. pins is the number of pins now.
-func (m *massRemovals) note(e pinset.LogEntry, now time.Time, pins uint64) {
+// noteSet processes the pins that a log entry adds or changes.
+func (m *massRemovals) noteSet(e pinset.LogEntry, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.recent) > maxRecent {
@@ -100,18 +115,27 @@ func (m *massRemovals) note(e pinset.LogEntry, now time.Time, pins uint64) {
 			m.recent[hash] = recentChange{adder: author, at: now.Unix()}
 		}
 	}
-	for _, r := range e.Removed {
+}
+
+// noteRemoved processes the removals of one member. pins is the number of pins now.
+func (m *massRemovals) noteRemoved(rec removalRecord, pins uint64) {
+	if len(rec.Pins) == 0 {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	by, now := peer.ID(rec.Author), time.Unix(rec.At, 0)
+	author := maphash.String(m.seed, string(by))
+	for _, r := range rec.Pins {
 		if m.counts(r, author, now) {
 			m.recent[maphash.String(m.seed, r.Key)] = recentChange{changed: true, trashed: true}
-			run := m.runOf(e.Author, now)
-			run.Keys[r.Key], run.Last, m.dirty = true, now.Unix(), true
+			run := m.runOf(by, now)
+			run.Keys[r.Key], run.Last, m.dirty = !rec.Cut, now.Unix(), true
 		}
 	}
-	if len(e.Removed) > 0 {
-		for _, run := range m.runs {
-			if run.By == e.Author && run.Last == now.Unix() {
-				run.Left = pins
-			}
+	for _, run := range m.runs {
+		if run.By == by && run.Last == now.Unix() {
+			run.Left = pins
 		}
 	}
 }
@@ -124,8 +148,10 @@ func (m *massRemovals) counts(r pinset.RemovedKey, author uint64, now time.Time)
 	switch {
 	case err != nil, p.Metadata[pinset.FilesMetadata] != "" && !c.changed:
 		return false
-	case p.Expired(now):
-		return c.changed
+	case p.Expired(now): // if somebody had brought the expiry forward, p would have the old one
+		return false
+	case p.Metadata[pinset.AdoptedMetadata] != "":
+		return true
 	}
 	return c.adder != author || now.Sub(time.Unix(c.at, 0)) >= 24*time.Hour
 }
@@ -144,7 +170,7 @@ func (m *massRemovals) runOf(by peer.ID, now time.Time) *removalRun {
 // drop takes a pin out of all runs, and reports whether it was in one. m.mu must be held.
 func (m *massRemovals) drop(key string) (found bool) {
 	for _, run := range m.runs {
-		if run.Keys[key] {
+		if _, ok := run.Keys[key]; ok {
 			delete(run.Keys, key)
 			m.dirty, found = true, true
 		}
@@ -179,17 +205,32 @@ func (m *massRemovals) accept(cids []cid.Cid) {
 // isMass reports whether enough pins of a run are still removed for a warning.
 func (r *removalRun) isMass(percent uint64) bool {
 	n := uint64(len(r.Keys))
-	return n >= massFewest && n*100 > (n+r.Left)*percent
+	return n >= massFewest && n*100 > r.before()*percent
+}
+
+// cut returns how many pins of a run are still in the pinset.
+func (r *removalRun) cut() (n int) {
+	for _, removed := range r.Keys {
+		if !removed {
+			n++
+		}
+	}
+	return n
+}
+
+// before returns the number of pins before the run.
+func (r *removalRun) before() uint64 {
+	return max(r.Left+uint64(len(r.Keys)-r.cut()), uint64(len(r.Keys)))
 }
 
 // save forgets the runs that are over, and stores the others if they have changed.
-func (m *massRemovals) save(ctx context.Context, now time.Time, p identity.Policy) error {
+func (m *massRemovals) save(ctx context.Context, now time.Time, percent uint64, trash time.Duration) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := len(m.runs)
 	m.runs = slices.DeleteFunc(m.runs, func(r *removalRun) bool {
 		age := now.Sub(time.Unix(r.Last, 0))
-		return len(r.Keys) == 0 || age > massPeriod && !r.isMass(p.MassRemoval) || age > max(p.Trash, 24*time.Hour)
+		return len(r.Keys) == 0 || age > massPeriod && !r.isMass(percent) || age > max(trash, 24*time.Hour)
 	})
 	if !m.dirty && len(m.runs) == before {
 		return nil
@@ -205,12 +246,15 @@ func (m *massRemovals) save(ctx context.Context, now time.Time, p identity.Polic
 // MassRemovals returns the mass removals that nobody has undone, and whose data no admin has
 // deleted from the trash. The oldest comes first.
 func (h *History) MassRemovals(context.Context) ([]MassRemoval, error) {
+	out := []MassRemoval{}
+	if m, ok := h.loweredPolicy(); ok {
+		out = append(out, m)
+	}
 	h.mass.mu.Lock()
 	defer h.mass.mu.Unlock()
-	out := []MassRemoval{}
 	for _, r := range h.mass.runs {
 		if n := len(r.Keys); r.isMass(h.state.Authority().Policy().MassRemoval) {
-			out = append(out, MassRemoval{By: r.By, Name: h.members.NameOf(r.By), Since: time.Unix(r.First, 0).UTC(), Pins: n, Of: uint64(n) + r.Left})
+			out = append(out, MassRemoval{By: r.By, Name: h.members.NameOf(r.By), Since: time.Unix(r.First, 0).UTC(), Pins: n, Of: r.before(), Cut: r.cut()})
 		}
 	}
 	return out, nil
@@ -222,13 +266,17 @@ const MassRemovalCode = "mass-removal"
 func (h *History) checkMassRemovals() (out []health.Finding) {
 	all, _ := h.MassRemovals(context.Background()) // cannot fail
 	for _, m := range all {
-		detail := "the members have not kept the data, because the policy's trash is 0"
-		if trash := h.state.Authority().Policy().Trash; trash > 0 {
+		detail := "the policy's trash is 0, so only members with their own tracker.keep have kept the data"
+		if trash := h.trashTime(); trash > 0 {
 			detail = "the members keep the data in the trash until " + m.Since.Add(trash).Local().Format("2006-01-02 15:04")
+		}
+		if m.OldReplication != "" {
+			out = append(out, policyFinding(m, detail))
+			continue
 		}
 		out = append(out, health.Finding{
 			Code: MassRemovalCode, Severity: health.Warning, Since: m.Since,
-			Title:  fmt.Sprintf("%s has removed %d of %d pins", m.Name, m.Pins, m.Of),
+			Title:  fmt.Sprintf("%s has %s %d of %d pins", m.Name, m.Done(), m.Pins, m.Of),
 			Detail: detail,
 			Advice: fmt.Sprintf("to undo this: pinfold pin restore --by %s --since %s\nIf it was intended, an admin can free the space: pinfold trash empty", m.By, m.Since.Format(time.RFC3339)),
 		})

@@ -7,16 +7,15 @@ import (
 	ds "github.com/ipfs/go-datastore"
 
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
-	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // A member that restores old pins has not just added them, so it cannot remove them silently.
 func TestRemovingRestoredPinsIsAMassRemoval(t *testing.T) {
-	remove, restore := pinset.LogEntry{Author: "\x00\x03ann"}, pinset.LogEntry{Author: "\x00\x03ann"}
+	remove, restore := removalRecord{Author: []byte("\x00\x03ann"), At: time.Now().Unix()}, pinset.LogEntry{Author: "\x00\x03ann"}
 	for n := range massFewest {
 		op := crdtstatetest.PinOp(crdtstatetest.Pin(n))
-		remove.Removed = append(remove.Removed, pinset.RemovedKey{Key: op.Key, Value: op.Value})
+		remove.Pins = append(remove.Pins, pinset.RemovedKey{Key: op.Key, Value: op.Value})
 		restore.Added, restore.Set = append(restore.Added, op.Key), append(restore.Set, op.Key)
 	}
 	for _, restart := range []bool{false, true} {
@@ -25,15 +24,15 @@ func TestRemovingRestoredPinsIsAMassRemoval(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.note(remove, now, 0)
-		if err = m.save(t.Context(), now, identity.Policy{}); err == nil && restart {
+		m.noteRemoved(remove, 0)
+		if err = m.save(t.Context(), now, 0, 0); err == nil && restart {
 			m, err = openMassRemovals(t.Context(), store)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.note(restore, now, massFewest)
-		m.note(remove, now, 0)
+		m.noteSet(restore, now)
+		m.noteRemoved(remove, 0)
 		if len(m.runs) != 1 || !m.runs[0].isMass(50) {
 			t.Errorf("restart %v: no warning", restart)
 		}

@@ -14,6 +14,8 @@ import (
 	"github.com/ipfs/go-datastore/query"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -45,6 +47,7 @@ type removalRecord struct {
 	Seq    uint64              `cbor:"seq"`
 	At     int64               `cbor:"at"`
 	Pins   []pinset.RemovedKey `cbor:"pins"`
+	Cut    bool                `cbor:"cut,omitempty"` // the pins were changed so that one holder is left; the values are the old ones
 }
 
 func openRemovedPins(ctx context.Context, store ds.Datastore) (*removedPins, error) {
@@ -68,13 +71,13 @@ func openRemovedPins(ctx context.Context, store ds.Datastore) (*removedPins, err
 	return p, nil
 }
 
-// add stores the pins that a log entry removed.
-func (p *removedPins) add(ctx context.Context, e pinset.LogEntry, now time.Time) error {
-	if len(e.Removed) == 0 {
+// add stores a record. The names of later records must sort after those of earlier ones.
+func (p *removedPins) add(ctx context.Context, name string, rec removalRecord) error {
+	if len(rec.Pins) == 0 {
 		return nil
 	}
-	key := fmt.Sprintf("%s%08x-%016x", removedPrefix, e.Next.Epoch, e.Block)
-	raw, err := cbor.Marshal(removalRecord{[]byte(e.Author), e.Seq, now.Unix(), e.Removed})
+	key := removedPrefix + name
+	raw, err := cbor.Marshal(rec)
 	if err == nil {
 		err = p.store.Put(ctx, ds.NewKey(key), raw)
 	}
@@ -83,8 +86,8 @@ func (p *removedPins) add(ctx context.Context, e pinset.LogEntry, now time.Time)
 	}
 	p.mu.Lock()
 	if i, exists := slices.BinarySearchFunc(p.index, key, func(r removal, k string) int { return strings.Compare(r.key, k) }); !exists {
-		p.index = slices.Insert(p.index, i, removal{key, now.Unix(), len(e.Removed)})
-		p.count += len(e.Removed)
+		p.index = slices.Insert(p.index, i, removal{key, rec.At, len(rec.Pins)})
+		p.count += len(rec.Pins)
 	}
 	// Deleting records is slow, so do it only when a limit is exceeded by 1/64.
 	tooMany := p.count > maxRemovedPins+maxRemovedPins/64 || len(p.index) > maxRemovals+maxRemovals/64
@@ -156,7 +159,7 @@ func (p *removedPins) read(ctx context.Context, key string) (rec removalRecord, 
 func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Removed, error] {
 	return func(yield func(Removed, error) bool) {
 		_ = h.readLog(ctx) // before the first result, record the latest removals; ignore the error, because recordHistory logs it and retries
-		retention := h.state.Authority().Policy().Retention
+		retention := h.retention()
 		oldest, seen, p := h.members.Now().Add(-retention).Unix(), map[string]bool{}, h.removed
 		for _, row := range slices.Backward(p.latest(maxRemovals)) {
 			if row.at < oldest {
@@ -175,13 +178,12 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 					continue
 				}
 				seen[g.Key] = true
-				r := Removed{By: peer.ID(rec.Author), At: time.Unix(rec.At, 0).UTC()}
+				r := Removed{By: peer.ID(rec.Author), At: time.Unix(rec.At, 0).UTC(), Cut: rec.Cut}
 				r.RestorableUntil = r.At.Add(retention)
 				if r.Pin, err = pinset.Check(g.Key, g.Value); err != nil || !f.Match(&r) {
 					continue
 				}
-				_, err = h.state.Pin(ctx, r.Pin.CID, r.Pin.Owner)
-				if pinset.KindOf(err) == pinset.KindNotFound && !yield(r, nil) {
+				if h.isStillRemoved(ctx, &r, peer.ID(g.SetBy)) && !yield(r, nil) {
 					return
 				}
 			}
@@ -189,26 +191,48 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 	}
 }
 
-// Restore adds removed pins again, with the same options, unless they have expired. It
-// yields each pin once it is on this peer's disk.
-func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[pinset.Pin, error] {
-	return func(yield func(pinset.Pin, error) bool) {
-		var removed []pinset.Pin
+// isStillRemoved reports whether nobody has undone a removal, and sets r.Final. setBy is the member
+// that had written the pin.
+func (h *History) isStillRemoved(ctx context.Context, r *Removed, setBy peer.ID) bool {
+	pins, err := h.state.PinsOf(ctx, r.Pin.CID)
+	if err != nil {
+		return false
+	}
+	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Owner == r.Pin.Owner })
+	if r.Cut {
+		return i >= 0 && isCut(h.reports.View(), r.Pin, pins[i])
+	}
+	r.Final = len(pins) == 0 && setBy == r.By && r.Pin.IsYoung(r.At)
+	return i < 0
+}
+
+// Restore adds removed pins again, with the same options, and gives changed pins their old
+// holders back. A pin that has expired as announced returns without its expiry, and only if the
+// filter names it. Restore yields each pin once it is on this peer's disk.
+func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restored, error] {
+	return func(yield func(Restored, error) bool) {
+		var removed []Removed
 		for r, err := range h.Removed(ctx, f) {
 			if err != nil {
-				yield(pinset.Pin{}, err)
+				yield(Restored{}, err)
 				return
 			}
-			removed = append(removed, r.Pin)
+			if named := len(f.CIDs) > 0 || f.Name != ""; r.Pin.Expired(r.At) && !named {
+				continue
+			}
+			if r.Pin.Expired(h.members.Now()) {
+				r.Pin.ExpireAt = time.Time{}
+			}
+			removed = append(removed, r)
 		}
-		for group := range slices.Chunk(removed, restoreGroup) {
-			restored, err := h.pins.Repin(ctx, group)
+		for group := range slices.Chunk(removed, ask.BatchStatuses) {
+			restored, err := h.restoreGroup(ctx, group)
 			if err != nil {
-				yield(pinset.Pin{}, err)
+				yield(Restored{}, err)
 				return
 			}
-			for _, p := range restored {
-				if !yield(p, nil) {
+			for _, r := range restored {
+				if !yield(r, nil) {
 					return
 				}
 			}
@@ -216,5 +240,33 @@ func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[pinset
 	}
 }
 
-// restoreGroup is the number of pins that Restore commits together.
-const restoreGroup = 500
+// restoreGroup restores some pins together, and says for each one whether its data is there.
+func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Restored, err error) {
+	h.findAllData(ctx, group) // afterwards, the members would no longer say what is in their trash
+	var gone, cut []pinset.Pin
+	byKey := map[string]*Removed{}
+	for i, r := range group {
+		byKey[r.Pin.Key()] = &group[i]
+		if r.Cut {
+			cut = append(cut, r.Pin)
+		} else {
+			gone = append(gone, r.Pin)
+		}
+	}
+	restored, err := h.pins.Repin(ctx, gone)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range restored {
+		out = append(out, byKey[p.Key()].restored(p))
+	}
+	err = h.pins.ChangePins(ctx, cut, func(i int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
+		old := cut[i]
+		p.Replication, p.Include, p.Tags, p.ExpireAt = old.Replication, old.Include, old.Tags, old.ExpireAt
+		if exists {
+			out = append(out, Restored{Pin: api.Pin{Pin: p}})
+		}
+		return p, exists
+	})
+	return out, err
+}

@@ -23,21 +23,27 @@ type Trash interface {
 	// Removed frees the data of a pin if the member that has removed it had just added it.
 	Removed(ctx context.Context, c cid.Cid, by peer.ID) error
 	// EmptyTrash frees the data of the given removed pins, or of all if cids is nil.
-	EmptyTrash(ctx context.Context, cids []cid.Cid) (pinset.Amount, error)
+	EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.TrashChoice) (pinset.EmptiedTrash, error)
 	// ReleaseSole frees the data of a removed pin, unless another owner has had a pin of it.
 	ReleaseSole(ctx context.Context, c cid.Cid, owner string) error
 	// TrashedUntil returns until when this peer keeps the data of a removed pin, or zero.
 	TrashedUntil(ctx context.Context, c cid.Cid) (time.Time, error)
+	Usage() pinset.Usage
+	// HasRemains reports whether the IPFS node has the first block of a CID.
+	HasRemains(ctx context.Context, c cid.Cid) bool
 }
+
+// hasRemains is the answer of a member that has some data of a CID, but does not keep it.
+const hasRemains = -1
 
 // The requests of this package.
 const (
 	// trashRequest returns for each CID until when the member keeps its data, in Unix seconds,
-	// or 0 if it does not have it.
+	// or hasRemains, or 0 if it does not have it.
 	trashRequest ask.Kind[ask.Items, []int64] = "trash"
 
-	// emptyRequest deletes data in the member's trash. Only admins may send it.
-	emptyRequest ask.Kind[emptyArgs, pinset.Amount] = "empty"
+	// emptyRequest asks the member to delete data in its trash. Only admins may send it.
+	emptyRequest ask.Kind[emptyArgs, pinset.EmptiedTrash] = "empty"
 
 	// unlinkRequest deletes the data of a pin that a linked cluster has removed.
 	unlinkRequest ask.Kind[unlinkArgs, ask.None] = "unlinked"
@@ -49,6 +55,7 @@ type emptyArgs struct {
 
 	After   uint64 `cbor:"after,omitempty"` // sequence number of a change by the sender that must have arrived first
 	archive string // key of the split pin whose parts the CIDs are; it is not sent
+	byOwner bool   // whether the person at this computer asks; it is not sent
 }
 
 type unlinkArgs struct {
@@ -64,6 +71,9 @@ func (h *History) answerTrash(ctx context.Context, _ peer.ID, items ask.Items) (
 			return nil, err
 		}
 		out[i] = max(until.Unix(), 0)
+		if until.IsZero() && h.cfg.Trash.HasRemains(ctx, k) {
+			out[i] = hasRemains
+		}
 	}
 	return out, nil
 }
@@ -74,10 +84,7 @@ func (h *History) WithData(ctx context.Context, list iter.Seq2[Removed, error]) 
 	return func(yield func(Removed, error) bool) {
 		var batch []Removed
 		flush := func() bool {
-			h.findData(ctx, batch)
-			for i := range batch {
-				h.findParts(ctx, &batch[i])
-			}
+			h.findAllData(ctx, batch)
 			defer func() { batch = nil }()
 			return !slices.ContainsFunc(batch, func(r Removed) bool { return !yield(r, nil) })
 		}
@@ -91,6 +98,13 @@ func (h *History) WithData(ctx context.Context, list iter.Seq2[Removed, error]) 
 			}
 		}
 		flush()
+	}
+}
+
+func (h *History) findAllData(ctx context.Context, batch []Removed) {
+	h.findData(ctx, batch)
+	for i := range batch {
+		h.findParts(ctx, &batch[i])
 	}
 }
 
@@ -109,6 +123,9 @@ func (h *History) findData(ctx context.Context, batch []Removed) {
 			switch r := &batch[i]; {
 			case len(answers[id]) != len(batch):
 				r.NotAsked++
+			case answers[id][i] == hasRemains:
+				r.Remains++
+			case r.Cut && time.Unix(answers[id][i], 0).UTC().Year() == 9999: // this is the holder that is left
 			case answers[id][i] > 0:
 				r.Holders = append(r.Holders, id)
 				if until := time.Unix(min(answers[id][i], r.RestorableUntil.Unix()), 0).UTC(); until.After(r.DataUntil) {
@@ -119,10 +136,11 @@ func (h *History) findData(ctx context.Context, batch []Removed) {
 	}
 }
 
-// EmptyTrash makes all connected members delete the data of the removed pins that a filter
-// selects, or everything in their trash if it is nil. Only an admin can empty the trash.
-// Members that are offline keep their data until its time is over.
-func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter) (out Emptied, err error) {
+// EmptyTrash asks all connected members to delete the data of the removed pins that a filter
+// selects, or everything in their trash if it is nil. Only an admin can do that. A member deletes
+// the data when its owner accepts, or when its tracker.keep is over. This peer deletes it at once
+// if byOwner is true. Members that are offline keep their data until its time is over.
+func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool) (out Emptied, err error) {
 	if err := h.members.CheckAdmin(h.self); err != nil {
 		return out, err
 	}
@@ -143,7 +161,7 @@ func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter) (out Emptied
 	out.Members = make([]EmptiedAt, len(ids))
 	var asking sync.WaitGroup
 	for i, id := range ids {
-		asking.Go(func() { out.Members[i] = h.emptyAt(ctx, id, requests) })
+		asking.Go(func() { out.Members[i] = h.emptyAt(ctx, id, requests, byOwner) })
 	}
 	asking.Wait()
 	return out, nil
@@ -166,17 +184,18 @@ func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emp
 	return out, nil
 }
 
-func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs) EmptiedAt {
+func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs, byOwner bool) EmptiedAt {
 	out := EmptiedAt{Peer: id, Name: h.members.NameOf(id)}
-	counted := map[string]bool{}
+	freed, waiting := map[string]bool{}, map[string]bool{}
 	for _, r := range requests {
-		var freed pinset.Amount
+		var done pinset.EmptiedTrash
 		var err error
 		switch {
 		case id == h.self:
-			freed, err = h.answerEmpty(ctx, id, r)
+			r.byOwner = byOwner
+			done, err = h.answerEmpty(ctx, id, r)
 		case h.members.Connected()[id]:
-			freed, err = members.AskSlow(ctx, h.members, id, emptyRequest, r)
+			done, err = members.AskSlow(ctx, h.members, id, emptyRequest, r)
 		default:
 			err = errors.New("it is offline")
 		}
@@ -184,40 +203,71 @@ func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs)
 			out.Error = err.Error()
 			break
 		}
-		if r.archive != "" && freed.Copies > 0 { // all parts together count as one pin
-			if freed.Copies = 0; !counted[r.archive] {
-				freed.Copies, counted[r.archive] = 1, true
-			}
-		}
-		out.Freed.Copies += freed.Copies
-		out.Freed.Bytes += freed.Bytes
+		addEmptied(&out.Freed, done.Freed, r.archive, freed)
+		addEmptied(&out.Waiting, done.Waiting, r.archive, waiting)
 	}
 	return out
 }
 
-func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyArgs) (pinset.Amount, error) {
+// addEmptied adds the answer to one request to a total. counted contains the archives in the total.
+func addEmptied(total *pinset.Amount, more pinset.Amount, archive string, counted map[string]bool) {
+	total.Bytes += more.Bytes
+	switch {
+	case archive == "":
+		total.Copies += more.Copies
+	case more.Copies > 0 && !counted[archive]: // all parts together count as one pin
+		total.Copies++
+		counted[archive] = true
+	}
+}
+
+func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyArgs) (done pinset.EmptiedTrash, err error) {
 	if a := h.state.Authority(); !a.IsMember(from) || a.Role(from) != identity.RoleAdmin {
-		return pinset.Amount{}, pinset.Errorf(pinset.KindForbidden, "%s is not an admin", from)
+		return done, pinset.Errorf(pinset.KindForbidden, "%s is not an admin", from)
 	}
 	if !r.All && len(r.CIDs) == 0 {
-		return pinset.Amount{}, nil
+		return done, nil
 	}
 	if r.All {
 		r.CIDs = nil
 	}
 	if err := h.awaitChange(ctx, from, r.After); err != nil {
-		return pinset.Amount{}, err
+		return done, err
 	}
 	if err := h.readLog(ctx); err != nil {
-		return pinset.Amount{}, err
+		return done, err
 	}
-	freed, err := h.cfg.Trash.EmptyTrash(ctx, r.CIDs)
-	h.log.Info("an admin has emptied the trash", "peer", from, "items", freed.Copies, "bytes", pinset.FormatSize(freed.Bytes))
-	if err == nil {
-		h.mass.accept(r.CIDs)
-		wait.Signal(h.wake)
+	choice := pinset.AdminRequests
+	if r.byOwner {
+		choice = pinset.OwnerDeletes
 	}
-	return freed, err
+	done, err = h.cfg.Trash.EmptyTrash(ctx, r.CIDs, choice)
+	h.log.Info("an admin has asked to empty the trash", "peer", from, "deleted", pinset.FormatSize(done.Freed.Bytes), "kept", pinset.FormatSize(done.Waiting.Bytes))
+	if err == nil && done.Waiting.Copies == 0 { // otherwise the owner must see the warning before deciding
+		err = h.endWarnings(ctx, r.CIDs)
+	}
+	return done, err
+}
+
+// AcceptEmptying deletes the data in this peer's trash that an admin has asked to delete. Call it
+// only for the person at this computer.
+func (h *History) AcceptEmptying(ctx context.Context) (pinset.Amount, error) {
+	done, err := h.cfg.Trash.EmptyTrash(ctx, nil, pinset.OwnerAccepts)
+	if err != nil || done.Freed.Copies == 0 {
+		return done.Freed, err
+	}
+	h.log.Info("emptied the trash, as an admin had asked", "bytes", pinset.FormatSize(done.Freed.Bytes))
+	if h.cfg.Trash.Usage().Trash == 0 {
+		err = h.endWarnings(ctx, nil)
+	}
+	return done.Freed, err
+}
+
+// endWarnings ends the warnings about the removal of the given CIDs, or of all if cids is nil.
+func (h *History) endWarnings(ctx context.Context, cids []cid.Cid) error {
+	h.mass.accept(cids)
+	wait.Signal(h.wake)
+	return h.notePolicy(ctx, cids == nil)
 }
 
 // RemovedThroughLink frees the data of a pin that a linked cluster has just removed, here and
@@ -274,15 +324,18 @@ func (h *History) matchUnlinked(ctx context.Context, k cid.Cid, half unlinked) e
 	return nil
 }
 
-// noteRemovals tells the trash who has removed the pins in a log entry.
-func (h *History) noteRemovals(ctx context.Context, e pinset.LogEntry) error {
+// noteRemovals tells the trash who has removed the pins in a log entry. removals is the result of removalsOf.
+func (h *History) noteRemovals(ctx context.Context, e pinset.LogEntry, removals map[peer.ID][]pinset.RemovedKey) error {
+	if len(e.Removed)+len(e.RemovedParts) == 0 || h.members.ClockBehind() > time.Hour {
+		return nil // with such a clock, an old pin can seem to be of today
+	}
 	for _, key := range e.RemovedParts {
 		k, _, _ := pinset.ParseKey(key)
 		if err := h.cfg.Trash.Removed(ctx, k, e.Author); err != nil {
 			return err
 		}
 	}
-	for _, r := range e.Removed {
+	for _, r := range removals[e.Author] { // not those that another member has made expire
 		k, owner, _ := pinset.ParseKey(r.Key) // cannot fail, because keys in the log are valid
 		var err error
 		if h.isLink(owner) {

@@ -7,15 +7,18 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Removed is a removed pin, which can still be restored for some time.
 type Removed struct {
 	Pin             pinset.Pin `json:"pin"`
-	By              peer.ID    `json:"removed_by"` // member that removed the pin
-	At              time.Time  `json:"removed_at"` // when the responding peer learned that the pin was removed
-	RestorableUntil time.Time  `json:"until"`      // time until which the pin can be restored
+	By              peer.ID    `json:"removed_by"`      // member that removed the pin
+	At              time.Time  `json:"removed_at"`      // when the responding peer learned that the pin was removed
+	RestorableUntil time.Time  `json:"until"`           // time until which the pin can be restored
+	Cut             bool       `json:"cut,omitempty"`   // the pin is still there, but a change has left it only one holder; Pin has the old options
+	Final           bool       `json:"final,omitempty"` // the removal has skipped the trash, because the same member had just added the pin
 
 	// The list of removed pins also says whether the data is still there.
 	Holders   []peer.ID `json:"holders,omitempty"`   // members that still have the data
@@ -23,6 +26,23 @@ type Removed struct {
 	NotAsked  int       `json:"not_asked,omitempty"` // number of members that are offline or did not answer, and may have the data, too
 	InParts   bool      `json:"in_parts,omitempty"`  // whether each holder has only some parts; DataUntil is then when the first data goes
 	Partial   bool      `json:"partial,omitempty"`   // whether the holders together lack some of the data
+	Remains   int       `json:"remains,omitempty"`   // number of other members that have some or all of it, but not in the trash
+	Unknown   bool      `json:"unknown,omitempty"`   // whether the list of its parts cannot be read, so that nobody was asked for them
+}
+
+// Restored is a pin that is back.
+type Restored struct {
+	Pin     api.Pin `json:"pin"`
+	Warning string  `json:"warning,omitempty"` // what the user should know about the data, or "" if members have all of it
+	Missing bool    `json:"missing,omitempty"` // whether the members that are online certainly lack some of the data
+}
+
+func (r *Removed) restored(p pinset.Pin) Restored {
+	out := Restored{Pin: api.Pin{Pin: p}}
+	if len(r.Holders) == 0 || r.Partial {
+		out.Warning, out.Missing = r.Data(), r.Remains == 0 && !r.Unknown
+	}
+	return out
 }
 
 // RemovedFilter selects removed pins. The zero RemovedFilter selects all removed pins.
@@ -78,6 +98,12 @@ type ContestedPin struct {
 // Data tells the user whether the data of a removed pin is still there.
 func (r *Removed) Data() string {
 	switch n := len(r.Holders); {
+	case n == 0 && r.Cut:
+		return "no member that is online has another copy in its trash"
+	case r.Remains > 0 && (n == 0 || r.Partial):
+		return "not all of the data is in the trash, but members still have some or all of it, until they need the space"
+	case r.Unknown:
+		return "no member that is online has the list of its parts, so pinfold cannot tell who has the data"
 	case n > 0 && r.Partial && r.NotAsked > 0:
 		return "the members that are online have only some of the data"
 	case n > 0 && r.Partial:
@@ -101,8 +127,9 @@ type Emptied struct {
 
 // EmptiedAt is the part of Emptied about one member.
 type EmptiedAt struct {
-	Peer  peer.ID       `json:"peer"`
-	Name  string        `json:"name"`
-	Freed pinset.Amount `json:"freed"`
-	Error string        `json:"error,omitempty"` // why the member has not emptied its trash, or ""
+	Peer    peer.ID       `json:"peer"`
+	Name    string        `json:"name"`
+	Freed   pinset.Amount `json:"freed"`
+	Waiting pinset.Amount `json:"waiting,omitzero"` // stays until the member's owner accepts the request, or its own time is over
+	Error   string        `json:"error,omitempty"`  // why the member has not emptied its trash, or ""
 }

@@ -324,6 +324,9 @@ func (s *Splitter) removeIfReplaced(ctx context.Context, p pinset.Pin) error {
 // Removed implements cluster.Splitter. If all members answer, nobody else can want the parts,
 // so they go at once.
 func (s *Splitter) Removed(ctx context.Context, parent pinset.Pin) {
+	if parent.Metadata[pinset.AdoptedMetadata] != "" {
+		return // its young parts would skip the trash if this peer removed them now
+	}
 	if !s.allAnswer(ctx) {
 		return
 	}

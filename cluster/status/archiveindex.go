@@ -121,3 +121,14 @@ func (rp *Reporter) Archives(ctx context.Context) (parents []pinset.Pin, orphans
 	})
 	return parents, orphans, err
 }
+
+// AwaitsParts reports whether a finished split pin lacks pins of its parts, for example because it
+// was just restored. If the pinset cannot be read, it returns true.
+func (rp *Reporter) AwaitsParts(ctx context.Context) (awaits bool) {
+	err := rp.withIndex(ctx, func(x *archiveIndex) {
+		for owner, p := range x.parents {
+			awaits = awaits || p.Manifest != "" && len(x.parts[owner]) < int(p.Parts)
+		}
+	})
+	return awaits || err != nil
+}

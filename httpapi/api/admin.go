@@ -46,7 +46,8 @@ func BodyOf[T any](value T) Body[T] { return Body[T]{value} }
 
 // LeaveQuery contains the parameters of LeaveCluster.
 type LeaveQuery struct {
-	DryRun bool `query:"dry-run"` // change nothing, and return what would happen
+	DryRun    bool `query:"dry-run"`    // change nothing, and return what would happen
+	KeepTrash bool `query:"keep-trash"` // leave the data of removed pins on the IPFS node; for a request with a token, this is always so
 }
 
 // QueueQuery contains the parameters of GetQueue.

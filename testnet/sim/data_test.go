@@ -102,7 +102,7 @@ func (s *steps) next() {
 		s.removed = append(s.removed, f.cid)
 	default:
 		for p, err := range client.Stream(s.t.Context(), c.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: s.removed}}) {
-			s.note("%s restores %s: %v", c, p.Name, err)
+			s.note("%s restores %s: %v", c, p.Pin.Name, err)
 		}
 	}
 }

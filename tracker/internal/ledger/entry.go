@@ -80,6 +80,22 @@ type Entry struct {
 	Shortened int64  `cbor:"short,omitempty"` // when somebody last brought Expires forward, or 0
 	Trashed   int64  `cbor:"trash,omitempty"` // start of the copy's time in the trash, or 0
 	Released  bool   `cbor:"free,omitempty"`  // the pin was removed, and the copy need not stay in the trash
+	Requested bool   `cbor:"ask,omitempty"`   // an admin has asked to empty the trash
+	Accepted  bool   `cbor:"yes,omitempty"`   // the person at this computer has agreed to delete the copy
+	Damaged   bool   `cbor:"dmg,omitempty"`   // the copy has lost blocks, and is not repaired while it has no pin
+	Unlisted  bool   `cbor:"lost,omitempty"`  // the pin went missing together with a part of the state, and not by a removal
+
+	// The following fields decide whether a change of options counts as a removal.
+	Options uint32 `cbor:"opts,omitempty"` // hash of the options that select the holders, or 0
+	Policy  uint32 `cbor:"pol,omitempty"`  // hash of the policy that selects them, or 0
+	Changed int64  `cbor:"chg,omitempty"`  // when one of the two has last changed, or 0
+	Cut     bool   `cbor:"cut,omitempty"`  // the copy is in the trash, because this change has left only one holder
+
+	// The following fields repeat times from above as the peer's total running time, in milliseconds.
+	ExpiresUp   int64 `cbor:"expup,omitempty"`
+	ShortenedUp int64 `cbor:"shortup,omitempty"`
+	TrashedUp   int64 `cbor:"trashup,omitempty"`
+	ChangedUp   int64 `cbor:"chgup,omitempty"`
 }
 
 // Exists reports whether this peer holds the item or should hold it.
@@ -181,9 +197,21 @@ func (m PinPrefix) PinName(s string) string {
 // Matches reports whether a pin's name shows that this daemon made the pin.
 func (m PinPrefix) Matches(name string) bool { return strings.HasPrefix(name, m.prefix()) }
 
+// ClusterName is the inverse of PinName.
+func (m PinPrefix) ClusterName(name string) string { return strings.TrimPrefix(name, m.prefix()) }
+
 // InTrash reports whether this peer keeps the item only in case that its removal is undone.
 func (e Entry) InTrash() bool {
-	return e.Trashed > 0 && e.Assigned == Nothing && e.State == pinset.StatusPinned
+	return (e.Trashed > 0 || e.Cut) && e.isResting()
+}
+
+// IsUnlisted reports whether this peer keeps the item because it does not know what became of its pin.
+func (e Entry) IsUnlisted() bool { return e.Unlisted && !e.Accepted && e.isResting() }
+
+// isResting reports whether the node has an unassigned copy, which is intact or damaged, and
+// which pinfold neither fetches nor unpins.
+func (e Entry) isResting() bool {
+	return e.Assigned == Nothing && (e.State == pinset.StatusPinned || e.Damaged)
 }
 
 // HasGarbage reports whether the entry counts unpinned data that a garbage collection frees.

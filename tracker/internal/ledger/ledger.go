@@ -29,6 +29,9 @@ type Ledger struct {
 	items  ds.Key
 
 	unsynced atomic.Bool // whether some changes may not be on disk yet
+
+	heads       func() []cid.Cid // see RecordHeads; can be nil
+	storedHeads atomic.Pointer[[]byte]
 }
 
 var clustersKey = ds.NewKey("/tracker/clusters")
@@ -125,6 +128,10 @@ func (l *Ledger) sync(ctx context.Context) error {
 func (l *Ledger) write(ctx context.Context, changes []Change) error {
 	ctx = context.WithoutCancel(ctx)
 	b, err := l.store.Batch(ctx)
+	var heads *[]byte
+	if err == nil {
+		heads, err = l.putHeads(ctx, b)
+	}
 	for _, c := range changes {
 		at := entryKey(l.items, c.CID)
 		var raw []byte
@@ -144,6 +151,7 @@ func (l *Ledger) write(ctx context.Context, changes []Change) error {
 	if err != nil {
 		return fmt.Errorf("write ledger: %w", err)
 	}
+	l.storedHeads.Store(heads)
 	return nil
 }
 

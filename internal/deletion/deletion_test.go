@@ -1,0 +1,46 @@
+package deletion
+
+import (
+	"testing"
+	"time"
+)
+
+const (
+	day  = 24 * time.Hour
+	week = 7 * day
+)
+
+func TestDecide(t *testing.T) {
+	old := Age{Clock: 100 * week, Running: 100 * week}
+	for _, tc := range []struct {
+		name  string
+		facts Facts
+		want  Verdict
+	}{
+		{"unknown data stays", Facts{Age: old, Exempt: true, Requested: true, Confirmed: true, Holders: 9}, Verdict{}},
+		{"until its owner says so", Facts{Consent: true}, Verdict{Reason: OwnerSaysSo}},
+		{"garbage goes", Facts{Claim: Garbage}, Verdict{Reason: NotACopy}},
+
+		{"just removed", Facts{Claim: Removed}, Verdict{Wait: week}},
+		{"both times are over", Facts{Claim: Removed, Age: Age{3 * day, week}}, Verdict{Reason: GivenUp}},
+		{"the clock has jumped ahead", Facts{Claim: Removed, Age: Age{100 * week, day}}, Verdict{Wait: 6 * day}},
+		{"the clock has jumped back", Facts{Claim: Removed, Age: Age{-week, week}}, Verdict{Wait: 3 * day}},
+		{"an admin cannot shorten the holder's time", Facts{Claim: Removed, Requested: true, Age: Age{day, day}}, Verdict{Wait: 6 * day}},
+		{"an admin ends the policy's time", Facts{Claim: Removed, Requested: true, Age: Age{day, week}}, Verdict{Reason: GivenUp}},
+		{"the owner ends both", Facts{Claim: Removed, Consent: true, Awaited: true}, Verdict{Reason: OwnerSaysSo}},
+		{"an own pin of today", Facts{Claim: Removed, Exempt: true}, Verdict{Reason: GivenUp}},
+		{"a part of a restored archive", Facts{Claim: Removed, Age: old, Awaited: true}, Verdict{}},
+
+		{"pinned, not confirmed", Facts{Claim: Pinned, Age: old, Holders: 5, Consent: true, Exempt: true}, Verdict{}},
+		{"moved to its only holder", Facts{Claim: Pinned, Confirmed: true, Holders: 1}, Verdict{Reason: KeptByOthers}},
+		{"changed to two holders", Facts{Claim: Pinned, Confirmed: true, Holders: 2, Changed: true}, Verdict{Reason: KeptByOthers}},
+		{"changed to one holder", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true}, Verdict{Wait: week}},
+		{"changed long ago", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true, Age: old}, Verdict{Reason: KeptByOthers}},
+		{"changed, and accepted", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true, Consent: true}, Verdict{Reason: KeptByOthers}},
+	} {
+		tc.facts.Trash, tc.facts.Keep = 3*day, week
+		if got := Decide(tc.facts); got != tc.want {
+			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
+		}
+	}
+}

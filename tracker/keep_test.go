@@ -1,0 +1,304 @@
+package tracker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const oneDay = 24 * time.Hour
+
+// keepRig returns a running peer that keeps removed data for two days, in a cluster whose policy has
+// no trash. It holds one old pin, of which the other members report a copy.
+func keepRig(t *testing.T, change func(*rig)) (*rig, pinset.Pin) {
+	r := newRig(t, self, other, third)
+	r.cfg.Keep, r.sets.author = 2*oneDay, other
+	r.cfg.GracePeriod = func() time.Duration { return time.Minute }
+	r.sets.cover(func(pinset.Pin, peer.ID) bool { return true })
+	if change != nil {
+		change(r)
+	}
+	r.start()
+	t.Cleanup(func() { r.stop() })
+	p := pinAt(testCID(1), "x", self, other)
+	r.sets.pin(p)
+	settle(time.Minute)
+	return r, p
+}
+
+func (r *rig) wantKept(when string, c cid.Cid, want bool) {
+	r.t.Helper()
+	if kept := r.pinned(c) != ""; kept != want {
+		r.t.Errorf("%s: the copy is there: %v, want %v", when, kept, want)
+	}
+}
+
+func (r *rig) empty(choice pinset.TrashChoice) pinset.EmptiedTrash {
+	r.t.Helper()
+	done, err := r.EmptyTrash(r.t.Context(), nil, choice)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	settle(time.Minute)
+	return done
+}
+
+// To a peer that starts, a clock that has jumped looks like a long time without power.
+func TestKeepCountsOnlyWhileThePeerRuns(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, p := keepRig(t, nil)
+		r.sets.unpin(p.CID, "")
+		settle(oneDay)
+		r.stop()
+		settle(100 * oneDay)
+		r.start()
+		settle(22 * time.Hour)
+		r.wantKept("after 46 hours of its own", p.CID, true)
+		settle(4 * time.Hour)
+		r.wantKept("after 50 hours", p.CID, false)
+	})
+}
+
+func TestExpiryCountsOnlyIfItsTimeHasPassedHere(t *testing.T) {
+	for _, jump := range []bool{false, true} {
+		t.Run("", func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, _ := keepRig(t, nil)
+				p := newPin(testCID(2))
+				p.ExpireAt = p.Created.Add(3 * oneDay)
+				r.sets.pin(p)
+				settle(time.Minute)
+				if jump {
+					r.stop()
+				}
+				settle(3 * oneDay)
+				if jump {
+					r.start()
+				}
+				r.sets.unpin(p.CID, "")
+				settle(time.Hour)
+				r.wantKept("after the expiry", p.CID, jump)
+			})
+		})
+	}
+}
+
+func TestAdminOnlyAsksToEmptyTheTrash(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, p := keepRig(t, nil)
+		r.sets.unpin(p.CID, "")
+		settle(time.Minute)
+		r.empty(pinset.OwnerAccepts)
+		r.wantKept("nobody has asked", p.CID, true)
+		if done := r.empty(pinset.AdminRequests); done.Waiting.Copies != 1 || done.Freed.Copies != 0 || r.Stats().Requested.Copies != 1 {
+			t.Errorf("%+v, %+v", done, r.Stats())
+		}
+		r.wantKept("an admin has asked", p.CID, true)
+
+		r.sets.pin(p)
+		settle(time.Minute)
+		r.sets.unpin(p.CID, "")
+		settle(time.Minute)
+		r.empty(pinset.OwnerAccepts)
+		r.wantKept("the request was about an earlier removal", p.CID, true)
+
+		r.empty(pinset.AdminRequests)
+		r.empty(pinset.OwnerAccepts)
+		r.wantKept("the owner has accepted", p.CID, false)
+	})
+}
+
+// loseState restarts the peer with a state that has no pins, and returns the deltas of the old one.
+func (r *rig) loseState() (deltas map[cid.Cid]bool) {
+	r.stop()
+	deltas = r.sets.deltas
+	r.sets = newSets(self, other, third)
+	r.start()
+	settle(3 * oneDay)
+	return deltas
+}
+
+func TestMissingPinIsNotARemovedPin(t *testing.T) {
+	for name, tc := range map[string]struct {
+		then func(r *rig, p pinset.Pin, lost map[cid.Cid]bool)
+		kept bool
+	}{
+		"the pin returns": {func(r *rig, p pinset.Pin, _ map[cid.Cid]bool) { r.sets.pin(p) }, true},
+		"its removal arrives": {func(r *rig, _ pinset.Pin, lost map[cid.Cid]bool) {
+			r.sets.set(func() { r.sets.deltas = lost })
+		}, false},
+		"the owner deletes it": {func(r *rig, p pinset.Pin, _ map[cid.Cid]bool) {
+			if n, err := r.DeleteUnlisted(r.t.Context(), []cid.Cid{p.CID}); err != nil || n.Copies != 1 {
+				r.t.Errorf("%+v, %v", n, err)
+			}
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, p := keepRig(t, nil)
+				lost := r.loseState()
+				r.empty(pinset.OwnerDeletes)
+				if list, err := r.Unlisted(t.Context()); err != nil || len(list) != 1 || list[0].Name != "x" || list[0].Size != 1024 {
+					t.Errorf("%+v, %v", list, err)
+				}
+				r.wantKept("without its pin", p.CID, true)
+				tc.then(r, p, lost)
+				settle(3 * oneDay)
+				r.wantKept("in the end", p.CID, tc.kept)
+				if s := r.Stats(); s.Unlisted.Copies != 0 {
+					t.Errorf("%+v", s)
+				}
+			})
+		})
+	}
+}
+
+func TestLeavingDeletesTheTrashOnlyForTheOwner(t *testing.T) {
+	for name, tc := range map[string]struct{ consent, unlisted, kept bool }{
+		"by the owner": {true, false, false}, "with a token": {false, false, true}, "an unlisted copy": {true, true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, p := keepRig(t, nil)
+				if tc.unlisted {
+					r.loseState()
+				}
+				r.sets.unpin(p.CID, "")
+				settle(time.Minute)
+				r.stop()
+				r.ConsentToLeave(tc.consent)
+				if _, err := r.Leave(t.Context(), false); err != nil {
+					t.Fatal(err)
+				}
+				r.wantKept("after leaving", p.CID, tc.kept)
+			})
+		})
+	}
+}
+
+func TestChangeThatLeavesOneHolderGoesThroughTheTrash(t *testing.T) {
+	for name, tc := range map[string]struct {
+		holders int
+		silent  peer.ID // does not confirm
+		kept    bool
+	}{
+		"two holders":            {2, "", false},
+		"one holder":             {1, "", true},
+		"only one of two answer": {2, third, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, p := keepRig(t, nil)
+				r.sets.cover(func(_ pinset.Pin, id peer.ID) bool { return id != tc.silent })
+				p.Include, p.Replication = nil, pinset.Replication{Min: 1, Max: tc.holders}
+				for r.sets.View().Holds(self, allocation.ItemOf(p, 0)) || r.sets.View().Allocate(allocation.ItemOf(p, 0)).Holders[0] != other {
+					p.Salt++
+				}
+				r.sets.pin(p)
+				settle(46 * time.Hour)
+				r.wantKept("before the end of tracker.keep", p.CID, tc.kept)
+				if inTrash := r.Stats().Trash.Copies == 1; inTrash != (tc.holders == 1) {
+					t.Errorf("%+v", r.Stats())
+				}
+				settle(4 * time.Hour)
+				r.wantKept("afterwards", p.CID, false)
+			})
+		})
+	}
+}
+
+func TestCopyThatAChangeHasCutStillNeedsItsHolder(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, p := keepRig(t, nil)
+		r.sets.pin(pinAt(p.CID, "x", other))
+		settle(time.Hour)
+		r.sets.pin(p)
+		settle(time.Minute)
+		r.wantStatus(p.CID, pinset.StatusPinned)
+
+		r.sets.pin(pinAt(p.CID, "x", other))
+		settle(time.Hour)
+		r.sets.cover(func(pinset.Pin, peer.ID) bool { return false })
+		r.empty(pinset.OwnerDeletes)
+		settle(3 * oneDay)
+		r.wantKept("the holder has lost its copy", p.CID, true)
+	})
+}
+
+// setCopies changes the policy's replication.
+func (s *sets) setCopies(least, most int) {
+	s.set(func() {
+		s.view = allocation.NewView(s.view.Members(), allocation.Policy{Replication: pinset.Replication{Min: least, Max: most}})
+		close(s.moved)
+		s.moved = make(chan struct{})
+	})
+}
+
+func TestLowerPolicyFreesNoSpaceAtOnce(t *testing.T) {
+	for _, most := range []int{1, 2} {
+		t.Run("", func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, _ := keepRig(t, func(r *rig) {
+					r.sets.setMembers(self, other)
+					r.sets.setCopies(2, 2)
+					r.cfg.Lent = func() uint64 { return 2500 }
+				})
+				r.sets.cover(func(_ pinset.Pin, id peer.ID) bool { return id != self })
+				first := allocation.NewView(r.sets.View().Members(), allocation.Policy{Replication: pinset.Replication{Min: 1, Max: most}})
+				p := pinAt(testCID(2), "x")
+				for n := uint64(3); first.Allocate(allocation.ItemOf(p, 0)).Holders[0] == self; n++ {
+					p.CID = testCID(n)
+				}
+				r.sets.pin(p)
+				settle(time.Minute)
+				r.sets.setCopies(1, most)
+				next := pinAt(testCID(100), "next", self)
+				next.Size = 1024
+				r.sets.pin(next)
+				settle(time.Hour)
+				r.wantKept("space is short", p.CID, true)
+				r.wantStatus(next.CID, pinset.StatusRefused)
+				r.stop()
+				r.cfg.Keep = time.Hour
+				r.start()
+				settle(3 * time.Hour)
+				r.wantKept("after tracker.keep", p.CID, false)
+			})
+		})
+	}
+}
+
+func TestAdoptedPinIsNotYoung(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, _ := keepRig(t, nil)
+		p := newPin(testCID(2)).Adopted()
+		r.sets.pin(p)
+		settle(time.Minute)
+		r.sets.unpin(p.CID, "")
+		if err := r.Removed(t.Context(), p.CID, other); err != nil {
+			t.Fatal(err)
+		}
+		settle(time.Hour)
+		r.wantKept("after its removal", p.CID, true)
+	})
+}
+
+// A damaged copy can have blocks that no other member has.
+func TestDamagedCopyGoesIntoTheTrash(t *testing.T) {
+	e := entry{Name: ourName, State: pinset.StatusQueued, Seen: true, FirstSeen: 1, Partial: 10}
+	f := facts{cid: pinset.V1(testCID(1)), prefix: testMark, entry: e, incomplete: nodePin{wholeDAG, ourName}, periods: periods{keep: week}}
+	a := decide(testNow, f)
+	if a.verb != actKeep || !a.entry.InTrash() || a.entry.Held() != nothing {
+		t.Errorf("%s, %+v", a.verb, a.entry)
+	}
+	f.entry, f.periods.uptime = a.entry, week
+	if a := decide(testNow, f); a.verb != actUnpin || a.why.Reason != deletion.GivenUp {
+		t.Errorf("after a week: %s, %s", a.verb, a.why.Reason)
+	}
+}

@@ -1,0 +1,116 @@
+package tracker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A pin that is missing is not a pin that was removed. The ledger records the heads of the state
+// with each write. If the state has these deltas at the next start, only a signed change can have
+// taken a pin out of it. Otherwise the state was lost or replaced by an older one, and the copies
+// without a pin are unlisted. They stay until their pin returns, the lost deltas arrive, or the
+// person at this computer deletes them.
+
+// findUnlisted marks the copies without a pin if the state has lost deltas since the last run.
+func (t *Tracker) findUnlisted(ctx context.Context) error {
+	heads, err := t.ledger.RecordedHeads(ctx)
+	if err != nil {
+		return err
+	}
+	lost, err := t.unknownDeltas(ctx, heads)
+	if err != nil || len(lost) == 0 {
+		return err
+	}
+	var marked []change
+	err = t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e entry) error {
+		if e.Exists() && e.Trashed == 0 && pinnedExtent(pins) < max(e.Placed, oneBlock) {
+			c := change{CID: k, Old: e, New: e}
+			c.New.Unlisted = true
+			marked = append(marked, c)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return t.ledger.PutLost(ctx, lost, marked)
+}
+
+func (t *Tracker) unknownDeltas(ctx context.Context, deltas []cid.Cid) (unknown []cid.Cid, err error) {
+	for _, c := range deltas {
+		known, err := t.deps.State.Known(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if !known {
+			unknown = append(unknown, c)
+		}
+	}
+	return unknown, nil
+}
+
+// forgetUnlisted ends the marks once other members have sent all deltas that the state had lost.
+// A pin that is still missing was then removed, and its copy goes into the trash.
+func (t *Tracker) forgetUnlisted(ctx context.Context) error {
+	lost, err := t.ledger.LostHeads(ctx)
+	if err != nil || len(lost) == 0 {
+		return err
+	}
+	if unknown, err := t.unknownDeltas(ctx, lost); err != nil || len(unknown) > 0 {
+		return err
+	}
+	for it, err := range t.ledger.All(ctx) {
+		if err == nil && it.Entry.Unlisted {
+			_, err = t.edit(ctx, it.CID, func(e *entry, _ []pinset.Pin) { e.Unlisted = false })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return t.ledger.ForgetLost(ctx)
+}
+
+// Unlisted returns the copies whose pins are missing from the pinset, although this peer has not
+// seen their removal. It returns none until the peer has the complete pinset. It reads the ledger
+// only if there are such copies, and Stats counts them.
+func (t *Tracker) Unlisted(ctx context.Context) (out []pinset.Unlisted, err error) {
+	if !t.hasPinset() || t.Stats().Unlisted.Copies == 0 {
+		return nil, nil
+	}
+	for it, err := range t.ledger.All(ctx) {
+		if err != nil {
+			return nil, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this peer")
+		}
+		if e := it.Entry; e.IsUnlisted() {
+			mode := max(e.Placed, e.Temporary)
+			if mode == nothing {
+				mode = wholeDAG
+			}
+			out = append(out, pinset.Unlisted{CID: e.PinnedCID(it.CID), Mode: mode.Mode(), Name: t.prefix.ClusterName(e.Name), Size: e.UsedBytes()})
+		}
+	}
+	return slices.Clip(out), nil
+}
+
+// DeleteUnlisted deletes copies that Unlisted has returned, and ignores other CIDs. Call it only
+// if the person at this computer has asked for it. The IPFS node unpins the data a moment later.
+func (t *Tracker) DeleteUnlisted(ctx context.Context, cids []cid.Cid) (deleted pinset.Amount, err error) {
+	for _, c := range cids {
+		changed, err := t.edit(ctx, pinset.V1(c), func(e *entry, pins []pinset.Pin) {
+			if e.Unlisted && isRemoved(e, pins) {
+				e.Accepted = true
+			}
+		})
+		if err != nil {
+			return deleted, err
+		}
+		if changed.New.Accepted {
+			deleted.Add(changed.New.UsedBytes())
+		}
+	}
+	return deleted, nil
+}
