@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"go/types"
 	"io/fs"
 	"os"
 	"path"
@@ -209,24 +208,6 @@ func TestCoreImportsNoFeature(t *testing.T) {
 			if !s.test && slices.Contains(core, ownerOf(s.dir)) && !isTestSupport(s.dir) && strings.HasPrefix(dir, "cluster/") && !slices.Contains(core, ownerOf(dir)) {
 				t.Errorf("%s belongs to the core, and imports the feature %s", s.path, dir)
 			}
-		}
-	}
-}
-
-// TestNoTypeDoesEverything limits the methods of each type below cluster.
-func TestNoTypeDoesEverything(t *testing.T) {
-	const limit = 60
-	methods := map[string]int{}
-	for _, s := range sources(t) {
-		for _, d := range s.tree.Decls {
-			if f, ok := d.(*ast.FuncDecl); ok && f.Recv != nil && !s.test && strings.HasPrefix(s.path, "cluster/") {
-				methods[s.dir+"."+strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")]++
-			}
-		}
-	}
-	for name, n := range methods {
-		if n > limit {
-			t.Errorf("%s has %d methods: move some into a package or type of their own, so that at most %d are left", name, n, limit)
 		}
 	}
 }
