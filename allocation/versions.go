@@ -22,7 +22,7 @@ func VersionKeyOf(p pinset.Pin) (VersionKey, bool) {
 	if p.Name == "" || p.Mode != pinset.Recursive || p.Shard > 0 { // the shards of a stripe have the same name and place
 		return VersionKey{}, false
 	}
-	return VersionKey{p.Owner, p.Name, PlaceOf(p)}, true
+	return VersionKey{pinset.VersionsOwner(p.Owner), p.Name, PlaceOf(p)}, true
 }
 
 // GroupVersions returns the items that the pins belong to, in the order of their first pins. Each

@@ -163,15 +163,19 @@ func nameItems(dir *os.Root, pins iter.Seq2[pinset.Pin, error]) (entries []entry
 		if err != nil {
 			return nil, err
 		}
-		id := p.CID.String()
+		from := p.CID.String()
+		id := from
+		if pinset.IsFurtherOwner(p.Owner) { // another item has the same CID
+			id += " " + p.Owner
+		}
 		for n := 0; names[id] == ""; n++ {
-			name := itemName(p.Name, id, n)
+			name := itemName(p.Name, from, n)
 			if _, err := dir.Lstat(name); err != nil && !taken[strings.ToLower(name)] {
 				names[id], taken[strings.ToLower(name)] = name, true
 			}
 		}
 		if !listed[id] {
-			listed[id], entries = true, append(entries, entry{from: id, dir: dir, name: names[id]})
+			listed[id], entries = true, append(entries, entry{from: from, dir: dir, name: names[id]})
 		}
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.name, b.name) })

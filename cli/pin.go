@@ -29,6 +29,7 @@ func pinCommand() *cli.Command {
 				"their copies: `pinfold status CID` shows how far they are.\n" +
 				"If the CID is already pinned, only the options you give change. Clear one\n" +
 				"with an empty value: --name \"\", --tags \"\". --expire-in 0 means never.\n" +
+				"A CID with another --name is a second item. To rename one, give its name.\n" +
 				"Pins everything below the CID, unless you give --direct.\n\n" +
 				"Example: pinfold pin add --name holiday CID",
 			Flags: append(pinFlags(),
@@ -204,9 +205,11 @@ func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([
 		}
 		return nil
 	})
-	isOwn := func(p pinset.Pin) bool { return p.Owner == c.String("owner") }
-	if c.IsSet("owner") && slices.ContainsFunc(named, isOwn) {
-		named = slices.DeleteFunc(named, func(p pinset.Pin) bool { return !isOwn(p) })
+	isChosen := func(p pinset.Pin) bool {
+		return pinset.VersionsOwner(p.Owner) == pinset.VersionsOwner(c.String("owner"))
+	}
+	if c.IsSet("owner") && slices.ContainsFunc(named, isChosen) {
+		named = slices.DeleteFunc(named, func(p pinset.Pin) bool { return !isChosen(p) })
 	}
 	if slices.ContainsFunc(named, func(p pinset.Pin) bool { return !p.IsPlaceholder() }) {
 		named = slices.DeleteFunc(named, pinset.Pin.IsPlaceholder)
@@ -217,7 +220,7 @@ func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([
 		if newest := versions[len(versions)-1].CID.String(); !slices.Contains(found, newest) {
 			found = append(found, newest)
 		}
-		if item == nil || isOwn(versions[0]) {
+		if item == nil || isOwnPin(c, versions[0]) {
 			item = versions
 		}
 	}
@@ -228,7 +231,7 @@ func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([
 		return nil, pinset.NotFound("no pin has the name %q", name)
 	case len(found) > 1:
 		return nil, pinset.Errorf(pinset.KindConflict, "%d pins have the name %q:\n  %s", len(found), name, strings.Join(found, "\n  ")).
-			WithHint("use the CID of the one you mean")
+			WithHint(`use the CID of the one you mean. To rename it: pinfold pin add CID --owner "" --name NAME`)
 	}
 	return item, nil
 }
@@ -237,16 +240,16 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 	if wait := c.String("wait"); strings.HasPrefix(wait, "-") { // if the user gives no value for --wait, urfave/cli takes the next flag as the value
 		return pinset.Invalid("--wait %q: want seen:N, pinned:N or pinned", wait).WithHint("pinfold pin add CID --wait pinned --wait-timeout 3s")
 	}
-	var paths []string
+	var targets []pinTarget
 	var older []pinset.Pin                 // older versions, which get a new name together with the newest
 	for _, arg := range c.Args().Slice() { // check all arguments before pinning anything
-		path, versions, err := findVersions(c, running, arg)
+		to, err := findPinTarget(c, running, arg)
 		if err != nil {
 			return err
 		}
-		paths = append(paths, path)
-		if n := len(versions); n > 1 && c.IsSet("name") && !strings.Contains(path, "/") && versions[0].Owner == c.String("owner") {
-			older = append(older, versions[:n-1]...)
+		targets = append(targets, to)
+		if n := len(to.versions); n > 1 && c.IsSet("name") {
+			older = append(older, to.versions[:n-1]...)
 		}
 	}
 	options, err := pinOptions(c, running)
@@ -263,8 +266,8 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 			options.Set(name, fmt.Sprint(c.Value(name)))
 		}
 	}
-	for _, path := range paths {
-		p, err := pinWatched(c, running, path, options)
+	for _, to := range targets {
+		p, err := pinWatched(c, running, to.path, to.options(options))
 		if err != nil {
 			return err
 		}
@@ -280,6 +283,8 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 			note = "already pinned; changed: " + strings.Join(p.Changed, ", ") + "\n"
 		case p.Changed != nil:
 			note = "already pinned with these options\n"
+		case pinset.IsFurtherOwner(p.Pin.Owner):
+			note = "another item has the same data; both stay, and share their space\n"
 		}
 		if c.Bool("adopt") {
 			note += "your own pin on this IPFS node now belongs to the cluster\n"
@@ -303,6 +308,14 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 		return err
 	}
 	options.Set("merge", "true")
+	old, err := findItemToChange(c, running, c.Args().First())
+	if err != nil {
+		return err
+	}
+	if pinset.IsFurtherOwner(old.Owner) {
+		options.Set("owner", old.Owner)
+	}
+	options.Set("separate", "true")
 	options.Set("pin-update", cids[0].String())
 	options.Set("wait-timeout", c.Duration("wait-timeout").String()) // in Go's format
 	if !c.Bool("keep") {

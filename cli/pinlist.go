@@ -122,19 +122,21 @@ func pinName(p pinset.Pin) string {
 	return cmp.Or(oneLine(p.Title()), "unnamed") + owned(p.Owner)
 }
 
-// pinsOf yields one pin for each CID: the pin of the owner in the option --owner, or of
+// pinsOf yields the pins of each CID: that of the owner in the option --owner, or those of
 // the default owner. It yields an error if this owner has not pinned the CID.
 func pinsOf(c *cli.Context, running *client.Client, cids []cid.Cid) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		for _, id := range cids {
-			p, _, err := running.PinOf(c.Context, id, c.String("owner"))
-			if pinset.KindOf(err) == pinset.KindNotFound && !c.IsSet("owner") { // a source may have pinned the CID
-				if s, statusErr := running.Status(c.Context, id, true); statusErr == nil && len(s.Pins) > 0 && strings.HasPrefix(s.Pins[0].Owner, pinset.FollowOwner) {
-					p, err = s.Pins[0], nil
-				}
+			pins := itemsOf(c, running, id)
+			var err error
+			if len(pins) == 0 {
+				pins = make([]pinset.Pin, 1)
+				pins[0], _, err = running.PinOf(c.Context, id, c.String("owner"))
 			}
-			if !yield(p, err) {
-				return
+			for _, p := range pins {
+				if !yield(p, err) {
+					return
+				}
 			}
 		}
 	}
@@ -192,24 +194,25 @@ func printRestored(c *cli.Context, r history.Restored) (err error) {
 func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err error) {
 	for _, arg := range c.Args().Slice() {
 		id, err := cid.Decode(strings.TrimPrefix(arg, "/ipfs/"))
-		versions := []pinset.Pin{{CID: id}}
-		if err != nil {
-			versions, err = findName(c, arg, func(yield func(pinset.Pin, error) bool) {
-				for r, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg}) {
-					if !yield(r.Pin, err) {
-						return
-					}
+		if err == nil {
+			q.CIDs = append(q.CIDs, id)
+			continue
+		}
+		versions, err := findName(c, arg, func(yield func(pinset.Pin, error) bool) {
+			for r, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg}) {
+				if !yield(r.Pin, err) {
+					return
 				}
-			})
-			if pinset.KindOf(err) == pinset.KindNotFound {
-				err = pinset.NotFound("no removed pin has the name %q", arg).WithHint("list removed pins with: pinfold pin ls --removed")
 			}
+		})
+		if pinset.KindOf(err) == pinset.KindNotFound {
+			err = pinset.NotFound("no removed pin has the name %q", arg).WithHint("list removed pins with: pinfold pin ls --removed")
 		}
 		if err != nil {
 			return q, err
 		}
 		for _, p := range versions {
-			q.CIDs = append(q.CIDs, p.CID)
+			q.Keys = append(q.Keys, p.Key())
 		}
 	}
 	if name := c.String("by"); name != "" {
@@ -291,7 +294,7 @@ func nameAndCID(name, cid string) string {
 }
 
 func owned(owner string) string {
-	if owner == "" {
+	if pinset.UserOf(owner) == "" {
 		return ""
 	}
 	return " (" + owner + ")"

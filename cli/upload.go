@@ -124,7 +124,7 @@ func wantsVersion(c *cli.Context, other pinset.Pin) bool {
 	if ask := asker(c); ask != nil {
 		return ask(taken + ".\nMake a new version of it? With no, both keep the name.")
 	}
-	printProblem(c.App.ErrWriter, "note", taken+"; if the data differs, both keep the name")
+	printProblem(c.App.ErrWriter, "note", taken+"; both keep the name")
 	printProblem(c.App.ErrWriter, "hint", "to make a new version of it, use --new-version; to choose another name, use --name")
 	return false
 }

@@ -44,7 +44,7 @@ func listVersions(c *cli.Context, running *client.Client) error {
 		return err
 	}
 	if len(named) > 0 {
-		q.Owner = &named[0].Owner
+		q.Owner = &named[len(named)-1].Owner
 	} else if c.IsSet("owner") {
 		q.Owner = new(c.String("owner"))
 	}
@@ -87,7 +87,7 @@ func chosenVersion(c *cli.Context, versions []pinset.Pin) ([]pinset.Pin, error) 
 func rename(c *cli.Context, running *client.Client, pins []pinset.Pin) error {
 	for _, p := range pins {
 		options := url.Values{"merge": {"true"}, "name": {c.String("name")}, "owner": {p.Owner}}
-		if !c.IsSet("owner") {
+		if p.Owner == "" && !c.IsSet("owner") {
 			options.Del("owner")
 		}
 		if _, err := running.PinWith(c.Context, p.CID.String(), options); err != nil {
@@ -113,6 +113,8 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 		if versions, err = pinsToRemove(c, running, id); err != nil {
 			return nil, err
 		}
+	} else if err := checkOnlyItem(c, running, versions[len(versions)-1]); err != nil {
+		return nil, err
 	}
 	if !c.IsSet("owner") && strings.HasPrefix(versions[0].Owner, pinset.FollowOwner) {
 		owner = versions[0].Owner
@@ -126,7 +128,11 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 	}
 	var removals []pinset.Removal
 	for _, p := range versions {
-		removals = append(removals, pinset.Removal{CID: p.CID, Owner: owner})
+		r := pinset.Removal{CID: p.CID, Owner: owner}
+		if isOwnPin(c, p) {
+			r.Owner = p.Owner
+		}
+		removals = append(removals, r)
 	}
 	return removals, nil
 }
@@ -137,8 +143,14 @@ func pinsToRemove(c *cli.Context, running *client.Client, id cid.Cid) (pins []pi
 	var owner *string
 	if c.IsSet("owner") {
 		owner = new(c.String("owner"))
-	} else if s, err := running.Status(c.Context, id, true); err == nil && len(s.Pins) > 0 && pinset.IsReservedOwner(s.Pins[0].Owner) {
-		owner = &s.Pins[0].Owner // the pins are sorted by owner, so the default owner has none
+	} else if s, err := running.Status(c.Context, id, true); err == nil && len(s.Pins) > 0 {
+		items := pinset.DefaultPins(s.Pins)
+		if len(items) > 1 {
+			return nil, severalItems(items)
+		}
+		if first := append(items, s.Pins...)[0]; pinset.IsReservedOwner(first.Owner) {
+			owner = &first.Owner
+		}
 	}
 	if !c.Bool("all-versions") {
 		return []pinset.Pin{{CID: id, Owner: *cmp.Or(owner, new(""))}}, nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -272,20 +273,35 @@ func (a *adder) commit(ctx context.Context) error {
 	return nil
 }
 
-// write stores the pins of added roots. finish can change each one at the end.
+// write stores the pins of added roots, and sets their owners. finish can change each one at the end.
 func (a *adder) write(ctx context.Context, pins []pinset.Pin, finish func(pinset.Pin) pinset.Pin) error {
+	earlier := map[cid.Cid][]pinset.Pin{} // roots of the same commit can have the same data
 	_, err := a.c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (op pinset.Op, err error) {
-		p := pins[i]
-		old, exists := userPin(existing, p.Owner)
-		if exists {
-			p, err = a.withExisting(p, old)
+		k := pinset.V1(pins[i].CID)
+		existing = slices.Concat(earlier[k], existing)
+		p, err := a.pinAmong(ctx, pins[i], existing)
+		if err != nil {
+			return op, err
 		}
-		if err == nil {
-			op, _, err = a.c.pinOp(finish(a.asVersion(p, old)), existing)
-		}
+		op, p, err = a.c.pinOp(finish(p), existing)
+		pins[i].Owner, earlier[k] = p.Owner, append([]pinset.Pin{p}, earlier[k]...)
 		return op, err
 	})
 	return err
+}
+
+// pinAmong returns the pin to store for an added root, given the existing pins of its CID.
+func (a *adder) pinAmong(ctx context.Context, p pinset.Pin, existing []pinset.Pin) (pinset.Pin, error) {
+	p, err := a.asItem(p, existing)
+	old, exists := userPin(existing, p.Owner)
+	if err != nil || !exists {
+		return a.asVersion(p, pinset.Pin{}), err
+	}
+	if p, err = a.withExisting(p, old); err != nil {
+		return p, err
+	}
+	p, err = a.keepAddedItem(ctx, p, old, existing)
+	return a.asVersion(p, old), err
 }
 
 func (a *adder) settle() {

@@ -109,6 +109,8 @@ type State interface {
 	// Commit returns once the changes are on this peer's disk. After an error, they may still
 	// take effect, and it is safe to commit them again.
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+	// Origin returns the member that has last written a key.
+	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	// Vector returns which changes of each member are known.
 	Vector() pinset.Vector
 	Authority() *identity.Authority // members, roles and policy

@@ -28,7 +28,7 @@ var (
 		Doc: "Return one page of a folder, or search it for names. Names without an extension come first, and the rest is sorted by name."}
 	RemoveFromFolder = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "DELETE", Path: "/folders/{cid}", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version of an item without one file or folder. The error is 409 if that entry is another one in the newest version."}
-	MergeVersion = api.Endpoint[api.ByCID, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/merge", Scope: pinset.ScopePin, ForOwners: true,
+	MergeVersion = api.Endpoint[MergeQuery, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/merge", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version from the newest one and the files that were added in a version that is apart."}
 	RestoreFile = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/restore-file", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version from the newest one and one file or folder of an older version. This overwrites nothing."}
@@ -49,8 +49,15 @@ type FolderQuery struct {
 
 // RestoreQuery contains the parameters of RestoreVersion.
 type RestoreQuery struct {
-	CID  cid.Cid `path:"cid"`                   // CID of the older version
-	Over string  `query:"over" required:"true"` // CID of the newest version; the error is 409 if there is a newer one
+	CID   cid.Cid `path:"cid"`                   // CID of the older version
+	Over  string  `query:"over" required:"true"` // CID of the newest version; the error is 409 if there is a newer one
+	Owner string  `query:"owner"`                // owner of the pin, if several items have this CID
+}
+
+// MergeQuery contains the parameters of MergeVersion.
+type MergeQuery struct {
+	CID   cid.Cid `path:"cid"`    // CID of the version that is apart
+	Owner string  `query:"owner"` // owner of the pin, if several items have this CID
 }
 
 // VersionQuery contains the parameters of ListVersions.
@@ -118,20 +125,20 @@ func FolderRoutes(s folderService) []api.Route {
 	return []api.Route{
 		api.Handle(ListFolder, s.ListFolder),
 		api.Handle(RemoveFromFolder, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {
-			return s.RemoveFromFolder(ctx, api.CallerOf(ctx), at)
+			return s.RemoveFromFolder(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
 		}),
-		api.Handle(MergeVersion, func(ctx context.Context, q api.ByCID) (api.NewVersion, error) {
-			return s.MergeVersion(ctx, api.CallerOf(ctx), q.CID)
+		api.Handle(MergeVersion, func(ctx context.Context, q MergeQuery) (api.NewVersion, error) {
+			return s.MergeVersion(ctx, api.CallerOf(ctx).ForItem(q.Owner), q.CID)
 		}),
 		api.Handle(RestoreFile, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {
-			return s.RestoreFile(ctx, api.CallerOf(ctx), at)
+			return s.RestoreFile(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
 		}),
 		api.Handle(RestoreVersion, func(ctx context.Context, q RestoreQuery) (api.NewVersion, error) {
 			over, err := cid.Decode(q.Over)
 			if err != nil {
 				return api.NewVersion{}, pinset.Wrap(pinset.KindInvalid, err, "over")
 			}
-			return s.RestoreVersion(ctx, api.CallerOf(ctx), q.CID, over)
+			return s.RestoreVersion(ctx, api.CallerOf(ctx).ForItem(q.Owner), q.CID, over)
 		}),
 	}
 }

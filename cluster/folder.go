@@ -67,7 +67,7 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 	switch source, isFollowed := strings.CutPrefix(p.Owner, pinset.FollowOwner); {
 	case isFollowed:
 		return refuse("add or remove the files at the source", "this folder follows the source %q, whose next version would undo a change", source)
-	case p.Owner != owner || p.Metadata[pinset.FilesMetadata] != "":
+	case pinset.UserOf(p.Owner) != pinset.UserOf(owner) || p.Metadata[pinset.FilesMetadata] != "":
 		return refuse("change it there, or download it and add it as a new item", "this folder belongs to another program or cluster")
 	case p.Split:
 		return refuse("change the folder on your disk, and add it again", "this folder is kept in parts, so its files cannot be changed one by one")
@@ -153,7 +153,11 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", last.Name).
 			WithHint("look at that version, and try again")
 	}
-	_, _, err = f.cluster.ChangePin(ctx, k, by.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
+	owner := by.Owner
+	if i := indexOfVersion(versions, k); i >= 0 {
+		owner = versions[i].Pin.Owner
+	}
+	_, _, err = f.cluster.ChangePin(ctx, k, owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
 			return old, pinset.NotFound("this version was removed in the meantime")
 		}
@@ -164,7 +168,7 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		}
 		return overOlder(withBases(p, last), old), nil
 	})
-	return api.NewVersion{CID: k.String(), Before: last.CID.String()}, err
+	return api.NewVersion{CID: k.String(), Owner: owner, Before: last.CID.String(), BeforeOwner: last.Owner}, err
 }
 
 // overOlder returns the pin of a new version that has the same CID as an older one, and so replaces
@@ -183,12 +187,13 @@ func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (_ []V
 	if err != nil {
 		return nil, nil, err
 	}
-	if pins = by.VisiblePins(pins); len(pins) == 0 {
+	pins = by.VisiblePins(pins)
+	p, own := pinBy(pins, by.Owner)
+	if len(pins) == 0 || !own && pinset.IsFurtherOwner(by.Owner) {
 		return nil, nil, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
 	}
-	p, own := pinBy(pins, by.Owner)
 	if !own {
-		p = pins[0]
+		p = append(pinset.DefaultPins(pins), pins...)[0]
 	}
 	if !strings.HasPrefix(p.Name, by.NamePrefix) {
 		return nil, nil, pinset.Forbidden("%s may only change pins whose name starts with %q", by.Name, by.NamePrefix)
@@ -242,7 +247,7 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 		if err != nil {
 			return api.NewVersion{}, f.cluster.addError(err)
 		}
-		result := api.NewVersion{CID: root.String(), Before: last.CID.String(), Renamed: e.Renamed}
+		result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, Renamed: e.Renamed}
 		if root.Equals(last.CID) && len(merged) == 0 {
 			return result, nil
 		}
@@ -256,7 +261,7 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 		if newestOf(versions).Key() != last.Key() {
 			continue
 		}
-		if err := f.pinVersion(ctx, next); err != nil {
+		if result.Owner, err = f.pinVersion(ctx, next); err != nil {
 			return api.NewVersion{}, f.cluster.addError(err)
 		}
 		pinned = next.Size
@@ -346,16 +351,20 @@ func (f *Folders) fetchRest(ctx context.Context, root cid.Cid, versions []Versio
 	return err
 }
 
-// pinVersion protects and pins a new version whose blocks are all on the IPFS node.
-func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin) error {
+// pinVersion protects and pins a new version whose blocks are all on the IPFS node. It returns
+// the owner of the pin.
+func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin) (owner string, err error) {
 	check := func(old pinset.Pin, exists bool) error { // an owner has only one pin for each CID
-		if exists && (old.Name != p.Name || allocation.PlaceOf(old) != p.Place) {
+		if exists && !isSameItem(old, p) {
 			return pinset.Errorf(pinset.KindConflict, "after this change, the folder would be the same as the item %q", old.Name).
 				WithHint("remove one of the two items instead")
 		}
 		return nil
 	}
 	existing, err := f.cluster.state.PinsOf(ctx, p.CID)
+	if err == nil {
+		p.Owner, err = f.cluster.versionOwner(p, existing)
+	}
 	if err == nil {
 		err = check(userPin(existing, p.Owner))
 	}
@@ -364,15 +373,15 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin) error {
 		err = f.cluster.node.PinAdded(ctx, p.CID, name)
 	}
 	if err != nil {
-		return err
+		return "", err
 	}
 	settled, err := f.cluster.tracker.Protect(pinset.WithPlace(ctx, p.Place), p.CID, name, p.Size)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer settled()
 	if err := f.cluster.node.Sync(ctx); err != nil {
-		return err
+		return "", err
 	}
 	_, _, err = f.cluster.ChangePin(ctx, p.CID, p.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
@@ -380,7 +389,7 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin) error {
 		}
 		return overOlder(p, old), check(old, exists)
 	})
-	return err
+	return p.Owner, err
 }
 
 func cleanPath(path string) string { return strings.Trim(gopath.Clean("/"+path), "/") }

@@ -169,7 +169,7 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i int, existing []pinset.Pin) (pinset.Op, error)) (change pinset.ChangeID, err error) {
 	keys := make([]string, len(pins))
 	for i, p := range pins {
-		keys[i] = p.Key()
+		keys[i] = pinset.Key(p.CID, pinset.UserOf(p.Owner)) // edit can choose a further owner
 	}
 	var ops, parents []pinset.Op
 	defer func() { // runs after the locks are released
@@ -190,7 +190,8 @@ func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i
 		if op.Value != nil {
 			ops = append(ops, op)
 		}
-		if old, _ := pinBy(existing, p.Owner); op.Value != nil && old.Split {
+		wasSplit := func(old pinset.Pin) bool { return old.Split && old.Key() == op.Key }
+		if op.Value != nil && slices.ContainsFunc(existing, wasSplit) {
 			parents = append(parents, op)
 		}
 	}

@@ -262,16 +262,16 @@ func TestUnchangedPinIsWrittenAgain(t *testing.T) {
 	r := clustertest.New(t, 1)
 	pin := pinset.Pin{CID: clustertest.CID(1), Name: "photos"}
 	key := r.Peers[0].MustPin(pin).Key()
-	imported := func(name string) error {
+	imported := func(tags ...string) error {
 		lines := func(yield func(pinset.ImportLine, error) bool) {
-			yield(pinset.ImportLine{Line: 1, Pin: pinset.Pin{CID: clustertest.CID(1), Name: name}}, nil)
+			yield(pinset.ImportLine{Line: 1, Pin: pinset.Pin{CID: clustertest.CID(1), Name: "photos", Tags: tags}}, nil)
 		}
 		_, err := r.Peers[0].Import(t.Context(), lines, pinset.ImportOptions{})
 		return err
 	}
 	for name, repeat := range map[string]func() error{
 		"pin":                       func() error { _, _, err := r.Peers[0].Pin(t.Context(), pin); return err },
-		"import":                    func() error { return imported("photos") },
+		"import":                    func() error { return imported() },
 		"import with other options": func() error { return imported("other") },
 	} {
 		before := r.CommitsNow()
@@ -281,7 +281,7 @@ func TestUnchangedPinIsWrittenAgain(t *testing.T) {
 		if n := r.CommitsNow(); n != before+1 || r.Shared.Commits[n-1][0].Key != key {
 			t.Errorf("%s: the pin was not written again", name)
 		}
-		if p := clustertest.Value(r.Peers[0].PinOf(t.Context(), pin.CID, "")); p.Name != "photos" {
+		if p := clustertest.Value(r.Peers[0].PinOf(t.Context(), pin.CID, "")); len(p.Tags) > 0 {
 			t.Errorf("%s: the pin has changed: %+v", name, p)
 		}
 	}
@@ -301,8 +301,8 @@ func TestImportKeepsConcurrentChanges(t *testing.T) {
 		}
 	}
 	out, err := r.Peers[0].Import(t.Context(), lines, pinset.ImportOptions{})
-	if err != nil || out.Kept != 2 {
-		t.Errorf("%+v, %v; want 2 kept pins", out, err)
+	if err != nil || out.Kept != 1 || out.Added != 1 {
+		t.Errorf("%+v, %v; want 1 kept pin, and 1 added beside the other", out, err)
 	}
 	for i := 1; i <= 2; i++ {
 		if p := clustertest.Value(r.Peers[0].PinOf(t.Context(), clustertest.CID(i), "")); p.Name != "new" {

@@ -32,7 +32,9 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		}
 	}
 	if r.ReplacedBy.Defined() {
-		if _, err := c.PinOf(ctx, r.ReplacedBy, r.Owner); err != nil {
+		next, err := c.state.PinsOf(ctx, r.ReplacedBy)
+		isNext := func(o pinset.Pin) bool { return pinset.VersionsOwner(o.Owner) == pinset.VersionsOwner(r.Owner) }
+		if err != nil || !slices.ContainsFunc(next, isNext) {
 			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "%s was unpinned in the meantime", r.ReplacedBy)
 		}
 	}

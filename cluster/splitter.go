@@ -192,8 +192,9 @@ func (a *adder) splitRoot(ctx context.Context, im *unixfs.Importer, name string,
 			return err
 		},
 		Write: func(ctx context.Context, describe func(pinset.Pin) pinset.Pin) (pinset.Pin, error) {
-			p := a.newPin(root)
-			return p, a.write(ctx, []pinset.Pin{p}, describe)
+			pins := []pinset.Pin{a.newPin(root)}
+			err := a.write(ctx, pins, describe)
+			return pins[0], err
 		},
 	})
 	return root, err

@@ -160,6 +160,9 @@ func importPin(c *Cluster, l pinset.ImportLine, pins []pinset.Pin, o pinset.Impo
 		out.Expired++
 		return op, nil
 	}
+	if !o.Replace {
+		l.Pin = c.asImportedItem(l.Pin, pins)
+	}
 	old, exists := pinBy(pins, l.Pin.Owner)
 	unchanged := pinset.Op{Key: old.Key()}
 	if exists {

@@ -44,7 +44,7 @@ func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compar
 	}
 	item := pins[i : i+1]
 	if key, ok := allocation.VersionKeyOf(pins[i]); ok {
-		items, err := itemsWith(ctx, c.state, key.Owner, func(p *pinset.Pin) bool { return p.Name == key.Name && allocation.PlaceOf(*p) == key.Place })
+		items, err := itemsWith(ctx, c.state, key.Owner, func(p *pinset.Pin) bool { return isSameItem(*p, pins[i]) })
 		if err != nil {
 			return nil, err
 		}
@@ -91,7 +91,7 @@ func itemsWith(ctx context.Context, state State, owner string, want func(*pinset
 		if err != nil {
 			return nil, err
 		}
-		if p.Owner == owner && p.Name != "" && p.Mode == pinset.Recursive && want(&p) {
+		if pinset.UserOf(p.Owner) == pinset.UserOf(owner) && p.Name != "" && p.Mode == pinset.Recursive && want(&p) {
 			pins = append(pins, p)
 		}
 	}
@@ -194,6 +194,9 @@ func (a *adder) findVersions(ctx context.Context) (err error) {
 
 // lastVersion returns the newest version of the item of which a root is the next version.
 func (a *adder) lastVersion(name string) (last pinset.Pin, found bool) {
+	if a.opts.NoVersion {
+		return last, false
+	}
 	return a.items.newest(name, func(v pinset.Pin) bool {
 		if a.opts.VersionOf.Defined() {
 			return pinset.V1(v.CID).Equals(pinset.V1(a.opts.VersionOf))

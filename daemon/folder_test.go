@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -173,7 +174,7 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 		b.d.Heal()
 		time.Sleep(time.Minute)
 		apart := b.awaitVersions(t, first, 5)[3]
-		merged, err := client.Call(t.Context(), b, cluster.MergeVersion, api.ByCID{CID: apart.Pin.CID})
+		merged, err := client.Call(t.Context(), b, cluster.MergeVersion, cluster.MergeQuery{CID: apart.Pin.CID})
 		if !apart.Apart || err != nil {
 			t.Fatalf("%+v, %v", apart, err)
 		}
@@ -229,6 +230,33 @@ func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 	})
 }
 
+func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		r := newRig(t, 0, nil)
+		r.world.SimulatedDAG = nil
+		a, ctx := r.join(nil), t.Context()
+		root, twin := addAlbum(t, "Photos", namedFiles("1.jpg", "2.jpg"), a), addAlbum(t, "Twin", namedFiles("2.jpg"), a)
+		second, err := a.PinWith(ctx, root.String(), url.Values{"name": {"Copy"}, "separate": {"true"}})
+		noError(t, err)
+		expect := func(k cid.Cid, owner, name string, want int) {
+			t.Helper()
+			versions, err := client.Call(ctx, a, cluster.ListVersions, cluster.VersionQuery{CID: k, Owner: &owner})
+			if err != nil || len(versions) != want || versions[0].Pin.Name != name {
+				t.Errorf("%s has the versions %v, want %d: %v", name, versions, want, err)
+			}
+		}
+		_, err = a.AddToFolder(ctx, api.FolderChange{CID: root, Owner: second.Pin.Owner}, namedFiles("3.jpg"))
+		noError(t, err)
+		expect(root, "", "Photos", 1)
+		made, err := client.Call(ctx, a, cluster.RemoveFromFolder, api.FolderChange{CID: root, Path: "1.jpg"})
+		noError(t, err)
+		expect(twin, made.Owner, "Photos", 2)
+		expect(twin, "", "Twin", 1)
+		expect(root, second.Pin.Owner, "Copy", 2)
+	})
+}
+
 func TestRefusedChangesToAFolder(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T) {
@@ -249,7 +277,7 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 			p    *rigPeer
 			k    cid.Cid
 			says string
-		}{{small, root, "must fetch all of it"}, {a, root, `the same as the item "Twin"`}, {a, foreign, "belongs to another program"}} {
+		}{{small, root, "must fetch all of it"}, {a, foreign, "belongs to another program"}} {
 			if _, err := client.Call(t.Context(), row.p, cluster.RemoveFromFolder, api.FolderChange{CID: row.k, Path: "1.jpg"}); err == nil || !strings.Contains(err.Error(), row.says) {
 				t.Errorf("%v, want %q", err, row.says)
 			}
@@ -301,7 +329,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 			root := addAlbum(b, "Photos", files.NewMapDirectory(photos), holder)
 			for name, p := range map[string]*rigPeer{"holder": holder, "other": other} {
 				kubotest.Eventually(b, time.Minute, "the page knows the copy", func() error {
-					if it, err := client.Call(b.Context(), p, overview.GetItem, api.ByCID{CID: root}); err != nil || len(it.Holders) == 0 {
+					if it, err := client.Call(b.Context(), p, overview.GetItem, overview.OneItem{CID: root}); err != nil || len(it.Holders) == 0 {
 						return fmt.Errorf("%+v, %w", it, err)
 					}
 					return nil

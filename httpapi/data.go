@@ -45,7 +45,7 @@ func (p params) addOptions() pinset.AddOptions {
 	if name := p.Get("pin-name"); name != "" {
 		o.Name = name
 	}
-	o.From = p.Get("from")
+	o.From, o.NoVersion = p.Get("from"), p.flag("no-version")
 	if text := p.Get("size"); text != "" {
 		var err error
 		if o.Size, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -141,13 +141,13 @@ func (s *Server) add(c *call) error {
 
 // addToFolder adds the uploaded files to a folder, as a new version of its item.
 func (s *Server) addToFolder(c *call) error {
-	at := api.FolderChange{CID: c.cid(), Path: c.params.Get("path")}
+	at := api.FolderChange{CID: c.cid(), Path: c.params.Get("path"), Owner: c.params.Get("owner")}
 	c.w.Header().Set("Connection", "close") // see add
 	dir, err := httpserver.Form(c.upload(), c.r.Header.Get("Content-Type"))
 	if err != nil {
 		return err
 	}
-	return c.json(c.daemon.AddToFolder(c.ctx(), c.caller(), at, dir))
+	return c.json(c.daemon.AddToFolder(c.ctx(), c.caller().ForItem(at.Owner), at, dir))
 }
 
 // maxBlock is the maximum size of a block that IPFS nodes can exchange, in bytes.

@@ -205,6 +205,12 @@ func (f *fake) SetPolicy(_ context.Context, rules map[string]string) error {
 	return f.err
 }
 
+func (f *fake) ItemFor(_ context.Context, p pinset.Pin) (pinset.Pin, bool, error) {
+	return p, true, nil
+}
+
+func (f *fake) VersionOwner(_ context.Context, p pinset.Pin) (string, error) { return p.Owner, nil }
+
 func (f *fake) ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(pinset.Pin, bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error) {
 	current, err := f.PinOf(ctx, c, owner)
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {

@@ -23,6 +23,8 @@ import (
 // client disconnects, the API stops reading a sequence.
 type Daemon interface {
 	// Pins
+	ItemFor(ctx context.Context, p pinset.Pin) (item pinset.Pin, isOnly bool, err error)
+	VersionOwner(ctx context.Context, p pinset.Pin) (string, error)
 	ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error)
 	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
 	PinOf(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)

@@ -8,7 +8,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/pinfold/pinfold/cluster/overview"
-	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -54,7 +53,7 @@ func TestOverviewAndItems(t *testing.T) {
 	if _, err := client.Call(t.Context(), alice, overview.ListItems, overview.ItemQuery{}); err != nil || !s.itemQuery.Owned || s.itemQuery.Owner != "alice" {
 		t.Errorf("one owner's items: %+v, %v", s.itemQuery, err)
 	}
-	if it, err := client.Call(t.Context(), alice, overview.GetItem, api.ByCID{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindNotFound {
+	if it, err := client.Call(t.Context(), alice, overview.GetItem, overview.OneItem{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("another owner's item: %+v, %v", it, err)
 	}
 }

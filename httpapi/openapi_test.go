@@ -94,6 +94,8 @@ var parameterDocs = map[string]string{
 	"newest":              "boolean: leave out older versions of items, unless the request asks for a status; GET /pins still lists those with too few copies",
 	"from":                "where the files come from, such as the path of their folder; a file that this peer has added before with the same name and from gets a new version. Other members see only a keyed hash",
 	"version-of":          "CID of a pin with the given name; the new pin becomes the newest version of that item, whoever has added it; needs from and name",
+	"no-version":          "boolean: make a new item even if this peer has added one with the same name and from",
+	"separate":            "boolean: if another item has the CID, under another name or from another member, make a further pin and leave that item as it is",
 	"no-pin":              "boolean: do not pin, so the next garbage collection removes the data",
 	"nocopy":              "boolean: only false",
 	"size":                "integer: expected size of each file or directory in bytes; if it is too large for one member, it is kept in parts",

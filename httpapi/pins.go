@@ -39,9 +39,13 @@ func (s *Server) pin(c *call) error {
 	if err != nil {
 		return err
 	}
+	to, err := ch.target(c, id, owner)
+	if err != nil {
+		return err
+	}
 	var old pinset.Pin // existing pin whose options the new pin takes over, unless the request sets them
 	var found bool     // true if the new pin takes over the options of the current pin of the same CID
-	done, change, err := c.daemon.ChangePin(c.ctx(), id, owner, func(current pinset.Pin, exists bool) (p pinset.Pin, err error) {
+	done, change, err := c.daemon.ChangePin(c.ctx(), id, to.owner, func(current pinset.Pin, exists bool) (p pinset.Pin, err error) {
 		if found = ch.merge && !ch.from.Defined() && exists && !current.Expired(c.s.now()); found {
 			old = current
 		} else if ch.from.Defined() {
@@ -52,7 +56,11 @@ func (s *Server) pin(c *call) error {
 		if p, err = c.withOptions(old); err != nil {
 			return p, err
 		}
-		p.CID, p.Owner = id, owner
+		p.CID, p.Owner, p.Place = id, to.owner, cmp.Or(p.Place, to.place)
+		if to.isAmbiguous && len(api.ChangedOptions(current, p)) > 0 {
+			return p, pinset.Errorf(pinset.KindConflict, "nothing was changed: several items have the CID %s", id).
+				WithHint("use the name of the one you mean. To see the names: pinfold pin ls %s", id)
+		}
 		if ch.adopt {
 			p = p.Adopted()
 		}
@@ -99,10 +107,36 @@ type change struct {
 	from  cid.Cid // CID in the parameter pin-update, or undefined; the new pin takes over the options of this CID's pin
 	unpin bool    // when enough members hold the new pin, remove the pin of the CID in the parameter pin-update
 	adopt bool    // let the cluster take over a pin that the owner of the IPFS node has made
+
+	separate bool // leave other items with the same CID as they are
+}
+
+// target says which pin of a CID a request writes.
+type target struct {
+	owner       string
+	place       pinset.Place // for a new pin; 0 if it needs none
+	isAmbiguous bool         // whether the request could also mean another item
+}
+
+func (ch change) target(c *call, id cid.Cid, owner string) (to target, err error) {
+	switch {
+	case !ch.separate:
+		return target{owner: owner}, nil
+	case ch.from.Defined():
+		next, err := ch.template(c, id, owner)
+		if err == nil {
+			next.Name = cmp.Or(c.params.Get("name"), next.Name)
+			to.owner, err = c.daemon.VersionOwner(c.ctx(), next)
+		}
+		return to, err
+	}
+	item, isOnly, err := c.daemon.ItemFor(c.ctx(), pinset.Pin{CID: id, Owner: owner, Name: c.params.Get("name")})
+	return target{item.Owner, item.Place, !isOnly}, err
 }
 
 func (p params) change() (ch change) {
 	ch.merge, ch.unpin, ch.adopt = p.flag("merge"), p.flag("unpin"), p.flag("adopt")
+	ch.separate = p.flag("separate")
 	if v := p.Get("pin-update"); v != "" {
 		var err error
 		if ch.from, err = cid.Decode(v); err != nil {

@@ -32,11 +32,11 @@ var (
 	pinQuery   = append(api.PinParameters(), "expire-in", "shard-size", "owner", "wait", "wait-timeout")
 	unpinQuery = []string{"owner", "batch", "force"}
 	addQuery   = []string{"layout", "chunker", "raw-leaves", "progress", "cid-version", "hash", "nocopy", "local", "recursive", "hidden",
-		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "quiet", "quieter", "silent", "encoding", "from", "version-of", "size"}
+		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "size"}
 )
 
 func changes() []string {
-	return slices.Concat(pinQuery, []string{"merge", "pin-update", "unpin", "adopt"})
+	return slices.Concat(pinQuery, []string{"merge", "separate", "pin-update", "unpin", "adopt"})
 }
 
 // routes returns the endpoints that need handlers of their own: those of ipfs-cluster, uploads
@@ -68,7 +68,7 @@ func (s *Server) routes() []route {
 		{"GET", "/allocations/{cid}", read, []string{"owner"}, s.allocation},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add},
 		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview"}, s.data},
-		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path"}, s.addToFolder},
+		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path", "owner"}, s.addToFolder},
 		{"POST", "/ipfs/gc", pinset.ScopeGC, []string{"local"}, s.gc},
 		{"POST", "/ipfs/verify", pinset.ScopeGC, nil, s.verify},
 		{"POST", "/peers/{id}/tunnel", admin, nil, s.tunnel},

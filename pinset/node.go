@@ -62,6 +62,8 @@ type AddOptions struct {
 	// VersionOf is the CID of a pin with the name in Name, or undefined. If it is set, the new pin
 	// becomes the newest version of that item, whoever has added it. It needs From.
 	VersionOf cid.Cid
+	// NoVersion keeps the new pin apart from earlier ones with the same name and From.
+	NoVersion bool
 
 	// Kubo contains query parameters for Kubo's command add. If it is set, a Kubo node
 	// creates the blocks according to these parameters and its own configuration, and not the

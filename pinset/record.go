@@ -87,13 +87,14 @@ const (
 	FollowOwner = "follow:" // followed by the name of a source
 	RuleOwner   = "rule:"   // followed by the name of a rule
 	PartOwner   = "part-"   // followed by a hash; see Pin.OwnerOfParts
+	ItemOwner   = "item:"   // followed by a hash; see IsFurtherOwner
 	StateOwner  = "state:"  // followed by the ID of the admin who publishes the state
 )
 
 // IsReservedOwner reports whether pinfold itself makes the pins of an owner. Tokens and links cannot
 // have such an owner.
 func IsReservedOwner(owner string) bool {
-	return strings.HasPrefix(owner, FollowOwner) || strings.HasPrefix(owner, StateOwner) || IsDerivedOwner(owner)
+	return strings.HasPrefix(owner, FollowOwner) || strings.HasPrefix(owner, StateOwner) || IsFurtherOwner(owner) || IsDerivedOwner(owner)
 }
 
 // ValidateUserOwner returns an error if a token or a link cannot have this owner.

@@ -51,7 +51,7 @@ func (s *Server) addFromIPFS(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := url.Values{"merge": {"true"}}
+	options := url.Values{"merge": {"true"}, "separate": {"true"}}
 	if typed := strings.TrimSpace(r.PostForm.Get("name")); typed != "" {
 		name = typed
 	}

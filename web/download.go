@@ -13,7 +13,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/overview"
@@ -75,11 +74,14 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 	name := path.Base(at)
 	d := downloadItem{name: cmp.Or(fileName(name), "_"), at: at}
 	root, _, isWithin := strings.Cut(at, "/")
-	id, err := cid.Decode(root)
+	ref, err := parseRef(root)
 	if err != nil {
 		return d, pinset.Wrap(pinset.KindInvalid, err, "download %q", at)
 	}
-	if it, err := client.Call(ctx, s.API, overview.GetItem, api.ByCID{CID: id}); err == nil {
+	if ref.Owner != "" {
+		d.at = ref.CID.String() + strings.TrimPrefix(at, root)
+	}
+	if it, err := client.Call(ctx, s.API, overview.GetItem, overview.OneItem{CID: ref.CID, Owner: ref.Owner}); err == nil {
 		if !isWithin {
 			name = nameOf(&it.Pin)
 		}
@@ -90,7 +92,7 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 			defer cancel()
 		}
 	}
-	d.Link, err = s.API.Stat(ctx, at)
+	d.Link, err = s.API.Stat(ctx, d.at)
 	if err != nil && d.partial && (ctx.Err() != nil || isMissing(err)) {
 		err = pinset.Errorf(pinset.KindUnavailable, "no member has “%s” now", name).WithHint("try again when the page of this item shows that a member has it")
 	}

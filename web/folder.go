@@ -13,8 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -58,21 +56,24 @@ type viewerData struct {
 }
 
 // listing is the folder or search that a request selects.
-type listing struct{ cluster.FolderQuery }
+type listing struct {
+	cluster.FolderQuery
+	ref string // see itemRef
+}
 
 func (l listing) pathOf(e api.Link) string {
 	return path.Join(l.Path, cmp.Or(string(e.RawName), e.Name))
 }
 
 func (l listing) pageAddress(offset int) string {
-	return fileAddress(l.CID.String(), l.Path, "q", l.Search, "offset", strings.TrimPrefix(strconv.Itoa(offset), "0"))
+	return fileAddress(l.ref, l.Path, "q", l.Search, "offset", strings.TrimPrefix(strconv.Itoa(offset), "0"))
 }
 
 func (l listing) entryAddress(e api.Link) string {
 	if e.Dir || l.Search == "" {
-		return fileAddress(l.CID.String(), l.pathOf(e))
+		return fileAddress(l.ref, l.pathOf(e))
 	}
-	return fileAddress(l.CID.String(), l.pathOf(e), "q", l.Search, "in", l.Path)
+	return fileAddress(l.ref, l.pathOf(e), "q", l.Search, "in", l.Path)
 }
 
 // addFolder lists the folder that the parameter "file" names, or the one that contains this file.
@@ -82,7 +83,7 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 	defer cancel()
 	query := r.URL.Query()
 	file := cleanPath(query.Get("file"))
-	l := listing{cluster.FolderQuery{CID: p.CID, Path: file, Limit: folderPage, Search: strings.TrimSpace(query.Get("q")), SearchTime: searchTime}}
+	l := listing{cluster.FolderQuery{CID: p.CID, Path: file, Limit: folderPage, Search: strings.TrimSpace(query.Get("q")), SearchTime: searchTime}, refOf(p)}
 	if offset, err := strconv.ParseUint(query.Get("offset"), 10, 31); err == nil {
 		l.Offset = int(offset)
 	}
@@ -107,11 +108,11 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 
 func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 	root := p.CID.String()
-	f := &folderData{Path: l.Path, Name: nameOf(p), Download: path.Join(root, l.Path), Address: fileAddress(root, l.Path), Search: l.Search,
+	f := &folderData{Path: l.Path, Name: nameOf(p), Download: path.Join(root, l.Path), Address: fileAddress(l.ref, l.Path), Search: l.Search,
 		Offset: page.Offset, First: page.Offset + 1, Last: page.Offset + len(page.Entries), Total: page.Total, Incomplete: page.Incomplete}
 	above := ""
 	for name := range strings.FieldsFuncSeq(l.Path, func(r rune) bool { return r == '/' }) {
-		f.Above = append(f.Above, crumb{f.Name, fileAddress(root, above)})
+		f.Above = append(f.Above, crumb{f.Name, fileAddress(l.ref, above)})
 		f.Name, above = name, path.Join(above, name)
 	}
 	if page.Offset > 0 {
@@ -195,40 +196,34 @@ func (s *Server) neighbour(ctx context.Context, l listing, page api.FolderPage, 
 	return ""
 }
 
-// itemCID returns the CID in the path of a request that changes an item.
-func itemCID(r *http.Request) (cid.Cid, error) {
-	id, err := cid.Decode(r.PathValue("cid"))
-	return id, pinset.Wrap(pinset.KindInvalid, err, "change the item")
-}
-
 // removeFile makes a new version without the file or folder in the parameter "file".
 func (s *Server) removeFile(r *http.Request) (*notice, error) {
-	id, err := itemCID(r)
+	ref, err := parseRef(r.PathValue("cid"))
 	if err != nil {
 		return nil, err
 	}
 	file := cleanPath(r.URL.Query().Get("file"))
-	made, err := client.Call(r.Context(), s.API, cluster.RemoveFromFolder, api.FolderChange{CID: id, Path: file})
+	made, err := client.Call(r.Context(), s.API, cluster.RemoveFromFolder, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
 	if err != nil {
 		return nil, err
 	}
-	r.PostForm.Set("then", fileAddress(made.CID, parent(file), "offset", r.PostForm.Get("offset")))
+	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), parent(file), "offset", r.PostForm.Get("offset")))
 	return &notice{Text: fmt.Sprintf("Removed %.200s. The version before still has it.", path.Base(file)),
-		Undo: "/web/items/" + made.Before + "/restore-version", With: map[string]string{"form": "older", "over": made.CID}}, nil
+		Undo: "/web/items/" + refText(made.Before, made.BeforeOwner) + "/restore-version", With: map[string]string{"form": "older", "over": made.CID}}, nil
 }
 
 // restoreFile adds the file or folder in the parameter "file" from an older version to the newest one.
 func (s *Server) restoreFile(r *http.Request) (*notice, error) {
-	id, err := itemCID(r)
+	ref, err := parseRef(r.PathValue("cid"))
 	if err != nil {
 		return nil, err
 	}
 	file := cleanPath(r.URL.Query().Get("file"))
-	made, err := client.Call(r.Context(), s.API, cluster.RestoreFile, api.FolderChange{CID: id, Path: file})
+	made, err := client.Call(r.Context(), s.API, cluster.RestoreFile, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
 	if err != nil {
 		return nil, err
 	}
-	r.PostForm.Set("then", fileAddress(made.CID, parent(file)))
+	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), parent(file)))
 	text := "%.200s is back in the newest version."
 	if made.CID == made.Before {
 		text = "The newest version has %.200s already."
@@ -240,21 +235,21 @@ func (s *Server) restoreFile(r *http.Request) (*notice, error) {
 
 // restoreVersion makes an older version the newest one again.
 func (s *Server) restoreVersion(r *http.Request) (*notice, error) {
-	id, err := itemCID(r)
+	ref, err := parseRef(r.PathValue("cid"))
 	if err == nil {
-		_, err = client.Call(r.Context(), s.API, cluster.RestoreVersion, cluster.RestoreQuery{CID: id, Over: r.PostForm.Get("over")})
+		_, err = client.Call(r.Context(), s.API, cluster.RestoreVersion, cluster.RestoreQuery{CID: ref.CID, Owner: ref.Owner, Over: r.PostForm.Get("over")})
 	}
-	r.PostForm.Set("then", fileAddress(id.String(), ""))
+	r.PostForm.Set("then", fileAddress(ref.String(), ""))
 	return &notice{Text: "This is the newest version again"}, err
 }
 
 // mergeVersion adds the files of a version that is apart to the newest one.
 func (s *Server) mergeVersion(r *http.Request) (*notice, error) {
-	id, err := itemCID(r)
+	ref, err := parseRef(r.PathValue("cid"))
 	if err != nil {
 		return nil, err
 	}
-	made, err := client.Call(r.Context(), s.API, cluster.MergeVersion, api.ByCID{CID: id})
-	r.PostForm.Set("then", fileAddress(made.CID, ""))
+	made, err := client.Call(r.Context(), s.API, cluster.MergeVersion, cluster.MergeQuery{CID: ref.CID, Owner: ref.Owner})
+	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), ""))
 	return &notice{Text: "The newest version now has the files of both"}, err
 }

@@ -15,23 +15,23 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
-	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 type itemData struct {
 	itemRow
-	State   itemReason  // why the item is safe or not
-	Ready   bool        // whether a member has all data
-	IsHere  bool        // whether this computer has all data
-	IsNew   bool        // see isNew
-	Partial bool        // whether the item is a folder of which the members have only a part
-	Owners  []string    // owners of the pins, except the default owner
-	Shares  *sharesData // nil in an isolated cluster
-	Members []itemMember
-	Want    []copiesChoice
-	File    *preview
+	State    itemReason  // why the item is safe or not
+	Ready    bool        // whether a member has all data
+	IsHere   bool        // whether this computer has all data
+	IsNew    bool        // see isNew
+	Partial  bool        // whether the item is a folder of which the members have only a part
+	Owners   []string    // owners of the pins, except the default owner
+	SameData []crumb     // other items with the same CID
+	Shares   *sharesData // nil in an isolated cluster
+	Members  []itemMember
+	Want     []copiesChoice
+	File     *preview
 
 	Coverage *coverage // nil unless the item is kept in parts
 
@@ -48,14 +48,11 @@ type copiesChoice struct {
 }
 
 func (s *Server) item(r *http.Request, v *view) (string, error) {
-	id, err := cid.Decode(r.PathValue("cid"))
-	if err != nil {
-		return "", pinset.Wrap(pinset.KindInvalid, err, "the address of this page contains no valid CID")
-	}
-	it, err := client.Call(r.Context(), s.API, overview.GetItem, api.ByCID{CID: id})
+	it, err := s.shownItem(r)
 	if err != nil {
 		return "", err
 	}
+	id := it.Pin.CID
 	status, err := s.API.Status(r.Context(), id, true)
 	if err != nil {
 		return "", err
@@ -75,8 +72,10 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		d.State = *d.Reason
 	}
 	for _, p := range status.Pins {
-		if p.Owner != "" {
+		if pinset.UserOf(p.Owner) != "" {
 			d.Owners = append(d.Owners, p.Owner)
+		} else if p.Owner != it.Pin.Owner {
+			d.SameData = append(d.SameData, crumb{nameOf(&p), fileAddress(refOf(&p), "")})
 		}
 	}
 	d.File = s.preview(r, &it)
@@ -144,18 +143,14 @@ func copiesChoices(now pinset.Replication, usual, members int) []copiesChoice {
 }
 
 func (s *Server) changeItem(r *http.Request) (*notice, error) {
-	id, err := cid.Decode(r.PathValue("cid"))
-	if err != nil {
-		return nil, pinset.Wrap(pinset.KindInvalid, err, "change the item")
-	}
-	it, err := client.Call(r.Context(), s.API, overview.GetItem, api.ByCID{CID: id})
+	it, err := s.shownItem(r)
 	if err != nil {
 		return nil, err
 	}
-	if it.Pin.Owner != "" {
+	if pinset.UserOf(it.Pin.Owner) != "" {
 		return nil, pinset.Errorf(pinset.KindRefused, "only %s can change %s", it.Pin.Owner, nameOf(&it.Pin))
 	}
-	options := url.Values{"merge": {"true"}}
+	options := changeOptions(&it.Pin)
 	if name := strings.TrimSpace(r.PostForm.Get("name")); name != nameOf(&it.Pin) { // if the pin has no name, the form contains the CID
 		options.Set("name", name)
 	}
@@ -174,6 +169,15 @@ func (s *Server) changeItem(r *http.Request) (*notice, error) {
 			return nil, err
 		}
 	}
-	_, err = s.API.PinWith(r.Context(), id.String(), options)
+	_, err = s.API.PinWith(r.Context(), it.Pin.CID.String(), options)
 	return &notice{Text: "Saved"}, err
+}
+
+// changeOptions returns the parameters of a request that changes an existing pin.
+func changeOptions(p *pinset.Pin) url.Values {
+	options := url.Values{"merge": {"true"}}
+	if pinset.IsFurtherOwner(p.Owner) {
+		options.Set("owner", p.Owner)
+	}
+	return options
 }

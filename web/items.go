@@ -48,6 +48,7 @@ type filter struct {
 
 type itemRow struct {
 	CID, Name, Size, Added, Icon string
+	Ref                          string // see itemRef
 	Note                         string // such as "3 versions"
 	Copies                       copiesBar
 	Reason                       *itemReason
@@ -55,8 +56,8 @@ type itemRow struct {
 }
 
 type removedRow struct {
-	CID, Name, Size, Icon, Text string
-	Versions                    []string // CIDs
+	Ref, Name, Size, Icon, Text string
+	Versions                    []string // see removedRef
 }
 
 // The filters "here" and "removed" are no states of items, and exist only on this page.
@@ -101,7 +102,7 @@ func (d *itemsData) addRows(page *overview.ItemPage, cutoff time.Time, v *view) 
 	shown := cmp.Or(cutoff, v.Now.Add(time.Second))
 	for _, it := range page.Items {
 		row := newItemRow(&it, v.Members, v.Now)
-		row.Selected = slices.Contains(v.Form["cid"], row.CID)
+		row.Selected = slices.Contains(v.Form["cid"], row.Ref)
 		d.Rows = append(d.Rows, row)
 		if cutoff.IsZero() && !it.Pin.Created.Before(shown) { // the item seems to come from the future, because the clock of another member is ahead
 			shown = it.Pin.Created.Add(time.Second)
@@ -206,7 +207,7 @@ func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, er
 
 func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now time.Time) {
 	for _, r := range removed {
-		row := removedRow{CID: r.Pin.CID.String(), Versions: r.CIDs, Name: nameOf(&r.Pin), Icon: itemIcon(r.Pin.Name, r.Pin.Size), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
+		row := removedRow{Ref: refOf(&r.Pin), Versions: r.Refs, Name: nameOf(&r.Pin), Icon: itemIcon(r.Pin.Name, r.Pin.Size), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
 		if r.Cut {
 			row.Text = "Left with one copy" + strings.TrimPrefix(row.Text, "Removed")
 		}
@@ -251,7 +252,7 @@ func (d *itemsData) addPages(offset, total int) {
 }
 
 func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
-	row := itemRow{CID: it.Pin.CID.String(), Name: nameOf(&it.Pin), Added: when(it.Pin.Created, now), Icon: itemIcon(it.Pin.Name, it.Size),
+	row := itemRow{CID: it.Pin.CID.String(), Ref: refOf(&it.Pin), Name: nameOf(&it.Pin), Added: when(it.Pin.Created, now), Icon: itemIcon(it.Pin.Name, it.Size),
 		Copies: newCopiesBar(it), Reason: whyUnsafe(it, members, now)}
 	if it.Size > 0 {
 		row.Size = size(it.Size)
@@ -309,7 +310,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 		all = append(all, versions...)
 	}
 	for i, p := range all {
-		removal := pinset.Removal{CID: p.CID}
+		removal := pinset.Removal{CID: p.CID, Owner: p.Owner}
 		if i == 0 {
 			removal.Batch = uint64(len(all)) // the peer compares this number with its limit for removals before it removes the first pin
 		}
@@ -317,7 +318,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 			return nil, fmt.Errorf("remove %s: %w", nameOf(&p), err)
 		}
-		removed = append(removed, p.CID.String())
+		removed = append(removed, removedRef(&p))
 	}
 	text := "Removed " + plural(len(pins), "item")
 	if len(pins) == 1 {
@@ -330,20 +331,22 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 // owner has pinned one of these items, too, it returns an error and no pins.
 func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 	for _, text := range r.PostForm["cid"] {
-		id, err := cid.Decode(text)
+		ref, err := parseRef(text)
 		if err != nil {
-			return nil, pinset.Wrap(pinset.KindInvalid, err, "remove %q", text)
+			return nil, err
 		}
-		status, err := s.API.Status(r.Context(), id, true)
+		status, err := s.API.Status(r.Context(), ref.CID, true)
 		if err != nil {
 			return nil, err
 		}
 		for _, p := range status.Pins {
-			if p.Owner != "" {
+			if pinset.UserOf(p.Owner) != "" && ref.Owner == "" {
 				return nil, pinset.Errorf(pinset.KindRefused, "%s stays, because %s keeps it too", nameOf(&p), p.Owner).
-					WithHint("to remove that pin, type: pinfold pin rm --owner %s %s", p.Owner, id)
+					WithHint("to remove that pin, type: pinfold pin rm --owner %s %s", p.Owner, ref.CID)
 			}
-			out = append(out, p)
+			if p.Owner == ref.Owner {
+				out = append(out, p)
+			}
 		}
 	}
 	if len(out) == 0 {
@@ -356,11 +359,13 @@ func (s *Server) restoreItems(r *http.Request) (*notice, error) {
 	var q history.Query
 	selected := strings.Fields(strings.Join(r.PostForm["cid"], " "))
 	for _, text := range selected {
-		id, err := cid.Decode(text)
-		if err != nil {
+		id, escaped, _ := strings.Cut(text, "~")
+		k, err := cid.Decode(id)
+		owner, ownerErr := url.QueryUnescape(escaped)
+		if err != nil || ownerErr != nil {
 			return nil, pinset.Invalid("%q is not a CID", text)
 		}
-		q.CIDs = append(q.CIDs, id)
+		q.Keys = append(q.Keys, pinset.Key(k, owner))
 	}
 	return s.restore(r, q)
 }

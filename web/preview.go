@@ -55,7 +55,7 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 	l, err := s.API.Stat(ctx, path.Join(root, file))
 	if err != nil {
 		if d.Away = pinset.KindOf(err) != pinset.KindInvalid; file != "" {
-			d.Top = fileAddress(root, "")
+			d.Top = fileAddress(refOf(&it.Pin), "")
 		}
 		return d
 	}

@@ -61,7 +61,11 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, pinset.Invalid("%q is not a number of days", r.PostForm.Get("days"))
 	}
-	q := gateway.ShareRequest{Path: r.PathValue("cid") + "/" + strings.TrimSpace(r.PostForm.Get("path")), ExpireIn: uint32(days) * 24 * 60 * 60}
+	ref, err := parseRef(r.PathValue("cid"))
+	if err != nil {
+		return nil, err
+	}
+	q := gateway.ShareRequest{Path: ref.CID.String() + "/" + strings.TrimSpace(r.PostForm.Get("path")), ExpireIn: uint32(days) * 24 * 60 * 60}
 	_, err = client.Call(r.Context(), s.API, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: q})
 	return &notice{Text: "Made the link"}, err
 }

@@ -87,7 +87,7 @@ func trashRequest(findings []health.Finding) *health.Finding {
 // removedItem is the newest of the versions that were removed together.
 type removedItem struct {
 	history.Removed
-	CIDs []string // of all these versions
+	Refs []string // of all these versions; see removedRef
 }
 
 // groupRemoved makes one item of the versions that a member has removed within a minute. Those
@@ -103,7 +103,7 @@ func groupRemoved(all []history.Removed) (items []removedItem) {
 		} else if pinset.CompareVersions(r.Pin, items[i].Pin) > 0 {
 			items[i].Removed = r
 		}
-		items[i].CIDs = append(items[i].CIDs, r.Pin.CID.String())
+		items[i].Refs = append(items[i].Refs, removedRef(&r.Pin))
 	}
 	return items
 }

@@ -3,7 +3,6 @@ package web
 import (
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 type versionRow struct {
 	CID, Owner, Added, Size, Changes string
+	Ref                              string // see itemRef
 	Number                           int
 	Shown                            bool // whether the page is about this version
 	Apart                            bool // see cluster.Version
@@ -58,7 +58,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 		return
 	}
 	for i, v := range slices.Backward(versions) {
-		row := versionRow{CID: v.Pin.CID.String(), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Apart: v.Apart, IsNew: v.Pin.IsYoung(now)}
+		row := versionRow{CID: v.Pin.CID.String(), Ref: refOf(&v.Pin), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Apart: v.Apart, IsNew: v.Pin.IsYoung(now)}
 		if v.Size > 0 {
 			row.Size = size(v.Size)
 		}
@@ -90,7 +90,9 @@ func (s *Server) renameVersions(r *http.Request, p *pinset.Pin, name string) err
 	versions, err := s.versionsOf(r, p, 0)
 	for _, v := range versions {
 		if err == nil && v.Pin.Key() != p.Key() {
-			_, err = s.API.PinWith(r.Context(), v.Pin.CID.String(), url.Values{"merge": {"true"}, "name": {name}})
+			options := changeOptions(&v.Pin)
+			options.Set("name", name)
+			_, err = s.API.PinWith(r.Context(), v.Pin.CID.String(), options)
 		}
 	}
 	return err
@@ -103,7 +105,7 @@ func (s *Server) removeVersion(r *http.Request) (*notice, error) {
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "remove the version")
 	}
 	owner := r.PostForm.Get("owner")
-	if owner != "" && !strings.HasPrefix(owner, pinset.FollowOwner) {
+	if pinset.UserOf(owner) != "" && !strings.HasPrefix(owner, pinset.FollowOwner) {
 		return nil, pinset.Errorf(pinset.KindRefused, "this version stays, because %s keeps it", owner).
 			WithHint("to remove that pin, type: pinfold pin rm --owner %s %s", owner, id)
 	}
@@ -112,5 +114,5 @@ func (s *Server) removeVersion(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 	return &notice{Text: fmt.Sprintf("Removed one version of %s", nameOf(&removed.Pin)), Undo: "/web/items/restore",
-		With: map[string]string{"form": "restore", "cid": id.String()}}, nil
+		With: map[string]string{"form": "restore", "cid": removedRef(&pinset.Pin{CID: id, Owner: owner})}}, nil
 }

@@ -31,7 +31,7 @@ func TestUploadAsksAboutAName(t *testing.T) {
 	a.items[0].Pin.Name = filepath.Base(long)
 	b := open(t, a, "/web/add", desktop)
 	b.drop(long)
-	b.sees("was added by another member or from another folder")
+	b.sees("There is already an item with this name")
 	b.accessible()
 	b.press("Add as new version")
 	b.sees("bilal-nas is fetching it")

@@ -33,6 +33,7 @@ var (
 // Query selects removed pins. The zero value selects all that the client may see.
 type Query struct {
 	CIDs  []cid.Cid `query:"cids"`  // only these CIDs, separated by commas
+	Keys  []string  `query:"keys"`  // like cids, but with the keys of single pins, because several items can have the same CID
 	Name  string    `query:"name"`  // name of the pins, or its beginning followed by an asterisk
 	Since time.Time `query:"since"` // only pins that were removed since this time, such as 2027-01-31T12:00:00Z, or 2h for the last two hours
 	By    peer.ID   `query:"by"`    // only pins that the member with this peer ID has removed
@@ -53,7 +54,7 @@ type EmptyQuery struct {
 }
 
 func (q Query) selects() bool {
-	return len(q.CIDs) > 0 || q.Name != "" || !q.Since.IsZero() || q.By != ""
+	return len(q.CIDs)+len(q.Keys) > 0 || q.Name != "" || !q.Since.IsZero() || q.By != ""
 }
 
 // service contains the methods of History that the endpoints use.
@@ -80,6 +81,7 @@ type handlers struct{ service }
 
 func (q Query) filter(c api.Caller) (f RemovedFilter, err error) {
 	f.CIDs, f.Name, f.Prefix, f.Since, f.By = q.CIDs, q.Name, c.NamePrefix, q.Since, q.By
+	f.Keys = q.Keys
 	f.Owner, f.Owned, err = c.Listed(q.Owner)
 	return f, err
 }
@@ -128,7 +130,7 @@ func (h handlers) restore(ctx context.Context, q RestoreQuery) iter.Seq2[Restore
 		return api.Failed[Restored](err)
 	}
 	if !f.Owned && !c.Admin { // the token may see all pins, but it may restore only those of its own owner
-		f.Owner, f.Owned = c.Owner, true
+		f.User = &c.Owner
 	}
 	return h.Restore(ctx, f)
 }

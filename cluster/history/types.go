@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -49,6 +50,8 @@ func (r *Removed) restored(p pinset.Pin) Restored {
 type RemovedFilter struct {
 	pinset.PinQuery
 	CIDs  []cid.Cid
+	Keys  []string  // if there are any, selects only these pins and those of CIDs
+	User  *string   // selects only pins with this result of pinset.UserOf
 	Since time.Time // selects pins that were removed at this time or later
 	By    peer.ID   // selects pins that this member has removed; "" for all
 }
@@ -58,7 +61,10 @@ func (f *RemovedFilter) Match(r *Removed) bool {
 	if !f.PinQuery.Match(&r.Pin) || r.At.Before(f.Since) || f.By != "" && r.By != f.By {
 		return false
 	}
-	if len(f.CIDs) == 0 {
+	if f.User != nil && pinset.UserOf(r.Pin.Owner) != *f.User {
+		return false
+	}
+	if len(f.CIDs)+len(f.Keys) == 0 || slices.Contains(f.Keys, r.Pin.Key()) {
 		return true
 	}
 	for _, c := range f.CIDs {

@@ -41,6 +41,33 @@ type pinRow struct {
 	placed  bool   // whether the pin has a place; an item with several versions has such a pin
 	here    bool   // whether this peer has the data
 	further bool   // whether an earlier row contains another owner's pin of the same CID
+	hidden  bool   // whether the list leaves the row out, because an earlier one stands for it
+}
+
+// furtherOwner returns the owner of the pin if it is a further one, and otherwise "".
+func (r *pinRow) furtherOwner() string {
+	if pinset.IsFurtherOwner(r.owner) {
+		return r.owner
+	}
+	return ""
+}
+
+// versionKey is like itemKey, with the hash of the CID.
+type versionKey struct {
+	hash    uint64
+	further string
+}
+
+func (r *pinRow) versionKey() versionKey { return versionKey{r.hash, r.furtherOwner()} }
+
+// appendRow adds a row after those of the same CID. The list shows each further pin, and one row for
+// the pins of all other owners.
+func appendRow(rows []pinRow, r pinRow) []pinRow {
+	for i := len(rows) - 1; i >= 0 && rows[i].cid == r.cid; i-- {
+		r.further = true
+		r.hidden = r.hidden || rows[i].furtherOwner() == r.furtherOwner() || strings.HasPrefix(r.owner, pinset.RuleOwner)
+	}
+	return append(rows, r)
 }
 
 // catalogIdle is the time without a query after which the catalog is dropped.
@@ -96,8 +123,8 @@ func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
 			continue
 		}
 		r := sv.newRow(&p)
-		r.here, r.further = here[r.hash], len(rows) > 0 && rows[len(rows)-1].cid == r.cid
-		rows = append(rows, r)
+		r.here = here[r.hash]
+		rows = appendRow(rows, r)
 	}
 	return rows, ctx.Err()
 }
@@ -123,11 +150,11 @@ func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([
 		if err != nil {
 			return nil, err
 		}
-		for i, p := range pins {
+		for _, p := range pins {
 			p.Size = max(p.Size, size)
 			r := sv.newRow(&p)
-			r.here, r.further = l.Status == pinset.StatusPinned, i > 0
-			rows = append(rows, r)
+			r.here = l.Status == pinset.StatusPinned
+			rows = appendRow(rows, r)
 		}
 	}
 	return append(slices.DeleteFunc(sv.catalog.rows, func(r pinRow) bool { return hashes[r.hash] }), rows...), nil
@@ -148,9 +175,9 @@ func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
 }
 
 // countVersions returns the number of versions for the CID of each newest version, and 0 for CIDs
-// that are only older versions. Its keys are hashes of CIDs. It leaves out most items that have
-// only one version.
-func countVersions(rows []pinRow, q *ItemQuery) map[uint64]int {
+// that are only older versions. It leaves out most items that have only
+// one version.
+func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
 	items := map[uint64][]*pinRow{}
 	for i := range rows {
 		if rows[i].placed {
@@ -168,7 +195,7 @@ func countVersions(rows []pinRow, q *ItemQuery) map[uint64]int {
 			items[rows[i].item] = append(versions, &rows[i])
 		}
 	}
-	out := map[uint64]int{}
+	out := map[versionKey]int{}
 	for _, versions := range items {
 		slices.SortFunc(versions, func(a, b *pinRow) int { // the reverse of pinset.CompareVersions
 			return cmp.Or(cmp.Compare(b.seq, a.seq), cmp.Compare(b.created, a.created), strings.Compare(b.cid, a.cid))
@@ -178,13 +205,13 @@ func countVersions(rows []pinRow, q *ItemQuery) map[uint64]int {
 			if i == 0 {
 				n = len(versions)
 			}
-			out[r.hash] = max(out[r.hash], n)
+			out[r.versionKey()] = max(out[r.versionKey()], n)
 		}
 	}
 	for i := range rows { // another owner can have pinned an older version as an item of its own
 		r := &rows[i]
-		if n, ok := out[r.hash]; ok && n == 0 && items[r.item] == nil && counts(r) {
-			out[r.hash] = 1
+		if n, ok := out[r.versionKey()]; ok && n == 0 && items[r.item] == nil && counts(r) {
+			out[r.versionKey()] = 1
 		}
 	}
 	return out
@@ -208,7 +235,7 @@ func (r *pinRow) compare(o *pinRow, order ItemOrder) int {
 	default:
 		result = cmp.Compare(o.created, r.created)
 	}
-	return cmp.Or(result, strings.Compare(r.cid, o.cid))
+	return cmp.Or(result, strings.Compare(r.cid, o.cid), strings.Compare(r.owner, o.owner))
 }
 
 // fold converts a text for a search that ignores upper and lower case.

@@ -19,7 +19,7 @@ var (
 		Doc: "Tell whether all items (pinned CIDs) have their copies, and what is missing if they do not."}
 	ListItems = api.Endpoint[ItemQuery, ItemPage]{Method: "GET", Path: "/items", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return one page of the list of items (pinned CIDs)."}
-	GetItem = api.Endpoint[api.ByCID, Item]{Method: "GET", Path: "/items/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
+	GetItem = api.Endpoint[OneItem, Item]{Method: "GET", Path: "/items/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the state of an item."}
 	ListDeficit = api.Stream[api.None, api.Status]{Method: "GET", Path: "/deficit", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List the CIDs that have too few copies, according to the latest reports of the members."}
@@ -27,6 +27,12 @@ var (
 
 // Get is Follow for a client that wants only the current overview.
 var Get = api.Endpoint[api.None, Overview](Follow)
+
+// OneItem contains the parameters of GetItem.
+type OneItem struct {
+	CID   cid.Cid `path:"cid"`    // a CID of version 0 or 1
+	Owner string  `query:"owner"` // owner of the pin, if several items have this CID
+}
 
 // Query contains the parameters of Follow.
 type Query struct {
@@ -92,9 +98,12 @@ func (h handlers) items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 	return h.Items(ctx, q)
 }
 
-func (h handlers) item(ctx context.Context, in api.ByCID) (Item, error) {
+func (h handlers) item(ctx context.Context, in OneItem) (Item, error) {
 	if owner, only := api.CallerOf(ctx).Bound(); only {
 		return h.ItemOf(ctx, in.CID, owner)
+	}
+	if in.Owner != "" {
+		return h.ItemOf(ctx, in.CID, in.Owner)
 	}
 	return h.Item(ctx, in.CID)
 }

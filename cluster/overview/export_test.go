@@ -45,11 +45,20 @@ func (sv *Surveyor) Tally(ctx context.Context, s *Survey) Overview {
 }
 
 func (sv *Surveyor) FirstPage(q ItemQuery, s *Survey) (ItemPage, []cid.Cid, bool) {
-	return sv.firstPage(q, s, nil)
+	page, keys, ok := sv.firstPage(q, s, nil)
+	return page, cidsOf(keys), ok
 }
 
 func (sv *Surveyor) FindItems(ctx context.Context, q ItemQuery, s *Survey) (ItemPage, []cid.Cid, error) {
-	return sv.findItems(ctx, q, s, nil)
+	page, keys, err := sv.findItems(ctx, q, s, nil)
+	return page, cidsOf(keys), err
+}
+
+func cidsOf(keys []itemKey) (cids []cid.Cid) {
+	for _, k := range keys {
+		cids = append(cids, k.cid)
+	}
+	return cids
 }
 
 // ReadFeed passes all new changes of the pinset to the survey and the catalog.

@@ -150,8 +150,16 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 	} else {
 		out = it.wholeItem(now, all[pinset.V1(it.CID)])
 	}
-	out.Pin = it.Pins[max(0, slices.IndexFunc(it.Pins, func(p pinset.Pin) bool { return !p.IsDerived() }))]
+	out.Pin = firstItem(it.Pins)
 	return out
+}
+
+// firstItem returns the pin that stands for a CID if nobody asks for a certain one.
+func firstItem(pins []pinset.Pin) pinset.Pin {
+	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return !p.IsDerived() && !pinset.IsFurtherOwner(p.Owner) }); i >= 0 {
+		return pins[i]
+	}
+	return pins[max(0, slices.IndexFunc(pins, func(p pinset.Pin) bool { return !p.IsDerived() }))]
 }
 
 // isShort reports whether the item has too few copies, although it was added completely.

@@ -28,17 +28,18 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 		return ItemPage{}, err
 	}
 	listed := sv.listedItems(ctx, s, fetchesAge)
-	page, cids, ok := sv.firstPage(q, s, listed)
+	page, keys, ok := sv.firstPage(q, s, listed)
 	if ok { // people often search after they have seen the first page, so prepare the catalog
 		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
 			sv.catalog.mu.Lock()
 			defer sv.catalog.mu.Unlock()
 			_, _ = sv.pinRows(ctx) // after an error, the search tries again
 		})
-	} else if page, cids, err = sv.findItems(ctx, q, s, listed); err != nil {
+	} else if page, keys, err = sv.findItems(ctx, q, s, listed); err != nil {
 		return page, err
 	}
-	for _, k := range cids {
+	for _, key := range keys {
+		k := key.cid
 		it, ok := listed[k]
 		if !ok {
 			found, err := sv.inspect(ctx, k, s.basis.offline)
@@ -50,18 +51,24 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 			}
 			it = found.item(sv.circumstances(s.basis.offline), nil)
 		}
-		if q.Owned && it.Pin.Owner != q.Owner {
-			if it.Pin, err = sv.state.Pin(ctx, k, q.Owner); err != nil {
+		if owner := cmp.Or(key.further, q.Owner); (q.Owned || key.further != "") && it.Pin.Owner != owner {
+			if it.Pin, err = sv.state.Pin(ctx, k, owner); err != nil {
 				continue
 			}
 		}
-		if n, ok := page.versions[hashOf(k)]; ok && n != 1 {
+		if n, ok := page.versions[versionKey{hashOf(k), key.further}]; ok && n != 1 {
 			it.Versions, it.Older = n, n == 0
 		}
 		page.Items = append(page.Items, it)
 	}
 	page.versions = nil
 	return page, nil
+}
+
+// itemKey names a row of the list.
+type itemKey struct {
+	cid     cid.Cid
+	further string // owner of the pin if it is a further one, otherwise ""
 }
 
 // listedItems returns the state of the items in s.listed. maxAge is the maximum age of
@@ -79,8 +86,8 @@ func (sv *Surveyor) listedItems(ctx context.Context, s *survey, maxAge time.Dura
 	return out
 }
 
-// findItems returns the CIDs on one page, and counts all items that match the query.
-func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, cids []cid.Cid, err error) {
+// findItems returns the items on one page, and counts all items that match the query.
+func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, keys []itemKey, err error) {
 	states, waitsForPeer := map[uint64]ItemState{}, map[uint64]bool{}
 	for k, it := range listed {
 		hash := hashOf(k)
@@ -116,7 +123,7 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 	hasCID := cidPrefix(q.Search)
 	for i := range rows {
 		r := &rows[i]
-		if !q.Owned && r.further || q.Owned && r.owner != q.Owner || q.Peer != "" && !waitsForPeer[r.hash] || q.Holder != "" && !held[r.hash] || !matches(r) {
+		if !q.Owned && r.hidden || q.Owned && r.owner != q.Owner || q.Peer != "" && !waitsForPeer[r.hash] || q.Holder != "" && !held[r.hash] || !matches(r) {
 			continue
 		}
 		state := ItemSafe
@@ -126,7 +133,7 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 			state = ItemWaiting
 		}
 		// An older version is listed only if it lacks copies, or if the query is about a CID or a member.
-		if n, ok := page.versions[r.hash]; ok && n == 0 && state == ItemSafe && q.Holder == "" && !hasCID(r.cid) {
+		if n, ok := page.versions[r.versionKey()]; ok && n == 0 && state == ItemSafe && q.Holder == "" && !hasCID(r.cid) {
 			continue
 		}
 		if !q.Before.IsZero() && r.created >= before {
@@ -157,9 +164,9 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 		if err != nil {
 			return page, nil, err
 		}
-		cids = append(cids, k)
+		keys = append(keys, itemKey{k, r.furtherOwner()})
 	}
-	return page, cids, nil
+	return page, keys, nil
 }
 
 // itemsHeldBy returns hashes of the items that a member holds, except temporary copies.
@@ -213,7 +220,7 @@ type newestItems struct {
 	items []newItemKey // the latest first
 	last  newItemKey   // items that are older than this one may be missing; undefined if the list is complete
 
-	versions bool // whether some items may be older versions of others
+	versions bool // whether some items may be older versions of others, or have the same CID
 }
 
 type newItemKey struct {
@@ -227,8 +234,9 @@ func (a newItemKey) compare(b newItemKey) int {
 	return cmp.Or(cmp.Compare(b.created, a.created), strings.Compare(a.cid.KeyString(), b.cid.KeyString()))
 }
 
-func (n *newestItems) add(p *pinset.Pin) {
-	n.versions = n.versions || p.Place != 0
+func (n *newestItems) add(pins []pinset.Pin) {
+	p := &pins[0]
+	n.versions = n.versions || p.Place != 0 || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return pinset.IsFurtherOwner(p.Owner) })
 	k := newItemKey{cid: pinset.V1(p.CID)}
 	if !p.Created.IsZero() {
 		k.created = p.Created.Unix()
@@ -249,7 +257,7 @@ func (n *newestItems) remove(k cid.Cid) {
 
 // firstPage returns the newest items without reading the catalog. It returns false if the
 // caller must use the catalog.
-func (sv *Surveyor) firstPage(q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, cids []cid.Cid, ok bool) {
+func (sv *Surveyor) firstPage(q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, keys []itemKey, ok bool) {
 	isPlain := reflect.DeepEqual(q, ItemQuery{Order: q.Order, Limit: q.Limit}) && (q.Order == "" || q.Order == ItemsNewest)
 	if !isPlain || int(s.pins) < fewPins || s.newest.versions {
 		return page, nil, false
@@ -260,9 +268,9 @@ func (sv *Surveyor) firstPage(q ItemQuery, s *survey, listed map[cid.Cid]Item) (
 		return page, nil, false
 	}
 	for _, k := range s.newest.items[:n] {
-		cids = append(cids, k.cid)
+		keys = append(keys, itemKey{cid: k.cid})
 	}
-	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: sv.itemsHere()}, cids, true
+	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: sv.itemsHere()}, keys, true
 }
 
 const (

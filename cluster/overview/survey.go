@@ -233,7 +233,7 @@ func (sv *Surveyor) countPart(ctx context.Context, next *survey, k cid.Cid) erro
 }
 
 func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins []pinset.Pin, last *survey) error {
-	next.newest.add(&pins[0])
+	next.newest.add(pins)
 	if n := s.copies(ctx, pins); n > 0 {
 		next.noteComplete(n)
 		return nil

@@ -169,7 +169,7 @@ type ItemPage struct {
 	All    int               `json:"all"`    // number of items in all states, even if the query selects only some
 	Newer  int               `json:"newer"`  // number of items that were added after ItemQuery.Before
 
-	versions map[uint64]int // result of countVersions
+	versions map[versionKey]int // result of countVersions
 }
 
 // SpaceNeed is the disk space that one member would have to lend in addition.

@@ -314,7 +314,9 @@ func (s *Splitter) removeIfReplaced(ctx context.Context, p pinset.Pin) error {
 		return nil // somebody has set the metadata by hand
 	}
 	status, err := s.cfg.Status.ReportedCopies(ctx, k)
-	isNext := func(next pinset.Pin) bool { return next.Owner == p.Owner && next.Created.After(p.Created) }
+	isNext := func(next pinset.Pin) bool {
+		return pinset.VersionsOwner(next.Owner) == pinset.VersionsOwner(p.Owner) && next.Created.After(p.Created)
+	}
 	if err == nil && slices.ContainsFunc(status.Pins, isNext) && status.Stored() && status.Short == 0 {
 		_, _, err = s.cfg.Pins.Unpin(context.WithoutCancel(ctx), pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true})
 	}

@@ -153,10 +153,22 @@ func (c Caller) Listed(asked *string) (owner string, restricted bool, err error)
 // Changed returns the owner of the pins that the request changes. Only admins can choose
 // another owner than that of their token. asked is the parameter "owner", or nil.
 func (c Caller) Changed(asked *string) (owner string, err error) {
+	if asked != nil && c.Owner == "" && pinset.IsFurtherOwner(*asked) {
+		return *asked, pinset.ValidateOwner(*asked)
+	}
 	if !c.Admin || asked == nil {
 		return c.Owner, c.checkOwn(asked)
 	}
 	return *asked, pinset.ValidateOwner(*asked)
+}
+
+// ForItem returns the caller for a change to one of several items that have the same CID. owner is
+// the owner of that item's pin. It matters only if it is a further one, and the token may use those.
+func (c Caller) ForItem(owner string) Caller {
+	if c.Owner == "" && pinset.IsFurtherOwner(owner) {
+		c.Owner = owner
+	}
+	return c
 }
 
 func (c Caller) checkOwn(asked *string) error {

@@ -12,13 +12,16 @@ type FolderPage struct {
 
 // FolderChange names the file or folder that a request changes.
 type FolderChange struct {
-	CID  cid.Cid `path:"cid"`   // the version of the item that the client has seen
-	Path string  `query:"path"` // path inside the item, such as 2019/beach.jpg
+	CID   cid.Cid `path:"cid"`    // the version of the item that the client has seen
+	Path  string  `query:"path"`  // path inside the item, such as 2019/beach.jpg
+	Owner string  `query:"owner"` // owner of the pin, if several items have this CID
 }
 
 // NewVersion is the result of a change to a folder.
 type NewVersion struct {
-	CID     string   `json:"cid"`               // the newest version; the same as before if nothing had to change
-	Before  string   `json:"before"`            // the version that was the newest until now
-	Renamed []string `json:"renamed,omitempty"` // paths of added files that got another name, because their own was taken
+	CID         string   `json:"cid"`                    // the newest version; the same as before if nothing had to change
+	Before      string   `json:"before"`                 // the version that was the newest until now
+	Owner       string   `json:"owner,omitempty"`        // owner of the newest version's pin
+	BeforeOwner string   `json:"before_owner,omitempty"` // the same for the version before
+	Renamed     []string `json:"renamed,omitempty"`      // paths of added files that got another name, because their own was taken
 }

@@ -69,7 +69,9 @@ func (c *Client) Preview(ctx context.Context, path string) (body io.ReadCloser, 
 // AddToFolder adds the entries of dir to a folder, as a new version of its item.
 func (c *Client) AddToFolder(ctx context.Context, at api.FolderChange, dir files.Directory) (v api.NewVersion, err error) {
 	tree := files.NewMultiFileReader(dir, true, false)
-	err = c.doJSON(ctx, request{method: http.MethodPost, path: "/folders/" + at.CID.String(), query: url.Values{"path": {at.Path}},
+	query := ownerQuery(at.Owner)
+	query.Set("path", at.Path)
+	err = c.doJSON(ctx, request{method: http.MethodPost, path: "/folders/" + at.CID.String(), query: query,
 		body: tree, kind: "multipart/form-data; boundary=" + tree.Boundary()}, &v)
 	return v, err
 }

@@ -73,7 +73,8 @@ async function sendToFolder(item, path, files) {
 	const progress = (text, part) => tell(text, 'running', part, () => request.abort())
 	request.upload.onprogress = ({ loaded, total }) => loaded < total ? progress(`Uploading ${size(loaded)} of ${size(total)}`, loaded / total) : progress('Making the new version')
 	request.responseType = 'json'
-	request.open('POST', prefix + '/folders/' + item + '?path=' + path)
+	const [cid, owner] = item.split('~') // several items can have the same CID
+	request.open('POST', prefix + '/folders/' + cid + '?path=' + path + (owner ? '&owner=' + owner : ''))
 	progress('Uploading', 0)
 	await new Promise((done) => { request.onloadend = done; request.send(body) })
 	const made = request.response ?? {}
@@ -82,7 +83,7 @@ async function sendToFolder(item, path, files) {
 		const why = [made.message, made.hint].filter(Boolean).map((text) => text[0].toUpperCase() + text.slice(1) + '.')
 		return tell('Not added. ' + (why.join(' ') || 'pinfold did not accept it.'), 'failed')
 	}
-	if (document.querySelector('.folder')) await load(prefix + '/web/items/' + made.cid + '?file=' + path)
+	if (document.querySelector('.folder')) await load(prefix + '/web/items/' + made.cid + (made.owner ? '~' + made.owner : '') + '?file=' + path)
 	const renamed = made.renamed ? ` Some names were taken, so look for ${made.renamed.slice(0, 5).join(', ')}${made.renamed.length > 5 ? ' and others' : ''}.` : ''
 	tell(made.cid === made.before ? 'The folder already has these files.' : `Added ${files.length === 1 ? files[0].path : files.length + ' files'}.` + renamed, 'done')
 }

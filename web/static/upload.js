@@ -43,11 +43,11 @@ function uploadNext() {
 	else checkName(next)
 }
 
-// A browser does not tell the path of a file, so all uploads to this computer count as
-// coming from one folder.
+// A browser does not tell the path of a file. So two uploads with the same name can be
+// unrelated, and only the user can make one a version of the other.
 const uploadFolder = 'web page'
 
-// checkName sends an upload, unless another member or folder has used its name. In that case,
+// checkName sends an upload, unless an item has its name. In that case,
 // it asks the user, and the other uploads go on.
 function checkName(upload) {
 	const request = upload.request = new XMLHttpRequest()
@@ -55,7 +55,7 @@ function checkName(upload) {
 		if (request.status !== 200) return explain(upload, request.responseText)
 		upload.other = JSON.parse(request.responseText)[0]
 		if (!upload.other) return send(upload)
-		show(upload, 'An item with this name was added by another member or from another folder.')
+		show(upload, 'There is already an item with this name.')
 		upload.row.querySelectorAll('.version, .both').forEach((e) => { e.hidden = false })
 		current = undefined
 		uploadNext()
@@ -64,7 +64,7 @@ function checkName(upload) {
 	request.onabort = () => fail(upload, 'You have cancelled it.')
 	request.open('POST', prefix + '/name-conflicts')
 	request.setRequestHeader('Content-Type', 'application/json')
-	request.send(JSON.stringify([{ name: upload.name, from: uploadFolder }]))
+	request.send(JSON.stringify([{ name: upload.name, from: '' }])) // no item comes from this folder, so all of them count
 }
 
 function send(upload) {
@@ -85,6 +85,8 @@ function send(upload) {
 	if (upload.choice === 'version') {
 		query.set('name', upload.name)
 		query.set('version-of', upload.other.cid)
+	} else {
+		query.set('no-version', true)
 	}
 	request.open('POST', prefix + '/add?' + query)
 	request.send(body)
