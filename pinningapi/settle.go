@@ -19,10 +19,11 @@ const (
 // task is work that waits for data.
 type task struct {
 	Owner   string `cbor:"owner,omitempty"`
-	Request string `cbor:"request"`         // ID of the request
-	Member  string `cbor:"member"`          // peer ID of the member that does the work
-	Since   int64  `cbor:"at"`              // in Unix seconds
-	Quota   uint64 `cbor:"quota,omitempty"` // in bytes
+	Request string `cbor:"request"`           // ID of the request
+	Member  string `cbor:"member"`            // peer ID of the member that does the work
+	Since   int64  `cbor:"at"`                // in Unix seconds
+	Quota   uint64 `cbor:"quota,omitempty"`   // in bytes
+	Fetched uint64 `cbor:"fetched,omitempty"` // bytes of the quota that the incomplete data takes
 }
 
 func (s *Service) newTask(r request, quota uint64) task {
@@ -165,8 +166,24 @@ func (s *Service) checkQuota(ctx context.Context, r request, status pinset.Summa
 	case status.Stored():
 		a.sizes[pinset.V1(r.cid)] = size
 		_, err = s.cfg.State.Commit(ctx, quotaChecks.Remove(r.recordID()))
+	case size > check.Fetched+check.Fetched/fetchedStep:
+		err = s.recordFetched(ctx, r, check, size)
 	}
 	return "", err
+}
+
+// fetchedStep keeps the records of a running fetch few: it must have grown by 1/fetchedStep.
+const fetchedStep = 50
+
+// recordFetched makes incomplete data count against the quota, on all members. It may never become
+// complete, and then nobody publishes its size.
+func (s *Service) recordFetched(ctx context.Context, r request, check task, size uint64) error {
+	check.Fetched = size
+	op, err := quotaChecks.Set(r.recordID(), check)
+	if err == nil {
+		_, err = s.cfg.State.Commit(ctx, op)
+	}
+	return err
 }
 
 // refuse removes the pin of a request, and stores the reason for the client.
@@ -182,9 +199,9 @@ func (s *Service) refuse(ctx context.Context, r request, reason string) (string,
 	return reason, err
 }
 
-// used returns how many bytes of its owner's quota are not available for r. It leaves out pins that
-// wait for their own check, and those that go when r is pinned. replaces is the ID of a request that
-// r is about to replace, or "".
+// used returns how many bytes of its owner's quota are not available for r. Of pins that wait for
+// their own check, it counts what was fetched. It leaves out those that go when r is pinned. replaces
+// is the ID of a request that r is about to replace, or "".
 func (s *Service) used(ctx context.Context, a *account, r request, replaces string) (bytes uint64, err error) {
 	pins, all, err := s.read(ctx, r.Owner, nil)
 	if err != nil {
@@ -195,16 +212,22 @@ func (s *Service) used(ctx context.Context, a *account, r request, replaces stri
 		return 0, err
 	}
 	leaving := predecessors(all, r.id, replaces)
-	counts := map[cid.Cid]bool{}
+	counts, fetched := map[cid.Cid]bool{}, map[cid.Cid]uint64{}
 	for _, o := range all {
-		_, waits := unchecked[o.recordID()]
+		check, waits := unchecked[o.recordID()]
 		if k := pinset.V1(o.cid); o.needsPin() {
 			counts[k] = counts[k] || !waits && !leaving[o.id]
+			fetched[k] = max(fetched[k], check.Fetched) // also if it goes, because that may never happen
 		}
 	}
 	for _, p := range pins {
 		k := pinset.V1(p.CID)
-		if count, requested := counts[k]; k == pinset.V1(r.cid) || requested && !count || !requested && leaving[plainID(k)] {
+		count, requested := counts[k]
+		if k == pinset.V1(r.cid) || !requested && leaving[plainID(k)] {
+			continue
+		}
+		if requested && !count {
+			bytes += fetched[k]
 			continue
 		}
 		size, err := s.cfg.State.Size(ctx, k)

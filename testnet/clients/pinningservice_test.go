@@ -12,7 +12,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -266,6 +268,26 @@ func TestReplaceAndQuota(t *testing.T) {
 		}
 		a.do("DELETE /pins/"+last, "", 202)
 		a.do("POST /pins", body, 202)
+	})
+
+	t.Run("incomplete data counts", func(t *testing.T) {
+		a := p.account(t, api.PinningToken("incomplete", 1000))
+		lacksAFile := func(text string) string {
+			folder := merkledag.NodeWithData([]byte{8, 1})
+			check(t, folder.SetCidBuilder(merkledag.V1CidPrefix()))
+			check(t, folder.AddRawLink("here", &ipld.Link{Cid: cid.MustParse(p.addRaw(t, strings.Repeat(text, 600))), Size: 600}))
+			check(t, folder.AddRawLink("missing", &ipld.Link{Cid: cid.MustParse(rawCID("missing " + text)), Size: 9}))
+			p.addRaw(t, string(folder.RawData())) // the node stores a block under its hash
+			return folder.Cid().String()
+		}
+		a.pin("", lacksAFile("a"), "a")
+		a.pin("", lacksAFile("b"), "b")
+		kubotest.Eventually(t, patience, "one of them has failed", func() error {
+			if names := a.names("status=failed"); len(names) != 1 {
+				return fmt.Errorf("failed: %q", names)
+			}
+			return nil
+		})
 	})
 
 	t.Run("quota", func(t *testing.T) {
