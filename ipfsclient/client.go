@@ -37,6 +37,8 @@ type Client struct {
 
 	ipfsCluster atomic.Bool // true after a response has shown that the server is the IPFS proxy of an ipfs-cluster
 
+	counted blockCount
+
 	disk     diskSync
 	syncDisk func() // writes cached data to disk; tests replace this function
 

@@ -58,6 +58,9 @@ func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	for _, kind := range []string{"flatfs", "pebbleds"} { // Badger updates its size only once a minute, and an S3 datastore does not count its blocks
 		stat.Exact = stat.Exact || err == nil && bytes.Contains(store.Spec, []byte(kind))
 	}
+	if err == nil && bytes.Contains(store.Spec, []byte("flatfs")) {
+		stat.Overhead, stat.Dirs = estimateOverhead(c.blocksIn(ctx, stat.Used), stat.Used)
+	}
 	return stat, nil
 }
 

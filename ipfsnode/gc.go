@@ -131,11 +131,11 @@ func (n *Node) mark(ctx context.Context, root cid.Cid, add func(cid.Cid) (isNew 
 // autoGC describes the last automatic garbage collection.
 type autoGC struct {
 	mu            sync.Mutex // held while a garbage collection runs
-	garbage, used uint64     // values of Node.garbage and store.Used after the last garbage collection
+	garbage, used uint64     // values of Node.garbage and store.Taken after the last garbage collection
 }
 
 func (n *Node) nearlyFull() bool {
-	used, limit := n.store.Used(), n.cfg.StorageMax()
+	used, limit := n.store.Taken(), n.cfg.StorageMax()
 	if free, err := n.store.Free(); err == nil {
 		available := used + free - min(free, n.cfg.KeepFree)
 		if limit == 0 || available < limit {
@@ -158,7 +158,7 @@ func (n *Node) makeSpace(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	start, garbage, count := time.Now(), n.garbage.Load(), 0
-	if garbage == g.garbage && n.store.Used() <= g.used+n.cfg.StorageMax()/100 {
+	if garbage == g.garbage && n.store.Taken() <= g.used+n.cfg.StorageMax()/100 {
 		return
 	}
 	for _, err := range n.GC(ctx) {
@@ -171,7 +171,7 @@ func (n *Node) makeSpace(ctx context.Context) {
 		}
 		count++
 	}
-	g.garbage, g.used = garbage, n.store.Used()
+	g.garbage, g.used = garbage, n.store.Taken()
 	n.cfg.Log.Info("collected garbage", "blocks", count, "used", g.used, "dur", time.Since(start))
 }
 
@@ -182,7 +182,7 @@ type adding struct{}
 // for data that a user adds, it asks the daemon to unpin something.
 func (n *Node) makeSpaceForBlock(ctx context.Context) {
 	n.makeSpace(ctx)
-	if limit := n.cfg.StorageMax(); ctx.Value(adding{}) != nil && n.cfg.MakeRoom != nil && limit > 0 && n.store.Used()+pinset.MaxSentBlock > limit {
+	if limit := n.cfg.StorageMax(); ctx.Value(adding{}) != nil && n.cfg.MakeRoom != nil && limit > 0 && n.store.Taken()+pinset.MaxSentBlock > limit {
 		n.cfg.MakeRoom(ctx)
 		n.makeSpace(ctx)
 	}

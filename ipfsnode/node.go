@@ -36,7 +36,7 @@ type Config struct {
 	Blocks     string                // directory with the blocks; its parent directory must exist
 	Member     string                // name of the member, for the mark in Blocks
 	Listen     []ma.Multiaddr        // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
-	StorageMax func() uint64         // returns the maximum total size of all blocks in bytes, where 0 means no limit; called before each new block is stored
+	StorageMax func() uint64         // returns how many bytes of the disk all blocks may take, where 0 means no limit; called before each new block is stored
 	MakeRoom   func(context.Context) // called when Add has reached StorageMax; it can unpin data, which is then collected; may be nil
 	KeepFree   uint64                // disk space in bytes that must stay free for other programs
 	SendRate   uint64                // limit for sending blocks, in bytes per second; 0 means no limit
@@ -102,7 +102,7 @@ func New(cfg Config) (n *Node, err error) {
 		return n, err
 	}
 	n.store, err = store.Open(store.Config{
-		Dir: cfg.Blocks, Limit: cfg.StorageMax, KeepFree: cfg.KeepFree,
+		Dir: cfg.Blocks, Limit: cfg.StorageMax, KeepFree: cfg.KeepFree, CountOverhead: true,
 		OnNewBlock: func(ctx context.Context, b blocks.Block) { n.swarm.notifyNewBlock(ctx, b) },
 		OnDamaged:  n.recordDamage, MakeSpace: n.makeSpaceForBlock,
 	})
@@ -222,7 +222,7 @@ func (n *Node) RepoStat(context.Context) (pinset.RepoStat, error) {
 	if err != nil {
 		return pinset.RepoStat{}, err
 	}
-	return pinset.RepoStat{Used: n.store.Used(), Max: n.cfg.StorageMax(), Free: free, Exact: true}, nil
+	return pinset.RepoStat{Used: n.store.Used(), Overhead: n.store.Overhead(), Max: n.cfg.StorageMax(), Free: free, Exact: true}, nil
 }
 
 // loadKey returns the private key of this IPFS node, from which its peer ID is made. If

@@ -24,6 +24,11 @@ type RepoStat struct {
 	Max  uint64 `json:"max"`  // disk space that the node may use according to its configuration, 0 for no limit
 	Free uint64 `json:"free"` // free space on the file system, 0 if not known
 
+	// Overhead is the disk space that the node takes in addition to the sizes of its blocks, because
+	// files take whole blocks of the file system. For Kubo, it is an estimate.
+	Overhead uint64 `json:"overhead,omitempty"`
+	Dirs     uint64 `json:"dirs,omitempty"` // estimate of the part of Used that Kubo's directories take
+
 	// Exact is true if Used includes every stored block. It is false for some of Kubo's
 	// datastores, which report their size with a delay, or not at all.
 	Exact   bool   `json:"exact"`

@@ -147,6 +147,7 @@ type HoldingReport struct {
 	Bytes            uint64    // total size of the held pins in bytes, without pins of unknown size
 	Trash            uint64    // total size of the copies of removed pins in bytes
 	Shared           uint64    // bytes that Bytes and Trash count more than once, because versions share them
+	Overhead         uint64    // disk space that the copies take in addition to their sizes, in bytes
 	Need             uint64    // total size of the missing pins in bytes, without pins of unknown size
 	Missing          []cid.Cid // assigned pins that this peer does not hold yet
 	RefusedItems     uint64    // number of pins that this peer refuses (StatusRefused)

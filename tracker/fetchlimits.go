@@ -28,6 +28,9 @@ func (t *Tracker) reserveImport(ctx context.Context, c *quota.Reservation, e ent
 	case <-ctx.Done():
 		return false
 	}
+	if t.usage.OverheadMatters(bytes) && t.refreshDisk(ctx) == nil {
+		t.usage.NoteStored(c, bytes)
+	}
 	_, ok := t.usage.Reserve(c, e.UsedBytes(), bytes)
 	if !ok && t.refreshDisk(ctx) == nil { // the data can share blocks with other items, so find out how much space is really used
 		t.usage.NoteStored(c, bytes)

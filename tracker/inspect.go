@@ -62,6 +62,9 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 	}
 	t.checkPartial(ctx, g)
 	t.countBlocks(ctx, r, g)
+	if g.fetched && t.usage.OverheadMatters(g.entry.Size) && t.refreshDisk(ctx) == nil {
+		t.usage.NoteStored(&r.reservation, g.entry.Size)
+	}
 	t.askDisk(ctx)
 	if time.Since(g.now) > answerTime { // the requests took long, so look again for changes of the pins and the members
 		g.view = t.deps.Views.View()

@@ -249,10 +249,11 @@ func (u *Upload) checkSpace() error {
 	if reserve := u.t.cfg.Reserve; stat.Free > 0 && stat.Free < reserve { // 0 means that the free space is not known
 		return reserveError(stat.Free, reserve)
 	}
+	taken := stat.Used + stat.Overhead
 	if u.size == 0 {
-		u.before, u.size = u.read, stat.Used
+		u.before, u.size = u.read, taken
 	}
-	u.grown = u.before + stat.Used - min(stat.Used, u.size)
+	u.grown = u.before + taken - min(taken, u.size)
 	// The repository also grows by fetches and by other uploads. It is possible that each
 	// upload alone fits into the quota, but not all of them together.
 	used := min(u.read, u.grown)

@@ -43,7 +43,7 @@ func (t *Tracker) Report() pinset.HoldingReport {
 	t.usage.mu.Lock()
 	defer t.usage.mu.Unlock()
 	r.Items, r.Bytes, r.Trash = t.usage.assigned, t.usage.bytes, t.usage.trash.Bytes
-	r.Shared = t.usage.versions.shared
+	r.Shared, r.Overhead = t.usage.versions.shared, t.usage.Overhead()
 	r.RefusedItems = t.usage.items[pinset.StatusRefused]
 	return r
 }
@@ -291,7 +291,7 @@ func (t *Tracker) probe(ctx context.Context) error {
 			_ = t.nodeFailed(err) // marks the node as offline, if it did not answer
 		case offline:
 			t.nodeOnline()
-		case n%6 == 0:
+		case n%6 == 0, t.usage.OverheadIsOld():
 			t.askDisk(ctx) // other programs can fill the disk, so update the free space
 		}
 	}

@@ -68,7 +68,7 @@ func (rp *Reporter) Publish(ctx context.Context) error {
 }
 
 func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusReport) copies.StatusReport {
-	s := copies.StatusReport{At: rp.members.Now(), View: r.View, Vector: r.Vector, Items: r.Items, Bytes: r.Bytes, Trash: r.Trash, Shared: r.Shared, Refused: r.RefusedItems}
+	s := copies.StatusReport{At: rp.members.Now(), View: r.View, Vector: r.Vector, Items: r.Items, Bytes: r.Bytes, Trash: r.Trash, Shared: r.Shared, Overhead: r.Overhead, Refused: r.RefusedItems}
 	s.Missing, s.NotHeld = uint64(len(r.Missing)), copies.NewHashSet(slices.Values(itemHashes(r.Missing)))
 	temporary, refused := inTurn(r.RefusedTemporary, s.At), inTurn(r.Refused, s.At)
 	half := min(len(temporary), copies.MaxHashes/2)

@@ -34,6 +34,7 @@ func (s *Store) Collect(ctx context.Context, mark func(context.Context) (*BlockS
 			yield(cid.Undef, err)
 			return
 		}
+		defer s.removeEmptyShards()
 		if err := s.sweep(ctx, needed, yield); err != nil && !errors.Is(err, errStopped) {
 			yield(cid.Undef, fmt.Errorf("delete blocks: %w", err))
 		}

@@ -35,6 +35,9 @@ type Config struct {
 	Limit    func() uint64 // returns the maximum total size of all blocks in bytes, where 0 means no limit; called before each new block is stored
 	KeepFree uint64        // disk space in bytes that must stay free for other programs
 
+	// CountOverhead makes the limit apply to the disk space that the blocks take, and not to their sizes.
+	CountOverhead bool
+
 	// OnNewBlock is called whenever the store has written a new block.
 	OnNewBlock func(context.Context, blocks.Block)
 	// OnDamaged is called before the store deletes a damaged block. An error prevents this.
@@ -79,8 +82,15 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s := &Store{cfg: cfg, disk: d, sessions: make(map[*Session]struct{}), deletions: make(chan struct{}, 1)}
 	s.written.Store(1)
+	s.usage.unit, s.usage.shards = 1, map[string]int64{}
+	if cfg.CountOverhead {
+		s.usage.unit = measureUnit(cfg.Dir)
+	}
 	if err := s.usage.open(cfg.Dir); err != nil {
 		return nil, errors.Join(err, d.Close())
+	}
+	for _, name := range s.shardNames() {
+		s.measureShard(name)
 	}
 	return s, nil
 }
@@ -229,6 +239,7 @@ func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte
 		s.usage.remove(key, size)
 		return false, DiskError(s.cfg.Dir, err)
 	}
+	s.measureShard(shardOf(key))
 	s.written.Add(1)
 	return true, nil
 }

@@ -33,6 +33,12 @@ type usage struct {
 	saved   usageRecord
 	exact   bool             // false if the total size can be too high
 	written map[ds.Key]int64 // sizes of the blocks that were written since Recover began; nil if Recover is not running
+
+	// The overhead; see overhead.go.
+	unit       int64            // a file takes a multiple of this number of bytes
+	padding    int64            // sum of paddingOf for all blocks
+	shards     map[string]int64 // bytes that each directory takes
+	shardBytes int64            // their sum
 }
 
 // usageFile is the name of the file that contains the usageRecord, next to the blocks.
@@ -50,24 +56,32 @@ type usageRecord struct {
 	Slack  int64     // how much higher Bound is than the total size was when the record was saved
 	Synced time.Time // a power cut cannot damage blocks that were written before this time
 	Clean  bool      // whether the store was closed normally, so that Bound is the exact size of all blocks
+
+	Padding, Unit int64 // see usage; after a crash, Bound+Padding is an upper limit for both together
 }
 
 // boundStep is how many bytes the saved limit is raised at once. All writers must wait
 // then.
 const boundStep = 1 << 30
 
+// unknownSize is an upper bound for the size of any store.
+const unknownSize = math.MaxInt64 / 2
+
 func (u *usage) open(dir string) error {
 	u.path = filepath.Join(dir, usageFile)
 	raw, err := os.ReadFile(u.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && !hasBlocks(dir):
-		u.saved = usageRecord{Clean: true}
+		u.saved = usageRecord{Clean: true, Unit: u.unit}
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("read disk usage: %w", err)
 	case json.Unmarshal(raw, &u.saved) != nil: // the file is damaged or missing, so store nothing before Recover has finished
-		u.saved = usageRecord{Bound: math.MaxInt64 / 2, Slack: math.MaxInt64 / 2}
+		u.saved = usageRecord{Bound: unknownSize, Slack: unknownSize}
 	}
-	u.used, u.slack, u.exact = u.saved.Bound, u.saved.Slack, u.saved.Clean
+	u.used, u.slack, u.exact, u.padding = u.saved.Bound, u.saved.Slack, u.saved.Clean, u.saved.Padding
+	if max(u.saved.Unit, 1) != u.unit { // the blocks come from another file system, so Recover must count them
+		u.used, u.slack, u.exact = unknownSize, unknownSize-(u.used-u.slack), false
+	}
 	return u.save(usageRecord{Bound: u.used + boundStep, Slack: u.slack + boundStep, Synced: u.saved.Synced})
 }
 
@@ -117,6 +131,7 @@ func (s *Store) save(clean bool) error {
 }
 
 func (u *usage) save(r usageRecord) error {
+	r.Padding, r.Unit = u.padding, u.unit
 	raw, err := json.Marshal(r)
 	if err == nil {
 		err = disk.WriteFile(u.path, raw)
@@ -139,25 +154,39 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 	u := &s.usage
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	total := u.used + n
-	if limit > 0 && uint64(total) > limit {
-		return pinset.Errorf(pinset.KindRefused, "disk limit of %s reached: %s in use", pinset.FormatSize(limit), pinset.FormatSize(uint64(u.used))).
+	total, padding := u.used+n, u.padding+u.paddingOf(n)
+	taken := total + padding + u.shardBytes
+	if _, exists := u.shards[shardOf(key)]; !exists && s.cfg.CountOverhead {
+		taken += u.unit
+	}
+	if limit > 0 && uint64(taken) > limit {
+		return pinset.Errorf(pinset.KindRefused, "disk limit of %s reached: %s", pinset.FormatSize(limit), u.describe()).
 			WithHint("lend more disk space with `pinfold give SIZE`, or unpin something and then run: pinfold gc")
 	}
 	if free < s.cfg.KeepFree+uint64(n) {
 		return pinset.Errorf(pinset.KindRefused, "%w: %s free, and pinfold leaves %s for other programs", pinset.ErrDiskFull, pinset.FormatSize(free), pinset.FormatSize(s.cfg.KeepFree)).
 			WithHint("free some disk space, or unpin something and then run: pinfold gc")
 	}
-	if total > u.saved.Bound {
+	if total+padding > u.saved.Bound+u.saved.Padding {
 		if err := u.save(usageRecord{Bound: total + boundStep, Slack: u.slack + boundStep, Synced: u.saved.Synced}); err != nil {
 			return err
 		}
 	}
-	u.used = total
+	u.used, u.padding = total, padding
 	if u.written != nil {
 		u.written[key] = n
 	}
 	return nil
+}
+
+// describe says how much of the disk is in use. u.mu must be held.
+func (u *usage) describe() string {
+	overhead := u.padding + u.shardBytes
+	text := pinset.FormatSize(uint64(u.used+overhead)) + " in use"
+	if overhead > u.used/10 {
+		text += " for " + pinset.FormatSize(uint64(u.used)) + " of data, because even a small file takes a whole block of the disk"
+	}
+	return text
 }
 
 // remove subtracts a block that was deleted or could not be written.
@@ -165,6 +194,7 @@ func (u *usage) remove(key ds.Key, n int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.used -= n
+	u.padding -= u.paddingOf(n)
 	delete(u.written, key)
 }
 
@@ -192,24 +222,24 @@ func (s *Store) Recover(ctx context.Context) error {
 	}
 	u.written = map[ds.Key]int64{}
 	u.mu.Unlock()
-	sum, err := s.countOldBlocks(ctx)
+	sum, padding, err := s.countOldBlocks(ctx)
 	u.mu.Lock()
 	for _, n := range u.written {
-		sum += n
+		sum, padding = sum+n, padding+u.paddingOf(n)
 	}
 	u.written = nil
 	if err == nil {
-		u.used, u.slack, u.exact = sum, 0, true
+		u.used, u.padding, u.slack, u.exact = sum, padding, 0, true
 	}
 	return err
 }
 
-// countOldBlocks returns the total size of the blocks that were on disk when Recover
-// began. It leaves out blocks that a power cut has damaged, and deletes them.
-func (s *Store) countOldBlocks(ctx context.Context) (sum int64, err error) {
+// countOldBlocks returns the total size and the padding of the blocks that were on disk when
+// Recover began. It leaves out blocks that a power cut has damaged, and deletes them.
+func (s *Store) countOldBlocks(ctx context.Context) (sum, padding int64, err error) {
 	for b, err := range s.list(ctx, true) {
 		if err != nil {
-			return 0, fmt.Errorf("count blocks: %w", err)
+			return 0, 0, fmt.Errorf("count blocks: %w", err)
 		}
 		key := ds.RawKey(b.Key)
 		s.usage.mu.Lock()
@@ -227,14 +257,14 @@ func (s *Store) countOldBlocks(ctx context.Context) (sum int64, err error) {
 		info, err := os.Stat(filepath.Join(s.cfg.Dir, name[len(name)-3:len(name)-1], name+".data"))
 		if err == nil && info.ModTime().After(synced.Add(-syncMargin)) {
 			if damaged, err := s.Verify(ctx, hash); err != nil {
-				return 0, err
+				return 0, 0, err
 			} else if damaged {
 				continue
 			}
 		}
-		sum += int64(b.Size)
+		sum, padding = sum+int64(b.Size), padding+s.usage.paddingOf(int64(b.Size))
 	}
-	return sum, nil
+	return sum, padding, nil
 }
 
 // syncMargin is how old the file of a block must be at a flush, so that the flush has

@@ -47,6 +47,7 @@ type StatusReport struct {
 	Bytes         uint64        `cbor:"bytes"`             // total size in bytes of the pins that the author holds
 	Trash         uint64        `cbor:"trash,omitempty"`   // total size in bytes of the author's copies of removed pins
 	Shared        uint64        `cbor:"shared,omitempty"`  // bytes that Bytes and Trash count more than once, because versions share them
+	Overhead      uint64        `cbor:"over,omitempty"`    // disk space that the copies take in addition to their sizes, in bytes
 	Missing       uint64        `cbor:"missing,omitempty"` // number of pins that are assigned to the author but not held by it
 	NotHeld       HashSet       `cbor:"-"`                 // the missing pins; if there are very many, ranges that include other pins too
 	Refused       uint64        `cbor:"refused,omitempty"` // number of missing pins that the author refuses, for example for lack of space
@@ -91,12 +92,14 @@ func (s *StatusReport) Knows(log Log, author peer.ID, seq uint64) bool {
 }
 
 // Used returns how many bytes of disk space the author's copies take.
-func (s *StatusReport) Used() uint64 { return s.Bytes + s.Trash - min(s.Bytes+s.Trash, s.Shared) }
+func (s *StatusReport) Used() uint64 {
+	return s.Bytes + s.Trash - min(s.Bytes+s.Trash, s.Shared) + s.Overhead
+}
 
 // SameContent compares two reports, except their times and sequence numbers.
 func (s *StatusReport) SameContent(o *StatusReport) bool {
 	return s.View == o.View && maps.Equal(s.Vector, o.Vector) && s.Items == o.Items && s.Bytes == o.Bytes && s.Trash == o.Trash &&
-		s.Shared == o.Shared && s.Missing == o.Missing && s.Refused == o.Refused && bytes.Equal(s.Digest, o.Digest) &&
+		s.Shared == o.Shared && s.Overhead == o.Overhead && s.Missing == o.Missing && s.Refused == o.Refused && bytes.Equal(s.Digest, o.Digest) &&
 		s.NotHeld.Equal(o.NotHeld) && s.Refusing.Equal(o.Refusing) && s.Temporary.Equal(o.Temporary)
 }
 

@@ -48,7 +48,7 @@ func (d *diskState) repoSize(without uint64) uint64 {
 	if !d.stat.Exact {
 		return math.MaxUint64
 	}
-	size := d.stat.Used + d.added - d.addedBefore
+	size := d.stat.Used - d.stat.Dirs + d.added - d.addedBefore
 	return size - min(size, without)
 }
 
@@ -108,4 +108,48 @@ func (q *DiskQuota) BelowReserve() (free, reserve uint64, below bool) {
 	defer q.mu.Unlock()
 	d := &q.disk
 	return d.stat.Free, d.reserve, d.known && d.stat.Free < max(d.reserve, 1)
+}
+
+// overhead returns how many bytes of the disk the items take in addition to their sizes. The node
+// knows that only for all its blocks, which include garbage and its owner's data. So the items get a
+// share that corresponds to their size. The mutex must be held.
+func (q *DiskQuota) overhead(c *Reservation) uint64 {
+	data, overhead := q.disk.stat.Used-q.disk.stat.Dirs, q.disk.stat.Overhead+q.disk.stat.Dirs
+	arrived := max(c.stored, c.received, c.held) // of the item that has the reservation
+	ours := q.held - min(q.held, q.shared+c.held) + arrived
+	if ours > 0 && ours >= data {
+		return overhead
+	}
+	return uint64(float64(overhead) * float64(ours) / float64(max(data, 1)))
+}
+
+// Overhead returns how many bytes of the disk all items take in addition to their sizes.
+func (q *DiskQuota) Overhead() uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.overhead(&Reservation{})
+}
+
+// OverheadIsOld reports whether items were added since the node has last told its overhead.
+func (q *DiskQuota) OverheadIsOld() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.disk.hasOverhead() && q.disk.added != q.disk.addedBefore
+}
+
+// hasOverhead reports whether the node may have an overhead. An empty one cannot have shown that yet.
+func (d *diskState) hasOverhead() bool {
+	return d.stat.Overhead > 0 || d.stat.Exact && d.stat.Used == 0
+}
+
+// maxGrowth is how many times its size an item of tiny files takes on the disk.
+const maxGrowth = 100
+
+// OverheadMatters reports whether the overhead of a new item can decide whether it fits. The caller
+// should then call Refresh once the node has the data.
+func (q *DiskQuota) OverheadMatters(size uint64) bool {
+	left := q.Left()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.disk.hasOverhead() && size > left/maxGrowth
 }

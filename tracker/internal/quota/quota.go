@@ -44,7 +44,7 @@ func (q *DiskQuota) Held() (held, reserved uint64) {
 func (q *DiskQuota) usedByOthers(c *Reservation, size uint64) uint64 {
 	running := q.running - c.held
 	complete := q.held - min(q.held, running+size+q.shared+c.overlap)
-	return running + min(complete, q.disk.repoSize(c.stored))
+	return running + min(complete, q.disk.repoSize(c.stored)) + q.overhead(c)
 }
 
 // UpdateHeld records that the disk space used by an item has changed.
@@ -131,7 +131,7 @@ func (q *DiskQuota) Space(c *Reservation, size uint64) Space {
 	defer q.mu.Unlock()
 	return Space{
 		Lent: lent, Used: q.usedByOthers(c, size) + q.reserved - c.reserved,
-		Free: q.disk.stat.Free, Known: q.disk.known, Reserve: q.disk.reserve, Cluster: q.disk.stat.Cluster,
+		Free: q.disk.stat.Free, Known: q.disk.known, Reserve: q.disk.reserve, Cluster: q.disk.stat.Cluster, Overhead: q.overhead(c),
 	}
 }
 
@@ -227,14 +227,15 @@ func (q *DiskQuota) Release(c *Reservation) {
 
 // Space contains the disk limits and usage that decide whether an item fits, in bytes.
 type Space struct {
-	Lent    uint64
-	Used    uint64 // bytes used by all other items, including reservations
-	Free    uint64 // free bytes on the disk, valid if Known is set
-	Reserve uint64 // bytes that must stay free on the disk
-	Trash   uint64 // the part of Used that the data of removed pins uses
-	Wanted  uint64 // bytes that the item must leave for more important data
-	Known   bool
-	Cluster string // name of the cluster that provides the space, or "" if a disk does
+	Lent     uint64
+	Used     uint64 // bytes used by all other items, including reservations
+	Free     uint64 // free bytes on the disk, valid if Known is set
+	Reserve  uint64 // bytes that must stay free on the disk
+	Trash    uint64 // the part of Used that the data of removed pins uses
+	Overhead uint64 // the part of Used that files take in addition to their sizes
+	Wanted   uint64 // bytes that the item must leave for more important data
+	Known    bool
+	Cluster  string // name of the cluster that provides the space, or "" if a disk does
 }
 
 // Over reports whether an item of the given size exceeds the disk quota.
@@ -244,10 +245,17 @@ func (s Space) Over(size uint64) bool { return s.Used > s.Lent || size > s.Lent-
 // unknown.
 func (s Space) Reason(need uint64) string {
 	if need == 0 {
-		return fmt.Sprintf("%s of the %s lent by this peer are used", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)) + s.aboutTrash()
+		return fmt.Sprintf("%s of the %s lent by this peer are used", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)) + s.aboutOverhead() + s.aboutTrash()
 	}
 	return fmt.Sprintf("the data needs %s, but %s of the %s lent by this peer are used",
-		pinset.FormatSize(need), pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)) + s.aboutTrash()
+		pinset.FormatSize(need), pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)) + s.aboutOverhead() + s.aboutTrash()
+}
+
+func (s Space) aboutOverhead() string {
+	if s.Overhead <= s.Lent/10 {
+		return ""
+	}
+	return "; even a small file takes a whole block of the disk"
 }
 
 func (s Space) aboutTrash() string {
