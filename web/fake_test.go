@@ -338,9 +338,9 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		for r.URL.Query().Get("by") == a.members[1].ID.String() && len(a.removed) > 0 {
 			lines = append(lines, map[string]any{"pin": a.move(a.removed[0].Pin.CID.String(), &a.removed, &a.items)})
 		}
-		for id := range strings.SplitSeq(r.URL.Query().Get("cids"), ",") {
-			if len(a.removed) > 0 {
-				lines = append(lines, map[string]any{"pin": a.move(id, &a.removed, &a.items)})
+		for key := range strings.SplitSeq(r.URL.Query().Get("keys"), ",") {
+			if i := slices.IndexFunc(a.removed, func(it overview.Item) bool { return it.Pin.Key() == key }); i >= 0 {
+				lines = append(lines, map[string]any{"pin": a.move(a.removed[i].Pin.CID.String(), &a.removed, &a.items)})
 			}
 		}
 	case "GET /invites":
