@@ -217,7 +217,7 @@ func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restor
 				yield(Restored{}, err)
 				return
 			}
-			if named := len(f.CIDs) > 0 || f.Name != ""; r.Pin.Expired(r.At) && !named {
+			if named := len(f.CIDs)+len(f.Keys) > 0 || f.Name != ""; r.Pin.Expired(r.At) && !named {
 				continue
 			}
 			if r.Pin.Expired(h.members.Now()) {
