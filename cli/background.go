@@ -66,6 +66,9 @@ func startInBackground(c *cli.Context) error {
 	if err != nil || anyPeer(dir) != nil {
 		return err
 	}
+	if err := dir.CheckUser(); err != nil {
+		return err
+	}
 	logged, _ := os.ReadFile(dir.Home().Log()) // there is no log before the first start
 	ended := make(chan struct{})
 	if dir.IsUp() { // a service is just starting

@@ -28,16 +28,22 @@ func getCommand() *cli.Command {
 		Description: "Reads from this peer's IPFS node if it has the data, otherwise from other\n" +
 			"members or from the public IPFS network. If data is missing, get saves all\n" +
 			"the rest, lists what is missing, and fails. Run it again to continue.\n\n" +
-			"Examples:\n  pinfold get CID -o holiday\n  pinfold get --all -o everything",
+			"With --disk, get needs no peer. It reads the block folders of the embedded IPFS\n" +
+			"node or of Kubo, changes nothing in them, and saves all files that it finds.\n\n" +
+			"Examples:\n  pinfold get CID -o holiday\n  pinfold get --all -o everything\n  pinfold get --all --disk /media/old --disk ~/.ipfs -o rescued",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "save as `PATH`", DefaultText: "the last part of the path"},
 			&cli.BoolFlag{Name: "all", Usage: "save every pin under its name, in the directory that -o names"},
+			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},
 			versionFlag(), allVersionsFlag("with --all, save older versions, too"),
 		},
 		Action: func(c *cli.Context) error {
 			if c.Bool("all") == c.Args().Present() || c.Bool("all") && c.String("output") == "" {
 				return pinset.Invalid("%s: name one file or directory, or use --all with -o", c.Command.HelpName).
 					WithHint("usage: pinfold get CID[/PATH], or pinfold get --all -o DIR")
+			}
+			if c.IsSet("disk") && !c.Bool("all") {
+				return pinset.Invalid("--disk works only with --all").WithHint("usage: pinfold get --all --disk DIR -o OUT")
 			}
 			from := c.Args().First()
 			to := filepath.Clean(cmp.Or(c.String("output"), path.Base(from)))
@@ -49,6 +55,10 @@ func getCommand() *cli.Command {
 					problems, err := saveOne(c.Context, running, path, to)
 					return printSaved(c, from, to, problems, err)
 				})
+			}
+			if c.IsSet("disk") {
+				problems, err := saveFromDisks(c, to)
+				return printSaved(c, "", to, problems, err)
 			}
 			running, err := connect(c)
 			if err != nil {
@@ -75,8 +85,11 @@ func printSaved(c *cli.Context, from, to string, problems []unsaved, err error) 
 	if err != nil {
 		return err
 	}
-	return pinset.NotFound("%s is incomplete: %d of its files and directories could not be saved", to, len(problems)).
-		WithHint("see which members are offline: pinfold peers. Then run the same command again, which continues where it stopped")
+	incomplete := pinset.NotFound("%s is incomplete: %d of its files and directories could not be saved", to, len(problems))
+	if c.IsSet("disk") {
+		return incomplete.WithHint("add the disks of other members, each with --disk. Then run the command again, which continues where it stopped")
+	}
+	return incomplete.WithHint("see which members are offline: pinfold peers. Then run the same command again, which continues where it stopped")
 }
 
 // recordName is the name of a file in a directory that get writes. It says which data belongs

@@ -46,7 +46,10 @@ func saveKey(c *cli.Context) (peer.ID, string, error) {
 	if err != nil {
 		return "", "", err
 	}
-	id, err := dir.SaveKey(c.Args().First())
+	id, elsewhere, err := dir.SaveKey(c.Args().First())
+	if err == nil && !elsewhere {
+		printProblem(c.App.ErrWriter, "warning", "this copy would be lost together with this computer's disk. Save the key on another disk, such as a USB stick")
+	}
 	return id, dir.Program(), err
 }
 

@@ -101,7 +101,7 @@ func app(s Streams) *cli.App {
 			section("Every day", upCommand(), inviteCommand(), joinCommand(), addCommand(), pinCommand(), followCommand(), getCommand(),
 				statusCommand(), webCommand(), peersCommand(), networkCommand(), queueCommand(), healthCommand(), eventsCommand()),
 			section("Read files", lsCommand(), catCommand(), shareCommand()),
-			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), gcCommand(), verifyCommand(),
+			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), unlistedCommand(), gcCommand(), verifyCommand(),
 				clusterCommand(), volunteerCommand(), configCommand(), idCommand(), initCommand(), serviceCommand(), downCommand()),
 			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), secretCommand(), roleCommand(), voteCommand(), policyCommand()),
 			section("Check and plan copies", explainCommand(), ruleCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),

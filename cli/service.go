@@ -230,6 +230,9 @@ func runService(c *cli.Context) error {
 	if _, err := os.Stat(dir.Config()); errors.Is(err, fs.ErrNotExist) {
 		return pinset.Errorf(pinset.KindUnavailable, "%s does not exist", dir.Config()).WithHint("check whether its disk is connected")
 	}
+	if err := dir.CheckUser(); err != nil { // before the log is created
+		return err
+	}
 	file := &lumberjack.Logger{Filename: dir.Log(), MaxSize: 10, MaxBackups: 1} // MaxSize is in megabytes
 	defer file.Close()
 	c.App.ErrWriter = file

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"path/filepath"
 	"strings"
@@ -27,10 +28,11 @@ func stateCommand() *cli.Command {
 		Subcommands: []*cli.Command{{
 			Name: "export", Usage: "save the list of pins", ArgsUsage: "[FILE]",
 			Description: "Writes a new FILE, or to standard output. The format is JSON lines, signed by\n" +
-				"this peer, which ipfs-cluster can also import. The data itself is not exported.\n\n" +
+				"this peer, which ipfs-cluster can also import. The data itself is not exported.\n" +
+				"It also works while the peer is stopped.\n\n" +
 				"Example: pinfold state export pins.jsonl",
 			Flags:  []cli.Flag{&cli.BoolFlag{Name: "car", Usage: "write a CAR file instead"}},
-			Action: withPeer(stateExport),
+			Action: stateExport,
 		}, {
 			Name: "publish", Usage: "keep the list of pins under an IPNS name (admins only)",
 			Description: "Anybody can then read all CIDs and pin names, and the members' names and sizes.\n" +
@@ -72,13 +74,31 @@ func stateCommand() *cli.Command {
 	}
 }
 
-func stateExport(c *cli.Context, running *client.Client) error {
+// exportLines returns the lines of an export, and the client of the peer, which is nil if the
+// peer is stopped.
+func exportLines(c *cli.Context) (iter.Seq2[[]byte, error], *client.Client, error) {
+	running, err := connect(c)
+	if err == nil {
+		return running.Export(c.Context), running, nil
+	}
+	if pinset.KindOf(err) != pinset.KindUnavailable || c.Bool("car") { // a CAR file also describes the members, as a running peer sees them
+		return nil, nil, err
+	}
+	dir, err := directory(c)
+	return dir.Export(c.Context), nil, err
+}
+
+func stateExport(c *cli.Context) error {
+	lines, running, err := exportLines(c)
+	if err != nil {
+		return err
+	}
 	file := c.Args().First()
 	if file == "" || file == "-" {
 		if c.Bool("car") {
 			return pinset.Invalid("state export --car cannot write to standard output").WithHint("pinfold state export --car pins.car")
 		}
-		return writeLines(c, running, raw(c.App.Writer))
+		return writeLines(lines, raw(c.App.Writer))
 	}
 	f, err := os.OpenFile(file, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -89,11 +109,11 @@ func stateExport(c *cli.Context, running *client.Client) error {
 		var root cid.Cid
 		var about exportdag.About
 		if about, err = client.Get(c.Context, running, publish.GetAbout); err == nil {
-			root, err = writeCAR(c.Context, f, running.Export(c.Context), about)
+			root, err = writeCAR(c.Context, f, lines, about)
 		}
 		done = root.String()
 	} else {
-		err = writeLines(c, running, f)
+		err = writeLines(lines, f)
 	}
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return errors.Join(exportError(file, err), os.Remove(file))
@@ -112,8 +132,8 @@ func exportError(path string, err error) error {
 	return pinset.Wrap(kind, err, "write %s", path)
 }
 
-func writeLines(c *cli.Context, running *client.Client, out io.Writer) error {
-	_, err := forEach(running.Export(c.Context), func(line []byte) error {
+func writeLines(lines iter.Seq2[[]byte, error], out io.Writer) error {
+	_, err := forEach(lines, func(line []byte) error {
 		_, err := out.Write(append(line, '\n'))
 		return err
 	})

@@ -12,18 +12,24 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Export passes the pins to writePin, sorted by key, after one call of writeHeader. The
 // returned signature proves that no pin is missing.
 func (c *Cluster) Export(ctx context.Context, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	return export(ctx, c, c.state.Pins(ctx, ""), writeHeader, writePin)
+	return ExportState(ctx, c.state, c.cfg.Key, c.members.Now(), writeHeader, writePin)
+}
+
+// ExportState is like Cluster.Export, for a peer that is not running.
+func ExportState(ctx context.Context, state State, key identity.Key, now time.Time, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
+	return export(ctx, state, key, now, state.Pins(ctx, ""), writeHeader, writePin)
 }
 
 // ExportSized is like Export, but the pins contain the sizes that members have published.
 func (c *Cluster) ExportSized(ctx context.Context, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	return export(ctx, c, c.state.SizedPins(ctx, ""), writeHeader, writePin)
+	return export(ctx, c.state, c.cfg.Key, c.members.Now(), c.state.SizedPins(ctx, ""), writeHeader, writePin)
 }
 
 // exportedRecords contains the prefixes of the records that an export carries.
@@ -47,12 +53,12 @@ func definitions(ctx context.Context, state State) (map[string][]byte, error) {
 	return all, nil
 }
 
-func export(ctx context.Context, c *Cluster, pins iter.Seq2[pinset.Pin, error], writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	e = pinset.Export{Cluster: string(c.state.Authority().Founding().ID()), Name: c.state.Authority().Founding().Name(), By: c.self, At: c.members.Now().UTC().Truncate(time.Second)}
-	if e.Records, err = definitions(ctx, c.state); err != nil {
+func export(ctx context.Context, state State, key identity.Key, now time.Time, pins iter.Seq2[pinset.Pin, error], writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
+	e = pinset.Export{Cluster: string(state.Authority().Founding().ID()), Name: state.Authority().Founding().Name(), By: key.ID(), At: now.UTC().Truncate(time.Second)}
+	if e.Records, err = definitions(ctx, state); err != nil {
 		return e, nil, err
 	}
-	if signature, err = c.cfg.Key.Private().Sign(e.Head()); err == nil {
+	if signature, err = key.Private().Sign(e.Head()); err == nil {
 		err = writeHeader(e, signature)
 	}
 	if err != nil {
@@ -71,7 +77,7 @@ func export(ctx context.Context, c *Cluster, pins iter.Seq2[pinset.Pin, error], 
 		}
 	}
 	e.Pins, e.Digest = digest.Sum()
-	signature, err = c.cfg.Key.Private().Sign(e.End())
+	signature, err = key.Private().Sign(e.End())
 	return e, signature, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -49,7 +50,7 @@ func (a apiDaemon) StopProgram(context.Context) error {
 
 // IsUp reports whether a program runs the peers in d's home directory, or is starting them.
 func (d Dir) IsUp() bool {
-	l := flock.New(d.Home().path("up.lock"))
+	l := flock.New(d.Home().path("up.lock"), flock.SetFlag(os.O_RDONLY)) // root must not create the file in a user's directory
 	ok, err := l.TryRLock()
 	_ = l.Unlock()
 	return err == nil && !ok

@@ -7,8 +7,10 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"os/user"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 	"time"
 
@@ -36,6 +38,7 @@ import (
 //	link              the invite for the cluster that this peer uses as its IPFS node, and the space there
 //	join-failed       exists if the last attempt to join a cluster has failed
 //	ledger/           a list of the pins that pinfold made on the IPFS node
+//	archives.json     the split pins, unless the embedded IPFS node keeps them next to its blocks
 //	ipfs/             the embedded IPFS node; its blocks are elsewhere if ipfs.path is set
 //	clusters/ID/      founding record, secrets, ticket, addresses of members, ports, state/, members/, follows/
 //	more/NAME/        the data directories of further peers, one for each further cluster
@@ -91,6 +94,9 @@ func (d Dir) command() string {
 
 // lock creates and locks the directory, and upgrades it to the format of this version.
 func (d Dir) lock() (*flock.Flock, error) {
+	if err := d.CheckUser(); err != nil {
+		return nil, err
+	}
 	if err := d.refuseNewer(); err != nil {
 		return nil, err
 	}
@@ -112,6 +118,31 @@ func (d Dir) lock() (*flock.Flock, error) {
 		return nil, errors.Join(err, l.Unlock())
 	}
 	return l, nil
+}
+
+// CheckUser returns an error if root is about to write to the directory of another user, who
+// could then no longer open the files. For a new directory, the one that will contain it decides.
+func (d Dir) CheckUser() error {
+	path, err := filepath.Abs(string(d))
+	if err != nil || os.Geteuid() != 0 {
+		return nil
+	}
+	for !exists(path) && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+	}
+	if info, err := os.Stat(path); err == nil && info.Mode()&fs.ModeSticky != 0 { // a directory for temporary files is everybody's
+		return nil
+	}
+	uid, known := disk.Owner(path)
+	if !known || uid == 0 {
+		return nil
+	}
+	name := "#" + strconv.Itoa(uid)
+	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
+		name = u.Username
+	}
+	return pinset.Invalid("%s belongs to the user %s, who could not open the files that root writes there", path, name).
+		WithHint("run pinfold as that user, without sudo or with: sudo -u '%s' pinfold --dir %s …", name, d)
 }
 
 func (d Dir) alreadyRunning() error {

@@ -44,7 +44,7 @@ func TestKeyIsNotSavedInTheDirectoryOfAnotherCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := daemon.Dir(second.Directory).SaveKey(filepath.Join(string(o.Dir), "copy.key")); pinset.KindOf(err) != pinset.KindInvalid {
+	if _, _, err := daemon.Dir(second.Directory).SaveKey(filepath.Join(string(o.Dir), "copy.key")); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("got %v, although this copy would be lost with the key", err)
 	}
 }

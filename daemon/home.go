@@ -195,7 +195,7 @@ func cut(text string, n int) string { return strings.ToValidUTF8(text[:min(n, le
 // cluster that the peer will join, or "".
 func (d Dir) makeFurther(name string, id identity.ClusterID) (Dir, error) {
 	home := d.Home()
-	if err := home.refuseNewer(); err != nil {
+	if err := cmp.Or(home.CheckUser(), home.refuseNewer()); err != nil {
 		return "", err
 	}
 	if err := os.MkdirAll(home.path(moreDir), 0o700); err != nil {

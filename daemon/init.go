@@ -126,7 +126,8 @@ func (o Options) askName(cfg Config) string {
 	})
 }
 
-// chooseGive suggests half of the free space that is not lent to other clusters, and asks the user.
+// chooseGive suggests half of the free space that is not lent to other clusters, plus the
+// blocks that are there, and asks the user.
 func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
 	if cfg.IPFS.Node == "pinning-service" {
 		return 0, pinset.Invalid("the Pinning Service does not tell how much space you have there").
@@ -136,7 +137,11 @@ func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
 	if err != nil {
 		return 0, pinset.Wrap(pinset.KindUnavailable, err, "measure free disk space")
 	}
-	if free == 0 {
+	var stored uint64 // a disk from another computer can have data already
+	if cfg.IPFS.Node == "embedded" && o.Node == nil {
+		stored = sizeOfFiles(o.Dir.blocks(cfg))
+	}
+	if free+stored == 0 {
 		return 0, pinset.Invalid("the disk of %s is full", o.Dir).
 			WithHint("free some space, or say how much you lend: pinfold up --give 500GB")
 	}
@@ -146,7 +151,7 @@ func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
 		}
 		free = min(free, shared.left())
 	}
-	give := max(free/2, minGive)
+	give := max(stored+free/2, minGive)
 	o.askText("Disk space to lend", sizeArgument(give), func(text string) (err error) {
 		if cfg.Give, err = pinset.ParseSize(text); err == nil && cfg.Give < minGive {
 			err = pinset.Invalid("%s is too little: type a size with a unit, as in 500GB", text)

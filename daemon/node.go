@@ -136,7 +136,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 	}
 	node, err := ipfsnode.New(ipfsnode.Config{
 		Bootstrap: peersIn(cfg.Network.Bootstrap), Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
-		Dir: dir.ipfs(), Blocks: dir.blocks(cfg), Member: cfg.Name, Listen: addrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
+		Dir: dir.ipfs(), Blocks: dir.blocks(cfg), Member: cfg.Name, Peer: d.key.ID().String(), Listen: addrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
 		StorageMax: d.settings.lent, KeepFree: cfg.Tracker.Reserve, Log: d.log, SendRate: cfg.IPFS.SendRate, FetchRate: cfg.IPFS.FetchRate,
 		MakeRoom: func(ctx context.Context) {
 			if d.ready.Load() {

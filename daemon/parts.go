@@ -260,6 +260,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		clusterNode,
+		d.openUnlisted(),
 		{name: "take-over", routes: taker.Routes(), health: taker.Health},
 		{name: "link", routes: link.Routes(d.links)},
 		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.sources), health: d.sources.Health, metrics: d.sources.Metrics()},

@@ -96,6 +96,9 @@ func (o Options) lockHome() (unlock func(), err error) {
 		}
 	}
 	home := o.Dir.Home()
+	if err := home.CheckUser(); err != nil {
+		return nil, err
+	}
 	if err := os.MkdirAll(string(home), 0o700); err != nil {
 		return nil, home.writeError("make directory", err)
 	}

@@ -20,29 +20,33 @@ func (d Dir) keySaved() string { return d.path("key-saved") }
 
 // SaveKey copies this peer's key to a file with the mode 0600, and returns the peer's ID. It never
 // overwrites another file (KindConflict), and refuses a file in the data directory (KindInvalid).
-func (d Dir) SaveKey(path string) (peer.ID, error) {
+// Only a copy on another disk ends the reminder to save the key; elsewhere reports whether it is one.
+func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
 	if !exists(d.key()) {
-		return "", pinset.NotFound("there is no peer in %s", d).WithHint("%s up", d.Program())
+		return "", false, pinset.NotFound("there is no peer in %s", d).WithHint("%s up", d.Program())
 	}
 	key, err := d.loadKey()
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	dir, err1 := filepath.Abs(string(d.Home()))
 	path, err2 := filepath.Abs(path)
 	if err := errors.Join(err1, err2); err != nil {
-		return "", err
+		return "", false, err
 	}
 	if strings.HasPrefix(path, dir+string(filepath.Separator)) {
-		return "", pinset.Invalid("%s would be lost together with the key", path).WithHint("choose a file on another disk, such as a USB stick")
+		return "", false, pinset.Invalid("%s would be lost together with the key", path).WithHint("choose a file on another disk, such as a USB stick")
 	}
 	if there, err := identity.ReadKeyCopy(path); exists(path) && (err != nil || there.ID() != key.ID()) {
-		return "", pinset.Errorf(pinset.KindConflict, "%s exists already", path).WithHint("give the name of a new file")
+		return "", false, pinset.Errorf(pinset.KindConflict, "%s exists already", path).WithHint("give the name of a new file")
 	}
 	if err := key.Save(path); err != nil {
-		return "", pinset.Invalid("%w", err).WithHint("choose a folder that exists, and that you can write to")
+		return "", false, pinset.Invalid("%w", err).WithHint("choose a folder that exists, and that you can write to")
 	}
-	return key.ID(), disk.WriteFile(d.keySaved(), nil)
+	if !disk.Outlives(path, dir) {
+		return key.ID(), false, nil
+	}
+	return key.ID(), true, disk.WriteFile(d.keySaved(), nil)
 }
 
 // RestoreKey makes a saved key the key of a new peer, and returns the peer's ID. The error has

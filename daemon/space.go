@@ -107,15 +107,21 @@ func (o Options) measure(ctx context.Context, dir Dir, cfg Config) (node string,
 		return string(dir), repo
 	}
 	repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(dir)))
-	_ = filepath.WalkDir(dir.blocks(cfg), func(_ string, e fs.DirEntry, err error) error {
+	repo.Used = sizeOfFiles(dir.blocks(cfg))
+	return string(dir), repo
+}
+
+// sizeOfFiles returns the total size of the readable files below a directory, in bytes.
+func sizeOfFiles(dir string) (size uint64) {
+	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() {
 			if info, err := e.Info(); err == nil {
-				repo.Used += uint64(info.Size())
+				size += uint64(info.Size())
 			}
 		}
 		return nil
 	})
-	return string(dir), repo
+	return size
 }
 
 // diskWatch warns if the clusters of this computer together are lent more than their disk has.

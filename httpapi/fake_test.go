@@ -35,6 +35,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/cluster/takeover"
+	"github.com/pinfold/pinfold/cluster/unlisted"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
@@ -725,8 +726,23 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 func (f *fake) routes() []api.Route {
 	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), cluster.Routes(f), cluster.FolderRoutes(f), overview.Routes(f), events.Routes(f),
 		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeArchives{}),
+		unlisted.Routes(fakeUnlisted{}),
 		takeover.Taker{Tracker: fakeOldPins{}, OnKubo: func(context.Context) bool { return true }}.Routes(),
 		gateway.NodeRoutes(func() gateway.NodeInfo { return gateway.NodeInfo{Addresses: []string{}} }))
+}
+
+type fakeUnlisted struct{}
+
+func (fakeUnlisted) ListUnlisted(context.Context) ([]unlisted.Item, error) {
+	return []unlisted.Item{}, nil
+}
+
+func (fakeUnlisted) PinUnlisted(context.Context, unlisted.Selection) (unlisted.Result, error) {
+	return unlisted.Result{}, nil
+}
+
+func (fakeUnlisted) DeleteUnlisted(context.Context, unlisted.Selection) (unlisted.Result, error) {
+	return unlisted.Result{}, nil
 }
 
 type fakeOldPins struct{}

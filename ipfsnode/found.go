@@ -18,7 +18,7 @@ import (
 
 // Found data was in the block folder when the node started, but the database had no pin of it.
 // It is not pinned, because it can be incomplete. But garbage collection keeps it until somebody
-// pins it, or calls DeleteFound.
+// calls ForgetFound.
 
 // searchKey is a key in stateBucket. It exists while the node still has to find the blocks that
 // no pin lists. Until then, it does not know what is garbage.
@@ -55,24 +55,34 @@ func (p *pins) addFound(found map[cid.Cid]pinRecord) error {
 
 func compareKeys(a, b cid.Cid) int { return slices.Compare(a.Bytes(), b.Bytes()) }
 
-// replaceFound deletes the record of the found data that a new pin keeps, in either CID version.
-func replaceFound(tx *bolt.Tx, pin pinRecord) (replaced []cid.Cid, err error) {
-	bucket := tx.Bucket(foundBucket)
-	versions := []cid.Cid{pinset.V1(pin.cid)}
-	if v0, err := cid.Cast(pin.cid.Hash()); err == nil && pin.cid.Type() == cid.DagProtobuf {
-		versions = append(versions, v0)
-	}
-	for _, c := range versions {
-		found, err := decodePin(c.Bytes(), bucket.Get(c.Bytes()))
-		if err != nil || pin.mode == pinset.Direct && found.mode == pinset.Recursive {
-			continue
+func (p *pins) isFound(c cid.Cid) (found bool) {
+	_ = p.db.View(func(tx *bolt.Tx) error { // fails only after Close
+		found = tx.Bucket(foundBucket).Get(c.Bytes()) != nil
+		return nil
+	})
+	return found
+}
+
+// disownPins turns all pins into found data, because another peer has made them.
+func (p *pins) disownPins() error {
+	return p.change(func(tx *bolt.Tx) error {
+		err := tx.Bucket(pinsBucket).ForEach(func(key, value []byte) error {
+			r, err := decodePin(key, value)
+			if err != nil {
+				return err
+			}
+			return tx.Bucket(foundBucket).Put(r.cid.Bytes(), pinRecord{mode: r.mode, name: r.line(tx).Name}.encode())
+		})
+		for _, name := range [][]byte{pinsBucket, labelsBucket} {
+			if err == nil {
+				err = tx.DeleteBucket(name)
+			}
+			if err == nil {
+				_, err = tx.CreateBucket(name)
+			}
 		}
-		if err := bucket.Delete(c.Bytes()); err != nil {
-			return nil, err
-		}
-		replaced = append(replaced, c)
-	}
-	return replaced, nil
+		return err
+	})
 }
 
 // Found yields the roots of the found data, with the names that their pins had, if these are
@@ -87,9 +97,9 @@ func (n *Node) Found(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 	}
 }
 
-// DeleteFound lets garbage collection delete found data. Call it only at the request of the
-// person at this computer. It ignores other CIDs.
-func (n *Node) DeleteFound(ctx context.Context, roots []cid.Cid) error {
+// ForgetFound ends the protection of found data, and ignores other CIDs. Call it only if a copy
+// of the cluster keeps the data from now on, or at the request of the person at this computer.
+func (n *Node) ForgetFound(ctx context.Context, roots []cid.Cid) error {
 	if err := n.searchUnlisted(ctx); err != nil { // a later search would find the blocks again
 		return err
 	}
@@ -103,6 +113,7 @@ func (n *Node) DeleteFound(ctx context.Context, roots []cid.Cid) error {
 	})
 	n.garbage.Add(1)
 	n.folder.outdated.Store(true)
+	_ = n.renewList() // Run tries again
 	return err
 }
 

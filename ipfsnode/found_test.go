@@ -97,7 +97,7 @@ func TestUnknownDataIsNeverGarbage(t *testing.T) {
 	}
 }
 
-func TestFoundDataStaysUntilItIsPinnedOrDeleted(t *testing.T) {
+func TestFoundDataStaysUntilItIsForgotten(t *testing.T) {
 	t.Parallel()
 	blocks := filepath.Join(t.TempDir(), "blocks")
 	n := nodeOn(t, t.TempDir(), blocks)
@@ -106,13 +106,37 @@ func TestFoundDataStaysUntilItIsPinnedOrDeleted(t *testing.T) {
 	check(t, nodeOn(t, t.TempDir(), blocks).Close()) // the names also survive a second new computer
 	n = nodeOn(t, t.TempDir(), blocks)
 	defer n.Close()
-	check(t, n.Pin(t.Context(), pinset.V1(kept), pinset.PinOptions{Name: "again"}))
-	if got := found(t, n); !slices.Equal(got, []pinset.NodePin{{CID: deleted, Name: "b"}}) {
-		t.Errorf("found %v, want only b", got)
+	check(t, n.Pin(t.Context(), kept, pinset.PinOptions{Name: "for a moment"}))
+	check(t, n.Unpin(t.Context(), kept, pinset.Recursive))
+	check(t, n.ForgetFound(t.Context(), []cid.Cid{deleted}))
+	if got := found(t, n); !slices.Equal(got, []pinset.NodePin{{CID: kept, Name: "a"}}) {
+		t.Errorf("found %v, want only a", got)
 	}
-	check(t, n.DeleteFound(t.Context(), []cid.Cid{deleted}))
 	if blocks := collect(t, n); blocks != 1 || string(read(t, n, kept.String())) != "a" {
 		t.Errorf("garbage collection deleted %d blocks, want that of b", blocks)
+	}
+}
+
+func TestFoundDataHasItsLatestName(t *testing.T) {
+	t.Parallel()
+	for _, keepsDatabase := range []bool{false, true} {
+		cfg := config(t.TempDir())
+		cfg.Peer = "old"
+		n, err := New(cfg)
+		check(t, err)
+		root := add(t, n, file([]byte("a")), pinset.AddOptions{}, "pinfold:old ")
+		check(t, n.Label(t.Context(), map[cid.Cid]string{pinset.V1(root): "photos"}))
+		check(t, n.Close())
+		cfg.Peer = "new"
+		if !keepsDatabase {
+			cfg.Dir = t.TempDir()
+		}
+		n, err = New(cfg)
+		check(t, err)
+		if got := found(t, n); !slices.Equal(got, []pinset.NodePin{{CID: root, Name: "pinfold:old photos"}}) {
+			t.Errorf("with the old database %t: found %v", keepsDatabase, got)
+		}
+		check(t, n.Close())
 	}
 }
 

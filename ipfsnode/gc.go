@@ -1,6 +1,7 @@
 package ipfsnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
@@ -61,10 +63,23 @@ func (n *Node) whyNeeded(ctx context.Context, c cid.Cid) error {
 // neededBlocks returns the blocks that must stay. It fails if the node cannot be sure that all
 // others are garbage.
 func (n *Node) neededBlocks(ctx context.Context) (*store.BlockSet, error) {
-	if err := n.CheckMark(); err != nil {
-		return nil, err
+	claim, why := n.claimOfUnpinned()
+	if !deletion.Decide(deletion.Facts{Claim: claim}).Allowed() {
+		return nil, fmt.Errorf("pinfold does not know which blocks are garbage, and keeps all: %w", why)
 	}
 	return n.listedBlocks(ctx, false)
+}
+
+// claimOfUnpinned says what the blocks are that are neither pinned nor found. If they are unknown,
+// it also returns why.
+func (n *Node) claimOfUnpinned() (claim deletion.Claim, why error) {
+	if err := n.CheckMark(); err != nil {
+		return deletion.Unknown, err
+	}
+	if must, err := n.pins.mustSearch(); err != nil || must {
+		return deletion.Unknown, cmp.Or(err, errors.New("the node is still looking for data that no pin lists"))
+	}
+	return deletion.Garbage, nil
 }
 
 // listedBlocks returns the blocks of the found data, the pins and the MFS.

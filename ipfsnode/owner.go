@@ -39,6 +39,7 @@ var folderKey = []byte("folder")
 
 // folderRecord is what the database expects of the block folder.
 type folderRecord struct {
+	Peer     string // see Config.Peer
 	Start    string
 	Previous string // the start before Start, which stays in the mark if the node crashes while it starts
 	Closed   bool   // whether the node was closed with an up-to-date list, of ListSize bytes
@@ -64,6 +65,11 @@ func (n *Node) lockFolder() error {
 // ownFolder compares the block folder with the database, and then marks it as this node's.
 func (n *Node) ownFolder() error {
 	last := n.pins.folderRecord()
+	if last.Peer != "" && last.Peer != n.cfg.Peer {
+		if err := n.pins.disownPins(); err != nil {
+			return err
+		}
+	}
 	mark, _ := blockdir.ReadMark(n.cfg.Blocks) // a missing or damaged mark fits no database
 	isOurs := mark.Start != "" && (mark.Start == last.Start || mark.Start == last.Previous)
 	if !isOurs || !last.Closed || last.ListSize != blockdir.ListSize(n.cfg.Blocks) {
@@ -73,10 +79,10 @@ func (n *Node) ownFolder() error {
 		n.folder.outdated.Store(true)
 	}
 	start := rand.Text()
-	if err := n.pins.saveFolderRecord(folderRecord{Start: start, Previous: mark.Start}); err != nil {
+	if err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: start, Previous: mark.Start}); err != nil {
 		return err
 	}
-	if err := blockdir.WriteMark(n.cfg.Blocks, blockdir.Mark{Member: n.cfg.Member, Dir: n.cfg.Dir, Start: start}); err != nil {
+	if err := blockdir.WriteMark(n.cfg.Blocks, blockdir.Mark{Member: n.cfg.Member, Peer: n.cfg.Peer, Dir: n.cfg.Dir, Start: start}); err != nil {
 		return store.DiskError(n.cfg.Blocks, err)
 	}
 	n.folder.start, n.folder.compact = start, last.Compact
@@ -133,7 +139,7 @@ func (n *Node) closeFolder() error {
 	if f.start == "" || f.outdated.Load() {
 		return nil
 	}
-	err := n.pins.saveFolderRecord(folderRecord{Start: f.start, Closed: true, ListSize: blockdir.ListSize(n.cfg.Blocks), Compact: f.compact})
+	err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: f.start, Closed: true, ListSize: blockdir.ListSize(n.cfg.Blocks), Compact: f.compact})
 	if store.IsDiskError(err) {
 		return nil // the next start reads the list
 	}
@@ -173,15 +179,13 @@ func (p *pins) lines() iter.Seq2[blockdir.Line, error] {
 	return func(yield func(blockdir.Line, error) bool) {
 		for _, bucket := range [][]byte{foundBucket, pinsBucket} {
 			for r, err := range p.allIn(context.Background(), bucket) {
-				if !yield(r.line(), err) {
+				if !yield(p.lineOf(r), err) {
 					return
 				}
 			}
 		}
 	}
 }
-
-func (r pinRecord) line() blockdir.Line { return blockdir.Line{CID: r.cid, Name: r.name, Mode: r.mode} }
 
 // folderRecord returns the zero value if the record is missing or damaged.
 func (p *pins) folderRecord() (r folderRecord) {

@@ -29,9 +29,10 @@ type pins struct{ db *bolt.DB }
 
 // Buckets of the database.
 var (
-	pinsBucket  = []byte("pins")  // pins; the keys are CIDs, and the values are the results of pinRecord.encode
-	foundBucket = []byte("found") // roots of found data, in the same form as pins
-	stateBucket = []byte("state") // other data, under the keys mfsKey, uncheckedKey, folderKey and searchKey
+	pinsBucket   = []byte("pins")   // pins; the keys are CIDs, and the values are the results of pinRecord.encode
+	foundBucket  = []byte("found")  // roots of found data, in the same form as pins
+	labelsBucket = []byte("labels") // see Label; the keys are CIDs
+	stateBucket  = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey and searchKey
 )
 
 func openPins(dir string) (*pins, error) {
@@ -42,10 +43,12 @@ func openPins(dir string) (*pins, error) {
 	db.MaxBatchDelay = time.Millisecond
 	p := &pins{db}
 	err = p.change(func(tx *bolt.Tx) error {
-		_, err1 := tx.CreateBucketIfNotExists(pinsBucket)
-		_, err2 := tx.CreateBucketIfNotExists(stateBucket)
-		_, err3 := tx.CreateBucketIfNotExists(foundBucket)
-		return errors.Join(err1, err2, err3)
+		for _, name := range [][]byte{pinsBucket, foundBucket, labelsBucket, stateBucket} {
+			if _, err := tx.CreateBucketIfNotExists(name); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
@@ -147,18 +150,13 @@ func (p *pins) checkAdded(c cid.Cid, name string) (done bool, err error) {
 	return old.mode == pinset.Recursive, nil
 }
 
-// put stores a pin. It returns the roots of the found data that the pin keeps from now on.
-func (p *pins) put(r pinRecord) (replaced []cid.Cid, err error) {
-	err = p.change(func(tx *bolt.Tx) (err error) {
+func (p *pins) put(r pinRecord) error {
+	return p.change(func(tx *bolt.Tx) error {
 		if err := checkMode(tx, r.cid, r.mode); err != nil {
-			return err
-		}
-		if replaced, err = replaceFound(tx, r); err != nil {
 			return err
 		}
 		return tx.Bucket(pinsBucket).Put(r.cid.Bytes(), r.encode())
 	})
-	return replaced, err
 }
 
 func (p *pins) markIncomplete(c cid.Cid) error {
@@ -180,7 +178,7 @@ func (p *pins) remove(c cid.Cid, mode pinset.Mode) error {
 		if err := checkMode(tx, c, mode); err != nil {
 			return err
 		}
-		return tx.Bucket(pinsBucket).Delete(c.Bytes())
+		return errors.Join(tx.Bucket(pinsBucket).Delete(c.Bytes()), tx.Bucket(labelsBucket).Delete(c.Bytes()))
 	})
 }
 
@@ -280,16 +278,10 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 func (n *Node) storePin(r pinRecord) error {
 	n.folder.mu.RLock()
 	defer n.folder.mu.RUnlock()
-	replaced, err := n.pins.put(r)
-	if err != nil {
+	if err := n.pins.put(r); err != nil {
 		return err
 	}
-	n.listLine(r.line())
-	for _, c := range replaced {
-		if c != r.cid {
-			n.listLine(blockdir.Line{CID: c, Removed: true})
-		}
-	}
+	n.listLine(n.pins.lineOf(r))
 	if n.announcer != nil {
 		n.announcer.announceSoon(r)
 	}
@@ -380,7 +372,7 @@ func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 		n.listLine(blockdir.Line{CID: c, Removed: true}) // first, so that a crash does not turn the pin into found data
 	}
 	err := n.pins.remove(c, mode)
-	if err != nil {
+	if err != nil || n.pins.isFound(c) { // the list must still have the CID
 		n.folder.outdated.Store(true)
 	}
 	n.garbage.Add(1)

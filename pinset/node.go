@@ -18,6 +18,16 @@ type NodePin struct {
 	Incomplete bool   // whether the node knows that blocks of the pin are missing; only the embedded node sets this
 }
 
+// NameInCluster returns what follows pinfold's prefix in the name of a pin on an IPFS node. For
+// a pin that no pinfold has made, it returns the whole name and false.
+func NameInCluster(nodeName string) (name string, isPinfolds bool) {
+	if !strings.HasPrefix(nodeName, "pinfold:") {
+		return nodeName, false
+	}
+	_, name, _ = strings.Cut(nodeName, " ")
+	return name, true
+}
+
 // RepoStat is the disk usage of an IPFS node, in bytes.
 type RepoStat struct {
 	Used uint64 `json:"used"` // disk space that the node uses for its blocks

@@ -32,6 +32,7 @@ var commandLinks = []struct {
 	{command(`policy set replication=[\w.-]*\w`), "/", "Undo on the overview"},
 	{command(`trash accept`), "/", "Accept on the overview"},
 	{command(`trash(?: empty)?`), "/web/items?state=removed", "Show removed items"},
+	{command(`unlisted(?: pin| delete)?`), "/", "Open the overview"},
 	{command(`rule ls`), "/web/rules", "Show the rules"},
 }
 
@@ -43,7 +44,7 @@ func command(pattern string) *regexp.Regexp {
 
 // clusterCommand matches the commands that act on one cluster, and not "pinfold tries again".
 var clusterCommand = regexp.MustCompile(`\bpinfold (add|audit|balance|config|drain|evict|explain|follow|gc|get|give|health|invite|key|leave|link|` +
-	`mirror|network|pause|peers|pin|plan|policy|queue|recover|replace|resume|role|rule|secret|set|share|state|status|token|trash|undrain|up|verify|vote)\b`)
+	`mirror|network|pause|peers|pin|plan|policy|queue|recover|replace|resume|role|rule|secret|set|share|state|status|token|trash|undrain|unlisted|up|verify|vote)\b`)
 
 // Commands returns the text with the options that its commands need to reach this cluster.
 func (v *view) Commands(text string) string { return withProgram(v.Program, text) }

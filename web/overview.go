@@ -25,6 +25,7 @@ type overviewData struct {
 	Problems    []health.Finding // problems of this computer, such as a full disk
 	Removals    []history.MassRemoval
 	Request     *health.Finding // an admin's request to empty the trash, or nil
+	Unlisted    *health.Finding
 	Reasons     []reason
 	Fetches     []fetch
 	FetchLeft   string
@@ -73,6 +74,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 	d.Request = trashRequest(v.Findings)
+	d.Unlisted = v.unlistedData()
 	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity != health.Error })
 	if d.Plots, err = s.plots(r, v.Now); err != nil {
 		return "", err

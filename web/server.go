@@ -78,6 +78,8 @@ func New(c Config) *Server {
 	s.action("POST /web/items/empty", s.items, s.emptyTrash)
 	s.action("POST /web/trash/accept", s.overview, s.acceptEmptying)
 	s.action("POST /web/undo", s.overview, s.undoRemoval)
+	s.action("POST /web/unlisted/pin", s.overview, s.pinUnlisted)
+	s.action("POST /web/unlisted/delete", s.overview, s.deleteUnlisted)
 	s.page("GET /web/sources", s.sources)
 	s.action("POST /web/sources", s.sources, s.followName)
 	s.action("POST /web/sources/change", s.sources, s.changeSource)

@@ -144,24 +144,9 @@ var errStopped = errors.New("the reader has stopped")
 
 // lines yields the JSON lines of an export.
 func (pb *Publisher) lines(ctx context.Context) iter.Seq2[[]byte, error] {
-	return func(yield func([]byte, error) bool) {
-		send := func(line []byte, err error) error {
-			if err == nil && !yield(line, nil) {
-				return errStopped
-			}
-			return err
-		}
-		var encoder api.Encoder
-		end, signature, err := pb.cfg.Cluster.ExportSized(ctx, func(e pinset.Export, signature []byte) error {
-			return send(json.Marshal(api.ExportHead{Version: api.ExportVersion, Export: e, Signature: signature}))
-		}, func(p pinset.Pin) error { return send(encoder.Pin(nil, api.Pin{Pin: p}), nil) })
-		if err == nil {
-			err = send(json.Marshal(api.ExportEnd{Pins: &end.Pins, Digest: hex.EncodeToString(end.Digest[:]), Signature: signature}))
-		}
-		if err != nil && !errors.Is(err, errStopped) {
-			yield(nil, err)
-		}
-	}
+	return api.ExportLines(func(writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (pinset.Export, []byte, error) {
+		return pb.cfg.Cluster.ExportSized(ctx, writeHeader, writePin)
+	})
 }
 
 // retire lets versions expire in an hour, in which their readers can finish.

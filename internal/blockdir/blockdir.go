@@ -26,6 +26,7 @@ const (
 // Mark says who has last used a block folder.
 type Mark struct {
 	Member string `json:"member"` // name of the member, for people
+	Peer   string `json:"peer"`   // its peer ID
 	Dir    string `json:"dir"`    // directory of the IPFS node, for people
 	Start  string `json:"start"`  // random text that changes each time a node opens the folder
 }

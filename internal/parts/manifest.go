@@ -34,6 +34,12 @@ func newManifest(listed []Listing) (Part, error) {
 	return p, err
 }
 
+// IsManifest reports whether a block is that of a manifest.
+func IsManifest(block []byte) bool {
+	nd, err := merkledag.DecodeProtobuf(block)
+	return err == nil && string(nd.Data()) == marker+manifestLabel
+}
+
 // ReadManifest returns all parts of a split pin, the manifest last. The error is KindInvalid if
 // the pin has no manifest, or if the manifest does not fit it.
 func ReadManifest(ctx context.Context, dag ipld.NodeGetter, parent pinset.Pin) (listed []Listing, err error) {

@@ -1,0 +1,116 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/cluster/unlisted"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func unlistedCommand() *cli.Command {
+	list := shows(unlisted.List, printUnlisted)
+	return &cli.Command{
+		Name: "unlisted", Usage: "list, pin or delete data on this peer that has no pin",
+		Description: "If a disk comes from another computer, or the data directory was lost or restored,\n" +
+			"the disk can have data that no pin lists. pinfold keeps it until you decide.",
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() {
+				return commandMissing(c)
+			}
+			return list(c)
+		},
+		ArgsUsage: "[COMMAND]",
+		Subcommands: []*cli.Command{{
+			Name: "ls", Usage: "list the data", Action: list,
+		}, {
+			Name: "pin", Usage: "pin the data again", ArgsUsage: "[NAME or CID …]",
+			Description: "Without arguments, this pins everything except fragments.",
+			Action:      withPeer(pinUnlisted),
+		}, {
+			Name: "delete", Usage: "delete the data for good", ArgsUsage: "[NAME or CID …]",
+			Description: "Without arguments, this deletes everything that has no pin. It works only on the\npeer's computer.\n\nExample: pinfold unlisted delete holiday",
+			Flags:       []cli.Flag{&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "do not ask"}},
+			Action:      withPeer(deleteUnlisted),
+		}},
+	}
+}
+
+func printUnlisted(c *cli.Context, items []unlisted.Item) {
+	if len(items) == 0 {
+		fmt.Fprintln(c.App.Writer, "this peer has no unlisted data")
+		return
+	}
+	t := newTable(c, "SIZE", "NOTE", "NAME OR CID")
+	for _, it := range items {
+		t.Row(size(it.Size), unlistedNote(it), oneLine(cmp.Or(it.Name, it.CID)))
+	}
+	t.Flush()
+	fmt.Fprintf(c.App.Writer, "%s. To pin them again: pinfold unlisted pin\n", count(len(items), "item"))
+}
+
+func unlistedNote(it unlisted.Item) string {
+	switch {
+	case it.Pinned:
+		return "pinned again"
+	case it.Fragment:
+		return "fragment"
+	case it.Parts > 0:
+		return count(it.Parts, "part")
+	case it.Size == 0:
+		return "incomplete"
+	}
+	return ""
+}
+
+func pinUnlisted(c *cli.Context, running *client.Client) error {
+	r, err := client.Call(c.Context, running, unlisted.Pin, unlisted.Selection{Items: c.Args().Slice()})
+	if err != nil {
+		return err
+	}
+	return printResult(c, r, "pinned "+count(r.Items, "item")+unlistedLeft(r))
+}
+
+func unlistedLeft(r unlisted.Result) string {
+	if r.Left == 0 {
+		return ""
+	}
+	return fmt.Sprintf("\nstill unlisted: %d. To see them: pinfold unlisted", r.Left)
+}
+
+func deleteUnlisted(c *cli.Context, running *client.Client) error {
+	if !c.Bool("force") {
+		if agreed, err := agreeToDelete(c, running); err != nil || !agreed {
+			return err
+		}
+	}
+	r, err := client.Call(c.Context, running, unlisted.Delete, unlisted.Selection{Items: c.Args().Slice()})
+	if err != nil {
+		return err
+	}
+	return printResult(c, r, "deleted "+count(r.Items, "item")+unlistedLeft(r))
+}
+
+// agreeToDelete asks the user. A script must name the items, or use --force.
+func agreeToDelete(c *cli.Context, running *client.Client) (bool, error) {
+	ask := textAsker(c)
+	switch {
+	case ask == nil && c.Args().Present():
+		return true, nil
+	case ask == nil:
+		return false, pinset.Invalid("this data may be the last copy").WithHint("name the items, or delete all of them: pinfold unlisted delete --force")
+	case !c.Args().Present():
+		items, err := client.Get(c.Context, running, unlisted.List)
+		if err != nil {
+			return false, err
+		}
+		printUnlisted(c, items)
+		if len(items) == 0 {
+			return false, nil
+		}
+	}
+	return ask("This may be the last copy. To delete it for good, type yes", "no") == "yes", nil
+}

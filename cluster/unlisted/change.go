@@ -1,0 +1,151 @@
+package unlisted
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// ListUnlisted returns the unlisted data. It reads all of its blocks that have links.
+func (k *Keeper) ListUnlisted(ctx context.Context) ([]Item, error) {
+	done, err := k.takeTurn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	items, err := k.measured(ctx)
+	if err != nil {
+		return nil, err
+	}
+	k.report(items)
+	return append([]Item{}, items...), nil
+}
+
+// PinUnlisted adds pins for the selected items to the cluster. A split archive gets its old
+// options, and other items get those of the policy.
+func (k *Keeper) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
+	return k.change(ctx, s, func(it Item) bool { return !it.Pinned && !it.Fragment }, func(chosen, _ []Item) error {
+		var pins []pinset.Pin
+		seen := map[string]bool{}
+		for _, it := range chosen {
+			if p := pinAgain(it.pin); !seen[p.Key()] {
+				pins, seen[p.Key()] = append(pins, p), true
+			}
+		}
+		defer wait.Signal(k.changed)
+		return k.cfg.ChangePins(ctx, pins, func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
+			return pins[i], !exists || current.Mode > pins[i].Mode
+		})
+	})
+}
+
+// pinAgain returns a pin that does not expire, and that does not skip the trash like a new one.
+func pinAgain(p pinset.Pin) pinset.Pin {
+	p.ExpireAt = time.Time{}
+	if pinset.IsReservedOwner(p.Owner) { // the source that has made the pin may be gone
+		p.Owner = ""
+	}
+	return p.Adopted()
+}
+
+// DeleteUnlisted deletes the selected items. Call it only for the person at this computer.
+func (k *Keeper) DeleteUnlisted(ctx context.Context, s Selection) (Result, error) {
+	return k.change(ctx, s, func(it Item) bool { return !it.Pinned }, func(chosen, others []Item) error {
+		stays := map[root]bool{} // versions of an archive share parts
+		for _, it := range others {
+			for _, r := range it.roots {
+				stays[r] = true
+			}
+		}
+		cids := map[source][]cid.Cid{}
+		for _, it := range chosen {
+			for _, r := range it.roots {
+				if !stays[r] {
+					cids[r.source] = append(cids[r.source], r.cid)
+				}
+			}
+		}
+		return k.delete(ctx, cids, deletion.Decide(deletion.Facts{Claim: deletion.Unknown, Consent: true}))
+	})
+}
+
+func (k *Keeper) delete(ctx context.Context, cids map[source][]cid.Cid, why deletion.Verdict) error {
+	if len(cids) == 0 || !why.Allowed() {
+		return nil
+	}
+	if _, err := k.cfg.Tracker.DeleteUnlisted(ctx, cids[inLedger]); err != nil {
+		return err
+	}
+	for _, c := range cids[onNode] {
+		if err := k.cfg.Tracker.DeleteStray(ctx, c, why); err != nil {
+			return err
+		}
+	}
+	if k.cfg.Folder == nil {
+		return nil // a garbage collection on Kubo would also delete what its owner has not pinned
+	}
+	if err := k.cfg.Folder.ForgetFound(ctx, cids[onDisk]); err != nil {
+		return err
+	}
+	for _, err := range k.cfg.GC(ctx) {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// change passes the selected items and all others to do, and then updates the health finding.
+// Without a selection, it chooses the items for which usual returns true.
+func (k *Keeper) change(ctx context.Context, s Selection, usual func(Item) bool, do func(chosen, others []Item) error) (Result, error) {
+	done, err := k.takeTurn(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	defer done()
+	items, err := k.measured(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	chosen, others, err := s.divide(items, usual)
+	if err == nil {
+		err = do(chosen, others)
+	}
+	if err != nil {
+		return Result{}, err
+	}
+	k.report(others)
+	return Result{Items: len(chosen), Left: len(slices.DeleteFunc(others, func(it Item) bool { return it.Pinned }))}, nil
+}
+
+func (s Selection) divide(items []Item, usual func(Item) bool) (chosen, others []Item, err error) {
+	matched := map[string]bool{}
+	for _, text := range s.Items {
+		matched[text] = false
+	}
+	for _, it := range items {
+		isChosen := len(s.Items) == 0 && usual(it)
+		for _, text := range []string{it.CID, it.title()} {
+			if _, named := matched[text]; named {
+				isChosen, matched[text] = true, true
+			}
+		}
+		if isChosen {
+			chosen = append(chosen, it)
+		} else {
+			others = append(others, it)
+		}
+	}
+	for _, text := range s.Items {
+		if !matched[text] {
+			return nil, nil, pinset.NotFound("no unlisted item has the name or CID %q", text).WithHint("list them with: pinfold unlisted")
+		}
+	}
+	return chosen, others, nil
+}

@@ -1,0 +1,212 @@
+// Package unlisted looks after data on this peer that no pin of the cluster lists, although
+// nobody has removed it. That happens if the state, the ledger or the whole data directory is
+// lost, or comes from a backup. Such data stays until it is pinned again, or until the person at
+// this computer deletes it.
+//
+// The package also records what the block folder needs in order to be enough by itself: the names
+// of the pins, and the split archives.
+package unlisted
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/ipfs/go-cid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Code is the code of this package's health finding.
+const Code = "unlisted-data"
+
+const (
+	firstCheck  = time.Second // the time between two checks begins with this, and doubles
+	latestCheck = 10 * time.Minute
+	restFactor  = 20 // a loop rests this many times as long as it has worked
+	namedItems  = 8  // number of items that the health finding names
+)
+
+// Config contains the parts of the program that a Keeper uses.
+type Config struct {
+	State   State
+	Feed    Feed
+	Tracker Tracker
+	Node    Node
+	Folder  Folder // nil unless the IPFS node is the embedded one
+	Dir     string // folder in which the split archives are recorded
+	Log     *slog.Logger
+
+	// Archives returns the split pins.
+	Archives func(context.Context) ([]pinset.Pin, map[string][]cid.Cid, error)
+	// ChangePins is Cluster.ChangePins.
+	ChangePins func(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
+	// GC collects garbage on the IPFS node.
+	GC func(context.Context) iter.Seq2[cid.Cid, error]
+}
+
+// State is the replicated pinset.
+type State interface {
+	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+}
+
+// Feed reports changes of the pinset.
+type Feed interface {
+	Next(ctx context.Context) (pinset.Changes, error)
+}
+
+// Tracker knows which copies this peer keeps. See tracker.Tracker.
+type Tracker interface {
+	Unlisted(ctx context.Context) ([]pinset.Unlisted, error)
+	DeleteUnlisted(ctx context.Context, cids []cid.Cid) (pinset.Amount, error)
+	Strays(ctx context.Context) ([]pinset.Unlisted, error)
+	DeleteStray(ctx context.Context, c cid.Cid, why deletion.Verdict) error
+	Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held bool, err error)
+}
+
+// Node is the IPFS node.
+type Node interface {
+	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
+	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
+}
+
+// Folder is the block folder of the embedded node. See ipfsnode.Node.
+type Folder interface {
+	Found(ctx context.Context) iter.Seq2[pinset.NodePin, error]
+	ForgetFound(ctx context.Context, roots []cid.Cid) error
+	Label(ctx context.Context, names map[cid.Cid]string) error
+	LabelOf(c cid.Cid) string
+}
+
+// Keeper finds unlisted data, and pins or deletes it on request. It is safe for concurrent use.
+type Keeper struct {
+	cfg     Config
+	changed chan struct{} // receives a signal when the pinset has changed
+	turn    chan struct{} // held while the data is listed, pinned or deleted
+
+	mu       sync.Mutex
+	last     map[string]bool // CIDs of the items that the last check has found
+	findings []health.Finding
+}
+
+// New returns a Keeper. Call Run, which keeps the health finding and the records up to date.
+func New(cfg Config) *Keeper {
+	return &Keeper{cfg: cfg, changed: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+}
+
+// Run works until ctx ends.
+func (k *Keeper) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return k.keepRecording(ctx) })
+	g.Go(func() error { return k.keepChecking(ctx) })
+	return g.Wait()
+}
+
+// keepChecking looks often after the start, when the node and the tracker find unlisted data.
+// While there is some, it also looks after each change of the pinset.
+func (k *Keeper) keepChecking(ctx context.Context) error {
+	for interval := firstCheck; ; interval = min(2*interval, latestCheck) {
+		began := time.Now()
+		found, isNew, err := k.check(ctx)
+		if err != nil && ctx.Err() == nil {
+			k.cfg.Log.Debug("cannot look for unlisted data, will retry", "err", err)
+		}
+		if err := wait.Sleep(ctx, max(firstCheck, restFactor*time.Since(began))); err != nil {
+			return err
+		}
+		if isNew {
+			interval = firstCheck
+		}
+		var changed <-chan struct{}
+		if found {
+			changed = k.changed
+		}
+		select {
+		case <-changed:
+			interval = firstCheck // the tracker needs a moment for the change
+		case <-time.After(interval):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (k *Keeper) check(ctx context.Context) (found, isNew bool, err error) {
+	done, err := k.takeTurn(ctx)
+	if err != nil {
+		return false, false, err
+	}
+	defer done()
+	items, err := k.items(ctx)
+	if err != nil {
+		return false, false, err
+	}
+	return len(items) > 0, k.report(items), nil
+}
+
+func (k *Keeper) takeTurn(ctx context.Context) (done func(), err error) {
+	select {
+	case k.turn <- struct{}{}:
+		return func() { <-k.turn }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// report updates the health finding. An item counts only when it is found a second time, because
+// a running add has its pin on the node a moment before the ledger knows it. isNew tells whether
+// an item was found for the first time.
+func (k *Keeper) report(items []Item) (isNew bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var titles []string
+	now := map[string]bool{}
+	for _, it := range items {
+		now[it.CID] = true
+		switch {
+		case !k.last[it.CID]:
+			isNew = true
+		case !it.Pinned:
+			titles = append(titles, it.title())
+		}
+	}
+	since := time.Now()
+	if len(k.findings) > 0 {
+		since = k.findings[0].Since
+	}
+	k.last, k.findings = now, nil
+	if len(titles) > 0 {
+		k.findings = []health.Finding{finding(titles, since)}
+	}
+	return isNew
+}
+
+func finding(titles []string, since time.Time) health.Finding {
+	names := strings.Join(titles[:min(len(titles), namedItems)], ", ")
+	if more := len(titles) - namedItems; more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	return health.Finding{
+		Code: Code, Severity: health.Warning, Since: since,
+		Title:  fmt.Sprintf("this computer has %s that the list of pins does not have", english.Plural(len(titles), "item", "")),
+		Detail: names,
+		Advice: "pinfold keeps this data until you decide.\nTo see it: pinfold unlisted\nTo pin it again: pinfold unlisted pin\nTo delete it: pinfold unlisted delete",
+	}
+}
+
+// Health returns a finding while there is unlisted data.
+func (k *Keeper) Health() []health.Finding {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.findings
+}

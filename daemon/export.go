@@ -1,0 +1,43 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"log/slog"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Export yields the lines of an export of a peer that is not running. It needs neither the
+// network nor the IPFS node.
+func (d Dir) Export(ctx context.Context) iter.Seq2[[]byte, error] {
+	return api.ExportLines(func(writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
+		clusters, _, err := d.readClusters()
+		if err != nil {
+			return e, nil, d.writeError("read", err)
+		}
+		if len(clusters) != 1 || !exists(clusters[0].path("state")) || !exists(d.key()) {
+			return e, nil, pinset.NotFound("there is no peer with a list of pins in %s", d).
+				WithHint("name its data directory with --dir. To save the files from its disk: pinfold get --all --disk DIR -o OUT")
+		}
+		lock, err := d.lock()
+		if err != nil {
+			return e, nil, err
+		}
+		defer lock.Unlock()
+		key, err := d.loadKey()
+		if err != nil {
+			return e, nil, err
+		}
+		state, err := clusters[0].openState(ctx, slog.New(slog.DiscardHandler))
+		if err != nil {
+			return e, nil, err
+		}
+		e, signature, err = cluster.ExportState(ctx, state, key, time.Now(), writeHeader, writePin)
+		return e, signature, errors.Join(err, state.Close())
+	})
+}

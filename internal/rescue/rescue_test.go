@@ -1,0 +1,160 @@
+package rescue
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/ipfs/boxo/datastore/dshelp"
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	flatfs "github.com/ipfs/go-ds-flatfs"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/internal/blockdir"
+	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func blockFile(dir string, c cid.Cid) string {
+	key := dshelp.MultihashToDsKey(c.Hash()).BaseNamespace()
+	return filepath.Join(dir, flatfs.NextToLast(2).Func()(key), key+blockSuffix)
+}
+
+func put(t *testing.T, dir string, c cid.Cid, data []byte) {
+	t.Helper()
+	check(t, os.MkdirAll(filepath.Dir(blockFile(dir, c)), 0o700))
+	check(t, os.WriteFile(blockFile(dir, c), data, 0o400))
+}
+
+var names = []string{"a", "b", "c", "d"}
+
+func content(name string) []byte {
+	data := make([]byte, 300_000)
+	_, _ = rand.NewChaCha8([32]byte{name[0]}).Read(data)
+	return data
+}
+
+// importFolder passes the blocks of a folder with a file for each name to add.
+func importFolder(t *testing.T, add func(ipld.Node) error) cid.Cid {
+	t.Helper()
+	entries := map[string]files.Node{}
+	for _, name := range names {
+		entries[name] = files.NewBytesFile(content(name))
+	}
+	im, err := unixfs.NewImporter(pinset.AddOptions{}, func(pinset.Added) error { return nil })
+	check(t, err)
+	root, err := im.Import(t.Context(), unixfs.NewSink(add), "photos", files.NewMapDirectory(entries))
+	check(t, err)
+	return root.CID
+}
+
+func scan(t *testing.T, dirs ...string) *Disks {
+	t.Helper()
+	d, err := Open(dirs)
+	check(t, err)
+	check(t, d.Scan(t.Context(), func(int) {}))
+	return d
+}
+
+// readable counts the files of the folder that the disks yield.
+func readable(t *testing.T, d *Disks, root cid.Cid) (n int) {
+	t.Helper()
+	for _, name := range names {
+		var got []byte
+		f, err := unixfs.Open(t.Context(), d.DAG(), root.String()+"/"+name)
+		if err == nil {
+			got, err = io.ReadAll(files.ToFile(f))
+		}
+		switch {
+		case errors.Is(err, pinset.ErrMissing):
+		case err != nil || !bytes.Equal(got, content(name)):
+			t.Errorf("%s: wrong data, %v", name, err)
+		default:
+			n++
+		}
+	}
+	return n
+}
+
+func wantItem(t *testing.T, d *Disks, root cid.Cid, name string) {
+	t.Helper()
+	if items := d.Items(); len(items) != 1 || items[0].CID != root || items[0].Name != name {
+		t.Errorf("items %v, want only %s with the name %q", items, root, name)
+	}
+}
+
+func TestRootsAreFoundWithAndWithoutAList(t *testing.T) {
+	dir := t.TempDir()
+	root := importFolder(t, func(nd ipld.Node) error { put(t, dir, nd.Cid(), nd.RawData()); return nil })
+	wantItem(t, scan(t, dir), root, "")
+	check(t, os.WriteFile(filepath.Join(dir, blockdir.ListFile), []byte("damaged\n"), 0o600))
+	check(t, blockdir.AppendLine(dir, blockdir.Line{CID: root, Name: "pinfold:0123456789abcdef my photos"}))
+	wantItem(t, scan(t, dir), root, "my photos")
+
+	check(t, os.Remove(blockFile(dir, root)))
+	if items := scan(t, dir).Items(); len(items) != 1+len(names) {
+		t.Errorf("without the folder's block: items %v, want the folder and each file", items)
+	}
+}
+
+func TestDamagedBlockComesFromAnotherDisk(t *testing.T) {
+	bad, good := t.TempDir(), t.TempDir()
+	root := importFolder(t, func(nd ipld.Node) error {
+		put(t, bad, nd.Cid(), nd.RawData()[1:])
+		put(t, good, nd.Cid(), nd.RawData())
+		return nil
+	})
+	if n := readable(t, scan(t, bad, good), root); n != len(names) {
+		t.Errorf("read %d files", n)
+	}
+	if n := readable(t, scan(t, bad), root); n != 0 {
+		t.Errorf("read %d files from damaged blocks", n)
+	}
+}
+
+func TestParityReplacesAMissingDisk(t *testing.T) {
+	disks := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	cutter := parts.NewCutter(pinset.Pin{Scale: 8, Raid: 2<<8 | 1}, func(made []parts.Part) error {
+		for _, p := range made {
+			for i, dir := range disks {
+				if p.Index || int(p.Shard) == i+1 {
+					for _, e := range append(slices.Clone(p.Entries), parts.Entry{CID: p.CID, Data: p.Block}) {
+						_ = os.Remove(blockFile(dir, e.CID))
+						put(t, dir, e.CID, e.Data)
+					}
+				}
+			}
+		}
+		return nil
+	})
+	root := importFolder(t, cutter.Add)
+	_, err := cutter.Finish()
+	check(t, err)
+	for lost := range disks {
+		d := scan(t, slices.Delete(slices.Clone(disks), lost, lost+1)...)
+		wantItem(t, d, root, "")
+		if n := readable(t, d, root); n != len(names) {
+			t.Errorf("without disk %d: read %d files", lost, n)
+		}
+	}
+	check(t, blockdir.WriteArchives(disks[2], []pinset.Pin{{CID: root, Name: "photos", Split: true}}))
+	d := scan(t, disks[2])
+	wantItem(t, d, root, "photos")
+	if n := readable(t, d, root); n != 0 {
+		t.Errorf("read %d files from parity alone", n)
+	}
+}

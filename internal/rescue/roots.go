@@ -1,0 +1,172 @@
+package rescue
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	ft "github.com/ipfs/boxo/ipld/unixfs"
+	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/internal/blockdir"
+	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// graph contains what Scan has learnt about the blocks. The keys are their hashes.
+type graph struct {
+	mu     sync.Mutex
+	blocks map[string]*block
+	linked map[string]bool // blocks that are no roots: those below others, parity, and the pages of manifests
+}
+
+type block struct {
+	cid    cid.Cid // undefined if no disk has the block intact
+	links  []string
+	size   uint64 // size of the DAG in bytes, as the block declares it
+	isDir  bool
+	isPart bool
+}
+
+// Scan reads all blocks once, to find the roots and the parity. It passes the size of each block
+// to progress, one call at a time.
+func (d *Disks) Scan(ctx context.Context, progress func(bytes int)) error {
+	d.graph.blocks, d.graph.linked = map[string]*block{}, map[string]bool{}
+	d.stripes.init()
+	var reads errgroup.Group
+	reads.SetLimit(parallelReads)
+	for _, f := range d.folders {
+		for hash := range f.hashes() {
+			if ctx.Err() != nil {
+				break
+			}
+			if d.graph.blocks[string(hash)] != nil {
+				continue
+			}
+			b := new(block)
+			d.graph.blocks[string(hash)] = b
+			reads.Go(func() error { d.scanBlock(hash, b, progress); return nil })
+		}
+	}
+	_ = reads.Wait()
+	return ctx.Err()
+}
+
+func (d *Disks) scanBlock(hash multihash.Multihash, b *block, progress func(bytes int)) {
+	data, found := d.stored(hash)
+	if !found {
+		return
+	}
+	c, links := blockdir.Identify(hash, data)
+	_, isPart := parts.LinksOf(data)
+	*b = block{cid: c, size: uint64(len(data)), isDir: isDir(c, data), isPart: isPart}
+	for _, l := range links {
+		b.links, b.size = append(b.links, string(l.Cid.Hash())), b.size+l.Size
+	}
+	shard, err := parts.DecodeShard(data)
+	isShard := err == nil
+	d.graph.mu.Lock()
+	defer d.graph.mu.Unlock()
+	progress(len(data))
+	if isShard {
+		d.stripes.add(&shard)
+	}
+	if !isPart || isShard && isParity(&shard) || parts.IsManifest(data) { // other parts also link to roots
+		for _, l := range b.links {
+			d.graph.linked[l] = true
+		}
+	}
+}
+
+func isDir(c cid.Cid, data []byte) bool {
+	if c.Type() != cid.DagProtobuf {
+		return false
+	}
+	nd, err := merkledag.DecodeProtobuf(data)
+	if err != nil {
+		return false
+	}
+	fsn, err := ft.FSNodeFromBytes(nd.Data())
+	return err == nil && fsn.IsDir()
+}
+
+// Items returns what to save: first the pins and archives that the folders list, and then the
+// roots of all other files, which usually have no name. Call Scan first.
+func (d *Disks) Items() (items []pinset.Pin) {
+	listed, formerNames := d.listed()
+	reached, have := map[string]bool{}, map[string]bool{}
+	for _, p := range listed {
+		hash := string(p.CID.Hash())
+		if b := d.graph.blocks[hash]; have[hash] || b != nil && b.isPart {
+			continue
+		}
+		have[hash] = true
+		d.graph.reach(hash, reached)
+		items = append(items, p)
+	}
+	for _, b := range d.graph.roots() {
+		if hash := string(b.cid.Hash()); d.graph.reach(hash, reached) {
+			items = append(items, pinset.Pin{CID: b.cid, Name: formerNames[hash]})
+		}
+	}
+	return items
+}
+
+// listed returns the pins in the lists of all folders, and the archives whose root is there. It
+// also returns the names of removed pins by their hashes. Damaged lists cost only names.
+func (d *Disks) listed() (listed []pinset.Pin, formerNames map[string]string) {
+	formerNames = map[string]string{}
+	for _, f := range d.folders {
+		archives, _ := blockdir.ReadArchives(f.dir)
+		archives = slices.DeleteFunc(archives, func(p pinset.Pin) bool { return d.graph.blocks[string(p.CID.Hash())] == nil })
+		pins := map[cid.Cid]pinset.Pin{}
+		_ = blockdir.ReadList(f.dir, func(l blockdir.Line) {
+			name, isPinfolds := pinset.NameInCluster(l.Name)
+			delete(pins, l.CID)
+			if isPinfolds && l.Mode == pinset.Recursive {
+				pins[l.CID], formerNames[string(l.CID.Hash())] = pinset.Pin{CID: l.CID, Name: name}, name
+			}
+		})
+		byCID := func(a, b pinset.Pin) int { return pinset.CompareCIDs(a.CID, b.CID) }
+		listed = slices.Concat(listed, archives, slices.SortedFunc(maps.Values(pins), byCID))
+	}
+	return slices.DeleteFunc(listed, func(p pinset.Pin) bool { return !isFileCID(p.CID) }), formerNames
+}
+
+// isFileCID reports whether a CID can be that of a file or a directory.
+func isFileCID(c cid.Cid) bool { return c.Type() == cid.Raw || c.Type() == cid.DagProtobuf }
+
+// roots returns the files and directories that are in no other one, the largest first.
+func (g *graph) roots() (roots []*block) {
+	for hash, b := range g.blocks {
+		if b.cid.Defined() && !b.isPart && !g.linked[hash] && isFileCID(b.cid) {
+			roots = append(roots, b)
+		}
+	}
+	slices.SortFunc(roots, func(a, b *block) int { return cmp.Or(cmp.Compare(b.size, a.size), pinset.CompareCIDs(a.cid, b.cid)) })
+	return roots
+}
+
+// reach adds the blocks of a DAG to reached. It reports whether a file was among the new ones:
+// adding a folder leaves earlier states of it on the disk, which contain nothing new.
+func (g *graph) reach(root string, reached map[string]bool) (hasNewFile bool) {
+	for todo := []string{root}; len(todo) > 0; {
+		hash := todo[len(todo)-1]
+		todo = todo[:len(todo)-1]
+		if reached[hash] {
+			continue
+		}
+		reached[hash] = true
+		b := g.blocks[hash]
+		hasNewFile = hasNewFile || b == nil || !b.isDir // parity may bring back a missing block
+		if b != nil {
+			todo = append(todo, b.links...)
+		}
+	}
+	return hasNewFile
+}

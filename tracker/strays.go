@@ -1,0 +1,137 @@
+package tracker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
+)
+
+// A stray is a pin on the IPFS node that has this peer's name, but is in none of its ledgers,
+// because the ledger was lost or comes from a backup. The tracker never removes it by itself.
+
+// Strays returns the items that have a stray pin. It reads all pins of the node.
+func (t *Tracker) Strays(ctx context.Context) (strays []pinset.Unlisted, err error) {
+	for pin, err := range t.deps.Node.Pins(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if _, _, isGuard := t.guarded(pin); isGuard || !t.prefix.Matches(pin.Name) {
+			continue
+		}
+		c := t.unwrap(pin.CID)
+		known, err := t.isInLedger(ctx, pinset.V1(c), pin.Name)
+		if err != nil {
+			return nil, err
+		}
+		if !known {
+			strays = append(strays, pinset.Unlisted{CID: c, Mode: pin.Mode, Name: t.prefix.ClusterName(pin.Name)})
+		}
+	}
+	return strays, nil
+}
+
+// unwrap returns the item that one of this peer's wrappers holds. It returns other CIDs as they are.
+func (t *Tracker) unwrap(c cid.Cid) cid.Cid {
+	hash, err := multihash.Decode(c.Hash())
+	if err != nil || hash.Code != multihash.IDENTITY {
+		return c
+	}
+	nd, err := unixfs.DecodeNode(c, hash.Digest)
+	if err != nil || len(nd.Links()) != 1 || t.prefix.Wrapper(nd.Links()[0].Cid, wholeDAG) != c {
+		return c
+	}
+	return nd.Links()[0].Cid
+}
+
+// isInLedger reports whether this cluster or a former one knows the pin of an item with this name.
+func (t *Tracker) isInLedger(ctx context.Context, k cid.Cid, name string) (bool, error) {
+	e, err := t.ledger.Get(ctx, k)
+	if err != nil || e.Name == name || t.isImporting(k) {
+		return true, err
+	}
+	others, err := t.ledger.Others(ctx, k)
+	return slices.ContainsFunc(others, func(o entry) bool { return o.Name == name }), err
+}
+
+// findStray returns the stray pin of the inspected item, and an entry that describes it.
+func (t *Tracker) findStray(ctx context.Context, g *inspection, c cid.Cid) (pin pinset.NodePin, e entry, found bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for _, wrapped := range []bool{false, true} {
+		e = entry{V0: c.Version() == 0, Wrapped: wrapped}
+		pin, err = t.findPin(ctx, g.cid, e)
+		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
+			return pin, e, false, err
+		}
+		if err == nil && t.prefix.Matches(pin.Name) {
+			known, err := t.isInLedger(ctx, g.cid, pin.Name)
+			return pin, e, !known, err
+		}
+	}
+	return pin, e, false, nil
+}
+
+// DeleteStray removes the stray pin of an item, if it has one. why is the result of deletion.Decide.
+func (t *Tracker) DeleteStray(ctx context.Context, c cid.Cid, why deletion.Verdict) error {
+	return t.pinLocalData(ctx, c, func(g *inspection) error {
+		pin, e, found, err := t.findStray(ctx, g, c)
+		if err != nil || !found {
+			return err
+		}
+		return t.unpinOnNode(ctx, g.cid, e, pin.Mode, why)
+	})
+}
+
+// Claim makes a copy of data that is already on the IPFS node, with a stray pin or with none. The
+// copy stays until enough members hold the item, even if it is not assigned here. held is false
+// if the pinset has no pin of the item, or if the data is incomplete or does not fit.
+func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held bool, err error) {
+	call, cancel := context.WithTimeout(ctx, measureTime)
+	defer cancel()
+	size, err := t.deps.Node.DAGSize(call, c, mode)
+	if err != nil {
+		return false, pinset.Wrap(pinset.KindOf(err), err, "measure %s", c)
+	}
+	x := ledger.ExtentOf(mode)
+	err = t.pinLocalData(ctx, c, func(g *inspection) error {
+		if err := t.askState(ctx, g); err != nil || pinnedExtent(g.pins) < x {
+			return err
+		}
+		if g.stored.Placed == nothing && t.fitsStored(ctx, g.stored, size.Bytes) {
+			if err := t.claim(ctx, g, c, x, size.Bytes); err != nil {
+				return err
+			}
+		}
+		held = g.stored.Placed >= x && g.stored.FirstSeen > 0 // otherwise, the copy would not go into the trash
+		return nil
+	})
+	return held, err
+}
+
+func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x extent, size uint64) error {
+	stray, as, isStray, err := t.findStray(ctx, g, c)
+	if err != nil || isStray && ledger.ExtentOf(stray.Mode) != x {
+		return err
+	}
+	e := &g.entry
+	if isStray {
+		e.Name, e.V0, e.Wrapped = stray.Name, as.V0, as.Wrapped
+	} else if _, err := t.deps.Node.PinOf(ctx, c); err == nil || pinset.KindOf(err) != pinset.KindNotFound {
+		return err // the pin is somebody else's, or a worker is about to record it
+	} else {
+		e.Name, e.V0 = g.assigned.name, c.Version() == 0
+	}
+	e.External, e.ExternalName = nothing, ""
+	e.SetState(pinset.StatusQueued, time.Now())
+	recordAssignment(e, g.assigned, len(g.pins))
+	t.notePins(ctx, e, g.view, g.pins)
+	return t.pinAs(ctx, g, x, size, !isStray)
+}

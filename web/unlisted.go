@@ -1,0 +1,45 @@
+package web
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/pinfold/pinfold/cluster/unlisted"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/health"
+)
+
+// unlistedData returns the finding about data that no pin lists, or nil.
+func (v *view) unlistedData() *health.Finding {
+	i := slices.IndexFunc(v.Findings, func(f health.Finding) bool { return f.Code == unlisted.Code })
+	if i < 0 {
+		return nil
+	}
+	found := v.Findings[i]
+	return &found
+}
+
+func (s *Server) pinUnlisted(r *http.Request) (*notice, error) {
+	done, err := client.Call(r.Context(), s.API, unlisted.Pin, unlisted.Selection{})
+	if err != nil {
+		return nil, err
+	}
+	text := "Added " + english.Plural(done.Items, "item", "") + " again"
+	if done.Left > 0 {
+		text += ". The rest are only fragments of files or archives"
+	}
+	return &notice{Text: text}, nil
+}
+
+func (s *Server) deleteUnlisted(r *http.Request) (*notice, error) {
+	if isRemote(r) {
+		return nil, errRemote()
+	}
+	done, err := client.Call(r.Context(), s.API, unlisted.Delete, unlisted.Selection{})
+	if err != nil {
+		return nil, err
+	}
+	return &notice{Text: "Deleted " + english.Plural(done.Items, "item", "")}, nil
+}
