@@ -48,7 +48,7 @@ func (d *Daemon) collectGarbage() func(context.Context) error {
 		return nil
 	}
 	return func(ctx context.Context) error {
-		for _, err := range d.node.GC(ctx) {
+		for _, err := range d.repair.GC(ctx) {
 			if err != nil {
 				return err
 			}
@@ -149,6 +149,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		Allowed: func(id peer.ID) bool { // members' IPFS nodes get blocks even if Public returns false
 			return d.ready.Load() && slices.ContainsFunc(d.state.Authority().Members(), func(m identity.Record) bool { return m.IPFSPeer == id })
 		},
+		BlockLost: d.readFailed,
 		PinsLost: func() {
 			if d.ready.Load() {
 				_ = d.tracker.RecoverAll(context.Background()) // fetches the lost pins again; never returns an error

@@ -34,6 +34,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/ipfsnode"
 	"github.com/pinfold/pinfold/metrics"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker"
@@ -94,6 +95,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	d.fetcher = fetch.New(ms, fetch.Config{
 		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
 		Open: d.servesStrangers, SendLimit: d.node.sendLimit(),
+		ReadFailed: d.readFailed,
 		Suspect: func(ctx context.Context, root cid.Cid) {
 			if d.ready.Load() {
 				d.repair.Suspect(ctx, root)
@@ -131,20 +133,30 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	return nil
 }
 
+// readFailed has the copies checked, because the IPFS node cannot read a block that it has.
+func (d *Daemon) readFailed(block cid.Cid) {
+	if d.ready.Load() {
+		d.repair.ReadFailed(block)
+	}
+}
+
 // openRepair creates d.repair, through which the tracker sees the IPFS node.
 func (d *Daemon) openRepair(ctx context.Context) (err error) {
 	cfg := repair.Config{
 		Node: d.node, Store: d.store, Log: d.log, Pins: d.timed.Pins, Block: d.fetcher.Blocks().Get,
-		Recover: func(ctx context.Context, c cid.Cid) error { return d.tracker.Recover(ctx, c) },
-		Local: func(ctx context.Context, c cid.Cid) (pinset.Local, error) {
-			if d.node.link != nil || d.node.service { // the data is on other machines, which check it themselves
-				return pinset.Local{}, nil
-			}
-			return d.tracker.Local(ctx, c)
-		},
+		Recover:     func(ctx context.Context, c cid.Cid) error { return d.tracker.Recover(ctx, c) },
+		Local:       func(ctx context.Context, c cid.Cid) (pinset.Local, error) { return d.tracker.Local(ctx, c) },
+		Remote:      d.node.link != nil || d.node.service,
+		DiskChanged: func(ctx context.Context) { _ = d.tracker.RecoverAll(ctx) }, // never returns an error
 	}
-	if kubo, ok := d.node.Node.(*ipfsclient.Client); ok {
-		cfg.DropDamaged = kubo.DropDamaged
+	if node, ok := d.node.Node.(interface{ DropDamaged(context.Context) error }); ok {
+		cfg.DropDamaged = node.DropDamaged
+	}
+	switch node := d.node.Node.(type) {
+	case *ipfsclient.Client:
+		cfg.DropReference = node.DropReference
+	case *ipfsnode.Node:
+		cfg.CheckDisk = node.CheckDisk
 	}
 	d.repair, err = repair.New(ctx, cfg)
 	return err
@@ -173,6 +185,8 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		Restored:       d.repair.CheckSoon,
 		Keep:           d.keep(),
 		AwaitsParts:    func(ctx context.Context) bool { return d.status.AwaitsParts(ctx) },
+		Readable:       d.repair.Readable,
+		DiskError:      d.repair.DiskError,
 		SweepInterval:  time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID, KeepsUnpinned: !d.node.embedded && d.node.link == nil && !d.node.service, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -70,16 +71,29 @@ func (c *call) writeError(err error) {
 // abort reports an error that occurred after the response had begun, in a trailer. The client
 // of ipfs-cluster ignores trailers, so abort closes its connection instead.
 func (c *call) abort(message string) {
-	if c.cmd != nil && readsData(c.cmd.name) && c.request.Context().Err() == nil { // the node may have lost a block
-		for _, arg := range c.args {
-			c.s.deps.Cluster.Suspect(c.request.Context(), arg)
-		}
-	}
+	c.suspect()
 	if strings.HasPrefix(c.request.UserAgent(), "Go-http-client") {
 		c.s.log.Debug("response aborted", "path", c.request.URL.Path, "err", message)
 		panic(http.ErrAbortHandler)
 	}
 	c.header().Set(errorTrailer, strings.NewReplacer("\n", " ", "\r", " ").Replace(message))
+}
+
+// suspect has the copies checked that a failed command has read, because the node may have lost a block.
+func (c *call) suspect() {
+	if c.cmd == nil || !readsData(c.cmd.name) || c.request.Context().Err() != nil {
+		return
+	}
+	for _, arg := range c.args {
+		c.s.deps.Cluster.Suspect(c.request.Context(), arg)
+	}
+}
+
+// isReadError reports whether a message of Kubo comes from a block that it cannot read, and not
+// from a mistake in the request. It looks for the names of files, and for Kubo's own checks.
+func isReadError(message string) bool {
+	signs := []string{"input/output error", "no such file or directory", "permission denied", ".data: ", "different hash", "did not match"}
+	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(message, sign) })
 }
 
 // begin sends the status and the headers that all of Kubo's responses have.

@@ -50,6 +50,16 @@ func (e *RPCError) Error() string {
 	return e.Command + ": " + e.Message
 }
 
+// IsLost reports whether the error of a node's LocalBlock says that the block is missing, damaged
+// or unreadable. That is every error, unless the node has not answered or not tried to read.
+func IsLost(err error) bool {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return false
+	}
+	kind := pinset.KindOf(err)
+	return kind == pinset.KindNotFound || kind == pinset.KindInternal || errors.Is(err, pinset.ErrReadOnly)
+}
+
 func isKuboError(err error) bool {
 	var rpc *RPCError
 	return errors.As(err, &rpc)

@@ -106,8 +106,8 @@ type Storage interface {
 	// 1 with codec raw.
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]
 
-	// Verify yields the CIDs of all blocks whose data no longer matches their hash. The
-	// embedded node also deletes these blocks, so that they are fetched again.
+	// Verify yields the CIDs of all blocks that cannot be read, or whose data no longer
+	// matches their hash. The embedded node then counts them as missing, and fetches them again.
 	Verify(ctx context.Context) iter.Seq2[cid.Cid, error]
 }
 

@@ -84,11 +84,21 @@ func (c *Client) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	}
 }
 
-// DropDamaged makes Kubo delete the blocks whose data does not match their hash, so that it can
+// DropDamaged makes Kubo delete the blocks that are damaged or unreadable, so that it can
 // fetch them again. Kubo reads all its blocks for that, and changes no pin.
 func (c *Client) DropDamaged(ctx context.Context) error {
 	if err := c.verify(ctx, args("drop", "true"), func(cid.Cid) bool { return true }); err != nil {
 		return fmt.Errorf("delete damaged blocks: %w", err)
+	}
+	return nil
+}
+
+// DropReference makes Kubo forget a block that was added with --nocopy, if its file was moved or
+// changed. Kubo can then fetch the block. It does not touch the file, and changes no pin.
+func (c *Client) DropReference(ctx context.Context, k cid.Cid) error {
+	q := args("arg", k.String(), "remove-bad-blocks", "true")
+	if err := c.call(ctx, request{command: "filestore/verify", args: q, idle: c.cfg.IdleTimeout}, &struct{}{}); err != nil {
+		return onCID("forget the file of block", k, err)
 	}
 	return nil
 }

@@ -136,7 +136,7 @@ func (n *Node) mark(ctx context.Context, root cid.Cid, add func(cid.Cid) (isNew 
 			return nil, nil
 		}
 		links, _, err := n.localLinks(ctx, l.CID)
-		if ignoreMissing && ipld.IsNotFound(err) {
+		if ignoreMissing && ipld.IsNotFound(err) && !errors.Is(err, store.ErrUnreadable) {
 			err = nil
 		}
 		return links, err

@@ -17,6 +17,7 @@ import (
 	"github.com/ipfs/boxo/namesys"
 	"github.com/ipfs/boxo/routing/offline"
 	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	dssync "github.com/ipfs/go-datastore/sync"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -50,6 +51,7 @@ type Config struct {
 	Isolated   bool                  // have connections only with peers that Allowed accepts; Bootstrap must be empty
 	Agent      string                // libp2p agent version that other nodes see
 	PortMap    bool                  // ask the router to forward the node's ports, so that nodes on the Internet can connect
+	BlockLost  func(cid.Cid)         // called when a block is damaged or unreadable; must return quickly; may be nil
 	PinsLost   func()                // called when pins have lost blocks, so that the caller can pin them again
 	Log        *slog.Logger
 }
@@ -174,7 +176,7 @@ func (n *Node) Close() error {
 // Run does the node's background work until ctx ends: it checks the blocks, and collects
 // garbage when the disk is nearly full. It continues if the disk is full or read-only.
 func (n *Node) Run(ctx context.Context) error {
-	if err := n.store.Recover(ctx); err != nil && ctx.Err() == nil {
+	if err := n.store.Recover(ctx); err != nil && ctx.Err() == nil && !store.IsDiskError(err) {
 		return err
 	}
 	var wg sync.WaitGroup
@@ -214,6 +216,18 @@ func (n *Node) Run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// CheckDisk returns pinset.ErrDiskAway if the disk with the blocks was unmounted or has failed,
+// or if another disk has taken its place.
+func (n *Node) CheckDisk() error {
+	if err := n.store.CheckDisk(); err != nil {
+		return err
+	}
+	if err := n.CheckMark(); err != nil {
+		return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).WithHint("%s", pinset.HintOf(err))
+	}
+	return nil
 }
 
 func (n *Node) Sync(context.Context) error { return n.store.Flush() }

@@ -262,6 +262,9 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	f := dagFetch{node: n, root: c, opts: opts, session: session, exchange: n.swarm.fetcher.NewSession(ctx)}
+	if old, err := n.PinOf(ctx, c); err == nil {
+		f.readAll = old.Incomplete
+	}
 	err = ipfsclient.Walk(ctx, c, maxParallelFetches, session.Protect, f.visit)
 	if err == nil {
 		err = ctx.Err() // Walk can succeed although the context has ended
@@ -294,6 +297,7 @@ type dagFetch struct {
 	opts     pinset.PinOptions
 	session  *store.Session
 	exchange exchange.Fetcher
+	readAll  bool // the pin has lost blocks, so a block on disk counts only if it can be read
 
 	total atomic.Uint64 // total size of all blocks so far, including those that were already on disk, in bytes
 
@@ -304,6 +308,9 @@ type dagFetch struct {
 
 // visit returns the links in a block. It fetches a missing block.
 func (f *dagFetch) visit(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+	if f.readAll && l.CID.Type() == cid.Raw {
+		_, _ = f.node.store.Get(ctx, l.CID) // after an error, localLinks reports the block as missing
+	}
 	links, size, err := f.node.localLinks(ctx, l.CID)
 	fetched := uint64(0)
 	if ipld.IsNotFound(err) {

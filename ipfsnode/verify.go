@@ -21,7 +21,7 @@ import (
 // damage contains what the node has found out about damaged blocks since it started.
 type damage struct {
 	mu     sync.Mutex
-	blocks int       // number of damaged blocks that were found and deleted
+	blocks int       // number of damaged or unreadable blocks that were found
 	since  time.Time // time at which the first damaged block was found
 }
 
@@ -32,7 +32,11 @@ var uncheckedKey = []byte("unchecked")
 // recordDamage counts a damaged block, and makes checkPins look for pins that have lost
 // it.
 func (n *Node) recordDamage(h multihash.Multihash) error {
-	n.cfg.Log.Warn("deleting a damaged block: its data does not match its hash", "cid", cid.NewCidV1(cid.Raw, h))
+	c := cid.NewCidV1(cid.Raw, h)
+	n.cfg.Log.Warn("a block cannot be read, or its data does not match its hash", "cid", c)
+	if n.cfg.BlockLost != nil {
+		n.cfg.BlockLost(c)
+	}
 	n.damage.mu.Lock()
 	defer n.damage.mu.Unlock()
 	if n.damage.blocks++; n.damage.blocks == 1 {
@@ -103,7 +107,7 @@ func (n *Node) verifySample(ctx context.Context, oneOf int) {
 			continue
 		}
 		start := time.Now()
-		_, _ = n.store.Verify(ctx, c.Hash()) // ignore the error, because the disk can perhaps read the block later
+		_, _ = n.store.Verify(ctx, c.Hash()) // the store reports damage itself
 		select {
 		case <-time.After(20 * time.Since(start)):
 		case <-ctx.Done():

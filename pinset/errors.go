@@ -149,6 +149,9 @@ var (
 	ErrReadOnly = errors.New("the repository cannot be written")
 )
 
+// ErrDiskAway means that an IPFS node can read none of its blocks.
+var ErrDiskAway = errors.New("the disk with the data is not mounted, or has failed")
+
 // Isolated returns the error for something that an isolated cluster refuses. action continues the
 // sentence "an isolated cluster cannot".
 func Isolated(action string) error {

@@ -50,6 +50,11 @@ type Config struct {
 	// AwaitsParts reports whether a split pin lacks pins of its parts, for example because it was
 	// just restored. No part leaves the trash meanwhile. It can be nil.
 	AwaitsParts func(context.Context) bool
+	// Readable returns those of this peer's copies that it has shown it can read, and with
+	// StatusQueued those that it is still reading. If it is nil, the node's pins are enough.
+	Readable func(context.Context, []pinset.Local) []pinset.Local
+	// DiskError returns pinset.ErrDiskAway while the node's disk is away. It can be nil.
+	DiskError func() error
 
 	Fetches         int           // maximum number of concurrent downloads
 	SweepInterval   time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later
@@ -115,7 +120,7 @@ type Coverage interface {
 // Holders asks other members for their copies, before this peer deletes its own.
 type Holders interface {
 	// Confirm asks a member for at most 256 CIDs, and returns those that it holds and intends
-	// to keep; see Tracker.Kept. It fails at once if the member is not connected.
+	// to keep, with StatusPinned if it has read them; see Tracker.Kept. It fails at once if the member is not connected.
 	Confirm(ctx context.Context, member peer.ID, cids []cid.Cid) ([]pinset.Local, error)
 	// MayAsk reports whether this peer is a member, so that others answer it.
 	MayAsk() bool

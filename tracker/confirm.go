@@ -31,9 +31,10 @@ import (
 const enoughCopies = 2
 
 const (
-	confirmBatch = 256                 // maximum number of CIDs in one request
-	confirmFresh = time.Minute         // a member is not asked again for this long after it has confirmed a copy
-	confirmValid = 30 * 24 * time.Hour // time for which the confirmation of a member that is offline counts
+	confirmBatch  = 256                // maximum number of CIDs in one request
+	confirmFresh  = time.Minute        // a member is not asked again for this long after it has confirmed a copy
+	confirmRecent = 24 * time.Hour     // maximum age of the latest confirmation of an item
+	confirmValid  = 7 * 24 * time.Hour // time for which the confirmation of a member that is offline counts
 )
 
 // requirement says which members must hold a pin before this peer deletes its copy.
@@ -117,23 +118,23 @@ func (c confirmations) has(p pinset.Pin, id peer.ID, within time.Duration) bool 
 	return answer.Extent >= ledger.ExtentOf(p.Mode) && time.Since(time.UnixMilli(answer.At)).Abs() < within
 }
 
-// isConfirmed reports whether enough holders have confirmed their copies, which their reports
-// must still cover. An absent holder cannot answer, so it counts by its report. But at least one
-// holder must have answered, because all absent ones may be gone for good.
+// isConfirmed reports whether enough holders have confirmed their copies. They can do so on
+// different days, but for each pin one answer must be recent.
 func (t *Tracker) isConfirmed(ctx context.Context, required []requirement, got confirmations) bool {
-	_, absent, _ := t.deps.Absence.Away()
 	for _, r := range required {
-		if !slices.ContainsFunc(r.among, func(id peer.ID) bool { return !absent[id] && t.confirms(ctx, &r, id, got) }) {
+		isRecent := func(id peer.ID) bool { return got.has(r.pin, id, confirmRecent) && t.confirms(ctx, &r, id, got) }
+		if !slices.ContainsFunc(r.among, isRecent) {
 			return false
 		}
 	}
-	return allMet(required, func(r *requirement, id peer.ID) bool {
-		return t.confirms(ctx, r, id, got) || absent[id] && t.deps.Coverage.Covered(ctx, r.pin, id)
-	})
+	return allMet(required, func(r *requirement, id peer.ID) bool { return t.confirms(ctx, r, id, got) })
 }
 
+// confirms reports whether a holder's confirmation counts. Its report must still cover the copy,
+// and it must not be absent, because it may then be gone for good.
 func (t *Tracker) confirms(ctx context.Context, r *requirement, id peer.ID, got confirmations) bool {
-	return got.has(r.pin, id, confirmValid) && t.deps.Coverage.Covered(ctx, r.pin, id)
+	_, absent, _ := t.deps.Absence.Away()
+	return !absent[id] && got.has(r.pin, id, confirmValid) && t.deps.Coverage.Covered(ctx, r.pin, id)
 }
 
 // askHolders asks the members in the requirements for their copies, and updates the
@@ -164,6 +165,7 @@ func (t *Tracker) askHolders(ctx context.Context, required map[cid.Cid][]require
 				mu.Lock()
 				recordAnswer(got, id, part, kept)
 				mu.Unlock()
+				t.noteReading(part, kept)
 			}
 		})
 	}
@@ -179,6 +181,21 @@ func recordAnswer(got map[cid.Cid]confirmations, id peer.ID, asked []cid.Cid, ke
 			got[k][id.String()] = confirmation{ledger.ExtentOf(l.Mode), time.Now().UnixMilli()}
 		}
 	}
+}
+
+// noteReading remembers the items that a holder is still reading, so that it is asked again soon.
+func (t *Tracker) noteReading(asked []cid.Cid, kept []pinset.Local) {
+	for _, l := range kept {
+		if k := pinset.V1(l.CID); l.Status == pinset.StatusQueued && slices.Contains(asked, k) {
+			t.beingRead.Store(k, true)
+		}
+	}
+}
+
+// wasBeingRead reports whether a holder has said since the last call that it is reading an item.
+func (t *Tracker) wasBeingRead(k cid.Cid) bool {
+	_, ok := t.beingRead.LoadAndDelete(k)
+	return ok
 }
 
 func (t *Tracker) confirmationsKey() ds.Key { return ds.NewKey("/tracker/confirmed/" + t.cfg.Cluster) }
@@ -259,25 +276,46 @@ func (t *Tracker) checkSurplus(ctx context.Context, g *inspection) error {
 
 // Kept answers another member that wants to delete its copies. It returns those of the given
 // CIDs that the IPFS node holds, and that this peer intends to keep. So two members that both
-// want to delete a copy never rely on each other.
-func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) (out []pinset.Local, err error) {
-	if err := t.wrongNode(); err != nil {
-		return nil, err
+// want to delete a copy never rely on each other. A copy has StatusPinned only if this peer has
+// shown that it can read it. While it is still reading, the status is StatusQueued.
+func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, error) {
+	if t.wrongNode() != nil {
+		return nil, nil // after an error, the member would go on relying on earlier answers
 	}
 	if !t.hasPinset() {
 		return nil, pinset.Errorf(pinset.KindUnavailable, "this peer does not have the complete pinset yet")
 	}
+	var kept []pinset.Local
 	for _, c := range cids {
-		x, err := t.keptExtent(ctx, pinset.V1(c))
-		if err == nil && x > nothing {
-			err = t.dropConfirmations(ctx, pinset.V1(c))
-		}
+		x, size, err := t.keptExtent(ctx, pinset.V1(c))
 		if err != nil {
 			return nil, err
 		}
 		if x > nothing {
-			out = append(out, pinset.Local{CID: c, Mode: x.Mode(), Status: pinset.StatusPinned})
+			kept = append(kept, pinset.Local{CID: c, Mode: x.Mode(), Size: size, Status: pinset.StatusPinned})
 		}
+	}
+	if t.cfg.Readable != nil {
+		kept = t.cfg.Readable(ctx, kept)
+	}
+	return t.stillKept(ctx, kept)
+}
+
+// stillKept leaves out the copies that this peer has begun to give up while it read them.
+func (t *Tracker) stillKept(ctx context.Context, copies []pinset.Local) (out []pinset.Local, err error) {
+	for _, l := range copies {
+		k := pinset.V1(l.CID)
+		x, _, err := t.intendedExtent(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		if x < ledger.ExtentOf(l.Mode) {
+			continue
+		}
+		if err := t.dropConfirmations(ctx, k); err != nil {
+			return nil, err
+		}
+		out = append(out, l)
 	}
 	return out, nil
 }
@@ -292,25 +330,35 @@ func (t *Tracker) dropConfirmations(ctx context.Context, k cid.Cid) error {
 	return errors.Join(t.deps.Ledger.Delete(ctx, key), t.deps.Ledger.Sync(ctx, key))
 }
 
-func (t *Tracker) keptExtent(ctx context.Context, k cid.Cid) (extent, error) {
+// intendedExtent returns how much of an item this peer holds according to its ledger, and intends to keep.
+func (t *Tracker) intendedExtent(ctx context.Context, k cid.Cid) (extent, entry, error) {
 	if t.isGivingUp(k) {
-		return nothing, nil
+		return nothing, entry{}, nil
 	}
 	e, err := t.ledger.Get(ctx, k)
 	if err != nil || e.State != pinset.StatusPinned {
-		return nothing, err
+		return nothing, e, err
 	}
 	_, w, err := t.readAssignment(ctx, t.deps.Views.View(), k)
-	if err != nil || max(w.extent, w.temporary) == nothing {
-		return nothing, err
+	if err != nil {
+		return nothing, e, err
+	}
+	return min(e.Held(), max(w.extent, w.temporary)), e, nil
+}
+
+// keptExtent is like intendedExtent, but also asks the node for its pin. size is 0 if it is unknown.
+func (t *Tracker) keptExtent(ctx context.Context, k cid.Cid) (x extent, size uint64, err error) {
+	x, e, err := t.intendedExtent(ctx, k)
+	if x == nothing {
+		return nothing, 0, err
 	}
 	pin, err := t.findPin(ctx, k, e)
 	switch {
 	case err != nil && pinset.KindOf(err) != pinset.KindNotFound:
-		return nothing, err
+		return nothing, 0, err
 	case err != nil || pin.Incomplete || t.prefix.IsForeign(pin.Name):
 		t.scheduleCheck(k)
-		return nothing, nil
+		return nothing, 0, nil
 	}
-	return min(e.Held(), ledger.ExtentOf(pin.Mode), max(w.extent, w.temporary)), nil
+	return min(x, ledger.ExtentOf(pin.Mode)), e.Size, nil
 }

@@ -1,9 +1,11 @@
 package tracker
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -57,6 +59,73 @@ func TestHoldersCanConfirmOnDifferentDays(t *testing.T) {
 		online = third
 		r.start()
 		settle(time.Hour)
+		r.wantPinned(c, "")
+	})
+}
+
+func TestOnlyConfirmationsThatAreStillGoodCount(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, tc := range []struct {
+		name         string
+		other, third time.Duration // age of each confirmation; 0 if there is none
+		absent       peer.ID
+		want         bool
+	}{
+		{name: "today and some days ago", other: time.Hour, third: 6 * day, want: true},
+		{name: "one is too old", other: time.Hour, third: 8 * day},
+		{name: "none is recent", other: 2 * day, third: 2 * day},
+		{name: "an absent holder has only a report", other: time.Hour, absent: third},
+		{name: "a holder has become absent", other: time.Hour, third: 4 * day, absent: third},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := testCID(1)
+			r := surplusRig(t, c, func(cid.Cid, peer.ID) (bool, error) { return false, nil })
+			r.sets.setOffline(map[peer.ID]bool{tc.absent: true})
+			got := confirmations{}
+			for id, age := range map[peer.ID]time.Duration{other: tc.other, third: tc.third} {
+				if age > 0 {
+					got[id.String()] = confirmation{wholeDAG, time.Now().Add(-age).UnixMilli()}
+				}
+			}
+			required := []requirement{{pin: pinAt(c, "x", other, third), among: []peer.ID{other, third}, need: 2}}
+			if r.isConfirmed(t.Context(), required, got) != tc.want {
+				t.Errorf("%s: want %v", tc.name, tc.want)
+			}
+		})
+	}
+}
+
+// readingHolders answer "not yet" until a certain time.
+type readingHolders struct {
+	Holders
+	until time.Time
+}
+
+func (h readingHolders) Confirm(ctx context.Context, id peer.ID, cids []cid.Cid) ([]pinset.Local, error) {
+	kept, err := h.Holders.Confirm(ctx, id, cids)
+	for i := range kept {
+		if time.Now().Before(h.until) {
+			kept[i].Status = pinset.StatusQueued
+		}
+	}
+	return kept, err
+}
+
+func TestCopyGoesSoonAfterTheHoldersHaveReadTheirs(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, r := testCID(1), newRig(t, self, other, third)
+		r.cfg.GracePeriod = func() time.Duration { return 10 * time.Second }
+		until := time.Now().Add(5 * time.Hour)
+		r.deps = func(d *Deps) { d.Holders = readingHolders{d.Holders, until} }
+		r.start()
+		defer r.stop()
+		r.sets.pin(pinAt(c, "x", self))
+		settle(time.Minute)
+		r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by != self })
+		r.sets.pin(pinAt(c, "x", other, third))
+		settle(time.Until(until) - time.Second)
+		r.wantStatus(c, pinset.StatusPinned)
+		settle(2 * r.cfg.RecheckInterval)
 		r.wantPinned(c, "")
 	})
 }

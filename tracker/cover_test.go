@@ -42,9 +42,8 @@ func TestCopyOutlivesItsCoverByTheGrace(t *testing.T) {
 	})
 }
 
-// A member that has been offline for long cannot answer, so it counts by its report. But it may
-// never come back, so another holder must have answered.
-func TestCopyStaysWhileAllHoldersAreAbsent(t *testing.T) {
+// A member that has been offline for long may never come back, so its report proves nothing.
+func TestCopyStaysWhileAHolderIsAbsent(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other, third, "fourth").start()
 		defer r.stop()
@@ -63,6 +62,9 @@ func TestCopyStaysWhileAllHoldersAreAbsent(t *testing.T) {
 		r.wantStatus(c, pinset.StatusPinned)
 		r.sets.setOffline(absent)
 		settle(2 * 24 * time.Hour)
+		r.wantStatus(c, pinset.StatusPinned)
+		r.sets.setOffline(nil)
+		settle(time.Hour)
 		r.wantStatus(c, pinset.StatusRemote)
 	})
 }

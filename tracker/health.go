@@ -12,7 +12,7 @@ import (
 
 type problems struct {
 	Node     problem // requests to the IPFS node fail
-	Identity problem // the daemon is connected to the wrong IPFS node, which does not have the pins
+	Identity problem // the daemon is connected to the wrong IPFS node, which does not have the pins, or the node's disk is away
 	Storage  problem // writes to the node's repository fail
 	Disk     problem // the node does not report its disk space
 	Ledger   problem
@@ -63,7 +63,10 @@ func (t *Tracker) Health() (out []health.Finding) {
 	}
 	addProblem(p.Node, health.Finding{Code: "ipfs-offline", Severity: health.Error,
 		Title: "the IPFS node does not work; pinning is paused", Advice: "start the IPFS node; pinfold continues by itself"})
-	if !p.Node.Present() {
+	if errors.Is(p.Identity.Err, pinset.ErrDiskAway) {
+		addProblem(p.Identity, health.Finding{Code: "disk-away", Severity: health.Error,
+			Title: "the disk of the IPFS node is not mounted or has failed; the copies on this peer do not count"})
+	} else if !p.Node.Present() {
 		addProblem(p.Identity, health.Finding{Code: "wrong-ipfs-node", Severity: health.Error,
 			Title: "this IPFS node does not have your pins, perhaps because its disk is not mounted; nothing is fetched"})
 		f := health.Finding{Code: "ipfs-disk-full", Severity: health.Error, Title: "the disk of the IPFS node is full; nothing new is pinned"}

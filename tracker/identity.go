@@ -15,8 +15,12 @@ var nodeKey = ds.NewKey("/tracker/node")
 
 // checkIdentity records a problem if another IPFS node has replaced the one with this
 // peer's pins. The tracker then pauses until the old node is back, or the owner confirms
-// the new one.
+// the new one. It does the same while the node's disk is away.
 func (t *Tracker) checkIdentity(ctx context.Context) error {
+	if err := t.diskError(); err != nil {
+		t.setProblem(&t.problems.Identity, err)
+		return nil
+	}
 	call, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	id, err := t.deps.Node.Identity(call)
@@ -54,6 +58,13 @@ func (t *Tracker) checkIdentity(ctx context.Context) error {
 	t.setProblem(&t.problems.Identity, nil)
 	wake(t.dispatchNow)
 	return nil
+}
+
+func (t *Tracker) diskError() error {
+	if t.cfg.DiskError == nil {
+		return nil
+	}
+	return t.cfg.DiskError()
 }
 
 // hasItems reports whether this peer holds an item for this cluster or for a former one.

@@ -22,6 +22,7 @@ func (t *Tracker) Report() pinset.HoldingReport {
 	r := pinset.HoldingReport{
 		Ready: t.evaluated.complete && t.swept, Version: t.version,
 		View: t.evaluated.digest, Vector: maps.Clone(t.evaluated.vector),
+		DiskAway: errors.Is(t.problems.Identity.Err, pinset.ErrDiskAway),
 	}
 	if r.Ready && t.missingCount+t.refusedCount+t.temporaryCount > 0 {
 		for j := range t.queue.All() {
@@ -34,7 +35,7 @@ func (t *Tracker) Report() pinset.HoldingReport {
 				r.Refused = append(r.Refused, j.CID)
 			case j.Refused:
 				r.RefusedTemporary = append(r.RefusedTemporary, j.CID)
-			case j.Temporary:
+			case j.Temporary && !t.problems.Identity.Present():
 				r.Temporary = append(r.Temporary, j.CID)
 			}
 		}

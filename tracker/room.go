@@ -264,7 +264,7 @@ func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCop
 				}
 			}
 			confirmed := t.confirmedNow(ctx, candidates)
-			soon = soon || len(confirmed) < len(candidates) && slices.ContainsFunc(candidates, func(c spareCopy) bool { return t.isBeingCopied(ctx, &c) })
+			soon = soon || len(confirmed) < len(candidates) && slices.ContainsFunc(candidates, func(c spareCopy) bool { return t.wasBeingRead(c.cid) || t.isBeingCopied(ctx, &c) })
 			if found = append(found, confirmed...); totalBytes(found) >= bytes {
 				return found, soon, nil
 			}

@@ -148,6 +148,9 @@ func (t *Tracker) finish(r *run, out outcome, err error) {
 	j := r.slot.Job
 	switch {
 	case err == nil:
+		if t.wasBeingRead(j.CID) {
+			j.Checks = 0
+		}
 		out.at = nextRecheck(j, out, time.Now(), t.cfg.RecheckInterval)
 		t.finishJob(j, out)
 	case errors.Is(err, errNodeOffline), errors.Is(err, context.Canceled):

@@ -62,6 +62,9 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			guards = append(guards, pin)
 		}
 	}
+	if t.diskError() != nil { // the node still lists its pins, but none of them is a copy
+		listed, guards = nil, nil
+	}
 	for _, guard := range guards {
 		if err := t.clearGuard(ctx, guard); err != nil {
 			t.cfg.Log.Debug("cannot clean up after an interrupted take-over, will retry", "pin", guard.Name, "err", err)

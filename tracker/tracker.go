@@ -21,6 +21,7 @@ import (
 type Tracker struct {
 	subscribers subscribers
 	room        room
+	beingRead   sync.Map // the CIDs for which a holder has answered that it must read its copy first
 
 	cfg       Config
 	deps      Deps

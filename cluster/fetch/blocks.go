@@ -17,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -45,6 +46,7 @@ type Blocks struct {
 	members       *members.Members
 	node          Node
 	suspect       func(ctx context.Context, root cid.Cid)
+	readFailed    func(block cid.Cid)
 	open          func(context.Context) bool
 	refusals      sync.Map // maps the ID of each member that gives strangers nothing to the time at which it last said so
 	send, receive *rate.Limiter
@@ -72,7 +74,7 @@ type cached struct {
 }
 
 func newBlocks(ms *members.Members, cfg Config) *Blocks {
-	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, open: cfg.Open, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
+	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, readFailed: cfg.ReadFailed, open: cfg.Open, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
 	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ wanted, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
 	ask.HandleStream(ms.Mux(), blockRequest, b.answer)
 	ask.HandleStream(ms.Mux(), publicBlockRequest, b.answerPublic)
@@ -113,8 +115,14 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
 	defer cancel()
 	data, err := b.node.LocalBlock(ctx, k)
-	if isLost(err) && root.Defined() {
+	if !ipfsclient.IsLost(err) {
+		return data, err
+	}
+	if root.Defined() {
 		b.Suspect(ctx, root)
+	}
+	if pinset.KindOf(err) != pinset.KindNotFound && b.readFailed != nil { // other copies, such as the parts of root, can contain the block
+		b.readFailed(k)
 	}
 	return data, err
 }
@@ -260,7 +268,7 @@ func (b *Blocks) request(ctx context.Context, id peer.ID, root cid.Cid, w wanted
 // answer sends a block of this peer's IPFS node to a member.
 func (b *Blocks) answer(ctx context.Context, _ peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
 	data, err := b.stored(ctx, r.Root, r.CID)
-	if isLost(err) {
+	if ipfsclient.IsLost(err) || errors.Is(err, pinset.ErrDiskAway) {
 		return nil
 	}
 	if err == nil && len(data) > pinset.MaxSentBlock {
@@ -278,11 +286,6 @@ func (b *Blocks) answer(ctx context.Context, _ peer.ID, r blockArgs, reply ask.R
 		}
 	}
 	return nil
-}
-
-// isLost reports whether an error of the IPFS node says that a block is missing or damaged.
-func isLost(err error) bool {
-	return pinset.KindOf(err) == pinset.KindNotFound || errors.Is(err, pinset.ErrDamaged)
 }
 
 func (b *Blocks) recall(k wanted) (cached, bool) {

@@ -31,6 +31,8 @@ type Config struct {
 
 	// Suspect is called when the IPFS node cannot read a block of a DAG. It can be nil.
 	Suspect func(ctx context.Context, root cid.Cid)
+	// ReadFailed is called when the IPFS node has a block, but cannot read it. It can be nil.
+	ReadFailed func(block cid.Cid)
 
 	// Open reports whether strangers may have any block of the IPFS node. If it is nil, they may not.
 	Open func(ctx context.Context) bool

@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -164,7 +165,7 @@ func (r *reading) askNode(ctx context.Context, k cid.Cid) fetched {
 		return fetched{nd.RawData(), r.onFetch(len(nd.RawData()))}
 	case err == nil:
 		return fetched{data: nd.RawData()}
-	case isLost(err):
+	case ipfsclient.IsLost(err):
 		err = errMissing(k)
 	}
 	return fetched{err: err}

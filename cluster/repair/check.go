@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"path"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,8 +21,10 @@ import (
 
 const (
 	maxSuspects  = 1024             // maximum number of copies that wait for a check
-	firstCheck   = 10 * time.Second // time from the start until the first block of each copy is checked
-	checksPerAll = 30 * 24          // average number of hourly checks until a copy is read completely
+	firstCheck   = 10 * time.Second // time from the start until a sample of each copy is read
+	startSample  = 1 << 20          // size of that sample in bytes
+	sampleBlocks = 64               // number of blocks after which a sample is large enough
+	maxDue       = 4096             // maximum number of copies that one round of the background check reads
 )
 
 // read returns a block of the node. It returns no data and no error if the node has the block,
@@ -40,13 +43,23 @@ func (n *Node) read(ctx context.Context, k cid.Cid) ([]byte, error) {
 	return data, err
 }
 
+// readTwice is like read, but tries again if the node has a block that it cannot read. A node
+// that is stopping gives such errors, too.
+func (n *Node) readTwice(ctx context.Context, k cid.Cid) ([]byte, error) {
+	data, err := n.read(ctx, k)
+	if ipfsclient.IsLost(err) && pinset.KindOf(err) != pinset.KindNotFound {
+		return n.read(ctx, k)
+	}
+	return data, err
+}
+
 // walk reads the blocks of a DAG on the node, and calls visit concurrently with the data of
 // each one, or with the reason why it is lost. It follows the links in the data that visit
-// returns.
+// returns. It stops if the whole disk is away.
 func (n *Node) walk(ctx context.Context, root cid.Cid, mode pinset.Mode, visit func(ctx context.Context, k cid.Cid, data []byte, lost error) []byte) error {
 	return ipfsclient.Walk(ctx, root, parallel, cid.NewSet().Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
-		data, err := n.read(ctx, l.CID)
-		if err != nil && pinset.KindOf(err) != pinset.KindNotFound && !errors.Is(err, pinset.ErrDamaged) {
+		data, err := n.readTwice(ctx, l.CID)
+		if err := n.nodeError(ctx, err); err != nil {
 			return nil, err
 		}
 		if data = visit(ctx, l.CID, data, err); data == nil || mode == pinset.Direct {
@@ -57,55 +70,119 @@ func (n *Node) walk(ctx context.Context, root cid.Cid, mode pinset.Mode, visit f
 	})
 }
 
-// check reads this peer's copy of a CID, or with mode Direct only its first block. It marks
-// the copy if blocks are lost, and returns these.
-func (n *Node) check(ctx context.Context, root cid.Cid, mode pinset.Mode) (lost []cid.Cid, err error) {
-	l, err := n.cfg.Local(ctx, root)
-	if err != nil || l.Status != pinset.StatusPinned && !n.isDamaged(root) {
-		return nil, err
+// nodeError returns an error if a read has failed for a reason other than the loss of that block.
+func (n *Node) nodeError(ctx context.Context, readErr error) error {
+	if !ipfsclient.IsLost(readErr) {
+		return readErr
 	}
-	if l.Mode == pinset.Direct {
-		mode = pinset.Direct
+	if err := n.checkDisk(ctx); errors.Is(err, pinset.ErrDiskAway) {
+		return err
+	}
+	return ctx.Err()
+}
+
+// held returns this peer's copy of a CID, and reports whether it counts.
+func (n *Node) held(ctx context.Context, root cid.Cid) (pinset.Local, bool) {
+	l, err := n.cfg.Local(ctx, root)
+	return l, err == nil && l.Status == pinset.StatusPinned && !n.cfg.Remote
+}
+
+// check reads this peer's copy of a CID. It marks the copy if blocks are lost, and returns these.
+// Otherwise it records the date.
+func (n *Node) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err error) {
+	l, held := n.held(ctx, root)
+	if !held && !n.isDamaged(root) {
+		return nil, n.DiskError()
 	}
 	var mu sync.Mutex
-	err = n.walk(ctx, root, mode, func(ctx context.Context, k cid.Cid, data []byte, why error) []byte {
+	err = n.walk(ctx, root, l.Mode, func(ctx context.Context, k cid.Cid, data []byte, why error) []byte {
 		if why == nil {
 			return data
 		}
-		if now, err := n.cfg.Local(ctx, root); err == nil && now.Status == pinset.StatusPinned { // the item can have been removed in the meantime
-			n.mark(ctx, root, k)
-		}
+		n.markIfHeld(ctx, root, k)
 		mu.Lock()
 		defer mu.Unlock()
 		lost = append(lost, k)
 		return nil
 	})
-	return lost, err
+	if err != nil || len(lost) > 0 {
+		return lost, err
+	}
+	return nil, n.recordReading(ctx, root, l.Mode)
+}
+
+// markIfHeld marks a copy as damaged, unless its item has been removed in the meantime.
+func (n *Node) markIfHeld(ctx context.Context, root, block cid.Cid) {
+	if _, held := n.held(ctx, root); held {
+		n.mark(context.WithoutCancel(ctx), root, block)
+	}
+}
+
+// sample reads random paths from the root of a copy to its leaves: one, and more until it has read
+// the given number of bytes. It marks the copy if a block is lost.
+func (n *Node) sample(ctx context.Context, root cid.Cid, mode pinset.Mode, bytes int) error {
+	todo := []pinset.Link{{CID: root}}
+	for count := 1; len(todo) > 0; count++ {
+		k := todo[len(todo)-1].CID
+		data, err := n.readTwice(ctx, k)
+		if err := n.nodeError(ctx, err); err != nil {
+			return err
+		}
+		if err != nil {
+			n.markIfHeld(ctx, root, k)
+			return err
+		}
+		bytes -= len(data)
+		links, _ := ipfsclient.Links(k, data) // the block is intact, although pinfold may not know its format
+		enough := bytes <= 0 || count >= sampleBlocks
+		if mode == pinset.Direct || enough && len(links) == 0 {
+			break
+		}
+		rand.Shuffle(len(links), func(i, j int) { links[i], links[j] = links[j], links[i] })
+		todo = append(todo[:len(todo)-1], links[:min(len(links), sampleBlocks)]...)
+	}
+	return nil
 }
 
 // Suspect makes Run check this peer's copy of a CID soon, if it has one. Call it when the
 // node could not read a block that the copy should contain.
 func (n *Node) Suspect(ctx context.Context, root cid.Cid) {
-	if l, err := n.cfg.Local(ctx, root); err != nil || l.Status != pinset.StatusPinned {
-		return
+	if _, held := n.held(ctx, root); held {
+		n.CheckSoon(root)
 	}
-	n.CheckSoon(root)
 }
 
 // CheckSoon is like Suspect, but never blocks.
-func (n *Node) CheckSoon(root cid.Cid) {
+func (n *Node) CheckSoon(root cid.Cid) { n.enqueue(root, n.suspects) }
+
+func (n *Node) enqueue(root cid.Cid, queue chan<- cid.Cid) {
+	root = pinset.V1(root)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if root = pinset.V1(root); !n.queued[root] && len(n.queued) < maxSuspects {
-		n.queued[root] = true
-		n.suspects <- root
+	if n.queued[root] {
+		return
 	}
+	select {
+	case queue <- root:
+		n.queued[root] = true
+	default:
+	}
+}
+
+func (n *Node) dequeue(root cid.Cid) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.queued, root)
 }
 
 // Verify implements ipfsclient.Storage. It also yields the blocks that are missing from this
 // peer's copies, and starts the repair of all damaged copies.
 func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
+		if err := n.checkDisk(ctx); errors.Is(err, pinset.ErrDiskAway) {
+			yield(cid.Undef, err)
+			return
+		}
 		seen := map[string]bool{}
 		found := func(k cid.Cid) bool {
 			known := seen[string(k.Hash())]
@@ -121,7 +198,7 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 		for p, err := range n.cfg.Pins(ctx, "") {
 			var lost []cid.Cid
 			if err == nil {
-				lost, err = n.check(ctx, p.CID, pinset.Recursive)
+				lost, err = n.check(ctx, p.CID)
 			}
 			for _, k := range lost {
 				if !found(k) {
@@ -141,46 +218,102 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	}
 }
 
-// Run checks copies until ctx ends: the suspects at once, the first block of each copy after
-// the start, and all blocks about once a month.
+// Run checks copies until ctx ends: the suspects and those that members ask for at once, a sample
+// of each copy after the start, and all blocks about once a month. It also watches the disk.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.tasks.Stop()
-	n.tasks.Go(ctx, n.checkSlowly)
+	if !n.cfg.Remote {
+		n.tasks.Go(ctx, n.checkSlowly)
+		n.tasks.Go(ctx, n.readWanted)
+		n.tasks.Go(ctx, n.watchDisk)
+	}
 	for {
 		select {
 		case root := <-n.suspects:
 			began := time.Now()
-			if lost, err := n.check(ctx, root, pinset.Recursive); len(lost) == 0 {
+			if lost, err := n.check(ctx, root); len(lost) == 0 {
 				n.cfg.Log.Debug("found no damage in a copy", "cid", root, "err", err)
 				_ = wait.Sleep(ctx, 4*time.Since(began)) // so that false alarms of a member cannot keep the disk busy
 			}
-			n.mu.Lock()
-			delete(n.queued, root)
-			n.mu.Unlock()
+			n.dequeue(root)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// checkSlowly uses the node for at most 5 % of the time.
+// checkSlowly uses the node for at most 5 % of the time. It ignores errors, because the tracker
+// reports a node that does not answer.
 func (n *Node) checkSlowly(ctx context.Context) {
-	for pause, first := firstCheck, true; wait.Sleep(ctx, pause) == nil; pause, first = time.Hour, false {
+	if wait.Sleep(ctx, firstCheck) != nil {
+		return
+	}
+	n.visitCopies(ctx, func(l pinset.Local) { _ = n.sample(ctx, l.CID, l.Mode, startSample) })
+	for n.awaitRound(ctx) {
 		n.forgetRemoved(ctx)
-		for after, more := "", true; more && ctx.Err() == nil; {
-			var page []cid.Cid
-			page, after, more = n.nextPins(ctx, after)
-			began := time.Now()
-			for _, root := range page {
-				// Ignore errors, because the tracker reports a node that does not answer.
-				if first {
-					_, _ = n.check(ctx, root, pinset.Direct)
-				} else if rand.IntN(checksPerAll) == 0 {
-					_, _ = n.check(ctx, root, pinset.Recursive)
-				}
-			}
-			_ = wait.Sleep(ctx, 20*time.Since(began))
+		for n.readOldest(ctx) {
 		}
+	}
+}
+
+// awaitRound waits for an hour, or until there is a reason for doubt. It returns false if ctx ends.
+func (n *Node) awaitRound(ctx context.Context) bool {
+	select {
+	case <-time.After(time.Hour):
+	case <-n.checkNow:
+	case <-ctx.Done():
+	}
+	return wait.Sleep(ctx, firstCheck) == nil // after a disk has returned, the tracker must first find its copies
+}
+
+// dueCopy is a copy that the background check should read.
+type dueCopy struct {
+	pinset.Local
+	read time.Time
+}
+
+// readOldest reads the copies that are due, beginning with the one that was read longest ago. It
+// reports whether it should go on with further ones.
+func (n *Node) readOldest(ctx context.Context) (more bool) {
+	var due []dueCopy
+	keepOldest := func() {
+		slices.SortStableFunc(due, func(a, b dueCopy) int { return a.read.Compare(b.read) })
+		due = due[:min(len(due), maxDue)]
+	}
+	n.visitCopies(ctx, func(l pinset.Local) {
+		if r := n.lastReading(ctx, l.CID, l.Mode); n.isDue(r) {
+			due = append(due, dueCopy{l, r.At})
+		}
+		if len(due) == 2*maxDue {
+			keepOldest()
+		}
+	})
+	keepOldest()
+	progress := false
+	for _, c := range due {
+		if ctx.Err() != nil || !n.isDue(n.lastReading(ctx, c.CID, c.Mode)) {
+			continue
+		}
+		began := time.Now()
+		_, err := n.check(ctx, c.CID)
+		progress = progress || err == nil
+		_ = wait.Sleep(ctx, 20*time.Since(began))
+	}
+	return progress && len(due) == maxDue
+}
+
+// visitCopies calls visit for each copy that counts, and rests in between.
+func (n *Node) visitCopies(ctx context.Context, visit func(pinset.Local)) {
+	for after, more := "", true; more && ctx.Err() == nil; {
+		var page []cid.Cid
+		page, after, more = n.nextPins(ctx, after)
+		began := time.Now()
+		for _, root := range page {
+			if l, held := n.held(ctx, root); held {
+				visit(l)
+			}
+		}
+		_ = wait.Sleep(ctx, 20*time.Since(began))
 	}
 }
 

@@ -4,6 +4,8 @@
 // it reports the pin as incomplete, also after a restart. The tracker then stops counting the
 // copy, and pins it again, which replaces the lost blocks. The pin itself stays on the node all
 // the time, so the intact blocks are safe, and a pin of the node's owner does not change.
+//
+// A Node also notices when the whole disk is away, and reads copies before this peer confirms them.
 package repair
 
 import (
@@ -12,13 +14,16 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 	"github.com/multiformats/go-multihash"
+	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -39,6 +44,9 @@ type Config struct {
 	Store ds.Datastore
 	Log   *slog.Logger
 
+	// Remote tells that the data is on other machines, which check it themselves.
+	Remote bool
+
 	// Pins yields the pins of the cluster with a higher key than the given one.
 	Pins func(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	// Local returns the status of this peer's copy of a CID.
@@ -49,6 +57,14 @@ type Config struct {
 	Block func(ctx context.Context, root, c cid.Cid) ([]byte, error)
 	// DropDamaged deletes the damaged blocks of the node. It is nil if the node does that itself.
 	DropDamaged func(ctx context.Context) error
+	// DropReference makes the node forget a block that it reads from a file of its owner, if that
+	// file is gone. It can be nil.
+	DropReference func(ctx context.Context, c cid.Cid) error
+	// CheckDisk returns pinset.ErrDiskAway if the node's disk is away. It is nil if the node
+	// cannot tell.
+	CheckDisk func() error
+	// DiskChanged is called when the result of DiskError has changed.
+	DiskChanged func(ctx context.Context)
 }
 
 // Node is an IPFS node that knows which of its pins have lost blocks. It is safe for
@@ -57,11 +73,20 @@ type Node struct {
 	ipfsclient.Node
 	cfg      Config
 	tasks    *wait.Tasks
-	suspects chan cid.Cid
+	suspects chan cid.Cid  // copies that have perhaps lost a block
+	wanted   chan cid.Cid  // copies that a member wants to have confirmed
+	checkNow chan struct{} // wakes the background check
+	gcFailed rate.Sometimes
+
+	epoch   atomic.Uint64 // a random number that changes with each start and each call of doubt
+	doubted atomic.Bool   // whether doubt was called since the start
 
 	mu       sync.Mutex
 	damaged  map[string]time.Time // maps the key of each damaged copy to the time at which it was found
-	queued   map[cid.Cid]bool     // the CIDs in suspects
+	queued   map[cid.Cid]bool     // the CIDs in suspects and wanted
+	failed   map[string]bool      // multihashes of the blocks that ReadFailed has got since the last repair
+	probes   []cid.Cid            // pinned blocks that show whether the disk is there
+	away     error                // the result of DiskError
 	repaired time.Time            // time of the latest repair
 	dropping *drop                // the running call of DropDamaged, or nil
 }
@@ -70,8 +95,10 @@ type Node struct {
 func New(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
 		Node: cfg.Node, cfg: cfg, tasks: wait.NewTasks(), suspects: make(chan cid.Cid, maxSuspects),
-		damaged: map[string]time.Time{}, queued: map[cid.Cid]bool{},
+		damaged: map[string]time.Time{}, queued: map[cid.Cid]bool{}, failed: map[string]bool{},
+		wanted: make(chan cid.Cid, maxSuspects), checkNow: make(chan struct{}, 1), gcFailed: rate.Sometimes{Interval: freshTime},
 	}
+	n.epoch.Store(rand.Uint64())
 	for e, err := range ds.QueryIter(ctx, cfg.Store, query.Query{Prefix: storePrefix, KeysOnly: true}) {
 		if err != nil {
 			return nil, fmt.Errorf("read the list of damaged copies: %w", err)
@@ -83,13 +110,16 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 
 // keyOf returns the same key for all CIDs under which the node can pin an item: both versions,
 // and a CID that only contains a link to the item.
-func keyOf(c cid.Cid) string {
+func keyOf(c cid.Cid) string { return storePrefix + "/" + itemOf(c).Hash().B58String() }
+
+// itemOf returns the item to which a CID only links, or else the CID itself.
+func itemOf(c cid.Cid) cid.Cid {
 	if data, ok := inlineData(c); ok && c.Type() == cid.DagCBOR {
 		if links, _ := ipfsclient.Links(c, data); len(links) == 1 {
-			c = links[0].CID
+			return links[0].CID
 		}
 	}
-	return storePrefix + "/" + c.Hash().B58String()
+	return c
 }
 
 // inlineData returns the data of a block that no node needs to store.
@@ -119,6 +149,7 @@ func (n *Node) mark(ctx context.Context, root, block cid.Cid) {
 	if !isNew {
 		return
 	}
+	n.doubt()
 	n.cfg.Log.Warn("a copy has lost a block, and does not count until it is repaired", "cid", root, "block", block)
 	err := errors.Join(n.cfg.Store.Put(ctx, ds.RawKey(key), nil), n.cfg.Store.Sync(ctx, ds.RawKey(key)), n.cfg.Recover(ctx, root))
 	if err != nil {
@@ -142,6 +173,9 @@ func (n *Node) unmark(ctx context.Context, c cid.Cid) error {
 // PinOf implements ipfsclient.Pinner. A pin that has lost blocks is incomplete.
 func (n *Node) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
 	pin, err := n.Node.PinOf(ctx, c)
+	if err == nil {
+		n.offerProbe(c)
+	}
 	pin.Incomplete = pin.Incomplete || err == nil && n.isDamaged(c)
 	return pin, err
 }
@@ -150,7 +184,13 @@ func (n *Node) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
 func (n *Node) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 	return func(yield func(pinset.NodePin, error) bool) {
 		for pin, err := range n.Node.Pins(ctx) {
-			if (err != nil || !n.isDamaged(pin.CID)) && !yield(pin, err) {
+			if err == nil && n.isDamaged(pin.CID) {
+				continue
+			}
+			if err == nil {
+				n.offerProbe(pin.CID)
+			}
+			if !yield(pin, err) {
 				return
 			}
 		}
@@ -161,7 +201,14 @@ func (n *Node) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 // its pin has another name, Pin leaves the pin as it is, and returns pinset.ErrPinnedByOwner.
 func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
 	if !n.isDamaged(c) {
-		return n.Node.Pin(ctx, c, opts)
+		err := n.Node.Pin(ctx, c, opts)
+		if err == nil {
+			n.offerProbe(c)
+		}
+		return err
+	}
+	if err := n.checkDisk(ctx); err != nil { // Kubo would take all blocks for damaged, and delete them if it can
+		return err
 	}
 	pin, err := n.Node.PinOf(ctx, c)
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
@@ -189,7 +236,9 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.repaired = time.Now(); foreign {
+	n.repaired = time.Now()
+	clear(n.failed)
+	if foreign {
 		return pinset.ErrPinnedByOwner
 	}
 	return nil
@@ -206,7 +255,7 @@ func (n *Node) repair(ctx context.Context, root cid.Cid, opts pinset.PinOptions)
 	var failed error
 	err := n.walk(ctx, root, opts.Mode, func(ctx context.Context, k cid.Cid, data []byte, lost error) []byte {
 		var err error
-		if errors.Is(lost, pinset.ErrDamaged) {
+		if lost != nil && pinset.KindOf(lost) != pinset.KindNotFound {
 			err = n.dropDamaged(ctx, k)
 		}
 		if lost != nil && err == nil {
@@ -246,6 +295,9 @@ func (n *Node) dropDamaged(ctx context.Context, k cid.Cid) error {
 	if _, err := n.cfg.Block(ctx, cid.Undef, k); err != nil || n.cfg.DropDamaged == nil {
 		return err
 	}
+	if n.dropReference(ctx, k) {
+		return nil
+	}
 	n.mu.Lock()
 	d, running := n.dropping, n.dropping != nil
 	if !running {
@@ -270,11 +322,21 @@ func (n *Node) dropDamaged(ctx context.Context, k cid.Cid) error {
 	}
 }
 
+// dropReference reports whether a block was in a file of the node's owner, and is forgotten now.
+func (n *Node) dropReference(ctx context.Context, k cid.Cid) bool {
+	if n.cfg.DropReference == nil || n.cfg.DropReference(ctx, k) != nil { // most nodes have no such blocks, and refuse
+		return false
+	}
+	_, err := n.read(ctx, k)
+	return pinset.KindOf(err) == pinset.KindNotFound
+}
+
 // Unpin implements ipfsclient.Pinner.
 func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 	if err := n.Node.Unpin(ctx, c, mode); err != nil {
 		return err
 	}
+	_ = n.cfg.Store.Delete(ctx, readKey(c)) // a record that stays does no harm
 	return n.unmark(ctx, c)
 }
 

@@ -26,6 +26,7 @@ type rig struct {
 	fake       *ipfsclienttest.Fake
 	store      ds.Datastore
 	root, leaf cid.Cid
+	more       []cid.Cid // further pins
 }
 
 func newRig(t *testing.T) *rig {
@@ -58,12 +59,20 @@ func (r *rig) open() *repair.Node {
 	n, err := repair.New(r.t.Context(), repair.Config{
 		Node: r.fake, Store: r.store, Log: slog.New(slog.DiscardHandler),
 		Pins: func(context.Context, string) iter.Seq2[pinset.Pin, error] {
-			return func(yield func(pinset.Pin, error) bool) { yield(pinset.Pin{CID: r.root}, nil) }
+			return func(yield func(pinset.Pin, error) bool) {
+				for _, c := range append([]cid.Cid{r.root}, r.more...) {
+					if !yield(pinset.Pin{CID: c}, nil) {
+						return
+					}
+				}
+			}
 		},
 		Local: func(_ context.Context, c cid.Cid) (pinset.Local, error) {
 			return pinset.Local{CID: c, Status: pinset.StatusPinned}, nil
 		},
-		Recover: func(context.Context, cid.Cid) error { return nil },
+		Recover:     func(context.Context, cid.Cid) error { return nil },
+		Block:       func(context.Context, cid.Cid, cid.Cid) ([]byte, error) { return nil, pinset.NotFound("nobody has it") },
+		DiskChanged: func(context.Context) {},
 	})
 	if err != nil {
 		r.t.Fatal(err)
@@ -96,19 +105,19 @@ func TestDamageOutlastsARestart(t *testing.T) {
 }
 
 func TestBackgroundCheckFindsLostBlocks(t *testing.T) {
-	for _, lostRoot := range []bool{true, false} {
+	for _, atStart := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
-			if r.fake.Lose(r.leaf); lostRoot {
-				r.fake.Lose(r.root)
+			if atStart {
+				r.fake.Lose(r.leaf)
 			}
 			n := r.open()
 			go func() { _ = n.Run(t.Context()) }()
 			time.Sleep(time.Minute)
-			r.wantDamaged("after the start", n, lostRoot)
-			for month := 0; month < 30 && len(n.Health()) == 0; month++ { // the check is random, and misses a copy for this long once in 10^13 runs
-				time.Sleep(30 * 24 * time.Hour)
-			}
+			r.wantDamaged("after the start", n, atStart)
+			time.Sleep(2 * time.Hour)
+			r.fake.Lose(r.leaf)
+			time.Sleep(31 * 24 * time.Hour)
 			r.wantDamaged("later", n, true)
 		})
 	}

@@ -227,26 +227,28 @@ func stripeCopies(shards []partCopies, raid pinset.Raid) (copies int, reachable 
 }
 
 // ConfirmArchive reports whether the holders of a split pin's parts confirm at this moment that
-// each part has its minimum of copies. Only then may a whole copy be deleted.
+// each part has its minimum of copies. Only then may a whole copy be deleted. It always asks about
+// all parts, so that the holders begin to read them.
 func (rp *Reporter) ConfirmArchive(ctx context.Context, parent pinset.Pin) bool {
 	if a, err := rp.ArchiveOf(ctx, parent); err != nil || a.Short > 0 {
 		return false
 	}
 	cids, err := rp.PartsOf(ctx, parent)
+	confirmed := err == nil && len(cids) >= int(parent.Parts)
 	for group := range slices.Chunk(cids, ask.BatchStatuses) {
 		kept := rp.askKept(ctx, group)
 		for _, k := range group {
 			if a, err := rp.reports.AssignmentOf(ctx, k); err != nil || a.Summary(k, kept[k]).Copies < max(a.Needed, 1) {
-				return false
+				confirmed = false
 			}
 		}
 	}
-	return err == nil && len(cids) >= int(parent.Parts)
+	return confirmed
 }
 
 // askKept asks this peer and all connected members which of the CIDs they hold and intend to keep.
 func (rp *Reporter) askKept(ctx context.Context, cids []cid.Cid) map[cid.Cid][]pinset.Holding {
-	answers := members.AskConnected(ctx, rp.members, fetch.KeptRequest, ask.Items{CIDs: cids})
+	answers := members.AskConnectedSlow(ctx, rp.members, fetch.KeptRequest, ask.Items{CIDs: cids})
 	answers[rp.self], _ = rp.tracker.Kept(ctx, cids) // after an error, this peer confirms nothing
 	kept := map[cid.Cid][]pinset.Holding{}
 	for id, list := range answers {

@@ -68,7 +68,7 @@ func (rp *Reporter) Publish(ctx context.Context) error {
 }
 
 func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusReport) copies.StatusReport {
-	s := copies.StatusReport{At: rp.members.Now(), View: r.View, Vector: r.Vector, Items: r.Items, Bytes: r.Bytes, Trash: r.Trash, Shared: r.Shared, Overhead: r.Overhead, Refused: r.RefusedItems}
+	s := copies.StatusReport{At: rp.members.Now(), View: r.View, Vector: r.Vector, Items: r.Items, Bytes: r.Bytes, Trash: r.Trash, Shared: r.Shared, Overhead: r.Overhead, Refused: r.RefusedItems, DiskAway: r.DiskAway}
 	s.Missing, s.NotHeld = uint64(len(r.Missing)), copies.NewHashSet(slices.Values(itemHashes(r.Missing)))
 	temporary, refused := inTurn(r.RefusedTemporary, s.At), inTurn(r.Refused, s.At)
 	half := min(len(temporary), copies.MaxHashes/2)
@@ -107,8 +107,26 @@ func itemHashes(cids []cid.Cid) []uint64 {
 	return hashes
 }
 
-// Health reports if this peer cannot publish its status reports.
-func (rp *Reporter) Health() []health.Finding {
+// Health reports the members whose disk is away, and if this peer cannot publish its status reports.
+func (rp *Reporter) Health() []health.Finding { return append(rp.disksAway(), rp.reportHealth()...) }
+
+func (rp *Reporter) disksAway() (out []health.Finding) {
+	for _, m := range rp.state.Authority().Members() {
+		r := rp.reports.Latest(m.Peer)
+		if m.Peer == rp.self || r == nil || !r.DiskAway {
+			continue
+		}
+		name := rp.members.NameOf(m.Peer)
+		out = append(out, health.Finding{
+			Code: "member-disk-away", Severity: health.Error,
+			Title:  "the disk of " + name + " is not mounted or has failed; the copies on it do not count",
+			Advice: "tell " + name + ". On that computer, `pinfold health` says what to do",
+		})
+	}
+	return out
+}
+
+func (rp *Reporter) reportHealth() []health.Finding {
 	rp.mu.Lock()
 	defer rp.mu.Unlock()
 	if rp.statusReportErr == nil {

@@ -130,6 +130,10 @@ func (s *Store) All(ctx context.Context) iter.Seq2[cid.Cid, error] {
 // list yields the keys of all blocks on disk. If sizes is true, it also yields their sizes.
 func (s *Store) list(ctx context.Context, sizes bool) iter.Seq2[query.Entry, error] {
 	return func(yield func(query.Entry, error) bool) {
+		if err := s.CheckDisk(); err != nil {
+			yield(query.Entry{}, err)
+			return
+		}
 		results, err := s.disk.Query(ctx, query.Query{KeysOnly: true, ReturnsSizes: sizes})
 		if err != nil {
 			yield(query.Entry{}, fmt.Errorf("list blocks: %w", err))

@@ -40,7 +40,8 @@ type Config struct {
 
 	// OnNewBlock is called whenever the store has written a new block.
 	OnNewBlock func(context.Context, blocks.Block)
-	// OnDamaged is called before the store deletes a damaged block. An error prevents this.
+	// OnDamaged is called when a block cannot be read, and before the store deletes a damaged
+	// block. An error prevents the deletion.
 	OnDamaged func(multihash.Multihash) error
 	// MakeSpace must collect garbage. It is called if a session has no space for a block.
 	MakeSpace func(context.Context)
@@ -53,6 +54,8 @@ type Store struct {
 	usage usage
 
 	blockLocks [64]sync.Mutex // locks for writing or deleting a block; the hash of the block determines which one
+
+	unreadable sync.Map // the multihashes of the blocks whose last read has failed
 
 	// Sessions hold gcLock for reading while they protect a block, so that garbage
 	// collection does not delete this block at the same moment.
@@ -109,6 +112,9 @@ func (s *Store) Flush() error {
 		return nil
 	}
 	covered := s.written.Load()
+	if err := s.CheckDisk(); err != nil {
+		return err
+	}
 	if err := syncFilesystem(s.cfg.Dir); err != nil {
 		return fmt.Errorf("sync blocks: %w", DiskError(s.cfg.Dir, err))
 	}
@@ -222,6 +228,9 @@ func (s *Store) put(ctx context.Context, b blocks.Block) error {
 }
 
 func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte) (isNew bool, err error) {
+	if err := s.CheckDisk(); err != nil { // otherwise the block could fill the disk below the mount point
+		return false, err
+	}
 	if !s.usage.isExact() { // if a power cut has damaged the block on disk, Verify deletes it, so that it is written again below
 		if _, err := s.Verify(ctx, hash); err != nil {
 			return false, err
@@ -229,7 +238,11 @@ func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte
 	}
 	defer s.lockBlock(hash)()
 	key, size := keyOf(hash), int64(len(data))
-	if exists, err := s.disk.Has(ctx, key); err != nil || exists {
+	exists, err := s.disk.Has(ctx, key)
+	if exists && s.isUnreadable(hash) {
+		return true, s.replace(ctx, hash, data)
+	}
+	if err != nil || exists {
 		return false, err
 	}
 	if err := s.reserve(key, size); err != nil {
@@ -250,32 +263,43 @@ func (s *Store) lockBlock(hash multihash.Multihash) (unlock func()) {
 	return mu.Unlock
 }
 
-// Get returns a block, or ipld.ErrNotFound if the block is not on disk. It deletes the
-// block if it is damaged.
+// Get returns a block, or ipld.ErrNotFound if the block is not on disk or cannot be read. It
+// deletes the block if it is damaged.
 func (s *Store) Get(ctx context.Context, c cid.Cid) (blocks.Block, error) {
 	data, ok := inlineData(c)
 	if !ok {
 		var err error
-		data, err = s.disk.Get(ctx, keyOf(c.Hash()))
+		data, err = s.readFile(ctx, c.Hash())
 		if err == nil && !matches(c.Hash(), data) {
 			_, err = s.Verify(ctx, c.Hash())
 			err = cmp.Or(err, ds.ErrNotFound)
 		}
-		if errors.Is(err, ds.ErrNotFound) {
-			return nil, ipld.ErrNotFound{Cid: c}
-		}
 		if err != nil {
-			return nil, fmt.Errorf("read block %s: %w", c, err)
+			return nil, blockError(c, err)
 		}
 	}
 	return blocks.NewBlockWithCid(data, c)
 }
 
+// blockError converts an error of readFailed into one that a blockstore.Blockstore returns.
+func blockError(c cid.Cid, err error) error {
+	switch {
+	case errors.Is(err, ds.ErrNotFound):
+		return ipld.ErrNotFound{Cid: c}
+	case errors.Is(err, ErrUnreadable):
+		return fmt.Errorf("%w: %w", ipld.ErrNotFound{Cid: c}, err)
+	}
+	return fmt.Errorf("read block %s: %w", c, err)
+}
+
 // Verify reads a block, and deletes it if its data does not match its hash. It reports
-// whether the block was damaged.
+// whether the block was damaged or cannot be read.
 func (s *Store) Verify(ctx context.Context, hash multihash.Multihash) (damaged bool, err error) {
 	defer s.lockBlock(hash)()
-	data, err := s.disk.Get(ctx, keyOf(hash))
+	data, err := s.readFile(ctx, hash)
+	if errors.Is(err, ErrUnreadable) {
+		return true, nil
+	}
 	if errors.Is(err, ds.ErrNotFound) || err == nil && matches(hash, data) {
 		return false, nil
 	}
@@ -293,17 +317,19 @@ func (s *Store) Verify(ctx context.Context, hash multihash.Multihash) (damaged b
 }
 
 // GetSize returns the size of a block in bytes, or ipld.ErrNotFound if the block is not
-// on disk.
+// on disk, or is known to be unreadable.
 func (s *Store) GetSize(ctx context.Context, c cid.Cid) (int, error) {
 	if data, ok := inlineData(c); ok {
 		return len(data), nil
 	}
-	n, err := s.disk.GetSize(ctx, keyOf(c.Hash()))
-	if errors.Is(err, ds.ErrNotFound) {
-		return -1, ipld.ErrNotFound{Cid: c}
+	if s.isUnreadable(c.Hash()) { // try again, because the error can have passed
+		if _, err := s.Get(ctx, c); err != nil {
+			return -1, err
+		}
 	}
+	n, err := s.disk.GetSize(ctx, keyOf(c.Hash()))
 	if err != nil {
-		return -1, fmt.Errorf("read size of block %s: %w", c, err)
+		return -1, blockError(c, s.readFailed(c.Hash(), err))
 	}
 	return n, nil
 }
@@ -348,9 +374,9 @@ func matches(hash multihash.Multihash, data []byte) bool {
 	return err == nil && got.Equals(c)
 }
 
-// IsDiskError reports whether a full or read-only disk has caused the error.
+// IsDiskError reports whether a full, read-only or missing disk has caused the error.
 func IsDiskError(err error) bool {
-	return errors.Is(err, pinset.ErrDiskFull) || errors.Is(err, pinset.ErrReadOnly)
+	return errors.Is(err, pinset.ErrDiskFull) || errors.Is(err, pinset.ErrReadOnly) || errors.Is(err, pinset.ErrDiskAway)
 }
 
 // DiskError adds a hint for the user if a full or read-only disk has caused the error. The

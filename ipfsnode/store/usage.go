@@ -118,6 +118,9 @@ func (s *Store) save(clean bool) error {
 	if !u.isExact() {
 		return nil // save nothing, so that the next start continues with the recovery
 	}
+	if err := s.CheckDisk(); err != nil {
+		return err
+	}
 	synced := time.Now()
 	if err := s.Flush(); err != nil {
 		return err
@@ -258,7 +261,7 @@ func (s *Store) countOldBlocks(ctx context.Context) (sum, padding int64, err err
 		if err == nil && info.ModTime().After(synced.Add(-syncMargin)) {
 			if damaged, err := s.Verify(ctx, hash); err != nil {
 				return 0, 0, err
-			} else if damaged {
+			} else if damaged && !s.isUnreadable(hash) {
 				continue
 			}
 		}

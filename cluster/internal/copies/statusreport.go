@@ -54,6 +54,7 @@ type StatusReport struct {
 	Refusing      HashSet       `cbor:"-"`                 // pins that the author refuses to hold, either as an assigned member or in place of an offline one
 	Temporary     HashSet       `cbor:"-"`                 // pins that the author holds in place of offline members; incomplete if there are very many
 	CompleteSince time.Time     `cbor:"-"`                 // time since which the author has held all pins that are assigned to it, zero if any is missing now
+	DiskAway      bool          `cbor:"nodisk,omitempty"`  // whether the disk of the author's IPFS node is not mounted or has failed
 	Count         uint64        `cbor:"count,omitempty"`   // number of pins in the pinset; valid only if Digest is set
 	Digest        []byte        `cbor:"digest,omitempty"`  // digest of the author's pinset at the time of the report, 32 bytes, or nil
 	PrevHash      []byte        `cbor:"prev,omitempty"`    // hash of the author's previous status report, 32 bytes, or nil
@@ -100,7 +101,7 @@ func (s *StatusReport) Used() uint64 {
 func (s *StatusReport) SameContent(o *StatusReport) bool {
 	return s.View == o.View && maps.Equal(s.Vector, o.Vector) && s.Items == o.Items && s.Bytes == o.Bytes && s.Trash == o.Trash &&
 		s.Shared == o.Shared && s.Overhead == o.Overhead && s.Missing == o.Missing && s.Refused == o.Refused && bytes.Equal(s.Digest, o.Digest) &&
-		s.NotHeld.Equal(o.NotHeld) && s.Refusing.Equal(o.Refusing) && s.Temporary.Equal(o.Temporary)
+		s.NotHeld.Equal(o.NotHeld) && s.Refusing.Equal(o.Refusing) && s.Temporary.Equal(o.Temporary) && s.DiskAway == o.DiskAway
 }
 
 // Seal signs the status report with its author's key.

@@ -1,0 +1,124 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	diskInterval = 15 * time.Second // time between two checks whether the disk is there
+	maxProbes    = 4                // maximum number of blocks that such a check reads
+)
+
+// DiskError returns an error that wraps pinset.ErrDiskAway while the node's disk is unmounted or
+// has failed, and otherwise nil.
+func (n *Node) DiskError() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.away
+}
+
+func (n *Node) watchDisk(ctx context.Context) {
+	for wait.Sleep(ctx, diskInterval) == nil {
+		_ = n.checkDisk(ctx) // the tracker reports the result
+	}
+}
+
+// checkDisk finds out whether the disk is there, and tells the tracker if that has changed. It
+// also returns an error if the node does not answer.
+func (n *Node) checkDisk(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, blockTimeout)
+	defer cancel()
+	err := n.probeDisk(limited)
+	if err != nil && !errors.Is(err, pinset.ErrDiskAway) {
+		return err
+	}
+	n.mu.Lock()
+	changed := (n.away == nil) != (err == nil)
+	n.away = err
+	n.mu.Unlock()
+	if !changed {
+		return err
+	}
+	if err != nil {
+		n.cfg.Log.Error("the copies on this peer do not count until the disk of the IPFS node is back", "err", err)
+	} else {
+		n.cfg.Log.Info("the disk of the IPFS node is back")
+	}
+	n.doubt()
+	n.cfg.DiskChanged(ctx)
+	return err
+}
+
+// probeDisk takes the disk for away if the node can neither read the first block of some pins nor
+// store a new block. It keeps reading the same block, which is cached and lets an idle disk sleep.
+func (n *Node) probeDisk(ctx context.Context) error {
+	if n.cfg.CheckDisk != nil {
+		return n.cfg.CheckDisk()
+	}
+	n.mu.Lock()
+	probes := slices.Clone(n.probes)
+	n.mu.Unlock()
+	if len(probes) == 0 {
+		return nil
+	}
+	for i, k := range probes {
+		_, err := n.read(ctx, k)
+		if err == nil {
+			n.dropProbes(probes[:i])
+		}
+		if !ipfsclient.IsLost(err) {
+			return err
+		}
+	}
+	err := n.storeTestBlock(ctx)
+	if ipfsclient.IsLost(err) {
+		return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).
+			WithHint("connect and mount the disk of your IPFS node, and restart the node if that is not enough. pinfold then continues by itself")
+	}
+	if err == nil {
+		n.dropProbes(probes)
+	}
+	return err
+}
+
+// storeTestBlock stores a few bytes that the node has never seen, and reads them again.
+func (n *Node) storeTestBlock(ctx context.Context) error {
+	data := fmt.Appendf(nil, "pinfold %d", time.Now().UnixNano())
+	k := cid.NewCidV1(cid.Raw, blocks.NewBlock(data).Multihash())
+	car := ipfsclient.EncodeCAR(k, func(yield func(blocks.Block, error) bool) { yield(blocks.NewBlockWithCid(data, k)) })
+	defer car.Close()
+	if err := n.ImportCAR(ipfsclient.Counted(ctx), car); err != nil {
+		return err
+	}
+	_, err := n.LocalBlock(ctx, k)
+	return err
+}
+
+// offerProbe notes a pinned block, if probeDisk needs another one.
+func (n *Node) offerProbe(k cid.Cid) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.probes) == maxProbes || slices.Contains(n.probes, k) {
+		return
+	}
+	if _, inline := inlineData(k); !inline {
+		n.probes = append(n.probes, k)
+	}
+}
+
+func (n *Node) dropProbes(gone []cid.Cid) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.probes = slices.DeleteFunc(n.probes, func(k cid.Cid) bool { return slices.Contains(gone, k) })
+}

@@ -1,0 +1,118 @@
+package repair
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"math/rand/v2"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	readPrefix   = "/read"
+	freshTime    = 24 * time.Hour      // how long a complete read allows this peer to confirm a copy
+	readInterval = 30 * 24 * time.Hour // time after which the background check reads a copy again
+)
+
+// reading records that this peer has read every block of a copy.
+type reading struct {
+	At    time.Time   // when it had finished
+	Mode  pinset.Mode // whether the copy was the whole DAG
+	Epoch uint64      // the value of Node.epoch at that time
+}
+
+// isWithin reports whether a copy was read within the given time. A date in the future comes
+// from a wrong clock, and does not count.
+func (r reading) isWithin(d time.Duration) bool {
+	age := time.Since(r.At)
+	return age >= 0 && age < d
+}
+
+func readKey(root cid.Cid) ds.Key {
+	return ds.RawKey(readPrefix + "/" + itemOf(root).Hash().B58String())
+}
+
+// LastRead returns when this peer last read every block of its copy of a CID, also before a
+// restart. It returns the zero time if it has not done so yet.
+func (n *Node) LastRead(ctx context.Context, root cid.Cid) time.Time {
+	return n.lastReading(ctx, root, pinset.Direct).At
+}
+
+// lastReading returns the latest read that includes a copy of the given mode. If there is none, or
+// if its record is damaged, the result is zero, so that the copy is read again.
+func (n *Node) lastReading(ctx context.Context, root cid.Cid, mode pinset.Mode) (r reading) {
+	raw, err := n.cfg.Store.Get(ctx, readKey(root))
+	if err != nil || json.Unmarshal(raw, &r) != nil {
+		return reading{}
+	}
+	if r.Mode == pinset.Direct && mode != pinset.Direct {
+		return reading{}
+	}
+	return r
+}
+
+func (n *Node) recordReading(ctx context.Context, root cid.Cid, mode pinset.Mode) error {
+	raw, err := json.Marshal(reading{time.Now(), mode, n.epoch.Load()})
+	if err != nil {
+		return err
+	}
+	return n.cfg.Store.Put(ctx, readKey(root), raw)
+}
+
+// isFresh reports whether this peer has read all of a copy within a day, and has neither
+// restarted nor had a reason for doubt since.
+func (n *Node) isFresh(ctx context.Context, l pinset.Local) bool {
+	r := n.lastReading(ctx, l.CID, l.Mode)
+	return r.Epoch == n.epoch.Load() && r.isWithin(freshTime)
+}
+
+// isDue reports whether the background check should read a copy.
+func (n *Node) isDue(r reading) bool {
+	return !r.isWithin(readInterval) || n.doubted.Load() && r.Epoch != n.epoch.Load()
+}
+
+// doubt has all copies read again before they are confirmed, and soon in the background. Copies
+// can share a block, and a disk that has lost one block has often lost more.
+func (n *Node) doubt() {
+	n.epoch.Store(rand.Uint64())
+	n.doubted.Store(true)
+	select {
+	case n.checkNow <- struct{}{}:
+	default:
+	}
+}
+
+// ReadFailed has all copies checked, because the node has a block that it cannot read, and the
+// caller does not know which copies contain it. It does so once for each block, and never blocks.
+func (n *Node) ReadFailed(block cid.Cid) {
+	n.mu.Lock()
+	key := string(block.Hash())
+	isNew := !n.failed[key] && len(n.failed) < maxSuspects
+	if isNew {
+		n.failed[key] = true
+	}
+	n.mu.Unlock()
+	if isNew {
+		n.doubt()
+	}
+}
+
+// GC implements ipfsclient.Storage. A collection reads the pinned blocks, so its failure has the
+// copies checked, at most once a day.
+func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
+	return func(yield func(cid.Cid, error) bool) {
+		for k, err := range n.Node.GC(ctx) {
+			if err != nil && ctx.Err() == nil && pinset.KindOf(err) != pinset.KindUnavailable {
+				n.gcFailed.Do(n.doubt)
+			}
+			if !yield(k, err) {
+				return
+			}
+		}
+	}
+}
