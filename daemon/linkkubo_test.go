@@ -39,7 +39,7 @@ func newKuboLevels(t *testing.T) *kuboLevels {
 	for range 2 {
 		kubo := kubotest.Start(t)
 		l.kubos = append(l.kubos, kubo)
-		l.base.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "tracker.reserve": "0"})
+		l.base.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "tracker.reserve": "0", "tracker.keep": "0s"})
 	}
 	l.mid.joinAbove(l.base, nil)
 	l.above = l.top.joinAbove(l.mid, map[string]string{"proxy.listen": "127.0.0.1:0"})

@@ -155,7 +155,7 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 	s.must(err)
 	for i := range s.clusters {
 		s.clusters[i] = &rig{t: t}
-		s.clusters[i].join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "tracker.reserve": "1MB"})
+		s.clusters[i].join(map[string]string{"tracker.keep": "0s", "ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "tracker.reserve": "1MB"})
 		s.clusters[i].setPolicy("replication", "1")
 		s.clusters[i].setPolicy("trash", "0s")
 	}

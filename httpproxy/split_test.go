@@ -70,8 +70,11 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 		t.Errorf("cat returns %d other bytes", len(got))
 	}
 	b.must("pin", "rm", root)
-	if out := a.must("trash", "empty", "films"); strings.Count(out, "has deleted 1 pin") < 3 {
+	if out := a.must("trash", "empty", "films"); strings.Count(out, "has deleted 1 pin") != 1 || strings.Count(out, "keeps 1 pin") < 2 {
 		t.Errorf("trash empty: %s", out)
+	}
+	for _, p := range peers {
+		p.must("trash", "accept")
 	}
 	if out := a.must("trash"); !strings.Contains(out, "the trash is empty") {
 		t.Errorf("trash after it was emptied: %s", out)

@@ -328,6 +328,9 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	case "GET /removed/mass":
 		lines = append(lines, []history.MassRemoval{{By: a.members[1].ID, Name: "attic", Since: time.Now(), Pins: len(a.removed), Of: uint64(len(a.items) + len(a.removed))}})
+	case "POST /trash/accept":
+		a.findings = nil
+		lines = append(lines, pinset.Amount{Copies: 1, Bytes: 2 * gb})
 	case "POST /trash/empty":
 		a.removed = nil
 		lines = append(lines, history.Emptied{Members: []history.EmptiedAt{

@@ -9,6 +9,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -234,6 +235,17 @@ func TestEmptyTheTrash(t *testing.T) {
 	b.press("Delete for good")
 	b.sees("No answer from attic")
 	b.sees("There are no removed items")
+}
+
+func TestAcceptToEmptyTheTrash(t *testing.T) {
+	a := harbourStreet()
+	a.findings = []health.Finding{{Code: pinset.TrashRequestCode, Severity: health.Warning, Title: "an admin asks you to delete 2 GB in the trash for good"}}
+	b := open(t, a, "/", phone)
+	b.sees("An admin asks you to delete 2 GB")
+	b.accessible()
+	b.picture("trash-request")
+	b.press("Delete for good")
+	b.sees("Freed 2 GB")
 }
 
 func TestHostileNames(t *testing.T) {

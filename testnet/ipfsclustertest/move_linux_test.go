@@ -375,6 +375,7 @@ func (m *move) checkRemovalFreesSpace(had [][]string) {
 	kubotest.Eventually(m, time.Minute, "the blocks of the removed pin are gone", func() error {
 		out, err := m.run(0, m.fromGuide("pinfold trash empty holiday")+"; pinfold trash empty named") // a removal may not have arrived yet
 		for i := range m.kubos {
+			m.sh(i, "pinfold trash accept")
 			m.step(i, "ipfs repo gc")
 		}
 		if slices.ContainsFunc(slices.Concat(m.blocks()...), func(k string) bool { return slices.Contains(gone, k) }) {
