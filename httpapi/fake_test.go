@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -60,7 +61,8 @@ type fake struct {
 	*fakePlanner
 	*fakeAudit
 	fakeLinks
-	web        Web // nil for no web page
+	web        Web         // nil for no web page
+	byOwner    atomic.Bool // the argument of the last Leave or EmptyTrash
 	mu         sync.Mutex
 	pins       map[string]pinset.Pin
 	seq        uint64
@@ -492,7 +494,11 @@ func (f *fake) StateInfo() (pinset.StateInfo, error) { return pinset.StateInfo{}
 
 func (f *fake) Compact() { f.changed() }
 
-func (f *fake) Leave(context.Context, bool) error { f.changed(); return f.err }
+func (f *fake) Leave(_ context.Context, byOwner bool) error {
+	f.byOwner.Store(byOwner)
+	f.changed()
+	return f.err
+}
 
 func (f *fake) Health(context.Context) []health.Finding { return f.entries }
 
@@ -781,7 +787,8 @@ func (f *fake) AcceptEmptying(context.Context) (pinset.Amount, error) {
 	return pinset.Amount{}, f.err
 }
 
-func (f *fake) EmptyTrash(context.Context, *history.RemovedFilter, bool) (history.Emptied, error) {
+func (f *fake) EmptyTrash(_ context.Context, _ *history.RemovedFilter, byOwner bool) (history.Emptied, error) {
+	f.byOwner.Store(byOwner)
 	f.changed()
 	return history.Emptied{}, f.err
 }

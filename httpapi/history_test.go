@@ -103,3 +103,21 @@ func TestEvents(t *testing.T) {
 		}
 	}
 }
+
+// Even an admin's token is not the person at this computer.
+func TestOnlyTheSocketDeletesTheTrash(t *testing.T) {
+	s := serve(t, Config{})
+	for c, local := range map[*client.Client]bool{client.New(s.socket, ""): true, client.New(s.tcp, "admin"): false} {
+		if _, err := client.Get(t.Context(), c, history.AcceptEmptying); (err == nil) != local {
+			t.Errorf("through the socket: %v, accepting gives %v", local, err)
+		}
+		s.byOwner.Store(!local)
+		if _, err := client.Call(t.Context(), c, history.EmptyTrash, history.EmptyQuery{All: true}); err != nil || s.byOwner.Load() != local {
+			t.Errorf("through the socket: %v, emptying counts as the owner's: %v, %v", local, s.byOwner.Load(), err)
+		}
+		s.byOwner.Store(!local)
+		if _, err := c.Leave(t.Context()); err != nil || s.byOwner.Load() != local {
+			t.Errorf("through the socket: %v, leaving counts as the owner's: %v, %v", local, s.byOwner.Load(), err)
+		}
+	}
+}

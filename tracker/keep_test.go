@@ -1,6 +1,8 @@
 package tracker
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -301,4 +303,27 @@ func TestDamagedCopyGoesIntoTheTrash(t *testing.T) {
 	if a := decide(testNow, f); a.verb != actUnpin || a.why.Reason != deletion.GivenUp {
 		t.Errorf("after a week: %s, %s", a.verb, a.why.Reason)
 	}
+}
+
+// The pins of a restored archive's parts return only when a writer has read its manifest.
+func TestPartsWaitForARestoredArchive(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var restored atomic.Bool
+		r, whole := keepRig(t, func(r *rig) {
+			r.cfg.Keep, r.cfg.AwaitsParts = time.Hour, func(context.Context) bool { return restored.Load() }
+		})
+		part := pinAt(testCID(2), "x", self)
+		part.Owner = pinset.PartOwner + "1"
+		r.sets.pin(part)
+		settle(time.Minute)
+		r.sets.unpin(part.CID, part.Owner)
+		r.sets.unpin(whole.CID, "")
+		restored.Store(true)
+		settle(5 * time.Hour)
+		r.wantKept("the part", part.CID, true)
+		r.wantKept("another pin", whole.CID, false)
+		restored.Store(false)
+		settle(2 * time.Hour)
+		r.wantKept("the part, once no archive waits", part.CID, false)
+	})
 }
