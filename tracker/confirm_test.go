@@ -140,6 +140,10 @@ func TestEvictedPeerKeepsItsDataUntilItLeaves(t *testing.T) {
 		r.wantStatus(c, pinset.StatusPinned)
 		r.stop()
 		for _, evicted := range []bool{false, true} {
+			if _, err := r.Leave(t.Context(), evicted); err != nil || r.pinned(c) == "" {
+				t.Errorf("without the owner's consent: the pin is %q, %v", r.pinned(c), err)
+			}
+			r.ConsentToLeave(true)
 			if _, err := r.Leave(t.Context(), evicted); err != nil || (r.pinned(c) == "") != evicted {
 				t.Errorf("evicted %v: the pin is %q, %v", evicted, r.pinned(c), err)
 			}

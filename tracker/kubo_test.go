@@ -215,6 +215,7 @@ func TestKuboLeaving(t *testing.T) {
 	k.stop()
 	k.sets.setMembers(other)
 	k.sets.coveredEarlier = map[cid.Cid]bool{held: true, mine: true}
+	k.ConsentToLeave(true)
 	w, err := k.Leave(t.Context(), true)
 	if err != nil || w.Needed.Copies != 1 {
 		t.Errorf("%+v, %v", w, err)

@@ -54,6 +54,7 @@ func TestLeaveFindsPinOfCancelledFetch(t *testing.T) {
 				r := startLateFetch(t, c)
 				r.stop()
 				r.sets.coveredEarlier = map[cid.Cid]bool{c: covered}
+				r.ConsentToLeave(true)
 				w, err := r.Leave(t.Context(), true)
 				settle(time.Minute)
 				if kept := r.pinned(c) != ""; err != nil || kept == covered || kept != (w.Needed.Copies == 1) {

@@ -42,7 +42,7 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 // Call Leave after this peer has left the cluster, and after Run has ended. After an
 // error, the next call continues. By then, nobody can be asked any more, so Leave relies on the
 // confirmations that PreviewLeave has stored. If this peer was evicted before it left, it could
-// not ask, and the status reports decide alone.
+// not ask. The status reports then decide alone, but only after ConsentToLeave.
 func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult, err error) {
 	t.awaitLatePins(ctx)
 	if err = t.checkIdentity(ctx); err == nil {
@@ -172,7 +172,8 @@ func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool,
 		}
 		for _, it := range batch {
 			list := required[it.CID]
-			goes := t.isCovered(ctx, new(facts), list) && (how == trustReports || t.isConfirmed(ctx, list, got[it.CID]))
+			ownerDecides := how == trustReports && consent
+			goes := t.isCovered(ctx, new(facts), list) && (ownerDecides || t.isConfirmed(ctx, list, got[it.CID]))
 			if !goes && it.Entry.Placed > nothing {
 				t.addAwaited(ctx, list, got[it.CID], w)
 			}
