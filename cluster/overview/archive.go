@@ -17,7 +17,7 @@ func areParts(pins []pinset.Pin) bool {
 // newArchiveItem is newItem for a split pin. Its holders are the members that have some of it.
 func newArchiveItem(s pinset.Summary, size uint64, c circumstances, fetches memberFetches) Item {
 	a := s.Archive
-	it := Item{State: ItemSafe, Size: size, Copies: s.Copies, Want: s.Copies + s.Short, Holders: slices.Clone(a.Whole), Archive: a}
+	it := Item{State: ItemSafe, Size: size, Copies: s.Copies, Online: copiesOnline(s, c), Want: s.Copies + s.Short, Holders: slices.Clone(a.Whole), Archive: a}
 	var offline []MissingCopy
 	for _, m := range a.Members {
 		if m.Held > 0 && !slices.Contains(it.Holders, m.Peer) {

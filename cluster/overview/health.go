@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
@@ -25,7 +26,31 @@ func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
 }
 
 func (sv *Surveyor) check(s *survey) []health.Finding {
-	return append(sv.checkCopies(s), sv.checkUnfinished(s)...)
+	return slices.Concat(sv.checkCopies(s), sv.checkOnline(s), sv.checkUnfinished(s))
+}
+
+// checkOnline reports items that have enough copies, but only on members that are offline.
+func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
+	if s == nil || len(s.basis.offline) == 0 {
+		return nil
+	}
+	now, lost := sv.circumstances(s.basis.offline), 0
+	for _, it := range s.listed {
+		if !it.isShort() && it.item(now, nil).State == ItemLost {
+			lost++
+		}
+	}
+	if lost == 0 {
+		return nil
+	}
+	title := "1 pin has no copy online"
+	if lost > 1 {
+		title = fmt.Sprintf("%d pins have no copy online", lost)
+	}
+	return []health.Finding{{
+		Code: "no-copy-online", Severity: health.Warning, Title: title,
+		Advice: "ask the owners of the members that are offline to switch them on. To see who that is: pinfold peers",
+	}}
 }
 
 // checkUnfinished reports the add that has not grown for the longest time.

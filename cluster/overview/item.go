@@ -30,7 +30,7 @@ type circumstances struct {
 
 // newItem returns the state of an item and its missing copies, without the field Pin.
 func newItem(s pinset.Summary, size uint64, c circumstances) Item {
-	it := Item{State: ItemSafe, Size: size, Copies: s.Copies, Want: s.Copies + s.Short}
+	it := Item{State: ItemSafe, Size: size, Copies: s.Copies, Online: copiesOnline(s, c), Want: s.Copies + s.Short}
 	var unreachable []MissingCopy
 	coming, online := c.spares, 0
 	for _, h := range s.Holdings {
@@ -85,6 +85,15 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 	}
 	sortMissing(&it)
 	return it
+}
+
+// copiesOnline returns how many of an item's copies are on members that are online.
+func copiesOnline(s pinset.Summary, c circumstances) int {
+	if s.Archive == nil {
+		return copies.CountWhole(copies.HoldersOf(s.Pins, s.Holdings, c.offline)).Online
+	}
+	whole := slices.DeleteFunc(slices.Clone(s.Holdings), func(h pinset.Holding) bool { return !slices.Contains(s.Archive.Whole, h.Peer) })
+	return max(s.Archive.Online, copies.CountWhole(copies.HoldersOf(s.Pins, whole, c.offline)).Online)
 }
 
 // missingCopy returns why a member that is online does not have an item.
@@ -151,6 +160,7 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 		out = it.wholeItem(now, all[pinset.V1(it.CID)])
 	}
 	out.Pin = firstItem(it.Pins)
+	out.needed = it.Want.Min
 	return out
 }
 

@@ -54,7 +54,7 @@ func (sv *Surveyor) tally(s *survey, listed map[cid.Cid]Item) *tally {
 	added := int(sv.state.Summary().Count) - int(s.pins) // number of pins that were added since the survey
 	items := s.items + added
 	if rest := items - t.Items; rest > 0 {
-		t.noteCopies(s.fewest)
+		t.worst.add(s.rest)
 		t.Items = items
 		waiting := min(max(added, 0)+len(s.others), rest)
 		for state, n := range map[ItemState]int{ItemSafe: rest - waiting, ItemWaiting: waiting} {
@@ -112,7 +112,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 		return t.Overview, err
 	}
 	if page.All > t.Items { // also count the items that have all their copies, which the survey does not list
-		t.noteCopies(s.fewest)
+		t.worst.add(s.rest)
 	}
 	t.Items, t.Counts, t.Here = page.All, page.Counts, page.Here
 	return sv.finishOverview(t), nil
@@ -140,7 +140,8 @@ func (sv *Surveyor) lastContact() (last time.Time) {
 // tally is an overview that is being computed.
 type tally struct {
 	Overview
-	self peer.ID
+	self  peer.ID
+	worst worst
 }
 
 func newTally(self peer.ID) *tally {
@@ -148,7 +149,7 @@ func newTally(self peer.ID) *tally {
 }
 
 func (t *tally) add(it Item) {
-	t.noteCopies(it.Copies)
+	t.worst.add(worstOf(&it))
 	t.Items++
 	t.Counts[it.State]++
 	isFetching := false
@@ -165,12 +166,6 @@ func (t *tally) add(it Item) {
 	}
 	if it.State != ItemSafe {
 		t.addObstacles(it)
-	}
-}
-
-func (t *tally) noteCopies(n int) {
-	if t.Items == 0 || n < t.Fewest {
-		t.Fewest = n
 	}
 }
 
@@ -231,6 +226,8 @@ func (t *tally) addNeeds(it Item) {
 }
 
 func (t *tally) finish(isolated bool) {
+	t.Fewest, t.FewestOnline = t.worst.count.Copies, t.worst.count.Online
+	t.Coded, t.MembersNeeded = t.worst.coded, t.worst.members
 	slices.SortFunc(t.NeedAt, func(a, b SpaceNeed) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Peer, b.Peer)) })
 	slices.SortFunc(t.Obstacles, func(a, b Obstacle) int {
 		return cmp.Or(cmp.Compare(b.Items, a.Items), cmp.Compare(a.Cause, b.Cause), cmp.Compare(a.Peer, b.Peer))

@@ -27,7 +27,7 @@ type survey struct {
 	items  int    // number of items; between two scans, each new pin counts as an item
 	bytes  uint64 // total size of the items at the last scan, without those of unknown size
 	short  int    // number of listed items with fewer copies than their minimum
-	fewest int    // smallest number of copies of any item that has enough copies
+	rest   worst  // the least safe of the items that have all their copies
 	newest newestItems
 	listed map[cid.Cid]*incomplete // items that lack a copy, or of which no copy can be reached; at most maxIncomplete
 	others map[uint64]bool         // hashes of further items that may lack a copy; users see them as ItemWaiting
@@ -234,8 +234,8 @@ func (sv *Surveyor) countPart(ctx context.Context, next *survey, k cid.Cid) erro
 
 func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins []pinset.Pin, last *survey) error {
 	next.newest.add(pins)
-	if n := s.copies(ctx, pins); n > 0 {
-		next.noteComplete(n)
+	if w := s.copies(ctx, pins); w.exists {
+		next.rest.add(w)
 		return nil
 	}
 	if len(next.listed) >= maxIncomplete {
@@ -248,7 +248,7 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 	}
 	k := pinset.V1(it.CID)
 	if state := it.item(sv.circumstances(s.offline), nil); state.State == ItemSafe && len(state.Missing) == 0 {
-		next.noteComplete(it.Copies)
+		next.rest.add(worstOf(&state))
 		return nil
 	}
 	if it.IsPlaceholder() { // Since is the time at which it last grew
@@ -269,17 +269,12 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 	return nil
 }
 
-func (s *survey) noteComplete(copies int) {
-	if s.fewest == 0 || copies < s.fewest {
-		s.fewest = copies
-	}
-}
-
 // scan quickly finds the items that certainly have all their copies.
 type scan struct {
 	view    *allocation.View
 	reports *copies.Snapshot
 	offline map[peer.ID]time.Time
+	holders []copies.Holder // reused for each item
 }
 
 func (sv *Surveyor) newScan(ctx context.Context) *scan {
@@ -296,11 +291,11 @@ func (sv *Surveyor) newScan(ctx context.Context) *scan {
 	return s
 }
 
-// copies returns the number of a CID's copies, or 0 if only the slower inspect can count
-// them.
-func (s *scan) copies(ctx context.Context, pins []pinset.Pin) int {
+// copies counts the copies of a CID. It returns the zero value if only the slower inspect can
+// count them.
+func (s *scan) copies(ctx context.Context, pins []pinset.Pin) worst {
 	if len(pins) != 1 || pins[0].Split {
-		return 0
+		return worst{}
 	}
 	placed := s.view.Allocate(allocation.ItemOf(pins[0], 0))
 	holders := placed.Holders
@@ -309,11 +304,16 @@ func (s *scan) copies(ctx context.Context, pins []pinset.Pin) int {
 			holders = append(holders, id)
 		}
 	}
-	isOnline := func(id peer.ID) bool { _, offline := s.offline[id]; return !offline }
-	if placed.Short > 0 || !slices.ContainsFunc(holders, isOnline) || !s.reports.AllHold(ctx, &pins[0], holders) {
-		return 0
+	if placed.Short > 0 || !s.reports.AllHold(ctx, &pins[0], holders) {
+		return worst{}
 	}
-	return len(holders)
+	s.holders = s.holders[:0]
+	for _, id := range holders {
+		_, isOffline := s.offline[id]
+		s.holders = append(s.holders, copies.Holder{Member: id, Offline: isOffline})
+	}
+	n := copies.CountWhole(s.holders)
+	return worst{exists: n.Online > 0, count: n, members: placed.Required}
 }
 
 // inspect returns the copies and the size of a CID, or nil if the CID is not pinned.

@@ -81,6 +81,7 @@ type Item struct {
 	State   ItemState     `json:"state"`
 	Size    uint64        `json:"size"` // size in bytes, 0 if not known
 	Copies  int           `json:"copies"`
+	Online  int           `json:"copies_online"`     // like Copies, but only on the members that are online
 	Want    int           `json:"want"`              // number of copies that the item needs to be safe, but never less than Copies
 	Holders []peer.ID     `json:"holders,omitempty"` // members that have the item
 	Missing []MissingCopy `json:"missing,omitempty"` // copies that do not exist yet, the most important one first
@@ -89,7 +90,13 @@ type Item struct {
 
 	Versions int  `json:"versions,omitempty"` // only in lists: number of versions, if this is the newest of several
 	Older    bool `json:"older,omitempty"`    // only in lists: whether the item has a newer version
+
+	needed int // its minimum of copies
 }
+
+// IsCoded reports whether the item is kept with an erasure code. Copies then says how many whole
+// copies would survive the same losses.
+func (it *Item) IsCoded() bool { return it.Archive != nil && it.Archive.Raid != 0 }
 
 // Obstacle counts the items that lack copies for the same reason. An item can count for
 // several reasons.
@@ -115,6 +122,10 @@ type Overview struct {
 	Left      time.Duration     `json:"left"`                    // estimated time until all missing copies exist, in nanoseconds; 0 if not known
 	NeedSpace uint64            `json:"need_space"`              // disk space that the members would have to lend in addition, in bytes
 	NeedAt    []SpaceNeed       `json:"need_space_at,omitempty"` // members that would make missing copies if they lent more, the largest amount first
+
+	FewestOnline  int  `json:"fewest_online"`   // like Fewest, but only on the members that are online
+	Coded         bool `json:"coded,omitempty"` // whether an item has an erasure code; for it, Fewest counts the whole copies that would survive the same losses
+	MembersNeeded int  `json:"members_needed"`  // largest number of members that an item needs for its minimum of copies, or for its shards
 
 	Revision string `json:"revision,omitempty"` // only with follow: a text that changes whenever pins, copies, members or problems change
 }

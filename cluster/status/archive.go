@@ -10,7 +10,6 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/internal/copies"
@@ -61,6 +60,19 @@ func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Sum
 	return s, nil
 }
 
+// withOwnParts is like withParts for a status that has only this peer's Holding.
+func (rp *Reporter) withOwnParts(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
+	own := s.Holdings
+	s, err := rp.withParts(ctx, s)
+	if s.Archive == nil {
+		return s, err
+	}
+	if s.Holdings = slices.DeleteFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer != rp.self }); len(s.Holdings) == 0 {
+		s.Holdings = own
+	}
+	return s, err
+}
+
 func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset.Holding {
 	h := pinset.Holding{Peer: m.Peer, Name: m.Name, Assigned: true, Required: true, Offline: m.Offline}
 	h.CID, h.Size, h.Progress.Bytes = s.CID, m.Held+m.Missing+m.Refused, m.Held
@@ -80,17 +92,6 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset
 	return h
 }
 
-// partCopies lists who has one part. Members that share an IPFS node appear once.
-type partCopies struct {
-	pin             pinset.Pin
-	needed          int
-	most            int // limit up to which copies count, or 0
-	holders, online []peer.ID
-
-	members []peer.ID // unlike holders, all members that have reported the part
-	awaited []peer.ID // members that should have the part, and may have it without having reported it
-}
-
 // ArchiveOf counts the copies of a split pin's parts, according to the latest status reports.
 func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.Archive, error) {
 	cids, err := rp.PartsOf(ctx, parent)
@@ -99,7 +100,7 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 	}
 	offline, isolated := rp.members.OfflineSince()
 	view, owner, shares := rp.reports.View(), parent.OwnerOfParts(), map[peer.ID]pinset.ArchiveShare{}
-	var all []partCopies
+	var all []copies.Part
 	for _, k := range cids {
 		s, err := rp.reportedCopies(ctx, k)
 		if err != nil {
@@ -109,17 +110,17 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 		if i < 0 {
 			continue // the part was removed a moment ago
 		}
-		c := newPartCopies(view, s.Pins[i], s.Holdings, offline)
+		c := copies.NewPart(view, s.Pins[i], s.Holdings, offline)
 		for _, h := range s.Holdings {
 			if h.Assigned || h.Status == pinset.StatusPinned {
 				_, isOffline := offline[h.Peer]
-				shares[h.Peer] = addToShare(shares[h.Peer], h, c.pin.Size, isOffline || isolated && h.Peer != rp.self)
+				shares[h.Peer] = addToShare(shares[h.Peer], h, c.Pin.Size, isOffline || isolated && h.Peer != rp.self)
 			}
 		}
 		all = append(all, c)
 	}
-	a := countArchive(parent, all)
-	for id := range soleHolders(all, parent.Raid) {
+	a := copies.CountArchive(parent, all)
+	for id := range copies.SoleHolders(all, parent.Raid) {
 		m := shares[id]
 		m.Sole = true
 		shares[id] = m
@@ -128,29 +129,6 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Peer, b.Peer))
 	})
 	return a, nil
-}
-
-func newPartCopies(view *allocation.View, p pinset.Pin, holdings []pinset.Holding, offline map[peer.ID]time.Time) partCopies {
-	placed := view.Allocate(allocation.ItemOf(p, 0))
-	c := partCopies{pin: p, needed: max(1, placed.Required+placed.Short)}
-	if p.Index { // its further copies say nothing about how safe the data is
-		c.most = max(0, view.CopiesOf(allocation.ItemOf(p, 0)).Max)
-	}
-	for _, h := range holdings {
-		if h.Status == pinset.StatusPinned {
-			c.members = append(c.members, h.Peer)
-		} else if h.Assigned && h.Status != pinset.StatusRefused {
-			c.awaited = append(c.awaited, h.Peer)
-		}
-		node := cmp.Or(h.IPFS, h.Peer)
-		if h.Status == pinset.StatusPinned && !slices.Contains(c.holders, node) {
-			c.holders = append(c.holders, node)
-		}
-		if _, isOffline := offline[h.Peer]; h.Status == pinset.StatusPinned && !isOffline {
-			c.online = append(c.online, node)
-		}
-	}
-	return c
 }
 
 func addToShare(m pinset.ArchiveShare, h pinset.Holding, bytes uint64, offline bool) pinset.ArchiveShare {
@@ -164,66 +142,6 @@ func addToShare(m pinset.ArchiveShare, h pinset.Holding, bytes uint64, offline b
 		m.Missing += bytes
 	}
 	return m
-}
-
-// countArchive returns the figures of a split pin, without the members' shares.
-func countArchive(parent pinset.Pin, all []partCopies) *pinset.Archive {
-	a := &pinset.Archive{Raid: parent.Raid, Parts: len(all), Complete: parent.Parts > 0 && len(all) >= int(parent.Parts), Thin: map[cid.Cid]int{}, ByCopies: []uint64{0}}
-	a.Copies, a.Online = pinset.MaxCopies, pinset.MaxCopies
-	count := func(group []partCopies, copies, needed int, reachable bool) {
-		a.ByCopies = append(a.ByCopies, make([]uint64, max(0, copies+1-len(a.ByCopies)))...)
-		a.Copies, a.Short = min(a.Copies, copies), max(a.Short, needed-copies)
-		a.Online = min(a.Online, copies, onlineCopies(group, parent.Raid))
-		for _, c := range group {
-			a.Each = append(a.Each, pinset.PartCopies{
-				CID: c.pin.CID, Size: c.pin.Size, Shard: c.pin.Shard, Holders: c.members,
-				Copies: max(copies, len(c.holders)), Want: needed, Reachable: reachable || len(c.online) > 0,
-			})
-			a.Bytes, a.ByCopies[copies] = a.Bytes+c.pin.Size, a.ByCopies[copies]+c.pin.Size
-			if !reachable && len(c.online) == 0 && int(c.pin.Shard) <= parent.Raid.Data() { // the other data shards can still be read
-				a.Unreachable += c.pin.Size
-			}
-			if len(c.online) == 0 || copies < needed && c.pin.Shard == 0 {
-				a.Thin[c.pin.CID] = copies
-			}
-		}
-	}
-	stripes := map[pinset.Place][]partCopies{}
-	for i, c := range all {
-		if c.pin.Shard > 0 {
-			stripes[c.pin.Place] = append(stripes[c.pin.Place], c)
-		} else {
-			count(all[i:i+1], min(len(c.holders), cmp.Or(c.most, len(c.holders))), c.needed, len(c.online) > 0)
-		}
-	}
-	for _, shards := range stripes {
-		copies, reachable := stripeCopies(shards, parent.Raid)
-		count(shards, copies, parent.Raid.Parity()+1, reachable)
-	}
-	if !a.Complete {
-		a.Copies, a.Online, a.Short = 0, 0, max(a.Short, 1)
-	}
-	return a
-}
-
-// stripeCopies returns how many members must be lost to lose a stripe, and whether the members
-// who are online have enough shards. If several members have a shard, it counts for one.
-func stripeCopies(shards []partCopies, raid pinset.Raid) (copies int, reachable bool) {
-	left := min(0, raid.Shards()-len(shards)) // in rare cases, two stripes have the same place; assume the worst then
-	byMember, online := map[peer.ID]int{}, left
-	for _, c := range shards {
-		if len(c.holders) > 0 {
-			byMember[c.holders[0]]++
-			left++
-		}
-		online += min(len(c.online), 1)
-	}
-	for _, n := range slices.Backward(slices.Sorted(maps.Values(byMember))) {
-		if left >= raid.Data() {
-			copies, left = copies+1, left-n
-		}
-	}
-	return copies, online >= raid.Data()
 }
 
 // ConfirmArchive reports whether the holders of a split pin's parts confirm at this moment that

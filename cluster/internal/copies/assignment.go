@@ -29,22 +29,29 @@ type Assignment struct {
 func Assign(view *allocation.View, pins []pinset.Pin, size uint64) Assignment {
 	a := Assignment{Pins: pins, Size: size, Mode: pinset.Direct}
 	for _, p := range pins {
-		placed := view.Allocate(allocation.ItemOf(p, size))
+		it := allocation.ItemOf(p, size)
+		placed := view.Allocate(it)
 		a.Holders = union(a.Holders, placed.Holders)
 		a.Required = union(a.Required, placed.Holders[:min(placed.Required, len(placed.Holders))])
 		a.Mirrors = union(a.Mirrors, placed.Mirrors)
 		if placed.Short > 0 && a.Reason == "" {
 			a.Reason = placed.Reason
 		}
-		if needed := placed.Required + placed.Short; needed > a.Needed || a.Replication.IsDefault() {
+		if needed := minimumOf(view, it, placed); needed > a.Needed || a.Replication.IsDefault() {
 			a.Needed = max(needed, a.Needed)
-			a.Replication = view.CopiesOf(allocation.ItemOf(p, size))
+			a.Replication = view.CopiesOf(it)
 		}
 		if p.Mode == pinset.Recursive {
 			a.Mode = pinset.Recursive
 		}
 	}
 	return a
+}
+
+// minimumOf returns how many copies a pin needs. The placement leaves out those of the mirrors
+// that count, but these must exist too.
+func minimumOf(view *allocation.View, it allocation.Item, placed allocation.Placement) int {
+	return max(placed.Required+placed.Short, view.CopiesOf(it).Min)
 }
 
 // union returns the IDs in a, followed by the IDs in b that are not in a. The result
@@ -73,13 +80,7 @@ func (a Assignment) All() []peer.ID { return union(a.Holders, a.Mirrors) }
 // Summary counts the copies of a CID, given its status at each member.
 func (a Assignment) Summary(k cid.Cid, holdings []pinset.Holding) pinset.Summary {
 	s := pinset.Summary{CID: k, Pins: a.Pins, Allocation: a.Holders, Want: a.Replication, Holdings: holdings}
-	nodes := map[peer.ID]bool{} // IPFS nodes whose copy has been counted; if several members use the same node, they have only one copy
-	for _, h := range holdings {
-		if h.Status == pinset.StatusPinned && (h.Mode == pinset.Recursive || a.Mode == pinset.Direct) && !nodes[h.IPFS] {
-			s.Copies++
-			nodes[h.IPFS] = h.IPFS != ""
-		}
-	}
+	s.Copies = CountWhole(HoldersOf(a.Pins, holdings, nil)).Copies
 	s.Short = max(0, a.Needed-s.Copies)
 	if s.Reason = a.Reason; s.Short > 0 && s.Reason == "" {
 		s.Reason = refusals(holdings)

@@ -1,0 +1,152 @@
+package copies
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Part lists who has one part of a split pin.
+type Part struct {
+	Pin     pinset.Pin
+	Needed  int // its minimum of copies
+	Limit   int // number of copies beyond which they do not count, or 0
+	Holders []Holder
+	Awaited []peer.ID // members that should have the part, and may have it without having reported it
+}
+
+// NewPart returns the Part for the pin of a part and its status at the members.
+func NewPart(view *allocation.View, p pinset.Pin, holdings []pinset.Holding, offline map[peer.ID]time.Time) Part {
+	it, pins := allocation.ItemOf(p, 0), []pinset.Pin{p}
+	part := Part{Pin: p, Needed: max(1, minimumOf(view, it, view.Allocate(it))), Holders: HoldersOf(pins, holdings, offline)}
+	if p.Index { // its further copies say nothing about how safe the data is
+		part.Limit = max(0, view.CopiesOf(it).Max)
+	}
+	for _, h := range holdings {
+		if h.Assigned && h.Status != pinset.StatusPinned && h.Status != pinset.StatusRefused {
+			part.Awaited = append(part.Awaited, h.Peer)
+		}
+	}
+	return part
+}
+
+// unit is what survives or is lost as a whole: one part, or the shards of a stripe.
+type unit []Part
+
+func unitsOf(parts []Part) (units []unit) {
+	stripes := map[pinset.Place]int{}
+	for _, p := range parts {
+		if p.Pin.Shard == 0 {
+			units = append(units, unit{p})
+			continue
+		}
+		if _, known := stripes[p.Pin.Place]; !known {
+			stripes[p.Pin.Place] = len(units)
+			units = append(units, nil)
+		}
+		i := stripes[p.Pin.Place]
+		units[i] = append(units[i], p)
+	}
+	return units
+}
+
+func (u unit) isStripe() bool { return u[0].Pin.Shard > 0 }
+
+// count returns the copies that a unit has, and how many it needs.
+func (u unit) count(raid pinset.Raid) (n Count, needed int) {
+	if u.isStripe() {
+		shards := make([][]Holder, len(u))
+		for i, p := range u {
+			shards[i] = p.Holders
+		}
+		return CountStripe(shards, raid), raid.Parity() + 1
+	}
+	n = CountWhole(u[0].Holders)
+	if limit := u[0].Limit; limit > 0 {
+		n = Count{min(n.Copies, limit), min(n.Online, limit)}
+	}
+	return n, u[0].Needed
+}
+
+// CountArchive returns the figures of a split pin, without the members' shares and whole copies.
+// It has as many copies as its worst part or stripe, and none while parts are missing in the pinset.
+func CountArchive(parent pinset.Pin, parts []Part) *pinset.Archive {
+	a := &pinset.Archive{
+		Raid: parent.Raid, Parts: len(parts), Complete: parent.Parts > 0 && len(parts) >= int(parent.Parts),
+		Copies: pinset.MaxCopies, Online: pinset.MaxCopies, Thin: map[cid.Cid]int{}, ByCopies: []uint64{0},
+	}
+	for _, u := range unitsOf(parts) {
+		n, needed := u.count(parent.Raid)
+		a.Copies, a.Online = min(a.Copies, n.Copies), min(a.Online, n.Online)
+		a.Short = max(a.Short, needed-n.Copies)
+		for _, p := range u {
+			addPart(a, p, n, needed)
+		}
+	}
+	if !a.Complete {
+		a.Copies, a.Online, a.Short = 0, 0, max(a.Short, 1)
+	}
+	return a
+}
+
+// addPart adds a part to the sums of an archive. n and needed are those of the part's unit.
+func addPart(a *pinset.Archive, p Part, n Count, needed int) {
+	own := CountWhole(p.Holders) // a data shard can be read even if its stripe cannot be rebuilt
+	each := pinset.PartCopies{
+		CID: p.Pin.CID, Size: p.Pin.Size, Shard: p.Pin.Shard,
+		Copies: max(n.Copies, own.Copies), Want: needed, Reachable: n.Online > 0 || own.Online > 0,
+	}
+	for _, h := range p.Holders {
+		each.Holders = append(each.Holders, h.Member)
+	}
+	a.Each = append(a.Each, each)
+	for len(a.ByCopies) <= n.Copies {
+		a.ByCopies = append(a.ByCopies, 0)
+	}
+	a.Bytes += p.Pin.Size
+	a.ByCopies[n.Copies] += p.Pin.Size
+	if isParity := int(p.Pin.Shard) > a.Raid.Data(); !each.Reachable && !isParity {
+		a.Unreachable += p.Pin.Size
+	}
+	if own.Online == 0 || p.Pin.Shard == 0 && n.Copies < needed {
+		a.Thin[p.Pin.CID] = n.Copies
+	}
+}
+
+// SoleHolders returns the members without which the blocks of some part would be lost.
+func SoleHolders(parts []Part, raid pinset.Raid) map[peer.ID]bool {
+	sole := map[peer.ID]bool{}
+	for _, u := range unitsOf(parts) {
+		for _, p := range u {
+			ids := slices.Clone(p.Awaited)
+			for _, h := range p.Holders {
+				ids = append(ids, h.Member)
+			}
+			for _, id := range ids {
+				if !p.existsWithout(id) && !u.canBeRebuiltWithout(id, raid) {
+					sole[id] = true
+				}
+			}
+		}
+	}
+	return sole
+}
+
+func (p Part) existsWithout(id peer.ID) bool {
+	return slices.ContainsFunc(p.Holders, func(h Holder) bool { return h.Member != id })
+}
+
+func (u unit) canBeRebuiltWithout(id peer.ID, raid pinset.Raid) bool {
+	left := 0
+	for _, p := range u {
+		if p.existsWithout(id) {
+			left++
+		}
+	}
+	return u.isStripe() && left >= shardsNeeded(len(u), raid)
+}
