@@ -52,7 +52,9 @@ func archiveNotes(s pinset.Summary, now time.Time) []string {
 	if !a.Complete {
 		return notes
 	}
-	if s.Short > 0 {
+	if s.Short > 0 && a.Raid != 0 {
+		notes = append(notes, strings.TrimSpace("it is less safe than its code promises "+since(s.Since, now)))
+	} else if s.Short > 0 {
 		notes = append(notes, strings.TrimSpace(fmt.Sprintf("its worst part has %d of %d copies %s", s.Copies, s.Copies+s.Short, since(s.Since, now))))
 	}
 	if a.Unreachable > 0 && len(a.Whole) == 0 {
@@ -96,6 +98,8 @@ func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
 			state = "damaged"
 		case !f.Reachable:
 			state = "offline"
+		case s.Archive != nil && s.Archive.Raid != 0:
+			state = "lacks shards"
 		}
 		return printResult(c, f, fmt.Sprintf("%-8s  %s", state, strings.TrimSuffix(summaryName(s)+"/"+oneLine(f.Path), "/")))
 	})

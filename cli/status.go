@@ -121,6 +121,9 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		if short > shortListed && !everything {
 			fmt.Fprintf(out, "only %d of these pins are listed. To list all pins: pinfold status --all\n", shortListed)
 		}
+	case c.IsSet("filter"): // the other pins were not looked at
+	case state.State == overview.SafetyUnknown && !state.Reading && state.Items > 0:
+		fmt.Fprintln(out, "this peer cannot tell now whether the pins still have their copies: see `pinfold health`")
 	case unfinished > 0 && lost == 0:
 		fmt.Fprintln(out, "every finished pin has enough copies")
 	case (pins > 0 || deficit) && lost == 0:

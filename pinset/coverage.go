@@ -71,19 +71,23 @@ func (a *Archive) tolerance() string {
 	if len(offline) > 1 {
 		back = strings.Join(offline, ", ") + " are back"
 	}
-	text := "survives the loss of " + counted(a.Online-1, "more member", "more members")
 	switch {
 	case a.Copies == 0:
 		return fmt.Sprintf("the members have confirmed too few shards for %d %% of it", 100-a.Percent(1))
 	case a.Online == 0:
 		return "some of it cannot be read until " + back
-	case a.Online == 1:
-		text = "does not survive the loss of another member"
+	case a.Copies > a.Online:
+		return fmt.Sprintf("%s (survives %d when %s)", Survives(a.Online), a.Copies-1, back)
 	}
-	if a.Copies > a.Online {
-		text += fmt.Sprintf(" (survives %d when %s)", a.Copies-1, back)
+	return Survives(a.Online)
+}
+
+// Survives says how many more members may be lost by data that has the given number of copies.
+func Survives(copies int) string {
+	if copies <= 1 {
+		return "does not survive the loss of another member"
 	}
-	return text
+	return "survives the loss of " + counted(copies-1, "more member", "more members")
 }
 
 func counted(n int, one, several string) string {

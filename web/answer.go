@@ -2,11 +2,15 @@ package web
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // answer tells whether all items have enough copies, and what to do if not.
@@ -26,6 +30,35 @@ var (
 	lendMore      = action{"Lend more disk", "/web/computer"}
 	addFiles      = action{"Add files", "/web/add"}
 )
+
+// answer is answerTo, but does not call an archive empty if its items were removed.
+func (s *Server) answer(r *http.Request, o *overview.Overview, now time.Time, diskIsFull bool) (answer, error) {
+	if o.Items == 0 && o.State == overview.SafetySafe {
+		for last, err := range client.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
+			if err != nil {
+				return answer{}, err
+			}
+			if !last.Pin.IsPlaceholder() {
+				return allRemoved(&last), nil
+			}
+		}
+	}
+	return answerTo(o, now, diskIsFull), nil
+}
+
+// allRemoved is the answer after the last item was removed. It warns while that can be undone.
+func allRemoved(last *history.Removed) answer {
+	a := answer{
+		State: overview.SafetyUnknown, Icon: "trash-2", Title: "All items were removed", Short: "All removed",
+		Text:    "No member that is online has the last one in its trash.",
+		Actions: []action{{"Show removed items", "/web/items?state=removed"}, addFiles},
+	}
+	if len(last.Holders) > 0 {
+		a.State, a.Icon = overview.SafetyShort, "triangle-alert"
+		a.Text = "If that was a mistake, restore them before the members delete the data."
+	}
+	return a
+}
 
 func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	a := answer{State: o.State}
@@ -56,7 +89,7 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 			a.Text += "About " + left(o.Left) + "."
 		}
 	default:
-		a.Icon, a.Title, a.Short, a.Text = "circle-check", allSafe(o.Items), "All safe", howSafe(o.Items, o.Fewest)
+		a.Icon, a.Title, a.Short, a.Text = "circle-check", allSafe(o.Items), "All safe", howSafe(o.Items, o)
 	}
 	if a.Short == "" {
 		a.Short = a.Title
@@ -96,12 +129,16 @@ func lastKnown(o *overview.Overview) string {
 	return fmt.Sprintf("all %s items were safe", count(o.Items))
 }
 
-func howSafe(items, copies int) string {
-	it := "Each has at least"
+func howSafe(items int, o *overview.Overview) string {
+	it, worst, copies := "Each has at least", "the least safe item", o.Fewest
 	if items == 1 {
-		it = "It has"
+		it, worst = "It has", "it"
 	}
 	switch {
+	case o.FewestOnline < copies:
+		return fmt.Sprintf("With the members that are online, %s %s. It survives %d when all are back.", worst, pinset.Survives(o.FewestOnline), copies-1)
+	case o.Coded: // shards are no copies
+		return sentence(worst + " " + pinset.Survives(copies))
 	case copies <= 1:
 		return it + " one copy. If you invite someone and keep more copies, no broken disk can destroy it."
 	case copies == 2:
@@ -122,8 +159,8 @@ func whyLost(o *overview.Overview, now time.Time) string {
 	return "The members keep trying to find the data."
 }
 
-// whatHelps says how the missing copies can be made, and returns the matching actions.
-func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
+// whatIsLeft says how bad it is that items lack copies.
+func whatIsLeft(o *overview.Overview) string {
 	each, copies := "each", "a copy"
 	if o.Items-o.Counts[overview.ItemSafe] == 1 {
 		each = "it"
@@ -131,7 +168,18 @@ func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 	if o.Fewest > 1 {
 		copies = fmt.Sprintf("%d copies", o.Fewest)
 	}
-	text := fmt.Sprintf("Nothing is lost: %s still has %s. ", each, copies)
+	switch {
+	case o.Fewest == 0:
+		return "Some data has no confirmed copy at all. "
+	case o.Coded || o.FewestOnline < o.Fewest:
+		return "Nothing is lost. The least safe item " + pinset.Survives(o.FewestOnline) + ". "
+	}
+	return fmt.Sprintf("Nothing is lost: %s still has %s. ", each, copies)
+}
+
+// whatHelps says how the missing copies can be made, and returns the matching actions.
+func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
+	text := whatIsLeft(o)
 	for _, b := range o.Obstacles {
 		if b.Cause == overview.CauseTooFew {
 			return text + "Invite someone who keeps another copy.", []action{inviteSomeone}

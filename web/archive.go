@@ -62,6 +62,8 @@ func (s *Server) coverageOf(r *http.Request, it *overview.Item) *coverage {
 			row.Text = "Damaged: no member has confirmed some of its data"
 		} else if !f.Reachable {
 			row.Text = "Only members that are offline have all of it"
+		} else if it.IsCoded() {
+			row.Text = "Some of its shards are missing"
 		}
 		c.Files = append(c.Files, row)
 	}

@@ -181,10 +181,12 @@ func (a *archive) goOffline(name string, since time.Time) {
 func (a *archive) state() overview.Overview {
 	o := a.overview
 	o.Items, o.Copies, o.Fewest, o.Counts, o.At = len(a.items), 3, 3, map[overview.ItemState]int{}, time.Now()
+	o.FewestOnline = 3
 	obstacles := map[string]*overview.Obstacle{}
 	for _, it := range a.items {
 		o.Counts[it.State]++
 		o.Fewest = min(o.Fewest, it.Copies)
+		o.FewestOnline = o.Fewest
 		if slices.Contains(it.Holders, a.members[0].ID) {
 			o.Here++
 		}

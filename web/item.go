@@ -92,6 +92,9 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 	d.IsNew = it.Pin.IsYoung(v.Now)
 	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
+	if it.Archive != nil { // a holder has only a share
+		d.IsHere = slices.Contains(it.Archive.Whole, v.Self.ID)
+	}
 	d.Partial = !d.Ready && !it.Pin.IsPlaceholder() && s.isReadableFolder(r.Context(), id)
 	v.Title, v.Data = d.Name, d
 	return "item", nil

@@ -67,11 +67,14 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 func (s *Server) state(w http.ResponseWriter, r *http.Request) {
 	// Only a request with Follow makes the peer check who is online.
 	for o, err := range client.Stream(r.Context(), s.API, overview.Follow, overview.Query{Follow: true}) {
+		var a answer
+		if err == nil {
+			a, err = s.answer(r, &o, time.Now(), false)
+		}
 		if err != nil {
 			http.Error(w, err.Error(), pinset.KindOf(err).Info().HTTP)
 			return
 		}
-		a := answerTo(&o, time.Now(), false)
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
 		_ = json.NewEncoder(w).Encode(map[string]string{"title": a.Title, "state": string(a.State)})

@@ -66,7 +66,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 		}
 		d.Newest = page.Items
 		if o.State == overview.SafetySafe && !o.Reading && page.All > 0 && page.All < o.Items { // count as the list does, without older versions
-			v.Answer.Title, v.Answer.Text = allSafe(page.All), howSafe(page.All, o.Fewest)
+			v.Answer.Title, v.Answer.Text = allSafe(page.All), howSafe(page.All, o)
 		}
 	}
 	var err error
@@ -180,6 +180,10 @@ func ifOffline(all []memberBar, o *overview.Overview) string {
 	switch {
 	case len(away) == 0 || 2*online <= len(all): // the others take over the copies only if more than half of the members are online
 		return ""
+	case o.State == overview.SafetyLost: // the members that are offline may have the only copies
+		return ""
+	case online < o.MembersNeeded:
+		return "Too few members are online to take over everything from " + names(away) + ". If that lasts for days, invite someone."
 	case len(away) == 1:
 		return "You do not need to do anything about " + away[0] + ". If it stays offline for days, the others take over its copies."
 	}

@@ -116,3 +116,12 @@ func TestNoOfferToLendIfNoSpaceIsNeeded(t *testing.T) {
 		t.Errorf("the page offers to lend more disk:\n%s", text)
 	}
 }
+
+func TestRemovingEverythingIsNoEmptyArchive(t *testing.T) {
+	a := harbourStreet()
+	a.items, a.removed = nil, a.items
+	b := open(t, a, "/", desktop)
+	b.sees("All items were removed")
+	b.await("document.querySelector('link[rel=icon]').href.includes('/short.svg')")
+	b.picture("overview-removed")
+}

@@ -192,7 +192,9 @@ func (s *Server) load(r *http.Request, v *view) error {
 	}
 	v.Self, v.Cluster, v.Now = self.Peer, self.ClusterName, time.Now()
 	s.addClusters(v)
-	v.Answer = answerTo(&v.Overview, v.Now, v.DiskIsFull())
+	if v.Answer, err = s.answer(r, &v.Overview, v.Now, v.DiskIsFull()); err != nil {
+		return err
+	}
 	if v.MayInvite, err = s.mayInvite(r, v); err != nil {
 		return err
 	}

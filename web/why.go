@@ -78,6 +78,9 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 			r.Text = "Waits for " + m.Name + ", which has no disk space left."
 		case overview.CauseTooFew:
 			r.Text = fmt.Sprintf("There are too few members for %d copies.", it.Want)
+			if it.IsCoded() {
+				r.Text = "There are too few members for the code " + it.Archive.Raid.String() + "."
+			}
 		}
 	case overview.ItemFailed:
 		r.Icon, r.Class, r.Text = "circle-x", "lost", "Nobody who is online has it. Ask the person who shared it to switch on their computer."
@@ -158,6 +161,10 @@ const maxBoxes = 5
 func newCopiesBar(it *overview.Item) copiesBar {
 	b := copiesBar{Text: fmt.Sprintf("%d of %d", it.Copies, it.Want), State: it.State}
 	switch { // show "2 of 3" only if copies are missing, because an item can have more copies than it needs
+	case it.IsCoded() && it.Copies < it.Want:
+		b.Text = it.Archive.Raid.String() + ", incomplete"
+	case it.IsCoded():
+		b.Text = "Coded " + it.Archive.Raid.String()
 	case it.Copies < it.Want:
 	case it.Copies == 1:
 		b.Text = "1 copy"

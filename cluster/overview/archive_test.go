@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/pinset"
@@ -95,6 +97,77 @@ func TestArchiveWithOfflineMembers(t *testing.T) {
 			if m.Offline == (m.Peer == r.IDs.ID(0)) {
 				t.Errorf("on a peer that is alone: %+v", m)
 			}
+		}
+	})
+}
+
+func TestOverviewAndItemAgreeOnHowManyMayBeLost(t *testing.T) {
+	for name, c := range map[string]struct {
+		pin     pinset.Pin
+		members int
+	}{
+		"whole": {pinset.Pin{Replication: pinset.Replication{Min: 3, Max: 3}}, 3},
+		"split": {pinset.Pin{Replication: pinset.Replication{Min: 3, Max: 3}, Split: true}, 3},
+		"coded": {pinset.Pin{Raid: pinset.UsualRaid, Split: true}, 6},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := clustertest.New(t, c.members)
+			me := r.Peers[0]
+			c.pin.CID = clustertest.CID(1)
+			if c.pin.Split {
+				r.PinArchive(c.pin, 6)
+			} else {
+				r.Hold(me.MustPin(c.pin), 0)
+			}
+			defer r.Run(t, 0)()
+			for _, p := range r.Peers {
+				p.Says()
+			}
+			for _, online := range []int{3, 2} {
+				time.Sleep(3 * time.Minute)
+				o, it := clustertest.Value(me.Overview(t.Context())), clustertest.Value(me.Item(t.Context(), c.pin.CID))
+				if o.Fewest != 3 || o.FewestOnline != online || o.Coded != (name == "coded") || o.MembersNeeded != c.members {
+					t.Errorf("%s, %d copies online: the overview is %+v", name, online, o)
+				}
+				if it.Online != online {
+					t.Errorf("%s: the item has %d copies online, want %d", name, it.Online, online)
+				}
+				r.Split(1)
+			}
+		})
+	}
+}
+
+func TestPinWithNoCopyOnlineIsAProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
+		defer r.Run(t, 0)()
+		for _, p := range r.Peers {
+			p.Says()
+		}
+		time.Sleep(time.Minute)
+		r.Split(1)
+		time.Sleep(3 * time.Minute)
+		if !clustertest.HasProblem(r.Peers[0], "no-copy-online") {
+			t.Errorf("the problems are %v", clustertest.Problems(r.Peers[0]))
+		}
+	})
+}
+
+func TestOverviewCountsTheLeastSafeItem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		for n := 1; n <= 4; n++ {
+			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n), Replication: pinset.Replication{Min: n, Max: n}})
+		}
+		r.PinArchive(pinset.Pin{CID: clustertest.CID(5), Replication: pinset.Replication{Min: 4, Max: 4}}, 3)
+		for _, p := range r.Peers {
+			p.Says()
+		}
+		o := clustertest.Value(r.Peers[0].Overview(t.Context()))
+		if o.Fewest != 1 || o.FewestOnline != 1 || o.Counts[overview.ItemShort] != 2 {
+			t.Errorf("three members have one to three copies, and two items want four: %+v", o)
 		}
 	})
 }

@@ -106,6 +106,7 @@ func simulate(t *testing.T, seed uint64, lent []uint64, scenario func(w *world))
 		time.Sleep(5 * time.Second)
 		scenario(w)
 		w.settle()
+		w.checkTruth()
 	})
 }
 

@@ -1,0 +1,47 @@
+package web
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
+	safe, short := overview.SafetySafe, overview.SafetyShort
+	for want, o := range map[string]overview.Overview{
+		"It has 3 copies. If any 2 members lose their disks, nothing is lost.":     {State: safe, Fewest: 3, FewestOnline: 3},
+		"It survives the loss of 2 more members.":                                  {State: safe, Fewest: 3, FewestOnline: 3, Coded: true},
+		"it survives the loss of 1 more member. It survives 2 when all are back.":  {State: safe, Fewest: 3, FewestOnline: 2, Coded: true},
+		"it does not survive the loss of another member. It survives 1 when all":   {State: safe, Fewest: 2, FewestOnline: 1},
+		"Nothing is lost: it still has 2 copies.":                                  {State: short, Fewest: 2, FewestOnline: 2},
+		"Nothing is lost. The least safe item survives the loss of 1 more member.": {State: short, Fewest: 2, FewestOnline: 2, Coded: true},
+		"Some data has no confirmed copy at all.":                                  {State: short},
+	} {
+		o.Items = 1
+		if got := answerTo(&o, time.Now(), false).Text; !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestShardsAreNotCalledCopies(t *testing.T) {
+	for copies, want := range map[int]string{3: "Coded 4+2", 2: "4+2, incomplete"} {
+		it := overview.Item{Copies: copies, Want: 3, Archive: &pinset.Archive{Raid: pinset.UsualRaid}}
+		if got := newCopiesBar(&it).Text; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestOthersTakeOverOnlyIfThereAreEnough(t *testing.T) {
+	all := make([]memberBar, 6)
+	all[0].Offline = true
+	for needed, want := range map[int]string{5: "You do not need to do anything", 6: "Too few members are online"} {
+		if got := ifOffline(all, &overview.Overview{MembersNeeded: needed}); !strings.HasPrefix(got, want) {
+			t.Errorf("an item needs %d members: got %q, want %q", needed, got, want)
+		}
+	}
+}
