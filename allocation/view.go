@@ -29,7 +29,7 @@ type Item struct {
 // ItemOf returns the Item of a pin. size is the published size of the DAG, or 0.
 func ItemOf(p pinset.Pin, size uint64) Item {
 	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, Size: max(p.Size, size),
-		Split: p.Split, Raid: p.Raid, Shard: p.Shard, Index: p.Index}
+		Split: p.Split, Raid: p.Raid, Shard: p.Shard, Index: p.IsIndex()}
 }
 
 // PlaceOf returns the place that gives another CID the same holders as a pin has.

@@ -74,7 +74,6 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	fill(t, reflect.ValueOf(&want).Elem())
 	want.CID = testCID("x")
 	want.Mode, want.Raid, want.Shard, want.Manifest = pinset.Recursive, 4<<8|2, 0, want.CID.String() // a split pin is recursive, and no shard
-	want.Index = false                                                                               // only a part can have it
 	check := func(codec string, got pinset.Pin, err error, ignore ...string) {
 		t.Helper()
 		if diff := cmp.Diff(want, got, same, cmpopts.IgnoreFields(pinset.Pin{}, ignore...)); err != nil || diff != "" {

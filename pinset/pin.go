@@ -213,7 +213,6 @@ type Pin struct {
 	Parts       uint32            `cbor:"parts,omitempty" json:"parts,omitempty"`                    // number of parts of a split pin; 0 until all are made
 	Manifest    string            `cbor:"manifest,omitempty" json:"manifest,omitempty"`              // CID of the part that lists the others; "" until all are made
 	Shard       uint8             `cbor:"shard,omitempty" json:"shard,omitempty"`                    // for a shard, its number in the stripe, counted from 1
-	Index       bool              `cbor:"index,omitempty" json:"index,omitempty"`                    // whether a part contains folders or the list of the parts; all members that can get parts keep a copy
 	Created     time.Time         `cbor:"-" json:"-"`                                                // when the pin was created, in whole seconds and UTC
 	ExpireAt    time.Time         `cbor:"-" json:"-" query:"expire-at"`                              // when the pin expires, in whole seconds and UTC; zero means never
 

@@ -28,6 +28,9 @@ const MaxShards = 32
 // is the new CID. The old pin stays until the new one has its copies, because they share blocks.
 const ReplacedByMetadata = "pinfold-replaced-by"
 
+// IndexMetadata is the metadata key of a part that contains folders or the list of the parts.
+const IndexMetadata = "pinfold-index"
+
 // Raid is an erasure code: the number of data shards in a stripe times 256, plus the number of
 // parity shards. Zero means no code.
 type Raid uint16
@@ -63,6 +66,9 @@ func (r *Raid) UnmarshalText(text []byte) error {
 
 // IsPart reports whether a pin is a part of a split pin. Shards are parts, too.
 func (p Pin) IsPart() bool { return strings.HasPrefix(p.Owner, PartOwner) }
+
+// IsIndex reports whether a pin is a part without which the other parts cannot be read.
+func (p Pin) IsIndex() bool { return p.IsPart() && p.Shard == 0 && p.Metadata[IndexMetadata] != "" }
 
 // IsPartKey reports whether a key belongs to a part.
 func IsPartKey(key string) bool {
@@ -115,8 +121,6 @@ func (p Pin) validateSplit() error {
 		return Invalid("pin %s: only a recursive pin can be split", p.CID)
 	case p.Raid != 0 && !p.Raid.isValid(), int(p.Shard) > p.Raid.Shards(), p.Shard > 0 && !p.IsPart(), p.Raid != 0 && p.Shard == 0 && !p.Split:
 		return Invalid("pin %s: invalid shard %d of the code %s", p.CID, p.Shard, p.Raid)
-	case p.Index && (!p.IsPart() || p.Shard > 0):
-		return Invalid("pin %s: only a part that is no shard can belong to the index", p.CID)
 	case err != nil, p.Scale > MaxScale, (p.Manifest == "") != (p.Parts == 0), !p.Split && (p.Scale > 0 || p.Parts > 0):
 		return Invalid("pin %s: the description of its parts is invalid", p.CID)
 	}

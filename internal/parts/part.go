@@ -90,9 +90,11 @@ func isInline(k cid.Cid) bool { return k.Prefix().MhType == multihash.IDENTITY }
 // Pin returns the pin of a part that belongs to a split pin.
 func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 	p := pinset.Pin{
-		CID: l.CID, Owner: parent.OwnerOfParts(), Size: l.Size, Place: l.Place, Shard: l.Shard, Index: l.Index,
-		Name: parent.Name, Created: parent.Created,
+		CID: l.CID, Owner: parent.OwnerOfParts(), Size: l.Size, Place: l.Place, Shard: l.Shard, Name: parent.Name, Created: parent.Created,
 		Replication: parent.Replication, Tags: parent.Tags, Include: parent.Include, Priority: parent.Priority, Origins: parent.Origins,
+	}
+	if l.Index {
+		p.Metadata = map[string]string{pinset.IndexMetadata: "true"}
 	}
 	switch copies := parent.Raid.Parity() + 1; {
 	case l.Shard > 0:
@@ -105,5 +107,5 @@ func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 
 // ListingOf is the inverse of Listing.Pin.
 func ListingOf(part pinset.Pin) Listing {
-	return Listing{CID: part.CID, Size: part.Size, Place: part.Place, Index: part.Index, Shard: part.Shard}
+	return Listing{CID: part.CID, Size: part.Size, Place: part.Place, Index: part.IsIndex(), Shard: part.Shard}
 }

@@ -322,7 +322,7 @@ func TestAddContinues(t *testing.T) {
 				a.expectOnly(f)
 				parts, want, fetches := len(w.allFiles())-1, 0, 0
 				for _, part := range w.allFiles()[1:] {
-					if p, err := a.pinOf(w.t.Context(), a.api, part.cid); err == nil && p.Index {
+					if p, err := a.pinOf(w.t.Context(), a.api, part.cid); err == nil && p.IsIndex() {
 						want += len(w.members)
 					} else {
 						want += 2

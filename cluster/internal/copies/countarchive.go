@@ -24,7 +24,7 @@ type Part struct {
 func NewPart(view *allocation.View, p pinset.Pin, holdings []pinset.Holding, offline map[peer.ID]time.Time) Part {
 	it, pins := allocation.ItemOf(p, 0), []pinset.Pin{p}
 	part := Part{Pin: p, Needed: max(1, minimumOf(view, it, view.Allocate(it))), Holders: HoldersOf(pins, holdings, offline)}
-	if p.Index { // its further copies say nothing about how safe the data is
+	if p.IsIndex() { // its further copies say nothing about how safe the data is
 		part.Limit = max(0, view.CopiesOf(it).Max)
 	}
 	for _, h := range holdings {
