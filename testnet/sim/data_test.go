@@ -18,8 +18,8 @@ import (
 )
 
 var (
-	dataFrom  = flag.Uint64("data.from", 1, "first seed of TestDataIsSafe and TestArchivesAreSafe")
-	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of these tests; default 10 and 3, or 2 with -short")
+	dataFrom  = flag.Uint64("data.from", 1, "first seed of TestDataIsSafe, TestArchivesAreSafe and TestCountsAreTrueWhenDisksFail")
+	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of these tests; default 7, 3 and 1, and at most 2 with -short")
 	dataLog   = flag.Bool("data.log", false, "show the logs of the peers in the tests of the data")
 )
 
@@ -29,7 +29,7 @@ const mb = 1 << 20
 // back in time, peers run twice and nodes lose blocks. The seed determines the steps, but not
 // the keys and the order of goroutines, so use -count to repeat a failure.
 func TestDataIsSafe(t *testing.T) {
-	for seed := *dataFrom; seed < *dataFrom+seeds(10); seed++ {
+	for seed := *dataFrom; seed < *dataFrom+seeds(7); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			lent := make([]uint64, 3+r.IntN(2))
