@@ -6,10 +6,17 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/unlisted"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 )
+
+// onlyUnlisted is the answer if the list of items is empty, but the disk is not.
+var onlyUnlisted = answer{
+	State: overview.SafetyShort, Icon: "triangle-alert", Title: "This computer has files that the archive does not list", Short: "Files found",
+	Text: "They may have no other copy. pinfold keeps them until you decide.",
+}
 
 // unlistedData returns the finding about data that no pin lists, or nil.
 func (v *view) unlistedData() *health.Finding {

@@ -195,6 +195,9 @@ func (s *Server) load(r *http.Request, v *view) error {
 	if v.Answer, err = s.answer(r, &v.Overview, v.Now, v.DiskIsFull()); err != nil {
 		return err
 	}
+	if v.Overview.Items == 0 && v.unlistedData() != nil {
+		v.Answer = onlyUnlisted
+	}
 	if v.MayInvite, err = s.mayInvite(r, v); err != nil {
 		return err
 	}
