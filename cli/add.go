@@ -20,9 +20,9 @@ import (
 func addCommand() *cli.Command {
 	return &cli.Command{
 		Name: "add", Usage: "add files and keep them", ArgsUsage: "FILE [FILE …]",
-		Description: "The files are stored on this machine when the command returns. Other members then\n" +
-			"make copies. The CIDs are the same as with `ipfs add`. With -, reads standard\n" +
-			"input.\n\nData that is too large for one member goes to the members in parts. The command\n" +
+		Description: "The files are stored on this machine when the command returns. Other members\n" +
+			"then make copies. The CIDs are the same as with `ipfs add`. With -, reads\n" +
+			"standard input.\n\nData that is too large for one member goes to the members in parts. The command\n" +
 			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n\nExample: pinfold add -r holiday/",
 		Flags: slices.Concat(pinFlags(), importFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},

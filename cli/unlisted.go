@@ -15,8 +15,9 @@ func unlistedCommand() *cli.Command {
 	list := shows(unlisted.List, printUnlisted)
 	return &cli.Command{
 		Name: "unlisted", Usage: "list, pin or delete data on this peer that has no pin",
-		Description: "If a disk comes from another computer, or the data directory was lost or restored,\n" +
-			"the disk can have data that no pin lists. pinfold keeps it until you decide.",
+		Description: "If a disk comes from another computer, or the data directory was lost or\n" +
+			"restored, the disk can have data that no pin lists. pinfold keeps it until you\n" +
+			"decide.",
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
 				return commandMissing(c)
