@@ -96,10 +96,11 @@ func TestWatchSurvivesFailures(t *testing.T) {
 				h := r.HolderOf(p, 0)
 				const failure = time.Minute
 				time.AfterFunc(100*time.Millisecond, func() { tc.fail(r, h) })
-				r.Hold(p, failure/2)
+				const pinned = 31 * time.Second // neither at a tick of Watch, nor when it renews its requests
+				r.Hold(p, pinned)
 				time.AfterFunc(failure, func() { tc.back(r, h) })
 				if tc.patience == 0 {
-					if took := r.Peers[0].AwaitCopies(t, p.CID, 3); took != failure/2 {
+					if took := r.Peers[0].AwaitCopies(t, p.CID, 3); took != pinned {
 						t.Errorf("it took %s", took)
 					}
 					return
