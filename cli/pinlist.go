@@ -185,6 +185,8 @@ func printRestored(c *cli.Context, r history.Restored) (err error) {
 		err = printJSON(c, p)
 	case r.Warning == "":
 		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n", pinName(p), p.CID)
+	case !r.Missing:
+		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n  %s\n", pinName(p), p.CID, wrap(r.Warning, 2))
 	default:
 		_, err = fmt.Fprintf(c.App.Writer, "pinned %s again\n  %s\n  %s\n", pinName(p), p.CID, wrap(r.Warning, 2))
 	}
@@ -248,14 +250,11 @@ func printRemoved(c *cli.Context, r history.Removed, names func(peer.ID) string)
 	case c.Bool("quiet"):
 		_, err = fmt.Fprintln(out, r.Pin.CID)
 	default:
-		how := "removed by " + names(r.By)
-		switch {
-		case r.Cut:
-			how = "left with one copy by " + names(r.By)
-		case r.Pin.Expired(r.At): // any member can remove an expired pin, so do not show who did it
+		how := r.Done() + " by " + names(r.By)
+		if r.Pin.Expired(r.At) { // any member can remove an expired pin, so do not show who did it
 			how = "expired"
 		}
-		when := fmt.Sprintf("%s on %s, can be restored until %s", how, r.At.Local().Format("2006-01-02 15:04"), r.RestorableUntil.Local().Format(time.DateOnly))
+		when := fmt.Sprintf("%s on %s, listed until %s", how, r.At.Local().Format("2006-01-02 15:04"), r.RestorableUntil.Local().Format(time.DateOnly))
 		if r.Final && len(r.Holders) == 0 {
 			when = fmt.Sprintf("%s on %s, without the trash", how, r.At.Local().Format("2006-01-02 15:04"))
 		}

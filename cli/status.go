@@ -327,7 +327,7 @@ func holdingNote(h pinset.Holding, now time.Time) string {
 		notes = append(notes, note)
 	}
 	if h.Temporary {
-		notes = append(notes, "temporary copy until other members have one")
+		notes = append(notes, "temporary copy, until enough others have confirmed theirs")
 	}
 	if h.External {
 		notes = append(notes, "pinned by the owner of the IPFS node")

@@ -51,7 +51,7 @@ func removalFlags() []cli.Flag {
 
 // trashed yields the removed pins of which a member still has the data.
 func trashed(c *cli.Context, running *client.Client, q history.Query) iter.Seq2[history.Removed, error] {
-	return api.Filter(client.Stream(c.Context, running, history.ListRemoved, q), func(r *history.Removed) bool { return len(r.Holders) > 0 })
+	return api.Filter(client.Stream(c.Context, running, history.ListRemoved, q), func(r *history.Removed) bool { return r.InTrash(time.Now()) })
 }
 
 func listTrash(c *cli.Context, running *client.Client) error {
@@ -61,14 +61,26 @@ func listTrash(c *cli.Context, running *client.Client) error {
 	}
 	names := namesOf(c, running)
 	n, err := forEach(trashed(c, running, q), func(r history.Removed) error { return printRemoved(c, r, names) })
+	lowered := err == nil && !c.Bool("json") && printLoweredPolicy(c, running)
 	switch {
-	case err != nil || c.Bool("json"):
+	case err != nil || c.Bool("json"), n == 0 && lowered:
 	case n == 0:
 		_, err = fmt.Fprintln(c.App.Writer, "the trash is empty")
 	default:
 		_, err = fmt.Fprintf(c.App.Writer, "%s in the trash. To bring one back: pinfold pin restore NAME\n", count(n, "pin"))
 	}
 	return err
+}
+
+// printLoweredPolicy mentions the copies that a change of the policy has put into the trash, and
+// reports whether there are any. No pin was removed for them.
+func printLoweredPolicy(c *cli.Context, running *client.Client) bool {
+	all, _ := client.Get(c.Context, running, history.ListMassRemovals) // a token that is bound to an owner may not ask
+	i := slices.IndexFunc(all, func(m history.MassRemoval) bool { return m.OldReplication != "" })
+	if i >= 0 {
+		fmt.Fprintf(c.App.Writer, "the further copies of all pins, because the policy now asks for one copy\n  an admin can undo that: pinfold policy set replication=%s\n", all[i].OldReplication)
+	}
+	return i >= 0
 }
 
 func emptyTrash(c *cli.Context, running *client.Client) error {
@@ -97,8 +109,10 @@ func emptyTrash(c *cli.Context, running *client.Client) error {
 				fmt.Fprintf(c.App.Writer, "%s keeps its trash: %s. Run this command again later\n", m.Name, m.Error)
 			case m.Waiting.Copies > 0:
 				fmt.Fprintf(c.App.Writer, "%s keeps %s (%s) until its owner types: pinfold trash accept\n", m.Name, count(m.Waiting.Copies, "pin"), pinset.FormatSize(m.Waiting.Bytes))
+			case m.Freed.Copies == 0:
+				fmt.Fprintf(c.App.Writer, "%s has nothing to delete: it has no copy, or another pin needs the data\n", m.Name)
 			default:
-				fmt.Fprintf(c.App.Writer, "%s has deleted %s (%s)\n", m.Name, count(m.Freed.Copies, "pin"), pinset.FormatSize(m.Freed.Bytes))
+				fmt.Fprintf(c.App.Writer, "%s has deleted its data of %s (%s)\n", m.Name, count(m.Freed.Copies, "pin"), pinset.FormatSize(m.Freed.Bytes))
 			}
 		}
 	})

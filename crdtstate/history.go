@@ -130,7 +130,7 @@ func separateReplaced(gone []pinset.RemovedKey, d *pb.Delta) (removed []pinset.R
 		case !isSet:
 			removed = append(removed, g)
 		case !bytes.Equal(value, g.Value):
-			replaced = append(replaced, pinset.ReplacedKey{Key: g.Key, Old: g.Value, New: value})
+			replaced = append(replaced, pinset.ReplacedKey{Key: g.Key, Old: g.Value, New: value, OldBy: peer.ID(g.SetBy)})
 		}
 	}
 	return removed, replaced

@@ -173,8 +173,9 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 		change func(p *pinset.Pin)
 		title  string
 	}{
-		"one copy":       {func(p *pinset.Pin) { p.Replication = pinset.Replication{Min: 1, Max: 1} }, "has left only one copy of 6 of 6 pins"},
-		"earlier expiry": {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(30 * time.Second) }, "has removed 6 of 6 pins"},
+		"one copy":         {func(p *pinset.Pin) { p.Replication = pinset.Replication{Min: 1, Max: 1} }, "has left only one copy of 6 of 6 pins"},
+		"expiry next week": {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(200 * time.Hour) }, "has brought forward the expiry of 6 of 6 pins"},
+		"expiry at once":   {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(30 * time.Second) }, "has removed 6 of 6 pins"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulated(t, func(t *testing.T) {

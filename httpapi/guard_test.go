@@ -11,9 +11,11 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -200,7 +202,7 @@ func TestRights(t *testing.T) {
 				if code != 404 {
 					t.Errorf("%s %s with token %q: %d", r.method, r.path, token, code)
 				}
-			case granted && r.method == "POST" && (r.path == api.EnableAutostart.Path || r.path == api.StopProgram.Path): // only for the socket
+			case granted && r.method == "POST" && slices.Contains([]string{api.EnableAutostart.Path, api.StopProgram.Path, history.AcceptEmptying.Path}, r.path): // only for the socket
 				if code != 403 {
 					t.Errorf("%s %s with token %q: %d", r.method, r.path, token, code)
 				}

@@ -70,7 +70,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 		t.Errorf("cat returns %d other bytes", len(got))
 	}
 	b.must("pin", "rm", root)
-	if out := a.must("trash", "empty", "films"); strings.Count(out, "has deleted 1 pin") != 1 || strings.Count(out, "keeps 1 pin") < 2 {
+	if out := a.must("trash", "empty", "films"); strings.Count(out, "has deleted its data of 1 pin") != 1 || strings.Count(out, "keeps 1 pin") < 2 {
 		t.Errorf("trash empty: %s", out)
 	}
 	for _, p := range peers {

@@ -88,6 +88,7 @@ type RemovedKey struct {
 type ReplacedKey struct {
 	Key      string
 	Old, New []byte
+	OldBy    peer.ID // member that had written the old value
 }
 
 // Conflict is a key that several members changed concurrently.

@@ -140,6 +140,7 @@ func TestEvictedPeerKeepsItsDataUntilItLeaves(t *testing.T) {
 		r.wantStatus(c, pinset.StatusPinned)
 		r.stop()
 		for _, evicted := range []bool{false, true} {
+			r.ConsentToLeave(false)
 			if _, err := r.Leave(t.Context(), evicted); err != nil || r.pinned(c) == "" {
 				t.Errorf("without the owner's consent: the pin is %q, %v", r.pinned(c), err)
 			}

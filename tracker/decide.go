@@ -211,7 +211,7 @@ func judgeSurplus(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time
 	}
 	othersHoldIt := f.pinned > f.assigned.extent
 	if best := deletion.Decide(f.periods.surplusFacts(now, e, f.possibleHolders)); othersHoldIt && !best.Allowed() {
-		e.Cut = f.isOurs(f.node) && f.assigned.extent == nothing
+		e.Cut = best.Wait > 0 && f.isOurs(f.node) && f.assigned.extent == nothing
 		return after(now, best.Wait), best
 	}
 	if end := time.UnixMilli(e.Covered).Add(f.grace); now.Before(end) {
@@ -248,6 +248,9 @@ func useOurPin(now time.Time, f *facts, target extent, at time.Time, why deletio
 		}
 		e.SetState(pinset.StatusRefused, now)
 		return unpinOurs(now, f, garbage())
+	}
+	if e.Placed == nothing && !f.fetched && f.space.Cluster == "" { // the pin was there before this ledger entry
+		markOld(now, f.periods.uptime, e)
 	}
 	e.Placed, e.Name, e.External, e.ExternalName = f.node.extent, f.node.name, nothing, ""
 	clearFailure(e)

@@ -105,8 +105,12 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(s.Trash.Bytes > 0 && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
 		Title:  fmt.Sprintf("this peer cannot store some pins, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
 		Advice: "see what is in it: pinfold trash\nAn admin can delete that data for good: pinfold trash empty"})
+	request := fmt.Sprintf("an admin asks you to delete %s in the trash for good", pinset.FormatSize(s.Requested.Bytes))
+	if s.RequestedCut > 0 {
+		request += ", including copies of data that will then have only one"
+	}
 	add(s.Requested.Copies > 0, health.Finding{Code: pinset.TrashRequestCode, Severity: health.Warning,
-		Title:  fmt.Sprintf("an admin asks you to delete %s in the trash for good", pinset.FormatSize(s.Requested.Bytes)),
+		Title:  request,
 		Detail: fmt.Sprintf("if you do nothing, your peer keeps this data until it has run for %s since the removal (tracker.keep)", pinset.FormatDuration(t.cfg.Keep)),
 		Advice: "see what is in it: pinfold trash\nTo delete it: pinfold trash accept"})
 	add(s.Leftovers > 0 && t.cfg.CollectGarbage == nil && (s.Used > s.Lent || refused > 0), health.Finding{Code: "garbage", Severity: health.Warning,

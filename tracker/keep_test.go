@@ -327,3 +327,56 @@ func TestPartsWaitForARestoredArchive(t *testing.T) {
 		r.wantKept("the part, once no archive waits", part.CID, false)
 	})
 }
+
+// A writer passes an old pin off as its own of today, moves it to other members, and removes it.
+// These take it for new, and delete it at once.
+func TestHolderDoesNotRelyOnAPinThatPassesForNew(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*pinset.Pin)
+		kept   [2]bool // after one day, and after three
+	}{
+		"only moved":     {func(*pinset.Pin) {}, [2]bool{false, false}},
+		"added again":    {func(p *pinset.Pin) { p.Created = time.Now().UTC().Truncate(time.Second) }, [2]bool{true, false}},
+		"made into root": {func(p *pinset.Pin) { p.Metadata = map[string]string{pinset.FilesMetadata: "x"} }, [2]bool{true, true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, p := keepRig(t, nil)
+				p = pinAt(p.CID, "x", other, third)
+				tc.change(&p)
+				r.sets.pin(p)
+				settle(oneDay)
+				r.wantKept("after one day", p.CID, tc.kept[0])
+				settle(2 * oneDay)
+				r.wantKept("after three days", p.CID, tc.kept[1])
+			})
+		})
+	}
+}
+
+func TestFoundDataIsNotYoung(t *testing.T) {
+	for _, stray := range []bool{false, true} {
+		t.Run("", func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, _ := keepRig(t, nil)
+				p := newPin(testCID(2))
+				if stray {
+					r.ownerPins(p.CID, pinset.Recursive, r.PinName(p.Name))
+				}
+				r.sets.pin(p)
+				settle(time.Minute)
+				if !stray { // a worker has been faster
+					if held, err := r.Claim(t.Context(), p.CID, pinset.Recursive); !held || err != nil {
+						t.Fatal(held, err)
+					}
+				}
+				r.sets.unpin(p.CID, "")
+				if err := r.Removed(t.Context(), p.CID, other); err != nil {
+					t.Fatal(err)
+				}
+				settle(time.Hour)
+				r.wantKept("after its removal", p.CID, true)
+			})
+		})
+	}
+}

@@ -58,23 +58,24 @@ func (t *Tracker) Usage() pinset.Usage {
 
 // Stats counts this peer's items, their disk space and the running jobs.
 type Stats struct {
-	Items     map[pinset.Status]uint64
-	Lent      uint64        // bytes that pinfold may use
-	Used      uint64        // bytes of pinfold's pins, partial fetches and leftovers
-	Leftovers uint64        // bytes of unpinned data that the node has not deleted yet
-	Trash     pinset.Amount // copies of removed pins, which count in Used
-	Requested pinset.Amount // the part of Trash that an admin has asked to delete
-	Unlisted  pinset.Amount // see Tracker.Unlisted
-	Reserved  uint64        // bytes reserved for running fetches
-	Assigned  uint64        // number of assigned items that this peer holds
-	Queued    int           // number of jobs that are ready to start
-	Postponed int           // number of jobs that are postponed until a certain time
-	Fetching  int           // number of running fetches
-	Searching int           // number of running searches for a provider
-	Missing   int           // number of assigned items that this peer does not hold
-	Fetched   uint64        // number of successful fetches since the start
-	Failed    uint64        // number of failed fetches since the start
-	Traffic   quota.TrafficUse
+	Items        map[pinset.Status]uint64
+	Lent         uint64        // bytes that pinfold may use
+	Used         uint64        // bytes of pinfold's pins, partial fetches and leftovers
+	Leftovers    uint64        // bytes of unpinned data that the node has not deleted yet
+	Trash        pinset.Amount // copies of removed pins, which count in Used
+	Requested    pinset.Amount // the part of Trash that an admin has asked to delete
+	RequestedCut uint64        // number of copies in Requested whose pins still exist, with one holder
+	Unlisted     pinset.Amount // see Tracker.Unlisted
+	Reserved     uint64        // bytes reserved for running fetches
+	Assigned     uint64        // number of assigned items that this peer holds
+	Queued       int           // number of jobs that are ready to start
+	Postponed    int           // number of jobs that are postponed until a certain time
+	Fetching     int           // number of running fetches
+	Searching    int           // number of running searches for a provider
+	Missing      int           // number of assigned items that this peer does not hold
+	Fetched      uint64        // number of successful fetches since the start
+	Failed       uint64        // number of failed fetches since the start
+	Traffic      quota.TrafficUse
 }
 
 // Stats returns how much disk space, queue and traffic this peer uses now, and the number
@@ -95,6 +96,7 @@ func (t *Tracker) Stats() Stats {
 		}
 	}
 	s.Used, s.Reserved = t.usage.Held()
+	s.RequestedCut = t.usage.cut
 	s.Trash, s.Requested, s.Unlisted = t.usage.trash, t.usage.requested, t.usage.unlisted
 	s.Assigned, s.Leftovers = t.usage.assigned, s.Leftovers+t.usage.leftovers
 	return s

@@ -110,8 +110,18 @@ func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held 
 				return err
 			}
 		}
-		held = g.stored.Placed >= x && g.stored.FirstSeen > 0 // otherwise, the copy would not go into the trash
-		return nil
+		if g.stored.Placed < x || g.stored.FirstSeen == 0 { // the copy would not go into the trash
+			return nil
+		}
+		old, up := g.stored, t.uptime.now()
+		if old.AddedBy != 0 { // the other holders take the pin for a new one, too
+			old.RevocableUp = max(old.RevocableUp, (up + revocableTime).Milliseconds())
+		}
+		markOld(time.Now(), up, &old)
+		old.Released = false
+		err := t.write(ctx, g, old)
+		held = err == nil
+		return err
 	})
 	return held, err
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +26,10 @@ import (
 const (
 	// youngPin is the time in which the member that has added a pin can remove it for good.
 	youngPin = pinset.YoungTime
+
+	// revocableTime is how long other holders can take a new pin for a young one: a day from when
+	// they first see it, which can be a day late.
+	revocableTime = 2*youngPin + time.Hour
 
 	// expirySlack is how much earlier than by this machine's clock a pin can expire.
 	expirySlack = 10 * time.Minute
@@ -108,6 +113,7 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, view *allocation.View,
 	if expires != e.Expires && expires > 0 {
 		e.ExpiresUp = up.Milliseconds() + expires - now.UnixMilli()
 	}
+	notePinAge(now, up, e, pins, isAdder)
 	options, policy := optionsHash(pins), policyHash(view)
 	changed := e.Options != 0 && (policy != e.Policy || options != e.Options && !isAdder())
 	if changed {
@@ -120,10 +126,48 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, view *allocation.View,
 	e.Expires, e.Trashed, e.TrashedUp, e.Released = expires, 0, 0, false
 }
 
+// notePinAge notices when a copy gets a pin that passes for a new one: its old pin was removed and
+// added again, or has become a root of `ipfs files`. Members that fetch the item now would let its
+// removal skip the trash, so this peer must not rely on them.
+func notePinAge(now time.Time, up time.Duration, e *entry, pins []pinset.Pin, isAdder func() bool) {
+	created := oldestCreation(pins)
+	addedAgain := e.Created != 0 && created.UnixMilli() != e.Created && now.Sub(created) < youngPin
+	switch {
+	case isFalseRoot(e, pins):
+		e.RevocableUp = math.MaxInt64
+	case e.RevocableUp == math.MaxInt64, addedAgain && !isAdder():
+		e.RevocableUp = (up + revocableTime).Milliseconds()
+	}
+	e.Created = created.UnixMilli()
+}
+
+// markOld records that the data of an item was on this computer before its pin. However new the
+// pin is, its end then goes through the trash.
+func markOld(now time.Time, up time.Duration, e *entry) {
+	if e.Expires > 0 && e.Shortened == 0 {
+		e.Shortened, e.ShortenedUp = now.UnixMilli(), up.Milliseconds()
+	}
+	e.AddedBy, e.Shared = 0, true
+}
+
 // hasNoted reports whether notePins has seen these pins, and the policy with this hash.
 func hasNoted(e entry, policy uint32, pins []pinset.Pin) bool {
 	pins = withoutRules(pins)
-	return e.FirstSeen > 0 && !e.Unlisted && e.Policy == policy && e.Expires == lastExpiry(pins) && e.Options == optionsHash(pins)
+	if e.FirstSeen == 0 || e.Unlisted || e.Policy != policy {
+		return false
+	}
+	samePins := len(pins) > 0 && e.Created == oldestCreation(pins).UnixMilli() && isFalseRoot(&e, pins) == (e.RevocableUp == math.MaxInt64)
+	return samePins && e.Expires == lastExpiry(pins) && e.Options == optionsHash(pins)
+}
+
+func oldestCreation(pins []pinset.Pin) time.Time {
+	return slices.MinFunc(pins, func(a, b pinset.Pin) int { return a.Created.Compare(b.Created) }).Created
+}
+
+// isFalseRoot reports whether the only pin of an item says that it is a root of `ipfs files`,
+// although this peer has known the item as something else.
+func isFalseRoot(e *entry, pins []pinset.Pin) bool {
+	return len(pins) == 1 && pins[0].Metadata[pinset.FilesMetadata] != "" && !e.FilesRoot
 }
 
 // withoutRules leaves out the pins of rules. A rule only adds copies, and does not decide about the trash.

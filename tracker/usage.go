@@ -17,6 +17,7 @@ type usage struct {
 	leftovers uint64        // bytes of unpinned data that the node has not deleted yet
 	trash     pinset.Amount // copies of removed pins
 	requested pinset.Amount // those of them that an admin has asked to delete
+	cut       uint64        // how many of those are copies of pins that still exist
 	unlisted  pinset.Amount // copies whose pins are missing
 	unnamed   uint64        // number of items that the node's owner has pinned without a name
 	versions  versions
@@ -49,6 +50,9 @@ func (a *usage) count(e entry, n int) {
 		}
 		if e.Requested && !e.Accepted {
 			addCopy(&a.requested, m, e)
+			if e.Cut {
+				a.cut += m
+			}
 		}
 		return
 	}

@@ -80,6 +80,7 @@ func (p periods) surplusFacts(now time.Time, e *entry, holders int) deletion.Fac
 	f := p.since(now, e.Changed, e.ChangedUp)
 	f.Claim, f.Confirmed, f.Holders, f.Changed = deletion.Pinned, true, holders, e.Changed > 0
 	f.Consent, f.Requested = e.Accepted, e.Requested
+	f.Revocable = p.uptime.Milliseconds() < e.RevocableUp
 	return f
 }
 

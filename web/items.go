@@ -208,9 +208,7 @@ func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, er
 func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now time.Time) {
 	for _, r := range removed {
 		row := removedRow{Ref: refOf(&r.Pin), Versions: r.Refs, Name: nameOf(&r.Pin), Icon: itemIcon(r.Pin.Name, r.Pin.Size), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
-		if r.Cut {
-			row.Text = "Left with one copy" + strings.TrimPrefix(row.Text, "Removed")
-		}
+		row.Text = strings.TrimSuffix(sentence(r.Done()), ".") + strings.TrimPrefix(row.Text, "Removed")
 		if r.Pin.Size > 0 {
 			row.Size = size(r.Pin.Size)
 		}
@@ -226,8 +224,8 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now t
 		case len(r.Holders) > 0:
 			row.Text += ". You can restore it until " + r.DataUntil.Local().Format("2 January") + "."
 			d.InTrash++
-		case r.Cut:
-			row.Text += ". Restoring gives it as many copies as before."
+		case r.Change != "":
+			row.Text += ". " + sentence(r.Data()) + " Restoring undoes the change."
 		case r.Remains > 0 || r.Unknown:
 			row.Text += ". " + sentence(r.Data())
 		default:
@@ -383,7 +381,7 @@ func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
 		}
 	}
 	if worst.Warning != "" {
-		return &notice{Text: nameOf(&worst.Pin.Pin) + " is in the list again, but " + worst.Warning}, nil
+		return &notice{Text: nameOf(&worst.Pin.Pin) + " is in the list again. " + strings.TrimSuffix(sentence(worst.Warning), ".")}, nil
 	}
 	switch names := slices.Compact(slices.Clone(restored)); len(names) { // versions have the same name
 	case 0:

@@ -244,6 +244,7 @@ func TestAcceptToEmptyTheTrash(t *testing.T) {
 	b.sees("An admin asks you to delete 2 GB")
 	b.accessible()
 	b.picture("trash-request")
+	b.press("Empty the trash")
 	b.press("Delete for good")
 	b.sees("Freed 2 GB")
 }

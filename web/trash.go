@@ -97,7 +97,7 @@ func groupRemoved(all []history.Removed) (items []removedItem) {
 	for _, r := range all {
 		key, hasKey := allocation.VersionKeyOf(r.Pin)
 		i, found := latest[key]
-		if !hasKey || !found || items[i].Cut != r.Cut || items[i].By != r.By || items[i].At.Sub(r.At).Abs() > time.Minute || (len(items[i].Holders) > 0) != (len(r.Holders) > 0) {
+		if !hasKey || !found || items[i].Change != r.Change || items[i].By != r.By || items[i].At.Sub(r.At).Abs() > time.Minute || (len(items[i].Holders) > 0) != (len(r.Holders) > 0) {
 			i, latest[key] = len(items), len(items)
 			items = append(items, removedItem{Removed: r})
 		} else if pinset.CompareVersions(r.Pin, items[i].Pin) > 0 {

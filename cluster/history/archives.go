@@ -34,7 +34,7 @@ func cidsOf(listed []parts.Listing) (items ask.Items) {
 
 // findParts is findData for a removed split pin of which no member has a whole copy.
 func (h *History) findParts(ctx context.Context, r *Removed) {
-	if r.Pin.Manifest == "" || len(r.Holders) > 0 || r.Cut {
+	if r.Pin.Manifest == "" || len(r.Holders) > 0 || r.Change != "" {
 		return
 	}
 	listed, err := h.cfg.Parts.Listed(ctx, r.Pin)
@@ -107,7 +107,7 @@ func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emp
 			continue
 		}
 		listed, _ := h.cfg.Parts.Listed(ctx, r.Pin) // without the list, the parts stay in the trash until all of it is emptied
-		if !r.Cut {
+		if r.Change == "" {
 			if err := h.cfg.Parts.RemoveParts(ctx, r.Pin); err != nil {
 				return nil, err
 			}

@@ -262,7 +262,7 @@ func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
 
 // recordRemovals stores the removals in a log entry, and the changes that count as removals.
 func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now time.Time) error {
-	cut, err := h.noteReplaced(ctx, e)
+	cut, expiring, err := h.noteReplaced(ctx, e)
 	if err != nil {
 		return err
 	}
@@ -270,7 +270,7 @@ func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now tim
 	if err != nil {
 		return err
 	}
-	records := []removalRecord{{Author: []byte(e.Author), Pins: cut, Cut: true}}
+	records := []removalRecord{{Author: []byte(e.Author), Pins: cut, Kind: OneCopy}, {Author: []byte(e.Author), Pins: expiring, Kind: EarlierExpiry}}
 	for _, by := range slices.Sorted(maps.Keys(removals)) {
 		records = append(records, removalRecord{Author: []byte(by), Pins: removals[by]})
 	}

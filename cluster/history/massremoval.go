@@ -29,35 +29,24 @@ const (
 // than the policy's mass_removal allows without force.
 type MassRemoval struct {
 	By    peer.ID   `json:"by,omitempty"`
-	Name  string    `json:"name"`          // name of this member
-	Since time.Time `json:"since"`         // when this peer learned of the first removal
-	Pins  int       `json:"pins"`          // number of these pins that nobody has restored yet
-	Of    uint64    `json:"of"`            // number of pins before the removal
-	Cut   int       `json:"cut,omitempty"` // how many of Pins are still pinned, but with only one holder
+	Name  string    `json:"name"`           // name of this member
+	Since time.Time `json:"since"`          // when this peer learned of the first removal
+	Pins  int       `json:"pins"`           // number of these pins that nobody has restored yet
+	Of    uint64    `json:"of"`             // number of pins before the removal
+	Done  string    `json:"done,omitempty"` // what the member has done to the pins, such as "removed"
 
 	// OldReplication is set if the policy was changed instead, so that pins need only one copy. To
 	// undo that, set the policy's replication to this value. By is then empty.
 	OldReplication string `json:"old_replication,omitempty"`
 }
 
-// Done says what the member has done to the pins, such as "removed".
-func (m MassRemoval) Done() string {
-	switch m.Cut {
-	case 0:
-		return "removed"
-	case m.Pins:
-		return "left only one copy of"
-	}
-	return "removed, or left only one copy of,"
-}
-
 // removalRun collects the removals of one member.
 type removalRun struct {
-	By    peer.ID         `json:"by"`
-	First int64           `json:"first"` // in Unix seconds
-	Last  int64           `json:"last"`
-	Left  uint64          `json:"left"` // number of pins in the pinset after the last removal
-	Keys  map[string]bool `json:"keys"` // pins that are still removed; false if a pin only has a single holder now
+	By    peer.ID           `json:"by"`
+	First int64             `json:"first"` // in Unix seconds
+	Last  int64             `json:"last"`
+	Left  uint64            `json:"left"` // number of pins in the pinset after the last removal
+	Keys  map[string]Change `json:"keys"` // pins that are still removed, or changed in such a way
 }
 
 // massRemovals finds mass removals, and remembers them until they are undone or accepted.
@@ -129,8 +118,9 @@ func (m *massRemovals) noteRemoved(rec removalRecord, pins uint64) {
 	for _, r := range rec.Pins {
 		if m.counts(r, author, now) {
 			m.recent[maphash.String(m.seed, r.Key)] = recentChange{changed: true, trashed: true}
+			m.drop(r.Key) // the change that has made the pin expire can be in an earlier run
 			run := m.runOf(by, now)
-			run.Keys[r.Key], run.Last, m.dirty = !rec.Cut, now.Unix(), true
+			run.Keys[r.Key], run.Last, m.dirty = rec.Kind, now.Unix(), true
 		}
 	}
 	for _, run := range m.runs {
@@ -162,7 +152,7 @@ func (m *massRemovals) runOf(by peer.ID, now time.Time) *removalRun {
 			return run
 		}
 	}
-	run := &removalRun{By: by, First: now.Unix(), Keys: map[string]bool{}}
+	run := &removalRun{By: by, First: now.Unix(), Keys: map[string]Change{}}
 	m.runs = append(m.runs, run)
 	return run
 }
@@ -194,7 +184,7 @@ func (m *massRemovals) accept(cids []cid.Cid) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, run := range m.runs {
-		maps.DeleteFunc(run.Keys, func(key string, _ bool) bool {
+		maps.DeleteFunc(run.Keys, func(key string, _ Change) bool {
 			k, _, _ := pinset.ParseKey(key)
 			return cids == nil || accepted[pinset.V1(k)]
 		})
@@ -208,10 +198,10 @@ func (r *removalRun) isMass(percent uint64) bool {
 	return n >= massFewest && n*100 > r.before()*percent
 }
 
-// cut returns how many pins of a run are still in the pinset.
-func (r *removalRun) cut() (n int) {
-	for _, removed := range r.Keys {
-		if !removed {
+// count returns how many pins of a run have had a kind of change. The kind "" is a removal.
+func (r *removalRun) count(kind Change) (n int) {
+	for _, k := range r.Keys {
+		if k == kind {
 			n++
 		}
 	}
@@ -219,8 +209,19 @@ func (r *removalRun) cut() (n int) {
 }
 
 // before returns the number of pins before the run.
-func (r *removalRun) before() uint64 {
-	return max(r.Left+uint64(len(r.Keys)-r.cut()), uint64(len(r.Keys)))
+func (r *removalRun) before() uint64 { return max(r.Left+uint64(r.count("")), uint64(len(r.Keys))) }
+
+// done returns the verb for MassRemoval.Done.
+func (r *removalRun) done() string {
+	switch len(r.Keys) {
+	case r.count(""):
+		return "removed"
+	case r.count(OneCopy):
+		return "left only one copy of"
+	case r.count(EarlierExpiry):
+		return "brought forward the expiry of"
+	}
+	return "removed or put at risk"
 }
 
 // save forgets the runs that are over, and stores the others if they have changed.
@@ -254,7 +255,7 @@ func (h *History) MassRemovals(context.Context) ([]MassRemoval, error) {
 	defer h.mass.mu.Unlock()
 	for _, r := range h.mass.runs {
 		if n := len(r.Keys); r.isMass(h.state.Authority().Policy().MassRemoval) {
-			out = append(out, MassRemoval{By: r.By, Name: h.members.NameOf(r.By), Since: time.Unix(r.First, 0).UTC(), Pins: n, Of: r.before(), Cut: r.cut()})
+			out = append(out, MassRemoval{By: r.By, Name: h.members.NameOf(r.By), Since: time.Unix(r.First, 0).UTC(), Pins: n, Of: r.before(), Done: r.done()})
 		}
 	}
 	return out, nil
@@ -276,7 +277,7 @@ func (h *History) checkMassRemovals() (out []health.Finding) {
 		}
 		out = append(out, health.Finding{
 			Code: MassRemovalCode, Severity: health.Warning, Since: m.Since,
-			Title:  fmt.Sprintf("%s has %s %d of %d pins", m.Name, m.Done(), m.Pins, m.Of),
+			Title:  fmt.Sprintf("%s has %s %d of %d pins", m.Name, m.Done, m.Pins, m.Of),
 			Detail: detail,
 			Advice: fmt.Sprintf("to undo this: pinfold pin restore --by %s --since %s\nIf it was intended, an admin can free the space: pinfold trash empty", m.By, m.Since.Format(time.RFC3339)),
 		})

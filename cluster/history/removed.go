@@ -47,7 +47,7 @@ type removalRecord struct {
 	Seq    uint64              `cbor:"seq"`
 	At     int64               `cbor:"at"`
 	Pins   []pinset.RemovedKey `cbor:"pins"`
-	Cut    bool                `cbor:"cut,omitempty"` // the pins were changed so that one holder is left; the values are the old ones
+	Kind   Change              `cbor:"kind,omitempty"` // if set, the pins were only changed, and the values are the old ones
 }
 
 func openRemovedPins(ctx context.Context, store ds.Datastore) (*removedPins, error) {
@@ -178,7 +178,7 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 					continue
 				}
 				seen[g.Key] = true
-				r := Removed{By: peer.ID(rec.Author), At: time.Unix(rec.At, 0).UTC(), Cut: rec.Cut}
+				r := Removed{By: peer.ID(rec.Author), At: time.Unix(rec.At, 0).UTC(), Change: rec.Kind}
 				r.RestorableUntil = r.At.Add(retention)
 				if r.Pin, err = pinset.Check(g.Key, g.Value); err != nil || !f.Match(&r) {
 					continue
@@ -199,8 +199,16 @@ func (h *History) isStillRemoved(ctx context.Context, r *Removed, setBy peer.ID)
 		return false
 	}
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Owner == r.Pin.Owner })
-	if r.Cut {
-		return i >= 0 && isCut(h.reports.View(), r.Pin, pins[i])
+	switch {
+	case r.Change == "":
+	case i < 0:
+		return false
+	case expiresEarlier(r.Pin, pins[i]):
+		r.Change, r.DataUntil = EarlierExpiry, pins[i].ExpireAt
+		return true
+	default:
+		r.Change, r.DataUntil = OneCopy, r.At.Add(h.trashTime())
+		return isCut(h.reports.View(), r.Pin, pins[i])
 	}
 	r.Final = len(pins) == 0 && setBy == r.By && r.Pin.IsYoung(r.At)
 	return i < 0
@@ -247,7 +255,7 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 	byKey := map[string]*Removed{}
 	for i, r := range group {
 		byKey[r.Pin.Key()] = &group[i]
-		if r.Cut {
+		if r.Change != "" {
 			cut = append(cut, r.Pin)
 		} else {
 			gone = append(gone, r.Pin)

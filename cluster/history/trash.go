@@ -121,11 +121,11 @@ func (h *History) findData(ctx context.Context, batch []Removed) {
 	for _, id := range h.members.IDs() {
 		for i := range batch {
 			switch r := &batch[i]; {
+			case r.Change != "": // the pin still has its holders
 			case len(answers[id]) != len(batch):
 				r.NotAsked++
 			case answers[id][i] == hasRemains:
 				r.Remains++
-			case r.Cut && time.Unix(answers[id][i], 0).UTC().Year() == 9999: // this is the holder that is left
 			case answers[id][i] > 0:
 				r.Holders = append(r.Holders, id)
 				if until := time.Unix(min(answers[id][i], r.RestorableUntil.Unix()), 0).UTC(); until.After(r.DataUntil) {

@@ -15,11 +15,11 @@ import (
 // Removed is a removed pin, which can still be restored for some time.
 type Removed struct {
 	Pin             pinset.Pin `json:"pin"`
-	By              peer.ID    `json:"removed_by"`      // member that removed the pin
-	At              time.Time  `json:"removed_at"`      // when the responding peer learned that the pin was removed
-	RestorableUntil time.Time  `json:"until"`           // time until which the pin can be restored
-	Cut             bool       `json:"cut,omitempty"`   // the pin is still there, but a change has left it only one holder; Pin has the old options
-	Final           bool       `json:"final,omitempty"` // the removal has skipped the trash, because the same member had just added the pin
+	By              peer.ID    `json:"removed_by"`       // member that removed the pin
+	At              time.Time  `json:"removed_at"`       // when the responding peer learned that the pin was removed
+	RestorableUntil time.Time  `json:"until"`            // time until which the pin can be restored
+	Change          Change     `json:"change,omitempty"` // if set, the pin is still there, and Pin has the options from before this change
+	Final           bool       `json:"final,omitempty"`  // the removal has skipped the trash, because the same member had just added the pin
 
 	// The list of removed pins also says whether the data is still there.
 	Holders   []peer.ID `json:"holders,omitempty"`   // members that still have the data
@@ -29,6 +29,31 @@ type Removed struct {
 	Partial   bool      `json:"partial,omitempty"`   // whether the holders together lack some of the data
 	Remains   int       `json:"remains,omitempty"`   // number of other members that have some or all of it, but not in the trash
 	Unknown   bool      `json:"unknown,omitempty"`   // whether the list of its parts cannot be read, so that nobody was asked for them
+}
+
+// Change is a change of a pin that counts as a removal.
+type Change string
+
+// The kinds of such changes.
+const (
+	OneCopy       Change = "one-copy"       // only one holder is left
+	EarlierExpiry Change = "earlier-expiry" // the pin expires earlier than before
+)
+
+// InTrash reports whether members keep data that a restore would save.
+func (r *Removed) InTrash(now time.Time) bool {
+	return len(r.Holders) > 0 || r.Change != "" && now.Before(r.DataUntil)
+}
+
+// Done says what has happened to the pin, such as "removed".
+func (r *Removed) Done() string {
+	switch r.Change {
+	case OneCopy:
+		return "left with one copy"
+	case EarlierExpiry:
+		return "set to expire"
+	}
+	return "removed"
 }
 
 // Restored is a pin that is back.
@@ -104,10 +129,12 @@ type ContestedPin struct {
 // Data tells the user whether the data of a removed pin is still there.
 func (r *Removed) Data() string {
 	switch n := len(r.Holders); {
-	case n == 0 && r.Cut:
-		return "no member that is online has another copy in its trash"
+	case r.Change == OneCopy:
+		return "the other copies stay in the trash until " + r.DataUntil.Local().Format("2006-01-02 15:04") + ", unless it is emptied"
+	case r.Change == EarlierExpiry:
+		return "it now expires on " + r.DataUntil.Local().Format("2006-01-02 15:04")
 	case r.Remains > 0 && (n == 0 || r.Partial):
-		return "not all of the data is in the trash, but members still have some or all of it, until they need the space"
+		return "the trash does not protect its data; members may still have all of it"
 	case r.Unknown:
 		return "no member that is online has the list of its parts, so pinfold cannot tell who has the data"
 	case n > 0 && r.Partial && r.NotAsked > 0:

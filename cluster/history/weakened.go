@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	ds "github.com/ipfs/go-datastore"
@@ -45,11 +46,18 @@ func isCut(view *allocation.View, old, p pinset.Pin) bool {
 	}
 	fewer := view.CopiesOf(allocation.ItemOf(p, 0)).Max < view.CopiesOf(allocation.ItemOf(old, 0)).Max
 	moved := !slices.Equal(old.Include, p.Include) || !slices.Equal(old.Tags, p.Tags)
-	return fewer || moved || !hasOneHolder(view, old)
+	leftPolicy := old.Replication.IsDefault() && !p.Replication.IsDefault() // it would not get more copies again with the policy
+	return fewer || moved || leftPolicy || !hasOneHolder(view, old)
 }
 
 func expiresEarlier(old, p pinset.Pin) bool {
 	return !p.ExpireAt.IsZero() && (old.ExpireAt.IsZero() || p.ExpireAt.Before(old.ExpireAt))
+}
+
+// isRoutine reports whether a change is a source letting one of its own versions expire.
+func isRoutine(p pinset.Pin, r pinset.ReplacedKey, author peer.ID) bool {
+	bySource := strings.HasPrefix(p.Owner, pinset.FollowOwner) || strings.HasPrefix(p.Owner, pinset.StateOwner)
+	return bySource && r.OldBy == author
 }
 
 // trashTime is how long data stays in the trash of a member whose peer runs all the time.
@@ -82,8 +90,8 @@ func (h *History) isOld(w weakened) bool {
 }
 
 // noteReplaced records the changes in a log entry that weaken a pin. It returns the old values of
-// the pins that now have only one holder.
-func (h *History) noteReplaced(ctx context.Context, e pinset.LogEntry) (cut []pinset.RemovedKey, err error) {
+// the pins that now have only one holder, and of those that now expire earlier.
+func (h *History) noteReplaced(ctx context.Context, e pinset.LogEntry) (cut, expiring []pinset.RemovedKey, err error) {
 	view := h.reports.View()
 	for _, r := range e.Replaced {
 		old, oldErr := pinset.Check(r.Key, r.Old)
@@ -93,21 +101,23 @@ func (h *History) noteReplaced(ctx context.Context, e pinset.LogEntry) (cut []pi
 		}
 		w, err := h.readWeakened(ctx, r.Key)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if !isCut(view, old, p) && !expiresEarlier(old, p) {
 			err = h.forgetIfUndone(ctx, w, p)
 		} else {
 			w, err = h.putWeakened(ctx, w, r, e.Author, expiresEarlier(old, p))
 		}
-		if err != nil {
-			return nil, fmt.Errorf("write history: %w", err)
-		}
-		if isCut(view, old, p) {
-			cut = append(cut, pinset.RemovedKey{Key: r.Key, Value: w.Value})
+		switch before := (pinset.RemovedKey{Key: r.Key, Value: w.Value}); {
+		case err != nil:
+			return nil, nil, fmt.Errorf("write history: %w", err)
+		case expiresEarlier(old, p) && !isRoutine(p, r, e.Author):
+			expiring = append(expiring, before)
+		case isCut(view, old, p):
+			cut = append(cut, before)
 		}
 	}
-	return cut, nil
+	return cut, expiring, nil
 }
 
 func (h *History) putWeakened(ctx context.Context, w weakened, r pinset.ReplacedKey, by peer.ID, shortened bool) (weakened, error) {
@@ -131,12 +141,10 @@ func (h *History) forgetIfUndone(ctx context.Context, w weakened, p pinset.Pin) 
 		return nil
 	}
 	first, err := pinset.Check(p.Key(), w.Value)
-	if err == nil && !isCut(h.reports.View(), first, p) {
-		h.mass.forget(p.Key())
-	}
 	if err == nil && (isCut(h.reports.View(), first, p) || expiresEarlier(first, p)) {
 		return nil
 	}
+	h.mass.forget(p.Key())
 	return h.cfg.Store.Delete(ctx, weakenedKey(p.Key()))
 }
 

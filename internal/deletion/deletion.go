@@ -50,6 +50,7 @@ type Facts struct {
 	Confirmed bool // the holders that the pin requires have confirmed their copies
 	Holders   int  // number of members that have confirmed a copy
 	Changed   bool // the options of the pin, or the policy, have changed since this peer got its copy
+	Revocable bool // the pin passes for a new one, so the other holders would let it skip their trash
 }
 
 // Reason says why data may be deleted.
@@ -109,7 +110,7 @@ func decideRemoved(f Facts) Verdict {
 
 // decidePinned needs the holders even with consent, which only ends the time in the trash.
 func decidePinned(f Facts) Verdict {
-	if !f.Confirmed {
+	if !f.Confirmed || f.Revocable && !f.Consent {
 		return Verdict{}
 	}
 	countsAsRemoval := f.Changed && f.Holders < SafeHolders

@@ -34,6 +34,7 @@ func TestDecide(t *testing.T) {
 		{"pinned, not confirmed", Facts{Claim: Pinned, Age: old, Holders: 5, Consent: true, Exempt: true}, Verdict{}},
 		{"moved to its only holder", Facts{Claim: Pinned, Confirmed: true, Holders: 1}, Verdict{Reason: KeptByOthers}},
 		{"changed to two holders", Facts{Claim: Pinned, Confirmed: true, Holders: 2, Changed: true}, Verdict{Reason: KeptByOthers}},
+		{"passed off as new", Facts{Claim: Pinned, Confirmed: true, Holders: 2, Age: old, Revocable: true}, Verdict{}},
 		{"changed to one holder", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true}, Verdict{Wait: week}},
 		{"changed long ago", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true, Age: old}, Verdict{Reason: KeptByOthers}},
 		{"changed, and accepted", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true, Consent: true}, Verdict{Reason: KeptByOthers}},

@@ -90,12 +90,17 @@ type Entry struct {
 	Policy  uint32 `cbor:"pol,omitempty"`  // hash of the policy that selects them, or 0
 	Changed int64  `cbor:"chg,omitempty"`  // when one of the two has last changed, or 0
 	Cut     bool   `cbor:"cut,omitempty"`  // the copy is in the trash, because this change has left only one holder
+	Created int64  `cbor:"made,omitempty"` // creation time of the oldest pin
 
 	// The following fields repeat times from above as the peer's total running time, in milliseconds.
 	ExpiresUp   int64 `cbor:"expup,omitempty"`
 	ShortenedUp int64 `cbor:"shortup,omitempty"`
 	TrashedUp   int64 `cbor:"trashup,omitempty"`
 	ChangedUp   int64 `cbor:"chgup,omitempty"`
+
+	// RevocableUp is the running time until which other holders can take the item for a new one,
+	// although this copy is older than its pin.
+	RevocableUp int64 `cbor:"revup,omitempty"`
 }
 
 // Exists reports whether this peer holds the item or should hold it.
