@@ -192,3 +192,17 @@ func TestConfirmationEndsWhenThisPeerConfirms(t *testing.T) {
 		r.wantStatus(c, pinset.StatusPinned)
 	})
 }
+
+func TestHolderConfirmsOnlyWhatItHasRead(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, p := keepRig(t, func(r *rig) {
+			r.cfg.Readable = func(_ context.Context, copies []pinset.Local) []pinset.Local {
+				copies[0].Status = pinset.StatusQueued
+				return copies
+			}
+		})
+		if kept, err := r.Kept(t.Context(), []cid.Cid{p.CID}); err != nil || len(kept) != 1 || kept[0].Status != pinset.StatusQueued {
+			t.Errorf("%+v, %v, want a copy that is still being read", kept, err)
+		}
+	})
+}
