@@ -154,7 +154,7 @@ func (d *Daemon) openRepair(ctx context.Context) (err error) {
 	}
 	switch node := d.node.Node.(type) {
 	case *ipfsclient.Client:
-		cfg.DropReference = node.DropReference
+		cfg.DropReference, cfg.TrustsBlocks, cfg.SampleOften = node.DropReference, true, true
 	case *ipfsnode.Node:
 		cfg.CheckDisk = node.CheckDisk
 	}
@@ -175,6 +175,8 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 	if d.node.link != nil || d.node.service {
 		reserve = 0 // the data is on other machines, which leave space free themselves
 	}
+	embedded, _ := d.node.Node.(*ipfsnode.Node)
+	stale := embedded != nil && embedded.Stale()
 	reports := d.members.Reports()
 	d.tracker, err = tracker.New(ctx, tracker.Config{
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,
@@ -184,6 +186,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		ConfirmArchive: func(ctx context.Context, p pinset.Pin) bool { return d.status.ConfirmArchive(ctx, p) },
 		Restored:       d.repair.CheckSoon,
 		Keep:           d.keep(),
+		Stale:          stale,
 		AwaitsParts:    func(ctx context.Context) bool { return d.status.AwaitsParts(ctx) },
 		Readable:       d.repair.Readable,
 		DiskError:      d.repair.DiskError,
@@ -192,6 +195,9 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
 		Ledger: ledger, CaughtUp: d.record.CaughtUp(),
 	})
+	if err == nil && stale {
+		err = embedded.ForgetStale() // the ledger has drawn its conclusions
+	}
 	if err != nil {
 		return err
 	}

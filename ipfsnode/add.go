@@ -65,7 +65,7 @@ func (a *adder) addRoot(ctx context.Context, im *unixfs.Importer, name string, f
 	if !a.opts.OnlyHash && a.pinName != "" {
 		done, err := a.node.pins.checkAdded(root.CID, a.pinName)
 		if err == nil && !done {
-			err = a.node.storePin(pinRecord{cid: root.CID, name: a.pinName})
+			err = a.node.storePin(session, pinRecord{cid: root.CID, name: a.pinName})
 		}
 		if err != nil {
 			return err

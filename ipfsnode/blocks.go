@@ -154,7 +154,7 @@ func (n *Node) UpdateMFS(ctx context.Context, change func(ipld.DAGService, ipld.
 	session := n.store.NewSession()
 	defer session.End()
 	for _, c := range linked {
-		if err := n.mark(ctx, c, session.Protect, true); err != nil {
+		if _, err := n.mark(ctx, c, session.Protect, true); err != nil {
 			return err
 		}
 	}
@@ -187,5 +187,6 @@ func (n *Node) markMFS(ctx context.Context, needed *store.BlockSet) error {
 	if err != nil || !root.Defined() {
 		return err
 	}
-	return n.mark(ctx, root, needed.Add, true) // the MFS can link to data that was never fetched
+	_, err = n.mark(ctx, root, needed.Add, true) // the MFS can link to data that was never fetched
+	return err
 }

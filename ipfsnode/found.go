@@ -128,11 +128,14 @@ func (n *Node) searchUnlisted(ctx context.Context) error {
 	if must, err := n.pins.mustSearch(); err != nil || !must {
 		return err
 	}
-	unlisted, err := n.store.Unneeded(ctx, func(ctx context.Context) (*store.BlockSet, error) { return n.listedBlocks(ctx, true) })
+	unlisted, err := n.store.Unneeded(ctx, func(ctx context.Context) (*store.BlockSet, error) {
+		listed, _, err := n.listedBlocks(ctx, true)
+		return listed, err
+	})
 	if err != nil {
 		return fmt.Errorf("look for data that no pin lists: %w", err)
 	}
-	roots, err := n.rootsOf(ctx, unlisted)
+	roots, err := n.rootsOf(ctx, slices.DeleteFunc(unlisted, n.store.NeverPinned))
 	if err != nil {
 		return err
 	}
@@ -140,10 +143,11 @@ func (n *Node) searchUnlisted(ctx context.Context) error {
 		return err
 	}
 	n.folder.outdated.Store(true)
+	gaps, _ := n.gapsInFound(ctx)         // a gap that is not recorded only leads to another search
 	if err := n.CheckMark(); err != nil { // a disk that is away seems to have no blocks
 		return err
 	}
-	return n.pins.change(func(tx *bolt.Tx) error { return tx.Bucket(stateBucket).Delete(searchKey) })
+	return n.pins.endSearch(gaps)
 }
 
 // rootsOf returns roots whose DAGs together contain all the given blocks.

@@ -20,10 +20,11 @@ import (
 
 // GC deletes the blocks that neither a pin nor the mutable file system (MFS) needs, except
 // found data and those of running calls of Add and Pin. If it cannot read a pinned block, it deletes
-// nothing, because the block could link to others that must be kept.
+// nothing, because the block could link to others that must be kept. If such a block is lost,
+// see gaps.go.
 func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
-		if err := n.searchUnlisted(ctx); err != nil {
+		if err := n.prepareDeletion(ctx); err != nil {
 			yield(cid.Undef, err)
 			return
 		}
@@ -35,7 +36,7 @@ func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 // for each block: nil if it was deleted, ipld.ErrNotFound, or the reason why it was kept. If
 // err is not nil, nothing was deleted.
 func (n *Node) RemoveBlocks(ctx context.Context, blocks []cid.Cid) (results []error, err error) {
-	if err := n.searchUnlisted(ctx); err != nil {
+	if err := n.prepareDeletion(ctx); err != nil {
 		return nil, err
 	}
 	results, err = n.store.Remove(ctx, n.neededBlocks, blocks)
@@ -57,7 +58,7 @@ func (n *Node) whyNeeded(ctx context.Context, c cid.Cid) error {
 	if pin, err := n.PinAbove(ctx, c, func(cid.Cid) bool { return true }); err == nil {
 		return fmt.Errorf("pinned via %s", pin)
 	}
-	return errors.New("needed by a pin, by ipfs files, by data that pinfold unlisted shows, or by a command that is still running")
+	return errors.New("needed by a pin, by ipfs files, by data that pinfold unlisted shows, by a command that is still running, or perhaps by a damaged pin")
 }
 
 // neededBlocks returns the blocks that must stay. It fails if the node cannot be sure that all
@@ -67,7 +68,11 @@ func (n *Node) neededBlocks(ctx context.Context) (*store.BlockSet, error) {
 	if !deletion.Decide(deletion.Facts{Claim: claim}).Allowed() {
 		return nil, fmt.Errorf("pinfold does not know which blocks are garbage, and keeps all: %w", why)
 	}
-	return n.listedBlocks(ctx, false)
+	needed, gaps, err := n.listedBlocks(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	return needed, n.keepOrphans(ctx, needed, gaps)
 }
 
 // claimOfUnpinned says what the blocks are that are neither pinned nor found. If they are unknown,
@@ -82,65 +87,80 @@ func (n *Node) claimOfUnpinned() (claim deletion.Claim, why error) {
 	return deletion.Garbage, nil
 }
 
-// listedBlocks returns the blocks of the found data, the pins and the MFS.
-func (n *Node) listedBlocks(ctx context.Context, ignoreMissing bool) (*store.BlockSet, error) {
+// listedBlocks returns the blocks of the found data, the pins and the MFS, and the gaps in the pins.
+func (n *Node) listedBlocks(ctx context.Context, ignoreMissing bool) (*store.BlockSet, []gap, error) {
 	needed := store.NewBlockSet()
-	if err := n.markPins(ctx, needed, pinsBucket, ignoreMissing); err != nil {
-		return nil, fmt.Errorf("read pins: %w", err)
+	gaps, err := n.markPins(ctx, needed, pinsBucket, ignoreMissing)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read pins: %w", err)
 	}
-	if err := n.markPins(ctx, needed, foundBucket, true); err != nil {
-		return nil, fmt.Errorf("read found data: %w", err)
+	if _, err := n.markPins(ctx, needed, foundBucket, true); err != nil {
+		return nil, nil, fmt.Errorf("read found data: %w", err)
 	}
 	if err := n.markMFS(ctx, needed); err != nil {
-		return nil, fmt.Errorf("read MFS: %w", err)
+		return nil, nil, fmt.Errorf("read MFS: %w", err)
 	}
-	return needed, nil
+	return needed, gaps, nil
 }
 
-func (n *Node) markPins(ctx context.Context, needed *store.BlockSet, bucket []byte, ignoreMissing bool) error {
+func (n *Node) markPins(ctx context.Context, needed *store.BlockSet, bucket []byte, ignoreMissing bool) (all []gap, err error) {
 	for pin, err := range n.pins.allIn(ctx, bucket) {
 		if err != nil {
-			return err
+			return nil, err
 		}
 		pin.incomplete = pin.incomplete || ignoreMissing
-		if err := n.markPin(ctx, needed, pin); err != nil {
-			return err
+		gaps, err := n.markPin(ctx, needed, pin)
+		if err != nil {
+			return nil, err
 		}
+		all = append(all, gaps...)
 	}
-	return nil
+	return all, nil
 }
 
-func (n *Node) markPin(ctx context.Context, needed *store.BlockSet, pin pinRecord) error {
+func (n *Node) markPin(ctx context.Context, needed *store.BlockSet, pin pinRecord) ([]gap, error) {
 	if pin.mode == pinset.Direct {
 		needed.Add(cid.NewCidV1(cid.Raw, pin.cid.Hash())) // add the root as a raw block, so that a recursive pin of the same root still marks the blocks below it
-		return nil
+		return nil, nil
 	}
-	err := n.mark(ctx, pin.cid, needed.Add, pin.incomplete)
+	gaps, err := n.mark(ctx, pin.cid, needed.Add, pin.incomplete)
 	if ipld.IsNotFound(err) {
 		err = errors.Join(err, n.checkPinsLater()) // check the pins later, so that the missing block is fetched again
 	}
 	if err != nil {
-		return fmt.Errorf("pin %s: %w", pin.cid, err)
+		return nil, fmt.Errorf("pin %s: %w", pin.cid, err)
 	}
-	return nil
+	return gaps, nil
 }
 
 // localReads is the number of blocks that a walk reads from disk at the same time.
 const localReads = 4
 
 // mark passes the CIDs of all blocks of a DAG to the function add, which protects these
-// blocks from garbage collection.
-func (n *Node) mark(ctx context.Context, root cid.Cid, add func(cid.Cid) (isNew bool), ignoreMissing bool) error {
-	return ipfsclient.Walk(ctx, root, localReads, add, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
-		if l.CID.Type() == cid.Raw {
+// blocks from garbage collection. If it ignores missing blocks, it returns the gaps.
+func (n *Node) mark(ctx context.Context, root cid.Cid, add func(cid.Cid) (isNew bool), ignoreMissing bool) (gaps []gap, err error) {
+	var mu sync.Mutex
+	leaves := store.NewBlockSet()
+	err = ipfsclient.Walk(ctx, root, localReads, add, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+		if l.CID.Type() == cid.Raw || leaves.Has(l.CID.Hash()) {
 			return nil, nil
 		}
 		links, _, err := n.localLinks(ctx, l.CID)
-		if ignoreMissing && ipld.IsNotFound(err) && !errors.Is(err, store.ErrUnreadable) {
-			err = nil
+		if !ignoreMissing {
+			return links, err
+		}
+		if ipld.IsNotFound(err) && !errors.Is(err, store.ErrUnreadable) {
+			mu.Lock()
+			defer mu.Unlock()
+			gaps = append(gaps, gap{root: root, block: l.CID})
+			return nil, nil
+		}
+		if len(links) > 0 {
+			n.addLeaves(ctx, l.CID, leaves)
 		}
 		return links, err
 	})
+	return gaps, err
 }
 
 // autoGC describes the last automatic garbage collection.

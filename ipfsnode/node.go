@@ -72,6 +72,8 @@ type Node struct {
 	folder    folder
 	searching chan struct{} // held while searchUnlisted runs
 
+	blockage atomic.Pointer[blockage] // nil unless a pin had a gap at the last garbage collection
+
 	damage  damage
 	autoGC  autoGC
 	garbage atomic.Uint64 // number of events that could have left garbage: removed pins, changes of the MFS, and failed adds and pins
@@ -105,7 +107,7 @@ func New(cfg Config) (n *Node, err error) {
 		return n, err
 	}
 	n.store, err = store.Open(store.Config{
-		Dir: cfg.Blocks, Limit: cfg.StorageMax, KeepFree: cfg.KeepFree, CountOverhead: true,
+		Dir: cfg.Blocks, PinsFile: n.pins.db.Path(), Limit: cfg.StorageMax, KeepFree: cfg.KeepFree, CountOverhead: true,
 		OnNewBlock: func(ctx context.Context, b blocks.Block) { n.swarm.notifyNewBlock(ctx, b) },
 		OnDamaged:  n.recordDamage, MakeSpace: n.makeSpaceForBlock,
 	})
@@ -221,7 +223,7 @@ func (n *Node) Run(ctx context.Context) error {
 // CheckDisk returns pinset.ErrDiskAway if the disk with the blocks was unmounted or has failed,
 // or if another disk has taken its place.
 func (n *Node) CheckDisk() error {
-	if err := n.store.CheckDisk(); err != nil {
+	if err := n.store.ProbeDisk(); err != nil {
 		return err
 	}
 	if err := n.CheckMark(); err != nil {

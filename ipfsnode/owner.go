@@ -44,7 +44,8 @@ type folderRecord struct {
 	Previous string // the start before Start, which stays in the mark if the node crashes while it starts
 	Closed   bool   // whether the node was closed with an up-to-date list, of ListSize bytes
 	ListSize int64
-	Compact  int64 // see folder.compact
+	Compact  int64  // see folder.compact
+	Shards   string // result of store.Fingerprint when the node was closed
 }
 
 // lockFolder keeps other nodes out of the block folder, which must exist.
@@ -78,6 +79,9 @@ func (n *Node) ownFolder() error {
 		}
 		n.folder.outdated.Store(true)
 	}
+	if err := n.noticeNewBlocks(last); err != nil {
+		return err
+	}
 	start := rand.Text()
 	if err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: start, Previous: mark.Start}); err != nil {
 		return err
@@ -90,6 +94,38 @@ func (n *Node) ownFolder() error {
 		n.cfg.Log.Warn("cannot write the list of pins next to the blocks, will retry", "err", err)
 	}
 	return nil
+}
+
+// noticeNewBlocks orders a search if somebody has changed the blocks since the node was closed.
+func (n *Node) noticeNewBlocks(last folderRecord) error {
+	if last.Shards == "" || !n.store.HasBlocks() || last.Shards == n.store.Fingerprint() {
+		return nil
+	}
+	n.cfg.Log.Info("the blocks have changed while this peer was stopped; pinfold keeps all of them", "blocks", n.cfg.Blocks)
+	n.store.Recount()
+	return n.pins.orderSearch()
+}
+
+// staleKey is a key in stateBucket. It exists while Stale reports true.
+var staleKey = []byte("stale")
+
+// Stale reports whether the block folder has been used without this data directory, for example
+// because the directory comes from a backup. That lasts until ForgetStale, also after a restart.
+func (n *Node) Stale() (stale bool) {
+	_ = n.pins.db.View(func(tx *bolt.Tx) error { // fails only after Close
+		stale = tx.Bucket(stateBucket).Get(staleKey) != nil
+		return nil
+	})
+	return stale
+}
+
+// ForgetStale makes Stale report false.
+func (n *Node) ForgetStale() error {
+	return n.pins.change(func(tx *bolt.Tx) error { return tx.Bucket(stateBucket).Delete(staleKey) })
+}
+
+func (p *pins) markStale() error {
+	return p.change(func(tx *bolt.Tx) error { return tx.Bucket(stateBucket).Put(staleKey, []byte{1}) })
 }
 
 // compareList records the pins that only the block folder lists as found. Unless the folder is
@@ -114,7 +150,7 @@ func (n *Node) compareList(isOurs bool) error {
 		return err
 	}
 	n.cfg.Log.Info("the blocks do not fit the list of pins in the data directory; pinfold keeps all of them", "blocks", n.cfg.Blocks)
-	if err := n.pins.orderSearch(); err != nil {
+	if err := errors.Join(n.pins.orderSearch(), n.pins.markStale()); err != nil {
 		return err
 	}
 	return errors.Join(n.pins.addFound(unknown), n.checkPinsLater())
@@ -139,7 +175,7 @@ func (n *Node) closeFolder() error {
 	if f.start == "" || f.outdated.Load() {
 		return nil
 	}
-	err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: f.start, Closed: true, ListSize: blockdir.ListSize(n.cfg.Blocks), Compact: f.compact})
+	err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: f.start, Closed: true, ListSize: blockdir.ListSize(n.cfg.Blocks), Compact: f.compact, Shards: n.store.Fingerprint()})
 	if store.IsDiskError(err) {
 		return nil // the next start reads the list
 	}

@@ -32,7 +32,8 @@ var (
 	pinsBucket   = []byte("pins")   // pins; the keys are CIDs, and the values are the results of pinRecord.encode
 	foundBucket  = []byte("found")  // roots of found data, in the same form as pins
 	labelsBucket = []byte("labels") // see Label; the keys are CIDs
-	stateBucket  = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey and searchKey
+	gapsBucket   = []byte("gaps")   // the gaps that the found data had after the last search; the keys are CIDs
+	stateBucket  = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey and staleKey
 )
 
 func openPins(dir string) (*pins, error) {
@@ -43,7 +44,7 @@ func openPins(dir string) (*pins, error) {
 	db.MaxBatchDelay = time.Millisecond
 	p := &pins{db}
 	err = p.change(func(tx *bolt.Tx) error {
-		for _, name := range [][]byte{pinsBucket, foundBucket, labelsBucket, stateBucket} {
+		for _, name := range [][]byte{pinsBucket, foundBucket, labelsBucket, gapsBucket, stateBucket} {
 			if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 				return err
 			}
@@ -275,16 +276,20 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 	if err = cmp.Or(err, n.store.Flush()); err != nil {
 		return fmt.Errorf("pin %s: %w", c, err)
 	}
-	return n.storePin(pinRecord{cid: c, mode: opts.Mode, name: opts.Name})
+	return n.storePin(session, pinRecord{cid: c, mode: opts.Mode, name: opts.Name})
 }
 
-func (n *Node) storePin(r pinRecord) error {
+func (n *Node) storePin(session *store.Session, r pinRecord) error {
+	session.Pinned()
 	n.folder.mu.RLock()
 	defer n.folder.mu.RUnlock()
 	if err := n.pins.put(r); err != nil {
 		return err
 	}
 	n.listLine(n.pins.lineOf(r))
+	if b := n.blockage.Load(); b != nil && b.pin == r.cid {
+		n.garbage.Add(1) // garbage collection has waited for this repair
+	}
 	if n.announcer != nil {
 		n.announcer.announceSoon(r)
 	}

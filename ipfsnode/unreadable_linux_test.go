@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	blocks "github.com/ipfs/go-block-format"
@@ -97,5 +99,18 @@ func TestNothingIsWrittenToAnEmptyMountPoint(t *testing.T) {
 	}
 	if _, err := n.LocalBlock(t.Context(), root); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestDiskWhoseFilesOpenButCannotBeReadIsAway(t *testing.T) {
+	n := testNode(t)
+	path := filepath.Join(n.cfg.Blocks, "SHARDING")
+	check(t, errors.Join(os.Remove(path), os.Symlink("/proc/self/mem", path)))
+	err := n.CheckDisk()
+	if !errors.Is(err, pinset.ErrDiskAway) {
+		t.Errorf("%v, want a disk that is away", err)
+	}
+	if hint := pinset.HintOf(err); !strings.Contains(hint, "remove "+n.pins.db.Path()) { // otherwise the node refuses another disk
+		t.Errorf("hint: %s", hint)
 	}
 }

@@ -160,8 +160,10 @@ func (n *Node) checkPins(ctx context.Context) error {
 	})
 }
 
-// Health returns a finding if the node has found damaged blocks on its disk.
-func (n *Node) Health() []health.Finding {
+// Health returns findings if the node has found damaged blocks on its disk.
+func (n *Node) Health() []health.Finding { return append(n.damageFindings(), n.blockageFindings()...) }
+
+func (n *Node) damageFindings() []health.Finding {
 	n.damage.mu.Lock()
 	defer n.damage.mu.Unlock()
 	if n.damage.blocks == 0 {

@@ -35,6 +35,9 @@ type Config struct {
 	// NodeID is the setting ipfs.id: the peer ID with which the user confirms a new IPFS
 	// node. It can be empty.
 	NodeID string
+	// Stale tells that the node's blocks have been used without this ledger and this state, which
+	// may both come from a backup.
+	Stale bool
 	// KeepsUnpinned tells that the node keeps unpinned data until the next garbage
 	// collection, as Kubo does.
 	KeepsUnpinned bool

@@ -161,6 +161,23 @@ func TestMissingPinIsNotARemovedPin(t *testing.T) {
 	}
 }
 
+func TestTrashOfAStaleDataDirectoryIsUnlisted(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, p := keepRig(t, nil)
+		r.sets.unpin(p.CID, "")
+		settle(oneDay)
+		for _, r.cfg.Stale = range []bool{true, false} {
+			r.stop()
+			r.start()
+			settle(3 * oneDay)
+			r.wantKept("after the time in the trash", p.CID, true)
+			if s := r.Stats(); s.Unlisted.Copies != 1 || s.Trash.Copies != 0 {
+				t.Errorf("%+v", s)
+			}
+		}
+	})
+}
+
 func TestLeavingDeletesTheTrashOnlyForTheOwner(t *testing.T) {
 	for name, tc := range map[string]struct{ consent, unlisted, kept bool }{
 		"by the owner": {true, false, false}, "with a token": {false, false, true}, "an unlisted copy": {true, true, true},

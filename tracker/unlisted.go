@@ -14,24 +14,37 @@ import (
 // taken a pin out of it. Otherwise the state was lost or replaced by an older one, and the copies
 // without a pin are unlisted. They stay until their pin returns, the lost deltas arrive, or the
 // person at this computer deletes them.
+//
+// If the ledger is as old as the state, only the block folder can tell; see Config.Stale. Then the
+// copies in the trash are unlisted, too, because their pins may have been restored in the meantime.
 
-// findUnlisted marks the copies without a pin if the state has lost deltas since the last run.
+// findUnlisted marks the copies without a pin if the state has lost deltas since the last run, or
+// if the data directory is stale.
 func (t *Tracker) findUnlisted(ctx context.Context) error {
 	heads, err := t.ledger.RecordedHeads(ctx)
 	if err != nil {
 		return err
 	}
 	lost, err := t.unknownDeltas(ctx, heads)
-	if err != nil || len(lost) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(lost) == 0 && !t.cfg.Stale {
+		return nil
 	}
 	var marked []change
 	err = t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e entry) error {
-		if e.Exists() && e.Trashed == 0 && pinnedExtent(pins) < max(e.Placed, oneBlock) {
-			c := change{CID: k, Old: e, New: e}
-			c.New.Unlisted = true
-			marked = append(marked, c)
+		knownRemoval := e.Trashed > 0 && !t.cfg.Stale
+		if !e.Exists() || !isRemoved(&e, pins) || knownRemoval {
+			return nil
 		}
+		c := change{CID: k, Old: e, New: e}
+		c.New.Unlisted = true
+		if t.cfg.Stale {
+			c.New.Trashed, c.New.TrashedUp = 0, 0
+			c.New.Requested, c.New.Accepted, c.New.Released = false, false, false
+		}
+		marked = append(marked, c)
 		return nil
 	})
 	if err != nil {

@@ -117,6 +117,48 @@ func TestDiskThatIsAwayDamagesNoCopy(t *testing.T) {
 	})
 }
 
+func TestDiskThatHangsIsAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.change = func(cfg *repair.Config) { cfg.CheckDisk = func() error { <-t.Context().Done(); return nil } }
+		n := r.run()
+		time.Sleep(time.Minute)
+		if err := n.DiskError(); !errors.Is(err, pinset.ErrDiskAway) {
+			t.Errorf("%v, want a disk that is away", err)
+		}
+	})
+}
+
+func TestCachedRootDoesNotHideADeadDiskOfKubo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.change = func(cfg *repair.Config) { cfg.SampleOften = true }
+		n := r.run()
+		time.Sleep(time.Minute)
+		r.wantDamaged("at first", n, false)
+		for _, leaf := range r.leaves() {
+			r.fake.Lose(leaf)
+		}
+		time.Sleep(time.Minute)
+		r.wantDamaged("a minute later", n, true)
+	})
+}
+
+func TestKuboCollectsNoGarbageBesideADamagedCopy(t *testing.T) {
+	r := newRig(t)
+	r.change = func(cfg *repair.Config) { cfg.TrustsBlocks = true }
+	n := r.open()
+	r.fake.Lose(r.leaf)
+	for range n.Verify(t.Context()) {
+	}
+	var last error
+	for _, last = range n.GC(t.Context()) {
+	}
+	if last == nil || pinset.KindOf(last) != pinset.KindConflict {
+		t.Errorf("%v, want a refusal", last)
+	}
+}
+
 func TestBackgroundCheckTakesTheOldestCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

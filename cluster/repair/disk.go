@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 
 const (
 	diskInterval = 15 * time.Second // time between two checks whether the disk is there
+	diskTimeout  = 25 * time.Second // time after which a disk that does not answer counts as away
 	maxProbes    = 4                // maximum number of blocks that such a check reads
 )
 
@@ -29,8 +31,40 @@ func (n *Node) DiskError() error {
 }
 
 func (n *Node) watchDisk(ctx context.Context) {
-	for wait.Sleep(ctx, diskInterval) == nil {
-		_ = n.checkDisk(ctx) // the tracker reports the result
+	for after := ""; wait.Sleep(ctx, diskInterval) == nil; {
+		err := n.checkDisk(ctx) // the tracker reports the result
+		if err == nil && n.cfg.SampleOften {
+			after = n.sampleNext(ctx, after)
+		}
+	}
+}
+
+// sampleNext reads a random path in one of the next copies after a key, which is probably not
+// cached. It returns the key at which to continue.
+func (n *Node) sampleNext(ctx context.Context, after string) string {
+	ctx, cancel := context.WithTimeout(ctx, blockTimeout)
+	defer cancel()
+	page, last, _ := n.nextPins(ctx, after)
+	rand.Shuffle(len(page), func(i, j int) { page[i], page[j] = page[j], page[i] })
+	for _, root := range page {
+		if l, held := n.held(ctx, root); held {
+			_ = n.sample(ctx, l.CID, l.Mode, 0) // after a loss, it has all copies checked
+			break
+		}
+	}
+	return last
+}
+
+// askNode calls Config.CheckDisk, which never returns if the device hangs.
+func (n *Node) askNode(ctx context.Context) error {
+	select {
+	case result := <-n.diskCall.DoChan("", func() (any, error) { return nil, n.cfg.CheckDisk() }):
+		return result.Err
+	case <-time.After(diskTimeout):
+		return pinset.Errorf(pinset.KindUnavailable, "%w: it has not answered for %s", pinset.ErrDiskAway, pinset.FormatDuration(diskTimeout)).
+			WithHint("check the disk and its cable. pinfold continues by itself when the disk answers")
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 
@@ -61,10 +95,10 @@ func (n *Node) checkDisk(ctx context.Context) error {
 }
 
 // probeDisk takes the disk for away if the node can neither read the first block of some pins nor
-// store a new block. It keeps reading the same block, which is cached and lets an idle disk sleep.
+// store a new block.
 func (n *Node) probeDisk(ctx context.Context) error {
 	if n.cfg.CheckDisk != nil {
-		return n.cfg.CheckDisk()
+		return n.askNode(ctx)
 	}
 	n.mu.Lock()
 	probes := slices.Clone(n.probes)

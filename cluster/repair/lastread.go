@@ -106,6 +106,11 @@ func (n *Node) ReadFailed(block cid.Cid) {
 // copies checked, at most once a day.
 func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
+		if n.cfg.TrustsBlocks && n.hasDamage() {
+			yield(cid.Undef, pinset.Errorf(pinset.KindConflict, "a copy is damaged, so a garbage collection could delete its intact blocks").
+				WithHint("wait for the repair, or remove the damaged item. To see it: pinfold queue"))
+			return
+		}
 		for k, err := range n.Node.GC(ctx) {
 			if err != nil && ctx.Err() == nil && pinset.KindOf(err) != pinset.KindUnavailable {
 				n.gcFailed.Do(n.doubt)

@@ -23,6 +23,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 	"github.com/multiformats/go-multihash"
+	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/internal/health"
@@ -46,6 +47,13 @@ type Config struct {
 
 	// Remote tells that the data is on other machines, which check it themselves.
 	Remote bool
+
+	// TrustsBlocks tells that the node follows the links in a block without checking its hash, as
+	// Kubo does. It takes an emptied folder block for an empty folder.
+	TrustsBlocks bool
+	// SampleOften has a copy sampled with each check of the disk. It is for a node
+	// that cannot read past the cache of the operating system.
+	SampleOften bool
 
 	// Pins yields the pins of the cluster with a higher key than the given one.
 	Pins func(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
@@ -77,6 +85,7 @@ type Node struct {
 	wanted   chan cid.Cid  // copies that a member wants to have confirmed
 	checkNow chan struct{} // wakes the background check
 	gcFailed rate.Sometimes
+	diskCall singleflight.Group // the running call of CheckDisk
 
 	epoch   atomic.Uint64 // a random number that changes with each start and each call of doubt
 	doubted atomic.Bool   // whether doubt was called since the start
@@ -135,6 +144,12 @@ func (n *Node) isDamaged(c cid.Cid) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.damaged) > 0 && !n.damaged[keyOf(c)].IsZero()
+}
+
+func (n *Node) hasDamage() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.damaged) > 0
 }
 
 // mark records that a copy is damaged, and tells the tracker.

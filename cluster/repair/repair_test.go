@@ -26,7 +26,8 @@ type rig struct {
 	fake       *ipfsclienttest.Fake
 	store      ds.Datastore
 	root, leaf cid.Cid
-	more       []cid.Cid // further pins
+	more       []cid.Cid            // further pins
+	change     func(*repair.Config) // can be nil
 }
 
 func newRig(t *testing.T) *rig {
@@ -56,7 +57,7 @@ func (r *rig) add() {
 }
 
 func (r *rig) open() *repair.Node {
-	n, err := repair.New(r.t.Context(), repair.Config{
+	cfg := repair.Config{
 		Node: r.fake, Store: r.store, Log: slog.New(slog.DiscardHandler),
 		Pins: func(context.Context, string) iter.Seq2[pinset.Pin, error] {
 			return func(yield func(pinset.Pin, error) bool) {
@@ -73,7 +74,11 @@ func (r *rig) open() *repair.Node {
 		Recover:     func(context.Context, cid.Cid) error { return nil },
 		Block:       func(context.Context, cid.Cid, cid.Cid) ([]byte, error) { return nil, pinset.NotFound("nobody has it") },
 		DiskChanged: func(context.Context) {},
-	})
+	}
+	if r.change != nil {
+		r.change(&cfg)
+	}
+	n, err := repair.New(r.t.Context(), cfg)
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -221,5 +221,6 @@ func (s *Store) delete(ctx context.Context, h multihash.Multihash) error {
 		return err
 	}
 	s.usage.remove(keyOf(h), int64(size))
+	s.neverPinned.removeRaw(h)
 	return nil
 }

@@ -1,6 +1,9 @@
 package store
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -63,6 +66,17 @@ func (s *Store) shardNames() (names []string) {
 		}
 	}
 	return names
+}
+
+// Fingerprint returns a text that changes when files are added to the store or removed from it.
+func (s *Store) Fingerprint() string {
+	hash := sha256.New()
+	for _, name := range s.shardNames() {
+		if info, err := os.Stat(filepath.Join(s.cfg.Dir, name)); err == nil {
+			fmt.Fprintln(hash, name, info.ModTime().UnixNano())
+		}
+	}
+	return hex.EncodeToString(hash.Sum(nil))
 }
 
 // removeEmptyShards frees the space of directories whose blocks were all deleted.

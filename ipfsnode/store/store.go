@@ -32,6 +32,7 @@ import (
 // Config says where a Store keeps its blocks, and how much disk space they can take.
 type Config struct {
 	Dir      string
+	PinsFile string        // the database that lists the pins in Dir, for messages
 	Limit    func() uint64 // returns the maximum total size of all blocks in bytes, where 0 means no limit; called before each new block is stored
 	KeepFree uint64        // disk space in bytes that must stay free for other programs
 
@@ -56,6 +57,8 @@ type Store struct {
 	blockLocks [64]sync.Mutex // locks for writing or deleting a block; the hash of the block determines which one
 
 	unreadable sync.Map // the multihashes of the blocks whose last read has failed
+
+	neverPinned *BlockSet // the blocks that were written since Open, and that no pin has included
 
 	// Sessions hold gcLock for reading while they protect a block, so that garbage
 	// collection does not delete this block at the same moment.
@@ -83,7 +86,7 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open blocks: %w", err)
 	}
-	s := &Store{cfg: cfg, disk: d, sessions: make(map[*Session]struct{}), deletions: make(chan struct{}, 1)}
+	s := &Store{cfg: cfg, disk: d, neverPinned: NewBlockSet(), sessions: make(map[*Session]struct{}), deletions: make(chan struct{}, 1)}
 	s.written.Store(1)
 	s.usage.unit, s.usage.shards = 1, map[string]int64{}
 	if cfg.CountOverhead {
@@ -154,6 +157,12 @@ func (ss *Session) End() {
 		delete(s.sessions, ss)
 	}
 }
+
+// Pinned records that the session's blocks are part of a pin. Call it before End.
+func (ss *Session) Pinned() { ss.store.neverPinned.removeAllRaw(ss.blocks) }
+
+// NeverPinned reports whether a block was written since Open, and has not been part of a pin.
+func (s *Store) NeverPinned(c cid.Cid) bool { return s.neverPinned.Has(c.Hash()) }
 
 // Size returns the total size of the distinct blocks that the session has stored, in bytes.
 func (ss *Session) Size() uint64 { return ss.size.Load() }
@@ -248,6 +257,7 @@ func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte
 	if err := s.reserve(key, size); err != nil {
 		return false, err
 	}
+	s.neverPinned.Add(cid.NewCidV1(cid.Raw, hash)) // first, because a pin can include the block as soon as its file exists
 	if err := s.disk.Put(ctx, key, data); err != nil {
 		s.usage.remove(key, size)
 		return false, DiskError(s.cfg.Dir, err)

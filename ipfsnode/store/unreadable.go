@@ -12,6 +12,7 @@ import (
 	flatfs "github.com/ipfs/go-ds-flatfs"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -27,11 +28,25 @@ func (s *Store) CheckDisk() error {
 	if err == nil {
 		return f.Close()
 	}
+	return s.diskAway(err)
+}
+
+// ProbeDisk is like CheckDisk, but also notices a failed device whose files are still cached. It
+// is slower, and wakes the disk.
+func (s *Store) ProbeDisk() error {
+	if err := disk.Probe(filepath.Join(s.cfg.Dir, flatfs.SHARDING_FN)); err != nil {
+		return s.diskAway(err)
+	}
+	return nil
+}
+
+func (s *Store) diskAway(err error) error {
 	if isOverload(err) {
 		return pinset.Wrap(pinset.KindUnavailable, err, "open the blocks")
 	}
 	return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).
-		WithHint("connect and mount the disk with %s, and pinfold continues by itself. If the disk is broken, restart pinfold with another one: pinfold up --set ipfs.path=DIR", s.cfg.Dir)
+		WithHint("connect and mount the disk with %s, and pinfold continues by itself. "+
+			"If the disk is broken, stop pinfold, remove %s, and start it with another disk: pinfold up --set ipfs.path=DIR", s.cfg.Dir, s.cfg.PinsFile)
 }
 
 // isOverload reports whether an error comes from a busy computer, and not from its disk.

@@ -209,6 +209,13 @@ func (s *Store) Used() uint64 {
 	return uint64(max(0, s.usage.used-s.usage.slack))
 }
 
+// Recount makes Recover count the blocks, because somebody else has changed them.
+func (s *Store) Recount() {
+	s.usage.mu.Lock()
+	defer s.usage.mu.Unlock()
+	s.usage.exact = false
+}
+
 // Recover counts the blocks after a crash, and deletes damaged ones. Meanwhile, blocks can
 // be read and written, but garbage collections wait.
 func (s *Store) Recover(ctx context.Context) error {
