@@ -73,7 +73,11 @@ func getCommand() *cli.Command {
 // printSaved prints the result of get. It returns an error if anything was not saved.
 func printSaved(c *cli.Context, from, to string, problems []unsaved, err error) error {
 	if err == nil && len(problems) == 0 {
-		return printResult(c, map[string]string{"path": from, "saved": to}, "saved as "+to)
+		text := "saved as " + to
+		if c.IsSet("disk") {
+			text += describeSaved(to)
+		}
+		return printResult(c, map[string]string{"path": from, "saved": to}, text)
 	}
 	if len(problems) > 0 {
 		var lines []string

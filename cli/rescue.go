@@ -3,8 +3,11 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"io/fs"
 	"iter"
+	"path/filepath"
 
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/urfave/cli/v2"
@@ -42,6 +45,23 @@ func saveFromDisks(c *cli.Context, to string) ([]unsaved, error) {
 			}
 		}
 	}, to)
+}
+
+// describeSaved says how many files a directory has, and their size. It returns "" after an error.
+func describeSaved(dir string) string {
+	var files int
+	var bytes uint64
+	err := filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil && info.Mode().IsRegular() && info.Name() != recordName {
+			files++
+			bytes += uint64(info.Size())
+		}
+		return err
+	})
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf(": %s, %s", count(files, "file"), pinset.FormatSize(bytes))
 }
 
 // diskSource is a dataSource that needs no peer.

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -45,12 +46,28 @@ func printUnlisted(c *cli.Context, items []unlisted.Item) {
 		fmt.Fprintln(c.App.Writer, "this peer has no unlisted data")
 		return
 	}
+	printUnlistedTable(c, items)
+	fmt.Fprintf(c.App.Writer, "%s. To pin them again: pinfold unlisted pin\n", count(len(items), "item"))
+	if slices.ContainsFunc(items, unlisted.Item.IsPartial) {
+		fmt.Fprintln(c.App.Writer, "An archive with only some of its parts here needs the disks of other members.")
+	}
+}
+
+// printUnlistedTable adds the CID to a name that is not unique, and to all names with --wide.
+func printUnlistedTable(c *cli.Context, items []unlisted.Item) {
+	uses := map[string]int{}
+	for _, it := range items {
+		uses[it.Name]++
+	}
 	t := newTable(c, "SIZE", "NOTE", "NAME OR CID")
 	for _, it := range items {
-		t.Row(size(it.Size), unlistedNote(it), oneLine(cmp.Or(it.Name, it.CID)))
+		title := oneLine(cmp.Or(it.Name, it.CID))
+		if it.Name != "" && (t.Wide || uses[it.Name] > 1) {
+			title += " " + it.CID
+		}
+		t.Row(size(it.Size), unlistedNote(it), title)
 	}
 	t.Flush()
-	fmt.Fprintf(c.App.Writer, "%s. To pin them again: pinfold unlisted pin\n", count(len(items), "item"))
 }
 
 func unlistedNote(it unlisted.Item) string {
@@ -59,6 +76,8 @@ func unlistedNote(it unlisted.Item) string {
 		return "pinned again"
 	case it.Fragment:
 		return "fragment"
+	case it.IsPartial():
+		return fmt.Sprintf("%d of %d parts", it.Parts, it.AllParts)
 	case it.Parts > 0:
 		return count(it.Parts, "part")
 	case it.Size == 0:
@@ -72,7 +91,15 @@ func pinUnlisted(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return printResult(c, r, "pinned "+count(r.Items, "item")+unlistedLeft(r))
+	return printResult(c, r, "pinned "+count(r.Items, "item")+unlistedPartial(r)+unlistedLeft(r))
+}
+
+func unlistedPartial(r unlisted.Result) string {
+	if r.Partial == 0 {
+		return ""
+	}
+	return fmt.Sprintf("\nThis peer has only some parts of %s. For the rest, let peers with the\n"+
+		"disks of the other members join: pinfold invite", count(r.Partial, "archive"))
 }
 
 func unlistedLeft(r unlisted.Result) string {
@@ -103,15 +130,30 @@ func agreeToDelete(c *cli.Context, running *client.Client) (bool, error) {
 		return true, nil
 	case ask == nil:
 		return false, pinset.Invalid("this data may be the last copy").WithHint("name the items, or delete all of them: pinfold unlisted delete --force")
-	case !c.Args().Present():
-		items, err := client.Get(c.Context, running, unlisted.List)
-		if err != nil {
-			return false, err
-		}
-		printUnlisted(c, items)
-		if len(items) == 0 {
-			return false, nil
-		}
 	}
-	return ask("This may be the last copy. To delete it for good, type yes", "no") == "yes", nil
+	items, err := client.Get(c.Context, running, unlisted.List)
+	if err == nil {
+		items, err = unlisted.Selection{Items: c.Args().Slice()}.ToDelete(items)
+	}
+	if err != nil {
+		return false, err
+	}
+	if len(items) == 0 {
+		printUnlisted(c, items)
+		return false, nil
+	}
+	printUnlistedTable(c, items)
+	return ask(deleteQuestion(items), "no") == "yes", nil
+}
+
+func deleteQuestion(items []unlisted.Item) string {
+	var total uint64
+	for _, it := range items {
+		total += it.Size
+	}
+	amount := size(total)
+	if slices.ContainsFunc(items, func(it unlisted.Item) bool { return it.Size == 0 }) { // the size of incomplete data is not known
+		amount = "at least " + pinset.FormatSize(total)
+	}
+	return fmt.Sprintf("This may be the last copy. To delete %s (%s) for good, type yes", count(len(items), "item"), amount)
 }

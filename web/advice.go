@@ -36,6 +36,9 @@ var commandLinks = []struct {
 	{command(`rule ls`), "/web/rules", "Show the rules"},
 }
 
+// unlistedChoices matches three lines of advice whose links would all be the same.
+var unlistedChoices = regexp.MustCompile(`To see it: pinfold unlisted\n.*\n.*pinfold unlisted delete`)
+
 // command matches a whole command, and not the beginning of a longer one. The first group is the
 // punctuation after it.
 func command(pattern string) *regexp.Regexp {
@@ -58,6 +61,7 @@ func withProgram(program, text string) string {
 
 // Advice returns advice as sentences, with links in place of the commands that the page can do.
 func (v *view) Advice(text string) template.HTML {
+	text = unlistedChoices.ReplaceAllString(text, "To add it again or delete it: pinfold unlisted")
 	var lines []string
 	for line := range strings.Lines(text) {
 		line = template.HTMLEscapeString(strings.TrimSpace(line))

@@ -34,6 +34,9 @@ func (s *Server) pinUnlisted(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 	text := "Added " + english.Plural(done.Items, "item", "") + " again"
+	if done.Partial > 0 {
+		text += ". This computer has only some parts of " + english.Plural(done.Partial, "large item", "") + ", so the disks of other members are needed too"
+	}
 	if done.Left > 0 {
 		text += ". The rest are only fragments of files or archives"
 	}

@@ -30,12 +30,16 @@ func (k *Keeper) ListUnlisted(ctx context.Context) ([]Item, error) {
 // PinUnlisted adds pins for the selected items to the cluster. A split archive gets its old
 // options, and other items get those of the policy.
 func (k *Keeper) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
-	return k.change(ctx, s, func(it Item) bool { return !it.Pinned && !it.Fragment }, func(chosen, _ []Item) error {
+	partial := 0
+	r, err := k.change(ctx, s, func(it Item) bool { return !it.Pinned && !it.Fragment }, func(chosen, _ []Item) error {
 		var pins []pinset.Pin
 		seen := map[string]bool{}
 		for _, it := range chosen {
 			if p := pinAgain(it.pin); !seen[p.Key()] {
 				pins, seen[p.Key()] = append(pins, p), true
+			}
+			if it.IsPartial() {
+				partial++
 			}
 		}
 		defer wait.Signal(k.changed)
@@ -43,6 +47,8 @@ func (k *Keeper) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
 			return pins[i], !exists || current.Mode > pins[i].Mode
 		})
 	})
+	r.Partial = partial
+	return r, err
 }
 
 // pinAgain returns a pin that does not expire, and that does not skip the trash like a new one.
@@ -56,7 +62,10 @@ func pinAgain(p pinset.Pin) pinset.Pin {
 
 // DeleteUnlisted deletes the selected items. Call it only for the person at this computer.
 func (k *Keeper) DeleteUnlisted(ctx context.Context, s Selection) (Result, error) {
-	return k.change(ctx, s, func(it Item) bool { return !it.Pinned }, func(chosen, others []Item) error {
+	return k.change(ctx, s, hasNoPin, func(chosen, others []Item) error {
+		if err := s.checkUnique(chosen); err != nil {
+			return err
+		}
 		stays := map[root]bool{} // versions of an archive share parts
 		for _, it := range others {
 			for _, r := range it.roots {
@@ -73,6 +82,32 @@ func (k *Keeper) DeleteUnlisted(ctx context.Context, s Selection) (Result, error
 		}
 		return k.delete(ctx, cids, deletion.Decide(deletion.Facts{Claim: deletion.Unknown, Consent: true}))
 	})
+}
+
+func hasNoPin(it Item) bool { return !it.Pinned }
+
+// ToDelete returns those of the items that Delete would delete.
+func (s Selection) ToDelete(items []Item) ([]Item, error) {
+	chosen, _, err := s.divide(items, hasNoPin)
+	if err != nil {
+		return nil, err
+	}
+	return chosen, s.checkUnique(chosen)
+}
+
+// checkUnique returns an error if the selection has a name that several items share.
+func (s Selection) checkUnique(items []Item) error {
+	cids := map[string][]string{}
+	for _, it := range items {
+		cids[it.Name] = append(cids[it.Name], it.CID)
+	}
+	for _, name := range s.Items {
+		if same := cids[name]; len(same) > 1 {
+			return pinset.Invalid("%d unlisted items have the name %q", len(same), name).
+				WithHint("name the one that you mean by its CID. To see the CIDs: pinfold unlisted")
+		}
+	}
+	return nil
 }
 
 func (k *Keeper) delete(ctx context.Context, cids map[source][]cid.Cid, why deletion.Verdict) error {

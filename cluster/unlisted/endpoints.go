@@ -23,14 +23,18 @@ var (
 type Item struct {
 	CID      string `json:"cid"`
 	Name     string `json:"name,omitempty"`
-	Size     uint64 `json:"size,omitempty"`     // size on this peer in bytes, 0 if some of the data is missing
-	Parts    int    `json:"parts,omitempty"`    // for a split archive, the number of its parts on this peer
-	Fragment bool   `json:"fragment,omitempty"` // whether it is a part of an unknown archive, or incomplete data without a name
-	Pinned   bool   `json:"pinned,omitempty"`   // whether the cluster has a pin again, but this data is incomplete or does not fit into the lent space
+	Size     uint64 `json:"size,omitempty"`      // size on this peer in bytes, 0 if some of the data is missing
+	Parts    int    `json:"parts,omitempty"`     // for a split archive, the number of its parts on this peer
+	AllParts int    `json:"all_parts,omitempty"` // for a split archive, the number of its parts on all members together
+	Fragment bool   `json:"fragment,omitempty"`  // whether it is a part of an unknown archive, or incomplete data without a name
+	Pinned   bool   `json:"pinned,omitempty"`    // whether the cluster has a pin again, but this data is incomplete or does not fit into the lent space
 
 	pin   pinset.Pin // the pin that brings it back
 	roots []root
 }
+
+// IsPartial reports whether the item is a split archive that has further parts on other members.
+func (it Item) IsPartial() bool { return it.Parts < it.AllParts }
 
 // root is a DAG on the IPFS node.
 type root struct {
@@ -56,8 +60,9 @@ type Selection struct {
 
 // Result is the response of Pin and Delete.
 type Result struct {
-	Items int `json:"items"` // number of items that were pinned or deleted
-	Left  int `json:"left"`  // number of items that stay unlisted
+	Items   int `json:"items"`             // number of items that were pinned or deleted
+	Left    int `json:"left"`              // number of items that stay unlisted
+	Partial int `json:"partial,omitempty"` // number of pinned archives of which this peer has only some parts
 }
 
 // service contains the methods of Keeper that the endpoints use.

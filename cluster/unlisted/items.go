@@ -120,7 +120,7 @@ func (k *Keeper) group(ctx context.Context, roots []root) (items []Item) {
 	inArchive := map[cid.Cid]bool{}
 	archives, _ := blockdir.ReadArchives(k.cfg.Dir) // without them, the parts are fragments
 	for _, p := range archives {
-		it := Item{CID: p.CID.String(), Name: p.Name, pin: p}
+		it := Item{CID: p.CID.String(), Name: p.Name, AllParts: int(p.Parts), pin: p}
 		for _, part := range k.partsOf(ctx, p) {
 			if found := byCID[part]; found != nil {
 				it.roots, inArchive[part] = append(it.roots, found...), true
