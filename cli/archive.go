@@ -52,9 +52,9 @@ func archiveNotes(s pinset.Summary, now time.Time) []string {
 	if !a.Complete {
 		return notes
 	}
-	if s.Short > 0 && a.Raid != 0 {
+	if s.Short > 0 && a.Raid != 0 && s.Copies > 0 { // without a copy, the first note says more
 		notes = append(notes, strings.TrimSpace("it is less safe than its code promises "+since(s.Since, now)))
-	} else if s.Short > 0 {
+	} else if s.Short > 0 && a.Raid == 0 {
 		notes = append(notes, strings.TrimSpace(fmt.Sprintf("its worst part has %d of %d copies %s", s.Copies, s.Copies+s.Short, since(s.Since, now))))
 	}
 	if a.Unreachable > 0 && len(a.Whole) == 0 {
@@ -66,11 +66,15 @@ func archiveNotes(s pinset.Summary, now time.Time) []string {
 	return notes
 }
 
+const diskAwayNote = "its disk is not mounted or has failed"
+
 func shareNote(m pinset.ArchiveShare, h pinset.Holding, now time.Time) string {
 	var notes []string
 	switch {
 	case m.Missing > 0 && m.Offline:
 		notes = append(notes, pinset.FormatSize(m.Missing)+" missing")
+	case m.Missing > 0 && m.DiskAway:
+		notes = append(notes, pinset.FormatSize(m.Missing)+" missing", diskAwayNote)
 	case m.Missing > 0:
 		notes = append(notes, "fetching "+pinset.FormatSize(m.Missing)+" more")
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -29,9 +30,17 @@ func healthCommand() *cli.Command {
 			if err := show(c, findings, printFindings); err != nil || ok {
 				return err
 			}
-			return pinset.Errorf(pinset.KindUnavailable, "this peer has a problem that you need to solve")
+			return healthError(findings)
 		}),
 	}
+}
+
+// healthError says who has to act on findings of which at least one is an error.
+func healthError(findings []health.Finding) error {
+	if slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Severity == health.Error && f.Peer == "" }) {
+		return pinset.Errorf(pinset.KindUnavailable, "this peer has a problem that you need to solve")
+	}
+	return pinset.Errorf(pinset.KindUnavailable, "another member has a problem; tell its owner")
 }
 
 func eventsCommand() *cli.Command {

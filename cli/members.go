@@ -134,6 +134,9 @@ func memberNote(p pinset.Peer, names map[peer.ID]string, offline, wide bool) str
 	if !wide && (offline || unreached(p)) {
 		return ""
 	}
+	if p.DiskAway {
+		return diskAwayNote
+	}
 	if len(p.SharesIPFS) > 0 {
 		var others []string
 		for _, id := range p.SharesIPFS {
@@ -397,6 +400,8 @@ func memberState(p pinset.Peer, offline bool, now time.Time) string {
 	switch {
 	case p.State != "active":
 		state = p.State // one of "draining", "joining" and "left"
+	case p.DiskAway:
+		state = "no disk"
 	case p.Sync != "" || !p.Agrees:
 		state = "syncing"
 	}

@@ -72,18 +72,30 @@ func (a *Archive) tolerance() string {
 		back = strings.Join(offline, ", ") + " are back"
 	}
 	switch {
-	case a.Copies == 0:
-		return fmt.Sprintf("the members have confirmed too few shards for %d %% of it", 100-a.Percent(1))
+	case a.Copies == 0 && len(a.Whole) > 0:
+		return fmt.Sprintf("%d %% of it has too few shards, and depends on a whole copy", 100-a.Percent(1))
+	case a.Copies == 0: // the data shards that are left can still be read
+		return fmt.Sprintf("up to %d %% of it cannot be read, because the members have confirmed too few shards", 100-a.Percent(1))
 	case a.Online == 0:
 		return "some of it cannot be read until " + back
 	case a.Copies > a.Online:
-		return fmt.Sprintf("%s (survives %d when %s)", Survives(a.Online), a.Copies-1, back)
+		return fmt.Sprintf("%s (survives %d when %s)", SurvivesMore(a.Online), a.Copies-1, back)
+	case a.Short > 0:
+		return SurvivesMore(a.Online)
 	}
 	return Survives(a.Online)
 }
 
-// Survives says how many more members may be lost by data that has the given number of copies.
+// Survives says how many members may be lost by data that has the given number of copies.
 func Survives(copies int) string {
+	if copies <= 1 {
+		return "does not survive the loss of a member"
+	}
+	return "survives the loss of " + counted(copies-1, "member", "members")
+}
+
+// SurvivesMore is like Survives, for data of which some holders are missing already.
+func SurvivesMore(copies int) string {
 	if copies <= 1 {
 		return "does not survive the loss of another member"
 	}

@@ -1,16 +1,22 @@
 package pinset
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+)
 
 func TestCoverage(t *testing.T) {
 	code, carol := Raid(4<<8|2), []ArchiveShare{{Name: "carol", Held: 1, Offline: true}}
 	for want, a := range map[string]Archive{
-		"100 % has 1 copy or more, 62 % has 2, 40 % has 3":                   {Bytes: 100, ByCopies: []uint64{0, 38, 22, 40}, Copies: 1},
-		"99 % has 1 copy or more, 0 % has 2":                                 {Bytes: 1 << 60, ByCopies: []uint64{1, 1<<60 - 1}, Short: 2},
-		"survives the loss of 2 more members":                                {Raid: code, Copies: 3, Online: 3},
-		"survives the loss of 1 more member (survives 2 when carol is back)": {Raid: code, Copies: 3, Online: 2, Members: carol},
-		"some of it cannot be read until carol is back":                      {Raid: code, Copies: 1, Members: carol},
-		"the members have confirmed too few shards for 25 % of it":           {Raid: code, Bytes: 4, ByCopies: []uint64{1, 3}},
+		"100 % has 1 copy or more, 62 % has 2, 40 % has 3":                                   {Bytes: 100, ByCopies: []uint64{0, 38, 22, 40}, Copies: 1},
+		"99 % has 1 copy or more, 0 % has 2":                                                 {Bytes: 1 << 60, ByCopies: []uint64{1, 1<<60 - 1}, Short: 2},
+		"survives the loss of 1 more member":                                                 {Raid: code, Copies: 2, Online: 2, Short: 1},
+		"25 % of it has too few shards, and depends on a whole copy":                         {Raid: code, Bytes: 4, ByCopies: []uint64{1, 3}, Whole: []peer.ID{"a"}},
+		"survives the loss of 2 members":                                                     {Raid: code, Copies: 3, Online: 3},
+		"survives the loss of 1 more member (survives 2 when carol is back)":                 {Raid: code, Copies: 3, Online: 2, Members: carol},
+		"some of it cannot be read until carol is back":                                      {Raid: code, Copies: 1, Members: carol},
+		"up to 25 % of it cannot be read, because the members have confirmed too few shards": {Raid: code, Bytes: 4, ByCopies: []uint64{1, 3}},
 	} {
 		if a.Complete = true; a.Coverage() != want {
 			t.Errorf("got %q, want %q", a.Coverage(), want)

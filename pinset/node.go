@@ -161,6 +161,8 @@ type Peer struct {
 	Error      string    `json:"peer_error,omitempty"`
 	Sync       string    `json:"sync,omitempty"` // progress of the member's first synchronisation with the cluster, or ""
 
+	DiskAway bool `json:"disk_away,omitempty"` // whether the member reports that the disk of its IPFS node is not mounted or has failed
+
 	UpdateTo string `json:"update_to,omitempty"` // newest released version of pinfold among the members, if this member has an older one
 
 	ServesStrangers bool `json:"serves_strangers,omitempty"` // whether the member's IPFS node gives data to strangers although the cluster is not public

@@ -162,6 +162,8 @@ type ArchiveShare struct {
 	Refused uint64  `json:"refused"` // parts that the member should hold, but has no space for
 	Offline bool    `json:"offline,omitempty"`
 	Sole    bool    `json:"sole,omitempty"` // whether some data would be lost without the member
+
+	DiskAway bool `json:"disk_away,omitempty"` // whether the member reports that its disk is not mounted or has failed
 }
 
 // PartCopies says how safe the blocks of one part are.

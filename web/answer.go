@@ -21,6 +21,8 @@ type answer struct {
 	Text    string   // explanation below the title
 	Short   string   // short form of Title, for the top of all pages except the overview
 	Actions []action // what the user can do, the best action first
+
+	AllRemoved bool // whether there are no items because all were removed
 }
 
 type action struct{ Text, URL string }
@@ -49,7 +51,7 @@ func (s *Server) answer(r *http.Request, o *overview.Overview, now time.Time, di
 // allRemoved is the answer after the last item was removed. It warns while that can be undone.
 func allRemoved(last *history.Removed) answer {
 	a := answer{
-		State: overview.SafetyUnknown, Icon: "trash-2", Title: "All items were removed", Short: "All removed",
+		State: overview.SafetyUnknown, Icon: "trash-2", Title: "All items were removed", Short: "All removed", AllRemoved: true,
 		Text:    "No member that is online has the last one in its trash.",
 		Actions: []action{{"Show removed items", "/web/items?state=removed"}, addFiles},
 	}
@@ -88,11 +90,27 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		if o.Left > 0 {
 			a.Text += "About " + left(o.Left) + "."
 		}
+	case o.Fewest == 1:
+		return oneCopy(o.Items)
 	default:
 		a.Icon, a.Title, a.Short, a.Text = "circle-check", allSafe(o.Items), "All safe", howSafe(o.Items, o)
 	}
 	if a.Short == "" {
 		a.Short = a.Title
+	}
+	return a
+}
+
+// oneCopy is the answer if no copy is missing, but some items are meant to have only one.
+func oneCopy(items int) answer {
+	a := answer{
+		State: overview.SafetyUnknown, Icon: "triangle-alert", Title: "Some items have only one copy", Short: "Only one copy",
+		Text:    "One broken disk destroys them. They are set to one copy. To keep more, open an item and choose “Change”.",
+		Actions: []action{{"Show items", "/web/items"}},
+	}
+	if items == 1 {
+		a.Title = "Your item has only one copy"
+		a.Text = "One broken disk destroys it. It is set to one copy. To keep more, open it and choose “Change”."
 	}
 	return a
 }
@@ -136,11 +154,11 @@ func howSafe(items int, o *overview.Overview) string {
 	}
 	switch {
 	case o.FewestOnline < copies:
-		return fmt.Sprintf("With the members that are online, %s %s. It survives %d when all are back.", worst, pinset.Survives(o.FewestOnline), copies-1)
+		return fmt.Sprintf("With the members that are online, %s %s. It survives %d when all are back.", worst, pinset.SurvivesMore(o.FewestOnline), copies-1)
 	case o.Coded: // shards are no copies
 		return sentence(worst + " " + pinset.Survives(copies))
-	case copies <= 1:
-		return it + " one copy. If you invite someone and keep more copies, no broken disk can destroy it."
+	case copies == 0: // not counted yet
+		return ""
 	case copies == 2:
 		return it + " 2 copies. If any member loses its disk, nothing is lost."
 	}
@@ -152,11 +170,17 @@ func whyLost(o *overview.Overview, now time.Time) string {
 		switch b.Cause {
 		case overview.CauseOffline:
 			return fmt.Sprintf("Only members that are offline have the data. %s is %s. Ask its owner to switch it on.", b.Name, offline(b.MissingCopy, now))
+		case overview.CauseDiskAway:
+			return askForDisk(b.Name)
 		case overview.CauseNoProvider:
 			return "Nobody who is online has the data. Ask the person who shared it to switch on their computer."
 		}
 	}
 	return "The members keep trying to find the data."
+}
+
+func askForDisk(member string) string {
+	return diskAway(isolate(member)) + " Its owner has to connect or replace it."
 }
 
 // whatIsLeft says how bad it is that items lack copies.
@@ -172,7 +196,7 @@ func whatIsLeft(o *overview.Overview) string {
 	case o.Fewest == 0:
 		return "Some data has no confirmed copy at all. "
 	case o.Coded || o.FewestOnline < o.Fewest:
-		return "Nothing is lost. The least safe item " + pinset.Survives(o.FewestOnline) + ". "
+		return "Nothing is lost. The least safe item " + pinset.SurvivesMore(o.FewestOnline) + ". "
 	}
 	return fmt.Sprintf("Nothing is lost: %s still has %s. ", each, copies)
 }
@@ -180,6 +204,9 @@ func whatIsLeft(o *overview.Overview) string {
 // whatHelps says how the missing copies can be made, and returns the matching actions.
 func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 	text := whatIsLeft(o)
+	if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == overview.CauseDiskAway }); i >= 0 {
+		return text + askForDisk(o.Obstacles[i].Name), []action{{"Show items", "/web/items?state=short"}}
+	}
 	for _, b := range o.Obstacles {
 		if b.Cause == overview.CauseTooFew {
 			return text + "Invite someone who keeps another copy.", []action{inviteSomeone}

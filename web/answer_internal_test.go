@@ -11,13 +11,17 @@ import (
 
 func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
 	safe, short := overview.SafetySafe, overview.SafetyShort
+	noDisk := []overview.Obstacle{{MissingCopy: overview.MissingCopy{Cause: overview.CauseDiskAway, Name: "fay"}}}
 	for want, o := range map[string]overview.Overview{
 		"It has 3 copies. If any 2 members lose their disks, nothing is lost.":     {State: safe, Fewest: 3, FewestOnline: 3},
-		"It survives the loss of 2 more members.":                                  {State: safe, Fewest: 3, FewestOnline: 3, Coded: true},
+		"It survives the loss of 2 members.":                                       {State: safe, Fewest: 3, FewestOnline: 3, Coded: true},
 		"it survives the loss of 1 more member. It survives 2 when all are back.":  {State: safe, Fewest: 3, FewestOnline: 2, Coded: true},
 		"it does not survive the loss of another member. It survives 1 when all":   {State: safe, Fewest: 2, FewestOnline: 1},
 		"Nothing is lost: it still has 2 copies.":                                  {State: short, Fewest: 2, FewestOnline: 2},
 		"Nothing is lost. The least safe item survives the loss of 1 more member.": {State: short, Fewest: 2, FewestOnline: 2, Coded: true},
+		"One broken disk destroys it.":                                             {State: safe, Fewest: 1, FewestOnline: 1, Coded: true},
+		"is not mounted or has failed. Its owner has to connect or replace it.":    {State: short, Fewest: 1, FewestOnline: 1, Obstacles: noDisk},
+		"is not mounted or has failed.":                                            {State: overview.SafetyLost, Obstacles: noDisk},
 		"Some data has no confirmed copy at all.":                                  {State: short},
 	} {
 		o.Items = 1
@@ -42,6 +46,27 @@ func TestOthersTakeOverOnlyIfThereAreEnough(t *testing.T) {
 	for needed, want := range map[int]string{5: "You do not need to do anything", 6: "Too few members are online"} {
 		if got := ifOffline(all, &overview.Overview{MembersNeeded: needed}); !strings.HasPrefix(got, want) {
 			t.Errorf("an item needs %d members: got %q, want %q", needed, got, want)
+		}
+	}
+}
+
+func TestHeadlineCountsAsTheListDoes(t *testing.T) {
+	type counts = map[overview.ItemState]int
+	safe, short := overview.ItemSafe, overview.ItemShort
+	for want, c := range map[string]struct {
+		state        overview.Safety
+		cids, listed counts
+	}{
+		"All 8 items are safe":      {overview.SafetySafe, counts{safe: 6}, counts{safe: 8}},
+		"All 4 items are safe":      {overview.SafetySafe, counts{safe: 6}, counts{safe: 4}},
+		"2 items need another copy": {overview.SafetyShort, counts{safe: 5, short: 1}, counts{safe: 6, short: 2}},
+		"1 item needs another copy": {overview.SafetyShort, counts{safe: 5, short: 1}, counts{safe: 8}}, // the list is newer
+	} {
+		v := view{Overview: overview.Overview{State: c.state, Items: 6, Counts: c.cids, Fewest: 2, FewestOnline: 2}}
+		v.Answer = answerTo(&v.Overview, v.Now, false)
+		v.countAsListed(&overview.ItemPage{All: c.listed[safe] + c.listed[short], Counts: c.listed})
+		if v.Answer.Title != want {
+			t.Errorf("got %q, want %q", v.Answer.Title, want)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	if d.Network, err = s.network.get(v.membersKey(), askedAge, func() (pinset.Connectivity, error) { return client.Get(r.Context(), s.API, cluster.GetNetwork) }); err != nil {
 		return "", err
 	}
-	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity == health.Info })
+	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity == health.Info || f.Peer != "" })
 	if err := s.addQueue(r, d, v.Now); err != nil {
 		return "", err
 	}
@@ -79,6 +79,9 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 	d.Disk = newLentDisk(&v.Self, stat, d.Settings["tracker.reserve"], &v.Overview)
+	if err != nil || v.Self.DiskAway {
+		d.Disk.All = ""
+	}
 	if v.Form.Get("unit") == d.Disk.Unit {
 		d.Disk.Lent = v.Form.Get("give")
 	}
@@ -150,6 +153,8 @@ func (d *computerData) describe(v *view) {
 		d.Others = append(d.Others, c)
 	}
 	switch {
+	case v.Self.DiskAway:
+		d.State = memberState{"octagon-x", "lost", "The disk is not mounted or has failed."}
 	case v.Self.IPFS.Error != "":
 		d.State = memberState{"octagon-x", "lost", "The IPFS node does not answer."}
 	case !d.Network.Online:
@@ -180,7 +185,7 @@ type lentDisk struct {
 	Unit             string
 	Lent, Most       string // lent disk space, and the most that the user can lend, as numbers without the unit
 	Used, Free, Rest string // sizes of the disk space that is used, lent but free, and not lent
-	All              string // size of the disk space that the user can lend
+	All              string // size of the disk space that the user can lend, or "" if it is not known
 	Bar              struct{ Lent, Used float64 }
 	Need             uint64 // disk space in bytes that the archive needs, or 0
 	More             uint64 // disk space in bytes to lend so that the archive has enough; 0 if the disk is too small

@@ -30,7 +30,7 @@ type itemData struct {
 	SameData []crumb     // other items with the same CID
 	Shares   *sharesData // nil in an isolated cluster
 	Members  []itemMember
-	Want     []copiesChoice
+	Want     []copiesChoice // nil if an erasure code takes the place of copies
 	File     *preview
 
 	Coverage *coverage // nil unless the item is kept in parts
@@ -59,6 +59,9 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 	d := &itemData{itemRow: newItemRow(&it, v.Members, v.Now), State: itemReason{"circle-check", "safe", "Safe"}, Ready: len(it.Holders) > 0,
 		Want: copiesChoices(it.Pin.Replication, v.Overview.Copies, len(v.Members))}
+	if it.IsCoded() {
+		d.Want = nil
+	}
 	policy, err := client.Get(r.Context(), s.API, members.GetPolicy)
 	if err != nil {
 		return "", err
@@ -161,9 +164,11 @@ func (s *Server) changeItem(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	if copies.IsDefault() {
+	switch {
+	case !r.PostForm.Has("copies"): // the item has an erasure code
+	case copies.IsDefault():
 		options.Set("replication", "0")
-	} else {
+	default:
 		options.Set("replication-min", strconv.Itoa(copies.Min))
 		options.Set("replication-max", strconv.Itoa(copies.Max))
 	}

@@ -230,7 +230,8 @@ func TestUndoMassRemoval(t *testing.T) {
 func TestEmptyTheTrash(t *testing.T) {
 	a := harbourStreet()
 	a.move(a.items[0].Pin.CID.String(), &a.items, &a.removed)
-	b := open(t, a, "/web/items?state=removed", desktop)
+	b := open(t, a, "/web/items?state=removed", phone)
+	b.picture("items-removed-phone")
 	b.press("Empty the trash")
 	b.press("Delete for good")
 	b.sees("No answer from attic")

@@ -119,6 +119,8 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 		return &memberState{"wifi-off", "short", "Offline"}
 	case offline:
 		return &memberState{"wifi-off", "short", "Offline " + since(p.LastSeen, now)}
+	case p.DiskAway:
+		return &memberState{"hard-drive", "short", "Its disk is not mounted or has failed"}
 	case p.State == "draining":
 		return &memberState{"circle-arrow-down", "busy", "Leaving: others copy its items"}
 	case p.State == "joining":

@@ -23,6 +23,7 @@ const maxListed = 20
 
 type overviewData struct {
 	Problems    []health.Finding // problems of this computer, such as a full disk
+	Elsewhere   []health.Finding // problems on the computers of other members
 	Removals    []history.MassRemoval
 	Request     *health.Finding // an admin's request to empty the trash, or nil
 	Unlisted    *health.Finding
@@ -59,14 +60,14 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 		}
 	}
 	d.MoreFetches = max(0, o.Counts[overview.ItemFetching]-len(d.Fetches)) // d.Fetches can also contain items that count as short
-	if len(d.Fetches) == 0 && len(d.Reasons) == 0 {
+	if !o.Reading {
 		page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: 5})
 		if err != nil {
 			return "", err
 		}
-		d.Newest = page.Items
-		if o.State == overview.SafetySafe && !o.Reading && page.All > 0 && page.All < o.Items { // count as the list does, without older versions
-			v.Answer.Title, v.Answer.Text = allSafe(page.All), howSafe(page.All, o)
+		v.countAsListed(&page)
+		if len(d.Fetches) == 0 && len(d.Reasons) == 0 {
+			d.Newest = page.Items
 		}
 	}
 	var err error
@@ -75,12 +76,44 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 	}
 	d.Request = trashRequest(v.Findings)
 	d.Unlisted = v.unlistedData()
-	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity != health.Error })
+	d.addProblems(v.Findings)
 	if d.Plots, err = s.plots(r, v.Now); err != nil {
 		return "", err
 	}
 	v.Data = &d
 	return "overview", s.addMembers(r, &d, v)
+}
+
+// countAsListed makes the answer count items as the list does. The overview counts CIDs, but the
+// list leaves out older versions, and has a row for each item that shares its data with another.
+func (v *view) countAsListed(page *overview.ItemPage) {
+	o := v.Overview
+	isAboutItems := v.Answer.Title == answerTo(&o, v.Now, v.DiskIsFull()).Title
+	if !isAboutItems || page.All == 0 || o.Items == 0 {
+		return
+	}
+	o.Items, o.Counts = page.All, map[overview.ItemState]int{}
+	for _, state := range overview.ItemStates() { // the list is a moment newer, but the counts must fit o.State
+		o.Counts[state] = max(v.Overview.Counts[state], page.Counts[state])
+	}
+	o.Counts[overview.ItemSafe] = page.Counts[overview.ItemSafe]
+	if o.State == overview.SafetyBusy && page.All == page.Counts[overview.ItemSafe] {
+		return
+	}
+	listed := answerTo(&o, v.Now, v.DiskIsFull())
+	v.Answer.Title, v.Answer.Text, v.Answer.Short = listed.Title, listed.Text, listed.Short
+}
+
+func (d *overviewData) addProblems(findings []health.Finding) {
+	for _, f := range findings {
+		switch {
+		case f.Severity != health.Error:
+		case f.Peer != "":
+			d.Elsewhere = append(d.Elsewhere, f)
+		default:
+			d.Problems = append(d.Problems, f)
+		}
+	}
 }
 
 func reasons(o *overview.Overview, now time.Time) (out []reason) {

@@ -9,6 +9,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/internal/health"
 )
 
 func TestOverview(t *testing.T) {
@@ -124,4 +125,20 @@ func TestRemovingEverythingIsNoEmptyArchive(t *testing.T) {
 	b.sees("All items were removed")
 	b.await("document.querySelector('link[rel=icon]').href.includes('/short.svg')")
 	b.picture("overview-removed")
+	b.do(chromedp.Navigate(b.address + "/web/items"))
+	b.sees("All items were removed. Show removed items")
+}
+
+func TestDiskOfAnotherMemberIsNoProblemOfThisComputer(t *testing.T) {
+	a := harbourStreet()
+	other := &a.members[5]
+	other.DiskAway = true
+	a.findings = []health.Finding{{Code: "member-disk-away", Severity: health.Error, Peer: other.ID, Title: "the disk of " + other.Name + " has failed"}}
+	b := open(t, a, "/", desktop)
+	b.sees("Problems of other members")
+	b.sees("Its disk is not mounted or has failed")
+	if strings.Contains(b.text("main"), "Problems on this computer") {
+		t.Error("the page blames this computer")
+	}
+	b.picture("overview-disk-away")
 }

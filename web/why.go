@@ -17,7 +17,7 @@ func causeIcon(c overview.Cause) string {
 		return "clock"
 	case overview.CauseOffline:
 		return "wifi-off"
-	case overview.CauseFull:
+	case overview.CauseFull, overview.CauseDiskAway:
 		return "hard-drive"
 	case overview.CauseTooFew:
 		return "users"
@@ -39,6 +39,8 @@ func why(m overview.MissingCopy, now time.Time) string {
 		return "fetches again at " + m.Retry.Local().Format("15:04")
 	case overview.CauseOffline:
 		return "is " + offline(m, now)
+	case overview.CauseDiskAway:
+		return "has a disk that is not mounted or has failed"
 	case overview.CauseFull:
 		return "has no disk space left"
 	case overview.CauseNoProvider:
@@ -74,6 +76,8 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 		switch m.Cause {
 		case overview.CauseOffline:
 			r.Text = "Waits for " + m.Name + ", " + offline(m, now) + "." + whyNoOther(it, members)
+		case overview.CauseDiskAway:
+			r.Text = "Waits for " + m.Name + ", whose disk is not mounted or has failed."
 		case overview.CauseFull:
 			r.Text = "Waits for " + m.Name + ", which has no disk space left."
 		case overview.CauseTooFew:
@@ -89,12 +93,25 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 		}
 	case overview.ItemLost:
 		r.Icon, r.Class = "circle-x", "lost"
-		r.Text = "Only members that are offline have it. " + m.Name + " is " + offline(m, now) + "."
-		if it.Archive != nil {
-			r.Text = "Some of it is only on members that are offline. " + m.Name + " is " + offline(m, now) + "."
-		}
+		r.Text = whyItemIsLost(it, m, now)
 	}
 	return r
+}
+
+func whyItemIsLost(it *overview.Item, m overview.MissingCopy, now time.Time) string {
+	switch {
+	case m.Cause == overview.CauseDiskAway && it.Archive != nil:
+		return "Some of it cannot be read. " + diskAway(m.Name)
+	case m.Cause == overview.CauseDiskAway:
+		return "No copy can be read. " + diskAway(m.Name)
+	case it.Archive != nil:
+		return "Some of it is only on members that are offline. " + m.Name + " is " + offline(m, now) + "."
+	}
+	return "Only members that are offline have it. " + m.Name + " is " + offline(m, now) + "."
+}
+
+func diskAway(member string) string {
+	return "The disk of " + member + " is not mounted or has failed."
 }
 
 func offline(m overview.MissingCopy, now time.Time) string {

@@ -263,6 +263,16 @@ func (p *Peer) Says(missing ...cid.Cid) {
 	}
 }
 
+// SaysDiskAway is like Says, and also reports that the peer's disk is away.
+func (p *Peer) SaysDiskAway(missing ...cid.Cid) {
+	p.Rig().T.Helper()
+	p.Holds(missing...)
+	p.Tracker.Mu.Lock()
+	p.Tracker.Holding.DiskAway = true
+	p.Tracker.Mu.Unlock()
+	Must(p.Rig().T, 0, p.Publish(context.Background()))
+}
+
 func (p *Peer) MustPin(pin pinset.Pin) pinset.Pin {
 	p.Rig().T.Helper()
 	out, _, err := p.Pin(context.Background(), pin)

@@ -46,7 +46,7 @@ func TestEventsOfCluster(t *testing.T) {
 		want := []string{name(0) + " added “photos”"}
 		r.Split(h)
 		time.Sleep(15 * time.Minute)
-		want = append(want, name(h)+" is offline")
+		want = append(want, "1 pin has no copy online", name(h)+" is offline")
 		if diff := cmp.Diff(want, happened(t, asker, events.Query{})); diff != "" {
 			t.Fatalf("(-want +got)\n%s", diff)
 		}
@@ -55,18 +55,21 @@ func TestEventsOfCluster(t *testing.T) {
 		time.Sleep(3 * time.Hour)
 		want = append(want, "1 pin has too few copies: "+name(h)+" is offline",
 			name(h)+" has been offline for a long time: 1 of 4 members confirm this; if more than half do, the member is evicted, and others replace its copies")
+		if got := happened(t, asker, events.Query{}); len(got) != len(want) {
+			t.Errorf("nothing is solved yet, but the events are %q", got)
+		}
 		r.Mu.Lock()
 		clear(r.Cut)
 		r.Mu.Unlock()
 		time.Sleep(20 * time.Minute)
-		want = append(want, name(h)+" is online again", "solved: 1 pin has too few copies")
+		want = append(want, name(h)+" is online again", "solved: 1 pin has too few copies", "solved: 1 pin has no copy online")
 		got := happened(t, asker, events.Query{})
-		slices.Sort(got[2:]) // some events happen within seconds
-		slices.Sort(want[2:])
+		slices.Sort(got[3:]) // some events happen within seconds
+		slices.Sort(want[3:])
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)
 		}
-		if got := happened(t, asker, events.Query{Severity: health.Warning, Last: 1}); len(got) != 1 || !slices.Contains(want[2:], got[0]) {
+		if got := happened(t, asker, events.Query{Severity: health.Warning, Last: 1}); len(got) != 1 || !slices.Contains(want[3:], got[0]) {
 			t.Errorf("the last warning is %q", got)
 		}
 		stop()

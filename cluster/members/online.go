@@ -31,6 +31,12 @@ func (ms *Members) IsMember(id peer.ID) bool { return ms.state.Authority().IsMem
 // NameOf returns the name of a member, as users type it in a command.
 func (ms *Members) NameOf(id peer.ID) string { return membership.Ref(ms.state.Authority(), id) }
 
+// DiskAway reports whether a member's latest report says that its disk is not mounted or has failed.
+func (ms *Members) DiskAway(id peer.ID) bool {
+	r := ms.reports.Latest(id)
+	return r != nil && r.DiskAway
+}
+
 // States returns what the network knows about each other peer.
 func (ms *Members) States() map[peer.ID]pinset.PeerState {
 	out := map[peer.ID]pinset.PeerState{}
@@ -171,10 +177,15 @@ func (ms *Members) UnconfirmedChanges(id peer.ID) (n uint64) {
 }
 
 // OfflineSince returns the offline members with the time of their last message. isolated
-// is true if probably only this peer is offline.
+// is true if probably only this peer is offline. While this peer is starting, the result leaves
+// out the members that it has not heard from yet.
 func (ms *Members) OfflineSince() (offline map[peer.ID]time.Time, isolated bool) {
 	a := ms.Count()
-	if len(a.Offline) == 0 || ms.Now().Sub(ms.presence.awakeSince()) < startTime {
+	if len(a.Offline) > 0 && ms.Starting() {
+		awake := ms.presence.awakeSince()
+		a.Offline = slices.DeleteFunc(a.Offline, func(id peer.ID) bool { return !ms.LastSeen(id).After(awake) })
+	}
+	if len(a.Offline) == 0 {
 		return nil, false
 	}
 	if a.Online == 1 && (len(a.Offline) > 1 || !ms.network.Connectivity().Online) {

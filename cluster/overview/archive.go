@@ -43,6 +43,8 @@ func newArchiveItem(s pinset.Summary, size uint64, c circumstances, fetches memb
 		it.State, it.Missing = ItemLost, append(offline, it.Missing...)
 		return it
 	case s.Short == 0 && isReadable:
+	case !isReadable && a.Complete && waitsForDisk(it.Missing, c.now):
+		it.State = ItemLost
 	case !isReadable && noProvider:
 		it.State = ItemFailed
 	case !a.Complete:
@@ -78,7 +80,7 @@ func missingShares(a *pinset.Archive, size uint64, c circumstances, fetches memb
 			causes[m.Peer] = MissingCopy{Cause: CauseFull, Peer: m.Peer, Name: m.Name}
 		}
 	}
-	order := []Cause{CauseUnconfirmed, CauseQueued, CausePaused, CauseError, CauseFull, CauseFetching, CauseNoProvider} // a later cause says more about a member
+	order := []Cause{CauseUnconfirmed, CauseQueued, CausePaused, CauseError, CauseFull, CauseFetching, CauseNoProvider, CauseDiskAway} // a later cause says more about a member
 	for k, members := range fetches {
 		copies, isThin := a.Thin[k]
 		if !isThin {

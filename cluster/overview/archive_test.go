@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
@@ -168,6 +169,68 @@ func TestOverviewCountsTheLeastSafeItem(t *testing.T) {
 		o := clustertest.Value(r.Peers[0].Overview(t.Context()))
 		if o.Fewest != 1 || o.FewestOnline != 1 || o.Counts[overview.ItemShort] != 2 {
 			t.Errorf("three members have one to three copies, and two items want four: %+v", o)
+		}
+	})
+}
+
+func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
+	one, three := pinset.Replication{Min: 1, Max: 1}, pinset.Replication{Min: 3, Max: 3}
+	for name, c := range map[string]struct {
+		pin  pinset.Pin
+		want overview.ItemState
+	}{
+		"whole":           {pinset.Pin{Replication: three}, overview.ItemShort},
+		"split":           {pinset.Pin{Replication: three, Split: true}, overview.ItemShort},
+		"coded":           {pinset.Pin{Raid: 2<<8 | 1, Split: true}, overview.ItemShort},
+		"whole, one copy": {pinset.Pin{Replication: one}, overview.ItemLost},
+		"split, one copy": {pinset.Pin{Replication: one, Split: true}, overview.ItemLost},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := clustertest.New(t, 3)
+			me, other := r.Peers[0], r.IDs.ID(1)
+			c.pin.CID = clustertest.CID(1)
+			lost := []cid.Cid{c.pin.CID}
+			if c.pin.Split {
+				_, lost = r.PinArchive(c.pin, 30)
+			} else {
+				c.pin.Include = []peer.ID{other}
+				me.MustPin(c.pin)
+			}
+			r.Peers[0].Says()
+			r.Peers[2].Says()
+			r.Peers[1].SaysDiskAway(lost...)
+			o := clustertest.Value(me.Overview(t.Context()))
+			if o.Counts[c.want] != 1 || o.Missing != 0 || o.NeedSpace != 0 {
+				t.Errorf("%s: want an item that is %s and nothing to fetch, got %+v", name, c.want, o)
+			}
+			if len(o.Obstacles) != 1 || o.Obstacles[0].Cause != overview.CauseDiskAway || o.Obstacles[0].Peer != other {
+				t.Errorf("%s: the obstacles are %+v", name, o.Obstacles)
+			}
+			only := clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other, Only: true}))
+			if (only.Total == 1) != (c.want == overview.ItemLost) {
+				t.Errorf("%s: %d items would be lost without the member", name, only.Total)
+			}
+		})
+	}
+}
+
+func TestMemberThatStopsSoonAfterTheStartDoesNotCountAsOnline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		me := r.Peers[0]
+		parent, _ := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Raid: 2<<8 | 1}, 3)
+		defer r.Run(t, 0)()
+		time.Sleep(5 * time.Second)
+		for _, p := range r.Peers {
+			p.Says()
+		}
+		r.Split(1)
+		for range 60 {
+			time.Sleep(time.Second)
+			offline := clustertest.Value(me.Agreement(t.Context())).Offline
+			if it := clustertest.Value(me.Item(t.Context(), parent.CID)); it.Online != 2-len(offline) {
+				t.Fatalf("%d members are offline, and the item has %d copies online", len(offline), it.Online)
+			}
 		}
 	})
 }

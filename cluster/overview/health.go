@@ -29,14 +29,15 @@ func (sv *Surveyor) check(s *survey) []health.Finding {
 	return slices.Concat(sv.checkCopies(s), sv.checkOnline(s), sv.checkUnfinished(s))
 }
 
-// checkOnline reports items that have enough copies, but only on members that are offline.
+// checkOnline reports items that only members who are offline have. It goes on when their copies
+// stop counting, because the problem would otherwise be announced as solved.
 func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
 	if s == nil || len(s.basis.offline) == 0 {
 		return nil
 	}
 	now, lost := sv.circumstances(s.basis.offline), 0
 	for _, it := range s.listed {
-		if !it.isShort() && it.item(now, nil).State == ItemLost {
+		if state := it.item(now, nil); state.State == ItemLost && state.Missing[0].Cause == CauseOffline {
 			lost++
 		}
 	}
@@ -130,6 +131,8 @@ func reasonFor(it Item) string {
 	switch m.Cause {
 	case CauseOffline:
 		return m.Name + " is offline"
+	case CauseDiskAway:
+		return "the disk of " + m.Name + " is not mounted or has failed"
 	case CauseFull:
 		return m.Name + " has no disk space left"
 	case CauseNoProvider:

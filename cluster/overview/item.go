@@ -22,6 +22,7 @@ const patience = time.Hour
 type circumstances struct {
 	now           time.Time
 	offline       map[peer.ID]time.Time // members that are offline, with the time of their last message
+	diskAway      map[peer.ID]bool      // members whose disk is not mounted or has failed
 	busy          map[peer.ID]bool      // members that are fetching something
 	absentHolders []peer.ID             // members that have the item, but have been offline for so long that their copies no longer count
 	spares        int                   // number of members that make temporary copies of the item in place of other members
@@ -74,6 +75,8 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 		it.State, it.Missing = ItemLost, append(unreachable, it.Missing...)
 		return it
 	case s.Short == 0:
+	case online == 0 && waitsForDisk(it.Missing, c.now):
+		it.State = ItemLost
 	case online == 0 && has(CauseNoProvider) && !has(CauseFetching):
 		it.State = ItemFailed
 	case coming < s.Short:
@@ -98,6 +101,9 @@ func copiesOnline(s pinset.Summary, c circumstances) int {
 
 // missingCopy returns why a member that is online does not have an item.
 func missingCopy(h pinset.Holding, c circumstances) MissingCopy {
+	if c.diskAway[h.Peer] {
+		return MissingCopy{Cause: CauseDiskAway, Peer: h.Peer, Name: h.Name}
+	}
 	m := MissingCopy{Cause: CauseUnconfirmed, Peer: h.Peer, Name: h.Name, Since: h.Since, Error: h.Error, Progress: h.Progress}
 	m.Left = pinset.TimeLeft(h.Size, h.Progress.Bytes, h.Rate)
 	if h.Retry.After(c.now) { // a time in the past means that the member is already trying again
@@ -134,11 +140,21 @@ func comesLater(m MissingCopy, now time.Time) bool {
 	return false
 }
 
+// waitsForDisk reports whether a member's disk is away, and no other member will make a copy.
+func waitsForDisk(missing []MissingCopy, now time.Time) bool {
+	isAway := slices.ContainsFunc(missing, func(m MissingCopy) bool { return m.Cause == CauseDiskAway })
+	return isAway && !slices.ContainsFunc(missing, func(m MissingCopy) bool { return comesLater(m, now) })
+}
+
 // sortMissing sorts the missing copies of an item by cause. Users see the first cause.
 func sortMissing(it *Item) {
-	order := []Cause{CauseNoProvider, CauseTooFew, CauseFull, CauseOffline,
+	order := []Cause{CauseNoProvider, CauseTooFew, CauseDiskAway, CauseFull, CauseOffline,
 		CauseError, CausePaused, CauseQueued, CauseUnconfirmed, CauseFetching}
-	if it.State != ItemShort && it.State != ItemFailed {
+	switch it.State {
+	case ItemShort, ItemFailed:
+	case ItemLost:
+		order = slices.Insert(order, 0, CauseDiskAway)
+	default:
 		slices.Reverse(order)
 	}
 	slices.SortStableFunc(it.Missing, func(a, b MissingCopy) int {
@@ -148,7 +164,13 @@ func sortMissing(it *Item) {
 
 func (sv *Surveyor) circumstances(offline map[peer.ID]time.Time) circumstances {
 	a := sv.state.Authority()
-	return circumstances{now: sv.members.Now(), offline: offline, name: func(id peer.ID) string { return membership.Name(a, id) }}
+	diskAway := map[peer.ID]bool{}
+	for _, m := range a.Members() {
+		if sv.members.DiskAway(m.Peer) {
+			diskAway[m.Peer] = true
+		}
+	}
+	return circumstances{now: sv.members.Now(), offline: offline, diskAway: diskAway, name: func(id peer.ID) string { return membership.Name(a, id) }}
 }
 
 // item returns the state of the item as users see it. The map all contains the status
@@ -160,7 +182,10 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 		out = it.wholeItem(now, all[pinset.V1(it.CID)])
 	}
 	out.Pin = firstItem(it.Pins)
-	out.needed = it.Want.Min
+	out.MembersNeeded = max(0, it.Want.Min)
+	if out.IsCoded() {
+		out.MembersNeeded = it.Archive.Raid.Shards()
+	}
 	return out
 }
 
@@ -207,7 +232,8 @@ func (sv *Surveyor) spares(s pinset.Summary, size uint64, offline map[peer.ID]ti
 	for _, p := range s.Pins {
 		n := 0
 		for _, id := range sv.reports.View().TemporaryHolders(allocation.ItemOf(p, size), without) {
-			if !slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer == id && h.Status == pinset.StatusPinned }) {
+			hasIt := slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer == id && h.Status == pinset.StatusPinned })
+			if !hasIt && !sv.members.DiskAway(id) {
 				n++
 			}
 		}

@@ -40,6 +40,6 @@ func isOnlyOn(it Item, id peer.ID) bool {
 		return len(it.Holders) == 1 && it.Holders[0] == id
 	}
 	return slices.ContainsFunc(it.Missing, func(m MissingCopy) bool {
-		return m.Peer == id && (m.Cause == CauseOffline || m.Cause == CauseUnconfirmed)
+		return m.Peer == id && slices.Contains([]Cause{CauseOffline, CauseDiskAway, CauseUnconfirmed}, m.Cause)
 	})
 }

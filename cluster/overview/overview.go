@@ -170,7 +170,7 @@ func (t *tally) add(it Item) {
 }
 
 func (t *tally) addObstacles(it Item) {
-	if it.State == ItemShort && it.Missing[0].Cause != CauseTooFew {
+	if it.State == ItemShort && it.Missing[0].Cause != CauseTooFew && it.Missing[0].Cause != CauseDiskAway {
 		t.NeedSpace += it.lacking()
 		t.addNeeds(it)
 	}

@@ -31,7 +31,7 @@ const (
 	ItemWaiting  ItemState = "waiting"  // a member will fetch a missing copy later, and nobody has to do anything
 	ItemShort    ItemState = "short"    // copies are missing, and a person must do something about it
 	ItemFailed   ItemState = "failed"   // no IPFS node that is online has the data
-	ItemLost     ItemState = "lost"     // only members that are offline have the data
+	ItemLost     ItemState = "lost"     // only members that are offline, or whose disk is away, have the data
 )
 
 // ParseItemState returns the state with the given name.
@@ -56,6 +56,7 @@ const (
 	CauseQueued      Cause = "queued"      // the member fetches other items first
 	CausePaused      Cause = "paused"      // fetching is paused, or allowed only at certain hours
 	CauseOffline     Cause = "offline"     // the member is offline
+	CauseDiskAway    Cause = "disk_away"   // the member's disk is not mounted or has failed
 	CauseFull        Cause = "full"        // the member has no disk space left
 	CauseNoProvider  Cause = "no_provider" // no IPFS node that is online has the data
 	CauseError       Cause = "error"       // the member's IPFS node reports an error
@@ -91,7 +92,7 @@ type Item struct {
 	Versions int  `json:"versions,omitempty"` // only in lists: number of versions, if this is the newest of several
 	Older    bool `json:"older,omitempty"`    // only in lists: whether the item has a newer version
 
-	needed int // its minimum of copies
+	MembersNeeded int `json:"members_needed"` // number of members that the item needs for its minimum of copies, or for its shards
 }
 
 // IsCoded reports whether the item is kept with an erasure code. Copies then says how many whole

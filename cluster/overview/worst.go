@@ -11,11 +11,7 @@ type worst struct {
 }
 
 func worstOf(it *Item) worst {
-	w := worst{exists: true, count: copies.Count{Copies: it.Copies, Online: it.Online}, members: it.needed}
-	if it.IsCoded() {
-		w.coded, w.members = true, it.Archive.Raid.Shards()
-	}
-	return w
+	return worst{exists: true, count: copies.Count{Copies: it.Copies, Online: it.Online}, coded: it.IsCoded(), members: it.MembersNeeded}
 }
 
 func (w *worst) add(o worst) {

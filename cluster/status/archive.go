@@ -82,6 +82,8 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset
 	switch {
 	case m.Missing > 0 && m.Offline:
 		h.Status, h.Since, h.Error = pinset.StatusClusterError, rp.members.LastSeen(m.Peer), "this member has not reported all its parts"
+	case m.Missing > 0 && m.DiskAway:
+		h.Status, h.Error = pinset.StatusPinError, pinset.ErrDiskAway.Error()
 	case m.Missing > 0 || !s.Archive.Complete:
 		h.Status = pinset.StatusPinning
 	case m.Refused > 0 && s.Archive.Short > 0:
@@ -128,6 +130,9 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 	a.Members = slices.SortedFunc(maps.Values(shares), func(a, b pinset.ArchiveShare) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Peer, b.Peer))
 	})
+	for i := range a.Members {
+		a.Members[i].DiskAway = rp.members.DiskAway(a.Members[i].Peer)
+	}
 	return a, nil
 }
 

@@ -73,6 +73,7 @@ func (rp *Reporter) holdings(ctx context.Context, k cid.Cid, a copies.Assignment
 	}
 	_ = g.Wait()
 	rp.markDisputed(k, out)
+	rp.markDisksAway(out)
 	if slices.ContainsFunc(out, func(h pinset.Holding) bool { return h.Age > 0 }) { // skip the call to Offline if all members have answered
 		markOffline(out, rp.members.Offline())
 	}
@@ -105,6 +106,16 @@ func (rp *Reporter) markDisputed(k cid.Cid, holdings []pinset.Holding) {
 	for i := range holdings {
 		if h := &holdings[i]; h.Status == pinset.StatusPinned && rp.reports.Disputed(h.Peer, hash) {
 			h.Status, h.Error = pinset.StatusPinError, failedChallenge
+		}
+	}
+}
+
+// markDisksAway explains the missing copies of members whose disk is away.
+func (rp *Reporter) markDisksAway(holdings []pinset.Holding) {
+	for i := range holdings {
+		h := &holdings[i]
+		if h.Assigned && h.Status != pinset.StatusPinned && rp.members.DiskAway(h.Peer) {
+			h.Error = pinset.ErrDiskAway.Error()
 		}
 	}
 }
@@ -166,6 +177,8 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 	case h.Status == pinset.StatusRefused:
 	case s == nil:
 		h.Error = "this member has never reported what it holds"
+	case s.DiskAway:
+		h.Error = pinset.ErrDiskAway.Error()
 	case rp.reports.Disputed(h.Peer, copies.ItemHash(h.CID.Hash())):
 		h.Error = failedChallenge
 	case s.NotHeld.Has(copies.ItemHash(h.CID.Hash())):

@@ -112,15 +112,14 @@ func (rp *Reporter) Health() []health.Finding { return append(rp.disksAway(), rp
 
 func (rp *Reporter) disksAway() (out []health.Finding) {
 	for _, m := range rp.state.Authority().Members() {
-		r := rp.reports.Latest(m.Peer)
-		if m.Peer == rp.self || r == nil || !r.DiskAway {
+		if m.Peer == rp.self || !rp.members.DiskAway(m.Peer) {
 			continue
 		}
 		name := rp.members.NameOf(m.Peer)
 		out = append(out, health.Finding{
-			Code: "member-disk-away", Severity: health.Error,
+			Code: "member-disk-away", Severity: health.Error, Peer: m.Peer,
 			Title:  "the disk of " + name + " is not mounted or has failed; the copies on it do not count",
-			Advice: "tell " + name + ". On that computer, `pinfold health` says what to do",
+			Advice: "ask the owner of " + name + " to connect and mount the disk, or to replace it",
 		})
 	}
 	return out

@@ -25,6 +25,7 @@ type Finding struct {
 	Detail   string    `json:"detail,omitempty"`
 	Advice   string    `json:"advice,omitempty"` // what the user can do about the problem, as a command if possible
 	Since    time.Time `json:"since,omitzero"`
+	Peer     peer.ID   `json:"peer,omitempty"` // set if the problem is on the computer of this other member
 }
 
 // Event is something that has happened. `pinfold events` shows the latest ones.

@@ -57,6 +57,7 @@ function checkName(upload) {
 		if (!upload.other) return send(upload)
 		show(upload, 'There is already an item with this name.')
 		upload.row.querySelectorAll('.version, .both').forEach((e) => { e.hidden = false })
+		upload.row.scrollIntoView({ block: 'center' }) // on a phone, the list is below the screen
 		current = undefined
 		uploadNext()
 	}
