@@ -90,8 +90,9 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 			t.Errorf("the role %s sees: %s", role, got)
 		}
 	}
+	a.change(func() { a.items, a.removed = nil, nil }) // the overview of an empty archive suggests an invite
 	for _, reserved := range []bool{false, true} {
-		a.change(func() { a.members[0].Role, a.onlyAdminsInvite, a.items = "writer", reserved, nil }) // the overview of an empty archive suggests an invite
+		a.change(func() { a.members[0].Role, a.onlyAdminsInvite = "writer", reserved })
 		page := eval[string](b, "{const r = new XMLHttpRequest(); r.open('GET', prefix + '/', false); r.send(); r.responseText}")
 		if offered := strings.Contains(page, "?invite"); offered == reserved {
 			t.Errorf("only admins invite: %t, and a writer is offered an invite: %t", reserved, offered)
