@@ -2,6 +2,7 @@ package ipfsnode
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/ipfs/boxo/exchange"
@@ -32,6 +33,54 @@ type fetcher struct {
 	exchange.SessionExchange
 	limiter    *rate.Limiter
 	retryAfter time.Duration
+
+	mu    sync.Mutex
+	wants map[cid.Cid]*want
+}
+
+// newFetcher returns a fetcher that receives at most bytesPerSecond, where 0 means no limit.
+func newFetcher(bitswap exchange.SessionExchange, bytesPerSecond uint64) *fetcher {
+	return &fetcher{SessionExchange: bitswap, limiter: newLimiter(bytesPerSecond), retryAfter: retryAfter, wants: map[cid.Cid]*want{}}
+}
+
+// want is shared by all callers that wait for one block. They must give up and ask again at the
+// same moment, because bitswap repeats a request only after nobody has wanted the block.
+type want struct {
+	callers  int
+	timeout  time.Duration // of the current attempt
+	deadline time.Time     // of the current attempt
+}
+
+// join adds a caller to those who wait for a block, until it calls leave.
+func (f *fetcher) join(c cid.Cid) (w *want, leave func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	w = f.wants[c]
+	if w == nil {
+		w = &want{timeout: f.retryAfter, deadline: time.Now().Add(f.retryAfter)}
+		f.wants[c] = w
+	}
+	w.callers++
+	return w, func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		w.callers--
+		if w.callers == 0 {
+			delete(f.wants, c)
+		}
+	}
+}
+
+// attempt returns when the current attempt starts and ends. If the last one is over, the next
+// one starts after bitswap has had time to cancel it.
+func (f *fetcher) attempt(w *want) (start, deadline time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if now := time.Now(); !now.Before(w.deadline) {
+		w.timeout *= 2
+		w.deadline = now.Add(cancelTime + w.timeout)
+	}
+	return w.deadline.Add(-w.timeout), w.deadline
 }
 
 // GetBlock implements exchange.Fetcher.
@@ -64,8 +113,12 @@ func (s fetchSession) GetBlock(ctx context.Context, c cid.Cid) (blocks.Block, er
 	if ctx.Value(offlineKey{}) != nil {
 		return nil, pinset.Wrap(pinset.KindNotFound, ipld.ErrNotFound{Cid: c}, "fetch %s", c)
 	}
-	for timeout := s.f.retryAfter; ; timeout *= 2 {
-		limited, cancel := context.WithTimeout(ctx, timeout)
+	w, leave := s.f.join(c)
+	defer leave()
+	for {
+		start, deadline := s.f.attempt(w)
+		time.Sleep(time.Until(start))
+		limited, cancel := context.WithDeadline(ctx, deadline)
 		b, err := s.bitswap.GetBlock(limited, c)
 		expired := limited.Err() != nil
 		cancel()
@@ -80,7 +133,6 @@ func (s fetchSession) GetBlock(ctx context.Context, c cid.Cid) (blocks.Block, er
 		case !expired:
 			return nil, pinset.Errorf(pinset.KindUnavailable, "fetch block %s: %w", c, err)
 		}
-		time.Sleep(cancelTime)
 	}
 }
 

@@ -3,6 +3,8 @@ package ipfsnode
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,7 +54,7 @@ func TestFetcherRepeatsLostRequests(t *testing.T) {
 		{"lost twice", 2, time.Second, 3*retryAfter + 2*cancelTime + time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fetcher{&lossyBitswap{loses: tc.loses, delay: tc.delay, block: nd}, newLimiter(0), retryAfter}
+			f := newFetcher(&lossyBitswap{loses: tc.loses, delay: tc.delay, block: nd}, 0)
 			start := time.Now()
 			if b, err := f.GetBlock(t.Context(), nd.Cid()); err != nil || !b.Cid().Equals(nd.Cid()) {
 				t.Errorf("%s: %v, %v", tc.name, b, err)
@@ -62,6 +64,51 @@ func TestFetcherRepeatsLostRequests(t *testing.T) {
 			}
 		})
 	}
+}
+
+// forgetfulBitswap has lost the request for a block. Like the real one, it sends a new request
+// only after all who wanted the block have given up.
+type forgetfulBitswap struct {
+	exchange.SessionExchange
+	block     blocks.Block
+	waiting   atomic.Int32
+	cancelled atomic.Bool
+}
+
+func (x *forgetfulBitswap) NewSession(context.Context) exchange.Fetcher { return x }
+
+func (x *forgetfulBitswap) GetBlock(ctx context.Context, _ cid.Cid) (blocks.Block, error) {
+	if x.cancelled.Load() {
+		return x.block, nil
+	}
+	x.waiting.Add(1)
+	<-ctx.Done()
+	if x.waiting.Add(-1) == 0 {
+		x.cancelled.Store(true)
+	}
+	return nil, ctx.Err()
+}
+
+func TestFetcherRepeatsLostRequestOfTwoCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nd := merkledag.NewRawNode([]byte("x"))
+		f := newFetcher(&forgetfulBitswap{block: nd}, 0)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*retryAfter)
+		defer cancel()
+		var wg sync.WaitGroup
+		for range 2 {
+			wg.Go(func() {
+				if _, err := f.GetBlock(ctx, nd.Cid()); err != nil {
+					t.Error(err)
+				}
+			})
+			time.Sleep(retryAfter / 3)
+		}
+		wg.Wait()
+		if len(f.wants) > 0 {
+			t.Error("the fetcher still remembers the block")
+		}
+	})
 }
 
 func TestFetchAfterSessionHasEnded(t *testing.T) {

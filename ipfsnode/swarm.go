@@ -79,7 +79,7 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 		bitswap.ProviderSearchDelay(time.Second),
 		bitswap.WithClientOption(client.WithDontHaveTimeoutConfig(dontHaveTimeout())), bitswap.WithClientOption(client.BroadcastControlEnable(cfg.usesPublicNetwork())),
 	)
-	s.fetcher = &fetcher{s.bitswap, newLimiter(cfg.FetchRate), retryAfter}
+	s.fetcher = newFetcher(s.bitswap, cfg.FetchRate)
 	s.dag = merkledag.NewDAGService(blockservice.New(st, s.fetcher))
 	s.peering = peering.NewPeeringService(s.host)
 	if err := s.peering.Start(); err != nil {
