@@ -178,3 +178,18 @@ func TestFirstStartEndsWithTheFirstPin(t *testing.T) {
 		t.Errorf("with a port that is in use: %v\n%s", err, out)
 	}
 }
+
+func TestFirstStartEndsWithAFollowedFolder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts daemons: not with -short")
+	}
+	c, folder := newComputer(t), t.TempDir()
+	if err := os.WriteFile(filepath.Join(folder, "letter"), []byte("Dear Bob"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.pinfold("web")
+	c.pinfold("follow", "add", folder)
+	if all := c.pinfold("--json", "cluster", "ls"); strings.Contains(all, "first_start") {
+		t.Errorf("the page would offer to replace the cluster: %s", all)
+	}
+}

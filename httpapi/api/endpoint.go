@@ -130,9 +130,14 @@ func WithCaller(ctx context.Context, c Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
-// CallerOf returns the caller of the request that a handler answers. It panics if ctx does
-// not come from WithCaller.
-func CallerOf(ctx context.Context) Caller { return ctx.Value(callerKey{}).(Caller) }
+// CallerOf returns the caller of the request that a handler answers. If ctx does not come from
+// WithCaller, the program has called a feature itself. That caller is neither local nor an admin.
+func CallerOf(ctx context.Context) Caller {
+	if c, ok := ctx.Value(callerKey{}).(Caller); ok {
+		return c
+	}
+	return Caller{Name: "pinfold"}
+}
 
 // Bound returns the owner in the client's token, and whether the client may see only the
 // pins of this owner.
