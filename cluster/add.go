@@ -15,6 +15,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -26,6 +27,11 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 	return func(yield func(pinset.Added, error) bool) {
 		defer dir.Close()
 		if err := c.checkTemplate(template); err != nil && !opts.OnlyHash {
+			yield(pinset.Added{}, err)
+			return
+		}
+		opts, err := ipfsclient.WithImportSettings(ctx, c.cfg.Settings, opts)
+		if err != nil {
 			yield(pinset.Added{}, err)
 			return
 		}

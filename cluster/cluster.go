@@ -41,6 +41,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -55,6 +56,9 @@ type Config struct {
 	Tracker  Tracker
 	Fetcher  *fetch.Fetcher
 	Exchange func() *pinset.Exchange // returns how much data the IPFS node has exchanged with other nodes; the result is nil if the node does not count this
+
+	// Settings is the node whose import settings apply; see ipfsclient.WithImportSettings. It may be nil.
+	Settings ipfsclient.Node
 }
 
 // Cluster is this peer's membership in one cluster. It is safe for concurrent use.

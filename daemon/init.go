@@ -178,7 +178,7 @@ func (o Options) chooseNode(ctx context.Context, cfg *Config) {
 		cfg.IPFS.Node = "kubo"
 		return
 	}
-	found, err := ipfsclient.Detect(ctx)
+	found, err := ipfsclient.Detect(ctx, cfg.IPFS.Auth)
 	switch {
 	case err == nil:
 		cfg.IPFS.Node = "kubo"

@@ -203,7 +203,7 @@ func kuboAddress(ctx context.Context, cfg Config) string {
 	if cfg.IPFS.API != "" {
 		return cfg.IPFS.API
 	}
-	found, _ := ipfsclient.Detect(ctx) // ignore the error: if Kubo is not running now, the user can start it later
+	found, _ := ipfsclient.Detect(ctx, cfg.IPFS.Auth) // ignore the error: if Kubo is not running now, the user can start it later
 	return cmp.Or(found.API, ipfsclient.DefaultAPI)
 }
 

@@ -112,6 +112,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	d.fetcher.SetArchives(d.status)
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
+		Settings: d.node.Node,
 	})
 	d.folders = cluster.NewFolders(d.cluster)
 	changes := d.state.Subscribe()

@@ -66,6 +66,8 @@ func (p params) addOptions() pinset.AddOptions {
 		}
 		o.Layout.Hash, o.CIDVersion = code, 1 // CIDs of version 0 support only sha2-256
 	}
+	o.NodeDefaults = p.flag("node-defaults")
+	o.Given.CIDVersion, o.Given.Hash, o.Given.Trickle = p.Get("cid-version") != "", p.Get("hash") != "", p.Get("layout") != ""
 	o.NoPin = p.flag("no-pin") || !p.flagOr("pin", true)
 	if p.oneOf("format", "unixfs", "car") == "car" && (o.Wrap || o.OnlyHash) {
 		p.bad("format", "unixfs with wrap-with-directory or only-hash")

@@ -96,6 +96,7 @@ var parameterDocs = map[string]string{
 	"version-of":          "CID of a pin with the given name; the new pin becomes the newest version of that item, whoever has added it; needs from and name",
 	"no-version":          "boolean: make a new item even if this peer has added one with the same name and from",
 	"separate":            "boolean: if another item has the CID, under another name or from another member, make a further pin and leave that item as it is",
+	"node-defaults":       "boolean: take the options that the request lacks from Kubo's import settings, as `ipfs add` does; otherwise the defaults are those of ipfs-cluster",
 	"no-pin":              "boolean: do not pin, so the next garbage collection removes the data",
 	"nocopy":              "boolean: only false",
 	"size":                "integer: expected size of each file or directory in bytes; if it is too large for one member, it is kept in parts",

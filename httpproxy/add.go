@@ -76,6 +76,8 @@ func (c *call) embeddedAddOptions(o *pinset.AddOptions) error {
 		rawLeaves := c.flag("raw-leaves", false)
 		o.RawLeaves = &rawLeaves
 	}
+	o.NodeDefaults = true
+	o.Given.CIDVersion, o.Given.Hash, o.Given.Trickle = c.has("cid-version"), c.has("hash"), c.has("trickle")
 	return parseLayout(c.options, o)
 }
 

@@ -118,7 +118,8 @@ func addQuery(opts pinset.AddOptions) (url.Values, error) {
 	hash := multihash.Codes[cmp.Or(opts.Layout.Hash, multihash.SHA2_256)]
 	return args("cid-version", strconv.Itoa(opts.CIDVersion), "raw-leaves", strconv.FormatBool(rawLeaves),
 		"chunker", chunker, "hash", hash, "trickle", strconv.FormatBool(opts.Layout.Trickle), "inline", "false",
-		"max-file-links", "174", "max-directory-links", "0", "max-hamt-fanout", "256", "empty-dirs", "true",
+		"max-file-links", strconv.Itoa(cmp.Or(opts.Layout.FileLinks, 174)), "max-directory-links", strconv.Itoa(opts.Layout.DirectoryLinks),
+		"max-hamt-fanout", strconv.Itoa(cmp.Or(opts.Layout.Fanout, 256)), "empty-dirs", "true",
 		"preserve-mode", strconv.FormatBool(opts.Layout.KeepMode), "preserve-mtime", strconv.FormatBool(opts.Layout.KeepMtime),
 		"wrap-with-directory", strconv.FormatBool(opts.Wrap), "only-hash", strconv.FormatBool(opts.OnlyHash),
 		"progress", strconv.FormatBool(opts.Progress), "pin", "false", "stream-channels", "true",

@@ -299,8 +299,16 @@ func TestVersionCheck(t *testing.T) {
 func TestDetect(t *testing.T) {
 	good := httptest.NewServer(kubo(says(200, "application/json", `{"ID":"12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN"}`)))
 	locked := httptest.NewServer(says(403, "text/plain", "Denied"))
+	withLogin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		server := locked
+		if r.Header.Get("Authorization") == "Bearer secret" {
+			server = good
+		}
+		server.Config.Handler.ServeHTTP(w, r)
+	}))
 	defer good.Close()
 	defer locked.Close()
+	defer withLogin.Close()
 	address := func(s *httptest.Server) string {
 		host, port, _ := net.SplitHostPort(s.Listener.Addr().String())
 		return "/ip4/" + host + "/tcp/" + port
@@ -316,6 +324,7 @@ func TestDetect(t *testing.T) {
 		{"a stale file first", nobody, address(good), address(good), nil},
 		{"a locked one first", address(locked), address(good), address(good), nil},
 		{"only a locked one", nobody, address(locked), address(locked), ErrUnauthorized},
+		{"one that needs the login", nobody, address(withLogin), address(withLogin), nil},
 		{"none", nobody, "", "", ErrNotRunning},
 		{"invalid file", "nonsense", address(good), address(good), nil},
 	} {
@@ -339,7 +348,7 @@ func TestDetect(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			cfg, err := Detect(t.Context())
+			cfg, err := Detect(t.Context(), "bearer:secret")
 			if cfg.API != tc.want || !errors.Is(err, tc.err) {
 				t.Errorf("%q, %v; want %q, %v", cfg.API, err, tc.want, tc.err)
 			}

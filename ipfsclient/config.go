@@ -161,12 +161,12 @@ func transport(cfg Config, at endpoint) *http.Transport {
 
 // Detect finds a running Kubo on this machine. If a Kubo answers but cannot be used, Detect
 // returns its address and an error that says why. If nothing answers, the error wraps
-// ErrNotRunning.
-func Detect(ctx context.Context) (Config, error) {
+// ErrNotRunning. auth is the login for Kubo's API, as in Config.Auth.
+func Detect(ctx context.Context, auth string) (Config, error) {
 	var found Config
 	var reason error
 	for _, api := range localAddresses() {
-		cfg := Config{API: api}
+		cfg := Config{API: api, Auth: auth}
 		err := probe(ctx, cfg)
 		switch {
 		case err == nil:

@@ -13,7 +13,10 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -93,6 +96,48 @@ func TestKuboAuthorizations(t *testing.T) {
 			}
 		}
 		c.Close()
+	}
+}
+
+// Split data and followed folders get their blocks from package unixfs, and other data from Kubo.
+func TestKuboImportSettingsGiveTheCIDsOfKubo(t *testing.T) {
+	d := kubotest.Init(t)
+	d.Run("config", "profile", "apply", "unixfs-v1-2025")
+	d.Run("config", "Import.UnixFSHAMTDirectorySizeThreshold", "1KiB")
+	d.Run("config", "--json", "Import.UnixFSFileMaxLinks", "2")
+	d.Start()
+	c := client(t, d)
+	opts, err := ipfsclient.WithImportSettings(t.Context(), c, pinset.AddOptions{NodeDefaults: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	tree := func() files.Directory {
+		entries := map[string]files.Node{"large": files.NewBytesFile(make([]byte, 3<<20))}
+		for i := range 22 { // the size of the links is below the threshold, and that of the block above it
+			entries[fmt.Sprint("file", i)] = files.NewBytesFile([]byte{byte(i)})
+		}
+		return files.NewMapDirectory(entries)
+	}
+	onKubo := func(opts pinset.AddOptions) (root cid.Cid) {
+		for a, err := range c.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"tree": tree()}), opts, "") {
+			if err != nil {
+				t.Fatal(err)
+			}
+			root = a.CID
+		}
+		return root
+	}
+	want := onKubo(pinset.AddOptions{Kubo: map[string][]string{}})
+	if got := onKubo(opts); got != want {
+		t.Errorf("on Kubo: %s, want %s", got, want)
+	}
+	importer, err := unixfs.NewImporter(opts, func(pinset.Added) error { return nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := importer.Import(t.Context(), unixfs.NewSink(func(ipld.Node) error { return nil }), "tree", tree())
+	if err != nil || got.CID != want {
+		t.Errorf("with package unixfs: %s, %v, want %s", got.CID, err, want)
 	}
 }
 
@@ -209,7 +254,7 @@ func loseBlock(t *testing.T, d *kubotest.Daemon, size int64) {
 func TestKuboIsDetected(t *testing.T) {
 	d := kubotest.Start(t)
 	t.Setenv("IPFS_PATH", d.Repo)
-	cfg, err := ipfsclient.Detect(t.Context())
+	cfg, err := ipfsclient.Detect(t.Context(), "")
 	if err != nil || cfg.API != d.API {
 		t.Errorf("%+v, %v; want %s", cfg, err, d.API)
 	}

@@ -80,6 +80,11 @@ type AddOptions struct {
 	// NoVersion keeps the new pin apart from earlier ones with the same name and From.
 	NoVersion bool
 
+	// NodeDefaults takes the options that the user has not given from Kubo's import settings.
+	NodeDefaults bool
+	// Given marks the options whose zero value the user has chosen.
+	Given struct{ CIDVersion, Hash, Trickle bool }
+
 	// Kubo contains query parameters for Kubo's command add. If it is set, a Kubo node
 	// creates the blocks according to these parameters and its own configuration, and not the
 	// options above.
@@ -87,7 +92,7 @@ type AddOptions struct {
 }
 
 // Layout controls how the embedded node splits data into blocks. Zero is Kubo's default.
-// For a Kubo node, only Hash and Trickle have an effect.
+// For a Kubo node, only Hash, Trickle and the numbers of links have an effect.
 type Layout struct {
 	Hash    uint64 // multihash code of the hash function; 0 means sha2-256
 	Trickle bool   // build trickle DAGs instead of balanced ones
@@ -97,6 +102,9 @@ type Layout struct {
 	DirectoryLinks int // maximum number of entries in a directory that is not sharded; 0 means no limit
 	Fanout         int // fanout of sharded directories, 0 means 256
 	NoEmptyDirs    bool
+
+	ShardBy    string // how the size of a directory is measured: "links", "block" or "disabled"; "" means "links"
+	ShardAbove int    // size in bytes above which a directory is sharded; 0 means 256 KiB
 
 	KeepMode, KeepMtime bool        // store mode and modification time of each file
 	Mode                fs.FileMode // file mode to store for all files; 0 means none

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"iter"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -23,7 +24,9 @@ func (c *Client) Add(ctx context.Context, dir files.Directory, options url.Value
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		tree := files.NewMultiFileReader(dir, true, false)
-		q := request{method: http.MethodPost, path: "/add", query: options, body: upload{tree, cancel}, kind: "multipart/form-data; boundary=" + tree.Boundary()}
+		query := url.Values{"node-defaults": {"true"}}
+		maps.Copy(query, options)
+		q := request{method: http.MethodPost, path: "/add", query: query, body: upload{tree, cancel}, kind: "multipart/form-data; boundary=" + tree.Boundary()}
 		for a, err := range eachLine(ctx, c, q, decodeJSON[api.Added]) {
 			if err != nil && ctx.Err() != nil {
 				err = context.Cause(ctx)

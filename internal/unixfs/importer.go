@@ -125,11 +125,12 @@ func (im *Importer) addNode(ctx context.Context, path string, f files.Node) (ipl
 // the result for an empty one is nil.
 func (im *Importer) addDir(ctx context.Context, path string, f files.Directory) (ipld.Node, error) {
 	l := im.opts.Layout
-	dir, err := uio.NewDirectory(im.dag, uio.WithCidBuilder(im.builder), uio.WithSizeEstimationMode(uio.SizeEstimationLinks),
+	dir, err := uio.NewDirectory(im.dag, uio.WithCidBuilder(im.builder), uio.WithSizeEstimationMode(sizeEstimation(l.ShardBy)),
 		uio.WithMaxLinks(l.DirectoryLinks), uio.WithMaxHAMTFanout(cmp.Or(l.Fanout, uio.DefaultShardWidth)), uio.WithStat(im.stat(f)))
 	if err != nil {
 		return nil, err
 	}
+	dir.SetHAMTShardingSize(l.ShardAbove)
 	im.depth++
 	defer func() { im.depth-- }()
 	entries, names := f.Entries(), map[string]bool{}
@@ -153,6 +154,17 @@ func (im *Importer) addDir(ctx context.Context, path string, f files.Directory) 
 		return nil, fmt.Errorf("build directory %q: %w", path, err)
 	}
 	return nd, im.dag.Add(ctx, nd)
+}
+
+// sizeEstimation converts pinset.Layout.ShardBy.
+func sizeEstimation(name string) uio.SizeEstimationMode {
+	switch name {
+	case "block":
+		return uio.SizeEstimationBlock
+	case "disabled":
+		return uio.SizeEstimationDisabled
+	}
+	return uio.SizeEstimationLinks
 }
 
 func (im *Importer) addEntry(ctx context.Context, dir uio.Directory, path string, entry files.DirIterator) error {

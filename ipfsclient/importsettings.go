@@ -1,0 +1,87 @@
+package ipfsclient
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// importSettings is the section Import of Kubo's configuration. Zero values stand for Kubo's defaults.
+type importSettings struct {
+	CidVersion                        int
+	HashFunction                      string
+	UnixFSRawLeaves                   *bool
+	UnixFSChunker                     string
+	UnixFSDAGLayout                   string
+	UnixFSFileMaxLinks                int
+	UnixFSDirectoryMaxLinks           int
+	UnixFSHAMTDirectoryMaxFanout      int
+	UnixFSHAMTDirectorySizeEstimation string
+	UnixFSHAMTDirectorySizeThreshold  json.RawMessage // a number of bytes, or a text such as "256KiB"
+}
+
+// WithImportSettings completes the options that a user has not given from the section Import of
+// Kubo's configuration, as `ipfs add` does. The options stay as they are unless opts.NodeDefaults is
+// set, the node is a Kubo, and pinfold may read its configuration.
+func WithImportSettings(ctx context.Context, node Node, opts pinset.AddOptions) (pinset.AddOptions, error) {
+	c, isKubo := node.(*Client)
+	if !opts.NodeDefaults || !isKubo || c.isCluster() {
+		return opts, nil
+	}
+	var config struct{ Import importSettings }
+	err := c.call(ctx, request{command: "config/show", idle: c.cfg.IdleTimeout}, &config)
+	if errors.Is(err, ErrUnauthorized) || isKuboError(err) {
+		return opts, nil
+	}
+	if err == nil {
+		opts, err = config.Import.complete(opts)
+	}
+	if err != nil {
+		return opts, fmt.Errorf("read Kubo's import settings: %w", err)
+	}
+	return opts, nil
+}
+
+func (s importSettings) complete(o pinset.AddOptions) (_ pinset.AddOptions, err error) {
+	l := &o.Layout
+	if !o.Given.CIDVersion {
+		o.CIDVersion = max(o.CIDVersion, s.CidVersion)
+	}
+	if !o.Given.Hash && s.HashFunction != "" {
+		l.Hash = multihash.Names[strings.ToLower(s.HashFunction)]
+	}
+	if l.Hash != 0 && l.Hash != multihash.SHA2_256 { // CIDs of version 0 support only sha2-256
+		o.CIDVersion = 1
+	}
+	if !o.Given.Trickle {
+		l.Trickle = s.UnixFSDAGLayout == "trickle"
+	}
+	if o.RawLeaves == nil && (l.KeepMode || l.KeepMtime) { // raw blocks cannot store times and permissions
+		o.RawLeaves = new(false)
+	}
+	o.RawLeaves = cmp.Or(o.RawLeaves, s.UnixFSRawLeaves)
+	o.Chunker = cmp.Or(o.Chunker, s.UnixFSChunker)
+	l.FileLinks = cmp.Or(l.FileLinks, s.UnixFSFileMaxLinks)
+	l.DirectoryLinks = cmp.Or(l.DirectoryLinks, s.UnixFSDirectoryMaxLinks)
+	l.Fanout = cmp.Or(l.Fanout, s.UnixFSHAMTDirectoryMaxFanout)
+	l.ShardBy = s.UnixFSHAMTDirectorySizeEstimation
+	l.ShardAbove, err = s.threshold()
+	return o, err
+}
+
+// threshold returns the size in bytes above which Kubo shards a directory, or 0 for the default.
+func (s importSettings) threshold() (int, error) {
+	text := strings.Trim(string(s.UnixFSHAMTDirectorySizeThreshold), `"`)
+	if text == "" || text == "null" {
+		return 0, nil
+	}
+	size, err := pinset.ParseSize(text)
+	return int(size), err
+}
