@@ -1,6 +1,7 @@
 package guidetest
 
 import (
+	"os/exec"
 	"slices"
 
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -62,6 +63,24 @@ var scenes = map[string]func(*reader){
 		r.before("pinfold get")
 		r.alice.run("mkdir elsewhere")
 		r.let("pinfold get", "cd elsewhere; pinfold get")
+	},
+	"private-files": func(r *reader) {
+		if _, err := exec.LookPath("restic"); err != nil {
+			r.t.Skip("restic is not installed")
+		}
+		r.alice.up()
+		r.alice.run("pinfold invite")
+		r.bob.run("pinfold join --give 100MB")
+		r.bob.up()
+		r.alice.run("echo secret | tee password.txt ../bob/password.txt")
+		r.through("pinfold follow add")
+		r.alice.run("echo 'Dear Bob' > letters/2.txt")
+		r.through("pinfold follow sync")
+		r.bob.await("pinfold pin versions vault | grep '^ *2 ' && pinfold status vault | grep 'bob.* pinned'")
+		r.alice.stopPeer()
+		r.at = r.bob
+		r.through("restic -r vault restore")
+		r.bob.run("diff -r restored/letters ../alice/letters")
 	},
 	"follow-a-name": func(r *reader) {
 		r.alice.startKubo(kubotest.Set("Routing.Type", "dht"))
