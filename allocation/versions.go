@@ -3,6 +3,7 @@ package allocation
 import (
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -22,7 +23,16 @@ func VersionKeyOf(p pinset.Pin) (VersionKey, bool) {
 	if p.Name == "" || p.Mode != pinset.Recursive || p.Shard > 0 { // the shards of a stripe have the same name and place
 		return VersionKey{}, false
 	}
+	if IsFollowedVersion(p) {
+		return VersionKey{"", p.Name, p.Place}, true
+	}
 	return VersionKey{pinset.VersionsOwner(p.Owner), p.Name, PlaceOf(p)}, true
+}
+
+// IsFollowedVersion reports whether a pin is a version of a followed source. It forms one item with
+// the default owner's pins that have the same name and place.
+func IsFollowedVersion(p pinset.Pin) bool {
+	return p.Place != 0 && strings.HasPrefix(p.Owner, pinset.FollowOwner)
 }
 
 // GroupVersions returns the items that the pins belong to, in the order of their first pins. Each

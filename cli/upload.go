@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"iter"
 	"maps"
@@ -10,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/urfave/cli/v2"
@@ -75,21 +73,12 @@ func newNames(c *cli.Context, entries []files.DirEntry) (names []cluster.NewName
 			}
 		}
 		paths = append(paths, path)
-		n := cluster.NewName{Name: cmp.Or(c.String("name"), shorten(entries[i].Name(), pinset.MaxName)), From: hashPaths("path", path)}
-		if n.Name == entries[i].Name() { // files from one folder can share a request
-			n.From = hashPaths("folder", filepath.Dir(path))
-		}
-		names = append(names, n)
+		names = append(names, cluster.NameAt(cmp.Or(c.String("name"), shorten(entries[i].Name(), pinset.MaxName)), path))
 	}
 	if c.Bool("wrap-with-directory") {
-		names = []cluster.NewName{{Name: c.String("name"), From: hashPaths("wrap", paths...)}}
+		names = []cluster.NewName{{Name: c.String("name"), From: cluster.HashPaths("wrap", paths...)}}
 	}
 	return names, nil
-}
-
-// hashPaths returns a short text that stands for local paths, and keeps them out of logs.
-func hashPaths(kind string, paths ...string) string {
-	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(kind+"\x00"+strings.Join(paths, "\x00"))))
 }
 
 // nameConflicts returns the newest pin of each name that only another member or folder has used.

@@ -116,9 +116,6 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 	} else if err := checkOnlyItem(c, running, versions[len(versions)-1]); err != nil {
 		return nil, err
 	}
-	if !c.IsSet("owner") && strings.HasPrefix(versions[0].Owner, pinset.FollowOwner) {
-		owner = versions[0].Owner
-	}
 	if len(versions) > 1 && !c.Bool("all-versions") {
 		name := versions[0].Name
 		if ask := asker(c); ask == nil || !ask(fmt.Sprintf("Remove all %d versions of %q?", len(versions), name)) {
@@ -129,7 +126,7 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 	var removals []pinset.Removal
 	for _, p := range versions {
 		r := pinset.Removal{CID: p.CID, Owner: owner}
-		if isOwnPin(c, p) {
+		if isOwnPin(c, p) || !c.IsSet("owner") && strings.HasPrefix(p.Owner, pinset.FollowOwner) {
 			r.Owner = p.Owner
 		}
 		removals = append(removals, r)

@@ -98,7 +98,15 @@ func (c *Cluster) versionOwner(p pinset.Pin, existing []pinset.Pin) (string, err
 }
 
 func isSameItem(a, b pinset.Pin) bool {
-	return a.Name == b.Name && allocation.PlaceOf(a) == allocation.PlaceOf(b) && pinset.VersionsOwner(a.Owner) == pinset.VersionsOwner(b.Owner)
+	return a.Name == b.Name && allocation.PlaceOf(a) == allocation.PlaceOf(b) && itemOwner(a) == itemOwner(b)
+}
+
+// itemOwner returns the owner that all versions of a pin's item count as.
+func itemOwner(p pinset.Pin) string {
+	if allocation.IsFollowedVersion(p) {
+		return ""
+	}
+	return pinset.VersionsOwner(p.Owner)
 }
 
 // checkSameName refuses a second item for an owner other than the default one.
@@ -133,6 +141,9 @@ func (a *adder) asItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err e
 		return p, nil
 	}
 	if last, found := a.lastVersion(p.Name); found {
+		if allocation.IsFollowedVersion(last) { // the source must not let the new pin expire
+			last.Owner = ""
+		}
 		p.Owner, err = a.c.versionOwner(allocation.NextVersion(last, p.CID, a.c.members.Now()), existing)
 		return p, err
 	}

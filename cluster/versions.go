@@ -6,7 +6,9 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -91,7 +93,7 @@ func itemsWith(ctx context.Context, state State, owner string, want func(*pinset
 		if err != nil {
 			return nil, err
 		}
-		if pinset.UserOf(p.Owner) == pinset.UserOf(owner) && p.Name != "" && p.Mode == pinset.Recursive && want(&p) {
+		if pinset.UserOf(itemOwner(p)) == pinset.UserOf(owner) && p.Name != "" && p.Mode == pinset.Recursive && want(&p) {
 			pins = append(pins, p)
 		}
 	}
@@ -142,6 +144,30 @@ func (c *Cluster) NameConflicts(ctx context.Context, owner string, names []NewNa
 		}
 	}
 	return conflicts, nil
+}
+
+// HashPaths returns a short text that stands for local paths, and keeps them out of logs.
+func HashPaths(kind string, paths ...string) string {
+	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(kind+"\x00"+strings.Join(paths, "\x00"))))
+}
+
+// NameAt returns the NewName of the data at an absolute path.
+func NameAt(name, path string) NewName {
+	if name == filepath.Base(path) { // files from one folder can share a request
+		return NewName{name, HashPaths("folder", filepath.Dir(path))}
+	}
+	return NewName{name, HashPaths("path", path)}
+}
+
+// AddedFrom returns the hash that stands for a path on this computer in pinset.FromMetadata. It also
+// returns the newest version of the item that was added from there under a name, or zero.
+func (c *Cluster) AddedFrom(ctx context.Context, name, path string) (from string, newest pinset.Pin, err error) {
+	if from, err = hashFrom(c.cfg.Key, NameAt(name, path).From); err != nil {
+		return "", newest, err
+	}
+	items, err := itemsWith(ctx, c.state, "", func(p *pinset.Pin) bool { return p.Name == name })
+	newest, _ = items.newest(name, func(p pinset.Pin) bool { return isFrom(&p, from) })
+	return from, newest, err
 }
 
 // hashFrom returns the hash that stands for this peer and a folder in pinset.FromMetadata. It
