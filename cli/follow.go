@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,7 +19,7 @@ import (
 )
 
 func followCommand() *cli.Command {
-	force := &cli.BoolFlag{Name: "force", Usage: "let the pins that a node has lost expire, however many"}
+	force := &cli.BoolFlag{Name: "force", Usage: "accept a large loss, or an IPNS record with a lower number"}
 	options := slices.DeleteFunc(pinFlags(), func(f cli.Flag) bool {
 		return slices.Contains([]string{"name", "owner", "expire-in"}, f.Names()[0])
 	})
@@ -28,11 +30,16 @@ func followCommand() *cli.Command {
 			Description: "SOURCE is a folder on this computer, /ipns/NAME, mfs:/PATH, node (all that\n" +
 				"you have pinned on your IPFS node) or node:ADDRESS (the API of any Kubo).\n" +
 				"For list:/ipns/NAME, see `pinfold volunteer --help`.\n" +
-				"To change the options of a source, add it again with all of them.\n\n" +
-				"Example: pinfold follow add ~/Photos --keep 5",
+				"To change the options of a source, add it again with all of them.\n" +
+				"A folder keeps its last 3 versions, and one for each of the last 7 days,\n" +
+				"12 months and all years. With any --keep option, only those you give apply.\n\n" +
+				"Example: pinfold follow add ~/Photos",
 			Flags: append([]cli.Flag{
 				&cli.StringFlag{Name: "name", Usage: "name the source and its versions `NAME`"},
-				&cli.IntFlag{Name: "keep", Usage: "keep the newest `N` versions", DefaultText: "3"},
+				&cli.IntFlag{Name: "keep-last", Aliases: []string{"keep"}, Usage: "keep the newest `N` versions", DefaultText: "3"},
+				periodFlag("hourly", "hours", "none"), periodFlag("daily", "days", "7"), periodFlag("weekly", "weeks", "none"),
+				periodFlag("monthly", "months", "12"), periodFlag("yearly", "years", "unlimited"),
+				&cli.StringFlag{Name: "keep-within", Usage: "keep all versions within this `TIME` before the newest, as in 1y6m (months) or 2d12h", DefaultText: "none"},
 				optionalDurationFlag("hold", "7 days", "keep older versions and removed pins for this `TIME`, as in 30d"),
 				optionalDurationFlag("every", "names 10 minutes, folders 1 hour, MFS 1 minute", "look at the source after this `TIME`, as in 30m or 1d"),
 				&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "include files whose name begins with a dot"},
@@ -57,7 +64,7 @@ func followCommand() *cli.Command {
 			}),
 		}, {
 			Name: "rm", Usage: "stop following a source", ArgsUsage: "NAME",
-			Description: "Its pins stay, unless you give --unpin. Those that were about to expire still\nexpire.",
+			Description: "Its pins stay, unless you give --unpin. Only an admin can stop the source of\nanother member.",
 			Flags: []cli.Flag{&cli.BoolFlag{Name: "unpin", Usage: "also remove its pins"},
 				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset"}},
 			Action: withPeer(followRemove),
@@ -90,6 +97,9 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	if s.Share != nil {
 		has = shareText(*s.Share)
 	}
+	if s.Keeps != "" && !r.Once {
+		has += "\n" + wrap("it keeps "+s.Keeps, 2)
+	}
 	text := fmt.Sprintf("following %q: %s\nnext: pinfold follow ls", s.Name, has)
 	if r.Once {
 		text = fmt.Sprintf("looked at %q: %s", s.Name, has)
@@ -112,16 +122,61 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 			return r, err
 		}
 	}
-	if n := c.Int("keep"); c.IsSet("keep") && (n < 1 || n > math.MaxInt32) {
-		return r, pinset.Invalid("--keep %d: want at least 1", n)
+	if n := c.Int("keep-last"); c.IsSet("keep-last") && (n < 1 || n > math.MaxInt32) {
+		return r, pinset.Invalid("--keep-last %d: want at least 1", n)
 	}
 	for _, name := range []string{"hold", "every"} {
 		if d := c.Duration(name); c.IsSet(name) && (d < time.Second || d/time.Second > math.MaxUint32) {
 			return r, pinset.Invalid("--%s %s: want a time between one second and 100 years", name, pinset.FormatDuration(d))
 		}
 	}
-	r.Keep, r.Hold, r.Every = uint32(c.Int("keep")), uint32(c.Duration("hold")/time.Second), uint32(c.Duration("every")/time.Second)
-	return r, nil
+	r.Keep, r.Hold, r.Every = uint32(c.Int("keep-last")), uint32(c.Duration("hold")/time.Second), uint32(c.Duration("every")/time.Second)
+	r.Schedule, err = schedule(c)
+	return r, err
+}
+
+func periodFlag(name, periods, byDefault string) cli.Flag {
+	return &cli.StringFlag{Name: "keep-" + name, Usage: "keep the last version of `N` " + periods + ", or unlimited", DefaultText: byDefault}
+}
+
+func schedule(c *cli.Context) (s follow.Schedule, err error) {
+	if c.IsSet("keep-within") {
+		if s.Within, err = parseWithin(c.String("keep-within")); err != nil {
+			return s, err
+		}
+	}
+	for name, field := range map[string]*int32{"keep-hourly": &s.Hourly, "keep-daily": &s.Daily, "keep-weekly": &s.Weekly, "keep-monthly": &s.Monthly, "keep-yearly": &s.Yearly} {
+		text := c.String(name)
+		n, err := strconv.ParseUint(text, 10, 31)
+		switch {
+		case !c.IsSet(name):
+		case text == "unlimited":
+			*field = follow.Unlimited
+		case err != nil || n == 0:
+			return s, pinset.Invalid("--%s %s: want a number from 1 on, or unlimited", name, text)
+		default:
+			*field = int32(n)
+		}
+	}
+	return s, nil
+}
+
+var withinSyntax = regexp.MustCompile(`^(?:(\d{1,5})y)?(?:(\d{1,5})m)?(?:(\d{1,5})d)?(?:(\d{1,5})h)?$`)
+
+// parseWithin returns the seconds in one of restic's durations, in which "m" stands for months.
+// Months and years count as long ones, so that no version goes earlier than with restic.
+func parseWithin(text string) (uint32, error) {
+	var hours int64
+	if match := withinSyntax.FindStringSubmatch(text); match != nil {
+		for i, unit := range []int64{366 * 24, 31 * 24, 24, 1} {
+			n, _ := strconv.ParseInt(match[i+1], 10, 64) // 0 if the unit is missing
+			hours += n * unit
+		}
+	}
+	if hours == 0 || hours*3600 > math.MaxUint32 {
+		return 0, pinset.Invalid("--keep-within %s: want years, months, days and hours, as in 1y6m or 2d12h", text)
+	}
+	return uint32(hours * 3600), nil
 }
 
 func followRemove(c *cli.Context, running *client.Client) error {
@@ -141,7 +196,7 @@ func printSources(c *cli.Context, sources []follow.Source) {
 		fmt.Fprintln(c.App.Writer, "the cluster follows nothing\nnext: pinfold follow add --help")
 		return
 	}
-	t := newTable(c, "NAME", "SOURCE", "VERSIONS", "CHANGED", "STATE")
+	t := newTable(c, "NAME", "SOURCE", "VERSIONS", "CHANGED", "SAVED", "STATE")
 	var notes []string
 	for _, s := range sources {
 		source, versions, changed := s.Source, fmt.Sprint(s.Pins), "never"
@@ -156,7 +211,11 @@ func printSources(c *cli.Context, sources []follow.Source) {
 		if !s.Changed.IsZero() {
 			changed = ago(s.Changed)
 		}
-		t.Row(s.Name, source, versions, changed, string(s.State))
+		saved := "-"
+		if !s.Saved.IsZero() {
+			saved = ago(s.Saved)
+		}
+		t.Row(s.Name, source, versions, changed, saved, string(s.State))
 		notes = append(notes, sourceNotes(s)...)
 	}
 	t.Flush()

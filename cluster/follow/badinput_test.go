@@ -75,7 +75,7 @@ func TestLastGoodVersionIsHeldWhenItsHoldersReturn(t *testing.T) {
 	pass(bad)
 	online = true
 	pass(bad)
-	if got := clustertest.Value(p.PinOf(t.Context(), good, s.owner())); !isHeld(got) || !got.ExpireAt.IsZero() {
+	if got := clustertest.Value(p.PinOf(t.Context(), good, s.owner())); !isHeld(got) || !endOf(got).IsZero() {
 		t.Errorf("the last good version has metadata %v and expires at %v", got.Metadata, got.ExpireAt)
 	}
 }
@@ -85,10 +85,10 @@ func TestRepeatedDirectoriesAreComparedOnce(t *testing.T) {
 	s, _ := sourceOn(t, dag, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
-	if loss, err := s.suddenLoss(ctx, tree(t, dag, "a", 2), tree(t, dag, "b", 2)); loss != "900 of 900 files were removed or changed" {
-		t.Errorf("small tree: %q, %v", loss, err)
+	if loss, err := s.largeLoss(ctx, tree(t, dag, "a", 2), tree(t, dag, "b", 2)); loss.text != "900 of 900 files were removed or changed" {
+		t.Errorf("small tree: %q, %v", loss.text, err)
 	}
-	if loss, err := s.suddenLoss(ctx, tree(t, dag, "a", 20), tree(t, dag, "b", 20)); loss == "" {
+	if loss, err := s.largeLoss(ctx, tree(t, dag, "a", 20), tree(t, dag, "b", 20)); loss.text == "" {
 		t.Errorf("20 blocks with 30^20 files: no loss, %v", err)
 	}
 }

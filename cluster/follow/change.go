@@ -18,6 +18,11 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	if err != nil {
 		return Source{}, err
 	}
+	if r.Name == "" && s.def.Peer != "" && s.def.hasVersions() {
+		if s, err = s.withFreeName(ctx); err != nil {
+			return Source{}, err
+		}
+	}
 	unlock, err := s.lock(ctx)
 	if err != nil {
 		return Source{}, err
@@ -26,6 +31,11 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	defer wait.Signal(s.wake)
 	if err := s.checkNameIsFree(ctx); err != nil {
 		return Source{}, err
+	}
+	if s.def.kind() == KindFolder {
+		if s, err = s.withAddedItem(ctx); err != nil {
+			return Source{}, err
+		}
 	}
 	if err := s.pass(ctx, r.Force); err != nil {
 		return Source{}, fmt.Errorf("follow %q: %w", s.name, err)
@@ -41,7 +51,7 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 func (f *Follower) newSource(r SourceRequest) (source, error) {
 	text, at, name, err := parseSource(r.Source, f.members.NameOf(f.members.ID()))
 	name = cmp.Or(r.Name, shorten(name, maxName))
-	def := Definition{Source: text, Keep: r.Keep, Hold: r.Hold, Every: r.Every, Options: r.Options}
+	def := Definition{Source: text, Keep: r.Keep, Schedule: r.Schedule, Hold: r.Hold, Every: r.Every, Options: r.Options}
 	_, optionsErr := def.options()
 	if err := cmp.Or(err, checkName(name), optionsErr, f.members.CheckWriter()); err != nil {
 		return source{}, err
@@ -54,6 +64,7 @@ func (f *Follower) newSource(r SourceRequest) (source, error) {
 	}
 	at.Hidden, at.Auth = r.Hidden, r.Auth
 	at.Keep, at.Hold, at.Every, at.Options = def.Keep, def.Hold, def.Every, def.Options
+	at.Schedule = def.Schedule
 	return source{f, f.watcherOf(name), name, def, at}, nil
 }
 
@@ -106,6 +117,7 @@ func errUnknown(name string) error {
 // SyncSource makes a pass now.
 func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) {
 	defs, err := f.definitions(ctx)
+	q.Name = f.resolveName(defs, q.Name)
 	def, exists := defs[q.Name]
 	if !exists {
 		return Source{}, cmp.Or(err, errUnknown(q.Name))
@@ -136,14 +148,24 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 // RemoveSource removes the definition of a source, and with q.Unpin also its pins.
 func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 	defs, err := f.definitions(ctx)
-	if err := cmp.Or(err, checkName(q.Name), f.members.CheckWriter()); err != nil {
+	if err := cmp.Or(err, checkName(q.Name)); err != nil {
 		return err
 	}
+	q.Name = f.resolveName(defs, q.Name)
 	def, exists := defs[q.Name]
+	if at := f.local.get(q.Name); at.Kind != "" && def.Peer != f.members.ID() { // see orphans
+		if err := f.local.forget(q.Name); err != nil || exists || !q.Unpin {
+			return err
+		}
+	}
 	s := f.source(q.Name, def)
 	pins, err := s.pins(ctx)
-	if q.Unpin = q.Unpin && len(pins) > 0; err != nil || !exists && !q.Unpin {
-		return cmp.Or(err, errUnknown(q.Name))
+	if err := cmp.Or(err, f.members.CheckWriter(), s.checkMayStop()); err != nil {
+		return err
+	}
+	q.Unpin = q.Unpin && len(pins) > 0
+	if !exists && !q.Unpin {
+		return errUnknown(q.Name)
 	}
 	if q.Unpin { // the first removal fails if all of them are too many, and then nothing has changed
 		if _, _, err := f.cfg.Pins.Unpin(ctx, pinset.Removal{CID: pins[0].CID, Owner: s.owner(), Batch: uint64(len(pins)), Force: q.Force}); err != nil {
@@ -151,14 +173,17 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 		}
 	}
 	if exists {
-		if _, err := f.cfg.State.Commit(ctx, Records.Remove(q.Name)); err != nil {
+		if err := s.stop(ctx); err != nil {
 			return err
 		}
 	}
 	if _, err := f.reload(ctx); err != nil || !q.Unpin {
 		return err
 	}
-	return s.unpinAll(ctx)
+	if err := s.unpinAll(ctx); err != nil {
+		return err
+	}
+	return s.rememberUnpinned(pins[len(pins)-1].CID)
 }
 
 // unpinAll removes the pins of the source, after a running pass has ended.

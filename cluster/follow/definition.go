@@ -27,10 +27,13 @@ const Records pinset.RecordKind[Definition] = "follow"
 type Definition struct {
 	Source  string            `cbor:"source"`            // "/ipns/…", KindFolder, KindMFS, KindNode or KindList
 	Peer    peer.ID           `cbor:"peer,omitempty"`    // the only member that watches the source; empty for a name
-	Keep    uint32            `cbor:"keep,omitempty"`    // number of versions that do not expire
+	Keep    uint32            `cbor:"keep,omitempty"`    // number of newest versions that do not expire
 	Hold    uint32            `cbor:"hold,omitempty"`    // seconds for which a pin stays after the source no longer needs it
 	Every   uint32            `cbor:"every,omitempty"`   // seconds between two passes
 	Options map[string]string `cbor:"options,omitempty"` // options of new pins, as query parameters of the API
+
+	Schedule  Schedule `cbor:"schedule,omitempty"` // further versions that do not expire
+	StoppedBy peer.ID  `cbor:"stopped,omitempty"`  // the admin who has stopped another member's source
 }
 
 // The kinds of sources.
@@ -55,6 +58,9 @@ const (
 const (
 	heldKey    = "held"     // why the pin never expires by itself
 	checkedKey = "compared" // set once the version was compared with the next one
+	lossKey    = "loss"     // set if an earlier version was held because of this one
+	endsKey    = "ends"     // when a version that is no longer kept may go, in Unix seconds
+	earlierKey = "earlier"  // the times of creation that the version has had before, in Unix seconds
 	nameKey    = "ipns"     // the IPNS key that has led to the version
 	recordKey  = "record"   // its best known record, in base64
 )
@@ -73,8 +79,6 @@ func (d Definition) kind() string {
 // hasVersions reports whether the pins of the source are versions of one item.
 func (d Definition) hasVersions() bool { return d.kind() != KindNode && d.kind() != KindList }
 
-func (d Definition) keep() int { return int(cmp.Or(min(d.Keep, 1<<30), defaultKeep)) }
-
 func (d Definition) hold() time.Duration {
 	return cmp.Or(time.Duration(d.Hold)*time.Second, defaultHold)
 }
@@ -86,7 +90,7 @@ func (d Definition) every() time.Duration {
 // options returns a pin without a CID that has the options of the definition.
 func (d Definition) options() (p pinset.Pin, err error) {
 	allowed := []string{"replication", "replication-min", "replication-max", "tags", "user-allocations", "origins", "priority"}
-	own := []string{pinset.SeqMetadata, pinset.FilesMetadata, heldKey, checkedKey, nameKey, recordKey, manifestKey, archiveKey, totalKey}
+	own := []string{pinset.SeqMetadata, pinset.FilesMetadata, pinset.FromMetadata, heldKey, checkedKey, lossKey, endsKey, earlierKey, nameKey, recordKey, manifestKey, archiveKey, totalKey}
 	q := url.Values{}
 	for name, value := range d.Options {
 		if key, isMeta := strings.CutPrefix(name, "meta-"); isMeta && slices.Contains(own, key) || !isMeta && !slices.Contains(allowed, name) {
@@ -104,7 +108,7 @@ func checkName(name string) error {
 	return pinset.ValidateOwner(pinset.FollowOwner + name)
 }
 
-// placeOf returns the place of all versions of a source. It depends only on the name, so that
+// placeOf returns the usual place of all versions of a source. It depends only on the name, so that
 // both sides of a network split choose the same one.
 func placeOf(name string) pinset.Place {
 	sum := sha256.Sum256([]byte(pinset.FollowOwner + name))

@@ -50,17 +50,20 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	if len(pins) > 0 {
 		d.Changed, d.RecordEnds = pins[len(pins)-1].Created, recordEnd(pins[len(pins)-1])
 	}
+	if len(pins) > 0 && d.Peer != "" && s.def.hasVersions() {
+		d.Saved = s.lastSaved(ctx, pins[len(pins)-1])
+	}
 	if d.Kind == KindList {
 		s.describeList(&d, pins)
 	}
 	if s.def.hasVersions() {
-		d.Keep = s.def.keep()
+		d.Keep, d.Keeps = s.def.retention().last, s.def.retention().String()
 		for _, v := range slices.Backward(pins) {
 			measured, err := s.cfg.State.Size(ctx, v.CID) // the version of a name is pinned before its size is known
 			if err != nil {
 				return Source{}, err
 			}
-			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: v.ExpireAt, Held: v.Metadata[heldKey]})
+			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: s.expiryOf(v), Held: v.Metadata[heldKey]})
 		}
 	}
 	if problems := s.problems(ctx); len(problems) > 0 {
@@ -70,6 +73,17 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	d.State, d.Detail, err = s.progress(ctx, pins)
 	return d, err
 }
+
+// expiryOf returns when a version will go, or zero.
+func (s source) expiryOf(v pinset.Pin) time.Time {
+	if !v.ExpireAt.IsZero() || s.abandoned() != "" {
+		return v.ExpireAt
+	}
+	return endOf(v)
+}
+
+// overdueAfter is how long after a pass was due other members stop calling a source safe.
+const overdueAfter = 48 * time.Hour
 
 // progress returns the state of a source that has no problem.
 func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, string, error) {
@@ -82,6 +96,8 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 		return StateFollowed, "", nil
 	case len(pins) == 0:
 		return StateCopying, "it has no version yet", nil
+	case s.isOthers() && s.members.Now().Sub(s.lastSaved(ctx, pins[len(pins)-1])) > s.def.every()+overdueAfter:
+		return StateOverdue, s.members.NameOf(s.def.Peer) + " has not saved it for days; `pinfold health` on that computer says why", nil
 	}
 	switch c, err := s.copiesOf(ctx, pins[len(pins)-1]); {
 	case err != nil:
@@ -116,11 +132,19 @@ func (s source) reviveAdvice() string {
 // problems returns what is wrong with a source, the most urgent problem first.
 func (s source) problems(ctx context.Context) (out []problem) {
 	add := func(state SourceState, severity health.Severity, title, detail, advice string, since time.Time) {
-		out = append(out, problem{health.Finding{Code: "source-" + string(state), Severity: severity,
-			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Advice: advice, Since: since}, state})
+		f := health.Finding{Code: "source-" + string(state), Severity: severity,
+			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Advice: advice, Since: since}
+		if s.isOthers() {
+			f.Peer = s.def.Peer
+		}
+		out = append(out, problem{f, state})
 	}
 	seen := s.observed()
-	if why := s.abandoned(); why != "" {
+	if why := s.abandoned(); s.def.StoppedBy != "" && s.isOthers() {
+		add(StateStopped, health.Info, "is no longer saved", why, "", time.Time{})
+	} else if s.def.StoppedBy != "" {
+		add(StateStopped, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})
+	} else if why != "" {
 		add(StateInactive, health.Warning, "is inactive", why, s.reviveAdvice(), time.Time{})
 	} else if seen.err != nil && s.isWatchedHere() {
 		advice := cmp.Or(pinset.HintOf(seen.err), fmt.Sprintf("to try again now: pinfold follow sync %q", s.name))
@@ -131,8 +155,8 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		if err != nil || !isHeld(p) { // somebody has dealt with it since the last pass
 			continue
 		}
-		detail := fmt.Sprintf("%s; the version of %s stays until you remove it", p.Metadata[heldKey], p.Created.Local().Format("2 Jan 15:04"))
-		advice := fmt.Sprintf("to get the files back: pinfold get %s. If the change was intended: pinfold pin rm --owner %q %[1]s", p.CID, p.Owner)
+		detail := fmt.Sprintf("%s; the version of %s stays until you accept that", p.Metadata[heldKey], p.Created.Local().Format("2 Jan 15:04"))
+		advice := fmt.Sprintf("to get the files back: pinfold get %s. If the change was intended, run on %s: pinfold follow sync --force %q", p.CID, s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), s.name)
 		if !s.def.hasVersions() {
 			detail = p.Metadata[heldKey] + "; the cluster keeps them"
 			advice = fmt.Sprintf("if that was intended, run on %s: pinfold follow sync --force %q", s.members.NameOf(s.def.Peer), s.name)
@@ -161,8 +185,11 @@ func (f *Follower) Health() (out []health.Finding) {
 		for _, p := range s.problems(context.Background()) {
 			out = append(out, p.Finding)
 		}
+		if old := s.observed().old; old.count > 0 && s.isWatchedHere() {
+			out = append(out, old.finding(s.name))
+		}
 	}
-	return out
+	return append(out, f.orphans(context.Background())...)
 }
 
 // Metrics returns the metrics about sources.
@@ -174,7 +201,7 @@ func (f *Follower) Metrics() []metrics.Metric {
 				for _, s := range f.defined() {
 					count[append(s.problems(context.Background()), problem{state: "none"})[0].state]++
 				}
-				for _, state := range []SourceState{"none", StateInactive, StateFailed, StateHeld} {
+				for _, state := range []SourceState{"none", StateInactive, StateStopped, StateFailed, StateHeld} {
 					add(count[state], string(state))
 				}
 			}},

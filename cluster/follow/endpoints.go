@@ -20,14 +20,14 @@ var (
 	Sync = api.Endpoint[SyncQuery, Source]{Method: "POST", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
 		Doc: "Look at a source now."}
 	Remove = api.Endpoint[RemoveQuery, api.None]{Method: "DELETE", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
-		Doc: "Stop following a source."}
+		Doc: "Stop following a source. Only an admin can stop that of another member."}
 )
 
 // SourceRequest describes a source to follow. Zero values stand for the defaults.
 type SourceRequest struct {
 	Source  string            `json:"source"`                  // /ipns/NAME, the full path of a folder, mfs:/PATH, node, node:ADDRESS, or list:/ipns/NAME
 	Name    string            `json:"name,omitempty"`          // name of the source and of its versions
-	Keep    uint32            `json:"keep,omitempty"`          // number of versions that do not expire
+	Keep    uint32            `json:"keep,omitempty"`          // number of newest versions that do not expire
 	Hold    uint32            `json:"hold_seconds,omitempty"`  // how long a pin stays after the source no longer needs it
 	Every   uint32            `json:"every_seconds,omitempty"` // time between two passes
 	Options map[string]string `json:"options,omitempty"`       // options of new pins, named like the query parameters of POST /pins
@@ -35,12 +35,14 @@ type SourceRequest struct {
 	Auth    string            `json:"auth,omitempty"`          // secret for the API of a node
 	Once    bool              `json:"once,omitempty"`          // make one pass, and do not store the source
 	Force   bool              `json:"force,omitempty"`         // let the pins that a node has lost expire, however many they are
+
+	Schedule Schedule `json:"schedule,omitzero"` // further versions that do not expire; the default applies only without this and keep
 }
 
 // SyncQuery contains the parameters of Sync.
 type SyncQuery struct {
 	Name  string `path:"name"`   // name of the source
-	Force bool   `query:"force"` // let the pins that a node has lost expire, however many they are
+	Force bool   `query:"force"` // accept what the source has lost, or an IPNS record with a lower number
 }
 
 // RemoveQuery contains the parameters of Remove.
@@ -62,6 +64,9 @@ type Source struct {
 	Versions []SourceVersion `json:"versions,omitempty"` // the newest first
 	Changed  time.Time       `json:"changed,omitzero"`   // when the newest pin was made
 	Looked   time.Time       `json:"looked,omitzero"`    // when this peer last looked at the source
+
+	Keeps string    `json:"keeps,omitempty"` // which versions stay, for people
+	Saved time.Time `json:"saved,omitzero"`  // when a folder was last found to equal its newest version; other members learn it up to 6 hours late
 
 	Share *Share `json:"share,omitempty"` // what this peer keeps of a list; nil for other sources, and before the list was read
 
@@ -86,8 +91,8 @@ type SourceVersion struct {
 	CID     cid.Cid   `json:"cid"`
 	Created time.Time `json:"created"`
 	Size    uint64    `json:"size,omitempty"`
-	Expires time.Time `json:"expires,omitzero"`
-	Held    string    `json:"held,omitempty"` // what the next version has lost, if this one stays because of that
+	Expires time.Time `json:"expires,omitzero"` // the version goes in the first good pass after this time
+	Held    string    `json:"held,omitempty"`   // what the next version has lost, if this one stays because of that
 }
 
 // SourceState says in a word how a source is doing.
@@ -102,6 +107,8 @@ const (
 	StateOffline  SourceState = "offline"  // the member that watches the source is offline
 	StateFailed   SourceState = "failed"   // the last pass on this peer has failed
 	StateInactive SourceState = "inactive" // no member watches the source
+	StateStopped  SourceState = "stopped"  // an admin has stopped the source of another member
+	StateOverdue  SourceState = "overdue"  // the member that watches the source has not saved it for days
 )
 
 // service contains the methods of Follower that the endpoints use.

@@ -101,7 +101,7 @@ func (s source) storeFolder(ctx context.Context, folder *scan, last index, versi
 // splitFolder hands a folder to the members in parts, as a version. It reads all files, because
 // the parts of the last version stay only if the blocks come in the same order.
 func (s source) splitFolder(ctx context.Context, folder *scan, template pinset.Pin, versions []pinset.Pin) (index, error) {
-	template.Name, template.Place = s.name, placeOf(s.name)
+	template.Name, template.Place = s.name, s.place()
 	im := &folderImport{scan: folder}
 	dir := files.NewMapDirectory(map[string]files.Node{"folder": im.directory(folder.entries)})
 	next := index{Folder: folder.at.Path, Listing: folder.listing, Split: true}

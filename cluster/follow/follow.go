@@ -8,6 +8,7 @@
 // The package guarantees:
 //
 //   - A pass never removes a pin. It only sets the time at which the pin expires.
+//   - Versions expire only after a good pass, so they stay while a source is stopped or its computer is off.
 //   - A source that is missing, empty or unreadable changes nothing.
 //   - Paths and addresses of APIs never come from the replicated state; see local.go.
 package follow
@@ -58,6 +59,7 @@ type State interface {
 	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 }
 
@@ -68,6 +70,8 @@ type Pins interface {
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
 	Allocate(p pinset.Pin) []peer.ID
+	AddedFrom(ctx context.Context, name, path string) (from string, newest pinset.Pin, err error)
+	Disks() []pinset.Peer
 	Replication() pinset.Replication
 	Stat(ctx context.Context, path string) (pinset.Link, error)
 }
@@ -105,6 +109,8 @@ type watcher struct {
 	rested   time.Time  // when its pins may be listed again
 	planned  listInputs // from what the last complete pass of a list has made its choice
 
+	measured map[[2]cid.Cid]uint64 // results of ownBytes; also belongs to the holder of turn
+
 	seen observation // guarded by Follower.mu
 }
 
@@ -116,6 +122,8 @@ type observation struct {
 	failing time.Time // since when passes fail
 	pins    int
 	held    []cid.Cid
+	saved   time.Time   // when a pass has last succeeded
+	old     oldVersions // zero unless space is short
 }
 
 func (f *Follower) watcherOf(name string) *watcher {
@@ -180,9 +188,17 @@ func (f *Follower) Run(ctx context.Context) error {
 	}
 }
 
+// awaitRecords returns when records or roles have changed. It also returns after surveyInterval, so
+// that reload can repeat what has failed.
 func (f *Follower) awaitRecords(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, surveyInterval)
+	defer cancel()
 	for {
-		if c, err := f.cfg.Feed.Next(ctx); err != nil || c.Records || c.Rescan {
+		c, err := f.cfg.Feed.Next(limited)
+		if limited.Err() != nil {
+			return ctx.Err()
+		}
+		if err != nil || c.Records || c.Authority || c.Rescan {
 			return err
 		}
 	}
@@ -199,8 +215,7 @@ func (f *Follower) definitions(ctx context.Context) (map[string]Definition, erro
 	return defs, err
 }
 
-// reload returns the sources to watch. It forgets the local part of sources that were removed,
-// so that another member cannot bring them back.
+// reload returns the sources to watch, after it has restored those of this peer.
 func (f *Follower) reload(ctx context.Context) (map[string]Definition, error) {
 	f.defining.Lock()
 	defer f.defining.Unlock()
@@ -208,12 +223,7 @@ func (f *Follower) reload(ctx context.Context) (map[string]Definition, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = f.local.retain(func(name string, l location) bool {
-		return defs[name].Peer == f.members.ID() && defs[name].Source == l.Kind
-	})
-	if err != nil {
-		f.members.Log().Warn("cannot forget the location of a removed source", "err", err)
-	}
+	f.restoreDefinitions(ctx, defs)
 	for _, name := range slices.Sorted(maps.Keys(defs))[min(len(defs), maxSources):] {
 		delete(defs, name)
 	}

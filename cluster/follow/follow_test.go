@@ -23,8 +23,11 @@ func TestUnfetchedVersionPushesNothingOut(t *testing.T) {
 	old := withMeta(pinset.Pin{CID: clustertest.CID(1)}, checkedKey, "true")
 	versions := []pinset.Pin{old, {CID: clustertest.CID(2)}}
 	for _, reached := range []bool{false, true} {
-		got := planExpiry(versions, []copies{{exist: true, reached: true}, {exist: true, reached: reached}}, cid.Undef, 1, time.Now())
-		if got[0].ExpireAt.IsZero() == reached || !got[1].ExpireAt.IsZero() {
+		got, waits := planExpiry(versions, expiryRules{
+			retention: retention{last: 1}, now: time.Now(), current: func(pinset.Pin) bool { return false },
+			copies: func(i int) copies { return copies{exist: true, reached: reached || i == 0} },
+		})
+		if endOf(got[0]).IsZero() == reached || waits == reached || !endOf(got[1]).IsZero() {
 			t.Errorf("reached=%v: %+v", reached, got)
 		}
 	}

@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -27,6 +30,18 @@ type location struct {
 	Hold    uint32            `json:"hold,omitempty"`
 	Every   uint32            `json:"every,omitempty"`
 	Options map[string]string `json:"options,omitempty"`
+
+	Schedule Schedule `json:"schedule,omitzero"`
+
+	From  string       `json:"from,omitempty"`  // stands for the folder in pinset.FromMetadata
+	Place pinset.Place `json:"place,omitempty"` // of the versions, if it is not the usual one
+
+	Unpinned cid.Cid `json:"unpinned,omitzero"` // set if the user has removed the source with its pins; the newest of them
+}
+
+// definition returns the replicated part of a source that the given member watches.
+func (l location) definition(self peer.ID) Definition {
+	return Definition{Source: l.Kind, Peer: self, Keep: l.Keep, Schedule: l.Schedule, Hold: l.Hold, Every: l.Every, Options: l.Options}
 }
 
 // localFile stores the locations of this peer's sources.
@@ -76,20 +91,21 @@ func (l *localFile) set(name string, at location) error {
 	return nil
 }
 
-// retain forgets the sources for which keep returns false.
-func (l *localFile) retain(keep func(name string, at location) bool) error {
+func (l *localFile) all() map[string]location {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := len(l.locations)
-	for name, at := range l.locations {
-		if !keep(name, at) {
-			delete(l.locations, name)
-			_ = os.Remove(l.indexPath(name)) // only folders have one
-		}
-	}
-	if len(l.locations) == before {
+	return maps.Clone(l.locations)
+}
+
+// forget removes the location of a source, if there is one.
+func (l *localFile) forget(name string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, exists := l.locations[name]; !exists {
 		return nil
 	}
+	delete(l.locations, name)
+	_ = os.Remove(l.indexPath(name)) // only folders have one
 	return l.save(l.locations)
 }
 

@@ -21,6 +21,23 @@ const (
 	renewInterval  = 4 * time.Hour // how often a watcher announces an IPNS record; the DHT forgets it after two days
 )
 
+var errOlderRecord = errors.New("only one with a lower number was found")
+
+// forgetRecords removes the IPNS records from the pins, so that the next pass accepts any valid one.
+func (s source) forgetRecords(ctx context.Context) error {
+	pins, err := s.pins(ctx)
+	if err != nil {
+		return err
+	}
+	var changed []pinset.Pin
+	for _, p := range pins {
+		if p.Metadata[recordKey] != "" {
+			changed = append(changed, withMeta(withMeta(p, recordKey, ""), nameKey, ""))
+		}
+	}
+	return s.commit(ctx, pins, changed)
+}
+
 // readName resolves a name, and keeps its IPNS record alive.
 func (s source) readName(ctx context.Context, versions []pinset.Pin) (content, error) {
 	lookup, cancel := context.WithTimeout(ctx, resolveTimeout)
@@ -31,8 +48,9 @@ func (s source) readName(ctx context.Context, versions []pinset.Pin) (content, e
 		return content{}, err
 	}
 	if r := resolved.Record; r != nil && isOutdated(*r, versions) {
-		return content{}, pinset.Errorf(pinset.KindConflict, "the newest record of /ipns/%s has ended, and only an older one was found", r.Name).
-			WithHint("ask its owner to publish it again: ipfs name publish --lifetime 8760h")
+		return content{}, pinset.Errorf(pinset.KindConflict, "the newest record of /ipns/%s has ended, and %w", r.Name, errOlderRecord).
+			WithHint("ask its owner to publish it with a higher number: ipfs name publish --sequence %d --lifetime 8760h CID. "+
+				"If the numbers have begun again, and you trust the record for %s: pinfold follow sync --force %q", highestSeq(r.Name, versions)+1, resolved.Path, s.name)
 	}
 	root, err := s.resolvePath(lookup, resolved.Path)
 	if r := resolved.Record; r != nil && (names.nodeIsBehind || s.members.Now().Sub(s.renewed) >= renewInterval) {
@@ -100,17 +118,24 @@ func storedRecord(v pinset.Pin, name ipns.Name) []byte {
 // isOutdated reports whether a version has a record of the same name with a higher sequence
 // number, even one that has ended.
 func isOutdated(r ipfsclient.NameRecord, versions []pinset.Pin) bool {
-	return slices.ContainsFunc(versions, func(v pinset.Pin) bool {
-		stored, err := ipns.UnmarshalRecord(storedRecord(v, r.Name))
+	return highestSeq(r.Name, versions) > r.Seq
+}
+
+// highestSeq returns the highest sequence number among the stored records of a name.
+func highestSeq(name ipns.Name, versions []pinset.Pin) (highest uint64) {
+	for _, v := range versions {
+		stored, err := ipns.UnmarshalRecord(storedRecord(v, name))
 		if err != nil {
-			return false
+			continue
 		}
-		if err := ipns.ValidateWithName(stored, r.Name); err != nil && !errors.Is(err, ipns.ErrExpiredRecord) { // any writer can have stored it
-			return false
+		if err := ipns.ValidateWithName(stored, name); err != nil && !errors.Is(err, ipns.ErrExpiredRecord) { // any writer can have stored it
+			continue
 		}
-		seq, err := stored.Sequence()
-		return err == nil && seq > r.Seq
-	})
+		if seq, err := stored.Sequence(); err == nil {
+			highest = max(highest, seq)
+		}
+	}
+	return highest
 }
 
 // recordEnd returns when the IPNS record of a version ends, or zero if it has none.

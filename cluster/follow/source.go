@@ -1,7 +1,9 @@
 package follow
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,13 +28,20 @@ type source struct {
 
 func (f *Follower) source(name string, def Definition) source {
 	at := f.local.get(name)
+	if at.Unpinned.Defined() {
+		at = location{}
+	}
 	if at.Kind == def.Source && def.Peer == f.members.ID() {
 		def.Keep, def.Hold, def.Every, def.Options = at.Keep, at.Hold, at.Every, at.Options
+		def.Schedule = at.Schedule
 	}
 	return source{f, f.watcherOf(name), name, def, at}
 }
 
 func (s source) owner() string { return pinset.FollowOwner + s.name }
+
+// place returns the place of the source's versions.
+func (s source) place() pinset.Place { return cmp.Or(s.at.Place, placeOf(s.name)) }
 
 // abandoned says why no member watches the source, or returns "".
 func (s source) abandoned() string {
@@ -45,6 +54,8 @@ func (s source) abandoned() string {
 		return ""
 	case !s.members.IsMember(s.def.Peer):
 		return "the peer that watched it is not a member"
+	case s.def.StoppedBy != "":
+		return s.members.NameOf(s.def.StoppedBy) + " has stopped it"
 	case s.def.Peer == s.members.ID() && s.at.Kind != kind:
 		return "it was not added on this computer"
 	case !s.members.Authority().CanWrite(s.def.Peer):
@@ -88,10 +99,31 @@ func (s source) step(ctx context.Context) time.Duration {
 	return min(delay, surveyInterval) // timers stand still while the computer sleeps
 }
 
-// pass reads the source, and brings its pins up to date. With force, the pins that a node has
-// lost expire, however many they are.
-func (s source) pass(ctx context.Context, force bool) (err error) {
+// pass reads the source, and brings its pins up to date. With force, it accepts what the source
+// has lost, or that the numbers of its IPNS records have begun again.
+func (s source) pass(ctx context.Context, force bool) error {
 	s.settleAt = time.Time{}
+	var before []pinset.Pin
+	if force && s.def.hasVersions() {
+		before, _ = s.pins(ctx) // after an error, no loss is accepted
+	}
+	err := s.passByKind(ctx, force)
+	if err == nil {
+		err = s.acceptLosses(ctx, before)
+	} else if force && errors.Is(err, errOlderRecord) {
+		if err = s.forgetRecords(ctx); err == nil {
+			err = s.passByKind(ctx, false)
+		}
+	}
+	s.next = s.members.Now().Add(s.def.every())
+	s.noteResult(ctx, err)
+	if s.def.hasVersions() {
+		s.noteSpace(ctx, err)
+	}
+	return err
+}
+
+func (s source) passByKind(ctx context.Context, force bool) (err error) {
 	switch s.def.kind() {
 	case KindName:
 		err = s.passVersions(ctx, s.readName)
@@ -104,8 +136,6 @@ func (s source) pass(ctx context.Context, force bool) (err error) {
 	case KindList:
 		err = s.passList(ctx, force)
 	}
-	s.next = s.members.Now().Add(s.def.every())
-	s.noteResult(ctx, err)
 	return err
 }
 
@@ -154,7 +184,7 @@ func (s source) template(here bool) (pinset.Pin, error) {
 		p.Include = append(p.Include, s.members.ID())
 	}
 	p.Normalise()
-	return p, err
+	return withMeta(p, pinset.FromMetadata, s.at.From), err
 }
 
 // commit stores changed pins. before contains the pins from which the changes were planned. A pin

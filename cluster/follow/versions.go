@@ -3,7 +3,6 @@ package follow
 import (
 	"context"
 	"encoding/base64"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -45,18 +44,22 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	if err != nil {
 		return err
 	}
-	if p, changed := planVersion(versions, found, template, s.members.Now()); changed {
+	p, changed := planVersion(versions, found, template, s.members.Now())
+	if changed {
 		if err := s.commit(ctx, versions, []pinset.Pin{p}); err != nil {
 			return err
 		}
 	}
 	s.current = found.root
+	if s.def.Peer != "" {
+		s.noteSaved(ctx, p)
+	}
 	return s.settle(ctx)
 }
 
 func (s source) versionTemplate() (pinset.Pin, error) {
 	p, err := s.template(s.def.kind() != KindName)
-	p.Name, p.Place = s.name, placeOf(s.name)
+	p.Name, p.Place = s.name, s.place()
 	return p, err
 }
 
@@ -74,9 +77,12 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin, now 
 	if i >= 0 {
 		p = versions[i]
 	}
+	p = withMeta(p, endsKey, "")
 	p.ExpireAt = time.Time{}
-	if i < 0 || i < len(versions)-1 && !found.unordered {
+	if i < 0 {
 		p = asNewest(p, versions, now)
+	} else if i < len(versions)-1 && !found.unordered {
+		p = asNewest(withEarlier(p), versions, now)
 	}
 	if r := found.record; r != nil {
 		p = withMeta(p, pinset.SeqMetadata, strconv.FormatUint(max(p.Seq(), r.Seq), 10))
@@ -89,7 +95,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin, now 
 
 // asNewest returns a copy of a pin that comes after all given versions.
 func asNewest(p pinset.Pin, versions []pinset.Pin, now time.Time) pinset.Pin {
-	p = withMeta(withMeta(p, heldKey, ""), checkedKey, "")
+	p = withMeta(withMeta(withMeta(p, heldKey, ""), checkedKey, ""), lossKey, "")
 	p.Created = now.UTC().Truncate(time.Second)
 	if len(versions) == 0 {
 		return p
@@ -134,7 +140,7 @@ func (s source) copiesOf(ctx context.Context, v pinset.Pin) (copies, error) {
 	return copies{exist: status.Copies > 0, reached: safe || status.Stored() && hasAllHolders, safe: safe}, err
 }
 
-// settle looks for sudden losses between versions, and lets those expire that newer ones have
+// settle looks for large losses between versions, and lets those expire that newer ones have
 // replaced. If this must wait for copies, it plans the next attempt.
 func (s source) settle(ctx context.Context) error {
 	s.settleAt = time.Time{}
@@ -142,17 +148,22 @@ func (s source) settle(ctx context.Context) error {
 	if err != nil || len(versions) < 2 {
 		return err
 	}
-	spread := make([]copies, len(versions))
-	if !isSettled(versions, s.current, s.def.keep()) {
-		first := slices.IndexFunc(versions, func(v pinset.Pin) bool { return v.ExpireAt.IsZero() && !isHeld(v) || awaitsComparison(v) })
-		for i := max(first, 0); i < len(versions); i++ {
-			if spread[i], err = s.copiesOf(ctx, versions[i]); err != nil {
-				return err
-			}
+	spread := map[int]copies{}
+	var statusErr error
+	copiesOf := func(i int) copies {
+		if _, known := spread[i]; !known && statusErr == nil {
+			spread[i], statusErr = s.copiesOf(ctx, versions[i])
 		}
+		return spread[i]
 	}
-	next, compareErr := s.compareVersions(ctx, versions, spread)
-	next = planExpiry(next, spread, s.current, s.def.keep(), s.members.CorrectedNow().Add(s.def.hold()))
+	next, compareErr := s.compareVersions(ctx, versions, copiesOf)
+	next, waits := planExpiry(next, expiryRules{
+		retention: s.def.retention(), hold: s.def.hold(), now: s.members.CorrectedNow(), copies: copiesOf,
+		current: func(v pinset.Pin) bool { return isRoot(v, s.current) },
+	})
+	if statusErr != nil {
+		return statusErr
+	}
 	var changed []pinset.Pin
 	for i, v := range next {
 		if !isSame(v, versions[i]) {
@@ -162,7 +173,7 @@ func (s source) settle(ctx context.Context) error {
 	if err := s.commit(ctx, versions, changed); err != nil {
 		return err
 	}
-	if now := s.members.Now(); !isSettled(next, s.current, s.def.keep()) {
+	if now := s.members.Now(); waits || slices.ContainsFunc(next[:len(next)-1], awaitsComparison) {
 		s.settleAt = now.Add(min(max(now.Sub(next[len(next)-1].Created)/4, 2*time.Second), 10*time.Minute))
 	}
 	if len(changed) > 0 {
@@ -171,60 +182,6 @@ func (s source) settle(ctx context.Context) error {
 	return compareErr
 }
 
-// isSettled reports whether no version waits for the copies of newer ones.
-func isSettled(versions []pinset.Pin, current cid.Cid, keep int) bool {
-	for i, v := range versions[:len(versions)-1] {
-		surplus := len(versions)-1-i >= keep && !isRoot(v, current)
-		if v.ExpireAt.IsZero() && !isHeld(v) && surplus || awaitsComparison(v) {
-			return false
-		}
-	}
-	return true
-}
-
-// awaitsComparison reports whether a version may still turn out to be the last good one. That holds
-// until it has expired, because its holders can have been offline or cut off so far.
-func awaitsComparison(v pinset.Pin) bool { return !isHeld(v) && v.Metadata[checkedKey] == "" }
-
 func isRoot(v pinset.Pin, root cid.Cid) bool {
 	return root.Defined() && pinset.V1(v.CID) == pinset.V1(root)
-}
-
-// compareVersions compares each version once with the next one that a member has. It returns a
-// copy of the versions, in which those before a sudden loss are held.
-func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, spread []copies) ([]pinset.Pin, error) {
-	versions = slices.Clone(versions)
-	for i, v := range versions {
-		after := slices.IndexFunc(spread[i+1:], func(c copies) bool { return c.exist })
-		if after < 0 || !spread[i].exist || !awaitsComparison(v) {
-			continue
-		}
-		loss, err := s.suddenLoss(ctx, v.CID, versions[i+1+after].CID)
-		if err != nil {
-			return versions, fmt.Errorf("compare version %s with the next one: %w", v.CID, err)
-		}
-		versions[i] = withMeta(withMeta(v, checkedKey, "true"), heldKey, loss)
-	}
-	return versions, nil
-}
-
-// planExpiry returns a copy of the versions with the right expiry times. A version expires at the
-// given time if keep newer ones have reached their holders.
-func planExpiry(versions []pinset.Pin, spread []copies, current cid.Cid, keep int, at time.Time) []pinset.Pin {
-	versions = slices.Clone(versions)
-	reached := 0
-	for i := len(versions) - 1; i >= 0; i-- {
-		v, newer := &versions[i], len(versions)-1-i
-		mayBeLastGood := spread[i].exist && v.Metadata[checkedKey] == ""
-		switch {
-		case newer < keep || isHeld(*v) || isRoot(*v, current):
-			v.ExpireAt = time.Time{}
-		case reached >= keep && v.ExpireAt.IsZero() && !mayBeLastGood:
-			v.ExpireAt = at.Add(time.Second) // pins store whole seconds, and must not have expired when they are stored
-		}
-		if spread[i].reached {
-			reached++
-		}
-	}
-	return versions
 }

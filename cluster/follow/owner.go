@@ -1,0 +1,232 @@
+package follow
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A source other than a name belongs to the member that watches it. Peers accept any record from a
+// writer, so that member's local file decides: its peer writes the record again unless an admin has
+// stopped the source, and reports a source that it cannot go on with.
+
+// restoreDefinitions writes the records of this peer's sources again if others have removed or
+// changed them, and updates defs. f.defining must be held.
+func (f *Follower) restoreDefinitions(ctx context.Context, defs map[string]Definition) {
+	for name, at := range f.local.all() {
+		if at.Unpinned.Defined() || !f.needsRestoring(ctx, name, defs[name], at) {
+			continue
+		}
+		def := at.definition(f.members.ID())
+		op, err := Records.Set(name, def)
+		if err == nil {
+			_, err = f.cfg.State.Commit(ctx, op)
+		}
+		if err != nil {
+			f.members.Log().Debug("cannot restore the definition of a source, will retry", "source", name, "err", err)
+			continue
+		}
+		f.members.Log().Warn("another member has removed or changed a source of this computer, which goes on all the same", "source", name)
+		defs[name] = def
+	}
+}
+
+func (f *Follower) needsRestoring(ctx context.Context, name string, def Definition, at location) bool {
+	switch {
+	case f.members.CheckWriter() != nil:
+		return false
+	case def.Peer != f.members.ID():
+		return def.Source == "" // two members must not take a name from each other for ever
+	case def.StoppedBy == "":
+		return def.Source != at.Kind
+	}
+	author, _, err := f.cfg.State.Origin(ctx, Records.Key(name))
+	return err == nil && f.members.Authority().Role(author) != identity.RoleAdmin
+}
+
+// orphans reports this computer's sources that the cluster no longer knows as such.
+func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
+	f.defining.Lock()
+	defer f.defining.Unlock()
+	locations := f.local.all()
+	if len(locations) == 0 {
+		return nil
+	}
+	defs, err := f.definitions(ctx)
+	if err != nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(locations)) {
+		at := locations[name]
+		def, exists := defs[name]
+		why := "another member has removed it"
+		switch {
+		case def.Peer == f.members.ID():
+			continue
+		case at.Unpinned.Defined():
+			if _, err := f.cfg.State.Pin(ctx, at.Unpinned, pinset.FollowOwner+name); err != nil || exists {
+				continue
+			}
+			why = "it was removed, and only its versions were restored"
+		case exists:
+			why = "a source of another member has taken its name"
+		}
+		s := source{name: name, def: Definition{Source: at.Kind}}
+		advice := s.reviveAdvice()
+		if exists {
+			advice = fmt.Sprintf("add it again under another name: pinfold follow add. Then forget this one: pinfold follow rm %q", name)
+		}
+		out = append(out, health.Finding{Code: "source-" + string(StateStopped), Severity: health.Warning,
+			Title: fmt.Sprintf("source %q is no longer saved", name), Detail: why, Advice: advice})
+	}
+	return out
+}
+
+// isOthers reports whether the source belongs to another member.
+func (s source) isOthers() bool {
+	return s.def.Peer != s.members.ID() && s.members.IsMember(s.def.Peer)
+}
+
+// checkMayStop returns an error unless this member may stop the source.
+func (s source) checkMayStop() error {
+	if !s.isOthers() || s.members.Authority().Role(s.members.ID()) == identity.RoleAdmin {
+		return nil
+	}
+	return pinset.Forbidden("source %q belongs to %s, and only that member or an admin can stop it", s.name, s.members.NameOf(s.def.Peer))
+}
+
+// stop ends a source. That of another member keeps its record, so that its owner learns of it.
+func (s source) stop(ctx context.Context) error {
+	s.defining.Lock()
+	defer s.defining.Unlock()
+	if s.isOthers() {
+		s.def.StoppedBy = s.members.ID()
+		op, err := Records.Set(s.name, s.def)
+		if err == nil {
+			_, err = s.cfg.State.Commit(ctx, op)
+		}
+		return err
+	}
+	if _, err := s.cfg.State.Commit(ctx, Records.Remove(s.name), saves.Remove(s.name)); err != nil {
+		return err
+	}
+	return s.local.forget(s.name)
+}
+
+// rememberUnpinned notes the newest version of a source that this member has removed with its pins.
+// If somebody restores them, the member learns that the source has not come back with them.
+func (s source) rememberUnpinned(newest cid.Cid) error {
+	if s.at.Kind == "" || !s.def.hasVersions() {
+		return nil
+	}
+	return s.local.set(s.name, location{Kind: s.at.Kind, Unpinned: newest})
+}
+
+// ownName returns the name that a source of this member gets if another member has the plain one.
+func (f *Follower) ownName(name string) string {
+	suffix := " (" + shorten(f.members.NameOf(f.members.ID()), maxName/2) + ")"
+	return shorten(name, maxName-len(suffix)) + suffix
+}
+
+// resolveName returns the name of the source that this member means.
+func (f *Follower) resolveName(defs map[string]Definition, name string) string {
+	if own := f.ownName(name); f.local.get(name).Kind == "" && defs[own].Peer == f.members.ID() {
+		return own
+	}
+	return name
+}
+
+// withFreeName returns the source under ownName if another member has, or has had, its name.
+func (s source) withFreeName(ctx context.Context) (source, error) {
+	defs, err := s.definitions(ctx)
+	if err != nil {
+		return s, err
+	}
+	def, exists := defs[s.name]
+	isTaken := exists && def.Peer != s.members.ID()
+	if !exists {
+		versions, err := s.pins(ctx)
+		if err != nil {
+			return s, err
+		}
+		isTaken = len(versions) > 0 && !s.wasSavedHere(ctx, versions[len(versions)-1])
+	}
+	if isTaken || s.resolveName(defs, s.name) != s.name {
+		s.name = s.ownName(s.name)
+		s.watcher = s.watcherOf(s.name)
+	}
+	return s, nil
+}
+
+func (s source) wasSavedHere(ctx context.Context, v pinset.Pin) bool {
+	author, _, _ := s.cfg.State.Origin(ctx, v.Key()) // after an error, the named members decide
+	return author == s.members.ID() || slices.Contains(v.Include, s.members.ID())
+}
+
+// withAddedItem returns a folder whose versions form one item with those that `pinfold add` makes
+// of the same path, earlier or later.
+func (s source) withAddedItem(ctx context.Context) (source, error) {
+	from, last, err := s.cfg.Pins.AddedFrom(ctx, s.name, s.at.Path)
+	if err != nil {
+		return s, err
+	}
+	versions, err := s.pins(ctx)
+	s.at.From = from
+	switch {
+	case len(versions) > 0:
+		s.at.Place = versions[len(versions)-1].Place
+	case last.CID.Defined():
+		s.at.Place = allocation.PlaceOf(last)
+		now := s.members.Now()
+		err = wait.Sleep(ctx, min(last.NextCreated(now).Sub(now), 2*time.Second)) // the first version must be newer
+	}
+	return s, err
+}
+
+// saves contains the time of the last good pass of each source that belongs to a member, in Unix
+// seconds. Versions alone do not show whether a folder is unchanged or forgotten.
+const saves pinset.RecordKind[int64] = "saved"
+
+// savedInterval is the least time between two updates of a record in saves.
+const savedInterval = 6 * time.Hour
+
+// publishedSave returns the time in saves, or zero.
+func (s source) publishedSave(ctx context.Context) time.Time {
+	entries, _ := s.cfg.State.Records(ctx, saves.Prefix()) // after an error, the time is unknown
+	seconds := saves.Decode(entries)[s.name]
+	if seconds <= 0 || seconds > s.members.Now().Add(24*time.Hour).Unix() {
+		return time.Time{}
+	}
+	return time.Unix(seconds, 0).UTC()
+}
+
+// noteSaved tells the members of a good pass, unless they know of a recent one.
+func (s source) noteSaved(ctx context.Context, newest pinset.Pin) {
+	now := s.members.Now()
+	s.observe(s.watcher, func(o *observation) { o.saved = now })
+	if now.Sub(newest.Created) < savedInterval || now.Sub(s.publishedSave(ctx)) < savedInterval {
+		return
+	}
+	op, err := saves.Set(s.name, now.Unix())
+	if err == nil {
+		_, err = s.cfg.State.Commit(ctx, op)
+	}
+	if err != nil {
+		s.members.Log().Debug("cannot tell the members of a pass, will retry", "source", s.name, "err", err)
+	}
+}
+
+// lastSaved returns when the source was last known to be the same as its newest version.
+func (s source) lastSaved(ctx context.Context, newest pinset.Pin) time.Time {
+	return slices.MaxFunc([]time.Time{newest.Created, s.publishedSave(ctx), s.observed().saved}, time.Time.Compare)
+}

@@ -1,0 +1,220 @@
+package follow
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Unlimited is a number in a Schedule that keeps a version for every period.
+const Unlimited = -1
+
+// Schedule says which versions stay besides the newest ones. Its fields mean the same as the
+// options of `restic forget`. Periods without a version do not count.
+type Schedule struct {
+	Hourly  int32  `cbor:"hourly,omitempty" json:"hourly,omitempty"` // number of hours of which the last version stays; -1 for all
+	Daily   int32  `cbor:"daily,omitempty" json:"daily,omitempty"`
+	Weekly  int32  `cbor:"weekly,omitempty" json:"weekly,omitempty"`
+	Monthly int32  `cbor:"monthly,omitempty" json:"monthly,omitempty"`
+	Yearly  int32  `cbor:"yearly,omitempty" json:"yearly,omitempty"`
+	Within  uint32 `cbor:"within,omitempty" json:"within_seconds,omitempty"` // all versions stay that are less than this much older than the newest
+}
+
+// period is one rule of a Schedule.
+type period struct {
+	unit  string
+	count int32
+	of    func(time.Time) int // returns the same number for all times in a period
+}
+
+func (s Schedule) periods() []period {
+	day := func(t time.Time) int { return t.Year()*1000 + t.YearDay() }
+	week := func(t time.Time) int {
+		year, week := t.ISOWeek()
+		return year*100 + week
+	}
+	return []period{
+		{"hour", s.Hourly, func(t time.Time) int { return day(t)*100 + t.Hour() }},
+		{"day", s.Daily, day},
+		{"week", s.Weekly, week},
+		{"month", s.Monthly, func(t time.Time) int { return t.Year()*100 + int(t.Month()) }},
+		{"year", s.Yearly, time.Time.Year},
+	}
+}
+
+// retention decides which versions of a source stay.
+type retention struct {
+	Schedule
+	last int            // number of newest versions that stay
+	zone *time.Location // in which days begin and end
+}
+
+// retention returns the rules that the user has chosen. Without any, it returns the default ones.
+func (d Definition) retention() retention {
+	r := retention{Schedule: d.Schedule, last: int(min(d.Keep, 1<<30)), zone: time.Local}
+	isDefault := d.Keep == 0 && d.Schedule == Schedule{}
+	if isDefault {
+		r.last = defaultKeep
+	}
+	if d.kind() == KindName {
+		r.zone = time.UTC // all watchers must agree
+	} else if isDefault {
+		r.Schedule = Schedule{Daily: 7, Monthly: 12, Yearly: Unlimited}
+	}
+	r.last = max(r.last, 1)
+	return r
+}
+
+// String returns a text such as "the last 3 versions, one a day for 7 days, one for every year".
+func (r retention) String() string {
+	rules := []string{"the last " + counted(r.last, "version")}
+	if r.Within > 0 {
+		rules = append(rules, "all within "+pinset.FormatDuration(time.Duration(r.Within)*time.Second))
+	}
+	for _, p := range r.periods() {
+		if p.count < 0 {
+			rules = append(rules, "one for every "+p.unit)
+		} else if p.count > 0 {
+			rules = append(rules, fmt.Sprintf("one a %s for %s", p.unit, counted(int(p.count), p.unit)))
+		}
+	}
+	return strings.Replace(strings.Join(rules, ", "), "a hour", "an hour", 1)
+}
+
+func counted(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// keeps reports for each version whether it stays. The oldest version comes first. As in restic, a
+// rule that has periods left over also keeps the oldest version.
+func (r retention) keeps(versions []pinset.Pin) []bool {
+	kept := make([]bool, len(versions))
+	for i := max(0, len(versions)-r.last); i < len(versions); i++ {
+		kept[i] = true
+	}
+	history := historyOf(versions)
+	for _, h := range history {
+		if history[0].at.Sub(h.at) < time.Duration(r.Within)*time.Second {
+			kept[h.version] = true
+		}
+	}
+	for _, p := range r.periods() {
+		left, last := p.count, -1
+		for i := 0; i < len(history) && left != 0; i++ {
+			current := p.of(history[i].at.In(r.zone))
+			if current != last || i == len(history)-1 {
+				kept[history[i].version], last = true, current
+				left--
+			}
+		}
+	}
+	return kept
+}
+
+// appearance is a time at which a version became the newest one.
+type appearance struct {
+	at      time.Time
+	version int
+}
+
+// historyOf returns all appearances of the versions, the latest first.
+func historyOf(versions []pinset.Pin) (history []appearance) {
+	for i, v := range slices.Backward(versions) {
+		history = append(history, appearance{v.Created, i})
+		for text := range strings.FieldsSeq(v.Metadata[earlierKey]) {
+			history = append(history, appearance{parseUnix(text), i})
+		}
+	}
+	slices.SortStableFunc(history, func(a, b appearance) int { return b.at.Compare(a.at) })
+	return history
+}
+
+// maxEarlier is the number of earlier appearances that a version remembers.
+const maxEarlier = 32
+
+// withEarlier returns a version that remembers its time of creation. A source can return to an old
+// version, which then gets a new time, but is still the last one of its day, month or year.
+func withEarlier(v pinset.Pin) pinset.Pin {
+	times := append(strings.Fields(v.Metadata[earlierKey]), formatUnix(v.Created))
+	if len(times) > maxEarlier {
+		times = slices.Delete(times, maxEarlier/2, len(times)-maxEarlier/2)
+	}
+	return withMeta(v, earlierKey, strings.Join(times, " "))
+}
+
+func formatUnix(t time.Time) string { return strconv.FormatInt(t.Unix(), 10) }
+
+// parseUnix returns the zero time if the text is not a number.
+func parseUnix(text string) time.Time {
+	seconds, err := strconv.ParseInt(text, 10, 40)
+	if err != nil {
+		return time.Time{}
+	}
+	return time.Unix(seconds, 0).UTC()
+}
+
+// endOf returns when a version that the retention does not keep may go, or zero.
+func endOf(v pinset.Pin) time.Time { return parseUnix(v.Metadata[endsKey]) }
+
+// expiryRules contains the inputs of planExpiry besides the versions.
+type expiryRules struct {
+	retention
+	hold    time.Duration
+	now     time.Time
+	current func(pinset.Pin) bool // reports whether the source has this version now
+	copies  func(version int) copies
+}
+
+// planExpiry returns a copy of the versions with the right ends, and whether one of them waits for
+// the copies of others.
+//
+// A version that is no longer kept first gets only a note of its end. Every member would act on an
+// expiry time, also while the source is stopped or its computer is off. So the pin gets one only in
+// a pass after that end.
+func planExpiry(versions []pinset.Pin, r expiryRules) (next []pinset.Pin, waits bool) {
+	next = slices.Clone(versions)
+	kept := r.keeps(versions)
+	for i, v := range versions {
+		end := endOf(v)
+		switch {
+		case kept[i] || isHeld(v) || r.current(v):
+			next[i] = withMeta(v, endsKey, "")
+			next[i].ExpireAt = time.Time{}
+		case !v.ExpireAt.IsZero() || r.now.Before(end):
+		case !r.isReplaced(versions, kept, i):
+			waits = true
+		case end.IsZero():
+			next[i] = withMeta(v, endsKey, formatUnix(r.now.Add(r.hold)))
+		default:
+			next[i].ExpireAt = r.now.Add(min(r.hold, time.Minute) + time.Second) // pins store whole seconds, and must not have expired when they are stored
+		}
+	}
+	return next, waits
+}
+
+// isReplaced reports whether a version can go even if only those count that have reached their
+// holders.
+func (r expiryRules) isReplaced(versions []pinset.Pin, kept []bool, candidate int) bool {
+	if awaitsComparison(versions[candidate]) && r.copies(candidate).exist {
+		return false // it may be the last good one
+	}
+	var stored []pinset.Pin
+	position := 0
+	for i, v := range versions {
+		stays := kept[i] || endOf(v).IsZero()
+		if i == candidate {
+			position = len(stored)
+		}
+		if i == candidate || stays && r.copies(i).reached {
+			stored = append(stored, v)
+		}
+	}
+	return !r.keeps(stored)[position]
+}

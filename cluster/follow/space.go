@@ -1,0 +1,93 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// No version goes because space is short. The watcher only says what the old ones take.
+
+// oldVersions describes all versions of a source but the newest.
+type oldVersions struct {
+	count       int
+	first, last time.Time
+	bytes       uint64 // size of the files that the respective next version lacks
+}
+
+// noteSpace measures the old versions if space is short. passErr is the result of the last pass.
+func (s source) noteSpace(ctx context.Context, passErr error) {
+	var old oldVersions
+	versions, err := s.pins(ctx)
+	if err == nil && len(versions) > 1 && s.lacksSpace(versions[len(versions)-1], passErr) {
+		old = s.measureOld(ctx, versions)
+	}
+	s.observe(s.watcher, func(o *observation) { o.old = old })
+}
+
+// lacksSpace reports whether the pass has found no room, or a holder of a version is nearly full.
+func (s source) lacksSpace(newest pinset.Pin, passErr error) bool {
+	isRefused := passErr != nil && pinset.KindOf(passErr) == pinset.KindRefused
+	if isRefused || errors.Is(passErr, pinset.ErrDiskFull) {
+		return true
+	}
+	holders := s.cfg.Pins.Allocate(newest)
+	return slices.ContainsFunc(s.cfg.Pins.Disks(), func(p pinset.Peer) bool {
+		return slices.Contains(holders, p.ID) && p.Used > p.Lent-p.Lent/10
+	})
+}
+
+func (s source) measureOld(ctx context.Context, versions []pinset.Pin) oldVersions {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute) // the next pass goes on from there
+	defer cancel()
+	n := len(versions) - 1
+	old := oldVersions{count: n, first: versions[0].Created, last: versions[n-1].Created}
+	measured := map[[2]cid.Cid]uint64{}
+	for i, v := range versions[:n] {
+		pair := [2]cid.Cid{v.CID, versions[i+1].CID}
+		bytes, known := s.measured[pair]
+		if !known {
+			var err error
+			if bytes, err = s.ownBytes(ctx, pair[0], pair[1]); err != nil {
+				old.bytes += v.Size
+				continue
+			}
+		}
+		measured[pair] = bytes
+		old.bytes += bytes
+	}
+	s.measured = measured
+	return old
+}
+
+// ownBytes returns the size of the files that a version has, and the next one lacks.
+func (s source) ownBytes(ctx context.Context, old, next cid.Cid) (uint64, error) {
+	d, err := s.differenceOf(ctx, old, next)
+	if err != nil {
+		return 0, err
+	}
+	if err := d.findMoved(ctx); err != nil {
+		return 0, err
+	}
+	l, err := d.total(ctx)
+	return l.bytes, err
+}
+
+func (old oldVersions) finding(name string) health.Finding {
+	const day = "2 Jan 2006"
+	return health.Finding{
+		Code: "old-versions", Severity: health.Warning,
+		Title: fmt.Sprintf("space is short, and old versions of %q take up to %s", name, pinset.FormatSize(old.bytes)),
+		Detail: fmt.Sprintf("it has %s, from %s to %s. pinfold removes none of them to make room",
+			counted(old.count, "old version"), old.first.Local().Format(day), old.last.Local().Format(day)),
+		Advice: fmt.Sprintf("lend more: pinfold give SIZE. Or list the versions: pinfold pin versions %q\n"+
+			"To remove the oldest: pinfold pin rm %[1]q --version 1. An admin then frees the space: pinfold trash empty", name),
+	}
+}
