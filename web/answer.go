@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -46,6 +47,22 @@ func (s *Server) answer(r *http.Request, o *overview.Overview, now time.Time, di
 		}
 	}
 	return answerTo(o, now, diskIsFull), nil
+}
+
+// withSources replaces a reassuring answer if a source of this computer is not saved, or has lost
+// much at once.
+func (a answer) withSources(findings []health.Finding) answer {
+	short := map[string]string{"source-inactive": "Not saved", "source-stopped": "Not saved", "source-failed": "Not saved", "source-held": "Files are gone"}
+	i := slices.IndexFunc(findings, func(f health.Finding) bool { return short[f.Code] != "" && f.Peer == "" })
+	isReassuring := a.State == overview.SafetySafe || a.State == overview.SafetyBusy
+	if i < 0 || !isReassuring {
+		return a
+	}
+	f := findings[i]
+	return answer{
+		State: overview.SafetyShort, Icon: "triangle-alert", Title: strings.TrimSuffix(sentence(f.Title), "."), Short: short[f.Code],
+		Text: sentence(f.Detail), Actions: []action{{"Show sources", "/web/sources"}},
+	}
 }
 
 // allRemoved is the answer after the last item was removed. It warns while that can be undone.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -67,6 +68,20 @@ func TestHeadlineCountsAsTheListDoes(t *testing.T) {
 		v.countAsListed(&overview.ItemPage{All: c.listed[safe] + c.listed[short], Counts: c.listed})
 		if v.Answer.Title != want {
 			t.Errorf("got %q, want %q", v.Answer.Title, want)
+		}
+	}
+}
+
+func TestStoppedBackupIsNotGreen(t *testing.T) {
+	safe := answerTo(&overview.Overview{State: overview.SafetySafe, Items: 1, Fewest: 2, FewestOnline: 2}, time.Now(), false)
+	for _, code := range []string{"source-stopped", "source-inactive", "source-failed", "source-held"} {
+		f := health.Finding{Code: code, Title: `source "Photos" is no longer saved`}
+		if a := safe.withSources([]health.Finding{f}); a.State == overview.SafetySafe || a.Title != `Source "Photos" is no longer saved` {
+			t.Errorf("%s: %+v", code, a)
+		}
+		f.Peer = "bob"
+		if a := safe.withSources([]health.Finding{f}); a.State != overview.SafetySafe {
+			t.Errorf("%s at another member: %+v", code, a)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -71,10 +72,15 @@ func (s *Server) state(w http.ResponseWriter, r *http.Request) {
 		if err == nil {
 			a, err = s.answer(r, &o, time.Now(), false)
 		}
+		var findings []health.Finding
+		if err == nil {
+			_, findings, err = s.API.Health(r.Context())
+		}
 		if err != nil {
 			http.Error(w, err.Error(), pinset.KindOf(err).Info().HTTP)
 			return
 		}
+		a = a.withSources(findings)
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
 		_ = json.NewEncoder(w).Encode(map[string]string{"title": a.Title, "state": string(a.State)})

@@ -195,6 +195,7 @@ func (s *Server) load(r *http.Request, v *view) error {
 	if v.Answer, err = s.answer(r, &v.Overview, v.Now, v.DiskIsFull()); err != nil {
 		return err
 	}
+	v.Answer = v.Answer.withSources(v.Findings)
 	if v.Overview.Items == 0 && v.unlistedData() != nil {
 		v.Answer = onlyUnlisted
 	}
