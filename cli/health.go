@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -124,7 +125,8 @@ func printFindings(c *cli.Context, findings []health.Finding) {
 func printHealthErrors(c *cli.Context, running *client.Client) {
 	_, findings, _ := running.Health(c.Context) // after an error, the command shows what it can
 	for _, f := range findings {
-		if f.Severity == health.Error || f.Code == history.MassRemovalCode { // the pins that are left can look well
+		looksWell := f.Code == history.MassRemovalCode || follow.IsAlarm(f) // the pins that are left can have all their copies
+		if f.Severity == health.Error || looksWell {
 			fmt.Fprintln(c.App.Writer, wrap(string(f.Severity)+": "+f.Title+" (see `pinfold health`)", 2))
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
@@ -336,6 +337,9 @@ func (d *Daemon) safety(ctx context.Context) string {
 	o, err := d.overview.Overview(ctx)
 	if err != nil {
 		return string(overview.SafetyUnknown)
+	}
+	if o.State == overview.SafetySafe && slices.ContainsFunc(d.sources.Health(), follow.IsAlarm) {
+		return string(overview.SafetyShort)
 	}
 	return string(o.State)
 }

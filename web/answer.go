@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -52,16 +53,18 @@ func (s *Server) answer(r *http.Request, o *overview.Overview, now time.Time, di
 // withSources replaces a reassuring answer if a source of this computer is not saved, or has lost
 // much at once.
 func (a answer) withSources(findings []health.Finding) answer {
-	short := map[string]string{"source-inactive": "Not saved", "source-stopped": "Not saved", "source-failed": "Not saved", "source-held": "Files are gone"}
-	i := slices.IndexFunc(findings, func(f health.Finding) bool { return short[f.Code] != "" && f.Peer == "" })
+	i := slices.IndexFunc(findings, follow.IsAlarm)
 	isReassuring := a.State == overview.SafetySafe || a.State == overview.SafetyBusy
 	if i < 0 || !isReassuring {
 		return a
 	}
-	f := findings[i]
+	f, next := findings[i], action{"Show sources", "/web/sources"}
+	if f.Code == "source-"+string(follow.StateStopped) { // the list of sources may lack it
+		next = action{"Show what to do", "/web/computer"}
+	}
 	return answer{
-		State: overview.SafetyShort, Icon: "triangle-alert", Title: strings.TrimSuffix(sentence(f.Title), "."), Short: short[f.Code],
-		Text: sentence(f.Detail), Actions: []action{{"Show sources", "/web/sources"}},
+		State: overview.SafetyShort, Icon: "triangle-alert", Title: strings.TrimSuffix(sentence(f.Title), "."), Short: "Check a source",
+		Text: sentence(f.Detail), Actions: []action{next},
 	}
 }
 

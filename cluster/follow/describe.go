@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
@@ -122,7 +125,7 @@ func (s source) reviveAdvice() string {
 		return fmt.Sprintf("pinfold follow rm %q", s.name)
 	}
 	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node", KindList: "list:/ipns/NAME"}[s.def.kind()], "SOURCE")
-	advice := fmt.Sprintf("run `pinfold follow add %s --name %q` on the computer that has the source", what, s.name)
+	advice := fmt.Sprintf("run `pinfold follow add %s --name %q%s` on the computer that has the source", what, s.name, s.def.keepOptions())
 	if s.def.kind() == KindNode {
 		advice += " (for another Kubo than the peer's own, write node:ADDRESS)"
 	}
@@ -132,7 +135,7 @@ func (s source) reviveAdvice() string {
 // problems returns what is wrong with a source, the most urgent problem first.
 func (s source) problems(ctx context.Context) (out []problem) {
 	add := func(state SourceState, severity health.Severity, title, detail, advice string, since time.Time) {
-		f := health.Finding{Code: "source-" + string(state), Severity: severity,
+		f := health.Finding{Code: codePrefix + string(state), Severity: severity,
 			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Advice: advice, Since: since}
 		if s.isOthers() {
 			f.Peer = s.def.Peer
@@ -149,6 +152,9 @@ func (s source) problems(ctx context.Context) (out []problem) {
 	} else if seen.err != nil && s.isWatchedHere() {
 		advice := cmp.Or(pinset.HintOf(seen.err), fmt.Sprintf("to try again now: pinfold follow sync %q", s.name))
 		add(StateFailed, health.Error, "cannot be followed, and its pins stay as they are", seen.err.Error(), advice, seen.failing)
+	} else if s.wasRemoved(ctx, seen.savedAs) {
+		add(StateOverdue, health.Warning, "is not saved now", "somebody has removed its newest version. The next look at the source saves it again",
+			fmt.Sprintf("to save it now: pinfold follow sync %q\nTo stop following it: pinfold follow rm %[1]q", s.name), time.Time{})
 	}
 	for _, k := range seen.held {
 		p, err := s.cfg.State.Pin(ctx, k, s.owner())
@@ -156,7 +162,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 			continue
 		}
 		detail := fmt.Sprintf("%s; the version of %s stays until you accept that", p.Metadata[heldKey], p.Created.Local().Format("2 Jan 15:04"))
-		advice := fmt.Sprintf("to get the files back: pinfold get %s. If the change was intended, run on %s: pinfold follow sync --force %q", p.CID, s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), s.name)
+		advice := fmt.Sprintf("to get the files back: pinfold get %s\nIf the change was intended, run on %s: pinfold follow sync --force %q", p.CID, s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), s.name)
 		if !s.def.hasVersions() {
 			detail = p.Metadata[heldKey] + "; the cluster keeps them"
 			advice = fmt.Sprintf("if that was intended, run on %s: pinfold follow sync --force %q", s.members.NameOf(s.def.Peer), s.name)
@@ -166,6 +172,27 @@ func (s source) problems(ctx context.Context) (out []problem) {
 	}
 	return out
 }
+
+// wasRemoved reports whether a version that this peer has saved is no longer pinned.
+func (s source) wasRemoved(ctx context.Context, version cid.Cid) bool {
+	if !version.Defined() || !s.isWatchedHere() {
+		return false
+	}
+	_, err := s.cfg.State.Pin(ctx, version, s.owner())
+	return err != nil && pinset.KindOf(err) == pinset.KindNotFound
+}
+
+// IsAlarm reports whether a finding says that a source is not saved or has lost much, and the
+// source is not that of another member. The archive must not be called safe then.
+func IsAlarm(f health.Finding) bool {
+	state, isOfSource := strings.CutPrefix(f.Code, codePrefix)
+	return isOfSource && f.Peer == "" && slices.Contains(problemStates, SourceState(state))
+}
+
+// codePrefix and a state form the code of a finding.
+const codePrefix = "source-"
+
+var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateHeld}
 
 // defined returns the sources that Run knows, sorted by name.
 func (f *Follower) defined() (out []source) {
@@ -201,7 +228,7 @@ func (f *Follower) Metrics() []metrics.Metric {
 				for _, s := range f.defined() {
 					count[append(s.problems(context.Background()), problem{state: "none"})[0].state]++
 				}
-				for _, state := range []SourceState{"none", StateInactive, StateStopped, StateFailed, StateHeld} {
+				for _, state := range append([]SourceState{"none"}, problemStates...) {
 					add(count[state], string(state))
 				}
 			}},

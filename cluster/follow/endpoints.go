@@ -108,7 +108,7 @@ const (
 	StateFailed   SourceState = "failed"   // the last pass on this peer has failed
 	StateInactive SourceState = "inactive" // no member watches the source
 	StateStopped  SourceState = "stopped"  // an admin has stopped the source of another member
-	StateOverdue  SourceState = "overdue"  // the member that watches the source has not saved it for days
+	StateOverdue  SourceState = "overdue"  // the member that watches the source has not saved it for days, or its newest version was removed
 )
 
 // service contains the methods of Follower that the endpoints use.

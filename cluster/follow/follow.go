@@ -123,6 +123,7 @@ type observation struct {
 	pins    int
 	held    []cid.Cid
 	saved   time.Time   // when a pass has last succeeded
+	savedAs cid.Cid     // the newest version after that pass
 	old     oldVersions // zero unless space is short
 }
 

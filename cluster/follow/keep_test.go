@@ -68,6 +68,29 @@ func TestRetention(t *testing.T) {
 	}
 }
 
+func TestAdviceRepeatsTheSchedule(t *testing.T) {
+	s := source{name: "Photos", def: Definition{Source: KindFolder, Keep: 5, Schedule: Schedule{Daily: 30, Yearly: Unlimited, Within: 36 * 3600}}}
+	if got := s.reviveAdvice(); !strings.Contains(got, `"Photos" --keep-last 5 --keep-daily 30 --keep-yearly unlimited --keep-within 1d12h`) {
+		t.Error(got)
+	}
+}
+
+func TestRestoredVersionGetsItsTimeAgain(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	rules := expiryRules{
+		retention: retention{last: 1, zone: time.UTC}, hold: time.Hour, now: now,
+		current: func(pinset.Pin) bool { return false }, copies: func(int) copies { return copies{reached: true} },
+	}
+	versions, _ := planExpiry([]pinset.Pin{withMeta(pinset.Pin{}, endsKey, formatUnix(now)), {Created: now}}, rules)
+	if versions[0].ExpireAt.IsZero() {
+		t.Fatal("the version does not expire at its end")
+	}
+	versions[0].ExpireAt = time.Time{}
+	if versions, _ = planExpiry(versions, rules); !versions[0].ExpireAt.IsZero() || !endOf(versions[0]).Equal(now.Add(time.Hour)) {
+		t.Errorf("after it was restored: %+v", versions[0])
+	}
+}
+
 func TestVersionThatReturnsKeepsItsYear(t *testing.T) {
 	at := func(year, month int) time.Time { return time.Date(year, time.Month(month), 1, 0, 0, 0, 0, time.UTC) }
 	versions := []pinset.Pin{{CID: clustertest.CID(0), Created: at(2023, 1)}, {CID: clustertest.CID(1), Created: at(2023, 12)}, {CID: clustertest.CID(2), Created: at(2024, 1)}}
@@ -245,6 +268,11 @@ func TestWhoCanStopAFolder(t *testing.T) {
 	expect("it was added again", "")
 
 	pins := clustertest.Value(owner.source("Photos", Definition{}).pins(t.Context()))
+	clustertest.Value(r.Peers[2].State.Commit(t.Context(), pinset.Op{Key: pins[0].Key()}))
+	expect("a writer has removed its version", "source-overdue")
+	owner.sync("Photos")
+	expect("it was saved again", "")
+
 	clustertest.Must(t, 0, owner.RemoveSource(owner.ctx, RemoveQuery{Name: "Photos", Unpin: true}))
 	expect("the owner has removed it", "")
 	clustertest.Value(r.Peers[0].Repin(t.Context(), pins))

@@ -81,12 +81,12 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 		case exists:
 			why = "a source of another member has taken its name"
 		}
-		s := source{name: name, def: Definition{Source: at.Kind}}
+		s := source{name: name, def: at.definition(f.members.ID())}
 		advice := s.reviveAdvice()
 		if exists {
 			advice = fmt.Sprintf("add it again under another name: pinfold follow add. Then forget this one: pinfold follow rm %q", name)
 		}
-		out = append(out, health.Finding{Code: "source-" + string(StateStopped), Severity: health.Warning,
+		out = append(out, health.Finding{Code: codePrefix + string(StateStopped), Severity: health.Warning,
 			Title: fmt.Sprintf("source %q is no longer saved", name), Detail: why, Advice: advice})
 	}
 	return out
@@ -129,7 +129,7 @@ func (s source) rememberUnpinned(newest cid.Cid) error {
 	if s.at.Kind == "" || !s.def.hasVersions() {
 		return nil
 	}
-	return s.local.set(s.name, location{Kind: s.at.Kind, Unpinned: newest})
+	return s.local.set(s.name, location{Kind: s.at.Kind, Keep: s.at.Keep, Schedule: s.at.Schedule, Unpinned: newest})
 }
 
 // ownName returns the name that a source of this member gets if another member has the plain one.
@@ -213,7 +213,7 @@ func (s source) publishedSave(ctx context.Context) time.Time {
 // noteSaved tells the members of a good pass, unless they know of a recent one.
 func (s source) noteSaved(ctx context.Context, newest pinset.Pin) {
 	now := s.members.Now()
-	s.observe(s.watcher, func(o *observation) { o.saved = now })
+	s.observe(s.watcher, func(o *observation) { o.saved, o.savedAs = now, newest.CID })
 	if now.Sub(newest.Created) < savedInterval || now.Sub(s.publishedSave(ctx)) < savedInterval {
 		return
 	}

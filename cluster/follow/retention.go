@@ -72,6 +72,9 @@ func (d Definition) retention() retention {
 // String returns a text such as "the last 3 versions, one a day for 7 days, one for every year".
 func (r retention) String() string {
 	rules := []string{"the last " + counted(r.last, "version")}
+	if r.last == 1 {
+		rules[0] = "the last version"
+	}
 	if r.Within > 0 {
 		rules = append(rules, "all within "+pinset.FormatDuration(time.Duration(r.Within)*time.Second))
 	}
@@ -83,6 +86,27 @@ func (r retention) String() string {
 		}
 	}
 	return strings.Replace(strings.Join(rules, ", "), "a hour", "an hour", 1)
+}
+
+// keepOptions returns the options of `pinfold follow add` that choose the same versions, each after
+// a space.
+func (d Definition) keepOptions() (text string) {
+	if d.Keep > 0 {
+		text = fmt.Sprintf(" --keep-last %d", d.Keep)
+	}
+	for _, p := range d.Schedule.periods() {
+		option := " --keep-" + strings.Replace(p.unit, "day", "dai", 1) + "ly "
+		if p.count < 0 {
+			text += option + "unlimited"
+		} else if p.count > 0 {
+			text += option + fmt.Sprint(p.count)
+		}
+	}
+	if d.Schedule.Within > 0 {
+		hours := (uint64(d.Schedule.Within) + 3599) / 3600
+		text += fmt.Sprintf(" --keep-within %dd%dh", hours/24, hours%24)
+	}
+	return text
 }
 
 func counted(n int, noun string) string {
@@ -193,6 +217,8 @@ func planExpiry(versions []pinset.Pin, r expiryRules) (next []pinset.Pin, waits 
 		case end.IsZero():
 			next[i] = withMeta(v, endsKey, formatUnix(r.now.Add(r.hold)))
 		default:
+			// If somebody restores the version, its time begins again.
+			next[i] = withMeta(v, endsKey, "")
 			next[i].ExpireAt = r.now.Add(min(r.hold, time.Minute) + time.Second) // pins store whole seconds, and must not have expired when they are stored
 		}
 	}
@@ -208,7 +234,7 @@ func (r expiryRules) isReplaced(versions []pinset.Pin, kept []bool, candidate in
 	var stored []pinset.Pin
 	position := 0
 	for i, v := range versions {
-		stays := kept[i] || endOf(v).IsZero()
+		stays := kept[i] || endOf(v).IsZero() && v.ExpireAt.IsZero()
 		if i == candidate {
 			position = len(stored)
 		}

@@ -55,7 +55,7 @@ func (s source) abandoned() string {
 	case !s.members.IsMember(s.def.Peer):
 		return "the peer that watched it is not a member"
 	case s.def.StoppedBy != "":
-		return s.members.NameOf(s.def.StoppedBy) + " has stopped it"
+		return "it was stopped by " + s.members.NameOf(s.def.StoppedBy)
 	case s.def.Peer == s.members.ID() && s.at.Kind != kind:
 		return "it was not added on this computer"
 	case !s.members.Authority().CanWrite(s.def.Peer):
