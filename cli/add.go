@@ -8,12 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
+	"strings"
 
-	"github.com/ipfs/boxo/files"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,11 +23,11 @@ func addCommand() *cli.Command {
 		Description: "The files are stored on this machine when the command returns. Other members\n" +
 			"then make copies. The CIDs are the same as with `ipfs add`. With -, reads\n" +
 			"standard input.\n\nData that is too large for one member goes to the members in parts. The command\n" +
-			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n\nExample: pinfold add -r holiday/",
-		Flags: slices.Concat(pinFlags(), importFlags(), []cli.Flag{
+			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n\n" +
+			"What cannot be read is skipped and named, and the exit code is then not 0. A\nfile .pinfoldignore in a directory works like .gitignore.\n\nExample: pinfold add -r holiday/",
+		Flags: slices.Concat(pinFlags(), importFlags(), readFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},
 			&cli.BoolFlag{Name: "new-version", Usage: "make a new version without asking, even if another member or folder has used the name"},
-			&cli.BoolFlag{Name: "dereference-symlinks", Usage: "also follow symbolic links inside directories"},
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			&cli.BoolFlag{Name: "quieter", Aliases: []string{"Q"}, Usage: "print only the last CID"},
 			&cli.BoolFlag{Name: "no-progress", Usage: "do not show a progress bar"},
@@ -43,19 +43,39 @@ func importFlags() []cli.Flag {
 		&cli.IntFlag{Name: "cid-version", Usage: "CID `VERSION`, 0 or 1"},
 		&cli.BoolFlag{Name: "raw-leaves", Usage: "use raw blocks for file data (default with CID version 1)"},
 		&cli.StringFlag{Name: "chunker", Usage: "split files with `CHUNKER`, as in size-1048576, rabin or buzhash", DefaultText: "size-262144"},
-		&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "include files whose name begins with a dot"},
 		&cli.BoolFlag{Name: "preserve-mtime", Usage: "store when files and directories were last changed; this changes the CIDs"},
 		&cli.BoolFlag{Name: "preserve-mode", Usage: "store the permissions of files and directories; this changes the CIDs"},
 		&cli.BoolFlag{Name: "only-hash", Aliases: []string{"n"}, Usage: "print the CIDs without adding anything"},
 	}
 }
 
+// readFlags choose the entries of a folder, for `add` and `follow add`.
+func readFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "include files whose name begins with a dot"},
+		&cli.BoolFlag{Name: "dereference-symlinks", Usage: "also follow symbolic links inside directories"},
+		&cli.GenericFlag{Name: "ignore", Value: &patterns{}, Usage: "leave out what matches `PATTERN`, as in .gitignore; can be repeated"},
+	}
+}
+
+// patterns is the value of a flag that can be repeated. Unlike a StringSliceFlag, it keeps commas
+// and spaces.
+type patterns []string
+
+func (p *patterns) String() string { return strings.Join(*p, " ") }
+
+func (p *patterns) Set(text string) error {
+	*p = append(*p, text)
+	return nil
+}
+
+func ignorePatterns(c *cli.Context) []string { return *c.Generic("ignore").(*patterns) }
+
 func add(c *cli.Context) error {
-	entries, summary, err := readTree(c)
+	ins, err := scanInputs(c)
 	if err != nil {
 		return err
 	}
-	defer files.NewSliceDirectory(entries).Close()
 	running, err := connect(c)
 	if err != nil {
 		return err
@@ -68,19 +88,17 @@ func add(c *cli.Context) error {
 	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
 		options.Set("progress", "true")
 	}
-	uploads, err := planUploads(c, running, entries, summary.sizes, options)
+	uploads, err := planUploads(c, running, ins, options)
 	if err != nil {
 		return err
 	}
-	began := time.Now()
 	var archives addedArchives
-	if err := printAdded(c, api.Filter(uploadAll(c, running, uploads), archives.note), summary.total(), options); err != nil {
+	if err := printAdded(c, api.Filter(uploadAll(c, running, uploads), archives.note), ins.total(), options); err != nil {
 		return err
 	}
-	summary.findChanged(c.Args().Slice(), began)
-	summary.print(c)
+	err = ins.printSummary(c)
 	archives.print(c, running)
-	return nil
+	return err
 }
 
 func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, options url.Values) error {
@@ -89,6 +107,7 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 	read := map[string]uint64{} // how many bytes of each file the daemon has read so far, by file name
 	var last api.Added
 	var parts *handoverProgress
+	onlyRoots := onTerminal(c.App.Writer) && !c.Bool("verbose") && !c.Bool("only-hash")
 	_, err := forEach(added, func(a api.Added) error {
 		if a.Handover != nil {
 			if parts == nil {
@@ -107,6 +126,7 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 			return nil
 		}
 		last = a
+		delete(read, a.Name)
 		switch {
 		case c.Bool("quieter"):
 			return nil
@@ -115,6 +135,8 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 		case c.Bool("quiet"):
 			_, err := fmt.Fprintln(c.App.Writer, *a.CID)
 			return err
+		case onlyRoots && strings.Contains(a.Name, "/"):
+			return nil
 		}
 		_ = bar.Clear()
 		_, err := fmt.Fprintf(c.App.Writer, "added %s %s\n", *a.CID, a.Name)
@@ -126,45 +148,61 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 	return err
 }
 
-// readTree returns the files and directories that the user wants to add, and their summary.
-// It follows symbolic links that the user has named.
-func readTree(c *cli.Context) ([]files.DirEntry, *addSummary, error) {
-	var entries []files.DirEntry
-	filter, err := files.NewFilter("", nil, c.Bool("hidden"))
-	if err != nil {
-		return nil, nil, err
+// input is an argument of `pinfold add`.
+type input struct {
+	path string       // absolute, or "-"
+	name string       // "" for standard input
+	tree *folder.Tree // nil for standard input
+}
+
+func (in input) isStdin() bool { return in.tree == nil }
+
+type inputs []input
+
+// scanInputs lists the files and directories that the user wants to add. It follows symbolic links
+// that the user has named.
+func scanInputs(c *cli.Context) (ins inputs, err error) {
+	opts := folder.Options{Hidden: c.Bool("hidden"), Dereference: c.Bool("dereference-symlinks"), Ignore: ignorePatterns(c)}
+	if dir, err := givenDirectory(c); err == nil {
+		opts.DataDir = string(dir.Home())
 	}
-	summary := &addSummary{filter: filter, followLinks: c.Bool("dereference-symlinks")}
+	names := map[string]bool{}
 	for _, arg := range c.Args().Slice() {
-		summary.sizes, summary.large = append(summary.sizes, 0), map[fileSample]bool{}
-		if arg == "-" {
-			entries = append(entries, files.FileEntry("", files.NewReaderFile(c.App.Reader)))
-			summary.stdin = true
-			continue
+		in := input{path: arg}
+		if arg != "-" {
+			if in, err = scanInput(c, arg, opts); err != nil {
+				return nil, err
+			}
 		}
-		st, err := os.Stat(arg)
-		if err != nil {
-			return nil, nil, pinset.Wrap(pinset.KindNotFound, err, "add %s", arg)
+		if in.name != "" && names[in.name] {
+			return nil, pinset.Invalid("two files have the name %q", in.name).WithHint("add them with separate commands")
 		}
-		if st.IsDir() && !c.Bool("recursive") {
-			return nil, nil, pinset.Invalid("%s is a directory", arg).WithHint("pinfold add -r %s", arg)
-		}
-		node, err := files.NewSerialFileWithOptions(arg, st, files.SerialFileOptions{Filter: filter, DereferenceSymlinks: summary.followLinks})
-		if err != nil {
-			return nil, nil, pinset.Wrap(pinset.KindInvalid, err, "add %s", arg)
-		}
-		name, err := filepath.Abs(arg)
-		if err != nil {
-			return nil, nil, err
-		}
-		name = filepath.Base(name)
-		if slices.ContainsFunc(entries, func(e files.DirEntry) bool { return e.Name() == name }) {
-			return nil, nil, pinset.Invalid("two files have the name %q", name).WithHint("add them with separate commands")
-		}
-		if err := summary.count(arg, st, nil); err != nil {
-			return nil, nil, pinset.Wrap(pinset.KindInvalid, err, "add %s", arg)
-		}
-		entries = append(entries, files.FileEntry(name, node))
+		names[in.name] = true
+		ins = append(ins, in)
 	}
-	return entries, summary, nil
+	if len(ins) > 0 && len(ins.readable()) == 0 {
+		return nil, pinset.Wrap(pinset.KindInvalid, ins[0].tree.Err(), "add %s", c.Args().First())
+	}
+	return ins, nil
+}
+
+func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err error) {
+	info, err := os.Stat(arg)
+	if err != nil {
+		return in, pinset.Wrap(pinset.KindNotFound, err, "add %s", arg)
+	}
+	if info.IsDir() && !c.Bool("recursive") {
+		return in, pinset.Invalid("%s is a directory", arg).WithHint("pinfold add -r %s", arg)
+	}
+	if in.path, err = filepath.Abs(arg); err != nil {
+		return in, err
+	}
+	in.name = filepath.Base(in.path)
+	in.tree, err = folder.Scan(c.Context, arg, opts)
+	return in, err
+}
+
+// readable leaves out the inputs of which nothing can be stored.
+func (ins inputs) readable() inputs {
+	return slices.DeleteFunc(slices.Clone(ins), func(in input) bool { return !in.isStdin() && in.tree.Err() != nil })
 }

@@ -42,21 +42,20 @@ func followCommand() *cli.Command {
 				&cli.StringFlag{Name: "keep-within", Usage: "keep all versions within this `TIME` before the newest, as in 1y6m (months) or 2d12h", DefaultText: "none"},
 				optionalDurationFlag("hold", "7 days", "keep older versions and removed pins for this `TIME`, as in 30d"),
 				optionalDurationFlag("every", "names 10 minutes, folders 1 hour, MFS 1 minute", "look at the source after this `TIME`, as in 30m or 1d"),
-				&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "include files whose name begins with a dot"},
 				&cli.StringFlag{Name: "auth", Usage: "`SECRET` for the API of a node, as in bearer:TOKEN", EnvVars: []string{"PINFOLD_NODE_AUTH"}},
 				&cli.BoolFlag{Name: "once", Usage: "look only now, and do not remember the source"},
 				force,
-			}, options...),
+			}, slices.Concat(folderFlags(), options)...),
 			Action: withPeer(followAdd),
 		}, {
 			Name: "ls", Usage: "list the sources",
 			Action: shows(follow.List, printSources),
 		}, {
 			Name: "sync", Usage: "look at a source now", ArgsUsage: "NAME",
-			Flags: []cli.Flag{force},
+			Flags: []cli.Flag{force, &cli.BoolFlag{Name: "reread", Usage: "read all files of a folder, also those that seem unchanged"}},
 			Action: withPeer(func(c *cli.Context, running *client.Client) error {
 				running.Notify = nil // reading a folder can take long
-				s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: c.Args().First(), Force: c.Bool("force")})
+				s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: c.Args().First(), Force: c.Bool("force"), Reread: c.Bool("reread")})
 				if err != nil {
 					return err
 				}
@@ -70,6 +69,29 @@ func followCommand() *cli.Command {
 			Action: withPeer(followRemove),
 		}},
 	}
+}
+
+// folderFlags are the options of `pinfold add` that also apply to a followed folder.
+func folderFlags() []cli.Flag {
+	flags := slices.DeleteFunc(importFlags(), func(f cli.Flag) bool {
+		return slices.Contains([]string{"wrap-with-directory", "only-hash", "preserve-mtime", "preserve-mode"}, f.Names()[0])
+	})
+	return slices.Concat(readFlags(), flags, []cli.Flag{
+		&cli.BoolFlag{Name: "preserve-mtime", Value: true, Usage: "store the dates in a folder, unless you add =false"},
+		&cli.BoolFlag{Name: "preserve-mode", Value: true, Usage: "store the permissions in a folder, unless you add =false"},
+	})
+}
+
+func folderOptions(c *cli.Context) follow.FolderOptions {
+	o := follow.FolderOptions{Hidden: c.Bool("hidden"), Dereference: c.Bool("dereference-symlinks"), Ignore: ignorePatterns(c),
+		NoMtime: !c.Bool("preserve-mtime"), NoMode: !c.Bool("preserve-mode"), Chunker: c.String("chunker")}
+	if c.IsSet("cid-version") {
+		o.CIDVersion = new(c.Int("cid-version"))
+	}
+	if c.IsSet("raw-leaves") {
+		o.RawLeaves = new(c.Bool("raw-leaves"))
+	}
+	return o
 }
 
 func followAdd(c *cli.Context, running *client.Client) error {
@@ -107,12 +129,16 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	if s.State == follow.StateHeld && !c.Bool("json") {
 		printProblem(c.App.ErrWriter, "warning", s.Detail)
 	}
-	return printResult(c, s, text)
+	printOmissions(c, s.Omitted)
+	if err := printResult(c, s, text); err != nil || !r.Once {
+		return err
+	}
+	return unreadableError(s.Omitted) // no later pass and no health check will tell
 }
 
 func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 	r = follow.SourceRequest{Source: c.Args().First(), Name: c.String("name"), Options: map[string]string{},
-		Hidden: c.Bool("hidden"), Once: c.Bool("once"), Force: c.Bool("force")}
+		Folder: folderOptions(c), Once: c.Bool("once"), Force: c.Bool("force")}
 	switch prefix, _, _ := strings.Cut(r.Source, ":"); {
 	case prefix == follow.KindNode:
 		r.Auth = c.String("auth")
@@ -233,6 +259,11 @@ func sourceNotes(s follow.Source) (notes []string) {
 	}
 	if s.Advice != "" {
 		notes = append(notes, "what to do: "+s.Advice)
+	}
+	for _, o := range s.Omitted {
+		if o.Text != s.Detail {
+			notes = append(notes, s.Name+": "+o.Text)
+		}
 	}
 	if !s.RecordEnds.IsZero() {
 		note := s.Name + ": its IPNS record is valid until " + s.RecordEnds.Local().Format("2 Jan 2006 15:04")

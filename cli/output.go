@@ -134,6 +134,9 @@ func newProgressBar(c *cli.Context, what string, total int64, visible bool) *pro
 }
 
 func onTerminal(stream any) bool {
+	if p, ok := stream.(plain); ok {
+		stream = p.W
+	}
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }

@@ -119,6 +119,9 @@ func (items namedItems) newest(name string, has func(pinset.Pin) bool) (p pinset
 type NewName struct {
 	Name string `json:"name"`
 	From string `json:"from"` // value of the parameter from of POST /add
+
+	// Own asks for the newest version of the item that the data will continue, instead of a conflict.
+	Own bool `json:"own,omitempty"`
 }
 
 // NameConflicts returns the newest pin of each name that only other members or other folders have
@@ -138,8 +141,12 @@ func (c *Cluster) NameConflicts(ctx context.Context, owner string, names []NewNa
 		if err != nil {
 			return nil, err
 		}
-		_, isOwn := items.newest(n.Name, func(p pinset.Pin) bool { return isFrom(&p, from) })
-		if other, taken := items.newest(n.Name, func(pinset.Pin) bool { return true }); taken && !isOwn {
+		own, isOwn := items.newest(n.Name, func(p pinset.Pin) bool { return isFrom(&p, from) })
+		other, taken := items.newest(n.Name, func(pinset.Pin) bool { return true })
+		switch {
+		case n.Own && isOwn:
+			conflicts = append(conflicts, own)
+		case !n.Own && !isOwn && taken:
 			conflicts = append(conflicts, other)
 		}
 	}
@@ -154,9 +161,9 @@ func HashPaths(kind string, paths ...string) string {
 // NameAt returns the NewName of the data at an absolute path.
 func NameAt(name, path string) NewName {
 	if name == filepath.Base(path) { // files from one folder can share a request
-		return NewName{name, HashPaths("folder", filepath.Dir(path))}
+		return NewName{Name: name, From: HashPaths("folder", filepath.Dir(path))}
 	}
-	return NewName{name, HashPaths("path", path)}
+	return NewName{Name: name, From: HashPaths("path", path)}
 }
 
 // AddedFrom returns the hash that stands for a path on this computer in pinset.FromMetadata. It also

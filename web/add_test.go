@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -81,6 +82,55 @@ func TestChooseFiles(t *testing.T) {
 	b.focus("document.getElementById('choose-folder')")
 	b.do(chromedp.SetUploadFiles("#choose-folder", []string{garden}))
 	b.sees("Garden in the snow 🌨 bilal-nas is fetching it")
+}
+
+func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
+	a := harbourStreet()
+	b := open(t, a, "/web/add", desktop)
+	dir := filepath.Join(t.TempDir(), "Work")
+	for path, text := range map[string]string{
+		".env": "", ".git/HEAD": "", ".pinfoldignore": "*.[[:digit:]]\n!keep.*\n/cache/\n", "a.1": "", "keep.1": "", "cache/a": "", "sub/cache/a": "",
+		"sub.txt": "", "ipfs/config": "", "ipfs/datastore_spec": "", "disk.img": "",
+	} {
+		path = filepath.Join(dir, path)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	uploaded := func(want string) {
+		t.Helper()
+		var got []string
+		a.change(func() {
+			for _, r := range a.requests {
+				if path, ok := strings.CutPrefix(r, "Work/"); ok {
+					got = append(got, strings.Fields(path)[0])
+				}
+			}
+			a.requests = nil
+		})
+		if strings.Join(got, " ") != want {
+			t.Errorf("uploaded %q, want %q", got, want)
+		}
+	}
+	b.drop(dir)
+	b.sees("Added, but not all of it. Left out 2 hidden items: “Work/.env”, “Work/.git”.")
+	b.sees("Left out 1 item with the data or keys of pinfold or IPFS: “Work/ipfs”. Ignored 3 items")
+	uploaded("disk.img keep.1 sub/cache/a sub.txt")
+	b.press("Dismiss")
+
+	if err := os.Truncate(filepath.Join(dir, "disk.img"), 16<<20); err != nil { // zeros need no room
+		t.Fatal(err)
+	}
+	a.change(func() { a.members[0].Used = a.members[0].Lent - 1000 })
+	b.await("document.querySelector('[data-room]').dataset.room <= 1000")
+	b.await("document.querySelector('[data-room]').dataset.shared = 0, document.getElementById('upload-options').open = document.getElementById('upload-hidden').checked = true")
+	b.enter("#upload-ignore", "sub*")
+	b.do(chromedp.SetUploadFiles("#choose-folder", []string{dir}))
+	b.press("Keep both")
+	b.sees("Ignored 4 items")
+	uploaded(".env .git/HEAD .pinfoldignore disk.img keep.1")
+	b.accessible()
+	b.picture("add-options")
 }
 
 func TestUploadFails(t *testing.T) {

@@ -74,7 +74,7 @@ func TestHeadlineCountsAsTheListDoes(t *testing.T) {
 
 func TestStoppedBackupIsNotGreen(t *testing.T) {
 	safe := answerTo(&overview.Overview{State: overview.SafetySafe, Items: 1, Fewest: 2, FewestOnline: 2}, time.Now(), false)
-	for _, code := range []string{"source-stopped", "source-inactive", "source-failed", "source-overdue", "source-held"} {
+	for _, code := range []string{"source-stopped", "source-inactive", "source-failed", "source-overdue", "source-held", "source-incomplete"} {
 		f := health.Finding{Code: code, Title: `source "Photos" is no longer saved`}
 		if a := safe.withSources([]health.Finding{f}); a.State == overview.SafetySafe || a.Title != `Source "Photos" is no longer saved` {
 			t.Errorf("%s: %+v", code, a)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/rules"
+	localfolder "github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -21,6 +22,16 @@ func (a *archive) addSourcesAndRules() {
 		{Name: "attic", Kind: "node", Source: "the IPFS node of attic", Peer: a.members[2].ID, State: follow.StateFollowed, Pins: 10000},
 	}
 	a.rules = []rules.Listed{{ID: "small", Rule: rules.Rule{Smaller: gb, Min: -1, Max: -1}, Pins: 1204, Bytes: 3 * gb}}
+}
+
+func TestSourceNamesWhatItLeavesOut(t *testing.T) {
+	a := harbourStreet()
+	const unread = `could not read 1 item: "Disk/lost+found" (permission denied)`
+	a.sources = []follow.Source{{Name: "Disk", Kind: follow.KindFolder, State: follow.StateIncomplete, Detail: unread, Omitted: []localfolder.Omission{
+		{Reason: localfolder.Unreadable, Text: unread}, {Reason: localfolder.Hidden, Text: `left out 1 hidden item: "Disk/.env"`, Advice: "add again with --hidden"}}}}
+	b := open(t, a, "/web/sources", desktop)
+	b.sees(`Could not read 1 item: "Disk/lost+found" (permission denied).`)
+	b.sees(`Left out 1 hidden item: "Disk/.env". Add again with --hidden`)
 }
 
 func TestSources(t *testing.T) {

@@ -4,9 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
 	"reflect"
 	"testing"
 	"time"
@@ -103,42 +100,6 @@ func TestOnlyASignedRecordOutdatesAnother(t *testing.T) {
 		versions := []pinset.Pin{{Metadata: map[string]string{nameKey: name.String(), recordKey: stored}}}
 		if got := isOutdated(ipfsclient.NameRecord{Name: name, Seq: 5}, versions); got != (signer == key) {
 			t.Errorf("signed by the owner: %v, outdated: %v", signer == key, got)
-		}
-	}
-}
-
-func TestLinkThatReplacesAFileIsNotFollowed(t *testing.T) {
-	for _, replaced := range []string{"", "sub/file", "sub"} {
-		folder, outside := t.TempDir(), t.TempDir()
-		write := func(file, text string) {
-			if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		write(filepath.Join(folder, "sub/file"), "public")
-		write(filepath.Join(outside, "sub/file"), "secret")
-		im := &folderImport{scan: clustertest.Value(scanFolder(t.Context(), location{Path: folder}, ""))}
-		if replaced == "" { // as an editor saves a file
-			write(filepath.Join(folder, "new"), "edited")
-			if err := os.Rename(filepath.Join(folder, "new"), filepath.Join(folder, "sub/file")); err != nil {
-				t.Fatal(err)
-			}
-		} else if err := os.RemoveAll(filepath.Join(folder, replaced)); err != nil {
-			t.Fatal(err)
-		} else if err := os.Symlink(filepath.Join(outside, replaced), filepath.Join(folder, replaced)); err != nil {
-			t.Skip(err)
-		}
-		var got []byte
-		node, err := im.open(im.entries[0].entries[0])
-		if err == nil {
-			got = clustertest.Value(io.ReadAll(node.(io.Reader)))
-			node.Close()
-		}
-		if (err == nil) != (replaced == "") {
-			t.Errorf("link at %q: read %q, %v", replaced, got, err)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 
 	"golang.org/x/sync/errgroup"
 
@@ -59,10 +60,13 @@ func (f *Follower) newSource(r SourceRequest) (source, error) {
 	if f.members.Authority().Policy().Isolated && (def.kind() == KindName || def.kind() == KindList || def.kind() == KindNode && at.Path != "") {
 		return source{}, pinset.Isolated("follow a name or another IPFS node")
 	}
+	if def.kind() != KindFolder && !reflect.ValueOf(r.Folder).IsZero() {
+		return source{}, pinset.Invalid("options such as --hidden, --ignore and --chunker work only for a folder")
+	}
 	if def.kind() != KindName {
 		def.Peer = f.members.ID()
 	}
-	at.Hidden, at.Auth = r.Hidden, r.Auth
+	at.FolderOptions, at.Auth = r.Folder, r.Auth
 	at.Keep, at.Hold, at.Every, at.Options = def.Keep, def.Hold, def.Every, def.Options
 	at.Schedule = def.Schedule
 	return source{f, f.watcherOf(name), name, def, at}, nil
@@ -139,6 +143,8 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 	}
 	defer unlock()
 	defer wait.Signal(s.wake)
+	s.reread = q.Reread
+	defer func() { s.reread = false }()
 	if err := s.pass(ctx, q.Force); err != nil {
 		return Source{}, fmt.Errorf("look at %q: %w", s.name, err)
 	}

@@ -90,6 +90,11 @@ func (d Definition) every() time.Duration {
 // options returns a pin without a CID that has the options of the definition.
 func (d Definition) options() (p pinset.Pin, err error) {
 	allowed := []string{"replication", "replication-min", "replication-max", "tags", "user-allocations", "origins", "priority"}
+	if d.kind() == KindFolder {
+		allowed = append(allowed, "split", "raid")
+	} else if d.Options["split"]+d.Options["raid"] != "" {
+		return p, pinset.Invalid("--split and --raid work only for a folder")
+	}
 	own := []string{pinset.SeqMetadata, pinset.FilesMetadata, pinset.FromMetadata, heldKey, checkedKey, lossKey, endsKey, earlierKey, nameKey, recordKey, manifestKey, archiveKey, totalKey}
 	q := url.Values{}
 	for name, value := range d.Options {

@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/metrics"
 	"github.com/pinfold/pinfold/pinset"
@@ -56,6 +57,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	if len(pins) > 0 && d.Peer != "" && s.def.hasVersions() {
 		d.Saved = s.lastSaved(ctx, pins[len(pins)-1])
 	}
+	d.Omitted = s.omitted()
 	if d.Kind == KindList {
 		s.describeList(&d, pins)
 	}
@@ -170,6 +172,29 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		add(StateHeld, health.Warning, "has lost much at once", detail, advice, time.Time{})
 		break
 	}
+	if faults := slices.DeleteFunc(s.omitted(), func(o folder.Omission) bool { return !o.IsFault() }); len(faults) > 0 {
+		add(StateIncomplete, health.Warning, "is not saved completely", faults[0].Text, faults[0].Advice, time.Time{})
+	}
+	return out
+}
+
+// omitted returns what the last good pass has left out, if this peer watches the source.
+func (s source) omitted() []folder.Omission {
+	if !s.isWatchedHere() {
+		return nil
+	}
+	return slices.Clone(s.observed().omitted)
+}
+
+// leftOut returns a note for each kind of entry that a folder's rules leave out, unless the user
+// has asked for that.
+func (s source) leftOut() (out []health.Finding) {
+	for _, o := range s.omitted() {
+		if !o.IsFault() && o.Reason != folder.Ignored {
+			out = append(out, health.Finding{Code: "source-omits-" + string(o.Reason), Severity: health.Info,
+				Title: fmt.Sprintf("source %q leaves something out", s.name), Detail: o.Text, Advice: o.Advice})
+		}
+	}
 	return out
 }
 
@@ -192,7 +217,7 @@ func IsAlarm(f health.Finding) bool {
 // codePrefix and a state form the code of a finding.
 const codePrefix = "source-"
 
-var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateHeld}
+var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateHeld, StateIncomplete}
 
 // defined returns the sources that Run knows, sorted by name.
 func (f *Follower) defined() (out []source) {
@@ -212,6 +237,7 @@ func (f *Follower) Health() (out []health.Finding) {
 		for _, p := range s.problems(context.Background()) {
 			out = append(out, p.Finding)
 		}
+		out = append(out, s.leftOut()...)
 		if old := s.observed().old; old.count > 0 && s.isWatchedHere() {
 			out = append(out, old.finding(s.name))
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -31,18 +32,21 @@ type SourceRequest struct {
 	Hold    uint32            `json:"hold_seconds,omitempty"`  // how long a pin stays after the source no longer needs it
 	Every   uint32            `json:"every_seconds,omitempty"` // time between two passes
 	Options map[string]string `json:"options,omitempty"`       // options of new pins, named like the query parameters of POST /pins
-	Hidden  bool              `json:"hidden,omitempty"`        // include a folder's files whose names begin with a dot
 	Auth    string            `json:"auth,omitempty"`          // secret for the API of a node
 	Once    bool              `json:"once,omitempty"`          // make one pass, and do not store the source
 	Force   bool              `json:"force,omitempty"`         // let the pins that a node has lost expire, however many they are
 
 	Schedule Schedule `json:"schedule,omitzero"` // further versions that do not expire; the default applies only without this and keep
+
+	Folder FolderOptions `json:"folder,omitzero"` // only for a folder
 }
 
 // SyncQuery contains the parameters of Sync.
 type SyncQuery struct {
 	Name  string `path:"name"`   // name of the source
 	Force bool   `query:"force"` // accept what the source has lost, or an IPNS record with a lower number
+
+	Reread bool `query:"reread"` // read all files of a folder, also those that seem unchanged
 }
 
 // RemoveQuery contains the parameters of Remove.
@@ -67,6 +71,8 @@ type Source struct {
 
 	Keeps string    `json:"keeps,omitempty"` // which versions stay, for people
 	Saved time.Time `json:"saved,omitzero"`  // when a folder was last found to equal its newest version; other members learn it up to 6 hours late
+
+	Omitted []folder.Omission `json:"omitted,omitempty"` // what the last good pass of a folder has left out or could not read; only on the peer that watches it
 
 	Share *Share `json:"share,omitempty"` // what this peer keeps of a list; nil for other sources, and before the list was read
 
@@ -109,6 +115,8 @@ const (
 	StateInactive SourceState = "inactive" // no member watches the source
 	StateStopped  SourceState = "stopped"  // an admin has stopped the source of another member
 	StateOverdue  SourceState = "overdue"  // the member that watches the source has not saved it for days, or its newest version was removed
+
+	StateIncomplete SourceState = "incomplete" // the last pass could not read some entries of a folder properly
 )
 
 // service contains the methods of Follower that the endpoints use.

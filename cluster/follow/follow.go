@@ -29,6 +29,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -36,7 +37,7 @@ import (
 // Config contains the parts of the program that a Follower uses.
 type Config struct {
 	Dir     string // directory for what is not replicated
-	DataDir string // the peer's data directory, which a followed folder must not contain
+	DataDir string // the peer's data directory, which is never stored
 
 	State State
 	Feed  members.Feed
@@ -109,6 +110,8 @@ type watcher struct {
 	rested   time.Time  // when its pins may be listed again
 	planned  listInputs // from what the last complete pass of a list has made its choice
 
+	reread bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
+
 	measured map[[2]cid.Cid]uint64 // results of ownBytes; also belongs to the holder of turn
 
 	seen observation // guarded by Follower.mu
@@ -125,6 +128,8 @@ type observation struct {
 	saved   time.Time   // when a pass has last succeeded
 	savedAs cid.Cid     // the newest version after that pass
 	old     oldVersions // zero unless space is short
+
+	omitted []folder.Omission // by the last good pass of a folder
 }
 
 func (f *Follower) watcherOf(name string) *watcher {

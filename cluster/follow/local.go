@@ -19,10 +19,11 @@ import (
 // location is the part of a source that is never replicated. Only the user of this computer can
 // set it. Otherwise any writer could make this peer read its disk, or call an HTTP API.
 type location struct {
-	Kind   string `json:"kind"`
-	Path   string `json:"path,omitempty"`   // path of a folder or in the MFS, name of a list, or address of a node's API; "" for the own node
-	Auth   string `json:"auth,omitempty"`   // secret for that API
-	Hidden bool   `json:"hidden,omitempty"` // whether a folder includes names that begin with a dot
+	Kind string `json:"kind"`
+	Path string `json:"path,omitempty"` // path of a folder or in the MFS, name of a list, or address of a node's API; "" for the own node
+	Auth string `json:"auth,omitempty"` // secret for that API
+
+	FolderOptions
 
 	// The user's options; see Definition. A writer who changes the replicated ones could otherwise
 	// make this peer read the source all the time, or let its versions expire.

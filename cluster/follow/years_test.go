@@ -34,7 +34,7 @@ type snapshot struct {
 }
 
 func describeEntry(mode fs.FileMode, modified time.Time, data []byte) string {
-	return fmt.Sprint(string(data))
+	return fmt.Sprint(mode.Perm(), modified.UnixNano(), string(data))
 }
 
 func entriesOnDisk(t *testing.T, dir string) map[string]string {

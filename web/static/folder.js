@@ -1,5 +1,5 @@
 // This file moves between the files of a folder with the arrow keys and by swiping, and uploads
-// files into the open folder. It uses the functions of app.js and upload.js.
+// files into the open folder. It uses the functions of app.js, choose.js and upload.js.
 'use strict'
 
 // step shows the previous or the next file. The browser's history keeps only the latest one, so
@@ -58,18 +58,17 @@ document.addEventListener('replaced', () => {
 let additions = Promise.resolve() // ends with the last upload into a folder
 let pendingAdditions = 0
 
-// addHere uploads files into the open folder, after the earlier uploads. Each of the files is an
-// object with a path and a File.
-function addHere(files) {
+// addHere uploads entries into the open folder, after the earlier uploads; see choose.js.
+function addHere(entries) {
 	const { item, path } = document.getElementById('folder').dataset
-	if (!files.length) return tell('Not added. This folder is empty.', 'failed')
 	pendingAdditions++
-	additions = additions.then(() => sendToFolder(item, path, files)).finally(() => pendingAdditions--)
+	additions = additions.then(() => sendToFolder(item, path, entries)).finally(() => pendingAdditions--)
 }
 
-async function sendToFolder(item, path, files) {
-	const body = new FormData(), request = new XMLHttpRequest()
-	for (const f of files) body.append('file', f.file, encodeURIComponent(f.path))
+async function sendToFolder(item, path, entries) {
+	const chosen = await choose(entries, uploadOptions()), { files, note } = chosen
+	if (!files.length) return tell('Not added. ' + (note || 'This folder is empty.'), 'failed')
+	const body = formOf(chosen), request = new XMLHttpRequest()
 	const progress = (text, part) => tell(text, 'running', part, () => request.abort())
 	request.upload.onprogress = ({ loaded, total }) => loaded < total ? progress(`Uploading ${size(loaded)} of ${size(total)}`, loaded / total) : progress('Making the new version')
 	request.responseType = 'json'
@@ -85,7 +84,8 @@ async function sendToFolder(item, path, files) {
 	}
 	if (document.querySelector('.folder')) await load(prefix + '/web/items/' + made.cid + (made.owner ? '~' + made.owner : '') + '?file=' + path)
 	const renamed = made.renamed ? ` Some names were taken, so look for ${made.renamed.slice(0, 5).join(', ')}${made.renamed.length > 5 ? ' and others' : ''}.` : ''
-	tell(made.cid === made.before ? 'The folder already has these files.' : `Added ${files.length === 1 ? files[0].path : files.length + ' files'}.` + renamed, 'done')
+	const result = made.cid === made.before ? 'The folder already has these files.' : `Added ${files.length === 1 ? files[0].path : files.length + ' files'}.` + renamed
+	tell(`${result} ${note}`.trim(), 'done')
 }
 
 // tell shows the state of an upload: running, done or failed. part is missing if it is not known.
@@ -105,14 +105,14 @@ function tell(text, state, part, cancel) {
 
 // These listeners run before those of upload.js, which would make new items.
 document.addEventListener('change', (event) => {
-	if (event.target.id === 'add-here' && event.target.files.length) addHere([...event.target.files].map((file) => ({ path: file.name, file })))
+	if (event.target.id === 'add-here' && event.target.files.length) addHere(chosenEntries(event.target.files))
 }, true)
-addEventListener('drop', async (event) => {
+addEventListener('drop', (event) => {
 	if (!hasFiles(event) || !document.querySelector('.folder[data-item]')) return
 	event.preventDefault()
 	event.stopImmediatePropagation()
 	document.documentElement.classList.remove('dropping')
 	const entries = [...event.dataTransfer.items].map((item) => item.webkitGetAsEntry()).filter(Boolean)
-	addHere((await Promise.all(entries.map((entry) => filesIn(entry)))).flat())
+	addHere(entries.map(droppedEntry))
 }, true)
 addEventListener('beforeunload', (event) => { if (pendingAdditions) event.preventDefault() })

@@ -6,11 +6,10 @@
 const uploads = [] // uploads whose rows are in the list
 let current // the running upload
 
-// addUpload adds an item to the list and uploads it. Each of the files is an object with a
-// path, which begins with the item's name, and a File.
-function addUpload(name, files) {
+// addUpload adds an entry to the list and uploads it; see choose.js.
+async function addUpload(entry) {
 	const row = document.getElementById('upload').content.firstElementChild.cloneNode(true)
-	const upload = { name, files, row, bytes: files.reduce((sum, f) => sum + f.file.size, 0), waits: true }
+	const name = entry.name, upload = { name, row, options: uploadOptions() }
 	row.querySelector('bdi').textContent = name
 	row.querySelector('.cancel').onclick = () => {
 		if (upload === current) return upload.request.abort()
@@ -23,7 +22,11 @@ function addUpload(name, files) {
 	}
 	uploads.push(upload)
 	document.getElementById('uploads').append(row)
-	uploadNext()
+	show(upload, 'Reading it')
+	Object.assign(upload, await choose([entry], upload.options))
+	upload.bytes = upload.files.reduce((sum, f) => sum + f.file.size, 0)
+	upload.stored = await storedSize(upload.files)
+	row.querySelector('.again').onclick()
 }
 
 // uploadNext starts the next upload, unless one is running.
@@ -32,11 +35,11 @@ function uploadNext() {
 	if (current || !next) return
 	next.waits = false
 	const room = Number(document.querySelector('[data-room]')?.dataset.room ?? Infinity)
-	if (!next.files.length) return fail(next, 'This folder is empty.')
+	if (!next.files.length) return fail(next, next.note || 'This folder is empty.')
 	const shared = Number(document.querySelector('[data-room]')?.dataset.shared ?? 0) // larger data goes to the members in parts
-	if (next.bytes > room && (next.bytes > shared || next.bytes < 4 << 20)) {
-		const left = size(room) === size(next.bytes) ? 'slightly less' : size(room)
-		return fail(next, `It is ${size(next.bytes)}, and this computer has ${left} left for the archive.`, true)
+	if (next.stored > room && (next.stored > shared || next.stored < 4 << 20)) {
+		const left = size(room) === size(next.stored) ? 'slightly less' : size(room)
+		return fail(next, `It is ${size(next.stored)}, and this computer has ${left} left for the archive.`, true)
 	}
 	current = next
 	if (next.choice) send(next)
@@ -69,8 +72,7 @@ function checkName(upload) {
 }
 
 function send(upload) {
-	const body = new FormData()
-	for (const f of upload.files) body.append('file', f.file, encodeURIComponent(f.path))
+	const { dates, split, raid } = upload.options, body = formOf(upload, dates)
 	const request = upload.request = new XMLHttpRequest()
 	const began = Date.now()
 	request.upload.onprogress = (event) => {
@@ -82,7 +84,10 @@ function send(upload) {
 	request.onload = () => request.status === 200 ? finish(upload) : explain(upload, request.responseText)
 	request.onerror = () => fail(upload, 'The connection to pinfold was lost.')
 	request.onabort = () => fail(upload, 'You have cancelled it.')
-	const query = new URLSearchParams({ 'stream-channels': false, from: uploadFolder, size: upload.bytes })
+	const query = new URLSearchParams({ 'stream-channels': false, from: uploadFolder, size: upload.stored })
+	if (dates) query.set('preserve-mtime', true)
+	if (split) query.set('split', true)
+	if (raid) query.set('raid', raid)
 	if (upload.choice === 'version') {
 		query.set('name', upload.name)
 		query.set('version-of', upload.other.cid)
@@ -95,9 +100,11 @@ function send(upload) {
 }
 
 function finish(upload) {
-	uploads.splice(uploads.indexOf(upload), 1)
-	upload.row.remove()
 	current = undefined
+	const dismiss = upload.row.querySelector('.cancel')
+	show(upload, 'Added, but not all of it. ' + upload.note)
+	dismiss.textContent = 'Dismiss'
+	if (!upload.note) dismiss.onclick()
 	uploadNext()
 	refresh() // the list of added items now contains it
 }
@@ -136,24 +143,8 @@ function size(bytes) {
 	return Number((bytes / 1000 ** unit).toPrecision(3)) + '\u00a0' + ['B', 'kB', 'MB', 'GB', 'TB'][unit]
 }
 
-// filesIn returns all files in a dropped folder, or the dropped file itself.
-async function filesIn(entry, path = entry.name) {
-	if (entry.isFile) return [{ path, file: await new Promise((done, fail) => entry.file(done, fail)) }]
-	const reader = entry.createReader(), files = []
-	for (;;) {
-		const entries = await new Promise((done, fail) => reader.readEntries(done, fail))
-		if (!entries.length) return files
-		for (const e of entries) files.push(...await filesIn(e, path + '/' + e.name))
-	}
-}
-
 document.addEventListener('change', (event) => {
-	const chosen = [...event.target.files ?? []]
-	if (event.target.id === 'choose-files') chosen.forEach((file) => addUpload(file.name, [{ path: file.name, file }]))
-	if (event.target.id === 'choose-folder' && chosen.length) {
-		const files = chosen.map((file) => ({ path: file.webkitRelativePath, file })).sort((a, b) => a.path < b.path ? -1 : 1) // the server needs the files of a folder in a row
-		addUpload(files[0].path.split('/')[0], files)
-	}
+	if (event.target.matches('#choose-files, #choose-folder')) chosenEntries(event.target.files).forEach(addUpload)
 	if (event.target.type === 'file') event.target.value = ''
 })
 
@@ -171,7 +162,7 @@ addEventListener('drop', async (event) => {
 	document.documentElement.classList.remove('dropping')
 	const entries = [...event.dataTransfer.items].map((item) => item.webkitGetAsEntry()).filter(Boolean)
 	if (!document.getElementById('uploads')) await load(prefix + '/web/add')
-	for (const entry of entries) addUpload(entry.name, await filesIn(entry))
+	entries.map(droppedEntry).forEach(addUpload)
 })
 
 // Opening another page would end the uploads, so links only replace the content of this
@@ -186,6 +177,6 @@ document.addEventListener('click', async (event) => {
 addEventListener('beforeunload', (event) => { if (current) event.preventDefault() })
 document.addEventListener('replaced', () => {
 	const list = document.getElementById('uploads')
-	if (!document.body.classList.contains('add')) return list?.remove()
+	if (!document.body.classList.contains('add')) return document.querySelectorAll('#uploads, #upload-options').forEach((e) => e.remove())
 	for (const u of uploads) if (!list.contains(u.row)) list.append(u.row)
 })

@@ -1,0 +1,2 @@
+// Package foldertest tests `pinfold add` and `pinfold follow` with random, hostile folders.
+package foldertest

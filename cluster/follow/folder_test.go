@@ -1,0 +1,107 @@
+package follow
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/internal/folder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// settledIndex makes passes until the index has n files, which it takes only when they are a few
+// milliseconds old.
+func (m member) settledIndex(n int) (source, index) {
+	s := m.source("Photos", Definition{})
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); m.sync("Photos") {
+		if x := clustertest.Value(s.scanFolder(m.ctx, nil)).last; len(x.Files) == n {
+			return s, x
+		}
+	}
+	m.t.Fatal("the index stays incomplete")
+	return s, index{}
+}
+
+func (m member) fileIn(s Source, name string) cid.Cid {
+	return clustertest.Value(m.cfg.Pins.Stat(m.ctx, "/ipfs/"+s.Versions[0].CID.String()+"/"+name)).CID
+}
+
+func TestRenamedFilesWithTheSameSizeAndTime(t *testing.T) {
+	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "")
+	at := func(name string) string { return filepath.Join(dir, name) }
+	write := func(name, text string) {
+		clustertest.Must(t, 0, os.WriteFile(at(name), []byte(text), 0o600))
+		clustertest.Must(t, 0, os.Chtimes(at(name), time.Unix(1e9, 0), time.Unix(1e9, 0)))
+	}
+	write("1", "A")
+	write("2", "B")
+	before := m.add(dir)
+	m.settledIndex(3)
+	clustertest.Must(t, 0, os.Rename(at("2"), at("3")))
+	clustertest.Must(t, 0, os.Rename(at("1"), at("2")))
+	write("1", "C")
+	after := m.sync("Photos")
+	if m.fileIn(after, "2") != m.fileIn(before, "1") || m.fileIn(after, "3") != m.fileIn(before, "2") || m.fileIn(after, "1") == m.fileIn(before, "1") {
+		t.Error("the new version has old content under a name")
+	}
+}
+
+func TestChangeWithoutATraceIsFound(t *testing.T) {
+	for _, how := range []string{"--reread", "a month later", "other options"} {
+		m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "right")
+		clustertest.Must(t, 0, os.WriteFile(filepath.Join(dir, "b"), []byte("stale"), 0o600))
+		right := m.fileIn(m.add(dir), "a")
+		s, x := m.settledIndex(2)
+		a := x.Files["a"]
+		a.CID, x.Listing = x.Files["b"].CID, nil
+		x.Files["a"] = a
+		s.saveIndex(x)
+		if m.fileIn(m.sync("Photos"), "a") == right {
+			t.Fatal("an unchanged file was read again")
+		}
+		var got Source
+		switch how {
+		case "--reread":
+			got = clustertest.Value(m.SyncSource(m.ctx, SyncQuery{Name: "Photos", Reread: true}))
+		case "a month later":
+			m.peer.Clock = func() time.Time { return time.Now().Add(31 * 24 * time.Hour) }
+			got = m.sync("Photos")
+		default: // these give the same blocks
+			got = clustertest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Folder: FolderOptions{Chunker: "size-1000"}}))
+		}
+		if m.fileIn(got, "a") != right {
+			t.Errorf("%s: the version still has the wrong content", how)
+		}
+	}
+}
+
+func TestEachPassRereadsASmallPart(t *testing.T) {
+	now, x := time.Unix(2e9, 0), index{Files: map[string]indexedFile{}}
+	for i := range 2400 {
+		x.Files[fmt.Sprint(i)] = indexedFile{Stamp: folder.Stamp{Size: 1 << 30}, ReadAt: now.Unix() - int64(i)}
+	}
+	if due := x.dueFiles(now.Add(29*24*time.Hour), time.Hour); len(due) > 0 {
+		t.Errorf("%d files are due too early", len(due))
+	}
+	if due := x.dueFiles(now.Add(31*24*time.Hour), time.Hour); len(due) != 10 || !due["2399"] {
+		t.Errorf("due are %v", due)
+	}
+}
+
+func TestFirstPassKeepsUnreadableContentOfAnAddedVersion(t *testing.T) {
+	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+	added := files.NewMapDirectory(map[string]files.Node{"Photos": clustertest.Nested()})
+	clustertest.Value(clustertest.AddFiles(t, m.peer, added, pinset.AddOptions{From: cluster.NameAt("Photos", dir).From}, pinset.Pin{}))
+	clustertest.Must(t, 0, os.MkdirAll(filepath.Join(dir, "d", folder.IgnoreFile), 0o700)) // even root cannot read d now
+	s := m.add(dir)
+	if !m.fileIn(s, "d/b").Defined() || s.State != StateIncomplete || m.warnings() != "source-incomplete" {
+		t.Errorf("the source is %+v", s)
+	}
+}

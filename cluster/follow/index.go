@@ -1,0 +1,149 @@
+package follow
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/gob"
+	"encoding/json"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/internal/folder"
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// index remembers the last import of a folder, so that the next one reads only changed files.
+type index struct {
+	Folder     string
+	Format     string // the options that decide the CIDs
+	Root       cid.Cid
+	Split      bool                   // whether the version is kept in parts; the IPFS node then lacks its files
+	Listing    []byte                 // see folder.Tree.Listing; nil if a file must be read again
+	Files      map[string]indexedFile // by their paths in the folder
+	Unreadable map[string]bool        // see folder.Tree.Unreadable
+}
+
+type indexedFile struct {
+	Stamp   folder.Stamp
+	CID     cid.Cid
+	DAGSize uint64
+	ReadAt  int64 // when the file was last read, in Unix seconds
+}
+
+func (p *folderPass) format() string {
+	text, _ := json.Marshal([]any{p.opts.CIDVersion, p.opts.RawLeaves, p.opts.Chunker, p.opts.Layout}) // these types cannot fail
+	return string(text)
+}
+
+// loadIndex returns the index of the last import. It is empty if the options have changed, or if
+// the IPFS node no longer has that version.
+func (p *folderPass) loadIndex(ctx context.Context) (last index) {
+	raw, err := os.ReadFile(p.local.indexPath(p.name))
+	if err != nil || gob.NewDecoder(bytes.NewReader(raw)).Decode(&last) != nil {
+		return index{}
+	}
+	if p.reread || last.Folder != p.at.Path || last.Format != p.format() {
+		return index{}
+	}
+	if last.Split {
+		return last
+	}
+	if pin, err := p.cfg.Node.PinOf(ctx, last.Root); err != nil || pin.Incomplete || pin.Mode != pinset.Recursive {
+		return index{}
+	}
+	return last
+}
+
+func (s source) saveIndex(next index) {
+	var raw bytes.Buffer
+	err := gob.NewEncoder(&raw).Encode(next)
+	if err == nil {
+		err = s.local.write(s.local.indexPath(s.name), raw.Bytes())
+	}
+	if err != nil {
+		s.members.Log().Warn("cannot save the index of a folder, so the next pass reads more files", "source", s.name, "err", err)
+	}
+}
+
+// indexer fills an index during an import.
+type indexer struct {
+	index
+	now    int64
+	stamps sync.Map // of the files that were read, by path, until their CIDs are known
+}
+
+func (p *folderPass) newIndexer() *indexer {
+	return &indexer{index: index{Folder: p.at.Path, Format: p.format(), Files: map[string]indexedFile{}}, now: p.members.Now().Unix()}
+}
+
+func (x *indexer) read(path string, stamp folder.Stamp) { x.stamps.Store(path, stamp) }
+
+func (x *indexer) imported(path string, a pinset.Added) {
+	if stamp, ok := x.stamps.LoadAndDelete(path); ok {
+		x.Files[path] = indexedFile{Stamp: stamp.(folder.Stamp), CID: a.CID, DAGSize: a.Size, ReadAt: x.now}
+	}
+}
+
+// Some file systems and programs change a file without a trace in its stamp. So each pass reads a
+// few of the files that were not read for a long time.
+const (
+	rereadAfter = 30 * 24 * time.Hour
+	rereadRound = 10 * 24 * time.Hour // the passes of this time together read the whole folder
+	rereadLeast = 16 << 20            // bytes that each pass may read
+	costOfFile  = 16 << 10            // opening a file takes as long as reading this many bytes
+)
+
+// dueFiles returns the files that a pass reads again, if passes are the given time apart.
+func (x index) dueFiles(now time.Time, every time.Duration) map[string]bool {
+	var due []string
+	var total int64
+	for path, f := range x.Files {
+		total += f.Stamp.Size + costOfFile
+		if now.Sub(time.Unix(f.ReadAt, 0)).Abs() > rereadAfter {
+			due = append(due, path)
+		}
+	}
+	slices.SortFunc(due, func(a, b string) int {
+		return cmp.Or(cmp.Compare(x.Files[a].ReadAt, x.Files[b].ReadAt), cmp.Compare(a, b))
+	})
+	budget := max(rereadLeast, int64(float64(total)*min(1, every.Seconds()/rereadRound.Seconds())))
+	chosen := map[string]bool{}
+	for _, path := range due {
+		if budget <= 0 {
+			break
+		}
+		chosen[path] = true
+		budget -= x.Files[path].Stamp.Size + costOfFile
+	}
+	return chosen
+}
+
+// rereadSome compares the files that are due with the index, and removes those from it that differ.
+// It stores nothing, and reports whether it has changed the index.
+func (p *folderPass) rereadSome(ctx context.Context) (bool, error) {
+	now := p.members.Now()
+	due := p.last.dueFiles(now, p.def.every())
+	importer, err := unixfs.NewImporter(p.opts, func(pinset.Added) error { return nil })
+	if err != nil {
+		return false, err
+	}
+	for path, file := range p.tree.Files(ctx, due) {
+		known := p.last.Files[path]
+		found, err := importer.Import(ctx, unixfs.NewSink(func(ipld.Node) error { return nil }), path, file)
+		if err == nil && found.CID == known.CID {
+			known.ReadAt = now.Unix()
+			p.last.Files[path] = known
+			continue
+		}
+		delete(p.last.Files, path)
+		p.last.Listing = nil
+	}
+	return len(due) > 0, ctx.Err()
+}

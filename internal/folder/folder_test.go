@@ -1,0 +1,222 @@
+package folder
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ipfs/boxo/files"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func write(t *testing.T, dir, file, text string) {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Join(dir, path.Dir(file)), 0o700))
+	must(t, os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600))
+}
+
+func scan(t *testing.T, dir string, opts Options) *Tree {
+	t.Helper()
+	tree, err := Scan(t.Context(), dir, opts)
+	must(t, err)
+	return tree
+}
+
+// readAll returns the files that an importer gets, as path=content.
+func readAll(t *testing.T, tree *Tree, im Import) (string, error) {
+	root, err := tree.Open(t.Context(), im)
+	must(t, err)
+	var found []string
+	err = files.Walk(root, func(at string, node files.Node) error {
+		f, isFile := node.(files.File)
+		if !isFile {
+			return nil
+		}
+		defer f.Close()
+		data, err := io.ReadAll(f)
+		found = append(found, filepath.ToSlash(at)+"="+string(data))
+		return err
+	})
+	return strings.Join(found, " "), err
+}
+
+func reportOf(tree *Tree) string {
+	var lines []string
+	for _, o := range Report(func(*Tree) string { return "" }, tree) {
+		lines = append(lines, string(o.Reason)+": "+strings.Join(o.Paths, " "))
+	}
+	return strings.Join(lines, "; ")
+}
+
+func TestPatternsWorkAsInGit(t *testing.T) {
+	for _, c := range []struct{ patterns, ignored, kept string }{
+		{"*.tmp", "a.tmp x/y/.tmp b.tmp/", "a.tmpx tmp"},
+		{"/top", "top top/", "x/top"},
+		{"cache/", "cache/ x/cache/", "cache"},
+		{"a/*.c", "a/b.c", "a/x/b.c x/a/b.c"},
+		{"a/**/z", "a/z a/b/c/z", "az a/bz"},
+		{"a/**", "a/b a/b/c", "a/"},
+		{"*.log\n!keep.log", "a.log", "keep.log x/keep.log"},
+		{"# note\n\\#x\n\\!y  ", "#x !y", "# note"},
+		{"[a-c]?\n[!0-9].x\n[[:digit:]]", "aé z.x 7", "dd 1.x a"},
+		{"a+(b)\n[", "a+(b)", "aab ["},
+	} {
+		var rs rules
+		for line := range strings.SplitSeq(c.patterns, "\n") {
+			rs, _ = rs.add("", line)
+		}
+		for paths, want := range map[string]bool{c.ignored: true, c.kept: false} {
+			for p := range strings.FieldsSeq(paths) {
+				if name, isDir := strings.CutSuffix(p, "/"); rs.ignores(name, isDir, false) != want {
+					t.Errorf("%q ignores %s: want %v", c.patterns, p, want)
+				}
+			}
+		}
+	}
+}
+
+func TestEverythingLeftOutIsNamed(t *testing.T) {
+	dir := t.TempDir()
+	for _, file := range strings.Fields("a .env b.tmp sub/c.log sub/keep.tmp d.log peer/key kubo/config kubo/datastore_spec disk/pinfold-blocks/x") {
+		write(t, dir, file, "")
+	}
+	write(t, dir, IgnoreFile, "*.tmp\r\n")
+	write(t, dir, "sub/"+IgnoreFile, "!keep.tmp\n/c.log")
+	if err := os.Symlink("peer/key", filepath.Join(dir, "link")); err != nil {
+		t.Skip(err)
+	}
+	tree := scan(t, dir, Options{Dereference: true, Ignore: []string{"/a"}, DataDir: filepath.Join(dir, "peer")})
+	if got, err := readAll(t, tree, Import{}); got != "d.log= sub/keep.tmp=" || err != nil {
+		t.Errorf("read %s, %v", got, err)
+	}
+	const want = "hidden: .env; own: disk/pinfold-blocks kubo link peer; ignored: .pinfoldignore a b.tmp sub/.pinfoldignore sub/c.log"
+	if got := reportOf(tree); got != want {
+		t.Errorf("the report is %s", got)
+	}
+	if scan(t, filepath.Join(dir, "kubo/config"), Options{}).Err() == nil {
+		t.Error("the keys of Kubo can be added by their name")
+	}
+}
+
+// badSector is a file of which only the first byte can be read.
+type badSector struct{ diskFile }
+
+func (badSector) Read([]byte) (int, error) { return 0, syscall.EIO }
+
+func (f badSector) ReadAt(p []byte, at int64) (int, error) {
+	if len(p) > 1 {
+		return 0, syscall.EIO
+	}
+	return f.diskFile.ReadAt(p, at)
+}
+
+func TestBadFilesKeepTheirLastContent(t *testing.T) {
+	dir := t.TempDir()
+	for _, file := range []string{"bad1", "bad2", "denied", "good"} {
+		write(t, dir, file, "new")
+	}
+	tree := scan(t, dir, Options{})
+	tree.openFile = func(at string) (diskFile, error) {
+		if filepath.Base(at) == "denied" {
+			return nil, os.ErrPermission
+		}
+		f, err := openOnDisk(at)
+		if strings.HasPrefix(filepath.Base(at), "bad") {
+			f = badSector{f}
+		}
+		return f, err
+	}
+	im := Import{Last: func(at string) (files.Node, error) {
+		if at == "bad2" {
+			return nil, nil
+		}
+		return files.NewBytesFile([]byte("old")), nil
+	}}
+	if _, err := readAll(t, tree, im); !errors.Is(err, syscall.EIO) || !tree.Retry() {
+		t.Fatalf("the first import: %v", err)
+	}
+	got, err := readAll(t, tree, im)
+	if got != "bad1=old denied=old good=new" || err != nil || tree.Retry() {
+		t.Errorf("the second import: %s, %v", got, err)
+	}
+	if got := reportOf(tree); got != "unreadable: bad1 bad2 denied" {
+		t.Errorf("the report is %s", got)
+	}
+}
+
+func TestFileThatChangesWhileItIsReadIsNamed(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "db", "old")
+	tree := scan(t, dir, Options{})
+	for _, f := range tree.Files(t.Context(), map[string]bool{"db": true}) {
+		write(t, dir, "db", "longer")
+		_, err := io.ReadAll(f.(io.Reader))
+		must(t, errors.Join(err, f.Close()))
+	}
+	if got := reportOf(tree); got != "changed: db" || tree.Listing() != nil {
+		t.Errorf("the report is %q, and the listing %x", got, tree.Listing())
+	}
+}
+
+func TestLinkThatReplacesAFileIsNotFollowed(t *testing.T) {
+	for _, replaced := range []string{"", "sub/file", "sub"} {
+		dir, outside, want := t.TempDir(), t.TempDir(), ""
+		write(t, dir, "sub/file", "public")
+		write(t, outside, "sub/file", "secret")
+		tree := scan(t, dir, Options{})
+		if replaced == "" { // as an editor saves a file
+			write(t, dir, "new", "edited")
+			must(t, os.Rename(filepath.Join(dir, "new"), filepath.Join(dir, "sub/file")))
+			want = "sub/file=edited"
+		} else {
+			must(t, os.RemoveAll(filepath.Join(dir, replaced)))
+			if err := os.Symlink(filepath.Join(outside, replaced), filepath.Join(dir, replaced)); err != nil {
+				t.Skip(err)
+			}
+		}
+		if got, err := readAll(t, tree, Import{}); got != want || err != nil {
+			t.Errorf("link at %q: read %q, %v", replaced, got, err)
+		}
+	}
+}
+
+func TestSizeCountsEqualBlocksOnce(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("files have no holes by default")
+	}
+	const mb = 1 << 20
+	data := strings.Repeat("data", mb/2)
+	for name, c := range map[string]struct {
+		files []string
+		size  int64 // to which each file is extended
+		want  uint64
+	}{
+		"a hole":                 {[]string{""}, 1500 * mb, 0},
+		"data and a hole":        {[]string{data}, 1500 * mb, 2 * mb},
+		"written zeros":          {[]string{strings.Repeat(data, 8) + string(make([]byte, 16*mb))}, 32 * mb, 16 * mb},
+		"equal files":            {[]string{data, data}, 2 * mb, 2 * mb},
+		"different sparse files": {[]string{data, strings.ToUpper(data)}, 100 * mb, 4 * mb},
+	} {
+		dir := t.TempDir()
+		for i, text := range c.files {
+			file := string(rune('a' + i))
+			write(t, dir, file, text)
+			must(t, os.Truncate(filepath.Join(dir, file), c.size))
+		}
+		if got := scan(t, dir, Options{}).Size(); got != c.want {
+			t.Errorf("%s: %d bytes, want %d", name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,119 @@
+package folder
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// IgnoreFile is the name of the files that list what to leave out. They work like .gitignore.
+const IgnoreFile = ".pinfoldignore"
+
+// rule is one line of an IgnoreFile.
+type rule struct {
+	dir     string // the folder of the file, with a slash at the end; "" for the root
+	pattern *regexp.Regexp
+	include bool // the line begins with !
+	onlyDir bool // the line ends with /
+}
+
+type rules []rule
+
+// ignores returns the verdict of the last rule that matches a path, or else the given one.
+func (rs rules) ignores(path string, isDir, verdict bool) bool {
+	for _, r := range rs {
+		if (isDir || !r.onlyDir) && r.pattern.MatchString(strings.TrimPrefix(path, r.dir)) {
+			verdict = !r.include
+		}
+	}
+	return verdict
+}
+
+func parseFlags(patterns []string) (rs rules, err error) {
+	for _, line := range patterns {
+		if rs, err = rs.add("", line); err != nil {
+			return nil, pinset.Invalid("--ignore %q is not a valid pattern", line).WithHint("write it as in .gitignore, such as '*.tmp' or 'cache/'")
+		}
+	}
+	return rs, nil
+}
+
+// readRules reads the IgnoreFile in a folder. dir is the path of that folder below the root.
+func readRules(onDisk, dir string) (rs rules, err error) {
+	file := filepath.Join(onDisk, IgnoreFile)
+	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() { // reading a pipe would wait
+		return nil, fmt.Errorf("its %s is not a file", IgnoreFile)
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("its %s: %s", IgnoreFile, causeOf(err))
+	}
+	if dir != "" {
+		dir += "/"
+	}
+	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+		rs, _ = rs.add(dir, strings.TrimRight(line, "\r\n")) // as in git, an invalid pattern matches nothing
+	}
+	return rs, nil
+}
+
+// add appends the rule in a line, if it has one.
+func (rs rules) add(dir, line string) (rules, error) {
+	for strings.HasSuffix(line, " ") && !strings.HasSuffix(line, `\ `) {
+		line = line[:len(line)-1]
+	}
+	if line == "" || line[0] == '#' {
+		return rs, nil
+	}
+	r := rule{dir: dir}
+	line, r.include = strings.CutPrefix(strings.ToValidUTF8(line, "\ufffd"), "!")
+	line, r.onlyDir = strings.CutSuffix(line, "/")
+	if !strings.Contains(line, "/") {
+		line = "**/" + line
+	}
+	var err error
+	if r.pattern, err = regexp.Compile("(?s)^" + translate(strings.TrimPrefix(line, "/")) + "$"); err != nil {
+		return rs, err
+	}
+	return append(rs, r), nil
+}
+
+// token matches the smallest part of a pattern that has a meaning.
+var token = regexp.MustCompile(`(?s)\\.|\[[!^]?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|.`)
+
+// translate returns the regular expression for a pattern.
+func translate(pattern string) string {
+	var out strings.Builder
+	names := strings.Split(pattern, "/")
+	for i, name := range names {
+		switch isLast := i == len(names)-1; {
+		case name == "**" && isLast:
+			out.WriteString(".+")
+		case name == "**":
+			out.WriteString("(?:.*/)?")
+		case isLast:
+			out.WriteString(token.ReplaceAllStringFunc(name, translateToken))
+		default:
+			out.WriteString(token.ReplaceAllStringFunc(name, translateToken) + "/")
+		}
+	}
+	return out.String()
+}
+
+func translateToken(t string) string {
+	switch {
+	case t == "*":
+		return "[^/]*"
+	case t == "?":
+		return "[^/]"
+	case strings.HasPrefix(t, "[!"), strings.HasPrefix(t, "[^"):
+		return "[^" + strings.TrimSuffix(t[2:], "]") + "/]"
+	case t[0] == '[':
+		return t
+	}
+	return regexp.QuoteMeta(strings.TrimPrefix(t, `\`))
+}

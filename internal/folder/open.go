@@ -1,0 +1,276 @@
+package folder
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+	"syscall"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+)
+
+// Import contains what an import knows about the one before. All fields are optional.
+type Import struct {
+	// Last returns what the last version has at a path, or nil; see Version.
+	Last func(path string) (files.Node, error)
+	// Known returns a stand-in for a file that need not be read again, or nil.
+	Known func(path string, s Stamp) files.Node
+	// Read is called at the end of a file, if its content stays the same as long as the stamp does.
+	Read func(path string, s Stamp)
+}
+
+// Open returns the root for an importer. The entries of folders are opened one at a time. The result
+// is nil if the root is left out, or if neither it nor its last version can be read.
+func (t *Tree) Open(ctx context.Context, im Import) (files.Node, error) {
+	return t.open(ctx, t.root, im)
+}
+
+// Retry reports whether an import has failed because of an error in the middle of a file. The next
+// import treats that file as unreadable. Because a disk rarely has only one such error, it also
+// tries each file before it passes the file on.
+func (t *Tree) Retry() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	broken := t.broken
+	t.broken, t.careful = false, t.careful || broken
+	return broken
+}
+
+// Unreadable returns the paths of the files that an import could not read.
+func (t *Tree) Unreadable() map[string]bool {
+	paths := map[string]bool{}
+	for e := range t.all() {
+		if e.isFile() && e.err != nil {
+			paths[e.path] = true
+		}
+	}
+	return paths
+}
+
+// Recheck finds out which of the given files still cannot be read.
+func (t *Tree) Recheck(ctx context.Context, paths map[string]bool) {
+	for _, e := range t.filesAt(paths) {
+		t.probe(ctx, e, true)
+	}
+}
+
+// probe notes whether a file can be read; see openReader.
+func (t *Tree) probe(ctx context.Context, e *entry, whole bool) {
+	r, err := t.openReader(ctx, e, whole)
+	if err != nil {
+		t.update(func() { e.err = err })
+		return
+	}
+	r.Close()
+}
+
+// Files opens the files at the given paths, one at a time. It skips those that cannot be read.
+func (t *Tree) Files(ctx context.Context, paths map[string]bool) iter.Seq2[string, files.Node] {
+	return func(yield func(string, files.Node) bool) {
+		for _, e := range t.filesAt(paths) {
+			node, err := t.open(ctx, e, Import{})
+			if err != nil || node != nil && !yield(e.path, node) {
+				return
+			}
+		}
+	}
+}
+
+func (t *Tree) filesAt(paths map[string]bool) (found []*entry) {
+	for e := range t.all() {
+		if e.isFile() && paths[e.path] {
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+func (t *Tree) update(change func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change()
+}
+
+func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error) {
+	t.mu.Lock()
+	unreadable, careful := e.err != nil, t.careful
+	t.mu.Unlock()
+	switch {
+	case e.leftOut != "", unreadable && im.Last == nil:
+		return nil, nil
+	case unreadable:
+		return im.Last(e.path)
+	case e.info.IsDir():
+		return newDirectory(e.info.Mode(), e.info.ModTime(), len(e.entries), func(i int) (string, files.Node, error) {
+			node, err := t.open(ctx, e.entries[i], im)
+			return path.Base(e.entries[i].path), node, err
+		}), nil
+	case !e.isFile():
+		return files.NewLinkFile(e.target, e.info), nil
+	}
+	if im.Known != nil {
+		if node := im.Known(e.path, stampOf(e.info)); node != nil {
+			return node, nil
+		}
+	}
+	r, err := t.openReader(ctx, e, careful)
+	if err == nil {
+		r.done = im.Read
+		return files.NewReaderStatFile(r, r.info), nil
+	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	t.update(func() { e.err = err })
+	return t.open(ctx, e, im)
+}
+
+// diskFile is an *os.File, or a failing one in tests.
+type diskFile interface {
+	fs.File
+	io.ReaderAt
+}
+
+func openOnDisk(path string) (diskFile, error) {
+	return os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // opening a pipe would wait
+}
+
+var errReplaced = errors.New("it was replaced while the folder was read")
+
+// openReader opens a file, and tries to read its first byte, or with whole all of it.
+func (t *Tree) openReader(ctx context.Context, e *entry, whole bool) (*reader, error) {
+	r := &reader{tree: t, entry: e, openedAt: time.Now()}
+	var err error
+	if r.diskFile, err = t.openFile(t.onDisk(e.path)); err != nil {
+		return nil, err
+	}
+	if r.info, err = r.Stat(); err == nil && !t.isInFolder(r.info, e) {
+		err = errReplaced
+	}
+	if err == nil {
+		err = tryToRead(ctx, r.diskFile, whole)
+	}
+	if err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+func tryToRead(ctx context.Context, f io.ReaderAt, whole bool) error {
+	piece := make([]byte, 1)
+	if whole {
+		piece = make([]byte, 256<<10)
+	}
+	for at := int64(0); ctx.Err() == nil; at += int64(len(piece)) {
+		_, err := f.ReadAt(piece, at)
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil || !whole {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// isInFolder reports whether an open file is the regular file at the path of an entry. Whoever can
+// write to the folder can have put a symbolic link to a secret there since the scan.
+func (t *Tree) isInFolder(opened fs.FileInfo, e *entry) bool {
+	if !opened.Mode().IsRegular() {
+		return false
+	}
+	if os.SameFile(opened, e.info) {
+		return true
+	}
+	// Editors replace files, and some file systems have no lasting inode numbers.
+	if t.opts.Dereference || e == t.root {
+		return !t.own.contains(t.onDisk(e.path))
+	}
+	now, err := os.Lstat(t.onDisk(e.path))
+	for dir := path.Dir(e.path); dir != "."; dir = path.Dir(dir) {
+		if info, err := os.Lstat(t.onDisk(dir)); err != nil || !info.IsDir() {
+			return false
+		}
+	}
+	return err == nil && os.SameFile(opened, now)
+}
+
+// reader reads a file, and tells its tree how that has ended.
+type reader struct {
+	diskFile
+	tree     *Tree
+	entry    *entry
+	info     fs.FileInfo // when it was opened
+	openedAt time.Time
+	done     func(path string, s Stamp) // may be nil
+	err      error
+}
+
+func (r *reader) Read(p []byte) (n int, err error) {
+	if r.err != nil {
+		return 0, r.err
+	}
+	n, r.err = r.diskFile.Read(p)
+	switch {
+	case r.err == io.EOF:
+		r.finish()
+	case r.err != nil && !errors.Is(r.err, fs.ErrClosed):
+		r.tree.update(func() { r.entry.err, r.tree.broken = r.err, true })
+	}
+	return n, r.err
+}
+
+func (r *reader) finish() {
+	stamp := stampOf(r.info)
+	now, err := r.Stat()
+	changed := err != nil || stampOf(now) != stamp
+	settled := !changed && !stamp.isRecent(r.openedAt)
+	r.tree.update(func() { r.entry.changed, r.tree.unsettled = changed, r.tree.unsettled || !settled })
+	if settled && r.done != nil {
+		r.done(r.entry.path, stamp)
+	}
+}
+
+// directory is a files.Directory and its iterator. It opens one entry at a time.
+type directory struct {
+	files.Directory
+	mode     fs.FileMode
+	modified time.Time
+	count    int
+	open     func(i int) (name string, node files.Node, err error) // a nil node is skipped
+
+	next int
+	name string
+	node files.Node
+	err  error
+}
+
+func newDirectory(mode fs.FileMode, modified time.Time, count int, open func(int) (string, files.Node, error)) files.Directory {
+	return &directory{Directory: files.NewSliceDirectory(nil), mode: mode, modified: modified, count: count, open: open}
+}
+
+// Lazy returns a directory that opens each of its entries when an importer reaches it, and skips
+// those whose node is nil.
+func Lazy(count int, open func(i int) (name string, node files.Node, err error)) files.Directory {
+	return newDirectory(0, time.Time{}, count, open)
+}
+
+func (d *directory) Mode() fs.FileMode          { return d.mode }
+func (d *directory) ModTime() time.Time         { return d.modified }
+func (d *directory) Entries() files.DirIterator { return d }
+func (d *directory) Name() string               { return d.name }
+func (d *directory) Node() files.Node           { return d.node }
+func (d *directory) Err() error                 { return d.err }
+
+func (d *directory) Next() bool {
+	for d.node = nil; d.node == nil && d.err == nil && d.next < d.count; d.next++ {
+		d.name, d.node, d.err = d.open(d.next)
+	}
+	return d.node != nil && d.err == nil
+}

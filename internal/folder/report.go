@@ -1,0 +1,116 @@
+package folder
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"strings"
+)
+
+// Reason says why an entry is in a Report.
+type Reason string
+
+const (
+	Unreadable Reason = "unreadable" // it keeps its content from the last version, if that has one
+	Changed    Reason = "changed"    // it has changed while it was read, so it can be a mix of old and new
+	Hidden     Reason = "hidden"     // its name begins with a dot
+	Link       Reason = "link"       // it is stored as a symbolic link, without the data behind it
+	Special    Reason = "special"    // it is a socket, a pipe or a device
+	Own        Reason = "own"        // it belongs to pinfold or to an IPFS node
+	Ignored    Reason = "ignored"    // the user has asked to leave it out
+)
+
+// reasons contains the words for each reason, the most urgent reason first.
+var reasons = []struct {
+	Reason
+	format, noun, advice string
+}{
+	{Unreadable, "could not read %s", "item", "earlier content of these items is kept, if there is any. Make the items readable, or leave them out with --ignore or " + IgnoreFile},
+	{Changed, "%s changed while being read", "file", "what was stored can be a mix of old and new, until the files are read again"},
+	{Hidden, "left out %s", "hidden item", "to include hidden files and folders, add again with --hidden"},
+	{Link, "left out the data behind %s", "symbolic link", "to include that data, add again with --dereference-symlinks"},
+	{Special, "left out %s (socket, pipe or device)", "special file", ""},
+	{Own, "left out %s with the data or keys of pinfold or IPFS", "item", ""},
+	{Ignored, "ignored %s", "item", ""},
+}
+
+// Omission describes the entries that were left out, or not read properly, for one reason.
+type Omission struct {
+	Reason Reason   `json:"reason"` // unreadable, changed, hidden, link, special, own or ignored
+	Count  int      `json:"count"`
+	Paths  []string `json:"paths"` // the first 1000, each beginning with the name of the folder
+	Text   string   `json:"text"`  // all of this, for people
+	Advice string   `json:"advice,omitempty"`
+}
+
+// IsFault reports whether the user has to expect that the entries were stored.
+func (o Omission) IsFault() bool { return o.Reason == Unreadable || o.Reason == Changed }
+
+const maxPaths = 1000
+
+func (e *entry) reason() Reason {
+	switch {
+	case e.leftOut != "":
+		return e.leftOut
+	case e.err != nil:
+		return Unreadable
+	case e.changed:
+		return Changed
+	case e.target != "":
+		return Link
+	}
+	return ""
+}
+
+// Report returns what the trees leave out, and what could not be read so far. The paths in it begin
+// with the result of the function name.
+func Report(name func(*Tree) string, trees ...*Tree) (out []Omission) {
+	for _, r := range reasons {
+		o := Omission{Reason: r.Reason, Advice: r.advice}
+		var examples []string
+		for _, t := range trees {
+			for e := range t.all() {
+				if e.reason() == r.Reason {
+					examples = o.add(path.Join(name(t), e.path), e, examples)
+				}
+			}
+		}
+		if o.Count == 0 {
+			continue
+		}
+		noun := r.noun
+		if o.Count > 1 {
+			noun += "s"
+		}
+		o.Text = fmt.Sprintf(r.format, fmt.Sprint(o.Count, " ", noun)) + ": " + strings.Join(examples, ", ")
+		if more := o.Count - len(examples); more > 0 {
+			o.Text += fmt.Sprintf(" and %d more", more)
+		}
+		out = append(out, o)
+	}
+	return out
+}
+
+// add counts an entry, and appends it to the examples if there are few.
+func (o *Omission) add(path string, e *entry, examples []string) []string {
+	o.Count++
+	if o.Count <= maxPaths {
+		o.Paths = append(o.Paths, path)
+	}
+	switch {
+	case o.Reason == Unreadable && o.Count <= 20:
+		return append(examples, fmt.Sprintf("%q (%s)", path, causeOf(e.err)))
+	case o.Count <= 3:
+		return append(examples, fmt.Sprintf("%q", path))
+	}
+	return examples
+}
+
+// causeOf returns the text of an error without the path on this computer.
+func causeOf(err error) string {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		return e.Err.Error()
+	}
+	return err.Error()
+}

@@ -1,0 +1,35 @@
+package folder
+
+import (
+	"io/fs"
+	"time"
+)
+
+// Stamp changes whenever the content of a file does. It has the fields that restic compares.
+type Stamp struct {
+	Size     int64
+	Mode     fs.FileMode
+	Modified int64  // mtime in Unix nanoseconds
+	Changed  int64  // ctime in Unix nanoseconds; 0 if the system has none
+	Inode    uint64 // 0 if the system has none
+}
+
+func stampOf(info fs.FileInfo) Stamp {
+	s := Stamp{Size: info.Size(), Mode: info.Mode(), Modified: info.ModTime().UnixNano()}
+	s.Changed, s.Inode = changeOf(info)
+	return s
+}
+
+// isRecent reports whether a write at the given time could have left the stamp as it is.
+func (s Stamp) isRecent(now time.Time) bool {
+	for _, nanos := range []int64{s.Modified, s.Changed} {
+		at, precision := time.Unix(0, nanos), 20*time.Millisecond // of the kernel's clock, and of exFAT
+		if at.Nanosecond() == 0 {
+			precision = 2 * time.Second // of FAT
+		}
+		if now.Sub(at).Abs() <= precision {
+			return true
+		}
+	}
+	return false
+}
