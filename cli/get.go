@@ -14,8 +14,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode"
+	"sync"
 
+	"github.com/schollz/progressbar/v3"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -28,144 +29,231 @@ func getCommand() *cli.Command {
 		Description: "Reads from this peer's IPFS node if it has the data, otherwise from other\n" +
 			"members or from the public IPFS network. If data is missing, get saves all\n" +
 			"the rest, lists what is missing, and fails. Run it again to continue.\n\n" +
+			"If -o names an existing directory, get adds what it lacks, and deletes nothing.\n" +
+			"Files with other content stay and are listed, unless you give --overwrite.\n\n" +
 			"With --disk, get needs no peer. It reads the block folders of the embedded IPFS\n" +
 			"node or of Kubo, changes nothing in them, and saves all files that it finds.\n\n" +
 			"Examples:\n  pinfold get CID -o holiday\n  pinfold get --all -o everything\n  pinfold get --all --disk /media/old --disk ~/.ipfs -o rescued",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "save as `PATH`", DefaultText: "the last part of the path"},
+			&cli.BoolFlag{Name: "overwrite", Usage: "replace existing files that have other content"},
 			&cli.BoolFlag{Name: "all", Usage: "save every pin under its name, in the directory that -o names"},
 			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},
 			versionFlag(), allVersionsFlag("with --all, save older versions, too"),
 		},
-		Action: func(c *cli.Context) error {
-			if c.Bool("all") == c.Args().Present() || c.Bool("all") && c.String("output") == "" {
-				return pinset.Invalid("%s: name one file or directory, or use --all with -o", c.Command.HelpName).
-					WithHint("usage: pinfold get CID[/PATH], or pinfold get --all -o DIR")
-			}
-			if c.IsSet("disk") && !c.Bool("all") {
-				return pinset.Invalid("--disk works only with --all").WithHint("usage: pinfold get --all --disk DIR -o OUT")
-			}
-			from := c.Args().First()
-			to := filepath.Clean(cmp.Or(c.String("output"), path.Base(from)))
-			if parent, err := os.Stat(filepath.Dir(to)); err != nil || !parent.IsDir() {
-				return pinset.Invalid("save to %s: the directory %s does not exist", to, filepath.Dir(to)).WithHint("mkdir -p %s", filepath.Dir(to))
-			}
-			if !c.Bool("all") {
-				return download(c, func(running *client.Client, path string) error {
-					problems, err := saveOne(c.Context, running, path, to)
-					return printSaved(c, from, to, problems, err)
-				})
-			}
-			if c.IsSet("disk") {
-				problems, err := saveFromDisks(c, to)
-				return printSaved(c, "", to, problems, err)
-			}
-			running, err := connect(c)
-			if err != nil {
-				return err
-			}
-			problems, err := saveAll(c.Context, running, running.QueryPins(c.Context, url.Values{"newest": {newestOnly(c)}}, nil), to)
-			return printSaved(c, "", to, problems, err)
-		},
+		Action: get,
 	}
 }
 
+func get(c *cli.Context) error {
+	if c.Bool("all") == c.Args().Present() || c.Bool("all") && c.String("output") == "" {
+		return pinset.Invalid("%s: name one file or directory, or use --all with -o", c.Command.HelpName).
+			WithHint("usage: pinfold get CID[/PATH], or pinfold get --all -o DIR")
+	}
+	if c.IsSet("disk") && !c.Bool("all") {
+		return pinset.Invalid("--disk works only with --all").WithHint("usage: pinfold get --all --disk DIR -o OUT")
+	}
+	from := c.Args().First()
+	to := filepath.Clean(cmp.Or(c.String("output"), path.Base(from)))
+	if parent, err := os.Stat(filepath.Dir(to)); err != nil || !parent.IsDir() {
+		return pinset.Invalid("save to %s: the directory %s does not exist", to, filepath.Dir(to)).WithHint("mkdir -p %s", filepath.Dir(to))
+	}
+	if !c.Bool("all") {
+		return download(c, func(running *client.Client, path string) error {
+			result, err := saveOne(c.Context, running, path, to, saveOptionsOf(c, running))
+			return printSaved(c, from, cmp.Or(result.path, to), result, err)
+		})
+	}
+	if c.IsSet("disk") {
+		result, err := saveFromDisks(c, to)
+		return printSaved(c, "", to, result, err)
+	}
+	running, err := connect(c)
+	if err != nil {
+		return err
+	}
+	pins := running.QueryPins(c.Context, url.Values{"newest": {newestOnly(c)}}, nil)
+	result, err := saveAll(c.Context, running, pins, to, saveOptionsOf(c, running))
+	return printSaved(c, "", to, result, err)
+}
+
+// saveOptionsOf returns the options of a command that saves files. It makes the client, which can
+// be nil, say only once that it waits, because there is one request for each large file.
+func saveOptionsOf(c *cli.Context, running *client.Client) saveOptions {
+	o := saveOptions{overwrite: c.Bool("overwrite"), name: path.Base(c.Args().First()), asked: c.Args().First()}
+	o.intoExisting = o.overwrite || c.String("output") != ""
+	hasBar := onTerminal(c.App.ErrWriter) && !c.Bool("json")
+	if running != nil {
+		running.Notify = sync.OnceFunc(running.Notify)
+	}
+	if hasBar {
+		o.newBar = func(total int64) *progressbar.ProgressBar {
+			if running != nil {
+				running.Notify = nil
+			}
+			return newProgressBar(c, "saving", total, true)
+		}
+	}
+	return o
+}
+
 // printSaved prints the result of get. It returns an error if anything was not saved.
-func printSaved(c *cli.Context, from, to string, problems []unsaved, err error) error {
-	if err == nil && len(problems) == 0 {
+func printSaved(c *cli.Context, from, to string, r saveResult, err error) error {
+	if r.inexact > 0 {
+		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("this disk has not kept the time or the permissions of %d of the files and directories", r.inexact))
+	}
+	var lines []string
+	fields := map[string]any{"path": from, "saved": to}
+	for _, n := range r.renamed {
+		lines = append(lines, fmt.Sprintf("saved under another name: %s is %q", oneLine(n.Path), n.Name))
+		fields["renamed"] = r.renamed
+	}
+	for _, p := range r.problems {
+		lines = append(lines, "not saved: "+oneLine(p.Path)+": "+oneLine(p.Reason))
+		fields["missing"] = r.problems
+	}
+	if err == nil && len(r.problems) == 0 {
 		text := "saved as " + to
 		if c.IsSet("disk") {
 			text += describeSaved(to)
 		}
-		return printResult(c, map[string]string{"path": from, "saved": to}, text)
+		return printResult(c, fields, strings.Join(append(lines, text), "\n"))
 	}
-	if len(problems) > 0 {
-		var lines []string
-		for _, p := range problems {
-			lines = append(lines, "not saved: "+oneLine(p.Path)+": "+oneLine(p.Reason))
-		}
-		err = cmp.Or(err, printResult(c, map[string]any{"path": from, "saved": to, "missing": problems}, strings.Join(lines, "\n")))
+	if len(lines) > 0 {
+		err = cmp.Or(err, printResult(c, fields, strings.Join(lines, "\n")))
 	}
 	if err != nil {
 		return err
 	}
-	incomplete := pinset.NotFound("%s is incomplete: %d of its files and directories could not be saved", to, len(problems))
-	if c.IsSet("disk") {
-		return incomplete.WithHint("add the disks of other members, each with --disk. Then run the command again, which continues where it stopped")
+	return incomplete(c, to, r.problems)
+}
+
+// incomplete returns the error of a command that has not saved everything.
+func incomplete(c *cli.Context, to string, problems []unsaved) error {
+	differs := slices.ContainsFunc(problems, func(p unsaved) bool { return errors.Is(p.err, errDiffers) })
+	lacksData := slices.ContainsFunc(problems, func(p unsaved) bool { return isLost(p.err) })
+	kind, hint := pinset.KindConflict, "see the reasons above. Save these files on another disk, or remove the cause and run the command again"
+	switch {
+	case lacksData && c.IsSet("disk"):
+		kind, hint = pinset.KindNotFound, "add the disks of other members, each with --disk. Then run the command again, which continues where it stopped"
+	case lacksData:
+		kind, hint = pinset.KindNotFound, "see which members are offline: pinfold peers. Then run the same command again, which continues where it stopped"
+	case differs:
+		hint = "to replace the files that have other content, add --overwrite. To keep both, save to another directory"
 	}
-	return incomplete.WithHint("see which members are offline: pinfold peers. Then run the same command again, which continues where it stopped")
+	return pinset.Errorf(kind, "%s is incomplete: %d of its files and directories could not be saved", to, len(problems)).WithHint("%s", hint)
 }
 
 // recordName is the name of a file in a directory that get writes. It says which data belongs
-// there, so that a later run can continue, and never mixes the data with anything else.
+// there, so that a later run can continue, and never mixes the data with anything else unasked.
 const recordName = ".pinfold-get"
 
-// saveOne saves the file or directory at an IPFS path. It returns what it could not save. An
-// error means that it had to stop.
-func saveOne(ctx context.Context, source dataSource, from, to string) ([]unsaved, error) {
-	record := filepath.Join(to, recordName+"-"+pathTag(from)) // the data itself cannot contain this name
-	if _, err := os.Lstat(to); err == nil {
-		if _, err := os.Lstat(record); err != nil {
-			return nil, pinset.Errorf(pinset.KindConflict, "%s already exists", to).WithHint("choose another name: pinfold get %s -o NAME", from)
-		}
+// saveOne saves the file or directory at an IPFS path. An error means that it had to stop.
+func saveOne(ctx context.Context, source dataSource, from, to string, o saveOptions) (saveResult, error) {
+	record := recordName + "-" + pathTag(from) // the data itself cannot contain this name
+	if exists(to) && !o.intoExisting && !exists(filepath.Join(to, record)) {
+		return saveResult{}, pinset.Errorf(pinset.KindConflict, "%s already exists", to).
+			WithHint("choose another name with -o NAME, or add what it lacks: pinfold get %q -o %q", cmp.Or(o.asked, from), to)
 	}
 	top, err := source.Stat(ctx, from)
 	if err != nil {
-		return nil, err
+		return saveResult{}, err
 	}
-	parent, err := os.OpenRoot(filepath.Dir(to))
+	place := to
+	if st, err := os.Stat(to); err == nil && st.IsDir() && !top.Dir {
+		to = filepath.Join(to, o.name)
+		place = to
+	} else if err == nil && st.IsDir() {
+		if place, err = realPath(to); err != nil {
+			return saveResult{}, err
+		}
+	}
+	parent, err := openParent(place)
 	if err != nil {
-		return nil, err
+		return saveResult{}, err
 	}
 	defer parent.Close()
-	e := entry{Link: top, from: from, dir: parent, name: filepath.Base(to), hasRecord: top.Dir}
+	e := entry{Link: top, from: from, dir: parent, name: filepath.Base(place)}
+	s := newSaver(ctx, source, o)
+	s.showProgress(top.Size)
 	if top.Dir {
-		if err := e.mkdir(); err != nil {
-			return nil, err
-		}
-		if err := os.WriteFile(record, []byte(from+"\n"), 0o644); err != nil {
-			return nil, err
-		}
+		s.fail(e, s.saveTop(e, record))
+	} else {
+		s.save(e)
 	}
-	s := newSaver(ctx, source)
-	s.save(e)
-	problems, err := s.result(to)
-	if top.Dir && err == nil && len(problems) == 0 {
-		err = errors.Join(os.Remove(record), e.restoreDirTime(), e.restoreDirMode())
+	return s.result(to)
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// realPath returns an absolute path without symbolic links, so that its last part is a name.
+func realPath(path string) (string, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
 	}
-	return problems, err
+	return filepath.EvalSymlinks(path)
+}
+
+// saveTop saves the directory that the user has asked for. The record stays in it until it is
+// complete. A directory that had other files before keeps its own permissions.
+func (s *saver) saveTop(e entry, record string) error {
+	dir, err := s.openDir(&e)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if len(dir.before) > 0 && !dir.before[record] {
+		return s.saveEntries(e, dir)
+	}
+	if err := dir.WriteFile(record, []byte(e.from+"\n"), 0o644); err != nil {
+		return err
+	}
+	if err := s.saveEntries(e, dir); err != nil || !s.isComplete() {
+		return err
+	}
+	defer s.restoreAttributes(e)
+	return dir.Remove(record)
 }
 
 // saveAll saves each pinned CID in a directory, under the name of its pin. Its results are
 // those of saveOne.
-func saveAll(ctx context.Context, source dataSource, pins iter.Seq2[pinset.Pin, error], to string) ([]unsaved, error) {
-	if err := os.Mkdir(to, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
-		return nil, err
-	}
-	dir, err := os.OpenRoot(to)
+func saveAll(ctx context.Context, source dataSource, pins iter.Seq2[pinset.Pin, error], to string, o saveOptions) (saveResult, error) {
+	dir, err := makeTargetDir(to)
 	if err != nil {
-		return nil, err
+		return saveResult{}, err
 	}
 	defer dir.Close()
 	entries, err := nameItems(dir, pins)
 	if err != nil {
-		return nil, err
+		return saveResult{}, err
 	}
-	s := newSaver(ctx, source)
-	inParallel(entries, func(e entry) {
+	s := newSaver(ctx, source, o)
+	inParallel(entries, func(e *entry) {
 		var err error
-		if e.Link, err = source.Stat(s.ctx, e.from); err != nil {
-			s.fail(e, err)
-			return
-		}
-		s.save(e)
+		e.Link, err = source.Stat(s.ctx, e.from)
+		e.isSkipped = err != nil
+		s.fail(*e, err)
 	})
+	entries = slices.DeleteFunc(entries, func(e entry) bool { return e.isSkipped })
+	s.showProgress(totalSize(entries))
+	inParallel(entries, func(e *entry) { s.save(*e) })
 	return s.result(to)
+}
+
+func totalSize(entries []entry) (bytes uint64) {
+	for _, e := range entries {
+		bytes += e.Size
+	}
+	return bytes
 }
 
 // nameItems chooses a name in a directory for each pinned CID, and records the names there. A
 // CID keeps its name from earlier runs. If a name is taken, the CID is added to it.
-func nameItems(dir *os.Root, pins iter.Seq2[pinset.Pin, error]) (entries []entry, err error) {
+func nameItems(dir *targetDir, pins iter.Seq2[pinset.Pin, error]) (entries []entry, err error) {
 	names := map[string]string{} // maps each CID to its name
 	if earlier, err := dir.ReadFile(recordName); !errors.Is(err, fs.ErrNotExist) {
 		if err = cmp.Or(err, json.Unmarshal(earlier, &names)); err != nil || names == nil {
@@ -206,13 +294,7 @@ func nameItems(dir *os.Root, pins iter.Seq2[pinset.Pin, error]) (entries []entry
 // itemName returns a file name for a pin that every system accepts. Each attempt gives
 // another name.
 func itemName(name, id string, attempt int) string {
-	name = strings.Map(func(r rune) rune {
-		if strings.ContainsRune(`/\:*?"<>|`, r) || !unicode.IsPrint(r) {
-			return '_'
-		}
-		return r
-	}, name)
-	name = cmp.Or(strings.Trim(shorten(name, 150), ". "), shorten(id, 150))
+	name = cmp.Or(strings.Trim(shorten(portable(name), 150), ". "), shorten(id, 150))
 	if attempt == 0 {
 		return name
 	}

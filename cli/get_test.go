@@ -43,7 +43,7 @@ func (t tree) Stat(_ context.Context, path string) (api.Link, error) {
 	return e.Link, err
 }
 
-func (t tree) List(_ context.Context, path string) iter.Seq2[api.Link, error] {
+func (t tree) ListEntry(_ context.Context, path, _ string) iter.Seq2[api.Link, error] {
 	return func(yield func(api.Link, error) bool) {
 		for _, e := range t {
 			if e.in == path && !yield(e.Link, nil) {
@@ -53,7 +53,7 @@ func (t tree) List(_ context.Context, path string) iter.Seq2[api.Link, error] {
 	}
 }
 
-func (t tree) ReadFrom(_ context.Context, path string, offset int64) (io.ReadCloser, error) {
+func (t tree) ReadEntry(_ context.Context, path, _ string, offset int64) (io.ReadCloser, error) {
 	e, err := t.find(path)
 	if int(offset) < e.from {
 		return nil, pinset.Invalid("%s is read again from offset %d", path, offset)
@@ -73,7 +73,8 @@ func at(name string, l api.Link) treeEntry {
 func dir(name string, mode uint32) treeEntry { return at(name, api.Link{Dir: true, Mode: mode}) }
 
 func file(name string, mode uint32) treeEntry {
-	return at(name, api.Link{Mode: mode, Size: uint64(len(name)), ModTime: time.Unix(1e9, 0)})
+	k, _ := cid.Prefix{Version: 1, Codec: cid.Raw, MhType: 0x12, MhLength: -1}.Sum([]byte(name))
+	return at(name, api.Link{CID: k.String(), Mode: mode, Size: uint64(len(name)), ModTime: time.Unix(1e9, 0)})
 }
 
 func symlink(name, target string) treeEntry { return at(name, api.Link{Target: []byte(target)}) }
@@ -83,9 +84,9 @@ func named(name string) treeEntry { return treeEntry{Link: api.Link{Name: name},
 
 // unpack saves the entry x, and returns the first problem.
 func unpack(t *testing.T, to string, entries ...treeEntry) error {
-	problems, err := saveOne(t.Context(), tree(entries), "x", to)
-	if err == nil && len(problems) > 0 {
-		err = pinset.Invalid("%v", problems)
+	r, err := saveOne(t.Context(), tree(entries), "x", to, saveOptions{})
+	if err == nil && len(r.problems) > 0 {
+		err = pinset.Invalid("%v", r.problems)
 	}
 	return err
 }
@@ -103,14 +104,15 @@ func TestGetSavesWhatExistsAndContinues(t *testing.T) {
 	to := filepath.Join(t.TempDir(), "saved")
 	data := tree{dir("x", 0), file("x/cut", 0o444), file("x/gone", 0), file("x/whole", 0), symlink("x/l", "whole")}
 	data[1].lost, data[2].Missing = 3, true
-	problems, err := saveOne(t.Context(), data, "x", to)
+	r, err := saveOne(t.Context(), data, "x", to, saveOptions{})
+	problems := r.problems
 	if err != nil || len(problems) != 2 || problems[0].Path != filepath.Join(to, "cut") || problems[1].Path != filepath.Join(to, "gone") {
 		t.Fatalf("problems %v, error %v", problems, err)
 	}
 	if names := namesIn(to); !strings.HasSuffix(names, ".part,l,whole") || strings.Contains(names, "cut,") {
 		t.Errorf("saved %s", names)
 	}
-	if _, err := saveOne(t.Context(), tree{dir("y", 0)}, "y", to); pinset.KindOf(err) != pinset.KindConflict {
+	if _, err := saveOne(t.Context(), tree{dir("y", 0)}, "y", to, saveOptions{}); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("other data into the same directory: %v", err)
 	}
 	data[1].lost, data[1].from, data[2].Missing, data[3].from = 0, 3, false, 100
@@ -141,11 +143,12 @@ func TestGetAllGivesEachItemItsOwnName(t *testing.T) {
 			yield(p, nil)
 		}
 	}
-	if problems, err := saveAll(t.Context(), data[:4], all, to); err != nil || len(problems) != 1 {
-		t.Fatalf("problems %v, error %v", problems, err)
+	if r, err := saveAll(t.Context(), data[:4], all, to, saveOptions{}); err != nil || len(r.problems) != 1 {
+		t.Fatalf("problems %v, error %v", r.problems, err)
 	}
 	slices.Reverse(pins)
-	problems, err := saveAll(t.Context(), data, all, to)
+	r, err := saveAll(t.Context(), data, all, to, saveOptions{})
+	problems := r.problems
 	tag := func(i int) string { return data[i].Name[len(data[i].Name)-8:] }
 	if want := ".pinfold-get,A (" + tag(1) + ").txt,_up,a.txt,lost,mine,mine (" + tag(3) + ")"; err != nil || len(problems) > 0 || namesIn(to) != want {
 		t.Errorf("saved %s, want %s; problems %v, error %v", namesIn(to), want, problems, err)

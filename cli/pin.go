@@ -59,6 +59,7 @@ func pinCommand() *cli.Command {
 			Action: withPeer(pinRemove),
 		},
 			versionsCommand(),
+			deletedCommand(),
 			restoreCommand(),
 			pinListCommand(),
 		},

@@ -20,23 +20,23 @@ import (
 
 // saveFromDisks saves all files that the block folders of --disk contain. Its results are those
 // of saveAll.
-func saveFromDisks(c *cli.Context, to string) ([]unsaved, error) {
+func saveFromDisks(c *cli.Context, to string) (saveResult, error) {
 	disks, err := rescue.Open(c.StringSlice("disk"))
 	if err != nil {
-		return nil, err
+		return saveResult{}, err
 	}
 	if disks.Contains(to) {
-		return nil, pinset.Invalid("%s is inside a block folder, which must stay as it is", to).WithHint("choose a directory on another disk with -o")
+		return saveResult{}, pinset.Invalid("%s is inside a block folder, which must stay as it is", to).WithHint("choose a directory on another disk with -o")
 	}
 	bar := newProgressBar(c, "reading the disks", -1, onTerminal(c.App.ErrWriter) && !c.Bool("json"))
 	err = disks.Scan(c.Context, func(bytes int) { _ = bar.Add(bytes) })
 	_ = bar.Clear()
 	if err != nil {
-		return nil, err
+		return saveResult{}, err
 	}
 	items := disks.Items()
 	if len(items) == 0 {
-		return nil, pinset.NotFound("there are no files on these disks").WithHint("name the disks of other members too, each with --disk")
+		return saveResult{}, pinset.NotFound("there are no files on these disks").WithHint("name the disks of other members too, each with --disk")
 	}
 	return saveAll(c.Context, diskSource{disks.DAG()}, func(yield func(pinset.Pin, error) bool) {
 		for _, p := range items {
@@ -44,7 +44,7 @@ func saveFromDisks(c *cli.Context, to string) ([]unsaved, error) {
 				return
 			}
 		}
-	}, to)
+	}, to, saveOptionsOf(c, nil))
 }
 
 // describeSaved says how many files a directory has, and their size. It returns "" after an error.
@@ -72,9 +72,9 @@ func (s diskSource) Stat(ctx context.Context, path string) (api.Link, error) {
 	return api.NewLink(l), err
 }
 
-func (s diskSource) List(ctx context.Context, path string) iter.Seq2[api.Link, error] {
+func (s diskSource) ListEntry(ctx context.Context, _, id string) iter.Seq2[api.Link, error] {
 	return func(yield func(api.Link, error) bool) {
-		for l, err := range unixfs.List(ctx, s.dag, path) {
+		for l, err := range unixfs.ListWithContent(ctx, s.dag, id) {
 			entry := api.NewLink(l)
 			entry.Missing = false // reading it then fails with a reason that does not speak of members
 			if !yield(entry, err) {
@@ -84,8 +84,8 @@ func (s diskSource) List(ctx context.Context, path string) iter.Seq2[api.Link, e
 	}
 }
 
-func (s diskSource) ReadFrom(ctx context.Context, path string, offset int64) (io.ReadCloser, error) {
-	nd, err := unixfs.Open(ctx, s.dag, path)
+func (s diskSource) ReadEntry(ctx context.Context, path, id string, offset int64) (io.ReadCloser, error) {
+	nd, err := unixfs.Open(ctx, s.dag, id)
 	if err != nil {
 		return nil, err
 	}

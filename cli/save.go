@@ -3,79 +3,132 @@ package cli
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"iter"
-	"os"
+	"math"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
+	"github.com/schollz/progressbar/v3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// parallelFiles is the number of files that get saves at the same time.
+// parallelFiles is the number of files, and also of directories, that get reads at the same time.
 const parallelFiles = 8
 
 // dataSource contains the methods of client.Client that read data.
 type dataSource interface {
 	Stat(ctx context.Context, path string) (api.Link, error)
-	List(ctx context.Context, path string) iter.Seq2[api.Link, error]
-	ReadFrom(ctx context.Context, path string, offset int64) (io.ReadCloser, error)
+	ListEntry(ctx context.Context, path, id string) iter.Seq2[api.Link, error]
+	ReadEntry(ctx context.Context, path, id string, offset int64) (io.ReadCloser, error)
+}
+
+type saveOptions struct {
+	asked        string // what the user has typed
+	name         string // name of a single file that is saved in an existing directory
+	intoExisting bool   // whether the target may exist
+	overwrite    bool   // whether files with other content are replaced
+
+	newBar func(total int64) *progressbar.ProgressBar // nil for no progress bar
+}
+
+// saveResult says what is not exactly as it was stored.
+type saveResult struct {
+	path     string // where the data is
+	problems []unsaved
+	renamed  []renamed
+	inexact  int // number of entries that lack their time or permissions
 }
 
 // unsaved is a file or directory that get could not save.
 type unsaved struct {
 	Path   string `json:"path"`
 	Reason string `json:"reason"`
+	err    error
+}
+
+// renamed is a file or directory whose name the disk cannot hold.
+type renamed struct {
+	Path string `json:"path"` // where it is
+	Name string `json:"name"` // its stored name
 }
 
 // entry is a file, directory or symbolic link, with the place where it is saved.
 type entry struct {
 	api.Link
 	from string // IPFS path
-	dir  *os.Root
+	dir  *targetDir
 	name string // name in dir
 
-	hasRecord bool // whether saveOne still has to remove its record from this directory
+	only      []entry // if not nil, only these entries of the directory are saved
+	isSkipped bool
 }
+
+func (e entry) path() string { return e.dir.Name() + string(filepath.Separator) + e.name }
+
+// hasContent reports whether all bytes of a file have come with its entry.
+func (e entry) hasContent() bool { return e.Content != nil && uint64(len(e.Content)) == e.Size }
 
 // saver saves files and directories. The data can come from an attacker, so a saver writes
-// only below the entries that it is given, and replaces nothing. A file gets its name when it
-// is complete, so a later run can skip every file that exists.
+// only below the entries that it is given, and follows no symbolic link. A file gets its name when
+// it is complete. An existing file counts as saved only if its content is right.
 type saver struct {
-	ctx    context.Context
-	stop   context.CancelCauseFunc
-	source dataSource
-	slots  chan struct{} // limits the number of files that are saved at the same time
+	saveOptions
+	ctx      context.Context
+	stop     context.CancelCauseFunc
+	source   dataSource
+	slots    chan struct{} // limits the number of files that are read at the same time
+	dirSlots chan struct{} // limits the number of goroutines for directories
+	bar      *progressbar.ProgressBar
 
-	mu       sync.Mutex
-	problems []unsaved
+	mu sync.Mutex
+	saveResult
 }
 
-func newSaver(ctx context.Context, source dataSource) *saver {
-	s := &saver{source: source, slots: make(chan struct{}, parallelFiles)}
+func newSaver(ctx context.Context, source dataSource, o saveOptions) *saver {
+	s := &saver{saveOptions: o, source: source, slots: make(chan struct{}, parallelFiles), dirSlots: make(chan struct{}, parallelFiles)}
 	s.ctx, s.stop = context.WithCancelCause(ctx)
 	return s
 }
 
+// showProgress starts the progress bar, if the options have one.
+func (s *saver) showProgress(total uint64) {
+	if s.newBar != nil {
+		s.bar = s.newBar(int64(min(max(total, 1), math.MaxInt64)))
+	}
+}
+
+func (s *saver) advance(bytes int64) {
+	if s.bar != nil {
+		_ = s.bar.Add64(bytes) // an error only affects the progress bar
+	}
+}
+
 // result returns what was not saved, and the error that has stopped the saver, if any.
-func (s *saver) result(to string) ([]unsaved, error) {
+func (s *saver) result(to string) (saveResult, error) {
 	defer s.stop(nil)
+	if s.bar != nil {
+		_ = s.bar.Clear()
+	}
+	s.saveResult.path = to
 	slices.SortFunc(s.problems, func(a, b unsaved) int { return cmp.Compare(a.Path, b.Path) })
+	slices.SortFunc(s.renamed, func(a, b renamed) int { return cmp.Compare(a.Path, b.Path) })
 	if err := context.Cause(s.ctx); err != nil {
-		return s.problems, (&pinset.Error{Kind: pinset.KindOf(err), Msg: to + " is incomplete", Err: err}).
+		return s.saveResult, (&pinset.Error{Kind: pinset.KindOf(err), Msg: to + " is incomplete", Err: err}).
 			WithHint("%s", cmp.Or(pinset.HintOf(err), "run the same command again, which continues where it stopped"))
 	}
-	return s.problems, nil
+	return s.saveResult, nil
 }
 
 // fail records why an entry was not saved. It stops the saver if the other entries would fail
@@ -95,41 +148,11 @@ func (s *saver) fail(e entry, err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.problems = append(s.problems, unsaved{e.dir.Name() + string(filepath.Separator) + e.name, reason})
+	s.problems = append(s.problems, unsaved{e.path(), reason, err})
 }
 
-func (s *saver) save(e entry) {
-	switch {
-	case s.ctx.Err() != nil:
-	case e.Missing:
-		s.fail(e, fmt.Errorf("no member that is online has block %s", e.CID))
-	case e.Dir:
-		s.fail(e, s.saveDir(e))
-		if !e.hasRecord && s.isComplete() { // a later run could not continue in a read-only directory
-			s.fail(e, e.restoreDirMode())
-		}
-		s.fail(e, e.restoreDirTime())
-	case len(e.Target) > 0:
-		if target, err := e.dir.Readlink(e.name); err != nil || target != string(e.Target) {
-			s.fail(e, e.dir.Symlink(string(e.Target), e.name))
-		}
-	default:
-		s.slots <- struct{}{}
-		defer func() { <-s.slots }()
-		s.fail(e, s.saveFile(e))
-	}
-}
-
-// perm returns the permissions of an entry. It leaves out other bits, such as set-user-ID.
-func (e entry) perm(usual fs.FileMode) fs.FileMode { return cmp.Or(fs.FileMode(e.Mode).Perm(), usual) }
-
-// mkdir creates the directory of an entry, unless it exists. A symbolic link does not count.
-func (e entry) mkdir() error {
-	if st, err := e.dir.Lstat(e.name); err == nil && st.IsDir() {
-		return nil
-	}
-	return e.dir.Mkdir(e.name, e.perm(0o755)|0o700)
-}
+// isLost reports whether an error says that the source lacks data.
+func isLost(err error) bool { return pinset.KindOf(err) == pinset.KindNotFound }
 
 // isComplete reports whether everything has been saved so far.
 func (s *saver) isComplete() bool {
@@ -138,137 +161,226 @@ func (s *saver) isComplete() bool {
 	return len(s.problems) == 0 && s.ctx.Err() == nil
 }
 
-// restoreDirMode takes away the permissions that mkdir has added to the stored ones.
-func (e entry) restoreDirMode() error {
-	added := 0o700 &^ e.perm(0o755)
+// setName records the name that an entry has on the disk.
+func (s *saver) setName(e *entry, name string) {
+	own := e.name
+	if name == own {
+		return
+	}
+	e.name = name
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.renamed = append(s.renamed, renamed{e.path(), own})
+}
+
+func (s *saver) save(e entry) {
+	var err error
+	switch {
+	case s.ctx.Err() != nil:
+	case e.Missing:
+		err = pinset.NotFound("no member that is online has block %s", e.CID)
+	case e.Dir:
+		err = s.saveDir(&e)
+	case len(e.Target) > 0:
+		err = s.saveLink(&e)
+	case e.hasContent():
+		err = s.saveFile(&e)
+	default:
+		s.slots <- struct{}{}
+		err = s.saveFile(&e)
+		<-s.slots
+	}
+	s.fail(e, err)
+}
+
+// perm returns the permissions of an entry. It leaves out other bits, such as set-user-ID.
+func (e entry) perm(usual fs.FileMode) fs.FileMode { return cmp.Or(fs.FileMode(e.Mode).Perm(), usual) }
+
+// restoreAttributes gives a file or directory its stored permissions and time. Many disks cannot
+// hold them, and some do not even return an error, so it looks at the result.
+func (s *saver) restoreAttributes(e entry) {
+	perm := e.perm(0)
+	if perm == 0 && e.ModTime.IsZero() {
+		return
+	}
+	if !e.ModTime.IsZero() {
+		_ = e.dir.Chtimes(e.name, e.ModTime, e.ModTime)
+	}
 	st, err := e.dir.Lstat(e.name)
-	if err != nil || added == 0 || !st.IsDir() {
-		return err
+	if err == nil && perm != 0 && st.Mode().Perm() != perm {
+		inherited := fs.FileMode(0)
+		if e.Dir {
+			inherited = st.Mode() & fs.ModeSetgid
+		}
+		_ = e.dir.Chmod(e.name, perm|inherited)
+		st, err = e.dir.Lstat(e.name)
 	}
-	return e.dir.Chmod(e.name, st.Mode()&^added)
+	if err != nil || !e.hasAttributes(st) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.inexact++
+	}
 }
 
-// restoreDirTime gives a directory its stored time. Each later change of its entries undoes this.
-func (e entry) restoreDirTime() error {
-	if st, err := e.dir.Lstat(e.name); err != nil || !st.IsDir() || e.ModTime.IsZero() {
-		return nil // if the directory is missing, saveDir has reported why
+func (e entry) hasAttributes(st fs.FileInfo) bool {
+	const coarsest = 2 * time.Second // FAT has no finer times
+	if !e.ModTime.IsZero() && st.ModTime().Sub(e.ModTime).Abs() > coarsest {
+		return false
 	}
-	return e.dir.Chtimes(e.name, e.ModTime, e.ModTime)
+	return runtime.GOOS == "windows" || e.perm(st.Mode().Perm()) == st.Mode().Perm()
 }
 
-func (s *saver) saveDir(e entry) error {
-	if err := e.mkdir(); err != nil {
+func (s *saver) saveLink(e *entry) error {
+	target := string(e.Target)
+	name, st := e.dir.claim(e.name)
+	var err error
+	if st == nil {
+		name, err = e.dir.create(e.name, func(name string) error { return e.dir.Symlink(target, name) })
+	} else if old, _ := e.dir.Readlink(name); old != target {
+		err = s.replaceByLink(*e, name, st)
+	}
+	if err != nil {
 		return err
 	}
-	dir, err := e.dir.OpenRoot(e.name)
+	s.setName(e, name)
+	if !e.ModTime.IsZero() {
+		_ = setLinkTime(e.dir.Root, name, e.ModTime) // not all systems can do this
+	}
+	return nil
+}
+
+func (s *saver) replaceByLink(e entry, name string, old fs.FileInfo) error {
+	if err := s.checkReplace(old); err != nil {
+		return err
+	}
+	_ = e.dir.Remove(e.partName()) // an interrupted run can have left it
+	if err := e.dir.Symlink(string(e.Target), e.partName()); err != nil {
+		return err
+	}
+	return e.dir.Rename(e.partName(), name)
+}
+
+var (
+	errDiffers   = errors.New("a file with other content has this name")
+	errOtherKind = errors.New("another kind of file has this name; move it away")
+)
+
+// checkReplace returns an error unless an existing entry may be replaced by a file or link.
+func (s *saver) checkReplace(old fs.FileInfo) error {
+	switch {
+	case old.Mode().Type()&^fs.ModeSymlink != 0:
+		return errOtherKind
+	case !s.overwrite:
+		return errDiffers
+	}
+	return nil
+}
+
+// openDir opens the directory of an entry, and creates it if necessary. A symbolic link does not
+// count as a directory.
+func (s *saver) openDir(e *entry) (*targetDir, error) {
+	name, st := e.dir.claim(e.name)
+	var err error
+	switch {
+	case st == nil:
+		name, err = e.dir.create(e.name, func(name string) error { return e.dir.Mkdir(name, e.perm(0o755)|0o700) })
+	case !st.IsDir():
+		err = errOtherKind
+	case e.only != nil: // the directory stays as it is
+		e.Mode, e.ModTime = 0, time.Time{}
+	case e.Mode != 0 && st.Mode()&0o700 != 0o700:
+		_ = e.dir.Chmod(name, st.Mode()|0o700) // if this fails, the directory may still have all files
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.setName(e, name)
+	return newTargetDir(e.dir.OpenRoot(name))
+}
+
+func (s *saver) saveDir(e *entry) error {
+	dir, err := s.openDir(e)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	var files, dirs, twins []entry
-	first := map[string]string{} // maps each name in lower case to the first entry's name
-	for l, listErr := range s.source.List(s.ctx, e.from) {
+	defer s.restoreAttributes(*e) // each change of its entries changes the time of a directory
+	return s.saveEntries(*e, dir)
+}
+
+// entriesOf yields the entries of a directory that are to be saved.
+func (s *saver) entriesOf(e entry) iter.Seq2[entry, error] {
+	return func(yield func(entry, error) bool) {
+		for _, child := range e.only {
+			if !yield(child, nil) {
+				return
+			}
+		}
+		if e.only != nil {
+			return
+		}
+		for l, err := range s.source.ListEntry(s.ctx, e.from, e.CID) {
+			name := exactName(l)
+			if !yield(entry{Link: l, from: e.from + "/" + name, name: name}, err) {
+				return
+			}
+		}
+	}
+}
+
+func exactName(l api.Link) string { return cmp.Or(string(l.RawName), l.Name) }
+
+// saveEntries saves the entries of e in dir. Small files come with the list, and are saved at once.
+// The others wait for its end, because the peer does not wait long for a reader.
+func (s *saver) saveEntries(e entry, dir *targetDir) (err error) {
+	var files, dirs []entry
+	seen := map[string]bool{}
+	for child, listErr := range s.entriesOf(e) {
 		if err = listErr; err != nil {
 			break
 		}
-		name := cmp.Or(string(l.RawName), l.Name)
-		child := entry{Link: l, from: e.from + "/" + name, dir: dir, name: name}
-		switch folded := strings.ToLower(name); {
-		case name == "." || !filepath.IsLocal(name) || strings.ContainsAny(name, "/"+string(filepath.Separator)):
+		child.dir = dir
+		switch {
+		case !isFileName(child.name):
 			s.fail(child, errors.New("this is not a valid file name"))
-		case first[folded] != "":
-			twins = append(twins, child)
-		case l.Dir:
-			first[folded], dirs = name, append(dirs, child)
+		case seen[child.name]:
+			s.fail(child, fmt.Errorf("two entries have the name %q", child.name))
+		case child.Dir:
+			dirs = append(dirs, child)
+		case child.hasContent():
+			s.save(child)
 		default:
-			first[folded], files = name, append(files, child)
+			files = append(files, child)
 		}
+		seen[child.name] = true
 	}
-	inParallel(files, s.save)
-	for _, child := range dirs {
-		s.save(child)
-	}
-	for _, child := range twins {
-		s.saveTwin(child, first[strings.ToLower(child.name)])
-	}
+	inParallel(files, func(e *entry) { s.save(*e) })
+	s.saveDirs(dirs)
 	return err
 }
 
-// saveTwin saves an entry whose name differs at most in case from that of an earlier one.
-// Some file systems take both names for the same file.
-func (s *saver) saveTwin(e entry, earlier string) {
-	a, errA := e.dir.Lstat(e.name)
-	b, errB := e.dir.Lstat(earlier)
-	if e.name == earlier || errA == nil && errB == nil && os.SameFile(a, b) {
-		s.fail(e, fmt.Errorf("the name is taken by %q", earlier))
-		return
+// saveDirs saves directories, several at a time while there are free slots.
+func (s *saver) saveDirs(dirs []entry) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, e := range dirs {
+		select {
+		case s.dirSlots <- struct{}{}:
+			running.Go(func() {
+				s.save(e)
+				<-s.dirSlots
+			})
+		default:
+			s.save(e)
+		}
 	}
-	s.save(e)
 }
 
-func inParallel(entries []entry, do func(entry)) {
+func inParallel(entries []entry, do func(*entry)) {
 	var g errgroup.Group
 	g.SetLimit(parallelFiles)
-	for _, e := range entries {
-		g.Go(func() error { do(e); return nil })
+	for i := range entries {
+		g.Go(func() error { do(&entries[i]); return nil })
 	}
 	_ = g.Wait()
-}
-
-// partName returns the name that a file has until it is complete. It depends on the IPFS path,
-// so that a later run continues only the same file.
-func (e entry) partName() string {
-	return shorten(e.name, 200) + "." + pathTag(e.from) + ".part"
-}
-
-// pathTag returns a short hash of an IPFS path.
-func pathTag(path string) string {
-	sum := sha256.Sum256([]byte(path))
-	return fmt.Sprintf("%x", sum[:6])
-}
-
-func (s *saver) saveFile(e entry) error {
-	if st, err := e.dir.Lstat(e.name); err == nil {
-		if !st.Mode().IsRegular() || uint64(st.Size()) != e.Size {
-			return errors.New("another file has this name; move it away")
-		}
-		return nil
-	}
-	part := e.partName()
-	f, err := e.dir.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_APPEND, e.perm(0o644)|0o200)
-	if err != nil {
-		return err
-	}
-	size, mode, err := s.appendRest(f, e.from)
-	if err = cmp.Or(err, f.Close()); err != nil {
-		if size == 0 {
-			_ = e.dir.Remove(part) // an empty file does no harm if it stays
-		}
-		return err
-	}
-	if e.perm(0o644)&0o200 == 0 {
-		err = e.dir.Chmod(part, mode&^0o200)
-	}
-	if err == nil && !e.ModTime.IsZero() {
-		err = e.dir.Chtimes(part, e.ModTime, e.ModTime)
-	}
-	if err != nil {
-		return err
-	}
-	return e.dir.Rename(part, e.name)
-}
-
-// appendRest appends the part of a file that f lacks. It returns the new size of f, and its mode.
-func (s *saver) appendRest(f *os.File, from string) (size int64, mode fs.FileMode, err error) {
-	st, err := f.Stat()
-	if err != nil {
-		return -1, 0, err
-	}
-	body, err := s.source.ReadFrom(s.ctx, from, st.Size())
-	if err != nil {
-		return st.Size(), st.Mode(), err
-	}
-	defer body.Close()
-	n, err := io.Copy(f, body)
-	return st.Size() + n, st.Mode(), err
 }

@@ -18,10 +18,10 @@ import (
 
 func versionsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "versions", Usage: "list the versions of an item", ArgsUsage: "NAME",
+		Name: "versions", Usage: "list the versions of an item, or of one of its files", ArgsUsage: "NAME[/PATH]",
 		Description: "Adding the same file or folder again makes a new version. A name means the\n" +
 			"newest one. For an older one, use its CID, or its number with --version.\n\n" +
-			"Example: pinfold pin versions Photos",
+			"Examples:\n  pinfold pin versions Photos\n  pinfold pin versions Photos/2019/a.jpg",
 		Flags: []cli.Flag{ownerFlag(),
 			durationFlag("compare", 30*time.Second, "spend at most this `TIME` on finding out what has changed, as in 5m")},
 		Action: withPeer(listVersions),
@@ -35,19 +35,14 @@ func versionFlag() cli.Flag {
 func allVersionsFlag(usage string) cli.Flag { return &cli.BoolFlag{Name: "all-versions", Usage: usage} }
 
 func listVersions(c *cli.Context, running *client.Client) error {
-	path, named, err := findVersions(c, running, c.Args().First())
+	at, err := findFileQuery(c, running)
 	if err != nil {
 		return err
 	}
-	q := cluster.VersionQuery{Compare: c.Duration("compare")}
-	if q.CID, err = onlyCID(c.Args().First(), path); err != nil {
-		return err
+	if at.Path != "" {
+		return listFileVersions(c, running, at)
 	}
-	if len(named) > 0 {
-		q.Owner = &named[len(named)-1].Owner
-	} else if c.IsSet("owner") {
-		q.Owner = new(c.String("owner"))
-	}
+	q := cluster.VersionQuery{CID: at.CID, Owner: at.Owner, Compare: c.Duration("compare")}
 	versions, err := client.Call(c.Context, running, cluster.ListVersions, q)
 	if err != nil {
 		return err

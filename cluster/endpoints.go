@@ -22,6 +22,10 @@ var (
 		Doc: "List the members that hold extra copies of all pins of another member."}
 	ListVersions = api.Endpoint[VersionQuery, []Version]{Method: "GET", Path: "/versions/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List all versions of the item that a pin belongs to, the oldest first."}
+	ListFileVersions = api.Endpoint[FileQuery, []FileVersion]{Method: "GET", Path: "/versions/{cid}/file", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Say what each version of an item has at a path, the oldest first."}
+	ListDeleted = api.Endpoint[FileQuery, DeletedFiles]{Method: "GET", Path: "/versions/{cid}/deleted", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List the files that older versions of an item have and the newest one lacks, without those that were moved."}
 	FindNameConflicts = api.Endpoint[NameQuery, []pinset.Pin]{Method: "POST", Path: "/name-conflicts", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the newest pin of each name that only other members or other folders have used. This changes nothing."}
 	ListFolder = api.Endpoint[FolderQuery, api.FolderPage]{Method: "GET", Path: "/folders/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
@@ -67,6 +71,13 @@ type VersionQuery struct {
 	Compare time.Duration `query:"compare"` // maximum time for finding out which files have changed, such as 10s; by default, the versions are not compared
 }
 
+// FileQuery contains the parameters of ListFileVersions and ListDeleted.
+type FileQuery struct {
+	CID   cid.Cid `path:"cid"`    // CID of any version
+	Owner *string `query:"owner"` // owner of the pin; by default, the first one who has pinned the CID
+	Path  string  `query:"path"`  // path of a file or folder inside the item; by default, the whole item
+}
+
 // NameQuery contains the parameters of FindNameConflicts.
 type NameQuery struct {
 	Owner *string   `query:"owner"` // owner of the new pins
@@ -80,6 +91,8 @@ type service interface {
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
 	Mirrors(ctx context.Context) ([]pinset.Mirror, error)
 	Versions(ctx context.Context, k cid.Cid, owner *string, compare time.Duration) ([]Version, error)
+	FileVersions(ctx context.Context, k cid.Cid, owner *string, path string) ([]FileVersion, error)
+	DeletedFiles(ctx context.Context, k cid.Cid, owner *string, path string) (DeletedFiles, error)
 	NameConflicts(ctx context.Context, owner string, names []NewName) ([]pinset.Pin, error)
 }
 
@@ -109,6 +122,20 @@ func Routes(s service) []api.Route {
 				q.Owner = &owner
 			}
 			return s.Versions(ctx, q.CID, q.Owner, q.Compare)
+		}),
+		api.Handle(ListFileVersions, func(ctx context.Context, q FileQuery) ([]FileVersion, error) {
+			owner, err := listedOwner(ctx, q.Owner)
+			if err != nil {
+				return nil, err
+			}
+			return s.FileVersions(ctx, q.CID, owner, q.Path)
+		}),
+		api.Handle(ListDeleted, func(ctx context.Context, q FileQuery) (DeletedFiles, error) {
+			owner, err := listedOwner(ctx, q.Owner)
+			if err != nil {
+				return DeletedFiles{}, err
+			}
+			return s.DeletedFiles(ctx, q.CID, owner, q.Path)
 		}),
 		api.Handle(FindNameConflicts, func(ctx context.Context, q NameQuery) ([]pinset.Pin, error) {
 			owner, err := api.CallerOf(ctx).Changed(q.Owner)
@@ -141,4 +168,13 @@ func FolderRoutes(s folderService) []api.Route {
 			return s.RestoreVersion(ctx, api.CallerOf(ctx).ForItem(q.Owner), q.CID, over)
 		}),
 	}
+}
+
+// listedOwner returns the only owner whose pins a request may list, or nil for any owner.
+func listedOwner(ctx context.Context, asked *string) (*string, error) {
+	owner, only, err := api.CallerOf(ctx).Listed(asked)
+	if only {
+		return &owner, err
+	}
+	return asked, err
 }

@@ -41,6 +41,29 @@ func (c *Cluster) List(ctx context.Context, path string) iter.Seq2[pinset.Link, 
 	}
 }
 
+// OpenEntry is like Open for a path whose CID is known from List. It does not resolve the path.
+func (c *Cluster) OpenEntry(ctx context.Context, path string, k cid.Cid) (files.Node, error) {
+	c.NoteRead(path)
+	return unixfs.Open(ctx, c.fetcher.Reader(ctx, rootOf(path)), k.String())
+}
+
+// ListEntry is like List for a path whose CID is known, and also yields the content of small files.
+// It does not resolve the path.
+func (c *Cluster) ListEntry(ctx context.Context, path string, k cid.Cid) iter.Seq2[pinset.Link, error] {
+	return func(yield func(pinset.Link, error) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		for l, err := range unixfs.ListWithContent(ctx, c.fetcher.Reader(ctx, rootOf(path)), k.String()) {
+			if l.Content != nil {
+				c.NoteRead(path + "/" + l.Name)
+			}
+			if !yield(l, err) {
+				return
+			}
+		}
+	}
+}
+
 // Stat describes the file, directory or symbolic link at a path. It reads as Open does.
 func (c *Cluster) Stat(ctx context.Context, path string) (pinset.Link, error) {
 	ctx, cancel := context.WithCancel(ctx)

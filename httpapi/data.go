@@ -194,11 +194,18 @@ func (s *Server) data(c *call) error {
 	if media != "" && !mediaType.MatchString(media) {
 		c.params.bad("type", "the content type of an image, audio or video, such as image/png")
 	}
+	entry, err := cid.Decode(c.params.Get("entry"))
+	if err != nil && c.params.Get("entry") != "" {
+		c.params.bad("entry", "a CID")
+	}
 	root, _, _ := strings.Cut(c.arg, "/")
 	if _, err := parseCID(root); err != nil {
 		return err
 	}
 	path := "/ipfs/" + c.arg
+	if format == "list" && entry.Defined() {
+		return jsonLines(c, c.daemon.ListEntry(c.ctx(), path, entry), api.NewLink)
+	}
 	if format == "list" {
 		return jsonLines(c, c.daemon.List(c.ctx(), path), api.NewLink)
 	}
@@ -206,11 +213,7 @@ func (s *Server) data(c *call) error {
 		l, err := c.daemon.Stat(c.ctx(), path)
 		return c.json(api.NewLink(l), err)
 	}
-	open := c.daemon.Open
-	if c.params.flag("preview") {
-		open = c.daemon.Preview
-	}
-	node, err := open(c.ctx(), path)
+	node, err := c.open(path, entry)
 	if err != nil {
 		return err
 	}
@@ -229,6 +232,16 @@ func (s *Server) data(c *call) error {
 		}
 	}
 	return c.tar(node, gopath.Base(path), path)
+}
+
+func (c *call) open(path string, entry cid.Cid) (files.Node, error) {
+	switch {
+	case c.params.flag("preview"):
+		return c.daemon.Preview(c.ctx(), path)
+	case entry.Defined():
+		return c.daemon.OpenEntry(c.ctx(), path, entry)
+	}
+	return c.daemon.Open(c.ctx(), path)
 }
 
 // mediaType matches the content types that browsers display without running scripts.

@@ -446,6 +446,22 @@ func (f *fake) Versions(context.Context, cid.Cid, *string, time.Duration) ([]clu
 	return []cluster.Version{}, f.err
 }
 
+func (f *fake) FileVersions(context.Context, cid.Cid, *string, string) ([]cluster.FileVersion, error) {
+	return []cluster.FileVersion{}, f.err
+}
+
+func (f *fake) DeletedFiles(context.Context, cid.Cid, *string, string) (cluster.DeletedFiles, error) {
+	return cluster.DeletedFiles{Files: []cluster.DeletedFile{}}, f.err
+}
+
+func (f *fake) OpenEntry(ctx context.Context, p string, _ cid.Cid) (files.Node, error) {
+	return f.Open(ctx, p)
+}
+
+func (f *fake) ListEntry(ctx context.Context, p string, _ cid.Cid) iter.Seq2[pinset.Link, error] {
+	return f.List(ctx, p)
+}
+
 func (f *fake) ListFolder(context.Context, cluster.FolderQuery) (api.FolderPage, error) {
 	return api.FolderPage{Entries: []api.Link{}}, f.err
 }

@@ -53,6 +53,8 @@ type Daemon interface {
 	Open(ctx context.Context, path string) (files.Node, error)
 	Preview(ctx context.Context, path string) (files.Node, error)
 	List(ctx context.Context, path string) iter.Seq2[pinset.Link, error]
+	OpenEntry(ctx context.Context, path string, k cid.Cid) (files.Node, error)
+	ListEntry(ctx context.Context, path string, k cid.Cid) iter.Seq2[pinset.Link, error]
 	Stat(ctx context.Context, path string) (pinset.Link, error)
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)

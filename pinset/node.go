@@ -296,6 +296,7 @@ type Link struct {
 	Mode    fs.FileMode // permissions, 0 if they were not stored
 	ModTime time.Time   // zero if it was not stored
 	Missing bool        // whether the entry's own block is missing, so that only its name and CID are certain
+	Content []byte      // all bytes of a small file if they were asked for, otherwise nil
 }
 
 // Invite is an invitation to a cluster. Its text is secret.

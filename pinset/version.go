@@ -49,12 +49,13 @@ type FileChanges struct {
 	Added   uint64 `json:"added"`
 	Changed uint64 `json:"changed"`
 	Removed uint64 `json:"removed"`
+	Moved   uint64 `json:"moved,omitempty"` // files whose content has another path now; they do not count as added or removed
 }
 
 // String returns a text such as "2 files added, 1 removed".
 func (c FileChanges) String() string {
 	var parts []string
-	for i, n := range []uint64{c.Added, c.Changed, c.Removed} {
+	for i, n := range []uint64{c.Added, c.Changed, c.Removed, c.Moved} {
 		noun := ""
 		switch {
 		case n == 0:
@@ -64,7 +65,7 @@ func (c FileChanges) String() string {
 		case len(parts) == 0:
 			noun = " files"
 		}
-		parts = append(parts, fmt.Sprintf("%d%s %s", n, noun, [...]string{"added", "changed", "removed"}[i]))
+		parts = append(parts, fmt.Sprintf("%d%s %s", n, noun, [...]string{"added", "changed", "removed", "moved"}[i]))
 	}
 	return cmp.Or(strings.Join(parts, ", "), "the same files")
 }

@@ -110,12 +110,21 @@ func isOnline(it *overview.Item) bool {
 func isMissing(err error) bool { return pinset.KindOf(err) == pinset.KindNotFound }
 
 // fileName returns a name under which every system can save a file.
-func fileName(name string) string { return strings.TrimLeft(strings.Map(safeRune, name), ". ") }
+func fileName(name string) string { return strings.TrimLeft(strings.Map(shownRune, name), ". ") }
 
 // safeRune replaces the characters that some systems do not allow in the name of a file.
 func safeRune(r rune) rune {
-	if strings.ContainsRune(`/\:*?"<>|`, r) || !unicode.IsPrint(r) {
+	if strings.ContainsRune(`/\:*?"<>|`, r) || unicode.IsControl(r) {
 		return '_'
 	}
 	return r
+}
+
+// shownRune is like safeRune, and also replaces the characters that turn text round. They could
+// make a program look like a picture.
+func shownRune(r rune) rune {
+	if unicode.Is(unicode.Bidi_Control, r) {
+		return '_'
+	}
+	return safeRune(r)
 }

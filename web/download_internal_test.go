@@ -63,12 +63,12 @@ func TestZIPHasSafeNamesAndTimes(t *testing.T) {
 		"cid":     {link(`..\..\x`, false), link(".._.._x", false), link(".. ", true), link(".hidden", false)},
 		"cid/.. ": {link("C:y", false)},
 	}, downloadItem{Link: link("", true)})
-	for _, f := range r.File {
+	for _, f := range r.File[:len(r.File)-1] {
 		if !f.Modified.Equal(changed) {
 			t.Errorf("%s has the time %s", f.Name, f.Modified)
 		}
 	}
-	if want := []string{"top/", "top/.._.._x", "top/.._. (2)._x", "top/_/", "top/_/C_y", "top/.hidden"}; !slices.Equal(names, want) {
+	if want := []string{"top/", "top/.._.._x", "top/.._. (2)._x", "top/_/", "top/_/C_y", "top/.hidden", changedList}; !slices.Equal(names, want) {
 		t.Errorf("%q, want %q", names, want)
 	}
 }
@@ -84,6 +84,18 @@ func TestZIPHasAllCompleteFilesAndListsTheOthers(t *testing.T) {
 	}
 	f, _ := r.Open(missingList)
 	if list, _ := io.ReadAll(f); !strings.Contains(string(list), "top/large cut\r\ntop/small cut\r\ntop/gone\r\ntop/folder cut/: some") {
+		t.Errorf("the list says %q", list)
+	}
+}
+
+func TestZIPKeepsValidNamesAndListsWhatItChanges(t *testing.T) {
+	const valid = "9.41\u202fAM\u3000a\u200cb"
+	r, names := zipOf(t, folders{"cid": {{Name: valid, Mode: 0o600}, {Name: "a"}, {Name: "A"}, {Name: "l", Target: []byte("a")}}}, downloadItem{})
+	if want := []string{"top/", "top/" + valid, "top/a", "top/A (2)", changedList}; !slices.Equal(names, want) || r.File[1].Mode() != 0o600 {
+		t.Fatalf("%q, want %q; mode %v", names, want, r.File[1].Mode())
+	}
+	f, _ := r.Open(changedList)
+	if list, _ := io.ReadAll(f); !strings.Contains(string(list), "top/A (2) had the name \"A\"\r\ntop/l is left out") {
 		t.Errorf("the list says %q", list)
 	}
 }

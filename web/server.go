@@ -43,6 +43,7 @@ type Server struct {
 	pinningToken atomic.Pointer[api.MadeToken] // the latest one that the user has created
 	network      resultCache[pinset.Connectivity]
 	plans        resultCache[plan.Plan]
+	deleted      resultCache[cluster.DeletedFiles]
 	compared     resultCache[[]cluster.Version]
 	thumbnails   *thumbnail.Maker
 }
@@ -64,6 +65,8 @@ func New(c Config) *Server {
 	s.action("POST /web/add", s.add, s.addFromIPFS)
 	s.page("GET /web/items/{cid}", s.item)
 	s.action("POST /web/items/{cid}", s.item, s.changeItem)
+	s.page("GET /web/items/{cid}/deleted", s.deletedPage)
+	s.routes.HandleFunc("GET /web/items/{cid}/deleted.zip", s.private(s.downloadDeleted))
 	s.action("POST /web/items/{cid}/share", s.item, s.changeShares)
 	s.action("POST /web/items/{cid}/remove", s.item, s.removeItems)
 	s.action("POST /web/items/{cid}/remove-version", s.item, s.removeVersion)

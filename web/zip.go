@@ -13,12 +13,16 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/pinfold/pinfold/httpapi/api"
 )
 
 const (
-	missingList = "MISSING FILES.txt" // name of the file that lists what a ZIP archive lacks
-	maxBuffered = 8 << 20             // size of the largest file that is read completely before it is sent
+	missingList = "MISSING FILES.txt"           // name of the file that lists what a ZIP archive lacks
+	changedList = "CHANGED NAMES AND LINKS.txt" // name of the file that lists what a ZIP archive cannot hold as it is
+	maxBuffered = 8 << 20                       // size of the largest file that is read completely before it is sent
 )
 
 // dataSource contains the methods of client.Client that read data.
@@ -35,6 +39,7 @@ type zipWriter struct {
 	archive *zip.Writer
 	taken   map[string]bool // names at the top of the archive
 	missing []string        // lines for missingList
+	changed []string        // lines for changedList
 }
 
 func newZIPWriter(ctx context.Context, out io.Writer, source dataSource) *zipWriter {
@@ -55,14 +60,7 @@ func (s *Server) writeZIP(ctx context.Context, out io.Writer, paths []string) er
 }
 
 // freeName reserves a name at the top of the archive.
-func (z *zipWriter) freeName(want string) string {
-	name := want
-	for n, extension := 2, path.Ext(want); z.taken[name]; n++ {
-		name = fmt.Sprintf("%s (%d)%s", strings.TrimSuffix(want, extension), n, extension)
-	}
-	z.taken[name] = true
-	return name
-}
+func (z *zipWriter) freeName(want string) string { return safeName(want, z.taken) }
 
 // add adds a file, or a folder with its content, under a safe name.
 func (z *zipWriter) add(name string, d downloadItem) error {
@@ -72,7 +70,9 @@ func (z *zipWriter) add(name string, d downloadItem) error {
 		z.missing = append(z.missing, name)
 		return nil
 	case len(d.Target) > 0:
-		return nil // ZIP archives have no standard form for symbolic links
+		// Some programs would unpack later files through a link, to any place.
+		z.changed = append(z.changed, fmt.Sprintf("%s is left out: it is a symbolic link to %q", name, d.Target))
+		return nil
 	case d.Dir:
 		header.Name += "/"
 		header.SetMode(fs.ModeDir | cmp.Or(perm, 0o755))
@@ -104,7 +104,11 @@ func (z *zipWriter) addEntries(name string, folder downloadItem) error {
 		if own == "" || own == "." || own == ".." || strings.Contains(own, "/") { // no path leads to such an entry
 			d.at = l.CID
 		}
-		if err := z.add(name+"/"+safeName(own, used), d); err != nil {
+		safe := safeName(own, used)
+		if safe != own {
+			z.changed = append(z.changed, fmt.Sprintf("%s/%s had the name %q", name, safe, own))
+		}
+		if err := z.add(name+"/"+safe, d); err != nil {
 			return err
 		}
 	}
@@ -151,18 +155,32 @@ func (b *fileBuffer) Write(p []byte) (int, error) {
 }
 
 func (z *zipWriter) close() error {
-	if len(z.missing) > 0 {
-		w, err := z.archive.CreateHeader(&zip.FileHeader{Name: z.freeName(missingList), Modified: time.Now()})
-		if err != nil {
-			return err
-		}
-		const text = "This download is incomplete. No member that is online has all data of these files\r\n" +
-			"and folders. Download them again when more members are online.\r\n\r\n%s\r\n"
-		if _, err := fmt.Fprintf(w, text, strings.Join(z.missing, "\r\n")); err != nil {
-			return err
-		}
+	const (
+		missing = "This download is incomplete. No member that is online has all data of these files\r\n" +
+			"and folders. Download them again when more members are online."
+		changed = "This download has no symbolic links, and no names that some computers cannot hold or\r\n" +
+			"tell apart. The command \"pinfold get\" keeps them where it can."
+	)
+	if err := z.addList(missingList, missing, z.missing); err != nil {
+		return err
+	}
+	if err := z.addList(changedList, changed, z.changed); err != nil {
+		return err
 	}
 	return z.archive.Close()
+}
+
+// addList adds a text file, unless there are no lines for it.
+func (z *zipWriter) addList(name, heading string, lines []string) error {
+	if len(lines) == 0 {
+		return nil
+	}
+	w, err := z.archive.CreateHeader(&zip.FileHeader{Name: z.freeName(name), Modified: time.Now()})
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(w, "%s\r\n\r\n%s\r\n", heading, strings.Join(lines, "\r\n"))
+	return err
 }
 
 func copyFile(ctx context.Context, to io.Writer, source dataSource, at string) error {
@@ -183,9 +201,12 @@ func safeName(name string, used map[string]bool) string {
 		name = "_"
 	}
 	safe := name
-	for n, extension := 2, path.Ext(name); used[safe]; n++ {
+	for n, extension := 2, path.Ext(name); used[foldName(safe)]; n++ {
 		safe = fmt.Sprintf("%s (%d)%s", strings.TrimSuffix(name, extension), n, extension)
 	}
-	used[safe] = true
+	used[foldName(safe)] = true
 	return safe
 }
+
+// foldName returns the same text for names that Windows or macOS take for the same file.
+func foldName(name string) string { return cases.Fold().String(norm.NFC.String(name)) }

@@ -24,11 +24,12 @@ import (
 type Config struct {
 	Store      ds.Datastore
 	Pin        func(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
-	Findings   func() []health.Finding            // returns the current problems of all parts; only Run calls it
-	Collection func() (overview.Collection, bool) // returns false if the copies have not been counted yet
-	Space      func() (used, lent uint64)         // returns the disk space of all members in bytes
-	Notify     func() Notify                      // returns the settings, which can change at any time
-	Print      func(text string)                  // called when a member joins, leaves, comes online or goes offline; may be nil
+	Changes    func(context.Context, pinset.Pin) (pinset.FileChanges, bool) // compares a version with the one before; may be nil
+	Findings   func() []health.Finding                                      // returns the current problems of all parts; only Run calls it
+	Collection func() (overview.Collection, bool)                           // returns false if the copies have not been counted yet
+	Space      func() (used, lent uint64)                                   // returns the disk space of all members in bytes
+	Notify     func() Notify                                                // returns the settings, which can change at any time
+	Print      func(text string)                                            // called when a member joins, leaves, comes online or goes offline; may be nil
 }
 
 // Notify says where to send events.
@@ -47,11 +48,13 @@ type Log struct {
 	recorder  *Recorder
 	samples   *journal.Journal[Sample]
 	notifiers []*notifier
+	versions  chan newVersion // those that wait for their comparison
 }
 
 // New reads the stored events. Call Run to record new ones.
 func New(ctx context.Context, ms *members.Members, cfg Config) (_ *Log, err error) {
 	ev := &Log{cfg: cfg, members: ms, self: ms.ID(), log: ms.Log(), notifiers: []*notifier{{send: callWebhook}, {send: runCommand}}}
+	ev.versions = make(chan newVersion, maxWaitingVersions)
 	if ev.recorder, err = openRecorder(ctx, cfg.Store, ms.Now()); err == nil {
 		ev.samples, err = journal.Open[Sample](ctx, cfg.Store, "/samples", maxSamples)
 	}
@@ -65,13 +68,16 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (_ *Log, err erro
 func (ev *Log) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return ev.recordEvents(ctx) })
+	g.Go(func() error { return ev.recordVersions(ctx) })
 	for _, n := range ev.notifiers {
 		g.Go(func() error { return ev.runNotifier(ctx, n) })
 	}
 	if ev.cfg.Print != nil {
 		g.Go(func() error { return ev.watchMembers(ctx) })
 	}
-	return g.Wait()
+	err := g.Wait()
+	_ = ev.recorder.Flush(context.WithoutCancel(ctx), ev.members.Now(), ev.members.NameOf, true) // if the disk fails now, these events are lost
+	return err
 }
 
 // Health reports notifications that cannot be sent.

@@ -21,7 +21,6 @@ func (ev *Log) recordEvents(ctx context.Context) error {
 	for {
 		err := wait.Sleep(ctx, eventInterval)
 		if err != nil {
-			_ = ev.recorder.Flush(context.WithoutCancel(ctx), ev.members.Now(), ev.members.NameOf, true) // if the disk fails now, these events are lost
 			return err
 		}
 		if err = ev.recorder.Flush(ctx, ev.members.Now(), ev.members.NameOf, false); err == nil {
@@ -68,10 +67,12 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 		if p.CID.Defined() {
 			k = p.CID // the CID as the user gave it
 		}
-		added.Items = append(added.Items, health.EventItem{CID: k.String(), Name: p.Name})
 		if !p.Created.IsZero() && wasRemoved(ctx, key, p.Created) { // the pin is older than its removal, so somebody has restored it
 			added.Code = health.EventRestored
+		} else if len(e.Added) == 1 && ev.compareLater(p, e.Author) {
+			added.Count--
 		}
+		added.Items = append(added.Items, health.EventItem{CID: k.String(), Name: p.Name})
 	}
 	removed, expired := Change{Code: health.EventRemoved, By: e.Author}, Change{Code: health.EventExpired}
 	for _, r := range e.Removed {

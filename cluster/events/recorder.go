@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/internal/journal"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -60,7 +61,8 @@ type Change struct {
 	Code  health.EventCode // EventAdded, EventRemoved, EventRestored or EventExpired
 	By    peer.ID          // member that made the change
 	Items []health.EventItem
-	Count int // number of pins; Items may list fewer
+	Count int                 // number of pins; Items may list fewer
+	Files *pinset.FileChanges // what a single new version has changed; nil for other changes
 
 	began, ended time.Time
 }
@@ -92,7 +94,12 @@ func openRecorder(ctx context.Context, store ds.Datastore, now time.Time) (*Reco
 func (r *Recorder) Changed(now time.Time, c Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	i := slices.IndexFunc(r.changes, func(o Change) bool { return o.Code == c.Code && o.By == c.By })
+	if c.Files != nil {
+		c.began, c.ended = now, now
+		r.changes = append(r.changes, c)
+		return
+	}
+	i := slices.IndexFunc(r.changes, func(o Change) bool { return o.Code == c.Code && o.By == c.By && o.Files == nil })
 	if i < 0 {
 		i, c.began = len(r.changes), now
 		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, began: now})
@@ -127,6 +134,9 @@ func (c Change) event(author string) health.Event {
 	switch list := listItems(c.Items, c.Count); c.Code {
 	case health.EventAdded:
 		e.Text = author + " added " + list
+		if c.Files != nil {
+			e.Text = versionText(author, list, *c.Files)
+		}
 	case health.EventRemoved:
 		e.Text = author + " removed " + list
 	case health.EventRestored:

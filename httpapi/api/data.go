@@ -48,11 +48,12 @@ type Link struct {
 	Mode    uint32    `json:"mode,omitempty"`     // permissions, if they were stored
 	ModTime time.Time `json:"mtime,omitzero"`     // time of the last change, if it was stored
 	Missing bool      `json:"missing,omitempty"`  // whether no member has sent the entry's block, so that its type and size are not known
+	Content []byte    `json:"content,omitzero"`   // all bytes of a small file in base64, only in a list with the parameter entry
 }
 
 // NewLink returns the JSON object of a directory entry.
 func NewLink(l pinset.Link) Link {
-	out := Link{Name: l.Name, CID: l.CID.String(), Size: l.Size, Dir: l.Dir, Target: []byte(l.Target), Mode: uint32(l.Mode), Missing: l.Missing}
+	out := Link{Name: l.Name, CID: l.CID.String(), Size: l.Size, Dir: l.Dir, Target: []byte(l.Target), Mode: uint32(l.Mode), Missing: l.Missing, Content: l.Content}
 	if t := l.ModTime.UTC(); t.Year() >= 0 && t.Year() <= 9999 { // JSON has no other years
 		out.ModTime = t
 	}

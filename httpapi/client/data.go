@@ -85,6 +85,19 @@ func (c *Client) ReadFrom(ctx context.Context, path string, offset int64) (io.Re
 	return body, err
 }
 
+// ListEntry is like List, and also yields the content of small files. id is the CID that List or
+// Stat has returned for the path.
+func (c *Client) ListEntry(ctx context.Context, path, id string) iter.Seq2[api.Link, error] {
+	q := request{method: http.MethodGet, path: "/data/" + escapePath(path), query: url.Values{"format": {"list"}, "entry": {id}}}
+	return eachLine(ctx, c, q, decodeJSON[api.Link])
+}
+
+// ReadEntry is like ReadFrom, but faster. id is the CID that List or Stat has returned for the path.
+func (c *Client) ReadEntry(ctx context.Context, path, id string, offset int64) (io.ReadCloser, error) {
+	body, _, err := c.read(ctx, path, url.Values{"format": {"raw"}, "entry": {id}, "offset": {strconv.FormatInt(offset, 10)}})
+	return body, err
+}
+
 // Stat describes a file, directory or symbolic link.
 func (c *Client) Stat(ctx context.Context, path string) (l api.Link, err error) {
 	err = c.doJSON(ctx, request{method: http.MethodGet, path: "/data/" + escapePath(path), query: url.Values{"format": {"stat"}}}, &l)

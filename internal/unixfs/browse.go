@@ -84,18 +84,18 @@ func (b *Browser) Page(ctx context.Context, dag ipld.DAGService, path string, q 
 	if i := slices.IndexFunc(links, func(l *ipld.Link) bool { return l.Name == q.At }); i >= 0 && q.At != "" {
 		p.Offset = i - i%q.Limit
 	}
-	p.Entries, err = readEntries(ctx, dag, links[p.Offset:min(p.Offset+q.Limit, len(links))])
+	p.Entries, err = readEntries(ctx, dag, links[p.Offset:min(p.Offset+q.Limit, len(links))], readEntry)
 	return p, err
 }
 
 // readEntries calls readEntry for several links at the same time.
-func readEntries(ctx context.Context, dag ipld.NodeGetter, links []*ipld.Link) ([]pinset.Link, error) {
+func readEntries(ctx context.Context, dag ipld.NodeGetter, links []*ipld.Link, read entryReader) ([]pinset.Link, error) {
 	entries := make([]pinset.Link, len(links))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(readAhead)
 	for i, l := range links {
 		g.Go(func() (err error) {
-			entries[i], err = readEntry(ctx, dag, l)
+			entries[i], err = read(ctx, dag, l)
 			return err
 		})
 	}
@@ -177,7 +177,7 @@ func (s *search) folder(ctx context.Context, path string, links []*ipld.Link, de
 		}
 	}
 	for part := range slices.Chunk(unknown, readAhead) {
-		entries, err := readEntries(ctx, s.dag, part)
+		entries, err := readEntries(ctx, s.dag, part, readEntry)
 		if err != nil || ctx.Err() != nil || depth == maxSearchDepth || len(s.found) == maxFound {
 			s.incomplete = true
 			return

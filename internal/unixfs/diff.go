@@ -1,11 +1,15 @@
 package unixfs
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
+	"slices"
 
 	"github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/multiformats/go-multihash"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -17,115 +21,230 @@ type Tree struct {
 	Root cid.Cid
 }
 
-// Diff counts the files in which two trees differ. It reads nothing below entries with equal CIDs,
-// and only the first block of a file. Everything that is not a directory counts as a file.
-func Diff(ctx context.Context, before, after Tree) (pinset.FileChanges, error) {
-	d := differ{before.DAG, after.DAG, map[pair]pinset.FileChanges{}}
-	return d.sum(ctx, []pair{{before.Root, after.Root}}, 0)
+// File is an entry that is not a directory. Its name is its path in the tree.
+type File struct {
+	pinset.Link
+	Content string // see ContentOf
 }
 
-// pair contains the CIDs at one path in both trees. A CID is undefined if the path does not exist.
-type pair struct{ before, after cid.Cid }
+// Difference lists the files in which two trees differ, sorted by path. A file of which only the
+// time or the mode has changed is in no list.
+type Difference struct {
+	Added, Changed []File // as they are afterwards
+	Removed        []File // as they were before
+}
+
+// Diff counts the files in which two trees differ. It reads as Compare does.
+func Diff(ctx context.Context, before, after Tree) (pinset.FileChanges, error) {
+	d, err := Compare(ctx, before, after)
+	if err != nil {
+		return pinset.FileChanges{}, err
+	}
+	added, changed := Contents{}, Contents{}
+	added.Add(d.Added)
+	changed.Add(d.Changed)
+	c := pinset.FileChanges{Added: uint64(len(d.Added)), Changed: uint64(len(d.Changed))}
+	for _, f := range d.Removed {
+		switch {
+		case added.Take(f):
+			c.Added--
+			c.Moved++
+		case changed.Take(f):
+			c.Moved++
+		default:
+			c.Removed++
+		}
+	}
+	return c, nil
+}
+
+// Contents counts files by their content, to tell moved files from removed ones.
+type Contents map[string]int
+
+// Add counts files.
+func (c Contents) Add(files []File) {
+	for _, f := range files {
+		c[f.Content]++
+	}
+}
+
+// Take reports whether a file with the same content is left, and no longer counts that one.
+func (c Contents) Take(f File) bool {
+	if c[f.Content] == 0 {
+		return false
+	}
+	c[f.Content]--
+	return true
+}
+
+// ContentOf returns a hash of a file's content, without its time and mode. Equal content that was
+// cut into other blocks has another hash. For a directory, the hash is that of its block.
+func ContentOf(nd ipld.Node) string {
+	fsn, err := unixfs.ExtractFSNode(nd)
+	if err != nil || fsn.IsDir() {
+		return string(nd.Cid().Hash())
+	}
+	links := nd.Links()
+	if len(links) == 1 && len(fsn.Data()) == 0 {
+		return string(links[0].Cid.Hash())
+	}
+	h := sha256.New()
+	h.Write(fsn.Data())
+	for _, l := range links {
+		h.Write(l.Cid.Hash())
+	}
+	hash, _ := multihash.Encode(h.Sum(nil), multihash.SHA2_256) // never fails
+	if fsn.Type() == unixfs.TSymlink {
+		return "link " + string(hash)
+	}
+	return string(hash)
+}
+
+// Compare lists the files in which two trees differ. It reads nothing below entries with equal CIDs,
+// and only the first block of a file. Everything that is not a directory counts as a file.
+func Compare(ctx context.Context, before, after Tree) (Difference, error) {
+	d := differ{before: before.DAG, after: after.DAG}
+	if err := d.compare(ctx, []pair{{before: &ipld.Link{Cid: before.Root}, after: &ipld.Link{Cid: after.Root}}}, 0); err != nil {
+		return Difference{}, err
+	}
+	for _, files := range [][]File{d.Added, d.Changed, d.Removed} {
+		slices.SortFunc(files, func(a, b File) int { return cmp.Compare(a.Name, b.Name) })
+	}
+	return d.Difference, nil
+}
+
+// pair contains the entries at one path in both trees. An entry is nil if the path does not exist.
+type pair struct {
+	path          string
+	before, after *ipld.Link
+}
 
 func (p pair) isEqual() bool {
-	return p.before.Defined() && p.after.Defined() && pinset.V1(p.before).Equals(pinset.V1(p.after))
+	return p.before != nil && p.after != nil && pinset.V1(p.before.Cid).Equals(pinset.V1(p.after.Cid))
 }
 
 type differ struct {
+	Difference
 	before, after ipld.NodeGetter
-	known         map[pair]pinset.FileChanges // results for directories, which can occur many times
+	memory        int // estimate in bytes
 }
 
-// maxDiffDepth is the maximum number of nested directories that Diff follows.
-const maxDiffDepth = 2048
+// Limits of Compare. A few blocks can describe a tree with any number of files.
+const (
+	maxDiffDepth  = 2048      // number of nested directories
+	maxDiffMemory = 256 << 20 // bytes
+	pairMemory    = 300       // bytes for one path, without its text
+)
 
-// sum adds up the changes at and below several paths.
-func (d *differ) sum(ctx context.Context, pairs []pair, depth int) (total pinset.FileChanges, err error) {
+// compare finds the differences at and below several paths.
+func (d *differ) compare(ctx context.Context, pairs []pair, depth int) error {
 	if depth > maxDiffDepth {
-		return total, pinset.Invalid("more than %d directories are nested", maxDiffDepth)
+		return pinset.Invalid("more than %d directories are nested", maxDiffDepth)
 	}
-	for len(pairs) > 0 {
-		part := pairs[:min(len(pairs), readAhead)]
-		pairs = pairs[len(part):]
-		dirs, err := d.read(ctx, part)
+	pairs = slices.DeleteFunc(pairs, pair.isEqual)
+	for _, p := range pairs {
+		d.memory += pairMemory + len(p.path)
+	}
+	if d.memory > maxDiffMemory {
+		return pinset.Invalid("too many files differ")
+	}
+	for part := range slices.Chunk(pairs, readAhead) {
+		sides, err := d.read(ctx, part)
 		if err != nil {
-			return total, err
+			return err
 		}
 		for i, p := range part {
-			c, known := d.known[p]
-			if !known && !p.isEqual() {
-				if c, err = d.compare(ctx, p, dirs[i][0], dirs[i][1], depth); err != nil {
-					return total, err
-				}
+			before, after := sides[i][0], sides[i][1]
+			d.note(before.file, after.file)
+			if err := d.compare(ctx, pairsBelow(p.path, before.entries, after.entries), depth+1); err != nil {
+				return err
 			}
-			total.Added, total.Changed, total.Removed = total.Added+c.Added, total.Changed+c.Changed, total.Removed+c.Removed
 		}
 	}
-	return total, ctx.Err()
+	return ctx.Err()
 }
 
-// directory maps the names of entries to their CIDs. It is nil for a file.
-type directory map[string]cid.Cid
+func (d *differ) note(before, after *File) {
+	switch {
+	case before == nil && after == nil:
+	case before == nil:
+		d.Added = append(d.Added, *after)
+	case after == nil:
+		d.Removed = append(d.Removed, *before)
+	case before.Content != after.Content:
+		d.Changed = append(d.Changed, *after)
+	}
+}
 
-// read reads both sides of the pairs that differ, all at the same time.
-func (d *differ) read(ctx context.Context, pairs []pair) ([][2]directory, error) {
-	dirs := make([][2]directory, len(pairs))
+func pairsBelow(path string, before, after map[string]*ipld.Link) (below []pair) {
+	if path != "" {
+		path += "/"
+	}
+	for name, l := range before {
+		below = append(below, pair{path + name, l, after[name]})
+	}
+	for name, l := range after {
+		if before[name] == nil {
+			below = append(below, pair{path: path + name, after: l})
+		}
+	}
+	return below
+}
+
+// side is what one tree has at a path: a file, a directory, or nothing.
+type side struct {
+	file    *File
+	entries map[string]*ipld.Link
+}
+
+// read reads both sides of the pairs, all at the same time.
+func (d *differ) read(ctx context.Context, pairs []pair) ([][2]side, error) {
+	sides := make([][2]side, len(pairs))
 	g, ctx := errgroup.WithContext(ctx)
 	for i, p := range pairs {
-		if _, known := d.known[p]; known || p.isEqual() {
-			continue
-		}
-		for side, t := range []Tree{{d.before, p.before}, {d.after, p.after}} {
-			g.Go(func() (err error) {
-				dirs[i][side], err = readDirectory(ctx, t)
-				return err
-			})
-		}
+		g.Go(func() (err error) {
+			sides[i][0], err = readSide(ctx, d.before, p.path, p.before)
+			return err
+		})
+		g.Go(func() (err error) {
+			sides[i][1], err = readSide(ctx, d.after, p.path, p.after)
+			return err
+		})
 	}
-	return dirs, g.Wait()
+	return sides, g.Wait()
 }
 
-func (d *differ) compare(ctx context.Context, p pair, before, after directory, depth int) (c pinset.FileChanges, err error) {
-	wasFile, isFile := p.before.Defined() && before == nil, p.after.Defined() && after == nil
-	var below []pair
-	for name, k := range before {
-		below = append(below, pair{k, after[name]})
+func readSide(ctx context.Context, dag ipld.NodeGetter, path string, l *ipld.Link) (side, error) {
+	if l == nil {
+		return side{}, nil
 	}
-	for name, k := range after {
-		if !before[name].Defined() {
-			below = append(below, pair{after: k})
-		}
+	f := &File{pinset.Link{Name: path, CID: l.Cid, Size: l.Size}, string(l.Cid.Hash())}
+	if l.Cid.Type() != cid.DagProtobuf {
+		return side{file: f}, nil
 	}
-	c, err = d.sum(ctx, below, depth+1)
-	switch {
-	case wasFile && isFile:
-		c.Changed++
-	case wasFile:
-		c.Removed++
-	case isFile:
-		c.Added++
-	}
-	if len(below) > 0 {
-		d.known[p] = c
-	}
-	return c, err
-}
-
-func readDirectory(ctx context.Context, t Tree) (directory, error) {
-	if !t.Root.Defined() || t.Root.Type() != cid.DagProtobuf {
-		return nil, nil
-	}
-	nd, err := t.DAG.Get(ctx, t.Root)
+	nd, err := dag.Get(ctx, l.Cid)
 	if err != nil {
-		return nil, err
+		return side{}, err
 	}
-	if fsn, err := unixfs.ExtractFSNode(nd); err != nil || !fsn.IsDir() {
-		return nil, nil
+	describe(&f.Link, nd)
+	if !f.Dir {
+		f.Content = ContentOf(nd)
+		return side{file: f}, nil
 	}
-	links, err := linksOf(ctx, t.DAG, nd)
-	dir := make(directory, len(links))
+	links, err := linksOf(ctx, dag, nd)
+	entries := make(map[string]*ipld.Link, len(links))
 	for _, l := range links {
-		dir[l.Name] = l.Cid
+		entries[l.Name] = l
 	}
-	return dir, err
+	return side{entries: entries}, err
+}
+
+// StatContent is like Stat, and also returns the hash of the content.
+func StatContent(ctx context.Context, dag ipld.DAGService, path string) (File, error) {
+	nd, err := Resolve(ctx, dag, path)
+	if err != nil {
+		return File{}, err
+	}
+	l, err := statNode(nd, path)
+	return File{l, ContentOf(nd)}, err
 }

@@ -43,14 +43,25 @@ var errStopped = errors.New("the caller has stopped the iteration")
 // If the error for an entry's block wraps pinset.ErrMissing, List marks the entry as missing.
 // If a block of the directory itself is missing, List yields the error after all other entries.
 func List(ctx context.Context, dag ipld.DAGService, path string) iter.Seq2[pinset.Link, error] {
+	return listWith(ctx, dag, path, readEntry)
+}
+
+// ListWithContent is like List, and also yields the content of small files.
+func ListWithContent(ctx context.Context, dag ipld.DAGService, path string) iter.Seq2[pinset.Link, error] {
+	return listWith(ctx, dag, path, readEntryWithContent)
+}
+
+type entryReader func(context.Context, ipld.NodeGetter, *ipld.Link) (pinset.Link, error)
+
+func listWith(ctx context.Context, dag ipld.DAGService, path string, read entryReader) iter.Seq2[pinset.Link, error] {
 	return func(yield func(pinset.Link, error) bool) {
-		if err := list(ctx, dag, path, yield); err != nil && !errors.Is(err, errStopped) {
+		if err := list(ctx, dag, path, read, yield); err != nil && !errors.Is(err, errStopped) {
 			yield(pinset.Link{}, err)
 		}
 	}
 }
 
-func list(ctx context.Context, dag ipld.DAGService, path string, yield func(pinset.Link, error) bool) error {
+func list(ctx context.Context, dag ipld.DAGService, path string, read entryReader, yield func(pinset.Link, error) bool) error {
 	nd, err := Resolve(ctx, dag, path)
 	if err != nil {
 		return err
@@ -67,7 +78,7 @@ func list(ctx context.Context, dag ipld.DAGService, path string, yield func(pins
 		return fmt.Errorf("list %s: %w", path, missing)
 	}
 	for part := range slices.Chunk(links, readAhead) {
-		entries, err := readEntries(ctx, dag, part)
+		entries, err := readEntries(ctx, dag, part, read)
 		if err != nil {
 			return fmt.Errorf("list %s: %w", path, err)
 		}
@@ -134,9 +145,16 @@ func Stat(ctx context.Context, dag ipld.DAGService, path string) (pinset.Link, e
 	if err != nil {
 		return pinset.Link{}, err
 	}
+	return statNode(nd, path)
+}
+
+func statNode(nd ipld.Node, path string) (pinset.Link, error) {
 	out := pinset.Link{Name: gopath.Base(path), CID: nd.Cid(), Size: uint64(len(nd.RawData()))}
 	if nd.Cid().Type() != cid.Raw && !describe(&out, nd) {
 		return out, pinset.Invalid("%s is neither a file nor a directory", path).WithHint("to save it as a CAR file: ipfs dag export %s", nd.Cid())
+	}
+	if size, err := nd.Size(); err == nil && out.Dir {
+		out.Size = size
 	}
 	return out, nil
 }
@@ -163,19 +181,55 @@ const readAhead = 64
 
 // readEntry finds out whether an entry is a subdirectory, and what size it has.
 func readEntry(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) (pinset.Link, error) {
-	out := pinset.Link{Name: l.Name, CID: l.Cid, Size: l.Size}
 	if l.Cid.Type() != cid.DagProtobuf {
-		return out, nil
+		return pinset.Link{Name: l.Name, CID: l.Cid, Size: l.Size}, nil
 	}
+	out, _, err := readBlockOf(ctx, dag, l)
+	return out, err
+}
+
+// readBlockOf describes an entry from its block. The node is nil if the block was not read.
+func readBlockOf(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) (pinset.Link, ipld.Node, error) {
+	out := pinset.Link{Name: l.Name, CID: l.Cid, Size: l.Size}
 	nd, err := dag.Get(ctx, l.Cid)
 	if out.Missing = errors.Is(err, pinset.ErrMissing); out.Missing {
-		return out, nil
+		return out, nil, nil
 	}
 	if err != nil {
-		return out, fmt.Errorf("read entry %q: %w", l.Name, err)
+		return out, nil, fmt.Errorf("read entry %q: %w", l.Name, err)
 	}
 	describe(&out, nd)
+	return out, nd, nil
+}
+
+// maxListedContent is the size of the largest file whose content ListWithContent yields.
+const maxListedContent = 32 << 10
+
+func readEntryWithContent(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) (pinset.Link, error) {
+	isSmallRaw := l.Cid.Type() == cid.Raw && l.Size <= maxListedContent
+	if l.Cid.Type() != cid.DagProtobuf && !isSmallRaw {
+		return readEntry(ctx, dag, l)
+	}
+	out, nd, err := readBlockOf(ctx, dag, l)
+	if nd == nil {
+		return out, err
+	}
+	if data, isWhole := wholeFile(nd); isWhole && len(data) <= maxListedContent {
+		out.Content, out.Size = append([]byte{}, data...), uint64(len(data))
+	}
 	return out, nil
+}
+
+// wholeFile returns the content of a file that has only one block.
+func wholeFile(nd ipld.Node) (data []byte, ok bool) {
+	if nd.Cid().Type() == cid.Raw {
+		return nd.RawData(), true
+	}
+	fsn, err := unixfs.ExtractFSNode(nd)
+	if err != nil || len(nd.Links()) > 0 {
+		return nil, false
+	}
+	return fsn.Data(), fsn.Type() == unixfs.TFile || fsn.Type() == unixfs.TRaw
 }
 
 // Resolve returns the file or directory at a path, which can begin with a CID.

@@ -1,0 +1,149 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// DeletedFiles lists the files that older versions of an item have and the newest one lacks.
+type DeletedFiles struct {
+	Files  []DeletedFile `json:"files"`            // the latest deletions first
+	Unread []int         `json:"unread,omitempty"` // numbers of the versions that could not be compared, so that the list may lack their files
+}
+
+// DeletedFile is a file as it was in the last version that had it.
+type DeletedFile struct {
+	File    api.Link   `json:"file"`    // its name is its path in the item
+	Version int        `json:"version"` // number of that version; the oldest one is 1
+	Pin     VersionRef `json:"pin"`
+	Gone    time.Time  `json:"gone"` // time of the next version
+}
+
+// VersionRef names the pin of a version.
+type VersionRef struct {
+	CID   string `json:"cid"`
+	Owner string `json:"owner,omitempty"`
+}
+
+// FileVersion says what one version of an item has at a path.
+type FileVersion struct {
+	Version int        `json:"version"` // number of the item's version; the oldest one is 1
+	Pin     VersionRef `json:"pin"`
+	Created time.Time  `json:"created"`
+	Change  string     `json:"change"`         // added, changed, same, removed, absent, or unknown if the data could not be read; a new time or mode alone is no change
+	File    *api.Link  `json:"file,omitempty"` // missing if the version does not have the path
+}
+
+func refOf(p pinset.Pin) VersionRef { return VersionRef{p.CID.String(), p.Owner} }
+
+func (c *Cluster) tree(ctx context.Context, p pinset.Pin) unixfs.Tree {
+	return unixfs.Tree{DAG: c.fetcher.Reader(ctx, p.CID), Root: p.CID}
+}
+
+// DeletedFiles returns the deleted files at or below a path, for the item that Versions finds.
+// A file that was moved or has come back does not count.
+func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, path string) (DeletedFiles, error) {
+	versions, err := c.Versions(ctx, k, owner, 0)
+	if err != nil || len(versions) == 0 {
+		return DeletedFiles{Files: []DeletedFile{}}, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	out, later := DeletedFiles{Files: []DeletedFile{}}, laterFiles{map[string]bool{}, unixfs.Contents{}}
+	path, newer := cleanPath(path), newestOf(versions)
+	for i, v := range slices.Backward(versions[:len(versions)-1]) {
+		d, err := unixfs.Compare(ctx, c.tree(ctx, v.Pin), c.tree(ctx, newer))
+		if err != nil {
+			out.Unread = append(out.Unread, i+1)
+			continue
+		}
+		for _, f := range later.deleted(d) {
+			if path == "" || strings.HasPrefix(f.Name+"/", path+"/") {
+				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), i + 1, refOf(v.Pin), newer.Created})
+			}
+		}
+		newer = v.Pin
+	}
+	return out, ctx.Err()
+}
+
+// laterFiles contains what later versions have added, while the versions are read backwards.
+type laterFiles struct {
+	paths    map[string]bool
+	contents unixfs.Contents
+}
+
+// deleted returns the removed files of a difference that are in no later version.
+func (l laterFiles) deleted(d unixfs.Difference) []unixfs.File {
+	for _, f := range d.Added {
+		l.paths[f.Name] = true
+	}
+	l.contents.Add(d.Added)
+	l.contents.Add(d.Changed)
+	return slices.DeleteFunc(d.Removed, func(f unixfs.File) bool {
+		return l.contents.Take(f) || l.paths[f.Name] || f.Name == ""
+	})
+}
+
+// FileVersions says what each version has at a path, for the item that Versions finds.
+func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, path string) ([]FileVersion, error) {
+	versions, err := c.Versions(ctx, k, owner, 0)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	out, last := []FileVersion{}, ""
+	for i, v := range versions {
+		row := FileVersion{Version: i + 1, Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
+		f, err := unixfs.StatContent(ctx, c.fetcher.Reader(ctx, v.Pin.CID), v.Pin.CID.String()+"/"+cleanPath(path))
+		isAbsent := pinset.KindOf(err) == pinset.KindNotFound && !errors.Is(err, pinset.ErrMissing)
+		if err == nil {
+			row.File = new(api.NewLink(f.Link))
+		}
+		if err == nil || isAbsent {
+			row.Change, last = changeOf(last, f.Content), f.Content
+		}
+		out = append(out, row)
+	}
+	return out, ctx.Err()
+}
+
+// changeOf compares two hashes of content. A hash is "" if there is no file.
+func changeOf(before, after string) string {
+	switch {
+	case cmp.Or(before, after) == "":
+		return "absent"
+	case before == "":
+		return "added"
+	case after == "":
+		return "removed"
+	case before == after:
+		return "same"
+	}
+	return "changed"
+}
+
+// Changes counts the files in which a version differs from the one before. It returns false for
+// the oldest version, and if the data could not be read.
+func (c *Cluster) Changes(ctx context.Context, p pinset.Pin) (pinset.FileChanges, bool) {
+	versions, err := c.Versions(ctx, p.CID, &p.Owner, 0)
+	i := indexOfVersion(versions, p.CID)
+	if err != nil || i < 1 {
+		return pinset.FileChanges{}, false
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	changes, err := unixfs.Diff(ctx, c.tree(ctx, versions[i-1].Pin), c.tree(ctx, p))
+	return changes, err == nil
+}

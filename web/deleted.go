@@ -1,0 +1,122 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// maxDeletedRows is the number of deleted files that the page lists.
+const maxDeletedRows = 200
+
+type deletedData struct {
+	Name, Ref, Search string
+	Rows              []deletedRow
+	Total             int
+	Unread            int  // number of versions that could not be compared
+	CanRestore        bool // whether a writer can add a file to the newest version
+	IsFollowed        bool
+}
+
+type deletedRow struct {
+	Path, Size, Gone string
+	Version          string // see itemRef
+	Address          string // of the file in its version
+}
+
+// deletedFiles returns the newest version of the item in a request, and those of its deleted files
+// whose path contains the parameter q.
+func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found cluster.DeletedFiles, err error) {
+	it, err := s.shownItem(r)
+	if err != nil {
+		return newest, found, err
+	}
+	versions, err := s.versionsOf(r, &it.Pin, 0)
+	if err != nil {
+		return newest, found, err
+	}
+	newest = it.Pin
+	if len(versions) > 0 {
+		newest = versions[len(versions)-1].Pin
+	}
+	all, err := s.deleted.get(fmt.Sprint(newest.Key(), len(versions)), time.Minute, func() (cluster.DeletedFiles, error) {
+		return client.Call(r.Context(), s.API, cluster.ListDeleted, cluster.FileQuery{CID: newest.CID, Owner: &newest.Owner})
+	})
+	found.Unread = all.Unread
+	search := foldName(r.URL.Query().Get("q"))
+	for _, f := range all.Files {
+		if search == "" || strings.Contains(foldName(f.File.Name), search) {
+			found.Files = append(found.Files, f)
+		}
+	}
+	return newest, found, err
+}
+
+func exactPath(f cluster.DeletedFile) string { return cmp.Or(string(f.File.RawName), f.File.Name) }
+
+func (s *Server) deletedPage(r *http.Request, v *view) (string, error) {
+	newest, found, err := s.deletedFiles(r)
+	if err != nil {
+		return "", err
+	}
+	d := &deletedData{Name: nameOf(&newest), Ref: refOf(&newest), Search: r.URL.Query().Get("q"), Total: len(found.Files), Unread: len(found.Unread),
+		CanRestore: cluster.CheckChangeable(newest, "") == nil, IsFollowed: strings.HasPrefix(newest.Owner, pinset.FollowOwner)}
+	for _, f := range found.Files[:min(len(found.Files), maxDeletedRows)] {
+		version := refText(f.Pin.CID, f.Pin.Owner)
+		d.Rows = append(d.Rows, deletedRow{exactPath(f), size(f.File.Size), when(f.Gone, v.Now), version, fileAddress(version, exactPath(f))})
+	}
+	v.Title, v.Data = "Deleted files of "+d.Name, d
+	return "deleted", nil
+}
+
+// downloadDeleted sends the deleted files as a ZIP archive, each at its path.
+func (s *Server) downloadDeleted(w http.ResponseWriter, r *http.Request) {
+	newest, found, err := s.deletedFiles(r)
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	top := cmp.Or(fileName(nameOf(&newest)), "_")
+	attach(w, top+" (deleted files).zip")
+	if err := newZIPWriter(r.Context(), w, s.API).writeDeleted(top, found); err != nil {
+		s.Log.Warn("download interrupted", "name", top, "err", err)
+		panic(http.ErrAbortHandler) // see download
+	}
+}
+
+func (z *zipWriter) writeDeleted(top string, found cluster.DeletedFiles) error {
+	top = z.freeName(top)
+	for _, n := range found.Unread {
+		z.missing = append(z.missing, fmt.Sprintf("%s/: the deleted files of version %d", top, n))
+	}
+	used := map[string]map[string]bool{} // maps each folder to the names in it
+	for _, f := range found.Files {
+		own, folder := exactPath(f), top
+		names := strings.Split(own, "/")
+		for _, name := range names[:len(names)-1] {
+			folder += "/" + safeName(name, map[string]bool{})
+		}
+		if used[foldName(folder)] == nil {
+			used[foldName(folder)] = map[string]bool{}
+		}
+		name := folder + "/" + safeName(names[len(names)-1], used[foldName(folder)])
+		if name != top+"/"+own {
+			z.changed = append(z.changed, fmt.Sprintf("%s had the name %q", name, own))
+		}
+		d := downloadItem{Link: f.File, at: f.Pin.CID + "/" + own}
+		if path.Clean(d.at) != d.at { // no path leads to such an entry
+			d.at = f.File.CID
+		}
+		if err := z.add(name, d); err != nil {
+			return err
+		}
+	}
+	return z.close()
+}
