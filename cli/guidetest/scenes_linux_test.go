@@ -47,8 +47,9 @@ var scenes = map[string]func(*reader){
 	},
 	"versions": func(r *reader) {
 		r.alice.up()
+		r.alice.run("mkdir -p Photos/2019 && echo old > Photos/2019/a.jpg")
 		r.alice.add("Photos")
-		r.alice.run("echo new > Photos/dog.jpg")
+		r.alice.run("rm Photos/2019/a.jpg && echo new > Photos/dog.jpg")
 		r.before("pinfold add -r Photos --name")
 		r.alice.run("echo new > Photos/bird.jpg")
 		r.next()

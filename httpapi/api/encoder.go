@@ -211,6 +211,9 @@ func normalise(v reflect.Value) {
 			v.Set(reflect.MakeMap(v.Type()))
 		}
 	case reflect.Slice:
+		if v.Type().Elem().Kind() == reflect.Uint8 { // bytes are no list in JSON, and nil can mean that they are left out
+			return
+		}
 		elements := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
 		reflect.Copy(elements, v)
 		v.Set(elements)
