@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"maps"
+	"reflect"
 	"slices"
 	"testing"
 	"testing/iotest"
@@ -179,7 +180,7 @@ func suiteList(t *testing.T, s suite) {
 			if w.Dir && g.Size == 0 { // ignore the size of a directory, because not all implementations report it
 				w.Size = 0
 			}
-			if g != w {
+			if !reflect.DeepEqual(g, w) {
 				t.Errorf("%s: listed %+v, want %+v", tree.Name, g, w)
 			}
 		}
