@@ -29,10 +29,11 @@ func VersionKeyOf(p pinset.Pin) (VersionKey, bool) {
 	return VersionKey{pinset.VersionsOwner(p.Owner), p.Name, PlaceOf(p)}, true
 }
 
-// IsFollowedVersion reports whether a pin is a version of a followed source. It forms one item with
+// IsFollowedVersion reports whether a pin is a version of a followed folder. It forms one item with
 // the default owner's pins that have the same name and place.
 func IsFollowedVersion(p pinset.Pin) bool {
-	return p.Place != 0 && strings.HasPrefix(p.Owner, pinset.FollowOwner)
+	isFolder := p.Metadata[pinset.FromMetadata] != ""
+	return isFolder && p.Place != 0 && strings.HasPrefix(p.Owner, pinset.FollowOwner)
 }
 
 // GroupVersions returns the items that the pins belong to, in the order of their first pins. Each
