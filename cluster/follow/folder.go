@@ -237,7 +237,7 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	const name = "folder"
-	template.Name, template.Place = p.name, p.place()
+	template.Name, template.Place = p.itemName(p.versions), p.place()
 	next, opts := p.newIndexer(), p.opts
 	next.Split, opts.RenameExisting = true, true
 	version, _ := p.lastVersion(ctx)

@@ -382,3 +382,18 @@ func TestPersonAcceptsALowerSequenceNumber(t *testing.T) {
 		}
 	}
 }
+
+func TestRenamedItemKeepsOneHistory(t *testing.T) {
+	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+	first := m.add(dir).Versions[0].CID
+	p := clustertest.Value(m.cfg.State.Pin(t.Context(), first, pinset.FollowOwner+"Photos"))
+	p.Name = "Pictures"
+	if _, _, err := m.peer.Cluster.Pin(t.Context(), p); err != nil {
+		t.Fatal(err)
+	}
+	clustertest.Must(t, 0, os.WriteFile(filepath.Join(dir, "a"), []byte("edited"), 0o600))
+	m.sync("Photos")
+	if versions := clustertest.Value(m.peer.Cluster.Versions(t.Context(), first, nil, 0)); len(versions) != 2 {
+		t.Errorf("the item has %d versions, want 2", len(versions))
+	}
+}

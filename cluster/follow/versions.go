@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"slices"
@@ -40,7 +41,7 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	if versions, err = s.pins(ctx); err != nil { // reading can take long, and can adopt a version
 		return err
 	}
-	template, err := s.versionTemplate()
+	template, err := s.versionTemplate(versions)
 	if err != nil {
 		return err
 	}
@@ -57,10 +58,19 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	return s.settle(ctx)
 }
 
-func (s source) versionTemplate() (pinset.Pin, error) {
+func (s source) versionTemplate(versions []pinset.Pin) (pinset.Pin, error) {
 	p, err := s.template(s.def.kind() != KindName)
-	p.Name, p.Place = s.name, s.place()
+	p.Name, p.Place = s.itemName(versions), s.place()
 	return p, err
+}
+
+// itemName returns the name of the next version. It differs from that of the source if somebody
+// has renamed the item.
+func (s source) itemName(versions []pinset.Pin) string {
+	if len(versions) == 0 {
+		return s.name
+	}
+	return cmp.Or(versions[len(versions)-1].Name, s.name)
 }
 
 // maxStoredRecord is the size of the largest IPNS record that is stored with a version, in bytes.
@@ -114,7 +124,7 @@ func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin) 
 	if err != nil {
 		return err
 	}
-	template, err := s.versionTemplate()
+	template, err := s.versionTemplate(versions)
 	if err != nil {
 		return err
 	}
