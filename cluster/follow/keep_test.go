@@ -184,6 +184,21 @@ func TestGuard(t *testing.T) {
 	}
 }
 
+func TestGuardSeesLargeFilesThatAreOverwritten(t *testing.T) {
+	dag, p := mdtest.Mock(), somePhotos(100)
+	s, _ := sourceOn(t, dag, func(cid.Cid) bool { return true })
+	for _, text := range []string{"film", "junk"} {
+		for i := range 6 {
+			p[fmt.Sprint("usb/", i)] = strings.Repeat(fmt.Sprint(text, i), 60_000)
+		}
+		root := p.store(t, dag, 1000).Cid()
+		clustertest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
+	}
+	if got := clustertest.Value(s.pins(t.Context()))[0].Metadata[heldKey]; !strings.Contains(got, "in 6 files") {
+		t.Errorf("held because of %q", got)
+	}
+}
+
 // member is a peer of a rig with its Follower. Every version counts as safe at once.
 type member struct {
 	*Follower

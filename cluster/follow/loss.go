@@ -23,6 +23,7 @@ const (
 	maxDepth       = 1000    // of directories
 	maxCount       = 1 << 56 // counts of files and bytes stop here, so that they cannot overflow
 	fewBytes       = 1 << 20 // a source may always lose this many bytes
+	largeFile      = 1 << 17 // size in bytes from which a file is large
 	fewOfAll       = 5       // from this number of files on, it is a large loss to lose nearly all
 )
 
@@ -38,14 +39,15 @@ func isEmpty(k cid.Cid) bool {
 // loss is what one version has, and a later one lacks.
 type loss struct {
 	files uint64 // number of files that were removed or changed
-	bytes uint64 // size of these files
+	large uint64 // how many of them are large
+	bytes uint64 // size of the files
 	gone  uint64 // the same, but a changed file counts only as far as it has shrunk
 	text  string // describes a large loss; "" for others
 }
 
 func (l loss) plus(other loss) loss {
 	sum := func(a, b uint64) uint64 { return min(a+b, maxCount) }
-	return loss{files: sum(l.files, other.files), bytes: sum(l.bytes, other.bytes), gone: sum(l.gone, other.gone)}
+	return loss{files: sum(l.files, other.files), large: sum(l.large, other.large), bytes: sum(l.bytes, other.bytes), gone: sum(l.gone, other.gone)}
 }
 
 // largeLoss returns what a later version lacks. The result has a text if that is more than the
@@ -204,12 +206,15 @@ func (d *difference) judge(ctx context.Context, percent uint64) (loss, error) {
 	}
 	files, err := d.countFiles(ctx, d.root.cid, enough, 0)
 	nearlyAll := l.files >= fewOfAll && l.files*100 > files*max(percent, 90)
+	nearlyAllBytes := l.large >= fewOfAll && min(l.bytes, d.root.size)*100 > d.root.size*max(percent, 90) // one database can change in each pass
 	switch {
 	case err != nil:
 	case isMassLoss(l.files, files, percent) || nearlyAll:
 		l.text = fmt.Sprintf("%d of %d files were removed or changed", l.files, files)
 	case l.gone > fewBytes && min(l.gone, d.root.size)*100 > d.root.size*percent:
 		l.text = fmt.Sprintf("%s of %s are gone, in %s", pinset.FormatSize(l.gone), pinset.FormatSize(d.root.size), counted(int(l.files), "file"))
+	case nearlyAllBytes:
+		l.text = fmt.Sprintf("%s of %s were removed or changed, in %d files", pinset.FormatSize(l.bytes), pinset.FormatSize(d.root.size), l.files)
 	}
 	return l, err
 }
@@ -257,6 +262,9 @@ func (d *difference) missingOf(ctx context.Context, at link, depth int) (sum los
 	}
 	if e.entries == nil && !d.present[e.content] {
 		sum = loss{files: 1, bytes: at.size, gone: at.size}
+		if at.size >= largeFile {
+			sum.large = 1
+		}
 	}
 	for _, child := range e.entries {
 		l, err := d.missingOf(ctx, child, depth+1)
