@@ -147,3 +147,19 @@ func TestGetTrustsNoFileByItsSize(t *testing.T) {
 		t.Errorf("the existing directory has the mode %v", st.Mode())
 	}
 }
+
+func TestGetWritesThroughNoLinkWithTheNameOfAPart(t *testing.T) {
+	top := t.TempDir()
+	to := filepath.Join(top, "saved")
+	partOf := func(name string) string { return to + "/" + entry{name: name, from: "x/" + name}.partName() }
+	for _, err := range []error{os.Mkdir(to, 0o700), os.WriteFile(to+"/in", []byte("in"), 0o600), os.WriteFile(top+"/out", []byte("out"), 0o600),
+		os.Symlink("in", partOf("a")), os.Link(top+"/out", partOf("b"))} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	r, err := saveOne(t.Context(), tree{dir("x", 0), file("x/a", 0), file("x/b", 0)}, "x", to, saveOptions{intoExisting: true})
+	if got := contentsOf(t, top); err != nil || !slices.Equal(got, []string{"in", "out", "x/a", "x/b"}) {
+		t.Errorf("the files have %q: %+v, error %v", got, r, err)
+	}
+}

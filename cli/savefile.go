@@ -96,7 +96,7 @@ func (s *saver) writeFile(e entry, name string, old fs.FileInfo) (string, error)
 		}
 	}
 	part := e.partName()
-	f, err := e.dir.OpenFile(part, os.O_RDWR|os.O_CREATE, e.perm(0o644)|0o600)
+	f, err := e.openPart()
 	if err != nil {
 		return "", err
 	}
@@ -111,6 +111,25 @@ func (s *saver) writeFile(e entry, name string, old fs.FileInfo) (string, error)
 		return name, e.dir.Rename(part, name)
 	}
 	return e.dir.create(e.name, func(name string) error { return e.dir.Rename(part, name) })
+}
+
+// openPart opens the incomplete file of an earlier run, or a new one. Anybody can compute its name,
+// so a link with that name is removed, and not followed.
+func (e entry) openPart() (*os.File, error) {
+	part := e.partName()
+	old, err := e.dir.Lstat(part)
+	if err != nil || !old.Mode().IsRegular() || hasOtherNames(old) {
+		_ = e.dir.Remove(part) // if the name stays, OpenFile fails
+		return e.dir.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_EXCL, e.perm(0o644)|0o600)
+	}
+	f, err := e.dir.OpenFile(part, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	if opened, err := f.Stat(); err != nil || !os.SameFile(old, opened) {
+		return nil, errors.Join(errOtherKind, err, f.Close())
+	}
+	return f, nil
 }
 
 // complete writes what a file lacks, and returns its new size. What an earlier run has written can

@@ -3,7 +3,9 @@
 package cli
 
 import (
+	"io/fs"
 	"os"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -21,4 +23,10 @@ func setLinkTime(root *os.Root, name string, t time.Time) error {
 	}
 	defer dir.Close()
 	return unix.UtimesNanoAt(int(dir.Fd()), name, []unix.Timespec{at, at}, unix.AT_SYMLINK_NOFOLLOW)
+}
+
+// hasOtherNames reports whether a file has several hard links.
+func hasOtherNames(info fs.FileInfo) bool {
+	st, ok := info.Sys().(*syscall.Stat_t)
+	return ok && st.Nlink > 1
 }
