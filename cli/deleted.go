@@ -17,7 +17,7 @@ import (
 
 func deletedCommand() *cli.Command {
 	return &cli.Command{
-		Name: "deleted", Usage: "list the files that only older versions have, or bring them back", ArgsUsage: "NAME[/PATH]",
+		Name: "deleted", Usage: "list or restore files that only older versions have", ArgsUsage: "NAME[/PATH]",
 		Description: "Lists the files that older versions of an item have and the newest one lacks,\n" +
 			"without those that were moved. With --restore, it saves each one as it last\n" +
 			"was, at its path in the item. Name the item's folder to put them back.\n\n" +

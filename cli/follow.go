@@ -54,6 +54,9 @@ func followCommand() *cli.Command {
 			Name: "sync", Usage: "look at a source now", ArgsUsage: "NAME",
 			Flags: []cli.Flag{force, &cli.BoolFlag{Name: "reread", Usage: "read all files of a folder, also those that seem unchanged"}},
 			Action: withPeer(func(c *cli.Context, running *client.Client) error {
+				if err := checkSourceName(c.Args().First()); err != nil {
+					return err
+				}
 				running.Notify = nil // reading a folder can take long
 				s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: c.Args().First(), Force: c.Bool("force"), Reread: c.Bool("reread")})
 				if err != nil {
@@ -69,6 +72,14 @@ func followCommand() *cli.Command {
 			Action: withPeer(followRemove),
 		}},
 	}
+}
+
+// checkSourceName refuses a path in place of the name of a source.
+func checkSourceName(name string) error {
+	if strings.HasPrefix(name, "/") {
+		return pinset.NotFound("%q is a path, and not the name of a source", name).WithHint("list the names: pinfold follow ls")
+	}
+	return nil
 }
 
 // folderFlags are the options of `pinfold add` that also apply to a followed folder.
@@ -206,6 +217,9 @@ func parseWithin(text string) (uint32, error) {
 }
 
 func followRemove(c *cli.Context, running *client.Client) error {
+	if err := checkSourceName(c.Args().First()); err != nil {
+		return err
+	}
 	q := follow.RemoveQuery{Name: c.Args().First(), Unpin: c.Bool("unpin"), Force: c.Bool("force")}
 	if err := client.Do(c.Context, running, follow.Remove, q); err != nil {
 		return err

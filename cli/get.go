@@ -114,6 +114,9 @@ func printSaved(c *cli.Context, from, to string, r saveResult, err error) error 
 	}
 	if err == nil && len(r.problems) == 0 {
 		text := "saved as " + to
+		if c.IsSet("restore") {
+			text = "restored the deleted files in " + to
+		}
 		if c.IsSet("disk") {
 			text += describeSaved(to)
 		}

@@ -75,6 +75,9 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		d.State = *d.Reason
 	}
 	for _, p := range status.Pins {
+		if p.Owner == it.Pin.Owner && strings.HasPrefix(p.Owner, pinset.FollowOwner) {
+			continue
+		}
 		if pinset.UserOf(p.Owner) != "" {
 			d.Owners = append(d.Owners, p.Owner)
 		} else if p.Owner != it.Pin.Owner {
