@@ -123,7 +123,7 @@ func testPageBehindNginx(t *testing.T, p clitest.Peer, public string) {
 			await load(prefix + '/web/items/' + added.at(-1).cid)
 			await new Promise(done => setTimeout(done, 100))
 		}
-		addHere([{ path: 'b.png', file: await canvas.convertToBlob() }])
+		addHere(chosenEntries([new File([await canvas.convertToBlob()], 'b.png')]))
 		await additions`)
 	b.sees("2 of 2")
 	b.check("a thumbnail", `
