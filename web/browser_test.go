@@ -80,6 +80,8 @@ type tab struct {
 
 	mu     sync.Mutex
 	errors []string // messages on the browser's console
+
+	flushed chan struct{} // receives a value when listen reads the mark of flushConsole
 }
 
 // size is the size of the browser's window, and its colour scheme.
@@ -101,7 +103,7 @@ func open(t *testing.T, a *archive, path string, s size) *tab {
 	t.Helper()
 	address, page := serve(t, a)
 	ctx, cancel := context.WithTimeout(browser(t), time.Minute)
-	b := &tab{t: t, ctx: ctx, address: address}
+	b := &tab{t: t, ctx: ctx, address: address, flushed: make(chan struct{}, 1)}
 	t.Cleanup(func() {
 		_ = chromedp.Do(ctx, chromedp.Navigate(address+"/empty"))
 		a.disconnect() // ends requests that the browser keeps open for its history
@@ -179,12 +181,30 @@ func (b *tab) listen(messages iter.Seq2[chromedp.ConsoleMessage, error]) {
 			b.mu.Lock()
 			b.errors = append(b.errors, m.String())
 			b.mu.Unlock()
+		} else if strings.Contains(m.String(), consoleMark) {
+			b.flushed <- struct{}{}
 		}
+	}
+}
+
+const consoleMark = "end of the messages so far"
+
+// flushConsole waits until listen has read all messages that the browser has written. The page can
+// show the result of a request before the message about it has arrived here.
+func (b *tab) flushConsole() {
+	b.t.Helper()
+	eval[bool](b, fmt.Sprintf("console.log(%q), true", consoleMark))
+	select {
+	case <-b.flushed:
+	case <-b.ctx.Done():
+		b.t.Fatal("the messages of the console do not arrive")
 	}
 }
 
 // expectError removes the browser's errors that contain the given text.
 func (b *tab) expectError(text string) {
+	b.t.Helper()
+	b.flushConsole()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var left []string

@@ -301,6 +301,7 @@ func TestFoldersThatCannotBeChanged(t *testing.T) {
 		a.change(row.change)
 		b.sees(row.says)
 		b.await("!document.querySelector('#add-here, [data-item], [action*=remove-file]')")
+		b.await(fmt.Sprintf("!document.querySelector('[data-open=change]') === %t", a.items[0].Pin.Owner != ""))
 	}
 	a.change(func() { a.items[0].Pin.Split, a.members[0].Role = false, "observer" })
 	b.await("!document.body.innerText.includes('kept in parts') && !document.querySelector('#add-here, [data-item], [action*=remove-file]')")

@@ -26,6 +26,7 @@ type itemData struct {
 	IsHere   bool        // whether this computer has all data
 	IsNew    bool        // see isNew
 	Partial  bool        // whether the item is a folder of which the members have only a part
+	IsOwned  bool        // whether the pin belongs to a source or a token, so that the page cannot change it
 	Owners   []string    // owners of the pins, except the default owner
 	SameData []crumb     // other items with the same CID
 	Shares   *sharesData // nil in an isolated cluster
@@ -97,6 +98,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		d.addMembers(&it, v.Members, v.Now)
 	}
 	d.IsNew = it.Pin.IsYoung(v.Now)
+	d.IsOwned = pinset.UserOf(it.Pin.Owner) != ""
 	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
 	if it.Archive != nil { // a holder has only a share
 		d.IsHere = slices.Contains(it.Archive.Whole, v.Self.ID)

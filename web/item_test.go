@@ -137,7 +137,8 @@ func TestChangeItemWithoutName(t *testing.T) {
 		t.Errorf("the item has got the name %q", name)
 	}
 	b.do(chromedp.Navigate(b.address + "/web/items/" + a.items[1].Pin.CID.String()))
-	b.press("Change")
+	b.await("!document.querySelector('[data-open=change]')")
+	eval[bool](b, "document.getElementById('change').showModal(), true") // as on a page that is out of date
 	b.press("Save")
 	b.sees("Only sailing-club can change Lake house")
 	b.expectError("422")
