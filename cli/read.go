@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -87,5 +88,16 @@ func download(c *cli.Context, action func(running *client.Client, path string) e
 	if err != nil {
 		return err
 	}
-	return action(running, path)
+	return withVersionsHint(action(running, path), c.Args().First(), path)
+}
+
+// withVersionsHint replaces the error about a path that an item does not have. asked is what the
+// user has typed, and path is the same with a CID in place of the item's name.
+func withVersionsHint(err error, asked, path string) error {
+	root, _, _ := strings.Cut(path, "/")
+	isAbsent := pinset.KindOf(err) == pinset.KindNotFound && strings.Contains(err.Error(), "no link named")
+	if !isAbsent || strings.Contains(asked, root) {
+		return err
+	}
+	return pinset.NotFound("%s does not exist in this version", asked).WithHint("look for it in the other versions: pinfold pin versions %q", asked)
 }
