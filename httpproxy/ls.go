@@ -15,8 +15,8 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/kuborpc"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -214,7 +214,7 @@ func (c *call) links(k cid.Cid) ([]pinset.Link, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ipfsclient.Links(k, data)
+	return dagwalk.Links(k, data)
 }
 
 func (c *call) refsLocal() error {

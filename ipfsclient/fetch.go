@@ -6,6 +6,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,7 +25,7 @@ func (c *Client) fetch(ctx context.Context, root cid.Cid, opts pinset.PinOptions
 		}
 		return nil
 	}
-	err = Walk(ctx, root, fetchWorkers, cid.NewSet().Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+	err = dagwalk.Walk(ctx, root, fetchWorkers, cid.NewSet().Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		most := l.Size // the size of the whole DAG below the link, or 0 if not known
 		if most == 0 || most > pinset.MaxBlock {
 			most = pinset.MaxBlock
@@ -42,11 +43,11 @@ func (c *Client) fetch(ctx context.Context, root cid.Cid, opts pinset.PinOptions
 				return nil, err
 			}
 		}
-		links, err := Links(l.CID, data)
+		links, err := dagwalk.Links(l.CID, data)
 		if err != nil {
 			return nil, err
 		}
-		if l.CID.Equals(root) && opts.Announced != nil && !opts.Announced(DeclaredSize(size, links)) {
+		if l.CID.Equals(root) && opts.Announced != nil && !opts.Announced(dagwalk.DeclaredSize(size, links)) {
 			return nil, errOverQuota(root)
 		}
 		mu.Lock()
@@ -79,8 +80,8 @@ func (c *Client) fetchRoot(ctx context.Context, k cid.Cid, opts pinset.PinOption
 	if err != nil || opts.Announced == nil || k.Type() == cid.Raw {
 		return err
 	}
-	links, err := Links(k, data)
-	if err == nil && !opts.Announced(DeclaredSize(uint64(len(data)), links)) {
+	links, err := dagwalk.Links(k, data)
+	if err == nil && !opts.Announced(dagwalk.DeclaredSize(uint64(len(data)), links)) {
 		err = errOverQuota(k)
 	}
 	return err

@@ -89,6 +89,11 @@ type Reader interface {
 	// LocalBlock returns KindNotFound if this node does not have the block.
 	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
 
+	// LocalLinks returns the links in a block, and its size in bytes. The error is KindNotFound if
+	// this node does not have the block. The node need not read a block that has no links, so
+	// the result does not show that the block is intact.
+	LocalLinks(ctx context.Context, c cid.Cid) (links []pinset.Link, size uint64, err error)
+
 	// ExportCAR returns a DAG on this node as a CAR file. The caller must close it. If a block
 	// is missing, ExportCAR or a later Read returns an error.
 	ExportCAR(ctx context.Context, root cid.Cid) (io.ReadCloser, error)

@@ -366,6 +366,10 @@ func (s *PinningService) LocalBlock(context.Context, cid.Cid) ([]byte, error) {
 	return nil, errNoReading
 }
 
+func (s *PinningService) LocalLinks(context.Context, cid.Cid) ([]pinset.Link, uint64, error) {
+	return nil, 0, errNoReading
+}
+
 func (s *PinningService) ExportCAR(context.Context, cid.Cid) (io.ReadCloser, error) {
 	return nil, errNoReading
 }

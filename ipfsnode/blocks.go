@@ -14,7 +14,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -48,6 +48,14 @@ func (n *Node) LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error) {
 	return b.RawData(), nil
 }
 
+func (n *Node) LocalLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64, error) {
+	links, size, err := n.localLinks(ctx, c)
+	if ipld.IsNotFound(err) {
+		err = pinset.Wrap(pinset.KindNotFound, err, "read block %s", c)
+	}
+	return links, size, err
+}
+
 // localLinks returns the links in a block, and the size of the block in bytes. If the
 // block is not on disk, it returns ipld.ErrNotFound.
 func (n *Node) localLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64, error) {
@@ -59,7 +67,7 @@ func (n *Node) localLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64
 	if err != nil {
 		return nil, 0, err
 	}
-	links, err := ipfsclient.Links(c, b.RawData())
+	links, err := dagwalk.Links(c, b.RawData())
 	return links, uint64(len(b.RawData())), err
 }
 

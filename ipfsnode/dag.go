@@ -14,7 +14,7 @@ import (
 	_ "github.com/ipld/go-ipld-prime/codec/dagjson"
 	"github.com/multiformats/go-multihash"
 
-	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -24,7 +24,7 @@ import (
 func (n *Node) DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, error] {
 	return func(yield func(blocks.Block, error) bool) {
 		dag := n.Reader(ctx)
-		err := walkInOrder(ctx, store.NewBlockSet().Add, root, func(c cid.Cid) ([]pinset.Link, error) {
+		err := dagwalk.InOrder(ctx, store.NewBlockSet().Add, root, func(c cid.Cid) ([]pinset.Link, error) {
 			nd, err := dag.Get(ctx, c)
 			if err != nil {
 				return nil, err
@@ -32,7 +32,7 @@ func (n *Node) DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, er
 			if !yield(nd, nil) {
 				return nil, errStopped
 			}
-			return ipfsclient.Links(c, nd.RawData())
+			return dagwalk.Links(c, nd.RawData())
 		})
 		if err != nil && !errors.Is(err, errStopped) {
 			yield(nil, err)
@@ -44,7 +44,7 @@ func (n *Node) DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, er
 // blocks that are stored inside their CID.
 func (n *Node) LocalDAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, error] {
 	return func(yield func(blocks.Block, error) bool) {
-		err := walkInOrder(ctx, store.NewBlockSet().Add, root, func(c cid.Cid) ([]pinset.Link, error) {
+		err := dagwalk.InOrder(ctx, store.NewBlockSet().Add, root, func(c cid.Cid) ([]pinset.Link, error) {
 			b, err := n.store.Get(ctx, c)
 			if ipld.IsNotFound(err) {
 				return nil, nil
@@ -55,7 +55,7 @@ func (n *Node) LocalDAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Bloc
 			if c.Prefix().MhType != multihash.IDENTITY && !yield(b, nil) {
 				return nil, errStopped
 			}
-			return ipfsclient.Links(c, b.RawData())
+			return dagwalk.Links(c, b.RawData())
 		})
 		if err != nil && !errors.Is(err, errStopped) {
 			yield(nil, err)
@@ -103,33 +103,6 @@ func (n *Node) LocalSize(ctx context.Context, root cid.Cid) (size uint64, comple
 	return 0, false, ctx.Err()
 }
 
-// walkInOrder visits the blocks of a DAG, depth first, except those that are not new. The
-// function visit returns the links in a block.
-func walkInOrder(ctx context.Context, isNew func(cid.Cid) bool, root cid.Cid, visit func(cid.Cid) ([]pinset.Link, error)) error {
-	levels := [][]pinset.Link{{{CID: root}}} // for each level of the DAG, the blocks that were not visited yet
-	for len(levels) > 0 {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		last := len(levels) - 1
-		if len(levels[last]) == 0 {
-			levels = levels[:last]
-			continue
-		}
-		c := levels[last][0].CID
-		levels[last] = levels[last][1:]
-		if !isNew(c) {
-			continue
-		}
-		links, err := visit(c)
-		if err != nil {
-			return err
-		}
-		levels = append(levels, links)
-	}
-	return nil
-}
-
 // IndirectPins yields each block below the root of a recursive pin once. It skips each pin
 // for which filter(pin) returns false.
 func (n *Node) IndirectPins(ctx context.Context, filter func(pin cid.Cid) bool) iter.Seq2[cid.Cid, error] {
@@ -141,7 +114,7 @@ func (n *Node) IndirectPins(ctx context.Context, filter func(pin cid.Cid) bool) 
 				continue
 			}
 			if err == nil {
-				err = walkInOrder(ctx, isNew, pin.cid, func(c cid.Cid) ([]pinset.Link, error) {
+				err = dagwalk.InOrder(ctx, isNew, pin.cid, func(c cid.Cid) ([]pinset.Link, error) {
 					if !c.Equals(pin.cid) && !yield(c, nil) {
 						return nil, errStopped
 					}

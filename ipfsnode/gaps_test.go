@@ -8,8 +8,8 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -59,7 +59,7 @@ func TestLostLeafKeepsNoGarbage(t *testing.T) {
 	n := testNode(t)
 	root := add(t, n, file(noise(1, 1<<20)), pinset.AddOptions{}, "damaged")
 	check(t, n.Unpin(t.Context(), add(t, n, file([]byte("a")), pinset.AddOptions{}, "removed"), pinset.Recursive))
-	links, err := ipfsclient.Links(root, mustGet(t, n, root))
+	links, err := dagwalk.Links(root, mustGet(t, n, root))
 	check(t, err)
 	loseBlock(t, n, links[1].CID)
 	if deleted := collect(t, n); deleted != 1 {

@@ -12,8 +12,8 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/deletion"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -141,7 +141,7 @@ const localReads = 4
 func (n *Node) mark(ctx context.Context, root cid.Cid, add func(cid.Cid) (isNew bool), ignoreMissing bool) (gaps []gap, err error) {
 	var mu sync.Mutex
 	leaves := store.NewBlockSet()
-	err = ipfsclient.Walk(ctx, root, localReads, add, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+	err = dagwalk.Walk(ctx, root, localReads, add, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		if l.CID.Type() == cid.Raw || leaves.Has(l.CID.Hash()) {
 			return nil, nil
 		}

@@ -16,7 +16,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
 
-	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -121,7 +121,7 @@ func TestGCDeletesNothingIfAPinIsIncomplete(t *testing.T) {
 	n := testNode(t)
 	root := add(t, n, file(noise(22, 1<<20)), pinset.AddOptions{}, "damaged")
 	add(t, n, file(noise(23, 1<<20)), pinset.AddOptions{}, "")
-	links, err := ipfsclient.Links(root, mustGet(t, n, root))
+	links, err := dagwalk.Links(root, mustGet(t, n, root))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/pinfold/pinfold/internal/blockdir"
-	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -266,7 +266,7 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 	if old, err := n.PinOf(ctx, c); err == nil {
 		f.readAll = old.Incomplete
 	}
-	err = ipfsclient.Walk(ctx, c, maxParallelFetches, session.Protect, f.visit)
+	err = dagwalk.Walk(ctx, c, maxParallelFetches, session.Protect, f.visit)
 	if err == nil {
 		err = ctx.Err() // Walk can succeed although the context has ended
 	}
@@ -327,7 +327,7 @@ func (f *dagFetch) visit(ctx context.Context, l pinset.Link) ([]pinset.Link, err
 	if err != nil {
 		return nil, err
 	}
-	if l.CID.Equals(f.root) && f.opts.Announced != nil && !f.opts.Announced(ipfsclient.DeclaredSize(size, links)) {
+	if l.CID.Equals(f.root) && f.opts.Announced != nil && !f.opts.Announced(dagwalk.DeclaredSize(size, links)) {
 		return nil, noSpace(l.CID)
 	}
 	f.report(size, fetched)
@@ -352,7 +352,7 @@ func (f *dagFetch) fetch(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64,
 	if err := f.session.Put(ctx, b); err != nil {
 		return nil, 0, err
 	}
-	links, err := ipfsclient.Links(c, b.RawData())
+	links, err := dagwalk.Links(c, b.RawData())
 	return links, size, err
 }
 

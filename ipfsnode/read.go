@@ -15,8 +15,8 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/routing"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/unixfs"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -50,7 +50,7 @@ func (n *Node) Resolve(ctx context.Context, path string) (cid.Cid, error) {
 
 func (n *Node) DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (size pinset.Progress, err error) {
 	var mu sync.Mutex
-	err = ipfsclient.Walk(ctx, c, localReads, store.NewBlockSet().Add, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+	err = dagwalk.Walk(ctx, c, localReads, store.NewBlockSet().Add, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		links, bytes, err := n.localLinks(ctx, l.CID)
 		if err != nil {
 			return nil, err

@@ -11,7 +11,7 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -47,7 +47,7 @@ func TestUnreadableBlockIsReplaced(t *testing.T) {
 	data := noise(51, 1<<20)
 	root := add(t, a, file(data), pinset.AddOptions{CIDVersion: 1}, "x")
 	add(t, b, file(data), pinset.AddOptions{CIDVersion: 1}, "x")
-	links, err := ipfsclient.Links(root, mustGet(t, a, root))
+	links, err := dagwalk.Links(root, mustGet(t, a, root))
 	if err != nil {
 		t.Fatal(err)
 	}

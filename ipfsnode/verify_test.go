@@ -11,7 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	bolt "go.etcd.io/bbolt"
 
-	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -43,7 +43,7 @@ func TestDamagedBlockIsFetchedAgain(t *testing.T) {
 	if err := b.Pin(t.Context(), root, pinset.PinOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	links, err := ipfsclient.Links(root, mustGet(t, a, root))
+	links, err := dagwalk.Links(root, mustGet(t, a, root))
 	if err != nil {
 		t.Fatal(err)
 	}

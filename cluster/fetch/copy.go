@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -171,7 +172,7 @@ func (c *copier) check(ctx context.Context, l pinset.Link) error {
 	if l.CID.Type() != cid.Raw && !(c.opts.OnlyNew && c.isComplete(ctx, l.CID)) {
 		data, err := node.LocalBlock(ctx, l.CID)
 		if err == nil {
-			links, err = ipfsclient.Links(l.CID, data)
+			links, err = dagwalk.Links(l.CID, data)
 		}
 		if err != nil {
 			return err
@@ -206,7 +207,7 @@ func (c *copier) count(ctx context.Context, k cid.Cid, size uint64, links []pins
 	if !isNew && o.OnlyNew {
 		return nil
 	}
-	if k == c.root && o.Announced != nil && o.Mode != pinset.Direct && !o.Announced(ipfsclient.DeclaredSize(size, links)) ||
+	if k == c.root && o.Announced != nil && o.Mode != pinset.Direct && !o.Announced(dagwalk.DeclaredSize(size, links)) ||
 		o.Reserve != nil && !o.Reserve(c.done.Bytes+c.expected+size) {
 		return c.noSpace()
 	}
@@ -222,7 +223,7 @@ func (c *copier) noSpace() error {
 
 // store hands a block that a member has sent to the IPFS node.
 func (c *copier) store(ctx context.Context, k cid.Cid, data []byte) error {
-	links, err := ipfsclient.Links(k, data)
+	links, err := dagwalk.Links(k, data)
 	if err != nil {
 		return err
 	}

@@ -16,8 +16,8 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/wait"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -292,7 +292,7 @@ func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, l pin
 	if err != nil {
 		return err
 	}
-	links, err := ipfsclient.Links(l.CID, b.RawData())
+	links, err := dagwalk.Links(l.CID, b.RawData())
 	if err != nil {
 		return err
 	}

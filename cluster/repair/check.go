@@ -14,6 +14,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -57,7 +58,7 @@ func (n *Node) readTwice(ctx context.Context, k cid.Cid) ([]byte, error) {
 // each one, or with the reason why it is lost. It follows the links in the data that visit
 // returns. It stops if the whole disk is away.
 func (n *Node) walk(ctx context.Context, root cid.Cid, mode pinset.Mode, visit func(ctx context.Context, k cid.Cid, data []byte, lost error) []byte) error {
-	return ipfsclient.Walk(ctx, root, parallel, cid.NewSet().Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+	return dagwalk.Walk(ctx, root, parallel, cid.NewSet().Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		data, err := n.readTwice(ctx, l.CID)
 		if err := n.nodeError(ctx, err); err != nil {
 			return nil, err
@@ -65,7 +66,7 @@ func (n *Node) walk(ctx context.Context, root cid.Cid, mode pinset.Mode, visit f
 		if data = visit(ctx, l.CID, data, err); data == nil || mode == pinset.Direct {
 			return nil, nil
 		}
-		links, _ := ipfsclient.Links(l.CID, data) // the block is intact, although pinfold may not know its format
+		links, _ := dagwalk.Links(l.CID, data) // the block is intact, although pinfold may not know its format
 		return links, nil
 	})
 }
@@ -133,7 +134,7 @@ func (n *Node) sample(ctx context.Context, root cid.Cid, mode pinset.Mode, bytes
 			return err
 		}
 		bytes -= len(data)
-		links, _ := ipfsclient.Links(k, data) // the block is intact, although pinfold may not know its format
+		links, _ := dagwalk.Links(k, data) // the block is intact, although pinfold may not know its format
 		enough := bytes <= 0 || count >= sampleBlocks
 		if mode == pinset.Direct || enough && len(links) == 0 {
 			break

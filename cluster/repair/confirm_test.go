@@ -11,7 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/repair"
-	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -39,7 +39,7 @@ func (r *rig) run() *repair.Node {
 
 func (r *rig) leaves() (out []cid.Cid) {
 	data, _ := r.fake.LocalBlock(r.t.Context(), r.root)
-	links, _ := ipfsclient.Links(r.root, data)
+	links, _ := dagwalk.Links(r.root, data)
 	for _, l := range links {
 		out = append(out, l.CID)
 	}

@@ -26,6 +26,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -124,7 +125,7 @@ func keyOf(c cid.Cid) string { return storePrefix + "/" + itemOf(c).Hash().B58St
 // itemOf returns the item to which a CID only links, or else the CID itself.
 func itemOf(c cid.Cid) cid.Cid {
 	if data, ok := inlineData(c); ok && c.Type() == cid.DagCBOR {
-		if links, _ := ipfsclient.Links(c, data); len(links) == 1 {
+		if links, _ := dagwalk.Links(c, data); len(links) == 1 {
 			return links[0].CID
 		}
 	}

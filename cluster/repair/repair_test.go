@@ -15,7 +15,7 @@ import (
 	dssync "github.com/ipfs/go-datastore/sync"
 
 	"github.com/pinfold/pinfold/cluster/repair"
-	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -37,7 +37,7 @@ func newRig(t *testing.T) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	links, err := ipfsclient.Links(r.root, data)
+	links, err := dagwalk.Links(r.root, data)
 	if err != nil || len(links) == 0 {
 		t.Fatal(links, err)
 	}

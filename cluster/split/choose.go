@@ -9,9 +9,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/internal/wait"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -209,6 +209,6 @@ func (s *Splitter) readRoot(ctx context.Context, k cid.Cid) (declared uint64, ha
 	if err != nil {
 		return 0, false
 	}
-	links, _ := ipfsclient.Links(k, data) // a block in an unknown format has no links to follow
-	return ipfsclient.DeclaredSize(uint64(len(data)), links), len(links) > 0
+	links, _ := dagwalk.Links(k, data) // a block in an unknown format has no links to follow
+	return dagwalk.DeclaredSize(uint64(len(data)), links), len(links) > 0
 }

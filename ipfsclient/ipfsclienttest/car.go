@@ -7,6 +7,7 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -32,7 +33,7 @@ func (f *Fake) yieldDAG(root cid.Cid, seen map[cid.Cid]bool, yield func(blocks.B
 	if !yield(b, err) || err != nil {
 		return false
 	}
-	links, err := ipfsclient.Links(root, b.RawData())
+	links, err := dagwalk.Links(root, b.RawData())
 	if err != nil {
 		return yield(nil, err) && false
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -91,12 +91,12 @@ func (f *Fake) fetch(ctx context.Context, call Call, opts pinset.PinOptions) (pi
 		}
 		got.Blocks++
 		got.Bytes += uint64(len(n.RawData()))
-		links, err := ipfsclient.Links(c, n.RawData())
+		links, err := dagwalk.Links(c, n.RawData())
 		if err != nil {
 			return pinned{}, err
 		}
 		if opts.Reserve != nil && !opts.Reserve(got.Bytes) ||
-			c.Equals(call.CID) && opts.Announced != nil && !opts.Announced(ipfsclient.DeclaredSize(uint64(len(n.RawData())), links)) {
+			c.Equals(call.CID) && opts.Announced != nil && !opts.Announced(dagwalk.DeclaredSize(uint64(len(n.RawData())), links)) {
 			return pinned{}, noRoom(call)
 		}
 		if call.Mode == pinset.Recursive {

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -64,6 +65,15 @@ func (f *Fake) DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (size p
 		return err
 	})
 	return size, err
+}
+
+func (f *Fake) LocalLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64, error) {
+	data, err := f.LocalBlock(ctx, c)
+	if err != nil {
+		return nil, 0, err
+	}
+	links, err := dagwalk.Links(c, data)
+	return links, uint64(len(data)), err
 }
 
 func (f *Fake) dagSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error) {
