@@ -174,6 +174,9 @@ func (c *call) serve() (err error) {
 	if err := c.authorise(known); err != nil {
 		return err
 	}
+	if strings.HasPrefix(c.r.URL.Path, profilesPath) {
+		return c.serveProfile()
+	}
 	if !known {
 		if allowed := strings.Join(c.s.router.methods(c.r), ", "); allowed != "" {
 			header.Set("Allow", allowed)
