@@ -34,6 +34,8 @@ var compareWith = flag.String("compare", "", "also run the benchmarks with these
 
 var pinFor = flag.Duration("pinfor", 10*time.Second, "duration for which BenchmarkAccept and BenchmarkWait add pins")
 
+var handoverPins = flag.Int("handover.pins", 100_000, "number of pins in BenchmarkHandover")
+
 // BenchmarkAccept measures how many pins per second a peer accepts over the REST API.
 func BenchmarkAccept(b *testing.B) {
 	for _, clients := range []int{1, 16} {
@@ -62,8 +64,9 @@ func BenchmarkWait(b *testing.B) {
 // BenchmarkHandover measures how long a new member takes from the invite until its Kubo has
 // pinned all items. With -benchtime 4x, four members join, one after the other.
 func BenchmarkHandover(b *testing.B) {
-	const pins, part = 100_000, 10_000 // ipfs-cluster refuses pins if too many are queued
-	forEachProgram(b, "pins=100000", func(b *testing.B, c *benchCluster) {
+	pins := *handoverPins
+	part := min(pins, 10_000) // ipfs-cluster refuses pins if too many are queued
+	forEachProgram(b, fmt.Sprint("pins=", pins), func(b *testing.B, c *benchCluster) {
 		c.grow(b, 1)
 		for range pins / part {
 			c.pin(b, 64, part, c.restURL+"/pins/%s?name=benchmark&replication-min=-1&replication-max=-1")
@@ -75,8 +78,11 @@ func BenchmarkHandover(b *testing.B) {
 			}
 			awaitIdle(b)
 			began := time.Now()
+			_, cpu := processorTime()
 			c.grow(b, c.peers+1)
 			c.awaitPinned(b)
+			_, cpuNow := processorTime()
+			b.ReportMetric((cpuNow - cpu).Seconds(), fmt.Sprint("cpu-s/member-", c.peers))
 			b.ReportMetric(time.Since(began).Seconds(), fmt.Sprint("s/member-", c.peers))
 		}
 	})
