@@ -152,8 +152,8 @@ type adder struct {
 	template pinset.Pin
 	pinName  string // name of the new pins on the IPFS node
 
-	from  string     // hash of opts.From
-	items namedItems // items of which the roots can be new versions; nil without opts.From
+	from  string                // hash of opts.From
+	items map[string]namedItems // items of which the roots can be new versions, by name; nil without opts.From
 
 	held      []pinset.Added // entries that Add will yield after the next commit
 	heldSince time.Time
@@ -194,7 +194,7 @@ func (a *adder) add(ctx context.Context, e pinset.Added, yield func(pinset.Added
 func (a *adder) protect(ctx context.Context, e pinset.Added) error {
 	p := a.newPin(e)
 	p.Size = a.measure(ctx, e)
-	if err := a.findVersions(ctx); err != nil {
+	if err := a.findVersions(ctx, p.Name); err != nil {
 		return err
 	}
 	place := p.Place
@@ -267,9 +267,6 @@ func (a *adder) commit(ctx context.Context) error {
 		if err := a.c.node.Sync(ctx); err != nil {
 			return err
 		}
-		if err := a.findVersions(ctx); err != nil {
-			return err
-		}
 		if err := a.write(ctx, a.pins, func(p pinset.Pin) pinset.Pin { return p }); err != nil {
 			return err
 		}
@@ -281,6 +278,11 @@ func (a *adder) commit(ctx context.Context) error {
 
 // write stores the pins of added roots, and sets their owners. finish can change each one at the end.
 func (a *adder) write(ctx context.Context, pins []pinset.Pin, finish func(pinset.Pin) pinset.Pin) error {
+	for _, p := range pins {
+		if err := a.findVersions(ctx, p.Name); err != nil {
+			return err
+		}
+	}
 	earlier := map[cid.Cid][]pinset.Pin{} // roots of the same commit can have the same data
 	_, err := a.c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (op pinset.Op, err error) {
 		k := pinset.V1(pins[i].CID)

@@ -223,11 +223,10 @@ func mayExpirePins(c *Cluster) bool {
 // expiredPins returns up to maxExpired expired pins, and the time at which the next pin
 // expires, if any.
 func expiredPins(ctx context.Context, c *Cluster, now time.Time) (expired []pinset.Pin, next time.Time, err error) {
-	for p, err := range c.state.Pins(ctx, "") {
+	for p, err := range c.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.ExpiringPins}) {
 		switch {
 		case err != nil:
 			return nil, next, err
-		case p.ExpireAt.IsZero():
 		case p.Expired(now) && len(expired) < maxExpired:
 			expired = append(expired, p)
 		case next.IsZero() || p.ExpireAt.Before(next):

@@ -95,7 +95,7 @@ func (a *adder) planSplit(ctx context.Context, dir files.Directory) (_ files.Dir
 // splitOptions returns the options for a root, with those that it inherits from an earlier version.
 func (a *adder) splitOptions(ctx context.Context, path string) (p pinset.Pin, isVersion bool, err error) {
 	p = a.newPin(pinset.Added{Path: path, CID: pinset.PlaceholderCID("")})
-	if err := a.findVersions(ctx); err != nil {
+	if err := a.findVersions(ctx, p.Name); err != nil {
 		return p, false, err
 	}
 	last, isVersion := a.lastVersion(p.Name)

@@ -46,11 +46,13 @@ func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compar
 	}
 	item := pins[i : i+1]
 	if key, ok := allocation.VersionKeyOf(pins[i]); ok {
-		items, err := itemsWith(ctx, c.state, key.Owner, func(p *pinset.Pin) bool { return isSameItem(*p, pins[i]) })
+		items, err := itemsNamed(ctx, c.state, key.Owner, key.Name, func(p *pinset.Pin) bool { return isSameItem(*p, pins[i]) })
 		if err != nil {
 			return nil, err
 		}
-		item = slices.Concat(items[key.Name]...)
+		if len(items) > 0 { // the pin may have just been changed
+			item = slices.Concat(items...)
+		}
 	}
 	versions := make([]Version, len(item))
 	for i, p := range item {
@@ -82,32 +84,38 @@ func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Ver
 	}
 }
 
-// namedItems maps a name to the items that have it. An item is a list of its versions, the oldest
-// first.
-type namedItems map[string][][]pinset.Pin
+// namedItems are items with the same name. An item is a list of its versions, the oldest first.
+type namedItems [][]pinset.Pin
 
-// itemsWith groups those of an owner's named, recursive pins for which want returns true.
-func itemsWith(ctx context.Context, state State, owner string, want func(*pinset.Pin) bool) (namedItems, error) {
+// itemsNamed returns an owner's items with a name. Only recursive pins count for which want
+// returns true.
+func itemsNamed(ctx context.Context, state State, owner, name string, want func(*pinset.Pin) bool) (namedItems, error) {
+	if name == "" {
+		return nil, nil
+	}
+	q := pinset.PinQuery{Name: name}
+	if pinset.IsDerivedOwner(owner) {
+		q.Owner, q.Owned = owner, true
+	}
 	var pins []pinset.Pin
-	for p, err := range state.Pins(ctx, "") {
+	for p, err := range state.QueryPins(ctx, q) {
 		if err != nil {
 			return nil, err
 		}
-		if pinset.UserOf(itemOwner(p)) == pinset.UserOf(owner) && p.Name != "" && p.Mode == pinset.Recursive && want(&p) {
+		isOwned := pinset.UserOf(itemOwner(p)) == pinset.UserOf(owner)
+		isVersion := p.Name == name && p.Mode == pinset.Recursive // a name that ends in * matches others, too
+		if isOwned && isVersion && want(&p) {
 			pins = append(pins, p)
 		}
 	}
-	items := namedItems{}
-	for _, versions := range allocation.GroupVersions(pins) {
-		items[versions[0].Name] = append(items[versions[0].Name], versions)
-	}
-	return items, nil
+	return allocation.GroupVersions(pins), nil
 }
 
-// newest returns the newest pin of all items with a name that have a version for which has
-// returns true.
-func (items namedItems) newest(name string, has func(pinset.Pin) bool) (p pinset.Pin, found bool) {
-	for _, versions := range items[name] {
+func anyPin(*pinset.Pin) bool { return true }
+
+// newest returns the newest pin of all items that have a version for which has returns true.
+func (items namedItems) newest(has func(pinset.Pin) bool) (p pinset.Pin, found bool) {
+	for _, versions := range items {
 		if last := versions[len(versions)-1]; slices.ContainsFunc(versions, has) && (!found || pinset.CompareVersions(last, p) > 0) {
 			p, found = last, true
 		}
@@ -127,22 +135,18 @@ type NewName struct {
 // NameConflicts returns the newest pin of each name that only other members or other folders have
 // used. Add keeps the new data apart from such a pin, unless AddOptions.VersionOf names the pin.
 func (c *Cluster) NameConflicts(ctx context.Context, owner string, names []NewName) ([]pinset.Pin, error) {
-	wanted := map[string]bool{}
-	for _, n := range names {
-		wanted[n.Name] = true
-	}
-	items, err := itemsWith(ctx, c.state, owner, func(p *pinset.Pin) bool { return wanted[p.Name] })
-	if err != nil {
-		return nil, err
-	}
 	conflicts := []pinset.Pin{}
 	for _, n := range names {
 		from, err := hashFrom(c.cfg.Key, n.From)
 		if err != nil {
 			return nil, err
 		}
-		own, isOwn := items.newest(n.Name, func(p pinset.Pin) bool { return isFrom(&p, from) })
-		other, taken := items.newest(n.Name, func(pinset.Pin) bool { return true })
+		items, err := itemsNamed(ctx, c.state, owner, n.Name, anyPin)
+		if err != nil {
+			return nil, err
+		}
+		own, isOwn := items.newest(func(p pinset.Pin) bool { return isFrom(&p, from) })
+		other, taken := items.newest(func(pinset.Pin) bool { return true })
 		switch {
 		case n.Own && isOwn:
 			conflicts = append(conflicts, own)
@@ -172,8 +176,8 @@ func (c *Cluster) AddedFrom(ctx context.Context, name, path string) (from string
 	if from, err = hashFrom(c.cfg.Key, NameAt(name, path).From); err != nil {
 		return "", newest, err
 	}
-	items, err := itemsWith(ctx, c.state, "", func(p *pinset.Pin) bool { return p.Name == name })
-	newest, _ = items.newest(name, func(p pinset.Pin) bool { return isFrom(&p, from) })
+	items, err := itemsNamed(ctx, c.state, "", name, anyPin)
+	newest, _ = items.newest(func(p pinset.Pin) bool { return isFrom(&p, from) })
 	return from, newest, err
 }
 
@@ -210,18 +214,24 @@ func withFrom(p pinset.Pin, lists ...string) pinset.Pin {
 	return p
 }
 
-// findVersions finds the items of which the added roots can be new versions. Without a name in
-// the options, it keeps only pins from the same folder, because all pins may not fit into memory.
-func (a *adder) findVersions(ctx context.Context) (err error) {
-	if a.opts.From == "" || a.items != nil {
+// findVersions finds the items of which an added root with a name can be a new version. It looks
+// only once for each name, so that roots of the same request are not versions of each other.
+func (a *adder) findVersions(ctx context.Context, name string) (err error) {
+	if _, known := a.items[name]; known || a.opts.From == "" {
 		return nil
 	}
-	if a.from, err = hashFrom(a.c.cfg.Key, a.opts.From); err != nil {
-		return err
+	if a.items == nil {
+		if a.from, err = hashFrom(a.c.cfg.Key, a.opts.From); err != nil {
+			return err
+		}
+		a.items = map[string]namedItems{}
 	}
-	a.items, err = itemsWith(ctx, a.c.state, a.template.Owner, func(p *pinset.Pin) bool {
-		return p.Name == a.template.Name || a.template.Name == "" && isFrom(p, a.from)
+	items, err := itemsNamed(ctx, a.c.state, a.template.Owner, name, func(p *pinset.Pin) bool {
+		return a.template.Name != "" || isFrom(p, a.from)
 	})
+	if err == nil {
+		a.items[name] = items
+	}
 	return err
 }
 
@@ -230,7 +240,7 @@ func (a *adder) lastVersion(name string) (last pinset.Pin, found bool) {
 	if a.opts.NoVersion {
 		return last, false
 	}
-	return a.items.newest(name, func(v pinset.Pin) bool {
+	return a.items[name].newest(func(v pinset.Pin) bool {
 		if a.opts.VersionOf.Defined() {
 			return pinset.V1(v.CID).Equals(pinset.V1(a.opts.VersionOf))
 		}

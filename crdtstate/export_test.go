@@ -29,6 +29,9 @@ func OpenOver(cfg Config, db func() (store.DB, error), free func() (uint64, erro
 	return Open(context.Background(), cfg)
 }
 
+// ResetIndex frees the memory of the index.
+func (s *State) ResetIndex() { s.index.reset() }
+
 // SaveHash does what Run does regularly.
 func (s *State) SaveHash() { s.saveHash() }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
@@ -59,6 +60,7 @@ func checkOrders(t testing.TB, s *crdtstate.State) {
 			t.Fatalf("list by %s (-scan +list)\n%s", o, diff)
 		}
 	}
+	checkIndex(t, s)
 }
 
 func someName(rng *rand.Rand) string {
@@ -67,7 +69,10 @@ func someName(rng *rand.Rand) string {
 
 func someOp(rng *rand.Rand) pinset.Op {
 	p := crdtstatetest.Pin(rng.Intn(15))
-	p.Owner = []string{"", "ann"}[rng.Intn(2)]
+	p.Owner = []string{"", "", "ann", "ann", pinset.PartOwner + "1"}[rng.Intn(5)]
+	if rng.Intn(4) == 0 { // these keys are short, or begin alike
+		p.CID = cid.NewCidV1(cid.Raw, [][]byte{{0, 0}, {0, 1, 0}, []byte("\x00\x0cidentical, a"), []byte("\x00\x0cidentical, b")}[rng.Intn(4)])
+	}
 	if rng.Intn(4) == 0 {
 		return crdtstatetest.UnpinOp(p)
 	}
@@ -75,6 +80,10 @@ func someOp(rng *rand.Rand) pinset.Op {
 	if rng.Intn(5) == 0 {
 		p.Created = time.Time{}
 	}
+	if rng.Intn(4) == 0 {
+		p.ExpireAt = time.Unix(1<<32, 0)
+	}
+	p.Split = rng.Intn(4) == 0 && !p.IsPart()
 	p.Tags = [][]string{nil, {"x"}, {"y"}, {"x", "y"}}[rng.Intn(4)]
 	p.Normalise()
 	return crdtstatetest.PinOp(p)
@@ -96,6 +105,8 @@ func someQuery(rng *rand.Rand) pinset.PinQuery {
 		q.Before = at()
 	case 5:
 		q.Since, q.Before = at(), at()
+	case 6:
+		q.Kind = pinset.PinKind(1 + rng.Intn(2))
 	}
 	if rng.Intn(4) == 0 {
 		q.Owner, q.Owned = []string{"", "ann", "o"}[rng.Intn(3)], true

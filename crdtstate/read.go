@@ -114,8 +114,10 @@ const pinsPerPage = 1024
 // Pins yields the pins after the given key, or all pins if the key is empty. Pins that
 // change meanwhile may or may not be included.
 func (s *State) Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error] {
-	return s.pins(ctx, after, func(store.DB, []pinset.Pin) error { return nil })
+	return s.pins(ctx, after, addNothing)
 }
+
+func addNothing(store.DB, []pinset.Pin) error { return nil }
 
 // SizedPins is like Pins, but also fills in sizes that members have measured and
 // published. If a pin already contains a larger size, it keeps that one.
@@ -132,21 +134,28 @@ func (s *State) pins(ctx context.Context, after string, finish func(store.DB, []
 			yield(pinset.Pin{}, pinset.Wrap(pinset.KindInvalid, err, "list pins"))
 			return
 		}
-		page := make([]pinset.Pin, 0, pinsPerPage)
-		for from != nil {
-			page = page[:0]
-			from, err = s.readPage(ctx, &page, from, to, finish)
-			for _, p := range page {
-				if !yield(p, nil) {
-					return
-				}
-			}
-			if err != nil {
-				yield(pinset.Pin{}, err)
-				return
+		s.yieldRange(ctx, from, to, finish, yield)
+	}
+}
+
+// yieldRange yields the pins in a range of store keys. It returns false if the list has to end.
+func (s *State) yieldRange(ctx context.Context, from, to []byte, finish func(store.DB, []pinset.Pin) error, yield func(pinset.Pin, error) bool) bool {
+	var page []pinset.Pin
+	for from != nil {
+		page = page[:0]
+		next, err := s.readPage(ctx, &page, from, to, finish)
+		for _, p := range page {
+			if !yield(p, nil) {
+				return false
 			}
 		}
+		if err != nil {
+			yield(pinset.Pin{}, err)
+			return false
+		}
+		from = next
 	}
+	return true
 }
 
 // readPage appends the next pins to a page, at most pinsPerPage. It returns the key at
@@ -242,6 +251,9 @@ func (s *State) Origin(ctx context.Context, key string) (author peer.ID, seq uin
 
 // QueryPins yields the pins that match q, in the order q.Order and after the cursor
 // q.After. In a list by name, a pin renamed meanwhile may be missing or appear twice.
+//
+// A query for an exact name, for a kind, or for an owner other than the default one reads only
+// those pins. Other queries read all.
 func (s *State) QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		if !q.After.IsZero() && q.After.Order != q.Order {
@@ -254,7 +266,7 @@ func (s *State) QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pins
 			}
 			return
 		}
-		for p, err := range s.Pins(ctx, q.After.Key) {
+		for p, err := range s.candidates(ctx, &q, q.After.Key) {
 			if err == nil && !q.Match(&p) {
 				continue
 			}
@@ -271,7 +283,7 @@ const (
 	maxSorted   = 64_000
 )
 
-// listSorted reads all pins again for each page of the list, so that only one page must
+// listSorted reads the pins again for each page of the list, so that only one page must
 // fit into memory.
 func (s *State) listSorted(ctx context.Context, q pinset.PinQuery, yield func(pinset.Pin) bool) error {
 	for size, more := firstSorted, true; more; size = min(8*size, maxSorted) {
@@ -304,7 +316,7 @@ func (s *State) sortedPage(ctx context.Context, q pinset.PinQuery, size int) (pa
 			page, more = page[:size], true
 		}
 	}
-	for p, err := range s.Pins(ctx, "") {
+	for p, err := range s.candidates(ctx, &q, "") {
 		if err != nil {
 			return nil, false, err
 		}

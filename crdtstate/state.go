@@ -66,6 +66,7 @@ type State struct {
 	health *problems
 	quotas quotas
 	feeds  feeds
+	index  index
 
 	// Two locks guard the epoch. Writers must hold s.write, and readers must hold a read lock
 	// of s.swap. To replace the epoch, a goroutine must lock both.

@@ -83,6 +83,9 @@ func (s *State) writeFailed(err error) error {
 }
 
 func (s *State) publish(r epoch.Result) error {
+	if err := s.index.update(r.Changed); err != nil {
+		s.index.reset() // the next query fills it again, and reports the error
+	}
 	e := s.epoch
 	authority, err := e.Authority()
 	if err != nil {
@@ -96,6 +99,7 @@ func (s *State) publish(r epoch.Result) error {
 
 func (s *State) publishAll() error {
 	s.unsigned = true
+	s.index.reset()
 	return s.publish(epoch.Result{})
 }
 

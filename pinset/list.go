@@ -31,24 +31,49 @@ func ParseOrder(text string) (Order, error) {
 	return 0, Invalid("sort order %q: want cid, name or date", text)
 }
 
+// PinKind is a group of pins that a query can select.
+type PinKind uint8
+
+const (
+	ListedPins   PinKind = iota // the pins that users see, which are all but the derived ones
+	ExpiringPins                // pins with an expiry time, also derived ones
+	ArchivePins                 // split pins and parts
+)
+
+// Includes reports whether a pin is of this kind.
+func (k PinKind) Includes(p *Pin) bool {
+	switch k {
+	case ExpiringPins:
+		return !p.ExpireAt.IsZero()
+	case ArchivePins:
+		return p.Split || p.IsPart()
+	}
+	return !p.IsDerived()
+}
+
 // PinQuery selects and sorts pins. The zero PinQuery selects all pins, sorted by CID.
 type PinQuery struct {
 	Name   string // name of the pin, or the beginning of the name followed by "*", as in "holiday*"; "" selects every name
 	Prefix string // text with which the name of the pin must begin
 	Owner  string // owner of the pins, where "" is the default owner; used only if Owned is set
 	Owned  bool
+	Kind   PinKind
 	Tags   []string // tags that the pin must have
 	Since  time.Time
 	Before time.Time // select pins that were created at or after Since, and earlier than Before; a zero time sets no limit
 
 	Order Order
 	After Cursor // start after this position of the list; zero means the beginning
+	Sized bool   // fill in the sizes that members have published
 }
 
 // Match reports whether the query selects a pin. It ignores the field After. Only a query for
-// their owner selects derived pins.
+// their owner or their kind selects derived pins.
 func (q *PinQuery) Match(p *Pin) bool {
-	if q.Owned && p.Owner != q.Owner || !q.Owned && p.IsDerived() || !strings.HasPrefix(p.Name, q.Prefix) {
+	if q.Owned && p.Owner != q.Owner || !strings.HasPrefix(p.Name, q.Prefix) {
+		return false
+	}
+	if anyKind := q.Owned && q.Kind == ListedPins; !anyKind && !q.Kind.Includes(p) {
 		return false
 	}
 	if begin, open := strings.CutSuffix(q.Name, "*"); open && !strings.HasPrefix(p.Name, begin) || !open && q.Name != "" && p.Name != q.Name {

@@ -167,7 +167,11 @@ func (s *State) SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pi
 
 func (s *State) QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
-		for p, err := range s.Pins(ctx, q.After.Key) {
+		pins := s.Pins
+		if q.Sized {
+			pins = s.SizedPins
+		}
+		for p, err := range pins(ctx, q.After.Key) {
 			if err == nil && !q.Match(&p) {
 				continue
 			}

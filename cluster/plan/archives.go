@@ -100,12 +100,9 @@ func codeShort(view *allocation.View, it allocation.Item) allocation.Placement {
 func (pl *Planner) explainSplit(ctx context.Context, parent pinset.Pin, out *ExplainedPin) error {
 	view, it, owner := pl.reports.View(), allocation.ItemOf(parent, 0), parent.OwnerOfParts()
 	worst, shares := codeShort(view, it), map[peer.ID]pinset.Amount{}
-	for p, err := range pl.state.SizedPins(ctx, "") {
+	for p, err := range pl.state.QueryPins(ctx, pinset.PinQuery{Owner: owner, Owned: true, Sized: true}) {
 		if err != nil {
 			return err
-		}
-		if p.Owner != owner {
-			continue
 		}
 		placed := view.Allocate(allocation.ItemOf(p, 0))
 		worst = worse(worst, placed)

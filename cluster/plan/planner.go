@@ -30,6 +30,7 @@ type State interface {
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	// Size returns the published size of a CID in bytes, or 0 if there is none.
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	Authority() *identity.Authority // members, roles and policy

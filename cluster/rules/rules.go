@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,6 +30,7 @@ type Config struct {
 // State is the replicated state.
 type State interface {
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	Records(ctx context.Context, prefix string) (map[string][]byte, error)
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 }
@@ -230,19 +230,18 @@ func (rs *Rules) ListRules(ctx context.Context) ([]Listed, error) {
 	if len(rules) == 0 {
 		return out, err
 	}
-	matched, now := map[string]pinset.Amount{}, rs.members.Now()
-	for p, err := range rs.cfg.State.SizedPins(ctx, "") {
-		if err != nil {
-			return nil, err
-		}
-		if id, ok := strings.CutPrefix(p.Owner, pinset.RuleOwner); ok && !p.Expired(now) {
-			a := matched[id]
-			a.Add(p.Size)
-			matched[id] = a
-		}
-	}
+	now := rs.members.Now()
 	for _, id := range slices.Sorted(maps.Keys(rules)) {
-		out = append(out, Listed{ID: id, Rule: rules[id], Pins: matched[id].Copies, Bytes: matched[id].Bytes})
+		var matched pinset.Amount
+		for p, err := range rs.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: pinset.RuleOwner + id, Owned: true, Sized: true}) {
+			if err != nil {
+				return nil, err
+			}
+			if !p.Expired(now) {
+				matched.Add(p.Size)
+			}
+		}
+		out = append(out, Listed{ID: id, Rule: rules[id], Pins: matched.Copies, Bytes: matched.Bytes})
 	}
 	return out, nil
 }

@@ -1,0 +1,253 @@
+package crdtstate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"hash/maphash"
+	"iter"
+	"strings"
+	"sync"
+
+	"github.com/google/btree"
+
+	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
+	"github.com/pinfold/pinfold/crdtstate/internal/merge"
+	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// index tells where in the store the pins with a name, an owner or a kind are. It is kept in
+// memory, and is filled when the first query needs it.
+//
+// To stay small, it has only hashes of the names and the beginnings of the keys. So it can point
+// to too many pins, but never to too few, and its user must check each pin.
+type index struct {
+	mu      sync.RWMutex // writers also hold State.write
+	entries *btree.BTreeG[indexEntry]
+	next    []byte // store key from which on the pins are still missing; nil if the index is complete
+	pins    int    // number of pins before next
+}
+
+// term is the hash of a name, an owner or a kind.
+type term uint32
+
+// keyStart is the beginning of a pin's store key, padded with zeros. For usual CIDs, it includes
+// six bytes of the hash.
+type keyStart [12]byte
+
+type indexEntry struct {
+	term term
+	at   keyStart
+	pins int32 // number of pins that have this term and whose keys begin like this
+}
+
+func (a indexEntry) less(b indexEntry) bool {
+	if a.term != b.term {
+		return a.term < b.term
+	}
+	return bytes.Compare(a.at[:], b.at[:]) < 0
+}
+
+func startOf(storeKey []byte) (at keyStart) {
+	copy(at[:], storeKey)
+	return at
+}
+
+// bounds returns the range of the store keys that begin like this.
+func (at keyStart) bounds() (from, to []byte) {
+	return bytes.TrimRight(at[:], "\x00"), store.PrefixEnd(at[:])
+}
+
+// Each field has its own seed, so that a name and an owner with the same text are different terms.
+var nameSeed, ownerSeed = maphash.MakeSeed(), maphash.MakeSeed()
+
+func nameTerm(name string) term         { return term(maphash.String(nameSeed, name)) }
+func ownerTerm(owner string) term       { return term(maphash.String(ownerSeed, owner)) }
+func kindTerm(kind pinset.PinKind) term { return term(kind) }
+
+// appendTerms appends the terms under which a pin can be found. The default owner is left out,
+// because it usually has nearly all pins.
+func appendTerms(terms []term, p *pinset.Pin) []term {
+	if p.Name != "" {
+		terms = append(terms, nameTerm(p.Name))
+	}
+	if p.Owner != "" {
+		terms = append(terms, ownerTerm(p.Owner))
+	}
+	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.ArchivePins} {
+		if kind.Includes(p) {
+			terms = append(terms, kindTerm(kind))
+		}
+	}
+	return terms
+}
+
+// termOf returns a term that all pins of a query have, or false if there is none.
+func termOf(q *pinset.PinQuery) (term, bool) {
+	switch {
+	case q.Owned && q.Owner != "" && (q.Name == "" || isPattern(q.Name)):
+		return ownerTerm(q.Owner), true
+	case q.Name != "" && !isPattern(q.Name):
+		return nameTerm(q.Name), true
+	}
+	return kindTerm(q.Kind), q.Kind != pinset.ListedPins
+}
+
+func isPattern(name string) bool { return strings.HasSuffix(name, "*") }
+
+// reset empties the index.
+func (x *index) reset() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.entries, x.pins = btree.NewG(32, indexEntry.less), 0
+	x.next, _, _ = merge.PinsAfter("") // the empty key is valid
+}
+
+// count adds a pin to the index if change is 1, and removes it if change is -1. x.mu must be held.
+func (x *index) count(storeKey, value []byte, change int32) error {
+	if value == nil {
+		return nil
+	}
+	p, err := decodePin(storeKey, value)
+	if err != nil {
+		return err
+	}
+	x.pins += int(change)
+	for _, t := range appendTerms(make([]term, 0, 4), &p) {
+		e := indexEntry{t, startOf(storeKey), change}
+		old, existed := x.entries.ReplaceOrInsert(e)
+		if !existed {
+			continue
+		}
+		if e.pins += old.pins; e.pins == 0 {
+			x.entries.Delete(e)
+		} else {
+			x.entries.ReplaceOrInsert(e)
+		}
+	}
+	return nil
+}
+
+// update applies changes that were just written to the store. After an error, the index must be reset.
+func (x *index) update(changes []merge.Change) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, c := range changes {
+		if !strings.HasPrefix(c.Key, pinset.PinPrefix) {
+			continue
+		}
+		key, err := merge.StoreKey(c.Key)
+		if err != nil {
+			return err
+		}
+		if x.next != nil && bytes.Compare(key, x.next) >= 0 {
+			continue // fill will read the new value
+		}
+		if err := cmp.Or(x.count(key, c.Old, -1), x.count(key, c.New, 1)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fill adds the next page of pins. The store must not change meanwhile. After an error, it can be
+// called again.
+func (x *index) fill(db store.DB) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.next == nil {
+		return nil
+	}
+	_, end, _ := merge.PinsAfter("") // the empty key is valid
+	read, more := 0, false
+	err := db.Scan(bytes.Clone(x.next), end, func(k, v []byte) error {
+		if more = read == pinsPerPage; more {
+			return store.ErrStop
+		}
+		state, err := merge.DecodeKeyState(v)
+		if err == nil {
+			err = x.count(k, state.Value, 1)
+		}
+		if err != nil {
+			return err
+		}
+		read++
+		x.next = append(append(x.next[:0], k...), 0)
+		return nil
+	})
+	if err == nil && !more {
+		x.next = nil
+	}
+	return err
+}
+
+// indexShare limits the use of the index. Looking up a pin takes several times as long as reading
+// the next one, so a scan is faster for a term that more than 1/indexShare of the pins have.
+const indexShare = 4
+
+// lookUp returns where the pins with a term are, in the order of the store and from the given key
+// on. The result common is true if there are so many that a scan is faster.
+func (x *index) lookUp(t term, from []byte) (found []keyStart, common, complete bool) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if x.next != nil {
+		return nil, false, false
+	}
+	x.entries.AscendGreaterOrEqual(indexEntry{term: t, at: startOf(from)}, func(e indexEntry) bool {
+		if e.term != t {
+			return false
+		}
+		found = append(found, e.at)
+		common = len(found) > max(pinsPerPage, x.pins/indexShare)
+		return !common
+	})
+	return found, common, true
+}
+
+// lookUp is like index.lookUp, but first completes the index. Writers wait for one page at most.
+func (s *State) lookUp(ctx context.Context, t term, from []byte) (found []keyStart, common bool, err error) {
+	for err = ctx.Err(); err == nil; err = cmp.Or(err, ctx.Err()) {
+		if found, common, complete := s.index.lookUp(t, from); complete {
+			return found, common, nil
+		}
+		s.write.Lock()
+		err = s.read(func(e *epoch.Epoch) error { return s.index.fill(e.DB()) })
+		s.write.Unlock()
+	}
+	return nil, false, err
+}
+
+// candidates yields at least the pins that match a query and come after the given key, sorted by
+// key. It reads all pins only if the index does not help.
+func (s *State) candidates(ctx context.Context, q *pinset.PinQuery, after string) iter.Seq2[pinset.Pin, error] {
+	finish := addNothing
+	if q.Sized {
+		finish = addSizes
+	}
+	t, isIndexed := termOf(q)
+	from, _, err := merge.PinsAfter(after)
+	if !isIndexed || err != nil {
+		return s.pins(ctx, after, finish) // it also reports an invalid key
+	}
+	return func(yield func(pinset.Pin, error) bool) {
+		found, common, err := s.lookUp(ctx, t, from)
+		switch {
+		case err != nil:
+			yield(pinset.Pin{}, err)
+			return
+		case common:
+			s.pins(ctx, after, finish)(yield)
+			return
+		}
+		for _, at := range found {
+			first, end := at.bounds()
+			if bytes.Compare(first, from) < 0 {
+				first = from
+			}
+			if !s.yieldRange(ctx, first, end, finish, yield) {
+				return
+			}
+		}
+	}
+}
