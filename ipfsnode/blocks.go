@@ -63,10 +63,14 @@ func (n *Node) localLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64
 		size, err := n.store.GetSize(ctx, c)
 		return nil, uint64(max(size, 0)), err
 	}
+	if size, ok := n.store.StatLeaf(c); ok {
+		return nil, uint64(size), nil
+	}
 	b, err := n.store.Get(ctx, c)
 	if err != nil {
 		return nil, 0, err
 	}
+	n.store.NoteLeaf(b)
 	links, err := dagwalk.Links(c, b.RawData())
 	return links, uint64(len(b.RawData())), err
 }

@@ -19,9 +19,8 @@ import (
 )
 
 // GC deletes the blocks that neither a pin nor the mutable file system (MFS) needs, except
-// found data and those of running calls of Add and Pin. If it cannot read a pinned block, it deletes
-// nothing, because the block could link to others that must be kept. If such a block is lost,
-// see gaps.go.
+// found data and those of running calls of Add and Pin. If it cannot read a pinned block that can have
+// links, it deletes nothing. If such a block is lost, see gaps.go. GC does not look at known leaves.
 func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
 		if err := n.prepareDeletion(ctx); err != nil {
@@ -142,7 +141,7 @@ func (n *Node) mark(ctx context.Context, root cid.Cid, add func(cid.Cid) (isNew 
 	var mu sync.Mutex
 	leaves := store.NewBlockSet()
 	err = dagwalk.Walk(ctx, root, localReads, add, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
-		if l.CID.Type() == cid.Raw || leaves.Has(l.CID.Hash()) {
+		if leaves.Has(l.CID.Hash()) || n.store.IsLeaf(l.CID) {
 			return nil, nil
 		}
 		links, _, err := n.localLinks(ctx, l.CID)

@@ -119,7 +119,7 @@ func TestConcurrentGCAddAndPin(t *testing.T) {
 
 func TestGCDeletesNothingIfAPinIsIncomplete(t *testing.T) {
 	n := testNode(t)
-	root := add(t, n, file(noise(22, 1<<20)), pinset.AddOptions{}, "damaged")
+	root := add(t, n, file(noise(22, 1<<20)), pinset.AddOptions{Chunker: "size-4096"}, "damaged") // the root links to blocks with links
 	add(t, n, file(noise(23, 1<<20)), pinset.AddOptions{}, "")
 	links, err := dagwalk.Links(root, mustGet(t, n, root))
 	if err != nil {

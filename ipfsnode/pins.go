@@ -313,7 +313,7 @@ type dagFetch struct {
 
 // visit returns the links in a block. It fetches a missing block.
 func (f *dagFetch) visit(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
-	if f.readAll && l.CID.Type() == cid.Raw {
+	if f.readAll && f.node.store.IsLeaf(l.CID) {
 		_, _ = f.node.store.Get(ctx, l.CID) // after an error, localLinks reports the block as missing
 	}
 	links, size, err := f.node.localLinks(ctx, l.CID)

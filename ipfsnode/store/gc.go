@@ -222,5 +222,6 @@ func (s *Store) delete(ctx context.Context, h multihash.Multihash) error {
 	}
 	s.usage.remove(keyOf(h), int64(size))
 	s.neverPinned.removeRaw(h)
+	s.leaves.remove(h)
 	return nil
 }

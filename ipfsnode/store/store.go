@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,8 @@ type Store struct {
 	disk  *flatfs.Datastore
 	usage usage
 
+	leaves leafTable
+
 	blockLocks [64]sync.Mutex // locks for writing or deleting a block; the hash of the block determines which one
 
 	unreadable sync.Map // the multihashes of the blocks whose last read has failed
@@ -87,6 +90,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("open blocks: %w", err)
 	}
 	s := &Store{cfg: cfg, disk: d, neverPinned: NewBlockSet(), sessions: make(map[*Session]struct{}), deletions: make(chan struct{}, 1)}
+	s.leaves.path, s.leaves.hasRoom = filepath.Join(cfg.Dir, leavesFile), s.hasRoom
 	s.written.Store(1)
 	s.usage.unit, s.usage.shards = 1, map[string]int64{}
 	if cfg.CountOverhead {
@@ -231,6 +235,7 @@ func (s *Store) put(ctx context.Context, b blocks.Block) error {
 		return fmt.Errorf("store block %s: %w", b.Cid(), err)
 	}
 	if isNew {
+		s.NoteLeaf(b)
 		s.cfg.OnNewBlock(ctx, b)
 	}
 	return nil
