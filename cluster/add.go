@@ -53,6 +53,10 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 			a.addSplit(ctx, dir, yield)
 			return
 		}
+		opts.Base = func(root pinset.Added) pinset.Base {
+			place, _ := a.placeOf(ctx, a.newPin(root)) // protect reports the error
+			return c.tracker.BaseOf(root.CID, place)
+		}
 		for e, err := range c.node.Add(ctx, dir, opts, pinName) {
 			if err != nil {
 				yield(pinset.Added{}, c.addError(err))
@@ -92,6 +96,12 @@ func (c *Cluster) Adopt(ctx context.Context, template pinset.Pin, roots ...pinse
 	return adopt(ctx, c, pinset.AddOptions{RenameExisting: true}, template, roots)
 }
 
+// Measure returns a DAG on this peer's IPFS node as a root for Adopt. If the DAG is a new version
+// of the given place, Measure reads only the change. The error is KindNotFound if a block is missing.
+func (c *Cluster) Measure(ctx context.Context, root cid.Cid, place pinset.Place) (pinset.Added, error) {
+	return c.tracker.Measure(ctx, root, place)
+}
+
 // AddCAR stores the blocks of a CAR file on the IPFS node, and pins the given roots as Add does,
 // unless opts.NoPin is set. It sets the Size of each root. The error is of kind Invalid if a
 // block of a root to pin is neither in the file nor on the node.
@@ -124,7 +134,7 @@ func adopt(ctx context.Context, c *Cluster, opts pinset.AddOptions, template pin
 	a := adder{c: c, opts: opts, template: template, pinName: c.tracker.PinName(template.Name)}
 	defer a.settle()
 	for _, r := range roots {
-		if err := c.node.PinAdded(ctx, r.CID, a.pinName); err != nil {
+		if err := c.node.PinAdded(ctx, r.CID, a.pinName, c.tracker.BaseOf(r.CID, template.Place)); err != nil {
 			return fmt.Errorf("adopt %s: %w", r.CID, err)
 		}
 		if err := a.protect(ctx, r); err != nil {
@@ -193,20 +203,26 @@ func (a *adder) add(ctx context.Context, e pinset.Added, yield func(pinset.Added
 // prepares the root's pin for the next commit.
 func (a *adder) protect(ctx context.Context, e pinset.Added) error {
 	p := a.newPin(e)
-	p.Size = a.measure(ctx, e)
-	if err := a.findVersions(ctx, p.Name); err != nil {
+	place, err := a.placeOf(ctx, p)
+	if err != nil {
 		return err
 	}
-	place := p.Place
-	if a.items != nil {
-		place = a.asVersion(p, pinset.Pin{}).Place
-	}
-	settled, err := a.c.tracker.Protect(pinset.WithPlace(ctx, place), e.CID, a.pinName, cmp.Or(p.Size, e.Size))
+	size := a.measure(ctx, e, place)
+	p.Size = size.LikelySize()
+	settled, err := a.c.tracker.Protect(pinset.WithPlace(ctx, place), e.CID, a.pinName, cmp.Or(size.Distinct, e.Size))
 	if err != nil {
 		return err
 	}
 	a.settled, a.pins = append(a.settled, settled), append(a.pins, p)
 	return nil
+}
+
+// placeOf returns the place that the pin of an added root will have, or 0 if it has none.
+func (a *adder) placeOf(ctx context.Context, p pinset.Pin) (pinset.Place, error) {
+	if err := a.findVersions(ctx, p.Name); err != nil || a.items == nil {
+		return p.Place, err
+	}
+	return a.asVersion(p, pinset.Pin{}).Place, nil
 }
 
 // newPin returns the pin of an added root, without its size.
@@ -243,9 +259,9 @@ const maxGuessed = 4 << 20
 
 // measure returns the size of a DAG's distinct blocks, or 0 if counting them takes too
 // long. The tracker then measures the DAG later.
-func (a *adder) measure(ctx context.Context, e pinset.Added) uint64 {
+func (a *adder) measure(ctx context.Context, e pinset.Added, place pinset.Place) pinset.Added {
 	if e.Distinct > 0 {
-		return e.Distinct
+		return e
 	}
 	limit := 100 * time.Millisecond
 	if e.Size == 0 { // the disk quota needs the size, so allow more time
@@ -255,11 +271,11 @@ func (a *adder) measure(ctx context.Context, e pinset.Added) uint64 {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	p, err := a.c.node.DAGSize(ctx, e.CID, pinset.Recursive)
+	size, err := a.c.tracker.Measure(ctx, e.CID, place)
 	if err != nil {
-		return 0
+		return pinset.Added{}
 	}
-	return p.Bytes
+	return size
 }
 
 func (a *adder) commit(ctx context.Context) error {

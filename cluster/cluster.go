@@ -137,6 +137,10 @@ type Tracker interface {
 	// Call settled once the pin is in the pinset, or has failed. pinName comes from PinName.
 	Protect(ctx context.Context, c cid.Cid, pinName string, size uint64) (settled func(), err error)
 	PinName(name string) string
+	// BaseOf returns the version of a place on which a DAG can be pinned, or zero.
+	BaseOf(c cid.Cid, place pinset.Place) pinset.Base
+	// Measure returns the size of a DAG on the IPFS node, and reads little of a new version.
+	Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error)
 	// AwaitUnpins waits up to ten seconds until the IPFS node has unpinned all removed pins.
 	AwaitUnpins(ctx context.Context)
 	Usage() pinset.Usage
@@ -146,7 +150,7 @@ type Tracker interface {
 type Node interface {
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]
 	ImportCAR(ctx context.Context, data io.Reader) error
-	PinAdded(ctx context.Context, root cid.Cid, pinName string) error
+	PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error
 	Sync(ctx context.Context) error
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]

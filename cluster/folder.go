@@ -252,16 +252,18 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 			return result, nil
 		}
 		next := withBases(allocation.NextVersion(f.cluster.withoutFormerMembers(last.NotReplaced()), root, f.cluster.members.Now()), last, merged...)
-		if next.Size, err = f.storeVersion(ctx, e, root, versions); err != nil {
+		size, err := f.storeVersion(ctx, e, next, versions)
+		if err != nil {
 			return api.NewVersion{}, f.cluster.addError(err)
 		}
+		next.Size = size.LikelySize()
 		if versions, err = f.changeableVersions(ctx, last, by.Owner); err != nil {
 			return api.NewVersion{}, err
 		}
 		if newestOf(versions).Key() != last.Key() {
 			continue
 		}
-		if result.Owner, err = f.pinVersion(ctx, next); err != nil {
+		if result.Owner, err = f.pinVersion(ctx, next, size.Distinct); err != nil {
 			return api.NewVersion{}, f.cluster.addError(err)
 		}
 		pinned = next.Size
@@ -300,25 +302,25 @@ func storeFiles(ctx context.Context, node Node, dir files.Directory, cidVersion 
 
 // storeVersion brings all blocks of an edit's result to the IPFS node, and returns their size in
 // bytes.
-func (f *Folders) storeVersion(ctx context.Context, e *unixfs.Editor, root cid.Cid, versions []Version) (uint64, error) {
-	car := ipfsclient.EncodeCAR(root, e.Blocks())
+func (f *Folders) storeVersion(ctx context.Context, e *unixfs.Editor, next pinset.Pin, versions []Version) (pinset.Added, error) {
+	car := ipfsclient.EncodeCAR(next.CID, e.Blocks())
 	defer car.Close()
 	if err := f.cluster.node.ImportCAR(ctx, car); err != nil {
-		return 0, err
+		return pinset.Added{}, err
 	}
-	size, err := f.cluster.node.DAGSize(ctx, root, pinset.Recursive)
+	size, err := f.cluster.Measure(ctx, next.CID, next.Place)
 	if err == nil || !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound {
-		return size.Bytes, err
+		return size, err
 	}
-	if err := f.fetchRest(ctx, root, versions); err != nil {
-		return 0, err
+	if err := f.fetchRest(ctx, next, versions); err != nil {
+		return pinset.Added{}, err
 	}
-	size, err = f.cluster.node.DAGSize(ctx, root, pinset.Recursive)
-	return size.Bytes, err
+	return f.cluster.Measure(ctx, next.CID, next.Place)
 }
 
 // fetchRest copies the blocks of a new version that only the holders of the older ones have.
-func (f *Folders) fetchRest(ctx context.Context, root cid.Cid, versions []Version) error {
+func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, versions []Version) error {
+	opts := pinset.PinOptions{Base: f.cluster.tracker.BaseOf(next.CID, next.Place)}
 	last, room := versions[len(versions)-1], f.cluster.Room(false)
 	noRoom := pinset.Errorf(pinset.KindRefused, "to change %q, this computer must fetch all of it (%s), but it has only %s left for the archive",
 		last.Pin.Name, pinset.FormatSize(last.Size), pinset.FormatSize(room)).
@@ -330,14 +332,14 @@ func (f *Folders) fetchRest(ctx context.Context, root cid.Cid, versions []Versio
 	var from []peer.ID
 	for _, v := range versions {
 		if v.Apart || v.Pin.Key() == last.Pin.Key() {
-			members, _ := f.cluster.fetcher.CopySources(ctx, v.Pin.CID, pinset.Recursive, f.cluster.Allocate(v.Pin))
+			members, _ := f.cluster.fetcher.CopySources(ctx, v.Pin.CID, opts, f.cluster.Allocate(v.Pin))
 			from = append(from, members...)
 		}
 	}
 	var err error = pinset.NotFound("no member has it")
 	if slices.Sort(from); len(from) > 0 {
-		fits := func(bytes uint64) bool { return bytes <= room }
-		err = f.cluster.fetcher.Copy(ctx, root, slices.Compact(from), pinset.CopyOptions{PinOptions: pinset.PinOptions{Reserve: fits}, OnlyNew: true})
+		opts.Reserve = func(bytes uint64) bool { return bytes <= room }
+		err = f.cluster.fetcher.Copy(ctx, next.CID, slices.Compact(from), pinset.CopyOptions{PinOptions: opts, OnlyNew: true})
 	}
 	switch {
 	case err == nil:
@@ -352,8 +354,8 @@ func (f *Folders) fetchRest(ctx context.Context, root cid.Cid, versions []Versio
 }
 
 // pinVersion protects and pins a new version whose blocks are all on the IPFS node. It returns
-// the owner of the pin.
-func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin) (owner string, err error) {
+// the owner of the pin. size is what counts towards the disk quota, in bytes.
+func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (owner string, err error) {
 	check := func(old pinset.Pin, exists bool) error { // an owner has only one pin for each CID
 		if exists && !isSameItem(old, p) {
 			return pinset.Errorf(pinset.KindConflict, "after this change, the folder would be the same as the item %q", old.Name).
@@ -370,12 +372,12 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin) (owner string, e
 	}
 	name := f.cluster.tracker.PinName(p.Name)
 	if err == nil {
-		err = f.cluster.node.PinAdded(ctx, p.CID, name)
+		err = f.cluster.node.PinAdded(ctx, p.CID, name, f.cluster.tracker.BaseOf(p.CID, p.Place))
 	}
 	if err != nil {
 		return "", err
 	}
-	settled, err := f.cluster.tracker.Protect(pinset.WithPlace(ctx, p.Place), p.CID, name, p.Size)
+	settled, err := f.cluster.tracker.Protect(pinset.WithPlace(ctx, p.Place), p.CID, name, size)
 	if err != nil {
 		return "", err
 	}

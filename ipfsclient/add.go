@@ -145,7 +145,11 @@ func (a *adder) receive(ctx context.Context, r *response) error {
 			return a.client.unusable(ErrNotIPFS, err.Error())
 		}
 		if a.pinName != "" && a.opts.IsRoot(added) {
-			size, err := a.client.pinAdded(ctx, added.CID, pinset.PinOptions{Name: a.pinName, Metadata: a.opts.Metadata})
+			opts := pinset.PinOptions{Name: a.pinName, Metadata: a.opts.Metadata}
+			if a.opts.Base != nil {
+				opts.Base = a.opts.Base(added)
+			}
+			size, err := a.client.pinAdded(ctx, added.CID, opts)
 			if isNotFound(err) {
 				return errCollected(err)
 			}
@@ -160,8 +164,8 @@ func (a *adder) receive(ctx context.Context, r *response) error {
 	}
 }
 
-func (c *Client) PinAdded(ctx context.Context, root cid.Cid, name string) error {
-	_, err := c.pinAdded(ctx, root, pinset.PinOptions{Name: name})
+func (c *Client) PinAdded(ctx context.Context, root cid.Cid, name string, base pinset.Base) error {
+	_, err := c.pinAdded(ctx, root, pinset.PinOptions{Name: name, Base: base})
 	if isNotFound(err) {
 		return pinset.Invalid("the uploaded data is incomplete: %w", err).
 			WithHint("upload all blocks, for example a complete CAR file from `ipfs dag export`. To fetch the rest from the network: ipfs pin add %s", root)
@@ -170,7 +174,7 @@ func (c *Client) PinAdded(ctx context.Context, root cid.Cid, name string) error 
 }
 
 // pinAdded pins a root that was just added. It returns the size of the DAG, or 0 if the
-// DAG was already pinned.
+// DAG was already pinned, or was pinned with the help of its base.
 func (c *Client) pinAdded(ctx context.Context, root cid.Cid, opts pinset.PinOptions) (size pinset.Progress, err error) {
 	pin, err := c.pinOfMode(ctx, root, pinset.Recursive)
 	if err == nil && !pin.Incomplete {
@@ -187,6 +191,9 @@ func (c *Client) pinAdded(ctx context.Context, root cid.Cid, opts pinset.PinOpti
 			WithHint("to let pinfold pin it, first run: ipfs pin rm %s", root)
 	case err != nil && !isNotFound(err):
 		return size, onCID("look up pin", root, err)
+	}
+	if done, err := c.pinBeside(ctx, root, opts); done || err != nil {
+		return size, err
 	}
 	opts.Progress = func(p pinset.Progress) { size = p }
 	if err = c.pin(ctx, root, opts, true); errors.Is(err, pinset.ErrPinnedByOwner) {

@@ -17,9 +17,11 @@ import (
 
 // LocalLinks implements Reader.
 func (c *Client) LocalLinks(ctx context.Context, k cid.Cid) ([]pinset.Link, uint64, error) {
-	if k.Type() == cid.Raw {
+	if k.Type() == cid.Raw || c.isCluster() { // another cluster would search long for a missing block
 		size, err := c.DAGSize(ctx, k, pinset.Direct)
-		return nil, size.Bytes, err
+		if err != nil || k.Type() == cid.Raw {
+			return nil, size.Bytes, err
+		}
 	}
 	data, err := c.LocalBlock(ctx, k)
 	if err != nil {

@@ -15,22 +15,16 @@ const fetchWorkers = 8
 // fetch makes Kubo fetch a DAG block by block, without pinning it. This allows
 // opts.Reserve to check the disk quota before each block.
 func (c *Client) fetch(ctx context.Context, root cid.Cid, opts pinset.PinOptions) (done pinset.Progress, err error) {
-	var mu sync.Mutex
-	var expected uint64 // maximum total size of the blocks that have arrived or are being fetched, in bytes
-	reserve := func(more uint64) error {
-		mu.Lock()
-		defer mu.Unlock()
-		if expected += more; opts.Reserve != nil && !opts.Reserve(expected) {
-			return errOverQuota(root)
-		}
-		return nil
+	if received := opts.Received; received != nil { // Kubo does not say which blocks it already had
+		opts.Received = func(bytes uint64) { received(bytes - min(bytes, opts.FetchedEarlier)) }
 	}
+	meter := dagwalk.NewMeter(root, opts, pinset.Progress{})
 	err = dagwalk.Walk(ctx, root, fetchWorkers, cid.NewSet().Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		most := l.Size // the size of the whole DAG below the link, or 0 if not known
 		if most == 0 || most > pinset.MaxBlock {
 			most = pinset.MaxBlock
 		}
-		if err := reserve(most); err != nil {
+		if err := meter.Reserve(most); err != nil {
 			return nil, err
 		}
 		data, err := c.block(ctx, l.CID, false)
@@ -38,39 +32,19 @@ func (c *Client) fetch(ctx context.Context, root cid.Cid, opts pinset.PinOptions
 			return nil, err
 		}
 		size := uint64(len(data))
-		if size > most { // the link contains a wrong size
-			if err := reserve(size - most); err != nil {
-				return nil, err
-			}
-		}
 		links, err := dagwalk.Links(l.CID, data)
-		if err != nil {
+		if err == nil {
+			err = meter.Announce(l.CID, size, links)
+		}
+		if err == nil {
+			err = meter.CountFetched(size, most)
+		}
+		if err != nil || opts.Mode == pinset.Direct {
 			return nil, err
-		}
-		if l.CID.Equals(root) && opts.Announced != nil && !opts.Announced(dagwalk.DeclaredSize(size, links)) {
-			return nil, errOverQuota(root)
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		expected -= most - min(most, size)
-		done.Blocks++
-		done.Bytes += size
-		if opts.Received != nil {
-			opts.Received(done.Bytes - min(done.Bytes, opts.FetchedEarlier))
-		}
-		if opts.Progress != nil {
-			opts.Progress(done)
-		}
-		if opts.Mode == pinset.Direct {
-			return nil, nil
 		}
 		return links, nil
 	})
-	return done, err
-}
-
-func errOverQuota(root cid.Cid) error {
-	return pinset.Errorf(pinset.KindRefused, "pin %s: not enough space left in the disk quota", root)
+	return meter.Done(), err
 }
 
 // fetchRoot fetches the root block. It returns an error if opts.Announced reports that
@@ -81,10 +55,10 @@ func (c *Client) fetchRoot(ctx context.Context, k cid.Cid, opts pinset.PinOption
 		return err
 	}
 	links, err := dagwalk.Links(k, data)
-	if err == nil && !opts.Announced(dagwalk.DeclaredSize(uint64(len(data)), links)) {
-		err = errOverQuota(k)
+	if err != nil {
+		return err
 	}
-	return err
+	return dagwalk.NewMeter(k, opts, pinset.Progress{}).Announce(k, uint64(len(data)), links)
 }
 
 // If a node has maxDirect direct pins or more, directPins does not list them.

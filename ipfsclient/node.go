@@ -31,7 +31,7 @@ type Pinner interface {
 	// Pin fetches the missing blocks of a DAG, and pins it with the name opts.Name. It can
 	// change the name of an existing pin, and a direct pin to a recursive one. The opposite
 	// change is a KindConflict. Pin calls opts.Progress from one goroutine. If Pin
-	// succeeds, the last call has the totals of the DAG.
+	// succeeds, the last call has the totals of the DAG, unless the node has used opts.Base.
 	Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 
 	// Unpin does nothing if the CID has no pin. With mode Direct, it removes only a direct
@@ -61,7 +61,7 @@ type Adder interface {
 
 	// PinAdded recursively pins a DAG that the caller has imported without Add. If the root
 	// already has a pin, the result is the same as with Add.
-	PinAdded(ctx context.Context, root cid.Cid, pinName string) error
+	PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error
 
 	// ImportCAR stores the blocks of a CAR file, without pinning them.
 	ImportCAR(ctx context.Context, data io.Reader) error

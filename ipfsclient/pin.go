@@ -47,7 +47,10 @@ func (c *Client) fetchAndPin(ctx context.Context, k cid.Cid, opts pinset.PinOpti
 	if opts.ReplaceExternal || c.isCluster() { // in another cluster, this peer sees only its own pins, so it cannot replace those of others
 		return c.pin(ctx, k, opts, false)
 	}
-	var err error
+	done, err := c.pinBeside(ctx, k, opts)
+	if done || err != nil {
+		return err
+	}
 	start := time.Now()
 	onIPFSCluster := c.ipfsCluster.Load()
 	switch {

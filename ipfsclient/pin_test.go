@@ -85,7 +85,7 @@ func TestPinAddedNoticesMissingBlocks(t *testing.T) {
 					}
 					fmt.Fprintf(w, `{"Pins":[%q]}`+"\n", testCID)
 				}))
-				err := c.PinAdded(t.Context(), testCID, "ours")
+				err := c.PinAdded(t.Context(), testCID, "ours", pinset.Base{})
 				if fails := tc.name == "blocks are missing"; (err != nil) != fails || fails && !strings.Contains(err.Error(), "incomplete") {
 					t.Errorf("%v", err)
 				}

@@ -348,7 +348,9 @@ func (s *PinningService) Add(_ context.Context, dir files.Directory, _ pinset.Ad
 	}
 }
 
-func (s *PinningService) PinAdded(context.Context, cid.Cid, string) error { return errNoAdding }
+func (s *PinningService) PinAdded(context.Context, cid.Cid, string, pinset.Base) error {
+	return errNoAdding
+}
 
 func (s *PinningService) ImportCAR(context.Context, io.Reader) error { return errNoAdding }
 

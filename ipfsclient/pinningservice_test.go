@@ -108,7 +108,7 @@ func TestPinningServiceErrors(t *testing.T) {
 	if _, err := s.Open(t.Context(), testCID(1).String()); err == nil || pinset.HintOf(err) == "" {
 		t.Errorf("read: %v", err)
 	}
-	if err := s.PinAdded(t.Context(), testCID(1), ""); err == nil || pinset.HintOf(err) == "" {
+	if err := s.PinAdded(t.Context(), testCID(1), "", pinset.Base{}); err == nil || pinset.HintOf(err) == "" {
 		t.Errorf("add: %v", err)
 	}
 }

@@ -95,11 +95,11 @@ func (hashOnly) Add(ctx context.Context, _ ipld.Node) error { return ctx.Err() }
 
 func (hashOnly) AddMany(ctx context.Context, _ []ipld.Node) error { return ctx.Err() }
 
-func (n *Node) PinAdded(ctx context.Context, root cid.Cid, pinName string) error {
+func (n *Node) PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error {
 	if done, err := n.pins.checkAdded(root, pinName); done || err != nil {
 		return err
 	}
-	return n.Pin(ctx, root, pinset.PinOptions{Name: pinName})
+	return n.Pin(ctx, root, pinset.PinOptions{Name: pinName, Base: base})
 }
 
 func metadataOf(f files.Node) (e pinset.Added) {

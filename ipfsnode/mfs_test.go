@@ -167,7 +167,7 @@ func TestGCKeepsImportedBlocks(t *testing.T) {
 			return err
 		}
 		collect(t, n)
-		return n.PinAdded(t.Context(), nd.Cid(), "kept")
+		return n.PinAdded(t.Context(), nd.Cid(), "kept", pinset.Base{})
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"iter"
 	"path/filepath"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/boxo/exchange"
@@ -258,11 +256,14 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 		return err
 	}
 	defer n.noteGarbage(&err)
+	if n.pinBeside(ctx, c, opts) {
+		return nil
+	}
 	session := n.store.NewSession()
 	defer session.End()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	f := dagFetch{node: n, root: c, opts: opts, session: session, exchange: n.swarm.fetcher.NewSession(ctx)}
+	f := dagFetch{node: n, mode: opts.Mode, meter: dagwalk.NewMeter(c, opts, pinset.Progress{}), session: session, exchange: n.swarm.fetcher.NewSession(ctx)}
 	if old, err := n.PinOf(ctx, c); err == nil {
 		f.readAll = old.Incomplete
 	}
@@ -298,17 +299,11 @@ func (n *Node) storePin(session *store.Session, r pinRecord) error {
 
 type dagFetch struct {
 	node     *Node
-	root     cid.Cid
-	opts     pinset.PinOptions
+	mode     pinset.Mode
+	meter    *dagwalk.Meter
 	session  *store.Session
 	exchange exchange.Fetcher
 	readAll  bool // the pin has lost blocks, so a block on disk counts only if it can be read
-
-	total atomic.Uint64 // total size of all blocks so far, including those that were already on disk, in bytes
-
-	mu      sync.Mutex
-	size    pinset.Progress
-	fetched uint64 // total size of the blocks that were fetched from other nodes, in bytes
 }
 
 // visit returns the links in a block. It fetches a missing block.
@@ -321,17 +316,16 @@ func (f *dagFetch) visit(ctx context.Context, l pinset.Link) ([]pinset.Link, err
 	if ipld.IsNotFound(err) {
 		links, size, err = f.fetch(ctx, l.CID)
 		fetched = size
-	} else {
-		f.total.Add(size)
+	}
+	if err == nil {
+		err = f.meter.Announce(l.CID, size, links)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if l.CID.Equals(f.root) && f.opts.Announced != nil && !f.opts.Announced(dagwalk.DeclaredSize(size, links)) {
-		return nil, noSpace(l.CID)
-	}
-	f.report(size, fetched)
-	if f.opts.Mode == pinset.Direct {
+	f.meter.Receive(fetched)
+	f.meter.Count(size, fetched)
+	if f.mode == pinset.Direct {
 		return nil, nil
 	}
 	return links, nil
@@ -346,32 +340,14 @@ func (f *dagFetch) fetch(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64,
 		return nil, 0, err
 	}
 	size := uint64(len(b.RawData()))
-	if total := f.total.Add(size); f.opts.Reserve != nil && !f.opts.Reserve(total) {
-		return nil, 0, noSpace(c)
+	if err := f.meter.Reserve(size); err != nil {
+		return nil, 0, err
 	}
 	if err := f.session.Put(ctx, b); err != nil {
 		return nil, 0, err
 	}
 	links, err := dagwalk.Links(c, b.RawData())
 	return links, size, err
-}
-
-func (f *dagFetch) report(size, fetched uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.size.Blocks++
-	f.size.Bytes += size
-	f.fetched += fetched
-	if f.opts.Received != nil {
-		f.opts.Received(f.fetched)
-	}
-	if f.opts.Progress != nil {
-		f.opts.Progress(f.size)
-	}
-}
-
-func noSpace(c cid.Cid) error {
-	return pinset.Errorf(pinset.KindRefused, "not enough disk space for block %s", c)
 }
 
 func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {

@@ -80,6 +80,9 @@ type AddOptions struct {
 	// NoVersion keeps the new pin apart from earlier ones with the same name and From.
 	NoVersion bool
 
+	// Base returns the base for the pin of a root. It may be nil.
+	Base func(root Added) Base
+
 	// NodeDefaults takes the options that the user has not given from Kubo's import settings.
 	NodeDefaults bool
 	// Given marks the options whose zero value the user has chosen.
@@ -128,6 +131,18 @@ type Added struct {
 	Mtime      int64  // modification time in Unix seconds
 	MtimeNsecs int
 }
+
+// LikelySize returns the size to show for a DAG. Distinct can be an upper bound that is slightly
+// higher than the declared size. The error is then on the safe side, so the disk quota uses Distinct.
+func (a Added) LikelySize() uint64 {
+	if IsAbout(a.Size, a.Distinct) {
+		return min(a.Size, a.Distinct)
+	}
+	return a.Distinct
+}
+
+// IsAbout reports whether a size is at most 1/15 above a declared one.
+func IsAbout(declared, size uint64) bool { return size <= declared || size-declared <= declared/15 }
 
 // IsRoot reports whether Add pins the given file or directory with these options.
 func (o AddOptions) IsRoot(e Added) bool {
@@ -238,10 +253,44 @@ type PinOptions struct {
 	// the owner's pin stays. If that pin keeps less data than the new pin would, the error is
 	// KindConflict.
 	ReplaceExternal bool
+
+	// Base lets the node leave out the blocks of an earlier version. It then calls none of
+	// the functions above. Set it only if the node probably has all blocks.
+	Base Base
+}
+
+// Base is a recursive pin on an IPFS node with which a DAG shares most of its blocks. It is a hint:
+// if the pin is gone or has lost blocks, or if the node cannot use it, the node reads the whole DAG.
+// The zero value means that there is none.
+type Base struct {
+	CID cid.Cid
+
+	// Added is called if the node has used the base. The DAG is then pinned, and adds at most the
+	// given number of bytes to the base. It may be nil.
+	Added func(bytes uint64)
+
+	// Busy is called before work that reports no progress, but does not wait for other nodes. The
+	// node calls end after this work. It may be nil.
+	Busy func() (end func())
+}
+
+// BeginWork calls b.Busy, unless that is nil.
+func (b Base) BeginWork() (end func()) {
+	if b.Busy == nil {
+		return func() {}
+	}
+	return b.Busy()
+}
+
+// Used calls b.Added, unless that is nil.
+func (b Base) Used(added uint64) {
+	if b.Added != nil {
+		b.Added(added)
+	}
 }
 
 // CopyOptions control a copy of a DAG from other members. Of the PinOptions, a copy uses Mode,
-// Progress, Received, Reserve and Announced. If Progress is nil, the blocks count as an upload.
+// Progress, Received, Reserve, Announced and Base. If Progress is nil, the blocks count as an upload.
 type CopyOptions struct {
 	PinOptions
 	OnlyNew bool   // Progress and Reserve leave out the blocks that the node already has

@@ -145,6 +145,7 @@ type Node interface {
 	Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error]
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
 	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
+	LocalLinks(ctx context.Context, c cid.Cid) (links []pinset.Link, size uint64, err error)
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
 	Identity(ctx context.Context) (pinset.NodeID, error)
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]
@@ -156,7 +157,7 @@ type Connector interface {
 	ConnectHolders(ctx context.Context, c cid.Cid, holders []peer.ID)
 	// CopySources returns members that have the root block of a DAG. needed is false if the node
 	// has the whole DAG, or cannot store copies.
-	CopySources(ctx context.Context, c cid.Cid, mode pinset.Mode, holders []peer.ID) (from []peer.ID, needed bool)
+	CopySources(ctx context.Context, c cid.Cid, opts pinset.PinOptions, holders []peer.ID) (from []peer.ID, needed bool)
 	// Copy stores the missing blocks of a DAG on the node. If from is empty, the node fetches them.
 	Copy(ctx context.Context, c cid.Cid, from []peer.ID, opts pinset.CopyOptions) error
 }

@@ -39,6 +39,7 @@ type transfer struct {
 	g         *inspection
 	entry     entry
 	opts      pinset.PinOptions
+	base      pinset.Base // the earlier version, if only the new blocks count
 	holders   func() []peer.ID
 	restarted bool // whether the pin was begun again because of errStoredBeside
 
@@ -55,9 +56,9 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 	x.holders = sync.OnceValue(func() []peer.ID { return holdersOf(g.view, g.pins) })
 	var from []peer.ID
 	if e.Growth > 0 { // a copy knows the size of each block before the node stores it
-		x.stored = r.usedBefore
+		x.stored, x.base = r.usedBefore, t.BaseOf(g.cid, pinset.Place(e.Place))
 		var needed bool
-		if from, needed = t.deps.Connector.CopySources(ctx, e.PinnedCID(g.cid), opts.Mode, x.holders()); !needed {
+		if from, needed = x.sources(ctx); !needed {
 			return x.pinStored(ctx)
 		}
 	}
@@ -77,6 +78,11 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 			return err
 		}
 	}
+}
+
+func (x *transfer) sources(ctx context.Context) (from []peer.ID, needed bool) {
+	opts := pinset.PinOptions{Mode: x.opts.Mode, Base: x.base}
+	return x.t.deps.Connector.CopySources(ctx, x.entry.PinnedCID(x.g.cid), opts, x.holders())
 }
 
 // byNode lets the node fetch and pin the item. If members should send the data instead, it stops
@@ -124,7 +130,7 @@ func (x *transfer) watch(ctx context.Context) []peer.ID {
 		if !x.isSlow() {
 			continue
 		}
-		from, needed := x.t.deps.Connector.CopySources(ctx, x.entry.PinnedCID(x.g.cid), x.opts.Mode, x.holders())
+		from, needed := x.sources(ctx)
 		if !needed || len(from) > 0 && x.isSlow() {
 			return from
 		}
@@ -200,6 +206,7 @@ func (x *transfer) noteStep(p pinset.Progress, stored uint64) {
 // copy stores the missing blocks on the node. If from is empty, the node fetches them.
 func (x *transfer) copy(ctx context.Context, from []peer.ID) error {
 	opts := pinset.CopyOptions{PinOptions: x.beginStep(), OnlyNew: x.entry.Growth > 0, Active: func() { x.t.recordCopyProgress(x.r) }}
+	opts.Base = x.base
 	return x.t.deps.Connector.Copy(ctx, x.entry.PinnedCID(x.g.cid), from, opts)
 }
 
@@ -209,11 +216,27 @@ func (x *transfer) pinStored(ctx context.Context) error {
 		return err
 	}
 	opts := x.beginStep()
-	opts.Reserve, opts.Announced = nil, nil
+	opts.Reserve, opts.Announced, opts.Base = nil, nil, x.base
+	opts.Base.Busy = x.keepActive
 	if x.entry.Growth > 0 {
 		opts.Received, opts.Progress = nil, func(p pinset.Progress) { x.noteStep(p, 0) }
 	}
 	return x.t.pinOnNode(ctx, x.g.cid, x.entry, opts)
+}
+
+// keepActive keeps the fetch from counting as stalled, until end is called.
+func (x *transfer) keepActive() (end func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var ticking sync.WaitGroup
+	ticking.Go(func() {
+		for pause(ctx, time.Second) {
+			x.t.recordCopyProgress(x.r)
+		}
+	})
+	return func() {
+		cancel()
+		ticking.Wait()
+	}
 }
 
 // checkOwner returns pinset.ErrPinnedByOwner if the node's owner has pinned the item during an

@@ -206,31 +206,38 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 	t.setConfirmed(r, true)
 	c := g.pinnedCID()
 	size, err := t.sizeOf(ctx, r, g, c)
+	e.Estimated = false
 	switch {
 	case err == nil:
-		e.Size = max(size.Bytes, 1) // in the ledger, 0 means that the size is unknown
+		e.Size = max(size.Distinct, 1) // in the ledger, 0 means that the size is unknown
 		if rank := g.assigned.rank; g.node.extent == wholeDAG && g.assigned.extent > nothing {
 			if rank < 0 { // a mirror is the only one that measures, if the holders rely on their owners' pins
 				rank = 1
 			}
-			t.deps.Sizes.PublishSize(c, size.Bytes, rank)
+			if isExact := size.Size == 0; isExact || !pinset.IsAbout(g.assigned.size, size.LikelySize()) { // otherwise the size would creep up
+				t.deps.Sizes.PublishSize(c, size.LikelySize(), rank)
+			}
 			t.subscribers.notify(c)
 		}
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		g.broken = true
 		t.setConfirmed(r, false)
 	default:
-		e.Size = max(e.Size, e.Expected, t.progressOf(r).Bytes)
+		e.Size, e.Estimated = max(e.Size, e.Expected, t.progressOf(r).Bytes), true
 	}
 }
 
-func (t *Tracker) sizeOf(ctx context.Context, r *run, g *inspection, c cid.Cid) (pinset.Progress, error) {
+func (t *Tracker) sizeOf(ctx context.Context, r *run, g *inspection, c cid.Cid) (pinset.Added, error) {
 	if told := t.progressOf(r); g.fetched && c.Type() == cid.Raw && told.Blocks == 1 && told.Bytes > 0 {
-		return told, nil
+		return pinset.Added{Distinct: told.Bytes}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTime)
 	defer cancel()
-	return t.deps.Node.DAGSize(ctx, c, g.node.extent.Mode())
+	if g.node.extent == wholeDAG {
+		return t.Measure(ctx, c, pinset.Place(g.entry.Place))
+	}
+	size, err := t.deps.Node.DAGSize(ctx, c, g.node.extent.Mode())
+	return pinset.Added{Distinct: size.Bytes}, err
 }
 
 // findStored is for items that seem to exceed the disk quota. It checks whether the IPFS

@@ -436,7 +436,7 @@ func TestFetchedRawBlockIsNotMeasuredAgain(t *testing.T) {
 // stuckConnector takes as long as the fetch.
 type stuckConnector struct{ calls atomic.Int64 }
 
-func (*stuckConnector) CopySources(context.Context, cid.Cid, pinset.Mode, []peer.ID) ([]peer.ID, bool) {
+func (*stuckConnector) CopySources(context.Context, cid.Cid, pinset.PinOptions, []peer.ID) ([]peer.ID, bool) {
 	return nil, false
 }
 
@@ -478,7 +478,7 @@ type copyingConnector struct{ node *ipfsclienttest.Fake }
 
 func (copyingConnector) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 
-func (copyingConnector) CopySources(context.Context, cid.Cid, pinset.Mode, []peer.ID) ([]peer.ID, bool) {
+func (copyingConnector) CopySources(context.Context, cid.Cid, pinset.PinOptions, []peer.ID) ([]peer.ID, bool) {
 	return []peer.ID{other}, true
 }
 

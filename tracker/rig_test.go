@@ -230,7 +230,7 @@ func (s *sets) SizedPins(_ context.Context, after string) iter.Seq2[pinset.Pin, 
 	}
 }
 
-func (*sets) CopySources(context.Context, cid.Cid, pinset.Mode, []peer.ID) ([]peer.ID, bool) {
+func (*sets) CopySources(context.Context, cid.Cid, pinset.PinOptions, []peer.ID) ([]peer.ID, bool) {
 	return nil, false
 }
 

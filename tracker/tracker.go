@@ -29,6 +29,7 @@ type Tracker struct {
 	ledger    *ledger.Ledger
 	uptime    *uptime
 	usage     usage
+	additions additions
 	traffic   *quota.Traffic
 	counted   chan struct{} // closed once the disk usage of all ledger entries is known
 	uploading atomic.Uint64 // number of bytes that the running uploads have read so far

@@ -8,8 +8,8 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
@@ -24,14 +24,15 @@ const minVersion = 256 << 10
 
 // version is what the tracker keeps in memory about a large item.
 type version struct {
-	used     uint64 // see Entry.UsedBytes
-	size     uint64 // size of the DAG if pinfold has pinned all of it, otherwise 0
-	since    int64
-	place    uint64
-	v0       bool
-	base     cid.Cid
-	baseSize uint64
-	overlap  uint64 // 0 if the item does not count in full
+	used      uint64 // see Entry.UsedBytes
+	size      uint64 // size of the DAG if pinfold has pinned all of it, otherwise 0
+	since     int64
+	place     uint64
+	v0        bool
+	estimated bool
+	base      cid.Cid
+	baseSize  uint64
+	overlap   uint64 // 0 if the item does not count in full
 }
 
 // versions is an index of the ledger. The mutex of usage guards it.
@@ -83,7 +84,7 @@ func (vs *versions) set(k cid.Cid, e entry) {
 	if e.UsedBytes() >= minVersion {
 		v := &version{used: e.UsedBytes(), since: e.Since, v0: e.V0}
 		if e.Placed == wholeDAG && e.Size > 0 && e.State == pinset.StatusPinned && e.Place != 0 {
-			v.size, v.place = e.Size, e.Place
+			v.size, v.place, v.estimated = e.Size, e.Place, e.Estimated
 			vs.byPlace[v.place] = append(vs.byPlace[v.place], k)
 		}
 		if base, err := cid.Decode(e.Base); err == nil && v.used >= e.OwnSize && !vs.leadsTo(base, k) {
@@ -108,7 +109,11 @@ func (a *usage) baseFor(k cid.Cid, place uint64) (base cid.Cid, size uint64) {
 	defer a.mu.Unlock()
 	vs, since := &a.versions, int64(0)
 	for _, c := range slices.Backward(vs.byPlace[place]) {
-		if v := vs.items[c]; (size == 0 || v.since > since) && !vs.leadsTo(c, k) {
+		v := vs.items[c]
+		if v.estimated || vs.leadsTo(c, k) {
+			continue
+		}
+		if size == 0 || v.since > since {
 			base, size, since = entry{V0: v.v0}.PinnedCID(c), v.size, v.since
 		}
 	}
@@ -148,28 +153,23 @@ func (t *Tracker) findBase(ctx context.Context, g *inspection) {
 // measureOverlap chooses the base of an item whose blocks are all on the node, and records it in
 // the entry. It returns the bytes that the two have in common.
 func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *entry, size uint64) uint64 {
-	base, baseSize := t.usage.baseFor(k, e.Place)
-	if baseSize == 0 || size < minVersion || t.usage.Space(new(quota.Reservation), 0).Cluster != "" { // another cluster charges each pin in full
+	base, baseSize := t.baseFor(k, pinset.Place(e.Place))
+	if baseSize == 0 || size < minVersion {
+		t.additions.take(k, base)
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTime)
 	defer cancel()
-	// Measure the item and its base again, because the sizes in the ledger can be estimates.
-	pair, pairSize := ledger.Pair(e.PinnedCID(k), base)
-	var sizes [3]uint64
-	for i, c := range []cid.Cid{e.PinnedCID(k), base, pair} {
-		found, err := t.deps.Node.DAGSize(ctx, c, pinset.Recursive)
-		if err != nil {
+	found, known := t.additions.take(k, base)
+	if !known {
+		var err error
+		if found.bytes, err = dagwalk.Added(ctx, e.PinnedCID(k), base, t.deps.Node.LocalLinks); err != nil {
 			t.cfg.Log.Debug("cannot measure what two versions have in common, so both count in full", "cid", k, "err", err)
 			return 0
 		}
-		sizes[i] = found.Bytes
 	}
-	own, other := min(size, sizes[0]), min(baseSize, sizes[1])
-	e.Base, e.BaseSize, e.OwnSize, e.Overlap = pinset.V1(base).String(), other, own, 0
-	if both := sizes[2]; both >= max(sizes[0], sizes[1])+pairSize {
-		e.Overlap = own + other - min(own+other, both-pairSize)
-	}
+	e.Base, e.BaseSize, e.OwnSize = pinset.V1(base).String(), baseSize, size
+	e.Overlap = min(size-min(size, found.bytes), baseSize)
 	return e.Overlap
 }
 

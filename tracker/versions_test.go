@@ -1,34 +1,15 @@
 package tracker
 
 import (
-	"context"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/ipfs/boxo/files"
-	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
-	"github.com/multiformats/go-multihash"
 
-	"github.com/pinfold/pinfold/ipfsclient"
-	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// inlineNode measures DAGs with an identity CID as their root, as real nodes do.
-type inlineNode struct{ *ipfsclienttest.Fake }
-
-func (n inlineNode) DAGSize(ctx context.Context, k cid.Cid, mode pinset.Mode) (pinset.Progress, error) {
-	if h, err := multihash.Decode(k.Hash()); err == nil && h.Code == multihash.IDENTITY {
-		car := ipfsclient.EncodeCAR(k, func(yield func(blocks.Block, error) bool) { yield(blocks.NewBlockWithCid(h.Digest, k)) })
-		defer car.Close()
-		if err := n.ImportCAR(ctx, car); err != nil {
-			return pinset.Progress{}, err
-		}
-	}
-	return n.Fake.DAGSize(ctx, k, mode)
-}
 
 // When a version in the middle goes, the later one gets the earlier one as its base. The usage is
 // never lower than the size of the distinct blocks, also after a restart.
@@ -37,7 +18,6 @@ func TestVersionGetsAnotherBase(t *testing.T) {
 		const size = 300_000
 		r := newRig(t)
 		r.world.SimulatedDAG = nil
-		r.deps = func(d *Deps) { d.Node = inlineNode{r.node} }
 		r.start()
 		defer func() { r.stop() }()
 		add := func(contents ...byte) (root cid.Cid) {

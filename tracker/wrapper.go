@@ -25,6 +25,9 @@ func (t *Tracker) pinTarget(k cid.Cid, e entry, mode pinset.Mode) (cid.Cid, pins
 
 func (t *Tracker) pinOnNode(ctx context.Context, k cid.Cid, e entry, opts pinset.PinOptions) error {
 	k, opts.Mode = t.pinTarget(k, e, opts.Mode)
+	if e.Wrapped {
+		opts.Base = pinset.Base{}
+	}
 	return t.deps.Node.Pin(ctx, k, opts)
 }
 

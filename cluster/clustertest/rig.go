@@ -178,6 +178,7 @@ type anyNetwork interface {
 
 // build creates the parts of a peer in the same way as package daemon.
 func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, net anyNetwork, surveyFeed, historyFeed members.Feed) {
+	p.Tracker.node = p.Node
 	ctx, log := context.Background(), slog.New(slog.DiscardHandler)
 	p.Reports = Value(members.OpenReports(ctx, p.Store, key, state, log))
 	p.Secrets = identity.NewSecrets(secret)

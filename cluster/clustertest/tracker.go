@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -26,6 +27,7 @@ type Tracker struct {
 	Settled      int    // of them
 	Fail         error  // of Protect
 	order        *[]string
+	node         *ipfsclienttest.Fake
 	subscribers  []func(cid.Cid)
 	Trash        map[cid.Cid]time.Time // until when the data of each removed pin is kept
 	Released     []cid.Cid             // arguments of ReleaseSole
@@ -86,6 +88,13 @@ func (f *Tracker) RecoverAll(context.Context) error {
 	defer f.Mu.Unlock()
 	f.AllRecovered++
 	return nil
+}
+
+func (*Tracker) BaseOf(cid.Cid, pinset.Place) pinset.Base { return pinset.Base{} }
+
+func (f *Tracker) Measure(ctx context.Context, c cid.Cid, _ pinset.Place) (pinset.Added, error) {
+	size, err := f.node.DAGSize(ctx, c, pinset.Recursive)
+	return pinset.Added{CID: c, Distinct: size.Bytes}, err
 }
 
 func (f *Tracker) Protect(_ context.Context, c cid.Cid, _ string, size uint64) (settled func(), err error) {

@@ -33,7 +33,7 @@ var errNoSource = pinset.NotFound("no member that is online has the rest of the 
 //
 // Do not pin the DAG at the same time: a running Pin can miss the blocks that Copy stores.
 func (ft *Fetcher) Copy(ctx context.Context, root cid.Cid, from []peer.ID, opts pinset.CopyOptions) error {
-	c := &copier{ft: ft, root: root, opts: opts}
+	c := ft.newCopier(root, opts, pinset.Progress{})
 	err := c.run(ctx, from)
 	if errors.Is(err, errNoSource) {
 		if pin, isShard := ft.shardPin(ctx, root); isShard {
@@ -43,12 +43,22 @@ func (ft *Fetcher) Copy(ctx context.Context, root cid.Cid, from []peer.ID, opts 
 	return err
 }
 
+// newCopier returns a copier that has already counted the given blocks.
+func (ft *Fetcher) newCopier(root cid.Cid, opts pinset.CopyOptions, done pinset.Progress) *copier {
+	if opts.OnlyNew || opts.Mode == pinset.Direct { // the size of the whole DAG does not matter
+		opts.Announced = nil
+	}
+	return &copier{ft: ft, root: root, opts: opts, meter: dagwalk.NewMeter(root, opts.PinOptions, done)}
+}
+
 func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	ft, root := c.ft, c.root
 	c.seen, c.sources, c.changed.L = cid.NewSet(), len(from)*copyRequests, &c.mu
 	ctx, c.stop = context.WithCancelCause(ctx)
 	defer c.stop(nil)
 	defer context.AfterFunc(ctx, func() { c.update(func() {}) })()
+	c.seen.Add(root)
+	c.base = dagwalk.NewBase(c.opts.Base.CID, ft.node.LocalLinks)
 	c.update(func() { c.add([]pinset.Link{{CID: root}}) })
 	var workers sync.WaitGroup
 	for range checkWorkers {
@@ -82,20 +92,18 @@ type copier struct {
 	opts pinset.CopyOptions
 	stop context.CancelCauseFunc
 
+	meter *dagwalk.Meter
+
 	rebuilt map[cid.Cid][]byte // blocks that this peer has computed
 
 	mu        sync.Mutex
 	changed   sync.Cond
 	seen      *cid.Set
+	base      *dagwalk.Base // nil if there is none
 	unchecked []pinset.Link // blocks that the node may have
 	missing   []pinset.Link // blocks that the node lacks, and that nobody was asked for yet
 	open      int           // number of blocks in the two lists or in the hands of a worker
 	sources   int           // number of workers whose member has not failed
-
-	counting sync.Mutex // guards the following fields, and the calls of the functions in opts
-	done     pinset.Progress
-	received uint64 // bytes
-	expected uint64 // bytes that are reserved for blocks which the node is fetching
 
 	nearLimit   sync.RWMutex // locked by a worker that lets the node fetch a block into the last free space
 	startImport sync.Once
@@ -109,24 +117,29 @@ func (c *copier) update(change func()) {
 	c.changed.Broadcast()
 }
 
-// add queues the links that are new. c.mu must be held.
+// add queues links. c.mu must be held.
 func (c *copier) add(links []pinset.Link) {
 	for _, l := range links {
-		if c.seen.Visit(l.CID) {
-			c.unchecked = append(c.unchecked, pinset.Link{CID: l.CID, Size: l.Size})
-			c.open++
-		}
+		c.unchecked = append(c.unchecked, pinset.Link{CID: l.CID, Size: l.Size})
+		c.open++
 	}
-	if c.open > maxLinks {
+	if c.open+c.base.Waiting() > maxLinks {
 		c.stop(pinset.Invalid("the DAG has too many links: more than %d blocks wait to be read", maxLinks))
 	}
 }
 
-// finished ends the work on a block, and queues its links.
-func (c *copier) finished(links []pinset.Link) {
+// finished ends the work on a block, and queues those of its links that are new.
+func (c *copier) finished(ctx context.Context, block pinset.Link, links []pinset.Link) {
 	c.update(func() {
-		if c.open--; c.opts.Mode != pinset.Direct {
-			c.add(links)
+		c.open--
+		if c.opts.Mode == pinset.Direct {
+			return
+		}
+		c.add(c.base.Filter(block, dagwalk.NewLinks(links, c.seen.Visit)))
+		if c.open == 0 && c.base.Waiting() > 0 { // the other workers have nothing to do until then
+			defer c.keepActive()()
+			next, _ := c.base.Next(ctx) // run returns the cause of the context
+			c.add(next)
 		}
 	})
 }
@@ -159,8 +172,7 @@ func (c *copier) each(ctx context.Context, list *[]pinset.Link, do func(context.
 
 // check looks for a block on the IPFS node.
 func (c *copier) check(ctx context.Context, l pinset.Link) error {
-	node := c.ft.node
-	size, err := node.DAGSize(ctx, l.CID, pinset.Direct)
+	links, size, err := c.ft.node.LocalLinks(ctx, l.CID)
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 		c.update(func() { c.missing = append(c.missing, l) })
 		return nil
@@ -168,66 +180,38 @@ func (c *copier) check(ctx context.Context, l pinset.Link) error {
 	if err != nil {
 		return err
 	}
-	var links []pinset.Link
-	if l.CID.Type() != cid.Raw && !(c.opts.OnlyNew && c.isComplete(ctx, l.CID)) {
-		data, err := node.LocalBlock(ctx, l.CID)
-		if err == nil {
-			links, err = dagwalk.Links(l.CID, data)
-		}
-		if err != nil {
+	c.active()
+	if !c.opts.OnlyNew {
+		if err := c.count(ctx, l.CID, size, links); err != nil {
 			return err
 		}
 	}
-	if err := c.count(ctx, l.CID, size.Bytes, links, false); err != nil {
-		return err
-	}
-	c.finished(links)
+	c.finished(ctx, l, links)
 	return nil
 }
 
-func (c *copier) isComplete(ctx context.Context, k cid.Cid) bool {
-	defer c.keepActive()()
-	_, err := c.ft.node.DAGSize(ctx, k, c.opts.Mode)
-	return err == nil
-}
-
 // count reports a block to the caller of Copy. After an error, the block must not be stored.
-func (c *copier) count(ctx context.Context, k cid.Cid, size uint64, links []pinset.Link, isNew bool) error {
-	c.counting.Lock()
-	defer c.counting.Unlock()
-	o := &c.opts
-	if isNew {
-		if c.received += size; o.Received != nil {
-			o.Received(c.received)
-		}
+func (c *copier) count(ctx context.Context, k cid.Cid, size uint64, links []pinset.Link) error {
+	if err := c.meter.Announce(k, size, links); err != nil {
+		return err
 	}
-	if o.Active != nil {
-		o.Active()
+	if err := c.meter.Reserve(size); err != nil {
+		return err
 	}
-	if !isNew && o.OnlyNew {
-		return nil
-	}
-	if k == c.root && o.Announced != nil && o.Mode != pinset.Direct && !o.Announced(dagwalk.DeclaredSize(size, links)) ||
-		o.Reserve != nil && !o.Reserve(c.done.Bytes+c.expected+size) {
-		return c.noSpace()
-	}
-	if c.done.Blocks, c.done.Bytes = c.done.Blocks+1, c.done.Bytes+size; o.Progress != nil {
-		o.Progress(c.done)
-	}
+	c.meter.Count(size, size)
 	return context.Cause(ctx) // the caller's functions can have ended the copy
 }
 
-func (c *copier) noSpace() error {
-	return pinset.Errorf(pinset.KindRefused, "copy %s: not enough space left in the disk quota", c.root)
-}
-
 // store hands a block that a member has sent to the IPFS node.
-func (c *copier) store(ctx context.Context, k cid.Cid, data []byte) error {
+func (c *copier) store(ctx context.Context, l pinset.Link, data []byte) error {
+	k, size := l.CID, uint64(len(data))
 	links, err := dagwalk.Links(k, data)
 	if err != nil {
 		return err
 	}
-	if err := c.count(ctx, k, uint64(len(data)), links, true); err != nil {
+	c.meter.Receive(size)
+	c.active()
+	if err := c.count(ctx, k, size, links); err != nil {
 		return err
 	}
 	b, err := blocks.NewBlockWithCid(data, k)
@@ -240,7 +224,7 @@ func (c *copier) store(ctx context.Context, k cid.Cid, data []byte) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	c.finished(links)
+	c.finished(ctx, l, links)
 	return nil
 }
 

@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -60,9 +61,10 @@ func (a blocksArgs) Check() error {
 }
 
 // CopySources returns the connected members that have the root block of a DAG. needed is false
-// if this peer's IPFS node has the whole DAG, or cannot store copies.
-func (ft *Fetcher) CopySources(ctx context.Context, k cid.Cid, mode pinset.Mode, holders []peer.ID) (from []peer.ID, needed bool) {
-	if _, err := ft.node.DAGSize(ctx, k, mode); err == nil || pinset.KindOf(err) == pinset.KindConflict {
+// if this peer's IPFS node has the whole DAG, or cannot store copies. Of the options, only Mode
+// and Base matter.
+func (ft *Fetcher) CopySources(ctx context.Context, k cid.Cid, opts pinset.PinOptions, holders []peer.ID) (from []peer.ID, needed bool) {
+	if err := ft.findAll(ctx, k, opts); err == nil || pinset.KindOf(err) == pinset.KindConflict {
 		return nil, false
 	}
 	_, isShard := ft.shardPin(ctx, k) // this peer can rebuild it
@@ -70,6 +72,16 @@ func (ft *Fetcher) CopySources(ctx context.Context, k cid.Cid, mode pinset.Mode,
 		from = append(from, ft.self)
 	}
 	return append(from, ft.whoHas(ctx, k, ft.sources(ctx, k, holders))...), true
+}
+
+// findAll returns KindNotFound if the IPFS node lacks a block of a DAG.
+func (ft *Fetcher) findAll(ctx context.Context, k cid.Cid, opts pinset.PinOptions) (err error) {
+	if opts.Base.CID.Defined() {
+		_, err = dagwalk.Added(ctx, k, opts.Base.CID, ft.node.LocalLinks)
+	} else {
+		_, err = ft.node.DAGSize(ctx, k, opts.Mode)
+	}
+	return err
 }
 
 // whoHas returns those of the given members that are connected, and quickly say that they have a block.
@@ -213,7 +225,7 @@ func (c *copier) request(ctx context.Context, id peer.ID, batch []pinset.Link) (
 		}
 		if !found {
 			lacking = append(lacking, l)
-		} else if err := c.store(ctx, l.CID, data); err != nil {
+		} else if err := c.store(ctx, l, data); err != nil {
 			c.stop(err)
 			return nil, err
 		}
@@ -275,7 +287,7 @@ func readBlock(r *bufio.Reader) (data []byte, found bool, err error) {
 // known. So if there is no space for a block of the maximum size, only one is fetched at a time.
 func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, l pinset.Link) error {
 	most := uint64(pinset.MaxSentBlock)
-	if c.nearLimit.RLock(); c.expect(most) {
+	if c.nearLimit.RLock(); c.meter.Reserve(most) == nil {
 		defer c.nearLimit.RUnlock()
 	} else {
 		c.nearLimit.RUnlock()
@@ -284,8 +296,8 @@ func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, l pin
 		if most = pinset.MaxBlock; l.Size > 0 {
 			most = min(l.Size, most)
 		}
-		if !c.expect(most) {
-			return c.noSpace()
+		if err := c.meter.Reserve(most); err != nil {
+			return err
 		}
 	}
 	b, err := network.Get(ctx, l.CID)
@@ -296,31 +308,13 @@ func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, l pin
 	if err != nil {
 		return err
 	}
-	c.counting.Lock()
-	c.expected -= most
-	c.counting.Unlock()
-	if err := c.count(ctx, l.CID, uint64(len(b.RawData())), links, true); err != nil {
-		c.counting.Lock()
-		defer c.counting.Unlock()
-		if pinset.KindOf(err) == pinset.KindRefused && c.opts.Progress != nil { // the block is on the disk all the same
-			c.done.Bytes += uint64(len(b.RawData()))
-			c.opts.Progress(c.done)
-		}
+	size := uint64(len(b.RawData()))
+	c.active()
+	if err := cmp.Or(c.meter.CountFetched(size, most), c.meter.Announce(l.CID, size, links), context.Cause(ctx)); err != nil {
 		return err
 	}
-	c.finished(links)
+	c.finished(ctx, l, links)
 	return nil
-}
-
-// expect reserves space for a block that the node is about to fetch.
-func (c *copier) expect(bytes uint64) bool {
-	c.counting.Lock()
-	defer c.counting.Unlock()
-	if c.opts.Reserve != nil && !c.opts.Reserve(c.done.Bytes+c.expected+bytes) {
-		return false
-	}
-	c.expected += bytes
-	return true
 }
 
 func (b *Blocks) answerHas(ctx context.Context, _ peer.ID, r ask.Item) (bool, error) {
@@ -383,7 +377,7 @@ func (ft *Fetcher) copyForReading(ctx context.Context, k cid.Cid, holders []peer
 	viaService := func(id peer.ID) bool { return isService(own) || isService(ft.KnownNode(id)) }
 	for err == nil {
 		if slices.ContainsFunc(ft.sources(ctx, k, holders), viaService) && ft.isPinned(ctx, k) {
-			from, needed := ft.CopySources(ctx, k, pinset.Recursive, holders)
+			from, needed := ft.CopySources(ctx, k, pinset.PinOptions{}, holders)
 			from = slices.DeleteFunc(from, func(id peer.ID) bool { return !viaService(id) })
 			if !needed || len(from) > 0 && ft.Copy(ctx, k, from, pinset.CopyOptions{}) == nil {
 				return

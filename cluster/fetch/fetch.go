@@ -91,6 +91,7 @@ type State interface {
 // Node is this peer's IPFS node; see package ipfsclient.
 type Node interface {
 	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
+	LocalLinks(ctx context.Context, c cid.Cid) (links []pinset.Link, size uint64, err error)
 	Reader(ctx context.Context) ipld.DAGService
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
 	ImportCAR(ctx context.Context, data io.Reader) error

@@ -18,10 +18,9 @@ import (
 // The member that should hold a shard rebuilds it if nobody has it. So nobody coordinates
 // repairs, and they write nothing to the replicated state. The other shards stay in memory.
 
-// repair rebuilds a shard, and stores the blocks that the IPFS node lacks. earlier is the copy
+// repair rebuilds a shard, and stores the blocks that the IPFS node lacks. c is the copy
 // that has found no source; the counts continue from it.
-func (ft *Fetcher) repair(ctx context.Context, pin pinset.Pin, earlier *copier) error {
-	c := &copier{ft: ft, root: earlier.root, opts: earlier.opts, received: earlier.received, done: earlier.done}
+func (ft *Fetcher) repair(ctx context.Context, pin pinset.Pin, c *copier) error {
 	end := c.keepActive()
 	select {
 	case ft.stripes.repairing <- struct{}{}:
@@ -39,9 +38,12 @@ func (ft *Fetcher) repair(ctx context.Context, pin pinset.Pin, earlier *copier) 
 	if err != nil {
 		return err
 	}
-	if !c.opts.OnlyNew {
-		c.done = pinset.Progress{} // the blocks on the node are counted again
+	opts, done := c.opts, c.meter.Done()
+	if !opts.OnlyNew {
+		done = pinset.Progress{} // the blocks on the node are counted again
 	}
+	opts.Received = nil // rebuild has counted the traffic
+	c = ft.newCopier(c.root, opts, done)
 	c.rebuilt = make(map[cid.Cid][]byte, len(entries))
 	for _, e := range entries {
 		c.rebuilt[e.CID] = e.Data
@@ -49,7 +51,6 @@ func (ft *Fetcher) repair(ctx context.Context, pin pinset.Pin, earlier *copier) 
 	if c.rebuilt[c.root], err = ft.blocks.Get(ctx, cid.Undef, c.root); err != nil {
 		return err
 	}
-	c.opts.Received = nil // rebuild has counted the traffic
 	return c.run(ctx, []peer.ID{ft.self})
 }
 
@@ -73,7 +74,7 @@ func (c *copier) rebuild(ctx context.Context, pin pinset.Pin, among []*knownShar
 	// A stripe that cannot be rebuilt must not keep space from other items.
 	possible := i >= 0 || len(found) >= wanted.Raid.Data()
 	if possible && c.opts.Reserve != nil && !c.opts.OnlyNew && !c.opts.Reserve(pin.Size) { // before it causes any traffic
-		return nil, c.noSpace()
+		return nil, c.meter.NoSpace()
 	}
 	if i >= 0 {
 		if bytes[wanted.Number-1] = c.readShard(ctx, found[i]); bytes[wanted.Number-1] != nil {
@@ -185,11 +186,7 @@ func (c *copier) readEntries(ctx context.Context, id peer.ID, shard cid.Cid, ent
 		defer end()
 		read = func(cid.Cid) ([]byte, bool, error) {
 			data, found, err := readBlock(answer)
-			c.counting.Lock()
-			defer c.counting.Unlock()
-			if c.received += uint64(len(data)); c.opts.Received != nil {
-				c.opts.Received(c.received)
-			}
+			c.meter.Receive(uint64(len(data)))
 			return data, found, err
 		}
 	}

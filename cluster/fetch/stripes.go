@@ -200,7 +200,7 @@ func (r *reading) fromParity(ctx context.Context, k cid.Cid) ([]byte, bool) {
 			if ctx.Err() != nil || int(shard.pin.Shard) > shard.pin.Raid.Data() || !isCandidate(shard) || !ft.contains(ctx, shard, fingerprint) {
 				continue
 			}
-			entries, err := (&copier{ft: ft}).rebuild(ctx, shard.pin, shards)
+			entries, err := ft.newCopier(cid.Undef, pinset.CopyOptions{}, pinset.Progress{}).rebuild(ctx, shard.pin, shards)
 			if err != nil {
 				ft.log.Debug("cannot rebuild a shard for a reader", "cid", shard.pin.CID, "err", err)
 				continue

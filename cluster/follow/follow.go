@@ -69,6 +69,7 @@ type Pins interface {
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
+	Measure(ctx context.Context, root cid.Cid, place pinset.Place) (pinset.Added, error)
 	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
 	Allocate(p pinset.Pin) []peer.ID
 	AddedFrom(ctx context.Context, name, path string) (from string, newest pinset.Pin, err error)

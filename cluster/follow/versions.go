@@ -120,7 +120,7 @@ func asNewest(p pinset.Pin, versions []pinset.Pin, now time.Time) pinset.Pin {
 // adopt pins a DAG on this peer's IPFS node as a version, unless it is one already. The error is
 // KindNotFound if the node lacks a block.
 func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin) error {
-	size, err := s.cfg.Node.DAGSize(ctx, root, pinset.Recursive)
+	size, err := s.cfg.Pins.Measure(ctx, root, s.place())
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin) 
 	if err != nil {
 		return err
 	}
-	return s.cfg.Pins.Adopt(ctx, asNewest(template, versions, s.members.Now()), pinset.Added{CID: root, Size: size.Bytes, Distinct: size.Bytes})
+	return s.cfg.Pins.Adopt(ctx, asNewest(template, versions, s.members.Now()), size)
 }
 
 // copies describes how far a version has spread.

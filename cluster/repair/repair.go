@@ -216,6 +216,7 @@ func (n *Node) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 // Pin implements ipfsclient.Pinner. If the copy is damaged, Pin replaces the lost blocks. If
 // its pin has another name, Pin leaves the pin as it is, and returns pinset.ErrPinnedByOwner.
 func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
+	opts.Base = n.intactBase(c, opts.Base)
 	if !n.isDamaged(c) {
 		err := n.Node.Pin(ctx, c, opts)
 		if err == nil {

@@ -50,9 +50,18 @@ const maxTodo = 4 << 20
 // function visit returns the links in a block. Walk follows a link only if isNew returns
 // true. It never calls isNew concurrently.
 func Walk(ctx context.Context, root cid.Cid, parallel int, isNew func(cid.Cid) bool, visit func(context.Context, pinset.Link) ([]pinset.Link, error)) error {
+	return WalkBeside(ctx, root, nil, parallel, isNew, visit)
+}
+
+// WalkBeside is like Walk, but leaves out blocks that a base has. It always visits the root.
+func WalkBeside(ctx context.Context, root cid.Cid, base *Base, parallel int, isNew func(cid.Cid) bool, visit func(context.Context, pinset.Link) ([]pinset.Link, error)) error {
+	type visited struct {
+		parent pinset.Link
+		links  []pinset.Link
+	}
 	isNew(root)
 	g, visitCtx := errgroup.WithContext(ctx)
-	found := make(chan []pinset.Link, parallel) // results of visit; with this buffer, no call of visit has to wait
+	found := make(chan visited, parallel) // results of visit; with this buffer, no call of visit has to wait
 	running := 0
 	for todo := []pinset.Link{{CID: root}}; len(todo) > 0 || running > 0; {
 		if last := len(todo) - 1; last >= 0 && running < parallel {
@@ -62,30 +71,39 @@ func Walk(ctx context.Context, root cid.Cid, parallel int, isNew func(cid.Cid) b
 			g.Go(func() error {
 				links, err := visit(visitCtx, l)
 				if err == nil {
-					found <- links
+					found <- visited{l, links}
 				}
 				return err
 			})
 			continue
 		}
 		select {
-		case links := <-found:
+		case v := <-found:
 			running--
-			for _, l := range links {
-				if isNew(l.CID) {
-					todo = append(todo, l)
-				}
-			}
+			todo = append(todo, base.Filter(v.parent, NewLinks(v.links, isNew))...)
 		case <-visitCtx.Done():
 			return cmp.Or(g.Wait(), ctx.Err())
 		}
-		if len(todo) > maxTodo {
+		if len(todo)+base.Waiting() > maxTodo {
 			g.Go(func() error {
 				return pinset.Errorf(pinset.KindRefused, "the DAG has too many links: more than %d blocks wait to be read", maxTodo)
 			})
 		}
+		if len(todo) == 0 && running == 0 {
+			todo, _ = base.Next(visitCtx) // the result below contains the error of the context
+		}
 	}
 	return cmp.Or(g.Wait(), ctx.Err())
+}
+
+// NewLinks returns the links for which isNew returns true.
+func NewLinks(links []pinset.Link, isNew func(cid.Cid) bool) (found []pinset.Link) {
+	for _, l := range links {
+		if isNew(l.CID) {
+			found = append(found, l)
+		}
+	}
+	return found
 }
 
 // InOrder visits the blocks of a DAG, depth first, except those that are not new. The

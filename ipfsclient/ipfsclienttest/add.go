@@ -39,7 +39,7 @@ func (f *Fake) Add(ctx context.Context, dir files.Directory, opts pinset.AddOpti
 			return im.EachRoot(dir, func(name string, n files.Node) error {
 				root, err := im.Import(ctx, dag, name, n)
 				if err == nil && !opts.OnlyHash && pinName != "" {
-					err = f.PinAdded(ctx, root.CID, pinName)
+					err = f.PinAdded(ctx, root.CID, pinName, pinset.Base{})
 				}
 				if err != nil {
 					return err
@@ -54,7 +54,7 @@ func (f *Fake) Add(ctx context.Context, dir files.Directory, opts pinset.AddOpti
 }
 
 // PinAdded implements ipfsclient.Adder.
-func (f *Fake) PinAdded(_ context.Context, c cid.Cid, name string) error {
+func (f *Fake) PinAdded(_ context.Context, c cid.Cid, name string, _ pinset.Base) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch old, ok := f.pins[c]; {

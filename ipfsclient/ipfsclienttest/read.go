@@ -68,6 +68,9 @@ func (f *Fake) DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (size p
 }
 
 func (f *Fake) LocalLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64, error) {
+	if size, err := f.DAGSize(ctx, c, pinset.Direct); err != nil || c.Type() == cid.Raw {
+		return nil, size.Bytes, err
+	}
 	data, err := f.LocalBlock(ctx, c)
 	if err != nil {
 		return nil, 0, err

@@ -101,6 +101,12 @@ func (s *Store) Remove(ctx context.Context, mark func(context.Context) (*BlockSe
 	return results, nil
 }
 
+// LockDeletions waits until no garbage collection runs, and prevents new ones until the caller calls
+// unlock. The caller must not store blocks in the meantime.
+func (s *Store) LockDeletions(ctx context.Context) (unlock func(), err error) {
+	return s.lockDeletions(ctx)
+}
+
 // lockDeletions prevents garbage collections until the caller calls unlock.
 func (s *Store) lockDeletions(ctx context.Context) (unlock func(), err error) {
 	select {

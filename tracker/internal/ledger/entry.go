@@ -70,6 +70,9 @@ type Entry struct {
 	OwnSize  uint64 `cbor:"osiz,omitempty"`  // size of the item in bytes; unlike Size, it stays after unpinning
 	Overlap  uint64 `cbor:"over,omitempty"`  // bytes that the item has in common with Base
 
+	// Estimated is true if the node could not measure Size. Such an item cannot be a base.
+	Estimated bool `cbor:"est,omitempty"`
+
 	// The following fields decide whether the copy goes into the trash when its pin is removed.
 	FirstSeen int64  `cbor:"first,omitempty"` // when this peer first saw a pin of the item, or 0
 	AddedBy   uint64 `cbor:"by,omitempty"`    // hash of the member that had just added the only pin then, or 0
@@ -239,16 +242,4 @@ func (m PinPrefix) Wrapper(c cid.Cid, x Extent) cid.Cid {
 	block := slices.Concat([]byte{0x82}, prefix, []byte{0xd8, 42}, link) // a list of two; without tag 42, the link would pin nothing
 	hash, _ := multihash.Encode(block, multihash.IDENTITY)               // never returns an error
 	return cid.NewCidV1(cid.DagCBOR, hash)
-}
-
-// Pair returns an identity CID whose block is a dag-cbor list of two links, and the size of this
-// block. The DAG below it has the blocks of both DAGs once.
-func Pair(a, b cid.Cid) (cid.Cid, uint64) {
-	block := []byte{0x82}
-	for _, c := range []cid.Cid{a, b} {
-		link, _ := cbor.Marshal(append([]byte{0}, c.Bytes()...)) // cannot fail for bytes
-		block = slices.Concat(block, []byte{0xd8, 42}, link)
-	}
-	hash, _ := multihash.Encode(block, multihash.IDENTITY) // never returns an error
-	return cid.NewCidV1(cid.DagCBOR, hash), uint64(len(block))
 }

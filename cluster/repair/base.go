@@ -1,0 +1,33 @@
+package repair
+
+import (
+	"context"
+	"iter"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// intactBase returns the base of a DAG, or none if either has lost blocks. The IPFS node would take
+// the blocks of the base for granted.
+func (n *Node) intactBase(root cid.Cid, base pinset.Base) pinset.Base {
+	if !base.CID.Defined() || n.isDamaged(root) || n.isDamaged(base.CID) {
+		return pinset.Base{}
+	}
+	return base
+}
+
+// PinAdded implements ipfsclient.Adder. It ignores a damaged base.
+func (n *Node) PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error {
+	return n.Node.PinAdded(ctx, root, pinName, n.intactBase(root, base))
+}
+
+// Add implements ipfsclient.Adder. It ignores a damaged base.
+func (n *Node) Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error] {
+	if baseOf := opts.Base; baseOf != nil {
+		opts.Base = func(root pinset.Added) pinset.Base { return n.intactBase(root.CID, baseOf(root)) }
+	}
+	return n.Node.Add(ctx, dir, opts, pinName)
+}
