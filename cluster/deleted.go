@@ -11,7 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -46,8 +46,8 @@ type FileVersion struct {
 
 func refOf(p pinset.Pin) VersionRef { return VersionRef{p.CID.String(), p.Owner} }
 
-func (c *Cluster) tree(ctx context.Context, p pinset.Pin) unixfs.Tree {
-	return unixfs.Tree{DAG: c.fetcher.Reader(ctx, p.CID), Root: p.CID}
+func (c *Cluster) tree(ctx context.Context, p pinset.Pin) dagwalk.Tree {
+	return dagwalk.Tree{DAG: c.fetcher.Reader(ctx, p.CID), Root: p.CID}
 }
 
 // DeletedFiles returns the deleted files at or below a path, for the item that Versions finds.
@@ -59,10 +59,10 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	out, later := DeletedFiles{Files: []DeletedFile{}}, laterFiles{map[string]bool{}, unixfs.Contents{}}
+	out, later := DeletedFiles{Files: []DeletedFile{}}, laterFiles{map[string]bool{}, dagwalk.Contents{}}
 	path, newer := cleanPath(path), newestOf(versions)
 	for i, v := range slices.Backward(versions[:len(versions)-1]) {
-		d, err := unixfs.Compare(ctx, c.tree(ctx, v.Pin), c.tree(ctx, newer))
+		d, err := dagwalk.Compare(ctx, c.tree(ctx, v.Pin), c.tree(ctx, newer))
 		if err != nil {
 			out.Unread = append(out.Unread, i+1)
 			continue
@@ -80,17 +80,17 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 // laterFiles contains what later versions have added, while the versions are read backwards.
 type laterFiles struct {
 	paths    map[string]bool
-	contents unixfs.Contents
+	contents dagwalk.Contents
 }
 
 // deleted returns the removed files of a difference that are in no later version.
-func (l laterFiles) deleted(d unixfs.Difference) []unixfs.File {
+func (l laterFiles) deleted(d dagwalk.Difference) []dagwalk.File {
 	for _, f := range d.Added {
 		l.paths[f.Name] = true
 	}
 	l.contents.Add(d.Added)
 	l.contents.Add(d.Changed)
-	return slices.DeleteFunc(d.Removed, func(f unixfs.File) bool {
+	return slices.DeleteFunc(d.Removed, func(f dagwalk.File) bool {
 		return l.contents.Take(f) || l.paths[f.Name] || f.Name == ""
 	})
 }
@@ -106,7 +106,7 @@ func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, pa
 	out, last := []FileVersion{}, ""
 	for i, v := range versions {
 		row := FileVersion{Version: i + 1, Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
-		f, err := unixfs.StatContent(ctx, c.fetcher.Reader(ctx, v.Pin.CID), v.Pin.CID.String()+"/"+cleanPath(path))
+		f, err := dagwalk.StatContent(ctx, c.fetcher.Reader(ctx, v.Pin.CID), v.Pin.CID.String()+"/"+cleanPath(path))
 		isAbsent := pinset.KindOf(err) == pinset.KindNotFound && !errors.Is(err, pinset.ErrMissing)
 		if err == nil {
 			row.File = new(api.NewLink(f.Link))
@@ -144,6 +144,6 @@ func (c *Cluster) Changes(ctx context.Context, p pinset.Pin) (pinset.FileChanges
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	changes, err := unixfs.Diff(ctx, c.tree(ctx, versions[i-1].Pin), c.tree(ctx, p))
+	changes, err := dagwalk.Diff(ctx, c.tree(ctx, versions[i-1].Pin), c.tree(ctx, p))
 	return changes, err == nil
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -74,10 +74,10 @@ func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Ver
 	defer cancel()
 	for i := len(versions) - 1; i > 0 && ctx.Err() == nil; i-- {
 		ctx, cancel := context.WithTimeout(ctx, limit/2)
-		tree := func(v Version) unixfs.Tree {
-			return unixfs.Tree{DAG: fetcher.Reader(ctx, v.Pin.CID), Root: v.Pin.CID}
+		tree := func(v Version) dagwalk.Tree {
+			return dagwalk.Tree{DAG: fetcher.Reader(ctx, v.Pin.CID), Root: v.Pin.CID}
 		}
-		if changes, err := unixfs.Diff(ctx, tree(versions[i-1]), tree(versions[i])); err == nil {
+		if changes, err := dagwalk.Diff(ctx, tree(versions[i-1]), tree(versions[i])); err == nil {
 			versions[i].Changes = &changes
 		}
 		cancel()

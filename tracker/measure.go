@@ -22,7 +22,7 @@ func (t *Tracker) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
 }
 
 func (t *Tracker) baseFor(c cid.Cid, place pinset.Place) (base cid.Cid, size uint64) {
-	base, size = t.usage.baseFor(pinset.V1(c), uint64(place))
+	base, size = t.usage.BaseFor(pinset.V1(c), uint64(place))
 	if size == 0 || t.usage.Space(new(quota.Reservation), 0).Cluster != "" { // another cluster charges each pin in full
 		return cid.Undef, 0
 	}

@@ -41,11 +41,10 @@ func (t *Tracker) Report() pinset.HoldingReport {
 		}
 	}
 	t.mu.Unlock()
-	t.usage.mu.Lock()
-	defer t.usage.mu.Unlock()
-	r.Items, r.Bytes, r.Trash = t.usage.assigned, t.usage.bytes, t.usage.trash.Bytes
-	r.Shared, r.Overhead = t.usage.versions.shared, t.usage.Overhead()
-	r.RefusedItems = t.usage.items[pinset.StatusRefused]
+	totals := t.usage.Totals()
+	r.Items, r.Bytes, r.Trash = totals.Assigned, totals.Bytes, totals.Trash.Bytes
+	r.Shared, r.Overhead = totals.Shared, t.usage.Overhead()
+	r.RefusedItems = totals.Items[pinset.StatusRefused]
 	return r
 }
 
@@ -88,17 +87,16 @@ func (t *Tracker) Stats() Stats {
 	s.Searching = t.queue.Runs(queue.Searching)
 	s.Fetching = t.queue.Runs(queue.Starting) + t.queue.Runs(queue.Downloading) + s.Searching
 	t.mu.Unlock()
-	t.usage.mu.Lock()
-	defer t.usage.mu.Unlock()
-	for status, n := range t.usage.items {
+	totals := t.usage.Totals()
+	for status, n := range totals.Items {
 		if n > 0 {
 			s.Items[pinset.Status(status)] = n
 		}
 	}
 	s.Used, s.Reserved = t.usage.Held()
-	s.RequestedCut = t.usage.cut
-	s.Trash, s.Requested, s.Unlisted = t.usage.trash, t.usage.requested, t.usage.unlisted
-	s.Assigned, s.Leftovers = t.usage.assigned, s.Leftovers+t.usage.leftovers
+	s.RequestedCut = totals.Cut
+	s.Trash, s.Requested, s.Unlisted = totals.Trash, totals.Requested, totals.Unlisted
+	s.Assigned, s.Leftovers = totals.Assigned, s.Leftovers+totals.Leftovers
 	return s
 }
 

@@ -97,7 +97,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			t.scheduleUnassigned(it.CID)
 		case !found:
 			t.scheduleCheck(it.CID)
-		case t.usage.lacksBase(it.CID):
+		case t.usage.LacksBase(it.CID):
 			if err := t.renewBase(ctx, it); err != nil {
 				return err
 			}

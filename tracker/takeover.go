@@ -215,7 +215,5 @@ func (t *Tracker) clearGuard(ctx context.Context, guard pinset.NodePin) error {
 // UnnamedPins returns how many of this peer's copies are held by a pin that has no name, and that
 // pinfold has not made.
 func (t *Tracker) UnnamedPins() uint64 {
-	t.usage.mu.Lock()
-	defer t.usage.mu.Unlock()
-	return t.usage.unnamed
+	return t.usage.Totals().Unnamed
 }

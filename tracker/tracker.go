@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
+	"github.com/pinfold/pinfold/tracker/internal/space"
 )
 
 // Tracker pins the items that the cluster has assigned to this peer. It is safe for
@@ -28,7 +29,7 @@ type Tracker struct {
 	prefix    pinPrefix
 	ledger    *ledger.Ledger
 	uptime    *uptime
-	usage     usage
+	usage     *space.Usage
 	additions additions
 	traffic   *quota.Traffic
 	counted   chan struct{} // closed once the disk usage of all ledger entries is known
@@ -85,7 +86,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	}
 	t := &Tracker{
 		cfg: cfg, deps: deps, prefix: pinPrefix(cfg.PinPrefix), ledger: led, traffic: traffic, uptime: up,
-		usage: usage{DiskQuota: quota.NewDiskQuota(cfg.Lent, cfg.Reserve)}, counted: make(chan struct{}),
+		usage: space.New(cfg.Lent, cfg.Reserve), counted: make(chan struct{}),
 		room: room{turn: make(chan struct{}, 1), givingUp: map[cid.Cid]bool{}},
 		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1), uploaded: make(chan struct{}, 1),
 		queue: queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
@@ -144,7 +145,7 @@ func (t *Tracker) countHeld(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t.usage.update(nil, change{CID: it.CID, New: it.Entry})
+		t.usage.Update(nil, change{CID: it.CID, New: it.Entry})
 	}
 	for it, err := range t.ledger.AllOthers(ctx) {
 		if err != nil {
@@ -186,7 +187,7 @@ func (t *Tracker) countWrite(ctx context.Context, err error, reservation *quota.
 			}
 			c.New = now
 		}
-		t.usage.update(reservation, c)
+		t.usage.Update(reservation, c)
 		if c.Old.InTrash() && !c.New.InTrash() && c.New.State == pinset.StatusPinned && t.cfg.Restored != nil {
 			t.cfg.Restored(c.CID)
 		}

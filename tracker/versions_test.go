@@ -43,12 +43,8 @@ func TestVersionGetsAnotherBase(t *testing.T) {
 		}
 		wantFiles := func(when string, n uint64) {
 			t.Helper()
-			r.usage.mu.Lock()
-			defer r.usage.mu.Unlock()
-			used := -r.usage.versions.shared // the quota also looks at the node's size, which would hide an error
-			for _, v := range r.usage.versions.items {
-				used += v.used
-			}
+			totals := r.usage.Totals()
+			used := totals.Versions - totals.Shared // the quota also looks at the node's size, which would hide an error
 			if used < n*size || used > n*size+size/10 {
 				t.Errorf("%s: %d bytes count, want %d files of %d", when, used, n, size)
 			}

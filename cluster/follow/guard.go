@@ -66,7 +66,7 @@ func (s source) holdBeforeLoss(ctx context.Context, versions []pinset.Pin, older
 		if err != nil {
 			return fmt.Errorf("compare version %s with a later one: %w", versions[i].CID, err)
 		}
-		if l.text != "" && l.files > most.files+most.files/10 {
+		if l.text != "" && l.Files > most.Files+most.Files/10 {
 			most = l
 			versions[i] = withMeta(versions[i], heldKey, l.text)
 			versions[later] = withMeta(versions[later], lossKey, "true")

@@ -73,11 +73,11 @@ func (s source) ownBytes(ctx context.Context, old, next cid.Cid) (uint64, error)
 	if err != nil {
 		return 0, err
 	}
-	if err := d.findMoved(ctx); err != nil {
+	if err := d.FindMoved(ctx); err != nil {
 		return 0, err
 	}
-	l, err := d.total(ctx)
-	return l.bytes, err
+	l, err := d.Total(ctx)
+	return l.Bytes, err
 }
 
 func (old oldVersions) finding(name string) health.Finding {

@@ -107,12 +107,12 @@ func isDir(nd ipld.Node) bool {
 	return err == nil && fsn.IsDir()
 }
 
-// sortedLinks is like linksOf. The caller must not change the result.
+// sortedLinks is like EntriesOf. The caller must not change the result.
 func (b *Browser) sortedLinks(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node) ([]*ipld.Link, error) {
 	if links, ok := b.names.Get(dir.Cid()); ok {
 		return links, nil
 	}
-	links, err := linksOf(ctx, dag, dir)
+	links, err := EntriesOf(ctx, dag, dir)
 	keys := make(map[*ipld.Link]string, len(links))
 	for _, l := range links {
 		keys[l] = sortKey(l.Name)

@@ -134,7 +134,7 @@ func (e *Editor) merge(ctx context.Context, dir uio.Directory, path string, sour
 	}
 	earlier := map[string]cid.Cid{}
 	if base != nil && isDir(base) {
-		links, err := linksOf(ctx, e.dag, base)
+		links, err := EntriesOf(ctx, e.dag, base)
 		if err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (e *Editor) merge(ctx context.Context, dir uio.Directory, path string, sour
 			earlier[l.Name] = l.Cid
 		}
 	}
-	links, err := linksOf(ctx, e.dag, source)
+	links, err := EntriesOf(ctx, e.dag, source)
 	for _, l := range links {
 		if err == nil && !earlier[l.Name].Equals(l.Cid) {
 			err = e.mergeEntry(ctx, dir, path, l, earlier[l.Name])

@@ -73,7 +73,7 @@ func list(ctx context.Context, dag ipld.DAGService, path string, read entryReade
 	if err != nil {
 		return pinset.Wrap(pinset.KindInvalid, err, "list %s", path)
 	}
-	links, missing := linksOf(ctx, dag, nd)
+	links, missing := EntriesOf(ctx, dag, nd)
 	if missing != nil && !errors.Is(missing, pinset.ErrMissing) {
 		return fmt.Errorf("list %s: %w", path, missing)
 	}
@@ -97,9 +97,9 @@ func list(ctx context.Context, dag ipld.DAGService, path string, read entryReade
 // maxShardDepth is the maximum depth of a sharded directory, which uses hashes of 64 bits.
 const maxShardDepth = 64
 
-// linksOf returns the entries of a directory. If blocks of a sharded directory are missing, it
+// EntriesOf returns the entries of a directory. If blocks of a sharded directory are missing, it
 // returns the entries in the other blocks, and an error that wraps pinset.ErrMissing.
-func linksOf(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node) (links []*ipld.Link, missing error) {
+func EntriesOf(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node) (links []*ipld.Link, missing error) {
 	seen := cid.NewSet()
 	for level, depth := []ipld.Node{dir}, 0; len(level) > 0; depth++ {
 		var below []cid.Cid
@@ -145,12 +145,13 @@ func Stat(ctx context.Context, dag ipld.DAGService, path string) (pinset.Link, e
 	if err != nil {
 		return pinset.Link{}, err
 	}
-	return statNode(nd, path)
+	return StatNode(nd, path)
 }
 
-func statNode(nd ipld.Node, path string) (pinset.Link, error) {
+// StatNode is like Stat, for the block at a path.
+func StatNode(nd ipld.Node, path string) (pinset.Link, error) {
 	out := pinset.Link{Name: gopath.Base(path), CID: nd.Cid(), Size: uint64(len(nd.RawData()))}
-	if nd.Cid().Type() != cid.Raw && !describe(&out, nd) {
+	if nd.Cid().Type() != cid.Raw && !Describe(&out, nd) {
 		return out, pinset.Invalid("%s is neither a file nor a directory", path).WithHint("to save it as a CAR file: ipfs dag export %s", nd.Cid())
 	}
 	if size, err := nd.Size(); err == nil && out.Dir {
@@ -159,9 +160,9 @@ func statNode(nd ipld.Node, path string) (pinset.Link, error) {
 	return out, nil
 }
 
-// describe adds what the block of an entry says about it. It reports whether the block is a
+// Describe adds what the block of an entry says about it. It reports whether the block is a
 // UnixFS node.
-func describe(l *pinset.Link, nd ipld.Node) bool {
+func Describe(l *pinset.Link, nd ipld.Node) bool {
 	fsn, err := unixfs.ExtractFSNode(nd)
 	if err != nil {
 		return false
@@ -198,7 +199,7 @@ func readBlockOf(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) (pinset
 	if err != nil {
 		return out, nil, fmt.Errorf("read entry %q: %w", l.Name, err)
 	}
-	describe(&out, nd)
+	Describe(&out, nd)
 	return out, nd, nil
 }
 

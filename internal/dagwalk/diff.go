@@ -1,4 +1,4 @@
-package unixfs
+package dagwalk
 
 import (
 	"cmp"
@@ -6,12 +6,13 @@ import (
 	"crypto/sha256"
 	"slices"
 
-	"github.com/ipfs/boxo/ipld/unixfs"
+	ft "github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -80,7 +81,7 @@ func (c Contents) Take(f File) bool {
 // ContentOf returns a hash of a file's content, without its time and mode. Equal content that was
 // cut into other blocks has another hash. For a directory, the hash is that of its block.
 func ContentOf(nd ipld.Node) string {
-	fsn, err := unixfs.ExtractFSNode(nd)
+	fsn, err := ft.ExtractFSNode(nd)
 	if err != nil || fsn.IsDir() {
 		return string(nd.Cid().Hash())
 	}
@@ -94,7 +95,7 @@ func ContentOf(nd ipld.Node) string {
 		h.Write(l.Cid.Hash())
 	}
 	hash, _ := multihash.Encode(h.Sum(nil), multihash.SHA2_256) // never fails
-	if fsn.Type() == unixfs.TSymlink {
+	if fsn.Type() == ft.TSymlink {
 		return "link " + string(hash)
 	}
 	return string(hash)
@@ -135,6 +136,9 @@ const (
 	maxDiffMemory = 256 << 20 // bytes
 	pairMemory    = 300       // bytes for one path, without its text
 )
+
+// readAhead is the number of paths that are read at the same time.
+const readAhead = 64
 
 // compare finds the differences at and below several paths.
 func (d *differ) compare(ctx context.Context, pairs []pair, depth int) error {
@@ -226,12 +230,12 @@ func readSide(ctx context.Context, dag ipld.NodeGetter, path string, l *ipld.Lin
 	if err != nil {
 		return side{}, err
 	}
-	describe(&f.Link, nd)
+	unixfs.Describe(&f.Link, nd)
 	if !f.Dir {
 		f.Content = ContentOf(nd)
 		return side{file: f}, nil
 	}
-	links, err := linksOf(ctx, dag, nd)
+	links, err := unixfs.EntriesOf(ctx, dag, nd)
 	entries := make(map[string]*ipld.Link, len(links))
 	for _, l := range links {
 		entries[l.Name] = l
@@ -239,12 +243,12 @@ func readSide(ctx context.Context, dag ipld.NodeGetter, path string, l *ipld.Lin
 	return side{entries: entries}, err
 }
 
-// StatContent is like Stat, and also returns the hash of the content.
+// StatContent is like unixfs.Stat, and also returns the hash of the content.
 func StatContent(ctx context.Context, dag ipld.DAGService, path string) (File, error) {
-	nd, err := Resolve(ctx, dag, path)
+	nd, err := unixfs.Resolve(ctx, dag, path)
 	if err != nil {
 		return File{}, err
 	}
-	l, err := statNode(nd, path)
+	l, err := unixfs.StatNode(nd, path)
 	return File{l, ContentOf(nd)}, err
 }

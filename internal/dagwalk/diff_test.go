@@ -1,4 +1,4 @@
-package unixfs_test
+package dagwalk_test
 
 import (
 	"bytes"
@@ -10,12 +10,13 @@ import (
 	mdtest "github.com/ipfs/boxo/ipld/merkledag/test"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // treeOf imports a folder with files of the given contents.
-func treeOf(t *testing.T, opts pinset.AddOptions, contents map[string]string) unixfs.Tree {
+func treeOf(t *testing.T, opts pinset.AddOptions, contents map[string]string) dagwalk.Tree {
 	entries := map[string]files.Node{}
 	for name, content := range contents {
 		entries[name] = files.NewBytesFile([]byte(content))
@@ -29,7 +30,7 @@ func treeOf(t *testing.T, opts pinset.AddOptions, contents map[string]string) un
 	if err != nil {
 		t.Fatal(err)
 	}
-	return unixfs.Tree{DAG: dag, Root: root.CID}
+	return dagwalk.Tree{DAG: dag, Root: root.CID}
 }
 
 var (
@@ -40,7 +41,7 @@ var (
 func TestDiffIgnoresTimesAndFindsMovedFiles(t *testing.T) {
 	before := treeOf(t, pinset.AddOptions{}, map[string]string{"touched": "1", "large": large, "moved": "2", "changed": "3", "removed": "4"})
 	after := treeOf(t, dated, map[string]string{"touched": "1", "large": large, "here": "2", "changed": "5", "added": "6"})
-	got, err := unixfs.Diff(t.Context(), before, after)
+	got, err := dagwalk.Diff(t.Context(), before, after)
 	if want := (pinset.FileChanges{Added: 1, Changed: 1, Removed: 1, Moved: 1}); got != want || err != nil {
 		t.Errorf("%s, want %s; error %v", got, want, err)
 	}

@@ -1,0 +1,34 @@
+// Package space counts the disk space that the copies in the ledger use. The count is never lower
+// than the real usage, and no size that a DAG or a member declares can lower it.
+//
+// # The sizes in a ledger entry
+//
+// All sizes are in bytes. Three of them say what an item uses. Entry.UsedBytes is the largest of
+// those that apply:
+//
+//   - Size is what the pinned DAG uses, with repeated blocks counted once. It is 0 while the item is
+//     not pinned or not measured. For a version, it can be an upper bound: the size of the base plus
+//     the new blocks, at most 1/15 above the declared size. If the node could not measure the DAG,
+//     Size is an estimate, and Estimated is true.
+//   - Partial is data on the node that no pin holds: what failed fetches have left, or a copy that was
+//     unpinned and that the node has not deleted yet.
+//   - MaxPartial is the most that the running fetch can have stored. It is written before the data,
+//     so that it counts after a crash.
+//
+// Two say what a fetch needs. They only decide whether it starts; while it runs, its blocks count.
+// Entry.Need chooses between them:
+//
+//   - Expected is the size of the whole DAG, as far as it is known before the fetch.
+//   - Growth is the least that a version adds to its base. If it is not 0, the fetch counts only
+//     the blocks that the node lacks.
+//
+// Three let the blocks that two versions have in common count once:
+//
+//   - Overlap is Size minus the blocks that the item adds to its base. It is subtracted from the sum
+//     of all items.
+//   - OwnSize and BaseSize are the sizes of the item and of its base when Overlap was measured.
+//     Overlap applies only while both items still count with at least these sizes.
+//
+// Package quota compares the sum with the space that the peer lends, and holds the reservations of
+// running fetches.
+package space

@@ -1,0 +1,110 @@
+package space
+
+import (
+	"sync"
+
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/quota"
+)
+
+// Usage adds up the entries of the ledger. It is safe for concurrent use.
+type Usage struct {
+	*quota.DiskQuota
+
+	mu       sync.Mutex
+	totals   Totals
+	versions versions
+}
+
+// Totals are the numbers of items and bytes in the ledger.
+type Totals struct {
+	Items     [pinset.StatusClusterError + 1]uint64
+	Assigned  uint64        // number of assigned items that this peer holds
+	Bytes     uint64        // total size in bytes of the assigned items that this peer holds
+	Leftovers uint64        // bytes of unpinned data that the node has not deleted yet
+	Trash     pinset.Amount // copies of removed pins
+	Requested pinset.Amount // those of them that an admin has asked to delete
+	Cut       uint64        // how many of those are copies of pins that still exist
+	Unlisted  pinset.Amount // copies whose pins are missing
+	Unnamed   uint64        // number of items that the node's owner has pinned without a name
+	Versions  uint64        // sum of the bytes that the large items use
+	Shared    uint64        // bytes that this sum counts twice
+}
+
+// New returns the usage of an empty ledger. The arguments are those of quota.NewDiskQuota.
+func New(lent func() uint64, reserve uint64) *Usage {
+	return &Usage{DiskQuota: quota.NewDiskQuota(lent, reserve)}
+}
+
+// Totals returns the present numbers.
+func (a *Usage) Totals() Totals {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	t := a.totals
+	t.Versions, t.Shared = a.versions.used, a.versions.shared
+	return t
+}
+
+// Update adjusts the numbers of items and bytes after a ledger entry has changed.
+// reservation belongs to the item's running fetch, or is nil.
+func (a *Usage) Update(reservation *quota.Reservation, c ledger.Change) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.versions.set(c.CID, c.New)
+	a.UpdateShared(reservation, c.Old.UsedBytes(), c.New.UsedBytes(), a.versions.shared)
+	a.count(c.Old, -1)
+	a.count(c.New, 1)
+}
+
+// count adds an item's ledger entry to the numbers of items and bytes if n is 1, and
+// subtracts it from them if n is -1.
+func (a *Usage) count(e ledger.Entry, n int) {
+	m := uint64(n)
+	if e.HasGarbage() {
+		a.totals.Leftovers += m * e.Partial
+	}
+	if !e.Exists() {
+		return
+	}
+	if e.InTrash() {
+		if !e.Accepted { // otherwise a worker is about to unpin it
+			addCopy(&a.totals.Trash, m, e)
+		}
+		if e.Requested && !e.Accepted {
+			addCopy(&a.totals.Requested, m, e)
+			if e.Cut {
+				a.totals.Cut += m
+			}
+		}
+		return
+	}
+	if e.IsUnlisted() {
+		addCopy(&a.totals.Unlisted, m, e)
+		return
+	}
+	a.totals.Items[e.State] += m
+	if e.External > ledger.Nothing && e.ExternalName == "" {
+		a.totals.Unnamed += m
+	}
+	if e.Assigned > ledger.Nothing && e.Held() >= e.Assigned {
+		a.totals.Assigned += m
+		a.totals.Bytes += m * e.Size
+	}
+}
+
+// addCopy adds an entry to an amount if m is 1, and subtracts it if m is -1 as a uint64.
+func addCopy(a *pinset.Amount, m uint64, e ledger.Entry) {
+	a.Copies += m
+	a.Bytes += m * max(e.Size, e.Partial)
+}
+
+// Space returns the disk limits, how much all other items use, and how much of that is in the
+// trash.
+func (a *Usage) Space(c *quota.Reservation, size uint64) quota.Space {
+	s := a.DiskQuota.Space(c, size)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s.Trash = a.totals.Trash.Bytes
+	return s
+}
