@@ -53,9 +53,10 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 			a.addSplit(ctx, dir, yield)
 			return
 		}
-		opts.Base = func(root pinset.Added) pinset.Base {
-			place, _ := a.placeOf(ctx, a.newPin(root)) // protect reports the error
-			return c.tracker.BaseOf(root.CID, place)
+		opts.NodePin = func(root pinset.Added) (string, pinset.Base) {
+			p := a.newPin(root)
+			place, _ := a.placeOf(ctx, p) // protect reports the error
+			return c.tracker.PinName(p.Name), c.tracker.BaseOf(root.CID, place)
 		}
 		for e, err := range c.node.Add(ctx, dir, opts, pinName) {
 			if err != nil {
@@ -131,10 +132,10 @@ func AddCAR(ctx context.Context, c *Cluster, file io.Reader, roots []pinset.Adde
 }
 
 func adopt(ctx context.Context, c *Cluster, opts pinset.AddOptions, template pinset.Pin, roots []pinset.Added) error {
-	a := adder{c: c, opts: opts, template: template, pinName: c.tracker.PinName(template.Name)}
+	a := adder{c: c, opts: opts, template: template}
 	defer a.settle()
 	for _, r := range roots {
-		if err := c.node.PinAdded(ctx, r.CID, a.pinName, c.tracker.BaseOf(r.CID, template.Place)); err != nil {
+		if err := c.node.PinAdded(ctx, r.CID, c.tracker.PinName(a.newPin(r).Name), c.tracker.BaseOf(r.CID, template.Place)); err != nil {
 			return fmt.Errorf("adopt %s: %w", r.CID, err)
 		}
 		if err := a.protect(ctx, r); err != nil {
@@ -209,7 +210,7 @@ func (a *adder) protect(ctx context.Context, e pinset.Added) error {
 	}
 	size := a.measure(ctx, e, place)
 	p.Size = size.LikelySize()
-	settled, err := a.c.tracker.Protect(pinset.WithPlace(ctx, place), e.CID, a.pinName, cmp.Or(size.Distinct, e.Size))
+	settled, err := a.c.tracker.Protect(pinset.WithPlace(ctx, place), e.CID, a.c.tracker.PinName(p.Name), cmp.Or(size.Distinct, e.Size))
 	if err != nil {
 		return err
 	}

@@ -145,10 +145,8 @@ func (a *adder) receive(ctx context.Context, r *response) error {
 			return a.client.unusable(ErrNotIPFS, err.Error())
 		}
 		if a.pinName != "" && a.opts.IsRoot(added) {
-			opts := pinset.PinOptions{Name: a.pinName, Metadata: a.opts.Metadata}
-			if a.opts.Base != nil {
-				opts.Base = a.opts.Base(added)
-			}
+			opts := pinset.PinOptions{Metadata: a.opts.Metadata}
+			opts.Name, opts.Base = a.opts.PinFor(added, a.pinName)
 			size, err := a.client.pinAdded(ctx, added.CID, opts)
 			if isNotFound(err) {
 				return errCollected(err)

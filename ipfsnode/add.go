@@ -63,9 +63,10 @@ func (a *adder) addRoot(ctx context.Context, im *unixfs.Importer, name string, f
 		return err
 	}
 	if !a.opts.OnlyHash && a.pinName != "" {
-		done, err := a.node.pins.checkAdded(root.CID, a.pinName)
+		pinName, _ := a.opts.PinFor(root, a.pinName) // the session has all blocks, so the base does not matter
+		done, err := a.node.pins.checkAdded(root.CID, pinName)
 		if err == nil && !done {
-			err = a.node.storePin(session, pinRecord{cid: root.CID, name: a.pinName})
+			err = a.node.storePin(session, pinRecord{cid: root.CID, name: pinName})
 		}
 		if err != nil {
 			return err

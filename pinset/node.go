@@ -80,8 +80,9 @@ type AddOptions struct {
 	// NoVersion keeps the new pin apart from earlier ones with the same name and From.
 	NoVersion bool
 
-	// Base returns the base for the pin of a root. It may be nil.
-	Base func(root Added) Base
+	// NodePin returns the name and the base for the pin of a root on the IPFS node. If it is nil,
+	// all pins get the name that Add has received.
+	NodePin func(root Added) (name string, base Base)
 
 	// NodeDefaults takes the options that the user has not given from Kubo's import settings.
 	NodeDefaults bool
@@ -130,6 +131,14 @@ type Added struct {
 	Mode       string // octal file mode, such as "0644"
 	Mtime      int64  // modification time in Unix seconds
 	MtimeNsecs int
+}
+
+// PinFor returns the name and the base for the pin of a root. name is the one that Add has received.
+func (o AddOptions) PinFor(root Added, name string) (string, Base) {
+	if o.NodePin == nil {
+		return name, Base{}
+	}
+	return o.NodePin(root)
 }
 
 // LikelySize returns the size to show for a DAG. Distinct can be an upper bound that is slightly

@@ -26,8 +26,10 @@ func (n *Node) PinAdded(ctx context.Context, root cid.Cid, pinName string, base 
 
 // Add implements ipfsclient.Adder. It ignores a damaged base.
 func (n *Node) Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error] {
-	if baseOf := opts.Base; baseOf != nil {
-		opts.Base = func(root pinset.Added) pinset.Base { return n.intactBase(root.CID, baseOf(root)) }
+	given := opts
+	opts.NodePin = func(root pinset.Added) (string, pinset.Base) {
+		name, base := given.PinFor(root, pinName)
+		return name, n.intactBase(root.CID, base)
 	}
 	return n.Node.Add(ctx, dir, opts, pinName)
 }

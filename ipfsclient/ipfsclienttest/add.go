@@ -39,7 +39,8 @@ func (f *Fake) Add(ctx context.Context, dir files.Directory, opts pinset.AddOpti
 			return im.EachRoot(dir, func(name string, n files.Node) error {
 				root, err := im.Import(ctx, dag, name, n)
 				if err == nil && !opts.OnlyHash && pinName != "" {
-					err = f.PinAdded(ctx, root.CID, pinName, pinset.Base{})
+					name, base := opts.PinFor(root, pinName)
+					err = f.PinAdded(ctx, root.CID, name, base)
 				}
 				if err != nil {
 					return err
