@@ -181,7 +181,7 @@ func (w waits) Read([]byte) (int, error) {
 func TestKuboBlamesIncompleteUpload(t *testing.T) {
 	c := kuboWithoutPins(t)
 	root := lastAdded(t, c, fileOf(ipfsclienttest.Noise(t.Name(), 1000)), pinset.AddOptions{OnlyHash: true}, "").CID
-	if err := c.PinAdded(t.Context(), root, "ours"); err == nil || !strings.Contains(err.Error(), "incomplete") || strings.Contains(err.Error(), "garbage", pinset.Base{}) {
+	if err := c.PinAdded(t.Context(), root, "ours", pinset.Base{}); err == nil || !strings.Contains(err.Error(), "incomplete") || strings.Contains(err.Error(), "garbage") {
 		t.Error(err)
 	}
 }
