@@ -19,8 +19,7 @@ type Splitter interface {
 	Add(ctx context.Context, in SplitAdd) error
 	// WillSplit reports whether a whole pin is too large, so that a member splits it soon.
 	WillSplit(ctx context.Context, p pinset.Pin) bool
-	// Written is called after a split pin was written again. It writes the parts again, too, so
-	// that they win together with it against a concurrent removal.
+	// Written is called after a split pin was written again. It gives the parts its options.
 	Written(ctx context.Context, parent pinset.Pin) error
 	// Removed is called after this peer has removed a split pin.
 	Removed(ctx context.Context, parent pinset.Pin)

@@ -108,7 +108,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	if err := d.openTracker(ctx); err != nil {
 		return err
 	}
-	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher})
+	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Block: d.fetcher.Blocks().Get})
 	d.fetcher.SetArchives(d.status)
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
@@ -229,6 +229,9 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	splitter, err := split.New(ms, split.Config{
 		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Fetcher: d.fetcher, SpoolDir: d.dir.path("spool"), Reserve: d.cfg.Tracker.Reserve,
 		Upload: upload,
+		NeedsTrash: func(ctx context.Context, set string, within time.Duration) bool {
+			return d.history.NeedsTrash(ctx, set, within)
+		},
 	})
 	if err != nil {
 		return err

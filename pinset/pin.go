@@ -212,6 +212,7 @@ type Pin struct {
 	Scale       uint8             `cbor:"scale,omitempty" json:"scale,omitempty"`                    // the parts of a split pin are smaller than usual by the factor 2^(scale-1); 0 if that is not decided yet
 	Parts       uint32            `cbor:"parts,omitempty" json:"parts,omitempty"`                    // number of parts of a split pin; 0 until all are made
 	Manifest    string            `cbor:"manifest,omitempty" json:"manifest,omitempty"`              // CID of the part that lists the others; "" until all are made
+	PartSet     string            `cbor:"partset,omitempty" json:"part_set,omitempty"`               // split pins with the same text and options share the pins of their parts
 	Shard       uint8             `cbor:"shard,omitempty" json:"shard,omitempty"`                    // for a shard, its number in the stripe, counted from 1
 	Created     time.Time         `cbor:"-" json:"-"`                                                // when the pin was created, in whole seconds and UTC
 	ExpireAt    time.Time         `cbor:"-" json:"-" query:"expire-at"`                              // when the pin expires, in whole seconds and UTC; zero means never
@@ -225,7 +226,7 @@ func (p Pin) Key() string { return Key(p.CID, p.Owner) }
 // ForCID returns a copy of the pin for another CID, with the same owner and options.
 func (p Pin) ForCID(to cid.Cid) Pin {
 	p.CID, p.Size, p.Salt, p.Created = to, 0, 0, time.Time{}
-	p.Parts, p.Manifest = 0, ""
+	p.Parts, p.Manifest, p.PartSet = 0, "", ""
 	return p
 }
 
@@ -257,6 +258,9 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	}
 	if old.Split && p.Manifest == "" { // a pin is never joined again
 		p.Split, p.Raid, p.Scale, p.Parts, p.Manifest = true, old.Raid, cmp.Or(old.Scale, p.Scale), old.Parts, old.Manifest
+		if old.PartSet != "" || old.Manifest != "" {
+			p.PartSet = old.PartSet
+		}
 	}
 	p.Salt, p.extra = old.Salt, old.extra
 	return p

@@ -31,6 +31,9 @@ const ReplacedByMetadata = "pinfold-replaced-by"
 // IndexMetadata is the metadata key of a part that contains folders or the list of the parts.
 const IndexMetadata = "pinfold-index"
 
+// RootMetadata is the metadata key of a manifest's pin. The value is the CID of the data in the parts.
+const RootMetadata = "pinfold-root"
+
 // Raid is an erasure code: the number of data shards in a stripe times 256, plus the number of
 // parity shards. Zero means no code.
 type Raid uint16
@@ -80,23 +83,56 @@ func IsPartKey(key string) bool {
 // is not that of the data, so nobody else can continue.
 func (p Pin) IsPlaceholder() bool { return p.Split && p.Manifest == "" && IsPlaceholderKey(p.Key()) }
 
+// UnfinishedSuffix ends the name of a placeholder.
+const UnfinishedSuffix = " (unfinished)"
+
 // Title returns the name under which people see a pin. It can be "".
 func (p Pin) Title() string {
 	if p.IsPlaceholder() && !strings.HasSuffix(p.Name, "(unfinished)") {
-		return strings.TrimSpace(p.Name + " (unfinished)")
+		return strings.TrimSpace(p.Name + UnfinishedSuffix)
 	}
 	return p.Name
 }
 
-// OwnerOfParts returns the owner of a split pin's parts. It depends on the manifest, so parts
-// that were cut in another way never count for this pin.
+// OwnerOfParts returns the owner of a split pin's parts. With a PartSet, the owner can also have
+// the parts of other versions, so only the manifest tells which belong to this pin. The owner
+// depends on the options that parts copy, so versions never disagree about a pin that they share.
 func (p Pin) OwnerOfParts() string {
-	sum := sha256.Sum256([]byte(p.Key() + " " + p.Manifest))
-	return PartOwnerPrefix(p.CID) + hex.EncodeToString(sum[:10])
+	if p.PartSet == "" {
+		sum := sha256.Sum256([]byte(p.Key() + " " + p.Manifest))
+		return PartOwnerPrefix(p.CID) + hex.EncodeToString(sum[:10])
+	}
+	options := fmt.Appendf(nil, "%d %d %d %d", p.Replication.Min, p.Replication.Max, p.Raid, p.Priority)
+	for _, tag := range p.Tags {
+		options = fmt.Appendf(options, " %s", tag)
+	}
+	for _, id := range p.Include {
+		options = fmt.Appendf(options, ",%s", id)
+	}
+	return fmt.Sprintf("%s%.8x.%.8x", PartOwner, sha256.Sum256([]byte(p.PartSet)), sha256.Sum256(options))
 }
 
-// PartOwnerPrefix returns how the owners of all parts of a CID begin. It tells which data parts
-// contain when their split pin is gone.
+// SetOfOwner returns what the owners of all parts with the same PartSet have in common. isShared is
+// false for the owner of a split pin without a PartSet, which is a set of its own.
+func SetOfOwner(owner string) (set string, isShared bool) {
+	set, _, isShared = strings.Cut(owner, ".")
+	return set, isShared
+}
+
+// UnneededPart is the pin of a part that no finished split pin is known to need.
+type UnneededPart struct {
+	CID   cid.Cid
+	Owner string
+	Root  string // see RootMetadata; "" if the part is no manifest
+
+	// Held is true if a split pin may need the part: it is unfinished, or its manifest cannot be read.
+	Held bool
+	// Replaced is true if the split pins that need the part have a pin of it with other options.
+	Replaced bool
+}
+
+// PartOwnerPrefix returns how the owners of all parts of a CID begin, if its split pin has no
+// PartSet. It tells which data parts contain when their split pin is gone.
 func PartOwnerPrefix(k cid.Cid) string {
 	sum := sha256.Sum256(k.Hash())
 	return PartOwner + hex.EncodeToString(sum[:6])
@@ -124,7 +160,7 @@ func (p Pin) validateSplit() error {
 	case err != nil, p.Scale > MaxScale, (p.Manifest == "") != (p.Parts == 0), !p.Split && (p.Scale > 0 || p.Parts > 0):
 		return Invalid("pin %s: the description of its parts is invalid", p.CID)
 	}
-	return nil
+	return text("part set", p.PartSet, MaxOwner)
 }
 
 // Archive describes the copies of a split pin's parts, according to the members' reports.

@@ -8,12 +8,16 @@ import (
 )
 
 // archiveLosses lets an audit name split pins instead of their parts. It maps the owner of the
-// parts to their split pin.
+// parts to the newest of their split pins.
 type archiveLosses map[string]pinset.Pin
 
 func (a archiveLosses) notePin(p pinset.Pin) {
-	if p.Split {
-		a[p.OwnerOfParts()] = p
+	if !p.Split {
+		return
+	}
+	owner := p.OwnerOfParts()
+	if other, isShared := a[owner]; !isShared || other.IsPlaceholder() || !p.IsPlaceholder() && pinset.CompareVersions(p, other) > 0 {
+		a[owner] = p
 	}
 }
 

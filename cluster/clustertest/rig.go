@@ -188,7 +188,7 @@ func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, n
 		Clock: func() time.Time { return p.Clock() }, Log: log,
 	}))
 	p.Fetcher = fetch.New(p.Members, fetch.Config{State: state, Node: p.Node, Network: net})
-	p.Reporter = status.New(p.Members, status.Config{State: state, Tracker: p.Tracker, Network: net, Nodes: p.Fetcher})
+	p.Reporter = status.New(p.Members, status.Config{State: state, Tracker: p.Tracker, Network: net, Nodes: p.Fetcher, Block: p.Fetcher.Blocks().Get})
 	p.Cluster = cluster.New(p.Members, cluster.Config{
 		Key: key, Version: "test", State: state, Node: p.Node, Network: net, Tracker: p.Tracker, Fetcher: p.Fetcher, Exchange: func() *pinset.Exchange { return nil },
 	})

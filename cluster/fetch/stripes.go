@@ -28,7 +28,7 @@ const (
 
 // Archives finds the parts of split pins; see package status.
 type Archives interface {
-	Archives(ctx context.Context) (parents []pinset.Pin, orphans map[string][]cid.Cid, err error)
+	Archives(ctx context.Context) ([]pinset.Pin, error)
 	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
 }
 
@@ -101,7 +101,8 @@ func (ft *Fetcher) shardPin(ctx context.Context, k cid.Cid) (pinset.Pin, bool) {
 // shardsOf returns the shards of the split pins with a code for which want returns true.
 func (ft *Fetcher) shardsOf(ctx context.Context, want func(parent pinset.Pin) bool) (out []*knownShard, err error) {
 	s := &ft.stripes
-	parents, _, err := s.archives.Archives(ctx)
+	parents, err := s.archives.Archives(ctx)
+	seen := map[cid.Cid]bool{} // versions share shards
 	for _, parent := range parents {
 		if parent.Raid == 0 || !want(parent) {
 			continue
@@ -111,6 +112,10 @@ func (ft *Fetcher) shardsOf(ctx context.Context, want func(parent pinset.Pin) bo
 			return nil, err
 		}
 		for _, k := range cids {
+			if seen[k] {
+				continue
+			}
+			seen[k] = true
 			if shard := ft.knownShard(ctx, k); shard != nil {
 				out = append(out, shard)
 			}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
@@ -60,6 +61,7 @@ type folderPass struct {
 	opts     pinset.AddOptions
 	versions []pinset.Pin
 	last     index
+	stale    staleFiles
 	base     cid.Cid // the version from which unreadable entries keep their content; can be undefined
 }
 
@@ -148,12 +150,13 @@ func (p *folderPass) isUnchanged() bool {
 func (p *folderPass) storeWithRetries(ctx context.Context) (index, error) {
 	p.tree.Retry() // errors from before the import do not count
 	for {
+		stale := p.stale.count()
 		next, err := p.store(ctx)
 		switch {
 		case err == nil:
 			next.Listing, next.Unreadable = p.tree.Listing(), p.tree.Unreadable()
 			return next, nil
-		case p.tree.Retry():
+		case p.tree.Retry(), p.stale.count() > stale:
 		case pinset.KindOf(err) == pinset.KindNotFound && p.last.Root.Defined(): // the IPFS node has lost blocks of the last version
 			p.last = index{}
 		default:
@@ -231,8 +234,8 @@ func (p *folderPass) lastVersion(ctx context.Context) (*folder.Version, ipld.DAG
 	}, dag
 }
 
-// storeSplit hands the folder to the members in parts, as a version. It reads all files, because
-// the parts of the last version stay only if the blocks come in the same order.
+// storeSplit hands the folder to the members in parts, as a version. Of an unchanged file, it
+// reads only the blocks that a member asks for, or that are in a changed stripe.
 func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -240,8 +243,9 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 	template.Name, template.Place = p.itemName(p.versions), p.place()
 	next, opts := p.newIndexer(), p.opts
 	next.Split, opts.RenameExisting = true, true
+	next.Recorded = opts.Layout.Inline == 0
 	version, _ := p.lastVersion(ctx)
-	root, err := p.tree.Open(ctx, folder.Import{Last: version.Open, Read: next.read})
+	root, err := p.tree.Open(ctx, folder.Import{Last: version.Open, Read: next.read, Wrap: next.record, Known: p.replayer(ctx, next)})
 	if err != nil {
 		return index{}, err
 	}
@@ -257,6 +261,53 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 		}
 	}
 	return next.index, nil
+}
+
+// replayer returns a function for folder.Import.Known. The parts of the last version stay only if
+// all blocks come in the same order, so a link to an unchanged file is not enough.
+func (p *folderPass) replayer(ctx context.Context, next *indexer) func(string, folder.Stamp) files.Node {
+	last := p.last
+	return func(at string, stamp folder.Stamp) files.Node {
+		known, ok := last.Files[at]
+		if !ok || known.Stamp != stamp || !last.Recorded || p.stale.has(at) {
+			return nil
+		}
+		next.add(at, known)
+		return unixfs.Replayed(unixfs.Recording{
+			Root: known.CID, Size: known.DAGSize, Inner: known.Inner,
+			Open:   func() (unixfs.DiskFile, error) { return p.tree.OpenFile(ctx, at) },
+			Failed: func() { p.stale.add(at) },
+		})
+	}
+}
+
+// staleFiles contains the paths of files that differ from the index, although their stamps did not.
+type staleFiles struct {
+	mu    sync.Mutex
+	paths []string
+}
+
+// maxStale is the number of stale files from which a pass no longer trusts the index.
+const maxStale = 4
+
+func (s *staleFiles) add(path string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.paths, path) {
+		s.paths = append(s.paths, path)
+	}
+}
+
+func (s *staleFiles) has(path string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.paths) >= maxStale || slices.Contains(s.paths, path)
+}
+
+func (s *staleFiles) count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.paths)
 }
 
 // storeWhole stores the blocks of the folder in the IPFS node, without pinning them. It reads only

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
@@ -25,6 +26,7 @@ type index struct {
 	Format     string // the options that decide the CIDs
 	Root       cid.Cid
 	Split      bool                   // whether the version is kept in parts; the IPFS node then lacks its files
+	Recorded   bool                   // whether the files have their field Inner
 	Listing    []byte                 // see folder.Tree.Listing; nil if a file must be read again
 	Files      map[string]indexedFile // by their paths in the folder
 	Unreadable map[string]bool        // see folder.Tree.Unreadable
@@ -34,7 +36,8 @@ type indexedFile struct {
 	Stamp   folder.Stamp
 	CID     cid.Cid
 	DAGSize uint64
-	ReadAt  int64 // when the file was last read, in Unix seconds
+	ReadAt  int64    // when the file was last read, in Unix seconds
+	Inner   [][]byte // see unixfs.Recorded
 }
 
 func (p *folderPass) format() string {
@@ -75,8 +78,10 @@ func (s source) saveIndex(next index) {
 // indexer fills an index during an import.
 type indexer struct {
 	index
+	mu     sync.Mutex // guards Files, because the results of a split import arrive on another goroutine
 	now    int64
 	stamps sync.Map // of the files that were read, by path, until their CIDs are known
+	inner  sync.Map // likewise, their field Inner
 }
 
 func (p *folderPass) newIndexer() *indexer {
@@ -85,10 +90,22 @@ func (p *folderPass) newIndexer() *indexer {
 
 func (x *indexer) read(path string, stamp folder.Stamp) { x.stamps.Store(path, stamp) }
 
+func (x *indexer) record(path string, f files.File) files.Node {
+	return unixfs.Recorded(f, func(inner [][]byte) { x.inner.Store(path, inner) })
+}
+
 func (x *indexer) imported(path string, a pinset.Added) {
+	recorded, _ := x.inner.LoadAndDelete(path)
+	inner, _ := recorded.([][]byte)
 	if stamp, ok := x.stamps.LoadAndDelete(path); ok {
-		x.Files[path] = indexedFile{Stamp: stamp.(folder.Stamp), CID: a.CID, DAGSize: a.Size, ReadAt: x.now}
+		x.add(path, indexedFile{Stamp: stamp.(folder.Stamp), CID: a.CID, DAGSize: a.Size, ReadAt: x.now, Inner: inner})
 	}
+}
+
+func (x *indexer) add(path string, f indexedFile) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.Files[path] = f
 }
 
 // Some file systems and programs change a file without a trace in its stamp. So each pass reads a

@@ -32,6 +32,21 @@ func cidsOf(listed []parts.Listing) (items ask.Items) {
 	return items
 }
 
+// NeedsTrash reports whether a split pin with the given PartSet was removed within some time, and
+// must stay restorable even if this member has just added it. After an error, it returns true.
+func (h *History) NeedsTrash(ctx context.Context, partSet string, within time.Duration) bool {
+	if partSet == "" {
+		return false
+	}
+	for r, err := range h.Removed(ctx, RemovedFilter{Since: h.members.Now().Add(-within)}) {
+		isProtected := r.By != h.self || r.Pin.Metadata[pinset.AdoptedMetadata] != ""
+		if err != nil || r.Pin.PartSet == partSet && r.Change == "" && isProtected {
+			return true
+		}
+	}
+	return false
+}
+
 // findParts is findData for a removed split pin of which no member has a whole copy.
 func (h *History) findParts(ctx context.Context, r *Removed) {
 	if r.Pin.Manifest == "" || len(r.Holders) > 0 || r.Change != "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math/bits"
 	"slices"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -15,13 +16,17 @@ import (
 // A split pin has no holders. Its parts count for the members' disks, and it counts as one pin,
 // which is as safe as its worst part.
 
-// archive is what a Comparison knows about one split pin.
+// archive is what a Comparison knows about the split pins that share an owner of parts. Each of
+// them counts as if it had all these parts.
 type archive struct {
-	parent       pinset.Pin // the zero value if the split pin was removed, or has not come yet
+	parents      []pinset.Pin
 	was, is      allocation.Placement
 	lost, atRisk bool
-	shardsLeft   map[pinset.Place]int // for each stripe, the number of shards that remain after the change
+	stripes      map[pinset.Place]stripe // the versions of a stripe have the same place and holders
 }
+
+// stripe has a bit for each number of a shard that is in the pinset, and that the change loses.
+type stripe struct{ pinned, lost uint64 }
 
 // addAll adds all pins to a comparison. It returns the first ones that lack copies after the change.
 func (pl *Planner) addAll(ctx context.Context, c *Comparison) (below []ShortPin, err error) {
@@ -33,7 +38,7 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) (below []ShortPin,
 	archives := map[string]*archive{}
 	of := func(owner string) *archive {
 		if archives[owner] == nil {
-			archives[owner] = &archive{shardsLeft: map[pinset.Place]int{}}
+			archives[owner] = &archive{stripes: map[pinset.Place]stripe{}}
 		}
 		return archives[owner]
 	}
@@ -42,7 +47,8 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) (below []ShortPin,
 		case err != nil:
 			return nil, err
 		case p.Split:
-			of(p.OwnerOfParts()).parent = p
+			a := of(p.OwnerOfParts())
+			a.parents = append(a.parents, p)
 		case p.IsPart():
 			of(p.Owner).addPart(p, c.move(allocation.ItemOf(p, 0)))
 		default:
@@ -50,9 +56,8 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) (below []ShortPin,
 		}
 	}
 	for _, owner := range slices.Sorted(maps.Keys(archives)) {
-		if a := archives[owner]; a.parent.Split {
-			c.countArchive(a)
-			note(a.parent, a.is)
+		for _, parent := range archives[owner].parents {
+			note(parent, c.countArchive(*archives[owner], parent))
 		}
 	}
 	return below, nil
@@ -64,10 +69,13 @@ func (a *archive) addPart(p pinset.Pin, m move) {
 		a.lost, a.atRisk = a.lost || m.lost, a.atRisk || m.atRisk
 		return
 	}
-	if a.shardsLeft[p.Place]++; m.lost {
-		a.shardsLeft[p.Place]--
+	s := a.stripes[p.Place]
+	s.pinned |= 1 << p.Shard
+	if m.lost {
+		s.lost |= 1 << p.Shard
 		a.atRisk = true
 	}
+	a.stripes[p.Place] = s
 }
 
 func worse(a, b allocation.Placement) allocation.Placement {
@@ -77,13 +85,16 @@ func worse(a, b allocation.Placement) allocation.Placement {
 	return a
 }
 
-func (c *Comparison) countArchive(a *archive) {
-	it := allocation.ItemOf(a.parent, 0)
+// countArchive counts a split pin, and returns its worst placement after the change.
+func (c *Comparison) countArchive(a archive, parent pinset.Pin) allocation.Placement {
+	it := allocation.ItemOf(parent, 0)
 	a.was, a.is = worse(codeShort(c.before, it), a.was), worse(codeShort(c.after, it), a.is)
-	for _, left := range a.shardsLeft {
-		a.lost = a.lost || left < it.Raid.Data() && a.parent.Manifest != ""
+	for _, s := range a.stripes {
+		left := bits.OnesCount64(s.pinned &^ s.lost)
+		a.lost = a.lost || left < it.Raid.Data() && parent.Manifest != ""
 	}
 	c.count(it, move{a.was, a.is, a.lost, a.atRisk})
+	return a.is
 }
 
 // codeShort returns a placement that lacks a copy if the shards of a split pin must share members or homes.

@@ -3,23 +3,23 @@ package split
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const (
-	placeholderLife = 7 * 24 * time.Hour // time without progress after which an unfinished add expires
-	unfinished      = " (unfinished)"
-)
+const placeholderLife = 7 * 24 * time.Hour // time without progress after which an unfinished add expires
 
 // Plan implements cluster.Splitter.
 func (s *Splitter) Plan(p pinset.Pin, size uint64, fitsHere bool) (split bool, err error) {
@@ -72,10 +72,11 @@ func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 	p := in.Options
 	holder := pinset.Pin{
 		CID: pinset.PlaceholderCID(fmt.Sprintf("%s %q %q %s", s.members.ID(), p.Name, in.From, p.Raid)), Owner: p.Owner,
-		Name:        strings.TrimSpace(strings.ToValidUTF8(p.Name[:min(len(p.Name), pinset.MaxName-len(unfinished))], "") + unfinished),
+		Name:        strings.TrimSpace(strings.ToValidUTF8(p.Name[:min(len(p.Name), pinset.MaxName-len(pinset.UnfinishedSuffix))], "") + pinset.UnfinishedSuffix),
 		Replication: p.Replication, Tags: p.Tags, Include: p.Include, Priority: p.Priority, ExpireAt: s.members.Now().Add(placeholderLife),
 		Split: true, Raid: p.Raid, Scale: ScaleOf(s.members.Reports().View(), p),
 	}
+	holder.PartSet = s.partSetOf(p)
 	ctx, end := s.takeOver(ctx, holder.Key())
 	defer end()
 	err := s.cfg.Pins.ChangePins(ctx, []pinset.Pin{holder}, func(int, pinset.Pin, bool) (pinset.Pin, bool) { return holder, true })
@@ -85,18 +86,38 @@ func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 	if err != nil {
 		return err
 	}
-	handed, err := s.HandOver(ctx, holder, in.Report, func(ctx context.Context, c *parts.Cutter) error { return in.Import(ctx, unixfs.NewSink(c.Add)) })
+	handed, err := s.HandOver(ctx, holder, in.Report, func(ctx context.Context, c *parts.Cutter) error { return in.Import(ctx, sinkOf(c)) })
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	ctx = context.WithoutCancel(ctx) // the members have the data, so finish even if the client has gone
-	err = s.Complete(ctx, holder, handed, func() (pinset.Pin, error) {
+	return s.Complete(ctx, holder, handed, func() (pinset.Pin, error) {
 		return in.Write(ctx, func(p pinset.Pin) pinset.Pin { return handed.Into(p, holder) })
 	})
-	if err == nil {
-		_, err = s.cfg.State.Commit(ctx, pinset.Op{Key: holder.Key()})
+}
+
+// partSetOf returns the PartSet for a pin that this peer cuts. It is the same for all versions of an
+// item. It differs between members, so that the trash knows who has added a part: a member can
+// remove its own parts for good on their first day.
+func (s *Splitter) partSetOf(p pinset.Pin) string {
+	item := p.Name
+	if item == "" {
+		item = fmt.Sprint(uint64(allocation.PlaceOf(p)))
 	}
-	return err
+	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%s %q %q", s.members.ID(), pinset.UserOf(p.Owner), item)))
+}
+
+// sinkOf returns the DAG service for an importer whose blocks go to a Cutter.
+func sinkOf(c *parts.Cutter) ipld.DAGService {
+	return unixfs.NewSink(func(nd ipld.Node) error {
+		if leaf, ok := nd.(unixfs.Leaf); ok {
+			return c.AddLeaf(parts.Entry{CID: leaf.CID, Size: leaf.Bytes, Load: leaf.Load})
+		}
+		if unixfs.IsImported(nd) {
+			return nil // the root of a replayed file, whose blocks have come already
+		}
+		return c.Add(nd)
+	})
 }
 
 // extend keeps a placeholder from expiring while its add makes progress.

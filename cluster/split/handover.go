@@ -1,8 +1,11 @@
 package split
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,6 +30,7 @@ type Handed struct {
 // Into returns a split pin with the fields that describe the handed parts.
 func (h Handed) Into(p, unfinished pinset.Pin) pinset.Pin {
 	p.Split, p.Raid, p.Scale, p.Size = true, unfinished.Raid, unfinished.Scale, h.Bytes
+	p.PartSet = unfinished.PartSet
 	p.Parts, p.Manifest = uint32(len(h.Listed)), h.Listed[len(h.Listed)-1].CID.String()
 	return p
 }
@@ -36,6 +40,9 @@ type handover struct {
 	*Splitter
 	parent pinset.Pin
 	report func(pinset.Handover)
+	fail   context.CancelCauseFunc
+	cutter *parts.Cutter
+	shared map[cid.Cid]bool // parts whose pins finished versions need, with the same options
 
 	mu       sync.Mutex
 	progress pinset.Handover
@@ -43,45 +50,120 @@ type handover struct {
 
 // HandOver cuts the DAG that feed passes to the Cutter, and returns when each part has its
 // minimum of copies. The parts belong to unfinished, which must be in the pinset with its Scale.
-// Parts that have their copies already are not sent again. report can be nil; its calls do not
-// overlap. The error is KindRefused if the members have no space.
+// Parts that have their copies already are not sent again, and the pins that other versions have of
+// them are not written again. report can be nil; its calls do not overlap. The error is KindRefused
+// if the members have no space.
 //
 // To finish, call Complete.
 func (s *Splitter) HandOver(ctx context.Context, unfinished pinset.Pin, report func(pinset.Handover), feed func(context.Context, *parts.Cutter) error) (out Handed, err error) {
-	h := &handover{Splitter: s, parent: unfinished, report: report}
-	g, ctx := errgroup.WithContext(ctx)
+	outer, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	g, ctx := errgroup.WithContext(outer)
 	g.SetLimit(maxWaiting + 1)
+	h := &handover{Splitter: s, parent: unfinished, report: report, fail: fail}
+	h.cutter = parts.NewCutter(unfinished, func(unit []parts.Part) error { return h.put(ctx, g, unit) })
+	if err := h.findVersions(ctx); err != nil {
+		return out, err
+	}
 	g.Go(func() error {
-		cutter := parts.NewCutter(unfinished, func(unit []parts.Part) error { return h.put(ctx, g, unit) })
-		err := feed(ctx, cutter)
+		err := feed(ctx, h.cutter)
 		if err == nil {
-			out.Listed, err = cutter.Finish()
+			out.Listed, err = h.cutter.Finish()
 		}
-		out.Bytes = cutter.Bytes()
+		out.Bytes = h.cutter.Bytes()
 		return err
 	})
-	return out, g.Wait()
+	if err := g.Wait(); err != nil {
+		return out, cmp.Or(context.Cause(outer), err)
+	}
+	return out, s.checkPinned(outer, out.Listed)
+}
+
+// findVersions finds the parts that the unfinished pin can share. While it is in the pinset, no part
+// of its set is removed.
+func (h *handover) findVersions(ctx context.Context) error {
+	all, err := h.cfg.Status.Archives(ctx)
+	if err != nil {
+		return err
+	}
+	h.shared = map[cid.Cid]bool{}
+	owner := h.parent.OwnerOfParts()
+	versions := slices.DeleteFunc(all, func(p pinset.Pin) bool { return p.Manifest == "" || p.OwnerOfParts() != owner })
+	for _, p := range versions {
+		cids, err := h.cfg.Status.PartsOf(ctx, p)
+		if err != nil {
+			return err
+		}
+		for _, k := range cids {
+			h.shared[k] = true
+		}
+	}
+	if h.parent.Raid != 0 && len(versions) > 0 {
+		h.continueFrom(ctx, slices.MaxFunc(versions, pinset.CompareVersions))
+	}
+	return nil
+}
+
+// continueFrom lets the Cutter keep the stripes of a version, as far as they have their copies.
+func (h *handover) continueFrom(ctx context.Context, last pinset.Pin) {
+	listed, _ := h.Listed(ctx, last) // without the list, all stripes are computed
+	block := func(k cid.Cid) ([]byte, error) { return h.cfg.Fetcher.Blocks().Get(ctx, cid.Undef, k) }
+	keep := func(stripe []parts.Listing) bool { return h.keep(ctx, stripe) }
+	h.cutter.Continue(parts.NewPrior(h.parent.Raid, listed, block, keep))
+}
+
+// keep reports whether a part or stripe needs no work, because another version has it on members
+// who are online. It then counts as arrived.
+func (h *handover) keep(ctx context.Context, unit []parts.Listing) bool {
+	spare := spareShards(unit, h.parent.Raid)
+	for _, l := range unit {
+		if !h.shared[l.CID] {
+			return false
+		}
+		if !h.isOnline(ctx, l.CID) {
+			spare--
+		}
+	}
+	if spare >= 0 {
+		h.countArrived(unit)
+	}
+	return spare >= 0
+}
+
+// isOnline reports whether members who are online have reported the minimum of copies of a part.
+func (h *handover) isOnline(ctx context.Context, k cid.Cid) bool {
+	s, err := h.cfg.Status.ReportedCopies(ctx, k)
+	offline := h.members.Offline()
+	for _, m := range s.Holdings {
+		if m.Status == pinset.StatusPinned && slices.Contains(offline, m.Peer) {
+			s.Copies--
+		}
+	}
+	return err == nil && len(s.Pins) > 0 && s.Stored()
 }
 
 // put pins a part or the shards of a stripe, and keeps them in the spool until they have arrived.
 func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part) error {
-	parent, err := h.cfg.State.Pin(ctx, h.parent.CID, h.parent.Owner)
+	parent, err := h.currentParent(ctx)
 	if err != nil {
-		return pinset.Wrap(pinset.KindOf(err), err, "the pin was removed while it was being split")
-	}
-	if err := h.extend(ctx, parent); err != nil {
 		return err
 	}
-	parent.Manifest, parent.Raid = "", h.parent.Raid // a user can change the other options meanwhile
+	if parent.PartSet != "" && parts.IsManifest(unit[0].Block) {
+		parent.CID, parent.Manifest = h.cutter.Root(), unit[0].CID.String()
+	}
 	listed := make([]parts.Listing, len(unit))
 	for i, p := range unit {
 		listed[i] = p.Listing
 	}
-	remove, err := h.spool.put(ctx, unit)
+	if h.keep(ctx, listed) {
+		return nil
+	}
+	remove, err := h.offer(ctx, unit)
 	if err != nil {
 		return err
 	}
-	if err := h.writeParts(ctx, parent, listed); err != nil {
+	unshared := slices.DeleteFunc(slices.Clone(listed), func(l parts.Listing) bool { return h.shared[l.CID] })
+	if err := h.writeParts(ctx, parent, unshared, always); err != nil {
 		remove()
 		return err
 	}
@@ -92,13 +174,82 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 	return nil
 }
 
+// currentParent returns the pin whose options the next part gets. A user can change them meanwhile.
+func (h *handover) currentParent(ctx context.Context) (pinset.Pin, error) {
+	parent, err := h.cfg.State.Pin(ctx, h.parent.CID, h.parent.Owner)
+	if err != nil {
+		return parent, pinset.Wrap(pinset.KindOf(err), err, "the pin was removed while it was being split")
+	}
+	if parent.PartSet != h.parent.PartSet {
+		return parent, pinset.Errorf(pinset.KindConflict, "another member has begun to split the pin")
+	}
+	if err := h.extend(ctx, parent); err != nil {
+		return parent, err
+	}
+	parent.Manifest, parent.Raid = "", h.parent.Raid
+	return withFinalName(parent), nil
+}
+
+// withFinalName returns an unfinished pin with the name that it will have, which its parts copy.
+func withFinalName(p pinset.Pin) pinset.Pin {
+	if p.IsPlaceholder() {
+		p.Name = strings.TrimSuffix(" "+p.Name, pinset.UnfinishedSuffix) // a placeholder without a name begins with the bracket
+		p.Name = strings.TrimPrefix(p.Name, " ")
+	}
+	return p
+}
+
+// offer puts parts into the spool. If a block cannot be read when a holder asks for it, the handover fails.
+func (h *handover) offer(ctx context.Context, unit []parts.Part) (remove func(), err error) {
+	if unit[0].Index { // its functions Load ask this peer first, and so would call themselves
+		if unit[0].Entries, err = parts.Loaded(unit[0].Entries); err != nil {
+			return nil, err
+		}
+	}
+	for i, e := range unit[0].Entries { // the entries of shards are loaded
+		if e.Load == nil {
+			continue
+		}
+		unit[0].Entries[i].Load = func() ([]byte, error) {
+			data, err := e.Load()
+			if err != nil {
+				h.fail(err)
+			}
+			return data, err
+		}
+	}
+	return h.spool.put(ctx, unit)
+}
+
+// checkPinned returns an error if a part has lost its pin during a handover. A member can do that
+// before it hears of the handover.
+func (s *Splitter) checkPinned(ctx context.Context, listed []parts.Listing) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	for _, l := range listed {
+		pins, err := s.cfg.State.PinsOf(ctx, l.CID)
+		if err != nil {
+			return err
+		}
+		if len(pins) == 0 {
+			return pinset.Errorf(pinset.KindConflict, "a part was removed while the data was being split").WithHint("try again")
+		}
+	}
+	return nil
+}
+
+// spareShards returns how many shards need not wait for a holder who is offline, because the stripe
+// survives another loss.
+func spareShards(unit []parts.Listing, raid pinset.Raid) int {
+	if len(unit) == 1 {
+		return 0
+	}
+	return raid.Parity() - 1
+}
+
 // await waits until the holders have a part, or the shards of a stripe.
 func (h *handover) await(ctx context.Context, unit []parts.Listing, raid pinset.Raid) error {
-	var bytes uint64
-	spare := 0 // number of shards that need not wait for a holder who is offline, because the stripe survives another loss
-	if len(unit) > 1 {
-		spare = raid.Parity() - 1
-	}
+	spare := spareShards(unit, raid)
 	for _, l := range unit {
 		arrived, err := h.awaitPart(ctx, l.CID, spare > 0)
 		if err != nil {
@@ -107,12 +258,19 @@ func (h *handover) await(ctx context.Context, unit []parts.Listing, raid pinset.
 		if !arrived {
 			spare--
 		}
-		if !l.Index && int(l.Shard) <= raid.Data() {
+	}
+	h.countArrived(unit)
+	return nil
+}
+
+func (h *handover) countArrived(unit []parts.Listing) {
+	var bytes uint64
+	for _, l := range unit {
+		if !l.Index && int(l.Shard) <= h.parent.Raid.Data() {
 			bytes += l.Size
 		}
 	}
 	h.update(func(p *pinset.Handover) { p.Bytes, p.WaitsFor = p.Bytes+bytes, nil })
-	return nil
 }
 
 // awaitPart waits until a part has its minimum of copies. If maySkip is set, it returns false
@@ -160,8 +318,8 @@ func (h *handover) update(change func(*pinset.Handover)) {
 }
 
 // Complete ends a handover. write must store the finished pin (see Handed.Into), and return its
-// CID and owner. Complete then gives it the parts. If this is interrupted, any writer can do it
-// from the manifest.
+// CID and owner. If its options differ from those of the unfinished pin, Complete writes the parts
+// with these. If this is interrupted, any writer can do it from the manifest. A placeholder is removed.
 func (s *Splitter) Complete(ctx context.Context, unfinished pinset.Pin, handed Handed, write func() (pinset.Pin, error)) error {
 	parent, err := write()
 	if err == nil {
@@ -172,39 +330,33 @@ func (s *Splitter) Complete(ctx context.Context, unfinished pinset.Pin, handed H
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if parent.Manifest != handed.Listed[len(handed.Listed)-1].CID.String() {
-		return nil // another member has been faster; the parts of this handover are removed later
+	// If another member has been faster, the parts of this handover are removed later.
+	if parent.Manifest == handed.Listed[len(handed.Listed)-1].CID.String() {
+		err = s.writeParts(ctx, parent, handed.Listed, differs)
 	}
-	if err := s.writeParts(ctx, parent, handed.Listed); err != nil {
-		return err
+	if err == nil && unfinished.IsPlaceholder() {
+		_, err = s.cfg.State.Commit(ctx, pinset.Op{Key: unfinished.Key()})
 	}
-	left, err := s.cfg.Status.PartsOf(ctx, unfinished)
 	if err != nil {
 		return err
 	}
-	return s.removeParts(ctx, unfinished.OwnerOfParts(), left)
+	return s.removeReplaced(ctx, parent)
 }
 
-// writeParts writes the pins of parts, even if they have not changed.
-func (s *Splitter) writeParts(ctx context.Context, parent pinset.Pin, listed []parts.Listing) error {
+// writeParts writes the pins of parts that are missing, or for which isDue returns true.
+func (s *Splitter) writeParts(ctx context.Context, parent pinset.Pin, listed []parts.Listing, isDue func(current, want pinset.Pin) bool) error {
 	pins := make([]pinset.Pin, len(listed))
 	for i, l := range listed {
 		pins[i] = l.Pin(parent)
 	}
-	return s.cfg.Pins.ChangePins(ctx, pins, func(i int, _ pinset.Pin, _ bool) (pinset.Pin, bool) { return pins[i], true })
+	return s.cfg.Pins.ChangePins(ctx, pins, func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
+		return pins[i], !exists || isDue(current, pins[i])
+	})
 }
 
-const maxOps = 500 // maximum number of changes in one commit
+func always(_, _ pinset.Pin) bool { return true }
 
-func (s *Splitter) removeParts(ctx context.Context, owner string, cids []cid.Cid) error {
-	for group := range slices.Chunk(cids, maxOps) {
-		ops := make([]pinset.Op, len(group))
-		for i, k := range group {
-			ops[i].Key = pinset.Key(k, owner)
-		}
-		if _, err := s.cfg.State.Commit(ctx, ops...); err != nil {
-			return err
-		}
-	}
-	return nil
+// differs compares two pins of a part in what their owner does not decide.
+func differs(current, want pinset.Pin) bool {
+	return current.Name != want.Name || !maps.Equal(current.Metadata, want.Metadata)
 }

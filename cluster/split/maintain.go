@@ -11,27 +11,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pinfold/pinfold/cluster/ask"
-	"github.com/pinfold/pinfold/cluster/fetch"
-	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const (
-	// orphanTime is how long parts stay without their split pin, if all members are online and
-	// agree. Otherwise, they stay for the policy's absent: the other side of a network split may
-	// still want them.
-	orphanTime = 10 * time.Minute
-
-	// youngTime is how long the holders may take the removal of a part by its author for the end
-	// of a pin that needs no trash: a day from when they first saw it, which can be a day late.
-	youngTime = 49 * time.Hour
-
-	maxJobs = 2 // maximum number of pins that this peer splits at the same time
-)
+const maxJobs = 2 // maximum number of pins that this peer splits at the same time
 
 // IsPlaceholder reports whether a split pin stands for data that a user is still adding. Its CID
 // is not that of the data, so nobody else can continue.
@@ -66,11 +52,11 @@ func (s *Splitter) maintain(ctx context.Context, jobs *errgroup.Group) (waiting 
 	if s.members.CheckWriter() != nil {
 		return false, nil
 	}
-	parents, orphans, err := s.cfg.Status.Archives(ctx)
+	parents, err := s.cfg.Status.Archives(ctx)
 	if err != nil {
 		return false, err
 	}
-	s.forgetOthers(parents, orphans)
+	s.forgetOthers(parents)
 	for _, p := range parents {
 		if IsPlaceholder(p) || p.Expired(s.members.Now()) {
 			continue
@@ -83,68 +69,12 @@ func (s *Splitter) maintain(ctx context.Context, jobs *errgroup.Group) (waiting 
 			s.start(ctx, jobs, p, work)
 		}
 	}
-	var due []string
-	for owner, cids := range orphans {
-		if waiting = true; s.isDue(ctx, owner, cids[0]) {
-			due = append(due, owner)
-		}
-	}
-	return waiting, s.removeUnneeded(ctx, due)
+	hasOrphans, err := s.removeDue(ctx)
+	return waiting || hasOrphans, err
 }
 
-// removeUnneeded removes the parts of some owners without a split pin. Parts that another pin
-// still needs begin their wait again.
-func (s *Splitter) removeUnneeded(ctx context.Context, owners []string) error {
-	if len(owners) == 0 {
-		return nil
-	}
-	byPrefix, length := map[string][]string{}, len(pinset.PartOwnerPrefix(pinset.PlaceholderCID("")))
-	for _, owner := range owners {
-		prefix := owner[:min(len(owner), length)]
-		byPrefix[prefix] = append(byPrefix[prefix], owner)
-	}
-	for p, err := range s.cfg.State.SizedPins(ctx, "") {
-		if err != nil {
-			return err
-		}
-		if prefix := pinset.PartOwnerPrefix(p.CID); byPrefix[prefix] != nil && s.lacksCopies(ctx, p.CID) {
-			s.mu.Lock()
-			for _, owner := range byPrefix[prefix] {
-				s.orphaned[owner] = time.Now()
-			}
-			s.mu.Unlock()
-			delete(byPrefix, prefix)
-		}
-	}
-	for _, owner := range slices.Concat(slices.Collect(maps.Values(byPrefix))...) {
-		if err := s.removeOrphans(ctx, owner); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// lacksCopies reports whether a CID has a recursive pin without its minimum of copies. The parts of
-// an earlier pin may then be its only source: the pin can have another owner, or have won against
-// the split pin.
-func (s *Splitter) lacksCopies(ctx context.Context, k cid.Cid) bool {
-	pins, err := s.cfg.State.PinsOf(ctx, k)
-	if err == nil && !slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Mode == pinset.Recursive && !p.Expired(s.members.Now()) }) {
-		return false
-	}
-	status, err := s.cfg.Status.ReportedCopies(ctx, k)
-	return err != nil || !status.Stored()
-}
-
-// allAnswer reports whether all members answer a request now. After a network split, they still
-// count as online for a while.
-func (s *Splitter) allAnswer(ctx context.Context) bool {
-	a := s.members.Count()
-	return a.Online == a.Members && len(members.AskConnected(ctx, s.members, fetch.KeptRequest, ask.Items{})) >= a.Members-1
-}
-
-// forgetOthers stops the work on pins that were removed, and notes new orphans.
-func (s *Splitter) forgetOthers(parents []pinset.Pin, orphans map[string][]cid.Cid) {
+// forgetOthers stops the work on pins that were removed.
+func (s *Splitter) forgetOthers(parents []pinset.Pin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	keys := map[string]bool{}
@@ -157,12 +87,6 @@ func (s *Splitter) forgetOthers(parents []pinset.Pin, orphans map[string][]cid.C
 		}
 	}
 	maps.DeleteFunc(s.failures, func(key string, _ failure) bool { return !keys[key] })
-	maps.DeleteFunc(s.orphaned, func(owner string, _ time.Time) bool { return orphans[owner] == nil })
-	for owner := range orphans {
-		if s.orphaned[owner].IsZero() {
-			s.orphaned[owner] = time.Now()
-		}
-	}
 }
 
 // workFor returns what must be done for a split pin, or nil.
@@ -170,24 +94,29 @@ func (s *Splitter) workFor(ctx context.Context, p pinset.Pin) (func(context.Cont
 	if p.Manifest == "" {
 		return s.splitByCID, nil
 	}
-	found, err := s.partPins(ctx, p)
-	isStale := func(part pinset.Pin) bool {
-		want := parts.ListingOf(part).Pin(p)
-		include := slices.DeleteFunc(slices.Clone(want.Include), func(id peer.ID) bool { return !s.members.IsMember(id) || slices.Contains(part.Include, id) })
-		return want.Replication != part.Replication || !slices.Equal(want.Tags, part.Tags) || len(include) > 0 || len(part.Include) > len(want.Include)
-	}
+	hasAll, err := s.cfg.Status.HasAllParts(ctx, p)
 	switch {
 	case err != nil:
 		return nil, err
-	case len(found) < int(p.Parts):
+	case !hasAll:
 		return s.restoreParts, nil
-	case slices.ContainsFunc(found, isStale): // after a crash, or after changes on both sides of a network split
+	case p.PartSet == "" && s.hasStaleParts(ctx, p): // after a crash, or after changes on both sides of a network split
 		return s.Written, nil
 	case p.Metadata[pinset.ReplacedByMetadata] != "":
 		return s.removeIfReplaced, nil
 	}
 	s.noteResult(p, nil)
 	return nil, nil
+}
+
+// hasStaleParts reports whether a part lacks the options of a split pin without a PartSet.
+func (s *Splitter) hasStaleParts(ctx context.Context, p pinset.Pin) bool {
+	found, _ := s.partPins(ctx, p) // after an error, the next round looks again
+	return slices.ContainsFunc(found, func(part pinset.Pin) bool {
+		want := parts.ListingOf(part).Pin(p)
+		include := slices.DeleteFunc(slices.Clone(want.Include), func(id peer.ID) bool { return !s.members.IsMember(id) || slices.Contains(part.Include, id) })
+		return want.Replication != part.Replication || !slices.Equal(want.Tags, part.Tags) || len(include) > 0 || len(part.Include) > len(want.Include)
+	})
 }
 
 // start does some work for a split pin in the background, unless that is running or has just failed.
@@ -223,9 +152,9 @@ func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
 	if declared, _ := s.readRoot(ctx, p.CID); err == nil {
 		err = CheckRoom(view, p, cmp.Or(p.Size, size, declared))
 	}
-	if p.Scale == 0 && err == nil {
-		p.Scale = ScaleOf(view, p)
-		_, err = s.change(ctx, p, func(now pinset.Pin) pinset.Pin { now.Scale = p.Scale; return now })
+	if p.PartSet == "" && err == nil {
+		p.Scale, p.PartSet = ScaleOf(view, p), s.partSetOf(p)
+		_, err = s.change(ctx, p, func(now pinset.Pin) pinset.Pin { now.Scale, now.PartSet = p.Scale, p.PartSet; return now })
 	}
 	if err != nil {
 		return err
@@ -263,9 +192,42 @@ func (s *Splitter) partPins(ctx context.Context, parent pinset.Pin) (found []pin
 
 // Written implements cluster.Splitter.
 func (s *Splitter) Written(ctx context.Context, parent pinset.Pin) error {
+	parent, err := s.cfg.State.Pin(ctx, parent.CID, parent.Owner) // it may have changed again
+	switch {
+	case err != nil:
+		return err
+	case parent.PartSet == "":
+		return s.rewriteOwnParts(ctx, parent)
+	case parent.Manifest == "":
+		return s.moveNewParts(ctx, parent)
+	case s.isInStep(ctx, parent):
+		return nil
+	}
+	listed, err := s.listedSoon(ctx, parent)
+	if err != nil {
+		return nil // the change is stored, and maintain writes the parts when a member has the list
+	}
+	return s.writeListed(ctx, parent, listed)
+}
+
+// isInStep reports whether the parts of a finished pin have its options and its name. The pin of
+// the manifest stands for the names of all, because other versions do not share it.
+func (s *Splitter) isInStep(ctx context.Context, parent pinset.Pin) bool {
+	k, _ := cid.Decode(parent.Manifest) // Validate has checked it
+	manifest, err := s.cfg.State.Pin(ctx, k, parent.OwnerOfParts())
+	if err != nil || manifest.Name != parent.Name {
+		return false
+	}
+	hasAll, err := s.cfg.Status.HasAllParts(ctx, parent)
+	return hasAll && err == nil
+}
+
+// rewriteOwnParts writes all parts of a split pin without a PartSet again, so that they win together
+// with it against a concurrent removal.
+func (s *Splitter) rewriteOwnParts(ctx context.Context, parent pinset.Pin) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	parent, err := s.cfg.State.Pin(ctx, parent.CID, parent.Owner) // it may have changed again
+	parent, err := s.cfg.State.Pin(ctx, parent.CID, parent.Owner)
 	if err != nil {
 		return err
 	}
@@ -277,7 +239,48 @@ func (s *Splitter) Written(ctx context.Context, parent pinset.Pin) error {
 	for i, p := range found {
 		listed[i] = parts.ListingOf(p)
 	}
-	return s.writeParts(ctx, parent, listed)
+	return s.writeParts(ctx, parent, listed, always)
+}
+
+// moveNewParts gives the options of an unfinished pin to the parts that it has made so far. Its
+// handover may wait for copies that the earlier options cannot get.
+func (s *Splitter) moveNewParts(ctx context.Context, parent pinset.Pin) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	unneeded, err := s.unneededBeside(ctx, parent)
+	if err != nil {
+		return err
+	}
+	owner := parent.OwnerOfParts()
+	var listed []parts.Listing
+	var old []pinset.UnneededPart
+	for _, u := range unneeded {
+		p, err := s.cfg.State.Pin(ctx, u.CID, u.Owner)
+		if err != nil || !isMadeFor(p, parent) || u.Root != "" {
+			continue // Complete writes what is missing
+		}
+		listed = append(listed, parts.ListingOf(p))
+		if u.Owner != owner {
+			old = append(old, u)
+		}
+	}
+	otherOrigins := func(current, want pinset.Pin) bool { return !slices.Equal(current.Origins, want.Origins) }
+	if err := s.writeParts(ctx, withFinalName(parent), listed, otherOrigins); err != nil {
+		return err
+	}
+	return s.removeParts(ctx, old)
+}
+
+// isMadeFor reports whether the handover of an unfinished pin seems to have written a part.
+func isMadeFor(part, unfinished pinset.Pin) bool {
+	return part.Created.Equal(unfinished.Created) && (part.Shard == 0 || part.Raid == unfinished.Raid)
+}
+
+// listedSoon is like Listed for a caller that a user waits for.
+func (s *Splitter) listedSoon(ctx context.Context, parent pinset.Pin) ([]parts.Listing, error) {
+	ctx, cancel := context.WithTimeout(ctx, rootTimeout)
+	defer cancel()
+	return s.Listed(ctx, parent)
 }
 
 // Listed returns the parts of a finished split pin from its manifest, which a member must have.
@@ -292,19 +295,28 @@ func (s *Splitter) Listed(ctx context.Context, parent pinset.Pin) ([]parts.Listi
 	return listed, pinset.Wrap(pinset.KindOf(err), err, "read the list of its parts")
 }
 
-// restoreParts writes the parts of a pin that was restored, or whose author was interrupted.
+// restoreParts writes the parts of a pin that was restored, or whose author was interrupted. The
+// other side of a long network split can also have removed parts that a new version shares.
 func (s *Splitter) restoreParts(ctx context.Context, p pinset.Pin) error {
 	listed, err := s.Listed(ctx, p)
 	if err != nil {
 		return err
 	}
+	return s.writeListed(ctx, p, listed)
+}
+
+// writeListed brings the pins of the parts in a manifest in step with their split pin.
+func (s *Splitter) writeListed(ctx context.Context, p pinset.Pin, listed []parts.Listing) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	now, err := s.cfg.State.Pin(ctx, p.CID, p.Owner)
 	if err != nil || now.Manifest != p.Manifest {
 		return err
 	}
-	return s.writeParts(ctx, now, listed)
+	if err := s.writeParts(ctx, now, listed, differs); err != nil {
+		return err
+	}
+	return s.removeReplaced(ctx, now)
 }
 
 // removeIfReplaced ends `pin update` once the new pin has its copies.
@@ -321,61 +333,4 @@ func (s *Splitter) removeIfReplaced(ctx context.Context, p pinset.Pin) error {
 		_, _, err = s.cfg.Pins.Unpin(context.WithoutCancel(ctx), pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true})
 	}
 	return err
-}
-
-// Removed implements cluster.Splitter. If all members answer, nobody else can want the parts,
-// so they go at once.
-func (s *Splitter) Removed(ctx context.Context, parent pinset.Pin) {
-	if parent.Metadata[pinset.AdoptedMetadata] != "" {
-		return // its young parts would skip the trash if this peer removed them now
-	}
-	if !s.allAnswer(ctx) {
-		return
-	}
-	if err := s.RemoveParts(ctx, parent); err != nil {
-		s.members.Log().Warn("cannot remove the parts of a pin, will retry", "cid", parent.CID, "err", err)
-	}
-}
-
-// RemoveParts removes the parts of a removed split pin now, if they are still in the pinset.
-// They stay while another pin of the CID needs them.
-func (s *Splitter) RemoveParts(ctx context.Context, parent pinset.Pin) error {
-	if s.lacksCopies(ctx, parent.CID) {
-		return nil
-	}
-	return s.removeOrphans(ctx, parent.OwnerOfParts())
-}
-
-// isDue reports whether this peer should remove parts without a split pin. example is one of them.
-func (s *Splitter) isDue(ctx context.Context, owner string, example cid.Cid) bool {
-	s.mu.Lock()
-	orphaned := time.Since(s.orphaned[owner])
-	s.mu.Unlock()
-	a := s.members.Count()
-	if orphaned < orphanTime || a.Agree < a.Members && (orphaned < s.members.Authority().Policy().Absent || a.Online < 2) {
-		return false
-	}
-	p, err := s.cfg.State.Pin(ctx, example, owner)
-	if err != nil {
-		return false
-	}
-	// If their author removed young parts, they would skip the trash, although another member may
-	// have removed the split pin.
-	return s.members.Now().Sub(p.Created).Abs() > youngTime || !s.hasWritten(ctx, p)
-}
-
-func (s *Splitter) hasWritten(ctx context.Context, p pinset.Pin) bool {
-	author, _, err := s.cfg.State.Origin(ctx, p.Key())
-	return err != nil || author == s.members.ID()
-}
-
-// removeOrphans removes the parts of an owner, unless their split pin is back.
-func (s *Splitter) removeOrphans(ctx context.Context, owner string) error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	_, orphans, err := s.cfg.Status.Archives(ctx)
-	if err != nil {
-		return err
-	}
-	return s.removeParts(ctx, owner, orphans[owner])
 }

@@ -8,7 +8,8 @@
 //   - add.go: data that a user adds goes that way as it is read.
 //   - coverage.go: which files are in the parts that lack copies.
 //   - choose.go: which pins are split, and by whom.
-//   - maintain.go: the parts follow their split pin when it is changed, restored or removed.
+//   - maintain.go: the parts follow their split pin when it is changed or restored.
+//   - remove.go: the pin of a part goes when no version needs it.
 package split
 
 import (
@@ -37,6 +38,9 @@ type Config struct {
 	Pins    Pins
 	Status  Status
 	Fetcher *fetch.Fetcher
+
+	// NeedsTrash is History.NeedsTrash of package history.
+	NeedsTrash func(ctx context.Context, partSet string, within time.Duration) bool
 
 	SpoolDir string // folder for parts that wait for their holders; New empties it
 	Reserve  uint64 // bytes that must stay free on the disk of SpoolDir
@@ -72,7 +76,9 @@ type Status interface {
 	Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error]
 	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
-	Archives(ctx context.Context) (parents []pinset.Pin, orphans map[string][]cid.Cid, err error)
+	HasAllParts(ctx context.Context, parent pinset.Pin) (bool, error)
+	Archives(ctx context.Context) ([]pinset.Pin, error)
+	UnneededParts(ctx context.Context) (map[string][]pinset.UnneededPart, error)
 	ConfirmArchive(ctx context.Context, parent pinset.Pin) bool
 }
 
@@ -86,7 +92,7 @@ type Splitter struct {
 	writing sync.Mutex // held while the parts of a finished pin are written or removed
 
 	mu       sync.Mutex
-	orphaned map[string]time.Time   // when this peer first saw each owner of parts without its split pin
+	orphaned map[string]time.Time   // when this peer first saw that a part is not needed, by the key of its pin
 	failures map[string]failure     // by the key of the split pin
 	adds     map[string]*runningAdd // by the key of the placeholder
 	jobs     map[string]func()      // cancels the running split of each pin, by its key

@@ -32,10 +32,20 @@ type spool struct {
 	blocks map[string][]extent // by multihash
 }
 
-// extent is the position of a block in a file.
+// extent is the position of a block in a file, or the function that reads it from elsewhere.
 type extent struct {
 	file         *os.File
 	offset, size int64
+	load         func() ([]byte, error)
+}
+
+func (e extent) read() ([]byte, error) {
+	if e.load != nil {
+		return e.load()
+	}
+	data := make([]byte, e.size)
+	_, err := e.file.ReadAt(data, e.offset) // fails if the file was removed meanwhile
+	return data, err
 }
 
 func openSpool(dir string, reserve uint64) (*spool, error) {
@@ -51,8 +61,7 @@ func (s *spool) get(k cid.Cid) ([]byte, bool) {
 	found := slices.Clone(s.blocks[string(k.Hash())])
 	s.mu.Unlock()
 	for _, e := range found {
-		data := make([]byte, e.size)
-		if _, err := e.file.ReadAt(data, e.offset); err == nil { // fails if the file was removed meanwhile
+		if data, err := e.read(); err == nil {
 			return data, true
 		}
 	}
@@ -61,13 +70,14 @@ func (s *spool) get(k cid.Cid) ([]byte, bool) {
 
 // put stores the blocks of parts in one file. It waits while the spool is full. The caller must
 // call remove. The error is KindRefused if the disk has no space even for this file alone.
+// An entry with a function Load takes no space, and is read whenever somebody asks for it.
 func (s *spool) put(ctx context.Context, unit []parts.Part) (remove func(), err error) {
 	var entries []parts.Entry
 	var size uint64
 	for _, p := range unit {
 		entries = append(append(entries, parts.Entry{CID: p.CID, Data: p.Block}), p.Entries...)
 	}
-	entries = slices.DeleteFunc(entries, func(e parts.Entry) bool { return e.Data == nil })
+	entries = slices.DeleteFunc(entries, func(e parts.Entry) bool { return e.Data == nil && e.Load == nil })
 	for _, e := range entries {
 		size += uint64(len(e.Data))
 	}
@@ -130,7 +140,7 @@ func (s *spool) write(f *os.File, entries []parts.Entry) (hashes []string, err e
 	offset := int64(0)
 	for _, e := range entries {
 		hash, size := string(e.CID.Hash()), int64(len(e.Data))
-		s.blocks[hash] = append(s.blocks[hash], extent{f, offset, size})
+		s.blocks[hash] = append(s.blocks[hash], extent{f, offset, size, e.Load})
 		hashes, offset = append(hashes, hash), offset+size
 	}
 	return hashes, nil

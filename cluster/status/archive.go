@@ -96,9 +96,12 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset
 
 // ArchiveOf counts the copies of a split pin's parts, according to the latest status reports.
 func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.Archive, error) {
-	cids, err := rp.PartsOf(ctx, parent)
+	cids, exact, err := rp.partsOf(ctx, parent)
 	if err != nil {
 		return nil, err
+	}
+	if !isComplete(parent, cids, exact) {
+		parent.Parts = 0 // parts of other versions must not make it seem complete
 	}
 	offline, isolated := rp.members.OfflineSince()
 	view, owner, shares := rp.reports.View(), parent.OwnerOfParts(), map[peer.ID]pinset.ArchiveShare{}
@@ -156,8 +159,8 @@ func (rp *Reporter) ConfirmArchive(ctx context.Context, parent pinset.Pin) bool 
 	if a, err := rp.ArchiveOf(ctx, parent); err != nil || a.Short > 0 {
 		return false
 	}
-	cids, err := rp.PartsOf(ctx, parent)
-	confirmed := err == nil && len(cids) >= int(parent.Parts)
+	cids, exact, err := rp.partsOf(ctx, parent)
+	confirmed := err == nil && exact && len(cids) >= int(parent.Parts)
 	for group := range slices.Chunk(cids, ask.BatchStatuses) {
 		kept := rp.askKept(ctx, group)
 		for _, k := range group {

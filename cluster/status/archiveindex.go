@@ -16,41 +16,60 @@ type Feed interface {
 	Next(ctx context.Context) (pinset.Changes, error)
 }
 
-// archiveIndex finds the parts of a split pin, and the split pin of a part. It is built and
-// updated when somebody asks, so it costs nothing in a cluster without split pins.
+// archiveIndex finds the parts of split pins. It is built and updated when somebody asks, so it
+// costs nothing in a cluster without split pins.
 type archiveIndex struct {
 	mu      sync.Mutex
-	parents map[string]pinset.Pin       // split pins by the owner of their parts; nil until the pinset was read
-	parts   map[string]map[cid.Cid]bool // by their owner
-	owners  map[cid.Cid][]string        // for each CID, its keys in the two maps above
+	parents map[cid.Cid][]pinset.Pin      // split pins by their CIDs; nil until the pinset was read
+	parts   map[string]map[cid.Cid]string // for each owner, its parts with their pinset.RootMetadata
+	owners  map[cid.Cid][]string          // for each part, its owners
+
+	changes  uint64 // counts the changes after which a split pin can lack parts
+	complete uint64 // value of changes at which no split pin lacked parts; 0 for never
 }
 
 func (x *archiveIndex) add(p pinset.Pin) {
-	k, owner := pinset.V1(p.CID), p.Owner
+	k := pinset.V1(p.CID)
 	switch {
 	case p.Split:
-		owner = p.OwnerOfParts()
-		x.parents[owner] = p
-	case !p.IsPart():
-		return
-	case x.parts[owner] == nil:
-		x.parts[owner] = map[cid.Cid]bool{k: true}
-	default:
-		x.parts[owner][k] = true
+		x.changes++
+		x.parents[k] = append(x.parents[k], p)
+	case p.IsPart():
+		if x.parts[p.Owner] == nil {
+			x.parts[p.Owner] = map[cid.Cid]string{}
+		}
+		x.parts[p.Owner][k] = p.Metadata[pinset.RootMetadata]
+		x.owners[k] = append(x.owners[k], p.Owner)
 	}
-	x.owners[k] = append(x.owners[k], owner)
 }
 
 func (x *archiveIndex) remove(k cid.Cid) {
 	for _, owner := range x.owners[k] {
-		if p, ok := x.parents[owner]; ok && pinset.V1(p.CID) == k {
-			delete(x.parents, owner)
-		}
+		x.changes++
 		if delete(x.parts[owner], k); len(x.parts[owner]) == 0 {
 			delete(x.parts, owner)
 		}
 	}
 	delete(x.owners, k)
+	delete(x.parents, k)
+}
+
+func (x *archiveIndex) allParents() []pinset.Pin {
+	return slices.Concat(slices.Collect(maps.Values(x.parents))...)
+}
+
+// partsOf is like Reporter.PartsOf. listed is the content of the manifest, or nil.
+func (x *archiveIndex) partsOf(parent pinset.Pin, listed partList) (cids []cid.Cid) {
+	pinned := x.parts[parent.OwnerOfParts()]
+	if listed == nil {
+		return slices.Collect(maps.Keys(pinned))
+	}
+	for _, k := range listed {
+		if _, found := pinned[k.Value()]; found {
+			cids = append(cids, k.Value())
+		}
+	}
+	return cids
 }
 
 // withIndex brings the index up to date, and calls read with it.
@@ -74,7 +93,8 @@ func (rp *Reporter) updateIndex(ctx context.Context, x *archiveIndex) error {
 		changes, _ = rp.feed.Next(ended) // an error means that nothing has changed
 	}
 	if x.parents == nil || changes.Rescan {
-		x.parents, x.parts, x.owners = map[string]pinset.Pin{}, map[string]map[cid.Cid]bool{}, map[cid.Cid][]string{}
+		x.changes++
+		x.parents, x.parts, x.owners = map[cid.Cid][]pinset.Pin{}, map[string]map[cid.Cid]string{}, map[cid.Cid][]string{}
 		for p, err := range rp.state.SizedPins(ctx, "") {
 			if err != nil {
 				return err
@@ -97,38 +117,126 @@ func (rp *Reporter) updateIndex(ctx context.Context, x *archiveIndex) error {
 }
 
 // PartsOf returns the CIDs of a split pin's parts that are in the pinset, in no particular order.
-// It also works for a pin that was removed.
-func (rp *Reporter) PartsOf(ctx context.Context, parent pinset.Pin) (cids []cid.Cid, err error) {
-	err = rp.withIndex(ctx, func(x *archiveIndex) { cids = slices.Collect(maps.Keys(x.parts[parent.OwnerOfParts()])) })
+// While its manifest is not known, the result can also contain parts of other versions.
+func (rp *Reporter) PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error) {
+	cids, _, err := rp.partsOf(ctx, parent)
 	return cids, err
 }
 
-// ParentOf returns the split pin to which a part belongs. found is false if it was removed.
-func (rp *Reporter) ParentOf(ctx context.Context, part pinset.Pin) (parent pinset.Pin, found bool, err error) {
-	err = rp.withIndex(ctx, func(x *archiveIndex) { parent, found = x.parents[part.Owner] })
-	return parent, found, err
+// partsOf also reports whether the result is known to contain only parts of this pin.
+func (rp *Reporter) partsOf(ctx context.Context, parent pinset.Pin) (cids []cid.Cid, exact bool, err error) {
+	listed := rp.manifests.get(ctx, parent)
+	err = rp.withIndex(ctx, func(x *archiveIndex) { cids = x.partsOf(parent, listed) })
+	return cids, listed != nil || parent.PartSet == "", err
 }
 
-// Archives returns all split pins, and the parts that belong to none of them, by their owners.
-func (rp *Reporter) Archives(ctx context.Context) (parents []pinset.Pin, orphans map[string][]cid.Cid, err error) {
-	err = rp.withIndex(ctx, func(x *archiveIndex) {
-		parents, orphans = slices.Collect(maps.Values(x.parents)), map[string][]cid.Cid{}
-		for owner, cids := range x.parts {
-			if _, found := x.parents[owner]; !found {
-				orphans[owner] = slices.Collect(maps.Keys(cids))
-			}
-		}
-	})
-	return parents, orphans, err
+// HasAllParts reports whether a split pin is finished, and all its parts are known to be in the pinset.
+func (rp *Reporter) HasAllParts(ctx context.Context, parent pinset.Pin) (bool, error) {
+	cids, exact, err := rp.partsOf(ctx, parent)
+	return exact && parent.Manifest != "" && len(cids) >= int(parent.Parts), err
+}
+
+// Archives returns all split pins.
+func (rp *Reporter) Archives(ctx context.Context) (parents []pinset.Pin, err error) {
+	if err = rp.withIndex(ctx, func(x *archiveIndex) { parents = x.allParents() }); err == nil {
+		rp.manifests.keepOnly(parents)
+	}
+	return parents, err
 }
 
 // AwaitsParts reports whether a finished split pin lacks pins of its parts, for example because it
 // was just restored. If the pinset cannot be read, it returns true.
-func (rp *Reporter) AwaitsParts(ctx context.Context) (awaits bool) {
+func (rp *Reporter) AwaitsParts(ctx context.Context) bool {
+	var parents []pinset.Pin
+	var changes uint64
 	err := rp.withIndex(ctx, func(x *archiveIndex) {
-		for owner, p := range x.parents {
-			awaits = awaits || p.Manifest != "" && len(x.parts[owner]) < int(p.Parts)
+		if changes = x.changes; changes != x.complete {
+			parents = x.allParents()
 		}
 	})
-	return awaits || err != nil
+	if err != nil || slices.ContainsFunc(parents, func(p pinset.Pin) bool { return rp.lacksParts(ctx, p) }) {
+		return true
+	}
+	return rp.withIndex(ctx, func(x *archiveIndex) { x.complete = changes }) != nil
+}
+
+func (rp *Reporter) lacksParts(ctx context.Context, parent pinset.Pin) bool {
+	if parent.Manifest == "" {
+		return false
+	}
+	cids, exact, err := rp.partsOf(ctx, parent)
+	return err != nil || !isComplete(parent, cids, exact)
+}
+
+// isComplete judges the result of partsOf. If nobody can send the manifest, it trusts the number
+// of parts only if there are no others that could stand in for a missing one.
+func isComplete(parent pinset.Pin, cids []cid.Cid, exact bool) bool {
+	return len(cids) == int(parent.Parts) || exact && len(cids) > int(parent.Parts)
+}
+
+// UnneededParts returns the pins of parts that no finished split pin is known to need, by the set
+// of their owners; see pinset.SetOfOwner.
+func (rp *Reporter) UnneededParts(ctx context.Context) (map[string][]pinset.UnneededPart, error) {
+	parents, err := rp.Archives(ctx)
+	if err != nil {
+		return nil, err
+	}
+	listed := map[string]partList{} // a pin that arrives meanwhile has none, so it holds its set
+	for _, p := range parents {
+		listed[p.Manifest] = rp.manifests.get(ctx, p)
+	}
+	out := map[string][]pinset.UnneededPart{}
+	err = rp.withIndex(ctx, func(x *archiveIndex) {
+		n := needs{pins: map[partPin]bool{}, elsewhere: map[partPin]bool{}, open: map[string]bool{}, openSets: map[string]bool{}}
+		for _, p := range x.allParents() {
+			n.add(x, p, listed[p.Manifest])
+		}
+		for owner, pinned := range x.parts {
+			set, _ := pinset.SetOfOwner(owner)
+			for k, root := range pinned {
+				if !n.pins[partPin{owner, k}] {
+					replaced := n.elsewhere[partPin{set, k}] && !n.open[owner]
+					out[set] = append(out[set], pinset.UnneededPart{CID: k, Owner: owner, Root: root, Held: n.openSets[set], Replaced: replaced})
+				}
+			}
+		}
+	})
+	return out, err
+}
+
+// partPin is a part together with its owner, or with the set of that owner.
+type partPin struct {
+	of  string
+	cid cid.Cid
+}
+
+// needs says which pins of parts the split pins need.
+type needs struct {
+	pins           map[partPin]bool // by owner
+	elsewhere      map[partPin]bool // by set: the parts that have a needed pin
+	open, openSets map[string]bool  // owners and sets with a split pin whose parts are not known
+}
+
+func (n needs) add(x *archiveIndex, parent pinset.Pin, listed partList) {
+	owner := parent.OwnerOfParts()
+	set, isShared := pinset.SetOfOwner(owner)
+	switch {
+	case !isShared:
+		for k := range x.parts[owner] {
+			n.pins[partPin{owner, k}] = true
+		}
+		return
+	case listed == nil:
+		n.open[owner], n.openSets[set] = true, true
+	}
+	for _, handle := range listed {
+		k := handle.Value()
+		if _, isPinned := x.parts[owner][k]; isPinned {
+			n.pins[partPin{owner, k}], n.elsewhere[partPin{set, k}] = true, true
+			continue
+		}
+		for _, other := range x.owners[k] { // the options have changed, and the new pin is not written yet
+			n.pins[partPin{other, k}] = true
+		}
+	}
 }

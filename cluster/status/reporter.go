@@ -42,23 +42,27 @@ type Config struct {
 	Network Network
 	Nodes   Nodes
 	Feed    Feed // if it is nil, each question about a split pin reads the whole pinset
+
+	// Block reads a block from this peer or another member; see fetch.Blocks.Get.
+	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
 }
 
 // Reporter reports the status of CIDs. It is safe for concurrent use.
 type Reporter struct {
-	members  *members.Members
-	reports  *members.Reports
-	self     peer.ID
-	log      *slog.Logger
-	state    State
-	tracker  Tracker
-	network  Network
-	nodes    Nodes
-	tasks    *wait.Tasks
-	watches  watches
-	feed     Feed
-	archives archiveIndex
-	fresh    freshReports
+	members   *members.Members
+	reports   *members.Reports
+	self      peer.ID
+	log       *slog.Logger
+	state     State
+	tracker   Tracker
+	network   Network
+	nodes     Nodes
+	tasks     *wait.Tasks
+	watches   watches
+	feed      Feed
+	archives  archiveIndex
+	manifests manifests
+	fresh     freshReports
 
 	publishing sync.Mutex // held by Publish, so that an older state never gets a higher sequence number
 	onRequest  sync.Mutex // held while publishOnRequest publishes
@@ -72,7 +76,8 @@ type Reporter struct {
 func New(ms *members.Members, cfg Config) *Reporter {
 	rp := &Reporter{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, feed: cfg.Feed, tasks: wait.NewTasks(),
-		watches: watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
+		manifests: manifests{block: cfg.Block, known: map[string]manifest{}},
+		watches:   watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
 	}
 	cfg.Tracker.Subscribe(rp.statusChanged)
 	ask.Handle(ms.Mux(), itemRequest, rp.answerItem)

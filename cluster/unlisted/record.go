@@ -101,7 +101,7 @@ func (k *Keeper) yieldPinsOf(ctx context.Context, cids []cid.Cid, yield func(pin
 // recordArchives writes the finished split pins to the disk, unless they are the same as in
 // recorded. A pin that is missing from the pinset stays there while the node has its manifest.
 func (k *Keeper) recordArchives(ctx context.Context, recorded *[]pinset.Pin) error {
-	current, _, err := k.cfg.Archives(ctx)
+	current, err := k.cfg.Archives(ctx)
 	current = slices.DeleteFunc(current, func(p pinset.Pin) bool { return p.Manifest == "" })
 	slices.SortFunc(current, func(a, b pinset.Pin) int { return strings.Compare(a.Key(), b.Key()) })
 	if err != nil || slices.EqualFunc(current, *recorded, func(a, b pinset.Pin) bool { return reflect.DeepEqual(a, b) }) {

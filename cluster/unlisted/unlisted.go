@@ -47,7 +47,7 @@ type Config struct {
 	Log     *slog.Logger
 
 	// Archives returns the split pins.
-	Archives func(context.Context) ([]pinset.Pin, map[string][]cid.Cid, error)
+	Archives func(context.Context) ([]pinset.Pin, error)
 	// ChangePins is Cluster.ChangePins.
 	ChangePins func(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 	// GC collects garbage on the IPFS node.

@@ -8,6 +8,8 @@ import (
 	"iter"
 	"os"
 	"path"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -22,6 +24,8 @@ type Import struct {
 	Known func(path string, s Stamp) files.Node
 	// Read is called at the end of a file, if its content stays the same as long as the stamp does.
 	Read func(path string, s Stamp)
+	// Wrap returns what the importer gets in place of a file that is read.
+	Wrap func(path string, f files.File) files.Node
 }
 
 // Open returns the root for an importer. The entries of folders are opened one at a time. The result
@@ -81,6 +85,32 @@ func (t *Tree) Files(ctx context.Context, paths map[string]bool) iter.Seq2[strin
 	}
 }
 
+// OpenFile opens the file at a path. Errors of reading it do not change the tree.
+func (t *Tree) OpenFile(ctx context.Context, at string) (diskFile, error) {
+	e := t.root
+	for e.path != at {
+		i := slices.IndexFunc(e.entries, func(child *entry) bool { return child.contains(at) })
+		if i < 0 {
+			return nil, fs.ErrNotExist
+		}
+		e = e.entries[i]
+	}
+	if !e.isFile() {
+		return nil, fs.ErrNotExist
+	}
+	r, err := t.openReader(ctx, e, false)
+	if err != nil {
+		return nil, err
+	}
+	return r.diskFile, nil
+}
+
+// contains reports whether a path is that of the entry, or below it.
+func (e *entry) contains(at string) bool {
+	rest, found := strings.CutPrefix(at, e.path)
+	return found && (rest == "" || rest[0] == '/')
+}
+
 func (t *Tree) filesAt(paths map[string]bool) (found []*entry) {
 	for e := range t.all() {
 		if e.isFile() && paths[e.path] {
@@ -121,7 +151,11 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 	r, err := t.openReader(ctx, e, careful)
 	if err == nil {
 		r.done = im.Read
-		return files.NewReaderStatFile(r, r.info), nil
+		file := files.NewReaderStatFile(r, r.info)
+		if im.Wrap != nil {
+			return im.Wrap(e.path, file), nil
+		}
+		return file, nil
 	}
 	if ctx.Err() != nil {
 		return nil, ctx.Err()

@@ -43,12 +43,14 @@ type Cutter struct {
 	shift uint8
 	raid  pinset.Raid
 	emit  func([]Part) error
+	prior *Prior // can be nil
 
 	seen        map[cid.Cid]bool
 	data, index run
 	listed      []Listing
 	emitted     map[cid.Cid]bool
 	bytes       uint64
+	root        cid.Cid
 }
 
 // run contains the entries of the next part.
@@ -66,10 +68,20 @@ func NewCutter(parent pinset.Pin, emit func([]Part) error) *Cutter {
 // Bytes returns the size of the DAG so far, with repeated blocks counted once.
 func (c *Cutter) Bytes() uint64 { return c.bytes }
 
+// Root returns the CID of the block that was added last.
+func (c *Cutter) Root() cid.Cid { return c.root }
+
 // Add adds a block whose children were added before. The Cutter keeps the block's data.
 func (c *Cutter) Add(nd ipld.Node) error {
-	e := Entry{nd.Cid(), uint64(len(nd.RawData())), append([]byte{}, nd.RawData()...)}
+	c.root = nd.Cid()
+	e := Entry{CID: nd.Cid(), Size: uint64(len(nd.RawData())), Data: append([]byte{}, nd.RawData()...)}
 	return c.add(e, len(nd.Links()) > 0)
+}
+
+// AddLeaf is like Add for a block without links, of which e.Load reads the data if it is needed.
+func (c *Cutter) AddLeaf(e Entry) error {
+	c.root = e.CID
+	return c.add(e, false)
 }
 
 func (c *Cutter) add(e Entry, isInner bool) error {
@@ -107,25 +119,39 @@ func (c *Cutter) cut(r *run) error {
 		return nil
 	}
 	p, err := newPart(entries, "")
-	made := []Part{p}
-	if made[0].Index = r == &c.index; err == nil && c.raid != 0 && r == &c.data {
-		made, err = encodeStripe(p, c.raid)
-	}
-	if err != nil || c.emitted[made[0].CID] {
+	if err != nil {
 		return err
+	}
+	if r == &c.data && c.raid != 0 {
+		return c.cutStripe(p)
+	}
+	p.Index = r == &c.index
+	return c.pass([]Part{p})
+}
+
+// pass emits a part or the shards of a stripe, unless that was done before.
+func (c *Cutter) pass(made []Part) error {
+	if c.emitted[made[0].CID] {
+		return nil
 	}
 	if err := c.emit(made); err != nil {
 		return err
 	}
 	for _, p := range made {
-		c.listed, c.emitted[p.CID] = append(c.listed, p.Listing), true
-		if !p.Index {
-			if err := c.extend(&c.index, Entry{Raw(p.CID), uint64(len(p.Block)), p.Block}); err != nil {
-				return err
-			}
+		if err := c.list(p.Listing, Entry{CID: Raw(p.CID), Size: uint64(len(p.Block)), Data: p.Block}); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// list adds a part to the manifest, and its own block to the index.
+func (c *Cutter) list(l Listing, block Entry) error {
+	c.listed, c.emitted[l.CID] = append(c.listed, l), true
+	if l.Index {
+		return nil
+	}
+	return c.extend(&c.index, block)
 }
 
 // Finish cuts the last parts, and the manifest. It returns all parts, the manifest last.
@@ -144,11 +170,14 @@ func (c *Cutter) Finish() ([]Listing, error) {
 }
 
 // Walk adds a whole DAG. Without a code, it reads only the blocks above the small subtrees, and
-// believes the sizes that their links declare.
+// believes the sizes that their links declare. With a code, it reads all but the leaves of a Prior.
 func (c *Cutter) Walk(ctx context.Context, dag ipld.NodeGetter, root cid.Cid) error {
 	nd, err := dag.Get(ctx, root)
 	if err != nil {
 		return err
+	}
+	if c.prior != nil {
+		c.prior.readLeaves(ctx)
 	}
 	return c.walk(ctx, dag, nd, 0)
 }
@@ -165,6 +194,8 @@ func (c *Cutter) walk(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, de
 			case err != nil:
 				return err
 			case c.seen[l.Cid]:
+			case c.prior.hasLeaf(l):
+				err = c.add(lazyLeaf(ctx, dag, l), false)
 			case children[i] == nil && !c.isEntry(l): // the block was seen before, but the list has just been cleared
 			case children[i] == nil:
 				err = c.add(Entry{CID: l.Cid, Size: l.Size}, false)
@@ -184,7 +215,7 @@ func (c *Cutter) read(ctx context.Context, dag ipld.NodeGetter, links []*ipld.Li
 	out := make([]ipld.Node, len(links))
 	g, ctx := errgroup.WithContext(ctx)
 	for i, l := range links {
-		if !c.isEntry(l) && !c.seen[l.Cid] {
+		if !c.isEntry(l) && !c.seen[l.Cid] && !c.prior.hasLeaf(l) {
 			g.Go(func() (err error) { out[i], err = dag.Get(ctx, l.Cid); return err })
 		}
 	}

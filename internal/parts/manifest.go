@@ -27,7 +27,7 @@ func newManifest(listed []Listing) (Part, error) {
 		if err != nil {
 			return Part{}, err
 		}
-		pages = append(pages, Entry{merkledag.NewRawNode(data).Cid(), uint64(len(data)), data})
+		pages = append(pages, rawEntry(data))
 	}
 	p, err := newPart(pages, manifestLabel)
 	p.Index = true

@@ -9,14 +9,17 @@ package parts
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -29,6 +32,30 @@ type Entry struct {
 	CID  cid.Cid
 	Size uint64 // size of the block in bytes, or what its parent declares for the subtree
 	Data []byte // the block, or nil if it was not read
+
+	// Load reads the block. It is nil if Data is set, and for a subtree.
+	Load func() ([]byte, error)
+}
+
+// parallelLoads is the number of blocks that Loaded reads at the same time.
+const parallelLoads = 8
+
+// Loaded returns the entries with the Data of those that have a function Load.
+func Loaded(entries []Entry) ([]Entry, error) {
+	entries = slices.Clone(entries)
+	g, ctx := errgroup.WithContext(context.Background())
+	g.SetLimit(parallelLoads)
+	for i, e := range entries {
+		if e.Load == nil || ctx.Err() != nil {
+			continue
+		}
+		g.Go(func() error {
+			data, err := e.Load()
+			entries[i] = Entry{CID: e.CID, Size: e.Size, Data: data}
+			return err
+		})
+	}
+	return entries, g.Wait()
 }
 
 // Listing is what the manifest says about a part.
@@ -67,6 +94,10 @@ func newPart(entries []Entry, label string) (Part, error) {
 	return p, err
 }
 
+func rawEntry(data []byte) Entry {
+	return Entry{CID: merkledag.NewRawNode(data).Cid(), Size: uint64(len(data)), Data: data}
+}
+
 // hashOf returns one of four independent hashes of a CID.
 func hashOf(k cid.Cid, n int) uint64 {
 	sum := sha256.Sum256(k.Hash())
@@ -95,6 +126,9 @@ func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 	}
 	if l.Index {
 		p.Metadata = map[string]string{pinset.IndexMetadata: "true"}
+	}
+	if l.Index && parent.PartSet != "" && l.CID.String() == parent.Manifest {
+		p.Metadata[pinset.RootMetadata] = pinset.V1(parent.CID).String()
 	}
 	switch copies := parent.Raid.Parity() + 1; {
 	case l.Shard > 0:

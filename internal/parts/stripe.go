@@ -31,11 +31,12 @@ type Shard struct {
 
 // encodeStripe divides a data part into the shards of a stripe.
 func encodeStripe(p Part, raid pinset.Raid) ([]Part, error) {
-	runs := divide(p.Entries, raid)
-	length := uint64(1)
-	for _, run := range runs {
-		length = max(length, sizeOf(run))
+	entries, err := Loaded(p.Entries)
+	if err != nil {
+		return nil, err
 	}
+	runs := divide(entries, raid)
+	length := shardLength(runs)
 	bytes := make([][]byte, raid.Shards())
 	for i, run := range runs {
 		bytes[i] = join(run, length)
@@ -44,12 +45,40 @@ func encodeStripe(p Part, raid pinset.Raid) ([]Part, error) {
 	if err == nil {
 		err = code.Encode(bytes)
 	}
+	if err != nil {
+		return nil, err
+	}
 	for i := raid.Data(); i < raid.Shards(); i++ {
 		for data := range slices.Chunk(bytes[i], parityBlock) {
-			runs[i] = append(runs[i], Entry{merkledag.NewRawNode(data).Cid(), uint64(len(data)), data})
+			runs[i] = append(runs[i], rawEntry(data))
 		}
 	}
-	shards := make([]Part, len(runs))
+	return newShards(p, raid, runs)
+}
+
+// outlineStripe is like encodeStripe, but needs no data. The data shards are the same. The parity
+// shards link to wrong CIDs, so only their sizes are right.
+func outlineStripe(p Part, raid pinset.Raid) ([]Part, error) {
+	runs, standIn := divide(p.Entries, raid), rawEntry(nil).CID
+	length := shardLength(runs)
+	for i := raid.Data(); i < raid.Shards(); i++ {
+		for offset := uint64(0); offset < length; offset += parityBlock {
+			runs[i] = append(runs[i], Entry{CID: standIn, Size: min(parityBlock, length-offset)})
+		}
+	}
+	return newShards(p, raid, runs)
+}
+
+func shardLength(runs [][]Entry) uint64 {
+	length := uint64(1)
+	for _, run := range runs {
+		length = max(length, sizeOf(run))
+	}
+	return length
+}
+
+func newShards(p Part, raid pinset.Raid, runs [][]Entry) (shards []Part, err error) {
+	shards = make([]Part, len(runs))
 	for i := 0; i < len(runs) && err == nil; i++ {
 		shards[i], err = newPart(runs[i], fmt.Sprintf(shardLabel, i+1, raid, p.CID))
 		shards[i].Place, shards[i].Shard = p.Place, uint8(i+1)

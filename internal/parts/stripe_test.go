@@ -5,8 +5,6 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
-
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -18,7 +16,7 @@ func stripeOf(t *testing.T, sizes ...int) []Part {
 	for _, size := range sizes {
 		data := make([]byte, size)
 		_, _ = random.Read(data) // never fails
-		entries = append(entries, Entry{merkledag.NewRawNode(data).Cid(), uint64(size), data})
+		entries = append(entries, rawEntry(data))
 	}
 	p, err := newPart(entries, "")
 	if err != nil {

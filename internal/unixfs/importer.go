@@ -111,12 +111,16 @@ func (im *Importer) addNode(ctx context.Context, path string, f files.Node) (ipl
 	switch f := f.(type) {
 	case importedFile:
 		return f.node, nil
+	case recordedFile:
+		return im.record(path, f)
+	case replayedFile:
+		return im.replay(ctx, f)
 	case files.Directory:
 		return im.addDir(ctx, path, f)
 	case *files.Symlink:
 		return im.addSymlink(ctx, f)
 	case files.File:
-		return im.addFile(path, f)
+		return im.addFile(im.dag, path, f)
 	}
 	return nil, pinset.Invalid("%q is not a file, directory or symlink", path)
 }
@@ -223,7 +227,7 @@ func (im *Importer) addSymlink(ctx context.Context, f *files.Symlink) (ipld.Node
 	return nd, im.dag.Add(ctx, nd)
 }
 
-func (im *Importer) addFile(path string, f files.File) (ipld.Node, error) {
+func (im *Importer) addFile(dag ipld.DAGService, path string, f files.File) (ipld.Node, error) {
 	var r io.Reader = f
 	if im.opts.Progress {
 		r = &progressReader{r: f, report: func(n uint64) error { return im.report(pinset.Added{Path: path, Bytes: n}) }}
@@ -233,7 +237,7 @@ func (im *Importer) addFile(path string, f files.File) (ipld.Node, error) {
 		return nil, pinset.Invalid("chunker %q: %w", im.opts.Chunker, err)
 	}
 	params := helpers.DagBuilderParams{
-		Dagserv: im.dag, Maxlinks: cmp.Or(im.opts.Layout.FileLinks, helpers.DefaultLinksPerBlock), RawLeaves: im.rawLeaves, CidBuilder: im.builder,
+		Dagserv: dag, Maxlinks: cmp.Or(im.opts.Layout.FileLinks, helpers.DefaultLinksPerBlock), RawLeaves: im.rawLeaves, CidBuilder: im.builder,
 	}
 	params.FileMode, params.FileModTime = im.stat(f)
 	builder, err := params.New(chunks)

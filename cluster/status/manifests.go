@@ -1,0 +1,83 @@
+package status
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+	"unique"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	manifestTimeout = 20 * time.Second
+	manifestRetry   = 3 * time.Second // minimum time before a manifest that could not be read is tried again
+)
+
+// partList is the content of a manifest. Versions have most parts in common, so they share the CIDs.
+type partList []unique.Handle[cid.Cid]
+
+// manifests remembers which parts belong to the split pins that share an owner of parts.
+type manifests struct {
+	block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
+
+	mu    sync.Mutex
+	known map[string]manifest // by pinset.Pin.Manifest
+}
+
+type manifest struct {
+	listed partList
+	retry  time.Time // if listed is nil
+}
+
+// get returns the parts of a split pin. The result is nil if the pin is unfinished or has no
+// PartSet, or if no member sends its manifest.
+func (m *manifests) get(ctx context.Context, parent pinset.Pin) partList {
+	if parent.Manifest == "" || parent.PartSet == "" {
+		return nil
+	}
+	m.mu.Lock()
+	known := m.known[parent.Manifest]
+	m.mu.Unlock()
+	if known.listed != nil || time.Now().Before(known.retry) {
+		return known.listed
+	}
+	began := time.Now()
+	listed, err := m.read(ctx, parent)
+	if err != nil && ctx.Err() != nil {
+		return nil
+	}
+	for _, l := range listed {
+		known.listed = append(known.listed, unique.Make(l.CID))
+	}
+	known.retry = time.Now().Add(manifestRetry + 10*time.Since(began))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.known[parent.Manifest].listed == nil {
+		m.known[parent.Manifest] = known
+	}
+	return m.known[parent.Manifest].listed
+}
+
+func (m *manifests) read(ctx context.Context, parent pinset.Pin) ([]parts.Listing, error) {
+	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
+	defer cancel()
+	dag := unixfs.NewReader(1, func(ctx context.Context, k cid.Cid) ([]byte, error) { return m.block(ctx, cid.Undef, k) })
+	return parts.ReadManifest(ctx, dag, parent)
+}
+
+// keepOnly forgets the manifests of other pins.
+func (m *manifests) keepOnly(parents []pinset.Pin) {
+	used := map[string]bool{}
+	for _, p := range parents {
+		used[p.Manifest] = true
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.known, func(root string, _ manifest) bool { return !used[root] })
+}

@@ -1,0 +1,155 @@
+package sim_test
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const asVersion = "&from=folder"
+
+// nextVersion returns an archive with the same name, whose last file differs.
+func (w *world) nextVersion(f *file) *file {
+	next := w.newArchive(f.archive.contents[:11]...)
+	next.name = f.name
+	return next
+}
+
+// withVersion is like withArchive for an archive that can get more versions.
+func withVersion(t *testing.T, how string, scenario func(w *world, first *file, a, b *computer)) {
+	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
+		f := w.newArchive()
+		w.must(w.computers[0].addArchive(f, how+asVersion))
+		w.expectSafe(f)
+		scenario(w, f, w.computers[0], w.computers[1])
+	})
+}
+
+// partPins returns the pins of all parts that a node has fetched, with the times of their creation.
+func (c *computer) partPins() map[string]time.Time {
+	pins := map[string]time.Time{}
+	for _, f := range c.w.allFiles() {
+		s, _ := c.api.Status(c.w.t.Context(), f.cid, false) // after an error, it has no pins
+		for _, p := range s.Pins {
+			if p.IsPart() {
+				pins[p.Key()] = p.Created
+			}
+		}
+	}
+	return pins
+}
+
+func (c *computer) splitPin(f *file) pinset.Pin {
+	p, _, err := c.api.PinOf(c.w.t.Context(), f.cid, "")
+	c.w.must(err)
+	return p
+}
+
+// expectPartsOf checks that the pinset has the parts of one version, and no others.
+func (c *computer) expectPartsOf(f *file) {
+	c.w.t.Helper()
+	c.w.expectSafe(f)
+	if got, want := len(c.partPins()), int(c.splitPin(f).Parts); got != want {
+		c.w.t.Errorf("%s has %d pins of parts, want %d", c, got, want)
+	}
+}
+
+func TestVersionsShareThePinsOfTheirParts(t *testing.T) {
+	for _, how := range []string{split, coded} {
+		t.Run(how, func(t *testing.T) {
+			withVersion(t, how, func(w *world, first *file, a, b *computer) {
+				time.Sleep(time.Minute)
+				before, second := a.partPins(), w.nextVersion(first)
+				w.must(a.addArchive(second, how+asVersion))
+				w.must(a.pin(first, "merge=true&meta-note=old&"+how))
+				w.expectSafe(second)
+				added := a.partPins()
+				maps.DeleteFunc(added, func(key string, created time.Time) bool { return before[key].Equal(created) })
+				if all := int(a.splitPin(second).Parts); len(added) == 0 || len(added) >= all-1 {
+					t.Errorf("the new version has written %d pins for its %d parts", len(added), all)
+				}
+				w.must(a.remove(first))
+				time.Sleep(time.Minute)
+				b.expectPartsOf(second)
+			})
+		})
+	}
+}
+
+// The new version does not write the pins that it shares, so they cannot win against a removal.
+func TestVersionIsAddedWhileTheOtherSideRemovesTheLast(t *testing.T) {
+	for name, absent := range map[string]string{"short split": "72h", "parts are removed": "12m"} {
+		t.Run(name, func(t *testing.T) {
+			withVersion(t, split, func(w *world, first *file, a, b *computer) {
+				_, err := client.Call(w.t.Context(), a.api, members.SetPolicy, api.BodyOf(map[string]string{"absent": absent}))
+				w.must(err)
+				time.Sleep(5 * time.Second)
+				c, second := w.computers[2], w.nextVersion(first)
+				w.divide(a, b)
+				w.must(c.remove(first))
+				time.Sleep(11 * time.Minute) // a and b stand in for the others
+				w.must(a.addArchive(second, split+asVersion))
+				time.Sleep(3 * time.Minute)
+				if left := len(c.partPins()); (left == 0) != (absent == "12m") {
+					t.Errorf("the other side has %d pins of parts", left)
+				}
+				w.divide()
+				time.Sleep(time.Minute)
+				w.expectSafe(second)
+				time.Sleep(11 * time.Minute)
+				c.expectPartsOf(second)
+			})
+		})
+	}
+}
+
+func TestVersionsWithOtherOptionsKeepTheirCopies(t *testing.T) {
+	withVersion(t, split, func(w *world, first *file, a, b *computer) {
+		expectCopies := func(f *file, want int) {
+			t.Helper()
+			w.expectSafe(f)
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			if n := w.copiesOf(f, false); n < want {
+				t.Errorf("a block has %d copies, want %d", n, want)
+			}
+		}
+		second, three := w.nextVersion(first), map[string][]string{"merge": {"true"}, "replication-min": {"3"}, "replication-max": {"3"}}
+		w.must(a.addArchive(second, split+asVersion))
+		time.Sleep(5 * time.Second)
+		_, err := b.api.PinWith(w.t.Context(), first.cid.String(), three)
+		w.must(err)
+		w.must(a.pin(second, "merge=true&meta-note=new"))
+		time.Sleep(12 * time.Minute)
+		expectCopies(first, 3)
+		expectCopies(second, 2)
+		w.must(b.remove(second))
+		time.Sleep(time.Minute)
+		expectCopies(first, 3)
+		a.expectPartsOf(first)
+	})
+}
+
+// Only the adder's own removal may skip the trash.
+func TestRemovedVersionKeepsSharedPartsInTheTrash(t *testing.T) {
+	withVersion(t, split, func(w *world, first *file, a, b *computer) {
+		second := w.nextVersion(first)
+		w.must(a.addArchive(second, split+asVersion))
+		time.Sleep(5 * time.Second)
+		w.must(b.remove(first))
+		time.Sleep(5 * time.Second)
+		w.must(a.remove(second))
+		time.Sleep(12 * time.Minute)
+		if left := len(a.partPins()); left > 0 {
+			t.Errorf("%d pins of parts are left", left)
+		}
+		a.restorePin(first)
+		b.expectPartsOf(first)
+	})
+}
