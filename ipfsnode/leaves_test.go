@@ -1,9 +1,12 @@
 package ipfsnode
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -53,5 +56,20 @@ func TestRepairReadsKnownLeaves(t *testing.T) {
 	check(t, n.pins.markIncomplete(root))
 	if err := n.Pin(n.Offline(t.Context()), root, pinset.PinOptions{Name: "x"}); err == nil {
 		t.Error("a pin with a damaged block counts as repaired")
+	}
+}
+
+func TestScrubLeavesWatchedPinsToTheirWatcher(t *testing.T) {
+	var watched cid.Cid
+	n := testNode(t, func(c *Config) { c.Watched = func(_ context.Context, k cid.Cid) bool { return k == watched } })
+	watched = add(t, n, file(noise(63, 1000)), pinset.AddOptions{}, "watched")
+	other := add(t, n, file(noise(64, 1000)), pinset.AddOptions{}, "other")
+	damageFile(t, n, watched)
+	damageFile(t, n, other)
+	for _, step := range []struct{ done, want int }{{2, 0}, {0, 1}} {
+		check(t, n.scrub(t.Context(), scrubState{Done: step.done}))
+		if n.damage.blocks != step.want {
+			t.Errorf("after %d blocks, it found %d damaged ones, want %d", step.done, n.damage.blocks, step.want)
+		}
 	}
 }

@@ -33,26 +33,27 @@ import (
 
 // Config contains the settings of a Node.
 type Config struct {
-	Dir        string                // directory with the node's data; only one process at a time can use it
-	Blocks     string                // directory with the blocks; its parent directory must exist
-	Member     string                // name of the member, for the mark in Blocks
-	Peer       string                // peer ID of the member; if it changes, all pins become found data
-	Listen     []ma.Multiaddr        // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
-	StorageMax func() uint64         // returns how many bytes of the disk all blocks may take, where 0 means no limit; called before each new block is stored
-	MakeRoom   func(context.Context) // called when Add has reached StorageMax; it can unpin data, which is then collected; may be nil
-	KeepFree   uint64                // disk space in bytes that must stay free for other programs
-	SendRate   uint64                // limit for sending blocks, in bytes per second; 0 means no limit
-	FetchRate  uint64                // limit for fetching blocks, in bytes per second; 0 means no limit
-	Allowed    func(peer.ID) bool    // reports whether a peer may receive blocks; must return quickly
-	Bootstrap  []peer.AddrInfo       // nodes of the public IPFS network; if empty, the node does not use this network
-	Delegated  []string              // URLs of delegated routers, which are asked for providers in addition to the DHT; not used if Bootstrap is empty
-	Records    ds.Batching           // stores DHT records and the state of the announcements; needed if Bootstrap is not empty
-	Public     func() bool           // reports whether all peers may receive blocks, whatever Allowed returns; must return quickly
-	Isolated   bool                  // have connections only with peers that Allowed accepts; Bootstrap must be empty
-	Agent      string                // libp2p agent version that other nodes see
-	PortMap    bool                  // ask the router to forward the node's ports, so that nodes on the Internet can connect
-	BlockLost  func(cid.Cid)         // called when a block is damaged or unreadable; must return quickly; may be nil
-	PinsLost   func()                // called when pins have lost blocks, so that the caller can pin them again
+	Dir        string                              // directory with the node's data; only one process at a time can use it
+	Blocks     string                              // directory with the blocks; its parent directory must exist
+	Member     string                              // name of the member, for the mark in Blocks
+	Peer       string                              // peer ID of the member; if it changes, all pins become found data
+	Listen     []ma.Multiaddr                      // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
+	StorageMax func() uint64                       // returns how many bytes of the disk all blocks may take, where 0 means no limit; called before each new block is stored
+	MakeRoom   func(context.Context)               // called when Add has reached StorageMax; it can unpin data, which is then collected; may be nil
+	KeepFree   uint64                              // disk space in bytes that must stay free for other programs
+	SendRate   uint64                              // limit for sending blocks, in bytes per second; 0 means no limit
+	FetchRate  uint64                              // limit for fetching blocks, in bytes per second; 0 means no limit
+	Allowed    func(peer.ID) bool                  // reports whether a peer may receive blocks; must return quickly
+	Bootstrap  []peer.AddrInfo                     // nodes of the public IPFS network; if empty, the node does not use this network
+	Delegated  []string                            // URLs of delegated routers, which are asked for providers in addition to the DHT; not used if Bootstrap is empty
+	Records    ds.Batching                         // stores DHT records and the state of the announcements; needed if Bootstrap is not empty
+	Public     func() bool                         // reports whether all peers may receive blocks, whatever Allowed returns; must return quickly
+	Isolated   bool                                // have connections only with peers that Allowed accepts; Bootstrap must be empty
+	Agent      string                              // libp2p agent version that other nodes see
+	PortMap    bool                                // ask the router to forward the node's ports, so that nodes on the Internet can connect
+	BlockLost  func(cid.Cid)                       // called when a block is damaged or unreadable; must return quickly; may be nil
+	Watched    func(context.Context, cid.Cid) bool // reports whether the caller reads the data of a pin each month; may be nil
+	PinsLost   func()                              // called when pins have lost blocks, so that the caller can pin them again
 	Log        *slog.Logger
 }
 

@@ -31,7 +31,7 @@ var (
 	foundBucket  = []byte("found")  // roots of found data, in the same form as pins
 	labelsBucket = []byte("labels") // see Label; the keys are CIDs
 	gapsBucket   = []byte("gaps")   // the gaps that the found data had after the last search; the keys are CIDs
-	stateBucket  = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey and staleKey
+	stateBucket  = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey, scrubKey and staleKey
 )
 
 func openPins(dir string) (*pins, error) {

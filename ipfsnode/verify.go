@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -82,38 +81,6 @@ func (n *Node) verify(ctx context.Context, found func(cid.Cid) bool) error {
 		return nil
 	}
 	return n.checkPins(ctx)
-}
-
-// verifySlowly checks each block about once a month.
-func (n *Node) verifySlowly(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(time.Hour):
-			n.verifySample(ctx, 30*24)
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// verifySample checks each block with a probability of 1/oneOf. It uses the disk for at
-// most 5 % of the time.
-func (n *Node) verifySample(ctx context.Context, oneOf int) {
-	for c, err := range n.store.All(ctx) {
-		if err != nil {
-			return
-		}
-		if rand.IntN(oneOf) != 0 {
-			continue
-		}
-		start := time.Now()
-		_, _ = n.store.Verify(ctx, c.Hash()) // the store reports damage itself
-		select {
-		case <-time.After(20 * time.Since(start)):
-		case <-ctx.Done():
-			return
-		}
-	}
 }
 
 // checkPins marks pins that have lost blocks as incomplete, so that they are fetched again.

@@ -89,7 +89,7 @@ func TestDamagedBlockIsFetchedAgain(t *testing.T) {
 	}
 
 	damageFile(t, a, links[3].CID)
-	a.verifySample(t.Context(), 1)
+	check(t, a.scrub(t.Context(), scrubState{}))
 	if len(a.Health()) != 1 {
 		t.Error("the background check did not find a damaged block")
 	}

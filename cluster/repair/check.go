@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
+	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -101,6 +102,9 @@ func (n *Node) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err err
 			return data
 		}
 		n.markIfHeld(ctx, root, k)
+		if held {
+			n.searchFor(k)
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		lost = append(lost, k)
@@ -131,6 +135,7 @@ func (n *Node) sample(ctx context.Context, root cid.Cid, mode pinset.Mode, bytes
 		}
 		if err != nil {
 			n.markIfHeld(ctx, root, k)
+			n.searchFor(k)
 			return err
 		}
 		bytes -= len(data)
@@ -191,15 +196,17 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 			return known || yield(k, nil)
 		}
 		var failed error
+		began := time.Now()
 		for k, err := range n.Node.Verify(ctx) {
 			if failed = err; err == nil && !found(k) {
 				return
 			}
 		}
+		copies := n.passAfterVerify(began, maps.Clone(seen), failed == nil)
 		for p, err := range n.cfg.Pins(ctx, "") {
 			var lost []cid.Cid
 			if err == nil {
-				lost, err = n.check(ctx, p.CID)
+				lost, err = copies.check(ctx, p.CID)
 			}
 			for _, k := range lost {
 				if !found(k) {
@@ -226,6 +233,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if !n.cfg.Remote {
 		n.tasks.Go(ctx, n.checkSlowly)
 		n.tasks.Go(ctx, n.readWanted)
+		n.tasks.Go(ctx, n.markSharers)
 		n.tasks.Go(ctx, n.watchDisk)
 	}
 	for {
@@ -250,8 +258,10 @@ func (n *Node) checkSlowly(ctx context.Context) {
 		return
 	}
 	n.visitCopies(ctx, func(l pinset.Local) { _ = n.sample(ctx, l.CID, l.Mode, startSample) })
+	weekly := rate.Sometimes{Interval: 7 * 24 * time.Hour}
 	for n.awaitRound(ctx) {
 		n.forgetRemoved(ctx)
+		weekly.Do(func() { n.forgetOldNotes(ctx) })
 		for n.readOldest(ctx) {
 		}
 	}
@@ -290,15 +300,14 @@ func (n *Node) readOldest(ctx context.Context) (more bool) {
 		}
 	})
 	keepOldest()
-	progress := false
+	progress, slow := false, n.slowPass()
 	for _, c := range due {
 		if ctx.Err() != nil || !n.isDue(n.lastReading(ctx, c.CID, c.Mode)) {
 			continue
 		}
-		began := time.Now()
-		_, err := n.check(ctx, c.CID)
+		_, err := slow.check(ctx, c.CID)
 		progress = progress || err == nil
-		_ = wait.Sleep(ctx, 20*time.Since(began))
+		_ = slow.rest(ctx) // fails if ctx ends
 	}
 	return progress && len(due) == maxDue
 }
@@ -314,7 +323,7 @@ func (n *Node) visitCopies(ctx context.Context, visit func(pinset.Local)) {
 				visit(l)
 			}
 		}
-		_ = wait.Sleep(ctx, 20*time.Since(began))
+		_ = wait.Sleep(ctx, restFactor*time.Since(began))
 	}
 }
 

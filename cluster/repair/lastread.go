@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"iter"
 	"math/rand/v2"
@@ -9,21 +10,29 @@ import (
 
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
+	"github.com/ipfs/go-datastore/query"
 
 	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
 	readPrefix   = "/read"
+	notePrefix   = "/intact"
+	doubtKey     = "/doubt"
 	freshTime    = 24 * time.Hour      // how long a complete read allows this peer to confirm a copy
 	readInterval = 30 * 24 * time.Hour // time after which the background check reads a copy again
+
+	// noteTime is how long the background check skips a DAG that it has read as part of another
+	// copy. It is shorter than readInterval, so that a copy is not due again right after its check.
+	noteTime = 23 * 24 * time.Hour
 )
 
 // reading records that this peer has read every block of a copy.
 type reading struct {
-	At    time.Time   // when it had finished
-	Mode  pinset.Mode // whether the copy was the whole DAG
-	Epoch uint64      // the value of Node.epoch at that time
+	At    time.Time   // when it had finished; for a pass, when it had read the first block
+	Mode  pinset.Mode `json:",omitzero"` // whether the copy was the whole DAG
+	Epoch uint64      `json:",omitzero"` // the value of Node.epoch at that time, or 0 for a pass
+	Doubt uint64      `json:",omitzero"` // the value of Node.doubts
 }
 
 // isWithin reports whether a copy was read within the given time. A date in the future comes
@@ -37,6 +46,28 @@ func readKey(root cid.Cid) ds.Key {
 	return ds.RawKey(readPrefix + "/" + itemOf(root).Hash().B58String())
 }
 
+// noteKey is the key of a reading of a DAG inside a copy. It has the codec, because a walk does
+// not follow the links of a block that is linked as raw.
+func noteKey(k cid.Cid) ds.Key { return ds.RawKey(notePrefix + "/" + pinset.V1(k).String()) }
+
+// forgetOldNotes deletes the notes that no pass would use. After an error, some stay for another week.
+func (n *Node) forgetOldNotes(ctx context.Context) {
+	for e, err := range ds.QueryIter(ctx, n.cfg.Store, query.Query{Prefix: notePrefix}) {
+		if err != nil || ctx.Err() != nil {
+			return
+		}
+		var r reading
+		if json.Unmarshal(e.Value, &r) != nil || !r.isWithin(noteTime) {
+			_ = n.cfg.Store.Delete(ctx, ds.RawKey(e.Key))
+		}
+	}
+}
+
+// Watches reports whether the background check takes care of the data of a pin.
+func (n *Node) Watches(ctx context.Context, root cid.Cid) bool {
+	return n.lastReading(ctx, root, pinset.Recursive).isWithin(readInterval + readInterval/2)
+}
+
 // LastRead returns when this peer last read every block of its copy of a CID, also before a
 // restart. It returns the zero time if it has not done so yet.
 func (n *Node) LastRead(ctx context.Context, root cid.Cid) time.Time {
@@ -45,23 +76,32 @@ func (n *Node) LastRead(ctx context.Context, root cid.Cid) time.Time {
 
 // lastReading returns the latest read that includes a copy of the given mode. If there is none, or
 // if its record is damaged, the result is zero, so that the copy is read again.
-func (n *Node) lastReading(ctx context.Context, root cid.Cid, mode pinset.Mode) (r reading) {
-	raw, err := n.cfg.Store.Get(ctx, readKey(root))
-	if err != nil || json.Unmarshal(raw, &r) != nil {
-		return reading{}
-	}
+func (n *Node) lastReading(ctx context.Context, root cid.Cid, mode pinset.Mode) reading {
+	r := n.getReading(ctx, readKey(root))
 	if r.Mode == pinset.Direct && mode != pinset.Direct {
 		return reading{}
 	}
 	return r
 }
 
+func (n *Node) getReading(ctx context.Context, key ds.Key) (r reading) {
+	raw, err := n.cfg.Store.Get(ctx, key)
+	if err != nil || json.Unmarshal(raw, &r) != nil {
+		return reading{}
+	}
+	return r
+}
+
 func (n *Node) recordReading(ctx context.Context, root cid.Cid, mode pinset.Mode) error {
-	raw, err := json.Marshal(reading{time.Now(), mode, n.epoch.Load()})
+	return n.putReading(ctx, readKey(root), reading{time.Now(), mode, n.epoch.Load(), n.doubts.Load()})
+}
+
+func (n *Node) putReading(ctx context.Context, key ds.Key, r reading) error {
+	raw, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
-	return n.cfg.Store.Put(ctx, readKey(root), raw)
+	return n.cfg.Store.Put(ctx, key, raw)
 }
 
 // isFresh reports whether this peer has read all of a copy within a day, and has neither
@@ -73,14 +113,18 @@ func (n *Node) isFresh(ctx context.Context, l pinset.Local) bool {
 
 // isDue reports whether the background check should read a copy.
 func (n *Node) isDue(r reading) bool {
-	return !r.isWithin(readInterval) || n.doubted.Load() && r.Epoch != n.epoch.Load()
+	return !r.isWithin(readInterval) || r.Doubt != n.doubts.Load()
 }
 
 // doubt has all copies read again before they are confirmed, and soon in the background. Copies
 // can share a block, and a disk that has lost one block has often lost more.
 func (n *Node) doubt() {
-	n.epoch.Store(rand.Uint64())
-	n.doubted.Store(true)
+	id := rand.Uint64()
+	n.epoch.Store(id)
+	n.doubts.Store(id)
+	if err := n.cfg.Store.Put(context.Background(), ds.RawKey(doubtKey), binary.BigEndian.AppendUint64(nil, id)); err != nil {
+		n.cfg.Log.Warn("cannot record that all copies must be read again", "err", err)
+	}
 	select {
 	case n.checkNow <- struct{}{}:
 	default:

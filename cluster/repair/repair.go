@@ -10,6 +10,7 @@ package repair
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -80,21 +81,23 @@ type Config struct {
 // concurrent use.
 type Node struct {
 	ipfsclient.Node
-	cfg      Config
-	tasks    *wait.Tasks
-	suspects chan cid.Cid  // copies that have perhaps lost a block
-	wanted   chan cid.Cid  // copies that a member wants to have confirmed
-	checkNow chan struct{} // wakes the background check
-	gcFailed rate.Sometimes
-	diskCall singleflight.Group // the running call of CheckDisk
+	cfg       Config
+	tasks     *wait.Tasks
+	suspects  chan cid.Cid  // copies that have perhaps lost a block
+	wanted    chan cid.Cid  // copies that a member wants to have confirmed
+	checkNow  chan struct{} // wakes the background check
+	searchNow chan struct{} // wakes markSharers
+	gcFailed  rate.Sometimes
+	diskCall  singleflight.Group // the running call of CheckDisk
 
-	epoch   atomic.Uint64 // a random number that changes with each start and each call of doubt
-	doubted atomic.Bool   // whether doubt was called since the start
+	epoch  atomic.Uint64 // a random number that changes with each start and each call of doubt
+	doubts atomic.Uint64 // a random number that changes with each call of doubt, and outlasts a restart
 
 	mu       sync.Mutex
 	damaged  map[string]time.Time // maps the key of each damaged copy to the time at which it was found
 	queued   map[cid.Cid]bool     // the CIDs in suspects and wanted
 	failed   map[string]bool      // multihashes of the blocks that ReadFailed has got since the last repair
+	lost     map[cid.Cid]bool     // the blocks that wait for markSharers
 	probes   []cid.Cid            // pinned blocks that show whether the disk is there
 	away     error                // the result of DiskError
 	repaired time.Time            // time of the latest repair
@@ -107,13 +110,20 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 		Node: cfg.Node, cfg: cfg, tasks: wait.NewTasks(), suspects: make(chan cid.Cid, maxSuspects),
 		damaged: map[string]time.Time{}, queued: map[cid.Cid]bool{}, failed: map[string]bool{},
 		wanted: make(chan cid.Cid, maxSuspects), checkNow: make(chan struct{}, 1), gcFailed: rate.Sometimes{Interval: freshTime},
+		lost: map[cid.Cid]bool{}, searchNow: make(chan struct{}, 1),
+	}
+	if raw, err := cfg.Store.Get(ctx, ds.RawKey(doubtKey)); err == nil && len(raw) == 8 {
+		n.doubts.Store(binary.BigEndian.Uint64(raw))
 	}
 	n.epoch.Store(rand.Uint64())
-	for e, err := range ds.QueryIter(ctx, cfg.Store, query.Query{Prefix: storePrefix, KeysOnly: true}) {
+	for e, err := range ds.QueryIter(ctx, cfg.Store, query.Query{Prefix: storePrefix}) {
 		if err != nil {
 			return nil, fmt.Errorf("read the list of damaged copies: %w", err)
 		}
 		n.damaged[e.Key] = time.Now()
+		if block, err := cid.Cast(e.Value); err == nil { // the search can have been interrupted
+			n.searchFor(block)
+		}
 	}
 	return n, nil
 }
@@ -167,7 +177,7 @@ func (n *Node) mark(ctx context.Context, root, block cid.Cid) {
 	}
 	n.doubt()
 	n.cfg.Log.Warn("a copy has lost a block, and does not count until it is repaired", "cid", root, "block", block)
-	err := errors.Join(n.cfg.Store.Put(ctx, ds.RawKey(key), nil), n.cfg.Store.Sync(ctx, ds.RawKey(key)), n.cfg.Recover(ctx, root))
+	err := errors.Join(n.cfg.Store.Put(ctx, ds.RawKey(key), block.Bytes()), n.cfg.Store.Sync(ctx, ds.RawKey(key)), n.cfg.Recover(ctx, root))
 	if err != nil {
 		n.cfg.Log.Warn("cannot record a damaged copy", "cid", root, "err", err)
 	}

@@ -1,0 +1,79 @@
+package repair
+
+import (
+	"context"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
+)
+
+// A block that one copy has lost is also lost for the versions and pins that share it. Usually
+// the repair replaces it within seconds. If not, these copies must stop counting, too.
+
+// searchFor has all copies that contain a lost block marked soon. It never blocks.
+func (n *Node) searchFor(block cid.Cid) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.lost) < maxSuspects { // the background check finds the others
+		n.lost[block] = true
+	}
+	select {
+	case n.searchNow <- struct{}{}:
+	default:
+	}
+}
+
+// markSharers marks the copies that contain the blocks of searchFor, until ctx ends.
+func (n *Node) markSharers(ctx context.Context) {
+	for {
+		select {
+		case <-n.searchNow:
+		case <-ctx.Done():
+			return
+		}
+		if wait.Sleep(ctx, firstCheck) != nil {
+			return
+		}
+		began := time.Now()
+		if bad := n.takeStillLost(ctx); len(bad) > 0 {
+			n.search(ctx, bad)
+		}
+		_ = wait.Sleep(ctx, time.Since(began))
+	}
+}
+
+// takeStillLost returns the multihashes of the blocks of searchFor that have not been replaced.
+func (n *Node) takeStillLost(ctx context.Context) map[string]bool {
+	n.mu.Lock()
+	lost := n.lost
+	n.lost = map[cid.Cid]bool{}
+	n.mu.Unlock()
+	bad := map[string]bool{}
+	for k := range lost {
+		_, err := n.read(ctx, k)
+		if ipfsclient.IsLost(err) {
+			bad[string(k.Hash())] = true
+		} else if err != nil { // the node does not answer
+			n.searchFor(k)
+		}
+	}
+	return bad
+}
+
+// search marks the copies that contain a bad block. It leaves those that it cannot read to the
+// background check, for which all copies are due after a loss.
+func (n *Node) search(ctx context.Context, bad map[string]bool) {
+	p := n.searchPass(bad)
+	for after, more := "", true; more && ctx.Err() == nil; {
+		var page []cid.Cid
+		page, after, more = n.nextPins(ctx, after)
+		for _, root := range page {
+			if _, held := n.held(ctx, root); held {
+				_, _ = p.check(ctx, root)
+			}
+		}
+	}
+}
