@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -126,4 +127,41 @@ func TestBackgroundCheckFindsLostBlocks(t *testing.T) {
 			r.wantDamaged("later", n, true)
 		})
 	}
+}
+
+// baseNoter notes the base of the last pin.
+type baseNoter struct {
+	ipfsclient.Node
+	base cid.Cid
+}
+
+func (b *baseNoter) Pin(_ context.Context, _ cid.Cid, opts pinset.PinOptions) error {
+	b.base = opts.Base.CID
+	return nil
+}
+
+func (b *baseNoter) PinAdded(_ context.Context, _ cid.Cid, _ string, base pinset.Base) error {
+	b.base = base.CID
+	return nil
+}
+
+func TestDamagedCopyIsNoBase(t *testing.T) {
+	r := newRig(t)
+	node := &baseNoter{Node: r.fake}
+	r.change = func(cfg *repair.Config) { cfg.Node = node }
+	n, next, base := r.open(), pinset.PlaceholderCID("next"), pinset.Base{CID: r.root}
+	wantBase := func(want cid.Cid) {
+		t.Helper()
+		if err := n.Pin(t.Context(), next, pinset.PinOptions{Base: base}); err != nil || node.base != want {
+			t.Errorf("Pin has used the base %s, %v; want %s", node.base, err, want)
+		}
+		if err := n.PinAdded(t.Context(), next, "", base); err != nil || node.base != want {
+			t.Errorf("PinAdded has used the base %s, %v; want %s", node.base, err, want)
+		}
+	}
+	wantBase(r.root)
+	r.fake.Lose(r.leaf)
+	for range n.Verify(t.Context()) {
+	}
+	wantBase(cid.Undef)
 }
