@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -96,7 +97,8 @@ type benchCluster struct {
 	peers     int                       // number of running peers
 	rivals    []*ipfsclustertest.Peer
 	transport http.Transport
-	sent      uint64 // number of pins that clients have requested
+	sent      uint64   // number of pins that clients have requested
+	numbers   sync.Map // maps the text of each requested CID to its argument of ipfsclienttest.CID
 
 	founderDir, restURL, proxyURL, token string // of the first peer
 }
@@ -112,6 +114,10 @@ func forEachProgram(b *testing.B, name string, run func(*testing.B, *benchCluste
 			for peer := range benchPeers {
 				api := ipfsclienttest.KuboAPI(world.Node())
 				server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					if strings.HasSuffix(r.URL.Path, "/block/get") {
+						c.serveBlock(w, r)
+						return
+					}
 					api.ServeHTTP(w, r)
 					if strings.HasSuffix(r.URL.Path, "/pin/add") {
 						c.pinned[peer].Add(1)
@@ -124,6 +130,17 @@ func forEachProgram(b *testing.B, name string, run func(*testing.B, *benchCluste
 			b.ReportMetric(0, "ns/op") // hide ns/op, which includes the time to start the peers
 		})
 	}
+}
+
+// serveBlock answers block/get. Peers read samples of their copies, and would take a disk that
+// returns nothing for broken.
+func (c *benchCluster) serveBlock(w http.ResponseWriter, r *http.Request) {
+	n, found := c.numbers.Load(r.URL.Query().Get("arg"))
+	if !found {
+		http.Error(w, `{"Message": "block was not found locally (offline)", "Type": "error"}`, http.StatusInternalServerError)
+		return
+	}
+	_, _ = w.Write(ipfsclienttest.Data(n.(uint64)))
 }
 
 func (c *benchCluster) isIPFSCluster() bool {
@@ -220,7 +237,9 @@ func (c *benchCluster) pin(b *testing.B, clients, pins int, urlFormat string) {
 	for range clients {
 		running.Go(func() (err error) {
 			for i := next.Add(1); i <= c.sent && err == nil; i = next.Add(1) {
-				err = c.post(fmt.Sprintf(urlFormat, ipfsclienttest.CID(i)))
+				k := ipfsclienttest.CID(i).String()
+				c.numbers.Store(k, i)
+				err = c.post(fmt.Sprintf(urlFormat, k))
 			}
 			return err
 		})

@@ -41,9 +41,9 @@ func Everything(cid.Cid) (pinset.Progress, bool) {
 }
 
 // CID returns a different CID for each number. The CIDs have version 1 and codec raw, and
-// no data exists for them.
+// no node has their data.
 func CID(n uint64) cid.Cid {
-	h := sha256.Sum256(binary.BigEndian.AppendUint64([]byte("pinfold test"), n))
+	h := sha256.Sum256(Data(n))
 	mh, err := multihash.Encode(h[:], multihash.SHA2_256)
 	if err != nil {
 		panic(err) // cannot happen, because the hash function is always available
@@ -152,3 +152,6 @@ func (w *World) wake() {
 	defer w.mu.Unlock()
 	w.wakeFetches()
 }
+
+// Data returns the block whose CID is CID(n).
+func Data(n uint64) []byte { return binary.BigEndian.AppendUint64([]byte("pinfold test"), n) }
