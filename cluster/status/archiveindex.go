@@ -92,10 +92,11 @@ func (rp *Reporter) updateIndex(ctx context.Context, x *archiveIndex) error {
 		cancel()
 		changes, _ = rp.feed.Next(ended) // an error means that nothing has changed
 	}
-	if x.parents == nil || changes.Rescan {
+	fewerThanChanges := len(x.parents)+len(x.owners) < len(changes.CIDs) // reading them all again is then less work
+	if x.parents == nil || changes.Rescan || fewerThanChanges {
 		x.changes++
 		x.parents, x.parts, x.owners = map[cid.Cid][]pinset.Pin{}, map[string]map[cid.Cid]string{}, map[cid.Cid][]string{}
-		for p, err := range rp.state.SizedPins(ctx, "") {
+		for p, err := range rp.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.ArchivePins, Sized: true}) {
 			if err != nil {
 				return err
 			}

@@ -41,7 +41,7 @@ type Config struct {
 	Tracker Tracker
 	Network Network
 	Nodes   Nodes
-	Feed    Feed // if it is nil, each question about a split pin reads the whole pinset
+	Feed    Feed // if it is nil, each question about a split pin reads all split pins and parts
 
 	// Block reads a block from this peer or another member; see fetch.Blocks.Get.
 	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
@@ -107,6 +107,7 @@ func (rp *Reporter) answerRecover(ctx context.Context, _ peer.ID, r recoverArgs)
 type State interface {
 	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	// Vector returns which changes of each member are known.
 	Vector() pinset.Vector
 	// Sync returns once all changes that Vector includes are on disk.
