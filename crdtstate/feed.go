@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -52,6 +53,10 @@ type Feed struct {
 	feeds *feeds
 	wake  chan struct{}
 
+	ignoresPins bool          // see SubscribeRecords
+	pause       time.Duration // see SubscribeBatches
+	resume      time.Time     // end of the current pause; only Next uses it
+
 	// feeds.mu guards the following fields.
 	cids      map[cid.Cid]bool // changed CIDs; the value is true if only the size has changed (see changedCID)
 	rescan    bool
@@ -70,11 +75,22 @@ type feeds struct {
 }
 
 // Subscribe opens a feed of all changes that are merged after this call.
-func (s *State) Subscribe() *Feed {
-	f := &Feed{feeds: &s.feeds, cids: map[cid.Cid]bool{}, wake: make(chan struct{}, 1)}
-	s.feeds.mu.Lock()
-	defer s.feeds.mu.Unlock()
-	s.feeds.open[f] = struct{}{}
+func (s *State) Subscribe() *Feed { return s.feeds.subscribe(&Feed{}) }
+
+// SubscribeRecords is like Subscribe, but the feed leaves out changes of pins and sizes.
+func (s *State) SubscribeRecords() *Feed { return s.feeds.subscribe(&Feed{ignoresPins: true}) }
+
+// SubscribeBatches is like Subscribe, but after each result the feed collects changes for the
+// given time. It is for a single reader for which nobody waits.
+func (s *State) SubscribeBatches(pause time.Duration) *Feed {
+	return s.feeds.subscribe(&Feed{pause: pause})
+}
+
+func (fs *feeds) subscribe(f *Feed) *Feed {
+	f.feeds, f.cids, f.wake = fs, map[cid.Cid]bool{}, make(chan struct{}, 1)
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.open[f] = struct{}{}
 	return f
 }
 
@@ -90,6 +106,16 @@ func (f *Feed) Close() {
 // Next waits for changes, and returns all changes since the last call. The field Vector
 // of the result maps each author to the sequence number of its latest merged delta.
 func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {
+	if f.pause == 0 {
+		return f.next(ctx)
+	}
+	_ = wait.Sleep(ctx, time.Until(f.resume)) // a reader that stops still gets the last changes
+	c, err := f.next(ctx)
+	f.resume = time.Now().Add(f.pause)
+	return c, err
+}
+
+func (f *Feed) next(ctx context.Context) (pinset.Changes, error) {
 	for {
 		c, changed, closed := f.take()
 		if changed {
@@ -109,6 +135,10 @@ func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {
 func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 	f.feeds.mu.Lock()
 	defer f.feeds.mu.Unlock()
+	flagged := f.rescan || f.authority || f.records
+	if !flagged && len(f.cids) == 0 {
+		return c, false, f.closed
+	}
 	c = pinset.Changes{Vector: maps.Clone(f.feeds.vector), Rescan: f.rescan, Authority: f.authority, Records: f.records}
 	for k, sized := range f.cids {
 		if sized {
@@ -117,9 +147,9 @@ func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 			c.CIDs = append(c.CIDs, k)
 		}
 	}
-	clear(f.cids)
+	f.cids = map[cid.Cid]bool{} // a cleared map keeps its size, so one large batch would slow down all later ones
 	f.rescan, f.authority, f.records = false, false, false
-	return c, c.Rescan || c.Authority || c.Records || len(c.CIDs)+len(c.Sized) > 0, f.closed
+	return c, true, f.closed
 }
 
 type changedCID struct {
@@ -166,6 +196,9 @@ func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authori
 
 // add records changes that the next call of Feed.Next returns. feeds.mu must be held.
 func (f *Feed) add(changed []changedCID, authority, records bool) {
+	if f.ignoresPins {
+		changed = nil
+	}
 	f.authority, f.records = f.authority || authority, f.records || records
 	for _, c := range changed {
 		if sized, found := f.cids[c.cid]; !f.rescan && (!found || sized) {

@@ -305,3 +305,39 @@ func TestConcurrentFeedMatchesVector(t *testing.T) {
 		}
 	}
 }
+
+func TestFeedOfRecordsIgnoresPins(t *testing.T) {
+	c := crdtstatetest.New(t, 1)
+	s := c.All()[0]
+	f := s.SubscribeRecords()
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(1)), crdtstate.SizeOp(crdtstatetest.CID(2), 5))
+	if got, err := f.Next(ended); err == nil {
+		t.Errorf("a pin and a size: %+v", got)
+	}
+	note, _ := pinset.RecordKind[string]("note").Set("a", "one")
+	c.Commit(s, note, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
+	if got := next(t, f); !got.Records || len(got.CIDs) != 0 {
+		t.Errorf("a record and a pin: %+v", got)
+	}
+}
+
+func TestFeedOfBatchesPausesAfterEachResult(t *testing.T) {
+	c := crdtstatetest.New(t, 1)
+	s := c.All()[0]
+	f := s.SubscribeBatches(time.Hour)
+	c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
+	next(t, f) // the first change comes at once
+	c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(2)))
+	c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
+	short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer cancel()
+	got, err := f.Next(short)
+	if short.Err() == nil {
+		t.Error("Next returned before the pause or its context had ended")
+	}
+	if err != nil || len(got.CIDs) != 2 {
+		t.Errorf("a reader that stops during the pause got %+v, %v", got, err)
+	}
+}

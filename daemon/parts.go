@@ -40,6 +40,9 @@ import (
 	"github.com/pinfold/pinfold/tracker"
 )
 
+// batchPause is how long features that work in the background let changes of the pinset accumulate.
+const batchPause = 100 * time.Millisecond
+
 // part is a part of the peer, with what it adds to the daemon. All fields but the name are
 // optional.
 type part struct {
@@ -115,7 +118,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		Settings: d.node.Node,
 	})
 	d.folders = cluster.NewFolders(d.cluster)
-	changes := d.state.Subscribe()
+	changes := d.state.SubscribeRecords()
 	d.parts = []part{
 		{name: "state", health: d.state.Health},
 		{name: "network", run: d.network.Run, health: d.network.Health},
@@ -245,7 +248,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.Subscribe(), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: splitter, Keep: d.keep()})
+	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: splitter, Keep: d.keep()})
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
@@ -253,11 +256,11 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	d.links = link.New(ms, link.Config{
 		State: d.timed, Network: d.network, Items: d.overview, Capacity: d.cluster.Capacity, Used: d.node.usedCluster, Below: d.node.clustersBelow,
 	})
-	copyRules := rules.New(ms, rules.Config{State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster})
+	copyRules := rules.New(ms, rules.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Pins: d.cluster})
 	d.cluster.OnRead(copyRules.NoteRead)
 	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
 	d.sources, err = follow.New(ms, follow.Config{
-		Dir: d.dir.path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Node: d.node.Node,
+		Dir: d.dir.path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Reader: d.fetcher.Reader, PlanSplit: splitter.Plan, Room: d.cluster.Room,
 	})
 	if err == nil {

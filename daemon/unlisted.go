@@ -8,7 +8,7 @@ import (
 // openUnlisted returns the part that looks after data without a pin.
 func (d *Daemon) openUnlisted() part {
 	cfg := unlisted.Config{
-		State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Node: d.node, Dir: string(d.opts.Dir), Log: d.log,
+		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Tracker: d.tracker, Node: d.node, Dir: string(d.opts.Dir), Log: d.log,
 		Archives: d.status.Archives, ChangePins: d.cluster.ChangePins, GC: d.cluster.GC,
 	}
 	if node, ok := d.node.Node.(*ipfsnode.Node); ok {
