@@ -53,6 +53,7 @@ type Blocks struct {
 	spool         atomic.Pointer[func(cid.Cid) ([]byte, bool)]
 	last          atomic.Value // peer.ID of the member that has sent the latest block
 	slots         sync.Map     // maps the ID of each member to a channel that limits the requests to it
+	gatherer      gatherer
 
 	mu     sync.Mutex
 	cache  *simplelru.LRU[wanted, cached]
@@ -75,6 +76,7 @@ type cached struct {
 
 func newBlocks(ms *members.Members, cfg Config) *Blocks {
 	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, readFailed: cfg.ReadFailed, open: cfg.Open, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
+	b.gatherer.open = map[origin]*readBatch{}
 	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ wanted, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
 	ask.HandleStream(ms.Mux(), blockRequest, b.answer)
 	ask.HandleStream(ms.Mux(), publicBlockRequest, b.answerPublic)
@@ -236,15 +238,27 @@ func (b *Blocks) From(ctx context.Context, id peer.ID, root, k cid.Cid) ([]byte,
 	return b.request(ctx, id, root, wanted{k, blockRequest})
 }
 
-func (b *Blocks) request(ctx context.Context, id peer.ID, root cid.Cid, w wanted) ([]byte, error) {
-	k := w.cid
-	slots, _ := b.slots.LoadOrStore(id, make(chan struct{}, blockRequests))
+// awaitSlot waits until other reads leave room for a request to a member.
+func (b *Blocks) awaitSlot(ctx context.Context, id peer.ID) (release func(), err error) {
+	v, _ := b.slots.LoadOrStore(id, make(chan struct{}, blockRequests))
+	slots := v.(chan struct{})
 	select {
-	case slots.(chan struct{}) <- struct{}{}:
-		defer func() { <-slots.(chan struct{}) }()
+	case slots <- struct{}{}:
+		return func() { <-slots }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+}
+
+func errLacks(k cid.Cid) error { return pinset.NotFound("this member does not have block %s", k) }
+
+func (b *Blocks) request(ctx context.Context, id peer.ID, root cid.Cid, w wanted) ([]byte, error) {
+	k := w.cid
+	release, err := b.awaitSlot(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	limited, cancel := context.WithTimeout(ctx, blockTimeout)
 	defer cancel()
 	var data []byte
@@ -260,7 +274,7 @@ func (b *Blocks) request(ctx context.Context, id peer.ID, root cid.Cid, w wanted
 		}
 	}
 	if !matches(k, data) {
-		return nil, pinset.NotFound("this member does not have block %s", k)
+		return nil, errLacks(k)
 	}
 	return data, b.receive.WaitN(ctx, min(len(data), pinset.MaxSentBlock))
 }

@@ -180,13 +180,16 @@ func (c *copier) active() {
 	}
 }
 
+// sizeInRequest returns the most bytes that a CID takes in a request.
+func sizeInRequest(k cid.Cid) int { return k.ByteLen() + 8 }
+
 // takeBatch takes missing blocks until they have about the given size, which it returns.
 func (c *copier) takeBatch(budget uint64) (batch []pinset.Link, bytes uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for cids := 0; len(c.missing) > 0 && bytes < budget; {
 		l := c.missing[len(c.missing)-1]
-		if cids += l.CID.ByteLen() + 8; cids > maxCIDs && len(batch) > 0 {
+		if cids += sizeInRequest(l.CID); cids > maxCIDs && len(batch) > 0 {
 			break
 		}
 		c.missing, batch = c.missing[:len(c.missing)-1], append(batch, l)
@@ -233,25 +236,31 @@ func (c *copier) request(ctx context.Context, id peer.ID, batch []pinset.Link) (
 	return lacking, nil
 }
 
-// ask sends a blocksRequest and returns the answer. The caller must call end.
+// ask is like Blocks.ask, and keeps the copy active.
 func (c *copier) ask(ctx context.Context, id peer.ID, root cid.Cid, batch []pinset.Link) (answer *bufio.Reader, end func()) {
 	args := blocksArgs{Root: root}
 	for _, l := range batch {
 		args.CIDs = append(args.CIDs, l.CID)
 	}
+	return c.ft.blocks.ask(ctx, id, args, c.active)
+}
+
+// ask sends a blocksRequest and returns the answer. It calls active for each piece that arrives.
+// The caller must call end.
+func (b *Blocks) ask(ctx context.Context, id peer.ID, args blocksArgs, active func()) (answer *bufio.Reader, end func()) {
 	ctx, cancel := context.WithTimeout(ctx, 24*time.Hour) // without a deadline, a request ends after 30 seconds
 	idle := time.AfterFunc(blockTimeout, cancel)
 	r, w := io.Pipe()
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		defer w.Close()
-		for piece, err := range members.AskStream(ctx, c.ft.members, id, blocksRequest, args) {
+		for piece, err := range members.AskStream(ctx, b.members, id, blocksRequest, args) {
 			if idle.Stop(); err == nil && len(piece) == 0 {
 				err = io.ErrNoProgress
 			}
 			if err == nil {
-				c.active()
-				if err = c.ft.blocks.receive.WaitN(ctx, len(piece)); err == nil {
+				active()
+				if err = b.receive.WaitN(ctx, len(piece)); err == nil {
 					_, err = w.Write(piece)
 				}
 			}

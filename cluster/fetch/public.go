@@ -69,6 +69,9 @@ func (b *Blocks) answerPublic(ctx context.Context, from peer.ID, r blockArgs, re
 
 // fromMember is like From, for either kind of request.
 func (b *Blocks) fromMember(ctx context.Context, id peer.ID, root cid.Cid, w wanted) ([]byte, error) {
+	if w.kind == blockRequest && root.Defined() {
+		return b.gathered(ctx, origin{id, root}, w.cid)
+	}
 	data, err := b.request(ctx, id, root, w)
 	refused := errors.Is(err, errRefused)
 	if w.kind == publicBlockRequest && (err == nil || refused || pinset.KindOf(err) == pinset.KindNotFound) {
