@@ -27,6 +27,10 @@ func pebbleOptions(fs vfs.FS) *pebble.Options {
 	}
 	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10) // the other levels inherit this filter, which makes Get faster
 	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionBalanced })
+	// The default scheduler wakes up ten times a second, to see whether more compactions may run at
+	// the same time. Here that number never changes. Despite its name, this is the same scheduler
+	// without the timer.
+	o.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 	return o
 }
 
