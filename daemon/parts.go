@@ -189,6 +189,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		TrashPeriod:    func() time.Duration { return d.state.Authority().Policy().Trash },
 		ConfirmArchive: func(ctx context.Context, p pinset.Pin) bool { return d.status.ConfirmArchive(ctx, p) },
 		Restored:       d.repair.CheckSoon,
+		Suspect:        d.repair.CheckSoon,
 		Keep:           d.keep(),
 		Stale:          stale,
 		AwaitsParts:    func(ctx context.Context) bool { return d.status.AwaitsParts(ctx) },

@@ -50,6 +50,9 @@ type Config struct {
 	// Restored is called when a copy comes back from the trash, where nothing has checked its
 	// blocks. It must not block, and can be nil.
 	Restored func(cid.Cid)
+
+	// Suspect has a copy checked soon, because it may have lost blocks. It must not block, and may be nil.
+	Suspect func(cid.Cid)
 	// AwaitsParts reports whether a split pin lacks pins of its parts, for example because it was
 	// just restored. No part leaves the trash meanwhile. It can be nil.
 	AwaitsParts func(context.Context) bool

@@ -56,7 +56,10 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 	x.holders = sync.OnceValue(func() []peer.ID { return holdersOf(g.view, g.pins) })
 	var from []peer.ID
 	if e.Growth > 0 { // a copy knows the size of each block before the node stores it
-		x.stored, x.base = r.usedBefore, t.BaseOf(g.cid, pinset.Place(e.Place))
+		x.stored = r.usedBefore
+		if !g.broken { // otherwise the base can lack the same blocks
+			x.base = t.BaseOf(g.cid, pinset.Place(e.Place))
+		}
 		var needed bool
 		if from, needed = x.sources(ctx); !needed {
 			return x.pinStored(ctx)

@@ -222,6 +222,7 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		g.broken = true
 		t.setConfirmed(r, false)
+		t.suspectBase(c, pinset.Place(e.Place))
 	default:
 		e.Size, e.Estimated = max(e.Size, e.Expected, t.progressOf(r).Bytes), true
 	}

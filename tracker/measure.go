@@ -29,6 +29,13 @@ func (t *Tracker) baseFor(c cid.Cid, place pinset.Place) (base cid.Cid, size uin
 	return base, size
 }
 
+// suspectBase has the base of an incomplete DAG checked. The missing block can be one that they share.
+func (t *Tracker) suspectBase(c cid.Cid, place pinset.Place) {
+	if base, size := t.baseFor(c, place); size > 0 && t.cfg.Suspect != nil {
+		t.cfg.Suspect(base)
+	}
+}
+
 // Measure returns the size of a DAG on the IPFS node, in the field Distinct. If the DAG is a version
 // of the given place, Measure reads only the change. Distinct is then an upper bound, and Size is
 // the declared size. The error is KindNotFound if the node lacks a block.

@@ -1,6 +1,7 @@
 package tracker
 
 import (
+	"context"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -21,19 +23,7 @@ func TestVersionGetsAnotherBase(t *testing.T) {
 		r.start()
 		defer func() { r.stop() }()
 		add := func(contents ...byte) (root cid.Cid) {
-			folder := map[string]files.Node{}
-			for _, c := range contents {
-				data := make([]byte, size)
-				_, _ = rand.NewChaCha8([32]byte{c}).Read(data) // never fails
-				folder[string(c)] = files.NewBytesFile(data)
-			}
-			dir := files.NewMapDirectory(map[string]files.Node{"photos": files.NewMapDirectory(folder)})
-			for a, err := range r.node.Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1, NoPin: true}, "") {
-				if err != nil {
-					t.Fatal(err)
-				}
-				root = a.CID
-			}
+			root = r.storeFolder(size, contents...)
 			p := pinAt(root, "photos")
 			p.Place = 7
 			r.sets.pin(p)
@@ -65,5 +55,68 @@ func TestVersionGetsAnotherBase(t *testing.T) {
 		r.sets.unpin(first, "")
 		settle(26 * time.Hour)
 		wantFiles("only the last one", 3)
+	})
+}
+
+// storeFolder puts a folder on the node without a pin. It has a file of the given size for each content.
+func (r *rig) storeFolder(size int, contents ...byte) (root cid.Cid) {
+	folder := map[string]files.Node{}
+	for _, c := range contents {
+		data := make([]byte, size)
+		_, _ = rand.NewChaCha8([32]byte{c}).Read(data) // never fails
+		folder[string(c)] = files.NewBytesFile(data)
+	}
+	dir := files.NewMapDirectory(map[string]files.Node{"photos": files.NewMapDirectory(folder)})
+	for a, err := range r.node.Add(r.t.Context(), dir, pinset.AddOptions{CIDVersion: 1, NoPin: true}, "") {
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		root = a.CID
+	}
+	return root
+}
+
+// trustingNode takes the blocks of a base for granted, as real nodes do.
+type trustingNode struct {
+	*ipfsclienttest.Fake
+	fetch func() // stores the missing blocks
+}
+
+func (n *trustingNode) Pin(ctx context.Context, k cid.Cid, opts pinset.PinOptions) error {
+	if opts.Base.CID.Defined() {
+		return n.PinAdded(ctx, k, opts.Name, opts.Base)
+	}
+	n.fetch()
+	return n.Fake.Pin(ctx, k, opts)
+}
+
+func TestVersionDoesNotKeepABaseThatLacksABlock(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const size = 200_000 // one block
+		r := newRig(t)
+		r.world.SimulatedDAG = nil
+		suspects := make(chan cid.Cid, 100)
+		r.cfg.Suspect = func(k cid.Cid) { suspects <- k }
+		r.deps = func(d *Deps) { d.Node = &trustingNode{r.node, func() { r.storeFolder(size, 'a') }} }
+		r.start()
+		defer func() { r.stop() }()
+		pin := func(root cid.Cid) {
+			p := pinAt(root, "photos")
+			p.Place = 7
+			r.sets.pin(p)
+			settle(10 * time.Minute)
+			r.wantStatus(root, pinset.StatusPinned)
+		}
+		base, next := r.storeFolder(size, 'a', 'b'), r.storeFolder(size, 'a', 'c')
+		pin(base)
+		links, _, err := r.node.LocalLinks(t.Context(), base)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.node.Lose(links[0].CID)
+		pin(next)
+		if len(suspects) == 0 || <-suspects != base {
+			t.Error("the base was not checked")
+		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/parts"
@@ -112,26 +113,65 @@ func completeUntil(listed []parts.Listing, raid pinset.Raid, until map[cid.Cid]i
 }
 
 // discardParts removes the parts of the removed split pins that a filter selects, or of all if it
-// is nil. It returns the requests that delete their data.
+// is nil. It returns the requests that delete their data, except that of other removed versions.
 func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emptyArgs, err error) {
-	for r, err := range h.Removed(ctx, *cmp.Or(f, &RemovedFilter{})) {
-		if err != nil {
-			return nil, err
-		}
-		if !r.Pin.Split {
-			continue
-		}
+	selected, err := h.removedArchives(ctx, *cmp.Or(f, &RemovedFilter{}))
+	if err != nil || len(selected) == 0 {
+		return nil, err
+	}
+	kept, err := h.partsOfOtherVersions(ctx, selected)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range selected {
 		listed, _ := h.cfg.Parts.Listed(ctx, r.Pin) // without the list, the parts stay in the trash until all of it is emptied
 		if r.Change == "" {
 			if err := h.cfg.Parts.RemoveParts(ctx, r.Pin); err != nil {
 				return nil, err
 			}
 		}
+		listed = slices.DeleteFunc(slices.Clone(listed), func(l parts.Listing) bool { return kept[l.CID] })
 		for group := range slices.Chunk(listed, ask.BatchStatuses) {
 			out = append(out, emptyArgs{Items: cidsOf(group), After: h.state.Vector()[h.self].Seq, archive: r.Pin.Key()})
 		}
 	}
 	return out, nil
+}
+
+func (h *History) removedArchives(ctx context.Context, f RemovedFilter) (found []Removed, err error) {
+	for r, err := range h.Removed(ctx, f) {
+		if err != nil {
+			return nil, err
+		}
+		if r.Pin.Split {
+			found = append(found, r)
+		}
+	}
+	return found, nil
+}
+
+// partsOfOtherVersions returns the parts of the removed split pins that are not selected, but have
+// the place or the name of a selected one.
+func (h *History) partsOfOtherVersions(ctx context.Context, selected []Removed) (map[cid.Cid]bool, error) {
+	all, err := h.removedArchives(ctx, RemovedFilter{})
+	if err != nil {
+		return nil, err
+	}
+	found := map[cid.Cid]bool{}
+	for _, other := range all {
+		isSame := func(r Removed) bool { return r.Pin.CID == other.Pin.CID }
+		isRelated := func(r Removed) bool {
+			return r.Pin.Name == other.Pin.Name || allocation.PlaceOf(r.Pin) == allocation.PlaceOf(other.Pin)
+		}
+		if slices.ContainsFunc(selected, isSame) || !slices.ContainsFunc(selected, isRelated) {
+			continue
+		}
+		listed, _ := h.cfg.Parts.Listed(ctx, other.Pin) // without the list, this version cannot be restored
+		for _, l := range listed {
+			found[l.CID] = true
+		}
+	}
+	return found, nil
 }
 
 // changeTime is how long a request waits for a change that its sender has just made.

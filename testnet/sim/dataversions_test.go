@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -151,5 +154,26 @@ func TestRemovedVersionKeepsSharedPartsInTheTrash(t *testing.T) {
 		}
 		a.restorePin(first)
 		b.expectPartsOf(first)
+	})
+}
+
+func TestEmptyingOneVersionLeavesTheOtherInTheTrash(t *testing.T) {
+	withVersion(t, split, func(w *world, first *file, a, b *computer) {
+		second := w.nextVersion(first)
+		w.must(a.addArchive(second, split+asVersion))
+		time.Sleep(5 * time.Second)
+		w.must(b.remove(first))
+		w.must(b.remove(second))
+		time.Sleep(time.Minute)
+		only := history.Query{CIDs: []cid.Cid{first.cid}}
+		_, err := client.Call(w.t.Context(), a.api, history.EmptyTrash, history.EmptyQuery{Query: only})
+		w.must(err)
+		for _, c := range w.computers[1:] {
+			_, err := client.Call(w.t.Context(), c.api, history.AcceptEmptying, api.None{})
+			w.must(err)
+		}
+		time.Sleep(time.Minute)
+		a.restorePin(second)
+		b.expectPartsOf(second)
 	})
 }
