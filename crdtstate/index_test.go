@@ -105,7 +105,8 @@ var indexPins = flag.Int("index.pins", 1_000_000, "number of pins in BenchmarkIn
 // BenchmarkIndex measures a query for a name, and the index of pins that all have different names.
 func BenchmarkIndex(b *testing.B) {
 	c := crdtstatetest.New(b, 2)
-	s := openOnDisk(b, filled(b, c, c.Founded(), "badger"))
+	s := openOnDisk(b, onDisk(b, c, 0, "badger"))
+	c.Enter(s, 0)
 	for i := 0; i < *indexPins; i += crdtstate.MaxOps {
 		var ops []pinset.Op
 		for j := range crdtstate.MaxOps {

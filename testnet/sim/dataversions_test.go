@@ -173,7 +173,11 @@ func TestEmptyingOneVersionLeavesTheOtherInTheTrash(t *testing.T) {
 			w.must(err)
 		}
 		time.Sleep(time.Minute)
-		a.restorePin(second)
-		b.expectPartsOf(second)
+		for r, err := range client.Stream(w.t.Context(), a.api, history.ListRemoved, history.Query{}) {
+			w.must(err)
+			if isComplete := r.InParts && !r.Partial; isComplete != (r.Pin.CID == second.cid) {
+				t.Errorf("%s is complete: %t", r.Pin.CID, isComplete)
+			}
+		}
 	})
 }
