@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -46,7 +47,6 @@ func TestOneChangeReadsLittle(t *testing.T) {
 			awaitTwoCopies(t, p, source)
 		}
 		took := time.Since(began) / time.Duration(times)
-		time.Sleep(time.Second) // includes the work that follows in the background
 		read = (procSum(n, "io", "rchar") - before) / uint64(times)
 		t.Logf("%s: %.1f s, %.1f MB read; peak memory of a peer %d MB", what, took.Seconds(), float64(read)/1e6, procSum(n, "status", "VmHWM")/1000/uint64(len(n.Peers)))
 		return read
@@ -102,14 +102,16 @@ func changeFolder(t *testing.T, folder string) {
 }
 
 func awaitTwoCopies(t *testing.T, p *testnet.Peer, s follow.Source) {
-	for deadline := time.Now().Add(2 * time.Hour); ; time.Sleep(100 * time.Millisecond) {
-		if len(s.Versions) == 0 || time.Now().After(deadline) {
-			t.Fatalf("the folder has no version with two copies: %+v", s)
-		}
-		if status, err := p.Client.Status(t.Context(), s.Versions[0].CID, false); err == nil && status.Copies >= 2 {
-			return
-		}
+	if len(s.Versions) == 0 {
+		t.Fatalf("the folder has no version: %+v", s)
 	}
+	kubotest.Eventually(t, 2*time.Hour, "two copies", func() error {
+		status, err := p.Client.Status(t.Context(), s.Versions[0].CID, false)
+		if err == nil && status.Copies < 2 {
+			err = fmt.Errorf("it has %d", status.Copies)
+		}
+		return err
+	})
 }
 
 // procSum adds up a number in a file below /proc, for all peers of a network.
