@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -126,4 +127,43 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 		}
 		awaitFinding(false)
 	})
+}
+
+// Somebody has run "pinfold join", and starts the peer only much later.
+func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		invite members.InviteOptions
+		rotate bool
+	}{
+		"the invite expires": {invite: members.InviteOptions{Uses: 1, ExpireIn: time.Minute}},
+		"the secret changes": {invite: members.InviteOptions{Uses: 1}, rotate: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulated(t, func(t *testing.T) {
+				r := newRig(t, 1, nil)
+				alice, late := r.peers[0], r.prepare(nil)
+				_, err := daemon.Join(t.Context(), late.options(), alice.newInvite(t, c.invite))
+				noError(t, err)
+				time.Sleep(2 * time.Minute)
+				if c.rotate {
+					noError(t, client.Do(t.Context(), alice, members.RotateSecret, api.None{}))
+				}
+				r.run(late)
+				time.Sleep(time.Minute)
+				if a, err := client.Get(t.Context(), alice, members.GetAgreement); err != nil || a.Members != 1 {
+					t.Fatalf("want 1 member: %+v, %v", a, err)
+				}
+				if !late.warnsOf(t, "invite-ended") {
+					t.Errorf("the peer does not say why it stays outside: %+v", late.warnings(t))
+				}
+
+				r.end(late)
+				_, err = daemon.Join(t.Context(), late.options(), alice.newInvite(t, members.DefaultInvite()))
+				noError(t, err)
+				r.start(late)
+				awaitMembers(t, alice, 2)
+			})
+		})
+	}
 }

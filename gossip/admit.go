@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -19,7 +23,7 @@ func (n *Network) admit(ctx context.Context, p peer.ID, ticket []byte) error {
 	n.admitting.Lock() // otherwise, two newcomers could both take the last use of an invite
 	defer n.admitting.Unlock()
 	a := n.deps.Authority()
-	if a.IsAdmitted(p) {
+	if a.IsAdmitted(p, n.cfg.Clock()) {
 		return nil
 	}
 	e, err := a.Admit(p, ticket, n.cfg.Clock())
@@ -34,4 +38,22 @@ func (n *Network) admit(ctx context.Context, p peer.ID, ticket []byte) error {
 		return fmt.Errorf("this member cannot save changes at the moment: %w", errAskAnother)
 	}
 	return nil
+}
+
+// noteEndedInvite tells the user if a member has refused this peer because its invite has ended
+// between "pinfold join" and the first start.
+func (n *Network) noteEndedInvite(refusal string) {
+	ended := []string{identity.ErrInviteExpired.Error(), identity.ErrInviteUsedUp.Error(), identity.ErrInviteClosed.Error()}
+	if !slices.Contains(ended, refusal) || n.deps.Authority().EverMember(n.ID()) {
+		return
+	}
+	f := health.Finding{
+		Code: "invite-ended", Severity: health.Warning, Since: time.Now(),
+		Title:  "this peer cannot join: " + refusal,
+		Detail: "an invite ends if it expires or is closed, or if the cluster's secret changes, before the peer's first start",
+		Advice: "ask a member for a new invite, and run: pinfold join NEW-INVITE",
+	}
+	if n.inviteEnded.CompareAndSwap(nil, &f) {
+		n.log.Warn(f.Title, "do", f.Advice)
+	}
 }

@@ -176,7 +176,7 @@ const probeTimeout = 3 * time.Second
 // out. Until then, it prefers the connection with the most streams, which is often the dead one.
 func (n *Network) closeDead(ctx context.Context, working network.Conn) {
 	p := working.RemotePeer()
-	if working.Stat().Limited || n.gater.Status(p) == unknownPeer && !n.deps.Authority().IsAdmitted(p) {
+	if working.Stat().Limited || n.gater.Status(p) == unknownPeer && !n.deps.Authority().IsAdmitted(p, n.cfg.Clock()) {
 		return
 	}
 	for _, c := range n.host.Network().ConnsToPeer(p) {

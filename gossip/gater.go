@@ -33,12 +33,13 @@ type gater struct {
 	*conngater.BasicConnectionGater // blocks the peers that were passed to Network.Cut
 
 	authority  func() *identity.Authority
+	clock      func() time.Time
 	configured map[peer.ID]bool // peers named in the invite or the configuration
 	joining    sync.Map         // the keys are the IDs of connected peers that have shown a valid member record, but are not members yet
 }
 
 func newGater(authority func() *identity.Authority, configured []peer.AddrInfo) *gater {
-	g := &gater{authority: authority, configured: make(map[peer.ID]bool, len(configured))}
+	g := &gater{authority: authority, clock: time.Now, configured: make(map[peer.ID]bool, len(configured))}
 	g.BasicConnectionGater, _ = conngater.NewBasicConnectionGater(nil) // cannot fail, because there is no saved list of blocked peers to read
 	for _, p := range configured {
 		g.configured[p.ID] = true
@@ -54,7 +55,7 @@ func (g *gater) Status(p peer.ID) peerStatus {
 	case a.IsEvicted(p):
 		return unknownPeer
 	}
-	if _, ok := g.joining.Load(p); ok && a.IsAdmitted(p) { // the admission can end while the peer stays connected
+	if _, ok := g.joining.Load(p); ok && a.IsAdmitted(p, g.clock()) { // the admission can end while the peer stays connected
 		return joiningPeer
 	}
 	return unknownPeer

@@ -127,6 +127,7 @@ func (n *Network) showRecord(ctx context.Context, p peer.ID) error {
 	resp, err := requestJoin(ctx, n.host, p, req)
 	if resp != nil {
 		n.addEvictors(p, resp.EvictedBy)
+		n.noteEndedInvite(resp.Refused)
 	}
 	if err != nil {
 		return err

@@ -51,6 +51,7 @@ type Network struct {
 	askedAddresses  atomic.Bool // true if a member has sent the addresses of all members
 	heartbeatSoon   chan struct{}
 	installSnapshot sync.Mutex
+	inviteEnded     atomic.Pointer[health.Finding] // set when a member refuses this peer's invite for good
 	admitting       sync.Mutex
 
 	mu        sync.Mutex
@@ -92,6 +93,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 		n.public = &publicNetwork{bootstrap: cfg.Public}
 	}
 	n.gater = newGater(deps.Authority, cfg.Bootstrap)
+	n.gater.clock = n.cfg.Clock
 	if n.host, err = newHost(cfg, n.gater, &n.traffic, n.relays, &n.nat); err != nil {
 		return nil, err
 	}

@@ -53,6 +53,8 @@ type Terms struct {
 // Unlimited reports whether any number of peers can join at any time.
 func (t Terms) Unlimited() bool { return t.Uses == 0 && t.Expire.IsZero() }
 
+func (t Terms) expired(now time.Time) bool { return !t.Expire.IsZero() && !now.Before(t.Expire) }
+
 // termsRecord is the value under InvitePrefix. If Closed is true, the other fields are empty.
 type termsRecord struct {
 	Role   string `cbor:"role,omitempty"`
@@ -316,7 +318,7 @@ func (s InviteState) Check(now time.Time) error {
 		return ErrInviteClosed
 	case s.Uses > 0 && uint64(len(s.Joined)) >= s.Uses:
 		return ErrInviteUsedUp
-	case !s.Expire.IsZero() && !now.Before(s.Expire):
+	case s.expired(now):
 		return ErrInviteExpired
 	}
 	return nil
@@ -364,16 +366,23 @@ func (a *Authority) InvitedBy(id peer.ID) peer.ID {
 }
 
 // IsAdmitted reports whether a peer can join without using an invite. Until the peer has
-// joined, its admission ends when its invite is closed or the admitting writer is evicted.
-func (a *Authority) IsAdmitted(id peer.ID) bool {
+// joined, its admission ends when its invite expires or is closed, when the secret changes, or
+// when the admitting writer is evicted.
+func (a *Authority) IsAdmitted(id peer.ID, now time.Time) bool {
 	if a.EverMember(id) || id == a.founding.founder {
 		return !a.IsEvicted(id)
 	}
 	p := a.peers[id]
 	return p != nil && slices.ContainsFunc(p.admissions, func(j admission) bool {
 		s, _ := a.invite(j.Invite)
-		return !s.Closed && !a.IsEvicted(j.author)
+		ended := s.Closed || s.expired(now)
+		return !ended && !a.predatesSecret(j) && !a.IsEvicted(j.author)
 	})
+}
+
+// predatesSecret reports whether the secret has changed since an admission with an invite.
+func (a *Authority) predatesSecret(j admission) bool {
+	return j.Invite != "" && j.priority < a.secret.priority
 }
 
 // MayRejoin reports whether a peer is a former member that needs no invite to join again. It
@@ -406,7 +415,9 @@ func (a *Authority) Admit(newcomer peer.ID, ticket []byte, now time.Time) (Eleme
 	if !ok {
 		return Element{}, ErrInviteUnknown
 	}
-	s.Joined = slices.DeleteFunc(s.Joined, func(id peer.ID) bool { return id == newcomer })
+	if !a.predatesSecret(a.peers[newcomer].admitted()) { // otherwise, the newcomer's earlier use is lost
+		s.Joined = slices.DeleteFunc(s.Joined, func(id peer.ID) bool { return id == newcomer })
+	}
 	if err := s.Check(now); err != nil {
 		return Element{}, err
 	}

@@ -40,7 +40,7 @@ func TestInvitesAndAdmissions(t *testing.T) {
 	if _, err := admit(4); !errors.Is(err, identity.ErrInviteUsedUp) {
 		t.Errorf("third use: %v", err)
 	}
-	if _, err := admit(3); err != nil || !a.IsAdmitted(c.ID(3)) {
+	if _, err := admit(3); err != nil || !a.IsAdmitted(c.ID(3), now) {
 		t.Errorf("the same key again: %v", err)
 	}
 	evidence := a.Evidence()
@@ -49,7 +49,7 @@ func TestInvitesAndAdmissions(t *testing.T) {
 	}
 
 	write(0, must1(a.Removal(c.ID(2), c.ID(0))), true)
-	if _, err := admit(3); !errors.Is(err, identity.ErrInviteClosed) || a.IsAdmitted(c.ID(3)) {
+	if _, err := admit(3); !errors.Is(err, identity.ErrInviteClosed) || a.IsAdmitted(c.ID(3), now) {
 		t.Errorf("a spare key after the eviction of a member with the same invite: %v", err)
 	}
 

@@ -21,7 +21,7 @@ func TestFormerMembersCanBeEvicted(t *testing.T) {
 		clustertest.Must(t, 0, r.Peers[3].Leave(t.Context()))
 		for _, i := range []int{3, 4} {
 			id, secret := r.IDs.ID(i), string(r.Shared.Current.SecretHash())
-			if a := r.Shared.Current; a.IsMember(id) || !a.IsAdmitted(id) {
+			if a := r.Shared.Current; a.IsMember(id) || !a.IsAdmitted(id, time.Now()) {
 				t.Fatalf("peer %d is not a former member", i)
 			}
 			if err := r.Peers[1].Remove(t.Context(), id); err == nil {
@@ -30,7 +30,7 @@ func TestFormerMembersCanBeEvicted(t *testing.T) {
 			if err := admin.Remove(t.Context(), id); err != nil {
 				t.Errorf("evict peer %d: %v", i, err)
 			}
-			if a := r.Shared.Current; a.IsAdmitted(id) || a.MayReturn(id) || string(a.SecretHash()) == secret {
+			if a := r.Shared.Current; a.IsAdmitted(id, time.Now()) || a.MayReturn(id) || string(a.SecretHash()) == secret {
 				t.Errorf("peer %d can return, or knows the secret", i)
 			}
 			if err := admin.Remove(t.Context(), id); pinset.KindOf(err) != pinset.KindNotFound {
