@@ -126,7 +126,34 @@ func addQuery(opts pinset.AddOptions) (url.Values, error) {
 		"offline", "true"), nil // without this, Kubo would search the network for new blocks that a garbage collection has just removed
 }
 
+// receive pins and yields the entries of the response.
 func (a *adder) receive(ctx context.Context, r *response) error {
+	if !a.client.ipfsCluster.Load() {
+		return a.read(r, func(added pinset.Added) error { return a.accept(ctx, added) })
+	}
+	// An ipfs-cluster reports a root while it is still storing the blocks. A pin that begins then can
+	// miss a block, and wait for it until it times out. So the roots wait for the end of the response.
+	var held []pinset.Added
+	err := a.read(r, func(added pinset.Added) error {
+		if len(held) == 0 && !a.opts.IsRoot(added) {
+			return a.accept(ctx, added)
+		}
+		held = append(held, added)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, added := range held {
+		if err := a.accept(ctx, added); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// read calls visit for each entry of the response, until visit returns an error.
+func (a *adder) read(r *response, visit func(pinset.Added) error) error {
 	for empty := true; ; empty = false {
 		var m kuborpc.Added
 		err := r.next(&m)
@@ -144,22 +171,30 @@ func (a *adder) receive(ctx context.Context, r *response) error {
 		if err != nil {
 			return a.client.unusable(ErrNotIPFS, err.Error())
 		}
-		if a.pinName != "" && a.opts.IsRoot(added) {
-			opts := pinset.PinOptions{Metadata: a.opts.Metadata}
-			opts.Name, opts.Base = a.opts.PinFor(added, a.pinName)
-			size, err := a.client.pinAdded(ctx, added.CID, opts)
-			if isNotFound(err) {
-				return errCollected(err)
-			}
-			if err != nil {
-				return err
-			}
-			added.Distinct = size.Bytes
-		}
-		if !a.yield(added, nil) {
-			return errStop
+		if err := visit(added); err != nil {
+			return err
 		}
 	}
+}
+
+// accept pins an entry if it is a root, and yields it.
+func (a *adder) accept(ctx context.Context, added pinset.Added) error {
+	if a.pinName != "" && a.opts.IsRoot(added) {
+		opts := pinset.PinOptions{Metadata: a.opts.Metadata}
+		opts.Name, opts.Base = a.opts.PinFor(added, a.pinName)
+		size, err := a.client.pinAdded(ctx, added.CID, opts)
+		if isNotFound(err) {
+			return errCollected(err)
+		}
+		if err != nil {
+			return err
+		}
+		added.Distinct = size.Bytes
+	}
+	if !a.yield(added, nil) {
+		return errStop
+	}
+	return nil
 }
 
 func (c *Client) PinAdded(ctx context.Context, root cid.Cid, name string, base pinset.Base) error {

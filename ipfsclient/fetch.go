@@ -27,7 +27,7 @@ func (c *Client) fetch(ctx context.Context, root cid.Cid, opts pinset.PinOptions
 		if err := meter.Reserve(most); err != nil {
 			return nil, err
 		}
-		data, err := c.fetchBlock(ctx, l.CID)
+		data, err := c.block(ctx, l.CID, false)
 		if err != nil {
 			return nil, err
 		}
@@ -45,15 +45,6 @@ func (c *Client) fetch(ctx context.Context, root cid.Cid, opts pinset.PinOptions
 		return links, nil
 	})
 	return meter.Done(), err
-}
-
-// fetchBlock makes Kubo fetch a block. An ipfs-cluster reports an added file before Kubo has stored
-// all of it, and a running request can miss a block that is stored beside it. So there, it retries.
-func (c *Client) fetchBlock(ctx context.Context, k cid.Cid) ([]byte, error) {
-	if c.ipfsCluster.Load() {
-		return c.awaitBlock(ctx, k)
-	}
-	return c.block(ctx, k, false)
 }
 
 // fetchRoot fetches the root block. It returns an error if opts.Announced reports that
