@@ -77,6 +77,36 @@ func TestLastGoodVersionIsHeldWhenItsHoldersReturn(t *testing.T) {
 	}
 }
 
+func TestVersionIsHeldUntilAllItsFilesAreBack(t *testing.T) {
+	dag := mdtest.Mock()
+	s, p := sourceOn(t, dag, func(cid.Cid) bool { return true })
+	save := func(first, last int) cid.Cid {
+		t.Helper()
+		dir := unixfs.EmptyDirNode()
+		for i := first; i <= last; i++ {
+			clustertest.Value(0, dir.AddNodeLink(fmt.Sprint(i), merkledag.NewRawNode(fmt.Append(nil, i))))
+		}
+		clustertest.Value(0, dag.Add(t.Context(), dir))
+		clustertest.Value(0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: dir.Cid()}, nil }))
+		return dir.Cid()
+	}
+	good := save(1, 100)
+	for _, step := range []struct {
+		name        string
+		first, last int
+		held        bool
+	}{
+		{"most are gone", 91, 100, true},
+		{"all but one are back", 2, 101, true},
+		{"all are back", 1, 101, false},
+	} {
+		save(step.first, step.last)
+		if got := clustertest.Value(p.PinOf(t.Context(), good, s.owner())); isHeld(got) != step.held {
+			t.Errorf("%s: metadata %v", step.name, got.Metadata)
+		}
+	}
+}
+
 func TestRepeatedDirectoriesAreComparedOnce(t *testing.T) {
 	dag := mdtest.Mock()
 	s, _ := sourceOn(t, dag, nil)

@@ -164,7 +164,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 			continue
 		}
 		detail := fmt.Sprintf("%s; the version of %s stays until you accept that", p.Metadata[heldKey], p.Created.Local().Format("2 Jan 15:04"))
-		advice := fmt.Sprintf("to list the removed files: pinfold pin deleted %q\nTo get the files back: pinfold get %s\nIf they are back, or the change was intended, run on %s: pinfold follow sync --force %q", p.Name, p.CID, s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), s.name)
+		advice := fmt.Sprintf("to list the removed files: pinfold pin deleted %q\nTo get the files back: pinfold get %s\nIf you have all that you need, or the change was intended, run on %s: pinfold follow sync --force %q", p.Name, p.CID, s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), s.name)
 		if !s.def.hasVersions() {
 			detail = p.Metadata[heldKey] + "; the cluster keeps them"
 			advice = fmt.Sprintf("if that was intended, run on %s: pinfold follow sync --force %q", s.members.NameOf(s.def.Peer), s.name)

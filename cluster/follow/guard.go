@@ -17,7 +17,7 @@ const lookBack = 7 * 24 * time.Hour
 func awaitsComparison(v pinset.Pin) bool { return !isHeld(v) && v.Metadata[checkedKey] == "" }
 
 // compareVersions compares each version once with the next one that a member has. It returns a
-// copy of the versions, in which those before a large loss are held.
+// copy of the versions, in which those before a large loss are held, until all their files are back.
 func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, copiesOf func(int) copies) ([]pinset.Pin, error) {
 	versions = slices.Clone(versions)
 	for i := range len(versions) - 1 {
@@ -36,6 +36,11 @@ func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, copi
 			return versions, err
 		}
 		versions[i] = withMeta(versions[i], checkedKey, "true")
+		for held, v := range versions[:i] {
+			if isHeld(v) && copiesOf(held).exist && s.hasAllFiles(ctx, v.CID, versions[next].CID) {
+				versions[held] = withMeta(v, heldKey, "")
+			}
+		}
 	}
 	return versions, nil
 }

@@ -55,6 +55,19 @@ func (s source) largeLoss(ctx context.Context, old, next cid.Cid) (loss, error) 
 	return judge(ctx, d, percent)
 }
 
+// hasAllFiles reports whether a later version has each file of an old one, unchanged and at the same
+// path. After an error it returns false, so that the old version stays.
+func (s source) hasAllFiles(ctx context.Context, old, next cid.Cid) bool {
+	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	defer cancel()
+	d, err := s.differenceOf(ctx, old, next)
+	if err != nil {
+		return false
+	}
+	lost, err := d.Total(ctx)
+	return err == nil && lost.Files == 0
+}
+
 func (s source) differenceOf(ctx context.Context, old, next cid.Cid) (*dagwalk.Losses, error) {
 	return dagwalk.FindLosses(ctx, dagwalk.Tree{DAG: s.cfg.Reader(ctx, old), Root: old}, dagwalk.Tree{DAG: s.cfg.Reader(ctx, next), Root: next})
 }
