@@ -54,6 +54,7 @@ type transfer struct {
 func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entry, opts pinset.PinOptions) error {
 	x := &transfer{t: t, r: r, g: g, entry: e, opts: opts, stored: e.Partial}
 	x.holders = sync.OnceValue(func() []peer.ID { return holdersOf(g.view, g.pins) })
+	t.setLost(r, x.isRepair() && e.State == pinset.StatusWaiting)
 	var from []peer.ID
 	if e.Growth > 0 { // a copy knows the size of each block before the node stores it
 		x.stored = r.usedBefore
@@ -74,6 +75,7 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 			if ctx.Err() != nil || pinset.KindOf(err) == pinset.KindRefused {
 				return err
 			}
+			t.setLost(r, x.isRepair() && pinset.KindOf(err) == pinset.KindNotFound)
 			t.cfg.Log.Debug("cannot copy data from members, so the IPFS node fetches it", "cid", g.cid, "err", err)
 		}
 		var err error
@@ -82,6 +84,10 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 		}
 	}
 }
+
+// isRepair reports whether the node has a pin of the item, but lacks some blocks. In another cluster,
+// an incomplete pin only has too few copies.
+func (x *transfer) isRepair() bool { return x.g.incomplete.extent > nothing && x.g.space.Cluster == "" }
 
 func (x *transfer) sources(ctx context.Context) (from []peer.ID, needed bool) {
 	opts := pinset.PinOptions{Mode: x.opts.Mode, Base: x.base}
@@ -184,6 +190,9 @@ func (x *transfer) beginStep() pinset.PinOptions {
 		x.mu.Lock()
 		x.received = received + bytes
 		x.mu.Unlock()
+		if bytes > 0 && x.isRepair() {
+			x.t.setLost(x.r, false)
+		}
 		x.opts.Received(received + bytes)
 	}
 	opts.Progress = func(p pinset.Progress) {

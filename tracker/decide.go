@@ -450,6 +450,9 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 		}
 		e.SetState(pinset.StatusWaiting, now)
 		e.Retry = now.Add(queue.Backoff(k, e.Attempts, waitingBase, backoffMost)).UnixMilli()
+	case errors.Is(f.err, pinset.ErrMissing): // a repair has not got a lost block
+		e.SetState(pinset.StatusWaiting, now)
+		e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()
 	default:
 		e.SetState(pinset.StatusPinError, now)
 		e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()

@@ -187,7 +187,8 @@ func (t *Tracker) local(it item, r *run) pinset.Local {
 	case r.cancel != nil:
 		l.Status, l.Since, l.Progress, l.Error = pinset.StatusPinning, r.began, r.progress, ""
 		l.Rate = r.rate()
-		if r.slot.Class == queue.Searching && time.Since(r.lastProgress) > stallTimeout {
+		isSearching := r.slot.Class == queue.Searching && time.Since(r.lastProgress) > stallTimeout
+		if isSearching || r.lost {
 			l.Status, l.Error = pinset.StatusWaiting, cmp.Or(r.missing, errStalled.Error())
 		}
 	}

@@ -36,6 +36,7 @@ type run struct {
 	firstAt      time.Time
 	stallTimer   *time.Timer
 	missing      string // why another pinfold cluster, which serves as the IPFS node, has too few copies; "" if unknown
+	lost         bool   // the copy is damaged, and nobody has sent its lost blocks when asked
 	confirmed    bool   // the node has confirmed the pin, and the worker is counting its blocks
 	unpinning    bool
 	withoutPins  bool // the pinset has no pins of the item anymore, so the item will be unpinned
@@ -211,6 +212,14 @@ func (t *Tracker) setMissing(r *run, reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.missing = reason
+}
+
+// setLost records whether a repair waits for blocks that nobody has sent. Its progress cannot show
+// that, because each attempt reads the intact blocks again.
+func (t *Tracker) setLost(r *run, lost bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r.lost = lost
 }
 
 func (t *Tracker) stalled(r *run) error {

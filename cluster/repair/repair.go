@@ -294,8 +294,8 @@ func (n *Node) repair(ctx context.Context, root cid.Cid, opts pinset.PinOptions)
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if err != nil { // not wrapped, because one block says nothing about whether the node works
-			failed = fmt.Errorf("block %s is lost, and could not be fetched again: %v", k, err)
+		if err != nil {
+			failed = notReplaced(k, err)
 			return nil
 		}
 		if lost != nil && opts.Received != nil {
@@ -308,6 +308,16 @@ func (n *Node) repair(ctx context.Context, root cid.Cid, opts pinset.PinOptions)
 		return data
 	})
 	return errors.Join(err, failed)
+}
+
+// notReplaced returns the error of a repair that has left a block lost. It is pinset.ErrMissing if
+// nobody has sent the block. It does not wrap the cause, because one block says nothing about whether
+// the node works.
+func notReplaced(k cid.Cid, cause error) error {
+	if errors.Is(cause, context.DeadlineExceeded) || pinset.KindOf(cause) == pinset.KindNotFound {
+		return fmt.Errorf("%w: block %s is lost, and nobody has sent it again", pinset.ErrMissing, k)
+	}
+	return fmt.Errorf("block %s is lost, and could not be fetched again: %v", k, cause)
 }
 
 // drop is a call of Config.DropDamaged.
