@@ -18,6 +18,8 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -59,6 +61,12 @@ func newCoded(t *testing.T, members int) *coded {
 // newCodedOn is like newCoded, for an empty rig. The first member gets nodeListen as node.listen.
 func newCodedOn(t *testing.T, r *rig, members int, nodeListen string) *coded {
 	t.Helper()
+	return newFileOn(t, r, members, nodeListen, pinset.Pin{Raid: pinset.UsualRaid})
+}
+
+// newFileOn is like newCodedOn, but pins the file with the given options.
+func newFileOn(t *testing.T, r *rig, members int, nodeListen string, pin pinset.Pin) *coded {
+	t.Helper()
 	c := &coded{rig: r, data: noise(1, 1_500_000)}
 	c.world.SimulatedDAG = nil
 	for range members {
@@ -74,10 +82,11 @@ func newCodedOn(t *testing.T, r *rig, members int, nodeListen string) *coded {
 		}
 		c.root = a.CID
 	}
-	if _, err := clienttest.Pin(t.Context(), c.peers[0], pinset.Pin{CID: c.root, Raid: pinset.UsualRaid}, ""); err != nil {
+	pin.CID = c.root
+	if _, err := clienttest.Pin(t.Context(), c.peers[0], pin, ""); err != nil {
 		t.Fatal(err)
 	}
-	c.awaitCopies(3)
+	c.awaitCopies(max(pin.Replication.Min, pin.Raid.Parity()+1))
 	source.Stop()
 	for _, p := range c.peers {
 		c.collect(p)
@@ -98,6 +107,9 @@ func (c *coded) awaitCopies(n int) {
 	kubotest.Eventually(c.t, rigPatience, fmt.Sprintf("the archive survives the loss of %d members", n-1), func() error {
 		time.Sleep(time.Second)
 		s, err := c.peers[0].Status(c.t.Context(), c.root, false)
+		if err == nil && s.Archive == nil && s.Copies == n {
+			return nil
+		}
 		if err == nil && (s.Archive == nil || s.Archive.Copies != n || slices.ContainsFunc(s.Archive.Members, func(m pinset.ArchiveShare) bool { return m.Missing > 0 })) {
 			err = fmt.Errorf("%+v", s.Archive)
 		}
@@ -241,4 +253,52 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Nobody has asked the holder for a part, only for a block of the whole file.
+func TestReadFindsABlockThatAPartHasLost(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T) {
+		c := newCoded(t, 6)
+		time.Sleep(2 * time.Minute) // the first samples have been read
+		leaf := merkledag.NewRawNode(c.data[:50_000]).Cid()
+		has := func(p *rigPeer) bool {
+			_, err := p.node.LocalBlock(t.Context(), leaf)
+			return err == nil
+		}
+		i := slices.IndexFunc(c.peers, has)
+		c.peers[i].lying().Lose(leaf)
+		if err := c.read(c.peers[(i+1)%len(c.peers)]); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Minute)
+		if !has(c.peers[i]) {
+			t.Error("the holder has not replaced the block")
+		}
+	})
+}
+
+func TestBlockThatAllHaveLostMakesTheArchiveLost(t *testing.T) {
+	t.Parallel()
+	for name, split := range map[string]bool{"whole": false, "split": true} {
+		t.Run(name, func(t *testing.T) {
+			simulated(t, func(t *testing.T) {
+				c := newFileOn(t, newRig(t, 0, nil), 2, "", pinset.Pin{Split: split, Replication: pinset.Replication{Min: 2, Max: 2}})
+				time.Sleep(2 * time.Minute) // the first samples have been read
+				for _, p := range c.peers {
+					p.lying().Lose(merkledag.NewRawNode(c.data[:50_000]).Cid())
+				}
+				if c.read(c.peers[1]) == nil {
+					t.Fatal("the file was read without its first block")
+				}
+				time.Sleep(time.Minute)
+				for range 100 {
+					time.Sleep(3 * time.Second)
+					if o, err := client.Get(t.Context(), c.peers[0].Client, overview.Get); err != nil || o.State != overview.SafetyLost {
+						t.Fatalf("%+v, %v", o, err)
+					}
+				}
+			})
+		})
+	}
 }

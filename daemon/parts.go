@@ -98,7 +98,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	d.fetcher = fetch.New(ms, fetch.Config{
 		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
 		Open: d.servesStrangers, SendLimit: d.node.sendLimit(),
-		ReadFailed: d.readFailed,
+		ReadFailed: d.readFailed, Missing: d.searchFor,
 		Suspect: func(ctx context.Context, root cid.Cid) {
 			if d.ready.Load() {
 				d.repair.Suspect(ctx, root)
@@ -141,6 +141,13 @@ func (d *Daemon) openCore(ctx context.Context) error {
 func (d *Daemon) readFailed(block cid.Cid) {
 	if d.ready.Load() {
 		d.repair.ReadFailed(block)
+	}
+}
+
+// searchFor has the copies marked as damaged that should contain a block, if the IPFS node lacks it.
+func (d *Daemon) searchFor(block cid.Cid) {
+	if d.ready.Load() {
+		d.repair.SearchFor(block)
 	}
 }
 

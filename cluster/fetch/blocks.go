@@ -47,6 +47,8 @@ type Blocks struct {
 	node          Node
 	suspect       func(ctx context.Context, root cid.Cid)
 	readFailed    func(block cid.Cid)
+	onMissing     func(block cid.Cid)
+	notSent       func(ctx context.Context, root, block cid.Cid) // called when no member has sent a block of a DAG
 	open          func(context.Context) bool
 	refusals      sync.Map // maps the ID of each member that gives strangers nothing to the time at which it last said so
 	send, receive *rate.Limiter
@@ -75,13 +77,14 @@ type cached struct {
 }
 
 func newBlocks(ms *members.Members, cfg Config) *Blocks {
-	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, readFailed: cfg.ReadFailed, open: cfg.Open, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
+	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, readFailed: cfg.ReadFailed, onMissing: cfg.Missing, open: cfg.Open, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
 	b.gatherer.open = map[origin]*readBatch{}
 	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ wanted, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
 	ask.HandleStream(ms.Mux(), blockRequest, b.answer)
 	ask.HandleStream(ms.Mux(), publicBlockRequest, b.answerPublic)
 	ask.HandleStream(ms.Mux(), blocksRequest, b.answerBlocks)
 	ask.Handle(ms.Mux(), hasRequest, b.answerHas)
+	ask.Handle(ms.Mux(), missingRequest, b.answerMissing)
 	return b
 }
 
@@ -177,6 +180,9 @@ func (b *Blocks) remoteFor(ctx context.Context, root cid.Cid, w wanted) ([]byte,
 		}
 		c.missing = !ok
 		b.remember(w, c)
+		if c.missing && root.Defined() {
+			b.notSent(ctx, root, w.cid)
+		}
 	}
 	if c.missing {
 		return nil, pinset.NotFound("no member that is online has block %s", w.cid)

@@ -33,6 +33,9 @@ type Config struct {
 	Suspect func(ctx context.Context, root cid.Cid)
 	// ReadFailed is called when the IPFS node has a block, but cannot read it. It can be nil.
 	ReadFailed func(block cid.Cid)
+	// Missing is called when no member has a block of a split pin, although one should. It must not
+	// block, and can be nil.
+	Missing func(block cid.Cid)
 
 	// Open reports whether strangers may have any block of the IPFS node. If it is nil, they may not.
 	Open func(ctx context.Context) bool
@@ -60,6 +63,8 @@ type Fetcher struct {
 	sizes   sizes
 	stripes stripes
 	copying sync.Map // maps the ID of each member to a channel that limits the requests of copies to it
+
+	reported sync.Map // maps the root of each split pin that has lacked a block to the time of the latest report
 }
 
 // New returns a Fetcher, which answers the requests of other members at once.
@@ -69,6 +74,7 @@ func New(ms *members.Members, cfg Config) *Fetcher {
 		blocks: newBlocks(ms, cfg), nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}},
 		stripes: stripes{repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1)},
 	}
+	ft.blocks.notSent = ft.noteMissing
 	ask.Handle(ms.Mux(), nodeRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (NodeInfo, error) { return ft.OwnNode(ctx), nil })
 	return ft
 }

@@ -217,7 +217,7 @@ func (r *reading) fromParity(ctx context.Context, k cid.Cid) ([]byte, bool) {
 	return nil, false
 }
 
-// isAway reports whether the holder of a shard is not connected, or has not reported the shard.
+// isAway reports whether no holder of a part or shard is connected and has reported it.
 func (ft *Fetcher) isAway(ctx context.Context, p pinset.Pin) bool {
 	return !slices.ContainsFunc(ft.reports.View().Allocate(allocation.ItemOf(p, 0)).Holders, func(id peer.ID) bool {
 		return (id == ft.self || slices.Contains(ft.network.Connected(), id)) && ft.reports.Covered(ctx, p, id)

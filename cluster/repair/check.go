@@ -103,7 +103,7 @@ func (n *Node) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err err
 		}
 		n.markIfHeld(ctx, root, k)
 		if held {
-			n.searchFor(k)
+			n.SearchFor(k)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -135,7 +135,7 @@ func (n *Node) sample(ctx context.Context, root cid.Cid, mode pinset.Mode, bytes
 		}
 		if err != nil {
 			n.markIfHeld(ctx, root, k)
-			n.searchFor(k)
+			n.SearchFor(k)
 			return err
 		}
 		bytes -= len(data)

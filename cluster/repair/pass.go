@@ -217,7 +217,7 @@ func (w *copyWalk) lose(ctx context.Context, k cid.Cid) error {
 		w.lost = append(w.lost, k)
 	}
 	if w.tell {
-		w.n.searchFor(k)
+		w.n.SearchFor(k)
 	}
 	return nil
 }

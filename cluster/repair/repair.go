@@ -122,7 +122,7 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 		}
 		n.damaged[e.Key] = time.Now()
 		if block, err := cid.Cast(e.Value); err == nil { // the search can have been interrupted
-			n.searchFor(block)
+			n.SearchFor(block)
 		}
 	}
 	return n, nil

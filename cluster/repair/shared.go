@@ -13,8 +13,8 @@ import (
 // A block that one copy has lost is also lost for the versions and pins that share it. Usually
 // the repair replaces it within seconds. If not, these copies must stop counting, too.
 
-// searchFor has all copies that contain a lost block marked soon. It never blocks.
-func (n *Node) searchFor(block cid.Cid) {
+// SearchFor has all copies that contain a block marked soon, unless the node has it. It never blocks.
+func (n *Node) SearchFor(block cid.Cid) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if len(n.lost) < maxSuspects { // the background check finds the others
@@ -26,7 +26,7 @@ func (n *Node) searchFor(block cid.Cid) {
 	}
 }
 
-// markSharers marks the copies that contain the blocks of searchFor, until ctx ends.
+// markSharers marks the copies that contain the blocks of SearchFor, until ctx ends.
 func (n *Node) markSharers(ctx context.Context) {
 	for {
 		select {
@@ -45,7 +45,7 @@ func (n *Node) markSharers(ctx context.Context) {
 	}
 }
 
-// takeStillLost returns the multihashes of the blocks of searchFor that have not been replaced.
+// takeStillLost returns the multihashes of the blocks of SearchFor that have not been replaced.
 func (n *Node) takeStillLost(ctx context.Context) map[string]bool {
 	n.mu.Lock()
 	lost := n.lost
@@ -57,7 +57,7 @@ func (n *Node) takeStillLost(ctx context.Context) map[string]bool {
 		if ipfsclient.IsLost(err) {
 			bad[string(k.Hash())] = true
 		} else if err != nil { // the node does not answer
-			n.searchFor(k)
+			n.SearchFor(k)
 		}
 	}
 	return bad
