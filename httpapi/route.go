@@ -202,7 +202,7 @@ func (c *call) authorise(known bool) error {
 	if scope == "" && c.r.TLS != nil { // require a token, because everyone on the network can open the web page's address, and the metrics contain the names of members
 		scope = pinset.ScopeRead
 	}
-	if c.route.path == "/metrics" && httpserver.IsForwarded(c.r) { // for the same reason
+	if c.route.path == "/metrics" && httpserver.MayBeForwarded(c.r) { // for the same reason
 		scope = pinset.ScopeRead
 	}
 	public := known && scope == ""

@@ -80,13 +80,13 @@ func TestForwardedRequestsNeedAToken(t *testing.T) {
 	s := &Server{cfg: Config{Anonymous: []pinset.Scope{pinset.ScopeAdmin}}, log: discard()}
 	s.commands = s.commandTable()
 	for _, header := range []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Proto", "X-Real-IP"} {
-		for _, rules := range []httpserver.Rules{{Port: "9095"}, {Socket: true}} {
+		for _, rules := range []httpserver.Rules{{Port: "9095"}, {Socket: true}, {Peers: true, Remote: true}} {
 			r := httptest.NewRequest("POST", "http://127.0.0.1:9095/api/v0/pin/rm?arg=x", nil)
 			r.Header.Set(header, "192.0.2.1")
 			w := httptest.NewRecorder()
 			handler{s, rules}.ServeHTTP(w, r)
 			if w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), "needs a token") {
-				t.Errorf("%s, socket %v: %d %s", header, rules.Socket, w.Code, w.Body)
+				t.Errorf("%s, %+v: %d %s", header, rules, w.Code, w.Body)
 			}
 		}
 	}

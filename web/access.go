@@ -80,7 +80,8 @@ func (s *Server) enableAutostart(r *http.Request) (*notice, error) {
 }
 
 func errRemote() error {
-	return pinset.Forbidden("only a browser on the computer where pinfold runs can do this")
+	return pinset.Forbidden("only a browser on the computer where pinfold runs can do this, and none while api.url is set").
+		WithHint("use the command line on that computer")
 }
 
 // LogOutPhones ends the sessions of all browsers that have logged in through web.listen, and

@@ -4,6 +4,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/pinfold/pinfold/internal/httpserver"
 )
 
 // With api.allow_remote, other computers reach the page without TLS and without a proxy.
@@ -20,5 +22,19 @@ func TestOnlyABrowserOnThisComputerOpensPortsAndInstallsServices(t *testing.T) {
 				t.Errorf("%s from %s: status %d", path, from, w.Code)
 			}
 		}
+	}
+}
+
+func TestNoBrowserIsOnThisComputerBehindAReverseProxy(t *testing.T) {
+	v, page := newVisitor(t, harbourStreet())
+	v.login(page.LoginLinks()[0])
+	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", v.prefix+"/web/computer/autostart", strings.NewReader("form=autostart"))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	r.AddCookie(v.cookies[0])
+	r.RemoteAddr = "127.0.0.1:5000"
+	rules := httpserver.Rules{Public: httpserver.PublicURL{Origin: "https://pins.example.org"}}
+	rules.BehindProxy(page).ServeHTTP(w, page.StripPrefix(r))
+	if w.Code < 400 || !strings.Contains(w.Body.String(), "api.url") {
+		t.Errorf("status %d", w.Code)
 	}
 }

@@ -48,7 +48,7 @@ func prefixOf(r *http.Request) string { return httpserver.PublicURLOf(r).Path + 
 // isRemote reports whether the browser may run on another device than this peer.
 func isRemote(r *http.Request) bool {
 	from, err := netip.ParseAddrPort(r.RemoteAddr) // a unix socket has no such address
-	return r.TLS != nil || httpserver.IsForwarded(r) || err == nil && !from.Addr().Unmap().IsLoopback()
+	return r.TLS != nil || httpserver.MayBeForwarded(r) || err == nil && !from.Addr().Unmap().IsLoopback()
 }
 
 // sessionPrefixOf returns the prefix that StripPrefix has removed from r, or "".

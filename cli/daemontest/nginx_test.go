@@ -99,6 +99,33 @@ func TestBareNginxIsNotLocal(t *testing.T) {
 	}
 }
 
+// TestNginxWithoutATraceIsNotLocal checks the default of nginx since 1.29.7, whose requests look
+// like those of a program on this computer.
+func TestNginxWithoutATraceIsNotLocal(t *testing.T) {
+	settings, port, server := map[string]string{"api.url": "https://pins.example.org"}, freePort(t), ""
+	for key, path := range map[string]string{"api.listen": "/", "proxy.listen": "/api/v0/", "gateway.listen": "/ipfs/"} {
+		settings[key] = "127.0.0.1:" + freePort(t)
+		server += "location " + path + " { proxy_pass http://" + settings[key] + "; }"
+	}
+	startNginx(t, "server { listen 127.0.0.1:"+port+`; proxy_http_version 1.1; proxy_set_header Connection "";`+server+"}")
+	const pin = "bafkqablimvwgy3y"
+	clitest.StartWith(t, settings).Expect(clitest.Command{Args: "pin add " + pin})
+	for request, want := range map[string]int{
+		"POST /api/v0/pin/ls": 401, "POST /api/v0/cat?arg=" + pin: 401, "POST /api/v0/pin/rm?arg=" + pin: 401,
+		"GET /pins": 401, "GET /metrics": 401, "GET /ipfs/" + pin: 404,
+	} {
+		method, path, _ := strings.Cut(request, " ")
+		r, _ := http.NewRequest(method, "http://127.0.0.1:"+port+path, nil)
+		resp, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _ = resp.Body.Close(); resp.StatusCode != want {
+			t.Errorf("%s: status %d, want %d", request, resp.StatusCode, want)
+		}
+	}
+}
+
 // testAPIsBehindNginx uses the APIs. https is the port of nginx, followed by the path.
 func testAPIsBehindNginx(t *testing.T, p clitest.Peer, https string) {
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, Timeout: clitest.Patience}

@@ -12,8 +12,12 @@
 //     the address.
 //
 // A unix socket refuses requests from browsers. Requests that a reverse proxy has forwarded
-// do not count as local, so they need a token. If the proxy's address is configured, only
-// pages from there may send such requests. See Rules.BehindProxy.
+// do not count as local, so they need a token. If the proxy's address is configured, no
+// request over TCP is local, and only pages from there may send forwarded requests. See
+// Rules.BehindProxy.
+//
+// A listener that other machines reach has a limit of connections, which one address cannot
+// use up for the others.
 //
 // The package also reads the token of a request. The caller's Authorise function decides
 // what the token allows.

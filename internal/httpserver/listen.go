@@ -33,7 +33,8 @@ const (
 	StallTime     = 2 * time.Minute  // maximum time without progress while a client sends a request or receives a response
 	MaxHeader     = 64 << 10         // maximum size of a request's header in bytes; large, because clients of Kubo put many arguments into the URL
 
-	shutdownTime = 5 * time.Second
+	shutdownTime   = 5 * time.Second
+	maxConnections = 1024 // of each listener that other machines reach
 )
 
 // Config configures the listeners of an API.
@@ -94,6 +95,9 @@ func (c Config) openTCP(addr string) (Listener, error) {
 		return Listener{}, c.listenError(addr, err)
 	}
 	rules := Rules{Remote: !local, Port: strconv.Itoa(l.Addr().(*net.TCPAddr).Port), Hosts: normalize(c.Hosts), Origins: normalize(c.Origins), Public: c.Public}
+	if rules.isExposed() {
+		rules.MaxConnections = maxConnections
+	}
 	if c.TLS != nil {
 		return Listener{tls.NewListener(l, c.TLS), rules, "https://" + l.Addr().String()}, nil
 	}
@@ -203,6 +207,9 @@ func (ls Listeners) Serve(ctx context.Context, log *slog.Logger, newHandler func
 		servers[i] = &http.Server{
 			Handler: limitWrites(l.Rules.BehindProxy(newHandler(l.Rules))), ReadHeaderTimeout: HeaderTimeout, IdleTimeout: IdleTimeout, MaxHeaderBytes: MaxHeader,
 			BaseContext: func(net.Listener) context.Context { return ctx }, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+		}
+		if most := l.Rules.MaxConnections; most > 0 {
+			servers[i].ConnState = newConnections(most).note
 		}
 		running.Go(func() {
 			if err := servers[i].Serve(l.Listener); !errors.Is(err, http.ErrServerClosed) {

@@ -47,7 +47,10 @@ func (u PublicURL) hasHost(name string) bool {
 	return ok && name == own
 }
 
-type publicKey struct{}
+type (
+	publicKey   struct{}
+	hasProxyKey struct{}
+)
 
 // PublicURLOf returns the address of the reverse proxy through which r has come, or the zero
 // value. Links and redirects must begin with its Path.
@@ -61,22 +64,31 @@ func IsEncrypted(r *http.Request) bool {
 	return r.TLS != nil || strings.HasPrefix(PublicURLOf(r).Origin, "https://")
 }
 
-// IsForwarded reports whether a reverse proxy has sent the request.
+// MayBeForwarded reports whether a reverse proxy has sent the request, or is known to send
+// requests to its listener. Use it to decide what a client may do.
+func MayBeForwarded(r *http.Request) bool {
+	return IsForwarded(r) || r.Context().Value(hasProxyKey{}) != nil
+}
+
+// IsForwarded reports whether the request shows that a reverse proxy has sent it.
 func IsForwarded(r *http.Request) bool {
 	for name := range r.Header {
 		if name == "Forwarded" || name == "Via" || name == "X-Real-Ip" || strings.HasPrefix(name, "X-Forwarded-") {
 			return true
 		}
 	}
-	// With nothing but proxy_pass, nginx adds no header. But it speaks HTTP/1.0, unlike browsers and IPFS clients.
+	// With nothing but proxy_pass, nginx adds no header. Before 1.29.7, it speaks HTTP/1.0, unlike browsers and IPFS clients.
 	return r.Proto == "HTTP/1.0" || PublicURLOf(r).Origin != ""
 }
 
 // BehindProxy returns a handler that prepares the requests of a reverse proxy for next. It
-// removes the path of g.Public from them, and sets what PublicURLOf returns. Listeners.Serve
-// applies it to every handler.
+// removes the path of g.Public from them, and sets what PublicURLOf and MayBeForwarded return.
+// Listeners.Serve applies it to every handler.
 func (g Rules) BehindProxy(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if g.hasProxy() {
+			r = r.WithContext(context.WithValue(r.Context(), hasProxyKey{}, true))
+		}
 		name, port := splitHost(r.Host)
 		if !IsForwarded(r) && !(g.Public.hasHost(name) && port != g.Port) {
 			next.ServeHTTP(w, r)

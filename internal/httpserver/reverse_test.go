@@ -33,7 +33,7 @@ func TestRequestsBehindAProxy(t *testing.T) {
 		}
 	}))
 	for _, tc := range []struct{ name, host, headers, want string }{
-		{"a local request keeps its path", "127.0.0.1:9094", "", "/pins/x local=true"},
+		{"a request without a trace of the proxy keeps its path", "127.0.0.1:9094", "", "/pins/x local=false"},
 		{"the own page", "127.0.0.1:9094", forwarded + own, "/x local=false"},
 		{"a proxy that keeps the host and adds no header", "example.org", own, "/x local=false"},
 		{"a foreign page", "127.0.0.1:9094", forwarded + "Origin: https://evil.example", refused},

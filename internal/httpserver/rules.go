@@ -24,6 +24,8 @@ type Rules struct {
 	Hosts   []string  // additional host names under which clients reach the API
 	Origins []string  // origins of web pages that may use the API
 	Public  PublicURL // address of the reverse proxy in front of the listener
+
+	MaxConnections int // number of connections that can be open at the same time; 0 means no limit
 }
 
 // Check refuses requests from web pages that are not allowed to use the API.
@@ -80,9 +82,15 @@ func (g Rules) IsNavigation(r *http.Request) bool {
 	return mode == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document" || mode == "" && r.Header.Get("Origin") == "" // also accept old browsers, which do not send Sec-Fetch-Mode
 }
 
-// IsLocal reports whether a request certainly comes from this machine. It returns false
-// if a reverse proxy has forwarded the request, because the client can then be anywhere.
-func (g Rules) IsLocal(r *http.Request) bool { return !g.Remote && !IsForwarded(r) }
+// IsLocal reports whether a request counts as one from this machine. It returns false if a
+// reverse proxy has forwarded the request, because the client can then be anywhere. A proxy need
+// not leave a trace, so no request is local on a listener that is known to have one.
+func (g Rules) IsLocal(r *http.Request) bool { return !g.isExposed() && !IsForwarded(r) }
+
+// isExposed reports whether other machines reach the listener, directly or through a reverse proxy.
+func (g Rules) isExposed() bool { return g.Remote || g.hasProxy() }
+
+func (g Rules) hasProxy() bool { return g.Public.Origin != "" }
 
 // AfterUpload delays the results until a forwarded upload is complete, because nginx
 // stops an upload when the response begins. It drops progress reports.
