@@ -125,7 +125,7 @@ func (o Options) further(name string, id identity.ClusterID) (Options, error) {
 		model = o.Dir
 	}
 	flags := o.Flags
-	cfg, err := Load(model.Config(), nil)
+	cfg, err := model.loadForFurther()
 	if o.Dir = ""; err != nil {
 		return o, err
 	}

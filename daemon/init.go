@@ -234,7 +234,7 @@ func (o Options) createCluster(ctx context.Context, name string, cfg Config, fil
 	if o.Volunteer != "" {
 		files[volunteerFile] = []byte(o.Volunteer)
 	}
-	return o.Dir.create(f, identity.NewSecrets(secret), files)
+	return o.createClusterDir(f, identity.NewSecrets(secret), files)
 }
 
 func membersOnlyQuestion(cfg Config) string {

@@ -1,12 +1,18 @@
 package daemon
 
+import "github.com/pinfold/pinfold/identity"
+
 // isIsolated reports whether this peer's cluster is isolated, or will be when it is created.
 func (o Options) isIsolated() (bool, error) {
 	have, err := o.Dir.clusters()
 	if err != nil || len(have) == 0 {
 		return o.Isolated, err
 	}
-	for _, c := range have {
+	return anyIsolated(have)
+}
+
+func anyIsolated(clusters []clusterDir) (bool, error) {
+	for _, c := range clusters {
 		f, _, err := c.load()
 		if err != nil || f.Isolated() {
 			return err == nil, err
@@ -29,6 +35,39 @@ func (o Options) isolate(configs ...*Config) error {
 		cfg.IPFS.Node, cfg.IPFS.API, cfg.IPFS.Auth = "embedded", "", ""
 	}
 	return nil
+}
+
+const anonymousKey = "proxy.anonymous"
+
+// defaults returns the default settings of the peer in d. In an isolated cluster, Kubo clients
+// need a token: every user of the computer reaches their port, and so may a reverse proxy.
+func (d Dir) defaults() Config {
+	cfg := Defaults()
+	current, _, _ := d.readClusters() // after an error, the peer does not start
+	if isolated, _ := anyIsolated(current); isolated {
+		cfg.Proxy.Anonymous = nil
+	}
+	return cfg
+}
+
+// loadForFurther returns the configuration that a further peer inherits from the peer in d. It
+// has the usual defaults, also if that peer's cluster is isolated.
+func (d Dir) loadForFurther() (Config, error) {
+	return loadOver(Defaults(), d.Config(), environment(d.Config()))
+}
+
+// createClusterDir stores a cluster that this peer has founded or joined. An isolated cluster
+// does not take over a proxy.anonymous that the user has chosen for another cluster.
+func (o Options) createClusterDir(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (clusterDir, error) {
+	c, err := o.Dir.create(f, secrets, files)
+	if err != nil || !f.Isolated() {
+		return c, err
+	}
+	cfg, err := load(o.Dir.Config(), map[string]string{anonymousKey: o.Flags[anonymousKey]})
+	if err != nil {
+		return c, err
+	}
+	return c, Save(o.Dir.Config(), cfg)
 }
 
 // keepIsolatedData sets ipfs.public to false before another cluster replaces an isolated one. The

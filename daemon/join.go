@@ -128,7 +128,7 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 		joined.Replaced = idEnd(f.Namesake)
 		files[replacedMember] = []byte(f.Namesake.String())
 	}
-	_, err = o.Dir.create(f.Founding, identity.NewSecrets(f.Secrets[0], f.Secrets[1:]...), files)
+	_, err = o.createClusterDir(f.Founding, identity.NewSecrets(f.Secrets[0], f.Secrets[1:]...), files)
 	return joined, err
 }
 

@@ -2,6 +2,7 @@ package daemon_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -224,4 +225,31 @@ func TestNewPeerAsksForNamesAndSpace(t *testing.T) {
 		t.Errorf("cluster %q, member %q, lends %d", made.Name, cfg.Name, cfg.Give)
 	}
 	valueOf(daemon.Init(t.Context(), o, "")) // a peer that exists asks nothing
+}
+
+func TestKuboClientsOfAnIsolatedClusterNeedAToken(t *testing.T) {
+	t.Parallel()
+	const all = "add,files,gc,pin,read"
+	type cluster struct {
+		isolated   bool
+		flag, want string
+	}
+	for name, clusters := range map[string][]cluster{
+		"only the isolated one":      {{true, "", ""}, {false, "", all}},
+		"not inherited":              {{false, "read", "read"}, {true, "", ""}},
+		"unless the user chooses so": {{true, all, all}, {true, "read", "read"}},
+	} {
+		o := computerOptions(t, "ann")
+		for i, c := range clusters {
+			o.Isolated = c.isolated
+			if c.flag != "" {
+				o.Flags["proxy.anonymous"] = c.flag
+			}
+			dir := daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, fmt.Sprint("cluster", i))).Directory)
+			if got := strings.Join(valueOf(daemon.Load(dir.Config(), nil)).Proxy.Anonymous, ","); got != c.want {
+				t.Errorf("%s: cluster %d has proxy.anonymous %q, want %q", name, i, got, c.want)
+			}
+			o.Flags = map[string]string{}
+		}
+	}
 }

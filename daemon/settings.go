@@ -127,7 +127,11 @@ func Load(path string, flags map[string]string) (Config, error) {
 }
 
 func load(path string, changes ...map[string]string) (Config, error) {
-	cfg := Defaults()
+	return loadOver(Dir(filepath.Dir(path)).defaults(), path, changes...)
+}
+
+// loadOver applies the configuration file and the changes to cfg.
+func loadOver(cfg Config, path string, changes ...map[string]string) (Config, error) {
 	if err := Dir(filepath.Dir(path)).checkFormat(); err != nil { // the file of a newer version can have unknown keys
 		return cfg, err
 	}
@@ -237,7 +241,7 @@ func Save(path string, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	old := Defaults()
+	old := Dir(filepath.Dir(path)).defaults()
 	if err := old.apply(file); err != nil {
 		return err
 	}
