@@ -58,10 +58,10 @@ func (e *kuboExposure) isPublic(ctx context.Context, kubo *ipfsclient.Client) bo
 	return e.public
 }
 
-// sendLimit returns the upload limit of the embedded node, or nil for other IPFS nodes.
-func (n *ipfsNode) sendLimit() *rate.Limiter {
+// sendLimits returns the upload limits of the embedded node, or nil for other IPFS nodes.
+func (n *ipfsNode) sendLimits() (all, strangers *rate.Limiter) {
 	if e, ok := n.Node.(*ipfsnode.Node); ok {
-		return e.SendLimit()
+		return e.SendLimits()
 	}
-	return nil
+	return nil, nil
 }

@@ -47,7 +47,7 @@ type Config struct {
 		Listen    []string `key:"ipfs.listen" default:"port 4011, TCP and QUIC" doc:"addresses on which the embedded node listens"`
 		Path      string   `key:"ipfs.path" default:"pinfold's directory" doc:"directory on another disk where the embedded node keeps its data; the disk may be exFAT"`
 		Public    bool     `key:"ipfs.public" doc:"let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this peer, not even from Kubo"`
-		SendRate  uint64   `key:"ipfs.send_rate" doc:"upload limit of the embedded node, and of the blocks that pinfold sends itself, in bytes per second, such as '2MB'; '0' means no limit"`
+		SendRate  uint64   `key:"ipfs.send_rate" doc:"upload limit of the embedded node, and of the blocks that pinfold sends itself, in bytes per second, such as '2MB'; strangers get at most half of it; '0' means no limit"`
 		FetchRate uint64   `key:"ipfs.fetch_rate" doc:"download limit of the embedded node in bytes per second; '0' means no limit"`
 	}
 
@@ -71,7 +71,7 @@ type Config struct {
 
 	API struct {
 		Listen      string `key:"api.listen" doc:"address of the REST API; empty turns it off"`
-		URL         string `key:"api.url" doc:"address under which your reverse proxy offers the web page and the APIs, such as 'https://example.org/pinfold'"`
+		URL         string `key:"api.url" doc:"address under which your reverse proxy offers the web page and the APIs, such as 'https://example.org/pinfold'. If it is set, no request over TCP counts as one from this computer"`
 		AllowRemote bool   `key:"api.allow_remote" doc:"allow connections to the REST API from other computers, without encryption"`
 	}
 
@@ -83,7 +83,7 @@ type Config struct {
 		Listen      string   `key:"proxy.listen" doc:"address of the API for Kubo clients; empty turns it off"`
 		Socket      string   `key:"proxy.socket" doc:"unix socket for Kubo clients, with full access for your user account"`
 		AllowRemote bool     `key:"proxy.allow_remote" doc:"allow connections of Kubo clients from other computers, without encryption"`
-		Anonymous   []string `key:"proxy.anonymous" options:"sorted" doc:"what Kubo clients on this machine may do without a token"`
+		Anonymous   []string `key:"proxy.anonymous" options:"sorted" doc:"what Kubo clients on this machine may do without a token; empty by default in an isolated cluster, and without effect if api.url is set"`
 		Origins     []string `key:"proxy.origins" doc:"addresses of websites that may use the API for Kubo clients, such as 'https://example.org'"`
 		Hosts       []string `key:"proxy.hosts" doc:"further host names under which Kubo clients and browsers reach this machine"`
 		KeepFiles   bool     `key:"proxy.keep_files" doc:"pin the root of 'ipfs files' in the cluster after every change"`

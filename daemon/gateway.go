@@ -22,7 +22,7 @@ func (s gatewayState) Policy() identity.Policy { return s.Authority().Policy() }
 // openGateway creates the HTTP gateway, which also keeps the share links.
 func (d *Daemon) openGateway(context.Context) (err error) {
 	d.gateway, err = gateway.New(gateway.Config{
-		Listen: d.cfg.Gateway.Listen, URL: strings.TrimSuffix(d.cfg.Gateway.URL, "/"), Public: d.cfg.IPFS.Public,
+		Listen: d.cfg.Gateway.Listen, URL: strings.TrimSuffix(d.cfg.Gateway.URL, "/"), Public: d.cfg.IPFS.Public, HasProxy: d.cfg.API.URL != "",
 		State: gatewayState{d.timed}, Members: d.members, Blocks: d.fetcher.Blocks(), Log: d.log,
 		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: localIP,
 	})

@@ -95,9 +95,10 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 // openCore creates the parts that pin, fetch and count copies.
 func (d *Daemon) openCore(ctx context.Context) error {
 	ms := d.members
+	sendLimit, strangerLimit := d.node.sendLimits()
 	d.fetcher = fetch.New(ms, fetch.Config{
 		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
-		Open: d.servesStrangers, SendLimit: d.node.sendLimit(),
+		Open: d.servesStrangers, SendLimit: sendLimit, StrangerLimit: strangerLimit,
 		ReadFailed: d.readFailed, Missing: d.searchFor,
 		Suspect: func(ctx context.Context, root cid.Cid) {
 			if d.ready.Load() {

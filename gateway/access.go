@@ -44,13 +44,15 @@ type link struct {
 	local bool
 }
 
-// isLocal reports whether a request certainly comes from a program on this computer. A foreign
-// Host comes from DNS rebinding or from a reverse proxy. Without further settings, nginx hides the
-// Host and adds no header, but it uses HTTP/1.0. If gateway.url is set, something forwards
-// strangers to this port, and a tunnel would leave no trace in their requests.
+// isLocal reports whether a request counts as one from a program on this computer. A foreign
+// Host comes from DNS rebinding or from a reverse proxy. A proxy or a tunnel need not leave a trace
+// in a request, so none is local if the settings show that there is one.
 func (g *Gateway) isLocal(rules httpserver.Rules, r *http.Request) bool {
+	if g.cfg.URL != "" || g.cfg.HasProxy {
+		return false
+	}
 	host := strings.ToLower((&url.URL{Host: r.Host}).Hostname())
-	return rules.IsLocal(r) && audienceOf(host) == Computer && r.ProtoAtLeast(1, 1) && g.cfg.URL == ""
+	return rules.IsLocal(r) && audienceOf(host) == Computer && r.ProtoAtLeast(1, 1)
 }
 
 func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
@@ -62,28 +64,41 @@ func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
 			w.Header().Set("Connection", "close")
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(httpserver.HeaderTimeout))
 		}
+		if !v.local {
+			if v.client = g.strangers.enter(rules.Client(r)); v.client == nil {
+				w.Header().Set("Connection", "close") // this answer waits for no limit
+				tooMany(w, r)
+				return
+			}
+			defer v.client.leave()
+		}
+		next := g.route(v, r)
+		if !v.local && v.readsFiles(r) {
+			if v.hasTurn = v.client.awaitTurn(v.ctx); v.hasTurn {
+				defer v.client.endTurn()
+			} else {
+				next = http.HandlerFunc(tooMany)
+			}
+		}
 		if v.wait(headerSize+2*len(r.RequestURI)) != nil { // a response can repeat the path in its header
 			return
 		}
-		if !v.local {
-			select {
-			case g.turns <- struct{}{}:
-				defer func() { <-g.turns }()
-			case <-r.Context().Done():
-				return
-			case <-time.After(queueTime):
-				w.Header().Set("Retry-After", "60")
-				http.Error(v, "Too many people are reading at the moment. Try again in a minute.", http.StatusTooManyRequests)
-				return
-			}
-		}
-		next := g.route(v, r)
 		// Websites that a member visits must not read the cluster's files, or tell them from missing ones.
 		if v.access > forMembers || !v.local || g.public() {
 			next = cors.Wrap(next)
 		}
 		next.ServeHTTP(v, r.WithContext(context.WithValue(r.Context(), visitKey{}, v)))
 	})
+}
+
+// readsFiles is false for the answers that everybody gets without a valid link.
+func (v *visit) readsFiles(r *http.Request) bool {
+	return v.access != refused && r.Method != http.MethodOptions && v.root != boxo.EmptyIdentityCID
+}
+
+func tooMany(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Retry-After", "60")
+	http.Error(w, "Too many downloads are running at the moment. Try again in a minute.", http.StatusTooManyRequests)
 }
 
 // route returns boxo's handler if the request may read its path, and otherwise one that refuses it.

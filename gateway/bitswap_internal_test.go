@@ -35,6 +35,10 @@ func (o *oneBlock) Get(_ context.Context, root, k cid.Cid) ([]byte, error) {
 	return o.block.RawData(), nil
 }
 
+func (o *oneBlock) GetShared(ctx context.Context, k cid.Cid) ([]byte, error) {
+	return o.Get(ctx, cid.Undef, k)
+}
+
 func (o *oneBlock) WaitToSend(_ context.Context, bytes int) error {
 	o.sent += bytes
 	return nil

@@ -25,7 +25,9 @@ var errReadOnly = errors.New("the blocks of the cluster can only be read, one CI
 type Blocks interface {
 	// Get returns the data of a block, or an error of KindNotFound.
 	Get(ctx context.Context, root, k cid.Cid) ([]byte, error)
-	// WaitToSend waits until this peer's upload limit allows it to send so many bytes.
+	// GetShared is like Get for a stranger, and leaves the members their part of each limit.
+	GetShared(ctx context.Context, k cid.Cid) ([]byte, error)
+	// WaitToSend waits until this peer may send so many bytes to strangers.
 	WaitToSend(ctx context.Context, bytes int) error
 }
 
@@ -49,10 +51,15 @@ func NewBlockstore(b Blocks) *Blockstore {
 	return &Blockstore{read: read, reading: make(chan struct{}, parallelReads)}
 }
 
+// newSharedBlockstore returns a Blockstore for strangers. The caller must wait for the upload limit.
+func newSharedBlockstore(b Blocks) *Blockstore {
+	return &Blockstore{read: b.GetShared, reading: make(chan struct{}, parallelReads)}
+}
+
 // NewLimitedBlockstore returns a Blockstore for strangers. Its Get waits for this peer's upload
 // limit. Its readers do not delay those of another Blockstore.
 func NewLimitedBlockstore(b Blocks) *Blockstore {
-	s := NewBlockstore(b)
+	s := newSharedBlockstore(b)
 	s.limit = b.WaitToSend
 	return s
 }

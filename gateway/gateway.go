@@ -13,7 +13,6 @@ import (
 	boxo "github.com/ipfs/boxo/gateway"
 	"github.com/ipfs/go-cid"
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/net/netutil"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
@@ -25,12 +24,10 @@ import (
 // These limits bound the memory that readers can use.
 const (
 	maxConnections = 512
-	maxRequests    = 16     // number of strangers' requests that are answered at the same time
 	maxKnownLinks  = 50_000 // size of Gateway.reached
 )
 
 const (
-	queueTime  = 30 * time.Second   // how long a stranger's request waits for its turn
 	maxAnswer  = 7 * 24 * time.Hour // a large download with an upload limit can take days
 	retryEvery = time.Minute        // time between two attempts to open a port that is taken
 )
@@ -40,6 +37,8 @@ type Config struct {
 	Listen string // host:port; "" turns the gateway off, while shares can still be changed
 	URL    string // address under which others reach the gateway, such as https://files.example.org; may be ""
 	Public bool   // whether this peer gives all pins to strangers if the cluster's policy allows it
+
+	HasProxy bool // whether a reverse proxy leads to this peer's other ports, so that it may lead to this one, too
 
 	State   State
 	Members Members
@@ -71,7 +70,7 @@ type Gateway struct {
 	cfg            Config
 	handler        http.Handler // boxo's gateway, which reads only within a visit
 	own, forOthers *Blockstore  // separate, so that strangers do not delay local readers
-	turns          chan struct{}
+	strangers      *strangers
 	reached        *lru.Cache[link, cid.Cid] // maps links in the blocks that were served to their allowed root
 	inside         inside
 
@@ -83,7 +82,7 @@ type Gateway struct {
 // New returns a gateway, and opens its port. A port that cannot be opened is no error: Health
 // reports it, and Run tries again. The caller must call Close.
 func New(cfg Config) (*Gateway, error) {
-	g := &Gateway{cfg: cfg, own: NewBlockstore(cfg.Blocks), forOthers: NewBlockstore(cfg.Blocks), turns: make(chan struct{}, maxRequests)}
+	g := &Gateway{cfg: cfg, own: NewBlockstore(cfg.Blocks), forOthers: newSharedBlockstore(cfg.Blocks), strangers: newStrangers(cfg.Blocks)}
 	if cfg.Listen == "" {
 		return g, nil
 	}
@@ -107,8 +106,8 @@ func (g *Gateway) open() httpserver.Listeners {
 	if g.listeners == nil {
 		public, _ := httpserver.ParsePublicURL(g.cfg.URL) // the daemon has validated it
 		g.listeners, g.failed = httpserver.Config{Name: "gateway", AllowRemote: true, Public: public}.Open("", []string{g.cfg.Listen})
-		for i, l := range g.listeners {
-			g.listeners[i].Listener = netutil.LimitListener(l.Listener, maxConnections)
+		for i := range g.listeners {
+			g.listeners[i].Rules.MaxConnections = maxConnections
 		}
 	}
 	return g.listeners

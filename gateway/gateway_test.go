@@ -86,6 +86,10 @@ func (s *site) Get(_ context.Context, _, c cid.Cid) ([]byte, error) {
 	return nil, pinset.NotFound("no member has %s", c)
 }
 
+func (s *site) GetShared(ctx context.Context, c cid.Cid) ([]byte, error) {
+	return s.Get(ctx, cid.Undef, c)
+}
+
 func (s *site) WaitToSend(_ context.Context, bytes int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -231,6 +235,8 @@ func TestForwardedRequestsAreNotLocal(t *testing.T) {
 		})
 	}
 	s := newSite(t, func(c *Config) { c.URL = "https://files.example.org" })
+	s.expect(member, at(s.holiday, "/"), 404, notServed)
+	s = newSite(t, func(c *Config) { c.HasProxy = true })
 	s.expect(member, at(s.holiday, "/"), 404, notServed)
 }
 

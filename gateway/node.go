@@ -44,7 +44,7 @@ type knownOffer struct {
 type PublicBlocks interface {
 	// GetPublic returns the data of a block, or an error of KindNotFound.
 	GetPublic(ctx context.Context, k cid.Cid) ([]byte, error)
-	// WaitToSend waits until this peer's upload limit allows it to send so many bytes.
+	// WaitToSend waits until this peer may send so many bytes to strangers.
 	WaitToSend(ctx context.Context, bytes int) error
 	// Refusing returns the members that give strangers nothing.
 	Refusing() []peer.ID

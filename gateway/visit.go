@@ -43,6 +43,9 @@ type visit struct {
 	ctx   context.Context
 	local bool
 
+	client  *client // nil if the request is local
+	hasTurn bool    // whether it is a stranger's request that may read files now
+
 	root     cid.Cid // the pin or share that allows the request
 	access   access
 	onlyRoot bool // whether root has only a direct pin
@@ -57,10 +60,13 @@ type visit struct {
 type visitKey struct{}
 
 func (v *visit) wait(bytes int) error {
-	if v.local {
+	switch {
+	case v.local:
 		return nil
+	case v.hasTurn:
+		return v.client.files.wait(v.ctx, bytes)
 	}
-	return v.g.cfg.Blocks.WaitToSend(v.ctx, bytes)
+	return v.client.refusals.wait(v.ctx, bytes)
 }
 
 func (v *visit) WriteHeader(status int) {
@@ -86,7 +92,7 @@ func (v *visit) Write(p []byte) (n int, err error) {
 		return len(p), nil
 	}
 	for n < len(p) && err == nil {
-		piece := p[n:min(len(p), n+32<<10)]
+		piece := p[n:min(len(p), n+pieceSize)]
 		if err = v.wait(len(piece)); err == nil {
 			var m int
 			m, err = v.ResponseWriter.Write(piece)

@@ -175,7 +175,7 @@ func (c *call) bandwidth() error {
 }
 
 func (c *call) bitswapStat() error {
-	stat, err := c.s.deps.Embedded.Bitswap().Stat()
+	stat, err := c.s.deps.Embedded.BitswapStat()
 	if err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (c *call) bitswapWantlist() error {
 	if err != nil {
 		return err
 	}
-	return c.writeJSON(struct{ Keys []cid.Cid }{c.s.deps.Embedded.Bitswap().WantlistForPeer(id)})
+	return c.writeJSON(struct{ Keys []cid.Cid }{c.s.deps.Embedded.Wantlist(id)})
 }
 
 func (c *call) bitswapLedger() error {
@@ -201,7 +201,7 @@ func (c *call) bitswapLedger() error {
 	if err != nil {
 		return err
 	}
-	return c.writeJSON(c.s.deps.Embedded.Bitswap().LedgerForPeer(id))
+	return c.writeJSON(c.s.deps.Embedded.Ledger(id))
 }
 
 // findPeer returns the addresses of a node that the embedded node knows. It does not search

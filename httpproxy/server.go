@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/ipfs/boxo/bitswap"
+	"github.com/ipfs/boxo/bitswap/server"
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
@@ -153,7 +154,9 @@ type Embedded interface {
 	MFS(ctx context.Context) (ipld.Node, ipld.DAGService, error)
 	UpdateMFS(ctx context.Context, change func(ipld.DAGService, ipld.Node) (ipld.Node, error), newDAGs ...cid.Cid) error
 	Bandwidth() metrics.Reporter
-	Bitswap() *bitswap.Bitswap
+	BitswapStat() (*bitswap.Stat, error)
+	Wantlist(id peer.ID) []cid.Cid
+	Ledger(id peer.ID) *server.Receipt
 	Connections() []network.Conn
 	Peerstore() peerstore.Peerstore
 }

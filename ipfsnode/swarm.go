@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/boxo/bitswap/client"
 	"github.com/ipfs/boxo/bitswap/network/bsnet"
 	"github.com/ipfs/boxo/blockservice"
+	"github.com/ipfs/boxo/blockstore"
 	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/boxo/peering"
 	"github.com/ipfs/boxo/verifcid"
@@ -48,6 +49,7 @@ type swarm struct {
 	gater     *conngater.BasicConnectionGater // blocks the connections that Cut lists
 	bitswap   *bitswap.Bitswap
 	send      *rate.Limiter
+	strangers *strangerServer
 	fetcher   *fetcher
 	peering   *peering.PeeringService // keeps the node connected to the IPFS nodes of members
 	dag       ipld.DAGService
@@ -73,7 +75,8 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 		}
 		providers = withDelegated(s.dht, cfg)
 	}
-	s.bitswap = bitswap.New(context.Background(), bsnet.NewFromIpfsHost(s.host), providers, limitedStore{st, s.send},
+	s.strangers = newStrangerServer(cfg, bsnet.NewFromIpfsHost(s.host), limitedStore{st, s.send})
+	s.bitswap = bitswap.New(context.Background(), s.strangers.network(), providers, limitedStore{st, s.send},
 		bitswap.WithPeerBlockRequestFilter(func(p peer.ID, _ cid.Cid) bool { return cfg.Allowed(p) || cfg.Public() }),
 		bitswap.EngineBlockstoreWorkerCount(8), bitswap.EngineTaskWorkerCount(4), bitswap.TaskWorkerCount(4),
 		bitswap.ProviderSearchDelay(time.Second),
@@ -125,6 +128,7 @@ func (s *swarm) newHost() (host.Host, error) {
 func (s *swarm) close() error {
 	s.peering.Stop()
 	errs := []error{s.bitswap.Close()}
+	s.strangers.close()
 	if s.dht != nil {
 		errs = append(errs, s.dht.Close())
 	}
@@ -133,6 +137,9 @@ func (s *swarm) close() error {
 
 func (s *swarm) notifyNewBlock(ctx context.Context, b blocks.Block) {
 	_ = s.bitswap.NotifyNewBlocks(ctx, b) // fails only while the node is closing
+	if srv := s.strangers.running(); srv != nil {
+		_ = srv.NotifyNewBlocks(ctx, b) // never fails
+	}
 }
 
 // dropFormerMembers stops reconnecting to peers that Config.Allowed no longer accepts.
@@ -239,12 +246,11 @@ func (n *Node) Heal() {
 // Bandwidth returns the counters of the node's traffic. The caller must not change them.
 func (n *Node) Bandwidth() metrics.Reporter { return n.swarm.bandwidth }
 
-// SendLimit returns the limit of Config.SendRate, in bytes. Others that send data can wait for
-// it, too, so that the limit holds for the sum.
-func (n *Node) SendLimit() *rate.Limiter { return n.swarm.send }
-
-// Bitswap returns the node's bitswap, so that the caller can read its statistics.
-func (n *Node) Bitswap() *bitswap.Bitswap { return n.swarm.bitswap }
+// SendLimits returns the limit of Config.SendRate, and the half of it that strangers can use, in
+// bytes. Others that send data can wait for them, too, so that the limits hold for the sum.
+func (n *Node) SendLimits() (all, strangers *rate.Limiter) {
+	return n.swarm.send, n.swarm.strangers.limit
+}
 
 // Connections returns the node's libp2p connections. There can be several to the same
 // peer.
@@ -291,12 +297,12 @@ func waitBytes(ctx context.Context, l *rate.Limiter, n int) error {
 
 // limitedStore limits the rate at which bitswap reads the blocks that it sends.
 type limitedStore struct {
-	*store.Store
+	blockstore.Blockstore
 	limiter *rate.Limiter
 }
 
 func (s limitedStore) Get(ctx context.Context, c cid.Cid) (blocks.Block, error) {
-	b, err := s.Store.Get(ctx, c)
+	b, err := s.Blockstore.Get(ctx, c)
 	if err != nil {
 		return nil, err
 	}

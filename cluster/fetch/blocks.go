@@ -52,6 +52,7 @@ type Blocks struct {
 	open          func(context.Context) bool
 	refusals      sync.Map // maps the ID of each member that gives strangers nothing to the time at which it last said so
 	send, receive *rate.Limiter
+	strangers     strangerLimits
 	spool         atomic.Pointer[func(cid.Cid) ([]byte, bool)]
 	last          atomic.Value // peer.ID of the member that has sent the latest block
 	slots         sync.Map     // maps the ID of each member to a channel that limits the requests to it
@@ -78,9 +79,11 @@ type cached struct {
 
 func newBlocks(ms *members.Members, cfg Config) *Blocks {
 	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, readFailed: cfg.ReadFailed, onMissing: cfg.Missing, open: cfg.Open, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
+	b.strangers.send, b.strangers.receive = cmp.Or(cfg.StrangerLimit, newLimiter(cfg.SendRate/2)), newLimiter(cfg.FetchRate/2)
 	b.gatherer.open = map[origin]*readBatch{}
 	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ wanted, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
 	ask.HandleStream(ms.Mux(), blockRequest, b.answer)
+	ask.HandleStream(ms.Mux(), sharedBlockRequest, b.answerShared)
 	ask.HandleStream(ms.Mux(), publicBlockRequest, b.answerPublic)
 	ask.HandleStream(ms.Mux(), blocksRequest, b.answerBlocks)
 	ask.Handle(ms.Mux(), hasRequest, b.answerHas)
@@ -130,17 +133,6 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 		b.readFailed(k)
 	}
 	return data, err
-}
-
-// WaitToSend waits until this peer's upload limit allows it to send so many bytes. They count
-// against the same limit as the blocks that this peer sends to members.
-func (b *Blocks) WaitToSend(ctx context.Context, bytes int) error {
-	for ; bytes > 0; bytes -= pinset.MaxSentBlock {
-		if err := b.send.WaitN(ctx, min(bytes, pinset.MaxSentBlock)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // SetSpool sets a source of blocks that this peer hands to their holders without storing them
@@ -246,7 +238,12 @@ func (b *Blocks) From(ctx context.Context, id peer.ID, root, k cid.Cid) ([]byte,
 
 // awaitSlot waits until other reads leave room for a request to a member.
 func (b *Blocks) awaitSlot(ctx context.Context, id peer.ID) (release func(), err error) {
-	v, _ := b.slots.LoadOrStore(id, make(chan struct{}, blockRequests))
+	return takeSlot(ctx, &b.slots, id, blockRequests)
+}
+
+// takeSlot waits for one of a member's slots. all maps the ID of each member to a channel.
+func takeSlot(ctx context.Context, all *sync.Map, id peer.ID, most int) (release func(), err error) {
+	v, _ := all.LoadOrStore(id, make(chan struct{}, most))
 	slots := v.(chan struct{})
 	select {
 	case slots <- struct{}{}:
@@ -287,6 +284,11 @@ func (b *Blocks) request(ctx context.Context, id peer.ID, root cid.Cid, w wanted
 
 // answer sends a block of this peer's IPFS node to a member.
 func (b *Blocks) answer(ctx context.Context, _ peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
+	return b.sendBlock(ctx, r, reply, b.send.WaitN)
+}
+
+// sendBlock answers a request for a block. It calls wait before it sends each piece.
+func (b *Blocks) sendBlock(ctx context.Context, r blockArgs, reply ask.Reply[[]byte], wait func(context.Context, int) error) error {
 	data, err := b.stored(ctx, r.Root, r.CID)
 	if ipfsclient.IsLost(err) || errors.Is(err, pinset.ErrDiskAway) {
 		return nil
@@ -298,7 +300,7 @@ func (b *Blocks) answer(ctx context.Context, _ peer.ID, r blockArgs, reply ask.R
 		return err
 	}
 	for piece := range slices.Chunk(data, copyPiece) {
-		if err := b.send.WaitN(ctx, len(piece)); err != nil {
+		if err := wait(ctx, len(piece)); err != nil {
 			return err
 		}
 		if err := reply.Send(piece); err != nil {

@@ -33,4 +33,5 @@ func (ft *Fetcher) ConnectedAt(id peer.ID) time.Time { return ft.nodes.get(id).c
 
 func (ft *Fetcher) LimitRates(send, receive uint64) {
 	ft.blocks.send, ft.blocks.receive = newLimiter(send), newLimiter(receive)
+	ft.blocks.strangers.send, ft.blocks.strangers.receive = newLimiter(send/2), newLimiter(receive/2)
 }

@@ -42,6 +42,8 @@ type Config struct {
 
 	// SendLimit replaces SendRate with a limit that the IPFS node uses, too. It can be nil.
 	SendLimit *rate.Limiter
+	// StrangerLimit is the part of SendLimit that strangers can use. It is nil if SendLimit is.
+	StrangerLimit *rate.Limiter
 
 	SendRate, FetchRate uint64 // limits for the blocks that members read from each other, in bytes per second; 0 means no limit
 }

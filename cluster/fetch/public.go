@@ -63,8 +63,7 @@ func (b *Blocks) answerPublic(ctx context.Context, from peer.ID, r blockArgs, re
 	if !b.isOpen(ctx) {
 		return reply.Send([]byte{})
 	}
-	r.Root = cid.Undef
-	return b.answer(ctx, from, r, reply)
+	return b.answerShared(ctx, from, r, reply)
 }
 
 // fromMember is like From, for either kind of request.
@@ -72,7 +71,10 @@ func (b *Blocks) fromMember(ctx context.Context, id peer.ID, root cid.Cid, w wan
 	if w.kind == blockRequest && root.Defined() {
 		return b.gathered(ctx, origin{id, root}, w.cid)
 	}
-	data, err := b.request(ctx, id, root, w)
+	if w.kind == blockRequest {
+		return b.request(ctx, id, root, w)
+	}
+	data, err := b.requestForStranger(ctx, id, w)
 	refused := errors.Is(err, errRefused)
 	if w.kind == publicBlockRequest && (err == nil || refused || pinset.KindOf(err) == pinset.KindNotFound) {
 		b.noteRefusal(id, refused)

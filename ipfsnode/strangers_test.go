@@ -1,0 +1,51 @@
+package ipfsnode
+
+import (
+	"bytes"
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestMembersDoNotWaitBehindStrangers(t *testing.T) {
+	member, stranger := testNode(t), testNode(t)
+	source := testNode(t, func(c *Config) {
+		c.SendRate, c.Public = 64<<10, func() bool { return true }
+		c.Allowed = func(id peer.ID) bool { return id == member.swarm.host.ID() }
+	})
+	connect(t, member, source)
+	connect(t, stranger, source)
+	small, wanted := noise(1, 1000), noise(2, 1<<20)
+	if got := read(t, stranger, "/ipfs/"+add(t, source, file(small), pinset.AddOptions{}, "small").String()); !bytes.Equal(got, small) {
+		t.Fatal("the stranger has got other data")
+	}
+	if ledger := source.Ledger(stranger.swarm.host.ID()); ledger.Sent < 1000 {
+		t.Errorf("the ledger lacks what the stranger has got: %+v", ledger)
+	}
+
+	_, limit := source.SendLimits()
+	limit.ReserveN(time.Now(), limit.Burst()) // strangers have used up their part
+	large := add(t, source, file(noise(3, 8<<20)), pinset.AddOptions{}, "large")
+	ctx, stop := context.WithCancel(t.Context())
+	var fetching sync.WaitGroup
+	defer fetching.Wait()
+	defer stop()
+	fetching.Go(func() {
+		for range stranger.DAG(ctx, large) {
+		}
+	})
+	for deadline := time.Now().Add(10 * time.Second); limit.Tokens() > -100_000; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the stranger does not wait for the strangers' limit")
+		}
+	}
+	root, began := add(t, source, file(wanted), pinset.AddOptions{}, "wanted"), time.Now()
+	if got := read(t, member, "/ipfs/"+root.String()); !bytes.Equal(got, wanted) || time.Since(began) > 5*time.Second {
+		t.Errorf("the member has got %d bytes in %s", len(got), time.Since(began))
+	}
+}
