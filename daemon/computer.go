@@ -71,15 +71,23 @@ func (a apiDaemon) PhoneAccess(context.Context) (out api.PhoneAccess, err error)
 // SetPhoneAccess changes web.listen for all clusters of this computer, because the page switches
 // between them. Of peers that do not run, it only closes the port.
 func (a apiDaemon) SetPhoneAccess(ctx context.Context, on bool) error {
-	errs := []error{a.d.setPhoneAccess(ctx, on)}
+	errs, running := []error{a.d.setPhoneAccess(ctx, on)}, []*Daemon{a.d}
 	for _, c := range a.d.opts.Dir.localClusters() {
 		switch r, _ := a.d.opts.program.peer(c.Dir); {
 		case c.Dir == a.d.opts.Dir:
 		case r.daemon != nil:
 			errs = append(errs, r.daemon.setPhoneAccess(ctx, on))
+			running = append(running, r.daemon)
 		case !on:
 			errs = append(errs, (&liveSettings{path: c.Config()}).setWebListen(""))
 		}
+	}
+	if on {
+		return errors.Join(errs...)
+	}
+	ctx = context.WithoutCancel(ctx) // the request can have come through a port that is closed now
+	for _, d := range running {      // only now, because a phone can make login links for all clusters through any port
+		errs = append(errs, d.web.LogOutPhones(ctx))
 	}
 	return errors.Join(errs...)
 }
@@ -95,8 +103,7 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 			WithHint("change the variable, and restart pinfold")
 	}
 	if !on { // close the port even if the disk is full
-		ctx = context.WithoutCancel(ctx) // the request can have come through that port
-		return errors.Join(d.api.ListenWeb(nil), d.web.LogOutPhones(ctx), d.settings.setWebListen(""))
+		return errors.Join(d.api.ListenWeb(nil), d.settings.setWebListen(""))
 	}
 	if err := d.web.LogOutPhones(ctx); err != nil { // the port can have been closed while this peer did not run
 		return err

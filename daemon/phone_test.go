@@ -1,6 +1,7 @@
 package daemon_test
 
 import (
+	"net/http"
 	"slices"
 	"testing"
 
@@ -16,5 +17,24 @@ func TestLostPhoneStaysOutWhenAccessIsSwitchedOnAgain(t *testing.T) {
 	noError(t, client.Do(ctx, p, api.SetPhoneAccess, api.Switch{On: true}))
 	if slices.ContainsFunc(valueOf(p.Tokens(ctx)), func(token api.Token) bool { return token.ID == phone.ID }) {
 		t.Error("the phone is still logged in")
+	}
+}
+
+func TestLoginLinksEndWithAccessForPhones(t *testing.T) {
+	t.Parallel()
+	p, ctx := newRigOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).peers[0], t.Context()
+	logIn := func(link string) int {
+		resp := valueOf(http.DefaultTransport.RoundTrip(valueOf(http.NewRequestWithContext(ctx, "GET", link, nil))))
+		defer resp.Body.Close()
+		return resp.StatusCode
+	}
+	noError(t, client.Do(ctx, p, api.SetPhoneAccess, api.Switch{On: true}))
+	old := valueOf(p.LoginLinks(ctx))[0]
+	noError(t, client.Do(ctx, p, api.SetPhoneAccess, api.Switch{}))
+	if status := logIn(old); status != http.StatusUnauthorized {
+		t.Errorf("a link from before: status %d", status)
+	}
+	if status := logIn(valueOf(p.LoginLinks(ctx))[0]); status != http.StatusSeeOther {
+		t.Errorf("a new link: status %d", status)
 	}
 }

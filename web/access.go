@@ -84,10 +84,10 @@ func errRemote() error {
 		WithHint("use the command line on that computer")
 }
 
-// LogOutPhones ends the sessions of all browsers that have logged in through web.listen, and
-// makes the QR code invalid.
+// LogOutPhones ends the sessions of all browsers that have logged in through web.listen. It also
+// makes all unused login links invalid, because a phone can have made any of them.
 func (s *Server) LogOutPhones(ctx context.Context) error {
-	s.logins.forgetShared()
+	s.logins.forget()
 	tokens, err := s.API.Tokens(ctx)
 	for _, t := range tokens {
 		if isSession(t) && strings.HasSuffix(t.Note, phoneNote) {

@@ -55,11 +55,11 @@ func (l *logins) shared() string {
 	return l.onPage
 }
 
-// forgetShared makes the links that the page has shown as QR codes invalid.
-func (l *logins) forgetShared() {
+// forget makes all links invalid.
+func (l *logins) forget() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.links = slices.DeleteFunc(l.links, func(k loginLink) bool { return time.Until(k.expires) <= qrTime })
+	l.links = nil
 }
 
 func (l *logins) create() string {
