@@ -189,7 +189,7 @@ func printOnline(w io.Writer, dir daemon.Dir, g daemon.StartInfo, first bool) {
 	}
 	fmt.Fprintf(w, "%s is online in cluster %q\n", g.Name, g.ClusterName)
 	if g.Web != "" {
-		fmt.Fprintf(w, "  web page   %s\n", g.Web)
+		fmt.Fprintf(w, "  web page   %s\n", webLine(dir, g.Web))
 	}
 	fmt.Fprintf(w, "  lends      %s\n", pinset.FormatSize(g.Give))
 	fmt.Fprintf(w, "  readers    %s\n", wrap(g.Readers, 13))

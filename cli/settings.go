@@ -152,6 +152,7 @@ func policyCommand() *cli.Command {
 			Name: "set", Usage: "change the policy (admins only)", ArgsUsage: "KEY=VALUE [KEY=VALUE …]",
 			Description: "The change applies to all members. `pinfold policy show` lists the keys.\n\n" +
 				"Example: pinfold policy set replication=2..3 grace=2d",
+			Flags: []cli.Flag{&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask before the cluster becomes public"}},
 			Action: func(c *cli.Context) error {
 				changes, err := keyValues("policy set", c.Args().Slice())
 				if err != nil {
@@ -159,6 +160,9 @@ func policyCommand() *cli.Command {
 				}
 				running, err := connect(c)
 				if err != nil {
+					return err
+				}
+				if err := confirmPublic(c, running, changes); err != nil {
 					return err
 				}
 				rules, err := client.Call(c.Context, running, members.SetPolicy, api.BodyOf(changes))

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -48,6 +49,9 @@ func upCommand() *cli.Command {
 				return err
 			}
 			return daemon.Up(c.Context, options, func(info daemon.StartInfo) {
+				if !onTerminal(c.App.Writer) { // others can read a log, and the link makes them admins
+					info.Web, _, _ = strings.Cut(info.Web, loginPath)
+				}
 				_ = show(c, info, func(c *cli.Context, info daemon.StartInfo) {
 					if dir := daemon.Dir(info.Directory); len(dir.Clusters()) > 1 {
 						printOnline(c.App.Writer, dir, info, !greeted)
@@ -135,10 +139,21 @@ func logger(c *cli.Context) *slog.Logger {
 	return slog.New(slog.NewTextHandler(c.App.ErrWriter, &slog.HandlerOptions{Level: level}))
 }
 
+// loginPath follows the address of the web page in a login link.
+const loginPath = "/web/login"
+
+// webLine returns a login link, or the address of the page and how to log in there.
+func webLine(dir daemon.Dir, url string) string {
+	if strings.Contains(url, loginPath) {
+		return url
+	}
+	return fmt.Sprintf("%s (to log in: %s web)", url, dir.Program())
+}
+
 func printGreeting(w io.Writer, dir daemon.Dir, g daemon.StartInfo) {
 	fmt.Fprintf(w, "%s is online in cluster %q\n\n", g.Name, g.ClusterName)
 	if g.Web != "" {
-		fmt.Fprintf(w, "  web page   %s\n", g.Web)
+		fmt.Fprintf(w, "  web page   %s\n", webLine(dir, g.Web))
 	}
 	fmt.Fprintf(w, "  lends      %s\n", pinset.FormatSize(g.Give))
 	fmt.Fprintf(w, "  IPFS node  %s\n", wrap(g.Node, 13))

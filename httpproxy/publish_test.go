@@ -36,7 +36,7 @@ func TestPublishedStateRebuildsTheCluster(t *testing.T) {
 	if out, code := admin.pinfold("state", "publish"); code == 0 || !strings.Contains(out, "public=true") {
 		t.Fatalf("a private cluster publishes: %s", out)
 	}
-	admin.must("policy", "set", "public=true")
+	admin.must("policy", "set", "--yes", "public=true")
 	publishNow := func() (p publish.Published) {
 		if err := json.Unmarshal([]byte(admin.must("--json", "state", "publish")), &p); err != nil {
 			t.Fatal(err)
@@ -71,7 +71,7 @@ func TestPublishedStateRebuildsTheCluster(t *testing.T) {
 func TestPublishedStateIsFoundByName(t *testing.T) {
 	t.Parallel()
 	admin := startClusterWith(t, [][]string{nil})[0]
-	admin.must("policy", "set", "public=true")
+	admin.must("policy", "set", "--yes", "public=true")
 	admin.must("pin", "add", "--name", "empty", "bafkqaaa")
 	name := strings.Fields(admin.must("state", "publish"))[4]
 	if out := admin.must("state", "import", "--dry-run", name); !strings.Contains(out, "1 already pinned") {

@@ -117,6 +117,7 @@ func (r *reader) next() string {
 		return ""
 	}
 	command = largeOffer.ReplaceAllString(command, "give ${1}MB")
+	command = strings.Replace(command, "set public=true", "set --yes public=true", 1) // there is no terminal for the question
 	return r.at.run(strings.NewReplacer(r.replace...).Replace(command))
 }
 
