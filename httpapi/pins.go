@@ -14,9 +14,11 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -175,6 +177,12 @@ func (c *call) withOptions(p pinset.Pin) (pinset.Pin, error) {
 	if err := api.SetOptions(&p, q); err != nil {
 		return p, err
 	}
+	if q.Has("origins") && !c.grant.Has(pinset.ScopeAdmin) { // only a member may lead IPFS nodes into private networks
+		if i := slices.IndexFunc(p.Origins, isInvalidOrigin); i >= 0 {
+			return p, pinset.Invalid("query parameter origins: %q: want a multiaddress that ends in /p2p/ and a peer ID", p.Origins[i])
+		}
+		p.Origins = httpserver.PublicAddrs(p.Origins)
+	}
 	if text := q.Get("expire-in"); text != "" {
 		d, err := pinset.ParseDuration(text)
 		if err != nil || d != 0 && d < time.Second {
@@ -193,6 +201,11 @@ func (c *call) withOptions(p pinset.Pin) (pinset.Pin, error) {
 	}
 	p.Normalise()
 	return p, nil
+}
+
+func isInvalidOrigin(text string) bool {
+	_, err := peer.AddrInfoFromString(text)
+	return err != nil
 }
 
 // waitFor waits until as many members as the request demands have seen the change and

@@ -108,6 +108,9 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 	if err := c.parse(pathArgs); err != nil {
 		return err
 	}
+	if err := c.checkDial(); err != nil {
+		return err
+	}
 	if c.grant.Quota > 0 && c.cmd.scope == pinset.ScopeAdd {
 		left, failed := c.quotaLeft()
 		if failed != nil {

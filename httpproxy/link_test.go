@@ -394,7 +394,4 @@ func TestLinkedClusterCannotDialPrivateAddresses(t *testing.T) {
 			t.Errorf("%s: %d %s", addr, w.Code, w.Body)
 		}
 	}
-	if !isPublicIP("/ip4/8.8.8.8/tcp/4001") {
-		t.Error("a public address is refused")
-	}
 }

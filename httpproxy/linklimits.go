@@ -7,16 +7,15 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	ma "github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // linkConnect answers swarm/connect for a peer of another cluster, which must not reach
 // this computer's private network.
 func (c *call) linkConnect() error {
-	public := slices.DeleteFunc(slices.Clone(c.args), func(a string) bool { return !isPublicIP(a) })
+	public := httpserver.PublicAddrs(c.args)
 	if len(public) == 0 {
 		return pinset.Forbidden("swarm/connect: peers of other clusters may only use public IP addresses")
 	}
@@ -29,20 +28,6 @@ func (c *call) linkConnect() error {
 		out = append(out, "connect "+id+" success")
 	}
 	return c.writeJSON(struct{ Strings []string }{out})
-}
-
-// isPublicIP reports whether a multiaddress leads to a public IP address. Host names do not
-// count, because they can point anywhere.
-func isPublicIP(text string) bool {
-	a, err := ma.NewMultiaddr(text)
-	if err != nil || len(a) == 0 || a[0].Code() != ma.P_IP4 && a[0].Code() != ma.P_IP6 {
-		return false
-	}
-	isHost := func(c ma.Component) bool {
-		name := c.Protocol().Name
-		return strings.HasPrefix(name, "ip") || strings.HasPrefix(name, "dns") || name == "unix"
-	}
-	return manet.IsPublicAddr(a[:1]) && !slices.ContainsFunc(a[1:], isHost)
 }
 
 // watchQuota checks the size of a pin whose request has ended before the data was complete.

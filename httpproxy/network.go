@@ -17,6 +17,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/core/routing"
 
+	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/kuborpc"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -93,6 +94,28 @@ func printable(text string) string {
 		}
 		return r
 	}, text)
+}
+
+// checkDial keeps the holder of a token from leading the IPFS node to this computer or its private
+// network. Admins, members and programs on this computer can reach these anyway.
+func (c *call) checkDial() error {
+	if c.cmd.name != "swarm/connect" && c.cmd.name != "ping" {
+		return nil
+	}
+	if _, hasToken, _ := httpserver.Token(c.request); !hasToken || c.grant.Has(pinset.ScopeAdmin) { // authorise has refused an invalid header
+		return nil
+	}
+	targets := c.query()["arg"]
+	addrs := slices.DeleteFunc(slices.Clone(targets), isPeerID)
+	if len(targets) == 0 || len(httpserver.PublicAddrs(addrs)) < len(addrs) { // without arguments, Kubo would read them from the body
+		return pinset.Forbidden("%s: %s may only name peer IDs and public IP addresses", c.cmd.name, c.grant.Name()).WithHint(adminTokenHint)
+	}
+	return nil
+}
+
+func isPeerID(text string) bool {
+	_, err := peer.Decode(strings.TrimPrefix(text, "/p2p/"))
+	return err == nil
 }
 
 func (c *call) swarmConnect() error {

@@ -38,6 +38,7 @@ func TestTokensWorkForBothAPIs(t *testing.T) {
 		}
 		return ask(t, p.api, q)
 	}
+	const somePeer = "/p2p/12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf"
 	hi := file{"f", "hello\n", false}
 	for _, tc := range []struct {
 		who, text, path string
@@ -50,6 +51,8 @@ func TestTokensWorkForBothAPIs(t *testing.T) {
 		{"reader", readText, "pin/ls", 200, ""},
 		{"reader", readText, "pin/rm?arg=" + hello, 403, "pin/rm needs scope pin, but reader has read (pinfold token add NOTE --scope pin)"},
 		{"alice", addText, "repo/gc", 403, "alice has add, pin, read"},
+		{"alice", addText, "swarm/connect?arg=/ip4/127.0.0.1/tcp/22" + somePeer, 403, "public IP addresses"},
+		{"alice", addText, "ping?arg=/dns4/localhost/tcp/22" + somePeer, 403, "public IP addresses"},
 		{"reader", readText, "repo/gc", 403, "scope gc"},
 		{"reader", readText, "shutdown", 403, "not available with pinfold"},
 		{"reader", readText, "config?arg=Datastore.StorageMax&arg=1MB", 403, "not available with pinfold"},

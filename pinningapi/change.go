@@ -150,7 +150,7 @@ func (s *Service) pin(ctx context.Context, r, old request) error {
 			p = fresh
 		}
 		p.Mode, p.ExpireAt = pinset.Recursive, time.Time{}
-		p.Origins = bestAddresses(slices.Concat(r.Origins, p.Origins), pinset.MaxOrigins)
+		p.Origins = bestAddresses(slices.Concat(httpserver.PublicAddrs(r.Origins), p.Origins), pinset.MaxOrigins)
 		return p, nil
 	})
 	return err

@@ -52,6 +52,9 @@ func parseRequest(body io.Reader) (r request, err error) {
 		return r, pinset.Invalid("body: want one JSON object, and nothing after it")
 	case p.CID == "":
 		return r, pinset.Invalid("cid: missing")
+	case len(p.Origins) > maxAddresses:
+		return r, pinset.Invalid("origins: %d addresses, but the limit is %d", len(p.Origins), maxAddresses).
+			WithHint("Kubo sends all its addresses; shorten the list with its setting Addresses.NoAnnounce")
 	case len(p.Meta) > maxMeta:
 		return r, pinset.Invalid("meta: %d entries, but the limit is %d", len(p.Meta), maxMeta)
 	}
@@ -66,7 +69,6 @@ func parseRequest(body io.Reader) (r request, err error) {
 			return r, pinset.Invalid("origins: %.100q is not a multiaddress of up to %d bytes that ends in /p2p/ and a peer ID", o, maxOrigin)
 		}
 	}
-	// Kubo sends all its addresses, however many these are.
 	r.CID, r.Name, r.Origins, r.Meta = p.CID, p.Name, bestAddresses(p.Origins, maxAddresses), p.Meta
 	return r, checkName(p.Name)
 }

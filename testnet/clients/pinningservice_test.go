@@ -184,12 +184,15 @@ func TestPinRemote(t *testing.T) {
 // Nothing else connects the nodes in this test.
 func TestOriginsAndDelegates(t *testing.T) {
 	t.Parallel()
-	a := startPeer(t, "").account(t, api.PinningToken("laptop", 0))
+	p := startPeer(t, "")
+	a := p.account(t, api.PinningToken("laptop", 0))
 
 	origin := kubotest.Start(t)
 	file := kuboFile(t, origin, "at the origin")
 	early := a.pin("", file, "without origins")
-	a.do("POST /pins", fmt.Sprintf(`{"cid":%q,"origins":[%q]}`, file, origin.Addresses()[0]), 202)
+	if status, body := p.call(t, "POST /pins/"+file+"?origins="+origin.Addresses()[0], ""); status != 200 { // only a member can name a loopback address
+		t.Fatal(body)
+	}
 	a.await(early, "pinned")
 
 	hidden := kubotest.Start(t, kubotest.Set("Addresses.Swarm", []string{}))
@@ -349,7 +352,9 @@ func TestPinFiltersAndErrors(t *testing.T) {
 			t.Errorf("%s: %+v", query, got)
 		}
 	}
+	const origin = `"/ip4/192.0.2.1/tcp/1/p2p/12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf"`
 	for _, field := range []string{`"cid":"x"`, `"name":1`, `"name":"` + strings.Repeat("n", 256) + `"`, `"origins":["/ip4/192.0.2.1/tcp/1"]`, `"meta":{"a":1}`,
+		`"origins":[` + strings.Repeat(origin+",", 20) + origin + `]`,
 		`"meta":{"a":"` + strings.Repeat("m", 20000) + `"}`, `"colour":"red"`} {
 		if got := a.do("POST /pins", fmt.Sprintf(`{"cid":%q,%s}`, data, field), 400).Error; !strings.Contains(got.Details, strings.Split(field, `"`)[1]) {
 			t.Errorf("%.50s: %+v", field, got)
