@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/cluster/members"
@@ -28,7 +30,7 @@ func (d *Daemon) openClusterNode() (part, error) {
 	return part{name: "cluster's IPFS node", run: n.Run, routes: gateway.NodeRoutes(n.Info), health: n.Health}, nil
 }
 
-// servesStrangers reports whether strangers may have any block of this peer's IPFS node. They
+// servesStrangers reports whether strangers may have blocks of this peer's IPFS node. They
 // get no more through the cluster than the node would give them itself.
 func (d *Daemon) servesStrangers(ctx context.Context) bool {
 	// Another cluster would search the public network for a missing block, and has data of its own.
@@ -37,6 +39,11 @@ func (d *Daemon) servesStrangers(ctx context.Context) bool {
 	}
 	kubo, isKubo := d.node.Node.(*ipfsclient.Client)
 	return !isKubo || d.cfg.Node.PrivateKubo || d.node.exposure.isPublic(ctx, kubo)
+}
+
+// isOffered reports whether a block on this peer's IPFS node belongs to a pin, and not only to the trash.
+func (d *Daemon) isOffered(ctx context.Context, k cid.Cid) bool {
+	return d.ready.Load() && d.pinned.Has(ctx, k)
 }
 
 // kuboExposure remembers for a moment whether Kubo is in the public network.

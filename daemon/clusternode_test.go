@@ -14,13 +14,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const anyPort = "/ip4/127.0.0.1/tcp/0"
@@ -78,6 +81,15 @@ func addUnpinned(t *testing.T, kubo *kubotest.Daemon, data []byte) string {
 	return strings.TrimSpace(kubo.Run("add", "-Q", "--pin=false", "--cid-version=1", path))
 }
 
+// pinWithoutHolders pins single blocks, so that strangers may have them. No member fetches them.
+func (p *rigPeer) pinWithoutHolders(t *testing.T, blocks ...string) {
+	t.Helper()
+	for _, k := range blocks {
+		_, err := clienttest.Pin(t.Context(), p, pinset.Pin{CID: cid.MustParse(k), Mode: pinset.Direct, Tags: []string{"nobody"}}, "")
+		noError(t, err)
+	}
+}
+
 // afterBytes calls do once, when so many bytes have been written.
 type afterBytes struct {
 	left int
@@ -104,6 +116,9 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 		kubo.Run(append([]string{"block", "rm"}, leaves[half*len(leaves)/2:][:len(leaves)/2]...)...)
 		r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "node.private_kubo": "true", "node.listen": listen})
 		holders = append(holders, kubo)
+		if half == 0 {
+			r.peers[0].pinWithoutHolders(t, append(leaves, root)...)
+		}
 	}
 	slow := r.join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": anyPort, "give": "1GB", "node.listen": anyPort, "ipfs.send_rate": "64KiB"})
 	r.setPolicy("public", "true")
@@ -135,6 +150,7 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	late := []byte("late")
 	lateCID := addUnpinned(t, holders[1], late)
 	holders[1].Run("block", "rm", lateCID)
+	r.peers[1].pinWithoutHolders(t, lateCID)
 	fetched := make(chan []byte)
 	go func() {
 		got, _ := kuboCat(t, stranger, lateCID, time.Minute, io.Discard)

@@ -129,7 +129,10 @@ type Daemon struct {
 	fetcher  *fetch.Fetcher
 	repair   *repair.Node
 	tracker  *tracker.Tracker
+	pinned   *gateway.PinnedBlocks
 	ready    atomic.Bool // true once all fields above are set; the IPFS node and the network already run before that
+
+	reporter atomic.Pointer[status.Reporter] // same as status, for the IPFS node, which runs before that is set
 
 	status   *status.Reporter
 	cluster  *cluster.Cluster

@@ -147,6 +147,8 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		Public: func() bool {
 			return d.ready.Load() && cfg.IPFS.Public && d.state.Authority().Policy().Public
 		},
+		Offers:    d.isOffered,
+		Announces: func(ctx context.Context, c cid.Cid) bool { return d.ready.Load() && d.pinned.IsPinned(ctx, c) },
 		Allowed: func(id peer.ID) bool { // members' IPFS nodes get blocks even if Public returns false
 			return d.ready.Load() && slices.ContainsFunc(d.state.Authority().Members(), func(m identity.Record) bool { return m.IPFSPeer == id })
 		},

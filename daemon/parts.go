@@ -30,6 +30,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/cluster/takeover"
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
@@ -98,7 +99,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	sendLimit, strangerLimit := d.node.sendLimits()
 	d.fetcher = fetch.New(ms, fetch.Config{
 		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
-		Open: d.servesStrangers, SendLimit: sendLimit, StrangerLimit: strangerLimit,
+		Open: d.servesStrangers, Offers: d.isOffered, SendLimit: sendLimit, StrangerLimit: strangerLimit,
 		ReadFailed: d.readFailed, Missing: d.searchFor,
 		Suspect: func(ctx context.Context, root cid.Cid) {
 			if d.ready.Load() {
@@ -106,6 +107,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 			}
 		},
 	})
+	d.pinned = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: d.gatewayState(), Node: d.node, Log: d.log})
 	if err := d.openRepair(ctx); err != nil {
 		return err
 	}
@@ -114,6 +116,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	}
 	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Block: d.fetcher.Blocks().Get})
 	d.fetcher.SetArchives(d.status)
+	d.reporter.Store(d.status)
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
 		Settings: d.node.Node,
@@ -125,6 +128,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "network", run: d.network.Run, health: d.network.Health},
 		{name: "tracker", run: d.tracker.Run, health: d.tracker.Health},
 		{name: "IPFS node", run: d.node.run, health: d.node.Health},
+		{name: "blocks for strangers", run: d.pinned.Run},
 		{name: "settings", health: d.settings.Health},
 		{name: "key", health: d.checkOnlyAdmin},
 		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},

@@ -8,5 +8,6 @@
 // the replicated state, so its link works on every member's gateway.
 //
 // Node offers a public cluster as one IPFS node, over bitswap. There a reader can ask for any CID,
-// so each member decides whether strangers may have the blocks of its IPFS node.
+// so each member decides whether strangers may have the blocks of its IPFS node. PinnedBlocks keeps
+// the trash from them.
 package gateway

@@ -89,9 +89,12 @@ func (a *announcer) announce(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.Close()) }()
+	for len(a.newPins) > 0 { // these can be in the trash by now, and the first round announces the others
+		<-a.newPins
+	}
 	for next := time.Now(); a.node.cfg.Public(); {
 		if a.missed.Swap(false) || time.Now().After(next) {
-			if err := errors.Join(a.announcePins(ctx, p, a.node.pins.all(ctx)), a.removeUnpinned(ctx, keys)); err != nil {
+			if err := errors.Join(a.announcePins(ctx, p, a.offeredPins(ctx)), a.removeUnpinned(ctx, keys)); err != nil {
 				return err
 			}
 			next = time.Now().Add(amino.DefaultReprovideInterval)
@@ -114,6 +117,21 @@ func (a *announcer) announce(ctx context.Context) (err error) {
 	return nil
 }
 
+// offeredPins yields the pins of the node that Config.Announces accepts.
+func (a *announcer) offeredPins(ctx context.Context) iter.Seq2[pinRecord, error] {
+	announces := a.node.cfg.Announces
+	return func(yield func(pinRecord, error) bool) {
+		for r, err := range a.node.pins.all(ctx) {
+			if err == nil && announces != nil && !announces(ctx, r.cid) {
+				continue
+			}
+			if !yield(r, err) {
+				return
+			}
+		}
+	}
+}
+
 func (a *announcer) announcePins(ctx context.Context, p *provider.SweepingProvider, pins iter.Seq2[pinRecord, error]) error {
 	var batch []multihash.Multihash
 	err := a.entities(ctx, pins, func(c cid.Cid) bool {
@@ -132,7 +150,7 @@ func (a *announcer) removeUnpinned(ctx context.Context, keys *keystore.Resettabl
 	pinned, listed := make(chan cid.Cid), make(chan error, 1)
 	go func() {
 		defer close(pinned)
-		listed <- a.entities(ctx, a.node.pins.all(ctx), func(c cid.Cid) bool {
+		listed <- a.entities(ctx, a.offeredPins(ctx), func(c cid.Cid) bool {
 			select {
 			case pinned <- c:
 				return true

@@ -1,6 +1,7 @@
 package ipfsnode
 
 import (
+	"context"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -29,8 +30,11 @@ func TestAnnouncesFilesButNotTheirBlocks(t *testing.T) {
 			want = append(want, a.CID.String())
 		}
 	}
+	trash := add(t, n, file(noise(3, 1000)), pinset.AddOptions{CIDVersion: 1}, "")
+	n.cfg.Announces = func(_ context.Context, c cid.Cid) bool { return c != trash }
 	var got []string
-	err := (&announcer{node: n}).entities(t.Context(), n.pins.all(t.Context()), func(c cid.Cid) bool {
+	a := &announcer{node: n}
+	err := a.entities(t.Context(), a.offeredPins(t.Context()), func(c cid.Cid) bool {
 		got = append(got, c.String())
 		return true
 	})

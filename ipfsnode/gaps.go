@@ -6,11 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
-	"github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 )
@@ -119,27 +118,14 @@ func (p *pins) endSearch(gaps []gap) error {
 	})
 }
 
-// leastLinkSize is how many bytes a link adds to a block at least.
-const leastLinkSize = 36
-
 // addLeaves adds those children of a UnixFS file to leaves that are too small to have links
 // besides their data. The loss of such a block is not a gap.
 func (n *Node) addLeaves(ctx context.Context, parent cid.Cid, leaves *store.BlockSet) {
 	b, err := n.store.Get(ctx, parent)
-	if err != nil || parent.Type() != cid.DagProtobuf {
-		return
-	}
-	nd, err := merkledag.DecodeProtobuf(b.RawData())
 	if err != nil {
 		return
 	}
-	file, err := unixfs.FSNodeFromBytes(nd.Data())
-	if err != nil || file.NumChildren() != len(nd.Links()) {
-		return
-	}
-	for i, l := range nd.Links() {
-		if data := file.BlockSize(i); l.Size > data && l.Size < data+leastLinkSize {
-			leaves.Add(l.Cid)
-		}
+	for _, leaf := range dagwalk.Leaves(parent, b.RawData()) {
+		leaves.Add(leaf)
 	}
 }

@@ -48,6 +48,8 @@ type Config struct {
 	Delegated  []string                            // URLs of delegated routers, which are asked for providers in addition to the DHT; not used if Bootstrap is empty
 	Records    ds.Batching                         // stores DHT records and the state of the announcements; needed if Bootstrap is not empty
 	Public     func() bool                         // reports whether all peers may receive blocks, whatever Allowed returns; must return quickly
+	Offers     func(context.Context, cid.Cid) bool // reports whether Public applies to a block on disk; if nil, it applies to all
+	Announces  func(context.Context, cid.Cid) bool // reports whether a pin's announcements are renewed; if nil, all are
 	Isolated   bool                                // have connections only with peers that Allowed accepts; Bootstrap must be empty
 	Agent      string                              // libp2p agent version that other nodes see
 	PortMap    bool                                // ask the router to forward the node's ports, so that nodes on the Internet can connect

@@ -51,7 +51,7 @@ func (s *strangerServer) start() *server.Server {
 	defer s.mu.Unlock()
 	if s.server == nil && !s.closed {
 		s.server = server.New(context.Background(), s.net, strangerStore{s.store, s.limit},
-			server.WithPeerBlockRequestFilter(func(peer.ID, cid.Cid) bool { return s.cfg.Public() }),
+			server.WithPeerBlockRequestFilter(func(_ peer.ID, c cid.Cid) bool { return s.cfg.isOffered(s.store, c) }),
 			server.EngineBlockstoreWorkerCount(8), server.EngineTaskWorkerCount(4), server.TaskWorkerCount(4))
 	}
 	return s.server

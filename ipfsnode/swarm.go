@@ -77,7 +77,7 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 	}
 	s.strangers = newStrangerServer(cfg, bsnet.NewFromIpfsHost(s.host), limitedStore{st, s.send})
 	s.bitswap = bitswap.New(context.Background(), s.strangers.network(), providers, limitedStore{st, s.send},
-		bitswap.WithPeerBlockRequestFilter(func(p peer.ID, _ cid.Cid) bool { return cfg.Allowed(p) || cfg.Public() }),
+		bitswap.WithPeerBlockRequestFilter(func(p peer.ID, c cid.Cid) bool { return cfg.Allowed(p) || cfg.isOffered(st, c) }),
 		bitswap.EngineBlockstoreWorkerCount(8), bitswap.EngineTaskWorkerCount(4), bitswap.TaskWorkerCount(4),
 		bitswap.ProviderSearchDelay(time.Second),
 		bitswap.WithClientOption(client.WithDontHaveTimeoutConfig(dontHaveTimeout())), bitswap.WithClientOption(client.BroadcastControlEnable(cfg.usesPublicNetwork())),
@@ -89,6 +89,19 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 		return nil, errors.Join(err, s.close())
 	}
 	return s, nil
+}
+
+// isOffered reports whether strangers may have a block.
+func (cfg Config) isOffered(st blockstore.Blockstore, c cid.Cid) bool {
+	if !cfg.Public() {
+		return false
+	}
+	if cfg.Offers == nil {
+		return true
+	}
+	ctx := context.Background() // bitswap gives its filter no context
+	has, _ := st.Has(ctx, c)    // false after an error
+	return has && cfg.Offers(ctx, c)
 }
 
 // dontHaveTimeout says how long bitswap waits for an answer before it assumes that a node

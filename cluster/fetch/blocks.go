@@ -50,6 +50,7 @@ type Blocks struct {
 	onMissing     func(block cid.Cid)
 	notSent       func(ctx context.Context, root, block cid.Cid) // called when no member has sent a block of a DAG
 	open          func(context.Context) bool
+	offers        func(context.Context, cid.Cid) bool
 	refusals      sync.Map // maps the ID of each member that gives strangers nothing to the time at which it last said so
 	send, receive *rate.Limiter
 	strangers     strangerLimits
@@ -78,7 +79,7 @@ type cached struct {
 }
 
 func newBlocks(ms *members.Members, cfg Config) *Blocks {
-	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, readFailed: cfg.ReadFailed, onMissing: cfg.Missing, open: cfg.Open, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
+	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, readFailed: cfg.ReadFailed, onMissing: cfg.Missing, open: cfg.Open, offers: cfg.Offers, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
 	b.strangers.send, b.strangers.receive = cmp.Or(cfg.StrangerLimit, newLimiter(cfg.SendRate/2)), newLimiter(cfg.FetchRate/2)
 	b.gatherer.open = map[origin]*readBatch{}
 	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ wanted, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
@@ -290,6 +291,11 @@ func (b *Blocks) answer(ctx context.Context, _ peer.ID, r blockArgs, reply ask.R
 // sendBlock answers a request for a block. It calls wait before it sends each piece.
 func (b *Blocks) sendBlock(ctx context.Context, r blockArgs, reply ask.Reply[[]byte], wait func(context.Context, int) error) error {
 	data, err := b.stored(ctx, r.Root, r.CID)
+	return sendStored(ctx, data, err, reply, wait)
+}
+
+// sendStored is like sendBlock, for a result of Blocks.stored.
+func sendStored(ctx context.Context, data []byte, err error, reply ask.Reply[[]byte], wait func(context.Context, int) error) error {
 	if ipfsclient.IsLost(err) || errors.Is(err, pinset.ErrDiskAway) {
 		return nil
 	}

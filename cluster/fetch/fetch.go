@@ -37,8 +37,10 @@ type Config struct {
 	// block, and can be nil.
 	Missing func(block cid.Cid)
 
-	// Open reports whether strangers may have any block of the IPFS node. If it is nil, they may not.
+	// Open reports whether strangers may have blocks of the IPFS node. If it is nil, they may not.
 	Open func(ctx context.Context) bool
+	// Offers reports whether Open applies to a block that the node has. If it is nil, Open applies to all.
+	Offers func(ctx context.Context, k cid.Cid) bool
 
 	// SendLimit replaces SendRate with a limit that the IPFS node uses, too. It can be nil.
 	SendLimit *rate.Limiter

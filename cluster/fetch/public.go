@@ -8,13 +8,14 @@ import (
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// A stranger can ask the cluster's IPFS node for any CID, and nobody knows to which pin a block
-// belongs. So each member decides whether everything on its own IPFS node may go to strangers.
+// A stranger can ask the cluster's IPFS node for any CID, and only its holders know to which pin a
+// block belongs. So each member decides which blocks of its own IPFS node may go to strangers.
 
 // publicBlockRequest is like blockRequest, for a block that the sender passes on to a stranger.
 // A member that gives strangers nothing answers with one empty frame.
@@ -31,7 +32,7 @@ func (b *Blocks) GetPublic(ctx context.Context, k cid.Cid) ([]byte, error) {
 	open := b.isOpen(ctx)
 	b.noteRefusal(b.members.ID(), !open)
 	if open {
-		if data, err := b.stored(ctx, cid.Undef, k); err == nil {
+		if data, err := b.stored(ctx, cid.Undef, k); err == nil && b.isOffered(ctx, k) {
 			return data, nil
 		}
 	}
@@ -59,11 +60,23 @@ func (b *Blocks) noteRefusal(id peer.ID, refused bool) {
 
 func (b *Blocks) isOpen(ctx context.Context) bool { return b.open != nil && b.open(ctx) }
 
-func (b *Blocks) answerPublic(ctx context.Context, from peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
+func (b *Blocks) answerPublic(ctx context.Context, _ peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
 	if !b.isOpen(ctx) {
 		return reply.Send([]byte{})
 	}
-	return b.answerShared(ctx, from, r, reply)
+	data, err := b.stored(ctx, cid.Undef, r.CID)
+	if err == nil && !b.isOffered(ctx, r.CID) {
+		return nil // as if the block were missing
+	}
+	return sendStored(ctx, data, err, reply, b.WaitToSend)
+}
+
+// isOffered reports whether strangers may have a block of an open node. Some blocks follow from their CID.
+func (b *Blocks) isOffered(ctx context.Context, k cid.Cid) bool {
+	if k.Prefix().MhType == multihash.IDENTITY || matches(k, nil) {
+		return true
+	}
+	return b.offers == nil || b.offers(ctx, k)
 }
 
 // fromMember is like From, for either kind of request.

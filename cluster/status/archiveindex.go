@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
+	"unique"
 
 	"github.com/ipfs/go-cid"
 
@@ -203,6 +205,22 @@ func (rp *Reporter) UnneededParts(ctx context.Context) (map[string][]pinset.Unne
 		}
 	})
 	return out, err
+}
+
+// IsListedPart reports whether a split pin is known to contain the data of a part.
+func (rp *Reporter) IsListedPart(ctx context.Context, part pinset.Pin) bool {
+	parents, err := rp.Archives(ctx)
+	if err != nil {
+		return false
+	}
+	set, isShared := pinset.SetOfOwner(part.Owner)
+	handle := unique.Make(part.CID)
+	return slices.ContainsFunc(parents, func(parent pinset.Pin) bool {
+		if own, _ := pinset.SetOfOwner(parent.OwnerOfParts()); own != set || parent.Expired(time.Now()) {
+			return false
+		}
+		return !isShared || slices.Contains(rp.manifests.get(ctx, parent), handle)
+	})
 }
 
 // partPin is a part together with its owner, or with the set of that owner.
