@@ -103,7 +103,7 @@ func app(s Streams) *cli.App {
 			section("Read files", lsCommand(), catCommand(), shareCommand()),
 			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), unlistedCommand(), gcCommand(), verifyCommand(),
 				clusterCommand(), volunteerCommand(), configCommand(), idCommand(), initCommand(), serviceCommand(), downCommand()),
-			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), secretCommand(), roleCommand(), voteCommand(), policyCommand()),
+			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), secretCommand(), roleCommand(), policyCommand()),
 			section("Check and plan copies", explainCommand(), ruleCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),
 			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), bridgeCommand(), linkCommand(), treeCommand()),
 			section("Other", relayCommand(), testnetCommand(), completionCommand(), versionCommand(), helpCommand()),

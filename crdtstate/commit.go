@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,6 +40,12 @@ type request struct {
 	change  pinset.ChangeID
 	err     error
 	done    chan struct{}
+}
+
+// isControl reports whether a request changes members, roles or the policy. It then needs a
+// delta of its own.
+func (r *request) isControl() bool {
+	return slices.ContainsFunc(r.ops, func(op pinset.Op) bool { return identity.IsControl(op.Key) })
 }
 
 // Commit applies changes to the state. It returns when they are merged and synced to this
@@ -395,11 +402,13 @@ func (s *State) signAgain() error {
 }
 
 // keepAllowed removes the changes to members, roles and the policy that this peer may not
-// make. It returns false if nothing remains that this peer may sign.
+// make. It also removes charters, which would undo all changes of the admins since. It returns
+// false if nothing remains that this peer may sign.
 func (s *State) keepAllowed(authority *identity.Authority, d *pb.Delta) bool {
 	kept := d.Elements[:0]
 	for _, el := range d.Elements {
-		if identity.IsControl(el.Key) && authority.Check(s.self, []identity.Element{{Key: el.Key, Value: el.Value}}) != nil {
+		_, isCharter := identity.CharterTerm(el.Key)
+		if isCharter || identity.IsControl(el.Key) && authority.Check(s.self, []identity.Element{{Key: el.Key, Value: el.Value}}) != nil {
 			s.log.Warn("an old change to members, roles or the policy was lost; ask an admin to make it again", "key", el.Key)
 			continue
 		}

@@ -42,9 +42,13 @@ func (q *commitQueue) nextGroup(ctx context.Context) (group []*request, ok bool)
 		case r = <-q.requests:
 		}
 	}
+	if r.isControl() {
+		return []*request{r}, true
+	}
 	timeout := time.After(min(gatherFactor*q.lastTook, maxGather))
 	for changes, bytes := 0, 0; ; {
-		if changes, bytes = changes+len(r.ops), bytes+r.bytes; len(group) > 0 && (changes > MaxOps || bytes > maxGroupBytes) {
+		changes, bytes = changes+len(r.ops), bytes+r.bytes
+		if len(group) > 0 && (changes > MaxOps || bytes > maxGroupBytes || r.isControl()) {
 			q.next = r
 			return group, true
 		}

@@ -118,7 +118,8 @@ func (s *State) AddCompactionRecord(ctx context.Context, raw []byte) (isNew bool
 		author = a.Author
 	}
 	authority := s.Authority()
-	if len(authority.Members()) > 0 && !authority.EverMember(author) { // accept records from former members, because they may return; a joining peer accepts all records, because it does not know the members yet
+	isMaker := s.cfg.Invite != nil && author == s.cfg.Invite.Maker
+	if len(authority.Members()) > 0 && !authority.EverMember(author) && !isMaker { // accept records from former members, because they may return; a joining peer accepts all records, because it does not know the members yet
 		return false, nil
 	}
 	if isNew = s.addRecord(p, a); isNew {

@@ -10,6 +10,8 @@
 //   - A delta is only admitted if its author had the permission for its changes. Only the
 //     ancestors of the delta determine this permission. So all peers decide alike, in
 //     whatever order the deltas arrive.
+//   - A charter is only admitted if this peer has accepted its author as the steward of that
+//     term. Otherwise, it waits with its descendants. So no log contains two rivals.
 //   - Peers with the same deltas have the same state. They can compare their states by a
 //     digest of 32 bytes.
 //   - Nothing is lost when the network splits. Both sides continue to write, and merge later.

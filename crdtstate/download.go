@@ -1,6 +1,7 @@
 package crdtstate
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +50,8 @@ func (s *State) SnapshotProgress() (root []byte, pieces int) {
 // Changes that the snapshot lacks are copied from the previous epoch.
 //
 // Errors: KindConflict if this peer already has this epoch or a later one, ErrRefused if
-// the snapshot is invalid, ErrNotAcknowledged if too few members have acknowledged it.
+// the snapshot is invalid, ErrNotAcknowledged if too few members have acknowledged it,
+// identity.ErrOtherSteward if it has the charter of a steward that this peer has not accepted.
 func (s *State) InstallSnapshot(ctx context.Context, nextPiece func() ([]byte, error)) error {
 	raw, err := nextPiece()
 	if err != nil {
@@ -64,7 +66,7 @@ func (s *State) InstallSnapshot(ctx context.Context, nextPiece func() ([]byte, e
 	if snapshot.Epoch <= s.Epoch() {
 		return pinset.Errorf(pinset.KindConflict, "snapshot %d of the history is not needed, because this peer already has snapshot %d", snapshot.Epoch, s.Epoch())
 	}
-	if authority := s.Authority(); len(authority.Members()) > 0 && !s.isAcknowledged(snapshot, authority) {
+	if authority := s.Authority(); s.knowsWhomToTrust(authority) && !s.isAcknowledged(snapshot, authority) {
 		return fmt.Errorf("install snapshot %s: %w", snapshot.CID(), ErrNotAcknowledged)
 	}
 	if err := s.downloadPieces(ctx, snapshot, nextPiece); err != nil {
@@ -76,21 +78,32 @@ func (s *State) InstallSnapshot(ctx context.Context, nextPiece func() ([]byte, e
 	return s.activateNext(ctx)
 }
 
-// isAcknowledged reports whether an admin, or more than half of the other members, have
+// knowsWhomToTrust reports whether this peer can judge a snapshot before it has downloaded it.
+func (s *State) knowsWhomToTrust(authority *identity.Authority) bool {
+	return len(authority.Members()) > 0 || s.cfg.Invite != nil
+}
+
+// isAcknowledged reports whether an admin, or more than half of the other confirmed members, have
 // acknowledged a snapshot. One admin is enough, because the admin may have removed all
 // other members while this peer was offline.
+//
+// A newcomer may know the members of any earlier time. Until it has the entry of its invite, it
+// trusts only the maker of that invite.
 func (s *State) isAcknowledged(snapshot *compaction.Snapshot, authority *identity.Authority) bool {
 	s.compactor.mu.Lock()
 	defer s.compactor.mu.Unlock()
 	by := func(members ...peer.ID) bool {
 		return s.compactor.records.Acknowledged(members, snapshot.Epoch, [32]byte(snapshot.Hash()))
 	}
+	if i := s.cfg.Invite; i != nil && !authority.HasInvite(i.Key) {
+		return bytes.Equal(snapshot.Hash(), i.Snapshot) || by(i.Maker)
+	}
 	var others []peer.ID
 	for _, id := range memberIDs(authority) {
 		if authority.Role(id) == identity.RoleAdmin && by(id) {
 			return true
 		}
-		if id != s.self {
+		if id != s.self && authority.IsConfirmed(id) {
 			others = append(others, id)
 		}
 	}
@@ -141,7 +154,7 @@ func (s *State) beginDownload(ctx context.Context, snapshot *compaction.Snapshot
 	if err != nil {
 		return err
 	}
-	installer, err := epoch.NewInstaller(db)
+	installer, err := epoch.NewInstaller(db, s.cfg.Founding.ID())
 	if err != nil {
 		return errors.Join(err, db.Close())
 	}
@@ -166,6 +179,10 @@ func (s *State) installDownload(ctx context.Context) error {
 		s.dropDownload()
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
+	if err := s.checkStewards(d.installer.ControlEntries()); err != nil {
+		s.dropDownload()
+		return fmt.Errorf("install snapshot %s: %w", d.snapshot.CID(), err)
+	}
 	e, err := epoch.Open(d.db, s.founding())
 	if err != nil {
 		s.dropDownload()
@@ -176,10 +193,10 @@ func (s *State) installDownload(ctx context.Context) error {
 		number: d.snapshot.Epoch, epoch: e, root: [32]byte(d.snapshot.Hash()), downloaded: true,
 		skipped: d.snapshot.Epoch - s.Epoch() - 1,
 	}
-	if len(s.Authority().Members()) > 0 {
+	if s.knowsWhomToTrust(s.Authority()) {
 		return nil // the acknowledgements were already checked before the download
 	}
-	// A joining peer learns from the snapshot who the members are. So it cannot check their
+	// A peer that has lost its state learns from the snapshot who the members are. So it cannot check their
 	// acknowledgements before the download.
 	authority, err := e.Authority()
 	if err == nil && !s.isAcknowledged(d.snapshot, authority) {

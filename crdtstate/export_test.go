@@ -53,6 +53,9 @@ func (s *State) LogBlocks() (out []*blocklog.Block, err error) {
 			if err != nil {
 				return err
 			}
+			if pos < e.Reader().KeptBlocks() { // treat control blocks like the others in the snapshot
+				b.Raw, b.Parents = nil, nil
+			}
 			out = append(out, b)
 		}
 	})
@@ -68,7 +71,7 @@ func (s *State) KeepRejected(blocks ...*blocklog.Block) error {
 		rejected = append(rejected, blocklog.Trusted(b))
 	}
 	s.unsigned = true
-	return s.epoch.KeepRejected(s.epoch, rejected)
+	return s.epoch.KeepRejected(s.epoch, s.self, rejected)
 }
 
 // SetLimits replaces the limits that apply to other members: the bytes that each can send

@@ -191,10 +191,14 @@ func TestCallsShareDeltas(t *testing.T) {
 		c.Enter(s, 0)
 		db.hold.Store(true)
 		var wg sync.WaitGroup
-		for i := range 200 {
-			wg.Go(func() { commitOne(t, s, i) })
+		for _, refused := range []bool{false, true} { // a control change ends a group, so these come last
+			for i := range 200 {
+				if refused == (i%10 == 0) {
+					wg.Go(func() { commitOne(t, s, i) })
+				}
+			}
+			synctest.Wait()
 		}
-		synctest.Wait()
 		close(db.release)
 		wg.Wait()
 		check(t, s)

@@ -39,8 +39,8 @@ var kinds = []struct {
 	{codeDiskFull, health.Error, 0, "the disk is full, so no changes are possible", "free some disk space; pinfold then continues by itself"},
 	{codeWritesFail, health.Error, 0, "pinfold cannot write its state, so no changes are possible", "check the disk of the state directory (mount, dmesg); if the problem stays, restart pinfold"},
 	{codeTooNew, health.Error, 0, "this version of pinfold is too old for the cluster", "update pinfold"},
-	{codeRefused, health.Warning, 24 * time.Hour, "refused forged or forbidden changes by %s", "the changes have no effect; if the author is a member, ask its owner to check the peer, or ask an admin to remove the member (if all admins are gone: pinfold vote)"},
-	{codeSendsTooMuch, health.Warning, time.Hour, "%s sends too many changes, so this peer accepts them slowly", "if the member is importing a large pinset, wait: nothing is lost, and other members are not delayed; otherwise ask an admin to remove the member (if all admins are gone: pinfold vote)"},
+	{codeRefused, health.Warning, 24 * time.Hour, "refused forged or forbidden changes by %s", "the changes have no effect; if the author is a member, ask its owner to check the peer, or ask an admin to remove the member (if all admins are gone: pinfold steward)"},
+	{codeSendsTooMuch, health.Warning, time.Hour, "%s sends too many changes, so this peer accepts them slowly", "if the member is importing a large pinset, wait: nothing is lost, and other members are not delayed; otherwise ask an admin to remove the member (if all admins are gone: pinfold steward)"},
 	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", "the member was restored from an old backup, or two peers use the same key: ask the owner to check this, and to join again with a new key"},
 }
 
@@ -153,7 +153,7 @@ func (s *State) compactionFindings() (out []health.Finding) {
 			Code: "state-conflict", Severity: health.Warning,
 			Title:  fmt.Sprintf("the history cannot be compacted, because %s has signed contradictory messages about the compaction", id),
 			Detail: "the member has signed " + conflicts[id] + "; everything else works",
-			Advice: "the member was restored from an old backup, or two peers use the same key: ask the owner to check this, or ask an admin to remove the member (if all admins are gone: pinfold vote)",
+			Advice: "the member was restored from an old backup, or two peers use the same key: ask the owner to check this, or ask an admin to remove the member (if all admins are gone: pinfold steward)",
 		})
 	}
 	return out

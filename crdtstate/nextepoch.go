@@ -59,7 +59,7 @@ func (s *State) buildNext(ctx context.Context, frontier []*compaction.Proposal) 
 			err = errors.Join(err, db.Close(), s.cfg.Disk.RemoveOthers(s.Epoch()))
 		}
 	}()
-	installer, err := epoch.NewInstaller(db)
+	installer, err := epoch.NewInstaller(db, s.cfg.Founding.ID())
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (s *State) keepRejected() (err error) {
 		// has noticed its restore has signed nothing since.
 		return b.Author == s.self && (n.skipped == 0 || s.SigningPaused() != nil)
 	})
-	return n.epoch.KeepRejected(s.epoch, append(forked, n.rejected...))
+	return n.epoch.KeepRejected(s.epoch, s.self, append(forked, n.rejected...))
 }
 
 func (s *State) replaceEpoch(ctx context.Context) error {

@@ -135,10 +135,10 @@ func (d *tornDB) Apply(b *store.Batch, durable bool) error {
 // matches its log, with or without the changes of this batch. Later writes succeed.
 func TestPartlyWrittenBatch(t *testing.T) {
 	c := crdtstatetest.New(t, 1)
-	for keep := range 40 {
+	for keep := range 80 {
 		t.Run(fmt.Sprint(keep), func(t *testing.T) {
 			db := storetest.NewMemory()
-			torn := &tornDB{DB: db, left: 6, keep: keep}
+			torn := &tornDB{DB: db, left: 6, keep: keep / 2}
 			first := true
 			s, err := crdtstate.OpenOver(c.Config(0), func() (store.DB, error) {
 				if first {
@@ -158,7 +158,9 @@ func TestPartlyWrittenBatch(t *testing.T) {
 			ops := []pinset.Op{
 				crdtstatetest.UnpinOp(crdtstatetest.Pin(0)), crdtstatetest.PinOp(crdtstatetest.Pin(3)),
 				crdtstatetest.UnpinOp(crdtstatetest.Pin(2)), crdtstatetest.PinOp(crdtstatetest.Pin(9)),
-				{Key: identityKey(c), Value: c.Seal(0, nextRecord(c))},
+			}
+			if keep%2 == 1 { // a control block has no other changes
+				ops = []pinset.Op{{Key: identityKey(c), Value: c.Seal(0, nextRecord(c))}}
 			}
 			if _, err := s.Commit(context.Background(), ops...); pinset.KindOf(err) != pinset.KindUnavailable {
 				t.Fatalf("the partly written commit: %v", err)
@@ -167,7 +169,7 @@ func TestPartlyWrittenBatch(t *testing.T) {
 				t.Errorf("health %+v", s.Health())
 			}
 			// Either the background sync or the next write opens the store again.
-			if keep%2 == 0 {
+			if keep%4 < 2 {
 				flush(t, s)
 			}
 			c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(20)))

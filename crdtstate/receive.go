@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -27,9 +26,9 @@ import (
 // it is the first block of a new member.
 //
 // Errors wrap ErrRefused (sometimes together with ErrNotMember), ErrNewerVersion,
-// ErrOverQuota or ErrIncomplete.
+// identity.ErrOtherSteward, ErrOverQuota or ErrIncomplete.
 func (s *State) Receive(ctx context.Context, heads []cid.Cid, nextBlock func() ([]byte, error)) (admitted int, err error) {
-	d := &delivery{s: s, wanted: heads, staged: map[cid.Cid]int{}, tooNew: map[cid.Cid]struct{}{}}
+	d := &delivery{s: s, wanted: heads, staged: map[cid.Cid]int{}, waiting: map[cid.Cid]error{}}
 	arrived := context.WithoutCancel(ctx) // the time limit of the transfer must not prevent this peer from storing the blocks that have arrived
 	reading, stopReading := context.WithCancelCause(ctx)
 	defer stopReading(nil)
@@ -102,8 +101,9 @@ type delivery struct {
 	staged   map[cid.Cid]int     // maps the CID of each staged block to its index in the field blocks
 	newBytes int                 // size of the blocks that were staged since the last call of admitStaged, in bytes
 	newCount int
-	tooNew   map[cid.Cid]struct{} // blocks that only a newer pinfold can read
-	stopped  bool                 // true after a block was refused or the disk has failed; no more blocks are then admitted
+	waiting  map[cid.Cid]error // blocks that are left out with their descendants, for ErrNewerVersion or identity.ErrOtherSteward
+	claimed  []identity.Entry  // control entries of the blocks that wait for their steward
+	stopped  bool              // true after a block was refused or the disk has failed; no more blocks are then admitted
 	admitted int
 	refused  error // error of the first refused block
 }
@@ -134,11 +134,11 @@ func (d *delivery) stage(ctx context.Context, b blocklog.Checked) error {
 	if known, err := d.s.isCovered(ctx, b); err != nil || known {
 		return err
 	}
+	if why := d.whyParentWaits(&b); why != nil {
+		d.postpone(&b, why)
+		return nil
+	}
 	for _, p := range b.Parents {
-		if _, ok := d.tooNew[p]; ok {
-			d.addTooNew(b.CID)
-			return nil
-		}
 		if _, ok := d.staged[p]; ok {
 			continue
 		}
@@ -162,7 +162,7 @@ func (d *delivery) stage(ctx context.Context, b blocklog.Checked) error {
 // the user updates pinfold.
 func (d *delivery) stageMalformed(b blocklog.Checked) error {
 	if d.s.Authority().Level() > identity.OwnLevel {
-		d.addTooNew(b.CID)
+		d.postpone(&b, ErrNewerVersion)
 		return nil
 	}
 	err := fmt.Errorf("block %s: %w: %w", b.CID, ErrRefused, b.Malformed)
@@ -170,9 +170,55 @@ func (d *delivery) stageMalformed(b blocklog.Checked) error {
 	return err
 }
 
-func (d *delivery) addTooNew(c cid.Cid) {
-	d.tooNew[c] = struct{}{}
-	d.s.health.add(codeTooNew, "", "other members have made changes that this version cannot read")
+// postpone leaves a block out until the user updates pinfold, or accepts another steward.
+func (d *delivery) postpone(b *blocklog.Checked, why error) {
+	d.waiting[b.CID] = why
+	if i, ok := d.staged[b.CID]; ok {
+		d.blocks[i] = nil
+		delete(d.staged, b.CID)
+	}
+	if errors.Is(why, ErrNewerVersion) {
+		d.s.health.add(codeTooNew, "", "other members have made changes that this version cannot read")
+	} else if b.Invalid == nil {
+		d.claimed = limitClaim(append(d.claimed, b.ControlEntries()...))
+	}
+}
+
+// whyParentWaits returns nil unless a parent of the block was postponed.
+func (d *delivery) whyParentWaits(b *blocklog.Checked) error {
+	for _, p := range b.Parents {
+		if why := d.waiting[p]; why != nil {
+			return why
+		}
+	}
+	return nil
+}
+
+// mustWait returns the reason for postponing a staged block, or nil. s.write must be held.
+func (d *delivery) mustWait(b *blocklog.Checked) (why, err error) {
+	if why := d.whyParentWaits(b); why != nil {
+		return why, nil
+	}
+	term, ok := charterTerm(b)
+	if !ok {
+		return nil, nil
+	}
+	authority, err := d.s.epoch.Authority()
+	if err != nil || authority.Obeys(d.s.Stewards(), term, b.Author) {
+		return nil, err
+	}
+	return identity.ErrOtherSteward, nil
+}
+
+// charterTerm returns the term of the charter in a block. identity.Authority.Check refuses a
+// block with several.
+func charterTerm(b *blocklog.Checked) (uint64, bool) {
+	for _, change := range b.Changes {
+		if term, ok := identity.CharterTerm(change.Key); ok {
+			return term, true
+		}
+	}
+	return 0, false
 }
 
 // admitStaged admits the staged blocks that a current member has signed, and their
@@ -257,6 +303,12 @@ func (d *delivery) admitIfMember(b *blocklog.Checked) error {
 	if b == nil {
 		return nil
 	}
+	if why, err := d.mustWait(b); err != nil {
+		return err
+	} else if why != nil {
+		d.postpone(b, why)
+		return nil
+	}
 	if ok, err := d.isByMember(b); err != nil || !ok {
 		return err
 	}
@@ -290,24 +342,21 @@ func (d *delivery) isByMember(b *blocklog.Checked) (bool, error) {
 			return err == nil, nil
 		}
 	}
-	if !authority.IsEvicted(b.Author) {
-		return false, nil
-	}
-	// Two admins may have evicted each other. This block can contain its author's eviction of
-	// the other admin, and thereby make the author a member again.
-	var evictions []identity.Entry
-	for _, change := range b.Changes {
-		if strings.HasPrefix(change.Key, identity.RemovalPrefix) && !change.Tombstone {
-			evictions = append(evictions, identity.Entry{Author: b.Author, Key: change.Key, Value: change.Value})
-		}
-	}
-	return authority.With(evictions...).IsMember(b.Author), nil
+	// The former steward may have evicted the new one, whom this peer has accepted.
+	term, ok := charterTerm(b)
+	return ok && term > authority.Term(), nil
 }
 
 // admit adds a staged block and its staged ancestors to the log.
 func (d *delivery) admit(top *blocklog.Checked) error {
 	for _, c := range d.withAncestors(top.CID) {
 		b := d.blocks[d.staged[c]]
+		if why, err := d.mustWait(b); err != nil {
+			return err
+		} else if why != nil {
+			d.postpone(b, why)
+			continue
+		}
 		reused := b.Seq <= d.s.epoch.Seq(b.Author)
 		err := d.s.epoch.Admit(*b)
 		switch {
@@ -319,8 +368,9 @@ func (d *delivery) admit(top *blocklog.Checked) error {
 				d.s.quotas.charge(b.Author, len(b.Raw))
 			}
 		case errors.Is(err, blocklog.ErrKnown):
-		case errors.Is(err, ErrNewerVersion), errors.Is(err, ErrIncomplete) && d.hasTooNewParent(b):
-			d.addTooNew(c)
+		case errors.Is(err, ErrNewerVersion):
+			d.postpone(b, ErrNewerVersion)
+			continue
 		case errors.Is(err, ErrRefused):
 			d.s.health.add(codeRefused, b.Author, "reason for the last refusal: "+err.Error())
 			return err
@@ -331,15 +381,6 @@ func (d *delivery) admit(top *blocklog.Checked) error {
 		delete(d.staged, c)
 	}
 	return nil
-}
-
-func (d *delivery) hasTooNewParent(b *blocklog.Checked) bool {
-	for _, p := range b.Parents {
-		if _, ok := d.tooNew[p]; ok {
-			return true
-		}
-	}
-	return false
 }
 
 // withAncestors returns the CIDs of a staged block and its staged ancestors, parents
@@ -384,8 +425,11 @@ func (d *delivery) finish(ctx context.Context, stageErr, readErr error) (int, er
 		err = d.refuseUnconfirmed(ctx)
 	}
 	err = errors.Join(err, readErr, d.refused)
-	if err == nil && len(d.tooNew) > 0 {
-		err = fmt.Errorf("%d blocks: %w", len(d.tooNew), ErrNewerVersion)
+	d.s.claims.add(d.claimed)
+	if err == nil && len(d.claimed) > 0 {
+		err = fmt.Errorf("%d blocks: %w", len(d.waiting), identity.ErrOtherSteward)
+	} else if err == nil && len(d.waiting) > 0 {
+		err = fmt.Errorf("%d blocks: %w", len(d.waiting), ErrNewerVersion)
 	}
 	return d.admitted, err
 }
@@ -394,8 +438,7 @@ func (d *delivery) finish(ctx context.Context, stageErr, readErr error) (int, er
 func (d *delivery) checkHeads(ctx context.Context) error {
 	for _, h := range d.wanted {
 		_, isStaged := d.staged[h]
-		_, isTooNew := d.tooNew[h]
-		if isStaged || isTooNew {
+		if isStaged || d.waiting[h] != nil {
 			continue
 		}
 		if known, err := d.s.Known(ctx, h); err != nil {

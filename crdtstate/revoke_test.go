@@ -3,7 +3,6 @@ package crdtstate_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -23,9 +22,12 @@ import (
 // given by the numbers of their keys.
 func remove(t *testing.T, c *crdtstatetest.Cluster, s *crdtstate.State, signer, gone int) {
 	t.Helper()
-	e, err := s.Authority().Removal(c.ID(gone), c.ID(signer))
-	if err != nil {
-		t.Fatal(err)
+	e := identity.Eviction(c.ID(gone), c.ID(signer))
+	if gone == signer {
+		var err error
+		if e, err = s.Authority().Departure(c.ID(gone)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	c.Commit(s, pinset.Op{Key: e.Key, Value: e.Value})
 }
@@ -222,43 +224,6 @@ func TestNewerFeatureLevel(t *testing.T) {
 	}
 	if _, err := s.Commit(context.Background(), crdtstatetest.PinOp(crdtstatetest.Pin(1))); pinset.KindOf(err) != pinset.KindUnavailable {
 		t.Errorf("own commit above the own level: %v", err)
-	}
-}
-
-// During a partition, three admins evict each other in a circle. Afterwards, another member
-// finds that only the founder stays, whatever the order in which it meets them.
-func TestAdminsEvictEachOtherInCircle(t *testing.T) {
-	for _, next := range []int{1, 2} { // each admin evicts the one after it, or the one before it
-		for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
-			t.Run(fmt.Sprint(next, order), func(t *testing.T) {
-				c := crdtstatetest.New(t, 4)
-				s := c.All()
-				role, err := identity.RoleAdmin.Encode()
-				if err != nil {
-					t.Fatal(err)
-				}
-				for i := 1; i < 3; i++ {
-					c.Commit(s[0], pinset.Op{Key: identity.RoleKey(c.ID(i)), Value: role})
-				}
-				for _, x := range s[1:] {
-					c.Pull(x, s[0])
-				}
-				for i := range 3 {
-					remove(t, c, s[i], i, (i+next)%3)
-				}
-				for range 3 { // members meet again and again
-					for _, i := range order {
-						if _, err := crdtstatetest.Deliver(t.Context(), s[3], s[i]); err != nil && !errors.Is(err, crdtstate.ErrRefused) {
-							t.Fatal(err)
-						}
-					}
-				}
-				a := s[3].Authority()
-				if !a.IsMember(c.ID(0)) || a.IsMember(c.ID(1)) || a.IsMember(c.ID(2)) || !a.IsMember(c.ID(3)) {
-					t.Errorf("%d members, want the founder and the other member", len(a.Members()))
-				}
-			})
-		}
 	}
 }
 

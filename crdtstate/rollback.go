@@ -2,8 +2,10 @@ package crdtstate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -116,6 +118,9 @@ func (s *State) ResumeSigning(ctx context.Context, heads []cid.Cid) error {
 	if s.epoch == nil || s.writeErr != nil {
 		return nil // the store cannot be used after a failed write; a later call tries again
 	}
+	if err := s.keepUnsent(); err != nil {
+		return s.writeFailed(err)
+	}
 	if err := s.allowSigning(); err != nil {
 		return s.writeFailed(err)
 	}
@@ -123,6 +128,44 @@ func (s *State) ResumeSigning(ctx context.Context, heads []cid.Cid) error {
 	wait.Signal(s.queue.wake)
 	wait.Signal(s.compactor.wake)
 	return nil
+}
+
+// keepUnsent takes this peer's unsent pins from the states in Config.Earlier. s.write must be held.
+func (s *State) keepUnsent() error {
+	for ; len(s.cfg.Earlier) > 0; s.cfg.Earlier = s.cfg.Earlier[1:] {
+		dir := s.cfg.Earlier[0]
+		old, err := s.openEarlier(dir)
+		if err != nil {
+			s.log.Warn("cannot read an earlier state, so pins that only it has are missing", "dir", dir, "err", err)
+			continue
+		}
+		s.unsigned = true
+		err = errors.Join(s.epoch.KeepUnsent(old, s.self), s.epoch.RaiseSeq(s.self, old.Seq(s.self)), s.epoch.Sync(), old.Close())
+		if err != nil {
+			return fmt.Errorf("take the unsent pins from %s: %w", dir, err)
+		}
+		if err := os.RemoveAll(dir); err != nil {
+			s.log.Warn("cannot delete an earlier state, which is no longer needed", "dir", dir, "err", err)
+		}
+	}
+	return nil
+}
+
+func (s *State) openEarlier(root string) (*epoch.Epoch, error) {
+	dir := epoch.Dir{Root: root, Store: s.cfg.Store}
+	number, err := dir.Current()
+	if err != nil {
+		return nil, err
+	}
+	db, err := dir.Open(number)
+	if err != nil {
+		return nil, err
+	}
+	e, err := epoch.Open(db, s.founding())
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	return e, nil
 }
 
 // recordSeq saves the sequence number of this peer's latest delta in the SeqFile. Call it

@@ -36,6 +36,20 @@ type Config struct {
 	// PauseSigning must be set if this peer may have signed deltas that the state does not
 	// contain. The peer then signs nothing until ResumeSigning succeeds.
 	PauseSigning bool
+
+	Stewards *identity.Stewards // whom this peer obeys; by default, a line in memory that begins with the founder
+	Invite   *Invite            // nil unless this peer is joining
+
+	// Earlier lists directories with states that this peer has given up. ResumeSigning signs the
+	// unsent pins in them again, and deletes them.
+	Earlier []string
+}
+
+// Invite is what a joining peer knows about the state from its invite.
+type Invite struct {
+	Key      peer.ID `json:"key"` // public key of the invite
+	Maker    peer.ID `json:"maker"`
+	Snapshot []byte  `json:"snapshot,omitempty"` // the maker's SnapshotHash
 }
 
 const reserve = 64 << 20 // minimum free disk space for writes, in bytes
@@ -67,6 +81,7 @@ type State struct {
 	quotas quotas
 	feeds  feeds
 	index  index
+	claims claims
 
 	// Two locks guard the epoch. Writers must hold s.write, and readers must hold a read lock
 	// of s.swap. To replace the epoch, a goroutine must lock both.
@@ -112,6 +127,9 @@ type view struct {
 func Open(ctx context.Context, cfg Config) (*State, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Stewards == nil {
+		cfg.Stewards = identity.NewStewards(cfg.Founding)
 	}
 	if cfg.Dir != "" {
 		if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {

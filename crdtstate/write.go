@@ -91,6 +91,9 @@ func (s *State) publish(r epoch.Result) error {
 	if err != nil {
 		return err
 	}
+	if err := s.cfg.Stewards.Accept(authority.Line()); err != nil { // the log has only charters that this peer obeys
+		return err
+	}
 	changed := changedCIDs(r)
 	s.view.Store(&view{summarise(e), authority, e.Reader().KeptBlocks(), e.Changes()})
 	s.feeds.notify(e.Authors(), changed, r.Control, changesRecords(r))

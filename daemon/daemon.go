@@ -121,6 +121,7 @@ type Daemon struct {
 	founding *identity.Founding
 	secrets  *identity.Secrets
 	state    *crdtstate.State
+	stewards *identity.Stewards
 	timed    *timedState // same as state, but also measures how long commits take; only the packages below cluster use it
 	record   *members.Record
 	store    ds.Datastore // stores status reports, offline times, events and the history

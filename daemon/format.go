@@ -58,15 +58,33 @@ func (d Dir) readFormat(latest int) (dirFormat, error) {
 
 // checkFormat returns an error if this program cannot read the directory. It changes nothing.
 func (d Dir) checkFormat() error {
-	_, err := d.readFormat(len(upgrades) + 1)
-	return err
+	if _, err := d.readFormat(len(upgrades) + 1); err != nil {
+		return err
+	}
+	return d.refuseOlder()
+}
+
+// refuseOlder returns an error that wraps identity.ErrOlder if the directory has a cluster from
+// before there were stewards. Its history cannot be checked by today's rules.
+func (d Dir) refuseOlder() error {
+	clusters, _, _ := d.readClusters() // whoever uses the clusters reports an error
+	for _, c := range clusters {
+		raw, _ := os.ReadFile(c.path("founding"))
+		if _, err := identity.ParseFounding(raw); errors.Is(err, identity.ErrOlder) {
+			return pinset.Errorf(pinset.KindConflict, "cannot use %s: %w", d, err).
+				WithHint("nothing in it was changed. Save the pins with that version: pinfold state export > pins.json. " +
+					"Keep its peers running, found a new cluster in another directory, and run there: pinfold state import pins.json")
+		}
+	}
+	return nil
 }
 
 // refuseNewer returns an error if a newer version has upgraded the directory of any peer of this
-// computer. The peers share disk space and ports, so each one must understand the others.
+// computer. The peers share disk space and ports, so each one must understand the others. It also
+// refuses a directory that is too old.
 func (d Dir) refuseNewer() error {
 	for _, dir := range d.peerDirs() {
-		if err := dir.checkFormat(); errors.Is(err, identity.ErrNewer) {
+		if err := dir.checkFormat(); errors.Is(err, identity.ErrNewer) || errors.Is(err, identity.ErrOlder) {
 			return err
 		}
 	}

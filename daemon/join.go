@@ -123,7 +123,11 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 	if err != nil {
 		return joined, err
 	}
-	files := map[string][]byte{"joining": nil, "peers": peers, ticketFile: f.Ticket, "replaces": replaced}
+	files, err := inviteFiles(f.Founding, invite)
+	if err != nil {
+		return joined, err
+	}
+	files["joining"], files["peers"], files[ticketFile], files["replaces"] = nil, peers, f.Ticket, replaced
 	if f.Namesake != "" && o.askReplace(cfg.Name, f, key.ID()) {
 		joined.Replaced = idEnd(f.Namesake)
 		files[replacedMember] = []byte(f.Namesake.String())
@@ -241,6 +245,11 @@ func (c clusterDir) saveInvitePeers(invite identity.Invite) error {
 	}
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
+	}
+	if exists(c.path("joining")) { // the first invite may be too old for the members' snapshot or steward
+		if err := disk.WriteFile(c.path(againFile), []byte(invite.String())); err != nil {
+			return pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
+		}
 	}
 	raw, err := json.Marshal(invite.Peers)
 	if err != nil {

@@ -70,6 +70,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 		cfg.Listen = d.dir.lastPorts(configured)
 	}
 	cfg.Founding, cfg.Secrets, cfg.Bootstrap = d.founding, d.secrets, d.dir.knownPeers()
+	cfg.Stewards = d.stewards
 	cfg.Relayed = func(bytes uint64) bool { return d.ready.Load() && d.tracker.Relayed(bytes) }
 	cfg.Ticket, _ = os.ReadFile(d.dir.path(ticketFile)) // a founder has none
 	if cfg.Record, err = d.joinRecord(); err != nil {
@@ -122,7 +123,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		Settings: d.node.Node,
 	})
 	d.folders = cluster.NewFolders(d.cluster)
-	changes := d.state.SubscribeRecords()
+	changes, rights := d.state.SubscribeRecords(), d.state.SubscribeRecords()
 	d.parts = []part{
 		{name: "state", health: d.state.Health},
 		{name: "network", run: d.network.Run, health: d.network.Health},
@@ -133,6 +134,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "key", health: d.checkOnlyAdmin},
 		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},
 		{name: "members", run: ms.Run, routes: members.Routes(ms), health: ms.Health, metrics: ms.Metrics()},
+		{name: "rights", run: func(ctx context.Context) error { return ms.RunDuties(ctx, rights) }},
 		{name: "fetch", run: d.fetcher.Run, health: d.fetcher.Health},
 		{name: "repair", run: d.repair.Run, health: d.repair.Health},
 		{name: "status", run: d.status.Run, health: d.status.Health},

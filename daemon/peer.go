@@ -54,9 +54,16 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	if client, ok := d.node.Node.(*ipfsclient.Client); ok {
 		client.SetCluster(string(d.dir.id))
 	}
+	if err := d.dir.beginAgain(d.founding, d.key); err != nil {
+		return pinset.Wrap(pinset.KindUnavailable, err, "join again")
+	}
+	if d.stewards, err = d.dir.loadStewards(d.founding); err != nil {
+		return err
+	}
 	d.state, err = crdtstate.Open(ctx, crdtstate.Config{
 		Dir: d.dir.path("state"), Store: d.cfg.State.Store, Founding: d.founding, Key: d.key, Log: d.log,
 		PauseSigning: d.dir.mayHaveSigned(d.key.ID(), d.founding), Compact: d.cfg.State.Compact,
+		Stewards: d.stewards, Invite: d.dir.invited(), Earlier: d.dir.earlierStates(),
 	})
 	if err != nil {
 		return err

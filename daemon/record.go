@@ -42,7 +42,9 @@ func (d *Daemon) joining() bool { return exists(d.dir.path("joining")) }
 // not join again by itself.
 func (d *Daemon) joinRecord() ([]byte, error) {
 	a := d.state.Authority()
-	if id := d.key.ID(); a.EverMember(id) && !a.IsMember(id) && !d.joining() {
+	id := d.key.ID()
+	isDropped := !a.HasPlace(id) && !a.IsEvicted(id) && !a.HasLeft(id) // a guest that has lost its place needs a new invite anyway
+	if a.EverMember(id) && !a.IsMember(id) && !isDropped && !d.joining() {
 		return nil, nil
 	}
 	return newJoinRecord(d.settings.config(), d.key, d.founding.ID())

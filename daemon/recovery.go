@@ -164,19 +164,30 @@ func (d *Daemon) downloadKey() ([]byte, error) {
 	return text, disk.WriteFile(d.dir.keySaved(), nil)
 }
 
-// checkOnlyAdmin tells the only admin how the role can survive this computer. A founder without
+// checkOnlyAdmin tells the steward how its role can survive this computer. A founder without
 // other members has nobody to appoint, and nobody to rejoin with the key.
 func (d *Daemon) checkOnlyAdmin() []health.Finding {
 	a := d.state.Authority()
-	if admins := a.Admins(); len(admins) != 1 || admins[0] != d.key.ID() || len(a.Members()) < 2 || exists(d.dir.keySaved()) {
+	if a.Steward() != d.key.ID() || len(a.Members()) < 2 {
 		return nil
 	}
-	return []health.Finding{{
+	f := health.Finding{
 		Code: "only-admin", Severity: health.Info,
 		Title:  "you are the only admin",
-		Detail: "if this computer dies, the group has no admin until the writers have voted for a new one",
-		Advice: "appoint a second admin: pinfold role NAME admin\nOr save your key on another disk: pinfold key save FILE",
-	}}
+		Detail: "if this computer dies, another member must take over, and each member must agree to that",
+	}
+	const appoint, save = "appoint a second admin: pinfold role NAME admin", "save your key on another disk: pinfold key save FILE"
+	switch isAlone, isSaved := len(a.AllAdmins()) == 1, exists(d.dir.keySaved()); {
+	case isAlone && isSaved:
+		f.Detail, f.Advice = "while this computer is off, nobody can confirm or evict a member", appoint
+	case isAlone:
+		f.Advice = save + "\nAlso " + appoint
+	case isSaved:
+		return nil
+	default:
+		f.Code, f.Title, f.Advice = "key-not-saved", "only you can appoint admins, and your key has no copy", save
+	}
+	return []health.Finding{f}
 }
 
 // placeTaken is a file that exists once this peer has taken the place of the member that it replaces.

@@ -30,7 +30,7 @@ func (n *Network) admit(ctx context.Context, p peer.ID, ticket []byte) error {
 	if err != nil {
 		return err
 	}
-	if !a.CanWrite(n.ID()) {
+	if !a.IsMember(n.ID()) || !a.MayAdmit(n.ID()) {
 		return fmt.Errorf("only a writer or an admin can let you in: %w", errAskAnother)
 	}
 	if _, err := n.deps.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value}); err != nil {

@@ -20,6 +20,7 @@ type Config struct {
 	Key      identity.Key
 	Secrets  *identity.Secrets // newcomers get them, and the members publish their addresses with the newest one
 	Founding *identity.Founding
+	Stewards *identity.Stewards // whom this peer obeys; by default, only the founder
 
 	Listen    []ma.Multiaddr
 	Announce  []ma.Multiaddr  // further addresses of this peer that libp2p cannot find out, such as a DNS name

@@ -31,6 +31,8 @@ import (
 const (
 	dialTimeout = 30 * time.Second
 	maxDials    = 8 // maximum number of dials that one call of dialMembers starts
+
+	stewardDialInterval = time.Hour
 )
 
 func (n *Network) dialMembers(ctx context.Context) {
@@ -57,15 +59,20 @@ func (n *Network) missingConnections() int {
 }
 
 // peersToDial returns members and configured peers that are not connected, in random
-// order. The result includes evicted admins with a higher rank than this peer, because
-// they may have evicted this peer.
+// order. An evicted peer dials only the steward, who can undo the eviction, and does so rarely.
 func (n *Network) peersToDial() (ids []peer.ID) {
 	authority := n.deps.Authority()
 	wasRemoved := authority.EverMember(n.ID()) && !authority.IsMember(n.ID()) && !n.canRejoin(authority)
-	if wasRemoved || n.missingConnections() <= 0 {
+	switch {
+	case wasRemoved && authority.IsEvicted(n.ID()) && time.Now().After(n.nextStewardDial):
+		n.nextStewardDial = time.Now().Add(stewardDialInterval)
+		ids = []peer.ID{authority.Steward()}
+	case wasRemoved || n.missingConnections() <= 0:
 		return nil
+	default:
+		ids = n.others()
 	}
-	ids = slices.DeleteFunc(append(n.others(), authority.Rivals(n.ID())...), func(p peer.ID) bool {
+	ids = slices.DeleteFunc(ids, func(p peer.ID) bool {
 		return n.host.Network().Connectedness(p) == network.Connected || !n.gater.InterceptPeerDial(p)
 	})
 	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })

@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"context"
 	"maps"
 	"slices"
 
@@ -13,78 +12,60 @@ import (
 
 // During a network partition, a member can be evicted without learning about it. When it
 // connects again, the other members refuse to exchange changes with it, so its state
-// never shows the eviction. Instead, their JoinResponse names the admins who have evicted
-// it.
-//
-// The evicted peer may be an admin who has evicted others in the meantime. Its
-// JoinRequest therefore lists these members. Each side then computes from all evictions
-// who is still a member.
+// never shows the eviction. Instead, their JoinResponse says so.
 
-// Evicted returns the evicted peers that are still in this peer's member list. It returns
-// nil if this peer itself was not evicted.
-func (n *Network) Evicted() (out []peer.ID) {
-	n.mu.Lock()
-	reported := slices.Collect(maps.Values(n.evictions))
-	n.mu.Unlock()
-	if len(reported) == 0 {
-		return nil
+// explainRefusal tells a former member why it has no place.
+func (n *Network) explainRefusal(p peer.ID, resp *wire.JoinResponse) {
+	switch a := n.deps.Authority(); {
+	case !a.EverMember(p) || a.HasPlace(p):
+		return
+	case a.IsEvicted(p):
+		resp.Excluded = string(identity.Evicted)
+	default:
+		resp.Excluded = string(identity.Dropped)
 	}
-	a := n.deps.Authority()
-	all := a.With(reported...)
-	if len(all.Evictors(n.ID())) == 0 {
-		return nil
-	}
-	for _, m := range a.Members() {
-		if all.IsEvicted(m.Peer) {
-			out = append(out, m.Peer)
-		}
-	}
-	return out
+	resp.Stewards = n.cfg.Stewards.Line()[1:]
 }
 
-// addEvictors stores p's list of admins who have evicted this peer. If p is not a member,
-// p may list only itself.
-func (n *Network) addEvictors(p peer.ID, admins [][]byte) {
-	isMember := n.deps.Authority().IsMember(p)
-	for _, admin := range admins {
-		if isMember || peer.ID(admin) == p {
-			n.addEviction(identity.Eviction(n.ID(), peer.ID(admin)))
-		}
+// noteResponse stores whether p has said that this peer has no place.
+func (n *Network) noteResponse(p peer.ID, resp *wire.JoinResponse) {
+	why := identity.Exclusion(resp.Excluded)
+	if why != identity.Evicted && why != identity.Dropped {
+		n.noteRefusal(p, "")
+	} else if n.deps.Authority().EverMember(p) && n.peers.setStewards(p, resp.Stewards) {
+		n.noteRefusal(p, why)
 	}
 }
 
-func (n *Network) addEviction(e identity.Entry) {
+// noteRefusal stores why p refuses this peer. why is "" if it no longer does.
+func (n *Network) noteRefusal(p peer.ID, why identity.Exclusion) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if _, known := n.evictions[e.Key]; known || len(n.evictions) < wire.MaxMembers { // limit the number, because an evicted admin could report any number of evictions
-		n.evictions[e.Key] = e
+	if why == "" {
+		delete(n.refusals, p)
+	} else {
+		n.refusals[p] = why
 	}
 }
 
-// checkEviction stores the evictions by an evicted admin. If these make the admin a
-// member again, checkEviction fetches the admin's changes.
-func (n *Network) checkEviction(ctx context.Context, p peer.ID, req *wire.JoinRequest) {
-	a := n.deps.Authority()
-	if !a.EverMember(p) || a.Role(p) != identity.RoleAdmin {
-		return
+// Excluded returns why the members refuse this peer, or "". Nobody can check their word. So it
+// counts only if it comes from a member who could evict this peer, or from all connected members.
+// The steward believes nobody.
+func (n *Network) Excluded() identity.Exclusion {
+	n.mu.Lock()
+	refusals := maps.Clone(n.refusals)
+	n.mu.Unlock()
+	a, own := n.deps.Authority(), n.cfg.Stewards.Line()
+	if len(refusals) == 0 || own.Steward() == n.ID() {
+		return ""
 	}
-	var evictions []identity.Entry
-	for _, id := range req.Evicted {
-		if slices.Contains(a.Evictors(peer.ID(id)), p) {
-			continue
+	isWelcome := slices.ContainsFunc(n.Connected(), func(p peer.ID) bool { return refusals[p] == "" })
+	for _, p := range slices.Sorted(maps.Keys(refusals)) {
+		couldEvict := p == a.Steward() || a.IsAdmin(p) && !a.IsAdmin(n.ID())
+		isBehind := !identity.Line(n.state(p).Stewards).BeginsWith(own)
+		if a.IsMember(p) && !isBehind && (couldEvict || !isWelcome) {
+			return refusals[p]
 		}
-		e := identity.Eviction(peer.ID(id), p)
-		evictions = append(evictions, e)
-		n.addEviction(e)
 	}
-	if a.IsMember(p) || !a.With(evictions...).IsMember(p) {
-		return
-	}
-	heads, err := wire.ParseCIDs(req.Heads, wire.MaxHeads)
-	if err == nil {
-		err = n.fetch(ctx, p, heads)
-	}
-	if err != nil {
-		n.log.Info("cannot fetch the changes of an evicted admin", "peer", p, "err", err)
-	}
+	return ""
 }

@@ -110,6 +110,7 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 		return err
 	}
 	defer end()
+	n.noteRefusal(p, "")
 	// Process status reports before heads. A former member that joins again must continue
 	// from its last report, so it needs that report first.
 	err = n.acceptStatusReports(ctx, a.StatusReports)

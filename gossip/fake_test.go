@@ -368,18 +368,16 @@ func (c *testCluster) recordAt(k identity.Key, seq uint64) []byte {
 func (c *testCluster) addMember(k identity.Key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.seq++
+	c.seq += 2
 	c.authority = c.authority.With(identity.Entry{Author: k.ID(), Priority: c.seq, Key: identity.MemberKey(k.ID()), Value: c.record(k)})
+	c.authority = c.authority.After(c.keys[0].ID(), identity.Confirmation(k.ID(), identity.RoleDefault))
 }
 
 func (c *testCluster) remove(gone peer.ID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	founder := c.keys[0].ID()
-	e, err := c.authority.Removal(gone, founder)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	e := identity.Eviction(gone, founder)
 	c.seq++
 	c.authority = c.authority.With(identity.Entry{Author: founder, Priority: c.seq, Key: e.Key, Value: e.Value})
 }

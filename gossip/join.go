@@ -46,9 +46,9 @@ func (n *Network) serveJoin(ctx context.Context, s wire.TimedStream) error {
 	if err != nil {
 		return fmt.Errorf("read join request: %w", err)
 	}
-	n.checkEviction(ctx, p, req)
 	resp := n.joinResponse(ctx, p, req)
 	if resp.Refused != "" {
+		n.explainRefusal(p, &resp)
 		n.log.Info("refused a peer that wants to join", "peer", p, "addr", s.Conn().RemoteMultiaddr(), "reason", resp.Refused)
 	}
 	return wire.WriteMessage(s, resp)
@@ -68,11 +68,7 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 	}
 	if n.gater.Status(p) == unknownPeer {
 		if err != nil {
-			resp := wire.JoinResponse{Refused: err.Error()}
-			for _, admin := range n.deps.Authority().Evictors(p) {
-				resp.EvictedBy = append(resp.EvictedBy, []byte(admin))
-			}
-			return resp
+			return wire.JoinResponse{Refused: err.Error()}
 		}
 		if rec.Peer != p {
 			return wire.JoinResponse{Refused: "the member record in the request belongs to another peer"}
@@ -117,17 +113,10 @@ func (n *Network) canRejoin(a *identity.Authority) bool {
 // showRecord sends this peer's member record to p, so that p lets this peer join.
 func (n *Network) showRecord(ctx context.Context, p peer.ID) error {
 	req := wire.JoinRequest{Cluster: string(n.cfg.Founding.ID()), Record: n.cfg.Record, Ticket: n.cfg.Ticket}
-	for _, id := range n.deps.Authority().EvictedBy(n.ID()) {
-		req.Evicted = append(req.Evicted, []byte(id))
-	}
-	if len(req.Evicted) > 0 {
-		heads := n.deps.Summary().Heads
-		req.Heads = wire.CIDBytes(heads[:min(len(heads), wire.MaxHeads)])
-	}
 	resp, err := requestJoin(ctx, n.host, p, req)
 	if resp != nil {
-		n.addEvictors(p, resp.EvictedBy)
 		n.noteEndedInvite(resp.Refused)
+		n.noteResponse(p, resp)
 	}
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -224,7 +223,8 @@ func TestJoinCausesNoHealthFindings(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.Cut(b.ID()) // so that b learns about the joining peer only from that peer
-		own := c.Authority().With(identity.Entry{Author: k.ID(), Priority: 1, Key: identity.MemberKey(k.ID()), Value: c.record(k)})
+		own := c.Authority().After(c.keys[0].ID(), identity.Confirmation(k.ID(), identity.RoleDefault)).
+			With(identity.Entry{Author: k.ID(), Priority: 1, Key: identity.MemberKey(k.ID()), Value: c.record(k)})
 		j := c.start(k, func(cfg *Config, d *Deps) {
 			bootstrap(a, b)(cfg, d)
 			cfg.Record, d.Authority = c.joinRecord(k), func() *identity.Authority { return own }
@@ -274,7 +274,8 @@ func TestPeerEvictedRightAfterJoiningGetsNoNewChanges(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		a, k := c.start(c.keys[0], nil), c.key()
-		own := c.Authority().With(identity.Entry{Author: k.ID(), Priority: 1, Key: identity.MemberKey(k.ID()), Value: c.record(k)})
+		own := c.Authority().After(c.keys[0].ID(), identity.Confirmation(k.ID(), identity.RoleDefault)).
+			With(identity.Entry{Author: k.ID(), Priority: 1, Key: identity.MemberKey(k.ID()), Value: c.record(k)})
 		j := c.start(k, func(cfg *Config, d *Deps) {
 			bootstrap(a)(cfg, d)
 			cfg.Record, d.Authority = c.joinRecord(k), func() *identity.Authority { return own }
@@ -286,7 +287,7 @@ func TestPeerEvictedRightAfterJoiningGetsNoNewChanges(t *testing.T) {
 		c.remove(k.ID())
 		a.Announce(a.log.write([]byte("eviction")))
 		// The peer learns of its eviction from the delta, or from the other peer when it reconnects.
-		eventually(t, "it knows of the eviction", func() bool { return j.log.size() == 2 || slices.Contains(j.Evicted(), j.ID()) })
+		eventually(t, "it knows of the eviction", func() bool { return j.log.size() == 2 || j.Excluded() == identity.Evicted })
 		a.Announce(a.log.write([]byte("secret")))
 		eventually(t, "dropped", func() bool { return a.host.Network().Connectedness(k.ID()) == network.NotConnected })
 		if j.log.size() > 2 {
@@ -309,11 +310,11 @@ func TestEvictedPeerIsTold(t *testing.T) {
 			bootstrap(a)(cfg, d)
 			cfg.Record, d.Authority = c.joinRecord(out), func() *identity.Authority { return before }
 		})
-		eventually(t, "it is told", func() bool { return slices.Contains(b.Evicted(), b.ID()) })
+		eventually(t, "it is told", func() bool { return b.Excluded() == identity.Evicted })
 		if b.log.size() > 0 {
 			t.Error("it got a new change")
 		}
-		if len(a.Evicted()) > 0 {
+		if a.Excluded() != "" {
 			t.Error("the remaining member believes that it was removed")
 		}
 	})
@@ -327,22 +328,22 @@ func TestOutdatedEvictionIsIgnored(t *testing.T) {
 		founder, admin, evicted := c.keys[0].ID(), c.keys[1].ID(), c.keys[2]
 		var own atomic.Pointer[identity.Authority]
 		own.Store(c.Authority())
-		a := c.start(c.keys[0], func(_ *Config, d *Deps) {
-			known := c.Authority().With(identity.Eviction(evicted.ID(), admin))
+		a := c.start(c.keys[1], func(_ *Config, d *Deps) {
+			known := c.Authority().After(founder, identity.Eviction(evicted.ID(), founder))
 			d.Authority = func() *identity.Authority { return known }
 		})
 		b := c.start(evicted, func(cfg *Config, d *Deps) {
 			bootstrap(a)(cfg, d)
 			cfg.Record, d.Authority = c.joinRecord(evicted), own.Load
 		})
-		eventually(t, "it is told", func() bool { return slices.Contains(b.Evicted(), b.ID()) })
+		eventually(t, "it is told", func() bool { return b.Excluded() == identity.Evicted })
 		a.stop()
-		if len(b.Evicted()) == 0 {
+		if b.Excluded() == "" {
 			t.Error("it forgets the eviction when the other member goes offline")
 		}
-		own.Store(own.Load().With(identity.Eviction(admin, founder)))
-		if len(b.Evicted()) > 0 {
-			t.Error("it still believes that it is evicted, although the founder has evicted that admin")
+		own.Store(own.Load().After(founder, identity.Eviction(admin, founder)))
+		if b.Excluded() != "" {
+			t.Error("it still believes that it is evicted, although the founder has evicted the member who said so")
 		}
 	})
 }

@@ -48,6 +48,8 @@ type Network struct {
 	exchanges, transfers queue
 	failedTransfers      atomic.Int64 // number of transfers that have failed since the last successful one
 
+	nextStewardDial time.Time // when an evicted peer dials the steward again; only maintain uses it
+
 	askedAddresses  atomic.Bool // true if a member has sent the addresses of all members
 	heartbeatSoon   chan struct{}
 	installSnapshot sync.Mutex
@@ -56,9 +58,9 @@ type Network struct {
 
 	mu        sync.Mutex
 	runCtx    context.Context
-	wanted    map[peer.ID][]cid.Cid      // heads to fetch from each peer
-	evictions map[string]identity.Entry  // evictions that other peers have reported when they connected; the index is Entry.Key
-	offenders map[peer.ID]health.Finding // members that have sent invalid data
+	wanted    map[peer.ID][]cid.Cid          // heads to fetch from each peer
+	refusals  map[peer.ID]identity.Exclusion // members that have said that this peer has no place, and have not talked to it since
+	offenders map[peer.ID]health.Finding     // members that have sent invalid data
 	closed    bool
 	tunnels   map[peer.ID]net.Listener // local ports that pinfold forwards to the IPFS nodes of members
 
@@ -76,16 +78,19 @@ type Network struct {
 // only when Run is called.
 func New(cfg Config, deps Deps) (*Network, error) {
 	cfg = cfg.withDefaults()
+	if cfg.Stewards == nil {
+		cfg.Stewards = identity.NewStewards(cfg.Founding)
+	}
 	packer, err := wire.NewPacker()
 	if err != nil {
 		return nil, err
 	}
 	n := &Network{
 		cfg: cfg, deps: deps, log: cfg.Log.With("component", "gossip"),
-		peers: newPeerTable(), packer: packer,
+		peers: newPeerTable(cfg.Founding.Founder()), packer: packer,
 		outbox: outbox{wake: make(chan struct{}, 1)}, inbox: inbox{wake: make(chan struct{}, 1)},
 		heartbeatSoon: make(chan struct{}, 1),
-		wanted:        make(map[peer.ID][]cid.Cid), evictions: make(map[string]identity.Entry), offenders: make(map[peer.ID]health.Finding),
+		wanted:        make(map[peer.ID][]cid.Cid), refusals: make(map[peer.ID]identity.Exclusion), offenders: make(map[peer.ID]health.Finding),
 		tunnels: make(map[peer.ID]net.Listener),
 	}
 	n.exchanges, n.transfers = newQueue(maxExchanges, n.exchangeAndJoin), newQueue(1, n.fetchWanted)

@@ -15,6 +15,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,6 +23,7 @@ type peerInfo struct {
 	pinset.PeerState // without the fields that Network.state sets
 
 	lastExchange time.Time
+	postponed    postponement
 
 	dialing  bool
 	failures int // how many dials have failed since the last successful one
@@ -30,6 +32,8 @@ type peerInfo struct {
 
 // peerTable stores a peerInfo for each known peer. It is safe for concurrent use.
 type peerTable struct {
+	founder peer.ID
+
 	mu    sync.Mutex
 	peers map[peer.ID]*peerInfo
 }
@@ -39,7 +43,9 @@ const (
 	maxRedialTime = 2 * time.Minute
 )
 
-func newPeerTable() *peerTable { return &peerTable{peers: make(map[peer.ID]*peerInfo)} }
+func newPeerTable(founder peer.ID) *peerTable {
+	return &peerTable{founder: founder, peers: make(map[peer.ID]*peerInfo)}
+}
 
 // get must be called with t.mu held.
 func (t *peerTable) get(p peer.ID) *peerInfo {
@@ -61,7 +67,7 @@ func (t *peerTable) update(p peer.ID, f func(*peerInfo)) {
 // heartbeat is invalid.
 func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, ok bool) {
 	heads, err := wire.ParseCIDs(h.Heads, wire.MaxHeads)
-	if err != nil || len(h.Digest) != 32 {
+	if err != nil || len(h.Digest) != 32 || !t.setStewards(p, h.Stewards) {
 		return nil, false
 	}
 	t.update(p, func(info *peerInfo) {
@@ -70,6 +76,15 @@ func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, 
 		info.Heads, info.Count, info.Digest, info.Blocks = heads, h.Count, [32]byte(h.Digest), h.Blocks
 	})
 	return heads, true
+}
+
+// setStewards stores the stewards after the founder that p has accepted, unless they are invalid.
+func (t *peerTable) setStewards(p peer.ID, later []peer.ID) (ok bool) {
+	if identity.Line(later).Validate() != nil {
+		return false
+	}
+	t.update(p, func(info *peerInfo) { info.Stewards = append([]peer.ID{t.founder}, later...) })
+	return true
 }
 
 // silentTime is longer than the time between two regular heartbeats of any member.

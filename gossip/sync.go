@@ -47,7 +47,7 @@ func (n *Network) heartbeat(withAddrs bool) wire.Heartbeat {
 	h := wire.Heartbeat{
 		Number: uint64(n.cfg.Clock().UnixMicro()), Heads: wire.CIDBytes(s.Heads[:min(len(s.Heads), wire.MaxHeads)]),
 		Count: s.Count, Digest: s.Digest[:], Height: s.Height, Blocks: s.Blocks, Seq: n.deps.StatusReports.Seqs()[n.ID()],
-		Epoch: n.deps.Epochs.Epoch(), CompactionDigest: n.deps.Epochs.CompactionDigest(),
+		Epoch: n.deps.Epochs.Epoch(), CompactionDigest: n.deps.Epochs.CompactionDigest(), Stewards: n.cfg.Stewards.Line()[1:],
 	}
 	if withAddrs {
 		h.Addrs = n.signedAddrs(n.ID())

@@ -181,6 +181,7 @@ type publisher struct {
 	addrs        string              // signed peer record in the last heartbeat that contained addresses
 	regular      time.Time           // time of the next regular heartbeat
 	soon         bool                // true if an event requires a heartbeat before the regular one
+	stewards     identity.Line       // line in the last heartbeat
 	hadReceivers bool                // whether any peer was subscribed to the topic when this peer sent its last message
 }
 
@@ -235,6 +236,8 @@ func (n *Network) publish(ctx context.Context, topic *pubsub.Topic) {
 // nextMessage returns the message to send now, or nil if there is nothing to send.
 func (n *Network) nextMessage(p *publisher, now time.Time) *wire.Message {
 	s := n.deps.Summary()
+	stewards := n.cfg.Stewards.Line()
+	p.soon = p.soon || p.stewards != nil && !slices.Equal(p.stewards, stewards)
 	due := p.heartbeatDue(now, s, n.scaled(changeInterval))
 	// A heartbeat contains the number of the latest status report. The report must be in the
 	// same message. Otherwise, every receiver would request it separately.
@@ -252,7 +255,7 @@ func (n *Network) nextMessage(p *publisher, now time.Time) *wire.Message {
 		addrs := string(n.signedAddrs(n.ID()))
 		withAddrs := now.Sub(p.lastAddrs) > addrsInterval || addrs != p.addrs
 		h := n.heartbeat(withAddrs)
-		m.Heartbeat = &h
+		m.Heartbeat, p.stewards = &h, stewards
 		p.summary, p.lastHeartbeat, p.regular, p.soon = s, now, now.Add(jitter(n.scaled(n.cfg.Heartbeat))), false
 		if withAddrs {
 			p.lastAddrs, p.addrs = now, addrs

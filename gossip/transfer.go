@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -49,13 +50,16 @@ func (n *Network) fetchWanted(ctx context.Context, p peer.ID) error {
 	delete(n.wanted, p)
 	n.mu.Unlock()
 	missing := slices.DeleteFunc(wanted, func(h cid.Cid) bool { return !n.anyMissing(ctx, []cid.Cid{h}) })
-	if len(missing) == 0 {
+	if len(missing) == 0 || n.isPostponed(p) {
 		return nil
 	}
 	turn, cancel := context.WithTimeout(ctx, maxTurn)
 	defer cancel()
 	begin := time.Now()
 	err := n.fetch(turn, p, missing[max(0, len(missing)-wire.MaxHeads):])
+	if n.postpone(p, err) {
+		return nil
+	}
 	if err != nil {
 		n.failedTransfers.Add(1)
 	} else {
@@ -63,6 +67,40 @@ func (n *Network) fetchWanted(ctx context.Context, p peer.ID) error {
 	}
 	rest(ctx, time.Since(begin))
 	return err
+}
+
+// postponeTime is how long this peer fetches nothing from a member whose changes wait for another
+// steward. It would get the same changes each time, and could store none of them.
+const postponeTime = 10 * time.Minute
+
+// postponement is a pause in fetching from one member. It ends early if either peer accepts
+// another steward.
+type postponement struct {
+	until      time.Time
+	own, other identity.Line
+}
+
+// postpone begins a pause if the error of a transfer from p calls for one, and reports that.
+func (n *Network) postpone(p peer.ID, err error) bool {
+	if !errors.Is(err, identity.ErrOtherSteward) {
+		return false
+	}
+	own := n.cfg.Stewards.Line()
+	n.peers.update(p, func(info *peerInfo) {
+		if !own.BeginsWith(info.Stewards) { // otherwise, the user has accepted during the transfer
+			info.postponed = postponement{time.Now().Add(postponeTime), own, info.Stewards}
+		}
+	})
+	return true
+}
+
+func (n *Network) isPostponed(p peer.ID) (yes bool) {
+	own := n.cfg.Stewards.Line()
+	n.peers.update(p, func(info *peerInfo) {
+		w := info.postponed
+		yes = time.Now().Before(w.until) && slices.Equal(w.own, own) && slices.Equal(w.other, info.Stewards)
+	})
+	return yes
 }
 
 // fetch fetches heads and their missing ancestors from p. If there is an error, this peer
@@ -163,7 +201,7 @@ func (n *Network) addCompactionRecords(ctx context.Context, from peer.ID, record
 // fetchSnapshot installs the snapshot with which a member's current epoch began, if this
 // peer needs it.
 func (n *Network) fetchSnapshot(ctx context.Context, p peer.ID, epoch uint64) (installed bool, err error) {
-	if !n.deps.Epochs.NeedsSnapshot(epoch) || !n.installSnapshot.TryLock() {
+	if !n.deps.Epochs.NeedsSnapshot(epoch) || n.isPostponed(p) || !n.installSnapshot.TryLock() {
 		return false, nil
 	}
 	defer n.installSnapshot.Unlock()
@@ -186,6 +224,7 @@ func (n *Network) fetchSnapshot(ctx context.Context, p peer.ID, epoch uint64) (i
 		return raw[1:], nil
 	})
 	if err != nil {
+		n.postpone(p, err)
 		return false, fmt.Errorf("install snapshot from %s: %w", p, err)
 	}
 	wait.Signal(n.heartbeatSoon)

@@ -176,11 +176,11 @@ func (f *fake) Replace(_ context.Context, old, by peer.ID) error {
 	return f.recordCall("replace by "+by.String(), old)
 }
 
-func (f *fake) Drain(_ context.Context, id peer.ID) error          { return f.recordCall("drain", id) }
-func (f *fake) Election(context.Context) (members.Election, error) { return members.Election{}, nil }
+func (f *fake) Drain(_ context.Context, id peer.ID) error        { return f.recordCall("drain", id) }
+func (f *fake) Steward(context.Context) (members.Steward, error) { return members.Steward{}, nil }
 
-func (f *fake) Vote(_ context.Context, id peer.ID) (members.Election, error) {
-	return members.Election{}, f.recordCall("vote", id)
+func (f *fake) Change(_ context.Context, c members.Change) (members.Outcome, error) {
+	return members.Outcome{}, f.recordCall("change", c.Member)
 }
 
 func (f *fake) Undrain(_ context.Context, id peer.ID) error { return f.recordCall("undrain", id) }
@@ -810,3 +810,7 @@ func (f *fake) EmptyTrash(_ context.Context, _ *history.RemovedFilter, byOwner b
 }
 
 func (f *fake) MassRemovals(context.Context) ([]history.MassRemoval, error) { return nil, f.err }
+
+func (f *fake) JoinAgain(context.Context, string) (api.Joined, error) {
+	return api.Joined{}, f.recordCall("join again", "")
+}

@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
@@ -39,6 +38,9 @@ var (
 	ErrInviteUsedUp  = errors.New("the invite is used up")
 	ErrInviteClosed  = errors.New("the invite was closed")
 )
+
+// ErrGuest means that a member cannot do something until an admin has confirmed it.
+var ErrGuest = errors.New("a guest cannot invite until an admin has confirmed it")
 
 const maxNote = 200 // in bytes
 
@@ -148,23 +150,14 @@ func (t Ticket) verify(c ClusterID, newcomer peer.ID) error {
 
 // admissionRecord is the value under AdmissionPrefix.
 type admissionRecord struct {
-	Ticket        // empty if an admin has admitted the peer without an invite
-	Role   string `cbor:"role"`
-}
-
-// Admission returns the change with which an admin lets a peer join without an invite.
-func Admission(id peer.ID) Element {
-	value, _ := cbor.Marshal(admissionRecord{Role: RoleDefault.String()}) // encoding a single string cannot fail
-	return Element{Key: AdmissionPrefix + id.String(), Value: value}
+	Ticket
+	Role string `cbor:"role"`
 }
 
 // admission is an entry under AdmissionPrefix.
 type admission struct {
 	Ticket
-	role     Role
-	author   peer.ID
-	priority uint64
-	raw      []byte
+	role Role
 }
 
 func decodeAdmission(key string, value []byte) (id peer.ID, j admission, err error) {
@@ -175,31 +168,20 @@ func decodeAdmission(key string, value []byte) (id peer.ID, j admission, err err
 	if _, err := decodeExact(value, &r); err != nil {
 		return "", j, fmt.Errorf("decode admission: %w", err)
 	}
-	j.Ticket, j.raw = r.Ticket, value
+	j.Ticket = r.Ticket
 	j.role, err = parseNewcomerRole(r.Role)
 	return id, j, err
 }
 
-func addAdmission(e Entry, edit func(peer.ID) *peerInfo) {
-	id, j, err := decodeAdmission(e.Key, e.Value)
-	if err != nil {
-		return
+func decodeInviteEntry(e Element) (key peer.ID, what any, err error) {
+	if key, err = parsePeerKey(e.Key, InvitePrefix); err != nil {
+		return "", nil, err
 	}
-	j.author, j.priority = e.Author, e.Priority
-	p := edit(id)
-	if i, known := slices.BinarySearchFunc(p.admissions, j, func(x, y admission) int {
-		return cmp.Or(cmp.Compare(x.priority, y.priority), bytes.Compare(x.raw, y.raw), cmp.Compare(x.author, y.author))
-	}); !known {
-		p.admissions = slices.Insert(slices.Clone(p.admissions), i, j) // other Authorities use the old slice
+	terms, closed, err := decodeTerms(e.Value)
+	if closed {
+		return key, closing{}, err
 	}
-}
-
-// admitted returns the admission that gives the peer its role. It is empty if there is none.
-func (p *peerInfo) admitted() admission {
-	if p == nil || len(p.admissions) == 0 {
-		return admission{}
-	}
-	return p.admissions[len(p.admissions)-1]
+	return key, terms, err
 }
 
 // inviteInfo contains the entries under InvitePrefix for one invite.
@@ -207,27 +189,56 @@ type inviteInfo struct {
 	terms    Terms
 	maker    peer.ID
 	priority uint64
-	raw      []byte // nil if only the entry that closes the invite is known
+	counts   bool   // whether the maker may still make the invite
+	roles    []Role // roles in all terms that count; honest members write only one
 	closed   bool
 }
 
-// addInvite keeps the terms from the lowest block, so that they cannot be changed later.
-func (a *Authority) addInvite(e Entry) {
-	key, keyErr := parsePeerKey(e.Key, InvitePrefix)
-	terms, closed, err := decodeTerms(e.Value)
-	if keyErr != nil || err != nil {
-		return
+// deriveInvites keeps the terms from the lowest block, so that they cannot be changed later.
+// Terms that count come before all others.
+func (a *Authority) deriveInvites() {
+	for _, g := range a.grants {
+		terms, ok := g.what.(Terms)
+		if !ok {
+			continue
+		}
+		counts := a.CheckInviter(g.Author, terms.Role) == nil
+		i := a.invites[g.target]
+		if i == nil || counts && !i.counts {
+			i = &inviteInfo{terms: terms, maker: g.Author, priority: g.Priority, counts: counts}
+			a.invites[g.target] = i
+		}
+		if counts {
+			i.roles = append(i.roles, terms.Role)
+		}
 	}
-	i := a.invites[key]
-	if closed {
-		i.closed = true
-	} else if i.raw == nil || cmp.Or(cmp.Compare(e.Priority, i.priority), bytes.Compare(e.Value, i.raw), cmp.Compare(e.Author, i.maker)) < 0 {
-		i = inviteInfo{terms, e.Author, e.Priority, e.Value, i.closed}
+	for _, g := range a.grants {
+		if i := a.invites[g.target]; i != nil && g.what == (closing{}) {
+			i.closed = i.closed || g.Author == i.maker || a.hasAdminBehind(g)
+		}
 	}
-	invites := make(map[peer.ID]inviteInfo, len(a.invites)+1) // other Authorities use the old map
-	maps.Copy(invites, a.invites)
-	invites[key], a.invites = i, invites
 }
+
+func (a *Authority) deriveGuests() {
+	for _, g := range a.grants {
+		j, ok := g.what.(admission)
+		if !ok {
+			continue
+		}
+		a.admitted[g.target] = append(a.admitted[g.target], g)
+		if a.admissionCounts(g.Author, j) {
+			a.guests[g.target] = g
+		}
+	}
+}
+
+func (a *Authority) admissionCounts(author peer.ID, j admission) bool {
+	i := a.invites[j.Invite]
+	return a.MayAdmit(author) && i != nil && slices.Contains(i.roles, j.role)
+}
+
+// MayAdmit reports whether a peer has the right to let newcomers in who have an invite.
+func (a *Authority) MayAdmit(id peer.ID) bool { return a.IsConfirmed(id) && a.Role(id) >= RoleWriter }
 
 // CheckInviter returns an error unless the role of a peer allows it to invite others with the
 // given role. It does not check that the peer is still a member.
@@ -236,6 +247,8 @@ func (a *Authority) CheckInviter(id peer.ID, gives Role) error {
 	case role == RoleAdmin:
 	case role < RoleWriter:
 		return fmt.Errorf("a member with the role %s cannot invite", role)
+	case !a.IsConfirmed(id):
+		return ErrGuest
 	case policy.AdminsInvite:
 		return errors.New("in this cluster, only admins can invite")
 	case gives == RoleWriter && policy.Writers == ListedWriters:
@@ -275,12 +288,13 @@ func (a *Authority) checkAdmission(author peer.ID, e Element) error {
 	case err != nil:
 	case a.Role(author) < RoleWriter:
 		err = fmt.Errorf("a member with the role %s cannot let others join", a.Role(author))
-	case a.EverMember(id):
+	case !a.IsConfirmed(author):
+		err = errors.New("a guest cannot let others join")
+	case a.EverMember(id) && a.HasPlace(id):
 		err = errors.New("this peer has already joined")
-	case j.Invite == "" && a.Role(author) == RoleAdmin:
-	case i.raw == nil:
+	case i == nil:
 		err = ErrInviteUnknown
-	case j.role != i.terms.Role:
+	case !slices.Contains(i.roles, j.role):
 		err = fmt.Errorf("the invite does not give the role %s", j.role)
 	default:
 		err = j.verify(a.founding.id, id)
@@ -327,18 +341,16 @@ func (s InviteState) Check(now time.Time) error {
 // Invites returns all invites that were ever made, oldest first.
 func (a *Authority) Invites() (out []InviteState) {
 	joined := map[peer.ID][]peer.ID{}
-	for id, p := range a.peers {
-		for _, j := range p.admissions {
-			joined[j.Invite] = append(joined[j.Invite], id)
+	for id, admissions := range a.admitted {
+		for _, g := range admissions {
+			key := g.what.(admission).Invite
+			joined[key] = append(joined[key], id)
 		}
 	}
 	for key, i := range a.invites {
-		if i.raw == nil {
-			continue
-		}
 		slices.Sort(joined[key])
 		s := InviteState{Terms: i.terms, Key: key, Maker: i.maker, Joined: slices.Compact(joined[key]), Removed: i.closed}
-		s.Closed = i.closed || a.IsEvicted(i.maker) || a.CheckInviter(i.maker, s.Role) != nil || slices.ContainsFunc(s.Joined, a.IsEvicted)
+		s.Closed = i.closed || !i.counts || slices.ContainsFunc(s.Joined, a.IsEvicted)
 		out = append(out, s)
 	}
 	slices.SortFunc(out, func(x, y InviteState) int {
@@ -361,34 +373,69 @@ func (a *Authority) invite(key peer.ID) (InviteState, bool) {
 // InvitedBy returns the member who has let a peer in: the maker of its invite. It returns ""
 // for the founder.
 func (a *Authority) InvitedBy(id peer.ID) peer.ID {
-	j := a.peers[id].admitted()
-	return cmp.Or(a.invites[j.Invite].maker, j.author)
+	if g := a.admission(id); g != nil {
+		if i := a.invites[g.what.(admission).Invite]; i != nil {
+			return i.maker
+		}
+	}
+	if g := a.confirmed[id]; g != nil && id != a.founding.founder {
+		return g.Author
+	}
+	return ""
+}
+
+// admission returns the entry that has let a peer in, or nil. It may count no longer.
+func (a *Authority) admission(id peer.ID) *grant {
+	all := a.admitted[id]
+	if len(all) == 0 {
+		return nil
+	}
+	return cmp.Or(a.guests[id], all[len(all)-1])
+}
+
+// HasInvite reports whether the terms of the invite with the given key are known.
+func (a *Authority) HasInvite(key peer.ID) bool { return a.invites[key] != nil }
+
+// OwnGuests returns the guests that an admin's peer confirms by itself: members that came with the
+// admin's own invite, if Admit would let them in now. The result is sorted.
+func (a *Authority) OwnGuests(admin peer.ID, now time.Time) (out []peer.ID) {
+	for _, m := range a.Members() {
+		if !a.IsGuest(m.Peer) {
+			continue
+		}
+		j := a.guests[m.Peer].what.(admission)
+		if a.invites[j.Invite].maker != admin {
+			continue
+		}
+		if s, err := a.checkTicket(m.Peer, j.Ticket, now); err == nil && s.Role == j.role {
+			out = append(out, m.Peer)
+		}
+	}
+	return out
 }
 
 // IsAdmitted reports whether a peer can join without using an invite. Until the peer has
 // joined, its admission ends when its invite expires or is closed, when the secret changes, or
 // when the admitting writer is evicted.
 func (a *Authority) IsAdmitted(id peer.ID, now time.Time) bool {
-	if a.EverMember(id) || id == a.founding.founder {
-		return !a.IsEvicted(id)
+	if a.EverMember(id) || !a.IsGuest(id) {
+		return a.HasPlace(id)
 	}
-	p := a.peers[id]
-	return p != nil && slices.ContainsFunc(p.admissions, func(j admission) bool {
+	return slices.ContainsFunc(a.admitted[id], func(g *grant) bool {
+		j := g.what.(admission)
 		s, _ := a.invite(j.Invite)
 		ended := s.Closed || s.expired(now)
-		return !ended && !a.predatesSecret(j) && !a.IsEvicted(j.author)
+		return !ended && !a.predatesSecret(g) && a.admissionCounts(g.Author, j)
 	})
 }
 
-// predatesSecret reports whether the secret has changed since an admission with an invite.
-func (a *Authority) predatesSecret(j admission) bool {
-	return j.Invite != "" && j.priority < a.secret.priority
-}
+// predatesSecret reports whether the secret has changed since an admission, which may be nil.
+func (a *Authority) predatesSecret(g *grant) bool { return g != nil && g.Priority < a.secret.priority }
 
 // MayRejoin reports whether a peer is a former member that needs no invite to join again. It
 // has left, or was removed for absence.
 func (a *Authority) MayRejoin(id peer.ID) bool {
-	return a.EverMember(id) && !a.IsMember(id) && !a.IsEvicted(id)
+	return a.EverMember(id) && !a.IsMember(id) && a.HasPlace(id)
 }
 
 // FormerMembers returns the last records of the peers for which MayRejoin is true, sorted by peer id.
@@ -408,19 +455,25 @@ func (a *Authority) Admit(newcomer peer.ID, ticket []byte, now time.Time) (Eleme
 	if _, err := decodeExact(ticket, &t); err != nil {
 		return Element{}, fmt.Errorf("%s has shown no invite: %w", newcomer, ErrForged)
 	}
-	if err := t.verify(a.founding.id, newcomer); err != nil {
-		return Element{}, err
-	}
-	s, ok := a.invite(t.Invite)
-	if !ok {
-		return Element{}, ErrInviteUnknown
-	}
-	if !a.predatesSecret(a.peers[newcomer].admitted()) { // otherwise, the newcomer's earlier use is lost
-		s.Joined = slices.DeleteFunc(s.Joined, func(id peer.ID) bool { return id == newcomer })
-	}
-	if err := s.Check(now); err != nil {
+	s, err := a.checkTicket(newcomer, t, now)
+	if err != nil {
 		return Element{}, err
 	}
 	value, err := cbor.Marshal(admissionRecord{t, s.Role.String()})
 	return Element{Key: AdmissionPrefix + newcomer.String(), Value: value}, err
+}
+
+// checkTicket returns the invite of a ticket, and an error unless the newcomer can join with it.
+func (a *Authority) checkTicket(newcomer peer.ID, t Ticket, now time.Time) (InviteState, error) {
+	if err := t.verify(a.founding.id, newcomer); err != nil {
+		return InviteState{}, err
+	}
+	s, ok := a.invite(t.Invite)
+	if !ok {
+		return s, ErrInviteUnknown
+	}
+	if a.IsMember(newcomer) || !a.predatesSecret(a.admission(newcomer)) { // otherwise, the newcomer's earlier use is lost
+		s.Joined = slices.DeleteFunc(s.Joined, func(id peer.ID) bool { return id == newcomer })
+	}
+	return s, s.Check(now)
 }

@@ -11,7 +11,7 @@ import (
 
 func TestInvitesAndAdmissions(t *testing.T) {
 	c, now := identitytest.New(t, 6), identitytest.Start()
-	entries := []identity.Entry{c.Entry(0), c.Entry(1)}
+	entries := []identity.Entry{c.Entry(0), c.Entry(1), entry(c.ID(0), 3, identity.Confirmation(c.ID(1), identity.RoleDefault))}
 	a := identity.NewAuthority(c.Founding, entries...)
 	write := func(author int, e identity.Element, valid bool) {
 		t.Helper()
@@ -27,12 +27,12 @@ func TestInvitesAndAdmissions(t *testing.T) {
 	admit := func(i int) (identity.Element, error) { return a.Admit(c.ID(i), must1(invite.Ticket(c.ID(i))), now) }
 	terms := must1(identity.Terms{Uses: 2, Role: identity.RoleObserver}.Element(invite.Key.ID()))
 	write(0, terms, true)
-	write(1, terms, false)                       // the terms cannot change
-	write(1, identity.Admission(c.ID(2)), false) // a writer needs a ticket
+	write(1, terms, false)                                               // the terms cannot change
+	write(1, identity.Confirmation(c.ID(2), identity.RoleWriter), false) // a writer needs a ticket
 	if _, err := a.Admit(c.ID(3), must1(invite.Ticket(c.ID(2))), now); !errors.Is(err, identity.ErrForged) {
 		t.Errorf("with the ticket of another peer: %v", err)
 	}
-	write(1, identity.Element{Key: identity.Admission(c.ID(3)).Key, Value: must1(admit(2)).Value}, false)
+	write(1, identity.Element{Key: identity.AdmissionPrefix + c.ID(3).String(), Value: must1(admit(2)).Value}, false)
 	write(1, must1(admit(2)), true)
 	write(2, c.Element(2), true)
 	write(2, must1(admit(3)), false) // an observer cannot admit
@@ -44,11 +44,11 @@ func TestInvitesAndAdmissions(t *testing.T) {
 		t.Errorf("the same key again: %v", err)
 	}
 	evidence := a.Evidence()
-	if got := identity.NewAuthority(c.Founding, evidence...).Role(c.ID(2)); got != identity.RoleObserver {
+	if got := identity.FromEvidence(c.Founding, evidence).Role(c.ID(2)); got != identity.RoleObserver {
 		t.Errorf("a receipt shows the role %s", got)
 	}
 
-	write(0, must1(a.Removal(c.ID(2), c.ID(0))), true)
+	write(0, identity.Eviction(c.ID(2), c.ID(0)), true)
 	if _, err := admit(3); !errors.Is(err, identity.ErrInviteClosed) || a.IsAdmitted(c.ID(3), now) {
 		t.Errorf("a spare key after the eviction of a member with the same invite: %v", err)
 	}

@@ -1,13 +1,10 @@
 package identity_test
 
 import (
-	"bytes"
 	"flag"
 	"fmt"
-	"math"
 	"math/rand"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -20,151 +17,6 @@ import (
 
 var seeds = flag.Int("authority.seeds", 150, "random histories of control entries to try")
 
-// twin is a naive Authority. It searches all entries for each answer.
-type twin struct {
-	f   *identity.Founding
-	all []identity.Entry
-}
-
-// winner returns the entry of a key that the CRDT shows.
-func (w twin) winner(key string) (identity.Entry, bool) {
-	var best identity.Entry
-	found := false
-	for _, e := range w.all {
-		if e.Key == key && (!found || e.Priority > best.Priority ||
-			e.Priority == best.Priority && bytes.Compare(e.Value, best.Value) > 0) {
-			best, found = e, true
-		}
-	}
-	return best, found
-}
-
-func (w twin) member(t *testing.T, id peer.ID) (identity.Record, bool) {
-	e, ok := w.winner(identity.MemberKey(id))
-	if !ok {
-		return identity.Record{}, false
-	}
-	r, err := identity.OpenRecord(w.f.ID(), e.Value)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, x := range w.all {
-		rest, ok := strings.CutPrefix(x.Key, identity.RemovalPrefix+id.String()+"/")
-		if !ok || bytes.Equal(x.Value, must1(identity.CauseAbsent.Encode())) {
-			continue
-		}
-		var inc uint64
-		if _, err := fmt.Sscanf(rest, "%d/", &inc); err != nil {
-			t.Fatal(err)
-		}
-		if x.Author != id && bytes.Equal(x.Value, must1(identity.CauseAdmin.Encode())) && !w.evicted()[id] {
-			continue
-		}
-		if r.Incarnation <= inc {
-			return identity.Record{}, false
-		}
-	}
-	return r, true
-}
-
-// evicted returns the peers with a valid eviction.
-func (w twin) evicted() map[peer.ID]bool {
-	type eviction struct{ by, of peer.ID }
-	var open []eviction
-	for _, e := range w.all {
-		if rest, ok := strings.CutPrefix(e.Key, identity.RemovalPrefix); ok && bytes.Equal(e.Value, must1(identity.CauseAdmin.Encode())) {
-			of, _, _ := strings.Cut(rest, "/")
-			if id := must1(peer.Decode(of)); id != e.Author {
-				open = append(open, eviction{e.Author, id})
-			}
-		}
-	}
-	reaches := func(from, to peer.ID) bool { // whether one peer has evicted the other, directly or through others
-		seen := map[peer.ID]bool{from: true}
-		for range open {
-			for _, e := range open {
-				if seen[e.by] && e.of == to {
-					return true
-				}
-				seen[e.of] = seen[e.of] || seen[e.by]
-			}
-		}
-		return false
-	}
-	out := map[peer.ID]bool{}
-	for len(open) > 0 {
-		var gone []peer.ID // peers whose eviction is valid
-		var stays peer.ID  // the peer that stays if there is a circle
-		for _, e := range open {
-			if !slices.ContainsFunc(open, func(o eviction) bool { return o.of == e.by }) {
-				gone = []peer.ID{e.of}
-			}
-		}
-		for _, e := range open {
-			inFirstCircle := !slices.ContainsFunc(open, func(o eviction) bool { return reaches(o.by, e.by) && !reaches(e.by, o.by) })
-			if len(gone) == 0 && inFirstCircle && (stays == "" || reaches(e.by, stays) && w.outranks(e.by, stays)) {
-				stays = e.by
-			}
-		}
-		for _, e := range open {
-			if stays != "" && e.by != stays && reaches(e.by, stays) {
-				gone = append(gone, e.by)
-			}
-		}
-		for _, id := range gone {
-			out[id] = true
-		}
-		open = slices.DeleteFunc(open, func(e eviction) bool { return e.of == stays || out[e.of] || out[e.by] })
-	}
-	return out
-}
-
-// outranks reports whether a peer is the founder, or has been an admin for longer than another.
-func (w twin) outranks(id, other peer.ID) bool {
-	since := func(id peer.ID) int {
-		first := math.MaxInt
-		for _, e := range w.all {
-			if e.Key == identity.RoleKey(id) && bytes.Equal(e.Value, must1(identity.RoleAdmin.Encode())) && int(e.Priority) < first {
-				first = int(e.Priority)
-			}
-		}
-		return first
-	}
-	switch {
-	case id == w.f.Founder() || other == w.f.Founder():
-		return id == w.f.Founder()
-	case since(id) != since(other):
-		return since(id) < since(other)
-	}
-	return id < other
-}
-
-func (w twin) policy(t *testing.T) identity.Policy {
-	e, ok := w.winner(identity.PolicyKey)
-	if !ok {
-		return identity.NewAuthority(w.f).Policy()
-	}
-	p, err := identity.DecodePolicy(e.Value)
-	return must(t, p, err)
-}
-
-func (w twin) role(t *testing.T, id peer.ID) identity.Role {
-	if e, ok := w.winner(identity.RoleKey(id)); ok {
-		for r := identity.RoleObserver; r <= identity.RoleAdmin; r++ {
-			if bytes.Equal(e.Value, must1(r.Encode())) {
-				return r
-			}
-		}
-	}
-	switch {
-	case id == w.f.Founder():
-		return identity.RoleAdmin
-	case w.policy(t).Writers == identity.ListedWriters:
-		return identity.RoleKeeper
-	}
-	return identity.RoleWriter
-}
-
 // history returns random control entries, some of them with equal priorities, conflicts or invalid values.
 func history(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
 	var all []identity.Entry
@@ -176,7 +28,7 @@ func history(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
 	}
 	for range 4 + rnd.Intn(20) {
 		i, j := rnd.Intn(n), rnd.Intn(n)
-		switch rnd.Intn(8) {
+		switch rnd.Intn(10) {
 		case 0, 1, 2:
 			r := c.Record(i)
 			r.Seq, r.Incarnation, r.Level = 1+uint64(rnd.Intn(9)), uint64(rnd.Intn(3)), 1+uint64(rnd.Intn(3))
@@ -191,6 +43,12 @@ func history(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
 			p := identity.DefaultPolicy()
 			p.Writers, p.FillDays = []identity.Writers{identity.AllMembers, identity.ListedWriters}[rnd.Intn(2)], 1+uint64(rnd.Intn(3))
 			add(i, identity.PolicyKey, must1(p.Encode()))
+		case 8:
+			e := identity.Confirmation(c.ID(j), identity.Role(rnd.Intn(4)))
+			add(i/2, e.Key, e.Value)
+		case 9:
+			e := must1(identity.NewAuthority(c.Founding, all...).NewCharter(c.ID(i), uint64(rnd.Intn(2)), []peer.ID{c.ID(j)}, ""))
+			add(i, e.Key, e.Value)
 		case 7:
 			switch rnd.Intn(6) {
 			case 4:
@@ -209,51 +67,14 @@ func history(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
 	return slices.Clip(all)
 }
 
-func admitted(c *identitytest.Cluster, all []identity.Entry) []identity.Entry {
-	return slices.DeleteFunc(slices.Clone(all), func(e identity.Entry) bool {
-		if strings.HasPrefix(e.Key, identity.RemovalPrefix) {
-			return !strings.HasSuffix(e.Key, "/"+e.Author.String())
-		}
-		if !strings.HasPrefix(e.Key, identity.MemberPrefix) {
-			return false
-		}
-		_, err := identity.OpenRecord(c.Founding.ID(), e.Value)
-		return err != nil || e.Key != identity.MemberKey(e.Author)
-	})
-}
-
 var recordEqual = cmpopts.IgnoreUnexported(identity.Record{}, identity.Policy{})
 
-func TestAuthorityMatchesNaiveVersionInAnyOrder(t *testing.T) {
+func TestOrderOfEntriesDoesNotMatter(t *testing.T) {
 	c := identitytest.New(t, 4)
 	for seed := range *seeds {
 		rnd := rand.New(rand.NewSource(int64(seed)))
 		all := history(c, rnd)
 		want := identity.NewAuthority(c.Founding, all...)
-		w := twin{c.Founding, admitted(c, all)}
-		var members []identity.Record
-		for i := range c.Keys {
-			id := c.ID(i)
-			r, ok := w.member(t, id)
-			if ok {
-				members = append(members, r)
-			}
-			if want.IsMember(id) != ok || want.Role(id) != w.role(t, id) ||
-				want.CanWrite(id) != (ok && w.role(t, id) >= identity.RoleWriter) {
-				t.Fatalf("seed %d: peer %d: member %v, role %v: want %v, %v", seed, i, want.IsMember(id), want.Role(id), ok, w.role(t, id))
-			}
-			_, ever := w.winner(identity.MemberKey(id))
-			if want.EverMember(id) != ever {
-				t.Fatalf("seed %d: peer %d: ever %v", seed, i, want.EverMember(id))
-			}
-		}
-		slices.SortFunc(members, func(x, y identity.Record) int { return strings.Compare(string(x.Peer), string(y.Peer)) })
-		if diff := cmp.Diff(members, want.Members(), recordEqual); diff != "" {
-			t.Fatalf("seed %d: members: %s", seed, diff)
-		}
-		if diff := cmp.Diff(w.policy(t), want.Policy(), recordEqual); diff != "" {
-			t.Fatalf("seed %d: policy: %s", seed, diff)
-		}
 		shuffleAndCompare(t, c, all, want, rnd, seed)
 	}
 }
@@ -310,135 +131,6 @@ func TestWithDoesNotChangeItsReceiver(t *testing.T) {
 		if again := identity.NewAuthority(c.Founding, all[:i]...); !identitytest.SameAuthority(a, again) {
 			t.Fatalf("seed %d: With changed its receiver", seed)
 		}
-	}
-}
-
-func TestRemovalCause(t *testing.T) {
-	for _, tc := range []struct {
-		name         string
-		before       func(*ground)
-		gone, signer int
-		want         identity.Cause
-		inc          uint64
-		member       bool // whether the peer is still a member afterwards
-	}{
-		{"oneself", nil, 1, 1, identity.CauseSelf, 0, false},
-		{"an admin bars the key", nil, 1, 0, identity.CauseAdmin, identity.LastIncarnation, false},
-		{"the first attester", nil, 2, 1, identity.CauseAbsent, 0, true},
-		{"the attester that makes it more than half", attestedBy(0, 3), 2, 1, identity.CauseMajority, 0, false},
-	} {
-		g := newGround(t, identity.DefaultPolicy())
-		if tc.before != nil {
-			tc.before(g)
-		}
-		got, err := g.a.Removal(g.ID(tc.gone), g.ID(tc.signer))
-		want := g.removal(tc.gone, tc.inc, tc.signer, tc.want)
-		if err != nil || got.Key != want.Key || !bytes.Equal(got.Value, want.Value) {
-			t.Errorf("%s: got %q %x, %v; want %q %x", tc.name, got.Key, got.Value, err, want.Key, want.Value)
-			continue
-		}
-		if err := g.a.Check(g.ID(tc.signer), []identity.Element{got}); err != nil {
-			t.Errorf("%s: refused: %v", tc.name, err)
-		}
-		g.add(tc.signer, got)
-		if g.a.IsMember(g.ID(tc.gone)) != tc.member || !g.a.EverMember(g.ID(tc.gone)) {
-			t.Errorf("%s: member afterwards: %v", tc.name, g.a.IsMember(g.ID(tc.gone)))
-		}
-	}
-}
-
-// admins returns a cluster with four admins and a member. The first one is the founder. The
-// third one became an admin before the second one, and the fourth one last.
-func admins(t *testing.T) (*identitytest.Cluster, *identity.Authority) {
-	c := identitytest.New(t, 5)
-	var all []identity.Entry
-	for i := range 5 {
-		all = append(all, c.Entry(i))
-	}
-	for i, at := range []uint64{0, 9, 5, 12} {
-		if at > 0 {
-			all = append(all, identity.Entry{Author: c.ID(0), Priority: at, Key: identity.RoleKey(c.ID(i)), Value: must1(identity.RoleAdmin.Encode())})
-		}
-	}
-	return c, identity.NewAuthority(c.Founding, all...)
-}
-
-// During a network partition, admins evict each other. Afterwards, every member computes the
-// same result, whatever the order in which the evictions arrive.
-func TestEvictionsDuringPartition(t *testing.T) {
-	c, before := admins(t)
-	for _, tc := range []struct {
-		name      string
-		evictions [][2]int // signer and evicted member
-		stay      []int
-	}{
-		{"a single admin evicts the founder", [][2]int{{3, 0}}, []int{1, 2, 3, 4}},
-		{"the founder stays", [][2]int{{0, 1}, {1, 0}}, []int{0, 2, 3, 4}},
-		{"who has been an admin for longer stays", [][2]int{{1, 2}, {2, 1}}, []int{0, 2, 3, 4}},
-		{"a circle with the founder", [][2]int{{0, 1}, {1, 2}, {2, 0}}, []int{0, 3, 4}},
-		{"the same circle in the other direction", [][2]int{{0, 2}, {2, 1}, {1, 0}}, []int{0, 3, 4}},
-		{"a circle without the founder", [][2]int{{1, 2}, {2, 3}, {3, 1}}, []int{0, 2, 4}},
-		{"all evict each other", [][2]int{{1, 2}, {2, 1}, {2, 3}, {3, 2}, {1, 3}, {3, 1}}, []int{0, 2, 4}},
-		{"evictions by an evicted admin have no effect", [][2]int{{0, 1}, {1, 2}, {1, 4}}, []int{0, 2, 3, 4}},
-		{"nor do those by admins who lose in a circle", [][2]int{{0, 1}, {1, 0}, {1, 3}, {1, 4}}, []int{0, 2, 3, 4}},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			var want []peer.ID
-			for _, i := range tc.stay {
-				want = append(want, c.ID(i))
-			}
-			slices.Sort(want)
-			permute(tc.evictions, func(order [][2]int) {
-				a := before
-				for _, e := range order {
-					a = a.With(identity.Eviction(c.ID(e[1]), c.ID(e[0])))
-				}
-				var got []peer.ID
-				for _, m := range a.Members() {
-					got = append(got, m.Peer)
-				}
-				if !slices.Equal(got, want) {
-					t.Fatalf("order %v: the members are %v, want %v", order, got, want)
-				}
-			})
-		})
-	}
-}
-
-// permute calls f with all orders of the elements.
-func permute[T any](s []T, f func([]T)) {
-	var from func(int)
-	from = func(i int) {
-		if i == len(s) {
-			f(s)
-			return
-		}
-		for j := i; j < len(s); j++ {
-			s[i], s[j] = s[j], s[i]
-			from(i + 1)
-			s[i], s[j] = s[j], s[i]
-		}
-	}
-	from(0)
-}
-
-// If an admin is evicted, the members whom this admin has evicted earlier do not return.
-func TestEvictionConfirmsEarlierOnes(t *testing.T) {
-	c, a := admins(t)
-	a = a.With(identity.Eviction(c.ID(4), c.ID(1)))
-	confirmed, err := a.ConfirmEvictions(c.ID(1), c.ID(0))
-	if err != nil {
-		t.Fatal(err)
-	}
-	changes := append(confirmed, must1(a.Removal(c.ID(1), c.ID(0))))
-	if err := a.Check(c.ID(0), changes); err != nil {
-		t.Fatal(err)
-	}
-	for _, e := range changes {
-		a = a.With(identity.Entry{Author: c.ID(0), Priority: 20, Key: e.Key, Value: e.Value})
-	}
-	if !a.IsEvicted(c.ID(1)) || !a.IsEvicted(c.ID(4)) || len(a.Members()) != 3 {
-		t.Errorf("members: %v", a.Members())
 	}
 }
 

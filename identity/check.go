@@ -3,7 +3,7 @@ package identity
 import (
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 )
@@ -18,12 +18,12 @@ func (a *Authority) Check(author peer.ID, elems []Element) error {
 	if a.level > OwnLevel {
 		return fmt.Errorf("the cluster has feature level %d: %w", a.level, ErrNewer)
 	}
-	firstRecord := -1 // index of the member record in elems that makes the author a member; -1 if the author is already a member
+	isControl := func(e Element) bool { return IsControl(e.Key) }
+	if slices.ContainsFunc(elems, isControl) {
+		return a.checkControlBlock(author, elems)
+	}
 	if !a.IsMember(author) {
-		var err error
-		if firstRecord, err = a.checkNewcomer(author, elems); err != nil {
-			return err
-		}
+		return a.notMemberError(author)
 	}
 	role := a.Role(author)
 	for i := range elems {
@@ -37,14 +37,47 @@ func (a *Authority) Check(author peer.ID, elems []Element) error {
 		if e.Tombstone {
 			return fmt.Errorf("%s: cannot be removed", e.Key)
 		}
-		if i == firstRecord || prefix(e.Key) == 's' {
-			continue
-		}
-		if err := a.checkControl(author, role, *e); err != nil {
-			return err
+		if prefix(e.Key) != 's' {
+			return fmt.Errorf("%s: unknown kind of key", e.Key)
 		}
 	}
 	return nil
+}
+
+// checkControlBlock checks a block that changes members, roles or the policy. If it has a charter,
+// its other changes are checked with that charter.
+func (a *Authority) checkControlBlock(author peer.ID, elems []Element) error {
+	checked, err := a.checkAuthor(author, elems)
+	if err != nil {
+		return err
+	}
+	if checked >= 0 && prefix(elems[checked].Key) == 'o' {
+		a = a.After(author, elems[checked])
+	}
+	for i, e := range elems {
+		switch {
+		case e.Tombstone && IsControl(e.Key):
+			return fmt.Errorf("%s: cannot be removed", e.Key)
+		case i == checked:
+		default:
+			if err := a.checkControl(author, e); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkAuthor checks that a peer may write a control block. It returns the index of the charter or
+// the member record from which that follows, or -1 for a member's block without a charter.
+func (a *Authority) checkAuthor(author peer.ID, elems []Element) (int, error) {
+	if i := slices.IndexFunc(elems, func(e Element) bool { return prefix(e.Key) == 'o' && !e.Tombstone }); i >= 0 {
+		return i, a.checkCharter(author, elems[i])
+	}
+	if a.IsMember(author) {
+		return -1, nil
+	}
+	return a.checkNewcomer(author, elems)
 }
 
 // prefix returns the letter of a key's prefix, such as 'p' for /p/, or 0.
@@ -64,19 +97,30 @@ func (a *Authority) checkNewcomer(author peer.ID, elems []Element) (int, error) 
 	key := MemberKey(author)
 	for i, e := range elems {
 		if e.Key == key && !e.Tombstone {
-			if author != a.founding.founder && !a.EverMember(author) && a.peers[author].admitted().raw == nil {
+			if !a.HasPlace(author) && !a.IsEvicted(author) {
 				return 0, fmt.Errorf("%s was not admitted by a writer", author)
 			}
 			return i, a.checkMember(author, e)
 		}
 	}
-	if a.EverMember(author) {
-		return 0, fmt.Errorf("%s was removed from the cluster and must join again", author)
-	}
-	return 0, fmt.Errorf("%s is not a member and must join first", author)
+	return 0, a.notMemberError(author)
 }
 
-func (a *Authority) checkControl(author peer.ID, role Role, e Element) error {
+func (a *Authority) notMemberError(author peer.ID) error {
+	if a.EverMember(author) {
+		return fmt.Errorf("%s was removed from the cluster and must join again", author)
+	}
+	return fmt.Errorf("%s is not a member and must join first", author)
+}
+
+func (a *Authority) checkAdmin(author peer.ID, key string) error {
+	if !a.IsAdmin(author) {
+		return fmt.Errorf("%s: %s has the role %s and is not an admin", key, author, a.Role(author))
+	}
+	return nil
+}
+
+func (a *Authority) checkControl(author peer.ID, e Element) error {
 	if len(e.Value) > maxValue {
 		return fmt.Errorf("%s: the value has %d bytes, at most %d are allowed", e.Key, len(e.Value), maxValue)
 	}
@@ -84,20 +128,20 @@ func (a *Authority) checkControl(author peer.ID, role Role, e Element) error {
 	case 'm':
 		return a.checkMember(author, e)
 	case 'c':
-		if role != RoleAdmin && !a.isAppointment(author, e) {
-			return fmt.Errorf("%s: %s has the role %s and is not an admin", e.Key, author, role)
+		if err := a.checkAdmin(author, e.Key); err != nil {
+			return err
 		}
-		return a.checkAdminChange(e)
+		return a.checkAdminChange(author, e)
 	case 'i':
 		return a.checkInvite(author, e)
 	case 'j':
 		return a.checkAdmission(author, e)
-	case 'v':
-		return a.checkBallot(author, e)
 	case 'x':
-		return a.checkRemoval(author, role, e)
+		return a.checkRemoval(author, e)
+	case 'o':
+		return fmt.Errorf("%s: a block can have only one charter", e.Key)
 	}
-	return fmt.Errorf("%s: unknown kind of key", e.Key)
+	return fmt.Errorf("%s: a block that changes members, roles or the policy can have no other changes", e.Key)
 }
 
 func (a *Authority) checkMember(author peer.ID, e Element) error {
@@ -135,36 +179,33 @@ func (a *Authority) CheckRecord(value []byte) (Record, error) {
 	return r, nil
 }
 
-func (a *Authority) checkAdminChange(e Element) error {
-	switch {
-	case e.Key == PolicyKey:
-		p, err := DecodePolicy(e.Value)
-		if err == nil && p.Isolated != a.founding.Isolated() {
-			err = fmt.Errorf("%s: only the founding record decides whether the cluster is isolated", e.Key)
+var errUnknownSetting = errors.New("unknown setting")
+
+func (a *Authority) checkAdminChange(author peer.ID, e Element) error {
+	target, what, err := decodeSetting(author, e)
+	if err != nil {
+		return fmt.Errorf("%s: %w", e.Key, err)
+	}
+	switch v := what.(type) {
+	case Policy:
+		if v.Isolated != a.founding.Isolated() {
+			return fmt.Errorf("%s: only the founding record decides whether the cluster is isolated", e.Key)
 		}
-		if err == nil && p.Min == -2 && a.level < RegionLevel {
-			err = fmt.Errorf("%s: for a copy in each region, first update pinfold on the computers of all members", e.Key)
+		if v.Min == -2 && a.level < RegionLevel {
+			return fmt.Errorf("%s: for a copy in each region, first update pinfold on the computers of all members", e.Key)
 		}
-		return err
-	case e.Key == SecretKey:
-		_, err := decodeSecretRecord(e.Value)
-		return err
-	case e.Key == FormatKey:
+	case featureLevel:
 		return a.checkLevel(e)
-	case strings.HasPrefix(e.Key, rolePrefix):
-		if _, err := parsePeerKey(e.Key, rolePrefix); err != nil {
-			return err
+	case givenRole:
+		if a.IsAdmin(target) {
+			return fmt.Errorf("%s: only the steward's charter can change the role of an admin", e.Key)
 		}
-		_, err := decodeRole(e.Value)
-		return err
-	case strings.HasPrefix(e.Key, linkPrefix):
+	case Link:
 		if a.founding.Isolated() {
 			return fmt.Errorf("%s: an isolated cluster cannot have links", e.Key)
 		}
-		_, err := decodeLink(e)
-		return err
 	}
-	return fmt.Errorf("%s: unknown setting", e.Key)
+	return nil
 }
 
 // checkLevel checks a new feature level of the cluster. The level says which protocol
@@ -185,7 +226,7 @@ func (a *Authority) checkLevel(e Element) error {
 	return nil
 }
 
-func (a *Authority) checkRemoval(author peer.ID, role Role, e Element) error {
+func (a *Authority) checkRemoval(author peer.ID, e Element) error {
 	r, err := parseRemovalKey(e.Key)
 	if err != nil {
 		return err
@@ -197,113 +238,47 @@ func (a *Authority) checkRemoval(author peer.ID, role Role, e Element) error {
 	if r.signer != author {
 		return fmt.Errorf("%s: refused, because %s has forged it in the name of %s", e.Key, author, r.signer)
 	}
-	member, ok := a.Member(r.removed)
-	barsFormer := r.incarnation == LastIncarnation && a.MayRejoin(r.removed)
-	if !ok && (cause != CauseAdmin || !barsFormer && !a.IsEvicted(r.removed)) { // an admin may repeat the eviction by another admin
+	if cause == CauseAdmin || cause == CauseMajority {
+		if err := a.checkAdmin(author, e.Key); err != nil {
+			return err
+		}
+	}
+	switch {
+	case cause == CauseAdmin && a.IsAdmin(r.removed):
+		return fmt.Errorf("%s: only the steward's charter can remove an admin", e.Key)
+	case cause == CauseAdmin && r.incarnation == LastIncarnation && a.EverMember(r.removed):
+		return nil
+	case !a.hasValidRecord(r.removed):
 		return fmt.Errorf("%s: %s is not a member", e.Key, r.removed)
 	}
-	if r.incarnation < member.Incarnation || cause != CauseAdmin && r.incarnation != member.Incarnation {
-		return fmt.Errorf("%s: the member was not removed, because its membership has just changed: try again", e.Key)
-	}
+	incarnation := a.peers[r.removed].record.value.Incarnation
 	switch {
+	case r.incarnation < incarnation || cause != CauseAdmin && r.incarnation != incarnation:
+		return fmt.Errorf("%s: the member was not removed, because its membership has just changed: try again", e.Key)
 	case cause == CauseSelf && r.removed != author:
 		return fmt.Errorf("%s: %s cannot sign that another member leaves the cluster", e.Key, author)
-	case cause == CauseAdmin && role != RoleAdmin:
-		return fmt.Errorf("%s: %s has the role %s and is not an admin", e.Key, author, role)
-	case cause == CauseAbsent || cause == CauseMajority:
-		return a.checkAbsenceVote(author, r, cause)
+	case cause == CauseAbsent && (!a.IsVoter(author) || author == r.removed):
+		return fmt.Errorf("%s: only another active member, who is no guest, can vote that a member is absent", e.Key)
 	}
 	return nil
 }
 
-// checkAbsenceVote checks a vote that a member is absent. For CauseMajority, more than
-// half of the active members must have voted.
-func (a *Authority) checkAbsenceVote(author peer.ID, r removal, cause Cause) error {
-	key := RemovalKey(r.removed, r.incarnation, r.signer)
-	if m, ok := a.Member(author); !ok || m.State != Active || author == r.removed {
-		return fmt.Errorf("%s: only another active member can vote that a member is absent", key)
-	}
-	if cause == CauseAbsent {
-		return nil
-	}
-	votes, active := a.countVotes(r.removed, r.incarnation, author)
-	if 2*votes <= active {
-		return fmt.Errorf("%s: %d of %d active members voted, want more than half", key, votes, active)
-	}
-	return nil
-}
-
-// countVotes counts the active members, and their votes that a member is absent. It
-// includes the vote of extraVoter.
-func (a *Authority) countVotes(id peer.ID, incarnation uint64, extraVoter peer.ID) (votes, active int) {
-	p := a.peers[id]
-	for _, m := range a.Members() {
-		if m.State != Active {
-			continue
-		}
-		active++
-		if _, ok := p.absenceVotes[absenceVote{m.Peer, incarnation}]; ok || m.Peer == extraVoter {
-			votes++
-		}
-	}
-	return votes, active
-}
-
-// Removal returns the change with which a peer leaves the cluster or removes another
-// member. An admin removes the member permanently. Any other peer only votes, and the
-// member is removed when more than half of the active members have voted. An admin can also
-// evict a former member that could still join again.
-func (a *Authority) Removal(id, signer peer.ID) (Element, error) {
-	m, ok := a.Member(id)
-	if !ok && !a.MayRejoin(id) {
-		return Element{}, fmt.Errorf("remove member: %s is not a member", id)
-	}
-	if !a.IsMember(signer) {
-		return Element{}, errors.New("remove member: this peer is not a member")
-	}
-	switch {
-	case id == signer:
-		return a.removal(id, signer, m.Incarnation, CauseSelf)
-	case a.Role(signer) == RoleAdmin:
-		return a.removal(id, signer, LastIncarnation, CauseAdmin)
-	}
-	return a.AbsenceVote(id, signer)
-}
-
-// ConfirmEvictions returns changes that repeat an admin's evictions in the signer's name.
-// Without them, these evictions become invalid when the signer evicts the admin.
-func (a *Authority) ConfirmEvictions(admin, signer peer.ID) (out []Element, err error) {
-	for _, id := range a.EvictedBy(admin) {
-		if !a.IsEvicted(id) {
-			continue
-		}
-		e, err := a.removal(id, signer, LastIncarnation, CauseAdmin)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, e)
-	}
-	return out, nil
-}
+// Departure returns the change with which a member leaves the cluster.
+func (a *Authority) Departure(id peer.ID) (Element, error) { return a.removal(id, id, CauseSelf) }
 
 // AbsenceVote returns a vote that a member is absent. A majority removes the member.
 func (a *Authority) AbsenceVote(id, signer peer.ID) (Element, error) {
-	m, ok := a.Member(id)
-	if !ok {
-		return Element{}, fmt.Errorf("vote to remove an absent member: %s is not a member", id)
-	}
-	cause := CauseAbsent
-	if votes, active := a.countVotes(id, m.Incarnation, signer); 2*votes > active {
-		cause = CauseMajority
-	}
-	return a.removal(id, signer, m.Incarnation, cause)
+	return a.removal(id, signer, CauseAbsent)
 }
 
-func (a *Authority) removal(id, signer peer.ID, incarnation uint64, cause Cause) (Element, error) {
-	value, err := cause.Encode()
-	if err != nil {
-		return Element{}, fmt.Errorf("remove %s: %w", id, err)
-	}
-	e := Element{Key: RemovalKey(id, incarnation, signer), Value: value}
-	return e, a.checkControl(signer, a.Role(signer), e)
+// LastingAbsence returns the change with which an admin confirms that a majority has removed a
+// member. The absent peer then no longer counts among the voters.
+func (a *Authority) LastingAbsence(id, admin peer.ID) (Element, error) {
+	return a.removal(id, admin, CauseMajority)
+}
+
+func (a *Authority) removal(id, signer peer.ID, cause Cause) (Element, error) {
+	m, _ := a.LastRecord(id)
+	e := removalElement(id, signer, m.Incarnation, cause)
+	return e, a.Check(signer, []Element{e})
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
 )
@@ -109,7 +111,7 @@ func TestCheck(t *testing.T) {
 		}},
 		{name: "a newcomer brings its record and pins", author: 4, elems: func(g *ground) []identity.Element {
 			return []identity.Element{pin(), g.record(4, nil)}
-		}},
+		}, want: "no other changes"},
 		{name: "a newcomer brings another's record", author: 4, elems: func(g *ground) []identity.Element {
 			return []identity.Element{g.record(5, nil)}
 		}, want: "not a member"},
@@ -120,7 +122,7 @@ func TestCheck(t *testing.T) {
 			elems: func(g *ground) []identity.Element { return []identity.Element{g.record(4, nil)} }, want: "not admitted"},
 		{name: "a newcomer admits itself", author: 4, before: func(g *ground) { g.a = identity.NewAuthority(g.Founding, g.Entry(0)) },
 			elems: func(g *ground) []identity.Element {
-				return []identity.Element{identity.Admission(g.ID(4)), g.record(4, nil)}
+				return []identity.Element{identity.Confirmation(g.ID(4), identity.RoleWriter), g.record(4, nil)}
 			}, want: "not admitted"},
 
 		{name: "a member updates its record", author: 1, elems: func(g *ground) []identity.Element {
@@ -173,10 +175,40 @@ func TestCheck(t *testing.T) {
 		{name: "a member makes itself admin", author: 1, elems: func(g *ground) []identity.Element {
 			return []identity.Element{g.role(1, identity.RoleAdmin)}
 		}, want: "not an admin"},
-		{name: "a new admin rules", author: 1, before: func(g *ground) { g.add(0, g.role(1, identity.RoleAdmin)) },
+		{name: "a new admin rules", author: 1, before: admin(1),
 			elems: some(policyElement(listed()))},
-		{name: "a former admin rules", author: 0, before: func(g *ground) { g.add(0, g.role(0, identity.RoleWriter)) },
+		{name: "a former admin rules", author: 1, before: func(g *ground) { admin(1)(g); g.add(0, g.charter(0, 0)) },
 			elems: some(policyElement(listed())), want: "not an admin"},
+		{name: "a role makes an admin", author: 0, elems: func(g *ground) []identity.Element {
+			return []identity.Element{g.role(1, identity.RoleAdmin)}
+		}, want: "charter"},
+		{name: "an admin demotes another", author: 1, before: admin(1), elems: func(g *ground) []identity.Element {
+			return []identity.Element{g.role(0, identity.RoleWriter)}
+		}, want: "charter"},
+		{name: "an admin evicts another", author: 1, before: admin(1), elems: func(g *ground) []identity.Element {
+			return []identity.Element{identity.Eviction(g.ID(0), g.ID(1))}
+		}, want: "charter"},
+		{name: "the steward drops and evicts an admin", author: 0, before: admin(1), elems: func(g *ground) []identity.Element {
+			return []identity.Element{identity.Eviction(g.ID(1), g.ID(0)), g.charter(0, 0)}
+		}},
+		{name: "an admin writes the steward's charter", author: 1, before: admin(1), elems: func(g *ground) []identity.Element {
+			return []identity.Element{g.charter(1, 0)}
+		}, want: "not the steward"},
+		{name: "a member claims the next term, and evicts the steward", author: 2, elems: func(g *ground) []identity.Element {
+			return []identity.Element{g.charter(2, 1), identity.Eviction(g.ID(0), g.ID(2))}
+		}},
+		{name: "an evicted member claims the next term", author: 1, before: func(g *ground) { g.add(0, identity.Eviction(g.ID(1), g.ID(0))) },
+			elems: func(g *ground) []identity.Element { return []identity.Element{g.charter(1, 1)} }},
+		{name: "a claim skips a term", author: 2, elems: func(g *ground) []identity.Element {
+			return []identity.Element{g.charter(2, 2)}
+		}, want: "current term"},
+		{name: "a stranger claims the next term", author: 4, elems: func(g *ground) []identity.Element {
+			return []identity.Element{g.charter(4, 1)}
+		}, want: "never a member"},
+		{name: "two charters in one block", author: 0, elems: func(g *ground) []identity.Element {
+			return []identity.Element{g.charter(0, 0), g.charter(0, 1)}
+		}, want: "only one charter"},
+		{name: "a policy and a pin in one block", author: 0, elems: some(policyElement(listed()), pin()), want: "no other changes"},
 		{name: "a role for nobody", author: 0, elems: some(identity.Element{Key: "/c/role/abc", Value: must1(identity.RoleAdmin.Encode())}), want: "/c/role/abc"},
 		{name: "an admin creates a link", author: 0, elems: some(link(t, identity.LinkPin))},
 		{name: "a member creates a link", author: 1, elems: some(link(t, identity.LinkPin)), want: "not an admin"},
@@ -246,32 +278,28 @@ func TestCheck(t *testing.T) {
 		}, elems: func(g *ground) []identity.Element {
 			return []identity.Element{g.removal(2, 0, 1, identity.CauseAbsent)}
 		}, want: "another active member"},
-		{name: "half of the active members are no majority", author: 1, before: attestedBy(0), elems: func(g *ground) []identity.Element {
+		{name: "a member makes an absence last", author: 1, before: attestedBy(0, 1, 3), elems: func(g *ground) []identity.Element {
 			return []identity.Element{g.removal(2, 0, 1, identity.CauseMajority)}
-		}, want: "2 of 4"},
-		{name: "more than half of the active members are a majority", author: 1, before: attestedBy(0, 3), elems: func(g *ground) []identity.Element {
-			return []identity.Element{g.removal(2, 0, 1, identity.CauseMajority)}
+		}, want: "not an admin"},
+		{name: "an admin makes an absence last", author: 0, before: attestedBy(0, 1, 3), elems: func(g *ground) []identity.Element {
+			return []identity.Element{g.removal(2, 0, 0, identity.CauseMajority)}
 		}},
-		{name: "draining members do not count", author: 1, before: func(g *ground) {
-			attestedBy(0, 3)(g)
+		{name: "half of the voters are no majority", author: 2, before: attestedBy(0, 1), elems: some(pin())},
+		{name: "more than half of the voters are a majority", author: 2, before: attestedBy(0, 1, 3), elems: some(pin()), want: "was removed"},
+		{name: "draining members do not count", author: 2, before: func(g *ground) {
+			attestedBy(0, 1, 3)(g)
 			g.add(3, g.record(3, func(r *identity.Record) { r.Seq, r.State = 2, identity.Draining }))
 			g.add(4, g.record(4, nil))
-		}, elems: func(g *ground) []identity.Element {
-			return []identity.Element{g.removal(2, 0, 1, identity.CauseMajority)}
-		}, want: "2 of 4"},
-		{name: "attesters that were removed do not count", author: 1, before: func(g *ground) {
-			attestedBy(0, 3)(g)
+		}, elems: some(pin())},
+		{name: "attesters that were removed do not count", author: 2, before: func(g *ground) {
+			attestedBy(0, 1, 3)(g)
 			g.add(3, g.removal(3, 0, 3, identity.CauseSelf))
 			g.add(4, g.record(4, nil))
-		}, elems: func(g *ground) []identity.Element {
-			return []identity.Element{g.removal(2, 0, 1, identity.CauseMajority)}
-		}, want: "2 of 4"},
-		{name: "attestations of an older incarnation are void", author: 1, before: func(g *ground) {
-			attestedBy(0, 3)(g)
+		}, elems: some(pin())},
+		{name: "attestations of an older incarnation are void", author: 2, before: func(g *ground) {
+			attestedBy(0, 1, 3)(g)
 			g.add(2, g.record(2, func(r *identity.Record) { r.Seq, r.Incarnation = 2, 1 }))
-		}, elems: func(g *ground) []identity.Element {
-			return []identity.Element{g.removal(2, 1, 1, identity.CauseMajority)}
-		}, want: "1 of 4"},
+		}, elems: some(pin())},
 		{name: "an attestation is removed", author: 1, before: attestedBy(1), elems: func(g *ground) []identity.Element {
 			return []identity.Element{{Key: identity.RemovalKey(g.ID(2), 0, g.ID(1)), Tombstone: true}}
 		}, want: "cannot be removed"},
@@ -282,7 +310,7 @@ func TestCheck(t *testing.T) {
 			return []identity.Element{g.record(1, bump)}
 		}, want: "was removed"},
 		{name: "a removed member comes back with the next incarnation", author: 1, before: removed, elems: func(g *ground) []identity.Element {
-			return []identity.Element{pin(), g.record(1, func(r *identity.Record) { r.Seq, r.Incarnation = 2, 1 })}
+			return []identity.Element{g.record(1, func(r *identity.Record) { r.Seq, r.Incarnation = 2, 1 })}
 		}},
 		{name: "a barred key comes back", author: 1, before: func(g *ground) {
 			g.add(0, g.removal(1, identity.LastIncarnation, 0, identity.CauseAdmin))
@@ -330,6 +358,19 @@ func some(elems ...identity.Element) func(*ground) []identity.Element {
 
 func keeper(r identity.Role) func(*ground) { return func(g *ground) { g.add(0, g.role(3, r)) } }
 
+// charter returns a charter in which the steward is the only admin.
+func (g *ground) charter(steward int, term uint64) identity.Element {
+	return must1(g.a.NewCharter(g.ID(steward), term, nil, ""))
+}
+
+func admin(i int) func(*ground) {
+	return func(g *ground) { g.add(0, identitytest.RoleChange(g.t, g.a, g.ID(i), identity.RoleAdmin)[0]) }
+}
+
+func entry(author peer.ID, height uint64, e identity.Element) identity.Entry {
+	return identity.Entry{Author: author, Priority: height, Key: e.Key, Value: e.Value}
+}
+
 func removed(g *ground) { g.add(0, g.removal(1, 0, 0, identity.CauseAdmin)) }
 
 func attestedBy(signers ...int) func(*ground) {
@@ -357,7 +398,7 @@ func TestFirstBlockMustBeTheFounders(t *testing.T) {
 		elems  []identity.Element
 		want   string
 	}{
-		{"by the founder, with its record", 0, []identity.Element{g.record(0, nil), pin()}, ""},
+		{"by the founder, with its record", 0, []identity.Element{g.record(0, nil)}, ""},
 		{"by the founder, without", 0, []identity.Element{pin()}, "not a member"},
 		{"empty", 0, nil, "not a member"},
 		{"by another, with its record", 1, []identity.Element{g.record(1, nil)}, "not by the founder"},

@@ -27,6 +27,8 @@ const (
 	PolicyKey  = "/c/policy"
 	FormatKey  = "/c/format" // version of the protocol features that the cluster uses
 	rolePrefix = "/c/role/"
+
+	confirmPrefix = "/c/member/"
 )
 
 // MemberKey returns the key under which a peer stores its own member record.
@@ -35,22 +37,39 @@ func MemberKey(id peer.ID) string { return MemberPrefix + id.String() }
 // RoleKey returns the key under which admins store the role of a peer.
 func RoleKey(id peer.ID) string { return rolePrefix + id.String() }
 
+// Confirmation returns the change with which an admin lets a peer stay a member, whatever becomes
+// of those who have let it in. The peer needs no invite then. role is at most RoleWriter.
+func Confirmation(id peer.ID, role Role) Element {
+	value, _ := role.Encode() // encoding a single string cannot fail
+	return Element{Key: confirmPrefix + id.String(), Value: value}
+}
+
+// RoleChange returns the change with which an admin gives a peer a role, at most RoleWriter.
+func RoleChange(id peer.ID, role Role) Element {
+	value, _ := role.Encode() // encoding a single string cannot fail
+	return Element{Key: RoleKey(id), Value: value}
+}
+
 // RemovalKey returns the key for the removal of a member, or for a vote to remove it.
 func RemovalKey(removed peer.ID, incarnation uint64, signer peer.ID) string {
 	return RemovalPrefix + removed.String() + "/" + strconv.FormatUint(incarnation, 10) + "/" + signer.String()
 }
 
-// Eviction returns the entry that an admin writes to evict a member.
-func Eviction(removed, admin peer.ID) Entry {
-	value, _ := CauseAdmin.Encode() // encoding a single string cannot fail
-	return Entry{Author: admin, Key: RemovalKey(removed, LastIncarnation, admin), Value: value}
+// Eviction returns the change with which an admin evicts a peer.
+func Eviction(removed, admin peer.ID) Element {
+	return removalElement(removed, admin, LastIncarnation, CauseAdmin)
+}
+
+func removalElement(id, signer peer.ID, incarnation uint64, cause Cause) Element {
+	value, _ := cause.Encode() // encoding a single string cannot fail
+	return Element{Key: RemovalKey(id, incarnation, signer), Value: value}
 }
 
 // IsControl reports whether a key belongs to a member record, a setting, a removal, an
-// invite, an admission or a ballot.
+// invite, an admission or a charter.
 func IsControl(key string) bool {
 	p := prefix(key)
-	return p == 'm' || p == 'c' || p == 'x' || p == 'i' || p == 'j' || p == 'v'
+	return p == 'm' || p == 'c' || p == 'x' || p == 'i' || p == 'j' || p == 'o'
 }
 
 // Entry is a member record, a setting or a removal in the replicated state.
@@ -106,6 +125,19 @@ func decodeRole(value []byte) (Role, error) {
 	return ParseRole(w.Role)
 }
 
+// decodePeerRole decodes an entry under rolePrefix or confirmPrefix.
+func decodePeerRole(e Element, prefix string) (peer.ID, Role, error) {
+	id, err := parsePeerKey(e.Key, prefix)
+	if err != nil {
+		return "", 0, err
+	}
+	role, err := decodeRole(e.Value)
+	if role == RoleAdmin {
+		err = fmt.Errorf("%s: only the steward's charter can make an admin", e.Key)
+	}
+	return id, role, err
+}
+
 type formatRecord struct {
 	Level uint64 `cbor:"level"`
 }
@@ -131,7 +163,7 @@ const (
 	CauseSelf     Cause = "self"     // the member has left
 	CauseAdmin    Cause = "admin"    // an admin removed the member
 	CauseAbsent   Cause = "absent"   // another member voted that the member is absent; this vote alone does not remove the member
-	CauseMajority Cause = "majority" // this vote completes the majority, so it removes the absent member
+	CauseMajority Cause = "majority" // an admin confirms the vote of a majority, so the member stays removed if the voters change
 )
 
 type removalRecord struct {
@@ -156,6 +188,18 @@ func decodeCause(value []byte) (Cause, error) {
 type removal struct {
 	removed, signer peer.ID
 	incarnation     uint64
+}
+
+// validFrom returns the lowest incarnation that the removal does not concern.
+func (r removal) validFrom() uint64 {
+	return max(r.incarnation, r.incarnation+1) // for LastIncarnation, adding 1 would overflow to 0
+}
+
+// decodeRemoval returns false if an entry under RemovalPrefix is invalid.
+func decodeRemoval(e Entry) (r removal, cause Cause, ok bool) {
+	r, keyErr := parseRemovalKey(e.Key)
+	cause, err := decodeCause(e.Value)
+	return r, cause, keyErr == nil && err == nil && r.signer == e.Author
 }
 
 func parseRemovalKey(key string) (removal, error) {

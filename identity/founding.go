@@ -34,6 +34,12 @@ func ParseClusterID(text string) (ClusterID, error) {
 // MaxName is the maximum length of the name of a cluster or member, in bytes.
 const MaxName = 64
 
+// ErrOlder means that a cluster has the rules of a version from before the first release.
+var ErrOlder = errors.New("the cluster was founded by an early version of pinfold, in which a member's rights never ended")
+
+// foundingVersion is the version of the founding record. Clusters of version 1 had no steward.
+const foundingVersion = 2
+
 const foundingContext = "pinfold/founding/1\x00"
 
 // Founding is the signed founding record of a cluster. Its hash is the cluster id.
@@ -70,7 +76,7 @@ func FoundCluster(k Key, name string, s Secret, p Policy, now time.Time) (*Found
 		return nil, fmt.Errorf("found cluster: %w", err)
 	}
 	payload, err := cbor.Marshal(foundingRecord{
-		Version: 1, Name: name, Created: uint64(max(now.Unix(), 0)), Founder: k.ID(),
+		Version: foundingVersion, Name: name, Created: uint64(max(now.Unix(), 0)), Founder: k.ID(),
 		Admission: s.admissionHash(), Policy: policy,
 	})
 	if err != nil {
@@ -102,7 +108,10 @@ func ParseFounding(raw []byte) (*Founding, error) {
 	if _, err := decodeExact(file.Record, &r); err != nil {
 		return nil, fmt.Errorf("decode founding record: %w", err)
 	}
-	if r.Version != 1 {
+	if r.Version < foundingVersion {
+		return nil, ErrOlder
+	}
+	if r.Version > foundingVersion {
 		return nil, fmt.Errorf("decode founding record: version %d: %w", r.Version, ErrNewer)
 	}
 	if err := checkName("cluster", r.Name); err != nil {

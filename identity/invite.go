@@ -35,6 +35,11 @@ type Invite struct {
 	Key     Key             // proves that a peer has the invite; see Ticket
 	Secret  Secret          // only finds the addresses of members
 	Peers   []peer.AddrInfo // members to connect to first
+
+	// The newcomer trusts the maker of its invite, and so takes these from it.
+	Maker    peer.ID
+	Stewards Line   // the stewards after the founder
+	Snapshot []byte // hash of the snapshot with which the maker's history begins, or nil
 }
 
 // The text of an invite is one word of lower-case letters and digits:
@@ -63,6 +68,10 @@ type inviteBody struct {
 	Secret  []byte       `cbor:"s,omitempty"`
 	Seed    []byte       `cbor:"k,omitempty"` // seed of the invite's key
 	Peers   []invitePeer `cbor:"p"`
+
+	Maker    peer.ID `cbor:"m,omitempty"` // empty if it is the first of Peers
+	Stewards Line    `cbor:"o,omitempty"`
+	Snapshot []byte  `cbor:"h,omitempty"`
 }
 
 type invitePeer struct {
@@ -72,7 +81,11 @@ type invitePeer struct {
 
 // String returns the text of the invite, or "" if it has no cluster or key, or is too large.
 func (i Invite) String() string {
-	return encodeInvite(inviteWord, i.Cluster, i.Peers, inviteBody{Name: i.Name, Secret: i.Secret[:], Seed: i.Key.seed()})
+	body := inviteBody{Name: i.Name, Secret: i.Secret[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot}
+	if len(i.Peers) == 0 || i.Peers[0].ID != i.Maker {
+		body.Maker = i.Maker
+	}
+	return encodeInvite(inviteWord, i.Cluster, i.Peers, body)
 }
 
 func encodeInvite(word string, cluster ClusterID, peers []peer.AddrInfo, body inviteBody) string {
@@ -123,7 +136,13 @@ func ParseInvite(text string) (Invite, error) {
 	if i.Key, err = keyFromSeed(body.Seed); err != nil {
 		return Invite{}, fmt.Errorf("read invite: %w", err)
 	}
-	i.Secret = Secret(body.Secret)
+	if err := body.Stewards.Validate(); err != nil {
+		return Invite{}, fmt.Errorf("read invite: %w", err)
+	}
+	i.Secret, i.Maker, i.Stewards, i.Snapshot = Secret(body.Secret), body.Maker, body.Stewards, body.Snapshot
+	if i.Maker == "" && len(i.Peers) > 0 {
+		i.Maker = i.Peers[0].ID
+	}
 	return i, nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 
 	"github.com/libp2p/go-libp2p/core/crypto"
@@ -65,34 +64,19 @@ func decodeLink(e Element) (Link, error) {
 	return l, l.validate()
 }
 
-func (a *Authority) addLink(e Entry) {
-	l, err := decodeLink(Element{Key: e.Key, Value: e.Value})
-	if err != nil {
-		return
-	}
-	l.Author = e.Author
-	links := maps.Clone(a.links) // other Authorities use the old map
-	if links == nil {
-		links = map[peer.ID]register[Link]{}
-	}
-	r := links[l.Peer]
-	r.update(l, e)
-	links[l.Peer], a.links = r, links
-}
-
 // Link returns the link of a peer of another cluster. The field Removed is true if an
 // admin has removed the link.
 func (a *Authority) Link(id peer.ID) (Link, bool) {
-	r, ok := a.links[id]
-	return r.value, ok
+	l, ok := a.links[id]
+	return l, ok
 }
 
 // Links returns all links that were not removed, sorted by name.
 func (a *Authority) Links() []Link {
 	var out []Link
-	for _, r := range a.links {
-		if !r.value.Removed {
-			out = append(out, r.value)
+	for _, l := range a.links {
+		if !l.Removed {
+			out = append(out, l)
 		}
 	}
 	slices.SortFunc(out, func(x, y Link) int { return cmp.Or(cmp.Compare(x.Name, y.Name), cmp.Compare(x.Peer, y.Peer)) })
@@ -102,8 +86,8 @@ func (a *Authority) Links() []Link {
 // HadLink reports whether a link from another cluster has the given name, or had it
 // before the link was removed.
 func (a *Authority) HadLink(name string) bool {
-	for _, r := range a.links {
-		if r.value.Name == name {
+	for _, l := range a.links {
+		if l.Name == name {
 			return true
 		}
 	}

@@ -44,16 +44,9 @@ func decodeSecretRecord(value []byte) (r secretRecord, err error) {
 	return r, nil
 }
 
-func (a *Authority) addSecret(e Entry) {
-	if r, err := decodeSecretRecord(e.Value); err == nil {
-		r.author = e.Author
-		a.secret.update(r, e)
-	}
-}
-
 // evictedPeers returns the peers that admins have removed permanently, sorted by ID.
 func (a *Authority) evictedPeers() (out []peer.ID) {
-	for id := range a.peers {
+	for id := range a.evictedBelow {
 		if a.IsEvicted(id) {
 			out = append(out, id)
 		}
@@ -63,7 +56,7 @@ func (a *Authority) evictedPeers() (out []peer.ID) {
 }
 
 // evictedDigest identifies the set of evicted peers. Their number would not be enough: two
-// admins who evict each other during a split both count one.
+// admins who evict different members during a split both count one.
 func (a *Authority) evictedDigest() []byte {
 	h := sha256.New()
 	for _, id := range a.evictedPeers() {

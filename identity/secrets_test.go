@@ -37,11 +37,12 @@ func TestOnlyAdminsChangeTheSecret(t *testing.T) {
 func TestSecretExposed(t *testing.T) {
 	c := identitytest.New(t, 4)
 	start := c.Authority(4)
+	start = start.After(c.ID(0), identitytest.RoleChange(t, start, c.ID(1), identity.RoleAdmin)...)
 	evicts := func(admin, id int, height uint64) []identity.Entry {
-		e := identity.Eviction(c.ID(id), c.ID(admin))
+		e := entry(c.ID(admin), height, identity.Eviction(c.ID(id), c.ID(admin)))
 		return []identity.Entry{e, withSecret(t, c, start.With(e), admin, identity.Secret{byte(admin + 1)}, height)}
 	}
-	oust := identity.Eviction(c.ID(1), c.ID(0))
+	oust := entry(c.ID(0), 8, identity.Eviction(c.ID(3), c.ID(0)))
 	for name, tc := range map[string]struct {
 		entries []identity.Entry
 		want    bool
@@ -51,8 +52,7 @@ func TestSecretExposed(t *testing.T) {
 		"an eviction with a new secret":    {evicts(0, 2, 9), false},
 		"both sides evict the same peer":   {slices.Concat(evicts(0, 2, 9), evicts(1, 2, 10)), false},
 		"each side evicts another peer":    {slices.Concat(evicts(0, 2, 9), evicts(1, 3, 10)), true},
-		"two admins evict each other":      {slices.Concat(evicts(0, 1, 9), evicts(1, 0, 10)), true},
-		"an admin foresees its eviction":   {append(evicts(0, 1, 9), withSecret(t, c, start.With(oust), 1, identity.Secret{7}, 10)), true},
+		"an evicted key sets a secret":     {append(evicts(0, 3, 9), withSecret(t, c, start.With(oust), 3, identity.Secret{7}, 10)), false},
 	} {
 		if got := start.With(tc.entries...).SecretExposed(); got != tc.want {
 			t.Errorf("%s: SecretExposed = %t", name, got)

@@ -193,6 +193,9 @@ type Peer struct {
 	Error      string    `json:"peer_error,omitempty"`
 	Sync       string    `json:"sync,omitempty"` // progress of the member's first synchronisation with the cluster, or ""
 
+	Steward bool `json:"steward,omitempty"` // whether the member is the admin who appoints and removes the other admins
+	Guest   bool `json:"guest,omitempty"`   // whether no admin has confirmed the member yet
+
 	DiskAway bool `json:"disk_away,omitempty"` // whether the member reports that the disk of its IPFS node is not mounted or has failed
 
 	UpdateTo string `json:"update_to,omitempty"` // newest released version of pinfold among the members, if this member has an older one

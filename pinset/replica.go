@@ -75,6 +75,10 @@ type LogEntry struct {
 	Next       LogPosition
 
 	RemovedParts []string // keys of removed parts of split pins, which the other fields leave out
+
+	// Revoked reports whether the author had no right to write pins when the delta arrived at
+	// this peer. It has had the right before, or the delta would be invalid.
+	Revoked bool
 }
 
 // RemovedKey is a removed pin with its last value.
@@ -114,6 +118,7 @@ type PeerState struct {
 	Blocks       uint64
 	StatusReport uint64        // sequence number of the member's latest report about the pins that it holds
 	Error        string        // error of the last connection attempt, or ""
+	Stewards     []peer.ID     // stewards that the member has accepted, beginning with the founder; nil if not known
 	Sync         *SyncProgress // progress of the running transfer of deltas, or nil if none is running
 }
 

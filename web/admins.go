@@ -21,9 +21,8 @@ func (v *view) Writes() bool { return v.IsAdmin() || v.Self.Role == "writer" && 
 
 // adminNeeds says what the group needs so that it keeps an admin.
 type adminNeeds struct {
-	OnlyAdmin bool              // this peer is the only admin, and its key is not saved
-	Election  *members.Election // nil unless the admins are gone
-	Choices   []memberBar       // members that can become an admin
+	OnlyAdmin bool        // this peer is the only admin, and its key is not saved
+	Choices   []memberBar // members that can become an admin
 }
 
 func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) {
@@ -32,30 +31,16 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 	}
 	n.OnlyAdmin = has("only-admin")
 	n.Choices = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return m.Peer.Role == "admin" })
-	if has("no-admin") {
-		e, err := client.Get(r.Context(), s.API, members.GetElection)
-		if err != nil {
-			return n, err
-		}
-		n.Election = &e
-	}
 	return n, nil
 }
 
-// chooseAdmin appoints a second admin, or votes for a new one.
+// chooseAdmin appoints a second admin.
 func (s *Server) chooseAdmin(r *http.Request) (*notice, error) {
 	id, err := peer.Decode(r.PostForm.Get("admin"))
 	if err != nil {
 		return nil, pinset.Invalid("choose a member")
 	}
-	if !r.PostForm.Has("vote") {
-		return &notice{Text: "The archive now has a second admin"}, client.Do(r.Context(), s.API, members.SetRole, members.RoleChange{ID: id, Role: "admin"})
-	}
-	e, err := client.Call(r.Context(), s.API, members.Vote, members.ByID{ID: id})
-	if slices.Contains(e.Admins, id) {
-		return &notice{Text: "The archive has a new admin"}, err
-	}
-	return &notice{Text: "You have voted"}, err
+	return &notice{Text: "The archive now has a second admin"}, client.Do(r.Context(), s.API, members.SetRole, members.RoleChange{ID: id, Role: "admin"})
 }
 
 // saveKey sends this peer's key as a download.

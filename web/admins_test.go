@@ -3,11 +3,9 @@ package web_test
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/follow"
-	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/internal/health"
 )
@@ -29,20 +27,10 @@ func TestOnlyAdminAppointsSecondOne(t *testing.T) {
 	}
 }
 
-func TestWriterVotesAndRenamesItself(t *testing.T) {
+func TestWriterRenamesItself(t *testing.T) {
 	a := harbourStreet()
-	a.members[0].Role, a.findings = "writer", []health.Finding{{Code: "no-admin", Severity: health.Warning}}
-	a.election = members.Election{Open: true, MayVote: true, LastSeen: time.Now().Add(-80 * time.Hour), Writers: 5, Online: 5, Needed: 3,
-		Candidates: []members.Candidate{{ID: testPeer("attic"), Name: "attic", Voters: []string{"attic", "yuki 雪"}}}}
+	a.members[0].Role = "writer"
 	b := open(t, a, "/web/members", desktop)
-	b.sees("attic has 2 votes")
-	b.views("election")
-	b.choose("[name=admin]", "attic")
-	b.press("Vote")
-	b.sees("You have voted")
-	if got := a.lastRequest(); got != "POST /peers/"+testPeer("attic").String()+"/vote" {
-		t.Error(got)
-	}
 	b.press("Actions for study-pc")
 	b.press("Rename")
 	b.sees("All members see this name")

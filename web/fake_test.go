@@ -55,22 +55,22 @@ type archive struct {
 	autostart bool
 	needed    pinset.Amount // what the others need from this computer
 
-	mu         sync.Mutex
-	name       string
-	overview   overview.Overview
-	items      []overview.Item
-	removed    []overview.Item
-	versions   []cluster.Version // versions of every item
-	files      map[string]string // content of each file by its path in the form CID/name
-	reads      int               // number of reads that count for the rules on demand
-	sources    []follow.Source
-	rules      []rules.Listed
-	shares     []gateway.Share
-	published  []publish.Published
-	members    []pinset.Peer
-	offline    []peer.ID
-	findings   []health.Finding
-	election   members.Election
+	mu        sync.Mutex
+	name      string
+	overview  overview.Overview
+	items     []overview.Item
+	removed   []overview.Item
+	versions  []cluster.Version // versions of every item
+	files     map[string]string // content of each file by its path in the form CID/name
+	reads     int               // number of reads that count for the rules on demand
+	sources   []follow.Source
+	rules     []rules.Listed
+	shares    []gateway.Share
+	published []publish.Published
+	members   []pinset.Peer
+	offline   []peer.ID
+	findings  []health.Finding
+
 	linked     []pinset.TreeCluster
 	refuse     error // answer to uploads, nil to accept them
 	server     *web.Server
@@ -308,8 +308,6 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			}
 			lines = append(lines, api.Peer{Peer: m})
 		}
-	case "GET /election", "POST /peers/" + testPeer("attic").String() + "/vote":
-		lines = append(lines, a.election)
 	case "GET /agreement":
 		lines = append(lines, pinset.Agreement{Members: len(a.members), Online: len(a.members) - len(a.offline), Offline: a.offline})
 	case "GET /capacity":

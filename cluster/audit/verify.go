@@ -109,7 +109,7 @@ func (v *verification) checkMembership() {
 		}
 		entries[i].Author = r.Peer
 	}
-	v.authority = identity.NewAuthority(v.founding, entries...)
+	v.authority = identity.FromEvidence(v.founding, entries)
 	same := func(x, y identity.Entry) bool { return x.Key == y.Key && bytes.Equal(x.Value, y.Value) }
 	if !slices.IsSortedFunc(entries, func(x, y identity.Entry) int { return cmp.Compare(x.Key, y.Key) }) ||
 		!slices.EqualFunc(v.authority.Evidence(), entries, same) {

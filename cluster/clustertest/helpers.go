@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -166,9 +167,11 @@ func (l *ChangeLog) Add(e pinset.LogEntry) {
 
 func (r *Rig) GiveRole(i int, role identity.Role) {
 	r.T.Helper()
-	value, err := role.Encode()
-	Must(r.T, value, err)
-	_, err = r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: identity.RoleKey(r.IDs.ID(i)), Value: value})
+	var ops []pinset.Op
+	for _, e := range identitytest.RoleChange(r.T, r.Shared.Current, r.IDs.ID(i), role) {
+		ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
+	}
+	_, err := r.Shared.Write(r.Shared.Current.Steward(), ops...)
 	Must(r.T, 0, err)
 }
 

@@ -31,8 +31,8 @@ type Network struct {
 	Sent     [][]byte
 	Asked    int
 
-	Connection   pinset.Connectivity
-	EvictedPeers []peer.ID // members that were evicted according to other peers
+	Connection pinset.Connectivity
+	Exclusion  identity.Exclusion // why the other peers refuse this one
 }
 
 func (n *Network) Addrs() []ma.Multiaddr { return n.OwnAddrs }
@@ -54,7 +54,7 @@ func (n *Network) Ping(context.Context, peer.ID) (time.Duration, error) { return
 
 func (n *Network) Refresh(peer.ID) {}
 
-func (n *Network) Evicted() []peer.ID { return n.EvictedPeers }
+func (n *Network) Excluded() identity.Exclusion { return n.Exclusion }
 
 func (n *Network) Peers() []pinset.PeerState {
 	var out []pinset.PeerState

@@ -151,7 +151,7 @@ func (n *connectedNetwork) Peers() []pinset.PeerState {
 
 func (n *connectedNetwork) Connected() []peer.ID { return ConnectedIDs(n.states) }
 
-func (n *connectedNetwork) Evicted() []peer.ID { return nil }
+func (n *connectedNetwork) Excluded() identity.Exclusion { return "" }
 
 func (n *connectedNetwork) Connectivity() pinset.Connectivity {
 	return pinset.Connectivity{Online: true}

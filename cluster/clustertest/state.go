@@ -50,14 +50,19 @@ func (l *SharedState) Write(author peer.ID, ops ...pinset.Op) (pinset.ChangeID, 
 	l.seqs[author]++
 	seq := l.seqs[author]
 	var ch pinset.Changes
+	var control []identity.Element
 	for _, op := range ops {
 		if identity.IsControl(op.Key) {
-			if err := l.Current.Check(author, []identity.Element{{Key: op.Key, Value: op.Value}}); err != nil {
-				return pinset.ChangeID{}, pinset.Wrap(pinset.KindForbidden, err, "commit")
-			}
-			l.Current = l.Current.With(identity.Entry{Author: author, Priority: uint64(len(l.Commits)) + seq, Key: op.Key, Value: op.Value})
-			ch.Authority = true
+			control = append(control, identity.Element{Key: op.Key, Value: op.Value})
 		}
+	}
+	if len(control) > 0 {
+		if err := l.Current.Check(author, control); err != nil {
+			return pinset.ChangeID{}, pinset.Wrap(pinset.KindForbidden, err, "commit")
+		}
+		l.Current, ch.Authority = l.Current.After(author, control...), true
+	}
+	for _, op := range ops {
 		if k, _, err := pinset.ParseKey(op.Key); err == nil {
 			ch.CIDs = append(ch.CIDs, k)
 			l.owners = withOwners(l.owners, path.Base(op.Key))
@@ -297,3 +302,13 @@ func (s *State) Known(context.Context, cid.Cid) (bool, error) { return true, nil
 func (s *State) SigningPaused() error { return nil }
 
 func (s *State) ResumeSigning(context.Context, []cid.Cid) error { return nil }
+
+// All peers share one state, so they all obey its steward.
+
+func (s *State) Stewards() identity.Line { return s.Authority().Line() }
+
+func (s *State) AcceptStewards(identity.Line) error { return nil }
+
+func (s *State) IfAccepted(identity.Line) (*identity.Authority, bool) { return s.Authority(), false }
+
+func (s *State) SnapshotHash() ([]byte, error) { return nil, nil }

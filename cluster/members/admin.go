@@ -110,9 +110,9 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 func (ms *Members) CheckAdmin(target peer.ID) error {
 	a := ms.state.Authority()
 	if ms.IsEvicted() {
-		return membership.RemovedError(a, ms.self)
+		return removedError(ms)
 	}
-	return leadToVote(ms, membership.CheckAdmin(a, ms.self, target))
+	return leadToClaim(ms, membership.CheckAdmin(a, ms.self, target))
 }
 
 // Policy returns the keys of the cluster's policy with their values.
@@ -122,24 +122,16 @@ func (ms *Members) Policy(context.Context) ([]pinset.Rule, error) {
 
 // SetPolicy changes several keys of the policy, or none if one change is invalid.
 func (ms *Members) SetPolicy(ctx context.Context, changes map[string]string) error {
-	if err := ms.CheckAdmin(ms.self); err != nil {
-		return err
-	}
-	p, err := membership.ChangePolicy(ms.state.Authority().Policy(), changes)
-	if err != nil {
-		return err
-	}
-	value, err := p.Encode()
-	if err != nil {
-		return pinset.Wrap(pinset.KindInvalid, err, "change policy")
-	}
-	if p.Min == pinset.PerRegion {
-		if err := raiseLevel(ctx, ms, identity.RegionLevel); err != nil {
-			return err
-		}
-	}
-	_, err = ms.state.Commit(ctx, pinset.Op{Key: identity.PolicyKey, Value: value})
+	_, err := ms.Change(ctx, Change{Action: ChangePolicy, Policy: changes})
 	return err
+}
+
+// raiseLevelFor raises the cluster's feature level if a policy needs that.
+func raiseLevelFor(ctx context.Context, ms *Members, p identity.Policy) error {
+	if p.Min != pinset.PerRegion || !ms.state.Authority().IsAdmin(ms.self) {
+		return nil
+	}
+	return raiseLevel(ctx, ms, identity.RegionLevel)
 }
 
 // raiseLevel raises the cluster's feature level, if all members' versions support it.
@@ -161,38 +153,25 @@ func raiseLevel(ctx context.Context, ms *Members, level uint64) error {
 	return err
 }
 
-// SetRole changes a member's role. The cluster must keep at least one admin.
+// SetRole changes a member's role. Only the steward can change who is an admin.
 func (ms *Members) SetRole(ctx context.Context, id peer.ID, role string) error {
-	if err := ms.CheckAdmin(id); err != nil {
-		return err
-	}
-	parsed, err := identity.ParseRole(role)
-	if err != nil {
-		return pinset.Invalid("%v", err).Suggest(role, []string{"admin", "writer", "keeper", "observer", "default"})
-	}
-	value, err := parsed.Encode()
-	if err != nil {
-		return err
-	}
-	op := pinset.Op{Key: identity.RoleKey(id), Value: value}
-	after := ms.state.Authority().With(identity.Entry{Author: ms.self, Priority: 1 << 62, Key: op.Key, Value: op.Value})
-	if !membership.HasAdmin(after) {
-		return ms.onlyAdminError(id)
-	}
-	_, err = ms.state.Commit(ctx, op)
+	_, err := ms.Change(ctx, Change{Action: GiveRole, Member: id, Role: role})
 	return err
 }
 
-func (ms *Members) onlyAdminError(id peer.ID) error {
-	return pinset.Errorf(pinset.KindConflict, "%s is the only admin, and the cluster needs one", ms.NameOf(id)).
-		WithHint("make another member an admin first: pinfold role NAME admin")
+// removedError explains why the other members refuse this peer.
+func removedError(ms *Members) error {
+	if ms.network.Excluded() == identity.Dropped {
+		return membership.DroppedError()
+	}
+	return membership.RemovedError(ms.state.Authority(), ms.self)
 }
 
 // CheckWriter returns an error unless this peer may change pins.
 func (ms *Members) CheckWriter() error {
 	a := ms.state.Authority()
 	if ms.IsEvicted() {
-		return membership.RemovedError(a, ms.self)
+		return removedError(ms)
 	}
-	return leadToVote(ms, membership.CheckWriter(a, ms.self))
+	return leadToClaim(ms, membership.CheckWriter(a, ms.self))
 }

@@ -149,7 +149,7 @@ func TestOnlyAdminCanDrainOthers(t *testing.T) {
 // An admin that was told that it is evicted cannot evict others in return.
 func TestEvictedAdminCannotEvictOthers(t *testing.T) {
 	r := clustertest.New(t, 3)
-	r.Peers[0].Net.EvictedPeers = []peer.ID{r.IDs.ID(0)}
+	r.Peers[0].Net.Exclusion = identity.Evicted
 	if err := r.Peers[0].Remove(t.Context(), r.IDs.ID(1)); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("evict: %v, want an error with the kind %v", err, pinset.KindForbidden)
 	}
@@ -175,7 +175,7 @@ func TestEvictedPeerWithoutOwnPinsGetsNoWarningAboutThem(t *testing.T) {
 	r := clustertest.New(t, 3)
 	r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1)})
 	recordOwnChange(t, r.Peers[0])
-	r.Peers[0].Net.EvictedPeers = []peer.ID{r.IDs.ID(0)}
+	r.Peers[0].Net.Exclusion = identity.Evicted
 	clustertest.Must(t, 0, r.Peers[0].Monitor(t.Context(), 0))
 	if !clustertest.HasProblem(r.Peers[0], "not-a-member") || clustertest.HasProblem(r.Peers[0], "unshared-pins") {
 		t.Errorf("health: %v", clustertest.Problems(r.Peers[0]))
@@ -186,13 +186,14 @@ func TestEvictedPeerWithoutOwnPinsGetsNoWarningAboutThem(t *testing.T) {
 // connected to a member yet. So it can leave, and accepts no pins.
 func TestEvictionIsKnownAfterRestart(t *testing.T) {
 	r := clustertest.New(t, 3)
-	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
-	recordOwnChange(t, r.Peers[0], pinset.Key(clustertest.CID(1), ""))
-	r.Peers[0].Net.EvictedPeers = []peer.ID{r.IDs.ID(0)}
-	clustertest.Must(t, 0, r.Peers[0].Monitor(t.Context(), 0))
-	r.Split(0)
-	p := r.Open(0, r.Peers[0].Store)
-	r.Peers[0] = p
+	r.GiveRole(1, identity.RoleAdmin)
+	r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+	recordOwnChange(t, r.Peers[1], pinset.Key(clustertest.CID(1), ""))
+	r.Peers[1].Net.Exclusion = identity.Evicted
+	clustertest.Must(t, 0, r.Peers[1].Monitor(t.Context(), 0))
+	r.Split(1)
+	p := r.Open(1, r.Peers[1].Store)
+	r.Peers[1] = p
 	if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: clustertest.CID(2)}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("pinning: %v", err)
 	}
@@ -207,19 +208,6 @@ func TestEvictionIsKnownAfterRestart(t *testing.T) {
 	clustertest.Must(t, 0, p.Monitor(t.Context(), 0))
 	if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: clustertest.CID(2)}); err != nil {
 		t.Errorf("pinning, after the others have said that it is a member: %v", err)
-	}
-}
-
-// If several admins evict each other, the one that stays may only have heard of some of the
-// evictions. It then repeats them.
-func TestAdminRepeatsReportedEvictions(t *testing.T) {
-	r := clustertest.New(t, 3)
-	for _, i := range []int{1, 0} { // only the founder is an admin
-		r.Peers[i].Net.EvictedPeers = []peer.ID{r.IDs.ID(2)}
-		clustertest.Must(t, 0, r.Peers[i].Monitor(t.Context(), 0))
-		if r.Shared.Current.IsMember(r.IDs.ID(2)) != (i == 1) {
-			t.Errorf("after peer %d has heard of the eviction, the peer is a member: %t", i, i != 1)
-		}
 	}
 }
 
@@ -249,9 +237,9 @@ func TestSetRole(t *testing.T) {
 		kind pinset.Kind
 		say  string
 	}{
-		"by no admin":       {1, 2, "keeper", pinset.KindForbidden, "only an admin"},
-		"of a typo":         {0, 1, "keepr", pinset.KindInvalid, "keepr"},
-		"of the last admin": {0, 0, "writer", pinset.KindConflict, "only admin"},
+		"by no admin":    {1, 2, "keeper", pinset.KindForbidden, "only an admin"},
+		"of a typo":      {0, 1, "keepr", pinset.KindInvalid, "keepr"},
+		"of the steward": {0, 0, "writer", pinset.KindConflict, "steward"},
 	} {
 		err := r.Peers[tc.by].SetRole(ctx, r.IDs.ID(tc.whom), tc.role)
 		if pinset.KindOf(err) != tc.kind || !strings.Contains(fmt.Sprint(err), tc.say) || pinset.HintOf(err) == "" {

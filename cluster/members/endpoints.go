@@ -85,8 +85,8 @@ type service interface {
 	Undrain(ctx context.Context, id peer.ID) error
 	SetRole(ctx context.Context, id peer.ID, role string) error
 	Replace(ctx context.Context, old, by peer.ID) error
-	Election(ctx context.Context) (Election, error)
-	Vote(ctx context.Context, candidate peer.ID) (Election, error)
+	Change(ctx context.Context, c Change) (Outcome, error)
+	Steward(ctx context.Context) (Steward, error)
 	RotateSecret(ctx context.Context) error
 	Policy(ctx context.Context) ([]pinset.Rule, error)
 	SetPolicy(ctx context.Context, rules map[string]string) error
@@ -105,8 +105,8 @@ func Routes(s service) []api.Route {
 		api.Act(Undrain, func(ctx context.Context, in ByID) error { return s.Undrain(ctx, in.ID) }),
 		api.Act(SetRole, func(ctx context.Context, in RoleChange) error { return s.SetRole(ctx, in.ID, in.Role) }),
 		api.Act(Replace, func(ctx context.Context, in Replacement) error { return s.Replace(ctx, in.ID, in.By) }),
-		api.Answer(GetElection, s.Election),
-		api.Handle(Vote, func(ctx context.Context, in ByID) (Election, error) { return s.Vote(ctx, in.ID) }),
+		api.Handle(ChangeRights, func(ctx context.Context, in api.Body[Change]) (Outcome, error) { return s.Change(ctx, in.Value) }),
+		api.Answer(GetSteward, s.Steward),
 		api.Act(RotateSecret, func(ctx context.Context, _ api.None) error { return s.RotateSecret(ctx) }),
 		api.Answer(GetPolicy, s.Policy),
 		api.Handle(SetPolicy, func(ctx context.Context, in api.Body[map[string]string]) ([]pinset.Rule, error) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
-	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -36,27 +35,6 @@ func TestFormerMembersCanBeEvicted(t *testing.T) {
 			if err := admin.Remove(t.Context(), id); pinset.KindOf(err) != pinset.KindNotFound {
 				t.Errorf("evict peer %d again: %v", i, err)
 			}
-		}
-	})
-}
-
-func TestAdminIsToldOfElectedAdmin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 2)
-		r.ChangePolicy(func(p *identity.Policy) { p.Absent = 0 })
-		founder, elected := r.Peers[0], r.Peers[1]
-		loseAdmin(r, 73*time.Hour)
-		clustertest.Value(elected.Vote(t.Context(), elected.ID()))
-		if !clustertest.HasProblem(founder, "admin-elected") || clustertest.HasProblem(elected, "admin-elected") {
-			t.Fatalf("after the vote: %q, %q", clustertest.Problems(founder), clustertest.Problems(elected))
-		}
-		clustertest.Must(t, 0, elected.SetRole(t.Context(), elected.ID(), "admin"))
-		if !clustertest.HasProblem(founder, "admin-elected") {
-			t.Error("the new admin has confirmed itself")
-		}
-		clustertest.Must(t, 0, founder.SetRole(t.Context(), elected.ID(), "admin"))
-		if clustertest.HasProblem(founder, "admin-elected") {
-			t.Error("the finding stays after the founder has agreed")
 		}
 	})
 }

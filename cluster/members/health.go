@@ -17,7 +17,7 @@ import (
 // Health returns the problems with members, and with this peer's membership.
 func (ms *Members) Health() []health.Finding {
 	return slices.Concat(checkOffline(ms), checkNamesakes(ms), checkDivergence(ms), checkMembership(ms), checkClock(ms), checkAbsence(ms), checkDraining(ms), checkStrangers(ms),
-		checkAdmins(ms), checkElected(ms), checkSuccessors(ms), checkInvites(ms), checkSecret(ms), checkLinksOfEvicted(ms), checkVersions(ms))
+		checkRights(ms), checkSuccessors(ms), checkInvites(ms), checkSecret(ms), checkLinksOfEvicted(ms), checkVersions(ms))
 }
 
 // Present prepares findings for users. It sorts them, most severe first, and replaces the IDs
@@ -138,7 +138,7 @@ func checkMembership(ms *Members) []health.Finding {
 			Code: "not-a-member", Severity: health.Warning,
 			Title:  "this peer was removed from the cluster",
 			Detail: "it can read the pinset, but not change it",
-			Advice: pinset.HintOf(membership.RemovedError(a, ms.self)),
+			Advice: pinset.HintOf(removedError(ms)),
 		}}
 	case !ok:
 		return []health.Finding{{

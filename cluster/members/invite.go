@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
@@ -21,6 +22,14 @@ const (
 // Invite creates an invite, which contains the addresses of some members. It waits up to five
 // seconds until another writer knows the invite.
 func (ms *Members) Invite(ctx context.Context, o InviteOptions) (pinset.Invite, error) {
+	waitUntil(ctx, 5*time.Second, func() bool { // a newcomer should not notice that it is a guest for a moment
+		a := ms.state.Authority()
+		return !a.IsGuest(ms.self) || !isAboutToBeConfirmed(ms, a, ms.self)
+	})
+	return newInvite(ctx, ms, o, true)
+}
+
+func newInvite(ctx context.Context, ms *Members, o InviteOptions, waitForWriter bool) (pinset.Invite, error) {
 	key, err := identity.NewKey()
 	if err != nil {
 		return pinset.Invite{}, err
@@ -34,6 +43,10 @@ func (ms *Members) Invite(ctx context.Context, o InviteOptions) (pinset.Invite, 
 		return out, NoAddressError()
 	}
 	invite := identity.Invite{Cluster: ms.state.Authority().Founding().ID(), Name: ms.state.Authority().Founding().Name(), Key: key, Secret: ms.cfg.Secrets.Newest(), Peers: peers}
+	invite.Maker, invite.Stewards = ms.self, ms.state.Authority().Line()[1:]
+	if invite.Snapshot, err = ms.state.SnapshotHash(); err != nil {
+		return pinset.Invite{}, err
+	}
 	if out.Text = invite.String(); out.Text == "" {
 		return pinset.Invite{}, pinset.Errorf(pinset.KindInternal, "invite: the addresses of the members are too long; shorten network.announce in the configuration")
 	}
@@ -44,7 +57,7 @@ func (ms *Members) Invite(ctx context.Context, o InviteOptions) (pinset.Invite, 
 		return pinset.Invite{}, err
 	}
 	out.ID, out.Role, out.Uses, out.Expires = identity.InviteID(key.ID()), roleGiven(ms.state.Authority(), terms), terms.Uses, terms.Expire
-	out.OnlyHere = !ms.waitForWriter(ctx, change.Head)
+	out.OnlyHere = !waitForWriter || !ms.waitForWriter(ctx, change.Head)
 	return out, nil
 }
 

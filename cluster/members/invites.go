@@ -3,6 +3,7 @@ package members
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -34,7 +35,9 @@ func (ms *Members) newTerms(key peer.ID, o InviteOptions) (t identity.Terms, e i
 	if o.ExpireIn > 0 {
 		t.Expire = ms.Now().Add(o.ExpireIn).Add(time.Second - 1).Truncate(time.Second).UTC()
 	}
-	if err := ms.state.Authority().CheckInviter(ms.self, t.Role); err != nil {
+	if err := ms.state.Authority().CheckInviter(ms.self, t.Role); errors.Is(err, identity.ErrGuest) {
+		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin to run: pinfold confirm %s", ms.NameOf(ms.self))
+	} else if err != nil {
 		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin for the invite. To see who is one: pinfold peers")
 	}
 	e, err = t.Element(key)
@@ -54,7 +57,7 @@ func (ms *Members) waitForWriter(ctx context.Context, delta cid.Cid) bool {
 		a, own := ms.state.Authority(), ms.state.Summary().Heads
 		var writers []peer.ID
 		for _, s := range ms.network.Peers() {
-			if !s.Connected || !a.CanWrite(s.ID) {
+			if !s.Connected || !a.MayAdmit(s.ID) {
 				continue
 			}
 			writers = append(writers, s.ID)
@@ -130,7 +133,7 @@ func (ms *Members) Invites(context.Context) (InviteList, error) {
 
 // lastName returns the name of a current or former member, and otherwise the end of the peer ID.
 func lastName(a *identity.Authority, id peer.ID) string {
-	if m, ok := a.Reinstated(id).Member(id); ok {
+	if m, ok := a.LastRecord(id); ok {
 		return m.Name
 	}
 	text := id.String()

@@ -2,7 +2,7 @@ package members
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"time"
 
 	ds "github.com/ipfs/go-datastore"
@@ -17,7 +17,7 @@ import (
 func (ms *Members) Left() <-chan struct{} { return ms.left.Done() }
 
 // Leave removes this peer from the cluster. It returns an error if this peer is the last
-// member and a writer, or the only admin.
+// member and a writer, or the steward.
 func (ms *Members) Leave(ctx context.Context) error {
 	a := ms.state.Authority()
 	if founder := a.Founding().Founder(); len(a.Members()) < 2 && founder != ms.self && !a.EverMember(founder) {
@@ -29,11 +29,14 @@ func (ms *Members) Leave(ctx context.Context) error {
 			return pinset.Errorf(pinset.KindConflict, "this peer is the last member, so leaving would end the cluster").
 				WithHint("stop pinfold, and remove its directory if you no longer need the pinset")
 		}
-		isOtherAdmin := func(m identity.Record) bool { return m.Peer != ms.self && a.Role(m.Peer) == identity.RoleAdmin }
-		if a.Role(ms.self) == identity.RoleAdmin && !slices.ContainsFunc(a.Members(), isOtherAdmin) {
-			return ms.onlyAdminError(ms.self)
+		if a.Steward() == ms.self {
+			return handOverFirstError(ms)
 		}
-		if err := ms.commitRemoval(ctx, ms.self); err != nil {
+		e, err := a.Departure(ms.self)
+		if err != nil {
+			return pinset.Wrap(pinset.KindConflict, err, "remove member")
+		}
+		if err := commit(ctx, ms, e); err != nil {
 			return err
 		}
 		waitSynced(ctx, ms)
@@ -62,14 +65,16 @@ func waitSynced(ctx context.Context, ms *Members) {
 
 // IsEvicted reports whether this peer was evicted, according to other members.
 func (ms *Members) IsEvicted() bool {
-	return slices.Contains(ms.network.Evicted(), ms.self) || ms.wasEvicted.Load() && len(ms.Connected()) == 0
+	if ms.network.Excluded() != "" {
+		return true
+	}
+	return ms.wasEvicted.Load() && len(ms.Connected()) == 0 && ms.state.Authority().Steward() != ms.self
 }
 
 // evictedKey exists in the store while this peer is evicted.
 var evictedKey = ds.NewKey("/evicted")
 
-// followEvictions stores whether this peer was evicted. An admin's peer also removes
-// other evicted peers from the list of members.
+// followEvictions stores whether this peer was evicted.
 func (ms *Members) followEvictions(ctx context.Context) error {
 	evicted := ms.IsEvicted()
 	if evicted != ms.wasEvicted.Load() {
@@ -82,91 +87,64 @@ func (ms *Members) followEvictions(ctx context.Context) error {
 		}
 		ms.wasEvicted.Store(evicted)
 	}
-	if a := ms.state.Authority(); evicted || !a.IsMember(ms.self) || a.Role(ms.self) != identity.RoleAdmin {
-		return nil
-	}
-	for _, id := range ms.network.Evicted() {
-		if err := ms.commitRemoval(ctx, id); err != nil {
-			return err
-		}
-	}
 	return nil
 }
 
 // Remove evicts a member from the cluster, and changes the secret. Only an admin can evict members.
 // A former member can be evicted too, so that it cannot return.
 func (ms *Members) Remove(ctx context.Context, id peer.ID) error {
-	a := ms.state.Authority()
 	if id == ms.self {
 		return ms.Leave(ctx)
 	}
-	if a.IsMember(id) && (!a.IsMember(ms.self) || a.Role(ms.self) != identity.RoleAdmin) {
-		votes, active, _ := a.AbsenceVotes(id, ms.self)
-		return leadToVote(ms, pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
-			WithHint("ask an admin. Without an admin, %s is evicted when it has been offline for %s and more than half of the members have confirmed this. So far: offline for %s, confirmed by %d of %d members",
-				ms.NameOf(id), pinset.FormatDuration(a.Policy().Absent), pinset.FormatRoughly(ms.presence.of(id).offline), votes, active))
-	}
-	target := id
-	if a.MayRejoin(id) {
-		target = ms.self // CheckAdmin wants a current member
-	}
-	if err := ms.CheckAdmin(target); err != nil {
-		return err
-	}
-	return ms.commitRemoval(ctx, id)
-}
-
-func (ms *Members) commitRemoval(ctx context.Context, id peer.ID) error {
-	a := ms.state.Authority()
-	e, err := a.Removal(id, ms.self)
-	if err != nil {
-		return pinset.Wrap(pinset.KindConflict, err, "remove member")
-	}
-	ops := []pinset.Op{{Key: e.Key, Value: e.Value}}
-	if id != ms.self {
-		confirmed, err := a.ConfirmEvictions(id, ms.self)
-		if err != nil {
-			return pinset.Wrap(pinset.KindConflict, err, "remove member")
-		}
-		for _, e := range confirmed {
-			ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
-		}
-		return commitWithNewSecret(ctx, ms, ops...)
-	}
-	_, err = ms.state.Commit(ctx, ops...)
+	_, err := ms.Change(ctx, Change{Action: Evict, Member: id})
 	return err
 }
 
 // voteOnAbsence votes to evict members that have been offline for longer than the policy
-// allows. When a majority has voted, it votes again to complete the eviction.
+// allows. When a majority has voted, an admin's peer makes that last.
 func (ms *Members) voteOnAbsence(ctx context.Context) error {
 	a := ms.state.Authority()
-	self, isMember := a.Member(ms.self)
 	limit := a.Policy().Absent
-	if !isMember {
+	if !a.IsMember(ms.self) {
 		return nil
 	}
-	if err := refuteAbsence(ctx, ms); err != nil || self.State != identity.Active || limit == 0 {
+	if err := refuteAbsence(ctx, ms); err != nil || limit == 0 {
 		return err
 	}
-	for _, m := range a.Members() {
-		if m.Peer == ms.self || ms.presence.of(m.Peer).offline < limit {
+	for _, id := range a.EverMembers() {
+		if id == ms.self || ms.presence.of(id).offline < limit {
 			continue
 		}
-		votes, active, voted := a.AbsenceVotes(m.Peer, ms.self)
-		if voted && 2*votes <= active {
-			continue
-		}
-		e, err := a.AbsenceVote(m.Peer, ms.self)
-		if err != nil {
+		if err := errors.Join(voteAbsent(ctx, ms, id), makeAbsenceLast(ctx, ms, id)); err != nil {
 			return err
 		}
-		if _, err := ms.state.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value}); err != nil {
-			return err
-		}
-		ms.cfg.Log.Info("voted to evict a member that has been offline too long; a majority of votes evicts it", "peer", m.Peer, "offline", ms.presence.of(m.Peer).offline)
 	}
 	return nil
+}
+
+func voteAbsent(ctx context.Context, ms *Members, id peer.ID) error {
+	a := ms.state.Authority()
+	if _, _, voted := a.AbsenceVotes(id, ms.self); voted || !a.IsMember(id) || !a.IsVoter(ms.self) {
+		return nil
+	}
+	e, err := a.AbsenceVote(id, ms.self)
+	if err != nil {
+		return err
+	}
+	ms.cfg.Log.Info("voted to evict a member that has been offline too long; a majority of votes evicts it", "peer", id, "offline", ms.presence.of(id).offline)
+	return commit(ctx, ms, e)
+}
+
+func makeAbsenceLast(ctx context.Context, ms *Members, id peer.ID) error {
+	a := ms.state.Authority()
+	if !a.IsAdmin(ms.self) || !a.IsOutvoted(id) {
+		return nil
+	}
+	e, err := a.LastingAbsence(id, ms.self)
+	if err != nil {
+		return err
+	}
+	return commit(ctx, ms, e)
 }
 
 // refuteAbsence cancels the votes to evict this peer for its absence. A higher

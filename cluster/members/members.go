@@ -54,6 +54,8 @@ type Members struct {
 
 	tasks      *wait.Tasks
 	presence   *presence
+	arrivals   *arrivals
+	changing   sync.Mutex // held while a change of rights is computed and committed
 	probes     probes
 	secret     secretState
 	timeouts   sync.Map // maps each member to the time at which a request to it last timed out
@@ -77,6 +79,9 @@ func New(ctx context.Context, cfg Config) (_ *Members, err error) {
 	evicted, err := cfg.Store.Has(ctx, evictedKey)
 	if err == nil {
 		ms.presence, err = openPresence(ctx, cfg.Store, cfg.Outage, ms.Now())
+	}
+	if err == nil {
+		ms.arrivals, err = openArrivals(ctx, cfg.Store)
 	}
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
@@ -116,6 +121,18 @@ type State interface {
 	Authority() *identity.Authority // members, roles and policy
 	Summary() pinset.StateSummary
 	Known(ctx context.Context, delta cid.Cid) (bool, error) // reports whether the log contains a delta
+	SigningPaused() error                                   // returns an error while this peer may lack some of its own changes
+	SnapshotHash() ([]byte, error)                          // returns nil if the history was never compacted
+	StewardState
+}
+
+// StewardState is the part of the replicated state that knows whom this peer obeys.
+type StewardState interface {
+	Stewards() identity.Line
+	AcceptStewards(identity.Line) error
+	// IfAccepted returns what would result from AcceptStewards. It returns false if the changes
+	// of that line have not arrived.
+	IfAccepted(identity.Line) (*identity.Authority, bool)
 }
 
 // Network connects this peer to the other members.
@@ -131,9 +148,9 @@ type Network interface {
 	Connected() []peer.ID
 	// Connectivity leaves the field Members of the result empty.
 	Connectivity() pinset.Connectivity
-	// Evicted returns the evicted members that the state still shows as members. This peer
-	// can be one of them.
-	Evicted() []peer.ID
+	// Excluded returns why the other members refuse this peer, or "". The state may still show
+	// it as a member.
+	Excluded() identity.Exclusion
 	// Ask sends a request to a connected member and yields the frames of the answer.
 	Ask(ctx context.Context, to peer.ID, request []byte) iter.Seq2[[]byte, error]
 }

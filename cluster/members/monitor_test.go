@@ -41,6 +41,10 @@ func TestMajorityEvictsAbsentMember(t *testing.T) {
 	if !r.Shared.Current.MayReturn(gone) {
 		t.Error("an evicted absent member may not return")
 	}
+	r.Attest(time.Minute, 0)
+	if r.Shared.Current.IsOutvoted(gone) {
+		t.Error("the admin's peer has not made the absence last")
+	}
 	before := len(r.Shared.Commits)
 	r.Attest(long, 0, 1, 2, 3)
 	if len(r.Shared.Commits) != before {
@@ -48,7 +52,7 @@ func TestMajorityEvictsAbsentMember(t *testing.T) {
 	}
 }
 
-// Two members attest without knowing of each other. The next attestation evicts the member.
+// Two members attest without knowing of each other. Their votes are enough.
 func TestConcurrentAttestationsEvictToo(t *testing.T) {
 	r := clustertest.New(t, 3)
 	gone := r.IDs.ID(2)
@@ -59,10 +63,6 @@ func TestConcurrentAttestationsEvictToo(t *testing.T) {
 		_, err := r.Shared.Write(r.IDs.ID(i), pinset.Op{Key: identity.RemovalKey(gone, 0, r.IDs.ID(i)), Value: value})
 		clustertest.Must(t, 0, err)
 	}
-	if !r.Shared.Current.IsMember(gone) {
-		t.Fatal("two of three attestations without a decision evicted it")
-	}
-	r.Attest(long, 1)
 	if r.Shared.Current.IsMember(gone) {
 		t.Error("a majority attested its absence, and it is still a member")
 	}

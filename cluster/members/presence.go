@@ -12,6 +12,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -48,6 +49,39 @@ type memberPresence struct {
 	unlinked time.Time     // time at which this peer noticed that it is not connected to the member, zero if it is connected
 	differs  time.Time     // time since which the member has been offline or has had a different pinset than this peer, or zero
 	returned time.Time     // last time at which the member got back in sync, after it had been offline or out of sync for longer than settleTime
+
+	stewards  identity.Line // stewards that the member had accepted when this peer last heard from it; stored on disk
+	otherLine time.Time     // time since which these differ from this peer's, or zero
+}
+
+// disagrees reports whether the member has obeyed other stewards than this peer for some time.
+func (m memberPresence) disagrees(now time.Time, longerThan time.Duration) bool {
+	return !m.otherLine.IsZero() && now.Sub(m.otherLine) > longerThan
+}
+
+// noteStewards records the line in a member's latest message, which may be nil.
+func (m *memberPresence) noteStewards(now time.Time, theirs, own identity.Line) {
+	if theirs != nil {
+		m.stewards = theirs
+	}
+	if m.stewards == nil || slices.Equal(m.stewards, own) {
+		m.otherLine = time.Time{}
+	} else if m.otherLine.IsZero() {
+		m.otherLine = now
+	}
+}
+
+// linesHeardWithin returns the lines of the peers that were offline for less than the given time.
+func (p *presence) linesHeardWithin(limit time.Duration) map[peer.ID]identity.Line {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	lines := map[peer.ID]identity.Line{}
+	for id, m := range p.members {
+		if m.stewards != nil && m.offline < limit {
+			lines[id] = m.stewards
+		}
+	}
+	return lines
 }
 
 const (
@@ -73,6 +107,8 @@ type presenceRow struct {
 	Peer     peer.ID `cbor:"peer"`
 	Seconds  uint64  `cbor:"s"`
 	LastSeen uint64  `cbor:"at,omitempty"` // time of the member's last message, in Unix seconds
+
+	Stewards identity.Line `cbor:"o,omitempty"`
 }
 
 // openPresence reads the stored offline times, and ignores damaged ones.
@@ -85,7 +121,7 @@ func openPresence(ctx context.Context, store ds.Datastore, outage time.Duration,
 	var rec presenceRecord
 	if err == nil && cbor.Unmarshal(raw, &rec) == nil {
 		for _, r := range rec.Rows {
-			m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second}
+			m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second, stewards: r.Stewards}
 			if r.LastSeen > 0 {
 				m.lastSeen = time.Unix(int64(min(r.LastSeen, uint64(now.Unix()))), 0)
 			}
@@ -111,7 +147,11 @@ func (p *presence) noteConnections(now time.Time, states map[peer.ID]pinset.Peer
 
 // update processes the latest state of the other members. The copies of a member that has
 // been offline for absentAfter no longer count. If absentAfter is 0, they always count.
-func (p *presence) update(ctx context.Context, now time.Time, passed time.Duration, a pinset.Agreement, states map[peer.ID]pinset.PeerState, absentAfter time.Duration) error {
+//
+// states also contains the former members that can return. Their offline times go on, because an
+// admin's peer confirms their absence, and because one of them can be the steward.
+func (p *presence) update(ctx context.Context, now time.Time, passed time.Duration, a pinset.Agreement, states map[peer.ID]pinset.PeerState, authority *identity.Authority) error {
+	absentAfter := authority.Policy().Absent
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if a.Online < 2 {
@@ -120,7 +160,7 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 	members, away, absent := map[peer.ID]memberPresence{}, map[peer.ID]bool{}, map[peer.ID]bool{}
 	save := now.Sub(p.saved) >= savePresence
 	for id, s := range states {
-		m, isOffline := p.members[id], slices.Contains(a.Offline, id)
+		m, isOffline := p.members[id], slices.Contains(a.Offline, id) || !authority.IsMember(id)
 		if s.LastSeen.After(m.lastSeen) {
 			m.lastSeen = s.LastSeen
 		}
@@ -128,9 +168,16 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 		if m.offline += passed; !isOffline {
 			m.offline = 0
 		}
-		save = save || wasOffline != (m.offline > 0)
+		save = save || wasOffline != (m.offline > 0) || s.Stewards != nil && !slices.Equal(m.stewards, s.Stewards)
+		m.noteStewards(now, s.Stewards, authority.Line())
 		m.noteSync(now, isOffline || slices.Contains(a.Behind, id))
 		members[id] = m
+		if !authority.IsMember(id) {
+			continue
+		}
+		if m.disagrees(now, p.outage) { // the member does not hear of new pins
+			away[id] = true
+		}
 		if now.Sub(m.lastSeen) > p.outage && now.Sub(p.awake) > p.outage {
 			away[id] = true
 			if absentAfter > 0 && m.offline >= absentAfter {
@@ -172,7 +219,7 @@ func (p *presence) save(ctx context.Context) error {
 	var rec presenceRecord
 	for _, id := range slices.Sorted(maps.Keys(p.members)) {
 		m := p.members[id]
-		rec.Rows = append(rec.Rows, presenceRow{id, uint64(m.offline / time.Second), uint64(max(m.lastSeen.Unix(), 0))})
+		rec.Rows = append(rec.Rows, presenceRow{id, uint64(m.offline / time.Second), uint64(max(m.lastSeen.Unix(), 0)), m.stewards})
 	}
 	raw, err := cbor.Marshal(rec)
 	if err == nil {
@@ -267,14 +314,14 @@ const scanTimePerPin = 10 * time.Microsecond
 // round.
 func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	a, all, states := ms.state.Authority(), ms.States(), map[peer.ID]pinset.PeerState{}
-	for _, m := range a.Members() {
+	for _, m := range slices.Concat(a.Members(), a.FormerMembers()) {
 		if m.Peer != ms.self {
 			states[m.Peer] = all[m.Peer]
 		}
 	}
 	ms.presence.noteConnections(ms.Now(), states) // call this before ms.Count, which uses the result
 	ms.presence.updateRefusals(ms.Now(), ms.reports.RefusalVersion(), time.Duration(ms.state.Summary().Count)*scanTimePerPin)
-	if err := ms.presence.update(ctx, ms.Now(), passed, ms.Count(), states, a.Policy().Absent); err != nil {
+	if err := ms.presence.update(ctx, ms.Now(), passed, ms.Count(), states, a); err != nil {
 		return err
 	}
 	if err := ms.followEvictions(ctx); err != nil {
@@ -283,5 +330,5 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	if err := ms.voteOnAbsence(ctx); err != nil {
 		return err
 	}
-	return errors.Join(followElection(ctx, ms), followSecret(ctx, ms))
+	return errors.Join(followMajority(ms), doDuties(ctx, ms), followSecret(ctx, ms))
 }

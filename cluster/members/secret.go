@@ -45,26 +45,21 @@ func (ms *Members) RotateSecret(ctx context.Context) error {
 	if err := ms.CheckAdmin(ms.self); err != nil {
 		return err
 	}
-	var ops []pinset.Op
+	var closings []identity.Element
 	for _, i := range ms.state.Authority().Invites() {
 		if i.Unlimited() && !i.Removed {
-			e := identity.CloseInvite(i.Key)
-			ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
+			closings = append(closings, identity.CloseInvite(i.Key))
 		}
 	}
-	return commitWithNewSecret(ctx, ms, ops...)
+	return commitWithNewSecret(ctx, ms, closings...)
 }
 
 // commitWithNewSecret commits the given changes together with the hash of a new secret. So no
 // member gets the secret from a peer that does not know these changes.
-func commitWithNewSecret(ctx context.Context, ms *Members, ops ...pinset.Op) error {
+func commitWithNewSecret(ctx context.Context, ms *Members, elems ...identity.Element) error {
 	ms.secret.change.Lock()
 	defer ms.secret.change.Unlock()
-	var entries []identity.Entry
-	for _, op := range ops {
-		entries = append(entries, identity.Entry{Author: ms.self, Key: op.Key, Value: op.Value})
-	}
-	after := ms.state.Authority().With(entries...)
+	after := ms.state.Authority().After(ms.self, elems...)
 	secret, err := ms.cfg.Secrets.Prepare()
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "change the secret")
@@ -73,7 +68,7 @@ func commitWithNewSecret(ctx context.Context, ms *Members, ops ...pinset.Op) err
 	if err != nil {
 		return err
 	}
-	if _, err := ms.state.Commit(ctx, append(ops, pinset.Op{Key: e.Key, Value: e.Value})...); err != nil {
+	if err := commit(ctx, ms, append(elems, e)...); err != nil {
 		return err
 	}
 	ms.cfg.Log.Info("changed the secret of the cluster")
@@ -89,7 +84,9 @@ func followSecret(ctx context.Context, ms *Members) error {
 	if err := fetchSecret(ctx, ms); err != nil {
 		return err
 	}
-	if a := ms.state.Authority(); a.Role(ms.self) == identity.RoleAdmin && (a.SecretExposed() || lostSecret(ms) != nil) {
+	a := ms.state.Authority()
+	isUndone := a.SecretHash() == nil && !a.IsCurrentSecret(ms.cfg.Secrets.Newest()) // its author is no admin now
+	if a.IsAdmin(ms.self) && (a.SecretExposed() || isUndone || lostSecret(ms) != nil) {
 		return commitWithNewSecret(ctx, ms)
 	}
 	return nil

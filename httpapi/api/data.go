@@ -105,7 +105,8 @@ type Collected struct {
 // Join is the body of POST /cluster/join.
 type Join struct {
 	Invite   string            `json:"invite"`
-	Settings map[string]string `json:"settings"` // settings of the peer to change, such as "name" and "give"
+	Settings map[string]string `json:"settings"`        // settings of the peer to change, such as "name" and "give"
+	Again    bool              `json:"again,omitempty"` // forget the state of the present cluster, and take the steward and the state from the maker of the invite
 }
 
 // Joined is the response of POST /cluster/join.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -94,7 +95,7 @@ func (c *Cluster) Entry(i int) identity.Entry {
 // Admissions returns the changes with which the founder lets all other keys join.
 func (c *Cluster) Admissions() (out []identity.Element) {
 	for _, k := range c.Keys[1:] {
-		out = append(out, identity.Admission(k.ID()))
+		out = append(out, identity.Confirmation(k.ID(), identity.RoleDefault))
 	}
 	return out
 }
@@ -110,6 +111,27 @@ func (c *Cluster) Authority(n int) *identity.Authority {
 		all = append(all, identity.Entry{Author: c.ID(0), Priority: 1, Key: e.Key, Value: e.Value})
 	}
 	return identity.NewAuthority(c.Founding, all...)
+}
+
+// RoleChange returns the changes with which the steward of a gives a peer a role. Only a change
+// of the admins needs a charter.
+func RoleChange(t testing.TB, a *identity.Authority, id peer.ID, role identity.Role) []identity.Element {
+	t.Helper()
+	if role != identity.RoleAdmin && !a.IsAdmin(id) {
+		return []identity.Element{identity.RoleChange(id, role)}
+	}
+	admins := slices.DeleteFunc(a.AllAdmins(), func(admin peer.ID) bool { return admin == id })
+	var rest []identity.Element
+	if role == identity.RoleAdmin {
+		admins = append(admins, id)
+	} else {
+		rest = append(rest, identity.Confirmation(id, role), identity.RoleChange(id, role))
+	}
+	charter, err := a.NewCharter(a.Steward(), a.Term(), admins, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return append(rest, charter)
 }
 
 // SameAuthority reports whether all fields of two Authorities are equal.

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -222,7 +223,10 @@ func (p *simulation) signRemoval(ctx context.Context, o, signer *Peer) (bool, er
 	if a == nil || !a.IsMember(o.Key.ID()) || !a.IsMember(signer.Key.ID()) {
 		return false, nil // still joining
 	}
-	e, err := a.Removal(o.Key.ID(), signer.Key.ID())
+	e, err := identity.Eviction(o.Key.ID(), signer.Key.ID()), error(nil)
+	if o == signer {
+		e, err = a.Departure(o.Key.ID())
+	}
 	if err != nil {
 		return false, err
 	}

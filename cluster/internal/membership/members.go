@@ -82,11 +82,6 @@ func Names(a *identity.Authority, ids []peer.ID) string {
 	return strings.Join(out, ", ")
 }
 
-// HasAdmin reports whether any member is an admin.
-func HasAdmin(a *identity.Authority) bool {
-	return slices.ContainsFunc(a.Members(), func(m identity.Record) bool { return a.Role(m.Peer) == identity.RoleAdmin })
-}
-
 // CheckWriter returns an error that explains why this peer may not write pins, or nil.
 func CheckWriter(a *identity.Authority, self peer.ID) error {
 	switch {
@@ -107,7 +102,16 @@ func RemovedError(a *identity.Authority, self peer.ID) error {
 	if a.MayReturn(self) {
 		return e.WithHint("it was offline for too long. It becomes a member again when it can connect to another member. To see the connections: pinfold peers")
 	}
+	if a.EverMember(self) && !a.HasPlace(self) && !a.IsEvicted(self) {
+		return DroppedError()
+	}
 	return e.WithHint("leave the cluster with `pinfold leave`. To join again, start a new peer with its own key: pinfold --dir OTHER join")
+}
+
+// DroppedError explains to a guest who has lost its place how to get back into the cluster.
+func DroppedError() error {
+	return pinset.Errorf(pinset.KindForbidden, "this peer was a guest, and the member who let it in has lost the right to do so").
+		WithHint("ask a member for a new invite, and run: pinfold join NEW-INVITE")
 }
 
 // CheckAdmin returns an error unless this peer is an admin and target is a member.
@@ -117,7 +121,7 @@ func CheckAdmin(a *identity.Authority, self, target peer.ID) error {
 		return notMember(target)
 	case !a.IsMember(self) || a.Role(self) != identity.RoleAdmin:
 		return pinset.Errorf(pinset.KindForbidden, "this peer has the role %s; only an admin can do this", a.Role(self)).
-			WithHint("ask an admin of the cluster. To see who is an admin: pinfold peers. If all admins are gone: pinfold vote")
+			WithHint("ask an admin of the cluster. To see who is an admin: pinfold peers. If all admins are gone: pinfold steward")
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 // current policy.
 func TestEarlierViewsHaveTheCurrentPolicy(t *testing.T) {
 	c := identitytest.New(t, 3)
-	a := identity.NewAuthority(c.Founding, c.Entry(0), c.Entry(1))
+	a := c.Authority(2)
 	v := NewViews(c.ID(0), func() *identity.Authority { return a })
 	first := v.View().Digest()
 	a = a.With(c.Entry(2))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/ipfs/go-cid"
@@ -62,6 +63,25 @@ func Trusted(b *Block) Checked {
 	return c
 }
 
+// maxControlSize is the maximum size of a control block in bytes. A snapshot keeps such a block
+// whole, so it must fit into one piece.
+const maxControlSize = 896 << 10
+
+// IsControl reports whether the block changes members, roles or the policy.
+func (b *Block) IsControl() bool {
+	return slices.ContainsFunc(b.Delta.Elements, func(e *pb.Element) bool { return identity.IsControl(e.Key) })
+}
+
+// ControlEntries returns the block's changes to members, roles and the policy.
+func (b *Block) ControlEntries() (out []identity.Entry) {
+	for _, e := range b.Delta.Elements {
+		if identity.IsControl(e.Key) {
+			out = append(out, identity.Entry{Author: b.Author, Priority: b.Delta.Priority, Key: e.Key, Value: e.Value})
+		}
+	}
+	return out
+}
+
 func (b *Block) checkRules() error {
 	d := b.Delta
 	if b.Seq == 0 || len(b.Parents) == 0 && b.Seq != 1 {
@@ -69,6 +89,9 @@ func (b *Block) checkRules() error {
 	}
 	if n := len(d.Elements) + len(d.Tombstones); n > MaxChanges {
 		return fmt.Errorf("%d changes: at most %d are allowed", n, MaxChanges)
+	}
+	if b.IsControl() && len(b.Raw) > maxControlSize {
+		return fmt.Errorf("%d bytes of changes to members, roles or the policy: at most %d are allowed", len(b.Raw), maxControlSize)
 	}
 	seen := make(map[string]struct{}, max(len(d.Elements), len(d.Tombstones)))
 	for _, e := range d.Elements {
@@ -138,7 +161,7 @@ func CheckKey(key string) error {
 			return fmt.Errorf("key %q: want %q", key, SizeKey(c))
 		}
 		return nil
-	case identity.MemberPrefix, identity.ControlPrefix, identity.RemovalPrefix, identity.InvitePrefix, identity.AdmissionPrefix, identity.BallotPrefix:
+	case identity.MemberPrefix, identity.ControlPrefix, identity.RemovalPrefix, identity.InvitePrefix, identity.AdmissionPrefix, identity.CharterPrefix:
 		return nil // identity.Authority checks the part after the prefix
 	}
 	return fmt.Errorf("key %q: unknown prefix", key)
@@ -147,8 +170,12 @@ func CheckKey(key string) error {
 // CheckValue checks a key and its value. For members, roles, the policy and removals, it
 // only checks the size, because identity.Authority checks the rest.
 func CheckValue(key string, value []byte) error {
-	if len(value) == 0 || len(value) > pinset.MaxValue {
-		return fmt.Errorf("key %.80q: a value of %d bytes, want 1 to %d", key, len(value), pinset.MaxValue)
+	limit := pinset.MaxValue
+	if strings.HasPrefix(key, identity.CharterPrefix) {
+		limit = identity.MaxCharter
+	}
+	if len(value) == 0 || len(value) > limit {
+		return fmt.Errorf("key %.80q: a value of %d bytes, want 1 to %d", key, len(value), limit)
 	}
 	if strings.HasPrefix(key, pinset.PinPrefix) {
 		if len(key) > maxKey {

@@ -32,6 +32,7 @@ type Meta struct {
 	Seq     uint64   // sequence number among the author's blocks, counted from 1
 	Set     SetID    // identifies the set of all control blocks among this block and its ancestors
 	Parents []uint64 // positions of the parents
+	Revoked bool     // true if the author was no writer when this peer admitted the block
 }
 
 // SetID identifies a set of control blocks by a hash of their positions. Control blocks
@@ -69,6 +70,9 @@ func (m *Meta) encode(pos uint64) []byte {
 	for _, p := range m.Parents {
 		b = binary.AppendUvarint(b, pos-p)
 	}
+	if m.Revoked {
+		b = append(b, 1)
+	}
 	return b
 }
 
@@ -87,6 +91,7 @@ func decodeMeta(pos uint64, b []byte) (Meta, error) {
 	for i := range m.Parents {
 		m.Parents[i] = pos - r.uvarint()
 	}
+	m.Revoked = len(r.b) > 0
 	if r.bad {
 		return m, errDamaged
 	}

@@ -168,6 +168,9 @@ func (r *Reader) keptBlock(pos uint64) (*Block, error) {
 		s.number = n
 	}
 	rem := s.chunk[index]
+	if len(rem.Raw) > 0 {
+		return Decode(bytes.Clone(rem.Raw))
+	}
 	b := &Block{
 		Envelope: Envelope{Author: peer.ID(s.Authors[rem.Author].Peer), Seq: rem.Seq},
 		CID:      compaction.BlockCID(rem.Hash), Delta: &pb.Delta{Priority: rem.Height},

@@ -25,7 +25,7 @@ const (
 )
 
 // Version is the version of the snapshot format. OpenRoot refuses all other versions.
-const Version = 3
+const Version = 4
 
 // ErrSnapshot means that data is invalid, or does not belong to the snapshot.
 var ErrSnapshot = errors.New("invalid snapshot")
@@ -49,8 +49,9 @@ type KeptBlock struct {
 	Author  uint64   // index in Root.Authors
 	Seq     uint64
 	Height  uint64
-	Set     uint64 // index of the block's control set in Root.Sets
-	Entries []Entry
+	Set     uint64  // index of the block's control set in Root.Sets
+	Entries []Entry // empty for a control block
+	Raw     []byte  // a control block as its author has signed it; empty for other blocks
 }
 
 // Author is a peer that has signed at least one of the blocks that the snapshot replaces.
@@ -246,7 +247,7 @@ type Chunker struct {
 // Add appends a block to the list of kept blocks in the snapshot. The type KeptBlock
 // describes the order of this list.
 func (c *Chunker) Add(r KeptBlock) error {
-	size := sha256.Size + 40
+	size := sha256.Size + 40 + len(r.Raw)
 	for _, e := range r.Entries {
 		size += len(e.Key) + len(e.Value) + 8
 	}

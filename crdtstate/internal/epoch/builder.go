@@ -180,12 +180,8 @@ func (b *builder) selectBlocks() error {
 			return nil
 		}
 		r := keptBlock{pos: pos, hash: hash, height: m.Height, author: m.Author, seq: m.Seq, set: set}
-		for _, e := range entries {
-			if identity.IsControl(e.Key) {
-				r.isControl = true
-				b.control = append(b.control, identity.Entry{Author: block.Author, Priority: m.Height, Key: e.Key, Value: e.Value})
-			}
-		}
+		r.isControl = block.IsControl()
+		b.control = append(b.control, block.ControlEntries()...)
 		b.kept = append(b.kept, r)
 		return nil
 	})
@@ -232,12 +228,12 @@ func (b *builder) encode(emit func(isChunk bool, raw []byte) error) (*compaction
 	}
 	chunker := compaction.Chunker{Emit: func(raw []byte) error { return emit(true, raw) }}
 	for _, r := range b.kept {
-		entries, err := b.readEntries(r)
+		entries, raw, err := b.readContent(r)
 		if err != nil {
 			return nil, err
 		}
 		if err := chunker.Add(compaction.KeptBlock{
-			Hash: r.hash[:], Author: authorNumbers[r.author], Seq: r.seq, Height: r.height, Set: setNumbers[r.set], Entries: entries,
+			Hash: r.hash[:], Author: authorNumbers[r.author], Seq: r.seq, Height: r.height, Set: setNumbers[r.set], Entries: entries, Raw: raw,
 		}); err != nil {
 			return nil, err
 		}
@@ -254,18 +250,24 @@ func (b *builder) encode(emit func(isChunk bool, raw []byte) error) (*compaction
 	return b.root.Encode()
 }
 
-func (b *builder) readEntries(r keptBlock) (entries []compaction.Entry, err error) {
+// readContent returns the current values of a block, or a control block with its signature.
+func (b *builder) readContent(r keptBlock) (entries []compaction.Entry, raw []byte, err error) {
 	if err := b.ctx.Err(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	entries, raw = []compaction.Entry{}, []byte{}
 	err = b.from(func(e *Epoch) error {
 		block, err := e.reader.Block(r.pos)
-		if err == nil {
+		switch {
+		case err != nil:
+		case r.isControl:
+			raw = block.Raw
+		default:
 			entries = b.currentValues(block)
 		}
 		return err
 	})
-	return entries, err
+	return entries, raw, err
 }
 
 // encodeSets writes builder.sets to the root of the snapshot in a fixed order. It returns

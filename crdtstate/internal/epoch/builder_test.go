@@ -93,7 +93,7 @@ func (b bench) compact(heads []cid.Cid, also ...compaction.Tombstone) *epoch.Epo
 		}
 	}
 	db := storetest.NewMemory()
-	stage, err := epoch.NewInstaller(db)
+	stage, err := epoch.NewInstaller(db, b.Founding.ID())
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -167,5 +167,53 @@ func TestBlockLikeDroppedOneIsRefused(t *testing.T) {
 	likeness := compaction.Tombstone{Hash: compaction.ShortHash(late.CID.Hash()[2:]), Height: 1}
 	if err := b.compact(heads, likeness).Admit(late); !errors.Is(err, blocklog.ErrRefused) {
 		t.Errorf("with it: %v", err)
+	}
+}
+
+// Whoever makes a snapshot could otherwise write any entry in the founder's name.
+func TestSnapshotMustProveItsControlEntries(t *testing.T) {
+	policy, err := identity.DefaultPolicy().Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	delta := &pb.Delta{Priority: 1, Elements: []*pb.Element{{Key: identity.PolicyKey, Value: policy}}}
+	c := crdtstatetest.New(t, 2)
+	signed := func(key int) *blocklog.Block {
+		b, err := blocklog.Sign(string(c.Founding.ID()), c.Keys[key].Private(), blocklog.Envelope{Author: c.ID(0), Seq: 1}, delta, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	for _, tc := range []struct {
+		name  string
+		block *blocklog.Block
+		spoil func(*compaction.KeptBlock, *compaction.Root)
+		valid bool
+	}{
+		{"signed by its author", signed(0), func(*compaction.KeptBlock, *compaction.Root) {}, true},
+		{"signed by another key", signed(1), func(*compaction.KeptBlock, *compaction.Root) {}, false},
+		{"without the block", signed(0), func(k *compaction.KeptBlock, _ *compaction.Root) {
+			k.Raw, k.Entries = []byte{}, []compaction.Entry{{Key: identity.PolicyKey, Value: policy}}
+		}, false},
+		{"at another height", signed(0), func(k *compaction.KeptBlock, _ *compaction.Root) { k.Height = 99 }, false},
+		{"under another author", signed(0), func(_ *compaction.KeptBlock, r *compaction.Root) { r.Authors[0].Peer = []byte(c.ID(1)) }, false},
+	} {
+		kept := compaction.KeptBlock{Hash: tc.block.CID.Hash()[2:], Seq: 1, Height: 1, Entries: []compaction.Entry{}, Raw: tc.block.Raw}
+		root := compaction.Root{Epoch: 1, Heads: []uint64{0}, Authors: []compaction.Author{{Peer: []byte(c.ID(0)), Seq: 1}}, Sets: compaction.PackSets([][]uint64{{0}})}
+		tc.spoil(&kept, &root)
+		installer, err := epoch.NewInstaller(storetest.NewMemory(), c.Founding.ID())
+		if err != nil {
+			t.Fatal(err)
+		}
+		chunker := compaction.Chunker{Emit: func(raw []byte) error { return installer.Put(true, raw) }}
+		err = errors.Join(chunker.Add(kept), chunker.End(&root), compaction.PackTombstones(nil, &root, func(raw []byte) error { return installer.Put(false, raw) }))
+		snapshot, encodeErr := root.Encode()
+		if err := errors.Join(err, encodeErr); err != nil {
+			t.Fatal(err)
+		}
+		if err := installer.Install(t.Context(), snapshot); (err == nil) != tc.valid {
+			t.Errorf("a policy %s: %v", tc.name, err)
+		}
 	}
 }

@@ -33,10 +33,6 @@ func newControls(db store.DB, log *blocklog.Log, founding *identity.Authority, c
 	}
 }
 
-func isControl(c *blocklog.Checked) bool {
-	return slices.ContainsFunc(c.Changes, func(el identity.Element) bool { return identity.IsControl(el.Key) })
-}
-
 func setID(positions []uint64) (id blocklog.SetID) {
 	if len(positions) == 0 {
 		return id
@@ -146,7 +142,7 @@ func (c *controls) authority(id blocklog.SetID) (*identity.Authority, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read control block: %w", err)
 		}
-		entries = append(entries, controlEntries(b)...)
+		entries = append(entries, b.ControlEntries()...)
 	}
 	a = a.With(entries...)
 	if len(c.authorities) >= maxCached {
@@ -157,16 +153,6 @@ func (c *controls) authority(id blocklog.SetID) (*identity.Authority, error) {
 }
 
 func (c *controls) now() (*identity.Authority, error) { return c.authority(c.current) }
-
-func controlEntries(b *blocklog.Block) []identity.Entry {
-	var out []identity.Entry
-	for _, e := range b.Delta.Elements {
-		if identity.IsControl(e.Key) {
-			out = append(out, identity.Entry{Author: b.Author, Priority: b.Delta.Priority, Key: e.Key, Value: e.Value})
-		}
-	}
-	return out
-}
 
 func (c *controls) write(b *store.Batch) {
 	for id, s := range c.unwritten {

@@ -211,6 +211,11 @@ func (e *Epoch) Admit(c blocklog.Checked) error {
 	if err := checkPermission(c, m.Height, authority); err != nil {
 		return err
 	}
+	now, err := e.controls.now()
+	if err != nil {
+		return err
+	}
+	m.Revoked = !now.IsWriter(c.Author)
 	return e.append(c, m)
 }
 
@@ -248,7 +253,7 @@ func checkPermission(c blocklog.Checked, height uint64, authority *identity.Auth
 }
 
 func (e *Epoch) append(c blocklog.Checked, m blocklog.Meta) error {
-	if isControl(&c) {
+	if c.IsControl() {
 		pos := e.log.Len()
 		current, err := e.controls.extend(e.controls.current, pos)
 		if err != nil {

@@ -1,9 +1,12 @@
 package epoch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/compaction"
@@ -14,19 +17,25 @@ import (
 
 // Installer builds a new epoch from the pieces of a snapshot.
 type Installer struct {
-	db store.DB
-	r  *blocklog.Reader
-	n  int
+	db      store.DB
+	cluster identity.ClusterID
+	r       *blocklog.Reader
+	n       int
+	control []identity.Entry
 }
 
 // NewInstaller returns an installer that writes to an empty store.
-func NewInstaller(db store.DB) (*Installer, error) {
+func NewInstaller(db store.DB, cluster identity.ClusterID) (*Installer, error) {
 	r, err := blocklog.NewReader(db)
-	return &Installer{db: db, r: r}, err
+	return &Installer{db: db, cluster: cluster, r: r}, err
 }
 
 // Len returns the number of pieces that were added with Put.
 func (i *Installer) Len() int { return i.n }
+
+// ControlEntries returns the snapshot's changes to members, roles and the policy, after Install
+// has checked their signatures.
+func (i *Installer) ControlEntries() []identity.Entry { return i.control }
 
 // Put adds the next piece of the snapshot.
 func (i *Installer) Put(isChunk bool, raw []byte) error {
@@ -85,10 +94,14 @@ func (i *Installer) installKeptBlocks(ctx context.Context, s *compaction.Snapsho
 		for n, r := range blocks {
 			pos := s.FirstOf(chunk) + uint64(n)
 			index.Add(&b, r, sets[r.Set])
-			if isControl, err := addValues(keys, r, pos); err != nil {
-				return c, err
-			} else if isControl {
+			if len(r.Raw) > 0 {
 				control = append(control, pos)
+				err = i.addControlBlock(keys, s, r, pos)
+			} else {
+				err = addValues(keys, r, pos)
+			}
+			if err != nil {
+				return c, err
 			}
 			if _, isHead := heights[pos]; isHead {
 				heights[pos] = r.Height
@@ -112,17 +125,43 @@ func (i *Installer) installKeptBlocks(ctx context.Context, s *compaction.Snapsho
 }
 
 // addValues checks the values of a kept block, and adds them to the states of their keys.
-func addValues(keys *merge.Builder, r compaction.KeptBlock, pos uint64) (isControl bool, err error) {
+func addValues(keys *merge.Builder, r compaction.KeptBlock, pos uint64) error {
 	for _, e := range r.Entries {
 		if err := blocklog.CheckValue(e.Key, e.Value); err != nil {
-			return isControl, fmt.Errorf("%w: %w", compaction.ErrSnapshot, err)
+			return fmt.Errorf("%w: %w", compaction.ErrSnapshot, err)
 		}
-		isControl = isControl || identity.IsControl(e.Key)
+		if identity.IsControl(e.Key) {
+			return fmt.Errorf("%w: %s has no signature", compaction.ErrSnapshot, e.Key)
+		}
 		if err := keys.Add(e.Key, e.Value, pos, r.Height); err != nil {
-			return isControl, err
+			return err
 		}
 	}
-	return isControl, nil
+	return nil
+}
+
+// addControlBlock is like addValues, for a block that the snapshot keeps with its signature.
+// Whoever has made the snapshot can leave such a block out, but cannot forge one.
+func (i *Installer) addControlBlock(keys *merge.Builder, s *compaction.Snapshot, r compaction.KeptBlock, pos uint64) error {
+	b := blocklog.Check(string(i.cluster), r.Raw)
+	if err := cmp.Or(b.Malformed, b.Invalid); err != nil {
+		return fmt.Errorf("%w: %w", compaction.ErrSnapshot, err)
+	}
+	entries := b.ControlEntries()
+	listed := blocklog.Envelope{Author: peer.ID(s.Authors[r.Author].Peer), Seq: r.Seq}
+	switch {
+	case b.CID != compaction.BlockCID(r.Hash), b.Envelope != listed, b.Delta.Priority != r.Height:
+		return fmt.Errorf("%w: block %s is listed with a wrong hash, author or height", compaction.ErrSnapshot, b.CID)
+	case len(entries) == 0, len(entries) != len(b.Changes), len(r.Entries) > 0:
+		return fmt.Errorf("%w: block %s must only change members, roles or the policy", compaction.ErrSnapshot, b.CID)
+	}
+	for _, e := range entries {
+		if err := keys.Add(e.Key, e.Value, pos, r.Height); err != nil {
+			return err
+		}
+	}
+	i.control = append(i.control, entries...)
+	return nil
 }
 
 // CopyTail copies the blocks of another epoch from position pos on, and returns the

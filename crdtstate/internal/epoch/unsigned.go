@@ -24,22 +24,93 @@ const (
 
 // KeepRejected saves the changes of blocks that could not be copied to this epoch.
 // NextUnsigned later returns them, so that this peer signs them again.
-func (e *Epoch) KeepRejected(old *Epoch, rejected []blocklog.Checked) error {
-	var deltas []*pb.Delta // begin with the unsigned deltas of the old epoch
-	err := old.db.Scan([]byte{unsignedKey}, []byte{unsignedKey + 1}, func(_, v []byte) error {
+//
+// This peer's signature would give its own rights to the changes. So KeepRejected leaves out the
+// control blocks of other authors, and the removals of those who are no writers in this epoch.
+func (e *Epoch) KeepRejected(old *Epoch, self peer.ID, rejected []blocklog.Checked) error {
+	deltas, err := old.unsigned() // begin with the unsigned deltas of the old epoch
+	if err != nil {
+		return err
+	}
+	authority, err := e.Authority()
+	if err != nil {
+		return err
+	}
+	for _, c := range rejected {
+		if c.IsControl() && c.Author != self {
+			continue
+		}
+		elements, err := old.liveElements(c)
+		if err != nil {
+			return err
+		}
+		d := &pb.Delta{Elements: elements}
+		if authority.IsWriter(c.Author) {
+			d.Tombstones = c.Delta.Tombstones
+		}
+		deltas = append(deltas, d)
+	}
+	return e.addUnsigned(deltas)
+}
+
+// KeepUnsent is like KeepRejected, for an old epoch that this peer has given up. It saves the pins
+// and records that this peer has set there, if this epoch has never had their blocks.
+func (e *Epoch) KeepUnsent(old *Epoch, self peer.ID) error {
+	var deltas []*pb.Delta
+	for pos := range old.Blocks() {
+		m, err := old.log.Meta(pos)
+		if err != nil {
+			return err
+		}
+		if old.log.AllAuthors()[m.Author].ID != self || e.reader.Covers(self, m.Seq) {
+			continue
+		}
+		if had, err := e.hasHad(m); err != nil {
+			return err
+		} else if had {
+			continue
+		}
+		b, err := old.log.Block(pos)
+		if err != nil {
+			return err
+		}
+		if b.IsControl() {
+			continue
+		}
+		elements, err := old.liveElements(blocklog.Trusted(b))
+		if err != nil {
+			return err
+		}
+		deltas = append(deltas, &pb.Delta{Elements: elements})
+	}
+	left, err := old.unsigned()
+	if err != nil {
+		return err
+	}
+	return e.addUnsigned(append(deltas, left...))
+}
+
+func (e *Epoch) unsigned() (deltas []*pb.Delta, err error) {
+	err = e.db.Scan([]byte{unsignedKey}, []byte{unsignedKey + 1}, func(_, v []byte) error {
 		d := &pb.Delta{}
 		deltas = append(deltas, d)
 		return proto.Unmarshal(v, d)
 	})
 	if err != nil {
-		return fmt.Errorf("read the changes that the last compaction has left over: %w", err)
+		return nil, fmt.Errorf("read the changes that the last compaction has left over: %w", err)
 	}
-	for _, c := range rejected {
-		elements, err := old.liveElements(c)
-		if err != nil {
-			return err
-		}
-		deltas = append(deltas, &pb.Delta{Elements: elements, Tombstones: c.Delta.Tombstones})
+	return deltas, nil
+}
+
+// addUnsigned saves deltas for NextUnsigned, after those that are there already.
+func (e *Epoch) addUnsigned(deltas []*pb.Delta) error {
+	first := uint64(0)
+	err := e.db.Scan([]byte{unsignedKey}, []byte{unsignedKey + 1}, func(k, _ []byte) error {
+		first = binary.BigEndian.Uint64(k[1:]) + 1
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	for _, d := range deltas {
 		if d.Tombstones, err = e.liveTombstones(d.Tombstones); err != nil {
@@ -52,7 +123,7 @@ func (e *Epoch) KeepRejected(old *Epoch, rejected []blocklog.Checked) error {
 		if err != nil {
 			return fmt.Errorf("save a change that the compaction could not copy: %w", err)
 		}
-		batch.Put(binary.BigEndian.AppendUint64([]byte{unsignedKey}, uint64(n)), raw)
+		batch.Put(binary.BigEndian.AppendUint64([]byte{unsignedKey}, first+uint64(n)), raw)
 	}
 	return e.db.Apply(&batch, false)
 }

@@ -84,16 +84,17 @@ func cutOff(err error) error {
 
 // Heartbeat describes the state of the peer that sends it.
 type Heartbeat struct {
-	Number           uint64   `cbor:"n"` // higher than in all earlier heartbeats of the sender, so that receivers can ignore old heartbeats
-	Heads            [][]byte `cbor:"h"`
-	Count            uint64   `cbor:"c"`           // how many pins the sender's pinset contains
-	Digest           []byte   `cbor:"d"`           // digest of the sender's pinset, 32 bytes
-	Height           uint64   `cbor:"g,omitempty"` // height of the highest head in the sender's log
-	Blocks           uint64   `cbor:"b,omitempty"` // how many deltas the sender's log contains
-	Seq              uint64   `cbor:"s,omitempty"` // sequence number of the sender's latest status report
-	Addrs            []byte   `cbor:"a,omitempty"` // addresses of the sender, as a signed peer record
-	Epoch            uint64   `cbor:"e,omitempty"`
-	CompactionDigest []byte   `cbor:"z,omitempty"` // digest of the compaction records that the sender has
+	Number           uint64    `cbor:"n"` // higher than in all earlier heartbeats of the sender, so that receivers can ignore old heartbeats
+	Heads            [][]byte  `cbor:"h"`
+	Count            uint64    `cbor:"c"`           // how many pins the sender's pinset contains
+	Digest           []byte    `cbor:"d"`           // digest of the sender's pinset, 32 bytes
+	Height           uint64    `cbor:"g,omitempty"` // height of the highest head in the sender's log
+	Blocks           uint64    `cbor:"b,omitempty"` // how many deltas the sender's log contains
+	Seq              uint64    `cbor:"s,omitempty"` // sequence number of the sender's latest status report
+	Addrs            []byte    `cbor:"a,omitempty"` // addresses of the sender, as a signed peer record
+	Epoch            uint64    `cbor:"e,omitempty"`
+	CompactionDigest []byte    `cbor:"z,omitempty"` // digest of the compaction records that the sender has
+	Stewards         []peer.ID `cbor:"o,omitempty"` // stewards after the founder that the sender has accepted
 }
 
 // Message is a pubsub message on the cluster's topic.
@@ -145,22 +146,19 @@ type JoinRequest struct {
 	Cluster string `cbor:"c"`
 	Record  []byte `cbor:"r"`           // signed member record of the sender
 	Ticket  []byte `cbor:"i,omitempty"` // proves that the sender has an invite
-
-	// The following fields are empty if the sender has not evicted anybody.
-	Evicted [][]byte `cbor:"e,omitempty"` // IDs of the peers that the sender has evicted
-	Heads   [][]byte `cbor:"h,omitempty"` // CIDs of the sender's heads
 }
 
 // JoinResponse answers a JoinRequest. If the peer may not join, Refused contains the
 // reason.
 type JoinResponse struct {
-	Refused   string   `cbor:"r,omitempty"`
-	Unknown   bool     `cbor:"u,omitempty"` // true if the sender does not know the invite
-	Later     bool     `cbor:"l,omitempty"` // true if the invite is valid, but another member must admit the receiver
-	Secrets   [][]byte `cbor:"s,omitempty"` // all secrets of the cluster, oldest first
-	EvictedBy [][]byte `cbor:"e,omitempty"` // IDs of the admins who have evicted the receiver
-	Founding  []byte   `cbor:"f,omitempty"`
-	Addresses [][]byte `cbor:"k,omitempty"` // signed peer records, which contain the addresses of the members
+	Refused   string    `cbor:"r,omitempty"`
+	Unknown   bool      `cbor:"u,omitempty"` // true if the sender does not know the invite
+	Later     bool      `cbor:"l,omitempty"` // true if the invite is valid, but another member must admit the receiver
+	Secrets   [][]byte  `cbor:"s,omitempty"` // all secrets of the cluster, oldest first
+	Excluded  string    `cbor:"x,omitempty"` // "evicted" or "dropped" if the receiver was a member, and has no place now
+	Stewards  []peer.ID `cbor:"o,omitempty"` // stewards after the founder that the sender has accepted; only with Excluded
+	Founding  []byte    `cbor:"f,omitempty"`
+	Addresses [][]byte  `cbor:"k,omitempty"` // signed peer records, which contain the addresses of the members
 
 	Namesake     []byte `cbor:"n,omitempty"` // ID of an offline member with the same name as the receiver
 	NamesakeSeen uint64 `cbor:"t,omitempty"` // how many seconds ago this offline member was last seen; 0 if unknown

@@ -1,0 +1,116 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	ds "github.com/ipfs/go-datastore"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cbor"
+)
+
+// arrivals records when each change of rights has arrived at this peer. The author's own word
+// about the time would be worthless, because it is needed when its key was stolen.
+type arrivals struct {
+	store ds.Datastore
+
+	mu    sync.Mutex
+	noted *identity.Authority        // the last one that note has seen
+	first int64                      // when this peer first had the whole state; 0 if it has not yet
+	at    map[identity.EntryID]int64 // in Unix milliseconds; 0 for those that came with the first sync
+}
+
+type arrivalsRecord struct {
+	First int64        `cbor:"first"`
+	Rows  []arrivalRow `cbor:"rows"`
+}
+
+type arrivalRow struct {
+	_  struct{} `cbor:",toarray"`
+	ID []byte
+	At int64
+}
+
+func arrivalsKey() ds.Key { return ds.NewKey("/arrivals") }
+
+// openArrivals reads the stored times, and begins anew if they are damaged.
+func openArrivals(ctx context.Context, store ds.Datastore) (*arrivals, error) {
+	ar := &arrivals{store: store, at: map[identity.EntryID]int64{}}
+	raw, err := store.Get(ctx, arrivalsKey())
+	if err != nil && !errors.Is(err, ds.ErrNotFound) {
+		return nil, fmt.Errorf("read arrival times: %w", err)
+	}
+	var rec arrivalsRecord
+	if err != nil || cbor.Unmarshal(raw, &rec) != nil {
+		return ar, nil
+	}
+	ar.first = rec.First
+	for _, r := range rec.Rows {
+		if len(r.ID) == len(identity.EntryID{}) {
+			ar.at[identity.EntryID(r.ID)] = r.At
+		}
+	}
+	return ar, nil
+}
+
+// note records the present time for the entries that are new.
+func (ar *arrivals) note(ctx context.Context, a *identity.Authority, now time.Time) error {
+	ar.mu.Lock()
+	defer ar.mu.Unlock()
+	if a == ar.noted {
+		return nil
+	}
+	at, rec, when := maps.Clone(ar.at), arrivalsRecord{First: ar.first}, now.UnixMilli()
+	if rec.First == 0 {
+		rec.First, when = when, 0
+	}
+	for _, id := range a.Grants() {
+		if _, known := at[id]; !known {
+			at[id] = when
+		}
+	}
+	if len(at) > len(ar.at) || rec.First != ar.first {
+		if err := ar.save(ctx, rec, at); err != nil {
+			return fmt.Errorf("write arrival times: %w", err)
+		}
+	}
+	ar.noted, ar.first, ar.at = a, rec.First, at
+	return nil
+}
+
+func (ar *arrivals) save(ctx context.Context, rec arrivalsRecord, at map[identity.EntryID]int64) error {
+	for id, when := range at {
+		rec.Rows = append(rec.Rows, arrivalRow{ID: id[:], At: when})
+	}
+	raw, err := cbor.Marshal(rec)
+	if err != nil {
+		return err
+	}
+	if err := ar.store.Put(ctx, arrivalsKey(), raw); err != nil {
+		return err
+	}
+	return ar.store.Sync(ctx, arrivalsKey())
+}
+
+// isSince reports whether an entry has arrived at the given time or later.
+func (ar *arrivals) isSince(id identity.EntryID, from time.Time) bool {
+	ar.mu.Lock()
+	defer ar.mu.Unlock()
+	at, known := ar.at[id]
+	if !known {
+		return ar.first != 0 // it has just arrived
+	}
+	return at != 0 && at >= from.UnixMilli()
+}
+
+// firstSync returns the time before which this peer knows no arrival times.
+func (ar *arrivals) firstSync() time.Time {
+	ar.mu.Lock()
+	defer ar.mu.Unlock()
+	return time.UnixMilli(ar.first)
+}

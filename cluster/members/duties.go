@@ -1,0 +1,90 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/pinfold/pinfold/identity"
+)
+
+// RunDuties does what this peer's rights ask of it as soon as the members change, until ctx ends.
+// Run repeats that after an error.
+func (ms *Members) RunDuties(ctx context.Context, feed Feed) error {
+	for {
+		ch, err := feed.Next(ctx)
+		if err != nil {
+			return nil
+		}
+		if !ch.Authority && !ch.Rescan {
+			continue
+		}
+		if err := doDuties(ctx, ms); err != nil && ctx.Err() == nil {
+			ms.cfg.Log.Debug("cannot confirm a member or change the admins, will retry", "err", err)
+		}
+	}
+}
+
+// doDuties makes the changes of rights that need no user.
+func doDuties(ctx context.Context, ms *Members) error {
+	if !ms.state.Authority().EverMember(ms.self) || ms.state.SigningPaused() != nil {
+		return nil // the state is not complete yet
+	}
+	noted := ms.arrivals.note(ctx, ms.state.Authority(), ms.Now())
+	if !ms.IsMember(ms.self) || ms.IsEvicted() {
+		return noted
+	}
+	return errors.Join(noted, beginTerm(ctx, ms), confirmOwnGuests(ctx, ms), dismissDeparted(ctx, ms))
+}
+
+// beginTerm writes the first charter of this peer, if the steward has handed over to it.
+func beginTerm(ctx context.Context, ms *Members) error {
+	ms.changing.Lock()
+	defer ms.changing.Unlock()
+	a := ms.state.Authority()
+	if a.NextSteward() != ms.self || !slices.Equal(ms.state.Stewards(), a.Line()) {
+		return nil
+	}
+	e, err := a.NewCharter(ms.self, a.Term()+1, a.AllAdmins(), "")
+	if err != nil {
+		return err
+	}
+	ms.cfg.Log.Info("the steward has handed over to this peer", "peer", a.Steward())
+	return commit(ctx, ms, e)
+}
+
+// confirmOwnGuests confirms the newcomers that this admin has invited. It leaves those of other
+// admins, whose role may have ended without this peer knowing.
+func confirmOwnGuests(ctx context.Context, ms *Members) error {
+	ms.changing.Lock()
+	defer ms.changing.Unlock()
+	a := ms.state.Authority()
+	if !a.IsAdmin(ms.self) {
+		return nil
+	}
+	var elems []identity.Element
+	for _, id := range a.OwnGuests(ms.self, ms.Now()) {
+		elems = append(elems, a.Confirm(id))
+	}
+	return commit(ctx, ms, elems[:min(len(elems), maxConfirmations)]...)
+}
+
+const maxConfirmations = 100 // in one block
+
+// dismissDeparted makes admins who have left observers, so that their keys have no rights.
+func dismissDeparted(ctx context.Context, ms *Members) error {
+	a := ms.state.Authority()
+	if a.Steward() != ms.self || a.NextSteward() != "" {
+		return nil
+	}
+	for _, id := range a.AllAdmins() {
+		if !a.HasLeft(id) {
+			continue
+		}
+		c := Change{Action: GiveRole, Member: id, Role: identity.RoleObserver.String(), Guests: KeepGuests}
+		if _, err := change(ctx, ms, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,170 @@
+package members
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/internal/membership"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// checkRights reports what threatens the group, or waits for an admin.
+func checkRights(ms *Members) []health.Finding {
+	s := stewardOf(ms)
+	return slices.Concat(checkClaims(ms, s), checkBehind(ms), checkStewardAway(ms, s), checkVoid(ms), checkGuests(ms), checkLongGone(ms))
+}
+
+// checkClaims leaves out a handover, whose charter arrives a moment after the heartbeat.
+func checkClaims(ms *Members, s Steward) (out []health.Finding) {
+	for _, c := range s.Claims {
+		if c.ID == ms.state.Authority().NextSteward() && !c.Rival {
+			continue
+		}
+		f := health.Finding{
+			Code: "steward-claim", Severity: health.Warning,
+			Title:  fmt.Sprintf("%s wants to replace %s as the steward, who appoints the admins", c.Name, s.Name),
+			Detail: "this peer gets no changes from those who follow " + c.Name,
+			Advice: fmt.Sprintf("ask %s in person. If the claim is right: pinfold steward accept %[1]s. If not, an admin can evict the member", c.Name),
+		}
+		if len(c.Accepted) > 0 {
+			f.Detail += ": " + strings.Join(c.Accepted, ", ")
+		}
+		if c.Rival {
+			f.Code, f.Title = "steward-rival", fmt.Sprintf("some members obey %s as the steward, but this peer obeys %s", c.Name, s.Name)
+			f.Advice = "agree on one steward. The other side then gets an invite from it, and runs: pinfold join --again"
+		} else if ms.state.Stewards().BeginsWith(c.line) {
+			f.Code, f.Title = "steward-awaited", "this peer has accepted "+c.Name+" as the steward, but has not got its changes yet"
+			f.Advice = fmt.Sprintf("wait until %s is online. If that does not help, ask it for an invite, and run: pinfold join --again", c.Name)
+		}
+		out = append(out, f)
+	}
+	return out
+}
+
+// checkBehind reports online members that have not accepted this peer's steward.
+func checkBehind(ms *Members) []health.Finding {
+	a, offline := ms.state.Authority(), ms.Offline()
+	var behind []peer.ID
+	for id, line := range linesOf(ms) {
+		isBehind := len(line) < len(a.Line()) && a.Line().BeginsWith(line)
+		if isBehind && a.IsMember(id) && !slices.Contains(offline, id) && ms.presence.of(id).disagrees(ms.Now(), settleTime) {
+			behind = append(behind, id)
+		}
+	}
+	if len(behind) == 0 {
+		return nil
+	}
+	name := lastName(a, a.Steward())
+	return []health.Finding{{
+		Code: "steward-not-accepted", Severity: health.Warning,
+		Title:  fmt.Sprintf("these members have not accepted %s as the steward: %s", name, membership.Names(a, behind)),
+		Detail: "they get no new changes, so the others make temporary copies of their share",
+		Advice: "ask each of them to run: pinfold steward accept " + name,
+	}}
+}
+
+func checkStewardAway(ms *Members, s Steward) []health.Finding {
+	if !s.Away || len(s.Claims) > 0 {
+		return nil
+	}
+	f := health.Finding{
+		Code: "steward-away", Severity: health.Warning, Since: s.LastSeen,
+		Title:  s.Name + ", who appoints the admins, has not been seen for a long time",
+		Detail: "without this steward, nobody can change who is an admin",
+		Advice: "no action is needed if it will be back; " + claimAdvice,
+	}
+	if len(s.Admins) == 0 {
+		f.Detail = "without an admin, nobody can change roles or the policy, or evict a member"
+	}
+	return []health.Finding{f}
+}
+
+const (
+	voidTime     = 7 * 24 * time.Hour // how long a change that does not count is reported
+	maxVoidShown = 10
+)
+
+// checkVoid reports recent changes of former admins that do not count.
+func checkVoid(ms *Members) (out []health.Finding) {
+	a, commands := ms.state.Authority(), map[peer.ID][]string{}
+	for _, v := range a.Void() {
+		if ms.arrivals.isSince(v.ID, ms.Now().Add(-voidTime)) {
+			commands[v.Author] = append(commands[v.Author], commandFor(a, v))
+		}
+	}
+	for _, author := range slices.Sorted(maps.Keys(commands)) {
+		all := commands[author]
+		out = append(out, health.Finding{
+			Code: "change-void", Severity: health.Warning,
+			Title:  fmt.Sprintf("changes by %s do not count, because it is no longer an admin", lastName(a, author)),
+			Detail: "they came too late, were undone, or were made with an old copy of the member's key",
+			Advice: "no action is needed unless you want them. An admin can then repeat them:\n" + strings.Join(all[:min(len(all), maxVoidShown)], "\n"),
+		})
+	}
+	return out
+}
+
+// checkGuests tells the admins who waits for them, and a guest why it cannot invite. It leaves out
+// newcomers whom an admin's peer is about to confirm by itself.
+func checkGuests(ms *Members) []health.Finding {
+	a := ms.state.Authority()
+	var guests []peer.ID
+	for _, m := range a.Members() {
+		if a.IsGuest(m.Peer) && (m.Peer == ms.self || a.IsAdmin(ms.self)) && !isAboutToBeConfirmed(ms, a, m.Peer) {
+			guests = append(guests, m.Peer)
+		}
+	}
+	switch {
+	case len(guests) == 0:
+		return nil
+	case !a.IsAdmin(ms.self):
+		return []health.Finding{{
+			Code: "guest", Severity: health.Info,
+			Title:  "this peer is a guest until an admin confirms it",
+			Detail: "it cannot invite others, and loses its place if " + lastName(a, a.InvitedBy(ms.self)) + " does",
+			Advice: "ask an admin to run: pinfold confirm " + ms.NameOf(ms.self),
+		}}
+	}
+	return []health.Finding{{
+		Code: "guests-wait", Severity: health.Info,
+		Title:  "guests wait for an admin to confirm them: " + membership.Names(a, guests),
+		Detail: "until then, they cannot invite others, and no member deletes a copy because a guest has it",
+		Advice: "if you know them: pinfold confirm " + ms.NameOf(guests[0]),
+	}}
+}
+
+// isAboutToBeConfirmed reports whether the admin who has invited a guest is online.
+func isAboutToBeConfirmed(ms *Members, a *identity.Authority, guest peer.ID) bool {
+	by := a.InvitedBy(guest)
+	isOnline := by == ms.self || ms.Connected()[by]
+	return a.IsAdmin(by) && isOnline && slices.Contains(a.OwnGuests(by, ms.Now()), guest)
+}
+
+// longGone is the time after which admins are reminded of a former member that could return.
+const longGone = 90 * 24 * time.Hour
+
+func checkLongGone(ms *Members) (out []health.Finding) {
+	a := ms.state.Authority()
+	if !a.IsAdmin(ms.self) {
+		return nil
+	}
+	for _, m := range a.FormerMembers() {
+		p := ms.presence.of(m.Peer)
+		if p.offline < longGone && (p.lastSeen.IsZero() || ms.Now().Sub(p.lastSeen) < longGone) {
+			continue
+		}
+		out = append(out, health.Finding{
+			Code: "former-member", Severity: health.Info, Since: p.lastSeen,
+			Title:  fmt.Sprintf("%s has been gone for over %s, and could still return with the role %s", m.Name, pinset.FormatDuration(longGone), a.Role(m.Peer)),
+			Advice: "if it will not be back: pinfold evict " + m.Peer.String(),
+		})
+	}
+	return out
+}

@@ -1,0 +1,346 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// GetSteward is the endpoint that describes the steward.
+var GetSteward = api.Endpoint[api.None, Steward]{Method: "GET", Path: "/steward", Scope: pinset.ScopeRead,
+	Doc: "Show who appoints the admins, when it was last seen, and who has accepted a claim to that role."}
+
+// Steward describes the admin who appoints and removes the other admins, as this peer sees it.
+type Steward struct {
+	ID       peer.ID   `json:"id"`
+	Name     string    `json:"name"`
+	Self     bool      `json:"self"`
+	Online   bool      `json:"online"`
+	Away     bool      `json:"away"`               // true if this peer has not seen it for the policy's time `absent`
+	LastSeen time.Time `json:"last_seen,omitzero"` // when this peer last heard from it
+	Next     string    `json:"next,omitempty"`     // name of the admin to whom it is handing over
+	Admins   []string  `json:"admins"`             // names of the other admins
+	Behind   []string  `json:"behind,omitempty"`   // names of the members that have not accepted this steward
+	Claims   []Claim   `json:"claims,omitempty"`
+}
+
+// Claim describes a member whom others obey as the steward, but this peer does not.
+type Claim struct {
+	ID       peer.ID  `json:"id"`
+	Name     string   `json:"name"`
+	Accepted []string `json:"accepted"` // names of the other members that have accepted it
+	Rival    bool     `json:"rival"`    // true if this peer has obeyed another steward in that term; only joining again helps then
+
+	line identity.Line
+}
+
+// Steward returns the steward whom this peer obeys, and the claims of others.
+func (ms *Members) Steward(context.Context) (Steward, error) { return stewardOf(ms), nil }
+
+func stewardOf(ms *Members) Steward {
+	a := ms.state.Authority()
+	id := a.Steward()
+	s := Steward{ID: id, Name: lastName(a, id), Self: id == ms.self, Admins: []string{}, Away: isAway(ms, a, id)}
+	s.Online = s.Self || a.IsMember(id) && !slices.Contains(ms.Offline(), id)
+	if !s.Self {
+		s.LastSeen = ms.LastSeen(id)
+	}
+	if next := a.NextSteward(); next != "" {
+		s.Next = lastName(a, next)
+	}
+	for _, admin := range a.AllAdmins() {
+		if admin != id {
+			s.Admins = append(s.Admins, lastName(a, admin))
+		}
+	}
+	lines := linesOf(ms)
+	for _, member := range slices.Sorted(maps.Keys(lines)) {
+		s.addLine(a, member, lines[member])
+	}
+	slices.Sort(s.Admins)
+	slices.Sort(s.Behind)
+	return s
+}
+
+// addLine notes whom a member obeys.
+func (s *Steward) addLine(a *identity.Authority, member peer.ID, line identity.Line) {
+	switch {
+	case slices.Equal(line, a.Line()):
+		return
+	case a.Line().BeginsWith(line):
+		s.Behind = append(s.Behind, lastName(a, member))
+		return
+	}
+	i := slices.IndexFunc(s.Claims, func(c Claim) bool { return slices.Equal(c.line, line) })
+	if i < 0 {
+		i = len(s.Claims)
+		s.Claims = append(s.Claims, Claim{ID: line.Steward(), Name: lastName(a, line.Steward()), Accepted: []string{}, Rival: !line.BeginsWith(a.Line()), line: line})
+	}
+	if member != line.Steward() {
+		s.Claims[i].Accepted = append(s.Claims[i].Accepted, lastName(a, member))
+	}
+}
+
+// linesOf returns the stewards that each other member has accepted, as far as this peer knows.
+func linesOf(ms *Members) map[peer.ID]identity.Line {
+	lines := map[peer.ID]identity.Line{}
+	for id, s := range ms.States() {
+		line := identity.Line(s.Stewards)
+		if line == nil {
+			line = ms.presence.of(id).stewards
+		}
+		if len(line) > 0 {
+			lines[id] = line
+		}
+	}
+	return lines
+}
+
+// isAway reports whether this peer has not seen another one for the policy's time `absent`.
+//
+// The offline times of presence stand still while this peer is alone, as the survivor of two
+// members is. So the time since the last message also counts, once this peer has looked for a while.
+func isAway(ms *Members, a *identity.Authority, id peer.ID) bool {
+	if id == ms.self || !a.IsMember(ms.self) || ms.IsEvicted() {
+		return false
+	}
+	if !a.IsMember(id) {
+		return true
+	}
+	limit, awake := cmp.Or(a.Policy().Absent, identity.DefaultPolicy().Absent), ms.presence.awakeSince()
+	hasLooked := ms.Now().Sub(awake) >= min(limit, ms.cfg.Outage)
+	isSilent := hasLooked && ms.Now().Sub(cmp.Or(ms.LastSeen(id), awake)) >= limit
+	return slices.Contains(ms.Offline(), id) && (isSilent || ms.presence.of(id).offline >= limit)
+}
+
+const claimAdvice = "if that computer is lost, a member can take over: pinfold steward claim"
+
+// leadToClaim replaces the hint of a refusal for lack of rights if there is no admin to ask.
+func leadToClaim(ms *Members, err error) error {
+	if err == nil || pinset.KindOf(err) != pinset.KindForbidden {
+		return err
+	}
+	a := ms.state.Authority()
+	if slices.ContainsFunc(a.AllAdmins(), func(id peer.ID) bool { return !isAway(ms, a, id) }) {
+		return err
+	}
+	return pinset.Errorf(pinset.KindForbidden, "%v", err).WithHint("no admin has been seen for a long time. If they are gone for good, a member can take over: pinfold steward claim")
+}
+
+// checkSteward returns an error unless this peer is the steward.
+func checkSteward(ms *Members, a *identity.Authority) error {
+	if a.Steward() == ms.self {
+		return nil
+	}
+	name := lastName(a, a.Steward())
+	e := pinset.Forbidden("only the steward, %s, can change who is an admin", name)
+	if isAway(ms, a, a.Steward()) {
+		return e.WithHint("%s has not been seen for a long time; %s", name, claimAdvice)
+	}
+	return e.WithHint("ask %s to run this command", name)
+}
+
+func handOverFirstError(ms *Members) error {
+	return pinset.Errorf(pinset.KindConflict, "%s is the steward, who appoints the admins, and the cluster needs one", ms.NameOf(ms.self)).
+		WithHint("hand the role over to another member first: pinfold steward give NAME")
+}
+
+// stewardTime is how long a command waits for the other members.
+const stewardTime = 15 * time.Second
+
+// waitUntil reports whether a condition becomes true within a time.
+func waitUntil(ctx context.Context, limit time.Duration, condition func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for pause := 10 * time.Millisecond; !condition(); pause = min(2*pause, 250*time.Millisecond) {
+		if wait.Sleep(ctx, pause) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// handOver names the next steward, and waits until its peer has begun the term.
+func handOver(ctx context.Context, ms *Members, c Change) (Outcome, error) {
+	out, err := change(ctx, ms, c)
+	if err != nil {
+		return out, err
+	}
+	name := ms.NameOf(c.Member)
+	if c.DryRun || waitUntil(ctx, stewardTime, func() bool { return ms.state.Authority().Steward() == c.Member }) {
+		out.Changes = append([]string{name + " becomes the steward"}, out.Changes...)
+	} else {
+		out.Notes = append(out.Notes, name+" becomes the steward as soon as its peer has got this change. Until then, keep this peer running")
+	}
+	return out, nil
+}
+
+func (p *plan) handOver(ms *Members, to peer.ID) error {
+	if err := cmp.Or(checkSteward(ms, p.now), ms.CheckAdmin(to)); err != nil {
+		return err
+	}
+	if to == ms.self {
+		return pinset.Errorf(pinset.KindConflict, "this peer is the steward already")
+	}
+	if slices.Contains(ms.Offline(), to) {
+		return pinset.Errorf(pinset.KindUnavailable, "%s is offline, and its peer must take over the role", ms.NameOf(to)).
+			WithHint("try again when it is online. To see who is: pinfold peers")
+	}
+	p.promoted = to
+	return p.setAdmins(ms, append(p.now.AllAdmins(), to), to)
+}
+
+// claimInvite describes the invite for `pinfold join --again`. Members do not use it up.
+var claimInvite = InviteOptions{Uses: 1, ExpireIn: 30 * 24 * time.Hour, Role: "observer", Note: "for members that join again"}
+
+// claim makes this peer the steward. The others obey it only after they have accepted that.
+func claim(ctx context.Context, ms *Members, c Change) (Outcome, error) {
+	caughtUp := catchUp(ctx, ms)
+	c.Revive = true // the user's own changes
+	out, err := change(ctx, ms, c)
+	if !caughtUp {
+		out.Notes = append(out.Notes, "this peer could not fetch all changes of the members that are online")
+	}
+	if err != nil || c.DryRun {
+		return out, err
+	}
+	waitUntil(ctx, stewardTime, func() bool { return ms.IsMember(ms.self) }) // the old steward may have removed this peer for absence
+	invite, err := newInvite(ctx, ms, claimInvite, false)
+	if err != nil {
+		out.Notes = append(out.Notes, "members that were cut off need an invite for `pinfold join --again`, but none could be made: "+err.Error())
+	} else {
+		out.Invite = &invite
+	}
+	return out, nil
+}
+
+// catchUp fetches the changes of the connected members, and reports whether it has them all.
+// Those of a member with another steward cannot be had.
+func catchUp(ctx context.Context, ms *Members) bool {
+	asked, own := time.Now(), ms.state.Stewards()
+	for id := range ms.Connected() {
+		ms.network.Refresh(id)
+	}
+	isMissing := func(head cid.Cid) bool {
+		known, err := ms.state.Known(ctx, head)
+		return err != nil || !known
+	}
+	return waitUntil(ctx, stewardTime, func() bool {
+		return !slices.ContainsFunc(ms.network.Peers(), func(s pinset.PeerState) bool {
+			canGive := s.Connected && own.BeginsWith(s.Stewards) && !ms.IsEvicted()
+			return canGive && (s.LastSeen.Before(asked) || slices.ContainsFunc(s.Heads, isMissing))
+		})
+	})
+}
+
+// claim adds the charter of the next term, and takes the rights of the old steward. With
+// Change.Since, the steward of that time loses them, too.
+func (p *plan) claim(ms *Members, roleName string) error {
+	switch a := p.now; {
+	case a.Steward() == ms.self:
+		return pinset.Errorf(pinset.KindConflict, "this peer is the steward already")
+	case !a.EverMember(ms.self) || a.HasLeft(ms.self):
+		return pinset.Forbidden("only a member can become the steward").WithHint("to see why this peer is none: pinfold health")
+	case roleName != "" && roleName != identity.RoleWriter.String():
+		return pinset.Invalid("the old steward can only be evicted, or get the role writer")
+	}
+	old := slices.Compact([]peer.ID{p.base.Steward(), p.now.Steward()})
+	old = slices.DeleteFunc(old, func(id peer.ID) bool { return id == ms.self })
+	for _, id := range old {
+		if p.base.HasPlace(id) {
+			p.elems = append(p.elems, identity.Confirmation(id, identity.RoleWriter))
+		}
+		if roleName == "" {
+			p.elems, p.newSecret = append(p.elems, identity.Eviction(id, ms.self)), true
+		} else {
+			p.elems = append(p.elems, identity.RoleChange(id, identity.RoleWriter))
+		}
+	}
+	admins := slices.DeleteFunc(p.base.AllAdmins(), func(id peer.ID) bool { return slices.Contains(old, id) })
+	e, err := p.base.NewCharter(ms.self, p.now.Term()+1, admins, "")
+	p.elems, p.promoted = append(p.elems, e), ms.self
+	return pinset.Wrap(pinset.KindConflict, err, "claim the role of steward")
+}
+
+// accept makes this peer obey a member who has claimed the role of steward.
+func accept(ctx context.Context, ms *Members, c Change) (Outcome, error) {
+	before := ms.state.Authority()
+	line, err := claimedLine(ms, c.Member)
+	if err != nil {
+		return Outcome{}, err
+	}
+	after, arrived := ms.state.IfAccepted(line)
+	out := Outcome{Changes: differences(before, after)}
+	if !arrived {
+		out.Changes = []string{lastName(before, c.Member) + " becomes the steward"}
+		out.Notes = []string{"the new steward's changes have not arrived yet, so pinfold cannot say what else changes"}
+	}
+	if c.DryRun {
+		return out, nil
+	}
+	if err := follow(ms, line); err != nil {
+		return out, err
+	}
+	if waitUntil(ctx, stewardTime, func() bool { return ms.state.Authority().Line().BeginsWith(line) || ms.IsEvicted() }) && !ms.IsEvicted() {
+		return Outcome{Changes: differences(before, ms.state.Authority())}, nil
+	}
+	out.Notes = []string{"this peer obeys the new steward as soon as it has got the changes. If that takes long: pinfold health"}
+	return out, nil
+}
+
+// claimedLine returns the line that ends with a member. The member's own word comes first.
+func claimedLine(ms *Members, id peer.ID) (identity.Line, error) {
+	s := stewardOf(ms)
+	claims := slices.DeleteFunc(s.Claims, func(c Claim) bool { return c.ID != id })
+	own := linesOf(ms)[id]
+	i := max(0, slices.IndexFunc(claims, func(c Claim) bool { return slices.Equal(c.line, own) }))
+	switch name := lastName(ms.state.Authority(), id); {
+	case len(claims) == 0 && s.ID == id:
+		return nil, pinset.Errorf(pinset.KindConflict, "%s is the steward already", name)
+	case len(claims) == 0:
+		return nil, pinset.NotFound("this peer has not heard that %s claims the role of steward", name).
+			WithHint("wait until %s is online. If it stays offline here, ask it for an invite, and run: pinfold join --again", name)
+	case claims[i].Rival:
+		return nil, pinset.Errorf(pinset.KindConflict, "this peer has obeyed another steward than %s, so the two have different histories", name).
+			WithHint("ask %s for an invite, and run: pinfold join --again", name)
+	}
+	return claims[i].line, nil
+}
+
+// follow accepts a line, and fetches the changes that have waited for that.
+func follow(ms *Members, line identity.Line) error {
+	if err := ms.state.AcceptStewards(line); err != nil {
+		return err
+	}
+	ms.cfg.Log.Info("accepted a new steward", "peer", line.Steward())
+	for id := range ms.Connected() {
+		ms.network.Refresh(id)
+	}
+	return nil
+}
+
+// StewardSilence is how long a peer must have been online without hearing from the steward,
+// before it follows the other members to a new one. It is no policy, which a thief could change.
+const StewardSilence = 30 * 24 * time.Hour
+
+// followMajority lets an unattended peer accept the steward that the others have accepted.
+func followMajority(ms *Members) error {
+	a := ms.state.Authority()
+	if ms.presence.of(a.Steward()).offline < StewardSilence {
+		return nil
+	}
+	if line := a.Successor(ms.self, ms.state.Stewards(), ms.presence.linesHeardWithin(StewardSilence)); line != nil {
+		return follow(ms, line)
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+package crdtstate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Stewards returns the stewards that this peer has accepted. It is the Line of the Authority, or
+// continues it if a charter has not arrived yet.
+func (s *State) Stewards() identity.Line { return s.cfg.Stewards.Line() }
+
+// AcceptStewards makes this peer admit the charters of a line from now on. The error has
+// KindConflict if the log has the charter of a rival.
+func (s *State) AcceptStewards(line identity.Line) error {
+	s.write.Lock()
+	defer s.write.Unlock()
+	if !line.BeginsWith(s.Authority().Line()) {
+		return pinset.Errorf(pinset.KindConflict, "this peer has already obeyed another steward in the same term")
+	}
+	return pinset.Wrap(pinset.KindUnavailable, s.cfg.Stewards.Accept(line), "accept the steward")
+}
+
+// IfAccepted returns the Authority that would result from accepting a line, as far as its changes
+// have arrived. It returns false if the charter of the line's last steward has not.
+func (s *State) IfAccepted(line identity.Line) (*identity.Authority, bool) {
+	entries := slices.DeleteFunc(s.claims.of(line), func(e identity.Entry) bool {
+		term, isCharter := identity.CharterTerm(e.Key)
+		return isCharter && (term >= uint64(len(line)) || line[term] != e.Author)
+	})
+	a := s.Authority().With(entries...)
+	return a, slices.Equal(a.Line(), line)
+}
+
+// checkStewards returns identity.ErrOtherSteward unless this peer obeys all charters among the
+// control entries of a snapshot.
+func (s *State) checkStewards(entries []identity.Entry) error {
+	term := func(e identity.Entry) uint64 {
+		n, _ := identity.CharterTerm(e.Key)
+		return n
+	}
+	charters := slices.DeleteFunc(slices.Clone(entries), func(e identity.Entry) bool { return !isCharter(e) })
+	slices.SortFunc(charters, func(x, y identity.Entry) int { return cmp.Compare(term(x), term(y)) })
+	known, own := s.Authority(), s.founding()
+	for _, e := range charters {
+		if !known.Obeys(s.Stewards(), term(e), e.Author) {
+			s.claims.add(limitClaim(entries))
+			return identity.ErrOtherSteward
+		}
+		if term(e) > own.Term()+1 {
+			return fmt.Errorf("%w: the charter of a steward is missing", ErrRefused)
+		}
+		known, own = known.With(e), own.With(e)
+	}
+	return nil
+}
+
+func isCharter(e identity.Entry) bool {
+	_, ok := identity.CharterTerm(e.Key)
+	return ok
+}
+
+// SnapshotHash returns the hash of the snapshot with which the history begins, or nil.
+func (s *State) SnapshotHash() (hash []byte, err error) {
+	err = s.read(func(e *epoch.Epoch) error {
+		if snapshot := e.Reader().Snapshot(); snapshot != nil {
+			hash = snapshot.Hash()
+		}
+		return nil
+	})
+	return hash, err
+}
+
+// Limits for the changes that wait for their steward. They are kept only to show them to the user.
+const (
+	maxClaims     = 8
+	maxClaimBytes = 4 << 20
+)
+
+// claims contains signed control entries that were not admitted, for each rival steward.
+type claims struct {
+	mu      sync.Mutex
+	entries map[peer.ID][]identity.Entry
+}
+
+// limitClaim returns as many of the entries as a claim may have.
+func limitClaim(entries []identity.Entry) []identity.Entry {
+	size := 0
+	for i, e := range entries {
+		size += len(e.Key) + len(e.Value)
+		if size > maxClaimBytes {
+			return entries[:i]
+		}
+	}
+	return entries
+}
+
+// add stores entries under the author of their latest charter.
+func (c *claims) add(entries []identity.Entry) {
+	var steward peer.ID
+	var latest uint64
+	for _, e := range entries {
+		if term, ok := identity.CharterTerm(e.Key); ok && term >= latest {
+			steward, latest = e.Author, term
+		}
+	}
+	if steward == "" {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entries == nil || len(c.entries) >= maxClaims {
+		c.entries = map[peer.ID][]identity.Entry{} // the next transfers bring the other claims again
+	}
+	c.entries[steward] = entries
+}
+
+func (c *claims) of(line identity.Line) []identity.Entry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.entries[line.Steward()])
+}

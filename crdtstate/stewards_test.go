@@ -1,0 +1,280 @@
+package crdtstate_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func valueOf[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func opsOf(elems ...identity.Element) (ops []pinset.Op) {
+	for _, e := range elems {
+		ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
+	}
+	return ops
+}
+
+// claim makes the i-th peer the steward of the next term in its own state, and evicts the old one.
+func claim(c *crdtstatetest.Cluster, s *crdtstate.State, i int) {
+	a := s.Authority()
+	c.Commit(s, opsOf(valueOf(a.NewCharter(c.ID(i), a.Term()+1, nil, "")), identity.Eviction(a.Steward(), c.ID(i)))...)
+}
+
+func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
+	c := crdtstatetest.New(t, 4)
+	s := c.All()
+	claimer, follower, doubter := s[1], s[2], s[3]
+	c.Commit(claimer, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
+	claim(c, claimer, 1)
+	c.Commit(claimer, crdtstatetest.PinOp(crdtstatetest.Pin(2)))
+	line := claimer.Stewards()
+	if err := follower.AcceptStewards(line); err != nil {
+		t.Fatal(err)
+	}
+	c.Pull(follower, claimer)
+	c.Commit(follower, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
+
+	_, err := crdtstatetest.Deliver(t.Context(), doubter, follower)
+	if !errors.Is(err, identity.ErrOtherSteward) || errors.Is(err, crdtstate.ErrRefused) || len(doubter.Health()) > 0 {
+		t.Fatalf("%v, health: %+v", err, doubter.Health())
+	}
+	if doubter.Authority().Steward() != c.ID(0) || doubter.Summary().Count != 1 {
+		t.Fatalf("the peer has %d pins, and obeys %s", doubter.Summary().Count, doubter.Authority().Steward())
+	}
+	if would, ok := doubter.IfAccepted(line); !ok || !would.IsEvicted(c.ID(0)) {
+		t.Error("the peer cannot show what the claim would change")
+	}
+	if err := doubter.AcceptStewards(line); err != nil {
+		t.Fatal(err)
+	}
+	c.Pull(doubter, follower)
+	agree(t, doubter, follower)
+	if err := doubter.AcceptStewards(identity.Line{c.ID(0), c.ID(2)}); pinset.KindOf(err) != pinset.KindConflict {
+		t.Errorf("accept a rival: %v", err)
+	}
+}
+
+// The old steward's key can sign a second handover, but who has obeyed the first one keeps to it.
+func TestPeersFollowOneHandover(t *testing.T) {
+	c := crdtstatetest.New(t, 4)
+	s := c.All()
+	thief := c.Open(0)
+	c.Pull(thief, s[0])
+	handOver := func(from, to *crdtstate.State, heir int) {
+		c.Commit(from, opsOf(valueOf(from.Authority().NewCharter(c.ID(0), 0, []peer.ID{c.ID(heir)}, c.ID(heir))))...)
+		c.Pull(to, from)
+		c.Commit(to, opsOf(valueOf(to.Authority().NewCharter(c.ID(heir), 1, []peer.ID{c.ID(0)}, "")))...)
+	}
+	handOver(s[0], s[1], 1)
+	c.Pull(s[3], s[1])
+	handOver(thief, s[2], 2)
+	if _, err := crdtstatetest.Deliver(t.Context(), s[3], s[2]); !errors.Is(err, identity.ErrOtherSteward) {
+		t.Errorf("the second handover: %v", err)
+	}
+	if want := (identity.Line{c.ID(0), c.ID(1)}); !slices.Equal(s[3].Stewards(), want) || s[3].Authority().IsAdmin(c.ID(2)) {
+		t.Errorf("the peer obeys %v, want %v", s[3].Stewards(), want)
+	}
+}
+
+// compactAmong lets some peers compact the history, and exchange nothing with the others.
+func compactAmong(t *testing.T, c *crdtstatetest.Cluster, states ...*crdtstate.State) {
+	t.Helper()
+	want := states[0].Epoch() + 1
+	states[0].Compact()
+	for range 6 {
+		for _, to := range states {
+			for _, from := range states {
+				for _, raw := range from.CompactionRecords() {
+					valueOf(to.AddCompactionRecord(t.Context(), raw))
+				}
+				c.Pull(to, from)
+			}
+		}
+		time.Sleep(6 * time.Second)
+	}
+	if states[0].Epoch() != want {
+		t.Fatalf("the compaction has not finished: %+v", valueOf(states[0].Info()))
+	}
+}
+
+func TestSnapshotOfAnotherStewardWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := crdtstatetest.New(t, 4)
+		s := c.All()
+		claim(c, s[1], 1)
+		remove(t, c, s[1], 1, 3)
+		if err := s[2].AcceptStewards(s[1].Stewards()); err != nil {
+			t.Fatal(err)
+		}
+		compactAmong(t, c, s[1], s[2])
+		if err := crdtstatetest.InstallSnapshot(t.Context(), s[0], s[1]); !errors.Is(err, identity.ErrOtherSteward) || s[0].Epoch() != 0 {
+			t.Errorf("the steward gets a snapshot in which most members have replaced it: %v", err)
+		}
+	})
+}
+
+// puppets lets a writer bring in guests, and returns their states.
+func puppets(t *testing.T, c *crdtstatetest.Cluster, writer *crdtstate.State, n int) (states []*crdtstate.State) {
+	invite := identity.Invite{Cluster: c.Founding.ID(), Key: identitytest.Key(t, 100)}
+	c.Commit(writer, opsOf(valueOf(identity.Terms{}.Element(invite.Key.ID())))...)
+	for range n {
+		i := len(c.Keys)
+		c.Keys = append(c.Keys, identitytest.Key(t, i))
+		c.Commit(writer, opsOf(valueOf(writer.Authority().Admit(c.ID(i), valueOf(invite.Ticket(c.ID(i))), time.Now())))...)
+		s := c.Open(i)
+		c.Pull(s, writer)
+		c.Enter(s, i)
+		c.Pull(writer, s)
+		states = append(states, s)
+	}
+	return states
+}
+
+func TestGuestsAreNoMajorityForASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := crdtstatetest.New(t, 3)
+		s := c.All()
+		victim, writer := s[1], s[2]
+		side := append(puppets(t, c, writer, 3), writer)
+		c.Pull(victim, writer)
+		// The writer needs a snapshot that only its side has acknowledged. An honest program makes
+		// one if the others are gone, so a copy of the founder removes them for this test.
+		founder := c.Open(0)
+		c.Pull(founder, writer)
+		remove(t, c, founder, 0, 1)
+		remove(t, c, founder, 0, 0)
+		c.Pull(writer, founder)
+		compactAmong(t, c, side...)
+		if err := crdtstatetest.InstallSnapshot(t.Context(), victim, writer); !errors.Is(err, crdtstate.ErrNotAcknowledged) {
+			t.Errorf("a snapshot by a writer and three guests: %v", err)
+		}
+	})
+}
+
+func TestNewcomerTrustsOnlyTheMakerOfItsInvite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := crdtstatetest.New(t, 3)
+		s := c.Founded()
+		compactAmong(t, c, s)
+		for name, tc := range map[string]struct {
+			invite crdtstate.Invite
+			want   error
+		}{
+			"the invite names it":           {crdtstate.Invite{Maker: c.ID(1), Snapshot: valueOf(s.SnapshotHash())}, nil},
+			"the maker has acknowledged it": {crdtstate.Invite{Maker: c.ID(0)}, nil},
+			"only its own members have":     {crdtstate.Invite{Maker: c.ID(1)}, crdtstate.ErrNotAcknowledged},
+		} {
+			cfg := c.Config(2)
+			cfg.Invite = &tc.invite
+			if err := crdtstatetest.InstallSnapshot(t.Context(), c.OpenWith(cfg), s); !errors.Is(err, tc.want) {
+				t.Errorf("%s: %v, want %v", name, err, tc.want)
+			}
+		}
+	})
+}
+
+// An admin sleeps through two compactions, with a demoted admin's changes in its log.
+func TestChangesOfDemotedAdminAreNotSignedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := crdtstatetest.New(t, 3)
+		s := c.All()
+		founder, sleeper, demoted := s[0], s[1], s[2]
+		giveRole := func(i int, role identity.Role) {
+			c.Commit(founder, opsOf(identitytest.RoleChange(t, founder.Authority(), c.ID(i), role)...)...)
+		}
+		giveRole(1, identity.RoleAdmin)
+		giveRole(2, identity.RoleAdmin)
+		c.Commit(founder, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
+		c.Commit(founder, crdtstatetest.PinOp(crdtstatetest.Pin(2))) // the parent that the compactions forget
+		c.Pull(demoted, founder)
+		evil := identity.DefaultPolicy()
+		evil.FillDays = 666
+		c.Commit(demoted, pinset.Op{Key: identity.PolicyKey, Value: valueOf(evil.Encode())})
+		c.Commit(demoted, crdtstatetest.UnpinOp(crdtstatetest.Pin(1)))
+		c.Pull(sleeper, demoted)
+
+		c.Commit(founder, crdtstatetest.UnpinOp(crdtstatetest.Pin(2)))
+		giveRole(2, identity.RoleObserver)
+		for _, i := range []int{1, 2} {
+			c.Commit(founder, opsOf(valueOf(founder.Authority().LastingAbsence(c.ID(i), c.ID(0))))...)
+		}
+		compactAmong(t, c, founder)
+		c.Commit(founder, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
+		compactAmong(t, c, founder)
+
+		if err := crdtstatetest.InstallSnapshot(t.Context(), sleeper, founder); err != nil {
+			t.Fatal(err)
+		}
+		r := c.Record(1)
+		r.Seq, r.Incarnation = 2, 1
+		c.Commit(sleeper, pinset.Op{Key: identity.MemberKey(r.Peer), Value: c.Seal(1, r)})
+		synctest.Wait()
+		c.Pull(founder, sleeper)
+		if founder.Authority().Policy().FillDays == evil.FillDays || founder.Summary().Count != 2 {
+			t.Errorf("%d pins, and the policy %+v", founder.Summary().Count, founder.Authority().Policy())
+		}
+	})
+}
+
+func TestHistorySaysWhichChangesCameTooLate(t *testing.T) {
+	c := crdtstatetest.New(t, 2)
+	s := c.All()
+	c.Commit(s[1], crdtstatetest.PinOp(crdtstatetest.Pin(1)))
+	c.Pull(s[0], s[1])
+	c.Commit(s[0], opsOf(identity.RoleChange(c.ID(1), identity.RoleObserver))...)
+	c.Commit(s[1], crdtstatetest.UnpinOp(crdtstatetest.Pin(1)))
+	c.Pull(s[0], s[1])
+	for e, err := range s[0].History(t.Context(), pinset.LogPosition{}) {
+		if err != nil || len(e.Set) > 0 && e.Revoked || len(e.Removed) > 0 && !e.Revoked {
+			t.Errorf("%+v, %v", e, err)
+		}
+	}
+}
+
+func TestUnsentPinsOfAnEarlierStateAreSignedAgain(t *testing.T) {
+	c := crdtstatetest.New(t, 2)
+	founder := c.Founded()
+	cfg := c.Config(1)
+	cfg.Dir, cfg.Store = t.TempDir(), "pebble"
+	old := c.OpenWith(cfg)
+	c.Pull(old, founder)
+	c.Enter(old, 1)
+	c.Commit(old, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
+	c.Pull(founder, old)
+	c.Commit(founder, crdtstatetest.UnpinOp(crdtstatetest.Pin(1)))
+	unsent := c.Commit(old, crdtstatetest.PinOp(crdtstatetest.Pin(2)))
+	if err := old.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	cfg.Dir, cfg.Earlier, cfg.PauseSigning = t.TempDir(), []string{cfg.Dir}, true
+	again := c.OpenWith(cfg)
+	c.Pull(again, founder)
+	if err := again.ResumeSigning(t.Context(), founder.Summary().Heads); err != nil {
+		t.Fatal(err)
+	}
+	next := c.Commit(again, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
+	c.Pull(founder, again)
+	if _, err := founder.Pin(t.Context(), crdtstatetest.CID(2), ""); err != nil || founder.Summary().Count != 2 {
+		t.Errorf("%d pins, want the unsent and the new one: %v", founder.Summary().Count, err)
+	}
+	if next.Seq <= unsent.Seq+1 {
+		t.Errorf("a sequence number up to %d is used again", unsent.Seq)
+	}
+}

@@ -1,0 +1,169 @@
+package identity
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/disk"
+)
+
+// No rule about entries can end the highest key, which can always sign a second handover and
+// date it back. So each peer remembers whom it obeys, and admits no other steward's charter.
+
+// ErrOtherSteward means that changes depend on a steward whom this peer has not accepted.
+var ErrOtherSteward = errors.New("this peer has not accepted the steward of these changes")
+
+// MaxTerms is the maximum length of a Line.
+const MaxTerms = 256
+
+// Line lists the stewards of a cluster, one for each term. It begins with the founder.
+type Line []peer.ID
+
+// Steward returns the last steward of the line, or "" if it is empty.
+func (l Line) Steward() peer.ID {
+	if len(l) == 0 {
+		return ""
+	}
+	return l[len(l)-1]
+}
+
+// BeginsWith reports whether the line is equal to another one, or continues it.
+func (l Line) BeginsWith(other Line) bool {
+	return len(l) >= len(other) && slices.Equal(l[:len(other)], other)
+}
+
+// Validate returns an error if a line from another peer is too long, or has an invalid peer id.
+func (l Line) Validate() error {
+	if len(l) > MaxTerms {
+		return fmt.Errorf("%d stewards: want at most %d", len(l), MaxTerms)
+	}
+	for _, id := range l {
+		if err := checkPeer(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Obeys reports whether a peer that has accepted the given line admits a charter. Besides the
+// stewards of that line, it obeys the one to whom the current steward hands over.
+func (a *Authority) Obeys(accepted Line, term uint64, author peer.ID) bool {
+	if !accepted.BeginsWith(a.line) {
+		accepted = a.line // the log is ahead
+	}
+	if term < uint64(len(accepted)) {
+		return accepted[term] == author
+	}
+	return term == uint64(len(accepted)) && term == a.Term()+1 && author == a.NextSteward()
+}
+
+// Successor returns the line that a peer follows without asking its user, or nil. heard contains
+// the lines of the peers from which it has lately heard.
+//
+// While the steward is among them, nothing changes. Otherwise, more than half of the other admins
+// decide. If there are none, and the peer is no admin itself, the confirmed writers do.
+func (a *Authority) Successor(self peer.ID, accepted Line, heard map[peer.ID]Line) Line {
+	if _, ok := heard[a.Steward()]; ok || self == a.Steward() {
+		return nil
+	}
+	var admins, writers []Line
+	for id, line := range heard {
+		switch {
+		case id == self:
+		case a.IsAdmin(id):
+			admins = append(admins, line)
+		case a.IsConfirmed(id) && a.Role(id) == RoleWriter:
+			writers = append(writers, line)
+		}
+	}
+	deciders := admins
+	if len(admins) == 0 && !a.IsAdmin(self) {
+		deciders = writers
+	}
+	for _, line := range deciders {
+		same := slices.DeleteFunc(slices.Clone(deciders), func(l Line) bool { return !slices.Equal(l, line) })
+		if 2*len(same) > len(deciders) && len(line) > len(accepted) && line.BeginsWith(accepted) {
+			return line
+		}
+	}
+	return nil
+}
+
+// Stewards contains the line that this peer has accepted. Each change is on disk before it takes
+// effect. Stewards is safe for concurrent use.
+type Stewards struct {
+	path string // "" if the line is only in memory
+
+	mu   sync.Mutex
+	line Line // never empty, and never changed in place
+}
+
+// NewStewards returns a line that is only in memory, and contains the founder.
+func NewStewards(f *Founding) *Stewards { return &Stewards{line: Line{f.founder}} }
+
+// LoadStewards reads a file with one peer id in each line. Without the file, this peer obeys the
+// founder. Later changes go to the same file.
+func LoadStewards(path string, f *Founding) (*Stewards, error) {
+	s := &Stewards{path: path, line: Line{f.founder}}
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("load stewards: %w", err)
+	}
+	var line Line
+	for word := range strings.FieldsSeq(string(text)) {
+		id, err := peer.Decode(word)
+		if err != nil {
+			return nil, fmt.Errorf("load stewards %s: want a peer id in each line: %w", path, err)
+		}
+		line = append(line, id)
+	}
+	if !line.BeginsWith(s.line) {
+		return nil, fmt.Errorf("load stewards %s: the first one is not the founder", path)
+	}
+	s.line = line
+	return s, nil
+}
+
+// Marshal returns the content of the file that LoadStewards reads.
+func (l Line) Marshal() (text []byte) {
+	for _, id := range l {
+		text = fmt.Appendln(text, id)
+	}
+	return text
+}
+
+// Line returns the accepted line. The caller must not change it.
+func (s *Stewards) Line() Line {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.line
+}
+
+// Accept makes a line the accepted one, unless that begins with it already.
+func (s *Stewards) Accept(line Line) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.line.BeginsWith(line) {
+		return nil
+	}
+	if line[0] != s.line[0] {
+		return errors.New("accept stewards: the first one is not the founder")
+	}
+	if s.path != "" {
+		if err := disk.WriteFile(s.path, line.Marshal()); err != nil {
+			return fmt.Errorf("save stewards: %w", err)
+		}
+	}
+	s.line = slices.Clone(line)
+	return nil
+}

@@ -1,0 +1,358 @@
+package identity
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+)
+
+// grant is a decoded entry whose effect depends on the rights that its author has now.
+type grant struct {
+	Entry
+	id     EntryID
+	target peer.ID // peer or invite that the key names, if any
+	what   any     // charter, admission, Terms, or one of the types that rights.apply knows
+}
+
+// Further types of grant.what.
+type (
+	givenRole    Role   // entry under rolePrefix
+	confirmation Role   // entry under confirmPrefix
+	featureLevel uint64 // entry under FormatKey
+	eviction     uint64 // removal by an admin, with the lowest incarnation that stays valid
+	absence      uint64 // removal with CauseMajority, likewise
+	closing      struct{}
+)
+
+// compareGrants sorts the entry that wins to the end.
+func compareGrants(x, y *grant) int {
+	return cmp.Or(cmp.Compare(x.Priority, y.Priority), bytes.Compare(x.Value, y.Value), cmp.Compare(x.Author, y.Author), cmp.Compare(x.Key, y.Key))
+}
+
+// decodeGrant returns nil if the entry is invalid, or is a peer's word about itself or a vote.
+func decodeGrant(e Entry) *grant {
+	g, el := &grant{Entry: e}, Element{Key: e.Key, Value: e.Value}
+	var err error
+	switch prefix(e.Key) {
+	case 'o':
+		g.what, err = decodeCharter(e.Author, el)
+	case 'c':
+		g.target, g.what, err = decodeSetting(e.Author, el)
+	case 'i':
+		g.target, g.what, err = decodeInviteEntry(el)
+	case 'j':
+		g.target, g.what, err = decodeAdmission(e.Key, e.Value)
+	case 'x':
+		g.target, g.what = decodeAdminRemoval(e)
+	}
+	if err != nil || g.what == nil {
+		return nil
+	}
+	g.id = e.ID()
+	return g
+}
+
+func decodeSetting(author peer.ID, e Element) (target peer.ID, what any, err error) {
+	switch {
+	case e.Key == PolicyKey:
+		what, err = DecodePolicy(e.Value)
+		return "", what, err
+	case e.Key == SecretKey:
+		r, err := decodeSecretRecord(e.Value)
+		r.author = author
+		return "", r, err
+	case e.Key == FormatKey:
+		level, err := decodeFormat(e.Value)
+		return "", featureLevel(level), err
+	case strings.HasPrefix(e.Key, rolePrefix):
+		id, role, err := decodePeerRole(e, rolePrefix)
+		return id, givenRole(role), err
+	case strings.HasPrefix(e.Key, confirmPrefix):
+		id, role, err := decodePeerRole(e, confirmPrefix)
+		return id, confirmation(role), err
+	case strings.HasPrefix(e.Key, linkPrefix):
+		l, err := decodeLink(e)
+		l.Author = author
+		return l.Peer, l, err
+	}
+	return "", nil, errUnknownSetting
+}
+
+func decodeAdminRemoval(e Entry) (target peer.ID, what any) {
+	r, cause, ok := decodeRemoval(e)
+	switch {
+	case ok && cause == CauseAdmin:
+		return r.removed, eviction(r.validFrom())
+	case ok && cause == CauseMajority:
+		return r.removed, absence(r.validFrom())
+	}
+	return "", nil
+}
+
+// rights is what follows from all grants. It is immutable.
+type rights struct {
+	grants   []*grant // sorted by compareGrants
+	counting []*grant // the entries of admins that count, in the same order
+
+	charter charter
+	line    Line
+	policy  register[Policy]
+	secret  register[secretRecord]
+	level   uint64
+	links   map[peer.ID]Link
+
+	given        map[peer.ID]Role
+	confirmed    map[peer.ID]*grant
+	evictedBelow map[peer.ID]uint64 // records with an incarnation below this number are invalid, because an admin has evicted the peer
+	absentBelow  map[peer.ID]uint64 // records with an incarnation below this number are invalid, because the peer was removed for absence
+
+	invites  map[peer.ID]*inviteInfo
+	guests   map[peer.ID]*grant   // highest admission that counts, also for peers that were confirmed since
+	admitted map[peer.ID][]*grant // all admissions of each peer
+}
+
+// derive sets a.rights. It decides in this order: the charter, the entries of admins, and then
+// the invites and admissions. No step looks at the result of a later one.
+func (a *Authority) derive(grants []*grant) {
+	a.rights = rights{
+		grants: grants, level: 1, links: map[peer.ID]Link{}, given: map[peer.ID]Role{}, confirmed: map[peer.ID]*grant{},
+		evictedBelow: map[peer.ID]uint64{}, absentBelow: map[peer.ID]uint64{},
+		invites: map[peer.ID]*inviteInfo{}, guests: map[peer.ID]*grant{}, admitted: map[peer.ID][]*grant{},
+	}
+	a.chooseCharter(a.founding.founder)
+	for _, g := range grants {
+		if g.needsAdmin() && a.hasAdminBehind(g) && !a.touchesAdmin(g) {
+			a.counting = append(a.counting, g)
+			a.apply(g)
+		}
+	}
+	a.deriveInvites()
+	a.deriveGuests()
+}
+
+func (r *rights) chooseCharter(founder peer.ID) {
+	r.charter = charter{steward: founder}
+	stewards := map[uint64]peer.ID{}
+	for _, g := range r.grants {
+		c, ok := g.what.(charter)
+		if !ok {
+			continue
+		}
+		stewards[c.term] = c.steward
+		if c.term >= r.charter.term {
+			r.charter = c
+		}
+	}
+	r.line = Line{founder}
+	for term := uint64(1); stewards[term] != ""; term++ {
+		r.line = append(r.line, stewards[term])
+	}
+}
+
+// needsAdmin reports whether only an admin can write the entry. For a closing, that is so
+// unless the invite is the author's own; see deriveInvites.
+func (g *grant) needsAdmin() bool {
+	switch g.what.(type) {
+	case charter, Terms, admission:
+		return false
+	}
+	return true
+}
+
+func (r *rights) hasAdminBehind(g *grant) bool {
+	return r.charter.hasAdmin(g.Author) || r.charter.keeps(g.id)
+}
+
+// touchesAdmin reports whether an entry would take away what only the charter can.
+func (r *rights) touchesAdmin(g *grant) bool {
+	switch g.what.(type) {
+	case givenRole, eviction:
+		return r.charter.hasAdmin(g.target)
+	}
+	return false
+}
+
+// apply lets an admin's entry take effect. Call it in the order of compareGrants.
+func (r *rights) apply(g *grant) {
+	switch v := g.what.(type) {
+	case Policy:
+		r.policy.update(v, g.Entry)
+	case secretRecord:
+		r.secret.update(v, g.Entry)
+	case featureLevel:
+		r.level = max(r.level, uint64(v))
+	case Link:
+		r.links[g.target] = v
+	case givenRole:
+		r.given[g.target] = Role(v)
+	case confirmation:
+		r.confirmed[g.target] = g
+	case eviction:
+		r.evictedBelow[g.target] = max(r.evictedBelow[g.target], uint64(v))
+	case absence:
+		r.absentBelow[g.target] = max(r.absentBelow[g.target], uint64(v))
+	}
+}
+
+// IsConfirmed reports whether a peer is an admin, or an admin has confirmed it. It may be absent,
+// or have left. An evicted peer is not confirmed.
+func (a *Authority) IsConfirmed(id peer.ID) bool {
+	return a.IsAdmin(id) || a.confirmed[id] != nil && !a.IsEvicted(id)
+}
+
+// IsGuest reports whether a peer has its place only as long as those who let it in have their
+// rights. A guest pins and stores as its role allows, but cannot invite, admit or vote.
+func (a *Authority) IsGuest(id peer.ID) bool {
+	return a.guests[id] != nil && !a.IsConfirmed(id) && !a.IsEvicted(id)
+}
+
+// HasPlace reports whether a peer is confirmed or a guest. No other peer can be a member.
+func (a *Authority) HasPlace(id peer.ID) bool { return a.IsConfirmed(id) || a.IsGuest(id) }
+
+// IsWriter reports whether a peer has the right to write pins. It may be absent, or have left.
+func (a *Authority) IsWriter(id peer.ID) bool { return a.HasPlace(id) && a.Role(id) >= RoleWriter }
+
+// Role returns the role of a peer. The charter names the admins. Other peers have the role that an
+// admin has chosen, or else that from their invite. Without one, they are writers or keepers,
+// depending on the policy. For a peer without a place, it is the role that the peer would have.
+func (a *Authority) Role(id peer.ID) Role {
+	switch role := a.chosenRole(id); {
+	case role != RoleDefault:
+		return role
+	case a.Policy().Writers == ListedWriters:
+		return RoleKeeper
+	}
+	return RoleWriter
+}
+
+// chosenRole returns RoleDefault if the policy decides.
+func (a *Authority) chosenRole(id peer.ID) Role {
+	if a.IsAdmin(id) {
+		return RoleAdmin
+	}
+	return cmp.Or(a.given[id], a.firstRole(id))
+}
+
+// firstRole returns the role with which a peer was confirmed or admitted.
+func (a *Authority) firstRole(id peer.ID) Role {
+	if g := a.confirmed[id]; g != nil {
+		return Role(g.what.(confirmation))
+	}
+	if g := a.admission(id); g != nil {
+		return g.what.(admission).role
+	}
+	return RoleDefault
+}
+
+// Confirm returns the change with which an admin confirms a guest, with the role from its invite.
+func (a *Authority) Confirm(id peer.ID) Element { return Confirmation(id, a.firstRole(id)) }
+
+// After returns the Authority that results if a peer now writes a block with the given changes.
+func (a *Authority) After(author peer.ID, elems ...Element) *Authority {
+	height := a.height + 1
+	entries := make([]Entry, len(elems))
+	for i, e := range elems {
+		entries[i] = Entry{Author: author, Priority: height, Key: e.Key, Value: e.Value}
+	}
+	return a.With(entries...)
+}
+
+// Stranded returns the members and absentees that have no place in after, although nobody has
+// evicted them. The result is sorted.
+func (a *Authority) Stranded(after *Authority) (out []peer.ID) {
+	for id := range a.peers {
+		belongs := a.IsMember(id) || a.MayReturn(id)
+		if belongs && !after.HasPlace(id) && !after.IsEvicted(id) {
+			out = append(out, id)
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+// Grants returns the IDs of the entries whose effect depends on their author's rights: all but
+// member records, departures and votes.
+func (a *Authority) Grants() []EntryID {
+	out := make([]EntryID, len(a.grants))
+	for i, g := range a.grants {
+		out[i] = g.id
+	}
+	return out
+}
+
+// Without returns an Authority that lacks some of the entries that Grants lists.
+func (a *Authority) Without(drop func(id EntryID, author peer.ID) bool) *Authority {
+	b := &Authority{founding: a.founding, peers: a.peers, height: a.height}
+	b.derive(slices.DeleteFunc(slices.Clone(a.grants), func(g *grant) bool { return drop(g.id, g.Author) }))
+	b.findOutvoted()
+	return b
+}
+
+// VoidChange is an admin's change that does not count, because its author is no admin now.
+type VoidChange struct {
+	ID     EntryID
+	Author peer.ID
+
+	// One of the following fields is set.
+	Evicts   peer.ID
+	Confirms peer.ID
+	RoleOf   peer.ID // Role is then the new role
+	Closes   peer.ID // key of an invite
+	Policy   *Policy
+	Link     *Link
+
+	Role Role
+}
+
+// Void returns each former admin's last change of each key, if the charter does not keep it and
+// it would make a difference. The oldest comes first.
+func (a *Authority) Void() (out []VoidChange) {
+	former := slices.DeleteFunc(slices.Clone(a.grants), func(g *grant) bool { return !g.needsAdmin() || a.IsAdmin(g.Author) })
+	overruled := map[string]uint64{} // height of each key's entry that counts
+	for _, g := range a.counting {
+		overruled[g.Key] = g.Priority
+	}
+	for _, g := range highestByAuthor(former) {
+		if a.charter.keeps(g.id) || a.touchesAdmin(g) || overruled[g.Key] > g.Priority {
+			continue
+		}
+		if v, differs := a.voidChange(g); differs {
+			out = append(out, v)
+		}
+	}
+	return out
+}
+
+func (a *Authority) voidChange(g *grant) (_ VoidChange, differs bool) {
+	v := VoidChange{ID: g.id, Author: g.Author}
+	switch what := g.what.(type) {
+	case eviction:
+		v.Evicts, differs = g.target, !a.IsEvicted(g.target)
+	case confirmation:
+		v.Confirms, differs = g.target, !a.IsConfirmed(g.target) && !a.IsEvicted(g.target)
+	case givenRole:
+		v.RoleOf, v.Role = g.target, Role(what)
+		differs = a.given[g.target] != v.Role && !a.IsEvicted(g.target)
+	case closing:
+		i := a.invites[g.target]
+		v.Closes, differs = g.target, i != nil && i.counts && !i.closed
+	case Policy:
+		v.Policy, differs = &what, !bytes.Equal(g.Value, a.policy.raw)
+	case Link:
+		now := a.links[g.target]
+		now.Author = what.Author
+		v.Link, differs = &what, now != what
+	}
+	return v, differs
+}
+
+// Exclusion says why a former member cannot return by itself.
+type Exclusion string
+
+const (
+	Evicted Exclusion = "evicted" // an admin has evicted the peer
+	Dropped Exclusion = "dropped" // the peer was a guest, and those who let it in have lost their rights
+)
