@@ -17,8 +17,8 @@ import (
 
 var seeds = flag.Int("authority.seeds", 150, "random histories of control entries to try")
 
-// history returns random control entries, some of them with equal priorities, conflicts or invalid values.
-func history(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
+// randomEntries returns random control entries, some of them with equal priorities, conflicts or invalid values.
+func randomEntries(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
 	var all []identity.Entry
 	n := len(c.Keys)
 	add := func(author int, key string, value []byte) {
@@ -73,7 +73,7 @@ func TestOrderOfEntriesDoesNotMatter(t *testing.T) {
 	c := identitytest.New(t, 4)
 	for seed := range *seeds {
 		rnd := rand.New(rand.NewSource(int64(seed)))
-		all := history(c, rnd)
+		all := randomEntries(c, rnd)
 		want := identity.NewAuthority(c.Founding, all...)
 		shuffleAndCompare(t, c, all, want, rnd, seed)
 	}
@@ -124,7 +124,7 @@ func TestWithDoesNotChangeItsReceiver(t *testing.T) {
 	for seed := range 50 {
 		rnd := rand.New(rand.NewSource(int64(seed)))
 		c := identitytest.New(t, 4)
-		all := history(c, rnd)
+		all := randomEntries(c, rnd)
 		i := rnd.Intn(len(all))
 		a := identity.NewAuthority(c.Founding, all[:i]...)
 		a.With(all[i:]...)
