@@ -93,20 +93,22 @@ func shows[T any](e api.Endpoint[api.None, T], text func(*cli.Context, T)) cli.A
 	})
 }
 
+// idEnd is how many characters at the end of a peer ID can stand for it.
+const idEnd = 6
+
 // memberNamed returns the peer ID of the member with the given name. Users can also type
 // the peer ID itself, or at least its last six characters.
 func memberNamed(c *cli.Context, running *client.Client, name string) (peer.ID, error) {
 	if id, err := peer.Decode(name); err == nil {
 		return id, nil
 	}
-	const end = 6
 	var found peer.ID
 	var names, matches []string
 	_, err := forEach(running.Peers(c.Context), func(m pinset.Peer) error {
 		names = append(names, m.Name)
-		if id := m.ID.String(); m.Name == name || len(name) >= end && strings.HasSuffix(id, name) {
+		if id := m.ID.String(); m.Name == name || len(name) >= idEnd && strings.HasSuffix(id, name) {
 			found = m.ID
-			matches = append(matches, fmt.Sprintf("\n  %s  %s", id[len(id)-end:], memberState(m, !m.Self && !m.Connected, time.Now())))
+			matches = append(matches, fmt.Sprintf("\n  %s  %s", id[len(id)-idEnd:], memberState(m, !m.Self && !m.Connected, time.Now())))
 		}
 		return nil
 	})

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -14,22 +15,94 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+func evictCommand() *cli.Command {
+	return &cli.Command{
+		Name: "evict", Usage: "remove a member from the cluster (admins only)", ArgsUsage: "NAME",
+		Description: "This is final. The member's key is banned, its invites and the one that it came\n" +
+			"with are closed, and the cluster's secret changes. Its guests lose their place,\n" +
+			"unless you keep them. Only the steward can evict an admin.\n\n" +
+			"You do not need this for members that are offline for long: the others remove\n" +
+			"them by themselves, and let them return. To keep such a member out, or one\n" +
+			"that has left, evict it.\n\nExample: pinfold evict bob",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "force", Usage: "evict the member even if it has the only copy of an item"},
+			sinceFlag("the member"), guestsFlag(),
+		},
+		Action: onMember(evict),
+	}
+}
+
+func evict(c *cli.Context, running *client.Client, id peer.ID) error {
+	name := c.Args().First()
+	if self, err := running.Self(c.Context); err == nil && self.ID == id {
+		return pinset.Invalid("evict %s: this is your own peer", name).WithHint("pinfold leave")
+	}
+	if err := checkOnlyCopies(c, running, id, name); err != nil {
+		return err
+	}
+	before, err := client.Get(c.Context, running, members.ListInvites)
+	if err != nil {
+		return err
+	}
+	done, err := changeRights(c, running, members.Change{Action: members.Evict, Member: id})
+	if err != nil {
+		return err
+	}
+	after, _ := client.Get(c.Context, running, members.ListInvites) // the member is evicted even if this fails
+	text := fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the secret.", name)
+	return done.print(c, text+closedInvites(before, after, name)+stillLetIn(c, running, after, id, name))
+}
+
+// closedInvites returns a line about the invites that an eviction has closed, or "".
+func closedInvites(before, after members.InviteList, name string) string {
+	var closed []string
+	for _, i := range before.Invites {
+		isSame := func(o members.ListedInvite) bool { return o.ID == i.ID && o.State != "closed" }
+		if i.State == "open" && !slices.ContainsFunc(after.Invites, isSame) {
+			closed = append(closed, i.ID)
+		}
+	}
+	if len(closed) == 0 || after.Invites == nil {
+		return ""
+	}
+	return "\n" + wrap(fmt.Sprintf("Closed %s that %s had made or used: %s", count(len(closed), "invite"), name, strings.Join(closed, ", ")), 0)
+}
+
+// stillLetIn returns lines about those whom an evicted member had let in, and who have kept their place.
+func stillLetIn(c *cli.Context, running *client.Client, after members.InviteList, id peer.ID, name string) (text string) {
+	var present, former []string
+	for p, err := range running.KnownPeers(c.Context) {
+		if err == nil && p.InvitedBy == id && !p.Self {
+			present = append(present, p.Name)
+		}
+	}
+	for _, m := range after.Former {
+		if m.InvitedBy == id {
+			former = append(former, m.Name)
+		}
+	}
+	slices.Sort(present)
+	slices.Sort(former)
+	if len(present) > 0 {
+		text += "\n" + wrap(fmt.Sprintf("%s had let in: %s. They are confirmed, so they stay members unless you evict them, too.", name, strings.Join(present, ", ")), 0)
+	}
+	if len(former) > 0 {
+		text += "\n" + wrap(fmt.Sprintf("Former members whom %s had let in: %s. They can return unless you evict them, too.", name, strings.Join(former, ", ")), 0)
+	}
+	return text
+}
+
 // checkOnlyCopies refuses to evict a member that has the only copy of an item. With --force,
 // it only prints a warning.
 func checkOnlyCopies(c *cli.Context, running *client.Client, id peer.ID, name string) error {
-	page, err := client.Call(c.Context, running, overview.ListItems, overview.ItemQuery{Holder: id, Only: true, Limit: 3})
+	text, err := onlyCopies(c, running, id, name)
 	if err != nil && c.Bool("force") {
 		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("cannot check whether %s has the only copy of an item: %v", name, err))
 		return nil
 	}
-	if err != nil || page.Total == 0 {
+	if text == "" {
 		return err
 	}
-	var names []string
-	for _, it := range page.Items {
-		names = append(names, cmp.Or(it.Pin.Name, it.Pin.CID.String()))
-	}
-	text := fmt.Sprintf("%s has the only copy of %s: %s", name, count(page.Total, "item"), firstNames(names, page.Total))
 	if c.Bool("force") {
 		printProblem(c.App.ErrWriter, "warning", text)
 		return nil
@@ -38,28 +111,58 @@ func checkOnlyCopies(c *cli.Context, running *client.Client, id peer.ID, name st
 		WithHint("run `pinfold drain %s`, and wait until the others have copied the data. To lose it instead: pinfold evict --force %[1]s", name)
 }
 
-// memberOrFormer is like memberNamed, and also finds a former member that could return.
+// onlyCopies says of which items a member has the only copy, or returns "".
+func onlyCopies(c *cli.Context, running *client.Client, id peer.ID, name string) (string, error) {
+	page, err := client.Call(c.Context, running, overview.ListItems, overview.ItemQuery{Holder: id, Only: true, Limit: 3})
+	if err != nil || page.Total == 0 {
+		return "", err
+	}
+	var names []string
+	for _, it := range page.Items {
+		names = append(names, cmp.Or(it.Pin.Name, it.Pin.CID.String()))
+	}
+	return fmt.Sprintf("%s has the only copy of %s: %s", name, count(page.Total, "item"), firstNames(names, page.Total)), nil
+}
+
+// memberOrFormer is like memberNamed. If no member has the name, it looks among those who claim the
+// steward's role, then among the former members that could return, and then among the others.
 func memberOrFormer(c *cli.Context, running *client.Client, name string) (peer.ID, error) {
-	id, err := memberNamed(c, running, name)
-	if err == nil || pinset.KindOf(err) != pinset.KindNotFound {
-		return id, err
+	id, notFound := memberNamed(c, running, name)
+	if notFound == nil || pinset.KindOf(notFound) != pinset.KindNotFound {
+		return id, notFound
 	}
-	list, listErr := client.Get(c.Context, running, members.ListInvites)
-	if listErr != nil {
-		return "", listErr
+	list, err := client.Get(c.Context, running, members.ListInvites)
+	if err != nil {
+		return "", err
 	}
+	steward, err := client.Get(c.Context, running, members.GetSteward)
+	if err != nil {
+		return "", err
+	}
+	var claimers []members.FormerMember
+	for _, claim := range steward.Claims {
+		claimers = append(claimers, members.FormerMember{ID: claim.ID, Name: claim.Name})
+	}
+	for _, group := range [][]members.FormerMember{claimers, list.Former, list.Excluded} {
+		if id, err := formerNamed(group, name); id != "" || err != nil {
+			return id, err
+		}
+	}
+	return "", notFound
+}
+
+// formerNamed returns "" if none of the peers has the name, or an ID that ends with it.
+func formerNamed(all []members.FormerMember, name string) (id peer.ID, err error) {
 	var matches []string
-	for _, m := range list.Former {
-		if m.Name == name {
+	for _, m := range all {
+		isNamed := m.Name == name || len(name) >= idEnd && strings.HasSuffix(m.ID.String(), name)
+		if isNamed && m.ID != id {
 			id, matches = m.ID, append(matches, m.ID.String())
 		}
 	}
-	switch len(matches) {
-	case 0:
-		return "", err
-	case 1:
-		return id, nil
+	if len(matches) > 1 {
+		return "", pinset.Invalid("%d former members have the name %q:\n  %s", len(matches), name, strings.Join(matches, "\n  ")).
+			WithHint("instead of the name, type the peer ID of the one that you mean")
 	}
-	return "", pinset.Invalid("%d former members have the name %q:\n  %s", len(matches), name, strings.Join(matches, "\n  ")).
-		WithHint("instead of the name, type the peer ID of the one that you mean")
+	return id, nil
 }

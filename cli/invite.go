@@ -3,11 +3,9 @@ package cli
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/members"
@@ -110,48 +108,4 @@ func printInvites(c *cli.Context, l members.InviteList) {
 		t.Row(i.ID, i.By, i.Role, fmt.Sprint(len(i.Joined))+nonzero(i.Uses, fmt.Sprint(" of ", i.Uses)), ends, strings.Join(i.Joined, ", "), i.Note)
 	}
 	t.Flush()
-}
-
-// evictWithInvites evicts a member. It returns lines for the user about the invites that this
-// has closed, and about the members whom the evicted one had let in.
-func evictWithInvites(c *cli.Context, running *client.Client, id peer.ID, name string) (text string, err error) {
-	before, err := client.Get(c.Context, running, members.ListInvites)
-	if err != nil {
-		return "", err
-	}
-	var guests []string
-	for p, err := range running.KnownPeers(c.Context) {
-		if err != nil {
-			return "", err
-		}
-		if p.InvitedBy == id {
-			guests = append(guests, p.Name)
-		}
-	}
-	var former []string
-	for _, m := range before.Former {
-		if m.InvitedBy == id {
-			former = append(former, m.Name)
-		}
-	}
-	if err := running.RemovePeer(c.Context, id); err != nil {
-		return "", err
-	}
-	after, _ := client.Get(c.Context, running, members.ListInvites) // the member is evicted even if this fails
-	var closed []string
-	for _, i := range after.Invites {
-		if i.State == "closed" && slices.ContainsFunc(before.Invites, func(o members.ListedInvite) bool { return o.ID == i.ID && o.State == "open" }) {
-			closed = append(closed, i.ID)
-		}
-	}
-	if len(closed) > 0 {
-		text += "\n" + wrap(fmt.Sprintf("Closed %s that %s had made or used: %s", count(len(closed), "invite"), name, strings.Join(closed, ", ")), 0)
-	}
-	if slices.Sort(guests); len(guests) > 0 {
-		text += "\n" + wrap(fmt.Sprintf("%s had let in: %s. They stay members unless you evict them, too.", name, strings.Join(guests, ", ")), 0)
-	}
-	if slices.Sort(former); len(former) > 0 {
-		text += "\n" + wrap(fmt.Sprintf("Former members whom %s had let in: %s. They can return unless you evict them, too.", name, strings.Join(former, ", ")), 0)
-	}
-	return text, nil
 }

@@ -30,8 +30,12 @@ func joinCommand() *cli.Command {
 			"an INVITE that is part of the command.\n\n" +
 			"If you are in a cluster already, you are then in both. Only a cluster without\n" +
 			"pins and other members is replaced. --cluster gives the new one a name.\n\n" +
+			"With --again, a member forgets what it knows about its cluster, and takes the\n" +
+			"admins and the list of pins from the maker of the invite. It keeps its key and\n" +
+			"its data. Use that if `pinfold health` or a new steward tells you to.\n\n" +
 			"If your peer is not running yet, start it afterwards with `pinfold up`.\n\nExample: pinfold join --name bob --give 500GB",
-		Flags: append(settingFlags(), &cli.BoolFlag{Name: "no-wait", Usage: "give up if no writer is online, instead of trying until one is"}),
+		Flags: append(settingFlags(), &cli.BoolFlag{Name: "no-wait", Usage: "give up if no writer is online, instead of trying until one is"},
+			&cli.BoolFlag{Name: "again", Usage: "fetch the state of your cluster anew"}, yesFlag("with --again: do not ask")),
 		Action: func(c *cli.Context) error {
 			invite := c.Args().First()
 			if invite == "" || invite == "-" {
@@ -39,6 +43,9 @@ func joinCommand() *cli.Command {
 				if invite, err = readInvite(c, func(text string) error { _, err := identity.ParseInvite(text); return err }); err != nil {
 					return err
 				}
+			}
+			if c.Bool("again") {
+				return joinAgain(c, invite)
 			}
 			return join(c, invite)
 		},
@@ -101,6 +108,53 @@ func join(c *cli.Context, invite string) error {
 		text += "\nthis peer replaces the old one, which an admin can now remove: pinfold evict " + joined.Replaced
 	}
 	return printResult(c, joined, text+"\n"+next)
+}
+
+// joinAgain makes this computer's peer in the invite's cluster fetch its state anew.
+func joinAgain(c *cli.Context, text string) error {
+	invite, err := identity.ParseInvite(text)
+	if err != nil {
+		return pinset.Invalid("%v", err).WithHint("copy the whole line that pinfold invite printed")
+	}
+	options, err := namingOptions(c)
+	if err != nil {
+		return err
+	}
+	if len(options.Flags) > 0 || options.ClusterName != "" {
+		return pinset.Invalid("--again keeps the settings and the name of the cluster").WithHint("leave out the other options")
+	}
+	if c.String("api") == "" {
+		if options.Dir, err = options.Dir.Select(string(invite.Cluster)); err != nil {
+			return pinset.NotFound("the invite is for cluster %q, and this computer is not in it", invite.Name).WithHint("to join it, leave out --again")
+		}
+	}
+	question := fmt.Sprintf("The maker of this invite then decides who the admins of %q are, and which pins it has. Do you have the invite from a member that you trust?", invite.Name)
+	if err := insist(c, question); err != nil {
+		return err
+	}
+	joined, next, err := joinAgainWithPeer(c, options, text)
+	if err != nil {
+		return err
+	}
+	return printResult(c, joined, fmt.Sprintf("this peer fetches the state of cluster %q anew, and keeps its key and its data\n%s", joined.Name, next))
+}
+
+// joinAgainWithPeer also returns the line that tells the user what to type next.
+func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (joined api.Joined, next string, err error) {
+	running := client.New(options.Dir.Socket(), "")
+	switch {
+	case c.String("api") != "":
+		running, err = connect(c)
+	case !listening(options.Dir.Socket()):
+		if joined, err = daemon.JoinAgain(c.Context, options, invite); err == nil {
+			next, err = startCluster(c, options.Dir, "status")
+		}
+		return joined, next, err
+	}
+	if err == nil {
+		joined, err = client.Call(c.Context, running, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
+	}
+	return joined, "the peer is restarting\nnext: " + options.Dir.Program() + " status", err
 }
 
 // joinWithPeer joins with the selected peer or a further one.

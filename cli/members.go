@@ -66,7 +66,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 		usedByNode[node] = max(usedByNode[node], p.Used)
 		offline := slices.Contains(agreement.Offline, p.ID)
 		cells := []string{p.Name, memberState(p, offline, now),
-			strings.TrimSpace(string(p.Connection) + " " + roundTrip(p.RoundTrip)), pinset.FormatSize(p.Used), pinset.FormatSize(p.Lent), p.Role}
+			strings.TrimSpace(string(p.Connection) + " " + roundTrip(p.RoundTrip)), pinset.FormatSize(p.Used), pinset.FormatSize(p.Lent), markedRole(p, peers, wide)}
 		if wide {
 			cells = append(cells, percent(float64(p.Share)/10000), nonzero(p.InPerDay, pinset.FormatSize(p.InPerDay)),
 				nonzero(p.Queued, fmt.Sprint(p.Queued)), nonzero(p.Behind, count(p.Behind, "change")),
@@ -88,6 +88,18 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 	printServingStrangers(c, peers)
 	printOutdated(c, peers)
 	return err
+}
+
+// markedRole names the steward only beside other admins, so that a small group need not know the word.
+func markedRole(p pinset.Peer, all []pinset.Peer, wide bool) string {
+	isOtherAdmin := func(o pinset.Peer) bool { return o.Role == "admin" && !o.Steward }
+	switch {
+	case p.Guest:
+		return p.Role + " (guest)"
+	case p.Steward && (wide || slices.ContainsFunc(all, isOtherAdmin)):
+		return p.Role + " (steward)"
+	}
+	return p.Role
 }
 
 func printOutdated(c *cli.Context, peers []pinset.Peer) {
@@ -228,29 +240,6 @@ func undrainCommand() *cli.Command {
 	}
 }
 
-func evictCommand() *cli.Command {
-	return &cli.Command{
-		Name: "evict", Usage: "remove a member from the cluster (admins only)", ArgsUsage: "NAME",
-		Description: "This is final. The member's key is banned, its invites and the one that it came\n" +
-			"with are closed, and the cluster's secret changes.\n\n" +
-			"You do not need this for members that are offline for long: the others remove\n" +
-			"them by themselves, and let them return. To keep such a member out, or one\n" +
-			"that has left, evict it.\n\nExample: pinfold evict bob",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "evict the member even if it has the only copy of an item"}},
-		Action: actionOn(memberOrFormer, func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
-			name := c.Args().First()
-			if self, err := running.Self(c.Context); err == nil && self.ID == id {
-				return "", pinset.Invalid("evict %s: this is your own peer", name).WithHint("pinfold leave")
-			}
-			if err := checkOnlyCopies(c, running, id, name); err != nil {
-				return "", err
-			}
-			invites, err := evictWithInvites(c, running, id, name)
-			return fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the secret.", name) + invites, err
-		}),
-	}
-}
-
 func roleCommand() *cli.Command {
 	return &cli.Command{
 		Name: "role", Usage: "change what a member may do (admins only)", ArgsUsage: "NAME ROLE",
@@ -261,10 +250,16 @@ func roleCommand() *cli.Command {
 			"  observer   only reads\n" +
 			"  default    writer, or keeper if the policy lets only chosen members pin\n" +
 			"             (writers=list)\n\n" +
+			"Only the steward can change who is an admin; see `pinfold steward`.\n\n" +
 			"Example: pinfold role bob writer",
-		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
+		Flags: []cli.Flag{sinceFlag("the member"), guestsFlag(), yesFlag("agree that changes of a former admin count again")},
+		Action: onMember(func(c *cli.Context, running *client.Client, id peer.ID) error {
 			name, role := c.Args().Get(0), c.Args().Get(1)
-			return fmt.Sprintf("%s now has the role %s.", name, role), client.Do(c.Context, running, members.SetRole, members.RoleChange{ID: id, Role: role})
+			done, err := changeRights(c, running, members.Change{Action: members.GiveRole, Member: id, Role: role})
+			if err != nil {
+				return err
+			}
+			return done.print(c, fmt.Sprintf("%s now has the role %s.", name, role))
 		}),
 	}
 }
@@ -274,33 +269,46 @@ func replaceCommand() *cli.Command {
 		Name: "replace", Usage: "move a member's data to a new member (admins only)", ArgsUsage: "OLD NEW",
 		Description: "Both must be members. OLD hands over its data to NEW, and gets no new pins.\n" +
 			"The other members keep what they have if NEW lends as much disk space as OLD.\n" +
-			"If OLD is already gone, use its peer ID instead of its name. If both have the\n" +
-			"same name, NEW also gets the role of OLD, and its place if NEW has set none.\n\n" +
+			"NEW becomes a confirmed member. If both have the same name, NEW also gets the\n" +
+			"role of OLD, and its place if NEW has set none. Only the steward can pass on\n" +
+			"the role admin. If OLD is already gone, use its peer ID instead of its name.\n\n" +
 			"Example: pinfold replace old-nas new-nas",
-		Action: memberAction(func(c *cli.Context, running *client.Client, old peer.ID) (string, error) {
-			by, err := memberNamed(c, running, c.Args().Get(1))
-			if err != nil {
-				return "", err
-			}
-			return fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: pinfold evict %[2]s", c.Args().Get(1), c.Args().Get(0)),
-				client.Do(c.Context, running, members.Replace, members.Replacement{ID: old, By: by})
-		}),
+		Action: onMember(replace),
 	}
+}
+
+func replace(c *cli.Context, running *client.Client, old peer.ID) error {
+	oldName, newName := c.Args().Get(0), c.Args().Get(1)
+	by, err := memberNamed(c, running, newName)
+	if err != nil {
+		return err
+	}
+	if err := client.Do(c.Context, running, members.Replace, members.Replacement{ID: old, By: by}); err != nil {
+		return err
+	}
+	text := fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: pinfold evict %[2]s", newName, oldName)
+	steward, _ := client.Get(c.Context, running, members.GetSteward) // the member is replaced even if this fails
+	for p, err := range running.KnownPeers(c.Context) {
+		if err == nil && p.ID == by && steward.MustPromote(p) {
+			text += "\n" + wrap(fmt.Sprintf("Only the steward can pass on the role admin. Ask %s to run: pinfold role %s admin", steward.Name, newName), 0)
+		}
+	}
+	if steward.ID == old && steward.Self {
+		text += "\nThis peer is the steward. Before it leaves: pinfold steward give " + newName
+	} else if steward.ID == old {
+		text += "\n" + wrap(oldName+" is the steward. It must hand that role over, or if it is gone, a member takes it: pinfold steward claim", 0)
+	}
+	return printDone(c, text)
 }
 
 // memberAction returns the action of a command that changes one member, by default this
 // peer. do makes the change and returns the text to print.
 func memberAction(do func(*cli.Context, *client.Client, peer.ID) (string, error)) cli.ActionFunc {
-	return actionOn(memberNamed, do)
-}
-
-// actionOn is like memberAction, with another way to find the member for a name.
-func actionOn(find func(*cli.Context, *client.Client, string) (peer.ID, error), do func(*cli.Context, *client.Client, peer.ID) (string, error)) cli.ActionFunc {
 	return withPeer(func(c *cli.Context, running *client.Client) error {
 		var id peer.ID
 		var err error
 		if name := c.Args().First(); name != "" {
-			id, err = find(c, running, name)
+			id, err = memberNamed(c, running, name)
 		} else {
 			var self api.Peer
 			self, err = running.Self(c.Context)

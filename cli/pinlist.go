@@ -218,7 +218,7 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 		}
 	}
 	if name := c.String("by"); name != "" {
-		if q.By, err = memberNamed(c, running, name); err != nil {
+		if q.By, err = memberOrFormer(c, running, name); err != nil {
 			return q, err
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
-	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -152,7 +151,7 @@ func policyCommand() *cli.Command {
 			Name: "set", Usage: "change the policy (admins only)", ArgsUsage: "KEY=VALUE [KEY=VALUE …]",
 			Description: "The change applies to all members. `pinfold policy show` lists the keys.\n\n" +
 				"Example: pinfold policy set replication=2..3 grace=2d",
-			Flags: []cli.Flag{&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask before the cluster becomes public"}},
+			Flags: []cli.Flag{yesFlag("do not ask before the cluster becomes public"), guestsFlag()},
 			Action: func(c *cli.Context) error {
 				changes, err := keyValues("policy set", c.Args().Slice())
 				if err != nil {
@@ -165,7 +164,10 @@ func policyCommand() *cli.Command {
 				if err := confirmPublic(c, running, changes); err != nil {
 					return err
 				}
-				rules, err := client.Call(c.Context, running, members.SetPolicy, api.BodyOf(changes))
+				if _, err := changeRights(c, running, members.Change{Action: members.ChangePolicy, Policy: changes}); err != nil {
+					return err
+				}
+				rules, err := client.Get(c.Context, running, members.GetPolicy)
 				if err != nil {
 					return err
 				}

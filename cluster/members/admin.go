@@ -77,7 +77,7 @@ func (ms *Members) Undrain(ctx context.Context, id peer.ID) error {
 }
 
 // Replace makes one member take over the pins of another. The old member then drains, if
-// it has not left yet. If both have the same name, the new member also gets the old role.
+// it has not left yet. The new member is confirmed, and gets the old role if both have the same name.
 func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 	a := ms.state.Authority()
 	if err := ms.CheckAdmin(by); err != nil {
@@ -94,6 +94,9 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 		original = m.Replaces // if B replaced A, and C now replaces B, then C's record names A
 	}
 	if err := ms.changeMember(ctx, by, recordChange{Command: "replace", Peer: original}); err != nil {
+		return err
+	}
+	if _, err := ms.Change(ctx, Change{Action: Confirm, Member: by}); err != nil {
 		return err
 	}
 	if err := passOnRole(ctx, ms, old, by); err != nil || !a.IsMember(old) || old != ms.self && !ms.Connected()[old] {

@@ -63,6 +63,7 @@ type Outcome struct {
 	Changes []string       `json:"changes"`           // one sentence for each difference, such as "bob is evicted"
 	Guests  []Guest        `json:"guests,omitempty"`  // guests who lose their place, unless they are kept
 	Revived []string       `json:"revived,omitempty"` // a former admin's changes that count again, as commands
+	Undone  []peer.ID      `json:"undone,omitempty"`  // keys whose changes `since` undoes; the client should restore the pins that they have removed in that time
 	Notes   []string       `json:"notes,omitempty"`   // what else the user should know
 	Invite  *pinset.Invite `json:"invite,omitempty"`  // after a claim: for `pinfold join --again` on peers that were cut off
 }
@@ -188,8 +189,24 @@ func (p *plan) outcome(self peer.ID, c Change) Outcome {
 			out.Revived = append(out.Revived, commandFor(p.now, v))
 		}
 	}
-	out.Changes = differences(p.now, p.now.After(self, p.elems...))
+	after := p.now.After(self, p.elems...)
+	out.Changes = differences(p.now, after)
+	if c.Since > 0 {
+		out.Undone = p.undone(self, c, after)
+	}
 	return out
+}
+
+// undone returns the keys at which Change.Since aims, and those that lose rights together with
+// them, such as a thief's guests.
+func (p *plan) undone(self peer.ID, c Change, after *identity.Authority) []peer.ID {
+	return slices.DeleteFunc(p.now.EverMembers(), func(id peer.ID) bool {
+		wasSteward := c.Action == ClaimSteward && (id == p.now.Steward() || id == p.base.Steward())
+		losesPlace := p.now.HasPlace(id) && !after.HasPlace(id)
+		isDemoted := after.Role(id) < p.now.Role(id)
+		isSuspect := id == c.Member || wasSteward || losesPlace || isDemoted
+		return id == self || !isSuspect
+	})
 }
 
 func checkAnswers(c Change, out Outcome) error {

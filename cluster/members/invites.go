@@ -80,10 +80,11 @@ type InviteList struct {
 	Invites []ListedInvite `json:"invites"` // oldest first
 	Roles   []string       `json:"roles"`   // roles with which this peer may invite, the default first; empty if it may not invite
 
-	Former []FormerMember `json:"former,omitempty"` // those who need no invite to return, unless an admin evicts them
+	Former   []FormerMember `json:"former,omitempty"`   // those who need no invite to return, unless an admin evicts them
+	Excluded []FormerMember `json:"excluded,omitempty"` // those who were evicted, and guests who have lost their place
 }
 
-// FormerMember is a peer that has left, or was removed for absence.
+// FormerMember is a peer that was a member.
 type FormerMember struct {
 	ID        peer.ID `json:"id"`
 	Name      string  `json:"name"`
@@ -123,6 +124,11 @@ func (ms *Members) Invites(context.Context) (InviteList, error) {
 	for _, m := range a.FormerMembers() {
 		out.Former = append(out.Former, FormerMember{ID: m.Peer, Name: m.Name, InvitedBy: a.InvitedBy(m.Peer)})
 	}
+	for _, id := range a.EverMembers() {
+		if !a.HasPlace(id) {
+			out.Excluded = append(out.Excluded, FormerMember{ID: id, Name: lastName(a, id), InvitedBy: a.InvitedBy(id)})
+		}
+	}
 	for _, role := range []identity.Role{a.Role(""), identity.RoleWriter, identity.RoleKeeper, identity.RoleObserver} {
 		if member && a.CheckInviter(ms.self, role) == nil && !slices.Contains(out.Roles, role.String()) {
 			out.Roles = append(out.Roles, role.String())
@@ -136,6 +142,11 @@ func lastName(a *identity.Authority, id peer.ID) string {
 	if m, ok := a.LastRecord(id); ok {
 		return m.Name
 	}
+	return endOf(id)
+}
+
+// endOf returns the end of a peer ID, which users can type in place of a name.
+func endOf(id peer.ID) string {
 	text := id.String()
 	return text[max(0, len(text)-6):]
 }

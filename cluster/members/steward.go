@@ -84,11 +84,27 @@ func (s *Steward) addLine(a *identity.Authority, member peer.ID, line identity.L
 	i := slices.IndexFunc(s.Claims, func(c Claim) bool { return slices.Equal(c.line, line) })
 	if i < 0 {
 		i = len(s.Claims)
-		s.Claims = append(s.Claims, Claim{ID: line.Steward(), Name: lastName(a, line.Steward()), Accepted: []string{}, Rival: !line.BeginsWith(a.Line()), line: line})
+		s.Claims = append(s.Claims, Claim{ID: line.Steward(), Name: uniqueName(a, line.Steward()), Accepted: []string{}, Rival: !line.BeginsWith(a.Line()), line: line})
 	}
 	if member != line.Steward() {
 		s.Claims[i].Accepted = append(s.Claims[i].Accepted, lastName(a, member))
 	}
+}
+
+// uniqueName is like lastName, but returns the end of the peer ID if another member has the name.
+// Otherwise a claimer could pose as that member.
+func uniqueName(a *identity.Authority, id peer.ID) string {
+	name := lastName(a, id)
+	if slices.ContainsFunc(a.Members(), func(m identity.Record) bool { return m.Name == name && m.Peer != id }) {
+		return endOf(id)
+	}
+	return name
+}
+
+// MustPromote reports whether a member has the name of an admin, but not the role. That is so
+// after another admin than the steward has let it replace that admin.
+func (s Steward) MustPromote(p pinset.Peer) bool {
+	return p.Role != identity.RoleAdmin.String() && (p.Name == s.Name || slices.Contains(s.Admins, p.Name))
 }
 
 // linesOf returns the stewards that each other member has accepted, as far as this peer knows.

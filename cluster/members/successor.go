@@ -17,14 +17,18 @@ import (
 // so the new member gets the old role only when an admin confirms it with Replace.
 
 // passOnRole gives a member the role of the one that it replaces, if both have the same name.
-// An admin stays an admin.
+// An admin stays an admin. Only the steward can pass on that role, so other admins give writer.
 func passOnRole(ctx context.Context, ms *Members, old, by peer.ID) error {
 	a := ms.state.Authority()
 	before, _ := a.LastRecord(old)
 	if now, _ := a.Member(by); now.Name != before.Name || !lacksRole(a, old, by) {
 		return nil
 	}
-	if err := ms.SetRole(ctx, by, a.Role(old).String()); err != nil {
+	role := a.Role(old)
+	if a.Steward() != ms.self {
+		role = min(role, identity.RoleWriter)
+	}
+	if err := ms.SetRole(ctx, by, role.String()); err != nil {
 		return pinset.Wrap(pinset.KindOf(err), err, "pass on the role")
 	}
 	return nil
@@ -50,10 +54,14 @@ func checkSuccessors(ms *Members) (out []health.Finding) {
 		if ms.self != by.Peer && a.Role(ms.self) != identity.RoleAdmin {
 			continue
 		}
+		who := "an admin"
+		if a.IsAdmin(old.Peer) {
+			who = "the steward, " + lastName(a, a.Steward()) + ","
+		}
 		out = append(out, health.Finding{
 			Code: "successor", Severity: health.Info,
 			Title:  fmt.Sprintf("%s has the name of a former member with the role %s", by.Name, a.Role(old.Peer)),
-			Advice: fmt.Sprintf("if it is the same person, an admin can give it the old place and role: pinfold replace %s %s", old.Peer, membership.Ref(a, by.Peer)),
+			Advice: fmt.Sprintf("if it is the same person, %s can give it the old place and role: pinfold replace %s %s", who, old.Peer, membership.Ref(a, by.Peer)),
 		})
 	}
 	return out
