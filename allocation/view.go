@@ -1,6 +1,7 @@
 package allocation
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -26,9 +27,10 @@ type Item struct {
 	Index       bool                // a part without which the other parts cannot be read
 }
 
-// ItemOf returns the Item of a pin. size is the published size of the DAG, or 0.
+// ItemOf returns the Item of a pin. size is the published size of the DAG, or 0. It replaces the
+// size in the pin, which nobody may have measured.
 func ItemOf(p pinset.Pin, size uint64) Item {
-	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, Size: max(p.Size, size),
+	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, Size: cmp.Or(size, p.Size),
 		Split: p.Split, Raid: p.Raid, Shard: p.Shard, Index: p.IsIndex()}
 }
 

@@ -193,6 +193,9 @@ func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
 
 // waitsFor names the members that a leaving peer waits for, as the end of a sentence.
 func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
+	if len(preview.Guests) > 0 {
+		return "; the copies of guests do not count until an admin runs `pinfold confirm " + oneLine(preview.Guests[0]) + "`"
+	}
 	var list []string
 	for _, id := range preview.WaitsFor {
 		list = append(list, names(id))

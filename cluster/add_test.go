@@ -150,16 +150,16 @@ func TestAddReturnsOnlyProtectedRoots(t *testing.T) {
 		do   func(r *clustertest.Rig)
 		kind pinset.Kind
 	}{
-		{"not protected", func(r *clustertest.Rig) { r.Peers[0].Tracker.Fail = full }, pinset.KindRefused},
+		{"not protected", func(r *clustertest.Rig) { r.Peers[1].Tracker.Fail = full }, pinset.KindRefused},
 		{"not committed", func(r *clustertest.Rig) { r.Shared.Fail = pinset.Errorf(pinset.KindRefused, "disk full") }, pinset.KindRefused},
 		{"not imported", func(r *clustertest.Rig) {
-			r.Peers[0].Node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Fail(pinset.Errorf(pinset.KindUnavailable, "away")), ipfsclienttest.OpAdd)})
+			r.Peers[1].Node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Fail(pinset.Errorf(pinset.KindUnavailable, "away")), ipfsclienttest.OpAdd)})
 		}, pinset.KindUnavailable},
-		{"a keeper", func(r *clustertest.Rig) { r.GiveRole(0, identity.RoleKeeper) }, pinset.KindForbidden},
+		{"a keeper", func(r *clustertest.Rig) { r.GiveRole(1, identity.RoleKeeper) }, pinset.KindForbidden},
 	} {
-		r := clustertest.New(t, 1)
+		r := clustertest.New(t, 2)
 		tc.do(r)
-		out, err := clustertest.AddFiles(t, r.Peers[0], clustertest.Dir("a"), pinset.AddOptions{}, pinset.Pin{})
+		out, err := clustertest.AddFiles(t, r.Peers[1], clustertest.Dir("a"), pinset.AddOptions{}, pinset.Pin{})
 		if pinset.KindOf(err) != tc.kind {
 			t.Errorf("%s: %v", tc.name, err)
 		}

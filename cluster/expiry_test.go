@@ -147,10 +147,8 @@ func TestExpiryFollowsChangedPins(t *testing.T) {
 			r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(2), ExpireAt: time.Now().Add(10 * time.Minute)})
 		}, 2},
 		{"it was unpinned", func(r *clustertest.Rig) { clustertest.Value(unpin(r.Peers[1], 1)) }, 0},
-		{"no member may write any more", func(r *clustertest.Rig) {
-			for i := range r.Peers {
-				r.GiveRole(len(r.Peers)-1-i, identity.RoleKeeper)
-			}
+		{"no running member may write any more", func(r *clustertest.Rig) {
+			r.GiveRole(1, identity.RoleKeeper)
 		}, 0},
 		{"the disk is full for a while", func(r *clustertest.Rig) {
 			r.Shared.Mu.Lock()
@@ -167,7 +165,7 @@ func TestExpiryFollowsChangedPins(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := clustertest.New(t, 2)
 				r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), ExpireAt: time.Now().Add(time.Hour)})
-				stop := r.Run(t, 0, 1)
+				stop := r.Run(t, 1) // the steward is always a writer
 				time.Sleep(30 * time.Minute)
 				tc.change(r)
 				n := r.CommitsNow()

@@ -60,7 +60,7 @@ func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compar
 		if err != nil {
 			return nil, err
 		}
-		versions[i] = Version{Pin: p, Size: max(p.Size, size)}
+		versions[i] = Version{Pin: p, Size: cmp.Or(size, p.Size)}
 	}
 	markApart(versions)
 	compareVersions(ctx, c.fetcher, versions, compare)

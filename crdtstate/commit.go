@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 	"github.com/ipfs/go-ds-crdt/pb"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
@@ -239,12 +240,13 @@ func (s *State) checkRequest(authority *identity.Authority, r *request) error {
 // draft holds the changes of a group of requests that are not written yet.
 type draft struct {
 	epoch  *epoch.Epoch
+	self   peer.ID
 	values elementReader
 	ops    []pinset.Op
 }
 
 func (s *State) newDraft(authority *identity.Authority, group []*request) *draft {
-	d := &draft{epoch: s.epoch, values: elementReader{r: s.epoch.Reader()}}
+	d := &draft{epoch: s.epoch, self: s.self, values: elementReader{r: s.epoch.Reader()}}
 	index := map[string]int{}
 	for _, r := range group {
 		if r.err = s.checkRequest(authority, r); r.err != nil {
@@ -276,12 +278,16 @@ func (d *draft) nextDelta() (*pb.Delta, error) {
 	ops := d.ops
 	d.ops = nil
 	for _, op := range ops {
-		value, live, err := d.epoch.Live(op.Key)
+		_, live, err := d.epoch.Live(op.Key)
 		if err != nil {
 			return nil, err
 		}
-		if strings.HasPrefix(op.Key, identity.SizePrefix) && value != nil && !isGreaterSize(op.Value, value) {
-			continue // the state keeps the largest size that members have published for a DAG
+		repeats, err := repeatsSize(d.epoch, d.self, op)
+		if err != nil {
+			return nil, err
+		}
+		if repeats {
+			continue
 		}
 		if removesOnlyOld(op) {
 			if live, err = d.versionsToRemove(op, live); err != nil {
@@ -337,15 +343,6 @@ func (d *draft) versionsToRemove(op pinset.Op, blocks []cid.Cid) (out []cid.Cid,
 		}
 	}
 	return out, nil
-}
-
-func isGreaterSize(a, b []byte) bool {
-	x, err := blocklog.DecodeSize(a)
-	if err != nil {
-		return false
-	}
-	y, err := blocklog.DecodeSize(b)
-	return err != nil || x > y
 }
 
 // hasForeignHeads reports whether a former member signed one of the heads.

@@ -154,14 +154,14 @@ func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 
 type changedCID struct {
 	cid   cid.Cid
-	sized bool // true if only the size has changed, and the old and the new size are both below pinset.LargeDAG
+	sized bool // true if only the size has changed, and it has always been below pinset.LargeDAG
 }
 
-func changedCIDs(r epoch.Result) []changedCID {
+func changedCIDs(e *epoch.Epoch, r epoch.Result) []changedCID {
 	out := make([]changedCID, 0, len(r.Changed))
 	for _, c := range r.Changed {
 		if id := blocklog.KeyCID(c.Key); id.Defined() {
-			sized := strings.HasPrefix(c.Key, identity.SizePrefix) && blocklog.IsSmallSize(c.Old) && blocklog.IsSmallSize(c.New)
+			sized := strings.HasPrefix(c.Key, identity.SizePrefix) && isAlwaysSmall(e, id)
 			out = append(out, changedCID{id, sized})
 		}
 	}

@@ -231,7 +231,7 @@ func TestSizes(t *testing.T) {
 	c := crdtstatetest.New(t, 1)
 	s := c.Founded()
 	id := crdtstatetest.CID(1)
-	for _, tc := range []struct{ write, want uint64 }{{100, 100}, {50, 100}, {1 << 40, 1 << 40}, {7, 1 << 40}} {
+	for _, tc := range []struct{ write, want uint64 }{{100, 100}, {50, 50}, {1 << 40, 1 << 40}, {7, 7}} {
 		c.Commit(s, crdtstate.SizeOp(id, tc.write))
 		if got, err := s.Size(ctx, id); err != nil || got != tc.want {
 			t.Errorf("after %d: size %d, %v, want %d", tc.write, got, err, tc.want)

@@ -83,7 +83,7 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 		replaced[t.Key] = true
 	}
 	for _, el := range b.Delta.Elements {
-		if !pinset.IsListedKey(el.Key) || pinset.IsPlaceholderKey(el.Key) {
+		if !isListedPin(el.Key) {
 			continue
 		}
 		if out.Set = append(out.Set, el.Key); !replaced[el.Key] {
@@ -91,7 +91,13 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 		}
 	}
 	out.RemovedParts = removedParts(b.Delta)
-	gone, err := removedValues(r, b.Delta)
+	out.Written, out.Deleted = changedKeys(b.Delta)
+	if m.Revoked {
+		if out.Before, err = earlierValues(e, b.Delta, &out); err != nil {
+			return out, err
+		}
+	}
+	gone, err := removedValues(r, b.Delta, isListedPin)
 	if err != nil {
 		return out, err
 	}
@@ -100,6 +106,78 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 		return out, nil
 	}
 	return out, findConflicts(e, &out)
+}
+
+func isListedPin(key string) bool { return pinset.IsListedKey(key) && !pinset.IsPlaceholderKey(key) }
+
+func isRestorable(key string) bool { return isRemovable(key) && !pinset.IsPlaceholderKey(key) }
+
+// changedKeys returns the keys of the pins, parts and records that a delta sets, and of those that
+// it only removes.
+func changedKeys(d *pb.Delta) (written, deleted []string) {
+	gone := map[string]bool{}
+	for _, t := range d.Tombstones {
+		if isRestorable(t.Key) {
+			gone[t.Key] = true
+		}
+	}
+	for _, el := range d.Elements {
+		if isRestorable(el.Key) {
+			written = append(written, el.Key)
+			delete(gone, el.Key)
+		}
+	}
+	return written, slices.Sorted(maps.Keys(gone))
+}
+
+// earlierValues returns the values that a delta has taken from the keys in its log entry. It can
+// do that without removing them, if its own value wins.
+func earlierValues(e *epoch.Epoch, d *pb.Delta, entry *pinset.LogEntry) ([]pinset.RemovedKey, error) {
+	gone, err := removedValues(e.Reader(), d, isRestorable)
+	if err != nil {
+		return nil, err
+	}
+	values := map[string][]byte{}
+	for _, g := range gone {
+		values[g.Key] = g.Value
+	}
+	var out []pinset.RemovedKey
+	for _, key := range slices.Concat(entry.Written, entry.Deleted) {
+		value, err := valueBeside(e, key, entry.Block)
+		if err != nil {
+			return nil, err
+		}
+		if value == nil {
+			value = values[key]
+		}
+		out = append(out, pinset.RemovedKey{Key: key, Value: value})
+	}
+	return out, nil
+}
+
+// valueBeside returns the best value of a key that a writer has set before a position of the log,
+// and that nobody has removed. It returns nil if there is none.
+func valueBeside(e *epoch.Epoch, key string, end uint64) ([]byte, error) {
+	state, err := merge.ReadKeyState(e.DB(), key)
+	if err != nil {
+		return nil, err
+	}
+	var best merge.KeyState
+	for _, pos := range state.Live {
+		m, err := e.Reader().Meta(pos)
+		if err != nil {
+			return nil, err
+		}
+		if pos >= end || m.Revoked {
+			continue
+		}
+		value, err := valueIn(e.Reader(), pos, key)
+		if err != nil {
+			return nil, err
+		}
+		best.Choose(key, value, m.Height)
+	}
+	return best.Value, nil
 }
 
 // removedParts returns the keys of the parts that a delta removed without setting them again.
@@ -136,12 +214,12 @@ func separateReplaced(gone []pinset.RemovedKey, d *pb.Delta) (removed []pinset.R
 	return removed, replaced
 }
 
-// removedValues returns the pins that a delta removed or set again, with the values that they had.
-func removedValues(r *blocklog.Reader, d *pb.Delta) (out []pinset.RemovedKey, err error) {
+// removedValues returns the selected keys that a delta removed or set again, with the values that they had.
+func removedValues(r *blocklog.Reader, d *pb.Delta, selects func(key string) bool) (out []pinset.RemovedKey, err error) {
 	index, winners := map[string]int{}, []merge.KeyState{} // index maps the key of a pin to its position in both out and winners
 	reader := elementReader{r: r}
 	for _, t := range d.Tombstones {
-		if !pinset.IsListedKey(t.Key) || pinset.IsPlaceholderKey(t.Key) {
+		if !selects(t.Key) {
 			continue
 		}
 		value, height, err := reader.read(t)

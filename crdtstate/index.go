@@ -223,7 +223,7 @@ func (s *State) lookUp(ctx context.Context, t term, from []byte) (found []keySta
 func (s *State) candidates(ctx context.Context, q *pinset.PinQuery, after string) iter.Seq2[pinset.Pin, error] {
 	finish := addNothing
 	if q.Sized {
-		finish = addSizes
+		finish = s.addSizes
 	}
 	t, isIndexed := termOf(q)
 	from, _, err := merge.PinsAfter(after)

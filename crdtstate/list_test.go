@@ -274,7 +274,7 @@ func TestSizedPinsContainPublishedSizes(t *testing.T) {
 		ops := []pinset.Op{crdtstatetest.PinOp(p)}
 		if i%3 == 0 {
 			ops = append(ops, crdtstate.SizeOp(p.CID, 5))
-			p.Size = max(p.Size, 5)
+			p.Size = 5
 		}
 		c.Commit(s, ops...)
 		want[p.Key()] = p.Size

@@ -86,27 +86,6 @@ func decodePin(storeKey, value []byte) (pinset.Pin, error) {
 	return pinset.Decode(c, owner, value)
 }
 
-// Size returns the size of a DAG in bytes, as measured by a member, or 0 if unknown.
-func (s *State) Size(ctx context.Context, c cid.Cid) (size uint64, err error) {
-	c = pinset.V1(c)
-	if err := ctx.Err(); err != nil {
-		return 0, err
-	}
-	err = s.read(func(e *epoch.Epoch) (err error) {
-		size, err = readSize(e.DB(), c)
-		return err
-	})
-	return size, err
-}
-
-func readSize(db store.DB, c cid.Cid) (uint64, error) {
-	size, err := merge.ReadSize(db, c)
-	if err != nil || size.Value == nil {
-		return 0, err
-	}
-	return blocklog.DecodeSize(size.Value)
-}
-
 // pinsPerPage is how many pins a list reads at once. The store is not locked while the
 // caller processes them.
 const pinsPerPage = 1024
@@ -117,17 +96,17 @@ func (s *State) Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, er
 	return s.pins(ctx, after, addNothing)
 }
 
-func addNothing(store.DB, []pinset.Pin) error { return nil }
+func addNothing(*epoch.Epoch, []pinset.Pin) error { return nil }
 
 // SizedPins is like Pins, but also fills in sizes that members have measured and
-// published. If a pin already contains a larger size, it keeps that one.
+// published. They replace the sizes in the pins.
 func (s *State) SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error] {
-	return s.pins(ctx, after, addSizes)
+	return s.pins(ctx, after, s.addSizes)
 }
 
 // pins yields the pins after the given key, or all pins if the key is empty. Before it
 // yields a page of pins, it calls the function finish, which can fill in their sizes.
-func (s *State) pins(ctx context.Context, after string, finish func(store.DB, []pinset.Pin) error) iter.Seq2[pinset.Pin, error] {
+func (s *State) pins(ctx context.Context, after string, finish func(*epoch.Epoch, []pinset.Pin) error) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		from, to, err := merge.PinsAfter(after)
 		if err != nil {
@@ -139,7 +118,7 @@ func (s *State) pins(ctx context.Context, after string, finish func(store.DB, []
 }
 
 // yieldRange yields the pins in a range of store keys. It returns false if the list has to end.
-func (s *State) yieldRange(ctx context.Context, from, to []byte, finish func(store.DB, []pinset.Pin) error, yield func(pinset.Pin, error) bool) bool {
+func (s *State) yieldRange(ctx context.Context, from, to []byte, finish func(*epoch.Epoch, []pinset.Pin) error, yield func(pinset.Pin, error) bool) bool {
 	var page []pinset.Pin
 	for from != nil {
 		page = page[:0]
@@ -160,7 +139,7 @@ func (s *State) yieldRange(ctx context.Context, from, to []byte, finish func(sto
 
 // readPage appends the next pins to a page, at most pinsPerPage. It returns the key at
 // which the following page begins, or nil if there are no more pins.
-func (s *State) readPage(ctx context.Context, page *[]pinset.Pin, from, to []byte, finish func(store.DB, []pinset.Pin) error) (next []byte, err error) {
+func (s *State) readPage(ctx context.Context, page *[]pinset.Pin, from, to []byte, finish func(*epoch.Epoch, []pinset.Pin) error) (next []byte, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -175,35 +154,9 @@ func (s *State) readPage(ctx context.Context, page *[]pinset.Pin, from, to []byt
 		if err != nil {
 			return err
 		}
-		return finish(e.DB(), *page)
+		return finish(e, *page)
 	})
 	return next, err
-}
-
-// addSizes sets the sizes that members have published. The pins must be sorted by key.
-func addSizes(db store.DB, pins []pinset.Pin) error {
-	if len(pins) == 0 {
-		return nil
-	}
-	from, to := merge.SizesBetween(pinset.V1(pins[0].CID), pinset.V1(pins[len(pins)-1].CID))
-	return db.Scan(from, to, func(k, v []byte) error {
-		c, err := merge.ParseSizeKey(k)
-		if err != nil {
-			return err
-		}
-		state, err := merge.DecodeKeyState(v)
-		if err != nil || state.Value == nil {
-			return err
-		}
-		size, err := blocklog.DecodeSize(state.Value)
-		for len(pins) > 0 && pinset.CompareCIDs(pins[0].CID, c) < 0 {
-			pins = pins[1:]
-		}
-		for i := 0; i < len(pins) && pinset.V1(pins[i].CID).Equals(c); i++ {
-			pins[i].Size = max(pins[i].Size, size)
-		}
-		return err
-	})
 }
 
 // Records returns the values of all records whose key has the given prefix, by their keys; see

@@ -94,8 +94,11 @@ func (s *State) publish(r epoch.Result) error {
 	if err := s.cfg.Stewards.Accept(authority.Line()); err != nil { // the log has only charters that this peer obeys
 		return err
 	}
-	changed := changedCIDs(r)
-	s.view.Store(&view{summarise(e), authority, e.Reader().KeptBlocks(), e.Changes()})
+	changed := changedCIDs(e, r)
+	old := s.view.Swap(&view{summarise(e), authority, e.Reader().KeptBlocks(), e.Changes()})
+	if old != nil && changesSizes(e, old.authority, authority) {
+		s.feeds.rescan()
+	}
 	s.feeds.notify(e.Authors(), changed, r.Control, changesRecords(r))
 	return nil
 }

@@ -150,6 +150,13 @@ func (a Added) LikelySize() uint64 {
 	return a.Distinct
 }
 
+// IsFarOff reports whether a size that a member claims cannot come from an honest estimate of the
+// measured size.
+func IsFarOff(claimed, measured uint64) bool {
+	const slack = 1 << 20
+	return !IsAbout(measured+slack, claimed) || claimed+slack < measured/2
+}
+
 // IsAbout reports whether a size is at most 1/15 above a declared one.
 func IsAbout(declared, size uint64) bool { return size <= declared || size-declared <= declared/15 }
 
@@ -492,6 +499,7 @@ type LeaveResult struct {
 	Owned     uint64    `json:"owned"`                // number of CIDs that stay pinned, because the owner of the IPFS node has pinned them
 	Examples  []string  `json:"examples"`             // CIDs of the copies that Needed counts, at most MaxLeaveExamples
 	WaitsFor  []peer.ID `json:"waits_for,omitempty"`  // members that should hold the copies that Needed counts, and have not confirmed that they do
+	Guests    []string  `json:"guests,omitempty"`     // names of the guests whose copies would count if an admin confirmed them
 	Advice    string    `json:"advice,omitempty"`     // how the user can also unpin the copies that the cluster still needs
 	NodeError string    `json:"node_error,omitempty"` // error of the IPFS node, or ""; after an error, the daemon unpins the copies at its next start
 }

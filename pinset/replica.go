@@ -79,6 +79,11 @@ type LogEntry struct {
 	// Revoked reports whether the author had no right to write pins when the delta arrived at
 	// this peer. It has had the right before, or the delta would be invalid.
 	Revoked bool
+
+	// The following fields have the keys of pins, parts and records.
+	Written []string     // keys that got a value
+	Deleted []string     // keys that were removed
+	Before  []RemovedKey // only if Revoked: all these keys with their earlier values, or nil for new keys
 }
 
 // RemovedKey is a removed pin with its last value.

@@ -130,6 +130,8 @@ type Holders interface {
 	Confirm(ctx context.Context, member peer.ID, cids []cid.Cid) ([]pinset.Local, error)
 	// MayAsk reports whether this peer is a member, so that others answer it.
 	MayAsk() bool
+	// Unconfirmed reports whether no admin has confirmed a member, and returns its name then.
+	Unconfirmed(member peer.ID) (name string, is bool)
 }
 
 // Absence reports which members are offline. Offline members keep their assignments.

@@ -40,7 +40,7 @@ const (
 // requirement says which members must hold a pin before this peer deletes its copy.
 type requirement struct {
 	pin   pinset.Pin
-	among []peer.ID // the members whose copies count, without this peer
+	among []peer.ID // the members whose copies count, without this peer and guests
 	need  int       // how many of them must hold the pin
 }
 
@@ -77,7 +77,7 @@ func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *
 			return nil, false, nil
 		}
 		others := slices.DeleteFunc(slices.Sorted(slices.Values(among)), func(id peer.ID) bool { return id == t.cfg.Self })
-		out = append(out, requirement{p, slices.Compact(others), max(need, 1)})
+		out = append(out, t.withoutGuests(requirement{p, slices.Compact(others), max(need, 1)}))
 	}
 	return out, true, nil
 }

@@ -286,6 +286,7 @@ func recordExternalPin(e *entry, by nodePin) {
 func clearFailure(e *entry) {
 	e.Garbage, e.Growth = false, 0
 	e.Attempts, e.Retry, e.Error, e.Expected, e.Partial, e.MaxPartial, e.TrafficWait = 0, 0, "", 0, 0, 0, false
+	e.Claimed = 0
 }
 
 // recordMissing updates the ledger entry of an item that the IPFS node no longer pins.
@@ -360,7 +361,7 @@ func fetchMissing(now time.Time, f *facts, target extent) action {
 		e.SetState(pinset.StatusQueued, now)
 		e.Error = ""
 	}
-	e.Expected = max(e.Expected, f.assigned.size)
+	e.NoteClaim(f.assigned.size)
 	if why := f.space.Refusal(e.Need()); why != "" {
 		return refuse(now, f, why)
 	}

@@ -144,6 +144,7 @@ func (t *Tracker) evaluateChanges(ctx context.Context, view *allocation.View, c 
 			return err
 		}
 	}
+	t.checkSizes(ctx, slices.Concat(c.CIDs, c.Sized))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, k := range c.Sized {
@@ -172,6 +173,7 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 	var batch []assignedItem
 	policy := policyHash(view)
 	err := t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e entry) (err error) {
+		t.correctSize(k, e, pins, 0)
 		w := t.assignmentOf(ctx, view, pins, 0)
 		it := assignedItem{k, w, pins}
 		if e.InTrash() && !e.Cut && len(pins) == 0 {

@@ -123,7 +123,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 		f.Title += " until " + use.Until.Local().Format("2006-01-02 15:04")
 	}
 	add(use.TodayLimit > 0 && use.Today >= use.TodayLimit || use.MonthLimit > 0 && use.Month >= use.MonthLimit, f)
-	return out
+	return append(out, t.checkGuests(refused > 0 || s.Used > s.Lent)...)
 }
 
 // lacksOnlyExtraCopies reports whether no pin needs the copies that this peer refuses, all for

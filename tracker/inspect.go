@@ -219,6 +219,9 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 			}
 			t.subscribers.notify(c)
 		}
+		if g.assigned.extent == nothing { // a wrong size can be the reason
+			t.checkSize(ctx, g.cid, *e)
+		}
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		g.broken = true
 		t.setConfirmed(r, false)

@@ -29,6 +29,9 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 	if err != nil {
 		return w, pinset.Wrap(pinset.KindOf(err), err, "list the pins of this cluster")
 	}
+	if names := t.awaitedGuests(); len(names) > 0 && w.Needed.Copies > 0 {
+		w.Guests = names
+	}
 	if err := t.pingNode(ctx); err != nil {
 		w.NodeError = err.Error()
 	}

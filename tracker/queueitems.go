@@ -104,7 +104,7 @@ func planned(now time.Time, e entry, w assignment, pinCount int) entry {
 		if w.extent == nothing && w.temporary == nothing {
 			return e
 		}
-		e = entry{Name: w.name, V0: w.v0, Expected: w.size, Partial: e.Partial, Garbage: e.HasGarbage()}
+		e = entry{Name: w.name, V0: w.v0, Expected: w.size, Claimed: w.size, Partial: e.Partial, Garbage: e.HasGarbage()}
 		e.SetState(pinset.StatusQueued, now)
 	}
 	recordAssignment(&e, w, pinCount)

@@ -63,6 +63,8 @@ type sets struct {
 	full             map[cid.Cid][]peer.ID
 	confirms         func(cid.Cid, peer.ID) (kept bool, err error) // nil if the members confirm what their reports cover
 	evicted          bool
+	guests           []peer.ID
+	published        uint64  // the last size that the tracker has published
 	author           peer.ID // of all pins
 	originErr        error
 	onlyRanges       bool  // members with refusals only publish ranges
@@ -238,7 +240,13 @@ func (*sets) Copy(context.Context, cid.Cid, []peer.ID, pinset.CopyOptions) error
 
 func (s *sets) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 
-func (s *sets) PublishSize(cid.Cid, uint64, int) {}
+func (s *sets) PublishSize(_ cid.Cid, bytes uint64, _ int) { s.set(func() { s.published = bytes }) }
+
+func (s *sets) Unconfirmed(id peer.ID) (string, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return string(id), slices.Contains(s.guests, id)
+}
 
 func (s *sets) Size(context.Context, cid.Cid) (uint64, error) { return 0, nil }
 

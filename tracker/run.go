@@ -327,7 +327,8 @@ func (t *Tracker) received(r *run, bytes uint64) {
 func (t *Tracker) Relayed(bytes uint64) bool { return t.traffic.Relayed(time.Now(), bytes) }
 
 func (r *run) fetchRequest(e entry, w assignment) quota.FetchRequest {
-	need := max(e.Expected, w.size)
+	e.NoteClaim(w.size)
+	need := e.Expected
 	if e.Growth > 0 {
 		need = e.Growth
 	}

@@ -22,6 +22,7 @@ import (
 type Tracker struct {
 	subscribers subscribers
 	room        room
+	guests      sync.Map // the IDs of the guests because of which this peer has kept a copy
 	beingRead   sync.Map // the CIDs for which a holder has answered that it must read its copy first
 
 	cfg       Config

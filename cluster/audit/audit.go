@@ -50,7 +50,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 			return out, err
 		}
 		it := allocation.ItemOf(p, size)
-		knows, err := au.reports.KnowledgeOf(ctx, p, it.Size)
+		knows, err := au.reports.KnowledgeOf(ctx, p)
 		if err != nil {
 			return out, err
 		}

@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -162,7 +163,7 @@ func (s *State) SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pi
 	return func(yield func(pinset.Pin, error) bool) {
 		for p, err := range s.Pins(ctx, after) {
 			size, _ := s.Size(ctx, p.CID)
-			p.Size = max(p.Size, size)
+			p.Size = cmp.Or(size, p.Size)
 			if !yield(p, err) {
 				return
 			}
@@ -213,6 +214,15 @@ func (s *State) Size(_ context.Context, c cid.Cid) (n uint64, err error) {
 	}
 	_, err = fmt.Sscan(string(row.Value), &n)
 	return n, err
+}
+
+func (s *State) SizeChanges(ctx context.Context, c cid.Cid) ([]pinset.ChangeID, bool, error) {
+	row, err := s.get(s.SizeOp(c, 0).Key)
+	if err != nil {
+		return nil, false, nil
+	}
+	size, err := s.Size(ctx, c)
+	return []pinset.ChangeID{{Author: row.author, Seq: row.seq}}, size >= pinset.LargeDAG, err
 }
 
 func (s *State) Origin(_ context.Context, key string) (peer.ID, uint64, error) {

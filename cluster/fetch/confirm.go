@@ -28,3 +28,11 @@ func (ft *Fetcher) Confirm(ctx context.Context, member peer.ID, cids []cid.Cid) 
 
 // MayAsk reports whether this peer is a member, so that others answer it.
 func (ft *Fetcher) MayAsk() bool { return ft.members.IsMember(ft.self) && !ft.members.IsEvicted() }
+
+// Unconfirmed reports whether no admin has confirmed a member, and returns its name then.
+func (ft *Fetcher) Unconfirmed(member peer.ID) (name string, is bool) {
+	if ft.members.Authority().IsConfirmed(member) {
+		return "", false
+	}
+	return ft.members.NameOf(member), true
+}

@@ -1,7 +1,9 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,8 +36,13 @@ func (ft *Fetcher) PublishSize(k cid.Cid, bytes uint64, rank int) {
 	s := &ft.sizes
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.waiting) < sizeLimit {
-		s.waiting[k] = foundSize{bytes, ft.members.Now().Add(time.Duration(max(rank, 0)) * time.Hour)}
+	found := foundSize{bytes, ft.members.Now().Add(time.Duration(max(rank, 0)) * time.Hour)}
+	old, waits := s.waiting[k]
+	if waits && old.due.Before(found.due) {
+		found.due = old.due
+	}
+	if waits || len(s.waiting) < sizeLimit {
+		s.waiting[k] = found
 	}
 }
 
@@ -103,10 +110,11 @@ func (ft *Fetcher) commitSizes(ctx context.Context, due map[cid.Cid]foundSize) e
 		if err != nil {
 			return err
 		}
-		for _, p := range pins {
-			published = max(published, p.Size)
+		needsIt := func(p pinset.Pin) bool {
+			claimed := cmp.Or(published, p.Size)
+			return f.bytes > claimed || pinset.IsFarOff(claimed, f.bytes)
 		}
-		if len(pins) > 0 && f.bytes > published {
+		if slices.ContainsFunc(pins, needsIt) {
 			ops = append(ops, ft.state.SizeOp(k, f.bytes))
 		}
 	}

@@ -35,6 +35,10 @@ func TestSizesArePublishedOnce(t *testing.T) {
 			r.Peers[0].PublishSize(clustertest.CID(1), 100, 0)
 			r.Peers[1].PublishSize(clustertest.CID(1), 50, 1)
 		}, 2 * time.Hour, 100, 1},
+		{"in place of one that is far too large", func(r *clustertest.Rig) {
+			clustertest.Value(r.Shared.Write(r.IDs.ID(2), r.Peers[2].State.SizeOp(clustertest.CID(1), 1e15)))
+			r.Peers[0].PublishSize(clustertest.CID(1), 100, 0)
+		}, time.Minute, 100, 2},
 		{"not if the pin has the size already", func(r *clustertest.Rig) { r.Peers[0].PublishSize(clustertest.CID(2), 5, 0) }, 2 * time.Hour, 0, 0},
 		{"not of an unpinned CID", func(r *clustertest.Rig) { r.Peers[0].PublishSize(clustertest.CID(3), 5, 0) }, 2 * time.Hour, 0, 0},
 		{"not by who has left", func(r *clustertest.Rig) {

@@ -103,11 +103,12 @@ func (f fixedHolders) Allocate(pinset.Pin) []peer.ID { return f.holders }
 
 // With two members, of which one is a mirror, the second copy is the mirror's.
 func TestVersionWaitsForTheMirror(t *testing.T) {
-	alice := pinset.Holding{Peer: "alice", Assigned: true, Local: pinset.Local{Status: pinset.StatusPinned}}
+	r := clustertest.New(t, 2)
+	alice := pinset.Holding{Peer: r.IDs.ID(1), Assigned: true, Local: pinset.Local{Status: pinset.StatusPinned}}
 	mirror := pinset.Holding{Peer: "bob", Assigned: true, Local: pinset.Local{Status: pinset.StatusQueued}}
 	for _, holdings := range [][]pinset.Holding{{alice}, {alice, mirror}} {
 		status := pinset.Summary{Allocation: []peer.ID{alice.Peer}, Holdings: holdings, Want: pinset.Replication{Min: 2, Max: 3}, Copies: 1, Short: 1}
-		s := source{Follower: &Follower{cfg: Config{Pins: fixedHolders{holders: status.Allocation},
+		s := source{Follower: &Follower{members: r.Peers[0].Members, cfg: Config{Pins: fixedHolders{holders: status.Allocation},
 			Status: func(context.Context, cid.Cid, bool) (pinset.Summary, error) { return status, nil }}}}
 		if got, err := s.copiesOf(t.Context(), pinset.Pin{}); err != nil || got != (copies{exist: true, reached: len(holdings) == 1}) {
 			t.Errorf("%d members: %+v, %v", len(holdings), got, err)

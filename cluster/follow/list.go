@@ -127,7 +127,7 @@ func (s source) spaceForList(ctx context.Context) (uint64, error) {
 		if err != nil {
 			return 0, err
 		}
-		space -= min(space, max(size, p.Size))
+		space -= min(space, cmp.Or(size, p.Size))
 	}
 	return space, nil
 }

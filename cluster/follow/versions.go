@@ -146,8 +146,9 @@ func (s source) copiesOf(ctx context.Context, v pinset.Pin) (copies, error) {
 	if slices.ContainsFunc(status.Holdings, func(h pinset.Holding) bool { return h.Assigned && h.Status != pinset.StatusPinned }) {
 		hasAllHolders = false // Stored does not wait for mirrors
 	}
-	safe := status.Stored() && status.Short == 0
-	return copies{exist: status.Copies > 0, reached: safe || status.Stored() && hasAllHolders, safe: safe}, err
+	stored := status.Stored() && !s.members.RestsOnGuests(status)
+	safe := stored && status.Short == 0
+	return copies{exist: status.Copies > 0, reached: safe || stored && hasAllHolders, safe: safe}, err
 }
 
 // settle looks for large losses between versions, and lets those expire that newer ones have

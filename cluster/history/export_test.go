@@ -40,3 +40,11 @@ func (h *History) FillWithOldest(ctx context.Context, others int) (int, error) {
 }
 
 func (h *History) SetDiverged(diverged func(peer.ID) bool) { h.diverged = diverged }
+
+func (h *History) UndoLateChanges(ctx context.Context) error { return h.undoLateChanges(ctx) }
+
+// ReopenLateChanges forgets what is only in memory, as a restart does.
+func (h *History) ReopenLateChanges(ctx context.Context) (err error) {
+	h.late, err = openLateChanges(ctx, h.cfg.Store)
+	return err
+}

@@ -48,6 +48,9 @@ type Config struct {
 type State interface {
 	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+	// Origin returns the author of a key's value, or an error of KindNotFound.
+	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	Authority() *identity.Authority // members, roles and policy
 	Summary() pinset.StateSummary
 	// Vector returns which changes of each member are known.
@@ -94,6 +97,7 @@ type History struct {
 	removed *removedPins
 	merges  *mergeLog
 	mass    *massRemovals
+	late    *lateChanges
 	policy  policyWatch
 	tasks   *wait.Tasks
 
@@ -133,6 +137,9 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 		return nil, fmt.Errorf("open history: %w", err)
 	}
 	if h.mass, err = openMassRemovals(ctx, store); err != nil {
+		return nil, fmt.Errorf("open history: %w", err)
+	}
+	if h.late, err = openLateChanges(ctx, store); err != nil {
 		return nil, fmt.Errorf("open history: %w", err)
 	}
 	if err = h.policy.load(ctx, store); err != nil {
@@ -186,6 +193,7 @@ func (h *History) recordHistory(ctx context.Context) error {
 			return ctx.Err()
 		case <-h.wake:
 		case <-tick.C:
+		case <-h.late.nextLook():
 		}
 		err := h.merges.finish(ctx, h.members.Now().Add(-mergeIdle))
 		if err == nil {
@@ -193,6 +201,9 @@ func (h *History) recordHistory(ctx context.Context) error {
 		}
 		if err == nil {
 			err = h.notePolicy(ctx, false)
+		}
+		if err == nil {
+			err = h.undoLateChanges(ctx)
 		}
 		if now := h.members.Now(); err == nil && now.Sub(saved) >= massSaveInterval {
 			err, saved = h.mass.save(ctx, now, h.state.Authority().Policy().MassRemoval, h.trashTime()), now
@@ -245,6 +256,9 @@ func (h *History) readLog(ctx context.Context) error {
 
 func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
 	now := h.members.Now()
+	if err := h.late.note(ctx, e, now); err != nil {
+		return err
+	}
 	h.mass.noteSet(e, now)
 	if err := h.recordRemovals(ctx, e, now); err != nil {
 		return err
@@ -295,9 +309,9 @@ func (h *History) saveProgress(ctx context.Context) error {
 	return nil
 }
 
-// Health reports mass removals, and pins that may exist only here.
+// Health reports mass removals, changes by former writers, and pins that may exist only here.
 func (h *History) Health() []health.Finding {
-	return append(h.checkMassRemovals(), h.checkUnsharedChanges()...)
+	return slices.Concat(h.checkMassRemovals(), h.checkLateChanges(), h.checkUnsharedChanges())
 }
 
 // checkUnsharedChanges warns an evicted peer if no other member has confirmed its latest

@@ -326,6 +326,9 @@ func (h *History) matchUnlinked(ctx context.Context, k cid.Cid, half unlinked) e
 
 // noteRemovals tells the trash who has removed the pins in a log entry. removals is the result of removalsOf.
 func (h *History) noteRemovals(ctx context.Context, e pinset.LogEntry, removals map[peer.ID][]pinset.RemovedKey) error {
+	if e.Revoked {
+		return nil // the pins will be restored, so none may skip the trash
+	}
 	if len(e.Removed)+len(e.RemovedParts) == 0 || h.members.ClockBehind() > time.Hour {
 		return nil // with such a clock, an old pin can seem to be of today
 	}

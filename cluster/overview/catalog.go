@@ -151,7 +151,7 @@ func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([
 			return nil, err
 		}
 		for _, p := range pins {
-			p.Size = max(p.Size, size)
+			p.Size = cmp.Or(size, p.Size)
 			r := sv.newRow(&p)
 			r.here = l.Status == pinset.StatusPinned
 			rows = appendRow(rows, r)

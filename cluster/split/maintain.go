@@ -329,7 +329,8 @@ func (s *Splitter) removeIfReplaced(ctx context.Context, p pinset.Pin) error {
 	isNext := func(next pinset.Pin) bool {
 		return pinset.VersionsOwner(next.Owner) == pinset.VersionsOwner(p.Owner) && next.Created.After(p.Created)
 	}
-	if err == nil && slices.ContainsFunc(status.Pins, isNext) && status.Stored() && status.Short == 0 {
+	isSafe := status.Stored() && status.Short == 0 && !s.members.RestsOnGuests(status)
+	if err == nil && isSafe && slices.ContainsFunc(status.Pins, isNext) {
 		_, _, err = s.cfg.Pins.Unpin(context.WithoutCancel(ctx), pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true})
 	}
 	return err

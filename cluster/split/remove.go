@@ -198,7 +198,7 @@ func (s *Splitter) lacksCopies(ctx context.Context, k cid.Cid) bool {
 		return false
 	}
 	status, err := s.cfg.Status.ReportedCopies(ctx, k)
-	return err != nil || !status.Stored()
+	return err != nil || !status.Stored() || s.members.RestsOnGuests(status)
 }
 
 // allAnswer reports whether all members answer a request now. After a network split, they still

@@ -172,12 +172,15 @@ func (rp *Reporter) ConfirmArchive(ctx context.Context, parent pinset.Pin) bool 
 	return confirmed
 }
 
-// askKept asks this peer and all connected members which of the CIDs they hold and intend to keep.
+// askKept asks this peer and the confirmed members which of the CIDs they hold and intend to keep.
 func (rp *Reporter) askKept(ctx context.Context, cids []cid.Cid) map[cid.Cid][]pinset.Holding {
 	answers := members.AskConnectedSlow(ctx, rp.members, fetch.KeptRequest, ask.Items{CIDs: cids})
 	answers[rp.self], _ = rp.tracker.Kept(ctx, cids) // after an error, this peer confirms nothing
 	kept := map[cid.Cid][]pinset.Holding{}
 	for id, list := range answers {
+		if id != rp.self && !rp.members.Authority().IsConfirmed(id) {
+			continue
+		}
 		h := rp.newHolding(copies.Assignment{}, id)
 		h.IPFS = cmp.Or(h.IPFS, id) // an answer that repeats a CID counts once
 		for _, h.Local = range list {

@@ -79,7 +79,7 @@ func TestStatusReportWithAFullDisk(t *testing.T) {
 
 func TestStatusReportsArePublishedWhenChanged(t *testing.T) {
 	r := clustertest.New(t, 2)
-	p := r.Peers[0]
+	p := r.Peers[1]
 	steps := []struct {
 		name string
 		do   func()
@@ -90,24 +90,23 @@ func TestStatusReportsArePublishedWhenChanged(t *testing.T) {
 		{"the same again", func() { p.Holds() }, false},
 		{"something is missing", func() { p.Holds(clustertest.CID(1)) }, true},
 		{"something else is", func() { p.Holds(clustertest.CID(2)) }, true},
-		{"a new change was processed", func() { r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(3)}); p.Holds(clustertest.CID(2)) }, true},
+		{"a new change was processed", func() { r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(3)}); p.Holds(clustertest.CID(2)) }, true},
 		{"nothing is missing again", func() { p.Holds() }, true},
-		{"a restart", func() { r.Peers[0] = r.Open(0, p.Store); p = r.Peers[0]; p.Holds() }, false},
+		{"a restart", func() { r.Peers[1] = r.Open(1, p.Store); p = r.Peers[1]; p.Holds() }, false},
 		{"a restart after the store was lost", func() {
 			old := p.StatusReport(p.ID())
-			r.Peers[0] = r.Open(0, clustertest.New(t, 1).Peers[0].Store)
-			p = r.Peers[0]
+			r.Peers[1] = r.Open(1, clustertest.New(t, 1).Peers[0].Store)
+			p = r.Peers[1]
 			clustertest.Value(p.Accept(t.Context(), old))
 			p.Holds()
 		}, true},
 		{"after restoring an old disk", func() {
 			ahead := copies.StatusReport{Seq: 99, Vector: pinset.Vector{}}
-			raw, err := ahead.Seal(r.IDs.Keys[0], r.IDs.Founding.ID())
+			raw, err := ahead.Seal(r.IDs.Keys[1], r.IDs.Founding.ID())
 			clustertest.Must(t, raw, err)
 			clustertest.Value(p.Accept(t.Context(), raw))
 		}, true},
 		{"after leaving", func() {
-			clustertest.Must(t, 0, p.SetRole(t.Context(), r.IDs.ID(1), "admin"))
 			clustertest.Must(t, 0, p.Leave(t.Context()))
 			p.Holds()
 		}, false},

@@ -2,6 +2,7 @@ package copies
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -19,6 +20,7 @@ type State interface {
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	SizeOp(c cid.Cid, bytes uint64) pinset.Op
+	SizeChanges(ctx context.Context, c cid.Cid) (changes []pinset.ChangeID, mayBeLarge bool, err error)
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	Vector() pinset.Vector
 	Summary() pinset.StateSummary
@@ -77,7 +79,7 @@ func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) m
 	now, knowsPolicy := c.View(), c.knowledgeOfPolicy(ctx)
 	for _, p := range a.Pins {
 		it, hash := allocation.ItemOf(p, a.Size), ItemHash(p.CID.Hash())
-		knows, err := c.KnowledgeOf(ctx, p, a.Size)
+		knows, err := c.KnowledgeOf(ctx, p)
 		for _, id := range ids {
 			if !now.Holds(id, it) {
 				continue
@@ -103,7 +105,7 @@ func (c *Coverage) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID)
 	}
 	view := c.ByDigest(s.View)
 	size, err := c.state.Size(ctx, p.CID)
-	return err == nil && (view == nil || !c.KnowsPolicy(ctx, s) || !c.knowsSize(ctx, s, p, size) || view.Holds(by, allocation.ItemOf(p, size)))
+	return err == nil && (view == nil || !c.KnowsPolicy(ctx, s) || !c.knowledgeOfSize(ctx, p)(s) || view.Holds(by, allocation.ItemOf(p, size)))
 }
 
 // Refuses reports whether a member certainly refuses to hold a pin.
@@ -132,10 +134,15 @@ func (c *Coverage) knowledgeOfPolicy(ctx context.Context) func(*StatusReport) bo
 	return func(s *StatusReport) bool { return unchanged || err == nil && s.Knows(c.state, author, seq) }
 }
 
-// knowsSize reports whether the author of a status report knew the size of a DAG. For
-// small DAGs, it returns true, because their size does not matter.
-func (c *Coverage) knowsSize(ctx context.Context, s *StatusReport, p pinset.Pin, size uint64) bool {
-	return size < pinset.LargeDAG || size <= p.Size || c.Knows(ctx, s, c.state.SizeOp(p.CID, size).Key)
+// knowledgeOfSize returns a function that tells whether the author of a status report knew the
+// size of a DAG. The size does not matter if nobody has ever claimed that the DAG is large.
+func (c *Coverage) knowledgeOfSize(ctx context.Context, p pinset.Pin) func(*StatusReport) bool {
+	changes, mayBeLarge, err := c.state.SizeChanges(ctx, p.CID)
+	matters := mayBeLarge || p.Size >= pinset.LargeDAG
+	return func(s *StatusReport) bool {
+		isUnknown := func(change pinset.ChangeID) bool { return !s.Knows(c.state, change.Author, change.Seq) }
+		return err == nil && !(matters && slices.ContainsFunc(changes, isUnknown))
+	}
 }
 
 // Snapshot contains the latest status reports, for a fast scan of all pins. It is not
@@ -192,7 +199,7 @@ func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID
 		}
 		if knows == nil {
 			var err error
-			if knows, err = s.c.KnowledgeOf(ctx, *p, 0); err != nil {
+			if knows, err = s.c.KnowledgeOf(ctx, *p); err != nil {
 				return false
 			}
 		}
@@ -205,7 +212,7 @@ func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID
 
 // KnowledgeOf returns a function that tells whether the author of a status report knew a
 // pin.
-func (c *Coverage) KnowledgeOf(ctx context.Context, p pinset.Pin, size uint64) (func(*StatusReport) bool, error) {
+func (c *Coverage) KnowledgeOf(ctx context.Context, p pinset.Pin) (func(*StatusReport) bool, error) {
 	author, seq, err := c.state.Origin(ctx, p.Key())
 	if pinset.KindOf(err) == pinset.KindNotFound {
 		return func(*StatusReport) bool { return false }, nil // the pin was removed a moment ago
@@ -213,7 +220,8 @@ func (c *Coverage) KnowledgeOf(ctx context.Context, p pinset.Pin, size uint64) (
 	if err != nil {
 		return nil, err
 	}
-	return func(s *StatusReport) bool { return s.Knows(c.state, author, seq) && c.knowsSize(ctx, s, p, size) }, nil
+	knowsSize := c.knowledgeOfSize(ctx, p)
+	return func(s *StatusReport) bool { return s.Knows(c.state, author, seq) && knowsSize(s) }, nil
 }
 
 // AssignmentOf returns the pins of a CID, and the members that should hold it.

@@ -212,16 +212,6 @@ func DecodeSize(value []byte) (uint64, error) {
 	return n, nil
 }
 
-// IsSmallSize reports whether an encoded DAG size is below pinset.LargeDAG. It returns
-// true for nil, because package allocation treats an unknown size like a small one.
-func IsSmallSize(value []byte) bool {
-	if value == nil {
-		return true
-	}
-	n, err := DecodeSize(value)
-	return err == nil && n < pinset.LargeDAG
-}
-
 // KeyCID returns the CID in the key of a pin or of a DAG size, and otherwise cid.Undef.
 func KeyCID(key string) cid.Cid {
 	name := ""

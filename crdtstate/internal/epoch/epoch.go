@@ -172,6 +172,15 @@ func (e *Epoch) findHeads() ([]Head, error) {
 // Admit checks a block against its ancestors, and adds it to the next commit. If the
 // block is refused, the error wraps one of the errors of package blocklog.
 func (e *Epoch) Admit(c blocklog.Checked) error {
+	now, err := e.controls.now()
+	if err != nil {
+		return err
+	}
+	return e.admit(c, !now.IsWriter(c.Author))
+}
+
+// admit is Admit with the value for Meta.Revoked.
+func (e *Epoch) admit(c blocklog.Checked, revoked bool) error {
 	if pos, err := e.log.Position(c.CID); err != nil {
 		return err
 	} else if pos >= 0 || e.reader.Covers(c.Author, c.Seq) {
@@ -211,11 +220,7 @@ func (e *Epoch) Admit(c blocklog.Checked) error {
 	if err := checkPermission(c, m.Height, authority); err != nil {
 		return err
 	}
-	now, err := e.controls.now()
-	if err != nil {
-		return err
-	}
-	m.Revoked = !now.IsWriter(c.Author)
+	m.Revoked = revoked
 	return e.append(c, m)
 }
 

@@ -172,6 +172,7 @@ func (e *Epoch) CopyTail(ctx context.Context, from Source, pos uint64, rejected 
 			return pos, err
 		}
 		var batch []*blocklog.Block
+		var revoked []bool // as at the arrival of each block; the snapshot can contain later changes of rights
 		err := from(func(old *Epoch) error {
 			for pos = max(pos, old.reader.KeptBlocks()); len(batch) < readBlocks; pos++ {
 				b, err := old.reader.Block(pos)
@@ -182,15 +183,19 @@ func (e *Epoch) CopyTail(ctx context.Context, from Source, pos uint64, rejected 
 				if err != nil {
 					return err
 				}
-				batch = append(batch, b)
+				m, err := old.reader.Meta(pos)
+				if err != nil {
+					return err
+				}
+				batch, revoked = append(batch, b), append(revoked, m.Revoked)
 			}
 			return nil
 		})
 		if err != nil {
 			return pos, err
 		}
-		for _, b := range batch {
-			if err := e.copyBlock(blocklog.Trusted(b), rejected); err != nil {
+		for i, b := range batch {
+			if err := e.copyBlock(blocklog.Trusted(b), revoked[i], rejected); err != nil {
 				return pos, err
 			}
 		}
@@ -201,8 +206,8 @@ func (e *Epoch) CopyTail(ctx context.Context, from Source, pos uint64, rejected 
 	return pos, nil
 }
 
-func (e *Epoch) copyBlock(c blocklog.Checked, rejected func(c blocklog.Checked, inSnapshot bool)) error {
-	err := e.Admit(c)
+func (e *Epoch) copyBlock(c blocklog.Checked, revoked bool, rejected func(c blocklog.Checked, inSnapshot bool)) error {
+	err := e.admit(c, revoked)
 	switch {
 	case errors.Is(err, blocklog.ErrKnown):
 		pos, err := e.log.Position(c.CID)

@@ -166,3 +166,9 @@ func unpack(b []byte) (cid.Cid, []byte, error) {
 	}
 	return c, b[packedSize((n*8+4)/5):], nil
 }
+
+// AllSizes returns the range of store keys that contains all sizes.
+func AllSizes() (from, to []byte) {
+	from = packCID(sizeTag, cid.NewCidV1(cid.Raw, []byte{0, 0}))[:2]
+	return from, store.PrefixEnd(from)
+}

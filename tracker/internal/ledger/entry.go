@@ -49,13 +49,14 @@ type Entry struct {
 	Temporary    Extent        `cbor:"temp,omitempty"` // part of the DAG that this peer keeps without an assignment, until enough other members hold it
 	Seen         bool          `cbor:"seen,omitempty"` // the pinset has or had a pin of the item, or will soon have one
 	State        pinset.Status `cbor:"st"`
-	Since        int64         `cbor:"at"`             // time of the last change of State
-	Size         uint64        `cbor:"size,omitempty"` // size of the pinned data in bytes, as counted on the node
-	Expected     uint64        `cbor:"need,omitempty"` // total size in bytes of the data to fetch, 0 if unknown
-	Partial      uint64        `cbor:"got,omitempty"`  // bytes that failed fetches have left on the node
-	MaxPartial   uint64        `cbor:"risk,omitempty"` // the running fetch has received at most this number of bytes; after a crash, these bytes count as used
-	TrafficWait  bool          `cbor:"wait,omitempty"` // the fetch is postponed until Retry because of the traffic limits
-	Attempts     uint64        `cbor:"try,omitempty"`  // number of failed attempts since the last success
+	Since        int64         `cbor:"at"`              // time of the last change of State
+	Size         uint64        `cbor:"size,omitempty"`  // size of the pinned data in bytes, as counted on the node
+	Expected     uint64        `cbor:"need,omitempty"`  // total size in bytes of the data to fetch, 0 if unknown
+	Claimed      uint64        `cbor:"claim,omitempty"` // size in bytes that others have claimed, and that Expected may come from
+	Partial      uint64        `cbor:"got,omitempty"`   // bytes that failed fetches have left on the node
+	MaxPartial   uint64        `cbor:"risk,omitempty"`  // the running fetch has received at most this number of bytes; after a crash, these bytes count as used
+	TrafficWait  bool          `cbor:"wait,omitempty"`  // the fetch is postponed until Retry because of the traffic limits
+	Attempts     uint64        `cbor:"try,omitempty"`   // number of failed attempts since the last success
 	Retry        int64         `cbor:"next,omitempty"`
 	Covered      int64         `cbor:"cov,omitempty"` // start of the grace period before the copy is unpinned, or 0
 	Error        string        `cbor:"err,omitempty"`
@@ -242,4 +243,17 @@ func (m PinPrefix) Wrapper(c cid.Cid, x Extent) cid.Cid {
 	block := slices.Concat([]byte{0x82}, prefix, []byte{0xd8, 42}, link) // a list of two; without tag 42, the link would pin nothing
 	hash, _ := multihash.Encode(block, multihash.IDENTITY)               // never returns an error
 	return cid.NewCidV1(cid.DagCBOR, hash)
+}
+
+// NoteClaim raises Expected to the size that others claim. It forgets an earlier claim, which
+// may have been false.
+func (e *Entry) NoteClaim(size uint64) {
+	if e.Expected <= e.Claimed {
+		e.Expected = 0
+	}
+	if size > e.Expected {
+		e.Expected, e.Claimed = size, size
+	} else {
+		e.Claimed = 0
+	}
 }

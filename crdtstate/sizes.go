@@ -1,0 +1,230 @@
+package crdtstate
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
+	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
+	"github.com/pinfold/pinfold/crdtstate/internal/merge"
+	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Sizes are never removed, so the log has every size that a member has published for a DAG. The
+// latest one of each author is its claim. Of the claims with the most weight, the smallest counts.
+// A size that is too large would stop all new copies. One that is too small only makes a member
+// begin a fetch that its disk quota ends.
+
+// weight says whose claims replace those of others.
+type weight int
+
+const (
+	ignored weight = iota
+	ofMember
+	ofAdmin
+)
+
+func weightOf(a *identity.Authority, author peer.ID) weight {
+	switch {
+	case a.IsAdmin(author):
+		return ofAdmin
+	case a.IsConfirmed(author) && a.Role(author) != identity.RoleObserver: // an observer has no data to measure
+		return ofMember
+	}
+	return ignored
+}
+
+// sizeClaim is the latest size that one author has published for a DAG.
+type sizeClaim struct {
+	author peer.ID
+	meta   blocklog.Meta
+	bytes  uint64
+}
+
+// readClaims returns the claims in the state of a size's key.
+func readClaims(r *blocklog.Reader, c cid.Cid, state merge.KeyState) ([]sizeClaim, error) {
+	latest := map[uint32]uint64{} // positions by author
+	metas := map[uint32]blocklog.Meta{}
+	for _, pos := range state.Live {
+		m, err := r.Meta(pos)
+		if err != nil {
+			return nil, err
+		}
+		if old, ok := metas[m.Author]; !ok || isLater(m, old) {
+			latest[m.Author], metas[m.Author] = pos, m
+		}
+	}
+	claims := make([]sizeClaim, 0, len(latest))
+	for number, pos := range latest {
+		claim, value := sizeClaim{meta: metas[number]}, state.Value
+		var err error
+		if len(state.Live) > 1 {
+			if value, err = valueIn(r, pos, blocklog.SizeKey(c)); err != nil {
+				return nil, err
+			}
+		}
+		if claim.author, err = r.AuthorID(number); err != nil {
+			return nil, err
+		}
+		if claim.bytes, err = blocklog.DecodeSize(value); err != nil {
+			return nil, err
+		}
+		claims = append(claims, claim)
+	}
+	return claims, nil
+}
+
+// isLater orders two blocks in the same way on every peer.
+func isLater(a, b blocklog.Meta) bool {
+	if a.Height != b.Height {
+		return a.Height > b.Height
+	}
+	return a.CID.KeyString() > b.CID.KeyString()
+}
+
+// valueIn returns the value that the block at a position has set for a key.
+func valueIn(r *blocklog.Reader, pos uint64, key string) ([]byte, error) {
+	b, err := r.Block(pos)
+	if err != nil {
+		return nil, err
+	}
+	for _, el := range b.Delta.Elements {
+		if el.Key == key {
+			return el.Value, nil
+		}
+	}
+	return nil, fmt.Errorf("find %s in the block at position %d: %w", key, pos, blocklog.ErrUnknown)
+}
+
+// claimsOf returns the claims for a CIDv1, and whether an author has replaced an earlier one.
+func claimsOf(e *epoch.Epoch, c cid.Cid) (claims []sizeClaim, replaced bool, err error) {
+	state, err := merge.ReadSize(e.DB(), c)
+	if err != nil || state.Value == nil {
+		return nil, false, err
+	}
+	claims, err = readClaims(e.Reader(), c, state)
+	return claims, len(claims) < len(state.Live), err
+}
+
+// chooseSize returns the size that counts, or 0.
+func chooseSize(a *identity.Authority, claims []sizeClaim) (size uint64) {
+	best := ignored
+	for _, c := range claims {
+		switch w := weightOf(a, c.author); {
+		case w == ignored, c.bytes == 0:
+		case w > best, w == best && c.bytes < size:
+			best, size = w, c.bytes
+		}
+	}
+	return size
+}
+
+// Size returns the size of a DAG in bytes, as measured by a confirmed member, or 0 if unknown.
+func (s *State) Size(ctx context.Context, c cid.Cid) (size uint64, err error) {
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	err = s.read(func(e *epoch.Epoch) error {
+		claims, _, err := claimsOf(e, pinset.V1(c))
+		size = chooseSize(s.Authority(), claims)
+		return err
+	})
+	return size, err
+}
+
+// SizeChanges returns the latest delta with which each member has published the size of a DAG.
+// mayBeLarge is false if none of them has ever published a size of pinset.LargeDAG or more.
+func (s *State) SizeChanges(ctx context.Context, c cid.Cid) (changes []pinset.ChangeID, mayBeLarge bool, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, false, err
+	}
+	err = s.read(func(e *epoch.Epoch) error {
+		claims, replaced, err := claimsOf(e, pinset.V1(c))
+		for _, claim := range claims {
+			changes = append(changes, pinset.ChangeID{Author: claim.author, Seq: claim.meta.Seq, Head: claim.meta.CID})
+		}
+		mayBeLarge = replaced || slices.ContainsFunc(claims, sizeClaim.isLarge)
+		return err
+	})
+	return changes, mayBeLarge, err
+}
+
+func (c sizeClaim) isLarge() bool { return c.bytes >= pinset.LargeDAG }
+
+// addSizes sets the sizes that members have published. The pins must be sorted by key.
+func (s *State) addSizes(e *epoch.Epoch, pins []pinset.Pin) error {
+	if len(pins) == 0 {
+		return nil
+	}
+	states := map[cid.Cid]merge.KeyState{}
+	from, to := merge.SizesBetween(pinset.V1(pins[0].CID), pinset.V1(pins[len(pins)-1].CID))
+	err := e.DB().Scan(from, to, func(k, v []byte) error {
+		c, err := merge.ParseSizeKey(k)
+		if err == nil {
+			states[c], err = merge.DecodeKeyState(bytes.Clone(v))
+		}
+		return err
+	})
+	if err != nil || len(states) == 0 {
+		return err
+	}
+	authority := s.Authority()
+	for i := range pins {
+		c := pinset.V1(pins[i].CID)
+		claims, err := readClaims(e.Reader(), c, states[c])
+		if err != nil {
+			return err
+		}
+		if size := chooseSize(authority, claims); size > 0 {
+			pins[i].Size = size
+		}
+	}
+	return nil
+}
+
+// repeatsSize reports whether a change publishes a size that its author already claims.
+func repeatsSize(e *epoch.Epoch, author peer.ID, op pinset.Op) (bool, error) {
+	if !strings.HasPrefix(op.Key, identity.SizePrefix) {
+		return false, nil
+	}
+	claims, _, err := claimsOf(e, blocklog.KeyCID(op.Key))
+	return slices.ContainsFunc(claims, func(c sizeClaim) bool {
+		return c.author == author && bytes.Equal(blocklog.EncodeSize(c.bytes), op.Value)
+	}), err
+}
+
+// isAlwaysSmall reports whether no size of a DAG can have influenced its holders. If it cannot
+// tell, it returns false.
+func isAlwaysSmall(e *epoch.Epoch, c cid.Cid) bool {
+	claims, replaced, err := claimsOf(e, c)
+	if err != nil || replaced || slices.ContainsFunc(claims, sizeClaim.isLarge) {
+		return false
+	}
+	var pins []pinset.Pin
+	from, to := merge.PinsOf(c)
+	err = e.DB().Scan(from, to, func(k, v []byte) error { return appendPin(&pins, k, v) })
+	return err == nil && !slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Size >= pinset.LargeDAG })
+}
+
+// changesSizes reports whether a change of rights may make other sizes count.
+func changesSizes(e *epoch.Epoch, before, after *identity.Authority) bool {
+	differs := func(a blocklog.Author) bool { return weightOf(before, a.ID) != weightOf(after, a.ID) }
+	if before == after || !slices.ContainsFunc(e.Authors(), differs) {
+		return false
+	}
+	found := false
+	from, to := merge.AllSizes()
+	err := e.DB().Scan(from, to, func(_, _ []byte) error {
+		found = true
+		return store.ErrStop
+	})
+	return found || err != nil
+}
