@@ -34,7 +34,8 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 	p1, p2, p3 := above.Peers[0].Client, above.Peers[1].Client, above.Peers[2]
 	self, err := p3.Client.Self(t.Context())
 	if err == nil {
-		err = client.Do(t.Context(), p1, members.SetRole, members.RoleChange{ID: self.Peer.ID, Role: "admin"}) // the last admin cannot leave
+		handover := members.Change{Action: members.GiveSteward, Member: self.Peer.ID} // the steward cannot leave
+		_, err = client.Call(t.Context(), p1, members.ChangeRights, api.BodyOf(handover))
 	}
 	if err != nil {
 		t.Fatal(err)

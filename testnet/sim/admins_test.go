@@ -13,9 +13,6 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// absentAfter is the policy's time `absent` in these tests.
-const absentAfter = time.Minute
-
 // group runs a scenario with n members. Unlike simulate, it does not start dead members again.
 func group(t *testing.T, n int, scenario func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -24,8 +21,6 @@ func group(t *testing.T, n int, scenario func(w *world)) {
 		for range n {
 			w.join(50 * mb)
 		}
-		_, err := client.Call(t.Context(), w.computers[0].api, members.SetPolicy, api.BodyOf(map[string]string{"absent": absentAfter.String()}))
-		w.must(err)
 		time.Sleep(5 * time.Second)
 		scenario(w)
 	})
@@ -34,119 +29,170 @@ func group(t *testing.T, n int, scenario func(w *world)) {
 // await waits until check returns nil.
 func (w *world) await(check func() error) {
 	w.t.Helper()
-	for end := time.Now().Add(10 * time.Minute); check() != nil && time.Now().Before(end); {
+	err := check()
+	for end := time.Now().Add(10 * time.Minute); err != nil && time.Now().Before(end); err = check() {
 		time.Sleep(5 * time.Second)
 	}
-	w.must(check())
+	w.must(err)
 }
 
-// awaitAdmins waits until the given members have exactly these admins.
-func (w *world) awaitAdmins(at []*computer, want ...*computer) {
+// rights is what a peer says about the rights in its cluster. It names members as the story does.
+type rights struct {
+	steward string
+	roles   map[string]string // such as "writer" or "writer guest"
+	policy  []pinset.Rule
+}
+
+func (c *computer) rights() rights {
+	c.w.t.Helper()
+	ctx := c.w.t.Context()
+	steward, err := client.Get(ctx, c.api, members.GetSteward)
+	c.w.must(err)
+	r := rights{steward: steward.Name, roles: map[string]string{}}
+	r.policy, err = client.Get(ctx, c.api, members.GetPolicy)
+	c.w.must(err)
+	for m, err := range c.api.KnownPeers(ctx) {
+		c.w.must(err)
+		switch {
+		case m.State == "left":
+		case m.Guest:
+			r.roles[m.Name] = m.Role + " guest"
+		default:
+			r.roles[m.Name] = m.Role
+		}
+	}
+	return r
+}
+
+// awaitAdmins waits until the computers have exactly this steward and these further admins.
+func (w *world) awaitAdmins(at []*computer, steward *computer, others ...*computer) {
 	w.t.Helper()
+	var want []string
+	for _, admin := range others {
+		want = append(want, admin.name)
+	}
 	w.await(func() error {
 		for _, c := range at {
-			e, err := client.Get(w.t.Context(), c.api, members.GetElection)
-			if err != nil || len(e.Admins) != len(want) || slices.ContainsFunc(want, func(a *computer) bool { return !slices.Contains(e.Admins, a.id) }) {
-				return fmt.Errorf("%s has the admins %v, want %v: %v", c, e.Admins, want, err)
+			s, err := client.Get(w.t.Context(), c.api, members.GetSteward)
+			if err != nil || s.ID != steward.id || !slices.Equal(s.Admins, want) {
+				return fmt.Errorf("%s has the steward %s and the admins %v, want %s and %v: %v", c, s.Name, s.Admins, steward, want, err)
 			}
 		}
 		return nil
 	})
 }
 
-// votes votes as soon as the peer allows it.
-func (c *computer) votes(candidate *computer) {
-	c.w.t.Helper()
-	c.w.await(func() error {
-		if e, _ := client.Get(c.w.t.Context(), c.api, members.GetElection); !e.Open {
-			return fmt.Errorf("%s cannot vote", c)
+// awaitRole waits until the computers give a member a role. "" means that it is no member.
+func (w *world) awaitRole(at []*computer, of *computer, want string) {
+	w.t.Helper()
+	w.await(func() error {
+		for _, c := range at {
+			if got := c.rights().roles[of.name]; got != want {
+				return fmt.Errorf("at %s, %s is %q, want %q", c, of, got, want)
+			}
 		}
 		return nil
 	})
-	_, err := client.Call(c.w.t.Context(), c.api, members.Vote, members.ByID{ID: candidate.id})
-	c.w.must(err)
-	c.w.note("%s votes for %s", c, candidate)
 }
 
-func (c *computer) appoints(other *computer) {
+// tries asks the peer for a change of rights.
+func (c *computer) tries(change members.Change) (members.Outcome, error) {
+	out, err := client.Call(c.w.t.Context(), c.api, members.ChangeRights, api.BodyOf(change))
+	c.w.note("%s: %s %s: %q, %v", c, change.Action, change.Role, out.Changes, err)
+	return out, err
+}
+
+// does makes a change of rights, and lets the news spread.
+func (c *computer) does(change members.Change) members.Outcome {
 	c.w.t.Helper()
-	c.w.must(client.Do(c.w.t.Context(), c.api, members.SetRole, members.RoleChange{ID: other.id, Role: "admin"}))
+	out, err := c.tries(change)
+	c.w.must(err)
+	time.Sleep(2 * time.Second)
+	return out
 }
 
-// Neither side has a majority. The votes for B add up when the sides meet.
-func TestVotesOfBothSidesAddUp(t *testing.T) {
-	group(t, 5, func(w *world) {
-		a, b, c, d, e := w.computers[0], w.computers[1], w.computers[2], w.computers[3], w.computers[4]
-		a.shutDown()
-		w.divide(d, e)
-		b.votes(b)
-		c.votes(b)
-		d.votes(b)
-		e.votes(e)
-		time.Sleep(20 * time.Second)
-		w.awaitAdmins(w.computers[1:], a)
-		w.divide()
-		w.awaitAdmins(w.computers[1:], b) // the others have removed A
-		a.start()
-		w.awaitAdmins(w.computers, a, b)
+func role(of *computer, name string) members.Change {
+	return members.Change{Action: members.GiveRole, Member: of.id, Role: name}
+}
+
+func eviction(of *computer) members.Change {
+	return members.Change{Action: members.Evict, Member: of.id}
+}
+
+func policy(key, value string) members.Change {
+	return members.Change{Action: members.ChangePolicy, Policy: map[string]string{key: value}}
+}
+
+func handover(to *computer) members.Change {
+	return members.Change{Action: members.GiveSteward, Member: to.id}
+}
+
+// takeover is a claim that evicts the old steward.
+func takeover() members.Change { return members.Change{Action: members.ClaimSteward} }
+
+func acceptance(of *computer) members.Change {
+	return members.Change{Action: members.AcceptSteward, Member: of.id}
+}
+
+// accepts accepts a claim as soon as the peer has heard of it.
+func (c *computer) accepts(claimer *computer) {
+	c.w.t.Helper()
+	c.w.await(func() error {
+		_, err := c.tries(acceptance(claimer))
+		return err
 	})
 }
 
-// The admin lives on the smaller side, where it appoints another admin and evicts a voter.
-func TestBothSidesAppointAdmins(t *testing.T) {
-	group(t, 5, func(w *world) {
-		a, b, c, d, e := w.computers[0], w.computers[1], w.computers[2], w.computers[3], w.computers[4]
-		w.divide(a, e)
-		a.appoints(e)
-		w.must(a.api.RemovePeer(w.t.Context(), d.id))
-		for _, voter := range []*computer{b, c, d} {
-			voter.votes(b)
-		}
-		w.awaitAdmins([]*computer{b, c, d}, b)
-		w.divide()
-		w.awaitAdmins([]*computer{a, b, c, e}, a, b, e)
-	})
-}
-
-// Three times, each of three members is replaced. The admin dies in the first and third round.
+// Three times, each of three members is replaced. The steward dies in the first and third round.
 func TestGroupOutlivesItsMembers(t *testing.T) {
 	group(t, 3, func(w *world) {
-		alive, admin := slices.Clone(w.computers), w.computers[0]
+		alive, steward := slices.Clone(w.computers), w.computers[0]
+		steward.does(policy("absent", "1m"))
 		for step := range 9 {
 			if alive[step%3].add(20_000, 2, 3) == nil {
 				w.t.Fatal("a file was refused")
 			}
-			w.join(50 * mb)
-			old, newcomer := alive[0], w.computers[len(w.computers)-1]
+			old, newcomer := alive[0], w.joinWith(steward, members.DefaultInvite(), 50*mb)
 			w.awaitCopies(alive)
 			alive = append(alive[1:], newcomer)
 			switch dies := step%2 == 0; {
 			case dies:
 				old.discard()
-				if old == admin {
-					admin = newcomer
-					alive[0].votes(admin)
-					alive[1].votes(admin)
+				if old == steward {
+					steward = newcomer
+					steward.does(takeover())
+					alive[0].accepts(steward)
+					alive[1].accepts(steward)
 				}
 			default:
-				if old == admin {
-					admin = newcomer
-					old.appoints(admin)
+				if old == steward {
+					steward = newcomer
+					old.does(handover(steward))
 				}
 				old.leaves()
 			}
-			w.awaitAdmins(alive, admin)
+			w.awaitAdmins(alive, steward)
 			w.awaitMembers(alive)
 		}
 		w.awaitCopies(alive)
-		for _, c := range alive {
+		w.awaitPins(alive)
+		steward.does(role(alive[2], "admin"))
+		w.awaitAdmins(alive, steward, alive[2])
+	})
+}
+
+// awaitPins waits until the computers have the pins of all files.
+func (w *world) awaitPins(at []*computer) {
+	w.t.Helper()
+	w.await(func() error {
+		for _, c := range at {
 			for _, f := range w.added {
 				if _, _, err := c.api.PinOf(w.t.Context(), f.cid, ""); err != nil {
-					w.t.Errorf("%s lacks the pin of %s: %v", c, f.name, err)
+					return fmt.Errorf("%s lacks the pin of %s: %w", c, f.name, err)
 				}
 			}
 		}
-		admin.appoints(alive[0])
+		return nil
 	})
 }
 

@@ -195,7 +195,24 @@ func (p *Peer) Start(ctx context.Context) error {
 	go func() { p.done <- n.Run(ctx) }()
 	p.tasks.Go(func() { p.announce(ctx, state, n) })
 	p.tasks.Go(func() { p.joinCluster(ctx, state, first) })
+	if p.Number == 0 {
+		p.tasks.Go(func() { p.confirmGuests(ctx, state) })
+	}
 	return nil
+}
+
+// confirmGuests confirms the newcomers, as an admin's daemon does. Only then can they admit others.
+func (p *Peer) confirmGuests(ctx context.Context, s *crdtstate.State) {
+	feed := s.SubscribeRecords()
+	for err := error(nil); err == nil; _, err = feed.Next(ctx) {
+		a := s.Authority()
+		for _, id := range a.OwnGuests(p.Key.ID(), time.Now()) {
+			e := a.Confirm(id)
+			if _, err := s.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value}); err != nil {
+				p.cluster.Log.Warn("cannot confirm a guest", "err", err)
+			}
+		}
+	}
 }
 
 func (p *Peer) announce(ctx context.Context, state *crdtstate.State, n *gossip.Network) {

@@ -68,6 +68,8 @@ func newCrowd(t *testing.T, n int) *crowd {
 		}
 		peers = append(peers, p)
 		entries = append(entries, identity.Entry{Author: p.Key.ID(), Priority: uint64(i + 1), Key: identity.MemberKey(p.Key.ID()), Value: raw})
+		e := identity.Confirmation(p.Key.ID(), identity.RoleDefault)
+		entries = append(entries, identity.Entry{Author: peers[0].Key.ID(), Priority: uint64(i + 1), Key: e.Key, Value: e.Value})
 	}
 	authority := identity.NewAuthority(cluster.Founding, entries...)
 	c := &crowd{}

@@ -158,7 +158,24 @@ func (w *world) newComputer(m *member) *computer {
 	return c
 }
 
-func (w *world) join(lent uint64) {
+// join adds a member with an invite from the first computer that runs, or else founds the cluster.
+func (w *world) join(lent uint64) *computer {
+	i := slices.IndexFunc(w.computers, func(c *computer) bool { return c.api != nil })
+	if i < 0 {
+		return w.joinBy("", false, lent)
+	}
+	return w.joinWith(w.computers[i], members.DefaultInvite(), lent)
+}
+
+// joinWith adds a member on the inviter's side of a network split.
+func (w *world) joinWith(inviter *computer, o members.InviteOptions, lent uint64) *computer {
+	w.t.Helper()
+	return w.joinBy(inviter.invite(o), inviter.apart, lent)
+}
+
+// joinBy adds a member with an invite. Without one, it founds the cluster.
+func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
+	w.t.Helper()
 	m := &member{
 		name: string(rune('A' + len(w.members))), lent: lent,
 		had: map[cid.Cid]time.Time{}, lost: map[cid.Cid]bool{}, met: map[*member]time.Time{},
@@ -173,17 +190,25 @@ func (w *world) join(lent uint64) {
 	})
 	w.must(err)
 	w.must(daemon.Save(path, cfg))
-	if len(w.members) > 0 {
-		inviter := w.computers[slices.IndexFunc(w.computers, func(c *computer) bool { return c.api != nil })]
-		invite, err := client.Call(w.t.Context(), inviter.api, members.Invite, members.DefaultInvite())
-		w.must(err)
-		_, err = daemon.Join(w.t.Context(), c.options(newPipeListener()), invite.Text)
+	if apart {
+		w.divide(slices.DeleteFunc(slices.Clone(w.computers), func(o *computer) bool { return o != c && !o.apart })...)
+	}
+	if invite != "" {
+		_, err = daemon.Join(w.t.Context(), c.options(newPipeListener()), invite)
 		w.must(err)
 	}
 	w.members = append(w.members, m)
 	c.start()
 	time.Sleep(time.Second)
 	w.note("%s lends %d", m.name, lent)
+	return c
+}
+
+func (c *computer) invite(o members.InviteOptions) string {
+	c.w.t.Helper()
+	invite, err := client.Call(c.w.t.Context(), c.api, members.Invite, o)
+	c.w.must(err)
+	return invite.Text
 }
 
 func (c *computer) options(api *pipeListener) daemon.Options {
@@ -227,7 +252,7 @@ func (c *computer) shutDown() {
 		return
 	}
 	c.api.Close()
-	if err := c.stop(); err != nil && !errors.Is(err, context.Canceled) {
+	if err := c.stop(); err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, daemon.ErrRestart) {
 		c.w.t.Errorf("%s: %v", c, err)
 	}
 	c.node.Stop()

@@ -31,8 +31,14 @@ func TestInvitesAndEvictionsOnBothSidesOfASplit(t *testing.T) {
 			_, err = o.State.Commit(t.Context(), pinset.Op{Key: key, Value: value})
 			must(err)
 		}
-		role, err := identity.RoleAdmin.Encode()
-		commit(p.peers[0], identity.RoleKey(p.peers[1].Key.ID()), role, err)
+		founder := p.peers[0]
+		charter, err := founder.State.Authority().NewCharter(founder.Key.ID(), 0, []peer.ID{p.peers[1].Key.ID()}, "")
+		commit(founder, charter.Key, charter.Value, err)
+		confirm := func(admin, guest *Peer) {
+			t.Helper()
+			e := admin.State.Authority().Confirm(guest.Key.ID())
+			commit(admin, e.Key, e.Value, nil)
+		}
 		must(p.awaitAgreement(t.Context(), 4))
 
 		p.network.Connect(7, func(from, to int) bool { return from%2 == to%2 })
@@ -51,8 +57,8 @@ func TestInvitesAndEvictionsOnBothSidesOfASplit(t *testing.T) {
 			time.Sleep(30 * time.Second)
 			return o
 		}
-		newcomer(4, shared, p.peers[2])
-		newcomer(5, shared, p.peers[3])
+		confirm(p.peers[0], newcomer(4, shared, p.peers[2]))
+		confirm(p.peers[1], newcomer(5, shared, p.peers[3]))
 		must(p.remove(t.Context(), p.peers[3], p.peers[0]))
 		must(p.remove(t.Context(), p.peers[2], p.peers[1]))
 

@@ -1,0 +1,235 @@
+package sim_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// awaitFinding waits until the peer's health has a finding.
+func (c *computer) awaitFinding(code string) {
+	c.w.t.Helper()
+	c.w.await(func() error {
+		_, found, err := c.api.Health(c.w.t.Context())
+		if !slices.ContainsFunc(found, func(f api.Finding) bool { return f.Code == code }) {
+			return fmt.Errorf("%s does not report %s: %+v, %v", c, code, found, err)
+		}
+		return nil
+	})
+}
+
+// refuses fails the test unless the peer refuses a change with an error of the given kind.
+func (c *computer) refuses(change members.Change, want pinset.Kind) {
+	c.w.t.Helper()
+	if _, err := c.tries(change); err == nil || pinset.KindOf(err) != want {
+		c.w.t.Fatalf("%s at %s: %v, want %v", change.Action, c, err, want)
+	}
+}
+
+// mustAdd adds a file with two copies.
+func (c *computer) mustAdd() *file {
+	c.w.t.Helper()
+	f := c.add(20_000, 2, 2)
+	if f == nil {
+		c.w.t.Fatalf("%s has refused a file", c)
+	}
+	return f
+}
+
+// joinsAgain gives a running peer a new invite, and restarts it.
+func (c *computer) joinsAgain(invite string) {
+	c.w.t.Helper()
+	_, err := client.Call(c.w.t.Context(), c.api, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
+	c.w.must(err)
+	c.shutDown()
+	c.start()
+}
+
+// A member that has slept through two handovers follows both.
+func TestAllPeersFollowAHandover(t *testing.T) {
+	t.Parallel()
+	group(t, 4, func(w *world) {
+		a, b, c, sleeper := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
+		sleeper.shutDown()
+		b.refuses(handover(c), pinset.KindForbidden)
+		a.does(handover(b))
+		a.refuses(role(c, "admin"), pinset.KindForbidden)
+		a.refuses(eviction(b), pinset.KindForbidden)
+		b.does(handover(c))
+		sleeper.start()
+		w.awaitAdmins(w.computers, c, a, b)
+		w.join(50 * mb)
+		w.awaitAdmins(w.computers, c, a, b)
+		w.awaitMembers(w.computers)
+	})
+}
+
+// Until C accepts, it hears of no new pins. So B's copies that belong on C go to another member.
+func TestClaimCountsWhereItIsAccepted(t *testing.T) {
+	t.Parallel()
+	group(t, 4, func(w *world) {
+		a, b, c, d := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
+		a.discard()
+		b.does(takeover())
+		d.accepts(b)
+		w.awaitAdmins([]*computer{b, d}, b)
+		c.awaitFinding("steward-claim")
+		w.awaitAdmins([]*computer{c}, a)
+
+		for range 3 {
+			b.add(20_000, 2, 2, c.member)
+		}
+		time.Sleep(10 * time.Minute) // tracker.outage
+		w.awaitCopies([]*computer{b, d})
+		b.awaitFinding("steward-not-accepted")
+
+		c.accepts(b)
+		w.awaitAdmins(w.computers[1:], b)
+		w.awaitMembers(w.computers[1:])
+		w.awaitPins(w.computers[1:])
+	})
+}
+
+// The thief appoints a puppet, changes the policy and evicts D. It then gets C alone, and hands
+// over to the puppet, so that C cannot accept B's claim.
+func TestGroupRecoversFromATheft(t *testing.T) {
+	t.Parallel()
+	group(t, 4, func(w *world) {
+		thief, b, c, d := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
+		b.mustAdd()
+		time.Sleep(3 * time.Minute)
+		want, stolen := b.rights(), time.Now()
+
+		puppet := w.join(mb)
+		thief.does(role(puppet, "admin"))
+		thief.does(policy("replication", "1"))
+		thief.does(eviction(d))
+		w.divide(thief, puppet, c)
+		thief.does(handover(puppet))
+		w.awaitAdmins([]*computer{c}, puppet, thief)
+		c.mustAdd()
+
+		invite := b.does(members.Change{Action: members.ClaimSteward, Since: time.Since(stolen) + time.Minute}).Invite
+		w.divide(thief, puppet)
+		c.awaitFinding("steward-rival")
+		c.refuses(acceptance(b), pinset.KindConflict)
+		c.joinsAgain(invite.Text)
+		d.shutDown()
+		d.node.Start()
+		_, err := daemon.JoinAgain(w.t.Context(), d.options(newPipeListener()), invite.Text)
+		w.must(err)
+		d.start()
+
+		honest := []*computer{b, c, d}
+		w.divide()
+		time.Sleep(3 * time.Minute)
+		w.awaitAdmins(honest, b)
+		w.awaitMembers(honest)
+		w.awaitPins(honest)
+		w.awaitCopies(honest)
+		for _, at := range honest {
+			if got := at.rights().policy; !slices.Equal(got, want.policy) {
+				w.t.Errorf("%s has the policy %v", at, got)
+			}
+		}
+		c.mustAdd()
+		d.mustAdd()
+		w.awaitPins(honest)
+	})
+}
+
+func TestUndoneEvictionLetsThePeerReturn(t *testing.T) {
+	t.Parallel()
+	group(t, 4, func(w *world) {
+		a, admin, victim := w.computers[0], w.computers[1], w.computers[2]
+		a.does(role(admin, "admin"))
+		admin.does(eviction(victim))
+		victim.awaitFinding("not-a-member")
+		time.Sleep(5 * time.Minute)
+		victim.shutDown()
+		victim.start()
+		a.mustAdd()
+
+		a.does(members.Change{Action: members.Evict, Member: admin.id, Since: time.Hour})
+		rest := []*computer{a, victim, w.computers[3]}
+		w.awaitMembers(rest)
+		victim.mustAdd()
+		w.awaitPins(rest)
+	})
+}
+
+func TestGuestLosesItsPlaceAndReturns(t *testing.T) {
+	for name, bringBack := range map[string]func(admin, guest *computer){
+		"confirm": func(admin, guest *computer) {
+			admin.does(members.Change{Action: members.Confirm, Member: guest.id})
+		},
+		"new invite": func(admin, guest *computer) { guest.joinsAgain(admin.invite(members.DefaultInvite())) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			group(t, 2, func(w *world) {
+				admin, writer := w.computers[0], w.computers[1]
+				guest := w.joinWith(writer, members.DefaultInvite(), 50*mb)
+				w.awaitRole(w.computers, guest, "writer guest")
+				guest.mustAdd()
+				if _, err := client.Call(w.t.Context(), guest.api, members.Invite, members.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
+					w.t.Errorf("a guest invites: %v", err)
+				}
+				demotion := role(writer, "keeper")
+				admin.refuses(demotion, pinset.KindConflict)
+				demotion.Guests = members.DropGuests
+				admin.does(demotion)
+				w.awaitMembers(w.computers[:2])
+				guest.awaitFinding("not-a-member")
+				time.Sleep(5 * time.Minute)
+
+				bringBack(admin, guest)
+				w.awaitRole(w.computers, guest, "writer")
+				w.awaitMembers(w.computers)
+				guest.mustAdd()
+				w.awaitPins(w.computers)
+			})
+		})
+	}
+}
+
+func TestNewcomerOfAnAdminIsConfirmedAtOnce(t *testing.T) {
+	t.Parallel()
+	group(t, 1, func(w *world) {
+		newcomer := w.join(50 * mb) // waits for a second
+		for _, c := range w.computers {
+			if got := c.rights().roles[newcomer.name]; got != "writer" {
+				w.t.Errorf("at %s, the newcomer is %q", c, got)
+			}
+		}
+	})
+}
+
+// B's peer confirms its newcomer by itself, while A demotes her on the other side of a split.
+func TestConfirmationDoesNotUndoADemotion(t *testing.T) {
+	t.Parallel()
+	group(t, 2, func(w *world) {
+		a, b := w.computers[0], w.computers[1]
+		a.does(role(b, "admin"))
+		invite := b.invite(members.DefaultInvite())
+		time.Sleep(2 * time.Second)
+		b.shutDown()
+		dora := w.joinBy(invite, false, 50*mb)
+		w.divide(a)
+		a.does(role(dora, "observer"))
+		for range 3 { // B's blocks are higher
+			dora.mustAdd()
+		}
+		b.start()
+		w.awaitRole([]*computer{b}, dora, "writer")
+		w.divide()
+		w.awaitRole(w.computers, dora, "observer")
+	})
+}
