@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -74,6 +75,11 @@ func (d *Daemon) Tracker() *tracker.Tracker { return d.tracker }
 
 // Authority returns the members, their roles and the policy.
 func (d *Daemon) Authority() *identity.Authority { return d.state.Authority() }
+
+// PassTime counts a time as one for which this peer has run, and has seen what it sees now.
+func (d *Daemon) PassTime(ctx context.Context, passed time.Duration) error {
+	return d.members.Monitor(ctx, passed)
+}
 
 // SecretsOnDisk reads the secrets in the directory of a peer.
 func SecretsOnDisk(dir Dir) (*identity.Secrets, error) {

@@ -72,6 +72,37 @@ func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 	}
 }
 
+// The founding record in testdata is from before there were stewards.
+func TestOlderDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
+	ctx, o := t.Context(), computerOptions(t, "ann")
+	errOf := func(_ any, err error) error { return err }
+	noError(t, errOf(daemon.NewCluster(ctx, o, "first")))
+	founding := filepath.Join(filepath.Dir(valueOf(daemon.StateDir(o.Dir))), "founding")
+	noError(t, os.WriteFile(founding, valueOf(os.ReadFile("testdata/founding-v1")), 0o600))
+	noError(t, os.Remove(filepath.Join(string(o.Dir), "lock")))
+	invite := strings.TrimSpace(string(valueOf(os.ReadFile("../identity/testdata/golden/invite"))))
+	before := contents(t, o.Dir)
+	for command, err := range map[string]error{
+		"up":              daemon.Up(ctx, o, func(daemon.StartInfo) { t.Error("a peer has started") }),
+		"one peer":        errOf(daemon.New(ctx, o)),
+		"init":            errOf(daemon.Init(ctx, o, "")),
+		"join":            errOf(daemon.Join(ctx, o, invite)),
+		"join --again":    errOf(daemon.JoinAgain(ctx, o, invite)),
+		"service install": daemon.SaveSettings(ctx, o),
+		"config show":     errOf(daemon.Load(o.Dir.Config(), nil)),
+		"cluster new":     errOf(daemon.NewCluster(ctx, o, "second")),
+		"cluster rename":  o.Dir.Rename("first", "other"),
+		"cluster default": o.Dir.SetDefault("first"),
+	} {
+		if !errors.Is(err, identity.ErrOlder) || !strings.Contains(pinset.HintOf(err), "pinfold state export") {
+			t.Errorf("%s: %v, want the reason and advice", command, err)
+		}
+	}
+	if after := contents(t, o.Dir); !maps.Equal(before, after) {
+		t.Errorf("the directory has changed: %q", slices.Sorted(maps.Keys(after)))
+	}
+}
+
 func TestMarkOfTheFormat(t *testing.T) {
 	ctx, o := t.Context(), computerOptions(t, "ann")
 	valueOf(daemon.Init(ctx, o, "archive"))

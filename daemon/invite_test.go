@@ -54,9 +54,8 @@ func TestInvitesEnd(t *testing.T) {
 		if err := client.Do(t.Context(), bob, members.CloseInvite, members.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer closes the invite of another: %v", err)
 		}
-		if err := errors.Join(client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: closed.ID}), alice.RemovePeer(t.Context(), bob.id(t))); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: closed.ID}))
+		alice.change(t, members.Change{Action: members.Evict, Member: bob.id(t), Guests: members.KeepGuests})
 		time.Sleep(3 * time.Second)
 		r.end(bob)
 		join(mallory, short, identity.ErrInviteExpired)

@@ -155,11 +155,8 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 			r := newRig(t, 2, nil)
 			boss, out := r.peers[0], r.peers[1]
 			if !founderStays {
-				if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: out.id(t), Role: "admin"}); err != nil {
-					t.Fatal(err)
-				}
+				boss.handOver(t, out)
 				boss, out = out, boss
-				boss.eventually(t, boss, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
 			}
 			boss.d.Cut(out.id(t))
 			if err := boss.RemovePeer(t.Context(), out.id(t)); err != nil {
@@ -195,10 +192,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := newRig(t, 3, nil)
 		founder, admin := r.peers[0], r.peers[1]
-		if err := client.Do(t.Context(), founder, members.SetRole, members.RoleChange{ID: admin.id(t), Role: "admin"}); err != nil {
-			t.Fatal(err)
-		}
-		admin.eventually(t, admin, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
+		founder.handOver(t, admin)
 		if err := admin.RemovePeer(t.Context(), founder.id(t)); err != nil {
 			t.Fatal(err)
 		}
@@ -223,9 +217,9 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 	})
 }
 
-// During a partition, two admins evict each other. Afterwards, all agree that the founder
-// stays, and the other one accepts no more pins.
-func TestOneOfTwoAdminsStaysAfterPartition(t *testing.T) {
+// During a partition, the steward evicts an admin, who evicts the steward's neighbours. Afterwards,
+// all agree that only the admin is out, and it accepts no more pins.
+func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 	t.Parallel()
 	for _, sides := range [][2]int{{1, 1}, {1, 2}, {2, 2}} { // number of members on the founder's side and on the other side
 		simulated(t, func(t *testing.T) {
@@ -246,12 +240,13 @@ func TestOneOfTwoAdminsStaysAfterPartition(t *testing.T) {
 			if _, err := clienttest.Pin(t.Context(), boss, pinNumber(3), ""); err != nil {
 				t.Fatal(err)
 			}
-			for _, p := range []*rigPeer{boss, rival} {
-				gone := map[*rigPeer]*rigPeer{boss: rival, rival: boss}[p]
-				if err := p.RemovePeer(t.Context(), gone.id(t)); err != nil {
-					t.Fatal(err)
-				}
+			if err := rival.RemovePeer(t.Context(), boss.id(t)); pinset.KindOf(err) != pinset.KindForbidden {
+				t.Fatalf("an admin evicts the steward: %v", err)
 			}
+			for _, p := range r.peers[1:sides[0]] {
+				noError(t, rival.RemovePeer(t.Context(), p.id(t)))
+			}
+			noError(t, boss.RemovePeer(t.Context(), rival.id(t)))
 			for _, p := range r.peers {
 				p.d.Heal()
 			}
@@ -274,62 +269,4 @@ func TestOneOfTwoAdminsStaysAfterPartition(t *testing.T) {
 			}
 		})
 	}
-}
-
-// During a partition, three admins evict each other in a circle. Afterwards, all agree that
-// the founder stays. This also holds if there is no other member who could tell them.
-func TestOneOfThreeAdminsStaysAfterPartition(t *testing.T) {
-	t.Parallel()
-	for _, next := range []int{1, 2} { // each admin evicts the one after it, or the one before it
-		for _, others := range []int{0, 1} {
-			t.Run(fmt.Sprintf("next %d, others %d", next, others), func(t *testing.T) {
-				simulated(t, func(t *testing.T) { evictInCircle(t, next, others) })
-			})
-		}
-	}
-}
-
-func evictInCircle(t *testing.T, next, others int) {
-	r := newRig(t, 3+others, nil)
-	admins := r.peers[:3]
-	for _, p := range admins[1:] {
-		if err := client.Do(t.Context(), admins[0], members.SetRole, members.RoleChange{ID: p.id(t), Role: "admin"}); err != nil {
-			t.Fatal(err)
-		}
-		for _, q := range r.peers {
-			q.eventually(t, p, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
-		}
-	}
-	for _, p := range r.peers {
-		for _, q := range r.peers {
-			if p != q {
-				p.d.Cut(q.id(t))
-			}
-		}
-	}
-	for i, p := range admins {
-		if err := p.RemovePeer(t.Context(), admins[(i+next)%3].id(t)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, p := range r.peers {
-		p.d.Heal()
-	}
-	kubotest.Eventually(t, rigPatience, "only the founder and the other members accept pins", func() error {
-		for i, p := range r.peers {
-			_, err := clienttest.Pin(t.Context(), p, pinNumber(i), "")
-			if evicted := i == 1 || i == 2; evicted != (pinset.KindOf(err) == pinset.KindForbidden) || !evicted && err != nil {
-				return fmt.Errorf("pinning at peer %d: %v", i, err)
-			}
-		}
-		return nil
-	})
-	kubotest.Eventually(t, rigPatience, "the others are members of one cluster", func() error {
-		for i, p := range r.peers {
-			if a, err := client.Get(t.Context(), p, members.GetAgreement); i != 1 && i != 2 && (err != nil || a.Members != 1+others || a.Agree != 1+others) {
-				return fmt.Errorf("peer %d: %+v, %v", i, a, err)
-			}
-		}
-		return nil
-	})
 }

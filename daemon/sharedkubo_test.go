@@ -15,8 +15,6 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -175,7 +173,7 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 	kubotest.Connect(t, kubo, other)
 	first.setPolicy("replication", "1..2")
 	successor := first.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": other.API, "give": "1GB", "tracker.reserve": "1MB"})
-	s.must(client.Do(t.Context(), first.peers[0], members.SetRole, members.RoleChange{ID: successor.id(t), Role: "admin"}))
+	first.peers[0].handOver(t, successor)
 	for _, it := range s.items {
 		if it.clusters[0] {
 			_, err := successor.PinWith(t.Context(), it.cid.String(), url.Values{"replication-min": {"1"}, "replication-max": {"2"}})

@@ -74,8 +74,8 @@ func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 		r.appoint(t, old)
 		pin, kind := pinNumber(1), pinset.RecordKind[string]("later")
 		valueOf(later.d.State().Commit(ctx, valueOf(kind.Set("id", laterValue)),
-			pinset.Op{Key: pin.Key(), Value: withLaterField(valueOf(pin.Encode()))},
-			pinset.Op{Key: identity.PolicyKey, Value: withLaterField(valueOf(identity.DefaultPolicy().Encode()))}))
+			pinset.Op{Key: pin.Key(), Value: withLaterField(valueOf(pin.Encode()))}))
+		valueOf(later.d.State().Commit(ctx, pinset.Op{Key: identity.PolicyKey, Value: withLaterField(valueOf(identity.DefaultPolicy().Encode()))}))
 		r.awaitAgreement()
 
 		valueOf(old.PinWith(ctx, pin.CID.String(), url.Values{"name": {"renamed"}, "wait": {"pinned:2"}}))
