@@ -49,6 +49,9 @@ func (ev *Log) eventState(ctx context.Context) State {
 			}
 		}
 	}
+	if a := ev.members.Authority(); a.EverMember(ev.self) {
+		s.Rights = rightsOf(a)
+	}
 	for _, f := range ev.cfg.Findings() {
 		if f.Severity != health.Info {
 			s.Findings = append(s.Findings, f)

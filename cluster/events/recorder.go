@@ -31,6 +31,7 @@ const (
 // which health problems exist.
 type State struct {
 	Members  []Member // all other members; nil if this peer is not a member
+	Rights   *Rights  // nil until this peer has the state of the cluster
 	Findings []health.Finding
 }
 
@@ -151,12 +152,14 @@ func (c Change) event(author string) health.Event {
 // event for each difference.
 func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 	isFirst := r.last.Members == nil && s.Members != nil
-	found := slices.Concat(r.last.updateMembers(s.Members), r.last.updateProblems(now, s.Findings))
+	hasNewRights := s.Rights != nil && !sameAdmins(r.last.Rights, s.Rights)
+	found := slices.Concat(r.last.updateMembers(s.Members), r.last.updateRights(s.Rights), r.last.updateProblems(now, s.Findings))
 	var errs error
 	for _, e := range found {
 		errs = errors.Join(errs, r.add(ctx, now, e))
 	}
-	if errs != nil || len(found) == 0 && !isFirst {
+	hasChanged := len(found) > 0 || isFirst || hasNewRights
+	if errs != nil || !hasChanged {
 		return errs
 	}
 	raw, err := json.Marshal(r.last)

@@ -3,6 +3,7 @@ package events
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
@@ -16,7 +17,8 @@ const (
 // lastState is the state of the cluster at the last check. It is stored as JSON.
 type lastState struct {
 	Members  map[string]lastMember `json:"members"`  // members by peer ID; nil until this peer is a member
-	Problems map[string]*problem   `json:"problems"` // health findings by code
+	Problems map[string]*problem   `json:"problems"` // health findings by problemKey
+	Rights   *Rights               `json:"rights,omitempty"`
 }
 
 type lastMember struct {
@@ -75,22 +77,24 @@ func (l *lastState) updateProblems(now time.Time, found []health.Finding) (out [
 		l.Problems = map[string]*problem{}
 	}
 	for _, f := range found {
-		p := l.Problems[f.Code]
+		key, delay := problemKey(f)
+		p := l.Problems[key]
 		if p == nil {
 			p = &problem{began: now}
-			l.Problems[f.Code] = p
+			l.Problems[key] = p
 		}
-		if p.seen = now; p.Title == "" && now.Sub(p.began) >= lasting {
+		if p.seen = now; p.Title == "" && now.Sub(p.began) >= delay {
 			p.Title = f.Title
 			out = append(out, health.Event{Code: health.EventProblem, Severity: f.Severity, Text: f.Title, Detail: f.Detail, Advice: f.Advice, Problem: f.Code})
 		}
 	}
-	for _, code := range slices.Sorted(maps.Keys(l.Problems)) {
-		switch p := l.Problems[code]; {
+	for _, key := range slices.Sorted(maps.Keys(l.Problems)) {
+		switch p := l.Problems[key]; {
 		case p.Title == "" && p.seen != now:
-			delete(l.Problems, code)
+			delete(l.Problems, key)
 		case p.Title != "" && now.Sub(p.seen) >= solved:
-			delete(l.Problems, code)
+			delete(l.Problems, key)
+			code, _, _ := strings.Cut(key, " ")
 			out = append(out, health.Event{Code: health.EventSolved, Severity: health.Info, Text: "solved: " + p.Title, Problem: code})
 		}
 	}
