@@ -23,6 +23,10 @@ func (v *view) Writes() bool { return v.IsAdmin() || v.Self.Role == "writer" && 
 type adminNeeds struct {
 	OnlyAdmin bool        // this peer is the only admin, and its key is not saved
 	Choices   []memberBar // members that can become an admin
+
+	Guests  []memberBar      // guests whom this peer could confirm
+	Steward *members.Steward // nil unless the steward is away, or somebody claims the role
+	Reports []health.Finding // other warnings about rights
 }
 
 func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) {
@@ -31,7 +35,32 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 	}
 	n.OnlyAdmin = has("only-admin")
 	n.Choices = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return m.Peer.Role == "admin" })
+	if has("guests-wait") {
+		n.Guests = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return !m.Peer.Guest })
+	}
+	n.Reports = slices.DeleteFunc(slices.Clone(v.Findings), func(f health.Finding) bool {
+		return !slices.Contains([]string{"steward-awaited", "steward-not-accepted", "change-void"}, f.Code)
+	})
+	if has("steward-claim") || has("steward-rival") || has("steward-away") {
+		steward, err := client.Get(r.Context(), s.API, members.GetSteward)
+		n.Steward = &steward
+		return n, err
+	}
 	return n, nil
+}
+
+// MemberName returns the name of a member.
+func (v *view) MemberName(id peer.ID) string {
+	if i := slices.IndexFunc(v.Members, func(m memberBar) bool { return m.Peer.ID == id }); i >= 0 {
+		return v.Members[i].Name
+	}
+	return "A former member"
+}
+
+// HasSeveralAdmins reports whether it matters which admin is the steward. Otherwise the page
+// avoids the word.
+func (v *view) HasSeveralAdmins() bool {
+	return slices.ContainsFunc(v.Members, func(m memberBar) bool { return m.Peer.Role == "admin" && !m.Peer.Steward })
 }
 
 // chooseAdmin appoints a second admin.

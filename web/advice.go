@@ -23,7 +23,9 @@ var commandLinks = []struct {
 	{command(`resume`), "/web/computer", "Fetch again"},
 	{command(`invite rm \w+`), "/web/members", "Close the invite"},
 	{command(`invite`), "/web/members?invite", "Invite someone"},
-	{command(`(?:peers|evict NAME|role NAME admin|vote)`), "/web/members", "Show the members"},
+	{command(`(?:peers|evict NAME|role NAME admin|steward give NAME|steward)`), "/web/members", "Show the members"},
+	{command(`steward claim`), "/web/members?steward=claim", "Take over"},
+	{command(`join --again`), "/web/members?steward=again", "Join again"},
 	{command(`(?:leave|undrain)`), "/web/computer#leave", "Leave the archive, or stay"},
 	{command(`cluster ls`), "/web/clusters", "Show your archives"},
 	{command(`join NEW-INVITE`), "/web/clusters#join", "Join an archive"},
@@ -46,8 +48,8 @@ func command(pattern string) *regexp.Regexp {
 }
 
 // clusterCommand matches the commands that act on one cluster, and not "pinfold tries again".
-var clusterCommand = regexp.MustCompile(`\bpinfold (add|audit|balance|config|drain|evict|explain|follow|gc|get|give|health|invite|key|leave|link|` +
-	`mirror|network|pause|peers|pin|plan|policy|queue|recover|replace|resume|role|rule|secret|set|share|state|status|token|trash|undrain|unlisted|up|verify|vote)\b`)
+var clusterCommand = regexp.MustCompile(`\bpinfold (add|audit|balance|config|confirm|drain|evict|explain|follow|gc|get|give|health|invite|key|leave|link|` +
+	`mirror|network|pause|peers|pin|plan|policy|queue|recover|replace|resume|role|rule|secret|set|share|state|status|steward|token|trash|undrain|unlisted|up|verify)\b`)
 
 // Commands returns the text with the options that its commands need to reach this cluster.
 func (v *view) Commands(text string) string { return withProgram(v.Program, text) }
@@ -81,5 +83,7 @@ func (v *view) Advice(text string) template.HTML {
 // pageHint returns the hint of an error for somebody who has never typed a command.
 func pageHint(err error) string {
 	return strings.NewReplacer("copy the whole line that pinfold invite printed", "copy the whole long line from your friend’s message",
-		"a new one: pinfold invite", "a new one").Replace(pinset.HintOf(err))
+		"a new one: pinfold invite", "a new one",
+		"repeat the command with --yes", "choose “Change role” in the menu of that member",
+		"pinfold steward give NAME", "choose “Hand over to it” in the menu of that member").Replace(pinset.HintOf(err))
 }

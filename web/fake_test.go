@@ -49,6 +49,10 @@ type archive struct {
 
 	onlyAdminsInvite bool
 
+	steward members.Steward
+	outcome members.Outcome // answer to each change of rights
+	made    members.Change  // the last change of rights that was no dry run
+
 	former    []members.FormerMember
 	clusters  []api.Cluster
 	created   api.NewCluster // the last request for a new cluster
@@ -346,6 +350,15 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				lines = append(lines, map[string]any{"pin": a.move(a.removed[i].Pin.CID.String(), &a.removed, &a.items)})
 			}
 		}
+	case "GET /steward":
+		lines = append(lines, a.steward)
+	case "POST /rights":
+		var change members.Change
+		_ = json.NewDecoder(r.Body).Decode(&change)
+		if !change.DryRun {
+			a.changeRights(change)
+		}
+		lines = append(lines, a.outcome)
 	case "GET /invites":
 		list := members.InviteList{Invites: a.invites, Former: a.former}
 		if role := a.members[0].Role; role == "admin" || role == "writer" && !a.onlyAdminsInvite {

@@ -70,5 +70,6 @@ func (s *Server) evictFormer(r *http.Request) (*notice, error) {
 	if i < 0 {
 		return nil, pinset.Errorf(pinset.KindConflict, "this is no longer a former member").WithHint("look at the list of members")
 	}
-	return &notice{Text: list.Former[i].Name + " can no longer return"}, s.API.RemovePeer(r.Context(), id)
+	_, err = s.changeRights(r, members.Change{Action: members.Evict, Member: id})
+	return &notice{Text: list.Former[i].Name + " can no longer return"}, err
 }

@@ -171,6 +171,7 @@ type membersData struct {
 	Tree    []pinset.TreeCluster
 	Admin   bool // whether this peer may change other members
 	Dialog  *memberDialog
+	Steward *stewardDialog
 	Invites *invitesData
 }
 
@@ -180,6 +181,8 @@ type memberDialog struct {
 	Others  []memberBar       // members that can take the place of Member
 	Only    overview.ItemPage // items of which Member has the only copy, if Do is "remove"
 	Roles   any
+	Role    string          // the chosen one, if Do is "role"
+	Plan    members.Outcome // what else removing the member or giving it Role would do
 	Problem *problem
 }
 
@@ -222,6 +225,9 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 		d.Tree = tree
 	}
 	if d.Invites, err = s.invites(r, v); err != nil {
+		return "", err
+	}
+	if d.Steward, err = s.stewardDialog(r, v); err != nil {
 		return "", err
 	}
 	d.Dialog, err = s.memberDialog(r, v, all)
@@ -268,8 +274,15 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 	}
 	d.Member, d.Others = all[i], slices.Delete(slices.Clone(all), i, i+1)
 	var err error
-	if d.Do == "remove" {
-		d.Only, err = s.onlyCopies(r, d.Member.Peer.ID)
+	switch id := d.Member.Peer.ID; d.Do { // if a dry run fails, sending the form says why
+	case "role":
+		d.Role = cmp.Or(r.PostForm.Get("role"), d.Member.Peer.Role)
+		if r.PostForm.Has("role") {
+			d.Plan, _ = s.dryRun(r, members.Change{Action: members.GiveRole, Member: id, Role: d.Role})
+		}
+	case "remove":
+		d.Plan, _ = s.dryRun(r, members.Change{Action: members.Evict, Member: id})
+		d.Only, err = s.onlyCopies(r, id)
 	}
 	return d, err
 }
@@ -283,7 +296,8 @@ func (s *Server) onlyCopies(r *http.Request, id peer.ID) (overview.ItemPage, err
 var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error){
 	"rename": (*Server).rename,
 	"role": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		return &notice{Text: "Changed the role of " + name}, client.Do(r.Context(), s.API, members.SetRole, members.RoleChange{ID: id, Role: r.PostForm.Get("role")})
+		_, err := s.changeRights(r, members.Change{Action: members.GiveRole, Member: id, Role: r.PostForm.Get("role")})
+		return &notice{Text: "Changed the role of " + name}, err
 	},
 	"drain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		undo := map[string]string{"do": "undrain", "member": id.String(), "name": name}
@@ -309,7 +323,8 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 				return nil, pinset.Errorf(pinset.KindRefused, "nothing was changed, because items would be lost").WithHint("move the copies to others first, or tick the box")
 			}
 		}
-		return &notice{Text: name + " is no longer a member"}, s.API.RemovePeer(r.Context(), id)
+		_, err := s.changeRights(r, members.Change{Action: members.Evict, Member: id})
+		return &notice{Text: name + " is no longer a member"}, err
 	},
 }
 

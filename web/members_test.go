@@ -11,17 +11,12 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // changeMember changes a member as the REST API does.
 func (a *archive) changeMember(r *http.Request, id, change string) error {
 	i := slices.IndexFunc(a.members, func(m pinset.Peer) bool { return m.ID.String() == id })
-	if former := slices.IndexFunc(a.former, func(m members.FormerMember) bool { return m.ID.String() == id }); former >= 0 {
-		a.former = slices.Delete(a.former, former, former+1)
-		return nil
-	}
 	if i < 0 {
 		return pinset.NotFound("no such member")
 	}
@@ -32,8 +27,6 @@ func (a *archive) changeMember(r *http.Request, id, change string) error {
 		m.State = "draining"
 	case "undrain":
 		m.State = "active"
-	case "":
-		a.members = slices.Delete(a.members, i, i+1)
 	}
 	return nil
 }

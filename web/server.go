@@ -40,6 +40,7 @@ type Server struct {
 	logins       logins
 	tree         resultCache[[]pinset.TreeCluster]
 	invite       atomic.Pointer[pinset.Invite] // the latest one that the user has created
+	claimInvite  atomic.Pointer[pinset.Invite] // the one from the latest claim of the steward's role
 	pinningToken atomic.Pointer[api.MadeToken] // the latest one that the user has created
 	network      resultCache[pinset.Connectivity]
 	plans        resultCache[plan.Plan]
@@ -89,6 +90,8 @@ func New(c Config) *Server {
 	s.page("GET /web/members", s.memberPage)
 	s.action("POST /web/members/change", s.memberPage, s.changeMember)
 	s.action("POST /web/members/admin", s.memberPage, s.chooseAdmin)
+	s.action("POST /web/members/confirm", s.memberPage, s.confirmGuest)
+	s.action("POST /web/members/steward", s.memberPage, s.changeSteward)
 	s.routes.HandleFunc("POST /web/computer/key", s.private(s.saveKey))
 	s.action("POST /web/members/secret", s.memberPage, s.rotateSecret)
 	s.action("POST /web/members/invite", s.memberPage, s.createInvite)

@@ -31,6 +31,10 @@ func (a *archive) setup(r *http.Request) any {
 		}
 		return api.Joined{Cluster: "fictional", Name: a.created.Name, Restarts: first}
 	case "POST /cluster/join":
+		var join api.Join
+		if json.NewDecoder(r.Body).Decode(&join) == nil && join.Again {
+			return api.Joined{Restarts: true}
+		}
 		return api.NewProblem(pinset.Invalid("this is not an invite").WithHint("copy the whole line that pinfold invite printed"), 0)
 	case "POST /cluster/leave":
 		return pinset.LeaveResult{Needed: a.needed}

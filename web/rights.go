@@ -1,0 +1,153 @@
+package web
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A browser on another device may change all rights. The owner of a computer without a screen has
+// no other page, and such a browser can download this peer's key anyway.
+
+// dryRun returns what a change of rights would do.
+func (s *Server) dryRun(r *http.Request, c members.Change) (members.Outcome, error) {
+	c.DryRun = true
+	return client.Call(r.Context(), s.API, members.ChangeRights, api.BodyOf(c))
+}
+
+// changeRights makes a change with the answers from the template "questions". If one is missing,
+// the dialog appears again and asks for it.
+func (s *Server) changeRights(r *http.Request, c members.Change) (members.Outcome, error) {
+	c.Guests, c.Revive = r.PostForm.Get("guests"), r.PostForm.Has("revive") || c.Action == members.ClaimSteward
+	plan, err := s.dryRun(r, c)
+	if err != nil {
+		return plan, err
+	}
+	lacksGuests, lacksRevive := len(plan.Guests) > 0 && c.Guests == "", len(plan.Revived) > 0 && !c.Revive
+	if lacksGuests || lacksRevive {
+		return plan, pinset.Errorf(pinset.KindConflict, "nothing has changed yet").WithHint("answer the question above first")
+	}
+	return client.Call(r.Context(), s.API, members.ChangeRights, api.BodyOf(c))
+}
+
+func (s *Server) confirmGuest(r *http.Request) (*notice, error) {
+	id, err := peer.Decode(r.PostForm.Get("guest"))
+	if err != nil {
+		return nil, pinset.Invalid("the form is incomplete")
+	}
+	_, err = s.changeRights(r, members.Change{Action: members.Confirm, Member: id})
+	return &notice{Text: "The guest is now a confirmed member"}, err
+}
+
+// stewardDialog asks about a change of the steward.
+type stewardDialog struct {
+	Do      string // give, claim, claimed, accept or again
+	Steward members.Steward
+	Member  members.Claim    // the next steward, for give and accept
+	Old     string           // for claim: evict or writer; "" until the user has chosen
+	Since   string           // for claim: how far to go back, as the user has typed it
+	Plan    *members.Outcome // nil if there is none yet, or if Problem says why not
+	Invite  *pinset.Invite   // for claimed
+	Problem *problem
+}
+
+func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err error) {
+	d := &stewardDialog{Do: r.FormValue("steward"), Old: r.FormValue("old"), Since: r.FormValue("since"), Problem: v.Problem.In("steward")}
+	if !slices.Contains([]string{"give", "claim", "claimed", "accept", "again"}, d.Do) {
+		return nil, nil
+	}
+	if d.Steward, err = client.Get(r.Context(), s.API, members.GetSteward); err != nil {
+		return nil, err
+	}
+	d.Member, d.Invite = nextSteward(r.FormValue("next"), d.Steward, v.Members), s.claimInvite.Load()
+	if hasPlan := d.Do == "give" || d.Do == "accept" || d.Old != ""; !hasPlan {
+		return d, nil
+	}
+	var plan members.Outcome
+	change, err := stewardChange(r)
+	if err == nil {
+		plan, err = s.dryRun(r, change)
+	}
+	if err != nil {
+		d.Problem = &problem{Text: sentence(err.Error()), Hint: sentence(v.Commands(pageHint(err)))}
+	} else {
+		d.Plan = &plan
+	}
+	return d, nil
+}
+
+// nextSteward finds a peer among the claims or else among the members.
+func nextSteward(id string, s members.Steward, all []memberBar) members.Claim {
+	if i := slices.IndexFunc(s.Claims, func(c members.Claim) bool { return c.ID.String() == id }); i >= 0 {
+		return s.Claims[i]
+	}
+	if i := slices.IndexFunc(all, func(m memberBar) bool { return m.ID == id }); i >= 0 {
+		return members.Claim{ID: all[i].Peer.ID, Name: all[i].Name}
+	}
+	return members.Claim{Name: "this member"}
+}
+
+// stewardChange reads the fields of the template "steward".
+func stewardChange(r *http.Request) (c members.Change, err error) {
+	switch c.Action = members.Action(r.FormValue("steward")); c.Action {
+	case members.GiveSteward, members.AcceptSteward:
+		c.Member, err = peer.Decode(r.FormValue("next"))
+		return c, pinset.Wrap(pinset.KindInvalid, err, "choose a member")
+	case members.ClaimSteward:
+		if r.FormValue("old") == "writer" {
+			c.Role = "writer"
+		}
+		if text := strings.TrimSpace(r.FormValue("since")); text != "" {
+			c.Since, err = pinset.ParseDuration(text)
+		}
+		return c, pinset.Wrap(pinset.KindInvalid, err, "read the time")
+	}
+	return c, pinset.Invalid("the form is incomplete")
+}
+
+func (s *Server) changeSteward(r *http.Request) (*notice, error) {
+	if r.PostForm.Get("steward") == "again" {
+		_, err := client.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(api.Join{Invite: r.PostForm.Get("again"), Again: true}))
+		return &notice{Text: "pinfold restarts, and fetches the archive’s list anew"}, err
+	}
+	change, err := stewardChange(r)
+	if err != nil {
+		return nil, err
+	}
+	from := time.Now().Add(-change.Since).Truncate(time.Second)
+	out, err := s.changeRights(r, change)
+	if err != nil {
+		return nil, err
+	}
+	if change.Action == members.ClaimSteward {
+		s.claimInvite.Store(out.Invite)
+	}
+	if err := s.restoreRemovedBy(r, out.Undone, from); err != nil {
+		return &notice{Text: "You are the steward, but must restore the removed items yourself: " + err.Error()}, nil
+	}
+	if len(out.Notes) > 0 {
+		return &notice{Text: sentence(out.Notes[0])}, nil
+	}
+	return &notice{Text: "The archive has a new steward"}, nil
+}
+
+// restoreRemovedBy brings back the items that some keys have removed since a time.
+func (s *Server) restoreRemovedBy(r *http.Request, keys []peer.ID, from time.Time) error {
+	for _, id := range keys {
+		for _, err := range client.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: history.Query{By: id, Since: from}}) {
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
