@@ -49,9 +49,7 @@ func (ev *Log) eventState(ctx context.Context) State {
 			}
 		}
 	}
-	if a := ev.members.Authority(); a.EverMember(ev.self) {
-		s.Rights = rightsOf(a)
-	}
+	s.Rights = rightsOf(ev.members)
 	for _, f := range ev.cfg.Findings() {
 		if f.Severity != health.Info {
 			s.Findings = append(s.Findings, f)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -28,7 +28,12 @@ type Rights struct {
 	Public  bool              `json:"public"`
 }
 
-func rightsOf(a *identity.Authority) *Rights {
+// rightsOf returns nil until this peer has the state of its cluster.
+func rightsOf(ms *members.Members) *Rights {
+	a := ms.Authority()
+	if !a.EverMember(ms.ID()) {
+		return nil
+	}
 	r := &Rights{Steward: a.Steward().String(), Admins: map[string]string{}, Trash: a.Policy().Trash, Public: a.Policy().Public}
 	for _, id := range a.AllAdmins() {
 		r.Admins[id.String()] = id.String()
