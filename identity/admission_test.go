@@ -67,3 +67,16 @@ func TestInvitesAndAdmissions(t *testing.T) {
 		t.Error("the order of the entries matters")
 	}
 }
+
+// One admin's peer confirms a newcomer by itself, while another admin demotes the newcomer.
+func TestRoleAndConfirmationDoNotReplaceEachOther(t *testing.T) {
+	c := identitytest.New(t, 2)
+	a := identity.NewAuthority(c.Founding, c.Entry(0), c.Entry(1), entry(c.ID(0), 5, identity.RoleChange(c.ID(1), identity.RoleObserver)))
+	if a.IsConfirmed(c.ID(1)) || a.IsMember(c.ID(1)) {
+		t.Error("a role alone makes a member")
+	}
+	a = a.With(entry(c.ID(0), 25, identity.Confirmation(c.ID(1), identity.RoleWriter)))
+	if !a.IsMember(c.ID(1)) || a.Role(c.ID(1)) != identity.RoleObserver {
+		t.Errorf("after a later confirmation, the role is %s", a.Role(c.ID(1)))
+	}
+}
