@@ -95,7 +95,7 @@ func (s *State) isAcknowledged(snapshot *compaction.Snapshot, authority *identit
 	by := func(members ...peer.ID) bool {
 		return s.compactor.records.Acknowledged(members, snapshot.Epoch, [32]byte(snapshot.Hash()))
 	}
-	if i := s.cfg.Invite; i != nil && !authority.HasInvite(i.Key) {
+	if i := s.cfg.Invite; i != nil && !authority.HasInvite(i.Key, i.Maker) {
 		return bytes.Equal(snapshot.Hash(), i.Snapshot) || by(i.Maker)
 	}
 	var others []peer.ID

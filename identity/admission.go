@@ -393,8 +393,13 @@ func (a *Authority) admission(id peer.ID) *grant {
 	return cmp.Or(a.guests[id], all[len(all)-1])
 }
 
-// HasInvite reports whether the terms of the invite with the given key are known.
-func (a *Authority) HasInvite(key peer.ID) bool { return a.invites[key] != nil }
+// HasInvite reports whether the terms that a maker has given to an invite are known.
+func (a *Authority) HasInvite(key, maker peer.ID) bool {
+	return slices.ContainsFunc(a.grants, func(g *grant) bool {
+		_, isTerms := g.what.(Terms)
+		return isTerms && g.target == key && g.Author == maker
+	})
+}
 
 // OwnGuests returns the guests that an admin's peer confirms by itself: members that came with the
 // admin's own invite, if Admit would let them in now. The result is sorted.

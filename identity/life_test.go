@@ -650,3 +650,19 @@ func TestUnattendedPeerFollowsTheMajority(t *testing.T) {
 		}
 	}
 }
+
+func TestThiefCannotUseUpTheTerms(t *testing.T) {
+	c := identitytest.New(t, 3)
+	a := c.Authority(3)
+	for heir := 1; ; heir = 1 - heir {
+		a = a.After(a.Steward(), must1(a.NewCharter(a.Steward(), a.Term(), []peer.ID{c.ID(heir)}, c.ID(heir))))
+		first := must1(a.NewCharter(c.ID(heir), a.Term()+1, nil, ""))
+		if !a.Obeys(a.Line(), a.Term()+1, c.ID(heir)) || a.Check(c.ID(heir), []identity.Element{first}) != nil {
+			break
+		}
+		a = a.After(c.ID(heir), first)
+	}
+	if err := a.Check(c.ID(2), []identity.Element{must1(a.NewCharter(c.ID(2), a.Term()+1, nil, ""))}); err != nil {
+		t.Errorf("a claim after %d handovers: %v", a.Term(), err)
+	}
+}

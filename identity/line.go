@@ -23,6 +23,10 @@ var ErrOtherSteward = errors.New("this peer has not accepted the steward of thes
 // MaxTerms is the maximum length of a Line.
 const MaxTerms = 256
 
+// maxHandover is the last term to which peers follow without their users. A thief could otherwise
+// use up all terms with handovers between its own keys, and leave none for a claim.
+const maxHandover = MaxTerms / 2
+
 // Line lists the stewards of a cluster, one for each term. It begins with the founder.
 type Line []peer.ID
 
@@ -61,7 +65,8 @@ func (a *Authority) Obeys(accepted Line, term uint64, author peer.ID) bool {
 	if term < uint64(len(accepted)) {
 		return accepted[term] == author
 	}
-	return term == uint64(len(accepted)) && term == a.Term()+1 && author == a.NextSteward()
+	isNext := term == uint64(len(accepted)) && term == a.Term()+1
+	return isNext && term <= maxHandover && author == a.NextSteward()
 }
 
 // Successor returns the line that a peer follows without asking its user, or nil. heard contains

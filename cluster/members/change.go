@@ -278,7 +278,16 @@ func (p *plan) setAdmins(ms *Members, admins []peer.ID, next peer.ID) error {
 	}
 	e, err := p.base.NewCharter(ms.self, p.now.Term(), admins, next)
 	p.elems = append(p.elems, e)
-	return pinset.Wrap(pinset.KindConflict, err, "change the admins")
+	return charterError(err)
+}
+
+// charterError explains the only way in which a charter of this peer can be invalid.
+func charterError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return pinset.Errorf(pinset.KindConflict, "cannot keep all changes of former admins: %w", err).
+		WithHint("if one of them has flooded the cluster with changes, undo these with --since")
 }
 
 func (p *plan) giveRole(ms *Members, c Change) error {

@@ -285,7 +285,7 @@ func (p *plan) claim(ms *Members, roleName string) error {
 	admins := slices.DeleteFunc(p.base.AllAdmins(), func(id peer.ID) bool { return slices.Contains(old, id) })
 	e, err := p.base.NewCharter(ms.self, p.now.Term()+1, admins, "")
 	p.elems, p.promoted = append(p.elems, e), ms.self
-	return pinset.Wrap(pinset.KindConflict, err, "claim the role of steward")
+	return charterError(err)
 }
 
 // accept makes this peer obey a member who has claimed the role of steward.
