@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // stage is a group that somebody tries to take over with the unchanged program. A computer that
@@ -63,6 +64,12 @@ func (s *stage) harm(boss *computer) {
 	}
 }
 
+// unpin removes the photos.
+func (s *stage) unpin(at *computer) {
+	_, err := at.api.Unpin(s.t.Context(), pinset.Removal{CID: s.photos.cid})
+	s.must(err)
+}
+
 // demoteAdmin makes Mallory an admin, and then an observer behind her back.
 func (s *stage) demoteAdmin() {
 	s.founder.does(role(s.mallory, "admin"))
@@ -100,10 +107,12 @@ var attacks = []struct {
 	{name: "a former writer", run: func(s *stage) {
 		s.turn(s.mallory)
 		s.founder.does(role(s.mallory, "observer"))
+		s.unpin(s.mallory)
 		s.seize(s.mallory)
 	}},
 	{name: "a former admin", short: true, run: func(s *stage) {
 		s.demoteAdmin()
+		s.unpin(s.mallory)
 		s.seize(s.mallory)
 	}},
 	{name: "a former admin whose puppets vote on absence", run: func(s *stage) {
@@ -127,12 +136,14 @@ var attacks = []struct {
 	{name: "an evicted writer", run: func(s *stage) {
 		s.turn(s.mallory)
 		s.founder.does(eviction(s.mallory))
+		s.unpin(s.mallory)
 		s.seize(s.puppets(s.mallory, 2)[0])
 	}},
 	{name: "an evicted writer that meets a member who has slept", run: func(s *stage) {
 		s.turn(s.mallory, s.keeper)
 		s.bad = s.bad[:1]
 		s.founder.does(eviction(s.mallory))
+		s.unpin(s.mallory)
 		s.seize(s.puppets(s.mallory, 2)[0])
 	}},
 	{name: "the stolen key of the founder", run: func(s *stage) {
@@ -140,6 +151,7 @@ var attacks = []struct {
 		s.turn(s.founder, s.mallory) // Mallory obeys the thief, and passes on what she gets
 		s.friend.does(takeover())
 		s.keeper.accepts(s.friend)
+		s.unpin(s.founder)
 		s.secondHandover()
 	}},
 	{name: "the old disk of a founder who has handed over", run: func(s *stage) {
