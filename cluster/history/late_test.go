@@ -3,6 +3,7 @@ package history_test
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
@@ -100,4 +101,24 @@ func TestLateChangesAreUndone(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRunningPeerRestoresWithinSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := crdtstatetest.New(t, 2)
+		s, p := c.All(), crdtstatetest.Pin(1)
+		c.Commit(s[0], crdtstatetest.PinOp(p))
+		c.Pull(s[1], s[0])
+		for _, e := range identitytest.RoleChange(t, s[0].Authority(), c.ID(1), identity.RoleKeeper) {
+			c.Commit(s[0], pinset.Op{Key: e.Key, Value: e.Value})
+		}
+		peer := clustertest.OnState(c, s[0])
+		go peer.History.Run(t.Context())
+		c.Commit(s[1], crdtstatetest.UnpinOp(p))
+		c.Pull(s[0], s[1])
+		time.Sleep(5 * time.Second)
+		if _, err := s[0].Pin(t.Context(), p.CID, p.Owner); err != nil {
+			t.Error(err)
+		}
+	})
 }
