@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -34,8 +35,11 @@ func TestMembersWithTheSameName(t *testing.T) {
 	evicted := ""
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case r.Method == http.MethodDelete:
-			evicted += r.URL.Path
+		case r.URL.Path == "/rights":
+			var change struct{ Member string }
+			_ = json.NewDecoder(r.Body).Decode(&change)
+			evicted += change.Member
+			fmt.Fprintln(w, "{}")
 		case r.URL.Path == "/peers":
 			fmt.Fprintln(w, strings.Join(lines, "\n"))
 		default:

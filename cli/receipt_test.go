@@ -26,7 +26,7 @@ func TestVerifyReceiptWithoutADaemon(t *testing.T) {
 	}{
 		{"whole", string(whole), 0, []string{"bafkreibejhxk", "my archive\n", "2 of 2 members held this data (copies needed: 2)", "peer1", "the founder confirmed these members", "the issuer has signed"}},
 		{"changed", strings.Replace(string(whole), `"members": 2`, `"members": 3`, 1), 1, []string{"NOT VALID: somebody has changed the receipt after it was signed"}},
-		{"of another cluster", strings.Replace(string(whole), `"cluster": "bafyreia`, `"cluster": "bafyreib`, 1), 1, []string{"NOT VALID"}},
+		{"of another cluster", strings.Replace(string(whole), `"cluster": "bafyreih`, `"cluster": "bafyreib`, 1), 1, []string{"NOT VALID"}},
 		{"cut", string(whole[:len(whole)/2]), 2, []string{"hint: create one with: pinfold receipt CID"}},
 		{"something else", "{}", 2, []string{"format"}},
 	} {
