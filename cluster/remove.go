@@ -53,11 +53,12 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 	if err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
+	ops[0].IfReplaced = r.IfReplaced
 	change, err := c.state.Commit(ctx, ops...)
 	if err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
-	if r.ReplacedBy.Defined() {
+	if r.ReplacedBy.Defined() || r.IfReplaced {
 		if _, err := c.PinOf(ctx, r.CID, r.Owner); err == nil {
 			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "it was pinned again in the meantime")
 		}

@@ -314,7 +314,9 @@ func (d *draft) nextDelta() (*pb.Delta, error) {
 
 // removesOnlyOld reports whether an operation removes only expired or old versions of a
 // pin.
-func removesOnlyOld(op pinset.Op) bool { return !op.ExpiredAt.IsZero() || op.Before.Defined() }
+func removesOnlyOld(op pinset.Op) bool {
+	return !op.ExpiredAt.IsZero() || op.Before.Defined() || op.IfReplaced
+}
 
 // versionsToRemove returns the blocks whose version of the pin is expired or old enough
 // for the operation.
@@ -337,6 +339,9 @@ func (d *draft) versionsToRemove(op pinset.Op, blocks []cid.Cid) (out []cid.Cid,
 		p, err := pinset.Check(op.Key, value)
 		if err != nil {
 			return nil, err
+		}
+		if op.IfReplaced && p.Metadata[pinset.ReplacedByMetadata] == "" {
+			continue
 		}
 		if pos < end && (op.ExpiredAt.IsZero() || p.Expired(op.ExpiredAt)) {
 			out = append(out, block)

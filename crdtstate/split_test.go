@@ -325,3 +325,16 @@ func TestRecursivePinWinsAfterSplit(t *testing.T) {
 		}
 	}
 }
+
+// A member decides to end `pin update`, and a user pins the old CID again before the commit.
+func TestPinThatIsNoLongerReplacedStays(t *testing.T) {
+	c := crdtstatetest.New(t, 1)
+	s := c.Founded()
+	again, replaced := crdtstatetest.Pin(1), crdtstatetest.Pin(2)
+	replaced.Metadata = map[string]string{pinset.ReplacedByMetadata: crdtstatetest.CID(3).String()}
+	c.Commit(s, crdtstatetest.PinOp(again), crdtstatetest.PinOp(replaced))
+	c.Commit(s, pinset.Op{Key: again.Key(), IfReplaced: true}, pinset.Op{Key: replaced.Key(), IfReplaced: true})
+	if _, err := s.Pin(t.Context(), again.CID, ""); err != nil || s.Summary().Count != 1 {
+		t.Errorf("%d pins, want only the one that is not replaced: %v", s.Summary().Count, err)
+	}
+}

@@ -437,4 +437,6 @@ type Removal struct {
 	// removal fails if somebody has changed one of them in the meantime.
 	ReplacedBy cid.Cid
 	Replaced   ChangeID // change that added the new pin
+
+	IfReplaced bool // remove the pin only if it still has ReplacedByMetadata; the error then has KindConflict
 }

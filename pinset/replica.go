@@ -15,6 +15,8 @@ type Op struct {
 	Value     []byte
 	ExpiredAt time.Time // if set, remove the pin only if it had expired by this time
 	Before    cid.Cid   // if set, remove the pin only if it is older than this delta
+
+	IfReplaced bool // if set, remove the pin only if it still has ReplacedByMetadata
 }
 
 // Vector says which changes of each author a peer has merged.

@@ -244,7 +244,11 @@ func (p *plan) evict(ms *Members, c Change) error {
 // rights can still change.
 func (p *plan) checkTarget(ms *Members, c Change) error {
 	target := c.Member
-	if p.now.EverMember(target) && (c.Since > 0 || !p.now.IsEvicted(target)) {
+	if p.now.IsEvicted(target) && c.Since == 0 {
+		return pinset.NotFound("%s has been evicted", lastName(p.now, target)).
+			WithHint("that person can join again with a new key and a new invite")
+	}
+	if p.now.EverMember(target) {
 		target = ms.self // CheckAdmin wants a current member
 	}
 	return ms.CheckAdmin(target)

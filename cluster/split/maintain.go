@@ -330,8 +330,12 @@ func (s *Splitter) removeIfReplaced(ctx context.Context, p pinset.Pin) error {
 		return pinset.VersionsOwner(next.Owner) == pinset.VersionsOwner(p.Owner) && next.Created.After(p.Created)
 	}
 	isSafe := status.Stored() && status.Short == 0 && !s.members.RestsOnGuests(status)
-	if err == nil && isSafe && slices.ContainsFunc(status.Pins, isNext) {
-		_, _, err = s.cfg.Pins.Unpin(context.WithoutCancel(ctx), pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true})
+	if err != nil || !isSafe || !slices.ContainsFunc(status.Pins, isNext) {
+		return err
+	}
+	_, _, err = s.cfg.Pins.Unpin(context.WithoutCancel(ctx), pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true, IfReplaced: true})
+	if pinset.KindOf(err) == pinset.KindConflict {
+		return nil // a user has pinned it again since p was read
 	}
 	return err
 }
