@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -69,6 +70,9 @@ func (s *State) InstallSnapshot(ctx context.Context, nextPiece func() ([]byte, e
 	if authority := s.Authority(); s.knowsWhomToTrust(authority) && !s.isAcknowledged(snapshot, authority) {
 		return fmt.Errorf("install snapshot %s: %w", snapshot.CID(), ErrNotAcknowledged)
 	}
+	if bytes.Equal(snapshot.Hash(), s.outdated) && !s.isAcknowledgedByAdmin(snapshot) {
+		return fmt.Errorf("install snapshot %s: %w", snapshot.CID(), errOutdated)
+	}
 	if err := s.downloadPieces(ctx, snapshot, nextPiece); err != nil {
 		return err
 	}
@@ -108,6 +112,18 @@ func (s *State) isAcknowledged(snapshot *compaction.Snapshot, authority *identit
 		}
 	}
 	return by(others...)
+}
+
+// errOutdated means that a snapshot lacks the current steward's term. Members may have
+// acknowledged it while they obeyed a thief, and it would hide which pins the thief has removed.
+var errOutdated = fmt.Errorf("it was made under an earlier steward: %w", ErrNotAcknowledged)
+
+func (s *State) isAcknowledgedByAdmin(snapshot *compaction.Snapshot) bool {
+	s.compactor.mu.Lock()
+	defer s.compactor.mu.Unlock()
+	return slices.ContainsFunc(s.Authority().Admins(), func(id peer.ID) bool {
+		return s.compactor.records.Acknowledged([]peer.ID{id}, snapshot.Epoch, [32]byte(snapshot.Hash()))
+	})
 }
 
 func (s *State) downloadPieces(ctx context.Context, snapshot *compaction.Snapshot, next func() ([]byte, error)) error {
@@ -182,6 +198,11 @@ func (s *State) installDownload(ctx context.Context) error {
 	if err := s.checkStewards(d.installer.ControlEntries()); err != nil {
 		s.dropDownload()
 		return fmt.Errorf("install snapshot %s: %w", d.snapshot.CID(), err)
+	}
+	if s.founding().With(d.installer.ControlEntries()...).Term() < s.Authority().Term() && !s.isAcknowledgedByAdmin(d.snapshot) {
+		s.dropDownload()
+		s.outdated = d.snapshot.Hash()
+		return fmt.Errorf("install snapshot %s: %w", d.snapshot.CID(), errOutdated)
 	}
 	e, err := epoch.Open(d.db, s.founding())
 	if err != nil {

@@ -98,7 +98,8 @@ type State struct {
 	seqFile   *epoch.SeqFile // nil if the store is in memory
 	rollback  rollback
 
-	preparing sync.Mutex // held while the next epoch is prepared; guards the two fields below
+	preparing sync.Mutex // held while the next epoch is prepared; guards the three fields below
+	outdated  []byte     // hash of the last snapshot for which errOutdated was returned
 	download  *download
 	next      *nextEpoch // epoch that can replace the current one, or nil
 

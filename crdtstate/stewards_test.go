@@ -129,6 +129,26 @@ func TestSnapshotOfAnotherStewardWaits(t *testing.T) {
 	})
 }
 
+// A thief evicts a member, removes the pins, and compacts the history with the others.
+func TestNewStewardTakesNoSnapshotOfTheThief(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := crdtstatetest.New(t, 4)
+		s := c.All()
+		thief, claimer := s[0], s[1]
+		c.Commit(thief, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
+		c.Pull(claimer, thief)
+		remove(t, c, thief, 0, 1)
+		c.Commit(thief, crdtstatetest.UnpinOp(crdtstatetest.Pin(1)))
+		compactAmong(t, c, thief, s[2], s[3])
+		claim(c, claimer, 1)
+		for range 2 {
+			if err := crdtstatetest.InstallSnapshot(t.Context(), claimer, s[2]); !errors.Is(err, crdtstate.ErrNotAcknowledged) || claimer.Summary().Count != 1 {
+				t.Errorf("%d pins: %v", claimer.Summary().Count, err)
+			}
+		}
+	})
+}
+
 // puppets lets a writer bring in guests, and returns their states.
 func puppets(t *testing.T, c *crdtstatetest.Cluster, writer *crdtstate.State, n int) (states []*crdtstate.State) {
 	invite := identity.Invite{Cluster: c.Founding.ID(), Key: identitytest.Key(t, 100)}

@@ -72,6 +72,7 @@ func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, 
 	}
 	t.update(p, func(info *peerInfo) {
 		info.LastSeen, info.StatusReport = time.Now(), h.Seq
+		info.Epoch = h.Epoch
 		info.ClockAhead = time.Until(time.UnixMicro(int64(h.Number)))
 		info.Heads, info.Count, info.Digest, info.Blocks = heads, h.Count, [32]byte(h.Digest), h.Blocks
 	})

@@ -283,6 +283,29 @@ func (a *Authority) Grants() []EntryID {
 	return out
 }
 
+// Voucher is an entry with which an admin has confirmed a peer, or has made it an admin.
+type Voucher struct {
+	ID           EntryID
+	Author, Peer peer.ID
+	InCharter    bool
+}
+
+// Vouchers returns all such entries, also those that do not count. A charter appears once for
+// each of its admins.
+func (a *Authority) Vouchers() (out []Voucher) {
+	for _, g := range a.grants {
+		switch what := g.what.(type) {
+		case confirmation:
+			out = append(out, Voucher{ID: g.id, Author: g.Author, Peer: g.target})
+		case charter:
+			for _, admin := range what.Admins {
+				out = append(out, Voucher{ID: g.id, Author: g.Author, Peer: admin, InCharter: true})
+			}
+		}
+	}
+	return out
+}
+
 // Without returns an Authority that lacks some of the entries that Grants lists.
 func (a *Authority) Without(drop func(id EntryID, author peer.ID) bool) *Authority {
 	b := &Authority{founding: a.founding, peers: a.peers, height: a.height}

@@ -123,10 +123,19 @@ type PeerState struct {
 	Count        uint64
 	Digest       [32]byte
 	Blocks       uint64
+	Epoch        uint64        // number of compactions that the member has behind it
 	StatusReport uint64        // sequence number of the member's latest report about the pins that it holds
 	Error        string        // error of the last connection attempt, or ""
 	Stewards     []peer.ID     // stewards that the member has accepted, beginning with the founder; nil if not known
 	Sync         *SyncProgress // progress of the running transfer of deltas, or nil if none is running
+}
+
+// Newcomer is a peer that an admin has confirmed.
+type Newcomer struct {
+	ID   peer.ID
+	Name string
+	By   peer.ID   // the admin who was the first to do so
+	At   time.Time // when that arrived at this peer
 }
 
 // SyncProgress is the progress of a transfer of deltas.

@@ -132,6 +132,8 @@ type Holders interface {
 	MayAsk() bool
 	// Unconfirmed reports whether no admin has confirmed a member, and returns its name then.
 	Unconfirmed(member peer.ID) (name string, is bool)
+	// Newcomers returns the peers that other admins have confirmed since this peer's first sync.
+	Newcomers() []pinset.Newcomer
 }
 
 // Absence reports which members are offline. Offline members keep their assignments.

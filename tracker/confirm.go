@@ -42,17 +42,23 @@ type requirement struct {
 	pin   pinset.Pin
 	among []peer.ID // the members whose copies count, without this peer and guests
 	need  int       // how many of them must hold the pin
+
+	isWitness bool // see witnessFor; members with temporary copies cannot stand in
 }
 
 // requirementsOf returns a requirement for each pin that needs more of the DAG than is assigned
 // to this peer. It returns false if the cluster has too few members for one of these pins.
 func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *facts, pins []pinset.Pin) (out []requirement, possible bool, err error) {
+	var newcomers []pinset.Newcomer
+	if !f.ownerLeaves && f.entry.FirstSeen > 0 {
+		newcomers = t.newcomersSince(firstPinned(f.entry, pins))
+	}
 	for _, p := range pins {
 		if ledger.ExtentOf(p.Mode) <= f.assigned.extent {
 			continue
 		}
 		if p.Split {
-			if t.cfg.ConfirmArchive == nil || !t.cfg.ConfirmArchive(ctx, p) {
+			if len(newcomers) > 0 || t.cfg.ConfirmArchive == nil || !t.cfg.ConfirmArchive(ctx, p) {
 				return nil, false, nil
 			}
 			continue
@@ -77,7 +83,8 @@ func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *
 			return nil, false, nil
 		}
 		others := slices.DeleteFunc(slices.Sorted(slices.Values(among)), func(id peer.ID) bool { return id == t.cfg.Self })
-		out = append(out, t.withoutGuests(requirement{p, slices.Compact(others), max(need, 1)}))
+		r := t.withoutGuests(requirement{pin: p, among: slices.Compact(others), need: max(need, 1)})
+		out = append(append(out, r), t.witnessFor(r, newcomers)...)
 	}
 	return out, true, nil
 }

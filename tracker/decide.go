@@ -40,6 +40,7 @@ type facts struct {
 	holders         int  // number of members that have confirmed their copies
 	possibleHolders int  // number of members that should have a copy
 	awaited         bool // the item is a part, and a restored archive may need it
+	ownerLeaves     bool // the person at this computer wants to leave the cluster
 	keepsUnpinned   bool // the node keeps unpinned data until the next garbage collection
 	collected       bool // the node no longer has the DAG's root block
 }

@@ -37,3 +37,40 @@ func TestCopyStaysUntilTheGuestIsConfirmed(t *testing.T) {
 		}
 	})
 }
+
+// The thief of an admin's key confirms a key of its own, and moves the pin to the two.
+func TestCopyStaysWhileOnlyNewcomersAndTheirAdminHaveIt(t *testing.T) {
+	for name, by := range map[string]peer.ID{"the other holder has confirmed it": other, "a third party has": "admin"} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				c := testCID(1)
+				r := newRig(t, self, other, third)
+				r.cfg.Keep, r.cfg.GracePeriod = 10*time.Hour, func() time.Duration { return 10 * time.Second }
+				r.start()
+				t.Cleanup(func() { r.stop() })
+				r.sets.pin(pinAt(c, "x", self))
+				settle(time.Minute)
+				r.sets.set(func() { r.sets.newcomers = []pinset.Newcomer{{ID: third, Name: "third", By: by, At: time.Now()}} })
+				r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by != self })
+				r.sets.pin(pinAt(c, "x", other, third))
+				settle(5 * time.Hour)
+				if by != other {
+					r.wantPinned(c, "")
+					return
+				}
+				r.wantStatus(c, pinset.StatusPinned)
+				if spare, _, err := r.findSpare(t.Context(), 1); len(spare) > 0 || err != nil {
+					t.Errorf("%d copies could make room, %v", len(spare), err)
+				}
+				if w, err := r.PreviewLeave(t.Context()); err != nil || w.Needed.Copies != 0 {
+					t.Errorf("the owner cannot leave: %+v, %v", w, err)
+				}
+				if !slices.ContainsFunc(r.Health(), func(f health.Finding) bool { return f.Code == "kept-for-newcomers" }) {
+					t.Errorf("health: %+v", r.Health())
+				}
+				settle(8 * time.Hour)
+				r.wantPinned(c, "")
+			})
+		})
+	}
+}

@@ -3,6 +3,7 @@ package tracker
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
@@ -123,7 +124,8 @@ func (t *Tracker) Health() (out []health.Finding) {
 		f.Title += " until " + use.Until.Local().Format("2006-01-02 15:04")
 	}
 	add(use.TodayLimit > 0 && use.Today >= use.TodayLimit || use.MonthLimit > 0 && use.Month >= use.MonthLimit, f)
-	return append(out, t.checkGuests(refused > 0 || s.Used > s.Lent)...)
+	lacksSpace := refused > 0 || s.Used > s.Lent
+	return slices.Concat(out, t.checkGuests(lacksSpace), t.checkNewcomers(lacksSpace))
 }
 
 // lacksOnlyExtraCopies reports whether no pin needs the copies that this peer refuses, all for

@@ -231,7 +231,7 @@ func (t *Tracker) requiredForLeave(ctx context.Context, view *allocation.View, i
 	if err != nil {
 		return nil, err
 	}
-	required, possible, err := t.requirementsOf(ctx, view, &facts{entry: it.Entry}, pins)
+	required, possible, err := t.requirementsOf(ctx, view, &facts{entry: it.Entry, ownerLeaves: true}, pins)
 	if !possible {
 		return impossible, err
 	}

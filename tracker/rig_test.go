@@ -63,6 +63,7 @@ type sets struct {
 	full             map[cid.Cid][]peer.ID
 	confirms         func(cid.Cid, peer.ID) (kept bool, err error) // nil if the members confirm what their reports cover
 	evicted          bool
+	newcomers        []pinset.Newcomer
 	guests           []peer.ID
 	published        uint64  // the last size that the tracker has published
 	author           peer.ID // of all pins
@@ -241,6 +242,12 @@ func (*sets) Copy(context.Context, cid.Cid, []peer.ID, pinset.CopyOptions) error
 func (s *sets) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 
 func (s *sets) PublishSize(_ cid.Cid, bytes uint64, _ int) { s.set(func() { s.published = bytes }) }
+
+func (s *sets) Newcomers() []pinset.Newcomer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.newcomers
+}
 
 func (s *sets) Unconfirmed(id peer.ID) (string, bool) {
 	s.mu.Lock()

@@ -287,7 +287,7 @@ func (t *Tracker) asSpare(ctx context.Context, it item) (*spareCopy, error) {
 	}
 	for i := range required {
 		for _, id := range t.deps.Coverage.Temporary(it.CID) { // these members stand in for holders that have no space
-			if r := &required[i]; id != t.cfg.Self && !t.isGuest(id) && !slices.Contains(r.among, id) {
+			if r := &required[i]; id != t.cfg.Self && !t.isGuest(id) && !r.isWitness && !slices.Contains(r.among, id) {
 				r.among = append(r.among, id)
 			}
 		}

@@ -23,6 +23,7 @@ type Tracker struct {
 	subscribers subscribers
 	room        room
 	guests      sync.Map // the IDs of the guests because of which this peer has kept a copy
+	newcomers   sync.Map // the same for new members
 	beingRead   sync.Map // the CIDs for which a holder has answered that it must read its copy first
 
 	cfg       Config

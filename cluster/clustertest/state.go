@@ -322,3 +322,5 @@ func (s *State) AcceptStewards(identity.Line) error { return nil }
 func (s *State) IfAccepted(identity.Line) (*identity.Authority, bool) { return s.Authority(), false }
 
 func (s *State) SnapshotHash() ([]byte, error) { return nil, nil }
+
+func (s *State) Epoch() uint64 { return 0 }

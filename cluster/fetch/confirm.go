@@ -36,3 +36,6 @@ func (ft *Fetcher) Unconfirmed(member peer.ID) (name string, is bool) {
 	}
 	return ft.members.NameOf(member), true
 }
+
+// Newcomers returns the peers that other admins have confirmed since this peer's first sync.
+func (ft *Fetcher) Newcomers() []pinset.Newcomer { return ft.members.Newcomers() }

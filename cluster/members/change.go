@@ -204,7 +204,8 @@ func (p *plan) undone(self peer.ID, c Change, after *identity.Authority) []peer.
 		wasSteward := c.Action == ClaimSteward && (id == p.now.Steward() || id == p.base.Steward())
 		losesPlace := p.now.HasPlace(id) && !after.HasPlace(id)
 		isDemoted := after.Role(id) < p.now.Role(id)
-		isSuspect := id == c.Member || wasSteward || losesPlace || isDemoted
+		cameAndWent := !p.base.HasPlace(id) && !p.base.IsEvicted(id) && !after.HasPlace(id)
+		isSuspect := id == c.Member || wasSteward || losesPlace || isDemoted || cameAndWent
 		return id == self || !isSuspect
 	})
 }

@@ -30,7 +30,8 @@ func doDuties(ctx context.Context, ms *Members) error {
 	if !ms.state.Authority().EverMember(ms.self) || ms.state.SigningPaused() != nil {
 		return nil // the state is not complete yet
 	}
-	noted := ms.arrivals.note(ctx, ms.state.Authority(), ms.Now())
+	now := ms.Now().Add(max(0, -ms.clockAhead())) // with a clock that is behind, a later `--since` would miss these changes
+	noted := ms.arrivals.note(ctx, ms.state.Authority(), now)
 	if !ms.IsMember(ms.self) || ms.IsEvicted() {
 		return noted
 	}

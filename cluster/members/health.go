@@ -122,10 +122,15 @@ func checkDivergence(ms *Members) []health.Finding {
 	if len(differ) == 0 {
 		return nil
 	}
+	advice, states := "wait until the pinsets are in sync. If that takes long, run this on the other computer: pinfold health", ms.States()
+	if slices.ContainsFunc(differ, func(id peer.ID) bool { return states[id].Epoch != ms.state.Epoch() }) {
+		advice = "one side has a snapshot of the history that the other has not taken, perhaps because it does not trust it. " +
+			"If that lasts, each member that differs from " + lastName(ms.state.Authority(), ms.state.Authority().Steward()) + " asks it for an invite, and runs: pinfold join --again"
+	}
 	return []health.Finding{{
 		Code: "disagreement", Severity: health.Warning, Since: since,
 		Title:  "this peer has a different pinset than " + membership.Names(ms.state.Authority(), differ),
-		Advice: "wait until the pinsets are in sync. If that takes long, run this on the other computer: pinfold health",
+		Advice: advice,
 	}}
 }
 

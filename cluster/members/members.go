@@ -54,6 +54,7 @@ type Members struct {
 
 	tasks      *wait.Tasks
 	presence   *presence
+	newcomers  newcomerCache
 	arrivals   *arrivals
 	changing   sync.Mutex // held while a change of rights is computed and committed
 	probes     probes
@@ -121,6 +122,7 @@ type State interface {
 	Authority() *identity.Authority // members, roles and policy
 	Summary() pinset.StateSummary
 	Known(ctx context.Context, delta cid.Cid) (bool, error) // reports whether the log contains a delta
+	Epoch() uint64                                          // number of compactions so far
 	SigningPaused() error                                   // returns an error while this peer may lack some of its own changes
 	SnapshotHash() ([]byte, error)                          // returns nil if the history was never compacted
 	StewardState

@@ -283,6 +283,11 @@ func (p *plan) claim(ms *Members, roleName string) error {
 		}
 	}
 	admins := slices.DeleteFunc(p.base.AllAdmins(), func(id peer.ID) bool { return slices.Contains(old, id) })
+	for _, id := range admins {
+		if id != ms.self {
+			p.notes = append(p.notes, lastName(p.now, id)+" stays an admin")
+		}
+	}
 	e, err := p.base.NewCharter(ms.self, p.now.Term()+1, admins, "")
 	p.elems, p.promoted = append(p.elems, e), ms.self
 	return charterError(err)

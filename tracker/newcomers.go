@@ -1,0 +1,85 @@
+package tracker
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The thief of an admin's key can confirm keys of its own, and let them attract all pins. So for
+// the time in tracker.keep, this peer does not give up an older copy on the word of newcomers and
+// their admins alone. One holder that has nothing to do with them is enough.
+
+// newcomersSince returns the members that were confirmed within tracker.keep, and after a time in
+// Unix milliseconds.
+func (t *Tracker) newcomersSince(since int64) (out []pinset.Newcomer) {
+	for _, n := range t.deps.Holders.Newcomers() {
+		if n.At.UnixMilli() > since && time.Since(n.At) < t.cfg.Keep {
+			out = append(out, n)
+		}
+	}
+	return out
+}
+
+// firstPinned returns since when the cluster has had an item, in Unix milliseconds. This peer may
+// have got its copy only because the thief has moved it here first.
+func firstPinned(e entry, pins []pinset.Pin) int64 {
+	first := e.FirstSeen
+	for _, p := range pins {
+		if !p.Created.IsZero() {
+			first = min(first, p.Created.Add(time.Second).UnixMilli()) // Created is rounded down
+		}
+	}
+	return first
+}
+
+// witnessFor returns a further requirement if newcomers could meet the given one.
+func (t *Tracker) witnessFor(r requirement, newcomers []pinset.Newcomer) []requirement {
+	isHolder := func(n pinset.Newcomer) bool { return slices.Contains(r.among, n.ID) }
+	if !slices.ContainsFunc(newcomers, isHolder) {
+		return nil
+	}
+	witnesses := slices.DeleteFunc(slices.Clone(r.among), func(id peer.ID) bool {
+		return slices.ContainsFunc(newcomers, func(n pinset.Newcomer) bool { return n.ID == id || n.By == id })
+	})
+	for _, n := range newcomers {
+		if len(witnesses) == 0 && isHolder(n) {
+			t.newcomers.Store(n.ID, true)
+		}
+	}
+	return []requirement{{pin: r.pin, among: witnesses, need: 1, isWitness: true}}
+}
+
+// checkNewcomers explains why copies stay that have moved to new members.
+func (t *Tracker) checkNewcomers(lacksSpace bool) []health.Finding {
+	var names []string
+	var latest time.Time
+	for _, n := range t.newcomersSince(0) {
+		if _, awaited := t.newcomers.Load(n.ID); !awaited || !t.deps.Views.View().Has(n.ID) {
+			continue
+		}
+		names = append(names, n.Name)
+		if n.At.After(latest) {
+			latest = n.At
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	f := health.Finding{
+		Code: "kept-for-newcomers", Severity: health.Info,
+		Title:  "this peer keeps some copies that have moved to new members: " + strings.Join(names, ", "),
+		Detail: "that protects the files if an admin's key is stolen, and ends on " + latest.Add(t.cfg.Keep).Local().Format("2006-01-02 15:04"),
+		Advice: "no action is needed. If you know these members and need the space now, lower the setting tracker.keep",
+	}
+	if lacksSpace {
+		f.Severity = health.Warning
+	}
+	return []health.Finding{f}
+}
