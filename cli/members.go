@@ -287,6 +287,9 @@ func replace(c *cli.Context, running *client.Client, old peer.ID) error {
 		return err
 	}
 	text := fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: pinfold evict %[2]s", newName, oldName)
+	if invites, _ := client.Get(c.Context, running, members.ListInvites); slices.ContainsFunc(invites.Former, func(m members.FormerMember) bool { return m.ID == old }) {
+		text = fmt.Sprintf("%s has taken the place of the former member. To ban the old key:\n  pinfold evict %s", newName, old)
+	}
 	steward, _ := client.Get(c.Context, running, members.GetSteward) // the member is replaced even if this fails
 	for p, err := range running.KnownPeers(c.Context) {
 		if err == nil && p.ID == by && steward.MustPromote(p) {

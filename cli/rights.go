@@ -25,7 +25,7 @@ func guestsFlag() cli.Flag {
 }
 
 func sinceFlag(whose string) cli.Flag {
-	return optionalDurationFlag("since", "undo nothing", "undo what "+whose+" has changed or removed in this `TIME`, as in 2d")
+	return optionalDurationFlag("since", "undo nothing", "undo the changes of rights and the removals by "+whose+" in this `TIME`, as in 2d")
 }
 
 // changed is a change of rights that has been made.
@@ -159,9 +159,11 @@ func askAboutGuests(c *cli.Context, change *members.Change, guests []members.Gue
 	if len(guests) > 1 {
 		question = "Keep them all as members? If not, `pinfold confirm NAME` brings one back."
 	}
-	change.Guests = members.DropGuests
-	if agrees(c, question) {
+	switch strings.ToLower(textAsker(c)(question, "yes/no")) { // with any other answer, the peer changes nothing
+	case "y", "yes":
 		change.Guests = members.KeepGuests
+	case "n", "no":
+		change.Guests = members.DropGuests
 	}
 }
 

@@ -142,7 +142,7 @@ func checkMembership(ms *Members) []health.Finding {
 		return []health.Finding{{
 			Code: "not-a-member", Severity: health.Warning,
 			Title:  "this peer was removed from the cluster",
-			Detail: "it can read the pinset, but not change it",
+			Detail: "it can read the pinset, but not change it. The members no longer talk to it, so they only seem to be offline",
 			Advice: pinset.HintOf(removedError(ms)),
 		}}
 	case !ok:

@@ -31,7 +31,7 @@ func checkClaims(ms *Members, s Steward) (out []health.Finding) {
 			Code: "steward-claim", Severity: health.Warning,
 			Title:  fmt.Sprintf("%s wants to replace %s as the steward, who appoints the admins", c.Name, s.Name),
 			Detail: "this peer gets no changes from those who follow " + c.Name,
-			Advice: fmt.Sprintf("ask %s in person. If the claim is right: pinfold steward accept %[1]s. If not, an admin can evict the member", c.Name),
+			Advice: fmt.Sprintf("ask %s in person. If the claim is right: pinfold steward accept %[1]s. If not, do not accept it", c.Name),
 		}
 		if len(c.Accepted) > 0 {
 			f.Detail += ": " + strings.Join(c.Accepted, ", ")
@@ -104,8 +104,8 @@ func checkVoid(ms *Members) (out []health.Finding) {
 		out = append(out, health.Finding{
 			Code: "change-void", Severity: health.Warning,
 			Title:  fmt.Sprintf("changes by %s do not count, because it is no longer an admin", lastName(a, author)),
-			Detail: "they came too late, were undone, or were made with an old copy of the member's key",
-			Advice: "no action is needed unless you want them. An admin can then repeat them:\n" + strings.Join(all[:min(len(all), maxVoidShown)], "\n"),
+			Detail: "they came too late, or were undone. A thief may have made them with the member's key",
+			Advice: "no action is needed. Only if the member itself has made them, and you want them, an admin can repeat them:\n" + strings.Join(all[:min(len(all), maxVoidShown)], "\n"),
 		})
 	}
 	return out

@@ -105,13 +105,14 @@ func RemovedError(a *identity.Authority, self peer.ID) error {
 	if a.EverMember(self) && !a.HasPlace(self) && !a.IsEvicted(self) {
 		return DroppedError()
 	}
-	return e.WithHint("leave the cluster with `pinfold leave`. To join again, start a new peer with its own key: pinfold --dir OTHER join")
+	return e.WithHint("if a thief of an admin's key has done this, keep this peer, and see `pinfold steward`. " +
+		"Otherwise, leave the cluster with `pinfold leave`. To join again, start a new peer with its own key: pinfold --dir OTHER join")
 }
 
 // DroppedError explains to a guest who has lost its place how to get back into the cluster.
 func DroppedError() error {
 	return pinset.Errorf(pinset.KindForbidden, "this peer was a guest, and the member who let it in has lost the right to do so").
-		WithHint("ask a member for a new invite, and run: pinfold join NEW-INVITE")
+		WithHint("an admin can bring it back with `pinfold confirm NAME`. Or ask a member for a new invite, and run: pinfold join NEW-INVITE")
 }
 
 // CheckAdmin returns an error unless this peer is an admin and target is a member.

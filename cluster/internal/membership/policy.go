@@ -71,7 +71,7 @@ func policyKeys() []policyKey {
 			"true or false", strconv.ParseBool, func(p *identity.Policy) *bool { return &p.AdminsInvite }),
 		{"replication", "default number of copies of a pin: a range such as 2..3, a single number, 'all' for a copy on every member, or 'per-region' for a copy in each region",
 			func(p identity.Policy) string { return pinset.Replication{Min: p.Min, Max: p.Max}.String() }, setReplication},
-		key("absent", "time offline after which the others can evict a member, if more than half of them agree; 0s means never",
+		key("absent", "time offline after which the others can remove a member, if more than half of them agree; 0s means never",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Absent }),
 		key("grace", "how long a member keeps an old copy after the new holders have theirs",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Grace }),
