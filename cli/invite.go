@@ -64,6 +64,9 @@ func createInvite(c *cli.Context, running *client.Client) error {
 	if !c.Bool("json") {
 		var notes strings.Builder
 		printInviteNotes(&notes, invite)
+		if self, err := running.Self(c.Context); err == nil && self.Role != "admin" {
+			fmt.Fprintln(&notes, "Your friend is a guest until an admin confirms them: pinfold confirm NAME")
+		}
 		fmt.Fprint(c.App.ErrWriter, inCluster(c.App, notes.String()))
 	}
 	return printResult(c, invite, invite.Text)

@@ -201,6 +201,9 @@ func alreadyMember(c *cli.Context, options daemon.Options, dir daemon.Dir, clust
 		printProblem(c.App.ErrWriter, "hint", "to change this peer: "+dir.Program()+" set")
 		printProblem(c.App.ErrWriter, "hint", "to add a second peer on this machine: pinfold --dir DIR join")
 	}
+	if c.String("api") == "" && wasRemoved(c, client.New(dir.Socket(), "")) {
+		return wrap(fmt.Sprintf("this peer has lost its place in cluster %q, and now tries to get back in. To see whether that has worked: %s health", cluster, dir.Program()), 0)
+	}
 	return wrap(fmt.Sprintf("this peer is already in cluster %q; the addresses from the invite were saved", cluster), 0)
 }
 

@@ -87,6 +87,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 	printCoded(out, plan.BeforeAfter{Before: capacity.Coded, After: capacity.Coded})
 	printServingStrangers(c, peers)
 	printOutdated(c, peers)
+	printClaimInTheWay(c, running, agreement)
 	return err
 }
 

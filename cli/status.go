@@ -129,10 +129,16 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	case (pins > 0 || deficit) && lost == 0:
 		fmt.Fprintln(out, "every pin has enough copies")
 	}
-	if lost > 0 {
+	if lost > 0 && !wasRemoved(c, running) {
 		fmt.Fprintf(out, "no copy online: %s, because all members that have the data are offline\n", count(lost, "pin"))
 	}
 	return nil
+}
+
+// wasRemoved reports whether the peer runs, and is no longer a member.
+func wasRemoved(c *cli.Context, running *client.Client) bool {
+	self, err := running.Self(c.Context)
+	return err == nil && self.State == "left"
 }
 
 func printOverview(c *cli.Context, running *client.Client) error {
@@ -149,6 +155,7 @@ func printOverview(c *cli.Context, running *client.Client) error {
 			return err
 		}
 		printAgreement(out, agreement, namesOf(c, running), time.Now())
+		printClaimInTheWay(c, running, agreement)
 	}
 	if self.State == "draining" {
 		if preview, err := running.PreviewLeave(c.Context); err == nil { // fails if the user's token only allows reading

@@ -116,9 +116,13 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 			return err
 		}
 	}
+	guests := ownGuests(c, running)
 	done, err := commitChange(c, running, change)
 	if err != nil {
 		return err
+	}
+	if len(guests) > 0 {
+		done.Notes = append(done.Notes, "as an admin, this peer now confirms the guests that you have invited, if their invite is still valid: "+strings.Join(guests, ", "))
 	}
 	now, _ := client.Get(c.Context, running, members.GetSteward) // the claim is made even if this fails
 	if err := done.print(c, "This peer is now the steward."); err != nil || c.Bool("json") {
@@ -127,15 +131,44 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 	fmt.Fprintf(c.App.Writer, "Tell each other member in person, and ask it to run: pinfold steward accept %s\n", cmp.Or(now.Name, "NAME"))
 	if done.Invite != nil {
 		fmt.Fprintf(c.App.Writer, "If a member does not see your claim, send it this invite in a private message,\nfor `pinfold join --again`:\n%s\n", done.Invite.Text)
+		fmt.Fprintf(c.App.Writer, "It is valid until %s, and a stranger could join with it as an observer.\n", done.Invite.Expires.Local().Format(inviteTime))
 	}
 	return nil
+}
+
+// ownGuests returns the names of the guests that this peer has invited.
+func ownGuests(c *cli.Context, running *client.Client) (names []string) {
+	self, err := running.Self(c.Context)
+	if err != nil {
+		return nil
+	}
+	for p, err := range running.KnownPeers(c.Context) {
+		if err == nil && p.Guest && p.InvitedBy == self.ID {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// printClaimInTheWay says why members are not in sync, if they obey different stewards.
+func printClaimInTheWay(c *cli.Context, running *client.Client, a pinset.Agreement) {
+	if a.Agree == a.Members {
+		return
+	}
+	_, findings, _ := running.Health(c.Context) // the rest of the output is true without this
+	for _, f := range findings {
+		if slices.Contains([]string{"steward-claim", "steward-rival", "steward-not-accepted"}, f.Code) {
+			text := fmt.Sprintf("Waiting will not bring the members in sync, because %s. What to do: %s", f.Title, f.Advice)
+			fmt.Fprintln(c.App.Writer, wrap(inCluster(c.App, text), 0))
+		}
+	}
 }
 
 // roleOfOldSteward returns Change.Role for a claim.
 func roleOfOldSteward(c *cli.Context, old members.Steward) (string, error) {
 	answer := c.String("old")
 	if ask := textAsker(c); answer == "" && ask != nil && !c.Bool("yes") && !old.Self {
-		question := fmt.Sprintf("The steward is %s (%s). If its key is lost or stolen, evict it. If it may come back, make it a writer. Type evict or writer", old.Name, stewardState(old))
+		question := fmt.Sprintf("The steward is %s (%s). If its key is lost or stolen, evict it. If it may come back, make it a writer. Either way, its owner can join again with a new computer. Type evict or writer", old.Name, stewardState(old))
 		answer = ask(wrap(question, 0), "evict")
 	}
 	switch answer {

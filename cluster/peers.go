@@ -40,7 +40,8 @@ func (c *Cluster) recordedPeer(id peer.ID) pinset.Peer {
 	m, ok := a.Member(id)
 	if !ok || id == c.self && c.members.IsEvicted() {
 		if a.EverMember(id) {
-			return pinset.Peer{ID: id, State: "left"}
+			last, _ := a.LastRecord(id)
+			return pinset.Peer{ID: id, Name: last.Name, State: "left"}
 		}
 		return pinset.Peer{ID: id, State: "joining"}
 	}

@@ -79,7 +79,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	if d.network, err = gossip.New(cfg, gossip.Deps{
 		Blocks: d.state, Summary: d.state.Summary, Authority: d.state.Authority, Commit: d.timed.Commit,
 		StatusReports: reports, Answerer: mux, Epochs: d.state, NodeAddrs: d.node.addrs,
-		Refused: func(err error) bool { return errors.Is(err, crdtstate.ErrRefused) }, // do not blame the sender of a delta that is only too old or too new
+		Refused: isSendersFault,
 	}); err != nil {
 		return err
 	}
@@ -92,6 +92,12 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log,
 	})
 	return err
+}
+
+// isSendersFault reports whether an error of Receive shows that a delta is invalid. An honest
+// member can send deltas that are too old or too new, or that a former member has made.
+func isSendersFault(err error) bool {
+	return errors.Is(err, crdtstate.ErrRefused) && !errors.Is(err, crdtstate.ErrNotMember)
 }
 
 // openCore creates the parts that pin, fetch and count copies.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -48,6 +49,18 @@ func (s *Server) answer(r *http.Request, o *overview.Overview, now time.Time, di
 		}
 	}
 	return answerTo(o, now, diskIsFull), nil
+}
+
+// withRemoval replaces the answer of a peer that was removed, and so knows nothing of the copies.
+func (a answer) withRemoval(findings []health.Finding) answer {
+	i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Title == members.RemovedTitle })
+	if i < 0 {
+		return a
+	}
+	return answer{
+		State: overview.SafetyUnknown, Icon: "triangle-alert", Title: "This computer was removed from the archive", Short: "Removed",
+		Text: sentence(findings[i].Detail) + " " + sentence(strings.ReplaceAll(findings[i].Advice, "`", "")),
+	}
 }
 
 // withSources replaces a reassuring answer if a source of this computer is not saved, or has lost

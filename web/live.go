@@ -80,7 +80,7 @@ func (s *Server) state(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, err.Error(), pinset.KindOf(err).Info().HTTP)
 			return
 		}
-		a = a.withSources(findings)
+		a = a.withSources(findings).withRemoval(findings)
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
 		_ = json.NewEncoder(w).Encode(map[string]string{"title": a.Title, "state": string(a.State)})

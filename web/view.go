@@ -195,7 +195,8 @@ func (s *Server) load(r *http.Request, v *view) error {
 	if v.Answer, err = s.answer(r, &v.Overview, v.Now, v.DiskIsFull()); err != nil {
 		return err
 	}
-	v.Answer = v.Answer.withSources(v.Findings)
+	v.Answer = v.Answer.withSources(v.Findings).withRemoval(v.Findings)
+	v.Answer.Text = v.Commands(v.Answer.Text)
 	if v.Overview.Items == 0 && v.unlistedData() != nil {
 		v.Answer = onlyUnlisted
 	}

@@ -76,7 +76,7 @@ func (ev *Log) Run(ctx context.Context) error {
 		g.Go(func() error { return ev.watchMembers(ctx) })
 	}
 	err := g.Wait()
-	_ = ev.recorder.Flush(context.WithoutCancel(ctx), ev.members.Now(), ev.members.NameOf, true) // if the disk fails now, these events are lost
+	_ = ev.recorder.Flush(context.WithoutCancel(ctx), ev.members.Now(), ev.members.LastNameOf, true) // if the disk fails now, these events are lost
 	return err
 }
 

@@ -23,7 +23,7 @@ func (ev *Log) recordEvents(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err = ev.recorder.Flush(ctx, ev.members.Now(), ev.members.NameOf, false); err == nil {
+		if err = ev.recorder.Flush(ctx, ev.members.Now(), ev.members.LastNameOf, false); err == nil {
 			err = ev.recorder.Update(ctx, ev.members.Now(), ev.eventState(ctx))
 		}
 		if err == nil {

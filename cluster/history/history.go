@@ -206,6 +206,7 @@ func (h *History) recordHistory(ctx context.Context) error {
 			err = h.undoLateChanges(ctx)
 		}
 		if now := h.members.Now(); err == nil && now.Sub(saved) >= massSaveInterval {
+			h.mass.dropPinned(ctx, h.state)
 			err, saved = h.mass.save(ctx, now, h.state.Authority().Policy().MassRemoval, h.trashTime()), now
 		}
 		if now := h.members.Now(); err == nil && now.Sub(pruned) >= pruneInterval {

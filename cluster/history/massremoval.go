@@ -175,6 +175,25 @@ func (m *massRemovals) forget(key string) {
 	delete(m.recent, maphash.String(m.seed, key))
 }
 
+// dropPinned takes the pins out of the runs that have come back without a log entry, as after
+// `pinfold join --again`. To stay cheap, it leaves a run at the first pin that is still removed.
+func (m *massRemovals) dropPinned(ctx context.Context, state State) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, run := range m.runs {
+		for key, kind := range run.Keys {
+			if kind != "" { // the pin was only changed
+				continue
+			}
+			k, owner, _ := pinset.ParseKey(key)
+			if _, err := state.Pin(ctx, k, owner); err != nil {
+				break
+			}
+			m.drop(key)
+		}
+	}
+}
+
 // accept ends the warning for the given CIDs, or for all if cids is nil.
 func (m *massRemovals) accept(cids []cid.Cid) {
 	accepted := map[cid.Cid]bool{}
@@ -255,7 +274,7 @@ func (h *History) MassRemovals(context.Context) ([]MassRemoval, error) {
 	defer h.mass.mu.Unlock()
 	for _, r := range h.mass.runs {
 		if n := len(r.Keys); r.isMass(h.state.Authority().Policy().MassRemoval) {
-			out = append(out, MassRemoval{By: r.By, Name: h.members.NameOf(r.By), Since: time.Unix(r.First, 0).UTC(), Pins: n, Of: r.before(), Done: r.done()})
+			out = append(out, MassRemoval{By: r.By, Name: h.members.LastNameOf(r.By), Since: time.Unix(r.First, 0).UTC(), Pins: n, Of: r.before(), Done: r.done()})
 		}
 	}
 	return out, nil

@@ -41,6 +41,9 @@ func (ms *Members) Present(findings []health.Finding) []health.Finding {
 }
 
 func checkOffline(ms *Members) []health.Finding {
+	if ms.IsEvicted() { // the others refuse this peer, so they only seem to be offline
+		return nil
+	}
 	a := ms.Count()
 	if len(a.Offline) == 0 || ms.Now().Sub(ms.presence.awakeSince()) < startTime {
 		return nil
@@ -134,6 +137,22 @@ func checkDivergence(ms *Members) []health.Finding {
 	}}
 }
 
+// RemovedTitle is the title of the health finding of a peer that is no longer a member.
+const RemovedTitle = "this peer was removed from the cluster"
+
+func whyRemoved(ms *Members, a *identity.Authority) string {
+	excluded := ms.network.Excluded()
+	switch {
+	case excluded == identity.Dropped, !a.HasPlace(ms.self) && !a.IsEvicted(ms.self) && excluded == "":
+		return "it was a guest, and the member who let it in has lost the right to do so"
+	case excluded != "", a.IsEvicted(ms.self):
+		return "an admin's key has evicted it"
+	case a.MayReturn(ms.self):
+		return "it was offline for too long"
+	}
+	return "the members no longer let it in"
+}
+
 func checkMembership(ms *Members) []health.Finding {
 	a := ms.state.Authority()
 	m, ok := a.Member(ms.self)
@@ -141,8 +160,8 @@ func checkMembership(ms *Members) []health.Finding {
 	case !ok && a.EverMember(ms.self), ms.IsEvicted():
 		return []health.Finding{{
 			Code: "not-a-member", Severity: health.Warning,
-			Title:  "this peer was removed from the cluster",
-			Detail: "it can read the pinset, but not change it. The members no longer talk to it, so they only seem to be offline",
+			Title:  RemovedTitle,
+			Detail: whyRemoved(ms, a) + "; it can read the pinset, but not change it. The members no longer talk to it, so they only seem to be offline",
 			Advice: pinset.HintOf(removedError(ms)),
 		}}
 	case !ok:
@@ -189,7 +208,7 @@ func checkAbsence(ms *Members) (out []health.Finding) {
 		out = append(out, health.Finding{
 			Code: "member-absent", Severity: health.Warning,
 			Title:  fmt.Sprintf("%s has been offline for a long time", m.Name),
-			Detail: fmt.Sprintf("%d of %d members confirm this; if more than half do, the member is evicted, and others replace its copies", votes, active),
+			Detail: fmt.Sprintf("%d of %d members confirm this; if more than half do, the member is removed, and others replace its copies", votes, active),
 			Advice: "start pinfold on this member's computer if it should stay a member",
 		})
 	}

@@ -88,25 +88,36 @@ func checkStewardAway(ms *Members, s Steward) []health.Finding {
 
 const (
 	voidTime     = 7 * 24 * time.Hour // how long a change that does not count is reported
+	voidNewTime  = time.Hour          // how long it is a warning if its author is evicted
 	maxVoidShown = 10
 )
 
 // checkVoid reports recent changes of former admins that do not count.
 func checkVoid(ms *Members) (out []health.Finding) {
 	a, commands := ms.state.Authority(), map[peer.ID][]string{}
+	hasNew := map[peer.ID]bool{}
 	for _, v := range a.Void() {
 		if ms.arrivals.isSince(v.ID, ms.Now().Add(-voidTime)) {
 			commands[v.Author] = append(commands[v.Author], commandFor(a, v))
 		}
+		if ms.arrivals.isSince(v.ID, ms.Now().Add(-voidNewTime)) {
+			hasNew[v.Author] = true
+		}
 	}
 	for _, author := range slices.Sorted(maps.Keys(commands)) {
-		all := commands[author]
-		out = append(out, health.Finding{
+		f := health.Finding{
 			Code: "change-void", Severity: health.Warning,
 			Title:  fmt.Sprintf("changes by %s do not count, because it is no longer an admin", lastName(a, author)),
 			Detail: "they came too late, or were undone. A thief may have made them with the member's key",
-			Advice: "no action is needed. Only if the member itself has made them, and you want them, an admin can repeat them:\n" + strings.Join(all[:min(len(all), maxVoidShown)], "\n"),
-		})
+			Advice: "no action is needed",
+		}
+		if a.IsEvicted(author) && !hasNew[author] {
+			f.Severity = health.Info
+		}
+		if all := commands[author]; a.IsAdmin(ms.self) {
+			f.Advice += ". Only if the member itself has made them, and you want them, you can repeat them:\n" + strings.Join(all[:min(len(all), maxVoidShown)], "\n")
+		}
+		out = append(out, f)
 	}
 	return out
 }
@@ -132,11 +143,15 @@ func checkGuests(ms *Members) []health.Finding {
 			Advice: "ask an admin to run: pinfold confirm " + ms.NameOf(ms.self),
 		}}
 	}
+	advice := "if you know them: pinfold confirm " + ms.NameOf(guests[0])
+	if len(guests) > 1 {
+		advice = "for each one that you know: pinfold confirm NAME"
+	}
 	return []health.Finding{{
 		Code: "guests-wait", Severity: health.Info,
 		Title:  "guests wait for an admin to confirm them: " + membership.Names(a, guests),
 		Detail: "until then, they cannot invite others, and no member deletes a copy because a guest has it",
-		Advice: "if you know them: pinfold confirm " + ms.NameOf(guests[0]),
+		Advice: advice,
 	}}
 }
 

@@ -32,7 +32,7 @@ func (sv *Surveyor) check(s *survey) []health.Finding {
 // checkOnline reports items that only members who are offline have. It goes on when their copies
 // stop counting, because the problem would otherwise be announced as solved.
 func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
-	if s == nil || len(s.basis.offline) == 0 {
+	if s == nil || len(s.basis.offline) == 0 || sv.members.IsEvicted() {
 		return nil
 	}
 	now, lost := sv.circumstances(s.basis.offline), 0

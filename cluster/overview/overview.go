@@ -124,7 +124,7 @@ func (sv *Surveyor) finishOverview(t *tally) Overview {
 	if isolated {
 		t.At = sv.lastContact()
 	}
-	t.finish(isolated)
+	t.finish(isolated || sv.members.IsEvicted()) // an evicted peer hears nothing of the others' copies
 	return t.Overview
 }
 

@@ -105,7 +105,7 @@ func RemovedError(a *identity.Authority, self peer.ID) error {
 	if a.EverMember(self) && !a.HasPlace(self) && !a.IsEvicted(self) {
 		return DroppedError()
 	}
-	return e.WithHint("if a thief of an admin's key has done this, keep this peer, and see `pinfold steward`. " +
+	return e.WithHint("if a thief of an admin's key has done this, keep this peer, and see `pinfold steward` or `pinfold join --again`. " +
 		"Otherwise, leave the cluster with `pinfold leave`. To join again, start a new peer with its own key: pinfold --dir OTHER join")
 }
 
