@@ -410,7 +410,7 @@ func TestPauseSurvivesRestart(t *testing.T) {
 func TestReplaceMovesNothingElse(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T) {
-		r := newRig(t, 3, map[string]string{"tracker.grace": "1s"})
+		r := newRig(t, 3, map[string]string{"tracker.grace": "1s", "tracker.keep": "1m"})
 		const n = 20
 		r.kept(n, 2)
 		old := r.peers[2]

@@ -42,6 +42,7 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 
 	// The old peers keep running for a moment, to see that take-over refuses.
 	t.Setenv("PINFOLD_TRACKER_GRACE", "2s")
+	t.Setenv("PINFOLD_TRACKER_KEEP", "20s")     // so long, the members are new to each other
 	t.Setenv("IPFS_CLUSTER_PATH", m.old[1].dir) // for the health check of the second member
 	m.peers = testnettest.Start(t, testnet.Options{Peers: 3, APIs: []string{m.kubos[0].API, m.kubos[1].API, m.kubos[2].API}}).Peers
 	m.checkRefusalWhileRunning()
