@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -68,14 +69,25 @@ func newCodedOn(t *testing.T, r *rig, members int, nodeListen string) *coded {
 func newFileOn(t *testing.T, r *rig, members int, nodeListen string, pin pinset.Pin) *coded {
 	t.Helper()
 	c := &coded{rig: r, data: noise(1, 1_500_000)}
+	c.keep(members, map[string]string{"node.listen": nodeListen}, files.NewBytesFile(c.data), pin)
+	return c
+}
+
+// keep starts members that keep a file or folder with the given options. Only the first member
+// gets the settings.
+func (c *coded) keep(members int, first map[string]string, content files.Node, pin pinset.Pin) {
+	t := c.t
+	t.Helper()
 	c.world.SimulatedDAG = nil
 	for range members {
-		p := c.prepare(map[string]string{"give": "8MB", "tracker.reserve": "0", "tracker.outage": "1h", "network.heartbeat": "5s", "node.listen": nodeListen})
-		p.node, nodeListen = &lyingNode{Fake: p.node.(*ipfsclienttest.Fake)}, ""
+		set := map[string]string{"give": "8MB", "tracker.reserve": "0", "tracker.outage": "1h", "network.heartbeat": "5s"}
+		maps.Copy(set, first)
+		p := c.prepare(set)
+		p.node, first = &lyingNode{Fake: p.node.(*ipfsclienttest.Fake)}, nil
 		c.add(p, "")
 	}
 	source := c.world.Node()
-	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(c.data)})
+	dir := files.NewMapDirectory(map[string]files.Node{"f": content})
 	for a, err := range source.Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1, Chunker: "size-50000"}, "source") {
 		if err != nil {
 			t.Fatal(err)
@@ -91,7 +103,6 @@ func newFileOn(t *testing.T, r *rig, members int, nodeListen string, pin pinset.
 	for _, p := range c.peers {
 		c.collect(p)
 	}
-	return c
 }
 
 func (c *coded) collect(p *rigPeer) {

@@ -25,10 +25,7 @@ type oneBlock struct {
 	sent  int
 }
 
-func (o *oneBlock) Get(_ context.Context, root, k cid.Cid) ([]byte, error) {
-	if root.Defined() {
-		return nil, errors.New("a root could start a repair")
-	}
+func (o *oneBlock) GetOrRebuild(_ context.Context, k cid.Cid) ([]byte, error) {
 	if k != o.block.Cid() {
 		return nil, pinset.NotFound("no such block")
 	}
@@ -36,7 +33,7 @@ func (o *oneBlock) Get(_ context.Context, root, k cid.Cid) ([]byte, error) {
 }
 
 func (o *oneBlock) GetShared(ctx context.Context, k cid.Cid) ([]byte, error) {
-	return o.Get(ctx, cid.Undef, k)
+	return o.GetOrRebuild(ctx, k)
 }
 
 func (o *oneBlock) WaitToSend(_ context.Context, bytes int) error {

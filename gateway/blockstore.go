@@ -23,9 +23,9 @@ var errReadOnly = errors.New("the blocks of the cluster can only be read, one CI
 // Blocks reads blocks from this peer's IPFS node and from the members; see fetch.Blocks. It
 // checks their hashes, and keeps a bounded number of blocks and misses in memory.
 type Blocks interface {
-	// Get returns the data of a block, or an error of KindNotFound.
-	Get(ctx context.Context, root, k cid.Cid) ([]byte, error)
-	// GetShared is like Get for a stranger, and leaves the members their part of each limit.
+	// GetOrRebuild returns the data of a block, or an error of KindNotFound.
+	GetOrRebuild(ctx context.Context, k cid.Cid) ([]byte, error)
+	// GetShared is like GetOrRebuild for a stranger, and leaves the members their part of each limit.
 	GetShared(ctx context.Context, k cid.Cid) ([]byte, error)
 	// WaitToSend waits until this peer may send so many bytes to strangers.
 	WaitToSend(ctx context.Context, bytes int) error
@@ -46,9 +46,7 @@ var _ blockstore.Blockstore = (*Blockstore)(nil)
 
 // NewBlockstore returns a Blockstore for readers on this computer. It has no upload limit.
 func NewBlockstore(b Blocks) *Blockstore {
-	// With a root, a missing block would start a repair, which writes to disk.
-	read := func(ctx context.Context, k cid.Cid) ([]byte, error) { return b.Get(ctx, cid.Undef, k) }
-	return &Blockstore{read: read, reading: make(chan struct{}, parallelReads)}
+	return &Blockstore{read: b.GetOrRebuild, reading: make(chan struct{}, parallelReads)}
 }
 
 // newSharedBlockstore returns a Blockstore for strangers. The caller must wait for the upload limit.

@@ -79,7 +79,7 @@ func (s *site) folder(entries map[string]cid.Cid) cid.Cid {
 	return s.store(dir)
 }
 
-func (s *site) Get(_ context.Context, _, c cid.Cid) ([]byte, error) {
+func (s *site) GetOrRebuild(_ context.Context, c cid.Cid) ([]byte, error) {
 	if data, ok := s.data[pinset.V1(c)]; ok {
 		return data, nil
 	}
@@ -87,7 +87,7 @@ func (s *site) Get(_ context.Context, _, c cid.Cid) ([]byte, error) {
 }
 
 func (s *site) GetShared(ctx context.Context, c cid.Cid) ([]byte, error) {
-	return s.Get(ctx, cid.Undef, c)
+	return s.GetOrRebuild(ctx, c)
 }
 
 func (s *site) WaitToSend(_ context.Context, bytes int) error {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -38,6 +40,22 @@ const blockRequest ask.Kind[blockArgs, []byte] = "block"
 type blockArgs struct {
 	ask.Item
 	Root cid.Cid `cbor:"r,omitempty"` // root of the DAG that contains the block, if the sender knows it
+	Span *span   `cbor:"s,omitempty"` // if set, the CID is a shard, and the answer is this span of its bytes
+}
+
+// Check returns an error if the CID is missing, or the span is not valid.
+func (a blockArgs) Check() error {
+	if a.Span == nil {
+		return a.Item.Check()
+	}
+	return cmp.Or(a.Item.Check(), a.Span.check())
+}
+
+func (a blockArgs) span() span {
+	if a.Span == nil {
+		return span{}
+	}
+	return *a.Span
 }
 
 // Blocks is a read-only store of the blocks that any connected member has. It never writes
@@ -49,6 +67,7 @@ type Blocks struct {
 	readFailed    func(block cid.Cid)
 	onMissing     func(block cid.Cid)
 	notSent       func(ctx context.Context, root, block cid.Cid) // called when no member has sent a block of a DAG
+	rebuild       func(context.Context, wanted, scope) ([]byte, bool)
 	open          func(context.Context) bool
 	offers        func(context.Context, cid.Cid) bool
 	refusals      sync.Map // maps the ID of each member that gives strangers nothing to the time at which it last said so
@@ -58,6 +77,7 @@ type Blocks struct {
 	last          atomic.Value // peer.ID of the member that has sent the latest block
 	slots         sync.Map     // maps the ID of each member to a channel that limits the requests to it
 	gatherer      gatherer
+	layouts       *lru.Cache[cid.Cid, parts.Shard]
 
 	mu     sync.Mutex
 	cache  *simplelru.LRU[wanted, cached]
@@ -68,7 +88,24 @@ type Blocks struct {
 // that a stranger never gets what was read for a member.
 type wanted struct {
 	cid  cid.Cid
-	kind ask.Kind[blockArgs, []byte]
+	kind ask.Kind[blockArgs, []byte] // empty for a block of this peer's IPFS node
+	span span                        // if it is not zero, cid is a shard, and only this span is wanted
+}
+
+func (w wanted) args(root cid.Cid) blockArgs {
+	args := blockArgs{Item: ask.Item{CID: w.cid}, Root: root}
+	if !w.span.isZero() {
+		args.Span = &w.span
+	}
+	return args
+}
+
+// accepts reports whether data is the wanted block. Of a span, it can check only the length.
+func (w wanted) accepts(data []byte) bool {
+	if w.span.isZero() {
+		return matches(w.cid, data)
+	}
+	return len(data) == int(w.span.Length)
 }
 
 // cached is a block in memory, or the fact that no member had it.
@@ -83,6 +120,7 @@ func newBlocks(ms *members.Members, cfg Config) *Blocks {
 	b.strangers.send, b.strangers.receive = cmp.Or(cfg.StrangerLimit, newLimiter(cfg.SendRate/2)), newLimiter(cfg.FetchRate/2)
 	b.gatherer.open = map[origin]*readBatch{}
 	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ wanted, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
+	b.layouts, _ = lru.New[cid.Cid, parts.Shard](maxLayouts)
 	ask.HandleStream(ms.Mux(), blockRequest, b.answer)
 	ask.HandleStream(ms.Mux(), sharedBlockRequest, b.answerShared)
 	ask.HandleStream(ms.Mux(), publicBlockRequest, b.answerPublic)
@@ -161,13 +199,13 @@ func matches(k cid.Cid, data []byte) bool {
 
 // remote returns a block from memory, or from another member.
 func (b *Blocks) remote(ctx context.Context, root, k cid.Cid) ([]byte, error) {
-	return b.remoteFor(ctx, root, wanted{k, blockRequest})
+	return b.remoteFor(ctx, root, wanted{cid: k, kind: blockRequest})
 }
 
 func (b *Blocks) remoteFor(ctx context.Context, root cid.Cid, w wanted) ([]byte, error) {
 	c, ok := b.recall(w)
 	if !ok {
-		c.data, ok = b.search(ctx, root, w)
+		c.data, ok = b.search(ctx, root, w, &b.last)
 		if !ok && ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -184,8 +222,8 @@ func (b *Blocks) remoteFor(ctx context.Context, root cid.Cid, w wanted) ([]byte,
 }
 
 // search asks the member that has sent the latest block. If that one lacks the block or is
-// slow, search asks all other connected members.
-func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted) (data []byte, found bool) {
+// slow, search asks all other connected members. sender holds the ID of that member.
+func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted, sender *atomic.Value) (data []byte, found bool) {
 	type answer struct {
 		from peer.ID
 		data []byte
@@ -205,7 +243,7 @@ func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted) (data []byt
 			answers <- answer{id, data, err}
 		})
 	}
-	if last, _ := b.last.Load().(peer.ID); rest[last] {
+	if last, _ := sender.Load().(peer.ID); rest[last] {
 		start(last)
 	}
 	slow := time.NewTimer(slowSource)
@@ -222,7 +260,7 @@ func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted) (data []byt
 		select {
 		case a := <-answers:
 			if waiting--; a.err == nil {
-				b.last.Store(a.from)
+				sender.Store(a.from)
 				return a.data, true
 			}
 		case <-slow.C:
@@ -234,7 +272,7 @@ func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted) (data []byt
 // KindNotFound if the member lacks the block or sends other data, and KindUnavailable if it
 // does not answer. root is the DAG that contains the block, or cid.Undef.
 func (b *Blocks) From(ctx context.Context, id peer.ID, root, k cid.Cid) ([]byte, error) {
-	return b.request(ctx, id, root, wanted{k, blockRequest})
+	return b.request(ctx, id, root, wanted{cid: k, kind: blockRequest})
 }
 
 // awaitSlot waits until other reads leave room for a request to a member.
@@ -266,7 +304,7 @@ func (b *Blocks) request(ctx context.Context, id peer.ID, root cid.Cid, w wanted
 	limited, cancel := context.WithTimeout(ctx, blockTimeout)
 	defer cancel()
 	var data []byte
-	for piece, err := range members.AskStream(limited, b.members, id, w.kind, blockArgs{ask.Item{CID: k}, root}) {
+	for piece, err := range members.AskStream(limited, b.members, id, w.kind, w.args(root)) {
 		if err != nil {
 			return nil, pinset.Errorf(pinset.KindUnavailable, "%w", err)
 		}
@@ -277,7 +315,7 @@ func (b *Blocks) request(ctx context.Context, id peer.ID, root cid.Cid, w wanted
 			break
 		}
 	}
-	if !matches(k, data) {
+	if !w.accepts(data) {
 		return nil, errLacks(k)
 	}
 	return data, b.receive.WaitN(ctx, min(len(data), pinset.MaxSentBlock))
@@ -290,7 +328,7 @@ func (b *Blocks) answer(ctx context.Context, _ peer.ID, r blockArgs, reply ask.R
 
 // sendBlock answers a request for a block. It calls wait before it sends each piece.
 func (b *Blocks) sendBlock(ctx context.Context, r blockArgs, reply ask.Reply[[]byte], wait func(context.Context, int) error) error {
-	data, err := b.stored(ctx, r.Root, r.CID)
+	data, err := b.storedPart(ctx, r.Root, r.CID, r.span())
 	return sendStored(ctx, data, err, reply, wait)
 }
 
@@ -345,5 +383,8 @@ func (b *Blocks) dropExpired() {
 	defer b.mu.Unlock()
 	for _, c, ok := b.cache.GetOldest(); ok && time.Now().After(c.until); _, c, ok = b.cache.GetOldest() {
 		b.cache.RemoveOldest()
+	}
+	if b.cache.Len() == 0 {
+		b.layouts.Purge()
 	}
 }

@@ -48,16 +48,33 @@ const hasRequest ask.Kind[ask.Item, bool] = "has"
 const blocksRequest ask.Kind[blocksArgs, []byte] = "blocks"
 
 type blocksArgs struct {
-	Root cid.Cid   `cbor:"r"` // root of the DAG that contains the blocks
-	CIDs []cid.Cid `cbor:"c"`
+	Root  cid.Cid   `cbor:"r,omitempty"` // root of the DAG that contains the blocks
+	CIDs  []cid.Cid `cbor:"c"`
+	Spans []span    `cbor:"s,omitempty"` // if set, each CID is a shard, and its span is sent in place of a block
 }
 
-// Check returns an error if a CID is missing.
+// Check returns an error if a CID is missing, or if the spans are not valid.
 func (a blocksArgs) Check() error {
-	if !a.Root.Defined() || slices.Contains(a.CIDs, cid.Undef) {
+	lacksRoot := !a.Root.Defined() && len(a.Spans) == 0
+	if lacksRoot || slices.Contains(a.CIDs, cid.Undef) {
 		return errors.New("a CID is missing")
 	}
+	if len(a.Spans) > 0 && len(a.Spans) != len(a.CIDs) {
+		return errors.New("want one span for each CID")
+	}
+	for _, s := range a.Spans {
+		if err := s.check(); err != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+func (a blocksArgs) span(i int) span {
+	if len(a.Spans) == 0 {
+		return span{}
+	}
+	return a.Spans[i]
 }
 
 // CopySources returns the connected members that have the root block of a DAG. needed is false
@@ -337,10 +354,10 @@ func (b *Blocks) answerBlocks(ctx context.Context, _ peer.ID, r blocksArgs, repl
 	defer reading.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	read := func(k cid.Cid) chan []byte {
+	read := func(i int) chan []byte {
 		result := make(chan []byte, 1)
 		reading.Go(func() {
-			data, err := b.stored(ctx, r.Root, k)
+			data, err := b.storedPart(ctx, r.Root, r.CIDs[i], r.span(i))
 			if err != nil || len(data) > pinset.MaxSentBlock {
 				result <- []byte{0}
 				return
@@ -358,7 +375,7 @@ func (b *Blocks) answerBlocks(ctx context.Context, _ peer.ID, r blocksArgs, repl
 	var ahead []chan []byte
 	for rest := r.CIDs; len(rest)+len(ahead) > 0; ahead = ahead[1:] {
 		for ; len(rest) > 0 && len(ahead) < readAhead; rest = rest[1:] {
-			ahead = append(ahead, read(rest[0]))
+			ahead = append(ahead, read(len(r.CIDs)-len(rest)))
 		}
 		if _, err := out.Write(<-ahead[0]); err != nil {
 			return err

@@ -76,9 +76,10 @@ func New(ms *members.Members, cfg Config) *Fetcher {
 	ft := &Fetcher{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, node: cfg.Node, network: cfg.Network, tasks: wait.NewTasks(),
 		blocks: newBlocks(ms, cfg), nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}},
-		stripes: stripes{repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1)},
+		stripes: stripes{limits: newParityLimits(), repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1)},
 	}
 	ft.blocks.notSent = ft.noteMissing
+	ft.blocks.rebuild = ft.fromParity
 	ask.Handle(ms.Mux(), nodeRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (NodeInfo, error) { return ft.OwnNode(ctx), nil })
 	return ft
 }

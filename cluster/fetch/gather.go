@@ -21,7 +21,7 @@ const maxGathered = 256
 // origin is a member, and the DAG that is read from it.
 type origin struct {
 	member peer.ID
-	root   cid.Cid
+	root   cid.Cid // cid.Undef for spans of shards
 }
 
 // gatherer groups reads into batches.
@@ -42,6 +42,7 @@ type readBatch struct {
 
 type blockRead struct {
 	cid    cid.Cid
+	span   span
 	result chan fetched // has room for the result
 	left   bool
 }
@@ -95,9 +96,10 @@ func (g *gatherer) seal(batch *readBatch) {
 	}
 }
 
-// gathered is like From, but shares its request with other reads. The root must be defined.
-func (b *Blocks) gathered(ctx context.Context, from origin, k cid.Cid) ([]byte, error) {
-	r := &blockRead{cid: k, result: make(chan fetched, 1)}
+// gathered is like From, but shares its request with other reads. The root must be defined
+// for a block, and undefined for a span.
+func (b *Blocks) gathered(ctx context.Context, from origin, w wanted) ([]byte, error) {
+	r := &blockRead{cid: w.cid, span: w.span, result: make(chan fetched, 1)}
 	batch, isNew := b.gatherer.join(from, r)
 	defer b.gatherer.leave(batch, r)
 	if isNew {
@@ -105,8 +107,8 @@ func (b *Blocks) gathered(ctx context.Context, from origin, k cid.Cid) ([]byte, 
 	}
 	select {
 	case f := <-r.result:
-		if f.err == nil && !matches(k, f.data) {
-			return nil, errLacks(k)
+		if f.err == nil && !w.accepts(f.data) {
+			return nil, errLacks(w.cid)
 		}
 		return f.data, f.err
 	case <-ctx.Done():
@@ -125,6 +127,9 @@ func (b *Blocks) sendBatch(batch *readBatch) {
 	args := blocksArgs{Root: batch.root}
 	for _, r := range reads {
 		args.CIDs = append(args.CIDs, r.cid)
+		if !r.span.isZero() {
+			args.Spans = append(args.Spans, r.span)
+		}
 	}
 	answer, end := b.ask(batch.ctx, batch.member, args, func() {})
 	defer end()

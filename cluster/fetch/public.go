@@ -26,17 +26,31 @@ const refusalTime = time.Hour
 
 var errRefused = errors.New("this member gives no blocks to strangers")
 
-// GetPublic is like Get, but reads only from IPFS nodes that would give the block to a stranger
+// GetPublic is like GetOrRebuild, but reads only from IPFS nodes that would give the block to a stranger
 // themselves. It never starts a repair.
 func (b *Blocks) GetPublic(ctx context.Context, k cid.Cid) ([]byte, error) {
+	w := wanted{cid: k, kind: publicBlockRequest}
+	if data, err := b.own(ctx, w); err == nil {
+		return data, nil
+	}
+	return b.remoteOrRebuilt(ctx, w)
+}
+
+// own reads from this peer's IPFS node what a member would send for the same request.
+func (b *Blocks) own(ctx context.Context, w wanted) ([]byte, error) {
+	if w.kind != publicBlockRequest {
+		return b.storedPart(ctx, cid.Undef, w.cid, w.span)
+	}
 	open := b.isOpen(ctx)
 	b.noteRefusal(b.members.ID(), !open)
-	if open {
-		if data, err := b.stored(ctx, cid.Undef, k); err == nil && b.isOffered(ctx, k) {
-			return data, nil
-		}
+	if !open {
+		return nil, errRefused
 	}
-	return b.remoteFor(ctx, cid.Undef, wanted{k, publicBlockRequest})
+	data, err := b.storedPart(ctx, cid.Undef, w.cid, w.span)
+	if err == nil && !b.isOffered(ctx, w.cid) {
+		return nil, errLacks(w.cid)
+	}
+	return data, err
 }
 
 // Refusing returns the members, including this peer, that have recently refused GetPublic.
@@ -64,7 +78,7 @@ func (b *Blocks) answerPublic(ctx context.Context, _ peer.ID, r blockArgs, reply
 	if !b.isOpen(ctx) {
 		return reply.Send([]byte{})
 	}
-	data, err := b.stored(ctx, cid.Undef, r.CID)
+	data, err := b.storedPart(ctx, cid.Undef, r.CID, r.span())
 	if err == nil && !b.isOffered(ctx, r.CID) {
 		return nil // as if the block were missing
 	}
@@ -81,8 +95,8 @@ func (b *Blocks) isOffered(ctx context.Context, k cid.Cid) bool {
 
 // fromMember is like From, for either kind of request.
 func (b *Blocks) fromMember(ctx context.Context, id peer.ID, root cid.Cid, w wanted) ([]byte, error) {
-	if w.kind == blockRequest && root.Defined() {
-		return b.gathered(ctx, origin{id, root}, w.cid)
+	if w.kind == blockRequest && (root.Defined() || !w.span.isZero()) {
+		return b.gathered(ctx, origin{id, root}, w)
 	}
 	if w.kind == blockRequest {
 		return b.request(ctx, id, root, w)

@@ -86,9 +86,6 @@ func (r *reading) block(ctx context.Context, k cid.Cid) ([]byte, error) {
 			return data, nil
 		}
 	}
-	if data, ok := r.ft.stripes.recall(k); ok {
-		return data, nil
-	}
 	return r.fetch(ctx, k)
 }
 
@@ -139,7 +136,7 @@ func (r *reading) askMembers(ctx context.Context, k cid.Cid, missed func(), resu
 		if !skip {
 			data, err := r.ft.blocks.remote(ctx, r.root, k)
 			if err != nil {
-				if rebuilt, ok := r.fromParity(ctx, k); ok {
+				if rebuilt, ok := r.ft.fromParity(ctx, wanted{cid: k, kind: blockRequest}, r.scope()); ok {
 					data, err = rebuilt, nil
 				}
 			}
@@ -156,6 +153,13 @@ func (r *reading) askMembers(ctx context.Context, k cid.Cid, missed func(), resu
 			return
 		}
 	}
+}
+
+func (r *reading) scope() scope {
+	if r.pinned {
+		return scope{root: r.root, isInPin: true}
+	}
+	return scope{}
 }
 
 func (r *reading) askNode(ctx context.Context, k cid.Cid) fetched {

@@ -41,13 +41,13 @@ func (b *Blocks) WaitToSend(ctx context.Context, bytes int) error {
 	return nil
 }
 
-// GetShared is like Get, for a block that the caller may give to a stranger. Other members send
+// GetShared is like GetOrRebuild, for a block that the caller may give to a stranger. Other members send
 // it within their limits for strangers. It never starts a repair.
 func (b *Blocks) GetShared(ctx context.Context, k cid.Cid) ([]byte, error) {
 	if data, err := b.stored(ctx, cid.Undef, k); err == nil {
 		return data, nil
 	}
-	return b.remoteFor(ctx, cid.Undef, wanted{k, sharedBlockRequest})
+	return b.remoteOrRebuilt(ctx, wanted{cid: k, kind: sharedBlockRequest})
 }
 
 func (b *Blocks) answerShared(ctx context.Context, _ peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {

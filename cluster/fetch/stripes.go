@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -20,11 +21,8 @@ import (
 // of a shard says what it contains. That block is also in the index of the archive, so the members
 // still have it when the shard is lost.
 
-// How long data stays in memory without being used.
-const (
-	shardsTime  = 5 * time.Minute  // the list of shards
-	rebuiltTime = 15 * time.Second // the blocks of rebuilt shards
-)
+// shardsTime is how long the list of shards and their index stay in memory without being used.
+const shardsTime = 5 * time.Minute
 
 // Archives finds the parts of split pins; see package status.
 type Archives interface {
@@ -37,29 +35,48 @@ func (ft *Fetcher) SetArchives(a Archives) { ft.stripes.archives = a }
 
 // stripes is what this peer remembers about shards.
 type stripes struct {
-	archives           Archives
-	repairing, reading chan struct{} // each contains a value while a shard is rebuilt, which limits the memory
+	archives  Archives
+	limits    parityLimits
+	repairing chan struct{} // contains a value while a shard is rebuilt, which limits the memory
+	reading   chan struct{} // contains a value while shards are added to the index
+	restUntil time.Time     // strangers cause no search before this time; guarded by reading
 
-	mu             sync.Mutex
-	used, recalled time.Time // when known and rebuilt were last used
-	known          map[cid.Cid]*knownShard
-	rebuilt        [2]map[cid.Cid][]byte // the blocks of the latest shards that were rebuilt for readers, by their raw CIDs
+	mu      sync.Mutex
+	used    time.Time // when the following fields were last used
+	known   map[cid.Cid]*knownShard
+	byPlace map[pinset.Place][]*knownShard
+	indexed []indexedShard
 }
 
 type knownShard struct {
-	pin    pinset.Pin
-	blocks []uint64 // sorted fingerprints, nil until a reader needs them; guarded by stripes.reading
+	pin       pinset.Pin
+	isIndexed bool                       // guarded by stripes.reading
+	label     atomic.Pointer[shardLabel] // nil until a reader needs it
+	sender    atomic.Value               // peer.ID of the member that has sent the latest span
+	missed    atomic.Int64               // time at which nobody last sent a span, in Unix nanoseconds
+}
+
+// shardLabel is what the block of a shard says, without its links.
+type shardLabel struct {
+	stripe string
+	raid   pinset.Raid
+	number int
+	size   uint64 // in bytes
 }
 
 func (s *stripes) dropUnused() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.used) > shardsTime {
-		s.known = nil
+		s.known, s.byPlace, s.indexed = nil, nil, nil
 	}
-	if time.Since(s.recalled) > rebuiltTime {
-		s.rebuilt = [2]map[cid.Cid][]byte{}
-	}
+}
+
+// at returns the known shards with a place. They can belong to several stripes.
+func (s *stripes) at(place pinset.Place) []*knownShard {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.byPlace[place]
 }
 
 // CheckCode returns an error of KindRefused if the members cannot keep a pin with its erasure code.
@@ -129,11 +146,12 @@ func (ft *Fetcher) knownShard(ctx context.Context, k cid.Cid) *knownShard {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.used = time.Now(); s.known == nil {
-		s.known = map[cid.Cid]*knownShard{}
+		s.known, s.byPlace = map[cid.Cid]*knownShard{}, map[pinset.Place][]*knownShard{}
 	}
 	if s.known[k] == nil {
 		if p, ok := ft.shardPin(ctx, k); ok {
 			s.known[k] = &knownShard{pin: p}
+			s.byPlace[p.Place] = append(s.byPlace[p.Place], s.known[k])
 		}
 	}
 	return s.known[k]
@@ -141,80 +159,24 @@ func (ft *Fetcher) knownShard(ctx context.Context, k cid.Cid) *knownShard {
 
 // describe reads the block of a shard.
 func (ft *Fetcher) describe(ctx context.Context, k cid.Cid) (parts.Shard, error) {
-	block, err := ft.blocks.Get(ctx, cid.Undef, k)
+	return ft.blocks.layout(k, func() ([]byte, error) { return ft.blocks.Get(ctx, cid.Undef, k) })
+}
+
+// labelOf reads the label of a shard once.
+func (ft *Fetcher) labelOf(ctx context.Context, shard *knownShard) (shardLabel, error) {
+	if label := shard.label.Load(); label != nil {
+		return *label, nil
+	}
+	s, err := ft.describe(ctx, shard.pin.CID)
 	if err != nil {
-		return parts.Shard{}, err
+		return shardLabel{}, err
 	}
-	return parts.DecodeShard(block)
-}
-
-// recall returns a block of a shard that was just rebuilt for a reader.
-func (s *stripes) recall(k cid.Cid) ([]byte, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, blocks := range s.rebuilt {
-		if data, ok := blocks[parts.Raw(k)]; ok {
-			s.recalled = time.Now()
-			return data, true
-		}
+	if ft.reports.Covered(ctx, shard.pin, ft.self) {
+		shard.sender.Store(ft.self)
 	}
-	return nil, false
-}
-
-func (s *stripes) remember(entries []parts.Entry) {
-	blocks := make(map[cid.Cid][]byte, len(entries))
-	for _, e := range entries {
-		blocks[parts.Raw(e.CID)] = e.Data
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.rebuilt[0], s.rebuilt[1], s.recalled = blocks, s.rebuilt[0], time.Now()
-}
-
-// fromParity rebuilds a block that no member has sent, if it is in a shard. It stores nothing.
-func (r *reading) fromParity(ctx context.Context, k cid.Cid) ([]byte, bool) {
-	ft, s := r.ft, &r.ft.stripes
-	if s.archives == nil {
-		return nil, false
-	}
-	shards, _ := ft.shardsOf(ctx, func(p pinset.Pin) bool { // after an error, the reader asks again
-		return p.Manifest != "" && (!r.pinned || pinset.V1(p.CID) == pinset.V1(r.root))
-	})
-	if len(shards) == 0 {
-		return nil, false
-	}
-	select {
-	case s.reading <- struct{}{}:
-		defer func() { <-s.reading }()
-	case <-ctx.Done():
-		return nil, false
-	}
-	if data, ok := s.recall(k); ok {
-		return data, true
-	}
-	// The block is most likely in a shard whose holder is away. But a holder can also lie. That is
-	// worth the search only if the block is known to be in the archive.
-	passes := []func(*knownShard) bool{
-		func(shard *knownShard) bool { return shard.blocks != nil },
-		func(shard *knownShard) bool { return shard.blocks == nil && ft.isAway(ctx, shard.pin) },
-		func(shard *knownShard) bool { return shard.blocks == nil && r.pinned },
-	}
-	fingerprint := parts.Fingerprint(k)
-	for _, isCandidate := range passes {
-		for _, shard := range shards {
-			if ctx.Err() != nil || int(shard.pin.Shard) > shard.pin.Raid.Data() || !isCandidate(shard) || !ft.contains(ctx, shard, fingerprint) {
-				continue
-			}
-			entries, err := ft.newCopier(cid.Undef, pinset.CopyOptions{}, pinset.Progress{}).rebuild(ctx, shard.pin, shards)
-			if err != nil {
-				ft.log.Debug("cannot rebuild a shard for a reader", "cid", shard.pin.CID, "err", err)
-				continue
-			}
-			s.remember(entries)
-			return s.recall(k)
-		}
-	}
-	return nil, false
+	label := shardLabel{s.Stripe, s.Raid, s.Number, s.Size()}
+	shard.label.Store(&label)
+	return label, nil
 }
 
 // isAway reports whether no holder of a part or shard is connected and has reported it.
@@ -222,20 +184,4 @@ func (ft *Fetcher) isAway(ctx context.Context, p pinset.Pin) bool {
 	return !slices.ContainsFunc(ft.reports.View().Allocate(allocation.ItemOf(p, 0)).Holders, func(id peer.ID) bool {
 		return (id == ft.self || slices.Contains(ft.network.Connected(), id)) && ft.reports.Covered(ctx, p, id)
 	})
-}
-
-func (ft *Fetcher) contains(ctx context.Context, shard *knownShard, fingerprint uint64) bool {
-	if shard.blocks == nil {
-		described, err := ft.describe(ctx, shard.pin.CID)
-		if err != nil {
-			return false
-		}
-		shard.blocks = make([]uint64, len(described.Entries))
-		for i, e := range described.Entries {
-			shard.blocks[i] = parts.Fingerprint(e.CID)
-		}
-		slices.Sort(shard.blocks)
-	}
-	_, found := slices.BinarySearch(shard.blocks, fingerprint)
-	return found
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/libp2p/go-libp2p"
@@ -33,6 +34,7 @@ type HostConfig struct {
 // instead of packets and encryption.
 type MemoryNetwork struct {
 	latency time.Duration
+	carried atomic.Int64
 
 	mu     sync.Mutex
 	listen map[string]*memoryListener // listeners of all hosts, by their multiaddresses
@@ -45,6 +47,9 @@ type MemoryNetwork struct {
 func NewMemoryNetwork(latency time.Duration) *MemoryNetwork {
 	return &MemoryNetwork{latency: latency, listen: make(map[string]*memoryListener), slow: make(map[string]time.Duration), healed: make(chan struct{})}
 }
+
+// Carried returns the number of bytes that all hosts have sent so far.
+func (w *MemoryNetwork) Carried() int64 { return w.carried.Load() }
 
 // Slow sets the latency of new connections to and from a host.
 func (w *MemoryNetwork) Slow(host int, latency time.Duration) {
@@ -132,7 +137,10 @@ func (t *memoryTransport) Dial(ctx context.Context, to ma.Multiaddr, p peer.ID) 
 	if l == nil || divided {
 		return nil, errNoListener
 	}
-	here, there := delayedPipe(latency, func() { t.net.awaitRoute(a, b) })
+	here, there := delayedPipe(latency, func(bytes int) {
+		t.net.carried.Add(int64(bytes))
+		t.net.awaitRoute(a, b)
+	})
 	select {
 	case l.conns <- &memoryConn{Conn: there, local: to, remote: t.addr}:
 		return t.upgrader.Upgrade(ctx, t, &memoryConn{Conn: here, local: t.addr, remote: to}, network.DirOutbound, p, &network.NullScope{})
@@ -188,7 +196,7 @@ type memoryConn struct {
 func (c *memoryConn) LocalMultiaddr() ma.Multiaddr  { return c.local }
 func (c *memoryConn) RemoteMultiaddr() ma.Multiaddr { return c.remote }
 
-func delayedPipe(latency time.Duration, awaitRoute func()) (a, b net.Conn) {
+func delayedPipe(latency time.Duration, awaitRoute func(bytes int)) (a, b net.Conn) {
 	a, a2 := net.Pipe()
 	b, b2 := net.Pipe()
 	go carry(b2, a2, latency, awaitRoute)
@@ -197,7 +205,7 @@ func delayedPipe(latency time.Duration, awaitRoute func()) (a, b net.Conn) {
 }
 
 // carry copies data until one of the connections is closed, and then closes the other.
-func carry(to, from net.Conn, latency time.Duration, awaitRoute func()) {
+func carry(to, from net.Conn, latency time.Duration, awaitRoute func(bytes int)) {
 	type packet struct {
 		arrival time.Time
 		data    []byte
@@ -216,7 +224,7 @@ func carry(to, from net.Conn, latency time.Duration, awaitRoute func()) {
 	}()
 	for p := range packets {
 		time.Sleep(time.Until(p.arrival))
-		awaitRoute()
+		awaitRoute(len(p.data))
 		if _, err := to.Write(p.data); err != nil {
 			_ = from.Close()
 		}
