@@ -2,12 +2,14 @@ package cli
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/dav"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -29,11 +31,13 @@ func tokenCommand() *cli.Command {
 				"  files   use `ipfs files`\n" +
 				"  gc      delete unpinned data\n" +
 				"  admin   everything\n\n" +
+				"With --dav, the token opens the files in a file manager, and can only read.\n\n" +
 				"With --psa, the token is for `ipfs pin remote` and IPFS Desktop. Its pins belong\n" +
 				"to the owner NOTE, and it sees no others.\n\n" +
 				"Example: pinfold token add website --scope read --scope pin",
 			Flags: []cli.Flag{
 				&cli.StringSliceFlag{Name: "scope", Aliases: []string{"s"}, Usage: "allow `SCOPE`; can be repeated"},
+				&cli.BoolFlag{Name: "dav", Usage: "allow only reading over WebDAV, and print how to use it"},
 				&cli.BoolFlag{Name: "psa", Usage: "allow only the Pinning Service API, and print how to use it"},
 				&cli.StringFlag{Name: "quota", Usage: "with --psa, allow pins of this `SIZE` in total, as in 10GB", DefaultText: "no limit"},
 				&cli.StringFlag{Name: "owner", Usage: "allow only pins of `OWNER`"},
@@ -81,9 +85,18 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 		}
 		t.Peer = id.String()
 	}
+	var phone api.PhoneAccess
+	if c.Bool("dav") { // ask first, because an error must not hide a token that exists
+		if phone, err = client.Get(c.Context, running, api.GetPhoneAccess); err != nil {
+			return err
+		}
+	}
 	made, err := running.AddToken(c.Context, t, c.String("secret"))
 	if err != nil {
 		return err
+	}
+	if c.Bool("dav") {
+		return printResult(c, made, davText(dav.AccessOf(made, phone)))
 	}
 	if c.Bool("psa") {
 		return printResult(c, made, pinningServiceText(made.PinningService()))
@@ -95,6 +108,10 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 func tokenRights(c *cli.Context) (t api.Token, err error) {
 	t.Note = c.Args().First()
 	switch {
+	case c.Bool("dav") && slices.ContainsFunc([]string{"scope", "psa", "peer"}, c.IsSet):
+		return t, pinset.Invalid("token add: --dav cannot be combined with --scope, --psa or --peer").WithHint("pinfold token add --dav %s", t.Note)
+	case c.Bool("dav"):
+		t = dav.Token(t.Note)
 	case c.Bool("psa") && (c.IsSet("scope") || c.IsSet("peer")):
 		return t, pinset.Invalid("token add: --psa cannot be combined with --scope or --peer").WithHint("pinfold token add --psa %s", t.Note)
 	case c.Bool("psa"):
@@ -121,6 +138,29 @@ func pinningServiceText(p api.PinningService) string {
 		text += "\n\nThis address works only on the computer of the peer. For others, see\ndocs/guide/pinning-service.md."
 	}
 	return text
+}
+
+func davText(a dav.Access) string {
+	lines := []string{
+		"Copy the password now, because it is not shown again. It can only read.", "",
+		"  Address      " + a.URL,
+		"  User name    " + a.User,
+		"  Password     " + a.Password, "",
+		"  Finder       Go > Connect to Server, then the address",
+		"  Explorer     This PC > Map network drive, then the address. Windows sends a",
+		"               password only over https, unless BasicAuthLevel is 2 in its registry",
+		"  GNOME Files  Network or Other Locations, then " + a.GNOME(), "",
+		"For rclone, type:", "",
+		"  " + strings.Join(a.Rclone(), "\n  "),
+	}
+	switch {
+	case a.NetworkURL != "":
+		lines = append(lines, "", "Other devices in your network use "+a.NetworkURL, "The SHA-256 fingerprint of its certificate is", a.Fingerprint)
+	case a.IsLocal():
+		lines = append(lines, "", "This address works only on the computer of the peer. For other devices, run",
+			"`pinfold web`, and choose This computer > Set up a phone.")
+	}
+	return strings.Join(lines, "\n")
 }
 
 func tokenList(c *cli.Context, running *client.Client) error {

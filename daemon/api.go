@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -62,7 +63,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 	d.api, err = httpapi.New(cfg, httpapi.Deps{
 		Daemon: functions, Routes: routes, Authorise: d.authorise, Metrics: d.metrics.Handler(), Requests: d.metrics.Request, Web: d.web,
-		PinningAPI: pinning.Serve,
+		PinningAPI: pinning.Serve, DAV: d.newDAV().Serve,
 	})
 	if err != nil {
 		return err
@@ -213,7 +214,7 @@ func (a apiDaemon) AddToken(_ context.Context, t api.Token, secret string) (text
 	case errors.Is(err, identity.ErrInvalidTokenSecret):
 		return "", api.Token{}, pinset.Wrap(pinset.KindInvalid, err, "create token")
 	}
-	t.Endpoint = a.d.pinningEndpoint(t)
+	t.Endpoint = cmp.Or(a.d.pinningEndpoint(t), a.d.davEndpoint(t))
 	return text, t, err
 }
 

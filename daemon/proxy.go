@@ -142,6 +142,9 @@ func makeCertificate(certFile, keyFile string, hosts []string) error {
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, BasicConstraintsValid: true,
 		DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
 	}
+	if ip := net.ParseIP(localIP()); !ip.IsLoopback() { // programs such as rclone check the address for phones
+		form.IPAddresses = append(form.IPAddresses, ip)
+	}
 	if name, err := os.Hostname(); err == nil {
 		form.DNSNames = append(form.DNSNames, name)
 	}

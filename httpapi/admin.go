@@ -114,6 +114,8 @@ func checkToken(t api.Token) error {
 		return pinset.Invalid("quota: only a token with the scope psa, and no other, can have one").WithHint("pinfold token add --psa NAME --quota 10GB")
 	case slices.Contains(t.Scopes, string(pinset.ScopePSA)) && t.Owner == "":
 		return pinset.Invalid("owner: a token with the scope psa needs one").WithHint("pinfold token add --psa NAME")
+	case t.NamePrefix != "" && slices.Equal(t.Scopes, []string{string(pinset.ScopeDAV)}):
+		return pinset.Invalid("prefix: it limits only changes, so the token would still read all pins").WithHint("pinfold token add --dav NAME --owner OWNER")
 	case !t.Expires.IsZero() && !t.Expires.After(time.Now()):
 		return pinset.Invalid("expires %s: want a time in the future", t.Expires.Format(time.RFC3339))
 	}

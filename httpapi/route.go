@@ -156,6 +156,9 @@ func (c *call) serve() (err error) {
 	header.Set("Server", "pinfold/"+c.s.cfg.Version)
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
+	if c.s.deps.DAV != nil && strings.HasPrefix(c.r.URL.Path+"/", "/dav/") {
+		return c.serveDAV()
+	}
 	web := c.s.deps.Web != nil && (c.r.URL.Path == "/" || strings.HasPrefix(c.r.URL.Path, "/web/"))
 	if err := c.guard.Check(c.r); err != nil && !(web && c.guard.IsNavigation(c.r)) {
 		return err
@@ -189,6 +192,18 @@ func (c *call) serve() (err error) {
 	}
 	c.daemon = c.s.deps.Daemon
 	return c.route.handle(c)
+}
+
+// serveDAV passes a request on to WebDAV. Some file managers call themselves Mozilla, so that name
+// does not make them browsers here. WebDAV changes nothing, and accepts no cookie.
+func (c *call) serveDAV() error {
+	unnamed := c.r.Clone(c.ctx())
+	unnamed.Header.Del("User-Agent")
+	if err := c.guard.Check(unnamed); err != nil {
+		return err
+	}
+	c.code = c.s.deps.DAV(c.w, c.r)
+	return nil
 }
 
 // authorise returns an error if the client's token does not allow the request. Unknown

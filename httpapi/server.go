@@ -45,6 +45,8 @@ type Deps struct {
 	// PinningAPI answers the requests below /psa, checks their tokens, and returns the HTTP status. It may
 	// be nil.
 	PinningAPI func(http.ResponseWriter, *http.Request) int
+	// DAV is like PinningAPI, for the requests below /dav.
+	DAV func(http.ResponseWriter, *http.Request) int
 	// Requests is called after each response. It may be nil. route is the path of the
 	// endpoint as in docs/openapi.json, or "" for the web page and for unknown paths.
 	Requests func(method, route string, code int, took time.Duration)

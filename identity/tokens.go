@@ -45,7 +45,7 @@ type Token struct {
 	NamePrefix string    `json:"name_prefix,omitempty"` // prefix of the names of the pins that the client may change
 	Peer       string    `json:"peer,omitempty"`        // peer ID of a client that authenticates with its own key instead of the token's text
 	Quota      uint64    `json:"quota,omitempty"`       // maximum size of the owner's pins in bytes, for a token with the scope psa; 0 means no limit
-	Endpoint   string    `json:"endpoint,omitempty"`    // URL of the Pinning Service API; set only in the response to the creation of a token with the scope psa
+	Endpoint   string    `json:"endpoint,omitempty"`    // URL of the Pinning Service API or of WebDAV; set only in the response to the creation of a token with the scope psa or dav
 	Created    time.Time `json:"created,omitzero"`
 	Expires    time.Time `json:"expires,omitzero"`  // when the token expires; zero means never
 	Expired    bool      `json:"expired,omitempty"` // whether the token has expired; set only in responses of the REST API

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/dav"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -38,6 +39,7 @@ type computerData struct {
 	Earlier  bool // whether there are events before those in Days
 	Access   *accessData
 	Pinning  *api.PinningService // values of a new token for the Pinning Service API, or nil
+	DAV      *dav.Access         // the same for WebDAV
 }
 
 type memberConnection struct{ Name, How string }
@@ -91,6 +93,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	if d.Access, err = s.access(r, v, "/web/computer"); err != nil {
 		return "", err
 	}
+	d.DAV = s.newDAVAccess(r, d.Access.Phone)
 	return "computer", s.addEvents(r, d, v.Now)
 }
 

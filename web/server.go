@@ -42,6 +42,7 @@ type Server struct {
 	invite       atomic.Pointer[pinset.Invite] // the latest one that the user has created
 	claimInvite  atomic.Pointer[pinset.Invite] // the one from the latest claim of the steward's role
 	pinningToken atomic.Pointer[api.MadeToken] // the latest one that the user has created
+	davToken     atomic.Pointer[api.MadeToken] // the same for WebDAV
 	network      resultCache[pinset.Connectivity]
 	plans        resultCache[plan.Plan]
 	deleted      resultCache[cluster.DeletedFiles]
@@ -113,6 +114,7 @@ func New(c Config) *Server {
 	s.page("GET /web/computer/leave", s.computer) // the page that shows a refusal updates itself
 	s.action("POST /web/computer/settings", s.computer, s.changeSettings)
 	s.action("POST /web/computer/pinning", s.computer, s.createPinningToken)
+	s.action("POST /web/computer/dav", s.computer, s.createDAVToken)
 	s.action("POST /web/computer/pause", s.computer, s.pause)
 	return s
 }

@@ -1,0 +1,238 @@
+package dav
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	versionsFolder = ".versions"
+	versionTime    = "2006-01-02 15.04.05" // in UTC, and without the colons that Windows forbids
+
+	catalogIdle = 10 * time.Minute // time without a request after which the items leave the memory
+	restFactor  = 10               // while the pins keep changing, reading them takes about a tenth of the time
+)
+
+// catalog keeps the items in memory, until the state changes.
+type catalog struct {
+	state State
+	store ds.Datastore
+	log   *slog.Logger
+
+	mu     sync.Mutex
+	items  []*item          // the oldest first
+	tops   map[string]entry // the top level for each owner that has asked; nil if the items have not been read
+	digest [32]byte         // of the state from which the items were read
+	rest   time.Time        // until when they are not read again
+	idle   *time.Timer
+}
+
+type item struct {
+	key      allocation.VersionKey
+	versions []version // the oldest first
+}
+
+// version contains only what this package needs of a pin, because there can be a million.
+type version struct {
+	cid       cid.Cid
+	size, seq uint64
+	created   int64 // in Unix seconds
+}
+
+// compareVersions is like pinset.CompareVersions.
+func compareVersions(a, b version) int {
+	return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(a.created, b.created), strings.Compare(a.cid.KeyString(), b.cid.KeyString()))
+}
+
+// id is the same for all versions of an item, and on all members.
+func (it *item) id() string { return fmt.Sprintf("%q %d", it.key.Owner, it.key.Place) }
+
+// top returns the top level, with the pins of one owner, or of all if owner is "".
+func (c *catalog) top(ctx context.Context, owner string) (entry, error) {
+	ctx = context.WithoutCancel(ctx) // the next request needs the result, too
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.idle == nil {
+		c.idle = time.AfterFunc(catalogIdle, c.drop)
+	}
+	c.idle.Reset(catalogIdle)
+	if err := c.update(ctx); err != nil {
+		return entry{}, err
+	}
+	if top, ok := c.tops[owner]; ok {
+		return top, nil
+	}
+	items := c.items
+	if owner != "" {
+		items = itemsOf(items, owner)
+	}
+	names, err := c.name(ctx, owner, items)
+	if err != nil {
+		return entry{}, err
+	}
+	c.tops[owner] = topLevel(items, names)
+	return c.tops[owner], nil
+}
+
+func (c *catalog) drop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.items, c.tops = nil, nil
+}
+
+// update reads the items again if they may have changed. c.mu must be held.
+func (c *catalog) update(ctx context.Context) error {
+	start, digest := time.Now(), c.state.Summary().Digest
+	isUsable := digest == c.digest || start.Before(c.rest)
+	if c.tops != nil && isUsable {
+		return nil
+	}
+	items, err := readItems(ctx, c.state)
+	if err != nil {
+		return fmt.Errorf("list the pins: %w", err)
+	}
+	c.items, c.tops, c.digest = items, map[string]entry{}, digest
+	c.rest = start.Add(restFactor * time.Since(start))
+	return nil
+}
+
+// readItems returns all items that can be files or folders, the oldest first.
+func readItems(ctx context.Context, state State) ([]*item, error) {
+	byKey := map[allocation.VersionKey]*item{}
+	for p, err := range state.SizedPins(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		if !isShown(p) {
+			continue
+		}
+		key, hasVersions := allocation.VersionKeyOf(p)
+		if !hasVersions {
+			key = allocation.VersionKey{Owner: p.Owner, Name: cmp.Or(p.Name, p.CID.String()), Place: allocation.PlaceFor(p.Key())}
+		}
+		if byKey[key] == nil {
+			byKey[key] = &item{key: key}
+		}
+		v := version{cid: pinset.V1(p.CID), size: p.Size, seq: p.Seq(), created: max(0, p.Created.Unix())}
+		byKey[key].versions = append(byKey[key].versions, v)
+	}
+	items := slices.Collect(maps.Values(byKey))
+	for _, it := range items {
+		slices.SortFunc(it.versions, compareVersions)
+	}
+	slices.SortFunc(items, func(a, b *item) int {
+		return cmp.Or(cmp.Compare(a.versions[0].created, b.versions[0].created), cmp.Compare(a.key.Place, b.key.Place), strings.Compare(a.key.Owner, b.key.Owner))
+	})
+	return items, nil
+}
+
+// isShown leaves out the pins that only keep data of other pins, and those without a whole file.
+func isShown(p pinset.Pin) bool {
+	if pinset.IsDerivedOwner(p.Owner) {
+		return false
+	}
+	return p.CID.Type() == cid.Raw || p.CID.Type() == cid.DagProtobuf && p.Mode == pinset.Recursive
+}
+
+// itemsOf returns the items of an owner that a token can have. All their versions have that owner.
+func itemsOf(all []*item, owner string) (items []*item) {
+	for _, it := range all {
+		if it.key.Owner == owner {
+			items = append(items, it)
+		}
+	}
+	return items
+}
+
+// name returns the name of each item. An item that has got a tag keeps it, also when the item with
+// the plain name is removed or loses its old versions. Otherwise a path would lead to other files.
+func (c *catalog) name(ctx context.Context, owner string, items []*item) ([]string, error) {
+	key := ds.NewKey(fmt.Sprintf("/dav/tagged/owner-%x", owner))
+	stored, err := c.store.Get(ctx, key)
+	if err != nil && !errors.Is(err, ds.ErrNotFound) {
+		return nil, fmt.Errorf("read the names of the items: %w", err)
+	}
+	wasTagged := map[string]bool{}
+	for name := range strings.SplitSeq(string(stored), "/") {
+		wasTagged[name] = true
+	}
+	claims := []claim{{name: versionsFolder}}
+	for _, it := range items {
+		next := claim{name: it.key.Name, id: it.id()}
+		next.tagged = len(stored) > 0 && wasTagged[withTag(next, 0)]
+		claims = append(claims, next)
+	}
+	names := distinctNames(claims, fold)
+	var tagged []string
+	for i, name := range names {
+		if name != claims[i].name {
+			tagged = append(tagged, withTag(claims[i], 0))
+		}
+	}
+	if now := strings.Join(tagged, "/"); now != string(stored) {
+		if err := c.store.Put(ctx, key, []byte(now)); err != nil { // people must be able to read while the disk is full
+			c.log.Warn("cannot save the names of the items for WebDAV", "err", err)
+		}
+	}
+	return names[1:], nil
+}
+
+// fold returns the same for names that macOS or Windows cannot tell apart.
+func fold(name string) string { return cases.Fold().String(norm.NFC.String(name)) }
+
+// topLevel returns a folder with the newest version of each item, and the folder of older versions.
+func topLevel(items []*item, names []string) entry {
+	var newest, older []entry
+	for i, it := range items {
+		last := len(it.versions) - 1
+		newest = append(newest, it.versions[last].entry(names[i]))
+		if last > 0 {
+			older = append(older, madeFolder(names[i], versionEntries(names[i], it.versions[:last])))
+		}
+	}
+	return madeFolder("", append(newest, madeFolder(versionsFolder, older)))
+}
+
+// versionEntries puts the time before the item's name, so that a file keeps its extension.
+func versionEntries(name string, versions []version) []entry {
+	claims := make([]claim, len(versions))
+	for i, v := range versions {
+		claims[i] = claim{name: time.Unix(v.created, 0).UTC().Format(versionTime) + " " + name, id: v.cid.KeyString()}
+	}
+	entries := make([]entry, len(versions))
+	for i, name := range distinctNames(claims, exactly) {
+		entries[i] = versions[i].entry(name)
+	}
+	return entries
+}
+
+func (v version) entry(name string) entry {
+	e := newEntry(name, v.cid, v.size)
+	e.root, e.created = v.cid, v.created
+	return e
+}
+
+// madeFolder returns a folder that is in no item. It has the time of its newest entry.
+func madeFolder(name string, entries []entry) entry {
+	f := entry{name: name, kind: kindFolder, made: newFolder(entries)}
+	for _, e := range entries {
+		f.created = max(f.created, e.created)
+	}
+	return f
+}
