@@ -25,6 +25,8 @@ func TestTokenCommands(t *testing.T) {
 		{"token add --psa app --scope read", 2, "cannot be combined"},
 		{"token add --psa app --quota lots", 2, "--quota lots"},
 		{"token add cron --scope pin --quota 1GB", 2, "only a token with the scope psa"},
+		{"token add --dav laptop --scope pin", 2, "cannot be combined"},
+		{"token add --dav laptop --prefix a/", 2, "would still read all pins"},
 		{"token rm 0123", 3, "hint: pinfold token ls"},
 	} {
 		if code, out, errs := run(strings.Fields(tc.args)...); code != tc.code || !strings.Contains(errs, tc.says) || out != "" {
@@ -57,6 +59,12 @@ func TestTokenCommands(t *testing.T) {
 	}
 	if _, out, _ := run("token", "ls", "--json"); strings.Contains(out, made.ID) || strings.Count(out, "\n") != 2 {
 		t.Errorf("after rm: %s", out)
+	}
+	_, out, errs = run("token", "add", "--dav", "laptop")
+	for _, want := range []string{"Finder", "Explorer", "dav://", "/dav/ bearer_token=pinfold-token-", "rclone mount"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("--dav lacks %q:\n%s%s", want, out, errs)
+		}
 	}
 	_, out, errs = run("token", "add", "--psa", "laptop", "--quota", "10GB")
 	_, list, _ := run("token", "ls")

@@ -11,16 +11,17 @@ const root = "../../"
 
 // notRun lists the beginnings of lines that no scene runs, with the reason.
 var notRun = map[string]string{
-	"go test ":         "it runs this test",
-	"go install ":      "it only builds the program, as go test does",
-	"pinfold service ": "it changes the services of this computer; the tests of package cli check the unit",
-	"sudo ":            "it changes the users and services of this computer",
-	"systemctl ":       "it changes the services of this computer",
-	"sha256sum ":       "it needs the files of a release",
-	"docker ":          "it needs Docker; a script in cli/scripttest runs what the container runs",
-	"git pull":         "it needs the Internet",
-	"ssh ":             "it needs a second computer",
-	"age ":             "it is another program, and asks for a passphrase",
+	"go test ":                            "it runs this test",
+	"go install ":                         "it only builds the program, as go test does",
+	"pinfold service ":                    "it changes the services of this computer; the tests of package cli check the unit",
+	"sudo ":                               "it changes the users and services of this computer",
+	"systemctl ":                          "it changes the services of this computer",
+	"sha256sum ":                          "it needs the files of a release",
+	"docker ":                             "it needs Docker; a script in cli/scripttest runs what the container runs",
+	"git pull":                            "it needs the Internet",
+	"ssh ":                                "it needs a second computer",
+	"mkdir -p ~/pinfold && rclone mount ": "it needs FUSE",
+	"age ":                                "it is another program, and asks for a passphrase",
 
 	"strangers who know ":     "it is output",
 	"cluster as an IPFS node": "it is output",

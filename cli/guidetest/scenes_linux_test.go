@@ -175,6 +175,14 @@ var scenes = map[string]func(*reader){
 		r.let("TOKEN", token)
 		r.let("https://pins.example.org", "http://127.0.0.1:9094")
 	},
+	"open-in-place": func(r *reader) {
+		if _, err := exec.LookPath("rclone"); err != nil {
+			r.t.Skip("rclone is not installed")
+		}
+		r.alice.up()
+		r.alice.add("Photos")
+		r.let("TOKEN", r.find(`pinfold-token-[\w-]+`, r.through("pinfold token add")))
+	},
 	"monitoring": func(r *reader) {
 		r.alice.up()
 		r.alice.add("holiday")
