@@ -206,7 +206,9 @@ func topLevel(items []*item, names []string) entry {
 			older = append(older, madeFolder(names[i], versionEntries(names[i], it.versions[:last])))
 		}
 	}
-	return madeFolder("", append(newest, madeFolder(versionsFolder, older)))
+	versions := madeFolder(versionsFolder, older)
+	versions.created = latest(newest) // also if it is empty
+	return madeFolder("", append(newest, versions))
 }
 
 // versionEntries puts the time before the item's name, so that a file keeps its extension.
@@ -230,9 +232,12 @@ func (v version) entry(name string) entry {
 
 // madeFolder returns a folder that is in no item. It has the time of its newest entry.
 func madeFolder(name string, entries []entry) entry {
-	f := entry{name: name, kind: kindFolder, made: newFolder(entries)}
+	return entry{name: name, kind: kindFolder, made: newFolder(entries), created: latest(entries)}
+}
+
+func latest(entries []entry) (created int64) {
 	for _, e := range entries {
-		f.created = max(f.created, e.created)
+		created = max(created, e.created)
 	}
-	return f
+	return created
 }
