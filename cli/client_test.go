@@ -119,18 +119,20 @@ func TestAnswersOfOtherPeers(t *testing.T) {
 		case "/id":
 			fmt.Fprintln(w, members[0])
 		case "/ipfs/verify":
-			fmt.Fprintln(w, `{"peer_map":{"x":{"keys":[{"key":"bafkqabtimvwgy3yk"}]}}}`)
+			fmt.Fprintln(w, `{"peer_map":{"x":{"keys":[{"key":"bafkqabtimvwgy3yk"}],"time":"2026-01-15T12:00:00Z","bytes":5000}}}`)
 		default:
 			fmt.Fprintln(w, "{}")
 		}
 	}))
 	defer srv.Close()
 	for command, want := range map[string]string{
-		"peers":  " 5 MB used", // of the first two members, only the larger value counts
-		"verify": "ipfs repo verify --heal",
+		"peers":         " 5 MB used", // of the first two members, only the larger value counts
+		"verify":        "ipfs repo verify --heal",
+		"verify --wide": "read all blocks (5 kB on the disk), 1 block damaged",
+		"verify --json": `{"bytes":5000,"complete":true,"damaged":["bafkqabtimvwgy3yk"],"time":"2026-01-15T12:00:00Z"}`,
 	} {
 		var out strings.Builder
-		if code := Run(t.Context(), []string{"pinfold", "--api", srv.URL, command}, Streams{Out: &out, Err: &out}); (code != 0) != (command == "verify") || !strings.Contains(out.String(), want) {
+		if code := Run(t.Context(), strings.Fields("pinfold --api "+srv.URL+" "+command), Streams{Out: &out, Err: &out}); (code != 0) != (command != "peers") || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: exit code %d: %s", command, code, out.String())
 		}
 	}

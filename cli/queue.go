@@ -149,16 +149,9 @@ func verifyCommand() *cli.Command {
 		Description: "Reads all blocks, which can take hours, and fails if any are damaged or missing.\n" +
 			"Such a copy does not count until pinfold has fetched the lost blocks again.",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
-			damaged, err := running.Verify(c.Context)
-			for _, id := range damaged {
-				if err := printResult(c, map[string]string{"cid": id.String()}, "damaged: "+id.String()); err != nil {
-					return err
-				}
-			}
-			if err == nil && !c.Bool("json") {
-				fmt.Fprintf(c.App.Writer, "%s damaged\n", count(len(damaged), "block"))
-			}
-			if err != nil || len(damaged) == 0 {
+			found, err := running.Verify(c.Context)
+			err = cmp.Or(err, printVerified(c, found, err == nil))
+			if err != nil || len(found.Damaged) == 0 {
 				return err
 			}
 			hint := "pinfold repairs the cluster's data by itself; to see the result: pinfold health"
@@ -168,6 +161,28 @@ func verifyCommand() *cli.Command {
 			return pinset.Errorf(pinset.KindInternal, "data on this peer's IPFS node is damaged or missing").WithHint("%s", hint)
 		}),
 	}
+}
+
+// printVerified prints the result of verify. A check that has broken off shows only the damage.
+func printVerified(c *cli.Context, v client.Verified, complete bool) error {
+	damaged, lines := []string{}, []string{}
+	for _, id := range v.Damaged {
+		damaged = append(damaged, id.String())
+		lines = append(lines, "damaged: "+id.String())
+	}
+	fields := map[string]any{"complete": complete, "damaged": damaged}
+	if complete {
+		amount := ""
+		if v.Bytes > 0 {
+			amount = " (" + pinset.FormatSize(v.Bytes) + " on the disk)"
+		}
+		fields["time"], fields["bytes"] = v.Time, v.Bytes
+		lines = append(lines, fmt.Sprintf("%s: read all blocks%s, %s damaged", v.Time.Local().Format("2006-01-02 15:04 MST"), amount, count(len(damaged), "block")))
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return printResult(c, fields, strings.Join(lines, "\n"))
 }
 
 func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) string, wide bool) {

@@ -2,10 +2,10 @@ package cli
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,7 +22,8 @@ func receiptCommand() *cli.Command {
 	return &cli.Command{
 		Name: "receipt", Usage: "print a signed proof of who holds a CID", ArgsUsage: "CID",
 		Description: "The receipt contains the signed reports of the members that hold the CID. Anyone\n" +
-			"can check it offline.\n\nExample: pinfold receipt CID > receipt.json\n" +
+			"can check it offline. For an item that is kept in parts, the receipt is a\n" +
+			"report, as pinfold audit report makes it.\n\nExample: pinfold receipt CID > receipt.json\n" +
 			"         pinfold receipt verify receipt.json",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			cids, err := findCIDs(c, running)
@@ -35,17 +36,21 @@ func receiptCommand() *cli.Command {
 			}
 			return printJSON(c, doc)
 		}),
-		Subcommands: []*cli.Command{{
-			Name: "verify", Usage: "check a receipt", ArgsUsage: "FILE",
-			Description: "Works offline and without a running peer. With -, reads standard input. The exit\n" +
-				"code is 1 if the receipt is not valid.",
-			Action: verifyReceipt,
-		}},
+		Subcommands: []*cli.Command{verifyReceiptCommand()},
+	}
+}
+
+func verifyReceiptCommand() *cli.Command {
+	return &cli.Command{
+		Name: "verify", Usage: "check a receipt, a report, or the page of a report", ArgsUsage: "FILE",
+		Description: "Works offline and without a running peer. With -, reads standard input. The exit\n" +
+			"code is 1 if the file is not valid.",
+		Action: verifyReceipt,
 	}
 }
 
 func verifyReceipt(c *cli.Context) error {
-	doc, err := readReceipt(c, c.Args().First())
+	doc, exact, err := readReceipt(c, c.Args().First())
 	if err != nil {
 		return err
 	}
@@ -64,26 +69,33 @@ func verifyReceipt(c *cli.Context) error {
 			}
 		}
 	}
+	if !exact && !slices.Contains(found.Faults, doc.ChangedFault()) {
+		found.Valid, found.Faults = false, append(found.Faults, doc.ChangedFault())
+	}
 	if err := show(c, found, printReceipt); err != nil || found.Valid {
 		return err
 	}
-	return pinset.Errorf(pinset.KindInternal, "the receipt is not valid: %s", found.Faults[0]).WithHint("do not rely on it, and ask for a new one")
+	return pinset.Errorf(pinset.KindInternal, "the %s is not valid: %s", doc.Kind(), found.Faults[0]).WithHint("do not rely on it, and ask for a new one")
 }
 
-func readReceipt(c *cli.Context, name string) (doc audit.SignedReceipt, err error) {
+func readReceipt(c *cli.Context, name string) (doc audit.SignedReceipt, exact bool, err error) {
 	in := c.App.Reader
 	if name != "-" {
 		f, err := openFile(name)
 		if err != nil {
-			return doc, err
+			return doc, false, err
 		}
 		defer f.Close()
 		in = f
 	}
-	if err := json.NewDecoder(in).Decode(&doc); err != nil {
-		return doc, pinset.Invalid("receipt %s: %v", name, err).WithHint("create one with: pinfold receipt CID > receipt.json")
+	file, err := io.ReadAll(in)
+	if err == nil {
+		doc, exact, err = audit.Parse(file)
 	}
-	return doc, nil
+	if err != nil {
+		return doc, false, pinset.Invalid("receipt %s: %v", name, err).WithHint("create one with: pinfold receipt CID > receipt.json")
+	}
+	return doc, exact, nil
 }
 
 func printReceipt(c *cli.Context, r audit.ReceiptCheck) {
@@ -95,6 +107,19 @@ func printReceipt(c *cli.Context, r audit.ReceiptCheck) {
 		return // an invalid receipt could be forged, so do not print its content
 	}
 	cl := r.Claims
+	if cl.Report != nil {
+		printReport(c, cl)
+	} else {
+		printHolders(c, cl)
+	}
+	fmt.Fprintf(out, "\ncluster %s\n  %s\nissued by %s\n  %s\n", cl.Name, cl.Cluster, cl.IssuerName, cl.Issuer)
+	for _, n := range r.Notes {
+		fmt.Fprintln(out, wrap(n, 0))
+	}
+}
+
+func printHolders(c *cli.Context, cl audit.ReceiptClaims) {
+	out := c.App.Writer
 	for _, p := range cl.Pins {
 		fmt.Fprintf(out, "%s%s\n", cmp.Or(oneLine(p.Name), "unnamed pin"), owned(p.Owner))
 	}
@@ -105,10 +130,6 @@ func printReceipt(c *cli.Context, r audit.ReceiptCheck) {
 		t.Row(h.Name, h.Since.Local().Format(time.DateTime), h.LastReport.Local().Format(time.DateTime))
 	}
 	t.Flush()
-	fmt.Fprintf(out, "\ncluster %s\n  %s\nissued by %s\n  %s\n", cl.Name, cl.Cluster, cl.IssuerName, cl.Issuer)
-	for _, n := range r.Notes {
-		fmt.Fprintln(out, wrap(n, 0))
-	}
 }
 
 func openFile(name string) (*os.File, error) {
@@ -134,6 +155,7 @@ func auditCommand() *cli.Command {
 			durationFlag("since", 30*24*time.Hour, "check the reports of the last `TIME`, as in 7d"),
 			&cli.IntFlag{Name: "challenge", Usage: "make `N` random challenges", DefaultText: "none"},
 		},
+		Subcommands: []*cli.Command{reportCommand(), verifyReceiptCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			a, err := client.Call(c.Context, running, audit.Get, audit.Query{Since: c.Duration("since"), Challenges: c.Int("challenge")})
 			if err != nil {

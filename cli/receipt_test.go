@@ -18,6 +18,10 @@ func TestVerifyReceiptWithoutADaemon(t *testing.T) {
 	if err != nil || !bytes.Contains(page, whole) {
 		t.Errorf("the protocol has another example, %v", err)
 	}
+	report, err := os.ReadFile("../cluster/audit/testdata/report.html")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, tc := range []struct {
 		name string
 		doc  string
@@ -27,6 +31,9 @@ func TestVerifyReceiptWithoutADaemon(t *testing.T) {
 		{"whole", string(whole), 0, []string{"bafkreibejhxk", "my archive\n", "2 of 2 members held this data (copies needed: 2)", "peer1", "the founder confirmed these members", "the issuer has signed"}},
 		{"changed", strings.Replace(string(whole), `"members": 2`, `"members": 3`, 1), 1, []string{"NOT VALID: somebody has changed the receipt after it was signed"}},
 		{"of another cluster", strings.Replace(string(whole), `"cluster": "bafyreih`, `"cluster": "bafyreib`, 1), 1, []string{"NOT VALID"}},
+		{"with a further key", strings.Replace(string(whole), `"members": 2`, `"approved": true, "members": 2`, 1), 1, []string{"NOT VALID"}},
+		{"page of a report", string(report), 0, []string{"any 1 member may be lost", "never", "damaged at peer", "fingerprint"}},
+		{"changed page", strings.Replace(string(report), "never", "today", 1), 1, []string{"NOT VALID: somebody has changed the report after it was signed"}},
 		{"cut", string(whole[:len(whole)/2]), 2, []string{"hint: create one with: pinfold receipt CID"}},
 		{"something else", "{}", 2, []string{"format"}},
 	} {

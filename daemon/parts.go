@@ -121,7 +121,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	if err := d.openTracker(ctx); err != nil {
 		return err
 	}
-	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Block: d.fetcher.Blocks().Get})
+	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Block: d.fetcher.Blocks().Get})
 	d.fetcher.SetArchives(d.status)
 	d.reporter.Store(d.status)
 	d.cluster = cluster.New(ms, cluster.Config{
@@ -180,7 +180,7 @@ func (d *Daemon) openRepair(ctx context.Context) (err error) {
 	case *ipfsclient.Client:
 		cfg.DropReference, cfg.TrustsBlocks, cfg.SampleOften = node.DropReference, true, true
 	case *ipfsnode.Node:
-		cfg.CheckDisk = node.CheckDisk
+		cfg.CheckDisk, cfg.FindsLosses = node.CheckDisk, true
 	}
 	d.repair, err = repair.New(ctx, cfg)
 	return err
@@ -263,7 +263,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	d.cluster.SetSplitter(splitter)
 	d.overview = overview.New(ms, overview.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Observe: d.observe})
 	log, err := events.New(ctx, ms, events.Config{
-		Store: d.store, Pin: d.state.Pin, Changes: d.cluster.Changes, Collection: d.overview.Collection, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
+		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Collection: d.overview.Collection, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
 		Findings: func() []health.Finding { return d.findings(d.overview.Health()) },
 	})
 	if err != nil {
@@ -273,7 +273,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
-	auditor := audit.New(ms, audit.Config{Key: d.key, State: d.timed, Blocks: d.fetcher.Blocks()})
+	auditor := audit.New(ms, audit.Config{Key: d.key, State: d.timed, Blocks: d.fetcher.Blocks(), Archives: d.status, OwnNode: d.fetcher.OwnNode, Condition: d.repair.Condition})
 	d.links = link.New(ms, link.Config{
 		State: d.timed, Network: d.network, Items: d.overview, Capacity: d.cluster.Capacity, Used: d.node.usedCluster, Below: d.node.clustersBelow,
 	})

@@ -128,3 +128,9 @@ func TestDeficitThroughTheClient(t *testing.T) {
 func (*fakeAudit) VerifyReceipt(doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
 	return audit.Verify(doc, nil)
 }
+
+func (f *fakeAudit) Report(ctx context.Context, c cid.Cid) (audit.SignedReceipt, error) {
+	doc, err := f.Receipt(ctx, c)
+	doc.Format, doc.Claims.Report = audit.ReportFormat, &audit.Report{}
+	return doc, err
+}

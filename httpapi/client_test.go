@@ -322,8 +322,8 @@ func conformData(t *testing.T, s *served, c *client.Client) {
 	if len(links) != 1 || links[0].Name != "č#" || links[0].Size != uint64(len(big)) {
 		t.Errorf("list: %v", links)
 	}
-	if keys, err := c.Verify(ctx); err != nil || len(keys) != 1 || !keys[0].Equals(testCID("damaged")) {
-		t.Errorf("Verify returned %v, %v", keys, err)
+	if v, err := c.Verify(ctx); err != nil || !slices.Equal(v.Damaged, []cid.Cid{testCID("damaged")}) || v.Time.IsZero() {
+		t.Errorf("Verify returned %v, %v", v, err)
 	}
 	if keys, freed, err := c.GC(ctx); err != nil || len(keys) != 2 || !keys[1].Equals(testCID("b")) || freed != 1000 {
 		t.Errorf("gc: %v, %d bytes freed, %v", keys, freed, err)

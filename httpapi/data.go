@@ -342,7 +342,13 @@ func (s *Server) gc(c *call) error {
 }
 
 func (s *Server) verify(c *call) error {
-	return s.listBlocks(c, Daemon.Verify, func() string { return "" })
+	return s.listBlocks(c, Daemon.Verify, func() string {
+		fields := `,"time":` + quote(s.now().UTC().Format(time.RFC3339))
+		if stat, err := c.daemon.RepoStat(c.ctx()); err == nil {
+			fields += `,"bytes":` + strconv.FormatUint(stat.Used, 10)
+		}
+		return fields
+	})
 }
 
 // listBlocks runs the function list and responds with the CIDs that it yields. The JSON

@@ -63,7 +63,7 @@ var endpointDocs = map[string]endpointDoc{
 	"POST /folders/{cid}":         {"Add files to a folder. This makes a new version from the newest one of the item. A file whose name is taken gets another name.", api.NewVersion{}, multipartBody{}},
 	"GET /data/{path}":            {"Return a file, a tar archive, or the entries of a directory.", file{}, nil},
 	"POST /ipfs/gc":               {"Collect garbage on this peer's IPFS node. The response is that of ipfs-cluster.", file{}, nil},
-	"POST /ipfs/verify":           {"Check all blocks on this peer's IPFS node, and list the damaged ones. The embedded IPFS node fetches these again from other members.", file{}, nil},
+	"POST /ipfs/verify":           {"Check all blocks on this peer's IPFS node, and list the damaged ones. The response also has the time, and the bytes that the blocks take on the disk. The embedded IPFS node fetches these again from other members.", file{}, nil},
 }
 
 // parameterDocs documents the parameters by name. An entry for one endpoint has a name such

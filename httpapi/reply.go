@@ -82,12 +82,16 @@ func (c *call) done(err error) error {
 	return nil
 }
 
-// body decodes a small JSON body. Unknown fields are errors.
+// body decodes a JSON body, which must be small unless its type has a limit of its own. Unknown fields are errors.
 func (c *call) body(into any) {
 	if kind, _, _ := strings.Cut(c.r.Header.Get("Content-Type"), ";"); strings.TrimSpace(kind) != "application/json" {
 		c.params.fail(&httpserver.StatusError{Status: http.StatusUnsupportedMediaType, Err: pinset.Invalid("Content-Type %q: want application/json", kind)})
 	}
-	d := json.NewDecoder(http.MaxBytesReader(c.w, c.r.Body, maxBody))
+	limit := int64(maxBody)
+	if large, ok := into.(interface{ MaxJSONBytes() int64 }); ok {
+		limit = large.MaxJSONBytes()
+	}
+	d := json.NewDecoder(http.MaxBytesReader(c.w, c.r.Body, limit))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
 		c.params.fail(pinset.Wrap(pinset.KindInvalid, err, "read the request body"))

@@ -98,6 +98,22 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 				return nil
 			})
 			repaired("the repair after a challenge")
+			for _, p := range peers {
+				kubotest.Eventually(t, 30*time.Second, "the repairs are among the events", func() error {
+					if out, _ := p.pinfold("events"); !strings.Contains(out, "repaired damaged data") {
+						return errors.New(out)
+					}
+					return nil
+				})
+			}
+			report := filepath.Join(t.TempDir(), "report.html")
+			page, _ := good.pinfold("audit", "report", "--html")
+			if err := os.WriteFile(report, []byte(page), 0o644); err != nil {
+				t.Fatal(err)
+			}
+			if out, code := good.pinfold("audit", "verify", report); code != 0 || strings.Count(out, "damaged at") != 4 {
+				t.Errorf("the report does not show four repairs: %s", out)
+			}
 			if node == "owner" {
 				if pins := kubo.Run("pin", "ls", "--names", "--type=recursive"); !strings.Contains(pins, "mine") {
 					t.Errorf("the owner's pin has changed: %s", pins)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,8 +23,10 @@ func TestAuditNamesTheArchiveOfLostParts(t *testing.T) {
 		if a.Pins != 1 || len(a.Lost) != 1 || a.Lost[0].CID != parent.CID.String() || a.Lost[0].Parts != 2 || a.Lost[0].Peer != r.IDs.ID(1) {
 			t.Errorf("%d pins, lost: %+v", a.Pins, a.Lost)
 		}
-		if _, err := r.Peers[0].Receipt(t.Context(), parent.CID); pinset.KindOf(err) != pinset.KindRefused {
-			t.Errorf("receipt: %v", err)
+		hold(r.Peers[2], repair.Condition{}, parts...)
+		got := check(t, clustertest.Value(r.Peers[0].Receipt(t.Context(), parent.CID)))
+		if !got.Valid || len(got.Claims.Holders) != 1 || got.Claims.Needed != 3 || got.Claims.Pins[0].Name != "films" {
+			t.Errorf("receipt: %+v", got)
 		}
 	})
 }

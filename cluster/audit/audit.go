@@ -200,10 +200,20 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 }
 
 // Receipt returns a signed document that shows to people outside the cluster which
-// members hold a CID.
+// members hold a CID. For a split pin, that is a report, because no member has all of it.
 func (au *Auditor) Receipt(ctx context.Context, k cid.Cid) (SignedReceipt, error) {
-	i := Issuer{Key: au.cfg.Key, Founding: au.state.Authority().Founding(), State: au.state, Store: au.reports.Store}
-	return i.Issue(ctx, k, au.members.Now(), au.members.Count().Offline)
+	pins, err := au.state.PinsOf(ctx, k)
+	if err != nil {
+		return SignedReceipt{}, err
+	}
+	if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split }) {
+		return au.Report(ctx, k)
+	}
+	return au.issuer().Issue(ctx, k, au.members.Now(), au.members.Count().Offline)
+}
+
+func (au *Auditor) issuer() Issuer {
+	return Issuer{Key: au.cfg.Key, Founding: au.state.Authority().Founding(), State: au.state, Store: au.reports.Store}
 }
 
 // VerifyReceipt is like Verify with this peer's state.

@@ -1,5 +1,5 @@
 // Package audit checks what members have signed. It finds pins that a member has lost, asks
-// members for random blocks, and issues receipts that anybody can verify.
+// members for random blocks, and issues receipts and reports that anybody can verify.
 //
 // An audit can show that a member does not have data. It cannot prevent that.
 package audit
@@ -12,17 +12,26 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/internal/copies"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Config contains the parts of the program that an Auditor uses.
 type Config struct {
-	Key    identity.Key
-	State  State
-	Blocks Blocks
+	Key      identity.Key
+	State    State
+	Blocks   Blocks
+	Archives Archives
+
+	// OwnNode describes this peer's IPFS node.
+	OwnNode func(context.Context) fetch.NodeInfo
+	// Condition describes this peer's copy of a CID.
+	Condition func(context.Context, cid.Cid) (repair.Condition, error)
 }
 
 // Auditor audits the members. It is safe for concurrent use.
@@ -39,9 +48,11 @@ type Auditor struct {
 	disputes  map[dispute]disputeTimes
 }
 
-// New returns an Auditor.
+// New returns an Auditor, which answers the requests of other members at once.
 func New(ms *members.Members, cfg Config) *Auditor {
-	return &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), state: cfg.State, disputes: map[dispute]disputeTimes{}}
+	au := &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), state: cfg.State, disputes: map[dispute]disputeTimes{}}
+	ask.Handle(ms.Mux(), inventoryRequest, au.signInventory)
+	return au
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.
@@ -55,4 +66,10 @@ type State interface {
 type Blocks interface {
 	// From returns KindNotFound if the member does not send the right data.
 	From(ctx context.Context, member peer.ID, root, c cid.Cid) ([]byte, error)
+}
+
+// Archives knows the parts of split pins; see package status.
+type Archives interface {
+	HasAllParts(ctx context.Context, parent pinset.Pin) (bool, error)
+	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
 }

@@ -16,9 +16,13 @@ var (
 	Get = api.Endpoint[Query, Audit]{Method: "GET", Path: "/audit", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Compare what the members reported earlier with what they report now."}
 	GetReceipt = api.Endpoint[api.ByCID, SignedReceipt]{Method: "GET", Path: "/allocations/{cid}/receipt", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Return a signed document that proves which members hold a CID. Its format is described in docs/protocol.md."}
+		Doc: "Return a signed document that proves which members hold a CID. For a split pin, it is a report. Its format is described in docs/protocol.md."}
+	GetReport = api.Endpoint[ReportQuery, SignedReceipt]{Method: "GET", Path: "/audit/report", Scope: pinset.ScopeRead,
+		Doc: "Ask all members, and return a signed report: who holds what, when they last read it, what was repaired, and how many members may be lost."}
+	GetReportPage = api.Endpoint[ReportQuery, ReportPage]{Method: "GET", Path: "/audit/report/page", Scope: pinset.ScopeRead,
+		Doc: "Return a signed report as a web page for printing."}
 	VerifyReceipt = api.Endpoint[api.Body[SignedReceipt], ReceiptCheck]{Method: "POST", Path: "/receipts/verify", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Check a receipt, and compare its list of members with the one that this peer knows."}
+		Doc: "Check a receipt or a report, and compare its list of members with the one that this peer knows."}
 )
 
 // Query contains the parameters of Get.
@@ -27,17 +31,28 @@ type Query struct {
 	Challenges int           `query:"challenge" max:"1000"` // how many random pins to test by requesting blocks from the members that report them, from 0 to 1000
 }
 
+// ReportQuery contains the parameters of GetReport and GetReportPage.
+type ReportQuery struct {
+	CID string `query:"cid"` // the item; without it, the report is about the whole cluster
+}
+
+// ReportPage is a report for people.
+type ReportPage struct {
+	HTML string `json:"html"` // a complete page, which passes its check only if it is saved unchanged
+}
+
 // service contains the methods of Auditor that the endpoints use.
 type service interface {
 	Audit(ctx context.Context, maxAge time.Duration, challenges int) (Audit, error)
 	Receipt(ctx context.Context, c cid.Cid) (SignedReceipt, error)
+	Report(ctx context.Context, c cid.Cid) (SignedReceipt, error)
 	VerifyReceipt(doc SignedReceipt) (ReceiptCheck, error)
 }
 
 // Routes returns the endpoints of this package with their handlers.
 func Routes(s service) []api.Route {
 	h := handlers{s}
-	return []api.Route{api.Handle(Get, h.audit), api.Handle(GetReceipt, h.receipt),
+	return []api.Route{api.Handle(Get, h.audit), api.Handle(GetReceipt, h.receipt), api.Handle(GetReport, h.report), api.Handle(GetReportPage, h.reportPage),
 		api.Handle(VerifyReceipt, func(_ context.Context, in api.Body[SignedReceipt]) (ReceiptCheck, error) {
 			return s.VerifyReceipt(in.Value)
 		})}
@@ -64,4 +79,24 @@ func (h handlers) receipt(ctx context.Context, in api.ByCID) (SignedReceipt, err
 		}
 	}
 	return doc, err
+}
+
+func (h handlers) report(ctx context.Context, q ReportQuery) (SignedReceipt, error) {
+	if q.CID == "" {
+		return h.Report(ctx, cid.Undef)
+	}
+	k, err := pinset.ParseCID(q.CID)
+	if err != nil {
+		return SignedReceipt{}, pinset.Wrap(pinset.KindInvalid, err, "read the parameter cid")
+	}
+	return h.Report(ctx, k)
+}
+
+func (h handlers) reportPage(ctx context.Context, q ReportQuery) (ReportPage, error) {
+	doc, err := h.report(ctx, q)
+	if err != nil {
+		return ReportPage{}, err
+	}
+	page, err := Page(doc)
+	return ReportPage{HTML: string(page)}, err
 }

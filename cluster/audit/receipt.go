@@ -101,11 +101,8 @@ func OpenReceipt(c identity.ClusterID, raw []byte) (r Receipt, issuer peer.ID, f
 	if r.Version != receiptVersion {
 		return r, issuer, nil, fmt.Errorf("version %d: %w", r.Version, identity.ErrNewer)
 	}
-	if f, err = identity.ParseFounding(r.Founding); err != nil {
+	if f, err = foundingOf(c, r.Founding); err != nil {
 		return r, issuer, nil, err
-	}
-	if f.ID() != c {
-		return r, issuer, f, fmt.Errorf("its founding record is of cluster %s, not of %s", f.ID(), c)
 	}
 	if r.At < 0 || r.At > maxUnix || !r.CID.Defined() {
 		return r, issuer, f, fmt.Errorf("the time (%d) or the CID (%s) is invalid", r.At, r.CID)
@@ -116,6 +113,15 @@ func OpenReceipt(c identity.ClusterID, raw []byte) (r Receipt, issuer peer.ID, f
 		}
 	}
 	return r, issuer, f, nil
+}
+
+// foundingOf decodes the founding record of a cluster.
+func foundingOf(c identity.ClusterID, raw []byte) (*identity.Founding, error) {
+	f, err := identity.ParseFounding(raw)
+	if err == nil && f.ID() != c {
+		return nil, fmt.Errorf("its founding record is of cluster %s, not of %s", f.ID(), c)
+	}
+	return f, err
 }
 
 // Issuer creates receipts, which show which members hold a CID, and signs them with the
@@ -130,15 +136,13 @@ type Issuer struct {
 // Issue returns a signed receipt for a CID. The error has KindNotFound if the CID is not
 // pinned, and KindUnavailable if no member has reported yet that it holds the CID.
 func (i Issuer) Issue(ctx context.Context, k cid.Cid, now time.Time, offline []peer.ID) (SignedReceipt, error) {
-	a, founder := i.State.Authority(), i.Founding.Founder()
-	view := allocation.NewView(membership.AllocationInput(a))
-	r := Receipt{Version: receiptVersion, At: now.Unix(), CID: k, Founding: i.Founding.Marshal(), View: view.Digest(), Evidence: a.Evidence()}
-	if s := i.Store.Latest(founder); s != nil && s.View == r.View {
-		r.Founder = i.Store.LatestRaw(founder)
-	} else if a.IsMember(founder) && !slices.Contains(offline, founder) {
-		return SignedReceipt{}, pinset.Errorf(pinset.KindUnavailable, "the list of members has changed, and the cluster's founder has not signed it yet").
-			WithHint("the founder's pinfold does this automatically; try again in a minute")
+	a := i.State.Authority()
+	r, err := i.begin(a, offline)
+	if err != nil {
+		return SignedReceipt{}, err
 	}
+	r.At, r.CID = now.Unix(), k
+	view := allocation.NewView(membership.AllocationInput(a))
 	if err := i.addPins(ctx, &r); err != nil {
 		return SignedReceipt{}, err
 	}
@@ -164,14 +168,23 @@ func (i Issuer) Issue(ctx context.Context, k cid.Cid, now time.Time, offline []p
 	return Document(i.Founding.ID(), signed, a)
 }
 
+// begin returns a receipt with only the proof of who the members are.
+func (i Issuer) begin(a *identity.Authority, offline []peer.ID) (Receipt, error) {
+	founder, view := i.Founding.Founder(), allocation.NewView(membership.AllocationInput(a))
+	r := Receipt{Version: receiptVersion, Founding: i.Founding.Marshal(), View: view.Digest(), Evidence: a.Evidence()}
+	if s := i.Store.Latest(founder); s != nil && s.View == r.View {
+		r.Founder = i.Store.LatestRaw(founder)
+	} else if a.IsMember(founder) && !slices.Contains(offline, founder) {
+		return r, pinset.Errorf(pinset.KindUnavailable, "the list of members has changed, and the cluster's founder has not signed it yet").
+			WithHint("the founder's pinfold does this automatically; try again in a minute")
+	}
+	return r, nil
+}
+
 func (i Issuer) addPins(ctx context.Context, r *Receipt) error {
 	pins, err := i.State.PinsOf(ctx, r.CID)
 	if err == nil && len(pins) == 0 {
 		err = pinset.NotFound("%s is not pinned", r.CID)
-	}
-	if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split }) {
-		err = pinset.Errorf(pinset.KindRefused, "%s is kept in parts, and a receipt can only prove that a member has all of a pin", r.CID).
-			WithHint("to see who has how much: pinfold status %s", r.CID)
 	}
 	if err != nil {
 		return err

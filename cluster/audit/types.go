@@ -79,29 +79,46 @@ type Challenge struct {
 
 // SignedReceipt is a document that proves which members hold a CID. It can be checked
 // offline. Claims repeats the signed content in readable form, and must not differ from
-// it.
+// it. A report is a receipt whose claims have the field report.
 type SignedReceipt struct {
-	Format string        `json:"format"` // format of the receipt, always ReceiptFormat
+	Format string        `json:"format"` // pinfold-receipt/1, or pinfold-report/1 for a report
 	Claims ReceiptClaims `json:"claims"`
 	Signed []byte        `json:"signed"` // signed content in base64, as described in docs/protocol.md
 }
 
-// ReceiptFormat is the value of SignedReceipt.Format.
+// Kind returns "receipt" or "report".
+func (doc SignedReceipt) Kind() string {
+	if doc.Format == ReportFormat {
+		return "report"
+	}
+	return "receipt"
+}
+
+// ChangedFault returns the fault of a document that shows something else than what is signed.
+func (doc SignedReceipt) ChangedFault() string {
+	return "somebody has changed the " + doc.Kind() + " after it was signed"
+}
+
+// MaxJSONBytes returns the size up to which the REST API accepts a document.
+func (SignedReceipt) MaxJSONBytes() int64 { return 64 << 20 }
+
+// ReceiptFormat is the value of SignedReceipt.Format for a plain receipt.
 const ReceiptFormat = "pinfold-receipt/1"
 
 // ReceiptClaims is the content of a receipt in readable form.
 type ReceiptClaims struct {
-	CID        string       `json:"cid"`
-	Cluster    string       `json:"cluster"` // ID of the cluster
-	Name       string       `json:"name"`    // name of the cluster
-	At         time.Time    `json:"at"`      // time at which the receipt was issued, by the clock of the peer that issued it
+	CID        string       `json:"cid,omitempty"` // missing in a report on the whole cluster
+	Cluster    string       `json:"cluster"`       // ID of the cluster
+	Name       string       `json:"name"`          // name of the cluster
+	At         time.Time    `json:"at"`            // time at which the receipt was issued, by the clock of the peer that issued it
 	Issuer     peer.ID      `json:"issuer"`
 	IssuerName string       `json:"issuer_name"`
 	Membership string       `json:"membership"` // digest of the cluster's member list, in hex
 	Members    int          `json:"members"`
-	Needed     int          `json:"needed"` // minimum number of copies that the CID needs
-	Pins       []ReceiptPin `json:"pins"`   // pins of the CID, one for each owner, sorted by key
-	Holders    []Holder     `json:"holders"`
+	Needed     int          `json:"needed"`            // minimum number of copies that the CID needs
+	Pins       []ReceiptPin `json:"pins,omitempty"`    // pins of the CID, one for each owner, sorted by key
+	Holders    []Holder     `json:"holders,omitempty"` // for a split pin, each has only some of its parts
+	Report     *Report      `json:"report,omitempty"`
 }
 
 // ReceiptPin is one owner's pin in a receipt. Author and Seq identify its last change.
@@ -119,7 +136,7 @@ type Holder struct {
 	Name         string    `json:"name"`
 	Since        time.Time `json:"since"`       // date of the member's first report that it holds the CID
 	LastReport   time.Time `json:"last_report"` // date of the member's latest report that it holds the CID
-	StatusReport uint64    `json:"statement"`   // sequence number of the member's latest signed report
+	StatusReport uint64    `json:"statement"`   // sequence number of the member's latest signed report; 0 if it has signed an inventory instead
 }
 
 // ReceiptCheck says whether the signatures and reports in a receipt prove its claims.

@@ -23,28 +23,36 @@ import (
 // state of this peer, or nil.
 func Document(c identity.ClusterID, signed []byte, own *identity.Authority) (SignedReceipt, error) {
 	v, err := verify(c, signed, own)
+	return v.document(ReceiptFormat, signed, err)
+}
+
+// document takes the error of the verification, and adds its first fault.
+func (v *verification) document(format string, signed []byte, err error) (SignedReceipt, error) {
 	if err == nil && len(v.faults) > 0 {
 		err = pinset.Errorf(pinset.KindConflict, "%s", v.faults[0])
 	}
-	return SignedReceipt{Format: ReceiptFormat, Claims: v.claims, Signed: signed}, err
+	return SignedReceipt{Format: format, Claims: v.claims, Signed: signed}, err
 }
 
-// Verify returns the claims of a receipt and its faults. own is the state of this peer,
+// Verify returns the claims of a receipt or report, and its faults. own is the state of this peer,
 // or nil. It only counts if it belongs to the cluster of the receipt.
 func Verify(doc SignedReceipt, own *identity.Authority) (ReceiptCheck, error) {
-	if doc.Format != ReceiptFormat {
-		return ReceiptCheck{}, pinset.Invalid("format %q: want %s", doc.Format, ReceiptFormat).WithHint("if a newer version has made this receipt, update pinfold")
+	check := verify
+	if doc.Format == ReportFormat {
+		check = verifyReport
+	} else if doc.Format != ReceiptFormat {
+		return ReceiptCheck{}, pinset.Invalid("format %q: want %s or %s", doc.Format, ReceiptFormat, ReportFormat).WithHint("if a newer version has made this receipt, update pinfold")
 	}
 	id, err := identity.ParseClusterID(doc.Claims.Cluster)
 	if err != nil {
 		return ReceiptCheck{}, pinset.Invalid("%v", err)
 	}
-	v, err := verify(id, doc.Signed, own)
+	v, err := check(id, doc.Signed, own)
 	out := ReceiptCheck{Claims: v.claims, Faults: v.faults, Notes: v.notes}
 	if err != nil {
 		out.Faults = append(out.Faults, err.Error())
 	} else if !sameJSON(doc.Claims, v.claims) {
-		out.Faults = append(out.Faults, "somebody has changed the receipt after it was signed")
+		out.Faults = append(out.Faults, doc.ChangedFault())
 	}
 	out.Valid = len(out.Faults) == 0
 	return out, nil
@@ -81,8 +89,19 @@ func verify(c identity.ClusterID, signed []byte, own *identity.Authority) (*veri
 		return v, err
 	}
 	v.Receipt, v.founding = r, f
+	v.checkIssuer(issuer, own)
+	v.checkPins()
+	v.checkHolders()
+	return v, nil
+}
+
+// checkIssuer checks who the members are, and that the issuer is one of them.
+func (v *verification) checkIssuer(issuer peer.ID, own *identity.Authority) {
 	v.claims = ReceiptClaims{
-		CID: r.CID.String(), Cluster: string(c), Name: f.Name(), At: time.Unix(r.At, 0).UTC(), Issuer: issuer, Membership: hex.EncodeToString(r.View[:]),
+		Cluster: string(v.founding.ID()), Name: v.founding.Name(), At: time.Unix(v.At, 0).UTC(), Issuer: issuer, Membership: hex.EncodeToString(v.View[:]),
+	}
+	if v.CID.Defined() {
+		v.claims.CID = v.CID.String()
 	}
 	v.checkMembership()
 	v.checkMemberList(own)
@@ -91,9 +110,6 @@ func verify(c identity.ClusterID, signed []byte, own *identity.Authority) (*veri
 	} else {
 		v.fault("the issuer %s is not a member", issuer)
 	}
-	v.checkPins()
-	v.checkHolders()
-	return v, nil
 }
 
 func (v *verification) checkMembership() {

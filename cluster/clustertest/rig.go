@@ -194,11 +194,11 @@ func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, n
 	})
 	p.Surveyor = overview.New(p.Members, overview.Config{State: state, Feed: surveyFeed, Tracker: p.Tracker, Status: p.Reporter, Sizes: p.Fetcher})
 	p.Log = Value(events.New(ctx, p.Members, events.Config{
-		Store: p.Store, Pin: state.Pin, Collection: p.Collection, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
+		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Collection: p.Collection, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
 		Findings: func() []health.Finding { return p.findings(p.Surveyor.Health()) },
 	}))
 	p.History = Value(history.New(ctx, p.Members, history.Config{State: state, Feed: historyFeed, Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
-	p.Auditor = audit.New(p.Members, audit.Config{Key: key, State: state, Blocks: p.Fetcher.Blocks()})
+	p.Auditor = audit.New(p.Members, audit.Config{Key: key, State: state, Blocks: p.Fetcher.Blocks(), Archives: p.Reporter, OwnNode: p.Fetcher.OwnNode, Condition: p.Tracker.Condition})
 	p.Planner = plan.New(p.Members, state, p.Cluster)
 	p.Linker = link.New(p.Members, link.Config{
 		State: state, Network: net, Items: p.Surveyor, Capacity: p.Capacity,

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -29,8 +30,9 @@ type Tracker struct {
 	order        *[]string
 	node         *ipfsclienttest.Fake
 	subscribers  []func(cid.Cid)
-	Trash        map[cid.Cid]time.Time // until when the data of each removed pin is kept
-	Released     []cid.Cid             // arguments of ReleaseSole
+	Trash        map[cid.Cid]time.Time        // until when the data of each removed pin is kept
+	Conditions   map[cid.Cid]repair.Condition // results of Condition
+	Released     []cid.Cid                    // arguments of ReleaseSole
 }
 
 // Set sets the status of an item.
@@ -161,4 +163,10 @@ func (f *Tracker) TrashedUntil(_ context.Context, c cid.Cid) (time.Time, error) 
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	return f.Trash[c], nil
+}
+
+func (f *Tracker) Condition(_ context.Context, c cid.Cid) (repair.Condition, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	return f.Conditions[c], nil
 }

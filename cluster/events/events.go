@@ -24,6 +24,7 @@ import (
 type Config struct {
 	Store      ds.Datastore
 	Pin        func(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	PinsOf     func(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	Changes    func(context.Context, pinset.Pin) (pinset.FileChanges, bool) // compares a version with the one before; may be nil
 	Findings   func() []health.Finding                                      // returns the current problems of all parts; only Run calls it
 	Collection func() (overview.Collection, bool)                           // returns false if the copies have not been counted yet

@@ -50,6 +50,7 @@ func (ev *Log) eventState(ctx context.Context) State {
 		}
 	}
 	s.Rights = rightsOf(ev.members)
+	s.Repairs = ev.repairsOfMembers(ctx)
 	for _, f := range ev.cfg.Findings() {
 		if f.Severity != health.Info {
 			s.Findings = append(s.Findings, f)

@@ -33,6 +33,7 @@ type State struct {
 	Members  []Member // all other members; nil if this peer is not a member
 	Rights   *Rights  // nil until this peer has the state of the cluster
 	Findings []health.Finding
+	Repairs  []Repairs
 }
 
 // Member describes another member of the cluster.
@@ -57,9 +58,9 @@ type Recorder struct {
 	changes []Change // changes of the pinset for which there is no event yet
 }
 
-// Change describes how one member has changed the pinset.
+// Change describes how one member has changed the pinset, or which copies it has repaired.
 type Change struct {
-	Code  health.EventCode // EventAdded, EventRemoved, EventRestored or EventExpired
+	Code  health.EventCode // EventAdded, EventRemoved, EventRestored, EventExpired or EventRepaired
 	By    peer.ID          // member that made the change
 	Items []health.EventItem
 	Count int                 // number of pins; Items may list fewer
@@ -142,6 +143,9 @@ func (c Change) event(author string) health.Event {
 		e.Text = author + " removed " + list
 	case health.EventRestored:
 		e.Text = author + " restored " + list
+	case health.EventRepaired:
+		e.Text = repairText(author, c)
+		e.Advice = "to see what was damaged, and when: pinfold audit report --html > report.html"
 	default:
 		e.Text, e.Peer, e.Name = list+" expired", "", ""
 	}
@@ -158,7 +162,11 @@ func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 	for _, e := range found {
 		errs = errors.Join(errs, r.add(ctx, now, e))
 	}
-	hasChanged := len(found) > 0 || isFirst || hasNewRights
+	repairs, hasNewRepairs := r.last.updateRepairs(s.Repairs)
+	for _, c := range repairs {
+		r.Changed(now, c)
+	}
+	hasChanged := len(found) > 0 || isFirst || hasNewRights || hasNewRepairs
 	if errs != nil || !hasChanged {
 		return errs
 	}

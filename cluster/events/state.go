@@ -19,6 +19,7 @@ type lastState struct {
 	Members  map[string]lastMember `json:"members"`  // members by peer ID; nil until this peer is a member
 	Problems map[string]*problem   `json:"problems"` // health findings by problemKey
 	Rights   *Rights               `json:"rights,omitempty"`
+	Repairs  map[string]uint64     `json:"repairs,omitempty"` // number of repairs by peer ID
 }
 
 type lastMember struct {

@@ -56,6 +56,8 @@ type Config struct {
 	// SampleOften has a copy sampled with each check of the disk. It is for a node
 	// that cannot read past the cache of the operating system.
 	SampleOften bool
+	// FindsLosses tells that the node calls a pin incomplete only if it has lost blocks.
+	FindsLosses bool
 
 	// Pins yields the pins of the cluster with a higher key than the given one.
 	Pins func(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
@@ -83,6 +85,7 @@ type Node struct {
 	ipfsclient.Node
 	cfg       Config
 	tasks     *wait.Tasks
+	incidents *incidentLog
 	suspects  chan cid.Cid  // copies that have perhaps lost a block
 	wanted    chan cid.Cid  // copies that a member wants to have confirmed
 	checkNow  chan struct{} // wakes the background check
@@ -124,6 +127,10 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 		if block, err := cid.Cast(e.Value); err == nil { // the search can have been interrupted
 			n.SearchFor(block)
 		}
+	}
+	var err error
+	if n.incidents, err = openIncidents(ctx, cfg.Store); err != nil {
+		return nil, err
 	}
 	return n, nil
 }
@@ -176,6 +183,7 @@ func (n *Node) mark(ctx context.Context, root, block cid.Cid) {
 		return
 	}
 	n.doubt()
+	n.noteDamage(ctx, root)
 	n.cfg.Log.Warn("a copy has lost a block, and does not count until it is repaired", "cid", root, "block", block)
 	err := errors.Join(n.cfg.Store.Put(ctx, ds.RawKey(key), block.Bytes()), n.cfg.Store.Sync(ctx, ds.RawKey(key)), n.cfg.Recover(ctx, root))
 	if err != nil {
@@ -201,6 +209,9 @@ func (n *Node) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
 	pin, err := n.Node.PinOf(ctx, c)
 	if err == nil {
 		n.offerProbe(c)
+	}
+	if pin.Incomplete && n.cfg.FindsLosses && n.DiskError() == nil {
+		n.noteDamage(ctx, c)
 	}
 	pin.Incomplete = pin.Incomplete || err == nil && n.isDamaged(c)
 	return pin, err
@@ -231,6 +242,7 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 		err := n.Node.Pin(ctx, c, opts)
 		if err == nil {
 			n.offerProbe(c)
+			n.noteWhole(ctx, c)
 		}
 		return err
 	}
@@ -261,6 +273,7 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 	if err != nil {
 		return err
 	}
+	n.noteWhole(ctx, c)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.repaired = time.Now()

@@ -43,6 +43,9 @@ type Config struct {
 	Nodes   Nodes
 	Feed    Feed // if it is nil, each question about a split pin reads all split pins and parts
 
+	// Repairs returns how many copies this peer has ever repaired, and the latest of them. It can be nil.
+	Repairs func() (count uint64, latest cid.Cid)
+
 	// Block reads a block from this peer or another member; see fetch.Blocks.Get.
 	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
 }
@@ -57,6 +60,7 @@ type Reporter struct {
 	tracker   Tracker
 	network   Network
 	nodes     Nodes
+	repairs   func() (uint64, cid.Cid)
 	tasks     *wait.Tasks
 	watches   watches
 	feed      Feed
@@ -76,6 +80,7 @@ type Reporter struct {
 func New(ms *members.Members, cfg Config) *Reporter {
 	rp := &Reporter{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, feed: cfg.Feed, tasks: wait.NewTasks(),
+		repairs:   cfg.Repairs,
 		manifests: manifests{block: cfg.Block, known: map[string]manifest{}},
 		watches:   watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
 	}

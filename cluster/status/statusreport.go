@@ -74,6 +74,11 @@ func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusR
 	half := min(len(temporary), copies.MaxHashes/2)
 	s.Refusing = copies.HashSet{}.WithExact(slices.Values(slices.Concat(temporary[:half], refused, temporary[half:])))
 	s.Temporary = copies.HashSet{}.WithExact(slices.Values(itemHashes(r.Temporary)))
+	if rp.repairs != nil {
+		if count, latest := rp.repairs(); count > 0 {
+			s.Repairs, s.Repaired = count, latest.Bytes()
+		}
+	}
 	if s.Missing == 0 {
 		if s.CompleteSince = s.At; last != nil && !last.CompleteSince.IsZero() && last.CompleteSince.Before(s.At) {
 			s.CompleteSince = last.CompleteSince

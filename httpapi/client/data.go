@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
@@ -159,36 +160,51 @@ func escapePath(path string) string {
 
 // GC collects garbage on the daemon's IPFS node. freed is in bytes, or 0 if it is not known.
 func (c *Client) GC(ctx context.Context) (removed []cid.Cid, freed uint64, err error) {
-	return c.blocks(ctx, "/ipfs/gc")
+	list, err := c.blocks(ctx, "/ipfs/gc")
+	return list.cids, list.Freed, err
 }
 
-// Verify checks all blocks on the daemon's IPFS node and returns the CIDs of damaged ones.
-func (c *Client) Verify(ctx context.Context) ([]cid.Cid, error) {
-	damaged, _, err := c.blocks(ctx, "/ipfs/verify")
-	return damaged, err
+// Verified is the result of Verify.
+type Verified struct {
+	Damaged []cid.Cid
+	Time    time.Time // when the check ended; zero after an error
+	Bytes   uint64    // disk space that the blocks take; 0 if not known
 }
 
-func (c *Client) blocks(ctx context.Context, path string) (cids []cid.Cid, freed uint64, err error) {
+// Verify checks all blocks on the daemon's IPFS node.
+func (c *Client) Verify(ctx context.Context) (Verified, error) {
+	list, err := c.blocks(ctx, "/ipfs/verify")
+	return Verified{Damaged: list.cids, Time: list.Time, Bytes: list.Bytes}, err
+}
+
+// blockList is a peer's answer to GC or Verify.
+type blockList struct {
+	Keys         []api.Collected
+	Freed, Bytes uint64
+	Time         time.Time
+
+	cids []cid.Cid
+}
+
+func (c *Client) blocks(ctx context.Context, path string) (list blockList, err error) {
 	type collected struct {
-		Peers map[string]struct {
-			Keys  []api.Collected
-			Freed uint64
-		} `json:"peer_map"`
+		Peers map[string]blockList `json:"peer_map"`
 	}
 	for o, err := range eachLine(ctx, c, request{method: http.MethodPost, path: path}, decodeJSON[collected]) {
 		if err != nil {
-			return cids, freed, err
+			return list, err
 		}
 		for _, p := range o.Peers {
-			freed += p.Freed
+			list.Freed += p.Freed
+			list.Bytes, list.Time = p.Bytes, p.Time
 			for _, k := range p.Keys {
 				id, err := cid.Decode(k.Key)
 				if err != nil {
-					return cids, freed, err
+					return list, err
 				}
-				cids = append(cids, id)
+				list.cids = append(list.cids, id)
 			}
 		}
 	}
-	return cids, freed, nil
+	return list, nil
 }

@@ -62,7 +62,8 @@ const (
 	EventRemoved  EventCode = "items-removed"
 	EventRestored EventCode = "items-restored"
 	EventExpired  EventCode = "items-expired"
-	EventProblem  EventCode = "problem" // a health check has found a problem
+	EventRepaired EventCode = "copies-repaired" // a member has fetched damaged data again
+	EventProblem  EventCode = "problem"         // a health check has found a problem
 	EventSolved   EventCode = "problem-solved"
 )
 

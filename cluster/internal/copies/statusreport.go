@@ -39,25 +39,27 @@ const (
 // StatusReport is a member's report about the pins that are assigned to it.
 type StatusReport struct {
 	Author        peer.ID       `cbor:"-"`
-	Seq           uint64        `cbor:"seq"`               // sequence number; each new report of the author has a higher one
-	At            time.Time     `cbor:"-"`                 // time of the status report according to the author's clock, in whole seconds
-	View          [32]byte      `cbor:"-"`                 // digest of the list of members that the author knew
-	Vector        pinset.Vector `cbor:"-"`                 // the author had processed these changes of each member
-	Items         uint64        `cbor:"items"`             // number of pins that are assigned to the author and held by it
-	Bytes         uint64        `cbor:"bytes"`             // total size in bytes of the pins that the author holds
-	Trash         uint64        `cbor:"trash,omitempty"`   // total size in bytes of the author's copies of removed pins
-	Shared        uint64        `cbor:"shared,omitempty"`  // bytes that Bytes and Trash count more than once, because versions share them
-	Overhead      uint64        `cbor:"over,omitempty"`    // disk space that the copies take in addition to their sizes, in bytes
-	Missing       uint64        `cbor:"missing,omitempty"` // number of pins that are assigned to the author but not held by it
-	NotHeld       HashSet       `cbor:"-"`                 // the missing pins; if there are very many, ranges that include other pins too
-	Refused       uint64        `cbor:"refused,omitempty"` // number of missing pins that the author refuses, for example for lack of space
-	Refusing      HashSet       `cbor:"-"`                 // pins that the author refuses to hold, either as an assigned member or in place of an offline one
-	Temporary     HashSet       `cbor:"-"`                 // pins that the author holds in place of offline members; incomplete if there are very many
-	CompleteSince time.Time     `cbor:"-"`                 // time since which the author has held all pins that are assigned to it, zero if any is missing now
-	DiskAway      bool          `cbor:"nodisk,omitempty"`  // whether the disk of the author's IPFS node is not mounted or has failed
-	Count         uint64        `cbor:"count,omitempty"`   // number of pins in the pinset; valid only if Digest is set
-	Digest        []byte        `cbor:"digest,omitempty"`  // digest of the author's pinset at the time of the report, 32 bytes, or nil
-	PrevHash      []byte        `cbor:"prev,omitempty"`    // hash of the author's previous status report, 32 bytes, or nil
+	Seq           uint64        `cbor:"seq"`                // sequence number; each new report of the author has a higher one
+	At            time.Time     `cbor:"-"`                  // time of the status report according to the author's clock, in whole seconds
+	View          [32]byte      `cbor:"-"`                  // digest of the list of members that the author knew
+	Vector        pinset.Vector `cbor:"-"`                  // the author had processed these changes of each member
+	Items         uint64        `cbor:"items"`              // number of pins that are assigned to the author and held by it
+	Bytes         uint64        `cbor:"bytes"`              // total size in bytes of the pins that the author holds
+	Trash         uint64        `cbor:"trash,omitempty"`    // total size in bytes of the author's copies of removed pins
+	Shared        uint64        `cbor:"shared,omitempty"`   // bytes that Bytes and Trash count more than once, because versions share them
+	Overhead      uint64        `cbor:"over,omitempty"`     // disk space that the copies take in addition to their sizes, in bytes
+	Missing       uint64        `cbor:"missing,omitempty"`  // number of pins that are assigned to the author but not held by it
+	NotHeld       HashSet       `cbor:"-"`                  // the missing pins; if there are very many, ranges that include other pins too
+	Refused       uint64        `cbor:"refused,omitempty"`  // number of missing pins that the author refuses, for example for lack of space
+	Refusing      HashSet       `cbor:"-"`                  // pins that the author refuses to hold, either as an assigned member or in place of an offline one
+	Temporary     HashSet       `cbor:"-"`                  // pins that the author holds in place of offline members; incomplete if there are very many
+	CompleteSince time.Time     `cbor:"-"`                  // time since which the author has held all pins that are assigned to it, zero if any is missing now
+	DiskAway      bool          `cbor:"nodisk,omitempty"`   // whether the disk of the author's IPFS node is not mounted or has failed
+	Repairs       uint64        `cbor:"repairs,omitempty"`  // number of damaged copies that the author has ever repaired
+	Repaired      []byte        `cbor:"repaired,omitempty"` // CID of the latest of them, or nil
+	Count         uint64        `cbor:"count,omitempty"`    // number of pins in the pinset; valid only if Digest is set
+	Digest        []byte        `cbor:"digest,omitempty"`   // digest of the author's pinset at the time of the report, 32 bytes, or nil
+	PrevHash      []byte        `cbor:"prev,omitempty"`     // hash of the author's previous status report, 32 bytes, or nil
 }
 
 type statusReportRecord struct {
@@ -101,7 +103,8 @@ func (s *StatusReport) Used() uint64 {
 func (s *StatusReport) SameContent(o *StatusReport) bool {
 	return s.View == o.View && maps.Equal(s.Vector, o.Vector) && s.Items == o.Items && s.Bytes == o.Bytes && s.Trash == o.Trash &&
 		s.Shared == o.Shared && s.Overhead == o.Overhead && s.Missing == o.Missing && s.Refused == o.Refused && bytes.Equal(s.Digest, o.Digest) &&
-		s.NotHeld.Equal(o.NotHeld) && s.Refusing.Equal(o.Refusing) && s.Temporary.Equal(o.Temporary) && s.DiskAway == o.DiskAway
+		s.NotHeld.Equal(o.NotHeld) && s.Refusing.Equal(o.Refusing) && s.Temporary.Equal(o.Temporary) && s.DiskAway == o.DiskAway &&
+		s.Repairs == o.Repairs && bytes.Equal(s.Repaired, o.Repaired)
 }
 
 // Seal signs the status report with its author's key.

@@ -1,0 +1,172 @@
+package repair
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/ipfs/go-datastore/query"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	incidentPrefix = "/incidents"
+	repairsKey     = "/repairs"
+
+	// MaxIncidents is how many incidents a peer remembers for each copy.
+	MaxIncidents = 16
+)
+
+// Incident says that a copy has lost blocks.
+type Incident struct {
+	Found    time.Time
+	Repaired time.Time `json:",omitzero"` // zero until the copy is whole again
+}
+
+// Condition is what this peer knows about its copy of a CID.
+type Condition struct {
+	Held      bool // whether the copy counts; if not, only Incidents is set
+	Mode      pinset.Mode
+	Since     time.Time  // when the copy began to count
+	LastRead  time.Time  // when this peer last read all of it; zero if it never has
+	Incidents []Incident // the oldest first
+}
+
+// Condition describes this peer's copy of a CID. It reads no blocks.
+func (n *Node) Condition(ctx context.Context, root cid.Cid) (c Condition, err error) {
+	l, err := n.cfg.Local(ctx, root)
+	if err != nil {
+		return c, err
+	}
+	if c.Incidents, err = n.incidents.of(ctx, root); err != nil {
+		return c, err
+	}
+	nodeWorks := l.Error == "" && n.DiskError() == nil
+	isWhole := l.Status == pinset.StatusPinned && !n.isDamaged(root)
+	if !nodeWorks || !isWhole {
+		return c, nil
+	}
+	c.Held, c.Mode, c.Since = true, l.Mode, l.Since
+	if read := n.lastReading(ctx, root, l.Mode).At; !read.After(time.Now()) { // a date in the future comes from a wrong clock
+		c.LastRead = read
+	}
+	return c, nil
+}
+
+// Repairs returns how many copies this peer has ever repaired, and the latest of them.
+func (n *Node) Repairs() (count uint64, latest cid.Cid) {
+	n.incidents.mu.Lock()
+	defer n.incidents.mu.Unlock()
+	return n.incidents.repairs.Count, n.incidents.repairs.Latest
+}
+
+// noteDamage records that a copy has lost blocks, unless that is known.
+func (n *Node) noteDamage(ctx context.Context, root cid.Cid) {
+	if err := n.incidents.begin(context.WithoutCancel(ctx), root); err != nil {
+		n.cfg.Log.Warn("cannot add a damaged copy to the history", "cid", root, "err", err)
+	}
+}
+
+// noteWhole records a repair, if the copy was damaged.
+func (n *Node) noteWhole(ctx context.Context, root cid.Cid) {
+	if err := n.incidents.end(context.WithoutCancel(ctx), root); err != nil {
+		n.cfg.Log.Warn("cannot add a repair to the history", "cid", root, "err", err)
+	}
+}
+
+// incidentLog keeps the incidents of each copy on disk, also after the copy has moved away.
+type incidentLog struct {
+	store ds.Datastore
+
+	mu      sync.Mutex
+	open    map[ds.Key]bool // the copies whose latest incident has no repair
+	repairs struct {
+		Count  uint64
+		Latest cid.Cid
+	}
+}
+
+func incidentKey(root cid.Cid) ds.Key {
+	return ds.RawKey(incidentPrefix + "/" + itemOf(root).Hash().B58String())
+}
+
+func openIncidents(ctx context.Context, store ds.Datastore) (*incidentLog, error) {
+	log := &incidentLog{store: store, open: map[ds.Key]bool{}}
+	for e, err := range ds.QueryIter(ctx, store, query.Query{Prefix: incidentPrefix}) {
+		if err != nil {
+			return nil, fmt.Errorf("read the history of damaged copies: %w", err)
+		}
+		if list := decodeIncidents(e.Value); len(list) > 0 && list[len(list)-1].Repaired.IsZero() {
+			log.open[ds.RawKey(e.Key)] = true
+		}
+	}
+	if raw, err := store.Get(ctx, ds.RawKey(repairsKey)); err == nil {
+		_ = json.Unmarshal(raw, &log.repairs) // after an error, the count begins again
+	}
+	return log, nil
+}
+
+// decodeIncidents returns nil for a damaged record.
+func decodeIncidents(raw []byte) (list []Incident) {
+	if json.Unmarshal(raw, &list) != nil {
+		return nil
+	}
+	return list
+}
+
+func (log *incidentLog) of(ctx context.Context, root cid.Cid) ([]Incident, error) {
+	raw, err := log.store.Get(ctx, incidentKey(root))
+	if errors.Is(err, ds.ErrNotFound) {
+		return nil, nil
+	}
+	return decodeIncidents(raw), err
+}
+
+func (log *incidentLog) begin(ctx context.Context, root cid.Cid) error {
+	log.mu.Lock()
+	defer log.mu.Unlock()
+	key := incidentKey(root)
+	if log.open[key] {
+		return nil
+	}
+	list, err := log.of(ctx, root)
+	if err != nil {
+		return err
+	}
+	log.open[key] = true
+	list = append(list, Incident{Found: time.Now()})
+	return log.put(ctx, key, list[max(0, len(list)-MaxIncidents):])
+}
+
+func (log *incidentLog) end(ctx context.Context, root cid.Cid) error {
+	log.mu.Lock()
+	defer log.mu.Unlock()
+	if len(log.open) == 0 || !log.open[incidentKey(root)] {
+		return nil
+	}
+	list, err := log.of(ctx, root)
+	if err != nil {
+		return err
+	}
+	delete(log.open, incidentKey(root))
+	if len(list) > 0 {
+		list[len(list)-1].Repaired = time.Now()
+	}
+	log.repairs.Count++
+	log.repairs.Latest = itemOf(root)
+	return errors.Join(log.put(ctx, incidentKey(root), list), log.put(ctx, ds.RawKey(repairsKey), log.repairs))
+}
+
+func (log *incidentLog) put(ctx context.Context, key ds.Key, v any) error {
+	raw, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return errors.Join(log.store.Put(ctx, key, raw), log.store.Sync(ctx, key))
+}
