@@ -33,11 +33,14 @@ func getCommand() *cli.Command {
 			"Files with other content stay and are listed, unless you give --overwrite.\n\n" +
 			"With --disk, get needs no peer. It reads the block folders of the embedded IPFS\n" +
 			"node or of Kubo, changes nothing in them, and saves all files that it finds.\n\n" +
+			"With --bag, get writes a BagIt bag (RFC 8493) into a new directory. It becomes a\n" +
+			"bag only when all files are there.\n\n" +
 			"Examples:\n  pinfold get CID -o holiday\n  pinfold get --all -o everything\n  pinfold get --all --disk /media/old --disk ~/.ipfs -o rescued",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "save as `PATH`", DefaultText: "the last part of the path"},
 			&cli.BoolFlag{Name: "overwrite", Usage: "replace existing files that have other content"},
 			&cli.BoolFlag{Name: "all", Usage: "save every pin under its name, in the directory that -o names"},
+			&cli.BoolFlag{Name: "bag", Usage: "save a BagIt bag, with the checksums of all files"},
 			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},
 			versionFlag(), allVersionsFlag("with --all, save older versions, too"),
 		},
@@ -53,6 +56,9 @@ func get(c *cli.Context) error {
 	if c.IsSet("disk") && !c.Bool("all") {
 		return pinset.Invalid("--disk works only with --all").WithHint("usage: pinfold get --all --disk DIR -o OUT")
 	}
+	if c.IsSet("disk") && c.Bool("bag") {
+		return pinset.Invalid("--bag does not work with --disk, because disks do not show whether files are missing").WithHint("leave out --bag")
+	}
 	from := c.Args().First()
 	to := filepath.Clean(cmp.Or(c.String("output"), path.Base(from)))
 	if parent, err := os.Stat(filepath.Dir(to)); err != nil || !parent.IsDir() {
@@ -60,7 +66,9 @@ func get(c *cli.Context) error {
 	}
 	if !c.Bool("all") {
 		return download(c, func(running *client.Client, path string) error {
-			result, err := saveOne(c.Context, running, path, to, saveOptionsOf(c, running))
+			result, err := saveOrBag(c, running, path, to, func(to string, o saveOptions) (saveResult, error) {
+				return saveOne(c.Context, running, path, to, o)
+			})
 			return printSaved(c, from, cmp.Or(result.path, to), result, err)
 		})
 	}
@@ -73,8 +81,18 @@ func get(c *cli.Context) error {
 		return err
 	}
 	pins := running.QueryPins(c.Context, url.Values{"newest": {newestOnly(c)}}, nil)
-	result, err := saveAll(c.Context, running, pins, to, saveOptionsOf(c, running))
+	result, err := saveOrBag(c, running, "", to, func(to string, o saveOptions) (saveResult, error) {
+		return saveAll(c.Context, running, pins, to, o)
+	})
 	return printSaved(c, "", to, result, err)
+}
+
+// saveOrBag calls save, with --bag for the payload of a bag. from is the IPFS path, or "" for all pins.
+func saveOrBag(c *cli.Context, running *client.Client, from, to string, save saveFunc) (saveResult, error) {
+	if c.Bool("bag") {
+		return saveBag(c.Context, from, to, saveOptionsOf(c, running), save)
+	}
+	return save(to, saveOptionsOf(c, running))
 }
 
 // saveOptionsOf returns the options of a command that saves files. It makes the client, which can
@@ -101,6 +119,9 @@ func saveOptionsOf(c *cli.Context, running *client.Client) saveOptions {
 func printSaved(c *cli.Context, from, to string, r saveResult, err error) error {
 	if r.inexact > 0 {
 		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("this disk has not kept the time or the permissions of %d of the files and directories", r.inexact))
+	}
+	if r.links > 0 {
+		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("a bag cannot contain symbolic links, so %s lists %s", linksFile, count(r.links, "link")))
 	}
 	var lines []string
 	fields := map[string]any{"path": from, "saved": to}

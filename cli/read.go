@@ -37,26 +37,20 @@ func catCommand() *cli.Command {
 func lsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "ls", Usage: "list the files in a directory; with --wide, also their CIDs", ArgsUsage: "CID[/PATH]",
-		Flags: []cli.Flag{versionFlag()},
+		Description: "With --sha256, ls reads the files, and prints their checksums as sha256sum does.\n\n" +
+			"Example: pinfold ls -r --sha256 holiday > SHA256SUMS\n" +
+			"         cd holiday && sha256sum -c ../SHA256SUMS",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "also list the directories below it"},
+			&cli.BoolFlag{Name: "sha256", Usage: "print the SHA-256 checksum of each file"},
+			versionFlag(),
+		},
 		Action: func(c *cli.Context) error {
 			return download(c, func(running *client.Client, path string) error {
-				entries, err := forEach(running.List(c.Context, path), func(link api.Link) error {
-					if c.Bool("json") {
-						return printJSON(c, link)
-					}
-					name, id, size := oneLine(link.Name), "", pinset.FormatSize(link.Size)
-					if link.Dir {
-						name, size = name+"/", "-"
-					}
-					if link.Missing {
-						size = "missing"
-					}
-					if c.Bool("wide") {
-						id = link.CID + "  "
-					}
-					_, err := fmt.Fprintf(c.App.Writer, "%s%9s  %s\n", id, size, name)
-					return err
-				})
+				if c.Bool("recursive") || c.Bool("sha256") {
+					return listTree(c, running, path)
+				}
+				entries, err := forEach(running.List(c.Context, path), func(link api.Link) error { return printLink(c, link) })
 				if err != nil || entries > 0 || c.Bool("json") {
 					return err
 				}
@@ -64,6 +58,24 @@ func lsCommand() *cli.Command {
 			})
 		},
 	}
+}
+
+func printLink(c *cli.Context, link api.Link) error {
+	if c.Bool("json") {
+		return printJSON(c, link)
+	}
+	name, id, size := oneLine(link.Name), "", pinset.FormatSize(link.Size)
+	if link.Dir {
+		name, size = name+"/", "-"
+	}
+	if link.Missing {
+		size = "missing"
+	}
+	if c.Bool("wide") {
+		id = link.CID + "  "
+	}
+	_, err := fmt.Fprintf(c.App.Writer, "%s%9s  %s\n", id, size, name)
+	return err
 }
 
 func listFile(c *cli.Context, running *client.Client, path string) error {

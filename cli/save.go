@@ -16,6 +16,7 @@ import (
 	"sync"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"github.com/schollz/progressbar/v3"
 	"golang.org/x/sync/errgroup"
@@ -40,6 +41,8 @@ type saveOptions struct {
 	intoExisting bool   // whether the target may exist
 	overwrite    bool   // whether files with other content are replaced
 
+	bag *bag // nil unless the files are the payload of a bag
+
 	newBar func(total int64) *progressbar.ProgressBar // nil for no progress bar
 }
 
@@ -49,6 +52,7 @@ type saveResult struct {
 	problems []unsaved
 	renamed  []renamed
 	inexact  int // number of entries that lack their time or permissions
+	links    int // number of symbolic links that a bag only lists
 }
 
 // unsaved is a file or directory that get could not save.
@@ -174,6 +178,9 @@ func (s *saver) setName(e *entry, name string) {
 }
 
 func (s *saver) save(e entry) {
+	if s.bag != nil && !utf8.ValidString(e.name) { // a manifest cannot contain this name
+		s.setName(&e, otherName(e.name))
+	}
 	var err error
 	switch {
 	case s.ctx.Err() != nil:
@@ -181,6 +188,8 @@ func (s *saver) save(e entry) {
 		err = pinset.NotFound("no member that is online has block %s", e.CID)
 	case e.Dir:
 		err = s.saveDir(&e)
+	case len(e.Target) > 0 && s.bag != nil:
+		s.bag.noteLink(e)
 	case len(e.Target) > 0:
 		err = s.saveLink(&e)
 	case e.hasContent():

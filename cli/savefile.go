@@ -27,6 +27,9 @@ func (s *saver) saveFile(e *entry) error {
 	}
 	s.setName(e, name)
 	s.restoreAttributes(*e)
+	if s.bag != nil {
+		s.bag.noteFile(*e)
+	}
 	return nil
 }
 
