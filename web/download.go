@@ -51,6 +51,29 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// document sends the file at the path in the parameter "of" to the browser's viewer for PDF. The
+// browser never takes it for a page, whatever it contains. The sandbox is a second guard.
+func (s *Server) document(w http.ResponseWriter, r *http.Request) {
+	d, err := s.openDownload(r.Context(), r.URL.Query().Get("of"))
+	if err == nil && d.Dir {
+		err = pinset.Invalid("“%s” is a folder", d.name)
+	}
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	h := w.Header()
+	h.Set("Content-Type", pdfType)
+	h.Set("Content-Length", strconv.FormatUint(d.Size, 10))
+	h.Set("Content-Disposition", mime.FormatMediaType("inline", map[string]string{"filename": fileName(r.PathValue("name"))}))
+	h.Set("Content-Security-Policy", "sandbox allow-downloads; frame-ancestors 'none'")
+	h.Set("Referrer-Policy", "no-referrer")
+	h.Del("Cross-Origin-Opener-Policy") // browsers refuse it together with a sandbox
+	if err := copyFile(r.Context(), w, s.API, d.at); err != nil {
+		panic(http.ErrAbortHandler) // see download
+	}
+}
+
 func attach(w http.ResponseWriter, name string) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))

@@ -544,7 +544,8 @@ func (a *archive) data(w http.ResponseWriter, r *http.Request, path string) {
 			a.reads++
 		}
 		w.Header().Set("Content-Type", cmp.Or(kind, "application/octet-stream"))
-		_, _ = io.WriteString(w, file)
+		offset, _ := strconv.Atoi(r.URL.Query().Get("offset"))
+		_, _ = io.WriteString(w, file[offset:])
 	}
 }
 

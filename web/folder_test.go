@@ -199,7 +199,7 @@ func TestFolderWithPictures(t *testing.T) {
 	b.await("!document.getElementById('viewer') && document.activeElement.title === 'IMG_0003.jpg'")
 
 	b.press("huge.jpg")
-	b.sees("The page cannot show this picture")
+	b.sees("This picture is too large for a preview")
 	b.await("!document.querySelector('.stage img')")
 	b.picture("viewer-huge")
 	b.do(chromedp.KeyEvent(kb.Escape))

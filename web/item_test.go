@@ -49,7 +49,7 @@ func TestItem(t *testing.T) {
 	b.press("letter.txt 17 B")
 	b.sees("Dear <b>Minka</b>")
 	b.press("Next file")
-	b.sees("The page shows no preview of such files")
+	b.sees("There is no preview for this kind of file")
 	if strings.Contains(b.text("main"), "alert(1)") {
 		t.Error("the page shows the content of an HTML file")
 	}

@@ -78,6 +78,8 @@ func New(c Config) *Server {
 	s.action("POST /web/items/{cid}/remove-file", s.item, s.removeFile)
 	s.routes.HandleFunc("GET /web/thumbnail", s.private(s.thumbnail))
 	s.routes.HandleFunc("GET /web/report", s.private(s.report))
+	s.routes.HandleFunc("GET /web/picture", s.private(s.picture))
+	s.routes.HandleFunc("GET /web/pdf/{name}", s.private(s.document))
 	s.routes.HandleFunc("GET /web/download", s.private(s.download))
 	s.action("POST /web/items/remove", s.items, s.removeItems)
 	s.action("POST /web/items/restore", s.items, s.restoreItems)

@@ -70,6 +70,12 @@ func (c *Client) Preview(ctx context.Context, path string) (body io.ReadCloser, 
 	return c.read(ctx, path, url.Values{"format": {"raw"}, "preview": {"true"}})
 }
 
+// PreviewFrom is like ReadFrom, but does not count as a read for the rules on demand.
+func (c *Client) PreviewFrom(ctx context.Context, path string, offset int64) (io.ReadCloser, error) {
+	body, _, err := c.read(ctx, path, url.Values{"format": {"raw"}, "preview": {"true"}, "offset": {strconv.FormatInt(offset, 10)}})
+	return body, err
+}
+
 // AddToFolder adds the entries of dir to a folder, as a new version of its item.
 func (c *Client) AddToFolder(ctx context.Context, at api.FolderChange, dir files.Directory) (v api.NewVersion, err error) {
 	tree := files.NewMultiFileReader(dir, true, false)

@@ -35,14 +35,17 @@ document.addEventListener('touchend', (event) => {
 	if (Math.abs(right) > Math.max(48, 2 * Math.abs(down))) step(right > 0 ? 'previous' : 'next')
 })
 
-// explainPicture replaces a picture that the browser cannot show by a text.
+// explainPicture replaces a picture, audio or video that the browser cannot show by a text.
 function explainPicture() {
-	const picture = document.querySelector('.stage img')
-	if (!picture?.complete || picture.naturalWidth) return
-	picture.hidden = true
-	picture.nextElementSibling.hidden = false
+	const text = document.querySelector('.not-shown'), shown = text?.previousElementSibling
+	if (!shown) return
+	const media = shown.querySelector('img') ?? shown
+	const hasFailed = media.matches('img') ? media.complete && !media.naturalWidth : media.error?.code === MediaError.MEDIA_ERR_SRC_NOT_SUPPORTED
+	shown.hidden = hasFailed
+	text.hidden = !hasFailed
 }
 document.addEventListener('error', explainPicture, true)
+document.addEventListener('load', explainPicture, true)
 explainPicture()
 
 // When the viewer closes, the focus goes to the file that it has shown last.

@@ -168,7 +168,7 @@ addEventListener('drop', async (event) => {
 // Opening another page would end the uploads, so links only replace the content of this
 // page while an upload runs.
 document.addEventListener('click', async (event) => {
-	const link = event.target.closest(`a[href^="/"]:not([href^="${prefix}/web/download"])`)
+	const link = event.target.closest(`a[href^="/"]:not([href^="${prefix}/web/download"], [target])`)
 	if (!current || !link || event.ctrlKey || event.metaKey || event.shiftKey) return
 	event.preventDefault()
 	await load(link.href)

@@ -1,9 +1,11 @@
 package thumbnail
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"image"
 	"image/color"
 	"io"
@@ -18,6 +20,7 @@ const (
 const (
 	baselineFrame    = 0xc0
 	progressiveFrame = 0xc2
+	endOfImage       = 0xd9
 	startOfScan      = 0xda
 	exifSegment      = 0xe1
 )
@@ -31,20 +34,35 @@ type header struct {
 	frame       []byte // the segment of a JPEG file that describes the picture, with its marker and length; nil if it was not found
 }
 
-// Check reads the header of a picture. The error is ErrUnusable if a browser should not try to
-// show it.
-func Check(ctx context.Context, r io.Reader) error {
+// IsTooLarge reads the header of a picture, and reports whether a browser should not try to show
+// it. It says nothing about other faults, because browsers read many files that this package cannot.
+func IsTooLarge(ctx context.Context, r io.Reader) bool {
 	_, err := readHeader(&source{ctx: ctx, r: r})
-	return err
+	return errors.Is(err, errTooLarge)
 }
 
+func checkSize(c image.Config) error {
+	if c.Width <= 0 || c.Height <= 0 {
+		return ErrUnusable
+	}
+	if c.Width > maxPixels/c.Height {
+		return errTooLarge
+	}
+	return nil
+}
+
+// readHeader reads the header of any file but a TIFF file, for which it returns errTIFF.
 func readHeader(in *source) (h header, err error) {
 	var raw bytes.Buffer
-	if h.Config, h.format, err = image.DecodeConfig(io.TeeReader(io.LimitReader(in, maxHeader), &raw)); err != nil {
+	r := bufio.NewReader(io.TeeReader(io.LimitReader(in, maxHeader), &raw))
+	if beginning, _ := r.Peek(4); isTIFF(beginning) {
+		return h, errTIFF
+	}
+	if h.Config, h.format, err = image.DecodeConfig(r); err != nil {
 		return h, in.explain(err)
 	}
-	if h.Width <= 0 || h.Height <= 0 || h.Width > maxPixels/h.Height {
-		return h, ErrUnusable
+	if err := checkSize(h.Config); err != nil {
+		return h, err
 	}
 	switch h.raw = raw.Bytes(); {
 	case h.format == "jpeg":
@@ -76,7 +94,6 @@ func (h *header) readSegments() {
 
 // orientationIn returns the orientation in EXIF data, or 0.
 func orientationIn(tiff []byte) int {
-	const orientationTag, entrySize = 0x0112, 12
 	if len(tiff) < 8 {
 		return 0
 	}

@@ -1,8 +1,8 @@
 // Package thumbnail makes small, upright copies of pictures that anybody may have written.
 //
-// It reads JPEG, PNG, GIF, WebP and BMP. It works out from the header how much memory a picture
-// needs, and refuses it before that memory is allocated. All pictures that are decoded at the same
-// time share one budget. Thumbnails are kept in memory only.
+// It reads JPEG, PNG, GIF, WebP, BMP and TIFF. It works out from the header how much memory a
+// picture needs, and refuses it before that memory is allocated. All pictures that are decoded at
+// the same time share one budget. Thumbnails are kept in memory only.
 package thumbnail
 
 import (
@@ -21,13 +21,15 @@ import (
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 	_ "golang.org/x/image/bmp"
-	"golang.org/x/image/draw"
 	_ "golang.org/x/image/webp"
 	"golang.org/x/sync/semaphore"
 )
 
 // Side is the width and height of a thumbnail in pixels. Smaller pictures are not enlarged.
 const Side = 320
+
+// largeSide is the largest width and height of a result of Large, in pixels.
+const largeSide = 2560
 
 const (
 	maxMemory  = 192 << 20 // bytes for all pictures that are decoded at the same time
@@ -43,6 +45,11 @@ const (
 
 // ErrUnusable means that a file is broken, too large, or no picture in a known format.
 var ErrUnusable = errors.New("not a usable picture")
+
+var (
+	errTooLarge = fmt.Errorf("%w: it is too large", ErrUnusable)
+	errTIFF     = errors.New("a TIFF file cannot be read from its beginning to its end")
+)
 
 // Maker makes and caches thumbnails. It is safe for concurrent use.
 type Maker struct {
@@ -64,7 +71,7 @@ func NewMaker(cacheBytes int) *Maker {
 type File struct {
 	Key  string // the same for files with the same content, and only for those
 	Size uint64 // in bytes
-	Open func() (io.ReadCloser, error)
+	Open func(offset int64) (io.ReadCloser, error)
 }
 
 // Get returns the middle of a picture as a square JPEG. The caller must not change it. An error
@@ -80,7 +87,7 @@ func (m *Maker) Get(ctx context.Context, f File) ([]byte, error) {
 	}
 	if !known {
 		var err error
-		if data, err = m.make(ctx, f); err != nil && !errors.Is(err, ErrUnusable) {
+		if data, err = m.make(ctx, f, thumbnailForm); err != nil && !errors.Is(err, ErrUnusable) {
 			return nil, err
 		}
 		m.remember(f.Key, data)
@@ -89,6 +96,16 @@ func (m *Maker) Get(ctx context.Context, f File) ([]byte, error) {
 		return nil, ErrUnusable
 	}
 	return data, nil
+}
+
+// Large returns a whole picture as a JPEG that fills a screen, for formats that browsers cannot show.
+// The result is not cached. The errors are those of Get.
+func (m *Maker) Large(ctx context.Context, f File) ([]byte, error) {
+	if err := m.workers.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer m.workers.Release(1)
+	return m.make(ctx, f, largeForm)
 }
 
 func (m *Maker) cached(key string) ([]byte, bool) {
@@ -107,44 +124,96 @@ func (m *Maker) remember(key string, data []byte) {
 	}
 }
 
-func (m *Maker) make(ctx context.Context, f File) (_ []byte, err error) {
+// form is a kind of copy of a picture.
+type form struct {
+	scale  func(image.Image) *image.RGBA
+	memory func(image.Config) int64 // bytes for the scaled copies, if they are large
+}
+
+var (
+	thumbnailForm = form{shrink, func(image.Config) int64 { return 0 }}
+	largeForm     = form{reduce, reducedMemory}
+)
+
+// encoded is a picture of which only the header has been read.
+type encoded struct {
+	image.Config
+	orientation int   // as in EXIF, or 0
+	memory      int64 // number of bytes that decode needs at most
+	decode      func() (image.Image, error)
+}
+
+func (m *Maker) make(ctx context.Context, f File, to form) (_ []byte, err error) {
 	if f.Size > maxFile {
-		return nil, ErrUnusable
+		return nil, errTooLarge
 	}
-	file, err := f.Open()
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	in := &source{ctx: ctx, r: io.LimitReader(file, maxFile)}
-	h, err := readHeader(in)
-	if err != nil {
-		return nil, err
-	}
-	memory := h.memory()
-	if memory > min(maxMemory, freeMemory+maxGrowth*int64(f.Size)) {
-		return nil, ErrUnusable
-	}
-	if err := m.memory.Acquire(ctx, memory); err != nil {
-		return nil, err
-	}
-	defer m.memory.Release(memory)
 	defer func() {
 		if p := recover(); p != nil { // a fault in a decoder
 			err = fmt.Errorf("%w: %v", ErrUnusable, p)
 		}
 	}()
-	whole := io.MultiReader(bytes.NewReader(h.raw), in)
-	if h.format == "jpeg" {
-		whole = &scanLimit{r: whole, skip: len(h.raw)}
-	}
-	picture, _, err := image.Decode(whole)
+	file, err := f.Open(0)
 	if err != nil {
-		return nil, in.explain(err)
+		return nil, err
+	}
+	defer file.Close()
+	e, err := openStream(&source{ctx: ctx, r: io.LimitReader(file, maxFile)}, f.Size)
+	if err == errTIFF {
+		pieces := newPieceReader(ctx, f)
+		defer pieces.close()
+		e, err = openTIFF(pieces)
+	}
+	if err != nil {
+		return nil, err
+	}
+	memory := e.memory + to.memory(e.Config)
+	if memory > maxMemory || e.memory > freeMemory+maxGrowth*int64(f.Size) {
+		return nil, errTooLarge
+	}
+	if err := m.memory.Acquire(ctx, memory); err != nil {
+		return nil, err
+	}
+	defer m.memory.Release(memory)
+	picture, err := e.decode()
+	if err != nil {
+		return nil, err
 	}
 	var out bytes.Buffer
-	err = jpeg.Encode(&out, upright(shrink(picture), h.orientation), &jpeg.Options{Quality: 80})
+	err = jpeg.Encode(&out, upright(to.scale(picture), e.orientation), &jpeg.Options{Quality: 80})
 	return bytes.Clone(out.Bytes()), err
+}
+
+// openStream reads the header of a file that is decoded from its beginning to its end.
+func openStream(in *source, size uint64) (encoded, error) {
+	h, err := readHeader(in)
+	if err != nil {
+		return encoded{}, err
+	}
+	whole := io.MultiReader(bytes.NewReader(h.raw), in)
+	if h.format == "jpeg" {
+		whole = withEnd(&scanLimit{r: whole, skip: len(h.raw)}, size)
+	}
+	decode := func() (image.Image, error) {
+		picture, _, err := image.Decode(whole)
+		if err != nil {
+			return nil, in.explain(err)
+		}
+		return picture, nil
+	}
+	return encoded{h.Config, h.orientation, h.memory(), decode}, nil
+}
+
+// withEnd completes a JPEG file that lacks its end mark, or its last rows. Browsers show such files,
+// but the decoder does not. It never reads the addition of a complete file.
+func withEnd(file io.Reader, size uint64) io.Reader {
+	return io.MultiReader(file, io.LimitReader(zeros{}, int64(size)), bytes.NewReader([]byte{0xff, endOfImage}))
+}
+
+type zeros struct{}
+
+func (zeros) Read(p []byte) (int, error) {
+	clear(p)
+	return len(p), nil
 }
 
 // source remembers whether reading has failed, because decoders do not tell that from a broken file.
@@ -195,35 +264,4 @@ func (s *scanLimit) Read(p []byte) (int, error) {
 		return 0, errors.New("too many scans")
 	}
 	return n, err
-}
-
-// shrink returns the square in the middle of a picture, on white.
-func shrink(picture image.Image) *image.RGBA {
-	size := picture.Bounds().Size()
-	side := min(size.X, size.Y)
-	square := image.Rect(0, 0, side, side).Add(picture.Bounds().Min).Add(size.Sub(image.Pt(side, side)).Div(2))
-	if side > 3*Side { // the exact method alone would take longer than decoding
-		rough := image.NewRGBA(image.Rect(0, 0, 3*Side, 3*Side))
-		draw.ApproxBiLinear.Scale(rough, rough.Rect, picture, square, draw.Src, nil)
-		picture, square = rough, rough.Rect
-	}
-	out := image.NewRGBA(image.Rect(0, 0, min(side, Side), min(side, Side)))
-	draw.Draw(out, out.Rect, image.White, image.Point{}, draw.Src)
-	draw.BiLinear.Scale(out, out.Rect, picture, square, draw.Over, nil)
-	return out
-}
-
-// upright turns and mirrors a square as an EXIF orientation from 1 to 8 demands.
-func upright(square *image.RGBA, orientation int) *image.RGBA {
-	if orientation < 2 || orientation > 8 {
-		return square
-	}
-	out, last := image.NewRGBA(square.Rect), square.Rect.Dx()-1
-	for y := range last + 1 {
-		for x := range last + 1 {
-			from := [...]image.Point{2: {last - x, y}, 3: {last - x, last - y}, 4: {x, last - y}, 5: {y, x}, 6: {y, last - x}, 7: {last - y, last - x}, 8: {last - y, x}}[orientation]
-			out.SetRGBA(x, y, square.RGBAAt(from.X, from.Y))
-		}
-	}
-	return out
 }

@@ -49,7 +49,9 @@ func withOrientation(order binary.AppendByteOrder, orientation uint16) []byte {
 }
 
 func fileOf(data []byte) File {
-	return File{Key: string(data), Size: uint64(len(data)), Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }}
+	return File{Key: string(data), Size: uint64(len(data)), Open: func(offset int64) (io.ReadCloser, error) {
+		return io.NopCloser(bytes.NewReader(data[offset:])), nil
+	}}
 }
 
 func TestThumbnailsAreUpright(t *testing.T) {
@@ -69,6 +71,29 @@ func TestThumbnailsAreUpright(t *testing.T) {
 			if got != want {
 				t.Errorf("orientation %d, %v: %s, want %s", orientation, order, got, want)
 			}
+		}
+	}
+}
+
+func TestJPEGWithoutItsEnd(t *testing.T) {
+	for name, data := range map[string][]byte{"baseline": jpegFile(), "progressive": jpegWithScans(3)} {
+		for _, missing := range []int{1, 2, 3} {
+			if _, err := NewMaker(1<<20).Get(t.Context(), fileOf(data[:len(data)-missing])); err != nil {
+				t.Errorf("%s, without %d bytes: %v", name, missing, err)
+			}
+		}
+	}
+}
+
+func TestOnlyHugePicturesAreKeptFromBrowsers(t *testing.T) {
+	for name, data := range map[string][]byte{
+		"AVIF":            []byte("\x00\x00\x00\x1cftypavif"),
+		"BMP of OS/2":     []byte("BM\x1e\x00\x00\x00\x00\x00\x00\x00\x1a\x00\x00\x00\x0c\x00\x00\x00\x01\x00\x01\x00\x01\x00\x18\x00\x00\x00\xff\x00"),
+		"arithmetic JPEG": jpegOfSize(0xc9, 64),
+		"huge":            jpegOfSize(baselineFrame, 50_000),
+	} {
+		if got := IsTooLarge(t.Context(), bytes.NewReader(data)); got != (name == "huge") {
+			t.Errorf("%s is too large: %t", name, got)
 		}
 	}
 }
@@ -127,6 +152,10 @@ func TestBadPicturesCostLittleMemory(t *testing.T) {
 		"deep PNG, disguised":         disguisedPNG(3000),
 		"progressive JPEG":            jpegOfSize(progressiveFrame, 4000), // as a baseline JPEG, it would be decoded
 		"progressive JPEG, disguised": slices.Insert(jpegOfSize(progressiveFrame, 4000), 2, 0xff, 0xff),
+		"huge TIFF":                   scan{width: 50_000, height: 50_000}.file(),
+		"small TIFF with many pixels": scan{width: 6000, height: 6000}.file(),
+		"TIFF with one huge strip":    scan{width: 3000, height: 3000, compression: 8}.file(),
+		"TIFF without tags":           []byte("II*\x00\xff\xff\xff\xff"),
 		"too many scans":              jpegWithScans(5000),
 	} {
 		f := fileOf(data)
@@ -143,11 +172,11 @@ func TestBadPicturesCostLittleMemory(t *testing.T) {
 func TestCacheKeepsTheLatestThumbnailsAndNoFailedReads(t *testing.T) {
 	m, opened, lost := NewMaker(10_000), 0, errors.New("the member is gone")
 	get := func(key int, end error) error {
-		_, err := m.Get(t.Context(), File{Key: fmt.Sprint(key), Open: func() (io.ReadCloser, error) {
+		_, err := m.Get(t.Context(), File{Key: fmt.Sprint(key), Open: func(int64) (io.ReadCloser, error) {
 			if opened++; end != nil {
 				return io.NopCloser(io.MultiReader(bytes.NewReader(jpegFile()[:650]), iotest.ErrReader(end))), nil
 			}
-			return fileOf(jpegFile()).Open()
+			return fileOf(jpegFile()).Open(0)
 		}})
 		return err
 	}
@@ -182,7 +211,7 @@ func TestLargePicturesAreDecodedOneAfterTheOther(t *testing.T) {
 		header := pngOfSize(6000)[:33] // the picture needs more than half of maxMemory
 		for i := range 10 {
 			go func() {
-				_, _ = m.Get(t.Context(), File{Key: fmt.Sprint(i), Size: 20 << 20, Open: func() (io.ReadCloser, error) {
+				_, _ = m.Get(t.Context(), File{Key: fmt.Sprint(i), Size: 20 << 20, Open: func(int64) (io.ReadCloser, error) {
 					return io.NopCloser(io.MultiReader(bytes.NewReader(header), rest)), nil
 				}})
 			}()
