@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/zipfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -50,9 +51,9 @@ func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found cluster
 		return client.Call(r.Context(), s.API, cluster.ListDeleted, cluster.FileQuery{CID: newest.CID, Owner: &newest.Owner})
 	})
 	found.Unread = all.Unread
-	search := foldName(r.URL.Query().Get("q"))
+	search := zipfile.FoldName(r.URL.Query().Get("q"))
 	for _, f := range all.Files {
-		if search == "" || strings.Contains(foldName(f.File.Name), search) {
+		if search == "" || strings.Contains(zipfile.FoldName(f.File.Name), search) {
 			found.Files = append(found.Files, f)
 		}
 	}
@@ -83,40 +84,40 @@ func (s *Server) downloadDeleted(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	top := cmp.Or(fileName(nameOf(&newest)), "_")
-	attach(w, top+" (deleted files).zip")
-	if err := newZIPWriter(r.Context(), w, s.API).writeDeleted(top, found); err != nil {
+	top := cmp.Or(zipfile.FileName(nameOf(&newest)), "_")
+	zipfile.Attach(w, top+" (deleted files).zip")
+	if err := writeDeleted(zipfile.NewWriter(r.Context(), w, s.API), top, found); err != nil {
 		s.Log.Warn("download interrupted", "name", top, "err", err)
 		panic(http.ErrAbortHandler) // see download
 	}
 }
 
-func (z *zipWriter) writeDeleted(top string, found cluster.DeletedFiles) error {
-	top = z.freeName(top)
+func writeDeleted(z *zipfile.Writer, top string, found cluster.DeletedFiles) error {
+	top = z.FreeName(top)
 	for _, n := range found.Unread {
-		z.missing = append(z.missing, fmt.Sprintf("%s/: the deleted files of version %d", top, n))
+		z.NoteMissing(fmt.Sprintf("%s/: the deleted files of version %d", top, n))
 	}
 	used := map[string]map[string]bool{} // maps each folder to the names in it
 	for _, f := range found.Files {
 		own, folder := exactPath(f), top
 		names := strings.Split(own, "/")
 		for _, name := range names[:len(names)-1] {
-			folder += "/" + safeName(name, map[string]bool{})
+			folder += "/" + zipfile.SafeName(name, map[string]bool{})
 		}
-		if used[foldName(folder)] == nil {
-			used[foldName(folder)] = map[string]bool{}
+		if used[zipfile.FoldName(folder)] == nil {
+			used[zipfile.FoldName(folder)] = map[string]bool{}
 		}
-		name := folder + "/" + safeName(names[len(names)-1], used[foldName(folder)])
+		name := folder + "/" + zipfile.SafeName(names[len(names)-1], used[zipfile.FoldName(folder)])
 		if name != top+"/"+own {
-			z.changed = append(z.changed, fmt.Sprintf("%s had the name %q", name, own))
+			z.NoteChanged(fmt.Sprintf("%s had the name %q", name, own))
 		}
-		d := downloadItem{Link: f.File, at: f.Pin.CID + "/" + own}
-		if path.Clean(d.at) != d.at { // no path leads to such an entry
-			d.at = f.File.CID
+		d := zipfile.Item{Link: f.File, At: f.Pin.CID + "/" + own}
+		if path.Clean(d.At) != d.At { // no path leads to such an entry
+			d.At = f.File.CID
 		}
-		if err := z.add(name, d); err != nil {
+		if err := z.Add(name, d); err != nil {
 			return err
 		}
 	}
-	return z.close()
+	return z.Close()
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"mime"
 	"net/http"
 	"path"
@@ -11,13 +12,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/overview"
-	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/fileview"
+	"github.com/pinfold/pinfold/internal/zipfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,17 +39,31 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request) {
 		name = fmt.Sprintf("%s and %d more", name, len(paths)-1)
 	}
 	if len(paths) == 1 && !first.Dir && len(first.Target) == 0 {
-		attach(w, name)
+		zipfile.Attach(w, name)
 		w.Header().Set("Content-Length", strconv.FormatUint(first.Size, 10))
-		err = copyFile(r.Context(), w, s.API, first.at)
+		err = zipfile.CopyFile(r.Context(), w, s.API, first.At)
 	} else {
-		attach(w, name+".zip")
+		zipfile.Attach(w, name+".zip")
 		err = s.writeZIP(r.Context(), w, paths)
 	}
 	if err != nil {
 		s.Log.Warn("download interrupted", "name", name, "err", err)
 		panic(http.ErrAbortHandler) // closes the connection, so that the browser reports that the file is incomplete
 	}
+}
+
+func (s *Server) writeZIP(ctx context.Context, out io.Writer, paths []string) error {
+	z := zipfile.NewWriter(ctx, out, s.API)
+	for _, at := range paths {
+		item, err := s.openDownload(ctx, at)
+		name := z.FreeName(item.name)
+		if err != nil {
+			z.NoteMissing(name + ": " + err.Error())
+		} else if err := z.Add(name, item.Item); err != nil {
+			return err
+		}
+	}
+	return z.Close()
 }
 
 // document sends the file at the path in the parameter "of" to the browser's viewer for PDF. The
@@ -63,28 +78,21 @@ func (s *Server) document(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	h := w.Header()
-	h.Set("Content-Type", pdfType)
+	h.Set("Content-Type", fileview.PDFType)
 	h.Set("Content-Length", strconv.FormatUint(d.Size, 10))
-	h.Set("Content-Disposition", mime.FormatMediaType("inline", map[string]string{"filename": fileName(r.PathValue("name"))}))
+	h.Set("Content-Disposition", mime.FormatMediaType("inline", map[string]string{"filename": zipfile.FileName(r.PathValue("name"))}))
 	h.Set("Content-Security-Policy", "sandbox allow-downloads; frame-ancestors 'none'")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Del("Cross-Origin-Opener-Policy") // browsers refuse it together with a sandbox
-	if err := copyFile(r.Context(), w, s.API, d.at); err != nil {
+	if err := zipfile.CopyFile(r.Context(), w, s.API, d.At); err != nil {
 		panic(http.ErrAbortHandler) // see download
 	}
 }
 
-func attach(w http.ResponseWriter, name string) {
-	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
-}
-
 // downloadItem is a file or folder that the user has selected.
 type downloadItem struct {
-	api.Link
-	name    string
-	at      string // IPFS path
-	partial bool   // whether no member is known to have all of the data
+	zipfile.Item
+	name string
 }
 
 // partialPatience limits the wait for the first block of an item of which no member has a
@@ -95,28 +103,28 @@ const partialPatience = 5 * time.Second
 // an error.
 func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, error) {
 	name := path.Base(at)
-	d := downloadItem{name: cmp.Or(fileName(name), "_"), at: at}
+	d := downloadItem{name: cmp.Or(zipfile.FileName(name), "_"), Item: zipfile.Item{At: at}}
 	root, _, isWithin := strings.Cut(at, "/")
 	ref, err := parseRef(root)
 	if err != nil {
 		return d, pinset.Wrap(pinset.KindInvalid, err, "download %q", at)
 	}
 	if ref.Owner != "" {
-		d.at = ref.CID.String() + strings.TrimPrefix(at, root)
+		d.At = ref.CID.String() + strings.TrimPrefix(at, root)
 	}
 	if it, err := client.Call(ctx, s.API, overview.GetItem, overview.OneItem{CID: ref.CID, Owner: ref.Owner}); err == nil {
 		if !isWithin {
 			name = nameOf(&it.Pin)
 		}
-		d.name, d.partial = cmp.Or(fileName(name), "_"), !isOnline(&it)
+		d.name, d.Partial = cmp.Or(zipfile.FileName(name), "_"), !isOnline(&it)
 		if len(it.Holders) == 0 {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, partialPatience)
 			defer cancel()
 		}
 	}
-	d.Link, err = s.API.Stat(ctx, d.at)
-	if err != nil && d.partial && (ctx.Err() != nil || isMissing(err)) {
+	d.Link, err = s.API.Stat(ctx, d.At)
+	if err != nil && d.Partial && (ctx.Err() != nil || isMissing(err)) {
 		err = pinset.Errorf(pinset.KindUnavailable, "no member has “%s” now", name).WithHint("try again when the page of this item shows that a member has it")
 	}
 	return d, err
@@ -131,23 +139,3 @@ func isOnline(it *overview.Item) bool {
 
 // isMissing reports whether a read has failed because no member has sent a block.
 func isMissing(err error) bool { return pinset.KindOf(err) == pinset.KindNotFound }
-
-// fileName returns a name under which every system can save a file.
-func fileName(name string) string { return strings.TrimLeft(strings.Map(shownRune, name), ". ") }
-
-// safeRune replaces the characters that some systems do not allow in the name of a file.
-func safeRune(r rune) rune {
-	if strings.ContainsRune(`/\:*?"<>|`, r) || unicode.IsControl(r) {
-		return '_'
-	}
-	return r
-}
-
-// shownRune is like safeRune, and also replaces the characters that turn text round. They could
-// make a program look like a picture.
-func shownRune(r rune) rune {
-	if unicode.Is(unicode.Bidi_Control, r) {
-		return '_'
-	}
-	return safeRune(r)
-}

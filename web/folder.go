@@ -3,7 +3,6 @@ package web
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -16,11 +15,11 @@ import (
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/fileview"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
-	folderPage = 60               // number of entries on a page; fills the rows of 3, 4, 5 or 6 pictures
 	folderTime = 15 * time.Second // maximum time to list a folder whose first block has arrived
 	searchTime = 3 * time.Second
 )
@@ -33,18 +32,16 @@ type folderData struct {
 	Above      []crumb // the folders that contain it, beginning with the item
 	Search     string
 
-	Folders, Pictures, Files []folderEntry
-	Offset                   int // number of entries before this page
-	First, Last, Total       int // numbers of the entries on this page, counted from 1
-	Incomplete               bool
-	Previous, Next           string // addresses of the pages before and after this one, or ""
+	fileview.Entries
+	Offset             int // number of entries before this page
+	First, Last, Total int // numbers of the entries on this page, counted from 1
+	Incomplete         bool
+	Previous, Next     string // addresses of the pages before and after this one, or ""
 
 	Fixed string // why the files cannot be changed, or "" if they can
 }
 
 type crumb struct{ Name, URL string }
-
-type folderEntry struct{ ID, Name, URL, Icon, Size, Thumbnail string }
 
 // viewerData describes the place of an open file in its folder.
 type viewerData struct {
@@ -83,7 +80,7 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 	defer cancel()
 	query := r.URL.Query()
 	file := cleanPath(query.Get("file"))
-	l := listing{cluster.FolderQuery{CID: p.CID, Path: file, Limit: folderPage, Search: strings.TrimSpace(query.Get("q")), SearchTime: searchTime}, refOf(p)}
+	l := listing{cluster.FolderQuery{CID: p.CID, Path: file, Limit: fileview.PageSize, Search: strings.TrimSpace(query.Get("q")), SearchTime: searchTime}, refOf(p)}
 	if offset, err := strconv.ParseUint(query.Get("offset"), 10, 31); err == nil {
 		l.Offset = int(offset)
 	}
@@ -99,9 +96,9 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 	}
 	d.Folder = newFolderData(p, l, page)
 	if i := slices.IndexFunc(page.Entries, func(e api.Link) bool { return l.pathOf(e) == file }); i >= 0 && !isDir {
-		d.Viewer = &viewerData{File: file, Size: size(page.Entries[i].Size), Entry: entryID(file), Close: l.pageAddress(page.Offset),
+		d.Viewer = &viewerData{File: file, Size: size(page.Entries[i].Size), Entry: fileview.EntryID(file), Close: l.pageAddress(page.Offset),
 			Previous: s.neighbour(ctx, l, page, i, -1), Next: s.neighbour(ctx, l, page, i, 1)}
-		d.Viewer.Number, d.Viewer.Total = position(page, i)
+		d.Viewer.Number, d.Viewer.Total = fileview.Position(page, i)
 	}
 	return nil
 }
@@ -116,7 +113,7 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 		f.Name, above = name, path.Join(above, name)
 	}
 	if page.Offset > 0 {
-		f.Previous = l.pageAddress(max(0, page.Offset-folderPage))
+		f.Previous = l.pageAddress(max(0, page.Offset-fileview.PageSize))
 	}
 	if f.Last < f.Total {
 		f.Next = l.pageAddress(f.Last)
@@ -125,75 +122,22 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 		f.Fixed = sentence(err.Error()) + " " + sentence(pinset.HintOf(err))
 	}
 	for _, e := range page.Entries {
-		f.add(l, e)
+		file := l.pathOf(e)
+		f.Add(e, file, l.entryAddress(e), "/web/thumbnail?"+url.Values{"of": {root + "/" + file}}.Encode())
 	}
 	return f
 }
 
-func (f *folderData) add(l listing, link api.Link) {
-	file := l.pathOf(link)
-	e := folderEntry{ID: entryID(file), Name: link.Name, URL: l.entryAddress(link), Icon: fileIcon(link.Name), Size: size(link.Size)}
-	if e.Icon == "folder" && !link.Dir {
-		e.Icon = "file"
-	}
-	switch {
-	case link.Missing:
-		e.Size = "missing"
-		f.Files = append(f.Files, e)
-	case link.Dir:
-		e.Icon = "folder"
-		f.Folders = append(f.Folders, e)
-	case isPictureOrVideo(link.Name):
-		if hasThumbnail(link.Name) {
-			e.Thumbnail = "/web/thumbnail?" + url.Values{"of": {l.CID.String() + "/" + file}}.Encode()
-		}
-		f.Pictures = append(f.Pictures, e)
-	default:
-		f.Files = append(f.Files, e)
-	}
-}
-
-func entryID(file string) string { return fmt.Sprintf("file-%.8x", sha256.Sum256([]byte(file))) }
-
-// position returns the place of entry i in its row; see neighbour. In a folder with several pages,
-// it counts all entries.
-func position(page api.FolderPage, i int) (number, total int) {
-	if len(page.Entries) < page.Total {
-		return page.Offset + i + 1, page.Total
-	}
-	for j, e := range page.Entries {
-		if j == i || !e.Dir && !e.Missing && isPictureOrVideo(e.Name) == isPictureOrVideo(page.Entries[i].Name) {
-			if total++; j == i {
-				number = total
-			}
-		}
-	}
-	return number, total
-}
-
-// neighbour returns the address of the file before (step -1) or after (step 1) entry i of a page, or
-// "". Pictures and videos form one row, and the other files another.
+// neighbour returns the address of the file before (step -1) or after (step 1) entry i of a page, or "".
 func (s *Server) neighbour(ctx context.Context, l listing, page api.FolderPage, i, step int) string {
-	const maxPages = 4
-	isPicture := isPictureOrVideo(page.Entries[i].Name)
-	for range maxPages {
-		for i += step; i >= 0 && i < len(page.Entries); i += step {
-			if e := page.Entries[i]; !e.Dir && !e.Missing && isPictureOrVideo(e.Name) == isPicture {
-				return l.entryAddress(e)
-			}
-		}
-		if l.At, l.Offset = "", page.Offset+step*folderPage; l.Offset < 0 || l.Offset >= page.Total {
-			break
-		}
-		var err error
-		if page, err = client.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery); err != nil {
-			break
-		}
-		if i = -1; step < 0 {
-			i = len(page.Entries)
-		}
+	e, found := fileview.Neighbour(page, i, step, func(offset int) (api.FolderPage, error) {
+		l.At, l.Offset = "", offset
+		return client.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
+	})
+	if !found {
+		return ""
 	}
-	return ""
+	return l.entryAddress(e)
 }
 
 // removeFile makes a new version without the file or folder in the parameter "file".

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/fileview"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -266,32 +265,11 @@ func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
 // itemIcon returns the name of the icon for an item. If the item's name has no file
 // extension, the icon is a folder, or a question mark while the size is unknown.
 func itemIcon(name string, size uint64) string {
-	if icon := fileIcon(name); icon != "folder" || size > 0 {
+	if icon := fileview.FileIcon(name); icon != "folder" || size > 0 {
 		return icon
 	}
 	return "circle-question-mark"
 }
-
-// fileIcon returns the name of the icon for a file, based on its extension. Without an
-// extension, the icon is a folder.
-func fileIcon(name string) string {
-	extension := strings.ToLower(path.Ext(name))
-	switch kind, _, _ := strings.Cut(mediaTypes[extension], "/"); {
-	case kind == "image":
-		return "image"
-	case kind == "audio":
-		return "music"
-	case kind == "video":
-		return "film"
-	case kind == "text" || extension == ".pdf":
-		return "file-text"
-	case isExtension.MatchString(extension):
-		return "file"
-	}
-	return "folder"
-}
-
-var isExtension = regexp.MustCompile(`^\.[a-z][a-z0-9]{0,4}$`)
 
 func (s *Server) removeItems(r *http.Request) (*notice, error) {
 	pins, err := s.selectedPins(r)

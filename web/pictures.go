@@ -1,16 +1,14 @@
 package web
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"net/http"
-	"slices"
-	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/web/internal/thumbnail"
+	"github.com/pinfold/pinfold/internal/fileview"
+	"github.com/pinfold/pinfold/internal/thumbnail"
 )
 
 const (
@@ -20,11 +18,6 @@ const (
 
 // keepPicture lets the browser keep a picture. Its address contains a CID, so it never changes.
 const keepPicture = "private, max-age=2592000, immutable"
-
-// hasThumbnail reports whether a name is that of a picture which package thumbnail can read.
-func hasThumbnail(name string) bool {
-	return slices.Contains([]string{"image/bmp", "image/gif", "image/jpeg", "image/png", "image/tiff", "image/webp"}, mediaType(name))
-}
 
 // thumbnail responds with the thumbnail of the picture at a path of the form CID/name/name. If there
 // is none, it responds with an icon, so that the browser shows no broken picture.
@@ -40,7 +33,7 @@ func (s *Server) thumbnail(w http.ResponseWriter, r *http.Request) {
 	h.Set("Content-Type", "image/jpeg")
 	h.Set("Cache-Control", keepPicture)
 	if err != nil {
-		if data = noPicture; !errors.Is(err, thumbnail.ErrUnusable) {
+		if data = fileview.NoPicture; !errors.Is(err, thumbnail.ErrUnusable) {
 			h.Set("Cache-Control", "no-store") // the data may arrive later
 		}
 		h.Set("Content-Type", "image/svg+xml")
@@ -60,7 +53,7 @@ func (s *Server) picture(w http.ResponseWriter, r *http.Request) {
 		data, err = s.thumbnails.Large(ctx, file)
 	}
 	if err != nil {
-		redirect(w, r, mediaAddress(at, tiffType))
+		redirect(w, r, mediaAddress(at, fileview.TIFFType))
 		return
 	}
 	w.Header().Set("Content-Type", "image/jpeg")
@@ -74,17 +67,10 @@ func (s *Server) pictureFile(ctx context.Context, at string) (thumbnail.File, er
 	return thumbnail.File{Key: l.CID, Size: l.Size, Open: open}, err
 }
 
-// noPicture is the icon of a picture as an SVG file. Its grey suits the light and the dark page.
-var noPicture = func() []byte {
-	element, _ := icon("image")
-	_, shapes, _ := bytes.Cut([]byte(element), []byte(">"))
-	return append([]byte(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="-28 -28 80 80" fill="none" stroke="#858d96" stroke-width="1.5" stroke-linecap="round" stroke-linejoin="round">`), shapes...)
-}()
-
 // checkPicture keeps the browser from loading a huge picture. With all others, the browser finds out
 // whether it can show them. It ignores errors of reading, because a slow picture can still arrive.
 func (s *Server) checkPicture(ctx context.Context, d *preview) {
-	if !hasThumbnail(d.Name) {
+	if !fileview.HasThumbnail(d.Name) {
 		return
 	}
 	body, _, err := s.API.Preview(ctx, d.Path)
@@ -95,10 +81,4 @@ func (s *Server) checkPicture(ctx context.Context, d *preview) {
 	if thumbnail.IsTooLarge(ctx, body) {
 		d.Kind, d.URL = "huge", ""
 	}
-}
-
-// isPictureOrVideo reports whether the viewer shows a file when the user goes to the next picture.
-func isPictureOrVideo(name string) bool {
-	kind, _, _ := strings.Cut(mediaType(name), "/")
-	return kind == "image" || kind == "video"
 }

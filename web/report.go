@@ -7,6 +7,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/zipfile"
 )
 
 // report sends the page of a signed report, about one item or the whole archive.
@@ -20,7 +21,7 @@ func (s *Server) report(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'") // the page is one file, and has no script
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	if r.URL.Query().Has("save") {
-		attach(w, "report-"+time.Now().Format(time.DateOnly)+".html")
+		zipfile.Attach(w, "report-"+time.Now().Format(time.DateOnly)+".html")
 	}
 	_, _ = io.WriteString(w, page.HTML) // fails if the browser has left
 }

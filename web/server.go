@@ -14,9 +14,10 @@ import (
 	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/fileview"
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/thumbnail"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/web/internal/thumbnail"
 )
 
 // Config contains what a Server needs from the daemon.
@@ -168,12 +169,14 @@ var static embed.FS
 // they change.
 var staticVersion = func() string {
 	sum := sha256.New()
-	_ = fs.WalkDir(static, ".", func(name string, d fs.DirEntry, _ error) error {
-		if b, err := static.ReadFile(name); err == nil {
-			sum.Write(b)
-		}
-		return nil
-	})
+	for _, files := range []embed.FS{static, fileview.Static} {
+		_ = fs.WalkDir(files, ".", func(name string, d fs.DirEntry, _ error) error {
+			if b, err := files.ReadFile(name); err == nil {
+				sum.Write(b)
+			}
+			return nil
+		})
+	}
 	return hex.EncodeToString(sum.Sum(nil))[:12]
 }()
 
@@ -181,5 +184,9 @@ func serveStatic(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Has(staticVersion) {
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 	}
-	http.ServeFileFS(w, r, static, path.Join("static", r.URL.Path))
+	files, name := static, path.Join("static", r.URL.Path)
+	if _, err := fs.Stat(files, name); err != nil {
+		files = fileview.Static
+	}
+	http.ServeFileFS(w, r, files, name)
 }

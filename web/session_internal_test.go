@@ -15,7 +15,7 @@ func TestAllPathsGetThePrefix(t *testing.T) {
 	}{
 		{"templates/*.html", `\s[\w-]+=["']?/`, pathAttribute.String() + `|\s(value|placeholder)=`, "use double quotes, and an attribute in pathAttribute"},
 		{"static/[^i]*.js", "(prefix \\+ |0, -)?['\"`]/(web|add|data|pins|[a-z-]+['?])", `^(prefix|0, -)`, "write prefix + '/path'"},
-		{"static/*.css", `url\(["']?/`, `^$`, "use a relative URL"},
+		{"../internal/fileview/static/*.css", `url\(["']?/`, `^$`, "use a relative URL"},
 		{"*.go", `http\.Redirect\(.*`, `w, r, (prefix|link,)`, "call redirect"},
 	} {
 		names, _ := filepath.Glob(rule.files)

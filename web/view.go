@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/fileview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -69,7 +70,7 @@ var templateFiles embed.FS
 
 var templates = func() map[string]*template.Template {
 	out := map[string]*template.Template{}
-	layout := template.Must(template.New("layout").Funcs(functions).ParseFS(templateFiles, "templates/layout.html", "templates/parts.html", "templates/access.html"))
+	layout := template.Must(fileview.NewTemplate().Funcs(functions).ParseFS(templateFiles, "templates/layout.html", "templates/parts.html", "templates/access.html"))
 	files, _ := templateFiles.ReadDir("templates")
 	for _, f := range files {
 		name := strings.TrimSuffix(f.Name(), ".html")
@@ -80,19 +81,9 @@ var templates = func() map[string]*template.Template {
 	return out
 }()
 
-//go:embed icons
-var iconFiles embed.FS
-
-// icon returns an SVG element. The icons come from lucide.dev.
-func icon(name string) (template.HTML, error) {
-	raw, err := iconFiles.ReadFile("icons/" + name + ".svg")
-	_, shapes, _ := bytes.Cut(raw, []byte("stroke-linejoin=\"round\"\n>"))
-	return template.HTML(`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true">` + string(shapes)), err
-}
-
 var functions = template.FuncMap{
-	"icon": icon, "static": func(name string) string { return "/web/static/" + name + "?" + staticVersion },
-	"size": size, "count": count, "plural": plural, "left": left, "when": when, "since": since, "percent": percent, "name": func(p pinset.Pin) string { return nameOf(&p) },
+	"static": func(name string) string { return "/web/static/" + name + "?" + staticVersion },
+	"size":   size, "plural": plural, "left": left, "when": when, "since": since, "percent": percent, "name": func(p pinset.Pin) string { return nameOf(&p) },
 	"join": strings.Join, "dict": dict, "items": items, "sentence": sentence, "upper": strings.ToUpper, "qr": qrCode,
 }
 

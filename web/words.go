@@ -2,17 +2,15 @@ package web
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/internal/fileview"
 )
 
-// size returns a number of bytes for people. The space before the unit does not break.
-func size(n uint64) string { return strings.ReplaceAll(pinset.FormatSize(n), " ", "\u00a0") }
+func size(n uint64) string { return fileview.Size(n) }
 
 // part describes a number of bytes as part of a whole, as in "1.3 of 1.5 TB".
 func part(n, whole uint64) string {
@@ -23,13 +21,7 @@ func part(n, whole uint64) string {
 	return some + " of " + all
 }
 
-func count(n int) string {
-	s := strconv.Itoa(n)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func count(n int) string { return fileview.Count(n) }
 
 func plural(n int, noun string) string {
 	if n != 1 {

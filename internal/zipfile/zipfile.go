@@ -1,4 +1,6 @@
-package web
+// Package zipfile writes files and folders as a ZIP archive that is safe to unpack on every system.
+// An archive lists what it lacks, so that it never looks whole when it is not.
+package zipfile
 
 import (
 	"archive/zip"
@@ -9,14 +11,18 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"mime"
+	"net/http"
 	"path"
 	"strings"
 	"time"
+	"unicode"
 
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -25,45 +31,47 @@ const (
 	maxBuffered = 8 << 20                       // size of the largest file that is read completely before it is sent
 )
 
-// dataSource contains the methods of client.Client that read data.
-type dataSource interface {
+// Source reads data, as client.Client does. Its error is KindNotFound if an archive should go on
+// without that data.
+type Source interface {
 	List(ctx context.Context, path string) iter.Seq2[api.Link, error]
 	ReadFrom(ctx context.Context, path string, offset int64) (io.ReadCloser, error)
 }
 
-// zipWriter writes a ZIP archive with all files that can be read completely, and a list of the
+// Item is a file or folder for an archive.
+type Item struct {
+	api.Link
+	At      string // IPFS path
+	Partial bool   // whether no member is known to have all of the data
+}
+
+// Writer writes a ZIP archive with all files that can be read completely, and a list of the
 // others.
-type zipWriter struct {
+type Writer struct {
 	ctx     context.Context
-	source  dataSource
+	source  Source
 	archive *zip.Writer
 	taken   map[string]bool // names at the top of the archive
 	missing []string        // lines for missingList
 	changed []string        // lines for changedList
 }
 
-func newZIPWriter(ctx context.Context, out io.Writer, source dataSource) *zipWriter {
-	return &zipWriter{ctx: ctx, source: source, archive: zip.NewWriter(out), taken: map[string]bool{}}
+// NewWriter returns a Writer that reads from source. The caller must call Close, except after an error.
+func NewWriter(ctx context.Context, out io.Writer, source Source) *Writer {
+	return &Writer{ctx: ctx, source: source, archive: zip.NewWriter(out), taken: map[string]bool{}}
 }
 
-func (s *Server) writeZIP(ctx context.Context, out io.Writer, paths []string) error {
-	z := newZIPWriter(ctx, out, s.API)
-	for _, at := range paths {
-		item, err := s.openDownload(ctx, at)
-		if name := z.freeName(item.name); err != nil {
-			z.missing = append(z.missing, name+": "+err.Error())
-		} else if err := z.add(name, item); err != nil {
-			return err
-		}
-	}
-	return z.close()
-}
+// FreeName reserves a name at the top of the archive.
+func (z *Writer) FreeName(want string) string { return SafeName(want, z.taken) }
 
-// freeName reserves a name at the top of the archive.
-func (z *zipWriter) freeName(want string) string { return safeName(want, z.taken) }
+// NoteMissing adds a line to the list of what the archive lacks.
+func (z *Writer) NoteMissing(line string) { z.missing = append(z.missing, line) }
 
-// add adds a file, or a folder with its content, under a safe name.
-func (z *zipWriter) add(name string, d downloadItem) error {
+// NoteChanged adds a line to the list of what the archive cannot hold as it is.
+func (z *Writer) NoteChanged(line string) { z.changed = append(z.changed, line) }
+
+// Add adds a file, or a folder with its content, under a safe name.
+func (z *Writer) Add(name string, d Item) error {
 	header := &zip.FileHeader{Name: name, Modified: cmp.Or(d.ModTime, time.Now())}
 	switch perm := fs.FileMode(d.Mode).Perm(); {
 	case d.Missing:
@@ -86,10 +94,10 @@ func (z *zipWriter) add(name string, d downloadItem) error {
 	}
 }
 
-func (z *zipWriter) addEntries(name string, folder downloadItem) error {
+func (z *Writer) addEntries(name string, folder Item) error {
 	var entries []api.Link // the server does not wait for a list while large files are sent
-	for l, err := range z.source.List(z.ctx, folder.at) {
-		if isMissing(err) {
+	for l, err := range z.source.List(z.ctx, folder.At) {
+		if pinset.KindOf(err) == pinset.KindNotFound {
 			z.missing = append(z.missing, name+"/: some files whose names are not known")
 			break
 		} else if err != nil {
@@ -100,15 +108,15 @@ func (z *zipWriter) addEntries(name string, folder downloadItem) error {
 	used := map[string]bool{}
 	for _, l := range entries {
 		own := cmp.Or(string(l.RawName), l.Name)
-		d := downloadItem{Link: l, at: folder.at + "/" + own, partial: folder.partial}
+		d := Item{Link: l, At: folder.At + "/" + own, Partial: folder.Partial}
 		if own == "" || own == "." || own == ".." || strings.Contains(own, "/") { // no path leads to such an entry
-			d.at = l.CID
+			d.At = l.CID
 		}
-		safe := safeName(own, used)
+		safe := SafeName(own, used)
 		if safe != own {
 			z.changed = append(z.changed, fmt.Sprintf("%s/%s had the name %q", name, safe, own))
 		}
-		if err := z.add(name+"/"+safe, d); err != nil {
+		if err := z.Add(name+"/"+safe, d); err != nil {
 			return err
 		}
 	}
@@ -118,15 +126,15 @@ func (z *zipWriter) addEntries(name string, folder downloadItem) error {
 // addFile adds a file only if it is complete. Data that was sent cannot be taken back, so
 // addFile reads a large file twice if data may be missing. If a block turns out to be lost only
 // while it is sent, the download fails. The copy then stops counting, and the next download works.
-func (z *zipWriter) addFile(header *zip.FileHeader, d downloadItem) (err error) {
+func (z *Writer) addFile(header *zip.FileHeader, d Item) (err error) {
 	var content fileBuffer
 	isSmall := d.Size <= maxBuffered
 	if isSmall {
-		err = copyFile(z.ctx, &content, z.source, d.at)
-	} else if d.partial || len(z.missing) > 0 {
-		err = copyFile(z.ctx, io.Discard, z.source, d.at)
+		err = CopyFile(z.ctx, &content, z.source, d.At)
+	} else if d.Partial || len(z.missing) > 0 {
+		err = CopyFile(z.ctx, io.Discard, z.source, d.At)
 	}
-	if isMissing(err) {
+	if pinset.KindOf(err) == pinset.KindNotFound {
 		z.missing = append(z.missing, header.Name)
 		return nil
 	} else if err != nil {
@@ -137,7 +145,7 @@ func (z *zipWriter) addFile(header *zip.FileHeader, d downloadItem) (err error) 
 		return err
 	}
 	if !isSmall {
-		return copyFile(z.ctx, w, z.source, d.at)
+		return CopyFile(z.ctx, w, z.source, d.At)
 	}
 	_, err = w.Write(content)
 	return err
@@ -154,7 +162,8 @@ func (b *fileBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (z *zipWriter) close() error {
+// Close adds the lists, and ends the archive.
+func (z *Writer) Close() error {
 	const (
 		missing = "This download is incomplete. No member that is online has all data of these files\r\n" +
 			"and folders. Download them again when more members are online."
@@ -171,11 +180,11 @@ func (z *zipWriter) close() error {
 }
 
 // addList adds a text file, unless there are no lines for it.
-func (z *zipWriter) addList(name, heading string, lines []string) error {
+func (z *Writer) addList(name, heading string, lines []string) error {
 	if len(lines) == 0 {
 		return nil
 	}
-	w, err := z.archive.CreateHeader(&zip.FileHeader{Name: z.freeName(name), Modified: time.Now()})
+	w, err := z.archive.CreateHeader(&zip.FileHeader{Name: z.FreeName(name), Modified: time.Now()})
 	if err != nil {
 		return err
 	}
@@ -183,7 +192,8 @@ func (z *zipWriter) addList(name, heading string, lines []string) error {
 	return err
 }
 
-func copyFile(ctx context.Context, to io.Writer, source dataSource, at string) error {
+// CopyFile writes the file at an IPFS path.
+func CopyFile(ctx context.Context, to io.Writer, source Source, at string) error {
 	body, err := source.ReadFrom(ctx, at, 0)
 	if err != nil {
 		return err
@@ -193,20 +203,46 @@ func copyFile(ctx context.Context, to io.Writer, source dataSource, at string) e
 	return err
 }
 
-// safeName returns a name that is safe to unpack on every system, and adds it to the names
+// SafeName returns a name that is safe to unpack on every system, and adds it to the names
 // that are used in its folder.
-func safeName(name string, used map[string]bool) string {
+func SafeName(name string, used map[string]bool) string {
 	name = strings.Map(safeRune, name)
 	if strings.Trim(name, ". ") == "" { // Windows also takes ".. " for the parent folder
 		name = "_"
 	}
 	safe := name
-	for n, extension := 2, path.Ext(name); used[foldName(safe)]; n++ {
+	for n, extension := 2, path.Ext(name); used[FoldName(safe)]; n++ {
 		safe = fmt.Sprintf("%s (%d)%s", strings.TrimSuffix(name, extension), n, extension)
 	}
-	used[foldName(safe)] = true
+	used[FoldName(safe)] = true
 	return safe
 }
 
-// foldName returns the same text for names that Windows or macOS take for the same file.
-func foldName(name string) string { return cases.Fold().String(norm.NFC.String(name)) }
+// FoldName returns the same text for names that Windows or macOS take for the same file.
+func FoldName(name string) string { return cases.Fold().String(norm.NFC.String(name)) }
+
+// FileName returns a name under which every system can save a file.
+func FileName(name string) string { return strings.TrimLeft(strings.Map(shownRune, name), ". ") }
+
+// safeRune replaces the characters that some systems do not allow in the name of a file.
+func safeRune(r rune) rune {
+	if strings.ContainsRune(`/\:*?"<>|`, r) || unicode.IsControl(r) {
+		return '_'
+	}
+	return r
+}
+
+// shownRune is like safeRune, and also replaces the characters that turn text round. They could
+// make a program look like a picture.
+func shownRune(r rune) rune {
+	if unicode.Is(unicode.Bidi_Control, r) {
+		return '_'
+	}
+	return safeRune(r)
+}
+
+// Attach makes the browser save a response under a name.
+func Attach(w http.ResponseWriter, name string) {
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+}

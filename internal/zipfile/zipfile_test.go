@@ -1,4 +1,4 @@
-package web
+package zipfile
 
 import (
 	"archive/zip"
@@ -39,11 +39,11 @@ func (f folders) ReadFrom(_ context.Context, path string, _ int64) (io.ReadClose
 }
 
 // zipOf returns the archive of the folder "cid", and the names in it.
-func zipOf(t *testing.T, data folders, top downloadItem) (r *zip.Reader, names []string) {
+func zipOf(t *testing.T, data folders, top Item) (r *zip.Reader, names []string) {
 	var out bytes.Buffer
-	z := newZIPWriter(t.Context(), &out, data)
-	top.at, top.Dir = "cid", true
-	if err := z.add("top", top); err != nil || z.close() != nil {
+	z := NewWriter(t.Context(), &out, data)
+	top.At, top.Dir = "cid", true
+	if err := z.Add("top", top); err != nil || z.Close() != nil {
 		t.Fatal(err)
 	}
 	r, err := zip.NewReader(bytes.NewReader(out.Bytes()), int64(out.Len()))
@@ -62,7 +62,7 @@ func TestZIPHasSafeNamesAndTimes(t *testing.T) {
 	r, names := zipOf(t, folders{
 		"cid":     {link(`..\..\x`, false), link(".._.._x", false), link(".. ", true), link(".hidden", false)},
 		"cid/.. ": {link("C:y", false)},
-	}, downloadItem{Link: link("", true)})
+	}, Item{Link: link("", true)})
 	for _, f := range r.File[:len(r.File)-1] {
 		if !f.Modified.Equal(changed) {
 			t.Errorf("%s has the time %s", f.Name, f.Modified)
@@ -78,7 +78,7 @@ func TestZIPHasAllCompleteFilesAndListsTheOthers(t *testing.T) {
 		"cid": {{Name: "large cut", Size: maxBuffered + 1}, {Name: "small cut"}, {Name: "gone", Missing: true},
 			{Name: "folder cut", Dir: true}, {Name: "large", Size: maxBuffered + 1}},
 		"cid/folder cut": {{Name: "small"}},
-	}, downloadItem{partial: true})
+	}, Item{Partial: true})
 	if want := []string{"top/", "top/folder cut/", "top/folder cut/small", "top/large", missingList}; !slices.Equal(names, want) {
 		t.Fatalf("%q, want %q", names, want)
 	}
@@ -90,7 +90,7 @@ func TestZIPHasAllCompleteFilesAndListsTheOthers(t *testing.T) {
 
 func TestZIPKeepsValidNamesAndListsWhatItChanges(t *testing.T) {
 	const valid = "9.41\u202fAM\u3000a\u200cb"
-	r, names := zipOf(t, folders{"cid": {{Name: valid, Mode: 0o600}, {Name: "a"}, {Name: "A"}, {Name: "l", Target: []byte("a")}}}, downloadItem{})
+	r, names := zipOf(t, folders{"cid": {{Name: valid, Mode: 0o600}, {Name: "a"}, {Name: "A"}, {Name: "l", Target: []byte("a")}}}, Item{})
 	if want := []string{"top/", "top/" + valid, "top/a", "top/A (2)", changedList}; !slices.Equal(names, want) || r.File[1].Mode() != 0o600 {
 		t.Fatalf("%q, want %q; mode %v", names, want, r.File[1].Mode())
 	}
