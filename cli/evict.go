@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,7 +21,7 @@ func evictCommand() *cli.Command {
 		Name: "evict", Usage: "remove a member from the cluster (admins only)", ArgsUsage: "NAME",
 		Description: "This is final. The member's key is banned, its invites and the one that it came\n" +
 			"with are closed, and the cluster's secret changes. Its guests lose their place,\n" +
-			"unless you keep them. Only the steward can evict an admin.\n\n" +
+			"unless you keep them. Its share links end. Only the steward can evict an admin.\n\n" +
 			"You do not need this for members that are offline for long: the others remove\n" +
 			"them by themselves, and let them return. To keep such a member out, or one\n" +
 			"that has left, evict it.\n\nExample: pinfold evict bob",
@@ -44,13 +45,14 @@ func evict(c *cli.Context, running *client.Client, id peer.ID) error {
 	if err != nil {
 		return err
 	}
+	shares, _ := client.Get(c.Context, running, gateway.ListShares) // only for the message
 	done, err := changeRights(c, running, members.Change{Action: members.Evict, Member: id})
 	if err != nil {
 		return err
 	}
 	after, _ := client.Get(c.Context, running, members.ListInvites) // the member is evicted even if this fails
 	text := fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the secret.", name)
-	return done.print(c, text+closedInvites(before, after, name)+stillLetIn(c, running, after, id, name))
+	return done.print(c, text+closedInvites(before, after, name)+endedShares(c, running, shares)+stillLetIn(c, running, after, id, name))
 }
 
 // closedInvites returns a line about the invites that an eviction has closed, or "".

@@ -28,7 +28,7 @@ func shareCommand() *cli.Command {
 		},
 		Action: withPeer(addShare),
 		Subcommands: []*cli.Command{{
-			Name: "ls", Usage: "list the links",
+			Name: "ls", Usage: "list the links, and who has made them",
 			Action: shows(gateway.ListShares, printShares),
 		}, {
 			Name: "rm", Usage: "end a link", ArgsUsage: "NAME[/PATH]",
@@ -53,8 +53,10 @@ func addShare(c *cli.Context, running *client.Client) error {
 	if c.Bool("json") {
 		return printJSON(c, made)
 	}
-	for _, s := range made.Shares {
-		fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(s.URL, s.Path), shareEnd(s))
+	own := made.Shares[0]
+	fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(own.URL, own.Path), shareEnd(own))
+	for _, s := range made.Shares[1:] {
+		fmt.Fprintf(c.App.Writer, "%s has made the same link (ends: %s); it works until the last end\n", oneLine(s.MakerName), shareEnd(s))
 	}
 	printReach(c, made.Reach)
 	return nil
@@ -88,7 +90,7 @@ func printShares(c *cli.Context, list gateway.Shares) {
 		return
 	}
 	for _, s := range list.Shares { // no table, because that would shorten the links
-		fmt.Fprintf(c.App.Writer, "%s (ends: %s)\n  %s\n", oneLine(s.Name), shareEnd(s), cmp.Or(s.URL, s.Path))
+		fmt.Fprintf(c.App.Writer, "%s (made by %s, ends: %s)\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), shareEnd(s), cmp.Or(s.URL, s.Path))
 	}
 	fmt.Fprintln(c.App.Writer)
 	printReach(c, list.Reach)
@@ -109,7 +111,12 @@ func removeShare(c *cli.Context, running *client.Client) error {
 	if len(named) == 0 {
 		return pinset.NotFound("%q is not shared", arg).WithHint("pinfold share ls")
 	}
+	ended := map[cid.Cid]bool{} // several members can have made the same link
 	for _, s := range named {
+		if ended[s.CID] {
+			continue
+		}
+		ended[s.CID] = true
 		if _, err := client.Call(c.Context, running, gateway.RemoveShare, api.ByCID{CID: s.CID}); err != nil {
 			return err
 		}
@@ -124,4 +131,20 @@ func removeShare(c *cli.Context, running *client.Client) error {
 		text += "\n" + wrap(publicShares, 2)
 	}
 	return printDone(c, text)
+}
+
+// endedShares returns a line about the links that an eviction has ended, or "".
+func endedShares(c *cli.Context, running *client.Client, before gateway.Shares) string {
+	after, err := client.Get(c.Context, running, gateway.ListShares)
+	ended := map[cid.Cid]bool{}
+	for _, s := range before.Shares {
+		ended[s.CID] = true
+	}
+	for _, s := range after.Shares {
+		delete(ended, s.CID)
+	}
+	if err != nil || len(ended) == 0 {
+		return ""
+	}
+	return "\nEnded " + count(len(ended), "share link") + "."
 }

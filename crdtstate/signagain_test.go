@@ -66,6 +66,8 @@ func TestRejectedBlocksAreSignedAgain(t *testing.T) {
 		c.sync(a, back)
 		c.sync(a, gone)
 		c.Commit(gone.state, three)
+		share := pinset.RecordKind[any](pinset.ShareKind).Key("link") // would become a link of the peer that signs it again
+		c.Commit(gone.state, pinset.Op{Key: share, Value: []byte{0xa0}})
 		c.Commit(gone.state, noOne)
 		c.sync(a, gone)
 		if n := a.state.Summary().Count; n != 2 {
@@ -81,6 +83,9 @@ func TestRejectedBlocksAreSignedAgain(t *testing.T) {
 		for _, p := range c.peers {
 			if n := p.state.Summary().Count; p.state.Epoch() != 2 || n != 2 {
 				t.Errorf("peer %d: epoch %d, %d pins", p.n, p.state.Epoch(), n)
+			}
+			if author, _, err := p.state.Origin(t.Context(), share); err == nil {
+				t.Errorf("peer %d: %s has signed the link of a removed member", p.n, author)
 			}
 			for _, n := range []int{2, 3} {
 				if len(c.seen(p.state, crdtstatetest.Pin(n).Key())) == 0 {

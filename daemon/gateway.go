@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/status"
@@ -51,6 +52,8 @@ func (s gatewayState) Pins(ctx context.Context, after string) iter.Seq2[pinset.P
 }
 
 func (s gatewayState) Policy() identity.Policy { return s.Authority().Policy() }
+
+func (s gatewayState) HasPlace(id peer.ID) bool { return s.Authority().HasPlace(id) }
 
 // openGateway creates the HTTP gateway, which also keeps the share links.
 func (d *Daemon) openGateway(context.Context) (err error) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
@@ -15,9 +16,9 @@ var (
 	ListShares = api.Endpoint[api.None, Shares]{Method: "GET", Path: "/shares", Scope: pinset.ScopeRead,
 		Doc: "List the share links, and say who can open them."}
 	AddShare = api.Endpoint[api.Body[ShareRequest], Shares]{Method: "POST", Path: "/shares", Scope: pinset.ScopeAdmin,
-		Doc: "Share a pin, or a file or folder in it. The answer lists only this share."}
+		Doc: "Share a pin, or a file or folder in it. The answer lists this share, and then those that other members have made of the same content."}
 	RemoveShare = api.Endpoint[api.ByCID, api.None]{Method: "DELETE", Path: "/shares/{cid}", Scope: pinset.ScopeAdmin,
-		Doc: "End a share link."}
+		Doc: "End a share link, whoever has made it."}
 )
 
 // ShareRequest says what to share.
@@ -41,6 +42,9 @@ type Share struct {
 	URL      string    `json:"url,omitempty"`      // the link on this peer's gateway; empty if that is off
 	Expires  time.Time `json:"expires,omitzero"`   // absent if the link does not end
 	Unpinned bool      `json:"unpinned,omitempty"` // whether the link does not work, because the pin was removed
+
+	Maker     peer.ID `json:"maker,omitempty"` // the member who has made the link
+	MakerName string  `json:"maker_name"`
 }
 
 // Reach says who can open links to this peer's gateway.

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/golang-lru/v2"
 	boxo "github.com/ipfs/boxo/gateway"
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/pinfold/pinfold/identity"
@@ -56,13 +57,17 @@ type State interface {
 	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	Records(ctx context.Context, prefix string) (map[string][]byte, error)
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	Policy() identity.Policy
+	HasPlace(id peer.ID) bool
 }
 
 // Members knows the time and this peer's role; see package members.
 type Members interface {
 	Now() time.Time
 	CheckWriter() error
+	ID() peer.ID
+	LastNameOf(id peer.ID) string
 }
 
 // Gateway serves the cluster's files over HTTP, and keeps the shares. It is safe for concurrent use.

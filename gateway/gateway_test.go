@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,6 +18,7 @@ import (
 	"github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
@@ -28,6 +30,7 @@ import (
 // also have a private file.
 type site struct {
 	*Gateway
+	makers
 	t                              *testing.T
 	holiday, beach, diary, private cid.Cid
 
@@ -43,6 +46,7 @@ type site struct {
 
 func newSite(t *testing.T, change ...func(*Config)) *site {
 	s := &site{t: t, data: map[cid.Cid][]byte{}, pins: map[cid.Cid]pinset.Pin{}, records: map[string][]byte{}, now: time.Unix(1_800_000_000, 0)}
+	s.makers = makers{self: "alice", authors: map[string]peer.ID{}}
 	s.beach, s.diary, s.private = s.file("sand and sea"), s.file("dear diary"), s.file("tax return")
 	s.holiday = s.folder(map[string]cid.Cid{"beach.txt": s.beach, "diary.txt": s.diary})
 	s.pins[s.holiday] = pinset.Pin{CID: s.holiday, Name: "holiday", Mode: pinset.Recursive}
@@ -114,13 +118,19 @@ func (s *site) Pins(context.Context, string) iter.Seq2[pinset.Pin, error] {
 	}
 }
 
-func (s *site) Records(context.Context, string) (map[string][]byte, error) { return s.records, nil }
-func (s *site) Policy() identity.Policy                                    { return s.policy }
-func (s *site) Now() time.Time                                             { return s.now }
-func (s *site) CheckWriter() error                                         { return nil }
+func (s *site) Records(_ context.Context, prefix string) (map[string][]byte, error) {
+	found := maps.Clone(s.records)
+	maps.DeleteFunc(found, func(key string, _ []byte) bool { return !strings.HasPrefix(key, prefix) })
+	return found, nil
+}
+
+func (s *site) Policy() identity.Policy { return s.policy }
+func (s *site) Now() time.Time          { return s.now }
+func (s *site) CheckWriter() error      { return nil }
 
 func (s *site) Commit(_ context.Context, ops ...pinset.Op) (id pinset.ChangeID, _ error) {
 	for _, op := range ops {
+		s.authors[op.Key] = s.self
 		if s.records[op.Key] = op.Value; op.Value == nil {
 			delete(s.records, op.Key)
 		}

@@ -18,8 +18,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// records contains one record for each shared file or folder. Its ID is the CIDv1.
-const records = pinset.RecordKind[record]("share")
+// records contains one record for each shared file or folder, and each member who shares it; see ownID.
+const records = pinset.RecordKind[record](pinset.ShareKind)
 
 // maxShareName is the maximum length of a share's name, in bytes.
 const maxShareName = 1024
@@ -52,12 +52,16 @@ func (g *Gateway) pinOf(ctx context.Context, c cid.Cid) (best pinset.Pin, found 
 
 // isShared reports whether the link to a CID works now.
 func (g *Gateway) isShared(ctx context.Context, c cid.Cid) (bool, error) {
-	entries, err := g.cfg.State.Records(ctx, records.Key(recordID(c)))
-	r, ok := records.Decode(entries)[recordID(c)]
-	if err != nil || !ok || r.expired(g.cfg.Members.Now()) || g.isolated() {
+	shares, err := g.sharesOf(ctx, c)
+	if err != nil || g.isolated() {
 		return false, err
 	}
-	return g.isKept(ctx, r)
+	for _, s := range shares {
+		if kept, err := g.isKept(ctx, s.record); kept || err != nil {
+			return kept, err
+		}
+	}
+	return false, nil
 }
 
 // isKept reports whether the cluster still keeps the pin that contains a share.
@@ -71,7 +75,7 @@ func (g *Gateway) isKept(ctx context.Context, r record) (bool, error) {
 }
 
 // AddShare lets everybody who has the link read a file or folder, on the gateways of all
-// members. If it is shared already, the new expiry time replaces the old one. The error is
+// members. If this member shares it already, the new expiry time replaces the old one. The error is
 // KindNotFound if the path does not begin with a pin, and KindRefused in an isolated cluster.
 func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) {
 	if g.isolated() {
@@ -88,15 +92,20 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 	if q.ExpireIn > 0 {
 		r.Expire = g.cfg.Members.Now().Unix() + int64(q.ExpireIn)
 	}
-	op, err := records.Set(recordID(target), r)
+	op, err := records.Set(g.ownID(target), r)
 	if err != nil {
 		return Shares{}, err
 	}
 	if err := g.commit(ctx, op); err != nil {
 		return Shares{}, err
 	}
-	reach := g.reach()
-	return Shares{Shares: []Share{r.share(pinset.V1(target), reach.URL, true)}, Reach: reach}, nil
+	own := madeShare{r, g.ownID(target), pinset.V1(target), g.cfg.Members.ID()}
+	others, err := g.sharesOf(ctx, target)
+	if err != nil {
+		return Shares{}, err
+	}
+	others = slices.DeleteFunc(others, func(s madeShare) bool { return s.id == own.id })
+	return g.listed(ctx, append([]madeShare{own}, others...))
 }
 
 // describe returns the CID at a path below a pin, and its record without an expiry time.
@@ -139,16 +148,16 @@ func parsePath(text string) (path.ImmutablePath, error) {
 	return path.NewImmutablePath(p)
 }
 
-// commit makes a change, and also removes the records that have expired.
-func (g *Gateway) commit(ctx context.Context, change pinset.Op) error {
+// commit makes changes, and also removes the records that have expired.
+func (g *Gateway) commit(ctx context.Context, ops ...pinset.Op) error {
 	entries, err := g.cfg.State.Records(ctx, records.Prefix())
 	if err != nil {
 		return err
 	}
 	const slack, most = 24 * time.Hour, 100 // slack allows for a clock that is ahead
-	ops := []pinset.Op{change}
 	for id, r := range records.Decode(entries) {
-		if r.expired(g.cfg.Members.Now().Add(-slack)) && records.Key(id) != change.Key && len(ops) < most {
+		isChanged := slices.ContainsFunc(ops, func(op pinset.Op) bool { return op.Key == records.Key(id) })
+		if r.expired(g.cfg.Members.Now().Add(-slack)) && !isChanged && len(ops) < most {
 			ops = append(ops, records.Remove(id))
 		}
 	}
@@ -156,44 +165,29 @@ func (g *Gateway) commit(ctx context.Context, change pinset.Op) error {
 	return err
 }
 
-// RemoveShare ends the link to a CID. The error is KindNotFound if the CID is not shared.
+// RemoveShare ends the link to a CID, whoever has made it. The error is KindNotFound if the CID is not shared.
 func (g *Gateway) RemoveShare(ctx context.Context, c cid.Cid) error {
 	if err := g.cfg.Members.CheckWriter(); err != nil {
 		return err
 	}
-	op := records.Remove(recordID(c))
-	entries, err := g.cfg.State.Records(ctx, op.Key)
+	ops, err := g.removals(ctx, c)
 	if err != nil {
 		return err
 	}
-	if entries[op.Key] == nil {
+	if len(ops) == 0 {
 		return pinset.NotFound("%s is not shared", c).WithHint("pinfold share ls")
 	}
-	return g.commit(ctx, op)
+	return g.commit(ctx, ops...)
 }
 
-// ListShares returns the shares that have not expired, sorted by name.
+// ListShares returns the shares that have not ended, sorted by name.
 func (g *Gateway) ListShares(ctx context.Context) (Shares, error) {
-	entries, err := g.cfg.State.Records(ctx, records.Prefix())
+	shares, err := g.readShares(ctx, records.Prefix())
 	if err != nil {
 		return Shares{}, err
 	}
-	out := Shares{Shares: []Share{}, Reach: g.reach()}
-	for id, r := range records.Decode(entries) {
-		c, err := cid.Decode(id)
-		if err != nil || id != recordID(c) || r.expired(g.cfg.Members.Now()) {
-			continue
-		}
-		kept, err := g.isKept(ctx, r)
-		if err != nil {
-			return Shares{}, err
-		}
-		out.Shares = append(out.Shares, r.share(c, out.Reach.URL, kept))
-	}
-	slices.SortFunc(out.Shares, func(a, b Share) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.CID.KeyString(), b.CID.KeyString()))
-	})
-	return out, nil
+	slices.SortStableFunc(shares, func(a, b madeShare) int { return cmp.Compare(a.Name, b.Name) })
+	return g.listed(ctx, shares)
 }
 
 func (r record) share(c cid.Cid, gatewayURL string, kept bool) Share {

@@ -11,5 +11,6 @@ func TestShareButtonSaysWhoCanOpenTheLink(t *testing.T) {
 	b.press("Make link")
 	b.sees("http://127.0.0.1:8081/ipfs/")
 	b.sees("Copy link")
+	b.sees("Made by attic.")
 	b.views("shared")
 }

@@ -68,9 +68,22 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 	until("bob reads the diary", answers("localhost", folder+"/diary.txt", 200, "dear diary"))
 	until("a stranger cannot read the diary", answers("example.org", folder+"/diary.txt", 404, ""))
 	bob.Expect(
-		clitest.Command{Args: "share ls", Text: []string{"holiday/film.txt", "only this computer"}},
+		clitest.Command{Args: "share ls", Text: []string{"holiday/film.txt (made by alice", "only this computer"}},
 		clitest.Command{Args: "share rm holiday/film.txt", Text: []string{"ended the link"}},
 		clitest.Command{Args: "share rm holiday/film.txt", Code: 3},
 	)
 	until("the link has ended", answers("example.org", list.Shares[0].Path, 404, ""))
+
+	carol := clitest.StartIn(t, clitest.NewDir(t), alice.Invite(), map[string]string{"name": "carol"})
+	until("carol shares the folder", func() bool {
+		code, _, _ := carol.Run("share", "holiday")
+		return code == 0
+	})
+	until("a stranger reads the diary", answers("example.org", folder+"/diary.txt", 200, "dear diary"))
+	until("alice knows the link", func() bool {
+		_, out, _ := alice.Run("share", "ls")
+		return strings.Contains(out, "made by carol")
+	})
+	alice.Expect(clitest.Command{Args: "evict carol --force", Text: []string{"Ended 1 share link"}})
+	until("carol's link has ended", answers("example.org", folder+"/diary.txt", 404, ""))
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ipfs/go-cid"
 	"github.com/ipfs/go-ds-crdt/pb"
@@ -14,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/merge"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Limits for the deltas that joinDeltas makes. They are lower than those of a block.
@@ -26,7 +28,7 @@ const (
 // NextUnsigned later returns them, so that this peer signs them again.
 //
 // This peer's signature would give its own rights to the changes. So KeepRejected leaves out the
-// control blocks of other authors, and the removals of those who are no writers in this epoch.
+// control blocks and share links of other authors, and the removals of those who are no writers in this epoch.
 func (e *Epoch) KeepRejected(old *Epoch, self peer.ID, rejected []blocklog.Checked) error {
 	deltas, err := old.unsigned() // begin with the unsigned deltas of the old epoch
 	if err != nil {
@@ -44,6 +46,9 @@ func (e *Epoch) KeepRejected(old *Epoch, self peer.ID, rejected []blocklog.Check
 		if err != nil {
 			return err
 		}
+		if c.Author != self {
+			elements = slices.DeleteFunc(elements, isShare)
+		}
 		d := &pb.Delta{Elements: elements}
 		if authority.IsWriter(c.Author) {
 			d.Tombstones = c.Delta.Tombstones
@@ -51,6 +56,10 @@ func (e *Epoch) KeepRejected(old *Epoch, self peer.ID, rejected []blocklog.Check
 		deltas = append(deltas, d)
 	}
 	return e.addUnsigned(deltas)
+}
+
+func isShare(el *pb.Element) bool {
+	return strings.HasPrefix(el.Key, pinset.RecordKind[any](pinset.ShareKind).Prefix())
 }
 
 // KeepUnsent is like KeepRejected, for an old epoch that this peer has given up. It saves the pins
