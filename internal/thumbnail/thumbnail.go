@@ -23,6 +23,7 @@ import (
 	_ "golang.org/x/image/bmp"
 	_ "golang.org/x/image/webp"
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 )
 
 // Side is the width and height of a thumbnail in pixels. Smaller pictures are not enlarged.
@@ -54,6 +55,7 @@ var (
 // Maker makes and caches thumbnails. It is safe for concurrent use.
 type Maker struct {
 	workers, memory *semaphore.Weighted
+	work            *rate.Limiter // in bytes; nil if there is no limit
 
 	mu          sync.Mutex
 	cache       *simplelru.LRU[string, []byte] // nil stands for an unusable file
@@ -64,6 +66,22 @@ type Maker struct {
 func NewMaker(cacheBytes int) *Maker {
 	m := &Maker{limit: cacheBytes, memory: semaphore.NewWeighted(maxMemory), workers: semaphore.NewWeighted(int64(min(runtime.GOMAXPROCS(0), 4)))}
 	m.cache, _ = simplelru.NewLRU(math.MaxInt, func(_ string, data []byte) { m.used -= len(data) + entryBytes }) // fails only for a size below 1
+	return m
+}
+
+// A limited Maker counts the memory and the file size of each picture as its work.
+const (
+	workRate  = 32 << 20 // bytes per second; a photo from a phone has about 20 MiB
+	workBurst = 1 << 30
+	leastWork = 1 << 20 // the cost of scaling and encoding even a small picture
+)
+
+// NewLimitedMaker is like NewMaker, for pictures that strangers ask for. The Maker decodes one
+// picture at a time, and pauses when it has decoded many.
+func NewLimitedMaker(cacheBytes int) *Maker {
+	m := NewMaker(cacheBytes)
+	m.workers = semaphore.NewWeighted(1)
+	m.work = rate.NewLimiter(workRate, workBurst)
 	return m
 }
 
@@ -169,6 +187,11 @@ func (m *Maker) make(ctx context.Context, f File, to form) (_ []byte, err error)
 	memory := e.memory + to.memory(e.Config)
 	if memory > maxMemory || e.memory > freeMemory+maxGrowth*int64(f.Size) {
 		return nil, errTooLarge
+	}
+	if m.work != nil {
+		if err := m.work.WaitN(ctx, int(max(leastWork, memory+int64(f.Size)))); err != nil {
+			return nil, err
+		}
 	}
 	if err := m.memory.Acquire(ctx, memory); err != nil {
 		return nil, err

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
+	"time"
 )
 
 // marked returns a white picture with a black square at the top left of its middle, and a red one
@@ -230,6 +231,29 @@ func FuzzHeader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if h, err := readHeader(&source{ctx: t.Context(), r: bytes.NewReader(data)}); err == nil && h.memory() <= 0 {
 			t.Errorf("a picture needs %d bytes", h.memory())
+		}
+	})
+}
+
+func TestLimitedMakerPausesAfterManyPictures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, begin := NewLimitedMaker(1<<20), time.Now()
+		file := fileOf(jpegFile())
+		file.Size = maxFile
+		for range 8 {
+			if _, err := m.Large(t.Context(), file); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := m.Get(t.Context(), file); err != nil {
+			t.Fatal(err)
+		}
+		paused := time.Since(begin)
+		if want := (9*maxFile - workBurst) / workRate * time.Second; paused < want {
+			t.Errorf("paused for %v, want %v", paused, want)
+		}
+		if _, err := m.Get(t.Context(), file); err != nil || time.Since(begin) > paused {
+			t.Errorf("a cached thumbnail took %v: %v", time.Since(begin)-paused, err)
 		}
 	})
 }

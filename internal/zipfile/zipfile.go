@@ -29,7 +29,11 @@ const (
 	missingList = "MISSING FILES.txt"           // name of the file that lists what a ZIP archive lacks
 	changedList = "CHANGED NAMES AND LINKS.txt" // name of the file that lists what a ZIP archive cannot hold as it is
 	maxBuffered = 8 << 20                       // size of the largest file that is read completely before it is sent
+	entryBytes  = 250                           // memory that an entry needs until the end of the archive, besides its name
 )
+
+// ErrTooMany means that an archive has more entries than Writer.MaxMemory allows.
+var ErrTooMany = errors.New("the folder has too many files for one ZIP archive")
 
 // Source reads data, as client.Client does. Its error is KindNotFound if an archive should go on
 // without that data.
@@ -48,6 +52,10 @@ type Item struct {
 // Writer writes a ZIP archive with all files that can be read completely, and a list of the
 // others.
 type Writer struct {
+	MaxMemory int  // bytes for the names of all entries; 0 means no limit
+	ByCID     bool // whether the source gets the CID of each entry instead of its path
+
+	memory  int // bytes that count against MaxMemory
 	ctx     context.Context
 	source  Source
 	archive *zip.Writer
@@ -103,13 +111,18 @@ func (z *Writer) addEntries(name string, folder Item) error {
 		} else if err != nil {
 			return err
 		}
+		z.memory += entryBytes + len(name) + len(l.Name) + len(l.Target)
+		if z.MaxMemory > 0 && z.memory > z.MaxMemory {
+			return ErrTooMany
+		}
 		entries = append(entries, l)
 	}
 	used := map[string]bool{}
 	for _, l := range entries {
 		own := cmp.Or(string(l.RawName), l.Name)
 		d := Item{Link: l, At: folder.At + "/" + own, Partial: folder.Partial}
-		if own == "" || own == "." || own == ".." || strings.Contains(own, "/") { // no path leads to such an entry
+		isOdd := own == "" || own == "." || own == ".." || strings.Contains(own, "/") // no path leads to such an entry
+		if isOdd || z.ByCID {
 			d.At = l.CID
 		}
 		safe := SafeName(own, used)

@@ -4,6 +4,7 @@ import (
 	"archive/zip"
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"iter"
 	"slices"
@@ -22,7 +23,9 @@ type folders map[string][]api.Link
 func (f folders) List(_ context.Context, path string) iter.Seq2[api.Link, error] {
 	return func(yield func(api.Link, error) bool) {
 		for _, l := range f[path] {
-			yield(l, nil)
+			if !yield(l, nil) {
+				return
+			}
 		}
 		if strings.HasSuffix(path, "cut") {
 			yield(api.Link{}, pinset.NotFound("lost"))
@@ -97,5 +100,13 @@ func TestZIPKeepsValidNamesAndListsWhatItChanges(t *testing.T) {
 	f, _ := r.Open(changedList)
 	if list, _ := io.ReadAll(f); !strings.Contains(string(list), "top/A (2) had the name \"A\"\r\ntop/l is left out") {
 		t.Errorf("the list says %q", list)
+	}
+}
+
+func TestFolderThatRepeatsItselfEndsAtTheLimit(t *testing.T) {
+	z := NewWriter(t.Context(), io.Discard, folders{"cid": {{Name: "a", CID: "cid", Dir: true}, {Name: "b", CID: "cid", Dir: true}}})
+	z.ByCID, z.MaxMemory = true, 100*entryBytes
+	if err := z.Add("top", Item{Link: api.Link{Dir: true}, At: "cid"}); !errors.Is(err, ErrTooMany) {
+		t.Errorf("got %v, want %v", err, ErrTooMany)
 	}
 }
