@@ -142,7 +142,7 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 	case v.local && r.Method == http.MethodGet && v.root == p.RootCid() && readsFromStart(r) && !isEmbedded(r):
 		g.cfg.NoteRead(p.String())
 	}
-	return g.handler
+	return g.routeAlbum(v, r, p)
 }
 
 func refuse(status int, text string) http.Handler {

@@ -78,6 +78,7 @@ type Gateway struct {
 	strangers      *strangers
 	reached        *lru.Cache[link, cid.Cid] // maps links in the blocks that were served to their allowed root
 	inside         inside
+	albums         albums
 
 	mu        sync.Mutex // protects the fields below
 	listeners httpserver.Listeners
@@ -92,6 +93,7 @@ func New(cfg Config) (*Gateway, error) {
 		return g, nil
 	}
 	g.reached, _ = lru.New[link, cid.Cid](maxKnownLinks) // fails only if the size is not positive
+	g.albums = newAlbums()
 	backend, err := newBackend(g)
 	if err != nil {
 		return nil, err
