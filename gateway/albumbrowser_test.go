@@ -31,6 +31,9 @@ type albumTab struct {
 }
 
 func newAlbumTab(t *testing.T) albumTab {
+	if testing.Short() {
+		t.Skip("starts Chromium")
+	}
 	names := []string{"chromium", "chromium-browser", "google-chrome", "chrome"}
 	i := slices.IndexFunc(names, func(name string) bool { _, err := exec.LookPath(name); return err == nil })
 	if i < 0 {
