@@ -23,10 +23,12 @@ func addCommand() *cli.Command {
 		Description: "The files are stored on this machine when the command returns. Other members\n" +
 			"then make copies. The CIDs are the same as with `ipfs add`. With -, reads\n" +
 			"standard input.\n\nData that is too large for one member goes to the members in parts. The command\n" +
-			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n\n" +
+			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n" +
+			"So does adding files to an item: pinfold add beach.jpg --to holiday/2019\n\n" +
 			"What cannot be read is skipped and named, and the exit code is then not 0. A\nfile .pinfoldignore in a directory works like .gitignore.\n\nExample: pinfold add -r holiday/",
 		Flags: slices.Concat(pinFlags(), importFlags(), readFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},
+			&cli.StringFlag{Name: "to", Usage: "put the files into the folder `NAME[/PATH]`, as a new version of that item; overwrites nothing"},
 			&cli.BoolFlag{Name: "new-version", Usage: "make a new version without asking, even if another member or folder has used the name"},
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			&cli.BoolFlag{Name: "quieter", Aliases: []string{"Q"}, Usage: "print only the last CID"},
@@ -79,6 +81,9 @@ func add(c *cli.Context) error {
 	running, err := connect(c)
 	if err != nil {
 		return err
+	}
+	if c.IsSet("to") {
+		return addToFolder(c, running, ins)
 	}
 	options, err := pinOptions(c, running)
 	if err != nil {

@@ -48,11 +48,13 @@ func pinCommand() *cli.Command {
 				durationFlag("wait-timeout", time.Hour, "wait at most this `TIME` for copies of NEW, as in 12h")),
 			Action: withPeer(pinUpdate),
 		}, {
-			Name: "rm", Usage: "unpin CIDs", ArgsUsage: "CID [CID …]",
+			Name: "rm", Usage: "unpin CIDs, or remove files from a folder", ArgsUsage: "CID[/PATH] [CID[/PATH] …]",
 			Description: "To protect you from mistakes, this fails if a large part of the pinset would\n" +
 				"be removed within ten minutes. The limit is mass_removal in `pinfold policy\n" +
 				"show`. For some time, `pinfold pin restore` brings removed pins back.\n" +
 				"A name stands for all versions, and the command asks before it removes several.\n\n" +
+				"With a path, as in holiday/2019/beach.jpg, the item stays. It gets a new version\n" +
+				"without that file or folder.\n\n" +
 				"Example: pinfold pin rm CID",
 			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"),
 				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset"}},
@@ -363,6 +365,13 @@ func pinWatched(c *cli.Context, running *client.Client, path string, options url
 }
 
 func pinRemove(c *cli.Context, running *client.Client) error {
+	onlyFiles, err := removesFiles(c, running)
+	if err != nil {
+		return err
+	}
+	if onlyFiles {
+		return removeFromFolders(c, running)
+	}
 	var removals []pinset.Removal
 	for _, arg := range c.Args().Slice() {
 		more, err := findRemovals(c, running, arg)

@@ -32,6 +32,10 @@ var (
 		Doc: "Return one page of a folder, or search it for names. Names without an extension come first, and the rest is sorted by name."}
 	RemoveFromFolder = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "DELETE", Path: "/folders/{cid}", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version of an item without one file or folder. The error is 409 if that entry is another one in the newest version."}
+	MakeFolder = api.Endpoint[NewFolderQuery, api.NewVersion]{Method: "POST", Path: "/folders/{cid}/new", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Make a new version of an item with an empty folder. The error is 409 if the name is taken."}
+	MoveInFolder = api.Endpoint[MoveQuery, api.NewVersion]{Method: "POST", Path: "/folders/{cid}/move", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Make a new version of an item in which one file or folder has another name or place. The error is 409 if the new path is taken."}
 	MergeVersion = api.Endpoint[MergeQuery, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/merge", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version from the newest one and the files that were added in a version that is apart."}
 	RestoreFile = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/restore-file", Scope: pinset.ScopePin, ForOwners: true,
@@ -49,6 +53,23 @@ type FolderQuery struct {
 	At         string        `query:"at"`               // name of an entry; if it exists, the response is the page that contains it
 	Search     string        `query:"search"`           // list the entries at any depth whose names contain all of these words, at most 1000
 	SearchTime time.Duration `query:"search-time"`      // time after which the search ends; 5s by default
+}
+
+// NewFolderQuery contains the parameters of MakeFolder.
+type NewFolderQuery struct {
+	CID   cid.Cid `path:"cid"`    // CID of any version of the item
+	Path  string  `query:"path"`  // path of the folder that gets the new one; by default, the top of the item
+	Name  string  `query:"name"`  // name of the new folder
+	Owner string  `query:"owner"` // owner of the pin, if several items have this CID
+}
+
+// MoveQuery contains the parameters of MoveInFolder.
+type MoveQuery struct {
+	CID   cid.Cid `path:"cid"`    // the version of the item that the client has seen
+	Path  string  `query:"path"`  // path of the file or folder inside the item
+	Into  *string `query:"into"`  // path of the folder that it moves to, empty for the top of the item; by default, it stays in its folder
+	Name  *string `query:"name"`  // its new name; by default, it keeps its name
+	Owner string  `query:"owner"` // owner of the pin, if several items have this CID
 }
 
 // RestoreQuery contains the parameters of RestoreVersion.
@@ -100,6 +121,8 @@ type service interface {
 type folderService interface {
 	ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error)
 	RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error)
+	MakeFolder(ctx context.Context, by api.Caller, q NewFolderQuery) (api.NewVersion, error)
+	MoveInFolder(ctx context.Context, by api.Caller, q MoveQuery) (api.NewVersion, error)
 	MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error)
 	RestoreFile(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error)
 	RestoreVersion(ctx context.Context, by api.Caller, k, over cid.Cid) (api.NewVersion, error)
@@ -153,6 +176,12 @@ func FolderRoutes(s folderService) []api.Route {
 		api.Handle(ListFolder, s.ListFolder),
 		api.Handle(RemoveFromFolder, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {
 			return s.RemoveFromFolder(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
+		}),
+		api.Handle(MakeFolder, func(ctx context.Context, q NewFolderQuery) (api.NewVersion, error) {
+			return s.MakeFolder(ctx, api.CallerOf(ctx).ForItem(q.Owner), q)
+		}),
+		api.Handle(MoveInFolder, func(ctx context.Context, q MoveQuery) (api.NewVersion, error) {
+			return s.MoveInFolder(ctx, api.CallerOf(ctx).ForItem(q.Owner), q)
 		}),
 		api.Handle(MergeVersion, func(ctx context.Context, q MergeQuery) (api.NewVersion, error) {
 			return s.MergeVersion(ctx, api.CallerOf(ctx).ForItem(q.Owner), q.CID)

@@ -84,6 +84,10 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 // first fetches all of it. The error is KindRefused if that does not fit, or if CheckChangeable
 // refuses.
 func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderChange, dir files.Directory) (api.NewVersion, error) {
+	path, err := pathToChange(at.Path)
+	if err != nil {
+		return api.NewVersion{}, err
+	}
 	var added cid.Cid
 	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (_ cid.Cid, err error) {
 		if !added.Defined() {
@@ -91,19 +95,22 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderC
 				return cid.Undef, err
 			}
 		}
-		return e.Add(ctx, newestOf(versions).CID, cleanPath(at.Path), added, cid.Undef)
+		return e.Add(ctx, newestOf(versions).CID, path, added, cid.Undef)
 	})
 }
 
 // RemoveFromFolder makes a new version without one file or folder, as AddToFolder does. The error
 // is KindConflict if the entry differs between the given version and the newest one.
 func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
-	path := cleanPath(at.Path)
+	path, err := pathToChange(at.Path)
+	if err != nil {
+		return api.NewVersion{}, err
+	}
 	if path == "" {
 		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: pinfold pin rm %s", at.CID)
 	}
 	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
-		seen, err := f.cluster.Stat(ctx, "/ipfs/"+at.CID.String()+"/"+path)
+		seen, err := f.entryOf(ctx, at.CID, path)
 		if err != nil {
 			return cid.Undef, err
 		}
@@ -114,12 +121,15 @@ func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.Fo
 // RestoreFile makes a new version from the newest one and one file or folder of an older version.
 // Otherwise it works as AddToFolder does.
 func (f *Folders) RestoreFile(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
-	path := cleanPath(at.Path)
+	path, err := pathToChange(at.Path)
+	if err != nil {
+		return api.NewVersion{}, err
+	}
 	if path == "" {
 		return api.NewVersion{}, pinset.Invalid("path: missing")
 	}
 	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
-		old, err := f.cluster.Stat(ctx, "/ipfs/"+at.CID.String()+"/"+path)
+		old, err := f.entryOf(ctx, at.CID, path)
 		if err != nil {
 			return cid.Undef, err
 		}

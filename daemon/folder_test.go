@@ -146,6 +146,39 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 	}
 }
 
+func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
+	t.Parallel()
+	r := newRigOverTCP(t, 0, nil)
+	r.world = nil
+	embedded := r.join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "100MB", "tracker.reserve": "0"})
+	kubo := r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubotest.Start(t).API, "give": "100MB", "tracker.reserve": "0"})
+	for i, holder := range []*rigPeer{embedded, kubo} {
+		other, own := []*rigPeer{kubo, embedded}[i], fmt.Sprint("a.", i)
+		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": namedFiles(own, "b.jpg")}), holder)
+		other.awaitVersions(t, first, 1)
+		move := func(q cluster.MoveQuery) (api.NewVersion, error) {
+			q.CID = first
+			return client.Call(t.Context(), other, cluster.MoveInFolder, q)
+		}
+		valueOf(client.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}))
+		valueOf(move(cluster.MoveQuery{Path: "d/b.jpg", Into: new(""), Name: new("c #1?.jpg")}))
+		last := cid.MustParse(valueOf(move(cluster.MoveQuery{Path: "d", Into: new("e")})).CID)
+		holder.awaitVersions(t, first, 4)
+		holder.awaitCopy(t, last)
+		holder.expectFiles(t, last, "c #1?.jpg e/d/"+own)
+		holder.expectFiles(t, first, "d/"+own+" d/b.jpg")
+
+		for _, q := range []cluster.MoveQuery{{}, {Path: "d/.."}, {Path: "d", Into: new("..")}, {Path: "d", Into: new("d")}, {Path: "d", Name: new("")}, {Path: "d", Name: new("e/f")}} {
+			if _, err := move(q); pinset.KindOf(err) != pinset.KindInvalid {
+				t.Errorf("move %+v: %v", q, err)
+			}
+		}
+		if _, err := client.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}); pinset.KindOf(err) != pinset.KindConflict {
+			t.Errorf("a folder in place of another one: %v", err)
+		}
+	}
+}
+
 func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T) {

@@ -479,6 +479,14 @@ func (f *fake) RemoveFromFolder(context.Context, api.Caller, api.FolderChange) (
 	return f.newVersion()
 }
 
+func (f *fake) MakeFolder(context.Context, api.Caller, cluster.NewFolderQuery) (api.NewVersion, error) {
+	return f.newVersion()
+}
+
+func (f *fake) MoveInFolder(context.Context, api.Caller, cluster.MoveQuery) (api.NewVersion, error) {
+	return f.newVersion()
+}
+
 func (f *fake) RestoreFile(context.Context, api.Caller, api.FolderChange) (api.NewVersion, error) {
 	return f.newVersion()
 }

@@ -42,6 +42,8 @@ func (a *archive) answerFolder(w http.ResponseWriter, r *http.Request) bool {
 		answer = problem
 	case isFolder && r.Method == http.MethodDelete:
 		answer = a.newVersion(root, at)
+	case isFolder && strings.Contains(root, "/"): // a new folder or a move
+		answer = a.newVersion(path.Dir(root), "")
 	case isFolder:
 		made := a.newVersion(root, "")
 		parts, _ := r.MultipartReader()

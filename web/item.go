@@ -103,14 +103,14 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	if it.Archive != nil { // a holder has only a share
 		d.IsHere = slices.Contains(it.Archive.Whole, v.Self.ID)
 	}
-	d.Partial = !d.Ready && !it.Pin.IsPlaceholder() && s.isReadableFolder(r.Context(), id)
+	d.Partial = !d.Ready && !it.Pin.IsPlaceholder() && s.isFolderWithin(r.Context(), id, previewTime/4)
 	v.Title, v.Data = d.Name, d
 	return "item", nil
 }
 
-// isReadableFolder reports whether a CID is a folder whose first block arrives at once.
-func (s *Server) isReadableFolder(ctx context.Context, id cid.Cid) bool {
-	ctx, cancel := context.WithTimeout(ctx, previewTime/4)
+// isFolderWithin reports whether a CID is a folder whose first block arrives within the given time.
+func (s *Server) isFolderWithin(ctx context.Context, id cid.Cid, limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	l, err := s.API.Stat(ctx, id.String())
 	return err == nil && l.Dir

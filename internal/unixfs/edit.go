@@ -83,7 +83,7 @@ func (e *Editor) Remove(ctx context.Context, root cid.Cid, path string, want cid
 			return err
 		}
 		if nd == nil || !nd.Cid().Equals(want) {
-			return pinset.Errorf(pinset.KindConflict, "somebody has changed or removed %q in the meantime", path).WithHint("open the newest version, and try again")
+			return changedMeanwhile(path)
 		}
 		return dir.RemoveChild(ctx, name)
 	})

@@ -160,6 +160,7 @@ document.addEventListener('click', (event) => {
 	document.querySelectorAll('details.menu[open]').forEach((menu) => { menu.open = menu.contains(event.target) && !link })
 	const opener = event.target.closest('[data-open]')
 	if (opener) document.getElementById(opener.dataset.open).showModal()
+	event.target.closest('[data-cancel]')?.closest('dialog').close() // unlike a submit button, the Enter key never chooses it
 	const copy = event.target.closest('[data-copy]')
 	if (copy) navigator.clipboard.writeText(document.getElementById(copy.dataset.copy).textContent.trim()).then(() => { copy.querySelector('span').textContent = 'Copied' })
 })

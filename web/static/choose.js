@@ -47,8 +47,8 @@ function chosenEntries(files, depth = 0) {
 		if (!groups.has(name)) groups.set(name, [])
 		groups.get(name).push(file)
 	}
-	return [...groups].map(([name, group]) => namesOf(group[0]).length === depth + 1 ?
-		{ name, file: async () => group[0] } : { name, list: async () => chosenEntries(group, depth + 1) })
+	return [...groups].flatMap(([name, group]) => namesOf(group[0]).length === depth + 1 ?
+		group.map((file) => ({ name, file: async () => file })) : { name, list: async () => chosenEntries(group, depth + 1) })
 }
 
 // choose returns the files to upload, each with its path, and a note about the rest.
@@ -71,8 +71,19 @@ async function choose(roots, options) {
 			else await visit(e, below, rules, flags).catch(() => left.unreadable.push(below))
 		}
 	}
-	for (const root of roots) await visit(root, root.name, [], parseRules(root.name, options.ignore)).catch(() => left.unreadable.push(root.name))
+	for (const root of withDistinctNames(roots)) await visit(root, root.name, [], parseRules(root.name, options.ignore)).catch(() => left.unreadable.push(root.name))
 	return { files, folders, note: noteAbout(left) }
+}
+
+// withDistinctNames numbers entries that have the same name. Some phones call every photo image.jpg.
+function withDistinctNames(entries) {
+	const given = new Set(entries.map((e) => e.name)), used = new Set()
+	return entries.map((entry) => {
+		let name = entry.name
+		for (let n = 2; used.has(name) || name !== entry.name && given.has(name); n++) name = entry.name.replace(/(\.[^.]*)?$/, ` (${n})$1`)
+		used.add(name)
+		return { ...entry, name }
+	})
 }
 
 function noteAbout(left) {

@@ -18,8 +18,7 @@ async function sendToFolder(item, path, entries) {
 	const progress = (text, part) => tell(text, 'running', part, () => request.abort())
 	request.upload.onprogress = ({ loaded, total }) => loaded < total ? progress(`Uploading ${size(loaded)} of ${size(total)}`, loaded / total) : progress('Making the new version')
 	request.responseType = 'json'
-	const [cid, owner] = item.split('~') // several items can have the same CID
-	request.open('POST', prefix + '/folders/' + cid + '?path=' + path + (owner ? '&owner=' + owner : ''))
+	request.open('POST', folderAddress(item, path))
 	progress('Uploading', 0)
 	await new Promise((done) => { request.onloadend = done; request.send(body) })
 	const made = request.response ?? {}
@@ -29,9 +28,7 @@ async function sendToFolder(item, path, entries) {
 		return tell('Not added. ' + (why.join(' ') || 'pinfold did not accept it.'), 'failed')
 	}
 	if (document.querySelector('.folder')) await load(prefix + '/web/items/' + made.cid + (made.owner ? '~' + made.owner : '') + '?file=' + path)
-	const renamed = made.renamed ? ` Some names were taken, so look for ${made.renamed.slice(0, 5).join(', ')}${made.renamed.length > 5 ? ' and others' : ''}.` : ''
-	const result = made.cid === made.before ? 'The folder already has these files.' : `Added ${files.length === 1 ? files[0].path : files.length + ' files'}.` + renamed
-	tell(`${result} ${note}`.trim(), 'done')
+	tell(addedToFolder(made, chosen), 'done')
 }
 
 // tell shows the state of an upload: running, done or failed. part is missing if it is not known.

@@ -6,11 +6,15 @@
 const uploads = [] // uploads whose rows are in the list
 let current // the running upload
 
-// addUpload adds an entry to the list and uploads it; see choose.js.
-async function addUpload(entry) {
+// addItem uploads an entry as an item; see choose.js.
+const addItem = (entry) => addUpload({ name: entry.name }, (options) => choose([entry], options))
+
+// addUpload adds an upload to the list, and starts it. target has the name of the item. It has isAlbum
+// for a new album, and the reference into for an existing one. read returns what choose does.
+async function addUpload(target, read) {
 	const row = document.getElementById('upload').content.firstElementChild.cloneNode(true)
-	const name = entry.name, upload = { name, row, options: uploadOptions() }
-	row.querySelector('bdi').textContent = name
+	const upload = { ...target, row, options: uploadOptions() }
+	row.querySelector('bdi').textContent = upload.name
 	row.querySelector('.cancel').onclick = () => {
 		if (upload === current) return upload.request.abort()
 		uploads.splice(uploads.indexOf(upload), 1)
@@ -23,7 +27,7 @@ async function addUpload(entry) {
 	uploads.push(upload)
 	document.getElementById('uploads').append(row)
 	show(upload, 'Reading it')
-	Object.assign(upload, await choose([entry], upload.options))
+	Object.assign(upload, await read(upload.options))
 	upload.bytes = upload.files.reduce((sum, f) => sum + f.file.size, 0)
 	upload.stored = await storedSize(upload.files)
 	row.querySelector('.again').onclick()
@@ -37,12 +41,13 @@ function uploadNext() {
 	const room = Number(document.querySelector('[data-room]')?.dataset.room ?? Infinity)
 	if (!next.files.length) return fail(next, next.note || 'This folder is empty.')
 	const shared = Number(document.querySelector('[data-room]')?.dataset.shared ?? 0) // larger data goes to the members in parts
-	if (next.stored > room && (next.stored > shared || next.stored < 4 << 20)) {
+	const fitsInParts = !next.into && next.stored <= shared && next.stored >= 4 << 20
+	if (next.stored > room && !fitsInParts) {
 		const left = size(room) === size(next.stored) ? 'slightly less' : size(room)
 		return fail(next, `It is ${size(next.stored)}, and this computer has ${left} left for the archive.`, true)
 	}
 	current = next
-	if (next.choice) send(next)
+	if (next.choice || next.into) send(next)
 	else checkName(next)
 }
 
@@ -59,7 +64,7 @@ function checkName(upload) {
 		upload.other = JSON.parse(request.responseText)[0]
 		if (!upload.other) return send(upload)
 		show(upload, 'There is already an item with this name.')
-		upload.row.querySelectorAll('.version, .both').forEach((e) => { e.hidden = false })
+		upload.row.querySelectorAll(upload.isAlbum ? '.both' : '.version, .both').forEach((e) => { e.hidden = false }) // a version would lack the older files
 		upload.row.scrollIntoView({ block: 'center' }) // on a phone, the list is below the screen
 		current = undefined
 		uploadNext()
@@ -94,7 +99,7 @@ function send(upload) {
 	} else {
 		query.set('no-version', true)
 	}
-	request.open('POST', prefix + '/add?' + query)
+	request.open('POST', upload.into ? folderAddress(upload.into, '') : prefix + '/add?' + query)
 	request.send(body)
 	show(upload, 'Uploading', 0)
 }
@@ -102,11 +107,25 @@ function send(upload) {
 function finish(upload) {
 	current = undefined
 	const dismiss = upload.row.querySelector('.cancel')
-	show(upload, 'Added, but not all of it. ' + upload.note)
+	if (upload.into) show(upload, addedToFolder(JSON.parse(upload.request.responseText), upload))
+	else show(upload, 'Added, but not all of it. ' + upload.note)
 	dismiss.textContent = 'Dismiss'
-	if (!upload.note) dismiss.onclick()
+	if (!upload.note && !upload.into) dismiss.onclick()
 	uploadNext()
 	refresh() // the list of added items now contains it
+}
+
+// folderAddress returns where the REST API takes files for a folder. path is already escaped.
+function folderAddress(item, path) {
+	const [cid, owner] = item.split('~') // several items can have the same CID
+	return prefix + '/folders/' + cid + '?path=' + path + (owner ? '&owner=' + owner : '')
+}
+
+// addedToFolder describes the response from folderAddress to an upload with the result of choose.
+function addedToFolder(made, { files, note }) {
+	const renamed = made.renamed ? ` Some names were taken, so look for ${made.renamed.slice(0, 5).join(', ')}${made.renamed.length > 5 ? ' and others' : ''}.` : ''
+	const result = made.cid === made.before ? 'The folder already has these files.' : `Added ${files.length === 1 ? files[0].path : files.length + ' files'}.` + renamed
+	return `${result} ${note}`.trim()
 }
 
 // explain shows the error in a response of the REST API.
@@ -144,7 +163,7 @@ function size(bytes) {
 }
 
 document.addEventListener('change', (event) => {
-	if (event.target.matches('#choose-files, #choose-folder')) chosenEntries(event.target.files).forEach(addUpload)
+	if (event.target.matches('#choose-files, #choose-folder')) addEntries(chosenEntries(event.target.files))
 	if (event.target.type === 'file') event.target.value = ''
 })
 
@@ -162,7 +181,7 @@ addEventListener('drop', async (event) => {
 	document.documentElement.classList.remove('dropping')
 	const entries = [...event.dataTransfer.items].map((item) => item.webkitGetAsEntry()).filter(Boolean)
 	if (!document.getElementById('uploads')) await load(prefix + '/web/add')
-	entries.map(droppedEntry).forEach(addUpload)
+	addEntries(entries.map(droppedEntry))
 })
 
 // Opening another page would end the uploads, so links only replace the content of this
@@ -177,6 +196,6 @@ document.addEventListener('click', async (event) => {
 addEventListener('beforeunload', (event) => { if (current) event.preventDefault() })
 document.addEventListener('replaced', () => {
 	const list = document.getElementById('uploads')
-	if (!document.body.classList.contains('add')) return document.querySelectorAll('#uploads, #upload-options').forEach((e) => e.remove())
+	if (!document.body.classList.contains('add')) return document.querySelectorAll('#uploads, #upload-options, #album').forEach((e) => e.remove())
 	for (const u of uploads) if (!list.contains(u.row)) list.append(u.row)
 })
