@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net/http"
 	"net/url"
@@ -132,6 +133,9 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 		}
 	}
 	switch {
+	case errors.Is(err, errUnsure):
+		g.cfg.Log.Debug("the gateway cannot check a link", "err", err)
+		return refuse(http.StatusGatewayTimeout, errUnavailable.Error())
 	case err != nil:
 		g.cfg.Log.Debug("the gateway cannot read the list of pins", "err", err)
 		return refuse(http.StatusServiceUnavailable, "The gateway cannot read its list of files.")
@@ -179,6 +183,9 @@ func (g *Gateway) authorise(v *visit) error {
 		return nil
 	}
 	shared, err := g.isShared(v.ctx, v.root)
+	if errors.Is(err, errUnsure) && (v.local || g.public()) { // these readers need no link
+		err = nil
+	}
 	switch {
 	case shared:
 		v.access = forLink

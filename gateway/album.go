@@ -85,7 +85,7 @@ func (g *Gateway) workingShare(ctx context.Context, c cid.Cid) (_ madeShare, fou
 		return madeShare{}, false
 	}
 	for _, s := range shares {
-		if kept, _ := g.isKept(ctx, s.record); kept {
+		if root, _ := g.keptIn(ctx, s, searchTime); root.Defined() {
 			return s, true
 		}
 	}

@@ -41,7 +41,7 @@ type Share struct {
 	Path     string    `json:"path"`               // the link without a host; it works on the gateway of each member
 	URL      string    `json:"url,omitempty"`      // the link on this peer's gateway; empty if that is off
 	Expires  time.Time `json:"expires,omitzero"`   // absent if the link does not end
-	Unpinned bool      `json:"unpinned,omitempty"` // whether the link does not work, because the pin was removed
+	Unpinned bool      `json:"unpinned,omitempty"` // whether the link does not work, because no version of its item contains the data any more
 
 	Maker     peer.ID `json:"maker,omitempty"` // the member who has made the link
 	MakerName string  `json:"maker_name"`

@@ -55,6 +55,7 @@ type Config struct {
 type State interface {
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	Records(ctx context.Context, prefix string) (map[string][]byte, error)
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
@@ -79,6 +80,7 @@ type Gateway struct {
 	reached        *lru.Cache[link, cid.Cid] // maps links in the blocks that were served to their allowed root
 	inside         inside
 	albums         albums
+	versions       *versionSearch
 
 	mu        sync.Mutex // protects the fields below
 	listeners httpserver.Listeners
@@ -89,6 +91,7 @@ type Gateway struct {
 // reports it, and Run tries again. The caller must call Close.
 func New(cfg Config) (*Gateway, error) {
 	g := &Gateway{cfg: cfg, own: NewBlockstore(cfg.Blocks), forOthers: newSharedBlockstore(cfg.Blocks), strangers: newStrangers(cfg.Blocks)}
+	g.versions = newVersionSearch(g)
 	if cfg.Listen == "" {
 		return g, nil
 	}

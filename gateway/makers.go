@@ -2,8 +2,10 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -70,12 +72,17 @@ func (g *Gateway) readShares(ctx context.Context, prefix string) ([]madeShare, e
 // listed returns shares as the API shows them.
 func (g *Gateway) listed(ctx context.Context, shares []madeShare) (Shares, error) {
 	out := Shares{Shares: []Share{}, Reach: g.reach()}
+	deadline := time.Now().Add(listPatience)
 	for _, s := range shares {
-		kept, err := g.isKept(ctx, s.record)
-		if err != nil {
+		root, err := g.keptIn(ctx, s, time.Until(deadline))
+		mayWork := errors.Is(err, errUnsure) // the list must not say that such a link has ended
+		if err != nil && !mayWork {
 			return Shares{}, err
 		}
-		share := s.share(s.cid, out.Reach.URL, kept)
+		share := s.share(s.cid, out.Reach.URL, root.Defined() || mayWork)
+		if root.Defined() {
+			share.Root = root
+		}
 		share.Maker, share.MakerName = s.maker, g.cfg.Members.LastNameOf(s.maker)
 		out.Shares = append(out.Shares, share)
 	}

@@ -29,6 +29,10 @@ type record struct {
 	Name   string `cbor:"name"`             // name of the pin, followed by the path below it
 	Dir    bool   `cbor:"dir,omitempty"`    // whether the shared data is a folder
 	Expire int64  `cbor:"expire,omitempty"` // in Unix seconds; 0 means never
+
+	// These fields find the shared data in other versions, after Root was removed.
+	Items []sharedItem `cbor:"items,omitempty"` // the items of which Root is a version
+	Path  string       `cbor:"path,omitempty"`  // path of the data below Root
 }
 
 func (r record) expired(now time.Time) bool { return r.Expire != 0 && now.Unix() >= r.Expire }
@@ -50,28 +54,22 @@ func (g *Gateway) pinOf(ctx context.Context, c cid.Cid) (best pinset.Pin, found 
 	return best, found, err
 }
 
-// isShared reports whether the link to a CID works now.
+// isShared reports whether the link to a CID works now. The error is errUnsure if that
+// depends on a version that cannot be read.
 func (g *Gateway) isShared(ctx context.Context, c cid.Cid) (bool, error) {
 	shares, err := g.sharesOf(ctx, c)
 	if err != nil || g.isolated() {
 		return false, err
 	}
+	var failed error
 	for _, s := range shares {
-		if kept, err := g.isKept(ctx, s.record); kept || err != nil {
-			return kept, err
+		root, err := g.keptIn(ctx, s, searchTime)
+		if root.Defined() {
+			return true, nil
 		}
+		failed = cmp.Or(failed, err)
 	}
-	return false, nil
-}
-
-// isKept reports whether the cluster still keeps the pin that contains a share.
-func (g *Gateway) isKept(ctx context.Context, r record) (bool, error) {
-	root, err := cid.Decode(r.Root)
-	if err != nil {
-		return false, nil // any writer can store any record
-	}
-	p, found, err := g.pinOf(ctx, root)
-	return found && p.Mode == pinset.Recursive, err
+	return false, failed
 }
 
 // AddShare lets everybody who has the link read a file or folder, on the gateways of all
@@ -126,6 +124,10 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 	r := record{Root: recordID(root), Name: strings.Join(append([]string{cmp.Or(pin.Name, root.String())}, below...), "/")}
 	if len(r.Name) > maxShareName {
 		return cid.Undef, record{}, pinset.Invalid("the path has %d bytes, and the limit is %d", len(r.Name), maxShareName)
+	}
+	r.Path = strings.Join(below, "/")
+	if r.Items, err = g.itemsOf(ctx, root); err != nil {
+		return cid.Undef, record{}, err
 	}
 	link, err := unixfs.Stat(ctx, unixfs.NewReader(1, func(ctx context.Context, c cid.Cid) ([]byte, error) {
 		b, err := g.block(ctx, c, false)
