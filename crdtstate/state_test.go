@@ -112,3 +112,22 @@ func TestFormatFileMissing(t *testing.T) {
 		})
 	}
 }
+
+func TestMembersAgreeOnTheOriginOfEqualChanges(t *testing.T) {
+	c := crdtstatetest.New(t, 2)
+	s := c.All()
+	p := crdtstatetest.Pin(1)
+	c.Pull(s[0], s[1])
+	c.Pull(s[1], s[0])
+	for _, x := range s {
+		c.Commit(x, crdtstatetest.PinOp(p))
+	}
+	c.Pull(s[0], s[1])
+	c.Pull(s[1], s[0])
+	for i, x := range s {
+		author, _, err := x.Origin(t.Context(), p.Key())
+		if want := min(c.ID(0), c.ID(1)); err != nil || author != want {
+			t.Errorf("member %d names %s (%v), want %s", i, author, err, want)
+		}
+	}
+}

@@ -76,7 +76,9 @@ func (e *Epoch) Live(key string) (value []byte, blocks []cid.Cid, err error) {
 }
 
 // Origin returns the author and sequence number of the block that has set a key's value.
-func (e *Epoch) Origin(key string, c merge.KeyState) (peer.ID, uint64, error) {
+// Several blocks can set the same value at the same height. Each peer has them in another order,
+// so the one with the lowest author and sequence number counts.
+func (e *Epoch) Origin(key string, c merge.KeyState) (origin peer.ID, seq uint64, err error) {
 	for _, pos := range c.Live {
 		m, err := e.reader.Meta(pos)
 		if err != nil {
@@ -93,9 +95,17 @@ func (e *Epoch) Origin(key string, c merge.KeyState) (peer.ID, uint64, error) {
 			}
 		}
 		author, err := e.reader.AuthorID(m.Author)
-		return author, m.Seq, err
+		if err != nil {
+			return "", 0, err
+		}
+		if origin == "" || cmp.Or(cmp.Compare(author, origin), cmp.Compare(m.Seq, seq)) < 0 {
+			origin, seq = author, m.Seq
+		}
 	}
-	return "", 0, fmt.Errorf("find the author of %s: %w", key, blocklog.ErrUnknown)
+	if origin == "" {
+		return "", 0, fmt.Errorf("find the author of %s: %w", key, blocklog.ErrUnknown)
+	}
+	return origin, seq, nil
 }
 
 func (e *Epoch) setsValue(pos uint64, key string, value []byte) (bool, error) {
