@@ -403,7 +403,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var ask gateway.ShareRequest
 		_ = json.NewDecoder(r.Body).Decode(&ask)
 		id := pinset.V1(a.items[0].Pin.CID)
-		a.shares = append(a.shares, gateway.Share{CID: id, Root: id, Name: ask.Path, MakerName: "attic", URL: "http://127.0.0.1:8081/ipfs/" + id.String(), Expires: time.Now().Add(time.Duration(ask.ExpireIn) * time.Second)})
+		a.shares = append(a.shares, gateway.Share{CID: testCID(a.files[ask.Path]), Root: id, Name: ask.Path, MakerName: "attic", URL: "http://127.0.0.1:8081/ipfs/" + id.String(), Expires: time.Now().Add(time.Duration(ask.ExpireIn) * time.Second)})
 		lines = append(lines, gateway.Shares{Shares: a.shares})
 	case "GET /rules":
 		lines = append(lines, a.rules)

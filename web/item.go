@@ -63,15 +63,6 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	if it.IsCoded() {
 		d.Want = nil
 	}
-	policy, err := client.Get(r.Context(), s.API, members.GetPolicy)
-	if err != nil {
-		return "", err
-	}
-	if !slices.ContainsFunc(policy, func(p pinset.Rule) bool { return p.Key == "isolated" }) {
-		if d.Shares, err = s.sharesOf(r, id, v.Now); err != nil {
-			return "", err
-		}
-	}
 	if d.Reason != nil {
 		d.State = *d.Reason
 	}
@@ -91,6 +82,15 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 	d.addVersions(&it.Pin, versions, v.Now)
+	policy, err := client.Get(r.Context(), s.API, members.GetPolicy)
+	if err != nil {
+		return "", err
+	}
+	if !slices.ContainsFunc(policy, func(p pinset.Rule) bool { return p.Key == "isolated" }) {
+		if d.Shares, err = s.sharesOf(r, newOpenData(&it.Pin, d.File), id, versions, v.Now); err != nil {
+			return "", err
+		}
+	}
 	if d.Coverage = s.coverageOf(r, &it); d.Coverage != nil {
 		d.addShares(&it, v.Members, v.Now)
 		d.Ready = len(it.Archive.Whole) > 0 || it.Archive.Copies > 0

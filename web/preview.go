@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/internal/fileview"
 	"github.com/pinfold/pinfold/internal/zipfile"
@@ -25,6 +27,8 @@ type preview struct {
 
 	Folder *folderData // nil if the item is a single file
 	Viewer *viewerData // nil unless a file in a folder is open
+
+	cid cid.Cid // CIDv1 of the open file or folder
 }
 
 // preview returns the file or folder that the query parameter "file" selects.
@@ -41,6 +45,9 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 			d.Top = fileAddress(refOf(&it.Pin), "")
 		}
 		return d
+	}
+	if id, err := cid.Decode(l.CID); err == nil {
+		d.cid = pinset.V1(id)
 	}
 	if !l.Dir {
 		d.Name, d.Path = it.Pin.Name, path.Join(root, file)

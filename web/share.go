@@ -2,12 +2,14 @@ package web
 
 import (
 	"net/http"
+	"path"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -16,6 +18,8 @@ import (
 
 // sharesData describes the links to an item, and to files in it.
 type sharesData struct {
+	Open *openData // the file or folder that the page shows
+
 	Links                []shareRow
 	Who, Missing, Advice string
 	Public               bool
@@ -26,15 +30,43 @@ type shareRow struct {
 	Ends string
 }
 
-func (s *Server) sharesOf(r *http.Request, item cid.Cid, now time.Time) (*sharesData, error) {
+// openData is what the button Share shares.
+type openData struct {
+	Path, Name string // the path is empty for the whole item
+	IsFolder   bool
+	Link       string // URL of a link to it that works, or ""
+
+	cid cid.Cid
+}
+
+func newOpenData(p *pinset.Pin, shown *preview) *openData {
+	switch {
+	case shown.Viewer != nil:
+		return &openData{Path: shown.Viewer.File, Name: shown.Name, cid: shown.cid}
+	case shown.Folder != nil:
+		return &openData{Path: shown.Folder.Path, Name: shown.Folder.Name, IsFolder: true, cid: shown.cid}
+	}
+	return &openData{Name: nameOf(p), IsFolder: shown.Away} // it may be a folder if its data is away
+}
+
+// sharesOf returns the links into all versions of an item.
+func (s *Server) sharesOf(r *http.Request, open *openData, item cid.Cid, versions []cluster.Version, now time.Time) (*sharesData, error) {
 	list, err := client.Get(r.Context(), s.API, gateway.ListShares)
 	d := &sharesData{Who: sentence(list.Reach.Who), Missing: sentence(list.Reach.Missing), Advice: sentence(list.Reach.Advice), Public: list.Reach.Public}
 	var v view
 	s.addClusters(&v)
 	d.Advice = v.Commands(d.Advice)
+	d.Open = open
+	isVersion := map[cid.Cid]bool{pinset.V1(item): true}
+	for _, v := range versions {
+		isVersion[pinset.V1(v.Pin.CID)] = true
+	}
 	for _, share := range list.Shares {
-		if share.Root != pinset.V1(item) && share.CID != pinset.V1(item) {
+		if !isVersion[share.Root] && !isVersion[share.CID] {
 			continue
+		}
+		if share.CID == open.cid && !share.Unpinned {
+			open.Link = share.URL
 		}
 		row := shareRow{share, "No end"}
 		if share.Unpinned {
@@ -47,7 +79,8 @@ func (s *Server) sharesOf(r *http.Request, item cid.Cid, now time.Time) (*shares
 	return d, err
 }
 
-// changeShares makes or ends a link.
+// changeShares makes or ends a link. The parameter "file" is the open file or folder, and the field
+// "path" can name something inside it.
 func (s *Server) changeShares(r *http.Request) (*notice, error) {
 	if r.PostForm.Has("end") {
 		id, err := cid.Decode(r.PostForm.Get("end"))
@@ -65,7 +98,8 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := gateway.ShareRequest{Path: ref.CID.String() + "/" + strings.TrimSpace(r.PostForm.Get("path")), ExpireIn: uint32(days) * 24 * 60 * 60}
+	open, typed := cleanPath(r.URL.Query().Get("file")), cleanPath(strings.TrimSpace(r.PostForm.Get("path")))
+	q := gateway.ShareRequest{Path: path.Join(ref.CID.String(), open, typed), ExpireIn: uint32(days) * 24 * 60 * 60}
 	_, err = client.Call(r.Context(), s.API, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: q})
 	return &notice{Text: "Made the link"}, err
 }

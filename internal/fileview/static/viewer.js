@@ -19,6 +19,7 @@ document.addEventListener('click', (event) => {
 document.addEventListener('keydown', (event) => {
 	const direction = { ArrowLeft: 'previous', ArrowRight: 'next' }[event.key]
 	if (!direction || event.altKey || event.ctrlKey || event.metaKey || event.shiftKey || event.target.matches('audio, video')) return
+	if (event.target.closest('dialog:not(.viewer)')) return // a dialog above the viewer is about the open file
 	if (!(event.repeat && loading)) step(direction) // a key that is held down must not cancel the request again and again
 })
 
