@@ -3,6 +3,8 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"io"
 	"net"
@@ -109,13 +111,19 @@ func (a apiDaemon) DialProxy(ctx context.Context, id peer.ID) (net.Conn, error) 
 // Join replaces this peer's cluster with the cluster of the invite. It stops the daemon
 // with ErrRestart, and the next start opens the new cluster. If this peer's cluster is in
 // use, Join starts a further peer instead.
-func (a apiDaemon) Join(ctx context.Context, invite string, settings map[string]string) (api.Joined, error) {
-	d := a.d
+func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
+	d, invite, settings := a.d, in.Invite, in.Settings
 	if err := checkAPISettings(settings); err != nil {
 		return api.Joined{}, err
 	}
 	o := d.opts
 	o.Flags, o.Ask, o.AskText, o.ClusterName = settings, nil, nil, "" // do not ask questions here, because the user is at another terminal
+	if in.Key != "" {
+		if err := o.Dir.checkSavedKey(in.Key, invite); err != nil {
+			return api.Joined{}, err
+		}
+		o.savedKey = []byte(in.Key)
+	}
 	if parsed, err := identity.ParseInvite(invite); err == nil && parsed.Cluster != d.dir.id && (checkEmpty(d.state) != nil || o.Dir.belongsElsewhere(invite)) {
 		return a.joinFurther(ctx, o, invite)
 	}
@@ -228,10 +236,12 @@ func (a apiDaemon) RevokeToken(_ context.Context, id string) error {
 
 func (d *Daemon) newWeb(api *client.Client) *web.Server {
 	id := d.key.ID().String()
+	dir := sha256.Sum256([]byte(d.opts.Dir)) // the key changes when the user restores one, and the browser must stay logged in
 	return web.New(web.Config{
 		Key:       d.downloadKey,
+		KeyFile:   "pinfold-" + id[len(id)-8:] + ".key",
 		API:       api,
-		Authorise: d.authorise, Addrs: d.webAddrs, Clusters: d.clusterNames, ID: id[len(id)-8:], Log: d.log,
+		Authorise: d.authorise, Addrs: d.webAddrs, Clusters: d.clusterNames, ID: hex.EncodeToString(dir[:4]), Log: d.log,
 	})
 }
 

@@ -69,6 +69,8 @@ type Options struct {
 
 	Autostart Autostart // nil if the program cannot install a service for itself
 
+	savedKey []byte // contents of the key file with which the peer joins; nil for its own key
+
 	program *program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
 
 	// Tests use these fields to replace the network and the listener of the API.

@@ -189,6 +189,9 @@ func (d Dir) AwaitEnd(ctx context.Context) error {
 }
 
 func (d Dir) loadKey() (identity.Key, error) {
+	if err := d.takeRestoredKey(); err != nil {
+		return identity.Key{}, err
+	}
 	key, err := identity.LoadKey(d.key())
 	if err == nil {
 		return key, nil

@@ -62,10 +62,18 @@ func JoinFurther(ctx context.Context, o Options, text string) (api.Joined, error
 		return o.joinAs(ctx, text, []clusterDir{c.clusterDir}, nil)
 	}
 	restored := o.Dir.restoredPeer()
+	if o.savedKey != nil { // the key that waits there is for another cluster
+		restored = ""
+	}
 	if dir := cmp.Or(restored, o.Dir.vacantFor(invite.Cluster)); dir != "" {
 		o.Dir = dir
 	} else if o, err = o.further(cmp.Or(o.ClusterName, invite.Name), invite.Cluster); err != nil {
 		return api.Joined{}, err
+	}
+	if o.savedKey != nil {
+		if err := o.Dir.forgetIdentity(); err != nil {
+			return api.Joined{}, err
+		}
 	}
 	joined, err := joinStopped(ctx, o, text) // after an error the directory stays, because a member may have admitted its key
 	if err == nil && restored != "" {

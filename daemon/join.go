@@ -93,7 +93,7 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 	if err != nil {
 		return joined, err
 	}
-	key, err := o.Dir.loadKey()
+	key, err := o.joinKey()
 	if err != nil {
 		return joined, err
 	}
@@ -128,6 +128,9 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 		return joined, err
 	}
 	files["joining"], files["peers"], files[ticketFile], files["replaces"] = nil, peers, f.Ticket, replaced
+	if o.savedKey != nil {
+		files[restoredKeyFile] = o.savedKey
+	}
 	if f.Namesake != "" && o.askReplace(cfg.Name, f, key.ID()) {
 		joined.Replaced = idEnd(f.Namesake)
 		files[replacedMember] = []byte(f.Namesake.String())

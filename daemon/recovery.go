@@ -120,10 +120,8 @@ func RestoreFurtherKey(o Options, path string) (peer.ID, error) {
 	if len(clusters) == 0 {
 		return o.Dir.RestoreKey(path)
 	}
-	for _, c := range clusters {
-		if there, err := identity.ReadKeyCopy(c.Dir.key()); err == nil && there.ID() == key.ID() {
-			return "", pinset.Errorf(pinset.KindConflict, "this key is already in use for cluster %q", c.name).WithHint("give the key of the other cluster")
-		}
+	if err := o.Dir.checkKeyUnused(key); err != nil {
+		return "", err
 	}
 	if dir := o.Dir.restoredPeer(); dir != "" {
 		if there, err := identity.ReadKeyCopy(dir.key()); err == nil && there.ID() != key.ID() {
@@ -142,6 +140,61 @@ func RestoreFurtherKey(o Options, path string) (peer.ID, error) {
 		o.Dir.discard()
 	}
 	return key.ID(), err
+}
+
+// checkKeyUnused returns an error if a peer of this computer has the key.
+func (d Dir) checkKeyUnused(key identity.Key) error {
+	for _, c := range d.localClusters() {
+		if there, err := identity.ReadKeyCopy(c.Dir.key()); err == nil && there.ID() == key.ID() {
+			return pinset.Errorf(pinset.KindConflict, "this key is already in use for cluster %q", c.name).WithHint("give the key of the other cluster")
+		}
+	}
+	return nil
+}
+
+// checkSavedKey returns an error unless the computer can use the contents of a key file to join
+// the cluster of an invite.
+func (d Dir) checkSavedKey(text, invite string) error {
+	key, err := identity.ParseKey([]byte(text))
+	if err != nil {
+		return pinset.Invalid("this file is not a key, or it is damaged").WithHint("choose the file that you saved on the old computer")
+	}
+	if err := d.checkKeyUnused(key); err != nil {
+		return err
+	}
+	parsed, err := identity.ParseInvite(invite)
+	if err != nil {
+		return nil // join explains what is wrong with the invite
+	}
+	if c, err := d.find(string(parsed.Cluster)); err == nil {
+		return pinset.Errorf(pinset.KindConflict, "this computer has already joined %q with another key", c.name).
+			WithHint("ask an admin to confirm that this computer replaces the old one")
+	}
+	return nil
+}
+
+// restoredKeyFile is in the directory of a cluster that a running peer has joined with a saved key.
+// It appears together with that directory, so that no crash can leave the cluster with the wrong key.
+const restoredKeyFile = "restored-key"
+
+// joinKey returns the key with which the peer joins a cluster.
+func (o Options) joinKey() (identity.Key, error) {
+	if o.savedKey != nil {
+		return identity.ParseKey(o.savedKey)
+	}
+	return o.Dir.loadKey()
+}
+
+// takeRestoredKey makes a restoredKeyFile the key of the peer.
+func (d Dir) takeRestoredKey() error {
+	current, _, err := d.readClusters()
+	if err != nil || len(current) == 0 || !exists(current[0].path(restoredKeyFile)) {
+		return err
+	}
+	if err := os.Rename(current[0].path(restoredKeyFile), d.key()); err != nil {
+		return d.writeError("restore the key", err)
+	}
+	return disk.WriteFile(d.keySaved(), nil)
 }
 
 // forgetIdentity removes the name, place and tags that a further peer has taken from the first

@@ -15,7 +15,7 @@ import (
 type Admin interface {
 	StateInfo() (pinset.StateInfo, error)
 	Compact()
-	Join(ctx context.Context, invite string, settings map[string]string) (api.Joined, error)
+	Join(ctx context.Context, in api.Join) (api.Joined, error)
 	JoinAgain(ctx context.Context, invite string) (api.Joined, error)
 	PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
 	Leave(ctx context.Context, byOwner bool) error
@@ -37,10 +37,13 @@ func AdminRoutes(a Admin, web Web) []api.Route {
 		api.Answer(api.GetState, func(context.Context) (pinset.StateInfo, error) { return a.StateInfo() }),
 		api.Act(api.Compact, func(context.Context, api.None) error { a.Compact(); return nil }),
 		api.Handle(api.JoinCluster, func(ctx context.Context, in api.Body[api.Join]) (api.Joined, error) {
+			if in.Value.Again && in.Value.Key != "" {
+				return api.Joined{}, pinset.Invalid("a peer that joins again keeps its key")
+			}
 			if in.Value.Again {
 				return a.JoinAgain(ctx, in.Value.Invite)
 			}
-			return a.Join(ctx, in.Value.Invite, in.Value.Settings)
+			return a.Join(ctx, in.Value)
 		}),
 		api.Handle(api.LeaveCluster, h.leave),
 		api.Handle(api.GetQueue, h.queue),

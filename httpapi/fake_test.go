@@ -120,7 +120,8 @@ func (f *fake) Remove(_ context.Context, id peer.ID) error { return f.recordCall
 
 func (f *fake) Allocate(pinset.Pin) []peer.ID { return []peer.ID{testPeer("self"), testPeer("bob")} }
 
-func (f *fake) Join(_ context.Context, invite string, settings map[string]string) (api.Joined, error) {
+func (f *fake) Join(_ context.Context, in api.Join) (api.Joined, error) {
+	invite, settings := in.Invite, in.Settings
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.changes++

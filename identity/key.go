@@ -78,6 +78,9 @@ func ReadKeyCopy(path string) (Key, error) {
 	return parseKey(path, text)
 }
 
+// ParseKey reads the contents of a key file.
+func ParseKey(text []byte) (Key, error) { return parseKey("file", text) }
+
 func parseKey(path string, text []byte) (Key, error) {
 	body, ok := strings.CutPrefix(strings.TrimSpace(string(text)), keyLine)
 	if !ok {

@@ -24,6 +24,8 @@ type adminNeeds struct {
 	OnlyAdmin bool        // this peer is the only admin, and its key is not saved
 	Choices   []memberBar // members that can become an admin
 
+	Successors []successor // new members with the name of one that is away
+
 	Guests  []memberBar      // guests whom this peer could confirm
 	Steward *members.Steward // nil unless the steward is away, or somebody claims the role
 	Reports []health.Finding // other warnings about rights
@@ -37,6 +39,11 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 	n.Choices = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return m.Peer.Role == "admin" })
 	if has("guests-wait") {
 		n.Guests = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return !m.Peer.Guest })
+	}
+	if has("same-name") || has("successor") {
+		if n.Successors, err = s.successors(r, v); err != nil {
+			return n, err
+		}
 	}
 	n.Reports = slices.DeleteFunc(slices.Clone(v.Findings), func(f health.Finding) bool {
 		return !slices.Contains([]string{"steward-awaited", "steward-not-accepted", "change-void"}, f.Code)
@@ -80,7 +87,7 @@ func (s *Server) saveKey(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": "pinfold-" + s.ID + ".key"}))
+	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": s.KeyFile}))
 	w.Header().Set("Cache-Control", "no-store")
 	_, _ = w.Write(key)
 }

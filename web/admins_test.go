@@ -1,13 +1,16 @@
 package web_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/follow"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestOnlyAdminAppointsSecondOne(t *testing.T) {
@@ -85,5 +88,31 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 		if offered := strings.Contains(page, "?invite"); offered == reserved {
 			t.Errorf("only admins invite: %t, and a writer is offered an invite: %t", reserved, offered)
 		}
+	}
+}
+
+func TestAdminConfirmsTheNewComputerOfAMember(t *testing.T) {
+	for name, hasLeft := range map[string]bool{"offline": false, "former": true} {
+		t.Run(name, func(t *testing.T) {
+			a := harbourStreet()
+			a.findings = []health.Finding{{Code: "same-name", Severity: health.Warning}}
+			old, next := testPeer("dead"), "Remove attic from the archive?"
+			if hasLeft {
+				a.former, next = []members.FormerMember{{ID: old, Name: "attic"}}, "Keep attic out of the archive?"
+			} else {
+				a.members = append(a.members, pinset.Peer{ID: old, Name: "attic", Role: "writer"})
+				a.offline = append(a.offline, old)
+			}
+			b := open(t, a, "/", desktop)
+			b.sees("A new computer has joined as attic")
+			b.views("successor")
+			b.press("Confirm")
+			b.sees(next)
+			a.change(func() {
+				if want := "POST /peers/" + old.String() + "/replace?by=" + testPeer("attic").String(); !slices.Contains(a.requests, want) {
+					t.Errorf("the page has sent %q, want %q", a.requests, want)
+				}
+			})
+		})
 	}
 }

@@ -24,6 +24,7 @@ var commandLinks = []struct {
 	{command(`invite rm \w+`), "/web/members", "Close the invite"},
 	{command(`invite`), "/web/members?invite", "Invite someone"},
 	{command(`(?:peers|evict NAME|role NAME admin|steward give NAME|steward)`), "/web/members", "Show the members"},
+	{command(`replace \w+ \w+(?:; then pinfold evict \w+)?`), "/web/members#successors", "Confirm the new computer"},
 	{command(`steward claim`), "/web/members?steward=claim", "Take over"},
 	{command(`join --again`), "/web/members?steward=again", "Join again"},
 	{command(`(?:leave|undrain)`), "/web/computer#leave", "Leave the archive, or stay"},

@@ -74,7 +74,7 @@ func (s *Server) changeCluster(r *http.Request) (*notice, error) {
 }
 
 func (s *Server) joinCluster(r *http.Request) (*notice, error) {
-	joined, err := s.API.Join(r.Context(), r.PostForm.Get("invite"), peerSettings(r.PostForm))
+	joined, err := s.join(r)
 	if joined.Known {
 		return &notice{Text: fmt.Sprintf("You are already in “%s”.", joined.Name)}, err
 	}

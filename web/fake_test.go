@@ -74,6 +74,7 @@ type archive struct {
 	members   []pinset.Peer
 	offline   []peer.ID
 	findings  []health.Finding
+	joined    api.Join
 
 	linked     []pinset.TreeCluster
 	refuse     error // answer to uploads, nil to accept them
@@ -656,7 +657,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 		return strings.Fields(site().URL + " " + a.lan)
 	}
 	page = web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, Addrs: addrs, Clusters: a.clusterNames,
-		Key: func() ([]byte, error) { return []byte("the key"), nil }, ID: "test", Log: slog.New(slog.DiscardHandler)})
+		Key: func() ([]byte, error) { return []byte("the key"), nil }, KeyFile: "pinfold-test.key", ID: "test", Log: slog.New(slog.DiscardHandler)})
 	both := http.NewServeMux()
 	both.Handle("/", page)
 	both.Handle("/data/", a)

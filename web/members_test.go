@@ -11,12 +11,16 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // changeMember changes a member as the REST API does.
 func (a *archive) changeMember(r *http.Request, id, change string) error {
 	i := slices.IndexFunc(a.members, func(m pinset.Peer) bool { return m.ID.String() == id })
+	if change == "replace" && slices.ContainsFunc(a.former, func(m members.FormerMember) bool { return m.ID.String() == id }) {
+		return nil
+	}
 	if i < 0 {
 		return pinset.NotFound("no such member")
 	}

@@ -27,6 +27,7 @@ type Config struct {
 	Addrs     func() []string        // returns the URLs under which browsers reach the page, without a slash at the end
 	ID        string                 // a name for the cookie that differs between the peers on a computer
 	Key       func() ([]byte, error) // returns the contents of this peer's key file, for the user to save
+	KeyFile   string                 // the name under which the browser saves that file
 	Log       *slog.Logger
 
 	// Clusters returns the names of this computer's clusters, and how commands for this one begin.
@@ -100,6 +101,7 @@ func New(c Config) *Server {
 	s.action("POST /web/members/change", s.memberPage, s.changeMember)
 	s.action("POST /web/members/admin", s.memberPage, s.chooseAdmin)
 	s.action("POST /web/members/confirm", s.memberPage, s.confirmGuest)
+	s.action("POST /web/members/successor", s.memberPage, s.confirmSuccessor)
 	s.action("POST /web/members/steward", s.memberPage, s.changeSteward)
 	s.routes.HandleFunc("POST /web/computer/key", s.private(s.saveKey))
 	s.action("POST /web/members/secret", s.memberPage, s.rotateSecret)

@@ -62,10 +62,19 @@ func (s *Server) firstCluster(r *http.Request) (api.Joined, error) {
 	if err := r.ParseForm(); err != nil {
 		return api.Joined{}, pinset.Wrap(pinset.KindInvalid, err, "read the form")
 	}
-	if r.PostForm.Get("do") == "join" {
-		return s.API.Join(r.Context(), r.PostForm.Get("invite"), peerSettings(r.PostForm))
+	if do := r.PostForm.Get("do"); do == "join" || do == "restore" {
+		return s.join(r)
 	}
 	return s.createCluster(r)
+}
+
+// join joins the cluster of the invite in a form. With a saved key, the old name comes back.
+func (s *Server) join(r *http.Request) (api.Joined, error) {
+	in := api.Join{Invite: r.PostForm.Get("invite"), Settings: peerSettings(r.PostForm), Key: r.PostForm.Get("key")}
+	if r.PostForm.Has("key") && in.Key == "" {
+		return api.Joined{}, pinset.Invalid("the key file is empty").WithHint("choose the file that you saved on the old computer")
+	}
+	return client.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(in))
 }
 
 // started answers 204 once the peer runs in the given cluster, and 202 before that.

@@ -3,6 +3,8 @@ package web_test
 import (
 	"encoding/json"
 	"net/http"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -34,6 +36,11 @@ func (a *archive) setup(r *http.Request) any {
 		var join api.Join
 		if json.NewDecoder(r.Body).Decode(&join) == nil && join.Again {
 			return api.Joined{Restarts: true}
+		}
+		a.joined = join
+		if join.Key != "" {
+			a.clusters[0].FirstStart = false
+			return api.Joined{Cluster: "fictional", Restarts: true}
 		}
 		return api.NewProblem(pinset.Invalid("this is not an invite").WithHint("copy the whole line that pinfold invite printed"), 0)
 	case "POST /cluster/leave":
@@ -79,6 +86,29 @@ func (b *tab) pick(name string, down int) {
 	b.do(chromedp.KeyEvent(strings.Repeat(kb.ArrowDown, down)))
 }
 
+func TestFirstStartRestoresASavedKey(t *testing.T) {
+	a := harbourStreet()
+	a.items, a.members = nil, a.members[:1]
+	a.members[0].Used, a.members[0].Lent = 0, 20_000_000_000
+	a.clusters = []api.Cluster{{Name: "study-pc's archive", Current: true, FirstStart: true}}
+	file := filepath.Join(t.TempDir(), "pinfold.key")
+	if err := os.WriteFile(file, []byte("the key"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	b := open(t, a, "/", desktop)
+	b.pick("do", 3)
+	b.do(chromedp.SetUploadFiles("[name=key]", []string{file}))
+	b.enter("[data-for=restore] [name=invite]", "the invite")
+	b.views("first-start-restore")
+	b.press("Restore my key")
+	b.sees("You are in")
+	a.change(func() { // no name is sent, so that the old one comes back
+		if want := (api.Join{Invite: "the invite", Key: "the key", Settings: map[string]string{"give": "20GB"}}); !reflect.DeepEqual(a.joined, want) {
+			t.Errorf("the page has asked for %+v, want %+v", a.joined, want)
+		}
+	})
+}
+
 func TestFirstStart(t *testing.T) {
 	a := harbourStreet()
 	a.items, a.members = nil, a.members[:1]
@@ -96,7 +126,7 @@ func TestFirstStart(t *testing.T) {
 	b.expectError("422")
 	b.views("first-start-join")
 
-	b.pick("do", 2) // past the volunteer, and back to the first
+	b.pick("do", 3) // past the volunteer and the saved key, and back to the first
 	b.enter("[name=name]", "Family photos")
 	b.pick("readers", 1)
 	b.enter("[name=member]", "Alice")

@@ -107,6 +107,7 @@ type Join struct {
 	Invite   string            `json:"invite"`
 	Settings map[string]string `json:"settings"`        // settings of the peer to change, such as "name" and "give"
 	Again    bool              `json:"again,omitempty"` // forget the state of the present cluster, and take the steward and the state from the maker of the invite
+	Key      string            `json:"key,omitempty"`   // contents of a saved key file, to join as the member that has saved it
 }
 
 // Joined is the response of POST /cluster/join.

@@ -118,13 +118,20 @@ function connected(yes) {
 	})
 }
 
+// fieldsOf returns the fields of a form. A file, such as a saved key, is sent as its first 4 kB of text.
+async function fieldsOf(form, submitter) {
+	const fields = new URLSearchParams()
+	for (const [name, value] of new FormData(form, submitter)) fields.append(name, value instanceof File ? await value.slice(0, 4096).text() : value)
+	return fields
+}
+
 // Forms that change something are sent without reloading the page.
 document.addEventListener('submit', async (event) => {
 	const form = event.target
 	const method = event.submitter?.getAttribute('formmethod') ?? form.method
 	if (event.defaultPrevented || method === 'dialog' || form.hasAttribute('data-plain') || event.submitter?.hasAttribute('data-plain')) return
 	event.preventDefault()
-	const data = new URLSearchParams(new FormData(form, event.submitter))
+	const data = await fieldsOf(form, event.submitter)
 	if (form.method === 'get') return load(form.action.split('?')[0] + '?' + data)
 	const button = event.submitter
 	button?.setAttribute('aria-busy', 'true')

@@ -4,11 +4,11 @@
 {
 	const form = document.getElementById('start')
 	const button = form.querySelector('button'), status = form.querySelector('[role=status]'), problem = form.querySelector('.problem')
-	const labels = { create: 'Start the archive', join: 'Join the archive', volunteer: 'Help this archive' }
+	const labels = { create: 'Start the archive', join: 'Join the archive', volunteer: 'Help this archive', restore: 'Restore my key' }
 	const pause = (ms) => new Promise((done) => setTimeout(done, ms))
 
 	const showChoice = () => {
-		for (const part of form.querySelectorAll('[data-for]')) part.hidden = part.disabled = part.dataset.for !== form.elements.do.value
+		for (const part of form.querySelectorAll('[data-for]')) part.hidden = part.disabled = !part.dataset.for.split(' ').includes(form.elements.do.value)
 		button.textContent = labels[form.elements.do.value]
 	}
 	form.addEventListener('change', showChoice)
@@ -16,7 +16,7 @@
 
 	// send returns the text of an error, or nothing once the peer runs in its new cluster.
 	const send = async () => {
-		const response = await fetch(form.action, { method: 'POST', body: new URLSearchParams(new FormData(form)) })
+		const response = await fetch(form.action, { method: 'POST', body: await fieldsOf(form) })
 		if (response.status === 401) return 'You are logged out. To log in again, type: pinfold web'
 		const text = await response.text()
 		if (!response.ok) return text
@@ -33,7 +33,7 @@
 		if (button.hasAttribute('aria-busy')) return
 		button.setAttribute('aria-busy', 'true')
 		problem.hidden = true
-		if (form.elements.do.value === 'join') status.textContent = 'Looking for a member. This takes up to 90 seconds.'
+		if (['join', 'restore'].includes(form.elements.do.value)) status.textContent = 'Looking for a member. This takes up to 90 seconds.'
 		const error = await send().catch(() => 'pinfold does not answer. To start it again, type: pinfold web')
 		if (!error) return location.replace(prefix + '/web/welcome')
 		button.removeAttribute('aria-busy')

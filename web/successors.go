@@ -1,0 +1,72 @@
+package web
+
+import (
+	"net/http"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// successor is an online member with the name of one that is offline or has left. That happens
+// when somebody whose computer has died joins again without the key.
+type successor struct {
+	Name       string
+	Old, New   peer.ID
+	OldHasLeft bool
+	Then       string // the page that asks whether to remove the old key
+}
+
+func (s *Server) successors(r *http.Request, v *view) (out []successor, err error) {
+	list, err := client.Get(r.Context(), s.API, members.ListInvites)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range v.Members {
+		if m.Offline {
+			continue
+		}
+		for _, old := range v.Members {
+			if old.Offline && old.Peer.Name == m.Peer.Name {
+				out = append(out, successor{Name: m.Name, Old: old.Peer.ID, New: m.Peer.ID, Then: removalPage(old)})
+			}
+		}
+		for _, old := range list.Former {
+			if old.Name == m.Peer.Name {
+				out = append(out, successor{Name: m.Name, Old: old.ID, New: m.Peer.ID, OldHasLeft: true, Then: "/web/members?former=" + old.ID.String()})
+			}
+		}
+	}
+	return out, nil
+}
+
+// removalPage returns the address of the dialog that removes a member. Nobody can remove the
+// steward, so somebody must take over from it.
+func removalPage(m memberBar) string {
+	if m.Peer.Steward {
+		return "/web/members?steward=claim"
+	}
+	return "/web/members?do=remove&member=" + m.ID
+}
+
+// confirmSuccessor gives a new computer the place and the role of the old one.
+func (s *Server) confirmSuccessor(r *http.Request) (*notice, error) {
+	old, err1 := peer.Decode(r.PostForm.Get("old"))
+	by, err2 := peer.Decode(r.PostForm.Get("by"))
+	if err1 != nil || err2 != nil {
+		return nil, pinset.Invalid("the form is incomplete")
+	}
+	if err := client.Do(r.Context(), s.API, members.Replace, members.Replacement{ID: old, By: by}); err != nil {
+		return nil, err
+	}
+	text := "The new computer has the place of the old one. You can now remove the old one."
+	steward, _ := client.Get(r.Context(), s.API, members.GetSteward) // the member is replaced even if this fails
+	for p, err := range s.API.KnownPeers(r.Context()) {
+		if err == nil && p.ID == by && steward.MustPromote(p) {
+			text += " Only " + steward.Name + " can make the new one an admin."
+		}
+	}
+	return &notice{Text: text}, nil
+}
