@@ -52,7 +52,8 @@ type Member struct {
 type Recorder struct {
 	data ds.Datastore
 	*journal.Journal[health.Event]
-	last lastState
+	last   lastState
+	opened time.Time
 
 	mu      sync.Mutex
 	changes []Change // changes of the pinset for which there is no event yet
@@ -77,7 +78,7 @@ func openRecorder(ctx context.Context, store ds.Datastore, now time.Time) (*Reco
 	if err != nil {
 		return nil, fmt.Errorf("read events: %w", err)
 	}
-	r := &Recorder{data: store, Journal: j}
+	r := &Recorder{data: store, Journal: j, opened: now}
 	raw, err := store.Get(ctx, stateKey())
 	if err != nil && !errors.Is(err, ds.ErrNotFound) {
 		return nil, fmt.Errorf("read events: %w", err)
@@ -162,7 +163,7 @@ func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 	for _, e := range found {
 		errs = errors.Join(errs, r.add(ctx, now, e))
 	}
-	repairs, hasNewRepairs := r.last.updateRepairs(s.Repairs)
+	repairs, hasNewRepairs := r.last.updateRepairs(s.Repairs, r.opened)
 	for _, c := range repairs {
 		r.Changed(now, c)
 	}

@@ -217,3 +217,15 @@ func TestVersionsAreNamedOnce(t *testing.T) {
 	h.Changed(h.now, Change{Code: health.EventRemoved, By: ann, Count: 3, Items: []health.EventItem{{Name: "Summer"}, {Name: "Summer"}, {Name: "Summer"}}})
 	h.want("an item was removed", h.after(time.Minute), "ann removed 3 versions of “Summer”")
 }
+
+func TestRepairInTheFirstReportOfAMember(t *testing.T) {
+	h := newHistory(t)
+	item := health.EventItem{Name: "film"}
+	h.state.Repairs = []Repairs{
+		{Member: ann, Count: 7, Latest: item, At: h.now.Add(-time.Hour)},
+		{Member: bob, Count: 3, Latest: item, At: h.now.Add(time.Second)},
+	}
+	if diff := cmp.Diff([]string{"bob repaired damaged data of “film”"}, h.after(time.Minute)); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -16,6 +17,7 @@ type Repairs struct {
 	Member peer.ID
 	Count  uint64 // number of all its repairs
 	Latest health.EventItem
+	At     time.Time // time of the latest repair
 }
 
 // repairsOfMembers returns the repairs of all members that have reported, including this peer.
@@ -25,7 +27,7 @@ func (ev *Log) repairsOfMembers(ctx context.Context) (out []Repairs) {
 		if s == nil {
 			continue
 		}
-		r := Repairs{Member: m.Peer, Count: s.Repairs}
+		r := Repairs{Member: m.Peer, Count: s.Repairs, At: time.Unix(s.RepairedAt, 0)}
 		if k, err := cid.Cast(s.Repaired); err == nil {
 			r.Latest = ev.itemOf(ctx, k)
 		}
@@ -46,8 +48,9 @@ func (ev *Log) itemOf(ctx context.Context, k cid.Cid) health.EventItem {
 }
 
 // updateRepairs returns the repairs since the last call, and whether l has changed. Those in the
-// first report that this peer sees of a member were before its time.
-func (l *lastState) updateRepairs(all []Repairs) (found []Change, changed bool) {
+// first report that this peer sees of a member were before its time, unless the latest is
+// dated after this peer started.
+func (l *lastState) updateRepairs(all []Repairs, started time.Time) (found []Change, changed bool) {
 	if l.Repairs == nil {
 		l.Repairs = map[string]uint64{}
 	}
@@ -56,6 +59,9 @@ func (l *lastState) updateRepairs(all []Repairs) (found []Change, changed bool) 
 		before, known := l.Repairs[id]
 		changed = changed || !known || r.Count != before
 		l.Repairs[id] = r.Count
+		if !known && r.Count > 0 && !r.At.Before(started.Truncate(time.Second)) {
+			before, known = r.Count-1, true
+		}
 		if known && r.Count > before {
 			count := int(min(r.Count-before, math.MaxInt32))
 			found = append(found, Change{Code: health.EventRepaired, By: r.Member, Items: []health.EventItem{r.Latest}, Count: count})

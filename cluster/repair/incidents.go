@@ -59,11 +59,11 @@ func (n *Node) Condition(ctx context.Context, root cid.Cid) (c Condition, err er
 	return c, nil
 }
 
-// Repairs returns how many copies this peer has ever repaired, and the latest of them.
-func (n *Node) Repairs() (count uint64, latest cid.Cid) {
+// Repairs returns how many copies this peer has ever repaired, and the latest of them with its time.
+func (n *Node) Repairs() (count uint64, latest cid.Cid, at time.Time) {
 	n.incidents.mu.Lock()
 	defer n.incidents.mu.Unlock()
-	return n.incidents.repairs.Count, n.incidents.repairs.Latest
+	return n.incidents.repairs.Count, n.incidents.repairs.Latest, n.incidents.repairs.At
 }
 
 // noteDamage records that a copy has lost blocks, unless that is known.
@@ -89,6 +89,7 @@ type incidentLog struct {
 	repairs struct {
 		Count  uint64
 		Latest cid.Cid
+		At     time.Time
 	}
 }
 
@@ -160,6 +161,7 @@ func (log *incidentLog) end(ctx context.Context, root cid.Cid) error {
 	}
 	log.repairs.Count++
 	log.repairs.Latest = itemOf(root)
+	log.repairs.At = time.Now()
 	return errors.Join(log.put(ctx, incidentKey(root), list), log.put(ctx, ds.RawKey(repairsKey), log.repairs))
 }
 

@@ -45,7 +45,7 @@ func TestConditionOutlastsRestarts(t *testing.T) {
 		if !c.Held || len(c.Incidents) != 1 || c.Incidents[0].Repaired.Sub(c.Incidents[0].Found) != 2*time.Hour {
 			t.Errorf("after the repair: %+v", c)
 		}
-		if count, latest := r.open().Repairs(); count != 1 || latest != r.root {
+		if count, latest, at := r.open().Repairs(); count != 1 || latest != r.root || !at.Equal(c.Incidents[0].Repaired) {
 			t.Errorf("%d repairs, the latest of %s", count, latest)
 		}
 	})

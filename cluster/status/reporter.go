@@ -43,8 +43,8 @@ type Config struct {
 	Nodes   Nodes
 	Feed    Feed // if it is nil, each question about a split pin reads all split pins and parts
 
-	// Repairs returns how many copies this peer has ever repaired, and the latest of them. It can be nil.
-	Repairs func() (count uint64, latest cid.Cid)
+	// Repairs returns how many copies this peer has ever repaired, and the latest of them with its time. It can be nil.
+	Repairs func() (count uint64, latest cid.Cid, at time.Time)
 
 	// Block reads a block from this peer or another member; see fetch.Blocks.Get.
 	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
@@ -60,7 +60,7 @@ type Reporter struct {
 	tracker   Tracker
 	network   Network
 	nodes     Nodes
-	repairs   func() (uint64, cid.Cid)
+	repairs   func() (uint64, cid.Cid, time.Time)
 	tasks     *wait.Tasks
 	watches   watches
 	feed      Feed

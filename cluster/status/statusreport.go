@@ -75,8 +75,8 @@ func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusR
 	s.Refusing = copies.HashSet{}.WithExact(slices.Values(slices.Concat(temporary[:half], refused, temporary[half:])))
 	s.Temporary = copies.HashSet{}.WithExact(slices.Values(itemHashes(r.Temporary)))
 	if rp.repairs != nil {
-		if count, latest := rp.repairs(); count > 0 {
-			s.Repairs, s.Repaired = count, latest.Bytes()
+		if count, latest, at := rp.repairs(); count > 0 {
+			s.Repairs, s.Repaired, s.RepairedAt = count, latest.Bytes(), at.Unix()
 		}
 	}
 	if s.Missing == 0 {

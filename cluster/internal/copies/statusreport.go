@@ -57,6 +57,7 @@ type StatusReport struct {
 	DiskAway      bool          `cbor:"nodisk,omitempty"`   // whether the disk of the author's IPFS node is not mounted or has failed
 	Repairs       uint64        `cbor:"repairs,omitempty"`  // number of damaged copies that the author has ever repaired
 	Repaired      []byte        `cbor:"repaired,omitempty"` // CID of the latest of them, or nil
+	RepairedAt    int64         `cbor:"repairat,omitempty"` // time of that repair in Unix seconds
 	Count         uint64        `cbor:"count,omitempty"`    // number of pins in the pinset; valid only if Digest is set
 	Digest        []byte        `cbor:"digest,omitempty"`   // digest of the author's pinset at the time of the report, 32 bytes, or nil
 	PrevHash      []byte        `cbor:"prev,omitempty"`     // hash of the author's previous status report, 32 bytes, or nil
