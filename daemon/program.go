@@ -167,8 +167,11 @@ func (p *program) start(dir Dir, flags map[string]string) *runningPeer {
 
 // run runs a peer until it stops or fails, and restarts it when it joins another cluster.
 func (p *program) run(o Options, r *runningPeer, online func()) error {
-	for {
+	for restarts := false; ; restarts = true {
 		d, err := New(p.ctx, o)
+		if restarts && p.ctx.Err() != nil && errors.Is(err, context.Canceled) {
+			return nil // the user has stopped a running peer, and cannot know that it was restarting
+		}
 		if err != nil {
 			return err
 		}

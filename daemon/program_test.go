@@ -253,3 +253,28 @@ func TestKuboClientsOfAnIsolatedClusterNeedAToken(t *testing.T) {
 		}
 	}
 }
+
+func TestStopDuringARestartIsNoError(t *testing.T) {
+	t.Parallel()
+	friend := computerOptions(t, "bob")
+	runComputer(t, friend, "choir")
+	invite := inviteFrom(t, client.New(friend.Dir.Socket(), ""))
+	o := computerOptions(t, "carol")
+	valueOf(daemon.Join(t.Context(), o, invite))
+	ctx, stop := context.WithCancel(t.Context())
+	err := daemon.Up(ctx, o, func(daemon.StartInfo) {
+		go func() {
+			defer stop()
+			again := api.BodyOf(api.Join{Invite: invite, Again: true})
+			own := client.New(o.Dir.Socket(), "")
+			_, err := client.Call(ctx, own, api.JoinCluster, again)
+			if err != nil && ctx.Err() == nil {
+				t.Error(err)
+			}
+			for err == nil { // until the peer has stopped for its restart
+				_, err = own.Self(ctx)
+			}
+		}()
+	})
+	noError(t, err)
+}
