@@ -33,6 +33,15 @@ func shareCommand() *cli.Command {
 		}, {
 			Name: "rm", Usage: "end a link", ArgsUsage: "NAME[/PATH]",
 			Action: withPeer(removeShare),
+		}, {
+			Name: "open", Usage: "let other computers open the links",
+			Description: "pinfold opens a port at which others get what is shared, or all pins of a\n" +
+				"public cluster. It asks your router to forward the port, and says who can\n" +
+				"open the links. The port stays open after a restart.",
+			Action: shows(gateway.OpenSharePort, printOpened),
+		}, {
+			Name: "close", Usage: "undo `pinfold share open`; the links stay",
+			Action: shows(gateway.CloseSharePort, printClosed),
 		}},
 	}
 }
@@ -79,9 +88,21 @@ func printReach(c *cli.Context, r gateway.Reach) {
 	if r.Missing != "" {
 		fmt.Fprintf(c.App.Writer, "%s\n%s\n", wrap("why: "+r.Missing, 2), wrap("what to do: "+r.Advice, 2))
 	}
+	if r.Note != "" {
+		fmt.Fprintln(c.App.Writer, wrap(r.Note, 2))
+	}
 	if r.Public {
 		fmt.Fprintln(c.App.Writer, wrap(publicShares, 2))
 	}
+}
+
+func printOpened(c *cli.Context, r gateway.Reach) {
+	fmt.Fprintf(c.App.Writer, "links now begin with %s; to see them: pinfold share ls\n", r.URL)
+	printReach(c, r)
+}
+
+func printClosed(c *cli.Context, r gateway.Reach) {
+	fmt.Fprintf(c.App.Writer, "closed the port for others\n%s\n", wrap(r.Who, 2))
 }
 
 func printShares(c *cli.Context, list gateway.Shares) {

@@ -123,9 +123,12 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 }
 
 // phoneAddress returns an address on all networks, with a port that nobody else has.
-func (d Dir) phoneAddress() (addr string) {
+func (d Dir) phoneAddress() string { return d.freeAddress(phonePort) }
+
+// freeAddress is like phoneAddress, and begins its search at the given port.
+func (d Dir) freeAddress(first int) (addr string) {
 	taken := d.takenPorts()
-	for port := phonePort; port < phonePort+1000; port += 10 {
+	for port := first; port < first+1000; port += 10 {
 		if addr = net.JoinHostPort("0.0.0.0", strconv.Itoa(port)); !taken[port] && !portInUse(addr) {
 			break
 		}

@@ -98,6 +98,10 @@ type Config struct {
 		URL    string `key:"gateway.url" doc:"address under which other people reach the gateway, such as 'https://files.example.org'; share links begin with it. If it is set, the gateway treats all readers as strangers"`
 	}
 
+	Share struct {
+		Listen string `key:"share.listen" doc:"second address of the gateway, at which all readers are strangers, and which the router is asked to forward; 'pinfold share open' sets it, and 'pinfold share close' empties it"`
+	}
+
 	State struct {
 		Store   string `key:"state.store" doc:"database for the list of pins: 'badger' or 'pebble'; fixed after the first start"`
 		Compact bool   `key:"state.compact" doc:"ask the members to compact the history when it has become long"`

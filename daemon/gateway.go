@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/portmap"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -60,13 +61,45 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 	d.gateway, err = gateway.New(gateway.Config{
 		Listen: d.cfg.Gateway.Listen, URL: strings.TrimSuffix(d.cfg.Gateway.URL, "/"), Public: d.cfg.IPFS.Public, HasProxy: d.cfg.API.URL != "",
 		State: d.gatewayState(), Members: d.members, Blocks: d.fetcher.Blocks(), Log: d.log,
-		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: localIP,
+		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: localIP, SharePort: d.sharePortConfig(),
 	})
 	if err != nil {
 		return err
 	}
 	d.closers = append(d.closers, d.gateway.Close)
 	d.parts = append(d.parts, part{name: "gateway", run: d.gateway.Run, routes: gateway.Routes(d.gateway), health: d.gateway.Health})
+	d.parts = append(d.parts, part{name: "share port", run: d.gateway.RunSharePort, health: d.gateway.SharePortHealth})
+	return nil
+}
+
+// firstSharePort is the first port to try for share.listen.
+const firstSharePort = 8082
+
+func (d *Daemon) sharePortConfig() gateway.SharePortConfig {
+	cfg := gateway.SharePortConfig{Listen: d.cfg.Share.Listen, Save: d.settings.setShareListen}
+	cfg.FreeAddress = func() string { return d.opts.Dir.freeAddress(firstSharePort) }
+	if d.cfg.Network.PortMap {
+		cfg.Forward = portmap.Forward
+	}
+	return cfg
+}
+
+// setShareListen saves share.listen, which is not a live setting because it opens a port.
+func (o *liveSettings) setShareListen(addr string) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if _, ok := environment(o.path)["share.listen"]; ok {
+		return pinset.Errorf(pinset.KindConflict, "the environment variable %s sets the port for share links at each start", EnvName("share.listen")).
+			WithHint("change or remove the variable")
+	}
+	saved, err := load(o.path, map[string]string{"share.listen": addr})
+	if err != nil {
+		return err
+	}
+	if err := Save(o.path, saved); err != nil {
+		return err
+	}
+	o.cfg.Share.Listen = addr
 	return nil
 }
 
@@ -84,6 +117,9 @@ func (d *Daemon) newestVersion(ctx context.Context, name string) (cid.Cid, error
 func (c Config) validateGateway() error {
 	if _, _, err := net.SplitHostPort(c.Gateway.Listen); c.Gateway.Listen != "" && err != nil {
 		return pinset.Invalid("gateway.listen %q: want host:port, such as 127.0.0.1:8081", c.Gateway.Listen)
+	}
+	if _, _, err := net.SplitHostPort(c.Share.Listen); c.Share.Listen != "" && err != nil {
+		return pinset.Invalid("share.listen %q: want host:port, such as 0.0.0.0:8082", c.Share.Listen)
 	}
 	if _, err := httpserver.ParsePublicURL(c.Gateway.URL); err != nil {
 		return pinset.Wrap(pinset.KindInvalid, err, "gateway.url")

@@ -19,6 +19,10 @@ var (
 		Doc: "Share a pin, or a file or folder in it. The answer lists this share, and then those that other members have made of the same content."}
 	RemoveShare = api.Endpoint[api.ByCID, api.None]{Method: "DELETE", Path: "/shares/{cid}", Scope: pinset.ScopeAdmin,
 		Doc: "End a share link, whoever has made it."}
+	OpenSharePort = api.Endpoint[api.None, Reach]{Method: "POST", Path: "/shares/open", Scope: pinset.ScopeAdmin,
+		Doc: "Let other computers reach the share links, and ask the router to forward the port. Only through the unix socket."}
+	CloseSharePort = api.Endpoint[api.None, Reach]{Method: "POST", Path: "/shares/close", Scope: pinset.ScopeAdmin,
+		Doc: "Close the port at which other computers reach the share links. Only through the unix socket."}
 )
 
 // ShareRequest says what to share.
@@ -55,6 +59,8 @@ type Reach struct {
 	Missing  string   `json:"missing,omitempty"` // why nobody on the Internet can open the links
 	Advice   string   `json:"advice,omitempty"`  // how to change that
 	Public   bool     `json:"public,omitempty"`  // whether the gateway serves all pins to everybody, so that links do not end
+	Open     bool     `json:"open,omitempty"`    // whether the user has opened the share port
+	Note     string   `json:"note,omitempty"`    // what to know before sending a link
 }
 
 // Audience says in a word who can connect to a gateway.
@@ -72,6 +78,8 @@ type service interface {
 	ListShares(ctx context.Context) (Shares, error)
 	AddShare(ctx context.Context, q ShareRequest) (Shares, error)
 	RemoveShare(ctx context.Context, c cid.Cid) error
+	OpenSharePort(ctx context.Context) (Reach, error)
+	CloseSharePort(ctx context.Context) (Reach, error)
 }
 
 // Routes returns the endpoints of this package with their handlers.
@@ -80,5 +88,17 @@ func Routes(s service) []api.Route {
 		api.Answer(ListShares, s.ListShares),
 		api.Handle(AddShare, func(ctx context.Context, in api.Body[ShareRequest]) (Shares, error) { return s.AddShare(ctx, in.Value) }),
 		api.Act(RemoveShare, func(ctx context.Context, in api.ByCID) error { return s.RemoveShare(ctx, in.CID) }),
+		api.Answer(OpenSharePort, onlyLocal(s.OpenSharePort)),
+		api.Answer(CloseSharePort, onlyLocal(s.CloseSharePort)),
+	}
+}
+
+// onlyLocal refuses all callers but the user who runs the peer.
+func onlyLocal(do func(context.Context) (Reach, error)) func(context.Context) (Reach, error) {
+	return func(ctx context.Context) (Reach, error) {
+		if !api.CallerOf(ctx).Local {
+			return Reach{}, pinset.Forbidden("a token may not do this").WithHint("use the command or the web page on the computer of that peer")
+		}
+		return do(ctx)
 	}
 }

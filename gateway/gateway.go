@@ -41,6 +41,8 @@ type Config struct {
 
 	HasProxy bool // whether a reverse proxy leads to this peer's other ports, so that it may lead to this one, too
 
+	SharePort SharePortConfig
+
 	State   State
 	Members Members
 	Blocks  Blocks
@@ -81,6 +83,7 @@ type Gateway struct {
 	inside         inside
 	albums         albums
 	versions       *versionSearch
+	sharePort      sharePort
 
 	mu        sync.Mutex // protects the fields below
 	listeners httpserver.Listeners
@@ -92,21 +95,33 @@ type Gateway struct {
 func New(cfg Config) (*Gateway, error) {
 	g := &Gateway{cfg: cfg, own: NewBlockstore(cfg.Blocks), forOthers: newSharedBlockstore(cfg.Blocks), strangers: newStrangers(cfg.Blocks)}
 	g.versions = newVersionSearch(g)
+	g.sharePort.addr = cfg.SharePort.Listen
 	if cfg.Listen == "" {
 		return g, nil
+	}
+	if err := g.prepare(); err != nil {
+		return nil, err
+	}
+	g.open()
+	return g, nil
+}
+
+// prepare creates the handler, before the first port opens.
+func (g *Gateway) prepare() error {
+	if g.handler != nil {
+		return nil
 	}
 	g.reached, _ = lru.New[link, cid.Cid](maxKnownLinks) // fails only if the size is not positive
 	g.albums = newAlbums()
 	backend, err := newBackend(g)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	g.handler = boxo.NewHandler(boxo.Config{
 		DeserializedResponses: true, NoDNSLink: true, DeprecatedXIpfsPath: true, MaxRequestDuration: maxAnswer,
 		MetricsRegistry: prometheus.NewRegistry(), // the default one is shared by all peers in this program
 	}, backend)
-	g.open()
-	return g, nil
+	return nil
 }
 
 // open opens the port unless it is open, and returns its listener, or nil.
@@ -136,8 +151,9 @@ func (g *Gateway) Run(ctx context.Context) error {
 	return nil
 }
 
-// Close closes the port.
+// Close closes the ports.
 func (g *Gateway) Close() error {
+	g.sharePort.end()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.listeners.Close()
@@ -153,8 +169,8 @@ func (g *Gateway) listening() (string, error) {
 	return g.listeners[0].Listener.Addr().String(), nil
 }
 
-// URL returns the address with which links begin, or "" if the gateway does not listen.
-func (g *Gateway) URL() string { return g.reach().URL }
+// URL returns the address of the gateway, or "" if it does not listen.
+func (g *Gateway) URL() string { return g.gatewayReach().URL }
 
 func (g *Gateway) isolated() bool { return g.cfg.State.Policy().Isolated }
 

@@ -97,6 +97,7 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 	if err := g.commit(ctx, op); err != nil {
 		return Shares{}, err
 	}
+	g.awaitRouter(ctx)
 	own := madeShare{r, g.ownID(target), pinset.V1(target), g.cfg.Members.ID()}
 	others, err := g.sharesOf(ctx, target)
 	if err != nil {
@@ -207,14 +208,13 @@ func (r record) share(c cid.Cid, gatewayURL string, kept bool) Share {
 	return s
 }
 
-// reach says who can open links to this peer's gateway.
-func (g *Gateway) reach() Reach {
+// gatewayReach says who can open links to this peer's gateway, without the share port.
+func (g *Gateway) gatewayReach() Reach {
 	addr, err := g.listening()
 	out := reachOf(addr, g.cfg.URL, g.cfg.LocalIP)
 	if err != nil {
 		out.Missing = "this computer's gateway has not started: " + err.Error()
 	}
-	out.Public = g.public()
 	return out
 }
 
@@ -224,7 +224,7 @@ func reachOf(addr, configured string, localIP func() string) Reach {
 	switch {
 	case addr == "":
 		return Reach{Audience: Nobody, Who: "nobody can open the link on this computer's gateway", Missing: "this computer's gateway is off",
-			Advice: "restart with `pinfold up --set gateway.listen=0.0.0.0:8081`, or use the gateway of another member"}
+			Advice: adviceToOpen}
 	case configured != "":
 		u, _ := url.Parse(configured) // the daemon has validated it
 		if audienceOf(u.Hostname()) == Internet {
@@ -242,10 +242,10 @@ func reachOf(addr, configured string, localIP func() string) Reach {
 	switch out.Audience {
 	case Computer:
 		out.Who, out.Missing = "only this computer can open the link", "the gateway has no address that other computers can reach"
-		out.Advice = "for your local network, restart with `pinfold up --set gateway.listen=0.0.0.0:" + port + "`. For the Internet, also forward that port on your router, and set gateway.url"
+		out.Advice = adviceToOpen
 	case Network:
 		out.Who, out.Missing = "only people in your local network can open the link", "the gateway has no address on the Internet"
-		out.Advice = "forward port " + port + " on your router, and restart with `pinfold up --set gateway.url=http://YOUR-PUBLIC-NAME:" + port + "`"
+		out.Advice = adviceToOpen
 	default:
 		out.Who = "everybody who has the link can open it, if no firewall blocks port " + port + "; pinfold has not checked that"
 	}
@@ -255,6 +255,9 @@ func reachOf(addr, configured string, localIP func() string) Reach {
 // carrierNAT contains the addresses that providers and VPNs use behind their routers.
 var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
 
+// dsLite contains the addresses of routers whose provider carries IPv4 over IPv6.
+var dsLite = netip.MustParsePrefix("192.0.0.0/29")
+
 // audienceOf guesses from a host name or IP address who can connect to it.
 func audienceOf(host string) Audience {
 	ip, err := netip.ParseAddr(host)
@@ -262,7 +265,7 @@ func audienceOf(host string) Audience {
 	switch {
 	case host == "localhost" || ip.IsLoopback():
 		return Computer
-	case ip.IsPrivate() || ip.IsLinkLocalUnicast() || carrierNAT.Contains(ip):
+	case ip.IsPrivate() || ip.IsLinkLocalUnicast() || carrierNAT.Contains(ip) || dsLite.Contains(ip):
 		return Network
 	case err != nil && slices.Contains([]string{"", ".local", ".lan", ".internal", ".arpa"}, gopath.Ext(host)):
 		return Network

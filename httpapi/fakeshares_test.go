@@ -21,3 +21,12 @@ func (f *fake) RemoveShare(context.Context, cid.Cid) error {
 	f.changed()
 	return f.err
 }
+
+func (f *fake) OpenSharePort(context.Context) (gateway.Reach, error) {
+	f.changed()
+	return gateway.Reach{}, f.err
+}
+
+func (f *fake) CloseSharePort(ctx context.Context) (gateway.Reach, error) {
+	return f.OpenSharePort(ctx)
+}

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -175,6 +176,7 @@ func TestHost(t *testing.T) {
 func TestRights(t *testing.T) {
 	s := serve(t, Config{})
 	routes := append(allRoutes(), route{method: "GET", path: "/nothing", scope: "none"}, route{method: "POST", path: "/api/v0/id", scope: "none"})
+	onlyForSocket := []string{api.EnableAutostart.Path, api.StopProgram.Path, history.AcceptEmptying.Path, gateway.OpenSharePort.Path, gateway.CloseSharePort.Path}
 	scopes := map[string][]pinset.Scope{"": nil, "wrong": nil}
 	for _, token := range []string{"admin", "reader", "pinner", "adder"} {
 		g, _ := grants(context.Background(), token)
@@ -202,7 +204,7 @@ func TestRights(t *testing.T) {
 				if code != 404 {
 					t.Errorf("%s %s with token %q: %d", r.method, r.path, token, code)
 				}
-			case granted && r.method == "POST" && slices.Contains([]string{api.EnableAutostart.Path, api.StopProgram.Path, history.AcceptEmptying.Path}, r.path): // only for the socket
+			case granted && r.method == "POST" && slices.Contains(onlyForSocket, r.path):
 				if code != 403 {
 					t.Errorf("%s %s with token %q: %d", r.method, r.path, token, code)
 				}

@@ -54,13 +54,14 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 	a.sources, a.rules = []follow.Source{{Name: "docs", Kind: "name", State: "safe"}}, []rules.Listed{{ID: "news"}}
 	b := open(t, a, "/", desktop)
 	// The script lists the targets of all forms and links that change the archive.
+	// The port for share links belongs to this computer, so every role may open it.
 	const script = `['/', '/web/items', '/web/items?state=removed', '/web/items/CID', '/web/add', '/web/sources', '/web/rules', '/web/members',
 			'/web/members?do=role&member=PEER', '/web/plan', '/web/computer'].flatMap((path) => {
 		const r = new XMLHttpRequest(); r.open('GET', prefix + path, false); r.send()
 		if (r.status !== 200) return [path + ' fails']
 		return [...new DOMParser().parseFromString(r.responseText, 'text/html').querySelectorAll('form[method=post], a[href*="do="], a[href*="invite"], a[href$="/web/add"]')]
 			.map((e) => (e.getAttribute('action') ?? e.getAttribute('href')).slice(prefix.length))
-	}).filter((to) => !/^.web.(computer|logout)|do=rename/.test(to)).join(' ')`
+	}).filter((to) => !/^.web.(computer|logout)|do=rename|reach$/.test(to)).join(' ')`
 	offers := func(role string) string {
 		a.change(func() { a.members[0].Role = role })
 		return eval[string](b, strings.NewReplacer("CID", a.items[0].Pin.CID.String(), "PEER", a.members[2].ID.String()).Replace(script))

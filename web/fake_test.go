@@ -70,6 +70,7 @@ type archive struct {
 	sources   []follow.Source
 	rules     []rules.Listed
 	shares    []gateway.Share
+	reachable bool // whether the share port is open
 	published []publish.Published
 	members   []pinset.Peer
 	offline   []peer.ID
@@ -399,7 +400,10 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "DELETE /sources/docs":
 		a.sources = a.sources[:len(a.sources)-1]
 	case "GET /shares":
-		lines = append(lines, gateway.Shares{Shares: a.shares, Reach: gateway.Reach{Who: "only this computer can open the link", Missing: "the gateway has no address"}})
+		lines = append(lines, gateway.Shares{Shares: a.shares, Reach: a.reach()})
+	case "POST /shares/open", "POST /shares/close":
+		a.reachable = strings.HasSuffix(r.URL.Path, "open")
+		lines = append(lines, a.reach())
 	case "POST /shares":
 		var ask gateway.ShareRequest
 		_ = json.NewDecoder(r.Body).Decode(&ask)

@@ -76,6 +76,7 @@ func New(c Config) *Server {
 	s.page("GET /web/items/{cid}/deleted", s.deletedPage)
 	s.routes.HandleFunc("GET /web/items/{cid}/deleted.zip", s.private(s.downloadDeleted))
 	s.action("POST /web/items/{cid}/share", s.item, s.changeShares)
+	s.action("POST /web/items/{cid}/reach", s.item, s.switchSharePort)
 	s.action("POST /web/items/{cid}/remove", s.item, s.removeItems)
 	s.action("POST /web/items/{cid}/remove-version", s.item, s.removeVersion)
 	s.action("POST /web/items/{cid}/restore-version", s.item, s.restoreVersion)

@@ -20,9 +20,8 @@ import (
 type sharesData struct {
 	Open *openData // the file or folder that the page shows
 
-	Links                []shareRow
-	Who, Missing, Advice string
-	Public               bool
+	Links []shareRow
+	reachData
 }
 
 type shareRow struct {
@@ -52,11 +51,7 @@ func newOpenData(p *pinset.Pin, shown *preview) *openData {
 // sharesOf returns the links into all versions of an item.
 func (s *Server) sharesOf(r *http.Request, open *openData, item cid.Cid, versions []cluster.Version, now time.Time) (*sharesData, error) {
 	list, err := client.Get(r.Context(), s.API, gateway.ListShares)
-	d := &sharesData{Who: sentence(list.Reach.Who), Missing: sentence(list.Reach.Missing), Advice: sentence(list.Reach.Advice), Public: list.Reach.Public}
-	var v view
-	s.addClusters(&v)
-	d.Advice = v.Commands(d.Advice)
-	d.Open = open
+	d := &sharesData{Open: open, reachData: s.newReachData(r, list.Reach)}
 	isVersion := map[cid.Cid]bool{pinset.V1(item): true}
 	for _, v := range versions {
 		isVersion[pinset.V1(v.Pin.CID)] = true

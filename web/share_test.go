@@ -1,6 +1,10 @@
 package web_test
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/pinfold/pinfold/gateway"
+)
 
 func TestShareButtonSaysWhoCanOpenTheLink(t *testing.T) {
 	a := harbourStreet()
@@ -13,4 +17,22 @@ func TestShareButtonSaysWhoCanOpenTheLink(t *testing.T) {
 	b.sees("Copy link")
 	b.sees("Made by attic.")
 	b.views("shared")
+}
+
+func (a *archive) reach() gateway.Reach {
+	if a.reachable {
+		return gateway.Reach{Audience: gateway.Internet, Open: true, Who: "everybody who has the link can open it", Note: "Try the link on a phone without Wi-Fi."}
+	}
+	return gateway.Reach{Who: "only this computer can open the link", Missing: "the gateway has no address"}
+}
+
+func TestOneClickLetsOthersOpenLinks(t *testing.T) {
+	a := harbourStreet()
+	b := open(t, a, "/web/items/"+a.items[0].Pin.CID.String(), desktop)
+	b.press("Share")
+	b.press("Let others open links")
+	b.sees("Try the link on a phone")
+	b.views("share-open")
+	b.press("Close links to others")
+	b.sees("Let others open links")
 }

@@ -33,7 +33,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 	folder := "/ipfs/" + strings.TrimSpace(root)
 	bob := clitest.StartIn(t, clitest.NewDir(t), alice.Invite(), map[string]string{"name": "bob", "gateway.listen": "127.0.0.1:0"})
 	alice.Expect(
-		clitest.Command{Args: "share holiday/film.txt --expire-in 1d", Text: []string{"?filename=film.txt", "nobody can open", "gateway.listen"}},
+		clitest.Command{Args: "share holiday/film.txt --expire-in 1d", Text: []string{"?filename=film.txt", "nobody can open", "pinfold share open"}},
 		clitest.Command{Args: "share holiday/nothing.txt", Code: 3},
 		clitest.Command{Args: "share holiday --expire-in soon", Code: 2},
 	)

@@ -30,7 +30,7 @@ function replace(html) {
 		same?.parentNode.prepend(same)
 	}
 	Idiomorph.morph(document.body, next.body, {
-		ignoreActiveValue: true,
+		ignoreActiveValue: !document.activeElement?.matches('[aria-busy]'), // a button that was pressed can get a new label
 		callbacks: {
 			// Leave forms alone in which the user has typed something, and everything that
 			// other scripts manage.
