@@ -21,7 +21,7 @@ import (
 // Without it, the page would be on the same site as pinfold's page, because cookies ignore ports.
 // The CID is the secret in a link, so it must not reach other websites as the referrer.
 var securityHeaders = http.Header{
-	"Content-Security-Policy": {"sandbox allow-scripts allow-downloads"},
+	"Content-Security-Policy": {pageSandbox},
 	"Referrer-Policy":         {"no-referrer"},
 	"X-Robots-Tag":            {"noindex"},
 }
@@ -53,7 +53,8 @@ func (g *Gateway) isLocal(rules httpserver.Rules, r *http.Request) bool {
 		return false
 	}
 	host := strings.ToLower((&url.URL{Host: r.Host}).Hostname())
-	return rules.IsLocal(r) && audienceOf(host) == Computer && r.ProtoAtLeast(1, 1)
+	isOwnHost := audienceOf(host) == Computer || websiteOf(r.Host).Defined()
+	return rules.IsLocal(r) && isOwnHost && r.ProtoAtLeast(1, 1)
 }
 
 func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
@@ -104,6 +105,9 @@ func tooMany(w http.ResponseWriter, _ *http.Request) {
 
 // route returns boxo's handler if the request may read its path, and otherwise one that refuses it.
 func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
+	if redirect := v.routeHost(r); redirect != nil {
+		return redirect
+	}
 	switch {
 	case r.Method == http.MethodOptions: // the answer does not depend on the path
 		v.access = forLink
@@ -143,7 +147,11 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 		return refuse(http.StatusPreconditionFailed, notServed)
 	case v.access == refused:
 		return refuse(http.StatusNotFound, notServed)
-	case v.local && r.Method == http.MethodGet && v.root == p.RootCid() && readsFromStart(r) && !isEmbedded(r):
+	}
+	if redirect := v.routeWebsite(r, p.RootCid()); redirect != nil {
+		return redirect
+	}
+	if v.local && r.Method == http.MethodGet && v.root == p.RootCid() && readsFromStart(r) && !isEmbedded(r) {
 		g.cfg.NoteRead(p.String())
 	}
 	return g.routeAlbum(v, r, p)

@@ -50,6 +50,8 @@ type visit struct {
 	access   access
 	onlyRoot bool // whether root has only a direct pin
 
+	isWebsite bool // whether it asks for a file of a website at the website's own host name
+
 	begun     atomic.Bool  // whether the header was sent
 	streaming atomic.Bool  // whether the rest of the response needs no memory for links
 	links     atomic.Int64 // number of links in the blocks that were read
@@ -73,6 +75,7 @@ func (v *visit) WriteHeader(status int) {
 	if v.begun.Swap(true) {
 		return
 	}
+	v.setSandbox(status)
 	h := v.Header()
 	v.streaming.Store(!strings.HasPrefix(h.Get("Content-Type"), "application/vnd.ipld.car"))
 	if v.access != forEveryone || status >= http.StatusBadRequest { // a cache must not serve a link that has ended
