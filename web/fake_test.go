@@ -664,6 +664,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 		Key: func() ([]byte, error) { return []byte("the key"), nil }, KeyFile: "pinfold-test.key", ID: "test", Log: slog.New(slog.DiscardHandler)})
 	both := http.NewServeMux()
 	both.Handle("/", page)
+	both.HandleFunc("/favicon.ico", func(http.ResponseWriter, *http.Request) {}) // the browser asks for it some time after it has opened a file
 	both.Handle("/data/", a)
 	both.Handle("/add", a)
 	both.Handle("/folders/", a)

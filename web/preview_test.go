@@ -95,5 +95,4 @@ func TestPDFOpensApartFromThePage(t *testing.T) {
 			t.Errorf("%s runs as a page", name)
 		}
 	}
-	b.expectError("404") // the browser asks for /favicon.ico
 }
