@@ -8,8 +8,10 @@ import (
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
@@ -58,11 +60,11 @@ func (au *Auditor) signInventory(ctx context.Context, _ peer.ID, list ask.Items)
 		return nil, pinset.Errorf(pinset.KindUnavailable, "the IPFS node does not answer: %s", node.Error)
 	}
 	inv := inventory{At: toUnix(au.members.Now()), List: digestOf(list.CIDs), Node: node.Peer}
-	for i, k := range list.CIDs {
-		c, err := au.cfg.Condition(ctx, k)
-		if err != nil {
-			return nil, err
-		}
+	conditions, err := au.conditionsOf(ctx, list.CIDs)
+	if err != nil {
+		return nil, err
+	}
+	for i, c := range conditions {
 		if c.Held {
 			inv.Held = append(inv.Held, heldCopy{Index: uint32(i), Direct: c.Mode == pinset.Direct, Since: toUnix(c.Since), Read: toUnix(c.LastRead)})
 		}
@@ -75,6 +77,21 @@ func (au *Auditor) signInventory(ctx context.Context, _ peer.ID, list ask.Items)
 		return nil, err
 	}
 	return identity.Seal(au.cfg.Key, inventoryKind, au.state.Authority().Founding().ID(), payload)
+}
+
+// conditionsOf looks at several copies at a time, because each look reads from the disk.
+func (au *Auditor) conditionsOf(ctx context.Context, cids []cid.Cid) ([]repair.Condition, error) {
+	const parallel = 8
+	conditions := make([]repair.Condition, len(cids))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallel)
+	for i, k := range cids {
+		g.Go(func() (err error) {
+			conditions[i], err = au.cfg.Condition(ctx, k)
+			return err
+		})
+	}
+	return conditions, g.Wait()
 }
 
 // openInventory decodes an inventory, and checks that the member has signed it for this list.

@@ -38,19 +38,23 @@ type Condition struct {
 	Incidents []Incident // the oldest first
 }
 
-// Condition describes this peer's copy of a CID. It reads no blocks.
+// Condition describes this peer's copy of a CID. It reads one random path from the root to a leaf,
+// so that a disk that has lost its files since the last check does not count.
 func (n *Node) Condition(ctx context.Context, root cid.Cid) (c Condition, err error) {
 	l, err := n.cfg.Local(ctx, root)
 	if err != nil {
 		return c, err
 	}
+	nodeWorks := l.Error == "" && n.DiskError() == nil
+	counts := nodeWorks && l.Status == pinset.StatusPinned && !n.isDamaged(root)
+	if counts && !n.cfg.Remote {
+		counts = n.sample(ctx, root, l.Mode, 0) == nil
+	}
 	if c.Incidents, err = n.incidents.of(ctx, root); err != nil {
 		return c, err
 	}
-	nodeWorks := l.Error == "" && n.DiskError() == nil
-	isWhole := l.Status == pinset.StatusPinned && !n.isDamaged(root)
-	if !nodeWorks || !isWhole {
-		return c, nil
+	if !counts {
+		return c, ctx.Err()
 	}
 	c.Held, c.Mode, c.Since = true, l.Mode, l.Since
 	if read := n.lastReading(ctx, root, l.Mode).At; !read.After(time.Now()) { // a date in the future comes from a wrong clock

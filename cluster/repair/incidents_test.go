@@ -50,3 +50,15 @@ func TestConditionOutlastsRestarts(t *testing.T) {
 		}
 	})
 }
+
+func TestConditionFindsThatTheBlocksAreGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		n := r.open()
+		r.fake.Lose(r.root)
+		c, err := n.Condition(t.Context(), r.root)
+		if err != nil || c.Held || len(c.Incidents) != 1 {
+			t.Errorf("%+v, %v", c, err)
+		}
+	})
+}
