@@ -26,6 +26,7 @@ func findInFolder(c *cli.Context, running *client.Client, arg string) (api.Folde
 	if err != nil {
 		return api.FolderChange{}, err
 	}
+	warnOfApart(c, versions)
 	root, below, _ := strings.Cut(path, "/")
 	at := api.FolderChange{CID: cid.MustParse(root), Path: below}
 	var item pinset.Pin

@@ -57,7 +57,7 @@ func pinCommand() *cli.Command {
 				"without that file or folder.\n\n" +
 				"Example: pinfold pin rm CID",
 			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"),
-				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset"}},
+				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset, or a version whose changes the newest one lacks"}},
 			Action: withPeer(pinRemove),
 		},
 			versionsCommand(),
@@ -159,7 +159,8 @@ func onlyCID(arg, path string) (cid.Cid, error) {
 
 // findPath replaces the name of a pin at the beginning of a path by its CID.
 func findPath(c *cli.Context, running *client.Client, arg string) (string, error) {
-	path, _, err := findVersions(c, running, arg)
+	path, versions, err := findVersions(c, running, arg)
+	warnOfApart(c, versions)
 	return path, err
 }
 

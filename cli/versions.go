@@ -66,6 +66,34 @@ func listVersions(c *cli.Context, running *client.Client) error {
 	})
 }
 
+const mergeHint = "to keep the files of both, open the item on the web page: pinfold web"
+
+// warnOfApart says so if the newest of an item's versions lacks the changes of another one.
+func warnOfApart(c *cli.Context, versions []pinset.Pin) {
+	apart := cluster.ApartVersions(versions)
+	for _, n := range apart {
+		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("the newest version of %q lacks the changes of version %d, which was made at the same time", versions[0].Name, n))
+	}
+	if len(apart) > 0 {
+		printProblem(c.App.ErrWriter, "hint", mergeHint)
+	}
+}
+
+// checkNotApart refuses to remove a version that can have the only copy of a file that nobody has removed.
+func checkNotApart(c *cli.Context, running *client.Client, p pinset.Pin) error {
+	versions, err := client.Call(c.Context, running, cluster.ListVersions, cluster.VersionQuery{CID: p.CID, Owner: &p.Owner})
+	if err != nil {
+		return err
+	}
+	for _, v := range versions {
+		if v.Apart && v.Pin.Key() == p.Key() {
+			return pinset.Errorf(pinset.KindConflict, "nothing was removed: the newest version of %q lacks the changes of this one", p.Name).
+				WithHint(mergeHint + ". To remove the version anyway, add --force")
+		}
+	}
+	return nil
+}
+
 // chosenVersion returns only the version in the option --version, or all without this option.
 func chosenVersion(c *cli.Context, versions []pinset.Pin) ([]pinset.Pin, error) {
 	if !c.IsSet("version") {
@@ -110,6 +138,11 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 		}
 	} else if err := checkOnlyItem(c, running, versions[len(versions)-1]); err != nil {
 		return nil, err
+	}
+	if c.IsSet("version") && !c.Bool("force") {
+		if err := checkNotApart(c, running, versions[0]); err != nil {
+			return nil, err
+		}
 	}
 	if len(versions) > 1 && !c.Bool("all-versions") {
 		name := versions[0].Name

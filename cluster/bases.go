@@ -112,6 +112,22 @@ func markApart(versions []Version) {
 	}
 }
 
+// ApartVersions returns the numbers of the versions that are apart, counted from 1; see
+// Version.Apart. pins are all versions of an item, the oldest first.
+func ApartVersions(pins []pinset.Pin) (numbers []int) {
+	versions := make([]Version, len(pins))
+	for i, p := range pins {
+		versions[i].Pin = p
+	}
+	markApart(versions)
+	for i, v := range versions {
+		if v.Apart {
+			numbers = append(numbers, i+1)
+		}
+	}
+	return numbers
+}
+
 // commonBase returns the latest version that both version i and the newest one continue, or
 // cid.Undef.
 func commonBase(versions []Version, i int) cid.Cid {
