@@ -33,6 +33,12 @@ const (
 	blockRequests = 3                // maximum number of concurrent requests for blocks to one member, so that other requests need not wait
 )
 
+// After the IPFS node has not answered a read in time, reads wait only for hungPatience during hungTime.
+const (
+	hungTime     = time.Minute
+	hungPatience = 100 * time.Millisecond
+)
+
 // blockRequest returns one block in pieces. The answer has no frames if the member does not
 // have the block.
 const blockRequest ask.Kind[blockArgs, []byte] = "block"
@@ -75,6 +81,7 @@ type Blocks struct {
 	strangers     strangerLimits
 	spool         atomic.Pointer[func(cid.Cid) ([]byte, bool)]
 	last          atomic.Value // peer.ID of the member that has sent the latest block
+	hung          atomic.Int64 // time at which a read of the IPFS node has timed out, in Unix nanoseconds; 0 if it has answered since
 	slots         sync.Map     // maps the ID of each member to a channel that limits the requests to it
 	gatherer      gatherer
 	layouts       *lru.Cache[cid.Cid, parts.Shard]
@@ -159,9 +166,7 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 	if data, ok := b.spooled(k); ok {
 		return data, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
-	defer cancel()
-	data, err := b.node.LocalBlock(ctx, k)
+	data, err := b.fromNode(ctx, k)
 	if !ipfsclient.IsLost(err) {
 		return data, err
 	}
@@ -170,6 +175,25 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 	}
 	if pinset.KindOf(err) != pinset.KindNotFound && b.readFailed != nil { // other copies, such as the parts of root, can contain the block
 		b.readFailed(k)
+	}
+	return data, err
+}
+
+// fromNode reads a block of this peer's IPFS node. If the node hangs, the next reads give up soon,
+// until it answers again. Otherwise a reader would wait long for each block, before it uses parity.
+func (b *Blocks) fromNode(ctx context.Context, k cid.Cid) ([]byte, error) {
+	patience := members.NodeTimeout
+	if time.Since(time.Unix(0, b.hung.Load())) < hungTime {
+		patience = hungPatience
+	}
+	limited, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	data, err := b.node.LocalBlock(limited, k)
+	switch {
+	case limited.Err() == nil:
+		b.hung.Store(0)
+	case ctx.Err() == nil && patience == members.NodeTimeout: // a node that is only slow gets the full time again later
+		b.hung.Store(time.Now().UnixNano())
 	}
 	return data, err
 }

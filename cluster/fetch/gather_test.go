@@ -14,6 +14,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -113,6 +114,26 @@ func TestAReadThatEndsDoesNotEndTheOthers(t *testing.T) {
 			go func() { _, _ = reader.Blocks().Get(impatient, root, k) }()
 			synctest.Wait()
 		}
+		readAll(t, reader, root, blocks[10:])
+	})
+}
+
+func TestNodeThatHangsDelaysOnlyTheFirstRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 2)
+		reader, holder := r.Peers[0], r.Peers[1]
+		root, blocks := addSmall(t, holder)
+		holder.Node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Hang, ipfsclienttest.OpBlock)})
+		began := time.Now()
+		for _, k := range blocks[:10] {
+			if _, err := reader.Blocks().Get(t.Context(), root, k); err == nil {
+				t.Fatal("a node that hangs has sent a block")
+			}
+		}
+		if took := time.Since(began); took > 20*time.Second {
+			t.Errorf("ten reads took %s", took)
+		}
+		holder.Node.Break(ipfsclienttest.Faults{})
 		readAll(t, reader, root, blocks[10:])
 	})
 }
