@@ -109,6 +109,10 @@ func TestAdminConfirmsTheNewComputerOfAMember(t *testing.T) {
 			b.views("successor")
 			b.press("Confirm")
 			b.sees(next)
+			if !hasLeft {
+				b.sees("This is the computer that is offline. The other member named attic stays.")
+				b.sees("The share links that it has made end.")
+			}
 			a.change(func() {
 				if want := "POST /peers/" + old.String() + "/replace?by=" + testPeer("attic").String(); !slices.Contains(a.requests, want) {
 					t.Errorf("the page has sent %q, want %q", a.requests, want)

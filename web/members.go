@@ -186,6 +186,14 @@ type memberDialog struct {
 	Problem *problem
 }
 
+// HasNamesake reports whether another member has the same name, and is online while Member is
+// offline, or the other way round. That happens after a computer was replaced.
+func (d *memberDialog) HasNamesake() bool {
+	return slices.ContainsFunc(d.Others, func(m memberBar) bool {
+		return m.Peer.Name == d.Member.Peer.Name && m.Offline != d.Member.Offline
+	})
+}
+
 func inviteMessage(cluster, invite string) string {
 	return "Hi! Would you like to join “" + cluster + `”? It is an archive that we keep together: each of us lends some disk space, and the program pinfold stores copies of everything on several of our computers.
 
