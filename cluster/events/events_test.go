@@ -118,3 +118,24 @@ func TestNobodyIsOfflineAfterSleep(t *testing.T) {
 		t.Errorf("%+v", s.Members)
 	}
 }
+
+// A followed folder drops its old versions by letting them expire. The folder itself stays.
+func TestExpiredVersionIsNotCalledItsItem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 1)
+		self := r.Peers[0]
+		self.Says()
+		defer r.Run(t, 0)()
+		for _, owner := range []string{pinset.FollowOwner + "photos", ""} {
+			p := pinset.Pin{CID: clustertest.CID(1), Name: "photos", Owner: owner, Place: 1, ExpireAt: time.Now().Add(-time.Hour).UTC()}
+			p.Metadata = map[string]string{pinset.FromMetadata: "alice"}
+			removed := pinset.RemovedKey{Key: p.Key(), Value: clustertest.Value(p.Encode())}
+			self.NoteChange(t.Context(), pinset.LogEntry{Removed: []pinset.RemovedKey{removed}}, nil)
+		}
+		time.Sleep(time.Minute)
+		want := []string{"a version of “photos” expired", "“photos” expired"}
+		if diff := cmp.Diff(want, happened(t, self, events.Query{})); diff != "" {
+			t.Errorf("(-want +got)\n%s", diff)
+		}
+	})
+}

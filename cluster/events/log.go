@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -77,17 +78,21 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 		added.Items = append(added.Items, health.EventItem{CID: k.String(), Name: p.Name})
 	}
 	removed, expired := Change{Code: health.EventRemoved, By: e.Author}, Change{Code: health.EventExpired}
+	oldVersions := Change{Code: health.EventExpired, Followed: true}
 	for _, r := range e.Removed {
 		p, err := pinset.Check(r.Key, r.Value)
 		change := &removed
 		if err == nil && p.Expired(ev.members.Now()) {
 			change = &expired
+			if allocation.IsFollowedVersion(p) {
+				change = &oldVersions
+			}
 		}
 		if change.Count++; change.Count <= 2 {
 			change.Items = append(change.Items, health.EventItem{CID: p.CID.String(), Name: p.Name})
 		}
 	}
-	for _, change := range []Change{added, removed, expired} {
+	for _, change := range []Change{added, removed, oldVersions, expired} {
 		if change.Count > 0 {
 			ev.recorder.Changed(ev.members.Now(), change)
 		}

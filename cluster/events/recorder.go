@@ -67,6 +67,8 @@ type Change struct {
 	Count int                 // number of pins; Items may list fewer
 	Files *pinset.FileChanges // what a single new version has changed; nil for other changes
 
+	Followed bool // whether the expired pins are versions of followed folders
+
 	began, ended time.Time
 }
 
@@ -102,10 +104,13 @@ func (r *Recorder) Changed(now time.Time, c Change) {
 		r.changes = append(r.changes, c)
 		return
 	}
-	i := slices.IndexFunc(r.changes, func(o Change) bool { return o.Code == c.Code && o.By == c.By && o.Files == nil })
+	i := slices.IndexFunc(r.changes, func(o Change) bool {
+		isSameKind := o.Code == c.Code && o.Followed == c.Followed
+		return isSameKind && o.By == c.By && o.Files == nil
+	})
 	if i < 0 {
 		i, c.began = len(r.changes), now
-		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, began: now})
+		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, Followed: c.Followed, began: now})
 	}
 	sum := &r.changes[i]
 	sum.Count, sum.ended = sum.Count+c.Count, now
@@ -148,9 +153,20 @@ func (c Change) event(author string) health.Event {
 		e.Text = repairText(author, c)
 		e.Advice = "to see what was damaged, and when: pinfold audit report --html > report.html"
 	default:
-		e.Text, e.Peer, e.Name = list+" expired", "", ""
+		e.Text, e.Peer, e.Name = expiredText(list, c), "", ""
 	}
 	return e
+}
+
+// expiredText does not say that a followed folder has expired when only a version of it has.
+func expiredText(list string, c Change) string {
+	switch {
+	case !c.Followed || areVersionsOfOneItem(c.Items, c.Count):
+		return list + " expired"
+	case c.Count == 1:
+		return "a version of " + list + " expired"
+	}
+	return fmt.Sprintf("%d versions of followed folders expired", c.Count)
 }
 
 // Update compares the state of the cluster with the state at the last call, and stores an
@@ -186,9 +202,14 @@ func (r *Recorder) add(ctx context.Context, now time.Time, e health.Event) error
 	return r.Add(ctx, e)
 }
 
+// areVersionsOfOneItem reports whether items lists all of several pins, and they have one name.
+func areVersionsOfOneItem(items []health.EventItem, count int) bool {
+	return count > 1 && len(items) == count && !slices.ContainsFunc(items, func(i health.EventItem) bool { return i.Name == "" || i.Name != items[0].Name })
+}
+
 // listItems names one or two items, and counts the others.
 func listItems(items []health.EventItem, count int) string {
-	if count > 1 && len(items) == count && !slices.ContainsFunc(items, func(i health.EventItem) bool { return i.Name == "" || i.Name != items[0].Name }) {
+	if areVersionsOfOneItem(items, count) {
 		return fmt.Sprintf("%d versions of “%s”", count, items[0].Name)
 	}
 	var names []string
