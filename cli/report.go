@@ -77,13 +77,20 @@ func printReport(c *cli.Context, cl audit.ReceiptClaims) {
 	}
 	for _, it := range r.Items {
 		fmt.Fprintf(out, "\n%s%s: %s\n  %s\n  %s\n", cmp.Or(oneLine(it.Name), "unnamed pin"), owned(it.Owner), it.Verdict(), it.CID, it.Form())
+		if !it.Added.IsZero() { // tells the versions of an item apart
+			fmt.Fprintf(out, "  added %s\n", audit.FormatTime(it.Added))
+		}
 		for _, h := range it.Holders {
 			fmt.Fprintf(out, "  %s holds %s, %s\n", h.Name, pinset.FormatSize(h.Bytes), cmp.Or(h.Remark(), "last read all: "+h.Reading()))
 		}
 	}
 	fmt.Fprintln(out)
 	for _, d := range r.Damage {
-		fmt.Fprintf(out, "damaged at %s: %s\n  found: %s, repaired: %s\n", d.Name, oneLine(d.Subject()), audit.FormatTime(d.Found), d.Outcome())
+		outcome := d.Outcome()
+		if !d.Repaired.IsZero() {
+			outcome = "repaired: " + outcome
+		}
+		fmt.Fprintf(out, "damaged at %s: %s\n  found: %s, %s\n", d.Name, oneLine(d.Subject()), audit.FormatTime(d.Found), outcome)
 	}
 	if len(r.Damage) == 0 {
 		fmt.Fprintln(out, "the members that answered have found no damage in these items")
