@@ -72,14 +72,13 @@ func addShare(c *cli.Context, running *client.Client) error {
 }
 
 func shareEnd(s gateway.Share) string {
-	switch {
-	case s.Unpinned:
-		return "pin removed"
-	case s.Expires.IsZero():
+	if s.Expires.IsZero() {
 		return "never"
 	}
 	return s.Expires.Local().Format("2006-01-02 15:04")
 }
+
+const brokenShare = "does not work any more, because no version has exactly this content"
 
 const publicShares = "the cluster is public, so everybody who knows a CID can read it without a link, and after a link has ended"
 
@@ -111,6 +110,10 @@ func printShares(c *cli.Context, list gateway.Shares) {
 		return
 	}
 	for _, s := range list.Shares { // no table, because that would shorten the links
+		if s.Unpinned {
+			fmt.Fprintf(c.App.Writer, "%s (made by %s)\n  %s\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), cmp.Or(s.URL, s.Path), brokenShare)
+			continue
+		}
 		fmt.Fprintf(c.App.Writer, "%s (made by %s, ends: %s)\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), shareEnd(s), cmp.Or(s.URL, s.Path))
 	}
 	fmt.Fprintln(c.App.Writer)

@@ -26,7 +26,7 @@ var securityHeaders = http.Header{
 	"X-Robots-Tag":            {"noindex"},
 }
 
-const notServed = "This link has ended, or this gateway does not serve that address."
+const notServed = "This link has ended, or this gateway does not serve that address. If somebody has sent you the link, ask them for a new one."
 
 // access says for whom a root is served.
 type access int

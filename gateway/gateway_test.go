@@ -279,6 +279,9 @@ func TestSharingOneFileGivesAwayNothingElse(t *testing.T) {
 	if _, err := s.AddShare(t.Context(), ShareRequest{Path: s.private.String()}); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("sharing a file that is not pinned: %v", err)
 	}
+	if _, err := s.AddShare(t.Context(), ShareRequest{Path: s.private.String() + "/a.jpg"}); !strings.Contains(fmt.Sprint(err), "no longer has this version") {
+		t.Errorf("sharing from a version that was removed: %v", err)
+	}
 }
 
 func TestLinksEnd(t *testing.T) {

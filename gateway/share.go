@@ -118,6 +118,10 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 	if err != nil {
 		return cid.Undef, record{}, err
 	}
+	if !found && len(below) > 0 {
+		return cid.Undef, record{}, pinset.NotFound("the cluster no longer has this version of the folder, or never had it").
+			WithHint("open the newest version, and share from there")
+	}
 	if !found || pin.Mode != pinset.Recursive {
 		return cid.Undef, record{}, pinset.NotFound("the cluster has no recursive pin of %s", root).
 			WithHint("to share a file in a folder, name the folder too: pinfold share FOLDER/FILE")

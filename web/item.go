@@ -87,7 +87,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 	if !slices.ContainsFunc(policy, func(p pinset.Rule) bool { return p.Key == "isolated" }) {
-		if d.Shares, err = s.sharesOf(r, newOpenData(&it.Pin, d.File), id, versions, v.Now); err != nil {
+		if d.Shares, err = s.sharesOf(r, newOpenData(&it.Pin, d.File), &it.Pin, versions, v.Now); err != nil {
 			return "", err
 		}
 	}

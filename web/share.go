@@ -49,15 +49,17 @@ func newOpenData(p *pinset.Pin, shown *preview) *openData {
 }
 
 // sharesOf returns the links into all versions of an item.
-func (s *Server) sharesOf(r *http.Request, open *openData, item cid.Cid, versions []cluster.Version, now time.Time) (*sharesData, error) {
+func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, versions []cluster.Version, now time.Time) (*sharesData, error) {
 	list, err := client.Get(r.Context(), s.API, gateway.ListShares)
 	d := &sharesData{Open: open, reachData: s.newReachData(r, list.Reach)}
-	isVersion := map[cid.Cid]bool{pinset.V1(item): true}
+	isVersion := map[cid.Cid]bool{pinset.V1(item.CID): true}
 	for _, v := range versions {
 		isVersion[pinset.V1(v.Pin.CID)] = true
 	}
 	for _, share := range list.Shares {
-		if !isVersion[share.Root] && !isVersion[share.CID] {
+		// After its version was removed, only the name says to which item a link belonged.
+		hasLostVersion := share.Unpinned && strings.HasPrefix(share.Name+"/", item.Name+"/")
+		if !isVersion[share.Root] && !isVersion[share.CID] && !hasLostVersion {
 			continue
 		}
 		if share.CID == open.cid && !share.Unpinned {
@@ -65,7 +67,7 @@ func (s *Server) sharesOf(r *http.Request, open *openData, item cid.Cid, version
 		}
 		row := shareRow{share, "No end"}
 		if share.Unpinned {
-			row.Ends = "Does not work, because its item was removed"
+			row.Ends = "Does not work any more, because no version has exactly this content. Share it again to get a new link."
 		} else if !share.Expires.IsZero() {
 			row.Ends = "Until " + share.Expires.In(now.Location()).Format("2 Jan 2006 15:04")
 		}

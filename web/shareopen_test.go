@@ -5,6 +5,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/pinfold/pinfold/gateway"
 )
 
 func TestShareButtonSharesTheOpenFolder(t *testing.T) {
@@ -44,4 +46,16 @@ func (a *archive) expectShared(t *testing.T, path string) {
 	if len(a.shares) != 1 || a.shares[0].Name != path {
 		t.Errorf("shared %+v, want %q", a.shares, path)
 	}
+}
+
+func TestItemListsALinkWhoseVersionIsGone(t *testing.T) {
+	a, root := withAlbum(0)
+	name, gone := a.items[0].Pin.Name, testCID("a removed version")
+	a.shares = []gateway.Share{
+		{CID: testCID("old"), Root: gone, Name: name + "/2019", URL: "http://127.0.0.1:8081/old", Unpinned: true},
+		{CID: testCID("other"), Root: gone, Name: name + " 2/2019", Unpinned: true},
+	}
+	b := open(t, a, "/web/items/"+root, desktop)
+	b.sees("Does not work any more, because no version has exactly this content")
+	b.await("document.querySelectorAll('.share-links li').length === 1 && !document.querySelector('.share-links [data-copy]')")
 }

@@ -85,5 +85,11 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 		return strings.Contains(out, "made by carol")
 	})
 	alice.Expect(clitest.Command{Args: "evict carol --force", Text: []string{"Ended 1 share link"}})
-	until("carol's link has ended", answers("example.org", folder+"/diary.txt", 404, ""))
+	until("carol's link has ended", answers("example.org", folder+"/diary.txt", 404, "ask them for a new one"))
+
+	alice.Expect(
+		clitest.Command{Args: "share holiday/diary.txt"},
+		clitest.Command{Args: "pin rm holiday"},
+		clitest.Command{Args: "share ls", Text: []string{"holiday/diary.txt (made by alice)", "does not work any more"}},
+	)
 }
