@@ -57,7 +57,7 @@ func pinCommand() *cli.Command {
 				"without that file or folder.\n\n" +
 				"Example: pinfold pin rm CID",
 			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"),
-				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset, or a version whose changes the newest one lacks"}},
+				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset, or a version of an item that two members have changed at once"}},
 			Action: withPeer(pinRemove),
 		},
 			versionsCommand(),

@@ -79,15 +79,16 @@ func warnOfApart(c *cli.Context, versions []pinset.Pin) {
 	}
 }
 
-// checkNotApart refuses to remove a version that can have the only copy of a file that nobody has removed.
+// checkNotApart refuses to remove any version while one is apart. That one can have the only copy
+// of a file, and without the versions around it, pinfold may no longer see that it is apart.
 func checkNotApart(c *cli.Context, running *client.Client, p pinset.Pin) error {
 	versions, err := client.Call(c.Context, running, cluster.ListVersions, cluster.VersionQuery{CID: p.CID, Owner: &p.Owner})
 	if err != nil {
 		return err
 	}
-	for _, v := range versions {
-		if v.Apart && v.Pin.Key() == p.Key() {
-			return pinset.Errorf(pinset.KindConflict, "nothing was removed: the newest version of %q lacks the changes of this one", p.Name).
+	for i, v := range versions {
+		if v.Apart {
+			return pinset.Errorf(pinset.KindConflict, "nothing was removed: the newest version of %q lacks the changes of version %d", p.Name, i+1).
 				WithHint(mergeHint + ". To remove the version anyway, add --force")
 		}
 	}
