@@ -3,6 +3,8 @@ package main_test
 import (
 	"bytes"
 	"go/ast"
+	"go/token"
+	"go/types"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -60,6 +62,36 @@ func TestTestsDoNotSleep(t *testing.T) {
 			return true
 		})
 	}
+}
+
+// TestIfOnlyPreparesItsCondition finds statements that hide inside an if, as in
+// "if c.open--; mode != direct". ./check runs it.
+func TestIfOnlyPreparesItsCondition(t *testing.T) {
+	for _, s := range sources(t) {
+		for n := range ast.Preorder(s.tree) {
+			if stmt, ok := n.(*ast.IfStmt); ok && stmt.Init != nil && !prepares(stmt.Init, stmt.Cond) {
+				t.Errorf("%s:%d: the statement in this if does not prepare its condition; give it a line of its own", s.path, s.line(n.Pos()))
+			}
+		}
+	}
+}
+
+// prepares reports whether init is a plain assignment to something that cond reads.
+func prepares(init ast.Stmt, cond ast.Expr) bool {
+	assignment, ok := init.(*ast.AssignStmt)
+	if !ok || assignment.Tok != token.DEFINE && assignment.Tok != token.ASSIGN {
+		return false
+	}
+	assigned := map[string]bool{}
+	for _, e := range assignment.Lhs {
+		assigned[types.ExprString(e)] = true
+	}
+	for n := range ast.Preorder(cond) {
+		if e, ok := n.(ast.Expr); ok && assigned[types.ExprString(e)] {
+			return true
+		}
+	}
+	return false
 }
 
 // TestNoMachinePaths finds folders and hosts in committed files that exist only where the

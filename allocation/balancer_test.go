@@ -133,7 +133,8 @@ func TestWhereThereIsNoChoiceTheSaltIsZero(t *testing.T) {
 	} {
 		v := NewView(members, Policy{})
 		for range 100 {
-			if it.Hash = d.hash(); c.ChooseSalt(v, it) != 0 {
+			it.Hash = d.hash()
+			if c.ChooseSalt(v, it) != 0 {
 				t.Errorf("%s: a salt", name)
 				break
 			}

@@ -140,7 +140,8 @@ func (v *View) temporaryForShard(q *query, it *Item, away map[peer.ID]bool) []pe
 		}
 	}
 	s.pairs = slices.DeleteFunc(s.pairs, func(p pair) bool { return isAway(p.candidate) })
-	if s.fill(1); s.holders[it.Shard-1] == nil {
+	s.fill(1)
+	if s.holders[it.Shard-1] == nil {
 		return nil
 	}
 	return []peer.ID{v.members[s.holders[it.Shard-1].member].ID}

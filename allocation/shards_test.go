@@ -81,7 +81,8 @@ func TestTemporaryHoldersOfShardsHaveNoOtherShard(t *testing.T) {
 			for shard := range 6 {
 				all = append(all, v.TemporaryHolders(shardItem(stripe, shard), away)...)
 			}
-			if slices.Sort(all); len(all) != 6+want || len(slices.Compact(all)) != 6+want {
+			slices.Sort(all)
+			if len(all) != 6+want || len(slices.Compact(all)) != 6+want {
 				t.Fatalf("%d members: stripe %d is on %q", members, stripe, all)
 			}
 		}

@@ -21,7 +21,8 @@ func TestAutostartEnablesTheUnitWithoutStartingIt(t *testing.T) {
 	t.Setenv("PATH", bin)
 	a := newAutostart("peer")
 	a.platform = "linux-systemd"
-	if a.program = "/usr/bin/pinfold"; !a.State(t.Context()).Possible {
+	a.program = "/usr/bin/pinfold"
+	if !a.State(t.Context()).Possible {
 		t.Fatalf("before: %+v", a.State(t.Context()))
 	}
 	if err := a.Enable(t.Context()); err != nil {

@@ -117,7 +117,8 @@ func (l *treeLister) below(dir listed) error {
 	var entries []listed
 	var listErr error
 	for link, err := range l.list(l.ctx, dir.from, dir.CID) {
-		if listErr = err; err != nil {
+		listErr = err
+		if err != nil {
 			break
 		}
 		entries = append(entries, l.newEntry(dir, link))

@@ -84,7 +84,8 @@ func expectedAfter(a *cli.App, words []string) (commands []*cli.Command, flags [
 		case word == "help" && i == 0:
 		case strings.HasPrefix(word, "-"):
 			if takesValue(flags, word) {
-				if i++; i == len(words) {
+				i++
+				if i == len(words) {
 					return nil, nil
 				}
 			}

@@ -38,7 +38,8 @@ func (p *handoverProgress) update(h pinset.Handover) {
 		_ = p.bar.Add64(int64(h.Bytes - p.bytes))
 		p.moved, p.told = time.Now(), false
 	}
-	if p.bytes = h.Bytes; len(h.WaitsFor) > 0 && !p.told && time.Since(p.moved) > handoverPatience {
+	p.bytes = h.Bytes
+	if len(h.WaitsFor) > 0 && !p.told && time.Since(p.moved) > handoverPatience {
 		_ = p.bar.Clear()
 		fmt.Fprintf(p.c.App.ErrWriter, "waiting for %s\n", oneLine(strings.Join(h.WaitsFor, ", ")))
 		p.told = true

@@ -24,7 +24,8 @@ func TestSocketOfAKilledDaemonIsIgnored(t *testing.T) {
 	if !listening(path) {
 		t.Error("somebody listens")
 	}
-	if l.Close(); listening(path) {
+	l.Close()
+	if listening(path) {
 		t.Error("nobody listens any more")
 	}
 }

@@ -207,7 +207,8 @@ func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	for _, id := range preview.WaitsFor {
 		list = append(list, names(id))
 	}
-	if slices.Sort(list); len(list) == 0 {
+	slices.Sort(list)
+	if len(list) == 0 {
 		return ""
 	}
 	return "; it waits for " + strings.Join(list, ", ") + " to confirm a copy"

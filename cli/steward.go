@@ -186,7 +186,8 @@ func askAboutClaim(c *cli.Context, running *client.Client, change *members.Chang
 	if err != nil {
 		return err
 	}
-	if askAboutGuests(c, change, plan.Guests); len(plan.Guests) > 0 {
+	askAboutGuests(c, change, plan.Guests)
+	if len(plan.Guests) > 0 {
 		if plan, err = dryRun(c, running, *change); err != nil {
 			return err
 		}

@@ -114,7 +114,8 @@ func (r *takeOverReport) add(c *cli.Context, running *client.Client, q takeover.
 			switch out.Name = pins[done].Name; out.Outcome {
 			case pinset.PinTaken:
 				taken = append(taken, pins[done])
-				if r.Taken, r.Bytes = r.Taken+1, r.Bytes+out.Bytes; out.Spare {
+				r.Taken, r.Bytes = r.Taken+1, r.Bytes+out.Bytes
+				if out.Spare {
 					r.Spare++
 				}
 			case pinset.PinOurs:

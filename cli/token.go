@@ -72,7 +72,8 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if d := c.Duration("expire-in"); c.IsSet("expire-in") {
+	d := c.Duration("expire-in")
+	if c.IsSet("expire-in") {
 		if d <= 0 {
 			return pinset.Invalid("--expire-in %s: want a time greater than 0", pinset.FormatDuration(d))
 		}

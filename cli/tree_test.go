@@ -38,7 +38,8 @@ func TestHelpOfEveryCommand(t *testing.T) {
 		}
 		checkHelp(t, name, out.String())
 		var other bytes.Buffer
-		if Run(t.Context(), append([]string{"pinfold", "help"}, path...), Streams{Out: &other, Err: &other}); other.String() != out.String() && name != "help" {
+		Run(t.Context(), append([]string{"pinfold", "help"}, path...), Streams{Out: &other, Err: &other})
+		if other.String() != out.String() && name != "help" {
 			t.Errorf("help %s differs from %[1]s --help:\n%s\n%s", name, &other, &out)
 		}
 	})

@@ -46,7 +46,8 @@ func (c *Cluster) usedTogether(ids []peer.ID) (sum uint64) {
 		if !slices.Contains(ids, r.Peer) {
 			continue
 		}
-		if used := c.usedBy(r.Peer); r.IPFSPeer == "" {
+		used := c.usedBy(r.Peer)
+		if r.IPFSPeer == "" {
 			sum += used
 		} else {
 			usedByNode[r.IPFSPeer] = max(usedByNode[r.IPFSPeer], used)

@@ -39,7 +39,8 @@ func TestExpiredPinsAreRemovedOnce(t *testing.T) {
 		left := 0
 		for p, err := range r.Peers[0].Pins(t.Context()) {
 			clustertest.Must(t, 0, err)
-			if left++; p.Expired(time.Now()) {
+			left++
+			if p.Expired(time.Now()) {
 				t.Errorf("%s is still there", p.CID)
 			}
 		}

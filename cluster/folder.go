@@ -298,7 +298,8 @@ func storeFiles(ctx context.Context, node Node, dir files.Directory, cidVersion 
 			}
 			return nil
 		}), "", dir)
-		if read <- err; err != nil && !closed {
+		read <- err
+		if err != nil && !closed {
 			yield(nil, err)
 		}
 	})
@@ -347,7 +348,8 @@ func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, versions []Ver
 		}
 	}
 	var err error = pinset.NotFound("no member has it")
-	if slices.Sort(from); len(from) > 0 {
+	slices.Sort(from)
+	if len(from) > 0 {
 		opts.Reserve = func(bytes uint64) bool { return bytes <= room }
 		err = f.cluster.fetcher.Copy(ctx, next.CID, slices.Compact(from), pinset.CopyOptions{PinOptions: opts, OnlyNew: true})
 	}

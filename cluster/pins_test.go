@@ -198,18 +198,21 @@ func TestSaltSpreadsPinsAndIsKept(t *testing.T) {
 		t.Fatal("all 500 pins have the same salt")
 	}
 	again, _, err := r.Peers[1].Pin(ctx, pinset.Pin{CID: old.CID, Name: "new", Replication: pinset.Replication{Min: 1, Max: 3}})
-	if clustertest.Must(t, 0, err); again.Salt != old.Salt {
+	clustertest.Must(t, 0, err)
+	if again.Salt != old.Salt {
 		t.Errorf("pinned again with another name: salt %d, was %d", again.Salt, old.Salt)
 	}
 	for i := 0; i < 50; i++ {
 		p, _, err := r.Peers[1].Pin(ctx, pinset.Pin{CID: old.CID, Owner: strings.Repeat("x", i+1)})
-		if clustertest.Must(t, 0, err); p.Salt != old.Salt {
+		clustertest.Must(t, 0, err)
+		if p.Salt != old.Salt {
 			t.Fatalf("by another owner: salt %d, the first has %d", p.Salt, old.Salt)
 		}
 	}
 	for i, salt := range []uint8{0, 7} {
 		p, _, err := r.Peers[0].Pin(ctx, pinset.Pin{CID: clustertest.CID(1000 + i), Salt: salt, Created: time.Unix(1.7e9, 0)})
-		if clustertest.Must(t, 0, err); p.Salt != salt {
+		clustertest.Must(t, 0, err)
+		if p.Salt != salt {
 			t.Errorf("a copy: salt %d, was %d", p.Salt, salt)
 		}
 	}

@@ -105,7 +105,8 @@ func (c *Cluster) checkRemoval(ctx context.Context, p pinset.Pin, batch uint64) 
 			if err != nil {
 				return err
 			}
-			if batch--; batch == 0 {
+			batch--
+			if batch == 0 {
 				break
 			}
 		}
@@ -199,7 +200,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 			// removes the pins for all. The wait also protects against a clock that has just jumped
 			// ahead: the next messages of the other members show that this machine's clock is wrong.
 			delay := expiryInterval + rand.N(time.Duration(max(1, min(c.members.Count().Online, 10)))*expiryInterval)
-			if err = wait.Sleep(ctx, delay); c.members.CorrectedNow().Before(now) || !mayExpirePins(c) {
+			err = wait.Sleep(ctx, delay)
+			if c.members.CorrectedNow().Before(now) || !mayExpirePins(c) {
 				continue
 			}
 		}

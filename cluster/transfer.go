@@ -136,7 +136,8 @@ func importRecords(ctx context.Context, state State, records map[string][]byte, 
 		if old := existing[key]; err != nil || !isDefinition || len(value) == 0 || old != nil && (!o.Replace || bytes.Equal(old, value)) {
 			continue
 		}
-		if out.Records++; !o.DryRun {
+		out.Records++
+		if !o.DryRun {
 			_, err = state.Commit(ctx, pinset.Op{Key: key, Value: value})
 		}
 	}

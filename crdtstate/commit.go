@@ -271,7 +271,8 @@ func (d *draft) nextDelta() (*pb.Delta, error) {
 	out := &pb.Delta{}
 	spare := blocklog.MaxChanges // how many more tombstones fit into the delta
 	for _, op := range d.ops {
-		if spare--; op.Value != nil {
+		spare--
+		if op.Value != nil {
 			spare--
 		}
 	}
@@ -382,7 +383,8 @@ func (s *State) signAgain() error {
 		if err != nil {
 			return err
 		}
-		if s.unsigned = d != nil; d == nil {
+		s.unsigned = d != nil
+		if d == nil {
 			return nil
 		}
 		authority := s.Authority()

@@ -190,7 +190,8 @@ func (c *testCluster) write(p *testPeer) {
 // settle starts all peers, and syncs them until they have the same state.
 func (c *testCluster) settle() {
 	for _, p := range c.peers {
-		if p.away = false; p.state == nil {
+		p.away = false
+		if p.state == nil {
 			c.start(p)
 		}
 	}

@@ -209,7 +209,8 @@ func TestSnapshotDownloadContinues(t *testing.T) {
 				frames = frames[1:]
 				return raw, nil
 			})
-			if arrived++; left > 1 && !errors.Is(err, errFault) || left == 1 && err != nil {
+			arrived++
+			if left > 1 && !errors.Is(err, errFault) || left == 1 && err != nil {
 				t.Fatalf("attempt %d, %d pieces left: %v", attempt, left, err)
 			}
 		}

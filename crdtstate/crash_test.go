@@ -148,7 +148,8 @@ func (l *ledger) read(t *testing.T, r io.Reader) {
 		case "a": // the last change that began has certainly taken effect
 			names := l.possible[n]
 			l.possible[n] = names[len(names)-1:]
-			if l.acked++; l.begin != nil {
+			l.acked++
+			if l.begin != nil {
 				l.begin()
 				l.begin = nil
 			}

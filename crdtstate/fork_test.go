@@ -54,7 +54,8 @@ func TestPinAfterRollbackOutlastsCompactions(t *testing.T) {
 				for epoch := range tc.epochs {
 					pin(a, 5, "filler")
 					a.state.Compact()
-					if c.meet(3, 6*time.Second); a.state.Epoch() != epoch+1 {
+					c.meet(3, 6*time.Second)
+					if a.state.Epoch() != epoch+1 {
 						t.Fatal("no compaction")
 					}
 				}

@@ -86,7 +86,8 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 		if !isListedPin(el.Key) {
 			continue
 		}
-		if out.Set = append(out.Set, el.Key); !replaced[el.Key] {
+		out.Set = append(out.Set, el.Key)
+		if !replaced[el.Key] {
 			out.Added = append(out.Added, el.Key)
 		}
 	}

@@ -120,7 +120,8 @@ func (x *index) count(storeKey, value []byte, change int32) error {
 		if !existed {
 			continue
 		}
-		if e.pins += old.pins; e.pins == 0 {
+		e.pins += old.pins
+		if e.pins == 0 {
 			x.entries.Delete(e)
 		} else {
 			x.entries.ReplaceOrInsert(e)

@@ -186,7 +186,8 @@ func TestListContinuesDuringChanges(t *testing.T) {
 				}
 				seen[p.Key()]++
 				q.After = pinset.CursorAt(o, &p)
-				if n++; n == 3 {
+				n++
+				if n == 3 {
 					more = true
 					break
 				}

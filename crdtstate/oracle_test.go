@@ -87,7 +87,8 @@ func check(t testing.TB, s *crdtstate.State) {
 			}
 			tips[p] = false
 		}
-		if tips[b.CID] = true; b.Raw == nil {
+		tips[b.CID] = true
+		if b.Raw == nil {
 			tips[b.CID] = slices.Contains(s.Summary().Heads, b.CID) // blocks in the snapshot have no parents here, so use the heads of the state
 		}
 	}

@@ -120,7 +120,8 @@ func (d *tornDB) Apply(b *store.Batch, durable bool) error {
 	if len(b.Entries) == 0 {
 		return d.DB.Apply(b, durable)
 	}
-	if d.left--; d.left > 0 {
+	d.left--
+	if d.left > 0 {
 		return d.DB.Apply(b, durable)
 	}
 	if d.left == 0 {

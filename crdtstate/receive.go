@@ -255,7 +255,8 @@ func (d *delivery) keepUnconfirmed() error {
 		bytes += len(b.Raw)
 	}
 	clear(d.blocks[len(rest):])
-	if d.blocks = rest; bytes > maxDelayedBytes && d.hasDelayed() {
+	d.blocks = rest
+	if bytes > maxDelayedBytes && d.hasDelayed() {
 		return ErrOverQuota
 	}
 	if bytes > maxForeignBytes {
@@ -414,7 +415,8 @@ func (d *delivery) finish(ctx context.Context, stageErr, readErr error) (int, er
 		err = d.checkHeads(ctx)
 	}
 	if !d.stopped { // even after an error, keep the blocks that have arrived
-		if admitErr := d.admitStaged(); err == nil {
+		admitErr := d.admitStaged()
+		if err == nil {
 			err = admitErr
 		}
 	}

@@ -89,7 +89,8 @@ func TestReceiveStopsReadingAfterAnInvalidBlock(t *testing.T) {
 	const tooMany = 10_000
 	read := 0 // not locked, so that the race detector catches a late call of nextBlock
 	_, err := crdtstatetest.New(t, 1).Founded().Receive(t.Context(), nil, func() ([]byte, error) {
-		if read++; read == tooMany {
+		read++
+		if read == tooMany {
 			return nil, io.EOF
 		}
 		return []byte("garbage"), nil

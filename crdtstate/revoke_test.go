@@ -239,7 +239,8 @@ func TestLeavingDeltaArrivesTwice(t *testing.T) {
 		last := log[len(log)-1].Raw
 		sent := 0
 		_, err := stays.Receive(t.Context(), nil, func() ([]byte, error) {
-			if sent++; sent <= 64 { // Receive stages blocks in groups of 64
+			sent++
+			if sent <= 64 { // Receive stages blocks in groups of 64
 				return last, nil
 			}
 			synctest.Wait() // wait until the first copy is staged

@@ -132,7 +132,8 @@ func atRest() {
 	for quiet, tries := 0, 0; quiet < 3 && tries < 120; tries++ {
 		before := cpuTime()
 		<-look.C
-		if quiet++; cpuTime()-before > idle {
+		quiet++
+		if cpuTime()-before > idle {
 			quiet = 0
 		}
 	}

@@ -136,7 +136,8 @@ func (p *process) calm(b *testing.B) {
 	for quiet := 0; quiet < 10; {
 		rest(time.Second)
 		now := p.spent(b)
-		if quiet++; now-last > 50*time.Millisecond {
+		quiet++
+		if now-last > 50*time.Millisecond {
 			quiet = 0
 		}
 		last = now

@@ -41,7 +41,8 @@ func TestWebDAVTokenOpensWebDAVAndNothingElse(t *testing.T) {
 				r.Header.Set(name, value)
 			}
 			resp := valueOf(transport.RoundTrip(r))
-			if body := valueOf(io.ReadAll(resp.Body)); resp.StatusCode != tc.status {
+			body := valueOf(io.ReadAll(resp.Body))
+			if resp.StatusCode != tc.status {
 				t.Errorf("%s %s %s: %d %s, want %d", tc.method, r.URL, tc.header, resp.StatusCode, body, tc.status)
 			}
 			resp.Body.Close()

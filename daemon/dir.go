@@ -250,7 +250,8 @@ func (d Dir) readClusters() (current, former []clusterDir, err error) {
 	var all []clusterDir
 	replaced := "" // IDs of clusters that this peer has left by joining another one
 	for _, e := range entries {
-		if c := (clusterDir{d, identity.ClusterID(e.Name())}); e.IsDir() && !strings.Contains(e.Name(), ".") {
+		if e.IsDir() && !strings.Contains(e.Name(), ".") {
+			c := clusterDir{d, identity.ClusterID(e.Name())}
 			ids, _ := os.ReadFile(c.path("replaces")) // written by `pinfold join`: IDs of the clusters that this peer left for the new one
 			all, replaced = append(all, c), replaced+string(ids)
 		}

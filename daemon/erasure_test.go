@@ -136,7 +136,8 @@ func (c *coded) lose(t *testing.T, n int, evict bool) {
 	for _, p := range lost {
 		id := p.id(t)
 		c.end(p)
-		if p.lying().Stop(); !evict {
+		p.lying().Stop()
+		if !evict {
 			continue
 		}
 		if err := c.peers[0].RemovePeer(t.Context(), id); err != nil {

@@ -140,7 +140,8 @@ func checkFixtureSettings(t *testing.T, p *rigPeer) {
 		noError(t, err)
 		got = append(got, m.Name+" "+m.Role+" "+strings.Join(m.Domains, "/"))
 	}
-	if slices.Sort(got); !slices.Equal(got, []string{"alice admin north", "bob writer south"}) {
+	slices.Sort(got)
+	if !slices.Equal(got, []string{"alice admin north", "bob writer south"}) {
 		t.Errorf("members: %q", got)
 	}
 	if policy := p.d.Authority().Policy(); policy.Min != 2 || policy.Max != 4 {

@@ -107,7 +107,8 @@ func TestMarkOfTheFormat(t *testing.T) {
 	ctx, o := t.Context(), computerOptions(t, "ann")
 	valueOf(daemon.Init(ctx, o, "archive"))
 	noError(t, os.Remove(formatFile(o.Dir)))
-	if noError(t, daemon.SaveSettings(ctx, o)); formatOf(o.Dir) != fmt.Sprint(daemon.LatestFormat()) {
+	noError(t, daemon.SaveSettings(ctx, o))
+	if formatOf(o.Dir) != fmt.Sprint(daemon.LatestFormat()) {
 		t.Errorf("a directory from before the first release has got the format %q", formatOf(o.Dir))
 	}
 	for _, damaged := range []string{"", "0", "one", "1 unfinished", "1 more"} {
@@ -117,7 +118,8 @@ func TestMarkOfTheFormat(t *testing.T) {
 		}
 	}
 	empty := daemon.Dir(t.TempDir())
-	if noError(t, daemon.Upgrade(empty, func(daemon.Dir) error { return errors.New("a new directory needs no steps") })); formatOf(empty) != "2" {
+	noError(t, daemon.Upgrade(empty, func(daemon.Dir) error { return errors.New("a new directory needs no steps") }))
+	if formatOf(empty) != "2" {
 		t.Errorf("a new directory has the format %q", formatOf(empty))
 	}
 }
@@ -133,7 +135,8 @@ func TestInterruptedUpgradeCanBeRepeated(t *testing.T) {
 		stop := c.stopIn
 		stepTo := func(format int) func(daemon.Dir) error {
 			return func(daemon.Dir) error {
-				if ran = append(ran, format); format == stop {
+				ran = append(ran, format)
+				if format == stop {
 					panic("power cut")
 				}
 				return nil

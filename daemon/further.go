@@ -134,7 +134,8 @@ func (o Options) further(name string, id identity.ClusterID) (Options, error) {
 	}
 	flags := o.Flags
 	cfg, err := model.loadForFurther()
-	if o.Dir = ""; err != nil {
+	o.Dir = ""
+	if err != nil {
 		return o, err
 	}
 	if o.Dir, err = model.makeFurther(name, id); err != nil {
@@ -167,7 +168,8 @@ func (d Dir) inherit(first Config, flags map[string]string) (Config, error) {
 	if _, otherAPI := flags["ipfs.api"]; node != first.IPFS.Node || otherAPI {
 		cfg.IPFS.API, cfg.IPFS.Auth, cfg.IPFS.ID = "", "", ""
 	}
-	if cfg.IPFS.Node = node; node == "embedded" {
+	cfg.IPFS.Node = node
+	if node == "embedded" {
 		cfg.IPFS.ID = ""
 		if _, given := flags["ipfs.path"]; !given && first.IPFS.Path != "" {
 			cfg.IPFS.Path = filepath.Join(first.IPFS.Path, d.blocksFolder())

@@ -90,7 +90,8 @@ func streamed(b *testing.B, c *http.Client, method, url string) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if n++; n == 1 {
+		n++
+		if n == 1 {
 			first = time.Since(begin)
 		}
 		if n%(1+*millionPins/8) == 0 {

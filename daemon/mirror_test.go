@@ -52,7 +52,8 @@ func (r *rig) heldBy(c cid.Cid, want ...peer.ID) {
 				got = append(got, h.Peer)
 			}
 		}
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			err = fmt.Errorf("pinned at %v, want %v", got, want)
 		}
 		return err

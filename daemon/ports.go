@@ -124,7 +124,8 @@ func (c *Config) pickPorts(taken map[int]bool) error {
 			if tries == 1000 {
 				return pinset.Errorf(pinset.KindUnavailable, "found no free port for %s", s.key).WithHint("stop some of the programs on this computer")
 			}
-			if port += 10; port > 65535 {
+			port += 10
+			if port > 65535 {
 				port -= 50000
 			}
 			addrs = portInAddress.ReplaceAllString(addrs, "${1}${3}"+strconv.Itoa(port))

@@ -66,7 +66,8 @@ func Up(ctx context.Context, o Options, started func(StartInfo)) error {
 		p.mu.Lock()
 		first := p.start(o.Dir, o.Flags)
 		p.mu.Unlock()
-		if <-first.tried; p.isOver() {
+		<-first.tried
+		if p.isOver() {
 			p.running.Wait()
 			return p.failures(false)
 		}
@@ -199,7 +200,8 @@ func (p *program) setDaemon(r *runningPeer, d *Daemon) {
 // ended records that a peer has stopped. It tells the user of a new error if other peers go on.
 func (p *program) ended(dir Dir, r *runningPeer, err error) {
 	p.mu.Lock()
-	if r.err = err; err == nil {
+	r.err = err
+	if err == nil {
 		delete(p.peers, dir)
 	}
 	p.over = true

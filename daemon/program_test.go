@@ -87,7 +87,8 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 		}
 		defer r.Body.Close()
 		page, _ := io.ReadAll(r.Body)
-		if at = r.Request.URL; !strings.Contains(string(page), want) {
+		at = r.Request.URL
+		if !strings.Contains(string(page), want) {
 			t.Fatalf("%s does not show %q:\n%s", link, want, page)
 		}
 		return string(page)

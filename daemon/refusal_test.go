@@ -91,7 +91,8 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 		r := newRig(t, 0, nil)
 		r.world.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 400, Bytes: each}, true }
 		for i := range 4 {
-			if set["give"] = "4GB"; i == 1 {
+			set["give"] = "4GB"
+			if i == 1 {
 				set["give"] = "1GB"
 			}
 			r.join(set)

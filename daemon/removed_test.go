@@ -53,7 +53,8 @@ func TestRestoreRemovedPins(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				if n++; g.By != self.ID || g.At.IsZero() || !g.RestorableUntil.After(g.At) {
+				n++
+				if g.By != self.ID || g.At.IsZero() || !g.RestorableUntil.After(g.At) {
 					t.Fatalf("%+v", g)
 				}
 			}

@@ -25,7 +25,8 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 		}
 		expect := func(when string, copies int) {
 			t.Helper()
-			if time.Sleep(3 * time.Minute); r.nodePins() != copies {
+			time.Sleep(3 * time.Minute)
+			if r.nodePins() != copies {
 				t.Fatalf("%s: %d copies, want %d", when, r.nodePins(), copies)
 			}
 		}

@@ -59,7 +59,8 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 			}
 			for _, h := range s.Holdings {
 				if h.Status == pinset.StatusPinned && h.Peer != self {
-					if standIn = h.Peer; !h.Temporary || h.Assigned {
+					standIn = h.Peer
+					if !h.Temporary || h.Assigned {
 						t.Fatalf("pin %d is held by %+v, want a temporary copy", i, h)
 					}
 					return nil

@@ -163,7 +163,8 @@ func checkShares(t *testing.T, when string, r *rig, have map[peer.ID]hashes) {
 	worst := 0.0
 	for id, h := range have {
 		off := 100 * (float64(len(h))/float64(copies) - float64(lent[id])/float64(sum))
-		if worst = max(worst, math.Abs(off)); math.Abs(off) > 3 {
+		worst = max(worst, math.Abs(off))
+		if math.Abs(off) > 3 {
 			t.Errorf("%s: %s lends %s and has %d of %d copies, %.1f points from its share", when, id, pinset.FormatSize(lent[id]), len(h), copies, off)
 		}
 	}

@@ -183,7 +183,10 @@ func (s *bitswapServer) retryWants(ctx context.Context) {
 				if data, err := s.store.get(ctx, k, nil); err == nil {
 					b, _ := blocks.NewBlockWithCid(data, k) // fails only for a wrong hash
 					_ = s.server.NotifyNewBlocks(ctx, b)    // never fails
-				} else if misses++; misses == retryMisses {
+					continue
+				}
+				misses++
+				if misses == retryMisses {
 					break
 				}
 			}

@@ -131,7 +131,8 @@ func (s *site) CheckWriter() error      { return nil }
 func (s *site) Commit(_ context.Context, ops ...pinset.Op) (id pinset.ChangeID, _ error) {
 	for _, op := range ops {
 		s.authors[op.Key] = s.self
-		if s.records[op.Key] = op.Value; op.Value == nil {
+		s.records[op.Key] = op.Value
+		if op.Value == nil {
 			delete(s.records, op.Key)
 		}
 	}

@@ -216,7 +216,8 @@ func (n *Node) Info() NodeInfo {
 		addrs = append(addrs, a.String())
 	}
 	for _, a := range addrs {
-		if a += "/p2p/" + n.id.String(); !slices.Contains(info.Addresses, a) {
+		a += "/p2p/" + n.id.String()
+		if !slices.Contains(info.Addresses, a) {
 			info.Addresses = append(info.Addresses, a)
 		}
 	}

@@ -141,7 +141,8 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 		}
 		return b.RawData(), nil
 	}), p.String())
-	if r.Dir = link.Dir; len(below) == 0 {
+	r.Dir = link.Dir
+	if len(below) == 0 {
 		return root, r, nil // a whole pin can be shared before its data has arrived
 	}
 	return link.CID, r, err

@@ -83,7 +83,8 @@ func TestExchangesWithOneMemberDoNotPileUp(t *testing.T) {
 			case <-release:
 			case <-t.Context().Done():
 			}
-			if at.end(); err != nil { // before the peer can see that the exchange is over
+			at.end()
+			if err != nil { // before the peer can see that the exchange is over
 				return
 			}
 			_ = wire.WriteMessage(s, wire.Answer{Heartbeat: wire.Heartbeat{Digest: make([]byte, 32)}})

@@ -166,7 +166,8 @@ func (n *Network) newerStatusReports(from peer.ID, seqs []wire.Seq, ownReport []
 			continue
 		}
 		raw := n.deps.StatusReports.StatusReport(p)
-		if total += len(raw); len(raw) == 0 || len(raw) > wire.MaxStatusReport {
+		total += len(raw)
+		if len(raw) == 0 || len(raw) > wire.MaxStatusReport {
 			continue
 		}
 		if total > wire.MaxStatusReports {

@@ -45,7 +45,8 @@ func (i *inbox) add(author, from peer.ID, m *wire.Message) {
 	b.Heads = append(b.Heads, m.Heads...)
 	b.Heads = b.Heads[max(0, len(b.Heads)-wire.MaxHeads):]
 	for _, raw := range m.Blocks {
-		if b.bytes += len(raw); b.bytes <= maxBatch {
+		b.bytes += len(raw)
+		if b.bytes <= maxBatch {
 			b.Blocks = append(b.Blocks, raw)
 		}
 	}

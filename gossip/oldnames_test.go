@@ -72,7 +72,8 @@ func TestOldSecretFindsNobodyButSleepersAreFound(t *testing.T) {
 				t.Fatal(err)
 			}
 			now := c.Authority().With(identity.Entry{Author: admin, Key: e.Key, Value: e.Value})
-			if vote, _ := identity.CauseMajority.Encode(); absent {
+			vote, _ := identity.CauseMajority.Encode()
+			if absent {
 				now = now.With(identity.Entry{Author: admin, Key: identity.RemovalKey(sleeperID, 0, admin), Value: vote})
 			}
 			found := func(s identity.Secret) (ids []peer.ID) {

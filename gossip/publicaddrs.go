@@ -67,7 +67,8 @@ func newDailyName(secret identity.Secret, day time.Time) (n dailyName, err error
 func (n dailyName) encode(addrs [][]byte, seq uint64) ([]byte, error) {
 	size := 0
 	for i, b := range addrs {
-		if size += len(b); size > maxPublished {
+		size += len(b)
+		if size > maxPublished {
 			addrs = addrs[:i]
 			break
 		}

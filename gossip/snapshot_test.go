@@ -40,7 +40,8 @@ func (e *fakeEpochs) InstallSnapshot(_ context.Context, next func() ([]byte, err
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.tried++; e.adopt != nil {
+	e.tried++
+	if e.adopt != nil {
 		return e.adopt
 	}
 	for err == nil {

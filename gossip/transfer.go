@@ -182,7 +182,8 @@ func (n *Network) compactionRecords() [][]byte {
 	records, size := n.deps.Epochs.CompactionRecords(), 0
 	rand.Shuffle(len(records), func(i, j int) { records[i], records[j] = records[j], records[i] })
 	for i, raw := range records {
-		if size += len(raw); size > wire.MaxCompactionRecords {
+		size += len(raw)
+		if size > wire.MaxCompactionRecords {
 			return records[:i]
 		}
 	}

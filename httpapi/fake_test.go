@@ -715,7 +715,8 @@ func (f *fake) Import(_ context.Context, lines iter.Seq2[pinset.ImportLine, erro
 		if err != nil {
 			return out, err
 		}
-		if out.Lines++; l.Err != nil {
+		out.Lines++
+		if l.Err != nil {
 			out.AddBadLine(l.Line, l.Text, l.Err)
 			continue
 		}

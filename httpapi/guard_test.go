@@ -96,7 +96,8 @@ func TestCSRFMatrix(t *testing.T) {
 						}
 						// With -short, the test covers every route and every combination of headers, but not
 						// every combination of both.
-						if combinations++; testing.Short() && combinations%13 != 0 {
+						combinations++
+						if testing.Short() && combinations%13 != 0 {
 							continue
 						}
 						var header []string

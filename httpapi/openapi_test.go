@@ -335,7 +335,8 @@ func (g *schemas) content(v any) object {
 	kind, schema := "application/json", object{}
 	switch v := v.(type) {
 	case typed:
-		if schema = g.schema(v.Type); v.lines {
+		schema = g.schema(v.Type)
+		if v.lines {
 			schema["description"] = "one object per line"
 		}
 	case file:

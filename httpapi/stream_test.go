@@ -358,7 +358,8 @@ func TestLongListsUseLittleMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n++; n%25_000 == 0 {
+		n++
+		if n%25_000 == 0 {
 			runtime.ReadMemStats(&after)
 			peak = max(peak, after.HeapInuse)
 		}

@@ -20,7 +20,8 @@ func TestTokensThroughTheClient(t *testing.T) {
 	c, ctx := client.New(s.tcp, "admin"), t.Context()
 	want := api.Token{Note: "cron", Scopes: []string{"read", "pin"}, Owner: "zoë", NamePrefix: "a/", Expires: time.Now().Add(time.Hour).UTC().Truncate(time.Second)}
 	made, err := c.AddToken(ctx, want, "")
-	if want.ID = made.ID; err != nil || made.Text != "text of "+made.ID {
+	want.ID = made.ID
+	if err != nil || made.Text != "text of "+made.ID {
 		t.Fatalf("%v, %v", made, err)
 	}
 	if diff := cmp.Diff(want, made.Token, same); diff != "" {

@@ -43,7 +43,8 @@ func TestWebPagesAreRefused(t *testing.T) {
 						}
 						w := httptest.NewRecorder()
 						h.ServeHTTP(w, r)
-						if asked++; w.Code != want {
+						asked++
+						if w.Code != want {
 							t.Fatalf("%s %s origin %q referer %q agent %q: %d, want %d", method, path, origin, referer, agent, w.Code, want)
 						}
 					}

@@ -92,9 +92,12 @@ func parseLayout(opts options, o *pinset.AddOptions) error {
 		hash = "sha2-256"
 	}
 	code, ok := multihash.Names[hash]
-	if _, versioned := opts["cid-version"]; !ok {
+	_, versioned := opts["cid-version"]
+	if !ok {
 		return fmt.Errorf("unrecognized hash function: %q", hash)
-	} else if l.Hash = code; code != multihash.SHA2_256 && o.CIDVersion == 0 {
+	}
+	l.Hash = code
+	if code != multihash.SHA2_256 && o.CIDVersion == 0 {
 		if versioned {
 			return errors.New("CIDv0 only supports sha2-256")
 		}

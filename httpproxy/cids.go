@@ -76,7 +76,8 @@ func (c *call) formatCIDs(f cidForm) error {
 		if errors.As(err, &bad) {
 			return out.end(err)
 		}
-		if m.Formatted = text; err != nil {
+		m.Formatted = text
+		if err != nil {
 			m.Formatted, m.ErrorMsg = "", err.Error()
 		}
 		if err := out.send(m); err != nil {
@@ -106,7 +107,8 @@ func (f cidForm) apply(text string) (string, error) {
 	}
 	base := f.base
 	if base == -1 {
-		if base = multibase.Base58BTC; k.Version() == 1 {
+		base = multibase.Base58BTC
+		if k.Version() == 1 {
 			base, _ = cid.ExtractEncoding(text) // cannot fail, because the CID is valid
 		}
 	}

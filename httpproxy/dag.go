@@ -100,7 +100,8 @@ func (c *call) dagGet() error {
 func (c *call) dagResolve() error {
 	var v value
 	k, _, err := parsePath(c.args[0])
-	if v.block = k; err == nil && !k.Defined() { // a plain CID needs no block
+	v.block = k
+	if err == nil && !k.Defined() { // a plain CID needs no block
 		v, err = c.valueAt(c.args[0])
 	}
 	if err != nil {

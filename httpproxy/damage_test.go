@@ -92,7 +92,8 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 				t.Fatal(err)
 			}
 			kubotest.Eventually(t, 30*time.Second, "a challenge meets the lost block", func() error {
-				if out, _ := good.pinfold("audit", "--challenge", "1"); blockFile(blocks, text) == "" {
+				out, _ := good.pinfold("audit", "--challenge", "1")
+				if blockFile(blocks, text) == "" {
 					return errors.New(out)
 				}
 				return nil

@@ -139,7 +139,8 @@ func pinned(t *testing.T, p *peer, text string) string {
 func mustHold(t *testing.T, p *peer, want ...string) {
 	t.Helper()
 	have := pinsOf(t, p)
-	if slices.Sort(have); !slices.Equal(have, want) {
+	slices.Sort(have)
+	if !slices.Equal(have, want) {
 		t.Errorf("the pinset is %v, want %v", have, want)
 	}
 	if p.kubo == "" {

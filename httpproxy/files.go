@@ -159,7 +159,8 @@ func (c *call) filesLs() error {
 			if err != nil {
 				return err
 			}
-			if e.Hash = nd.Cid().String(); s.Type == "directory" {
+			e.Hash = nd.Cid().String()
+			if s.Type == "directory" {
 				e.Type = int(mfs.TDir)
 			} else {
 				e.Size = int64(s.Size)

@@ -104,7 +104,8 @@ func (d *door) Add(_ context.Context, dir files.Directory, _ pinset.AddOptions, 
 func (d *door) StatusAll(ctx context.Context, _ bool) iter.Seq2[pinset.Summary, error] {
 	return func(yield func(pinset.Summary, error) bool) {
 		for range d.many {
-			if d.listed++; ctx.Err() != nil && !d.deaf || !yield(pinset.Summary{CID: held, Pins: []pinset.Pin{{CID: held}}, Copies: 1}, nil) {
+			d.listed++
+			if ctx.Err() != nil && !d.deaf || !yield(pinset.Summary{CID: held, Pins: []pinset.Pin{{CID: held}}, Copies: 1}, nil) {
 				return
 			}
 		}

@@ -292,14 +292,16 @@ func TestParallelPinsShareTheQuota(t *testing.T) {
 	if q.start("south", held, 0) != nil {
 		t.Error("a pin that existed before has a limit")
 	}
-	if q.end(first, true, false); q.fits(third, 1000) {
+	q.end(first, true, false)
+	if q.fits(third, 1000) {
 		t.Error("a pin that has ended no longer counts")
 	}
 	if !q.fits(second, 1000) {
 		t.Error("a repeated request is refused although the first one has succeeded")
 	}
 	q.end(third, false, true)
-	if q.end(other, true, false); len(q.runs) > 0 {
+	q.end(other, true, false)
+	if len(q.runs) > 0 {
 		t.Errorf("%d owners remain", len(q.runs))
 	}
 }
@@ -328,7 +330,8 @@ func TestQuotaHoldsIfClientDoesNotWait(t *testing.T) {
 			s.deps.Cluster = growingCluster{n, time.Now().Add(time.Minute)}
 			send(s, "pin/add?"+option+"&arg="+held.String(), nil, "")
 			time.Sleep(time.Hour)
-			if s.tasks.Stop(); len(n.removed) != 1 {
+			s.tasks.Stop()
+			if len(n.removed) != 1 {
 				t.Errorf("%s: the pin of 20 MB has stayed", option)
 			}
 		})
@@ -354,7 +357,8 @@ func TestQuotaHoldsAfterRestart(t *testing.T) {
 		s.deps.Quotas = func() map[string]uint64 { return map[string]uint64{"south": 2e6} }
 		s.resumeQuotas(t.Context())
 		time.Sleep(time.Hour)
-		if s.tasks.Stop(); len(n.removed) != 1 {
+		s.tasks.Stop()
+		if len(n.removed) != 1 {
 			t.Error("the pin of 20 MB has stayed")
 		}
 	})
@@ -363,7 +367,8 @@ func TestQuotaHoldsAfterRestart(t *testing.T) {
 func TestReadThatBreaksOffChecksTheCopy(t *testing.T) {
 	for failure, want := range map[string]int{"": 0, "block was not found locally": 1} {
 		n := &northCluster{failure: failure}
-		if n.ask("dag/export?arg="+held.String(), nil, ""); len(n.suspects) != want {
+		n.ask("dag/export?arg="+held.String(), nil, "")
+		if len(n.suspects) != want {
 			t.Errorf("error %q: checks of %v", failure, n.suspects)
 		}
 	}
@@ -381,7 +386,8 @@ func TestQuotaCountsRepeatedUploads(t *testing.T) {
 		}
 		pin := s.quotas.start("south", held, 2e6)
 		s.quotas.fits(pin, 900e3)
-		if s.quotas.end(pin, true, false); !s.quotas.addLoose("south", 900e3, 2e6) {
+		s.quotas.end(pin, true, false)
+		if !s.quotas.addLoose("south", 900e3, 2e6) {
 			t.Errorf("%s: data still counts as an upload after it was pinned", path)
 		}
 	}

@@ -127,7 +127,8 @@ func (q *linkQuotas) addLoose(owner string, bytes, limit uint64) bool {
 	if l.bytes == 0 || time.Since(l.since) > looseTime {
 		l = looseData{since: time.Now()}
 	}
-	if l.bytes += bytes; l.bytes > limit {
+	l.bytes += bytes
+	if l.bytes > limit {
 		return false
 	}
 	if q.loose == nil {

@@ -65,7 +65,8 @@ func TestOldMFSRootStaysIfUserPinnedIt(t *testing.T) {
 		must("files/mkdir?arg=" + dir)
 		_, rest, _ := strings.Cut(must("files/stat?arg=/"), `"Hash":"`)
 		root, _, _ := strings.Cut(rest, `"`)
-		if pin := "pin/add?arg=" + root; dir == "/named" {
+		pin := "pin/add?arg=" + root
+		if dir == "/named" {
 			must(pin + "&name=mine")
 		} else {
 			must(pin)

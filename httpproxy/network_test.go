@@ -100,7 +100,8 @@ func TestEmbeddedNodeFindsMembers(t *testing.T) {
 			}
 			got = append(got, at.ID)
 		}
-		if slices.Sort(got); !slices.Equal(got, ids) {
+		slices.Sort(got)
+		if !slices.Equal(got, ids) {
 			return errors.New(r.body)
 		}
 		return nil

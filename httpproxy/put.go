@@ -89,7 +89,8 @@ func (c *call) blockPrefix() (cid.Prefix, error) {
 	prefix, err := newPrefix(cmp.Or(oldNames[format], format, codec), cmp.Or(c.options["mhtype"], "sha2-256"))
 	prefix.MhLength = int(c.number("mhlen", -1))
 	if err == nil && format == "v0" {
-		if prefix.Version = 0; prefix.MhType != uint64(mc.Sha2_256) || prefix.MhLength != -1 && prefix.MhLength != 32 {
+		prefix.Version = 0
+		if prefix.MhType != uint64(mc.Sha2_256) || prefix.MhLength != -1 && prefix.MhLength != 32 {
 			err = errors.New("only sha2-255-32 is allowed with CIDv0")
 		}
 	}

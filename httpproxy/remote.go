@@ -136,7 +136,8 @@ func (s remoteSource) DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Bl
 		seen := cid.NewSet()
 		for todo := []cid.Cid{root}; len(todo) > 0; {
 			k := todo[len(todo)-1]
-			if todo = todo[:len(todo)-1]; !seen.Visit(k) {
+			todo = todo[:len(todo)-1]
+			if !seen.Visit(k) {
 				continue
 			}
 			nd, err := s.dag.Get(ctx, k)

@@ -99,7 +99,8 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 			done, refused = false, true
 			return cmp.Or(c.s.undoPin(context.WithoutCancel(ctx), quota, c.wasDirect), c.errQuota())
 		}
-		if missing = w.missing(s); !done {
+		missing = w.missing(s)
+		if !done {
 			if err := c.cannotComplete(s, missing); err != nil && !c.willSplit(ctx, s) {
 				return err
 			}

@@ -127,7 +127,8 @@ func (c *Client) verify(ctx context.Context, options url.Values, damaged func(ci
 		if err != nil {
 			return c.unusable(ErrNotIPFS, err.Error())
 		}
-		if found = true; !damaged(k) {
+		found = true
+		if !damaged(k) {
 			return nil
 		}
 	}

@@ -60,7 +60,8 @@ func (n *sharedNode) begin(k cid.Cid, user string) (t *turn, shared bool) {
 func (n *sharedNode) end(k cid.Cid, t *turn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if t.calls--; t.calls == 0 {
+	t.calls--
+	if t.calls == 0 {
 		delete(n.pinning, k)
 		close(t.ended)
 	}

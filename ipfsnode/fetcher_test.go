@@ -29,7 +29,8 @@ type lossyBitswap struct {
 func (x *lossyBitswap) NewSession(context.Context) exchange.Fetcher { return x }
 
 func (x *lossyBitswap) GetBlock(ctx context.Context, _ cid.Cid) (blocks.Block, error) {
-	if x.loses--; x.loses >= 0 {
+	x.loses--
+	if x.loses >= 0 {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}

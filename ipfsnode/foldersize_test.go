@@ -20,7 +20,8 @@ func TestFolderCountsRepeatedFilesOnce(t *testing.T) {
 		}
 		var root pinset.Added
 		for a, err := range n.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"backup": files.NewMapDirectory(days)}), opts, "x") {
-			if root = a; err != nil {
+			root = a
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

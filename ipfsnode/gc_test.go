@@ -28,7 +28,8 @@ type hookReader struct {
 }
 
 func (w *hookReader) Read(b []byte) (int, error) {
-	if w.at -= len(b); w.at <= 0 && w.hook != nil {
+	w.at -= len(b)
+	if w.at <= 0 && w.hook != nil {
 		w.hook()
 		w.hook = nil
 	}
@@ -129,7 +130,8 @@ func TestGCDeletesNothingIfAPinIsIncomplete(t *testing.T) {
 	before := used(t, n)
 	var last error
 	for c, err := range n.GC(t.Context()) {
-		if last = err; err == nil {
+		last = err
+		if err == nil {
 			t.Errorf("collected %s", c)
 		}
 	}

@@ -38,7 +38,8 @@ func (n *Node) recordDamage(h multihash.Multihash) error {
 	}
 	n.damage.mu.Lock()
 	defer n.damage.mu.Unlock()
-	if n.damage.blocks++; n.damage.blocks == 1 {
+	n.damage.blocks++
+	if n.damage.blocks == 1 {
 		n.damage.since = time.Now()
 	}
 	return n.checkPinsLater()
@@ -67,7 +68,8 @@ func (n *Node) verify(ctx context.Context, found func(cid.Cid) bool) error {
 		if !isDamaged {
 			continue
 		}
-		if damaged++; !found(c) {
+		damaged++
+		if !found(c) {
 			return nil
 		}
 	}

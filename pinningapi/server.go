@@ -43,10 +43,13 @@ func (s *Service) answer(w http.ResponseWriter, r *http.Request) (status int, bo
 	}
 	ctx, path := r.Context(), strings.TrimSuffix(r.URL.Path, "/")
 	id, hasID := strings.CutPrefix(path, Path+"/pins/")
+	if !hasID {
+		id = ""
+	}
 	allowed := "GET, POST"
 	if hasID {
 		allowed = "DELETE, GET, POST"
-	} else if id = ""; path != Path+"/pins" {
+	} else if path != Path+"/pins" {
 		return 0, nil, pinset.NotFound("%s does not exist", r.URL.Path).WithHint("the address of the service ends in %s, and clients add /pins", Path)
 	}
 	switch {
@@ -169,7 +172,8 @@ func (s *Service) getList(ctx context.Context, owner, rawQuery string) (out pinR
 		if !slices.Contains(q.statuses, at[i].status) {
 			continue
 		}
-		if out.Count++; len(out.Results) < q.limit {
+		out.Count++
+		if len(out.Results) < q.limit {
 			out.Results = append(out.Results, s.present(ctx, r, at[i], known))
 		}
 	}

@@ -52,7 +52,8 @@ func (s *Service) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if pause = min(2*pause, maxPause); changed {
+		pause = min(2*pause, maxPause)
+		if changed {
 			pause = minPause
 		}
 	}
@@ -215,7 +216,8 @@ func (s *Service) used(ctx context.Context, a *account, r request, replaces stri
 	counts, fetched := map[cid.Cid]bool{}, map[cid.Cid]uint64{}
 	for _, o := range all {
 		check, waits := unchecked[o.recordID()]
-		if k := pinset.V1(o.cid); o.needsPin() {
+		if o.needsPin() {
+			k := pinset.V1(o.cid)
 			counts[k] = counts[k] || !waits && !leaving[o.id]
 			fetched[k] = max(fetched[k], check.Fetched) // also if it goes, because that may never happen
 		}

@@ -120,7 +120,8 @@ func describe(s pinset.Summary) progress {
 		if !h.Assigned {
 			continue
 		}
-		if assigned++; h.Status == pinset.StatusRefused {
+		assigned++
+		if h.Status == pinset.StatusRefused {
 			refused++
 		}
 		if !h.Offline {

@@ -18,7 +18,8 @@ func TestCoverage(t *testing.T) {
 		"some of it cannot be read until carol is back":                                      {Raid: code, Copies: 1, Members: carol},
 		"up to 25 % of it cannot be read, because the members have confirmed too few shards": {Raid: code, Bytes: 4, ByCopies: []uint64{1, 3}},
 	} {
-		if a.Complete = true; a.Coverage() != want {
+		a.Complete = true
+		if a.Coverage() != want {
 			t.Errorf("got %q, want %q", a.Coverage(), want)
 		}
 	}

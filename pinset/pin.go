@@ -380,7 +380,8 @@ func (p Place) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%016x", 
 
 func (p *Place) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseUint(string(text), 16, 64)
-	if *p = Place(n); err != nil {
+	*p = Place(n)
+	if err != nil {
 		return Invalid("place %q: want 16 hexadecimal digits", text)
 	}
 	return nil

@@ -152,7 +152,8 @@ func (p *SyncProgress) String() string {
 		return ""
 	}
 	text := fmt.Sprintf("synchronising: %d deltas, %s", p.Blocks, FormatSize(p.Bytes))
-	if took := time.Since(p.Since); p.Total > p.Blocks && p.Blocks > 0 {
+	took := time.Since(p.Since)
+	if p.Total > p.Blocks && p.Blocks > 0 {
 		left := time.Duration(float64(took) * float64(p.Total-p.Blocks) / float64(p.Blocks))
 		text += fmt.Sprintf(" of about %d, %s left", p.Total, FormatRoughly(left))
 	}

@@ -138,7 +138,8 @@ func TestPinOnBothSidesOfASplit(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := fmt.Sprint(holders); want == "" {
+			got := fmt.Sprint(holders)
+			if want == "" {
 				want = got
 			} else if got != want {
 				t.Errorf("allocation of %s at %s: %s, elsewhere %s", c, p.Name, got, want)

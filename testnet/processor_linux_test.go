@@ -24,7 +24,8 @@ func processorTime() (kubos, others time.Duration) {
 		}
 		for _, ticks := range f[11:13] { // one tick is 10 ms
 			n, _ := strconv.ParseInt(ticks, 10, 64)
-			if used := time.Duration(n) * 10 * time.Millisecond; strings.HasSuffix(name, "(ipfs") {
+			used := time.Duration(n) * 10 * time.Millisecond
+			if strings.HasSuffix(name, "(ipfs") {
 				kubos += used
 			} else {
 				others += used

@@ -116,7 +116,8 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 	} else if err == nil {
 		err = x.t.pinOnNode(attempt, x.g.cid, x.entry, opts)
 	}
-	if cancel(nil); !watcher.Stop() {
+	cancel(nil)
+	if !watcher.Stop() {
 		<-watched
 	}
 	switch {
@@ -182,7 +183,8 @@ func (x *transfer) beginStep() pinset.PinOptions {
 	defer x.mu.Unlock()
 	x.step, x.stepAt = pinset.Progress{}, time.Now()
 	opts, received, before := x.opts, x.received, uint64(0)
-	if opts.FetchedEarlier = x.stored; x.entry.Growth > 0 { // only the new blocks count, so they add to those of earlier steps
+	opts.FetchedEarlier = x.stored
+	if x.entry.Growth > 0 { // only the new blocks count, so they add to those of earlier steps
 		before, opts.Announced = x.stored, nil
 		opts.Reserve = func(most uint64) bool { return x.opts.Reserve(before + most) }
 	}
@@ -206,7 +208,8 @@ func (x *transfer) beginStep() pinset.PinOptions {
 func (x *transfer) noteStep(p pinset.Progress, stored uint64) {
 	x.mu.Lock()
 	moved := p.Blocks > x.step.Blocks
-	if x.stored = max(x.stored, stored); moved {
+	x.stored = max(x.stored, stored)
+	if moved {
 		x.step, x.stepAt = p, time.Now()
 	}
 	x.mu.Unlock()

@@ -42,7 +42,8 @@ func (r *rig) goodTime(dead int, before time.Duration, sizes []uint64) time.Dura
 	begin := time.Now()
 	r.sets.pin(good...)
 	for r.Stats().Assigned < uint64(len(sizes)) {
-		if settle(10 * time.Millisecond); time.Since(begin) > 24*time.Hour {
+		settle(10 * time.Millisecond)
+		if time.Since(begin) > 24*time.Hour {
 			r.t.Fatalf("after a day %+v", r.Stats())
 		}
 	}

@@ -210,7 +210,8 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 	switch {
 	case err == nil:
 		e.Size = max(size.Distinct, 1) // in the ledger, 0 means that the size is unknown
-		if rank := g.assigned.rank; g.node.extent == wholeDAG && g.assigned.extent > nothing {
+		rank := g.assigned.rank
+		if g.node.extent == wholeDAG && g.assigned.extent > nothing {
 			if rank < 0 { // a mirror is the only one that measures, if the holders rely on their owners' pins
 				rank = 1
 			}

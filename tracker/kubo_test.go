@@ -164,7 +164,8 @@ func TestKuboStaysBelowQuota(t *testing.T) {
 	held := func() uint64 { return r.Stats().Used }
 	kubotest.Eventually(t, kuboTime, "the room is used as far as blocks fit", func() error {
 		now := used()
-		if most = max(most, now-base); now-base > lent+mine.Load() {
+		most = max(most, now-base)
+		if now-base > lent+mine.Load() {
 			t.Fatalf("%d bytes came, %d are lent and %d the owner's", now-base, lent, mine.Load())
 		}
 		select {

@@ -88,7 +88,8 @@ func (h *leaveTest) check(t *testing.T, when string) {
 	h.checkPins(t, when)
 	kept := 0
 	for it, err := range h.entries() {
-		if kept++; err != nil || it.CID != testCID(3) || it.Entry.UsedBytes() == 0 {
+		kept++
+		if err != nil || it.CID != testCID(3) || it.Entry.UsedBytes() == 0 {
 			t.Errorf("%s: the ledger has %s %+v, %v", when, it.CID, it.Entry, err)
 		}
 	}
@@ -173,7 +174,8 @@ func TestLeavingKeepsIncompletePinInLedger(t *testing.T) {
 		h.checkPins(t, "left")
 		kept := 0
 		for it, err := range h.entries() {
-			if kept++; err != nil || it.CID != testCID(3) || it.Entry.Placed != wholeDAG {
+			kept++
+			if err != nil || it.CID != testCID(3) || it.Entry.Placed != wholeDAG {
 				t.Errorf("the ledger has %s %+v, %v", it.CID, it.Entry, err)
 			}
 		}
@@ -234,7 +236,8 @@ func TestPreviewLeaveMatchesLeave(t *testing.T) {
 		}
 		h.left.sets.setMembers(other)
 		done, err := h.leave()
-		if done.Examples, done.NodeError = w.Examples, w.NodeError; err != nil {
+		done.Examples, done.NodeError = w.Examples, w.NodeError
+		if err != nil {
 			t.Error(err)
 		}
 		if diff := cmp.Diff(done, w); diff != "" || w.NodeError != "" {
@@ -319,7 +322,8 @@ func TestLeavingIsResumedAfterACrash(t *testing.T) {
 					if at != when {
 						return nil
 					}
-					if writes++; writes >= n {
+					writes++
+					if writes >= n {
 						struck = true
 						return errors.New("dead")
 					}

@@ -53,7 +53,8 @@ func (t *Tracker) storedBytes(ctx context.Context, root cid.Cid, limit uint64) (
 	seen := cid.NewSet()
 	for todo := []cid.Cid{root}; len(todo) > 0 && bytes < limit; {
 		k := todo[len(todo)-1]
-		if todo = todo[:len(todo)-1]; !seen.Visit(k) {
+		todo = todo[:len(todo)-1]
+		if !seen.Visit(k) {
 			continue
 		}
 		size, err := t.deps.Node.DAGSize(ctx, k, pinset.Direct)
@@ -62,7 +63,8 @@ func (t *Tracker) storedBytes(ctx context.Context, root cid.Cid, limit uint64) (
 		} else if err != nil {
 			return 0, err
 		}
-		if bytes += size.Bytes; k.Type() == cid.Raw {
+		bytes += size.Bytes
+		if k.Type() == cid.Raw {
 			continue
 		}
 		block, err := t.deps.Node.LocalBlock(ctx, k)
@@ -227,7 +229,8 @@ func (u *Upload) start() error {
 	if u.ctx.Value(markerUpload{}) == nil && held+fetches+uploading > u.t.cfg.Lent()+uploadStep { // check small uploads, too, because there can be many of them
 		return u.refused()
 	}
-	if u.t.askDisk(u.ctx); u.ctx.Value(markerUpload{}) == nil && u.t.usage.MayBeBelowReserve() {
+	u.t.askDisk(u.ctx)
+	if u.ctx.Value(markerUpload{}) == nil && u.t.usage.MayBeBelowReserve() {
 		_ = u.t.refreshDisk(u.ctx) // refreshDisk has recorded the error
 		if free, reserve, below := u.t.usage.BelowReserve(); below {
 			return reserveError(free, reserve)
@@ -293,13 +296,15 @@ func (u *Upload) Done(pinned bool) {
 	if u.size > 0 {
 		bytes = min(bytes, u.grown+maxUploadStep)
 	}
-	if u.read = 0; pinned {
+	u.read = 0
+	if pinned {
 		return
 	}
 	u.t.mu.Lock()
 	defer u.t.mu.Unlock()
 	u.t.usage.UpdateHeld(nil, 0, bytes)
-	if u.t.unpinned += bytes; u.t.unpinned >= uploadStep { // small uploads are added up until they are worth a ledger entry
+	u.t.unpinned += bytes
+	if u.t.unpinned >= uploadStep { // small uploads are added up until they are worth a ledger entry
 		wake(u.t.uploaded)
 	}
 }

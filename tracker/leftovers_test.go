@@ -307,7 +307,8 @@ func TestRefusedFetchCountsOnlyBlocksThatRemain(t *testing.T) {
 		}
 		want := uint64(len(root.RawData())) + 1000
 		g := &inspection{facts: facts{cid: pinset.V1(root.Cid()), entry: entry{State: pinset.StatusRefused, Partial: want + 5000}}}
-		if r.checkPartial(t.Context(), g); g.entry.Partial != want {
+		r.checkPartial(t.Context(), g)
+		if g.entry.Partial != want {
 			t.Errorf("%d bytes count, want %d", g.entry.Partial, want)
 		}
 	})

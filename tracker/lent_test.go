@@ -84,7 +84,8 @@ func (h *quotaTest) watch(c cid.Cid, bytes uint64) {
 	if bytes == 0 {
 		delete(h.here, c)
 	}
-	if h.most = max(h.most, h.sum); h.sum > lentBytes {
+	h.most = max(h.most, h.sum)
+	if h.sum > lentBytes {
 		if h.t.Failed() {
 			return
 		}

@@ -193,7 +193,8 @@ func (t *Tracker) markImporting(k cid.Cid) (arrived func()) {
 	return sync.OnceFunc(func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if t.importing[k]--; t.importing[k] == 0 {
+		t.importing[k]--
+		if t.importing[k] == 0 {
 			delete(t.importing, k)
 		}
 	})

@@ -138,7 +138,8 @@ func (s *sets) Away() (away, long map[peer.ID]bool, changed <-chan struct{}) {
 	defer s.mu.Unlock()
 	away, long = map[peer.ID]bool{}, map[peer.ID]bool{}
 	for id, days := range s.away {
-		if away[id] = true; days {
+		away[id] = true
+		if days {
 			long[id] = true
 		}
 	}

@@ -141,7 +141,8 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			t.cfg.Log.Debug("cannot give up extra copies, will retry", "err", err)
 		}
-		if rest = min(max(2*rest, roomInterval), maxRoomRest); freed > 0 || refused != last {
+		rest = min(max(2*rest, roomInterval), maxRoomRest)
+		if freed > 0 || refused != last {
 			rest = 0
 		}
 		last, next = refused, time.Now().Add(rest)
@@ -176,7 +177,8 @@ func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) 
 		}
 	}
 	freed, _, err = t.freeSpace(ctx, needs, false)
-	if left := t.usage.Left(); len(refused) > 0 && (freed > 0 || t.wantedRoom() > 0) {
+	left := t.usage.Left()
+	if len(refused) > 0 && (freed > 0 || t.wantedRoom() > 0) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.queue.RetryNow(time.Now(), func(j *queue.Job) bool { return refused[j.CID] > 0 && refused[j.CID] <= left })

@@ -20,7 +20,8 @@ func (r *rig) rankedPin(rank, n int) pinset.Pin {
 		p := pinAt(testCID(i), "x")
 		p.Replication, p.Size = pinset.Replication{Min: 1, Max: 2}, 1024
 		if slices.Index(r.sets.View().Allocate(allocation.ItemOf(p, 0)).Holders, self) == rank {
-			if n--; n < 0 {
+			n--
+			if n < 0 {
 				return p
 			}
 		}

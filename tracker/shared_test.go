@@ -39,7 +39,8 @@ func testSharedBlocks(t *testing.T, r *rig, node Node) {
 			if err != nil {
 				return err
 			}
-			if root = a.CID; path.Base(a.Path) == "film" {
+			root = a.CID
+			if path.Base(a.Path) == "film" {
 				film = root
 			}
 		}

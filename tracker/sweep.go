@@ -79,7 +79,8 @@ func (t *Tracker) sweep(ctx context.Context) error {
 		}
 		e := it.Entry
 		if e.HasGarbage() {
-			if leftovers++; rand.IntN(leftovers) == 0 {
+			leftovers++
+			if rand.IntN(leftovers) == 0 {
 				leftover = it
 			}
 		}

@@ -125,7 +125,8 @@ func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
 							if r.pinned(c) == "" && r.pinned(r.guardOf(c, pinset.Recursive).CID) == "" {
 								t.Error("the data has no pin")
 							}
-							if steps++; steps >= crashAt {
+							steps++
+							if steps >= crashAt {
 								return errKilled
 							}
 							return nil

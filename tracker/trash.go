@@ -96,9 +96,11 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, view *allocation.View,
 			e.AddedBy = author()
 		}
 	}
-	if e.FilesRoot = e.FilesRoot && isRoot; len(pins) > 1 || pins[0].Owner != e.Owner {
+	e.FilesRoot = e.FilesRoot && isRoot
+	if len(pins) > 1 || pins[0].Owner != e.Owner {
 		// A part changes its owner when its split pin is finished.
-		if e.Shared = true; e.AddedBy != 0 && (!pins[0].IsPart() || !strings.HasPrefix(e.Owner, pinset.PartOwner) || author() != e.AddedBy) {
+		e.Shared = true
+		if e.AddedBy != 0 && (!pins[0].IsPart() || !strings.HasPrefix(e.Owner, pinset.PartOwner) || author() != e.AddedBy) {
 			e.AddedBy = 0
 		}
 	}

@@ -62,7 +62,8 @@ func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *entry, size 
 // renewBase gives a version another base after its own is gone.
 func (t *Tracker) renewBase(ctx context.Context, it item) error {
 	found := it.Entry
-	if t.measureOverlap(ctx, it.CID, &found, found.Size); found == it.Entry {
+	t.measureOverlap(ctx, it.CID, &found, found.Size)
+	if found == it.Entry {
 		return nil
 	}
 	wait, cancel := context.WithTimeout(ctx, time.Second)

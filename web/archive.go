@@ -89,7 +89,8 @@ func (d *itemData) addShares(it *overview.Item, members []memberBar, now time.Ti
 		switch {
 		case i >= 0:
 			row.Icon, row.Class = causeIcon(it.Missing[i].Cause), string(it.State)
-			if notes = append(notes, strings.TrimPrefix(why(it.Missing[i], now), "is ")); share.Missing+share.Refused > 0 {
+			notes = append(notes, strings.TrimPrefix(why(it.Missing[i], now), "is "))
+			if share.Missing+share.Refused > 0 {
 				notes = append(notes, size(share.Missing+share.Refused)+" missing")
 			}
 		case !slices.Contains(it.Holders, m.Peer.ID):

@@ -56,14 +56,16 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 	for _, o := range settings {
-		if d.Settings[o.Key] = o.Value; strings.HasPrefix(o.Key, "traffic.") && o.Value == "0 B" {
+		d.Settings[o.Key] = o.Value
+		if strings.HasPrefix(o.Key, "traffic.") && o.Value == "0 B" {
 			d.Settings[o.Key] = ""
 		}
 	}
 	for key := range v.Form { // if the form was rejected, show what the user has typed
 		d.Settings[key] = v.Form.Get(key)
 	}
-	if hours := d.Settings["traffic.schedule"]; v.Form.Has("from") {
+	hours := d.Settings["traffic.schedule"]
+	if v.Form.Has("from") {
 		d.Hours = []string{v.Form.Get("from"), v.Form.Get("to")}
 	} else if !strings.Contains(hours, ",") {
 		from, to, _ := strings.Cut(hours, "-")
@@ -275,7 +277,8 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 			changes[o.Key] = value
 		}
 	}
-	if from, to := r.PostForm.Get("from"), r.PostForm.Get("to"); r.PostForm.Has("from") {
+	from, to := r.PostForm.Get("from"), r.PostForm.Get("to")
+	if r.PostForm.Has("from") {
 		if (from == "") != (to == "") {
 			return nil, pinset.Invalid("enter a start and an end, or neither")
 		}

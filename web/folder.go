@@ -85,7 +85,8 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 		l.Offset = int(offset)
 	}
 	if !isDir {
-		if l.Path = parent(file); l.Search != "" {
+		l.Path = parent(file)
+		if l.Search != "" {
 			l.Path = cleanPath(query.Get("in"))
 		}
 		l.At = strings.TrimPrefix(file, l.Path+"/")

@@ -178,7 +178,8 @@ func TestFolderWithPictures(t *testing.T) {
 		(await fetch(i.src)).headers.get('Content-Type') === 'image/jpeg' ? '' : i.parentNode.title)).then(all => all.join(''))`); icons != "broken.jpghuge.jpgtext.png" {
 		t.Errorf("these files have an icon: %s", icons)
 	}
-	if a.change(func() {}); a.reads > 0 {
+	a.change(func() {})
+	if a.reads > 0 {
 		t.Errorf("thumbnails have counted as %d reads", a.reads)
 	}
 	b.views("folder")

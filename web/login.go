@@ -159,7 +159,8 @@ func (s *Server) removeExpired(r *http.Request) {
 }
 
 func (s *Server) logout(w http.ResponseWriter, r *http.Request) {
-	if id, _ := s.cookie(r); s.loggedIn(r) {
+	id, _ := s.cookie(r)
+	if s.loggedIn(r) {
 		if err := s.API.RevokeToken(r.Context(), id); err != nil {
 			s.fail(w, r, err)
 			return

@@ -33,7 +33,8 @@ func (s *Server) thumbnail(w http.ResponseWriter, r *http.Request) {
 	h.Set("Content-Type", "image/jpeg")
 	h.Set("Cache-Control", keepPicture)
 	if err != nil {
-		if data = fileview.NoPicture; !errors.Is(err, thumbnail.ErrUnusable) {
+		data = fileview.NoPicture
+		if !errors.Is(err, thumbnail.ErrUnusable) {
 			h.Set("Cache-Control", "no-store") // the data may arrive later
 		}
 		h.Set("Content-Type", "image/svg+xml")

@@ -16,7 +16,8 @@ func (a *archive) plan(r *http.Request) plan.Plan {
 	p := plan.Plan{Bytes: 2400 * gb, Usable: []plan.Usable{{Copies: 3, Bytes: plan.BeforeAfter{Before: 2700 * gb, After: 3100 * gb}}}}
 	var moved, lent uint64
 	for _, m := range a.members {
-		if lent += m.Lent; m.ID.String() == rest {
+		lent += m.Lent
+		if m.ID.String() == rest {
 			moved, lent, p.AtRisk = m.Used, lent-m.Lent, 537
 		}
 	}

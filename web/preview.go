@@ -41,7 +41,8 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 	root, file, d := it.Pin.CID.String(), cleanPath(r.URL.Query().Get("file")), new(preview)
 	l, err := s.API.Stat(ctx, path.Join(root, file))
 	if err != nil {
-		if d.Away = pinset.KindOf(err) != pinset.KindInvalid; file != "" {
+		d.Away = pinset.KindOf(err) != pinset.KindInvalid
+		if file != "" {
 			d.Top = fileAddress(refOf(&it.Pin), "")
 		}
 		return d

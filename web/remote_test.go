@@ -18,7 +18,8 @@ func TestOnlyABrowserOnThisComputerOpensPortsAndInstallsServices(t *testing.T) {
 			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 			r.AddCookie(v.cookies[0])
 			r.RemoteAddr = from
-			if page.ServeHTTP(w, page.StripPrefix(r)); (w.Code >= 400) != refused {
+			page.ServeHTTP(w, page.StripPrefix(r))
+			if (w.Code >= 400) != refused {
 				t.Errorf("%s from %s: status %d", path, from, w.Code)
 			}
 		}

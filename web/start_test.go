@@ -28,7 +28,8 @@ func (a *archive) setup(r *http.Request) any {
 		a.created = api.NewCluster{}
 		_ = json.NewDecoder(r.Body).Decode(&a.created)
 		first := a.clusters[0].FirstStart
-		if a.clusters[0].FirstStart = false; first {
+		a.clusters[0].FirstStart = false
+		if first {
 			a.name, a.clusters[0].Name = a.created.Name, a.created.Name
 		}
 		return api.Joined{Cluster: "fictional", Name: a.created.Name, Restarts: first}
@@ -48,7 +49,8 @@ func (a *archive) setup(r *http.Request) any {
 	case "GET /computer/phone":
 		return api.PhoneAccess{Address: a.lan, Fingerprint: strings.Repeat("3fa9c107", 8)}
 	case "POST /computer/phone":
-		if a.lan = ""; r.URL.Query().Get("on") == "true" {
+		a.lan = ""
+		if r.URL.Query().Get("on") == "true" {
 			a.lan = "https://192.168.1.20:9443"
 		}
 		return struct{}{}

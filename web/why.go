@@ -128,7 +128,8 @@ func whyNoOther(it *overview.Item, members []memberBar) string {
 		if m.Offline || m.Peer.Lent == 0 || slices.Contains(it.Holders, m.Peer.ID) {
 			continue
 		}
-		if others++; m.Peer.Used+it.Size <= m.Peer.Lent {
+		others++
+		if m.Peer.Used+it.Size <= m.Peer.Lent {
 			return ""
 		}
 	}

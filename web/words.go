@@ -15,7 +15,8 @@ func size(n uint64) string { return fileview.Size(n) }
 // part describes a number of bytes as part of a whole, as in "1.3 of 1.5 TB".
 func part(n, whole uint64) string {
 	some, all := size(min(n, max(n, whole))), size(whole)
-	if _, unit, _ := strings.Cut(all, "\u00a0"); n > 0 {
+	_, unit, _ := strings.Cut(all, "\u00a0")
+	if n > 0 {
 		some = strings.TrimSuffix(some, "\u00a0"+unit)
 	}
 	return some + " of " + all

@@ -59,7 +59,8 @@ func TestRESTAddsCARFiles(t *testing.T) {
 			t.Fatalf("%s: %v", tc.name, err)
 		}
 		body, _ = io.ReadAll(resp.Body)
-		if _ = resp.Body.Close(); resp.StatusCode != tc.code || !strings.Contains(string(body), tc.says) {
+		_ = resp.Body.Close()
+		if resp.StatusCode != tc.code || !strings.Contains(string(body), tc.says) {
 			t.Errorf("%s: %d %s, want %d and %s", tc.name, resp.StatusCode, body, tc.code, tc.says)
 		}
 		if _, pins, _ := p.Run("--json", "pin", "ls"); strings.Contains(pins, root.Cid().String()) != tc.pinned {

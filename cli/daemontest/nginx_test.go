@@ -93,7 +93,8 @@ func TestBareNginxIsNotLocal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _ = resp.Body.Close(); resp.StatusCode != want {
+		_ = resp.Body.Close()
+		if resp.StatusCode != want {
 			t.Errorf("status %d, want %d", resp.StatusCode, want)
 		}
 	}
@@ -120,7 +121,8 @@ func TestNginxWithoutATraceIsNotLocal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _ = resp.Body.Close(); resp.StatusCode != want {
+		_ = resp.Body.Close()
+		if resp.StatusCode != want {
 			t.Errorf("%s: status %d, want %d", request, resp.StatusCode, want)
 		}
 	}

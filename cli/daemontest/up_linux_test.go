@@ -86,7 +86,8 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 					stop()
 				}
 			}
-			if code := <-done; !strings.HasPrefix(node, tc.node) {
+			code := <-done
+			if !strings.HasPrefix(node, tc.node) {
 				t.Errorf("the IPFS node is %q, want %q; exit code %d", node, tc.node, code)
 			}
 		})

@@ -143,7 +143,8 @@ type sample struct {
 }
 
 func (s *sample) add(p reportedPin) {
-	if s.seen++; len(s.chosen) < s.size {
+	s.seen++
+	if len(s.chosen) < s.size {
 		s.chosen = append(s.chosen, p)
 	} else if i := rand.IntN(s.seen); i < s.size {
 		s.chosen[i] = p
@@ -184,7 +185,8 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 			t.Inconclusive = true
 			return t
 		}
-		if k = RandomLink(k, block); p.pin.Mode == pinset.Direct {
+		k = RandomLink(k, block)
+		if p.pin.Mode == pinset.Direct {
 			break
 		}
 	}

@@ -174,7 +174,8 @@ func TestChallengeAcceptsChangedStatusReport(t *testing.T) {
 		return frames
 	})
 	a, err := r.Peers[0].Audit(t.Context(), 1, 1)
-	if clustertest.Must(t, a, err); len(a.Tests) != 1 || !a.Tests[0].Inconclusive || a.Broken != 0 {
+	clustertest.Must(t, a, err)
+	if len(a.Tests) != 1 || !a.Tests[0].Inconclusive || a.Broken != 0 {
 		t.Errorf("%+v", a)
 	}
 }

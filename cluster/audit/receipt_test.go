@@ -99,7 +99,8 @@ func TestChangedReceiptIsInvalid(t *testing.T) {
 		}
 		n := 0
 		eachLeaf(tree, "", func(path string, set func(any), was any) {
-			if n++; path == ".signed" {
+			n++
+			if path == ".signed" {
 				return
 			}
 			switch v := was.(type) {

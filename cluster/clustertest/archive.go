@@ -10,7 +10,8 @@ import (
 // PinArchive writes a split pin and n parts of 1000 bytes. The pin gets a manifest unless it is a
 // placeholder. With a code, the parts are shards.
 func (r *Rig) PinArchive(parent pinset.Pin, n int) (pinset.Pin, []cid.Cid) {
-	if parent.Split = true; !parent.IsPlaceholder() {
+	parent.Split = true
+	if !parent.IsPlaceholder() {
 		parent.Parts, parent.Manifest, parent.Size = uint32(n), CID(999).String(), uint64(n)*1000
 	}
 	ops, cids := []pinset.Op{PinOpOf(parent)}, []cid.Cid{}

@@ -104,7 +104,8 @@ func (r *Rig) Removals(n int) (deltas, keys int) {
 				removes++
 			}
 		}
-		if keys += removes; removes > 0 {
+		keys += removes
+		if removes > 0 {
 			deltas++
 		}
 	}

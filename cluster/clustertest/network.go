@@ -154,7 +154,8 @@ func (n *Network) ShareStatusReport(raw []byte) {
 func (n *Network) Hears(i int, s *pinset.PeerState) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
-	if delete(n.Said, i); s != nil {
+	delete(n.Said, i)
+	if s != nil {
 		n.Said[i] = *s
 	}
 }
@@ -182,7 +183,8 @@ func TornAfter(n int) Fault {
 		return func(yield func([]byte, error) bool) {
 			left := n
 			for b, err := range frames {
-				if left--; left < 0 {
+				left--
+				if left < 0 {
 					yield(nil, errors.New("the stream broke off"))
 					return
 				}

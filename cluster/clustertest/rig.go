@@ -212,7 +212,8 @@ func (p *Peer) Run(ctx context.Context) error {
 	for _, run := range []func(context.Context) error{p.Members.Run, p.Fetcher.Run, p.Reporter.Run, p.Cluster.Run, p.Surveyor.Run, p.Log.Run, p.History.Run} {
 		g.Go(func() error { return run(gctx) })
 	}
-	if err := g.Wait(); ctx.Err() == nil {
+	err := g.Wait()
+	if ctx.Err() == nil {
 		return err
 	}
 	return nil

@@ -88,7 +88,8 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 				change = &oldVersions
 			}
 		}
-		if change.Count++; change.Count <= 2 {
+		change.Count++
+		if change.Count <= 2 {
 			change.Items = append(change.Items, health.EventItem{CID: p.CID.String(), Name: p.Name})
 		}
 	}

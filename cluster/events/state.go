@@ -84,7 +84,8 @@ func (l *lastState) updateProblems(now time.Time, found []health.Finding) (out [
 			p = &problem{began: now}
 			l.Problems[key] = p
 		}
-		if p.seen = now; p.Title == "" && now.Sub(p.began) >= delay {
+		p.seen = now
+		if p.Title == "" && now.Sub(p.began) >= delay {
 			p.Title = f.Title
 			out = append(out, health.Event{Code: health.EventProblem, Severity: f.Severity, Text: f.Title, Detail: f.Detail, Advice: f.Advice, Problem: f.Code})
 		}

@@ -283,7 +283,8 @@ func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted, sender *ato
 		}
 		select {
 		case a := <-answers:
-			if waiting--; a.err == nil {
+			waiting--
+			if a.err == nil {
 				sender.Store(a.from)
 				return a.data, true
 			}
@@ -391,7 +392,8 @@ func (b *Blocks) recall(k wanted) (cached, bool) {
 func (b *Blocks) remember(k wanted, c cached) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if c.until = time.Now().Add(cacheTime); c.missing {
+	c.until = time.Now().Add(cacheTime)
+	if c.missing {
 		c.until = time.Now().Add(missTime)
 	}
 	b.cache.Remove(k)

@@ -239,7 +239,8 @@ type importer struct {
 // import that breaks off.
 func (c *copier) newImporter(ctx context.Context) *importer {
 	im := &importer{blocks: make(chan blocks.Block, 8), result: make(chan error, 1)}
-	if ctx, im.cancel = context.WithCancel(context.WithoutCancel(ctx)); c.opts.Progress != nil {
+	ctx, im.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	if c.opts.Progress != nil {
 		ctx = ipfsclient.Counted(ctx)
 	}
 	car := ipfsclient.EncodeCAR(c.root, func(yield func(blocks.Block, error) bool) {

@@ -147,7 +147,8 @@ func (c *copier) fetchFrom(ctx context.Context, id peer.ID) {
 			c.ft.log.Debug("cannot copy data from a member", "cid", c.root, "peer", id, "err", err)
 			c.update(func() {
 				c.missing = append(c.missing, lacking...)
-				if c.sources--; c.sources == 0 {
+				c.sources--
+				if c.sources == 0 {
 					c.stop(errNoSource)
 				}
 			})
@@ -206,7 +207,8 @@ func (c *copier) takeBatch(budget uint64) (batch []pinset.Link, bytes uint64) {
 	defer c.mu.Unlock()
 	for cids := 0; len(c.missing) > 0 && bytes < budget; {
 		l := c.missing[len(c.missing)-1]
-		if cids += sizeInRequest(l.CID); cids > maxCIDs && len(batch) > 0 {
+		cids += sizeInRequest(l.CID)
+		if cids > maxCIDs && len(batch) > 0 {
 			break
 		}
 		c.missing, batch = c.missing[:len(c.missing)-1], append(batch, l)
@@ -272,7 +274,8 @@ func (b *Blocks) ask(ctx context.Context, id peer.ID, args blocksArgs, active fu
 	reading.Go(func() {
 		defer w.Close()
 		for piece, err := range members.AskStream(ctx, b.members, id, blocksRequest, args) {
-			if idle.Stop(); err == nil && len(piece) == 0 {
+			idle.Stop()
+			if err == nil && len(piece) == 0 {
 				err = io.ErrNoProgress
 			}
 			if err == nil {
@@ -313,13 +316,15 @@ func readBlock(r *bufio.Reader) (data []byte, found bool, err error) {
 // known. So if there is no space for a block of the maximum size, only one is fetched at a time.
 func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, l pinset.Link) error {
 	most := uint64(pinset.MaxSentBlock)
-	if c.nearLimit.RLock(); c.meter.Reserve(most) == nil {
+	c.nearLimit.RLock()
+	if c.meter.Reserve(most) == nil {
 		defer c.nearLimit.RUnlock()
 	} else {
 		c.nearLimit.RUnlock()
 		c.nearLimit.Lock()
 		defer c.nearLimit.Unlock()
-		if most = pinset.MaxBlock; l.Size > 0 {
+		most = pinset.MaxBlock
+		if l.Size > 0 {
 			most = min(l.Size, most)
 		}
 		if err := c.meter.Reserve(most); err != nil {

@@ -76,7 +76,8 @@ func TestALostBlockHidesNothingElse(t *testing.T) {
 				if err != nil {
 					return found, missing, err
 				}
-				if found++; l.Missing {
+				found++
+				if l.Missing {
 					missing++
 				}
 			}

@@ -27,7 +27,8 @@ func (ft *Fetcher) repair(ctx context.Context, pin pinset.Pin, c *copier) error 
 		defer func() { <-ft.stripes.repairing }()
 	case <-ctx.Done():
 	}
-	if end(); ctx.Err() != nil {
+	end()
+	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	shards, err := ft.shardsOf(ctx, func(parent pinset.Pin) bool { return parent.OwnerOfParts() == pin.Owner })
@@ -94,7 +95,8 @@ func (c *copier) rebuild(ctx context.Context, pin pinset.Pin, among []*knownShar
 		}
 		reading.Wait()
 		for _, s := range next {
-			if found = found[1:]; bytes[s.Number-1] != nil {
+			found = found[1:]
+			if bytes[s.Number-1] != nil {
 				lacking--
 			}
 		}

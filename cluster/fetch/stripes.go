@@ -145,7 +145,8 @@ func (ft *Fetcher) knownShard(ctx context.Context, k cid.Cid) *knownShard {
 	s := &ft.stripes
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.used = time.Now(); s.known == nil {
+	s.used = time.Now()
+	if s.known == nil {
 		s.known, s.byPlace = map[cid.Cid]*knownShard{}, map[pinset.Place][]*knownShard{}
 	}
 	if s.known[k] == nil {

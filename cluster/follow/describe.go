@@ -145,7 +145,8 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		out = append(out, problem{f, state})
 	}
 	seen := s.observed()
-	if why := s.abandoned(); s.def.StoppedBy != "" && s.isOthers() {
+	why := s.abandoned()
+	if s.def.StoppedBy != "" && s.isOthers() {
 		add(StateStopped, health.Info, "is no longer saved", why, "", time.Time{})
 	} else if s.def.StoppedBy != "" {
 		add(StateStopped, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})

@@ -377,11 +377,13 @@ func importInto(ctx context.Context, node ipfsclient.Adder, importer *unixfs.Imp
 			return nil
 		})
 		var err error
-		if root, err = importer.Import(ctx, sink, "", dir); closed {
+		root, err = importer.Import(ctx, sink, "", dir)
+		if closed {
 			done <- io.ErrClosedPipe
 			return
 		}
-		if done <- err; err != nil {
+		done <- err
+		if err != nil {
 			yield(nil, err)
 		}
 	})

@@ -179,7 +179,8 @@ func (s source) readList(ctx context.Context, root cid.Cid) (*archive, error) {
 		if err != nil {
 			return nil, err
 		}
-		if lines++; lines > exportdag.MaxPins+2 {
+		lines++
+		if lines > exportdag.MaxPins+2 {
 			return nil, pinset.Invalid("the archive has more than %d pins", exportdag.MaxPins)
 		}
 		if head := (api.ExportHead{}); lines == 1 && json.Unmarshal(line, &head) == nil {

@@ -166,7 +166,8 @@ func (s source) pins(ctx context.Context) (all []pinset.Pin, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("list the pins of %q: %w", s.name, err)
 		}
-		if all = append(all, p); isHeld(p) {
+		all = append(all, p)
+		if isHeld(p) {
 			held = append(held, p.CID)
 		}
 	}
@@ -217,7 +218,8 @@ func withMeta(p pinset.Pin, key, value string) pinset.Pin {
 	}
 	meta := map[string]string{}
 	maps.Copy(meta, p.Metadata)
-	if meta[key] = value; value == "" {
+	meta[key] = value
+	if value == "" {
 		delete(meta, key)
 	}
 	p.Metadata = meta

@@ -184,7 +184,8 @@ func (s source) settle(ctx context.Context) error {
 	if err := s.commit(ctx, versions, changed); err != nil {
 		return err
 	}
-	if now := s.members.Now(); waits || slices.ContainsFunc(next[:len(next)-1], awaitsComparison) {
+	if waits || slices.ContainsFunc(next[:len(next)-1], awaitsComparison) {
+		now := s.members.Now()
 		s.settleAt = now.Add(min(max(now.Sub(next[len(next)-1].Created)/4, 2*time.Second), 10*time.Minute))
 	}
 	if len(changed) > 0 {

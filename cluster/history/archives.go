@@ -69,7 +69,8 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 				if t == hasRemains && until[group[i].CID] == 0 {
 					loose[group[i].CID] = true
 				}
-				if k := group[i].CID; t > 0 {
+				if t > 0 {
+					k := group[i].CID
 					until[k], inTrash[id] = max(until[k], min(t, latest)), inTrash[id] || time.Unix(t, 0).UTC().Year() < 9999
 				}
 			}

@@ -242,7 +242,8 @@ func (h *History) readLog(ctx context.Context) error {
 			}
 		}
 		h.progress.Position = e.Next
-		if unsaved++; unsaved >= saveInterval {
+		unsaved++
+		if unsaved >= saveInterval {
 			if err := h.saveProgress(ctx); err != nil {
 				return err
 			}

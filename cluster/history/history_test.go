@@ -255,7 +255,8 @@ func TestPinRemovedJustBeforeACompactionCanBeRestored(t *testing.T) {
 		ids.Commit(state, crdtstatetest.PinOp(p))
 		ids.Commit(state, crdtstatetest.UnpinOp(p))
 		state.Compact()
-		if synctest.Wait(); state.Epoch() != 1 {
+		synctest.Wait()
+		if state.Epoch() != 1 {
 			t.Fatal("no compaction")
 		}
 		for r, err := range c.Removed(t.Context(), history.RemovedFilter{}) {

@@ -273,7 +273,8 @@ func (h *History) MassRemovals(context.Context) ([]MassRemoval, error) {
 	h.mass.mu.Lock()
 	defer h.mass.mu.Unlock()
 	for _, r := range h.mass.runs {
-		if n := len(r.Keys); r.isMass(h.state.Authority().Policy().MassRemoval) {
+		n := len(r.Keys)
+		if r.isMass(h.state.Authority().Policy().MassRemoval) {
 			out = append(out, MassRemoval{By: r.By, Name: h.members.LastNameOf(r.By), Since: time.Unix(r.First, 0).UTC(), Pins: n, Of: r.before(), Done: r.done()})
 		}
 	}

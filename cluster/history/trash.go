@@ -274,7 +274,8 @@ func (h *History) endWarnings(ctx context.Context, cids []cid.Cid) error {
 // at the connected members. That cluster has a trash of its own. It does nothing if the pin's
 // owner is not a link.
 func (h *History) RemovedThroughLink(ctx context.Context, p pinset.Pin) {
-	if r := (unlinkArgs{ask.Item{CID: p.CID}, p.Owner}); h.isLink(p.Owner) {
+	r := (unlinkArgs{ask.Item{CID: p.CID}, p.Owner})
+	if h.isLink(p.Owner) {
 		h.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) { members.AskConnected(ctx, h.members, unlinkRequest, r) })
 		_, _ = h.answerUnlink(ctx, h.self, r) // after an error, the data stays in the trash
 	}

@@ -273,7 +273,8 @@ func TestReplaceMovesOnlyItemsOfOldMember(t *testing.T) {
 			want[at] = by
 			moved++
 		}
-		if slices.Sort(want); !slices.Equal(holders(i), want) {
+		slices.Sort(want)
+		if !slices.Equal(holders(i), want) {
 			t.Fatalf("item %d: held by %v, want %v", i, holders(i), want)
 		}
 	}

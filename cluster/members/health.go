@@ -118,7 +118,8 @@ func checkDivergence(ms *Members) []health.Finding {
 		if at.IsZero() || ms.Now().Sub(at) <= 2*time.Minute { // a change takes a while to reach every member
 			continue
 		}
-		if differ = append(differ, id); since.IsZero() || at.Before(since) {
+		differ = append(differ, id)
+		if since.IsZero() || at.Before(since) {
 			since = at
 		}
 	}

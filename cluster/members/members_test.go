@@ -48,7 +48,8 @@ func TestRenamingMemberKeepsView(t *testing.T) {
 	}
 	rec.Seq += 2
 	_, err = r.Shared.Write(r.IDs.ID(m), pinset.Op{Key: identity.MemberKey(rec.Peer), Value: r.IDs.Seal(m, rec)})
-	if clustertest.Must(t, 0, err); r.Peers[0].View().Digest() == view.Digest() {
+	clustertest.Must(t, 0, err)
+	if r.Peers[0].View().Digest() == view.Digest() {
 		t.Error("the new record changes nothing, so this test cannot fail")
 	}
 }

@@ -225,7 +225,8 @@ func TestRefusedTemporaryCopyIsReported(t *testing.T) {
 			t.Error("the refusal was not announced")
 		}
 		s, err := p.Status(t.Context(), clustertest.CID(1), false)
-		if clustertest.Must(t, 0, err); s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: all of the 1 GB lent by this peer are used" {
+		clustertest.Must(t, 0, err)
+		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: all of the 1 GB lent by this peer are used" {
 			t.Errorf("short by %d: %q", s.Short, s.Reason)
 		}
 		s = clustertest.DeficitOf(t, p)[clustertest.CID(1)]

@@ -165,7 +165,8 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 			m.lastSeen = s.LastSeen
 		}
 		wasOffline := m.offline > 0
-		if m.offline += passed; !isOffline {
+		m.offline += passed
+		if !isOffline {
 			m.offline = 0
 		}
 		save = save || wasOffline != (m.offline > 0) || s.Stewards != nil && !slices.Equal(m.stewards, s.Stewards)
@@ -290,7 +291,8 @@ func (ms *Members) Run(ctx context.Context) error {
 	for last := ms.Now(); ; {
 		now := ms.Now()
 		passed := max(now.Sub(last), 0)
-		if last = now; passed > sleepGap {
+		last = now
+		if passed > sleepGap {
 			ms.presence.woke(now)
 			passed = 0
 		}

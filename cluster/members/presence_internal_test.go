@@ -31,7 +31,8 @@ func TestRefusalsAreAnnouncedRarely(t *testing.T) {
 		p := &presence{outage: 10 * time.Minute, settled: start, members: map[peer.ID]memberPresence{}, changed: make(chan struct{})}
 		for at := time.Duration(0); at < time.Hour; at += time.Second {
 			_, _, changed := p.offlineMembers()
-			if p.updateRefusals(start.Add(at), uint64(at/tc.every), tc.scan); isClosed(changed) {
+			p.updateRefusals(start.Add(at), uint64(at/tc.every), tc.scan)
+			if isClosed(changed) {
 				announced++
 			}
 		}

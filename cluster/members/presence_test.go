@@ -32,11 +32,13 @@ func TestOfflineTimesSurviveRestart(t *testing.T) {
 		}
 		before := p.OfflineFor(gone)
 		r.Split(0)
-		if step(time.Hour); p.OfflineFor(gone) != before {
+		step(time.Hour)
+		if p.OfflineFor(gone) != before {
 			t.Errorf("while this peer was offline itself: %s, want %s", p.OfflineFor(gone), before)
 		}
 		clear(r.Cut)
-		if step(time.Minute); p.OfflineFor(gone) != 0 {
+		step(time.Minute)
+		if p.OfflineFor(gone) != 0 {
 			t.Errorf("it is back: %s", p.OfflineFor(gone))
 		}
 		clustertest.Must(t, 0, p.Store.Put(t.Context(), members.PresenceKey(), []byte("garbage")))

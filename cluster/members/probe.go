@@ -95,7 +95,8 @@ func ping(ctx context.Context, ms *Members, id peer.ID, m *probe, limit time.Dur
 	roundTrip, err := ms.network.Ping(ctx, id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if ended, m.running = true, false; err == nil {
+	ended, m.running = true, false
+	if err == nil {
 		m.roundTrip = roundTrip
 		if _, wasSilent := p.silent[id]; wasSilent {
 			delete(p.silent, id)

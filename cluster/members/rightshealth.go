@@ -114,7 +114,8 @@ func checkVoid(ms *Members) (out []health.Finding) {
 		if a.IsEvicted(author) && !hasNew[author] {
 			f.Severity = health.Info
 		}
-		if all := commands[author]; a.IsAdmin(ms.self) {
+		all := commands[author]
+		if a.IsAdmin(ms.self) {
 			f.Advice += ". Only if the member itself has made them, and you want them, you can repeat them:\n" + strings.Join(all[:min(len(all), maxVoidShown)], "\n")
 		}
 		out = append(out, f)

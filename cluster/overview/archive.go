@@ -91,7 +91,8 @@ func missingShares(a *pinset.Archive, size uint64, c circumstances, fetches memb
 			if m.Cause == CauseNoProvider && (copies > 0 || !a.Complete) {
 				m.Cause = CauseUnconfirmed
 			}
-			if noProvider = noProvider || m.Cause == CauseNoProvider; slices.Index(order, m.Cause) > slices.Index(order, causes[id].Cause) {
+			noProvider = noProvider || m.Cause == CauseNoProvider
+			if slices.Index(order, m.Cause) > slices.Index(order, causes[id].Cause) {
 				causes[id] = m
 			}
 		}

@@ -70,7 +70,8 @@ func TestUnfinishedAddIsAProblemOnlyIfItStops(t *testing.T) {
 				t.Errorf("while it grows: %s, %v", o.State, clustertest.Problems(me))
 			}
 		}
-		if time.Sleep(time.Hour); !clustertest.HasProblem(me, "unfinished-add") {
+		time.Sleep(time.Hour)
+		if !clustertest.HasProblem(me, "unfinished-add") {
 			t.Errorf("after it has stopped: %v", clustertest.Problems(me))
 		}
 	})

@@ -89,7 +89,8 @@ func TestTemporaryCopyOfChangedPinDoesNotCount(t *testing.T) {
 	if d := clustertest.DeficitOf(t, asker); d[pin.CID].Short != 1 {
 		t.Errorf("the temporary copy of only the root counts: %+v", d)
 	}
-	if speak(); len(clustertest.DeficitOf(t, asker)) != 0 {
+	speak()
+	if len(clustertest.DeficitOf(t, asker)) != 0 {
 		t.Error("the new temporary copy does not count")
 	}
 }

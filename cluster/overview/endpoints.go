@@ -81,7 +81,8 @@ func (h handlers) follow(ctx context.Context, q Query) iter.Seq2[Overview, error
 		for more := yield(last, err); more && err == nil && q.Follow && wait.Sleep(ctx, overviewInterval) == nil; {
 			var o Overview
 			o, err = h.overview(ctx, q)
-			if last.At = o.At; err != nil || !reflect.DeepEqual(o, last) {
+			last.At = o.At
+			if err != nil || !reflect.DeepEqual(o, last) {
 				last, more = o, yield(o, err)
 			}
 		}

@@ -272,7 +272,8 @@ func (sv *Surveyor) Item(ctx context.Context, k cid.Cid) (Item, error) {
 	var ofParts memberFetches
 	if it.Short > 0 {
 		fetches := sv.currentFetches(ctx, fetchesAge)
-		if now.busy = fetches.busy(); it.Archive != nil {
+		now.busy = fetches.busy()
+		if it.Archive != nil {
 			ofParts = fetches
 		}
 	}

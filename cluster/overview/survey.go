@@ -226,7 +226,8 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 
 func (sv *Surveyor) countPart(ctx context.Context, next *survey, k cid.Cid) error {
 	l, err := sv.tracker.Local(ctx, k)
-	if next.parts++; l.Status == pinset.StatusPinned {
+	next.parts++
+	if l.Status == pinset.StatusPinned {
 		next.partsHere++
 	}
 	return err
@@ -252,7 +253,8 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 		return nil
 	}
 	if it.IsPlaceholder() { // Since is the time at which it last grew
-		if it.Since = sv.members.Now(); last != nil && last.listed[k] != nil && last.listed[k].size == it.size {
+		it.Since = sv.members.Now()
+		if last != nil && last.listed[k] != nil && last.listed[k].size == it.size {
 			it.Since = last.listed[k].Since
 		}
 	}

@@ -24,7 +24,8 @@ func TestUpdatedSurveyEqualsScan(t *testing.T) {
 	p := r.Peers[0]
 	clustertest.Must(t, 0, p.ScanCopies(t.Context()))
 	for step := range 200 {
-		if k := clustertest.CID(rnd.Intn(40)); rnd.Intn(4) > 0 {
+		k := clustertest.CID(rnd.Intn(40))
+		if rnd.Intn(4) > 0 {
 			p.MustPin(pinset.Pin{CID: k, Name: fmt.Sprint(step)})
 		} else {
 			_, _, _ = p.Unpin(t.Context(), pinset.Removal{CID: k, Force: true})

@@ -238,7 +238,8 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 			if m.Role == "required" || m.Role == "extra" || m.Role == "named" {
 				holders = append(holders, m.Peer)
 			}
-			if share += m.Share; m.Name == "" || m.Lent != 1e12 || m.Rule == "" || m.Site == "" {
+			share += m.Share
+			if m.Name == "" || m.Lent != 1e12 || m.Rule == "" || m.Site == "" {
 				t.Errorf("%s: %+v", got.Name, m)
 			}
 		}
@@ -310,7 +311,8 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 			for _, l := range b.Limits {
 				codes, texts = append(codes, l.Code), append(texts, l.Title)
 			}
-			if slices.Sort(codes); !slices.Equal(codes, slices.Sorted(slices.Values(tc.want))) || !strings.Contains(strings.Join(texts, "; "), tc.say) {
+			slices.Sort(codes)
+			if !slices.Equal(codes, slices.Sorted(slices.Values(tc.want))) || !strings.Contains(strings.Join(texts, "; "), tc.say) {
 				t.Errorf("limits %q: %q, want %q that say %q; spread %+v", codes, texts, tc.want, tc.say, b.Spread)
 			}
 			if len(b.Members) != len(tc.lent) || b.Pins != 40 || b.Members[0].Fill < b.Members[len(tc.lent)-1].Fill || b.Spread.Mean > b.Spread.Most {

@@ -129,7 +129,8 @@ func (pb *Publisher) store(ctx context.Context, previous cid.Cid, about exportda
 			}
 			return nil
 		})
-		if written <- root; err != nil && !errors.Is(err, errStopped) {
+		written <- root
+		if err != nil && !errors.Is(err, errStopped) {
 			yield(nil, err)
 		}
 	})

@@ -198,7 +198,8 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 		var failed error
 		began := time.Now()
 		for k, err := range n.Node.Verify(ctx) {
-			if failed = err; err == nil && !found(k) {
+			failed = err
+			if err == nil && !found(k) {
 				return
 			}
 		}

@@ -315,7 +315,8 @@ func (n *Node) repair(ctx context.Context, root cid.Cid, opts pinset.PinOptions)
 			received += uint64(len(data))
 			opts.Received(received)
 		}
-		if done.Blocks, done.Bytes = done.Blocks+1, done.Bytes+uint64(len(data)); opts.Progress != nil {
+		done.Blocks, done.Bytes = done.Blocks+1, done.Bytes+uint64(len(data))
+		if opts.Progress != nil {
 			opts.Progress(done)
 		}
 		return data

@@ -135,7 +135,8 @@ func (rs *Rules) apply(ctx context.Context) (err error) {
 	rs.applying.Lock()
 	defer rs.applying.Unlock()
 	defer func() {
-		if rs.failed.Store(nil); err != nil && ctx.Err() == nil {
+		rs.failed.Store(nil)
+		if err != nil && ctx.Err() == nil {
 			rs.failed.Store(&err)
 		}
 	}()

@@ -76,7 +76,8 @@ func ScaleOf(view *allocation.View, p pinset.Pin) uint8 {
 			lent = append(lent, m.Cap<<20)
 		}
 	}
-	if slices.Sort(lent); len(lent) == 0 {
+	slices.Sort(lent)
+	if len(lent) == 0 {
 		return 1
 	}
 	return parts.ScaleFor(lent[len(lent)/4], p.Raid)
@@ -107,7 +108,8 @@ func (s *Splitter) followState(ctx context.Context) error {
 	for all := true; ; {
 		limited, cancel := context.WithTimeout(ctx, searchPause)
 		changes, err := s.cfg.Feed.Next(limited)
-		if cancel(); err != nil && limited.Err() != context.DeadlineExceeded {
+		cancel()
+		if err != nil && limited.Err() != context.DeadlineExceeded {
 			return err
 		}
 		if err == nil {
@@ -115,7 +117,8 @@ func (s *Splitter) followState(ctx context.Context) error {
 		}
 		latest, began := s.members.Reports().RefusalVersion(), time.Now()
 		all = all || changes.Rescan || changes.Authority || latest != refusals || latest > 0 && time.Since(scanned) > problemTime
-		if refusals = latest; s.members.CheckWriter() != nil {
+		refusals = latest
+		if s.members.CheckWriter() != nil {
 			continue
 		}
 		if all {

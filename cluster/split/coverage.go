@@ -47,7 +47,8 @@ func (s *Splitter) Parts(ctx context.Context, k cid.Cid) iter.Seq2[Part, error] 
 			for _, id := range c.Holders {
 				p.Holders = append(p.Holders, s.members.NameOf(id))
 			}
-			if slices.Sort(p.Holders); !yield(p, nil) {
+			slices.Sort(p.Holders)
+			if !yield(p, nil) {
 				return
 			}
 		}
@@ -182,7 +183,8 @@ func (w *riskWalk) below(ctx context.Context, nd ipld.Node, r risk, depth int) (
 		if err == nil {
 			own, err = w.below(ctx, child, own, depth+1)
 		}
-		if r = r.or(own); err != nil {
+		r = r.or(own)
+		if err != nil {
 			return r, err
 		}
 	}

@@ -74,7 +74,8 @@ func TestFilesAtRisk(t *testing.T) {
 			got = append(got, fmt.Sprint(f))
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, []string{"incomplete", "{dir/f3 1 true}", "{dir/f7 0 false}", "{dir/f9 2 false}"}) {
+	slices.Sort(got)
+	if !slices.Equal(got, []string{"incomplete", "{dir/f3 1 true}", "{dir/f7 0 false}", "{dir/f9 2 false}"}) {
 		t.Errorf("got %q", got)
 	}
 }

@@ -312,7 +312,8 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 func (h *handover) update(change func(*pinset.Handover)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if change(&h.progress); h.report != nil {
+	change(&h.progress)
+	if h.report != nil {
 		h.report(h.progress)
 	}
 }

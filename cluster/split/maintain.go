@@ -65,7 +65,8 @@ func (s *Splitter) maintain(ctx context.Context, jobs *errgroup.Group) (waiting 
 		if err != nil {
 			return false, err
 		}
-		if waiting = waiting || work != nil; work != nil && s.isResponsible(ctx, p) {
+		waiting = waiting || work != nil
+		if work != nil && s.isResponsible(ctx, p) {
 			s.start(ctx, jobs, p, work)
 		}
 	}
@@ -129,7 +130,8 @@ func (s *Splitter) start(ctx context.Context, jobs *errgroup.Group, p pinset.Pin
 	ctx, cancel := context.WithCancel(ctx)
 	s.jobs[p.Key()] = cancel
 	jobs.Go(func() error {
-		if err := work(ctx, p); ctx.Err() == nil {
+		err := work(ctx, p)
+		if ctx.Err() == nil {
 			s.noteResult(p, err)
 		}
 		cancel()
@@ -149,7 +151,8 @@ func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
 		return err
 	}
 	size, err := s.cfg.State.Size(ctx, p.CID)
-	if declared, _ := s.readRoot(ctx, p.CID); err == nil {
+	declared, _ := s.readRoot(ctx, p.CID)
+	if err == nil {
 		err = CheckRoom(view, p, cmp.Or(p.Size, size, declared))
 	}
 	if p.PartSet == "" && err == nil {

@@ -138,7 +138,8 @@ func (s *Splitter) noteResult(p pinset.Pin, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f, known := s.failures[p.Key()]
-	if delete(s.failures, p.Key()); err == nil {
+	delete(s.failures, p.Key())
+	if err == nil {
 		return
 	}
 	s.members.Log().Warn("cannot keep a pin in parts, will retry", "cid", p.CID, "err", err)

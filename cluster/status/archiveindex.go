@@ -48,7 +48,8 @@ func (x *archiveIndex) add(p pinset.Pin) {
 func (x *archiveIndex) remove(k cid.Cid) {
 	for _, owner := range x.owners[k] {
 		x.changes++
-		if delete(x.parts[owner], k); len(x.parts[owner]) == 0 {
+		delete(x.parts[owner], k)
+		if len(x.parts[owner]) == 0 {
 			delete(x.parts, owner)
 		}
 	}

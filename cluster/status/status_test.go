@@ -354,7 +354,8 @@ func TestStatusAllLocalAsksNoMember(t *testing.T) {
 	n := 0
 	for s, err := range r.Peers[0].StatusAll(t.Context(), true) {
 		clustertest.Must(t, 0, err)
-		if n++; len(s.Holdings) != 1 || s.Holdings[0].Peer != r.IDs.ID(0) {
+		n++
+		if len(s.Holdings) != 1 || s.Holdings[0].Peer != r.IDs.ID(0) {
 			t.Errorf("%+v", s)
 		}
 	}

@@ -80,7 +80,8 @@ func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusR
 		}
 	}
 	if s.Missing == 0 {
-		if s.CompleteSince = s.At; last != nil && !last.CompleteSince.IsZero() && last.CompleteSince.Before(s.At) {
+		s.CompleteSince = s.At
+		if last != nil && !last.CompleteSince.IsZero() && last.CompleteSince.Before(s.At) {
 			s.CompleteSince = last.CompleteSince
 		}
 	}

@@ -60,7 +60,8 @@ func (t Taker) run(ctx context.Context, q Request) iter.Seq2[pinset.TakeOver, er
 		for _, p := range q.Pins {
 			c, _ := cid.Decode(p.CID) // check has decoded it
 			out, err := t.Tracker.TakeOver(ctx, c, pinset.TakeOverOptions{Mode: p.Mode, Objection: objection(p, q.Peer), DryRun: q.DryRun})
-			if out.CID, out.Name = p.CID, p.Name; !yield(out, err) || err != nil {
+			out.CID, out.Name = p.CID, p.Name
+			if !yield(out, err) || err != nil {
 				return
 			}
 		}

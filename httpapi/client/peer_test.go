@@ -72,7 +72,8 @@ func TestOtherModulesCanNameAllTypes(t *testing.T) {
 		if seen[ty] || ty.PkgPath() != "" && !strings.Contains(ty.PkgPath(), "/pinfold/") && ty.PkgPath() != "iter" {
 			return
 		}
-		if seen[ty] = true; strings.Contains(ty.PkgPath(), "/internal/") {
+		seen[ty] = true
+		if strings.Contains(ty.PkgPath(), "/internal/") {
 			t.Errorf("%s has the internal type %s; add an alias to package api", path, ty)
 		}
 		switch ty.Kind() {

@@ -125,7 +125,8 @@ func TestCheckMatchesRoundTrip(t *testing.T) {
 		if agree(t, b) {
 			good++
 		}
-		if i := rng.Intn(len(b)); rng.Intn(2) == 0 {
+		i := rng.Intn(len(b))
+		if rng.Intn(2) == 0 {
 			b[i] ^= 1 << rng.Intn(8)
 			agree(t, b)
 			agree(t, b[:i])

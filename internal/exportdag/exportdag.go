@@ -94,7 +94,8 @@ type writer struct {
 
 func (w *writer) addPin(line []byte, text, owner string) {
 	k, err := cid.Decode(text)
-	if w.pins++; w.pins > MaxPins {
+	w.pins++
+	if w.pins > MaxPins {
 		err = pinset.Errorf(pinset.KindRefused, "there are more than %d pins", MaxPins).WithHint("export them to a file: pinfold state export FILE")
 	}
 	if w.err = cmp.Or(w.err, err); w.err != nil {

@@ -255,7 +255,8 @@ func (w limitedWriter) Write(p []byte) (n int, err error) {
 	for {
 		w.setDeadline()
 		m, err := w.ResponseWriter.Write(p[n:min(len(p), n+64<<10)])
-		if n += m; err != nil || n == len(p) {
+		n += m
+		if err != nil || n == len(p) {
 			return n, err
 		}
 	}

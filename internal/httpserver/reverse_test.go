@@ -51,7 +51,8 @@ func TestRequestsBehindAProxy(t *testing.T) {
 				r.Header.Set(name, value)
 			}
 		}
-		if handler.ServeHTTP(w, r); w.Body.String() != tc.want {
+		handler.ServeHTTP(w, r)
+		if w.Body.String() != tc.want {
 			t.Errorf("%s: %s, want %s", tc.name, w.Body, tc.want)
 		}
 	}

@@ -44,8 +44,11 @@ type uploadEntries struct {
 func (e *uploadEntries) Next() bool {
 	if e.peeked {
 		e.peeked = false
-	} else if e.more = e.more && e.DirIterator.Next(); e.atUnnamedDir() { // nobody could tell its files from the roots before it
-		e.more, e.err = false, pinset.Invalid("a directory without a name must be the only entry of an upload")
+	} else {
+		e.more = e.more && e.DirIterator.Next()
+		if e.atUnnamedDir() { // nobody could tell its files from the roots before it
+			e.more, e.err = false, pinset.Invalid("a directory without a name must be the only entry of an upload")
+		}
 	}
 	if e.more && e.Name() == "" {
 		e.unnamed = append(e.unnamed, e.count)

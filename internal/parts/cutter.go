@@ -92,7 +92,8 @@ func (c *Cutter) add(e Entry, isInner bool) error {
 		clear(c.seen)
 	}
 	c.seen[e.CID] = true
-	if c.bytes += e.Size; isInner {
+	c.bytes += e.Size
+	if isInner {
 		e.CID = Raw(e.CID)
 		return c.extend(&c.index, e)
 	}
@@ -115,7 +116,8 @@ func (c *Cutter) extend(r *run, e Entry) error {
 // what a lost part contained.
 func (c *Cutter) cut(r *run) error {
 	entries := r.entries
-	if *r = (run{}); len(entries) == 0 {
+	*r = (run{})
+	if len(entries) == 0 {
 		return nil
 	}
 	p, err := newPart(entries, "")
@@ -203,7 +205,8 @@ func (c *Cutter) walk(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, de
 				err = c.walk(ctx, dag, children[i], depth+1)
 			}
 		}
-		if links = links[len(group):]; err != nil {
+		links = links[len(group):]
+		if err != nil {
 			return err
 		}
 	}

@@ -127,7 +127,8 @@ func DecodeShard(block []byte) (s Shard, err error) {
 		return s, invalid
 	}
 	for _, l := range nd.Links() {
-		if s.Entries = append(s.Entries, Entry{CID: l.Cid, Size: l.Size}); l.Size > pinset.MaxSentBlock {
+		s.Entries = append(s.Entries, Entry{CID: l.Cid, Size: l.Size})
+		if l.Size > pinset.MaxSentBlock {
 			return s, invalid
 		}
 	}

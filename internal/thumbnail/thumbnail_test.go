@@ -174,7 +174,8 @@ func TestCacheKeepsTheLatestThumbnailsAndNoFailedReads(t *testing.T) {
 	m, opened, lost := NewMaker(10_000), 0, errors.New("the member is gone")
 	get := func(key int, end error) error {
 		_, err := m.Get(t.Context(), File{Key: fmt.Sprint(key), Open: func(int64) (io.ReadCloser, error) {
-			if opened++; end != nil {
+			opened++
+			if end != nil {
 				return io.NopCloser(io.MultiReader(bytes.NewReader(jpegFile()[:650]), iotest.ErrReader(end))), nil
 			}
 			return fileOf(jpegFile()).Open(0)

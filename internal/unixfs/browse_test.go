@@ -33,7 +33,8 @@ func (m *blockMap) dag() ipld.DAGService {
 		if !ok {
 			return nil, pinset.ErrMissing
 		}
-		if m.reads.Add(1); strings.Contains(string(data), "content of") {
+		m.reads.Add(1)
+		if strings.Contains(string(data), "content of") {
 			m.fileReads.Add(1)
 		}
 		return data, nil

@@ -135,7 +135,8 @@ func (f *Fake) fetchSimulated(ctx context.Context, call Call, size pinset.Progre
 		if err := f.storeSimulated(call.CID, got, n); err != nil {
 			return p, err
 		}
-		if got += n; got >= size.Bytes {
+		got += n
+		if got >= size.Bytes {
 			report(opts, size)
 			return p, nil
 		}

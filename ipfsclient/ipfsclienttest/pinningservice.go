@@ -91,7 +91,8 @@ func (s *PinningService) add(pin PinRequest, replaced int) *PinRequest {
 			err := s.Fetch(request)
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if pin.Status = "pinned"; err != nil {
+			pin.Status = "pinned"
+			if err != nil {
 				pin.Status, pin.Detail = "failed", err.Error()
 			}
 		}()
@@ -113,7 +114,8 @@ func (s *PinningService) list(w http.ResponseWriter, r *http.Request) {
 		if !slices.Contains(statuses, p.Status) || q.Has("cid") && !slices.Contains(strings.Split(q.Get("cid"), ","), p.CID) || err == nil && !p.Created.Before(before) {
 			continue
 		}
-		if count++; len(results) < limit {
+		count++
+		if len(results) < limit {
 			results = append(results, p.object())
 		}
 	}

@@ -182,7 +182,8 @@ func suiteAddBroken(t *testing.T, s suite) {
 	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(source)})
 	var last error
 	for a, err := range s.Node.Add(within(t, patience), dir, pinset.AddOptions{}, "never") {
-		if last = err; err == nil {
+		last = err
+		if err == nil {
 			t.Errorf("added %+v", a)
 		}
 	}
@@ -194,7 +195,8 @@ func suiteAddBroken(t *testing.T, s suite) {
 func suiteAddNothing(t *testing.T, s suite) {
 	var last error
 	for a, err := range s.Node.Add(within(t, patience), files.NewMapDirectory(nil), pinset.AddOptions{}, "never") {
-		if last = err; err == nil {
+		last = err
+		if err == nil {
 			t.Errorf("added %+v", a)
 		}
 	}

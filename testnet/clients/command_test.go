@@ -93,7 +93,8 @@ func (sh *shell) run(t *testing.T, line string) string {
 	cmd := exec.CommandContext(ctx, sh.program, append([]string{"--api", sh.api}, args...)...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = sh.dir, &stdout, &stderr
 	cmd.Env = append(os.Environ(), "IPFS_PATH="+filepath.Join(sh.dir, "none"), "IPFS_TELEMETRY=off")
-	if err := cmd.Run(); cmd.ProcessState == nil || ctx.Err() != nil {
+	err := cmd.Run()
+	if cmd.ProcessState == nil || ctx.Err() != nil {
 		t.Fatalf("%s: %v", line, err)
 	}
 	out, message := stdout.String(), stderr.String()

@@ -80,7 +80,8 @@ func differences(path string, v, shape any) (out []string) {
 		ok = isObject
 		for name, want := range s {
 			field, present := fields[name]
-			if _, mayLack := want.(optional); present {
+			_, mayLack := want.(optional)
+			if present {
 				out = append(out, differences(path+"."+name, field, want)...)
 			} else if !mayLack {
 				out = append(out, path+"."+name+" is missing")

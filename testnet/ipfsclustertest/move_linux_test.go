@@ -72,7 +72,8 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 		}
 		out := m.sh(i, m.fromGuide("pinfold state take-over cluster.json")+" --yes")
 		t.Logf("take-over at member %d:\n%s", i, out)
-		if m.contains(out, "sharded pin"); i == 0 {
+		m.contains(out, "sharded pin")
+		if i == 0 {
 			m.contains(out, "has a name on Kubo")
 		}
 		m.contains(m.sh(i, "pinfold state take-over cluster.json"), "0 pins taken over")
@@ -159,7 +160,8 @@ func (m *move) sh(i int, command string) string {
 func (m *move) fails(i int, command, want string) {
 	m.Helper()
 	out, err := m.run(i, command)
-	if m.contains(out, want); err == nil {
+	m.contains(out, want)
+	if err == nil {
 		m.Errorf("%s did not fail:\n%s", command, out)
 	}
 }
@@ -234,7 +236,8 @@ func (m *move) oldPins() []pinset.PinObject {
 func (m *move) decode(lines string) (pins []pinset.PinObject) {
 	for line := range strings.Lines(lines) {
 		var p pinset.PinObject
-		if m.check(json.Unmarshal([]byte(line), &p)); p.CID != "" {
+		m.check(json.Unmarshal([]byte(line), &p))
+		if p.CID != "" {
 			pins = append(pins, p)
 		}
 	}

@@ -28,7 +28,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if flag.Parse(); *length == 0 || *exe != "" {
+	flag.Parse()
+	if *length == 0 || *exe != "" {
 		testnettest.Exe = *exe
 		os.Exit(m.Run())
 	}

@@ -44,7 +44,8 @@ const samplesFile = "long-run.csv"
 // sample appends the metrics of all peers to a file, 240 times in a run.
 func (r *run) sample(ctx context.Context) {
 	file, err := os.Create(filepath.Join(*outDir, samplesFile))
-	if r.must(err); err != nil {
+	r.must(err)
+	if err != nil {
 		return
 	}
 	defer func() { r.must(file.Close()) }()

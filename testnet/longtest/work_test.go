@@ -94,7 +94,8 @@ func (w *worker) add() {
 		w.count("add "+w.kind, err)
 		return err
 	})
-	if w.must(err); err == nil {
+	w.must(err)
+	if err == nil {
 		w.items = append(w.items, it)
 	}
 }
@@ -133,7 +134,8 @@ func (w *worker) remove(i int) {
 // read downloads an item at any peer. That may fail, but it must never return other data.
 func (w *worker) read(it item) {
 	dir, err := os.MkdirTemp("", "pinfold-read")
-	if w.must(err); err != nil {
+	w.must(err)
+	if err != nil {
 		return
 	}
 	defer os.RemoveAll(dir)

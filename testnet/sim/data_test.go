@@ -109,7 +109,8 @@ func (s *steps) next() {
 
 func (s *steps) addSome(c *computer) {
 	for range 1 + s.rand.IntN(3) {
-		if size := 50_000 + s.rand.IntN(250_000); s.rand.IntN(4) == 0 {
+		size := 50_000 + s.rand.IntN(250_000)
+		if s.rand.IntN(4) == 0 {
 			c.add(size, 1, 1, pick(s.rand, s.members))
 		} else {
 			c.add(size, 2, 2+s.rand.IntN(2))
@@ -123,7 +124,8 @@ func (s *steps) goBack(c *computer) {
 	if s.snapshots[c] == nil {
 		s.snapshots[c] = c.snapshot()
 		s.addSome(c)
-		if time.Sleep(5 * time.Second); s.rand.IntN(2) == 0 {
+		time.Sleep(5 * time.Second)
+		if s.rand.IntN(2) == 0 {
 			return
 		}
 	}
@@ -196,7 +198,8 @@ func TestRestoredPeerKeepsOnlyCopy(t *testing.T) {
 		b.start()
 		b.add(3*mb/2, 1, 1, b.member)
 		a.start()
-		if time.Sleep(2 * time.Minute); !b.node.Holds(f.cid) {
+		time.Sleep(2 * time.Minute)
+		if !b.node.Holds(f.cid) {
 			w.t.Error("the only copy is gone")
 		}
 	})
@@ -232,7 +235,8 @@ func TestCopyWithoutRecordIsKept(t *testing.T) {
 		cfg, err := daemon.Load(path, map[string]string{"give": fmt.Sprint(mb, "B")})
 		w.must(errors.Join(err, daemon.Save(path, cfg)))
 		b.start()
-		if time.Sleep(time.Minute); !b.node.Holds(f.cid) {
+		time.Sleep(time.Minute)
+		if !b.node.Holds(f.cid) {
 			w.t.Error("B has deleted its copy")
 		}
 	})

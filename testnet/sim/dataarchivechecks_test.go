@@ -180,7 +180,8 @@ func (c *computer) expectOnly(want ...*file) {
 	owners, pins := map[string]bool{}, 0
 	for p, err := range c.api.Pins(c.w.t.Context()) {
 		c.w.must(err)
-		if owners[p.OwnerOfParts()], pins = true, pins+1; !slices.ContainsFunc(want, func(f *file) bool { return f.cid == p.CID }) {
+		owners[p.OwnerOfParts()], pins = true, pins+1
+		if !slices.ContainsFunc(want, func(f *file) bool { return f.cid == p.CID }) {
 			c.w.t.Errorf("%s still has the pin %q", c, p.Name)
 		}
 	}

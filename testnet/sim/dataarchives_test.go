@@ -122,7 +122,8 @@ func (c *computer) breakOff(f *file, query string, fault func()) {
 	go func() { ended <- c.addUntil(ctx, api, f, query, func() { <-ctx.Done() }) }()
 	time.Sleep(10 * time.Second)
 	fault()
-	if cancel(); <-ended == nil {
+	cancel()
+	if <-ended == nil {
 		c.w.t.Error("an add without its last files has succeeded")
 	}
 }

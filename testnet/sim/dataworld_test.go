@@ -402,7 +402,8 @@ func (c *computer) rollBack(s *snapshot, wholeDisk bool) {
 		if pin, err := c.node.PinOf(c.w.t.Context(), f.cid); old && pin.Name == name || err != nil { // a copy that was fetched again has another name
 			continue
 		}
-		if c.unknown[f.cid] = !wholeDisk; wholeDisk {
+		c.unknown[f.cid] = !wholeDisk
+		if wholeDisk {
 			c.lose(f)
 			c.node.Forget(f.cid)
 		}

@@ -236,7 +236,8 @@ func (h history) shuffled(random *rand.Rand) []block {
 		free = free[:len(free)-1]
 		out = append(out, b)
 		for _, i := range children[b.cid] {
-			if parents[i]--; parents[i] == 0 {
+			parents[i]--
+			if parents[i] == 0 {
 				free = append(free, i)
 			}
 		}

@@ -13,7 +13,8 @@ type heldBy struct {
 func (s *Store) SetDisputed(id peer.ID, hash uint64, disputed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.disputed[heldBy{id, hash}] = true; !disputed {
+	s.disputed[heldBy{id, hash}] = true
+	if !disputed {
 		delete(s.disputed, heldBy{id, hash})
 	}
 }

@@ -95,14 +95,16 @@ func OpenStore(ctx context.Context, data ds.Datastore, k identity.Key, c identit
 // setLatest replaces a member's latest status report in memory. s.mu must be held.
 func (s *Store) setLatest(x Signed) {
 	s.latest[x.Author] = x
-	if s.temporary[x.Author] = x.Temporary; x.Temporary.bits == 0 {
+	s.temporary[x.Author] = x.Temporary
+	if x.Temporary.bits == 0 {
 		delete(s.temporary, x.Author)
 	}
 	if x.Refusing.Equal(s.refusing[x.Author]) {
 		return
 	}
 	s.refusalVersion++
-	if s.refusing[x.Author] = x.Refusing; x.Refusing.bits == 0 {
+	s.refusing[x.Author] = x.Refusing
+	if x.Refusing.bits == 0 {
 		delete(s.refusing, x.Author)
 	}
 }

@@ -55,7 +55,8 @@ func Start[T any](seq iter.Seq2[T, error]) *Reader[T] {
 		var ring [pagesAhead + 2][]T // the waiting pages, the one that the caller reads, and the one that is being filled
 		at := 0
 		for v, err := range seq {
-			if r.failed = err; err != nil {
+			r.failed = err
+			if err != nil {
 				break
 			}
 			if ring[at] = append(ring[at], v); len(ring[at]) < pageSize {

@@ -70,7 +70,8 @@ func (l *Log) count(n uint32, b *Block, pos uint64) Author {
 		return Author{} // an interrupted write has already counted the block
 	}
 	if b.Seq <= a.Seq {
-		if a.Late.Count++; a.Late.Count == 1 || b.Seq < a.Late.Lowest {
+		a.Late.Count++
+		if a.Late.Count == 1 || b.Seq < a.Late.Lowest {
 			a.Late.Lowest = b.Seq
 		}
 		l.moments.setLate(*a)
@@ -99,7 +100,8 @@ func (l *Log) KnownUpTo(author peer.ID, p pinset.DeltaSet) (uint64, error) {
 		return 0, nil
 	}
 	f := fields{b: raw}
-	if m = (moment{f.uvarint(), f.uvarint()}); err == nil && f.bad {
+	m = (moment{f.uvarint(), f.uvarint()})
+	if err == nil && f.bad {
 		err = errDamaged
 	}
 	if err != nil {

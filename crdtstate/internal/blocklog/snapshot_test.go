@@ -105,7 +105,8 @@ func TestDamagedSnapshot(t *testing.T) {
 		}
 		for _, damaged := range [][]byte{nil, whole[:3], {255, 255, 255}} {
 			var b store.Batch
-			if b.Put(key, damaged); damaged == nil {
+			b.Put(key, damaged)
+			if damaged == nil {
 				b = store.Batch{}
 				b.Delete(key)
 			}

@@ -341,13 +341,15 @@ func unpackSets(b []byte, limit uint64) ([][]uint64, error) {
 		last := uint64(0)
 		for range n {
 			v := next()
-			if last += v; v > limit || last >= limit || len(d) > 0 && v == 0 {
+			last += v
+			if v > limit || last >= limit || len(d) > 0 && v == 0 {
 				return nil, damaged
 			}
 			d = append(d, last)
 		}
 		before = difference(before, d)
-		if total += len(before); total > maxMembers {
+		total += len(before)
+		if total > maxMembers {
 			return nil, damaged
 		}
 		out = append(out, before)

@@ -29,7 +29,8 @@ func TestSetHashIgnoresOrder(t *testing.T) {
 	if a != b {
 		t.Error("equal sets have different hashes")
 	}
-	if b.Remove(HashEntry("3", []byte("v"))); a == b {
+	b.Remove(HashEntry("3", []byte("v")))
+	if a == b {
 		t.Error("different sets have equal hashes")
 	}
 	if HashEntry("ab", []byte("c")) == HashEntry("a", []byte("bc")) {

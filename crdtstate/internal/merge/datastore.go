@@ -72,7 +72,8 @@ func (m *Merger) parse(key string) (k libraryKey, err error) {
 	cut := strings.LastIndexByte(path, '/')
 	switch set, last := path[3], path[cut:]; {
 	case set == 's' || set == 't':
-		if k.kind = elementKey; set == 't' {
+		k.kind = elementKey
+		if set == 't' {
 			k.kind = tombstoneKey
 		}
 		if k.block, err = m.parseBlock(last); err != nil {

@@ -64,7 +64,8 @@ func (b *badgerDB) view(f func(*badger.Txn) error) error {
 func (b *badgerDB) release(s *snapshot) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s.users--; s.users == 0 {
+	s.users--
+	if s.users == 0 {
 		s.tx.Discard()
 	}
 }

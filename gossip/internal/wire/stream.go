@@ -58,7 +58,8 @@ func (w *BlockWriter) Write(raw []byte) error {
 	if _, err := w.enc.Write(raw); err != nil {
 		return err
 	}
-	if w.unflushed += len(raw); w.unflushed < flushEvery {
+	w.unflushed += len(raw)
+	if w.unflushed < flushEvery {
 		return nil
 	}
 	w.unflushed = 0

@@ -198,7 +198,8 @@ func TestFinishedDownloadFreesItsSlot(t *testing.T) {
 	q.add("", NewPin, finishing+2)
 	var fetched []*Slot
 	for s := q.Start(AllFetches); s != nil; s = q.Start(AllFetches) {
-		if q.Progressed(s); q.Start(AllFetches) != nil {
+		q.Progressed(s)
+		if q.Start(AllFetches) != nil {
 			t.Fatal("two fetches run where one may")
 		}
 		q.Fetched(s)
@@ -225,7 +226,8 @@ func TestAllowedLanes(t *testing.T) {
 		n := 0
 		for s := q.Start(gate); s != nil; s = q.Start(gate) {
 			n++
-			if q.Progressed(s); gate == NoBulk && s.Job.Lane != Recheck && s.Job.Lane.CanWait() {
+			q.Progressed(s)
+			if gate == NoBulk && s.Job.Lane != Recheck && s.Job.Lane.CanWait() {
 				t.Errorf("started from the lane %s", s.Job.Lane)
 			}
 		}
@@ -245,7 +247,8 @@ func TestWaitingJobsStartWhenThereIsSpace(t *testing.T) {
 		q.Schedule(j, start, start.Add(time.Hour))
 	}
 	for _, step := range []struct{ free, ready, extra int }{{0, 0, 0}, {25, 2, 0}, {25, 2, 0}, {10, 2, 0}, {11, 3, 1}} {
-		if q.WakeWaiting(Space, uint64(step.free), start); q.Ready() != step.ready || q.ReadyIn(Extra) != step.extra {
+		q.WakeWaiting(Space, uint64(step.free), start)
+		if q.Ready() != step.ready || q.ReadyIn(Extra) != step.extra {
 			t.Errorf("%d bytes are free, %d jobs are ready, want %d", step.free, q.Ready(), step.ready)
 		}
 	}

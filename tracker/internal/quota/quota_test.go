@@ -304,7 +304,8 @@ func TestSuspendedReservationIsAvailableToOthers(t *testing.T) {
 	if q.Extend(&x, 20) {
 		t.Error("the first fetch continues without space")
 	}
-	if q.Release(&y); !q.Extend(&x, 20) || q.Left() != 40 {
+	q.Release(&y)
+	if !q.Extend(&x, 20) || q.Left() != 40 {
 		t.Errorf("after the first fetch has continued, %d are left", q.Left())
 	}
 }
