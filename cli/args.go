@@ -10,30 +10,37 @@ import (
 )
 
 // reorderFlags moves all flags in front of the other arguments, as urfave/cli needs them.
+// It also replaces old spellings; see aliases.
 func reorderFlags(a *cli.App, args []string) []string {
 	if len(args) == 0 {
 		return args
 	}
 	var global, path, local, positional []string
-	flags, commands := a.Flags, a.Commands
+	command := &cli.Command{Flags: a.Flags, Subcommands: a.Commands}
 	for rest := args[1:]; len(rest) > 0; {
 		word := rest[0]
 		rest = rest[1:]
 		if word == "--" {
+			if command.ArgsUsage != "" {
+				command.Subcommands = nil // otherwise, urfave/cli takes a pin called "explain" for the subcommand
+			}
 			return slices.Concat(args[:1], global, path, local, []string{"--"}, positional, rest)
 		}
 		if len(word) < 2 || word[0] != '-' {
-			if next := findCommand(commands, word); next != nil && len(positional) == 0 {
-				path = append(path, word)
-				flags, commands = next.Flags, next.Subcommands
+			if present := presentCommand(path, word); present != nil && len(positional) == 0 {
+				return reorderFlags(a, slices.Concat(args[:1], global, present, local, rest))
+			}
+			if next := findCommand(command.Subcommands, word); next != nil && len(positional) == 0 {
+				path, command = append(path, word), next
 			} else {
 				positional = append(positional, word)
 			}
 			continue
 		}
-		owner, into := flags, &local
+		word = presentOption(path, word)
+		owner, into := command.Flags, &local
 		shared := findFlag(a.Flags, word)
-		if len(path) == 0 || (findFlag(flags, word) == nil && shared != nil && shared != cli.HelpFlag) { // each command has its own help
+		if len(path) == 0 || (findFlag(command.Flags, word) == nil && shared != nil && shared != cli.HelpFlag) { // each command has its own help
 			owner, into = a.Flags, &global
 		}
 		*into = append(*into, word)

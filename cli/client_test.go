@@ -52,10 +52,10 @@ func TestMembersWithTheSameName(t *testing.T) {
 		code := Run(t.Context(), append([]string{"pinfold", "--api", srv.URL}, args...), Streams{Out: &out, Err: &out})
 		return code, out.String()
 	}
-	if code, out := run("evict", "attic"); code != 2 || !strings.Contains(out, ends[0]+"  offline") || !strings.Contains(out, ends[1]+"  offline") || evicted != "" {
+	if code, out := run("peers", "evict", "attic"); code != 2 || !strings.Contains(out, ends[0]+"  offline") || !strings.Contains(out, ends[1]+"  offline") || evicted != "" {
 		t.Errorf("exit code %d, evicted %q: %s", code, evicted, out)
 	}
-	if code, out := run("evict", ends[1]); code != 0 || !strings.HasSuffix(evicted, ends[1]) {
+	if code, out := run("peers", "evict", ends[1]); code != 0 || !strings.HasSuffix(evicted, ends[1]) {
 		t.Errorf("exit code %d, evicted %q: %s", code, evicted, out)
 	}
 }

@@ -30,7 +30,7 @@ func clusterOption(c *cli.Context) string {
 
 func clusterCommand() *cli.Command {
 	return &cli.Command{
-		Name: "cluster", Usage: "be in several clusters at once",
+		Name: "cluster", Usage: "be in several clusters at once, or change a cluster's secret",
 		Description: "`pinfold up` runs all your clusters. Other commands use the default cluster,\n" +
 			"or the one in --cluster NAME. To add a friend's cluster, use `pinfold join`.\n\n" +
 			"Example: pinfold --cluster family add -r scans",
@@ -66,7 +66,7 @@ func clusterCommand() *cli.Command {
 				}
 				return printDone(c, fmt.Sprintf("The cluster is now called %q on this computer.", to))
 			},
-		}},
+		}, secretCommand()},
 	}
 }
 
@@ -212,7 +212,7 @@ func noteCluster(c *cli.Context) {
 	}
 }
 
-var commandInHint = regexp.MustCompile(`\bpinfold [a-z]+`)
+var commandInHint = regexp.MustCompile(`\bpinfold (cluster secret|[a-z]+)`)
 
 // inCluster adds the user's --cluster to the commands in a hint or in advice. Without it, they
 // would change the default cluster.
@@ -220,7 +220,8 @@ func inCluster(a *cli.App, hint string) string {
 	program, selected := a.Metadata["program"].(string)
 	return commandInHint.ReplaceAllStringFunc(hint, func(found string) string {
 		name := strings.TrimPrefix(found, "pinfold ")
-		if !selected || name == "cluster" || name == "join" || findCommand(a.Commands, name) == nil {
+		command, _, _ := strings.Cut(name, " ")
+		if !selected || name == "cluster" || name == "join" || findCommand(a.Commands, command) == nil {
 			return found
 		}
 		return program + " " + name

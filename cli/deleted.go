@@ -24,7 +24,7 @@ func deletedCommand() *cli.Command {
 			"Examples:\n  pinfold pin deleted Photos\n  pinfold pin deleted Photos/2019 --restore ~/Photos",
 		Flags: []cli.Flag{ownerFlag(),
 			&cli.StringFlag{Name: "restore", Usage: "save the files in `DIR`, which can exist"},
-			&cli.BoolFlag{Name: "overwrite", Usage: "with --restore, replace existing files that have other content"}},
+			&cli.BoolFlag{Name: "force", Usage: "with --restore, replace existing files that have other content"}},
 		Action: withPeer(listDeleted),
 	}
 }

@@ -24,7 +24,7 @@ func evictCommand() *cli.Command {
 			"unless you keep them. Its share links end. Only the steward can evict an admin.\n\n" +
 			"You do not need this for members that are offline for long: the others remove\n" +
 			"them by themselves, and let them return. To keep such a member out, or one\n" +
-			"that has left, evict it.\n\nExample: pinfold evict bob",
+			"that has left, evict it.\n\nExample: pinfold peers evict bob",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "force", Usage: "evict the member even if it has the only copy of an item"},
 			sinceFlag("the member"), guestsFlag(),
@@ -110,7 +110,7 @@ func checkOnlyCopies(c *cli.Context, running *client.Client, id peer.ID, name st
 		return nil
 	}
 	return pinset.Errorf(pinset.KindRefused, "%s", text).
-		WithHint("run `pinfold drain %s`, and wait until the others have copied the data. To lose it instead: pinfold evict --force %[1]s", name)
+		WithHint("run `pinfold drain %s`, and wait until the others have copied the data. To lose it instead: pinfold peers evict --force %[1]s", name)
 }
 
 // onlyCopies says of which items a member has the only copy, or returns "".

@@ -30,7 +30,7 @@ func getCommand() *cli.Command {
 			"members or from the public IPFS network. If data is missing, get saves all\n" +
 			"the rest, lists what is missing, and fails. Run it again to continue.\n\n" +
 			"If -o names an existing directory, get adds what it lacks, and deletes nothing.\n" +
-			"Files with other content stay and are listed, unless you give --overwrite.\n\n" +
+			"Files with other content stay and are listed, unless you give --force.\n\n" +
 			"With --disk, get needs no peer. It reads the block folders of the embedded IPFS\n" +
 			"node or of Kubo, changes nothing in them, and saves all files that it finds.\n\n" +
 			"With --bag, get writes a BagIt bag (RFC 8493) into a new directory. It becomes a\n" +
@@ -38,7 +38,7 @@ func getCommand() *cli.Command {
 			"Examples:\n  pinfold get CID -o holiday\n  pinfold get --all -o everything\n  pinfold get --all --disk /media/old --disk ~/.ipfs -o rescued",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "save as `PATH`", DefaultText: "the last part of the path"},
-			&cli.BoolFlag{Name: "overwrite", Usage: "replace existing files that have other content"},
+			&cli.BoolFlag{Name: "force", Usage: "replace existing files that have other content"},
 			&cli.BoolFlag{Name: "all", Usage: "save every pin under its name, in the directory that -o names"},
 			&cli.BoolFlag{Name: "bag", Usage: "save a BagIt bag, with the checksums of all files"},
 			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},
@@ -98,7 +98,7 @@ func saveOrBag(c *cli.Context, running *client.Client, from, to string, save sav
 // saveOptionsOf returns the options of a command that saves files. It makes the client, which can
 // be nil, say only once that it waits, because there is one request for each large file.
 func saveOptionsOf(c *cli.Context, running *client.Client) saveOptions {
-	o := saveOptions{overwrite: c.Bool("overwrite"), name: path.Base(c.Args().First()), asked: c.Args().First()}
+	o := saveOptions{overwrite: c.Bool("force"), name: path.Base(c.Args().First()), asked: c.Args().First()}
 	o.intoExisting = o.overwrite || c.String("output") != ""
 	hasBar := onTerminal(c.App.ErrWriter) && !c.Bool("json")
 	if running != nil {
@@ -163,7 +163,7 @@ func incomplete(c *cli.Context, to string, problems []unsaved) error {
 	case lacksData:
 		kind, hint = pinset.KindNotFound, "see which members are offline: pinfold peers. Then run the same command again, which continues where it stopped"
 	case differs:
-		hint = "to replace the files that have other content, add --overwrite. To keep both, save to another directory"
+		hint = "to replace the files that have other content, add --force. To keep both, save to another directory"
 	}
 	return pinset.Errorf(kind, "%s is incomplete: %d of its files and directories could not be saved", to, len(problems)).WithHint("%s", hint)
 }

@@ -70,7 +70,11 @@ func helpCommand() *cli.Command {
 // printHelpOf prints the help of a command such as "pin add".
 func printHelpOf(c *cli.Context, path []string) error {
 	found := &cli.Command{Subcommands: c.App.Commands}
-	for _, name := range path {
+	for i, name := range path {
+		if present := presentCommand(path[:i], name); present != nil {
+			isOption := func(word string) bool { return word[0] == '-' }
+			return printHelpOf(c, append(slices.DeleteFunc(present, isOption), path[i+1:]...))
+		}
 		if found = findCommand(found.Subcommands, name); found == nil {
 			return pinset.Invalid("unknown command %q", strings.Join(path, " ")).WithHint("pinfold help --all")
 		}
@@ -96,17 +100,11 @@ func printAllCommands(out io.Writer, a *cli.App) {
 }
 
 func printCommandHelp(out io.Writer, c *cli.Command) {
-	usage := c.HelpName
-	switch {
-	case len(c.Subcommands) > 0 && c.ArgsUsage == "":
-		usage += " COMMAND"
-	case slices.ContainsFunc(c.VisibleFlags(), func(f cli.Flag) bool { return f != cli.HelpFlag }):
-		usage += " [OPTIONS]"
+	var usages []string
+	for _, arguments := range argumentsOf(c) {
+		usages = append(usages, strings.TrimSpace(c.HelpName+" "+arguments))
 	}
-	if c.ArgsUsage != "" {
-		usage += " " + c.ArgsUsage
-	}
-	fmt.Fprintf(out, "%s - %s\n\nUsage: %s\n", c.HelpName, c.Usage, usage)
+	fmt.Fprintf(out, "%s - %s\n\nUsage: %s\n", c.HelpName, c.Usage, strings.Join(usages, "\n       "))
 	if c.Description != "" {
 		fmt.Fprintf(out, "\n%s\n", c.Description)
 	}
@@ -119,6 +117,21 @@ func printCommandHelp(out io.Writer, c *cli.Command) {
 		}
 	}
 	printOptions(out, "Options", c.VisibleFlags())
+}
+
+// argumentsOf returns what can follow a command: its own options and arguments, or a subcommand.
+func argumentsOf(c *cli.Command) (forms []string) {
+	if runsAlone(c) {
+		own := c.ArgsUsage
+		if slices.ContainsFunc(c.VisibleFlags(), func(f cli.Flag) bool { return f != cli.HelpFlag }) {
+			own = strings.TrimSpace("[OPTIONS] " + own)
+		}
+		forms = append(forms, own)
+	}
+	if len(c.Subcommands) > 0 {
+		forms = append(forms, "COMMAND")
+	}
+	return forms
 }
 
 const optionColumn = 26

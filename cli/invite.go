@@ -65,7 +65,7 @@ func createInvite(c *cli.Context, running *client.Client) error {
 		var notes strings.Builder
 		printInviteNotes(&notes, invite)
 		if self, err := running.Self(c.Context); err == nil && self.Role != "admin" {
-			fmt.Fprintln(&notes, "Your friend is a guest until an admin confirms them: pinfold confirm NAME")
+			fmt.Fprintln(&notes, "Your friend is a guest until an admin confirms them: pinfold peers confirm NAME")
 		}
 		fmt.Fprint(c.App.ErrWriter, inCluster(c.App, notes.String()))
 	}

@@ -105,7 +105,7 @@ func join(c *cli.Context, invite string) error {
 		text = alreadyMember(c, options, dir, joined.Name)
 	}
 	if joined.Replaced != "" {
-		text += "\nthis peer replaces the old one, which an admin can now remove: pinfold evict " + joined.Replaced
+		text += "\nthis peer replaces the old one, which an admin can now remove: pinfold peers evict " + joined.Replaced
 	}
 	return printResult(c, joined, text+"\n"+next)
 }
@@ -215,7 +215,7 @@ func leaveCommand() *cli.Command {
 			"other members have the data. Your own pins stay.\n\n" +
 			"If other members still need your data, this command tells you and does nothing.\n" +
 			"Then run `pinfold drain`, and try again a little later.",
-		Flags:  []cli.Flag{&cli.BoolFlag{Name: "now", Usage: "leave even if others still need your data, or if no other member is online"}},
+		Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "leave even if others still need your data, or if no other member is online"}},
 		Action: withPeer(leave),
 	}
 }
@@ -230,10 +230,10 @@ func leave(c *cli.Context, running *client.Client) error {
 		return err
 	}
 	announced := len(self.Peers) > 1 || members <= 1
-	if self.State != "left" && members > 1 && !c.Bool("now") {
+	if self.State != "left" && members > 1 && !c.Bool("force") {
 		if !announced {
 			return pinset.Errorf(pinset.KindUnavailable, "cannot leave: no other member is online, so nobody would know").
-				WithHint("try again later, or leave anyway: pinfold leave --now")
+				WithHint("try again later, or leave anyway: pinfold leave --force")
 		}
 		preview, err := running.PreviewLeave(c.Context)
 		if err != nil {
@@ -241,16 +241,16 @@ func leave(c *cli.Context, running *client.Client) error {
 		}
 		if n := preview.Needed; n.Copies > 0 {
 			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this peer%s", count(n.Copies, "pin"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
-				WithHint("run `pinfold drain` and wait, or leave anyway: pinfold leave --now")
+				WithHint("run `pinfold drain` and wait, or leave anyway: pinfold leave --force")
 		}
 	}
-	if self.State == "left" && !c.Bool("now") {
+	if self.State == "left" && !c.Bool("force") {
 		_, findings, err := running.Health(c.Context)
 		if err != nil {
 			return err
 		}
 		if i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == "unshared-pins" }); i >= 0 {
-			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: pinfold leave --now", findings[i].Advice)
+			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: pinfold leave --force", findings[i].Advice)
 		}
 	}
 	dir, err := directory(c)

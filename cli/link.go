@@ -53,7 +53,7 @@ func linkCommand() *cli.Command {
 				}
 				return printResult(c, map[string]string{"removed": name}, "removed link "+name)
 			}),
-		}},
+		}, treeCommand()},
 	}
 }
 
@@ -128,7 +128,7 @@ func printLinks(c *cli.Context, l link.ClusterLinks) {
 
 func treeCommand() *cli.Command {
 	return &cli.Command{
-		Name: "tree", Usage: "show this cluster, and the clusters that it uses as IPFS nodes",
+		Name: "tree", Usage: "show this cluster, and those that it uses as IPFS nodes",
 		Description: "The clusters that a cluster uses are listed below it, indented. See\n" +
 			"`pinfold link --help`.",
 		Action: shows(link.GetTree, printTree),

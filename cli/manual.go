@@ -51,7 +51,7 @@ func programPage(a *cli.App) string {
 
 func commandPage(c *cli.Command) string {
 	p := newManPage("pinfold-"+c.Name, c.Usage)
-	p.synopsis("pinfold "+c.Name, argumentsOf(c))
+	p.synopsis("pinfold "+c.Name, argumentsOf(c)...)
 	if c.Description != "" {
 		p.section("DESCRIPTION")
 		p.text(c.Description)
@@ -69,16 +69,6 @@ func commandPage(c *cli.Command) string {
 	return p.String()
 }
 
-func argumentsOf(c *cli.Command) string {
-	switch {
-	case len(c.Subcommands) > 0 && c.ArgsUsage == "":
-		return "COMMAND"
-	case len(c.VisibleFlags()) > 0:
-		return strings.TrimSpace("[OPTIONS] " + c.ArgsUsage)
-	}
-	return c.ArgsUsage
-}
-
 type manPage struct{ strings.Builder }
 
 // newManPage begins a page. It has no date, so that releases are reproducible.
@@ -90,8 +80,14 @@ func newManPage(name, usage string) *manPage {
 
 func (p *manPage) section(title string) { fmt.Fprintf(p, ".SH %s\n", title) }
 
-func (p *manPage) synopsis(command, arguments string) {
-	fmt.Fprintf(p, ".SH SYNOPSIS\n\\fB%s\\fR %s\n", roff(command), roff(arguments))
+func (p *manPage) synopsis(command string, forms ...string) {
+	p.section("SYNOPSIS")
+	for i, arguments := range forms {
+		if i > 0 {
+			p.WriteString(".br\n")
+		}
+		fmt.Fprintf(p, "\\fB%s\\fR %s\n", roff(command), roff(arguments))
+	}
 }
 
 func (p *manPage) item(name, text string) {
@@ -123,7 +119,7 @@ func (p *manPage) commands(parent string, commands []*cli.Command) {
 			continue
 		}
 		name := parent + " " + c.Name
-		fmt.Fprintf(p, ".SS %s\n", roff(strings.TrimSpace(name+" "+argumentsOf(c))))
+		fmt.Fprintf(p, ".SS %s\n", roff(strings.TrimSpace(name+" "+argumentsOf(c)[0])))
 		p.text(strings.TrimSpace(strings.ToUpper(c.Usage[:1]) + c.Usage[1:] + ".\n\n" + c.Description))
 		p.options(c.VisibleFlags())
 		p.commands(name, c.Subcommands)

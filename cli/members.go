@@ -21,8 +21,9 @@ import (
 
 func peersCommand() *cli.Command {
 	return &cli.Command{
-		Name: "peers", Usage: "list the members of the cluster",
+		Name: "peers", Usage: "list the members; confirm, replace or evict one, or set its role",
 		Description: "With --wide, this also shows why a member cannot be reached.",
+		Subcommands: []*cli.Command{confirmCommand(), roleCommand(), replaceCommand(), evictCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			var members []pinset.Peer
 			_, err := forEach(running.Peers(c.Context), func(p pinset.Peer) error {
@@ -216,7 +217,11 @@ func drainCommand() *cli.Command {
 		Description: "The peer takes no new pins and keeps its data until other members have it.\n" +
 			"`pinfold status` tells you when you can leave.\n" +
 			"An admin can drain another member by its name.",
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "stop", Usage: "stop draining and take new pins again"}},
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
+			if c.Bool("stop") {
+				return "The peer takes new pins again.", client.Do(c.Context, running, members.Undrain, members.ByID{ID: id})
+			}
 			if name := c.Args().First(); name != "" {
 				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), client.Do(c.Context, running, members.Drain, members.ByID{ID: id})
 			}
@@ -232,15 +237,6 @@ func drainCommand() *cli.Command {
 	}
 }
 
-func undrainCommand() *cli.Command {
-	return &cli.Command{
-		Name: "undrain", Usage: "stop draining and take new pins again", ArgsUsage: "[NAME]",
-		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
-			return "The peer takes new pins again.", client.Do(c.Context, running, members.Undrain, members.ByID{ID: id})
-		}),
-	}
-}
-
 func roleCommand() *cli.Command {
 	return &cli.Command{
 		Name: "role", Usage: "change what a member may do (admins only)", ArgsUsage: "NAME ROLE",
@@ -252,7 +248,7 @@ func roleCommand() *cli.Command {
 			"  default    writer, or keeper if the policy lets only chosen members pin\n" +
 			"             (writers=list)\n\n" +
 			"Only the steward can change who is an admin; see `pinfold steward`.\n\n" +
-			"Example: pinfold role bob writer",
+			"Example: pinfold peers role bob writer",
 		Flags: []cli.Flag{sinceFlag("the member"), guestsFlag(), yesFlag("agree that changes of a former admin count again")},
 		Action: onMember(func(c *cli.Context, running *client.Client, id peer.ID) error {
 			name, role := c.Args().Get(0), c.Args().Get(1)
@@ -273,7 +269,7 @@ func replaceCommand() *cli.Command {
 			"NEW becomes a confirmed member. If both have the same name, NEW also gets the\n" +
 			"role of OLD, and its place if NEW has set none. Only the steward can pass on\n" +
 			"the role admin. If OLD is already gone, use its peer ID instead of its name.\n\n" +
-			"Example: pinfold replace old-nas new-nas",
+			"Example: pinfold peers replace old-nas new-nas",
 		Action: onMember(replace),
 	}
 }
@@ -287,14 +283,14 @@ func replace(c *cli.Context, running *client.Client, old peer.ID) error {
 	if err := client.Do(c.Context, running, members.Replace, members.Replacement{ID: old, By: by}); err != nil {
 		return err
 	}
-	text := fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: pinfold evict %[2]s", newName, oldName)
+	text := fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: pinfold peers evict %[2]s", newName, oldName)
 	if invites, _ := client.Get(c.Context, running, members.ListInvites); slices.ContainsFunc(invites.Former, func(m members.FormerMember) bool { return m.ID == old }) {
-		text = fmt.Sprintf("%s has taken the place of the former member. To ban the old key:\n  pinfold evict %s", newName, old)
+		text = fmt.Sprintf("%s has taken the place of the former member. To ban the old key:\n  pinfold peers evict %s", newName, old)
 	}
 	steward, _ := client.Get(c.Context, running, members.GetSteward) // the member is replaced even if this fails
 	for p, err := range running.KnownPeers(c.Context) {
 		if err == nil && p.ID == by && steward.MustPromote(p) {
-			text += "\n" + wrap(fmt.Sprintf("Only the steward can pass on the role admin. Ask %s to run: pinfold role %s admin", steward.Name, newName), 0)
+			text += "\n" + wrap(fmt.Sprintf("Only the steward can pass on the role admin. Ask %s to run: pinfold peers role %s admin", steward.Name, newName), 0)
 		}
 	}
 	if steward.ID == old && steward.Self {

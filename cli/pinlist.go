@@ -49,12 +49,16 @@ func filterFlags() []cli.Flag {
 	return append(removedFlags(),
 		&cli.StringFlag{Name: "prefix", Usage: "only pins whose name begins with `TEXT`"},
 		&cli.StringFlag{Name: "tags", Usage: "only pins that have all these `TAGS`"},
-		&cli.StringFlag{Name: "status", Usage: "only pins in one of these `STATES`, as in error,short (an error on a member, or too few copies)"},
+		stateFilterFlag(),
 		&cli.StringFlag{Name: "before", Usage: "only pins made before `TIME`, in the same form as for --since"},
 		&cli.StringFlag{Name: "sort", Usage: "`ORDER`: cid, name, or date (latest first)", DefaultText: "name with --name or --prefix, date with --since or --before, otherwise cid"},
 		&cli.IntFlag{Name: "limit", Usage: "list at most `N` pins", DefaultText: "all"},
 		&cli.StringFlag{Name: "cursor", Usage: "continue a list after `CURSOR`; repeat the other options of that list"},
 	)
+}
+
+func stateFilterFlag() cli.Flag {
+	return &cli.StringFlag{Name: "filter", Usage: "only pins in one of these `STATES`, as in error,short (an error on a member, or too few copies)"}
 }
 
 func pinFilter(c *cli.Context) (url.Values, error) {
@@ -66,6 +70,10 @@ func pinFilter(c *cli.Context) (url.Values, error) {
 		case c.Args().Present() && !c.Bool("removed") && name != "owner":
 			return nil, pinset.Invalid("--%s does not work together with CIDs", name)
 		}
+	}
+	if filter.Has("filter") { // for this list, the API keeps "filter" for ipfs-cluster's types of pins
+		filter["status"] = filter["filter"]
+		filter.Del("filter")
 	}
 	name := c.String("name")
 	if star := strings.IndexByte(name, '*'); star >= 0 && star < len(name)-1 {
@@ -171,7 +179,7 @@ func restore(c *cli.Context, running *client.Client) error {
 	})
 	if err == nil && missing > 0 {
 		return pinset.NotFound("the data of %s is missing", count(missing, "pin")).
-			WithHint("pinfold fetches it if a member returns with it, or if another IPFS node has it. Otherwise add the files again. To watch: pinfold status --deficit")
+			WithHint("pinfold fetches it if a member returns with it, or if another IPFS node has it. Otherwise add the files again. To watch: pinfold status --filter short")
 	}
 	if err == nil && n == 0 {
 		return pinset.NotFound("this peer knows no removed pin that matches").WithHint("list them with `pinfold pin ls --removed`, here or on another member")

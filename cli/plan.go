@@ -81,7 +81,7 @@ func printExplained(c *cli.Context, p plan.ExplainedPin) {
 
 func planCommand() *cli.Command {
 	return &cli.Command{
-		Name: "plan", Usage: "show what a change would do, without doing it",
+		Name: "plan", Usage: "show what a change would do, or how evenly the members are filled",
 		Description: "Without --if, shows the current state. Changes:\n" +
 			"  join:SIZE[@HOME]   a new member at HOME lends SIZE\n" +
 			"  leave:NAME         a member leaves at once\n" +
@@ -91,7 +91,8 @@ func planCommand() *cli.Command {
 			"  replication=N      pins have N copies by default (or N..M, all, or per-region)\n\n" +
 			"HOME is written as HOUSEHOLD or REGION/HOUSEHOLD.\n\n" +
 			"Example: pinfold plan --if join:2TB@attic --if leave:alice",
-		Flags: []cli.Flag{&cli.StringSliceFlag{Name: "if", Usage: "`CHANGE` to simulate; can be repeated"}},
+		Flags:       []cli.Flag{&cli.StringSliceFlag{Name: "if", Usage: "`CHANGE` to simulate; can be repeated"}},
+		Subcommands: []*cli.Command{balanceCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			plan, err := client.Call(c.Context, running, plan.Get, plan.Query{If: c.StringSlice("if")})
 			if err != nil {

@@ -16,10 +16,11 @@ import (
 
 func queueCommand() *cli.Command {
 	return &cli.Command{
-		Name: "queue", Usage: "show what this peer is fetching and what is waiting",
+		Name: "queue", Usage: "show what this peer is fetching; pause, resume or retry it",
 		Description: "New pins come before repairs, and pins with high priority before both. If no\n" +
-			"online peer has the data of a pin, it is retried later, or at once with\n`pinfold recover`.",
-		Flags: []cli.Flag{&cli.IntFlag{Name: "limit", Value: 20, Usage: "show at most `N` waiting pins"}},
+			"online peer has the data of a pin, it is retried later, or at once with\n`pinfold queue recover`.",
+		Flags:       []cli.Flag{&cli.IntFlag{Name: "limit", Value: 20, Usage: "show at most `N` waiting pins"}},
+		Subcommands: []*cli.Command{pauseCommand(), resumeCommand(), recoverCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			q, err := running.Queue(c.Context, c.Int("limit"))
 			if err != nil {
@@ -77,16 +78,16 @@ func recoverCommand() *cli.Command {
 func pauseCommand() *cli.Command {
 	return &cli.Command{
 		Name: "pause", Usage: "stop fetching for a while", ArgsUsage: "[TIME]",
-		Description: "Without a TIME, the pause lasts until `pinfold resume`, even after a restart.\n" +
-			"Your peer finishes what it is fetching now, and still serves its data.\n\n" +
-			"Example: pinfold pause 2h",
+		Description: "Without a TIME, the pause lasts until `pinfold queue resume`, even after a\n" +
+			"restart. Your peer finishes what it is fetching now, and still serves its data.\n\n" +
+			"Example: pinfold queue pause 2h",
 		Action: func(c *cli.Context) error {
 			var d time.Duration
-			done := "This peer fetches nothing until you run `pinfold resume`."
+			done := "This peer fetches nothing until you run `pinfold queue resume`."
 			if text := c.Args().First(); text != "" {
 				var err error
 				if d, err = pinset.ParseDuration(text); err != nil || d <= 0 {
-					return pinset.Invalid("pause %q: want a time such as 90m, 2h or 3d", text).WithHint("pinfold pause 2h")
+					return pinset.Invalid("pause %q: want a time such as 90m, 2h or 3d", text).WithHint("pinfold queue pause 2h")
 				}
 				done = "This peer fetches nothing until " + clock(time.Now().Add(d), time.Now()) + "."
 			}

@@ -23,8 +23,9 @@ func receiptCommand() *cli.Command {
 		Name: "receipt", Usage: "print a signed proof of who holds a CID", ArgsUsage: "CID",
 		Description: "The receipt contains the signed reports of the members that hold the CID. Anyone\n" +
 			"can check it offline. For an item that is kept in parts, the receipt is a\n" +
-			"report, as pinfold audit report makes it.\n\nExample: pinfold receipt CID > receipt.json\n" +
-			"         pinfold receipt verify receipt.json",
+			"report, as pinfold audit report makes it.\n" +
+			"For a pin that is called verify, type: pinfold audit receipt -- verify\n\nExample: pinfold audit receipt CID > receipt.json\n" +
+			"         pinfold audit verify receipt.json",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			cids, err := findCIDs(c, running)
 			if err != nil {
@@ -36,7 +37,6 @@ func receiptCommand() *cli.Command {
 			}
 			return printJSON(c, doc)
 		}),
-		Subcommands: []*cli.Command{verifyReceiptCommand()},
 	}
 }
 
@@ -93,7 +93,7 @@ func readReceipt(c *cli.Context, name string) (doc audit.SignedReceipt, exact bo
 		doc, exact, err = audit.Parse(file)
 	}
 	if err != nil {
-		return doc, false, pinset.Invalid("receipt %s: %v", name, err).WithHint("create one with: pinfold receipt CID > receipt.json")
+		return doc, false, pinset.Invalid("receipt %s: %v", name, err).WithHint("create one with: pinfold audit receipt CID > receipt.json")
 	}
 	return doc, exact, nil
 }
@@ -146,7 +146,7 @@ func openFile(name string) (*os.File, error) {
 
 func auditCommand() *cli.Command {
 	return &cli.Command{
-		Name: "audit", Usage: "check whether the members still have what they reported",
+		Name: "audit", Usage: "check what the members have reported; print receipts and reports",
 		Description: "Compares the signed reports of all members. The exit code is 1 if a member lost\n" +
 			"a copy that it had reported, contradicted itself, or failed a challenge. In a\n" +
 			"challenge, a member has to send random blocks of a pin.\n\n" +
@@ -155,7 +155,7 @@ func auditCommand() *cli.Command {
 			durationFlag("since", 30*24*time.Hour, "check the reports of the last `TIME`, as in 7d"),
 			&cli.IntFlag{Name: "challenge", Usage: "make `N` random challenges", DefaultText: "none"},
 		},
-		Subcommands: []*cli.Command{reportCommand(), verifyReceiptCommand()},
+		Subcommands: []*cli.Command{receiptCommand(), reportCommand(), verifyReceiptCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			a, err := client.Call(c.Context, running, audit.Get, audit.Query{Since: c.Duration("since"), Challenges: c.Int("challenge")})
 			if err != nil {

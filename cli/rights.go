@@ -87,7 +87,7 @@ func (r *changed) restore(c *cli.Context, running *client.Client, by peer.ID, fr
 	})
 	r.Restored += uint64(n)
 	if missing > 0 {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("the members that are online lack the data of %s. To see them: pinfold status --deficit", count(missing, "restored pin")))
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the members that are online lack the data of %s. To see them: pinfold status --filter short", count(missing, "restored pin")))
 	}
 	if err != nil {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("cannot bring back the removed pins: %v. Try again: pinfold pin restore --by %s --since %s", err, by, from.UTC().Format(time.RFC3339)))
@@ -157,7 +157,7 @@ func askAboutGuests(c *cli.Context, change *members.Change, guests []members.Gue
 	}
 	question := "Keep " + guests[0].Name + " as a member?"
 	if len(guests) > 1 {
-		question = "Keep them all as members? If not, `pinfold confirm NAME` brings one back."
+		question = "Keep them all as members? If not, `pinfold peers confirm NAME` brings one back."
 	}
 	switch strings.ToLower(textAsker(c)(question, "yes/no")) { // with any other answer, the peer changes nothing
 	case "y", "yes":
@@ -182,7 +182,7 @@ func confirmCommand() *cli.Command {
 		Description: "Whoever joins with a writer's invite is a guest. A guest pins and stores data,\n" +
 			"but cannot invite, and loses its place if that writer is evicted. Confirm only\n" +
 			"people that you know. This also brings back a guest that has lost its place.\n\n" +
-			"Example: pinfold confirm dora",
+			"Example: pinfold peers confirm dora",
 		Action: onMember(func(c *cli.Context, running *client.Client, id peer.ID) error {
 			done, err := commitChange(c, running, members.Change{Action: members.Confirm, Member: id})
 			if err != nil {

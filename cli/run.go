@@ -61,7 +61,7 @@ func Run(ctx context.Context, args []string, s Streams) int {
 	if errors.As(err, &library) {
 		err = pinset.Invalid("%v", err).WithHint("pinfold help --all")
 	}
-	text := err.Error()
+	text := strings.Replace(err.Error(), "query parameter status:", "query parameter filter:", 1) // see pinFilter
 	if parameter, ok := strings.CutPrefix(text, "query parameter "); ok {
 		text = "--" + parameter // the error comes from the API, where each flag is a query parameter of the same name
 	}
@@ -101,12 +101,11 @@ func app(s Streams) *cli.App {
 			section("Every day", upCommand(), inviteCommand(), joinCommand(), addCommand(), pinCommand(), followCommand(), getCommand(),
 				statusCommand(), webCommand(), peersCommand(), networkCommand(), queueCommand(), healthCommand(), eventsCommand()),
 			section("Read files", lsCommand(), catCommand(), shareCommand()),
-			section("Manage this peer", giveCommand(), setCommand(), pauseCommand(), resumeCommand(), recoverCommand(), trashCommand(), unlistedCommand(), gcCommand(), verifyCommand(),
+			section("Manage this peer", giveCommand(), setCommand(), trashCommand(), unlistedCommand(), gcCommand(), verifyCommand(),
 				clusterCommand(), volunteerCommand(), configCommand(), idCommand(), initCommand(), serviceCommand(), downCommand()),
-			section("Manage members", drainCommand(), undrainCommand(), leaveCommand(), replaceCommand(), evictCommand(), secretCommand(),
-				confirmCommand(), roleCommand(), stewardCommand(), policyCommand()),
-			section("Check and plan copies", explainCommand(), ruleCommand(), balanceCommand(), planCommand(), mirrorCommand(), auditCommand(), receiptCommand()),
-			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), bridgeCommand(), linkCommand(), treeCommand()),
+			section("Manage members", drainCommand(), leaveCommand(), stewardCommand(), policyCommand()),
+			section("Check and plan copies", ruleCommand(), planCommand(), mirrorCommand(), auditCommand()),
+			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), bridgeCommand(), linkCommand()),
 			section("Other", relayCommand(), testnetCommand(), completionCommand(), versionCommand(), helpCommand()),
 		),
 		Reader: s.In, Writer: s.Out, ErrWriter: s.Err,
@@ -159,6 +158,9 @@ func prepare(cmd *cli.Command) {
 	}
 }
 
+// runsAlone reports whether a command does more than group its subcommands. prepare has marked such commands.
+func runsAlone(cmd *cli.Command) bool { return cmd.HideHelpCommand }
+
 // checkArguments returns an error if the number of arguments does not match the usage
 // text, such as "CID [CID …]".
 func checkArguments(c *cli.Context) error {
@@ -169,6 +171,8 @@ func checkArguments(c *cli.Context) error {
 	switch {
 	case n >= least && (n <= len(words) || strings.Contains(usage, "…")):
 		return nil
+	case usage == "" && similarCommand(c.Command.Subcommands, c.Args().First()) != "":
+		return commandMissing(c)
 	case usage == "":
 		return pinset.Invalid("%s %s: this command takes no arguments", c.Command.HelpName, c.Args().First()).WithHint("%s --help", c.Command.HelpName)
 	}

@@ -12,9 +12,9 @@ func secretCommand() *cli.Command {
 	return &cli.Command{
 		Name: "secret", Usage: "change the cluster's secret (admins only)",
 		Description: "With the secret, members find each other after their addresses have changed.\n" +
-			"Every invite contains it. `pinfold evict` changes it by itself.",
+			"Every invite contains it. `pinfold peers evict` changes it by itself.",
 		Subcommands: []*cli.Command{{
-			Name: "rotate", Usage: "make a new secret, and close the invites without limits",
+			Name: "rotate", Usage: "make a new secret, and close unlimited invites",
 			Description: "Use this if an invite has reached the wrong people. The members get the new\n" +
 				"secret by themselves, also those that are offline now. Other open invites still\n" +
 				"work, but only while one of the addresses in them does.",

@@ -20,7 +20,8 @@ import (
 func shareCommand() *cli.Command {
 	return &cli.Command{
 		Name: "share", Usage: "make a link that opens a file or folder in any browser", ArgsUsage: "NAME[/PATH]",
-		Description: "The link opens only this file or folder. People need no account and no IPFS.\n\n" +
+		Description: "The link opens only this file or folder. People need no account and no IPFS.\n" +
+			"For a pin that has the name of a command below, type: pinfold share -- open\n\n" +
 			"Example: pinfold share holiday/beach.jpg --expire-in 30d",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days", Usage: "end the link after `TIME`, as in 12h or 30d; 0 means never"},

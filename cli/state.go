@@ -40,7 +40,7 @@ func stateCommand() *cli.Command {
 				"be public: pinfold policy set public=true",
 			Flags: []cli.Flag{
 				&cli.BoolFlag{Name: "stop", Usage: "stop publishing"},
-				&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "do not ask"},
+				yesFlag("do not ask"),
 			},
 			Action: withPeer(statePublish),
 		}, {
@@ -63,7 +63,7 @@ func stateCommand() *cli.Command {
 			Name: "compact", Usage: "replace the history by a snapshot of the current pins",
 			Description: "This needs an answer from every member, but nobody has to stop working.\n" +
 				"`pinfold state info` shows who has not answered. If a member will not return, an\n" +
-				"admin can remove it with `pinfold evict NAME`.",
+				"admin can remove it with `pinfold peers evict NAME`.",
 			Action: withPeer(func(c *cli.Context, running *client.Client) error {
 				if err := running.Compact(c.Context); err != nil {
 					return err
@@ -210,7 +210,7 @@ func statePublish(c *cli.Context, running *client.Client) error {
 		}
 		return printDone(c, "stopped publishing; those who have read the state can keep it")
 	}
-	if ask := asker(c); ask != nil && !c.Bool("force") && !ask("Show all CIDs, pin names and members' names to everybody?") {
+	if ask := asker(c); ask != nil && !c.Bool("yes") && !ask("Show all CIDs, pin names and members' names to everybody?") {
 		return nil
 	}
 	p, err := client.Get(c.Context, running, publish.Start)

@@ -25,20 +25,21 @@ import (
 func statusCommand() *cli.Command {
 	return &cli.Command{
 		Name: "status", Usage: "show the copies of your pins", ArgsUsage: "[CID …]",
-		Description: "Without a CID, lists the pins that have too few copies.\n\nExample: pinfold status --all",
+		Description: "Without a CID, lists the pins that have too few copies.\n" +
+			"For a pin that is called explain, type: pinfold status -- explain\n\nExample: pinfold status --all",
+		Subcommands: []*cli.Command{explainCommand()},
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "all", Usage: "list every pin"},
 			allVersionsFlag("with --all, also list older versions that have enough copies"),
 			&cli.BoolFlag{Name: "local", Usage: "ask only this peer"},
-			&cli.StringFlag{Name: "filter", Usage: "list pins in one of these `STATES`, as in error,short (an error on a member, or too few copies)"},
-			&cli.BoolFlag{Name: "deficit", Usage: "list pins with too few copies, without asking other members"},
+			stateFilterFlag(),
 			&cli.BoolFlag{Name: "files", Usage: "list the files at risk in a pin that is kept in parts"},
 			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network split, and conflicts"},
 		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			switch {
-			case c.Args().Present() && (c.Bool("deficit") || c.Bool("merges")):
-				return pinset.Invalid("status: --deficit and --merges do not work together with CIDs")
+			case c.Args().Present() && c.Bool("merges"):
+				return pinset.Invalid("status: --merges does not work together with CIDs")
 			case c.Bool("files") && !c.Args().Present():
 				return pinset.Invalid("status: --files needs the name or the CID of a pin").WithHint("pinfold status NAME --files")
 			case c.Bool("merges"):
@@ -75,13 +76,13 @@ func statusOf(c *cli.Context, running *client.Client, id cid.Cid) error {
 const shortListed = 20
 
 func statusAll(c *cli.Context, running *client.Client) error {
-	deficit := c.Bool("deficit")
+	deficit := c.String("filter") == "short" && !c.Bool("all") && !c.Bool("local") // the reports answer that, without asking other members
 	if !c.Bool("json") && !deficit {
 		if err := printOverview(c, running); err != nil {
 			return err
 		}
 	}
-	everything := c.Bool("json") || c.Bool("all") || c.Bool("local") || c.IsSet("filter") || deficit
+	everything := c.Bool("json") || c.Bool("all") || c.Bool("local") || c.IsSet("filter")
 	short, unfinished := 0, 0
 	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
 	if c.Bool("all") {
@@ -121,7 +122,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		if short > shortListed && !everything {
 			fmt.Fprintf(out, "only %d of these pins are listed. To list all pins: pinfold status --all\n", shortListed)
 		}
-	case c.IsSet("filter"): // the other pins were not looked at
+	case c.IsSet("filter") && !deficit: // the other pins were not looked at
 	case state.State == overview.SafetyUnknown && !state.Reading && state.Items > 0:
 		fmt.Fprintln(out, "this peer cannot tell now whether the pins still have their copies: see `pinfold health`")
 	case unfinished > 0 && lost == 0:
@@ -201,7 +202,7 @@ func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
 // waitsFor names the members that a leaving peer waits for, as the end of a sentence.
 func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	if len(preview.Guests) > 0 {
-		return "; the copies of guests do not count until an admin runs `pinfold confirm " + oneLine(preview.Guests[0]) + "`"
+		return "; the copies of guests do not count until an admin runs `pinfold peers confirm " + oneLine(preview.Guests[0]) + "`"
 	}
 	var list []string
 	for _, id := range preview.WaitsFor {

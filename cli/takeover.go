@@ -29,7 +29,7 @@ func takeOverCommand() *cli.Command {
 			"Example: pinfold state take-over --dry-run cluster.json",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "dry-run", Usage: "show what would change, without changing it"},
-			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask"},
+			yesFlag("do not ask"),
 			&cli.StringFlag{Name: "old-dir", Usage: "`DIR` of the old peer (default: ~/.ipfs-cluster)"},
 			&cli.StringFlag{Name: "old-peer", Usage: "`ID` of the old peer, if you cannot read its directory"},
 			&cli.StringFlag{Name: "old-api", Usage: "`HOST:PORT` of its API (default: 127.0.0.1:9094)"},

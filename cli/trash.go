@@ -33,7 +33,7 @@ func trashCommand() *cli.Command {
 		Subcommands: []*cli.Command{list, {
 			Name: "empty", Usage: "delete the data here, and ask the others to (admins only)", ArgsUsage: "[NAME or CID …]",
 			Description: "Without arguments, this deletes everything in the trash. The other members\ndelete their copies when their owners type `pinfold trash accept`.\n\nExample: pinfold trash empty holiday",
-			Flags:       append(removalFlags(), &cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "do not ask"}),
+			Flags:       append(removalFlags(), yesFlag("do not ask")),
 			Action:      withPeer(emptyTrash),
 		}, {
 			Name: "accept", Usage: "delete the data here that an admin has asked to delete",
@@ -88,7 +88,7 @@ func emptyTrash(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if ask := asker(c); ask != nil && !c.Bool("force") {
+	if ask := asker(c); ask != nil && !c.Bool("yes") {
 		n, err := forEach(trashed(c, running, q), func(history.Removed) error { return nil })
 		if err != nil {
 			return err

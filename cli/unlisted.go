@@ -35,7 +35,7 @@ func unlistedCommand() *cli.Command {
 		}, {
 			Name: "delete", Usage: "delete the data for good", ArgsUsage: "[NAME or CID …]",
 			Description: "Without arguments, this deletes everything that has no pin. It works only on the\npeer's computer.\n\nExample: pinfold unlisted delete holiday",
-			Flags:       []cli.Flag{&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "do not ask"}},
+			Flags:       []cli.Flag{yesFlag("do not ask")},
 			Action:      withPeer(deleteUnlisted),
 		}},
 	}
@@ -110,7 +110,7 @@ func unlistedLeft(r unlisted.Result) string {
 }
 
 func deleteUnlisted(c *cli.Context, running *client.Client) error {
-	if !c.Bool("force") {
+	if !c.Bool("yes") {
 		if agreed, err := agreeToDelete(c, running); err != nil || !agreed {
 			return err
 		}
@@ -122,14 +122,14 @@ func deleteUnlisted(c *cli.Context, running *client.Client) error {
 	return printResult(c, r, "deleted "+count(r.Items, "item")+unlistedLeft(r))
 }
 
-// agreeToDelete asks the user. A script must name the items, or use --force.
+// agreeToDelete asks the user. A script must name the items, or use --yes.
 func agreeToDelete(c *cli.Context, running *client.Client) (bool, error) {
 	ask := textAsker(c)
 	switch {
 	case ask == nil && c.Args().Present():
 		return true, nil
 	case ask == nil:
-		return false, pinset.Invalid("this data may be the last copy").WithHint("name the items, or delete all of them: pinfold unlisted delete --force")
+		return false, pinset.Invalid("this data may be the last copy").WithHint("name the items, or delete all of them: pinfold unlisted delete --yes")
 	}
 	items, err := client.Get(c.Context, running, unlisted.List)
 	if err == nil {

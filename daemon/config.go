@@ -125,7 +125,7 @@ type Config struct {
 		Day      uint64 `key:"traffic.day" options:"live" doc:"maximum amount of data to fetch per day, such as '20GB'; '0' means no limit"`
 		Month    uint64 `key:"traffic.month" options:"live" doc:"maximum amount of data to fetch per month; '0' means no limit"`
 		Schedule string `key:"traffic.schedule" options:"live" doc:"hours in which large pins may be fetched, such as '22:00-07:00,12:00-13:30'; empty means at any time"`
-		Paused   string `key:"traffic.paused_until" options:"live" doc:"time until which no new pins are fetched, such as '2027-01-31T12:00:00Z'; 'pinfold pause' and 'pinfold resume' change it"`
+		Paused   string `key:"traffic.paused_until" options:"live" doc:"time until which no new pins are fetched, such as '2027-01-31T12:00:00Z'; 'pinfold queue pause' and 'pinfold queue resume' change it"`
 	}
 }
 

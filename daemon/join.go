@@ -173,7 +173,7 @@ func (o Options) askReplace(name string, w *gossip.Welcome, self peer.ID) bool {
 		return o.Ask(text + ".\nDoes this computer take its place, for example because the old disk has died?")
 	}
 	old := idEnd(w.Namesake)
-	o.log().Warn(fmt.Sprintf("%s. This computer joins as a new member. If it replaces the old one, start it, and then run this as an admin: pinfold replace %s %s; pinfold evict %s",
+	o.log().Warn(fmt.Sprintf("%s. This computer joins as a new member. If it replaces the old one, start it, and then run this as an admin: pinfold peers replace %s %s; pinfold peers evict %s",
 		text, old, idEnd(self), old))
 	return false
 }

@@ -76,7 +76,7 @@ func (o *liveSettings) set(changes map[string]string) error {
 	}
 	if next.Give == 0 && next.IPFS.Node != "link" {
 		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(minGive)).
-			WithHint("to lend nothing, become an observer: pinfold role NAME observer")
+			WithHint("to lend nothing, become an observer: pinfold peers role NAME observer")
 	}
 	if err := Save(o.path, saved); err != nil {
 		return err
@@ -183,7 +183,7 @@ func (o *liveSettings) Health() []health.Finding {
 	if end.Before(forGood) {
 		title += " until " + end.Local().Format("2006-01-02 15:04")
 	}
-	return []health.Finding{{Code: "paused", Severity: health.Info, Title: title, Advice: "to continue: pinfold resume"}}
+	return []health.Finding{{Code: "paused", Severity: health.Info, Title: title, Advice: "to continue: pinfold queue resume"}}
 }
 
 func (a apiDaemon) Queue(ctx context.Context, most int) (pinset.Queue, error) {

@@ -229,7 +229,7 @@ func (d *Daemon) checkOnlyAdmin() []health.Finding {
 		Title:  "you are the only admin",
 		Detail: "if this computer dies, another member must take over, and each member must agree to that",
 	}
-	const appoint, save = "appoint a second admin: pinfold role NAME admin", "save your key on another disk: pinfold key save FILE"
+	const appoint, save = "appoint a second admin: pinfold peers role NAME admin", "save your key on another disk: pinfold key save FILE"
 	switch isAlone, isSaved := len(a.AllAdmins()) == 1, exists(d.dir.keySaved()); {
 	case isAlone && isSaved:
 		f.Detail, f.Advice = "while this computer is off, nobody can confirm or evict a member", appoint

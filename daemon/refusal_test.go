@@ -200,7 +200,7 @@ func (r *rig) notShort(c cid.Cid) {
 	})
 }
 
-// lineSays waits until `pinfold explain` shows which member refuses a CID, and which
+// lineSays waits until `pinfold status explain` shows which member refuses a CID, and which
 // keeps a temporary copy.
 func (r *rig) lineSays(c cid.Cid, refuser, standIn peer.ID) {
 	r.t.Helper()

@@ -56,7 +56,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 				if err != nil || i < 0 {
 					return errors.Join(err, errors.New("no finding about the namesakes"))
 				}
-				if advice := found[i].Advice; strings.Contains(advice, "pinfold replace") == agrees || !strings.Contains(advice, "pinfold evict "+oldID[len(oldID)-6:]) {
+				if advice := found[i].Advice; strings.Contains(advice, "pinfold peers replace") == agrees || !strings.Contains(advice, "pinfold peers evict "+oldID[len(oldID)-6:]) {
 					t.Errorf("advice: %s", advice)
 				}
 				return nil

@@ -190,7 +190,7 @@ func without(ids []peer.ID, id peer.ID) []peer.ID {
 
 const evicted = identity.RoleDefault
 
-// giveRole is `pinfold role`, or `pinfold evict`.
+// giveRole is `pinfold peers role`, or `pinfold peers evict`.
 func (l *life) giveRole(h *history, admin, id peer.ID, role identity.Role) {
 	l.t.Helper()
 	e := identity.RoleChange(id, role)

@@ -54,7 +54,7 @@ func (t *Tracker) checkGuests(lacksSpace bool) []health.Finding {
 		Code: "kept-for-guests", Severity: health.Info,
 		Title:  "this peer keeps copies that have moved to guests: " + strings.Join(names, ", "),
 		Detail: "it deletes a copy only when enough members that an admin has confirmed have the data",
-		Advice: "an admin who knows them can run: pinfold confirm " + names[0],
+		Advice: "an admin who knows them can run: pinfold peers confirm " + names[0],
 	}
 	if lacksSpace {
 		f.Severity = health.Warning

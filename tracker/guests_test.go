@@ -25,7 +25,7 @@ func TestCopyStaysUntilTheGuestIsConfirmed(t *testing.T) {
 		if w, err := r.PreviewLeave(t.Context()); err != nil || w.Needed.Copies != 1 || len(w.Guests) != 1 {
 			t.Errorf("%+v, %v, want to wait for the guest", w, err)
 		}
-		advises := func(f health.Finding) bool { return strings.Contains(f.Advice, "pinfold confirm "+string(third)) }
+		advises := func(f health.Finding) bool { return strings.Contains(f.Advice, "pinfold peers confirm "+string(third)) }
 		if !slices.ContainsFunc(r.Health(), advises) {
 			t.Errorf("health: %+v", r.Health())
 		}

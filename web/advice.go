@@ -20,17 +20,17 @@ var commandLinks = []struct {
 	{command(`give SIZE`), "/web/computer#disk", "Change what you lend"},
 	{command(`set --traffic-day \w+ --traffic-month \w+`), "/web/computer#traffic", "Change the limits"},
 	{command(`key save FILE`), "/web/computer#key", "Save my key"},
-	{command(`resume`), "/web/computer", "Fetch again"},
+	{command(`queue resume`), "/web/computer", "Fetch again"},
 	{command(`invite rm \w+`), "/web/members", "Close the invite"},
 	{command(`invite`), "/web/members?invite", "Invite someone"},
-	{command(`(?:peers|evict NAME|role NAME admin|steward give NAME|steward)`), "/web/members", "Show the members"},
-	{command(`replace \w+ \w+(?:; then pinfold evict \w+)?`), "/web/members#successors", "Confirm the new computer"},
+	{command(`(?:peers|peers evict NAME|peers role NAME admin|steward give NAME|steward)`), "/web/members", "Show the members"},
+	{command(`peers replace \w+ \w+(?:; then pinfold peers evict \w+)?`), "/web/members#successors", "Confirm the new computer"},
 	{command(`steward claim`), "/web/members?steward=claim", "Take over"},
 	{command(`join --again`), "/web/members?steward=again", "Join again"},
-	{command(`(?:leave|undrain)`), "/web/computer#leave", "Leave the archive, or stay"},
+	{command(`(?:leave|drain --stop)`), "/web/computer#leave", "Leave the archive, or stay"},
 	{command(`cluster ls`), "/web/clusters", "Show your archives"},
 	{command(`join NEW-INVITE`), "/web/clusters#join", "Join an archive"},
-	{command(`status --deficit`), "/web/items?state=short,lost,failed", "Show items"},
+	{command(`status --filter short`), "/web/items?state=short,lost,failed", "Show items"},
 	{command(`pin restore --by \w+ --since [\w:+-]+`), "/", "Undo on the overview"},
 	{command(`policy set replication=[\w.-]*\w`), "/", "Undo on the overview"},
 	{command(`trash accept`), "/", "Accept on the overview"},
@@ -49,8 +49,8 @@ func command(pattern string) *regexp.Regexp {
 }
 
 // clusterCommand matches the commands that act on one cluster, and not "pinfold tries again".
-var clusterCommand = regexp.MustCompile(`\bpinfold (add|audit|balance|config|confirm|drain|evict|explain|follow|gc|get|give|health|invite|key|leave|link|` +
-	`mirror|network|pause|peers|pin|plan|policy|queue|recover|replace|resume|role|rule|secret|set|share|state|status|steward|token|trash|undrain|unlisted|up|verify)\b`)
+var clusterCommand = regexp.MustCompile(`\bpinfold (add|audit|cluster secret|config|drain|follow|gc|get|give|health|invite|key|leave|link|` +
+	`mirror|network|peers|pin|plan|policy|queue|rule|set|share|state|status|steward|token|trash|unlisted|up|verify)\b`)
 
 // Commands returns the text with the options that its commands need to reach this cluster.
 func (v *view) Commands(text string) string { return withProgram(v.Program, text) }

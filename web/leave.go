@@ -30,7 +30,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	s.render(w, r, http.StatusOK, "left", &view{Title: "You have left"})
 }
 
-// checkLeave refuses what `pinfold leave` refuses without --now.
+// checkLeave refuses what `pinfold leave` refuses without --force.
 func (s *Server) checkLeave(r *http.Request) error {
 	self, err := s.API.Self(r.Context())
 	if err != nil {
@@ -39,7 +39,7 @@ func (s *Server) checkLeave(r *http.Request) error {
 	if self.State == "left" {
 		_, findings, err := s.API.Health(r.Context())
 		if i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == "unshared-pins" }); i >= 0 {
-			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: pinfold leave --now", findings[i].Advice)
+			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: pinfold leave --force", findings[i].Advice)
 		}
 		return err
 	}

@@ -84,7 +84,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 		_, out, _ := alice.Run("share", "ls")
 		return strings.Contains(out, "made by carol")
 	})
-	alice.Expect(clitest.Command{Args: "evict carol --force", Text: []string{"Ended 1 share link"}})
+	alice.Expect(clitest.Command{Args: "peers evict carol --force", Text: []string{"Ended 1 share link"}})
 	until("carol's link has ended", answers("example.org", folder+"/diary.txt", 404, "ask them for a new one"))
 
 	alice.Expect(

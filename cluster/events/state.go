@@ -51,7 +51,7 @@ func (l *lastState) updateMembers(members []Member) (out []health.Event) {
 			e.Code, e.Text = health.EventJoined, m.Name+" joined the cluster"
 		case m.Away && !was.Away:
 			e.Code, e.Text = health.EventOffline, m.Name+" is offline"
-			e.Advice = "no action is needed if it will be back. Otherwise: pinfold evict " + m.Name
+			e.Advice = "no action is needed if it will be back. Otherwise: pinfold peers evict " + m.Name
 		case was.Away && !m.Away:
 			e.Code, e.Text = health.EventOnline, m.Name+" is online again"
 		default:

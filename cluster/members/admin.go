@@ -51,7 +51,7 @@ func (ms *Members) changeMember(ctx context.Context, id peer.ID, r recordChange)
 	}
 	if !ms.Connected()[id] {
 		return pinset.Errorf(pinset.KindUnavailable, "%s is offline, and only it can change its record", ms.NameOf(id)).
-			WithHint("if it is gone for good: pinfold evict %s", ms.NameOf(id))
+			WithHint("if it is gone for good: pinfold peers evict %s", ms.NameOf(id))
 	}
 	_, err := Ask(ctx, ms, id, changeRequest, r)
 	return err
@@ -62,7 +62,7 @@ func (ms *Members) answerChange(ctx context.Context, from peer.ID, r recordChang
 	if !a.IsMember(from) || a.Role(from) != identity.RoleAdmin {
 		return ask.None{}, pinset.Errorf(pinset.KindForbidden, "%s is not an admin", from)
 	}
-	ms.cfg.Log.Info("an admin has run a command for this peer", "peer", from, "command", "pinfold "+r.Command)
+	ms.cfg.Log.Info("an admin has run a command for this peer", "peer", from, "command", r.Command)
 	return ask.None{}, ms.cfg.Record.change(ctx, r.apply)
 }
 

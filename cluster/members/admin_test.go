@@ -37,7 +37,7 @@ func TestComputerTakesThePlaceOfItsOldSelf(t *testing.T) {
 		r.Split(2)
 		time.Sleep(2 * time.Minute)
 		oldEnd, byEnd := old.String()[len(old.String())-6:], by.String()[len(by.String())-6:]
-		want := "pinfold replace " + oldEnd + " " + byEnd + "; then pinfold evict " + oldEnd
+		want := "pinfold peers replace " + oldEnd + " " + byEnd + "; then pinfold peers evict " + oldEnd
 		found := slices.DeleteFunc(p.Health(t.Context()), func(f health.Finding) bool { return f.Code != "same-name" })
 		if len(found) != 1 || !strings.HasSuffix(found[0].Advice, want) {
 			t.Fatalf("health says %+v, want the advice %q", found, want)

@@ -217,7 +217,7 @@ func checkAnswers(c Change, out Outcome) error {
 			names = append(names, g.Name)
 		}
 		return pinset.Errorf(pinset.KindConflict, "no admin has confirmed these guests, so they would lose their place: %s", strings.Join(names, ", ")).
-			WithHint("repeat the command with --guests keep or --guests drop. To keep only some of them, first run: pinfold confirm NAME")
+			WithHint("repeat the command with --guests keep or --guests drop. To keep only some of them, first run: pinfold peers confirm NAME")
 	}
 	if len(out.Revived) > 0 && !c.Revive {
 		return pinset.Errorf(pinset.KindConflict, "changes that this member made as an admin would count again: %s", strings.Join(out.Revived, "; ")).
@@ -401,11 +401,11 @@ func commandFor(a *identity.Authority, v identity.VoidChange) string {
 	}
 	switch {
 	case v.Evicts != "":
-		return "pinfold evict " + name
+		return "pinfold peers evict " + name
 	case v.Confirms != "":
-		return "pinfold confirm " + name
+		return "pinfold peers confirm " + name
 	case v.RoleOf != "":
-		return "pinfold role " + name + " " + v.Role.String()
+		return "pinfold peers role " + name + " " + v.Role.String()
 	case v.Closes != "":
 		return "pinfold invite rm " + identity.InviteID(v.Closes)
 	case v.Link != nil && v.Link.Removed:

@@ -96,9 +96,9 @@ func checkNamesakes(ms *Members) (out []health.Finding) {
 			if by.Peer == old || by.Name != m.Name || slices.Contains(offline, by.Peer) {
 				continue
 			}
-			advice := fmt.Sprintf("pinfold evict %s", membership.Ref(a, old))
+			advice := fmt.Sprintf("pinfold peers evict %s", membership.Ref(a, old))
 			if by.Replaces != old || lacksRole(a, old, by.Peer) {
-				advice = fmt.Sprintf("pinfold replace %s %s; then %s", membership.Ref(a, old), membership.Ref(a, by.Peer), advice)
+				advice = fmt.Sprintf("pinfold peers replace %s %s; then %s", membership.Ref(a, old), membership.Ref(a, by.Peer), advice)
 			}
 			out = append(out, health.Finding{
 				Code: "same-name", Severity: health.Warning, Since: ms.LastSeen(old),
@@ -223,6 +223,6 @@ func checkDraining(ms *Members) []health.Finding {
 	return []health.Finding{{
 		Code: "draining", Severity: health.Info,
 		Title:  "this peer is draining: it takes no new pins",
-		Advice: "`pinfold leave` works as soon as other members have its data. To stop draining: pinfold undrain",
+		Advice: "`pinfold leave` works as soon as other members have its data. To stop draining: pinfold drain --stop",
 	}}
 }

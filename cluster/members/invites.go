@@ -27,7 +27,7 @@ func (ms *Members) newTerms(key peer.ID, o InviteOptions) (t identity.Terms, e i
 	t = identity.Terms{Uses: uint64(o.Uses), Note: o.Note}
 	if t.Role, err = identity.ParseRole(cmp.Or(o.Role, "default")); err != nil || t.Role == identity.RoleAdmin {
 		return t, e, pinset.Invalid("an invite cannot give the role %q", o.Role).
-			WithHint("choose writer, keeper or observer. To make a member an admin after it has joined: pinfold role NAME admin")
+			WithHint("choose writer, keeper or observer. To make a member an admin after it has joined: pinfold peers role NAME admin")
 	}
 	if o.Uses < 0 || o.ExpireIn < 0 {
 		return t, e, pinset.Invalid("the limits of an invite cannot be negative").WithHint("0 means no limit")
@@ -36,7 +36,7 @@ func (ms *Members) newTerms(key peer.ID, o InviteOptions) (t identity.Terms, e i
 		t.Expire = ms.Now().Add(o.ExpireIn).Add(time.Second - 1).Truncate(time.Second).UTC()
 	}
 	if err := ms.state.Authority().CheckInviter(ms.self, t.Role); errors.Is(err, identity.ErrGuest) {
-		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin to run: pinfold confirm %s", ms.NameOf(ms.self))
+		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin to run: pinfold peers confirm %s", ms.NameOf(ms.self))
 	} else if err != nil {
 		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin for the invite. To see who is one: pinfold peers")
 	}
@@ -190,7 +190,7 @@ func checkInvites(ms *Members) (out []health.Finding) {
 			Code: "invite-overused", Severity: health.Warning,
 			Title:  fmt.Sprintf("%d members have joined with an invite for %d: %s", len(joined), s.Uses, membership.Names(a, joined)),
 			Detail: fmt.Sprintf("%s made invite %s, and members who could not reach each other have accepted it", lastName(a, s.Maker), id),
-			Advice: "if one of them should not be a member: pinfold evict NAME. If all are welcome: pinfold invite rm " + id,
+			Advice: "if one of them should not be a member: pinfold peers evict NAME. If all are welcome: pinfold invite rm " + id,
 		})
 	}
 	return out

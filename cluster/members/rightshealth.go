@@ -141,12 +141,12 @@ func checkGuests(ms *Members) []health.Finding {
 			Code: "guest", Severity: health.Info,
 			Title:  "this peer is a guest until an admin confirms it",
 			Detail: "it cannot invite others, and loses its place if " + lastName(a, a.InvitedBy(ms.self)) + " does",
-			Advice: "ask an admin to run: pinfold confirm " + ms.NameOf(ms.self),
+			Advice: "ask an admin to run: pinfold peers confirm " + ms.NameOf(ms.self),
 		}}
 	}
-	advice := "if you know them: pinfold confirm " + ms.NameOf(guests[0])
+	advice := "if you know them: pinfold peers confirm " + ms.NameOf(guests[0])
 	if len(guests) > 1 {
-		advice = "for each one that you know: pinfold confirm NAME"
+		advice = "for each one that you know: pinfold peers confirm NAME"
 	}
 	return []health.Finding{{
 		Code: "guests-wait", Severity: health.Info,
@@ -179,7 +179,7 @@ func checkLongGone(ms *Members) (out []health.Finding) {
 		out = append(out, health.Finding{
 			Code: "former-member", Severity: health.Info, Since: p.lastSeen,
 			Title:  fmt.Sprintf("%s has been gone for over %s, and could still return with the role %s", m.Name, pinset.FormatDuration(longGone), a.Role(m.Peer)),
-			Advice: "if it will not be back: pinfold evict " + m.Peer.String(),
+			Advice: "if it will not be back: pinfold peers evict " + m.Peer.String(),
 		})
 	}
 	return out

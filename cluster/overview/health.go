@@ -119,7 +119,7 @@ func (sv *Surveyor) checkCopies(d *survey) []health.Finding {
 		Code: "copies-missing", Severity: severity, Since: oldest.Since,
 		Title:  title,
 		Detail: reason,
-		Advice: "to see which and why: pinfold status --deficit",
+		Advice: "to see which and why: pinfold status --filter short",
 	}}
 }
 

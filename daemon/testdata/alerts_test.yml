@@ -42,7 +42,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, name: attic}
             exp_annotations:
               summary: attic has been offline for a day
-              description: 'No action is needed if it will be back. Otherwise: pinfold evict attic'
+              description: 'No action is needed if it will be back. Otherwise: pinfold peers evict attic'
       - alertname: PinfoldOutOfSync
         eval_time: 1h
         exp_alerts:

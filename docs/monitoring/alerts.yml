@@ -16,14 +16,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Items that need another copy: {{ $value }}'
-          description: 'To see why: pinfold status --deficit. Often a member is offline or has no disk space left.'
+          description: 'To see why: pinfold status --filter short. Often a member is offline or has no disk space left.'
       - alert: PinfoldMemberOffline
         expr: pinfold_member_online == 0
         for: 1d
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.name }} has been offline for a day'
-          description: 'No action is needed if it will be back. Otherwise: pinfold evict {{ $labels.name }}'
+          description: 'No action is needed if it will be back. Otherwise: pinfold peers evict {{ $labels.name }}'
       - alert: PinfoldOutOfSync
         expr: pinfold_sync_lag_seconds > 600
         for: 10m

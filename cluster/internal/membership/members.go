@@ -112,7 +112,7 @@ func RemovedError(a *identity.Authority, self peer.ID) error {
 // DroppedError explains to a guest who has lost its place how to get back into the cluster.
 func DroppedError() error {
 	return pinset.Errorf(pinset.KindForbidden, "this peer was a guest, and the member who let it in has lost the right to do so").
-		WithHint("an admin can bring it back with `pinfold confirm NAME`. Or ask a member for a new invite, and run: pinfold join NEW-INVITE")
+		WithHint("an admin can bring it back with `pinfold peers confirm NAME`. Or ask a member for a new invite, and run: pinfold join NEW-INVITE")
 }
 
 // CheckAdmin returns an error unless this peer is an admin and target is a member.
