@@ -131,12 +131,8 @@ type diskWatch struct {
 }
 
 func (w *diskWatch) run(ctx context.Context) error {
-	for {
-		w.measure(ctx)
-		if wait.Sleep(ctx, time.Minute) != nil {
-			return nil
-		}
-	}
+	wait.Every(ctx, time.Minute, func() { w.measure(ctx) })
+	return nil
 }
 
 func (w *diskWatch) measure(ctx context.Context) {

@@ -98,12 +98,8 @@ func (n *Node) Run(ctx context.Context) error {
 	telling.Go(func() { n.tellMembers(ctx) })
 	defer telling.Wait()
 	defer n.switchTo(false)
-	for {
-		n.switchTo(n.isPublic())
-		if wait.Sleep(ctx, nodeInterval) != nil {
-			return nil
-		}
-	}
+	wait.Every(ctx, nodeInterval, func() { n.switchTo(n.isPublic()) })
+	return nil
 }
 
 // switchTo starts or stops the server. Only Run calls it.

@@ -183,12 +183,8 @@ func (p *sharePort) end() {
 // RunSharePort opens the share port if it was open before the restart, and closes it when ctx ends.
 func (g *Gateway) RunSharePort(ctx context.Context) error {
 	defer g.sharePort.end()
-	for {
-		g.restoreSharePort()
-		if err := wait.Sleep(ctx, retryEvery); err != nil {
-			return err
-		}
-	}
+	wait.Every(ctx, retryEvery, g.restoreSharePort)
+	return ctx.Err()
 }
 
 func (g *Gateway) restoreSharePort() {

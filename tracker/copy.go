@@ -8,6 +8,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -135,7 +136,7 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 // watch waits until the node is slow and members have the data, and returns them. It returns nil
 // if ctx ends or no copy is needed.
 func (x *transfer) watch(ctx context.Context) []peer.ID {
-	for began, rest := time.Now(), time.Duration(0); pause(ctx, rest); {
+	for began, rest := time.Now(), time.Duration(0); wait.Sleep(ctx, rest) == nil; {
 		rest = min(max(time.Since(began)/4, minWatchPause), maxWatchPause)
 		if !x.isSlow() {
 			continue
@@ -158,7 +159,7 @@ func (x *transfer) hasMissedBlocks(ctx context.Context) bool {
 		return x.step.Blocks
 	}
 	before := blocks()
-	if x.restarted || !pause(ctx, 2*time.Second) || blocks() > before || !x.t.isFetching(x.r) {
+	if x.restarted || wait.Sleep(ctx, 2*time.Second) != nil || blocks() > before || !x.t.isFetching(x.r) {
 		return false
 	}
 	_, err := x.t.deps.Node.DAGSize(ctx, x.entry.PinnedCID(x.g.cid), x.opts.Mode)
@@ -244,7 +245,7 @@ func (x *transfer) keepActive() (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var ticking sync.WaitGroup
 	ticking.Go(func() {
-		for pause(ctx, time.Second) {
+		for wait.Sleep(ctx, time.Second) == nil {
 			x.t.recordCopyProgress(x.r)
 		}
 	})

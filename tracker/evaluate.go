@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
@@ -96,7 +97,7 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 				rest = min(restFactorAll*time.Since(began), maxRestAll)
 			}
 		}
-		if !pause(ctx, rest) {
+		if wait.Sleep(ctx, rest) != nil {
 			return ctx.Err()
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	ds "github.com/ipfs/go-datastore"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -56,7 +57,7 @@ func (t *Tracker) checkIdentity(ctx context.Context) error {
 		}
 	}
 	t.setProblem(&t.problems.Identity, nil)
-	wake(t.dispatchNow)
+	wait.Signal(t.dispatchNow)
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
@@ -22,7 +23,7 @@ func (t *Tracker) takeJob(ctx context.Context, k cid.Cid) (*queue.Job, error) {
 			return j, nil
 		}
 		t.mu.Unlock()
-		if !pause(ctx, 10*time.Millisecond) {
+		if wait.Sleep(ctx, 10*time.Millisecond) != nil {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -69,7 +70,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 	if !o.quiet {
 		t.subscribers.notify(j.CID)
 	}
-	wake(t.dispatchNow)
+	wait.Signal(t.dispatchNow)
 }
 
 // nextStep returns when the tracker must work on an item again, and in which lane of the
@@ -124,14 +125,14 @@ func (t *Tracker) AwaitUnpins(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	t.awaitEvaluation(ctx)
-	for t.isUnpinning() && pause(ctx, 50*time.Millisecond) {
+	for t.isUnpinning() && wait.Sleep(ctx, 50*time.Millisecond) == nil {
 	}
 }
 
 // awaitEvaluation waits until the queue reflects the current pinset or ctx ends.
 func (t *Tracker) awaitEvaluation(ctx context.Context) {
 	vector := t.deps.State.Vector()
-	for !t.hasEvaluated(vector) && pause(ctx, 10*time.Millisecond) {
+	for !t.hasEvaluated(vector) && wait.Sleep(ctx, 10*time.Millisecond) == nil {
 	}
 }
 
@@ -163,5 +164,5 @@ func (t *Tracker) isUnpinning() bool {
 // retryJob puts a job back into the queue after an error. t.mu must be held.
 func (t *Tracker) retryJob(j *queue.Job) {
 	t.queue.Schedule(j, time.Now(), time.Now().Add(stateRetry))
-	wake(t.dispatchNow)
+	wait.Signal(t.dispatchNow)
 }

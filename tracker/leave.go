@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -75,7 +76,7 @@ func (t *Tracker) awaitLatePins(ctx context.Context) {
 		deadline = max(deadline, j.LatePinDeadline)
 	}
 	t.mu.Unlock()
-	pause(ctx, min(time.Until(time.UnixMilli(deadline)), latePinWindow)) // limit the wait in case the clock was set back
+	_ = wait.Sleep(ctx, min(time.Until(time.UnixMilli(deadline)), latePinWindow)) // limit the wait in case the clock was set back
 }
 
 func (t *Tracker) leaveItem(ctx context.Context, it item, why deletion.Verdict, w *pinset.LeaveResult) error {

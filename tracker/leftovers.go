@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -305,7 +306,7 @@ func (u *Upload) Done(pinned bool) {
 	u.t.usage.UpdateHeld(nil, 0, bytes)
 	u.t.unpinned += bytes
 	if u.t.unpinned >= uploadStep { // small uploads are added up until they are worth a ledger entry
-		wake(u.t.uploaded)
+		wait.Signal(u.t.uploaded)
 	}
 }
 

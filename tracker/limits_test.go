@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -483,7 +484,7 @@ func (copyingConnector) CopySources(context.Context, cid.Cid, pinset.PinOptions,
 }
 
 func (c copyingConnector) Copy(ctx context.Context, _ cid.Cid, _ []peer.ID, opts pinset.CopyOptions) error {
-	for i := 0; i < 600 && pause(ctx, time.Second); i++ {
+	for i := 0; i < 600 && wait.Sleep(ctx, time.Second) == nil; i++ {
 		opts.Active()
 	}
 	c.node.Break(ipfsclienttest.Faults{}) // only a new call of Pin notices the blocks

@@ -18,6 +18,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
@@ -216,7 +217,7 @@ func BenchmarkMillion(b *testing.B) {
 				began := now()
 				r.start()
 				for !r.Report().Ready {
-					pause(b.Context(), 10*time.Millisecond)
+					_ = wait.Sleep(b.Context(), 10*time.Millisecond)
 				}
 				reconcile := now().since(began)
 				began = now()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
@@ -146,7 +147,7 @@ func (t *Tracker) notifyWorker(it assignedItem) {
 	if !busy { // the worker has just finished, perhaps with the old assignment, so queue the item again
 		t.queue.Take(j)
 		t.queue.Schedule(j, time.Now(), time.Time{})
-		wake(t.dispatchNow)
+		wait.Signal(t.dispatchNow)
 		return
 	}
 	j.Changed = true

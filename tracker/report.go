@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
@@ -207,8 +208,8 @@ func (t *Tracker) nodeOnline() {
 	defer t.mu.Unlock()
 	if t.problems.Node.Present() {
 		t.cfg.Log.Info("IPFS node is back online")
-		wake(t.dispatchNow)
-		wake(t.sweepNow)
+		wait.Signal(t.dispatchNow)
+		wait.Signal(t.sweepNow)
 	}
 	t.problems.Node.Set(nil)
 	t.problems.Item.Set(nil)
@@ -240,7 +241,7 @@ func (t *Tracker) noteStorage(err error) bool {
 	defer t.mu.Unlock()
 	if err == nil && t.problems.Storage.Present() {
 		t.queue.RetryNow(time.Now(), (*queue.Job).Failed)
-		wake(t.dispatchNow)
+		wait.Signal(t.dispatchNow)
 	}
 	t.problems.Storage.Set(err)
 	return true
@@ -256,7 +257,7 @@ func (t *Tracker) retryStorage() {
 	for j := range t.queue.All() {
 		if j.Failed() {
 			t.queue.Schedule(j, time.Now(), time.Time{})
-			wake(t.dispatchNow)
+			wait.Signal(t.dispatchNow)
 			return
 		}
 	}
@@ -271,7 +272,7 @@ func (t *Tracker) setProblem(f *problem, err error) {
 }
 
 func (t *Tracker) probe(ctx context.Context) error {
-	for n := 1; pause(ctx, probeInterval); n++ {
+	for n := 1; wait.Sleep(ctx, probeInterval) == nil; n++ {
 		t.mu.Lock()
 		offline, busy := t.problems.Node.Present(), len(t.runs) > 0
 		t.mu.Unlock()

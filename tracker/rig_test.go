@@ -25,6 +25,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -185,7 +186,7 @@ func (s *sets) pin(pins ...pinset.Pin) {
 		s.changed[pinset.V1(p.CID)] = p.CID
 		s.seq++
 	}
-	wake(s.wake)
+	wait.Signal(s.wake)
 }
 
 func (s *sets) unpin(c cid.Cid, owner string) {
@@ -194,7 +195,7 @@ func (s *sets) unpin(c cid.Cid, owner string) {
 	delete(s.pins, pinset.Key(c, owner))
 	s.changed[pinset.V1(c)] = c
 	s.seq++
-	wake(s.wake)
+	wait.Signal(s.wake)
 }
 
 func (s *sets) PinsOf(_ context.Context, c cid.Cid) ([]pinset.Pin, error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -106,9 +107,9 @@ func (t *Tracker) makeRoom(ctx context.Context, bytes uint64, patience time.Dura
 		freed, soon, err := t.freeSpace(ctx, []uint64{bytes}, true)
 		collecting := t.cfg.CollectGarbage != nil && t.Stats().Leftovers > 0
 		if collecting {
-			wake(t.sweepNow)
+			wait.Signal(t.sweepNow)
 		}
-		if err != nil || freed == 0 && !soon && !collecting || t.usage.Left() < bytes && !pause(ctx, delay) {
+		if err != nil || freed == 0 && !soon && !collecting || t.usage.Left() < bytes && wait.Sleep(ctx, delay) != nil {
 			break
 		}
 	}
@@ -122,7 +123,7 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 	}
 	var rest time.Duration
 	var next time.Time
-	for last := 0; pause(ctx, roomInterval); {
+	for last := 0; wait.Sleep(ctx, roomInterval) == nil; {
 		t.mu.Lock()
 		refused := t.refusedCount
 		t.mu.Unlock()
@@ -146,7 +147,7 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 			rest = 0
 		}
 		last, next = refused, time.Now().Add(rest)
-		pause(ctx, min(10*time.Since(began), maxRoomRest)-roomInterval)
+		_ = wait.Sleep(ctx, min(10*time.Since(began), maxRoomRest)-roomInterval)
 	}
 	return ctx.Err()
 }
@@ -182,7 +183,7 @@ func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) 
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.queue.RetryNow(time.Now(), func(j *queue.Job) bool { return refused[j.CID] > 0 && refused[j.CID] <= left })
-		wake(t.dispatchNow)
+		wait.Signal(t.dispatchNow)
 	}
 	return freed, err
 }
@@ -221,7 +222,7 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 		space.Used -= min(space.Used, spare[n].bytes)
 	}
 	if freed = t.giveUp(ctx, spare[:n]); freed > 0 && t.cfg.CollectGarbage != nil {
-		wake(t.sweepNow)
+		wait.Signal(t.sweepNow)
 	}
 	return freed, soon || n > 0, nil
 }
@@ -406,7 +407,7 @@ func (t *Tracker) awaitRefusals(ctx context.Context, copies []spareCopy) []spare
 			return t.deps.Coverage.CoveredEarlier(context.WithoutCancel(ctx), p, t.cfg.Self) && c.assigned.extent > nothing
 		})
 	}
-	for slices.ContainsFunc(copies, isClaimed) && pause(ctx, 50*time.Millisecond) {
+	for slices.ContainsFunc(copies, isClaimed) && wait.Sleep(ctx, 50*time.Millisecond) == nil {
 	}
 	return slices.DeleteFunc(copies, isClaimed)
 }

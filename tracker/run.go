@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
@@ -156,7 +157,7 @@ func (t *Tracker) finish(r *run, out outcome, err error) {
 		t.finishJob(j, out)
 	case errors.Is(err, errNodeOffline), errors.Is(err, context.Canceled):
 		t.queue.Schedule(j, time.Now(), time.Time{})
-		wake(t.dispatchNow)
+		wait.Signal(t.dispatchNow)
 	default:
 		t.problems.Item.Set(err)
 		t.cfg.Log.Debug("cannot check or change a pin, will retry", "cid", j.CID, "err", err)
@@ -200,7 +201,7 @@ func (t *Tracker) endFetch(r *run, ok bool) {
 	defer t.mu.Unlock()
 	if ok {
 		t.queue.Fetched(r.slot)
-		wake(t.dispatchNow)
+		wait.Signal(t.dispatchNow)
 	} else {
 		r.slot.Job.LatePinDeadline = time.Now().Add(latePinWindow).UnixMilli()
 	}
@@ -280,7 +281,7 @@ func (t *Tracker) checkProgress(r *run) {
 		t.usage.Suspend(&r.reservation)
 	}
 	r.stallTimer.Reset(searchTimeout)
-	wake(t.dispatchNow)
+	wait.Signal(t.dispatchNow)
 }
 
 func (t *Tracker) progress(r *run, p pinset.Progress) {
@@ -301,7 +302,7 @@ func (t *Tracker) progress(r *run, p pinset.Progress) {
 		cancel(why)
 	}
 	if t.usage.MayBeBelowReserve() {
-		wake(t.diskLow)
+		wait.Signal(t.diskLow)
 	}
 }
 

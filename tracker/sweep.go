@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
@@ -19,7 +20,7 @@ func (t *Tracker) sweepAlways(ctx context.Context) error {
 	if !t.awaitPinset(ctx) {
 		return ctx.Err()
 	}
-	for {
+	return wait.Loop{Wake: t.sweepNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		began := time.Now()
 		_ = t.uptime.save(ctx, uptimeInterval) // after an error, the trash only stays for longer
 		if !t.nodeOffline() {                  // when the node is back, t.probe requests a sweep
@@ -31,16 +32,8 @@ func (t *Tracker) sweepAlways(ctx context.Context) error {
 				t.cfg.Log.Debug("cannot check the pins on the IPFS node, will retry", "err", err)
 			}
 		}
-		timer := time.NewTimer(max(t.cfg.SweepInterval, 50*time.Since(began)))
-		select {
-		case <-timer.C:
-		case <-t.sweepNow:
-			timer.Stop()
-		case <-ctx.Done():
-			timer.Stop()
-			return ctx.Err()
-		}
-	}
+		return max(t.cfg.SweepInterval, 50*time.Since(began)), nil
+	})
 }
 
 // sweep compares the node's pins with the ledger, and schedules a check of each pin that
@@ -146,5 +139,5 @@ func (t *Tracker) queueCheck(k cid.Cid) {
 	t.updateJob(j, func() { j.Suspect = true })
 	j.Lane = queue.Recheck
 	t.queue.Schedule(j, time.Now(), time.Time{})
-	wake(t.dispatchNow)
+	wait.Signal(t.dispatchNow)
 }

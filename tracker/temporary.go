@@ -9,6 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
@@ -64,5 +65,5 @@ func (t *Tracker) memberReturned(was, away map[peer.ID]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.queue.RetryNow(time.Now(), func(j *queue.Job) bool { return j.Lane == queue.NoProvider })
-	wake(t.dispatchNow)
+	wait.Signal(t.dispatchNow)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -158,26 +159,6 @@ func (t *Tracker) countHeld(ctx context.Context) error {
 	return nil
 }
 
-// wake sends a signal, unless one is already waiting in the channel.
-func wake(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
-
-// pause waits for the given time. It returns false if ctx is cancelled first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // countWrite updates the used disk space after a write to the ledger. It returns err, the
 // error of the write.
 func (t *Tracker) countWrite(ctx context.Context, err error, reservation *quota.Reservation, changes ...change) error {
@@ -219,7 +200,7 @@ func (t *Tracker) RecoverAll(context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.queue.RetryNow(time.Now(), func(*queue.Job) bool { return true })
-	wake(t.dispatchNow)
-	wake(t.sweepNow)
+	wait.Signal(t.dispatchNow)
+	wait.Signal(t.sweepNow)
 	return nil
 }

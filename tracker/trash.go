@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -316,7 +317,7 @@ func (t *Tracker) requeue(j *queue.Job) {
 	defer t.mu.Unlock()
 	j.Lane = queue.Recheck
 	t.queue.Schedule(j, time.Now(), time.Time{})
-	wake(t.dispatchNow)
+	wait.Signal(t.dispatchNow)
 }
 
 // scheduleUnassigned is like scheduleCheck, but does not report the item as missing meanwhile.
@@ -330,7 +331,7 @@ func (t *Tracker) scheduleUnassigned(k cid.Cid) {
 	t.queue.Take(j)
 	j.Lane = queue.Recheck
 	t.queue.Schedule(j, time.Now(), time.Time{})
-	wake(t.dispatchNow)
+	wait.Signal(t.dispatchNow)
 }
 
 // TrashedUntil returns until when this peer keeps the data of a removed pin, or zero if it does

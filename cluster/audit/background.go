@@ -22,18 +22,16 @@ func (au *Auditor) Run(ctx context.Context) error {
 	var retests sync.WaitGroup
 	defer retests.Wait()
 	retests.Go(func() { au.retestAlways(ctx) })
-	for took := time.Duration(0); ; {
-		if err := wait.Sleep(ctx, max(challengeInterval/2+rand.N(challengeInterval), 200*took)); err != nil {
-			return err
-		}
-		began := time.Now()
+	jitter := func() time.Duration { return rand.N(challengeInterval) }
+	loop := wait.Loop{Delay: challengeInterval/2 + jitter(), Rest: challengeInterval / 2, RestFactor: 200, Failed: func(err error) {
+		au.members.Log().Warn("cannot challenge the other members, will retry", "err", err)
+	}}
+	return loop.Run(ctx, func(ctx context.Context) (idle time.Duration, err error) {
 		if len(au.members.Connected()) > 0 {
-			if _, err := au.Audit(ctx, 0, roundChallenges); err != nil && ctx.Err() == nil {
-				au.members.Log().Warn("cannot challenge the other members, will retry", "err", err)
-			}
+			_, err = au.Audit(ctx, 0, roundChallenges)
 		}
-		took = time.Since(began)
-	}
+		return jitter(), err
+	})
 }
 
 // failure is a member's latest failed challenge.

@@ -79,19 +79,19 @@ func (s *sizes) remove(published map[cid.Cid]foundSize) {
 // Run publishes sizes until ctx ends. It then stops all work in the background.
 func (ft *Fetcher) Run(ctx context.Context) error {
 	defer ft.tasks.Stop()
-	for {
-		if err := wait.Sleep(ctx, sizeInterval); err != nil {
-			return err
-		}
+	loop := wait.Loop{Delay: sizeInterval, Failed: func(err error) {
+		ft.log.Warn("cannot publish the sizes of pins, will retry", "err", err)
+	}}
+	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		ft.blocks.dropExpired()
 		ft.stripes.dropUnused()
 		due := ft.sizes.due(ft.members.Now())
-		if err := ft.commitSizes(ctx, due); err == nil {
+		err := ft.commitSizes(ctx, due)
+		if err == nil {
 			ft.sizes.remove(due)
-		} else if ctx.Err() == nil {
-			ft.log.Warn("cannot publish the sizes of pins, will retry", "err", err)
 		}
-	}
+		return sizeInterval, err
+	})
 }
 
 // commitSizes writes the measured sizes of pinned DAGs to the replicated pinset, except

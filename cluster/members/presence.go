@@ -288,7 +288,11 @@ const monitorInterval = 10 * time.Second
 // date.
 func (ms *Members) Run(ctx context.Context) error {
 	defer ms.tasks.Stop()
-	for last := ms.Now(); ; {
+	loop := wait.Loop{Failed: func(err error) {
+		ms.cfg.Log.Warn("cannot record which members are offline, will retry", "err", err)
+	}}
+	last := ms.Now()
+	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		now := ms.Now()
 		passed := max(now.Sub(last), 0)
 		last = now
@@ -296,17 +300,13 @@ func (ms *Members) Run(ctx context.Context) error {
 			ms.presence.woke(now)
 			passed = 0
 		}
-		if err := ms.Monitor(ctx, passed); err != nil && ctx.Err() == nil {
-			ms.cfg.Log.Warn("cannot record which members are offline, will retry", "err", err)
-		}
+		err := ms.Monitor(ctx, passed)
 		interval := min(monitorInterval, ms.cfg.Outage/4)
 		if limit := ms.state.Authority().Policy().Absent; limit > 0 {
 			interval = min(interval, max(limit/10, time.Second))
 		}
-		if err := wait.Sleep(ctx, interval); err != nil {
-			return err
-		}
-	}
+		return interval, err
+	})
 }
 
 // scanTimePerPin is a rough estimate of how long the tracker needs to check one pin.

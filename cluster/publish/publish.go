@@ -88,13 +88,12 @@ func activeKey() ds.Key { return ds.NewKey("/publish/active") }
 
 // Run publishes changes and announces the names once an hour, until ctx ends.
 func (pb *Publisher) Run(ctx context.Context) error {
-	for pause := firstRound; wait.Sleep(ctx, pause) == nil; {
-		pause = time.Hour
+	return wait.Loop{Delay: firstRound}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		if err := errors.Join(pb.publishIfActive(ctx), pb.announceAll(ctx)); err != nil {
-			pause = retryRound
+			return retryRound, err
 		}
-	}
-	return ctx.Err()
+		return time.Hour, nil
+	})
 }
 
 func (pb *Publisher) publishIfActive(ctx context.Context) error {

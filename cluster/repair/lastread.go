@@ -12,6 +12,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -125,10 +126,7 @@ func (n *Node) doubt() {
 	if err := n.cfg.Store.Put(context.Background(), ds.RawKey(doubtKey), binary.BigEndian.AppendUint64(nil, id)); err != nil {
 		n.cfg.Log.Warn("cannot record that all copies must be read again", "err", err)
 	}
-	select {
-	case n.checkNow <- struct{}{}:
-	default:
-	}
+	wait.Signal(n.checkNow)
 }
 
 // ReadFailed has all copies checked, because the node has a block that it cannot read, and the

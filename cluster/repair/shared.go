@@ -20,10 +20,7 @@ func (n *Node) SearchFor(block cid.Cid) {
 	if len(n.lost) < maxSuspects { // the background check finds the others
 		n.lost[block] = true
 	}
-	select {
-	case n.searchNow <- struct{}{}:
-	default:
-	}
+	wait.Signal(n.searchNow)
 }
 
 // markSharers marks the copies that contain the blocks of SearchFor, until ctx ends.

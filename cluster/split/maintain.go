@@ -24,26 +24,16 @@ const maxJobs = 2 // maximum number of pins that this peer splits at the same ti
 func IsPlaceholder(p pinset.Pin) bool { return p.IsPlaceholder() }
 
 func (s *Splitter) keepMaintaining(ctx context.Context, jobs *errgroup.Group) error {
-	for {
-		began := time.Now()
+	loop := wait.Loop{Rest: time.Second, RestFactor: restFactor, Wake: s.wake, Failed: func(err error) {
+		s.members.Log().Warn("cannot check the parts of split pins, will retry", "err", err)
+	}}
+	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		waiting, err := s.maintain(ctx, jobs)
-		if err != nil && ctx.Err() == nil {
-			s.members.Log().Warn("cannot check the parts of split pins, will retry", "err", err)
-		}
-		if err := wait.Sleep(ctx, max(time.Second, restFactor*time.Since(began))); err != nil {
-			return err
-		}
-		next := time.Hour
 		if waiting || err != nil {
-			next = 15 * time.Second
+			return 15 * time.Second, err
 		}
-		select {
-		case <-s.wake:
-		case <-time.After(next):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+		return time.Hour, nil
+	})
 }
 
 // maintain does what is due for all split pins. waiting is true if more will become due although

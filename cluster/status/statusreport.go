@@ -20,24 +20,20 @@ const statusReportInterval = 2 * time.Second // minimum time between two status 
 // Run publishes status reports until ctx ends. It then stops all work in the background.
 func (rp *Reporter) Run(ctx context.Context) error {
 	defer rp.tasks.Stop()
-	for {
-		began := time.Now()
+	// It takes long to make a status report if many pins are missing. Spend at most 5 % of
+	// the time on this.
+	loop := wait.Loop{Rest: statusReportInterval, RestFactor: 20, Failed: func(err error) {
+		rp.log.Error("cannot report to the other members which pins this peer holds, will retry", "err", err)
+	}}
+	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		err := rp.Publish(ctx)
-		if ctx.Err() != nil {
-			return ctx.Err()
+		if ctx.Err() == nil {
+			rp.mu.Lock()
+			rp.statusReportErr = err
+			rp.mu.Unlock()
 		}
-		if err != nil {
-			rp.log.Error("cannot report to the other members which pins this peer holds, will retry", "err", err)
-		}
-		rp.mu.Lock()
-		rp.statusReportErr = err
-		rp.mu.Unlock()
-		// It takes long to make a status report if many pins are missing. Spend at most 5 % of
-		// the time on this.
-		if err := wait.Sleep(ctx, max(statusReportInterval, 20*time.Since(began))); err != nil {
-			return err
-		}
-	}
+		return 0, err
+	})
 }
 
 // Publish tells the other members which pins this peer holds, unless the last

@@ -1,0 +1,63 @@
+package wait
+
+import (
+	"context"
+	"time"
+)
+
+// Loop repeats work in the background. After each round, it first rests, so that the work leaves
+// time for other things. It then stays idle until the next round is due, or until it is woken.
+type Loop struct {
+	Delay time.Duration // time before the first round
+
+	Rest       time.Duration // shortest rest after a round
+	RestFactor time.Duration // the rest is at least this many times as long as the round
+
+	Wake <-chan struct{} // ends the idle time, but not the rest; it can be nil
+
+	// Failed gets the error of a round, unless the context has ended. It can be nil.
+	Failed func(error)
+}
+
+// Run calls round until ctx ends, and returns the error of ctx. Each round returns for how long
+// the loop may stay idle, also if it has failed.
+func (l Loop) Run(ctx context.Context, round func(context.Context) (idle time.Duration, err error)) error {
+	if l.Delay > 0 && Sleep(ctx, l.Delay) != nil {
+		return ctx.Err()
+	}
+	for {
+		began := time.Now()
+		idle, err := round(ctx)
+		if err != nil && ctx.Err() == nil && l.Failed != nil {
+			l.Failed(err)
+		}
+		l.pause(ctx, max(l.Rest, l.RestFactor*time.Since(began)), idle)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+}
+
+func (l Loop) pause(ctx context.Context, rest, idle time.Duration) {
+	if rest > 0 && Sleep(ctx, rest) != nil {
+		return
+	}
+	if idle <= 0 {
+		return
+	}
+	select {
+	case <-l.Wake:
+	case <-time.After(idle):
+	case <-ctx.Done():
+	}
+}
+
+// Every calls f at once, and again each time it has rested for the interval, until ctx ends.
+func Every(ctx context.Context, interval time.Duration, f func()) {
+	for {
+		f()
+		if Sleep(ctx, interval) != nil {
+			return
+		}
+	}
+}
