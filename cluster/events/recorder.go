@@ -2,7 +2,6 @@ package events
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/internal/journal"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -50,7 +50,7 @@ type Member struct {
 // Recorder finds out what has happened, and stores the events. It is safe for concurrent
 // use, except that only one goroutine may call Flush and Update.
 type Recorder struct {
-	data ds.Datastore
+	stored stored.Value[lastState]
 	*journal.Journal[health.Event]
 	last   lastState
 	opened time.Time
@@ -80,13 +80,10 @@ func openRecorder(ctx context.Context, store ds.Datastore, now time.Time) (*Reco
 	if err != nil {
 		return nil, fmt.Errorf("read events: %w", err)
 	}
-	r := &Recorder{data: store, Journal: j, opened: now}
-	raw, err := store.Get(ctx, stateKey())
-	if err != nil && !errors.Is(err, ds.ErrNotFound) {
+	r := &Recorder{stored: stored.JSON[lastState](store, stateKey()), Journal: j, opened: now}
+	r.last, err = r.stored.Load(ctx) // begin without a previous state at the first start, or if the stored one is damaged
+	if err != nil {
 		return nil, fmt.Errorf("read events: %w", err)
-	}
-	if err != nil || json.Unmarshal(raw, &r.last) != nil {
-		r.last = lastState{} // begin without a previous state at the first start, or if the stored one is damaged
 	}
 	for _, p := range r.last.Problems {
 		p.began, p.seen = now, now // treat known problems as if they had just been seen, because after a start the health checks need some time to find them again
@@ -187,11 +184,7 @@ func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 	if errs != nil || !hasChanged {
 		return errs
 	}
-	raw, err := json.Marshal(r.last)
-	if err == nil {
-		err = r.data.Put(ctx, stateKey(), raw)
-	}
-	return err
+	return r.stored.Save(ctx, r.last)
 }
 
 func (r *Recorder) add(ctx context.Context, now time.Time, e health.Event) error {

@@ -25,8 +25,8 @@ import (
 	"github.com/pinfold/pinfold/cluster/internal/journal"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -122,13 +122,9 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 		tasks: wait.NewTasks(), unlinked: map[unlinked]time.Time{},
 		wake: make(chan struct{}, 1), merges: &mergeLog{recentRemovals: map[string]recentRemoval{}},
 	}
-	raw, err := store.Get(ctx, progressKey())
-	switch {
-	case errors.Is(err, ds.ErrNotFound):
-	case err != nil:
+	var err error
+	if h.progress, err = h.storedProgress().Load(ctx); err != nil { // if the stored position is damaged, read the whole log again
 		return nil, fmt.Errorf("open history: %w", err)
-	case cbor.Unmarshal(raw, &h.progress) != nil:
-		h.progress = progress{} // the stored position is damaged, so read the whole log again
 	}
 	if h.removed, err = openRemovedPins(ctx, store); err != nil {
 		return nil, fmt.Errorf("open history: %w", err)
@@ -300,12 +296,12 @@ func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now tim
 	return h.noteRemovals(ctx, e, removals)
 }
 
+func (h *History) storedProgress() stored.Value[progress] {
+	return stored.CBOR[progress](h.cfg.Store, progressKey())
+}
+
 func (h *History) saveProgress(ctx context.Context) error {
-	raw, err := cbor.Marshal(h.progress)
-	if err == nil {
-		err = h.cfg.Store.Put(ctx, progressKey(), raw)
-	}
-	if err != nil {
+	if err := h.storedProgress().Save(ctx, h.progress); err != nil {
 		return fmt.Errorf("write history: %w", err)
 	}
 	return nil

@@ -2,8 +2,6 @@ package history
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"maps"
@@ -16,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -51,7 +50,7 @@ type removalRun struct {
 
 // massRemovals finds mass removals, and remembers them until they are undone or accepted.
 type massRemovals struct {
-	store ds.Datastore
+	stored stored.Value[[]*removalRun]
 
 	mu     sync.Mutex
 	runs   []*removalRun
@@ -71,14 +70,9 @@ type recentChange struct {
 func massKey() ds.Key { return ds.NewKey("/history/mass") }
 
 func openMassRemovals(ctx context.Context, store ds.Datastore) (*massRemovals, error) {
-	m := &massRemovals{store: store, recent: map[uint64]recentChange{}, seed: maphash.MakeSeed()}
-	raw, err := store.Get(ctx, massKey())
-	if err == nil && json.Unmarshal(raw, &m.runs) != nil {
-		m.runs = nil // the record is damaged; the removed pins can still be restored
-	}
-	if errors.Is(err, ds.ErrNotFound) {
-		err = nil
-	}
+	m := &massRemovals{stored: stored.JSON[[]*removalRun](store, massKey()), recent: map[uint64]recentChange{}, seed: maphash.MakeSeed()}
+	var err error
+	m.runs, err = m.stored.Load(ctx) // if the record is damaged, the removed pins can still be restored
 	return m, err
 }
 
@@ -255,10 +249,7 @@ func (m *massRemovals) save(ctx context.Context, now time.Time, percent uint64, 
 	if !m.dirty && len(m.runs) == before {
 		return nil
 	}
-	raw, err := json.Marshal(m.runs)
-	if err == nil {
-		err = m.store.Put(ctx, massKey(), raw)
-	}
+	err := m.stored.Save(ctx, m.runs)
 	m.dirty = err != nil
 	return err
 }

@@ -2,8 +2,6 @@ package history
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -28,16 +27,12 @@ type watchedPolicy struct {
 	At     int64              `json:"at"`     // when it fell, in Unix seconds
 }
 
-func policyKey() ds.Key { return ds.NewKey("/history/policy") }
+func storedPolicy(store ds.Datastore) stored.Value[watchedPolicy] {
+	return stored.JSON[watchedPolicy](store, ds.NewKey("/history/policy"))
+}
 
-func (w *policyWatch) load(ctx context.Context, store ds.Datastore) error {
-	raw, err := store.Get(ctx, policyKey())
-	if err == nil && json.Unmarshal(raw, &w.state) != nil {
-		w.state = watchedPolicy{} // the record is damaged; the holders keep their copies all the same
-	}
-	if errors.Is(err, ds.ErrNotFound) {
-		return nil
-	}
+func (w *policyWatch) load(ctx context.Context, store ds.Datastore) (err error) {
+	w.state, err = storedPolicy(store).Load(ctx) // if the record is damaged, the holders keep their copies all the same
 	return err
 }
 
@@ -71,11 +66,7 @@ func (h *History) notePolicy(ctx context.Context, accept bool) error {
 	if next == h.policy.state {
 		return nil
 	}
-	raw, err := json.Marshal(next)
-	if err == nil {
-		err = h.cfg.Store.Put(ctx, policyKey(), raw)
-	}
-	if err != nil {
+	if err := storedPolicy(h.cfg.Store).Save(ctx, next); err != nil {
 		return fmt.Errorf("write history: %w", err)
 	}
 	h.policy.state = next

@@ -2,7 +2,6 @@ package members
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -11,13 +10,13 @@ import (
 	ds "github.com/ipfs/go-datastore"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/stored"
 )
 
 // arrivals records when each change of rights has arrived at this peer. The author's own word
 // about the time would be worthless, because it is needed when its key was stolen.
 type arrivals struct {
-	store ds.Datastore
+	stored stored.Value[arrivalsRecord]
 
 	mu    sync.Mutex
 	noted *identity.Authority        // the last one that note has seen
@@ -40,14 +39,10 @@ func arrivalsKey() ds.Key { return ds.NewKey("/arrivals") }
 
 // openArrivals reads the stored times, and begins anew if they are damaged.
 func openArrivals(ctx context.Context, store ds.Datastore) (*arrivals, error) {
-	ar := &arrivals{store: store, at: map[identity.EntryID]int64{}}
-	raw, err := store.Get(ctx, arrivalsKey())
-	if err != nil && !errors.Is(err, ds.ErrNotFound) {
+	ar := &arrivals{stored: stored.CBOR[arrivalsRecord](store, arrivalsKey()), at: map[identity.EntryID]int64{}}
+	rec, err := ar.stored.Load(ctx)
+	if err != nil {
 		return nil, fmt.Errorf("read arrival times: %w", err)
-	}
-	var rec arrivalsRecord
-	if err != nil || cbor.Unmarshal(raw, &rec) != nil {
-		return ar, nil
 	}
 	ar.first = rec.First
 	for _, r := range rec.Rows {
@@ -87,14 +82,7 @@ func (ar *arrivals) save(ctx context.Context, rec arrivalsRecord, at map[identit
 	for id, when := range at {
 		rec.Rows = append(rec.Rows, arrivalRow{ID: id[:], At: when})
 	}
-	raw, err := cbor.Marshal(rec)
-	if err != nil {
-		return err
-	}
-	if err := ar.store.Put(ctx, arrivalsKey(), raw); err != nil {
-		return err
-	}
-	return ar.store.Sync(ctx, arrivalsKey())
+	return ar.stored.SaveAndSync(ctx, rec)
 }
 
 // isSince reports whether an entry has arrived at the given time or later.

@@ -13,7 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -27,7 +27,7 @@ func (ms *Members) Away() (away, absent map[peer.ID]bool, changed <-chan struct{
 
 // presence records when members were last seen, and for how long they have been offline.
 type presence struct {
-	store  ds.Datastore
+	stored stored.Value[presenceRecord]
 	outage time.Duration // time offline after which other members make temporary copies of the member's pins
 
 	mu      sync.Mutex
@@ -113,20 +113,17 @@ type presenceRow struct {
 
 // openPresence reads the stored offline times, and ignores damaged ones.
 func openPresence(ctx context.Context, store ds.Datastore, outage time.Duration, now time.Time) (*presence, error) {
-	p := &presence{store: store, outage: outage, members: map[peer.ID]memberPresence{}, awake: now, saved: now, settled: now, changed: make(chan struct{})}
-	raw, err := store.Get(ctx, presenceKey())
-	if err != nil && !errors.Is(err, ds.ErrNotFound) {
+	p := &presence{stored: stored.CBOR[presenceRecord](store, presenceKey()), outage: outage, members: map[peer.ID]memberPresence{}, awake: now, saved: now, settled: now, changed: make(chan struct{})}
+	rec, err := p.stored.Load(ctx)
+	if err != nil {
 		return nil, fmt.Errorf("read offline times: %w", err)
 	}
-	var rec presenceRecord
-	if err == nil && cbor.Unmarshal(raw, &rec) == nil {
-		for _, r := range rec.Rows {
-			m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second, stewards: r.Stewards}
-			if r.LastSeen > 0 {
-				m.lastSeen = time.Unix(int64(min(r.LastSeen, uint64(now.Unix()))), 0)
-			}
-			p.members[r.Peer] = m
+	for _, r := range rec.Rows {
+		m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second, stewards: r.Stewards}
+		if r.LastSeen > 0 {
+			m.lastSeen = time.Unix(int64(min(r.LastSeen, uint64(now.Unix()))), 0)
 		}
+		p.members[r.Peer] = m
 	}
 	return p, nil
 }
@@ -222,11 +219,7 @@ func (p *presence) save(ctx context.Context) error {
 		m := p.members[id]
 		rec.Rows = append(rec.Rows, presenceRow{id, uint64(m.offline / time.Second), uint64(max(m.lastSeen.Unix(), 0)), m.stewards})
 	}
-	raw, err := cbor.Marshal(rec)
-	if err == nil {
-		err = p.store.Put(ctx, presenceKey(), raw)
-	}
-	if err != nil {
+	if err := p.stored.Save(ctx, rec); err != nil {
 		return fmt.Errorf("write offline times: %w", err)
 	}
 	return nil

@@ -2,7 +2,6 @@ package quota
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -10,7 +9,7 @@ import (
 
 	ds "github.com/ipfs/go-datastore"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,7 +23,7 @@ type TrafficReservation struct {
 // It is safe for concurrent use, except for Save.
 type Traffic struct {
 	limits func() TrafficLimits
-	store  ds.Datastore
+	stored stored.Value[Counter]
 
 	mu       sync.Mutex
 	used     Counter
@@ -34,17 +33,11 @@ type Traffic struct {
 
 var trafficKey = ds.NewKey("/tracker/traffic")
 
-// OpenTraffic reads the traffic counters from the store.
+// OpenTraffic reads the traffic counters from the store. Damaged ones begin again at zero.
 func OpenTraffic(ctx context.Context, store ds.Datastore, limits func() TrafficLimits) (*Traffic, error) {
-	f := &Traffic{limits: limits, store: store}
-	raw, err := store.Get(ctx, trafficKey)
-	switch {
-	case errors.Is(err, ds.ErrNotFound):
-		return f, nil
-	case err == nil:
-		err = cbor.Unmarshal(raw, &f.used)
-	}
-	if err != nil {
+	f := &Traffic{limits: limits, stored: stored.CBOR[Counter](store, trafficKey)}
+	var err error
+	if f.used, err = f.stored.Load(ctx); err != nil {
 		return nil, fmt.Errorf("read traffic: %w", err)
 	}
 	f.saved = f.used
@@ -153,14 +146,7 @@ func (f *Traffic) Save(ctx context.Context) error {
 	if spent == f.saved {
 		return nil
 	}
-	raw, err := cbor.Marshal(spent)
-	if err == nil {
-		err = f.store.Put(ctx, trafficKey, raw)
-	}
-	if err == nil {
-		err = f.store.Sync(ctx, trafficKey)
-	}
-	if err != nil {
+	if err := f.stored.SaveAndSync(ctx, spent); err != nil {
 		return fmt.Errorf("write traffic: %w", err)
 	}
 	f.saved = spent

@@ -1,20 +1,23 @@
 package quota
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	ds "github.com/ipfs/go-datastore"
 )
 
-func TestOpenTrafficFailsOnBrokenCounters(t *testing.T) {
+func TestDamagedTrafficCountersBeginAnew(t *testing.T) {
 	store := ds.NewMapDatastore()
 	if err := store.Put(t.Context(), trafficKey, []byte("nonsense")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenTraffic(t.Context(), store, func() TrafficLimits { return TrafficLimits{} }); err == nil || !strings.Contains(err.Error(), "traffic") {
-		t.Errorf("opened what cannot be read: %v", err)
+	f, err := OpenTraffic(t.Context(), store, func() TrafficLimits { return TrafficLimits{} })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if use := f.Use(time.Now()); use.Month != 0 {
+		t.Errorf("the traffic is %s", use)
 	}
 }
 
