@@ -201,7 +201,7 @@ var readSources = sync.OnceValues(func() (out []source, err error) {
 
 // TestCoreImportsNoFeature keeps the features on top of the core, whatever the table allows.
 func TestCoreImportsNoFeature(t *testing.T) {
-	core := []string{"cluster", "cluster/ask", "cluster/members", "cluster/fetch", "cluster/status"}
+	core := []string{"cluster", "cluster/ask", "cluster/members", "cluster/fetch", "cluster/repair", "cluster/status", "cluster/split"}
 	for _, s := range sources(t) {
 		for _, imp := range s.imports() {
 			dir, _ := strings.CutPrefix(imp, module+"/")

@@ -31,6 +31,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/repair"
+	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gateway"
@@ -139,6 +140,7 @@ type Daemon struct {
 
 	status   *status.Reporter
 	cluster  *cluster.Cluster
+	splitter *split.Splitter
 	folders  *cluster.Folders
 	overview *overview.Surveyor
 	history  *history.History

@@ -103,11 +103,15 @@ func isSendersFault(err error) bool {
 // openCore creates the parts that pin, fetch and count copies.
 func (d *Daemon) openCore(ctx context.Context) error {
 	ms := d.members
+	spool, err := split.OpenSpool(d.dir.path("spool"), d.cfg.Tracker.Reserve)
+	if err != nil {
+		return err
+	}
 	sendLimit, strangerLimit := d.node.sendLimits()
 	d.fetcher = fetch.New(ms, fetch.Config{
 		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
 		Open: d.servesStrangers, Offers: d.isOffered, SendLimit: sendLimit, StrangerLimit: strangerLimit,
-		ReadFailed: d.readFailed, Missing: d.searchFor,
+		Spool: spool.Get, ReadFailed: d.readFailed, Missing: d.searchFor,
 		Suspect: func(ctx context.Context, root cid.Cid) {
 			if d.ready.Load() {
 				d.repair.Suspect(ctx, root)
@@ -128,6 +132,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
 		Settings: d.node.Node,
 	})
+	d.openSplitter(spool)
 	d.folders = cluster.NewFolders(d.cluster)
 	changes, rights := d.state.SubscribeRecords(), d.state.SubscribeRecords()
 	d.parts = []part{
@@ -145,9 +150,26 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "repair", run: d.repair.Run, health: d.repair.Health},
 		{name: "status", run: d.status.Run, health: d.status.Health},
 		{name: "cluster", run: d.cluster.Run, routes: cluster.Routes(d.cluster), metrics: d.cluster.Metrics()},
+		{name: "split", run: d.splitter.Run, routes: split.Routes(d.splitter), health: d.splitter.Health},
 		{name: "folders", routes: cluster.FolderRoutes(d.folders)},
 	}
 	return nil
+}
+
+// openSplitter creates d.splitter. It stands on d.cluster, which in turn hands large pins to it.
+func (d *Daemon) openSplitter(spool *split.Spool) {
+	var upload func(context.Context, io.Reader) ipfsclient.Upload
+	if _, isKubo := d.node.Node.(*ipfsclient.Client); isKubo && d.node.link == nil {
+		upload = func(ctx context.Context, data io.Reader) ipfsclient.Upload { return d.tracker.Upload(ctx, data) }
+	}
+	d.splitter = split.New(d.members, split.Config{
+		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Fetcher: d.fetcher, Spool: spool,
+		Upload: upload,
+		NeedsTrash: func(ctx context.Context, set string, within time.Duration) bool {
+			return d.history.NeedsTrash(ctx, set, within)
+		},
+	})
+	d.cluster.SetSplitter(d.splitter)
 }
 
 // readFailed has the copies checked, because the IPFS node cannot read a block that it has.
@@ -246,21 +268,6 @@ func (d *Daemon) keep() time.Duration {
 // constructor and one row here.
 func (d *Daemon) openFeatures(ctx context.Context) error {
 	ms := d.members
-	var upload func(context.Context, io.Reader) ipfsclient.Upload
-	if _, isKubo := d.node.Node.(*ipfsclient.Client); isKubo && d.node.link == nil {
-		upload = func(ctx context.Context, data io.Reader) ipfsclient.Upload { return d.tracker.Upload(ctx, data) }
-	}
-	splitter, err := split.New(ms, split.Config{
-		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Fetcher: d.fetcher, SpoolDir: d.dir.path("spool"), Reserve: d.cfg.Tracker.Reserve,
-		Upload: upload,
-		NeedsTrash: func(ctx context.Context, set string, within time.Duration) bool {
-			return d.history.NeedsTrash(ctx, set, within)
-		},
-	})
-	if err != nil {
-		return err
-	}
-	d.cluster.SetSplitter(splitter)
 	d.overview = overview.New(ms, overview.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Observe: d.observe})
 	log, err := events.New(ctx, ms, events.Config{
 		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Collection: d.overview.Collection, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
@@ -269,7 +276,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: splitter, Keep: d.keep()})
+	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: d.splitter, Keep: d.keep()})
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
@@ -282,7 +289,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
 	d.sources, err = follow.New(ms, follow.Config{
 		Dir: d.dir.path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
-		Status: d.status.Status, Reader: d.fetcher.Reader, PlanSplit: splitter.Plan, Room: d.cluster.Room,
+		Status: d.status.Status, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
 	})
 	if err == nil {
 		err = d.startVolunteering(ctx)
@@ -304,7 +311,6 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "history", run: d.history.Run, routes: history.Routes(d.history), health: d.history.Health},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
-		{name: "split", run: splitter.Run, routes: split.Routes(splitter), health: splitter.Health},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		clusterNode,

@@ -79,7 +79,7 @@ type Blocks struct {
 	refusals      sync.Map // maps the ID of each member that gives strangers nothing to the time at which it last said so
 	send, receive *rate.Limiter
 	strangers     strangerLimits
-	spool         atomic.Pointer[func(cid.Cid) ([]byte, bool)]
+	spool         func(cid.Cid) ([]byte, bool)
 	last          atomic.Value // peer.ID of the member that has sent the latest block
 	hung          atomic.Int64 // time at which a read of the IPFS node has timed out, in Unix nanoseconds; 0 if it has answered since
 	slots         sync.Map     // maps the ID of each member to a channel that limits the requests to it
@@ -123,7 +123,7 @@ type cached struct {
 }
 
 func newBlocks(ms *members.Members, cfg Config) *Blocks {
-	b := &Blocks{members: ms, node: cfg.Node, suspect: cfg.Suspect, readFailed: cfg.ReadFailed, onMissing: cfg.Missing, open: cfg.Open, offers: cfg.Offers, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
+	b := &Blocks{members: ms, node: cfg.Node, spool: cfg.Spool, suspect: cfg.Suspect, readFailed: cfg.ReadFailed, onMissing: cfg.Missing, open: cfg.Open, offers: cfg.Offers, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
 	b.strangers.send, b.strangers.receive = cmp.Or(cfg.StrangerLimit, newLimiter(cfg.SendRate/2)), newLimiter(cfg.FetchRate/2)
 	b.gatherer.open = map[origin]*readBatch{}
 	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ wanted, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
@@ -198,13 +198,9 @@ func (b *Blocks) fromNode(ctx context.Context, k cid.Cid) ([]byte, error) {
 	return data, err
 }
 
-// SetSpool sets a source of blocks that this peer hands to their holders without storing them
-// on its IPFS node. The function returns false if it does not have a block.
-func (b *Blocks) SetSpool(get func(cid.Cid) ([]byte, bool)) { b.spool.Store(&get) }
-
 func (b *Blocks) spooled(k cid.Cid) ([]byte, bool) {
-	if get := b.spool.Load(); get != nil {
-		return (*get)(k)
+	if b.spool != nil {
+		return b.spool(k)
 	}
 	return nil, false
 }

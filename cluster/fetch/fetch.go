@@ -29,6 +29,10 @@ type Config struct {
 	Node    Node
 	Network Network
 
+	// Spool is a source of blocks that this peer hands to their holders without storing them
+	// on its IPFS node. The function returns false if it does not have a block. It can be nil.
+	Spool func(cid.Cid) ([]byte, bool)
+
 	// Suspect is called when the IPFS node cannot read a block of a DAG. It can be nil.
 	Suspect func(ctx context.Context, root cid.Cid)
 	// ReadFailed is called when the IPFS node has a block, but cannot read it. It can be nil.

@@ -42,8 +42,7 @@ type Config struct {
 	// NeedsTrash is History.NeedsTrash of package history.
 	NeedsTrash func(ctx context.Context, partSet string, within time.Duration) bool
 
-	SpoolDir string // folder for parts that wait for their holders; New empties it
-	Reserve  uint64 // bytes that must stay free on the disk of SpoolDir
+	Spool *Spool // the Fetcher must read from the same one
 
 	// Upload counts data for the disk quota; see package tracker. It is nil if the IPFS node
 	// deletes unpinned data by itself.
@@ -86,7 +85,7 @@ type Status interface {
 type Splitter struct {
 	cfg     Config
 	members *members.Members
-	spool   *spool
+	spool   *Spool
 	wake    chan struct{} // makes maintain run
 
 	writing sync.Mutex // held while the parts of a finished pin are written or removed
@@ -107,16 +106,11 @@ type failure struct {
 }
 
 // New returns a Splitter. Call Run to split pins in the background.
-func New(ms *members.Members, cfg Config) (*Splitter, error) {
-	sp, err := openSpool(cfg.SpoolDir, cfg.Reserve)
-	if err != nil {
-		return nil, err
-	}
-	cfg.Fetcher.Blocks().SetSpool(sp.get)
+func New(ms *members.Members, cfg Config) *Splitter {
 	return &Splitter{
-		cfg: cfg, members: ms, spool: sp, wake: make(chan struct{}, 1),
+		cfg: cfg, members: ms, spool: cfg.Spool, wake: make(chan struct{}, 1),
 		orphaned: map[string]time.Time{}, failures: map[string]failure{}, jobs: map[string]func(){}, adds: map[string]*runningAdd{},
-	}, nil
+	}
 }
 
 // Run splits the pins that do not fit whole, and keeps the parts in step with their split pins,

@@ -19,10 +19,10 @@ import (
 // maxSpool is the maximum size of all files in the spool, in bytes.
 const maxSpool = 512 << 20
 
-// spool keeps the blocks of parts on disk until their holders have fetched them. The IPFS node
+// Spool keeps the blocks of parts on disk until their holders have fetched them. The IPFS node
 // cannot do this, because it would keep them afterwards. Nothing in the spool was acknowledged,
 // so nothing has to survive a restart.
-type spool struct {
+type Spool struct {
 	dir     string
 	reserve uint64
 
@@ -48,15 +48,17 @@ func (e extent) read() ([]byte, error) {
 	return data, err
 }
 
-func openSpool(dir string, reserve uint64) (*spool, error) {
+// OpenSpool empties the folder dir, and returns a Spool that uses it. reserve is the number of
+// bytes that must stay free on its disk.
+func OpenSpool(dir string, reserve uint64) (*Spool, error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("empty the spool: %w", err)
 	}
-	return &spool{dir: dir, reserve: reserve, freed: make(chan struct{}), blocks: map[string][]extent{}}, nil
+	return &Spool{dir: dir, reserve: reserve, freed: make(chan struct{}), blocks: map[string][]extent{}}, nil
 }
 
-// get returns a block, or false if the spool does not have it.
-func (s *spool) get(k cid.Cid) ([]byte, bool) {
+// Get returns a block, or false if the spool does not have it.
+func (s *Spool) Get(k cid.Cid) ([]byte, bool) {
 	s.mu.Lock()
 	found := slices.Clone(s.blocks[string(k.Hash())])
 	s.mu.Unlock()
@@ -71,7 +73,7 @@ func (s *spool) get(k cid.Cid) ([]byte, bool) {
 // put stores the blocks of parts in one file. It waits while the spool is full. The caller must
 // call remove. The error is KindRefused if the disk has no space even for this file alone.
 // An entry with a function Load takes no space, and is read whenever somebody asks for it.
-func (s *spool) put(ctx context.Context, unit []parts.Part) (remove func(), err error) {
+func (s *Spool) put(ctx context.Context, unit []parts.Part) (remove func(), err error) {
 	var entries []parts.Entry
 	var size uint64
 	for _, p := range unit {
@@ -99,7 +101,7 @@ func (s *spool) put(ctx context.Context, unit []parts.Part) (remove func(), err 
 }
 
 // claim waits until the spool has room for a file.
-func (s *spool) claim(ctx context.Context, size uint64) error {
+func (s *Spool) claim(ctx context.Context, size uint64) error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return fmt.Errorf("create the spool: %w", err)
 	}
@@ -127,7 +129,7 @@ func (s *spool) claim(ctx context.Context, size uint64) error {
 	}
 }
 
-func (s *spool) write(f *os.File, entries []parts.Entry) (hashes []string, err error) {
+func (s *Spool) write(f *os.File, entries []parts.Entry) (hashes []string, err error) {
 	out := bufio.NewWriter(f)
 	for _, e := range entries {
 		_, _ = out.Write(e.Data) // Flush returns the error
@@ -146,7 +148,7 @@ func (s *spool) write(f *os.File, entries []parts.Entry) (hashes []string, err e
 	return hashes, nil
 }
 
-func (s *spool) release(f *os.File, hashes []string, size uint64) {
+func (s *Spool) release(f *os.File, hashes []string, size uint64) {
 	if f != nil {
 		_ = errors.Join(f.Close(), os.Remove(f.Name())) // the next start removes what is left
 	}
