@@ -34,10 +34,10 @@ func (d *Daemon) openClusterNode() (part, error) {
 // get no more through the cluster than the node would give them itself.
 func (d *Daemon) servesStrangers(ctx context.Context) bool {
 	// Another cluster would search the public network for a missing block, and has data of its own.
-	if !d.cfg.IPFS.Public || !d.state.Authority().Policy().Public || d.node.link != nil || d.node.service {
+	if !d.cfg.IPFS.Public || !d.state.Authority().Policy().Public || d.node.remote {
 		return false
 	}
-	kubo, isKubo := d.node.Node.(*ipfsclient.Client)
+	kubo, isKubo := d.node.kubo()
 	return !isKubo || d.cfg.Node.PrivateKubo || d.node.exposure.isPublic(ctx, kubo)
 }
 

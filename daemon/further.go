@@ -162,14 +162,14 @@ func (d Dir) inherit(first Config, flags map[string]string) (Config, error) {
 		}
 	}
 	node := cmp.Or(flags["ipfs.node"], first.IPFS.Node)
-	if flags["ipfs.node"] == "" && (node == "link" || node == "pinning-service") { // that space was given for the first cluster
+	if flags["ipfs.node"] == "" && nodeKinds[node].remote { // that space was given for the first cluster
 		node = "embedded"
 	}
 	if _, otherAPI := flags["ipfs.api"]; node != first.IPFS.Node || otherAPI {
 		cfg.IPFS.API, cfg.IPFS.Auth, cfg.IPFS.ID = "", "", ""
 	}
 	cfg.IPFS.Node = node
-	if node == "embedded" {
+	if cfg.nodeKind().builtIn {
 		cfg.IPFS.ID = ""
 		if _, given := flags["ipfs.path"]; !given && first.IPFS.Path != "" {
 			cfg.IPFS.Path = filepath.Join(first.IPFS.Path, d.blocksFolder())
@@ -185,7 +185,7 @@ func (d Dir) inherit(first Config, flags map[string]string) (Config, error) {
 // embedded node would delete the blocks of the other as garbage, and serve them to its own members.
 func (d Dir) checkOwnBlocks(cfg Config) error {
 	own, err := os.Stat(cfg.IPFS.Path)
-	if err != nil || cfg.IPFS.Node != "embedded" {
+	if err != nil || !cfg.nodeKind().builtIn {
 		return nil // no path is set, or the node reports the missing folder
 	}
 	for _, dir := range d.peerDirs() {

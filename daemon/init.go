@@ -53,7 +53,7 @@ func (o Options) configure(ctx context.Context) (Config, error) {
 	if err := o.Dir.checkOwnBlocks(cfg); err != nil {
 		return cfg, err
 	}
-	if cfg.Give == 0 && cfg.IPFS.Node != "link" {
+	if cfg.Give == 0 && !cfg.nodeKind().choosesLentSize {
 		if cfg.Give, err = o.chooseGive(ctx, cfg); err != nil {
 			return cfg, err
 		}
@@ -84,7 +84,7 @@ func (o Options) checkGive(ctx context.Context, cfg Config) error {
 		}
 		defer kubo.Close()
 		repo, _ = kubo.RepoStat(ctx)
-	} else if !exists(o.Dir.blocks(cfg)) && cfg.IPFS.Node == "embedded" {
+	} else if !exists(o.Dir.blocks(cfg)) && cfg.nodeKind().builtIn {
 		repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
 	}
 	if err := checkLent(cfg.Give, repo); err != nil {
@@ -138,7 +138,7 @@ func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
 		return 0, pinset.Wrap(pinset.KindUnavailable, err, "measure free disk space")
 	}
 	var stored uint64 // a disk from another computer can have data already
-	if cfg.IPFS.Node == "embedded" && o.Node == nil {
+	if cfg.nodeKind().builtIn && o.Node == nil {
 		stored = sizeOfFiles(o.Dir.blocks(cfg))
 	}
 	if free+stored == 0 {

@@ -28,7 +28,7 @@ func (o Options) isolate(configs ...*Config) error {
 		return err
 	}
 	inherited := o.Dir != o.Dir.Home() && !exists(o.Dir.key()) && o.Flags["ipfs.node"] == "" // the user did not choose the node for this new peer
-	if node := configs[0].IPFS.Node; node != "auto" && node != "embedded" && !inherited {
+	if node := configs[0].IPFS.Node; nodeKinds[node].ignoresPolicy && !inherited {
 		o.log().Warn("this cluster is isolated, so it uses the embedded IPFS node, and ignores the setting ipfs.node", "ipfs.node", node)
 	}
 	for _, cfg := range configs {

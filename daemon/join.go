@@ -276,7 +276,7 @@ func memberRecord(cfg Config, key identity.Key, have identity.Record, ipfs peer.
 	r.Lent, r.Tags = cfg.Give, cfg.Tags
 	r.Domains = slices.DeleteFunc([]string{cfg.Region, cfg.Household}, func(d string) bool { return d == "" })
 	r.Level = identity.OwnLevel
-	r.OpenNode = cfg.IPFS.Node != "embedded" && cfg.IPFS.Node != "auto"
+	r.OpenNode = cfg.nodeKind().ignoresPolicy
 	limits, _ := cfg.trafficLimits() // there is no error, because the configuration was validated
 	r.InPerDay = limits.PerDay()
 	if ipfs != "" {
@@ -347,7 +347,7 @@ func (d *Daemon) unpinAfterLeave() error {
 // keepPrivate sets ipfs.public to false if the peer has left a private cluster, so that
 // strangers cannot fetch the cluster's files.
 func (d *Daemon) keepPrivate() error {
-	if !d.node.embedded || d.state.Authority().Policy().Public {
+	if d.node.ignoresPolicy || d.state.Authority().Policy().Public {
 		return nil
 	}
 	cfg, err := load(d.opts.Dir.Config())

@@ -94,7 +94,7 @@ func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error)
 		return nil, err
 	}
 	d.closers = append(d.closers, l.close)
-	n := &ipfsNode{Node: l.client, link: l, description: fmt.Sprintf("cluster %q", invite.Name),
+	n := &ipfsNode{Node: l.client, nodeKind: nodeKinds["link"], link: l, description: fmt.Sprintf("cluster %q", invite.Name),
 		run: func(ctx context.Context) error { return l.follow(ctx, dir, d.settings) }}
 	n.noteUnavailable(ctx)
 	return n, nil

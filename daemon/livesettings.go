@@ -74,7 +74,7 @@ func (o *liveSettings) set(changes map[string]string) error {
 	if err := checkLive(o.path, changes); err != nil {
 		return err
 	}
-	if next.Give == 0 && next.IPFS.Node != "link" {
+	if next.Give == 0 && !next.nodeKind().choosesLentSize {
 		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(minGive)).
 			WithHint("to lend nothing, become an observer: pinfold peers role NAME observer")
 	}

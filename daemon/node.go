@@ -24,14 +24,20 @@ import (
 // ipfsNode is the IPFS node that stores this peer's data.
 type ipfsNode struct {
 	ipfsclient.Node
+	nodeKind
 	description string                      // name and address of the node, shown when the daemon has started
-	embedded    bool                        // true for pinfold's embedded node, false for Kubo
 	link        *linkedCluster              // connection to another cluster, if this peer uses that as its IPFS node; otherwise nil
-	service     bool                        // true for a remote Pinning Service
 	run         func(context.Context) error // background work of the embedded node; nil for Kubo, which is a separate process
 	notes       []string                    // messages for the user, shown when the daemon has started
 	findings    []health.Finding
 	exposure    kuboExposure
+}
+
+// kubo returns the client of a node that claims to be a Kubo. A linked cluster has the same kind
+// of client, but none of Kubo's needs.
+func (n *ipfsNode) kubo() (*ipfsclient.Client, bool) {
+	client, ok := n.Node.(*ipfsclient.Client)
+	return client, ok && !n.remote
 }
 
 func (n *ipfsNode) addrs(ctx context.Context) ([]ma.Multiaddr, error) {
@@ -45,7 +51,7 @@ func (n *ipfsNode) addrs(ctx context.Context) ([]ma.Multiaddr, error) {
 // collectGarbage returns a function that deletes unpinned data on the IPFS node, or nil
 // if pinfold may not or need not delete it.
 func (d *Daemon) collectGarbage() func(context.Context) error {
-	if d.node.embedded || !d.cfg.IPFS.GC {
+	if d.node.builtIn || !d.cfg.IPFS.GC {
 		return nil
 	}
 	return func(ctx context.Context) error {
@@ -62,9 +68,9 @@ func (n *ipfsNode) readers(cfg Config, p identity.Policy) string {
 	switch {
 	case n.link != nil:
 		return fmt.Sprintf("everyone who can fetch data from cluster %q, because this peer stores its data there", n.link.invite.Name)
-	case n.service:
+	case n.remote:
 		return "everyone to whom the Pinning Service gives it"
-	case n.Node == nil || !n.embedded:
+	case n.Node == nil || n.ignoresPolicy:
 		return "everyone on the Internet who knows the CID, because Kubo gives data to everybody"
 	case p.Isolated:
 		return "members of the cluster, which is isolated"
@@ -80,7 +86,7 @@ func (n *ipfsNode) readers(cfg Config, p identity.Policy) string {
 
 // cleanupAdvice says how to delete the data of a cluster that this peer has left.
 func (n *ipfsNode) cleanupAdvice(dir Dir, cfg Config) string {
-	if n.embedded {
+	if n.builtIn {
 		remove := dir.ipfs()
 		if cfg.IPFS.Path != "" {
 			remove += " and " + dir.blocks(cfg)
@@ -104,7 +110,7 @@ func (d *Daemon) openNode(ctx context.Context) (err error) {
 	prefix := tracker.PinName(pinPrefix(d.key.ID()), "")
 	switch {
 	case d.opts.Node != nil:
-		d.node = &ipfsNode{Node: d.opts.Node, description: "given"}
+		d.node = &ipfsNode{Node: d.opts.Node, nodeKind: nodeKinds["kubo"], description: "given"}
 	case d.cfg.IPFS.Node == "kubo":
 		var client *ipfsclient.Client
 		if d.node, client, err = openKubo(ctx, d.cfg, prefix); err == nil {
@@ -168,7 +174,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		return nil, pinset.Wrap(kind, err, "open embedded IPFS node")
 	}
 	d.closers = append(d.closers, node.Close)
-	n := &ipfsNode{Node: node, embedded: true, run: node.Run, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.ipfs())}
+	n := &ipfsNode{Node: node, nodeKind: nodeKinds["embedded"], run: node.Run, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.ipfs())}
 	if stat, err := node.RepoStat(ctx); err == nil && stat.Free <= cfg.Tracker.Reserve {
 		n.notes = append(n.notes, fmt.Sprintf("this peer cannot fetch anything: %s of its disk are free, and pinfold leaves %s free for other programs\n"+
 			"  what to do: free some disk space, or use a directory on another disk: pinfold up --set ipfs.path=DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
@@ -181,7 +187,7 @@ func openPinningService(ctx context.Context, cfg Config, prefix string) (*ipfsNo
 	if err != nil {
 		return nil, err
 	}
-	n := &ipfsNode{Node: service, service: true, description: "Pinning Service " + cfg.IPFS.API}
+	n := &ipfsNode{Node: service, nodeKind: nodeKinds["pinning-service"], description: "Pinning Service " + cfg.IPFS.API}
 	n.noteUnavailable(ctx)
 	return n, nil
 }
@@ -217,7 +223,7 @@ func openKubo(ctx context.Context, cfg Config, prefix string) (*ipfsNode, *ipfsc
 	if err != nil {
 		return nil, nil, err
 	}
-	n := &ipfsNode{Node: client, description: "Kubo at " + at.API}
+	n := &ipfsNode{Node: client, nodeKind: nodeKinds["kubo"], description: "Kubo at " + at.API}
 	if n.noteUnavailable(ctx) {
 		return n, client, nil
 	}

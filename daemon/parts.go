@@ -159,7 +159,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 // openSplitter creates d.splitter. It stands on d.cluster, which in turn hands large pins to it.
 func (d *Daemon) openSplitter(spool *split.Spool) {
 	var upload func(context.Context, io.Reader) ipfsclient.Upload
-	if _, isKubo := d.node.Node.(*ipfsclient.Client); isKubo && d.node.link == nil {
+	if _, isKubo := d.node.kubo(); isKubo {
 		upload = func(ctx context.Context, data io.Reader) ipfsclient.Upload { return d.tracker.Upload(ctx, data) }
 	}
 	d.splitter = split.New(d.members, split.Config{
@@ -192,7 +192,7 @@ func (d *Daemon) openRepair(ctx context.Context) (err error) {
 		Node: d.node, Store: d.store, Log: d.log, Pins: d.timed.Pins, Block: d.fetcher.Blocks().Get,
 		Recover:     func(ctx context.Context, c cid.Cid) error { return d.tracker.Recover(ctx, c) },
 		Local:       func(ctx context.Context, c cid.Cid) (pinset.Local, error) { return d.tracker.Local(ctx, c) },
-		Remote:      d.node.link != nil || d.node.service,
+		Remote:      d.node.remote,
 		DiskChanged: func(ctx context.Context) { _ = d.tracker.RecoverAll(ctx) }, // never returns an error
 	}
 	if node, ok := d.node.Node.(interface{ DropDamaged(context.Context) error }); ok {
@@ -214,11 +214,8 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fetches, reserve := 32, d.cfg.Tracker.Reserve
-	if d.node.embedded {
-		fetches = 16
-	}
-	if d.node.link != nil || d.node.service {
+	reserve := d.cfg.Tracker.Reserve
+	if d.node.remote {
 		reserve = 0 // the data is on other machines, which leave space free themselves
 	}
 	embedded, _ := d.node.Node.(*ipfsnode.Node)
@@ -226,7 +223,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 	reports := d.members.Reports()
 	d.tracker, err = tracker.New(ctx, tracker.Config{
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,
-		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, fetches),
+		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, d.node.fetches),
 		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
 		TrashPeriod:    func() time.Duration { return d.state.Authority().Policy().Trash },
 		ConfirmArchive: func(ctx context.Context, p pinset.Pin) bool { return d.status.ConfirmArchive(ctx, p) },
@@ -237,7 +234,8 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		AwaitsParts:    func(ctx context.Context) bool { return d.status.AwaitsParts(ctx) },
 		Readable:       d.repair.Readable,
 		DiskError:      d.repair.DiskError,
-		SweepInterval:  time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID, KeepsUnpinned: !d.node.embedded && d.node.link == nil && !d.node.service, CollectGarbage: d.collectGarbage(),
+		SweepInterval:  time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID,
+		KeepsUnpinned: d.node.keepsUnpinned, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
 		Ledger: ledger, CaughtUp: d.record.CaughtUp(),
@@ -248,7 +246,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if kubo, ok := d.node.Node.(*ipfsclient.Client); ok && d.node.link == nil {
+	if kubo, ok := d.node.kubo(); ok {
 		kubo.CountUploads(func(ctx context.Context, data io.Reader) ipfsclient.Upload { return d.tracker.Upload(ctx, data) })
 	}
 	d.ready.Store(true)
@@ -334,8 +332,8 @@ func (d *Daemon) observe(ctx context.Context) string {
 
 // onKubo reports whether the IPFS node is a Kubo, and not a cluster that speaks its API.
 func (d *Daemon) onKubo(ctx context.Context) bool {
-	kubo, ok := d.node.Node.(*ipfsclient.Client)
-	return ok && d.node.link == nil && !kubo.IsIPFSCluster(ctx)
+	kubo, ok := d.node.kubo()
+	return ok && !kubo.IsIPFSCluster(ctx)
 }
 
 // health returns the current problems, most severe first.

@@ -59,7 +59,7 @@ func (c Config) checkPorts(dir Dir) error {
 	var used, instead []string
 	for _, s := range settings() {
 		other, hasPorts := otherPorts[s.key]
-		if !hasPorts || s.key == "ipfs.listen" && c.IPFS.Node != "embedded" {
+		if !hasPorts || s.key == "ipfs.listen" && !c.nodeKind().builtIn {
 			continue
 		}
 		addrs := slices.DeleteFunc(strings.Split(s.text(&c), ","), func(addr string) bool { return !portInUse(addr) })

@@ -86,10 +86,10 @@ func sameDisk(a, b uint64) bool {
 // measure returns a text that identifies the IPFS node of a peer, and the node's disk space.
 // The space is zero if it is unknown, or not on a disk of the user.
 func (o Options) measure(ctx context.Context, dir Dir, cfg Config) (node string, repo pinset.RepoStat) {
-	switch cfg.IPFS.Node {
-	case "link", "pinning-service":
+	switch {
+	case cfg.nodeKind().remote:
 		return string(dir), repo
-	case "kubo":
+	case cfg.IPFS.Node == "kubo":
 		client, err := ipfsclient.New(ipfsclient.Config{API: kuboAddress(ctx, cfg), Auth: cfg.IPFS.Auth})
 		if err != nil {
 			return string(dir), repo
