@@ -94,7 +94,7 @@ func (c *Cluster) Adopt(ctx context.Context, template pinset.Pin, roots ...pinse
 	if err := c.checkTemplate(template); err != nil {
 		return err
 	}
-	return adopt(ctx, c, pinset.AddOptions{RenameExisting: true}, template, roots)
+	return c.adopt(ctx, pinset.AddOptions{RenameExisting: true}, template, roots)
 }
 
 // Measure returns a DAG on this peer's IPFS node as a root for Adopt. If the DAG is a new version
@@ -106,7 +106,7 @@ func (c *Cluster) Measure(ctx context.Context, root cid.Cid, place pinset.Place)
 // AddCAR stores the blocks of a CAR file on the IPFS node, and pins the given roots as Add does,
 // unless opts.NoPin is set. It sets the Size of each root. The error is of kind Invalid if a
 // block of a root to pin is neither in the file nor on the node.
-func AddCAR(ctx context.Context, c *Cluster, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
+func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
 	if err := c.checkTemplate(template); err != nil {
 		return err
 	}
@@ -128,10 +128,10 @@ func AddCAR(ctx context.Context, c *Cluster, file io.Reader, roots []pinset.Adde
 	if opts.NoPin {
 		return nil
 	}
-	return c.addError(adopt(ctx, c, opts, template, roots))
+	return c.addError(c.adopt(ctx, opts, template, roots))
 }
 
-func adopt(ctx context.Context, c *Cluster, opts pinset.AddOptions, template pinset.Pin, roots []pinset.Added) error {
+func (c *Cluster) adopt(ctx context.Context, opts pinset.AddOptions, template pinset.Pin, roots []pinset.Added) error {
 	a := adder{c: c, opts: opts, template: template}
 	defer a.settle()
 	for _, r := range roots {

@@ -24,11 +24,11 @@ type observation struct {
 // ObservePeers keeps the result of KnownPeers current. Call it regularly while a person looks at
 // the members. It does not wait for them. The returned text changes whenever that result does,
 // apart from times and addresses.
-func ObservePeers(ctx context.Context, c *Cluster) string {
-	members.Probe(ctx, c.members)
+func (c *Cluster) ObservePeers(ctx context.Context) string {
+	c.members.Probe(ctx)
 	o := &c.observation
 	o.mu.Lock()
-	if interval := members.Scaled(c.members, aboutInterval); time.Since(o.asked) >= interval {
+	if interval := c.members.Scaled(aboutInterval); time.Since(o.asked) >= interval {
 		o.asked = time.Now()
 		c.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
 			for id, a := range members.AskConnected(ctx, c.members, aboutRequest, ask.None{}) {

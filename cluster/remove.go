@@ -189,11 +189,11 @@ func (c *Cluster) Run(ctx context.Context) error {
 		}
 		rest = expiryInterval
 		now, vector := c.members.CorrectedNow(), c.state.Vector()
-		if maps.Equal(seen, vector) && (next.IsZero() || now.Before(next)) || !mayExpirePins(c) {
+		if maps.Equal(seen, vector) && (next.IsZero() || now.Before(next)) || !c.mayExpirePins() {
 			continue
 		}
 		began := c.members.Now()
-		expired, soonest, err := expiredPins(ctx, c, now)
+		expired, soonest, err := c.expiredPins(ctx, now)
 		rest = max(rest, expiryShare*c.members.Now().Sub(began))
 		if err == nil && len(expired) > 0 {
 			// Each member waits for a random time. Normally, the member with the shortest wait then
@@ -201,12 +201,12 @@ func (c *Cluster) Run(ctx context.Context) error {
 			// ahead: the next messages of the other members show that this machine's clock is wrong.
 			delay := expiryInterval + rand.N(time.Duration(max(1, min(c.members.Count().Online, 10)))*expiryInterval)
 			err = wait.Sleep(ctx, delay)
-			if c.members.CorrectedNow().Before(now) || !mayExpirePins(c) {
+			if c.members.CorrectedNow().Before(now) || !c.mayExpirePins() {
 				continue
 			}
 		}
 		if err == nil {
-			err = unpinExpired(ctx, c, expired)
+			err = c.unpinExpired(ctx, expired)
 		}
 		if err == nil {
 			seen, next = vector, soonest
@@ -218,14 +218,14 @@ func (c *Cluster) Run(ctx context.Context) error {
 
 // mayExpirePins reports whether this peer may remove expired pins. Without contact to
 // another member, its clock may be wrong.
-func mayExpirePins(c *Cluster) bool {
+func (c *Cluster) mayExpirePins() bool {
 	a := c.members.Count()
 	return c.state.Authority().CanWrite(c.self) && (a.Online > 1 || a.Members == 1)
 }
 
 // expiredPins returns up to maxExpired expired pins, and the time at which the next pin
 // expires, if any.
-func expiredPins(ctx context.Context, c *Cluster, now time.Time) (expired []pinset.Pin, next time.Time, err error) {
+func (c *Cluster) expiredPins(ctx context.Context, now time.Time) (expired []pinset.Pin, next time.Time, err error) {
 	for p, err := range c.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.ExpiringPins}) {
 		switch {
 		case err != nil:
@@ -241,7 +241,7 @@ func expiredPins(ctx context.Context, c *Cluster, now time.Time) (expired []pins
 
 // unpinExpired removes the given pins, except those that a member has extended in the
 // meantime.
-func unpinExpired(ctx context.Context, c *Cluster, expired []pinset.Pin) error {
+func (c *Cluster) unpinExpired(ctx context.Context, expired []pinset.Pin) error {
 	for group := range slices.Chunk(expired, maxOps) {
 		var ops []pinset.Op
 		for _, old := range group {

@@ -112,7 +112,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 		}
 		key := l.Pin.Key()
 		if len(group) == groupSize || seen[key] { // importGroup needs different pins, so import the earlier line about this pin first
-			if err := importGroup(ctx, c, group, o, &out); err != nil {
+			if err := c.importGroup(ctx, group, o, &out); err != nil {
 				return out, err
 			}
 			group = nil
@@ -121,7 +121,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 		seen[key] = true
 		group = append(group, l)
 	}
-	err := importGroup(ctx, c, group, o, &out)
+	err := c.importGroup(ctx, group, o, &out)
 	if err == nil {
 		err = importRecords(ctx, c.state, records, o, &out)
 	}
@@ -145,13 +145,13 @@ func importRecords(ctx context.Context, state State, records map[string][]byte, 
 }
 
 // importGroup imports several pins at once. No pin may occur twice.
-func importGroup(ctx context.Context, c *Cluster, group []pinset.ImportLine, o pinset.ImportOptions, out *pinset.Import) error {
+func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o pinset.ImportOptions, out *pinset.Import) error {
 	pins := make([]pinset.Pin, len(group))
 	for i, l := range group {
 		pins[i] = l.Pin
 	}
 	_, err := c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (pinset.Op, error) {
-		op, err := importPin(c, group[i], existing, o, out)
+		op, err := c.importPin(group[i], existing, o, out)
 		if o.DryRun {
 			op = pinset.Op{}
 		}
@@ -162,7 +162,7 @@ func importGroup(ctx context.Context, c *Cluster, group []pinset.ImportLine, o p
 
 // importPin checks one line of an import, and counts it in the statistics. It returns the
 // change that must be committed, or an empty one.
-func importPin(c *Cluster, l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, out *pinset.Import) (op pinset.Op, err error) {
+func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, out *pinset.Import) (op pinset.Op, err error) {
 	if l.Pin.Expired(c.members.Now()) {
 		out.Expired++
 		return op, nil

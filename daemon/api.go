@@ -87,7 +87,7 @@ func (a apiDaemon) Health(ctx context.Context) []health.Finding { return a.d.hea
 
 func (a apiDaemon) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
 	ctx, done := ipfsclient.PinnedLater(ctx)
-	err := cluster.AddCAR(ctx, a.Cluster, file, roots, opts, template)
+	err := a.Cluster.AddCAR(ctx, file, roots, opts, template)
 	var pinned uint64
 	if err == nil && !opts.NoPin {
 		for _, r := range roots {

@@ -327,7 +327,7 @@ func (d *Daemon) observe(ctx context.Context) string {
 		problems = append(problems, fmt.Sprint(f.Code, f.Severity))
 	}
 	slices.Sort(problems)
-	return fmt.Sprint(cluster.ObservePeers(ctx, d.cluster), problems, d.settings.trafficLimits().Paused.After(time.Now()))
+	return fmt.Sprint(d.cluster.ObservePeers(ctx), problems, d.settings.trafficLimits().Paused.After(time.Now()))
 }
 
 // onKubo reports whether the IPFS node is a Kubo, and not a cluster that speaks its API.

@@ -99,7 +99,7 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 	if _, err := ms.Change(ctx, Change{Action: Confirm, Member: by}); err != nil {
 		return err
 	}
-	if err := passOnRole(ctx, ms, old, by); err != nil || !a.IsMember(old) || old != ms.self && !ms.Connected()[old] {
+	if err := ms.passOnRole(ctx, old, by); err != nil || !a.IsMember(old) || old != ms.self && !ms.Connected()[old] {
 		return err
 	}
 	if err := ms.Drain(ctx, old); err != nil {
@@ -113,9 +113,9 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 func (ms *Members) CheckAdmin(target peer.ID) error {
 	a := ms.state.Authority()
 	if ms.IsEvicted() {
-		return removedError(ms)
+		return ms.removedError()
 	}
-	return leadToClaim(ms, membership.CheckAdmin(a, ms.self, target))
+	return ms.leadToClaim(membership.CheckAdmin(a, ms.self, target))
 }
 
 // Policy returns the keys of the cluster's policy with their values.
@@ -130,15 +130,15 @@ func (ms *Members) SetPolicy(ctx context.Context, changes map[string]string) err
 }
 
 // raiseLevelFor raises the cluster's feature level if a policy needs that.
-func raiseLevelFor(ctx context.Context, ms *Members, p identity.Policy) error {
+func (ms *Members) raiseLevelFor(ctx context.Context, p identity.Policy) error {
 	if p.Min != pinset.PerRegion || !ms.state.Authority().IsAdmin(ms.self) {
 		return nil
 	}
-	return raiseLevel(ctx, ms, identity.RegionLevel)
+	return ms.raiseLevel(ctx, identity.RegionLevel)
 }
 
 // raiseLevel raises the cluster's feature level, if all members' versions support it.
-func raiseLevel(ctx context.Context, ms *Members, level uint64) error {
+func (ms *Members) raiseLevel(ctx context.Context, level uint64) error {
 	a := ms.state.Authority()
 	if a.Level() >= level {
 		return nil
@@ -163,7 +163,7 @@ func (ms *Members) SetRole(ctx context.Context, id peer.ID, role string) error {
 }
 
 // removedError explains why the other members refuse this peer.
-func removedError(ms *Members) error {
+func (ms *Members) removedError() error {
 	if ms.network.Excluded() == identity.Dropped {
 		return membership.DroppedError()
 	}
@@ -174,7 +174,7 @@ func removedError(ms *Members) error {
 func (ms *Members) CheckWriter() error {
 	a := ms.state.Authority()
 	if ms.IsEvicted() {
-		return removedError(ms)
+		return ms.removedError()
 	}
-	return leadToClaim(ms, membership.CheckWriter(a, ms.self))
+	return ms.leadToClaim(membership.CheckWriter(a, ms.self))
 }

@@ -95,17 +95,17 @@ func (ms *Members) Change(ctx context.Context, c Change) (Outcome, error) {
 	}
 	switch c.Action {
 	case AcceptSteward:
-		return accept(ctx, ms, c)
+		return ms.accept(ctx, c)
 	case ClaimSteward:
-		return claim(ctx, ms, c)
+		return ms.claim(ctx, c)
 	case GiveSteward:
-		return handOver(ctx, ms, c)
+		return ms.handOver(ctx, c)
 	}
-	return change(ctx, ms, c)
+	return ms.change(ctx, c)
 }
 
 // change computes a Change, and commits it as one block.
-func change(ctx context.Context, ms *Members, c Change) (Outcome, error) {
+func (ms *Members) change(ctx context.Context, c Change) (Outcome, error) {
 	ms.changing.Lock()
 	defer ms.changing.Unlock()
 	p, err := newPlan(ms, c)
@@ -119,16 +119,16 @@ func change(ctx context.Context, ms *Members, c Change) (Outcome, error) {
 	if err := checkAnswers(c, out); err != nil {
 		return out, err
 	}
-	if err := raiseLevelFor(ctx, ms, p.now.After(ms.self, p.elems...).Policy()); err != nil {
+	if err := ms.raiseLevelFor(ctx, p.now.After(ms.self, p.elems...).Policy()); err != nil {
 		return out, err
 	}
 	if p.newSecret {
-		return out, commitWithNewSecret(ctx, ms, p.elems...)
+		return out, ms.commitWithNewSecret(ctx, p.elems...)
 	}
-	return out, commit(ctx, ms, p.elems...)
+	return out, ms.commit(ctx, p.elems...)
 }
 
-func commit(ctx context.Context, ms *Members, elems ...identity.Element) error {
+func (ms *Members) commit(ctx context.Context, elems ...identity.Element) error {
 	if len(elems) == 0 {
 		return nil
 	}
@@ -230,7 +230,7 @@ func (p *plan) evict(ms *Members, c Change) error {
 	a, id := p.now, c.Member
 	if a.IsMember(id) && !(a.IsMember(ms.self) && a.IsAdmin(ms.self)) {
 		votes, voters, _ := a.AbsenceVotes(id, ms.self)
-		return leadToClaim(ms, pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
+		return ms.leadToClaim(pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
 			WithHint("ask an admin. Without an admin, %s is evicted when it has been offline for %s and more than half of the members have confirmed this. So far: offline for %s, confirmed by %d of %d members",
 				ms.NameOf(id), pinset.FormatDuration(a.Policy().Absent), pinset.FormatRoughly(ms.presence.of(id).offline), votes, voters))
 	}
@@ -264,7 +264,7 @@ func (p *plan) takeRights(ms *Members, c Change, stays identity.Role, e identity
 		return nil
 	}
 	if id == ms.self && id == a.Steward() {
-		return handOverFirstError(ms)
+		return ms.handOverFirstError()
 	}
 	if a.IsAdmin(id) {
 		p.elems = append(p.elems, identity.Confirmation(id, stays))
@@ -275,7 +275,7 @@ func (p *plan) takeRights(ms *Members, c Change, stays identity.Role, e identity
 
 // setAdmins adds a charter for the current term. next counts only if it is one of the admins.
 func (p *plan) setAdmins(ms *Members, admins []peer.ID, next peer.ID) error {
-	if err := checkSteward(ms, p.now); err != nil {
+	if err := ms.checkSteward(p.now); err != nil {
 		return err
 	}
 	if !slices.Contains(admins, next) {

@@ -19,14 +19,14 @@ func (ms *Members) RunDuties(ctx context.Context, feed Feed) error {
 		if !ch.Authority && !ch.Rescan {
 			continue
 		}
-		if err := doDuties(ctx, ms); err != nil && ctx.Err() == nil {
+		if err := ms.doDuties(ctx); err != nil && ctx.Err() == nil {
 			ms.cfg.Log.Debug("cannot confirm a member or change the admins, will retry", "err", err)
 		}
 	}
 }
 
 // doDuties makes the changes of rights that need no user.
-func doDuties(ctx context.Context, ms *Members) error {
+func (ms *Members) doDuties(ctx context.Context) error {
 	if !ms.state.Authority().EverMember(ms.self) || ms.state.SigningPaused() != nil {
 		return nil // the state is not complete yet
 	}
@@ -35,11 +35,11 @@ func doDuties(ctx context.Context, ms *Members) error {
 	if !ms.IsMember(ms.self) || ms.IsEvicted() {
 		return noted
 	}
-	return errors.Join(noted, beginTerm(ctx, ms), confirmOwnGuests(ctx, ms), dismissDeparted(ctx, ms))
+	return errors.Join(noted, ms.beginTerm(ctx), ms.confirmOwnGuests(ctx), ms.dismissDeparted(ctx))
 }
 
 // beginTerm writes the first charter of this peer, if the steward has handed over to it.
-func beginTerm(ctx context.Context, ms *Members) error {
+func (ms *Members) beginTerm(ctx context.Context) error {
 	ms.changing.Lock()
 	defer ms.changing.Unlock()
 	a := ms.state.Authority()
@@ -51,12 +51,12 @@ func beginTerm(ctx context.Context, ms *Members) error {
 		return err
 	}
 	ms.cfg.Log.Info("the steward has handed over to this peer", "peer", a.Steward())
-	return commit(ctx, ms, e)
+	return ms.commit(ctx, e)
 }
 
 // confirmOwnGuests confirms the newcomers that this admin has invited. It leaves those of other
 // admins, whose role may have ended without this peer knowing.
-func confirmOwnGuests(ctx context.Context, ms *Members) error {
+func (ms *Members) confirmOwnGuests(ctx context.Context) error {
 	ms.changing.Lock()
 	defer ms.changing.Unlock()
 	a := ms.state.Authority()
@@ -67,13 +67,13 @@ func confirmOwnGuests(ctx context.Context, ms *Members) error {
 	for _, id := range a.OwnGuests(ms.self, ms.Now()) {
 		elems = append(elems, a.Confirm(id))
 	}
-	return commit(ctx, ms, elems[:min(len(elems), maxConfirmations)]...)
+	return ms.commit(ctx, elems[:min(len(elems), maxConfirmations)]...)
 }
 
 const maxConfirmations = 100 // in one block
 
 // dismissDeparted makes admins who have left observers, so that their keys have no rights.
-func dismissDeparted(ctx context.Context, ms *Members) error {
+func (ms *Members) dismissDeparted(ctx context.Context) error {
 	a := ms.state.Authority()
 	if a.Steward() != ms.self || a.NextSteward() != "" {
 		return nil
@@ -83,7 +83,7 @@ func dismissDeparted(ctx context.Context, ms *Members) error {
 			continue
 		}
 		c := Change{Action: GiveRole, Member: id, Role: identity.RoleObserver.String(), Guests: KeepGuests}
-		if _, err := change(ctx, ms, c); err != nil {
+		if _, err := ms.change(ctx, c); err != nil {
 			return err
 		}
 	}

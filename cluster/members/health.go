@@ -16,8 +16,8 @@ import (
 
 // Health returns the problems with members, and with this peer's membership.
 func (ms *Members) Health() []health.Finding {
-	return slices.Concat(checkOffline(ms), checkNamesakes(ms), checkDivergence(ms), checkMembership(ms), checkClock(ms), checkAbsence(ms), checkDraining(ms), checkStrangers(ms),
-		checkRights(ms), checkSuccessors(ms), checkInvites(ms), checkSecret(ms), checkLinksOfEvicted(ms), checkVersions(ms))
+	return slices.Concat(ms.checkOffline(), ms.checkNamesakes(), ms.checkDivergence(), ms.checkMembership(), ms.checkClock(), ms.checkAbsence(), ms.checkDraining(), ms.checkStrangers(),
+		ms.checkRights(), ms.checkSuccessors(), ms.checkInvites(), ms.checkSecret(), ms.checkLinksOfEvicted(), ms.checkVersions())
 }
 
 // Present prepares findings for users. It sorts them, most severe first, and replaces the IDs
@@ -40,7 +40,7 @@ func (ms *Members) Present(findings []health.Finding) []health.Finding {
 	return findings
 }
 
-func checkOffline(ms *Members) []health.Finding {
+func (ms *Members) checkOffline() []health.Finding {
 	if ms.IsEvicted() { // the others refuse this peer, so they only seem to be offline
 		return nil
 	}
@@ -88,7 +88,7 @@ func checkOffline(ms *Members) []health.Finding {
 
 // checkNamesakes reports offline members that have probably joined again under the same
 // name.
-func checkNamesakes(ms *Members) (out []health.Finding) {
+func (ms *Members) checkNamesakes() (out []health.Finding) {
 	a, offline := ms.state.Authority(), ms.Count().Offline
 	for _, old := range offline {
 		m, _ := a.Member(old)
@@ -110,7 +110,7 @@ func checkNamesakes(ms *Members) (out []health.Finding) {
 	return out
 }
 
-func checkDivergence(ms *Members) []health.Finding {
+func (ms *Members) checkDivergence() []health.Finding {
 	var differ []peer.ID
 	var since time.Time
 	for _, id := range ms.Count().Behind {
@@ -141,7 +141,7 @@ func checkDivergence(ms *Members) []health.Finding {
 // RemovedTitle is the title of the health finding of a peer that is no longer a member.
 const RemovedTitle = "this peer was removed from the cluster"
 
-func whyRemoved(ms *Members, a *identity.Authority) string {
+func (ms *Members) whyRemoved(a *identity.Authority) string {
 	excluded := ms.network.Excluded()
 	switch {
 	case excluded == identity.Dropped, !a.HasPlace(ms.self) && !a.IsEvicted(ms.self) && excluded == "":
@@ -154,7 +154,7 @@ func whyRemoved(ms *Members, a *identity.Authority) string {
 	return "the members no longer let it in"
 }
 
-func checkMembership(ms *Members) []health.Finding {
+func (ms *Members) checkMembership() []health.Finding {
 	a := ms.state.Authority()
 	m, ok := a.Member(ms.self)
 	switch {
@@ -162,8 +162,8 @@ func checkMembership(ms *Members) []health.Finding {
 		return []health.Finding{{
 			Code: "not-a-member", Severity: health.Warning,
 			Title:  RemovedTitle,
-			Detail: whyRemoved(ms, a) + "; it can read the pinset, but not change it. The members no longer talk to it, so they only seem to be offline",
-			Advice: pinset.HintOf(removedError(ms)),
+			Detail: ms.whyRemoved(a) + "; it can read the pinset, but not change it. The members no longer talk to it, so they only seem to be offline",
+			Advice: pinset.HintOf(ms.removedError()),
 		}}
 	case !ok:
 		return []health.Finding{{
@@ -182,7 +182,7 @@ func checkMembership(ms *Members) []health.Finding {
 	return nil
 }
 
-func checkClock(ms *Members) []health.Finding {
+func (ms *Members) checkClock() []health.Finding {
 	ahead := ms.clockAhead()
 	if ahead.Abs() < 2*time.Minute {
 		return nil
@@ -199,7 +199,7 @@ func checkClock(ms *Members) []health.Finding {
 	}}
 }
 
-func checkAbsence(ms *Members) (out []health.Finding) {
+func (ms *Members) checkAbsence() (out []health.Finding) {
 	a := ms.state.Authority()
 	for _, m := range a.Members() {
 		votes, active, _ := a.AbsenceVotes(m.Peer, ms.self)
@@ -216,7 +216,7 @@ func checkAbsence(ms *Members) (out []health.Finding) {
 	return out
 }
 
-func checkDraining(ms *Members) []health.Finding {
+func (ms *Members) checkDraining() []health.Finding {
 	if m, ok := ms.state.Authority().Member(ms.self); !ok || m.State != identity.Draining {
 		return nil
 	}

@@ -24,12 +24,12 @@ const (
 func (ms *Members) Invite(ctx context.Context, o InviteOptions) (pinset.Invite, error) {
 	waitUntil(ctx, 5*time.Second, func() bool { // a newcomer should not notice that it is a guest for a moment
 		a := ms.state.Authority()
-		return !a.IsGuest(ms.self) || !isAboutToBeConfirmed(ms, a, ms.self)
+		return !a.IsGuest(ms.self) || !ms.isAboutToBeConfirmed(a, ms.self)
 	})
-	return newInvite(ctx, ms, o, true)
+	return ms.newInvite(ctx, o, true)
 }
 
-func newInvite(ctx context.Context, ms *Members, o InviteOptions, waitForWriter bool) (pinset.Invite, error) {
+func (ms *Members) newInvite(ctx context.Context, o InviteOptions, waitForWriter bool) (pinset.Invite, error) {
 	key, err := identity.NewKey()
 	if err != nil {
 		return pinset.Invite{}, err

@@ -178,7 +178,7 @@ func (ms *Members) CloseInvite(ctx context.Context, id string) error {
 
 // checkInvites reports invites with which too many members have joined. This happens if writers
 // that cannot reach each other both accept the last use.
-func checkInvites(ms *Members) (out []health.Finding) {
+func (ms *Members) checkInvites() (out []health.Finding) {
 	a := ms.state.Authority()
 	for _, s := range a.Invites() {
 		joined := slices.DeleteFunc(s.Joined, func(id peer.ID) bool { return !a.IsMember(id) })

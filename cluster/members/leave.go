@@ -30,23 +30,23 @@ func (ms *Members) Leave(ctx context.Context) error {
 				WithHint("stop pinfold, and remove its directory if you no longer need the pinset")
 		}
 		if a.Steward() == ms.self {
-			return handOverFirstError(ms)
+			return ms.handOverFirstError()
 		}
 		e, err := a.Departure(ms.self)
 		if err != nil {
 			return pinset.Wrap(pinset.KindConflict, err, "remove member")
 		}
-		if err := commit(ctx, ms, e); err != nil {
+		if err := ms.commit(ctx, e); err != nil {
 			return err
 		}
-		waitSynced(ctx, ms)
+		ms.waitSynced(ctx)
 	}
 	ms.leave()
 	return nil
 }
 
 // waitSynced waits up to ten seconds until a member has the same pinset as this peer.
-func waitSynced(ctx context.Context, ms *Members) {
+func (ms *Members) waitSynced(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for {
@@ -108,21 +108,21 @@ func (ms *Members) voteOnAbsence(ctx context.Context) error {
 	if !a.IsMember(ms.self) {
 		return nil
 	}
-	if err := refuteAbsence(ctx, ms); err != nil || limit == 0 {
+	if err := ms.refuteAbsence(ctx); err != nil || limit == 0 {
 		return err
 	}
 	for _, id := range a.EverMembers() {
 		if id == ms.self || ms.presence.of(id).offline < limit {
 			continue
 		}
-		if err := errors.Join(voteAbsent(ctx, ms, id), makeAbsenceLast(ctx, ms, id)); err != nil {
+		if err := errors.Join(ms.voteAbsent(ctx, id), ms.makeAbsenceLast(ctx, id)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func voteAbsent(ctx context.Context, ms *Members, id peer.ID) error {
+func (ms *Members) voteAbsent(ctx context.Context, id peer.ID) error {
 	a := ms.state.Authority()
 	if _, _, voted := a.AbsenceVotes(id, ms.self); voted || !a.IsMember(id) || !a.IsVoter(ms.self) {
 		return nil
@@ -132,10 +132,10 @@ func voteAbsent(ctx context.Context, ms *Members, id peer.ID) error {
 		return err
 	}
 	ms.cfg.Log.Info("voted to evict a member that has been offline too long; a majority of votes evicts it", "peer", id, "offline", ms.presence.of(id).offline)
-	return commit(ctx, ms, e)
+	return ms.commit(ctx, e)
 }
 
-func makeAbsenceLast(ctx context.Context, ms *Members, id peer.ID) error {
+func (ms *Members) makeAbsenceLast(ctx context.Context, id peer.ID) error {
 	a := ms.state.Authority()
 	if !a.IsAdmin(ms.self) || !a.IsOutvoted(id) {
 		return nil
@@ -144,12 +144,12 @@ func makeAbsenceLast(ctx context.Context, ms *Members, id peer.ID) error {
 	if err != nil {
 		return err
 	}
-	return commit(ctx, ms, e)
+	return ms.commit(ctx, e)
 }
 
 // refuteAbsence cancels the votes to evict this peer for its absence. A higher
 // incarnation number in its member record makes the votes invalid.
-func refuteAbsence(ctx context.Context, ms *Members) error {
+func (ms *Members) refuteAbsence(ctx context.Context) error {
 	if votes, _, _ := ms.state.Authority().AbsenceVotes(ms.self, ms.self); votes == 0 {
 		return nil
 	}

@@ -90,7 +90,7 @@ func New(ctx context.Context, cfg Config) (_ *Members, err error) {
 	ms.wasEvicted.Store(evicted)
 	ms.left, ms.leave = context.WithCancel(context.Background())
 	ask.Handle(cfg.Mux, changeRequest, ms.answerChange)
-	ask.Handle(cfg.Mux, secretRequest, func(_ context.Context, from peer.ID, _ ask.None) ([][]byte, error) { return answerSecret(ms, from) })
+	ask.Handle(cfg.Mux, secretRequest, func(_ context.Context, from peer.ID, _ ask.None) ([][]byte, error) { return ms.answerSecret(from) })
 	return ms, nil
 }
 

@@ -17,7 +17,7 @@ import (
 // Connected returns the members to which this peer has a connection.
 func (ms *Members) Connected() map[peer.ID]bool {
 	out := map[peer.ID]bool{}
-	for _, id := range connectedPeers(ms) {
+	for _, id := range ms.connectedPeers() {
 		if ms.IsMember(id) {
 			out[id] = true
 		}
@@ -43,7 +43,7 @@ func (ms *Members) DiskAway(id peer.ID) bool {
 // States returns what the network knows about each other peer.
 func (ms *Members) States() map[peer.ID]pinset.PeerState {
 	out := map[peer.ID]pinset.PeerState{}
-	for _, s := range peerStates(ms) {
+	for _, s := range ms.peerStates() {
 		out[s.ID] = s
 	}
 	return out

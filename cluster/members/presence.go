@@ -325,5 +325,5 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	if err := ms.voteOnAbsence(ctx); err != nil {
 		return err
 	}
-	return errors.Join(followMajority(ms), doDuties(ctx, ms), followSecret(ctx, ms))
+	return errors.Join(ms.followMajority(), ms.doDuties(ctx), ms.followSecret(ctx))
 }

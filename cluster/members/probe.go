@@ -36,7 +36,7 @@ type probe struct {
 
 // Scaled returns the interval at which this peer may ask all members. It is longer in a large
 // cluster, so that the number of requests per second has a limit.
-func Scaled(ms *Members, interval time.Duration) time.Duration {
+func (ms *Members) Scaled(interval time.Duration) time.Duration {
 	const few = 16
 	return interval * time.Duration(max(few, len(ms.state.Authority().Members()))) / few
 }
@@ -45,8 +45,8 @@ func Scaled(ms *Members, interval time.Duration) time.Duration {
 // regularly while a person looks at the members. It does not wait, and limits its own traffic.
 //
 // A member that does not answer a ping counts as disconnected until it sends anything.
-func Probe(ctx context.Context, ms *Members) {
-	p, now, interval := &ms.probes, ms.Now(), Scaled(ms, pingInterval)
+func (ms *Members) Probe(ctx context.Context) {
+	p, now, interval := &ms.probes, ms.Now(), ms.Scaled(pingInterval)
 	states := ms.network.Peers()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,7 +64,7 @@ func Probe(ctx context.Context, ms *Members) {
 			if !m.running && now.Sub(m.sent).Abs() >= interval {
 				m.running, m.sent = true, now
 				limit := max(RequestTimeout, 2*m.roundTrip) // a slow connection is not a lost one
-				ms.tasks.Detach(ctx, TaskTimeout, func(ctx context.Context) { ping(ctx, ms, s.ID, m, limit) })
+				ms.tasks.Detach(ctx, TaskTimeout, func(ctx context.Context) { ms.ping(ctx, s.ID, m, limit) })
 			}
 		case m.disconnected.IsZero():
 			m.disconnected = now
@@ -82,7 +82,7 @@ func Probe(ctx context.Context, ms *Members) {
 
 // ping marks a member as silent if it does not answer within the limit. It then continues to
 // wait for the answer.
-func ping(ctx context.Context, ms *Members, id peer.ID, m *probe, limit time.Duration) {
+func (ms *Members) ping(ctx context.Context, id peer.ID, m *probe, limit time.Duration) {
 	p, sent, ended := &ms.probes, time.Now(), false
 	late := time.AfterFunc(limit, func() {
 		p.mu.Lock()
@@ -116,7 +116,7 @@ func (p *probes) apply(s pinset.PeerState) pinset.PeerState {
 }
 
 // peerStates is like Network.Peers, but silent members are not connected.
-func peerStates(ms *Members) []pinset.PeerState {
+func (ms *Members) peerStates() []pinset.PeerState {
 	states := slices.Clone(ms.network.Peers())
 	ms.probes.mu.Lock()
 	defer ms.probes.mu.Unlock()
@@ -127,14 +127,14 @@ func peerStates(ms *Members) []pinset.PeerState {
 }
 
 // connectedPeers is like Network.Connected, but leaves out silent members.
-func connectedPeers(ms *Members) (ids []peer.ID) {
+func (ms *Members) connectedPeers() (ids []peer.ID) {
 	ms.probes.mu.Lock()
 	anySilent := len(ms.probes.silent) > 0
 	ms.probes.mu.Unlock()
 	if !anySilent {
 		return ms.network.Connected()
 	}
-	for _, s := range peerStates(ms) {
+	for _, s := range ms.peerStates() {
 		if s.Connected {
 			ids = append(ids, s.ID)
 		}

@@ -16,13 +16,13 @@ import (
 )
 
 // checkRights reports what threatens the group, or waits for an admin.
-func checkRights(ms *Members) []health.Finding {
-	s := stewardOf(ms)
-	return slices.Concat(checkClaims(ms, s), checkBehind(ms), checkStewardAway(ms, s), checkVoid(ms), checkGuests(ms), checkLongGone(ms))
+func (ms *Members) checkRights() []health.Finding {
+	s := ms.stewardOf()
+	return slices.Concat(ms.checkClaims(s), ms.checkBehind(), ms.checkStewardAway(s), ms.checkVoid(), ms.checkGuests(), ms.checkLongGone())
 }
 
 // checkClaims leaves out a handover, whose charter arrives a moment after the heartbeat.
-func checkClaims(ms *Members, s Steward) (out []health.Finding) {
+func (ms *Members) checkClaims(s Steward) (out []health.Finding) {
 	for _, c := range s.Claims {
 		if c.ID == ms.state.Authority().NextSteward() && !c.Rival {
 			continue
@@ -49,10 +49,10 @@ func checkClaims(ms *Members, s Steward) (out []health.Finding) {
 }
 
 // checkBehind reports online members that have not accepted this peer's steward.
-func checkBehind(ms *Members) []health.Finding {
+func (ms *Members) checkBehind() []health.Finding {
 	a, offline := ms.state.Authority(), ms.Offline()
 	var behind []peer.ID
-	for id, line := range linesOf(ms) {
+	for id, line := range ms.linesOf() {
 		isBehind := len(line) < len(a.Line()) && a.Line().BeginsWith(line)
 		if isBehind && a.IsMember(id) && !slices.Contains(offline, id) && ms.presence.of(id).disagrees(ms.Now(), settleTime) {
 			behind = append(behind, id)
@@ -70,7 +70,7 @@ func checkBehind(ms *Members) []health.Finding {
 	}}
 }
 
-func checkStewardAway(ms *Members, s Steward) []health.Finding {
+func (ms *Members) checkStewardAway(s Steward) []health.Finding {
 	if !s.Away || len(s.Claims) > 0 {
 		return nil
 	}
@@ -93,7 +93,7 @@ const (
 )
 
 // checkVoid reports recent changes of former admins that do not count.
-func checkVoid(ms *Members) (out []health.Finding) {
+func (ms *Members) checkVoid() (out []health.Finding) {
 	a, commands := ms.state.Authority(), map[peer.ID][]string{}
 	hasNew := map[peer.ID]bool{}
 	for _, v := range a.Void() {
@@ -125,11 +125,11 @@ func checkVoid(ms *Members) (out []health.Finding) {
 
 // checkGuests tells the admins who waits for them, and a guest why it cannot invite. It leaves out
 // newcomers whom an admin's peer is about to confirm by itself.
-func checkGuests(ms *Members) []health.Finding {
+func (ms *Members) checkGuests() []health.Finding {
 	a := ms.state.Authority()
 	var guests []peer.ID
 	for _, m := range a.Members() {
-		if a.IsGuest(m.Peer) && (m.Peer == ms.self || a.IsAdmin(ms.self)) && !isAboutToBeConfirmed(ms, a, m.Peer) {
+		if a.IsGuest(m.Peer) && (m.Peer == ms.self || a.IsAdmin(ms.self)) && !ms.isAboutToBeConfirmed(a, m.Peer) {
 			guests = append(guests, m.Peer)
 		}
 	}
@@ -157,7 +157,7 @@ func checkGuests(ms *Members) []health.Finding {
 }
 
 // isAboutToBeConfirmed reports whether the admin who has invited a guest is online.
-func isAboutToBeConfirmed(ms *Members, a *identity.Authority, guest peer.ID) bool {
+func (ms *Members) isAboutToBeConfirmed(a *identity.Authority, guest peer.ID) bool {
 	by := a.InvitedBy(guest)
 	isOnline := by == ms.self || ms.Connected()[by]
 	return a.IsAdmin(by) && isOnline && slices.Contains(a.OwnGuests(by, ms.Now()), guest)
@@ -166,7 +166,7 @@ func isAboutToBeConfirmed(ms *Members, a *identity.Authority, guest peer.ID) boo
 // longGone is the time after which admins are reminded of a former member that could return.
 const longGone = 90 * 24 * time.Hour
 
-func checkLongGone(ms *Members) (out []health.Finding) {
+func (ms *Members) checkLongGone() (out []health.Finding) {
 	a := ms.state.Authority()
 	if !a.IsAdmin(ms.self) {
 		return nil

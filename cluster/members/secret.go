@@ -51,12 +51,12 @@ func (ms *Members) RotateSecret(ctx context.Context) error {
 			closings = append(closings, identity.CloseInvite(i.Key))
 		}
 	}
-	return commitWithNewSecret(ctx, ms, closings...)
+	return ms.commitWithNewSecret(ctx, closings...)
 }
 
 // commitWithNewSecret commits the given changes together with the hash of a new secret. So no
 // member gets the secret from a peer that does not know these changes.
-func commitWithNewSecret(ctx context.Context, ms *Members, elems ...identity.Element) error {
+func (ms *Members) commitWithNewSecret(ctx context.Context, elems ...identity.Element) error {
 	ms.secret.change.Lock()
 	defer ms.secret.change.Unlock()
 	after := ms.state.Authority().After(ms.self, elems...)
@@ -68,7 +68,7 @@ func commitWithNewSecret(ctx context.Context, ms *Members, elems ...identity.Ele
 	if err != nil {
 		return err
 	}
-	if err := commit(ctx, ms, append(elems, e)...); err != nil {
+	if err := ms.commit(ctx, append(elems, e)...); err != nil {
 		return err
 	}
 	ms.cfg.Log.Info("changed the secret of the cluster")
@@ -77,22 +77,22 @@ func commitWithNewSecret(ctx context.Context, ms *Members, elems ...identity.Ele
 
 // followSecret fetches the current secret if this peer lacks it. An admin's peer makes a new
 // secret if an evicted peer may know the current one, or if no member has it.
-func followSecret(ctx context.Context, ms *Members) error {
+func (ms *Members) followSecret(ctx context.Context) error {
 	if !ms.IsMember(ms.self) || ms.IsEvicted() {
 		return nil
 	}
-	if err := fetchSecret(ctx, ms); err != nil {
+	if err := ms.fetchSecret(ctx); err != nil {
 		return err
 	}
 	a := ms.state.Authority()
 	isUndone := a.SecretHash() == nil && !a.IsCurrentSecret(ms.cfg.Secrets.Newest()) // its author is no admin now
-	if a.IsAdmin(ms.self) && (a.SecretExposed() || isUndone || lostSecret(ms) != nil) {
-		return commitWithNewSecret(ctx, ms)
+	if a.IsAdmin(ms.self) && (a.SecretExposed() || isUndone || ms.lostSecret() != nil) {
+		return ms.commitWithNewSecret(ctx)
 	}
 	return nil
 }
 
-func fetchSecret(ctx context.Context, ms *Members) error {
+func (ms *Members) fetchSecret(ctx context.Context) error {
 	ms.secret.change.Lock()
 	a := ms.state.Authority()
 	err := ms.cfg.Secrets.Confirm(a) // this peer may have stopped right after it committed the hash
@@ -105,7 +105,7 @@ func fetchSecret(ctx context.Context, ms *Members) error {
 	answers := AskConnected(ctx, ms, secretRequest, ask.None{})
 	for _, raw := range answers {
 		if theirs, err := identity.ImportSecrets(raw); err == nil && a.IsCurrentSecret(theirs[len(theirs)-1]) {
-			return adoptSecrets(ms, theirs)
+			return ms.adoptSecrets(theirs)
 		}
 	}
 	switch m := ms.secret.missing.Load(); {
@@ -117,7 +117,7 @@ func fetchSecret(ctx context.Context, ms *Members) error {
 	return nil
 }
 
-func adoptSecrets(ms *Members, theirs []identity.Secret) error {
+func (ms *Members) adoptSecrets(theirs []identity.Secret) error {
 	ms.secret.change.Lock()
 	defer ms.secret.change.Unlock()
 	ms.secret.missing.Store(nil)
@@ -126,7 +126,7 @@ func adoptSecrets(ms *Members, theirs []identity.Secret) error {
 
 // lostSecret returns nil unless this peer has asked for the current secret in vain for
 // secretPatience.
-func lostSecret(ms *Members) *missingSecret {
+func (ms *Members) lostSecret() *missingSecret {
 	m := ms.secret.missing.Load()
 	if m == nil || ms.Now().Sub(m.since) < secretPatience || !bytes.Equal(m.hash, ms.state.Authority().SecretHash()) {
 		return nil
@@ -134,7 +134,7 @@ func lostSecret(ms *Members) *missingSecret {
 	return m
 }
 
-func answerSecret(ms *Members, from peer.ID) ([][]byte, error) {
+func (ms *Members) answerSecret(from peer.ID) ([][]byte, error) {
 	a := ms.state.Authority()
 	if !a.IsMember(from) {
 		return nil, pinset.Forbidden("only members get the secret")
@@ -142,13 +142,13 @@ func answerSecret(ms *Members, from peer.ID) ([][]byte, error) {
 	return ms.cfg.Secrets.Export(a), nil
 }
 
-func checkSecret(ms *Members) []health.Finding {
+func (ms *Members) checkSecret() []health.Finding {
 	a := ms.state.Authority()
 	if !a.IsMember(ms.self) || ms.IsEvicted() {
 		return nil
 	}
 	const advice = "an admin's peer makes a new secret by itself, so make sure that one is online. To see who is an admin: pinfold peers"
-	if lost := lostSecret(ms); lost != nil {
+	if lost := ms.lostSecret(); lost != nil {
 		return []health.Finding{{
 			Code: "secret-missing", Severity: health.Warning, Since: lost.since,
 			Title:  membership.Ref(a, a.SecretAuthor()) + " has changed the cluster's secret, but no member that is online has the new one",
@@ -169,7 +169,7 @@ func checkSecret(ms *Members) []health.Finding {
 
 // checkLinksOfEvicted reports links whose invite an evicted admin has seen. They stay, because
 // another cluster may keep its data here.
-func checkLinksOfEvicted(ms *Members) (out []health.Finding) {
+func (ms *Members) checkLinksOfEvicted() (out []health.Finding) {
 	a := ms.state.Authority()
 	for _, l := range a.Links() {
 		if a.IsEvicted(l.Author) {

@@ -45,12 +45,12 @@ type Claim struct {
 }
 
 // Steward returns the steward whom this peer obeys, and the claims of others.
-func (ms *Members) Steward(context.Context) (Steward, error) { return stewardOf(ms), nil }
+func (ms *Members) Steward(context.Context) (Steward, error) { return ms.stewardOf(), nil }
 
-func stewardOf(ms *Members) Steward {
+func (ms *Members) stewardOf() Steward {
 	a := ms.state.Authority()
 	id := a.Steward()
-	s := Steward{ID: id, Name: lastName(a, id), Self: id == ms.self, Admins: []string{}, Away: isAway(ms, a, id)}
+	s := Steward{ID: id, Name: lastName(a, id), Self: id == ms.self, Admins: []string{}, Away: ms.isAway(a, id)}
 	s.Online = s.Self || a.IsMember(id) && !slices.Contains(ms.Offline(), id)
 	if !s.Self {
 		s.LastSeen = ms.LastSeen(id)
@@ -63,7 +63,7 @@ func stewardOf(ms *Members) Steward {
 			s.Admins = append(s.Admins, lastName(a, admin))
 		}
 	}
-	lines := linesOf(ms)
+	lines := ms.linesOf()
 	for _, member := range slices.Sorted(maps.Keys(lines)) {
 		s.addLine(a, member, lines[member])
 	}
@@ -108,7 +108,7 @@ func (s Steward) MustPromote(p pinset.Peer) bool {
 }
 
 // linesOf returns the stewards that each other member has accepted, as far as this peer knows.
-func linesOf(ms *Members) map[peer.ID]identity.Line {
+func (ms *Members) linesOf() map[peer.ID]identity.Line {
 	lines := map[peer.ID]identity.Line{}
 	for id, s := range ms.States() {
 		line := identity.Line(s.Stewards)
@@ -126,7 +126,7 @@ func linesOf(ms *Members) map[peer.ID]identity.Line {
 //
 // The offline times of presence stand still while this peer is alone, as the survivor of two
 // members is. So the time since the last message also counts, once this peer has looked for a while.
-func isAway(ms *Members, a *identity.Authority, id peer.ID) bool {
+func (ms *Members) isAway(a *identity.Authority, id peer.ID) bool {
 	if id == ms.self || !a.IsMember(ms.self) || ms.IsEvicted() {
 		return false
 	}
@@ -142,31 +142,31 @@ func isAway(ms *Members, a *identity.Authority, id peer.ID) bool {
 const claimAdvice = "if that computer is lost, a member can take over: pinfold steward claim"
 
 // leadToClaim replaces the hint of a refusal for lack of rights if there is no admin to ask.
-func leadToClaim(ms *Members, err error) error {
+func (ms *Members) leadToClaim(err error) error {
 	if err == nil || pinset.KindOf(err) != pinset.KindForbidden {
 		return err
 	}
 	a := ms.state.Authority()
-	if slices.ContainsFunc(a.AllAdmins(), func(id peer.ID) bool { return !isAway(ms, a, id) }) {
+	if slices.ContainsFunc(a.AllAdmins(), func(id peer.ID) bool { return !ms.isAway(a, id) }) {
 		return err
 	}
 	return pinset.Errorf(pinset.KindForbidden, "%v", err).WithHint("no admin has been seen for a long time. If they are gone for good, a member can take over: pinfold steward claim")
 }
 
 // checkSteward returns an error unless this peer is the steward.
-func checkSteward(ms *Members, a *identity.Authority) error {
+func (ms *Members) checkSteward(a *identity.Authority) error {
 	if a.Steward() == ms.self {
 		return nil
 	}
 	name := lastName(a, a.Steward())
 	e := pinset.Forbidden("only the steward, %s, can change who is an admin", name)
-	if isAway(ms, a, a.Steward()) {
+	if ms.isAway(a, a.Steward()) {
 		return e.WithHint("%s has not been seen for a long time; %s", name, claimAdvice)
 	}
 	return e.WithHint("ask %s to run this command", name)
 }
 
-func handOverFirstError(ms *Members) error {
+func (ms *Members) handOverFirstError() error {
 	return pinset.Errorf(pinset.KindConflict, "%s is the steward, who appoints the admins, and the cluster needs one", ms.NameOf(ms.self)).
 		WithHint("hand the role over to another member first: pinfold steward give NAME")
 }
@@ -187,8 +187,8 @@ func waitUntil(ctx context.Context, limit time.Duration, condition func() bool) 
 }
 
 // handOver names the next steward, and waits until its peer has begun the term.
-func handOver(ctx context.Context, ms *Members, c Change) (Outcome, error) {
-	out, err := change(ctx, ms, c)
+func (ms *Members) handOver(ctx context.Context, c Change) (Outcome, error) {
+	out, err := ms.change(ctx, c)
 	if err != nil {
 		return out, err
 	}
@@ -202,7 +202,7 @@ func handOver(ctx context.Context, ms *Members, c Change) (Outcome, error) {
 }
 
 func (p *plan) handOver(ms *Members, to peer.ID) error {
-	if err := cmp.Or(checkSteward(ms, p.now), ms.CheckAdmin(to)); err != nil {
+	if err := cmp.Or(ms.checkSteward(p.now), ms.CheckAdmin(to)); err != nil {
 		return err
 	}
 	if to == ms.self {
@@ -220,10 +220,10 @@ func (p *plan) handOver(ms *Members, to peer.ID) error {
 var claimInvite = InviteOptions{Uses: 1, ExpireIn: 30 * 24 * time.Hour, Role: "observer", Note: "for members that join again"}
 
 // claim makes this peer the steward. The others obey it only after they have accepted that.
-func claim(ctx context.Context, ms *Members, c Change) (Outcome, error) {
-	caughtUp := catchUp(ctx, ms)
+func (ms *Members) claim(ctx context.Context, c Change) (Outcome, error) {
+	caughtUp := ms.catchUp(ctx)
 	c.Revive = true // the user's own changes
-	out, err := change(ctx, ms, c)
+	out, err := ms.change(ctx, c)
 	if !caughtUp {
 		out.Notes = append(out.Notes, "this peer could not fetch all changes of the members that are online")
 	}
@@ -231,7 +231,7 @@ func claim(ctx context.Context, ms *Members, c Change) (Outcome, error) {
 		return out, err
 	}
 	waitUntil(ctx, stewardTime, func() bool { return ms.IsMember(ms.self) }) // the old steward may have removed this peer for absence
-	invite, err := newInvite(ctx, ms, claimInvite, false)
+	invite, err := ms.newInvite(ctx, claimInvite, false)
 	if err != nil {
 		out.Notes = append(out.Notes, "members that were cut off need an invite for `pinfold join --again`, but none could be made: "+err.Error())
 	} else {
@@ -242,7 +242,7 @@ func claim(ctx context.Context, ms *Members, c Change) (Outcome, error) {
 
 // catchUp fetches the changes of the connected members, and reports whether it has them all.
 // Those of a member with another steward cannot be had.
-func catchUp(ctx context.Context, ms *Members) bool {
+func (ms *Members) catchUp(ctx context.Context) bool {
 	asked, own := time.Now(), ms.state.Stewards()
 	for id := range ms.Connected() {
 		ms.network.Refresh(id)
@@ -294,9 +294,9 @@ func (p *plan) claim(ms *Members, roleName string) error {
 }
 
 // accept makes this peer obey a member who has claimed the role of steward.
-func accept(ctx context.Context, ms *Members, c Change) (Outcome, error) {
+func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 	before := ms.state.Authority()
-	line, err := claimedLine(ms, c.Member)
+	line, err := ms.claimedLine(c.Member)
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -309,7 +309,7 @@ func accept(ctx context.Context, ms *Members, c Change) (Outcome, error) {
 	if c.DryRun {
 		return out, nil
 	}
-	if err := follow(ms, line); err != nil {
+	if err := ms.follow(line); err != nil {
 		return out, err
 	}
 	if waitUntil(ctx, stewardTime, func() bool { return ms.state.Authority().Line().BeginsWith(line) || ms.IsEvicted() }) && !ms.IsEvicted() {
@@ -320,10 +320,10 @@ func accept(ctx context.Context, ms *Members, c Change) (Outcome, error) {
 }
 
 // claimedLine returns the line that ends with a member. The member's own word comes first.
-func claimedLine(ms *Members, id peer.ID) (identity.Line, error) {
-	s := stewardOf(ms)
+func (ms *Members) claimedLine(id peer.ID) (identity.Line, error) {
+	s := ms.stewardOf()
 	claims := slices.DeleteFunc(s.Claims, func(c Claim) bool { return c.ID != id })
-	own := linesOf(ms)[id]
+	own := ms.linesOf()[id]
 	i := max(0, slices.IndexFunc(claims, func(c Claim) bool { return slices.Equal(c.line, own) }))
 	switch name := lastName(ms.state.Authority(), id); {
 	case len(claims) == 0 && s.ID == id:
@@ -339,7 +339,7 @@ func claimedLine(ms *Members, id peer.ID) (identity.Line, error) {
 }
 
 // follow accepts a line, and fetches the changes that have waited for that.
-func follow(ms *Members, line identity.Line) error {
+func (ms *Members) follow(line identity.Line) error {
 	if err := ms.state.AcceptStewards(line); err != nil {
 		return err
 	}
@@ -355,13 +355,13 @@ func follow(ms *Members, line identity.Line) error {
 const StewardSilence = 30 * 24 * time.Hour
 
 // followMajority lets an unattended peer accept the steward that the others have accepted.
-func followMajority(ms *Members) error {
+func (ms *Members) followMajority() error {
 	a := ms.state.Authority()
 	if ms.presence.of(a.Steward()).offline < StewardSilence {
 		return nil
 	}
 	if line := a.Successor(ms.self, ms.state.Stewards(), ms.presence.linesHeardWithin(StewardSilence)); line != nil {
-		return follow(ms, line)
+		return ms.follow(line)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 
 // checkStrangers names the members through which strangers can fetch the files of a cluster that
 // is not public.
-func checkStrangers(ms *Members) []health.Finding {
+func (ms *Members) checkStrangers() []health.Finding {
 	a := ms.state.Authority()
 	open := a.ServingStrangers()
 	if len(open) == 0 {

@@ -18,7 +18,7 @@ import (
 
 // passOnRole gives a member the role of the one that it replaces, if both have the same name.
 // An admin stays an admin. Only the steward can pass on that role, so other admins give writer.
-func passOnRole(ctx context.Context, ms *Members, old, by peer.ID) error {
+func (ms *Members) passOnRole(ctx context.Context, old, by peer.ID) error {
 	a := ms.state.Authority()
 	before, _ := a.LastRecord(old)
 	if now, _ := a.Member(by); now.Name != before.Name || !lacksRole(a, old, by) {
@@ -40,7 +40,7 @@ func lacksRole(a *identity.Authority, old, by peer.ID) bool {
 
 // checkSuccessors reports members that have the name of one that was removed for absence, and
 // have not taken its place yet. checkNamesakes covers the time before the removal.
-func checkSuccessors(ms *Members) (out []health.Finding) {
+func (ms *Members) checkSuccessors() (out []health.Finding) {
 	a := ms.state.Authority()
 	for _, old := range a.Absentees() {
 		i := slices.IndexFunc(a.Members(), func(m identity.Record) bool { return m.Name == old.Name })

@@ -41,7 +41,7 @@ func UpdateTo(m identity.Record, newest string) string {
 	return ""
 }
 
-func checkVersions(ms *Members) (out []health.Finding) {
+func (ms *Members) checkVersions() (out []health.Finding) {
 	a, newest := ms.state.Authority(), ms.Totals().NewestVersion
 	var old, tooOld []peer.ID
 	for _, m := range a.Members() {

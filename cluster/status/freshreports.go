@@ -47,7 +47,7 @@ type freshReports struct {
 func (rp *Reporter) FetchReports(ctx context.Context) {
 	f := &rp.fresh
 	f.mu.Lock()
-	if time.Since(f.asked) >= members.Scaled(rp.members, freshInterval) {
+	if time.Since(f.asked) >= rp.members.Scaled(freshInterval) {
 		done := make(chan struct{})
 		vector := rp.state.Vector()
 		if f.vector != nil && !maps.Equal(vector, f.vector) {
