@@ -1,20 +1,18 @@
 package cli
 
 import (
-	"cmp"
-	"fmt"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // settingFlags returns the flags for the most common settings. Users change all other
-// settings with --set.
+// settings with `pinfold config set`.
 func settingFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "name", Usage: "`NAME` of this peer that the other members see"},
@@ -57,19 +55,11 @@ func keyValues(origin string, args []string) (map[string]string, error) {
 
 func giveCommand() *cli.Command {
 	return &cli.Command{
-		Name: "give", Usage: "change how much disk space you lend", ArgsUsage: "SIZE",
+		Name: "give", Hidden: true, Usage: "change how much disk space you lend", ArgsUsage: "SIZE",
 		Description: "The change applies at once. If you lend less, your peer deletes data only after\n" +
 			"other members have it.\n\nExample: pinfold give 2TB",
 		Action: func(c *cli.Context) error {
-			size, err := pinset.ParseSize(c.Args().First())
-			if err != nil {
-				return err
-			}
-			done := "This peer now lends " + pinset.FormatSize(size) + "."
-			if size == 0 {
-				done = "This peer now lends all the space that the other cluster gives it. See how much with: pinfold peers"
-			}
-			return set(c, map[string]string{"give": c.Args().First()}, done)
+			return changeConfig(c, api.ConfigChange{Set: map[string]string{"give": c.Args().First()}})
 		},
 	}
 }
@@ -80,7 +70,7 @@ func setCommand() *cli.Command {
 		&cli.StringFlag{Name: "traffic-month", Usage: "download at most `SIZE` a month"},
 		&cli.StringFlag{Name: "traffic-schedule", Aliases: []string{"schedule"}, Usage: "download large pins only during these `HOURS`, as in 22:00-07:00,12:00-13:30"})
 	return &cli.Command{
-		Name: "set", Usage: "change this peer's name, location, tags and traffic limits",
+		Name: "set", Hidden: true, Usage: "change this peer's name, location, tags and traffic limits",
 		Description: "The changes apply at once, and also after a restart. An empty value removes a\n" +
 			"setting: --region ''.\n\n" +
 			"The traffic limits apply to what your IPFS node downloads for the cluster. Kubo\n" +
@@ -90,54 +80,10 @@ func setCommand() *cli.Command {
 		Action: func(c *cli.Context) error {
 			changes := givenSettings(c, flags)
 			if len(changes) == 0 {
-				return pinset.Invalid("set: give at least one option").WithHint("pinfold set --region fr --household attic --tags ssd")
+				return pinset.Invalid("set: give at least one option").WithHint("pinfold config set region fr household attic tags ssd")
 			}
-			return set(c, changes, "The settings are saved.")
+			return changeConfig(c, api.ConfigChange{Set: changes})
 		},
-	}
-}
-
-func set(c *cli.Context, changes map[string]string, done string) error {
-	running, err := connect(c)
-	if err != nil {
-		return err
-	}
-	warnings, err := running.Set(c.Context, changes)
-	if err != nil {
-		return err
-	}
-	return printDone(c, done, warnings...)
-}
-
-func configCommand() *cli.Command {
-	return &cli.Command{
-		Name: "config", Usage: "show this peer's configuration",
-		Subcommands: []*cli.Command{{
-			Name: "show", Usage: "list all settings, their values and where these come from",
-			Action: func(c *cli.Context) error {
-				dir, err := directory(c)
-				if err != nil {
-					return err
-				}
-				cfg, err := daemon.Load(dir.Config(), nil)
-				if err != nil {
-					return err
-				}
-				settings, err := daemon.Settings(dir.Config(), cfg)
-				if err != nil {
-					return err
-				}
-				if c.Bool("json") {
-					return printJSON(c, settings)
-				}
-				out := c.App.Writer
-				for _, s := range settings {
-					fmt.Fprintf(out, "%s = %s  (%s)\n    %s\n", s.Key, cmp.Or(readableValue(s.Value), `""`), s.Source, wrap(s.Doc, 4))
-				}
-				_, err = fmt.Fprintf(out, "\nTo change a setting, edit %s\nor set an environment variable such as %s.\n", dir.Config(), daemon.EnvName("api.listen"))
-				return err
-			},
-		}},
 	}
 }
 

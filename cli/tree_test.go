@@ -128,7 +128,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"mirror lst", 2, []string{`unknown command "mirror lst"`, "hint: pinfold mirror --help"}},
 		{"queue pause tomorrow", 2, []string{`"tomorrow"`, "2h"}},
 		{"give much", 2, []string{`"much"`}},
-		{"set", 2, []string{"give at least one option", "--region"}},
+		{"set", 2, []string{"give at least one option", "config set region"}},
 		{"set --regoin fr", 2, []string{"unknown flag --regoin", "did you mean --region?"}},
 		{"status --jsno", 2, []string{"unknown flag --jsno", "did you mean --json?"}},
 		{"pin add --name", 2, []string{"flag needs an argument: --name"}},

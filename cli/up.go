@@ -70,7 +70,7 @@ func initCommand() *cli.Command {
 		Name:  "init",
 		Usage: "create a peer and its cluster, without starting the peer",
 		Description: "`pinfold up` does this by itself at the first start. For a peer that exists,\n" +
-			"init only saves the options.\n\nExample: pinfold init --set ipfs.node=embedded",
+			"init only saves the options.\n\nExample: pinfold init --name alice --give 500GB",
 		Flags: append(settingFlags(),
 			&cli.StringFlag{Name: "cluster", Usage: "`NAME` of the new cluster"},
 			&cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
@@ -215,7 +215,7 @@ func relayCommand() *cli.Command {
 					_ = printResult(c, map[string]string{"address": addr}, "")
 					return
 				}
-				fmt.Fprintf(c.App.Writer, "The relay is running until you press Ctrl-C.\nRestart each peer that needs it with this setting:\n\n  pinfold up --set network.relays=%s\n", addr)
+				fmt.Fprintf(c.App.Writer, "The relay is running until you press Ctrl-C.\nType this on each computer that needs it:\n\n  pinfold config set network.relays %s\n", addr)
 			})
 		},
 	}
@@ -249,7 +249,7 @@ func openWeb(c *cli.Context, running *client.Client) error {
 	}
 	if len(links) == 0 {
 		return pinset.Errorf(pinset.KindConflict, "the web page is off, because api.listen is empty").
-			WithHint("restart your peer with: pinfold up --set api.listen=127.0.0.1:9094")
+			WithHint("pinfold config set api.listen 127.0.0.1:9094")
 	}
 	if err := printResult(c, map[string][]string{"links": links}, links[0]); err != nil || c.Bool("no-browser") || c.Bool("json") {
 		return err

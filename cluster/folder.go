@@ -335,7 +335,7 @@ func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, versions []Ver
 	last, room := versions[len(versions)-1], f.cluster.Room(false)
 	noRoom := pinset.Errorf(pinset.KindRefused, "to change %q, this computer must fetch all of it (%s), but it has only %s left for the archive",
 		last.Pin.Name, pinset.FormatSize(last.Size), pinset.FormatSize(room)).
-		WithHint("make the change on a member that has the item, or lend more disk space: pinfold give SIZE")
+		WithHint("make the change on a member that has the item, or lend more disk space: pinfold config set give SIZE")
 	isHere := func(v Version) bool { return f.cluster.holds(ctx, v.Pin.CID) }
 	if last.Size > room && !slices.ContainsFunc(versions, isHere) {
 		return noRoom

@@ -164,7 +164,7 @@ func checkAPISettings(changes map[string]string) error {
 	for _, s := range settings() {
 		if _, ok := changes[s.key]; ok && !s.has("live") {
 			return pinset.Forbidden("%s cannot be changed through the API", s.key).
-				WithHint("restart pinfold with: pinfold up --set %s=VALUE", s.key)
+				WithHint("on the computer of that peer, type: pinfold config set %s VALUE", s.key)
 		}
 	}
 	return nil

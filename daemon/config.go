@@ -27,10 +27,12 @@ import (
 //   - "default" describes the default value for the documentation. It is only needed if
 //     the default value is not the same on every computer.
 //   - "options" can contain "live" (the setting can change while the daemon runs),
+//     "token" (the setting needs a restart, but a client with a token may change it),
 //     "secret" (the value is never shown) and "sorted" (the value is a list of words, and
 //     their order does not matter).
 //
-// The APIs can change live settings, so these must never run a program or name a file.
+// A client with an admin token can change settings with "live" or "token", so these must never
+// run a program, name a file, open a port or protect data.
 type Config struct {
 	Name      string   `key:"name" default:"name of the machine" options:"live" doc:"name of this peer, as other members see it"`
 	Give      uint64   `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this peer lends to the cluster"`
@@ -47,8 +49,8 @@ type Config struct {
 		Listen    []string `key:"ipfs.listen" default:"port 4011, TCP and QUIC" doc:"addresses on which the embedded node listens"`
 		Path      string   `key:"ipfs.path" default:"pinfold's directory" doc:"directory on another disk where the embedded node keeps its data; the disk may be exFAT"`
 		Public    bool     `key:"ipfs.public" doc:"let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this peer, not even from Kubo"`
-		SendRate  uint64   `key:"ipfs.send_rate" doc:"upload limit of the embedded node, and of the blocks that pinfold sends itself, in bytes per second, such as '2MB'; strangers get at most half of it; '0' means no limit"`
-		FetchRate uint64   `key:"ipfs.fetch_rate" doc:"download limit of the embedded node in bytes per second; '0' means no limit"`
+		SendRate  uint64   `key:"ipfs.send_rate" options:"token" doc:"upload limit of the embedded node, and of the blocks that pinfold sends itself, in bytes per second, such as '2MB'; strangers get at most half of it; '0' means no limit"`
+		FetchRate uint64   `key:"ipfs.fetch_rate" options:"token" doc:"download limit of the embedded node in bytes per second; '0' means no limit"`
 	}
 
 	Network struct {
@@ -114,7 +116,7 @@ type Config struct {
 	}
 
 	Tracker struct {
-		Concurrency int           `key:"tracker.concurrency" doc:"how many pins to fetch at the same time; '0' means 32 with Kubo and 16 with the embedded node"`
+		Concurrency int           `key:"tracker.concurrency" options:"token" doc:"how many pins to fetch at the same time; '0' means 32 with Kubo and 16 with the embedded node"`
 		Reserve     uint64        `key:"tracker.reserve" doc:"disk space that pinfold always leaves free for other programs"`
 		Grace       time.Duration `key:"tracker.grace" doc:"how long this peer keeps a copy after other members have taken it over; '0s' means the time in the cluster's policy"`
 		Keep        time.Duration `key:"tracker.keep" doc:"how long this peer keeps the data of a removed pin at least, counted only while it runs; no member can shorten this time; '0s' leaves it to the cluster's policy and admins"`

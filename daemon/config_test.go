@@ -102,7 +102,7 @@ func TestAllUsedPortsAreNamed(t *testing.T) {
 			t.Errorf("got %v, want only the used ports, such as %s", err, want)
 		}
 	}
-	if hint := pinset.HintOf(err); !strings.Contains(hint, "pinfold --dir /second up --set api.listen=127.0.0.1:9104 --set proxy.listen=127.0.0.1:9105") {
+	if hint := pinset.HintOf(err); !strings.Contains(hint, "pinfold --dir /second config set api.listen 127.0.0.1:9104 proxy.listen 127.0.0.1:9105") {
 		t.Errorf("hint %q", hint)
 	}
 }

@@ -37,6 +37,7 @@ import (
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpproxy"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
@@ -71,6 +72,8 @@ type Options struct {
 	Autostart Autostart // nil if the program cannot install a service for itself
 
 	savedKey []byte // contents of the key file with which the peer joins; nil for its own key
+
+	undone error // why the peer could not start with the last change of its settings, or nil
 
 	program *program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
 
@@ -158,7 +161,9 @@ type Daemon struct {
 	stop    context.CancelCauseFunc
 
 	phone     sync.Mutex // held while web.listen changes
-	replacing sync.Mutex // held while another cluster replaces this one, and for good once it has
+	replacing sync.Mutex // held while another cluster replaces this one, and for good once it has, or once a restart is due
+
+	change atomic.Pointer[api.ConfigChange] // the settings for which the peer restarts, or nil
 }
 
 func (d *Daemon) closeAll() error {

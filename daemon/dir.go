@@ -167,7 +167,7 @@ func (d Dir) checkPermissions() error {
 	case runtime.GOOS == "windows":
 	case lock.Mode().Perm()&0o077 != 0:
 		return pinset.Invalid("%s is on a file system without permissions and sockets, such as exFAT or FAT", d).
-			WithHint("store only the IPFS data on this disk, and pinfold's keys on another one: pinfold up --set ipfs.node=embedded --set ipfs.path=%s", d)
+			WithHint("store only the IPFS data on this disk, and pinfold's keys on another one: pinfold config set ipfs.node embedded ipfs.path %s", d)
 	case dir.Mode().Perm()&0o022 != 0:
 		return pinset.Invalid("other users can change the files in %s", d).WithHint("chmod -R go-rwx %s", d)
 	}

@@ -205,14 +205,21 @@ func (d Dir) checkOwnBlocks(cfg Config) error {
 func (d Dir) takenPorts() map[int]bool {
 	taken := map[int]bool{}
 	for _, dir := range d.peerDirs() {
-		cfg, _ := Load(dir.Config(), nil) // after a mistake in the file, this contains at least the default ports
-		for _, s := range settings() {
-			if isListenSetting(s) {
-				maps.Copy(taken, portsIn(s.text(&cfg)))
-			}
-		}
+		maps.Copy(taken, dir.ports())
 	}
 	return taken
+}
+
+// ports returns the ports in the configuration of the peer in d.
+func (d Dir) ports() map[int]bool {
+	ports := map[int]bool{}
+	cfg, _ := Load(d.Config(), nil) // after a mistake in the file, this contains at least the default ports
+	for _, s := range settings() {
+		if isListenSetting(s) {
+			maps.Copy(ports, portsIn(s.text(&cfg)))
+		}
+	}
+	return ports
 }
 
 // belongsElsewhere reports whether the peer in d must not use the invite, even if its own

@@ -131,7 +131,7 @@ func (o Options) askName(cfg Config) string {
 func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
 	if cfg.IPFS.Node == "pinning-service" {
 		return 0, pinset.Invalid("the Pinning Service does not tell how much space you have there").
-			WithHint("say how much you lend: pinfold up --give 500GB")
+			WithHint("say how much you lend: pinfold config set give 500GB")
 	}
 	free, err := disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
 	if err != nil {
@@ -143,7 +143,7 @@ func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
 	}
 	if free+stored == 0 {
 		return 0, pinset.Invalid("the disk of %s is full", o.Dir).
-			WithHint("free some space, or say how much you lend: pinfold up --give 500GB")
+			WithHint("free some space, or say how much you lend: pinfold config set give 500GB")
 	}
 	if shared := o.sharedDisk(ctx, cfg); shared.others > 0 {
 		if err := shared.check(minGive); err != nil {
@@ -187,12 +187,12 @@ func (o Options) chooseNode(ctx context.Context, cfg *Config) {
 		}
 	case errors.Is(err, ipfsclient.ErrNotRunning) && ipfsclient.IsInstalled():
 		if o.Ask == nil {
-			o.log().Warn("Kubo is installed but not running, so pinfold uses its embedded IPFS node. To use Kubo, start it, and restart pinfold with: pinfold up --set ipfs.node=kubo")
+			o.log().Warn("Kubo is installed but not running, so pinfold uses its embedded IPFS node. To use Kubo, start it, and type: pinfold config set ipfs.node kubo")
 		} else if o.Ask("Kubo is installed on this computer, but it is not running.\nStore the data of the cluster in Kubo?\nOtherwise pinfold uses its own IPFS node.") {
 			cfg.IPFS.Node = "kubo"
 		}
 	case found.API != "" && !errors.Is(err, ipfsclient.ErrNotIPFS):
-		o.log().Warn("Kubo is running, but pinfold cannot use it, and uses its embedded IPFS node instead. To use Kubo, first solve this problem, then run: pinfold up --set ipfs.node=kubo", "err", err, "do", pinset.HintOf(err))
+		o.log().Warn("Kubo is running, but pinfold cannot use it, and uses its embedded IPFS node instead. To use Kubo, first solve this problem, then run: pinfold config set ipfs.node kubo", "err", err, "do", pinset.HintOf(err))
 	}
 }
 

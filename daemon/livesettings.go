@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -59,65 +60,56 @@ func (o *liveSettings) list() ([]api.Setting, error) {
 	return Settings(o.path, o.cfg)
 }
 
-// set changes the configuration file and the running daemon, or nothing after an error.
-func (o *liveSettings) set(changes map[string]string) error {
+// set is like change, for new values only.
+func (o *liveSettings) set(values map[string]string) error {
+	return o.change(api.ConfigChange{Set: values})
+}
+
+// change changes the configuration file and the running daemon, or nothing after an error.
+func (o *liveSettings) change(change api.ConfigChange) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	saved, err := load(o.path, changes)
+	next, err := Dir(filepath.Dir(o.path)).saveChange(change)
 	if err != nil {
-		return err
-	}
-	next, err := Load(o.path, changes)
-	if err != nil {
-		return err
-	}
-	if err := checkLive(o.path, changes); err != nil {
-		return err
-	}
-	if next.Give == 0 && !next.nodeKind().choosesLentSize {
-		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(minGive)).
-			WithHint("to lend nothing, become an observer: pinfold peers role NAME observer")
-	}
-	if err := Save(o.path, saved); err != nil {
 		return err
 	}
 	o.cfg = next
 	return nil
 }
 
-// checkLive returns an error if a setting needs a restart or comes from the environment.
-func checkLive(path string, changes map[string]string) error {
-	for _, s := range settings() {
-		if _, ok := changes[s.key]; !ok {
-			continue
-		}
+// checkLive returns an error if a setting needs a restart.
+func checkLive(values map[string]string) error {
+	for _, s := range touched(api.ConfigChange{Set: values}) {
 		if !s.has("live") {
-			return pinset.Errorf(pinset.KindConflict, "%s cannot be changed while pinfold is running", s.key).
-				WithHint("restart pinfold with: pinfold up --set %s=VALUE", s.key)
-		}
-		if _, ok := environment(path)[s.key]; ok {
-			return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", s.key, EnvName(s.key)).
-				WithHint("change the variable, and restart pinfold")
+			return pinset.Errorf(pinset.KindConflict, "%s cannot be changed without a restart", s.key).
+				WithHint("pinfold config set %s VALUE", s.key)
 		}
 	}
 	return nil
 }
 
-// Set changes settings of the daemon, and updates this peer's member record. It returns a
-// warning if the peer lends less disk space than it already uses, or more than it can
-// fill within its traffic limit.
+// Set changes live settings of the daemon, and refuses all others.
 func (a apiDaemon) Set(ctx context.Context, changes map[string]string) (warnings []string, err error) {
-	d := a.d
-	if err := d.checkGive(ctx, changes); err != nil {
+	if err := checkLive(changes); err != nil {
 		return nil, err
 	}
-	if err := d.settings.set(changes); err != nil {
+	return a.d.changeLive(ctx, api.ConfigChange{Set: changes})
+}
+
+// changeLive changes settings of the daemon, and updates this peer's member record. It returns a
+// warning if the peer lends less disk space than it already uses, or more than it can
+// fill within its traffic limit.
+func (d *Daemon) changeLive(ctx context.Context, change api.ConfigChange) (warnings []string, err error) {
+	if err := d.checkGive(ctx, change.Set); err != nil {
+		return nil, err
+	}
+	if err := d.settings.change(change); err != nil {
 		return nil, err
 	}
 	if err := d.record.Sync(ctx, d.network.Peers()); err != nil {
 		return nil, err
 	}
-	if _, ok := changes["give"]; ok {
+	if _, ok := change.Set["give"]; ok {
 		d.opts.program.measureDisks(ctx)
 	}
 	give := d.settings.lent()

@@ -431,7 +431,7 @@ func TestAPIsChangeOnlyLiveSettings(t *testing.T) {
 			"proxy.certificate": "/etc/passwd", "proxy.certificate_key": "/etc/shadow", "proxy.allow_remote": "true",
 		} {
 			changes := map[string]string{key: value}
-			if _, err := p.Join(t.Context(), r.invite(), changes); err == nil || !strings.Contains(pinset.HintOf(err), "pinfold up --set "+key) {
+			if _, err := p.Join(t.Context(), r.invite(), changes); err == nil || !strings.Contains(pinset.HintOf(err), "pinfold config set "+key) {
 				t.Fatalf("join with %s: %v", key, err)
 			}
 			if _, err := p.Set(t.Context(), changes); err == nil {

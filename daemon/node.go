@@ -177,7 +177,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 	n := &ipfsNode{Node: node, nodeKind: nodeKinds["embedded"], run: node.Run, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.ipfs())}
 	if stat, err := node.RepoStat(ctx); err == nil && stat.Free <= cfg.Tracker.Reserve {
 		n.notes = append(n.notes, fmt.Sprintf("this peer cannot fetch anything: %s of its disk are free, and pinfold leaves %s free for other programs\n"+
-			"  what to do: free some disk space, or use a directory on another disk: pinfold up --set ipfs.path=DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
+			"  what to do: free some disk space, or use a directory on another disk: pinfold config set ipfs.path DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
 	}
 	return n, nil
 }
@@ -233,7 +233,7 @@ func openKubo(ctx context.Context, cfg Config, prefix string) (*ipfsNode, *ipfsc
 	}
 	if client.IsIPFSCluster(ctx) {
 		warn("ipfs-cluster", "the IPFS node is an ipfs-cluster, where pinfold cannot remove data or limit its size",
-			"use one of the cluster's Kubo nodes as the IPFS node. To do this, restart pinfold with: pinfold up --set ipfs.api=/ip4/…/tcp/5001")
+			"use one of the cluster's Kubo nodes as the IPFS node. To do this, type: pinfold config set ipfs.api /ip4/…/tcp/5001")
 	}
 	if client.LosesDataInPowerCut(ctx) {
 		warn("ipfs-sync", "a power cut on the IPFS node's machine can destroy new files",

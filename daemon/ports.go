@@ -65,14 +65,14 @@ func (c Config) checkPorts(dir Dir) error {
 		addrs := slices.DeleteFunc(strings.Split(s.text(&c), ","), func(addr string) bool { return !portInUse(addr) })
 		if len(addrs) > 0 {
 			used = append(used, s.key+" "+strings.Join(addrs, ", "))
-			instead = append(instead, "--set "+s.key+"="+other)
+			instead = append(instead, s.key+" "+other)
 		}
 	}
 	if len(used) == 0 {
 		return nil
 	}
 	return pinset.Errorf(pinset.KindConflict, "other programs use these ports: %s", strings.Join(used, "; ")).
-		WithHint("stop these programs, or choose other ports: %s up %s", dir.Program(), strings.Join(instead, " "))
+		WithHint("stop these programs, or choose other ports: %s config set %s", dir.Program(), strings.Join(instead, " "))
 }
 
 // portInUse reports whether another program listens at an address. libp2p would share the

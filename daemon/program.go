@@ -51,8 +51,9 @@ type runningPeer struct {
 // of them has started. If there is no cluster, it creates one. o.Flags change only the peer in
 // o.Dir, and Up fails if that peer cannot start with them.
 //
-// A peer restarts when it joins another cluster. A peer that fails is tried again for as long as
-// another one runs. Up returns when ctx ends or no peer runs, with the errors of those that failed.
+// A peer restarts when it joins another cluster or gets new settings. A peer that fails is tried
+// again for as long as another one runs.
+// Up returns when ctx ends or no peer runs, with the errors of those that failed.
 func Up(ctx context.Context, o Options, started func(StartInfo)) error {
 	unlock, err := o.lockHome()
 	if err != nil {
@@ -166,10 +167,12 @@ func (p *program) start(dir Dir, flags map[string]string) *runningPeer {
 	return r
 }
 
-// run runs a peer until it stops or fails, and restarts it when it joins another cluster.
+// run runs a peer until it stops or fails, and restarts it when it joins another cluster
+// or gets new settings.
 func (p *program) run(o Options, r *runningPeer, online func()) error {
+	var change *api.ConfigChange
 	for restarts := false; ; restarts = true {
-		d, err := New(p.ctx, o)
+		d, err := newAfter(p.ctx, o, change)
 		if restarts && p.ctx.Err() != nil && errors.Is(err, context.Canceled) {
 			return nil // the user has stopped a running peer, and cannot know that it was restarting
 		}
@@ -187,6 +190,7 @@ func (p *program) run(o Options, r *runningPeer, online func()) error {
 		if err = errors.Join(err, d.unpinAfterLeave(), d.closeAll()); !errors.Is(err, ErrRestart) {
 			return err
 		}
+		change = d.change.Load()
 		o.Flags = nil // use the configuration file instead, where `pinfold join` can have changed these settings
 	}
 }

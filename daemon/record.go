@@ -13,7 +13,7 @@ type ownRecord struct{ *Daemon }
 
 func (r ownRecord) WithSettings(have identity.Record) identity.Record {
 	if err := r.recallSettings(have); err != nil {
-		r.log.Warn("cannot restore the name and place of the old computer; set them with `pinfold set`", "err", err)
+		r.log.Warn("cannot restore the name and place of the old computer; set them with `pinfold config set`", "err", err)
 	}
 	have.Version = r.opts.Version
 	return memberRecord(r.settings.config(), r.key, have, have.IPFSPeer)

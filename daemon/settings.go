@@ -92,6 +92,13 @@ func (s setting) text(c *Config) string {
 	}
 }
 
+// same reports whether the setting has the same value in two configurations.
+func (s setting) same(a, b *Config) bool {
+	first, _ := s.toml(a) // unlike text, this does not round sizes
+	second, _ := s.toml(b)
+	return first == second
+}
+
 func (s setting) toml(c *Config) (string, error) {
 	v := reflect.ValueOf(c).Elem().FieldByIndex(s.field).Interface()
 	if list, ok := v.([]string); ok {
@@ -151,9 +158,7 @@ func loadOver(cfg Config, path string, changes ...map[string]string) (Config, er
 }
 
 func (c *Config) apply(changes map[string]string) error {
-	var known []string
 	for _, s := range settings() {
-		known = append(known, s.key)
 		if text, ok := changes[s.key]; ok {
 			if err := s.set(c, text); err != nil {
 				return pinset.Invalid("setting %s: %v", s.key, err)
@@ -161,11 +166,23 @@ func (c *Config) apply(changes map[string]string) error {
 		}
 	}
 	for key := range changes {
-		if !slices.Contains(known, key) {
-			return pinset.Invalid("unknown key %q", key).Suggest(key, known)
+		if err := CheckKey(key); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// CheckKey returns an error that suggests a similar key, unless a setting has the given one.
+func CheckKey(key string) error {
+	var known []string
+	for _, s := range settings() {
+		known = append(known, s.key)
+	}
+	if slices.Contains(known, key) {
+		return nil
+	}
+	return pinset.Invalid("unknown key %q", key).Suggest(key, known)
 }
 
 // Settings lists all settings, and says where each value comes from.
@@ -236,7 +253,10 @@ func flatten(path, prefix string, in map[string]any, out map[string]string) erro
 
 // Save writes the settings that have changed to the configuration file, and leaves the
 // rest of the file as it is.
-func Save(path string, cfg Config) error {
+func Save(path string, cfg Config) error { return save(path, cfg, nil) }
+
+// save is like Save, and also removes the settings with the given keys from the file.
+func save(path string, cfg Config, unset []string) error {
 	file, err := readFile(path)
 	if err != nil {
 		return err
@@ -254,6 +274,10 @@ func Save(path string, cfg Config) error {
 	}
 	lines := strings.Split(strings.TrimRight(string(raw), "\n"), "\n")
 	for _, s := range settings() {
+		if slices.Contains(unset, s.key) {
+			lines = s.remove(lines)
+			continue
+		}
 		value, err := s.toml(&cfg)
 		if err != nil {
 			return fmt.Errorf("write setting %s: %w", s.key, err)
@@ -306,4 +330,14 @@ func (s setting) replace(lines []string, value string) []string {
 		return slices.Concat(lines, []string{"", "[" + strings.TrimSuffix(section, ".") + "]"}, added)
 	}
 	return slices.Insert(lines, last+1, added...)
+}
+
+// remove deletes the setting from a file, together with the comment that replace has written.
+func (s setting) remove(lines []string) []string {
+	const marker = `"(unset)"`
+	lines = s.replace(lines, marker) // now the setting is in the file, and has one line
+	if i := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, " = "+marker) }); i >= 0 {
+		lines = slices.Delete(lines, i, i+1)
+	}
+	return slices.DeleteFunc(lines, func(line string) bool { return line == "# "+s.doc })
 }

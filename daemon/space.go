@@ -30,7 +30,7 @@ func (s sharedDisk) check(give uint64) error {
 	if s.others == 0 || s.room == 0 || give <= s.left() {
 		return nil
 	}
-	hint := "lend less to another cluster first: pinfold --cluster NAME give SIZE"
+	hint := "lend less to another cluster first: pinfold --cluster NAME config set give SIZE"
 	if s.left() >= 2*minGive {
 		hint = "lend less, such as " + sizeArgument(s.left()/2) + ", or " + hint
 	}
@@ -148,7 +148,7 @@ func (w *diskWatch) health() []health.Finding {
 	return []health.Finding{{Code: "lent-too-much", Severity: health.Warning,
 		Title: fmt.Sprintf("the clusters of this computer are lent %s together, but their disk has space for %s",
 			pinset.FormatSize(give+s.others), pinset.FormatSize(s.room)),
-		Advice: "free some disk space, or lend less: pinfold give SIZE"}}
+		Advice: "free some disk space, or lend less: pinfold config set give SIZE"}}
 }
 
 // measureDisks updates the warnings of all running peers. p may be nil.

@@ -230,12 +230,12 @@ func (n *Node) Health() []health.Finding {
 	case len(n.cfg.Listen) == 0:
 		return nil
 	case n.members.Authority().Policy().Isolated:
-		return warn("node-not-public", off, "node.listen is set, but the cluster is isolated", "restart with: pinfold up --set node.listen=")
+		return warn("node-not-public", off, "node.listen is set, but the cluster is isolated", "pinfold config unset node.listen")
 	case !n.isPublic():
 		return warn("node-not-public", off, "node.listen is set, but only members may fetch the files",
 			"to let everybody fetch them, an admin runs: pinfold policy set public=true")
 	case err != nil:
-		return warn("node-port", off, err.Error(), "choose another port: pinfold up --set node.listen=/ip4/0.0.0.0/tcp/4022")
+		return warn("node-port", off, err.Error(), "choose another port: pinfold config set node.listen /ip4/0.0.0.0/tcp/4022")
 	}
 	var names []string
 	for _, id := range n.cfg.Blocks.Refusing() {

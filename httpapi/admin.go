@@ -24,6 +24,8 @@ type Admin interface {
 	Resume(ctx context.Context) error
 	Config(ctx context.Context) ([]api.Setting, error)
 	Set(ctx context.Context, settings map[string]string) (warnings []string, err error)
+	ChangeConfig(ctx context.Context, change api.ConfigChange) (api.ConfigChanged, error)
+	LastChange(ctx context.Context) (api.ConfigChanged, error)
 	Tokens(ctx context.Context) ([]api.Token, error)
 	AddToken(ctx context.Context, t api.Token, secret string) (text string, made api.Token, err error)
 	RevokeToken(ctx context.Context, id string) error
@@ -51,6 +53,10 @@ func AdminRoutes(a Admin, web Web) []api.Route {
 		api.Act(api.Resume, func(ctx context.Context, _ api.None) error { return a.Resume(ctx) }),
 		api.Answer(api.GetConfig, a.Config),
 		api.Handle(api.SetConfig, h.setConfig),
+		api.Handle(api.ChangeConfig, func(ctx context.Context, in api.Body[api.ConfigChange]) (api.ConfigChanged, error) {
+			return a.ChangeConfig(ctx, in.Value)
+		}),
+		api.Answer(api.LastChange, a.LastChange),
 		api.Answer(api.LoginLinks, h.loginLinks),
 		api.Answer(api.ListTokens, h.tokens),
 		api.Handle(api.AddToken, h.addToken),

@@ -138,6 +138,15 @@ func (f *fake) Set(_ context.Context, settings map[string]string) ([]string, err
 	return []string{fmt.Sprint("set ", settings)}, f.err
 }
 
+func (f *fake) ChangeConfig(context.Context, api.ConfigChange) (api.ConfigChanged, error) {
+	f.changed()
+	return api.ConfigChanged{Restarts: true}, f.err
+}
+
+func (f *fake) LastChange(context.Context) (api.ConfigChanged, error) {
+	return api.ConfigChanged{}, f.err
+}
+
 func (f *fake) Tokens(context.Context) ([]api.Token, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -301,7 +301,7 @@ func (s *PinningService) failed(resp *http.Response, err error) error {
 	case resp == nil, resp.StatusCode >= 500, resp.StatusCode == http.StatusTooManyRequests, resp.StatusCode < 300:
 		kind, hint = pinset.KindUnavailable, "check the address of the service, and the connection to the Internet"
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
-		kind, hint = pinset.KindUnavailable, "restart pinfold with a valid token: pinfold up --set ipfs.auth=bearer:TOKEN"
+		kind, hint = pinset.KindUnavailable, "set a valid token: pinfold config set ipfs.auth bearer:TOKEN"
 	}
 	return pinset.Errorf(kind, "Pinning Service %s: %w", s.cfg.API, err).WithHint("%s", hint)
 }

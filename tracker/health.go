@@ -102,7 +102,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 		Title: fmt.Sprintf("this peer cannot hold %d of its pins now", refused), Advice: "see the reasons: pinfold status --filter refused"})
 	add(s.Used > s.Lent+s.Lent/100, health.Finding{Code: "quota-exceeded", Severity: health.Warning,
 		Title:  fmt.Sprintf("pinfold uses %s, but you lend only %s", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)),
-		Advice: "wait until other members have copies, or lend more disk space: pinfold give SIZE"})
+		Advice: "wait until other members have copies, or lend more disk space: pinfold config set give SIZE"})
 	add(s.Trash.Bytes > 0 && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
 		Title:  fmt.Sprintf("this peer cannot store some pins, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
 		Advice: "see what is in it: pinfold trash\nAn admin can delete that data for good: pinfold trash empty"})
@@ -117,9 +117,9 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(s.Leftovers > 0 && t.cfg.CollectGarbage == nil && (s.Used > s.Lent || refused > 0), health.Finding{Code: "garbage", Severity: health.Warning,
 		Title: fmt.Sprintf("%s of removed pins are still on the disk of the IPFS node, and pinfold needs the space", pinset.FormatSize(s.Leftovers)),
 		Advice: "run `ipfs repo gc`, which also deletes everything that you have not pinned yourself. " +
-			"To let pinfold do this when it needs space, restart your peer with: pinfold up --set ipfs.gc=true"})
+			"To let pinfold do this when it needs space, type: pinfold config set ipfs.gc true"})
 	f := health.Finding{Code: "traffic-used-up", Severity: health.Info, Title: "the traffic limit is reached; nothing new is fetched",
-		Detail: use.String(), Advice: "wait, or allow more: pinfold set --traffic-day 50GB --traffic-month 800GB"}
+		Detail: use.String(), Advice: "wait, or allow more: pinfold config set traffic.day 50GB traffic.month 800GB"}
 	if !use.Until.IsZero() {
 		f.Title += " until " + use.Until.Local().Format("2006-01-02 15:04")
 	}

@@ -276,10 +276,10 @@ func reserveError(free, reserve uint64) error {
 
 // refusedAddHint tells the user how to make space for an upload.
 func (t *Tracker) refusedAddHint() string {
-	hint := t.trashHint() + "lend more disk space with `pinfold give SIZE`, or unpin something"
+	hint := t.trashHint() + "lend more disk space with `pinfold config set give SIZE`, or unpin something"
 	if t.cfg.KeepsUnpinned && t.cfg.CollectGarbage == nil {
 		hint += ". Kubo keeps what it has already received until you run `ipfs repo gc`, which also deletes everything that you have not pinned yourself. " +
-			"To let pinfold do this when it needs space, restart your peer with: pinfold up --set ipfs.gc=true"
+			"To let pinfold do this when it needs space, type: pinfold config set ipfs.gc true"
 	}
 	return hint
 }

@@ -25,7 +25,7 @@ const (
 	leftNotPinned  = "it is not pinned in pinfold: it was not imported, has expired, or was removed"
 	leftOtherPin   = "pinfold keeps the same data with another pin"
 	leftIncomplete = "Kubo lacks some of its blocks; see `ipfs pin verify`"
-	leftNoSpace    = "it does not fit into the space that you lend; see `pinfold give`"
+	leftNoSpace    = "it does not fit into the space that you lend; see `pinfold config get give`"
 )
 
 // TakeOver turns a pin that ipfs-cluster has made on the IPFS node into a pin by pinfold. Call it

@@ -17,8 +17,8 @@ var commandLinks = []struct {
 	command   *regexp.Regexp
 	url, text string
 }{
-	{command(`give SIZE`), "/web/computer#disk", "Change what you lend"},
-	{command(`set --traffic-day \w+ --traffic-month \w+`), "/web/computer#traffic", "Change the limits"},
+	{command(`config set give SIZE`), "/web/computer#disk", "Change what you lend"},
+	{command(`config set traffic.day \w+ traffic.month \w+`), "/web/computer#traffic", "Change the limits"},
 	{command(`key save FILE`), "/web/computer#key", "Save my key"},
 	{command(`queue resume`), "/web/computer", "Fetch again"},
 	{command(`invite rm \w+`), "/web/members", "Close the invite"},

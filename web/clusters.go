@@ -60,7 +60,7 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.fail(w, r, pinset.Errorf(pinset.KindConflict, "the page of that cluster is off, because its setting %s is empty", setting).
-		WithHint("restart pinfold with: pinfold --cluster NAME up --set %s=ADDRESS", setting))
+		WithHint("type: pinfold --cluster NAME config set %s ADDRESS", setting))
 }
 
 func (s *Server) changeCluster(r *http.Request) (*notice, error) {

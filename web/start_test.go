@@ -197,7 +197,7 @@ func TestAdviceAndLeaving(t *testing.T) {
 	a := twoClusters()
 	a.needed = pinset.Amount{Copies: 2, Bytes: gb}
 	a.findings = []health.Finding{
-		{Severity: health.Warning, Title: "too much is lent", Advice: "free some disk space, or lend less: pinfold give SIZE"},
+		{Severity: health.Warning, Title: "too much is lent", Advice: "free some disk space, or lend less: pinfold config set give SIZE"},
 		{Severity: health.Warning, Title: "a block is <b>damaged</b>", Advice: "pinfold tries <b>again</b>. Check all blocks: pinfold verify"},
 	}
 	b := open(t, a, "/web/computer", desktop)

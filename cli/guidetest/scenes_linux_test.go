@@ -123,7 +123,7 @@ var scenes = map[string]func(*reader){
 	"cluster-as-one-node": func(r *reader) {
 		r.alice.up()
 		r.let("CID", r.alice.add("holiday"))
-		r.through("pinfold up")
+		r.through("pinfold config set")
 		r.alice.await("pinfold id | grep home.example.org")
 		r.let("/dns4/home.example.org/tcp/4012/p2p/12D3Koo…", "/ip4/127.0.0.1"+r.find(`/tcp/4012/p2p/\w+`, r.alice.run("pinfold id --wide")))
 		r.at = r.bob
@@ -133,7 +133,7 @@ var scenes = map[string]func(*reader){
 	},
 	"disk-and-traffic": func(r *reader) {
 		r.alice.up()
-		r.before("pinfold up --set ipfs.node=embedded")
+		r.before("pinfold config set ipfs.node embedded")
 		r.at = r.bob // for a first start
 		r.bob.run("mkdir disk")
 		r.let("/media/you/DISK", r.bob.home+"/disk")
@@ -172,7 +172,7 @@ var scenes = map[string]func(*reader){
 		r.let("CID", r.alice.run("ipfs add -Qr holiday"))
 		token := r.find(`pinfold-token-[\w-]+`, r.through("pinfold token add"))
 		r.let("pinfold-token-…", token)
-		r.before("pinfold up")
+		r.before("pinfold config set")
 		r.at = r.bob
 		r.let("TOKEN", token)
 		r.let("https://pins.example.org", "http://127.0.0.1:9094")

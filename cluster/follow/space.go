@@ -87,7 +87,7 @@ func (old oldVersions) finding(name string) health.Finding {
 		Title: fmt.Sprintf("space is short, and old versions of %q take up to %s", name, pinset.FormatSize(old.bytes)),
 		Detail: fmt.Sprintf("it has %s, from %s to %s. pinfold removes none of them to make room",
 			counted(old.count, "old version"), old.first.Local().Format(day), old.last.Local().Format(day)),
-		Advice: fmt.Sprintf("lend more: pinfold give SIZE\nOr list the versions: pinfold pin versions %q\n"+
+		Advice: fmt.Sprintf("lend more: pinfold config set give SIZE\nOr list the versions: pinfold pin versions %q\n"+
 			"To remove the oldest: pinfold pin rm %[1]q --version 1\nAn admin then frees the space: pinfold trash empty", name),
 	}
 }

@@ -176,7 +176,7 @@ func (ms *Members) checkMembership() []health.Finding {
 		return []health.Finding{{
 			Code: "nothing-lent", Severity: health.Info,
 			Title:  "this peer lends no disk space",
-			Advice: "pinfold give SIZE",
+			Advice: "pinfold config set give SIZE",
 		}}
 	}
 	return nil

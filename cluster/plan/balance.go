@@ -71,10 +71,10 @@ func ExplainBalance(a *identity.Authority, view *allocation.View, b Balance) []L
 		switch {
 		case f.Role != "":
 		case f.Fill > 1:
-			add("over-full", "run `pinfold give SIZE` on any member's computer to lend more disk space",
+			add("over-full", "run `pinfold config set give SIZE` on any member's computer to lend more disk space",
 				"%s is assigned %s but lends only %s, so it refuses the rest, and other members keep those copies", f.Name, pinset.FormatSize(f.Assigned.Bytes), pinset.FormatSize(f.Lent))
 		case f.Fill > nearlyFull:
-			add("nearly-full", "run `pinfold give SIZE` on any member's computer to lend more disk space", "%s is %.0f %% full", f.Name, 100*f.Fill)
+			add("nearly-full", "run `pinfold config set give SIZE` on any member's computer to lend more disk space", "%s is %.0f %% full", f.Name, 100*f.Fill)
 		}
 	}
 	out = append(out, siteLimits(a, view, b)...)

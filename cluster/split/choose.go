@@ -61,7 +61,7 @@ func CheckRoom(view *allocation.View, p pinset.Pin, size uint64) error {
 		return nil
 	}
 	return pinset.Errorf(pinset.KindRefused, "the data has %s, but the members lend room for only %s %s", pinset.FormatSize(size), pinset.FormatSize(usable), how).
-		WithHint("lend more disk space with `pinfold give SIZE`, or invite somebody")
+		WithHint("lend more disk space with `pinfold config set give SIZE`, or invite somebody")
 }
 
 // ScaleOf returns the scale of a pin's parts. A new version keeps that of the old one. Otherwise,

@@ -297,7 +297,7 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 			fullSince = time.Now()
 		} else if time.Since(fullSince) > fullTime {
 			return false, pinset.Errorf(pinset.KindRefused, "the members have no room for a part: %s", s.Reason).
-				WithHint("lend more disk space with `pinfold give SIZE`, or invite somebody; parts that have arrived are not sent again")
+				WithHint("lend more disk space with `pinfold config set give SIZE`, or invite somebody; parts that have arrived are not sent again")
 		}
 		h.update(func(p *pinset.Handover) {
 			p.WaitsFor = nil

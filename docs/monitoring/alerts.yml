@@ -44,7 +44,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'pinfold on {{ $labels.instance }} uses almost all of the disk space that it may use'
-          description: 'To lend more: pinfold give SIZE'
+          description: 'To lend more: pinfold config set give SIZE'
       - alert: PinfoldFetchesFail # although no item lacks a provider
         expr: >-
           increase(pinfold_fetches_total{result="failed"}[1h]) > 10

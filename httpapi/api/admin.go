@@ -25,7 +25,11 @@ var (
 	GetConfig = Endpoint[None, []Setting]{Method: "GET", Path: "/config", Scope: pinset.ScopeAdmin,
 		Doc: "List the daemon's effective settings."}
 	SetConfig = Endpoint[Body[map[string]string], SettingsChanged]{Method: "POST", Path: "/config", Scope: pinset.ScopeAdmin,
-		Doc: "Change settings of the running daemon. If one of them is invalid, nothing changes."}
+		Doc: "Change settings that need no restart. If one of them is invalid, nothing changes."}
+	ChangeConfig = Endpoint[Body[ConfigChange], ConfigChanged]{Method: "POST", Path: "/config/change", Scope: pinset.ScopeAdmin,
+		Doc: "Set or unset settings, and restart the peer if one of them needs that. Settings that run a program, name a file, open a port or protect data change only through the unix socket."}
+	LastChange = Endpoint[None, ConfigChanged]{Method: "GET", Path: "/config/change", Scope: pinset.ScopeAdmin,
+		Doc: "Show whether the restart after a change is over. The status is 409 if the peer could not start with the change, and has its old settings again."}
 	LoginLinks = Endpoint[None, []string]{Method: "POST", Path: "/login-links", Scope: pinset.ScopeAdmin,
 		Doc: "Create links to the web page, one for each address of this peer. Each link lets one browser log in."}
 	ListTokens = Endpoint[None, []Token]{Method: "GET", Path: "/tokens", Scope: pinset.ScopeAdmin,
@@ -43,6 +47,18 @@ type Body[T any] struct {
 
 // BodyOf returns the parameter of an endpoint that has only a body.
 func BodyOf[T any](value T) Body[T] { return Body[T]{value} }
+
+// ConfigChange is the body of ChangeConfig.
+type ConfigChange struct {
+	Set   map[string]string `json:"set,omitempty"`   // new values by their keys
+	Unset []string          `json:"unset,omitempty"` // keys that get their default values again
+}
+
+// ConfigChanged is the response of ChangeConfig and LastChange.
+type ConfigChanged struct {
+	Restarts bool     `json:"restarts"`           // the change applies only after a restart, which is not over yet
+	Warnings []string `json:"warnings,omitempty"` // warnings about valid settings that are probably a mistake
+}
 
 // LeaveQuery contains the parameters of LeaveCluster.
 type LeaveQuery struct {

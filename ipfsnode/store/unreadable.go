@@ -46,7 +46,7 @@ func (s *Store) diskAway(err error) error {
 	}
 	return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).
 		WithHint("connect and mount the disk with %s, and pinfold continues by itself. "+
-			"If the disk is broken, stop pinfold, remove %s, and start it with another disk: pinfold up --set ipfs.path=DIR", s.cfg.Dir, s.cfg.PinsFile)
+			"If the disk is broken, stop pinfold, remove %s, and choose another disk: pinfold config set ipfs.path DIR", s.cfg.Dir, s.cfg.PinsFile)
 }
 
 // isOverload reports whether an error comes from a busy computer, and not from its disk.

@@ -164,7 +164,7 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 	}
 	if limit > 0 && uint64(taken) > limit {
 		return pinset.Errorf(pinset.KindRefused, "disk limit of %s reached: %s", pinset.FormatSize(limit), u.describe()).
-			WithHint("lend more disk space with `pinfold give SIZE`, or unpin something and then run: pinfold gc")
+			WithHint("lend more disk space with `pinfold config set give SIZE`, or unpin something and then run: pinfold gc")
 	}
 	if free < s.cfg.KeepFree+uint64(n) {
 		return pinset.Errorf(pinset.KindRefused, "%w: %s free, and pinfold leaves %s for other programs", pinset.ErrDiskFull, pinset.FormatSize(free), pinset.FormatSize(s.cfg.KeepFree)).
