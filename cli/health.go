@@ -21,17 +21,21 @@ func healthCommand() *cli.Command {
 		Description: "The exit code is 7 if you need to do something.",
 		Flags:       []cli.Flag{&cli.BoolFlag{Name: "alive", Usage: "fail only if the peer does not answer; for the health check of a container"}},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
-			ok, findings, err := running.Health(c.Context)
+			if c.Bool("alive") {
+				_, findings, err := running.Health(c.Context)
+				if err != nil {
+					return err
+				}
+				return show(c, findings, printAlive)
+			}
+			result, err := checkComputer(c, running)
 			if err != nil {
 				return err
 			}
-			if c.Bool("alive") {
-				return show(c, findings, printAlive)
-			}
-			if err := show(c, findings, printFindings); err != nil || ok {
+			if err := show(c, result.findings, printFindings); err != nil || result.ok {
 				return err
 			}
-			return healthError(findings)
+			return healthError(result.findings)
 		}),
 	}
 }

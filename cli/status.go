@@ -24,8 +24,10 @@ import (
 
 func statusCommand() *cli.Command {
 	return &cli.Command{
-		Name: "status", Usage: "show the copies of your pins", ArgsUsage: "[CID …]",
-		Description: "Without a CID, lists the pins that have too few copies.\n" +
+		Name: "status", Usage: "show whether everything is all right", ArgsUsage: "[CID …]",
+		Description: "Without a CID, lists the pins that have too few copies, and the problems of all\n" +
+			"clusters of this computer. The last line says whether you need to do something.\n" +
+			"With a CID or a name, shows the copies of that pin.\n" +
 			"For a pin that is called explain, type: pinfold status -- explain\n\nExample: pinfold status --all",
 		Subcommands: []*cli.Command{explainCommand()},
 		Flags: []cli.Flag{
@@ -108,31 +110,28 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	}
 	out := c.App.Writer
 	if c.Bool("local") {
+		printHealthErrors(c, running)
 		_, err = fmt.Fprintf(out, "%s on this peer\n", count(pins, "pin"))
 		return err
 	}
-	state, err := client.Get(c.Context, running, overview.Get)
+	result, err := checkComputer(c, running)
 	if err != nil {
 		return err
 	}
-	lost := state.Counts[overview.ItemLost]
+	mayHaveEnough := result.overview.State != overview.SafetyUnknown && result.overview.State != overview.SafetyLost
 	switch {
 	case short > 0:
 		fmt.Fprintf(out, "pins with too few copies: %d of %d\n", short, pins)
 		if short > shortListed && !everything {
 			fmt.Fprintf(out, "only %d of these pins are listed. To list all pins: pinfold status --all\n", shortListed)
 		}
-	case c.IsSet("filter") && !deficit: // the other pins were not looked at
-	case state.State == overview.SafetyUnknown && !state.Reading && state.Items > 0:
-		fmt.Fprintln(out, "this peer cannot tell now whether the pins still have their copies: see `pinfold health`")
-	case unfinished > 0 && lost == 0:
+	case c.IsSet("filter") && !deficit, !mayHaveEnough: // the other pins were not looked at, or the verdict tells more
+	case unfinished > 0:
 		fmt.Fprintln(out, "every finished pin has enough copies")
-	case (pins > 0 || deficit) && lost == 0:
+	case pins > 0 || deficit:
 		fmt.Fprintln(out, "every pin has enough copies")
 	}
-	if lost > 0 && !wasRemoved(c, running) {
-		fmt.Fprintf(out, "no copy online: %s, because all members that have the data are offline\n", count(lost, "pin"))
-	}
+	result.print(out, inCluster(c.App, "pinfold health"))
 	return nil
 }
 
@@ -166,7 +165,6 @@ func printOverview(c *cli.Context, running *client.Client) error {
 	if self.Traffic != "" {
 		fmt.Fprintf(out, "this peer: %s\n", self.Traffic)
 	}
-	printHealthErrors(c, running)
 	return nil
 }
 

@@ -180,7 +180,7 @@ func printGreeting(w io.Writer, dir daemon.Dir, g daemon.StartInfo) {
 	next.Wide = true // do not shorten commands, so that users can copy them
 	next.Row("  "+dir.Program()+" add FILE", "add a file, or a directory with -r")
 	next.Row("  "+dir.Program()+" invite", "invite a friend")
-	next.Row("  "+dir.Program()+" status", "show your pins and their copies")
+	next.Row("  "+dir.Program()+" status", "show whether everything is all right")
 	fmt.Fprintln(w, "\nnext, in another terminal:")
 	next.Flush()
 	fmt.Fprintln(w, "\nCtrl-C stops this peer. Until then, you see here which members come and go.")

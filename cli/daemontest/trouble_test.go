@@ -155,7 +155,7 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 		}
 		return nil
 	})
-	p.Expect(clitest.Command{Args: "health", Code: 0, Text: []string{"info: you are the only member"}}) // and no other problem
+	p.Expect(clitest.Command{Args: "health", Code: 0, Text: []string{"warning: you are the only member"}}) // and no other problem
 }
 
 func TestJoinWithoutOnlineMembers(t *testing.T) {

@@ -45,7 +45,8 @@ func (ms *Members) checkOffline() []health.Finding {
 		return nil
 	}
 	a := ms.Count()
-	if len(a.Offline) == 0 || ms.Now().Sub(ms.presence.awakeSince()) < startTime {
+	_, isolated := ms.OfflineSince()
+	if len(a.Offline) == 0 || ms.Starting() && !isolated {
 		return nil
 	}
 	var last time.Time

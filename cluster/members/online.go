@@ -191,7 +191,7 @@ func (ms *Members) OfflineSince() (offline map[peer.ID]time.Time, isolated bool)
 	if len(a.Offline) == 0 {
 		return nil, false
 	}
-	if a.Online == 1 && (len(a.Offline) > 1 || !ms.network.Connectivity().Online) {
+	if ms.isAlone(a) {
 		return nil, true
 	}
 	offline = make(map[peer.ID]time.Time, len(a.Offline))
@@ -199,6 +199,17 @@ func (ms *Members) OfflineSince() (offline map[peer.ID]time.Time, isolated bool)
 		offline[id] = ms.LastSeen(id)
 	}
 	return offline, false
+}
+
+// IsAlone reports whether this peer hears no other member, and cannot tell whether they or this
+// computer are offline. Unlike OfflineSince, it also does so just after a start.
+func (ms *Members) IsAlone() bool { return ms.isAlone(ms.Count()) }
+
+func (ms *Members) isAlone(a pinset.Agreement) bool {
+	if a.Online != 1 || len(a.Offline) == 0 {
+		return false
+	}
+	return len(a.Offline) > 1 || !ms.network.Connectivity().Online
 }
 
 // startTime is how long a peer connects to the others before it reports them as offline.

@@ -12,9 +12,10 @@ import (
 )
 
 // Health reports items with too few copies, according to the last survey. It does not wait.
-func (sv *Surveyor) Health() []health.Finding { return sv.check(sv.survey.Load()) }
+func (sv *Surveyor) Health() []health.Finding { return sv.check(sv.survey.Load(), false) }
 
-// LatestHealth is like Health, but first updates the survey.
+// LatestHealth is like Health, but first updates the survey. It is for people who ask, so it has
+// a warning whenever the overview is SafetyShort or SafetyLost. Health leaves out what is no news.
 func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
 	s := sv.survey.Load()
 	if s != nil { // do not wait for the first survey, which runs in the background
@@ -22,11 +23,11 @@ func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
 			s = latest
 		}
 	}
-	return sv.check(s)
+	return sv.check(s, true)
 }
 
-func (sv *Surveyor) check(s *survey) []health.Finding {
-	return slices.Concat(sv.checkCopies(s), sv.checkOnline(s), sv.checkUnfinished(s))
+func (sv *Surveyor) check(s *survey, asked bool) []health.Finding {
+	return slices.Concat(sv.checkCopies(s, asked), sv.checkOnline(s), sv.checkUnfinished(s))
 }
 
 // checkOnline reports items that only members who are offline have. It goes on when their copies
@@ -37,7 +38,7 @@ func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
 	}
 	now, lost := sv.circumstances(s.basis.offline), 0
 	for _, it := range s.listed {
-		if state := it.item(now, nil); state.State == ItemLost && state.Missing[0].Cause == CauseOffline {
+		if state := it.item(now, nil); state.State == ItemLost && slices.ContainsFunc(state.Missing, waitsForOffline) {
 			lost++
 		}
 	}
@@ -53,6 +54,8 @@ func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
 		Advice: "ask the owners of the members that are offline to switch them on. To see who that is: pinfold peers",
 	}}
 }
+
+func waitsForOffline(m MissingCopy) bool { return m.Cause == CauseOffline }
 
 // checkUnfinished reports the add that has not grown for the longest time.
 func (sv *Surveyor) checkUnfinished(s *survey) []health.Finding {
@@ -78,13 +81,17 @@ func (sv *Surveyor) checkUnfinished(s *survey) []health.Finding {
 // longShort is how long an item may have too few copies before this is a warning.
 const longShort = time.Hour
 
-func (sv *Surveyor) checkCopies(d *survey) []health.Finding {
+func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 	if d == nil || d.short == 0 || !sv.members.IsMember(sv.self) || sv.members.IsEvicted() {
 		return nil
 	}
 	if len(sv.state.Authority().Members()) == 1 {
+		severity := health.Info
+		if asked {
+			severity = health.Warning
+		}
 		return []health.Finding{{
-			Code: "only-member", Severity: health.Info,
+			Code: "only-member", Severity: severity,
 			Title:  "you are the only member, so your pins have a single copy",
 			Advice: "invite a friend: pinfold invite",
 		}}
@@ -95,15 +102,23 @@ func (sv *Surveyor) checkCopies(d *survey) []health.Finding {
 			oldest = it
 		}
 	}
-	if oldest == nil || sv.members.Now().Sub(oldest.Since) < 30*time.Second { // a new pin has too few copies until the members have fetched it
+	if oldest == nil {
+		return nil
+	}
+	age := sv.members.Now().Sub(oldest.Since)
+	isNew := age < 30*time.Second // a new pin has too few copies until the members have fetched it
+	if isNew && !asked {
 		return nil
 	}
 	items, severity := sv.listedItems(sv.tasks.Context(), d, time.Minute), health.Info
 	for _, it := range items {
-		if it.State == ItemShort || it.State == ItemFailed || it.State == ItemLost || sv.members.Now().Sub(oldest.Since) >= longShort {
+		if it.State == ItemShort || it.State == ItemFailed || it.State == ItemLost || age >= longShort {
 			severity = health.Warning
 			break
 		}
+	}
+	if isNew && severity == health.Info {
+		return nil
 	}
 	title, reason := "1 pin has too few copies", reasonFor(items[pinset.V1(oldest.CID)])
 	if it := items[pinset.V1(oldest.CID)]; it.Archive != nil {

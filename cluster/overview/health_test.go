@@ -95,3 +95,57 @@ func TestMissingCopiesEndWhilePinsArrive(t *testing.T) {
 		}
 	})
 }
+
+func itemsInMetrics(p *clustertest.Peer) map[string]uint64 {
+	counts := map[string]uint64{}
+	p.Surveyor.Metrics()[0].Read(func(n uint64, labels ...string) { counts[labels[0]] = n })
+	return counts
+}
+
+func hasWarning(t *testing.T, p *clustertest.Peer) bool {
+	return slices.ContainsFunc(p.Health(t.Context()), func(f health.Finding) bool { return f.Severity.AtLeast(health.Warning) })
+}
+
+func TestNothingIsSafeWithTwoOfThreeMembersDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		p := r.Peers[0]
+		p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		for _, o := range r.Peers {
+			o.Says()
+		}
+		check := func(when string, state overview.Safety, warns bool) {
+			t.Helper()
+			if o := clustertest.Value(p.Overview(t.Context())); o.State != state {
+				t.Errorf("%s: the overview says %s, want %s", when, o.State, state)
+			}
+			if m := itemsInMetrics(p); m[string(state)] != 1 || m["safe"]+m["unknown"] != 1 {
+				t.Errorf("%s: the metrics say %v, want one item that is %s", when, m, state)
+			}
+			if hasWarning(t, p) != warns {
+				t.Errorf("%s: health says %v", when, clustertest.Problems(p))
+			}
+		}
+		check("all are online", overview.SafetySafe, false)
+		r.Split(0)
+		check("just after the start", overview.SafetyUnknown, false)
+		time.Sleep(time.Minute)
+		check("later", overview.SafetyUnknown, true)
+	})
+}
+
+func TestHealthWarnsAsSoonAsTheOverviewDoes(t *testing.T) {
+	for _, members := range []int{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			r := clustertest.New(t, members)
+			p := r.Peers[0]
+			p.MustPin(pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 3, Max: 3}})
+			for _, o := range r.Peers {
+				o.Says()
+			}
+			if o := clustertest.Value(p.Overview(t.Context())); o.State != overview.SafetyShort || !hasWarning(t, p) {
+				t.Errorf("%d members: the overview says %s, and health %+v", members, o.State, p.Health(t.Context()))
+			}
+		})
+	}
+}

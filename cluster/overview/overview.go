@@ -124,8 +124,16 @@ func (sv *Surveyor) finishOverview(t *tally) Overview {
 	if isolated {
 		t.At = sv.lastContact()
 	}
-	t.finish(isolated || sv.members.IsEvicted()) // an evicted peer hears nothing of the others' copies
+	if !isolated && sv.members.IsAlone() && !sv.members.IsEvicted() { // the peer has just started, and may still find the others
+		t.Reading = true
+	}
+	t.finish(sv.isCutOff())
 	return t.Overview
+}
+
+// isCutOff reports whether this peer hears nothing of the others' copies.
+func (sv *Surveyor) isCutOff() bool {
+	return sv.members.IsAlone() || sv.members.IsEvicted()
 }
 
 func (sv *Surveyor) lastContact() (last time.Time) {

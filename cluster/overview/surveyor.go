@@ -81,19 +81,31 @@ func (sv *Surveyor) Run(ctx context.Context) error {
 // Metrics returns the metrics about the collection.
 func (sv *Surveyor) Metrics() []metrics.Metric {
 	return []metrics.Metric{
-		{Name: "collection_items", Help: "CIDs that are pinned in the cluster, by state. Items that are short, failed or lost need attention.", Labels: []string{"state"},
-			Read: func(add metrics.Add) {
-				all, _ := sv.Collection()
-				for _, s := range ItemStates() {
-					add(uint64(all.Counts[s]), string(s))
-				}
-			}},
+		{Name: "collection_items", Help: "CIDs that are pinned in the cluster, by state. Items that are short, failed or lost need attention. " +
+			"Items are unknown, and not safe, while this peer hears no other member or has not counted them yet.", Labels: []string{"state"},
+			Read: sv.readItemStates},
 		{Name: "collection_bytes", Help: "Total size of the CIDs that are pinned in the cluster. Each CID counts once, and CIDs of unknown size do not count.",
 			Read: func(add metrics.Add) {
 				all, _ := sv.Collection()
 				add(all.Bytes)
 			}},
 	}
+}
+
+func (sv *Surveyor) readItemStates(add metrics.Add) {
+	all, counted := sv.Collection()
+	unknown := 0
+	switch {
+	case !counted:
+		unknown = int(sv.state.Summary().Count)
+	case sv.isCutOff():
+		unknown = all.Counts[ItemSafe]
+		all.Counts[ItemSafe] = 0
+	}
+	for _, s := range ItemStates() {
+		add(uint64(all.Counts[s]), string(s))
+	}
+	add(uint64(unknown), string(SafetyUnknown))
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.

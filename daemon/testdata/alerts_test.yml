@@ -26,6 +26,7 @@ tests:
     input_series:
       - {series: 'up{job="pinfold", instance="b"}', values: 0x1600}
       - {series: 'pinfold_collection_items{instance="a", state="short"}', values: 3x1600}
+      - {series: 'pinfold_collection_items{instance="a", state="unknown"}', values: 5x1600}
       - {series: 'pinfold_member_online{instance="a", name="attic"}', values: 0x1600}
       - {series: 'pinfold_sync_lag_seconds{instance="a"}', values: 0+60x1600}
       - {series: 'pinfold_health{instance="a", severity="error"}', values: 1x1600}
@@ -55,6 +56,7 @@ tests:
         eval_time: 26h
         exp_samples:
           - {labels: '{alertname="PinfoldItemsShort"}', value: 1}
+          - {labels: '{alertname="PinfoldItemsUnknown"}', value: 1}
           - {labels: '{alertname="PinfoldMemberOffline"}', value: 1}
           - {labels: '{alertname="PinfoldOutOfSync"}', value: 1}
           - {labels: '{alertname="PinfoldProblem"}', value: 1}

@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: 'Items that need another copy: {{ $value }}'
           description: 'To see why: pinfold status --filter short. Often a member is offline or has no disk space left.'
+      - alert: PinfoldItemsUnknown
+        expr: pinfold_collection_items{state="unknown"} > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: 'pinfold on {{ $labels.instance }} hears no other member, and cannot tell whether the items are safe'
+          description: 'Either that computer or all others are offline. To see what to do: pinfold health'
       - alert: PinfoldMemberOffline
         expr: pinfold_member_online == 0
         for: 1d
