@@ -3,13 +3,11 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"iter"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -24,7 +22,8 @@ import (
 func pinListCommand() *cli.Command {
 	return &cli.Command{
 		Name: "ls", Usage: "list pins", ArgsUsage: "[CID …]",
-		Description: "Lists all pins, or those that match the options.\n\n" +
+		Description: "Lists the name, size and CID of all pins, or of those that match the options.\n" +
+			"With --json or --quiet, the pins come in the order of their CIDs, by default.\n\n" +
 			"If there are more pins than --limit, the last line shows how to continue.\n\n" +
 			"Example: pinfold pin ls --name 'holiday*'",
 		Flags: append(filterFlags(), &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
@@ -51,7 +50,7 @@ func filterFlags() []cli.Flag {
 		&cli.StringFlag{Name: "tags", Usage: "only pins that have all these `TAGS`"},
 		stateFilterFlag(),
 		&cli.StringFlag{Name: "before", Usage: "only pins made before `TIME`, in the same form as for --since"},
-		&cli.StringFlag{Name: "sort", Usage: "`ORDER`: cid, name, or date (latest first)", DefaultText: "name with --name or --prefix, date with --since or --before, otherwise cid"},
+		&cli.StringFlag{Name: "sort", Usage: "`ORDER`: cid, name, or date (latest first)", DefaultText: "date with --since or --before, otherwise name"},
 		&cli.IntFlag{Name: "limit", Usage: "list at most `N` pins", DefaultText: "all"},
 		&cli.StringFlag{Name: "cursor", Usage: "continue a list after `CURSOR`; repeat the other options of that list"},
 	)
@@ -99,23 +98,28 @@ func pinList(c *cli.Context, running *client.Client) error {
 	}
 	out, rest := c.App.Writer, ""
 	filter.Set("newest", newestOnly(c))
+	sortsHere := false
+	if !c.Bool("json") && !c.Bool("quiet") {
+		filter.Set("sizes", "true")
+		sortsHere = len(cids) == 0 && orderByName(filter)
+	}
 	pins := running.QueryPins(c.Context, filter, func(cursor string) { rest = cursor })
 	if len(cids) > 0 {
 		pins = pinsOf(c, running, cids)
 	}
+	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, wide: c.Bool("wide"), columns: terminalWidth(out)}
 	_, err = forEach(pins, func(p pinset.Pin) (err error) {
 		switch {
 		case c.Bool("json"):
 			err = printJSON(c, p)
 		case c.Bool("quiet"):
 			_, err = fmt.Fprintln(out, p.CID)
-		case c.Bool("wide"):
-			_, err = fmt.Fprintf(out, "%-30s  %10s  %-7s  %-9s  %s\n", pinName(p), cmp.Or(size(p.Size), "-"), replicationText(p.Replication), p.Mode, p.CID)
 		default:
-			_, err = io.WriteString(out, nameAndCID(pinName(p), p.CID.String()))
+			err = table.add(p)
 		}
 		return err
 	})
+	err = cmp.Or(err, table.flush())
 	switch {
 	case err != nil || rest == "":
 	case c.Bool("json"):
@@ -124,6 +128,20 @@ func pinList(c *cli.Context, running *client.Client) error {
 		_, err = fmt.Fprintf(c.App.ErrWriter, "for more pins, add --cursor %s\n", rest)
 	}
 	return err
+}
+
+// orderByName makes a list go by name, unless its filter has an order already. It reports whether
+// the caller has to sort the list. The peer sorts only pages, because it reads all pins again for
+// each part of a long list.
+func orderByName(filter url.Values) (callerSorts bool) {
+	if slices.ContainsFunc([]string{"sort", "name", "prefix", "since", "before"}, filter.Has) {
+		return false
+	}
+	isPage := filter.Has("limit") || filter.Has("cursor")
+	if isPage && !filter.Has("status") { // with a status, the peer would ask the members about each pin singly
+		filter.Set("sort", "name")
+	}
+	return !isPage
 }
 
 func pinName(p pinset.Pin) string {
@@ -286,18 +304,6 @@ func replicationText(r pinset.Replication) string {
 		return fmt.Sprint(r.Max)
 	}
 	return fmt.Sprintf("%d..%d", r.Min, r.Max)
-}
-
-// nameColumn leaves enough space for a CIDv1 in the same line.
-const nameColumn = 19
-
-// nameAndCID puts the CID on the next line if the name is too long for its column.
-func nameAndCID(name, cid string) string {
-	if utf8.RuneCountInString(name) > nameColumn {
-		name += "\n"
-		return fmt.Sprintf("%s%*s  %s\n", name, nameColumn, "", cid)
-	}
-	return fmt.Sprintf("%-*s  %s\n", nameColumn, name, cid)
 }
 
 func owned(owner string) string {

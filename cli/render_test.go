@@ -84,17 +84,6 @@ func TestWrapKeepsCommandsOnOneLine(t *testing.T) {
 	}
 }
 
-func TestLongNamesLeaveSpaceForTheCID(t *testing.T) {
-	id := "bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi"
-	for _, name := range []string{"sample", "films/été 2024 in the mountains.tar"} {
-		for line := range strings.Lines(nameAndCID(name, id)) {
-			if utf8.RuneCountInString(line) > width+1 {
-				t.Errorf("%d columns: %s", utf8.RuneCountInString(line), line)
-			}
-		}
-	}
-}
-
 func TestTimes(t *testing.T) {
 	now := time.Now()
 	for _, tc := range []struct{ got, want string }{

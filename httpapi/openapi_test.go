@@ -92,6 +92,7 @@ var parameterDocs = map[string]string{
 	"merge":               "boolean: if the CID is already pinned, change only the options in the request; an empty value clears an option",
 	"name":                "name of the pins, or its beginning followed by an asterisk",
 	"newest":              "boolean: leave out older versions of items, unless the request asks for a status; GET /pins still lists those with too few copies",
+	"sizes":               "boolean: fill in the sizes that members have measured, unless the request asks for a status",
 	"from":                "where the files come from, such as the path of their folder; a file that this peer has added before with the same name and from gets a new version. Other members see only a keyed hash",
 	"version-of":          "CID of a pin with the given name; the new pin becomes the newest version of that item, whoever has added it; needs from and name",
 	"no-version":          "boolean: make a new item even if this peer has added one with the same name and from",

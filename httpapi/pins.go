@@ -317,13 +317,14 @@ func (s *Server) allocations(c *call) error {
 	with := c.params.flagOr("allocations", true)
 	f := c.params.filter("status")
 	q := c.pinFilter()
+	q.Sized = c.params.flag("sizes")
 	if len(kinds) > 0 && !slices.Contains(kinds, "all") && !slices.Contains(kinds, "pin") {
 		return c.done(nil) // return an empty list, because pinfold has no sharded pins
 	}
 	pins := c.daemon.Pins(c.ctx())
 	if f.any {
 		pins = pinsOf(api.Filter(c.pinStatuses(q, false), f.matches))
-	} else if q.given || q.Owned {
+	} else if q.given || q.Owned || q.Sized {
 		pins = c.daemon.QueryPins(c.ctx(), q.PinQuery)
 	}
 	newest, err := c.newestVersions(q)
@@ -342,7 +343,7 @@ func (c *call) newestVersions(q pinFilter) (allocation.Newest, error) {
 	if !c.params.flag("newest") {
 		return nil, nil
 	}
-	q.Order, q.After = pinset.ByCID, pinset.Cursor{}
+	q.Order, q.After, q.Sized = pinset.ByCID, pinset.Cursor{}, false
 	return allocation.FindNewest(func(yield func(pinset.Pin, error) bool) { c.daemon.QueryPins(c.ctx(), q.PinQuery)(yield) })
 }
 

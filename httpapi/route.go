@@ -64,7 +64,7 @@ func (s *Server) routes() []route {
 		{"POST", "/pins/recover", pin, []string{"local"}, s.recoverAll},
 		{"GET", "/state/export", admin, nil, s.export},
 		{"POST", "/state/import", admin, []string{"dry-run", "replace"}, s.importPins},
-		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations", "newest"}, filterParams...), s.allocations},
+		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations", "newest", "sizes"}, filterParams...), s.allocations},
 		{"GET", "/allocations/{cid}", read, []string{"owner"}, s.allocation},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add},
 		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview", "entry"}, s.data},

@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// maxSortedPins limits the memory that `pin ls` needs, and the wait for its first line.
+const maxSortedPins = 100_000
+
+// nameColumn leaves enough space for the size and a CIDv0 in a line of the usual width.
+const nameColumn = 22
+
+// pinTable prints the lines of `pin ls`.
+type pinTable struct {
+	out, notes io.Writer
+	sorts      bool // whether rows wait until flush, which sorts them by name
+	wide       bool
+	columns    int // width of the terminal, or 0 to print one line for each pin
+	rows       []pinRow
+}
+
+type pinRow struct{ name, text string }
+
+func (t *pinTable) add(p pinset.Pin) error {
+	t.rows = append(t.rows, pinRow{p.Name, t.format(p)})
+	if t.sorts && len(t.rows) > maxSortedPins {
+		t.sorts = false
+		fmt.Fprintln(t.notes, "this list is not sorted, because it is very long. To sort it anyway, add --sort name")
+	}
+	if t.sorts {
+		return nil
+	}
+	return t.flush()
+}
+
+func (t *pinTable) flush() error {
+	if t.sorts {
+		slices.SortStableFunc(t.rows, func(a, b pinRow) int { return strings.Compare(a.name, b.name) })
+	}
+	for _, row := range t.rows {
+		if _, err := io.WriteString(t.out, row.text); err != nil {
+			return err
+		}
+	}
+	t.rows = t.rows[:0]
+	return nil
+}
+
+// format puts the CID on a second line if the terminal is too narrow for one.
+func (t *pinTable) format(p pinset.Pin) string {
+	name, bytes := pinName(p), cmp.Or(size(p.Size), "-")
+	if t.wide {
+		return fmt.Sprintf("%-30s  %10s  %-7s  %-9s  %s\n", name, bytes, replicationText(p.Replication), p.Mode, p.CID)
+	}
+	start := fmt.Sprintf("%-*s  %8s", nameColumn, name, bytes)
+	line := start + "  " + p.CID.String()
+	if t.columns > 0 && utf8.RuneCountInString(line) > t.columns {
+		line = start + "\n  " + p.CID.String()
+	}
+	return line + "\n"
+}
+
+// terminalWidth returns the number of columns of a terminal, and 0 for other streams.
+func terminalWidth(stream io.Writer) int {
+	f, ok := raw(stream).(*os.File)
+	if !ok {
+		return 0
+	}
+	columns, _, _ := term.GetSize(int(f.Fd()))
+	return max(0, columns)
+}
