@@ -183,7 +183,7 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 }
 
 // printOnline is the short form of printGreeting, for a computer with several clusters.
-func printOnline(w io.Writer, dir daemon.Dir, g daemon.StartInfo, first bool) {
+func printOnline(w io.Writer, dir daemon.Dir, g daemon.StartInfo, first, verbose bool) {
 	if first {
 		fmt.Fprint(w, "Ctrl-C stops all your clusters. `pinfold cluster ls` lists them.\n\n")
 	}
@@ -193,8 +193,8 @@ func printOnline(w io.Writer, dir daemon.Dir, g daemon.StartInfo, first bool) {
 	}
 	fmt.Fprintf(w, "  lends      %s\n", pinset.FormatSize(g.Give))
 	fmt.Fprintf(w, "  readers    %s\n", wrap(g.Readers, 13))
-	for _, a := range g.Proxy {
-		fmt.Fprintf(w, "  IPFS API   %s\n", a)
+	if verbose {
+		printAddresses(w, g)
 	}
 	fmt.Fprintf(w, "  commands   %s status\n", dir.Program())
 	for _, note := range g.Notes {

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -289,6 +290,18 @@ func TestLeft(t *testing.T) {
 			if strings.Contains(out.String(), not) {
 				t.Errorf("%s: %q in\n%s", tc.name, not, &out)
 			}
+		}
+	}
+}
+
+func TestUpPrintsAddressesOnlyIfVerbose(t *testing.T) {
+	info := daemon.StartInfo{Web: "the-page", Peer: "detail", Cluster: "detail", Gateway: "detail", Addresses: []string{"detail"}, API: []string{"detail"}, Proxy: []string{"detail"}}
+	for verbose, want := range map[bool]int{false: 0, true: 12} {
+		var out strings.Builder
+		printGreeting(&out, "dir", info, verbose)
+		printOnline(&out, "dir", info, true, verbose)
+		if strings.Count(out.String(), "detail") != want || strings.Count(out.String(), "the-page") != 2 {
+			t.Errorf("verbose %v:\n%s", verbose, &out)
 		}
 	}
 }

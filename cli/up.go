@@ -31,6 +31,7 @@ func upCommand() *cli.Command {
 			"to the default cluster, or to the one in --cluster.\n\n" +
 			"If the variable PINFOLD_INVITE contains an invite, the peer first joins that\n" +
 			"cluster, unless it is a member already.\n\n" +
+			"With --verbose, it also prints the addresses of the peer, its APIs and gateway.\n\n" +
 			"All options are saved for the next start.\n\nExample: pinfold up --name alice --give 500GB",
 		Flags: append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
 		Action: func(c *cli.Context) error {
@@ -54,9 +55,9 @@ func upCommand() *cli.Command {
 				}
 				_ = show(c, info, func(c *cli.Context, info daemon.StartInfo) {
 					if dir := daemon.Dir(info.Directory); len(dir.Clusters()) > 1 {
-						printOnline(c.App.Writer, dir, info, !greeted)
+						printOnline(c.App.Writer, dir, info, !greeted, c.Bool("verbose"))
 					} else {
-						printGreeting(c.App.Writer, dir, info)
+						printGreeting(c.App.Writer, dir, info, c.Bool("verbose"))
 					}
 					greeted = true
 				})
@@ -150,7 +151,7 @@ func webLine(dir daemon.Dir, url string) string {
 	return fmt.Sprintf("%s (to log in: %s web)", url, dir.Program())
 }
 
-func printGreeting(w io.Writer, dir daemon.Dir, g daemon.StartInfo) {
+func printGreeting(w io.Writer, dir daemon.Dir, g daemon.StartInfo, verbose bool) {
 	fmt.Fprintf(w, "%s is online in cluster %q\n\n", g.Name, g.ClusterName)
 	if g.Web != "" {
 		fmt.Fprintf(w, "  web page   %s\n", webLine(dir, g.Web))
@@ -159,6 +160,24 @@ func printGreeting(w io.Writer, dir daemon.Dir, g daemon.StartInfo) {
 	fmt.Fprintf(w, "  IPFS node  %s\n", wrap(g.Node, 13))
 	fmt.Fprintf(w, "  readers    %s\n", wrap(g.Readers, 13))
 	fmt.Fprintf(w, "  directory  %s\n", dir)
+	if verbose {
+		printAddresses(w, g)
+	}
+	for _, note := range g.Notes {
+		fmt.Fprintf(w, "\n  note: %s\n", wrap(note, 8))
+	}
+	next := tableTo(w)
+	next.Wide = true // do not shorten commands, so that users can copy them
+	next.Row("  "+dir.Program()+" add FILE", "add a file, or a directory with -r")
+	next.Row("  "+dir.Program()+" invite", "invite a friend")
+	next.Row("  "+dir.Program()+" status", "show whether everything is all right")
+	fmt.Fprintln(w, "\nnext, in another terminal:")
+	next.Flush()
+	fmt.Fprintln(w, "\nCtrl-C stops this peer. Until then, you see here which members come and go.")
+	fmt.Fprintf(w, "To keep the peer running without this terminal, stop it and type:\n  %s service install\n", dir.Program())
+}
+
+func printAddresses(w io.Writer, g daemon.StartInfo) {
 	for _, a := range g.Addresses {
 		fmt.Fprintf(w, "  address    %s\n", a)
 	}
@@ -173,18 +192,6 @@ func printGreeting(w io.Writer, dir daemon.Dir, g daemon.StartInfo) {
 	}
 	fmt.Fprintf(w, "  peer ID    %s\n", g.Peer)
 	fmt.Fprintf(w, "  cluster    %s\n", g.Cluster)
-	for _, note := range g.Notes {
-		fmt.Fprintf(w, "\n  note: %s\n", wrap(note, 8))
-	}
-	next := tableTo(w)
-	next.Wide = true // do not shorten commands, so that users can copy them
-	next.Row("  "+dir.Program()+" add FILE", "add a file, or a directory with -r")
-	next.Row("  "+dir.Program()+" invite", "invite a friend")
-	next.Row("  "+dir.Program()+" status", "show whether everything is all right")
-	fmt.Fprintln(w, "\nnext, in another terminal:")
-	next.Flush()
-	fmt.Fprintln(w, "\nCtrl-C stops this peer. Until then, you see here which members come and go.")
-	fmt.Fprintf(w, "To keep the peer running without this terminal, stop it and type:\n  %s service install\n", dir.Program())
 }
 
 func versionCommand() *cli.Command {
