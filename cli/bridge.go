@@ -81,7 +81,7 @@ func forward(ctx context.Context, listen net.Listener, dial func(context.Context
 			far, err := dial(ctx)
 			if err != nil {
 				if ctx.Err() == nil {
-					printProblem(errs, "warning", err.Error())
+					printProblem(errs, "warning", pinset.Message(err))
 				}
 				return
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // checkup answers whether everything is all right. `status` prints it in short, and `health`
@@ -77,7 +78,7 @@ func checkCluster(ctx context.Context, running *client.Client) (result checkup, 
 	switch o := result.overview; {
 	case uncounted != nil:
 		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
-			Title: "the copies cannot be counted", Detail: uncounted.Error()})
+			Title: "the copies cannot be counted", Detail: pinset.Message(uncounted)})
 	case o.Reading:
 		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
 			Title: "the peer has just started, and has not counted the copies yet", Advice: "try again in half a minute"})

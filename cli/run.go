@@ -61,7 +61,7 @@ func Run(ctx context.Context, args []string, s Streams) int {
 	if errors.As(err, &library) {
 		err = pinset.Invalid("%v", err).WithHint("pinfold help --all")
 	}
-	text := strings.Replace(err.Error(), "query parameter status:", "query parameter filter:", 1) // see pinFilter
+	text := strings.Replace(pinset.Message(err), "query parameter status:", "query parameter filter:", 1) // see pinFilter
 	if parameter, ok := strings.CutPrefix(text, "query parameter "); ok {
 		text = "--" + parameter // the error comes from the API, where each flag is a query parameter of the same name
 	}

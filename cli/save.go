@@ -146,7 +146,7 @@ func (s *saver) fail(e entry, err error) {
 		s.stop(err)
 		return
 	}
-	reason := err.Error()
+	reason := pinset.Message(err)
 	if _, cause, ok := strings.Cut(reason, pinset.ErrMissing.Error()+": "); ok && !e.Dir {
 		reason = cause // leave out the IPFS path
 	}

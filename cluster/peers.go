@@ -161,7 +161,7 @@ func (c *Cluster) peer(ctx context.Context, id peer.ID, s pinset.PeerState) pins
 	about, err := members.Ask(ctx, c.members, id, aboutRequest, ask.None{})
 	ping.Wait()
 	if err != nil {
-		p.Error = err.Error()
+		p.Error = pinset.Message(err)
 		return p
 	}
 	c.fetcher.LearnNode(id, about.Node)

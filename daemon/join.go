@@ -149,7 +149,7 @@ func (o Options) RetryJoin(ctx context.Context, join func() error) error {
 			return err
 		}
 		if pause == time.Second && o.Event != nil {
-			o.Event(err.Error() + "\ntrying again until a member who can let you in is online; Ctrl-C stops")
+			o.Event(pinset.Message(err) + "\ntrying again until a member who can let you in is online; Ctrl-C stops")
 		}
 		if wait.Sleep(ctx, pause) != nil {
 			return err
@@ -198,7 +198,7 @@ func joinError(err error, name string) error {
 		return e.WithHint("ask your friend to start pinfold, and try again")
 	}
 	if errors.Is(err, gossip.ErrUnreachable) {
-		return e.WithHint("check the Internet connection of this computer, and whether one of these members is online; or ask for a new invite")
+		return e.WithHint("check the Internet connection of this computer, and whether the member who has invited you is online; or ask for a new invite")
 	}
 	return e
 }

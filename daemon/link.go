@@ -189,7 +189,7 @@ func (n *ipfsNode) usedCluster(ctx context.Context) *link.UsedCluster {
 		out.Used, out.Free = stat.Used, stat.Free
 	}
 	if err != nil {
-		out.Error = err.Error()
+		out.Error = pinset.Message(err)
 	}
 	return out
 }
@@ -208,7 +208,7 @@ func (n *ipfsNode) clustersBelow(ctx context.Context, passed []string) []pinset.
 	if ctx.Err() != nil {
 		err = fmt.Errorf("cluster %s does not answer", n.link.invite.Name)
 	}
-	reason, _, _ := strings.Cut(err.Error(), "\n") // the other lines only contain failed connection attempts
+	reason, _, _ := strings.Cut(pinset.Message(err), "\n") // the other lines only contain failed connection attempts
 	return []pinset.TreeCluster{{Cluster: string(n.link.invite.Cluster), Name: n.link.invite.Name, Error: reason}}
 }
 

@@ -299,7 +299,7 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 			c.Members, c.Pins, c.Used = len(d.state.Authority().Members()), uint64(d.state.Summary().Count), d.tracker.Stats().Used
 			c.Volunteer = d.sources.IsVolunteer()
 		case r.err != nil:
-			c.State, c.Error, c.Advice = "failed", r.err.Error(), pinset.HintOf(r.err)
+			c.State, c.Error, c.Advice = "failed", pinset.Message(r.err), pinset.HintOf(r.err)
 		case known:
 			c.State = "starting"
 		}

@@ -223,7 +223,7 @@ func fail(w http.ResponseWriter, r *http.Request, err error) int {
 	if status == http.StatusUnauthorized && !isBrowser {
 		h.Set("WWW-Authenticate", `Basic realm="pinfold", charset="UTF-8"`)
 	}
-	text := err.Error()
+	text := pinset.Message(err)
 	if hint := pinset.HintOf(err); hint != "" {
 		text += "\nhint: " + hint
 	}

@@ -26,6 +26,8 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -244,7 +246,7 @@ func describeDialError(err error) string {
 	const maxListed = 3 // addresses in the result
 	var d *swarm.DialError
 	if !errors.As(err, &d) || len(d.DialErrors) == 0 {
-		return strings.Join(strings.Fields(err.Error()), " ")
+		return strings.Join(strings.Fields(pinset.Message(err)), " ")
 	}
 	// Members also publish loopback addresses, which lead back to this peer.
 	others := slices.DeleteFunc(slices.Clone(d.DialErrors), func(t swarm.TransportError) bool { return errors.Is(t.Cause, swarm.ErrDialToSelf) })
@@ -258,7 +260,7 @@ func describeDialError(err error) string {
 		if errors.As(cause, &op) {
 			cause = op.Err // op.Err does not repeat the address
 		}
-		tried = append(tried, fmt.Sprintf("%s: %v", t.Address, cause))
+		tried = append(tried, fmt.Sprintf("%s: %s", t.Address, pinset.Message(cause)))
 	}
 	if more := len(others) + d.Skipped - len(tried); more > 0 {
 		tried = append(tried, fmt.Sprintf("and %d more", more))

@@ -183,7 +183,9 @@ func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, reco
 				return w, nil
 			}
 			cfg.Log.Info("cannot join through this member, but perhaps through another", "peer", p.ID, "err", err)
-			problems = append(problems, err)
+			if !errors.Is(err, errNoConnection) { // ErrUnreachable says that, and the log has the addresses
+				problems = append(problems, err)
+			}
 			if later, ok := errors.AsType[*laterError](err); ok {
 				peers = addPeers(peers, later.members)
 				if problems[0] == ErrUnreachable {
@@ -209,6 +211,8 @@ func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, reco
 		peers = append(found, peers...)
 	}
 }
+
+var errNoConnection = errors.New("no connection")
 
 // laterError is the answer of a member that cannot admit a newcomer, although another one may.
 type laterError struct {
@@ -239,7 +243,7 @@ func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite
 	defer cancel()
 	clearBackoff(h, p.ID)
 	if err := h.Connect(dial, p); err != nil {
-		return nil, fmt.Errorf("connect to %s: %s", p.ID, describeDialError(err))
+		return nil, fmt.Errorf("%w to %s: %s", errNoConnection, p.ID, describeDialError(err))
 	}
 	ticket, err := invite.Ticket(h.ID())
 	if err != nil {

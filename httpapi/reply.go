@@ -135,7 +135,7 @@ func (c *call) setTrailer(err error) {
 	}
 	err = c.explainShutdown(err)
 	problem, _ := json.Marshal(api.NewProblem(err, 0))
-	h.Set(api.TrailerError, oneLine(err.Error()))
+	h.Set(api.TrailerError, oneLine(pinset.Message(err)))
 	h.Set(api.TrailerProblem, oneLine(string(problem)))
 }
 

@@ -109,7 +109,7 @@ func failure(err error) (status int, body any) {
 	case pinset.KindOf(err) == pinset.KindRefused: // clients would take 507 for a fault of the server
 		status = http.StatusConflict
 	}
-	details := err.Error()
+	details := pinset.Message(err)
 	if hint := pinset.HintOf(err); hint != "" {
 		details += " (" + hint + ")"
 	}
@@ -139,7 +139,7 @@ func (s *Service) post(h *http.Request, g httpserver.Grant, replaces string) (pi
 	}
 	at, err := s.progressOf(ctx, r, true)
 	if err != nil { // the request is stored, so the client must get its ID
-		at = progress{status: queued, details: err.Error()}
+		at = progress{status: queued, details: pinset.Message(err)}
 	}
 	if again && at.status != pinned {
 		_, _ = s.cfg.Status.Recover(ctx, r.cid) // the data may be there now; after an error, the members retry later

@@ -425,7 +425,7 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 	case errors.Is(f.err, errRefused):
 		e.SetState(pinset.StatusRefused, now)
 		e.Retry = now.Add(queue.Jitter(k, e.Attempts, refusedRetry)).UnixMilli()
-		e.Error = clip(f.err.Error())
+		e.Error = clip(pinset.Message(f.err))
 		return e
 	case errors.Is(f.err, errOverQuota), errors.Is(f.err, errDiskReserve):
 		e.SetState(pinset.StatusRefused, now)
@@ -460,7 +460,7 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 		e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()
 	}
 	e.Attempts++
-	e.Error = clip(f.err.Error())
+	e.Error = clip(pinset.Message(f.err))
 	return e
 }
 
@@ -468,7 +468,7 @@ func unpinFailed(now time.Time, k cid.Cid, e entry, err error) entry {
 	e.SetState(pinset.StatusUnpinError, now)
 	e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()
 	e.Attempts++
-	e.Error = clip(err.Error())
+	e.Error = clip(pinset.Message(err))
 	return e
 }
 

@@ -34,7 +34,7 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 		w.Guests = names
 	}
 	if err := t.pingNode(ctx); err != nil {
-		w.NodeError = err.Error()
+		w.NodeError = pinset.Message(err)
 	}
 	return w, nil
 }

@@ -166,7 +166,7 @@ func (t *Tracker) local(it item, r *run) pinset.Local {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.problems.Node.Present() && l.Error == "" {
-		l.Error = "the IPFS node does not work: " + t.problems.Node.Err.Error()
+		l.Error = "the IPFS node does not work: " + pinset.Message(t.problems.Node.Err)
 	}
 	if t.problems.Identity.Present() && e.State == pinset.StatusPinned {
 		l.Status, l.Since, l.Error = pinset.StatusUnexpected, t.problems.Identity.Since, t.problems.Identity.Err.Error()

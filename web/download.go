@@ -58,7 +58,7 @@ func (s *Server) writeZIP(ctx context.Context, out io.Writer, paths []string) er
 		item, err := s.openDownload(ctx, at)
 		name := z.FreeName(item.name)
 		if err != nil {
-			z.NoteMissing(name + ": " + err.Error())
+			z.NoteMissing(name + ": " + pinset.Message(err))
 		} else if err := z.Add(name, item.Item); err != nil {
 			return err
 		}

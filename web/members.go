@@ -125,6 +125,8 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 		return &memberState{"circle-arrow-down", "busy", "Leaving: others copy its items"}
 	case p.State == "joining":
 		return &memberState{"circle-arrow-down", "busy", "Joins now"}
+	case p.Error != "" && !p.Connected:
+		return &memberState{"triangle-alert", "short", "Online, but this computer cannot reach it"}
 	case p.Error != "":
 		return &memberState{"triangle-alert", "short", sentence(p.Error)}
 	case p.IPFS.Error != "":

@@ -179,7 +179,7 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 		t.Blocks, last = t.Blocks+1, k
 		block, err := au.cfg.Blocks.From(ctx, p.member, p.pin.CID, k)
 		if err != nil {
-			t.Error = err.Error()
+			t.Error = pinset.Message(err)
 		}
 		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 			t.Inconclusive = true

@@ -47,7 +47,7 @@ func (ft *Fetcher) OwnNode(ctx context.Context) NodeInfo {
 	node, err := ft.identifyNode(ctx)
 	out := NodeInfo{Peer: node.Peer, Addrs: node.Addresses, Agent: node.Agent}
 	if err != nil {
-		out.Error = err.Error()
+		out.Error = pinset.Message(err)
 	}
 	return out
 }

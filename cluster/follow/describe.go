@@ -154,7 +154,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		add(StateInactive, health.Warning, "is inactive", why, s.reviveAdvice(), time.Time{})
 	} else if seen.err != nil && s.isWatchedHere() {
 		advice := cmp.Or(pinset.HintOf(seen.err), fmt.Sprintf("to try again now: pinfold follow sync %q", s.name))
-		add(StateFailed, health.Error, "cannot be followed, and its pins stay as they are", seen.err.Error(), advice, seen.failing)
+		add(StateFailed, health.Error, "cannot be followed, and its pins stay as they are", pinset.Message(seen.err), advice, seen.failing)
 	} else if s.wasRemoved(ctx, seen.savedAs) {
 		add(StateOverdue, health.Warning, "is not saved now", "somebody has removed its newest version. The next look at the source saves it again",
 			fmt.Sprintf("to save it now: pinfold follow sync %q\nTo stop following it: pinfold follow rm %[1]q", s.name), time.Time{})

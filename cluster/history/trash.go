@@ -200,7 +200,7 @@ func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs,
 			err = errors.New("it is offline")
 		}
 		if err != nil {
-			out.Error = err.Error()
+			out.Error = pinset.Message(err)
 			break
 		}
 		addEmptied(&out.Freed, done.Freed, r.archive, freed)

@@ -21,11 +21,13 @@ func (ms *Members) Health() []health.Finding {
 }
 
 // Present prepares findings for users. It sorts them, most severe first, and replaces the IDs
-// of members by their names, because some parts of the program know only the IDs.
+// of members by their names, because some parts of the program know only the IDs. It also
+// puts the errors of libraries into plain words.
 func (ms *Members) Present(findings []health.Finding) []health.Finding {
 	a := ms.state.Authority()
 	for i := range findings {
 		f := &findings[i]
+		f.Title, f.Detail = pinset.Plain(f.Title), pinset.Plain(f.Detail)
 		for _, m := range a.Members() {
 			if id := m.Peer.String(); strings.Contains(f.Title+f.Detail, id) {
 				names := strings.NewReplacer(id, membership.Ref(a, m.Peer))

@@ -233,7 +233,7 @@ func (ms *Members) claim(ctx context.Context, c Change) (Outcome, error) {
 	waitUntil(ctx, stewardTime, func() bool { return ms.IsMember(ms.self) }) // the old steward may have removed this peer for absence
 	invite, err := ms.newInvite(ctx, claimInvite, false)
 	if err != nil {
-		out.Notes = append(out.Notes, "members that were cut off need an invite for `pinfold join --again`, but none could be made: "+err.Error())
+		out.Notes = append(out.Notes, "members that were cut off need an invite for `pinfold join --again`, but none could be made: "+pinset.Message(err))
 	} else {
 		out.Invite = &invite
 	}

@@ -229,7 +229,7 @@ func (pb *Publisher) describe(admin peer.ID, version pinset.Pin) Published {
 	pb.mu.Lock()
 	defer pb.mu.Unlock()
 	if err := pb.unannounced[admin]; err != nil {
-		out.Error = err.Error()
+		out.Error = pinset.Message(err)
 	}
 	return out
 }

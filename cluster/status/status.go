@@ -208,7 +208,7 @@ func (rp *Reporter) lastReported(ctx context.Context, k cid.Cid, a copies.Assign
 	h := rp.reported(k, a, id, rp.reports.CoversAll(ctx, a, id))
 	rp.explain(&h, a, failure == nil)
 	if failure != nil && h.Status != pinset.StatusPinned {
-		h.Status, h.Error = pinset.StatusClusterError, "no answer: "+failure.Error()
+		h.Status, h.Error = pinset.StatusClusterError, "no answer: "+pinset.Message(failure)
 	}
 	return h
 }

@@ -32,7 +32,7 @@ func NewProblem(err error, status int) Problem {
 	if status == 0 {
 		status = info.HTTP
 	}
-	return Problem{Code: status, Message: err.Error(), Type: info.Name,
+	return Problem{Code: status, Message: pinset.Message(err), Type: info.Name,
 		Title: http.StatusText(status), Status: status, Hint: pinset.HintOf(err)}
 }
 
