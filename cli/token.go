@@ -136,7 +136,7 @@ func pinningServiceText(p api.PinningService) string {
 		"In IPFS Desktop, open Settings > Pinning Services > Add Service > Custom:\n\n" +
 		"  Nickname             " + p.Nickname + "\n  API endpoint         " + p.Endpoint + "\n  Secret access token  " + p.Secret
 	if p.IsLocal() {
-		text += "\n\nThis address works only on the computer of the peer. For others, see\ndocs/guide/pinning-service.md."
+		text += "\n\nThis address works only on the computer of the peer. For others, see\n" + pinset.Document("guide/pinning-service.md")
 	}
 	return text
 }

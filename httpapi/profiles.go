@@ -14,7 +14,7 @@ const profilesPath = "/debug/pprof/"
 // clusters of this program are doing, and slow them down.
 func (c *call) serveProfile() error {
 	if !c.caller().Local {
-		return pinset.Forbidden("profiles are only available on the unix socket").WithHint("docs/guide/monitoring.md shows how to get one")
+		return pinset.Forbidden("profiles are only available on the unix socket").WithHint("to get one, see %s", pinset.Document("guide/monitoring.md"))
 	}
 	c.code = http.StatusOK
 	switch strings.TrimPrefix(c.r.URL.Path, profilesPath) {

@@ -185,7 +185,7 @@ func (c *call) serve() (err error) {
 			header.Set("Allow", allowed)
 			return &httpserver.StatusError{Status: http.StatusMethodNotAllowed, Err: pinset.Invalid("%s %s: this path supports only %s", c.r.Method, c.r.URL.Path, allowed)}
 		}
-		return pinset.NotFound("%s %s does not exist", c.r.Method, c.r.URL.Path).WithHint("docs/openapi.json lists all paths")
+		return pinset.NotFound("%s %s does not exist", c.r.Method, c.r.URL.Path).WithHint("for a list of all paths, see %s", pinset.Document("openapi.json"))
 	}
 	if c.params, err = parseParams(c.r.URL.RawQuery, c.route.query); err != nil {
 		return err

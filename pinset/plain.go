@@ -28,3 +28,7 @@ func Plain(text string) string {
 
 // Message returns the text of an error for people; see Plain.
 func Message(err error) string { return Plain(err.Error()) }
+
+// Document returns the web address of a file below docs/, such as "guide/install.md". An installed
+// program does not have these files.
+func Document(path string) string { return "https://github.com/pinfold/pinfold/blob/main/docs/" + path }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/internal/membership"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // checkStrangers names the members through which strangers can fetch the files of a cluster that
@@ -17,7 +18,7 @@ func (ms *Members) checkStrangers() []health.Finding {
 	}
 	advice := "no action is needed if the files are not secret. Otherwise keep them in another cluster: pinfold cluster new NAME --isolated"
 	if slices.Contains(open, ms.self) {
-		advice += ". To stop this peer from serving strangers, see docs/guide/who-can-fetch.md"
+		advice += ". To stop this peer from serving strangers, see " + pinset.Document("guide/who-can-fetch.md")
 	}
 	return []health.Finding{{
 		Code: "serves-strangers", Severity: health.Info,
