@@ -2,7 +2,9 @@ package web
 
 import (
 	"html/template"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -37,6 +39,12 @@ var commandLinks = []struct {
 	{command(`trash(?: empty)?`), "/web/items?state=removed", "Show removed items"},
 	{command(`unlisted(?: pin| delete)?`), "/", "Open the overview"},
 	{command(`rule ls`), "/web/rules", "Show the rules"},
+	{command(`pin ls`), "/web/items", "Show items"},
+	{command(`invite ls`), "/web/members", "Show the invites"},
+	{command(`follow ls`), "/web/sources", "Show sources"},
+	{command(`follow sync &#34;[^&]*&#34;`), "/web/sources", "Choose “Look now” under Sources"},
+	{command(`follow rm &#34;[^&]*&#34;`), "/web/sources", "Choose “Stop following” under Sources"},
+	{command(`events`), "/web/computer?events", "Show all events"},
 }
 
 // unlistedChoices matches three lines of advice whose links would all be the same.
@@ -45,7 +53,7 @@ var unlistedChoices = regexp.MustCompile(`To see it: pinfold unlisted\n.*\n.*pin
 // command matches a whole command, and not the beginning of a longer one. The first group is the
 // punctuation after it.
 func command(pattern string) *regexp.Regexp {
-	return regexp.MustCompile(`(?:(?:run|type): )?pinfold ` + pattern + `([.;,)\n]|$)`)
+	return regexp.MustCompile("(?:(?:run|type): )?`?pinfold " + pattern + "(?:`|([.;,)\n]|$))")
 }
 
 // clusterCommand matches the commands that act on one cluster, and not "pinfold tries again".
@@ -65,12 +73,14 @@ func withProgram(program, text string) string {
 // Advice returns advice as sentences, with links in place of the commands that the page can do.
 func (v *view) Advice(text string) template.HTML {
 	text = unlistedChoices.ReplaceAllString(text, "To add it again or delete it: pinfold unlisted")
+	text = strings.ReplaceAll(pageWords(text), " with `pinfold ", ": `pinfold ")
 	var lines []string
 	for line := range strings.Lines(text) {
 		line = template.HTMLEscapeString(strings.TrimSpace(line))
 		for _, l := range commandLinks {
 			line = l.command.ReplaceAllString(line, `<a href="`+l.url+`">`+l.text+`</a>$1`)
 		}
+		line = strings.ReplaceAll(line, "`", "")
 		if strings.HasPrefix(line, "pinfold ") { // keeps its small letter
 			line = strings.TrimSuffix(line, ".") + "."
 		} else {
@@ -86,5 +96,37 @@ func pageHint(err error) string {
 	return strings.NewReplacer("copy the whole line that pinfold invite printed", "copy the whole long line from your friend’s message",
 		"a new one: pinfold invite", "a new one",
 		"repeat the command with --yes", "choose “Change role” in the menu of that member",
-		"pinfold steward give NAME", "choose “Hand over to it” in the menu of that member").Replace(pinset.HintOf(err))
+		"pinfold steward give NAME", "choose “Hand over to it” in the menu of that member").Replace(pageWords(pinset.HintOf(err)))
 }
+
+// pageTerms has the page's words for those of the terminal; see docs/glossary.md. No term is a single
+// "pin" or "cluster", so that commands stay as they are.
+var pageTerms = map[string]string{
+	"restart your peer": "restart pinfold", "stop your peer": "stop pinfold", "stop this peer": "stop pinfold",
+	"this peer": "this computer", "your peer": "this computer", "this machine": "this computer", "both peers": "both computers",
+	"a cluster": "an archive", "the cluster": "the archive", "this cluster": "this archive", "another cluster": "another archive", "the clusters": "the archives",
+	"pinset": "list of items", "pinsets": "lists of items", "pins": "items",
+	"a pin": "an item", "1 pin": "1 item", "the pin": "the item", "this pin": "this item", "every pin": "every item",
+	"unpin something": "remove something", "evicted it": "removed it", "an evicted member": "a removed member",
+}
+
+// terminalTerm matches a term of pageTerms. Before that it matches what must not change: names in
+// quotes, paths, and "pins" as a verb.
+var terminalTerm = regexp.MustCompile(`"[^"]*"|“[^”]*”|\S*(?:/|\.\w)\S*|pinfold pins|(?i)\b(?:` + strings.Join(slices.Sorted(maps.Keys(pageTerms)), "|") + `)\b`)
+
+// pageWords returns a message of the peer in the words of the page.
+func pageWords(text string) string {
+	return terminalTerm.ReplaceAllStringFunc(text, func(found string) string {
+		term, known := pageTerms[strings.ToLower(found)]
+		switch {
+		case !known:
+			return found
+		case found != strings.ToLower(found):
+			return strings.ToUpper(term[:1]) + term[1:]
+		}
+		return term
+	})
+}
+
+// message is sentence for a message of the peer, which is written for the terminal.
+func message(text string) string { return sentence(pageWords(text)) }

@@ -59,7 +59,7 @@ func (a answer) withRemoval(findings []health.Finding) answer {
 	}
 	return answer{
 		State: overview.SafetyUnknown, Icon: "triangle-alert", Title: "This computer was removed from the archive", Short: "Removed",
-		Text: sentence(findings[i].Detail) + " " + sentence(strings.ReplaceAll(findings[i].Advice, "`", "")),
+		Text: message(findings[i].Detail) + " " + message(strings.ReplaceAll(findings[i].Advice, "`", "")),
 	}
 }
 
@@ -77,7 +77,7 @@ func (a answer) withSources(findings []health.Finding) answer {
 	}
 	return answer{
 		State: overview.SafetyShort, Icon: "triangle-alert", Title: strings.TrimSuffix(sentence(f.Title), "."), Short: "Check a source",
-		Text: sentence(f.Detail), Actions: []action{next},
+		Text: message(f.Detail), Actions: []action{next},
 	}
 }
 

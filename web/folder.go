@@ -120,7 +120,7 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 		f.Next = l.pageAddress(f.Last)
 	}
 	if err := cluster.CheckChangeable(*p, ""); err != nil {
-		f.Fixed = sentence(err.Error()) + " " + sentence(pinset.HintOf(err))
+		f.Fixed = message(err.Error()) + " " + sentence(pageHint(err))
 	}
 	for _, e := range page.Entries {
 		file := l.pathOf(e)

@@ -78,7 +78,7 @@ func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err 
 		plan, err = s.dryRun(r, change)
 	}
 	if err != nil {
-		d.Problem = &problem{Text: sentence(err.Error()), Hint: sentence(v.Commands(pageHint(err)))}
+		d.Problem = &problem{Text: message(err.Error()), Hint: v.Advice(pageHint(err))}
 	} else {
 		d.Plan = &plan
 	}

@@ -54,7 +54,8 @@ type notice struct {
 
 // problem explains why an action failed, next to the HTML form with the given ID.
 type problem struct {
-	Form, Text, Hint string
+	Form, Text string
+	Hint       template.HTML
 }
 
 // In returns the problem if it belongs to the HTML form with this ID, and otherwise nil.
@@ -84,7 +85,7 @@ var templates = func() map[string]*template.Template {
 var functions = template.FuncMap{
 	"static": func(name string) string { return "/web/static/" + name + "?" + staticVersion },
 	"size":   size, "plural": plural, "left": left, "when": when, "since": since, "percent": percent, "name": func(p pinset.Pin) string { return nameOf(&p) },
-	"join": strings.Join, "dict": dict, "items": items, "sentence": sentence, "upper": strings.ToUpper, "qr": qrCode,
+	"join": strings.Join, "dict": dict, "items": items, "sentence": sentence, "message": message, "pageWords": pageWords, "upper": strings.ToUpper, "qr": qrCode,
 }
 
 // dict lets a template pass several values to another template.
@@ -152,11 +153,11 @@ func returnPath(r *http.Request) string {
 func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f pageFunc, failed error) {
 	v := &view{Remote: isRemote(r), Notice: s.takeNotice(w, r), Form: r.PostForm}
 	if failed != nil {
-		v.Problem = &problem{r.PostForm.Get("form"), sentence(failed.Error()), ""}
+		v.Problem = &problem{r.PostForm.Get("form"), message(failed.Error()), ""}
 	}
 	err := s.load(r, v)
 	if failed != nil {
-		v.Problem.Hint = sentence(v.Commands(pageHint(failed)))
+		v.Problem.Hint = v.Advice(pageHint(failed))
 	}
 	if err == nil {
 		var name string
@@ -212,7 +213,7 @@ func (v *view) DiskIsFull() bool {
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	var v view
 	s.addClusters(&v)
-	s.render(w, r, pinset.KindOf(err).Info().HTTP, "error", &view{Title: "Error", Data: problem{Text: sentence(err.Error()), Hint: sentence(v.Commands(pageHint(err)))}})
+	s.render(w, r, pinset.KindOf(err).Info().HTTP, "error", &view{Title: "Error", Data: problem{Text: message(err.Error()), Hint: v.Advice(pageHint(err))}})
 }
 
 // noticeCookie returns the name of the cookie that carries a notice to the next page. The
