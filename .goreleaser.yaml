@@ -44,7 +44,7 @@ nfpms:
     license: MIT OR Apache-2.0
     section: net
     description: |-
-      keep a collection on IPFS together with friends
+      keep files on IPFS together with friends
       Each member lends some disk space. pinfold spreads copies of your files over
       the members, and replaces copies that get lost.
     recommends: [ca-certificates]

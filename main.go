@@ -1,4 +1,4 @@
-// Command pinfold keeps a collection on IPFS together with friends.
+// Command pinfold keeps files on IPFS together with friends.
 package main
 
 import (

@@ -28,7 +28,7 @@ func pinListCommand() *cli.Command {
 			"Example: pinfold pin ls --name 'holiday*'",
 		Flags: append(filterFlags(), &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			allVersionsFlag("list older versions, too"),
-			&cli.BoolFlag{Name: "parts", Usage: "list the parts of a pin that is kept in parts, and who has them"},
+			&cli.BoolFlag{Name: "parts", Usage: "list the parts of a split pin, and who has them"},
 			&cli.BoolFlag{Name: "removed", Usage: "list removed pins that can be restored, the latest first"}),
 		Action: withPeer(pinList),
 	}

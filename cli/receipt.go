@@ -22,8 +22,8 @@ func receiptCommand() *cli.Command {
 	return &cli.Command{
 		Name: "receipt", Usage: "print a signed proof of who holds a CID", ArgsUsage: "CID",
 		Description: "The receipt contains the signed reports of the members that hold the CID. Anyone\n" +
-			"can check it offline. For an item that is kept in parts, the receipt is a\n" +
-			"report, as pinfold audit report makes it.\n" +
+			"can check it offline. For a split pin, the receipt is a report, as\n" +
+			"`pinfold audit report` makes it.\n" +
 			"For a pin that is called verify, type: pinfold audit receipt -- verify\n\nExample: pinfold audit receipt CID > receipt.json\n" +
 			"         pinfold audit verify receipt.json",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {

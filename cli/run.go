@@ -84,9 +84,9 @@ func printProblem(out io.Writer, kind, text string) {
 func app(s Streams) *cli.App {
 	return &cli.App{
 		Name:        "pinfold",
-		Usage:       "keep a collection on IPFS together with friends",
+		Usage:       "keep files on IPFS together with friends",
 		Version:     Version,
-		Description: "pinfold keeps a collection on IPFS together with friends.",
+		Description: "pinfold keeps files on IPFS together with friends.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "dir", Usage: "use the peer in this `DIRECTORY`", DefaultText: "~/.pinfold", EnvVars: []string{"PINFOLD_PATH"}},
 			&cli.StringFlag{Name: "cluster", Usage: "use the cluster with this `NAME`, if you are in several", EnvVars: []string{clusterEnv}},

@@ -19,7 +19,7 @@ import (
 
 func shareCommand() *cli.Command {
 	return &cli.Command{
-		Name: "share", Usage: "make a link that opens a file or folder in any browser", ArgsUsage: "NAME[/PATH]",
+		Name: "share", Usage: "make a share link that opens a file or folder in a browser", ArgsUsage: "NAME[/PATH]",
 		Description: "The link opens only this file or folder. People need no account and no IPFS.\n" +
 			"For a pin that has the name of a command below, type: pinfold share -- open\n\n" +
 			"Example: pinfold share holiday/beach.jpg --expire-in 30d",
@@ -29,13 +29,13 @@ func shareCommand() *cli.Command {
 		},
 		Action: withPeer(addShare),
 		Subcommands: []*cli.Command{{
-			Name: "ls", Usage: "list the links, and who has made them",
+			Name: "ls", Usage: "list the share links, and who has made them",
 			Action: shows(gateway.ListShares, printShares),
 		}, {
-			Name: "rm", Usage: "end a link", ArgsUsage: "NAME[/PATH]",
+			Name: "rm", Usage: "end a share link", ArgsUsage: "NAME[/PATH]",
 			Action: withPeer(removeShare),
 		}, {
-			Name: "open", Usage: "let other computers open the links",
+			Name: "open", Usage: "let other computers open the share links",
 			Description: "pinfold opens a port at which others get what is shared, or all pins of a\n" +
 				"public cluster. It asks your router to forward the port, and says who can\n" +
 				"open the links. The port stays open after a restart.",

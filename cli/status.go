@@ -35,7 +35,7 @@ func statusCommand() *cli.Command {
 			allVersionsFlag("with --all, also list older versions that have enough copies"),
 			&cli.BoolFlag{Name: "local", Usage: "ask only this peer"},
 			stateFilterFlag(),
-			&cli.BoolFlag{Name: "files", Usage: "list the files at risk in a pin that is kept in parts"},
+			&cli.BoolFlag{Name: "files", Usage: "list the files at risk in a split pin"},
 			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network split, and conflicts"},
 		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {

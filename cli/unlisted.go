@@ -49,7 +49,7 @@ func printUnlisted(c *cli.Context, items []unlisted.Item) {
 	printUnlistedTable(c, items)
 	fmt.Fprintf(c.App.Writer, "%s. To pin them again: pinfold unlisted pin\n", count(len(items), "item"))
 	if slices.ContainsFunc(items, unlisted.Item.IsPartial) {
-		fmt.Fprintln(c.App.Writer, "An archive with only some of its parts here needs the disks of other members.")
+		fmt.Fprintln(c.App.Writer, "A split pin with only some of its parts here needs the disks of other members.")
 	}
 }
 
@@ -99,7 +99,7 @@ func unlistedPartial(r unlisted.Result) string {
 		return ""
 	}
 	return fmt.Sprintf("\nThis peer has only some parts of %s. For the rest, let peers with the\n"+
-		"disks of the other members join: pinfold invite", count(r.Partial, "archive"))
+		"disks of the other members join: pinfold invite", count(r.Partial, "split pin"))
 }
 
 func unlistedLeft(r unlisted.Result) string {

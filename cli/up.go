@@ -234,10 +234,10 @@ func webCommand() *cli.Command {
 		Usage: "open the web page in your browser",
 		Description: "If pinfold does not run, this starts it in the background. At the first start,\n" +
 			"the page lets you create a cluster or join one. It can also let in your phone.\n\n" +
-			"The link lets one browser log in. It works once, and expires after a day.\n" +
+			"The login link is for one browser. It works once, and expires after a day.\n" +
 			"If pinfold runs on another computer, forward the port first:\n" +
 			"  ssh -L 9094:127.0.0.1:9094 HOST",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "no-browser", Usage: "only print the link"}},
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "no-browser", Usage: "only print the login link"}},
 		Action: func(c *cli.Context) error {
 			if c.String("api") == "" {
 				if err := startInBackground(c); err != nil {

@@ -14,9 +14,9 @@ import (
 
 func volunteerCommand() *cli.Command {
 	return &cli.Command{
-		Name: "volunteer", Usage: "keep a part of a public archive for everyone", ArgsUsage: "/ipns/NAME",
-		Description: "NAME is what `pinfold state publish` has printed in the archive. You need no\n" +
-			"invite. The archive decides what you store and serve, so help only one that\n" +
+		Name: "volunteer", Usage: "keep some pins of a public cluster for everyone", ArgsUsage: "/ipns/NAME",
+		Description: "NAME is what `pinfold state publish` has printed in that cluster. You need no\n" +
+			"invite. That cluster decides what you store and serve, so help only one that\n" +
 			"you trust. This creates a cluster of your own, which --cluster can name.\n\n" +
 			"Example: pinfold volunteer /ipns/archive.example.org --give 50GB",
 		Flags: []cli.Flag{
@@ -53,7 +53,7 @@ func volunteer(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	text := "pinfold chooses your part of the archive when it runs"
+	text := "pinfold chooses your share of the pins when it runs"
 	if listening(dir.Socket()) {
 		text = firstShare(c, dir, source)
 	}
@@ -66,7 +66,7 @@ func firstShare(c *cli.Context, dir daemon.Dir, source string) string {
 	running := client.New(dir.Socket(), "")
 	defer running.Close()
 	running.Notify = func() {
-		fmt.Fprintln(c.App.ErrWriter, "still reading the list of the archive (after Ctrl-C, your peer goes on)")
+		fmt.Fprintln(c.App.ErrWriter, "still reading the published list (after Ctrl-C, your peer goes on)")
 	}
 	s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: source})
 	if err != nil || s.Share == nil {

@@ -333,7 +333,7 @@ func (f *Folders) storeVersion(ctx context.Context, e *unixfs.Editor, next pinse
 func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, versions []Version) error {
 	opts := pinset.PinOptions{Base: f.cluster.tracker.BaseOf(next.CID, next.Place)}
 	last, room := versions[len(versions)-1], f.cluster.Room(false)
-	noRoom := pinset.Errorf(pinset.KindRefused, "to change %q, this computer must fetch all of it (%s), but it has only %s left for the archive",
+	noRoom := pinset.Errorf(pinset.KindRefused, "to change %q, this computer must fetch all of it (%s), but it has only %s left of the space that it lends",
 		last.Pin.Name, pinset.FormatSize(last.Size), pinset.FormatSize(room)).
 		WithHint("make the change on a member that has the item, or lend more disk space: pinfold config set give SIZE")
 	isHere := func(v Version) bool { return f.cluster.holds(ctx, v.Pin.CID) }

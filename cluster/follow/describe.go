@@ -96,7 +96,7 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 	case slices.Contains(s.members.Offline(), s.def.Peer):
 		return StateOffline, "changes arrive when " + s.members.NameOf(s.def.Peer) + " is online again", nil
 	case s.def.kind() == KindList && len(pins) == 0:
-		return StateCopying, "the list of the archive has not been read yet", nil
+		return StateCopying, "the published list has not been read yet", nil
 	case !s.def.hasVersions():
 		return StateFollowed, "", nil
 	case len(pins) == 0:

@@ -41,7 +41,7 @@ const (
 // the address is /ipns/KEY or /ipns/DOMAIN.
 func ListName(address string) (string, error) {
 	if !strings.HasPrefix(address, "/ipns/") {
-		return "", pinset.Invalid("%q is not the name of a published archive", address).
+		return "", pinset.Invalid("%q is not the name of a published list", address).
 			WithHint("use the name that `pinfold state publish` has printed there. It begins with /ipns/")
 	}
 	_, _, name, err := parseSource(address, "")
@@ -169,7 +169,7 @@ func (s source) readList(ctx context.Context, root cid.Cid) (*archive, error) {
 		defer cancel()
 		nd, err := dag.Get(ctx, k)
 		if err != nil {
-			return nil, pinset.Errorf(pinset.KindUnavailable, "fetch the list of the archive: %v", err)
+			return nil, pinset.Errorf(pinset.KindUnavailable, "fetch the published list: %v", err)
 		}
 		a.size += uint64(len(nd.RawData()))
 		return nd.RawData(), nil
@@ -181,7 +181,7 @@ func (s source) readList(ctx context.Context, root cid.Cid) (*archive, error) {
 		}
 		lines++
 		if lines > exportdag.MaxPins+2 {
-			return nil, pinset.Invalid("the archive has more than %d pins", exportdag.MaxPins)
+			return nil, pinset.Invalid("the published list has more than %d pins", exportdag.MaxPins)
 		}
 		if head := (api.ExportHead{}); lines == 1 && json.Unmarshal(line, &head) == nil {
 			a.name = shorten(ask.Clean(head.Name), pinset.MaxName)
@@ -200,7 +200,7 @@ func (s source) readList(ctx context.Context, root cid.Cid) (*archive, error) {
 	}
 	s.readManifests(ctx, a, split)
 	if len(a.items) == 0 && ctx.Err() == nil {
-		return nil, pinset.NotFound("the archive has no items that can be read")
+		return nil, pinset.NotFound("the published list has no items that can be read")
 	}
 	return a, ctx.Err()
 }

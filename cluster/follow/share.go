@@ -105,7 +105,7 @@ func planShare(a *archive, existing []pinset.Pin, list pinset.Pin, r shareRules)
 func planGone(gone []pinset.Pin, total int, r shareRules) (changed []pinset.Pin) {
 	for _, p := range gone {
 		if !r.force && isMassLoss(uint64(len(gone)), uint64(total), r.percent) {
-			p = withMeta(p, heldKey, fmt.Sprintf("the archive has removed %d of the items that this peer keeps", len(gone)))
+			p = withMeta(p, heldKey, fmt.Sprintf("the published list no longer has %d of the items that this peer keeps", len(gone)))
 		} else {
 			p = withMeta(p, heldKey, "")
 			p.ExpireAt = r.afterHold
