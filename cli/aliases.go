@@ -5,6 +5,8 @@ import "strings"
 // aliases maps the spellings of earlier versions to the present ones, so that scripts keep working.
 // A key is a command, or a command with one of its options. No help, hint or guide may show a key.
 var aliases = map[string]string{
+	"give":    "config set give",
+	"set":     "config set",
 	"pause":   "queue pause",
 	"resume":  "queue resume",
 	"recover": "queue recover",
@@ -20,6 +22,18 @@ var aliases = map[string]string{
 	"receipt": "audit receipt",
 
 	"audit receipt verify": "audit verify", // the second step for "receipt verify"
+
+	// The options of "set" have become keys.
+	"config set --name":             "config set name",
+	"config set --give":             "config set give",
+	"config set --household":        "config set household",
+	"config set --region":           "config set region",
+	"config set --tags":             "config set tags",
+	"config set --tag":              "config set tags",
+	"config set --traffic-day":      "config set traffic.day",
+	"config set --traffic-month":    "config set traffic.month",
+	"config set --traffic-schedule": "config set traffic.schedule",
+	"config set --schedule":         "config set traffic.schedule",
 
 	"state publish --force":   "state publish --yes",
 	"state publish -f":        "state publish --yes",
@@ -46,6 +60,7 @@ func presentCommand(path []string, word string) []string {
 }
 
 // presentOption returns the present spelling of an option of a command, such as "--force" or "--filter=error".
+// The result has no dashes if the option has become an argument.
 func presentOption(path []string, word string) string {
 	command := strings.Join(path, " ") + " "
 	present, isOld := aliases[command+dashed(flagName(word))]

@@ -15,6 +15,9 @@ import (
 
 func TestOldSpellingsWork(t *testing.T) {
 	for old, want := range map[string]string{
+		"give 2TB":                           "config set give 2TB",
+		"set --schedule 22:00-07:00 --json":  "--json config set traffic.schedule 22:00-07:00",
+		"set --region= --name -x":            "config set region  name -x",
 		"pause 2h":                           "queue pause 2h",
 		"--dir pause evict bob --force":      "--dir pause peers evict --force bob",
 		"role role admin":                    "peers role role admin",
@@ -58,7 +61,10 @@ func TestAliasesLeadFromNothingToSomething(t *testing.T) {
 }
 
 func TestHelpOfOldCommandShowsPresentOne(t *testing.T) {
-	for args, want := range map[string]string{"help evict": "peers evict", "evict --help": "peers evict", "help undrain": "drain", "help receipt verify": "audit verify"} {
+	for args, want := range map[string]string{
+		"help evict": "peers evict", "evict --help": "peers evict",
+		"help give": "config set", "give --help": "config set", "help undrain": "drain", "help receipt verify": "audit verify",
+	} {
 		var out bytes.Buffer
 		Run(t.Context(), strings.Fields("pinfold "+args), Streams{Out: &out, Err: &out})
 		if !strings.HasPrefix(out.String(), "pinfold "+want+" - ") {

@@ -38,6 +38,14 @@ func reorderFlags(a *cli.App, args []string) []string {
 			continue
 		}
 		word = presentOption(path, word)
+		if word[0] != '-' { // the option has become a key and a value
+			pair := strings.SplitN(word, "=", 2)
+			if len(pair) == 1 && len(rest) > 0 {
+				pair, rest = append(pair, rest[0]), rest[1:]
+			}
+			positional = append(positional, pair...)
+			continue
+		}
 		owner, into := command.Flags, &local
 		shared := findFlag(a.Flags, word)
 		if len(path) == 0 || (findFlag(command.Flags, word) == nil && shared != nil && shared != cli.HelpFlag) { // each command has its own help
@@ -53,6 +61,10 @@ func reorderFlags(a *cli.App, args []string) []string {
 		default: // the value is missing, so do not put another argument in its place
 			return slices.Concat(args[:1], global, path, local)
 		}
+	}
+	asksForHelp := slices.Contains(local, "--help") || slices.Contains(local, "-h")
+	if asksForHelp && command.ArgsUsage != "" && len(command.Subcommands) == 0 {
+		positional = nil // otherwise, urfave/cli looks for the help of a subcommand with that name
 	}
 	return slices.Concat(args[:1], global, path, local, positional)
 }

@@ -97,7 +97,11 @@ func setSettings(c *cli.Context) error {
 		if len(pair) < 2 {
 			return pinset.Invalid("%q has no value", pair[0]).WithHint("put commas between the parts of a list, and quotes around a value with spaces")
 		}
-		change.Set[pair[0]] = pair[1]
+		key, value := pair[0], pair[1]
+		if earlier := change.Set[key]; key == "tags" && earlier != "" { // like the option --tags, it can be repeated
+			value = earlier + "," + value
+		}
+		change.Set[key] = value
 	}
 	return changeConfig(c, change)
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -23,7 +22,7 @@ func settingFlags() []cli.Flag {
 	}
 }
 
-// givenSettings converts flags to settings. --traffic-day, for example, sets traffic.day.
+// givenSettings converts flags to settings.
 func givenSettings(c *cli.Context, flags []cli.Flag) map[string]string {
 	settings := map[string]string{}
 	for _, f := range flags {
@@ -35,7 +34,7 @@ func givenSettings(c *cli.Context, flags []cli.Flag) map[string]string {
 		if _, list := f.(*cli.StringSliceFlag); list {
 			value = strings.Join(c.StringSlice(name), ",")
 		}
-		settings[strings.ReplaceAll(name, "-", ".")] = value
+		settings[name] = value
 	}
 	return settings
 }
@@ -51,40 +50,6 @@ func keyValues(origin string, args []string) (map[string]string, error) {
 		out[key] = value
 	}
 	return out, nil
-}
-
-func giveCommand() *cli.Command {
-	return &cli.Command{
-		Name: "give", Hidden: true, Usage: "change how much disk space you lend", ArgsUsage: "SIZE",
-		Description: "The change applies at once. If you lend less, your peer deletes data only after\n" +
-			"other members have it.\n\nExample: pinfold give 2TB",
-		Action: func(c *cli.Context) error {
-			return changeConfig(c, api.ConfigChange{Set: map[string]string{"give": c.Args().First()}})
-		},
-	}
-}
-
-func setCommand() *cli.Command {
-	flags := append(settingFlags(),
-		&cli.StringFlag{Name: "traffic-day", Usage: "download at most `SIZE` a day, as in 20GB; 0 for no limit"},
-		&cli.StringFlag{Name: "traffic-month", Usage: "download at most `SIZE` a month"},
-		&cli.StringFlag{Name: "traffic-schedule", Aliases: []string{"schedule"}, Usage: "download large pins only during these `HOURS`, as in 22:00-07:00,12:00-13:30"})
-	return &cli.Command{
-		Name: "set", Hidden: true, Usage: "change this peer's name, location, tags and traffic limits",
-		Description: "The changes apply at once, and also after a restart. An empty value removes a\n" +
-			"setting: --region ''.\n\n" +
-			"The traffic limits apply to what your IPFS node downloads for the cluster. Kubo\n" +
-			"decides by itself how much it uploads.\n\n" +
-			"Example: pinfold set --traffic-day 20GB --schedule 22:00-07:00",
-		Flags: flags,
-		Action: func(c *cli.Context) error {
-			changes := givenSettings(c, flags)
-			if len(changes) == 0 {
-				return pinset.Invalid("set: give at least one option").WithHint("pinfold config set region fr household attic tags ssd")
-			}
-			return changeConfig(c, api.ConfigChange{Set: changes})
-		},
-	}
 }
 
 func policyCommand() *cli.Command {

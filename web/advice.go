@@ -57,8 +57,8 @@ func command(pattern string) *regexp.Regexp {
 }
 
 // clusterCommand matches the commands that act on one cluster, and not "pinfold tries again".
-var clusterCommand = regexp.MustCompile(`\bpinfold (add|audit|cluster secret|config|drain|follow|gc|get|give|health|invite|key|leave|link|` +
-	`mirror|network|peers|pin|plan|policy|queue|rule|set|share|state|status|steward|token|trash|unlisted|up|verify)\b`)
+var clusterCommand = regexp.MustCompile(`\bpinfold (add|audit|cluster secret|config|drain|follow|gc|get|health|invite|key|leave|link|` +
+	`mirror|network|peers|pin|plan|policy|queue|rule|share|state|status|steward|token|trash|unlisted|up|verify)\b`)
 
 // Commands returns the text with the options that its commands need to reach this cluster.
 func (v *view) Commands(text string) string { return withProgram(v.Program, text) }
