@@ -32,9 +32,12 @@ import (
 var pictures = flag.String("pictures", "", "write screenshots of the web page into this `directory`")
 
 // browser returns the context of a running Chromium that all tests share. If Chromium is
-// not installed, it skips the test.
+// not installed, it skips the test. So does -short.
 func browser(t *testing.T) context.Context {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs a browser")
+	}
 	startBrowser.Do(func() {
 		for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "chrome"} {
 			if path, err := exec.LookPath(name); err == nil {

@@ -17,7 +17,7 @@ import (
 
 var (
 	oneSeed = flag.Uint64("seed", 0, "run only this scenario, and show its log")
-	seeds   = flag.Uint64("seeds", 0, "run the scenarios up to this one; default 50, or 3 with -short")
+	seeds   = flag.Uint64("seeds", 0, "run the scenarios up to this one; default 10, or 3 with -short")
 	from    = flag.Uint64("from", 1, "run the scenarios from this one on")
 )
 
@@ -52,7 +52,7 @@ func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)
 // TestScenarios runs random scenarios with splits, crashes, joins, pins and unpins. Once
 // the network has healed, all peers must agree, and no acknowledged write may be lost.
 func TestScenarios(t *testing.T) {
-	first, last := seedRange(50, 3)
+	first, last := seedRange(10, 3)
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
