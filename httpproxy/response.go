@@ -228,7 +228,7 @@ func statusOf(err error) int {
 	}
 	switch k := pinset.KindOf(err); k {
 	case pinset.KindForbidden, pinset.KindUnauthorised, pinset.KindRefused, pinset.KindUnavailable:
-		return k.Info().HTTP
+		return pinset.HTTPStatus(err)
 	}
 	return http.StatusInternalServerError
 }

@@ -99,14 +99,14 @@ func (s *Service) authorise(r *http.Request) (g httpserver.Grant, err error) {
 
 // failure returns the response for an error.
 func failure(err error) (status int, body any) {
-	status, reason := pinset.KindOf(err).Info().HTTP, ""
+	status, reason := pinset.HTTPStatus(err), ""
 	var special *httpserver.StatusError
 	switch {
 	case errors.As(err, &special):
 		status = special.Status
 	case errors.Is(err, errOverQuota):
 		status, reason = http.StatusConflict, "INSUFFICIENT_FUNDS"
-	case pinset.KindOf(err) == pinset.KindRefused: // clients would take 507 for a fault of the server
+	case status == http.StatusInsufficientStorage: // clients would take 507 for a fault of the server
 		status = http.StatusConflict
 	}
 	details := pinset.Message(err)

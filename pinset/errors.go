@@ -128,6 +128,17 @@ func KindOf(err error) Kind {
 	return KindInternal
 }
 
+// ErrMassRemoval means that a removal would exceed the policy mass_removal. It has KindRefused.
+var ErrMassRemoval = errors.New("too many pins are removed")
+
+// HTTPStatus returns the HTTP status of a response with an error.
+func HTTPStatus(err error) int {
+	if errors.Is(err, ErrMassRemoval) {
+		return 429 // nothing is full, and the request works again later
+	}
+	return KindOf(err).Info().HTTP
+}
+
 // HintOf returns the hint of the outermost error in err's chain that has one, or "".
 func HintOf(err error) string {
 	for err != nil {

@@ -25,12 +25,12 @@ type Problem struct {
 	Hint    string `json:"hint,omitempty"`
 }
 
-// NewProblem returns the Problem for an error. If status is 0, the kind of the error
+// NewProblem returns the Problem for an error. If status is 0, the error
 // determines it.
 func NewProblem(err error, status int) Problem {
 	info := pinset.KindOf(err).Info()
 	if status == 0 {
-		status = info.HTTP
+		status = pinset.HTTPStatus(err)
 	}
 	return Problem{Code: status, Message: pinset.Message(err), Type: info.Name,
 		Title: http.StatusText(status), Status: status, Hint: pinset.HintOf(err)}
