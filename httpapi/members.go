@@ -149,10 +149,14 @@ func (s *Server) graph(c *call) error {
 
 func (s *Server) bandwidth(c *call) error { return c.json(c.daemon.Bandwidth(), nil) }
 
+// alerts leaves out mere notes, because scripts for ipfs-cluster take every entry for a fault.
 func (s *Server) alerts(c *call) error {
 	self := c.daemon.Self(c.ctx())
 	var out []api.Alert
 	for _, e := range c.daemon.Health(c.ctx()) {
+		if e.Severity == health.Info {
+			continue
+		}
 		out = append(out, api.Alert{Metric: api.Metric{Name: e.Code, Peer: self.ID.String(), Value: e.Detail, ReceivedAt: unixNano(e.Since)},
 			Triggered: e.Since.UTC(), Severity: string(e.Severity), Title: e.Title, Advice: e.Advice})
 	}

@@ -43,7 +43,7 @@ var endpointDocs = map[string]endpointDoc{
 	"GET /id":                     {"Describe this peer and its cluster.", api.Peer{}, nil},
 	"GET /health/graph":           {"Show which members are connected, as far as this peer knows.", api.Graph{}, nil},
 	"GET /health/bandwidth":       {"Return the traffic between this peer and other members since its start, by libp2p protocol. Totals are in bytes, and rates in bytes per second. The traffic of the IPFS node is not included.", map[string]pinset.Bandwidth{}, nil},
-	"GET /health/alerts":          {"List the current problems of this peer in the format of ipfs-cluster.", []api.Alert{}, nil},
+	"GET /health/alerts":          {"List the current warnings and errors of this peer in the format of ipfs-cluster.", []api.Alert{}, nil},
 	"GET /monitor/metrics":        {"List the names of the metrics in /monitor/metrics/{name}.", []string{}, nil},
 	"GET /monitor/metrics/{name}": {"Return the latest value of a metric for each member, as that member reported it.", []api.Metric{}, nil},
 	"GET /peers":                  {"List the members.", linesOf[api.Peer]{}, nil},
