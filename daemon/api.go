@@ -42,6 +42,9 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 	cfg := httpapi.Config{AllowRemote: d.cfg.API.AllowRemote, Version: d.opts.Version, ClusterID: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log, Listen: []string{d.cfg.API.Listen}, WebListen: []string{d.cfg.Web.Listen}}
 	cfg.Public = d.cfg.publicURL()
+	for _, s := range d.cfg.API.Anonymous {
+		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
+	}
 	local := client.New(d.opts.Dir.Socket(), "")
 	if d.opts.API == nil {
 		cfg.Socket = d.opts.Dir.Socket()

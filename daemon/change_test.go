@@ -22,7 +22,7 @@ func TestRefusedChangesLeaveTheSettingsAlone(t *testing.T) {
 
 	for key, value := range map[string]string{
 		"notify.command": "touch owned", "ipfs.path": "/etc", "proxy.certificate": "/etc/passwd",
-		"tracker.keep": "0s", "ipfs.gc": "true", "ipfs.public": "true", "api.allow_remote": "true",
+		"tracker.keep": "0s", "ipfs.gc": "true", "ipfs.public": "true", "api.allow_remote": "true", "api.anonymous": "admin",
 	} {
 		for _, change := range []api.ConfigChange{{Set: map[string]string{key: value}}, {Unset: []string{key}}} {
 			if _, err := client.Call(t.Context(), remote, api.ChangeConfig, api.BodyOf(change)); pinset.KindOf(err) != pinset.KindForbidden {

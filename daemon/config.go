@@ -72,9 +72,10 @@ type Config struct {
 	}
 
 	API struct {
-		Listen      string `key:"api.listen" doc:"address of the REST API; empty turns it off"`
-		URL         string `key:"api.url" doc:"address under which your reverse proxy offers the web page and the APIs, such as 'https://example.org/pinfold'. If it is set, no request over TCP counts as one from this computer"`
-		AllowRemote bool   `key:"api.allow_remote" doc:"allow connections to the REST API from other computers, without encryption"`
+		Listen      string   `key:"api.listen" doc:"address of the REST API; empty turns it off"`
+		URL         string   `key:"api.url" doc:"address under which your reverse proxy offers the web page and the APIs, such as 'https://example.org/pinfold'. If it is set, no request over TCP counts as one from this computer"`
+		AllowRemote bool     `key:"api.allow_remote" doc:"allow connections to the REST API from other computers, without encryption"`
+		Anonymous   []string `key:"api.anonymous" options:"sorted" doc:"what programs on this machine may do in the REST API without a token, such as 'read,pin,add,gc'; never web pages, and without effect if api.url is set or other computers reach the address"`
 	}
 
 	Web struct {
@@ -230,6 +231,11 @@ func (c Config) Validate() error {
 	}
 	for _, s := range c.Proxy.Anonymous {
 		if err := oneOf("proxy.anonymous", s, []string{"read", "pin", "add", "files", "gc"}); err != nil {
+			return err
+		}
+	}
+	for _, s := range c.API.Anonymous {
+		if err := oneOf("api.anonymous", s, []string{"read", "pin", "add", "gc", "admin"}); err != nil {
 			return err
 		}
 	}

@@ -57,13 +57,13 @@ func (d Dir) loadForFurther() (Config, error) {
 }
 
 // createClusterDir stores a cluster that this peer has founded or joined. An isolated cluster
-// does not take over a proxy.anonymous that the user has chosen for another cluster.
+// does not take over a proxy.anonymous or api.anonymous that the user has chosen for another cluster.
 func (o Options) createClusterDir(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (clusterDir, error) {
 	c, err := o.Dir.create(f, secrets, files)
 	if err != nil || !f.Isolated() {
 		return c, err
 	}
-	cfg, err := load(o.Dir.Config(), map[string]string{anonymousKey: o.Flags[anonymousKey]})
+	cfg, err := load(o.Dir.Config(), map[string]string{anonymousKey: o.Flags[anonymousKey], "api.anonymous": o.Flags["api.anonymous"]})
 	if err != nil {
 		return c, err
 	}

@@ -230,6 +230,10 @@ func (c *call) authorise(known bool) error {
 		c.grant, err = c.s.deps.Authorise(c.ctx(), token)
 		c.known = err == nil
 	}
+	if anonymous, ok := c.s.anonymous(c.guard, c.r); ok && !given {
+		c.grant, given = anonymous, true
+		c.known = anonymous.Has(pinset.ScopeRead)
+	}
 	switch {
 	case err != nil:
 		return pinset.Errorf(pinset.KindUnauthorised, "authorise: %w", err).
@@ -242,6 +246,14 @@ func (c *call) authorise(known bool) error {
 			WithHint("use a token with scope %s", scope)
 	}
 	return nil
+}
+
+// anonymous returns what a request may do without a token. ok is false if it may do nothing.
+func (s *Server) anonymous(guard httpserver.Rules, r *http.Request) (_ httpserver.Grant, ok bool) {
+	if len(s.cfg.Anonymous) == 0 || r.TLS != nil || !guard.IsLocalProgram(r) {
+		return httpserver.Grant{}, false
+	}
+	return httpserver.Grant{User: "a client without a token", Scopes: s.cfg.Anonymous}, true
 }
 
 // cid returns the CID in the URL's path.

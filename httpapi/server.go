@@ -29,6 +29,7 @@ type Config struct {
 	WebHosts    []string             // host names under which browsers reach WebListen, in addition to its IP addresses
 	AllowRemote bool                 // allow TCP without TLS on addresses other than loopback, although others on the network could then read the tokens
 	Public      httpserver.PublicURL // address of the reverse proxy in front of Listen
+	Anonymous   []pinset.Scope       // what programs on this machine may do without a token
 	Version     string
 	ClusterID   string
 	ClusterName string

@@ -87,6 +87,20 @@ func (g Rules) IsNavigation(r *http.Request) bool {
 // not leave a trace, so no request is local on a listener that is known to have one.
 func (g Rules) IsLocal(r *http.Request) bool { return !g.isExposed() && !IsForwarded(r) }
 
+// IsLocalProgram is like IsLocal, and also returns false for every request of a browser, even one
+// from the server's own web page.
+func (g Rules) IsLocalProgram(r *http.Request) bool { return g.IsLocal(r) && !FromBrowser(r) }
+
+// FromBrowser reports whether a request has any of the headers that browsers send.
+func FromBrowser(r *http.Request) bool {
+	for _, name := range []string{"Origin", "Referer", "Sec-Fetch-Site"} {
+		if len(r.Header[name]) > 0 {
+			return true
+		}
+	}
+	return isBrowser(r)
+}
+
 // isExposed reports whether other machines reach the listener, directly or through a reverse proxy.
 func (g Rules) isExposed() bool { return g.Remote || g.hasProxy() }
 
