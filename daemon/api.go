@@ -42,6 +42,8 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 	cfg := httpapi.Config{AllowRemote: d.cfg.API.AllowRemote, Version: d.opts.Version, ClusterID: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log, Listen: []string{d.cfg.API.Listen}, WebListen: []string{d.cfg.Web.Listen}}
 	cfg.Public = d.cfg.publicURL()
+	cfg.MetricsListen, cfg.PinningListen = d.cfg.Metrics.Listen, d.cfg.Pinning.Listen
+	cfg.TokenPrefix = identity.TokenPrefix
 	for _, s := range d.cfg.API.Anonymous {
 		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
 	}

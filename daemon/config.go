@@ -78,6 +78,14 @@ type Config struct {
 		Anonymous   []string `key:"api.anonymous" options:"sorted" doc:"what programs on this machine may do in the REST API without a token, such as 'read,pin,add,gc'; never web pages, and without effect if api.url is set or other computers reach the address"`
 	}
 
+	Pinning struct {
+		Listen string `key:"pinning.listen" doc:"further address of the Pinning Service API, without /psa in its paths, such as '127.0.0.1:9097'; api.anonymous and api.allow_remote apply to it; empty turns it off"`
+	}
+
+	Metrics struct {
+		Listen string `key:"metrics.listen" doc:"address that offers only /metrics, such as '0.0.0.0:8888'; everyone who reaches it can read the metrics, with the names of the members; empty turns it off"`
+	}
+
 	Web struct {
 		Listen string `key:"web.listen" doc:"address at which phones and other computers on your network reach the web page, such as '0.0.0.0:9443'; the page uses TLS there. If it is empty, only this computer can open the page"`
 	}

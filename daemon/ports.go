@@ -48,6 +48,8 @@ func (c clusterDir) savePorts(configured, bound []ma.Multiaddr) error {
 var otherPorts = map[string]string{
 	"api.listen":     "127.0.0.1:9104",
 	"proxy.listen":   "127.0.0.1:9105",
+	"pinning.listen": "127.0.0.1:9107",
+	"metrics.listen": "127.0.0.1:8898",
 	"web.listen":     "0.0.0.0:9444",
 	"network.listen": "/ip4/0.0.0.0/tcp/9106,/ip4/0.0.0.0/udp/9106/quic-v1",
 	"ipfs.listen":    "/ip4/0.0.0.0/tcp/4021,/ip4/0.0.0.0/udp/4021/quic-v1",

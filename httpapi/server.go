@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
@@ -21,19 +23,22 @@ const (
 
 // Config says where a Server listens.
 type Config struct {
-	Socket      string               // path of the unix socket, "" for none
-	Local       net.Listener         // listener for connections inside this process, which have full access; nil for none
-	Listen      []string             // TCP addresses to listen on, as host:port; port 0 means any free port
-	WebListen   []string             // further TCP addresses, which use TLS, for browsers on other computers
-	WebTLS      *tls.Config          // TLS configuration for WebListen
-	WebHosts    []string             // host names under which browsers reach WebListen, in addition to its IP addresses
-	AllowRemote bool                 // allow TCP without TLS on addresses other than loopback, although others on the network could then read the tokens
-	Public      httpserver.PublicURL // address of the reverse proxy in front of Listen
-	Anonymous   []pinset.Scope       // what programs on this machine may do without a token
-	Version     string
-	ClusterID   string
-	ClusterName string
-	Log         *slog.Logger // log for requests and errors; nil for no log
+	Socket        string               // path of the unix socket, "" for none
+	Local         net.Listener         // listener for connections inside this process, which have full access; nil for none
+	Listen        []string             // TCP addresses to listen on, as host:port; port 0 means any free port
+	WebListen     []string             // further TCP addresses, which use TLS, for browsers on other computers
+	WebTLS        *tls.Config          // TLS configuration for WebListen
+	WebHosts      []string             // host names under which browsers reach WebListen, in addition to its IP addresses
+	AllowRemote   bool                 // allow TCP without TLS on addresses other than loopback, although others on the network could then read the tokens
+	Public        httpserver.PublicURL // address of the reverse proxy in front of Listen
+	Anonymous     []pinset.Scope       // what programs on this machine may do without a token
+	MetricsListen string               // TCP address that offers only the metrics, to everyone; "" for none
+	PinningListen string               // TCP address that offers only Deps.PinningAPI; "" for none
+	TokenPrefix   string               // beginning of the tokens that pinfold makes
+	Version       string
+	ClusterID     string
+	ClusterName   string
+	Log           *slog.Logger // log for requests and errors; nil for no log
 }
 
 // Deps are the parts of the daemon that a Server uses.
@@ -60,6 +65,7 @@ type Server struct {
 	deps   Deps
 	router router
 	web    webListeners
+	side   sideListeners
 	now    func() time.Time
 }
 
@@ -84,6 +90,9 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if err := s.ListenWeb(cfg.WebTLS, cfg.WebListen...); err != nil {
 		return nil, errors.Join(err, s.Listeners.Close())
 	}
+	if s.side, err = openSideListeners(cfg); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
 	if cfg.Local != nil {
 		s.Listeners = append(s.Listeners, httpserver.Listener{Listener: cfg.Local, Rules: httpserver.Rules{Socket: true}})
 	}
@@ -93,7 +102,11 @@ func New(cfg Config, deps Deps) (*Server, error) {
 // Run serves requests until ctx ends or a listener fails.
 func (s *Server) Run(ctx context.Context) error {
 	s.runWeb(ctx)
-	return errors.Join(s.Listeners.Serve(ctx, s.cfg.Log, s.newHandler), s.closeWeb())
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.Listeners.Serve(ctx, s.cfg.Log, s.newHandler) })
+	g.Go(func() error { return s.side.metrics.Serve(ctx, s.cfg.Log, s.metricsHandler) })
+	g.Go(func() error { return s.side.pinning.Serve(ctx, s.cfg.Log, s.pinningHandler) })
+	return errors.Join(g.Wait(), s.closeWeb())
 }
 
 func (s *Server) observe(c *call, took time.Duration) {

@@ -88,4 +88,4 @@ func (s *Server) closeWeb() error {
 func (s *Server) Addrs() []string { return append(s.Listeners.Addrs(), s.web.get().Addrs()...) }
 
 // Close closes all listeners. It may be called several times.
-func (s *Server) Close() error { return errors.Join(s.Listeners.Close(), s.closeWeb()) }
+func (s *Server) Close() error { return errors.Join(s.Listeners.Close(), s.side.close(), s.closeWeb()) }

@@ -29,7 +29,8 @@ var (
 	ErrTokenExists        = errors.New("the token exists already")
 )
 
-const tokenPrefix = "pinfold-token-"
+// TokenPrefix begins the text of each token that pinfold makes.
+const TokenPrefix = "pinfold-token-"
 
 // minSecret is the minimum length of a secret that the user has chosen. The store
 // contains a hash of the secret, from which an attacker could guess a short one.
@@ -111,7 +112,7 @@ func (s *TokenStore) Create(t Token, now time.Time) (secret string, created Toke
 	if _, err := rand.Read(raw[:]); err != nil {
 		return "", Token{}, fmt.Errorf("create token: %w", err)
 	}
-	secret = tokenPrefix + hex.EncodeToString(raw[:])
+	secret = TokenPrefix + hex.EncodeToString(raw[:])
 	created, err = s.add(t, secret, now)
 	if err != nil || t.Peer != "" {
 		return "", created, err

@@ -44,7 +44,7 @@ func (s *Service) add(ctx context.Context, g httpserver.Grant, r request, replac
 	return r, again, err
 }
 
-// changeable returns a request, if the client may replace or remove it.
+// changeable returns a request, if the client may replace it.
 func (s *Service) changeable(ctx context.Context, g httpserver.Grant, id string) (request, error) {
 	r, err := s.find(ctx, g.Owner, id)
 	if err != nil {
@@ -171,15 +171,33 @@ func (s *Service) markReplaced(ctx context.Context, old request, by string) erro
 	return err
 }
 
-// delete removes a request for its client. The policy's limit on mass removal applies.
+// delete removes a request for its client, or all requests for a CID. The policy's limit on mass
+// removal applies.
 func (s *Service) delete(ctx context.Context, g httpserver.Grant, id string) error {
 	ctx = context.WithoutCancel(ctx)
 	defer s.lock(g.Owner).Unlock()
-	r, err := s.changeable(ctx, g, id)
+	all, err := s.requestsFor(ctx, g.Owner, id)
 	if err != nil {
 		return err
 	}
-	return s.remove(ctx, r, false)
+	if len(all) == 0 {
+		r, err := s.find(ctx, g.Owner, id)
+		if err != nil {
+			return err
+		}
+		all = []request{r}
+	}
+	for _, r := range all {
+		if err := g.CheckName(r.Name); err != nil {
+			return err
+		}
+	}
+	for _, r := range all {
+		if err := s.remove(ctx, r, false); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // remove removes a request, and its pin unless another request needs it. The owner must be locked.

@@ -107,8 +107,16 @@ func (s *Service) pinOf(ctx context.Context, k cid.Cid, owner string) (p pinset.
 	return p, err == nil && isUsable(p), err
 }
 
-// find returns a request that its client can see, or an error with KindNotFound.
+// find returns a request that its client can see, or an error with KindNotFound. As in ipfs-cluster,
+// the ID can be a CID. It then stands for the newest request for that CID.
 func (s *Service) find(ctx context.Context, owner, id string) (request, error) {
+	forCID, err := s.requestsFor(ctx, owner, id)
+	if err != nil {
+		return request{}, err
+	}
+	if len(forCID) > 0 {
+		return forCID[0], nil
+	}
 	r, found, err := s.record(ctx, owner, id)
 	if err != nil || found && r.ReplacedBy == "" {
 		return r, err
@@ -122,6 +130,15 @@ func (s *Service) find(ctx context.Context, owner, id string) (request, error) {
 		}
 	}
 	return r, pinset.NotFound("no request has the requestid %q", id)
+}
+
+// requestsFor returns an owner's requests for a CID, the newest first. It returns none if the text is no CID.
+func (s *Service) requestsFor(ctx context.Context, owner, text string) ([]request, error) {
+	k, err := cid.Decode(text)
+	if err != nil {
+		return nil, nil
+	}
+	return s.list(ctx, owner, []cid.Cid{pinset.V1(k)})
 }
 
 // list returns the requests that an owner's client can see, the newest first. No two have the same
@@ -139,7 +156,9 @@ func (s *Service) list(ctx context.Context, owner string, cids []cid.Cid) ([]req
 	}
 	for _, p := range pins {
 		if !requested[pinset.V1(p.CID)] {
-			all = append(all, plainRequest(p))
+			r := plainRequest(p)
+			r.Meta = p.Metadata // ipfs-cluster has stored a request's meta there
+			all = append(all, r)
 		}
 	}
 	all = slices.DeleteFunc(all, func(r request) bool { return r.ReplacedBy != "" })

@@ -77,13 +77,7 @@ const tokenHint = "the user who runs the peer can create a token: pinfold token 
 
 // authorise returns what the client's token allows, or an error if that is not enough.
 func (s *Service) authorise(r *http.Request) (g httpserver.Grant, err error) {
-	token, given, err := httpserver.Token(r)
-	if !given {
-		err = errors.New("the request has no token")
-	}
-	if err == nil {
-		g, err = s.cfg.Authorise(r.Context(), token)
-	}
+	g, err = s.grantOf(r)
 	if err != nil {
 		return g, pinset.Errorf(pinset.KindUnauthorised, "%w", err).WithHint(tokenHint)
 	}
@@ -95,6 +89,21 @@ func (s *Service) authorise(r *http.Request) (g httpserver.Grant, err error) {
 		return g, pinset.Forbidden("%s needs scope %s or %s, but has only %s", g.Name(), pinset.ScopePSA, scope, g.ScopeList()).WithHint(tokenHint)
 	}
 	return g, nil
+}
+
+// grantOf returns what the listener allows without a token, or else what the token allows.
+func (s *Service) grantOf(r *http.Request) (httpserver.Grant, error) {
+	if g, ok := httpserver.GrantOf(r.Context()); ok {
+		return g, nil
+	}
+	token, given, err := httpserver.Token(r)
+	if !given {
+		err = errors.New("the request has no token")
+	}
+	if err != nil {
+		return httpserver.Grant{}, err
+	}
+	return s.cfg.Authorise(r.Context(), token)
 }
 
 // failure returns the response for an error.

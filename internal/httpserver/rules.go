@@ -226,6 +226,19 @@ func (g Grant) ScopeList() string {
 	return strings.Join(names, ", ")
 }
 
+type grantKey struct{}
+
+// WithGrant returns the context for a request that may do something without a token.
+func WithGrant(ctx context.Context, g Grant) context.Context {
+	return context.WithValue(ctx, grantKey{}, g)
+}
+
+// GrantOf returns the grant that WithGrant has stored. ok is false if there is none.
+func GrantOf(ctx context.Context) (g Grant, ok bool) {
+	g, ok = ctx.Value(grantKey{}).(Grant)
+	return g, ok
+}
+
 // Authorise returns what a token allows. It must take the same time for every invalid token,
 // so that an attacker cannot guess a token by measuring the time.
 type Authorise func(ctx context.Context, token string) (Grant, error)
