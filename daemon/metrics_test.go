@@ -38,8 +38,8 @@ func metricTable(page string) string {
 }
 
 // TestMonitoringPage compares the table in docs/guide/monitoring.md with the metrics of a
-// running peer. It also checks that the dashboard and the alert rules use only these
-// metrics.
+// running peer. It also checks that the dashboard, the alert rules and the table for
+// users of ipfs-cluster use only these metrics.
 func TestMonitoringPage(t *testing.T) {
 	t.Parallel()
 	r := &rig{t: t}
@@ -87,7 +87,7 @@ func TestMonitoringPage(t *testing.T) {
 	if len(files) != 2 {
 		t.Errorf("the dashboard or the alert rules are missing: %q", files)
 	}
-	for _, file := range files {
+	for _, file := range append(files, "../docs/guide/ipfs-cluster-clients.md") {
 		raw, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -37,6 +37,7 @@ type move struct {
 func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 	m := newMove(t)
 	m.fillOldCluster()
+	m.runOperatorScript()
 	stranger := strings.TrimSpace(m.sh(0, "echo stranger | ipfs add -Q"))
 	m.sh(0, "ipfs pin add --name mine "+m.cids["named"])
 
@@ -83,6 +84,12 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 		t.Errorf("blocks received: %v before the take-over, %v after it", received, now)
 	}
 
+	// The old peer has other ports than the usual ones.
+	m.sh(0, "pinfold config set api.listen 127.0.0.1:"+m.old[0].REST)
+	step := m.fromGuide("pinfold config set api.anonymous read,pin,add,gc pinning.listen 127.0.0.1:9097")
+	m.sh(0, strings.Replace(step, "9097", m.old[0].pinning, 1))
+	m.runOperatorScript()
+
 	m.checkRemovalFreesSpace(had)
 	if pins := m.pins(0); pins[m.cids["named"]] != "mine" || !slices.Contains(slices.Collect(maps.Keys(pins)), stranger) || pins[stranger] != "" {
 		t.Errorf("the owner's pins have changed: %v", pins)
@@ -103,6 +110,7 @@ func newMove(t *testing.T) *move {
 		for _, earlier := range m.kubos[:i] {
 			kubotest.Connect(t, earlier, m.kubos[i])
 		}
+		old.pinning = testnettest.FreePort(t)
 		old.Configure(t, m.kubos[i].API)
 		old.Start(t, started)
 		started = append(started, old)
@@ -178,6 +186,18 @@ func (m *move) fromGuide(command string) string {
 func (m *move) step(i int, command string) {
 	m.Helper()
 	m.sh(i, m.fromGuide(command))
+}
+
+// runOperatorScript runs a script for ipfs-cluster on the first computer.
+func (m *move) runOperatorScript() {
+	m.Helper()
+	if _, err := exec.LookPath("curl"); err != nil {
+		m.Log("curl is not installed, so the operator's script does not run")
+		return
+	}
+	script, err := filepath.Abs("testdata/operator.sh")
+	m.check(err)
+	m.sh(0, fmt.Sprintf("REST=%s PINSVC=%s OLD=%s sh '%s'", m.old[0].REST, m.old[0].pinning, m.cids["all"], script))
 }
 
 // fillOldCluster adds files with different options, and waits until all are pinned.

@@ -35,6 +35,7 @@ type Peer struct {
 	dir, exe, secret string
 	swarm            string // TCP port
 	proxy            string // TCP port of the IPFS proxy; "" if it is off
+	pinning          string // TCP port of the Pinning Service API; "" if it is off
 	id               string
 	log              string
 	cmd              *exec.Cmd
@@ -96,7 +97,11 @@ func (r *Peer) Configure(t testing.TB, node string) {
 		kubotest.Set("api.ipfsproxy.listen_multiaddress", "/ip4/127.0.0.1/tcp/"+r.proxy)(config)
 		kubotest.Set("api.ipfsproxy.node_multiaddress", node)(config)
 	}
-	delete(config["api"].(map[string]any), "pinsvcapi")
+	if r.pinning == "" {
+		delete(config["api"].(map[string]any), "pinsvcapi")
+	} else {
+		kubotest.Set("api.pinsvcapi.http_listen_multiaddress", "/ip4/127.0.0.1/tcp/"+r.pinning)(config)
+	}
 	for name, value := range map[string]any{
 		"cluster.peername":                                 "peer" + r.swarm,
 		"cluster.listen_multiaddress":                      []string{"/ip4/127.0.0.1/tcp/" + r.swarm},
