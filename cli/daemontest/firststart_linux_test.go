@@ -72,7 +72,10 @@ func (b browser) submit(button string, fields map[string]string) {
 	values, _ := json.Marshal(fields)
 	b.check(button, fmt.Sprintf(`
 		const button = document.querySelector(%q)
-		for (const [name, value] of Object.entries(%s ?? {})) button.form.elements[name].value = value
+		for (const [name, value] of Object.entries(%s ?? {})) {
+			const field = button.form.elements[name] // a list if several choices have a field with this name
+			for (const f of field instanceof RadioNodeList && field[0].type !== 'radio' ? field : [field]) f.value = value
+		}
 		button.form.dispatchEvent(new Event('change'))
 		setTimeout(() => button.click())`, button, values))
 }

@@ -29,10 +29,8 @@ func TestGatewayBehindNginx(t *testing.T) {
 		}
 		b.open(strings.TrimSuffix(link, "/") + "/beach") // the gateway redirects to the path with a slash
 		b.sees("letter.txt")
-		if base == "" { // the guide says which links of a listing lack the path
-			b.check("links", `for (const a of document.links) if (a.hostname === location.hostname && !a.href.startsWith('`+public+`/ipfs/')) return a.href`)
-		}
-		b.check("open the file", `[...document.links].find(a => a.innerText.trim() === 'letter.txt').click()`)
+		b.check("links", `for (const a of document.links) if (a.hostname === location.hostname && !a.href.startsWith('`+public+`/ipfs/')) return a.href`)
+		b.check("open the file", `[...document.links].find(a => a.querySelector('bdi')?.innerText === 'letter.txt').click()`)
 		b.sees("Dear all")
 		b.open(public + "/ipfs/bafkqablimvwgy3y") // pinned, but not shared
 		b.sees("does not serve that address")
