@@ -97,7 +97,7 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 	first := at.String()
 	visit("http://"+at.Host+regexp.MustCompile(`/session/\w+/web/clusters/open[^"]*`).FindString(page), nil, "Switch to <bdi>archive")
 	visit(first+"web/clusters/change", url.Values{"cluster": {"archive"}, "name": {"photos"}}, `href="`+strings.TrimPrefix(first, "http://"+valueOf(url.Parse(first)).Host)+`"><bdi>photos`)
-	visit(first+"web/clusters/change", url.Values{"form": {up["archive"].Cluster}, "cluster": {"photos"}, "name": {"Family"}}, "already has a cluster called")
+	visit(first+"web/clusters/change", url.Values{"form": {up["archive"].Cluster}, "cluster": {"photos"}, "name": {"Family"}}, "already has an archive called")
 
 	friend := computerOptions(t, "bob")
 	runComputer(t, friend, "choir")
