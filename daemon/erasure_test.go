@@ -208,6 +208,7 @@ func TestShardWithWrongBytesCountsAsMissing(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.peers[3].lying().Stop()
+		time.Sleep(31 * time.Second) // the reader may be the member that has coded the file, and must forget its blocks
 		if err := c.read(c.peers[1]); err == nil {
 			t.Error("three shards were enough")
 		}
