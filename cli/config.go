@@ -55,11 +55,11 @@ func readSettings(c *cli.Context) ([]api.Setting, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := daemon.Load(dir.Config(), nil)
+	cfg, err := dir.LoadConfig(nil)
 	if err != nil {
 		return nil, err
 	}
-	return daemon.Settings(dir.Config(), cfg)
+	return dir.Settings(cfg)
 }
 
 func showSettings(c *cli.Context) error {

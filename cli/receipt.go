@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -58,7 +59,7 @@ func verifyReceipt(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	found, err := dir.VerifyReceipt(c.Context, doc)
+	found, err := daemon.VerifyReceipt(c.Context, dir, doc)
 	if err != nil {
 		return err
 	}

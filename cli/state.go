@@ -16,6 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/publish"
+	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/exportdag"
@@ -85,7 +86,7 @@ func exportLines(c *cli.Context) (iter.Seq2[[]byte, error], *client.Client, erro
 		return nil, nil, err
 	}
 	dir, err := directory(c)
-	return dir.Export(c.Context), nil, err
+	return daemon.Export(c.Context, dir), nil, err
 }
 
 func stateExport(c *cli.Context) error {

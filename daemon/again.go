@@ -41,7 +41,7 @@ func inviteFiles(f *identity.Founding, invite identity.Invite) (map[string][]byt
 func (c clusterDir) invited() *crdtstate.Invite {
 	raw, err := os.ReadFile(c.path(invitedFile))
 	var invite crdtstate.Invite
-	if !exists(c.path("joining")) || err != nil || json.Unmarshal(raw, &invite) != nil {
+	if !c.has("joining") || err != nil || json.Unmarshal(raw, &invite) != nil {
 		return nil
 	}
 	return &invite

@@ -80,7 +80,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		})
 		strange, member := daemon.Dir(t.TempDir()), r.peers[0].dir
 		for _, d := range []daemon.Dir{strange, member} {
-			if got, err := d.VerifyReceipt(t.Context(), doc); err != nil || !got.Valid || len(got.Claims.Holders) != 2 || got.Claims.Members != 2 {
+			if got, err := daemon.VerifyReceipt(t.Context(), d, doc); err != nil || !got.Valid || len(got.Claims.Holders) != 2 || got.Claims.Members != 2 {
 				t.Errorf("verified at %s: %+v, %v", d, got, err)
 			}
 		}

@@ -55,7 +55,7 @@ func (d Dir) changed(change api.ConfigChange) (saved, next Config, err error) {
 		return saved, next, err
 	}
 	next = saved
-	if err := next.apply(environment(d.Config())); err != nil {
+	if err := next.apply(d.environment()); err != nil {
 		return saved, next, err
 	}
 	return saved, next, d.checkChange(change, saved, next)
@@ -116,7 +116,7 @@ func (d Dir) saveChange(change api.ConfigChange) (Config, error) {
 	if err != nil {
 		return next, err
 	}
-	return next, save(d.Config(), saved, change.Unset)
+	return next, saveFile(d.Config(), d.defaults(), saved, change.Unset)
 }
 
 // ChangeConfig changes the settings of a peer that does not run. It refuses values with which
@@ -177,7 +177,7 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 		warnings, err := d.changeLive(ctx, change)
 		return api.ConfigChanged{Warnings: warnings}, err
 	}
-	if d.opts.program == nil {
+	if d.opts.Program == nil {
 		return api.ConfigChanged{}, pinset.Errorf(pinset.KindConflict, "this change needs a restart, but another program runs this peer")
 	}
 	if err := d.checkGive(ctx, change.Set); err != nil {
@@ -259,3 +259,6 @@ func newAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon
 	}
 	return New(ctx, o)
 }
+
+// PendingChange returns the settings for which the peer has stopped with ErrRestart, or nil.
+func (d *Daemon) PendingChange() *api.ConfigChange { return d.change.Load() }

@@ -40,8 +40,8 @@ func (a apiDaemon) EnableAutostart(ctx context.Context) error {
 
 // StopProgram makes Up return, after a delay in which the API can still send its response.
 func (a apiDaemon) StopProgram(context.Context) error {
-	if p := a.d.opts.program; p != nil {
-		time.AfterFunc(200*time.Millisecond, p.stop)
+	if p := a.d.opts.Program; p != nil {
+		time.AfterFunc(200*time.Millisecond, p.Stop)
 	} else {
 		a.d.stopWith(nil)
 	}
@@ -73,13 +73,13 @@ func (a apiDaemon) PhoneAccess(context.Context) (out api.PhoneAccess, err error)
 func (a apiDaemon) SetPhoneAccess(ctx context.Context, on bool) error {
 	errs, running := []error{a.d.setPhoneAccess(ctx, on)}, []*Daemon{a.d}
 	for _, c := range a.d.opts.Dir.localClusters() {
-		switch r, _ := a.d.opts.program.peer(c.Dir); {
+		switch r := a.d.opts.peer(c.Dir); {
 		case c.Dir == a.d.opts.Dir:
-		case r.daemon != nil:
-			errs = append(errs, r.daemon.setPhoneAccess(ctx, on))
-			running = append(running, r.daemon)
+		case r.Daemon != nil:
+			errs = append(errs, r.Daemon.setPhoneAccess(ctx, on))
+			running = append(running, r.Daemon)
 		case !on:
-			errs = append(errs, (&liveSettings{path: c.Config()}).setWebListen(""))
+			errs = append(errs, (&liveSettings{dir: c.Dir}).setWebListen(""))
 		}
 	}
 	if on {
@@ -98,7 +98,7 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 	if on == (d.settings.config().Web.Listen != "") {
 		return nil
 	}
-	if _, ok := environment(d.opts.Dir.Config())["web.listen"]; ok {
+	if _, ok := d.opts.Dir.environment()["web.listen"]; ok {
 		return pinset.Errorf(pinset.KindConflict, "web.listen is set by the environment variable %s", EnvName("web.listen")).
 			WithHint("change the variable, and restart pinfold")
 	}
@@ -140,9 +140,9 @@ func (d Dir) freeAddress(first int) (addr string) {
 func (o *liveSettings) setWebListen(addr string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	saved, err := load(o.path, map[string]string{"web.listen": addr})
+	saved, err := o.dir.savedConfig(map[string]string{"web.listen": addr})
 	if err == nil {
-		err = Save(o.path, saved)
+		err = o.dir.SaveConfig(saved)
 	}
 	if err == nil || addr == "" {
 		o.cfg.Web.Listen = addr

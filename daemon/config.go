@@ -168,6 +168,7 @@ func Defaults() Config {
 	return c
 }
 
+// trafficLimits returns the settings of the section "traffic" in the form that the tracker needs.
 func (c Config) trafficLimits() (out tracker.TrafficLimits, err error) {
 	out.Day, out.Month = c.Traffic.Day, c.Traffic.Month
 	if out.Schedule, err = tracker.ParseSchedule(c.Traffic.Schedule); err == nil && c.Traffic.Paused != "" {
@@ -255,6 +256,7 @@ func (c Config) Validate() error {
 	return pinset.ValidateTags(c.Tags)
 }
 
+// isPrintable reports whether a text is valid UTF-8 without control characters.
 func isPrintable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }

@@ -26,7 +26,7 @@ func TestConfigPrecedence(t *testing.T) {
 	t.Setenv("PINFOLD_GIVE", "1TB")
 	t.Setenv("PINFOLD_IPFS_AUTH", "bearer:secret")
 	flags := map[string]string{"tracker.concurrency": "5"}
-	cfg, err := Load(path, flags)
+	cfg, err := loadFile(path, Defaults(), fromEnvironment(), flags)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestConfigPrecedence(t *testing.T) {
 	if diff := cmp.Diff(want, cfg); diff != "" {
 		t.Error(diff)
 	}
-	settings, err := Settings(path, cfg)
+	settings, err := describe(path, fromEnvironment(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestConfigErrors(t *testing.T) {
 		if err := os.WriteFile(path, []byte(tc.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := Load(path, nil)
+		_, err := loadFile(path, Defaults())
 		if err == nil || !strings.Contains(err.Error(), tc.want) || pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("%s: got %v (kind %v), want an invalid error with %q", tc.name, err, pinset.KindOf(err).Info().Name, tc.want)
 		}
@@ -96,7 +96,7 @@ func TestAllUsedPortsAreNamed(t *testing.T) {
 		*setting = l.Addr().String()
 	}
 	cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
-	err := cfg.checkPorts("/second")
+	err := cfg.checkPorts("pinfold --dir /second")
 	for _, want := range []string{"api.listen " + cfg.API.Listen, "proxy.listen " + cfg.Proxy.Listen} {
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "network.listen") {
 			t.Errorf("got %v, want only the used ports, such as %s", err, want)
@@ -113,10 +113,10 @@ func TestSaveAndLoadConfig(t *testing.T) {
 	cfg.Name, cfg.Give, cfg.Tags, cfg.Household = `the "attic" \ \u`, 123456789, []string{"a\x1b\a\v\x7f\u00ad", "ssd"}, "home-3é"
 	cfg.IPFS.Node, cfg.IPFS.Auth, cfg.Network.Listen = "embedded", "basic:u:p", []string{"/ip4/127.0.0.1/tcp/0"}
 	cfg.Tracker.Grace, cfg.API.Listen = time.Minute, ""
-	if err := Save(path, cfg); err != nil {
+	if err := saveFile(path, Defaults(), cfg, nil); err != nil {
 		t.Fatal(err)
 	}
-	got, err := Load(path, nil)
+	got, err := loadFile(path, Defaults())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -75,7 +75,7 @@ type Options struct {
 
 	undone error // why the peer could not start with the last change of its settings, or nil
 
-	program *program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
+	Program Program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
 
 	// Tests use these fields to replace the network and the listener of the API.
 	Network func(*gossip.Config)
@@ -88,6 +88,7 @@ type Options struct {
 	KeepTrying bool
 }
 
+// log returns o.Log, or a logger that discards everything.
 func (o Options) log() *slog.Logger {
 	if o.Log == nil {
 		return slog.New(slog.DiscardHandler)
@@ -190,10 +191,10 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 	if d.cfg, err = o.configure(ctx); err != nil {
 		return nil, err
 	}
-	if err := d.cfg.checkPorts(o.Dir); err != nil {
+	if err := d.cfg.checkPorts(o.Dir.Program()); err != nil {
 		return nil, err
 	}
-	d.settings = &liveSettings{path: o.Dir.Config(), cfg: d.cfg}
+	d.settings = &liveSettings{dir: o.Dir, cfg: d.cfg}
 	if d.key, err = o.Dir.loadKey(); err != nil {
 		return nil, err
 	}
@@ -242,10 +243,15 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 // Run runs the peer until ctx ends or a part of the daemon fails. If it returns
 // ErrRestart, the caller must open a new Daemon.
 func (d *Daemon) Run(ctx context.Context) error {
-	return errors.Join(d.run(ctx), d.unpinAfterLeave(), d.closeAll())
+	return errors.Join(d.Serve(ctx), d.Close())
 }
 
-func (d *Daemon) run(ctx context.Context) error {
+// Close closes all parts after Serve has returned. If the peer has left its cluster, Close first
+// unpins the data that other members hold.
+func (d *Daemon) Close() error { return errors.Join(d.unpinAfterLeave(), d.closeAll()) }
+
+// Serve is like Run, but leaves the parts open. The caller must then call Close.
+func (d *Daemon) Serve(ctx context.Context) error {
 	ctx, d.stop = context.WithCancelCause(ctx)
 	defer d.stop(nil)
 	g, ctx := errgroup.WithContext(ctx)
@@ -279,7 +285,7 @@ func (d *Daemon) run(ctx context.Context) error {
 // leave waits until this peer has left its cluster, and then stops the daemon. The file
 // "leaving" exists if the peer had already left when the daemon started.
 func (d *Daemon) leave(ctx context.Context) error {
-	if !exists(d.dir.path("leaving")) {
+	if !d.dir.has("leaving") {
 		select {
 		case <-d.members.Left():
 		case <-ctx.Done():

@@ -46,10 +46,15 @@ import (
 //	up.lock           locked while `pinfold up` runs the peers
 type Dir string
 
+// path returns the path of a file in the directory.
 func (d Dir) path(parts ...string) string {
 	return filepath.Join(append([]string{string(d)}, parts...)...)
 }
 
+// has reports whether a file exists in the directory.
+func (d Dir) has(parts ...string) bool { return disk.Exists(d.path(parts...)) }
+
+// Config returns the path of the configuration file.
 func (d Dir) Config() string { return d.path("config.toml") }
 
 // Socket returns the path of the REST API's Unix socket.
@@ -61,11 +66,17 @@ func (d Dir) Token() string { return d.path("admin.token") }
 // Log returns the path of the log file that `pinfold service` writes.
 func (d Dir) Log() string { return d.path("service.log") }
 
-func (d Dir) key() string  { return d.path("identity.key") }
+// key returns the path of this peer's private key.
+func (d Dir) key() string { return d.path("identity.key") }
+
+// link returns the path of the file that writeLink writes.
 func (d Dir) link() string { return d.path("link") }
 
+// joinFailed returns the path of a file that exists if the last attempt to join has failed.
 func (d Dir) joinFailed() string { return d.path("join-failed") }
-func (d Dir) ipfs() string       { return d.path("ipfs") }
+
+// ipfs returns the directory of the embedded IPFS node.
+func (d Dir) ipfs() string { return d.path("ipfs") }
 
 // blocks returns the directory in which the embedded IPFS node stores its blocks.
 func (d Dir) blocks(cfg Config) string {
@@ -127,7 +138,7 @@ func (d Dir) CheckUser() error {
 	if err != nil || os.Geteuid() != 0 {
 		return nil
 	}
-	for !exists(path) && path != filepath.Dir(path) {
+	for !disk.Exists(path) && path != filepath.Dir(path) {
 		path = filepath.Dir(path)
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode()&fs.ModeSticky != 0 { // a directory for temporary files is everybody's
@@ -174,6 +185,7 @@ func (d Dir) checkPermissions() error {
 	return nil
 }
 
+// writeError returns an error of the kind Unavailable for a failed operation in the directory.
 func (d Dir) writeError(verb string, err error) error {
 	return pinset.Errorf(pinset.KindUnavailable, "%s %s: %w", verb, d, err).
 		WithHint("check its permissions and the free disk space, or use another directory: pinfold --dir DIR up")
@@ -188,6 +200,7 @@ func (d Dir) AwaitEnd(ctx context.Context) error {
 	return l.Unlock()
 }
 
+// loadKey returns this peer's key, and creates it if there is none.
 func (d Dir) loadKey() (identity.Key, error) {
 	if err := d.takeRestoredKey(); err != nil {
 		return identity.Key{}, err
@@ -201,7 +214,7 @@ func (d Dir) loadKey() (identity.Key, error) {
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		away := string(d)
-		if exists(d.path(moreDir)) { // the other clusters must stay
+		if d.has(moreDir) { // the other clusters must stay
 			away = d.key() + " and " + d.path("clusters")
 		}
 		return key, pinset.Invalid("%w", err).
@@ -213,11 +226,16 @@ func (d Dir) loadKey() (identity.Key, error) {
 	return key, key.Save(d.key())
 }
 
+// clusterDir is the directory of one cluster, inside the data directory of its peer.
 type clusterDir struct {
 	Dir
 	id identity.ClusterID
 }
 
+// has reports whether a file exists in the cluster's directory.
+func (c clusterDir) has(parts ...string) bool { return disk.Exists(c.path(parts...)) }
+
+// path returns the path of a file in the cluster's directory.
 func (c clusterDir) path(parts ...string) string {
 	return c.Dir.path(append([]string{"clusters", string(c.id)}, parts...)...)
 }
@@ -257,7 +275,7 @@ func (d Dir) readClusters() (current, former []clusterDir, err error) {
 		}
 	}
 	for _, c := range all {
-		if !exists(c.path("left")) && !strings.Contains(replaced, string(c.id)) {
+		if !c.has("left") && !strings.Contains(replaced, string(c.id)) {
 			current = append(current, c)
 		} else {
 			former = append(former, c)
@@ -270,7 +288,7 @@ func (d Dir) readClusters() (current, former []clusterDir, err error) {
 // none.
 func (d Dir) create(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (clusterDir, error) {
 	c := clusterDir{d, f.ID()}
-	if exists(c.path()) {
+	if disk.Exists(c.path()) {
 		return c, pinset.Errorf(pinset.KindConflict, "this peer is already a member of cluster %s", f.ID())
 	}
 	newDir := c.path() + ".new"
@@ -301,6 +319,7 @@ func (d Dir) create(f *identity.Founding, secrets *identity.Secrets, files map[s
 	return c, err
 }
 
+// load reads the cluster's founding record and secrets. Its errors have the kind Invalid.
 func (c clusterDir) load() (*identity.Founding, *identity.Secrets, error) {
 	f, secrets, err := c.read()
 	if errors.Is(err, identity.ErrExposed) {
@@ -331,11 +350,6 @@ func (c clusterDir) read() (*identity.Founding, *identity.Secrets, error) {
 	return f, secrets, pinset.Wrap(pinset.KindInvalid, f.CheckSecret(secrets.First()), "check the cluster's secret")
 }
 
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
-
 // openStore opens a database. If this fails, the error tells the user to move damaged
 // files away. The argument consequence says what happens then.
 func (d *Daemon) openStore(dir, consequence string) (ds.Batching, error) {
@@ -350,8 +364,8 @@ func (d *Daemon) openStore(dir, consequence string) (ds.Batching, error) {
 }
 
 // VerifyReceipt checks a receipt without a daemon. If a stopped peer of the receipt's cluster
-// is in this directory, its state shows who the members are.
-func (d Dir) VerifyReceipt(ctx context.Context, doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
+// is in the directory, its state shows who the members are.
+func VerifyReceipt(ctx context.Context, d Dir, doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
 	return audit.Verify(doc, d.authority(ctx, doc.Claims.Cluster))
 }
 
@@ -359,7 +373,7 @@ func (d Dir) VerifyReceipt(ctx context.Context, doc audit.SignedReceipt) (audit.
 func (d Dir) authority(ctx context.Context, cluster string) *identity.Authority {
 	id, err := identity.ParseClusterID(cluster)
 	c := clusterDir{d, id}
-	if err != nil || !exists(c.path("state")) {
+	if err != nil || !c.has("state") {
 		return nil
 	}
 	lock, err := d.lock()
@@ -385,7 +399,7 @@ func (c clusterDir) openState(ctx context.Context, log *slog.Logger) (*crdtstate
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := Load(c.Config(), nil)
+	cfg, err := c.LoadConfig(nil)
 	if err != nil {
 		return nil, err
 	}

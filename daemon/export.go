@@ -9,18 +9,19 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Export yields the lines of an export of a peer that is not running. It needs neither the
 // network nor the IPFS node.
-func (d Dir) Export(ctx context.Context) iter.Seq2[[]byte, error] {
+func Export(ctx context.Context, d Dir) iter.Seq2[[]byte, error] {
 	return api.ExportLines(func(writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
 		clusters, _, err := d.readClusters()
 		if err != nil {
 			return e, nil, d.writeError("read", err)
 		}
-		if len(clusters) != 1 || !exists(clusters[0].path("state")) || !exists(d.key()) {
+		if len(clusters) != 1 || !clusters[0].has("state") || !disk.Exists(d.key()) {
 			return e, nil, pinset.NotFound("there is no peer with a list of pins in %s", d).
 				WithHint("name its data directory with --dir. To save the files from its disk: pinfold get --all --disk DIR -o OUT")
 		}

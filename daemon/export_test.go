@@ -29,7 +29,7 @@ func OpenState(ctx context.Context, dir Dir) (*crdtstate.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := Load(dir.Config(), nil)
+	cfg, err := dir.LoadConfig(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -102,9 +102,6 @@ func (d *Daemon) CommitSecretHash(ctx context.Context, s identity.Secret) error 
 
 // Upgrade upgrades a directory as a later version with these steps would.
 func Upgrade(d Dir, steps ...func(Dir) error) error { return d.upgrade(steps) }
-
-// LatestFormat is the format of the directories that this version writes.
-func LatestFormat() int { return len(upgrades) + 1 }
 
 // State returns the replicated state, in which a test can write what later versions would.
 func (d *Daemon) State() *crdtstate.State { return d.state }

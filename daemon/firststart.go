@@ -8,6 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -18,13 +19,13 @@ const firstStartFile = "first-start"
 // isUnasked reports whether the user has had no say in the cluster that the peer creates as it starts.
 func (o Options) isUnasked() bool {
 	_, flag := o.Flags["name"]
-	_, env := environment(o.Dir.Config())["name"]
+	_, env := o.Dir.environment()["name"]
 	return o.AskText == nil && o.ClusterName == "" && !flag && !env
 }
 
 // isFirstStart reports whether the cluster has a firstStartFile, and nothing would be lost with it.
 func (d *Daemon) isFirstStart(ctx context.Context) bool {
-	if !exists(d.dir.path(firstStartFile)) {
+	if !d.dir.has(firstStartFile) {
 		return false
 	}
 	sources, err := d.sources.Sources(ctx)
@@ -118,19 +119,19 @@ func PrepareFirstStart(ctx context.Context, o Options) error {
 		return nil
 	}
 	_ = os.Remove(o.Dir.joinFailed()) // the page offers to join again
-	if exists(o.Dir.Config()) {
+	if disk.Exists(o.Dir.Config()) {
 		return nil
 	}
 	o.Ask, o.AskText = nil, nil
 	if err := SaveSettings(ctx, o); err != nil {
 		return err
 	}
-	cfg, err := load(o.Dir.Config())
-	if err != nil || cfg.checkPorts(o.Dir) == nil {
+	cfg, err := o.Dir.savedConfig()
+	if err != nil || cfg.checkPorts(o.Dir.Program()) == nil {
 		return err
 	}
 	if err := cfg.pickPorts(map[int]bool{}); err != nil {
 		return err
 	}
-	return Save(o.Dir.Config(), cfg)
+	return o.Dir.SaveConfig(cfg)
 }

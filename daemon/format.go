@@ -25,6 +25,9 @@ const (
 // sync what it writes, and must be able to run again after it was stopped at any point.
 var upgrades []func(Dir) error
 
+// LatestFormat is the format of the directories that this version writes.
+func LatestFormat() int { return len(upgrades) + 1 }
+
 // dirFormat is the content of formatFile.
 type dirFormat struct {
 	number     int
@@ -37,7 +40,7 @@ type dirFormat struct {
 // identity.ErrNewer.
 func (d Dir) readFormat(latest int) (dirFormat, error) {
 	raw, err := os.ReadFile(d.path(formatFile))
-	if err != nil && (errors.Is(err, fs.ErrNotExist) || !exists(d.path(formatFile))) { // whoever uses a directory reports that it cannot be entered
+	if err != nil && (errors.Is(err, fs.ErrNotExist) || !d.has(formatFile)) { // whoever uses a directory reports that it cannot be entered
 		return dirFormat{number: 1}, nil
 	}
 	if err != nil {
@@ -58,7 +61,7 @@ func (d Dir) readFormat(latest int) (dirFormat, error) {
 
 // checkFormat returns an error if this program cannot read the directory. It changes nothing.
 func (d Dir) checkFormat() error {
-	if _, err := d.readFormat(len(upgrades) + 1); err != nil {
+	if _, err := d.readFormat(LatestFormat()); err != nil {
 		return err
 	}
 	return d.refuseOlder()
@@ -103,7 +106,7 @@ func (d Dir) upgrade(steps []func(Dir) error) error {
 		_ = d.markFormat("1") // a peer must also start on a full disk, and no mark means the same
 		return nil
 	}
-	if !have.marked && !exists(d.key()) && !exists(d.path("clusters")) { // the directory is new
+	if !have.marked && !disk.Exists(d.key()) && !d.has("clusters") { // the directory is new
 		return d.markFormat(strconv.Itoa(latest))
 	}
 	if have.unfinished {

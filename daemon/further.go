@@ -23,7 +23,7 @@ func NewCluster(ctx context.Context, o Options, name string) (api.Joined, error)
 	if err := o.Dir.checkName(name, ""); err != nil {
 		return api.Joined{}, err
 	}
-	if !exists(o.Dir.path("clusters")) && len(o.Dir.localClusters()) == 0 {
+	if !o.Dir.has("clusters") && len(o.Dir.localClusters()) == 0 {
 		return Init(ctx, o, name)
 	}
 	o, err := o.further(name, "")
@@ -40,7 +40,7 @@ func NewCluster(ctx context.Context, o Options, name string) (api.Joined, error)
 
 // discard removes the directory of a further peer that has never had a cluster.
 func (d Dir) discard() {
-	if cfg, err := load(d.Config()); err == nil && cfg.IPFS.Path != "" && filepath.Base(cfg.IPFS.Path) == d.blocksFolder() {
+	if cfg, err := d.savedConfig(); err == nil && cfg.IPFS.Path != "" && filepath.Base(cfg.IPFS.Path) == d.blocksFolder() {
 		_ = os.Remove(cfg.IPFS.Path) // only succeeds if it is empty
 	}
 	_ = os.RemoveAll(string(d)) // a directory without a cluster does no harm
@@ -129,7 +129,7 @@ func (o Options) freeName(founders string) string {
 // options. Their Dir is "" if the directory could not be made.
 func (o Options) further(name string, id identity.ClusterID) (Options, error) {
 	model := o.Dir.Home()
-	if !exists(model.Config()) {
+	if !disk.Exists(model.Config()) {
 		model = o.Dir
 	}
 	flags := o.Flags
@@ -144,7 +144,7 @@ func (o Options) further(name string, id identity.ClusterID) (Options, error) {
 	if cfg, err = o.Dir.inherit(cfg, flags); err != nil {
 		return o, err
 	}
-	return o, Save(o.Dir.Config(), cfg)
+	return o, o.Dir.SaveConfig(cfg)
 }
 
 // notInherited lists the settings that a further peer does not take from the first one.
@@ -189,10 +189,10 @@ func (d Dir) checkOwnBlocks(cfg Config) error {
 		return nil // no path is set, or the node reports the missing folder
 	}
 	for _, dir := range d.peerDirs() {
-		if filepath.Clean(string(dir)) == filepath.Clean(string(d)) || dir.clusterName() == "" && !exists(dir.ipfs()) {
+		if filepath.Clean(string(dir)) == filepath.Clean(string(d)) || dir.clusterName() == "" && !disk.Exists(dir.ipfs()) {
 			continue
 		}
-		other, _ := Load(dir.Config(), nil) // a peer with a mistake in its file does not start
+		other, _ := dir.LoadConfig(nil) // a peer with a mistake in its file does not start
 		if theirs, err := os.Stat(other.IPFS.Path); err == nil && os.SameFile(own, theirs) {
 			return pinset.Errorf(pinset.KindConflict, "ipfs.path %s contains the data of the peer in %s, and two clusters cannot share it", cfg.IPFS.Path, dir).
 				WithHint("set ipfs.path to another folder, which can be inside this one")
@@ -213,7 +213,7 @@ func (d Dir) takenPorts() map[int]bool {
 // ports returns the ports in the configuration of the peer in d.
 func (d Dir) ports() map[int]bool {
 	ports := map[int]bool{}
-	cfg, _ := Load(d.Config(), nil) // after a mistake in the file, this contains at least the default ports
+	cfg, _ := d.LoadConfig(nil) // after a mistake in the file, this contains at least the default ports
 	for _, s := range settings() {
 		if isListenSetting(s) {
 			maps.Copy(ports, portsIn(s.text(&cfg)))
@@ -238,7 +238,7 @@ func (d Dir) belongsElsewhere(text string) bool {
 		return true
 	}
 	current, _, _ := d.readClusters()
-	return len(current) > 0 && exists(current[0].path("joining"))
+	return len(current) > 0 && current[0].has("joining")
 }
 
 // endCluster lets the last member leave a cluster without pins. The user cannot just remove

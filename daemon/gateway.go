@@ -88,15 +88,15 @@ func (d *Daemon) sharePortConfig() gateway.SharePortConfig {
 func (o *liveSettings) setShareListen(addr string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if _, ok := environment(o.path)["share.listen"]; ok {
+	if _, ok := o.dir.environment()["share.listen"]; ok {
 		return pinset.Errorf(pinset.KindConflict, "the environment variable %s sets the port for share links at each start", EnvName("share.listen")).
 			WithHint("change or remove the variable")
 	}
-	saved, err := load(o.path, map[string]string{"share.listen": addr})
+	saved, err := o.dir.savedConfig(map[string]string{"share.listen": addr})
 	if err != nil {
 		return err
 	}
-	if err := Save(o.path, saved); err != nil {
+	if err := o.dir.SaveConfig(saved); err != nil {
 		return err
 	}
 	o.cfg.Share.Listen = addr

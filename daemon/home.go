@@ -29,7 +29,7 @@ const (
 // Home returns the directory that contains all peers of the program: d itself, unless d
 // belongs to a further peer.
 func (d Dir) Home() Dir {
-	if more := filepath.Dir(filepath.Clean(string(d))); filepath.Base(more) == moreDir && exists(d.path(furtherFile)) {
+	if more := filepath.Dir(filepath.Clean(string(d))); filepath.Base(more) == moreDir && d.has(furtherFile) {
 		return Dir(filepath.Dir(more))
 	}
 	return d
@@ -41,7 +41,7 @@ func (d Dir) peerDirs() []Dir {
 	out := []Dir{home}
 	entries, _ := os.ReadDir(home.path(moreDir)) // most computers have no further peers
 	for _, e := range entries {
-		if dir := Dir(home.path(moreDir, e.Name())); exists(dir.path(furtherFile)) {
+		if dir := Dir(home.path(moreDir, e.Name())); dir.has(furtherFile) {
 			out = append(out, dir)
 		}
 	}
@@ -91,6 +91,7 @@ func shortName(name string) string {
 	return cmp.Or(strings.Trim(word, "-"), "cluster")
 }
 
+// find returns the cluster of this computer with the given name or ID, or an error of the kind NotFound.
 func (d Dir) find(name string) (localCluster, error) {
 	if err := d.refuseNewer(); err != nil {
 		return localCluster{}, err
@@ -139,8 +140,8 @@ func (d Dir) selector() string {
 func (d Dir) Clusters() []api.Cluster {
 	out := []api.Cluster{}
 	for i, c := range d.localClusters() {
-		cfg, _ := Load(c.Config(), nil)                 // the start of the peer reports a mistake in the file
-		isolated, _ := Options{Dir: c.Dir}.isIsolated() // and a damaged founding record
+		cfg, _ := c.LoadConfig(nil)                            // the start of the peer reports a mistake in the file
+		isolated, _ := anyIsolated([]clusterDir{c.clusterDir}) // and a damaged founding record
 		out = append(out, api.Cluster{Isolated: isolated, Name: c.name, ID: string(c.id), Directory: string(c.Dir), Default: i == 0, State: "stopped", Lends: cfg.Give})
 	}
 	return out
@@ -231,7 +232,7 @@ func (d Dir) vacantFor(id identity.ClusterID) Dir {
 		entries, _ := os.ReadDir(dir.path("clusters"))
 		for _, e := range entries {
 			if strings.HasPrefix(e.Name(), string(id)) {
-				known, evicted = true, evicted || exists(dir.path("clusters", e.Name(), evictedFile))
+				known, evicted = true, evicted || disk.Exists(dir.path("clusters", e.Name(), evictedFile))
 			}
 		}
 		if known && !evicted {

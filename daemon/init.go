@@ -20,7 +20,7 @@ import (
 // lock creates and locks the data directory. If the configuration is invalid, it does not
 // touch the directory.
 func (o Options) lock() (*flock.Flock, error) {
-	if _, err := Load(o.Dir.Config(), o.Flags); err != nil {
+	if _, err := o.Dir.LoadConfig(o.Flags); err != nil {
 		return nil, err
 	}
 	return o.Dir.lock()
@@ -29,11 +29,11 @@ func (o Options) lock() (*flock.Flock, error) {
 // configure returns the configuration, and saves the settings from the command line. The
 // first start also chooses the disk space to lend and the IPFS node, and saves both.
 func (o Options) configure(ctx context.Context) (Config, error) {
-	cfg, err := Load(o.Dir.Config(), o.Flags)
+	cfg, err := o.Dir.LoadConfig(o.Flags)
 	if err != nil {
 		return cfg, err
 	}
-	saved, err := load(o.Dir.Config(), o.Flags)
+	saved, err := o.Dir.savedConfig(o.Flags)
 	if err != nil {
 		return cfg, err
 	}
@@ -67,7 +67,7 @@ func (o Options) configure(ctx context.Context) (Config, error) {
 			return cfg, err
 		}
 	}
-	return cfg, Save(o.Dir.Config(), saved)
+	return cfg, o.Dir.SaveConfig(saved)
 }
 
 // checkGive returns an error if the user wants to lend more than the free disk space plus
@@ -84,13 +84,13 @@ func (o Options) checkGive(ctx context.Context, cfg Config) error {
 		}
 		defer kubo.Close()
 		repo, _ = kubo.RepoStat(ctx)
-	} else if !exists(o.Dir.blocks(cfg)) && cfg.nodeKind().builtIn {
+	} else if !disk.Exists(o.Dir.blocks(cfg)) && cfg.nodeKind().builtIn {
 		repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
 	}
 	if err := checkLent(cfg.Give, repo); err != nil {
 		return err
 	}
-	if before, err := load(o.Dir.Config()); err == nil && cfg.Give <= before.Give && o.Dir.clusterName() != "" {
+	if before, err := o.Dir.savedConfig(); err == nil && cfg.Give <= before.Give && o.Dir.clusterName() != "" {
 		return nil // lending less always helps the other clusters
 	}
 	return o.sharedDisk(ctx, cfg).check(cfg.Give)
@@ -116,8 +116,8 @@ func (o Options) askText(question, suggestion string, check func(string) error) 
 // not given a name yet.
 func (o Options) askName(cfg Config) string {
 	_, flag := o.Flags["name"]
-	_, env := environment(o.Dir.Config())["name"]
-	if flag || env || exists(o.Dir.key()) || exists(o.Dir.Config()) && o.Dir == o.Dir.Home() {
+	_, env := o.Dir.environment()["name"]
+	if flag || env || disk.Exists(o.Dir.key()) || disk.Exists(o.Dir.Config()) && o.Dir == o.Dir.Home() {
 		return cfg.Name
 	}
 	return o.askText("Your name, as the other members see it", cfg.Name, func(name string) error {
@@ -254,7 +254,7 @@ func SaveSettings(ctx context.Context, o Options) error {
 		return err
 	}
 	defer lock.Unlock()
-	flags := environment(o.Dir.Config())
+	flags := o.Dir.environment()
 	maps.Copy(flags, o.Flags)
 	o.Flags = flags
 	_, err = o.configure(ctx)

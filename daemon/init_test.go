@@ -22,7 +22,7 @@ func TestAddressOfKuboSelectsKubo(t *testing.T) {
 	if _, err := daemon.Init(t.Context(), daemon.Options{Dir: dir, Flags: flags}, ""); err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := daemon.Load(dir.Config(), nil)
+	cfg, err := dir.LoadConfig(nil)
 	if err != nil || cfg.IPFS.Node != "kubo" || cfg.IPFS.API != flags["ipfs.api"] {
 		t.Errorf("node %q at %q, %v; want the Kubo at %s", cfg.IPFS.Node, cfg.IPFS.API, err, flags["ipfs.api"])
 	}
@@ -51,7 +51,7 @@ func TestKuboFromEnvironmentIsSaved(t *testing.T) {
 	if _, err := daemon.Init(t.Context(), daemon.Options{Dir: dir}, ""); err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := daemon.Load(dir.Config(), nil)
+	cfg, err := dir.LoadConfig(nil)
 	if err != nil || cfg.IPFS.Node != "kubo" || cfg.IPFS.API != api {
 		t.Errorf("node %q at %q, %v; want the Kubo at %s", cfg.IPFS.Node, cfg.IPFS.API, err, api)
 	}
@@ -67,7 +67,7 @@ func TestSaveSettingsOfTerminal(t *testing.T) {
 	}
 	os.Unsetenv("PINFOLD_GIVE")
 	os.Unsetenv("PINFOLD_NETWORK_BOOTSTRAP")
-	cfg, err := daemon.Load(dir.Config(), nil)
+	cfg, err := dir.LoadConfig(nil)
 	if err != nil || cfg.Name != "attic" || cfg.Give != 2e9 || len(cfg.Network.Bootstrap) > 0 {
 		t.Errorf("name %q, give %d, bootstrap %q, %v; want the settings of the terminal", cfg.Name, cfg.Give, cfg.Network.Bootstrap, err)
 	}
@@ -85,7 +85,7 @@ func TestSettingsOfFirstStartAreSaved(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_ = d.Run(ctx)
-	cfg, err := daemon.Load(dir.Config(), nil)
+	cfg, err := dir.LoadConfig(nil)
 	if err != nil || cfg.IPFS.Node != "kubo" || cfg.IPFS.API != flags["ipfs.api"] || cfg.IPFS.Auth != flags["ipfs.auth"] || cfg.API.Listen != "" {
 		t.Errorf("%+v, %v; want the settings that were given", cfg, err)
 	}
@@ -108,7 +108,7 @@ func TestUnchangedFlagKeepsConfigFile(t *testing.T) {
 			t.Errorf("--give %s: %v, the file is\n%s", tc.give, err, got)
 		}
 	}
-	cfg, err := daemon.Load(dir.Config(), nil)
+	cfg, err := dir.LoadConfig(nil)
 	if err != nil || cfg.Give != 2e9 {
 		t.Errorf("give is %d, %v; want 2 GB", cfg.Give, err)
 	}
@@ -143,7 +143,7 @@ func TestInitOfExistingPeer(t *testing.T) {
 	if err != nil || !again.Known || again.Cluster != first.Cluster {
 		t.Errorf("%+v, %v; want the cluster %s, known", again, err, first.Cluster)
 	}
-	cfg, err := daemon.Load(dir.Config(), nil)
+	cfg, err := dir.LoadConfig(nil)
 	if err != nil || len(cfg.IPFS.Listen) != 2 || cfg.API.Listen != "127.0.0.1:9104" || cfg.Name != "attic" {
 		t.Errorf("%v, the configuration is %+v", err, cfg)
 	}

@@ -1,6 +1,9 @@
 package daemon
 
-import "github.com/pinfold/pinfold/identity"
+import (
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/disk"
+)
 
 // isIsolated reports whether this peer's cluster is isolated, or will be when it is created.
 func (o Options) isIsolated() (bool, error) {
@@ -11,6 +14,7 @@ func (o Options) isIsolated() (bool, error) {
 	return anyIsolated(have)
 }
 
+// anyIsolated reports whether one of the clusters is isolated.
 func anyIsolated(clusters []clusterDir) (bool, error) {
 	for _, c := range clusters {
 		f, _, err := c.load()
@@ -27,7 +31,7 @@ func (o Options) isolate(configs ...*Config) error {
 	if isolated, err := o.isIsolated(); err != nil || !isolated {
 		return err
 	}
-	inherited := o.Dir != o.Dir.Home() && !exists(o.Dir.key()) && o.Flags["ipfs.node"] == "" // the user did not choose the node for this new peer
+	inherited := o.Dir != o.Dir.Home() && !disk.Exists(o.Dir.key()) && o.Flags["ipfs.node"] == "" // the user did not choose the node for this new peer
 	if node := configs[0].IPFS.Node; nodeKinds[node].ignoresPolicy && !inherited {
 		o.log().Warn("this cluster is isolated, so it uses the embedded IPFS node, and ignores the setting ipfs.node", "ipfs.node", node)
 	}
@@ -53,7 +57,7 @@ func (d Dir) defaults() Config {
 // loadForFurther returns the configuration that a further peer inherits from the peer in d. It
 // has the usual defaults, also if that peer's cluster is isolated.
 func (d Dir) loadForFurther() (Config, error) {
-	return loadOver(Defaults(), d.Config(), environment(d.Config()))
+	return d.loadOver(Defaults(), d.environment())
 }
 
 // createClusterDir stores a cluster that this peer has founded or joined. An isolated cluster
@@ -63,11 +67,11 @@ func (o Options) createClusterDir(f *identity.Founding, secrets *identity.Secret
 	if err != nil || !f.Isolated() {
 		return c, err
 	}
-	cfg, err := load(o.Dir.Config(), map[string]string{anonymousKey: o.Flags[anonymousKey], "api.anonymous": o.Flags["api.anonymous"]})
+	cfg, err := o.Dir.savedConfig(map[string]string{anonymousKey: o.Flags[anonymousKey], "api.anonymous": o.Flags["api.anonymous"]})
 	if err != nil {
 		return c, err
 	}
-	return c, Save(o.Dir.Config(), cfg)
+	return c, o.Dir.SaveConfig(cfg)
 }
 
 // keepIsolatedData sets ipfs.public to false before another cluster replaces an isolated one. The
@@ -76,10 +80,10 @@ func (o Options) keepIsolatedData() error {
 	if isolated, err := o.isIsolated(); err != nil || !isolated {
 		return err
 	}
-	cfg, err := load(o.Dir.Config())
+	cfg, err := o.Dir.savedConfig()
 	if err != nil {
 		return err
 	}
 	cfg.IPFS.Public = false
-	return Save(o.Dir.Config(), cfg)
+	return o.Dir.SaveConfig(cfg)
 }

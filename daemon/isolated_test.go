@@ -103,7 +103,7 @@ func TestJoiningAnIsolatedClusterEndsAnonymousAccess(t *testing.T) {
 		r := newRig(t, 0, nil)
 		r.foundIsolated(nil)
 		p := r.join(map[string]string{"proxy.anonymous": "read"})
-		if got := valueOf(daemon.Load(p.dir.Config(), nil)).Proxy.Anonymous; len(got) > 0 {
+		if got := valueOf(p.dir.LoadConfig(nil)).Proxy.Anonymous; len(got) > 0 {
 			t.Errorf("proxy.anonymous is %q", got)
 		}
 	})

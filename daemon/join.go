@@ -55,7 +55,7 @@ func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, err
 	if err != nil {
 		return api.Joined{}, err
 	}
-	joined, err := o.joinAs(ctx, invite, old, func(c clusterDir) error { return c.checkEmpty(ctx, o.log()) })
+	joined, err := o.joinAs(ctx, invite, old, func(c clusterDir) error { return checkStoppedEmpty(ctx, c, o.log()) })
 	if err != nil && len(old) == 0 { // leave a file, so that the next start returns an error and does not create a new cluster
 		return joined, errors.Join(err, disk.WriteFile(o.Dir.joinFailed(), nil))
 	}
@@ -73,7 +73,7 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 	joined := api.Joined{Cluster: string(invite.Cluster), Name: invite.Name}
 	var replaced []byte
 	for _, c := range old {
-		if exists(c.path("leaving")) { // if this peer forgot the old cluster now, the pins of that cluster would stay on the IPFS node for ever
+		if c.has("leaving") { // if this peer forgot the old cluster now, the pins of that cluster would stay on the IPFS node for ever
 			return joined, pinset.Errorf(pinset.KindConflict, "this peer has left a cluster, but the cluster's pins are still on the IPFS node").
 				WithHint("make sure that the IPFS node runs, then start pinfold, which removes these pins: %s up", o.Dir.Program())
 		}
@@ -203,8 +203,8 @@ func joinError(err error, name string) error {
 	return e
 }
 
-// checkEmpty returns an error if the cluster has pins or other members.
-func (c clusterDir) checkEmpty(ctx context.Context, log *slog.Logger) error {
+// checkStoppedEmpty returns an error if the cluster has pins or other members.
+func checkStoppedEmpty(ctx context.Context, c clusterDir, log *slog.Logger) error {
 	s, err := c.openState(ctx, log)
 	if err != nil {
 		return err
@@ -223,6 +223,8 @@ func checkEmpty(s *crdtstate.State) error {
 	return nil
 }
 
+// saveInvitePeers saves the addresses and the ticket of an invite for a cluster that this peer has
+// already joined. It refuses an invite that may be forged.
 func (c clusterDir) saveInvitePeers(invite identity.Invite) error {
 	_, secrets, err := c.load()
 	if err != nil {
@@ -249,7 +251,7 @@ func (c clusterDir) saveInvitePeers(invite identity.Invite) error {
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
 	}
-	if exists(c.path("joining")) { // the first invite may be too old for the members' snapshot or steward
+	if c.has("joining") { // the first invite may be too old for the members' snapshot or steward
 		if err := disk.WriteFile(c.path(againFile), []byte(invite.String())); err != nil {
 			return pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
 		}
@@ -320,7 +322,7 @@ func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
 // unpinAfterLeave unpins the data of a cluster that this peer has left, if enough other
 // members hold it. If this is interrupted, the next start continues.
 func (d *Daemon) unpinAfterLeave() error {
-	if !exists(d.dir.path("leaving")) {
+	if !d.dir.has("leaving") {
 		return nil
 	}
 	if err := d.keepPrivate(); err != nil {
@@ -328,7 +330,7 @@ func (d *Daemon) unpinAfterLeave() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	w, err := d.tracker.Leave(ctx, exists(d.dir.path(evictedFile)))
+	w, err := d.tracker.Leave(ctx, d.dir.has(evictedFile))
 	if err != nil {
 		return pinset.Errorf(pinset.KindUnavailable, "%w", err).
 			WithHint("%s. When you start pinfold again, it continues to leave the cluster", cmp.Or(pinset.HintOf(err), "make sure that the IPFS node runs"))
@@ -350,10 +352,10 @@ func (d *Daemon) keepPrivate() error {
 	if d.node.ignoresPolicy || d.state.Authority().Policy().Public {
 		return nil
 	}
-	cfg, err := load(d.opts.Dir.Config())
+	cfg, err := d.opts.Dir.savedConfig()
 	if err != nil {
 		return err
 	}
 	cfg.IPFS.Public = false
-	return Save(d.opts.Dir.Config(), cfg)
+	return d.opts.Dir.SaveConfig(cfg)
 }

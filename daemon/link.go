@@ -147,6 +147,7 @@ func roundSpace(bytes uint64) uint64 {
 	return 10 * unit
 }
 
+// readLink returns what writeLink has saved.
 func (d Dir) readLink() (invite identity.LinkInvite, lent uint64, err error) {
 	text, err := os.ReadFile(d.link())
 	if err != nil {
@@ -159,10 +160,13 @@ func (d Dir) readLink() (invite identity.LinkInvite, lent uint64, err error) {
 	return invite, lent, err
 }
 
+// writeLink saves the invite of the cluster that this peer uses as its IPFS node, and how many
+// bytes it lends there.
 func (d Dir) writeLink(invite identity.LinkInvite, lent uint64) error {
 	return disk.WriteFile(d.link(), fmt.Appendf(nil, "%s\n%d\n", invite, lent))
 }
 
+// parseLinkInvite reads the text that `pinfold link invite` has printed.
 func parseLinkInvite(text string) (identity.LinkInvite, error) {
 	invite, err := identity.ParseLinkInvite(text)
 	if err != nil {
@@ -255,7 +259,7 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 			return nil, pinset.Errorf(pinset.KindConflict, "loop: this peer is a member of cluster %q, so it cannot use that cluster as its IPFS node", invite.Name)
 		}
 	}
-	cfg, err := Load(o.Dir.Config(), o.Flags)
+	cfg, err := o.Dir.LoadConfig(o.Flags)
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 
 // liveSettings is a configuration that can change while the daemon runs.
 type liveSettings struct {
-	path string // path of the configuration file
+	dir Dir // contains the configuration file
 
 	mu  sync.Mutex
 	cfg Config
@@ -57,7 +56,7 @@ func (o *liveSettings) trafficLimits() tracker.TrafficLimits {
 func (o *liveSettings) list() ([]api.Setting, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return Settings(o.path, o.cfg)
+	return o.dir.Settings(o.cfg)
 }
 
 // set is like change, for new values only.
@@ -69,7 +68,7 @@ func (o *liveSettings) set(values map[string]string) error {
 func (o *liveSettings) change(change api.ConfigChange) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	next, err := Dir(filepath.Dir(o.path)).saveChange(change)
+	next, err := o.dir.saveChange(change)
 	if err != nil {
 		return err
 	}
@@ -110,7 +109,7 @@ func (d *Daemon) changeLive(ctx context.Context, change api.ConfigChange) (warni
 		return nil, err
 	}
 	if _, ok := change.Set["give"]; ok {
-		d.opts.program.measureDisks(ctx)
+		d.opts.measureDisks(ctx)
 	}
 	give := d.settings.lent()
 	if used := d.tracker.Stats().Used; used > give {

@@ -246,16 +246,19 @@ func openKubo(ctx context.Context, cfg Config, prefix string) (*ipfsNode, *ipfsc
 	return n, client, nil
 }
 
+// addrsIn returns the multiaddresses in a setting of a valid configuration.
 func addrsIn(setting []string) []ma.Multiaddr {
 	addrs, _ := parseAddrs("", setting) // Validate has already checked them
 	return addrs
 }
 
+// peersIn is like addrsIn, for addresses that end in a peer ID.
 func peersIn(setting []string) []peer.AddrInfo {
 	peers, _ := parsePeers("", setting)
 	return peers
 }
 
+// parseAddrs reads the multiaddresses of the setting with the given key, which its errors name.
 func parseAddrs(key string, texts []string) ([]ma.Multiaddr, error) {
 	out := make([]ma.Multiaddr, len(texts))
 	for i, t := range texts {
@@ -268,6 +271,7 @@ func parseAddrs(key string, texts []string) ([]ma.Multiaddr, error) {
 	return out, nil
 }
 
+// parsePeers is like parseAddrs, for addresses that end in a peer ID.
 func parsePeers(key string, texts []string) ([]peer.AddrInfo, error) {
 	addrs, err := parseAddrs(key, texts)
 	if err != nil {

@@ -31,7 +31,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	}
 	switch len(have) {
 	case 0:
-		if exists(d.opts.Dir.joinFailed()) {
+		if disk.Exists(d.opts.Dir.joinFailed()) {
 			return pinset.Errorf(pinset.KindConflict, "this peer has no cluster yet, because the last `pinfold join` failed").
 				WithHint("try again: %s join; or create your own cluster: %s init", d.opts.Dir.Program(), d.opts.Dir.Program())
 		}
@@ -114,7 +114,7 @@ func (d *Daemon) saveAddresses(ctx context.Context) error {
 // its disk, for example because the user has deleted the directory "state". The peer must
 // get these changes from other members before it signs new ones.
 func (c clusterDir) mayHaveSigned(self peer.ID, f *identity.Founding) bool {
-	if exists(c.path("joining")) {
+	if c.has("joining") {
 		return true
 	}
 	entries, err := os.ReadDir(c.path("state"))
@@ -122,6 +122,7 @@ func (c clusterDir) mayHaveSigned(self peer.ID, f *identity.Founding) bool {
 	return !begun && (self != f.Founder() || len(c.knownPeers()) > 0)
 }
 
+// knownPeers returns the addresses of members, from the last run and from the invite.
 func (c clusterDir) knownPeers() []peer.AddrInfo {
 	return append(c.readPeers("addresses"), c.readPeers("peers")...)
 }

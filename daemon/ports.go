@@ -36,6 +36,7 @@ func (c clusterDir) lastPorts(configured []ma.Multiaddr) []ma.Multiaddr {
 	return last.Bound
 }
 
+// savePorts saves the addresses for lastPorts.
 func (c clusterDir) savePorts(configured, bound []ma.Multiaddr) error {
 	raw, err := json.Marshal(savedPorts{configured, bound})
 	if err != nil {
@@ -56,8 +57,8 @@ var otherPorts = map[string]string{
 }
 
 // checkPorts returns an error that names all configured ports that other programs use. Its
-// hint contains a command for the peer in the given directory.
-func (c Config) checkPorts(dir Dir) error {
+// hint contains a command that begins with program, such as "pinfold --dir DIR".
+func (c Config) checkPorts(program string) error {
 	var used, instead []string
 	for _, s := range settings() {
 		other, hasPorts := otherPorts[s.key]
@@ -74,7 +75,7 @@ func (c Config) checkPorts(dir Dir) error {
 		return nil
 	}
 	return pinset.Errorf(pinset.KindConflict, "other programs use these ports: %s", strings.Join(used, "; ")).
-		WithHint("stop these programs, or choose other ports: %s config set %s", dir.Program(), strings.Join(instead, " "))
+		WithHint("stop these programs, or choose other ports: %s config set %s", program, strings.Join(instead, " "))
 }
 
 // portInUse reports whether another program listens at an address. libp2p would share the
@@ -98,6 +99,7 @@ func portInUse(addr string) bool {
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsInUse)
 }
 
+// isListenSetting reports whether a setting contains addresses to listen on.
 func isListenSetting(s setting) bool { return strings.HasSuffix(s.key, ".listen") }
 
 // portInAddress matches the port in a list of multiaddresses, or at the end of HOST:PORT.

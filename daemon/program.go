@@ -55,7 +55,7 @@ type runningPeer struct {
 // again for as long as another one runs.
 // Up returns when ctx ends or no peer runs, with the errors of those that failed.
 func Up(ctx context.Context, o Options, started func(StartInfo)) error {
-	unlock, err := o.lockHome()
+	unlock, err := lockHome(o)
 	if err != nil {
 		return err
 	}
@@ -88,17 +88,22 @@ func Up(ctx context.Context, o Options, started func(StartInfo)) error {
 	return p.failures(interrupted)
 }
 
-// lockHome makes sure that only one program runs the peers of a home directory.
-func (o Options) lockHome() (unlock func(), err error) {
+// lockHome locks the home directory, unless its format or the settings would keep the peers from starting.
+func lockHome(o Options) (unlock func(), err error) {
 	if err := o.Dir.refuseNewer(); err != nil {
 		return nil, err
 	}
 	if len(o.Flags) > 0 || len(o.Dir.localClusters()) < 2 { // a mistake in the file of one peer must not stop the others
-		if _, err := Load(o.Dir.Config(), o.Flags); err != nil {
+		if _, err := o.Dir.LoadConfig(o.Flags); err != nil {
 			return nil, err
 		}
 	}
-	home := o.Dir.Home()
+	return o.Dir.lockHome()
+}
+
+// lockHome makes sure that only one program runs the peers of a home directory.
+func (d Dir) lockHome() (unlock func(), err error) {
+	home := d.Home()
 	if err := home.CheckUser(); err != nil {
 		return nil, err
 	}
@@ -146,7 +151,7 @@ func (p *program) start(dir Dir, flags map[string]string) *runningPeer {
 	}
 	p.peers[dir] = r
 	o := p.opts
-	o.Dir, o.Flags, o.program = dir, flags, p
+	o.Dir, o.Flags, o.Program = dir, flags, p
 	if len(p.peers) > 1 {
 		o.Ask, o.AskText = nil, nil // other peers print to the terminal
 	}
@@ -185,12 +190,12 @@ func (p *program) run(o Options, r *runningPeer, online func()) error {
 		p.output.Unlock()
 		p.setDaemon(r, d)
 		online()
-		err = d.run(p.ctx)
+		err = d.Serve(p.ctx)
 		p.setDaemon(r, nil)
-		if err = errors.Join(err, d.unpinAfterLeave(), d.closeAll()); !errors.Is(err, ErrRestart) {
+		if err = errors.Join(err, d.Close()); !errors.Is(err, ErrRestart) {
 			return err
 		}
-		change = d.change.Load()
+		change = d.PendingChange()
 		o.Flags = nil // use the configuration file instead, where `pinfold join` can have changed these settings
 	}
 }
@@ -257,25 +262,65 @@ func (p *program) failures(interrupted bool) error {
 	return errors.Join(errs...)
 }
 
-// peer returns the state of the peer in a directory. known is false if the program has not
-// started it, or if p is nil.
-func (p *program) peer(dir Dir) (state runningPeer, known bool) {
-	if p == nil {
-		return state, false
-	}
+// Peer implements daemon.Program.
+func (p *program) Peer(dir Dir) PeerState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if r := p.peers[dir]; r != nil {
-		return *r, true
+	r := p.peers[dir]
+	if r == nil {
+		return PeerState{}
 	}
-	return state, false
+	return PeerState{Daemon: r.daemon, Err: r.err, Known: true, HasFailed: r.told != ""}
+}
+
+// StartAll implements daemon.Program.
+func (p *program) StartAll(ctx context.Context) error {
+	for _, tried := range p.startAll() {
+		select {
+		case <-tried:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// Stop implements daemon.Program.
+func (p *program) Stop() { p.stop() }
+
+// Program runs the peers of all clusters of a computer. See package program.
+type Program interface {
+	// Peer returns the state of the peer in a directory.
+	Peer(dir Dir) PeerState
+
+	// StartAll starts the peers that do not run, and returns once each has started or failed.
+	StartAll(ctx context.Context) error
+
+	// Stop stops all peers. It does not wait for them.
+	Stop()
+}
+
+// PeerState says how one peer of a Program is doing.
+type PeerState struct {
+	Daemon    *Daemon // nil unless the peer runs
+	Err       error   // why the peer has failed; nil while it starts or runs
+	Known     bool    // false if the program has not started the peer
+	HasFailed bool    // the user was told of a failure, in this attempt or an earlier one
+}
+
+// peer returns the state of the peer in a directory, or the zero value if no Program runs the peers.
+func (o Options) peer(dir Dir) PeerState {
+	if o.Program == nil {
+		return PeerState{}
+	}
+	return o.Program.Peer(dir)
 }
 
 // otherClusters returns a finding if another cluster of this computer has failed. Tokens
 // with few rights can read findings, so it says nothing about the cluster.
 func (d *Daemon) otherClusters() (out []health.Finding) {
 	for _, dir := range d.opts.Dir.peerDirs() {
-		if r, _ := d.opts.program.peer(dir); r.err != nil || r.daemon == nil && r.told != "" {
+		if r := d.opts.peer(dir); r.Err != nil || r.Daemon == nil && r.HasFailed {
 			return []health.Finding{{Code: "other-cluster", Severity: health.Warning, Title: "another cluster of this computer does not run",
 				Advice: "to see which one, and why: pinfold cluster ls"}}
 		}
@@ -289,18 +334,18 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 	for i := range all {
 		c := &all[i]
 		c.Current = Dir(c.Directory) == a.d.opts.Dir
-		r, known := a.d.opts.program.peer(Dir(c.Directory))
+		r := a.d.opts.peer(Dir(c.Directory))
 		if c.Current {
-			r.daemon, c.FirstStart = a.d, a.d.isFirstStart(ctx)
+			r.Daemon, c.FirstStart = a.d, a.d.isFirstStart(ctx)
 		}
-		switch d := r.daemon; {
+		switch d := r.Daemon; {
 		case d != nil:
 			c.Running, c.State, c.Lends = true, d.safety(ctx), d.settings.lent()
 			c.Members, c.Pins, c.Used = len(d.state.Authority().Members()), uint64(d.state.Summary().Count), d.tracker.Stats().Used
 			c.Volunteer = d.sources.IsVolunteer()
-		case r.err != nil:
-			c.State, c.Error, c.Advice = "failed", pinset.Message(r.err), pinset.HintOf(r.err)
-		case known:
+		case r.Err != nil:
+			c.State, c.Error, c.Advice = "failed", pinset.Message(r.Err), pinset.HintOf(r.Err)
+		case r.Known:
 			c.State = "starting"
 		}
 	}
@@ -309,13 +354,9 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 
 // StartClusters returns once each cluster has started or failed.
 func (a apiDaemon) StartClusters(ctx context.Context) ([]api.Cluster, error) {
-	if p := a.d.opts.program; p != nil {
-		for _, tried := range p.startAll() {
-			select {
-			case <-tried:
-			case <-ctx.Done():
-				return nil, ctx.Err()
-			}
+	if p := a.d.opts.Program; p != nil {
+		if err := p.StartAll(ctx); err != nil {
+			return nil, err
 		}
 	}
 	return a.ListClusters(ctx)
@@ -334,11 +375,11 @@ func (a apiDaemon) ClusterLogin(_ context.Context, in api.ByCluster) ([]string, 
 	if err != nil {
 		return nil, err
 	}
-	r, _ := a.d.opts.program.peer(c.Dir)
-	if r.daemon == nil {
-		return nil, pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", c.name).WithHint("%s", cmp.Or(pinset.HintOf(r.err), "try again in a few seconds"))
+	r := a.d.opts.peer(c.Dir)
+	if r.Daemon == nil {
+		return nil, pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", c.name).WithHint("%s", cmp.Or(pinset.HintOf(r.Err), "try again in a few seconds"))
 	}
-	return r.daemon.web.LoginLinks(), nil
+	return r.Daemon.web.LoginLinks(), nil
 }
 
 // safety returns the state in the cluster's overview.

@@ -158,12 +158,12 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 	refused("cluster new", err)
 
 	third := daemon.Dir(valueOf(daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir}, "third")).Directory)
-	cfg := valueOf(daemon.Load(third.Config(), nil))
+	cfg := valueOf(third.LoadConfig(nil))
 	if cfg.Give > valueOf(pinset.ParseSize(most))/3 {
 		t.Errorf("a new cluster is lent %d bytes by default, although another one is lent %s", cfg.Give, most)
 	}
 	cfg.Give = valueOf(pinset.ParseSize(most))
-	if err := daemon.Save(third.Config(), cfg); err != nil {
+	if err := third.SaveConfig(cfg); err != nil {
 		t.Fatal(err)
 	}
 	valueOf(family.Set(t.Context(), map[string]string{"give": "5MB"})) // lending less always works
@@ -181,7 +181,7 @@ func TestFurtherPeersGetFreePorts(t *testing.T) {
 	o.Flags["api.listen"], o.Flags["network.listen"] = busy.Addr().String(), "/ip4/127.0.0.1/tcp/9096,/ip6/::1/udp/9096/quic-v1"
 	seen := map[string]bool{}
 	for _, name := range []string{"one", "two", "three"} {
-		cfg := valueOf(daemon.Load(daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, name)).Directory).Config(), nil))
+		cfg := valueOf(daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, name)).Directory).LoadConfig(nil))
 		for _, addr := range append(cfg.Network.Listen, cfg.API.Listen) {
 			if seen[addr] {
 				t.Errorf("cluster %s listens on %s too", name, addr)
@@ -202,7 +202,7 @@ func TestFurtherPeersDoNotInheritPublicAddresses(t *testing.T) {
 	o.Flags["api.url"], o.Flags["gateway.url"] = "https://pins.example.org", "https://files.example.org"
 	valueOf(daemon.NewCluster(t.Context(), o, "one"))
 	o.Flags = nil
-	cfg := valueOf(daemon.Load(daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, "two")).Directory).Config(), nil))
+	cfg := valueOf(daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, "two")).Directory).LoadConfig(nil))
 	if cfg.API.URL != "" || cfg.Gateway.URL != "" {
 		t.Errorf("the second cluster has api.url %q and gateway.url %q, want none", cfg.API.URL, cfg.Gateway.URL)
 	}
@@ -222,7 +222,7 @@ func TestNewPeerAsksForNamesAndSpace(t *testing.T) {
 		return answer
 	}
 	made := valueOf(daemon.Init(t.Context(), o, ""))
-	if cfg := valueOf(daemon.Load(o.Dir.Config(), nil)); made.Name != "choir" || cfg.Name != "ann" || cfg.Give != 20e6 {
+	if cfg := valueOf(o.Dir.LoadConfig(nil)); made.Name != "choir" || cfg.Name != "ann" || cfg.Give != 20e6 {
 		t.Errorf("cluster %q, member %q, lends %d", made.Name, cfg.Name, cfg.Give)
 	}
 	valueOf(daemon.Init(t.Context(), o, "")) // a peer that exists asks nothing
@@ -247,7 +247,7 @@ func TestKuboClientsOfAnIsolatedClusterNeedAToken(t *testing.T) {
 				o.Flags["proxy.anonymous"] = c.flag
 			}
 			dir := daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, fmt.Sprint("cluster", i))).Directory)
-			if got := strings.Join(valueOf(daemon.Load(dir.Config(), nil)).Proxy.Anonymous, ","); got != c.want {
+			if got := strings.Join(valueOf(dir.LoadConfig(nil)).Proxy.Anonymous, ","); got != c.want {
 				t.Errorf("%s: cluster %d has proxy.anonymous %q, want %q", name, i, got, c.want)
 			}
 			o.Flags = map[string]string{}

@@ -35,7 +35,7 @@ func (d *Daemon) replaced() peer.ID {
 	return old
 }
 
-func (d *Daemon) joining() bool { return exists(d.dir.path("joining")) }
+func (d *Daemon) joining() bool { return d.dir.has("joining") }
 
 // joinRecord returns the signed member record that this peer shows to members that do not
 // know it yet. It is nil if this peer was removed from the cluster, so that the peer does

@@ -22,7 +22,7 @@ func (d Dir) keySaved() string { return d.path("key-saved") }
 // overwrites another file (KindConflict), and refuses a file in the data directory (KindInvalid).
 // Only a copy on another disk ends the reminder to save the key; elsewhere reports whether it is one.
 func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
-	if !exists(d.key()) {
+	if !disk.Exists(d.key()) {
 		return "", false, pinset.NotFound("there is no peer in %s", d).WithHint("%s up", d.Program())
 	}
 	key, err := d.loadKey()
@@ -37,7 +37,7 @@ func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
 	if strings.HasPrefix(path, dir+string(filepath.Separator)) {
 		return "", false, pinset.Invalid("%s would be lost together with the key", path).WithHint("choose a file on another disk, such as a USB stick")
 	}
-	if there, err := identity.ReadKeyCopy(path); exists(path) && (err != nil || there.ID() != key.ID()) {
+	if there, err := identity.ReadKeyCopy(path); disk.Exists(path) && (err != nil || there.ID() != key.ID()) {
 		return "", false, pinset.Errorf(pinset.KindConflict, "%s exists already", path).WithHint("give the name of a new file")
 	}
 	if err := key.Save(path); err != nil {
@@ -83,6 +83,7 @@ func (d Dir) belongsToAnother() error {
 		WithHint("if the key is for a further cluster, choose a name for that: %s --cluster NAME key restore FILE", d.Home().command())
 }
 
+// readSavedKey reads a file that SaveKey or the web page has made.
 func readSavedKey(path string) (identity.Key, error) {
 	key, err := identity.ReadKeyCopy(path)
 	if err != nil {
@@ -188,7 +189,7 @@ func (o Options) joinKey() (identity.Key, error) {
 // takeRestoredKey makes a restoredKeyFile the key of the peer.
 func (d Dir) takeRestoredKey() error {
 	current, _, err := d.readClusters()
-	if err != nil || len(current) == 0 || !exists(current[0].path(restoredKeyFile)) {
+	if err != nil || len(current) == 0 || !current[0].has(restoredKeyFile) {
 		return err
 	}
 	if err := os.Rename(current[0].path(restoredKeyFile), d.key()); err != nil {
@@ -200,12 +201,12 @@ func (d Dir) takeRestoredKey() error {
 // forgetIdentity removes the name, place and tags that a further peer has taken from the first
 // one, so that recallSettings brings back its own.
 func (d Dir) forgetIdentity() error {
-	cfg, err := load(d.Config())
+	cfg, err := d.savedConfig()
 	if err != nil {
 		return err
 	}
 	cfg.Name, cfg.Region, cfg.Household, cfg.Tags = Defaults().Name, "", "", nil
-	return Save(d.Config(), cfg)
+	return d.SaveConfig(cfg)
 }
 
 // downloadKey returns the contents of the key file, and notes that the user has a copy.
@@ -230,7 +231,7 @@ func (d *Daemon) checkOnlyAdmin() []health.Finding {
 		Detail: "if this computer dies, another member must take over, and each member must agree to that",
 	}
 	const appoint, save = "appoint a second admin: pinfold peers role NAME admin", "save your key on another disk: pinfold key save FILE"
-	switch isAlone, isSaved := len(a.AllAdmins()) == 1, exists(d.dir.keySaved()); {
+	switch isAlone, isSaved := len(a.AllAdmins()) == 1, disk.Exists(d.dir.keySaved()); {
 	case isAlone && isSaved:
 		f.Detail, f.Advice = "while this computer is off, nobody can confirm or evict a member", appoint
 	case isAlone:

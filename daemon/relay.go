@@ -21,13 +21,13 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 		return err
 	}
 	defer lock.Unlock()
-	cfg, err := Load(o.Dir.Config(), o.Flags)
+	cfg, err := o.Dir.LoadConfig(o.Flags)
 	if err != nil {
 		return err
 	}
 	var ports Config // check only network.listen, because a relay opens no other ports
 	ports.Network.Listen = cfg.Network.Listen
-	if err := ports.checkPorts(o.Dir); err != nil {
+	if err := ports.checkPorts(o.Dir.Program()); err != nil {
 		return err
 	}
 	key, err := o.Dir.loadKey()

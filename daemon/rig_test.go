@@ -179,11 +179,11 @@ func (r *rig) prepare(set map[string]string) *rigPeer {
 	for k, v := range set {
 		flags[k] = v
 	}
-	cfg, err := daemon.Load(p.dir.Config(), flags)
+	cfg, err := p.dir.LoadConfig(flags)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	if err := daemon.Save(p.dir.Config(), cfg); err != nil {
+	if err := p.dir.SaveConfig(cfg); err != nil {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(func() {

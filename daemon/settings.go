@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -27,10 +26,12 @@ type setting struct {
 	field    []int  // position of the field in Config, for reflect.Value.FieldByIndex
 }
 
+// has reports whether the setting has an option, such as "live"; see Config.
 func (s setting) has(option string) bool {
 	return slices.Contains(strings.Split(s.options, ","), option)
 }
 
+// settings returns all settings, in the order of the fields of Config.
 func settings() []setting {
 	var out []setting
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
@@ -113,13 +114,9 @@ func EnvName(key string) string {
 	return "PINFOLD_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_"))
 }
 
-// environment returns the settings in environment variables, for the peer with the given
-// configuration file. Further peers have none, because they need other ports and sizes.
-func environment(path string) map[string]string {
+// fromEnvironment returns the settings in the environment variables of this process.
+func fromEnvironment() map[string]string {
 	out := map[string]string{}
-	if dir := Dir(filepath.Dir(path)); dir != dir.Home() {
-		return out
-	}
 	for _, s := range settings() {
 		if text, ok := os.LookupEnv(EnvName(s.key)); ok {
 			out[s.key] = text
@@ -128,20 +125,43 @@ func environment(path string) map[string]string {
 	return out
 }
 
-// Load applies the configuration file, the environment and the flags to the defaults.
-func Load(path string, flags map[string]string) (Config, error) {
-	return load(path, environment(path), flags)
+// environment returns the settings in environment variables, for the peer in d. Further peers
+// have none, because they need other ports and sizes.
+func (d Dir) environment() map[string]string {
+	if d != d.Home() {
+		return map[string]string{}
+	}
+	return fromEnvironment()
 }
 
-func load(path string, changes ...map[string]string) (Config, error) {
-	return loadOver(Dir(filepath.Dir(path)).defaults(), path, changes...)
+// LoadConfig applies the configuration file, the environment and the flags to the defaults.
+func (d Dir) LoadConfig(flags map[string]string) (Config, error) {
+	return d.savedConfig(d.environment(), flags)
 }
 
-// loadOver applies the configuration file and the changes to cfg.
-func loadOver(cfg Config, path string, changes ...map[string]string) (Config, error) {
-	if err := Dir(filepath.Dir(path)).checkFormat(); err != nil { // the file of a newer version can have unknown keys
+// savedConfig is like LoadConfig without the environment, so that the result can be saved.
+func (d Dir) savedConfig(changes ...map[string]string) (Config, error) {
+	return d.loadOver(d.defaults(), changes...)
+}
+
+func (d Dir) loadOver(cfg Config, changes ...map[string]string) (Config, error) {
+	if err := d.checkFormat(); err != nil { // the file of a newer version can have unknown keys
 		return cfg, err
 	}
+	return loadFile(d.Config(), cfg, changes...)
+}
+
+// SaveConfig writes the settings that have changed to the configuration file, and leaves the
+// rest of the file as it is.
+func (d Dir) SaveConfig(cfg Config) error { return saveFile(d.Config(), d.defaults(), cfg, nil) }
+
+// Settings lists all settings, and says where each value comes from.
+func (d Dir) Settings(cfg Config) ([]api.Setting, error) {
+	return describe(d.Config(), d.environment(), cfg)
+}
+
+// loadFile applies the configuration file and the changes to cfg.
+func loadFile(path string, cfg Config, changes ...map[string]string) (Config, error) {
 	file, err := readFile(path)
 	if err != nil {
 		return cfg, err
@@ -157,6 +177,8 @@ func loadOver(cfg Config, path string, changes ...map[string]string) (Config, er
 	return cfg, cfg.Validate()
 }
 
+// apply stores values that a user has typed, by key. An unknown key or a value of the wrong
+// type is an error of the kind Invalid.
 func (c *Config) apply(changes map[string]string) error {
 	for _, s := range settings() {
 		if text, ok := changes[s.key]; ok {
@@ -185,13 +207,13 @@ func CheckKey(key string) error {
 	return pinset.Invalid("unknown key %q", key).Suggest(key, known)
 }
 
-// Settings lists all settings, and says where each value comes from.
-func Settings(path string, cfg Config) ([]api.Setting, error) {
+// describe lists all settings with their values in cfg. It says whether a value comes from the file
+// at path, from env, or from the defaults.
+func describe(path string, env map[string]string, cfg Config) ([]api.Setting, error) {
 	file, err := readFile(path)
 	if err != nil {
 		return nil, err
 	}
-	env := environment(path)
 	var out []api.Setting
 	for _, s := range settings() {
 		shown := api.Setting{Key: s.key, Value: s.text(&cfg), Source: "default", Doc: s.doc, Env: EnvName(s.key)}
@@ -209,6 +231,8 @@ func Settings(path string, cfg Config) ([]api.Setting, error) {
 	return out, nil
 }
 
+// readFile returns the values in a configuration file by key, as a user would type them. It
+// returns nil if the file does not exist.
 func readFile(path string) (map[string]string, error) {
 	raw := map[string]any{}
 	if _, err := toml.DecodeFile(path, &raw); err != nil {
@@ -251,17 +275,14 @@ func flatten(path, prefix string, in map[string]any, out map[string]string) erro
 	return nil
 }
 
-// Save writes the settings that have changed to the configuration file, and leaves the
-// rest of the file as it is.
-func Save(path string, cfg Config) error { return save(path, cfg, nil) }
-
-// save is like Save, and also removes the settings with the given keys from the file.
-func save(path string, cfg Config, unset []string) error {
+// saveFile writes the settings in which cfg differs from the file and the defaults, and leaves the
+// rest of the file as it is. It also removes the settings with the given keys from the file.
+func saveFile(path string, defaults, cfg Config, unset []string) error {
 	file, err := readFile(path)
 	if err != nil {
 		return err
 	}
-	old := Dir(filepath.Dir(path)).defaults()
+	old := defaults
 	if err := old.apply(file); err != nil {
 		return err
 	}

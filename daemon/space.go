@@ -60,7 +60,7 @@ func (o Options) sharedDisk(ctx context.Context, cfg Config) (s sharedDisk) {
 	s.room = own.Free + own.Used
 	counted := map[string]bool{node: true}
 	for _, c := range others {
-		cfg, err := Load(c.Config(), nil)
+		cfg, err := c.LoadConfig(nil)
 		if err != nil {
 			continue
 		}
@@ -102,8 +102,8 @@ func (o Options) measure(ctx context.Context, dir Dir, cfg Config) (node string,
 		repo, _ = client.RepoStat(ctx)
 		return id.Peer.String(), repo
 	}
-	if r, _ := o.program.peer(dir); r.daemon != nil {
-		repo, _ = r.daemon.node.RepoStat(ctx)
+	if r := o.peer(dir); r.Daemon != nil {
+		repo, _ = r.Daemon.node.RepoStat(ctx)
 		return string(dir), repo
 	}
 	repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(dir)))
@@ -151,14 +151,11 @@ func (w *diskWatch) health() []health.Finding {
 		Advice: "free some disk space, or lend less: pinfold config set give SIZE"}}
 }
 
-// measureDisks updates the warnings of all running peers. p may be nil.
-func (p *program) measureDisks(ctx context.Context) {
-	if p == nil {
-		return
-	}
-	for _, dir := range p.opts.Dir.peerDirs() {
-		if r, _ := p.peer(dir); r.daemon != nil {
-			r.daemon.disk.measure(ctx)
+// measureDisks updates the warnings of all running peers.
+func (o Options) measureDisks(ctx context.Context) {
+	for _, dir := range o.Dir.peerDirs() {
+		if r := o.peer(dir); r.Daemon != nil {
+			r.Daemon.disk.measure(ctx)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,7 +35,7 @@ func (o Options) joinOnce(ctx context.Context, text string) error {
 	if invite, err := identity.ParseInvite(text); err == nil { // Join explains a bad invite
 		c, err := o.Dir.find(string(invite.Cluster))
 		switch {
-		case err == nil && !exists(c.path("joining")): // a peer that is still joining may need a newer invite
+		case err == nil && !c.has("joining"): // a peer that is still joining may need a newer invite
 			return nil
 		case err != nil && o.Dir.wasIn(invite.Cluster):
 			return pinset.Errorf(pinset.KindConflict, "this peer has left cluster %q, whose invite is in %s", invite.Name, InviteEnv).
@@ -50,7 +51,7 @@ func (d Dir) wasIn(id identity.ClusterID) bool {
 	for _, dir := range d.peerDirs() {
 		entries, _ := os.ReadDir(dir.path("clusters")) // a new peer has no such folder
 		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), string(id)) && exists(dir.path("clusters", e.Name(), "left")) {
+			if strings.HasPrefix(e.Name(), string(id)) && disk.Exists(dir.path("clusters", e.Name(), "left")) {
 				return true
 			}
 		}

@@ -71,7 +71,7 @@ func (p *Peer) configure(give, kubo string, public []string) (err error) {
 		cfg.IPFS.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
 		cfg.Tracker.Grace = time.Minute
 	}
-	return daemon.Save(daemon.Dir(p.Dir).Config(), cfg)
+	return daemon.Dir(p.Dir).SaveConfig(cfg)
 }
 
 func (p *Peer) run(ctx context.Context, args ...string) error {

@@ -78,3 +78,9 @@ func Free(dir string) (uint64, error) {
 	}
 	return usage.AvailBytes, nil
 }
+
+// Exists reports whether a file or directory is at the path. It returns false if it cannot tell.
+func Exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}

@@ -231,9 +231,9 @@ func TestCopyWithoutRecordIsKept(t *testing.T) {
 		before := b.snapshot()
 		time.Sleep(time.Minute)
 		b.rollBack(before, true)
-		path := daemon.Dir(b.dir).Config()
-		cfg, err := daemon.Load(path, map[string]string{"give": fmt.Sprint(mb, "B")})
-		w.must(errors.Join(err, daemon.Save(path, cfg)))
+		dir := daemon.Dir(b.dir)
+		cfg, err := dir.LoadConfig(map[string]string{"give": fmt.Sprint(mb, "B")})
+		w.must(errors.Join(err, dir.SaveConfig(cfg)))
 		b.start()
 		time.Sleep(time.Minute)
 		if !b.node.Holds(f.cid) {

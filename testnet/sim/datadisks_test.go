@@ -44,12 +44,12 @@ func (c *computer) failDisk() (comeBack func()) {
 func (c *computer) loseDirectory() {
 	w, admin, old := c.w, c.w.computers[0], c.id
 	c.shutDown()
-	path := daemon.Dir(c.dir).Config()
-	cfg, err := daemon.Load(path, nil)
+	dir := daemon.Dir(c.dir)
+	cfg, err := dir.LoadConfig(nil)
 	w.must(err)
 	w.must(os.RemoveAll(c.dir))
 	w.must(os.MkdirAll(c.dir, 0o700))
-	w.must(daemon.Save(path, cfg))
+	w.must(dir.SaveConfig(cfg))
 	held := c.held()
 	w.mu.Lock()
 	for _, f := range held {

@@ -182,14 +182,14 @@ func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
 	}
 	c := w.newComputer(m)
 	w.must(os.MkdirAll(c.dir, 0o700))
-	path := daemon.Dir(c.dir).Config()
-	cfg, err := daemon.Load(path, map[string]string{
+	dir := daemon.Dir(c.dir)
+	cfg, err := dir.LoadConfig(map[string]string{
 		"name": m.name, "give": fmt.Sprint(lent, "B"), "tracker.grace": "10s", "ipfs.gc": "true", "state.store": "pebble",
 		"network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false",
 		"network.relay": "false", "network.heartbeat": "10s", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	})
 	w.must(err)
-	w.must(daemon.Save(path, cfg))
+	w.must(dir.SaveConfig(cfg))
 	if apart {
 		w.divide(slices.DeleteFunc(slices.Clone(w.computers), func(o *computer) bool { return o != c && !o.apart })...)
 	}
