@@ -26,22 +26,22 @@ import (
 const (
 	stewardsFile = "stewards"      // see identity.LoadStewards
 	invitedFile  = "invited"       // a crdtstate.Invite as JSON
-	againFile    = "again"         // an invite with which the next start joins again
+	AgainFile    = "again"         // an invite with which the next start joins again
 	earlierState = "state-before-" // begins the name of a state that this peer has given up
 )
 
-// inviteFiles returns the files that say whom a peer with an invite trusts.
-func inviteFiles(f *identity.Founding, invite identity.Invite) (map[string][]byte, error) {
+// InviteFiles returns the files that say whom a peer with an invite trusts.
+func InviteFiles(f *identity.Founding, invite identity.Invite) (map[string][]byte, error) {
 	invited, err := json.Marshal(crdtstate.Invite{Key: invite.Key.ID(), Maker: invite.Maker, Snapshot: invite.Snapshot})
 	line := append(identity.Line{f.Founder()}, invite.Stewards...)
 	return map[string][]byte{invitedFile: invited, stewardsFile: line.Marshal()}, err
 }
 
-// invited returns what the invite of a joining peer says about the state, or nil.
-func (c clusterDir) invited() *crdtstate.Invite {
-	raw, err := os.ReadFile(c.path(invitedFile))
+// Invited returns what the invite of a joining peer says about the state, or nil.
+func (c Cluster) Invited() *crdtstate.Invite {
+	raw, err := os.ReadFile(c.Path(invitedFile))
 	var invite crdtstate.Invite
-	if !c.has("joining") || err != nil || json.Unmarshal(raw, &invite) != nil {
+	if !c.Has("joining") || err != nil || json.Unmarshal(raw, &invite) != nil {
 		return nil
 	}
 	return &invite
@@ -55,7 +55,7 @@ func JoinAgain(ctx context.Context, o Options, invite string) (api.Joined, error
 		return api.Joined{}, err
 	}
 	defer lock.Unlock()
-	clusters, err := o.Dir.clusters()
+	clusters, err := o.Dir.CurrentClusters()
 	if err != nil {
 		return api.Joined{}, err
 	}
@@ -82,20 +82,20 @@ func (a apiDaemon) JoinAgain(ctx context.Context, invite string) (api.Joined, er
 
 // joinAgain makes sure that a member of the invite takes this peer, and leaves the rest to the
 // next start.
-func (o Options) joinAgain(ctx context.Context, c clusterDir, text string) (api.Joined, error) {
+func (o Options) joinAgain(ctx context.Context, c Cluster, text string) (api.Joined, error) {
 	invite, err := identity.ParseInvite(text)
 	if err != nil {
 		return api.Joined{}, pinset.Invalid("%v", err).WithHint("copy the whole line that pinfold invite printed")
 	}
-	if invite.Cluster != c.id {
-		return api.Joined{}, pinset.NotFound("the invite is for cluster %q, but this peer is in %q", invite.Name, c.localName()).
+	if invite.Cluster != c.ID {
+		return api.Joined{}, pinset.NotFound("the invite is for cluster %q, but this peer is in %q", invite.Name, c.LocalName()).
 			WithHint("choose the cluster with --cluster NAME. To join a new one, leave out --again")
 	}
 	cfg, err := o.configure(ctx)
 	if err != nil {
 		return api.Joined{}, err
 	}
-	key, err := c.loadKey()
+	key, err := c.LoadKey()
 	if err != nil {
 		return api.Joined{}, err
 	}
@@ -110,15 +110,15 @@ func (o Options) joinAgain(ctx context.Context, c clusterDir, text string) (api.
 		return api.Joined{}, joinError(err, invite.Name)
 	}
 	invite.Peers = append(invite.Peers, w.From)
-	if err := disk.WriteFile(c.path(againFile), []byte(invite.String())); err != nil {
+	if err := disk.WriteFile(c.Path(AgainFile), []byte(invite.String())); err != nil {
 		return api.Joined{}, pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
 	}
-	return api.Joined{Cluster: string(c.id), Name: c.localName(), Directory: string(o.Dir)}, nil
+	return api.Joined{Cluster: string(c.ID), Name: c.LocalName(), Directory: string(o.Dir)}, nil
 }
 
-// beginAgain moves the state away if joinAgain has asked for that. It can be repeated after a crash.
-func (c clusterDir) beginAgain(f *identity.Founding, key identity.Key) error {
-	text, err := os.ReadFile(c.path(againFile))
+// BeginAgain moves the state away if joinAgain has asked for that. It can be repeated after a crash.
+func (c Cluster) BeginAgain(f *identity.Founding, key identity.Key) error {
+	text, err := os.ReadFile(c.Path(AgainFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -127,44 +127,44 @@ func (c clusterDir) beginAgain(f *identity.Founding, key identity.Key) error {
 	}
 	invite, err := identity.ParseInvite(string(text))
 	if err != nil {
-		return fmt.Errorf("read %s: %w", c.path(againFile), err)
+		return fmt.Errorf("read %s: %w", c.Path(AgainFile), err)
 	}
-	files, err1 := inviteFiles(f, invite)
+	files, err1 := InviteFiles(f, invite)
 	ticket, err2 := invite.Ticket(key.ID())
 	peers, err3 := json.Marshal(invite.Peers)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
-	earlier := c.path(earlierState + time.Now().UTC().Format("20060102T150405.000"))
-	if err := os.Rename(c.path("state"), earlier); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	earlier := c.Path(earlierState + time.Now().UTC().Format("20060102T150405.000"))
+	if err := os.Rename(c.Path("state"), earlier); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	files["joining"], files[ticketFile], files["peers"], files["addresses"] = nil, ticket, peers, peers
+	files["joining"], files[TicketFile], files["peers"], files["addresses"] = nil, ticket, peers, peers
 	for name, content := range files {
-		if err := disk.WriteFile(c.path(name), content); err != nil {
+		if err := disk.WriteFile(c.Path(name), content); err != nil {
 			return err
 		}
 	}
-	if err := os.Remove(c.path(againFile)); err != nil {
+	if err := os.Remove(c.Path(AgainFile)); err != nil {
 		return err
 	}
-	return disk.SyncDir(c.path())
+	return disk.SyncDir(c.Path())
 }
 
-// earlierStates returns the states that beginAgain has moved away, the oldest first.
-func (c clusterDir) earlierStates() (dirs []string) {
-	entries, _ := os.ReadDir(c.path()) // if that fails, so does opening the state
+// EarlierStates returns the states that BeginAgain has moved away, the oldest first.
+func (c Cluster) EarlierStates() (dirs []string) {
+	entries, _ := os.ReadDir(c.Path()) // if that fails, so does opening the state
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), earlierState) {
-			dirs = append(dirs, filepath.Join(c.path(), e.Name()))
+			dirs = append(dirs, filepath.Join(c.Path(), e.Name()))
 		}
 	}
 	return dirs
 }
 
-// loadStewards reads whom this peer obeys.
-func (c clusterDir) loadStewards(f *identity.Founding) (*identity.Stewards, error) {
-	s, err := identity.LoadStewards(c.path(stewardsFile), f)
+// LoadStewards reads whom this peer obeys.
+func (c Cluster) LoadStewards(f *identity.Founding) (*identity.Stewards, error) {
+	s, err := identity.LoadStewards(c.Path(stewardsFile), f)
 	if err != nil {
 		return nil, pinset.Invalid("%w", err).WithHint("delete the file. pinfold then takes the stewards from its state")
 	}

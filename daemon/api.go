@@ -31,7 +31,7 @@ import (
 // openAPI starts the REST API and the web page. Clients need a token, except on the Unix
 // socket, which only the user who runs the daemon can open.
 func (d *Daemon) openAPI(context.Context) (err error) {
-	tokens := d.opts.Dir.path("tokens")
+	tokens := d.opts.Dir.Path("tokens")
 	if d.tokens, err = identity.OpenTokens(tokens); err != nil {
 		return pinset.Invalid("%w", err).
 			WithHint("restore the file from a backup, or move %s away and create new tokens: pinfold token add", tokens)
@@ -41,7 +41,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 		return err
 	}
 	cfg := httpapi.Config{AllowRemote: d.cfg.API.AllowRemote, Version: d.opts.Version, ClusterID: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log, Listen: []string{d.cfg.API.Listen}, WebListen: []string{d.cfg.Web.Listen}}
-	cfg.Public = d.cfg.publicURL()
+	cfg.Public = d.cfg.PublicURL()
 	cfg.MetricsListen, cfg.PinningListen = d.cfg.Metrics.Listen, d.cfg.Pinning.Listen
 	cfg.TokenPrefix = identity.TokenPrefix
 	for _, s := range d.cfg.API.Anonymous {
@@ -56,7 +56,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	d.web = d.newWeb(local)
 	cfg.WebHosts = d.cfg.Proxy.Hosts
 	if d.cfg.Web.Listen != "" {
-		if cfg.WebTLS, _, err = d.opts.Dir.certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts); err != nil {
+		if cfg.WebTLS, _, err = d.opts.Dir.Certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts); err != nil {
 			return err
 		}
 	}
@@ -124,12 +124,12 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	o := d.opts
 	o.Flags, o.Ask, o.AskText, o.ClusterName = settings, nil, nil, "" // do not ask questions here, because the user is at another terminal
 	if in.Key != "" {
-		if err := o.Dir.checkSavedKey(in.Key, invite); err != nil {
+		if err := o.Dir.CheckSavedKey(in.Key, invite); err != nil {
 			return api.Joined{}, err
 		}
 		o.savedKey = []byte(in.Key)
 	}
-	if parsed, err := identity.ParseInvite(invite); err == nil && parsed.Cluster != d.dir.id && (checkEmpty(d.state) != nil || o.Dir.belongsElsewhere(invite)) {
+	if parsed, err := identity.ParseInvite(invite); err == nil && parsed.Cluster != d.dir.ID && (checkEmpty(d.state) != nil || o.Dir.BelongsElsewhere(invite)) {
 		return a.joinFurther(ctx, o, invite)
 	}
 	if err := d.checkGive(ctx, settings); err != nil {
@@ -140,7 +140,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	}
 	joining := pinset.Errorf(pinset.KindUnavailable, "this peer is joining another cluster").WithHint("try again in a few seconds")
 	d.timed.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
-	joined, err := o.joinAs(ctx, invite, []clusterDir{d.dir}, func(clusterDir) error { return checkEmpty(d.state) })
+	joined, err := o.joinAs(ctx, invite, []Cluster{d.dir}, func(Cluster) error { return checkEmpty(d.state) })
 	if err != nil {
 		d.timed.refuseCommits(nil)
 		d.replacing.Unlock()
@@ -166,10 +166,10 @@ func (a apiDaemon) joinFurther(ctx context.Context, o Options, invite string) (a
 // settings. Clients may change only live settings, because others run programs, name files
 // or open ports.
 func checkAPISettings(changes map[string]string) error {
-	for _, s := range settings() {
-		if _, ok := changes[s.key]; ok && !s.has("live") {
-			return pinset.Forbidden("%s cannot be changed through the API", s.key).
-				WithHint("on the computer of that peer, type: pinfold config set %s VALUE", s.key)
+	for _, s := range Settings() {
+		if _, ok := changes[s.Key]; ok && !s.Has("live") {
+			return pinset.Forbidden("%s cannot be changed through the API", s.Key).
+				WithHint("on the computer of that peer, type: pinfold config set %s VALUE", s.Key)
 		}
 	}
 	return nil
@@ -254,7 +254,7 @@ func (d *Daemon) newWeb(api *client.Client) *web.Server {
 // else the one for this computer.
 func (d *Daemon) webAddrs() []string {
 	var out []string
-	if public := d.cfg.publicURL().String(); public != "" && d.cfg.API.Listen != "" {
+	if public := d.cfg.PublicURL().String(); public != "" && d.cfg.API.Listen != "" {
 		out = append(out, public)
 	}
 	for _, addr := range d.api.Addrs() {
@@ -265,7 +265,7 @@ func (d *Daemon) webAddrs() []string {
 		if host, port, _ := net.SplitHostPort(at); net.ParseIP(host).IsUnspecified() {
 			ip := "127.0.0.1"
 			if scheme == "https" { // the page for phones and other computers
-				ip = localIP()
+				ip = LocalIP()
 			}
 			addr = scheme + "://" + net.JoinHostPort(ip, port)
 		}
@@ -274,15 +274,15 @@ func (d *Daemon) webAddrs() []string {
 	return out
 }
 
-// publicURL returns the setting api.url.
-func (c Config) publicURL() httpserver.PublicURL {
+// PublicURL returns the setting api.url.
+func (c Config) PublicURL() httpserver.PublicURL {
 	u, _ := httpserver.ParsePublicURL(c.API.URL) // there is no error, because the configuration was validated
 	return u
 }
 
-// localIP returns this computer's address in its local network, or 127.0.0.1 if it is not
+// LocalIP returns this computer's address in its local network, or 127.0.0.1 if it is not
 // connected to a network.
-func localIP() string {
+func LocalIP() string {
 	c, err := net.Dial("udp4", "192.0.2.1:9") // sends nothing; it only finds out which of its addresses this computer uses for the Internet
 	if err != nil {
 		return privateIP()
@@ -291,7 +291,7 @@ func localIP() string {
 	return c.LocalAddr().(*net.UDPAddr).IP.String()
 }
 
-// privateIP is localIP for a network without a route to the Internet.
+// privateIP is LocalIP for a network without a route to the Internet.
 func privateIP() string {
 	interfaces, _ := net.Interfaces() // after an error, there are none
 	for _, i := range interfaces {

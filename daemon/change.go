@@ -20,21 +20,21 @@ import (
 // For the others it stops, and its program saves the change and starts it again. If that start
 // fails, the program puts the old file back.
 
-// touched returns the settings that a change sets or unsets.
-func touched(change api.ConfigChange) []setting {
-	return slices.DeleteFunc(settings(), func(s setting) bool {
-		_, isSet := change.Set[s.key]
-		return !isSet && !slices.Contains(change.Unset, s.key)
+// Touched returns the settings that a change sets or unsets.
+func Touched(change api.ConfigChange) []Setting {
+	return slices.DeleteFunc(Settings(), func(s Setting) bool {
+		_, isSet := change.Set[s.Key]
+		return !isSet && !slices.Contains(change.Unset, s.Key)
 	})
 }
 
-// changed returns the configuration after a change, as it is saved and as it applies with the
+// Changed returns the configuration after a change, as it is saved and as it applies with the
 // environment. It writes nothing.
-func (d Dir) changed(change api.ConfigChange) (saved, next Config, err error) {
+func (d Dir) Changed(change api.ConfigChange) (saved, next Config, err error) {
 	if err := d.checkFormat(); err != nil {
 		return saved, next, err
 	}
-	file, err := readFile(d.Config())
+	file, err := ReadFile(d.Config())
 	if err != nil {
 		return saved, next, err
 	}
@@ -48,14 +48,14 @@ func (d Dir) changed(change api.ConfigChange) (saved, next Config, err error) {
 	}
 	maps.Copy(values, change.Set)
 	saved = d.defaults()
-	if err := saved.apply(values); err != nil {
+	if err := saved.Apply(values); err != nil {
 		return saved, next, err
 	}
 	if err := saved.Validate(); err != nil {
 		return saved, next, err
 	}
 	next = saved
-	if err := next.apply(d.environment()); err != nil {
+	if err := next.Apply(d.Environment()); err != nil {
 		return saved, next, err
 	}
 	return saved, next, d.checkChange(change, saved, next)
@@ -64,22 +64,22 @@ func (d Dir) changed(change api.ConfigChange) (saved, next Config, err error) {
 // checkChange returns an error if a valid change would have no effect, or would keep a peer
 // from starting.
 func (d Dir) checkChange(change api.ConfigChange, saved, next Config) error {
-	for _, s := range touched(change) {
-		if !s.same(&saved, &next) {
-			return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", s.key, EnvName(s.key)).
+	for _, s := range Touched(change) {
+		if !s.Same(&saved, &next) {
+			return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", s.Key, EnvName(s.Key)).
 				WithHint("change the variable, and restart pinfold")
 		}
 		if err := d.checkAddresses(s, next); err != nil {
 			return err
 		}
 	}
-	if _, ok := change.Set["give"]; ok && next.Give == 0 && !next.nodeKind().choosesLentSize {
-		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(minGive)).
+	if _, ok := change.Set["give"]; ok && next.Give == 0 && !next.NodeKind().ChoosesLentSize {
+		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(MinGive)).
 			WithHint("to lend nothing, become an observer: pinfold peers role NAME observer")
 	}
 	if node, ok := change.Set["ipfs.node"]; ok && node != "embedded" {
-		current, _, _ := d.readClusters() // after an error, the peer does not start
-		if isolated, _ := anyIsolated(current); isolated {
+		current, _, _ := d.ReadClusters() // after an error, the peer does not start
+		if isolated, _ := AnyIsolated(current); isolated {
 			return pinset.Errorf(pinset.KindConflict, "this cluster is isolated, so it can only use the embedded IPFS node")
 		}
 	}
@@ -88,72 +88,72 @@ func (d Dir) checkChange(change api.ConfigChange, saved, next Config) error {
 
 // checkAddresses returns an error if a listener has no port, or one of another cluster. That
 // cluster may not run now, and would fail at its next start.
-func (d Dir) checkAddresses(s setting, next Config) error {
-	addrs := s.text(&next)
-	if !isListenSetting(s) || addrs == "" {
+func (d Dir) checkAddresses(s Setting, next Config) error {
+	addrs := s.Text(&next)
+	if !IsListenSetting(s) || addrs == "" {
 		return nil
 	}
 	if _, _, err := net.SplitHostPort(addrs); err != nil && !strings.HasPrefix(addrs, "/") {
-		return pinset.Invalid("%s %q: want host:port, such as 127.0.0.1:9104", s.key, addrs)
+		return pinset.Invalid("%s %q: want host:port, such as 127.0.0.1:9104", s.Key, addrs)
 	}
-	for _, other := range d.localClusters() {
+	for _, other := range d.LocalClusters() {
 		if other.Dir == d {
 			continue
 		}
 		theirs := other.Dir.ports()
-		for port := range portsIn(addrs) {
+		for port := range PortsIn(addrs) {
 			if theirs[port] {
-				return pinset.Errorf(pinset.KindConflict, "%s: cluster %q has the port %d", s.key, other.name, port).WithHint("choose another port")
+				return pinset.Errorf(pinset.KindConflict, "%s: cluster %q has the port %d", s.Key, other.Name, port).WithHint("choose another port")
 			}
 		}
 	}
 	return nil
 }
 
-// saveChange writes a change to the configuration file, and returns the configuration that then applies.
-func (d Dir) saveChange(change api.ConfigChange) (Config, error) {
-	saved, next, err := d.changed(change)
+// SaveChange writes a change to the configuration file, and returns the configuration that then applies.
+func (d Dir) SaveChange(change api.ConfigChange) (Config, error) {
+	saved, next, err := d.Changed(change)
 	if err != nil {
 		return next, err
 	}
-	return next, saveFile(d.Config(), d.defaults(), saved, change.Unset)
+	return next, Save(d.Config(), d.defaults(), saved, change.Unset)
 }
 
 // ChangeConfig changes the settings of a peer that does not run. It refuses values with which
 // the peer could not start, as far as it can tell without starting it.
 func ChangeConfig(ctx context.Context, o Options, change api.ConfigChange) error {
-	_, next, err := o.Dir.changed(change)
+	_, next, err := o.Dir.Changed(change)
 	if err != nil {
 		return err
 	}
-	lock, err := o.Dir.lock()
+	lock, err := o.Dir.Lock()
 	if err != nil {
 		return err
 	}
 	defer lock.Unlock()
-	for _, s := range touched(change) {
+	for _, s := range Touched(change) {
 		if err := o.checkStart(ctx, s, next); err != nil {
 			return err
 		}
 	}
-	_, err = o.Dir.saveChange(change)
+	_, err = o.Dir.SaveChange(change)
 	return err
 }
 
 // checkStart returns an error if this computer lacks the port, folder, file or disk space that a
 // setting names.
-func (o Options) checkStart(ctx context.Context, s setting, next Config) error {
-	value := s.text(&next)
+func (o Options) checkStart(ctx context.Context, s Setting, next Config) error {
+	value := s.Text(&next)
 	switch {
 	case value == "":
-	case isListenSetting(s) && slices.ContainsFunc(strings.Split(value, ","), portInUse):
-		return pinset.Errorf(pinset.KindConflict, "%s %s: another program uses this port", s.key, value).WithHint("stop that program, or choose another port")
-	case s.key == "ipfs.path", s.key == "proxy.certificate", s.key == "proxy.certificate_key":
+	case IsListenSetting(s) && slices.ContainsFunc(strings.Split(value, ","), PortInUse):
+		return pinset.Errorf(pinset.KindConflict, "%s %s: another program uses this port", s.Key, value).WithHint("stop that program, or choose another port")
+	case s.Key == "ipfs.path", s.Key == "proxy.certificate", s.Key == "proxy.certificate_key":
 		if _, err := os.Stat(value); err != nil {
-			return pinset.Invalid("%s: %w", s.key, err).WithHint("check the path, and whether its disk is connected")
+			return pinset.Invalid("%s: %w", s.Key, err).WithHint("check the path, and whether its disk is connected")
 		}
-		return o.Dir.checkOwnBlocks(next)
-	case s.key == "give" && next.Give > 0:
+		return o.Dir.CheckOwnBlocks(next)
+	case s.Key == "give" && next.Give > 0:
 		return o.checkGive(ctx, next)
 	}
 	return nil
@@ -163,13 +163,13 @@ func (o Options) checkStart(ctx context.Context, s setting, next Config) error {
 // after its answer, and LastChange tells how the restart went.
 func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (api.ConfigChanged, error) {
 	d := a.d
-	for _, s := range touched(change) {
-		if !s.has("live") && !s.has("token") && !api.CallerOf(ctx).Local {
-			return api.ConfigChanged{}, pinset.Forbidden("a token may not change %s", s.key).
-				WithHint("on the computer of that peer, type: pinfold config set %s VALUE", s.key)
+	for _, s := range Touched(change) {
+		if !s.Has("live") && !s.Has("token") && !api.CallerOf(ctx).Local {
+			return api.ConfigChanged{}, pinset.Forbidden("a token may not change %s", s.Key).
+				WithHint("on the computer of that peer, type: pinfold config set %s VALUE", s.Key)
 		}
 	}
-	_, next, err := d.opts.Dir.changed(change)
+	_, next, err := d.opts.Dir.Changed(change)
 	if err != nil {
 		return api.ConfigChanged{}, err
 	}
@@ -198,9 +198,9 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 // of another program. The peer would start without that listener, so no old value would return.
 func (d *Daemon) checkOptionalPorts(ctx context.Context, change api.ConfigChange, next Config) error {
 	now := d.settings.config()
-	for _, s := range touched(change) {
-		_, stopsStart := otherPorts[s.key]
-		if !isListenSetting(s) || stopsStart || maps.Equal(portsIn(s.text(&next)), portsIn(s.text(&now))) {
+	for _, s := range Touched(change) {
+		_, stopsStart := OtherPorts[s.Key]
+		if !IsListenSetting(s) || stopsStart || maps.Equal(PortsIn(s.Text(&next)), PortsIn(s.Text(&now))) {
 			continue
 		}
 		if err := d.opts.checkStart(ctx, s, next); err != nil {
@@ -212,12 +212,12 @@ func (d *Daemon) checkOptionalPorts(ctx context.Context, change api.ConfigChange
 
 // needsRestart reports whether a change applies only when the peer starts.
 func (d *Daemon) needsRestart(change api.ConfigChange, next Config) bool {
-	if next.Give == 0 && !next.nodeKind().choosesLentSize { // the start chooses the size
+	if next.Give == 0 && !next.NodeKind().ChoosesLentSize { // the start chooses the size
 		return true
 	}
 	now := d.settings.config() // differs from d.cfg after `pinfold share open`, or if the user has edited the file
-	return slices.ContainsFunc(touched(change), func(s setting) bool {
-		return !s.has("live") && !(s.same(&next, &d.cfg) && s.same(&next, &now))
+	return slices.ContainsFunc(Touched(change), func(s Setting) bool {
+		return !s.Has("live") && !(s.Same(&next, &d.cfg) && s.Same(&next, &now))
 	})
 }
 
@@ -233,9 +233,9 @@ func (a apiDaemon) LastChange(context.Context) (api.ConfigChanged, error) {
 	return api.ConfigChanged{Warnings: a.d.node.notes}, nil
 }
 
-// newAfter is like New, but first saves a change of the settings, unless that is nil. If the peer
-// cannot start with the change, newAfter puts the old file back and starts the peer with that.
-func newAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon, error) {
+// NewAfter is like New, but first saves a change of the settings, unless that is nil. If the peer
+// cannot start with the change, NewAfter puts the old file back and starts the peer with that.
+func NewAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon, error) {
 	if change == nil {
 		return New(ctx, o)
 	}
@@ -245,7 +245,7 @@ func newAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon
 		o.undone = err
 		return New(ctx, o)
 	}
-	if _, o.undone = o.Dir.saveChange(*change); o.undone != nil {
+	if _, o.undone = o.Dir.SaveChange(*change); o.undone != nil {
 		return New(ctx, o)
 	}
 	d, err := New(ctx, o)
@@ -253,7 +253,7 @@ func newAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon
 		return d, nil
 	}
 	o.undone = err
-	o.log().Warn("the peer cannot start with the new settings, so it uses the old ones", "err", err)
+	o.Logger().Warn("the peer cannot start with the new settings, so it uses the old ones", "err", err)
 	if err := disk.WriteFile(o.Dir.Config(), before); err != nil {
 		return nil, errors.Join(o.undone, pinset.Wrap(pinset.KindUnavailable, err, "restore %s", o.Dir.Config()))
 	}

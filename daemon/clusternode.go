@@ -22,7 +22,7 @@ func (d *Daemon) openClusterNode() (part, error) {
 		return part{}, err
 	}
 	n, err := gateway.NewNode(d.members, gateway.NodeConfig{
-		Key: key.Private(), Listen: addrsIn(d.cfg.Node.Listen), Announce: addrsIn(d.cfg.Node.Announce), Agent: "pinfold/" + d.opts.Version, Blocks: d.fetcher.Blocks(),
+		Key: key.Private(), Listen: AddrsIn(d.cfg.Node.Listen), Announce: AddrsIn(d.cfg.Node.Announce), Agent: "pinfold/" + d.opts.Version, Blocks: d.fetcher.Blocks(),
 	})
 	if err != nil {
 		return part{}, err
@@ -34,7 +34,7 @@ func (d *Daemon) openClusterNode() (part, error) {
 // get no more through the cluster than the node would give them itself.
 func (d *Daemon) servesStrangers(ctx context.Context) bool {
 	// Another cluster would search the public network for a missing block, and has data of its own.
-	if !d.cfg.IPFS.Public || !d.state.Authority().Policy().Public || d.node.remote {
+	if !d.cfg.IPFS.Public || !d.state.Authority().Policy().Public || d.node.Remote {
 		return false
 	}
 	kubo, isKubo := d.node.kubo()

@@ -35,12 +35,12 @@ listen = [ # my ports
 	}
 	save := func() string {
 		t.Helper()
-		cfg, err := loadFile(path, Defaults())
+		cfg, err := Load(path, Defaults())
 		if err != nil {
 			t.Fatal(err)
 		}
 		cfg.Give, cfg.Tracker.Concurrency, cfg.IPFS.Listen, cfg.IPFS.Public = 5e9, 8, []string{"/ip4/0.0.0.0/tcp/2"}, false
-		if err := saveFile(path, Defaults(), cfg, nil); err != nil {
+		if err := Save(path, Defaults(), cfg, nil); err != nil {
 			t.Fatal(err)
 		}
 		out, err := os.ReadFile(path)

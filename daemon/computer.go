@@ -50,7 +50,7 @@ func (a apiDaemon) StopProgram(context.Context) error {
 
 // IsUp reports whether a program runs the peers in d's home directory, or is starting them.
 func (d Dir) IsUp() bool {
-	l := flock.New(d.Home().path("up.lock"), flock.SetFlag(os.O_RDONLY)) // root must not create the file in a user's directory
+	l := flock.New(d.Home().Path("up.lock"), flock.SetFlag(os.O_RDONLY)) // root must not create the file in a user's directory
 	ok, err := l.TryRLock()
 	_ = l.Unlock()
 	return err == nil && !ok
@@ -60,9 +60,9 @@ func (d Dir) IsUp() bool {
 func (a apiDaemon) PhoneAccess(context.Context) (out api.PhoneAccess, err error) {
 	d := a.d
 	for _, addr := range d.webAddrs() {
-		if strings.HasPrefix(addr, "https://") && addr != d.cfg.publicURL().String() {
+		if strings.HasPrefix(addr, "https://") && addr != d.cfg.PublicURL().String() {
 			out.Address = addr
-			_, out.Fingerprint, err = d.opts.Dir.certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
+			_, out.Fingerprint, err = d.opts.Dir.Certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
 		}
 	}
 	return out, err
@@ -72,7 +72,7 @@ func (a apiDaemon) PhoneAccess(context.Context) (out api.PhoneAccess, err error)
 // between them. Of peers that do not run, it only closes the port.
 func (a apiDaemon) SetPhoneAccess(ctx context.Context, on bool) error {
 	errs, running := []error{a.d.setPhoneAccess(ctx, on)}, []*Daemon{a.d}
-	for _, c := range a.d.opts.Dir.localClusters() {
+	for _, c := range a.d.opts.Dir.LocalClusters() {
 		switch r := a.d.opts.peer(c.Dir); {
 		case c.Dir == a.d.opts.Dir:
 		case r.Daemon != nil:
@@ -98,7 +98,7 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 	if on == (d.settings.config().Web.Listen != "") {
 		return nil
 	}
-	if _, ok := d.opts.Dir.environment()["web.listen"]; ok {
+	if _, ok := d.opts.Dir.Environment()["web.listen"]; ok {
 		return pinset.Errorf(pinset.KindConflict, "web.listen is set by the environment variable %s", EnvName("web.listen")).
 			WithHint("change the variable, and restart pinfold")
 	}
@@ -108,11 +108,11 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 	if err := d.web.LogOutPhones(ctx); err != nil { // the port can have been closed while this peer did not run
 		return err
 	}
-	config, _, err := d.opts.Dir.certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
+	config, _, err := d.opts.Dir.Certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
 	if err != nil {
 		return err
 	}
-	addr := d.opts.Dir.phoneAddress()
+	addr := d.opts.Dir.PhoneAddress()
 	if err := d.api.ListenWeb(config, addr); err != nil {
 		return err
 	}
@@ -122,14 +122,14 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 	return nil
 }
 
-// phoneAddress returns an address on all networks, with a port that nobody else has.
-func (d Dir) phoneAddress() string { return d.freeAddress(phonePort) }
+// PhoneAddress returns an address on all networks, with a port that nobody else has.
+func (d Dir) PhoneAddress() string { return d.FreeAddress(phonePort) }
 
-// freeAddress is like phoneAddress, and begins its search at the given port.
-func (d Dir) freeAddress(first int) (addr string) {
+// FreeAddress is like PhoneAddress, and begins its search at the given port.
+func (d Dir) FreeAddress(first int) (addr string) {
 	taken := d.takenPorts()
 	for port := first; port < first+1000; port += 10 {
-		if addr = net.JoinHostPort("0.0.0.0", strconv.Itoa(port)); !taken[port] && !portInUse(addr) {
+		if addr = net.JoinHostPort("0.0.0.0", strconv.Itoa(port)); !taken[port] && !PortInUse(addr) {
 			break
 		}
 	}
@@ -140,7 +140,7 @@ func (d Dir) freeAddress(first int) (addr string) {
 func (o *liveSettings) setWebListen(addr string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	saved, err := o.dir.savedConfig(map[string]string{"web.listen": addr})
+	saved, err := o.dir.SavedConfig(map[string]string{"web.listen": addr})
 	if err == nil {
 		err = o.dir.SaveConfig(saved)
 	}

@@ -168,8 +168,8 @@ func Defaults() Config {
 	return c
 }
 
-// trafficLimits returns the settings of the section "traffic" in the form that the tracker needs.
-func (c Config) trafficLimits() (out tracker.TrafficLimits, err error) {
+// TrafficLimits returns the settings of the section "traffic" in the form that the tracker needs.
+func (c Config) TrafficLimits() (out tracker.TrafficLimits, err error) {
 	out.Day, out.Month = c.Traffic.Day, c.Traffic.Month
 	if out.Schedule, err = tracker.ParseSchedule(c.Traffic.Schedule); err == nil && c.Traffic.Paused != "" {
 		out.Paused, err = time.Parse(time.RFC3339, c.Traffic.Paused)
@@ -177,12 +177,12 @@ func (c Config) trafficLimits() (out tracker.TrafficLimits, err error) {
 	return out, err
 }
 
-// minGive is the least space to lend. It catches the mistake of typing 500 for 500GB.
-const minGive = 1 << 20
+// MinGive is the least space to lend. It catches the mistake of typing 500 for 500GB.
+const MinGive = 1 << 20
 
 // Validate returns an error that names the first invalid setting and the allowed values.
 func (c Config) Validate() error {
-	if c.Name == "" || len(c.Name) > pinset.MaxName || !isPrintable(c.Name) {
+	if c.Name == "" || len(c.Name) > pinset.MaxName || !IsPrintable(c.Name) {
 		return pinset.Invalid("name %q: want 1 to %d bytes of text, without control characters", c.Name, pinset.MaxName)
 	}
 	for _, check := range []struct {
@@ -200,8 +200,8 @@ func (c Config) Validate() error {
 	if c.IPFS.Path != "" && !filepath.IsAbs(c.IPFS.Path) {
 		return pinset.Invalid("ipfs.path %q: want a path that begins with /", c.IPFS.Path)
 	}
-	if c.Give > 0 && c.Give < minGive {
-		return pinset.Invalid("setting \"give\": %s is too little: want at least %s, with a unit as in 500GB", pinset.FormatSize(c.Give), pinset.FormatSize(minGive))
+	if c.Give > 0 && c.Give < MinGive {
+		return pinset.Invalid("setting \"give\": %s is too little: want at least %s, with a unit as in 500GB", pinset.FormatSize(c.Give), pinset.FormatSize(MinGive))
 	}
 	if c.Tracker.Concurrency < 0 || c.Tracker.Concurrency > 256 {
 		return pinset.Invalid("tracker.concurrency %d: want 1 to 256, or 0 for the default of the IPFS node", c.Tracker.Concurrency)
@@ -211,14 +211,14 @@ func (c Config) Validate() error {
 	}
 	for key, addrs := range map[string][]string{"network.listen": c.Network.Listen, "network.announce": c.Network.Announce, "ipfs.listen": c.IPFS.Listen,
 		"node.listen": c.Node.Listen, "node.announce": c.Node.Announce} {
-		if _, err := parseAddrs(key, addrs); err != nil {
+		if _, err := ParseAddrs(key, addrs); err != nil {
 			return err
 		}
 	}
-	if _, err := parsePeers("network.bootstrap", c.Network.Bootstrap); err != nil {
+	if _, err := ParsePeers("network.bootstrap", c.Network.Bootstrap); err != nil {
 		return err
 	}
-	if _, _, err := parseRelays(c.Network.Relays); err != nil {
+	if _, _, err := ParseRelays(c.Network.Relays); err != nil {
 		return err
 	}
 	for _, r := range c.Network.Delegated {
@@ -249,15 +249,15 @@ func (c Config) Validate() error {
 		}
 	}
 	for key, word := range map[string]string{"region": c.Region, "household": c.Household} {
-		if len(word) > pinset.MaxTag || strings.ContainsAny(word, " ,") || !isPrintable(word) {
+		if len(word) > pinset.MaxTag || strings.ContainsAny(word, " ,") || !IsPrintable(word) {
 			return pinset.Invalid("%s %q: want a word of at most %d bytes without spaces and commas", key, word, pinset.MaxTag)
 		}
 	}
 	return pinset.ValidateTags(c.Tags)
 }
 
-// isPrintable reports whether a text is valid UTF-8 without control characters.
-func isPrintable(s string) bool {
+// IsPrintable reports whether a text is valid UTF-8 without control characters.
+func IsPrintable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
@@ -266,14 +266,14 @@ func isPrintable(s string) bool {
 const minRate = 64 << 10
 
 func (c Config) validateTraffic() error {
-	if _, err := c.trafficLimits(); err != nil {
+	if _, err := c.TrafficLimits(); err != nil {
 		return pinset.Wrap(pinset.KindInvalid, err, "traffic")
 	}
 	for _, r := range []struct {
 		key          string
 		value, least uint64
 	}{
-		{"traffic.day", c.Traffic.Day, minGive}, {"traffic.month", c.Traffic.Month, minGive},
+		{"traffic.day", c.Traffic.Day, MinGive}, {"traffic.month", c.Traffic.Month, MinGive},
 		{"ipfs.send_rate", c.IPFS.SendRate, minRate}, {"ipfs.fetch_rate", c.IPFS.FetchRate, minRate},
 	} {
 		if r.value > 0 && r.value < r.least {

@@ -26,7 +26,7 @@ func TestConfigPrecedence(t *testing.T) {
 	t.Setenv("PINFOLD_GIVE", "1TB")
 	t.Setenv("PINFOLD_IPFS_AUTH", "bearer:secret")
 	flags := map[string]string{"tracker.concurrency": "5"}
-	cfg, err := loadFile(path, Defaults(), fromEnvironment(), flags)
+	cfg, err := Load(path, Defaults(), FromEnvironment(), flags)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestConfigPrecedence(t *testing.T) {
 	if diff := cmp.Diff(want, cfg); diff != "" {
 		t.Error(diff)
 	}
-	settings, err := describe(path, fromEnvironment(), cfg)
+	settings, err := Describe(path, FromEnvironment(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestConfigErrors(t *testing.T) {
 		if err := os.WriteFile(path, []byte(tc.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := loadFile(path, Defaults())
+		_, err := Load(path, Defaults())
 		if err == nil || !strings.Contains(err.Error(), tc.want) || pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("%s: got %v (kind %v), want an invalid error with %q", tc.name, err, pinset.KindOf(err).Info().Name, tc.want)
 		}
@@ -96,7 +96,7 @@ func TestAllUsedPortsAreNamed(t *testing.T) {
 		*setting = l.Addr().String()
 	}
 	cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
-	err := cfg.checkPorts("pinfold --dir /second")
+	err := cfg.CheckPorts("pinfold --dir /second")
 	for _, want := range []string{"api.listen " + cfg.API.Listen, "proxy.listen " + cfg.Proxy.Listen} {
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "network.listen") {
 			t.Errorf("got %v, want only the used ports, such as %s", err, want)
@@ -113,10 +113,10 @@ func TestSaveAndLoadConfig(t *testing.T) {
 	cfg.Name, cfg.Give, cfg.Tags, cfg.Household = `the "attic" \ \u`, 123456789, []string{"a\x1b\a\v\x7f\u00ad", "ssd"}, "home-3é"
 	cfg.IPFS.Node, cfg.IPFS.Auth, cfg.Network.Listen = "embedded", "basic:u:p", []string{"/ip4/127.0.0.1/tcp/0"}
 	cfg.Tracker.Grace, cfg.API.Listen = time.Minute, ""
-	if err := saveFile(path, Defaults(), cfg, nil); err != nil {
+	if err := Save(path, Defaults(), cfg, nil); err != nil {
 		t.Fatal(err)
 	}
-	got, err := loadFile(path, Defaults())
+	got, err := Load(path, Defaults())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,15 +140,15 @@ func TestConfigurationPage(t *testing.T) {
 	var table strings.Builder
 	table.WriteString("| key | default | meaning |\n|---|---|---|\n")
 	def := Defaults()
-	for _, s := range settings() {
+	for _, s := range Settings() {
 		value := reflect.TypeFor[Config]().FieldByIndex(s.field).Tag.Get("default")
-		if text := s.text(&def); value == "" && text != "" {
+		if text := s.Text(&def); value == "" && text != "" {
 			value = "`" + text + "`"
 			if d, ok := reflect.ValueOf(def).FieldByIndex(s.field).Interface().(time.Duration); ok {
 				value = pinset.FormatDuration(d)
 			}
 		}
-		fmt.Fprintf(&table, "| `%s` | %s | %s |\n", s.key, value, regexp.MustCompile(`'([^' ]+( [^' ]+)*)'`).ReplaceAllString(s.doc, "`$1`"))
+		fmt.Fprintf(&table, "| `%s` | %s | %s |\n", s.Key, value, regexp.MustCompile(`'([^' ]+( [^' ]+)*)'`).ReplaceAllString(s.doc, "`$1`"))
 	}
 	before, rest, _ := strings.Cut(string(raw), "| key |")
 	want := before + table.String()

@@ -88,8 +88,8 @@ type Options struct {
 	KeepTrying bool
 }
 
-// log returns o.Log, or a logger that discards everything.
-func (o Options) log() *slog.Logger {
+// Logger returns o.Log, or a logger that discards everything.
+func (o Options) Logger() *slog.Logger {
 	if o.Log == nil {
 		return slog.New(slog.DiscardHandler)
 	}
@@ -124,7 +124,7 @@ type Daemon struct {
 	key      identity.Key
 	node     *ipfsNode
 
-	dir      clusterDir
+	dir      Cluster
 	founding *identity.Founding
 	secrets  *identity.Secrets
 	state    *crdtstate.State
@@ -177,7 +177,7 @@ func (d *Daemon) closeAll() error {
 
 // New opens all parts of a peer. The caller must then call Run, which also closes them.
 func New(ctx context.Context, o Options) (_ *Daemon, err error) {
-	d := &Daemon{opts: o, log: o.log()}
+	d := &Daemon{opts: o, log: o.Logger()}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, d.closeAll())
@@ -191,11 +191,11 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 	if d.cfg, err = o.configure(ctx); err != nil {
 		return nil, err
 	}
-	if err := d.cfg.checkPorts(o.Dir.Program()); err != nil {
+	if err := d.cfg.CheckPorts(o.Dir.Program()); err != nil {
 		return nil, err
 	}
 	d.settings = &liveSettings{dir: o.Dir, cfg: d.cfg}
-	if d.key, err = o.Dir.loadKey(); err != nil {
+	if d.key, err = o.Dir.LoadKey(); err != nil {
 		return nil, err
 	}
 	for _, step := range []func(context.Context) error{d.openNode, d.openCluster, d.openNetwork, d.openCore, d.openFeatures, d.openGateway, d.openMetrics, d.openAPI, d.openProxy} {
@@ -211,7 +211,7 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	g := StartInfo{
-		Name: d.cfg.Name, Peer: d.key.ID().String(), Cluster: string(d.founding.ID()), ClusterName: d.dir.localName(), Directory: string(d.opts.Dir),
+		Name: d.cfg.Name, Peer: d.key.ID().String(), Cluster: string(d.founding.ID()), ClusterName: d.dir.LocalName(), Directory: string(d.opts.Dir),
 		Node: d.node.description, Readers: d.node.readers(d.cfg, d.state.Authority().Policy()), Give: d.settings.lent(), API: d.api.Addrs(), Notes: d.node.notes,
 	}
 	if d.proxy != nil {
@@ -285,13 +285,13 @@ func (d *Daemon) Serve(ctx context.Context) error {
 // leave waits until this peer has left its cluster, and then stops the daemon. The file
 // "leaving" exists if the peer had already left when the daemon started.
 func (d *Daemon) leave(ctx context.Context) error {
-	if !d.dir.has("leaving") {
+	if !d.dir.Has("leaving") {
 		select {
 		case <-d.members.Left():
 		case <-ctx.Done():
 			return nil
 		}
-		if err := disk.WriteFile(d.dir.path("leaving"), nil); err != nil { // stopping the daemon can take long, so first record that the peer has left
+		if err := disk.WriteFile(d.dir.Path("leaving"), nil); err != nil { // stopping the daemon can take long, so first record that the peer has left
 			return err
 		}
 	}

@@ -46,78 +46,78 @@ import (
 //	up.lock           locked while `pinfold up` runs the peers
 type Dir string
 
-// path returns the path of a file in the directory.
-func (d Dir) path(parts ...string) string {
+// Path returns the path of a file in the directory.
+func (d Dir) Path(parts ...string) string {
 	return filepath.Join(append([]string{string(d)}, parts...)...)
 }
 
-// has reports whether a file exists in the directory.
-func (d Dir) has(parts ...string) bool { return disk.Exists(d.path(parts...)) }
+// Has reports whether a file exists in the directory.
+func (d Dir) Has(parts ...string) bool { return disk.Exists(d.Path(parts...)) }
 
 // Config returns the path of the configuration file.
-func (d Dir) Config() string { return d.path("config.toml") }
+func (d Dir) Config() string { return d.Path("config.toml") }
 
 // Socket returns the path of the REST API's Unix socket.
-func (d Dir) Socket() string { return d.path("api.sock") }
+func (d Dir) Socket() string { return d.Path("api.sock") }
 
 // Token returns the path of the file with the administrator's token.
-func (d Dir) Token() string { return d.path("admin.token") }
+func (d Dir) Token() string { return d.Path("admin.token") }
 
 // Log returns the path of the log file that `pinfold service` writes.
-func (d Dir) Log() string { return d.path("service.log") }
+func (d Dir) Log() string { return d.Path("service.log") }
 
-// key returns the path of this peer's private key.
-func (d Dir) key() string { return d.path("identity.key") }
+// KeyFile returns the path of this peer's private key.
+func (d Dir) KeyFile() string { return d.Path("identity.key") }
 
-// link returns the path of the file that writeLink writes.
-func (d Dir) link() string { return d.path("link") }
+// LinkFile returns the path of the file that WriteLink writes.
+func (d Dir) LinkFile() string { return d.Path("link") }
 
-// joinFailed returns the path of a file that exists if the last attempt to join has failed.
-func (d Dir) joinFailed() string { return d.path("join-failed") }
+// JoinFailedFile returns the path of a file that exists if the last attempt to join has failed.
+func (d Dir) JoinFailedFile() string { return d.Path("join-failed") }
 
-// ipfs returns the directory of the embedded IPFS node.
-func (d Dir) ipfs() string { return d.path("ipfs") }
+// IPFS returns the directory of the embedded IPFS node.
+func (d Dir) IPFS() string { return d.Path("ipfs") }
 
-// blocks returns the directory in which the embedded IPFS node stores its blocks.
-func (d Dir) blocks(cfg Config) string {
+// Blocks returns the directory in which the embedded IPFS node stores its blocks.
+func (d Dir) Blocks(cfg Config) string {
 	if cfg.IPFS.Path == "" {
-		return filepath.Join(d.ipfs(), "blocks")
+		return filepath.Join(d.IPFS(), "blocks")
 	}
 	return filepath.Join(cfg.IPFS.Path, "pinfold-blocks")
 }
 
 // Program returns the beginning of a command that uses this directory, such as "pinfold
 // --dir DIR". Messages to users contain such commands as advice.
-func (d Dir) Program() string { return d.Home().command() + d.selector() }
+func (d Dir) Program() string { return d.Home().Command() + d.Selector() }
 
 // ProgramFor is like Program, for a cluster that the computer is not in yet.
 func (d Dir) ProgramFor(cluster string) string {
-	return d.Home().command() + " --cluster " + shortName(cluster)
+	return d.Home().Command() + " --cluster " + shortName(cluster)
 }
 
-// command is like Program, but does not select one of the clusters in the directory.
-func (d Dir) command() string {
+// Command is like Program, but does not select one of the clusters in the directory.
+func (d Dir) Command() string {
 	if def, err := DefaultDir(); err == nil && string(d) == def {
 		return "pinfold"
 	}
 	return "pinfold --dir " + string(d)
 }
 
-// lock creates and locks the directory, and upgrades it to the format of this version.
-func (d Dir) lock() (*flock.Flock, error) {
+// Lock creates and locks the directory, and upgrades it to the format of this version.
+func (d Dir) Lock() (*flock.Flock, error) {
 	if err := d.CheckUser(); err != nil {
 		return nil, err
 	}
-	if err := d.refuseNewer(); err != nil {
+	if err := d.RefuseNewer(); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
-		return nil, d.writeError("make directory", err)
+		return nil, d.WriteError("make directory", err)
 	}
 	l := d.flock()
 	ok, err := l.TryLock()
 	if err != nil {
-		return nil, d.writeError("lock", err)
+		return nil, d.WriteError("lock", err)
 	}
 	if !ok {
 		return nil, d.alreadyRunning()
@@ -161,18 +161,18 @@ func (d Dir) alreadyRunning() error {
 		WithHint("to see its state, use `pinfold status`. To change it, stop it first with `pinfold down`. To run a second peer, use another directory: pinfold --dir DIR up")
 }
 
-func (d Dir) flock() *flock.Flock { return flock.New(d.path("lock")) }
+func (d Dir) flock() *flock.Flock { return flock.New(d.Path("lock")) }
 
 // checkPermissions returns an error if other users could replace the keys.
 func (d Dir) checkPermissions() error {
-	_ = os.Chmod(d.path("lock"), 0o600)  // undoes a chmod -R, so that the mode tells whether the file system has permissions
-	lock, err := os.Stat(d.path("lock")) // package flock creates this file with the mode 0600, unless the file system has no permissions
+	_ = os.Chmod(d.Path("lock"), 0o600)  // undoes a chmod -R, so that the mode tells whether the file system has permissions
+	lock, err := os.Stat(d.Path("lock")) // package flock creates this file with the mode 0600, unless the file system has no permissions
 	if err != nil {
-		return d.writeError("read", err)
+		return d.WriteError("read", err)
 	}
 	dir, err := os.Stat(string(d))
 	if err != nil {
-		return d.writeError("read", err)
+		return d.WriteError("read", err)
 	}
 	switch {
 	case runtime.GOOS == "windows":
@@ -185,8 +185,8 @@ func (d Dir) checkPermissions() error {
 	return nil
 }
 
-// writeError returns an error of the kind Unavailable for a failed operation in the directory.
-func (d Dir) writeError(verb string, err error) error {
+// WriteError returns an error of the kind Unavailable for a failed operation in the directory.
+func (d Dir) WriteError(verb string, err error) error {
 	return pinset.Errorf(pinset.KindUnavailable, "%s %s: %w", verb, d, err).
 		WithHint("check its permissions and the free disk space, or use another directory: pinfold --dir DIR up")
 }
@@ -200,12 +200,12 @@ func (d Dir) AwaitEnd(ctx context.Context) error {
 	return l.Unlock()
 }
 
-// loadKey returns this peer's key, and creates it if there is none.
-func (d Dir) loadKey() (identity.Key, error) {
+// LoadKey returns this peer's key, and creates it if there is none.
+func (d Dir) LoadKey() (identity.Key, error) {
 	if err := d.takeRestoredKey(); err != nil {
 		return identity.Key{}, err
 	}
-	key, err := identity.LoadKey(d.key())
+	key, err := identity.LoadKey(d.KeyFile())
 	if err == nil {
 		return key, nil
 	}
@@ -214,8 +214,8 @@ func (d Dir) loadKey() (identity.Key, error) {
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		away := string(d)
-		if d.has(moreDir) { // the other clusters must stay
-			away = d.key() + " and " + d.path("clusters")
+		if d.Has(moreDir) { // the other clusters must stay
+			away = d.KeyFile() + " and " + d.Path("clusters")
 		}
 		return key, pinset.Invalid("%w", err).
 			WithHint("restore the file from a backup. Without a backup, move %s away and join as a new member", away)
@@ -223,59 +223,59 @@ func (d Dir) loadKey() (identity.Key, error) {
 	if key, err = identity.NewKey(); err != nil {
 		return key, err
 	}
-	return key, key.Save(d.key())
+	return key, key.Save(d.KeyFile())
 }
 
-// clusterDir is the directory of one cluster, inside the data directory of its peer.
-type clusterDir struct {
+// Cluster is the directory of one cluster, inside the data directory of its peer.
+type Cluster struct {
 	Dir
-	id identity.ClusterID
+	ID identity.ClusterID
 }
 
-// has reports whether a file exists in the cluster's directory.
-func (c clusterDir) has(parts ...string) bool { return disk.Exists(c.path(parts...)) }
+// Has reports whether a file exists in the cluster's directory.
+func (c Cluster) Has(parts ...string) bool { return disk.Exists(c.Path(parts...)) }
 
-// path returns the path of a file in the cluster's directory.
-func (c clusterDir) path(parts ...string) string {
-	return c.Dir.path(append([]string{"clusters", string(c.id)}, parts...)...)
+// Path returns the path of a file in the cluster's directory.
+func (c Cluster) Path(parts ...string) string {
+	return c.Dir.Path(append([]string{"clusters", string(c.ID)}, parts...)...)
 }
 
-// clusters returns the clusters of this peer. It renames the directories of former
+// CurrentClusters returns the clusters of this peer. It renames the directories of former
 // clusters, so no cluster may be open.
-func (d Dir) clusters() ([]clusterDir, error) {
-	current, former, err := d.readClusters()
+func (d Dir) CurrentClusters() ([]Cluster, error) {
+	current, former, err := d.ReadClusters()
 	if err != nil {
 		return nil, err
 	}
 	for _, c := range former {
-		if err := os.Rename(c.path(), c.path()+"."+time.Now().UTC().Format("20060102T150405")); err != nil {
+		if err := os.Rename(c.Path(), c.Path()+"."+time.Now().UTC().Format("20060102T150405")); err != nil {
 			return nil, err
 		}
 	}
 	for _, c := range current {
-		_ = os.Remove(c.path("replaces")) // otherwise, this peer could never return to the clusters in this file
+		_ = os.Remove(c.Path("replaces")) // otherwise, this peer could never return to the clusters in this file
 	}
 	return current, nil
 }
 
-// readClusters returns the clusters of this peer, and the former ones whose directories are
+// ReadClusters returns the clusters of this peer, and the former ones whose directories are
 // not renamed yet. It changes nothing.
-func (d Dir) readClusters() (current, former []clusterDir, err error) {
-	entries, err := os.ReadDir(d.path("clusters"))
+func (d Dir) ReadClusters() (current, former []Cluster, err error) {
+	entries, err := os.ReadDir(d.Path("clusters"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, err
 	}
-	var all []clusterDir
+	var all []Cluster
 	replaced := "" // IDs of clusters that this peer has left by joining another one
 	for _, e := range entries {
 		if e.IsDir() && !strings.Contains(e.Name(), ".") {
-			c := clusterDir{d, identity.ClusterID(e.Name())}
-			ids, _ := os.ReadFile(c.path("replaces")) // written by `pinfold join`: IDs of the clusters that this peer left for the new one
+			c := Cluster{d, identity.ClusterID(e.Name())}
+			ids, _ := os.ReadFile(c.Path("replaces")) // written by `pinfold join`: IDs of the clusters that this peer left for the new one
 			all, replaced = append(all, c), replaced+string(ids)
 		}
 	}
 	for _, c := range all {
-		if !c.has("left") && !strings.Contains(replaced, string(c.id)) {
+		if !c.Has("left") && !strings.Contains(replaced, string(c.ID)) {
 			current = append(current, c)
 		} else {
 			former = append(former, c)
@@ -284,14 +284,14 @@ func (d Dir) readClusters() (current, former []clusterDir, err error) {
 	return current, former, nil
 }
 
-// create creates the files of a new cluster. After a crash, either all of them exist or
+// CreateCluster creates the files of a new cluster. After a crash, either all of them exist or
 // none.
-func (d Dir) create(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (clusterDir, error) {
-	c := clusterDir{d, f.ID()}
-	if disk.Exists(c.path()) {
+func (d Dir) CreateCluster(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (Cluster, error) {
+	c := Cluster{d, f.ID()}
+	if disk.Exists(c.Path()) {
 		return c, pinset.Errorf(pinset.KindConflict, "this peer is already a member of cluster %s", f.ID())
 	}
-	newDir := c.path() + ".new"
+	newDir := c.Path() + ".new"
 	if err := os.RemoveAll(newDir); err != nil {
 		return c, err
 	}
@@ -307,32 +307,32 @@ func (d Dir) create(f *identity.Founding, secrets *identity.Secrets, files map[s
 			return c, err
 		}
 	}
-	if err := os.Rename(newDir, c.path()); err != nil {
+	if err := os.Rename(newDir, c.Path()); err != nil {
 		return c, err
 	}
-	_ = os.Remove(d.joinFailed())             // ignore the error: the file only matters while there is no cluster
+	_ = os.Remove(d.JoinFailedFile())         // ignore the error: the file only matters while there is no cluster
 	_ = disk.SyncDir(filepath.Dir(string(d))) // the data directory can be new, too; ignore errors, because its parent may be unreadable for this user
-	err := errors.Join(disk.SyncDir(string(d)), disk.SyncDir(filepath.Dir(c.path())))
+	err := errors.Join(disk.SyncDir(string(d)), disk.SyncDir(filepath.Dir(c.Path())))
 	if err != nil { // the new cluster may not survive a power failure, so remove it
-		err = errors.Join(err, os.RemoveAll(c.path()))
+		err = errors.Join(err, os.RemoveAll(c.Path()))
 	}
 	return c, err
 }
 
-// load reads the cluster's founding record and secrets. Its errors have the kind Invalid.
-func (c clusterDir) load() (*identity.Founding, *identity.Secrets, error) {
+// Load reads the cluster's founding record and secrets. Its errors have the kind Invalid.
+func (c Cluster) Load() (*identity.Founding, *identity.Secrets, error) {
 	f, secrets, err := c.read()
 	if errors.Is(err, identity.ErrExposed) {
 		err = pinset.Invalid("%w", err).WithHint("chmod -R go-rwx %s", c.Dir)
 	} else if err != nil {
-		err = pinset.Invalid("read %s: %w", c.path(), err).
+		err = pinset.Invalid("read %s: %w", c.Path(), err).
 			WithHint("restore the file from a backup, or join again: pinfold --dir OTHER join")
 	}
 	return f, secrets, err
 }
 
-func (c clusterDir) read() (*identity.Founding, *identity.Secrets, error) {
-	raw, err := os.ReadFile(c.path("founding"))
+func (c Cluster) read() (*identity.Founding, *identity.Secrets, error) {
+	raw, err := os.ReadFile(c.Path("founding"))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -340,10 +340,10 @@ func (c clusterDir) read() (*identity.Founding, *identity.Secrets, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("read founding record: %w", err)
 	}
-	if f.ID() != c.id {
+	if f.ID() != c.ID {
 		return nil, nil, fmt.Errorf("the founding record belongs to another cluster, %s", f.ID())
 	}
-	secrets, err := identity.LoadSecrets(c.path("secret"))
+	secrets, err := identity.LoadSecrets(c.Path("secret"))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -366,22 +366,22 @@ func (d *Daemon) openStore(dir, consequence string) (ds.Batching, error) {
 // VerifyReceipt checks a receipt without a daemon. If a stopped peer of the receipt's cluster
 // is in the directory, its state shows who the members are.
 func VerifyReceipt(ctx context.Context, d Dir, doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
-	return audit.Verify(doc, d.authority(ctx, doc.Claims.Cluster))
+	return audit.Verify(doc, d.Authority(ctx, doc.Claims.Cluster))
 }
 
-// authority returns the members of a cluster, or nil if its state cannot be opened.
-func (d Dir) authority(ctx context.Context, cluster string) *identity.Authority {
+// Authority returns the members of a cluster, or nil if its state cannot be opened.
+func (d Dir) Authority(ctx context.Context, cluster string) *identity.Authority {
 	id, err := identity.ParseClusterID(cluster)
-	c := clusterDir{d, id}
-	if err != nil || !c.has("state") {
+	c := Cluster{d, id}
+	if err != nil || !c.Has("state") {
 		return nil
 	}
-	lock, err := d.lock()
+	lock, err := d.Lock()
 	if err != nil {
 		return nil
 	}
 	defer lock.Unlock()
-	s, err := c.openState(ctx, slog.New(slog.DiscardHandler))
+	s, err := c.OpenState(ctx, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil
 	}
@@ -389,13 +389,13 @@ func (d Dir) authority(ctx context.Context, cluster string) *identity.Authority 
 	return s.Authority()
 }
 
-// openState opens the state of a peer that is not running.
-func (c clusterDir) openState(ctx context.Context, log *slog.Logger) (*crdtstate.State, error) {
-	f, _, err := c.load()
+// OpenState opens the state of a peer that is not running.
+func (c Cluster) OpenState(ctx context.Context, log *slog.Logger) (*crdtstate.State, error) {
+	f, _, err := c.Load()
 	if err != nil {
 		return nil, err
 	}
-	key, err := c.loadKey()
+	key, err := c.LoadKey()
 	if err != nil {
 		return nil, err
 	}
@@ -403,5 +403,5 @@ func (c clusterDir) openState(ctx context.Context, log *slog.Logger) (*crdtstate
 	if err != nil {
 		return nil, err
 	}
-	return crdtstate.Open(ctx, crdtstate.Config{Dir: c.path("state"), Store: cfg.State.Store, Founding: f, Key: key, Log: log})
+	return crdtstate.Open(ctx, crdtstate.Config{Dir: c.Path("state"), Store: cfg.State.Store, Founding: f, Key: key, Log: log})
 }

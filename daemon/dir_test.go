@@ -10,14 +10,14 @@ import (
 func TestReplacedClusterIsSetAside(t *testing.T) {
 	d := Dir(t.TempDir())
 	replace := func(id, old string) {
-		dir := d.path("clusters", id)
+		dir := d.Path("clusters", id)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(filepath.Join(dir, "replaces"), []byte(old+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if have, err := d.clusters(); err != nil || len(have) != 1 || string(have[0].id) != id {
+		if have, err := d.CurrentClusters(); err != nil || len(have) != 1 || string(have[0].ID) != id {
 			t.Errorf("after joining %s: %v, %v", id, have, err)
 		}
 	}

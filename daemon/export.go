@@ -17,24 +17,24 @@ import (
 // network nor the IPFS node.
 func Export(ctx context.Context, d Dir) iter.Seq2[[]byte, error] {
 	return api.ExportLines(func(writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-		clusters, _, err := d.readClusters()
+		clusters, _, err := d.ReadClusters()
 		if err != nil {
-			return e, nil, d.writeError("read", err)
+			return e, nil, d.WriteError("read", err)
 		}
-		if len(clusters) != 1 || !clusters[0].has("state") || !disk.Exists(d.key()) {
+		if len(clusters) != 1 || !clusters[0].Has("state") || !disk.Exists(d.KeyFile()) {
 			return e, nil, pinset.NotFound("there is no peer with a list of pins in %s", d).
 				WithHint("name its data directory with --dir. To save the files from its disk: pinfold get --all --disk DIR -o OUT")
 		}
-		lock, err := d.lock()
+		lock, err := d.Lock()
 		if err != nil {
 			return e, nil, err
 		}
 		defer lock.Unlock()
-		key, err := d.loadKey()
+		key, err := d.LoadKey()
 		if err != nil {
 			return e, nil, err
 		}
-		state, err := clusters[0].openState(ctx, slog.New(slog.DiscardHandler))
+		state, err := clusters[0].OpenState(ctx, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return e, nil, err
 		}

@@ -17,15 +17,15 @@ import (
 
 // OpenState opens the state in the directory of a stopped peer.
 func OpenState(ctx context.Context, dir Dir) (*crdtstate.State, error) {
-	have, err := dir.clusters()
+	have, err := dir.CurrentClusters()
 	if err != nil {
 		return nil, err
 	}
-	key, err := dir.loadKey()
+	key, err := dir.LoadKey()
 	if err != nil {
 		return nil, err
 	}
-	founding, _, err := have[0].load()
+	founding, _, err := have[0].Load()
 	if err != nil {
 		return nil, err
 	}
@@ -34,17 +34,17 @@ func OpenState(ctx context.Context, dir Dir) (*crdtstate.State, error) {
 		return nil, err
 	}
 	return crdtstate.Open(ctx, crdtstate.Config{
-		Dir: have[0].path("state"), Store: cfg.State.Store, Founding: founding, Key: key,
+		Dir: have[0].Path("state"), Store: cfg.State.Store, Founding: founding, Key: key,
 	})
 }
 
 // StateDir returns the directory of the state.
 func StateDir(dir Dir) (string, error) {
-	have, err := dir.clusters()
+	have, err := dir.CurrentClusters()
 	if err != nil {
 		return "", err
 	}
-	return have[0].path("state"), nil
+	return have[0].Path("state"), nil
 }
 
 // CoveredEarlier reports whether a member has reported that it holds a pin.
@@ -83,11 +83,11 @@ func (d *Daemon) PassTime(ctx context.Context, passed time.Duration) error {
 
 // SecretsOnDisk reads the secrets in the directory of a peer.
 func SecretsOnDisk(dir Dir) (*identity.Secrets, error) {
-	have, err := dir.clusters()
+	have, err := dir.CurrentClusters()
 	if err != nil {
 		return nil, err
 	}
-	_, secrets, err := have[0].load()
+	_, secrets, err := have[0].Load()
 	return secrets, err
 }
 

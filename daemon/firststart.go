@@ -19,13 +19,13 @@ const firstStartFile = "first-start"
 // isUnasked reports whether the user has had no say in the cluster that the peer creates as it starts.
 func (o Options) isUnasked() bool {
 	_, flag := o.Flags["name"]
-	_, env := o.Dir.environment()["name"]
+	_, env := o.Dir.Environment()["name"]
 	return o.AskText == nil && o.ClusterName == "" && !flag && !env
 }
 
 // isFirstStart reports whether the cluster has a firstStartFile, and nothing would be lost with it.
 func (d *Daemon) isFirstStart(ctx context.Context) bool {
-	if !d.dir.has(firstStartFile) {
+	if !d.dir.Has(firstStartFile) {
 		return false
 	}
 	sources, err := d.sources.Sources(ctx)
@@ -34,7 +34,7 @@ func (d *Daemon) isFirstStart(ctx context.Context) bool {
 	}
 	a := d.state.Authority()
 	if checkEmpty(d.state) != nil || d.tracker.Stats().Used > 0 || len(sources)+len(a.Invites())+len(a.Links()) > 0 {
-		_ = os.Remove(d.dir.path(firstStartFile)) // after an error, the next call tries again
+		_ = os.Remove(d.dir.Path(firstStartFile)) // after an error, the next call tries again
 		return false
 	}
 	return true
@@ -77,7 +77,7 @@ func (o Options) forNewCluster(in api.NewCluster) (Options, error) {
 // replaceFirstCluster creates a cluster in place of the current one, and stops the daemon with
 // ErrRestart. A new name is not enough, because name and kind are part of the founding record.
 func (d *Daemon) replaceFirstCluster(ctx context.Context, o Options) (_ api.Joined, err error) {
-	if err := o.Dir.checkName(o.ClusterName, o.Dir); err != nil {
+	if err := o.Dir.CheckName(o.ClusterName, o.Dir); err != nil {
 		return api.Joined{}, err
 	}
 	if err := d.checkGive(ctx, o.Flags); err != nil {
@@ -100,12 +100,12 @@ func (d *Daemon) replaceFirstCluster(ctx context.Context, o Options) (_ api.Join
 	if err != nil {
 		return api.Joined{}, err
 	}
-	c, err := o.createCluster(ctx, o.ClusterName, cfg, map[string][]byte{"replaces": []byte(d.dir.id + "\n")})
+	c, err := o.createCluster(ctx, o.ClusterName, cfg, map[string][]byte{"replaces": []byte(d.dir.ID + "\n")})
 	if err != nil {
 		return api.Joined{}, err
 	}
 	d.stopWith(ErrRestart)
-	return api.Joined{Cluster: string(c.id), Name: o.ClusterName, Directory: string(o.Dir), Restarts: true}, nil
+	return api.Joined{Cluster: string(c.ID), Name: o.ClusterName, Directory: string(o.Dir), Restarts: true}, nil
 }
 
 func errReplacing() error {
@@ -115,10 +115,10 @@ func errReplacing() error {
 // PrepareFirstStart makes sure that a computer without a cluster can start a peer, and so show the
 // web page. It writes a missing configuration, with other ports if the usual ones are in use.
 func PrepareFirstStart(ctx context.Context, o Options) error {
-	if len(o.Dir.localClusters()) > 0 {
+	if len(o.Dir.LocalClusters()) > 0 {
 		return nil
 	}
-	_ = os.Remove(o.Dir.joinFailed()) // the page offers to join again
+	_ = os.Remove(o.Dir.JoinFailedFile()) // the page offers to join again
 	if disk.Exists(o.Dir.Config()) {
 		return nil
 	}
@@ -126,11 +126,11 @@ func PrepareFirstStart(ctx context.Context, o Options) error {
 	if err := SaveSettings(ctx, o); err != nil {
 		return err
 	}
-	cfg, err := o.Dir.savedConfig()
-	if err != nil || cfg.checkPorts(o.Dir.Program()) == nil {
+	cfg, err := o.Dir.SavedConfig()
+	if err != nil || cfg.CheckPorts(o.Dir.Program()) == nil {
 		return err
 	}
-	if err := cfg.pickPorts(map[int]bool{}); err != nil {
+	if err := cfg.PickPorts(map[int]bool{}); err != nil {
 		return err
 	}
 	return o.Dir.SaveConfig(cfg)

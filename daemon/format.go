@@ -39,12 +39,12 @@ type dirFormat struct {
 // have no mark, and the layout of format 1. If the format is above latest, the error wraps
 // identity.ErrNewer.
 func (d Dir) readFormat(latest int) (dirFormat, error) {
-	raw, err := os.ReadFile(d.path(formatFile))
-	if err != nil && (errors.Is(err, fs.ErrNotExist) || !d.has(formatFile)) { // whoever uses a directory reports that it cannot be entered
+	raw, err := os.ReadFile(d.Path(formatFile))
+	if err != nil && (errors.Is(err, fs.ErrNotExist) || !d.Has(formatFile)) { // whoever uses a directory reports that it cannot be entered
 		return dirFormat{number: 1}, nil
 	}
 	if err != nil {
-		return dirFormat{}, d.writeError("read the format of", err)
+		return dirFormat{}, d.WriteError("read the format of", err)
 	}
 	first, rest, _ := strings.Cut(strings.TrimSpace(string(raw)), " ")
 	n, err := strconv.Atoi(first)
@@ -53,7 +53,7 @@ func (d Dir) readFormat(latest int) (dirFormat, error) {
 		return dirFormat{}, pinset.Errorf(pinset.KindConflict, "%s has format %d, but this program reads only up to format %d. The directory is %w", d, n, latest, identity.ErrNewer).
 			WithHint("install the version of pinfold that has last used the directory, or a later one. Nothing in it was changed")
 	case err != nil || n < 1 || rest != "" && (rest != unfinished || n == 1):
-		return dirFormat{}, pinset.Invalid("%s is damaged: want the number of a format, not %.20q", d.path(formatFile), raw).
+		return dirFormat{}, pinset.Invalid("%s is damaged: want the number of a format, not %.20q", d.Path(formatFile), raw).
 			WithHint("restore the file from a backup. If this version of pinfold was the last to use the directory, write the number %d into the file", latest)
 	}
 	return dirFormat{n, rest == unfinished, true}, nil
@@ -70,9 +70,9 @@ func (d Dir) checkFormat() error {
 // refuseOlder returns an error that wraps identity.ErrOlder if the directory has a cluster from
 // before there were stewards. Its history cannot be checked by today's rules.
 func (d Dir) refuseOlder() error {
-	clusters, _, _ := d.readClusters() // whoever uses the clusters reports an error
+	clusters, _, _ := d.ReadClusters() // whoever uses the clusters reports an error
 	for _, c := range clusters {
-		raw, _ := os.ReadFile(c.path("founding"))
+		raw, _ := os.ReadFile(c.Path("founding"))
 		if _, err := identity.ParseFounding(raw); errors.Is(err, identity.ErrOlder) {
 			return pinset.Errorf(pinset.KindConflict, "cannot use %s: %w", d, err).
 				WithHint("nothing in it was changed. Save the pins with that version: pinfold state export > pins.json. " +
@@ -82,11 +82,11 @@ func (d Dir) refuseOlder() error {
 	return nil
 }
 
-// refuseNewer returns an error if a newer version has upgraded the directory of any peer of this
+// RefuseNewer returns an error if a newer version has upgraded the directory of any peer of this
 // computer. The peers share disk space and ports, so each one must understand the others. It also
 // refuses a directory that is too old.
-func (d Dir) refuseNewer() error {
-	for _, dir := range d.peerDirs() {
+func (d Dir) RefuseNewer() error {
+	for _, dir := range d.PeerDirs() {
 		if err := dir.checkFormat(); errors.Is(err, identity.ErrNewer) || errors.Is(err, identity.ErrOlder) {
 			return err
 		}
@@ -106,7 +106,7 @@ func (d Dir) upgrade(steps []func(Dir) error) error {
 		_ = d.markFormat("1") // a peer must also start on a full disk, and no mark means the same
 		return nil
 	}
-	if !have.marked && !disk.Exists(d.key()) && !d.has("clusters") { // the directory is new
+	if !have.marked && !disk.Exists(d.KeyFile()) && !d.Has("clusters") { // the directory is new
 		return d.markFormat(strconv.Itoa(latest))
 	}
 	if have.unfinished {
@@ -128,8 +128,8 @@ func (d Dir) upgrade(steps []func(Dir) error) error {
 }
 
 func (d Dir) markFormat(text string) error {
-	if err := disk.WriteFile(d.path(formatFile), []byte(text+"\n")); err != nil {
-		return d.writeError("save the format of", err)
+	if err := disk.WriteFile(d.Path(formatFile), []byte(text+"\n")); err != nil {
+		return d.WriteError("save the format of", err)
 	}
 	return nil
 }

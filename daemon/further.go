@@ -20,10 +20,10 @@ import (
 // o.Isolated and o.Volunteer set its kind. Joined.Directory is the new peer's directory: o.Dir if
 // that was never in a cluster, and otherwise a new one.
 func NewCluster(ctx context.Context, o Options, name string) (api.Joined, error) {
-	if err := o.Dir.checkName(name, ""); err != nil {
+	if err := o.Dir.CheckName(name, ""); err != nil {
 		return api.Joined{}, err
 	}
-	if !o.Dir.has("clusters") && len(o.Dir.localClusters()) == 0 {
+	if !o.Dir.Has("clusters") && len(o.Dir.LocalClusters()) == 0 {
 		return Init(ctx, o, name)
 	}
 	o, err := o.further(name, "")
@@ -32,15 +32,15 @@ func NewCluster(ctx context.Context, o Options, name string) (api.Joined, error)
 		made, err = Init(ctx, o, name)
 	}
 	if err != nil && o.Dir != "" {
-		o.Dir.discard()
+		o.Dir.Discard()
 	}
 	made.Added = true
 	return made, err
 }
 
-// discard removes the directory of a further peer that has never had a cluster.
-func (d Dir) discard() {
-	if cfg, err := d.savedConfig(); err == nil && cfg.IPFS.Path != "" && filepath.Base(cfg.IPFS.Path) == d.blocksFolder() {
+// Discard removes the directory of a further peer that has never had a cluster.
+func (d Dir) Discard() {
+	if cfg, err := d.SavedConfig(); err == nil && cfg.IPFS.Path != "" && filepath.Base(cfg.IPFS.Path) == d.blocksFolder() {
 		_ = os.Remove(cfg.IPFS.Path) // only succeeds if it is empty
 	}
 	_ = os.RemoveAll(string(d)) // a directory without a cluster does no harm
@@ -57,27 +57,27 @@ func JoinFurther(ctx context.Context, o Options, text string) (api.Joined, error
 	if err != nil {
 		return o.join(ctx, text, nil, nil) // explains what is wrong with the invite
 	}
-	if c, err := o.Dir.find(string(invite.Cluster)); err == nil {
+	if c, err := o.Dir.Find(string(invite.Cluster)); err == nil {
 		o.Dir = c.Dir
-		return o.joinAs(ctx, text, []clusterDir{c.clusterDir}, nil)
+		return o.joinAs(ctx, text, []Cluster{c.Cluster}, nil)
 	}
-	restored := o.Dir.restoredPeer()
+	restored := o.Dir.RestoredPeer()
 	if o.savedKey != nil { // the key that waits there is for another cluster
 		restored = ""
 	}
-	if dir := cmp.Or(restored, o.Dir.vacantFor(invite.Cluster)); dir != "" {
+	if dir := cmp.Or(restored, o.Dir.VacantFor(invite.Cluster)); dir != "" {
 		o.Dir = dir
 	} else if o, err = o.further(cmp.Or(o.ClusterName, invite.Name), invite.Cluster); err != nil {
 		return api.Joined{}, err
 	}
 	if o.savedKey != nil {
-		if err := o.Dir.forgetIdentity(); err != nil {
+		if err := o.Dir.ForgetIdentity(); err != nil {
 			return api.Joined{}, err
 		}
 	}
 	joined, err := joinStopped(ctx, o, text) // after an error the directory stays, because a member may have admitted its key
 	if err == nil && restored != "" {
-		err = disk.WriteFile(restored.path(furtherFile), []byte(invite.Cluster))
+		err = disk.WriteFile(restored.Path(FurtherFile), []byte(invite.Cluster))
 	}
 	joined.Added = true
 	return joined, err
@@ -85,9 +85,9 @@ func JoinFurther(ctx context.Context, o Options, text string) (api.Joined, error
 
 // joinAs is like join, and also gives the cluster a name that no other cluster of this
 // computer has.
-func (o Options) joinAs(ctx context.Context, text string, old []clusterDir, checkEmpty func(clusterDir) error) (api.Joined, error) {
+func (o Options) joinAs(ctx context.Context, text string, old []Cluster, checkEmpty func(Cluster) error) (api.Joined, error) {
 	if o.ClusterName != "" {
-		if err := o.Dir.checkName(o.ClusterName, o.Dir); err != nil {
+		if err := o.Dir.CheckName(o.ClusterName, o.Dir); err != nil {
 			return api.Joined{}, err
 		}
 	}
@@ -95,8 +95,8 @@ func (o Options) joinAs(ctx context.Context, text string, old []clusterDir, chec
 	if err != nil {
 		return joined, err
 	}
-	c := clusterDir{o.Dir, identity.ClusterID(joined.Cluster)}
-	joined.Name, joined.Directory = c.localName(), string(o.Dir)
+	c := Cluster{o.Dir, identity.ClusterID(joined.Cluster)}
+	joined.Name, joined.Directory = c.LocalName(), string(o.Dir)
 	if joined.Known {
 		return joined, nil
 	}
@@ -107,20 +107,20 @@ func (o Options) joinAs(ctx context.Context, text string, old []clusterDir, chec
 	if name == joined.Name {
 		return joined, nil
 	}
-	if err := disk.WriteFile(c.path(nameFile), []byte(name)); err != nil { // the peer has joined all the same
-		o.log().Warn("cannot save the name of the cluster", "err", err)
+	if err := disk.WriteFile(c.Path(NameFile), []byte(name)); err != nil { // the peer has joined all the same
+		o.Logger().Warn("cannot save the name of the cluster", "err", err)
 		return joined, nil
 	}
 	joined.Name = name
 	return joined, nil
 }
 
-// freeName suggests a name for the cluster that o's peer has joined. If the computer has
+// FreeName suggests a name for the cluster that o's peer has joined. If the computer has
 // other clusters, the user can choose another one.
 func (o Options) freeName(founders string) string {
-	name := o.Dir.freeName(founders)
-	if len(o.Dir.localClusters()) > 1 {
-		name = o.askText("Name of the cluster on this computer", name, func(name string) error { return o.Dir.checkName(name, o.Dir) })
+	name := o.Dir.FreeName(founders)
+	if len(o.Dir.LocalClusters()) > 1 {
+		name = o.askText("Name of the cluster on this computer", name, func(name string) error { return o.Dir.CheckName(name, o.Dir) })
 	}
 	return name
 }
@@ -133,15 +133,15 @@ func (o Options) further(name string, id identity.ClusterID) (Options, error) {
 		model = o.Dir
 	}
 	flags := o.Flags
-	cfg, err := model.loadForFurther()
+	cfg, err := model.LoadForFurther()
 	o.Dir = ""
 	if err != nil {
 		return o, err
 	}
-	if o.Dir, err = model.makeFurther(name, id); err != nil {
+	if o.Dir, err = model.MakeFurther(name, id); err != nil {
 		return o, err
 	}
-	if cfg, err = o.Dir.inherit(cfg, flags); err != nil {
+	if cfg, err = o.Dir.Inherit(cfg, flags); err != nil {
 		return o, err
 	}
 	return o, o.Dir.SaveConfig(cfg)
@@ -150,26 +150,26 @@ func (o Options) further(name string, id identity.ClusterID) (Options, error) {
 // notInherited lists the settings that a further peer does not take from the first one.
 var notInherited = []string{"api.anonymous", "api.url", "gateway.url", "give", "ipfs.path", "metrics.listen", "pinning.listen", "network.announce", "node.listen", "node.announce", "node.private_kubo", "proxy.socket", "proxy.origins", "proxy.keep_files", "traffic.paused_until"}
 
-// inherit returns the configuration of the further peer in d: that of the first peer, with
+// Inherit returns the configuration of the further peer in d: that of the first peer, with
 // ports and a place for blocks of its own. The flags are those that the caller will apply.
-func (d Dir) inherit(first Config, flags map[string]string) (Config, error) {
+func (d Dir) Inherit(first Config, flags map[string]string) (Config, error) {
 	cfg, defaults := first, Defaults()
-	for _, s := range settings() {
-		if slices.Contains(notInherited, s.key) {
-			if err := s.set(&cfg, s.text(&defaults)); err != nil {
+	for _, s := range Settings() {
+		if slices.Contains(notInherited, s.Key) {
+			if err := s.Set(&cfg, s.Text(&defaults)); err != nil {
 				return cfg, err
 			}
 		}
 	}
 	node := cmp.Or(flags["ipfs.node"], first.IPFS.Node)
-	if flags["ipfs.node"] == "" && nodeKinds[node].remote { // that space was given for the first cluster
+	if flags["ipfs.node"] == "" && NodeKinds[node].Remote { // that space was given for the first cluster
 		node = "embedded"
 	}
 	if _, otherAPI := flags["ipfs.api"]; node != first.IPFS.Node || otherAPI {
 		cfg.IPFS.API, cfg.IPFS.Auth, cfg.IPFS.ID = "", "", ""
 	}
 	cfg.IPFS.Node = node
-	if cfg.nodeKind().builtIn {
+	if cfg.NodeKind().BuiltIn {
 		cfg.IPFS.ID = ""
 		if _, given := flags["ipfs.path"]; !given && first.IPFS.Path != "" {
 			cfg.IPFS.Path = filepath.Join(first.IPFS.Path, d.blocksFolder())
@@ -178,18 +178,18 @@ func (d Dir) inherit(first Config, flags map[string]string) (Config, error) {
 			}
 		}
 	}
-	return cfg, cfg.pickPorts(d.takenPorts())
+	return cfg, cfg.PickPorts(d.takenPorts())
 }
 
-// checkOwnBlocks returns an error if another peer of this computer has the same ipfs.path. Each
+// CheckOwnBlocks returns an error if another peer of this computer has the same ipfs.path. Each
 // embedded node would delete the blocks of the other as garbage, and serve them to its own members.
-func (d Dir) checkOwnBlocks(cfg Config) error {
+func (d Dir) CheckOwnBlocks(cfg Config) error {
 	own, err := os.Stat(cfg.IPFS.Path)
-	if err != nil || !cfg.nodeKind().builtIn {
+	if err != nil || !cfg.NodeKind().BuiltIn {
 		return nil // no path is set, or the node reports the missing folder
 	}
-	for _, dir := range d.peerDirs() {
-		if filepath.Clean(string(dir)) == filepath.Clean(string(d)) || dir.clusterName() == "" && !disk.Exists(dir.ipfs()) {
+	for _, dir := range d.PeerDirs() {
+		if filepath.Clean(string(dir)) == filepath.Clean(string(d)) || dir.ClusterName() == "" && !disk.Exists(dir.IPFS()) {
 			continue
 		}
 		other, _ := dir.LoadConfig(nil) // a peer with a mistake in its file does not start
@@ -204,7 +204,7 @@ func (d Dir) checkOwnBlocks(cfg Config) error {
 // takenPorts returns the ports in the configurations of all peers in d's home directory.
 func (d Dir) takenPorts() map[int]bool {
 	taken := map[int]bool{}
-	for _, dir := range d.peerDirs() {
+	for _, dir := range d.PeerDirs() {
 		maps.Copy(taken, dir.ports())
 	}
 	return taken
@@ -214,31 +214,31 @@ func (d Dir) takenPorts() map[int]bool {
 func (d Dir) ports() map[int]bool {
 	ports := map[int]bool{}
 	cfg, _ := d.LoadConfig(nil) // after a mistake in the file, this contains at least the default ports
-	for _, s := range settings() {
-		if isListenSetting(s) {
-			maps.Copy(ports, portsIn(s.text(&cfg)))
+	for _, s := range Settings() {
+		if IsListenSetting(s) {
+			maps.Copy(ports, PortsIn(s.Text(&cfg)))
 		}
 	}
 	return ports
 }
 
-// belongsElsewhere reports whether the peer in d must not use the invite, even if its own
+// BelongsElsewhere reports whether the peer in d must not use the invite, even if its own
 // cluster seems empty. That is so if another peer of this computer is in the invite's cluster.
 // It is also so if d's peer has joined a cluster, but has not received its pins and members yet,
 // or if a restored key awaits the invite.
-func (d Dir) belongsElsewhere(text string) bool {
+func (d Dir) BelongsElsewhere(text string) bool {
 	invite, err := identity.ParseInvite(text)
 	if err != nil {
 		return false
 	}
-	if c, err := d.find(string(invite.Cluster)); err == nil {
+	if c, err := d.Find(string(invite.Cluster)); err == nil {
 		return c.Dir != d
 	}
-	if d.restoredPeer() != "" {
+	if d.RestoredPeer() != "" {
 		return true
 	}
-	current, _, _ := d.readClusters()
-	return len(current) > 0 && current[0].has("joining")
+	current, _, _ := d.ReadClusters()
+	return len(current) > 0 && current[0].Has("joining")
 }
 
 // endCluster lets the last member leave a cluster without pins. The user cannot just remove
@@ -250,7 +250,7 @@ func (d *Daemon) endCluster() error {
 		err = pinset.Errorf(pinset.KindConflict, "this peer is the last member, so leaving would end the cluster and lose its pins").
 			WithHint("if you no longer need them, remove them first: %s pin rm", d.opts.Dir.Program())
 	} else {
-		err = disk.WriteFile(d.dir.path("leaving"), nil)
+		err = disk.WriteFile(d.dir.Path("leaving"), nil)
 	}
 	if err != nil {
 		d.timed.refuseCommits(nil)

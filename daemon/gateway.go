@@ -61,7 +61,7 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 	d.gateway, err = gateway.New(gateway.Config{
 		Listen: d.cfg.Gateway.Listen, URL: strings.TrimSuffix(d.cfg.Gateway.URL, "/"), Public: d.cfg.IPFS.Public, HasProxy: d.cfg.API.URL != "",
 		State: d.gatewayState(), Members: d.members, Blocks: d.fetcher.Blocks(), Log: d.log,
-		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: localIP, SharePort: d.sharePortConfig(),
+		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: LocalIP, SharePort: d.sharePortConfig(),
 	})
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ const firstSharePort = 8082
 
 func (d *Daemon) sharePortConfig() gateway.SharePortConfig {
 	cfg := gateway.SharePortConfig{Listen: d.cfg.Share.Listen, Save: d.settings.setShareListen}
-	cfg.FreeAddress = func() string { return d.opts.Dir.freeAddress(firstSharePort) }
+	cfg.FreeAddress = func() string { return d.opts.Dir.FreeAddress(firstSharePort) }
 	if d.cfg.Network.PortMap {
 		cfg.Forward = portmap.Forward
 	}
@@ -88,11 +88,11 @@ func (d *Daemon) sharePortConfig() gateway.SharePortConfig {
 func (o *liveSettings) setShareListen(addr string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if _, ok := o.dir.environment()["share.listen"]; ok {
+	if _, ok := o.dir.Environment()["share.listen"]; ok {
 		return pinset.Errorf(pinset.KindConflict, "the environment variable %s sets the port for share links at each start", EnvName("share.listen")).
 			WithHint("change or remove the variable")
 	}
-	saved, err := o.dir.savedConfig(map[string]string{"share.listen": addr})
+	saved, err := o.dir.SavedConfig(map[string]string{"share.listen": addr})
 	if err != nil {
 		return err
 	}

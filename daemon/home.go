@@ -22,60 +22,60 @@ import (
 const (
 	moreDir     = "more"
 	defaultFile = "default"    // in the home directory: ID of the cluster that commands use without --cluster
-	nameFile    = "local-name" // in a cluster's directory: its name on this computer, if that is not the founder's
-	furtherFile = "further"    // in the directory of a further peer: ID of the cluster that it was made to join, if any
+	NameFile    = "local-name" // in a cluster's directory: its name on this computer, if that is not the founder's
+	FurtherFile = "further"    // in the directory of a further peer: ID of the cluster that it was made to join, if any
 )
 
 // Home returns the directory that contains all peers of the program: d itself, unless d
 // belongs to a further peer.
 func (d Dir) Home() Dir {
-	if more := filepath.Dir(filepath.Clean(string(d))); filepath.Base(more) == moreDir && d.has(furtherFile) {
+	if more := filepath.Dir(filepath.Clean(string(d))); filepath.Base(more) == moreDir && d.Has(FurtherFile) {
 		return Dir(filepath.Dir(more))
 	}
 	return d
 }
 
-// peerDirs returns the home directory and those of all further peers, with or without a cluster.
-func (d Dir) peerDirs() []Dir {
+// PeerDirs returns the home directory and those of all further peers, with or without a cluster.
+func (d Dir) PeerDirs() []Dir {
 	home := d.Home()
 	out := []Dir{home}
-	entries, _ := os.ReadDir(home.path(moreDir)) // most computers have no further peers
+	entries, _ := os.ReadDir(home.Path(moreDir)) // most computers have no further peers
 	for _, e := range entries {
-		if dir := Dir(home.path(moreDir, e.Name())); dir.has(furtherFile) {
+		if dir := Dir(home.Path(moreDir, e.Name())); dir.Has(FurtherFile) {
 			out = append(out, dir)
 		}
 	}
 	return out
 }
 
-// localCluster is a cluster in which this computer has a peer.
-type localCluster struct {
-	clusterDir
-	name string
+// LocalCluster is a cluster in which this computer has a peer.
+type LocalCluster struct {
+	Cluster
+	Name string
 }
 
-// localClusters returns the clusters of all peers in d's home directory, beginning with the
+// LocalClusters returns the clusters of all peers in d's home directory, beginning with the
 // default one. It changes nothing, so the peers may be running.
-func (d Dir) localClusters() (out []localCluster) {
-	for _, dir := range d.peerDirs() {
-		if current, _, _ := dir.readClusters(); len(current) > 0 {
-			out = append(out, localCluster{current[0], current[0].localName()})
+func (d Dir) LocalClusters() (out []LocalCluster) {
+	for _, dir := range d.PeerDirs() {
+		if current, _, _ := dir.ReadClusters(); len(current) > 0 {
+			out = append(out, LocalCluster{current[0], current[0].LocalName()})
 		}
 	}
-	chosen, _ := os.ReadFile(d.Home().path(defaultFile))
-	if i := slices.IndexFunc(out, func(c localCluster) bool { return string(c.id) == string(chosen) }); i > 0 {
+	chosen, _ := os.ReadFile(d.Home().Path(defaultFile))
+	if i := slices.IndexFunc(out, func(c LocalCluster) bool { return string(c.ID) == string(chosen) }); i > 0 {
 		out = slices.Concat(out[i:i+1], out[:i], out[i+1:])
 	}
 	return out
 }
 
-// localName returns the name of the cluster on this computer. It also finds one if the
+// LocalName returns the name of the cluster on this computer. It also finds one if the
 // cluster's files are damaged.
-func (c clusterDir) localName() string {
-	if name, _ := os.ReadFile(c.path(nameFile)); len(name) > 0 {
+func (c Cluster) LocalName() string {
+	if name, _ := os.ReadFile(c.Path(NameFile)); len(name) > 0 {
 		return string(name)
 	}
-	raw, _ := os.ReadFile(c.path("founding"))
+	raw, _ := os.ReadFile(c.Path("founding"))
 	if f, err := identity.ParseFounding(raw); err == nil {
 		return f.Name()
 	}
@@ -91,24 +91,24 @@ func shortName(name string) string {
 	return cmp.Or(strings.Trim(word, "-"), "cluster")
 }
 
-// find returns the cluster of this computer with the given name or ID, or an error of the kind NotFound.
-func (d Dir) find(name string) (localCluster, error) {
-	if err := d.refuseNewer(); err != nil {
-		return localCluster{}, err
+// Find returns the cluster of this computer with the given name or ID, or an error of the kind NotFound.
+func (d Dir) Find(name string) (LocalCluster, error) {
+	if err := d.RefuseNewer(); err != nil {
+		return LocalCluster{}, err
 	}
-	all := d.localClusters()
-	if i := slices.IndexFunc(all, func(c localCluster) bool { return string(c.id) == name }); i >= 0 {
+	all := d.LocalClusters()
+	if i := slices.IndexFunc(all, func(c LocalCluster) bool { return string(c.ID) == name }); i >= 0 {
 		return all[i], nil
 	}
 	var names []string
 	for _, c := range all {
-		if shortName(c.name) == shortName(name) {
+		if shortName(c.Name) == shortName(name) {
 			return c, nil
 		}
-		names = append(names, shortName(c.name))
+		names = append(names, shortName(c.Name))
 	}
-	return localCluster{}, pinset.NotFound("this computer has no cluster called %q", name).
-		WithHint("list the clusters with: %s cluster ls", d.Home().command()).Suggest(name, names)
+	return LocalCluster{}, pinset.NotFound("this computer has no cluster called %q", name).
+		WithHint("list the clusters with: %s cluster ls", d.Home().Command()).Suggest(name, names)
 }
 
 // Select returns the data directory of the cluster with the given name or ID. For "", it
@@ -116,21 +116,21 @@ func (d Dir) find(name string) (localCluster, error) {
 // unknown name is an error of the kind NotFound.
 func (d Dir) Select(name string) (Dir, error) {
 	if name != "" {
-		c, err := d.find(name)
+		c, err := d.Find(name)
 		return c.Dir, err
 	}
-	if all := d.localClusters(); len(all) > 0 && d.Home() == d {
+	if all := d.LocalClusters(); len(all) > 0 && d.Home() == d {
 		return all[0].Dir, nil
 	}
 	return d, nil
 }
 
-// selector returns the option that commands need to reach the peer in d, such as
+// Selector returns the option that commands need to reach the peer in d, such as
 // " --cluster family", or "" if the computer has no other cluster.
-func (d Dir) selector() string {
-	all := d.localClusters()
-	if i := slices.IndexFunc(all, func(c localCluster) bool { return c.Dir == d }); i >= 0 && len(all) > 1 {
-		return " --cluster " + shortName(all[i].name)
+func (d Dir) Selector() string {
+	all := d.LocalClusters()
+	if i := slices.IndexFunc(all, func(c LocalCluster) bool { return c.Dir == d }); i >= 0 && len(all) > 1 {
+		return " --cluster " + shortName(all[i].Name)
 	}
 	return ""
 }
@@ -139,51 +139,51 @@ func (d Dir) selector() string {
 // default one. It calls all of them stopped.
 func (d Dir) Clusters() []api.Cluster {
 	out := []api.Cluster{}
-	for i, c := range d.localClusters() {
-		cfg, _ := c.LoadConfig(nil)                            // the start of the peer reports a mistake in the file
-		isolated, _ := anyIsolated([]clusterDir{c.clusterDir}) // and a damaged founding record
-		out = append(out, api.Cluster{Isolated: isolated, Name: c.name, ID: string(c.id), Directory: string(c.Dir), Default: i == 0, State: "stopped", Lends: cfg.Give})
+	for i, c := range d.LocalClusters() {
+		cfg, _ := c.LoadConfig(nil)                      // the start of the peer reports a mistake in the file
+		isolated, _ := AnyIsolated([]Cluster{c.Cluster}) // and a damaged founding record
+		out = append(out, api.Cluster{Isolated: isolated, Name: c.Name, ID: string(c.ID), Directory: string(c.Dir), Default: i == 0, State: "stopped", Lends: cfg.Give})
 	}
 	return out
 }
 
 // SetDefault makes the named cluster the one that Select returns for "".
 func (d Dir) SetDefault(name string) error {
-	c, err := d.find(name)
+	c, err := d.Find(name)
 	if err != nil {
 		return err
 	}
-	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(d.Home().path(defaultFile), []byte(c.id)), "save the default cluster")
+	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(d.Home().Path(defaultFile), []byte(c.ID)), "save the default cluster")
 }
 
 // Rename changes the name that a cluster has on this computer. Its peer may be running. A
 // name that another cluster has is an error of the kind Conflict.
 func (d Dir) Rename(name, to string) error {
-	c, err := d.find(name)
+	c, err := d.Find(name)
 	if err != nil {
 		return err
 	}
-	if err := d.checkName(to, c.Dir); err != nil {
+	if err := d.CheckName(to, c.Dir); err != nil {
 		return err
 	}
-	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(c.path(nameFile), []byte(to)), "save the name of the cluster")
+	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(c.Path(NameFile), []byte(to)), "save the name of the cluster")
 }
 
-// checkName returns an error if the cluster of the given peer cannot have this name.
-func (d Dir) checkName(name string, peer Dir) error {
-	if strings.TrimSpace(name) == "" || len(name) > pinset.MaxName || !isPrintable(name) {
+// CheckName returns an error if the cluster of the given peer cannot have this name.
+func (d Dir) CheckName(name string, peer Dir) error {
+	if strings.TrimSpace(name) == "" || len(name) > pinset.MaxName || !IsPrintable(name) {
 		return pinset.Invalid("name of the cluster %q: want 1 to %d bytes of text, without control characters", name, pinset.MaxName)
 	}
-	if other, err := d.find(name); err == nil && other.Dir != peer {
-		return pinset.Errorf(pinset.KindConflict, "this computer already has a cluster called %q", other.name).WithHint("choose another name")
+	if other, err := d.Find(name); err == nil && other.Dir != peer {
+		return pinset.Errorf(pinset.KindConflict, "this computer already has a cluster called %q", other.Name).WithHint("choose another name")
 	}
 	return nil
 }
 
-// freeName returns the name, with a number at its end if the cluster of another peer than d has it.
-func (d Dir) freeName(name string) string {
+// FreeName returns the name, with a number at its end if the cluster of another peer than d has it.
+func (d Dir) FreeName(name string) string {
 	free := name
-	for n := 2; pinset.KindOf(d.checkName(free, d)) == pinset.KindConflict; n++ {
+	for n := 2; pinset.KindOf(d.CheckName(free, d)) == pinset.KindConflict; n++ {
 		free = fmt.Sprintf("%s %d", cut(name, pinset.MaxName-4), n)
 	}
 	return free
@@ -192,47 +192,47 @@ func (d Dir) freeName(name string) string {
 // cut returns at most the first n bytes of a text, and only whole characters.
 func cut(text string, n int) string { return strings.ToValidUTF8(text[:min(n, len(text))], "") }
 
-// makeFurther creates the empty data directory of a further peer. The ID is that of the
+// MakeFurther creates the empty data directory of a further peer. The ID is that of the
 // cluster that the peer will join, or "".
-func (d Dir) makeFurther(name string, id identity.ClusterID) (Dir, error) {
+func (d Dir) MakeFurther(name string, id identity.ClusterID) (Dir, error) {
 	home := d.Home()
-	if err := cmp.Or(home.CheckUser(), home.refuseNewer()); err != nil {
+	if err := cmp.Or(home.CheckUser(), home.RefuseNewer()); err != nil {
 		return "", err
 	}
-	if err := os.MkdirAll(home.path(moreDir), 0o700); err != nil {
-		return "", home.writeError("make directory in", err)
+	if err := os.MkdirAll(home.Path(moreDir), 0o700); err != nil {
+		return "", home.WriteError("make directory in", err)
 	}
-	base := home.path(moreDir, cut(shortName(name), 24)) // the path of a socket must be short
+	base := home.Path(moreDir, cut(shortName(name), 24)) // the path of a socket must be short
 	for n, path := 2, base; ; n, path = n+1, fmt.Sprintf("%s-%d", base, n) {
 		err := os.Mkdir(path, 0o700)
 		if errors.Is(err, fs.ErrExist) {
 			continue
 		}
 		if err == nil {
-			err = errors.Join(disk.WriteFile(Dir(path).path(furtherFile), []byte(id)), disk.SyncDir(home.path(moreDir)), disk.SyncDir(string(home)))
+			err = errors.Join(disk.WriteFile(Dir(path).Path(FurtherFile), []byte(id)), disk.SyncDir(home.Path(moreDir)), disk.SyncDir(string(home)))
 		}
 		if err != nil {
-			return "", home.writeError("make directory in", err)
+			return "", home.WriteError("make directory in", err)
 		}
 		return Dir(path), nil
 	}
 }
 
-// vacantFor returns a directory without a cluster whose peer has been in the given cluster or
+// VacantFor returns a directory without a cluster whose peer has been in the given cluster or
 // has tried to join it, or "". The cluster may know that peer's key, and its IPFS node may
 // still have data. The key of a peer that was removed is of no use.
-func (d Dir) vacantFor(id identity.ClusterID) Dir {
-	for _, dir := range d.peerDirs() {
-		current, _, err := dir.readClusters()
+func (d Dir) VacantFor(id identity.ClusterID) Dir {
+	for _, dir := range d.PeerDirs() {
+		current, _, err := dir.ReadClusters()
 		if err != nil || len(current) > 0 {
 			continue
 		}
-		madeFor, _ := os.ReadFile(dir.path(furtherFile))
+		madeFor, _ := os.ReadFile(dir.Path(FurtherFile))
 		known, evicted := string(madeFor) == string(id), false
-		entries, _ := os.ReadDir(dir.path("clusters"))
+		entries, _ := os.ReadDir(dir.Path("clusters"))
 		for _, e := range entries {
 			if strings.HasPrefix(e.Name(), string(id)) {
-				known, evicted = true, evicted || disk.Exists(dir.path("clusters", e.Name(), evictedFile))
+				known, evicted = true, evicted || disk.Exists(dir.Path("clusters", e.Name(), EvictedFile))
 			}
 		}
 		if known && !evicted {

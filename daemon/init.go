@@ -23,7 +23,7 @@ func (o Options) lock() (*flock.Flock, error) {
 	if _, err := o.Dir.LoadConfig(o.Flags); err != nil {
 		return nil, err
 	}
-	return o.Dir.lock()
+	return o.Dir.Lock()
 }
 
 // configure returns the configuration, and saves the settings from the command line. The
@@ -33,7 +33,7 @@ func (o Options) configure(ctx context.Context) (Config, error) {
 	if err != nil {
 		return cfg, err
 	}
-	saved, err := o.Dir.savedConfig(o.Flags)
+	saved, err := o.Dir.SavedConfig(o.Flags)
 	if err != nil {
 		return cfg, err
 	}
@@ -50,10 +50,10 @@ func (o Options) configure(ctx context.Context) (Config, error) {
 		}
 		saved.IPFS.Node, saved.IPFS.API, saved.IPFS.Path = cfg.IPFS.Node, cfg.IPFS.API, cfg.IPFS.Path
 	}
-	if err := o.Dir.checkOwnBlocks(cfg); err != nil {
+	if err := o.Dir.CheckOwnBlocks(cfg); err != nil {
 		return cfg, err
 	}
-	if cfg.Give == 0 && !cfg.nodeKind().choosesLentSize {
+	if cfg.Give == 0 && !cfg.NodeKind().ChoosesLentSize {
 		if cfg.Give, err = o.chooseGive(ctx, cfg); err != nil {
 			return cfg, err
 		}
@@ -84,13 +84,13 @@ func (o Options) checkGive(ctx context.Context, cfg Config) error {
 		}
 		defer kubo.Close()
 		repo, _ = kubo.RepoStat(ctx)
-	} else if !disk.Exists(o.Dir.blocks(cfg)) && cfg.nodeKind().builtIn {
+	} else if !disk.Exists(o.Dir.Blocks(cfg)) && cfg.NodeKind().BuiltIn {
 		repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
 	}
 	if err := checkLent(cfg.Give, repo); err != nil {
 		return err
 	}
-	if before, err := o.Dir.savedConfig(); err == nil && cfg.Give <= before.Give && o.Dir.clusterName() != "" {
+	if before, err := o.Dir.SavedConfig(); err == nil && cfg.Give <= before.Give && o.Dir.ClusterName() != "" {
 		return nil // lending less always helps the other clusters
 	}
 	return o.sharedDisk(ctx, cfg).check(cfg.Give)
@@ -116,8 +116,8 @@ func (o Options) askText(question, suggestion string, check func(string) error) 
 // not given a name yet.
 func (o Options) askName(cfg Config) string {
 	_, flag := o.Flags["name"]
-	_, env := o.Dir.environment()["name"]
-	if flag || env || disk.Exists(o.Dir.key()) || disk.Exists(o.Dir.Config()) && o.Dir == o.Dir.Home() {
+	_, env := o.Dir.Environment()["name"]
+	if flag || env || disk.Exists(o.Dir.KeyFile()) || disk.Exists(o.Dir.Config()) && o.Dir == o.Dir.Home() {
 		return cfg.Name
 	}
 	return o.askText("Your name, as the other members see it", cfg.Name, func(name string) error {
@@ -138,22 +138,22 @@ func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
 		return 0, pinset.Wrap(pinset.KindUnavailable, err, "measure free disk space")
 	}
 	var stored uint64 // a disk from another computer can have data already
-	if cfg.nodeKind().builtIn && o.Node == nil {
-		stored = sizeOfFiles(o.Dir.blocks(cfg))
+	if cfg.NodeKind().BuiltIn && o.Node == nil {
+		stored = sizeOfFiles(o.Dir.Blocks(cfg))
 	}
 	if free+stored == 0 {
 		return 0, pinset.Invalid("the disk of %s is full", o.Dir).
 			WithHint("free some space, or say how much you lend: pinfold config set give 500GB")
 	}
 	if shared := o.sharedDisk(ctx, cfg); shared.others > 0 {
-		if err := shared.check(minGive); err != nil {
+		if err := shared.check(MinGive); err != nil {
 			return 0, err
 		}
 		free = min(free, shared.left())
 	}
-	give := max(stored+free/2, minGive)
+	give := max(stored+free/2, MinGive)
 	o.askText("Disk space to lend", sizeArgument(give), func(text string) (err error) {
-		if cfg.Give, err = pinset.ParseSize(text); err == nil && cfg.Give < minGive {
+		if cfg.Give, err = pinset.ParseSize(text); err == nil && cfg.Give < MinGive {
 			err = pinset.Invalid("%s is too little: type a size with a unit, as in 500GB", text)
 		}
 		if err == nil {
@@ -187,22 +187,22 @@ func (o Options) chooseNode(ctx context.Context, cfg *Config) {
 		}
 	case errors.Is(err, ipfsclient.ErrNotRunning) && ipfsclient.IsInstalled():
 		if o.Ask == nil {
-			o.log().Warn("Kubo is installed but not running, so pinfold uses its embedded IPFS node. To use Kubo, start it, and type: pinfold config set ipfs.node kubo")
+			o.Logger().Warn("Kubo is installed but not running, so pinfold uses its embedded IPFS node. To use Kubo, start it, and type: pinfold config set ipfs.node kubo")
 		} else if o.Ask("Kubo is installed on this computer, but it is not running.\nStore the data of the cluster in Kubo?\nOtherwise pinfold uses its own IPFS node.") {
 			cfg.IPFS.Node = "kubo"
 		}
 	case found.API != "" && !errors.Is(err, ipfsclient.ErrNotIPFS):
-		o.log().Warn("Kubo is running, but pinfold cannot use it, and uses its embedded IPFS node instead. To use Kubo, first solve this problem, then run: pinfold config set ipfs.node kubo", "err", err, "do", pinset.HintOf(err))
+		o.Logger().Warn("Kubo is running, but pinfold cannot use it, and uses its embedded IPFS node instead. To use Kubo, first solve this problem, then run: pinfold config set ipfs.node kubo", "err", err, "do", pinset.HintOf(err))
 	}
 }
 
 // createCluster founds a cluster. If the name is "", it asks for one or uses the usual one. It
 // also writes the given files into the cluster's directory.
-func (o Options) createCluster(ctx context.Context, name string, cfg Config, files map[string][]byte) (clusterDir, error) {
+func (o Options) createCluster(ctx context.Context, name string, cfg Config, files map[string][]byte) (Cluster, error) {
 	if name == "" {
-		name = o.askText("Name of the new cluster", o.Dir.freeName(defaultClusterName(cfg.Name)), func(name string) error { return o.Dir.checkName(name, o.Dir) })
+		name = o.askText("Name of the new cluster", o.Dir.FreeName(defaultClusterName(cfg.Name)), func(name string) error { return o.Dir.CheckName(name, o.Dir) })
 		if err := ctx.Err(); err != nil {
-			return clusterDir{}, err
+			return Cluster{}, err
 		}
 	}
 	policy := identity.DefaultPolicy()
@@ -216,20 +216,20 @@ func (o Options) createCluster(ctx context.Context, name string, cfg Config, fil
 	case o.Ask != nil && len(cfg.Network.Bootstrap) > 0:
 		policy.Public = !o.Ask(membersOnlyQuestion(cfg))
 		if err := ctx.Err(); err != nil { // Ask also returns false if the user presses Ctrl-C
-			return clusterDir{}, err
+			return Cluster{}, err
 		}
 	}
-	key, err := o.Dir.loadKey()
+	key, err := o.Dir.LoadKey()
 	if err != nil {
-		return clusterDir{}, err
+		return Cluster{}, err
 	}
 	secret, err := identity.NewSecret()
 	if err != nil {
-		return clusterDir{}, err
+		return Cluster{}, err
 	}
 	f, err := identity.FoundCluster(key, name, secret, policy, time.Now())
 	if err != nil {
-		return clusterDir{}, err
+		return Cluster{}, err
 	}
 	if o.Volunteer != "" {
 		files[volunteerFile] = []byte(o.Volunteer)
@@ -254,7 +254,7 @@ func SaveSettings(ctx context.Context, o Options) error {
 		return err
 	}
 	defer lock.Unlock()
-	flags := o.Dir.environment()
+	flags := o.Dir.Environment()
 	maps.Copy(flags, o.Flags)
 	o.Flags = flags
 	_, err = o.configure(ctx)
@@ -268,13 +268,13 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 		return api.Joined{}, err
 	}
 	defer lock.Unlock()
-	have, err := o.Dir.clusters()
+	have, err := o.Dir.CurrentClusters()
 	if err != nil {
 		return api.Joined{}, err
 	}
 	known := len(have) > 0
 	if known && (len(o.Flags) == 0 || clusterName != "") {
-		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "the peer in %s is already a member of cluster %s", o.Dir, have[0].id).
+		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "the peer in %s is already a member of cluster %s", o.Dir, have[0].ID).
 			WithHint("%s up", o.Dir.Program())
 	}
 	cfg, err := o.configure(ctx)
@@ -282,13 +282,13 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 		return api.Joined{}, err
 	}
 	if known {
-		return api.Joined{Cluster: string(have[0].id), Known: true}, nil
+		return api.Joined{Cluster: string(have[0].ID), Known: true}, nil
 	}
 	c, err := o.createCluster(ctx, clusterName, cfg, map[string][]byte{})
 	if err != nil {
 		return api.Joined{}, err
 	}
-	return api.Joined{Cluster: string(c.id), Name: c.localName(), Directory: string(o.Dir)}, nil
+	return api.Joined{Cluster: string(c.ID), Name: c.LocalName(), Directory: string(o.Dir)}, nil
 }
 
 func defaultClusterName(member string) string {

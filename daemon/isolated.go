@@ -7,17 +7,17 @@ import (
 
 // isIsolated reports whether this peer's cluster is isolated, or will be when it is created.
 func (o Options) isIsolated() (bool, error) {
-	have, err := o.Dir.clusters()
+	have, err := o.Dir.CurrentClusters()
 	if err != nil || len(have) == 0 {
 		return o.Isolated, err
 	}
-	return anyIsolated(have)
+	return AnyIsolated(have)
 }
 
-// anyIsolated reports whether one of the clusters is isolated.
-func anyIsolated(clusters []clusterDir) (bool, error) {
+// AnyIsolated reports whether one of the clusters is isolated.
+func AnyIsolated(clusters []Cluster) (bool, error) {
 	for _, c := range clusters {
-		f, _, err := c.load()
+		f, _, err := c.Load()
 		if err != nil || f.Isolated() {
 			return err == nil, err
 		}
@@ -31,9 +31,9 @@ func (o Options) isolate(configs ...*Config) error {
 	if isolated, err := o.isIsolated(); err != nil || !isolated {
 		return err
 	}
-	inherited := o.Dir != o.Dir.Home() && !disk.Exists(o.Dir.key()) && o.Flags["ipfs.node"] == "" // the user did not choose the node for this new peer
-	if node := configs[0].IPFS.Node; nodeKinds[node].ignoresPolicy && !inherited {
-		o.log().Warn("this cluster is isolated, so it uses the embedded IPFS node, and ignores the setting ipfs.node", "ipfs.node", node)
+	inherited := o.Dir != o.Dir.Home() && !disk.Exists(o.Dir.KeyFile()) && o.Flags["ipfs.node"] == "" // the user did not choose the node for this new peer
+	if node := configs[0].IPFS.Node; NodeKinds[node].IgnoresPolicy && !inherited {
+		o.Logger().Warn("this cluster is isolated, so it uses the embedded IPFS node, and ignores the setting ipfs.node", "ipfs.node", node)
 	}
 	for _, cfg := range configs {
 		cfg.IPFS.Node, cfg.IPFS.API, cfg.IPFS.Auth = "embedded", "", ""
@@ -47,27 +47,27 @@ const anonymousKey = "proxy.anonymous"
 // need a token: every user of the computer reaches their port, and so may a reverse proxy.
 func (d Dir) defaults() Config {
 	cfg := Defaults()
-	current, _, _ := d.readClusters() // after an error, the peer does not start
-	if isolated, _ := anyIsolated(current); isolated {
+	current, _, _ := d.ReadClusters() // after an error, the peer does not start
+	if isolated, _ := AnyIsolated(current); isolated {
 		cfg.Proxy.Anonymous = nil
 	}
 	return cfg
 }
 
-// loadForFurther returns the configuration that a further peer inherits from the peer in d. It
+// LoadForFurther returns the configuration that a further peer inherits from the peer in d. It
 // has the usual defaults, also if that peer's cluster is isolated.
-func (d Dir) loadForFurther() (Config, error) {
-	return d.loadOver(Defaults(), d.environment())
+func (d Dir) LoadForFurther() (Config, error) {
+	return d.loadOver(Defaults(), d.Environment())
 }
 
 // createClusterDir stores a cluster that this peer has founded or joined. An isolated cluster
 // does not take over a proxy.anonymous or api.anonymous that the user has chosen for another cluster.
-func (o Options) createClusterDir(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (clusterDir, error) {
-	c, err := o.Dir.create(f, secrets, files)
+func (o Options) createClusterDir(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (Cluster, error) {
+	c, err := o.Dir.CreateCluster(f, secrets, files)
 	if err != nil || !f.Isolated() {
 		return c, err
 	}
-	cfg, err := o.Dir.savedConfig(map[string]string{anonymousKey: o.Flags[anonymousKey], "api.anonymous": o.Flags["api.anonymous"]})
+	cfg, err := o.Dir.SavedConfig(map[string]string{anonymousKey: o.Flags[anonymousKey], "api.anonymous": o.Flags["api.anonymous"]})
 	if err != nil {
 		return c, err
 	}
@@ -80,7 +80,7 @@ func (o Options) keepIsolatedData() error {
 	if isolated, err := o.isIsolated(); err != nil || !isolated {
 		return err
 	}
-	cfg, err := o.Dir.savedConfig()
+	cfg, err := o.Dir.SavedConfig()
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ const joinTimeout = 90 * time.Second
 // member at its next start. If its present cluster has pins or other members, Join does what
 // JoinFurther does.
 func Join(ctx context.Context, o Options, invite string) (api.Joined, error) {
-	if o.Dir.belongsElsewhere(invite) {
+	if o.Dir.BelongsElsewhere(invite) {
 		return JoinFurther(ctx, o, invite)
 	}
 	joined, err := joinStopped(ctx, o, invite)
@@ -51,13 +51,13 @@ func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, err
 		return api.Joined{}, err
 	}
 	defer lock.Unlock()
-	old, err := o.Dir.clusters()
+	old, err := o.Dir.CurrentClusters()
 	if err != nil {
 		return api.Joined{}, err
 	}
-	joined, err := o.joinAs(ctx, invite, old, func(c clusterDir) error { return checkStoppedEmpty(ctx, c, o.log()) })
+	joined, err := o.joinAs(ctx, invite, old, func(c Cluster) error { return checkStoppedEmpty(ctx, c, o.Logger()) })
 	if err != nil && len(old) == 0 { // leave a file, so that the next start returns an error and does not create a new cluster
-		return joined, errors.Join(err, disk.WriteFile(o.Dir.joinFailed(), nil))
+		return joined, errors.Join(err, disk.WriteFile(o.Dir.JoinFailedFile(), nil))
 	}
 	return joined, err
 }
@@ -65,7 +65,7 @@ func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, err
 // join replaces this peer's old clusters with the one in the invite, and fetches the
 // founding record of the new cluster from a member. If checkEmpty returns an error for an
 // old cluster, join returns this error and changes nothing.
-func (o Options) join(ctx context.Context, text string, old []clusterDir, checkEmpty func(clusterDir) error) (api.Joined, error) {
+func (o Options) join(ctx context.Context, text string, old []Cluster, checkEmpty func(Cluster) error) (api.Joined, error) {
 	invite, err := identity.ParseInvite(text)
 	if err != nil {
 		return api.Joined{}, pinset.Invalid("%v", err).WithHint("copy the whole line that pinfold invite printed")
@@ -73,18 +73,18 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 	joined := api.Joined{Cluster: string(invite.Cluster), Name: invite.Name}
 	var replaced []byte
 	for _, c := range old {
-		if c.has("leaving") { // if this peer forgot the old cluster now, the pins of that cluster would stay on the IPFS node for ever
+		if c.Has("leaving") { // if this peer forgot the old cluster now, the pins of that cluster would stay on the IPFS node for ever
 			return joined, pinset.Errorf(pinset.KindConflict, "this peer has left a cluster, but the cluster's pins are still on the IPFS node").
 				WithHint("make sure that the IPFS node runs, then start pinfold, which removes these pins: %s up", o.Dir.Program())
 		}
-		if c.id == invite.Cluster {
+		if c.ID == invite.Cluster {
 			joined.Known = true
-			return joined, c.saveInvitePeers(invite)
+			return joined, c.SaveInvitePeers(invite)
 		}
 		if err := checkEmpty(c); err != nil {
 			return joined, err
 		}
-		replaced = fmt.Appendln(replaced, c.id)
+		replaced = fmt.Appendln(replaced, c.ID)
 	}
 	if err := o.keepIsolatedData(); err != nil {
 		return joined, err
@@ -123,13 +123,13 @@ func (o Options) join(ctx context.Context, text string, old []clusterDir, checkE
 	if err != nil {
 		return joined, err
 	}
-	files, err := inviteFiles(f.Founding, invite)
+	files, err := InviteFiles(f.Founding, invite)
 	if err != nil {
 		return joined, err
 	}
-	files["joining"], files["peers"], files[ticketFile], files["replaces"] = nil, peers, f.Ticket, replaced
+	files["joining"], files["peers"], files[TicketFile], files["replaces"] = nil, peers, f.Ticket, replaced
 	if o.savedKey != nil {
-		files[restoredKeyFile] = o.savedKey
+		files[RestoredKeyFile] = o.savedKey
 	}
 	if f.Namesake != "" && o.askReplace(cfg.Name, f, key.ID()) {
 		joined.Replaced = idEnd(f.Namesake)
@@ -157,8 +157,8 @@ func (o Options) RetryJoin(ctx context.Context, join func() error) error {
 	}
 }
 
-// ticketFile contains the proof that this peer has an invite; see gossip.Config.Ticket.
-const ticketFile = "ticket"
+// TicketFile contains the proof that this peer has an invite; see gossip.Config.Ticket.
+const TicketFile = "ticket"
 
 // replacedMember is a file with the ID of the member that this peer replaces.
 const replacedMember = "replaced-member"
@@ -173,7 +173,7 @@ func (o Options) askReplace(name string, w *gossip.Welcome, self peer.ID) bool {
 		return o.Ask(text + ".\nDoes this computer take its place, for example because the old disk has died?")
 	}
 	old := idEnd(w.Namesake)
-	o.log().Warn(fmt.Sprintf("%s. This computer joins as a new member. If it replaces the old one, start it, and then run this as an admin: pinfold peers replace %s %s; pinfold peers evict %s",
+	o.Logger().Warn(fmt.Sprintf("%s. This computer joins as a new member. If it replaces the old one, start it, and then run this as an admin: pinfold peers replace %s %s; pinfold peers evict %s",
 		text, old, idEnd(self), old))
 	return false
 }
@@ -204,8 +204,8 @@ func joinError(err error, name string) error {
 }
 
 // checkStoppedEmpty returns an error if the cluster has pins or other members.
-func checkStoppedEmpty(ctx context.Context, c clusterDir, log *slog.Logger) error {
-	s, err := c.openState(ctx, log)
+func checkStoppedEmpty(ctx context.Context, c Cluster, log *slog.Logger) error {
+	s, err := c.OpenState(ctx, log)
 	if err != nil {
 		return err
 	}
@@ -223,15 +223,15 @@ func checkEmpty(s *crdtstate.State) error {
 	return nil
 }
 
-// saveInvitePeers saves the addresses and the ticket of an invite for a cluster that this peer has
+// SaveInvitePeers saves the addresses and the ticket of an invite for a cluster that this peer has
 // already joined. It refuses an invite that may be forged.
-func (c clusterDir) saveInvitePeers(invite identity.Invite) error {
-	_, secrets, err := c.load()
+func (c Cluster) SaveInvitePeers(invite identity.Invite) error {
+	_, secrets, err := c.Load()
 	if err != nil {
 		return err
 	}
 	if invite.Secret != secrets.Newest() { // the secret may have changed while this peer was off, but the invite may also be forged
-		known := c.knownPeers()
+		known := c.KnownPeers()
 		invite.Peers = slices.DeleteFunc(slices.Clone(invite.Peers), func(p peer.AddrInfo) bool {
 			return !slices.ContainsFunc(known, func(k peer.AddrInfo) bool { return k.ID == p.ID })
 		})
@@ -240,19 +240,19 @@ func (c clusterDir) saveInvitePeers(invite identity.Invite) error {
 				WithHint("if this peer cannot connect to the cluster, ask for an invite from a member that it has met before")
 		}
 	}
-	key, err := c.loadKey()
+	key, err := c.LoadKey()
 	if err != nil {
 		return err
 	}
 	ticket, err := invite.Ticket(key.ID())
 	if err == nil {
-		err = disk.WriteFile(c.path(ticketFile), ticket) // the first invite may have been closed before this peer became a member
+		err = disk.WriteFile(c.Path(TicketFile), ticket) // the first invite may have been closed before this peer became a member
 	}
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
 	}
-	if c.has("joining") { // the first invite may be too old for the members' snapshot or steward
-		if err := disk.WriteFile(c.path(againFile), []byte(invite.String())); err != nil {
+	if c.Has("joining") { // the first invite may be too old for the members' snapshot or steward
+		if err := disk.WriteFile(c.Path(AgainFile), []byte(invite.String())); err != nil {
 			return pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
 		}
 	}
@@ -260,7 +260,7 @@ func (c clusterDir) saveInvitePeers(invite identity.Invite) error {
 	if err != nil {
 		return err
 	}
-	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(c.path("peers"), raw), "save the addresses of the invite")
+	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(c.Path("peers"), raw), "save the addresses of the invite")
 }
 
 // newJoinRecord returns the signed record with which this peer asks members to let it
@@ -278,8 +278,8 @@ func memberRecord(cfg Config, key identity.Key, have identity.Record, ipfs peer.
 	r.Lent, r.Tags = cfg.Give, cfg.Tags
 	r.Domains = slices.DeleteFunc([]string{cfg.Region, cfg.Household}, func(d string) bool { return d == "" })
 	r.Level = identity.OwnLevel
-	r.OpenNode = cfg.nodeKind().ignoresPolicy
-	limits, _ := cfg.trafficLimits() // there is no error, because the configuration was validated
+	r.OpenNode = cfg.NodeKind().IgnoresPolicy
+	limits, _ := cfg.TrafficLimits() // there is no error, because the configuration was validated
 	r.InPerDay = limits.PerDay()
 	if ipfs != "" {
 		r.IPFSPeer = ipfs
@@ -288,22 +288,22 @@ func memberRecord(cfg Config, key identity.Key, have identity.Record, ipfs peer.
 	return r
 }
 
-// evictedFile exists if the others had already removed this peer when it left.
-const evictedFile = "left-evicted"
+// EvictedFile exists if the others had already removed this peer when it left.
+const EvictedFile = "left-evicted"
 
 // Leave removes this peer from the cluster. It first asks the other holders to confirm their
 // copies, because nobody answers a former member. The trash is deleted only if byOwner is true.
 func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
 	d := a.d
 	d.tracker.ConsentToLeave(byOwner)
-	if members := d.state.Authority().Members(); len(members) == 1 && members[0].Peer == d.key.ID() && !d.joining() && d.opts.Dir.selector() != "" {
+	if members := d.state.Authority().Members(); len(members) == 1 && members[0].Peer == d.key.ID() && !d.joining() && d.opts.Dir.Selector() != "" {
 		return d.endCluster()
 	}
 	if !d.fetcher.MayAsk() {
-		if err := disk.WriteFile(d.dir.path(evictedFile), nil); err != nil {
+		if err := disk.WriteFile(d.dir.Path(EvictedFile), nil); err != nil {
 			return err
 		}
-	} else if err := os.Remove(d.dir.path(evictedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	} else if err := os.Remove(d.dir.Path(EvictedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	} else if _, err := d.tracker.PreviewLeave(ctx); err != nil {
 		return err
@@ -322,7 +322,7 @@ func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
 // unpinAfterLeave unpins the data of a cluster that this peer has left, if enough other
 // members hold it. If this is interrupted, the next start continues.
 func (d *Daemon) unpinAfterLeave() error {
-	if !d.dir.has("leaving") {
+	if !d.dir.Has("leaving") {
 		return nil
 	}
 	if err := d.keepPrivate(); err != nil {
@@ -330,12 +330,12 @@ func (d *Daemon) unpinAfterLeave() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	w, err := d.tracker.Leave(ctx, d.dir.has(evictedFile))
+	w, err := d.tracker.Leave(ctx, d.dir.Has(EvictedFile))
 	if err != nil {
 		return pinset.Errorf(pinset.KindUnavailable, "%w", err).
 			WithHint("%s. When you start pinfold again, it continues to leave the cluster", cmp.Or(pinset.HintOf(err), "make sure that the IPFS node runs"))
 	}
-	if err := disk.WriteFile(d.dir.path("left"), nil); err != nil {
+	if err := disk.WriteFile(d.dir.Path("left"), nil); err != nil {
 		return err
 	}
 	d.log.Info("removed pins from the IPFS node, because enough other members have the data", "items", w.Unpinned.Copies)
@@ -349,10 +349,10 @@ func (d *Daemon) unpinAfterLeave() error {
 // keepPrivate sets ipfs.public to false if the peer has left a private cluster, so that
 // strangers cannot fetch the cluster's files.
 func (d *Daemon) keepPrivate() error {
-	if d.node.ignoresPolicy || d.state.Authority().Policy().Public {
+	if d.node.IgnoresPolicy || d.state.Authority().Policy().Public {
 		return nil
 	}
-	cfg, err := d.opts.Dir.savedConfig()
+	cfg, err := d.opts.Dir.SavedConfig()
 	if err != nil {
 		return err
 	}

@@ -18,11 +18,11 @@ func TestJoinWaitsUntilThePeerHasLeft(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, secret, err := c.load()
+	f, secret, err := c.Load()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(c.path("leaving"), nil, 0o600); err != nil {
+	if err := os.WriteFile(c.Path("leaving"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	_, err = Join(t.Context(), o, identity.Invite{Cluster: f.ID(), Name: "test", Key: identitytest.Key(t, 9), Secret: secret.First()}.String())

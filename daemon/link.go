@@ -80,7 +80,7 @@ func (o Options) dialLink(cfg Config, invite identity.LinkInvite, prefix string)
 
 func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error) {
 	dir := d.opts.Dir
-	invite, lent, err := dir.readLink()
+	invite, lent, err := dir.ReadLink()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, pinset.Invalid("ipfs.node is \"link\", but this peer has no link to another cluster").
 			WithHint("create one: %s link join", dir.Program())
@@ -94,7 +94,7 @@ func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error)
 		return nil, err
 	}
 	d.closers = append(d.closers, l.close)
-	n := &ipfsNode{Node: l.client, nodeKind: nodeKinds["link"], link: l, description: fmt.Sprintf("cluster %q", invite.Name),
+	n := &ipfsNode{Node: l.client, NodeKind: NodeKinds["link"], link: l, description: fmt.Sprintf("cluster %q", invite.Name),
 		run: func(ctx context.Context) error { return l.follow(ctx, dir, d.settings) }}
 	n.noteUnavailable(ctx)
 	return n, nil
@@ -118,11 +118,11 @@ func (l *linkedCluster) follow(ctx context.Context, dir Dir, settings *liveSetti
 		}
 		if err == nil {
 			delay = followEvery
-			if members, err := parsePeers("addresses", about.Addresses); err == nil && len(members) > 0 {
+			if members, err := ParsePeers("addresses", about.Addresses); err == nil && len(members) > 0 {
 				l.network.SetMembers(members)
 				invite.Peers = members
 			}
-			if err := dir.writeLink(invite, settings.updateLinkSpace(stat.Used+stat.Free)); err != nil {
+			if err := dir.WriteLink(invite, settings.updateLinkSpace(stat.Used+stat.Free)); err != nil {
 				return err
 			}
 		}
@@ -134,7 +134,7 @@ func (l *linkedCluster) follow(ctx context.Context, dir Dir, settings *liveSetti
 
 // roundSpace rounds to few digits, so that the result rarely changes.
 func roundSpace(bytes uint64) uint64 {
-	bytes = max(bytes, minGive)
+	bytes = max(bytes, MinGive)
 	unit := uint64(1)
 	for bytes/unit >= 100 {
 		unit *= 10
@@ -147,27 +147,27 @@ func roundSpace(bytes uint64) uint64 {
 	return 10 * unit
 }
 
-// readLink returns what writeLink has saved.
-func (d Dir) readLink() (invite identity.LinkInvite, lent uint64, err error) {
-	text, err := os.ReadFile(d.link())
+// ReadLink returns what WriteLink has saved.
+func (d Dir) ReadLink() (invite identity.LinkInvite, lent uint64, err error) {
+	text, err := os.ReadFile(d.LinkFile())
 	if err != nil {
 		return invite, 0, err
 	}
 	line, number, _ := strings.Cut(string(text), "\n")
-	if invite, err = parseLinkInvite(line); err == nil {
+	if invite, err = ParseLinkInvite(line); err == nil {
 		lent, err = strconv.ParseUint(strings.TrimSpace(number), 10, 64)
 	}
 	return invite, lent, err
 }
 
-// writeLink saves the invite of the cluster that this peer uses as its IPFS node, and how many
+// WriteLink saves the invite of the cluster that this peer uses as its IPFS node, and how many
 // bytes it lends there.
-func (d Dir) writeLink(invite identity.LinkInvite, lent uint64) error {
-	return disk.WriteFile(d.link(), fmt.Appendf(nil, "%s\n%d\n", invite, lent))
+func (d Dir) WriteLink(invite identity.LinkInvite, lent uint64) error {
+	return disk.WriteFile(d.LinkFile(), fmt.Appendf(nil, "%s\n%d\n", invite, lent))
 }
 
-// parseLinkInvite reads the text that `pinfold link invite` has printed.
-func parseLinkInvite(text string) (identity.LinkInvite, error) {
+// ParseLinkInvite reads the text that `pinfold link invite` has printed.
+func ParseLinkInvite(text string) (identity.LinkInvite, error) {
 	invite, err := identity.ParseLinkInvite(text)
 	if err != nil {
 		return invite, pinset.Invalid("%v", err).WithHint("copy the whole line that `pinfold link invite` printed")
@@ -225,11 +225,11 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 		return link.UsedCluster{}, err
 	}
 	defer lock.Unlock()
-	invite, err := parseLinkInvite(text)
+	invite, err := ParseLinkInvite(text)
 	if err != nil {
 		return link.UsedCluster{}, err
 	}
-	own, err := o.Dir.clusters()
+	own, err := o.Dir.CurrentClusters()
 	if err != nil {
 		return link.UsedCluster{}, err
 	}
@@ -244,7 +244,7 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 		o.Flags["give"] = "0"
 	}
 	o.Flags["ipfs.node"] = "link"
-	if err := o.Dir.writeLink(invite, roundSpace(used.Used+used.Free)); err != nil {
+	if err := o.Dir.WriteLink(invite, roundSpace(used.Used+used.Free)); err != nil {
 		return *used, err
 	}
 	_, err = o.configure(ctx)
@@ -253,9 +253,9 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 
 // tryLink connects to the cluster in the invite, and checks that this peer can use it as
 // its IPFS node.
-func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []clusterDir) (*link.UsedCluster, error) {
+func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []Cluster) (*link.UsedCluster, error) {
 	for _, c := range own {
-		if c.id == invite.Cluster {
+		if c.ID == invite.Cluster {
 			return nil, pinset.Errorf(pinset.KindConflict, "loop: this peer is a member of cluster %q, so it cannot use that cluster as its IPFS node", invite.Name)
 		}
 	}
@@ -269,18 +269,18 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 	}
 	defer l.close()
 	for _, c := range own {
-		l.client.SetCluster(string(c.id))
+		l.client.SetCluster(string(c.ID))
 	}
 	below, err := l.client.Tree(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
 	for _, b := range below {
-		if slices.ContainsFunc(own, func(c clusterDir) bool { return string(c.id) == b.Cluster }) {
+		if slices.ContainsFunc(own, func(c Cluster) bool { return string(c.ID) == b.Cluster }) {
 			return nil, pinset.Errorf(pinset.KindConflict, "loop: cluster %q already uses %q, directly or through other clusters, so %[2]q cannot use %[1]q", invite.Name, b.Name)
 		}
 	}
-	saved, _, err := o.Dir.readLink()
+	saved, _, err := o.Dir.ReadLink()
 	first := err != nil || saved.Key.ID() != invite.Key.ID()
 	if first { // if two peers used the same invite, each could remove pins of the other
 		for _, err := range l.client.Pins(ctx) {

@@ -49,7 +49,7 @@ func (o *liveSettings) updateLinkSpace(bytes uint64) (lent uint64) {
 }
 
 func (o *liveSettings) trafficLimits() tracker.TrafficLimits {
-	limits, _ := o.config().trafficLimits() // there is no error, because the configuration was validated
+	limits, _ := o.config().TrafficLimits() // there is no error, because the configuration was validated
 	return limits
 }
 
@@ -68,7 +68,7 @@ func (o *liveSettings) set(values map[string]string) error {
 func (o *liveSettings) change(change api.ConfigChange) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	next, err := o.dir.saveChange(change)
+	next, err := o.dir.SaveChange(change)
 	if err != nil {
 		return err
 	}
@@ -78,10 +78,10 @@ func (o *liveSettings) change(change api.ConfigChange) error {
 
 // checkLive returns an error if a setting needs a restart.
 func checkLive(values map[string]string) error {
-	for _, s := range touched(api.ConfigChange{Set: values}) {
-		if !s.has("live") {
-			return pinset.Errorf(pinset.KindConflict, "%s cannot be changed without a restart", s.key).
-				WithHint("pinfold config set %s VALUE", s.key)
+	for _, s := range Touched(api.ConfigChange{Set: values}) {
+		if !s.Has("live") {
+			return pinset.Errorf(pinset.KindConflict, "%s cannot be changed without a restart", s.Key).
+				WithHint("pinfold config set %s VALUE", s.Key)
 		}
 	}
 	return nil

@@ -27,7 +27,7 @@ func TestNewClusterIsPublicOnlyIfTheUserSaysSo(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f, _, err := c.load()
+		f, _, err := c.Load()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,7 +38,7 @@ func TestNewClusterIsPublicOnlyIfTheUserSaysSo(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	dir := Dir(t.TempDir())
 	_, err := Options{Dir: dir, Ask: func(string) bool { cancel(); return false }}.createCluster(ctx, "test", Defaults(), map[string][]byte{})
-	if have, _ := dir.clusters(); !errors.Is(err, context.Canceled) || len(have) > 0 {
+	if have, _ := dir.CurrentClusters(); !errors.Is(err, context.Canceled) || len(have) > 0 {
 		t.Errorf("after Ctrl-C: %v, %v", have, err)
 	}
 }

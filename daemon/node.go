@@ -24,7 +24,7 @@ import (
 // ipfsNode is the IPFS node that stores this peer's data.
 type ipfsNode struct {
 	ipfsclient.Node
-	nodeKind
+	NodeKind
 	description string                      // name and address of the node, shown when the daemon has started
 	link        *linkedCluster              // connection to another cluster, if this peer uses that as its IPFS node; otherwise nil
 	run         func(context.Context) error // background work of the embedded node; nil for Kubo, which is a separate process
@@ -37,7 +37,7 @@ type ipfsNode struct {
 // of client, but none of Kubo's needs.
 func (n *ipfsNode) kubo() (*ipfsclient.Client, bool) {
 	client, ok := n.Node.(*ipfsclient.Client)
-	return client, ok && !n.remote
+	return client, ok && !n.Remote
 }
 
 func (n *ipfsNode) addrs(ctx context.Context) ([]ma.Multiaddr, error) {
@@ -45,13 +45,13 @@ func (n *ipfsNode) addrs(ctx context.Context) ([]ma.Multiaddr, error) {
 	if err != nil {
 		return nil, err
 	}
-	return parseAddrs("address of the IPFS node", id.Addresses)
+	return ParseAddrs("address of the IPFS node", id.Addresses)
 }
 
 // collectGarbage returns a function that deletes unpinned data on the IPFS node, or nil
 // if pinfold may not or need not delete it.
 func (d *Daemon) collectGarbage() func(context.Context) error {
-	if d.node.builtIn || !d.cfg.IPFS.GC {
+	if d.node.BuiltIn || !d.cfg.IPFS.GC {
 		return nil
 	}
 	return func(ctx context.Context) error {
@@ -68,9 +68,9 @@ func (n *ipfsNode) readers(cfg Config, p identity.Policy) string {
 	switch {
 	case n.link != nil:
 		return fmt.Sprintf("everyone who can fetch data from cluster %q, because this peer stores its data there", n.link.invite.Name)
-	case n.remote:
+	case n.Remote:
 		return "everyone to whom the Pinning Service gives it"
-	case n.Node == nil || n.ignoresPolicy:
+	case n.Node == nil || n.IgnoresPolicy:
 		return "everyone on the Internet who knows the CID, because Kubo gives data to everybody"
 	case p.Isolated:
 		return "members of the cluster, which is isolated"
@@ -86,10 +86,10 @@ func (n *ipfsNode) readers(cfg Config, p identity.Policy) string {
 
 // cleanupAdvice says how to delete the data of a cluster that this peer has left.
 func (n *ipfsNode) cleanupAdvice(dir Dir, cfg Config) string {
-	if n.builtIn {
-		remove := dir.ipfs()
+	if n.BuiltIn {
+		remove := dir.IPFS()
 		if cfg.IPFS.Path != "" {
-			remove += " and " + dir.blocks(cfg)
+			remove += " and " + dir.Blocks(cfg)
 		}
 		return "to delete the data, remove " + remove + "; to keep it for a cluster, join again"
 	}
@@ -110,7 +110,7 @@ func (d *Daemon) openNode(ctx context.Context) (err error) {
 	prefix := tracker.PinName(pinPrefix(d.key.ID()), "")
 	switch {
 	case d.opts.Node != nil:
-		d.node = &ipfsNode{Node: d.opts.Node, nodeKind: nodeKinds["kubo"], description: "given"}
+		d.node = &ipfsNode{Node: d.opts.Node, NodeKind: NodeKinds["kubo"], description: "given"}
 	case d.cfg.IPFS.Node == "kubo":
 		var client *ipfsclient.Client
 		if d.node, client, err = openKubo(ctx, d.cfg, prefix); err == nil {
@@ -137,13 +137,13 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 	}
 	var records ds.Batching
 	if len(cfg.Network.Bootstrap) > 0 {
-		if records, err = d.openStore(dir.path("ipfs", "dht"), "The embedded IPFS node then announces its files again"); err != nil {
+		if records, err = d.openStore(dir.Path("ipfs", "dht"), "The embedded IPFS node then announces its files again"); err != nil {
 			return nil, err
 		}
 	}
 	node, err := ipfsnode.New(ipfsnode.Config{
-		Bootstrap: peersIn(cfg.Network.Bootstrap), Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
-		Dir: dir.ipfs(), Blocks: dir.blocks(cfg), Member: cfg.Name, Peer: d.key.ID().String(), Listen: addrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
+		Bootstrap: PeersIn(cfg.Network.Bootstrap), Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
+		Dir: dir.IPFS(), Blocks: dir.Blocks(cfg), Member: cfg.Name, Peer: d.key.ID().String(), Listen: AddrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
 		StorageMax: d.settings.lent, KeepFree: cfg.Tracker.Reserve, Log: d.log, SendRate: cfg.IPFS.SendRate, FetchRate: cfg.IPFS.FetchRate,
 		MakeRoom: func(ctx context.Context) {
 			if d.ready.Load() {
@@ -174,7 +174,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		return nil, pinset.Wrap(kind, err, "open embedded IPFS node")
 	}
 	d.closers = append(d.closers, node.Close)
-	n := &ipfsNode{Node: node, nodeKind: nodeKinds["embedded"], run: node.Run, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.ipfs())}
+	n := &ipfsNode{Node: node, NodeKind: NodeKinds["embedded"], run: node.Run, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.IPFS())}
 	if stat, err := node.RepoStat(ctx); err == nil && stat.Free <= cfg.Tracker.Reserve {
 		n.notes = append(n.notes, fmt.Sprintf("this peer cannot fetch anything: %s of its disk are free, and pinfold leaves %s free for other programs\n"+
 			"  what to do: free some disk space, or use a directory on another disk: pinfold config set ipfs.path DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
@@ -187,7 +187,7 @@ func openPinningService(ctx context.Context, cfg Config, prefix string) (*ipfsNo
 	if err != nil {
 		return nil, err
 	}
-	n := &ipfsNode{Node: service, nodeKind: nodeKinds["pinning-service"], description: "Pinning Service " + cfg.IPFS.API}
+	n := &ipfsNode{Node: service, NodeKind: NodeKinds["pinning-service"], description: "Pinning Service " + cfg.IPFS.API}
 	n.noteUnavailable(ctx)
 	return n, nil
 }
@@ -223,7 +223,7 @@ func openKubo(ctx context.Context, cfg Config, prefix string) (*ipfsNode, *ipfsc
 	if err != nil {
 		return nil, nil, err
 	}
-	n := &ipfsNode{Node: client, nodeKind: nodeKinds["kubo"], description: "Kubo at " + at.API}
+	n := &ipfsNode{Node: client, NodeKind: NodeKinds["kubo"], description: "Kubo at " + at.API}
 	if n.noteUnavailable(ctx) {
 		return n, client, nil
 	}
@@ -246,20 +246,20 @@ func openKubo(ctx context.Context, cfg Config, prefix string) (*ipfsNode, *ipfsc
 	return n, client, nil
 }
 
-// addrsIn returns the multiaddresses in a setting of a valid configuration.
-func addrsIn(setting []string) []ma.Multiaddr {
-	addrs, _ := parseAddrs("", setting) // Validate has already checked them
+// AddrsIn returns the multiaddresses in a setting of a valid configuration.
+func AddrsIn(setting []string) []ma.Multiaddr {
+	addrs, _ := ParseAddrs("", setting) // Validate has already checked them
 	return addrs
 }
 
-// peersIn is like addrsIn, for addresses that end in a peer ID.
-func peersIn(setting []string) []peer.AddrInfo {
-	peers, _ := parsePeers("", setting)
+// PeersIn is like AddrsIn, for addresses that end in a peer ID.
+func PeersIn(setting []string) []peer.AddrInfo {
+	peers, _ := ParsePeers("", setting)
 	return peers
 }
 
-// parseAddrs reads the multiaddresses of the setting with the given key, which its errors name.
-func parseAddrs(key string, texts []string) ([]ma.Multiaddr, error) {
+// ParseAddrs reads the multiaddresses of the setting with the given key, which its errors name.
+func ParseAddrs(key string, texts []string) ([]ma.Multiaddr, error) {
 	out := make([]ma.Multiaddr, len(texts))
 	for i, t := range texts {
 		a, err := ma.NewMultiaddr(t)
@@ -271,9 +271,9 @@ func parseAddrs(key string, texts []string) ([]ma.Multiaddr, error) {
 	return out, nil
 }
 
-// parsePeers is like parseAddrs, for addresses that end in a peer ID.
-func parsePeers(key string, texts []string) ([]peer.AddrInfo, error) {
-	addrs, err := parseAddrs(key, texts)
+// ParsePeers is like ParseAddrs, for addresses that end in a peer ID.
+func ParsePeers(key string, texts []string) ([]peer.AddrInfo, error) {
+	addrs, err := ParseAddrs(key, texts)
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ type part struct {
 // openNetwork creates d.network, which connects this peer to the other members, and
 // d.members, which knows who is online.
 func (d *Daemon) openNetwork(ctx context.Context) (err error) {
-	if d.store, err = d.openStore(d.dir.path("members"), "The other members then send their status reports again"); err != nil {
+	if d.store, err = d.openStore(d.dir.Path("members"), "The other members then send their status reports again"); err != nil {
 		return err
 	}
 	reports, err := members.OpenReports(ctx, d.store, d.key, d.timed, d.log)
@@ -67,12 +67,12 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	cfg, mux := d.opts.network(d.cfg, d.key), new(ask.Mux)
 	configured := cfg.Listen
 	if cfg.NewHost == nil {
-		cfg.Listen = d.dir.lastPorts(configured)
+		cfg.Listen = d.dir.LastPorts(configured)
 	}
-	cfg.Founding, cfg.Secrets, cfg.Bootstrap = d.founding, d.secrets, d.dir.knownPeers()
+	cfg.Founding, cfg.Secrets, cfg.Bootstrap = d.founding, d.secrets, d.dir.KnownPeers()
 	cfg.Stewards = d.stewards
 	cfg.Relayed = func(bytes uint64) bool { return d.ready.Load() && d.tracker.Relayed(bytes) }
-	cfg.Ticket, _ = os.ReadFile(d.dir.path(ticketFile)) // a founder has none
+	cfg.Ticket, _ = os.ReadFile(d.dir.Path(TicketFile)) // a founder has none
 	if cfg.Record, err = d.joinRecord(); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 		return err
 	}
 	d.closers = append(d.closers, d.network.Close)
-	if err := d.dir.savePorts(configured, d.network.Listening()); err != nil {
+	if err := d.dir.SavePorts(configured, d.network.Listening()); err != nil {
 		d.log.Warn("cannot save the ports for the next start", "err", err)
 	}
 	d.members, err = members.New(ctx, members.Config{
@@ -103,7 +103,7 @@ func isSendersFault(err error) bool {
 // openCore creates the parts that pin, fetch and count copies.
 func (d *Daemon) openCore(ctx context.Context) error {
 	ms := d.members
-	spool, err := split.OpenSpool(d.dir.path("spool"), d.cfg.Tracker.Reserve)
+	spool, err := split.OpenSpool(d.dir.Path("spool"), d.cfg.Tracker.Reserve)
 	if err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func (d *Daemon) openRepair(ctx context.Context) (err error) {
 		Node: d.node, Store: d.store, Log: d.log, Pins: d.timed.Pins, Block: d.fetcher.Blocks().Get,
 		Recover:     func(ctx context.Context, c cid.Cid) error { return d.tracker.Recover(ctx, c) },
 		Local:       func(ctx context.Context, c cid.Cid) (pinset.Local, error) { return d.tracker.Local(ctx, c) },
-		Remote:      d.node.remote,
+		Remote:      d.node.Remote,
 		DiskChanged: func(ctx context.Context) { _ = d.tracker.RecoverAll(ctx) }, // never returns an error
 	}
 	if node, ok := d.node.Node.(interface{ DropDamaged(context.Context) error }); ok {
@@ -209,13 +209,13 @@ func (d *Daemon) openRepair(ctx context.Context) (err error) {
 }
 
 func (d *Daemon) openTracker(ctx context.Context) error {
-	ledger, err := d.openStore(d.opts.Dir.path("ledger"),
+	ledger, err := d.openStore(d.opts.Dir.Path("ledger"),
 		"The pins on your IPFS node are not lost. If the cluster no longer needs some of them, unpin them yourself")
 	if err != nil {
 		return err
 	}
 	reserve := d.cfg.Tracker.Reserve
-	if d.node.remote {
+	if d.node.Remote {
 		reserve = 0 // the data is on other machines, which leave space free themselves
 	}
 	embedded, _ := d.node.Node.(*ipfsnode.Node)
@@ -223,7 +223,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 	reports := d.members.Reports()
 	d.tracker, err = tracker.New(ctx, tracker.Config{
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,
-		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, d.node.fetches),
+		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, d.node.Fetches),
 		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
 		TrashPeriod:    func() time.Duration { return d.state.Authority().Policy().Trash },
 		ConfirmArchive: func(ctx context.Context, p pinset.Pin) bool { return d.status.ConfirmArchive(ctx, p) },
@@ -235,7 +235,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		Readable:       d.repair.Readable,
 		DiskError:      d.repair.DiskError,
 		SweepInterval:  time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID,
-		KeepsUnpinned: d.node.keepsUnpinned, CollectGarbage: d.collectGarbage(),
+		KeepsUnpinned: d.node.KeepsUnpinned, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
 		Ledger: ledger, CaughtUp: d.record.CaughtUp(),
@@ -286,7 +286,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	d.cluster.OnRead(copyRules.NoteRead)
 	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
 	d.sources, err = follow.New(ms, follow.Config{
-		Dir: d.dir.path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
+		Dir: d.dir.Path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
 	})
 	if err == nil {

@@ -25,13 +25,13 @@ import (
 // openCluster opens the state of this peer's cluster. If the peer has no cluster yet,
 // openCluster first creates one.
 func (d *Daemon) openCluster(ctx context.Context) error {
-	have, err := d.opts.Dir.clusters()
+	have, err := d.opts.Dir.CurrentClusters()
 	if err != nil {
 		return err
 	}
 	switch len(have) {
 	case 0:
-		if disk.Exists(d.opts.Dir.joinFailed()) {
+		if disk.Exists(d.opts.Dir.JoinFailedFile()) {
 			return pinset.Errorf(pinset.KindConflict, "this peer has no cluster yet, because the last `pinfold join` failed").
 				WithHint("try again: %s join; or create your own cluster: %s init", d.opts.Dir.Program(), d.opts.Dir.Program())
 		}
@@ -45,25 +45,25 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	case 1:
 		d.dir = have[0]
 	default:
-		return pinset.Errorf(pinset.KindConflict, "%s contains %d clusters, but pinfold runs one at a time", d.opts.Dir.path("clusters"), len(have)).
+		return pinset.Errorf(pinset.KindConflict, "%s contains %d clusters, but pinfold runs one at a time", d.opts.Dir.Path("clusters"), len(have)).
 			WithHint("keep one of these directories, and add .old to the names of the others. If `pinfold status` then shows the wrong cluster, choose another one")
 	}
-	if d.founding, d.secrets, err = d.dir.load(); err != nil {
+	if d.founding, d.secrets, err = d.dir.Load(); err != nil {
 		return err
 	}
 	if client, ok := d.node.Node.(*ipfsclient.Client); ok {
-		client.SetCluster(string(d.dir.id))
+		client.SetCluster(string(d.dir.ID))
 	}
-	if err := d.dir.beginAgain(d.founding, d.key); err != nil {
+	if err := d.dir.BeginAgain(d.founding, d.key); err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "join again")
 	}
-	if d.stewards, err = d.dir.loadStewards(d.founding); err != nil {
+	if d.stewards, err = d.dir.LoadStewards(d.founding); err != nil {
 		return err
 	}
 	d.state, err = crdtstate.Open(ctx, crdtstate.Config{
-		Dir: d.dir.path("state"), Store: d.cfg.State.Store, Founding: d.founding, Key: d.key, Log: d.log,
-		PauseSigning: d.dir.mayHaveSigned(d.key.ID(), d.founding), Compact: d.cfg.State.Compact,
-		Stewards: d.stewards, Invite: d.dir.invited(), Earlier: d.dir.earlierStates(),
+		Dir: d.dir.Path("state"), Store: d.cfg.State.Store, Founding: d.founding, Key: d.key, Log: d.log,
+		PauseSigning: d.dir.MayHaveSigned(d.key.ID(), d.founding), Compact: d.cfg.State.Compact,
+		Stewards: d.stewards, Invite: d.dir.Invited(), Earlier: d.dir.EarlierStates(),
 	})
 	if err != nil {
 		return err
@@ -103,46 +103,46 @@ func (d *Daemon) announce(ctx context.Context) error {
 func (d *Daemon) saveAddresses(ctx context.Context) error {
 	var saved []byte
 	for {
-		saved = d.dir.savePeers(d.network.KnownAddrs(), saved)
+		saved = d.dir.SavePeers(d.network.KnownAddrs(), saved)
 		if wait.Sleep(ctx, 2*time.Second) != nil {
 			return nil
 		}
 	}
 }
 
-// mayHaveSigned reports whether this peer may have signed changes that are no longer on
+// MayHaveSigned reports whether this peer may have signed changes that are no longer on
 // its disk, for example because the user has deleted the directory "state". The peer must
 // get these changes from other members before it signs new ones.
-func (c clusterDir) mayHaveSigned(self peer.ID, f *identity.Founding) bool {
-	if c.has("joining") {
+func (c Cluster) MayHaveSigned(self peer.ID, f *identity.Founding) bool {
+	if c.Has("joining") {
 		return true
 	}
-	entries, err := os.ReadDir(c.path("state"))
+	entries, err := os.ReadDir(c.Path("state"))
 	begun := err == nil && slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.IsDir() })
-	return !begun && (self != f.Founder() || len(c.knownPeers()) > 0)
+	return !begun && (self != f.Founder() || len(c.KnownPeers()) > 0)
 }
 
-// knownPeers returns the addresses of members, from the last run and from the invite.
-func (c clusterDir) knownPeers() []peer.AddrInfo {
+// KnownPeers returns the addresses of members, from the last run and from the invite.
+func (c Cluster) KnownPeers() []peer.AddrInfo {
 	return append(c.readPeers("addresses"), c.readPeers("peers")...)
 }
 
-func (c clusterDir) readPeers(name string) (infos []peer.AddrInfo) {
-	raw, err := os.ReadFile(c.path(name))
+func (c Cluster) readPeers(name string) (infos []peer.AddrInfo) {
+	raw, err := os.ReadFile(c.Path(name))
 	if err != nil || json.Unmarshal(raw, &infos) != nil {
 		return nil
 	}
 	return infos
 }
 
-// savePeers saves the addresses of members, unless they are the same as last time.
-func (c clusterDir) savePeers(infos []peer.AddrInfo, saved []byte) []byte {
+// SavePeers saves the addresses of members, unless they are the same as last time.
+func (c Cluster) SavePeers(infos []peer.AddrInfo, saved []byte) []byte {
 	for _, i := range infos {
 		slices.SortFunc(i.Addrs, func(a, b ma.Multiaddr) int { return bytes.Compare(a.Bytes(), b.Bytes()) })
 	}
 	slices.SortFunc(infos, func(a, b peer.AddrInfo) int { return strings.Compare(string(a.ID), string(b.ID)) })
 	raw, err := json.Marshal(infos)
-	if err != nil || len(infos) == 0 || bytes.Equal(raw, saved) || disk.WriteFile(c.path("addresses"), raw) != nil {
+	if err != nil || len(infos) == 0 || bytes.Equal(raw, saved) || disk.WriteFile(c.Path("addresses"), raw) != nil {
 		return saved
 	}
 	return raw
@@ -151,11 +151,11 @@ func (c clusterDir) savePeers(infos []peer.AddrInfo, saved []byte) []byte {
 func (o Options) network(cfg Config, key identity.Key) gossip.Config {
 	at := cfg.Network
 	out := gossip.Config{
-		Public: peersIn(at.Bootstrap),
-		Key:    key, Listen: addrsIn(at.Listen), Announce: addrsIn(at.Announce), MDNS: at.MDNS,
-		PortMap: at.PortMap, Relay: at.Relay, Heartbeat: at.Heartbeat, Log: o.log(),
+		Public: PeersIn(at.Bootstrap),
+		Key:    key, Listen: AddrsIn(at.Listen), Announce: AddrsIn(at.Announce), MDNS: at.MDNS,
+		PortMap: at.PortMap, Relay: at.Relay, Heartbeat: at.Heartbeat, Log: o.Logger(),
 	}
-	out.Relays, out.RelaySecrets, _ = parseRelays(at.Relays) // there is no error, because the configuration was validated
+	out.Relays, out.RelaySecrets, _ = ParseRelays(at.Relays) // there is no error, because the configuration was validated
 	if o.Network != nil {
 		o.Network(&out)
 	}

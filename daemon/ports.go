@@ -24,29 +24,29 @@ type savedPorts struct {
 	Configured, Bound []ma.Multiaddr
 }
 
-// lastPorts returns the addresses that the last run listened on. If the configured
+// LastPorts returns the addresses that the last run listened on. If the configured
 // addresses have changed since then, or a port is in use, it returns the configured ones.
-func (c clusterDir) lastPorts(configured []ma.Multiaddr) []ma.Multiaddr {
+func (c Cluster) LastPorts(configured []ma.Multiaddr) []ma.Multiaddr {
 	var last savedPorts
-	raw, err := os.ReadFile(c.path("ports"))
+	raw, err := os.ReadFile(c.Path("ports"))
 	if err != nil || json.Unmarshal(raw, &last) != nil ||
-		!slices.EqualFunc(last.Configured, configured, ma.Multiaddr.Equal) || slices.ContainsFunc(last.Bound, func(a ma.Multiaddr) bool { return portInUse(a.String()) }) {
+		!slices.EqualFunc(last.Configured, configured, ma.Multiaddr.Equal) || slices.ContainsFunc(last.Bound, func(a ma.Multiaddr) bool { return PortInUse(a.String()) }) {
 		return configured
 	}
 	return last.Bound
 }
 
-// savePorts saves the addresses for lastPorts.
-func (c clusterDir) savePorts(configured, bound []ma.Multiaddr) error {
+// SavePorts saves the addresses for LastPorts.
+func (c Cluster) SavePorts(configured, bound []ma.Multiaddr) error {
 	raw, err := json.Marshal(savedPorts{configured, bound})
 	if err != nil {
 		return err
 	}
-	return disk.WriteFile(c.path("ports"), raw)
+	return disk.WriteFile(c.Path("ports"), raw)
 }
 
-// otherPorts contains other ports to suggest for each setting.
-var otherPorts = map[string]string{
+// OtherPorts contains other ports to suggest for each setting.
+var OtherPorts = map[string]string{
 	"api.listen":     "127.0.0.1:9104",
 	"proxy.listen":   "127.0.0.1:9105",
 	"pinning.listen": "127.0.0.1:9107",
@@ -56,19 +56,19 @@ var otherPorts = map[string]string{
 	"ipfs.listen":    "/ip4/0.0.0.0/tcp/4021,/ip4/0.0.0.0/udp/4021/quic-v1",
 }
 
-// checkPorts returns an error that names all configured ports that other programs use. Its
+// CheckPorts returns an error that names all configured ports that other programs use. Its
 // hint contains a command that begins with program, such as "pinfold --dir DIR".
-func (c Config) checkPorts(program string) error {
+func (c Config) CheckPorts(program string) error {
 	var used, instead []string
-	for _, s := range settings() {
-		other, hasPorts := otherPorts[s.key]
-		if !hasPorts || s.key == "ipfs.listen" && !c.nodeKind().builtIn {
+	for _, s := range Settings() {
+		other, hasPorts := OtherPorts[s.Key]
+		if !hasPorts || s.Key == "ipfs.listen" && !c.NodeKind().BuiltIn {
 			continue
 		}
-		addrs := slices.DeleteFunc(strings.Split(s.text(&c), ","), func(addr string) bool { return !portInUse(addr) })
+		addrs := slices.DeleteFunc(strings.Split(s.Text(&c), ","), func(addr string) bool { return !PortInUse(addr) })
 		if len(addrs) > 0 {
-			used = append(used, s.key+" "+strings.Join(addrs, ", "))
-			instead = append(instead, s.key+" "+other)
+			used = append(used, s.Key+" "+strings.Join(addrs, ", "))
+			instead = append(instead, s.Key+" "+other)
 		}
 	}
 	if len(used) == 0 {
@@ -78,9 +78,9 @@ func (c Config) checkPorts(program string) error {
 		WithHint("stop these programs, or choose other ports: %s config set %s", program, strings.Join(instead, " "))
 }
 
-// portInUse reports whether another program listens at an address. libp2p would share the
+// PortInUse reports whether another program listens at an address. libp2p would share the
 // port with it (SO_REUSEPORT), and each would get some of the other's connections.
-func portInUse(addr string) bool {
+func PortInUse(addr string) bool {
 	network, at := "tcp", addr
 	if a, err := ma.NewMultiaddr(addr); err == nil {
 		network, at, _ = manet.DialArgs(a)
@@ -99,14 +99,14 @@ func portInUse(addr string) bool {
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsInUse)
 }
 
-// isListenSetting reports whether a setting contains addresses to listen on.
-func isListenSetting(s setting) bool { return strings.HasSuffix(s.key, ".listen") }
+// IsListenSetting reports whether a setting contains addresses to listen on.
+func IsListenSetting(s Setting) bool { return strings.HasSuffix(s.Key, ".listen") }
 
 // portInAddress matches the port in a list of multiaddresses, or at the end of HOST:PORT.
 var portInAddress = regexp.MustCompile(`(/tcp/|/udp/)([1-9]\d*)|(:)([1-9]\d*)$`)
 
-// portsIn returns the ports in the value of a setting, except for port 0.
-func portsIn(addrs string) map[int]bool {
+// PortsIn returns the ports in the value of a setting, except for port 0.
+func PortsIn(addrs string) map[int]bool {
 	out := map[int]bool{}
 	for _, m := range portInAddress.FindAllStringSubmatch(addrs, -1) {
 		port, _ := strconv.Atoi(m[2] + m[4])
@@ -115,18 +115,18 @@ func portsIn(addrs string) map[int]bool {
 	return out
 }
 
-// pickPorts moves all listeners to ports that are neither taken nor in use, in steps of ten.
+// PickPorts moves all listeners to ports that are neither taken nor in use, in steps of ten.
 // A listener that is off, or that has port 0, stays as it is.
-func (c *Config) pickPorts(taken map[int]bool) error {
-	for _, s := range settings() {
-		addrs := s.text(c)
-		if !isListenSetting(s) || len(portsIn(addrs)) == 0 {
+func (c *Config) PickPorts(taken map[int]bool) error {
+	for _, s := range Settings() {
+		addrs := s.Text(c)
+		if !IsListenSetting(s) || len(PortsIn(addrs)) == 0 {
 			continue
 		}
-		port := slices.Min(slices.Collect(maps.Keys(portsIn(addrs))))
-		for tries := 0; taken[port] || tries == 0 || slices.ContainsFunc(strings.Split(addrs, ","), portInUse); tries++ {
+		port := slices.Min(slices.Collect(maps.Keys(PortsIn(addrs))))
+		for tries := 0; taken[port] || tries == 0 || slices.ContainsFunc(strings.Split(addrs, ","), PortInUse); tries++ {
 			if tries == 1000 {
-				return pinset.Errorf(pinset.KindUnavailable, "found no free port for %s", s.key).WithHint("stop some of the programs on this computer")
+				return pinset.Errorf(pinset.KindUnavailable, "found no free port for %s", s.Key).WithHint("stop some of the programs on this computer")
 			}
 			port += 10
 			if port > 65535 {
@@ -135,7 +135,7 @@ func (c *Config) pickPorts(taken map[int]bool) error {
 			addrs = portInAddress.ReplaceAllString(addrs, "${1}${3}"+strconv.Itoa(port))
 		}
 		taken[port] = true
-		if err := s.set(c, addrs); err != nil {
+		if err := s.Set(c, addrs); err != nil {
 			return err
 		}
 	}

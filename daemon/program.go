@@ -63,7 +63,7 @@ func Up(ctx context.Context, o Options, started func(StartInfo)) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	p := &program{ctx: ctx, stop: stop, opts: o, started: started, peers: map[Dir]*runningPeer{}}
-	if len(o.Flags) > 0 || len(o.Dir.localClusters()) == 0 {
+	if len(o.Flags) > 0 || len(o.Dir.LocalClusters()) == 0 {
 		p.mu.Lock()
 		first := p.start(o.Dir, o.Flags)
 		p.mu.Unlock()
@@ -90,29 +90,29 @@ func Up(ctx context.Context, o Options, started func(StartInfo)) error {
 
 // lockHome locks the home directory, unless its format or the settings would keep the peers from starting.
 func lockHome(o Options) (unlock func(), err error) {
-	if err := o.Dir.refuseNewer(); err != nil {
+	if err := o.Dir.RefuseNewer(); err != nil {
 		return nil, err
 	}
-	if len(o.Flags) > 0 || len(o.Dir.localClusters()) < 2 { // a mistake in the file of one peer must not stop the others
+	if len(o.Flags) > 0 || len(o.Dir.LocalClusters()) < 2 { // a mistake in the file of one peer must not stop the others
 		if _, err := o.Dir.LoadConfig(o.Flags); err != nil {
 			return nil, err
 		}
 	}
-	return o.Dir.lockHome()
+	return o.Dir.LockHome()
 }
 
-// lockHome makes sure that only one program runs the peers of a home directory.
-func (d Dir) lockHome() (unlock func(), err error) {
+// LockHome makes sure that only one program runs the peers of a home directory.
+func (d Dir) LockHome() (unlock func(), err error) {
 	home := d.Home()
 	if err := home.CheckUser(); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(string(home), 0o700); err != nil {
-		return nil, home.writeError("make directory", err)
+		return nil, home.WriteError("make directory", err)
 	}
-	l := flock.New(home.path("up.lock"))
+	l := flock.New(home.Path("up.lock"))
 	if ok, err := l.TryLock(); err != nil {
-		return nil, home.writeError("lock", err)
+		return nil, home.WriteError("lock", err)
 	} else if !ok {
 		return nil, home.alreadyRunning()
 	}
@@ -133,7 +133,7 @@ func (p *program) startAll() (tried []chan struct{}) {
 	if p.over || p.ctx.Err() != nil {
 		return nil
 	}
-	for _, c := range p.opts.Dir.localClusters() {
+	for _, c := range p.opts.Dir.LocalClusters() {
 		r := p.peers[c.Dir]
 		if r == nil || r.err != nil {
 			r = p.start(c.Dir, nil)
@@ -159,7 +159,7 @@ func (p *program) start(dir Dir, flags map[string]string) *runningPeer {
 		o.API, o.ClusterName = nil, ""
 	}
 	if dir != dir.Home() {
-		o.Log = o.log().With("peer", filepath.Base(string(dir)))
+		o.Log = o.Logger().With("peer", filepath.Base(string(dir)))
 	}
 	if o.Event != nil {
 		o.Event = func(text string) { p.tell(dir, text) }
@@ -177,7 +177,7 @@ func (p *program) start(dir Dir, flags map[string]string) *runningPeer {
 func (p *program) run(o Options, r *runningPeer, online func()) error {
 	var change *api.ConfigChange
 	for restarts := false; ; restarts = true {
-		d, err := newAfter(p.ctx, o, change)
+		d, err := NewAfter(p.ctx, o, change)
 		if restarts && p.ctx.Err() != nil && errors.Is(err, context.Canceled) {
 			return nil // the user has stopped a running peer, and cannot know that it was restarting
 		}
@@ -223,22 +223,22 @@ func (p *program) ended(dir Dir, r *runningPeer, err error) {
 	}
 	p.mu.Unlock()
 	if news {
-		p.opts.log().Error("a cluster does not run; the others go on, and pinfold tries again", "cluster", dir.clusterName(), "err", err, "do", pinset.HintOf(err))
+		p.opts.Logger().Error("a cluster does not run; the others go on, and pinfold tries again", "cluster", dir.ClusterName(), "err", err, "do", pinset.HintOf(err))
 	}
 }
 
-// clusterName returns the name of the peer's cluster on this computer, or "" if it has none.
-func (d Dir) clusterName() string {
-	if current, _, _ := d.readClusters(); len(current) > 0 {
-		return current[0].localName()
+// ClusterName returns the name of the peer's cluster on this computer, or "" if it has none.
+func (d Dir) ClusterName() string {
+	if current, _, _ := d.ReadClusters(); len(current) > 0 {
+		return current[0].LocalName()
 	}
 	return ""
 }
 
 // tell passes on a message for the user. With several clusters, it says which one is meant.
 func (p *program) tell(dir Dir, text string) {
-	if dir.selector() != "" {
-		text = dir.clusterName() + ": " + text
+	if dir.Selector() != "" {
+		text = dir.ClusterName() + ": " + text
 	}
 	p.output.Lock()
 	defer p.output.Unlock()
@@ -251,11 +251,11 @@ func (p *program) failures(interrupted bool) error {
 	var errs []error
 	for _, dir := range slices.Sorted(maps.Keys(p.peers)) {
 		err := p.peers[dir].err
-		if dir.selector() != "" {
+		if dir.Selector() != "" {
 			if interrupted && err.Error() == p.peers[dir].told {
 				continue
 			}
-			err = fmt.Errorf("cluster %q: %w", dir.clusterName(), err)
+			err = fmt.Errorf("cluster %q: %w", dir.ClusterName(), err)
 		}
 		errs = append(errs, err)
 	}
@@ -319,7 +319,7 @@ func (o Options) peer(dir Dir) PeerState {
 // otherClusters returns a finding if another cluster of this computer has failed. Tokens
 // with few rights can read findings, so it says nothing about the cluster.
 func (d *Daemon) otherClusters() (out []health.Finding) {
-	for _, dir := range d.opts.Dir.peerDirs() {
+	for _, dir := range d.opts.Dir.PeerDirs() {
 		if r := d.opts.peer(dir); r.Err != nil || r.Daemon == nil && r.HasFailed {
 			return []health.Finding{{Code: "other-cluster", Severity: health.Warning, Title: "another cluster of this computer does not run",
 				Advice: "to see which one, and why: pinfold cluster ls"}}
@@ -371,13 +371,13 @@ func (a apiDaemon) DefaultCluster(_ context.Context, in api.ByCluster) error {
 }
 
 func (a apiDaemon) ClusterLogin(_ context.Context, in api.ByCluster) ([]string, error) {
-	c, err := a.d.opts.Dir.find(in.Cluster)
+	c, err := a.d.opts.Dir.Find(in.Cluster)
 	if err != nil {
 		return nil, err
 	}
 	r := a.d.opts.peer(c.Dir)
 	if r.Daemon == nil {
-		return nil, pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", c.name).WithHint("%s", cmp.Or(pinset.HintOf(r.Err), "try again in a few seconds"))
+		return nil, pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", c.Name).WithHint("%s", cmp.Or(pinset.HintOf(r.Err), "try again in a few seconds"))
 	}
 	return r.Daemon.web.LoginLinks(), nil
 }

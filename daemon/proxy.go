@@ -58,7 +58,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	var secure *tls.Config
 	if at.TLS {
 		fingerprint := ""
-		if secure, fingerprint, err = d.opts.Dir.certificate(at.Certificate, at.Key, at.Hosts); err != nil {
+		if secure, fingerprint, err = d.opts.Dir.Certificate(at.Certificate, at.Key, at.Hosts); err != nil {
 			return err
 		}
 		d.node.notes = append(d.node.notes, "the IPFS proxy uses TLS. SHA-256 fingerprint of its certificate: "+fingerprint)
@@ -68,7 +68,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 		return err
 	}
 	cfg := httpproxy.Config{
-		Config: httpserver.Config{Name: "proxy", AllowRemote: at.AllowRemote, Origins: at.Origins, Hosts: at.Hosts, TLS: secure, Public: d.cfg.publicURL()},
+		Config: httpserver.Config{Name: "proxy", AllowRemote: at.AllowRemote, Origins: at.Origins, Hosts: at.Hosts, TLS: secure, Public: d.cfg.PublicURL()},
 		Socket: at.Socket, KeepFiles: at.KeepFiles, Version: d.opts.Version,
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log,
 		NodeKey: nodeKey.Private(), Member: func() string { return d.settings.config().Name },
@@ -103,12 +103,12 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	return nil
 }
 
-// certificate loads a TLS certificate and its key from two files, and also returns the
+// Certificate loads a TLS certificate and its key from two files, and also returns the
 // certificate's SHA-256 fingerprint. If both paths are empty, it uses files in the data
 // directory, and creates them at the first start.
-func (d Dir) certificate(cert, key string, hosts []string) (cfg *tls.Config, fingerprint string, err error) {
+func (d Dir) Certificate(cert, key string, hosts []string) (cfg *tls.Config, fingerprint string, err error) {
 	if cert == "" && key == "" {
-		cert, key = d.path("proxy.crt"), d.path("proxy.key")
+		cert, key = d.Path("proxy.crt"), d.Path("proxy.key")
 		if _, err := os.Stat(cert); errors.Is(err, fs.ErrNotExist) {
 			if err := makeCertificate(cert, key, hosts); err != nil {
 				return nil, "", pinset.Wrap(pinset.KindUnavailable, err, "create a certificate")
@@ -142,7 +142,7 @@ func makeCertificate(certFile, keyFile string, hosts []string) error {
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, BasicConstraintsValid: true,
 		DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
 	}
-	if ip := net.ParseIP(localIP()); !ip.IsLoopback() { // programs such as rclone check the address for phones
+	if ip := net.ParseIP(LocalIP()); !ip.IsLoopback() { // programs such as rclone check the address for phones
 		form.IPAddresses = append(form.IPAddresses, ip)
 	}
 	if name, err := os.Hostname(); err == nil {

@@ -21,10 +21,10 @@ func (r ownRecord) WithSettings(have identity.Record) identity.Record {
 
 func (r ownRecord) Joining() bool     { return r.joining() }
 func (r ownRecord) Replaces() peer.ID { return r.replaced() }
-func (r ownRecord) Joined() error     { return os.Remove(r.dir.path("joining")) }
+func (r ownRecord) Joined() error     { return os.Remove(r.dir.Path("joining")) }
 
 func (d *Daemon) replaced() peer.ID {
-	text, _ := os.ReadFile(d.dir.path(replacedMember)) // if the file does not exist, this peer joins as a new member
+	text, _ := os.ReadFile(d.dir.Path(replacedMember)) // if the file does not exist, this peer joins as a new member
 	old, err := peer.Decode(string(text))
 	if err != nil {
 		return ""
@@ -35,7 +35,7 @@ func (d *Daemon) replaced() peer.ID {
 	return old
 }
 
-func (d *Daemon) joining() bool { return d.dir.has("joining") }
+func (d *Daemon) joining() bool { return d.dir.Has("joining") }
 
 // joinRecord returns the signed member record that this peer shows to members that do not
 // know it yet. It is nil if this peer was removed from the cluster, so that the peer does

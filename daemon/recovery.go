@@ -15,17 +15,17 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// keySaved returns the path of a file that exists once the user has a copy of the key.
-func (d Dir) keySaved() string { return d.path("key-saved") }
+// KeySavedFile returns the path of a file that exists once the user has a copy of the key.
+func (d Dir) KeySavedFile() string { return d.Path("key-saved") }
 
 // SaveKey copies this peer's key to a file with the mode 0600, and returns the peer's ID. It never
 // overwrites another file (KindConflict), and refuses a file in the data directory (KindInvalid).
 // Only a copy on another disk ends the reminder to save the key; elsewhere reports whether it is one.
 func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
-	if !disk.Exists(d.key()) {
+	if !disk.Exists(d.KeyFile()) {
 		return "", false, pinset.NotFound("there is no peer in %s", d).WithHint("%s up", d.Program())
 	}
-	key, err := d.loadKey()
+	key, err := d.LoadKey()
 	if err != nil {
 		return "", false, err
 	}
@@ -46,45 +46,45 @@ func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
 	if !disk.Outlives(path, dir) {
 		return key.ID(), false, nil
 	}
-	return key.ID(), true, disk.WriteFile(d.keySaved(), nil)
+	return key.ID(), true, disk.WriteFile(d.KeySavedFile(), nil)
 }
 
 // RestoreKey makes a saved key the key of a new peer, and returns the peer's ID. The error has
 // KindConflict if the directory already belongs to a cluster under another key.
 func (d Dir) RestoreKey(path string) (peer.ID, error) {
-	key, err := readSavedKey(path)
+	key, err := ReadSavedKey(path)
 	if err != nil {
 		return "", err
 	}
-	current, _, _ := d.readClusters() // before the lock, because a running peer holds it
-	if there, err := identity.ReadKeyCopy(d.key()); err == nil && there.ID() != key.ID() && len(current) > 0 {
+	current, _, _ := d.ReadClusters() // before the lock, because a running peer holds it
+	if there, err := identity.ReadKeyCopy(d.KeyFile()); err == nil && there.ID() != key.ID() && len(current) > 0 {
 		return "", d.belongsToAnother()
 	}
-	lock, err := d.lock()
+	lock, err := d.Lock()
 	if err != nil {
 		return "", err
 	}
 	defer lock.Unlock()
-	clusters, err := d.clusters()
+	clusters, err := d.CurrentClusters()
 	if err != nil {
 		return "", err
 	}
-	if there, err := identity.ReadKeyCopy(d.key()); err == nil && there.ID() != key.ID() && len(clusters) > 0 {
+	if there, err := identity.ReadKeyCopy(d.KeyFile()); err == nil && there.ID() != key.ID() && len(clusters) > 0 {
 		return "", d.belongsToAnother()
 	}
-	if err := key.Save(d.key()); err != nil {
+	if err := key.Save(d.KeyFile()); err != nil {
 		return "", err
 	}
-	return key.ID(), disk.WriteFile(d.keySaved(), nil)
+	return key.ID(), disk.WriteFile(d.KeySavedFile(), nil)
 }
 
 func (d Dir) belongsToAnother() error {
 	return pinset.Errorf(pinset.KindConflict, "%s already belongs to another peer", d).
-		WithHint("if the key is for a further cluster, choose a name for that: %s --cluster NAME key restore FILE", d.Home().command())
+		WithHint("if the key is for a further cluster, choose a name for that: %s --cluster NAME key restore FILE", d.Home().Command())
 }
 
-// readSavedKey reads a file that SaveKey or the web page has made.
-func readSavedKey(path string) (identity.Key, error) {
+// ReadSavedKey reads a file that SaveKey or the web page has made.
+func ReadSavedKey(path string) (identity.Key, error) {
 	key, err := identity.ReadKeyCopy(path)
 	if err != nil {
 		return key, pinset.Invalid("%w", err).WithHint("give the file that `pinfold key save` or the web page has made")
@@ -92,15 +92,15 @@ func readSavedKey(path string) (identity.Key, error) {
 	return key, nil
 }
 
-// awaitsInvite is the contents of furtherFile while a further peer has a restored key and no
+// AwaitsInvite is the contents of FurtherFile while a further peer has a restored key and no
 // cluster. A key does not say to which cluster it belongs, so the next join uses this peer.
-const awaitsInvite = "restored"
+const AwaitsInvite = "restored"
 
-// restoredPeer returns the directory of the further peer that awaits an invite, or "".
-func (d Dir) restoredPeer() Dir {
-	for _, dir := range d.peerDirs() {
-		if text, _ := os.ReadFile(dir.path(furtherFile)); string(text) == awaitsInvite {
-			if current, _, err := dir.readClusters(); err == nil && len(current) == 0 {
+// RestoredPeer returns the directory of the further peer that awaits an invite, or "".
+func (d Dir) RestoredPeer() Dir {
+	for _, dir := range d.PeerDirs() {
+		if text, _ := os.ReadFile(dir.Path(FurtherFile)); string(text) == AwaitsInvite {
+			if current, _, err := dir.ReadClusters(); err == nil && len(current) == 0 {
 				return dir
 			}
 		}
@@ -113,95 +113,95 @@ func (d Dir) restoredPeer() Dir {
 // peer, which joins the next new cluster. The error has KindConflict if another peer has this key,
 // or if another restored key still awaits its invite.
 func RestoreFurtherKey(o Options, path string) (peer.ID, error) {
-	key, err := readSavedKey(path)
+	key, err := ReadSavedKey(path)
 	if err != nil {
 		return "", err
 	}
-	clusters := o.Dir.localClusters()
+	clusters := o.Dir.LocalClusters()
 	if len(clusters) == 0 {
 		return o.Dir.RestoreKey(path)
 	}
-	if err := o.Dir.checkKeyUnused(key); err != nil {
+	if err := o.Dir.CheckKeyUnused(key); err != nil {
 		return "", err
 	}
-	if dir := o.Dir.restoredPeer(); dir != "" {
-		if there, err := identity.ReadKeyCopy(dir.key()); err == nil && there.ID() != key.ID() {
+	if dir := o.Dir.RestoredPeer(); dir != "" {
+		if there, err := identity.ReadKeyCopy(dir.KeyFile()); err == nil && there.ID() != key.ID() {
 			return "", pinset.Errorf(pinset.KindConflict, "the key that you restored before has not joined its cluster yet").
-				WithHint("first run: %s join. If that was the wrong key, remove %s", o.Dir.Home().command(), dir)
+				WithHint("first run: %s join. If that was the wrong key, remove %s", o.Dir.Home().Command(), dir)
 		}
 		return dir.RestoreKey(path)
 	}
-	if o, err = o.further(o.ClusterName, awaitsInvite); err == nil {
-		err = o.Dir.forgetIdentity()
+	if o, err = o.further(o.ClusterName, AwaitsInvite); err == nil {
+		err = o.Dir.ForgetIdentity()
 	}
 	if err == nil {
 		_, err = o.Dir.RestoreKey(path)
 	}
 	if err != nil && o.Dir != "" {
-		o.Dir.discard()
+		o.Dir.Discard()
 	}
 	return key.ID(), err
 }
 
-// checkKeyUnused returns an error if a peer of this computer has the key.
-func (d Dir) checkKeyUnused(key identity.Key) error {
-	for _, c := range d.localClusters() {
-		if there, err := identity.ReadKeyCopy(c.Dir.key()); err == nil && there.ID() == key.ID() {
-			return pinset.Errorf(pinset.KindConflict, "this key is already in use for cluster %q", c.name).WithHint("give the key of the other cluster")
+// CheckKeyUnused returns an error if a peer of this computer has the key.
+func (d Dir) CheckKeyUnused(key identity.Key) error {
+	for _, c := range d.LocalClusters() {
+		if there, err := identity.ReadKeyCopy(c.Dir.KeyFile()); err == nil && there.ID() == key.ID() {
+			return pinset.Errorf(pinset.KindConflict, "this key is already in use for cluster %q", c.Name).WithHint("give the key of the other cluster")
 		}
 	}
 	return nil
 }
 
-// checkSavedKey returns an error unless the computer can use the contents of a key file to join
+// CheckSavedKey returns an error unless the computer can use the contents of a key file to join
 // the cluster of an invite.
-func (d Dir) checkSavedKey(text, invite string) error {
+func (d Dir) CheckSavedKey(text, invite string) error {
 	key, err := identity.ParseKey([]byte(text))
 	if err != nil {
 		return pinset.Invalid("this file is not a key, or it is damaged").WithHint("choose the file that you saved on the old computer")
 	}
-	if err := d.checkKeyUnused(key); err != nil {
+	if err := d.CheckKeyUnused(key); err != nil {
 		return err
 	}
 	parsed, err := identity.ParseInvite(invite)
 	if err != nil {
 		return nil // join explains what is wrong with the invite
 	}
-	if c, err := d.find(string(parsed.Cluster)); err == nil {
-		return pinset.Errorf(pinset.KindConflict, "this computer has already joined %q with another key", c.name).
+	if c, err := d.Find(string(parsed.Cluster)); err == nil {
+		return pinset.Errorf(pinset.KindConflict, "this computer has already joined %q with another key", c.Name).
 			WithHint("ask an admin to confirm that this computer replaces the old one")
 	}
 	return nil
 }
 
-// restoredKeyFile is in the directory of a cluster that a running peer has joined with a saved key.
+// RestoredKeyFile is in the directory of a cluster that a running peer has joined with a saved key.
 // It appears together with that directory, so that no crash can leave the cluster with the wrong key.
-const restoredKeyFile = "restored-key"
+const RestoredKeyFile = "restored-key"
 
 // joinKey returns the key with which the peer joins a cluster.
 func (o Options) joinKey() (identity.Key, error) {
 	if o.savedKey != nil {
 		return identity.ParseKey(o.savedKey)
 	}
-	return o.Dir.loadKey()
+	return o.Dir.LoadKey()
 }
 
-// takeRestoredKey makes a restoredKeyFile the key of the peer.
+// takeRestoredKey makes a RestoredKeyFile the key of the peer.
 func (d Dir) takeRestoredKey() error {
-	current, _, err := d.readClusters()
-	if err != nil || len(current) == 0 || !current[0].has(restoredKeyFile) {
+	current, _, err := d.ReadClusters()
+	if err != nil || len(current) == 0 || !current[0].Has(RestoredKeyFile) {
 		return err
 	}
-	if err := os.Rename(current[0].path(restoredKeyFile), d.key()); err != nil {
-		return d.writeError("restore the key", err)
+	if err := os.Rename(current[0].Path(RestoredKeyFile), d.KeyFile()); err != nil {
+		return d.WriteError("restore the key", err)
 	}
-	return disk.WriteFile(d.keySaved(), nil)
+	return disk.WriteFile(d.KeySavedFile(), nil)
 }
 
-// forgetIdentity removes the name, place and tags that a further peer has taken from the first
+// ForgetIdentity removes the name, place and tags that a further peer has taken from the first
 // one, so that recallSettings brings back its own.
-func (d Dir) forgetIdentity() error {
-	cfg, err := d.savedConfig()
+func (d Dir) ForgetIdentity() error {
+	cfg, err := d.SavedConfig()
 	if err != nil {
 		return err
 	}
@@ -211,11 +211,11 @@ func (d Dir) forgetIdentity() error {
 
 // downloadKey returns the contents of the key file, and notes that the user has a copy.
 func (d *Daemon) downloadKey() ([]byte, error) {
-	text, err := os.ReadFile(d.dir.key())
+	text, err := os.ReadFile(d.dir.KeyFile())
 	if err != nil {
 		return nil, err
 	}
-	return text, disk.WriteFile(d.dir.keySaved(), nil)
+	return text, disk.WriteFile(d.dir.KeySavedFile(), nil)
 }
 
 // checkOnlyAdmin tells the steward how its role can survive this computer. A founder without
@@ -231,7 +231,7 @@ func (d *Daemon) checkOnlyAdmin() []health.Finding {
 		Detail: "if this computer dies, another member must take over, and each member must agree to that",
 	}
 	const appoint, save = "appoint a second admin: pinfold peers role NAME admin", "save your key on another disk: pinfold key save FILE"
-	switch isAlone, isSaved := len(a.AllAdmins()) == 1, disk.Exists(d.dir.keySaved()); {
+	switch isAlone, isSaved := len(a.AllAdmins()) == 1, disk.Exists(d.dir.KeySavedFile()); {
 	case isAlone && isSaved:
 		f.Detail, f.Advice = "while this computer is off, nobody can confirm or evict a member", appoint
 	case isAlone:
@@ -259,13 +259,13 @@ func (d *Daemon) recallSettings(have identity.Record) error {
 	if !ok || old.Name != have.Name {
 		return nil
 	}
-	if _, err := os.Stat(d.dir.path(placeTaken)); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(d.dir.Path(placeTaken)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err := d.fillSettings(old); err != nil {
 		return err
 	}
-	return disk.WriteFile(d.dir.path(placeTaken), nil)
+	return disk.WriteFile(d.dir.Path(placeTaken), nil)
 }
 
 // fillSettings copies the settings that the user has not chosen from an earlier record.

@@ -27,10 +27,10 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 	}
 	var ports Config // check only network.listen, because a relay opens no other ports
 	ports.Network.Listen = cfg.Network.Listen
-	if err := ports.checkPorts(o.Dir.Program()); err != nil {
+	if err := ports.CheckPorts(o.Dir.Program()); err != nil {
 		return err
 	}
-	key, err := o.Dir.loadKey()
+	key, err := o.Dir.LoadKey()
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 	}
 	sum := sha256.Sum256(signature)
 	secret := hex.EncodeToString(sum[:16])
-	return gossip.RunRelay(ctx, key, secret, addrsIn(cfg.Network.Listen), func(addrs []ma.Multiaddr) {
+	return gossip.RunRelay(ctx, key, secret, AddrsIn(cfg.Network.Listen), func(addrs []ma.Multiaddr) {
 		best := addrs[0]
 		for _, a := range addrs {
 			if !manet.IsIPLoopback(a) && (manet.IsIPLoopback(best) || manet.IsPublicAddr(a) && !manet.IsPublicAddr(best)) {
@@ -51,9 +51,9 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 	})
 }
 
-// parseRelays reads the setting network.relays. Each entry has the form SECRET@ADDRESS, or
+// ParseRelays reads the setting network.relays. Each entry has the form SECRET@ADDRESS, or
 // only ADDRESS for a libp2p relay that needs no secret.
-func parseRelays(texts []string) (relays []peer.AddrInfo, secrets map[peer.ID]string, err error) {
+func ParseRelays(texts []string) (relays []peer.AddrInfo, secrets map[peer.ID]string, err error) {
 	secrets = map[peer.ID]string{}
 	var addrs []string
 	for _, text := range texts {
@@ -61,12 +61,12 @@ func parseRelays(texts []string) (relays []peer.AddrInfo, secrets map[peer.ID]st
 		if !ok {
 			secret, addr = "", text
 		}
-		one, err := parsePeers("network.relays", []string{addr})
+		one, err := ParsePeers("network.relays", []string{addr})
 		if err != nil {
 			return nil, nil, err
 		}
 		secrets[one[0].ID], addrs = secret, append(addrs, addr)
 	}
-	relays, err = parsePeers("network.relays", addrs)
+	relays, err = ParsePeers("network.relays", addrs)
 	return relays, secrets, err
 }

@@ -19,36 +19,36 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// setting describes a field of Config by its tags.
-type setting struct {
-	key, doc string
+// Setting describes a field of Config by its tags.
+type Setting struct {
+	Key, doc string
 	options  string // options in the field's tag, separated by commas; see Config
 	field    []int  // position of the field in Config, for reflect.Value.FieldByIndex
 }
 
-// has reports whether the setting has an option, such as "live"; see Config.
-func (s setting) has(option string) bool {
+// Has reports whether the setting has an option, such as "live"; see Config.
+func (s Setting) Has(option string) bool {
 	return slices.Contains(strings.Split(s.options, ","), option)
 }
 
-// settings returns all settings, in the order of the fields of Config.
-func settings() []setting {
-	var out []setting
+// Settings returns all settings, in the order of the fields of Config.
+func Settings() []Setting {
+	var out []Setting
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
 		if f.Type.Kind() != reflect.Struct {
-			out = append(out, setting{f.Tag.Get("key"), f.Tag.Get("doc"), f.Tag.Get("options"), f.Index})
+			out = append(out, Setting{f.Tag.Get("key"), f.Tag.Get("doc"), f.Tag.Get("options"), f.Index})
 			continue
 		}
 		for _, g := range reflect.VisibleFields(f.Type) {
-			out = append(out, setting{g.Tag.Get("key"), g.Tag.Get("doc"), g.Tag.Get("options"), append(slices.Clone(f.Index), g.Index...)})
+			out = append(out, Setting{g.Tag.Get("key"), g.Tag.Get("doc"), g.Tag.Get("options"), append(slices.Clone(f.Index), g.Index...)})
 		}
 	}
 	return out
 }
 
-// set parses a value that a user has typed, such as "500GB" or "1h", and stores it in the
+// Set parses a value that a user has typed, such as "500GB" or "1h", and stores it in the
 // setting's field of the configuration.
-func (s setting) set(c *Config, text string) (err error) {
+func (s Setting) Set(c *Config, text string) (err error) {
 	switch v := reflect.ValueOf(c).Elem().FieldByIndex(s.field).Addr().Interface().(type) {
 	case *string:
 		*v = text
@@ -59,7 +59,7 @@ func (s setting) set(c *Config, text string) (err error) {
 				*v = append(*v, w)
 			}
 		}
-		if s.has("sorted") {
+		if s.Has("sorted") {
 			slices.Sort(*v)
 			*v = slices.Compact(*v)
 		}
@@ -81,8 +81,8 @@ func (s setting) set(c *Config, text string) (err error) {
 	return err
 }
 
-// text returns the setting's value in the form in which users type it, such as "500GB".
-func (s setting) text(c *Config) string {
+// Text returns the setting's value in the form in which users type it, such as "500GB".
+func (s Setting) Text(c *Config) string {
 	switch v := reflect.ValueOf(c).Elem().FieldByIndex(s.field).Interface().(type) {
 	case []string:
 		return strings.Join(v, ",")
@@ -93,14 +93,14 @@ func (s setting) text(c *Config) string {
 	}
 }
 
-// same reports whether the setting has the same value in two configurations.
-func (s setting) same(a, b *Config) bool {
+// Same reports whether the setting has the same value in two configurations.
+func (s Setting) Same(a, b *Config) bool {
 	first, _ := s.toml(a) // unlike text, this does not round sizes
 	second, _ := s.toml(b)
 	return first == second
 }
 
-func (s setting) toml(c *Config) (string, error) {
+func (s Setting) toml(c *Config) (string, error) {
 	v := reflect.ValueOf(c).Elem().FieldByIndex(s.field).Interface()
 	if list, ok := v.([]string); ok {
 		v = append([]string{}, list...) // the TOML library omits a nil list, and then the default would apply
@@ -114,33 +114,33 @@ func EnvName(key string) string {
 	return "PINFOLD_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_"))
 }
 
-// fromEnvironment returns the settings in the environment variables of this process.
-func fromEnvironment() map[string]string {
+// FromEnvironment returns the settings in the environment variables of this process.
+func FromEnvironment() map[string]string {
 	out := map[string]string{}
-	for _, s := range settings() {
-		if text, ok := os.LookupEnv(EnvName(s.key)); ok {
-			out[s.key] = text
+	for _, s := range Settings() {
+		if text, ok := os.LookupEnv(EnvName(s.Key)); ok {
+			out[s.Key] = text
 		}
 	}
 	return out
 }
 
-// environment returns the settings in environment variables, for the peer in d. Further peers
+// Environment returns the settings in environment variables, for the peer in d. Further peers
 // have none, because they need other ports and sizes.
-func (d Dir) environment() map[string]string {
+func (d Dir) Environment() map[string]string {
 	if d != d.Home() {
 		return map[string]string{}
 	}
-	return fromEnvironment()
+	return FromEnvironment()
 }
 
 // LoadConfig applies the configuration file, the environment and the flags to the defaults.
 func (d Dir) LoadConfig(flags map[string]string) (Config, error) {
-	return d.savedConfig(d.environment(), flags)
+	return d.SavedConfig(d.Environment(), flags)
 }
 
-// savedConfig is like LoadConfig without the environment, so that the result can be saved.
-func (d Dir) savedConfig(changes ...map[string]string) (Config, error) {
+// SavedConfig is like LoadConfig without the environment, so that the result can be saved.
+func (d Dir) SavedConfig(changes ...map[string]string) (Config, error) {
 	return d.loadOver(d.defaults(), changes...)
 }
 
@@ -148,42 +148,42 @@ func (d Dir) loadOver(cfg Config, changes ...map[string]string) (Config, error) 
 	if err := d.checkFormat(); err != nil { // the file of a newer version can have unknown keys
 		return cfg, err
 	}
-	return loadFile(d.Config(), cfg, changes...)
+	return Load(d.Config(), cfg, changes...)
 }
 
 // SaveConfig writes the settings that have changed to the configuration file, and leaves the
 // rest of the file as it is.
-func (d Dir) SaveConfig(cfg Config) error { return saveFile(d.Config(), d.defaults(), cfg, nil) }
+func (d Dir) SaveConfig(cfg Config) error { return Save(d.Config(), d.defaults(), cfg, nil) }
 
 // Settings lists all settings, and says where each value comes from.
 func (d Dir) Settings(cfg Config) ([]api.Setting, error) {
-	return describe(d.Config(), d.environment(), cfg)
+	return Describe(d.Config(), d.Environment(), cfg)
 }
 
-// loadFile applies the configuration file and the changes to cfg.
-func loadFile(path string, cfg Config, changes ...map[string]string) (Config, error) {
-	file, err := readFile(path)
+// Load applies the configuration file and the changes to cfg.
+func Load(path string, cfg Config, changes ...map[string]string) (Config, error) {
+	file, err := ReadFile(path)
 	if err != nil {
 		return cfg, err
 	}
-	if err := cfg.apply(file); err != nil {
+	if err := cfg.Apply(file); err != nil {
 		return cfg, pinset.Wrap(pinset.KindInvalid, err, "read %s", path)
 	}
 	for _, c := range changes {
-		if err := cfg.apply(c); err != nil {
+		if err := cfg.Apply(c); err != nil {
 			return cfg, err
 		}
 	}
 	return cfg, cfg.Validate()
 }
 
-// apply stores values that a user has typed, by key. An unknown key or a value of the wrong
+// Apply stores values that a user has typed, by key. An unknown key or a value of the wrong
 // type is an error of the kind Invalid.
-func (c *Config) apply(changes map[string]string) error {
-	for _, s := range settings() {
-		if text, ok := changes[s.key]; ok {
-			if err := s.set(c, text); err != nil {
-				return pinset.Invalid("setting %s: %v", s.key, err)
+func (c *Config) Apply(changes map[string]string) error {
+	for _, s := range Settings() {
+		if text, ok := changes[s.Key]; ok {
+			if err := s.Set(c, text); err != nil {
+				return pinset.Invalid("setting %s: %v", s.Key, err)
 			}
 		}
 	}
@@ -198,8 +198,8 @@ func (c *Config) apply(changes map[string]string) error {
 // CheckKey returns an error that suggests a similar key, unless a setting has the given one.
 func CheckKey(key string) error {
 	var known []string
-	for _, s := range settings() {
-		known = append(known, s.key)
+	for _, s := range Settings() {
+		known = append(known, s.Key)
 	}
 	if slices.Contains(known, key) {
 		return nil
@@ -207,23 +207,23 @@ func CheckKey(key string) error {
 	return pinset.Invalid("unknown key %q", key).Suggest(key, known)
 }
 
-// describe lists all settings with their values in cfg. It says whether a value comes from the file
+// Describe lists all settings with their values in cfg. It says whether a value comes from the file
 // at path, from env, or from the defaults.
-func describe(path string, env map[string]string, cfg Config) ([]api.Setting, error) {
-	file, err := readFile(path)
+func Describe(path string, env map[string]string, cfg Config) ([]api.Setting, error) {
+	file, err := ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 	var out []api.Setting
-	for _, s := range settings() {
-		shown := api.Setting{Key: s.key, Value: s.text(&cfg), Source: "default", Doc: s.doc, Env: EnvName(s.key)}
-		if _, ok := file[s.key]; ok {
+	for _, s := range Settings() {
+		shown := api.Setting{Key: s.Key, Value: s.Text(&cfg), Source: "default", Doc: s.doc, Env: EnvName(s.Key)}
+		if _, ok := file[s.Key]; ok {
 			shown.Source = "file"
 		}
-		if _, ok := env[s.key]; ok {
+		if _, ok := env[s.Key]; ok {
 			shown.Source = "environment"
 		}
-		if s.has("secret") && shown.Value != "" {
+		if s.Has("secret") && shown.Value != "" {
 			shown.Value = "(hidden)"
 		}
 		out = append(out, shown)
@@ -231,9 +231,9 @@ func describe(path string, env map[string]string, cfg Config) ([]api.Setting, er
 	return out, nil
 }
 
-// readFile returns the values in a configuration file by key, as a user would type them. It
+// ReadFile returns the values in a configuration file by key, as a user would type them. It
 // returns nil if the file does not exist.
-func readFile(path string) (map[string]string, error) {
+func ReadFile(path string) (map[string]string, error) {
 	raw := map[string]any{}
 	if _, err := toml.DecodeFile(path, &raw); err != nil {
 		if os.IsNotExist(err) {
@@ -275,15 +275,15 @@ func flatten(path, prefix string, in map[string]any, out map[string]string) erro
 	return nil
 }
 
-// saveFile writes the settings in which cfg differs from the file and the defaults, and leaves the
+// Save writes the settings in which cfg differs from the file and the defaults, and leaves the
 // rest of the file as it is. It also removes the settings with the given keys from the file.
-func saveFile(path string, defaults, cfg Config, unset []string) error {
-	file, err := readFile(path)
+func Save(path string, defaults, cfg Config, unset []string) error {
+	file, err := ReadFile(path)
 	if err != nil {
 		return err
 	}
 	old := defaults
-	if err := old.apply(file); err != nil {
+	if err := old.Apply(file); err != nil {
 		return err
 	}
 	raw, err := os.ReadFile(path)
@@ -294,17 +294,17 @@ func saveFile(path string, defaults, cfg Config, unset []string) error {
 		return err
 	}
 	lines := strings.Split(strings.TrimRight(string(raw), "\n"), "\n")
-	for _, s := range settings() {
-		if slices.Contains(unset, s.key) {
+	for _, s := range Settings() {
+		if slices.Contains(unset, s.Key) {
 			lines = s.remove(lines)
 			continue
 		}
 		value, err := s.toml(&cfg)
 		if err != nil {
-			return fmt.Errorf("write setting %s: %w", s.key, err)
+			return fmt.Errorf("write setting %s: %w", s.Key, err)
 		}
 		before, err := s.toml(&old)
-		if _, saved := file[s.key]; err != nil || before != value || s.key == "name" && !saved {
+		if _, saved := file[s.Key]; err != nil || before != value || s.Key == "name" && !saved {
 			lines = s.replace(lines, value)
 		}
 	}
@@ -322,9 +322,9 @@ func saveFile(path string, defaults, cfg Config, unset []string) error {
 var tomlLine = regexp.MustCompile(`^((?:[^#"']|"(?:[^"\\]|\\.)*"|'[^']*')*)(#.*)?`)
 
 // replace changes the setting in a file, or adds it at the end of its section.
-func (s setting) replace(lines []string, value string) []string {
-	section, name := "", s.key
-	if before, after, ok := strings.Cut(s.key, "."); ok {
+func (s Setting) replace(lines []string, value string) []string {
+	section, name := "", s.Key
+	if before, after, ok := strings.Cut(s.Key, "."); ok {
 		section, name = before+".", after
 	}
 	current, last := "", -1 // the section that the loop has reached, and the line after which a new setting is added
@@ -333,7 +333,7 @@ func (s setting) replace(lines []string, value string) []string {
 		key, _, _ := strings.Cut(code, "=")
 		if strings.HasPrefix(code, "[") {
 			current = strings.Trim(code, "[] ") + "."
-		} else if current+strings.TrimSpace(key) == s.key {
+		} else if current+strings.TrimSpace(key) == s.Key {
 			text, end := strings.TrimSpace(key)+" = "+value, i
 			for valid := false; !valid; end++ { // a list can have several lines
 				text += strings.TrimSuffix(" "+tomlLine.FindStringSubmatch(lines[end])[2], " ")
@@ -354,7 +354,7 @@ func (s setting) replace(lines []string, value string) []string {
 }
 
 // remove deletes the setting from a file, together with the comment that replace has written.
-func (s setting) remove(lines []string) []string {
+func (s Setting) remove(lines []string) []string {
 	const marker = `"(unset)"`
 	lines = s.replace(lines, marker) // now the setting is in the file, and has one line
 	if i := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, " = "+marker) }); i >= 0 {

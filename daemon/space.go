@@ -31,7 +31,7 @@ func (s sharedDisk) check(give uint64) error {
 		return nil
 	}
 	hint := "lend less to another cluster first: pinfold --cluster NAME config set give SIZE"
-	if s.left() >= 2*minGive {
+	if s.left() >= 2*MinGive {
 		hint = "lend less, such as " + sizeArgument(s.left()/2) + ", or " + hint
 	}
 	return pinset.Invalid("cannot lend %s: the disk has space for %s, and you lend %s of it to other clusters",
@@ -47,7 +47,7 @@ func sizeArgument(bytes uint64) string { return strings.ReplaceAll(pinset.Format
 // sharedDisk measures the disk of the peer with the given configuration. It returns the zero
 // value if the computer has no other cluster.
 func (o Options) sharedDisk(ctx context.Context, cfg Config) (s sharedDisk) {
-	others := slices.DeleteFunc(o.Dir.localClusters(), func(c localCluster) bool { return c.Dir == o.Dir })
+	others := slices.DeleteFunc(o.Dir.LocalClusters(), func(c LocalCluster) bool { return c.Dir == o.Dir })
 	if len(others) == 0 || o.Node != nil {
 		return s
 	}
@@ -87,7 +87,7 @@ func sameDisk(a, b uint64) bool {
 // The space is zero if it is unknown, or not on a disk of the user.
 func (o Options) measure(ctx context.Context, dir Dir, cfg Config) (node string, repo pinset.RepoStat) {
 	switch {
-	case cfg.nodeKind().remote:
+	case cfg.NodeKind().Remote:
 		return string(dir), repo
 	case cfg.IPFS.Node == "kubo":
 		client, err := ipfsclient.New(ipfsclient.Config{API: kuboAddress(ctx, cfg), Auth: cfg.IPFS.Auth})
@@ -107,7 +107,7 @@ func (o Options) measure(ctx context.Context, dir Dir, cfg Config) (node string,
 		return string(dir), repo
 	}
 	repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(dir)))
-	repo.Used = sizeOfFiles(dir.blocks(cfg))
+	repo.Used = sizeOfFiles(dir.Blocks(cfg))
 	return string(dir), repo
 }
 
@@ -153,7 +153,7 @@ func (w *diskWatch) health() []health.Finding {
 
 // measureDisks updates the warnings of all running peers.
 func (o Options) measureDisks(ctx context.Context) {
-	for _, dir := range o.Dir.peerDirs() {
+	for _, dir := range o.Dir.PeerDirs() {
 		if r := o.peer(dir); r.Daemon != nil {
 			r.Daemon.disk.measure(ctx)
 		}

@@ -20,24 +20,24 @@ const InviteEnv = "PINFOLD_INVITE"
 // A computer without a cluster waits until a member lets it in. Any other tries once and only logs
 // an error, because its clusters must start all the same.
 func JoinOnce(ctx context.Context, o Options, invite string) error {
-	if len(o.Dir.localClusters()) == 0 {
+	if len(o.Dir.LocalClusters()) == 0 {
 		o.KeepTrying = true
 		return o.joinOnce(ctx, invite)
 	}
 	o.Flags, o.KeepTrying = nil, false // the flags are for the peer in o.Dir, and Up applies them
 	if err := o.joinOnce(ctx, invite); err != nil && ctx.Err() == nil {
-		o.log().Warn("pinfold starts without using the invite in "+InviteEnv, "err", err, "do", pinset.HintOf(err))
+		o.Logger().Warn("pinfold starts without using the invite in "+InviteEnv, "err", err, "do", pinset.HintOf(err))
 	}
 	return ctx.Err()
 }
 
 func (o Options) joinOnce(ctx context.Context, text string) error {
 	if invite, err := identity.ParseInvite(text); err == nil { // Join explains a bad invite
-		c, err := o.Dir.find(string(invite.Cluster))
+		c, err := o.Dir.Find(string(invite.Cluster))
 		switch {
-		case err == nil && !c.has("joining"): // a peer that is still joining may need a newer invite
+		case err == nil && !c.Has("joining"): // a peer that is still joining may need a newer invite
 			return nil
-		case err != nil && o.Dir.wasIn(invite.Cluster):
+		case err != nil && o.Dir.WasIn(invite.Cluster):
 			return pinset.Errorf(pinset.KindConflict, "this peer has left cluster %q, whose invite is in %s", invite.Name, InviteEnv).
 				WithHint("remove that variable; to join again: %s join", o.Dir.Program())
 		}
@@ -46,12 +46,12 @@ func (o Options) joinOnce(ctx context.Context, text string) error {
 	return err
 }
 
-// wasIn reports whether a peer of this computer has left the cluster.
-func (d Dir) wasIn(id identity.ClusterID) bool {
-	for _, dir := range d.peerDirs() {
-		entries, _ := os.ReadDir(dir.path("clusters")) // a new peer has no such folder
+// WasIn reports whether a peer of this computer has left the cluster.
+func (d Dir) WasIn(id identity.ClusterID) bool {
+	for _, dir := range d.PeerDirs() {
+		entries, _ := os.ReadDir(dir.Path("clusters")) // a new peer has no such folder
 		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), string(id)) && disk.Exists(dir.path("clusters", e.Name(), "left")) {
+			if strings.HasPrefix(e.Name(), string(id)) && disk.Exists(dir.Path("clusters", e.Name(), "left")) {
 				return true
 			}
 		}

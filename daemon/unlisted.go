@@ -12,7 +12,7 @@ func (d *Daemon) openUnlisted() part {
 		Archives: d.status.Archives, ChangePins: d.cluster.ChangePins, GC: d.cluster.GC,
 	}
 	if node, ok := d.node.Node.(*ipfsnode.Node); ok {
-		cfg.Folder, cfg.Dir = node, d.opts.Dir.blocks(d.cfg)
+		cfg.Folder, cfg.Dir = node, d.opts.Dir.Blocks(d.cfg)
 	}
 	keeper := unlisted.New(cfg)
 	return part{name: "unlisted", run: keeper.Run, routes: unlisted.Routes(keeper), health: keeper.Health}

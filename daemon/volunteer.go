@@ -13,7 +13,7 @@ const volunteerFile = "volunteer"
 // startVolunteering defines the source of a volunteer's new cluster. It does not read the archive,
 // because the IPFS node has not found the public network yet.
 func (d *Daemon) startVolunteering(ctx context.Context) error {
-	name, err := os.ReadFile(d.dir.path(volunteerFile))
+	name, err := os.ReadFile(d.dir.Path(volunteerFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -23,5 +23,5 @@ func (d *Daemon) startVolunteering(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return os.Remove(d.dir.path(volunteerFile))
+	return os.Remove(d.dir.Path(volunteerFile))
 }
