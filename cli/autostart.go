@@ -15,7 +15,7 @@ import (
 
 	"github.com/kardianos/service"
 
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -30,7 +30,7 @@ const (
 type autostart struct {
 	platform string // as in service.Platform
 	program  string // path of this program, or "" if it is unknown
-	dir      daemon.Dir
+	dir      datadir.Dir
 	config   *service.Config
 
 	mu    sync.Mutex
@@ -38,10 +38,10 @@ type autostart struct {
 	until time.Time // an open page often asks for the state, which takes other programs to find out
 }
 
-func newAutostart(dir daemon.Dir) *autostart {
+func newAutostart(dir datadir.Dir) *autostart {
 	home, _ := filepath.Abs(string(dir.Home())) // without a working directory, the peer does not start either
 	program, _ := os.Executable()
-	return &autostart{program: program, dir: daemon.Dir(home), platform: service.Platform(), config: serviceConfig(daemon.Dir(home), os.Geteuid() == 0)}
+	return &autostart{program: program, dir: datadir.Dir(home), platform: service.Platform(), config: serviceConfig(datadir.Dir(home), os.Geteuid() == 0)}
 }
 
 func (a *autostart) State(ctx context.Context) api.Autostart {

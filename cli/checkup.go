@@ -11,7 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/overview"
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -50,7 +50,7 @@ func checkComputer(c *cli.Context, running *client.Client) (checkup, error) {
 	knowsOfFailure := slices.ContainsFunc(result.findings, func(f health.Finding) bool { return f.Code == codeOtherCluster })
 	var others []health.Finding
 	for _, k := range dir.Clusters() {
-		other := daemon.Dir(k.Directory)
+		other := datadir.Dir(k.Directory)
 		if other == dir || knowsOfFailure && !listening(other.Socket()) {
 			continue
 		}
@@ -95,7 +95,7 @@ func checkCluster(ctx context.Context, running *client.Client) (result checkup, 
 func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 	ctx, cancel := context.WithTimeout(ctx, otherClusterTimeout)
 	defer cancel()
-	dir := daemon.Dir(k.Directory)
+	dir := datadir.Dir(k.Directory)
 	result, err := checkCluster(ctx, client.New(dir.Socket(), ""))
 	if err != nil {
 		return []health.Finding{{Code: codeOtherCluster, Severity: health.Warning,

@@ -13,7 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/disk"
@@ -21,7 +21,7 @@ import (
 )
 
 // directory returns the data directory of the selected cluster's peer.
-func directory(c *cli.Context) (daemon.Dir, error) {
+func directory(c *cli.Context) (datadir.Dir, error) {
 	home, err := givenDirectory(c)
 	if err != nil {
 		return "", err
@@ -29,12 +29,12 @@ func directory(c *cli.Context) (daemon.Dir, error) {
 	return home.Select(clusterOption(c))
 }
 
-func givenDirectory(c *cli.Context) (daemon.Dir, error) {
+func givenDirectory(c *cli.Context) (datadir.Dir, error) {
 	if d := c.String("dir"); d != "" {
-		return daemon.Dir(d), nil
+		return datadir.Dir(d), nil
 	}
-	d, err := daemon.DefaultDir()
-	return daemon.Dir(d), err
+	d, err := datadir.DefaultDir()
+	return datadir.Dir(d), err
 }
 
 // connect returns a client for the daemon at --api or in the peer's data directory.

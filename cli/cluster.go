@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -49,7 +50,7 @@ func clusterCommand() *cli.Command {
 			Name: "default", Usage: "choose the cluster that commands use without --cluster", ArgsUsage: "NAME",
 			Action: func(c *cli.Context) error {
 				name := c.Args().First()
-				err := changeClusters(c, api.DefaultCluster, api.ByCluster{Cluster: name}, func(home daemon.Dir) error { return home.SetDefault(name) })
+				err := changeClusters(c, api.DefaultCluster, api.ByCluster{Cluster: name}, func(home datadir.Dir) error { return home.SetDefault(name) })
 				if err != nil {
 					return err
 				}
@@ -61,7 +62,7 @@ func clusterCommand() *cli.Command {
 			Action: func(c *cli.Context) error {
 				name, to := c.Args().Get(0), c.Args().Get(1)
 				in := api.Rename{ByCluster: api.ByCluster{Cluster: name}, Name: to}
-				if err := changeClusters(c, api.RenameCluster, in, func(home daemon.Dir) error { return home.Rename(name, to) }); err != nil {
+				if err := changeClusters(c, api.RenameCluster, in, func(home datadir.Dir) error { return home.Rename(name, to) }); err != nil {
 					return err
 				}
 				return printDone(c, fmt.Sprintf("The cluster is now called %q on this computer.", to))
@@ -72,7 +73,7 @@ func clusterCommand() *cli.Command {
 
 // changeClusters calls the endpoint of the peer at --api. Without --api it changes the files,
 // which also works while pinfold does not run.
-func changeClusters[In any](c *cli.Context, e api.Endpoint[In, api.None], in In, local func(home daemon.Dir) error) error {
+func changeClusters[In any](c *cli.Context, e api.Endpoint[In, api.None], in In, local func(home datadir.Dir) error) error {
 	if c.String("api") != "" {
 		return withPeer(func(c *cli.Context, running *client.Client) error { return client.Do(c.Context, running, e, in) })(c)
 	}
@@ -96,7 +97,7 @@ func newCluster(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	next, err := startCluster(c, daemon.Dir(made.Directory), "invite")
+	next, err := startCluster(c, datadir.Dir(made.Directory), "invite")
 	if err != nil {
 		return err
 	}
@@ -104,9 +105,9 @@ func newCluster(c *cli.Context) error {
 }
 
 // anyPeer returns a client of one of the running peers in dir's home directory, or nil.
-func anyPeer(dir daemon.Dir) *client.Client {
+func anyPeer(dir datadir.Dir) *client.Client {
 	for _, k := range dir.Clusters() {
-		if socket := daemon.Dir(k.Directory).Socket(); listening(socket) {
+		if socket := datadir.Dir(k.Directory).Socket(); listening(socket) {
 			return client.New(socket, "")
 		}
 	}
@@ -115,7 +116,7 @@ func anyPeer(dir daemon.Dir) *client.Client {
 
 // startCluster starts the peer in dir if pinfold runs, and returns once it is online. It
 // returns the line that tells the user what to type next: the given command, or `up`.
-func startCluster(c *cli.Context, dir daemon.Dir, command string) (next string, err error) {
+func startCluster(c *cli.Context, dir datadir.Dir, command string) (next string, err error) {
 	running := anyPeer(dir)
 	if running == nil {
 		return "next: " + dir.Program() + " up", nil
@@ -183,7 +184,7 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 }
 
 // printOnline is the short form of printGreeting, for a computer with several clusters.
-func printOnline(w io.Writer, dir daemon.Dir, g daemon.StartInfo, first, verbose bool) {
+func printOnline(w io.Writer, dir datadir.Dir, g daemon.StartInfo, first, verbose bool) {
 	if first {
 		fmt.Fprint(w, "Ctrl-C stops all your clusters. `pinfold cluster ls` lists them.\n\n")
 	}

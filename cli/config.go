@@ -9,6 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -86,7 +88,7 @@ func getSetting(c *cli.Context) error {
 	}
 	i := slices.IndexFunc(settings, func(s api.Setting) bool { return s.Key == key })
 	if i < 0 {
-		return cmp.Or[error](daemon.CheckKey(key), pinset.NotFound("the peer has no setting %q", key))
+		return cmp.Or[error](config.CheckKey(key), pinset.NotFound("the peer has no setting %q", key))
 	}
 	return show(c, settings[i], func(c *cli.Context, s api.Setting) { fmt.Fprintln(c.App.Writer, readableValue(s.Value)) })
 }
@@ -150,7 +152,7 @@ func savedText(change api.ConfigChange) string {
 
 // changeStopped changes the settings of a peer that does not run. If other clusters of this
 // computer run, the peer has failed, so changeStopped also lets it try again.
-func changeStopped(c *cli.Context, dir daemon.Dir, change api.ConfigChange) error {
+func changeStopped(c *cli.Context, dir datadir.Dir, change api.ConfigChange) error {
 	if err := daemon.ChangeConfig(c.Context, daemon.Options{Dir: dir, Log: logger(c)}, change); err != nil {
 		return err
 	}
@@ -192,5 +194,5 @@ func hasFailed(c *cli.Context) bool {
 		return !dir.IsUp()
 	}
 	all, _ := client.Get(c.Context, other, api.ListClusters) // after an error, the caller asks again
-	return slices.ContainsFunc(all, func(k api.Cluster) bool { return daemon.Dir(k.Directory) == dir && k.Error != "" })
+	return slices.ContainsFunc(all, func(k api.Cluster) bool { return datadir.Dir(k.Directory) == dir && k.Error != "" })
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"
@@ -195,7 +196,7 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 	return joined, err
 }
 
-func alreadyMember(c *cli.Context, options daemon.Options, dir daemon.Dir, cluster string) string {
+func alreadyMember(c *cli.Context, options daemon.Options, dir datadir.Dir, cluster string) string {
 	if len(options.Flags) > 0 {
 		printProblem(c.App.ErrWriter, "warning", "the options were ignored, because this peer was already a member")
 		printProblem(c.App.ErrWriter, "hint", "to change this peer: "+dir.Program()+" set")

@@ -9,13 +9,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // packagedUnit returns the name of the unit pinfold@USER, which comes with the .deb and .rpm
 // packages, if it runs or is enabled for the peer in dir. Otherwise it returns "".
-func packagedUnit(ctx context.Context, dir daemon.Dir) string {
+func packagedUnit(ctx context.Context, dir datadir.Dir) string {
 	me, err := user.Current()
 	home, _ := os.UserHomeDir() // without one, no directory matches
 	if err != nil || string(dir) != filepath.Join(home, ".pinfold") {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 )
 
 func TestServiceCommandsKnowThePackagedUnit(t *testing.T) {
@@ -28,7 +28,7 @@ func TestServiceCommandsKnowThePackagedUnit(t *testing.T) {
 			t.Errorf("service %s does not say %q:\n%s", command, want, &out)
 		}
 	}
-	if unit := packagedUnit(t.Context(), daemon.Dir(bin)); unit != "" {
+	if unit := packagedUnit(t.Context(), datadir.Dir(bin)); unit != "" {
 		t.Errorf("%s does not run a peer in another directory", unit)
 	}
 }

@@ -18,6 +18,8 @@ import (
 	"gopkg.in/natefinch/lumberjack.v2"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/daemon/program"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -46,9 +48,9 @@ func serviceCommand() *cli.Command {
 	}
 }
 
-func serviceConfig(dir daemon.Dir, root bool) *service.Config {
+func serviceConfig(dir datadir.Dir, root bool) *service.Config {
 	name := "pinfold"
-	if def, err := daemon.DefaultDir(); err != nil || string(dir) != def { // the peer in the default directory can also have a service, so use another name
+	if def, err := datadir.DefaultDir(); err != nil || string(dir) != def { // the peer in the default directory can also have a service, so use another name
 		name = fmt.Sprintf("pinfold-%08x", crc32.ChecksumIEEE([]byte(dir)))
 	}
 	c := &service.Config{
@@ -83,7 +85,7 @@ WantedBy={{if UserName}}multi-user.target{{else}}default.target{{end}}
 
 // serviceOf returns the directory of all clusters and its system service. The program can
 // be nil, except to run the service.
-func serviceOf(c *cli.Context, program service.Interface) (daemon.Dir, service.Service, error) {
+func serviceOf(c *cli.Context, program service.Interface) (datadir.Dir, service.Service, error) {
 	dir, err := givenDirectory(c)
 	if err != nil {
 		return "", nil, err
@@ -95,8 +97,8 @@ func serviceOf(c *cli.Context, program service.Interface) (daemon.Dir, service.S
 	if !slices.Contains([]string{"darwin-launchd", "windows-service", "linux-systemd"}, service.Platform()) && program == nil {
 		return "", nil, pinset.Errorf(pinset.KindUnavailable, "this system has no systemd").WithHint("let your service manager run: pinfold up")
 	}
-	s, err := service.New(program, serviceConfig(daemon.Dir(path), os.Geteuid() == 0))
-	return daemon.Dir(path), s, err
+	s, err := service.New(program, serviceConfig(datadir.Dir(path), os.Geteuid() == 0))
+	return datadir.Dir(path), s, err
 }
 
 func installService(c *cli.Context) error {
@@ -221,7 +223,7 @@ func printServiceStatus(c *cli.Context) error {
 }
 
 func runService(c *cli.Context) error {
-	run := &program{ctx: c.Context}
+	run := &serviceRun{ctx: c.Context}
 	dir, s, err := serviceOf(c, run)
 	if err != nil {
 		return err
@@ -239,7 +241,7 @@ func runService(c *cli.Context) error {
 	events := slog.New(slog.NewTextHandler(file, nil))
 	options := daemon.Options{Dir: dir, Version: Version, Log: logger(c), Autostart: newAutostart(dir), Event: func(text string) { events.Info(text) }}
 	run.run = func(ctx context.Context) error {
-		err := daemon.Up(ctx, options, func(info daemon.StartInfo) {
+		err := program.Up(ctx, options, func(info daemon.StartInfo) {
 			events.Info("the peer is online", "name", info.Name, "cluster", info.ClusterName, "version", options.Version)
 		})
 		if err != nil {
@@ -250,15 +252,15 @@ func runService(c *cli.Context) error {
 	return s.Run()
 }
 
-// program is the service for the service manager, which calls Start and Stop.
-type program struct {
+// serviceRun is the service for the service manager, which calls Start and Stop.
+type serviceRun struct {
 	ctx  context.Context
 	run  func(context.Context) error
 	stop context.CancelFunc
 	done chan error
 }
 
-func (p *program) Start(service.Service) error {
+func (p *serviceRun) Start(service.Service) error {
 	ctx, stop := context.WithCancel(p.ctx)
 	p.stop, p.done = stop, make(chan error, 1)
 	go func() {
@@ -275,7 +277,7 @@ func (p *program) Start(service.Service) error {
 	return nil
 }
 
-func (p *program) Stop(service.Service) error {
+func (p *serviceRun) Stop(service.Service) error {
 	p.stop()
 	return <-p.done
 }

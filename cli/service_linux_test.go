@@ -9,7 +9,7 @@ import (
 
 	"github.com/kardianos/service"
 
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 )
 
 func TestSystemdUnitOfUser(t *testing.T) {
@@ -20,7 +20,7 @@ func TestSystemdUnitOfUser(t *testing.T) {
 	}
 	t.Setenv("HOME", home)
 	t.Setenv("PATH", bin)
-	dir := daemon.Dir(filepath.Join(home, "my peer"))
+	dir := datadir.Dir(filepath.Join(home, "my peer"))
 	config := serviceConfig(dir, false)
 	s, err := service.AvailableSystems()[0].New(nil, config) // always systemd, even if this system does not use it
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 )
 
 func TestServiceNeedsPermanentProgram(t *testing.T) {
@@ -29,7 +29,7 @@ func TestEachDirectoryHasItsOwnService(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("PINFOLD_PATH", "")
-	def := serviceConfig(daemon.Dir(filepath.Join(home, ".pinfold")), false).Name
+	def := serviceConfig(datadir.Dir(filepath.Join(home, ".pinfold")), false).Name
 	second, third := serviceConfig("/a", false).Name, serviceConfig("/b", false).Name
 	if def != "pinfold" || second == def || second == third {
 		t.Errorf("names of the services: %s, %s, %s", def, second, third)

@@ -16,6 +16,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/daemon/program"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -49,12 +51,12 @@ func upCommand() *cli.Command {
 			if err := joinFromEnvironment(c, options); err != nil {
 				return err
 			}
-			return daemon.Up(c.Context, options, func(info daemon.StartInfo) {
+			return program.Up(c.Context, options, func(info daemon.StartInfo) {
 				if !onTerminal(c.App.Writer) { // others can read a log, and the link makes them admins
 					info.Web, _, _ = strings.Cut(info.Web, loginPath)
 				}
 				_ = show(c, info, func(c *cli.Context, info daemon.StartInfo) {
-					if dir := daemon.Dir(info.Directory); len(dir.Clusters()) > 1 {
+					if dir := datadir.Dir(info.Directory); len(dir.Clusters()) > 1 {
 						printOnline(c.App.Writer, dir, info, !greeted, c.Bool("verbose"))
 					} else {
 						printGreeting(c.App.Writer, dir, info, c.Bool("verbose"))
@@ -144,14 +146,14 @@ func logger(c *cli.Context) *slog.Logger {
 const loginPath = "/web/login"
 
 // webLine returns a login link, or the address of the page and how to log in there.
-func webLine(dir daemon.Dir, url string) string {
+func webLine(dir datadir.Dir, url string) string {
 	if strings.Contains(url, loginPath) {
 		return url
 	}
 	return fmt.Sprintf("%s (to log in: %s web)", url, dir.Program())
 }
 
-func printGreeting(w io.Writer, dir daemon.Dir, g daemon.StartInfo, verbose bool) {
+func printGreeting(w io.Writer, dir datadir.Dir, g daemon.StartInfo, verbose bool) {
 	fmt.Fprintf(w, "%s is online in cluster %q\n\n", g.Name, g.ClusterName)
 	if g.Web != "" {
 		fmt.Fprintf(w, "  web page   %s\n", webLine(dir, g.Web))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -48,7 +49,7 @@ func volunteer(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	dir := daemon.Dir(made.Directory)
+	dir := datadir.Dir(made.Directory)
 	next, err := startCluster(c, dir, "follow ls")
 	if err != nil {
 		return err
@@ -62,7 +63,7 @@ func volunteer(c *cli.Context) error {
 
 // firstShare reads the list now, and describes the result. A failure is no error, because a new
 // IPFS node needs some time to find the public network, and the peer tries again.
-func firstShare(c *cli.Context, dir daemon.Dir, source string) string {
+func firstShare(c *cli.Context, dir datadir.Dir, source string) string {
 	running := client.New(dir.Socket(), "")
 	defer running.Close()
 	running.Notify = func() {

@@ -17,6 +17,8 @@ import (
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/status"
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -140,7 +142,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	}
 	joining := pinset.Errorf(pinset.KindUnavailable, "this peer is joining another cluster").WithHint("try again in a few seconds")
 	d.timed.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
-	joined, err := o.joinAs(ctx, invite, []Cluster{d.dir}, func(Cluster) error { return checkEmpty(d.state) })
+	joined, err := o.joinAs(ctx, invite, []datadir.Cluster{d.dir}, func(datadir.Cluster) error { return checkEmpty(d.state) })
 	if err != nil {
 		d.timed.refuseCommits(nil)
 		d.replacing.Unlock()
@@ -166,7 +168,7 @@ func (a apiDaemon) joinFurther(ctx context.Context, o Options, invite string) (a
 // settings. Clients may change only live settings, because others run programs, name files
 // or open ports.
 func checkAPISettings(changes map[string]string) error {
-	for _, s := range Settings() {
+	for _, s := range config.Settings() {
 		if _, ok := changes[s.Key]; ok && !s.Has("live") {
 			return pinset.Forbidden("%s cannot be changed through the API", s.Key).
 				WithHint("on the computer of that peer, type: pinfold config set %s VALUE", s.Key)
@@ -265,42 +267,11 @@ func (d *Daemon) webAddrs() []string {
 		if host, port, _ := net.SplitHostPort(at); net.ParseIP(host).IsUnspecified() {
 			ip := "127.0.0.1"
 			if scheme == "https" { // the page for phones and other computers
-				ip = LocalIP()
+				ip = config.LocalIP()
 			}
 			addr = scheme + "://" + net.JoinHostPort(ip, port)
 		}
 		out = append(out, addr)
 	}
 	return out
-}
-
-// PublicURL returns the setting api.url.
-func (c Config) PublicURL() httpserver.PublicURL {
-	u, _ := httpserver.ParsePublicURL(c.API.URL) // there is no error, because the configuration was validated
-	return u
-}
-
-// LocalIP returns this computer's address in its local network, or 127.0.0.1 if it is not
-// connected to a network.
-func LocalIP() string {
-	c, err := net.Dial("udp4", "192.0.2.1:9") // sends nothing; it only finds out which of its addresses this computer uses for the Internet
-	if err != nil {
-		return privateIP()
-	}
-	defer c.Close()
-	return c.LocalAddr().(*net.UDPAddr).IP.String()
-}
-
-// privateIP is LocalIP for a network without a route to the Internet.
-func privateIP() string {
-	interfaces, _ := net.Interfaces() // after an error, there are none
-	for _, i := range interfaces {
-		addrs, _ := i.Addrs()
-		for _, a := range addrs {
-			if n, ok := a.(*net.IPNet); ok && i.Flags&net.FlagRunning != 0 && n.IP.To4() != nil && n.IP.IsPrivate() {
-				return n.IP.String()
-			}
-		}
-	}
-	return "127.0.0.1"
 }

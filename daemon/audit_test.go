@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -78,8 +79,8 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			}
 			return err
 		})
-		strange, member := daemon.Dir(t.TempDir()), r.peers[0].dir
-		for _, d := range []daemon.Dir{strange, member} {
+		strange, member := datadir.Dir(t.TempDir()), r.peers[0].dir
+		for _, d := range []datadir.Dir{strange, member} {
 			if got, err := daemon.VerifyReceipt(t.Context(), d, doc); err != nil || !got.Valid || len(got.Claims.Holders) != 2 || got.Claims.Members != 2 {
 				t.Errorf("verified at %s: %+v, %v", d, got, err)
 			}

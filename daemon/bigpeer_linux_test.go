@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -49,7 +50,7 @@ func schedLatency(b *testing.B) string {
 // bytes on disk, the start after a stop and after kill -9, and resident memory. A new
 // member then joins over a connection with a round trip of 100 ms.
 func BenchmarkMillionPeer(b *testing.B) {
-	path := program(b)
+	path := buildProgram(b)
 	for _, store := range []string{"badger", "pebble"} {
 		b.Run(store, func(b *testing.B) {
 			for b.Loop() {
@@ -111,7 +112,7 @@ func joinMillion(b *testing.B, path string, at *process) {
 	const roundTrip = 100 * time.Millisecond
 	r := &rig{t: b, peers: []*rigPeer{{Client: at.Client}}}
 	inv := r.farInvite(b, roundTrip)
-	dir := daemon.Dir(filepath.Join(b.TempDir(), "j"))
+	dir := datadir.Dir(filepath.Join(b.TempDir(), "j"))
 	begin, before := time.Now(), at.spent(b)
 	join(b, path, dir, inv)
 	fresh, _ := runWith(b, path, dir, "ipfs.node=kubo", "ipfs.api=http://127.0.0.1:1")

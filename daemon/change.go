@@ -6,118 +6,15 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"net"
 	"os"
 	"slices"
 	"strings"
 
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// This file is `pinfold config set` and `unset`. A running peer applies live settings at once.
-// For the others it stops, and its program saves the change and starts it again. If that start
-// fails, the program puts the old file back.
-
-// Touched returns the settings that a change sets or unsets.
-func Touched(change api.ConfigChange) []Setting {
-	return slices.DeleteFunc(Settings(), func(s Setting) bool {
-		_, isSet := change.Set[s.Key]
-		return !isSet && !slices.Contains(change.Unset, s.Key)
-	})
-}
-
-// Changed returns the configuration after a change, as it is saved and as it applies with the
-// environment. It writes nothing.
-func (d Dir) Changed(change api.ConfigChange) (saved, next Config, err error) {
-	if err := d.checkFormat(); err != nil {
-		return saved, next, err
-	}
-	file, err := ReadFile(d.Config())
-	if err != nil {
-		return saved, next, err
-	}
-	values := map[string]string{}
-	maps.Copy(values, file)
-	for _, key := range change.Unset {
-		if err := CheckKey(key); err != nil {
-			return saved, next, err
-		}
-		delete(values, key)
-	}
-	maps.Copy(values, change.Set)
-	saved = d.defaults()
-	if err := saved.Apply(values); err != nil {
-		return saved, next, err
-	}
-	if err := saved.Validate(); err != nil {
-		return saved, next, err
-	}
-	next = saved
-	if err := next.Apply(d.Environment()); err != nil {
-		return saved, next, err
-	}
-	return saved, next, d.checkChange(change, saved, next)
-}
-
-// checkChange returns an error if a valid change would have no effect, or would keep a peer
-// from starting.
-func (d Dir) checkChange(change api.ConfigChange, saved, next Config) error {
-	for _, s := range Touched(change) {
-		if !s.Same(&saved, &next) {
-			return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", s.Key, EnvName(s.Key)).
-				WithHint("change the variable, and restart pinfold")
-		}
-		if err := d.checkAddresses(s, next); err != nil {
-			return err
-		}
-	}
-	if _, ok := change.Set["give"]; ok && next.Give == 0 && !next.NodeKind().ChoosesLentSize {
-		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(MinGive)).
-			WithHint("to lend nothing, become an observer: pinfold peers role NAME observer")
-	}
-	if node, ok := change.Set["ipfs.node"]; ok && node != "embedded" {
-		current, _, _ := d.ReadClusters() // after an error, the peer does not start
-		if isolated, _ := AnyIsolated(current); isolated {
-			return pinset.Errorf(pinset.KindConflict, "this cluster is isolated, so it can only use the embedded IPFS node")
-		}
-	}
-	return nil
-}
-
-// checkAddresses returns an error if a listener has no port, or one of another cluster. That
-// cluster may not run now, and would fail at its next start.
-func (d Dir) checkAddresses(s Setting, next Config) error {
-	addrs := s.Text(&next)
-	if !IsListenSetting(s) || addrs == "" {
-		return nil
-	}
-	if _, _, err := net.SplitHostPort(addrs); err != nil && !strings.HasPrefix(addrs, "/") {
-		return pinset.Invalid("%s %q: want host:port, such as 127.0.0.1:9104", s.Key, addrs)
-	}
-	for _, other := range d.LocalClusters() {
-		if other.Dir == d {
-			continue
-		}
-		theirs := other.Dir.ports()
-		for port := range PortsIn(addrs) {
-			if theirs[port] {
-				return pinset.Errorf(pinset.KindConflict, "%s: cluster %q has the port %d", s.Key, other.Name, port).WithHint("choose another port")
-			}
-		}
-	}
-	return nil
-}
-
-// SaveChange writes a change to the configuration file, and returns the configuration that then applies.
-func (d Dir) SaveChange(change api.ConfigChange) (Config, error) {
-	saved, next, err := d.Changed(change)
-	if err != nil {
-		return next, err
-	}
-	return next, Save(d.Config(), d.defaults(), saved, change.Unset)
-}
 
 // ChangeConfig changes the settings of a peer that does not run. It refuses values with which
 // the peer could not start, as far as it can tell without starting it.
@@ -131,7 +28,7 @@ func ChangeConfig(ctx context.Context, o Options, change api.ConfigChange) error
 		return err
 	}
 	defer lock.Unlock()
-	for _, s := range Touched(change) {
+	for _, s := range config.Touched(change) {
 		if err := o.checkStart(ctx, s, next); err != nil {
 			return err
 		}
@@ -142,11 +39,11 @@ func ChangeConfig(ctx context.Context, o Options, change api.ConfigChange) error
 
 // checkStart returns an error if this computer lacks the port, folder, file or disk space that a
 // setting names.
-func (o Options) checkStart(ctx context.Context, s Setting, next Config) error {
+func (o Options) checkStart(ctx context.Context, s config.Setting, next config.Config) error {
 	value := s.Text(&next)
 	switch {
 	case value == "":
-	case IsListenSetting(s) && slices.ContainsFunc(strings.Split(value, ","), PortInUse):
+	case config.IsListenSetting(s) && slices.ContainsFunc(strings.Split(value, ","), config.PortInUse):
 		return pinset.Errorf(pinset.KindConflict, "%s %s: another program uses this port", s.Key, value).WithHint("stop that program, or choose another port")
 	case s.Key == "ipfs.path", s.Key == "proxy.certificate", s.Key == "proxy.certificate_key":
 		if _, err := os.Stat(value); err != nil {
@@ -163,7 +60,7 @@ func (o Options) checkStart(ctx context.Context, s Setting, next Config) error {
 // after its answer, and LastChange tells how the restart went.
 func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (api.ConfigChanged, error) {
 	d := a.d
-	for _, s := range Touched(change) {
+	for _, s := range config.Touched(change) {
 		if !s.Has("live") && !s.Has("token") && !api.CallerOf(ctx).Local {
 			return api.ConfigChanged{}, pinset.Forbidden("a token may not change %s", s.Key).
 				WithHint("on the computer of that peer, type: pinfold config set %s VALUE", s.Key)
@@ -196,11 +93,11 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 
 // checkOptionalPorts returns an error if a change moves a listener such as the gateway to a port
 // of another program. The peer would start without that listener, so no old value would return.
-func (d *Daemon) checkOptionalPorts(ctx context.Context, change api.ConfigChange, next Config) error {
+func (d *Daemon) checkOptionalPorts(ctx context.Context, change api.ConfigChange, next config.Config) error {
 	now := d.settings.config()
-	for _, s := range Touched(change) {
-		_, stopsStart := OtherPorts[s.Key]
-		if !IsListenSetting(s) || stopsStart || maps.Equal(PortsIn(s.Text(&next)), PortsIn(s.Text(&now))) {
+	for _, s := range config.Touched(change) {
+		_, stopsStart := config.OtherPorts[s.Key]
+		if !config.IsListenSetting(s) || stopsStart || maps.Equal(config.PortsIn(s.Text(&next)), config.PortsIn(s.Text(&now))) {
 			continue
 		}
 		if err := d.opts.checkStart(ctx, s, next); err != nil {
@@ -211,12 +108,12 @@ func (d *Daemon) checkOptionalPorts(ctx context.Context, change api.ConfigChange
 }
 
 // needsRestart reports whether a change applies only when the peer starts.
-func (d *Daemon) needsRestart(change api.ConfigChange, next Config) bool {
+func (d *Daemon) needsRestart(change api.ConfigChange, next config.Config) bool {
 	if next.Give == 0 && !next.NodeKind().ChoosesLentSize { // the start chooses the size
 		return true
 	}
 	now := d.settings.config() // differs from d.cfg after `pinfold share open`, or if the user has edited the file
-	return slices.ContainsFunc(Touched(change), func(s Setting) bool {
+	return slices.ContainsFunc(config.Touched(change), func(s config.Setting) bool {
 		return !s.Has("live") && !(s.Same(&next, &d.cfg) && s.Same(&next, &now))
 	})
 }

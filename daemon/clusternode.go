@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-
 	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode"
@@ -22,7 +22,7 @@ func (d *Daemon) openClusterNode() (part, error) {
 		return part{}, err
 	}
 	n, err := gateway.NewNode(d.members, gateway.NodeConfig{
-		Key: key.Private(), Listen: AddrsIn(d.cfg.Node.Listen), Announce: AddrsIn(d.cfg.Node.Announce), Agent: "pinfold/" + d.opts.Version, Blocks: d.fetcher.Blocks(),
+		Key: key.Private(), Listen: config.AddrsIn(d.cfg.Node.Listen), Announce: config.AddrsIn(d.cfg.Node.Announce), Agent: "pinfold/" + d.opts.Version, Blocks: d.fetcher.Blocks(),
 	})
 	if err != nil {
 		return part{}, err

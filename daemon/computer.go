@@ -3,20 +3,13 @@ package daemon
 import (
 	"context"
 	"errors"
-	"net"
-	"os"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/gofrs/flock"
-
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// phonePort is the first port to try for web.listen.
-const phonePort = 9443
 
 // Autostart is the system service that starts the program after a restart of the computer.
 type Autostart interface {
@@ -46,14 +39,6 @@ func (a apiDaemon) StopProgram(context.Context) error {
 		a.d.stopWith(nil)
 	}
 	return nil
-}
-
-// IsUp reports whether a program runs the peers in d's home directory, or is starting them.
-func (d Dir) IsUp() bool {
-	l := flock.New(d.Home().Path("up.lock"), flock.SetFlag(os.O_RDONLY)) // root must not create the file in a user's directory
-	ok, err := l.TryRLock()
-	_ = l.Unlock()
-	return err == nil && !ok
 }
 
 // PhoneAccess returns the address for other devices, and the certificate that they see there.
@@ -99,7 +84,7 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 		return nil
 	}
 	if _, ok := d.opts.Dir.Environment()["web.listen"]; ok {
-		return pinset.Errorf(pinset.KindConflict, "web.listen is set by the environment variable %s", EnvName("web.listen")).
+		return pinset.Errorf(pinset.KindConflict, "web.listen is set by the environment variable %s", config.EnvName("web.listen")).
 			WithHint("change the variable, and restart pinfold")
 	}
 	if !on { // close the port even if the disk is full
@@ -120,20 +105,6 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 		return errors.Join(err, d.api.ListenWeb(nil))
 	}
 	return nil
-}
-
-// PhoneAddress returns an address on all networks, with a port that nobody else has.
-func (d Dir) PhoneAddress() string { return d.FreeAddress(phonePort) }
-
-// FreeAddress is like PhoneAddress, and begins its search at the given port.
-func (d Dir) FreeAddress(first int) (addr string) {
-	taken := d.takenPorts()
-	for port := first; port < first+1000; port += 10 {
-		if addr = net.JoinHostPort("0.0.0.0", strconv.Itoa(port)); !taken[port] && !PortInUse(addr) {
-			break
-		}
-	}
-	return addr
 }
 
 // setWebListen saves web.listen, which is not a live setting because it opens a port.

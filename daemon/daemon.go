@@ -2,7 +2,8 @@
 //
 // The replicated state, the network, the tracker and the IPFS node do not import each
 // other. Each declares small interfaces for what it needs, and this package connects
-// them.
+// them. The packages below it have the settings (config), the files (datadir), and the
+// process that runs one peer for each cluster (program).
 //
 // New opens everything, so it reports mistakes in the configuration before anything runs.
 // Run blocks until its context ends or a part fails, and closes everything in reverse
@@ -34,6 +35,8 @@ import (
 	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi"
@@ -50,7 +53,7 @@ import (
 
 // Options says which peer to run, and what differs from its saved configuration.
 type Options struct {
-	Dir     Dir
+	Dir     datadir.Dir
 	Flags   map[string]string // maps keys of settings to their values on the command line
 	Version string
 	Node    ipfsclient.Node // IPFS node to use in tests; if nil, the daemon opens the node in the configuration
@@ -117,14 +120,14 @@ type StartInfo struct {
 // Daemon contains all parts of a peer, such as its network and its IPFS node.
 type Daemon struct {
 	opts     Options
-	cfg      Config
+	cfg      config.Config
 	settings *liveSettings
 	log      *slog.Logger
 	closers  []func() error // functions that close the open parts, in the order in which the parts were opened
 	key      identity.Key
 	node     *ipfsNode
 
-	dir      Cluster
+	dir      datadir.Cluster
 	founding *identity.Founding
 	secrets  *identity.Secrets
 	state    *crdtstate.State

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 )
 
 // This example runs a peer inside another program. At its first start, the peer creates a
@@ -20,7 +21,7 @@ func Example() {
 
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	d, err := daemon.New(ctx, daemon.Options{Dir: daemon.Dir(dir), Flags: map[string]string{
+	d, err := daemon.New(ctx, daemon.Options{Dir: datadir.Dir(dir), Flags: map[string]string{
 		"name": "alice", "give": "100MB", "ipfs.node": "embedded",
 
 		// These settings keep the example on this computer, and off the usual ports.
@@ -34,7 +35,7 @@ func Example() {
 	done := make(chan error)
 	go func() { done <- d.Run(ctx) }()
 
-	// Package httpapi/client can now use the peer, at the address daemon.Dir(dir).Socket().
+	// Package httpapi/client can now use the peer, at the address datadir.Dir(dir).Socket().
 	info := d.StartInfo(ctx)
 	fmt.Printf("%s is a member of %q\n", info.Name, info.ClusterName)
 

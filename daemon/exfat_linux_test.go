@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -29,11 +30,11 @@ func TestExFAT(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	_, err := daemon.Init(t.Context(), daemon.Options{Dir: daemon.Dir(disk)}, "")
+	_, err := daemon.Init(t.Context(), daemon.Options{Dir: datadir.Dir(disk)}, "")
 	if pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(err.Error(), "exFAT") {
 		t.Errorf("data directory on exFAT: %v", err)
 	}
-	d, err := daemon.New(t.Context(), daemon.Options{Dir: daemon.Dir(filepath.Join(dir, "data")), Flags: map[string]string{
+	d, err := daemon.New(t.Context(), daemon.Options{Dir: datadir.Dir(filepath.Join(dir, "data")), Flags: map[string]string{
 		"ipfs.node": "embedded", "ipfs.path": disk, "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	}})
 	if err != nil {

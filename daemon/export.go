@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
@@ -15,7 +17,7 @@ import (
 
 // Export yields the lines of an export of a peer that is not running. It needs neither the
 // network nor the IPFS node.
-func Export(ctx context.Context, d Dir) iter.Seq2[[]byte, error] {
+func Export(ctx context.Context, d datadir.Dir) iter.Seq2[[]byte, error] {
 	return api.ExportLines(func(writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
 		clusters, _, err := d.ReadClusters()
 		if err != nil {
@@ -41,4 +43,10 @@ func Export(ctx context.Context, d Dir) iter.Seq2[[]byte, error] {
 		e, signature, err = cluster.ExportState(ctx, state, key, time.Now(), writeHeader, writePin)
 		return e, signature, errors.Join(err, state.Close())
 	})
+}
+
+// VerifyReceipt checks a receipt without a daemon. If a stopped peer of the receipt's cluster
+// is in the directory, its state shows who the members are.
+func VerifyReceipt(ctx context.Context, d datadir.Dir, doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
+	return audit.Verify(doc, d.Authority(ctx, doc.Claims.Cluster))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -16,7 +17,7 @@ import (
 )
 
 // OpenState opens the state in the directory of a stopped peer.
-func OpenState(ctx context.Context, dir Dir) (*crdtstate.State, error) {
+func OpenState(ctx context.Context, dir datadir.Dir) (*crdtstate.State, error) {
 	have, err := dir.CurrentClusters()
 	if err != nil {
 		return nil, err
@@ -39,7 +40,7 @@ func OpenState(ctx context.Context, dir Dir) (*crdtstate.State, error) {
 }
 
 // StateDir returns the directory of the state.
-func StateDir(dir Dir) (string, error) {
+func StateDir(dir datadir.Dir) (string, error) {
 	have, err := dir.CurrentClusters()
 	if err != nil {
 		return "", err
@@ -82,7 +83,7 @@ func (d *Daemon) PassTime(ctx context.Context, passed time.Duration) error {
 }
 
 // SecretsOnDisk reads the secrets in the directory of a peer.
-func SecretsOnDisk(dir Dir) (*identity.Secrets, error) {
+func SecretsOnDisk(dir datadir.Dir) (*identity.Secrets, error) {
 	have, err := dir.CurrentClusters()
 	if err != nil {
 		return nil, err
@@ -99,9 +100,6 @@ func (d *Daemon) CommitSecretHash(ctx context.Context, s identity.Secret) error 
 	}
 	return err
 }
-
-// Upgrade upgrades a directory as a later version with these steps would.
-func Upgrade(d Dir, steps ...func(Dir) error) error { return d.upgrade(steps) }
 
 // State returns the replicated state, in which a test can write what later versions would.
 func (d *Daemon) State() *crdtstate.State { return d.state }

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // fill writes pins into the state of a stopped peer.
-func fill(b testing.TB, dir daemon.Dir, pins, perDelta int) {
+func fill(b testing.TB, dir datadir.Dir, pins, perDelta int) {
 	b.Helper()
 	s, err := daemon.OpenState(b.Context(), dir)
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"
@@ -54,7 +55,7 @@ type fixtureFacts struct {
 
 func eachFixture(t *testing.T, test func(t *testing.T, fixture string)) {
 	found := valueOf(filepath.Glob("testdata/formats/*/peers.zip"))
-	if len(found) < daemon.LatestFormat() {
+	if len(found) < datadir.LatestFormat() {
 		t.Fatalf("%d fixtures, want one for each format", len(found))
 	}
 	for _, path := range found {

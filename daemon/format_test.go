@@ -12,18 +12,20 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/daemon/program"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func formatFile(dir daemon.Dir) string { return filepath.Join(string(dir), "format") }
+func formatFile(dir datadir.Dir) string { return filepath.Join(string(dir), "format") }
 
-func formatOf(dir daemon.Dir) string {
+func formatOf(dir datadir.Dir) string {
 	return strings.TrimSpace(string(valueOf(os.ReadFile(formatFile(dir)))))
 }
 
 // contents returns everything below a directory, by path.
-func contents(t *testing.T, dir daemon.Dir) map[string]string {
+func contents(t *testing.T, dir datadir.Dir) map[string]string {
 	t.Helper()
 	out := map[string]string{}
 	noError(t, filepath.WalkDir(string(dir), func(path string, _ fs.DirEntry, err error) error {
@@ -41,7 +43,7 @@ func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 			errOf := func(_ any, err error) error { return err }
 			noError(t, errOf(daemon.NewCluster(ctx, o, "first")))
 			noError(t, errOf(daemon.NewCluster(ctx, o, "further")))
-			newer, format := valueOf(o.Dir.Select(which)), daemon.LatestFormat()+1
+			newer, format := valueOf(o.Dir.Select(which)), datadir.LatestFormat()+1
 			if got := formatOf(newer); got != fmt.Sprint(format-1) {
 				t.Fatalf("a new directory has the format %q", got)
 			}
@@ -51,7 +53,7 @@ func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 			before, inNewer := contents(t, o.Dir), o
 			inNewer.Dir = newer
 			for command, err := range map[string]error{
-				"up":              daemon.Up(ctx, o, func(daemon.StartInfo) { t.Error("a peer has started") }),
+				"up":              program.Up(ctx, o, func(daemon.StartInfo) { t.Error("a peer has started") }),
 				"one peer":        errOf(daemon.New(ctx, inNewer)),
 				"init":            errOf(daemon.Init(ctx, o, "")),
 				"service install": daemon.SaveSettings(ctx, o),
@@ -83,7 +85,7 @@ func TestOlderDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 	invite := strings.TrimSpace(string(valueOf(os.ReadFile("../identity/testdata/golden/invite"))))
 	before := contents(t, o.Dir)
 	for command, err := range map[string]error{
-		"up":              daemon.Up(ctx, o, func(daemon.StartInfo) { t.Error("a peer has started") }),
+		"up":              program.Up(ctx, o, func(daemon.StartInfo) { t.Error("a peer has started") }),
 		"one peer":        errOf(daemon.New(ctx, o)),
 		"init":            errOf(daemon.Init(ctx, o, "")),
 		"join":            errOf(daemon.Join(ctx, o, invite)),
@@ -108,57 +110,13 @@ func TestMarkOfTheFormat(t *testing.T) {
 	valueOf(daemon.Init(ctx, o, "archive"))
 	noError(t, os.Remove(formatFile(o.Dir)))
 	noError(t, daemon.SaveSettings(ctx, o))
-	if formatOf(o.Dir) != fmt.Sprint(daemon.LatestFormat()) {
+	if formatOf(o.Dir) != fmt.Sprint(datadir.LatestFormat()) {
 		t.Errorf("a directory from before the first release has got the format %q", formatOf(o.Dir))
 	}
 	for _, damaged := range []string{"", "0", "one", "1 unfinished", "1 more"} {
 		noError(t, os.WriteFile(formatFile(o.Dir), []byte(damaged), 0o600))
 		if err := daemon.SaveSettings(ctx, o); err == nil || !strings.Contains(err.Error(), "is damaged") {
 			t.Errorf("mark %q: %v", damaged, err)
-		}
-	}
-	empty := daemon.Dir(t.TempDir())
-	noError(t, daemon.Upgrade(empty, func(daemon.Dir) error { return errors.New("a new directory needs no steps") }))
-	if formatOf(empty) != "2" {
-		t.Errorf("a new directory has the format %q", formatOf(empty))
-	}
-}
-
-func TestInterruptedUpgradeCanBeRepeated(t *testing.T) {
-	for _, c := range []struct {
-		stopIn int
-		want   []int
-	}{{2, []int{2, 2, 3}}, {3, []int{2, 3, 3}}} {
-		dir := daemon.Dir(t.TempDir())
-		noError(t, os.Mkdir(filepath.Join(string(dir), "clusters"), 0o700))
-		var ran []int
-		stop := c.stopIn
-		stepTo := func(format int) func(daemon.Dir) error {
-			return func(daemon.Dir) error {
-				ran = append(ran, format)
-				if format == stop {
-					panic("power cut")
-				}
-				return nil
-			}
-		}
-		steps := []func(daemon.Dir) error{stepTo(2), stepTo(3)}
-		func() {
-			defer func() { _ = recover() }()
-			t.Errorf("the upgrade was not interrupted: %v", daemon.Upgrade(dir, steps...))
-		}()
-		if err := daemon.Upgrade(dir, steps[:stop-2]...); !errors.Is(err, identity.ErrNewer) {
-			t.Errorf("the version before opens half of step %d: %v", stop, err)
-		}
-		full := func(daemon.Dir) error { return pinset.ErrDiskFull }
-		if err := daemon.Upgrade(dir, full, full); !errors.Is(err, pinset.ErrDiskFull) || pinset.HintOf(err) == "" {
-			t.Errorf("a step fails: %v", err)
-		}
-		stop = 0
-		noError(t, daemon.Upgrade(dir, steps...))
-		noError(t, daemon.Upgrade(dir, steps...))
-		if !slices.Equal(ran, c.want) || formatOf(dir) != "3" {
-			t.Errorf("steps %v and format %q, want %v and 3", ran, formatOf(dir), c.want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -44,7 +45,7 @@ func TestKeyIsNotSavedInTheDirectoryOfAnotherCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := daemon.Dir(second.Directory).SaveKey(filepath.Join(string(o.Dir), "copy.key")); pinset.KindOf(err) != pinset.KindInvalid {
+	if _, _, err := datadir.Dir(second.Directory).SaveKey(filepath.Join(string(o.Dir), "copy.key")); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("got %v, although this copy would be lost with the key", err)
 	}
 }

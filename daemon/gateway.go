@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"iter"
-	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,9 +12,9 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/status"
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/portmap"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -61,7 +60,7 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 	d.gateway, err = gateway.New(gateway.Config{
 		Listen: d.cfg.Gateway.Listen, URL: strings.TrimSuffix(d.cfg.Gateway.URL, "/"), Public: d.cfg.IPFS.Public, HasProxy: d.cfg.API.URL != "",
 		State: d.gatewayState(), Members: d.members, Blocks: d.fetcher.Blocks(), Log: d.log,
-		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: LocalIP, SharePort: d.sharePortConfig(),
+		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: config.LocalIP, SharePort: d.sharePortConfig(),
 	})
 	if err != nil {
 		return err
@@ -89,7 +88,7 @@ func (o *liveSettings) setShareListen(addr string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if _, ok := o.dir.Environment()["share.listen"]; ok {
-		return pinset.Errorf(pinset.KindConflict, "the environment variable %s sets the port for share links at each start", EnvName("share.listen")).
+		return pinset.Errorf(pinset.KindConflict, "the environment variable %s sets the port for share links at each start", config.EnvName("share.listen")).
 			WithHint("change or remove the variable")
 	}
 	saved, err := o.dir.SavedConfig(map[string]string{"share.listen": addr})
@@ -112,17 +111,4 @@ func (d *Daemon) newestVersion(ctx context.Context, name string) (cid.Cid, error
 		}
 	}
 	return cid.Undef, err
-}
-
-func (c Config) validateGateway() error {
-	if _, _, err := net.SplitHostPort(c.Gateway.Listen); c.Gateway.Listen != "" && err != nil {
-		return pinset.Invalid("gateway.listen %q: want host:port, such as 127.0.0.1:8081", c.Gateway.Listen)
-	}
-	if _, _, err := net.SplitHostPort(c.Share.Listen); c.Share.Listen != "" && err != nil {
-		return pinset.Invalid("share.listen %q: want host:port, such as 0.0.0.0:8082", c.Share.Listen)
-	}
-	if _, err := httpserver.ParsePublicURL(c.Gateway.URL); err != nil {
-		return pinset.Wrap(pinset.KindInvalid, err, "gateway.url")
-	}
-	return nil
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
@@ -28,7 +30,7 @@ func (o Options) lock() (*flock.Flock, error) {
 
 // configure returns the configuration, and saves the settings from the command line. The
 // first start also chooses the disk space to lend and the IPFS node, and saves both.
-func (o Options) configure(ctx context.Context) (Config, error) {
+func (o Options) configure(ctx context.Context) (config.Config, error) {
 	cfg, err := o.Dir.LoadConfig(o.Flags)
 	if err != nil {
 		return cfg, err
@@ -73,7 +75,7 @@ func (o Options) configure(ctx context.Context) (Config, error) {
 // checkGive returns an error if the user wants to lend more than the free disk space plus
 // the size of the IPFS node's data. For an embedded node that already has data, it
 // accepts any size, because only the running node knows how large this data is.
-func (o Options) checkGive(ctx context.Context, cfg Config) error {
+func (o Options) checkGive(ctx context.Context, cfg config.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	var repo pinset.RepoStat // without this information, checkLent accepts any size, so errors are ignored below
@@ -114,7 +116,7 @@ func (o Options) askText(question, suggestion string, check func(string) error) 
 
 // askName returns the name of this peer. It asks for it if the peer is new, and the user has
 // not given a name yet.
-func (o Options) askName(cfg Config) string {
+func (o Options) askName(cfg config.Config) string {
 	_, flag := o.Flags["name"]
 	_, env := o.Dir.Environment()["name"]
 	if flag || env || disk.Exists(o.Dir.KeyFile()) || disk.Exists(o.Dir.Config()) && o.Dir == o.Dir.Home() {
@@ -128,7 +130,7 @@ func (o Options) askName(cfg Config) string {
 
 // chooseGive suggests half of the free space that is not lent to other clusters, plus the
 // blocks that are there, and asks the user.
-func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
+func (o Options) chooseGive(ctx context.Context, cfg config.Config) (uint64, error) {
 	if cfg.IPFS.Node == "pinning-service" {
 		return 0, pinset.Invalid("the Pinning Service does not tell how much space you have there").
 			WithHint("say how much you lend: pinfold config set give 500GB")
@@ -146,14 +148,14 @@ func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
 			WithHint("free some space, or say how much you lend: pinfold config set give 500GB")
 	}
 	if shared := o.sharedDisk(ctx, cfg); shared.others > 0 {
-		if err := shared.check(MinGive); err != nil {
+		if err := shared.check(config.MinGive); err != nil {
 			return 0, err
 		}
 		free = min(free, shared.left())
 	}
-	give := max(stored+free/2, MinGive)
+	give := max(stored+free/2, config.MinGive)
 	o.askText("Disk space to lend", sizeArgument(give), func(text string) (err error) {
-		if cfg.Give, err = pinset.ParseSize(text); err == nil && cfg.Give < MinGive {
+		if cfg.Give, err = pinset.ParseSize(text); err == nil && cfg.Give < config.MinGive {
 			err = pinset.Invalid("%s is too little: type a size with a unit, as in 500GB", text)
 		}
 		if err == nil {
@@ -169,7 +171,7 @@ func (o Options) chooseGive(ctx context.Context, cfg Config) (uint64, error) {
 
 // chooseNode selects Kubo if it runs or the user wants it, and otherwise the embedded
 // node.
-func (o Options) chooseNode(ctx context.Context, cfg *Config) {
+func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 	cfg.IPFS.Node = "embedded"
 	if cfg.IPFS.Path != "" {
 		return // the user has set ipfs.path, which only the embedded node uses
@@ -198,11 +200,11 @@ func (o Options) chooseNode(ctx context.Context, cfg *Config) {
 
 // createCluster founds a cluster. If the name is "", it asks for one or uses the usual one. It
 // also writes the given files into the cluster's directory.
-func (o Options) createCluster(ctx context.Context, name string, cfg Config, files map[string][]byte) (Cluster, error) {
+func (o Options) createCluster(ctx context.Context, name string, cfg config.Config, files map[string][]byte) (datadir.Cluster, error) {
 	if name == "" {
 		name = o.askText("Name of the new cluster", o.Dir.FreeName(defaultClusterName(cfg.Name)), func(name string) error { return o.Dir.CheckName(name, o.Dir) })
 		if err := ctx.Err(); err != nil {
-			return Cluster{}, err
+			return datadir.Cluster{}, err
 		}
 	}
 	policy := identity.DefaultPolicy()
@@ -216,20 +218,20 @@ func (o Options) createCluster(ctx context.Context, name string, cfg Config, fil
 	case o.Ask != nil && len(cfg.Network.Bootstrap) > 0:
 		policy.Public = !o.Ask(membersOnlyQuestion(cfg))
 		if err := ctx.Err(); err != nil { // Ask also returns false if the user presses Ctrl-C
-			return Cluster{}, err
+			return datadir.Cluster{}, err
 		}
 	}
 	key, err := o.Dir.LoadKey()
 	if err != nil {
-		return Cluster{}, err
+		return datadir.Cluster{}, err
 	}
 	secret, err := identity.NewSecret()
 	if err != nil {
-		return Cluster{}, err
+		return datadir.Cluster{}, err
 	}
 	f, err := identity.FoundCluster(key, name, secret, policy, time.Now())
 	if err != nil {
-		return Cluster{}, err
+		return datadir.Cluster{}, err
 	}
 	if o.Volunteer != "" {
 		files[volunteerFile] = []byte(o.Volunteer)
@@ -237,7 +239,7 @@ func (o Options) createCluster(ctx context.Context, name string, cfg Config, fil
 	return o.createClusterDir(f, identity.NewSecrets(secret), files)
 }
 
-func membersOnlyQuestion(cfg Config) string {
+func membersOnlyQuestion(cfg config.Config) string {
 	who := "A member who uses Kubo"
 	if cfg.IPFS.Node == "kubo" {
 		who = "Your Kubo, and that of any other member,"

@@ -11,13 +11,14 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestAddressOfKuboSelectsKubo(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
-	dir := daemon.Dir(t.TempDir())
+	dir := datadir.Dir(t.TempDir())
 	flags := map[string]string{"ipfs.api": "/ip4/127.0.0.1/tcp/1"}
 	if _, err := daemon.Init(t.Context(), daemon.Options{Dir: dir, Flags: flags}, ""); err != nil {
 		t.Fatal(err)
@@ -47,7 +48,7 @@ func TestKuboFromEnvironmentIsSaved(t *testing.T) {
 	}
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("IPFS_PATH", repo)
-	dir := daemon.Dir(t.TempDir())
+	dir := datadir.Dir(t.TempDir())
 	if _, err := daemon.Init(t.Context(), daemon.Options{Dir: dir}, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func TestSaveSettingsOfTerminal(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("PINFOLD_GIVE", "2GB")
 	t.Setenv("PINFOLD_NETWORK_BOOTSTRAP", "") // differs from the default
-	dir := daemon.Dir(t.TempDir())
+	dir := datadir.Dir(t.TempDir())
 	if err := daemon.SaveSettings(t.Context(), daemon.Options{Dir: dir, Flags: map[string]string{"name": "attic", "ipfs.node": "embedded"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +77,7 @@ func TestSaveSettingsOfTerminal(t *testing.T) {
 // Settings on the command line of the first start also apply to later starts.
 func TestSettingsOfFirstStartAreSaved(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
-	dir := daemon.Dir(t.TempDir())
+	dir := datadir.Dir(t.TempDir())
 	flags := map[string]string{"ipfs.node": "kubo", "ipfs.api": "/ip4/127.0.0.1/tcp/1", "ipfs.auth": "bearer:x", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": ""}
 	d, err := daemon.New(t.Context(), daemon.Options{Dir: dir, Flags: flags})
 	if err != nil {
@@ -93,7 +94,7 @@ func TestSettingsOfFirstStartAreSaved(t *testing.T) {
 
 // Starting the peer with --give each time keeps the comments in the file.
 func TestUnchangedFlagKeepsConfigFile(t *testing.T) {
-	dir := daemon.Dir(t.TempDir())
+	dir := datadir.Dir(t.TempDir())
 	mine := "version = 1\nname = \"attic\"\ngive = \"1GB\" # until the new disk is here\n\n[ipfs]\nnode = \"embedded\"\n"
 	if err := os.WriteFile(dir.Config(), []byte(mine), 0o600); err != nil {
 		t.Fatal(err)
@@ -116,7 +117,7 @@ func TestUnchangedFlagKeepsConfigFile(t *testing.T) {
 
 // Init on an existing peer saves the flags, and refuses to create a second cluster.
 func TestInitOfExistingPeer(t *testing.T) {
-	dir := daemon.Dir(t.TempDir())
+	dir := datadir.Dir(t.TempDir())
 	first, err := daemon.Init(t.Context(), daemon.Options{Dir: dir, Flags: map[string]string{"ipfs.node": "embedded", "give": "1GB", "name": "attic"}}, "")
 	if err != nil || first.Known {
 		t.Fatalf("%+v, %v", first, err)
@@ -167,7 +168,7 @@ func TestBadDataDirectory(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer os.RemoveAll(parent)
-			o := daemon.Options{Dir: daemon.Dir(filepath.Join(parent, "p")), Flags: flags}
+			o := daemon.Options{Dir: datadir.Dir(filepath.Join(parent, "p")), Flags: flags}
 			start := func() error {
 				d, err := daemon.New(t.Context(), o)
 				if err == nil {
@@ -193,7 +194,7 @@ func TestBadDataDirectory(t *testing.T) {
 // A cluster of one would look as if the user had joined.
 func TestStartAfterFailedJoinCreatesNoCluster(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
-	o := daemon.Options{Dir: daemon.Dir(t.TempDir()), Flags: map[string]string{
+	o := daemon.Options{Dir: datadir.Dir(t.TempDir()), Flags: map[string]string{
 		"ipfs.node": "kubo", "ipfs.api": "/ip4/127.0.0.1/tcp/1", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	}}
 	if _, err := daemon.Join(t.Context(), o, "half an invite"); err == nil {

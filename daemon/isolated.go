@@ -1,6 +1,8 @@
 package daemon
 
 import (
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
 )
@@ -11,28 +13,17 @@ func (o Options) isIsolated() (bool, error) {
 	if err != nil || len(have) == 0 {
 		return o.Isolated, err
 	}
-	return AnyIsolated(have)
-}
-
-// AnyIsolated reports whether one of the clusters is isolated.
-func AnyIsolated(clusters []Cluster) (bool, error) {
-	for _, c := range clusters {
-		f, _, err := c.Load()
-		if err != nil || f.Isolated() {
-			return err == nil, err
-		}
-	}
-	return false, nil
+	return datadir.AnyIsolated(have)
 }
 
 // isolate chooses the embedded node for a peer of an isolated cluster, in all given
 // configurations. All other nodes would tell strangers the CIDs.
-func (o Options) isolate(configs ...*Config) error {
+func (o Options) isolate(configs ...*config.Config) error {
 	if isolated, err := o.isIsolated(); err != nil || !isolated {
 		return err
 	}
 	inherited := o.Dir != o.Dir.Home() && !disk.Exists(o.Dir.KeyFile()) && o.Flags["ipfs.node"] == "" // the user did not choose the node for this new peer
-	if node := configs[0].IPFS.Node; NodeKinds[node].IgnoresPolicy && !inherited {
+	if node := configs[0].IPFS.Node; config.NodeKinds[node].IgnoresPolicy && !inherited {
 		o.Logger().Warn("this cluster is isolated, so it uses the embedded IPFS node, and ignores the setting ipfs.node", "ipfs.node", node)
 	}
 	for _, cfg := range configs {
@@ -43,26 +34,9 @@ func (o Options) isolate(configs ...*Config) error {
 
 const anonymousKey = "proxy.anonymous"
 
-// defaults returns the default settings of the peer in d. In an isolated cluster, Kubo clients
-// need a token: every user of the computer reaches their port, and so may a reverse proxy.
-func (d Dir) defaults() Config {
-	cfg := Defaults()
-	current, _, _ := d.ReadClusters() // after an error, the peer does not start
-	if isolated, _ := AnyIsolated(current); isolated {
-		cfg.Proxy.Anonymous = nil
-	}
-	return cfg
-}
-
-// LoadForFurther returns the configuration that a further peer inherits from the peer in d. It
-// has the usual defaults, also if that peer's cluster is isolated.
-func (d Dir) LoadForFurther() (Config, error) {
-	return d.loadOver(Defaults(), d.Environment())
-}
-
 // createClusterDir stores a cluster that this peer has founded or joined. An isolated cluster
 // does not take over a proxy.anonymous or api.anonymous that the user has chosen for another cluster.
-func (o Options) createClusterDir(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (Cluster, error) {
+func (o Options) createClusterDir(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (datadir.Cluster, error) {
 	c, err := o.Dir.CreateCluster(f, secrets, files)
 	if err != nil || !f.Isolated() {
 		return c, err

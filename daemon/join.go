@@ -16,6 +16,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
@@ -55,7 +57,7 @@ func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, err
 	if err != nil {
 		return api.Joined{}, err
 	}
-	joined, err := o.joinAs(ctx, invite, old, func(c Cluster) error { return checkStoppedEmpty(ctx, c, o.Logger()) })
+	joined, err := o.joinAs(ctx, invite, old, func(c datadir.Cluster) error { return checkStoppedEmpty(ctx, c, o.Logger()) })
 	if err != nil && len(old) == 0 { // leave a file, so that the next start returns an error and does not create a new cluster
 		return joined, errors.Join(err, disk.WriteFile(o.Dir.JoinFailedFile(), nil))
 	}
@@ -65,7 +67,7 @@ func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, err
 // join replaces this peer's old clusters with the one in the invite, and fetches the
 // founding record of the new cluster from a member. If checkEmpty returns an error for an
 // old cluster, join returns this error and changes nothing.
-func (o Options) join(ctx context.Context, text string, old []Cluster, checkEmpty func(Cluster) error) (api.Joined, error) {
+func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, checkEmpty func(datadir.Cluster) error) (api.Joined, error) {
 	invite, err := identity.ParseInvite(text)
 	if err != nil {
 		return api.Joined{}, pinset.Invalid("%v", err).WithHint("copy the whole line that pinfold invite printed")
@@ -123,13 +125,13 @@ func (o Options) join(ctx context.Context, text string, old []Cluster, checkEmpt
 	if err != nil {
 		return joined, err
 	}
-	files, err := InviteFiles(f.Founding, invite)
+	files, err := datadir.InviteFiles(f.Founding, invite)
 	if err != nil {
 		return joined, err
 	}
-	files["joining"], files["peers"], files[TicketFile], files["replaces"] = nil, peers, f.Ticket, replaced
+	files["joining"], files["peers"], files[datadir.TicketFile], files["replaces"] = nil, peers, f.Ticket, replaced
 	if o.savedKey != nil {
-		files[RestoredKeyFile] = o.savedKey
+		files[datadir.RestoredKeyFile] = o.savedKey
 	}
 	if f.Namesake != "" && o.askReplace(cfg.Name, f, key.ID()) {
 		joined.Replaced = idEnd(f.Namesake)
@@ -156,9 +158,6 @@ func (o Options) RetryJoin(ctx context.Context, join func() error) error {
 		}
 	}
 }
-
-// TicketFile contains the proof that this peer has an invite; see gossip.Config.Ticket.
-const TicketFile = "ticket"
 
 // replacedMember is a file with the ID of the member that this peer replaces.
 const replacedMember = "replaced-member"
@@ -204,7 +203,7 @@ func joinError(err error, name string) error {
 }
 
 // checkStoppedEmpty returns an error if the cluster has pins or other members.
-func checkStoppedEmpty(ctx context.Context, c Cluster, log *slog.Logger) error {
+func checkStoppedEmpty(ctx context.Context, c datadir.Cluster, log *slog.Logger) error {
 	s, err := c.OpenState(ctx, log)
 	if err != nil {
 		return err
@@ -223,56 +222,16 @@ func checkEmpty(s *crdtstate.State) error {
 	return nil
 }
 
-// SaveInvitePeers saves the addresses and the ticket of an invite for a cluster that this peer has
-// already joined. It refuses an invite that may be forged.
-func (c Cluster) SaveInvitePeers(invite identity.Invite) error {
-	_, secrets, err := c.Load()
-	if err != nil {
-		return err
-	}
-	if invite.Secret != secrets.Newest() { // the secret may have changed while this peer was off, but the invite may also be forged
-		known := c.KnownPeers()
-		invite.Peers = slices.DeleteFunc(slices.Clone(invite.Peers), func(p peer.AddrInfo) bool {
-			return !slices.ContainsFunc(known, func(k peer.AddrInfo) bool { return k.ID == p.ID })
-		})
-		if len(invite.Peers) == 0 {
-			return pinset.Invalid("this invite may be forged: it contains neither the secret nor a member that this peer knows of your cluster %q", invite.Name).
-				WithHint("if this peer cannot connect to the cluster, ask for an invite from a member that it has met before")
-		}
-	}
-	key, err := c.LoadKey()
-	if err != nil {
-		return err
-	}
-	ticket, err := invite.Ticket(key.ID())
-	if err == nil {
-		err = disk.WriteFile(c.Path(TicketFile), ticket) // the first invite may have been closed before this peer became a member
-	}
-	if err != nil {
-		return pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
-	}
-	if c.Has("joining") { // the first invite may be too old for the members' snapshot or steward
-		if err := disk.WriteFile(c.Path(AgainFile), []byte(invite.String())); err != nil {
-			return pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
-		}
-	}
-	raw, err := json.Marshal(invite.Peers)
-	if err != nil {
-		return err
-	}
-	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(c.Path("peers"), raw), "save the addresses of the invite")
-}
-
 // newJoinRecord returns the signed record with which this peer asks members to let it
 // join. Its very high sequence number makes it replace all earlier ones.
-func newJoinRecord(cfg Config, key identity.Key, cluster identity.ClusterID) ([]byte, error) {
+func newJoinRecord(cfg config.Config, key identity.Key, cluster identity.ClusterID) ([]byte, error) {
 	r := memberRecord(cfg, key, identity.Record{}, "")
 	r.Seq, r.Incarnation = identity.LastIncarnation-1, identity.LastIncarnation-1
 	return r.Seal(key, cluster)
 }
 
 // memberRecord returns the given record with the settings in the configuration.
-func memberRecord(cfg Config, key identity.Key, have identity.Record, ipfs peer.ID) identity.Record {
+func memberRecord(cfg config.Config, key identity.Key, have identity.Record, ipfs peer.ID) identity.Record {
 	r := have
 	r.Peer, r.Name = key.ID(), cfg.Name
 	r.Lent, r.Tags = cfg.Give, cfg.Tags
@@ -288,9 +247,6 @@ func memberRecord(cfg Config, key identity.Key, have identity.Record, ipfs peer.
 	return r
 }
 
-// EvictedFile exists if the others had already removed this peer when it left.
-const EvictedFile = "left-evicted"
-
 // Leave removes this peer from the cluster. It first asks the other holders to confirm their
 // copies, because nobody answers a former member. The trash is deleted only if byOwner is true.
 func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
@@ -300,10 +256,10 @@ func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
 		return d.endCluster()
 	}
 	if !d.fetcher.MayAsk() {
-		if err := disk.WriteFile(d.dir.Path(EvictedFile), nil); err != nil {
+		if err := disk.WriteFile(d.dir.Path(datadir.EvictedFile), nil); err != nil {
 			return err
 		}
-	} else if err := os.Remove(d.dir.Path(EvictedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	} else if err := os.Remove(d.dir.Path(datadir.EvictedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	} else if _, err := d.tracker.PreviewLeave(ctx); err != nil {
 		return err
@@ -330,7 +286,7 @@ func (d *Daemon) unpinAfterLeave() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	w, err := d.tracker.Leave(ctx, d.dir.Has(EvictedFile))
+	w, err := d.tracker.Leave(ctx, d.dir.Has(datadir.EvictedFile))
 	if err != nil {
 		return pinset.Errorf(pinset.KindUnavailable, "%w", err).
 			WithHint("%s. When you start pinfold again, it continues to leave the cluster", cmp.Or(pinset.HintOf(err), "make sure that the IPFS node runs"))

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/pinset"
@@ -13,8 +15,8 @@ import (
 // A peer has left a cluster while its IPFS node was offline. If it joined a cluster now, the
 // old pins would stay on the node for ever.
 func TestJoinWaitsUntilThePeerHasLeft(t *testing.T) {
-	o := Options{Dir: Dir(t.TempDir())}
-	c, err := o.createCluster(t.Context(), "test", Defaults(), map[string][]byte{})
+	o := Options{Dir: datadir.Dir(t.TempDir())}
+	c, err := o.createCluster(t.Context(), "test", config.Defaults(), map[string][]byte{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -101,7 +102,7 @@ func TestSettingsThatNeedRestart(t *testing.T) {
 				t.Errorf("%s: %v, want %v that says %q", name, err, tc.kind, tc.say)
 			}
 		}
-		t.Setenv(daemon.EnvName("give"), "1TB")
+		t.Setenv(config.EnvName("give"), "1TB")
 		if _, err := p.Set(t.Context(), map[string]string{"give": "2TB"}); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("a setting from the environment: %v, want a conflict", err)
 		}

@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,9 +15,10 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -61,7 +60,7 @@ var portNumber = regexp.MustCompile(`/(tcp|udp)/\d+`)
 
 // dialLink creates a client for another cluster, but does not connect yet. The names of
 // this peer's pins on that cluster begin with prefix.
-func (o Options) dialLink(cfg Config, invite identity.LinkInvite, prefix string) (*linkedCluster, error) {
+func (o Options) dialLink(cfg config.Config, invite identity.LinkInvite, prefix string) (*linkedCluster, error) {
 	network := o.network(cfg, invite.Key)
 	for i, a := range network.Listen { // the system chooses the ports, because the peer itself uses the configured ones
 		network.Listen[i] = ma.StringCast(portNumber.ReplaceAllString(a.String(), "/$1/0"))
@@ -94,7 +93,7 @@ func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error)
 		return nil, err
 	}
 	d.closers = append(d.closers, l.close)
-	n := &ipfsNode{Node: l.client, NodeKind: NodeKinds["link"], link: l, description: fmt.Sprintf("cluster %q", invite.Name),
+	n := &ipfsNode{Node: l.client, NodeKind: config.NodeKinds["link"], link: l, description: fmt.Sprintf("cluster %q", invite.Name),
 		run: func(ctx context.Context) error { return l.follow(ctx, dir, d.settings) }}
 	n.noteUnavailable(ctx)
 	return n, nil
@@ -107,7 +106,7 @@ const (
 
 // follow regularly asks the other cluster for the addresses of its members and its free
 // space, and saves them.
-func (l *linkedCluster) follow(ctx context.Context, dir Dir, settings *liveSettings) error {
+func (l *linkedCluster) follow(ctx context.Context, dir datadir.Dir, settings *liveSettings) error {
 	invite := l.invite
 	for {
 		delay := followAgain
@@ -118,7 +117,7 @@ func (l *linkedCluster) follow(ctx context.Context, dir Dir, settings *liveSetti
 		}
 		if err == nil {
 			delay = followEvery
-			if members, err := ParsePeers("addresses", about.Addresses); err == nil && len(members) > 0 {
+			if members, err := config.ParsePeers("addresses", about.Addresses); err == nil && len(members) > 0 {
 				l.network.SetMembers(members)
 				invite.Peers = members
 			}
@@ -134,7 +133,7 @@ func (l *linkedCluster) follow(ctx context.Context, dir Dir, settings *liveSetti
 
 // roundSpace rounds to few digits, so that the result rarely changes.
 func roundSpace(bytes uint64) uint64 {
-	bytes = max(bytes, MinGive)
+	bytes = max(bytes, config.MinGive)
 	unit := uint64(1)
 	for bytes/unit >= 100 {
 		unit *= 10
@@ -145,34 +144,6 @@ func roundSpace(bytes uint64) uint64 {
 		}
 	}
 	return 10 * unit
-}
-
-// ReadLink returns what WriteLink has saved.
-func (d Dir) ReadLink() (invite identity.LinkInvite, lent uint64, err error) {
-	text, err := os.ReadFile(d.LinkFile())
-	if err != nil {
-		return invite, 0, err
-	}
-	line, number, _ := strings.Cut(string(text), "\n")
-	if invite, err = ParseLinkInvite(line); err == nil {
-		lent, err = strconv.ParseUint(strings.TrimSpace(number), 10, 64)
-	}
-	return invite, lent, err
-}
-
-// WriteLink saves the invite of the cluster that this peer uses as its IPFS node, and how many
-// bytes it lends there.
-func (d Dir) WriteLink(invite identity.LinkInvite, lent uint64) error {
-	return disk.WriteFile(d.LinkFile(), fmt.Appendf(nil, "%s\n%d\n", invite, lent))
-}
-
-// ParseLinkInvite reads the text that `pinfold link invite` has printed.
-func ParseLinkInvite(text string) (identity.LinkInvite, error) {
-	invite, err := identity.ParseLinkInvite(text)
-	if err != nil {
-		return invite, pinset.Invalid("%v", err).WithHint("copy the whole line that `pinfold link invite` printed")
-	}
-	return invite, nil
 }
 
 // usedCluster describes the other cluster in which this peer stores its data, or returns
@@ -225,7 +196,7 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 		return link.UsedCluster{}, err
 	}
 	defer lock.Unlock()
-	invite, err := ParseLinkInvite(text)
+	invite, err := datadir.ParseLinkInvite(text)
 	if err != nil {
 		return link.UsedCluster{}, err
 	}
@@ -253,7 +224,7 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 
 // tryLink connects to the cluster in the invite, and checks that this peer can use it as
 // its IPFS node.
-func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []Cluster) (*link.UsedCluster, error) {
+func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []datadir.Cluster) (*link.UsedCluster, error) {
 	for _, c := range own {
 		if c.ID == invite.Cluster {
 			return nil, pinset.Errorf(pinset.KindConflict, "loop: this peer is a member of cluster %q, so it cannot use that cluster as its IPFS node", invite.Name)
@@ -276,7 +247,7 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 		return nil, err
 	}
 	for _, b := range below {
-		if slices.ContainsFunc(own, func(c Cluster) bool { return string(c.ID) == b.Cluster }) {
+		if slices.ContainsFunc(own, func(c datadir.Cluster) bool { return string(c.ID) == b.Cluster }) {
 			return nil, pinset.Errorf(pinset.KindConflict, "loop: cluster %q already uses %q, directly or through other clusters, so %[2]q cannot use %[1]q", invite.Name, b.Name)
 		}
 	}

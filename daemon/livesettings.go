@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -16,16 +18,16 @@ import (
 
 // liveSettings is a configuration that can change while the daemon runs.
 type liveSettings struct {
-	dir Dir // contains the configuration file
+	dir datadir.Dir // contains the configuration file
 
 	mu  sync.Mutex
-	cfg Config
+	cfg config.Config
 
 	linkSpace uint64 // bytes that this peer can use in the other cluster that is its IPFS node
 	measured  uint64 // size from the last call of updateLinkSpace, rounded
 }
 
-func (o *liveSettings) config() Config {
+func (o *liveSettings) config() config.Config {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	cfg := o.cfg
@@ -78,7 +80,7 @@ func (o *liveSettings) change(change api.ConfigChange) error {
 
 // checkLive returns an error if a setting needs a restart.
 func checkLive(values map[string]string) error {
-	for _, s := range Touched(api.ConfigChange{Set: values}) {
+	for _, s := range config.Touched(api.ConfigChange{Set: values}) {
 		if !s.Has("live") {
 			return pinset.Errorf(pinset.KindConflict, "%s cannot be changed without a restart", s.Key).
 				WithHint("pinfold config set %s VALUE", s.Key)

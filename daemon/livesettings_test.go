@@ -1,10 +1,10 @@
 package daemon
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -26,7 +26,7 @@ func TestLentSpaceMustExist(t *testing.T) {
 			t.Errorf("%d bytes lent, %+v: %v, want it accepted: %v", c.give, c.repo, err, c.ok)
 		}
 	}
-	o := Options{Dir: Dir(t.TempDir()), Flags: map[string]string{"ipfs.node": "embedded", "give": "9000TB"}}
+	o := Options{Dir: datadir.Dir(t.TempDir()), Flags: map[string]string{"ipfs.node": "embedded", "give": "9000TB"}}
 	free, err := disk.Free(string(o.Dir))
 	if err != nil {
 		t.Fatal(err)
@@ -49,16 +49,6 @@ func TestLentSpaceFollowsClusterBelowInSteps(t *testing.T) {
 	} {
 		if lent := s.updateLinkSpace(m.measured); lent != m.lent {
 			t.Errorf("measurement %d, %d bytes: %d bytes are lent, want %d", i, m.measured, lent, m.lent)
-		}
-	}
-}
-
-// The APIs can change the live settings. So none of them may run a program or name a file.
-func TestLiveSettingsAreHarmless(t *testing.T) {
-	harmless := strings.Fields("name give tags region household notify.webhook notify.severity traffic.day traffic.month traffic.schedule traffic.paused_until")
-	for _, s := range Settings() {
-		if s.Has("live") && !slices.Contains(harmless, s.Key) {
-			t.Errorf("the APIs can change %s; if it neither runs a program nor names a file, add it to this test", s.Key)
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/identity"
 )
 
@@ -19,11 +21,11 @@ func TestNewClusterIsPublicOnlyIfTheUserSaysSo(t *testing.T) {
 		"everyone":          {ask: func(string) bool { return false }, want: true},
 		"no public network": {ask: func(string) bool { return false }, offline: true},
 	} {
-		cfg := Defaults()
+		cfg := config.Defaults()
 		if tc.offline {
 			cfg.Network.Bootstrap = nil
 		}
-		c, err := (Options{Dir: Dir(t.TempDir()), Ask: tc.ask}).createCluster(t.Context(), "test", cfg, map[string][]byte{})
+		c, err := (Options{Dir: datadir.Dir(t.TempDir()), Ask: tc.ask}).createCluster(t.Context(), "test", cfg, map[string][]byte{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,8 +38,8 @@ func TestNewClusterIsPublicOnlyIfTheUserSaysSo(t *testing.T) {
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	dir := Dir(t.TempDir())
-	_, err := Options{Dir: dir, Ask: func(string) bool { cancel(); return false }}.createCluster(ctx, "test", Defaults(), map[string][]byte{})
+	dir := datadir.Dir(t.TempDir())
+	_, err := Options{Dir: dir, Ask: func(string) bool { cancel(); return false }}.createCluster(ctx, "test", config.Defaults(), map[string][]byte{})
 	if have, _ := dir.CurrentClusters(); !errors.Is(err, context.Canceled) || len(have) > 0 {
 		t.Errorf("after Ctrl-C: %v, %v", have, err)
 	}

@@ -13,6 +13,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
+	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -24,7 +27,7 @@ import (
 // ipfsNode is the IPFS node that stores this peer's data.
 type ipfsNode struct {
 	ipfsclient.Node
-	NodeKind
+	config.NodeKind
 	description string                      // name and address of the node, shown when the daemon has started
 	link        *linkedCluster              // connection to another cluster, if this peer uses that as its IPFS node; otherwise nil
 	run         func(context.Context) error // background work of the embedded node; nil for Kubo, which is a separate process
@@ -45,7 +48,7 @@ func (n *ipfsNode) addrs(ctx context.Context) ([]ma.Multiaddr, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ParseAddrs("address of the IPFS node", id.Addresses)
+	return config.ParseAddrs("address of the IPFS node", id.Addresses)
 }
 
 // collectGarbage returns a function that deletes unpinned data on the IPFS node, or nil
@@ -64,7 +67,7 @@ func (d *Daemon) collectGarbage() func(context.Context) error {
 	}
 }
 
-func (n *ipfsNode) readers(cfg Config, p identity.Policy) string {
+func (n *ipfsNode) readers(cfg config.Config, p identity.Policy) string {
 	switch {
 	case n.link != nil:
 		return fmt.Sprintf("everyone who can fetch data from cluster %q, because this peer stores its data there", n.link.invite.Name)
@@ -85,7 +88,7 @@ func (n *ipfsNode) readers(cfg Config, p identity.Policy) string {
 }
 
 // cleanupAdvice says how to delete the data of a cluster that this peer has left.
-func (n *ipfsNode) cleanupAdvice(dir Dir, cfg Config) string {
+func (n *ipfsNode) cleanupAdvice(dir datadir.Dir, cfg config.Config) string {
 	if n.BuiltIn {
 		remove := dir.IPFS()
 		if cfg.IPFS.Path != "" {
@@ -110,7 +113,7 @@ func (d *Daemon) openNode(ctx context.Context) (err error) {
 	prefix := tracker.PinName(pinPrefix(d.key.ID()), "")
 	switch {
 	case d.opts.Node != nil:
-		d.node = &ipfsNode{Node: d.opts.Node, NodeKind: NodeKinds["kubo"], description: "given"}
+		d.node = &ipfsNode{Node: d.opts.Node, NodeKind: config.NodeKinds["kubo"], description: "given"}
 	case d.cfg.IPFS.Node == "kubo":
 		var client *ipfsclient.Client
 		if d.node, client, err = openKubo(ctx, d.cfg, prefix); err == nil {
@@ -142,8 +145,8 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		}
 	}
 	node, err := ipfsnode.New(ipfsnode.Config{
-		Bootstrap: PeersIn(cfg.Network.Bootstrap), Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
-		Dir: dir.IPFS(), Blocks: dir.Blocks(cfg), Member: cfg.Name, Peer: d.key.ID().String(), Listen: AddrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
+		Bootstrap: config.PeersIn(cfg.Network.Bootstrap), Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
+		Dir: dir.IPFS(), Blocks: dir.Blocks(cfg), Member: cfg.Name, Peer: d.key.ID().String(), Listen: config.AddrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
 		StorageMax: d.settings.lent, KeepFree: cfg.Tracker.Reserve, Log: d.log, SendRate: cfg.IPFS.SendRate, FetchRate: cfg.IPFS.FetchRate,
 		MakeRoom: func(ctx context.Context) {
 			if d.ready.Load() {
@@ -174,7 +177,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		return nil, pinset.Wrap(kind, err, "open embedded IPFS node")
 	}
 	d.closers = append(d.closers, node.Close)
-	n := &ipfsNode{Node: node, NodeKind: NodeKinds["embedded"], run: node.Run, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.IPFS())}
+	n := &ipfsNode{Node: node, NodeKind: config.NodeKinds["embedded"], run: node.Run, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.IPFS())}
 	if stat, err := node.RepoStat(ctx); err == nil && stat.Free <= cfg.Tracker.Reserve {
 		n.notes = append(n.notes, fmt.Sprintf("this peer cannot fetch anything: %s of its disk are free, and pinfold leaves %s free for other programs\n"+
 			"  what to do: free some disk space, or use a directory on another disk: pinfold config set ipfs.path DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
@@ -182,12 +185,12 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 	return n, nil
 }
 
-func openPinningService(ctx context.Context, cfg Config, prefix string) (*ipfsNode, error) {
+func openPinningService(ctx context.Context, cfg config.Config, prefix string) (*ipfsNode, error) {
 	service, err := ipfsclient.NewPinningService(ipfsclient.Config{API: cfg.IPFS.API, Auth: cfg.IPFS.Auth, PinPrefix: prefix})
 	if err != nil {
 		return nil, err
 	}
-	n := &ipfsNode{Node: service, NodeKind: NodeKinds["pinning-service"], description: "Pinning Service " + cfg.IPFS.API}
+	n := &ipfsNode{Node: service, NodeKind: config.NodeKinds["pinning-service"], description: "Pinning Service " + cfg.IPFS.API}
 	n.noteUnavailable(ctx)
 	return n, nil
 }
@@ -209,7 +212,7 @@ func (n *ipfsNode) noteUnavailable(ctx context.Context) bool {
 	return err != nil
 }
 
-func kuboAddress(ctx context.Context, cfg Config) string {
+func kuboAddress(ctx context.Context, cfg config.Config) string {
 	if cfg.IPFS.API != "" {
 		return cfg.IPFS.API
 	}
@@ -217,13 +220,13 @@ func kuboAddress(ctx context.Context, cfg Config) string {
 	return cmp.Or(found.API, ipfsclient.DefaultAPI)
 }
 
-func openKubo(ctx context.Context, cfg Config, prefix string) (*ipfsNode, *ipfsclient.Client, error) {
+func openKubo(ctx context.Context, cfg config.Config, prefix string) (*ipfsNode, *ipfsclient.Client, error) {
 	at := ipfsclient.Config{API: kuboAddress(ctx, cfg), Auth: cfg.IPFS.Auth, PinPrefix: prefix}
 	client, err := ipfsclient.New(at)
 	if err != nil {
 		return nil, nil, err
 	}
-	n := &ipfsNode{Node: client, NodeKind: NodeKinds["kubo"], description: "Kubo at " + at.API}
+	n := &ipfsNode{Node: client, NodeKind: config.NodeKinds["kubo"], description: "Kubo at " + at.API}
 	if n.noteUnavailable(ctx) {
 		return n, client, nil
 	}
@@ -246,44 +249,6 @@ func openKubo(ctx context.Context, cfg Config, prefix string) (*ipfsNode, *ipfsc
 	return n, client, nil
 }
 
-// AddrsIn returns the multiaddresses in a setting of a valid configuration.
-func AddrsIn(setting []string) []ma.Multiaddr {
-	addrs, _ := ParseAddrs("", setting) // Validate has already checked them
-	return addrs
-}
-
-// PeersIn is like AddrsIn, for addresses that end in a peer ID.
-func PeersIn(setting []string) []peer.AddrInfo {
-	peers, _ := ParsePeers("", setting)
-	return peers
-}
-
-// ParseAddrs reads the multiaddresses of the setting with the given key, which its errors name.
-func ParseAddrs(key string, texts []string) ([]ma.Multiaddr, error) {
-	out := make([]ma.Multiaddr, len(texts))
-	for i, t := range texts {
-		a, err := ma.NewMultiaddr(t)
-		if err != nil {
-			return nil, pinset.Invalid("%s %q: %v", key, t, err).WithHint("an address looks like /ip4/0.0.0.0/tcp/9096")
-		}
-		out[i] = a
-	}
-	return out, nil
-}
-
-// ParsePeers is like ParseAddrs, for addresses that end in a peer ID.
-func ParsePeers(key string, texts []string) ([]peer.AddrInfo, error) {
-	addrs, err := ParseAddrs(key, texts)
-	if err != nil {
-		return nil, err
-	}
-	peers, err := peer.AddrInfosFromP2pAddrs(addrs...)
-	if err != nil {
-		return nil, pinset.Invalid("%s: %v", key, err).WithHint("an address must end in /p2p/ and a peer ID")
-	}
-	return peers, nil
-}
-
 // exchanged returns how much data the embedded IPFS node has exchanged with others, or
 // nil for other IPFS nodes.
 func (n *ipfsNode) exchanged() *pinset.Exchange {
@@ -293,4 +258,17 @@ func (n *ipfsNode) exchanged() *pinset.Exchange {
 	}
 	x := e.Exchanged()
 	return &x
+}
+
+// openStore opens a database. If this fails, the error tells the user to move damaged
+// files away. The argument consequence says what happens then.
+func (d *Daemon) openStore(dir, consequence string) (ds.Batching, error) {
+	store, err := crdtstate.OpenStore(dir)
+	if err == nil {
+		d.closers = append(d.closers, store.Close)
+	} else if pinset.HintOf(err) == "" {
+		err = pinset.Errorf(pinset.KindUnavailable, "open %s: %w", dir, err).
+			WithHint("check the disk. If the files are damaged, move %s away and start pinfold again. %s", dir, consequence)
+	}
+	return store, err
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/cluster/takeover"
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -72,7 +73,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	cfg.Founding, cfg.Secrets, cfg.Bootstrap = d.founding, d.secrets, d.dir.KnownPeers()
 	cfg.Stewards = d.stewards
 	cfg.Relayed = func(bytes uint64) bool { return d.ready.Load() && d.tracker.Relayed(bytes) }
-	cfg.Ticket, _ = os.ReadFile(d.dir.Path(TicketFile)) // a founder has none
+	cfg.Ticket, _ = os.ReadFile(d.dir.Path(datadir.TicketFile)) // a founder has none
 	if cfg.Record, err = d.joinRecord(); err != nil {
 		return err
 	}

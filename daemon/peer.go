@@ -1,19 +1,14 @@
 package daemon
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"os"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
-	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
@@ -110,52 +105,14 @@ func (d *Daemon) saveAddresses(ctx context.Context) error {
 	}
 }
 
-// MayHaveSigned reports whether this peer may have signed changes that are no longer on
-// its disk, for example because the user has deleted the directory "state". The peer must
-// get these changes from other members before it signs new ones.
-func (c Cluster) MayHaveSigned(self peer.ID, f *identity.Founding) bool {
-	if c.Has("joining") {
-		return true
-	}
-	entries, err := os.ReadDir(c.Path("state"))
-	begun := err == nil && slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.IsDir() })
-	return !begun && (self != f.Founder() || len(c.KnownPeers()) > 0)
-}
-
-// KnownPeers returns the addresses of members, from the last run and from the invite.
-func (c Cluster) KnownPeers() []peer.AddrInfo {
-	return append(c.readPeers("addresses"), c.readPeers("peers")...)
-}
-
-func (c Cluster) readPeers(name string) (infos []peer.AddrInfo) {
-	raw, err := os.ReadFile(c.Path(name))
-	if err != nil || json.Unmarshal(raw, &infos) != nil {
-		return nil
-	}
-	return infos
-}
-
-// SavePeers saves the addresses of members, unless they are the same as last time.
-func (c Cluster) SavePeers(infos []peer.AddrInfo, saved []byte) []byte {
-	for _, i := range infos {
-		slices.SortFunc(i.Addrs, func(a, b ma.Multiaddr) int { return bytes.Compare(a.Bytes(), b.Bytes()) })
-	}
-	slices.SortFunc(infos, func(a, b peer.AddrInfo) int { return strings.Compare(string(a.ID), string(b.ID)) })
-	raw, err := json.Marshal(infos)
-	if err != nil || len(infos) == 0 || bytes.Equal(raw, saved) || disk.WriteFile(c.Path("addresses"), raw) != nil {
-		return saved
-	}
-	return raw
-}
-
-func (o Options) network(cfg Config, key identity.Key) gossip.Config {
+func (o Options) network(cfg config.Config, key identity.Key) gossip.Config {
 	at := cfg.Network
 	out := gossip.Config{
-		Public: PeersIn(at.Bootstrap),
-		Key:    key, Listen: AddrsIn(at.Listen), Announce: AddrsIn(at.Announce), MDNS: at.MDNS,
+		Public: config.PeersIn(at.Bootstrap),
+		Key:    key, Listen: config.AddrsIn(at.Listen), Announce: config.AddrsIn(at.Announce), MDNS: at.MDNS,
 		PortMap: at.PortMap, Relay: at.Relay, Heartbeat: at.Heartbeat, Log: o.Logger(),
 	}
-	out.Relays, out.RelaySecrets, _ = ParseRelays(at.Relays) // there is no error, because the configuration was validated
+	out.Relays, out.RelaySecrets, _ = config.ParseRelays(at.Relays) // there is no error, because the configuration was validated
 	if o.Network != nil {
 		o.Network(&out)
 	}

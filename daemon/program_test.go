@@ -16,6 +16,8 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/daemon/program"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -31,7 +33,7 @@ func computerOptions(t *testing.T, name string) daemon.Options {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	return daemon.Options{Dir: daemon.Dir(dir), Flags: map[string]string{
+	return daemon.Options{Dir: datadir.Dir(dir), Flags: map[string]string{
 		"name": name, "give": "10MB", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "network.listen": "/ip4/127.0.0.1/tcp/0",
 		"gateway.listen": "", "api.listen": "127.0.0.1:0", "proxy.listen": "", "network.bootstrap": "", "network.mdns": "false", "network.port_map": "false", "tracker.reserve": "0B",
 	}}
@@ -49,7 +51,7 @@ func runComputer(t *testing.T, o daemon.Options, names ...string) map[string]dae
 	started, done := make(chan daemon.StartInfo, 10), make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := daemon.Up(ctx, daemon.Options{Dir: o.Dir}, func(g daemon.StartInfo) { started <- g }); err != nil {
+		if err := program.Up(ctx, daemon.Options{Dir: o.Dir}, func(g daemon.StartInfo) { started <- g }); err != nil {
 			t.Error(err)
 		}
 	}()
@@ -145,7 +147,7 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 	o := computerOptions(t, "ann")
 	most := pinset.FormatSize(valueOf(disk.Free(string(o.Dir))) / 10 * 7)
 	up := runComputer(t, o, "archive", "family")
-	archive, family := client.New(o.Dir.Socket(), ""), client.New(daemon.Dir(up["family"].Directory).Socket(), "")
+	archive, family := client.New(o.Dir.Socket(), ""), client.New(datadir.Dir(up["family"].Directory).Socket(), "")
 	valueOf(archive.Set(t.Context(), map[string]string{"give": most}))
 	refused := func(what string, err error) {
 		if err == nil || !strings.Contains(err.Error(), "to other clusters") {
@@ -157,7 +159,7 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 	_, err = daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir, Flags: map[string]string{"give": most}}, "third")
 	refused("cluster new", err)
 
-	third := daemon.Dir(valueOf(daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir}, "third")).Directory)
+	third := datadir.Dir(valueOf(daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir}, "third")).Directory)
 	cfg := valueOf(third.LoadConfig(nil))
 	if cfg.Give > valueOf(pinset.ParseSize(most))/3 {
 		t.Errorf("a new cluster is lent %d bytes by default, although another one is lent %s", cfg.Give, most)
@@ -181,7 +183,7 @@ func TestFurtherPeersGetFreePorts(t *testing.T) {
 	o.Flags["api.listen"], o.Flags["network.listen"] = busy.Addr().String(), "/ip4/127.0.0.1/tcp/9096,/ip6/::1/udp/9096/quic-v1"
 	seen := map[string]bool{}
 	for _, name := range []string{"one", "two", "three"} {
-		cfg := valueOf(daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, name)).Directory).LoadConfig(nil))
+		cfg := valueOf(datadir.Dir(valueOf(daemon.NewCluster(t.Context(), o, name)).Directory).LoadConfig(nil))
 		for _, addr := range append(cfg.Network.Listen, cfg.API.Listen) {
 			if seen[addr] {
 				t.Errorf("cluster %s listens on %s too", name, addr)
@@ -202,7 +204,7 @@ func TestFurtherPeersDoNotInheritPublicAddresses(t *testing.T) {
 	o.Flags["api.url"], o.Flags["gateway.url"] = "https://pins.example.org", "https://files.example.org"
 	valueOf(daemon.NewCluster(t.Context(), o, "one"))
 	o.Flags = nil
-	cfg := valueOf(daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, "two")).Directory).LoadConfig(nil))
+	cfg := valueOf(datadir.Dir(valueOf(daemon.NewCluster(t.Context(), o, "two")).Directory).LoadConfig(nil))
 	if cfg.API.URL != "" || cfg.Gateway.URL != "" {
 		t.Errorf("the second cluster has api.url %q and gateway.url %q, want none", cfg.API.URL, cfg.Gateway.URL)
 	}
@@ -246,7 +248,7 @@ func TestKuboClientsOfAnIsolatedClusterNeedAToken(t *testing.T) {
 			if c.flag != "" {
 				o.Flags["proxy.anonymous"] = c.flag
 			}
-			dir := daemon.Dir(valueOf(daemon.NewCluster(t.Context(), o, fmt.Sprint("cluster", i))).Directory)
+			dir := datadir.Dir(valueOf(daemon.NewCluster(t.Context(), o, fmt.Sprint("cluster", i))).Directory)
 			if got := strings.Join(valueOf(dir.LoadConfig(nil)).Proxy.Anonymous, ","); got != c.want {
 				t.Errorf("%s: cluster %d has proxy.anonymous %q, want %q", name, i, got, c.want)
 			}
@@ -263,7 +265,7 @@ func TestStopDuringARestartIsNoError(t *testing.T) {
 	o := computerOptions(t, "carol")
 	valueOf(daemon.Join(t.Context(), o, invite))
 	ctx, stop := context.WithCancel(t.Context())
-	err := daemon.Up(ctx, o, func(daemon.StartInfo) {
+	err := program.Up(ctx, o, func(daemon.StartInfo) {
 		go func() {
 			defer stop()
 			again := api.BodyOf(api.Join{Invite: invite, Again: true})

@@ -4,12 +4,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"strings"
 
-	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/gossip"
 )
 
@@ -25,7 +24,7 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 	if err != nil {
 		return err
 	}
-	var ports Config // check only network.listen, because a relay opens no other ports
+	var ports config.Config // check only network.listen, because a relay opens no other ports
 	ports.Network.Listen = cfg.Network.Listen
 	if err := ports.CheckPorts(o.Dir.Program()); err != nil {
 		return err
@@ -40,7 +39,7 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 	}
 	sum := sha256.Sum256(signature)
 	secret := hex.EncodeToString(sum[:16])
-	return gossip.RunRelay(ctx, key, secret, AddrsIn(cfg.Network.Listen), func(addrs []ma.Multiaddr) {
+	return gossip.RunRelay(ctx, key, secret, config.AddrsIn(cfg.Network.Listen), func(addrs []ma.Multiaddr) {
 		best := addrs[0]
 		for _, a := range addrs {
 			if !manet.IsIPLoopback(a) && (manet.IsIPLoopback(best) || manet.IsPublicAddr(a) && !manet.IsPublicAddr(best)) {
@@ -49,24 +48,4 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 		}
 		started(secret + "@" + best.String())
 	})
-}
-
-// ParseRelays reads the setting network.relays. Each entry has the form SECRET@ADDRESS, or
-// only ADDRESS for a libp2p relay that needs no secret.
-func ParseRelays(texts []string) (relays []peer.AddrInfo, secrets map[peer.ID]string, err error) {
-	secrets = map[peer.ID]string{}
-	var addrs []string
-	for _, text := range texts {
-		secret, addr, ok := strings.Cut(text, "@")
-		if !ok {
-			secret, addr = "", text
-		}
-		one, err := ParsePeers("network.relays", []string{addr})
-		if err != nil {
-			return nil, nil, err
-		}
-		secrets[one[0].ID], addrs = secret, append(addrs, addr)
-	}
-	relays, err = ParsePeers("network.relays", addrs)
-	return relays, secrets, err
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -68,7 +69,7 @@ type rigPeer struct {
 	*client.Client
 	api  localAPI
 	host *sim.HostConfig // nil means TCP on loopback
-	dir  daemon.Dir
+	dir  datadir.Dir
 	node ipfsclient.Node
 	d    *daemon.Daemon
 	stop context.CancelFunc
@@ -156,7 +157,7 @@ func (r *rig) prepare(set map[string]string) *rigPeer {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	p := &rigPeer{dir: daemon.Dir(filepath.Join(dir, "p"))}
+	p := &rigPeer{dir: datadir.Dir(filepath.Join(dir, "p"))}
 	if r.world != nil {
 		p.node = r.world.Node()
 		if set["proxy.listen"] != "" || r.name != "" {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/daemon/program"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -16,12 +18,12 @@ func TestRootDoesNotStartInAUsersDirectory(t *testing.T) {
 		t.Skip("needs root")
 	}
 	for _, dir := range []string{home, filepath.Join(home, ".pinfold")} {
-		o := daemon.Options{Dir: daemon.Dir(dir)}
+		o := daemon.Options{Dir: datadir.Dir(dir)}
 		_, initErr := daemon.Init(t.Context(), o, "")
 		if initErr == nil {
 			t.Fatalf("root has created a peer in %s", dir)
 		}
-		for _, err := range []error{initErr, daemon.Up(t.Context(), o, nil)} {
+		for _, err := range []error{initErr, program.Up(t.Context(), o, nil)} {
 			if !strings.Contains(pinset.HintOf(err), "sudo -u") || o.Dir.IsUp() {
 				t.Errorf("start in %s: %v", dir, err)
 			}

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -31,7 +33,7 @@ func (s sharedDisk) check(give uint64) error {
 		return nil
 	}
 	hint := "lend less to another cluster first: pinfold --cluster NAME config set give SIZE"
-	if s.left() >= 2*MinGive {
+	if s.left() >= 2*config.MinGive {
 		hint = "lend less, such as " + sizeArgument(s.left()/2) + ", or " + hint
 	}
 	return pinset.Invalid("cannot lend %s: the disk has space for %s, and you lend %s of it to other clusters",
@@ -46,8 +48,8 @@ func sizeArgument(bytes uint64) string { return strings.ReplaceAll(pinset.Format
 
 // sharedDisk measures the disk of the peer with the given configuration. It returns the zero
 // value if the computer has no other cluster.
-func (o Options) sharedDisk(ctx context.Context, cfg Config) (s sharedDisk) {
-	others := slices.DeleteFunc(o.Dir.LocalClusters(), func(c LocalCluster) bool { return c.Dir == o.Dir })
+func (o Options) sharedDisk(ctx context.Context, cfg config.Config) (s sharedDisk) {
+	others := slices.DeleteFunc(o.Dir.LocalClusters(), func(c datadir.LocalCluster) bool { return c.Dir == o.Dir })
 	if len(others) == 0 || o.Node != nil {
 		return s
 	}
@@ -85,7 +87,7 @@ func sameDisk(a, b uint64) bool {
 
 // measure returns a text that identifies the IPFS node of a peer, and the node's disk space.
 // The space is zero if it is unknown, or not on a disk of the user.
-func (o Options) measure(ctx context.Context, dir Dir, cfg Config) (node string, repo pinset.RepoStat) {
+func (o Options) measure(ctx context.Context, dir datadir.Dir, cfg config.Config) (node string, repo pinset.RepoStat) {
 	switch {
 	case cfg.NodeKind().Remote:
 		return string(dir), repo

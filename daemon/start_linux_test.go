@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
 )
 
-// program builds pinfold and returns its path.
-func program(b *testing.B) string {
+// buildProgram builds pinfold and returns its path.
+func buildProgram(b *testing.B) string {
 	b.Helper()
 	path := filepath.Join(b.TempDir(), "pinfold")
 	cmd := exec.Command("go", "build", "-o", path, "github.com/pinfold/pinfold")
@@ -35,7 +35,7 @@ type process struct {
 }
 
 // runWith starts a peer with these settings.
-func runWith(b *testing.B, path string, dir daemon.Dir, set ...string) (*process, time.Duration) {
+func runWith(b *testing.B, path string, dir datadir.Dir, set ...string) (*process, time.Duration) {
 	b.Helper()
 	args := []string{"--dir", string(dir), "up"}
 	for _, s := range append(set, "network.listen=/ip4/127.0.0.1/tcp/0", "network.mdns=false", "network.bootstrap=", "network.port_map=false", "api.listen=", "gateway.listen=", "proxy.listen=", "ipfs.listen=/ip4/127.0.0.1/tcp/0") {
@@ -68,7 +68,7 @@ func (p *process) end(b *testing.B, sig syscall.Signal) {
 }
 
 // join makes the stopped peer in dir a member.
-func join(b *testing.B, path string, dir daemon.Dir, invite string) {
+func join(b *testing.B, path string, dir datadir.Dir, invite string) {
 	b.Helper()
 	if out, err := exec.Command(path, "--dir", string(dir), "join", invite).CombinedOutput(); err != nil {
 		b.Fatalf("join: %v\n%s", err, out)

@@ -2,11 +2,8 @@ package daemon
 
 import (
 	"context"
-	"os"
-	"strings"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -44,17 +41,4 @@ func (o Options) joinOnce(ctx context.Context, text string) error {
 	}
 	_, err := Join(ctx, o, text)
 	return err
-}
-
-// WasIn reports whether a peer of this computer has left the cluster.
-func (d Dir) WasIn(id identity.ClusterID) bool {
-	for _, dir := range d.PeerDirs() {
-		entries, _ := os.ReadDir(dir.Path("clusters")) // a new peer has no such folder
-		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), string(id)) && disk.Exists(dir.Path("clusters", e.Name(), "left")) {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 )
 
 // With TLS, requests from the network need a token.
@@ -83,7 +84,7 @@ func TestPortInUse(t *testing.T) {
 	}
 	defer l.Close()
 	dir := t.TempDir()
-	_, err = daemon.New(t.Context(), daemon.Options{Dir: daemon.Dir(filepath.Join(dir, "p")), Flags: map[string]string{
+	_, err = daemon.New(t.Context(), daemon.Options{Dir: datadir.Dir(filepath.Join(dir, "p")), Flags: map[string]string{
 		"name": "p1", "give": "1GB", "network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.port_map": "false", "network.relay": "false",
 		"gateway.listen": "", "api.listen": "", "proxy.listen": l.Addr().String(), "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"}})
 	if err == nil || !strings.Contains(err.Error(), l.Addr().String()) || !strings.Contains(err.Error(), "proxy.listen") {

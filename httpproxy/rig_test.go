@@ -20,6 +20,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 // peer is a pinfold daemon with its IPFS proxy.
 type peer struct {
 	t    testing.TB
-	dir  daemon.Dir
+	dir  datadir.Dir
 	api  string // http://host:port
 	rest string // that of the REST API, if it listens there
 	kubo string // that of the Kubo behind it, "": embedded
@@ -68,7 +69,7 @@ func runPeer(t testing.TB, invite string, set []string) *peer {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	p := &peer{t: t, dir: daemon.Dir(filepath.Join(dir, "p"))}
+	p := &peer{t: t, dir: datadir.Dir(filepath.Join(dir, "p"))}
 	flags := map[string]string{
 		"name": "p1", "give": "8GB", "network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false",
 		"network.relay": "false", "gateway.listen": "", "api.listen": "", "proxy.listen": "127.0.0.1:0", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",

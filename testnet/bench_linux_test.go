@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -194,7 +194,7 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 		}
 	}
 	testnettest.RunInBackground(b, pinfold("up"), filepath.Join(dir, "log"))
-	peer := client.New(daemon.Dir(dir).Socket(), "")
+	peer := client.New(datadir.Dir(dir).Socket(), "")
 	b.Cleanup(peer.Close)
 	kubotest.Eventually(b, testnettest.Patience, "the peer knows all members", func() error {
 		a, err := client.Get(b.Context(), peer, members.GetAgreement)
@@ -204,7 +204,7 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 		return err
 	})
 	if c.peers == 0 {
-		token, err := os.ReadFile(daemon.Dir(dir).Token())
+		token, err := os.ReadFile(datadir.Dir(dir).Token())
 		if err != nil {
 			b.Fatal(err)
 		}

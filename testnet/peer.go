@@ -12,6 +12,8 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -32,7 +34,7 @@ type Peer struct {
 func newPeer(dir string, i int) *Peer {
 	name := fmt.Sprintf("p%d", i+1)
 	dir = filepath.Join(dir, name)
-	return &Peer{Name: name, Dir: dir, Client: client.New(daemon.Dir(dir).Socket(), "")}
+	return &Peer{Name: name, Dir: dir, Client: client.New(datadir.Dir(dir).Socket(), "")}
 }
 
 func (p *Peer) command(args ...string) *exec.Cmd {
@@ -54,7 +56,7 @@ func (p *Peer) startKubo(ctx context.Context, public []string) (api string, err 
 // configure writes the peer's configuration file. The peer will use the Kubo whose API
 // has the given address, or the embedded IPFS node if the address is empty.
 func (p *Peer) configure(give, kubo string, public []string) (err error) {
-	cfg := daemon.Defaults()
+	cfg := config.Defaults()
 	if cfg.Give, err = pinset.ParseSize(give); err != nil {
 		return err
 	}
@@ -71,7 +73,7 @@ func (p *Peer) configure(give, kubo string, public []string) (err error) {
 		cfg.IPFS.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
 		cfg.Tracker.Grace = time.Minute
 	}
-	return daemon.Dir(p.Dir).SaveConfig(cfg)
+	return datadir.Dir(p.Dir).SaveConfig(cfg)
 }
 
 func (p *Peer) run(ctx context.Context, args ...string) error {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/cli"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 )
 
 // Patience is how long tests wait for daemons.
@@ -58,7 +59,7 @@ func StartWith(t *testing.T, more map[string]string) Peer {
 func StartIn(t *testing.T, dir, invite string, more map[string]string) Peer {
 	t.Helper()
 	p := PeerIn(t, dir)
-	opts := daemon.Options{Dir: daemon.Dir(p.Dir), Version: "test", Flags: map[string]string{
+	opts := daemon.Options{Dir: datadir.Dir(p.Dir), Version: "test", Flags: map[string]string{
 		"name": "alice", "give": "1GB", "network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false", "network.relay": "false",
 		"gateway.listen": "", "api.listen": "", "proxy.listen": "", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
 	}}

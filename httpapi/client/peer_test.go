@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 )
@@ -32,7 +33,7 @@ func withPeer(run func()) error {
 	defer os.RemoveAll(dir)
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	d, err := daemon.New(ctx, daemon.Options{Dir: daemon.Dir(dir), Flags: map[string]string{
+	d, err := daemon.New(ctx, daemon.Options{Dir: datadir.Dir(dir), Flags: map[string]string{
 		"name": "alice", "give": "100MB", "ipfs.node": "embedded", "tracker.reserve": "1MB",
 		"network.listen": "/ip4/127.0.0.1/tcp/0", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
 		"network.bootstrap": "", "network.mdns": "false", "network.port_map": "false", "api.listen": "", "proxy.listen": "",
@@ -42,7 +43,7 @@ func withPeer(run func()) error {
 	}
 	done := make(chan error)
 	go func() { done <- d.Run(ctx) }()
-	socket := daemon.Dir(dir).Socket()
+	socket := datadir.Dir(dir).Socket()
 	if err = errors.Join(os.Setenv("PINFOLD_API", socket), os.Unsetenv("PINFOLD_TOKEN"), awaitMember(ctx, socket)); err == nil {
 		run()
 	}

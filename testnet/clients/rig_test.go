@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -52,7 +53,7 @@ func startPeer(t *testing.T, invite string, settings ...string) *peer {
 	temp, err := os.MkdirTemp("", "pfc") // t.TempDir is too long for a unix socket
 	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(temp) })
-	opts := daemon.Options{Dir: daemon.Dir(filepath.Join(temp, "p")), Version: "test", Flags: map[string]string{
+	opts := daemon.Options{Dir: datadir.Dir(filepath.Join(temp, "p")), Version: "test", Flags: map[string]string{
 		"name": "p1", "give": "8GB", "gateway.listen": "", "api.listen": "127.0.0.1:0", "proxy.listen": "127.0.0.1:0", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
 		"network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false", "network.relay": "false",
 	}}

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/testnet"
 )
@@ -75,7 +75,7 @@ func scrape(ctx context.Context, p *testnet.Peer) (map[string]float64, error) {
 	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", daemon.Dir(p.Dir).Socket())
+			return new(net.Dialer).DialContext(ctx, "unix", datadir.Dir(p.Dir).Socket())
 		},
 	}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/metrics", nil)

@@ -12,7 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/history"
-	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -231,7 +231,7 @@ func TestCopyWithoutRecordIsKept(t *testing.T) {
 		before := b.snapshot()
 		time.Sleep(time.Minute)
 		b.rollBack(before, true)
-		dir := daemon.Dir(b.dir)
+		dir := datadir.Dir(b.dir)
 		cfg, err := dir.LoadConfig(map[string]string{"give": fmt.Sprint(mb, "B")})
 		w.must(errors.Join(err, dir.SaveConfig(cfg)))
 		b.start()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
 )
 
@@ -44,7 +45,7 @@ func (c *computer) failDisk() (comeBack func()) {
 func (c *computer) loseDirectory() {
 	w, admin, old := c.w, c.w.computers[0], c.id
 	c.shutDown()
-	dir := daemon.Dir(c.dir)
+	dir := datadir.Dir(c.dir)
 	cfg, err := dir.LoadConfig(nil)
 	w.must(err)
 	w.must(os.RemoveAll(c.dir))

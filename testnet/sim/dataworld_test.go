@@ -25,6 +25,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -182,7 +183,7 @@ func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
 	}
 	c := w.newComputer(m)
 	w.must(os.MkdirAll(c.dir, 0o700))
-	dir := daemon.Dir(c.dir)
+	dir := datadir.Dir(c.dir)
 	cfg, err := dir.LoadConfig(map[string]string{
 		"name": m.name, "give": fmt.Sprint(lent, "B"), "tracker.grace": "10s", "ipfs.gc": "true", "state.store": "pebble",
 		"network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false",
@@ -212,7 +213,7 @@ func (c *computer) invite(o members.InviteOptions) string {
 }
 
 func (c *computer) options(api *pipeListener) daemon.Options {
-	o := daemon.Options{Dir: daemon.Dir(c.dir), Node: watchedNode{c.node, c}, API: api, Network: func(cfg *gossip.Config) {
+	o := daemon.Options{Dir: datadir.Dir(c.dir), Node: watchedNode{c.node, c}, API: api, Network: func(cfg *gossip.Config) {
 		cfg.Listen, cfg.NewHost = []ma.Multiaddr{c.host.Listen}, c.host.NewHost
 	}}
 	if *dataLog {

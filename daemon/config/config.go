@@ -1,4 +1,4 @@
-package daemon
+package config
 
 import (
 	"net/url"
@@ -290,16 +290,4 @@ func oneOf(key, value string, possible []string) error {
 		}
 	}
 	return pinset.Invalid("%s %q: want one of %v", key, value, possible).Suggest(value, possible)
-}
-
-// DefaultDir returns the data directory that pinfold uses without --dir.
-func DefaultDir() (string, error) {
-	if dir := os.Getenv("PINFOLD_PATH"); dir != "" {
-		return dir, nil
-	}
-	home, err := os.UserHomeDir()
-	if err != nil {
-		return "", pinset.Wrap(pinset.KindInvalid, err, "find the home directory (you can set PINFOLD_PATH instead)")
-	}
-	return filepath.Join(home, ".pinfold"), nil
 }

@@ -1,4 +1,4 @@
-package daemon
+package config
 
 // NodeKind has the traits in which the kinds of IPFS node differ. Code asks for the trait that it
 // depends on, so that a new kind needs only a row in NodeKinds and a function that opens it.

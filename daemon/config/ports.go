@@ -1,12 +1,10 @@
-package daemon
+package config
 
 import (
-	"encoding/json"
 	"errors"
 	"io"
 	"maps"
 	"net"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -16,34 +14,8 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-type savedPorts struct {
-	Configured, Bound []ma.Multiaddr
-}
-
-// LastPorts returns the addresses that the last run listened on. If the configured
-// addresses have changed since then, or a port is in use, it returns the configured ones.
-func (c Cluster) LastPorts(configured []ma.Multiaddr) []ma.Multiaddr {
-	var last savedPorts
-	raw, err := os.ReadFile(c.Path("ports"))
-	if err != nil || json.Unmarshal(raw, &last) != nil ||
-		!slices.EqualFunc(last.Configured, configured, ma.Multiaddr.Equal) || slices.ContainsFunc(last.Bound, func(a ma.Multiaddr) bool { return PortInUse(a.String()) }) {
-		return configured
-	}
-	return last.Bound
-}
-
-// SavePorts saves the addresses for LastPorts.
-func (c Cluster) SavePorts(configured, bound []ma.Multiaddr) error {
-	raw, err := json.Marshal(savedPorts{configured, bound})
-	if err != nil {
-		return err
-	}
-	return disk.WriteFile(c.Path("ports"), raw)
-}
 
 // OtherPorts contains other ports to suggest for each setting.
 var OtherPorts = map[string]string{

@@ -1,4 +1,4 @@
-package daemon
+package datadir
 
 import (
 	"cmp"
@@ -11,6 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gofrs/flock"
+
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
@@ -171,7 +174,7 @@ func (d Dir) Rename(name, to string) error {
 
 // CheckName returns an error if the cluster of the given peer cannot have this name.
 func (d Dir) CheckName(name string, peer Dir) error {
-	if strings.TrimSpace(name) == "" || len(name) > pinset.MaxName || !IsPrintable(name) {
+	if strings.TrimSpace(name) == "" || len(name) > pinset.MaxName || !config.IsPrintable(name) {
 		return pinset.Invalid("name of the cluster %q: want 1 to %d bytes of text, without control characters", name, pinset.MaxName)
 	}
 	if other, err := d.Find(name); err == nil && other.Dir != peer {
@@ -238,6 +241,40 @@ func (d Dir) VacantFor(id identity.ClusterID) Dir {
 		if known && !evicted {
 			return dir
 		}
+	}
+	return ""
+}
+
+// IsUp reports whether a program runs the peers in d's home directory, or is starting them.
+func (d Dir) IsUp() bool {
+	l := flock.New(d.Home().Path("up.lock"), flock.SetFlag(os.O_RDONLY)) // root must not create the file in a user's directory
+	ok, err := l.TryRLock()
+	_ = l.Unlock()
+	return err == nil && !ok
+}
+
+// LockHome makes sure that only one program runs the peers of a home directory.
+func (d Dir) LockHome() (unlock func(), err error) {
+	home := d.Home()
+	if err := home.CheckUser(); err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(string(home), 0o700); err != nil {
+		return nil, home.WriteError("make directory", err)
+	}
+	l := flock.New(home.Path("up.lock"))
+	if ok, err := l.TryLock(); err != nil {
+		return nil, home.WriteError("lock", err)
+	} else if !ok {
+		return nil, home.alreadyRunning()
+	}
+	return func() { _ = l.Unlock() }, nil
+}
+
+// ClusterName returns the name of the peer's cluster on this computer, or "" if it has none.
+func (d Dir) ClusterName() string {
+	if current, _, _ := d.ReadClusters(); len(current) > 0 {
+		return current[0].LocalName()
 	}
 	return ""
 }

@@ -1,4 +1,4 @@
-package daemon
+package config
 
 import (
 	"flag"
@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -132,7 +133,7 @@ var update = flag.Bool("update", false, "write the tables in docs/guide")
 
 // TestConfigurationPage compares the table in docs/guide/configuration.md with Config.
 func TestConfigurationPage(t *testing.T) {
-	const page = "../docs/guide/configuration.md"
+	const page = "../../docs/guide/configuration.md"
 	raw, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
@@ -160,6 +161,16 @@ func TestConfigurationPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if diff := cmp.Diff(string(raw), want); diff != "" {
-		t.Errorf("update it with: go test ./daemon -run ConfigurationPage -update\n%s", diff)
+		t.Errorf("update it with: go test ./daemon/config -run ConfigurationPage -update\n%s", diff)
+	}
+}
+
+// The APIs can change the live settings. So none of them may run a program or name a file.
+func TestLiveSettingsAreHarmless(t *testing.T) {
+	harmless := strings.Fields("name give tags region household notify.webhook notify.severity traffic.day traffic.month traffic.schedule traffic.paused_until")
+	for _, s := range Settings() {
+		if s.Has("live") && !slices.Contains(harmless, s.Key) {
+			t.Errorf("the APIs can change %s; if it neither runs a program nor names a file, add it to this test", s.Key)
+		}
 	}
 }

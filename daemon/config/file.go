@@ -1,16 +1,13 @@
-package daemon
+package config
 
 import (
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/BurntSushi/toml"
 
@@ -18,147 +15,6 @@ import (
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// Setting describes a field of Config by its tags.
-type Setting struct {
-	Key, doc string
-	options  string // options in the field's tag, separated by commas; see Config
-	field    []int  // position of the field in Config, for reflect.Value.FieldByIndex
-}
-
-// Has reports whether the setting has an option, such as "live"; see Config.
-func (s Setting) Has(option string) bool {
-	return slices.Contains(strings.Split(s.options, ","), option)
-}
-
-// Settings returns all settings, in the order of the fields of Config.
-func Settings() []Setting {
-	var out []Setting
-	for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
-		if f.Type.Kind() != reflect.Struct {
-			out = append(out, Setting{f.Tag.Get("key"), f.Tag.Get("doc"), f.Tag.Get("options"), f.Index})
-			continue
-		}
-		for _, g := range reflect.VisibleFields(f.Type) {
-			out = append(out, Setting{g.Tag.Get("key"), g.Tag.Get("doc"), g.Tag.Get("options"), append(slices.Clone(f.Index), g.Index...)})
-		}
-	}
-	return out
-}
-
-// Set parses a value that a user has typed, such as "500GB" or "1h", and stores it in the
-// setting's field of the configuration.
-func (s Setting) Set(c *Config, text string) (err error) {
-	switch v := reflect.ValueOf(c).Elem().FieldByIndex(s.field).Addr().Interface().(type) {
-	case *string:
-		*v = text
-	case *[]string:
-		*v = nil
-		for w := range strings.SplitSeq(text, ",") {
-			if w = strings.TrimSpace(w); w != "" {
-				*v = append(*v, w)
-			}
-		}
-		if s.Has("sorted") {
-			slices.Sort(*v)
-			*v = slices.Compact(*v)
-		}
-	case *bool:
-		if *v, err = strconv.ParseBool(text); err != nil {
-			return fmt.Errorf("%q: want true or false", text)
-		}
-	case *int:
-		if *v, err = strconv.Atoi(text); err != nil {
-			return fmt.Errorf("%q: want a whole number", text)
-		}
-	case *uint64:
-		*v, err = pinset.ParseSize(text)
-	case *time.Duration:
-		if *v, err = pinset.ParseDuration(text); err != nil || *v < 0 {
-			return fmt.Errorf("%q: want a time such as 30s, 15m, 12h or 7d", text)
-		}
-	}
-	return err
-}
-
-// Text returns the setting's value in the form in which users type it, such as "500GB".
-func (s Setting) Text(c *Config) string {
-	switch v := reflect.ValueOf(c).Elem().FieldByIndex(s.field).Interface().(type) {
-	case []string:
-		return strings.Join(v, ",")
-	case uint64:
-		return pinset.FormatSize(v)
-	default:
-		return fmt.Sprint(v)
-	}
-}
-
-// Same reports whether the setting has the same value in two configurations.
-func (s Setting) Same(a, b *Config) bool {
-	first, _ := s.toml(a) // unlike text, this does not round sizes
-	second, _ := s.toml(b)
-	return first == second
-}
-
-func (s Setting) toml(c *Config) (string, error) {
-	v := reflect.ValueOf(c).Elem().FieldByIndex(s.field).Interface()
-	if list, ok := v.([]string); ok {
-		v = append([]string{}, list...) // the TOML library omits a nil list, and then the default would apply
-	}
-	line, err := toml.Marshal(map[string]any{"x": v})
-	return strings.TrimSpace(strings.ToValidUTF8(strings.TrimPrefix(string(line), "x = "), "\uFFFD")), err
-}
-
-// EnvName returns, for example, PINFOLD_IPFS_API for the setting "ipfs.api".
-func EnvName(key string) string {
-	return "PINFOLD_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_"))
-}
-
-// FromEnvironment returns the settings in the environment variables of this process.
-func FromEnvironment() map[string]string {
-	out := map[string]string{}
-	for _, s := range Settings() {
-		if text, ok := os.LookupEnv(EnvName(s.Key)); ok {
-			out[s.Key] = text
-		}
-	}
-	return out
-}
-
-// Environment returns the settings in environment variables, for the peer in d. Further peers
-// have none, because they need other ports and sizes.
-func (d Dir) Environment() map[string]string {
-	if d != d.Home() {
-		return map[string]string{}
-	}
-	return FromEnvironment()
-}
-
-// LoadConfig applies the configuration file, the environment and the flags to the defaults.
-func (d Dir) LoadConfig(flags map[string]string) (Config, error) {
-	return d.SavedConfig(d.Environment(), flags)
-}
-
-// SavedConfig is like LoadConfig without the environment, so that the result can be saved.
-func (d Dir) SavedConfig(changes ...map[string]string) (Config, error) {
-	return d.loadOver(d.defaults(), changes...)
-}
-
-func (d Dir) loadOver(cfg Config, changes ...map[string]string) (Config, error) {
-	if err := d.checkFormat(); err != nil { // the file of a newer version can have unknown keys
-		return cfg, err
-	}
-	return Load(d.Config(), cfg, changes...)
-}
-
-// SaveConfig writes the settings that have changed to the configuration file, and leaves the
-// rest of the file as it is.
-func (d Dir) SaveConfig(cfg Config) error { return Save(d.Config(), d.defaults(), cfg, nil) }
-
-// Settings lists all settings, and says where each value comes from.
-func (d Dir) Settings(cfg Config) ([]api.Setting, error) {
-	return Describe(d.Config(), d.Environment(), cfg)
-}
 
 // Load applies the configuration file and the changes to cfg.
 func Load(path string, cfg Config, changes ...map[string]string) (Config, error) {
@@ -175,36 +31,6 @@ func Load(path string, cfg Config, changes ...map[string]string) (Config, error)
 		}
 	}
 	return cfg, cfg.Validate()
-}
-
-// Apply stores values that a user has typed, by key. An unknown key or a value of the wrong
-// type is an error of the kind Invalid.
-func (c *Config) Apply(changes map[string]string) error {
-	for _, s := range Settings() {
-		if text, ok := changes[s.Key]; ok {
-			if err := s.Set(c, text); err != nil {
-				return pinset.Invalid("setting %s: %v", s.Key, err)
-			}
-		}
-	}
-	for key := range changes {
-		if err := CheckKey(key); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// CheckKey returns an error that suggests a similar key, unless a setting has the given one.
-func CheckKey(key string) error {
-	var known []string
-	for _, s := range Settings() {
-		known = append(known, s.Key)
-	}
-	if slices.Contains(known, key) {
-		return nil
-	}
-	return pinset.Invalid("unknown key %q", key).Suggest(key, known)
 }
 
 // Describe lists all settings with their values in cfg. It says whether a value comes from the file

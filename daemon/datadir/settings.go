@@ -1,0 +1,150 @@
+package datadir
+
+import (
+	"maps"
+	"net"
+	"strings"
+
+	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Changed returns the configuration after a change, as it is saved and as it applies with the
+// environment. It writes nothing.
+func (d Dir) Changed(change api.ConfigChange) (saved, next config.Config, err error) {
+	if err := d.checkFormat(); err != nil {
+		return saved, next, err
+	}
+	file, err := config.ReadFile(d.Config())
+	if err != nil {
+		return saved, next, err
+	}
+	values := map[string]string{}
+	maps.Copy(values, file)
+	for _, key := range change.Unset {
+		if err := config.CheckKey(key); err != nil {
+			return saved, next, err
+		}
+		delete(values, key)
+	}
+	maps.Copy(values, change.Set)
+	saved = d.defaults()
+	if err := saved.Apply(values); err != nil {
+		return saved, next, err
+	}
+	if err := saved.Validate(); err != nil {
+		return saved, next, err
+	}
+	next = saved
+	if err := next.Apply(d.Environment()); err != nil {
+		return saved, next, err
+	}
+	return saved, next, d.checkChange(change, saved, next)
+}
+
+// checkChange returns an error if a valid change would have no effect, or would keep a peer
+// from starting.
+func (d Dir) checkChange(change api.ConfigChange, saved, next config.Config) error {
+	for _, s := range config.Touched(change) {
+		if !s.Same(&saved, &next) {
+			return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", s.Key, config.EnvName(s.Key)).
+				WithHint("change the variable, and restart pinfold")
+		}
+		if err := d.checkAddresses(s, next); err != nil {
+			return err
+		}
+	}
+	if _, ok := change.Set["give"]; ok && next.Give == 0 && !next.NodeKind().ChoosesLentSize {
+		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(config.MinGive)).
+			WithHint("to lend nothing, become an observer: pinfold peers role NAME observer")
+	}
+	if node, ok := change.Set["ipfs.node"]; ok && node != "embedded" {
+		current, _, _ := d.ReadClusters() // after an error, the peer does not start
+		if isolated, _ := AnyIsolated(current); isolated {
+			return pinset.Errorf(pinset.KindConflict, "this cluster is isolated, so it can only use the embedded IPFS node")
+		}
+	}
+	return nil
+}
+
+// checkAddresses returns an error if a listener has no port, or one of another cluster. That
+// cluster may not run now, and would fail at its next start.
+func (d Dir) checkAddresses(s config.Setting, next config.Config) error {
+	addrs := s.Text(&next)
+	if !config.IsListenSetting(s) || addrs == "" {
+		return nil
+	}
+	if _, _, err := net.SplitHostPort(addrs); err != nil && !strings.HasPrefix(addrs, "/") {
+		return pinset.Invalid("%s %q: want host:port, such as 127.0.0.1:9104", s.Key, addrs)
+	}
+	for _, other := range d.LocalClusters() {
+		if other.Dir == d {
+			continue
+		}
+		theirs := other.Dir.ports()
+		for port := range config.PortsIn(addrs) {
+			if theirs[port] {
+				return pinset.Errorf(pinset.KindConflict, "%s: cluster %q has the port %d", s.Key, other.Name, port).WithHint("choose another port")
+			}
+		}
+	}
+	return nil
+}
+
+// SaveChange writes a change to the configuration file, and returns the configuration that then applies.
+func (d Dir) SaveChange(change api.ConfigChange) (config.Config, error) {
+	saved, next, err := d.Changed(change)
+	if err != nil {
+		return next, err
+	}
+	return next, config.Save(d.Config(), d.defaults(), saved, change.Unset)
+}
+
+// defaults returns the default settings of the peer in d. In an isolated cluster, Kubo clients
+// need a token: every user of the computer reaches their port, and so may a reverse proxy.
+func (d Dir) defaults() config.Config {
+	cfg := config.Defaults()
+	current, _, _ := d.ReadClusters() // after an error, the peer does not start
+	if isolated, _ := AnyIsolated(current); isolated {
+		cfg.Proxy.Anonymous = nil
+	}
+	return cfg
+}
+
+// Environment returns the settings in environment variables, for the peer in d. Further peers
+// have none, because they need other ports and sizes.
+func (d Dir) Environment() map[string]string {
+	if d != d.Home() {
+		return map[string]string{}
+	}
+	return config.FromEnvironment()
+}
+
+// LoadConfig applies the configuration file, the environment and the flags to the defaults.
+func (d Dir) LoadConfig(flags map[string]string) (config.Config, error) {
+	return d.SavedConfig(d.Environment(), flags)
+}
+
+// SavedConfig is like LoadConfig without the environment, so that the result can be saved.
+func (d Dir) SavedConfig(changes ...map[string]string) (config.Config, error) {
+	return d.loadOver(d.defaults(), changes...)
+}
+
+func (d Dir) loadOver(cfg config.Config, changes ...map[string]string) (config.Config, error) {
+	if err := d.checkFormat(); err != nil { // the file of a newer version can have unknown keys
+		return cfg, err
+	}
+	return config.Load(d.Config(), cfg, changes...)
+}
+
+// SaveConfig writes the settings that have changed to the configuration file, and leaves the
+// rest of the file as it is.
+func (d Dir) SaveConfig(cfg config.Config) error {
+	return config.Save(d.Config(), d.defaults(), cfg, nil)
+}
+
+// Settings lists all settings, and says where each value comes from.
+func (d Dir) Settings(cfg config.Config) ([]api.Setting, error) {
+	return config.Describe(d.Config(), d.Environment(), cfg)
+}
