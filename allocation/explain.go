@@ -18,8 +18,8 @@ const (
 )
 
 const (
-	whyCertain  = "has a copy of every pin, because this member, its home or its region lends a large part of all disk space"
-	whyNotFirst = "only one member in this home or region gets a copy, and another one there comes first"
+	whyCertain  = "has a copy of every pin, because this member, its household or its region lends a large part of all disk space"
+	whyNotFirst = "only one member in this household or region gets a copy, and another one there comes first"
 )
 
 // Explain returns for each member whether it holds a pin, and why. The members that can
@@ -45,7 +45,7 @@ func (v *View) Explain(it Item) []pinset.RankedMember {
 		case at < len(placed.Holders):
 			add(i, Extra, p.why(i, at-len(q.include), "chosen at random; more capacity means a higher chance"))
 		default:
-			add(i, Spare, p.why(i, at-len(q.include), "takes over if a holder leaves"))
+			add(i, Spare, p.why(i, at-len(q.include), "gets a copy if a holder leaves"))
 		}
 		rows[at].Rank, rows[at].Share = at+1, float64(v.effective[i])
 		total += rows[at].Share
@@ -92,7 +92,7 @@ func (v *View) whyNot(i int32, q *query) string {
 	case r == notExcluded && v.mirrorsMembers(i):
 		return "mirrors other members, but none of them holds the pin"
 	case r == notExcluded:
-		return "in the same home or region as a member that the user chose for the pin"
+		return "in the same household or region as a member that the user chose for the pin"
 	}
 	return q.text(r)
 }

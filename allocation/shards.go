@@ -30,7 +30,7 @@ func (v *View) CheckCode(it Item) error {
 			WithHint("choose a code with fewer shards, keep whole copies, or invite somebody: pinfold invite")
 	}
 	if homes := len(v.homes(members)); homes < n {
-		return pinset.Errorf(pinset.KindRefused, "the code %s needs members in %d different homes, but the %d members are in only %d", it.Raid, n, len(members), homes).
+		return pinset.Errorf(pinset.KindRefused, "the code %s needs members in %d different households, but the %d members are in only %d", it.Raid, n, len(members), homes).
 			WithHint("choose a code with fewer shards, keep whole copies, or invite somebody: pinfold invite")
 	}
 	return nil
@@ -153,7 +153,7 @@ func (v *View) explainShard(q *query, it *Item, rows []pinset.RankedMember) {
 	for at, i := range ranked {
 		switch rows[at].Site = strings.Join(v.members[i].Domains, "/"); {
 		case at == 0:
-			rows[at].Rule = "chosen at random, so that the shards of a stripe are on different members and in different homes"
+			rows[at].Rule = "chosen at random, so that the shards of a stripe are on different members and in different households"
 		case at < free:
 			rows[at].Rule = "can rebuild the shard if its holder leaves"
 		default:

@@ -92,8 +92,8 @@ func TestTemporaryHoldersOfShardsHaveNoOtherShard(t *testing.T) {
 func TestCodeNeedsEnoughMembersAndHomes(t *testing.T) {
 	for want, v := range map[string]*View{
 		"<nil>": viewInHomes(8, 6),
-		"needs 6 members, but the cluster has only 5":        viewInHomes(5, 5),
-		"6 different homes, but the 9 members are in only 3": viewInHomes(9, 3),
+		"needs 6 members, but the cluster has only 5":             viewInHomes(5, 5),
+		"6 different households, but the 9 members are in only 3": viewInHomes(9, 3),
 	} {
 		if got := fmt.Sprint(v.CheckCode(Item{Split: true, Raid: pinset.UsualRaid})); !strings.Contains(got, want) {
 			t.Errorf("%s, want %s", got, want)

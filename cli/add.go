@@ -20,7 +20,7 @@ import (
 func addCommand() *cli.Command {
 	return &cli.Command{
 		Name: "add", Usage: "add files and keep them", ArgsUsage: "FILE [FILE …]",
-		Description: "The files are stored on this machine when the command returns. Other members\n" +
+		Description: "The files are stored on this computer when the command returns. Other members\n" +
 			"then make copies. The CIDs are the same as with `ipfs add`. With -, reads\n" +
 			"standard input.\n\nData that is too large for one member goes to the members in parts. The command\n" +
 			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n" +
@@ -44,7 +44,7 @@ func importFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "wrap-with-directory", Aliases: []string{"w"}, Usage: "put the files into a new directory, so that they keep their names"},
 		&cli.IntFlag{Name: "cid-version", Usage: "CID `VERSION`, 0 or 1"},
 		&cli.BoolFlag{Name: "raw-leaves", Usage: "use raw blocks for file data (default with CID version 1)"},
-		&cli.StringFlag{Name: "chunker", Usage: "split files with `CHUNKER`, as in size-1048576, rabin or buzhash", DefaultText: "size-262144"},
+		&cli.StringFlag{Name: "chunker", Usage: "cut files into blocks with `CHUNKER`, as in size-1048576, rabin or buzhash", DefaultText: "size-262144"},
 		&cli.BoolFlag{Name: "preserve-mtime", Usage: "store when files and directories were last changed; this changes the CIDs"},
 		&cli.BoolFlag{Name: "preserve-mode", Usage: "store the permissions of files and directories; this changes the CIDs"},
 		&cli.BoolFlag{Name: "only-hash", Aliases: []string{"n"}, Usage: "print the CIDs without adding anything"},

@@ -56,7 +56,7 @@ func loopback(addr string) (net.Listener, error) {
 		return nil, pinset.Invalid("--listen %q: want an address such as 127.0.0.1:9195", addr)
 	}
 	if !at.IP.IsLoopback() {
-		return nil, pinset.Errorf(pinset.KindRefused, "--listen %s: other machines could then use the member's IPFS API with your permissions", addr).WithHint("use 127.0.0.1")
+		return nil, pinset.Errorf(pinset.KindRefused, "--listen %s: other computers could then use the member's IPFS API with your permissions", addr).WithHint("use 127.0.0.1")
 	}
 	listen, err := net.ListenTCP("tcp", at)
 	if err != nil {

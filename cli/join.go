@@ -27,7 +27,7 @@ func joinCommand() *cli.Command {
 		Usage:     "join a friend's cluster with an invite",
 		ArgsUsage: "[INVITE]",
 		Description: "A member creates the invite with `pinfold invite`. Paste it when this command\n" +
-			"asks for it, or pass it on standard input. Other users of this machine can see\n" +
+			"asks for it, or pass it on standard input. Other users of this computer can see\n" +
 			"an INVITE that is part of the command.\n\n" +
 			"If you are in a cluster already, you are then in both. Only a cluster without\n" +
 			"pins and other members is replaced. --cluster gives the new one a name.\n\n" +
@@ -200,7 +200,7 @@ func alreadyMember(c *cli.Context, options daemon.Options, dir datadir.Dir, clus
 	if len(options.Flags) > 0 {
 		printProblem(c.App.ErrWriter, "warning", "the options were ignored, because this peer was already a member")
 		printProblem(c.App.ErrWriter, "hint", "to change this peer: "+dir.Program()+" set")
-		printProblem(c.App.ErrWriter, "hint", "to add a second peer on this machine: pinfold --dir DIR join")
+		printProblem(c.App.ErrWriter, "hint", "to add a second peer on this computer: pinfold --dir DIR join")
 	}
 	if c.String("api") == "" && wasRemoved(c, client.New(dir.Socket(), "")) {
 		return wrap(fmt.Sprintf("this peer has lost its place in cluster %q, and now tries to get back in. To see whether that has worked: %s health", cluster, dir.Program()), 0)

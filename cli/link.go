@@ -34,7 +34,7 @@ func linkCommand() *cli.Command {
 			Name: "join", Usage: "use another cluster as the IPFS node of this peer", ArgsUsage: "[INVITE]",
 			Description: "Stop your peer before you run this command, and start it afterwards. Paste the\n" +
 				"invite when this command asks for it, or pass it on standard input. Other users\n" +
-				"of this machine can see an INVITE that is part of the command.\n\n" +
+				"of this computer can see an INVITE that is part of the command.\n\n" +
 				"Unless you use --give, the peer lends all the space that it can use in the other\n" +
 				"cluster.",
 			Flags:  settingFlags(),

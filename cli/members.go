@@ -342,7 +342,7 @@ func mirrorCommand() *cli.Command {
 	}
 	return &cli.Command{
 		Name: "mirror", Usage: "keep extra copies of all that another member holds",
-		Description: "A mirror holds only these extra copies. Other members take over the pins that it\n" +
+		Description: "A mirror holds only these extra copies. Other members get the pins that it\n" +
 			"held before. It never uses more disk space than it lends.\n\nExample: pinfold mirror add bob",
 		Subcommands: []*cli.Command{
 			change("add", "mirror a member, or with --all the whole cluster", "mirror all pins of the cluster",

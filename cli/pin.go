@@ -33,7 +33,7 @@ func pinCommand() *cli.Command {
 				"Pins everything below the CID, unless you give --direct.\n\n" +
 				"Example: pinfold pin add --name holiday CID",
 			Flags: append(pinFlags(),
-				&cli.BoolFlag{Name: "direct", Usage: "pin this block only, not what it links to"},
+				&cli.BoolFlag{Name: "direct", Usage: "pin this block only, not the blocks below it"},
 				&cli.BoolFlag{Name: "adopt", Usage: "let pinfold manage the pin that you made on this IPFS node"},
 				&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies), pinned:N (N copies) or seen:N (N members know the pin)"},
 				optionalDurationFlag("wait-timeout", "2 minutes", "with --wait, give up after this `TIME`, as in 10m")),

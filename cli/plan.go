@@ -82,14 +82,14 @@ func printExplained(c *cli.Context, p plan.ExplainedPin) {
 func planCommand() *cli.Command {
 	return &cli.Command{
 		Name: "plan", Usage: "show what a change would do, or how evenly the members are filled",
-		Description: "Without --if, shows the current state. Changes:\n" +
-			"  join:SIZE[@HOME]   a new member at HOME lends SIZE\n" +
+		Description: "Without --if, shows how things are now. Changes:\n" +
+			"  join:SIZE[@PLACE]  a new member at PLACE lends SIZE\n" +
 			"  leave:NAME         a member leaves at once\n" +
 			"  drain:NAME         a member hands over its data before it leaves\n" +
 			"  give:NAME=SIZE     a member lends SIZE\n" +
 			"  mirror:NAME=OTHER  a member mirrors OTHER, or * for everything\n" +
 			"  replication=N      pins have N copies by default (or N..M, all, or per-region)\n\n" +
-			"HOME is written as HOUSEHOLD or REGION/HOUSEHOLD.\n\n" +
+			"PLACE is written as HOUSEHOLD or REGION/HOUSEHOLD.\n\n" +
 			"Example: pinfold plan --if join:2TB@attic --if leave:alice",
 		Flags:       []cli.Flag{&cli.StringSliceFlag{Name: "if", Usage: "`CHANGE` to simulate; can be repeated"}},
 		Subcommands: []*cli.Command{balanceCommand()},

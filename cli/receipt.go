@@ -22,8 +22,8 @@ import (
 func receiptCommand() *cli.Command {
 	return &cli.Command{
 		Name: "receipt", Usage: "print a signed proof of who holds a CID", ArgsUsage: "CID",
-		Description: "The receipt contains the signed reports of the members that hold the CID. Anyone\n" +
-			"can check it offline. For a split pin, the receipt is a report, as\n" +
+		Description: "The receipt contains the status reports of the members that hold the CID. Anyone\n" +
+			"can check it offline. For a split pin, the receipt is an audit report, as\n" +
 			"`pinfold audit report` makes it.\n" +
 			"For a pin that is called verify, type: pinfold audit receipt -- verify\n\nExample: pinfold audit receipt CID > receipt.json\n" +
 			"         pinfold audit verify receipt.json",
@@ -43,7 +43,7 @@ func receiptCommand() *cli.Command {
 
 func verifyReceiptCommand() *cli.Command {
 	return &cli.Command{
-		Name: "verify", Usage: "check a receipt, a report, or the page of a report", ArgsUsage: "FILE",
+		Name: "verify", Usage: "check a receipt or an audit report, also as a page", ArgsUsage: "FILE",
 		Description: "Works offline and without a running peer. With -, reads standard input. The exit\n" +
 			"code is 1 if the file is not valid.",
 		Action: verifyReceipt,
@@ -126,7 +126,7 @@ func printHolders(c *cli.Context, cl audit.ReceiptClaims) {
 	}
 	fmt.Fprintf(out, "  %s\n", cl.CID)
 	fmt.Fprintf(out, "on %s, %d of %s held this data (copies needed: %d)\n\n", cl.At.Local().Format(time.DateTime), len(cl.Holders), count(cl.Members, "member"), cl.Needed)
-	t := newTable(c, "MEMBER", "HELD SINCE", "LAST REPORT")
+	t := newTable(c, "MEMBER", "HELD SINCE", "STATUS REPORT")
 	for _, h := range cl.Holders {
 		t.Row(h.Name, h.Since.Local().Format(time.DateTime), h.LastReport.Local().Format(time.DateTime))
 	}
@@ -147,13 +147,13 @@ func openFile(name string) (*os.File, error) {
 
 func auditCommand() *cli.Command {
 	return &cli.Command{
-		Name: "audit", Usage: "check what the members have reported; print receipts and reports",
-		Description: "Compares the signed reports of all members. The exit code is 1 if a member lost\n" +
+		Name: "audit", Usage: "check the members' copies; print receipts and audit reports",
+		Description: "Compares the status reports of all members. The exit code is 1 if a member lost\n" +
 			"a copy that it had reported, contradicted itself, or failed a challenge. In a\n" +
 			"challenge, a member has to send random blocks of a pin.\n\n" +
 			"Example: pinfold audit --since 7d --challenge 10",
 		Flags: []cli.Flag{
-			durationFlag("since", 30*24*time.Hour, "check the reports of the last `TIME`, as in 7d"),
+			durationFlag("since", 30*24*time.Hour, "check the status reports of the last `TIME`, as in 7d"),
 			&cli.IntFlag{Name: "challenge", Usage: "make `N` random challenges", DefaultText: "none"},
 		},
 		Subcommands: []*cli.Command{receiptCommand(), reportCommand(), verifyReceiptCommand()},
@@ -174,7 +174,7 @@ func auditCommand() *cli.Command {
 func printAudit(out io.Writer, a audit.Audit, wide bool) {
 	now := time.Now()
 	fmt.Fprintf(out, "%s, %s, since %s\n", count(a.Pins, "pin"), count(len(a.Members), "member"), a.From.Local().Format(time.DateOnly))
-	t := tableTo(out, "MEMBER", "LOST", "MISSING", "HELD", "ASSIGNED", "LAST REPORT", "NOTE")
+	t := tableTo(out, "MEMBER", "LOST", "MISSING", "HELD", "ASSIGNED", "STATUS REPORT", "NOTE")
 	t.Wide = wide
 	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
 	for _, m := range a.Members {
@@ -191,7 +191,7 @@ func printAudit(out io.Writer, a audit.Audit, wide bool) {
 	}
 	for _, m := range a.Members {
 		for _, c := range m.Contradictions {
-			fmt.Fprintf(out, "CONTRADICTION: %s signed reports that do not agree (%s), so do not rely on its copies\n  %s\n", m.Name, c.At.Local().Format(time.DateTime), wrap(c.Detail, 2))
+			fmt.Fprintf(out, "CONTRADICTION: %s signed status reports that do not agree (%s), so do not rely on its copies\n  %s\n", m.Name, c.At.Local().Format(time.DateTime), wrap(c.Detail, 2))
 		}
 	}
 	passed := 0

@@ -205,7 +205,7 @@ func TestMemberState(t *testing.T) {
 }
 
 func TestDialErrorsNeedWide(t *testing.T) {
-	p := pinset.Peer{Error: "not reached at /ip4/192.0.2.7/tcp/9096: connection refused"}
+	p := pinset.Peer{Error: "not reached at 192.0.2.7:9096 (nothing listens there)"}
 	for _, offline := range []bool{false, true} {
 		if short, wide := memberNote(p, nil, offline, false), memberNote(p, nil, offline, true); short != "" || wide != p.Error {
 			t.Errorf("offline %v: the note is %q, and with --wide %q", offline, short, wide)
@@ -219,7 +219,7 @@ func TestAudit(t *testing.T) {
 	}}}}
 	var out strings.Builder
 	printAudit(&out, a, false)
-	contains(t, "audit", out.String(), "CONTRADICTION: ann signed reports that do not agree", "two with the number 7\n")
+	contains(t, "audit", out.String(), "CONTRADICTION: ann signed status reports that do not agree", "two with the number 7\n")
 }
 
 func TestQueue(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 
 func reportCommand() *cli.Command {
 	return &cli.Command{
-		Name: "report", Usage: "print a signed report on an item or the whole cluster", ArgsUsage: "[CID]",
-		Description: "The report says who holds what, when each holder last read all of it, what was\n" +
+		Name: "report", Usage: "print an audit report on an item or the whole cluster", ArgsUsage: "[CID]",
+		Description: "It is signed, and says who holds what, when each holder last read it, what was\n" +
 			"damaged and repaired, and how many members may be lost. It counts only the\n" +
 			"members that answer now. Anyone can check it offline.\n\n" +
 			"Example: pinfold audit report --html > report.html\n" +
@@ -64,7 +64,7 @@ func exactOutput(c *cli.Context) io.Writer {
 
 func printReport(c *cli.Context, cl audit.ReceiptClaims) {
 	out, r := c.App.Writer, cl.Report
-	fmt.Fprintf(out, "valid report of %s\n%s\n\n", audit.FormatTime(cl.At), r.Verdict())
+	fmt.Fprintf(out, "valid audit report of %s\n%s\n\n", audit.FormatTime(cl.At), r.Verdict())
 	t := newTable(c, "MEMBER", "HOLDS", "LAST READ ALL", "SIGNED")
 	for _, m := range r.Members {
 		t.Row(m.Name, pinset.FormatSize(m.Bytes), m.Reading(), audit.FormatTime(m.Signed))

@@ -16,7 +16,7 @@ func settingFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "name", Usage: "`NAME` of this peer that the other members see"},
 		&cli.StringFlag{Name: "give", Usage: "lend `SIZE` of disk space, as in 500GB"},
-		&cli.StringFlag{Name: "household", Usage: "`NAME` of the home that the peer is in; copies are spread over homes"},
+		&cli.StringFlag{Name: "household", Usage: "`NAME` of the peer's household; copies are spread over households"},
 		&cli.StringFlag{Name: "region", Usage: "`NAME` of the region that the peer is in; copies are spread over regions"},
 		&cli.StringSliceFlag{Name: "tags", Aliases: []string{"tag"}, Usage: "`TAGS` of this peer, as in ssd,eu; pins can require them"},
 	}

@@ -20,11 +20,11 @@ import (
 func shareCommand() *cli.Command {
 	return &cli.Command{
 		Name: "share", Usage: "make a share link that opens a file or folder in a browser", ArgsUsage: "NAME[/PATH]",
-		Description: "The link opens only this file or folder. People need no account and no IPFS.\n" +
+		Description: "A share link opens only this file or folder. People need no account or IPFS.\n" +
 			"For a pin that has the name of a command below, type: pinfold share -- open\n\n" +
 			"Example: pinfold share holiday/beach.jpg --expire-in 30d",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days", Usage: "end the link after `TIME`, as in 12h or 30d; 0 means never"},
+			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days", Usage: "end the share link after `TIME`, as in 12h or 30d; 0 means never"},
 			versionFlag(),
 		},
 		Action: withPeer(addShare),
@@ -38,10 +38,10 @@ func shareCommand() *cli.Command {
 			Name: "open", Usage: "let other computers open the share links",
 			Description: "pinfold opens a port at which others get what is shared, or all pins of a\n" +
 				"public cluster. It asks your router to forward the port, and says who can\n" +
-				"open the links. The port stays open after a restart.",
+				"open the share links. The port stays open after a restart.",
 			Action: shows(gateway.OpenSharePort, printOpened),
 		}, {
-			Name: "close", Usage: "undo `pinfold share open`; the links stay",
+			Name: "close", Usage: "undo `pinfold share open`; the share links stay",
 			Action: shows(gateway.CloseSharePort, printClosed),
 		}},
 	}
@@ -66,7 +66,7 @@ func addShare(c *cli.Context, running *client.Client) error {
 	own := made.Shares[0]
 	fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(own.URL, own.Path), shareEnd(own))
 	for _, s := range made.Shares[1:] {
-		fmt.Fprintf(c.App.Writer, "%s has made the same link (ends: %s); it works until the last end\n", oneLine(s.MakerName), shareEnd(s))
+		fmt.Fprintf(c.App.Writer, "%s has made the same share link (ends: %s); it works until the last end\n", oneLine(s.MakerName), shareEnd(s))
 	}
 	printReach(c, made.Reach)
 	return nil
@@ -81,7 +81,7 @@ func shareEnd(s gateway.Share) string {
 
 const brokenShare = "does not work any more, because no version has exactly this content"
 
-const publicShares = "the cluster is public, so everybody who knows a CID can read it without a link, and after a link has ended"
+const publicShares = "the cluster is public, so everybody who knows a CID can read it without a share link, and after one has ended"
 
 func printReach(c *cli.Context, r gateway.Reach) {
 	fmt.Fprintln(c.App.Writer, wrap(r.Who, 2))
@@ -97,7 +97,7 @@ func printReach(c *cli.Context, r gateway.Reach) {
 }
 
 func printOpened(c *cli.Context, r gateway.Reach) {
-	fmt.Fprintf(c.App.Writer, "links now begin with %s; to see them: pinfold share ls\n", r.URL)
+	fmt.Fprintf(c.App.Writer, "share links now begin with %s; to see them: pinfold share ls\n", r.URL)
 	printReach(c, r)
 }
 
@@ -107,7 +107,7 @@ func printClosed(c *cli.Context, r gateway.Reach) {
 
 func printShares(c *cli.Context, list gateway.Shares) {
 	if len(list.Shares) == 0 {
-		fmt.Fprintln(c.App.Writer, "nothing is shared; to make a link: pinfold share NAME")
+		fmt.Fprintln(c.App.Writer, "nothing is shared; to make a share link: pinfold share NAME")
 		return
 	}
 	for _, s := range list.Shares { // no table, because that would shorten the links
@@ -146,7 +146,7 @@ func removeShare(c *cli.Context, running *client.Client) error {
 			return err
 		}
 	}
-	text := "ended the link to " + oneLine(named[0].Name)
+	text := "ended the share link to " + oneLine(named[0].Name)
 	for _, s := range list.Shares {
 		if !s.Unpinned && strings.HasPrefix(named[0].Name, s.Name+"/") {
 			text += "\nit is still in the shared folder " + oneLine(s.Name)

@@ -49,7 +49,7 @@ func stateCommand() *cli.Command {
 			Description: "Checks the whole FILE first, and changes nothing if a line is wrong. Existing\n" +
 				"pins keep their options. If it is interrupted, you can run it again. With -,\n" +
 				"reads standard input, without checking it first. FILE can also be the\n" +
-				"/ipns/ name or the CID of a published state.\n\n" +
+				"/ipns/ name or the CID of a published list.\n\n" +
 				"Example: pinfold state import --dry-run pins.jsonl",
 			Flags: []cli.Flag{
 				&cli.BoolFlag{Name: "dry-run", Usage: "show what would change, without changing it"},
@@ -209,7 +209,7 @@ func statePublish(c *cli.Context, running *client.Client) error {
 		if _, err := client.Get(c.Context, running, publish.Stop); err != nil {
 			return err
 		}
-		return printDone(c, "stopped publishing; those who have read the state can keep it")
+		return printDone(c, "stopped publishing; those who have read the list can keep it")
 	}
 	if ask := asker(c); ask != nil && !c.Bool("yes") && !ask("Show all CIDs, pin names and members' names to everybody?") {
 		return nil

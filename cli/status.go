@@ -36,7 +36,7 @@ func statusCommand() *cli.Command {
 			&cli.BoolFlag{Name: "local", Usage: "ask only this peer"},
 			stateFilterFlag(),
 			&cli.BoolFlag{Name: "files", Usage: "list the files at risk in a split pin"},
-			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network split, and conflicts"},
+			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network partition, and conflicts"},
 		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			switch {
@@ -183,7 +183,7 @@ func statusMerges(c *cli.Context, running *client.Client) error {
 	}
 	return show(c, merges, func(c *cli.Context, merges []history.Merge) {
 		if len(merges) == 0 {
-			fmt.Fprintln(c.App.Writer, "no conflicts, and no late changes after a network split")
+			fmt.Fprintln(c.App.Writer, "no conflicts, and no late changes after a network partition")
 		}
 		printMerges(c.App.Writer, merges, namesOf(c, running))
 	})

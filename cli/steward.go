@@ -71,7 +71,7 @@ func printSteward(c *cli.Context, s members.Steward) {
 		say(fmt.Sprintf("%s wants to replace %s. %s If you have heard this from %[1]s in person: pinfold steward accept %[1]s", claim.Name, s.Name, acceptedBy(claim)))
 	}
 	if s.Away && len(s.Claims) == 0 {
-		say("If that computer is lost, a member can take over: pinfold steward claim")
+		say("If that computer is lost, a member can become the steward: pinfold steward claim")
 	}
 }
 

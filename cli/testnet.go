@@ -16,11 +16,11 @@ import (
 func testnetCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "testnet",
-		Usage: "try pinfold with several peers on this machine",
+		Usage: "try pinfold with several peers on this computer",
 		Description: "Starts the peers, adds sample files and shows how they spread. Ctrl-C stops the\n" +
 			"peers and deletes their data. Meanwhile, in another terminal:\n" +
 			"  pinfold --dir DIR/p2 status     talk to the second peer\n" +
-			"  pinfold testnet cut p1,p2 p3    split the network\n" +
+			"  pinfold testnet cut p1,p2 p3    partition the network\n" +
 			"  pinfold testnet heal            reconnect it\n\n" +
 			"With --homes, each peer is behind a router of its own. A simulated Internet with\n" +
 			"public IPFS nodes connects the routers. This needs Linux, root and Kubo:\n" +
@@ -43,15 +43,15 @@ func testnetCommand() *cli.Command {
 		},
 		Action: runTestnet,
 		Subcommands: []*cli.Command{{
-			Name: "cut", Usage: "split the running testnet", ArgsUsage: "GROUP [GROUP …]",
+			Name: "cut", Usage: "partition the network of the running testnet", ArgsUsage: "GROUP [GROUP …]",
 			Description: "Only peers in the same group can reach each other. A peer in no group is alone.\n\n" +
 				"Example: pinfold testnet cut p1,p2 p3",
 			Flags: []cli.Flag{inFlag()},
-			Action: withTestnet("The network is split. To reconnect it: pinfold testnet heal", func(c *cli.Context, net *testnet.Network) error {
+			Action: withTestnet("The network is partitioned. To reconnect it: pinfold testnet heal", func(c *cli.Context, net *testnet.Network) error {
 				return net.Cut(c.Context, c.Args().Slice()...)
 			}),
 		}, {
-			Name: "heal", Usage: "reconnect a testnet that was split",
+			Name: "heal", Usage: "reconnect a testnet after `testnet cut`",
 			Flags:  []cli.Flag{inFlag()},
 			Action: withTestnet("All peers can reach each other again.", func(c *cli.Context, net *testnet.Network) error { return net.Heal(c.Context) }),
 		}, {
@@ -123,7 +123,7 @@ func runTestnet(c *cli.Context) error {
 			return err
 		}
 		if len(links) > 0 {
-			fmt.Fprintf(out, "\nto watch in your browser, open this link:\n  %s\n", links[0])
+			fmt.Fprintf(out, "\nto watch in your browser, open this login link:\n  %s\n", links[0])
 		}
 	}
 	fmt.Fprintln(out, "\nadding sample files on p1 …")
@@ -147,7 +147,7 @@ func runTestnet(c *cli.Context) error {
 		if opts.Keep {
 			in = " --in " + opts.Dir
 		}
-		fmt.Fprintf(out, "To split the network, and to reconnect it:\n  %[1]spinfold testnet cut%[2]s p1 p2,p3\n  %[1]spinfold testnet heal%[2]s\n", sudo, in)
+		fmt.Fprintf(out, "To partition the network, and to reconnect it:\n  %[1]spinfold testnet cut%[2]s p1 p2,p3\n  %[1]spinfold testnet heal%[2]s\n", sudo, in)
 	}
 	fmt.Fprintln(out, "Ctrl-C stops all peers.")
 	<-c.Context.Done()

@@ -27,7 +27,7 @@ func upCommand() *cli.Command {
 		Name:  "up",
 		Usage: "start this peer",
 		Description: "The first start creates a key and a new cluster. Data goes into Kubo if it runs\n" +
-			"on this machine, otherwise into an embedded IPFS node. Unless you use --give,\n" +
+			"on this computer, otherwise into an embedded IPFS node. Unless you use --give,\n" +
 			"the peer lends half of the free disk space.\n\n" +
 			"If you are in several clusters, this starts all of them. The options then apply\n" +
 			"to the default cluster, or to the one in --cluster.\n\n" +
@@ -264,7 +264,7 @@ func openWeb(c *cli.Context, running *client.Client) error {
 		return err
 	}
 	if openBrowser(links[0]) != nil {
-		fmt.Fprintln(c.App.ErrWriter, "No browser could be started. Open the link yourself.")
+		fmt.Fprintln(c.App.ErrWriter, "No browser could be started. Open the login link yourself.")
 	}
 	return nil
 }

@@ -257,7 +257,7 @@ func (s *State) KnownUpTo(v pinset.Vector, author peer.ID) (seq uint64) {
 		return err
 	})
 	if err != nil {
-		s.log.Debug("cannot tell which changes a report covers, so it covers none", "err", err)
+		s.log.Debug("cannot tell which changes a status report covers, so it covers none", "err", err)
 	}
 	return seq
 }

@@ -41,7 +41,7 @@ var kinds = []struct {
 	{codeTooNew, health.Error, 0, "this version of pinfold is too old for the cluster", "update pinfold"},
 	{codeRefused, health.Warning, 24 * time.Hour, "refused forged or forbidden changes by %s", "the changes have no effect; if the author is a member, ask its owner to check the peer, or ask an admin to remove the member (if all admins are gone: pinfold steward)"},
 	{codeSendsTooMuch, health.Warning, time.Hour, "%s sends too many changes, so this peer accepts them slowly", "if the member is importing a large pinset, wait: nothing is lost, and other members are not delayed; otherwise ask an admin to remove the member (if all admins are gone: pinfold steward)"},
-	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", "the member was restored from an old backup, or two peers use the same key: ask the owner to check this, and to join again with a new key"},
+	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", "the member was restored from an old backup, or two peers use the same key: ask its owner to check this, and to join again with a new key"},
 }
 
 // problems stores the current and recent problems of the state.
@@ -153,7 +153,7 @@ func (s *State) compactionFindings() (out []health.Finding) {
 			Code: "state-conflict", Severity: health.Warning,
 			Title:  fmt.Sprintf("the history cannot be compacted, because %s has signed contradictory messages about the compaction", id),
 			Detail: "the member has signed " + conflicts[id] + "; everything else works",
-			Advice: "the member was restored from an old backup, or two peers use the same key: ask the owner to check this, or ask an admin to remove the member (if all admins are gone: pinfold steward)",
+			Advice: "the member was restored from an old backup, or two peers use the same key: ask its owner to check this, or ask an admin to remove the member (if all admins are gone: pinfold steward)",
 		})
 	}
 	return out

@@ -239,8 +239,8 @@ func openKubo(ctx context.Context, cfg config.Config, prefix string) (*ipfsNode,
 			"use one of the cluster's Kubo nodes as the IPFS node. To do this, type: pinfold config set ipfs.api /ip4/…/tcp/5001")
 	}
 	if client.LosesDataInPowerCut(ctx) {
-		warn("ipfs-sync", "a power cut on the IPFS node's machine can destroy new files",
-			`run ipfs config edit on that machine, set "sync" to true in Datastore.Spec, and restart Kubo`)
+		warn("ipfs-sync", "a power cut on the IPFS node's computer can destroy new files",
+			`run ipfs config edit on that computer, set "sync" to true in Datastore.Spec, and restart Kubo`)
 	}
 	if client.ReturnsDamagedData(ctx) {
 		n.findings = append(n.findings, health.Finding{Code: "ipfs-hash-on-read", Severity: health.Info, Title: "Kubo does not notice if data on its disk is damaged",

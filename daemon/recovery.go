@@ -78,7 +78,7 @@ func (d *Daemon) checkOnlyAdmin() []health.Finding {
 	f := health.Finding{
 		Code: "only-admin", Severity: health.Info,
 		Title:  "you are the only admin",
-		Detail: "if this computer dies, another member must take over, and each member must agree to that",
+		Detail: "if this computer dies, another member must become the steward, and each member must agree to that",
 	}
 	const appoint, save = "appoint a second admin: pinfold peers role NAME admin", "save your key on another disk: pinfold key save FILE"
 	switch isAlone, isSaved := len(a.AllAdmins()) == 1, disk.Exists(d.dir.KeySavedFile()); {

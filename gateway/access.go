@@ -138,7 +138,7 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 	}
 	switch {
 	case errors.Is(err, errUnsure):
-		g.cfg.Log.Debug("the gateway cannot check a link", "err", err)
+		g.cfg.Log.Debug("the gateway cannot check a share link", "err", err)
 		return refuse(http.StatusGatewayTimeout, errUnavailable.Error())
 	case err != nil:
 		g.cfg.Log.Debug("the gateway cannot read the list of pins", "err", err)

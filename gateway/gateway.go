@@ -186,7 +186,7 @@ func (g *Gateway) Health() []health.Finding {
 	}
 	host, _, _ := net.SplitHostPort(g.cfg.Listen)
 	f := health.Finding{
-		Code: "gateway-port", Severity: health.Warning, Title: "the gateway has not started, so links to this computer do not work", Detail: err.Error(),
+		Code: "gateway-port", Severity: health.Warning, Title: "the gateway has not started, so share links to this computer do not work", Detail: err.Error(),
 		Advice: "pinfold tries again every minute. To use another port: pinfold config set gateway.listen " + net.JoinHostPort(host, "8091"),
 	}
 	if host != "" && audienceOf(host) == Computer && g.cfg.URL == "" {

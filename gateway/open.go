@@ -50,7 +50,7 @@ type openPort struct {
 // forward the port, and says who can open the links now.
 func (g *Gateway) OpenSharePort(ctx context.Context) (Reach, error) {
 	if g.isolated() {
-		return Reach{}, pinset.Errorf(pinset.KindRefused, "this cluster is isolated, so it has no links that others could open")
+		return Reach{}, pinset.Errorf(pinset.KindRefused, "this cluster is isolated, so it has no share links that others could open")
 	}
 	if err := g.openSharePort(); err != nil {
 		return Reach{}, err
@@ -209,6 +209,6 @@ func (g *Gateway) SharePortHealth() []health.Finding {
 	}
 	return []health.Finding{{
 		Code: "share-port", Severity: health.Warning, Title: "others cannot open your share links", Detail: (*err).Error(),
-		Advice: "pinfold tries again every minute. To use another port, which changes the links: pinfold share open",
+		Advice: "pinfold tries again every minute. To use another port, which changes the share links: pinfold share open",
 	}}
 }

@@ -10,9 +10,9 @@ import (
 
 const (
 	adviceToOpen  = "pinfold share open"
-	adviceToMove  = "ask a member who can be reached to run `pinfold share open`. `pinfold share ls` there shows your links with that address"
-	unencrypted   = "Links and files travel unencrypted."
-	onlyInNetwork = "only people in your local network can open the link"
+	adviceToMove  = "ask a member who can be reached to run `pinfold share open`. `pinfold share ls` there shows your share links with that address"
+	unencrypted   = "Share links and files travel unencrypted."
+	onlyInNetwork = "only people in your local network can open the share link"
 )
 
 // reach says who can open links to this peer, at the port that more people can reach.
@@ -35,15 +35,15 @@ func (g *Gateway) reach() Reach {
 // router is nil until the router has been asked.
 func sharePortReach(host string, port uint16, router *portmap.Forwarding, mayAsk bool) Reach {
 	out := Reach{Audience: Network, URL: "http://" + net.JoinHostPort(host, strconv.Itoa(int(port))), Who: onlyInNetwork}
-	const unknown = "people in your local network can open the link; pinfold does not know of an address for others"
-	byHand := fmt.Sprintf("forward port %d (TCP) to this computer on your router, and put the router's public address into the link", port)
+	const unknown = "people in your local network can open the share link; pinfold does not know of an address for others"
+	byHand := fmt.Sprintf("forward port %d (TCP) to this computer on your router, and put the router's public address into the share link", port)
 	switch {
 	case audienceOf(host) == Computer:
-		out.Audience, out.Who, out.Missing = Computer, "only this computer can open the link", "this computer has no address in a network"
+		out.Audience, out.Who, out.Missing = Computer, "only this computer can open the share link", "this computer has no address in a network"
 		out.Advice = "connect it to a network, and then: " + adviceToOpen
 	case audienceOf(host) == Internet:
 		out.Audience, out.Note = Internet, unencrypted
-		out.Who = fmt.Sprintf("everybody who has the link can open it, if no firewall blocks port %d; pinfold has not checked that", port)
+		out.Who = fmt.Sprintf("everybody who has the share link can open it, if no firewall blocks port %d; pinfold has not checked that", port)
 	case !mayAsk:
 		out.Who, out.Missing, out.Advice = unknown, "this peer is set up not to ask the router to forward ports", byHand
 	case router == nil:
@@ -55,14 +55,14 @@ func sharePortReach(host string, port uint16, router *portmap.Forwarding, mayAsk
 	case !router.Outside.IsValid():
 		out.Who, out.Missing, out.Advice = unknown, "your router has refused to forward the port", byHand
 	case audienceOf(router.Outside.Addr().String()) != Internet:
-		out.Who = "people in your local network can open the link, but probably nobody on the Internet"
+		out.Who = "people in your local network can open the share link, but probably nobody on the Internet"
 		out.Missing = fmt.Sprintf("your router forwards the port, but its address %s is not public. It is behind another router, as with carrier-grade NAT", router.Outside.Addr())
 		out.Advice = adviceToMove
 	default:
-		out.Note = "Try the link on a phone without Wi-Fi. In your own network, some routers need " + out.URL + " instead. " +
-			"If your provider changes your address, you must send the link again. " + unencrypted
+		out.Note = "Try the share link on a phone without Wi-Fi. In your own network, some routers need " + out.URL + " instead. " +
+			"If your provider changes your address, you must send the share link again. " + unencrypted
 		out.Audience, out.URL = Internet, "http://"+router.Outside.String()
-		out.Who = "everybody who has the link can open it, unless a firewall blocks it: your router forwards the port, but pinfold has not tried it from outside"
+		out.Who = "everybody who has the share link can open it, unless a firewall blocks it: your router forwards the port, but pinfold has not tried it from outside"
 	}
 	return out
 }

@@ -228,13 +228,13 @@ func reachOf(addr, configured string, localIP func() string) Reach {
 	host, port, _ := net.SplitHostPort(addr)
 	switch {
 	case addr == "":
-		return Reach{Audience: Nobody, Who: "nobody can open the link on this computer's gateway", Missing: "this computer's gateway is off",
+		return Reach{Audience: Nobody, Who: "nobody can open the share link on this computer's gateway", Missing: "this computer's gateway is off",
 			Advice: adviceToOpen}
 	case configured != "":
 		u, _ := url.Parse(configured) // the daemon has validated it
 		if audienceOf(u.Hostname()) == Internet {
 			return Reach{Audience: Internet, URL: configured,
-				Who: "everybody who has the link can open it, if " + u.Host + " leads to this computer's gateway; pinfold has not checked that"}
+				Who: "everybody who has the share link can open it, if " + u.Host + " leads to this computer's gateway; pinfold has not checked that"}
 		}
 		host = u.Hostname()
 	default:
@@ -246,13 +246,13 @@ func reachOf(addr, configured string, localIP func() string) Reach {
 	out := Reach{Audience: audienceOf(host), URL: configured}
 	switch out.Audience {
 	case Computer:
-		out.Who, out.Missing = "only this computer can open the link", "the gateway has no address that other computers can reach"
+		out.Who, out.Missing = "only this computer can open the share link", "the gateway has no address that other computers can reach"
 		out.Advice = adviceToOpen
 	case Network:
-		out.Who, out.Missing = "only people in your local network can open the link", "the gateway has no address on the Internet"
+		out.Who, out.Missing = "only people in your local network can open the share link", "the gateway has no address on the Internet"
 		out.Advice = adviceToOpen
 	default:
-		out.Who = "everybody who has the link can open it, if no firewall blocks port " + port + "; pinfold has not checked that"
+		out.Who = "everybody who has the share link can open it, if no firewall blocks port " + port + "; pinfold has not checked that"
 	}
 	return out
 }

@@ -50,7 +50,7 @@ func (n *Network) noteEndedInvite(refusal string) {
 	f := health.Finding{
 		Code: "invite-ended", Severity: health.Warning, Since: time.Now(),
 		Title:  "this peer cannot join: " + refusal,
-		Detail: "an invite ends if it expires or is closed, or if the cluster's secret changes, before the peer's first start",
+		Detail: "an invite ends if it expires or is closed, or if the cluster's secret changes, before pinfold starts for the first time",
 		Advice: "ask a member for a new invite, and run: pinfold join NEW-INVITE",
 	}
 	if n.inviteEnded.CompareAndSwap(nil, &f) {

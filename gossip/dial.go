@@ -255,17 +255,37 @@ func describeDialError(err error) string {
 	}
 	var tried []string
 	for _, t := range others[:min(len(others), maxListed)] {
-		cause := t.Cause
-		var op *net.OpError
-		if errors.As(cause, &op) {
-			cause = op.Err // op.Err does not repeat the address
-		}
-		tried = append(tried, fmt.Sprintf("%s: %s", t.Address, pinset.Message(cause)))
+		tried = append(tried, fmt.Sprintf("%s (%s)", plainAddress(t.Address), plainDialCause(t.Cause)))
 	}
 	if more := len(others) + d.Skipped - len(tried); more > 0 {
 		tried = append(tried, fmt.Sprintf("and %d more", more))
 	}
-	return "not reached at " + strings.Join(strings.Fields(strings.Join(tried, "; ")), " ")
+	return "not reached at " + strings.Join(tried, ", ")
+}
+
+// plainAddress returns an address as people write it, such as "192.0.2.7:9096".
+func plainAddress(a ma.Multiaddr) string {
+	switch {
+	case isRelayed(a):
+		return "a relay"
+	case len(a) < 2:
+		return a.String()
+	}
+	return net.JoinHostPort(a[0].Value(), a[1].Value())
+}
+
+// plainDialCause says why the dial of one address has failed. It looks at the text, because each
+// transport and each operating system has its own types of errors.
+func plainDialCause(err error) string {
+	switch text := err.Error(); {
+	case strings.Contains(text, "refused"):
+		return "nothing listens there"
+	case strings.Contains(text, "peer id mismatch"):
+		return "another peer answers there"
+	case strings.Contains(text, "unreachable"), strings.Contains(text, "no route"):
+		return "no route leads there"
+	}
+	return "no answer"
 }
 
 // connected returns the connected peers that are members or are joining, in random order.

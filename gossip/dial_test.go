@@ -21,15 +21,18 @@ func TestDialErrorHasOneLine(t *testing.T) {
 	}
 	self := swarm.TransportError{Address: ma.StringCast("/ip4/127.0.0.1/tcp/9096"), Cause: swarm.ErrDialToSelf}
 	one := &swarm.DialError{Cause: swarm.ErrAllDialsFailed, DialErrors: dial.DialErrors[:1]}
-	const first = "not reached at /ip4/127.0.0.1/tcp/4000: connect: connection refused"
+	relayed := swarm.TransportError{Address: ma.StringCast("/ip4/192.0.2.1/tcp/4001/p2p-circuit"), Cause: errors.New("error opening relay circuit: NO_RESERVATION (204)")}
+	quic := swarm.TransportError{Address: ma.StringCast("/ip6/2001:db8::1/udp/9096/quic-v1"), Cause: errors.New("INTERNAL_ERROR (local): sendmsg: network is unreachable")}
+	const first = "not reached at 127.0.0.1:4000 (nothing listens there)"
 	for _, tc := range []struct {
 		err  error
 		want string
 	}{
 		{fmt.Errorf("failed to dial: %w", one), first},
-		{dial, first + "; /ip4/127.0.0.1/tcp/4001: connect: connection refused; /ip4/127.0.0.1/tcp/4002: connect: connection refused; and 2 more"},
+		{dial, first + ", 127.0.0.1:4001 (nothing listens there), 127.0.0.1:4002 (nothing listens there), and 2 more"},
 		{&swarm.DialError{Cause: swarm.ErrAllDialsFailed, DialErrors: []swarm.TransportError{self, dial.DialErrors[0]}}, first},
 		{&swarm.DialError{Cause: swarm.ErrAllDialsFailed, DialErrors: []swarm.TransportError{self}}, "this member has no address that other computers can reach: check its network connection"},
+		{&swarm.DialError{DialErrors: []swarm.TransportError{relayed, quic}}, "not reached at a relay (no answer), [2001:db8::1]:9096 (no route leads there)"},
 		{errors.New("no\n  addresses"), "no addresses"},
 	} {
 		if got := describeDialError(tc.err); got != tc.want {

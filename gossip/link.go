@@ -96,6 +96,8 @@ func (l *Link) Failover() bool {
 	return len(l.members) > 1
 }
 
+var errLinkUnreachable = errors.New("no member of the other cluster answers")
+
 // Dial opens a connection to the IPFS proxy of the first member that answers. It prefers
 // the member that has answered most recently.
 func (l *Link) Dial(ctx context.Context) (net.Conn, error) {
@@ -123,7 +125,6 @@ func (l *Link) Dial(ctx context.Context) (net.Conn, error) {
 			}
 		}()
 	}
-	errs := []error{errors.New("no member of the other cluster answers")}
 	for range members {
 		select {
 		case r := <-results:
@@ -133,12 +134,12 @@ func (l *Link) Dial(ctx context.Context) (net.Conn, error) {
 				l.mu.Unlock()
 				return r.Conn, nil
 			}
-			errs = append(errs, errors.New(describeDialError(r.err)))
+			l.network.log.Debug("a member of the other cluster does not answer", "peer", r.member, "err", r.err)
 		case <-ctx.Done():
-			return nil, errors.Join(append(errs, ctx.Err())...)
+			return nil, errLinkUnreachable
 		}
 	}
-	return nil, errors.Join(errs...)
+	return nil, errLinkUnreachable
 }
 
 // dial connects to a member and checks that it answers, because libp2p is slow to notice a

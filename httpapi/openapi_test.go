@@ -137,7 +137,7 @@ var parameterDocs = map[string]string{
 
 	"GET /allocations filter":          "types of pins in ipfs-cluster, separated by commas; pinfold has only the type pin",
 	"GET /data/{path} path":            "CID, or CID/name/name",
-	"GET /data/{path} format":          "raw for the bytes of a file, tar for an archive, list for the entries of a directory, or stat for the entry of the path itself",
+	"GET /data/{path} format":          "raw for the bytes of a file, tar for a tar file, list for the entries of a directory, or stat for the entry of the path itself",
 	"GET /data/{path} offset":          "number of bytes to skip at the beginning of a file",
 	"GET /data/{path} entry":           "CID that the list of its directory gave for the path; the peer then need not resolve the path, and a list also has the content of small files",
 	"GET /data/{path} preview":         "boolean: do not count this as a read for the rules on demand",

@@ -210,7 +210,7 @@ func (c *call) serveDAV() error {
 // paths need a token too, so that nobody can find out which paths exist.
 func (c *call) authorise(known bool) error {
 	if c.guard.Socket && c.guard.IsLocal(c.r) {
-		c.grant, c.known = httpserver.Grant{User: "this machine's user", Scopes: []pinset.Scope{pinset.ScopeAdmin}}, true
+		c.grant, c.known = httpserver.Grant{User: "this computer's user", Scopes: []pinset.Scope{pinset.ScopeAdmin}}, true
 		return nil
 	}
 	scope := c.route.scope
@@ -237,7 +237,7 @@ func (c *call) authorise(known bool) error {
 	switch {
 	case err != nil:
 		return pinset.Errorf(pinset.KindUnauthorised, "authorise: %w", err).
-			WithHint("%s", cmp.Or(pinset.HintOf(err), "on that machine, list the tokens with `pinfold token ls`, or create one: pinfold token add NOTE --scope read"))
+			WithHint("%s", cmp.Or(pinset.HintOf(err), "on that computer, list the tokens with `pinfold token ls`, or create one: pinfold token add NOTE --scope read"))
 	case !given && !public:
 		return pinset.Errorf(pinset.KindUnauthorised, "%s %s needs a token", c.r.Method, c.r.URL.Path).
 			WithHint("pass a token with `pinfold --token TOKEN`, or in the header Authorization: Bearer TOKEN. There is one in ~/.pinfold/admin.token. To create another: pinfold token add NOTE --scope read")

@@ -33,7 +33,7 @@ func (c *call) add() error {
 	opts := pinset.AddOptions{Wrap: c.flag("wrap-with-directory", false), Progress: c.flag("progress", false), Name: c.options["pin-name"], Unnamed: true, RenameExisting: true, NamePrefix: c.grant.NamePrefix}
 	if c.s.deps.Kubo != nil && !(pins && c.flag(splitOption, false)) {
 		if c.flag("nocopy", false) && !c.grant.Has(pinset.ScopeAdmin) {
-			return pinset.Forbidden("add --nocopy needs scope %s, because Kubo could read any file on its machine", pinset.ScopeAdmin)
+			return pinset.Forbidden("add --nocopy needs scope %s, because Kubo could read any file on its computer", pinset.ScopeAdmin)
 		}
 		if !pins {
 			if err := c.forward(); err != nil || !c.has("to-files") {

@@ -189,7 +189,7 @@ func (c *call) authorise(rules httpserver.Rules) error {
 	token, hasToken, err := httpserver.Token(c.request)
 	switch {
 	case rules.Socket && !hasToken && rules.IsLocal(c.request):
-		c.grant = httpserver.Grant{User: "this machine's user", Scopes: []pinset.Scope{pinset.ScopeAdmin}}
+		c.grant = httpserver.Grant{User: "this computer's user", Scopes: []pinset.Scope{pinset.ScopeAdmin}}
 	case err == nil && hasToken:
 		c.grant, err = c.s.deps.Authorise(c.ctx, token)
 	case err == nil && rules.Peers && !httpserver.IsForwarded(c.request): // a reverse proxy can lead to a member's bridge

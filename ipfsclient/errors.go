@@ -184,7 +184,7 @@ func kuboError(e *RPCError) error {
 		kind = pinset.KindInvalid
 	case containsAny(e.Message, "no space left on device", "disk quota exceeded"):
 		return pinset.Errorf(pinset.KindUnavailable, "ipfs: %w: %w", pinset.ErrDiskFull, e).
-			WithHint("free disk space on the IPFS node's machine. This removes unpinned data: ipfs repo gc")
+			WithHint("free disk space on the IPFS node's computer. This removes unpinned data: ipfs repo gc")
 	case containsAny(e.Message, "read-only file system", "permission denied"):
 		return pinset.Errorf(pinset.KindUnavailable, "ipfs: %w: %w", pinset.ErrReadOnly, e).
 			WithHint("give the user who runs the IPFS node write access to its repository. This shows where it is: ipfs repo stat")

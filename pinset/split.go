@@ -175,7 +175,7 @@ type Archive struct {
 	ByCopies    []uint64 `json:"bytes_by_copies"`
 	Unreachable uint64   `json:"unreachable_bytes"` // the part of Bytes that the members who are online cannot provide
 
-	Copies  int            `json:"copies"` // copies of the worst part or stripe; 0 unless the archive is complete
+	Copies  int            `json:"copies"` // copies of the worst part or stripe; 0 unless the split pin is complete
 	Short   int            `json:"short"`  // number of copies that the worst part or stripe lacks
 	Members []ArchiveShare `json:"members"`
 

@@ -78,13 +78,13 @@ func parseAddress(text string) (at, name string, err error) {
 	}
 	if strings.HasPrefix(text, "/ipns/") {
 		return "", "", pinset.Invalid("this is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it as one item").
-			WithHint("to keep each of its versions, follow it with the link below")
+			WithHint("to keep each of its versions, choose “Follow a website or an IPNS name that changes” below")
 	}
 	at = strings.Trim(strings.TrimPrefix(text, "/ipfs/"), "/")
 	root, within, _ := strings.Cut(at, "/")
 	if _, err := cid.Decode(root); err != nil {
 		return "", "", pinset.Invalid("this is not an address on IPFS").
-			WithHint("paste a CID, a path such as /ipfs/bafy…, or a link such as https://ipfs.io/ipfs/bafy…")
+			WithHint("paste a CID, a path such as /ipfs/bafy…, or an address such as https://ipfs.io/ipfs/bafy…")
 	}
 	if name == "" && within != "" {
 		name = path.Base(within)

@@ -113,8 +113,8 @@ func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
 		}
 	}
 	b.drop(dir)
-	b.sees("Added, but not all of it. Left out 2 hidden items: “Work/.env”, “Work/.git”.")
-	b.sees("Left out 1 item with the data or keys of pinfold or IPFS: “Work/ipfs”. Ignored 3 items")
+	b.sees("Added, but not all of it. Left out 2 hidden entries: “Work/.env”, “Work/.git”.")
+	b.sees("Left out 1 entry with the data or keys of pinfold or IPFS: “Work/ipfs”. Ignored 3 entries")
 	uploaded("disk.img keep.1 sub/cache/a sub.txt")
 	b.press("Dismiss")
 
@@ -127,7 +127,7 @@ func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
 	b.enter("#upload-ignore", "sub*")
 	b.do(chromedp.SetUploadFiles("#choose-folder", []string{dir}))
 	b.press("Keep both")
-	b.sees("Ignored 4 items")
+	b.sees("Ignored 4 entries")
 	uploaded(".env .git/HEAD .pinfoldignore disk.img keep.1")
 	b.accessible()
 	b.picture("add-options")

@@ -27,7 +27,7 @@ var commandLinks = []struct {
 	{command(`invite`), "/web/members?invite", "Invite someone"},
 	{command(`(?:peers|peers evict NAME|peers role NAME admin|steward give NAME|steward)`), "/web/members", "Show the members"},
 	{command(`peers replace \w+ \w+(?:; then pinfold peers evict \w+)?`), "/web/members#successors", "Confirm the new computer"},
-	{command(`steward claim`), "/web/members?steward=claim", "Take over"},
+	{command(`steward claim`), "/web/members?steward=claim", "Become the steward"},
 	{command(`join --again`), "/web/members?steward=again", "Join again"},
 	{command(`(?:leave|drain --stop)`), "/web/computer#leave", "Leave the archive, or stay"},
 	{command(`cluster ls`), "/web/clusters", "Show your archives"},
@@ -103,16 +103,21 @@ func pageHint(err error) string {
 // "pin" or "cluster", so that commands stay as they are.
 var pageTerms = map[string]string{
 	"restart your peer": "restart pinfold", "stop your peer": "stop pinfold", "stop this peer": "stop pinfold",
-	"this peer": "this computer", "your peer": "this computer", "this machine": "this computer", "both peers": "both computers",
-	"a cluster": "an archive", "the cluster": "the archive", "this cluster": "this archive", "another cluster": "another archive", "the clusters": "the archives",
+	"this peer": "this computer", "your peer": "this computer", "the peer": "the computer", "its peer": "its computer", "admin's peer": "admin's computer",
+	"both peers": "both computers", "two peers": "two computers", "the peers": "the computers",
+	"a cluster": "an archive", "the cluster": "the archive", "this cluster": "this archive", "that cluster": "that archive",
+	"another cluster": "another archive", "other cluster": "other archive", "public cluster": "public archive", "the clusters": "the archives",
 	"pinset": "list of items", "pinsets": "lists of items", "pins": "items",
-	"a pin": "an item", "1 pin": "1 item", "the pin": "the item", "this pin": "this item", "every pin": "every item",
-	"unpin something": "remove something", "evicted it": "removed it", "an evicted member": "a removed member",
+	"a pin": "an item", "1 pin": "1 item", "the pin": "the item", "this pin": "this item", "every pin": "every item", "each pin": "each item",
+	"pinning is paused": "nothing is stored", "nothing new is pinned": "nothing new is stored", "unpin something": "remove something",
+	"evicted it": "removed it", "an evicted member": "a removed member", "been evicted": "been removed", "is evicted": "is removed",
+	"is draining": "moves its copies to others", "to stop draining": "to stay",
+	"evict a member": "remove a member", "evict members": "remove members",
 }
 
 // terminalTerm matches a term of pageTerms. Before that it matches what must not change: names in
-// quotes, paths, and "pins" as a verb.
-var terminalTerm = regexp.MustCompile(`"[^"]*"|“[^”]*”|\S*(?:/|\.\w)\S*|pinfold pins|(?i)\b(?:` + strings.Join(slices.Sorted(maps.Keys(pageTerms)), "|") + `)\b`)
+// quotes, paths, "pins" as a verb, and "peer ID".
+var terminalTerm = regexp.MustCompile(`"[^"]*"|“[^”]*”|\S*(?:/|\.\w)\S*|pinfold pins|[Tt]he peer ID|(?i)\b(?:` + strings.Join(slices.Sorted(maps.Keys(pageTerms)), "|") + `)\b`)
 
 // pageWords returns a message of the peer in the words of the page.
 func pageWords(text string) string {

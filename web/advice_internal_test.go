@@ -15,6 +15,7 @@ func TestAdviceOnUnlistedDataHasOneLink(t *testing.T) {
 func TestAdviceUsesTheWordsAndButtonsOfThePage(t *testing.T) {
 	for advice, want := range map[string]string{
 		"wait until the pinsets are in sync. This peer has 1 pin":                   "Wait until the lists of items are in sync. This computer has 1 item.",
+		"an admin's peer can evict a member; nothing new is pinned":                 "An admin&#39;s computer can remove a member; nothing new is stored.",
 		"use another cluster for your pins: pinfold cluster new NAME":               "Use another archive for your items: pinfold cluster new NAME.",
 		"save the pins of “my pins” in /the/pins: pinfold state export > pins.json": "Save the items of “my pins” in /the/pins: pinfold state export &gt; pins.json.",
 		"list them with `pinfold pin ls`, or unpin something":                       `List them: <a href="/web/items">Show items</a>, or remove something.`,

@@ -76,7 +76,7 @@ func (a answer) withSources(findings []health.Finding) answer {
 		next = action{"Show what to do", "/web/computer"}
 	}
 	return answer{
-		State: overview.SafetyShort, Icon: "triangle-alert", Title: strings.TrimSuffix(sentence(f.Title), "."), Short: "Check a source",
+		State: overview.SafetyShort, Icon: "triangle-alert", Title: strings.TrimSuffix(message(f.Title), "."), Short: "Check a source",
 		Text: message(f.Detail), Actions: []action{next},
 	}
 }
@@ -103,8 +103,8 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "clock", "Reading the archive", "Reading"
 		a.Text = "This takes a few seconds after a start."
 	case o.State == overview.SafetyUnknown:
-		a.Icon, a.Title, a.Short = "wifi-off", "This computer is offline", "Offline"
-		a.Text = fmt.Sprintf("At %s, %s. This page updates itself when another member answers.", o.At.Local().Format("15:04"), lastKnown(o))
+		a.Icon, a.Title, a.Short = "wifi-off", "No other member answers", "No member answers"
+		a.Text = fmt.Sprintf("Either they are offline, or this computer is. At %s, %s. This page updates itself when one answers.", o.At.Local().Format("15:04"), lastKnown(o))
 	case o.Items == 0:
 		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "folder-open", "The archive is empty", "Empty"
 		a.Text, a.Actions = "Add the first files, or invite the people who will keep them with you.", []action{addFiles, inviteSomeone}

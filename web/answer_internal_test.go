@@ -23,6 +23,7 @@ func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
 		"One broken disk destroys it.":                                             {State: safe, Fewest: 1, FewestOnline: 1, Coded: true},
 		"is not mounted or has failed. Its owner has to connect or replace it.":    {State: short, Fewest: 1, FewestOnline: 1, Obstacles: noDisk},
 		"is not mounted or has failed.":                                            {State: overview.SafetyLost, Obstacles: noDisk},
+		"Either they are offline, or this computer is.":                            {State: overview.SafetyUnknown},
 		"Some data has no confirmed copy at all.":                                  {State: short},
 	} {
 		o.Items = 1

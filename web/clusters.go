@@ -55,11 +55,11 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if setting == "web.listen" {
-		s.fail(w, r, pinset.Errorf(pinset.KindConflict, "phones cannot open the page of that cluster").
-			WithHint("on the computer, switch to that cluster, and choose “Open on your phone” under “This computer”"))
+		s.fail(w, r, pinset.Errorf(pinset.KindConflict, "phones cannot open the page of that archive").
+			WithHint("on the computer, switch to that archive, and choose “Open on your phone” under “This computer”"))
 		return
 	}
-	s.fail(w, r, pinset.Errorf(pinset.KindConflict, "the page of that cluster is off, because its setting %s is empty", setting).
+	s.fail(w, r, pinset.Errorf(pinset.KindConflict, "the page of that archive is off, because its setting %s is empty", setting).
 		WithHint("type: pinfold --cluster NAME config set %s ADDRESS", setting))
 }
 

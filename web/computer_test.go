@@ -158,7 +158,7 @@ func TestChangeOtherSettingsOfComputer(t *testing.T) {
 	}
 	a.mu.Unlock()
 	b.press("Log out")
-	b.sees("To get a new link, type this")
+	b.sees("To get a new one, type this")
 	b.expectError("401")
 }
 

@@ -128,7 +128,7 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 	case p.Error != "" && !p.Connected:
 		return &memberState{"triangle-alert", "short", "Online, but this computer cannot reach it"}
 	case p.Error != "":
-		return &memberState{"triangle-alert", "short", sentence(p.Error)}
+		return &memberState{"triangle-alert", "short", message(p.Error)}
 	case p.IPFS.Error != "":
 		return &memberState{"triangle-alert", "short", "Its IPFS node does not answer"}
 	}
@@ -319,7 +319,7 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 	"replace": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		by, err := peer.Decode(r.PostForm.Get("by"))
 		if err != nil {
-			return nil, pinset.Invalid("choose the member that takes over the copies")
+			return nil, pinset.Invalid("choose the member that gets the copies")
 		}
 		return &notice{Text: "The copies of " + name + " now move to the other member"}, client.Do(r.Context(), s.API, members.Replace, members.Replacement{ID: id, By: by})
 	},

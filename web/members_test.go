@@ -94,7 +94,7 @@ func TestChangeMembers(t *testing.T) {
 	b.sees("Leaving: others copy its items")
 	b.press("Undo")
 	b.sees("attic keeps its copies")
-	ask("attic", "Replace it", "The other member takes over its copies")
+	ask("attic", "Replace it", "The other member gets its copies")
 	b.choose("select[name=by]", "yuki")
 	b.press("Replace it")
 	b.sees("The copies of attic now move to the other member")

@@ -216,9 +216,9 @@ func ifOffline(all []memberBar, o *overview.Overview) string {
 	case o.State == overview.SafetyLost: // the members that are offline may have the only copies
 		return ""
 	case online < o.MembersNeeded:
-		return "Too few members are online to take over everything from " + names(away) + ". If that lasts for days, invite someone."
+		return "Too few members are online to copy everything from " + names(away) + ". If that lasts for days, invite someone."
 	case len(away) == 1:
-		return "You do not need to do anything about " + away[0] + ". If it stays offline for days, the others take over its copies."
+		return "You do not need to do anything about " + away[0] + ". If it stays offline for days, the others replace its copies."
 	}
-	return "You do not need to do anything about " + names(away) + ". If they stay offline for days, the others take over their copies."
+	return "You do not need to do anything about " + names(away) + ". If they stay offline for days, the others replace their copies."
 }

@@ -27,7 +27,7 @@ func (s *Server) newReachData(r *http.Request, reach gateway.Reach) reachData {
 	case d.CanOpen:
 		d.Advice = "pinfold can open a port for others, and ask your router to forward it."
 	default:
-		d.Advice = v.Commands("To let others open links, run this on the computer itself: pinfold share open")
+		d.Advice = v.Commands("To let others open share links, run this on the computer itself: pinfold share open")
 	}
 	return d
 }

@@ -132,7 +132,7 @@ func (s *Server) changeSteward(r *http.Request) (*notice, error) {
 		s.claimInvite.Store(out.Invite)
 	}
 	if err := s.restoreRemovedBy(r, out.Undone, from); err != nil {
-		return &notice{Text: "You are the steward, but must restore the removed items yourself: " + err.Error()}, nil
+		return &notice{Text: "You are the steward, but must restore the removed items yourself: " + pageWords(err.Error())}, nil
 	}
 	if len(out.Notes) > 0 {
 		return &notice{Text: sentence(out.Notes[0])}, nil

@@ -84,7 +84,7 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 	})
 	b.press("Actions for bilal-nas")
 	b.press("Its key is lost or stolen")
-	b.sees("Take over from bilal-nas?")
+	b.sees("Become the steward in place of bilal-nas?")
 	b.enter("[name=since]", "2d")
 	b.press("Show what would change")
 	b.sees("This would change")

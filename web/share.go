@@ -67,7 +67,7 @@ func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, ver
 		}
 		row := shareRow{share, "No end"}
 		if share.Unpinned {
-			row.Ends = "Does not work any more, because no version has exactly this content. Share it again to get a new link."
+			row.Ends = "Does not work any more, because no version has exactly this content. Share it again to get a new share link."
 		} else if !share.Expires.IsZero() {
 			row.Ends = "Until " + share.Expires.In(now.Location()).Format("2 Jan 2006 15:04")
 		}
@@ -82,10 +82,10 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 	if r.PostForm.Has("end") {
 		id, err := cid.Decode(r.PostForm.Get("end"))
 		if err != nil {
-			return nil, pinset.Wrap(pinset.KindInvalid, err, "end the link")
+			return nil, pinset.Wrap(pinset.KindInvalid, err, "end the share link")
 		}
 		_, err = client.Call(r.Context(), s.API, gateway.RemoveShare, api.ByCID{CID: id})
-		return &notice{Text: "Ended the link"}, err
+		return &notice{Text: "Ended the share link"}, err
 	}
 	days, err := strconv.ParseUint(r.PostForm.Get("days"), 10, 15)
 	if err != nil {
@@ -98,5 +98,5 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 	open, typed := cleanPath(r.URL.Query().Get("file")), cleanPath(strings.TrimSpace(r.PostForm.Get("path")))
 	q := gateway.ShareRequest{Path: path.Join(ref.CID.String(), open, typed), ExpireIn: uint32(days) * 24 * 60 * 60}
 	_, err = client.Call(r.Context(), s.API, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: q})
-	return &notice{Text: "Made the link"}, err
+	return &notice{Text: "Made the share link"}, err
 }

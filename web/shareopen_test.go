@@ -14,9 +14,9 @@ func TestShareButtonSharesTheOpenFolder(t *testing.T) {
 	a.files[root+"/ odd #1 /a.txt"] = "a"
 	b := open(t, a, "/web/items/"+root+"?file=+odd+%231+", desktop)
 	b.press("Share")
-	b.sees("The link opens only this folder")
+	b.sees("The share link opens only this folder")
 	b.press("Make link")
-	b.sees("Made the link")
+	b.sees("Made the share link")
 	a.expectShared(t, root+"/ odd #1 ")
 }
 
@@ -30,7 +30,7 @@ func TestViewerSharesOnePhoto(t *testing.T) {
 	b.press("Next file")
 	b.shows("IMG_0002.jpg")
 	b.press("Share this file")
-	b.sees("Share IMG_0002.jpg with a link")
+	b.sees("Share IMG_0002.jpg")
 	b.do(chromedp.KeyEvent(kb.ArrowLeft))
 	b.picture("share-photo")
 	b.press("Make link")

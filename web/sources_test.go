@@ -26,12 +26,12 @@ func (a *archive) addSourcesAndRules() {
 
 func TestSourceNamesWhatItLeavesOut(t *testing.T) {
 	a := harbourStreet()
-	const unread = `could not read 1 item: "Disk/lost+found" (permission denied)`
+	const unread = `could not read 1 entry: "Disk/lost+found" (permission denied)`
 	a.sources = []follow.Source{{Name: "Disk", Kind: follow.KindFolder, State: follow.StateIncomplete, Detail: unread, Omitted: []localfolder.Omission{
-		{Reason: localfolder.Unreadable, Text: unread}, {Reason: localfolder.Hidden, Text: `left out 1 hidden item: "Disk/.env"`, Advice: "add again with --hidden"}}}}
+		{Reason: localfolder.Unreadable, Text: unread}, {Reason: localfolder.Hidden, Text: `left out 1 hidden entry: "Disk/.env"`, Advice: "add again with --hidden"}}}}
 	b := open(t, a, "/web/sources", desktop)
-	b.sees(`Could not read 1 item: "Disk/lost+found" (permission denied).`)
-	b.sees(`Left out 1 hidden item: "Disk/.env". Add again with --hidden`)
+	b.sees(`Could not read 1 entry: "Disk/lost+found" (permission denied).`)
+	b.sees(`Left out 1 hidden entry: "Disk/.env". Add again with --hidden`)
 }
 
 func TestSources(t *testing.T) {

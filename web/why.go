@@ -46,7 +46,7 @@ func why(m overview.MissingCopy, now time.Time) string {
 	case overview.CauseNoProvider:
 		return "finds no computer that has it"
 	case overview.CauseError:
-		return "tries again after an error: " + m.Error
+		return "tries again after an error: " + pageWords(m.Error)
 	}
 	return "fetches other items first"
 }

@@ -69,7 +69,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 	until("a stranger cannot read the diary", answers("example.org", folder+"/diary.txt", 404, ""))
 	bob.Expect(
 		clitest.Command{Args: "share ls", Text: []string{"holiday/film.txt (made by alice", "only this computer"}},
-		clitest.Command{Args: "share rm holiday/film.txt", Text: []string{"ended the link"}},
+		clitest.Command{Args: "share rm holiday/film.txt", Text: []string{"ended the share link"}},
 		clitest.Command{Args: "share rm holiday/film.txt", Code: 3},
 	)
 	until("the link has ended", answers("example.org", list.Shares[0].Path, 404, ""))

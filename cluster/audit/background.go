@@ -56,7 +56,7 @@ func (au *Auditor) Health() (out []health.Finding) {
 				Code: "failed-challenge", Severity: health.Warning, Since: f.at,
 				Title:  fmt.Sprintf("%s could not send data that it had reported as held", f.Name),
 				Detail: f.Subject() + ": " + f.Error,
-				Advice: "its peer repairs the copy by itself. Ask its user to check all other data: pinfold verify",
+				Advice: "its peer repairs the copy by itself. Ask its owner to check all other data: pinfold verify",
 			})
 		}
 	}

@@ -16,13 +16,13 @@ var (
 	Get = api.Endpoint[Query, Audit]{Method: "GET", Path: "/audit", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Compare what the members reported earlier with what they report now."}
 	GetReceipt = api.Endpoint[api.ByCID, SignedReceipt]{Method: "GET", Path: "/allocations/{cid}/receipt", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Return a signed document that proves which members hold a CID. For a split pin, it is a report. Its format is described in docs/protocol.md."}
+		Doc: "Return a signed document that proves which members hold a CID. For a split pin, it is an audit report. Its format is described in docs/protocol.md."}
 	GetReport = api.Endpoint[ReportQuery, SignedReceipt]{Method: "GET", Path: "/audit/report", Scope: pinset.ScopeRead,
-		Doc: "Ask all members, and return a signed report: who holds what, when they last read it, what was repaired, and how many members may be lost."}
+		Doc: "Ask all members, and return a signed audit report: who holds what, when they last read it, what was repaired, and how many members may be lost."}
 	GetReportPage = api.Endpoint[ReportQuery, ReportPage]{Method: "GET", Path: "/audit/report/page", Scope: pinset.ScopeRead,
-		Doc: "Return a signed report as a web page for printing."}
+		Doc: "Return an audit report as a web page for printing."}
 	VerifyReceipt = api.Endpoint[api.Body[SignedReceipt], ReceiptCheck]{Method: "POST", Path: "/receipts/verify", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Check a receipt or a report, and compare its list of members with the one that this peer knows."}
+		Doc: "Check a receipt or an audit report, and compare its list of members with the one that this peer knows."}
 )
 
 // Query contains the parameters of Get.

@@ -35,7 +35,7 @@ const (
 // Page returns a report as a web page for printing. The page contains the report, and needs no other file.
 func Page(doc SignedReceipt) ([]byte, error) {
 	if doc.Claims.Report == nil {
-		return nil, pinset.Invalid("only a report has a page")
+		return nil, pinset.Invalid("only an audit report has a page")
 	}
 	var page bytes.Buffer
 	if err := pageTemplate().Execute(&page, doc.Claims); err != nil {

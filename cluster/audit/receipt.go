@@ -242,13 +242,13 @@ func (i Issuer) addHolder(ctx context.Context, r *Receipt, view *allocation.View
 // whyNotCovered returns why a report does not show that its author holds the CID, or "".
 func (r *Receipt) whyNotCovered(log copies.Log, v *allocation.View, s *copies.StatusReport) string {
 	if s.View != r.View {
-		return "the members have changed between the report and the receipt"
+		return "the members have changed between the status report and the receipt"
 	}
 	if r.PolicyBy.Author != "" && !s.Knows(log, r.PolicyBy.Author, r.PolicyBy.Seq) {
-		return "the report was made before the policy changed, so it does not count"
+		return "the status report was made before the policy changed, so it does not count"
 	}
 	if s.NotHeld.Has(copies.ItemHash(r.CID.Hash())) {
-		return "the report lists the CID as missing"
+		return "the status report lists the CID as missing"
 	}
 	why := "the CID is not assigned to this member"
 	for _, p := range r.Pins {
@@ -256,7 +256,7 @@ func (r *Receipt) whyNotCovered(log copies.Log, v *allocation.View, s *copies.St
 		switch {
 		case !v.Holds(s.Author, allocation.ItemOf(p.Pin, r.Size)):
 		case !s.Knows(log, p.By.Author, p.By.Seq), sizeMatters && !s.Knows(log, r.SizeBy.Author, r.SizeBy.Seq):
-			why = "the report was made before the pin changed, so it does not count"
+			why = "the status report was made before the pin changed, so it does not count"
 		default:
 			return ""
 		}

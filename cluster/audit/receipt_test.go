@@ -210,7 +210,7 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 			}, "the record of member"},
 			{"a record twice", func(x *audit.Receipt) { x.Evidence = append(x.Evidence[:1:1], x.Evidence...) }, "some of them are not needed"},
 			{"without the founder's report", func(x *audit.Receipt) { x.Founder = nil }, "only a member of the cluster can verify"},
-			{"the report of another member instead of the founder's", func(x *audit.Receipt) { x.Founder = x.Holders[0].Latest }, "founder's report is signed by"},
+			{"the report of another member instead of the founder's", func(x *audit.Receipt) { x.Founder = x.Holders[0].Latest }, "founder's status report is signed by"},
 			{"with an old report of the founder", func(x *audit.Receipt) {
 				x.Founder = word(0, func(s *copies.StatusReport) { s.View[0] ^= 1 })
 			}, "is not the one that the founder signed"},
@@ -218,7 +218,7 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 			{"a holder that is not a member", func(x *audit.Receipt) { x.Holders[0].Holder = stranger }, "is not a member"},
 			{"an invalid holder id", func(x *audit.Receipt) { x.Holders[0].Holder = "nobody" }, "peer ID"},
 			{"a holder twice", func(x *audit.Receipt) { x.Holders = append(x.Holders[:1:1], x.Holders...) }, "not sorted"},
-			{"a holder with the report of another member", func(x *audit.Receipt) { x.Holders[0].Latest = x.Holders[1].Latest }, "latest report is signed by"},
+			{"a holder with the report of another member", func(x *audit.Receipt) { x.Holders[0].Latest = x.Holders[1].Latest }, "latest status report is signed by"},
 			{"first and latest report swapped", func(x *audit.Receipt) {
 				x.Holders[0].First, x.Holders[0].Latest = x.Holders[0].Latest, x.Holders[0].First
 			}, "must be older than the latest one"},

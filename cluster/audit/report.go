@@ -124,7 +124,7 @@ func (au *Auditor) Report(ctx context.Context, k cid.Cid) (SignedReceipt, error)
 func (r signedReport) seal(k identity.Key, c identity.ClusterID) ([]byte, error) {
 	payload, err := cbor.Marshal(r)
 	if err != nil {
-		return nil, fmt.Errorf("sign report: %w", err)
+		return nil, fmt.Errorf("sign audit report: %w", err)
 	}
 	raw, err := identity.Seal(k, reportKind, c, payload)
 	if len(raw) > maxReportBytes {
@@ -134,8 +134,8 @@ func (r signedReport) seal(k identity.Key, c identity.ClusterID) ([]byte, error)
 }
 
 func tooLarge(limit string) error {
-	return pinset.Errorf(pinset.KindRefused, "the report would have more than %s", limit).
-		WithHint("make a report for each item that matters: pinfold audit report NAME")
+	return pinset.Errorf(pinset.KindRefused, "the audit report would have more than %s", limit).
+		WithHint("make an audit report for each item that matters: pinfold audit report NAME")
 }
 
 // itemList collects the items and the entries of a report. Versions share the entries of their parts.
@@ -279,7 +279,7 @@ func (au *Auditor) inventoriesOf(ctx context.Context, id peer.ID, lists [][]cid.
 			_, err = openInventory(au.state.Authority().Founding().ID(), id, list, raw)
 		}
 		if err != nil {
-			au.members.Log().Info("a member has sent no inventory, so the report does not count its copies", "peer", id, "err", err)
+			au.members.Log().Info("a member has sent no inventory, so the audit report does not count its copies", "peer", id, "err", err)
 			return nil
 		}
 		all = append(all, raw)

@@ -18,10 +18,10 @@ func FindContradictions(chain []copies.Signed, forks []uint64) []Contradiction {
 	var out []Contradiction
 	for i, l := range chain {
 		if slices.Contains(forks, l.Seq) {
-			out = append(out, Contradiction{Seq: l.Seq, At: l.At, Detail: fmt.Sprintf("there are two different reports with number %d", l.Seq)})
+			out = append(out, Contradiction{Seq: l.Seq, At: l.At, Detail: fmt.Sprintf("there are two different status reports with number %d", l.Seq)})
 		}
 		if i > 0 && l.Seq == chain[i-1].Seq+1 && len(l.PrevHash) > 0 && [32]byte(l.PrevHash) != copies.HashOf(chain[i-1].Raw) {
-			out = append(out, Contradiction{Seq: l.Seq, At: l.At, Detail: fmt.Sprintf("the member has replaced report %d after sending it, as can happen if it restores a backup", l.Seq-1)})
+			out = append(out, Contradiction{Seq: l.Seq, At: l.At, Detail: fmt.Sprintf("the member has replaced status report %d after sending it, as can happen if it restores a backup", l.Seq-1)})
 		}
 	}
 	return out

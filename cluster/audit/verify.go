@@ -160,9 +160,9 @@ func (v *verification) checkMemberList(own *identity.Authority) {
 	s, err := copies.OpenStatusReport(v.founding.ID(), v.Founder)
 	switch {
 	case err != nil:
-		v.fault("the founder's report: %v", err)
+		v.fault("the founder's status report: %v", err)
 	case s.Author != v.founding.Founder():
-		v.fault("the founder's report is signed by %s", s.Author)
+		v.fault("the founder's status report is signed by %s", s.Author)
 	case s.View != v.View:
 		v.fault("the list of members in the receipt is not the one that the founder signed")
 	default:
@@ -214,7 +214,7 @@ func (v *verification) checkHolders() {
 			continue
 		}
 		if first.Seq > latest.Seq || h.First != nil && first.Seq == latest.Seq {
-			v.fault("%s: the first report must be older than the latest one", m.Name)
+			v.fault("%s: the first status report must be older than the latest one", m.Name)
 			continue
 		}
 		v.claims.Holders = append(v.claims.Holders, Holder{Peer: h.Holder, Name: m.Name, Since: first.At, LastReport: latest.At, StatusReport: latest.Seq})
@@ -227,15 +227,15 @@ func (v *verification) openStatusReport(m identity.Record, which string, raw []b
 	s, err := copies.OpenStatusReport(v.founding.ID(), raw)
 	switch {
 	case err != nil:
-		v.fault("%s: the %s report: %v", m.Name, which, err)
+		v.fault("%s: the %s status report: %v", m.Name, which, err)
 	case s.Author != m.Peer:
-		v.fault("%s: the %s report is signed by %s", m.Name, which, s.Author)
+		v.fault("%s: the %s status report is signed by %s", m.Name, which, s.Author)
 	default:
 		why := v.whyNotCovered(byNumber{}, v.view, s)
 		if why == "" {
 			return s
 		}
-		v.fault("%s: the %s report does not show that this member holds the CID: %s", m.Name, which, why)
+		v.fault("%s: the %s status report does not show that this member holds the CID: %s", m.Name, which, why)
 	}
 	return nil
 }

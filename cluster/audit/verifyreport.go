@@ -58,7 +58,7 @@ func openReport(c identity.ClusterID, raw []byte) (r signedReport, issuer peer.I
 	}
 	issuer, payload, err := identity.Unseal(reportKind, c, raw)
 	if err != nil {
-		return r, "", fmt.Errorf("it is not signed as a report of this cluster: %w", err)
+		return r, "", fmt.Errorf("it is not signed as an audit report of this cluster: %w", err)
 	}
 	if err := cbor.Unmarshal(payload, &r); err != nil {
 		return r, "", err

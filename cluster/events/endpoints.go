@@ -14,7 +14,7 @@ var (
 	List = api.Stream[Query, health.Event]{Method: "GET", Path: "/events", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List what has happened, the oldest event first."}
 	GetSamples = api.Endpoint[api.None, []Sample]{Method: "GET", Path: "/history", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Return the size and the safety of the collection for each hour of the last weeks, the oldest first. The last element describes the present."}
+		Doc: "Return the size and the safety of all items for each hour of the last weeks, the oldest first. The last element describes the present."}
 )
 
 // Query selects events. The zero value selects all past events.

@@ -155,7 +155,7 @@ func (ev *Log) sample() (s Sample, ok bool) {
 	}, true
 }
 
-// Sample describes the size and the safety of the collection at one time.
+// Sample describes the size and the safety of all items at one time.
 type Sample struct {
 	Time  time.Time `json:"time"`
 	Items int       `json:"items"` // number of pinned CIDs

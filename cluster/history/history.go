@@ -124,22 +124,22 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 	}
 	var err error
 	if h.progress, err = h.storedProgress().Load(ctx); err != nil { // if the stored position is damaged, read the whole log again
-		return nil, fmt.Errorf("open history: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
 	}
 	if h.removed, err = openRemovedPins(ctx, store); err != nil {
-		return nil, fmt.Errorf("open history: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
 	}
 	if h.merges.finished, err = journal.Open[Merge](ctx, store, "/merges", maxMerges); err != nil {
-		return nil, fmt.Errorf("open history: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
 	}
 	if h.mass, err = openMassRemovals(ctx, store); err != nil {
-		return nil, fmt.Errorf("open history: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
 	}
 	if h.late, err = openLateChanges(ctx, store); err != nil {
-		return nil, fmt.Errorf("open history: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
 	}
 	if err = h.policy.load(ctx, store); err != nil {
-		return nil, fmt.Errorf("open history: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
 	}
 	ask.Handle(ms.Mux(), trashRequest, h.answerTrash)
 	ask.Handle(ms.Mux(), emptyRequest, h.answerEmpty)
@@ -302,7 +302,7 @@ func (h *History) storedProgress() stored.Value[progress] {
 
 func (h *History) saveProgress(ctx context.Context) error {
 	if err := h.storedProgress().Save(ctx, h.progress); err != nil {
-		return fmt.Errorf("write history: %w", err)
+		return fmt.Errorf("write the record of removed and changed pins: %w", err)
 	}
 	return nil
 }

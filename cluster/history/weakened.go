@@ -77,7 +77,7 @@ func (h *History) readWeakened(ctx context.Context, key string) (w weakened, err
 		return w, nil
 	}
 	if err != nil {
-		return w, fmt.Errorf("read history: %w", err)
+		return w, fmt.Errorf("read the record of removed and changed pins: %w", err)
 	}
 	if cbor.Unmarshal(raw, &w) != nil || h.isOld(w) {
 		return weakened{}, nil
@@ -110,7 +110,7 @@ func (h *History) noteReplaced(ctx context.Context, e pinset.LogEntry) (cut, exp
 		}
 		switch before := (pinset.RemovedKey{Key: r.Key, Value: w.Value}); {
 		case err != nil:
-			return nil, nil, fmt.Errorf("write history: %w", err)
+			return nil, nil, fmt.Errorf("write the record of removed and changed pins: %w", err)
 		case expiresEarlier(old, p) && !isRoutine(p, r, e.Author):
 			expiring = append(expiring, before)
 		case isCut(view, old, p):
@@ -165,7 +165,7 @@ func (h *History) removalsOf(ctx context.Context, e pinset.LogEntry) (map[peer.I
 			}
 			r.Value, r.SetBy = w.Value, nil
 			if err := h.cfg.Store.Delete(ctx, weakenedKey(r.Key)); err != nil {
-				return nil, fmt.Errorf("write history: %w", err)
+				return nil, fmt.Errorf("write the record of removed and changed pins: %w", err)
 			}
 		}
 		byMember[by] = append(byMember[by], r)
@@ -181,7 +181,7 @@ func (h *History) pruneWeakened(ctx context.Context) error {
 	var old []ds.Key
 	for row, err := range ds.QueryIter(ctx, h.cfg.Store, query.Query{Prefix: weakenedPrefix}) {
 		if err != nil {
-			return fmt.Errorf("read history: %w", err)
+			return fmt.Errorf("read the record of removed and changed pins: %w", err)
 		}
 		var w weakened
 		if cbor.Unmarshal(row.Value, &w) != nil || h.isOld(w) {
@@ -190,7 +190,7 @@ func (h *History) pruneWeakened(ctx context.Context) error {
 	}
 	for _, key := range old {
 		if err := h.cfg.Store.Delete(ctx, key); err != nil {
-			return fmt.Errorf("write history: %w", err)
+			return fmt.Errorf("write the record of removed and changed pins: %w", err)
 		}
 	}
 	return nil

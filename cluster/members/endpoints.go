@@ -21,7 +21,7 @@ var (
 	SetRole = api.Endpoint[RoleChange, api.None]{Method: "POST", Path: "/peers/{id}/role", Scope: pinset.ScopeAdmin,
 		Doc: "Change the role of a member. This peer must be an admin."}
 	Replace = api.Endpoint[Replacement, api.None]{Method: "POST", Path: "/peers/{id}/replace", Scope: pinset.ScopeAdmin,
-		Doc: "Make another member take over the copies of this one. The old member then drains."}
+		Doc: "Move the copies of this member to another one. The old member then drains."}
 	RotateSecret = api.Endpoint[api.None, api.None]{Method: "POST", Path: "/cluster/secret/rotate", Scope: pinset.ScopeAdmin,
 		Doc: "Give the cluster a new secret, and close the invites without limits. This peer must be an admin."}
 	GetPolicy = api.Endpoint[api.None, []pinset.Rule]{Method: "GET", Path: "/policy", Scope: pinset.ScopeRead, ForOwners: true,

@@ -196,8 +196,8 @@ func (ms *Members) checkClock() []health.Finding {
 	}
 	return []health.Finding{{
 		Code: "clock", Severity: health.Warning,
-		Title:  fmt.Sprintf("this machine's clock is %s %s the other members' clocks", pinset.FormatRoughly(ahead.Abs()), direction),
-		Detail: "the other members see wrong times in the reports of this peer, and pins may expire late",
+		Title:  fmt.Sprintf("this computer's clock is %s %s the other members' clocks", pinset.FormatRoughly(ahead.Abs()), direction),
+		Detail: "the other members see wrong times in the status reports of this peer, and pins may expire late",
 		Advice: "synchronise the clock with a time server (NTP)",
 	}}
 }
@@ -212,7 +212,7 @@ func (ms *Members) checkAbsence() (out []health.Finding) {
 		out = append(out, health.Finding{
 			Code: "member-absent", Severity: health.Warning,
 			Title:  fmt.Sprintf("%s has been offline for a long time", m.Name),
-			Detail: fmt.Sprintf("%d of %d members confirm this; if more than half do, the member is removed, and others replace its copies", votes, active),
+			Detail: fmt.Sprintf("%d of %d members have voted to remove it; if more than half do, the member is removed, and others replace its copies", votes, active),
 			Advice: "start pinfold on this member's computer if it should stay a member",
 		})
 	}

@@ -139,7 +139,7 @@ func (ms *Members) isAway(a *identity.Authority, id peer.ID) bool {
 	return slices.Contains(ms.Offline(), id) && (isSilent || ms.presence.of(id).offline >= limit)
 }
 
-const claimAdvice = "if that computer is lost, a member can take over: pinfold steward claim"
+const claimAdvice = "if that computer is lost, a member can become the steward: pinfold steward claim"
 
 // leadToClaim replaces the hint of a refusal for lack of rights if there is no admin to ask.
 func (ms *Members) leadToClaim(err error) error {
@@ -150,7 +150,7 @@ func (ms *Members) leadToClaim(err error) error {
 	if slices.ContainsFunc(a.AllAdmins(), func(id peer.ID) bool { return !ms.isAway(a, id) }) {
 		return err
 	}
-	return pinset.Errorf(pinset.KindForbidden, "%v", err).WithHint("no admin has been seen for a long time. If they are gone for good, a member can take over: pinfold steward claim")
+	return pinset.Errorf(pinset.KindForbidden, "%v", err).WithHint("no admin has been seen for a long time. If they are gone for good, a member can become the steward: pinfold steward claim")
 }
 
 // checkSteward returns an error unless this peer is the steward.
@@ -209,7 +209,7 @@ func (p *plan) handOver(ms *Members, to peer.ID) error {
 		return pinset.Errorf(pinset.KindConflict, "this peer is the steward already")
 	}
 	if slices.Contains(ms.Offline(), to) {
-		return pinset.Errorf(pinset.KindUnavailable, "%s is offline, and its peer must take over the role", ms.NameOf(to)).
+		return pinset.Errorf(pinset.KindUnavailable, "%s must be online to get the role, but is offline", ms.NameOf(to)).
 			WithHint("try again when it is online. To see who is: pinfold peers")
 	}
 	p.promoted = to

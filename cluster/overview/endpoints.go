@@ -22,7 +22,7 @@ var (
 	GetItem = api.Endpoint[OneItem, Item]{Method: "GET", Path: "/items/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the state of an item."}
 	ListDeficit = api.Stream[api.None, api.Status]{Method: "GET", Path: "/deficit", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "List the CIDs that have too few copies, according to the latest reports of the members."}
+		Doc: "List the CIDs that have too few copies, according to the latest status reports of the members."}
 )
 
 // Get is Follow for a client that wants only the current overview.

@@ -81,10 +81,10 @@ func (sv *Surveyor) Run(ctx context.Context) error {
 // Metrics returns the metrics about the collection.
 func (sv *Surveyor) Metrics() []metrics.Metric {
 	return []metrics.Metric{
-		{Name: "collection_items", Help: "CIDs that are pinned in the cluster, by state. Items that are short, failed or lost need attention. " +
+		{Name: "cluster_items", Help: "CIDs that are pinned in the cluster, by state. Items that are short, failed or lost need attention. " +
 			"Items are unknown, and not safe, while this peer hears no other member or has not counted them yet.", Labels: []string{"state"},
 			Read: sv.readItemStates},
-		{Name: "collection_bytes", Help: "Total size of the CIDs that are pinned in the cluster. Each CID counts once, and CIDs of unknown size do not count.",
+		{Name: "cluster_bytes", Help: "Total size of the CIDs that are pinned in the cluster. Each CID counts once, and CIDs of unknown size do not count.",
 			Read: func(add metrics.Add) {
 				all, _ := sv.Collection()
 				add(all.Bytes)

@@ -107,11 +107,11 @@ type Obstacle struct {
 	Bytes uint64 `json:"bytes"` // total size of the counted items, without those of unknown size
 }
 
-// Overview answers whether the collection is safe, and what is missing if it is not.
+// Overview answers whether all items are safe, and what is missing if they are not.
 type Overview struct {
 	State     Safety            `json:"state"`
 	Reading   bool              `json:"reading,omitempty"` // whether the peer is still reading its state after a start
-	At        time.Time         `json:"at"`                // time at which this peer last knew the state of the collection; earlier than now if this peer is offline
+	At        time.Time         `json:"at"`                // time at which this peer last knew whether the items are safe; earlier than now if it hears no other member
 	Items     int               `json:"items"`
 	Counts    map[ItemState]int `json:"counts"`                  // number of items in each state
 	Here      int               `json:"here"`                    // number of items that this computer has

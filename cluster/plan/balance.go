@@ -128,7 +128,7 @@ func siteLimits(a *identity.Authority, view *allocation.View, b Balance) []Limit
 		return nil
 	}
 	return []Limit{{Code: "site-too-large",
-		Title: fmt.Sprintf("%s of the %s of lent disk space cannot be used: the copies of a pin go to different homes or regions, and the smaller ones fill up first",
+		Title: fmt.Sprintf("%s of the %s of lent disk space cannot be used: the copies of a pin go to different households or regions, and the smaller ones fill up first",
 			pinset.FormatSize(idle), pinset.FormatSize(lent)),
-		Advice: "lend more disk space in the smaller homes or regions, or ask for fewer copies. To see the effect: pinfold plan --if replication=" + fmt.Sprint(max(1, copies-1))}}
+		Advice: "lend more disk space in the smaller households or regions, or ask for fewer copies. To see the effect: pinfold plan --if replication=" + fmt.Sprint(max(1, copies-1))}}
 }

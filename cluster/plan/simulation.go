@@ -67,7 +67,7 @@ func (s *Simulation) join(text, rest string) error {
 		return err
 	}
 	if hasHome && (home == "" || slices.Contains(strings.Split(home, "/"), "")) {
-		return pinset.Invalid("--if %q: home %q: want the place where the new member is, such as home3 or fr/home3", text, home)
+		return pinset.Invalid("--if %q: household %q: want the place where the new member is, such as home3 or fr/home3", text, home)
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "pinfold/joiner/%d", len(s.joiners)+1))
 	id := peer.ID(sum[:])

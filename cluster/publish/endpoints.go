@@ -18,11 +18,11 @@ var (
 	Stop = api.Endpoint[api.None, api.None]{Method: "DELETE", Path: "/state/published", Scope: pinset.ScopeAdmin,
 		Doc: "Stop publishing, and remove the versions that this peer has published."}
 	List = api.Endpoint[api.None, []Published]{Method: "GET", Path: "/state/published", Scope: pinset.ScopeRead,
-		Doc: "List the newest state that each admin has published."}
+		Doc: "Return the newest list that each admin has published."}
 	Read = api.Stream[Source, json.RawMessage]{Method: "GET", Path: "/state/fetch", Scope: pinset.ScopeAdmin,
-		Doc: "Fetch a published state, and return the lines of its export."}
+		Doc: "Fetch a published list, and return the lines of its export."}
 	GetAbout = api.Endpoint[api.None, exportdag.About]{Method: "GET", Path: "/state/about", Scope: pinset.ScopeRead,
-		Doc: "Return the members and the inputs of the allocation, as a published state contains them."}
+		Doc: "Return the members and the inputs of the allocation, as a published list contains them."}
 )
 
 // Source is the parameter of Read.
@@ -30,7 +30,7 @@ type Source struct {
 	Path string `query:"path" required:"true"` // /ipns/NAME, /ipfs/CID or a CID
 }
 
-// Published describes one version of the published state.
+// Published describes one version of the published list.
 type Published struct {
 	Name  string    `json:"name"` // IPNS name, beginning with /ipns/
 	By    string    `json:"by"`   // name of the admin

@@ -254,7 +254,7 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 	}
 	root, err := cid.Decode(strings.TrimPrefix(to.Path, "/ipfs/"))
 	if err != nil {
-		return api.Failed[json.RawMessage](pinset.Invalid("%s is not a published state", path))
+		return api.Failed[json.RawMessage](pinset.Invalid("%s is not a published list", path))
 	}
 	dag := pb.cfg.Reader(ctx, root)
 	return exportdag.Read(func(k cid.Cid) ([]byte, error) {
@@ -262,7 +262,7 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 		defer cancel()
 		nd, err := dag.Get(ctx, k)
 		if err != nil {
-			return nil, pinset.Wrap(pinset.KindOf(err), err, "fetch the published state")
+			return nil, pinset.Wrap(pinset.KindOf(err), err, "fetch the published list")
 		}
 		return nd.RawData(), nil
 	}, root)

@@ -85,7 +85,7 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 // addVersion stores and pins the present state. last is the previous version, or zero.
 func (pb *Publisher) addVersion(ctx context.Context, next, last pinset.Pin, about exportdag.About) (_ pinset.Pin, err error) {
 	if next.CID, err = pb.store(ctx, last.CID, about); err != nil {
-		return next, fmt.Errorf("store the published state: %w", err)
+		return next, fmt.Errorf("store the published list: %w", err)
 	}
 	next.Created, next.Place = pb.members.Now().UTC().Truncate(time.Second), allocation.PlaceOf(next)
 	if last.CID.Defined() {

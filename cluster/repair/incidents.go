@@ -73,14 +73,14 @@ func (n *Node) Repairs() (count uint64, latest cid.Cid, at time.Time) {
 // noteDamage records that a copy has lost blocks, unless that is known.
 func (n *Node) noteDamage(ctx context.Context, root cid.Cid) {
 	if err := n.incidents.begin(context.WithoutCancel(ctx), root); err != nil {
-		n.cfg.Log.Warn("cannot add a damaged copy to the history", "cid", root, "err", err)
+		n.cfg.Log.Warn("cannot add a damaged copy to the list of damage", "cid", root, "err", err)
 	}
 }
 
 // noteWhole records a repair, if the copy was damaged.
 func (n *Node) noteWhole(ctx context.Context, root cid.Cid) {
 	if err := n.incidents.end(context.WithoutCancel(ctx), root); err != nil {
-		n.cfg.Log.Warn("cannot add a repair to the history", "cid", root, "err", err)
+		n.cfg.Log.Warn("cannot add a repair to the list of damage", "cid", root, "err", err)
 	}
 }
 
@@ -105,7 +105,7 @@ func openIncidents(ctx context.Context, store ds.Datastore) (*incidentLog, error
 	log := &incidentLog{store: store, open: map[ds.Key]bool{}}
 	for e, err := range ds.QueryIter(ctx, store, query.Query{Prefix: incidentPrefix}) {
 		if err != nil {
-			return nil, fmt.Errorf("read the history of damaged copies: %w", err)
+			return nil, fmt.Errorf("read the list of damage: %w", err)
 		}
 		if list := decodeIncidents(e.Value); len(list) > 0 && list[len(list)-1].Repaired.IsZero() {
 			log.open[ds.RawKey(e.Key)] = true

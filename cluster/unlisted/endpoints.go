@@ -62,7 +62,7 @@ type Selection struct {
 type Result struct {
 	Items   int `json:"items"`             // number of items that were pinned or deleted
 	Left    int `json:"left"`              // number of items that stay unlisted
-	Partial int `json:"partial,omitempty"` // number of pinned archives of which this peer has only some parts
+	Partial int `json:"partial,omitempty"` // number of split pins of which this peer has only some parts
 }
 
 // service contains the methods of Keeper that the endpoints use.

@@ -34,11 +34,11 @@ import (
 // A client with an admin token can change settings with "live" or "token", so these must never
 // run a program, name a file, open a port or protect data.
 type Config struct {
-	Name      string   `key:"name" default:"name of the machine" options:"live" doc:"name of this peer, as other members see it"`
+	Name      string   `key:"name" default:"name of the computer" options:"live" doc:"name of this peer, as other members see it"`
 	Give      uint64   `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this peer lends to the cluster"`
 	Tags      []string `key:"tags" options:"live,sorted" doc:"words that describe this peer, such as 'ssd'; pins can require peers with certain tags"`
 	Region    string   `key:"region" options:"live" doc:"region in which this peer is; copies are spread over regions"`
-	Household string   `key:"household" options:"live" doc:"home in which this peer is; copies are kept in different homes where possible"`
+	Household string   `key:"household" options:"live" doc:"household in which this peer is; copies are kept in different households where possible"`
 
 	IPFS struct {
 		Node      string   `key:"ipfs.node" doc:"which IPFS node stores the data: 'kubo', 'embedded' (built into pinfold), 'link' (another cluster, see 'pinfold link join'), 'pinning-service' (a remote service), or 'auto'. At the first start, 'auto' selects Kubo if Kubo is running or 'ipfs.api' is set, and the embedded node otherwise"`
@@ -75,7 +75,7 @@ type Config struct {
 		Listen      string   `key:"api.listen" doc:"address of the REST API; empty turns it off"`
 		URL         string   `key:"api.url" doc:"address under which your reverse proxy offers the web page and the APIs, such as 'https://example.org/pinfold'. If it is set, no request over TCP counts as one from this computer"`
 		AllowRemote bool     `key:"api.allow_remote" doc:"allow connections to the REST API from other computers, without encryption"`
-		Anonymous   []string `key:"api.anonymous" options:"sorted" doc:"what programs on this machine may do in the REST API without a token, such as 'read,pin,add,gc'; never web pages, and without effect if api.url is set or other computers reach the address"`
+		Anonymous   []string `key:"api.anonymous" options:"sorted" doc:"what programs on this computer may do in the REST API without a token, such as 'read,pin,add,gc'; never web pages, and without effect if api.url is set or other computers reach the address"`
 	}
 
 	Pinning struct {
@@ -94,9 +94,9 @@ type Config struct {
 		Listen      string   `key:"proxy.listen" doc:"address of the API for Kubo clients; empty turns it off"`
 		Socket      string   `key:"proxy.socket" doc:"unix socket for Kubo clients, with full access for your user account"`
 		AllowRemote bool     `key:"proxy.allow_remote" doc:"allow connections of Kubo clients from other computers, without encryption"`
-		Anonymous   []string `key:"proxy.anonymous" options:"sorted" doc:"what Kubo clients on this machine may do without a token; empty by default in an isolated cluster, and without effect if api.url is set"`
+		Anonymous   []string `key:"proxy.anonymous" options:"sorted" doc:"what Kubo clients on this computer may do without a token; empty by default in an isolated cluster, and without effect if api.url is set"`
 		Origins     []string `key:"proxy.origins" doc:"addresses of websites that may use the API for Kubo clients, such as 'https://example.org'"`
-		Hosts       []string `key:"proxy.hosts" doc:"further host names under which Kubo clients and browsers reach this machine"`
+		Hosts       []string `key:"proxy.hosts" doc:"further host names under which Kubo clients and browsers reach this computer"`
 		KeepFiles   bool     `key:"proxy.keep_files" doc:"pin the root of 'ipfs files' in the cluster after every change"`
 		Members     bool     `key:"proxy.members" doc:"let members use this API through 'pinfold bridge', if you gave them a token"`
 		TLS         bool     `key:"proxy.tls" doc:"use TLS for Kubo clients"`
@@ -127,7 +127,7 @@ type Config struct {
 	Tracker struct {
 		Concurrency int           `key:"tracker.concurrency" options:"token" doc:"how many pins to fetch at the same time; '0' means 32 with Kubo and 16 with the embedded node"`
 		Reserve     uint64        `key:"tracker.reserve" doc:"disk space that pinfold always leaves free for other programs"`
-		Grace       time.Duration `key:"tracker.grace" doc:"how long this peer keeps a copy after other members have taken it over; '0s' means the time in the cluster's policy"`
+		Grace       time.Duration `key:"tracker.grace" doc:"how long this peer keeps a copy after it has moved to other members; '0s' means the time in the cluster's policy"`
 		Keep        time.Duration `key:"tracker.keep" doc:"how long this peer keeps the data of a removed pin at least, counted only while it runs; no member can shorten this time; '0s' leaves it to the cluster's policy and admins"`
 		Outage      time.Duration `key:"tracker.outage" doc:"time after which this peer makes temporary copies of an offline member's pins"`
 	}

@@ -6,10 +6,10 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="pinfold", instance="a"}', values: 1x1600}
-      - {series: 'pinfold_collection_items{instance="a", state="safe"}', values: 1200x1600}
-      - {series: 'pinfold_collection_items{instance="a", state="lost"}', values: 0x1600}
-      - {series: 'pinfold_collection_items{instance="a", state="failed"}', values: 20x1600}
-      - {series: 'pinfold_collection_items{instance="a", state="short"}', values: 0x1600}
+      - {series: 'pinfold_cluster_items{instance="a", state="safe"}', values: 1200x1600}
+      - {series: 'pinfold_cluster_items{instance="a", state="lost"}', values: 0x1600}
+      - {series: 'pinfold_cluster_items{instance="a", state="failed"}', values: 20x1600}
+      - {series: 'pinfold_cluster_items{instance="a", state="short"}', values: 0x1600}
       - {series: 'pinfold_member_online{instance="a", name="attic"}', values: 0x1000 1x600} # a long night
       - {series: 'pinfold_sync_lag_seconds{instance="a"}', values: 0x1600}
       - {series: 'pinfold_health{instance="a", severity="error"}', values: 0x1600}
@@ -25,8 +25,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="pinfold", instance="b"}', values: 0x1600}
-      - {series: 'pinfold_collection_items{instance="a", state="short"}', values: 3x1600}
-      - {series: 'pinfold_collection_items{instance="a", state="unknown"}', values: 5x1600}
+      - {series: 'pinfold_cluster_items{instance="a", state="short"}', values: 3x1600}
+      - {series: 'pinfold_cluster_items{instance="a", state="unknown"}', values: 5x1600}
       - {series: 'pinfold_member_online{instance="a", name="attic"}', values: 0x1600}
       - {series: 'pinfold_sync_lag_seconds{instance="a"}', values: 0+60x1600}
       - {series: 'pinfold_health{instance="a", severity="error"}', values: 1x1600}

@@ -4,21 +4,21 @@ groups:
   - name: pinfold
     rules:
       - alert: PinfoldItemsLost
-        expr: sum by (instance) (pinfold_collection_items{state=~"lost|failed"}) > 0
+        expr: sum by (instance) (pinfold_cluster_items{state=~"lost|failed"}) > 0
         for: 1h
         labels: {severity: critical}
         annotations:
           summary: 'Items without a copy on any member that is online: {{ $value }}'
           description: 'To see which: pinfold web. Start pinfold on the members that have the data, or add the files again.'
       - alert: PinfoldItemsShort
-        expr: pinfold_collection_items{state="short"} > 0
+        expr: pinfold_cluster_items{state="short"} > 0
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: 'Items that need another copy: {{ $value }}'
           description: 'To see why: pinfold status --filter short. Often a member is offline or has no disk space left.'
       - alert: PinfoldItemsUnknown
-        expr: pinfold_collection_items{state="unknown"} > 0
+        expr: pinfold_cluster_items{state="unknown"} > 0
         for: 15m
         labels: {severity: critical}
         annotations:
@@ -56,7 +56,7 @@ groups:
         expr: >-
           increase(pinfold_fetches_total{result="failed"}[1h]) > 10
           unless on (instance) increase(pinfold_fetches_total{result="pinned"}[1h]) > 0
-          unless on (instance) pinfold_collection_items{state="failed"} > 0
+          unless on (instance) pinfold_cluster_items{state="failed"} > 0
         for: 1h
         labels: {severity: warning}
         annotations:

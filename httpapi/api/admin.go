@@ -31,7 +31,7 @@ var (
 	LastChange = Endpoint[None, ConfigChanged]{Method: "GET", Path: "/config/change", Scope: pinset.ScopeAdmin,
 		Doc: "Show whether the restart after a change is over. The status is 409 if the peer could not start with the change, and has its old settings again."}
 	LoginLinks = Endpoint[None, []string]{Method: "POST", Path: "/login-links", Scope: pinset.ScopeAdmin,
-		Doc: "Create links to the web page, one for each address of this peer. Each link lets one browser log in."}
+		Doc: "Create login links for the web page, one for each address of this peer. Each one lets one browser log in."}
 	ListTokens = Endpoint[None, []Token]{Method: "GET", Path: "/tokens", Scope: pinset.ScopeAdmin,
 		Doc: "List the API tokens, the oldest first."}
 	AddToken = Endpoint[Body[NewToken], MadeToken]{Method: "POST", Path: "/tokens", Scope: pinset.ScopeAdmin,

@@ -16,7 +16,7 @@ var (
 	DefaultCluster = Endpoint[ByCluster, None]{Method: "POST", Path: "/clusters/default", Scope: pinset.ScopeAdmin,
 		Doc: "Choose the cluster that commands use without --cluster."}
 	ClusterLogin = Endpoint[ByCluster, []string]{Method: "POST", Path: "/clusters/login", Scope: pinset.ScopeAdmin,
-		Doc: "Create links with which one browser can log in to the web page of a cluster of this computer."}
+		Doc: "Create login links with which one browser can open the web page of a cluster of this computer."}
 )
 
 // ByCluster selects one of the clusters of a computer.
@@ -29,7 +29,7 @@ type NewCluster struct {
 	Name      string            `json:"name"`                // may be empty for a volunteer
 	Public    bool              `json:"public,omitempty"`    // everyone on the Internet may fetch the files
 	Isolated  bool              `json:"isolated,omitempty"`  // keep CIDs and data among the members
-	Volunteer string            `json:"volunteer,omitempty"` // /ipns/NAME of a published archive, of which the cluster keeps a part
+	Volunteer string            `json:"volunteer,omitempty"` // /ipns/NAME of a published list, of which the cluster keeps a part
 	Settings  map[string]string `json:"settings,omitempty"`  // settings of the peer, such as "name" and "give"
 }
 
@@ -57,7 +57,7 @@ type Cluster struct {
 	Lends     uint64 `json:"lends"` // bytes that this computer lends to it
 
 	Isolated  bool `json:"isolated,omitempty"`  // it keeps its CIDs and data among its members
-	Volunteer bool `json:"volunteer,omitempty"` // this computer keeps a part of a published archive in it; known only while it runs
+	Volunteer bool `json:"volunteer,omitempty"` // this computer keeps a part of a public cluster in it; known only while it runs
 
 	// FirstStart means that pinfold has created the cluster without asking, and that nobody has used
 	// it yet. It is known only for the current cluster.

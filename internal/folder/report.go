@@ -24,15 +24,15 @@ const (
 // reasons contains the words for each reason, the most urgent reason first.
 var reasons = []struct {
 	Reason
-	format, noun, advice string
+	format, one, many, advice string
 }{
-	{Unreadable, "could not read %s", "item", "earlier content of these items is kept, if there is any. Make the items readable, or leave them out with --ignore or " + IgnoreFile},
-	{Changed, "%s changed while being read", "file", "what was stored can be a mix of old and new, until the files are read again"},
-	{Hidden, "left out %s", "hidden item", "to include hidden files and folders, add again with --hidden"},
-	{Link, "left out the data behind %s", "symbolic link", "to include that data, add again with --dereference-symlinks"},
-	{Special, "left out %s (socket, pipe or device)", "special file", ""},
-	{Own, "left out %s with the data or keys of pinfold or IPFS", "item", ""},
-	{Ignored, "ignored %s", "item", ""},
+	{Unreadable, "could not read %s", "entry", "entries", "earlier content of these entries is kept, if there is any. Make them readable, or leave them out with --ignore or " + IgnoreFile},
+	{Changed, "%s changed while being read", "file", "files", "what was stored can be a mix of old and new, until the files are read again"},
+	{Hidden, "left out %s", "hidden entry", "hidden entries", "to include hidden files and folders, add again with --hidden"},
+	{Link, "left out the data behind %s", "symbolic link", "symbolic links", "to include that data, add again with --dereference-symlinks"},
+	{Special, "left out %s (socket, pipe or device)", "special file", "special files", ""},
+	{Own, "left out %s with the data or keys of pinfold or IPFS", "entry", "entries", ""},
+	{Ignored, "ignored %s", "entry", "entries", ""},
 }
 
 // Omission describes the entries that were left out, or not read properly, for one reason.
@@ -79,9 +79,9 @@ func Report(name func(*Tree) string, trees ...*Tree) (out []Omission) {
 		if o.Count == 0 {
 			continue
 		}
-		noun := r.noun
+		noun := r.one
 		if o.Count > 1 {
-			noun += "s"
+			noun = r.many
 		}
 		o.Text = fmt.Sprintf(r.format, fmt.Sprint(o.Count, " ", noun)) + ": " + strings.Join(examples, ", ")
 		if more := o.Count - len(examples); more > 0 {

@@ -32,7 +32,7 @@ type Rules struct {
 func (g Rules) Check(r *http.Request) error {
 	if !g.Socket && !g.isOwnHost(r.Host) {
 		return pinset.Forbidden("unknown host name %q", r.Host).
-			WithHint("use the IP address of the machine, or localhost")
+			WithHint("use the IP address of the computer, or localhost")
 	}
 	allowed := false
 	for _, origin := range r.Header["Origin"] {

@@ -8,10 +8,10 @@ const ignoreFile = '.pinfoldignore'
 const ownMarks = [['identity.key', 'config.toml'], ['owner.json', 'owner.lock'], ['datastore_spec', 'config'], ['SHARDING', '_README']]
 
 const omissions = {
-	unreadable: (n) => `Could not read ${n('item')}`,
-	hidden: (n) => `Left out ${n('hidden item')}`,
-	own: (n) => `Left out ${n('item')} with the data or keys of pinfold or IPFS`,
-	ignored: (n) => `Ignored ${n('item')}`,
+	unreadable: (n) => `Could not read ${n('entry', 'entries')}`,
+	hidden: (n) => `Left out ${n('hidden entry', 'hidden entries')}`,
+	own: (n) => `Left out ${n('entry', 'entries')} with the data or keys of pinfold or IPFS`,
+	ignored: (n) => `Ignored ${n('entry', 'entries')}`,
 }
 
 // uploadOptions returns what the user has chosen on the page Add, or the defaults on other pages.
@@ -88,7 +88,7 @@ function withDistinctNames(entries) {
 
 function noteAbout(left) {
 	const sentences = Object.entries(left).filter(([, paths]) => paths.length).map(([reason, paths]) => {
-		const counted = (noun) => `${paths.length} ${noun}${paths.length > 1 ? 's' : ''}`
+		const counted = (one, many) => `${paths.length} ${paths.length > 1 ? many : one}`
 		const shown = paths.slice(0, reason === 'unreadable' ? 20 : 3), more = paths.length - shown.length
 		return `${omissions[reason](counted)}: ${shown.map((p) => `“${p}”`).join(', ')}${more ? ` and ${more} more` : ''}.`
 	})

@@ -40,7 +40,7 @@ func openHistory(ctx context.Context, data ds.Datastore) (*history, error) {
 	seqs, err := storedSeqs(ctx, data, historyPrefix)
 	forks, err2 := storedSeqs(ctx, data, forkPrefix)
 	if err = errors.Join(err, err2); err != nil {
-		return nil, fmt.Errorf("read earlier reports: %w", err)
+		return nil, fmt.Errorf("read earlier status reports: %w", err)
 	}
 	return &history{data: data, seqs: seqs, forks: forks}, nil
 }
@@ -112,7 +112,7 @@ func (s *Store) Earlier(ctx context.Context, id peer.ID) ([]Signed, error) {
 	for _, seq := range s.history.seqs[id] {
 		raw, err := s.data.Get(ctx, historyKey(historyPrefix, id, seq))
 		if err != nil && !errors.Is(err, ds.ErrNotFound) {
-			return nil, fmt.Errorf("read earlier report: %w", err)
+			return nil, fmt.Errorf("read earlier status report: %w", err)
 		}
 		if r, err := OpenStatusReport(s.cluster, raw); err == nil {
 			out = append(out, Signed{r, raw})

@@ -119,11 +119,11 @@ func (s *StatusReport) Seal(k identity.Key, c identity.ClusterID) ([]byte, error
 	}
 	payload, err := cbor.Marshal(r)
 	if err != nil {
-		return nil, fmt.Errorf("sign report: %w", err)
+		return nil, fmt.Errorf("sign status report: %w", err)
 	}
 	raw, err := identity.Seal(k, statusReportKind, c, payload)
 	if err == nil && len(raw) > maxStatusReportBytes {
-		err = fmt.Errorf("sign report: the report has %d bytes, the limit is %d", len(raw), maxStatusReportBytes)
+		err = fmt.Errorf("sign status report: it has %d bytes, the limit is %d", len(raw), maxStatusReportBytes)
 	}
 	return raw, err
 }
@@ -131,7 +131,7 @@ func (s *StatusReport) Seal(k identity.Key, c identity.ClusterID) ([]byte, error
 // OpenStatusReport verifies and decodes a signed status report. It ignores unknown fields.
 func OpenStatusReport(c identity.ClusterID, raw []byte) (*StatusReport, error) {
 	if len(raw) > maxStatusReportBytes {
-		return nil, fmt.Errorf("read report: the report has %d bytes, the limit is %d", len(raw), maxStatusReportBytes)
+		return nil, fmt.Errorf("read status report: it has %d bytes, the limit is %d", len(raw), maxStatusReportBytes)
 	}
 	author, payload, err := identity.Unseal(statusReportKind, c, raw)
 	if err != nil {
@@ -153,13 +153,13 @@ func (r statusReportRecord) statusReport() (*StatusReport, error) {
 	s := &r.StatusReport
 	s.At, s.CompleteSince, s.Vector = fromUnix(r.At), fromUnix(r.Since), make(pinset.Vector, len(r.Vector))
 	if r.Seq == 0 || r.At > maxUnix || r.Since > maxUnix {
-		return nil, fmt.Errorf("report number %d, or a date in it, is out of range", r.Seq)
+		return nil, fmt.Errorf("status report number %d, or a date in it, is out of range", r.Seq)
 	}
 	if len(r.View) != len(s.View) || len(r.Digest) != 0 && len(r.Digest) != 32 || len(r.Vector) > maxAuthors {
 		return nil, fmt.Errorf("a hash has the wrong length, or the list of known changes has more than %d entries", maxAuthors)
 	}
 	if n := len(r.PrevHash); n != 0 && (n != 32 || r.Seq == 1) {
-		return nil, fmt.Errorf("the hash of the previous report has %d bytes", n)
+		return nil, fmt.Errorf("the hash of the previous status report has %d bytes", n)
 	}
 	s.View = [32]byte(r.View)
 	last := ""

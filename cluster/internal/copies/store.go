@@ -78,12 +78,12 @@ func OpenStore(ctx context.Context, data ds.Datastore, k identity.Key, c identit
 	}
 	rows, err := data.Query(ctx, query.Query{Prefix: statusReportPrefix})
 	if err != nil {
-		return nil, fmt.Errorf("read reports: %w", err)
+		return nil, fmt.Errorf("read status reports: %w", err)
 	}
 	defer rows.Close()
 	for row := range rows.Next() {
 		if row.Error != nil {
-			return nil, fmt.Errorf("read reports: %w", row.Error)
+			return nil, fmt.Errorf("read status reports: %w", row.Error)
 		}
 		if x, err := OpenStatusReport(c, row.Value); err == nil && statusReportKey(x.Author).String() == row.Key {
 			s.setLatest(Signed{x, row.Value})
@@ -225,7 +225,7 @@ func (s *Store) Sign(ctx context.Context, x StatusReport) ([]byte, error) {
 	}
 	key := statusReportKey(x.Author)
 	if err := errors.Join(s.data.Put(ctx, key, raw), s.data.Sync(ctx, key)); err != nil {
-		return nil, fmt.Errorf("store report: %w", err)
+		return nil, fmt.Errorf("store status report: %w", err)
 	}
 	s.mu.Lock()
 	s.setLatest(Signed{&x, raw})
