@@ -11,7 +11,7 @@ import (
 )
 
 // TestDocumentsNameRealCommands checks the commands and options in all guides, also within
-// sentences. Package guidetest runs the commands of the guides for everyday tasks.
+// sentences. Package testnet/commands runs the commands of the guides for everyday tasks.
 func TestDocumentsNameRealCommands(t *testing.T) {
 	guides, _ := filepath.Glob("../docs/guide/*.md")
 	mention := regexp.MustCompile("(?m)`pinfold ([^`]+)`|^ {4,}(?:\\$ |sudo )?pinfold (.+)")

@@ -22,7 +22,7 @@ import (
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-func TestMain(m *testing.M) { testnettest.Main(m) }
+func TestMain(m *testing.M) { testnettest.MainAsProgram(m) }
 
 // awaitCopies waits until all peers agree on the number of pins, and every pin has enough
 // copies.

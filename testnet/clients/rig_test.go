@@ -16,15 +16,13 @@ import (
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
 // patience is the timeout for operations that should succeed.
 const patience = time.Minute
 
-func TestMain(m *testing.M) {
-	disktest.UseMemory()
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { testnettest.MainAsProgram(m, disktest.UseMemory) }
 
 // peer is a running daemon.
 type peer struct {

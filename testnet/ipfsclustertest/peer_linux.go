@@ -29,21 +29,22 @@ const (
 
 // Peer is an ipfs-cluster peer with a Kubo.
 type Peer struct {
-	REST    string // TCP port of the REST API
-	Fetches int    // setting concurrent_pins
+	Dir, Exe string
+	ID       string // set by Configure
+	REST     string // TCP port of the REST API
+	Proxy    string // TCP port of the IPFS proxy; "" if it is off
+	Pinning  string // TCP port of the Pinning Service API; "" if it is off
+	Fetches  int    // setting concurrent_pins
 
-	dir, exe, secret string
-	swarm            string // TCP port
-	proxy            string // TCP port of the IPFS proxy; "" if it is off
-	pinning          string // TCP port of the Pinning Service API; "" if it is off
-	id               string
-	log              string
-	cmd              *exec.Cmd
+	secret string
+	swarm  string // TCP port
+	log    string
+	cmd    *exec.Cmd
 }
 
 // NewPeer returns a peer that runs the program exe. Call Configure, and then Start.
 func NewPeer(t testing.TB, exe string) *Peer {
-	return &Peer{dir: t.TempDir(), exe: exe, secret: strings.Repeat("5e", 32), swarm: testnettest.FreePort(t), REST: testnettest.FreePort(t), Fetches: 10}
+	return &Peer{Dir: t.TempDir(), Exe: exe, secret: strings.Repeat("5e", 32), swarm: testnettest.FreePort(t), REST: testnettest.FreePort(t), Fetches: 10}
 }
 
 // Build returns the path of ipfs-cluster-service. If the program is not in the cache
@@ -74,15 +75,15 @@ func Build() (string, error) {
 // lets members find each other within seconds.
 func (r *Peer) Configure(t testing.TB, node string) {
 	t.Helper()
-	init := exec.Command(r.exe, "--config", r.dir, "init")
+	init := exec.Command(r.Exe, "--config", r.Dir, "init")
 	init.Env = append(os.Environ(), "CLUSTER_SECRET="+r.secret)
 	if out, err := init.CombinedOutput(); err != nil {
-		t.Fatalf("%s init: %v\n%s", r.exe, err, out)
+		t.Fatalf("%s init: %v\n%s", r.Exe, err, out)
 	}
 	var identity struct{ ID string }
 	var config map[string]any
 	for name, into := range map[string]any{"identity.json": &identity, "service.json": &config} {
-		raw, err := os.ReadFile(filepath.Join(r.dir, name))
+		raw, err := os.ReadFile(filepath.Join(r.Dir, name))
 		if err == nil {
 			err = json.Unmarshal(raw, into)
 		}
@@ -90,17 +91,17 @@ func (r *Peer) Configure(t testing.TB, node string) {
 			t.Fatal(err)
 		}
 	}
-	r.id = identity.ID
-	if r.proxy == "" {
+	r.ID = identity.ID
+	if r.Proxy == "" {
 		delete(config["api"].(map[string]any), "ipfsproxy")
 	} else {
-		kubotest.Set("api.ipfsproxy.listen_multiaddress", "/ip4/127.0.0.1/tcp/"+r.proxy)(config)
+		kubotest.Set("api.ipfsproxy.listen_multiaddress", "/ip4/127.0.0.1/tcp/"+r.Proxy)(config)
 		kubotest.Set("api.ipfsproxy.node_multiaddress", node)(config)
 	}
-	if r.pinning == "" {
+	if r.Pinning == "" {
 		delete(config["api"].(map[string]any), "pinsvcapi")
 	} else {
-		kubotest.Set("api.pinsvcapi.http_listen_multiaddress", "/ip4/127.0.0.1/tcp/"+r.pinning)(config)
+		kubotest.Set("api.pinsvcapi.http_listen_multiaddress", "/ip4/127.0.0.1/tcp/"+r.Pinning)(config)
 	}
 	for name, value := range map[string]any{
 		"cluster.peername":                                 "peer" + r.swarm,
@@ -123,7 +124,7 @@ func (r *Peer) Configure(t testing.TB, node string) {
 	}
 	raw, err := json.MarshalIndent(config, "", " ")
 	if err == nil {
-		err = os.WriteFile(filepath.Join(r.dir, "service.json"), raw, 0o600)
+		err = os.WriteFile(filepath.Join(r.Dir, "service.json"), raw, 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -133,12 +134,12 @@ func (r *Peer) Configure(t testing.TB, node string) {
 // Start runs the peer until the test or this process ends.
 func (r *Peer) Start(t testing.TB, others []*Peer) {
 	t.Helper()
-	args := []string{"--config", r.dir, "daemon"}
+	args := []string{"--config", r.Dir, "daemon"}
 	if len(others) > 0 {
-		args = append(args, "--bootstrap", "/ip4/127.0.0.1/tcp/"+others[0].swarm+"/p2p/"+others[0].id)
+		args = append(args, "--bootstrap", "/ip4/127.0.0.1/tcp/"+others[0].swarm+"/p2p/"+others[0].ID)
 	}
-	r.log = filepath.Join(r.dir, "log")
-	r.cmd = exec.Command(r.exe, args...)
+	r.log = filepath.Join(r.Dir, "log")
+	r.cmd = exec.Command(r.Exe, args...)
 	testnettest.RunInBackground(t, r.cmd, r.log)
 }
 

@@ -1,5 +1,7 @@
-// Package testnettest runs networks of package testnet in tests, with a pinfold program that
-// it builds from the source.
+// Package testnettest runs real peers in tests, on the loopback network.
+//
+// StartPeer runs one peer inside the test's process, which is cheap. Start runs a network of
+// package testnet, in which each peer is a process that the test can kill.
 package testnettest
 
 import (
@@ -24,7 +26,7 @@ import (
 	"github.com/pinfold/pinfold/testnet"
 )
 
-// Exe is the path of the pinfold program, which Main builds.
+// Exe is the path of the pinfold program, which Main or MainAsProgram provides.
 var Exe string
 
 // Main builds the pinfold program and runs the tests. Call it from TestMain.
@@ -33,6 +35,10 @@ func Main(m *testing.M) {
 	if testing.Short() { // no test needs the program
 		os.Exit(m.Run())
 	}
+	os.Exit(buildAndRun(m))
+}
+
+func buildAndRun(m *testing.M) (code int) {
 	dir, err := os.MkdirTemp("", "pinfold-exe")
 	if err == nil {
 		Exe = filepath.Join(dir, "pinfold")
@@ -43,11 +49,10 @@ func Main(m *testing.M) {
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "build pinfold:", err)
-		os.Exit(1)
+		return 1
 	}
-	code := m.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
+	defer os.RemoveAll(dir)
+	return m.Run()
 }
 
 // Start starts a network. Its directory has a short path, because unix sockets need one.

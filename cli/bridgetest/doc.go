@@ -1,2 +1,0 @@
-// Package bridgetest tests `pinfold bridge`, also with the real ipfs program.
-package bridgetest

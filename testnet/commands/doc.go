@@ -1,0 +1,11 @@
+// Package commands contains only tests. They run pinfold's commands against real peers, and
+// check what the commands do and say: at the first start, with hostile folders, with a full
+// disk, behind nginx, and when Kubo does not work.
+//
+// The scripts in testdata/scripts check the output and the exit codes of commands.
+//
+// TestGuides runs the commands of the README and of the guides for everyday tasks, as they are
+// written there, with real peers and a real Kubo. The commands of a document run from top to
+// bottom in a shell, and each must succeed. A new command or guide needs no change here, unless
+// it needs something first (see scenes) or cannot run in a test (see notRun).
+package commands

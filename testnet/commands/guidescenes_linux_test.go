@@ -1,0 +1,192 @@
+package commands
+
+import (
+	"os/exec"
+	"slices"
+
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+)
+
+// scenes provide what a document takes for granted, such as a friend or a CID. The commands
+// that a scene leaves run after it. For a document without a scene, Alice's peer runs.
+var scenes = map[string]func(*reader){
+	"README": func(r *reader) {
+		r.alice.env = slices.DeleteFunc(r.alice.env, func(v string) bool { return v == "PINFOLD_NAME=alice" }) // it would name all peers of the testnet
+		r.before("pinfold join")
+		r.at = r.bob
+		r.through("pinfold up")
+		r.bob.await("pinfold status holiday")
+		r.before("pinfold add -r --raid")
+		stop := r.alice.start("pinfold testnet --peers 6 --keep $HOME/six", "adding sample files")
+		r.let("pinfold add -r --raid", "pinfold --dir "+r.alice.home+"/six/p2 add -r --raid")
+		r.next()
+		stop()
+	},
+	"install":      func(*reader) {},
+	"keep-running": func(*reader) {},
+	"invite-a-friend": func(r *reader) {
+		r.alice.up()
+		r.before("pinfold join")
+		r.at = r.bob
+		r.through("pinfold up")
+		r.at = r.alice
+		r.let("a3f9ab", r.find(`\b[0-9a-f]{6,}\b`, r.through("pinfold invite ls")))
+	},
+	"add-and-pin": func(r *reader) {
+		r.alice.startKubo()
+		r.alice.up()
+		r.alice.run("pinfold policy set replication=1")
+		r.let("OLD", r.alice.add("scans"))
+		r.let("NEW", r.alice.run("ipfs add -Qr --pin=false letters"))
+		r.let("CID", r.alice.run("ipfs add -Qr --pin=false films"))
+		r.before("pinfold get")
+		r.let("CID", r.alice.add("holiday"))
+		r.alice.run("rm -r holiday")
+		r.before("pinfold pin add --adopt")
+		r.let("CID", r.alice.run("ipfs add -Qr Photos"))
+	},
+	"versions": func(r *reader) {
+		r.alice.up()
+		r.alice.run("mkdir -p Photos/2019 && echo old > Photos/2019/a.jpg")
+		r.alice.add("Photos")
+		r.alice.run("rm Photos/2019/a.jpg && echo new > Photos/dog.jpg")
+		r.before("pinfold add -r Photos --name")
+		r.alice.run("echo new > Photos/bird.jpg")
+		r.next()
+		r.alice.run("echo new > Photos/fish.jpg")
+		r.through("pinfold pin rm Pictures --version 1")
+		for range 2 { // with several versions, the last command needs a terminal
+			r.alice.run("pinfold pin rm Pictures --version 1")
+		}
+	},
+	"follow-a-folder": func(r *reader) {
+		r.alice.startKubo()
+		r.alice.run("ipfs files cp /ipfs/$(ipfs add -Qr holiday) /site")
+		r.alice.up()
+		r.before("pinfold get")
+		r.alice.run("mkdir elsewhere")
+		r.let("pinfold get", "cd elsewhere; pinfold get")
+	},
+	"private-files": func(r *reader) {
+		if _, err := exec.LookPath("restic"); err != nil {
+			r.t.Skip("restic is not installed")
+		}
+		r.alice.up()
+		r.alice.run("pinfold invite")
+		r.bob.run("pinfold join --give 100MB")
+		r.bob.up()
+		r.alice.run("echo secret | tee password.txt ../bob/password.txt")
+		r.through("pinfold follow add")
+		r.alice.run("echo 'Dear Bob' > letters/2.txt")
+		r.through("pinfold follow sync")
+		r.bob.await("pinfold pin versions vault | grep '^ *2 ' && pinfold status vault | grep 'bob.* pinned'")
+		r.alice.stopPeer()
+		r.at = r.bob
+		r.through("restic -r vault restore")
+		r.bob.run("diff -r restored/letters ../alice/letters")
+	},
+	"follow-a-name": func(r *reader) {
+		r.alice.startKubo(kubotest.Set("Routing.Type", "dht"))
+		site := "--allow-offline " + r.alice.run("ipfs add -Qr holiday") // this Kubo is alone in its network
+		r.let("CID", site)
+		r.let("docs.example.org", r.alice.run("ipfs name publish -Q "+site)) // there is no DNS here
+		r.alice.up()
+	},
+	"follow-a-node": func(r *reader) {
+		r.alice.run("ip address add 192.0.2.7/32 dev lo")
+		r.alice.startKubo(kubotest.Set("Addresses.API", []string{"/ip4/127.0.0.1/tcp/5001", "/ip4/192.0.2.7/tcp/5001"}))
+		r.alice.run("ipfs add -Qr holiday")
+		r.alice.up()
+		r.let("NAME", "nas")
+	},
+	"several-clusters": func(r *reader) {
+		r.bob.run(`pinfold init --cluster "Alice's archive"`)
+		r.bob.up()
+		r.bob.run("pinfold invite")
+		r.alice.up()
+		r.alice.add("holiday")
+		r.before("pinfold --cluster family leave")
+		r.alice.run("pinfold pin rm scans")
+	},
+	"check-copies": func(r *reader) {
+		r.alice.up()
+		r.alice.run("pinfold add -r --split films")
+	},
+	"share-links": func(r *reader) {
+		r.alice.up()
+		r.alice.add("holiday")
+	},
+	"who-can-fetch": func(r *reader) {
+		r.alice.up()
+		r.let("CID", r.alice.add("holiday"))
+	},
+	"cluster-as-one-node": func(r *reader) {
+		r.alice.up()
+		r.let("CID", r.alice.add("holiday"))
+		r.through("pinfold config set")
+		r.alice.await("pinfold id | grep home.example.org")
+		r.let("/dns4/home.example.org/tcp/4012/p2p/12D3Koo…", "/ip4/127.0.0.1"+r.find(`/tcp/4012/p2p/\w+`, r.alice.run("pinfold id --wide")))
+		r.at = r.bob
+		kubo := r.bob.startKubo()
+		r.through("ipfs swarm peering add")
+		kubo.Run("swarm", "connect", r.replace[1]) // Kubo itself connects only after several seconds
+	},
+	"disk-and-traffic": func(r *reader) {
+		r.alice.up()
+		r.before("pinfold config set ipfs.node embedded")
+		r.at = r.bob // for a first start
+		r.bob.run("mkdir disk")
+		r.let("/media/you/DISK", r.bob.home+"/disk")
+	},
+	"list-and-restore": func(r *reader) {
+		r.alice.up()
+		r.bobJoins()
+		films, scans := r.alice.add("films"), r.alice.add("scans")
+		r.alice.add("holiday")
+		r.alice.run("pinfold pin rm films scans")
+		r.let("CID", films)
+		r.let("CID CID", films+" "+scans)
+		r.through("pinfold pin restore --since")
+		r.alice.await("pinfold pin add holiday --wait pinned")
+		r.bob.run("pinfold pin rm holiday") // what Alice removes on the day that she has added it skips the trash
+		r.alice.await("pinfold trash | grep holiday")
+		r.before("pinfold pin restore --by bob")
+		r.bob.await("pinfold pin rm scans")
+		r.alice.await("pinfold pin ls --removed | grep scans")
+	},
+	"kubo-clients": func(r *reader) {
+		r.alice.startKubo()
+		r.alice.up()
+		r.bobJoins()
+		r.bob.run(`pinfold token add "alice" --peer alice --scope read`)
+		films := r.alice.run("ipfs add -Qr --pin=false films")
+		r.alice.run("ipfs dag export " + films + " > FILE.car")
+		r.let("CID", films)
+		r.before("pinfold bridge")
+		r.let("CID", r.bob.add("film.mkv"))
+	},
+	"pinning-service": func(r *reader) {
+		r.alice.startKubo()
+		r.alice.up()
+		r.alice.run("pinfold policy set replication=1")
+		r.let("CID", r.alice.run("ipfs add -Qr holiday"))
+		token := r.find(`pinfold-token-[\w-]+`, r.through("pinfold token add"))
+		r.let("pinfold-token-…", token)
+		r.before("pinfold config set")
+		r.at = r.bob
+		r.let("TOKEN", token)
+		r.let("https://pins.example.org", "http://127.0.0.1:9094")
+	},
+	"open-in-place": func(r *reader) {
+		if _, err := exec.LookPath("rclone"); err != nil {
+			r.t.Skip("rclone is not installed")
+		}
+		r.alice.up()
+		r.alice.add("Photos")
+		r.let("TOKEN", r.find(`pinfold-token-[\w-]+`, r.through("pinfold token add")))
+	},
+	"monitoring": func(r *reader) {
+		r.alice.up()
+		r.alice.add("holiday")
+	},
+}

@@ -1,0 +1,93 @@
+package commands
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/testnet/testnettest"
+)
+
+func TestMain(m *testing.M) { testnettest.MainAsProgram(m) }
+
+// scriptPatience is how long the script command until waits.
+const scriptPatience = 5 * time.Minute
+
+// TestScripts runs pinfold commands against real daemons with embedded IPFS nodes. It
+// checks the text, the exit codes and the JSON that the commands print. The scripts can
+// use these commands besides those of testscript:
+//
+//	exit CODE ARG...      runs pinfold and expects this exit code
+//	until TEXT ARG...     runs pinfold repeatedly until it prints the text
+//	keep NAME             stores the output of the last command in a variable
+//
+// The variable $P contains a directory for peers. Its path is short, because the path of
+// a Unix socket has a maximum length.
+func TestScripts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts daemons: not with -short")
+	}
+	testscript.Run(t, testscript.Params{
+		Dir:           "testdata/scripts",
+		UpdateScripts: os.Getenv("PINFOLD_UPDATE_SCRIPTS") != "",
+		Setup:         func(e *testscript.Env) error { return setUpScript(t, e) },
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			"exit": exits,
+			"keep": testnettest.Keep,
+			"until": func(ts *testscript.TestScript, _ bool, args []string) {
+				kubotest.Eventually(t, scriptPatience, strings.Join(args, " "), func() error {
+					err := ts.Exec("pinfold", args[1:]...)
+					if out := ts.ReadFile("stdout"); !strings.Contains(out, args[0]) {
+						return errors.Join(err, fmt.Errorf("it prints %q and %q", out, ts.ReadFile("stderr")))
+					}
+					return nil
+				})
+			},
+		},
+	})
+}
+
+// setUpScript sets environment variables that make peers choose free ports and ignore
+// Kubo. It removes the directory of the peers after all scripts and their daemons have
+// ended.
+func setUpScript(t *testing.T, e *testscript.Env) error {
+	dir, err := os.MkdirTemp("", "pf")
+	if err != nil {
+		return err
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	for name, value := range map[string]string{
+		"HOME": dir, "P": dir, "IPFS_PATH": filepath.Join(dir, "none"),
+		"PINFOLD_NETWORK_LISTEN": "/ip4/127.0.0.1/tcp/0", "PINFOLD_IPFS_LISTEN": "/ip4/127.0.0.1/tcp/0",
+		"PINFOLD_IPFS_NODE": "embedded", "PINFOLD_API_LISTEN": "", "PINFOLD_GATEWAY_LISTEN": "", "PINFOLD_PROXY_LISTEN": "",
+		"PINFOLD_NETWORK_MDNS": "false", "PINFOLD_NETWORK_BOOTSTRAP": "", "PINFOLD_NETWORK_PORT_MAP": "false", "PINFOLD_NETWORK_HEARTBEAT": "1s",
+		"PINFOLD_TRACKER_RESERVE": "0B", "PINFOLD_GIVE": "1GB",
+	} {
+		e.Setenv(name, value)
+	}
+	return nil
+}
+
+func exits(ts *testscript.TestScript, _ bool, args []string) {
+	want, err := strconv.Atoi(args[0])
+	ts.Check(err)
+	code := 0
+	var ended *exec.ExitError
+	if err := ts.Exec("pinfold", args[1:]...); errors.As(err, &ended) {
+		code = ended.ExitCode()
+	} else if err != nil {
+		ts.Fatalf("pinfold: %v", err)
+	}
+	if code != want {
+		ts.Fatalf("pinfold %s: exit code %d, want %d", strings.Join(args[1:], " "), code, want)
+	}
+}

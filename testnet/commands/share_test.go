@@ -1,0 +1,95 @@
+package commands
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/testnet/testnettest"
+)
+
+func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
+	t.Parallel()
+	alice := testnettest.StartPeer(t, "alice", "")
+	alice.Expect(testnettest.Command{Args: "policy set replication=1"})
+	dir, film := filepath.Join(t.TempDir(), "holiday"), strings.Repeat("sand and sea ", 100_000)
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"film.txt": film, "diary.txt": "dear diary"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, root, _ := alice.Run("add", "-rQ", "--on", "alice", dir)
+	folder := "/ipfs/" + strings.TrimSpace(root)
+	bob := testnettest.StartPeerIn(t, testnettest.NewDir(t), alice.Invite(), map[string]string{"name": "bob", "gateway.listen": "127.0.0.1:0"})
+	alice.Expect(
+		testnettest.Command{Args: "share holiday/film.txt --expire-in 1d", Text: []string{"?filename=film.txt", "nobody can open", "pinfold share open"}},
+		testnettest.Command{Args: "share holiday/nothing.txt", Code: 3},
+		testnettest.Command{Args: "share holiday --expire-in soon", Code: 2},
+	)
+	until := func(what string, done func() bool) {
+		t.Helper()
+		kubotest.Eventually(t, time.Minute, what, func() error {
+			if !done() {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+	}
+	var list gateway.Shares
+	until("bob knows the share", func() bool {
+		_, out, _ := bob.Run("--json", "share", "ls")
+		return json.Unmarshal([]byte(out), &list) == nil && len(list.Shares) == 1
+	})
+	answers := func(host, path string, status int, text string) func() bool {
+		return func() bool {
+			r, _ := http.NewRequestWithContext(t.Context(), "GET", list.Reach.URL+path, nil)
+			r.Host = host
+			resp, err := http.DefaultClient.Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			body, _ := io.ReadAll(resp.Body)
+			return resp.StatusCode == status && strings.Contains(string(body), text)
+		}
+	}
+	until("a stranger reads the film", answers("example.org", list.Shares[0].Path, 200, film))
+	until("bob reads the diary", answers("localhost", folder+"/diary.txt", 200, "dear diary"))
+	until("a stranger cannot read the diary", answers("example.org", folder+"/diary.txt", 404, ""))
+	bob.Expect(
+		testnettest.Command{Args: "share ls", Text: []string{"holiday/film.txt (made by alice", "only this computer"}},
+		testnettest.Command{Args: "share rm holiday/film.txt", Text: []string{"ended the share link"}},
+		testnettest.Command{Args: "share rm holiday/film.txt", Code: 3},
+	)
+	until("the link has ended", answers("example.org", list.Shares[0].Path, 404, ""))
+
+	carol := testnettest.StartPeerIn(t, testnettest.NewDir(t), alice.Invite(), map[string]string{"name": "carol"})
+	until("carol shares the folder", func() bool {
+		code, _, _ := carol.Run("share", "holiday")
+		return code == 0
+	})
+	until("a stranger reads the diary", answers("example.org", folder+"/diary.txt", 200, "dear diary"))
+	until("alice knows the link", func() bool {
+		_, out, _ := alice.Run("share", "ls")
+		return strings.Contains(out, "made by carol")
+	})
+	alice.Expect(testnettest.Command{Args: "peers evict carol --force", Text: []string{"Ended 1 share link"}})
+	until("carol's link has ended", answers("example.org", folder+"/diary.txt", 404, "ask them for a new one"))
+
+	alice.Expect(
+		testnettest.Command{Args: "share holiday/diary.txt"},
+		testnettest.Command{Args: "pin rm holiday"},
+		testnettest.Command{Args: "share ls", Text: []string{"holiday/diary.txt (made by alice)", "does not work any more"}},
+	)
+}

@@ -1,0 +1,95 @@
+package commands
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pinfold/pinfold/cli"
+	"github.com/pinfold/pinfold/testnet/testnettest"
+)
+
+// openTerminal opens a pseudo terminal. It returns the file that the program uses, and the
+// one for its user.
+func openTerminal(t *testing.T) (program, user *os.File) {
+	t.Helper()
+	user, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Skip("no pseudo terminals:", err)
+	}
+	t.Cleanup(func() { user.Close() })
+	number, err := unix.IoctlGetInt(int(user.Fd()), unix.TIOCGPTN)
+	if err == nil {
+		err = unix.IoctlSetPointerInt(int(user.Fd()), unix.TIOCSPTLCK, 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if program, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0); err != nil {
+		t.Fatal(err)
+	}
+	return program, user
+}
+
+// answer waits until the program has asked a question on the terminal, and types the answer.
+// It then discards what the program prints.
+func answer(user *os.File, text string) {
+	r := bufio.NewReader(user)
+	if _, err := r.ReadString(']'); err == nil {
+		fmt.Fprintln(user, text)
+	}
+	_, _ = io.Copy(io.Discard, r)
+}
+
+// If Kubo is installed but not running, `pinfold up` asks whether to use it.
+func TestUpAsksWhetherToUseKubo(t *testing.T) {
+	if c, err := net.Dial("tcp", "127.0.0.1:5001"); err == nil {
+		c.Close()
+		t.Skip("Kubo is running on this machine")
+	}
+	repo := t.TempDir()
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("IPFS_PATH", repo)
+	if err := os.WriteFile(filepath.Join(repo, "config"), []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, tc := range []struct{ answer, node string }{{"y", "Kubo at"}, {"", "Kubo at"}, {"n", "embedded IPFS node"}} {
+		t.Run(fmt.Sprintf("answer %q", tc.answer), func(t *testing.T) {
+			program, user := openTerminal(t)
+			go answer(user, tc.answer)
+			out, printed := io.Pipe()
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			done := make(chan int, 1)
+			go func() {
+				args := []string{"pinfold", "--dir", testnettest.NewDir(t), "up", "--name", "alice", "--cluster", "friends", "--give", "1GB"}
+				for _, set := range []string{"network.listen=/ip4/127.0.0.1/tcp/0", "network.mdns=false", "network.bootstrap=", "network.port_map=false",
+					"network.relay=false", "api.listen=", "gateway.listen=", "proxy.listen=", "ipfs.listen=/ip4/127.0.0.1/tcp/0"} {
+					args = append(args, "--set", set)
+				}
+				done <- cli.Run(ctx, args, cli.Streams{In: program, Out: printed, Err: program})
+				printed.Close()
+				program.Close()
+			}()
+			node := ""
+			for lines := bufio.NewScanner(out); lines.Scan(); {
+				if text, ok := strings.CutPrefix(strings.TrimSpace(lines.Text()), "IPFS node"); ok {
+					node = strings.TrimSpace(text)
+					stop()
+				}
+			}
+			code := <-done
+			if !strings.HasPrefix(node, tc.node) {
+				t.Errorf("the IPFS node is %q, want %q; exit code %d", node, tc.node, code)
+			}
+		})
+	}
+}

@@ -1,0 +1,245 @@
+package testnet_test
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/testnet"
+	"github.com/pinfold/pinfold/testnet/testnettest"
+)
+
+var homesRuns = flag.Int("homes.runs", 1, "how often each scenario in homes runs; with -v, it prints how long the runs took")
+
+// homesPatience is the timeout of the script commands connected and until.
+const homesPatience = 2 * time.Minute
+
+// TestHomes runs peers behind routers, in a small Internet with public IPFS nodes. The peers
+// have their default settings. Each script in the folder testdata/homes is a scenario, and can
+// use these commands besides those of testscript:
+//
+//	home NAME PLACE      adds a home; PLACE is one of testnet.Places
+//	fresh NAME PLACE     like home, but pinfold gets no directory, name or disk space
+//	started NAME         waits until the peer in a fresh home answers, without running pinfold
+//	NAME ARG...          runs pinfold in this home; must follow exec or until
+//	kubo NAME            starts Kubo in a home
+//	move NAME...         gives homes new public addresses
+//	in NAME PROGRAM ARG  runs another program in a home
+//	connected NAME PEER  waits until the pinfold in this home is connected to another member,
+//	                     but not if this is only possible through a public relay
+//	until TEXT NAME ARG  runs pinfold repeatedly until its output matches a regular expression
+//	sameSecret NAME NAME waits until two peers use the same secret; after !, checks that they do not
+//	timer                starts a timer
+//	within DURATION      fails if more than DURATION has passed since the timer started
+//	keep VARIABLE        stores the output of the last command in a variable
+//	otherSecret VARIABLE changes the key and the secret in an invite
+func TestHomes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts daemons: not with -short")
+	}
+	t.Setenv("PATH", filepath.Dir(kubotest.Binary(t))+string(os.PathListSeparator)+os.Getenv("PATH"))
+	internet, err := testnet.NewInternet(t.Context(), fmt.Sprintf("pinfold-test-%d", os.Getpid()))
+	if err != nil {
+		t.Skip("cannot build homes and routers: ", err)
+	}
+	dir, err := os.MkdirTemp("", "pf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := errors.Join(internet.Close(), os.RemoveAll(dir)); err != nil {
+			t.Error(err)
+		}
+	})
+	public, err := internet.StartIPFS(t.Context(), dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	times := newHomesTimes(t)
+	// Each script has its own homes. The name of a host contains the name of the script.
+	hosts := func(ts *testscript.TestScript, args []string, run func(host string) error) {
+		for _, name := range args {
+			ts.Check(run(ts.Name() + "-" + name))
+		}
+	}
+	addHome := func(setUp string) func(*testscript.TestScript, bool, []string) { // setUp is a line for the shell
+		return func(ts *testscript.TestScript, _ bool, args []string) {
+			hosts(ts, args[:1], func(host string) error {
+				data := filepath.Join(ts.Getenv("P"), args[0]+".home")
+				program := internet.Command(host, "pinfold", `"$@"`)
+				script := fmt.Sprintf("#!/bin/sh\nexport HOME=%s NAME=%s\n%s\nexec %s\n", data, args[0], setUp, strings.Join(program.Args, " "))
+				_, err := internet.AddHost(t.Context(), host, args[1])
+				if err := errors.Join(err, os.MkdirAll(data, 0o700)); err != nil {
+					return err
+				}
+				syscall.ForkLock.RLock() // a program that starts now would keep the script open, so that nobody could run it
+				defer syscall.ForkLock.RUnlock()
+				return os.WriteFile(filepath.Join(ts.Getenv("P"), args[0]), []byte(script), 0o700)
+			})
+		}
+	}
+	testscript.Run(t, testscript.Params{
+		Dir: homesScripts(t),
+		Setup: func(e *testscript.Env) error {
+			peers, err := os.MkdirTemp(dir, "")
+			e.Setenv("P", peers)
+			e.Setenv("PATH", peers+string(os.PathListSeparator)+e.Getenv("PATH"))
+			e.Setenv("PINFOLD_NETWORK_BOOTSTRAP", strings.Join(public, ","))
+			e.Setenv("PINFOLD_NETWORK_DELEGATED", "")
+			e.Setenv("PINFOLD_GIVE", "1GB")
+			return err
+		},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			"home":  addHome(`export PINFOLD_NAME=$NAME; set -- --dir $HOME/pinfold "$@"`),
+			"fresh": addHome("unset PINFOLD_GIVE"),
+			"started": func(ts *testscript.TestScript, _ bool, args []string) {
+				kubotest.Eventually(t, homesPatience, args[0]+" has started", func() error {
+					_, err := os.Stat(filepath.Join(ts.Getenv("P"), args[0]+".home", ".pinfold", "api.sock"))
+					return err
+				})
+			},
+			"kubo": func(ts *testscript.TestScript, _ bool, args []string) {
+				hosts(ts, args, func(host string) error {
+					return internet.StartKubo(t.Context(), host, filepath.Join(ts.Getenv("P"), args[0]+".home", ".ipfs"), public)
+				})
+			},
+			"move": func(ts *testscript.TestScript, _ bool, args []string) {
+				hosts(ts, args, func(host string) error { return internet.Move(t.Context(), host) })
+			},
+			"in": func(ts *testscript.TestScript, _ bool, args []string) {
+				hosts(ts, args[:1], func(host string) error { return internet.Command(host, args[1:]...).Run() })
+			},
+			"connected": func(ts *testscript.TestScript, _ bool, args []string) {
+				until(ts, fmt.Sprintf(`"peername":"%s","connected":true`, args[1]), args[0], "--json", "peers")
+			},
+			"until":      func(ts *testscript.TestScript, _ bool, args []string) { until(ts, args[0], args[1:]...) },
+			"keep":       testnettest.Keep,
+			"sameSecret": sameSecret,
+			"timer": func(ts *testscript.TestScript, _ bool, _ []string) {
+				ts.Setenv("TIMER", time.Now().Format(time.RFC3339Nano))
+			},
+			"within": func(ts *testscript.TestScript, _ bool, args []string) { times.check(ts, args[0]) },
+			"otherSecret": func(ts *testscript.TestScript, _ bool, args []string) {
+				invite, err := identity.ParseInvite(ts.Getenv(args[0]))
+				ts.Check(err)
+				invite.Secret, err = identity.NewSecret()
+				ts.Check(err)
+				invite.Key, err = identity.NewKey()
+				ts.Check(err)
+				ts.Setenv(args[0], invite.String())
+			},
+		},
+	})
+}
+
+// homesScripts returns the directory of the scripts. If each scenario runs several times,
+// the directory contains a copy of the script for each run.
+func homesScripts(t *testing.T) string {
+	const scripts = "testdata/homes"
+	if *homesRuns == 1 {
+		return scripts
+	}
+	dir := t.TempDir()
+	files, err := filepath.Glob(filepath.Join(scripts, "*.txtar"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		script, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range *homesRuns {
+			name := fmt.Sprintf("%s-%d.txtar", strings.TrimSuffix(filepath.Base(file), ".txtar"), i+1)
+			if err := os.WriteFile(filepath.Join(dir, name), script, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	return dir
+}
+
+// homesTimes contains the durations that the script command within has measured, in
+// seconds and by scenario.
+type homesTimes struct {
+	mu      sync.Mutex
+	seconds map[string][]float64
+}
+
+func newHomesTimes(t *testing.T) *homesTimes {
+	times := &homesTimes{seconds: map[string][]float64{}}
+	t.Cleanup(func() {
+		for scenario, s := range times.seconds {
+			slices.Sort(s)
+			t.Logf("%s: %d of %d runs in time, median %.1f s, longest %.1f s, all %.1f", scenario, len(s), *homesRuns, s[len(s)/2], s[len(s)-1], s)
+		}
+	})
+	return times
+}
+
+func (h *homesTimes) check(ts *testscript.TestScript, limit string) {
+	start, err := time.Parse(time.RFC3339Nano, ts.Getenv("TIMER"))
+	ts.Check(err)
+	most, err := time.ParseDuration(limit)
+	ts.Check(err)
+	took := time.Since(start)
+	if took > most {
+		ts.Fatalf("took %.1f s, want at most %s", took.Seconds(), limit)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	scenario, _, _ := strings.Cut(ts.Name(), "-")
+	h.seconds[scenario] = append(h.seconds[scenario], took.Seconds())
+}
+
+// until runs a program repeatedly until its output matches a regular expression.
+func until(ts *testscript.TestScript, text string, command ...string) {
+	want, start := regexp.MustCompile(text), time.Now()
+	for range time.Tick(100 * time.Millisecond) {
+		cmd := exec.Command(filepath.Join(ts.Getenv("P"), command[0]), command[1:]...)
+		cmd.Env = append(os.Environ(), "PATH="+ts.Getenv("PATH"))
+		if out, err := cmd.Output(); want.Match(out) {
+			break
+		} else if time.Since(start) > homesPatience {
+			ts.Fatalf("%q prints %q (%v), want %s", command, out, err, text)
+		}
+	}
+	ts.Logf("after %.1f s", time.Since(start).Seconds())
+	ts.Check(ts.Exec(command[0], command[1:]...)) // for the script commands stdout and keep
+}
+
+func sameSecret(ts *testscript.TestScript, differ bool, homes []string) {
+	newest := func(home string) identity.Secret {
+		found, _ := filepath.Glob(filepath.Join(ts.Getenv("P"), home+".home", "pinfold", "clusters", "*", "secret"))
+		if len(found) != 1 {
+			ts.Fatalf("%s has the files %v, want one with secrets", home, found)
+		}
+		secrets, err := identity.LoadSecrets(found[0])
+		ts.Check(err)
+		return secrets.Newest()
+	}
+	start := time.Now()
+	for range time.Tick(100 * time.Millisecond) {
+		same := newest(homes[0]) == newest(homes[1])
+		if same != differ {
+			return
+		}
+		if differ || time.Since(start) > homesPatience {
+			ts.Fatalf("%v have the same secret: %t", homes, same)
+		}
+	}
+}

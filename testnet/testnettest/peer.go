@@ -1,0 +1,133 @@
+package testnettest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/pinfold/pinfold/cli"
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/datadir"
+)
+
+// Peer is a running peer with an embedded IPFS node.
+type Peer struct {
+	Dir string
+	t   *testing.T
+}
+
+// PeerIn returns a Peer whose commands use the given directory. It starts no daemon.
+func PeerIn(t *testing.T, dir string) Peer { return Peer{Dir: dir, t: t} }
+
+// NewDir returns a directory for a new peer.
+func NewDir(t *testing.T) string {
+	t.Helper()
+	parent, err := os.MkdirTemp("", "pfc") // use a short path, because the path of a Unix socket has a maximum length
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(parent) })
+	return filepath.Join(parent, "p")
+}
+
+// StartPeer starts a peer. The peer joins the cluster in the invite, or creates a
+// cluster if the invite is "".
+func StartPeer(t *testing.T, name, invite string) Peer {
+	t.Helper()
+	return StartPeerIn(t, NewDir(t), invite, map[string]string{"name": name})
+}
+
+// StartPeerWith starts a peer with additional settings in a new cluster.
+func StartPeerWith(t *testing.T, more map[string]string) Peer {
+	t.Helper()
+	return StartPeerIn(t, NewDir(t), "", more)
+}
+
+// StartPeerIn starts a peer in the given directory, with additional settings. The peer runs
+// until the test ends.
+func StartPeerIn(t *testing.T, dir, invite string, more map[string]string) Peer {
+	t.Helper()
+	p := PeerIn(t, dir)
+	opts := daemon.Options{Dir: datadir.Dir(p.Dir), Version: "test", Flags: map[string]string{
+		"name": "alice", "give": "1GB", "network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false", "network.relay": "false",
+		"gateway.listen": "", "api.listen": "", "proxy.listen": "", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
+	}}
+	maps.Copy(opts.Flags, more)
+	if invite != "" {
+		if _, err := daemon.Join(t.Context(), opts, invite); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d, err := daemon.New(t.Context(), opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- d.Run(ctx) }()
+	t.Cleanup(func() {
+		stop()
+		if err := <-done; err != nil && !errors.Is(err, daemon.ErrRestart) {
+			t.Errorf("daemon: %v", err)
+		}
+	})
+	return p
+}
+
+// Run runs a command line and returns its exit code and output.
+func (p Peer) Run(args ...string) (code int, stdout, stderr string) {
+	var out, errs bytes.Buffer
+	code = p.RunInto(p.t.Context(), &out, &errs, args...)
+	return code, out.String(), errs.String()
+}
+
+// RunInto runs a command line that writes to out and errs, and returns its exit code.
+func (p Peer) RunInto(ctx context.Context, out, errs io.Writer, args ...string) int {
+	return cli.Run(ctx, append([]string{"pinfold", "--dir", p.Dir}, args...), cli.Streams{In: strings.NewReader(""), Out: out, Err: errs})
+}
+
+// MissingCID is the CID of data that no node has.
+const MissingCID = "bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy"
+
+// Command contains a command line, its expected exit code and parts of its expected output.
+type Command struct {
+	Args string
+	Code int
+	Text []string
+}
+
+// Expect runs commands, and fails the test if an exit code or an output is not as expected.
+func (p Peer) Expect(all ...Command) {
+	p.t.Helper()
+	for _, s := range all {
+		code, out, errs := p.Run(strings.Fields(s.Args)...)
+		if code != s.Code {
+			p.t.Errorf("pinfold %s: exit code %d, want %d\n%s%s", s.Args, code, s.Code, out, errs)
+		}
+		for _, text := range s.Text {
+			if !strings.Contains(Unwrap(out+errs), text) {
+				p.t.Errorf("pinfold %s does not say %q:\n%s%s", s.Args, text, out, errs)
+			}
+		}
+	}
+}
+
+// Unwrap joins the lines of wrapped text.
+func Unwrap(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// Invite returns an invite without limits to the cluster of the peer.
+func (p Peer) Invite() string {
+	p.t.Helper()
+	var made struct{ Invite string }
+	if _, out, errs := p.Run("--json", "invite", "--uses", "0", "--expire-in", "0"); json.Unmarshal([]byte(out), &made) != nil {
+		p.t.Fatalf("%s%s", out, errs)
+	}
+	return made.Invite
+}

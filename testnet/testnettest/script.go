@@ -1,0 +1,47 @@
+package testnettest
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/pinfold/pinfold/cli"
+)
+
+// MainAsProgram runs the tests, and lets them run the test binary as the program pinfold. Call
+// it from TestMain. The functions in prepare run before the tests, and not in the program.
+func MainAsProgram(m *testing.M, prepare ...func()) {
+	testscript.Main(withExe{m, prepare}, map[string]func(){"pinfold": func() { os.Exit(cli.Main()) }})
+}
+
+// withExe sets Exe before it runs the tests.
+type withExe struct {
+	*testing.M
+	prepare []func()
+}
+
+func (m withExe) Run() int {
+	for _, prepare := range m.prepare {
+		prepare()
+	}
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() != "" { // benchmarks measure the real program
+		return buildAndRun(m.M)
+	}
+	var err error
+	if Exe, err = exec.LookPath("pinfold"); err != nil { // testscript has put it first on the PATH
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	return m.M.Run()
+}
+
+// Keep stores the output of the last command in a variable.
+func Keep(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile("stdout")))
+}
