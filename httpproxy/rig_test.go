@@ -10,19 +10,17 @@ import (
 	"net/http"
 	"net/textproto"
 	"os"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
 // patience is the timeout for operations that should succeed.
@@ -64,50 +62,9 @@ func joinPeer(t testing.TB, invite string, set ...string) *peer {
 
 func runPeer(t testing.TB, invite string, set []string) *peer {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "pfp") // short: unix sockets want it
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	p := &peer{t: t, dir: datadir.Dir(filepath.Join(dir, "p"))}
-	flags := map[string]string{
-		"name": "p1", "give": "8GB", "network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false",
-		"network.relay": "false", "gateway.listen": "", "api.listen": "", "proxy.listen": "127.0.0.1:0", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
-	}
-	for _, s := range set {
-		key, value, _ := strings.Cut(s, "=")
-		flags[key] = value
-	}
-	opts := daemon.Options{Dir: p.dir, Flags: flags, Version: "test"}
-	if invite != "" {
-		if _, err := daemon.Join(t.Context(), opts, invite); err != nil {
-			t.Fatal(err)
-		}
-	}
-	d, err := daemon.New(t.Context(), opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, a := range d.StartInfo(t.Context()).API {
-		if strings.HasPrefix(a, "http") {
-			p.rest = a
-		}
-	}
-	for _, a := range d.StartInfo(t.Context()).Proxy {
-		if strings.HasPrefix(a, "http") {
-			p.api = a
-		}
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- d.Run(ctx) }()
-	p.stop = sync.OnceFunc(func() {
-		stop()
-		if err := <-done; err != nil && !errors.Is(err, context.Canceled) {
-			t.Errorf("daemon: %v", err)
-		}
-	})
-	t.Cleanup(p.stop)
+	usual := []string{"name=p1", "give=8GB", "proxy.listen=127.0.0.1:0"}
+	started := testnettest.StartPeerIn(t, testnettest.NewDir(t), invite, testnettest.Settings(append(usual, set...)...))
+	p := &peer{t: t, dir: datadir.Dir(started.Dir), api: started.Proxy, rest: started.REST, stop: started.Stop}
 	kubotest.Eventually(t, patience, "the peer is a member", func() error {
 		r := ask(t, p.api, request{path: "id"})
 		if r.status != 200 || !strings.Contains(r.body, `"Peers":`) {

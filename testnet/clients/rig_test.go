@@ -7,12 +7,10 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -48,49 +46,16 @@ func onBothNodes(t *testing.T, test func(t *testing.T, p *peer, embedded bool)) 
 // creates a cluster.
 func startPeer(t *testing.T, invite string, settings ...string) *peer {
 	t.Helper()
-	temp, err := os.MkdirTemp("", "pfc") // t.TempDir is too long for a unix socket
+	usual := []string{"name=p1", "give=8GB", "api.listen=127.0.0.1:0", "proxy.listen=127.0.0.1:0"}
+	started := testnettest.StartPeerIn(t, testnettest.NewDir(t), invite, testnettest.Settings(append(usual, settings...)...))
+	token, err := os.ReadFile(datadir.Dir(started.Dir).Token())
 	check(t, err)
-	t.Cleanup(func() { os.RemoveAll(temp) })
-	opts := daemon.Options{Dir: datadir.Dir(filepath.Join(temp, "p")), Version: "test", Flags: map[string]string{
-		"name": "p1", "give": "8GB", "gateway.listen": "", "api.listen": "127.0.0.1:0", "proxy.listen": "127.0.0.1:0", "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0",
-		"network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false", "network.relay": "false",
-	}}
-	for _, s := range settings {
-		key, value, _ := strings.Cut(s, "=")
-		opts.Flags[key] = value
-	}
-	if invite != "" {
-		_, err := daemon.Join(t.Context(), opts, invite)
-		check(t, err)
-	}
-	d, err := daemon.New(t.Context(), opts)
-	check(t, err)
-	info := d.StartInfo(t.Context())
-	ctx, stop := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- d.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-done; err != nil && !errors.Is(err, context.Canceled) {
-			t.Errorf("daemon: %v", err)
-		}
-	})
-	token, err := os.ReadFile(opts.Dir.Token())
-	check(t, err)
-	p := &peer{rest: "http://127.0.0.1:" + httpPort(info.API), proxy: "/ip4/127.0.0.1/tcp/" + httpPort(info.Proxy), token: strings.TrimSpace(string(token))}
+	p := &peer{rest: "http://127.0.0.1:" + portOf(started.REST), proxy: "/ip4/127.0.0.1/tcp/" + portOf(started.Proxy), token: strings.TrimSpace(string(token))}
 	p.await(t, "/peers", `"state":"active"`, 1)
 	return p
 }
 
-// httpPort returns the port of the first address that is not a unix socket.
-func httpPort(addresses []string) string {
-	for _, a := range addresses {
-		if strings.HasPrefix(a, "http") {
-			return a[strings.LastIndexByte(a, ':')+1:]
-		}
-	}
-	return ""
-}
+func portOf(url string) string { return url[strings.LastIndexByte(url, ':')+1:] }
 
 // call sends a request such as "GET /id" to the REST API, and returns the status and the
 // body of the response. If file is not "", the request uploads a file with this content.

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"os"
@@ -25,12 +24,8 @@ type freshComputer struct {
 }
 
 func newFreshComputer(t *testing.T) freshComputer {
-	l, err := net.Listen("tcp", "127.0.0.1:0") // the page needs a port that stays when the peer restarts
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	c := freshComputer{t, []string{"HOME=" + filepath.Dir(testnettest.NewDir(t)), "PATH=" + os.Getenv("PATH"), "PINFOLD_API_LISTEN=" + l.Addr().String(),
+	api := "127.0.0.1:" + testnettest.FreePort(t) // the page needs a port that stays when the peer restarts
+	c := freshComputer{t, []string{"HOME=" + filepath.Dir(testnettest.NewDir(t)), "PATH=" + os.Getenv("PATH"), "PINFOLD_API_LISTEN=" + api,
 		"PINFOLD_NETWORK_LISTEN=/ip4/127.0.0.1/tcp/0", "PINFOLD_IPFS_LISTEN=/ip4/127.0.0.1/tcp/0", "PINFOLD_IPFS_NODE=embedded", "PINFOLD_GATEWAY_LISTEN=",
 		"PINFOLD_PROXY_LISTEN=", "PINFOLD_NETWORK_MDNS=false", "PINFOLD_NETWORK_BOOTSTRAP=", "PINFOLD_NETWORK_PORT_MAP=false"}}
 	t.Cleanup(func() { c.pinfold("down") })

@@ -102,7 +102,7 @@ func TestGatewayShowsMediaAndWebsitesInChromium(t *testing.T) {
 		t.Skip("plays films in a browser")
 	}
 	b := newBrowser(t)
-	gateway, api, proxy := "127.0.0.1:"+freePort(t), "127.0.0.1:"+freePort(t), "127.0.0.1:"+freePort(t)
+	gateway, api, proxy := "127.0.0.1:"+testnettest.FreePort(t), "127.0.0.1:"+testnettest.FreePort(t), "127.0.0.1:"+testnettest.FreePort(t)
 	p := testnettest.StartPeerWith(t, map[string]string{"gateway.listen": gateway, "api.listen": api, "proxy.listen": proxy})
 	add := func(path string) string {
 		code, out, errs := p.Run("add", "-rQ", path)

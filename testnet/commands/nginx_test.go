@@ -7,7 +7,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -27,7 +26,7 @@ import (
 func TestNginx(t *testing.T) {
 	for _, tc := range []struct{ name, host, base string }{{"own host", "pins.example.org", ""}, {"path", "example.org", "/pinfold"}} {
 		t.Run(tc.name, func(t *testing.T) {
-			api, proxy, https, plain := freePort(t), freePort(t), freePort(t), freePort(t)
+			api, proxy, https, plain := testnettest.FreePort(t), testnettest.FreePort(t), testnettest.FreePort(t), testnettest.FreePort(t)
 			startNginx(t, strings.NewReplacer("443 ssl", https+" ssl; listen 127.0.0.1:"+plain, "9094", api, "9095", proxy).Replace(recipe(t, tc.host)))
 			public := "https://" + tc.host + ":" + https + tc.base
 			// proxy.anonymous keeps its default, because the header alone must be enough.
@@ -85,7 +84,7 @@ func startNginx(t *testing.T, server string) {
 
 // TestBareNginxIsNotLocal checks a configuration in which somebody has forgotten the headers.
 func TestBareNginxIsNotLocal(t *testing.T) {
-	proxy, port := freePort(t), freePort(t)
+	proxy, port := testnettest.FreePort(t), testnettest.FreePort(t)
 	startNginx(t, "server { listen 127.0.0.1:"+port+"; location / { proxy_http_version 1.0; proxy_pass http://127.0.0.1:"+proxy+"; } }")
 	testnettest.StartPeerWith(t, map[string]string{"proxy.listen": "127.0.0.1:" + proxy})
 	for port, want := range map[string]int{port: 401, proxy: 200} {
@@ -103,9 +102,9 @@ func TestBareNginxIsNotLocal(t *testing.T) {
 // TestNginxWithoutATraceIsNotLocal checks the default of nginx since 1.29.7, whose requests look
 // like those of a program on this computer.
 func TestNginxWithoutATraceIsNotLocal(t *testing.T) {
-	settings, port, server := map[string]string{"api.url": "https://pins.example.org"}, freePort(t), ""
+	settings, port, server := map[string]string{"api.url": "https://pins.example.org"}, testnettest.FreePort(t), ""
 	for key, path := range map[string]string{"api.listen": "/", "proxy.listen": "/api/v0/", "gateway.listen": "/ipfs/"} {
-		settings[key] = "127.0.0.1:" + freePort(t)
+		settings[key] = "127.0.0.1:" + testnettest.FreePort(t)
 		server += "location " + path + " { proxy_pass http://" + settings[key] + "; }"
 	}
 	startNginx(t, "server { listen 127.0.0.1:"+port+`; proxy_http_version 1.1; proxy_set_header Connection "";`+server+"}")
@@ -198,17 +197,6 @@ func testAPIsBehindNginx(t *testing.T, p testnettest.Peer, https string) {
 			t.Errorf("POST %s: %d %.500s, %v", path, resp.StatusCode, body, err)
 		}
 	}
-}
-
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	_, port, _ := net.SplitHostPort(l.Addr().String())
-	return port
 }
 
 // writeCertificate writes the certificate of package httptest and its key.

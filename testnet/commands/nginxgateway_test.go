@@ -17,7 +17,7 @@ func TestGatewayBehindNginx(t *testing.T) {
 	}
 	b := newBrowser(t)
 	for _, base := range []string{"", "/shared"} {
-		gateway, https := freePort(t), freePort(t)
+		gateway, https := testnettest.FreePort(t), testnettest.FreePort(t)
 		startNginx(t, strings.NewReplacer("443", https, "8081", gateway, "location /", "location "+base+"/").Replace(recipe(t, "files.example.org")))
 		public := "https://files.example.org:" + https + base
 		p := testnettest.StartPeerWith(t, map[string]string{"gateway.listen": "127.0.0.1:" + gateway, "gateway.url": public})

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/pinfold/pinfold/cli"
@@ -17,17 +18,20 @@ import (
 	"github.com/pinfold/pinfold/daemon/datadir"
 )
 
-// Peer is a running peer with an embedded IPFS node.
+// Peer is a peer inside the test's process. Its IPFS node is embedded, unless its settings say
+// otherwise.
 type Peer struct {
-	Dir string
-	t   *testing.T
+	Dir         string
+	REST, Proxy string // URLs of the REST API and the IPFS proxy; "" unless they listen on a port
+	Stop        func() // stops the daemon before the test ends
+	t           testing.TB
 }
 
 // PeerIn returns a Peer whose commands use the given directory. It starts no daemon.
-func PeerIn(t *testing.T, dir string) Peer { return Peer{Dir: dir, t: t} }
+func PeerIn(t testing.TB, dir string) Peer { return Peer{Dir: dir, t: t} }
 
 // NewDir returns a directory for a new peer.
-func NewDir(t *testing.T) string {
+func NewDir(t testing.TB) string {
 	t.Helper()
 	parent, err := os.MkdirTemp("", "pfc") // use a short path, because the path of a Unix socket has a maximum length
 	if err != nil {
@@ -39,20 +43,20 @@ func NewDir(t *testing.T) string {
 
 // StartPeer starts a peer. The peer joins the cluster in the invite, or creates a
 // cluster if the invite is "".
-func StartPeer(t *testing.T, name, invite string) Peer {
+func StartPeer(t testing.TB, name, invite string) Peer {
 	t.Helper()
 	return StartPeerIn(t, NewDir(t), invite, map[string]string{"name": name})
 }
 
 // StartPeerWith starts a peer with additional settings in a new cluster.
-func StartPeerWith(t *testing.T, more map[string]string) Peer {
+func StartPeerWith(t testing.TB, more map[string]string) Peer {
 	t.Helper()
 	return StartPeerIn(t, NewDir(t), "", more)
 }
 
 // StartPeerIn starts a peer in the given directory, with additional settings. The peer runs
 // until the test ends.
-func StartPeerIn(t *testing.T, dir, invite string, more map[string]string) Peer {
+func StartPeerIn(t testing.TB, dir, invite string, more map[string]string) Peer {
 	t.Helper()
 	p := PeerIn(t, dir)
 	opts := daemon.Options{Dir: datadir.Dir(p.Dir), Version: "test", Flags: map[string]string{
@@ -69,16 +73,42 @@ func StartPeerIn(t *testing.T, dir, invite string, more map[string]string) Peer 
 	if err != nil {
 		t.Fatal(err)
 	}
+	if opts.Flags["api.listen"]+opts.Flags["proxy.listen"] != "" {
+		info := d.StartInfo(t.Context())
+		p.REST, p.Proxy = firstURL(info.API), firstURL(info.Proxy)
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx) }()
-	t.Cleanup(func() {
+	p.Stop = sync.OnceFunc(func() {
 		stop()
 		if err := <-done; err != nil && !errors.Is(err, daemon.ErrRestart) {
 			t.Errorf("daemon: %v", err)
 		}
 	})
+	t.Cleanup(p.Stop)
 	return p
+}
+
+// firstURL returns the first address that is not a unix socket, or "".
+func firstURL(addresses []string) string {
+	for _, a := range addresses {
+		if strings.HasPrefix(a, "http") {
+			return a
+		}
+	}
+	return ""
+}
+
+// Settings turns texts such as "name=bob" into settings for StartPeerIn. If a key appears
+// twice, its last value counts.
+func Settings(texts ...string) map[string]string {
+	settings := map[string]string{}
+	for _, text := range texts {
+		key, value, _ := strings.Cut(text, "=")
+		settings[key] = value
+	}
+	return settings
 }
 
 // Run runs a command line and returns its exit code and output.

@@ -16,6 +16,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -143,13 +144,25 @@ func Random(size int) []byte {
 	return out
 }
 
-// FreePort returns a TCP port that is free at the moment.
-func FreePort(t testing.TB) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+// The ports of FreePort lie below those that Linux, macOS and Windows choose by themselves.
+const firstPort, portCount = 10_000, 22_000
+
+var (
+	portOffset = rand.Uint32N(portCount) // keeps test programs that run at the same time apart
+	portsUsed  atomic.Uint32
+)
+
+// FreePort returns a TCP port that is free at the moment. It stays free until the test uses
+// it, because neither the system nor this function gives it to a test that runs in parallel.
+func FreePort(t testing.TB) (port string) {
+	t.Helper()
+	for range 100 {
+		port = fmt.Sprint(firstPort + (portOffset+portsUsed.Add(1))%portCount)
+		if l, err := net.Listen("tcp", "127.0.0.1:"+port); err == nil {
+			l.Close()
+			return port
+		}
 	}
-	defer l.Close()
-	_, port, _ := net.SplitHostPort(l.Addr().String())
-	return port
+	t.Fatalf("100 ports are in use, the last one is %s", port)
+	return ""
 }
