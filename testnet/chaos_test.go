@@ -47,6 +47,7 @@ type chaos struct {
 // In the end, pinfold must have pinned each file once on every node, and the pins of the
 // nodes' owners must be unchanged.
 func TestPinWhileKillingPeersAndKubos(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("skipped with -short: starts Kubo")
 	}

@@ -34,6 +34,7 @@ var (
 // TestOneChangeReadsLittle appends 100 bytes to a file in a followed folder, and counts the bytes
 // that all peers read from files and sockets. With its flags, it is also a benchmark.
 func TestOneChangeReadsLittle(t *testing.T) {
+	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: *growthMembers, Give: "200GB"})
 	p, folder := n.Peers[0], t.TempDir()
 	size := fillFolder(t, filepath.Join(folder, "photos"), *growthPhotos, 3_000_000) + fillFolder(t, filepath.Join(folder, "notes"), *growthFiles, 6000)

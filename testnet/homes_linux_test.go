@@ -47,6 +47,8 @@ const homesPatience = 2 * time.Minute
 //	within DURATION      fails if more than DURATION has passed since the timer started
 //	keep VARIABLE        stores the output of the last command in a variable
 //	otherSecret VARIABLE changes the key and the secret in an invite
+//
+// The scripts run in parallel with each other, but not with other tests, because they measure time.
 func TestHomes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")

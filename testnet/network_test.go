@@ -80,6 +80,7 @@ func blob(i, size int) []byte {
 }
 
 func TestAddedFileIsReadableAtEveryPeer(t *testing.T) {
+	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 3})
 	content := blob(1, 2_000_000)
 	root := testnettest.Add(t, n.Peers[0], content, 2)
@@ -88,6 +89,7 @@ func TestAddedFileIsReadableAtEveryPeer(t *testing.T) {
 }
 
 func TestAddedFileSurvivesKill9(t *testing.T) {
+	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 2})
 	adder := n.Peers[0]
 	content := blob(2, 3_000_000)
@@ -106,6 +108,7 @@ func TestAddedFileSurvivesKill9(t *testing.T) {
 }
 
 func TestPinOnBothSidesOfASplit(t *testing.T) {
+	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 3})
 	p1, p3 := n.Peers[0], n.Peers[2]
 	before := blob(7, 100_000)
@@ -150,6 +153,7 @@ func TestPinOnBothSidesOfASplit(t *testing.T) {
 
 // One peer pins without a pause, and is killed again and again.
 func TestAcknowledgedPinsSurviveKill9(t *testing.T) {
+	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 2})
 	victim := n.Peers[1]
 	var acknowledged []cid.Cid

@@ -25,6 +25,7 @@ type Peer struct {
 	Client *client.Client // calls the peer's REST API, also after the peer has been restarted
 
 	exe      string
+	env      []string
 	internet *Internet // simulated Internet that the peer is connected to; nil if the peer uses only loopback
 	pinfold  *process
 	kubo     *process // nil if the Network did not start a Kubo for this peer
@@ -95,6 +96,7 @@ func (p *Peer) Start(ctx context.Context) error {
 	defer log.Close()
 	cmd := p.command(p.exe, "--dir", p.Dir, "up")
 	cmd.Env = append(os.Environ(), daemon.ControlEnv+"="+p.controlFile())
+	cmd.Env = append(cmd.Env, p.env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if p.pinfold, err = startProcess(cmd); err != nil {
 		return err

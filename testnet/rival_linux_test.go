@@ -46,6 +46,7 @@ func TestIPFSClusterSpeed(t *testing.T) {
 	httpClient := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
 	t.Cleanup(httpClient.CloseIdleConnections)
 	c.pinAt = func(ctx context.Context, n int, k cid.Cid) error { return pinAtRival(ctx, rivals[n], httpClient, k) }
+	defer func(calm bool) { *chaosCalm = calm }(*chaosCalm)
 	*chaosCalm = true // this test only measures the speed
 	c.measure("ipfs-cluster "+ipfsclustertest.Version, func() {})
 }

@@ -34,6 +34,7 @@ type Options struct {
 	Keep  bool     // keep the directory when the network stops, and use its content again at the next start; otherwise, Start deletes the content
 	Exe   string   // path of the pinfold program
 	Give  string   // disk space that each peer lends, such as "10GB"
+	Env   []string // further environment variables of the running peers, as NAME=VALUE
 
 	Cluster string   // name of the cluster; default: a name that contains the name of the first peer
 	Links   []string // invites from other clusters, which the peers use as their IPFS nodes; the first peer uses the first invite, and so on
@@ -110,7 +111,7 @@ func Start(ctx context.Context, opts Options) (_ *Network, err error) {
 // that cluster as its IPFS node.
 func (n *Network) AddPeer(ctx context.Context, link string) error {
 	p := newPeer(n.opts.Dir, len(n.Peers))
-	p.exe, p.internet = n.opts.Exe, n.internet
+	p.exe, p.env, p.internet = n.opts.Exe, n.opts.Env, n.internet
 	n.Peers = append(n.Peers, p)
 	if err := n.startPeer(ctx, p, len(n.Peers)-1, link); err != nil {
 		return fmt.Errorf("start %s: %w", p.Name, err)

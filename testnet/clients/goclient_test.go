@@ -12,8 +12,8 @@ import (
 // Kubo's Go client adds, lists, reads and pins files and directories with the same results
 // as on a plain Kubo. The program in ipfsclient/kubotest/kubo/goclient makes the calls.
 func TestKubosGoClient(t *testing.T) {
+	program := kubotest.GoClient(t) // the first build would slow down parallel tests
 	t.Parallel()
-	program := kubotest.GoClient(t)
 	run := func(t *testing.T, api string) string {
 		out, err := exec.CommandContext(t.Context(), program, api).CombinedOutput()
 		if err != nil {

@@ -36,14 +36,17 @@ var (
 // An ipfs-cluster uses pinfold's IPFS proxy as its IPFS node, either directly or through the
 // command `pinfold bridge` on another member's computer.
 func TestIPFSClusterUsesPinfoldAsNode(t *testing.T) {
+	ipfsClusterProgram(t)
+	t.Parallel()
 	t.Run("directly", func(t *testing.T) {
+		t.Parallel()
 		port := testnettest.FreePort(t)
-		t.Setenv("PINFOLD_PROXY_LISTEN", "127.0.0.1:"+port)
 		kubo := kubotest.Start(t)
-		peers := testnettest.Start(t, testnet.Options{Peers: 1, APIs: []string{kubo.API}}).Peers
+		peers := testnettest.Start(t, testnet.Options{Peers: 1, APIs: []string{kubo.API}, Env: []string{"PINFOLD_PROXY_LISTEN=127.0.0.1:" + port}}).Peers
 		testIPFSClusterAbove(t, port, peers[0], kubo)
 	})
 	t.Run("through a bridge", func(t *testing.T) {
+		t.Parallel()
 		port := testnettest.FreePort(t)
 		kubo := kubotest.Start(t)
 		peers := testnettest.Start(t, testnet.Options{Peers: 2, APIs: []string{kubo.API}}).Peers
@@ -116,6 +119,8 @@ func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo
 
 // A pinfold peer uses the IPFS proxy of an ipfs-cluster as its IPFS node.
 func TestPinfoldUsesIPFSClusterAsNode(t *testing.T) {
+	ipfsClusterProgram(t)
+	t.Parallel()
 	below := newIPFSCluster(t)
 	kubo := kubotest.Start(t)
 	below.Proxy = testnettest.FreePort(t)
@@ -166,8 +171,9 @@ func TestPinfoldUsesIPFSClusterAsNode(t *testing.T) {
 // ipfsCluster is a peer of ipfs-cluster.
 type ipfsCluster struct{ *ipfsclustertest.Peer }
 
-// newIPFSCluster returns a new ipfs-cluster with one peer, which is not running yet.
-func newIPFSCluster(t *testing.T) ipfsCluster {
+// ipfsClusterProgram returns the path of ipfs-cluster-service. Tests call it before t.Parallel,
+// so that the first build runs once, and does not slow down tests that have timeouts.
+func ipfsClusterProgram(t *testing.T) string {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("skipped with -short: starts ipfs-cluster")
@@ -176,7 +182,13 @@ func newIPFSCluster(t *testing.T) ipfsCluster {
 	if err != nil {
 		t.Skipf("needs ipfs-cluster: %v", err)
 	}
-	return ipfsCluster{ipfsclustertest.NewPeer(t, exe)}
+	return exe
+}
+
+// newIPFSCluster returns a new ipfs-cluster with one peer, which is not running yet.
+func newIPFSCluster(t *testing.T) ipfsCluster {
+	t.Helper()
+	return ipfsCluster{ipfsclustertest.NewPeer(t, ipfsClusterProgram(t))}
 }
 
 func (r ipfsCluster) change(t *testing.T, method, path string) {

@@ -36,6 +36,8 @@ type move struct {
 }
 
 func TestGuideToMovingFromIPFSCluster(t *testing.T) {
+	ipfsClusterProgram(t)
+	t.Parallel()
 	m := newMove(t)
 	m.fillOldCluster()
 	m.runOperatorScript()
@@ -43,10 +45,12 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 	m.sh(0, "ipfs pin add --name mine "+m.cids["named"])
 
 	// The old peers keep running for a moment, to see that take-over refuses.
-	t.Setenv("PINFOLD_TRACKER_GRACE", "2s")
-	t.Setenv("PINFOLD_TRACKER_KEEP", "20s")     // so long, the members are new to each other
-	t.Setenv("IPFS_CLUSTER_PATH", m.old[1].Dir) // for the health check of the second member
-	m.peers = testnettest.Start(t, testnet.Options{Peers: 3, APIs: []string{m.kubos[0].API, m.kubos[1].API, m.kubos[2].API}}).Peers
+	env := []string{
+		"PINFOLD_TRACKER_GRACE=2s",
+		"PINFOLD_TRACKER_KEEP=20s",          // so long, the members are new to each other
+		"IPFS_CLUSTER_PATH=" + m.old[1].Dir, // for the health check of the second member
+	}
+	m.peers = testnettest.Start(t, testnet.Options{Peers: 3, APIs: []string{m.kubos[0].API, m.kubos[1].API, m.kubos[2].API}, Env: env}).Peers
 	m.checkRefusalWhileRunning()
 	for _, old := range m.old {
 		old.Stop(t)

@@ -46,6 +46,7 @@ func post(t *testing.T, base, path string, header ...string) (int, string) {
 // bridge. They may do what that member's token for this peer allows, until the token is
 // revoked.
 func TestBridge(t *testing.T) {
+	t.Parallel()
 	alice := testnettest.StartPeer(t, "alice", "")
 	_, invite, _ := alice.Run("invite", "--json")
 	var inv struct{ Invite string }
@@ -131,6 +132,7 @@ func TestBridge(t *testing.T) {
 // TestKuboCommandsThroughABridge runs the real ipfs program through a bridge. The program
 // uses another member's IPFS API with the permissions of this peer.
 func TestKuboCommandsThroughABridge(t *testing.T) {
+	t.Parallel()
 	bin := kubotest.Binary(t)
 	alice := testnettest.StartPeer(t, "alice", "")
 	_, invite, _ := alice.Run("invite", "--json")

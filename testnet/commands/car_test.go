@@ -18,6 +18,7 @@ import (
 )
 
 func TestRESTAddsCARFiles(t *testing.T) {
+	t.Parallel()
 	port := testnettest.FreePort(t)
 	p := testnettest.StartPeerWith(t, map[string]string{"api.listen": "127.0.0.1:" + port})
 	token, err := os.ReadFile(filepath.Join(p.Dir, "admin.token"))

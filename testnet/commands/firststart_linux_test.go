@@ -74,6 +74,7 @@ func (b browser) submit(button string, fields map[string]string) {
 }
 
 func TestFirstStartNeedsOnlyThePage(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}
@@ -158,6 +159,7 @@ func testPhone(t *testing.T, b browser, c freshComputer) {
 
 // A pin makes the cluster worth keeping, even if the user has never seen the page.
 func TestFirstStartEndsWithTheFirstPin(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}
@@ -176,6 +178,7 @@ func TestFirstStartEndsWithTheFirstPin(t *testing.T) {
 }
 
 func TestFirstStartEndsWithAFollowedFolder(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}

@@ -98,6 +98,7 @@ func webPage(t *testing.T, link string) string {
 // TestFullDisk checks that a peer with a full disk still serves its data, and explains
 // why it refuses changes. When space is free again, the peer accepts changes.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	dir := testnettest.NewDir(t)
 	smallDisk(t, dir)
 	p := testnettest.StartPeerIn(t, dir, "", map[string]string{"tracker.reserve": "0B", "give": "100MB", "api.listen": "127.0.0.1:0"})
@@ -124,6 +125,7 @@ func TestFullDisk(t *testing.T) {
 // TestAddLeavesTheReserveFree checks that `pinfold add` refuses data if the disk has less
 // free space than tracker.reserve.
 func TestAddLeavesTheReserveFree(t *testing.T) {
+	t.Parallel()
 	dir := testnettest.NewDir(t)
 	smallDisk(t, dir)
 	p := testnettest.StartPeerIn(t, dir, "", map[string]string{"tracker.reserve": "1GB", "give": "100MB"})
@@ -133,6 +135,7 @@ func TestAddLeavesTheReserveFree(t *testing.T) {
 // TestStartWithoutAWritableDisk checks that the start fails immediately and explains why,
 // if the disk is full or cannot be written.
 func TestStartWithoutAWritableDisk(t *testing.T) {
+	t.Parallel()
 	for _, below := range []string{"", "ipfs"} {
 		t.Run(filepath.Join("p", below), func(t *testing.T) {
 			dir := testnettest.NewDir(t)
@@ -156,6 +159,7 @@ func TestStartWithoutAWritableDisk(t *testing.T) {
 
 // TestStartOnANearlyFullDisk checks that a peer can start with little free space.
 func TestStartOnANearlyFullDisk(t *testing.T) {
+	t.Parallel()
 	dir := testnettest.NewDir(t)
 	smallDisk(t, dir)
 	more := map[string]string{"tracker.reserve": "0B", "give": "100MB"}
@@ -178,6 +182,7 @@ func TestStartOnANearlyFullDisk(t *testing.T) {
 // TestEmbeddedNodeWithAFullDisk uses a separate disk for the blocks of the embedded IPFS
 // node. Only this disk is full, and later read-only.
 func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
+	t.Parallel()
 	dir := testnettest.NewDir(t)
 	blocks := filepath.Join(dir, "ipfs", "blocks")
 	smallDisk(t, blocks)

@@ -98,6 +98,7 @@ const attack = `
 	if (origin === new URL(secret).origin) return 'has the origin ' + origin`
 
 func TestGatewayShowsMediaAndWebsitesInChromium(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("plays films in a browser")
 	}

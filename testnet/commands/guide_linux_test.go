@@ -22,6 +22,7 @@ const patience = 2 * time.Minute
 // TestGuides gives each document a network of its own, so that the usual ports are free and
 // the Internet is out of reach. With -v, it prints all commands and their output.
 func TestGuides(t *testing.T) {
+	t.Parallel()
 	for _, file := range documents(t) {
 		name := strings.TrimSuffix(filepath.Base(file), ".md")
 		t.Run(name, func(t *testing.T) {

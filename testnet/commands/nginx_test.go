@@ -24,6 +24,7 @@ import (
 // TestNginx runs the nginx configurations in docs/guide/reverse-proxy.md in front of a peer.
 // Without a token, clients must not be able to do anything.
 func TestNginx(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct{ name, host, base string }{{"own host", "pins.example.org", ""}, {"path", "example.org", "/pinfold"}} {
 		t.Run(tc.name, func(t *testing.T) {
 			api, proxy, https, plain := testnettest.FreePort(t), testnettest.FreePort(t), testnettest.FreePort(t), testnettest.FreePort(t)
@@ -84,6 +85,7 @@ func startNginx(t *testing.T, server string) {
 
 // TestBareNginxIsNotLocal checks a configuration in which somebody has forgotten the headers.
 func TestBareNginxIsNotLocal(t *testing.T) {
+	t.Parallel()
 	proxy, port := testnettest.FreePort(t), testnettest.FreePort(t)
 	startNginx(t, "server { listen 127.0.0.1:"+port+"; location / { proxy_http_version 1.0; proxy_pass http://127.0.0.1:"+proxy+"; } }")
 	testnettest.StartPeerWith(t, map[string]string{"proxy.listen": "127.0.0.1:" + proxy})
@@ -102,6 +104,7 @@ func TestBareNginxIsNotLocal(t *testing.T) {
 // TestNginxWithoutATraceIsNotLocal checks the default of nginx since 1.29.7, whose requests look
 // like those of a program on this computer.
 func TestNginxWithoutATraceIsNotLocal(t *testing.T) {
+	t.Parallel()
 	settings, port, server := map[string]string{"api.url": "https://pins.example.org"}, testnettest.FreePort(t), ""
 	for key, path := range map[string]string{"api.listen": "/", "proxy.listen": "/api/v0/", "gateway.listen": "/ipfs/"} {
 		settings[key] = "127.0.0.1:" + testnettest.FreePort(t)

@@ -11,6 +11,7 @@ import (
 )
 
 func TestGatewayBehindNginx(t *testing.T) {
+	t.Parallel()
 	folder := filepath.Join(t.TempDir(), "holiday")
 	if err := os.CopyFS(folder, fstest.MapFS{"beach/letter.txt": {Data: []byte("Dear all")}}); err != nil {
 		t.Fatal(err)

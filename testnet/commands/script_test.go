@@ -33,6 +33,7 @@ const scriptPatience = 5 * time.Minute
 // The variable $P contains a directory for peers. Its path is short, because the path of
 // a Unix socket has a maximum length.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}

@@ -10,6 +10,7 @@ import (
 )
 
 func TestTokenCommands(t *testing.T) {
+	t.Parallel()
 	run := testnettest.StartPeer(t, "p1", "").Run
 	for _, tc := range []struct {
 		args string

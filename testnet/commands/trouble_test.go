@@ -31,6 +31,7 @@ func answers(status int, body string) http.Handler {
 // TestHealthSaysWhyKuboCannotBeUsed checks that the commands for finding problems explain
 // what is wrong with Kubo, and what the user can do.
 func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}
@@ -127,6 +128,7 @@ func TestStartSaysWhyKuboCannotBeUsed(t *testing.T) {
 // TestPinningContinuesWhenKuboWorksAgain uses a Kubo node that denies access at first.
 // When the node allows access, pinfold must continue without a restart.
 func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
+	t.Parallel()
 	kubo := kubotest.Start(t)
 	api, err := multiaddr.NewMultiaddr(kubo.API)
 	if err != nil {
@@ -169,6 +171,7 @@ func TestJoinWithoutOnlineMembers(t *testing.T) {
 }
 
 func TestJoinTheOwnClusterAgain(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts a daemon: not with -short")
 	}
