@@ -40,7 +40,7 @@ func TestSystemdUnitOfUser(t *testing.T) {
 		}
 	}
 	if missing != nil {
-		return
+		t.Skip("needs systemd-analyze to verify the unit")
 	}
 	t.Setenv("XDG_RUNTIME_DIR", home)
 	if out, err := exec.Command(analyze, "--user", "verify", file).CombinedOutput(); err != nil {

@@ -15,6 +15,9 @@ import (
 func InOwnNetwork(t *testing.T) bool {
 	t.Helper()
 	Binary(t) // skips the test with -short
+	if _, err := exec.LookPath("ip"); err != nil {
+		t.Skip("needs the program ip of iproute2")
+	}
 	const env = "PINFOLD_TEST_OWN_NETWORK"
 	if os.Getenv(env) != "" {
 		for _, args := range []string{"link set lo up", "addr add 11.1.0.1/32 dev lo", "addr add 11.2.0.1/32 dev lo", "addr add 11.3.0.1/32 dev lo"} {
@@ -42,7 +45,7 @@ func InOwnNetwork(t *testing.T) bool {
 	if err != nil {
 		t.Error(err)
 	} else if strings.Contains(out.String(), "--- SKIP") {
-		t.Skip("needs the program ip")
+		t.Skip("the second process has skipped the test, for the reason above")
 	}
 	return false
 }

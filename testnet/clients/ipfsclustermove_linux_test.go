@@ -197,7 +197,7 @@ func (m *move) step(i int, command string) {
 func (m *move) runOperatorScript() {
 	m.Helper()
 	if _, err := exec.LookPath("curl"); err != nil {
-		m.Log("curl is not installed, so the operator's script does not run")
+		m.Run("script of an operator", func(t *testing.T) { t.Skip("curl is not installed") }) // the rest of the test goes on
 		return
 	}
 	script, err := filepath.Abs("testdata/operator.sh")

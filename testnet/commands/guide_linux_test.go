@@ -27,10 +27,12 @@ func TestGuides(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(file), ".md")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			commands := commandsIn(read(t, file))
+			needPrograms(t, commands)
 			if !kubotest.InOwnNetwork(t) {
 				return
 			}
-			r := newReader(t, commandsIn(read(t, file)))
+			r := newReader(t, commands)
 			if scene, ok := scenes[name]; ok {
 				scene(r)
 			} else {
@@ -40,6 +42,19 @@ func TestGuides(t *testing.T) {
 				r.next()
 			}
 		})
+	}
+}
+
+// needPrograms skips the test if a command needs a program that a computer may lack.
+func needPrograms(t *testing.T, commands []string) {
+	for _, command := range commands {
+		name, _, _ := strings.Cut(command, " ")
+		if !slices.Contains([]string{"curl", "rclone", "restic"}, name) {
+			continue
+		}
+		if _, err := exec.LookPath(name); err != nil {
+			t.Skipf("%s is not installed", name)
+		}
 	}
 }
 

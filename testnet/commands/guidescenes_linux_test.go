@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"os/exec"
 	"slices"
 
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -68,9 +67,6 @@ var scenes = map[string]func(*reader){
 		r.let("pinfold get", "cd elsewhere; pinfold get")
 	},
 	"private-files": func(r *reader) {
-		if _, err := exec.LookPath("restic"); err != nil {
-			r.t.Skip("restic is not installed")
-		}
 		r.alice.up()
 		r.alice.run("pinfold invite")
 		r.bob.run("pinfold join --give 100MB")
@@ -178,9 +174,6 @@ var scenes = map[string]func(*reader){
 		r.let("https://pins.example.org", "http://127.0.0.1:9094")
 	},
 	"open-in-place": func(r *reader) {
-		if _, err := exec.LookPath("rclone"); err != nil {
-			r.t.Skip("rclone is not installed")
-		}
 		r.alice.up()
 		r.alice.add("Photos")
 		r.let("TOKEN", r.find(`pinfold-token-[\w-]+`, r.through("pinfold token add")))
