@@ -211,7 +211,8 @@ func (h *homesTimes) check(ts *testscript.TestScript, limit string) {
 // until runs a program repeatedly until its output matches a regular expression.
 func until(ts *testscript.TestScript, text string, command ...string) {
 	want, start := regexp.MustCompile(text), time.Now()
-	for range time.Tick(100 * time.Millisecond) {
+	for {
+		began := time.Now()
 		cmd := exec.Command(filepath.Join(ts.Getenv("P"), command[0]), command[1:]...)
 		cmd.Env = append(os.Environ(), "PATH="+ts.Getenv("PATH"))
 		if out, err := cmd.Output(); want.Match(out) {
@@ -219,6 +220,7 @@ func until(ts *testscript.TestScript, text string, command ...string) {
 		} else if time.Since(start) > homesPatience {
 			ts.Fatalf("%q prints %q (%v), want %s", command, out, err, text)
 		}
+		testnettest.Rest(time.Since(began))
 	}
 	ts.Logf("after %.1f s", time.Since(start).Seconds())
 	ts.Check(ts.Exec(command[0], command[1:]...)) // for the script commands stdout and keep

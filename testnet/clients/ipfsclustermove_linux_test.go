@@ -233,7 +233,7 @@ func (m *move) fillOldCluster() {
 	}
 	m.cids["direct"] = addUnpinned(m.T, m.kubos[0], 1000).String()
 	m.old[0].change(m.T, http.MethodPost, "/pins/ipfs/"+m.cids["direct"]+"?mode=direct&name=direct&replication-min=2&replication-max=2")
-	kubotest.Eventually(m, time.Minute, "ipfs-cluster has pinned everything", func() error {
+	testnettest.Poll(m, time.Minute, "ipfs-cluster has pinned everything", func() error {
 		pins := m.oldPins()
 		for i, old := range m.old {
 			have := m.pins(i)
@@ -368,7 +368,7 @@ func (m *move) checkOnlyNewBlocksFetched(had [][]string, received []int) {
 // awaitOnlyAssignedCopies waits until the old copies that pinfold does not need are unpinned.
 func (m *move) awaitOnlyAssignedCopies() {
 	want := map[string]int{"holiday": 2, "expires": 2, "direct": 2, "all": 3, "named": 3, "range": 3}
-	kubotest.Eventually(m, 2*time.Minute, "the spare copies are gone", func() error {
+	testnettest.Poll(m, 2*time.Minute, "the spare copies are gone", func() error {
 		all := []map[string]string{m.pins(0), m.pins(1), m.pins(2)}
 		for name, k := range m.cids {
 			copies := 0
@@ -401,7 +401,7 @@ func (m *move) checkRemovalFreesSpace(had [][]string) {
 	}
 	m.step(1, "pinfold pin rm holiday")
 	m.sh(1, "pinfold pin rm named")
-	kubotest.Eventually(m, time.Minute, "the blocks of the removed pin are gone", func() error {
+	testnettest.Poll(m, time.Minute, "the blocks of the removed pin are gone", func() error {
 		out, err := m.run(0, m.fromGuide("pinfold trash empty holiday")+"; pinfold trash empty named") // a removal may not have arrived yet
 		for i := range m.kubos {
 			m.sh(i, "pinfold trash accept")

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
@@ -51,7 +50,7 @@ func (c freshComputer) pinfold(args ...string) string {
 
 func (c freshComputer) prints(text string, args ...string) {
 	c.t.Helper()
-	kubotest.Eventually(c.t, testnettest.Patience, "pinfold prints "+text, func() error {
+	testnettest.Poll(c.t, testnettest.Patience, "pinfold prints "+text, func() error {
 		if out, _ := c.command(args...).Output(); !strings.Contains(string(out), text) {
 			return fmt.Errorf("it prints %s", out)
 		}

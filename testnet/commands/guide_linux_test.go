@@ -232,7 +232,7 @@ func (c *computer) start(command, ready string) (stop func()) {
 // await repeats a command until it succeeds.
 func (c *computer) await(command string) {
 	c.r.t.Helper()
-	kubotest.Eventually(c.r.t, patience, command, func() error {
+	testnettest.Poll(c.r.t, patience, command, func() error {
 		if out, err := c.shell(command).CombinedOutput(); err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
@@ -45,7 +44,7 @@ func TestScripts(t *testing.T) {
 			"exit": exits,
 			"keep": testnettest.Keep,
 			"until": func(ts *testscript.TestScript, _ bool, args []string) {
-				kubotest.Eventually(t, scriptPatience, strings.Join(args, " "), func() error {
+				testnettest.Poll(t, scriptPatience, strings.Join(args, " "), func() error {
 					err := ts.Exec("pinfold", args[1:]...)
 					if out := ts.ReadFile("stdout"); !strings.Contains(out, args[0]) {
 						return errors.Join(err, fmt.Errorf("it prints %q and %q", out, ts.ReadFile("stderr")))

@@ -15,7 +15,7 @@ import (
 
 // MainAsProgram runs the tests, and lets them run the test binary as the program pinfold. Call
 // it from TestMain. The functions in prepare run before the tests, and not in the program.
-// Six tests run in parallel, unless -parallel says otherwise, because they often wait for peers.
+// Four tests run in parallel, unless -parallel says otherwise, because they often wait for peers.
 func MainAsProgram(m *testing.M, prepare ...func()) {
 	testscript.Main(withExe{m, prepare}, map[string]func(){"pinfold": func() { os.Exit(cli.Main()) }})
 }
@@ -27,7 +27,7 @@ type withExe struct {
 }
 
 func (m withExe) Run() int {
-	_ = flag.Set("test.parallel", "6") // the flag exists; the command line is read later, and wins
+	_ = flag.Set("test.parallel", "4") // the flag exists; the command line is read later, and wins
 	for _, prepare := range m.prepare {
 		prepare()
 	}
