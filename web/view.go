@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/overview"
@@ -69,7 +70,8 @@ func (p *problem) In(form string) *problem {
 //go:embed templates
 var templateFiles embed.FS
 
-var templates = func() map[string]*template.Template {
+// templates parses the pages when the first one is shown, so that commands start faster.
+var templates = sync.OnceValue(func() map[string]*template.Template {
 	out := map[string]*template.Template{}
 	layout := template.Must(fileview.NewTemplate().Funcs(functions).ParseFS(templateFiles, "templates/layout.html", "templates/parts.html", "templates/access.html"))
 	files, _ := templateFiles.ReadDir("templates")
@@ -80,7 +82,7 @@ var templates = func() map[string]*template.Template {
 		}
 	}
 	return out
-}()
+})
 
 var functions = template.FuncMap{
 	"static": func(name string) string { return "/web/static/" + name + "?" + staticVersion },
@@ -100,7 +102,7 @@ func dict(pairs ...any) map[string]any {
 func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, name string, v *view) {
 	v.Name, v.Now = name, time.Now()
 	var page bytes.Buffer
-	if err := templates[name].ExecuteTemplate(&page, "layout.html", v); err != nil {
+	if err := templates()[name].ExecuteTemplate(&page, "layout.html", v); err != nil {
 		s.Log.Error("cannot render a web page", "page", name, "err", err)
 		http.Error(w, "pinfold cannot show this page. Its log says why.", http.StatusInternalServerError)
 		return
