@@ -5,26 +5,23 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"testing"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/sizetest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 var full = flag.Bool("full", false, "property tests at the size of the bars: a million items")
 
-// amount returns how much work a test does: short with -short, bar with -full, and usual
+// amount returns how much work a test does: bar with -full, thorough in CI, and short
 // otherwise.
-func amount(short, usual, bar int) int {
-	switch {
-	case *full:
+func amount(short, thorough, bar int) int {
+	if *full {
 		return bar
-	case testing.Short():
-		return short
 	}
-	return usual
+	return sizetest.Pick(short, short, thorough)
 }
 
 // dice is a small random number generator (splitmix64). Its numbers are the same on every

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pinfold/pinfold/internal/sizetest"
 )
 
 // target is a CPU type on which the test vectors must give the same results.
@@ -36,8 +38,8 @@ func targets() []target {
 // is skipped without it. Compilers fuse floating-point operations for arm64 and amd64/v3,
 // but not for 386.
 func TestVectorsOnOtherTargets(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds for other targets: not with -short")
+	if !sizetest.Pick(false, false, true) {
+		t.Skip("builds for other targets: only with " + sizetest.Variable)
 	}
 	if runtime.GOOS != "linux" {
 		t.Skip("runs other targets on Linux only")

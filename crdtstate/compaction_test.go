@@ -1,6 +1,7 @@
 package crdtstate_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -16,11 +17,12 @@ import (
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/sizetest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 var (
-	epochSeeds = flag.Int("epochs.seeds", 12, "random histories with epochs to try")
+	epochSeeds = flag.Int("epochs.seeds", 0, "random histories with epochs to try; default 3, or 12 in CI")
 	epochFrom  = flag.Int("epochs.from", 0, "the first of them")
 )
 
@@ -294,12 +296,7 @@ func (c *testCluster) remove(p *testPeer) {
 }
 
 // seedsToTry returns the number of random seeds that each test uses.
-func seedsToTry() int {
-	if testing.Short() {
-		return 1
-	}
-	return *epochSeeds
-}
+func seedsToTry() int { return cmp.Or(*epochSeeds, sizetest.Pick(1, 3, 12)) }
 
 func playHistory(t *testing.T, seed int64, hard bool) (epochs int) {
 	synctest.Test(t, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest/storetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/internal/sizetest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -59,11 +60,7 @@ func TestPowerCut(t *testing.T) {
 		})
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
-	cuts := 25
-	if testing.Short() {
-		cuts = 8
-	}
-	for cut := range cuts {
+	for cut := range sizetest.Pick(8, 8, 25) {
 		for range 20 + rng.IntN(20) {
 			turns <- struct{}{} // up to three writes may still be running after the loop
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/sizetest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -159,10 +160,7 @@ func (h *quotaTest) event(n uint64) {
 // The node never stores a byte more than the disk quota, whatever the cluster pins. Sizes
 // are known, unknown or too small, and the node's owner adds files too.
 func TestNeverAByteOverWhatIsLent(t *testing.T) {
-	pins, seeds := 500, uint64(3)
-	if testing.Short() {
-		pins, seeds = 300, 2
-	}
+	pins, seeds := sizetest.Pick(300, 300, 500), sizetest.Pick[uint64](2, 2, 3)
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) { playLent(t, seed, pins) })

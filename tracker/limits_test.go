@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/sizetest"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -200,10 +201,7 @@ func TestDeadCIDsDoNotDelayGoodOnes(t *testing.T) {
 		dead := map[cid.Cid]bool{}
 		r.world.SimulatedDAG = sized(1024, func(c cid.Cid) bool { return dead[c] })
 		var pins []pinset.Pin
-		many := uint64(10_000)
-		if testing.Short() {
-			many = 500
-		}
+		many := sizetest.Pick[uint64](500, 1000, 10_000)
 		for i := range many {
 			dead[testCID(i)] = true
 			pins = append(pins, pinAt(testCID(i), "dead"))

@@ -1,6 +1,7 @@
 package tracker
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -15,13 +16,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/sizetest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 var (
-	modelSeeds = flag.Int("tracker.seeds", 80, "how many random lives to play")
+	modelSeeds = flag.Int("tracker.seeds", 0, "how many random lives to play; default 15, or 80 in CI")
 	modelSeed  = flag.Int64("tracker.seed", 0, "play only this life")
 )
 
@@ -301,10 +303,7 @@ func (l *life) end() {
 }
 
 func TestRandomLives(t *testing.T) {
-	seeds := int64(*modelSeeds)
-	if testing.Short() {
-		seeds = min(seeds, 15)
-	}
+	seeds := int64(cmp.Or(*modelSeeds, sizetest.Pick(15, 15, 80)))
 	for seed := int64(1); seed <= seeds; seed++ {
 		if *modelSeed != 0 {
 			seed = *modelSeed

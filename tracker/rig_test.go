@@ -39,8 +39,8 @@ const (
 // TestMain runs eight tests in parallel by default, because most of them wait for timeouts
 // or for other peers.
 func TestMain(m *testing.M) {
-	disktest.UseMemory()
 	flag.Set("test.parallel", "8")
+	disktest.UseMemory()
 	os.Exit(m.Run())
 }
 

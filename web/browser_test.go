@@ -24,6 +24,8 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/pinfold/pinfold/internal/sizetest"
 )
 
 // pictures is a directory for screenshots. To update those in the documentation:
@@ -165,10 +167,16 @@ func (b *tab) resize(s size) {
 	}))
 }
 
-// views checks the page in all sizes, and saves a screenshot of each.
+// views checks the page in both widths and both colour schemes, and saves a screenshot of each.
+// CI checks all four combinations.
 func (b *tab) views(name string) {
 	b.t.Helper()
-	for _, s := range slices.Sorted(maps.Keys(sizes)) {
+	all, two := slices.Sorted(maps.Keys(sizes)), []string{"desktop", "phone-dark"}
+	chosen := sizetest.Pick(two, two, all)
+	if *pictures != "" {
+		chosen = all
+	}
+	for _, s := range chosen {
 		b.resize(sizes[s])
 		b.accessible()
 		b.picture(name + "-" + s)

@@ -23,10 +23,11 @@ import (
 
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/sizetest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-var crowdSize = flag.Int("crowd", 0, "number of members of TestManyIdlePeersSendLittle; default 40, or 12 with -short")
+var crowdSize = flag.Int("crowd", 0, "number of members of TestManyIdlePeersSendLittle; default 12, or 40 in CI")
 
 // crowd is a cluster with many members. They use the real gossip network, but a simple
 // list of deltas instead of a state.
@@ -273,10 +274,7 @@ func (t *byteCounter) LogSentMessageStream(n int64, p protocol.ID, _ peer.ID) {
 // An idle member may send 100 bytes/s, and 9 more for each member of the cluster. Heartbeats
 // reach all members within two minutes, and announced deltas reach them through pubsub.
 func TestManyIdlePeersSendLittle(t *testing.T) {
-	n := 40
-	if testing.Short() {
-		n = 12
-	}
+	n := sizetest.Pick(12, 12, 40)
 	if *crowdSize > 0 {
 		n = *crowdSize
 	}

@@ -14,12 +14,13 @@ import (
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/sizetest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 var (
 	dataFrom  = flag.Uint64("data.from", 1, "first seed of TestDataIsSafe, TestArchivesAreSafe and TestCountsAreTrueWhenDisksFail")
-	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of these tests; default 7, 3 and 1, and at most 2 with -short")
+	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of these tests; default 2, 1 and 1, or 7, 3 and 1 in CI")
 	dataLog   = flag.Bool("data.log", false, "show the logs of the peers in the tests of the data")
 )
 
@@ -29,7 +30,7 @@ const mb = 1 << 20
 // back in time, peers run twice and nodes lose blocks. The seed determines the steps, but not
 // the keys and the order of goroutines, so use -count to repeat a failure.
 func TestDataIsSafe(t *testing.T) {
-	for seed := *dataFrom; seed < *dataFrom+seeds(7); seed++ {
+	for seed := *dataFrom; seed < *dataFrom+seeds(sizetest.Pick[uint64](2, 2, 7)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			lent := make([]uint64, 3+r.IntN(2))
@@ -49,12 +50,7 @@ func TestDataIsSafe(t *testing.T) {
 }
 
 // seeds returns how many seeds a test runs.
-func seeds(usual uint64) uint64 {
-	if testing.Short() {
-		usual = 2
-	}
-	return cmp.Or(*dataSeeds, usual)
-}
+func seeds(usual uint64) uint64 { return cmp.Or(*dataSeeds, usual) }
 
 // steps makes random steps.
 type steps struct {

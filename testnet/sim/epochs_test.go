@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pinfold/pinfold/internal/sizetest"
 )
 
 // All peers start new epochs while they write. A peer that joins later gets the snapshot.
@@ -63,7 +65,7 @@ func TestCompactionWhilePeersWrite(t *testing.T) {
 
 // TestScenariosWithCompaction is like TestScenarios, but peers also compact the history.
 func TestScenariosWithCompaction(t *testing.T) {
-	first, last := seedRange(30, 1)
+	first, last := seedRange(sizetest.Pick[uint64](1, 4, 30))
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()

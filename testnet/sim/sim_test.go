@@ -13,11 +13,12 @@ import (
 	"testing/synctest"
 
 	"github.com/pinfold/pinfold/internal/disk/disktest"
+	"github.com/pinfold/pinfold/internal/sizetest"
 )
 
 var (
 	oneSeed = flag.Uint64("seed", 0, "run only this scenario, and show its log")
-	seeds   = flag.Uint64("seeds", 0, "run the scenarios up to this one; default 10, or 3 with -short")
+	seeds   = flag.Uint64("seeds", 0, "run the scenarios up to this one; default 3, or 50 in CI")
 	from    = flag.Uint64("from", 1, "run the scenarios from this one on")
 )
 
@@ -26,17 +27,15 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// seedRange returns the seeds to run: those of the flags, or the first many or few.
-func seedRange(many, few uint64) (first, last uint64) {
+// seedRange returns the seeds to run: those of the flags, or the first count ones.
+func seedRange(count uint64) (first, last uint64) {
 	switch {
 	case *oneSeed > 0:
 		return *oneSeed, *oneSeed
 	case *seeds > 0:
 		return *from, *seeds
-	case testing.Short():
-		return *from, few
 	}
-	return *from, many
+	return *from, count
 }
 
 // scenarioLog returns a logger that is silent unless the flag -seed is set.
@@ -52,7 +51,7 @@ func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)
 // TestScenarios runs random scenarios with splits, crashes, joins, pins and unpins. Once
 // the network has healed, all peers must agree, and no acknowledged write may be lost.
 func TestScenarios(t *testing.T) {
-	first, last := seedRange(10, 3)
+	first, last := seedRange(sizetest.Pick[uint64](3, 3, 50))
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
