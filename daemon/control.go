@@ -11,8 +11,10 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsnode"
+	"github.com/pinfold/pinfold/tracker"
 )
 
 // ControlEnv is an environment variable with the path of a file. Package testnet writes a
@@ -77,3 +79,17 @@ func writeProfiles(path string) error {
 	}
 	return nil
 }
+
+// The following methods are for tests that run peers in their own process; see package daemontest.
+
+// Cut blocks the connections to other peers until Heal is called.
+func (d *Daemon) Cut(ids ...peer.ID) { d.network.Cut(ids...) }
+
+// Heal undoes Cut.
+func (d *Daemon) Heal() { d.network.Heal() }
+
+// Cluster returns the part that adds and removes pins.
+func (d *Daemon) Cluster() *cluster.Cluster { return d.cluster }
+
+// Tracker returns the part that pins and unpins on the IPFS node.
+func (d *Daemon) Tracker() *tracker.Tracker { return d.tracker }

@@ -7,13 +7,11 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker"
 )
 
 // OpenState opens the state in the directory of a stopped peer.
@@ -64,15 +62,6 @@ func (d *Daemon) Traffic() (in, out uint64) { return d.network.Traffic() }
 
 // Node returns the IPFS node of this daemon.
 func (d *Daemon) Node() ipfsclient.Node { return d.node.Node }
-
-// Cut blocks the connections to other peers until Heal is called.
-func (d *Daemon) Cut(ids ...peer.ID) { d.network.Cut(ids...) }
-
-func (d *Daemon) Heal() { d.network.Heal() }
-
-func (d *Daemon) Cluster() *cluster.Cluster { return d.cluster }
-
-func (d *Daemon) Tracker() *tracker.Tracker { return d.tracker }
 
 // Authority returns the members, their roles and the policy.
 func (d *Daemon) Authority() *identity.Authority { return d.state.Authority() }
