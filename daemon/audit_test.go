@@ -24,22 +24,22 @@ import (
 // then the missing copies of a member that died.
 func TestAuditOfWholeCluster(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		r.world.SimulatedDAG = nil // pins without data have no blocks to challenge
-		r.join(nil)
-		r.join(nil)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		r.World.SimulatedDAG = nil // pins without data have no blocks to challenge
+		r.Join(nil)
+		r.Join(nil)
 		var root cid.Cid
 		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(bytes.Repeat([]byte("kept "), 200000))})
-		for e, err := range r.peers[0].Add(t.Context(), dir, url.Values{"cid-version": {"1"}}) {
+		for e, err := range r.Peers[0].Add(t.Context(), dir, url.Values{"cid-version": {"1"}}) {
 			if err != nil {
 				t.Fatal(err)
 			}
 			root = cid.MustParse(*e.CID)
 		}
 		var a audit.Audit
-		kubotest.Eventually(t, rigPatience, "both members have reported the pin", func() (err error) {
-			if a, err = client.Call(t.Context(), r.peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 0}); err != nil {
+		kubotest.Eventually(t, Patience, "both members have reported the pin", func() (err error) {
+			if a, err = client.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 0}); err != nil {
 				return err
 			}
 			for _, m := range a.Members {
@@ -50,7 +50,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			return nil
 		})
 		short := func() (n int, err error) {
-			for s, err := range client.Summaries(client.Stream(t.Context(), r.peers[0], overview.ListDeficit, api.None{})) {
+			for s, err := range client.Summaries(client.Stream(t.Context(), r.Peers[0], overview.ListDeficit, api.None{})) {
 				if err != nil || s.CID != root || s.Short != 1 {
 					return n, fmt.Errorf("%+v, %w", s, err)
 				}
@@ -62,8 +62,8 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			t.Fatalf("all is well: %+v, %d short, %v", a, n, err)
 		}
 		challenged := func(what string, met bool, broken int) {
-			kubotest.Eventually(t, rigPatience, what, func() error { // a busy peer may answer late
-				a, err := client.Call(t.Context(), r.peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 5})
+			kubotest.Eventually(t, Patience, what, func() error { // a busy peer may answer late
+				a, err := client.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 5})
 				if err == nil && (len(a.Tests) != 1 || a.Tests[0].Met != met || a.Broken != broken) {
 					err = fmt.Errorf("%+v", a)
 				}
@@ -72,20 +72,20 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		}
 		challenged("a member with the blocks passes the check", true, 0)
 		var doc audit.SignedReceipt
-		kubotest.Eventually(t, rigPatience, "a receipt", func() (err error) {
-			doc, err = client.Call(t.Context(), r.peers[1], audit.GetReceipt, api.ByCID{CID: root})
+		kubotest.Eventually(t, Patience, "a receipt", func() (err error) {
+			doc, err = client.Call(t.Context(), r.Peers[1], audit.GetReceipt, api.ByCID{CID: root})
 			if err == nil && len(doc.Claims.Holders) != 2 {
 				err = fmt.Errorf("%+v", doc.Claims)
 			}
 			return err
 		})
-		strange, member := datadir.Dir(t.TempDir()), r.peers[0].dir
+		strange, member := datadir.Dir(t.TempDir()), r.Peers[0].Dir
 		for _, d := range []datadir.Dir{strange, member} {
 			if got, err := daemon.VerifyReceipt(t.Context(), d, doc); err != nil || !got.Valid || len(got.Claims.Holders) != 2 || got.Claims.Members != 2 {
 				t.Errorf("verified at %s: %+v, %v", d, got, err)
 			}
 		}
-		r.peers[1].node.(*ipfsclienttest.Fake).Lose(root)
+		r.Peers[1].Node.(*ipfsclienttest.Fake).Lose(root)
 		challenged("a member without the blocks fails the check", false, 1)
 	})
 }

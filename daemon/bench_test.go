@@ -14,9 +14,9 @@ import (
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 )
 
-// pinAll pins the numbers from..to at a peer, over several connections with one request
+// PinAll pins the numbers from..to at a peer, over several connections with one request
 // at a time, and returns when all pins are durable.
-func pinAll(b testing.TB, p *rigPeer, connections, from, to int) {
+func PinAll(b testing.TB, p *Peer, connections, from, to int) {
 	b.Helper()
 	var next atomic.Int64
 	next.Store(int64(from))
@@ -26,7 +26,7 @@ func pinAll(b testing.TB, p *rigPeer, connections, from, to int) {
 			c := p.connect()
 			defer c.Close()
 			for i := int(next.Add(1)) - 1; i < to; i = int(next.Add(1)) - 1 {
-				if _, err := clienttest.Pin(b.Context(), c, pinNumber(i), ""); err != nil {
+				if _, err := clienttest.Pin(b.Context(), c, PinNumber(i), ""); err != nil {
 					b.Error(err)
 					return
 				}
@@ -54,32 +54,32 @@ func BenchmarkPin(b *testing.B) {
 func BenchmarkPinWait(b *testing.B) {
 	for _, clients := range []int{1, 16} {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
-			r := newRig(b, 5, map[string]string{"proxy.listen": "127.0.0.1:0"})
+			r := New(b, 5, map[string]string{"proxy.listen": "127.0.0.1:0"})
 			received := func() (n uint64) {
-				for _, p := range r.peers {
-					bytes, _ := p.d.Traffic()
+				for _, p := range r.Peers {
+					bytes, _ := p.Daemon.Traffic()
 					n += bytes
 				}
 				return n
 			}
 			const first = 32 // pins before the measurement begins
-			pinWithIPFS(b, r.peers[0], clients, 0, first)
-			before, cpu := received(), cpuTime()
+			pinWithIPFS(b, r.Peers[0], clients, 0, first)
+			before, cpu := received(), CPUTime()
 			b.ResetTimer()
-			pinWithIPFS(b, r.peers[0], clients, first, first+b.N)
+			pinWithIPFS(b, r.Peers[0], clients, first, first+b.N)
 			b.StopTimer()
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "pins/s")
-			b.ReportMetric(float64(received()-before)/float64(b.N*(len(r.peers)-1)), "wire-B/pin/peer")
-			b.ReportMetric(float64((cpuTime()-cpu).Microseconds())/float64(b.N), "cpu-us/pin")
+			b.ReportMetric(float64(received()-before)/float64(b.N*(len(r.Peers)-1)), "wire-B/pin/peer")
+			b.ReportMetric(float64((CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/pin")
 		})
 	}
 }
 
 // pinWithIPFS sends the requests of `ipfs pin add` to a peer's IPFS proxy. Like the
 // command, it opens a connection for each request.
-func pinWithIPFS(b *testing.B, p *rigPeer, clients, from, to int) {
+func pinWithIPFS(b *testing.B, p *Peer, clients, from, to int) {
 	b.Helper()
-	base := p.d.StartInfo(b.Context()).Proxy[0]
+	base := p.Daemon.StartInfo(b.Context()).Proxy[0]
 	ipfs := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	var next atomic.Int64
 	next.Store(int64(from))
@@ -87,7 +87,7 @@ func pinWithIPFS(b *testing.B, p *rigPeer, clients, from, to int) {
 	for range clients {
 		running.Go(func() {
 			for i := int(next.Add(1)) - 1; i < to; i = int(next.Add(1)) - 1 {
-				resp, err := ipfs.Post(fmt.Sprintf("%s/api/v0/pin/add?arg=%s&encoding=json&recursive=true&stream-channels=true", base, simulatedCID(i)), "", nil)
+				resp, err := ipfs.Post(fmt.Sprintf("%s/api/v0/pin/add?arg=%s&encoding=json&recursive=true&stream-channels=true", base, SimulatedCID(i)), "", nil)
 				if err != nil {
 					b.Error(err)
 					return
@@ -105,22 +105,22 @@ func pinWithIPFS(b *testing.B, p *rigPeer, clients, from, to int) {
 }
 
 func benchPin(b *testing.B, peers, connections int) {
-	r := newRig(b, peers, nil)
+	r := New(b, peers, nil)
 	b.ResetTimer()
-	begin, cpu := time.Now(), cpuTime()
-	pinLight(b, r.peers[0], connections, 0, b.N)
+	begin, cpu := time.Now(), CPUTime()
+	pinLight(b, r.Peers[0], connections, 0, b.N)
 	took := time.Since(begin)
 	b.StopTimer()
 	b.ReportMetric(float64(b.N)/took.Seconds(), "acknowledged/s")
-	b.ReportMetric(float64((cpuTime()-cpu).Microseconds())/float64(b.N), "cpu-us/acknowledged")
-	if s, err := r.peers[0].StateInfo(b.Context()); err == nil {
+	b.ReportMetric(float64((CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/acknowledged")
+	if s, err := r.Peers[0].StateInfo(b.Context()); err == nil {
 		b.ReportMetric(float64(b.N)/float64(s.Blocks), "pins/delta")
 	}
-	r.all(b.N)
+	r.AwaitPins(b.N)
 	b.ReportMetric(float64(b.N)/time.Since(begin).Seconds(), "everywhere/s")
-	b.ReportMetric(float64((cpuTime()-cpu).Microseconds())/float64(b.N), "cpu-us/everywhere")
+	b.ReportMetric(float64((CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/everywhere")
 	atRest()
-	b.ReportMetric(float64((cpuTime()-cpu).Microseconds())/float64(b.N), "cpu-us/at-rest")
+	b.ReportMetric(float64((CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/at-rest")
 }
 
 // atRest waits until this process is nearly idle, so that the benchmark includes the work
@@ -130,10 +130,10 @@ func atRest() {
 	look := time.NewTicker(step)
 	defer look.Stop()
 	for quiet, tries := 0, 0; quiet < 3 && tries < 120; tries++ {
-		before := cpuTime()
+		before := CPUTime()
 		<-look.C
 		quiet++
-		if cpuTime()-before > idle {
+		if CPUTime()-before > idle {
 			quiet = 0
 		}
 	}
@@ -142,7 +142,7 @@ func atRest() {
 // BenchmarkVisible sends 1,000 pins per second to one of five peers, and measures how
 // long each takes to reach the others.
 func BenchmarkVisible(b *testing.B) {
-	r := newRig(b, 5, nil)
+	r := New(b, 5, nil)
 	var mu sync.Mutex
 	var delays []time.Duration
 	var wait sync.WaitGroup
@@ -153,16 +153,16 @@ func BenchmarkVisible(b *testing.B) {
 		<-pace.C
 		wait.Go(func() {
 			begin := time.Now()
-			if _, err := clienttest.Pin(b.Context(), r.peers[0], pinNumber(i), ""); err != nil {
+			if _, err := clienttest.Pin(b.Context(), r.Peers[0], PinNumber(i), ""); err != nil {
 				b.Error(err)
 				return
 			}
 			if i%50 != 0 { // check only some of them, because checking costs more than replicating
 				return
 			}
-			for _, p := range r.peers[1:] {
+			for _, p := range r.Peers[1:] {
 				for {
-					if _, _, err := p.PinOf(b.Context(), simulatedCID(i), ""); err == nil {
+					if _, _, err := p.PinOf(b.Context(), SimulatedCID(i), ""); err == nil {
 						break
 					}
 				}

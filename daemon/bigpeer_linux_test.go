@@ -62,8 +62,8 @@ func BenchmarkMillionPeer(b *testing.B) {
 
 func benchMillionPeer(b *testing.B, path, store string) {
 	r := million(b, map[string]string{"state.store": store})
-	p := r.peers[0]
-	begin, cpu := time.Now(), cpuTime()
+	p := r.Peers[0]
+	begin, cpu := time.Now(), CPUTime()
 	if err := p.Compact(b.Context()); err != nil {
 		b.Fatal(err)
 	}
@@ -74,17 +74,17 @@ func benchMillionPeer(b *testing.B, path, store string) {
 		}
 		return err
 	})
-	b.Logf("epoch after %s, %s of processor, load %s", time.Since(begin).Round(time.Second), (cpuTime() - cpu).Round(time.Second), schedLatency(b))
-	r.end(p)
-	dir, err := daemon.StateDir(p.dir)
+	b.Logf("epoch after %s, %s of processor, load %s", time.Since(begin).Round(time.Second), (CPUTime() - cpu).Round(time.Second), schedLatency(b))
+	r.End(p)
+	dir, err := daemon.StateDir(p.Dir)
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.ReportMetric(float64(diskBytes(b, dir))/float64(*millionPins), "disk-B/pin")
 
-	kubo := httptest.NewServer(ipfsclienttest.KuboAPI(p.node))
+	kubo := httptest.NewServer(ipfsclienttest.KuboAPI(p.Node))
 	defer kubo.Close()
-	up, _ := runWith(b, path, p.dir, "ipfs.node=kubo", "ipfs.api="+kubo.URL, "give=1TB")
+	up, _ := runWith(b, path, p.Dir, "ipfs.node=kubo", "ipfs.api="+kubo.URL, "give=1TB")
 	up.calm(b)
 	b.ReportMetric(up.resident(b), "idle-MiB")
 	b.ReportMetric(up.peak(b), "start-peak-MiB")
@@ -98,7 +98,7 @@ func benchMillionPeer(b *testing.B, path, store string) {
 	}{{"stop", syscall.SIGTERM}, {"kill", syscall.SIGKILL}} {
 		up.end(b, tc.last)
 		var ready time.Duration
-		up, ready = runWith(b, path, p.dir, "ipfs.node=kubo", "ipfs.api="+kubo.URL, "give=1TB")
+		up, ready = runWith(b, path, p.Dir, "ipfs.node=kubo", "ipfs.api="+kubo.URL, "give=1TB")
 		b.ReportMetric(float64(ready.Milliseconds()), "ready-"+tc.name+"-ms")
 		b.Logf("ready after %s in %s, %s of processor, load %s", tc.name, ready.Round(time.Millisecond), up.spent(b), schedLatency(b))
 	}
@@ -110,8 +110,8 @@ func benchMillionPeer(b *testing.B, path, store string) {
 // joinMillion lets a new peer join over a slow connection.
 func joinMillion(b *testing.B, path string, at *process) {
 	const roundTrip = 100 * time.Millisecond
-	r := &rig{t: b, peers: []*rigPeer{{Client: at.Client}}}
-	inv := r.farInvite(b, roundTrip)
+	r := &Rig{T: b, Peers: []*Peer{{Client: at.Client}}}
+	inv := farInvite(b, r, roundTrip)
 	dir := datadir.Dir(filepath.Join(b.TempDir(), "j"))
 	begin, before := time.Now(), at.spent(b)
 	join(b, path, dir, inv)

@@ -26,10 +26,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const anyPort = "/ip4/127.0.0.1/tcp/0"
+const AnyPort = "/ip4/127.0.0.1/tcp/0"
 
-// awaitNode returns the addresses of the cluster's IPFS node, once the peer knows so many.
-func (p *rigPeer) awaitNode(t *testing.T, addrs int) []string {
+// AwaitNode returns the addresses of the cluster's IPFS node, once the peer knows so many.
+func (p *Peer) AwaitNode(t *testing.T, addrs int) []string {
 	t.Helper()
 	var info gateway.NodeInfo
 	kubotest.Eventually(t, time.Minute, fmt.Sprintf("the cluster's IPFS node has %d addresses", addrs), func() (err error) {
@@ -41,7 +41,7 @@ func (p *rigPeer) awaitNode(t *testing.T, addrs int) []string {
 	return info.Addresses
 }
 
-func (p *rigPeer) awaitFindingCode(t *testing.T, code string) {
+func awaitFindingCode(t *testing.T, p *Peer, code string) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, "health reports "+code, func() error {
 		_, all, err := p.Health(t.Context())
@@ -52,7 +52,7 @@ func (p *rigPeer) awaitFindingCode(t *testing.T, code string) {
 	})
 }
 
-func hostPort(t *testing.T, addr string) string {
+func HostPort(t *testing.T, addr string) string {
 	_, at, err := manet.DialArgs(ma.StringCast(addr))
 	if err != nil {
 		t.Fatal(err)
@@ -60,11 +60,11 @@ func hostPort(t *testing.T, addr string) string {
 	return at
 }
 
-// kuboCat is `ipfs cat`. It gives up after the timeout.
-func kuboCat(t *testing.T, kubo *kubotest.Daemon, root string, timeout time.Duration, progress io.Writer) ([]byte, error) {
+// KuboCat is `ipfs cat`. It gives up after the timeout.
+func KuboCat(t *testing.T, kubo *kubotest.Daemon, root string, timeout time.Duration, progress io.Writer) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	req, _ := http.NewRequestWithContext(ctx, "POST", "http://"+hostPort(t, kubo.API)+"/api/v0/cat?arg="+root, nil)
+	req, _ := http.NewRequestWithContext(ctx, "POST", "http://"+HostPort(t, kubo.API)+"/api/v0/cat?arg="+root, nil)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return nil, err
@@ -82,11 +82,11 @@ func addUnpinned(t *testing.T, kubo *kubotest.Daemon, data []byte) string {
 }
 
 // pinWithoutHolders pins single blocks, so that strangers may have them. No member fetches them.
-func (p *rigPeer) pinWithoutHolders(t *testing.T, blocks ...string) {
+func pinWithoutHolders(t *testing.T, p *Peer, blocks ...string) {
 	t.Helper()
 	for _, k := range blocks {
 		_, err := clienttest.Pin(t.Context(), p, pinset.Pin{CID: cid.MustParse(k), Mode: pinset.Direct, Tags: []string{"nobody"}}, "")
-		noError(t, err)
+		NoError(t, err)
 	}
 }
 
@@ -106,27 +106,27 @@ func (a *afterBytes) Write(p []byte) (int, error) {
 
 func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	t.Parallel()
-	data, r := noise(1, 12<<20), &rig{t: t}
+	data, r := Noise(1, 12<<20), &Rig{T: t}
 	var root string
 	var holders []*kubotest.Daemon
-	for half, listen := range []string{anyPort, ""} {
+	for half, listen := range []string{AnyPort, ""} {
 		kubo := kubotest.Start(t)
 		root = addUnpinned(t, kubo, data)
 		leaves := strings.Fields(kubo.Run("refs", root))
 		kubo.Run(append([]string{"block", "rm"}, leaves[half*len(leaves)/2:][:len(leaves)/2]...)...)
-		r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "node.private_kubo": "true", "node.listen": listen})
+		r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "node.private_kubo": "true", "node.listen": listen})
 		holders = append(holders, kubo)
 		if half == 0 {
-			r.peers[0].pinWithoutHolders(t, append(leaves, root)...)
+			pinWithoutHolders(t, r.Peers[0], append(leaves, root)...)
 		}
 	}
-	slow := r.join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": anyPort, "give": "1GB", "node.listen": anyPort, "ipfs.send_rate": "64KiB"})
-	r.setPolicy("public", "true")
-	r.peers[1].awaitNode(t, 2)
+	slow := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": AnyPort, "give": "1GB", "node.listen": AnyPort, "ipfs.send_rate": "64KiB"})
+	r.SetPolicy("public", "true")
+	r.Peers[1].AwaitNode(t, 2)
 	stranger := kubotest.Start(t)
-	stranger.Run("swarm", "peering", "add", slow.awaitNode(t, 2)[0])
-	stranger.Run("swarm", "connect", slow.awaitNode(t, 2)[0])
-	second, _, _ := strings.Cut(slow.awaitNode(t, 2)[1], "/p2p/")
+	stranger.Run("swarm", "peering", "add", slow.AwaitNode(t, 2)[0])
+	stranger.Run("swarm", "connect", slow.AwaitNode(t, 2)[0])
+	second, _, _ := strings.Cut(slow.AwaitNode(t, 2)[1], "/p2p/")
 	kubotest.Eventually(t, time.Minute, "the first member has told the stranger of the second", func() error { // libp2p looks for new addresses every 5 s
 		if known := stranger.Run("swarm", "addrs"); !strings.Contains(known, second) {
 			return fmt.Errorf("it knows %s", known)
@@ -135,11 +135,11 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	})
 
 	// The upload limit lets only 4 MiB through at once, so the first member cannot finish.
-	got, err := kuboCat(t, stranger, root, 90*time.Second, &afterBytes{1, func() { r.end(slow) }})
+	got, err := KuboCat(t, stranger, root, 90*time.Second, &afterBytes{1, func() { r.End(slow) }})
 	if err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("got %d of %d bytes: %v", len(got), len(data), err)
 	}
-	r.peers = r.peers[:2]
+	r.Peers = r.Peers[:2]
 	for _, kubo := range holders {
 		if n := len(strings.Fields(kubo.Run("refs", "local"))); n > 30 {
 			t.Errorf("a member's Kubo has stored blocks of the other half: it has %d", n)
@@ -150,10 +150,10 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	late := []byte("late")
 	lateCID := addUnpinned(t, holders[1], late)
 	holders[1].Run("block", "rm", lateCID)
-	r.peers[1].pinWithoutHolders(t, lateCID)
+	pinWithoutHolders(t, r.Peers[1], lateCID)
 	fetched := make(chan []byte)
 	go func() {
-		got, _ := kuboCat(t, stranger, lateCID, time.Minute, io.Discard)
+		got, _ := KuboCat(t, stranger, lateCID, time.Minute, io.Discard)
 		fetched <- got
 	}()
 	kubotest.Eventually(t, time.Minute, "the stranger asks", func() error {
@@ -167,11 +167,11 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 		t.Errorf("the late block is %q", got)
 	}
 
-	addr, _, _ := strings.Cut(r.peers[0].awaitNode(t, 1)[0], "/p2p/")
-	r.setPolicy("public", "false")
-	r.peers[0].awaitNode(t, 0)
-	r.peers[0].awaitFindingCode(t, "node-not-public")
-	if conn, err := net.Dial("tcp", hostPort(t, addr)); err == nil {
+	addr, _, _ := strings.Cut(r.Peers[0].AwaitNode(t, 1)[0], "/p2p/")
+	r.SetPolicy("public", "false")
+	r.Peers[0].AwaitNode(t, 0)
+	awaitFindingCode(t, r.Peers[0], "node-not-public")
+	if conn, err := net.Dial("tcp", HostPort(t, addr)); err == nil {
 		conn.Close()
 		t.Error("the node still listens")
 	}
@@ -179,32 +179,32 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 
 func TestClusterNodeKeepsAPrivateKuboPrivate(t *testing.T) {
 	t.Parallel()
-	r, private, stranger := &rig{t: t}, kubotest.Start(t), kubotest.Start(t)
+	r, private, stranger := &Rig{T: t}, kubotest.Start(t), kubotest.Start(t)
 	diary := addUnpinned(t, private, []byte("dear diary"))
-	offering := r.join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": anyPort, "give": "1GB", "node.listen": anyPort})
-	r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": private.API, "give": "1GB"})
-	r.setPolicy("public", "true")
-	stranger.Run("swarm", "connect", offering.awaitNode(t, 1)[0])
+	offering := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": AnyPort, "give": "1GB", "node.listen": AnyPort})
+	r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": private.API, "give": "1GB"})
+	r.SetPolicy("public", "true")
+	stranger.Run("swarm", "connect", offering.AwaitNode(t, 1)[0])
 
 	body, _, err := offering.Read(t.Context(), diary) // members may read it, which puts it into the cache
 	if err != nil {
 		t.Fatal(err)
 	}
 	body.Close()
-	if got, err := kuboCat(t, stranger, diary, 2*time.Second, io.Discard); err == nil {
+	if got, err := KuboCat(t, stranger, diary, 2*time.Second, io.Discard); err == nil {
 		t.Errorf("the stranger has read %q", got)
 	}
-	offering.awaitFindingCode(t, "node-incomplete")
+	awaitFindingCode(t, offering, "node-incomplete")
 }
 
 func TestClusterNodeServesACodedArchiveAfterItsRepair(t *testing.T) {
 	t.Parallel()
 	stranger := kubotest.Start(t)
-	c := newCodedOn(t, newRigOverTCP(t, 0, nil), 8, anyPort)
-	c.setPolicy("public", "true")
-	stranger.Run("swarm", "connect", c.peers[0].awaitNode(t, 1)[0])
+	c := newCodedOn(t, NewOverTCP(t, 0, nil), 8, AnyPort)
+	c.SetPolicy("public", "true")
+	stranger.Run("swarm", "connect", c.Peers[0].AwaitNode(t, 1)[0])
 	c.lose(t, 2, true)
-	if got, err := kuboCat(t, stranger, c.root.String(), 2*time.Minute, io.Discard); err != nil || !bytes.Equal(got, c.data) {
+	if got, err := KuboCat(t, stranger, c.root.String(), 2*time.Minute, io.Discard); err != nil || !bytes.Equal(got, c.data) {
 		t.Fatalf("got %d of %d bytes: %v", len(got), len(c.data), err)
 	}
 }

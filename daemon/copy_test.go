@@ -25,7 +25,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 	owners := filepath.Join(t.TempDir(), "f")
 	for name, data := range map[string][]byte{
 		filepath.Join(kubo.Repo, "swarm.key"): []byte("/key/swarm/psk/1.0.0/\n/base16/\n" + strings.Repeat("ab", 32)),
-		owners:                                noise(99, 31_000_000),
+		owners:                                Noise(99, 31_000_000),
 	} {
 		if err := os.WriteFile(name, data, 0o600); err != nil {
 			t.Fatal(err)
@@ -33,19 +33,19 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 	}
 	kubo.Start()
 	kubo.Run("add", "-Q", owners)
-	r := newRigOverTCP(t, 0, nil)
-	r.world = nil
-	embedded := r.join(map[string]string{"ipfs.node": "embedded", "give": "30MB", "tracker.reserve": "0"})
-	private := r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "30MB", "tracker.reserve": "0"})
-	add := func(p *rigPeer, megabytes int) (root cid.Cid) {
+	r := NewOverTCP(t, 0, nil)
+	r.World = nil
+	embedded := r.Join(map[string]string{"ipfs.node": "embedded", "give": "30MB", "tracker.reserve": "0"})
+	private := r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "30MB", "tracker.reserve": "0"})
+	add := func(p *Peer, megabytes int) (root cid.Cid) {
 		t.Helper()
-		folder := map[string]files.Node{"empty": files.NewBytesFile(nil), "twin": files.NewBytesFile(noise(0, 1_000_000))}
+		folder := map[string]files.Node{"empty": files.NewBytesFile(nil), "twin": files.NewBytesFile(Noise(0, 1_000_000))}
 		for i := range megabytes {
-			folder[fmt.Sprint(i)] = files.NewBytesFile(noise(byte(i), 1_000_000))
+			folder[fmt.Sprint(i)] = files.NewBytesFile(Noise(byte(i), 1_000_000))
 		}
 		dir := files.NewMapDirectory(map[string]files.Node{"photos": files.NewMapDirectory(folder)})
-		template := pinset.Pin{Name: "photos", Place: 7, Include: []peer.ID{embedded.id(t), private.id(t)}}
-		for a, err := range p.d.Cluster().Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1}, template) {
+		template := pinset.Pin{Name: "photos", Place: 7, Include: []peer.ID{embedded.ID(t), private.ID(t)}}
+		for a, err := range p.Daemon.Cluster().Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1}, template) {
 			if err != nil {
 				t.Fatalf("add %d MB: %v", megabytes, err)
 			}
@@ -53,8 +53,8 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 		}
 		return root
 	}
-	for i, p := range []*rigPeer{embedded, private, embedded} {
-		holder := map[*rigPeer]*rigPeer{embedded: private, private: embedded}[p]
+	for i, p := range []*Peer{embedded, private, embedded} {
+		holder := map[*Peer]*Peer{embedded: private, private: embedded}[p]
 		root := add(p, 20+i)
 		kubotest.Eventually(t, 30*time.Second, "both members have the version, with the same size", func() error {
 			s, err := p.Status(t.Context(), root, false)
@@ -66,32 +66,32 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 			}
 			return nil
 		})
-		if s := holder.d.Tracker().Stats(); s.Used > 23_000_000 {
+		if s := holder.Daemon.Tracker().Stats(); s.Used > 23_000_000 {
 			t.Errorf("version %d: %d bytes are used", i+1, s.Used)
 		}
 	}
-	for p, want := range map[*rigPeer]uint64{embedded: 1_000_000, private: 21_000_000} {
-		if got := p.d.Tracker().Stats().Traffic.Today; got < want || got > want+100_000 {
+	for p, want := range map[*Peer]uint64{embedded: 1_000_000, private: 21_000_000} {
+		if got := p.Daemon.Tracker().Stats().Traffic.Today; got < want || got > want+100_000 {
 			t.Errorf("%d bytes were fetched, want %d", got, want)
 		}
 	}
 
 	// The pin of the next version claims that it is as small as the first one.
 	name := filepath.Join(t.TempDir(), "f")
-	if err := os.WriteFile(name, noise(98, 12_000_000), 0o600); err != nil {
+	if err := os.WriteFile(name, Noise(98, 12_000_000), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	large := cid.MustParse(strings.TrimSpace(kubo.Run("add", "-Q", name)))
-	if _, err := clienttest.Pin(t.Context(), private, pinset.Pin{CID: large, Size: 1000, Place: 7, Include: []peer.ID{embedded.id(t), private.id(t)}}, ""); err != nil {
+	if _, err := clienttest.Pin(t.Context(), private, pinset.Pin{CID: large, Size: 1000, Place: 7, Include: []peer.ID{embedded.ID(t), private.ID(t)}}, ""); err != nil {
 		t.Fatal(err)
 	}
 	kubotest.Eventually(t, 30*time.Second, "the version that does not fit is refused", func() error {
-		if l, err := embedded.d.Tracker().Local(t.Context(), large); err != nil || l.Status != pinset.StatusRefused {
+		if l, err := embedded.Daemon.Tracker().Local(t.Context(), large); err != nil || l.Status != pinset.StatusRefused {
 			return fmt.Errorf("%+v, %w", l, err)
 		}
 		return nil
 	})
-	if s := embedded.d.Tracker().Stats(); s.Used > s.Lent {
+	if s := embedded.Daemon.Tracker().Stats(); s.Used > s.Lent {
 		t.Errorf("%d of %d bytes are used", s.Used, s.Lent)
 	}
 }

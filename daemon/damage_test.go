@@ -77,7 +77,7 @@ func TestDamagedFiles(t *testing.T) {
 		for part := range slices.Chunk(damages, 3) { // each part has its own cluster, because restarts take time
 			t.Run(store+"/"+part[0].what, func(t *testing.T) {
 				t.Parallel()
-				simulated(t, func(t *testing.T) { damageOneAfterTheOther(t, store, part) })
+				Simulated(t, func(t *testing.T) { damageOneAfterTheOther(t, store, part) })
 			})
 		}
 	}
@@ -85,17 +85,17 @@ func TestDamagedFiles(t *testing.T) {
 
 func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 	t.Helper()
-	r := newRig(t, 2, map[string]string{"network.heartbeat": "1s", "state.store": store})
-	alice, bob := r.peers[0], r.peers[1]
-	self := bob.id(t)
-	r.pinAt(alice, 0, self)
-	r.holders(0, self)
-	r.end(bob)
+	r := New(t, 2, map[string]string{"network.heartbeat": "1s", "state.store": store})
+	alice, bob := r.Peers[0], r.Peers[1]
+	self := bob.ID(t)
+	r.PinAt(alice, 0, self)
+	r.Holders(0, self)
+	r.End(bob)
 	backup := filepath.Join(t.TempDir(), "backup")
-	if err := copyDir(string(bob.dir), backup); err != nil {
+	if err := copyDir(string(bob.Dir), backup); err != nil {
 		t.Fatal(err)
 	}
-	r.run(bob)
+	r.Run(bob)
 	older := func(path string) error {
 		if err := os.RemoveAll(path); err != nil {
 			return err
@@ -106,15 +106,15 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 		if d.do == nil {
 			d.do = older
 		}
-		r.pinAt(alice, i+1, self)
-		r.holders(i+1, self)
-		r.end(bob)
+		r.PinAt(alice, i+1, self)
+		r.Holders(i+1, self)
+		r.End(bob)
 		d.happens(t, r, bob)
-		r.all(i + 2)
+		r.AwaitPins(i + 2)
 		for k := range i + 2 {
-			r.holders(k, self)
+			r.Holders(k, self)
 		}
-		kubotest.Eventually(t, rigPatience, d.what+": they agree, and all is well", func() error {
+		kubotest.Eventually(t, Patience, d.what+": they agree, and all is well", func() error {
 			a, err := client.Get(t.Context(), bob, members.GetAgreement)
 			if err == nil && a.Agree != 2 {
 				err = fmt.Errorf("%+v", a)
@@ -130,16 +130,16 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 			}
 			return err
 		})
-		if n := bob.node.(*ipfsclienttest.Fake).Calls(ipfsclienttest.OpUnpin); n != 0 {
+		if n := bob.Node.(*ipfsclienttest.Fake).Calls(ipfsclienttest.OpUnpin); n != 0 {
 			t.Fatalf("%s: %d pins were removed", d.what, n)
 		}
 	}
 }
 
 // happens damages a stopped peer, starts it again, and follows the advice if it refuses.
-func (d damaged) happens(t *testing.T, r *rig, p *rigPeer) {
+func (d damaged) happens(t *testing.T, r *Rig, p *Peer) {
 	t.Helper()
-	at := d.find(t, string(p.dir))
+	at := d.find(t, string(p.Dir))
 	keep, err := os.ReadFile(at)
 	if err != nil && d.back {
 		t.Fatal(err)
@@ -147,18 +147,18 @@ func (d damaged) happens(t *testing.T, r *rig, p *rigPeer) {
 	if err := d.do(at); err != nil {
 		t.Fatal(err)
 	}
-	started, err := daemon.New(t.Context(), p.options())
+	started, err := daemon.New(t.Context(), p.Options())
 	if err == nil {
 		t.Logf("%s: it starts", d.what)
 		if d.back {
 			t.Errorf("%s: it starts", d.what)
 		}
-		p.runs(started)
+		p.Runs(started)
 		return
 	}
 	t.Logf("%s: refused: %v\nhint: %s", d.what, err, pinset.HintOf(err))
 	told := err.Error() + pinset.HintOf(err)
-	if pinset.HintOf(err) == "" || !strings.Contains(told, string(p.dir)) {
+	if pinset.HintOf(err) == "" || !strings.Contains(told, string(p.Dir)) {
 		t.Errorf("%s: refused, without the place or without what to do: %v", d.what, err)
 	}
 	if d.back {
@@ -178,7 +178,7 @@ func (d damaged) happens(t *testing.T, r *rig, p *rigPeer) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.run(p)
+	r.Run(p)
 }
 
 // find returns the path of the file to damage.

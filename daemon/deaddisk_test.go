@@ -11,13 +11,13 @@ import (
 
 // drainedPair returns two members. needed drains the first one, and returns how many of its copies
 // keep it from leaving.
-func drainedPair(t *testing.T) (r *rig, alice, bob *rigPeer, needed func() uint64) {
-	r = newRig(t, 2, map[string]string{"network.heartbeat": "1s"})
-	alice, bob = r.peers[0], r.peers[1]
-	awaitMembers(t, alice, 2)
+func drainedPair(t *testing.T) (r *Rig, alice, bob *Peer, needed func() uint64) {
+	r = New(t, 2, map[string]string{"network.heartbeat": "1s"})
+	alice, bob = r.Peers[0], r.Peers[1]
+	AwaitMembers(t, alice, 2)
 	return r, alice, bob, func() uint64 {
 		t.Helper()
-		if err := client.Do(t.Context(), alice, members.Drain, members.ByID{ID: alice.id(t)}); err != nil {
+		if err := client.Do(t.Context(), alice, members.Drain, members.ByID{ID: alice.ID(t)}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second)
@@ -31,23 +31,23 @@ func drainedPair(t *testing.T) (r *rig, alice, bob *rigPeer, needed func() uint6
 
 func TestCopiesOnAFailedDiskDoNotCount(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		r, alice, bob, needed := drainedPair(t)
-		disk := bob.node.(*ipfsclienttest.Fake)
-		root := alice.addNamed(t, "letter", "dear bob")
-		r.heldBy(root, alice.id(t), bob.id(t))
+		disk := bob.Node.(*ipfsclienttest.Fake)
+		root := alice.AddNamed(t, "letter", "dear bob")
+		r.HeldBy(root, alice.ID(t), bob.ID(t))
 		disk.FailDisk()
 		time.Sleep(time.Minute)
-		if !bob.warnsOf(t, "disk-away") || !alice.warnsOf(t, "member-disk-away") {
-			t.Error(alice.warnings(t), bob.warnings(t))
+		if !bob.WarnsOf(t, "disk-away") || !alice.WarnsOf(t, "member-disk-away") {
+			t.Error(alice.Warnings(t), bob.Warnings(t))
 		}
-		r.heldBy(root, alice.id(t))
+		r.HeldBy(root, alice.ID(t))
 		if needed() != 1 {
 			t.Error("alice may leave, although she has the only copy")
 		}
 		disk.RestoreDisk()
 		time.Sleep(time.Minute)
-		if needed() != 0 || alice.warnsOf(t, "member-disk-away") {
+		if needed() != 0 || alice.WarnsOf(t, "member-disk-away") {
 			t.Error("the copy does not count after the disk has returned")
 		}
 	})
@@ -55,18 +55,18 @@ func TestCopiesOnAFailedDiskDoNotCount(t *testing.T) {
 
 func TestHolderReadsItsCopyBeforeItConfirms(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		r, alice, bob, needed := drainedPair(t)
-		disk := bob.node.(*ipfsclienttest.Fake)
-		root := alice.addNamed(t, "letter", "dear bob")
-		r.heldBy(root, alice.id(t), bob.id(t))
+		disk := bob.Node.(*ipfsclienttest.Fake)
+		root := alice.AddNamed(t, "letter", "dear bob")
+		r.HeldBy(root, alice.ID(t), bob.ID(t))
 		time.Sleep(time.Minute)
-		r.world.Divide(disk)
+		r.World.Divide(disk)
 		disk.BadSector(root)
 		if needed() == 0 && !disk.Holds(root) {
 			t.Error("alice may leave, although bob cannot read his copy")
 		}
-		r.world.Divide()
+		r.World.Divide()
 		time.Sleep(5 * time.Minute)
 		if needed() != 0 || !disk.Holds(root) {
 			t.Error("the copy was not repaired")

@@ -16,35 +16,35 @@ import (
 // take the pinset for empty before another member is online.
 func TestLostStateUnpinsNothing(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, map[string]string{"network.heartbeat": "1s"})
-		alice, bob := r.peers[0], r.peers[1]
-		self := bob.id(t)
-		r.pinAt(alice, 1, self)
-		r.holders(1, self)
-		r.end(bob)
-		r.end(alice)
-		states, err := filepath.Glob(filepath.Join(string(bob.dir), "clusters", "*", "state"))
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, map[string]string{"network.heartbeat": "1s"})
+		alice, bob := r.Peers[0], r.Peers[1]
+		self := bob.ID(t)
+		r.PinAt(alice, 1, self)
+		r.Holders(1, self)
+		r.End(bob)
+		r.End(alice)
+		states, err := filepath.Glob(filepath.Join(string(bob.Dir), "clusters", "*", "state"))
 		if err != nil || len(states) != 1 {
 			t.Fatal(states, err)
 		}
 		if err := os.RemoveAll(states[0]); err != nil {
 			t.Fatal(err)
 		}
-		r.run(bob)
-		kubotest.Eventually(t, rigPatience, "it waits for another member", func() error {
+		r.Run(bob)
+		kubotest.Eventually(t, Patience, "it waits for another member", func() error {
 			_, h, err := bob.Health(t.Context())
 			if err == nil && !slices.ContainsFunc(h, func(e health.Finding) bool { return e.Code == "state-incomplete" }) {
 				err = fmt.Errorf("health: %+v", h)
 			}
 			return err
 		})
-		r.peers = r.peers[:1]
-		r.start(alice)
-		r.peers = append(r.peers, bob)
-		r.all(1)
-		r.holders(1, self)
-		if n := bob.node.(*ipfsclienttest.Fake).Calls(ipfsclienttest.OpUnpin); n != 0 {
+		r.Peers = r.Peers[:1]
+		r.Start(alice)
+		r.Peers = append(r.Peers, bob)
+		r.AwaitPins(1)
+		r.Holders(1, self)
+		if n := bob.Node.(*ipfsclienttest.Fake).Calls(ipfsclienttest.OpUnpin); n != 0 {
 			t.Errorf("%d pins were removed", n)
 		}
 	})

@@ -30,7 +30,7 @@ import (
 
 // coded is a file that a rig keeps as 4+2.
 type coded struct {
-	*rig
+	*Rig
 	root cid.Cid
 	data []byte
 }
@@ -51,24 +51,24 @@ func (n *lyingNode) LocalBlock(ctx context.Context, k cid.Cid) ([]byte, error) {
 // Connect never fails, because a tunnel would stop the virtual time.
 func (*lyingNode) Connect(context.Context, ...string) error { return nil }
 
-func (p *rigPeer) lying() *lyingNode { return p.node.(*lyingNode) }
+func lying(p *Peer) *lyingNode { return p.Node.(*lyingNode) }
 
 // newCoded starts a cluster in which only the shards have the file.
 func newCoded(t *testing.T, members int) *coded {
 	t.Helper()
-	return newCodedOn(t, newRig(t, 0, nil), members, "")
+	return newCodedOn(t, New(t, 0, nil), members, "")
 }
 
 // newCodedOn is like newCoded, for an empty rig. The first member gets nodeListen as node.listen.
-func newCodedOn(t *testing.T, r *rig, members int, nodeListen string) *coded {
+func newCodedOn(t *testing.T, r *Rig, members int, nodeListen string) *coded {
 	t.Helper()
 	return newFileOn(t, r, members, nodeListen, pinset.Pin{Raid: pinset.UsualRaid})
 }
 
 // newFileOn is like newCodedOn, but pins the file with the given options.
-func newFileOn(t *testing.T, r *rig, members int, nodeListen string, pin pinset.Pin) *coded {
+func newFileOn(t *testing.T, r *Rig, members int, nodeListen string, pin pinset.Pin) *coded {
 	t.Helper()
-	c := &coded{rig: r, data: noise(1, 1_500_000)}
+	c := &coded{Rig: r, data: Noise(1, 1_500_000)}
 	c.keep(members, map[string]string{"node.listen": nodeListen}, files.NewBytesFile(c.data), pin)
 	return c
 }
@@ -76,17 +76,17 @@ func newFileOn(t *testing.T, r *rig, members int, nodeListen string, pin pinset.
 // keep starts members that keep a file or folder with the given options. Only the first member
 // gets the settings.
 func (c *coded) keep(members int, first map[string]string, content files.Node, pin pinset.Pin) {
-	t := c.t
+	t := c.T
 	t.Helper()
-	c.world.SimulatedDAG = nil
+	c.World.SimulatedDAG = nil
 	for range members {
 		set := map[string]string{"give": "8MB", "tracker.reserve": "0", "tracker.outage": "1h", "network.heartbeat": "5s"}
 		maps.Copy(set, first)
-		p := c.prepare(set)
-		p.node, first = &lyingNode{Fake: p.node.(*ipfsclienttest.Fake)}, nil
-		c.add(p, "")
+		p := c.Prepare(set)
+		p.Node, first = &lyingNode{Fake: p.Node.(*ipfsclienttest.Fake)}, nil
+		c.Add(p, "")
 	}
-	source := c.world.Node()
+	source := c.World.Node()
 	dir := files.NewMapDirectory(map[string]files.Node{"f": content})
 	for a, err := range source.Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1, Chunker: "size-50000"}, "source") {
 		if err != nil {
@@ -95,29 +95,29 @@ func (c *coded) keep(members int, first map[string]string, content files.Node, p
 		c.root = a.CID
 	}
 	pin.CID = c.root
-	if _, err := clienttest.Pin(t.Context(), c.peers[0], pin, ""); err != nil {
+	if _, err := clienttest.Pin(t.Context(), c.Peers[0], pin, ""); err != nil {
 		t.Fatal(err)
 	}
 	c.awaitCopies(max(pin.Replication.Min, pin.Raid.Parity()+1))
 	source.Stop()
-	for _, p := range c.peers {
+	for _, p := range c.Peers {
 		c.collect(p)
 	}
 }
 
-func (c *coded) collect(p *rigPeer) {
-	for _, err := range p.node.GC(c.t.Context()) {
+func (c *coded) collect(p *Peer) {
+	for _, err := range p.Node.GC(c.T.Context()) {
 		if err != nil {
-			c.t.Fatal(err)
+			c.T.Fatal(err)
 		}
 	}
 }
 
 func (c *coded) awaitCopies(n int) {
-	c.t.Helper()
-	kubotest.Eventually(c.t, rigPatience, fmt.Sprintf("the archive survives the loss of %d members", n-1), func() error {
+	c.T.Helper()
+	kubotest.Eventually(c.T, Patience, fmt.Sprintf("the archive survives the loss of %d members", n-1), func() error {
 		time.Sleep(time.Second)
-		s, err := c.peers[0].Status(c.t.Context(), c.root, false)
+		s, err := c.Peers[0].Status(c.T.Context(), c.root, false)
 		if err == nil && s.Archive == nil && s.Copies == n {
 			return nil
 		}
@@ -131,46 +131,46 @@ func (c *coded) awaitCopies(n int) {
 // lose stops the last n members, with their IPFS nodes.
 func (c *coded) lose(t *testing.T, n int, evict bool) {
 	t.Helper()
-	lost := c.peers[len(c.peers)-n:]
-	c.peers = c.peers[:len(c.peers)-n]
+	lost := c.Peers[len(c.Peers)-n:]
+	c.Peers = c.Peers[:len(c.Peers)-n]
 	for _, p := range lost {
-		id := p.id(t)
-		c.end(p)
-		p.lying().Stop()
+		id := p.ID(t)
+		c.End(p)
+		lying(p).Stop()
 		if !evict {
 			continue
 		}
-		if err := c.peers[0].RemovePeer(t.Context(), id); err != nil {
+		if err := c.Peers[0].RemovePeer(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func (c *coded) read(p *rigPeer) error {
-	body, _, err := p.Read(c.t.Context(), c.root.String())
+func (c *coded) read(p *Peer) error {
+	body, _, err := p.Read(c.T.Context(), c.root.String())
 	if err != nil {
 		return err
 	}
 	defer body.Close()
 	got, err := io.ReadAll(body)
 	if err == nil && !bytes.Equal(got, c.data) {
-		c.t.Fatalf("read %d other bytes", len(got))
+		c.T.Fatalf("read %d other bytes", len(got))
 	}
 	return err
 }
 
 func TestLostShardsAreRebuilt(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 8)
 		c.lose(t, 2, true)
 		time.Sleep(10 * time.Second)
 		c.awaitCopies(3)
 		c.lose(t, 2, false)
-		if err := c.read(c.peers[1]); err != nil {
+		if err := c.read(c.Peers[1]); err != nil {
 			t.Fatal(err)
 		}
-		_, err := clienttest.Pin(t.Context(), c.peers[0], pinset.Pin{CID: simulatedCID(1), Raid: pinset.UsualRaid + 1}, "")
+		_, err := clienttest.Pin(t.Context(), c.Peers[0], pinset.Pin{CID: SimulatedCID(1), Raid: pinset.UsualRaid + 1}, "")
 		if err == nil || !strings.Contains(err.Error(), "needs 7 members") {
 			t.Errorf("4+3 on six members: %v", err)
 		}
@@ -179,18 +179,18 @@ func TestLostShardsAreRebuilt(t *testing.T) {
 
 func TestCodedFileIsReadableWithoutAnyTwoNodes(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 6)
-		for i, a := range c.peers {
-			for _, b := range c.peers[:i] {
-				a.lying().Stop()
-				b.lying().Stop()
-				reader := c.peers[slices.IndexFunc(c.peers, func(p *rigPeer) bool { return p != a && p != b })]
+		for i, a := range c.Peers {
+			for _, b := range c.Peers[:i] {
+				lying(a).Stop()
+				lying(b).Stop()
+				reader := c.Peers[slices.IndexFunc(c.Peers, func(p *Peer) bool { return p != a && p != b })]
 				if err := c.read(reader); err != nil {
 					t.Fatal(err)
 				}
-				a.lying().Start()
-				b.lying().Start()
+				lying(a).Start()
+				lying(b).Start()
 				time.Sleep(31 * time.Second) // the reader forgets the blocks
 			}
 		}
@@ -199,17 +199,17 @@ func TestCodedFileIsReadableWithoutAnyTwoNodes(t *testing.T) {
 
 func TestShardWithWrongBytesCountsAsMissing(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 6)
 		c.lose(t, 1, false)
-		c.peers[4].lying().Stop()
-		c.peers[4].lying().lies.Store(true)
-		if err := c.read(c.peers[0]); err != nil {
+		lying(c.Peers[4]).Stop()
+		lying(c.Peers[4]).lies.Store(true)
+		if err := c.read(c.Peers[0]); err != nil {
 			t.Fatal(err)
 		}
-		c.peers[3].lying().Stop()
+		lying(c.Peers[3]).Stop()
 		time.Sleep(31 * time.Second) // the reader may be the member that has coded the file, and must forget its blocks
-		if err := c.read(c.peers[1]); err == nil {
+		if err := c.read(c.Peers[1]); err == nil {
 			t.Error("three shards were enough")
 		}
 	})
@@ -218,14 +218,14 @@ func TestShardWithWrongBytesCountsAsMissing(t *testing.T) {
 // The second member goes while the others read its shards to rebuild those of the first.
 func TestRepairSurvivesAnotherLoss(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 8)
 		c.lose(t, 1, true)
 		time.Sleep(20 * time.Second)
 		c.lose(t, 1, true)
 		time.Sleep(10 * time.Second)
 		c.awaitCopies(3)
-		if err := c.read(c.peers[1]); err != nil {
+		if err := c.read(c.Peers[1]); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -234,17 +234,17 @@ func TestRepairSurvivesAnotherLoss(t *testing.T) {
 // A root declares 1 kB for a file that is larger than what any member lends.
 func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		const lent = 2_000_000
-		r := newRig(t, 0, nil)
-		r.world.SimulatedDAG = nil
+		r := New(t, 0, nil)
+		r.World.SimulatedDAG = nil
 		for range 3 {
-			p := r.prepare(map[string]string{"give": fmt.Sprint(lent, "B"), "tracker.reserve": "0"})
-			p.node = &lyingNode{Fake: p.node.(*ipfsclienttest.Fake)}
-			r.add(p, "")
+			p := r.Prepare(map[string]string{"give": fmt.Sprint(lent, "B"), "tracker.reserve": "0"})
+			p.Node = &lyingNode{Fake: p.Node.(*ipfsclienttest.Fake)}
+			r.Add(p, "")
 		}
-		source, root := r.world.Node(), merkledag.NodeWithData(nil)
-		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(noise(1, 2*lent))})
+		source, root := r.World.Node(), merkledag.NodeWithData(nil)
+		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(Noise(1, 2*lent))})
 		for a, err := range source.Add(t.Context(), dir, pinset.AddOptions{}, "source") {
 			if err := errors.Join(err, root.AddRawLink("f", &ipld.Link{Cid: a.CID, Size: 1000})); err != nil {
 				t.Fatal(err)
@@ -253,15 +253,15 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 		if err := source.ImportCAR(t.Context(), ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) { yield(root, nil) })); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := clienttest.Pin(t.Context(), r.peers[0], pinset.Pin{CID: root.Cid(), Split: true}, ""); err != nil {
+		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: root.Cid(), Split: true}, ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Minute)
-		if s, err := r.peers[0].Status(t.Context(), root.Cid(), false); err != nil || s.Copies > 0 || finding(t, r.peers[0], "split-failed") == nil {
-			t.Errorf("%d copies, %v, and health says %+v", s.Copies, err, r.peers[0].warnings(t))
+		if s, err := r.Peers[0].Status(t.Context(), root.Cid(), false); err != nil || s.Copies > 0 || Finding(t, r.Peers[0], "split-failed") == nil {
+			t.Errorf("%d copies, %v, and health says %+v", s.Copies, err, r.Peers[0].Warnings(t))
 		}
-		for i, p := range r.peers {
-			if stat, err := p.node.RepoStat(t.Context()); err != nil || stat.Used > lent+256<<10 { // the fake node asks for space only after it has stored a block
+		for i, p := range r.Peers {
+			if stat, err := p.Node.RepoStat(t.Context()); err != nil || stat.Used > lent+256<<10 { // the fake node asks for space only after it has stored a block
 				t.Errorf("member %d stores %d bytes: %v", i, stat.Used, err)
 			}
 		}
@@ -271,21 +271,21 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 // Nobody has asked the holder for a part, only for a block of the whole file.
 func TestReadFindsABlockThatAPartHasLost(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 6)
 		time.Sleep(2 * time.Minute) // the first samples have been read
 		leaf := merkledag.NewRawNode(c.data[:50_000]).Cid()
-		has := func(p *rigPeer) bool {
-			_, err := p.node.LocalBlock(t.Context(), leaf)
+		has := func(p *Peer) bool {
+			_, err := p.Node.LocalBlock(t.Context(), leaf)
 			return err == nil
 		}
-		i := slices.IndexFunc(c.peers, has)
-		c.peers[i].lying().Lose(leaf)
-		if err := c.read(c.peers[(i+1)%len(c.peers)]); err != nil {
+		i := slices.IndexFunc(c.Peers, has)
+		lying(c.Peers[i]).Lose(leaf)
+		if err := c.read(c.Peers[(i+1)%len(c.Peers)]); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Minute)
-		if !has(c.peers[i]) {
+		if !has(c.Peers[i]) {
 			t.Error("the holder has not replaced the block")
 		}
 	})
@@ -295,19 +295,19 @@ func TestBlockThatAllHaveLostMakesTheArchiveLost(t *testing.T) {
 	t.Parallel()
 	for name, split := range map[string]bool{"whole": false, "split": true} {
 		t.Run(name, func(t *testing.T) {
-			simulated(t, func(t *testing.T) {
-				c := newFileOn(t, newRig(t, 0, nil), 2, "", pinset.Pin{Split: split, Replication: pinset.Replication{Min: 2, Max: 2}})
+			Simulated(t, func(t *testing.T) {
+				c := newFileOn(t, New(t, 0, nil), 2, "", pinset.Pin{Split: split, Replication: pinset.Replication{Min: 2, Max: 2}})
 				time.Sleep(2 * time.Minute) // the first samples have been read
-				for _, p := range c.peers {
-					p.lying().Lose(merkledag.NewRawNode(c.data[:50_000]).Cid())
+				for _, p := range c.Peers {
+					lying(p).Lose(merkledag.NewRawNode(c.data[:50_000]).Cid())
 				}
-				if c.read(c.peers[1]) == nil {
+				if c.read(c.Peers[1]) == nil {
 					t.Fatal("the file was read without its first block")
 				}
 				time.Sleep(time.Minute)
 				for range 100 {
 					time.Sleep(3 * time.Second)
-					if o, err := client.Get(t.Context(), c.peers[0].Client, overview.Get); err != nil || o.State != overview.SafetyLost {
+					if o, err := client.Get(t.Context(), c.Peers[0].Client, overview.Get); err != nil || o.State != overview.SafetyLost {
 						t.Fatalf("%+v, %v", o, err)
 					}
 				}

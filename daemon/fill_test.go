@@ -21,7 +21,7 @@ func fill(b testing.TB, dir datadir.Dir, pins, perDelta int) {
 	for at := 0; at < pins; at += perDelta {
 		ops := make([]pinset.Op, 0, perDelta)
 		for i := at; i < min(at+perDelta, pins); i++ {
-			p := pinNumber(i)
+			p := PinNumber(i)
 			p.Created = time.Unix(1_750_000_000, 0)
 			p.Normalise()
 			value, err := p.Encode()
@@ -60,59 +60,59 @@ func diskBytes(b *testing.B, dir string) (n int64) {
 // one at a time, and if 256 clients add pins at the same time.
 func BenchmarkTraffic(b *testing.B) {
 	b.Run("single", func(b *testing.B) {
-		benchTraffic(b, func(p *rigPeer) {
+		benchTraffic(b, func(p *Peer) {
 			pace := time.NewTicker(50 * time.Millisecond)
 			defer pace.Stop()
 			for i := range b.N {
 				<-pace.C
-				pinAll(b, p, 1, i, i+1)
+				PinAll(b, p, 1, i, i+1)
 			}
 		})
 	})
 	b.Run("many", func(b *testing.B) {
-		benchTraffic(b, func(p *rigPeer) { pinAll(b, p, 256, 0, b.N) })
+		benchTraffic(b, func(p *Peer) { PinAll(b, p, 256, 0, b.N) })
 	})
 }
 
-func benchTraffic(b *testing.B, pin func(*rigPeer)) {
-	r := newRig(b, 5, map[string]string{"network.heartbeat": "30s"})
+func benchTraffic(b *testing.B, pin func(*Peer)) {
+	r := New(b, 5, map[string]string{"network.heartbeat": "30s"})
 	in := func() (n uint64) {
-		for _, p := range r.peers[1:] {
-			bytes, _ := p.d.Traffic()
+		for _, p := range r.Peers[1:] {
+			bytes, _ := p.Daemon.Traffic()
 			n += bytes
 		}
 		return n
 	}
 	before := in()
 	b.ResetTimer()
-	pin(r.peers[0])
-	r.all(b.N)
+	pin(r.Peers[0])
+	r.AwaitPins(b.N)
 	b.StopTimer()
-	b.ReportMetric(float64(in()-before)/float64(b.N*(len(r.peers)-1)), "wire-B/pin/peer")
+	b.ReportMetric(float64(in()-before)/float64(b.N*(len(r.Peers)-1)), "wire-B/pin/peer")
 }
 
 // BenchmarkIdle measures processor time and traffic of ten idle peers. One operation is a
 // second.
 func BenchmarkIdle(b *testing.B) {
 	const peers = 10
-	r := newRig(b, peers, map[string]string{"network.heartbeat": "30s"})
-	pinAll(b, r.peers[0], 16, 0, 100)
-	r.all(100)
+	r := New(b, peers, map[string]string{"network.heartbeat": "30s"})
+	PinAll(b, r.Peers[0], 16, 0, 100)
+	r.AwaitPins(100)
 	settle := time.NewTimer(30 * time.Second) // wait for the messages of the start
 	<-settle.C
 	out := func() (n uint64) {
-		for _, p := range r.peers {
-			_, bytes := p.d.Traffic()
+		for _, p := range r.Peers {
+			_, bytes := p.Daemon.Traffic()
 			n += bytes
 		}
 		return n
 	}
-	sent, cpu := out(), cpuTime()
+	sent, cpu := out(), CPUTime()
 	b.ResetTimer()
 	end := time.NewTimer(time.Duration(b.N) * time.Second)
 	<-end.C
 	b.StopTimer()
 	took := time.Duration(b.N) * time.Second
 	b.ReportMetric(float64(out()-sent)/peers/took.Seconds(), "sent-B/s/peer")
-	b.ReportMetric(100*(cpuTime()-cpu).Seconds()/peers/took.Seconds(), "%core/peer")
+	b.ReportMetric(100*(CPUTime()-cpu).Seconds()/peers/took.Seconds(), "%core/peer")
 }

@@ -54,7 +54,7 @@ type fixtureFacts struct {
 }
 
 func eachFixture(t *testing.T, test func(t *testing.T, fixture string)) {
-	found := valueOf(filepath.Glob("testdata/formats/*/peers.zip"))
+	found := Must(filepath.Glob("testdata/formats/*/peers.zip"))
 	if len(found) < datadir.LatestFormat() {
 		t.Fatalf("%d fixtures, want one for each format", len(found))
 	}
@@ -65,22 +65,22 @@ func eachFixture(t *testing.T, test func(t *testing.T, fixture string)) {
 
 func readJSON[T any](t *testing.T, path ...string) (v T) {
 	t.Helper()
-	noError(t, json.Unmarshal(valueOf(os.ReadFile(filepath.Join(path...))), &v))
+	NoError(t, json.Unmarshal(Must(os.ReadFile(filepath.Join(path...))), &v))
 	return v
 }
 
 // unpack returns a rig with the directories of a fixture's two members. They do not run yet.
-func unpack(t *testing.T, fixture string) *rig {
+func unpack(t *testing.T, fixture string) *Rig {
 	t.Helper()
-	archive := valueOf(zip.OpenReader(filepath.Join(fixture, "peers.zip")))
+	archive := Must(zip.OpenReader(filepath.Join(fixture, "peers.zip")))
 	defer archive.Close()
-	r := &rig{t: t, net: &memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
+	r := &Rig{T: t, Net: &Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
 	for _, name := range []string{"alice", "bob"} {
-		p := r.prepare(nil)
-		noError(t, os.Remove(p.dir.Config()))
-		noError(t, os.CopyFS(string(p.dir), valueOf(fs.Sub(archive, name))))
-		noError(t, filepath.WalkDir(string(p.dir), func(path string, _ fs.DirEntry, _ error) error { return os.Chmod(path, 0o700) }))
-		r.peers = append(r.peers, p)
+		p := r.Prepare(nil)
+		NoError(t, os.Remove(p.Dir.Config()))
+		NoError(t, os.CopyFS(string(p.Dir), Must(fs.Sub(archive, name))))
+		NoError(t, filepath.WalkDir(string(p.Dir), func(path string, _ fs.DirEntry, _ error) error { return os.Chmod(path, 0o700) }))
+		r.Peers = append(r.Peers, p)
 	}
 	return r
 }
@@ -91,13 +91,13 @@ func TestFixtureDirectoriesCanBeRead(t *testing.T) {
 	eachFixture(t, func(t *testing.T, fixture string) {
 		facts := readJSON[fixtureFacts](t, fixture, "facts.json")
 		for i, year := range []int{2080, 2000} {
-			simulated(t, func(t *testing.T) {
+			Simulated(t, func(t *testing.T) {
 				time.Sleep(time.Until(time.Date(year, 6, 1, 0, 0, 0, 0, time.UTC)))
 				r := unpack(t, fixture)
-				p := r.peers[i]
-				r.run(p)
+				p := r.Peers[i]
+				r.Run(p)
 				time.Sleep(time.Minute)
-				if got := fmt.Sprintf("%x", p.d.State().Summary().Digest); got != facts.Digest {
+				if got := fmt.Sprintf("%x", p.Daemon.State().Summary().Digest); got != facts.Digest {
 					t.Errorf("digest of the state: %s, want %s", got, facts.Digest)
 				}
 				checkFixturePins(t, p)
@@ -110,22 +110,22 @@ func TestFixtureDirectoriesCanBeRead(t *testing.T) {
 	})
 }
 
-func checkFixturePins(t *testing.T, p *rigPeer) {
+func checkFixturePins(t *testing.T, p *Peer) {
 	t.Helper()
 	ctx, got := t.Context(), map[string][]string{}
 	for pin, err := range p.Pins(ctx) {
-		noError(t, err)
+		NoError(t, err)
 		if pin.Split != (pin.Name == "archive") || pin.Metadata["from"] != "fixture" {
 			t.Errorf("pin %+v", pin)
 		}
-		if l := valueOf(p.d.Tracker().Local(ctx, pin.CID)); !pin.Split && l.Status != pinset.StatusPinned {
+		if l := Must(p.Daemon.Tracker().Local(ctx, pin.CID)); !pin.Split && l.Status != pinset.StatusPinned {
 			t.Errorf("copy of %s: %+v", pin.Name, l)
 		}
 		got[pin.Name] = nil
-		for _, v := range valueOf(client.Call(ctx, p, cluster.ListVersions, cluster.VersionQuery{CID: pin.CID})) {
+		for _, v := range Must(client.Call(ctx, p, cluster.ListVersions, cluster.VersionQuery{CID: pin.CID})) {
 			body, _, err := p.Read(ctx, v.Pin.CID.String())
-			noError(t, err)
-			got[pin.Name] = append(got[pin.Name], string(valueOf(io.ReadAll(body))))
+			NoError(t, err)
+			got[pin.Name] = append(got[pin.Name], string(Must(io.ReadAll(body))))
 			body.Close()
 		}
 	}
@@ -134,38 +134,38 @@ func checkFixturePins(t *testing.T, p *rigPeer) {
 	}
 }
 
-func checkFixtureSettings(t *testing.T, p *rigPeer) {
+func checkFixtureSettings(t *testing.T, p *Peer) {
 	t.Helper()
 	var got []string
 	for m, err := range p.KnownPeers(t.Context()) {
-		noError(t, err)
+		NoError(t, err)
 		got = append(got, m.Name+" "+m.Role+" "+strings.Join(m.Domains, "/"))
 	}
 	slices.Sort(got)
 	if !slices.Equal(got, []string{"alice admin north", "bob writer south"}) {
 		t.Errorf("members: %q", got)
 	}
-	if policy := p.d.Authority().Policy(); policy.Min != 2 || policy.Max != 4 {
+	if policy := p.Daemon.Authority().Policy(); policy.Min != 2 || policy.Max != 4 {
 		t.Errorf("policy: %+v", policy)
 	}
-	if list := valueOf(client.Get(t.Context(), p, rules.List)); len(list) != 1 || list[0].Rule.Name != "*.jpg" {
+	if list := Must(client.Get(t.Context(), p, rules.List)); len(list) != 1 || list[0].Rule.Name != "*.jpg" {
 		t.Errorf("rules: %+v", list)
 	}
-	if list := valueOf(client.Get(t.Context(), p, gateway.ListShares)); len(list.Shares) != 1 {
+	if list := Must(client.Get(t.Context(), p, gateway.ListShares)); len(list.Shares) != 1 {
 		t.Errorf("shares: %+v", list)
 	}
 }
 
-func checkFixtureAccess(t *testing.T, p *rigPeer, facts fixtureFacts) {
+func checkFixtureAccess(t *testing.T, p *Peer, facts fixtureFacts) {
 	t.Helper()
-	tokens := valueOf(identity.OpenTokens(filepath.Join(string(p.dir), "tokens")))
+	tokens := Must(identity.OpenTokens(filepath.Join(string(p.Dir), "tokens")))
 	if token, err := tokens.Authorise(facts.Token, time.Now()); err != nil || token.Owner != "carol" {
 		t.Errorf("token: %+v, %v", token, err)
 	}
 	if _, err := tokens.Authorise(facts.RevokedToken, time.Now()); !errors.Is(err, identity.ErrTokenRevoked) {
 		t.Errorf("revoked token: %v", err)
 	}
-	if all := p.dir.Clusters(); len(all) != 2 || all[0].Name != "family" || all[1].Name != "club" {
+	if all := p.Dir.Clusters(); len(all) != 2 || all[0].Name != "family" || all[1].Name != "club" {
 		t.Errorf("clusters: %+v", all)
 	}
 	if check, err := audit.Verify(facts.Receipt, nil); err != nil || !check.Valid {
@@ -178,34 +178,34 @@ func TestFixtureClusterGoesOn(t *testing.T) {
 	t.Parallel()
 	eachFixture(t, func(t *testing.T, fixture string) {
 		facts, r := readJSON[fixtureFacts](t, fixture, "facts.json"), unpack(t, fixture)
-		for _, p := range r.peers {
-			p.version = "99.0.0"
-			r.run(p)
+		for _, p := range r.Peers {
+			p.Version = "99.0.0"
+			r.Run(p)
 		}
 		kubotest.Eventually(t, time.Minute, "both members may sign again, and are in good health", func() error {
-			for _, p := range r.peers {
+			for _, p := range r.Peers {
 				if _, found, err := p.Health(t.Context()); err != nil || slices.ContainsFunc(found, func(f health.Finding) bool { return f.Severity == health.Error }) {
 					return fmt.Errorf("%+v, %v", found, err)
 				}
 			}
 			return nil
 		})
-		if got := r.peers[0].takeIn(t, []byte(facts.Export), pinset.ImportOptions{DryRun: true}); !got.Signed || got.Same != 5 {
+		if got := r.Peers[0].ImportState(t, []byte(facts.Export), pinset.ImportOptions{DryRun: true}); !got.Signed || got.Same != 5 {
 			t.Errorf("import: %+v", got)
 		}
-		carol := r.prepare(fixtureSettings("carol", "east", "pebble"))
-		valueOf(daemon.Join(t.Context(), carol.options(), facts.Invite))
-		r.start(carol)
-		r.peers = append(r.peers, carol)
-		added := r.peers[1].addNamed(t, "new", "a new pin")
-		r.awaitAgreement()
+		carol := r.Prepare(fixtureSettings("carol", "east", "pebble"))
+		Must(daemon.Join(t.Context(), carol.Options(), facts.Invite))
+		r.Start(carol)
+		r.Peers = append(r.Peers, carol)
+		added := r.Peers[1].AddNamed(t, "new", "a new pin")
+		awaitAgreement(r)
 		body, _, err := carol.Read(t.Context(), added.String())
-		noError(t, err)
+		NoError(t, err)
 		defer body.Close()
-		if got := valueOf(io.ReadAll(body)); !bytes.Equal(got, []byte("a new pin")) {
+		if got := Must(io.ReadAll(body)); !bytes.Equal(got, []byte("a new pin")) {
 			t.Errorf("read: %q", got)
 		}
-		if a := valueOf(client.Get(t.Context(), carol, members.GetAgreement)); a.Count != 6 {
+		if a := Must(client.Get(t.Context(), carol, members.GetAgreement)); a.Count != 6 {
 			t.Errorf("agreement: %+v", a)
 		}
 	})

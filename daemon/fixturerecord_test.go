@@ -59,7 +59,7 @@ func TestRecordedRequestsGetTheirAnswers(t *testing.T) {
 		recorded := readJSON[[]message](t, fixture, "messages.json")
 		for i, m := range replay(t, fixture, recorded) {
 			var want, got any
-			noError(t, cbor.Unmarshal(recorded[i].Answer, &want))
+			NoError(t, cbor.Unmarshal(recorded[i].Answer, &want))
 			if err := cbor.Unmarshal(m.Answer, &got); err != nil || !hasShape(got, want) {
 				t.Errorf("%s %s: answer %.200v, %v, want the fields of %.200v", m.Protocol, m.Name, got, err, want)
 			}
@@ -90,20 +90,20 @@ func hasShape(got, want any) bool {
 // replay starts alice, sends her the requests with bob's key, and returns them with her answers.
 func replay(t *testing.T, fixture string, messages []message) []message {
 	messages = slices.Clone(messages)
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2080, 1, 1, 0, 0, 0, 0, time.UTC)))
 		r := unpack(t, fixture)
-		alice, bob := r.peers[0], r.peers[1]
-		r.run(alice)
+		alice, bob := r.Peers[0], r.Peers[1]
+		r.Run(alice)
 		time.Sleep(time.Minute)
-		key := valueOf(identity.LoadKey(filepath.Join(string(bob.dir), "identity.key")))
-		h := valueOf(bob.host.NewHost(libp2p.Identity(key.Private()), libp2p.NoListenAddrs))
+		key := Must(identity.LoadKey(filepath.Join(string(bob.Dir), "identity.key")))
+		h := Must(bob.Host.NewHost(libp2p.Identity(key.Private()), libp2p.NoListenAddrs))
 		defer h.Close()
 		for i, m := range messages {
-			noError(t, h.Connect(t.Context(), peer.AddrInfo{ID: alice.id(t), Addrs: []ma.Multiaddr{alice.host.Address}}))
-			s := valueOf(h.NewStream(t.Context(), alice.id(t), m.Protocol))
-			valueOf(s.Write(append(binary.AppendUvarint(nil, uint64(len(m.Request))), m.Request...)))
-			noError(t, s.CloseWrite())
+			NoError(t, h.Connect(t.Context(), peer.AddrInfo{ID: alice.ID(t), Addrs: []ma.Multiaddr{alice.Host.Address}}))
+			s := Must(h.NewStream(t.Context(), alice.ID(t), m.Protocol))
+			Must(s.Write(append(binary.AppendUvarint(nil, uint64(len(m.Request))), m.Request...)))
+			NoError(t, s.CloseWrite())
 			messages[i].Answer = firstFrame(s)
 			_ = s.Reset() // some answers go on
 			time.Sleep(time.Second)
@@ -163,13 +163,13 @@ func fixtureSettings(name, region, store string) map[string]string {
 	}
 }
 
-// addNamed adds a file, or a version of it.
-func (p *rigPeer) addNamed(t *testing.T, name, content string) (root cid.Cid) {
+// AddNamed adds a file, or a version of it.
+func (p *Peer) AddNamed(t *testing.T, name, content string) (root cid.Cid) {
 	t.Helper()
 	dir := files.NewMapDirectory(map[string]files.Node{name: files.NewBytesFile([]byte(content))})
 	options := url.Values{"cid-version": {"1"}, "name": {name}, "from": {name}, "meta-from": {"fixture"}, "split": {fmt.Sprint(name == "archive")}}
 	for a, err := range p.Add(t.Context(), dir, options) {
-		noError(t, err)
+		NoError(t, err)
 		if a.CID != nil {
 			root = cid.MustParse(*a.CID)
 		}
@@ -182,31 +182,31 @@ func TestRecordFixture(t *testing.T) {
 		t.Skip("needs -record-fixture")
 	}
 	fixture := filepath.Join("testdata", "formats", *recordFixture)
-	noError(t, os.Mkdir(fixture, 0o755)) // never replace a fixture
-	r := &rig{t: t, name: "family", net: &memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
-	alice, bob := r.prepare(fixtureSettings("alice", "north", "badger")), r.prepare(fixtureSettings("bob", "south", "pebble"))
-	alice.version, bob.version = *recordFixture, *recordFixture
+	NoError(t, os.Mkdir(fixture, 0o755)) // never replace a fixture
+	r := &Rig{T: t, Name: "family", Net: &Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
+	alice, bob := r.Prepare(fixtureSettings("alice", "north", "badger")), r.Prepare(fixtureSettings("bob", "south", "pebble"))
+	alice.Version, bob.Version = *recordFixture, *recordFixture
 	var seen sync.Map
-	newHost := alice.host.NewHost
-	alice.host.NewHost = func(opts ...libp2p.Option) (host.Host, error) {
+	newHost := alice.Host.NewHost
+	alice.Host.NewHost = func(opts ...libp2p.Option) (host.Host, error) {
 		h, err := newHost(opts...)
 		return tap{h, &seen}, err
 	}
-	r.add(alice, "")
-	r.add(bob, "")
+	r.Add(alice, "")
+	r.Add(bob, "")
 	facts := fillFixture(t, r)
-	r.end(bob)
-	r.end(alice)
-	valueOf(daemon.NewCluster(t.Context(), daemon.Options{Dir: alice.dir, Flags: map[string]string{"give": "10MB"}}, "club"))
+	r.End(bob)
+	r.End(alice)
+	Must(daemon.NewCluster(t.Context(), daemon.Options{Dir: alice.Dir, Flags: map[string]string{"give": "10MB"}}, "club"))
 
 	both := t.TempDir()
-	noError(t, copyDir(string(alice.dir), filepath.Join(both, "alice")))
-	noError(t, copyDir(string(bob.dir), filepath.Join(both, "bob")))
+	NoError(t, copyDir(string(alice.Dir), filepath.Join(both, "alice")))
+	NoError(t, copyDir(string(bob.Dir), filepath.Join(both, "bob")))
 	var packed bytes.Buffer
 	w := zip.NewWriter(&packed)
-	noError(t, w.AddFS(os.DirFS(both)))
-	noError(t, w.Close())
-	noError(t, os.WriteFile(filepath.Join(fixture, "peers.zip"), packed.Bytes(), 0o644))
+	NoError(t, w.AddFS(os.DirFS(both)))
+	NoError(t, w.Close())
+	NoError(t, os.WriteFile(filepath.Join(fixture, "peers.zip"), packed.Bytes(), 0o644))
 
 	var messages []message
 	for _, m := range seen.Range {
@@ -215,32 +215,32 @@ func TestRecordFixture(t *testing.T) {
 	slices.SortFunc(messages, func(a, b message) int { return strings.Compare(string(a.Protocol)+a.Name, string(b.Protocol)+b.Name) })
 	messages = slices.DeleteFunc(replay(t, fixture, messages), func(m message) bool { return len(m.Answer) == 0 })
 	for name, v := range map[string]any{"facts.json": facts, "messages.json": messages} {
-		noError(t, os.WriteFile(filepath.Join(fixture, name), append(valueOf(json.MarshalIndent(v, "", "\t")), '\n'), 0o644))
+		NoError(t, os.WriteFile(filepath.Join(fixture, name), append(Must(json.MarshalIndent(v, "", "\t")), '\n'), 0o644))
 	}
 }
 
 // fillFixture makes nothing that expires.
-func fillFixture(t *testing.T, r *rig) (facts fixtureFacts) {
-	ctx, alice, bob := t.Context(), r.peers[0], r.peers[1]
-	r.setPolicy("replication", "2..4")
-	noError(t, client.Do(ctx, alice, members.RotateSecret, api.None{}))
+func fillFixture(t *testing.T, r *Rig) (facts fixtureFacts) {
+	ctx, alice, bob := t.Context(), r.Peers[0], r.Peers[1]
+	r.SetPolicy("replication", "2..4")
+	NoError(t, client.Do(ctx, alice, members.RotateSecret, api.None{}))
 	awaitSecret(t, alice, bob)
 	var roots []cid.Cid
 	for _, name := range []string{"letter", "diary", "archive", "latest"} {
 		if name == "latest" {
-			r.awaitAgreement()
-			r.compact()
+			awaitAgreement(r)
+			compactAll(r)
 		}
 		for _, content := range fixtureFiles()[name] {
-			roots = append(roots, alice.addNamed(t, name, content))
+			roots = append(roots, alice.AddNamed(t, name, content))
 		}
 	}
-	valueOf(client.Call(ctx, bob, rules.Set, rules.Change{ByID: rules.ByID{ID: "photos"}, Rule: rules.Rule{Name: "*.jpg", Min: -1, Max: -1}}))
-	valueOf(client.Call(ctx, bob, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: roots[0].String()})))
-	facts.Invite = alice.newInvite(t, members.InviteOptions{})
-	facts.Token = valueOf(alice.AddToken(ctx, api.Token{Note: "kept", Scopes: []string{"pin"}, Owner: "carol"}, "")).Text
-	revoked := valueOf(alice.AddToken(ctx, api.Token{Note: "revoked", Scopes: []string{"read"}}, ""))
-	noError(t, alice.RevokeToken(ctx, revoked.ID))
+	Must(client.Call(ctx, bob, rules.Set, rules.Change{ByID: rules.ByID{ID: "photos"}, Rule: rules.Rule{Name: "*.jpg", Min: -1, Max: -1}}))
+	Must(client.Call(ctx, bob, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: roots[0].String()})))
+	facts.Invite = newInvite(t, alice, members.InviteOptions{})
+	facts.Token = Must(alice.AddToken(ctx, api.Token{Note: "kept", Scopes: []string{"pin"}, Owner: "carol"}, "")).Text
+	revoked := Must(alice.AddToken(ctx, api.Token{Note: "revoked", Scopes: []string{"read"}}, ""))
+	NoError(t, alice.RevokeToken(ctx, revoked.ID))
 	facts.RevokedToken = revoked.Text
 	kubotest.Eventually(t, time.Minute, "both members have reported all copies", func() (err error) {
 		for _, root := range roots {
@@ -259,14 +259,14 @@ func fillFixture(t *testing.T, r *rig) (facts fixtureFacts) {
 	}
 	for range bob.StatusAll(ctx, nil, nil) {
 	}
-	valueOf(bob.d.Confirm(ctx, alice.id(t), roots[:1]))
-	valueOf(bob.Recover(ctx, roots[0]))
-	valueOf(bob.PreviewLeave(ctx))
-	valueOf(client.Call(ctx, bob, audit.Get, audit.Query{Since: time.Hour, Challenges: 5}))
-	valueOf(client.Get(ctx, bob, link.GetTree))
+	Must(bob.Daemon.Confirm(ctx, alice.ID(t), roots[:1]))
+	Must(bob.Recover(ctx, roots[0]))
+	Must(bob.PreviewLeave(ctx))
+	Must(client.Call(ctx, bob, audit.Get, audit.Query{Since: time.Hour, Challenges: 5}))
+	Must(client.Get(ctx, bob, link.GetTree))
 
-	r.awaitAgreement()
-	lines, _ := alice.export(t)
-	facts.Export, facts.Digest = string(lines), fmt.Sprintf("%x", alice.d.State().Summary().Digest)
+	awaitAgreement(r)
+	lines, _ := alice.ExportState(t)
+	facts.Export, facts.Digest = string(lines), fmt.Sprintf("%x", alice.Daemon.State().Summary().Digest)
 	return facts
 }

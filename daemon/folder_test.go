@@ -30,17 +30,17 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// namedFiles returns a folder in which each file has 20 kB for each letter of its name.
-func namedFiles(names ...string) files.Directory {
+// NamedFiles returns a folder in which each file has 20 kB for each letter of its name.
+func NamedFiles(names ...string) files.Directory {
 	entries := map[string]files.Node{}
 	for _, name := range names {
-		entries[name] = files.NewBytesFile(noise(name[0]+name[len(name)-1], 20_000*len(name)))
+		entries[name] = files.NewBytesFile(Noise(name[0]+name[len(name)-1], 20_000*len(name)))
 	}
 	return files.NewMapDirectory(entries)
 }
 
 // addAlbum adds a folder that only the given peers hold. The first one adds it.
-func addAlbum(t testing.TB, name string, dir files.Directory, holders ...*rigPeer) (root cid.Cid) {
+func addAlbum(t testing.TB, name string, dir files.Directory, holders ...*Peer) (root cid.Cid) {
 	t.Helper()
 	template := pinset.Pin{Name: name, Replication: pinset.Replication{Min: len(holders), Max: len(holders)}}
 	for _, p := range holders {
@@ -50,7 +50,7 @@ func addAlbum(t testing.TB, name string, dir files.Directory, holders ...*rigPee
 		}
 		template.Include = append(template.Include, self.ID)
 	}
-	for a, err := range holders[0].d.Cluster().Add(t.Context(), files.NewMapDirectory(map[string]files.Node{name: dir}), pinset.AddOptions{}, template) {
+	for a, err := range holders[0].Daemon.Cluster().Add(t.Context(), files.NewMapDirectory(map[string]files.Node{name: dir}), pinset.AddOptions{}, template) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,7 +60,7 @@ func addAlbum(t testing.TB, name string, dir files.Directory, holders ...*rigPee
 }
 
 // awaitVersions waits until a peer knows n versions of an item, and returns them.
-func (p *rigPeer) awaitVersions(t testing.TB, k cid.Cid, n int) (versions []cluster.Version) {
+func awaitVersions(t testing.TB, p *Peer, k cid.Cid, n int) (versions []cluster.Version) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, "the peer knows all versions", func() (err error) {
 		if versions, err = client.Call(t.Context(), p, cluster.ListVersions, cluster.VersionQuery{CID: k}); err == nil && len(versions) != n {
@@ -71,17 +71,17 @@ func (p *rigPeer) awaitVersions(t testing.TB, k cid.Cid, n int) (versions []clus
 	return versions
 }
 
-func (p *rigPeer) awaitCopy(t testing.TB, k cid.Cid) {
+func awaitCopy(t testing.TB, p *Peer, k cid.Cid) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, "the peer holds the version", func() error {
-		if l, err := p.d.Tracker().Local(t.Context(), k); err != nil || l.Status != pinset.StatusPinned {
+		if l, err := p.Daemon.Tracker().Local(t.Context(), k); err != nil || l.Status != pinset.StatusPinned {
 			return fmt.Errorf("%+v, %w", l, err)
 		}
 		return nil
 	})
 }
 
-func (p *rigPeer) expectFiles(t *testing.T, k cid.Cid, want string) {
+func expectFiles(t *testing.T, p *Peer, k cid.Cid, want string) {
 	t.Helper()
 	page, err := client.Call(t.Context(), p, cluster.ListFolder, cluster.FolderQuery{CID: k, Search: "."})
 	var names []string
@@ -93,9 +93,9 @@ func (p *rigPeer) expectFiles(t *testing.T, k cid.Cid, want string) {
 	}
 }
 
-func (p *rigPeer) addTo(t *testing.T, k cid.Cid, path string, names ...string) cid.Cid {
+func addTo(t *testing.T, p *Peer, k cid.Cid, path string, names ...string) cid.Cid {
 	t.Helper()
-	made, err := p.AddToFolder(t.Context(), api.FolderChange{CID: k, Path: path}, namedFiles(names...))
+	made, err := p.AddToFolder(t.Context(), api.FolderChange{CID: k, Path: path}, NamedFiles(names...))
 	if err != nil {
 		t.Errorf("add %q: %v", names, err)
 		return k
@@ -105,25 +105,25 @@ func (p *rigPeer) addTo(t *testing.T, k cid.Cid, path string, names ...string) c
 
 func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 	t.Parallel()
-	r := newRigOverTCP(t, 0, nil)
-	r.world = nil
-	embedded := r.join(map[string]string{"ipfs.node": "embedded", "give": "100MB", "tracker.reserve": "0"})
-	kubo := r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubotest.Start(t).API, "give": "100MB", "tracker.reserve": "0"})
-	for i, holder := range []*rigPeer{embedded, kubo} {
-		other, own := []*rigPeer{kubo, embedded}[i], fmt.Sprint("a-file-in-two-blocks.", i)
-		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": namedFiles(own, "b.jpg")}), holder)
-		other.awaitVersions(t, first, 1)
-		second := other.addTo(t, first, "d", "c.jpg")
-		other.awaitCopy(t, second) // the only copy so far
-		holder.awaitCopy(t, second)
+	r := NewOverTCP(t, 0, nil)
+	r.World = nil
+	embedded := r.Join(map[string]string{"ipfs.node": "embedded", "give": "100MB", "tracker.reserve": "0"})
+	kubo := r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubotest.Start(t).API, "give": "100MB", "tracker.reserve": "0"})
+	for i, holder := range []*Peer{embedded, kubo} {
+		other, own := []*Peer{kubo, embedded}[i], fmt.Sprint("a-file-in-two-blocks.", i)
+		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": NamedFiles(own, "b.jpg")}), holder)
+		awaitVersions(t, other, first, 1)
+		second := addTo(t, other, first, "d", "c.jpg")
+		awaitCopy(t, other, second) // the only copy so far
+		awaitCopy(t, holder, second)
 		third, err := client.Call(t.Context(), holder, cluster.RemoveFromFolder, api.FolderChange{CID: first, Path: "d/b.jpg"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		other.awaitVersions(t, first, 3)
-		other.expectFiles(t, cid.MustParse(third.CID), "d/"+own+" d/c.jpg")
-		other.expectFiles(t, first, "d/"+own+" d/b.jpg")
-		holder.awaitCopy(t, first)
+		awaitVersions(t, other, first, 3)
+		expectFiles(t, other, cid.MustParse(third.CID), "d/"+own+" d/c.jpg")
+		expectFiles(t, other, first, "d/"+own+" d/b.jpg")
+		awaitCopy(t, holder, first)
 
 		change := func(e api.Endpoint[api.FolderChange, api.NewVersion], k cid.Cid, path string) cid.Cid {
 			t.Helper()
@@ -134,39 +134,39 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 			return cid.MustParse(made.CID)
 		}
 		fourth := change(cluster.RestoreFile, first, "d/b.jpg")
-		other.expectFiles(t, fourth, "d/"+own+" d/b.jpg d/c.jpg") // the file that was added later stays
+		expectFiles(t, other, fourth, "d/"+own+" d/b.jpg d/c.jpg") // the file that was added later stays
 		change(cluster.RemoveFromFolder, fourth, "d/c.jpg")
 		change(cluster.RestoreFile, fourth, "d/c.jpg")
-		if slices.ContainsFunc(other.awaitVersions(t, first, 3), func(v cluster.Version) bool { return v.Apart }) {
+		if slices.ContainsFunc(awaitVersions(t, other, first, 3), func(v cluster.Version) bool { return v.Apart }) {
 			t.Error("returning to the same files twice looks like concurrent changes")
 		}
-		other.addTo(t, fourth, "", own)
+		addTo(t, other, fourth, "", own)
 		change(cluster.RemoveFromFolder, fourth, "d")
-		other.expectFiles(t, change(cluster.RestoreFile, first, "d/b.jpg"), own+" d/b.jpg") // its folder returns, too
+		expectFiles(t, other, change(cluster.RestoreFile, first, "d/b.jpg"), own+" d/b.jpg") // its folder returns, too
 	}
 }
 
 func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 	t.Parallel()
-	r := newRigOverTCP(t, 0, nil)
-	r.world = nil
-	embedded := r.join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "100MB", "tracker.reserve": "0"})
-	kubo := r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubotest.Start(t).API, "give": "100MB", "tracker.reserve": "0"})
-	for i, holder := range []*rigPeer{embedded, kubo} {
-		other, own := []*rigPeer{kubo, embedded}[i], fmt.Sprint("a.", i)
-		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": namedFiles(own, "b.jpg")}), holder)
-		other.awaitVersions(t, first, 1)
+	r := NewOverTCP(t, 0, nil)
+	r.World = nil
+	embedded := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "100MB", "tracker.reserve": "0"})
+	kubo := r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubotest.Start(t).API, "give": "100MB", "tracker.reserve": "0"})
+	for i, holder := range []*Peer{embedded, kubo} {
+		other, own := []*Peer{kubo, embedded}[i], fmt.Sprint("a.", i)
+		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": NamedFiles(own, "b.jpg")}), holder)
+		awaitVersions(t, other, first, 1)
 		move := func(q cluster.MoveQuery) (api.NewVersion, error) {
 			q.CID = first
 			return client.Call(t.Context(), other, cluster.MoveInFolder, q)
 		}
-		valueOf(client.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}))
-		valueOf(move(cluster.MoveQuery{Path: "d/b.jpg", Into: new(""), Name: new("c #1?.jpg")}))
-		last := cid.MustParse(valueOf(move(cluster.MoveQuery{Path: "d", Into: new("e")})).CID)
-		holder.awaitVersions(t, first, 4)
-		holder.awaitCopy(t, last)
-		holder.expectFiles(t, last, "c #1?.jpg e/d/"+own)
-		holder.expectFiles(t, first, "d/"+own+" d/b.jpg")
+		Must(client.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}))
+		Must(move(cluster.MoveQuery{Path: "d/b.jpg", Into: new(""), Name: new("c #1?.jpg")}))
+		last := cid.MustParse(Must(move(cluster.MoveQuery{Path: "d", Into: new("e")})).CID)
+		awaitVersions(t, holder, first, 4)
+		awaitCopy(t, holder, last)
+		expectFiles(t, holder, last, "c #1?.jpg e/d/"+own)
+		expectFiles(t, holder, first, "d/"+own+" d/b.jpg")
 
 		for _, q := range []cluster.MoveQuery{{}, {Path: "d/.."}, {Path: "d", Into: new("..")}, {Path: "d", Into: new("d")}, {Path: "d", Name: new("")}, {Path: "d", Name: new("e/f")}} {
 			if _, err := move(q); pinset.KindOf(err) != pinset.KindInvalid {
@@ -181,46 +181,46 @@ func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 
 func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		r.world.SimulatedDAG = nil
-		a, b := r.join(nil), r.join(nil)
-		first := addAlbum(t, "Photos", namedFiles("1.jpg", "2.jpg"), a, b)
-		b.awaitCopy(t, first)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		r.World.SimulatedDAG = nil
+		a, b := r.Join(nil), r.Join(nil)
+		first := addAlbum(t, "Photos", NamedFiles("1.jpg", "2.jpg"), a, b)
+		awaitCopy(t, b, first)
 		var uploads sync.WaitGroup
 		for _, name := range []string{"3.jpg", "4.jpg"} {
-			uploads.Go(func() { a.addTo(t, first, "", name) })
+			uploads.Go(func() { addTo(t, a, first, "", name) })
 		}
 		uploads.Wait()
-		common := b.awaitVersions(t, first, 3)[2].Pin.CID
-		b.awaitCopy(t, common)
-		b.expectFiles(t, common, "1.jpg 2.jpg 3.jpg 4.jpg")
+		common := awaitVersions(t, b, first, 3)[2].Pin.CID
+		awaitCopy(t, b, common)
+		expectFiles(t, b, common, "1.jpg 2.jpg 3.jpg 4.jpg")
 
-		a.d.Cut(b.id(t))
-		b.d.Cut(a.id(t))
-		a.addTo(t, common, "", "5.jpg")
+		a.Daemon.Cut(b.ID(t))
+		b.Daemon.Cut(a.ID(t))
+		addTo(t, a, common, "", "5.jpg")
 		time.Sleep(time.Minute)
 		if _, err := client.Call(t.Context(), b, cluster.RemoveFromFolder, api.FolderChange{CID: common, Path: "1.jpg"}); err != nil {
 			t.Fatal(err)
 		}
-		a.d.Heal()
-		b.d.Heal()
+		a.Daemon.Heal()
+		b.Daemon.Heal()
 		time.Sleep(time.Minute)
-		apart := b.awaitVersions(t, first, 5)[3]
+		apart := awaitVersions(t, b, first, 5)[3]
 		merged, err := client.Call(t.Context(), b, cluster.MergeVersion, cluster.MergeQuery{CID: apart.Pin.CID})
 		if !apart.Apart || err != nil {
 			t.Fatalf("%+v, %v", apart, err)
 		}
-		if slices.ContainsFunc(a.awaitVersions(t, first, 6), func(v cluster.Version) bool { return v.Apart }) {
+		if slices.ContainsFunc(awaitVersions(t, a, first, 6), func(v cluster.Version) bool { return v.Apart }) {
 			t.Error("a version is still apart")
 		}
-		a.expectFiles(t, cid.MustParse(merged.CID), "2.jpg 3.jpg 4.jpg 5.jpg")
+		expectFiles(t, a, cid.MustParse(merged.CID), "2.jpg 3.jpg 4.jpg 5.jpg")
 
 		if _, err := client.Call(t.Context(), a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: common.String()}); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("undoing a change that the user has not seen: %v", err)
 		}
 		_, err = client.Call(t.Context(), a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: merged.CID})
-		if newest := a.awaitVersions(t, first, 6)[5]; err != nil || newest.Pin.CID != first {
+		if newest := awaitVersions(t, a, first, 6)[5]; err != nil || newest.Pin.CID != first {
 			t.Errorf("the newest version is %s, want %s: %v", newest.Pin.CID, first, err)
 		}
 	})
@@ -229,20 +229,20 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 // An older version that becomes the newest one again is the model for all later ones.
 func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		r.world.SimulatedDAG = nil
-		a, ctx := r.join(nil), t.Context()
-		first := addAlbum(t, "Photos", namedFiles("1.jpg"), a)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		r.World.SimulatedDAG = nil
+		a, ctx := r.Join(nil), t.Context()
+		first := addAlbum(t, "Photos", NamedFiles("1.jpg"), a)
 		change := func(k cid.Cid, expiry time.Time, copies int) {
-			_, _, err := a.d.Cluster().ChangePin(ctx, k, "", func(p pinset.Pin, _ bool) (pinset.Pin, error) {
+			_, _, err := a.Daemon.Cluster().ChangePin(ctx, k, "", func(p pinset.Pin, _ bool) (pinset.Pin, error) {
 				p.ExpireAt, p.Replication.Max = expiry, copies
 				return p, nil
 			})
-			noError(t, err)
+			NoError(t, err)
 		}
 		expectFirst := func(after string, versions, copies int) {
-			all := a.awaitVersions(t, first, versions)
+			all := awaitVersions(t, a, first, versions)
 			if p := all[versions-1].Pin; p.CID != first || !p.ExpireAt.IsZero() || p.Replication.Max != copies {
 				t.Errorf("after %s, the newest version is %s, with %d copies until %v", after, p.CID, p.Replication.Max, p.ExpireAt)
 			}
@@ -250,28 +250,28 @@ func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 				t.Errorf("after %s, a version is apart", after)
 			}
 		}
-		second := a.addTo(t, first, "", "2.jpg")
+		second := addTo(t, a, first, "", "2.jpg")
 		change(second, time.Now().Add(time.Hour), 1)
-		valueOf(client.Call(ctx, a, cluster.RemoveFromFolder, api.FolderChange{CID: second, Path: "2.jpg"}))
+		Must(client.Call(ctx, a, cluster.RemoveFromFolder, api.FolderChange{CID: second, Path: "2.jpg"}))
 		expectFirst("a removal", 2, 1)
 
-		third := a.addTo(t, first, "", "3.jpg")
+		third := addTo(t, a, first, "", "3.jpg")
 		change(first, time.Now().Add(time.Hour), 1)
 		change(third, time.Time{}, 3)
-		valueOf(client.Call(ctx, a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: third.String()}))
+		Must(client.Call(ctx, a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: third.String()}))
 		expectFirst("an undo", 3, 3)
 	})
 }
 
 func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		r.world.SimulatedDAG = nil
-		a, ctx := r.join(nil), t.Context()
-		root, twin := addAlbum(t, "Photos", namedFiles("1.jpg", "2.jpg"), a), addAlbum(t, "Twin", namedFiles("2.jpg"), a)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		r.World.SimulatedDAG = nil
+		a, ctx := r.Join(nil), t.Context()
+		root, twin := addAlbum(t, "Photos", NamedFiles("1.jpg", "2.jpg"), a), addAlbum(t, "Twin", NamedFiles("2.jpg"), a)
 		second, err := a.PinWith(ctx, root.String(), url.Values{"name": {"Copy"}, "separate": {"true"}})
-		noError(t, err)
+		NoError(t, err)
 		expect := func(k cid.Cid, owner, name string, want int) {
 			t.Helper()
 			versions, err := client.Call(ctx, a, cluster.ListVersions, cluster.VersionQuery{CID: k, Owner: &owner})
@@ -279,11 +279,11 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 				t.Errorf("%s has the versions %v, want %d: %v", name, versions, want, err)
 			}
 		}
-		_, err = a.AddToFolder(ctx, api.FolderChange{CID: root, Owner: second.Pin.Owner}, namedFiles("3.jpg"))
-		noError(t, err)
+		_, err = a.AddToFolder(ctx, api.FolderChange{CID: root, Owner: second.Pin.Owner}, NamedFiles("3.jpg"))
+		NoError(t, err)
 		expect(root, "", "Photos", 1)
 		made, err := client.Call(ctx, a, cluster.RemoveFromFolder, api.FolderChange{CID: root, Path: "1.jpg"})
-		noError(t, err)
+		NoError(t, err)
 		expect(twin, made.Owner, "Photos", 2)
 		expect(twin, "", "Twin", 1)
 		expect(root, second.Pin.Owner, "Copy", 2)
@@ -292,22 +292,22 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 
 func TestRefusedChangesToAFolder(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		r.world.SimulatedDAG = nil
-		a, small := r.join(nil), r.join(map[string]string{"give": "2MB"})
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		r.World.SimulatedDAG = nil
+		a, small := r.Join(nil), r.Join(map[string]string{"give": "2MB"})
 		large := strings.Repeat("x", 150) + ".jpg" // 3 MB
-		root, twin := addAlbum(t, "Photos", namedFiles("1.jpg", "2.jpg", large), a), addAlbum(t, "Twin", namedFiles("2.jpg", large), a)
-		foreign := addAlbum(t, "Foreign", namedFiles("1.jpg"), a)
-		if _, _, err := a.d.Cluster().Pin(t.Context(), pinset.Pin{CID: foreign, Name: "Foreign", Owner: "app", Include: []peer.ID{a.id(t)}}); err != nil {
+		root, twin := addAlbum(t, "Photos", NamedFiles("1.jpg", "2.jpg", large), a), addAlbum(t, "Twin", NamedFiles("2.jpg", large), a)
+		foreign := addAlbum(t, "Foreign", NamedFiles("1.jpg"), a)
+		if _, _, err := a.Daemon.Cluster().Pin(t.Context(), pinset.Pin{CID: foreign, Name: "Foreign", Owner: "app", Include: []peer.ID{a.ID(t)}}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := a.Unpin(t.Context(), pinset.Removal{CID: foreign}); err != nil {
 			t.Fatal(err)
 		}
-		small.awaitVersions(t, root, 1)
+		awaitVersions(t, small, root, 1)
 		for _, row := range []struct {
-			p    *rigPeer
+			p    *Peer
 			k    cid.Cid
 			says string
 		}{{small, root, "must fetch all of it"}, {a, foreign, "belongs to another program"}} {
@@ -315,12 +315,12 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 				t.Errorf("%v, want %q", err, row.says)
 			}
 		}
-		a.awaitVersions(t, root, 1)
-		a.awaitVersions(t, twin, 1)
+		awaitVersions(t, a, root, 1)
+		awaitVersions(t, a, twin, 1)
 
 		var reads atomic.Int32
-		a.d.Cluster().OnRead(func(cid.Cid, string) { reads.Add(1) })
-		a.expectFiles(t, twin, "2.jpg "+large)
+		a.Daemon.Cluster().OnRead(func(cid.Cid, string) { reads.Add(1) })
+		expectFiles(t, a, twin, "2.jpg "+large)
 		body, _, err := a.Preview(t.Context(), root.String()+"/1.jpg")
 		if err != nil || reads.Load() > 0 {
 			t.Fatalf("a preview has counted as %d reads: %v", reads.Load(), err)
@@ -334,7 +334,7 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 // on the first page have 12 megapixels. Run it with -benchtime 1x.
 func BenchmarkFirstThumbnails(b *testing.B) {
 	picture := image.NewYCbCr(image.Rect(0, 0, 4000, 3000), image.YCbCrSubsampleRatio420)
-	for i, n := range noise(1, len(picture.Y)) {
+	for i, n := range Noise(1, len(picture.Y)) {
 		picture.Y[i] = byte(i%4000/20) + n%24
 	}
 	var photo bytes.Buffer
@@ -343,14 +343,14 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 	}
 	for _, node := range []string{"embedded", "kubo"} {
 		b.Run(node, func(b *testing.B) {
-			r := newRigOverTCP(b, 0, nil)
-			r.world = nil
+			r := NewOverTCP(b, 0, nil)
+			r.World = nil
 			set := map[string]string{"ipfs.node": node, "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"}
 			if node == "kubo" {
 				set["ipfs.api"] = kubotest.Start(b).API
 			}
-			holder := r.join(set)
-			other := r.join(map[string]string{"ipfs.node": "embedded", "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"})
+			holder := r.Join(set)
+			other := r.Join(map[string]string{"ipfs.node": "embedded", "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"})
 			photos := map[string]files.Node{}
 			for i := range 10_000 {
 				content := io.Reader(strings.NewReader(fmt.Sprint(i)))
@@ -360,7 +360,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 				photos[fmt.Sprintf("IMG_%05d.jpg", i)] = files.NewReaderFile(content)
 			}
 			root := addAlbum(b, "Photos", files.NewMapDirectory(photos), holder)
-			for name, p := range map[string]*rigPeer{"holder": holder, "other": other} {
+			for name, p := range map[string]*Peer{"holder": holder, "other": other} {
 				kubotest.Eventually(b, time.Minute, "the page knows the copy", func() error {
 					if it, err := client.Call(b.Context(), p, overview.GetItem, overview.OneItem{CID: root}); err != nil || len(it.Holders) == 0 {
 						return fmt.Errorf("%+v, %w", it, err)
@@ -377,7 +377,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 }
 
 // timeThumbnails loads the page of an item, and then five thumbnails at once, as a browser does.
-func timeThumbnails(b *testing.B, p *rigPeer, root cid.Cid) (page, first, five time.Duration) {
+func timeThumbnails(b *testing.B, p *Peer, root cid.Cid) (page, first, five time.Duration) {
 	jar, _ := cookiejar.New(nil)
 	get := func(address string) (*http.Response, []byte) {
 		resp, err := (&http.Client{Jar: jar}).Get(address)

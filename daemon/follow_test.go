@@ -23,7 +23,7 @@ import (
 
 var followFiles = flag.Int("follow.files", 30, "number of files in the folder that TestFollowFolder follows")
 
-func (p *rigPeer) follow(t *testing.T, r follow.SourceRequest) follow.Source {
+func (p *Peer) Follow(t *testing.T, r follow.SourceRequest) follow.Source {
 	t.Helper()
 	s, err := client.Call(t.Context(), p, follow.Add, api.BodyOf(r))
 	if err != nil {
@@ -32,7 +32,7 @@ func (p *rigPeer) follow(t *testing.T, r follow.SourceRequest) follow.Source {
 	return s
 }
 
-func (p *rigPeer) sync(t *testing.T, name string) follow.Source {
+func syncSource(t *testing.T, p *Peer, name string) follow.Source {
 	t.Helper()
 	s, err := client.Call(t.Context(), p, follow.Sync, follow.SyncQuery{Name: name})
 	if err != nil {
@@ -41,7 +41,7 @@ func (p *rigPeer) sync(t *testing.T, name string) follow.Source {
 	return s
 }
 
-func (p *rigPeer) awaitSource(t *testing.T, name, what string, want func(follow.Source) bool) {
+func awaitSource(t *testing.T, p *Peer, name, what string, want func(follow.Source) bool) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, what, func() error {
 		all, err := client.Get(t.Context(), p, follow.List)
@@ -52,7 +52,7 @@ func (p *rigPeer) awaitSource(t *testing.T, name, what string, want func(follow.
 	})
 }
 
-func (p *rigPeer) warnings(t *testing.T) (out []health.Finding) {
+func (p *Peer) Warnings(t *testing.T) (out []health.Finding) {
 	t.Helper()
 	_, all, err := p.Health(t.Context())
 	if err != nil {
@@ -61,8 +61,8 @@ func (p *rigPeer) warnings(t *testing.T) (out []health.Finding) {
 	return slices.DeleteFunc(all, func(f health.Finding) bool { return !f.Severity.AtLeast(health.Warning) })
 }
 
-func (p *rigPeer) warnsOf(t *testing.T, code string) bool {
-	return slices.ContainsFunc(p.warnings(t), func(f health.Finding) bool { return f.Code == code })
+func (p *Peer) WarnsOf(t *testing.T, code string) bool {
+	return slices.ContainsFunc(p.Warnings(t), func(f health.Finding) bool { return f.Code == code })
 }
 
 func writeOldFile(t *testing.T, path, text string) {
@@ -82,12 +82,12 @@ func kuboAdd(t *testing.T, k *kubotest.Daemon, text string, flags ...string) str
 }
 
 // followRig returns two members with a Kubo each.
-func followRig(t *testing.T) (r *rig, a, b *kubotest.Daemon) {
+func followRig(t *testing.T) (r *Rig, a, b *kubotest.Daemon) {
 	dht := kubotest.Set("Routing.Type", "dhtserver")
-	r, a, b = &rig{t: t}, kubotest.Start(t, dht), kubotest.Start(t, dht)
+	r, a, b = &Rig{T: t}, kubotest.Start(t, dht), kubotest.Start(t, dht)
 	kubotest.Connect(t, a, b)
 	for _, k := range []*kubotest.Daemon{a, b} {
-		r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": k.API, "give": "1GB", "tracker.reserve": "1MB"})
+		r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": k.API, "give": "1GB", "tracker.reserve": "1MB"})
 	}
 	return r, a, b
 }
@@ -95,7 +95,7 @@ func followRig(t *testing.T) (r *rig, a, b *kubotest.Daemon) {
 func TestFollowName(t *testing.T) {
 	t.Parallel()
 	r, publisher, _ := followRig(t)
-	alice, bob := r.peers[0], r.peers[1]
+	alice, bob := r.Peers[0], r.Peers[1]
 	var published []string // the newest first
 	publish := func() {
 		published = slices.Insert(published, 0, kuboAdd(t, publisher, fmt.Sprint("version ", len(published))))
@@ -103,20 +103,20 @@ func TestFollowName(t *testing.T) {
 	}
 	hasNewest := func(s follow.Source) bool { return len(s.Versions) > 0 && s.Versions[0].CID.String() == published[0] }
 	publish()
-	alice.follow(t, follow.SourceRequest{Source: "/ipns/" + publisher.ID, Name: "docs", Keep: 3, Every: 1})
-	bob.awaitSource(t, "docs", "bob knows the source", hasNewest)
-	r.end(alice)
+	alice.Follow(t, follow.SourceRequest{Source: "/ipns/" + publisher.ID, Name: "docs", Keep: 3, Every: 1})
+	awaitSource(t, bob, "docs", "bob knows the source", hasNewest)
+	r.End(alice)
 	for range 3 {
 		publish()
-		bob.awaitSource(t, "docs", "bob follows the name while alice is off", hasNewest)
+		awaitSource(t, bob, "docs", "bob follows the name while alice is off", hasNewest)
 	}
-	r.end(bob) // the two now see different versions, as in a network split
-	r.run(alice)
+	r.End(bob) // the two now see different versions, as in a network split
+	r.Run(alice)
 	publish()
-	alice.awaitSource(t, "docs", "alice follows the name alone", hasNewest)
-	r.run(bob)
-	for _, p := range r.peers {
-		p.awaitSource(t, "docs", "both have five versions, of which the two oldest expire", func(s follow.Source) bool {
+	awaitSource(t, alice, "docs", "alice follows the name alone", hasNewest)
+	r.Run(bob)
+	for _, p := range r.Peers {
+		awaitSource(t, p, "docs", "both have five versions, of which the two oldest expire", func(s follow.Source) bool {
 			return slices.EqualFunc(s.Versions, published, func(v follow.SourceVersion, want string) bool {
 				return v.CID.String() == want && v.Expires.IsZero() == (slices.Index(published, want) < 3)
 			})
@@ -127,9 +127,9 @@ func TestFollowName(t *testing.T) {
 func TestFollowNodeAndMirrorIt(t *testing.T) {
 	t.Parallel()
 	r, own, other := followRig(t)
-	alice, bob := r.peers[0], r.peers[1]
+	alice, bob := r.Peers[0], r.Peers[1]
 	kuboAdd(t, own, "first", "--pin-name", "first")
-	alice.follow(t, follow.SourceRequest{Source: "node", Name: "mine"})
+	alice.Follow(t, follow.SourceRequest{Source: "node", Name: "mine"})
 	if err := client.Do(t.Context(), bob, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
 		t.Fatal(err)
 	}
@@ -144,12 +144,12 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 		t.Errorf("the owner's pins have changed: %s", got)
 	}
 	kubotest.Eventually(t, 20*time.Second, "health shows no problems", func() error {
-		if found := append(alice.warnings(t), bob.warnings(t)...); len(found) > 0 {
+		if found := append(alice.Warnings(t), bob.Warnings(t)...); len(found) > 0 {
 			return fmt.Errorf("%+v", found)
 		}
 		return nil
 	})
-	if s := bob.follow(t, follow.SourceRequest{Source: "node:" + own.API, Name: "hers", Once: true}); s.Pins != 2 {
+	if s := bob.Follow(t, follow.SourceRequest{Source: "node:" + own.API, Name: "hers", Once: true}); s.Pins != 2 {
 		t.Errorf("one pass of another Kubo: %+v", s)
 	}
 	if err := client.Do(t.Context(), bob, follow.Remove, follow.RemoveQuery{Name: "hers", Unpin: true}); err != nil {
@@ -160,48 +160,48 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 		t.Errorf("empty MFS path: %v", err)
 	}
 	own.Run("files", "cp", "/ipfs/"+later, "/site/a")
-	if s := alice.follow(t, follow.SourceRequest{Source: "mfs:/site"}); s.Versions[0].CID.String() != strings.TrimSpace(own.Run("files", "stat", "--hash", "/site")) {
+	if s := alice.Follow(t, follow.SourceRequest{Source: "mfs:/site"}); s.Versions[0].CID.String() != strings.TrimSpace(own.Run("files", "stat", "--hash", "/site")) {
 		t.Errorf("MFS path: %+v", s)
 	}
 }
 
 func TestFollowFolder(t *testing.T) {
 	t.Parallel()
-	r, kubo := &rig{t: t}, kubotest.Start(t)
+	r, kubo := &Rig{T: t}, kubotest.Start(t)
 	embedded := map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "1GB", "tracker.reserve": "1MB"}
-	r.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "tracker.reserve": "1MB"})
-	r.join(embedded)
-	for i, p := range r.peers {
+	r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "tracker.reserve": "1MB"})
+	r.Join(embedded)
+	for i, p := range r.Peers {
 		name, dir := fmt.Sprint("photos", i), filepath.Join(t.TempDir(), "photos")
 		file := func(n int) string { return filepath.Join(dir, fmt.Sprint(n%3), fmt.Sprint(n)) }
 		for n := range *followFiles {
 			writeOldFile(t, file(n), fmt.Sprint(name, " a ", n))
 		}
-		p.follow(t, follow.SourceRequest{Source: dir, Name: name, Keep: 1})
+		p.Follow(t, follow.SourceRequest{Source: dir, Name: name, Keep: 1})
 		writeOldFile(t, file(0), "changed")
 		writeOldFile(t, file(1), name+" b 1") // the same size and time
 		began := time.Now()
-		got := p.sync(t, name).Versions[0].CID
+		got := syncSource(t, p, name).Versions[0].CID
 		t.Logf("%s: the pass took %v", name, time.Since(began))
 		want := kubo.Run("add", "-rQ", "--pin=false", "--preserve-mtime", "--preserve-mode", dir) // with --only-hash, Kubo fails
 		if got != cid.MustParse(strings.TrimSpace(want)) {
 			t.Fatalf("the version is %s, want %s", got, want)
 		}
-		p.awaitSource(t, name, "the first version expires", func(s follow.Source) bool { return !s.Versions[1].Expires.IsZero() })
+		awaitSource(t, p, name, "the first version expires", func(s follow.Source) bool { return !s.Versions[1].Expires.IsZero() })
 
 		if err := os.Rename(dir, dir+".away"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := client.Call(t.Context(), p, follow.Sync, follow.SyncQuery{Name: name}); err == nil || !p.warnsOf(t, "source-failed") {
-			t.Errorf("missing folder: %v, %+v", err, p.warnings(t))
+		if _, err := client.Call(t.Context(), p, follow.Sync, follow.SyncQuery{Name: name}); err == nil || !p.WarnsOf(t, "source-failed") {
+			t.Errorf("missing folder: %v, %+v", err, p.Warnings(t))
 		}
 		writeOldFile(t, file(0), "ransom note")
-		p.sync(t, name)
-		p.awaitSource(t, name, "the last good version is held", func(s follow.Source) bool {
+		syncSource(t, p, name)
+		awaitSource(t, p, name, "the last good version is held", func(s follow.Source) bool {
 			return s.State == follow.StateHeld && len(s.Versions) == 3 && s.Versions[1].Held != "" && s.Versions[1].Expires.IsZero()
 		})
-		if !p.warnsOf(t, "source-held") || p.warnsOf(t, "source-failed") {
-			t.Errorf("health shows %+v", p.warnings(t))
+		if !p.WarnsOf(t, "source-held") || p.WarnsOf(t, "source-failed") {
+			t.Errorf("health shows %+v", p.Warnings(t))
 		}
 	}
 }

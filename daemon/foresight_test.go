@@ -13,18 +13,18 @@ import (
 )
 
 // unequal starts peers that lend 1, 1, 2 and 4 TB, with pins of known size.
-func unequal(t *testing.T, pins int) *rig {
+func unequal(t *testing.T, pins int) *Rig {
 	t.Helper()
-	r := newRig(t, 1, map[string]string{"tracker.grace": "1s"})
+	r := New(t, 1, map[string]string{"tracker.grace": "1s"})
 	for _, give := range []string{"1TB", "2TB", "4TB"} {
-		r.join(map[string]string{"give": give, "tracker.grace": "1s"})
+		r.Join(map[string]string{"give": give, "tracker.grace": "1s"})
 	}
-	pinAll(t, r.peers[0], 16, 0, pins)
-	r.all(pins)
-	kubotest.Eventually(t, rigPatience, "all peers know all sizes", func() error {
-		for _, p := range r.peers {
+	PinAll(t, r.Peers[0], 16, 0, pins)
+	r.AwaitPins(pins)
+	kubotest.Eventually(t, Patience, "all peers know all sizes", func() error {
+		for _, p := range r.Peers {
 			if o, err := client.Call(t.Context(), p, plan.Get, plan.Query{}); err != nil || o.Unsized > 0 {
-				return fmt.Errorf("%s does not know the size of %d pins: %w", p.dir, o.Unsized, err)
+				return fmt.Errorf("%s does not know the size of %d pins: %w", p.Dir, o.Unsized, err)
 			}
 		}
 		return nil
@@ -36,24 +36,24 @@ func unequal(t *testing.T, pins int) *rig {
 // leaves.
 func TestPlanComesTrue(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		r := unequal(t, 60)
-		o, err := client.Call(t.Context(), r.peers[0], plan.Get, plan.Query{If: []string{"leave:p4"}})
+		o, err := client.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p4"}})
 		if err != nil || o.Pins != 60 || o.Moved.Copies == 0 || o.Moved.Bytes == 0 || o.Short.After != 0 {
 			t.Fatalf("%+v, %v", o, err)
 		}
-		if _, err := r.peers[3].Leave(t.Context()); err != nil {
+		if _, err := r.Peers[3].Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		<-r.peers[3].done
-		r.peers[3].stop = nil
-		r.peers = r.peers[:3]
-		awaitMembers(t, r.peers[0], 3)
+		<-r.Peers[3].Done
+		r.Peers[3].Cancel = nil
+		r.Peers = r.Peers[:3]
+		AwaitMembers(t, r.Peers[0], 3)
 		held := map[string]uint64{}
-		kubotest.Eventually(t, rigPatience, "the others hold it", func() error {
+		kubotest.Eventually(t, Patience, "the others hold it", func() error {
 			clear(held)
 			for i := range 60 {
-				s, err := r.peers[0].Status(t.Context(), simulatedCID(i), false)
+				s, err := r.Peers[0].Status(t.Context(), SimulatedCID(i), false)
 				if err != nil {
 					return err
 				}
@@ -78,13 +78,13 @@ func TestPlanComesTrue(t *testing.T) {
 
 func TestExplainAndBalance(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		r := unequal(t, 40)
-		e, err := client.Call(t.Context(), r.peers[1], plan.Explain, api.ByCID{CID: simulatedCID(7)})
+		e, err := client.Call(t.Context(), r.Peers[1], plan.Explain, api.ByCID{CID: SimulatedCID(7)})
 		if err != nil || len(e.Pins) != 1 {
 			t.Fatalf("%+v, %v", e, err)
 		}
-		_, holders, err := r.peers[0].PinOf(t.Context(), simulatedCID(7), "")
+		_, holders, err := r.Peers[0].PinOf(t.Context(), SimulatedCID(7), "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,12 +93,12 @@ func TestExplainAndBalance(t *testing.T) {
 				t.Errorf("row %d is %+v, the holders are %v", i, m, holders)
 			}
 		}
-		b, err := client.Get(t.Context(), r.peers[1], plan.GetBalance)
+		b, err := client.Get(t.Context(), r.Peers[1], plan.GetBalance)
 		if err != nil || len(b.Members) != 4 || b.Pins != 40 || b.Spread.Mean <= 0 || b.Spread.Most < b.Spread.Mean {
 			t.Errorf("%+v, %v", b, err)
 		}
-		kubotest.Eventually(t, rigPatience, "the members use what is assigned to them", func() error {
-			b, err := client.Get(t.Context(), r.peers[1], plan.GetBalance)
+		kubotest.Eventually(t, Patience, "the members use what is assigned to them", func() error {
+			b, err := client.Get(t.Context(), r.Peers[1], plan.GetBalance)
 			for _, m := range b.Members {
 				if err == nil && m.Used != m.Assigned.Bytes {
 					err = fmt.Errorf("%s uses %d bytes and is assigned %d", m.Name, m.Used, m.Assigned.Bytes)
@@ -106,7 +106,7 @@ func TestExplainAndBalance(t *testing.T) {
 			}
 			return err
 		})
-		_, err = client.Call(t.Context(), r.peers[0], plan.Get, plan.Query{If: []string{"leave:p9"}})
+		_, err = client.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p9"}})
 		if pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("plan for an unknown member: %v", err)
 		}

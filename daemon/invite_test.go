@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func (p *rigPeer) createInvite(t *testing.T, o members.InviteOptions) pinset.Invite {
+func createInvite(t *testing.T, p *Peer, o members.InviteOptions) pinset.Invite {
 	t.Helper()
 	invite, err := client.Call(t.Context(), p, members.Invite, o)
 	if err != nil {
@@ -28,36 +28,36 @@ func (p *rigPeer) createInvite(t *testing.T, o members.InviteOptions) pinset.Inv
 
 func TestInvitesEnd(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, nil)
-		alice, bob := r.peers[0], r.peers[1]
-		join := func(p *rigPeer, invite pinset.Invite, want error) {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, nil)
+		alice, bob := r.Peers[0], r.Peers[1]
+		join := func(p *Peer, invite pinset.Invite, want error) {
 			t.Helper()
-			if _, err := daemon.Join(t.Context(), p.options(), invite.Text); !errors.Is(err, want) {
+			if _, err := daemon.Join(t.Context(), p.Options(), invite.Text); !errors.Is(err, want) {
 				t.Fatalf("join: got %v, want %v", err, want)
 			}
 		}
-		once := bob.createInvite(t, members.InviteOptions{Uses: 1, Role: "keeper"})
+		once := createInvite(t, bob, members.InviteOptions{Uses: 1, Role: "keeper"})
 		if once.OnlyHere {
 			t.Error("the other writer does not know the invite")
 		}
-		carol, mallory := r.prepare(nil), r.prepare(nil)
+		carol, mallory := r.Prepare(nil), r.Prepare(nil)
 		join(carol, once, nil)
-		r.start(carol)
-		alice.eventually(t, carol, "it is bob's keeper", func(m pinset.Peer) bool { return m.Role == "keeper" && m.InvitedBy == bob.id(t) })
+		r.Start(carol)
+		eventuallyAt(t, alice, carol, "it is bob's keeper", func(m pinset.Peer) bool { return m.Role == "keeper" && m.InvitedBy == bob.ID(t) })
 		join(mallory, once, identity.ErrInviteUsedUp)
 		if _, err := client.Call(t.Context(), carol, members.Invite, members.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a keeper invites: %v", err)
 		}
 
-		short, closed, ofBob := alice.createInvite(t, members.InviteOptions{ExpireIn: time.Second}), alice.createInvite(t, members.InviteOptions{}), bob.createInvite(t, members.InviteOptions{})
+		short, closed, ofBob := createInvite(t, alice, members.InviteOptions{ExpireIn: time.Second}), createInvite(t, alice, members.InviteOptions{}), createInvite(t, bob, members.InviteOptions{})
 		if err := client.Do(t.Context(), bob, members.CloseInvite, members.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer closes the invite of another: %v", err)
 		}
-		noError(t, client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: closed.ID}))
-		alice.change(t, members.Change{Action: members.Evict, Member: bob.id(t), Guests: members.KeepGuests})
+		NoError(t, client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: closed.ID}))
+		changeAt(t, alice, members.Change{Action: members.Evict, Member: bob.ID(t), Guests: members.KeepGuests})
 		time.Sleep(3 * time.Second)
-		r.end(bob)
+		r.End(bob)
 		join(mallory, short, identity.ErrInviteExpired)
 		join(mallory, closed, identity.ErrInviteClosed)
 		join(mallory, ofBob, identity.ErrInviteClosed)
@@ -66,17 +66,17 @@ func TestInvitesEnd(t *testing.T) {
 
 func TestNewcomerWaitsForAWriter(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 3, nil)
-		maker, writer := r.peers[0], r.peers[1]
-		if err := client.Do(t.Context(), maker, members.SetRole, members.RoleChange{ID: r.peers[2].id(t), Role: "keeper"}); err != nil {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 3, nil)
+		maker, writer := r.Peers[0], r.Peers[1]
+		if err := client.Do(t.Context(), maker, members.SetRole, members.RoleChange{ID: r.Peers[2].ID(t), Role: "keeper"}); err != nil {
 			t.Fatal(err)
 		}
-		invite := maker.createInvite(t, members.DefaultInvite())
+		invite := createInvite(t, maker, members.DefaultInvite())
 		time.Sleep(time.Second)
-		r.end(maker)
-		r.end(writer)
-		o := r.prepare(nil).options()
+		r.End(maker)
+		r.End(writer)
+		o := r.Prepare(nil).Options()
 		if _, err := daemon.Join(t.Context(), o, invite.Text); err == nil || !strings.Contains(err.Error(), "only a writer") {
 			t.Fatalf("with only a keeper online: %v", err)
 		}
@@ -84,8 +84,8 @@ func TestNewcomerWaitsForAWriter(t *testing.T) {
 		done := make(chan error)
 		go func() { _, err := daemon.Join(t.Context(), o, invite.Text); done <- err }()
 		time.Sleep(2 * time.Minute)
-		r.peers = slices.Delete(r.peers, 1, 2)
-		r.start(writer)
+		r.Peers = slices.Delete(r.Peers, 1, 2)
+		r.Start(writer)
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
@@ -94,25 +94,25 @@ func TestNewcomerWaitsForAWriter(t *testing.T) {
 
 func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, nil)
-		alice, bob := r.peers[0], r.peers[1]
-		invite := alice.createInvite(t, members.DefaultInvite())
-		carol, dave := r.prepare(map[string]string{"name": "carol"}), r.prepare(map[string]string{"name": "dave"})
-		r.end(bob)
-		_, first := daemon.Join(t.Context(), carol.options(), invite.Text)
-		r.end(alice)
-		r.peers = nil
-		r.start(bob)
-		_, second := daemon.Join(t.Context(), dave.options(), invite.Text)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, nil)
+		alice, bob := r.Peers[0], r.Peers[1]
+		invite := createInvite(t, alice, members.DefaultInvite())
+		carol, dave := r.Prepare(map[string]string{"name": "carol"}), r.Prepare(map[string]string{"name": "dave"})
+		r.End(bob)
+		_, first := daemon.Join(t.Context(), carol.Options(), invite.Text)
+		r.End(alice)
+		r.Peers = nil
+		r.Start(bob)
+		_, second := daemon.Join(t.Context(), dave.Options(), invite.Text)
 		if err := errors.Join(first, second); err != nil {
 			t.Fatal(err)
 		}
-		for _, p := range []*rigPeer{alice, carol, dave} {
-			r.start(p)
+		for _, p := range []*Peer{alice, carol, dave} {
+			r.Start(p)
 		}
 		awaitFinding := func(want bool) {
-			kubotest.Eventually(t, rigPatience, "health changes", func() error {
+			kubotest.Eventually(t, Patience, "health changes", func() error {
 				_, findings, err := alice.Health(t.Context())
 				if err == nil && strings.Contains(fmt.Sprint(findings), "an invite for 1: carol, dave") != want {
 					err = fmt.Errorf("%v", findings)
@@ -139,29 +139,29 @@ func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
 		"the secret changes": {invite: members.InviteOptions{Uses: 1}, rotate: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulated(t, func(t *testing.T) {
-				r := newRig(t, 1, nil)
-				alice, late := r.peers[0], r.prepare(nil)
-				_, err := daemon.Join(t.Context(), late.options(), alice.newInvite(t, c.invite))
-				noError(t, err)
+			Simulated(t, func(t *testing.T) {
+				r := New(t, 1, nil)
+				alice, late := r.Peers[0], r.Prepare(nil)
+				_, err := daemon.Join(t.Context(), late.Options(), newInvite(t, alice, c.invite))
+				NoError(t, err)
 				time.Sleep(2 * time.Minute)
 				if c.rotate {
-					noError(t, client.Do(t.Context(), alice, members.RotateSecret, api.None{}))
+					NoError(t, client.Do(t.Context(), alice, members.RotateSecret, api.None{}))
 				}
-				r.run(late)
+				r.Run(late)
 				time.Sleep(time.Minute)
 				if a, err := client.Get(t.Context(), alice, members.GetAgreement); err != nil || a.Members != 1 {
 					t.Fatalf("want 1 member: %+v, %v", a, err)
 				}
-				if !late.warnsOf(t, "invite-ended") {
-					t.Errorf("the peer does not say why it stays outside: %+v", late.warnings(t))
+				if !late.WarnsOf(t, "invite-ended") {
+					t.Errorf("the peer does not say why it stays outside: %+v", late.Warnings(t))
 				}
 
-				r.end(late)
-				_, err = daemon.Join(t.Context(), late.options(), alice.newInvite(t, members.DefaultInvite()))
-				noError(t, err)
-				r.start(late)
-				awaitMembers(t, alice, 2)
+				r.End(late)
+				_, err = daemon.Join(t.Context(), late.Options(), newInvite(t, alice, members.DefaultInvite()))
+				NoError(t, err)
+				r.Start(late)
+				AwaitMembers(t, alice, 2)
 			})
 		})
 	}

@@ -97,8 +97,8 @@ func (n *publicNodes) requestsFor(k cid.Cid) (kinds []string) {
 
 // tempt gives a cluster every reason to tell the public nodes a CID. They connect to its IPFS
 // nodes, a member adds a file, and pins a CID that they claim to have.
-func (n *publicNodes) tempt(t *testing.T, r *rig, seed byte) (added, missing cid.Cid) {
-	for _, p := range r.peers {
+func (n *publicNodes) tempt(t *testing.T, r *Rig, seed byte) (added, missing cid.Cid) {
+	for _, p := range r.Peers {
 		self, err := p.Self(t.Context())
 		if err != nil || !strings.HasPrefix(self.IPFS.Agent, "pinfold/") {
 			t.Fatalf("IPFS node: %+v, %v", self.IPFS, err)
@@ -109,16 +109,16 @@ func (n *publicNodes) tempt(t *testing.T, r *rig, seed byte) (added, missing cid
 		}
 		_ = n.hosts[0].Connect(t.Context(), *info) // an isolated node refuses
 	}
-	missing = simulatedCID(int(seed))
+	missing = SimulatedCID(int(seed))
 	if err := n.dht.Provide(t.Context(), missing, false); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := clienttest.Pin(t.Context(), r.peers[0], pinset.Pin{CID: missing, Origins: n.addrs}, ""); err != nil {
+	if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: missing, Origins: n.addrs}, ""); err != nil {
 		t.Fatal(err)
 	}
-	added = r.peers[0].addFolder(t, noise(seed, 600_000))
+	added = addFolder(t, r.Peers[0], Noise(seed, 600_000))
 	kubotest.Eventually(t, time.Minute, "both members have the file", func() error {
-		s, err := r.peers[1].Status(t.Context(), added, false)
+		s, err := r.Peers[1].Status(t.Context(), added, false)
 		if err == nil && s.Copies < 2 {
 			err = fmt.Errorf("%d copies", s.Copies)
 		}
@@ -133,14 +133,14 @@ func TestPublicNodesHearNoCIDOfAnIsolatedCluster(t *testing.T) {
 		return
 	}
 	n := startPublicNodes(t)
-	isolated, public := &rig{t: t}, &rig{t: t}
-	isolated.foundIsolated(n.settings("embedded"))
-	isolated.join(n.settings("kubo"))
+	isolated, public := &Rig{T: t}, &Rig{T: t}
+	foundIsolated(isolated, n.settings("embedded"))
+	isolated.Join(n.settings("kubo"))
 	secret, secretWish := n.tempt(t, isolated, 1)
 
-	public.join(n.settings("embedded"))
-	public.setPolicy("public", "true")
-	public.join(n.settings("embedded"))
+	public.Join(n.settings("embedded"))
+	public.SetPolicy("public", "true")
+	public.Join(n.settings("embedded"))
 	open, openWish := n.tempt(t, public, 2)
 	kubotest.Eventually(t, time.Minute, "the public nodes hear the CIDs of the public cluster", func() error {
 		announced, asked := n.requestsFor(open), n.requestsFor(openWish)
@@ -161,10 +161,10 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 	if !kubotest.InOwnNetwork(t) {
 		return
 	}
-	n, archive, volunteers := startPublicNodes(t), &rig{t: t}, &rig{t: t}
-	member := archive.join(n.settings("embedded"))
-	archive.setPolicy("public", "true")
-	item := member.addFolder(t, noise(1, 600_000))
+	n, archive, volunteers := startPublicNodes(t), &Rig{T: t}, &Rig{T: t}
+	member := archive.Join(n.settings("embedded"))
+	archive.SetPolicy("public", "true")
+	item := addFolder(t, member, Noise(1, 600_000))
 	var published publish.Published
 	kubotest.Eventually(t, time.Minute, "the name and the list are announced", func() (err error) {
 		if published, err = client.Get(t.Context(), member, publish.Start); err != nil {
@@ -175,15 +175,15 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 		}
 		return nil
 	})
-	v := volunteers.prepare(n.settings("embedded"))
-	o := v.options()
+	v := volunteers.Prepare(n.settings("embedded"))
+	o := v.Options()
 	o.Volunteer = published.Name
 	if _, err := daemon.Init(t.Context(), o, "volunteer"); err != nil {
 		t.Fatal(err)
 	}
-	volunteers.add(v, "")
+	volunteers.Add(v, "")
 	source, _ := follow.ListName(published.Name)
-	has := func(p *rigPeer) error {
+	has := func(p *Peer) error {
 		s, err := p.Status(t.Context(), item, false)
 		if err == nil && s.Copies == 0 {
 			err = fmt.Errorf("%+v", s.Holdings)
@@ -196,8 +196,8 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 		}
 		return has(v)
 	})
-	archive.end(member)
-	stranger := (&rig{t: t}).join(n.settings("embedded"))
+	archive.End(member)
+	stranger := (&Rig{T: t}).Join(n.settings("embedded"))
 	kubotest.Eventually(t, time.Minute, "the volunteer has announced the item", func() error {
 		if found, err := n.dht.FindProviders(t.Context(), item); len(found) < 2 {
 			return fmt.Errorf("providers: %v, %v", found, err)

@@ -22,30 +22,30 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func (r *rig) foundIsolated(set map[string]string) *rigPeer {
-	r.t.Helper()
-	p := r.prepare(set)
-	o := p.options()
+func foundIsolated(r *Rig, set map[string]string) *Peer {
+	r.T.Helper()
+	p := r.Prepare(set)
+	o := p.Options()
 	o.Isolated = true
-	if _, err := daemon.Init(r.t.Context(), o, "medical"); err != nil {
-		r.t.Fatal(err)
+	if _, err := daemon.Init(r.T.Context(), o, "medical"); err != nil {
+		r.T.Fatal(err)
 	}
-	return r.add(p, "")
+	return r.Add(p, "")
 }
 
 // addFolder adds a folder with one file, and returns its CID.
-func (p *rigPeer) addFolder(t *testing.T, data []byte) cid.Cid {
+func addFolder(t *testing.T, p *Peer, data []byte) cid.Cid {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "file"), data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return p.follow(t, follow.SourceRequest{Source: dir, Once: true}).Versions[0].CID
+	return p.Follow(t, follow.SourceRequest{Source: dir, Once: true}).Versions[0].CID
 }
 
 func TestIsolatedClusterRefusesWhatWouldLeak(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		ctx, p := t.Context(), newRig(t, 0, nil).foundIsolated(nil)
+	Simulated(t, func(t *testing.T) {
+		ctx, p := t.Context(), foundIsolated(New(t, 0, nil), nil)
 		errOf := func(_ any, err error) error { return err }
 		policy := func(key, value string) error {
 			return errOf(client.Call(ctx, p, members.SetPolicy, api.BodyOf(map[string]string{key: value})))
@@ -69,19 +69,19 @@ func TestIsolatedClusterRefusesWhatWouldLeak(t *testing.T) {
 }
 
 func TestEverybodyLearnsWhoServesStrangers(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 1, map[string]string{"ipfs.node": "embedded"})
-		r.join(map[string]string{"ipfs.node": "kubo"})
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 1, map[string]string{"ipfs.node": "embedded"})
+		r.Join(map[string]string{"ipfs.node": "kubo"})
 		await := func(want ...string) {
 			t.Helper()
-			kubotest.Eventually(t, rigPatience, "health and peers name the members", func() error {
+			kubotest.Eventually(t, Patience, "health and peers name the members", func() error {
 				var listed, warned []string
-				for p, err := range r.peers[0].Peers(t.Context()) {
+				for p, err := range r.Peers[0].Peers(t.Context()) {
 					if err == nil && p.ServesStrangers {
 						listed = append(listed, p.Name)
 					}
 				}
-				_, findings, err := r.peers[0].Health(t.Context())
+				_, findings, err := r.Peers[0].Health(t.Context())
 				if i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == "serves-strangers" }); i >= 0 {
 					_, names, _ := strings.Cut(findings[i].Title, " from ")
 					warned = []string{names}
@@ -93,17 +93,17 @@ func TestEverybodyLearnsWhoServesStrangers(t *testing.T) {
 			})
 		}
 		await("p2")
-		r.setPolicy("public", "true")
+		r.SetPolicy("public", "true")
 		await()
 	})
 }
 
 func TestJoiningAnIsolatedClusterEndsAnonymousAccess(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		r.foundIsolated(nil)
-		p := r.join(map[string]string{"proxy.anonymous": "read"})
-		if got := valueOf(p.dir.LoadConfig(nil)).Proxy.Anonymous; len(got) > 0 {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		foundIsolated(r, nil)
+		p := r.Join(map[string]string{"proxy.anonymous": "read"})
+		if got := Must(p.Dir.LoadConfig(nil)).Proxy.Anonymous; len(got) > 0 {
 			t.Errorf("proxy.anonymous is %q", got)
 		}
 	})

@@ -91,14 +91,14 @@ func BenchmarkJoin(b *testing.B) {
 	const roundTrip = 100 * time.Millisecond
 	for _, tc := range []struct{ pins, perDelta int }{{100_000, 500}, {100_000, 1}} {
 		b.Run(fmt.Sprintf("pins=%d/delta=%d", tc.pins, tc.perDelta), func(b *testing.B) {
-			r := newRig(b, 1, nil)
-			r.end(r.peers[0])
-			fill(b, r.peers[0].dir, tc.pins, tc.perDelta)
-			r.again(r.peers[0])
+			r := New(b, 1, nil)
+			r.End(r.Peers[0])
+			fill(b, r.Peers[0].Dir, tc.pins, tc.perDelta)
+			joinAnew(r, r.Peers[0])
 			atRest() // wait until the first peer has pinned everything, so that it does not slow down the new peer
 			b.ResetTimer()
 			for b.Loop() {
-				r.joinFrom(b, roundTrip, tc.pins)
+				joinFrom(b, r, roundTrip, tc.pins)
 			}
 			b.ReportMetric(b.Elapsed().Seconds()/float64(b.N), "s")
 			b.ReportMetric(float64(tc.pins)*float64(b.N)/b.Elapsed().Seconds(), "pins/s")
@@ -106,25 +106,25 @@ func BenchmarkJoin(b *testing.B) {
 	}
 }
 
-// again restarts a stopped peer.
-func (r *rig) again(p *rigPeer) {
-	r.t.Helper()
-	peers := r.peers
-	r.peers = r.peers[:0]
-	r.start(p)
-	r.peers = peers
+// joinAnew restarts a stopped peer.
+func joinAnew(r *Rig, p *Peer) {
+	r.T.Helper()
+	peers := r.Peers
+	r.Peers = r.Peers[:0]
+	r.Start(p)
+	r.Peers = peers
 }
 
 // joinFrom lets a peer join that reaches the first one only through farAway.
-func (r *rig) joinFrom(b *testing.B, roundTrip time.Duration, pins int) {
+func joinFrom(b *testing.B, r *Rig, roundTrip time.Duration, pins int) {
 	b.Helper()
-	p := r.prepare(nil)
-	inv := r.farInvite(b, roundTrip)
-	if _, err := daemon.Join(b.Context(), p.options(), inv); err != nil {
+	p := r.Prepare(nil)
+	inv := farInvite(b, r, roundTrip)
+	if _, err := daemon.Join(b.Context(), p.Options(), inv); err != nil {
 		b.Fatal(err)
 	}
-	r.start(p)
-	defer r.end(p)
+	r.Start(p)
+	defer r.End(p)
 	for tick := time.NewTicker(10 * time.Millisecond); ; <-tick.C {
 		if a, err := client.Get(b.Context(), p, members.GetAgreement); err == nil && int(a.Count) == pins {
 			tick.Stop()
@@ -134,9 +134,9 @@ func (r *rig) joinFrom(b *testing.B, roundTrip time.Duration, pins int) {
 }
 
 // farInvite returns an invite with the address of farAway.
-func (r *rig) farInvite(t testing.TB, roundTrip time.Duration) string {
+func farInvite(t testing.TB, r *Rig, roundTrip time.Duration) string {
 	t.Helper()
-	text, err := client.Call(t.Context(), r.peers[0], members.Invite, members.DefaultInvite())
+	text, err := client.Call(t.Context(), r.Peers[0], members.Invite, members.DefaultInvite())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -89,22 +89,22 @@ func (c *lightClient) answer() error {
 	return nil
 }
 
-// pinLight does the same as pinAll with light clients.
-func pinLight(b testing.TB, p *rigPeer, connections, from, to int) {
+// pinLight does the same as PinAll with light clients.
+func pinLight(b testing.TB, p *Peer, connections, from, to int) {
 	b.Helper()
 	var next atomic.Int64
 	next.Store(int64(from))
 	var clients sync.WaitGroup
 	for range connections {
 		clients.Go(func() {
-			c, err := newLightClient(p.dir.Socket())
+			c, err := newLightClient(p.Dir.Socket())
 			if err != nil {
 				b.Error(err)
 				return
 			}
 			defer c.close()
 			for i := int(next.Add(1)) - 1; i < to; i = int(next.Add(1)) - 1 {
-				if err := c.pin(pinNumber(i)); err != nil {
+				if err := c.pin(PinNumber(i)); err != nil {
 					b.Error(err)
 					return
 				}

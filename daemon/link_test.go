@@ -24,47 +24,47 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// cluster starts another cluster in the same network.
-func (r *rig) cluster(name string, peers int, set map[string]string) *rig {
-	r.t.Helper()
-	c := r.elsewhere()
-	c.name = name
+// NewCluster starts another cluster in the same network.
+func (r *Rig) NewCluster(name string, peers int, set map[string]string) *Rig {
+	r.T.Helper()
+	c := r.Elsewhere()
+	c.Name = name
 	for range peers {
-		c.join(set)
+		c.Join(set)
 	}
 	return c
 }
 
-// joinAbove adds a peer that uses the cluster below as its IPFS node.
-func (r *rig) joinAbove(below *rig, set map[string]string) *rigPeer {
-	r.t.Helper()
-	p := r.prepare(set)
-	p.node = nil
-	return r.add(p, below.link(fmt.Sprintf("%s-p%d", r.name, len(r.peers)+1), 0))
+// JoinAbove adds a peer that uses the cluster below as its IPFS node.
+func (r *Rig) JoinAbove(below *Rig, set map[string]string) *Peer {
+	r.T.Helper()
+	p := r.Prepare(set)
+	p.Node = nil
+	return r.Add(p, below.Link(fmt.Sprintf("%s-p%d", r.Name, len(r.Peers)+1), 0))
 }
 
-// link returns the invite of a new link.
-func (r *rig) link(name string, quota uint64) string {
-	r.t.Helper()
-	invite, err := client.Call(r.t.Context(), r.peers[0], link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: identity.LinkPin, Quota: quota}))
+// Link returns the invite of a new link.
+func (r *Rig) Link(name string, quota uint64) string {
+	r.T.Helper()
+	invite, err := client.Call(r.T.Context(), r.Peers[0], link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: identity.LinkPin, Quota: quota}))
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	return invite.Text
 }
 
-// useCluster makes a stopped peer use another cluster as its IPFS node.
-func (p *rigPeer) useCluster(invite string) (link.UsedCluster, error) {
-	o := p.options()
+// UseCluster makes a stopped peer use another cluster as its IPFS node.
+func (p *Peer) UseCluster(invite string) (link.UsedCluster, error) {
+	o := p.Options()
 	o.Flags = map[string]string{}
 	return daemon.JoinLink(context.Background(), o, invite)
 }
 
 // awaitStored waits until the peer reports that a pin has enough copies.
-func (p *rigPeer) awaitStored(t testing.TB, i int) {
+func awaitStored(t testing.TB, p *Peer, i int) {
 	t.Helper()
-	kubotest.Eventually(t, rigPatience, fmt.Sprintf("pin number %d has its copies", i), func() error {
-		s, err := p.Status(t.Context(), simulatedCID(i), false)
+	kubotest.Eventually(t, Patience, fmt.Sprintf("pin number %d has its copies", i), func() error {
+		s, err := p.Status(t.Context(), SimulatedCID(i), false)
 		if err == nil && !s.Stored() {
 			err = fmt.Errorf("%+v", s.Holdings)
 		}
@@ -74,18 +74,18 @@ func (p *rigPeer) awaitStored(t testing.TB, i int) {
 
 func TestPinThroughThreeLevels(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		base, middle, top := r.cluster("base", 2, nil), r.cluster("middle", 0, nil), r.cluster("top", 0, nil)
-		middle.joinAbove(base, nil)
-		above := top.joinAbove(middle, nil)
-		p := pinNumber(1)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		base, middle, top := r.NewCluster("base", 2, nil), r.NewCluster("middle", 0, nil), r.NewCluster("top", 0, nil)
+		middle.JoinAbove(base, nil)
+		above := top.JoinAbove(middle, nil)
+		p := PinNumber(1)
 		p.Metadata = map[string]string{"album": "summer"}
 		if _, err := clienttest.Pin(t.Context(), above, p, ""); err != nil {
 			t.Fatal(err)
 		}
-		above.awaitStored(t, 1)
-		s, err := base.peers[0].Status(t.Context(), p.CID, false)
+		awaitStored(t, above, 1)
+		s, err := base.Peers[0].Status(t.Context(), p.CID, false)
 		if err != nil || s.Copies != 2 || len(s.Pins) != 1 || s.Pins[0].Owner != "middle-p1" || s.Pins[0].Name != p.Name || s.Pins[0].Metadata["album"] != "summer" {
 			t.Errorf("at the bottom: %+v, %v", s, err)
 		}
@@ -94,8 +94,8 @@ func TestPinThroughThreeLevels(t *testing.T) {
 
 // clusterBelow is a cluster with two peers, and a peer above that uses it as its IPFS node.
 type clusterBelow struct {
-	*rig
-	above   *rigPeer
+	*Rig
+	above   *Peer
 	missing atomic.Bool // nobody has the data of new pins
 }
 
@@ -110,38 +110,38 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 		repair func(t *testing.T, c *clusterBelow) // nil if only a new link helps
 	}{
 		{"offline", pinset.StatusQueued, "cluster base: none of its members can be reached",
-			func(_ *testing.T, c *clusterBelow) { c.each(c.end) }, func(_ *testing.T, c *clusterBelow) { c.each(c.run) }},
+			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, c.End) }, func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, c.Run) }},
 		{"without IPFS nodes", pinset.StatusWaiting, "cluster base: 0 of 2 copies: p.: the IPFS node does not work: ",
-			func(_ *testing.T, c *clusterBelow) { c.each(func(p *rigPeer) { p.fake().Stop() }) },
-			func(_ *testing.T, c *clusterBelow) { c.each(func(p *rigPeer) { p.fake().Start() }) }},
+			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *Peer) { fakeOf(p).Stop() }) },
+			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *Peer) { fakeOf(p).Start() }) }},
 		{"without the data", pinset.StatusWaiting, "cluster base: 0 of 2 copies: p.: no provider found; p.: no provider found",
 			func(_ *testing.T, c *clusterBelow) { c.missing.Store(true) }, func(_ *testing.T, c *clusterBelow) { c.missing.Store(false) }},
 		{"full", pinset.StatusRefused, "cluster base: 0 of 2 copies: p.: the data needs 700 MB, but 700 MB of the 1 GB lent by this peer are used",
-			func(t *testing.T, c *clusterBelow) { c.each(func(p *rigPeer) { p.give(t, "1GB") }) },
-			func(t *testing.T, c *clusterBelow) { c.each(func(p *rigPeer) { p.give(t, "2GB") }) }},
+			func(t *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *Peer) { setGive(t, p, "1GB") }) },
+			func(t *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *Peer) { setGive(t, p, "2GB") }) }},
 		{"closed", pinset.StatusQueued, `cluster base: access denied: an admin has removed the link "top-p1"`,
 			func(t *testing.T, c *clusterBelow) {
-				if err := client.Do(t.Context(), c.peers[0], link.Remove, link.ByName{Name: "top-p1"}); err != nil {
+				if err := client.Do(t.Context(), c.Peers[0], link.Remove, link.ByName{Name: "top-p1"}); err != nil {
 					t.Fatal(err)
 				}
 			}, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			simulated(t, func(t *testing.T) {
-				r := newRig(t, 0, nil)
+			Simulated(t, func(t *testing.T) {
+				r := New(t, 0, nil)
 				c := &clusterBelow{}
-				r.world.SimulatedDAG = func(k cid.Cid) (pinset.Progress, bool) {
-					return pinset.Progress{Blocks: 700, Bytes: 700e6}, k == simulatedCID(1) || k == simulatedCID(2) && !c.missing.Load()
+				r.World.SimulatedDAG = func(k cid.Cid) (pinset.Progress, bool) {
+					return pinset.Progress{Blocks: 700, Bytes: 700e6}, k == SimulatedCID(1) || k == SimulatedCID(2) && !c.missing.Load()
 				}
-				c.rig = r.cluster("base", 2, nil)
-				c.above = r.cluster("top", 0, nil).joinAbove(c.rig, nil)
-				c.above.pin(t, 1)
-				c.above.awaitStored(t, 1)
+				c.Rig = r.NewCluster("base", 2, nil)
+				c.above = r.NewCluster("top", 0, nil).JoinAbove(c.Rig, nil)
+				pinVia(t, c.above, 1)
+				awaitStored(t, c.above, 1)
 				tc.damage(t, c)
-				c.above.pin(t, 2)
-				kubotest.Eventually(t, rigPatience, "the peer above shows the reason", func() error {
-					s, err := c.above.Status(t.Context(), simulatedCID(2), false)
+				pinVia(t, c.above, 2)
+				kubotest.Eventually(t, Patience, "the peer above shows the reason", func() error {
+					s, err := c.above.Status(t.Context(), SimulatedCID(2), false)
 					if err == nil && (s.Copies > 0 || s.Holdings[0].Status != tc.status || !regexp.MustCompile(tc.reason).MatchString(s.Holdings[0].Error)) {
 						err = fmt.Errorf("%+v", s.Holdings)
 					}
@@ -149,29 +149,29 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 				})
 				if tc.repair != nil {
 					tc.repair(t, c)
-					c.above.awaitStored(t, 2)
+					awaitStored(t, c.above, 2)
 				}
 			})
 		})
 	}
 }
 
-func (r *rig) each(do func(*rigPeer)) {
-	for _, p := range r.peers {
+func eachPeer(r *Rig, do func(*Peer)) {
+	for _, p := range r.Peers {
 		do(p)
 	}
 }
 
-func (p *rigPeer) give(t *testing.T, size string) {
+func setGive(t *testing.T, p *Peer, size string) {
 	t.Helper()
 	if _, err := p.Set(t.Context(), map[string]string{"give": size}); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (p *rigPeer) pin(t *testing.T, i int) {
+func pinVia(t *testing.T, p *Peer, i int) {
 	t.Helper()
-	if _, err := clienttest.Pin(t.Context(), p, pinNumber(i), ""); err != nil {
+	if _, err := clienttest.Pin(t.Context(), p, PinNumber(i), ""); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -179,10 +179,10 @@ func (p *rigPeer) pin(t *testing.T, i int) {
 // A peer lends the space that it can use in the cluster below, unless the user chooses a size.
 func TestPeerLendsSpaceOfClusterBelow(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		base, top := r.cluster("base", 1, nil), r.cluster("top", 0, nil)
-		above := top.joinAbove(base, nil)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		base, top := r.NewCluster("base", 1, nil), r.NewCluster("top", 0, nil)
+		above := top.JoinAbove(base, nil)
 		lends := func(when string, want uint64) {
 			t.Helper()
 			time.Sleep(30 * time.Second)
@@ -191,18 +191,18 @@ func TestPeerLendsSpaceOfClusterBelow(t *testing.T) {
 			}
 		}
 		lends("at first", 1e12)
-		base.peers[0].give(t, "2TB")
+		setGive(t, base.Peers[0], "2TB")
 		time.Sleep(10 * time.Minute)
 		lends("after one measurement", 1e12)
 		time.Sleep(10 * time.Minute)
 		lends("after two measurements", 2e12)
-		base.end(base.peers[0])
-		top.end(above)
-		top.run(above)
+		base.End(base.Peers[0])
+		top.End(above)
+		top.Run(above)
 		lends("after a restart, without the cluster below", 2e12)
-		above.give(t, "500GB")
+		setGive(t, above, "500GB")
 		lends("after the user has chosen a size", 5e11)
-		above.give(t, "0")
+		setGive(t, above, "0")
 		lends("without the user's choice", 2e12)
 	})
 }
@@ -210,28 +210,28 @@ func TestPeerLendsSpaceOfClusterBelow(t *testing.T) {
 // A full cluster below does not stop the other members above from storing the data.
 func TestOtherMemberStoresWhatClusterBelowRefuses(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		r.world.SimulatedDAG = func(k cid.Cid) (pinset.Progress, bool) {
-			return pinset.Progress{Blocks: 700, Bytes: 700e6}, k == simulatedCID(1) || k == simulatedCID(2)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		r.World.SimulatedDAG = func(k cid.Cid) (pinset.Progress, bool) {
+			return pinset.Progress{Blocks: 700, Bytes: 700e6}, k == SimulatedCID(1) || k == SimulatedCID(2)
 		}
-		base, top := r.cluster("base", 1, nil), r.cluster("top", 0, nil)
-		p := r.prepare(nil)
-		p.node = nil
-		above := top.add(p, base.link("top", 1e9))
-		top.pinAt(above, 1, above.id(t))
-		above.awaitStored(t, 1)
-		top.pinAt(above, 2, above.id(t))
-		kubotest.Eventually(t, rigPatience, "the second pin exceeds the quota", func() error {
-			s, err := above.Status(t.Context(), simulatedCID(2), false)
+		base, top := r.NewCluster("base", 1, nil), r.NewCluster("top", 0, nil)
+		p := r.Prepare(nil)
+		p.Node = nil
+		above := top.Add(p, base.Link("top", 1e9))
+		top.PinAt(above, 1, above.ID(t))
+		awaitStored(t, above, 1)
+		top.PinAt(above, 2, above.ID(t))
+		kubotest.Eventually(t, Patience, "the second pin exceeds the quota", func() error {
+			s, err := above.Status(t.Context(), SimulatedCID(2), false)
 			if err == nil && (s.Holdings[0].Status != pinset.StatusRefused || !strings.Contains(s.Holdings[0].Error, "cluster base: the quota of 1 GB for top is used up (unpin something")) {
 				err = fmt.Errorf("%+v", s.Holdings)
 			}
 			return err
 		})
-		other := top.join(nil)
-		top.holders(1, above.id(t))
-		top.holders(2, other.id(t))
+		other := top.Join(nil)
+		top.Holders(1, above.ID(t))
+		top.Holders(2, other.ID(t))
 	})
 }
 
@@ -239,26 +239,26 @@ func TestOtherMemberStoresWhatClusterBelowRefuses(t *testing.T) {
 // of them is slow. That peer must not remove pins that the other one has made.
 func TestSlowPeerAboveRemovesNoPins(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		base := r.cluster("base", 2, nil)
-		top := r.cluster("top", 0, nil)
-		top.joinAbove(base, nil)
-		r.net.Slow(r.net.hosts, 300*time.Millisecond)
-		top.joinAbove(base, nil)
-		top.setPolicy("replication", "1")
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		base := r.NewCluster("base", 2, nil)
+		top := r.NewCluster("top", 0, nil)
+		top.JoinAbove(base, nil)
+		r.Net.Slow(r.Net.Hosts, 300*time.Millisecond)
+		top.JoinAbove(base, nil)
+		top.SetPolicy("replication", "1")
 		const pins = 10
 		for i := range pins {
-			for _, p := range []*rigPeer{base.peers[0], top.peers[i%2]} {
-				p.pin(t, i)
+			for _, p := range []*Peer{base.Peers[0], top.Peers[i%2]} {
+				pinVia(t, p, i)
 			}
 		}
 		for i := range pins {
-			top.peers[0].awaitStored(t, i)
+			awaitStored(t, top.Peers[0], i)
 		}
 		time.Sleep(5 * time.Minute)
 		for i := range pins {
-			s, err := base.peers[0].Status(t.Context(), simulatedCID(i), false)
+			s, err := base.Peers[0].Status(t.Context(), SimulatedCID(i), false)
 			if err != nil || s.Copies != 2 || len(s.Pins) != 2 {
 				t.Errorf("pin number %d has %d copies for %d owners: %v", i, s.Copies, len(s.Pins), err)
 			}
@@ -269,18 +269,18 @@ func TestSlowPeerAboveRemovesNoPins(t *testing.T) {
 // The IPFS node of the member that answers does not work, so another member takes the file.
 func TestAddUsesMemberBelowWhoseNodeWorks(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		r.world.SimulatedDAG = nil
-		base := r.cluster("base", 2, nil)
-		above := r.cluster("top", 0, nil).joinAbove(base, nil)
-		for _, broken := range base.peers {
-			broken.fake().Stop()
-			root := above.addFile(t, broken.dir.Socket())
-			broken.fake().Start()
-			kubotest.Eventually(t, rigPatience, "both members below have the file", func() error {
-				for _, p := range base.peers {
-					if _, err := p.fake().DAGSize(t.Context(), root, pinset.Recursive); err != nil {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		r.World.SimulatedDAG = nil
+		base := r.NewCluster("base", 2, nil)
+		above := r.NewCluster("top", 0, nil).JoinAbove(base, nil)
+		for _, broken := range base.Peers {
+			fakeOf(broken).Stop()
+			root := addFile(t, above, broken.Dir.Socket())
+			fakeOf(broken).Start()
+			kubotest.Eventually(t, Patience, "both members below have the file", func() error {
+				for _, p := range base.Peers {
+					if _, err := fakeOf(p).DAGSize(t.Context(), root, pinset.Recursive); err != nil {
 						return err
 					}
 				}
@@ -290,12 +290,12 @@ func TestAddUsesMemberBelowWhoseNodeWorks(t *testing.T) {
 	})
 }
 
-// fake returns the fake IPFS node of a peer whose cluster has a name.
-func (p *rigPeer) fake() *ipfsclienttest.Fake {
-	return p.node.(embeddedNode).Node.(*ipfsclienttest.Fake)
+// fakeOf returns the fake IPFS node of a peer whose cluster has a name.
+func fakeOf(p *Peer) *ipfsclienttest.Fake {
+	return p.Node.(EmbeddedNode).Node.(*ipfsclienttest.Fake)
 }
 
-func (p *rigPeer) addFile(t testing.TB, content string) (root cid.Cid) {
+func addFile(t testing.TB, p *Peer, content string) (root cid.Cid) {
 	t.Helper()
 	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile([]byte(content))})
 	for a, err := range p.Add(t.Context(), dir, url.Values{"cid-version": {"1"}}) {
@@ -309,18 +309,18 @@ func (p *rigPeer) addFile(t testing.TB, content string) (root cid.Cid) {
 
 func TestLoopOfThreeClustersIsRefused(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		one, two, three := r.cluster("one", 1, nil), r.cluster("two", 1, nil), r.cluster("three", 1, nil)
-		two.joinAbove(one, nil)
-		three.joinAbove(two, nil)
-		p := one.prepare(nil)
-		if _, err := daemon.Join(t.Context(), p.options(), one.invite()); err != nil {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		one, two, three := r.NewCluster("one", 1, nil), r.NewCluster("two", 1, nil), r.NewCluster("three", 1, nil)
+		two.JoinAbove(one, nil)
+		three.JoinAbove(two, nil)
+		p := one.Prepare(nil)
+		if _, err := daemon.Join(t.Context(), p.Options(), one.Invite()); err != nil {
 			t.Fatal(err)
 		}
-		p.node = nil
+		p.Node = nil
 		began := time.Now()
-		_, err := p.useCluster(three.link("one", 0))
+		_, err := p.UseCluster(three.Link("one", 0))
 		if want := `loop: cluster "three" already uses "one"`; err == nil || !strings.Contains(err.Error(), want) || time.Since(began) > 2*time.Second {
 			t.Errorf("%v after %v, want %s", err, time.Since(began), want)
 		}
@@ -329,18 +329,18 @@ func TestLoopOfThreeClustersIsRefused(t *testing.T) {
 
 func TestLinkInviteWorksOnlyForOnePeer(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		base := r.cluster("base", 1, nil)
-		invite := base.link("south", 0)
-		first, second := r.prepare(nil), r.prepare(nil)
-		first.node, second.node = nil, nil
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		base := r.NewCluster("base", 1, nil)
+		invite := base.Link("south", 0)
+		first, second := r.Prepare(nil), r.Prepare(nil)
+		first.Node, second.Node = nil, nil
 		for range 2 { // the first peer may repeat the command
-			if _, err := first.useCluster(invite); err != nil {
+			if _, err := first.UseCluster(invite); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if _, err := second.useCluster(invite); err == nil || !strings.Contains(err.Error(), "another peer already uses this invite") {
+		if _, err := second.UseCluster(invite); err == nil || !strings.Contains(err.Error(), "another peer already uses this invite") {
 			t.Errorf("a peer outside of that cluster: %v", err)
 		}
 	})

@@ -17,17 +17,17 @@ import (
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 )
 
-// levels returns the peer on top of several clusters with one peer each. Each cluster serves
+// newLevels returns the peer on top of several clusters with one peer each. Each cluster serves
 // as the IPFS node of the next.
-func (r *rig) levels(n int, set map[string]string) *rigPeer {
-	r.t.Helper()
-	below := r.cluster("level1", 1, set)
+func newLevels(r *Rig, n int, set map[string]string) *Peer {
+	r.T.Helper()
+	below := r.NewCluster("level1", 1, set)
 	for i := 2; i <= n; i++ {
-		next := r.cluster(fmt.Sprint("level", i), 0, nil)
-		next.joinAbove(below, nil)
+		next := r.NewCluster(fmt.Sprint("level", i), 0, nil)
+		next.JoinAbove(below, nil)
 		below = next
 	}
-	return below.peers[0]
+	return below.Peers[0]
 }
 
 // BenchmarkPinThroughLevels measures how long the cluster on top takes to accept a pin, and how
@@ -36,15 +36,15 @@ func BenchmarkPinThroughLevels(b *testing.B) {
 	for n := 1; n <= 3; n++ {
 		for _, wait := range []string{"", "pinned"} {
 			b.Run(fmt.Sprintf("levels=%d/wait=%s", n, wait), func(b *testing.B) {
-				top := newRigOverTCP(b, 0, nil).levels(n, nil)
-				i, cpu := 0, cpuTime()
+				top := newLevels(NewOverTCP(b, 0, nil), n, nil)
+				i, cpu := 0, CPUTime()
 				for b.Loop() {
-					if _, err := clienttest.Pin(b.Context(), top, pinNumber(i), wait); err != nil {
+					if _, err := clienttest.Pin(b.Context(), top, PinNumber(i), wait); err != nil {
 						b.Fatal(err)
 					}
 					i++
 				}
-				b.ReportMetric(float64((cpuTime()-cpu).Microseconds())/float64(b.N), "cpu-us/op")
+				b.ReportMetric(float64((CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/op")
 			})
 		}
 	}
@@ -59,11 +59,11 @@ func BenchmarkAddThroughLevels(b *testing.B) {
 	for network, speed := range map[string]rate.Limit{"none": rate.Inf, "1Gbit": 125e6} {
 		for n := 1; n <= 3; n++ {
 			b.Run(fmt.Sprintf("network=%s/levels=%d", network, n), func(b *testing.B) {
-				r := newRigOverTCP(b, 0, nil)
-				r.world = nil // use embedded nodes, which write to the disk
-				top := r.levels(n, map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"})
+				r := NewOverTCP(b, 0, nil)
+				r.World = nil // use embedded nodes, which write to the disk
+				top := newLevels(r, n, map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"})
 				b.SetBytes(size)
-				round, cpu := uint64(0), cpuTime()
+				round, cpu := uint64(0), CPUTime()
 				for b.Loop() {
 					for at := 0; at < size; at += block {
 						round++
@@ -77,7 +77,7 @@ func BenchmarkAddThroughLevels(b *testing.B) {
 						}
 					}
 				}
-				b.ReportMetric(float64((cpuTime()-cpu).Milliseconds())/float64(b.N), "cpu-ms/op")
+				b.ReportMetric(float64((CPUTime()-cpu).Milliseconds())/float64(b.N), "cpu-ms/op")
 			})
 		}
 	}

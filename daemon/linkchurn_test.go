@@ -26,24 +26,24 @@ type churn struct {
 	*testing.T
 	items []cid.Cid
 	next  atomic.Int64    // number of items that were pinned, or are about to be
-	below map[string]*rig // clusters, by the names of the peers that use them
-	top   *rig
+	below map[string]*Rig // clusters, by the names of the peers that use them
+	top   *Rig
 }
 
 func newChurn(t *testing.T, items int) *churn {
-	r := newRig(t, 0, nil)
-	r.world.SimulatedDAG = nil // use real blocks
-	c := &churn{T: t, below: map[string]*rig{}, top: r.cluster("top", 0, nil)}
+	r := New(t, 0, nil)
+	r.World.SimulatedDAG = nil // use real blocks
+	c := &churn{T: t, below: map[string]*Rig{}, top: r.NewCluster("top", 0, nil)}
 	for i, name := range []string{"p1", "p2"} {
-		c.below[name] = r.cluster("below-"+name, 2+i, nil)
-		c.top.joinAbove(c.below[name], nil)
+		c.below[name] = r.NewCluster("below-"+name, 2+i, nil)
+		c.top.JoinAbove(c.below[name], nil)
 	}
-	c.top.setPolicy("replication", "1")
+	c.top.SetPolicy("replication", "1")
 	dir := map[string]files.Node{}
 	for i := range items {
 		dir[fmt.Sprint(i)] = files.NewBytesFile(fmt.Appendf(nil, "item %d", i))
 	}
-	for a, err := range r.world.Node().Add(t.Context(), files.NewMapDirectory(dir), pinset.AddOptions{CIDVersion: 1}, "") {
+	for a, err := range r.World.Node().Add(t.Context(), files.NewMapDirectory(dir), pinset.AddOptions{CIDVersion: 1}, "") {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,14 +52,14 @@ func newChurn(t *testing.T, items int) *churn {
 	return c
 }
 
-// pinAll pins all items from above, in the given time.
+// PinAll pins all items from above, in the given time.
 func (c *churn) pinAll(within time.Duration) {
 	const clients = 8
 	var running sync.WaitGroup
 	for n := range clients {
 		running.Go(func() {
 			for i := n; i < len(c.items); i += clients {
-				if _, err := clienttest.Pin(c.Context(), c.top.peers[i%2], pinset.Pin{CID: c.items[i]}, ""); err != nil {
+				if _, err := clienttest.Pin(c.Context(), c.top.Peers[i%2], pinset.Pin{CID: c.items[i]}, ""); err != nil {
 					c.Error(err)
 					return
 				}
@@ -76,10 +76,10 @@ func (c *churn) comeAndGo(ctx context.Context) (changes int) {
 	for ; ctx.Err() == nil; changes++ {
 		time.Sleep(rand.N(time.Second + *churnTime/100))
 		r := c.below[fmt.Sprintf("p%d", 1+rand.IntN(2))]
-		if p := r.peers[rand.IntN(len(r.peers))]; p.stop != nil {
-			r.end(p)
+		if p := r.Peers[rand.IntN(len(r.Peers))]; p.Cancel != nil {
+			r.End(p)
 		} else {
-			r.run(p)
+			r.Run(p)
 		}
 		for range 10 {
 			c.check(c.items[rand.IntN(len(c.items))])
@@ -91,7 +91,7 @@ func (c *churn) comeAndGo(ctx context.Context) (changes int) {
 // check compares what the cluster on top says about an item with the blocks below. It
 // returns how many clusters below hold the item.
 func (c *churn) check(k cid.Cid) (copies int) {
-	s, err := c.top.peers[0].Status(c.Context(), k, false)
+	s, err := c.top.Peers[0].Status(c.Context(), k, false)
 	if err != nil {
 		c.Error(err)
 	}
@@ -101,9 +101,9 @@ func (c *churn) check(k cid.Cid) (copies int) {
 		}
 		copies++
 		held := 0
-		for _, p := range c.below[h.Name].peers {
-			_, err := p.fake().PinOf(c.Context(), k)
-			if data, missing := p.fake().LocalBlock(c.Context(), k); err == nil && missing == nil {
+		for _, p := range c.below[h.Name].Peers {
+			_, err := fakeOf(p).PinOf(c.Context(), k)
+			if data, missing := fakeOf(p).LocalBlock(c.Context(), k); err == nil && missing == nil {
 				if got, err := k.Prefix().Sum(data); err == nil && got == k {
 					held++
 				}
@@ -124,7 +124,7 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 		t.Skip("skipped with -short: takes several seconds")
 	}
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		items := 2000 // more items would take too much processor time
 		if *churnTime > time.Minute {
 			items = 5000
@@ -138,16 +138,16 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 		pinning.Wait()
 		t.Logf("%d items pinned in %v, while peers were started or stopped %d times", c.next.Load(), time.Since(began), changes)
 		for _, r := range c.below {
-			for _, p := range r.peers {
-				if p.stop == nil {
-					r.run(p)
+			for _, p := range r.Peers {
+				if p.Cancel == nil {
+					r.Run(p)
 				}
 			}
 		}
 		kubotest.Eventually(t, time.Hour, "each item is in one of the clusters below, with all copies", func() error {
 			owners := map[cid.Cid]int{}
 			for _, r := range c.below {
-				for s, err := range r.peers[0].StatusAll(t.Context(), nil, nil) {
+				for s, err := range r.Peers[0].StatusAll(t.Context(), nil, nil) {
 					if err != nil || !s.Stored() {
 						time.Sleep(20 * time.Second) // virtual time costs nothing, but each comparison does
 						return fmt.Errorf("%s: %+v, %w", s.CID, s.Holdings, err)
@@ -158,7 +158,7 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 			for _, k := range c.items {
 				if owners[k] != 1 {
 					time.Sleep(20 * time.Second)
-					s, _ := c.top.peers[0].Status(t.Context(), k, false)
+					s, _ := c.top.Peers[0].Status(t.Context(), k, false)
 					return fmt.Errorf("%s has %d pins in the clusters below, want 1; holdings in the cluster above: %+v", k, owners[k], s.Holdings)
 				}
 			}

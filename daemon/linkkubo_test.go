@@ -28,21 +28,21 @@ import (
 type kuboLevels struct {
 	*testing.T
 	kubos          []*kubotest.Daemon
-	base, mid, top *rig
-	above          *rigPeer // the only peer on top
+	base, mid, top *Rig
+	above          *Peer // the only peer on top
 }
 
 func newKuboLevels(t *testing.T) *kuboLevels {
-	r := newRigOverTCP(t, 0, nil)
-	r.world = nil
-	l := &kuboLevels{T: t, base: r.cluster("base", 0, nil), mid: r.cluster("middle", 0, nil), top: r.cluster("top", 0, nil)}
+	r := NewOverTCP(t, 0, nil)
+	r.World = nil
+	l := &kuboLevels{T: t, base: r.NewCluster("base", 0, nil), mid: r.NewCluster("middle", 0, nil), top: r.NewCluster("top", 0, nil)}
 	for range 2 {
 		kubo := kubotest.Start(t)
 		l.kubos = append(l.kubos, kubo)
-		l.base.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "tracker.reserve": "0", "tracker.keep": "0s"})
+		l.base.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "tracker.reserve": "0", "tracker.keep": "0s"})
 	}
-	l.mid.joinAbove(l.base, nil)
-	l.above = l.top.joinAbove(l.mid, map[string]string{"proxy.listen": "127.0.0.1:0"})
+	l.mid.JoinAbove(l.base, nil)
+	l.above = l.top.JoinAbove(l.mid, map[string]string{"proxy.listen": "127.0.0.1:0"})
 	return l
 }
 
@@ -50,20 +50,20 @@ func newKuboLevels(t *testing.T) *kuboLevels {
 func (l *kuboLevels) file(seed byte, size int) cid.Cid {
 	l.Helper()
 	name := filepath.Join(l.TempDir(), "f")
-	if err := os.WriteFile(name, noise(seed, size), 0o600); err != nil {
+	if err := os.WriteFile(name, Noise(seed, size), 0o600); err != nil {
 		l.Fatal(err)
 	}
 	return cid.MustParse(strings.TrimSpace(l.kubos[0].Run("add", "-Q", "--pin=false", "--cid-version=1", name)))
 }
 
-func noise(seed byte, size int) []byte {
+func Noise(seed byte, size int) []byte {
 	out := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{seed}).Read(out) // never fails
 	return out
 }
 
 // pin pins a CID on top, and waits until it has its copies.
-func (l *kuboLevels) pin(p *rigPeer, pin pinset.Pin) {
+func (l *kuboLevels) pin(p *Peer, pin pinset.Pin) {
 	l.Helper()
 	if _, err := clienttest.Pin(l.Context(), p, pin, "pinned"); err != nil {
 		l.Fatal(err)
@@ -110,7 +110,7 @@ func TestThreeLevelsAboveKubo(t *testing.T) {
 
 func (l *kuboLevels) largeFiles(t *testing.T) {
 	for i, size := range []int{5_000_000, 60_000_000} {
-		content := noise(byte(i), size)
+		content := Noise(byte(i), size)
 		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(content)})
 		var root cid.Cid
 		for a, err := range l.above.Add(t.Context(), dir, url.Values{"cid-version": {"1"}}) {
@@ -133,14 +133,14 @@ func (l *kuboLevels) details(t *testing.T) {
 	expires := time.Now().Add(1000 * time.Hour).UTC().Truncate(time.Second)
 	l.pin(l.above, pinset.Pin{CID: film, Name: "summer film", Metadata: map[string]string{"year": "1999"}, ExpireAt: expires})
 	l.pin(l.above, pinset.Pin{CID: poster, Name: "poster", Mode: pinset.Direct})
-	for _, r := range []*rig{l.mid, l.base} {
-		owner := map[*rig]string{l.mid: "top-p1", l.base: "middle-p1"}[r]
-		p, _, err := r.peers[0].PinOf(t.Context(), film, owner)
+	for _, r := range []*Rig{l.mid, l.base} {
+		owner := map[*Rig]string{l.mid: "top-p1", l.base: "middle-p1"}[r]
+		p, _, err := r.Peers[0].PinOf(t.Context(), film, owner)
 		if err != nil || p.Name != "summer film" || p.Metadata["year"] != "1999" || p.Metadata["expires"] != expires.Format(time.RFC3339) {
-			t.Errorf("cluster %s: %+v, %v", r.name, p, err)
+			t.Errorf("cluster %s: %+v, %v", r.Name, p, err)
 		}
-		if p, _, err := r.peers[0].PinOf(t.Context(), poster, owner); err != nil || p.Name != "poster" || p.Mode != pinset.Direct {
-			t.Errorf("cluster %s: %+v, %v", r.name, p, err)
+		if p, _, err := r.Peers[0].PinOf(t.Context(), poster, owner); err != nil || p.Name != "poster" || p.Mode != pinset.Direct {
+			t.Errorf("cluster %s: %+v, %v", r.Name, p, err)
 		}
 	}
 	l.awaitTypes(film, "recursive")
@@ -149,17 +149,17 @@ func (l *kuboLevels) details(t *testing.T) {
 
 // owners pins the same file for two clusters and for the cluster at the bottom itself.
 func (l *kuboLevels) owners(t *testing.T) {
-	other := l.top.cluster("other", 0, nil).joinAbove(l.base, nil)
+	other := l.top.NewCluster("other", 0, nil).JoinAbove(l.base, nil)
 	shared := l.file(20, 2_000_000)
-	for _, p := range []*rigPeer{l.base.peers[0], l.above, other} {
+	for _, p := range []*Peer{l.base.Peers[0], l.above, other} {
 		l.pin(p, pinset.Pin{CID: shared})
 	}
-	for i, p := range []*rigPeer{l.above, l.base.peers[0], other} {
+	for i, p := range []*Peer{l.above, l.base.Peers[0], other} {
 		if _, err := p.Unpin(t.Context(), pinset.Removal{CID: shared}); err != nil {
 			t.Fatal(err)
 		}
 		kubotest.Eventually(t, time.Minute, "the pin is gone at the bottom", func() error {
-			s, err := l.base.peers[0].Status(t.Context(), shared, false)
+			s, err := l.base.Peers[0].Status(t.Context(), shared, false)
 			if err == nil && len(s.Pins) != 2-i {
 				err = fmt.Errorf("%d pins", len(s.Pins))
 			}
@@ -178,14 +178,14 @@ func (l *kuboLevels) owners(t *testing.T) {
 	// A link cannot delete data for good that other owners have removed and may want back.
 	l.awaitTypes(shared, "recursive")
 	kubotest.Eventually(t, time.Minute, "all members know of the removal", func() error {
-		for _, p := range l.base.peers {
+		for _, p := range l.base.Peers {
 			if s, err := p.Status(t.Context(), shared, true); err != nil || len(s.Pins) > 0 {
 				return fmt.Errorf("%+v, %w", s, err)
 			}
 		}
 		return nil
 	})
-	if _, err := client.Call(t.Context(), l.base.peers[0], history.EmptyTrash, history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{shared}}}); err != nil {
+	if _, err := client.Call(t.Context(), l.base.Peers[0], history.EmptyTrash, history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{shared}}}); err != nil {
 		t.Fatal(err)
 	}
 	l.awaitTypes(shared, "")
@@ -195,7 +195,7 @@ func (l *kuboLevels) severalPins(t *testing.T) {
 	a, b := l.file(30, 1000), l.file(31, 2000)
 	ipfs := func(command string) string {
 		t.Helper()
-		r, err := http.Post(l.above.d.StartInfo(t.Context()).Proxy[0]+"/api/v0/"+command+"?arg="+a.String()+"&arg="+b.String(), "", nil)
+		r, err := http.Post(l.above.Daemon.StartInfo(t.Context()).Proxy[0]+"/api/v0/"+command+"?arg="+a.String()+"&arg="+b.String(), "", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -212,13 +212,13 @@ func (l *kuboLevels) severalPins(t *testing.T) {
 	l.awaitTypes(a, "recursive")
 	l.awaitTypes(b, "recursive")
 	// An admin below has already removed one of the pins.
-	if _, err := l.mid.peers[0].Unpin(t.Context(), pinset.Removal{CID: a, Owner: "top-p1"}); err != nil {
+	if _, err := l.mid.Peers[0].Unpin(t.Context(), pinset.Removal{CID: a, Owner: "top-p1"}); err != nil {
 		t.Fatal(err)
 	}
 	ipfs("pin/rm")
 	// The admin's removal can be undone, until the trash is emptied.
 	l.awaitTypes(a, "recursive")
-	if _, err := client.Call(t.Context(), l.mid.peers[0], history.EmptyTrash, history.EmptyQuery{All: true}); err != nil {
+	if _, err := client.Call(t.Context(), l.mid.Peers[0], history.EmptyTrash, history.EmptyQuery{All: true}); err != nil {
 		t.Fatal(err)
 	}
 	l.awaitTypes(a, "")
@@ -234,7 +234,7 @@ func (l *kuboLevels) severalPins(t *testing.T) {
 }
 
 func (l *kuboLevels) missingData(t *testing.T) {
-	k := simulatedCID(1)
+	k := SimulatedCID(1)
 	if _, err := clienttest.Pin(t.Context(), l.above, pinset.Pin{CID: k}, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -250,9 +250,9 @@ func (l *kuboLevels) missingData(t *testing.T) {
 
 // lostData removes a file from all Kubos, while the clusters still report that they have it.
 func (l *kuboLevels) lostData(t *testing.T) {
-	auditor := l.top.join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "tracker.reserve": "0"})
+	auditor := l.top.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "tracker.reserve": "0"})
 	k := l.file(40, 1000)
-	l.pin(l.above, pinset.Pin{CID: k, Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{l.above.id(t)}})
+	l.pin(l.above, pinset.Pin{CID: k, Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{l.above.ID(t)}})
 	proven := func(want bool) {
 		t.Helper()
 		kubotest.Eventually(t, time.Minute, fmt.Sprintf("the member proves that it has the data: %v", want), func() error {

@@ -26,26 +26,26 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// lone starts a peer in its own cluster.
-func (r *rig) lone() *rigPeer {
-	p := r.prepare(nil)
-	r.start(p)
+// lonePeer starts a peer in its own cluster.
+func lonePeer(r *Rig) *Peer {
+	p := r.Prepare(nil)
+	r.Start(p)
 	return p
 }
 
-func (r *rig) invite() string {
-	r.t.Helper()
-	inv, err := client.Call(r.t.Context(), r.peers[0], members.Invite, members.DefaultInvite())
+func (r *Rig) Invite() string {
+	r.T.Helper()
+	inv, err := client.Call(r.T.Context(), r.Peers[0], members.Invite, members.DefaultInvite())
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	return inv.Text
 }
 
-// awaitMembers waits until a peer knows this number of members.
-func awaitMembers(t testing.TB, p *rigPeer, want int) {
+// AwaitMembers waits until a peer knows this number of members.
+func AwaitMembers(t testing.TB, p *Peer, want int) {
 	t.Helper()
-	kubotest.Eventually(t, rigPatience, fmt.Sprintf("%d members", want), func() error {
+	kubotest.Eventually(t, Patience, fmt.Sprintf("%d members", want), func() error {
 		a, err := client.Get(t.Context(), p, members.GetAgreement)
 		if err == nil && a.Members != want {
 			err = fmt.Errorf("%d members, want %d", a.Members, want)
@@ -56,26 +56,26 @@ func awaitMembers(t testing.TB, p *rigPeer, want int) {
 
 func TestJoinOnRunningDaemonReplacesEmptyCluster(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 1, nil)
-		p := r.elsewhere().lone()
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 1, nil)
+		p := lonePeer(r.Elsewhere())
 		old, err := p.Self(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if joined, err := p.Join(t.Context(), r.invite(), map[string]string{"name": "robert", "give": "5GB", "region": "fr"}); err != nil || joined.Known {
+		if joined, err := p.Join(t.Context(), r.Invite(), map[string]string{"name": "robert", "give": "5GB", "region": "fr"}); err != nil || joined.Known {
 			t.Fatal(joined, err)
 		}
-		if err := <-p.done; !errors.Is(err, daemon.ErrRestart) {
+		if err := <-p.Done; !errors.Is(err, daemon.ErrRestart) {
 			t.Fatalf("the daemon ended with %v, want ErrRestart", err)
 		}
-		r.start(p)
-		awaitMembers(t, r.peers[0], 2)
+		r.Start(p)
+		AwaitMembers(t, r.Peers[0], 2)
 		now, err := p.Self(t.Context())
 		if err != nil || now.Name != "robert" || now.Lent != 5e9 || !slices.Equal(now.Domains, []string{"fr"}) || now.ClusterID == old.ClusterID {
 			t.Errorf("after joining: %+v, %v", now, err)
 		}
-		aside, err := filepath.Glob(filepath.Join(string(p.dir), "clusters", old.ClusterID+".*"))
+		aside, err := filepath.Glob(filepath.Join(string(p.Dir), "clusters", old.ClusterID+".*"))
 		if err != nil || len(aside) != 1 {
 			t.Errorf("the old cluster is set aside as %v, %v", aside, err)
 		}
@@ -86,46 +86,46 @@ func TestJoinOnRunningDaemonReplacesEmptyCluster(t *testing.T) {
 // then, because it would write them to the old cluster.
 func TestNoPinsBetweenJoinAndRestart(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 1, nil)
-		p := r.elsewhere().lone()
-		if _, err := p.Join(t.Context(), r.invite(), nil); err != nil {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 1, nil)
+		p := lonePeer(r.Elsewhere())
+		if _, err := p.Join(t.Context(), r.Invite(), nil); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := clienttest.Pin(t.Context(), p, pinNumber(1), ""); pinset.KindOf(err) != pinset.KindUnavailable {
+		if _, err := clienttest.Pin(t.Context(), p, PinNumber(1), ""); pinset.KindOf(err) != pinset.KindUnavailable {
 			t.Errorf("pin after joining: %v, want KindUnavailable", err)
 		}
-		if err := <-p.done; !errors.Is(err, daemon.ErrRestart) {
+		if err := <-p.Done; !errors.Is(err, daemon.ErrRestart) {
 			t.Errorf("the daemon ended with %v, want ErrRestart", err)
 		}
-		p.stop = nil
+		p.Cancel = nil
 	})
 }
 
 func TestJoinKeepsClusterThatHasPins(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 1, nil)
-		p := r.elsewhere().lone()
-		if _, err := clienttest.Pin(t.Context(), p, pinNumber(1), ""); err != nil {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 1, nil)
+		p := lonePeer(r.Elsewhere())
+		if _, err := clienttest.Pin(t.Context(), p, PinNumber(1), ""); err != nil {
 			t.Fatal(err)
 		}
-		own := p.dir.Clusters()[0]
+		own := p.Dir.Clusters()[0]
 		added := func(when string, joined api.Joined, err error, clusters int) {
-			if all := p.dir.Clusters(); err != nil || !joined.Added || len(all) != clusters || all[0] != own {
+			if all := p.Dir.Clusters(); err != nil || !joined.Added || len(all) != clusters || all[0] != own {
 				t.Errorf("%s: %+v, %v, and the clusters are %+v; want a further one", when, joined, err, all)
 			}
 		}
-		joined, err := p.Join(t.Context(), r.invite(), nil)
+		joined, err := p.Join(t.Context(), r.Invite(), nil)
 		added("running", joined, err, 2)
-		if _, err := clienttest.Pin(t.Context(), p, pinNumber(2), ""); err != nil {
+		if _, err := clienttest.Pin(t.Context(), p, PinNumber(2), ""); err != nil {
 			t.Errorf("pin in the first cluster after joining another: %v", err)
 		}
-		r.end(p)
+		r.End(p)
 		if err := os.RemoveAll(joined.Directory); err != nil {
 			t.Fatal(err)
 		}
-		joined, err = daemon.Join(t.Context(), p.options(), r.invite())
+		joined, err = daemon.Join(t.Context(), p.Options(), r.Invite())
 		added("stopped", joined, err, 2)
 	})
 }
@@ -134,12 +134,12 @@ func TestJoinKeepsClusterThatHasPins(t *testing.T) {
 // secret does so only for members that the peer knows.
 func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, nil)
-		p := r.peers[1]
-		before := p.id(t)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, nil)
+		p := r.Peers[1]
+		before := p.ID(t)
 		book := func() string {
-			found, err := filepath.Glob(filepath.Join(string(p.dir), "clusters", "*", "peers"))
+			found, err := filepath.Glob(filepath.Join(string(p.Dir), "clusters", "*", "peers"))
 			if err != nil || len(found) != 1 {
 				t.Fatalf("address files %v, %v", found, err)
 			}
@@ -149,7 +149,7 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 			}
 			return string(raw)
 		}
-		inv, err := identity.ParseInvite(r.invite())
+		inv, err := identity.ParseInvite(r.Invite())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -161,10 +161,10 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 		if joined, err := p.Join(t.Context(), moved(1234), nil); err != nil || !joined.Known || !strings.Contains(book(), "/tcp/1234") {
 			t.Fatal(joined, err)
 		}
-		if err := <-p.done; !errors.Is(err, daemon.ErrRestart) {
+		if err := <-p.Done; !errors.Is(err, daemon.ErrRestart) {
 			t.Fatalf("the daemon ended with %v, want ErrRestart", err)
 		}
-		joined, err := daemon.Join(t.Context(), p.options(), moved(4321))
+		joined, err := daemon.Join(t.Context(), p.Options(), moved(4321))
 		if err != nil || !joined.Known {
 			t.Fatalf("%+v, %v", joined, err)
 		}
@@ -172,17 +172,17 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 			t.Errorf("addresses %s", now)
 		}
 		inv.Secret = identity.Secret{1}
-		if _, err := daemon.Join(t.Context(), p.options(), moved(4444)); err != nil || !strings.Contains(book(), "/tcp/4444") {
+		if _, err := daemon.Join(t.Context(), p.Options(), moved(4444)); err != nil || !strings.Contains(book(), "/tcp/4444") {
 			t.Errorf("with a newer secret: %v", err)
 		}
 		inv.Peers[0].ID = inv.Key.ID() // a stranger
-		if _, err := daemon.Join(t.Context(), p.options(), moved(5555)); pinset.KindOf(err) != pinset.KindInvalid || strings.Contains(book(), "/tcp/5555") {
+		if _, err := daemon.Join(t.Context(), p.Options(), moved(5555)); pinset.KindOf(err) != pinset.KindInvalid || strings.Contains(book(), "/tcp/5555") {
 			t.Errorf("with another secret: %v", err)
 		}
-		r.peers = r.peers[:1]
-		r.start(p)
-		awaitMembers(t, r.peers[0], 2)
-		if p.id(t) != before {
+		r.Peers = r.Peers[:1]
+		r.Start(p)
+		AwaitMembers(t, r.Peers[0], 2)
+		if p.ID(t) != before {
 			t.Error("the peer has a new ID")
 		}
 	})
@@ -190,10 +190,10 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 
 func TestLeaveStopsDaemon(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, nil)
-		p := r.peers[1]
-		everywhere := pinNumber(1)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, nil)
+		p := r.Peers[1]
+		everywhere := PinNumber(1)
 		everywhere.Replication = pinset.Replication{Min: 2, Max: 2}
 		if _, err := clienttest.Pin(t.Context(), p, everywhere, "pinned:2"); err != nil {
 			t.Fatal(err)
@@ -205,13 +205,13 @@ func TestLeaveStopsDaemon(t *testing.T) {
 		if w.Unpinned.Copies+w.Needed.Copies != 1 || w.NodeError != "" { // depends on whether the other's report has arrived
 			t.Errorf("one pin, but the result is %+v", w)
 		}
-		if err := <-p.done; err != nil {
+		if err := <-p.Done; err != nil {
 			t.Fatalf("the daemon ended with %v", err)
 		}
-		p.stop = nil
-		awaitMembers(t, r.peers[0], 1)
-		left := p.d.StartInfo(t.Context()).Cluster
-		r.elsewhere().start(p) // a later start creates its own cluster
+		p.Cancel = nil
+		AwaitMembers(t, r.Peers[0], 1)
+		left := p.Daemon.StartInfo(t.Context()).Cluster
+		r.Elsewhere().Start(p) // a later start creates its own cluster
 		now, err := p.Self(t.Context())
 		if err != nil || now.ClusterID == left {
 			t.Errorf("after leaving: in cluster %s, %v", now.ClusterID, err)
@@ -223,24 +223,24 @@ func TestLeaveStopsDaemon(t *testing.T) {
 // leaving member alone.
 func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, nil)
-		stays, goes := r.peers[0], r.peers[1]
-		awaitMembers(t, stays, 2) // before that, all pins are assigned to it
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, nil)
+		stays, goes := r.Peers[0], r.Peers[1]
+		AwaitMembers(t, stays, 2) // before that, all pins are assigned to it
 		var part []int            // assigned to the leaving member
 		pins := 0
 		for ; pins < 12 || len(part) == 0; pins++ { // the allocation depends on the keys, which are random
-			if r.pinOnce(stays, pins) == goes.id(t) {
+			if pinOnce(r, stays, pins) == goes.ID(t) {
 				part = append(part, pins)
 			}
 		}
 		alone := uint64(len(part))
-		kubotest.Eventually(t, rigPatience, "the other member has reported all pins, and this one holds its share", func() error {
-			if !goes.d.CoveredEarlier(t.Context(), pinNumber(pins-1), stays.id(t)) {
+		kubotest.Eventually(t, Patience, "the other member has reported all pins, and this one holds its share", func() error {
+			if !goes.Daemon.CoveredEarlier(t.Context(), PinNumber(pins-1), stays.ID(t)) {
 				return errors.New("it is not")
 			}
 			for _, i := range part {
-				if s, err := goes.Status(t.Context(), simulatedCID(i), true); err != nil || s.Holdings[0].Status != pinset.StatusPinned {
+				if s, err := goes.Status(t.Context(), SimulatedCID(i), true); err != nil || s.Holdings[0].Status != pinset.StatusPinned {
 					return fmt.Errorf("pin %d: %+v, %w", i, s.Holdings, err)
 				}
 			}
@@ -253,41 +253,41 @@ func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 		if w.Unpinned.Copies != 0 || w.Needed.Copies != alone {
 			t.Errorf("%d pins that nobody else holds, but the result is %+v", alone, w)
 		}
-		<-goes.done
-		goes.stop = nil
+		<-goes.Done
+		goes.Cancel = nil
 	})
 }
 
 func TestFormerMemberJoinsAgain(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, nil)
-		p := r.peers[1]
-		if _, err := clienttest.Pin(t.Context(), p, pinNumber(1), ""); err != nil {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, nil)
+		p := r.Peers[1]
+		if _, err := clienttest.Pin(t.Context(), p, PinNumber(1), ""); err != nil {
 			t.Fatal(err)
 		}
-		awaitReport(t, r.peers[0], p.id(t))
+		awaitReport(t, r.Peers[0], p.ID(t))
 		if _, err := p.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		<-p.done
-		p.stop = nil
-		awaitMembers(t, r.peers[0], 1)
-		if _, err := daemon.Join(t.Context(), p.options(), r.invite()); err != nil {
+		<-p.Done
+		p.Cancel = nil
+		AwaitMembers(t, r.Peers[0], 1)
+		if _, err := daemon.Join(t.Context(), p.Options(), r.Invite()); err != nil {
 			t.Fatal(err)
 		}
-		r.peers = r.peers[:1]
-		r.start(p)
-		awaitMembers(t, r.peers[0], 2)
-		awaitReport(t, r.peers[0], p.id(t))
+		r.Peers = r.Peers[:1]
+		r.Start(p)
+		AwaitMembers(t, r.Peers[0], 2)
+		awaitReport(t, r.Peers[0], p.ID(t))
 	})
 }
 
 // awaitReport waits until a member has reported that it holds something, and checks that it did
 // not sign two histories.
-func awaitReport(t *testing.T, at *rigPeer, id peer.ID) {
+func awaitReport(t *testing.T, at *Peer, id peer.ID) {
 	t.Helper()
-	kubotest.Eventually(t, rigPatience, "the member has reported what it holds", func() error {
+	kubotest.Eventually(t, Patience, "the member has reported what it holds", func() error {
 		a, err := client.Call(t.Context(), at, audit.Get, audit.Query{Since: time.Hour, Challenges: 0})
 		if err != nil {
 			return err
@@ -305,11 +305,11 @@ func awaitReport(t *testing.T, at *rigPeer, id peer.ID) {
 
 func TestBadInvitesChangeNothing(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 1, nil)
-		good := r.invite()
-		other := r.elsewhere().lone()
-		before, err := os.ReadDir(filepath.Join(string(other.dir), "clusters"))
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 1, nil)
+		good := r.Invite()
+		other := lonePeer(r.Elsewhere())
+		before, err := os.ReadDir(filepath.Join(string(other.Dir), "clusters"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -321,7 +321,7 @@ func TestBadInvitesChangeNothing(t *testing.T) {
 				t.Errorf("%s: %v, want it refused as invalid", name, err)
 			}
 		}
-		after, err := os.ReadDir(filepath.Join(string(other.dir), "clusters"))
+		after, err := os.ReadDir(filepath.Join(string(other.Dir), "clusters"))
 		if err != nil || len(after) != len(before) {
 			t.Errorf("clusters before %v, after %v, %v", before, after, err)
 		}
@@ -330,14 +330,14 @@ func TestBadInvitesChangeNothing(t *testing.T) {
 
 func TestPinAgainKeepsPin(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		p := newRig(t, 1, nil).peers[0]
-		first, err := clienttest.Pin(t.Context(), p, pinNumber(1), "")
+	Simulated(t, func(t *testing.T) {
+		p := New(t, 1, nil).Peers[0]
+		first, err := clienttest.Pin(t.Context(), p, PinNumber(1), "")
 		if err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second)
-		if again, err := clienttest.Pin(t.Context(), p, pinNumber(1), ""); err != nil || !again.Created.Equal(first.Created) {
+		if again, err := clienttest.Pin(t.Context(), p, PinNumber(1), ""); err != nil || !again.Created.Equal(first.Created) {
 			t.Errorf("pinned at %s, and again as if at %s, %v", first.Created, again.Created, err)
 		}
 	})
@@ -350,14 +350,14 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	if testing.Short() {
 		t.Skip("tens of thousands of pins")
 	}
-	r := newRigOverTCP(t, 1, nil)
-	r.end(r.peers[0])
-	fill(t, r.peers[0].dir, 15_000, 500)
-	r.again(r.peers[0])
-	p := r.join(nil)
-	r.all(15_000)
-	node := p.node.(*ipfsclienttest.Fake)
-	kubotest.Eventually(t, rigPatience, "some are pinned", func() error {
+	r := NewOverTCP(t, 1, nil)
+	r.End(r.Peers[0])
+	fill(t, r.Peers[0].Dir, 15_000, 500)
+	joinAnew(r, r.Peers[0])
+	p := r.Join(nil)
+	r.AwaitPins(15_000)
+	node := p.Node.(*ipfsclienttest.Fake)
+	kubotest.Eventually(t, Patience, "some are pinned", func() error {
 		if node.Calls("pin") < 1000 {
 			return errors.New("not yet")
 		}
@@ -366,33 +366,33 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	if _, err := p.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	<-p.done
-	p.stop = nil
-	awaitMembers(t, r.peers[0], 1)
-	r.end(r.peers[0])
+	<-p.Done
+	p.Cancel = nil
+	AwaitMembers(t, r.Peers[0], 1)
+	r.End(r.Peers[0])
 	left := node.Calls("unpin") // what the other member already held when this one left
-	fill(t, r.peers[0].dir, 20_000, 500)
-	r.again(r.peers[0])
-	if _, err := daemon.Join(t.Context(), p.options(), r.invite()); err != nil {
+	fill(t, r.Peers[0].Dir, 20_000, 500)
+	joinAnew(r, r.Peers[0])
+	if _, err := daemon.Join(t.Context(), p.Options(), r.Invite()); err != nil {
 		t.Fatal(err)
 	}
-	r.peers = r.peers[:1]
-	r.start(p)
-	awaitMembers(t, r.peers[0], 2)
-	r.peers = append(r.peers, p)
-	r.all(20_000)
-	awaitMembers(t, r.peers[0], 2)
+	r.Peers = r.Peers[:1]
+	r.Start(p)
+	AwaitMembers(t, r.Peers[0], 2)
+	r.Peers = append(r.Peers, p)
+	r.AwaitPins(20_000)
+	AwaitMembers(t, r.Peers[0], 2)
 	if n := node.Calls("unpin") - left; n > 0 {
 		t.Errorf("%d pins were removed because the member came back", n)
 	}
-	for _, x := range r.peers {
+	for _, x := range r.Peers {
 		_, h, err := x.Health(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, e := range h {
 			if e.Code == "state-fork" || e.Code == "not-a-member" {
-				t.Errorf("%s: %+v", x.dir, e)
+				t.Errorf("%s: %+v", x.Dir, e)
 			}
 		}
 	}
@@ -400,45 +400,45 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 
 func TestOnlyOneDaemonRuns(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 1, nil)
-		p := r.peers[0]
-		if _, err := daemon.New(t.Context(), p.options()); pinset.KindOf(err) != pinset.KindConflict {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 1, nil)
+		p := r.Peers[0]
+		if _, err := daemon.New(t.Context(), p.Options()); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("while it runs: %v", err)
 		}
 		cut, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := p.dir.AwaitEnd(cut); err == nil {
+		if err := p.Dir.AwaitEnd(cut); err == nil {
 			t.Error("AwaitEnd returned while the daemon is running")
 		}
-		r.end(p)
-		if err := p.dir.AwaitEnd(t.Context()); err != nil {
+		r.End(p)
+		if err := p.Dir.AwaitEnd(t.Context()); err != nil {
 			t.Error(err)
 		}
-		r.again(p)
+		joinAnew(r, p)
 	})
 }
 
 // Whoever has an admin token must not be able to run programs or to reach files.
 func TestAPIsChangeOnlyLiveSettings(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 1, nil)
-		p := r.elsewhere().lone()
-		before, _ := os.ReadFile(p.dir.Config())
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 1, nil)
+		p := lonePeer(r.Elsewhere())
+		before, _ := os.ReadFile(p.Dir.Config())
 		for key, value := range map[string]string{
 			"notify.command": "touch owned", "ipfs.path": "/etc", "ipfs.api": "/unix/run/docker.sock", "proxy.socket": "x.sock",
 			"proxy.certificate": "/etc/passwd", "proxy.certificate_key": "/etc/shadow", "proxy.allow_remote": "true",
 		} {
 			changes := map[string]string{key: value}
-			if _, err := p.Join(t.Context(), r.invite(), changes); err == nil || !strings.Contains(pinset.HintOf(err), "pinfold config set "+key) {
+			if _, err := p.Join(t.Context(), r.Invite(), changes); err == nil || !strings.Contains(pinset.HintOf(err), "pinfold config set "+key) {
 				t.Fatalf("join with %s: %v", key, err)
 			}
 			if _, err := p.Set(t.Context(), changes); err == nil {
 				t.Errorf("the API has set %s", key)
 			}
 		}
-		if after, _ := os.ReadFile(p.dir.Config()); string(after) != string(before) {
+		if after, _ := os.ReadFile(p.Dir.Config()); string(after) != string(before) {
 			t.Errorf("the configuration has changed:\n%s", after)
 		}
 	})

@@ -42,19 +42,19 @@ func metricTable(page string) string {
 // users of ipfs-cluster use only these metrics.
 func TestMonitoringPage(t *testing.T) {
 	t.Parallel()
-	r := &rig{t: t}
-	p := r.join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "proxy.listen": "127.0.0.1:0"})
-	resp, err := http.Post(p.d.StartInfo(t.Context()).Proxy[0]+"/api/v0/version", "", nil)
+	r := &Rig{T: t}
+	p := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "proxy.listen": "127.0.0.1:0"})
+	resp, err := http.Post(p.Daemon.StartInfo(t.Context()).Proxy[0]+"/api/v0/version", "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	resp.Body.Close()
 	api := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", p.dir.Socket())
+		return new(net.Dialer).DialContext(ctx, "unix", p.Dir.Socket())
 	}}}
 	defer api.CloseIdleConnections()
 	var metrics string
-	kubotest.Eventually(t, rigPatience, "the IPFS node has counted its blocks", func() error {
+	kubotest.Eventually(t, Patience, "the IPFS node has counted its blocks", func() error {
 		resp, err := api.Get("http://pinfold/metrics")
 		if err != nil {
 			return err

@@ -34,23 +34,23 @@ type blocky struct {
 }
 
 // million starts a peer with that many pins, all held by its IPFS node.
-func million(b *testing.B, set map[string]string) *rig {
+func million(b *testing.B, set map[string]string) *Rig {
 	b.Helper()
-	r := newRig(b, 1, set)
-	r.end(r.peers[0])
-	r.peers[0].node = blocky{Fake: r.peers[0].node.(*ipfsclienttest.Fake)}
-	begin, cpu := time.Now(), cpuTime()
-	fill(b, r.peers[0].dir, *millionPins, 500)
-	b.Logf("filled in %s, %s of processor", time.Since(begin).Round(time.Second), (cpuTime() - cpu).Round(time.Second))
-	r.again(r.peers[0])
-	begin, cpu = time.Now(), cpuTime()
-	settled(b, r.peers[0])
-	b.Logf("held after %s, %s of processor", time.Since(begin).Round(time.Second), (cpuTime() - cpu).Round(time.Second))
+	r := New(b, 1, set)
+	r.End(r.Peers[0])
+	r.Peers[0].Node = blocky{Fake: r.Peers[0].Node.(*ipfsclienttest.Fake)}
+	begin, cpu := time.Now(), CPUTime()
+	fill(b, r.Peers[0].Dir, *millionPins, 500)
+	b.Logf("filled in %s, %s of processor", time.Since(begin).Round(time.Second), (CPUTime() - cpu).Round(time.Second))
+	joinAnew(r, r.Peers[0])
+	begin, cpu = time.Now(), CPUTime()
+	settled(b, r.Peers[0])
+	b.Logf("held after %s, %s of processor", time.Since(begin).Round(time.Second), (CPUTime() - cpu).Round(time.Second))
 	return r
 }
 
 // settled waits until a peer's IPFS node holds all pins.
-func settled(b *testing.B, p *rigPeer) {
+func settled(b *testing.B, p *Peer) {
 	b.Helper()
 	const each = 1024 // bytes per DAG
 	kubotest.Eventually(b, time.Hour, "all pins have their copies", func() error {
@@ -69,7 +69,7 @@ func streamed(b *testing.B, c *http.Client, method, url string) {
 	runtime.GC()
 	var before, during runtime.MemStats
 	runtime.ReadMemStats(&before)
-	begin, cpu, n := time.Now(), cpuTime(), 0
+	begin, cpu, n := time.Now(), CPUTime(), 0
 	req, err := http.NewRequestWithContext(b.Context(), method, url, nil)
 	if err != nil {
 		b.Fatal(err)
@@ -105,7 +105,7 @@ func streamed(b *testing.B, c *http.Client, method, url string) {
 		b.Fatalf("%d lines, want %d (%s)", n, *millionPins, resp.Status)
 	}
 	b.ReportMetric(float64(n)/took.Seconds(), "pins/s")
-	b.ReportMetric(float64((cpuTime()-cpu).Nanoseconds())/float64(n), "cpu-ns/pin")
+	b.ReportMetric(float64((CPUTime()-cpu).Nanoseconds())/float64(n), "cpu-ns/pin")
 	b.ReportMetric(float64(first.Microseconds())/1000, "first-ms")
 	b.ReportMetric(float64(grown)/(1<<20), "grown-MiB")
 }
@@ -122,29 +122,29 @@ func BenchmarkMillionLists(b *testing.B) {
 	})
 	b.Run("allocations", func(b *testing.B) {
 		for b.Loop() {
-			streamed(b, overSocket(r.peers[0].dir.Socket()), "GET", "http://x/allocations?allocations=false")
+			streamed(b, overSocket(r.Peers[0].Dir.Socket()), "GET", "http://x/allocations?allocations=false")
 		}
 	})
 	b.Run("allocations-all", func(b *testing.B) {
 		for b.Loop() {
-			streamed(b, overSocket(r.peers[0].dir.Socket()), "GET", "http://x/allocations")
+			streamed(b, overSocket(r.Peers[0].Dir.Socket()), "GET", "http://x/allocations")
 		}
 	})
 	b.Run("pins-local", func(b *testing.B) {
 		for b.Loop() {
-			streamed(b, overSocket(r.peers[0].dir.Socket()), "GET", "http://x/pins?local=true")
+			streamed(b, overSocket(r.Peers[0].Dir.Socket()), "GET", "http://x/pins?local=true")
 		}
 	})
 	b.Run("pins", func(b *testing.B) {
 		for b.Loop() {
-			streamed(b, overSocket(r.peers[0].dir.Socket()), "GET", "http://x/pins")
+			streamed(b, overSocket(r.Peers[0].Dir.Socket()), "GET", "http://x/pins")
 		}
 	})
 	b.Run("get", func(b *testing.B) {
 		i := 0
 		for b.Loop() {
 			i += 7919
-			if _, _, err := r.peers[0].PinOf(b.Context(), simulatedCID(i%*millionPins), ""); err != nil {
+			if _, _, err := r.Peers[0].PinOf(b.Context(), SimulatedCID(i%*millionPins), ""); err != nil {
 				b.Fatal(err)
 			}
 		}

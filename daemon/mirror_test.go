@@ -17,32 +17,32 @@ import (
 )
 
 // pinOnce pins the i-th CID with one copy, and returns the holder.
-func (r *rig) pinOnce(p *rigPeer, i int) peer.ID {
-	r.t.Helper()
-	pin := pinNumber(i)
+func pinOnce(r *Rig, p *Peer, i int) peer.ID {
+	r.T.Helper()
+	pin := PinNumber(i)
 	pin.Replication = pinset.Replication{Min: 1, Max: 1}
-	if _, err := clienttest.Pin(r.t.Context(), p, pin, ""); err != nil {
-		r.t.Fatal(err)
+	if _, err := clienttest.Pin(r.T.Context(), p, pin, ""); err != nil {
+		r.T.Fatal(err)
 	}
-	_, holders, err := p.PinOf(r.t.Context(), pin.CID, "")
+	_, holders, err := p.PinOf(r.T.Context(), pin.CID, "")
 	if err != nil || len(holders) != 1 {
-		r.t.Fatalf("pin %d is allocated to %v, %v", i, holders, err)
+		r.T.Fatalf("pin %d is allocated to %v, %v", i, holders, err)
 	}
 	return holders[0]
 }
 
-// holders waits until exactly these members hold the i-th CID.
-func (r *rig) holders(i int, want ...peer.ID) {
-	r.t.Helper()
-	r.heldBy(simulatedCID(i), want...)
+// Holders waits until exactly these members hold the i-th CID.
+func (r *Rig) Holders(i int, want ...peer.ID) {
+	r.T.Helper()
+	r.HeldBy(SimulatedCID(i), want...)
 }
 
-// heldBy waits until exactly these members hold a CID.
-func (r *rig) heldBy(c cid.Cid, want ...peer.ID) {
-	r.t.Helper()
+// HeldBy waits until exactly these members hold a CID.
+func (r *Rig) HeldBy(c cid.Cid, want ...peer.ID) {
+	r.T.Helper()
 	slices.Sort(want)
-	kubotest.Eventually(r.t, rigPatience, fmt.Sprintf("%s is held by the expected members", c), func() error {
-		s, err := r.peers[0].Status(r.t.Context(), c, false)
+	kubotest.Eventually(r.T, Patience, fmt.Sprintf("%s is held by the expected members", c), func() error {
+		s, err := r.Peers[0].Status(r.T.Context(), c, false)
 		if err != nil {
 			return err
 		}
@@ -60,10 +60,10 @@ func (r *rig) heldBy(c cid.Cid, want ...peer.ID) {
 	})
 }
 
-// mirror waits until the mirror has the expected state.
-func (p *rigPeer) mirror(t *testing.T, what string, want func(pinset.Mirror) bool) {
+// setMirror waits until the mirror has the expected state.
+func setMirror(t *testing.T, p *Peer, what string, want func(pinset.Mirror) bool) {
 	t.Helper()
-	kubotest.Eventually(t, rigPatience, what, func() error {
+	kubotest.Eventually(t, Patience, what, func() error {
 		all, err := client.Get(t.Context(), p, cluster.ListMirrors)
 		if err == nil && (len(all) != 1 || !want(all[0])) {
 			err = fmt.Errorf("the mirrors are %+v", all)
@@ -76,33 +76,33 @@ func (p *rigPeer) mirror(t *testing.T, what string, want func(pinset.Mirror) boo
 // including new pins, and nothing else.
 func TestMirrorFollowsMember(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 3, map[string]string{"tracker.grace": "1s"})
-		alice, mirror := r.peers[0].id(t), r.peers[2]
-		self := mirror.id(t)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 3, map[string]string{"tracker.grace": "1s"})
+		alice, mirror := r.Peers[0].ID(t), r.Peers[2]
+		self := mirror.ID(t)
 		if err := client.Do(t.Context(), mirror, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
 			t.Fatal(err)
 		}
-		r.peers[0].mirror(t, "the mirrored member sees the mirror", func(m pinset.Mirror) bool { return m.Peer == self && m.OfName == "p1" && !m.Self })
+		setMirror(t, r.Peers[0], "the mirrored member sees the mirror", func(m pinset.Mirror) bool { return m.Peer == self && m.OfName == "p1" && !m.Self })
 		hers, pins := 0, 0
 		for ; pins < 12 || hers == 0 || hers == pins; pins++ { // the allocation depends on the keys, which are random
 			i := pins
-			want := []peer.ID{r.pinOnce(r.peers[0], i)}
+			want := []peer.ID{pinOnce(r, r.Peers[0], i)}
 			if want[0] == alice {
 				want = append(want, self)
 				hers++
 			}
-			r.holders(i, want...)
+			r.Holders(i, want...)
 		}
 		caught := func(m pinset.Mirror) bool { return m.Pins == uint64(hers) && m.Behind == 0 && !m.Changed.IsZero() }
-		mirror.mirror(t, "the mirror is complete", func(m pinset.Mirror) bool { return m.Self && caught(m) })
-		r.peers[1].mirror(t, "the others know the state of the mirror", caught)
+		setMirror(t, mirror, "the mirror is complete", func(m pinset.Mirror) bool { return m.Self && caught(m) })
+		setMirror(t, r.Peers[1], "the others know the state of the mirror", caught)
 		if err := client.Do(t.Context(), mirror, members.RemoveMirror, members.Mirrored{Of: "p1"}); err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, rigPatience, "the mirror unpins what is not assigned to it", func() error {
+		kubotest.Eventually(t, Patience, "the mirror unpins what is not assigned to it", func() error {
 			for i := range pins {
-				s, err := mirror.Status(t.Context(), simulatedCID(i), true)
+				s, err := mirror.Status(t.Context(), SimulatedCID(i), true)
 				if err != nil {
 					return err
 				}

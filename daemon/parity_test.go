@@ -19,31 +19,31 @@ import (
 
 func TestMissingFileCostsItsSpanAndNotItsShard(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		const count, size, step = 200, 4000, 25
-		folder, data := map[string]files.Node{}, noise(1, count*size)
+		folder, data := map[string]files.Node{}, Noise(1, count*size)
 		for i := range count {
 			folder[fmt.Sprintf("%03d", i)] = files.NewBytesFile(data[i*size:][:size])
 		}
-		c := &coded{rig: newRig(t, 0, nil)}
+		c := &coded{Rig: New(t, 0, nil)}
 		c.keep(6, nil, files.NewMapDirectory(folder), pinset.Pin{Raid: pinset.UsualRaid})
-		for round, off := range c.peers[1:] {
-			off.lying().Stop()
-			before := c.net.Carried()
+		for round, off := range c.Peers[1:] {
+			lying(off).Stop()
+			before := c.Net.Carried()
 			for i := round; i < count; i += step {
-				body, _, err := c.peers[0].Read(t.Context(), fmt.Sprintf("%s/%03d", c.root, i))
+				body, _, err := c.Peers[0].Read(t.Context(), fmt.Sprintf("%s/%03d", c.root, i))
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got := valueOf(io.ReadAll(body)); !bytes.Equal(got, data[i*size:][:size]) {
+				if got := Must(io.ReadAll(body)); !bytes.Equal(got, data[i*size:][:size]) {
 					t.Errorf("file %d has other bytes", i)
 				}
 				body.Close()
 			}
-			if got, most := c.net.Carried()-before, int64(count/step*size*6); got > most {
+			if got, most := c.Net.Carried()-before, int64(count/step*size*6); got > most {
 				t.Errorf("round %d: %d bytes of traffic, want at most %d", round, got, most)
 			}
-			off.lying().Start()
+			lying(off).Start()
 		}
 	})
 }
@@ -51,15 +51,15 @@ func TestMissingFileCostsItsSpanAndNotItsShard(t *testing.T) {
 func TestEveryDoorReadsACodedArchiveWithTwoMembersOff(t *testing.T) {
 	t.Parallel()
 	stranger := kubotest.Start(t)
-	c := &coded{rig: newRigOverTCP(t, 0, nil), data: noise(1, 1_500_000)}
-	c.keep(6, map[string]string{"node.listen": anyPort, "gateway.listen": "127.0.0.1:0"}, files.NewBytesFile(c.data), pinset.Pin{Raid: pinset.UsualRaid})
-	shares := valueOf(client.Call(t.Context(), c.peers[0], gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: c.root.String()})))
+	c := &coded{Rig: NewOverTCP(t, 0, nil), data: Noise(1, 1_500_000)}
+	c.keep(6, map[string]string{"node.listen": AnyPort, "gateway.listen": "127.0.0.1:0"}, files.NewBytesFile(c.data), pinset.Pin{Raid: pinset.UsualRaid})
+	shares := Must(client.Call(t.Context(), c.Peers[0], gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: c.root.String()})))
 	c.lose(t, 2, false)
 
 	download := func(door, url string, header http.Header) {
-		req := valueOf(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
+		req := Must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
 		req.Header = header
-		resp := valueOf(http.DefaultClient.Do(req))
+		resp := Must(http.DefaultClient.Do(req))
 		defer resp.Body.Close()
 		if got, err := io.ReadAll(resp.Body); err != nil || !bytes.Equal(got, c.data) {
 			t.Errorf("%s: status %d, %d of %d bytes: %v", door, resp.StatusCode, len(got), len(c.data), err)
@@ -68,9 +68,9 @@ func TestEveryDoorReadsACodedArchiveWithTwoMembersOff(t *testing.T) {
 	download("the owner's gateway", shares.Reach.URL+"/ipfs/"+c.root.String(), nil)
 	download("a share link", shares.Shares[0].URL, http.Header{"X-Forwarded-For": {"192.0.2.1"}})
 
-	c.setPolicy("public", "true")
-	stranger.Run("swarm", "connect", c.peers[0].awaitNode(t, 1)[0])
-	if got, err := kuboCat(t, stranger, c.root.String(), 2*time.Minute, io.Discard); err != nil || !bytes.Equal(got, c.data) {
+	c.SetPolicy("public", "true")
+	stranger.Run("swarm", "connect", c.Peers[0].AwaitNode(t, 1)[0])
+	if got, err := KuboCat(t, stranger, c.root.String(), 2*time.Minute, io.Discard); err != nil || !bytes.Equal(got, c.data) {
 		t.Errorf("the cluster's node: %d of %d bytes: %v", len(got), len(c.data), err)
 	}
 }

@@ -16,13 +16,13 @@ import (
 // the other.
 func TestPeersOnAnyPortMeetAfterRestart(t *testing.T) {
 	t.Parallel()
-	r := newRigOverTCP(t, 2, nil)
-	a, b := r.peers[0], r.peers[1]
-	a.eventually(t, b, "the peers are connected", func(p pinset.Peer) bool { return !p.LastSeen.IsZero() })
+	r := NewOverTCP(t, 2, nil)
+	a, b := r.Peers[0], r.Peers[1]
+	eventuallyAt(t, a, b, "the peers are connected", func(p pinset.Peer) bool { return !p.LastSeen.IsZero() })
 	for tries := 3; ; tries-- {
-		where := a.reached(t)
-		r.restartBoth(t, a, b)
-		now := a.reached(t)
+		where := reachedBy(t, a)
+		restartBoth(t, r, a, b)
+		now := reachedBy(t, a)
 		if now == where {
 			return
 		}
@@ -33,32 +33,32 @@ func TestPeersOnAnyPortMeetAfterRestart(t *testing.T) {
 }
 
 // restartBoth stops two peers, starts them again, and waits until they are connected.
-func (r *rig) restartBoth(t *testing.T, a, b *rigPeer) {
+func restartBoth(t *testing.T, r *Rig, a, b *Peer) {
 	t.Helper()
-	for _, pair := range [][2]*rigPeer{{a, b}, {b, a}} {
-		kubotest.Eventually(t, rigPatience, "each peer has saved the other's address", func() error {
-			books, err := filepath.Glob(filepath.Join(string(pair[0].dir), "clusters", "*", "addresses"))
+	for _, pair := range [][2]*Peer{{a, b}, {b, a}} {
+		kubotest.Eventually(t, Patience, "each peer has saved the other's address", func() error {
+			books, err := filepath.Glob(filepath.Join(string(pair[0].Dir), "clusters", "*", "addresses"))
 			if err != nil || len(books) != 1 {
 				return fmt.Errorf("books: %v, %v", books, err)
 			}
 			text, err := os.ReadFile(books[0])
-			if err == nil && !strings.Contains(string(text), pair[1].id(t).String()) {
+			if err == nil && !strings.Contains(string(text), pair[1].ID(t).String()) {
 				err = fmt.Errorf("it has %s", text)
 			}
 			return err
 		})
 	}
-	r.end(a)
-	r.end(b)
+	r.End(a)
+	r.End(b)
 	started := time.Now()
-	r.again(a)
-	r.again(b)
-	for _, pair := range [][2]*rigPeer{{a, b}, {b, a}} {
-		pair[0].eventually(t, pair[1], "the peers are connected after the restart", func(p pinset.Peer) bool { return p.LastSeen.After(started) })
+	joinAnew(r, a)
+	joinAnew(r, b)
+	for _, pair := range [][2]*Peer{{a, b}, {b, a}} {
+		eventuallyAt(t, pair[0], pair[1], "the peers are connected after the restart", func(p pinset.Peer) bool { return p.LastSeen.After(started) })
 	}
 }
 
-func (p *rigPeer) reached(t *testing.T) string {
+func reachedBy(t *testing.T, p *Peer) string {
 	t.Helper()
 	self, err := p.Self(t.Context())
 	if err != nil {

@@ -21,32 +21,32 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// meet waits until all members know each other.
-func (r *rig) meet() {
-	r.t.Helper()
-	for _, p := range r.peers {
-		kubotest.Eventually(r.t, rigPatience, "all members know each other", func() error {
+// meetAll waits until all members know each other.
+func meetAll(r *Rig) {
+	r.T.Helper()
+	for _, p := range r.Peers {
+		kubotest.Eventually(r.T, Patience, "all members know each other", func() error {
 			n := 0
-			for _, err := range p.Peers(r.t.Context()) {
+			for _, err := range p.Peers(r.T.Context()) {
 				if err != nil {
 					return err
 				}
 				n++
 			}
-			if n != len(r.peers) {
-				return fmt.Errorf("%s knows %d members", p.dir, n)
+			if n != len(r.Peers) {
+				return fmt.Errorf("%s knows %d members", p.Dir, n)
 			}
 			return nil
 		})
 	}
 }
 
-// line returns the members that can hold a pin, in the order of its allocation.
-func (r *rig) line(c cid.Cid) (line []peer.ID) {
-	r.t.Helper()
-	e, err := client.Call(r.t.Context(), r.peers[0], plan.Explain, api.ByCID{CID: c})
+// lineOf returns the members that can hold a pin, in the order of its allocation.
+func lineOf(r *Rig, c cid.Cid) (line []peer.ID) {
+	r.T.Helper()
+	e, err := client.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	for _, m := range e.Pins[0].Members {
 		if m.Rank > 0 {
@@ -58,25 +58,25 @@ func (r *rig) line(c cid.Cid) (line []peer.ID) {
 
 // pinnedTwice returns the i-th pin with two copies.
 func pinnedTwice(i int) pinset.Pin {
-	p := pinNumber(i)
+	p := PinNumber(i)
 	p.Replication = pinset.Replication{Min: 2, Max: 2}
 	return p
 }
 
 // fallingTo pins the first CID from a number on that is assigned to a member, and returns
 // its number.
-func (r *rig) fallingTo(id peer.ID, from int) int {
-	r.t.Helper()
+func fallingTo(r *Rig, id peer.ID, from int) int {
+	r.T.Helper()
 	for i := from; ; i++ {
 		pin := pinnedTwice(i)
-		if _, err := clienttest.Pin(r.t.Context(), r.peers[0], pin, ""); err != nil {
-			r.t.Fatal(err)
+		if _, err := clienttest.Pin(r.T.Context(), r.Peers[0], pin, ""); err != nil {
+			r.T.Fatal(err)
 		}
-		if slices.Contains(r.line(pin.CID)[:2], id) {
+		if slices.Contains(lineOf(r, pin.CID)[:2], id) {
 			return i
 		}
-		if _, err := r.peers[0].Unpin(r.t.Context(), pinset.Removal{CID: pin.CID, Force: true}); err != nil {
-			r.t.Fatal(err)
+		if _, err := r.Peers[0].Unpin(r.T.Context(), pinset.Removal{CID: pin.CID, Force: true}); err != nil {
+			r.T.Fatal(err)
 		}
 	}
 }
@@ -85,33 +85,33 @@ func (r *rig) fallingTo(id peer.ID, from int) int {
 // keeps a temporary copy, until the holder has room and reports its own copy.
 func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		const each = 400e6
 		set := map[string]string{"network.heartbeat": "1s", "tracker.outage": "3s", "tracker.grace": "1s", "give": "4GB"}
-		r := newRig(t, 0, nil)
-		r.world.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 400, Bytes: each}, true }
+		r := New(t, 0, nil)
+		r.World.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 400, Bytes: each}, true }
 		for i := range 4 {
 			set["give"] = "4GB"
 			if i == 1 {
 				set["give"] = "1GB"
 			}
-			r.join(set)
+			r.Join(set)
 		}
-		alice, full := r.peers[0], r.peers[1]
-		home := full.id(t)
-		r.meet()
+		alice, full := r.Peers[0], r.Peers[1]
+		home := full.ID(t)
+		meetAll(r)
 		for i := range 2 { // leaves less room than one more pin needs
-			r.pinAt(alice, i, home)
-			r.holders(i, home)
+			r.PinAt(alice, i, home)
+			r.Holders(i, home)
 		}
-		n := r.fallingTo(home, 100)
-		at := r.line(simulatedCID(n))
+		n := fallingTo(r, home, 100)
+		at := lineOf(r, SimulatedCID(n))
 		next := at[2]
 		first := at[(slices.Index(at, home)+1)%2] // the other holder
 
-		r.refused(simulatedCID(n), home)
-		r.holders(n, first, next)
-		s, err := alice.Status(t.Context(), simulatedCID(n), false)
+		awaitRefused(r, SimulatedCID(n), home)
+		r.Holders(n, first, next)
+		s, err := alice.Status(t.Context(), SimulatedCID(n), false)
 		if err != nil || s.Copies != 2 || s.Short != 0 {
 			t.Errorf("%d copies, %d too few, %v", s.Copies, s.Short, err)
 		}
@@ -120,30 +120,30 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 				t.Errorf("the next member's copy is not temporary: %+v", h)
 			}
 		}
-		r.notShort(simulatedCID(n))
-		r.lineSays(simulatedCID(n), home, next)
+		notShort(r, SimulatedCID(n))
+		lineSays(r, SimulatedCID(n), home, next)
 
-		standIn := r.peerOf(next)
-		pin, _, err := standIn.PinOf(t.Context(), simulatedCID(n), "") // the complete pin, because the allocation depends on all fields
+		standIn := peerOf(r, next)
+		pin, _, err := standIn.PinOf(t.Context(), SimulatedCID(n), "") // the complete pin, because the allocation depends on all fields
 		if err != nil {
 			t.Fatal(err)
 		}
 		var word sync.Map
-		standIn.node.(*ipfsclienttest.Fake).Break(ipfsclienttest.Faults{Before: func(_ context.Context, c ipfsclienttest.Call) error {
-			if c.Op == ipfsclienttest.OpUnpin && pinset.V1(c.CID) == simulatedCID(n) {
-				word.Store("said", standIn.d.Covered(context.Background(), pin, home))
+		standIn.Node.(*ipfsclienttest.Fake).Break(ipfsclienttest.Faults{Before: func(_ context.Context, c ipfsclienttest.Call) error {
+			if c.Op == ipfsclienttest.OpUnpin && pinset.V1(c.CID) == SimulatedCID(n) {
+				word.Store("said", standIn.Daemon.Covered(context.Background(), pin, home))
 			}
 			return nil
 		}})
 		if _, err := full.Set(t.Context(), map[string]string{"give": "3GB"}); err != nil {
 			t.Fatal(err)
 		}
-		r.holders(n, r.line(simulatedCID(n))[:2]...)
-		if !slices.Contains(r.line(simulatedCID(n))[:2], home) {
+		r.Holders(n, lineOf(r, SimulatedCID(n))[:2]...)
+		if !slices.Contains(lineOf(r, SimulatedCID(n))[:2], home) {
 			t.Fatal("with more space, the pin is not assigned to the same member")
 		}
-		kubotest.Eventually(t, rigPatience, "the temporary copy is unpinned", func() error {
-			if standIn.holds(t, n) {
+		kubotest.Eventually(t, Patience, "the temporary copy is unpinned", func() error {
+			if holdsPin(t, standIn, n) {
 				return fmt.Errorf("it is still there")
 			}
 			return nil
@@ -154,12 +154,12 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 	})
 }
 
-// refused waits until a member is shown to refuse a CID, in all lists.
-func (r *rig) refused(c cid.Cid, by peer.ID) {
-	r.t.Helper()
+// awaitRefused waits until a member is shown to refuse a CID, in all lists.
+func awaitRefused(r *Rig, c cid.Cid, by peer.ID) {
+	r.T.Helper()
 	const why = "lent by this peer are used"
-	kubotest.Eventually(r.t, rigPatience, "the member refuses the pin", func() error {
-		s, err := r.peers[0].Status(r.t.Context(), c, false)
+	kubotest.Eventually(r.T, Patience, "the member refuses the pin", func() error {
+		s, err := r.Peers[0].Status(r.T.Context(), c, false)
 		if err != nil {
 			return err
 		}
@@ -170,8 +170,8 @@ func (r *rig) refused(c cid.Cid, by peer.ID) {
 		}
 		return fmt.Errorf("the holdings are %+v", s.Holdings)
 	})
-	kubotest.Eventually(r.t, rigPatience, "the member's queue shows the pin with the reason", func() error {
-		q, err := r.peerOf(by).Queue(r.t.Context(), 100)
+	kubotest.Eventually(r.T, Patience, "the member's queue shows the pin with the reason", func() error {
+		q, err := peerOf(r, by).Queue(r.T.Context(), 100)
 		if err != nil {
 			return err
 		}
@@ -185,10 +185,10 @@ func (r *rig) refused(c cid.Cid, by peer.ID) {
 }
 
 // notShort waits until a CID is not listed as having too few copies.
-func (r *rig) notShort(c cid.Cid) {
-	r.t.Helper()
-	kubotest.Eventually(r.t, rigPatience, "not listed as lacking copies", func() error {
-		for s, err := range client.Summaries(client.Stream(r.t.Context(), r.peers[0], overview.ListDeficit, api.None{})) {
+func notShort(r *Rig, c cid.Cid) {
+	r.T.Helper()
+	kubotest.Eventually(r.T, Patience, "not listed as lacking copies", func() error {
+		for s, err := range client.Summaries(client.Stream(r.T.Context(), r.Peers[0], overview.ListDeficit, api.None{})) {
 			if err != nil {
 				return err
 			}
@@ -202,10 +202,10 @@ func (r *rig) notShort(c cid.Cid) {
 
 // lineSays waits until `pinfold status explain` shows which member refuses a CID, and which
 // keeps a temporary copy.
-func (r *rig) lineSays(c cid.Cid, refuser, standIn peer.ID) {
-	r.t.Helper()
-	kubotest.Eventually(r.t, rigPatience, "explain shows who refuses and who keeps a temporary copy", func() error {
-		e, err := client.Call(r.t.Context(), r.peers[0], plan.Explain, api.ByCID{CID: c})
+func lineSays(r *Rig, c cid.Cid, refuser, standIn peer.ID) {
+	r.T.Helper()
+	kubotest.Eventually(r.T, Patience, "explain shows who refuses and who keeps a temporary copy", func() error {
+		e, err := client.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
 		if err != nil {
 			return err
 		}
@@ -220,15 +220,15 @@ func (r *rig) lineSays(c cid.Cid, refuser, standIn peer.ID) {
 }
 
 // peer returns the peer with this id.
-func (r *rig) peerOf(id peer.ID) *rigPeer {
-	r.t.Helper()
-	for _, p := range r.peers {
-		if self, err := p.Self(r.t.Context()); err != nil {
-			r.t.Fatal(err)
+func peerOf(r *Rig, id peer.ID) *Peer {
+	r.T.Helper()
+	for _, p := range r.Peers {
+		if self, err := p.Self(r.T.Context()); err != nil {
+			r.T.Fatal(err)
 		} else if self.ID == id {
 			return p
 		}
 	}
-	r.t.Fatalf("no peer is %s", id)
+	r.T.Fatalf("no peer is %s", id)
 	return nil
 }

@@ -24,30 +24,30 @@ import (
 // were.
 func TestRestoreRemovedPins(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		const pins = 30
-		r := newRig(t, 2, nil)
-		ann, bob := r.peers[0], r.peers[1]
+		r := New(t, 2, nil)
+		ann, bob := r.Peers[0], r.Peers[1]
 		before := map[string]pinset.Pin{}
 		for i := range pins {
-			p, err := clienttest.Pin(t.Context(), ann, pinNumber(i), "")
+			p, err := clienttest.Pin(t.Context(), ann, PinNumber(i), "")
 			if err != nil {
 				t.Fatal(err)
 			}
 			before[p.Key()] = p
 		}
-		r.all(pins)
+		r.AwaitPins(pins)
 		for i := range pins {
-			if _, err := ann.Unpin(t.Context(), pinset.Removal{CID: simulatedCID(i)}); err != nil {
+			if _, err := ann.Unpin(t.Context(), pinset.Removal{CID: SimulatedCID(i)}); err != nil {
 				t.Fatalf("removal %d: %v", i+1, err)
 			}
 		}
-		r.all(0)
+		r.AwaitPins(0)
 		self, err := ann.Self(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, rigPatience, "the other peer knows what was removed, and by whom", func() error {
+		kubotest.Eventually(t, Patience, "the other peer knows what was removed, and by whom", func() error {
 			n := 0
 			for g, err := range client.Stream(t.Context(), bob, history.ListRemoved, history.Query{}) {
 				if err != nil {
@@ -68,11 +68,11 @@ func TestRestoreRemovedPins(t *testing.T) {
 }
 
 // restoreAll restores the removed pins at the second peer in several steps.
-func restoreAll(t *testing.T, r *rig, before map[string]pinset.Pin) {
+func restoreAll(t *testing.T, r *Rig, before map[string]pinset.Pin) {
 	t.Helper()
 	pins := len(before)
 	restore := func(f history.RestoreQuery) (n int) {
-		for restored, err := range client.Stream(t.Context(), r.peers[1], history.Restore, f) {
+		for restored, err := range client.Stream(t.Context(), r.Peers[1], history.Restore, f) {
 			p := restored.Pin.Pin
 			if err != nil {
 				t.Fatal(err)
@@ -87,9 +87,9 @@ func restoreAll(t *testing.T, r *rig, before map[string]pinset.Pin) {
 	if n := restore(history.RestoreQuery{Query: history.Query{Name: "pin number 3"}}); n != 1 {
 		t.Errorf("by name: %d restored", n)
 	}
-	kubotest.Eventually(t, rigPatience, "the events tell that the pin was restored", func() error {
+	kubotest.Eventually(t, Patience, "the events tell that the pin was restored", func() error {
 		var texts []string
-		for e, err := range client.Stream(t.Context(), r.peers[0], events.List, events.Query{}) {
+		for e, err := range client.Stream(t.Context(), r.Peers[0], events.List, events.Query{}) {
 			if err != nil {
 				return err
 			}
@@ -106,11 +106,11 @@ func restoreAll(t *testing.T, r *rig, before map[string]pinset.Pin) {
 	if n := restore(history.RestoreQuery{All: true}); n != pins-12 {
 		t.Errorf("all: %d restored", n)
 	}
-	r.all(pins)
+	r.AwaitPins(pins)
 	if n := restore(history.RestoreQuery{All: true}); n != 0 {
 		t.Errorf("once more: %d restored", n)
 	}
-	a, err := client.Get(t.Context(), r.peers[0], members.GetAgreement)
+	a, err := client.Get(t.Context(), r.Peers[0], members.GetAgreement)
 	if err != nil || len(a.Groups) == 0 || len(a.Groups[0].Members) == 0 {
 		t.Errorf("agreement %+v, %v", a, err)
 	}
@@ -119,28 +119,28 @@ func restoreAll(t *testing.T, r *rig, before map[string]pinset.Pin) {
 // An evicted member cannot ask the others whether they have an item, so it keeps its copy.
 func TestEvictedMemberKeepsItsData(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 3, map[string]string{"tracker.grace": "3s"})
-		boss, out := r.peers[0], r.peers[2]
-		all := pinNumber(1)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 3, map[string]string{"tracker.grace": "3s"})
+		boss, out := r.Peers[0], r.Peers[2]
+		all := PinNumber(1)
 		all.Replication = pinset.Replication{Min: pinset.Everywhere, Max: pinset.Everywhere}
 		if _, err := clienttest.Pin(t.Context(), boss, all, "pinned:3"); err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, rigPatience, "the member knows that the others hold the pin", func() error {
-			for _, p := range r.peers[:2] {
-				if !out.d.CoveredEarlier(t.Context(), all, p.id(t)) {
-					return fmt.Errorf("not from %s", p.dir)
+		kubotest.Eventually(t, Patience, "the member knows that the others hold the pin", func() error {
+			for _, p := range r.Peers[:2] {
+				if !out.Daemon.CoveredEarlier(t.Context(), all, p.ID(t)) {
+					return fmt.Errorf("not from %s", p.Dir)
 				}
 			}
 			return nil
 		})
-		if err := boss.RemovePeer(t.Context(), out.id(t)); err != nil {
+		if err := boss.RemovePeer(t.Context(), out.ID(t)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Minute)
-		for _, p := range r.peers {
-			if _, err := p.node.PinOf(t.Context(), all.CID); err != nil {
+		for _, p := range r.Peers {
+			if _, err := p.Node.PinOf(t.Context(), all.CID); err != nil {
 				t.Errorf("at a member: %v", err)
 			}
 		}
@@ -152,23 +152,23 @@ func TestEvictedMemberKeepsItsData(t *testing.T) {
 func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 	t.Parallel()
 	for _, founderStays := range []bool{true, false} {
-		simulated(t, func(t *testing.T) {
-			r := newRig(t, 2, nil)
-			boss, out := r.peers[0], r.peers[1]
+		Simulated(t, func(t *testing.T) {
+			r := New(t, 2, nil)
+			boss, out := r.Peers[0], r.Peers[1]
 			if !founderStays {
-				boss.handOver(t, out)
+				handOver(t, boss, out)
 				boss, out = out, boss
 			}
-			boss.d.Cut(out.id(t))
-			if err := boss.RemovePeer(t.Context(), out.id(t)); err != nil {
+			boss.Daemon.Cut(out.ID(t))
+			if err := boss.RemovePeer(t.Context(), out.ID(t)); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := clienttest.Pin(t.Context(), out, pinNumber(1), ""); err != nil {
+			if _, err := clienttest.Pin(t.Context(), out, PinNumber(1), ""); err != nil {
 				t.Fatalf("while it cannot know: %v", err)
 			}
-			boss.d.Heal()
-			kubotest.Eventually(t, rigPatience, "the removed member refuses pins", func() error {
-				if _, err := clienttest.Pin(t.Context(), out, pinNumber(2), ""); pinset.KindOf(err) != pinset.KindForbidden {
+			boss.Daemon.Heal()
+			kubotest.Eventually(t, Patience, "the removed member refuses pins", func() error {
+				if _, err := clienttest.Pin(t.Context(), out, PinNumber(2), ""); pinset.KindOf(err) != pinset.KindForbidden {
 					return fmt.Errorf("pinning: %v", err)
 				}
 				return nil
@@ -176,11 +176,11 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 			if _, found, err := out.Health(t.Context()); err != nil || !slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == "not-a-member" }) {
 				t.Errorf("health: %+v, %v", found, err)
 			}
-			if _, err := clienttest.Pin(t.Context(), boss, pinNumber(3), ""); err != nil {
+			if _, err := clienttest.Pin(t.Context(), boss, PinNumber(3), ""); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Minute)
-			if _, _, err := out.PinOf(t.Context(), simulatedCID(3), ""); pinset.KindOf(err) != pinset.KindNotFound {
+			if _, _, err := out.PinOf(t.Context(), SimulatedCID(3), ""); pinset.KindOf(err) != pinset.KindNotFound {
 				t.Errorf("it can read a new pin: %v", err)
 			}
 		})
@@ -190,27 +190,27 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 // An evicted founder leaves, and tries to join again with the same key.
 func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 3, nil)
-		founder, admin := r.peers[0], r.peers[1]
-		founder.handOver(t, admin)
-		if err := admin.RemovePeer(t.Context(), founder.id(t)); err != nil {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 3, nil)
+		founder, admin := r.Peers[0], r.Peers[1]
+		handOver(t, founder, admin)
+		if err := admin.RemovePeer(t.Context(), founder.ID(t)); err != nil {
 			t.Fatal(err)
 		}
-		founder.eventually(t, founder, "it is evicted", func(m pinset.Peer) bool { return m.State == "left" })
+		eventuallyAt(t, founder, founder, "it is evicted", func(m pinset.Peer) bool { return m.State == "left" })
 		if _, err := founder.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if err := <-founder.done; err != nil {
+		if err := <-founder.Done; err != nil {
 			t.Fatal(err)
 		}
-		founder.stop = nil
-		for _, p := range r.peers[1:] {
+		founder.Cancel = nil
+		for _, p := range r.Peers[1:] {
 			inv, err := client.Call(t.Context(), p, members.Invite, members.DefaultInvite())
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = daemon.Join(t.Context(), founder.options(), inv.Text)
+			_, err = daemon.Join(t.Context(), founder.Options(), inv.Text)
 			if !errors.Is(err, identity.ErrEvicted) || !strings.Contains(pinset.HintOf(err), "pinfold --dir OTHER join") {
 				t.Errorf("joining again: %v (hint %q)", err, pinset.HintOf(err))
 			}
@@ -223,49 +223,49 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 	t.Parallel()
 	for _, sides := range [][2]int{{1, 1}, {1, 2}, {2, 2}} { // number of members on the founder's side and on the other side
-		simulated(t, func(t *testing.T) {
+		Simulated(t, func(t *testing.T) {
 			n := sides[0] + sides[1]
-			r := newRig(t, n, nil)
-			boss, rival := r.peers[0], r.peers[sides[0]]
-			if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: rival.id(t), Role: "admin"}); err != nil {
+			r := New(t, n, nil)
+			boss, rival := r.Peers[0], r.Peers[sides[0]]
+			if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: rival.ID(t), Role: "admin"}); err != nil {
 				t.Fatal(err)
 			}
-			boss.eventually(t, rival, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
-			rival.eventually(t, rival, "it knows that", func(m pinset.Peer) bool { return m.Role == "admin" })
-			for _, p := range r.peers[:sides[0]] {
-				for _, o := range r.peers[sides[0]:] {
-					p.d.Cut(o.id(t))
-					o.d.Cut(p.id(t))
+			eventuallyAt(t, boss, rival, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
+			eventuallyAt(t, rival, rival, "it knows that", func(m pinset.Peer) bool { return m.Role == "admin" })
+			for _, p := range r.Peers[:sides[0]] {
+				for _, o := range r.Peers[sides[0]:] {
+					p.Daemon.Cut(o.ID(t))
+					o.Daemon.Cut(p.ID(t))
 				}
 			}
-			if _, err := clienttest.Pin(t.Context(), boss, pinNumber(3), ""); err != nil {
+			if _, err := clienttest.Pin(t.Context(), boss, PinNumber(3), ""); err != nil {
 				t.Fatal(err)
 			}
-			if err := rival.RemovePeer(t.Context(), boss.id(t)); pinset.KindOf(err) != pinset.KindForbidden {
+			if err := rival.RemovePeer(t.Context(), boss.ID(t)); pinset.KindOf(err) != pinset.KindForbidden {
 				t.Fatalf("an admin evicts the steward: %v", err)
 			}
-			for _, p := range r.peers[1:sides[0]] {
-				noError(t, rival.RemovePeer(t.Context(), p.id(t)))
+			for _, p := range r.Peers[1:sides[0]] {
+				NoError(t, rival.RemovePeer(t.Context(), p.ID(t)))
 			}
-			noError(t, boss.RemovePeer(t.Context(), rival.id(t)))
-			for _, p := range r.peers {
-				p.d.Heal()
+			NoError(t, boss.RemovePeer(t.Context(), rival.ID(t)))
+			for _, p := range r.Peers {
+				p.Daemon.Heal()
 			}
-			kubotest.Eventually(t, rigPatience, "one of them refuses pins", func() error {
-				if _, err := clienttest.Pin(t.Context(), rival, pinNumber(1), ""); pinset.KindOf(err) != pinset.KindForbidden {
+			kubotest.Eventually(t, Patience, "one of them refuses pins", func() error {
+				if _, err := clienttest.Pin(t.Context(), rival, PinNumber(1), ""); pinset.KindOf(err) != pinset.KindForbidden {
 					return fmt.Errorf("pinning: %v", err)
 				}
 				return nil
 			})
-			kubotest.Eventually(t, rigPatience, "the others are members of one cluster", func() error {
-				for _, p := range r.peers {
+			kubotest.Eventually(t, Patience, "the others are members of one cluster", func() error {
+				for _, p := range r.Peers {
 					if a, err := client.Get(t.Context(), p, members.GetAgreement); p != rival && (err != nil || a.Members != n-1 || a.Agree != n-1) {
-						return fmt.Errorf("%s: %+v, %v", p.dir, a, err)
+						return fmt.Errorf("%s: %+v, %v", p.Dir, a, err)
 					}
 				}
 				return nil
 			})
-			if _, err := clienttest.Pin(t.Context(), boss, pinNumber(2), ""); err != nil {
+			if _, err := clienttest.Pin(t.Context(), boss, PinNumber(2), ""); err != nil {
 				t.Errorf("the founder: %v", err)
 			}
 		})

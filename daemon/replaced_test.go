@@ -20,16 +20,16 @@ import (
 func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 	t.Parallel()
 	for _, agrees := range []bool{true, false} {
-		simulated(t, func(t *testing.T) {
-			r := newRig(t, 2, nil)
-			boss, old := r.peers[0], r.peers[1]
-			join := func() (joined api.Joined, question string, p *rigPeer) {
-				p = r.prepare(map[string]string{"name": "p2"})
+		Simulated(t, func(t *testing.T) {
+			r := New(t, 2, nil)
+			boss, old := r.Peers[0], r.Peers[1]
+			join := func() (joined api.Joined, question string, p *Peer) {
+				p = r.Prepare(map[string]string{"name": "p2"})
 				inv, err := client.Call(t.Context(), boss, members.Invite, members.DefaultInvite())
 				if err != nil {
 					t.Fatal(err)
 				}
-				o := p.options()
+				o := p.Options()
 				o.Ask = func(text string) bool { question = text; return agrees }
 				if joined, err = daemon.Join(t.Context(), o, inv.Text); err != nil {
 					t.Fatal(err)
@@ -39,8 +39,8 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 			if joined, question, _ := join(); question != "" || joined.Replaced != "" {
 				t.Errorf("the namesake is online, but the user was asked: %s", question)
 			}
-			oldID := old.id(t).String()
-			r.end(old)
+			oldID := old.ID(t).String()
+			r.End(old)
 			time.Sleep(time.Hour)
 			joined, question, p := join()
 			if !strings.Contains(question, "a member called p2, which is offline since 2000-01-01 00:0") {
@@ -49,8 +49,8 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 			if agrees != (joined.Replaced != "") || !strings.HasSuffix(oldID, joined.Replaced) {
 				t.Errorf("it replaces %q, want the end of %s", joined.Replaced, oldID)
 			}
-			r.start(p)
-			kubotest.Eventually(t, rigPatience, "health offers what is left to do", func() error {
+			r.Start(p)
+			kubotest.Eventually(t, Patience, "health offers what is left to do", func() error {
 				_, found, err := boss.Health(t.Context())
 				i := slices.IndexFunc(found, func(f health.Finding) bool { return f.Code == "same-name" })
 				if err != nil || i < 0 {

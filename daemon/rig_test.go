@@ -36,25 +36,25 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// rig is a cluster of complete daemons in this process. They use the private network on
+// Rig is a cluster of complete daemons in this process. They use the private network on
 // loopback, and fake IPFS nodes that find every CID.
-type rig struct {
-	t     testing.TB
-	world *ipfsclienttest.World // nil means an embedded IPFS node for each peer
-	peers []*rigPeer
-	net   *memory // nil means TCP on loopback
-	name  string  // name of a cluster that other clusters can use as their IPFS node; "" means that they cannot
+type Rig struct {
+	T     testing.TB
+	World *ipfsclienttest.World // nil means an embedded IPFS node for each peer
+	Peers []*Peer
+	Net   *Memory // nil means TCP on loopback
+	Name  string  // name of a cluster that other clusters can use as their IPFS node; "" means that they cannot
 }
 
-// memory connects peers in the memory of this process, so that they can run in virtual
+// Memory connects peers in the memory of this process, so that they can run in virtual
 // time.
-type memory struct {
+type Memory struct {
 	*sim.MemoryNetwork
-	hosts int
+	Hosts int
 }
 
-// simulated runs a test in virtual time.
-func simulated(t *testing.T, test func(t *testing.T)) {
+// Simulated runs a test in virtual time.
+func Simulated(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // some goroutines of libp2p end later
@@ -62,134 +62,134 @@ func simulated(t *testing.T, test func(t *testing.T)) {
 	})
 }
 
-// elsewhere returns a rig for peers that found another cluster.
-func (r *rig) elsewhere() *rig { return &rig{t: r.t, world: r.world, net: r.net} }
+// Elsewhere returns a rig for peers that found another cluster.
+func (r *Rig) Elsewhere() *Rig { return &Rig{T: r.T, World: r.World, Net: r.Net} }
 
-type rigPeer struct {
+type Peer struct {
 	*client.Client
-	api  localAPI
-	host *sim.HostConfig // nil means TCP on loopback
-	dir  datadir.Dir
-	node ipfsclient.Node
-	d    *daemon.Daemon
-	stop context.CancelFunc
-	done chan error
+	api    localAPI
+	Host   *sim.HostConfig // nil means TCP on loopback
+	Dir    datadir.Dir
+	Node   ipfsclient.Node
+	Daemon *daemon.Daemon
+	Cancel context.CancelFunc
+	Done   chan error
 
-	version string // version of pinfold that the peer claims to have
+	Version string // version of pinfold that the peer claims to have
 }
 
-// embeddedNode is a simulated node for which the IPFS proxy works, except for the commands
+// EmbeddedNode is a simulated node for which the IPFS proxy works, except for the commands
 // that need the methods of httpproxy.Embedded.
-type embeddedNode struct {
+type EmbeddedNode struct {
 	ipfsclient.Node
 	httpproxy.Embedded
 }
 
-func (n embeddedNode) Reader(ctx context.Context) ipld.DAGService { return n.Node.Reader(ctx) }
+func (n EmbeddedNode) Reader(ctx context.Context) ipld.DAGService { return n.Node.Reader(ctx) }
 
-func (embeddedNode) Offline(ctx context.Context) context.Context { return ctx }
+func (EmbeddedNode) Offline(ctx context.Context) context.Context { return ctx }
 
-const rigPatience = 5 * time.Minute
+const Patience = 5 * time.Minute
 
-// newRig starts a cluster. In a test it must run in virtual time.
-func newRig(t testing.TB, peers int, set map[string]string) *rig {
+// New starts a cluster. In a test it must run in virtual time.
+func New(t testing.TB, peers int, set map[string]string) *Rig {
 	t.Helper()
-	r := newRigOverTCP(t, 0, nil)
+	r := NewOverTCP(t, 0, nil)
 	if _, ok := t.(*testing.T); ok {
-		r.net = &memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}
+		r.Net = &Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}
 	}
 	for range peers {
-		r.join(set)
+		r.Join(set)
 	}
 	return r
 }
 
-func newRigOverTCP(t testing.TB, peers int, set map[string]string) *rig {
+func NewOverTCP(t testing.TB, peers int, set map[string]string) *Rig {
 	t.Helper()
-	r := &rig{t: t, world: &ipfsclienttest.World{Open: true, SimulatedDAG: ipfsclienttest.Everything}}
+	r := &Rig{T: t, World: &ipfsclienttest.World{Open: true, SimulatedDAG: ipfsclienttest.Everything}}
 	for range peers {
-		r.join(set)
+		r.Join(set)
 	}
 	return r
 }
 
-// join adds a peer, and returns when all members know it. The first peer founds the
+// Join adds a peer, and returns when all members know it. The first peer founds the
 // cluster.
-func (r *rig) join(set map[string]string) *rigPeer {
-	r.t.Helper()
-	return r.add(r.prepare(set), "")
+func (r *Rig) Join(set map[string]string) *Peer {
+	r.T.Helper()
+	return r.Add(r.Prepare(set), "")
 }
 
-// add adds a prepared peer. If link is not empty, it is the invite of a link with the
+// Add adds a prepared peer. If link is not empty, it is the invite of a link with the
 // cluster that the peer uses as its IPFS node.
-func (r *rig) add(p *rigPeer, link string) *rigPeer {
-	r.t.Helper()
+func (r *Rig) Add(p *Peer, link string) *Peer {
+	r.T.Helper()
 	switch {
-	case len(r.peers) > 0:
-		inv, err := client.Call(r.t.Context(), r.peers[0], members.Invite, members.DefaultInvite())
+	case len(r.Peers) > 0:
+		inv, err := client.Call(r.T.Context(), r.Peers[0], members.Invite, members.DefaultInvite())
 		if err != nil {
-			r.t.Fatal(err)
+			r.T.Fatal(err)
 		}
-		if _, err := daemon.Join(r.t.Context(), p.options(), inv.Text); err != nil {
-			r.t.Fatal(err)
+		if _, err := daemon.Join(r.T.Context(), p.Options(), inv.Text); err != nil {
+			r.T.Fatal(err)
 		}
-	case r.name != "":
-		if _, err := daemon.Init(r.t.Context(), p.options(), r.name); err != nil {
-			r.t.Fatal(err)
+	case r.Name != "":
+		if _, err := daemon.Init(r.T.Context(), p.Options(), r.Name); err != nil {
+			r.T.Fatal(err)
 		}
 	}
 	if link != "" {
-		if _, err := p.useCluster(link); err != nil {
-			r.t.Fatal(err)
+		if _, err := p.UseCluster(link); err != nil {
+			r.T.Fatal(err)
 		}
 	}
-	r.start(p)
-	r.peers = append(r.peers, p)
-	for _, q := range r.peers {
-		awaitMembers(r.t, q, len(r.peers))
+	r.Start(p)
+	r.Peers = append(r.Peers, p)
+	for _, q := range r.Peers {
+		AwaitMembers(r.T, q, len(r.Peers))
 	}
 	return p
 }
 
-func (r *rig) prepare(set map[string]string) *rigPeer {
-	r.t.Helper()
+func (r *Rig) Prepare(set map[string]string) *Peer {
+	r.T.Helper()
 	dir, err := os.MkdirTemp("", "pfd") // paths of unix sockets must be short
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
-	p := &rigPeer{dir: datadir.Dir(filepath.Join(dir, "p"))}
-	if r.world != nil {
-		p.node = r.world.Node()
-		if set["proxy.listen"] != "" || r.name != "" {
-			p.node = embeddedNode{Node: p.node}
+	p := &Peer{Dir: datadir.Dir(filepath.Join(dir, "p"))}
+	if r.World != nil {
+		p.Node = r.World.Node()
+		if set["proxy.listen"] != "" || r.Name != "" {
+			p.Node = EmbeddedNode{Node: p.Node}
 		}
 	}
-	if r.net != nil {
-		host := r.net.HostConfig(r.net.hosts)
-		r.net.hosts++
-		p.host = &host
+	if r.Net != nil {
+		host := r.Net.HostConfig(r.Net.Hosts)
+		r.Net.Hosts++
+		p.Host = &host
 	}
 	p.Client = p.connect()
-	if err := os.MkdirAll(string(p.dir), 0o700); err != nil {
-		r.t.Fatal(err)
+	if err := os.MkdirAll(string(p.Dir), 0o700); err != nil {
+		r.T.Fatal(err)
 	}
 	flags := map[string]string{
-		"name": fmt.Sprintf("p%d", len(r.peers)+1), "give": "1TB", "network.listen": "/ip4/127.0.0.1/tcp/0",
+		"name": fmt.Sprintf("p%d", len(r.Peers)+1), "give": "1TB", "network.listen": "/ip4/127.0.0.1/tcp/0",
 		"network.mdns": "false", "network.bootstrap": "", "network.port_map": "false", "network.relay": "false", "network.heartbeat": "2s", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	}
 	for k, v := range set {
 		flags[k] = v
 	}
-	cfg, err := p.dir.LoadConfig(flags)
+	cfg, err := p.Dir.LoadConfig(flags)
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
-	if err := p.dir.SaveConfig(cfg); err != nil {
-		r.t.Fatal(err)
+	if err := p.Dir.SaveConfig(cfg); err != nil {
+		r.T.Fatal(err)
 	}
-	r.t.Cleanup(func() {
-		if p.stop != nil {
-			r.end(p)
+	r.T.Cleanup(func() {
+		if p.Cancel != nil {
+			r.End(p)
 		}
 		p.Close()
 		os.RemoveAll(dir)
@@ -197,99 +197,99 @@ func (r *rig) prepare(set map[string]string) *rigPeer {
 	return p
 }
 
-// run starts a peer without waiting.
-func (r *rig) run(p *rigPeer) {
-	r.t.Helper()
-	d, err := daemon.New(r.t.Context(), p.options())
+// Run starts a peer without waiting.
+func (r *Rig) Run(p *Peer) {
+	r.T.Helper()
+	d, err := daemon.New(r.T.Context(), p.Options())
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
-	p.runs(d)
+	p.Runs(d)
 }
 
 // connect returns another client for the peer's API.
-func (p *rigPeer) connect() *client.Client {
-	if p.host != nil {
+func (p *Peer) connect() *client.Client {
+	if p.Host != nil {
 		return client.NewWithDialer("http://pinfold", p.api.dial)
 	}
-	return client.New(p.dir.Socket(), "")
+	return client.New(p.Dir.Socket(), "")
 }
 
-func (p *rigPeer) options() daemon.Options {
-	o := daemon.Options{Dir: p.dir, Node: p.node, Version: p.version}
-	if p.host != nil {
+func (p *Peer) Options() daemon.Options {
+	o := daemon.Options{Dir: p.Dir, Node: p.Node, Version: p.Version}
+	if p.Host != nil {
 		o.API = p.api.listen()
 		o.Network = func(c *gossip.Config) {
-			c.Listen, c.NewHost = []ma.Multiaddr{p.host.Listen}, p.host.NewHost
+			c.Listen, c.NewHost = []ma.Multiaddr{p.Host.Listen}, p.Host.NewHost
 		}
 	}
 	return o
 }
 
-func (p *rigPeer) runs(d *daemon.Daemon) {
+func (p *Peer) Runs(d *daemon.Daemon) {
 	var ctx context.Context
-	ctx, p.stop = context.WithCancel(context.Background())
-	p.d, p.done = d, make(chan error, 1)
-	go func() { p.done <- d.Run(ctx) }()
+	ctx, p.Cancel = context.WithCancel(context.Background())
+	p.Daemon, p.Done = d, make(chan error, 1)
+	go func() { p.Done <- d.Run(ctx) }()
 }
 
-func (r *rig) start(p *rigPeer) {
-	r.t.Helper()
-	r.run(p)
-	kubotest.Eventually(r.t, rigPatience, "the peer is a member", func() error {
-		a, err := client.Get(r.t.Context(), p, members.GetAgreement)
-		if err == nil && a.Members <= len(r.peers) {
+func (r *Rig) Start(p *Peer) {
+	r.T.Helper()
+	r.Run(p)
+	kubotest.Eventually(r.T, Patience, "the peer is a member", func() error {
+		a, err := client.Get(r.T.Context(), p, members.GetAgreement)
+		if err == nil && a.Members <= len(r.Peers) {
 			err = fmt.Errorf("it knows %d members", a.Members)
 		}
 		return err
 	})
 }
 
-func (r *rig) end(p *rigPeer) {
-	p.stop()
-	p.stop = nil
-	if err := <-p.done; err != nil && !errors.Is(err, context.Canceled) {
-		r.t.Errorf("peer %s: %v", p.dir, err)
+func (r *Rig) End(p *Peer) {
+	p.Cancel()
+	p.Cancel = nil
+	if err := <-p.Done; err != nil && !errors.Is(err, context.Canceled) {
+		r.T.Errorf("peer %s: %v", p.Dir, err)
 	}
 }
 
 // list waits until every peer lists that many pins.
-func (r *rig) all(count int) {
-	r.t.Helper()
-	kubotest.Eventually(r.t, rigPatience, fmt.Sprintf("all peers know %d pins", count), func() error {
-		for _, p := range r.peers {
-			a, err := client.Get(r.t.Context(), p, members.GetAgreement)
+func (r *Rig) AwaitPins(count int) {
+	r.T.Helper()
+	kubotest.Eventually(r.T, Patience, fmt.Sprintf("all peers know %d pins", count), func() error {
+		for _, p := range r.Peers {
+			a, err := client.Get(r.T.Context(), p, members.GetAgreement)
 			if err != nil {
 				return err
 			}
 			if int(a.Count) != count {
-				return fmt.Errorf("%s knows %d", p.dir, a.Count)
+				return fmt.Errorf("%s knows %d", p.Dir, a.Count)
 			}
 		}
 		return nil
 	})
 }
 
-// setPolicy changes the policy at the first peer, and waits until every peer has the change.
-func (r *rig) setPolicy(key, value string) {
-	r.t.Helper()
-	want, err := client.Call(r.t.Context(), r.peers[0], members.SetPolicy, api.BodyOf(map[string]string{key: value}))
+// SetPolicy changes the policy at the first peer, and waits until every peer has the change.
+func (r *Rig) SetPolicy(key, value string) {
+	r.T.Helper()
+	want, err := client.Call(r.T.Context(), r.Peers[0], members.SetPolicy, api.BodyOf(map[string]string{key: value}))
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
-	for _, p := range r.peers {
-		kubotest.Eventually(r.t, rigPatience, "every peer has the new policy", func() error {
-			got, err := client.Get(r.t.Context(), p, members.GetPolicy)
+	for _, p := range r.Peers {
+		kubotest.Eventually(r.T, Patience, "every peer has the new policy", func() error {
+			got, err := client.Get(r.T.Context(), p, members.GetPolicy)
 			if err == nil && !slices.Equal(got, want) {
-				err = fmt.Errorf("%s has %v", p.dir, got)
+				err = fmt.Errorf("%s has %v", p.Dir, got)
 			}
 			return err
 		})
 	}
 }
 
-// simulatedCID returns the i-th CID of data that does not exist.
-func simulatedCID(i int) cid.Cid {
+// SimulatedCID returns the i-th CID of data that does not exist.
+func SimulatedCID(i int) cid.Cid {
 	h, err := multihash.Sum(fmt.Appendf(nil, "imagined %d", i), multihash.SHA2_256, -1)
 	if err != nil {
 		panic(err) // sha2-256 is always available
@@ -297,6 +297,6 @@ func simulatedCID(i int) cid.Cid {
 	return cid.NewCidV1(cid.Raw, h)
 }
 
-func pinNumber(i int) pinset.Pin {
-	return pinset.Pin{CID: simulatedCID(i), Name: fmt.Sprintf("pin number %d", i)}
+func PinNumber(i int) pinset.Pin {
+	return pinset.Pin{CID: SimulatedCID(i), Name: fmt.Sprintf("pin number %d", i)}
 }

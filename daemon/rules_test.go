@@ -13,10 +13,10 @@ import (
 
 func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 3, map[string]string{"tracker.grace": "10s"})
-		r.setPolicy("replication", "1")
-		a, b, rule := r.peers[0], r.peers[1], rules.ByID{ID: "news"}
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 3, map[string]string{"tracker.grace": "10s"})
+		r.SetPolicy("replication", "1")
+		a, b, rule := r.Peers[0], r.Peers[1], rules.ByID{ID: "news"}
 		must := func(_ any, err error) {
 			t.Helper()
 			if err != nil {
@@ -26,17 +26,17 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 		expect := func(when string, copies int) {
 			t.Helper()
 			time.Sleep(3 * time.Minute)
-			if r.nodePins() != copies {
-				t.Fatalf("%s: %d copies, want %d", when, r.nodePins(), copies)
+			if r.NodePins() != copies {
+				t.Fatalf("%s: %d copies, want %d", when, r.NodePins(), copies)
 			}
 		}
 		add := rules.Change{ByID: rule, Rule: rules.Rule{Name: "news/*", Min: 3, Max: 3}}
 		must(client.Call(t.Context(), a, rules.Set, add))
 		for i, name := range []string{"news/today", "other"} {
-			must(clienttest.Pin(t.Context(), b, pinset.Pin{CID: simulatedCID(i), Name: name}, "pinned"))
+			must(clienttest.Pin(t.Context(), b, pinset.Pin{CID: SimulatedCID(i), Name: name}, "pinned"))
 		}
 		expect("with the rule", 4)
-		r.all(2)
+		r.AwaitPins(2)
 		must(client.Call(t.Context(), b, rules.Remove, rule))
 		expect("after its removal", 2)
 		for removed := range client.Stream(t.Context(), a, history.ListRemoved, history.Query{}) {
@@ -44,7 +44,7 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 		}
 		must(client.Call(t.Context(), a, rules.Set, add))
 		expect("with the rule again", 4)
-		must(b.Unpin(t.Context(), pinset.Removal{CID: simulatedCID(0)}))
+		must(b.Unpin(t.Context(), pinset.Removal{CID: SimulatedCID(0)}))
 		expect("after the member has removed its new pin", 1)
 	})
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func noError(t *testing.T, err error) {
+func NoError(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -32,13 +32,13 @@ func noError(t *testing.T, err error) {
 
 // awaitSecret waits until the peers use one secret that the state calls current and safe, and
 // returns it. It must be on their disks.
-func awaitSecret(t *testing.T, peers ...*rigPeer) (secret identity.Secret) {
+func awaitSecret(t *testing.T, peers ...*Peer) (secret identity.Secret) {
 	t.Helper()
-	kubotest.Eventually(t, rigPatience, "the members have the same secret", func() error {
-		secret = peers[0].secrets(t).Newest()
+	kubotest.Eventually(t, Patience, "the members have the same secret", func() error {
+		secret = secretsOf(t, peers[0]).Newest()
 		for _, p := range peers {
-			if a := p.d.Authority(); p.secrets(t).Newest() != secret || !a.IsCurrentSecret(secret) || a.SecretExposed() {
-				return fmt.Errorf("%s has not", p.dir)
+			if a := p.Daemon.Authority(); secretsOf(t, p).Newest() != secret || !a.IsCurrentSecret(secret) || a.SecretExposed() {
+				return fmt.Errorf("%s has not", p.Dir)
 			}
 		}
 		return nil
@@ -46,47 +46,47 @@ func awaitSecret(t *testing.T, peers ...*rigPeer) (secret identity.Secret) {
 	return secret
 }
 
-func (p *rigPeer) secrets(t *testing.T) *identity.Secrets {
+func secretsOf(t *testing.T, p *Peer) *identity.Secrets {
 	t.Helper()
-	s, err := daemon.SecretsOnDisk(p.dir)
-	noError(t, err)
+	s, err := daemon.SecretsOnDisk(p.Dir)
+	NoError(t, err)
 	return s
 }
 
-func (p *rigPeer) reports(t *testing.T, code string) bool {
+func reportsAt(t *testing.T, p *Peer, code string) bool {
 	t.Helper()
 	_, found, err := p.Health(t.Context())
-	noError(t, err)
+	NoError(t, err)
 	return slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == code })
 }
 
-func (r *rig) appoint(t *testing.T, p *rigPeer) {
+func appoint(t *testing.T, r *Rig, p *Peer) {
 	t.Helper()
-	noError(t, client.Do(t.Context(), r.peers[0], members.SetRole, members.RoleChange{ID: p.id(t), Role: "admin"}))
-	for _, q := range r.peers {
-		q.eventually(t, p, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
+	NoError(t, client.Do(t.Context(), r.Peers[0], members.SetRole, members.RoleChange{ID: p.ID(t), Role: "admin"}))
+	for _, q := range r.Peers {
+		eventuallyAt(t, q, p, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
 	}
 }
 
 func TestEvictionChangesTheSecret(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 4, nil)
-		admin, awake, sleeper, out := r.peers[0], r.peers[1], r.peers[2], r.peers[3]
-		first := awaitSecret(t, r.peers...)
-		r.end(sleeper)
-		noError(t, admin.RemovePeer(t.Context(), out.id(t)))
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 4, nil)
+		admin, awake, sleeper, out := r.Peers[0], r.Peers[1], r.Peers[2], r.Peers[3]
+		first := awaitSecret(t, r.Peers...)
+		r.End(sleeper)
+		NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
 		secret := awaitSecret(t, admin, awake)
-		r.end(admin)
-		r.run(sleeper)
-		if awaitSecret(t, awake, sleeper) != secret || secret == first || sleeper.secrets(t).First() != first {
+		r.End(admin)
+		r.Run(sleeper)
+		if awaitSecret(t, awake, sleeper) != secret || secret == first || secretsOf(t, sleeper).First() != first {
 			t.Error("want the first secret and a new one")
 		}
-		if invite, err := identity.ParseInvite(awake.newInvite(t, members.DefaultInvite())); err != nil || invite.Secret != secret {
+		if invite, err := identity.ParseInvite(newInvite(t, awake, members.DefaultInvite())); err != nil || invite.Secret != secret {
 			t.Errorf("a new invite lacks the new secret: %v", err)
 		}
 		time.Sleep(time.Minute)
-		if len(out.secrets(t).All()) != 1 {
+		if len(secretsOf(t, out).All()) != 1 {
 			t.Error("the evicted peer has got the new secret")
 		}
 	})
@@ -94,25 +94,25 @@ func TestEvictionChangesTheSecret(t *testing.T) {
 
 func TestEvictionsOnBothSidesOfASplit(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 4, nil)
-		left, right := r.peers[:2], r.peers[2:]
-		r.appoint(t, right[0])
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 4, nil)
+		left, right := r.Peers[:2], r.Peers[2:]
+		appoint(t, r, right[0])
 		for _, p := range left {
 			for _, q := range right {
-				p.d.Cut(q.id(t))
-				q.d.Cut(p.id(t))
+				p.Daemon.Cut(q.ID(t))
+				q.Daemon.Cut(p.ID(t))
 			}
 		}
-		noError(t, left[0].RemovePeer(t.Context(), right[1].id(t)))
-		noError(t, right[0].RemovePeer(t.Context(), left[1].id(t)))
+		NoError(t, left[0].RemovePeer(t.Context(), right[1].ID(t)))
+		NoError(t, right[0].RemovePeer(t.Context(), left[1].ID(t)))
 		known := []identity.Secret{awaitSecret(t, left...), awaitSecret(t, right...)} // each evicted peer gets that of its side
-		for _, p := range r.peers {
-			p.d.Heal()
+		for _, p := range r.Peers {
+			p.Daemon.Heal()
 		}
 		secret := awaitSecret(t, left[0], right[0])
 		time.Sleep(3 * time.Minute)
-		known = slices.Concat(known, left[1].secrets(t).All(), right[1].secrets(t).All())
+		known = slices.Concat(known, secretsOf(t, left[1]).All(), secretsOf(t, right[1]).All())
 		if slices.Contains(known, secret) || awaitSecret(t, left[0], right[0]) != secret {
 			t.Error("an evicted peer knows the secret, or the admins go on changing it")
 		}
@@ -121,27 +121,27 @@ func TestEvictionsOnBothSidesOfASplit(t *testing.T) {
 
 func TestAdminDiesWithTheNewSecret(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 4, nil)
-		dies, heir, writers := r.peers[0], r.peers[1], r.peers[2:]
-		r.appoint(t, heir)
-		r.end(heir)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 4, nil)
+		dies, heir, writers := r.Peers[0], r.Peers[1], r.Peers[2:]
+		appoint(t, r, heir)
+		r.End(heir)
 		lost := identity.Secret{1}
-		noError(t, dies.d.CommitSecretHash(t.Context(), lost))
-		kubotest.Eventually(t, rigPatience, "a member has the hash", func() error {
-			if !writers[0].d.Authority().IsCurrentSecret(lost) {
+		NoError(t, dies.Daemon.CommitSecretHash(t.Context(), lost))
+		kubotest.Eventually(t, Patience, "a member has the hash", func() error {
+			if !writers[0].Daemon.Authority().IsCurrentSecret(lost) {
 				return errors.New("not yet")
 			}
 			return nil
 		})
-		r.end(dies)
+		r.End(dies)
 		time.Sleep(3 * time.Minute)
-		if !writers[0].reports(t, "secret-missing") {
+		if !reportsAt(t, writers[0], "secret-missing") {
 			t.Error("health does not say that the secret is missing")
 		}
-		r.run(heir)
-		awaitSecret(t, r.peers[1:]...)
-		if writers[0].reports(t, "secret-missing") {
+		r.Run(heir)
+		awaitSecret(t, r.Peers[1:]...)
+		if reportsAt(t, writers[0], "secret-missing") {
 			t.Error("health still says that the secret is missing")
 		}
 	})
@@ -149,20 +149,20 @@ func TestAdminDiesWithTheNewSecret(t *testing.T) {
 
 func TestAbsenceKeepsTheSecret(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 3, nil)
-		first := awaitSecret(t, r.peers...)
-		r.setPolicy("absent", "1m")
-		r.end(r.peers[2])
-		awaitMembers(t, r.peers[0], 2)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 3, nil)
+		first := awaitSecret(t, r.Peers...)
+		r.SetPolicy("absent", "1m")
+		r.End(r.Peers[2])
+		AwaitMembers(t, r.Peers[0], 2)
 		time.Sleep(time.Minute)
-		if awaitSecret(t, r.peers[:2]...) != first {
+		if awaitSecret(t, r.Peers[:2]...) != first {
 			t.Error("the secret has changed")
 		}
-		noError(t, client.Do(t.Context(), r.peers[0], members.RotateSecret, api.None{}))
-		r.run(r.peers[2])
-		awaitMembers(t, r.peers[0], 3)
-		if awaitSecret(t, r.peers...) == first {
+		NoError(t, client.Do(t.Context(), r.Peers[0], members.RotateSecret, api.None{}))
+		r.Run(r.Peers[2])
+		AwaitMembers(t, r.Peers[0], 3)
+		if awaitSecret(t, r.Peers...) == first {
 			t.Error("the secret has not changed")
 		}
 	})
@@ -170,15 +170,15 @@ func TestAbsenceKeepsTheSecret(t *testing.T) {
 
 func TestEvictedNodeGetsNoBlocks(t *testing.T) {
 	t.Parallel()
-	r := newRigOverTCP(t, 0, nil)
-	r.world = nil
+	r := NewOverTCP(t, 0, nil)
+	r.World = nil
 	set := map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "30MB", "tracker.reserve": "0"}
-	admin, out := r.join(set), r.join(set)
-	r.setPolicy("public", "false")
+	admin, out := r.Join(set), r.Join(set)
+	r.SetPolicy("public", "false")
 	add := func(text string) (root cid.Cid) {
 		dir := files.NewMapDirectory(map[string]files.Node{text: files.NewBytesFile([]byte(text))})
-		for a, err := range admin.d.Cluster().Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1}, pinset.Pin{Name: text}) {
-			noError(t, err)
+		for a, err := range admin.Daemon.Cluster().Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1}, pinset.Pin{Name: text}) {
+			NoError(t, err)
 			root = a.CID
 		}
 		return root
@@ -186,65 +186,65 @@ func TestEvictedNodeGetsNoBlocks(t *testing.T) {
 	fetch := func(c cid.Cid, patience time.Duration) error {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		_, err := out.d.Node().Reader(ctx).Get(ctx, c)
+		_, err := out.Daemon.Node().Reader(ctx).Get(ctx, c)
 		return err
 	}
-	noError(t, fetch(add("for all members"), time.Minute))
-	noError(t, admin.RemovePeer(t.Context(), out.id(t)))
+	NoError(t, fetch(add("for all members"), time.Minute))
+	NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
 	if fetch(add("not for the evicted one"), 2*time.Second) == nil {
 		t.Error("the node of the evicted peer got a block")
 	}
 }
 
-func (p *rigPeer) newInvite(t *testing.T, o members.InviteOptions) string {
+func newInvite(t *testing.T, p *Peer, o members.InviteOptions) string {
 	t.Helper()
 	inv, err := client.Call(t.Context(), p, members.Invite, o)
-	noError(t, err)
+	NoError(t, err)
 	return inv.Text
 }
 
 func TestEvictedPersonGetsNowhere(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, nil)
-		admin, out := r.peers[0], r.prepare(nil)
-		refused := func(what string, p *rigPeer, invite string, want error) {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, nil)
+		admin, out := r.Peers[0], r.Prepare(nil)
+		refused := func(what string, p *Peer, invite string, want error) {
 			t.Helper()
-			if _, err := daemon.Join(t.Context(), p.options(), invite); !errors.Is(err, want) {
+			if _, err := daemon.Join(t.Context(), p.Options(), invite); !errors.Is(err, want) {
 				t.Errorf("%s: got %v, want %v", what, err, want)
 			}
 		}
-		old := admin.newInvite(t, members.InviteOptions{})
-		_, err := daemon.Join(t.Context(), out.options(), old)
-		noError(t, err)
-		r.start(out)
-		awaitMembers(t, admin, 3)
-		own, spare := out.newInvite(t, members.InviteOptions{}), r.prepare(nil)
-		_, err = daemon.Join(t.Context(), spare.options(), own) // a second key is admitted, and waits
-		noError(t, err)
-		noError(t, admin.RemovePeer(t.Context(), out.id(t)))
-		secret := awaitSecret(t, r.peers...)
-		_, err = clienttest.Pin(t.Context(), admin, pinNumber(1), "")
-		noError(t, err)
+		old := newInvite(t, admin, members.InviteOptions{})
+		_, err := daemon.Join(t.Context(), out.Options(), old)
+		NoError(t, err)
+		r.Start(out)
+		AwaitMembers(t, admin, 3)
+		own, spare := newInvite(t, out, members.InviteOptions{}), r.Prepare(nil)
+		_, err = daemon.Join(t.Context(), spare.Options(), own) // a second key is admitted, and waits
+		NoError(t, err)
+		NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
+		secret := awaitSecret(t, r.Peers...)
+		_, err = clienttest.Pin(t.Context(), admin, PinNumber(1), "")
+		NoError(t, err)
 
-		out.eventually(t, out, "it is evicted", func(m pinset.Peer) bool { return m.State == "left" })
-		r.end(out)
-		refused("the old invite", r.prepare(nil), old, identity.ErrInviteClosed)
-		refused("an own invite", r.prepare(nil), own, identity.ErrInviteClosed)
-		r.run(out)
-		r.run(spare)
+		eventuallyAt(t, out, out, "it is evicted", func(m pinset.Peer) bool { return m.State == "left" })
+		r.End(out)
+		refused("the old invite", r.Prepare(nil), old, identity.ErrInviteClosed)
+		refused("an own invite", r.Prepare(nil), own, identity.ErrInviteClosed)
+		r.Run(out)
+		r.Run(spare)
 		time.Sleep(3 * time.Minute)
-		for name, p := range map[string]*rigPeer{"the old key": out, "the second key": spare} {
-			_, _ = clienttest.Pin(t.Context(), p, pinNumber(2), "") // whatever this peer says, the members must not get the pin
-			if _, _, err := p.PinOf(t.Context(), simulatedCID(1), ""); err == nil {
+		for name, p := range map[string]*Peer{"the old key": out, "the second key": spare} {
+			_, _ = clienttest.Pin(t.Context(), p, PinNumber(2), "") // whatever this peer says, the members must not get the pin
+			if _, _, err := p.PinOf(t.Context(), SimulatedCID(1), ""); err == nil {
 				t.Errorf("%s has got a new pin", name)
 			}
-			if slices.Contains(p.secrets(t).All(), secret) {
+			if slices.Contains(secretsOf(t, p).All(), secret) {
 				t.Errorf("%s has got the new secret", name)
 			}
 		}
 		time.Sleep(time.Minute)
-		for _, p := range r.peers {
+		for _, p := range r.Peers {
 			if a, err := client.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 2 || a.Count != 1 {
 				t.Errorf("want 2 members and 1 pin: %+v, %v", a, err)
 			}
@@ -254,40 +254,40 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 
 func TestRotateSecret(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, nil)
-		admin, writer := r.peers[0], r.peers[1]
-		first := awaitSecret(t, r.peers...)
-		limited, unlimited := writer.newInvite(t, members.DefaultInvite()), writer.newInvite(t, members.InviteOptions{})
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, nil)
+		admin, writer := r.Peers[0], r.Peers[1]
+		first := awaitSecret(t, r.Peers...)
+		limited, unlimited := newInvite(t, writer, members.DefaultInvite()), newInvite(t, writer, members.InviteOptions{})
 		if err := client.Do(t.Context(), writer, members.RotateSecret, api.None{}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer: %v", err)
 		}
-		noError(t, client.Do(t.Context(), admin, members.RotateSecret, api.None{}))
-		secret, newcomer := awaitSecret(t, r.peers...), r.prepare(nil)
-		if _, err := daemon.Join(t.Context(), newcomer.options(), unlimited); !errors.Is(err, identity.ErrInviteClosed) {
+		NoError(t, client.Do(t.Context(), admin, members.RotateSecret, api.None{}))
+		secret, newcomer := awaitSecret(t, r.Peers...), r.Prepare(nil)
+		if _, err := daemon.Join(t.Context(), newcomer.Options(), unlimited); !errors.Is(err, identity.ErrInviteClosed) {
 			t.Errorf("the invite without limits: %v", err)
 		}
-		_, err := daemon.Join(t.Context(), newcomer.options(), limited)
-		noError(t, err)
-		if got := newcomer.secrets(t).All(); secret == first || !slices.Equal(got, []identity.Secret{first, secret}) {
+		_, err := daemon.Join(t.Context(), newcomer.Options(), limited)
+		NoError(t, err)
+		if got := secretsOf(t, newcomer).All(); secret == first || !slices.Equal(got, []identity.Secret{first, secret}) {
 			t.Errorf("the newcomer has %d secrets, want the first and a new one", len(got))
 		}
-		r.start(newcomer)
+		r.Start(newcomer)
 	})
 }
 
 func TestLinkOfAnEvictedAdminIsReported(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, nil)
-		admin, out := r.peers[0], r.peers[1]
-		r.appoint(t, out)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, nil)
+		admin, out := r.Peers[0], r.Peers[1]
+		appoint(t, r, out)
 		_, err := client.Call(t.Context(), out, link.Invite, api.BodyOf(link.LinkRequest{Name: "south", Scope: identity.LinkPin}))
-		noError(t, err)
+		NoError(t, err)
 		time.Sleep(10 * time.Second)
-		before := admin.reports(t, "link-exposed")
-		noError(t, admin.RemovePeer(t.Context(), out.id(t)))
-		if after := admin.reports(t, "link-exposed"); before || !after {
+		before := reportsAt(t, admin, "link-exposed")
+		NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
+		if after := reportsAt(t, admin, "link-exposed"); before || !after {
 			t.Errorf("reported before the eviction: %t, after it: %t", before, after)
 		}
 	})

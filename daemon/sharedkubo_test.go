@@ -30,7 +30,7 @@ var (
 type sharedKubo struct {
 	t        *testing.T
 	node     *ipfsclient.Client
-	clusters [2]*rig
+	clusters [2]*Rig
 	items    []*sharedItem
 }
 
@@ -64,7 +64,7 @@ func (s *sharedKubo) store(it *sharedItem) {
 
 // pin returns when the cluster says that it holds the item.
 func (s *sharedKubo) pin(cluster int, it *sharedItem, upload bool) error {
-	p, ctx := s.clusters[cluster].peers[0], s.t.Context()
+	p, ctx := s.clusters[cluster].Peers[0], s.t.Context()
 	if upload {
 		for _, err := range p.Add(ctx, it.file(), url.Values{"cid-version": {"1"}, "raw-leaves": {"true"}}) {
 			if err != nil {
@@ -135,7 +135,7 @@ func (s *sharedKubo) step(rnd *rand.Rand, clusters []int) {
 		wg.Go(func() {
 			if it.clusters[c] {
 				it.clusters[c] = false
-				_, errs[c] = s.clusters[c].peers[0].Unpin(s.t.Context(), pinset.Removal{CID: it.cid, Force: true})
+				_, errs[c] = s.clusters[c].Peers[0].Unpin(s.t.Context(), pinset.Removal{CID: it.cid, Force: true})
 			} else {
 				errs[c] = s.pin(c, it, upload)
 			}
@@ -152,13 +152,13 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 	s := &sharedKubo{t: t, node: node}
 	s.must(err)
 	for i := range s.clusters {
-		s.clusters[i] = &rig{t: t}
-		s.clusters[i].join(map[string]string{"tracker.keep": "0s", "ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "tracker.reserve": "1MB"})
-		s.clusters[i].setPolicy("replication", "1")
-		s.clusters[i].setPolicy("trash", "0s")
+		s.clusters[i] = &Rig{T: t}
+		s.clusters[i].Join(map[string]string{"tracker.keep": "0s", "ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "tracker.reserve": "1MB"})
+		s.clusters[i].SetPolicy("replication", "1")
+		s.clusters[i].SetPolicy("trash", "0s")
 	}
 	for i := range 5 {
-		s.items = append(s.items, &sharedItem{content: noise(byte(i), 1000+i%2*300_000)})
+		s.items = append(s.items, &sharedItem{content: Noise(byte(i), 1000+i%2*300_000)})
 		s.store(s.items[i])
 	}
 	rnd := rand.New(rand.NewPCG(*sharedSeed, 0))
@@ -171,9 +171,9 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 	first := s.clusters[0]
 	other := kubotest.Start(t)
 	kubotest.Connect(t, kubo, other)
-	first.setPolicy("replication", "1..2")
-	successor := first.join(map[string]string{"ipfs.node": "kubo", "ipfs.api": other.API, "give": "1GB", "tracker.reserve": "1MB"})
-	first.peers[0].handOver(t, successor)
+	first.SetPolicy("replication", "1..2")
+	successor := first.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": other.API, "give": "1GB", "tracker.reserve": "1MB"})
+	handOver(t, first.Peers[0], successor)
 	for _, it := range s.items {
 		if it.clusters[0] {
 			_, err := successor.PinWith(t.Context(), it.cid.String(), url.Values{"replication-min": {"1"}, "replication-max": {"2"}})
@@ -188,16 +188,16 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 		it.clusters[0] = false
 	}
 	kubotest.Eventually(t, time.Minute, "the first member needs to keep nothing", func() error {
-		result, err := first.peers[0].PreviewLeave(t.Context())
+		result, err := first.Peers[0].PreviewLeave(t.Context())
 		if err == nil && result.Needed.Copies > 0 {
 			err = fmt.Errorf("%+v", result)
 		}
 		return err
 	})
-	_, err = first.peers[0].Leave(t.Context())
+	_, err = first.Peers[0].Leave(t.Context())
 	s.must(err)
-	<-first.peers[0].done
-	first.peers[0].stop = nil
+	<-first.Peers[0].Done
+	first.Peers[0].Cancel = nil
 
 	for range *sharedSteps / 4 {
 		s.step(rnd, []int{1})

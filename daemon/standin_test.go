@@ -16,17 +16,17 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// pinnedAt returns the i-th pin with one copy, at this member.
-func pinnedAt(i int, holder peer.ID) pinset.Pin {
-	p := pinNumber(i)
+// PinnedAt returns the i-th pin with one copy, at this member.
+func PinnedAt(i int, holder peer.ID) pinset.Pin {
+	p := PinNumber(i)
 	p.Replication, p.Include = pinset.Replication{Min: 1, Max: 1}, []peer.ID{holder}
 	return p
 }
 
-func (r *rig) pinAt(p *rigPeer, i int, holder peer.ID) {
-	r.t.Helper()
-	if _, err := clienttest.Pin(r.t.Context(), p, pinnedAt(i, holder), ""); err != nil {
-		r.t.Fatal(err)
+func (r *Rig) PinAt(p *Peer, i int, holder peer.ID) {
+	r.T.Helper()
+	if _, err := clienttest.Pin(r.T.Context(), p, PinnedAt(i, holder), ""); err != nil {
+		r.T.Fatal(err)
 	}
 }
 
@@ -34,26 +34,26 @@ func (r *rig) pinAt(p *rigPeer, i int, holder peer.ID) {
 // keeps a temporary copy until the holder is back and has its own.
 func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 4, map[string]string{"network.heartbeat": "1s", "tracker.outage": "3s", "tracker.grace": "2s"})
-		alice, away := r.peers[0], r.peers[3]
-		self := away.id(t)
-		awaitMembers(t, alice, 4)
-		r.pinAt(alice, 1, self)
-		r.holders(1, self)
-		kubotest.Eventually(t, rigPatience, "the holder has reported the pin", func() error {
-			for _, p := range r.peers[:3] {
-				if !p.d.CoveredEarlier(t.Context(), pinnedAt(1, self), self) {
-					return fmt.Errorf("not to %s", p.dir)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 4, map[string]string{"network.heartbeat": "1s", "tracker.outage": "3s", "tracker.grace": "2s"})
+		alice, away := r.Peers[0], r.Peers[3]
+		self := away.ID(t)
+		AwaitMembers(t, alice, 4)
+		r.PinAt(alice, 1, self)
+		r.Holders(1, self)
+		kubotest.Eventually(t, Patience, "the holder has reported the pin", func() error {
+			for _, p := range r.Peers[:3] {
+				if !p.Daemon.CoveredEarlier(t.Context(), PinnedAt(1, self), self) {
+					return fmt.Errorf("not to %s", p.Dir)
 				}
 			}
 			return nil
 		})
-		r.end(away)
-		r.pinAt(alice, 2, self) // before the others notice that it is offline
+		r.End(away)
+		r.PinAt(alice, 2, self) // before the others notice that it is offline
 		var standIn peer.ID
 		interim := func(i int) error {
-			s, err := alice.Status(t.Context(), simulatedCID(i), false)
+			s, err := alice.Status(t.Context(), SimulatedCID(i), false)
 			if err != nil {
 				return err
 			}
@@ -68,15 +68,15 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 			}
 			return fmt.Errorf("nobody holds it: %+v", s.Holdings)
 		}
-		kubotest.Eventually(t, rigPatience, "another member holds a temporary copy", func() error { return interim(2) })
-		r.pinAt(alice, 3, self)
-		kubotest.Eventually(t, rigPatience, "another member holds a pin made while the holder was offline", func() error { return interim(3) })
-		r.holders(1, self) // according to its last report
-		r.peers = r.peers[:3]
-		r.start(away)
-		r.peers = append(r.peers, away)
+		kubotest.Eventually(t, Patience, "another member holds a temporary copy", func() error { return interim(2) })
+		r.PinAt(alice, 3, self)
+		kubotest.Eventually(t, Patience, "another member holds a pin made while the holder was offline", func() error { return interim(3) })
+		r.Holders(1, self) // according to its last report
+		r.Peers = r.Peers[:3]
+		r.Start(away)
+		r.Peers = append(r.Peers, away)
 		for i := range 3 {
-			r.holders(i+1, self)
+			r.Holders(i+1, self)
 		}
 		if standIn == "" {
 			t.Error("no member held a temporary copy")
@@ -88,27 +88,27 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 // The next one takes over. If all are full, the pin is reported as short with the reason.
 func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		set := map[string]string{"network.heartbeat": "1s", "tracker.outage": "3s", "tracker.grace": "2s", "give": "1GB"}
-		r := newRig(t, 0, nil)
-		r.world.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 700, Bytes: 700e6}, true }
+		r := New(t, 0, nil)
+		r.World.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 700, Bytes: 700e6}, true }
 		for range 3 {
-			r.join(set)
+			r.Join(set)
 		}
 		set["give"] = "1TB"
-		away, alice := r.join(set), r.peers[0]
-		r.peers = r.peers[:3] // the members that stay online
-		self := away.id(t)
-		awaitMembers(t, alice, 4)
-		r.end(away)
+		away, alice := r.Join(set), r.Peers[0]
+		r.Peers = r.Peers[:3] // the members that stay online
+		self := away.ID(t)
+		AwaitMembers(t, alice, 4)
+		r.End(away)
 		for i := range 4 {
-			r.pinAt(alice, i, self)
+			r.PinAt(alice, i, self)
 		}
 		var short pinset.Summary
-		kubotest.Eventually(t, rigPatience, "three members hold one temporary copy each, and one pin is short", func() error {
+		kubotest.Eventually(t, Patience, "three members hold one temporary copy each, and one pin is short", func() error {
 			at, without := map[peer.ID]int{}, 0
 			for i := range 4 {
-				s, err := alice.Status(t.Context(), simulatedCID(i), false)
+				s, err := alice.Status(t.Context(), SimulatedCID(i), false)
 				if err != nil {
 					return err
 				}
@@ -129,7 +129,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		if short.Short != 1 {
 			t.Errorf("%+v", short)
 		}
-		kubotest.Eventually(t, rigPatience, "the list of pins with too few copies shows it, too", func() error {
+		kubotest.Eventually(t, Patience, "the list of pins with too few copies shows it, too", func() error {
 			for s, err := range client.Summaries(client.Stream(t.Context(), alice, overview.ListDeficit, api.None{})) {
 				if err != nil {
 					return err
@@ -143,7 +143,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		if _, err := alice.Set(t.Context(), map[string]string{"give": "4GB"}); err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, rigPatience, "with more space, the pin is held", func() error {
+		kubotest.Eventually(t, Patience, "with more space, the pin is held", func() error {
 			s, err := alice.Status(t.Context(), short.CID, false)
 			if err == nil && s.Copies != 1 {
 				err = fmt.Errorf("%+v", s)

@@ -47,7 +47,7 @@ func runWith(b *testing.B, path string, dir datadir.Dir, set ...string) (*proces
 	if err := p.cmd.Start(); err != nil {
 		b.Fatal(err)
 	}
-	for tick := time.NewTicker(2 * time.Millisecond); time.Since(begin) < rigPatience; <-tick.C {
+	for tick := time.NewTicker(2 * time.Millisecond); time.Since(begin) < Patience; <-tick.C {
 		if _, err := p.Version(b.Context()); err == nil {
 			tick.Stop()
 			return p, time.Since(begin)

@@ -11,22 +11,22 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
-func (p *rigPeer) change(t *testing.T, c members.Change) {
+func changeAt(t *testing.T, p *Peer, c members.Change) {
 	t.Helper()
 	_, err := client.Call(t.Context(), p, members.ChangeRights, api.BodyOf(c))
-	noError(t, err)
+	NoError(t, err)
 }
 
-func (p *rigPeer) handOver(t *testing.T, to *rigPeer) {
+func handOver(t *testing.T, p *Peer, to *Peer) {
 	t.Helper()
-	p.change(t, members.Change{Action: members.GiveSteward, Member: to.id(t)})
-	to.awaitSteward(t, to)
+	changeAt(t, p, members.Change{Action: members.GiveSteward, Member: to.ID(t)})
+	awaitSteward(t, to, to)
 }
 
-func (p *rigPeer) awaitSteward(t *testing.T, want *rigPeer) {
+func awaitSteward(t *testing.T, p *Peer, want *Peer) {
 	t.Helper()
-	kubotest.Eventually(t, rigPatience, "the peer obeys the steward", func() error {
-		if s, err := client.Get(t.Context(), p, members.GetSteward); err != nil || s.ID != want.id(t) {
+	kubotest.Eventually(t, Patience, "the peer obeys the steward", func() error {
+		if s, err := client.Get(t.Context(), p, members.GetSteward); err != nil || s.ID != want.ID(t) {
 			return fmt.Errorf("%+v, %v", s, err)
 		}
 		return nil
@@ -48,22 +48,22 @@ func TestUnattendedPeerFollowsAfterThirtyDays(t *testing.T) {
 		{"half of the writers have not accepted", true, "writer", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			simulated(t, func(t *testing.T) {
-				r := newRig(t, 4, nil)
-				steward, claimer, keeper, other := r.peers[0], r.peers[1], r.peers[2], r.peers[3]
-				steward.change(t, members.Change{Action: members.GiveRole, Member: keeper.id(t), Role: "keeper"})
-				steward.change(t, members.Change{Action: members.GiveRole, Member: other.id(t), Role: c.otherRole})
+			Simulated(t, func(t *testing.T) {
+				r := New(t, 4, nil)
+				steward, claimer, keeper, other := r.Peers[0], r.Peers[1], r.Peers[2], r.Peers[3]
+				changeAt(t, steward, members.Change{Action: members.GiveRole, Member: keeper.ID(t), Role: "keeper"})
+				changeAt(t, steward, members.Change{Action: members.GiveRole, Member: other.ID(t), Role: c.otherRole})
 				time.Sleep(time.Second)
-				want := steward.id(t)
+				want := steward.ID(t)
 				if c.stewardIsGone {
-					r.end(steward)
+					r.End(steward)
 				}
-				claimer.change(t, members.Change{Action: members.ClaimSteward})
+				changeAt(t, claimer, members.Change{Action: members.ClaimSteward})
 				expectAfter := func(passed time.Duration) {
 					t.Helper()
-					noError(t, keeper.d.PassTime(t.Context(), passed))
+					NoError(t, keeper.Daemon.PassTime(t.Context(), passed))
 					time.Sleep(time.Minute)
-					if got := keeper.d.Authority().Steward(); got != want {
+					if got := keeper.Daemon.Authority().Steward(); got != want {
 						t.Fatalf("after %v more, the steward is %s, want %s", passed, got, want)
 					}
 				}
@@ -71,10 +71,10 @@ func TestUnattendedPeerFollowsAfterThirtyDays(t *testing.T) {
 				expectAfter(30*24*time.Hour - time.Hour)
 				if c.follows { // the days count across restarts
 					time.Sleep(10 * time.Minute) // until the offline times are saved
-					r.end(keeper)
-					r.run(keeper)
+					r.End(keeper)
+					r.Run(keeper)
 					expectAfter(0)
-					want = claimer.id(t)
+					want = claimer.ID(t)
 				}
 				expectAfter(time.Hour)
 			})

@@ -25,14 +25,14 @@ import (
 
 // addFiles adds a folder whose files have the given names, which are also their content. It
 // returns the CIDs by name, and that of the folder under "".
-func (p *rigPeer) addFiles(t *testing.T, names ...string) map[string]cid.Cid {
+func addFiles(t *testing.T, p *Peer, names ...string) map[string]cid.Cid {
 	t.Helper()
 	entries, added := map[string]files.Node{}, map[string]cid.Cid{}
 	for _, name := range names {
 		entries[name] = files.NewBytesFile([]byte(name))
 	}
 	for a, err := range p.Add(t.Context(), files.NewMapDirectory(entries), map[string][]string{"wrap-with-directory": {"true"}}) {
-		noError(t, err)
+		NoError(t, err)
 		added[a.Name] = cid.MustParse(*a.CID)
 	}
 	return added
@@ -43,34 +43,34 @@ func TestStrangersGetNothingFromTheTrash(t *testing.T) {
 	for _, door := range []string{"embedded node", "cluster's node", "cluster's node on Kubo"} {
 		t.Run(door, func(t *testing.T) {
 			t.Parallel()
-			r, stranger := &rig{t: t}, kubotest.Start(t)
-			set := map[string]string{"ipfs.node": "embedded", "ipfs.listen": anyPort, "give": "1GB", "node.listen": anyPort}
+			r, stranger := &Rig{T: t}, kubotest.Start(t)
+			set := map[string]string{"ipfs.node": "embedded", "ipfs.listen": AnyPort, "give": "1GB", "node.listen": AnyPort}
 			if door == "cluster's node on Kubo" {
 				set["ipfs.node"], set["ipfs.api"], set["node.private_kubo"] = "kubo", kubotest.Start(t).API, "true"
 			}
-			p := r.join(set)
-			r.setPolicy("public", "true")
-			addr := p.awaitNode(t, 1)[0]
+			p := r.Join(set)
+			r.SetPolicy("public", "true")
+			addr := p.AwaitNode(t, 1)[0]
 			if door == "embedded node" {
-				addr = valueOf(p.Self(t.Context())).IPFS.Addresses[0]
+				addr = Must(p.Self(t.Context())).IPFS.Addresses[0]
 			}
 			stranger.Run("swarm", "connect", addr)
 			expect := func(k cid.Cid, want string) {
 				t.Helper()
-				if got, err := kuboCat(t, stranger, k.String(), 90*time.Second, io.Discard); err != nil || string(got) != want {
+				if got, err := KuboCat(t, stranger, k.String(), 90*time.Second, io.Discard); err != nil || string(got) != want {
 					t.Fatalf("got %q, want %q: %v", got, want, err)
 				}
 			}
 
-			removed := p.addFiles(t, "early", "secret", "shared")
+			removed := addFiles(t, p, "early", "secret", "shared")
 			expect(removed["early"], "early")
-			p.addFiles(t, "shared")
-			valueOf(p.Unpin(t.Context(), pinset.Removal{CID: removed[""]}))
+			addFiles(t, p, "shared")
+			Must(p.Unpin(t.Context(), pinset.Removal{CID: removed[""]}))
 			expect(removed["shared"], "shared")
 			body, _, err := p.Read(t.Context(), removed["secret"].String())
-			noError(t, err) // the member still has it
+			NoError(t, err) // the member still has it
 			body.Close()
-			if got, err := kuboCat(t, stranger, removed["secret"].String(), 2*time.Second, io.Discard); err == nil {
+			if got, err := KuboCat(t, stranger, removed["secret"].String(), 2*time.Second, io.Discard); err == nil {
 				t.Errorf("the stranger has read %q", got)
 			}
 		})
@@ -81,22 +81,22 @@ func TestStrangersGetNothingFromTheTrash(t *testing.T) {
 func TestStrangersGetNoPartsOfARemovedArchive(t *testing.T) {
 	t.Parallel()
 	stranger := kubotest.Start(t)
-	c := newCodedOn(t, newRigOverTCP(t, 0, nil), 6, anyPort)
-	c.setPolicy("public", "true")
-	stranger.Run("swarm", "connect", c.peers[0].awaitNode(t, 1)[0])
+	c := newCodedOn(t, NewOverTCP(t, 0, nil), 6, AnyPort)
+	c.SetPolicy("public", "true")
+	stranger.Run("swarm", "connect", c.Peers[0].AwaitNode(t, 1)[0])
 	leaf := func(i int) (data []byte, k string) {
 		data = c.data[i*50_000:][:50_000]
-		return data, valueOf(cid.V1Builder{Codec: cid.Raw, MhType: multihash.SHA2_256}.Sum(data)).String()
+		return data, Must(cid.V1Builder{Codec: cid.Raw, MhType: multihash.SHA2_256}.Sum(data)).String()
 	}
 	want, k := leaf(0)
-	if got, err := kuboCat(t, stranger, k, time.Minute, io.Discard); err != nil || !bytes.Equal(got, want) {
+	if got, err := KuboCat(t, stranger, k, time.Minute, io.Discard); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("before the removal: %v", err)
 	}
-	c.end(c.peers[5]) // so the parts must wait
-	c.peers = c.peers[:5]
-	valueOf(c.peers[0].Unpin(t.Context(), pinset.Removal{CID: c.root}))
-	for _, p := range c.peers {
-		kubotest.Eventually(t, rigPatience, "the removal has arrived", func() error {
+	c.End(c.Peers[5]) // so the parts must wait
+	c.Peers = c.Peers[:5]
+	Must(c.Peers[0].Unpin(t.Context(), pinset.Removal{CID: c.root}))
+	for _, p := range c.Peers {
+		kubotest.Eventually(t, Patience, "the removal has arrived", func() error {
 			if _, _, err := p.PinOf(t.Context(), c.root, ""); err == nil {
 				return errors.New("it is pinned")
 			}
@@ -107,7 +107,7 @@ func TestStrangersGetNoPartsOfARemovedArchive(t *testing.T) {
 	for i := 1; i < 30; i++ {
 		asking.Go(func() {
 			_, k := leaf(i)
-			if _, err := kuboCat(t, stranger, k, 2*time.Second, io.Discard); err == nil {
+			if _, err := KuboCat(t, stranger, k, 2*time.Second, io.Discard); err == nil {
 				t.Errorf("the stranger has read block %d", i)
 			}
 		})
@@ -117,29 +117,29 @@ func TestStrangersGetNoPartsOfARemovedArchive(t *testing.T) {
 
 func TestOnlyMembersGivePrivateOrigins(t *testing.T) {
 	t.Parallel()
-	p, ctx := newRigOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).peers[0], t.Context()
-	base, _, _ := strings.Cut(valueOf(p.LoginLinks(ctx))[0], "/web/")
+	p, ctx := NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).Peers[0], t.Context()
+	base, _, _ := strings.Cut(Must(p.LoginLinks(ctx))[0], "/web/")
 	const id = "/tcp/4001/p2p/12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf"
 	all := []string{"/ip4/8.8.8.8" + id, "/ip4/127.0.0.1" + id, "/ip4/192.168.1.1" + id, "/dns4/example.org" + id} // the fake node dials none
 	expect := func(who string, i int, owner string, want []string) {
 		t.Helper()
-		if pin, _, err := p.PinOf(ctx, simulatedCID(i), owner); err != nil || !slices.Equal(pin.Origins, want) {
+		if pin, _, err := p.PinOf(ctx, SimulatedCID(i), owner); err != nil || !slices.Equal(pin.Origins, want) {
 			t.Errorf("%s: the origins are %q, want %q: %v", who, pin.Origins, want, err)
 		}
 	}
 
-	valueOf(clienttest.Pin(ctx, p, pinset.Pin{CID: simulatedCID(1), Origins: all}, ""))
+	Must(clienttest.Pin(ctx, p, pinset.Pin{CID: SimulatedCID(1), Origins: all}, ""))
 	expect("the member", 1, "", all)
 
-	pinner := client.New(base, valueOf(p.AddToken(ctx, api.Token{Scopes: []string{"pin"}}, "")).Text)
+	pinner := client.New(base, Must(p.AddToken(ctx, api.Token{Scopes: []string{"pin"}}, "")).Text)
 	defer pinner.Close()
-	valueOf(clienttest.Pin(ctx, pinner, pinset.Pin{CID: simulatedCID(2), Origins: all}, ""))
+	Must(clienttest.Pin(ctx, pinner, pinset.Pin{CID: SimulatedCID(2), Origins: all}, ""))
 	expect("a token", 2, "", all[:1])
 
-	token := valueOf(p.AddToken(ctx, api.PinningToken("laptop", 0), ""))
-	body := fmt.Sprintf(`{"cid":%q,"origins":["%s"]}`, simulatedCID(3), strings.Join(all, `","`))
-	req := valueOf(http.NewRequestWithContext(ctx, "POST", base+"/psa/pins", strings.NewReader(body)))
+	token := Must(p.AddToken(ctx, api.PinningToken("laptop", 0), ""))
+	body := fmt.Sprintf(`{"cid":%q,"origins":["%s"]}`, SimulatedCID(3), strings.Join(all, `","`))
+	req := Must(http.NewRequestWithContext(ctx, "POST", base+"/psa/pins", strings.NewReader(body)))
 	req.Header.Set("Authorization", "Bearer "+token.Text)
-	valueOf(http.DefaultClient.Do(req)).Body.Close()
+	Must(http.DefaultClient.Do(req)).Body.Close()
 	expect("/psa", 3, token.Owner, all[:1])
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// export returns the exported lines, and the digest in the last one.
-func (p *rigPeer) export(t *testing.T) (lines []byte, digest string) {
+// ExportState returns the exported lines, and the digest in the last one.
+func (p *Peer) ExportState(t *testing.T) (lines []byte, digest string) {
 	t.Helper()
 	var last []byte
 	for line, err := range p.Export(t.Context()) {
@@ -38,7 +38,7 @@ func (p *rigPeer) export(t *testing.T) (lines []byte, digest string) {
 	return lines, end.Digest
 }
 
-func (p *rigPeer) takeIn(t *testing.T, lines []byte, o pinset.ImportOptions) pinset.Import {
+func (p *Peer) ImportState(t *testing.T, lines []byte, o pinset.ImportOptions) pinset.Import {
 	t.Helper()
 	out, err := p.Import(t.Context(), bytes.NewReader(lines), o)
 	if err != nil {
@@ -52,14 +52,14 @@ func (p *rigPeer) takeIn(t *testing.T, lines []byte, o pinset.ImportOptions) pin
 // digest. A second import changes nothing, and an interrupted one can be repeated.
 func TestExportAndImport(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		const pins = 1200 // more than two deltas
-		r := newRig(t, 1, nil)
-		old := r.peers[0]
+		r := New(t, 1, nil)
+		old := r.Peers[0]
 		var group errgroup.Group
 		group.SetLimit(64) // concurrent pins share a sync of the disk
 		for i := range pins {
-			p := pinNumber(i)
+			p := PinNumber(i)
 			if i%7 == 0 {
 				p.Owner, p.Mode, p.Tags, p.Metadata = "zoë", pinset.Direct, []string{"eu"}, map[string]string{"k": "\"v\" <č>"}
 				p.Replication, p.ExpireAt = pinset.Replication{Min: 2, Max: 5}, time.Now().Add(1000*time.Hour)
@@ -72,28 +72,28 @@ func TestExportAndImport(t *testing.T) {
 		if err := group.Wait(); err != nil {
 			t.Fatal(err)
 		}
-		lines, digest := old.export(t)
-		fresh := newRig(t, 1, nil).peers[0]
+		lines, digest := old.ExportState(t)
+		fresh := New(t, 1, nil).Peers[0]
 		want := pinset.Import{DryRun: true, Lines: pins, Added: pins, BadLines: []pinset.BadLine{}, Source: "pinfold", Signed: true}
-		if diff := cmp.Diff(want, fresh.takeIn(t, lines, pinset.ImportOptions{DryRun: true})); diff != "" {
+		if diff := cmp.Diff(want, fresh.ImportState(t, lines, pinset.ImportOptions{DryRun: true})); diff != "" {
 			t.Errorf("dry (-want +got)\n%s", diff)
 		}
 		if a, err := client.Get(t.Context(), fresh, members.GetAgreement); err != nil || a.Count != 0 {
 			t.Fatalf("a dry run pinned %d, %v", a.Count, err)
 		}
 		part := lines[:len(lines)/2] // ends in the middle of a line
-		if got := fresh.takeIn(t, part, pinset.ImportOptions{}); got.Bad != 1 && got.Bad != 2 || got.Signed || got.Added == 0 {
+		if got := fresh.ImportState(t, part, pinset.ImportOptions{}); got.Bad != 1 && got.Bad != 2 || got.Signed || got.Added == 0 {
 			t.Errorf("half of it: %+v", got)
 		}
-		got := fresh.takeIn(t, lines, pinset.ImportOptions{})
+		got := fresh.ImportState(t, lines, pinset.ImportOptions{})
 		if got.Added+got.Same != pins || got.Same == 0 || got.Added == 0 || got.Bad != 0 || !got.Signed || got.Member {
 			t.Errorf("the rest: %+v", got)
 		}
 		want.DryRun, want.Added, want.Same = false, 0, pins
-		if diff := cmp.Diff(want, fresh.takeIn(t, lines, pinset.ImportOptions{})); diff != "" {
+		if diff := cmp.Diff(want, fresh.ImportState(t, lines, pinset.ImportOptions{})); diff != "" {
 			t.Errorf("again (-want +got)\n%s", diff)
 		}
-		again, other := fresh.export(t)
+		again, other := fresh.ExportState(t)
 		if other != digest {
 			t.Errorf("digest %s there, %s here", other, digest)
 		}
@@ -101,18 +101,18 @@ func TestExportAndImport(t *testing.T) {
 			t.Error("the lines of the pins differ")
 		}
 		// Existing pins that differ stay, unless the import replaces them.
-		p := pinNumber(1)
+		p := PinNumber(1)
 		p.Name = "changed there"
 		if _, err := clienttest.Pin(t.Context(), fresh, p, ""); err != nil {
 			t.Fatal(err)
 		}
-		if got := fresh.takeIn(t, lines, pinset.ImportOptions{}); got.Kept != 1 || got.Same != pins-1 || got.Changed != 0 {
+		if got := fresh.ImportState(t, lines, pinset.ImportOptions{}); got.Kept != 1 || got.Same != pins-1 || got.Changed != 0 {
 			t.Errorf("over a change: %+v", got)
 		}
-		if got := fresh.takeIn(t, lines, pinset.ImportOptions{Replace: true}); got.Kept != 0 || got.Changed != 1 {
+		if got := fresh.ImportState(t, lines, pinset.ImportOptions{Replace: true}); got.Kept != 0 || got.Changed != 1 {
 			t.Errorf("over a change, replacing: %+v", got)
 		}
-		if _, other = fresh.export(t); other != digest {
+		if _, other = fresh.ExportState(t); other != digest {
 			t.Error("after replacing, the digests differ")
 		}
 	})
@@ -125,8 +125,8 @@ func TestImportFromIPFSCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := newRigOverTCP(t, 1, nil).peers[0]
-	got := p.takeIn(t, raw, pinset.ImportOptions{})
+	p := NewOverTCP(t, 1, nil).Peers[0]
+	got := p.ImportState(t, raw, pinset.ImportOptions{})
 	want := pinset.Import{Lines: 6, Added: 4, Expired: 1, Dropped: 1, Bad: 1, Source: "ipfs-cluster"}
 	bad := got.BadLines
 	got.BadLines = nil
@@ -151,7 +151,7 @@ func TestImportFromIPFSCluster(t *testing.T) {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 	want = pinset.Import{Lines: 6, Same: 4, Expired: 1, Bad: 1, Source: "ipfs-cluster"}
-	got = p.takeIn(t, raw, pinset.ImportOptions{})
+	got = p.ImportState(t, raw, pinset.ImportOptions{})
 	got.BadLines = nil
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("again (-want +got)\n%s", diff)

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func finding(t *testing.T, p *rigPeer, code string) *health.Finding {
+func Finding(t *testing.T, p *Peer, code string) *health.Finding {
 	t.Helper()
 	_, all, err := p.Health(t.Context())
 	if err != nil {
@@ -29,13 +29,13 @@ func finding(t *testing.T, p *rigPeer, code string) *health.Finding {
 	return nil
 }
 
-// nodePins returns the number of pins on the IPFS nodes of all peers, after a garbage collection.
-func (r *rig) nodePins() (n int) {
-	for _, p := range r.peers {
-		if _, _, err := p.GC(r.t.Context()); err != nil {
-			r.t.Fatal(err)
+// NodePins returns the number of pins on the IPFS nodes of all peers, after a garbage collection.
+func (r *Rig) NodePins() (n int) {
+	for _, p := range r.Peers {
+		if _, _, err := p.GC(r.T.Context()); err != nil {
+			r.T.Fatal(err)
 		}
-		for range p.node.Pins(r.t.Context()) {
+		for range p.Node.Pins(r.T.Context()) {
 			n++
 		}
 	}
@@ -45,38 +45,38 @@ func (r *rig) nodePins() (n int) {
 // A writer removes everything. All members notice, and the admin gets all data back.
 func TestMassRemovalCanBeUndone(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		const pins = 12
-		r := newRig(t, 3, nil)
-		admin, writer := r.peers[0], r.peers[1]
+		r := New(t, 3, nil)
+		admin, writer := r.Peers[0], r.Peers[1]
 		for i := range pins {
-			if _, err := clienttest.Pin(t.Context(), admin, pinset.Pin{CID: simulatedCID(i)}, "pinned:3"); err != nil {
+			if _, err := clienttest.Pin(t.Context(), admin, pinset.Pin{CID: SimulatedCID(i)}, "pinned:3"); err != nil {
 				t.Fatal(err)
 			}
 		}
-		remove := func(by *rigPeer) {
+		remove := func(by *Peer) {
 			for i := range pins {
-				if _, err := by.Unpin(t.Context(), pinset.Removal{CID: simulatedCID(i), Force: true}); err != nil {
+				if _, err := by.Unpin(t.Context(), pinset.Removal{CID: SimulatedCID(i), Force: true}); err != nil {
 					t.Fatal(err)
 				}
 			}
-			r.all(0)
+			r.AwaitPins(0)
 			time.Sleep(2 * time.Minute)
 		}
 		remove(writer)
-		r.end(admin)
-		r.run(admin)
+		r.End(admin)
+		r.Run(admin)
 		time.Sleep(time.Minute)
-		for i, p := range r.peers {
-			if f := finding(t, p, history.MassRemovalCode); f == nil || !strings.Contains(f.Title, "removed 12 of 12 pins") {
+		for i, p := range r.Peers {
+			if f := Finding(t, p, history.MassRemovalCode); f == nil || !strings.Contains(f.Title, "removed 12 of 12 pins") {
 				t.Errorf("peer %d warns: %+v", i, f)
 			}
 		}
 		notified := false
-		for e := range client.Stream(t.Context(), r.peers[2], events.List, events.Query{Severity: health.Warning}) {
+		for e := range client.Stream(t.Context(), r.Peers[2], events.List, events.Query{Severity: health.Warning}) {
 			notified = notified || e.Problem == history.MassRemovalCode
 		}
-		if n := r.nodePins(); n != 3*pins || !notified {
+		if n := r.NodePins(); n != 3*pins || !notified {
 			t.Fatalf("%d copies are left, want %d; notified: %v", n, 3*pins, notified)
 		}
 		for g, err := range client.Stream(t.Context(), admin, history.ListRemoved, history.Query{}) {
@@ -90,9 +90,9 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		}
 		for range client.Stream(t.Context(), admin, history.Restore, history.RestoreQuery{Query: history.Query{By: mass[0].By, Since: mass[0].Since}}) {
 		}
-		r.all(pins)
+		r.AwaitPins(pins)
 		time.Sleep(time.Minute)
-		if f := finding(t, writer, history.MassRemovalCode); f != nil {
+		if f := Finding(t, writer, history.MassRemovalCode); f != nil {
 			t.Errorf("after the undo: %+v", f)
 		}
 
@@ -103,24 +103,24 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		for _, step := range []struct {
 			q    history.EmptyQuery
 			left int
-		}{{history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{simulatedCID(0)}}}, pins - 1}, {history.EmptyQuery{All: true}, 0}} {
-			others := r.nodePins() * 2 / 3
-			if _, err := client.Call(t.Context(), admin, history.EmptyTrash, step.q); err != nil || r.nodePins() != others+step.left {
-				t.Errorf("%+v: %v, and %d copies are left, want %d", step.q, err, r.nodePins(), others+step.left)
+		}{{history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{SimulatedCID(0)}}}, pins - 1}, {history.EmptyQuery{All: true}, 0}} {
+			others := r.NodePins() * 2 / 3
+			if _, err := client.Call(t.Context(), admin, history.EmptyTrash, step.q); err != nil || r.NodePins() != others+step.left {
+				t.Errorf("%+v: %v, and %d copies are left, want %d", step.q, err, r.NodePins(), others+step.left)
 			}
-			for _, p := range r.peers[1:] {
-				if finding(t, p, pinset.TrashRequestCode) == nil || finding(t, p, history.MassRemovalCode) == nil {
+			for _, p := range r.Peers[1:] {
+				if Finding(t, p, pinset.TrashRequestCode) == nil || Finding(t, p, history.MassRemovalCode) == nil {
 					t.Error("a member does not see the request, or no longer sees the removal")
 				}
 				if _, err := client.Get(t.Context(), p, history.AcceptEmptying); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if n := r.nodePins(); n != 3*step.left {
+			if n := r.NodePins(); n != 3*step.left {
 				t.Errorf("%+v: %d copies are left after all have accepted, want %d", step.q, n, 3*step.left)
 			}
 		}
-		if f := finding(t, writer, history.MassRemovalCode); f != nil {
+		if f := Finding(t, writer, history.MassRemovalCode); f != nil {
 			t.Errorf("after the trash was emptied: %+v", f)
 		}
 	})
@@ -129,23 +129,23 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 // Somebody who tries pinfold out gets the space back at once, and alarms nobody.
 func TestOwnNewPinsSkipTheTrash(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, nil)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, nil)
 		for i := range 6 {
-			if _, err := clienttest.Pin(t.Context(), r.peers[1], pinset.Pin{CID: simulatedCID(i)}, "pinned:2"); err != nil {
+			if _, err := clienttest.Pin(t.Context(), r.Peers[1], pinset.Pin{CID: SimulatedCID(i)}, "pinned:2"); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for i := range 6 {
-			if _, err := r.peers[1].Unpin(t.Context(), pinset.Removal{CID: simulatedCID(i)}); err != nil {
+			if _, err := r.Peers[1].Unpin(t.Context(), pinset.Removal{CID: SimulatedCID(i)}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		r.all(0)
-		if n, f := r.nodePins(), finding(t, r.peers[0], history.MassRemovalCode); n != 0 || f != nil {
+		r.AwaitPins(0)
+		if n, f := r.NodePins(), Finding(t, r.Peers[0], history.MassRemovalCode); n != 0 || f != nil {
 			t.Errorf("%d copies are left; %+v", n, f)
 		}
-		for g, err := range client.Stream(t.Context(), r.peers[1], history.ListRemoved, history.Query{}) {
+		for g, err := range client.Stream(t.Context(), r.Peers[1], history.ListRemoved, history.Query{}) {
 			if err != nil || !g.Final {
 				t.Errorf("the list does not say that the removal is final: %+v, %v", g, err)
 			}
@@ -154,7 +154,7 @@ func TestOwnNewPinsSkipTheTrash(t *testing.T) {
 }
 
 // restoreBy undoes what a member has done, and returns the pins that are back.
-func restoreBy(t *testing.T, at *rigPeer, by peer.ID) (back []history.Restored) {
+func restoreBy(t *testing.T, at *Peer, by peer.ID) (back []history.Restored) {
 	t.Helper()
 	for r, err := range client.Stream(t.Context(), at, history.Restore, history.RestoreQuery{Query: history.Query{By: by}}) {
 		if err != nil {
@@ -178,12 +178,12 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 		"expiry at once":   {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(30 * time.Second) }, "has removed 6 of 6 pins"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulated(t, func(t *testing.T) {
-				r := newRig(t, 3, map[string]string{"tracker.grace": "1s"})
-				admin, writer := r.peers[0], r.peers[1]
-				pinAll := func(by *rigPeer, change func(*pinset.Pin), wait string) {
+			Simulated(t, func(t *testing.T) {
+				r := New(t, 3, map[string]string{"tracker.grace": "1s"})
+				admin, writer := r.Peers[0], r.Peers[1]
+				pinAll := func(by *Peer, change func(*pinset.Pin), wait string) {
 					for i := range pins {
-						p := pinset.Pin{CID: simulatedCID(i)}
+						p := pinset.Pin{CID: SimulatedCID(i)}
 						change(&p)
 						if _, err := clienttest.Pin(t.Context(), by, p, wait); err != nil {
 							t.Fatal(err)
@@ -192,16 +192,16 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 				}
 				pinAll(admin, func(*pinset.Pin) {}, "pinned:3")
 				pinAll(writer, tc.change, "seen:3")
-				r.end(writer) // so another member removes the expired pins
+				r.End(writer) // so another member removes the expired pins
 				time.Sleep(8 * time.Minute)
-				r.run(writer)
+				r.Run(writer)
 				time.Sleep(2 * time.Minute)
 				self, err := writer.Self(t.Context())
 				if err != nil {
 					t.Fatal(err)
 				}
-				f := finding(t, admin, history.MassRemovalCode)
-				if n := r.nodePins(); n != 3*pins || f == nil || !strings.Contains(f.Title, tc.title) || !strings.Contains(f.Advice, self.ID.String()) {
+				f := Finding(t, admin, history.MassRemovalCode)
+				if n := r.NodePins(); n != 3*pins || f == nil || !strings.Contains(f.Title, tc.title) || !strings.Contains(f.Advice, self.ID.String()) {
 					t.Fatalf("%d copies are left; %+v", n, f)
 				}
 				back := restoreBy(t, admin, self.ID)
@@ -211,7 +211,7 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 					}
 				}
 				time.Sleep(time.Minute)
-				if f := finding(t, admin, history.MassRemovalCode); len(back) != pins || f != nil || len(restoreBy(t, admin, self.ID)) > 0 {
+				if f := Finding(t, admin, history.MassRemovalCode); len(back) != pins || f != nil || len(restoreBy(t, admin, self.ID)) > 0 {
 					t.Errorf("%d pins are back; %+v", len(back), f)
 				}
 			})
@@ -221,20 +221,20 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 
 func TestPolicyOfOneCopyCanBeUndone(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 2, map[string]string{"tracker.grace": "1s"})
-		if _, err := clienttest.Pin(t.Context(), r.peers[0], pinset.Pin{CID: simulatedCID(0)}, "pinned:2"); err != nil {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 2, map[string]string{"tracker.grace": "1s"})
+		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: SimulatedCID(0)}, "pinned:2"); err != nil {
 			t.Fatal(err)
 		}
-		r.setPolicy("replication", "1")
+		r.SetPolicy("replication", "1")
 		time.Sleep(3 * time.Minute)
-		f := finding(t, r.peers[1], history.MassRemovalCode)
-		if n := r.nodePins(); n != 2 || f == nil || !strings.Contains(f.Advice, "policy set replication=2..3") {
+		f := Finding(t, r.Peers[1], history.MassRemovalCode)
+		if n := r.NodePins(); n != 2 || f == nil || !strings.Contains(f.Advice, "policy set replication=2..3") {
 			t.Fatalf("%d copies are left; %+v", n, f)
 		}
-		r.setPolicy("replication", "2..3")
+		r.SetPolicy("replication", "2..3")
 		time.Sleep(time.Minute)
-		if f := finding(t, r.peers[1], history.MassRemovalCode); f != nil {
+		if f := Finding(t, r.Peers[1], history.MassRemovalCode); f != nil {
 			t.Errorf("after the undo: %+v", f)
 		}
 	})

@@ -22,11 +22,11 @@ import (
 // hashes are the multihashes pinned on an IPFS node.
 type hashes map[string]bool
 
-// marked returns what pinfold pinned on a peer's IPFS node.
-func (p *rigPeer) marked(t testing.TB) hashes {
+// markedAt returns what pinfold pinned on a peer's IPFS node.
+func markedAt(t testing.TB, p *Peer) hashes {
 	t.Helper()
 	out := hashes{}
-	for pin, err := range p.d.Node().Pins(t.Context()) {
+	for pin, err := range p.Daemon.Node().Pins(t.Context()) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,13 +37,13 @@ func (p *rigPeer) marked(t testing.TB) hashes {
 	return out
 }
 
-// assigned returns what each member should hold.
-func (r *rig) assigned() map[peer.ID]hashes {
-	r.t.Helper()
+// assignedIn returns what each member should hold.
+func assignedIn(r *Rig) map[peer.ID]hashes {
+	r.T.Helper()
 	out := map[peer.ID]hashes{}
-	for s, err := range r.peers[0].StatusAll(r.t.Context(), url.Values{"local": {"true"}}, nil) {
+	for s, err := range r.Peers[0].StatusAll(r.T.Context(), url.Values{"local": {"true"}}, nil) {
 		if err != nil {
-			r.t.Fatal(err)
+			r.T.Fatal(err)
 		}
 		for _, id := range s.Allocation {
 			if out[id] == nil {
@@ -55,38 +55,38 @@ func (r *rig) assigned() map[peer.ID]hashes {
 	return out
 }
 
-// settled waits until each IPFS node holds exactly what is assigned to it, and returns
+// awaitSettled waits until each IPFS node holds exactly what is assigned to it, and returns
 // that. It calls see with every intermediate state.
-func (r *rig) settled(what string, see func(map[peer.ID]hashes)) map[peer.ID]hashes {
-	r.t.Helper()
-	ids := make([]peer.ID, len(r.peers))
-	for i, p := range r.peers {
-		self, err := p.Self(r.t.Context())
+func awaitSettled(r *Rig, what string, see func(map[peer.ID]hashes)) map[peer.ID]hashes {
+	r.T.Helper()
+	ids := make([]peer.ID, len(r.Peers))
+	for i, p := range r.Peers {
+		self, err := p.Self(r.T.Context())
 		if err != nil {
-			r.t.Fatal(err)
+			r.T.Fatal(err)
 		}
 		ids[i] = self.ID
 	}
 	var have map[peer.ID]hashes
-	kubotest.Eventually(r.t, 3*rigPatience, what, func() error {
+	kubotest.Eventually(r.T, 3*Patience, what, func() error {
 		have = map[peer.ID]hashes{}
-		for i, p := range r.peers {
-			have[ids[i]] = p.marked(r.t)
+		for i, p := range r.Peers {
+			have[ids[i]] = markedAt(r.T, p)
 		}
 		both := map[peer.ID]hashes{} // ask again in reverse order, as copies does
-		for i, p := range backwards(r.peers) {
+		for i, p := range backwards(r.Peers) {
 			id := ids[len(ids)-1-i]
-			both[id] = p.marked(r.t)
+			both[id] = markedAt(r.T, p)
 			maps.Copy(both[id], have[id])
 		}
 		see(both)
-		for i, want := range r.assigned() {
+		for i, want := range assignedIn(r) {
 			if !maps.Equal(have[i], want) {
 				return fmt.Errorf("%s holds %d of its %d, and %d in all", i, have[i].among(want), len(want), len(have[i]))
 			}
 		}
 		for id, h := range have {
-			if len(r.assigned()[id]) == 0 && len(h) > 0 {
+			if len(assignedIn(r)[id]) == 0 && len(h) > 0 {
 				return fmt.Errorf("%s holds %d CIDs, want none", id, len(h))
 			}
 		}
@@ -145,10 +145,10 @@ func smallFiles(n int) files.Directory {
 
 // checkShares compares each member's share of all copies with its share of the lent
 // space.
-func checkShares(t *testing.T, when string, r *rig, have map[peer.ID]hashes) {
+func checkShares(t *testing.T, when string, r *Rig, have map[peer.ID]hashes) {
 	t.Helper()
 	lent, sum, copies := map[peer.ID]uint64{}, uint64(0), 0
-	for m, err := range r.peers[0].Peers(t.Context()) {
+	for m, err := range r.Peers[0].Peers(t.Context()) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -180,23 +180,23 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 		t.Skip("takes minutes")
 	}
 	const count, least = 400, 2
-	r := &rig{t: t}
-	join := func(give string) *rigPeer {
-		return r.join(map[string]string{"give": give, "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "tracker.grace": "1s", "tracker.reserve": "0"})
+	r := &Rig{T: t}
+	join := func(give string) *Peer {
+		return r.Join(map[string]string{"give": give, "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "tracker.grace": "1s", "tracker.reserve": "0"})
 	}
 	for range 2 {
 		for _, give := range []string{"1GB", "2GB", "4GB", "8GB"} {
 			join(give)
 		}
 	}
-	for a, err := range r.peers[0].Add(t.Context(), smallFiles(count), url.Values{"cid-version": {"1"}}) {
+	for a, err := range r.Peers[0].Add(t.Context(), smallFiles(count), url.Values{"cid-version": {"1"}}) {
 		if err != nil {
 			t.Fatalf("after %v: %v", a, err)
 		}
 	}
-	r.all(count)
+	r.AwaitPins(count)
 	quiet := func(map[peer.ID]hashes) {}
-	at := r.settled("all is where it belongs", quiet)
+	at := awaitSettled(r, "all is where it belongs", quiet)
 	checkShares(t, "eight peers", r, at)
 	all := hashes{}
 	for _, h := range at {
@@ -213,17 +213,17 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 		}
 	}
 	join("4GB")
-	joined := r.settled("the joiner has its share", quiet)
+	joined := awaitSettled(r, "the joiner has its share", quiet)
 	checkShares(t, "with a ninth", r, joined)
 	checkMove("join", at, joined)
 
-	leaver := r.peers[3]
-	id := leaver.id(t)
+	leaver := r.Peers[3]
+	id := leaver.ID(t)
 	if err := client.Do(t.Context(), leaver, members.Drain, members.ByID{ID: id}); err != nil {
 		t.Fatal(err)
 	}
 	looks := 0
-	drained := r.settled("the drained one has handed over", func(have map[peer.ID]hashes) {
+	drained := awaitSettled(r, "the drained one has handed over", func(have map[peer.ID]hashes) {
 		looks++
 		if n := fewest(all, have); n < least {
 			t.Fatalf("during the leave a file has %d copies", n)
@@ -236,11 +236,11 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 	if _, err := leaver.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	<-leaver.done
-	leaver.stop = nil
-	r.peers = slices.DeleteFunc(r.peers, func(p *rigPeer) bool { return p == leaver })
-	awaitMembers(t, r.peers[0], 8)
-	left := r.settled("nothing moves when it has left", quiet)
+	<-leaver.Done
+	leaver.Cancel = nil
+	r.Peers = slices.DeleteFunc(r.Peers, func(p *Peer) bool { return p == leaver })
+	AwaitMembers(t, r.Peers[0], 8)
+	left := awaitSettled(r, "nothing moves when it has left", quiet)
 	delete(drained, id)
 	if moved, _ := movement(drained, left); moved != 0 {
 		t.Errorf("%d copies moved when it had left", moved)

@@ -27,37 +27,37 @@ func withLaterField(value []byte) []byte {
 		panic(err)
 	}
 	fields["later"] = laterValue
-	return valueOf(cbor.Marshal(fields))
+	return Must(cbor.Marshal(fields))
 }
 
-func (r *rig) joinWithVersion(version string) *rigPeer {
-	p := r.prepare(nil)
-	p.version = version
-	return r.add(p, "")
+func joinWithVersion(r *Rig, version string) *Peer {
+	p := r.Prepare(nil)
+	p.Version = version
+	return r.Add(p, "")
 }
 
-func (r *rig) awaitAgreement() {
-	r.t.Helper()
-	kubotest.Eventually(r.t, rigPatience, "all members have the same state", func() error {
-		for _, p := range r.peers {
-			if p.d.State().Summary().Digest != r.peers[0].d.State().Summary().Digest {
-				return fmt.Errorf("%s differs", p.dir)
+func awaitAgreement(r *Rig) {
+	r.T.Helper()
+	kubotest.Eventually(r.T, Patience, "all members have the same state", func() error {
+		for _, p := range r.Peers {
+			if p.Daemon.State().Summary().Digest != r.Peers[0].Daemon.State().Summary().Digest {
+				return fmt.Errorf("%s differs", p.Dir)
 			}
 		}
 		return nil
 	})
 }
 
-func (r *rig) compact() {
-	r.t.Helper()
-	next := r.peers[0].d.State().Epoch() + 1
-	if err := r.peers[0].Compact(r.t.Context()); err != nil {
-		r.t.Fatal(err)
+func compactAll(r *Rig) {
+	r.T.Helper()
+	next := r.Peers[0].Daemon.State().Epoch() + 1
+	if err := r.Peers[0].Compact(r.T.Context()); err != nil {
+		r.T.Fatal(err)
 	}
-	kubotest.Eventually(r.t, rigPatience, "all members have compacted", func() error {
-		for _, p := range r.peers {
-			if p.d.State().Epoch() != next {
-				return fmt.Errorf("%s has not", p.dir)
+	kubotest.Eventually(r.T, Patience, "all members have compacted", func() error {
+		for _, p := range r.Peers {
+			if p.Daemon.State().Epoch() != next {
+				return fmt.Errorf("%s has not", p.Dir)
 			}
 		}
 		return nil
@@ -68,42 +68,42 @@ func (r *rig) compact() {
 // changes the pin and the policy, compacts, and hands the result to a new member.
 func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		ctx, r := t.Context(), newRig(t, 0, nil)
-		later, old := r.joinWithVersion("1.1.0"), r.joinWithVersion("1.0.0")
-		r.appoint(t, old)
-		pin, kind := pinNumber(1), pinset.RecordKind[string]("later")
-		valueOf(later.d.State().Commit(ctx, valueOf(kind.Set("id", laterValue)),
-			pinset.Op{Key: pin.Key(), Value: withLaterField(valueOf(pin.Encode()))}))
-		valueOf(later.d.State().Commit(ctx, pinset.Op{Key: identity.PolicyKey, Value: withLaterField(valueOf(identity.DefaultPolicy().Encode()))}))
-		r.awaitAgreement()
+	Simulated(t, func(t *testing.T) {
+		ctx, r := t.Context(), New(t, 0, nil)
+		later, old := joinWithVersion(r, "1.1.0"), joinWithVersion(r, "1.0.0")
+		appoint(t, r, old)
+		pin, kind := PinNumber(1), pinset.RecordKind[string]("later")
+		Must(later.Daemon.State().Commit(ctx, Must(kind.Set("id", laterValue)),
+			pinset.Op{Key: pin.Key(), Value: withLaterField(Must(pin.Encode()))}))
+		Must(later.Daemon.State().Commit(ctx, pinset.Op{Key: identity.PolicyKey, Value: withLaterField(Must(identity.DefaultPolicy().Encode()))}))
+		awaitAgreement(r)
 
-		valueOf(old.PinWith(ctx, pin.CID.String(), url.Values{"name": {"renamed"}, "wait": {"pinned:2"}}))
-		valueOf(client.Call(ctx, old, members.SetPolicy, api.BodyOf(map[string]string{"replication": "3"})))
-		r.awaitAgreement()
-		r.compact()
-		r.joinWithVersion("1.0.0")
-		r.awaitAgreement()
+		Must(old.PinWith(ctx, pin.CID.String(), url.Values{"name": {"renamed"}, "wait": {"pinned:2"}}))
+		Must(client.Call(ctx, old, members.SetPolicy, api.BodyOf(map[string]string{"replication": "3"})))
+		awaitAgreement(r)
+		compactAll(r)
+		joinWithVersion(r, "1.0.0")
+		awaitAgreement(r)
 
-		for i, p := range r.peers {
-			s := p.d.State()
-			got, policy := valueOf(s.Pin(ctx, pin.CID, "")), s.Authority().Policy()
+		for i, p := range r.Peers {
+			s := p.Daemon.State()
+			got, policy := Must(s.Pin(ctx, pin.CID, "")), s.Authority().Policy()
 			if got.Name != "renamed" || policy.Min != 3 {
 				t.Errorf("member %d lacks the changes of the old version: %+v, %+v", i, got, policy)
 			}
 			for what, value := range map[string][]byte{
-				"pin": valueOf(got.Encode()), "policy": valueOf(policy.Encode()), "record": valueOf(s.Records(ctx, kind.Prefix()))[kind.Key("id")],
+				"pin": Must(got.Encode()), "policy": Must(policy.Encode()), "record": Must(s.Records(ctx, kind.Prefix()))[kind.Key("id")],
 			} {
 				if !bytes.Contains(value, []byte(laterValue)) {
 					t.Errorf("member %d: the %s has lost what the later version wrote", i, what)
 				}
 			}
-			if f := finding(t, p, "state-refused"); f != nil {
+			if f := Finding(t, p, "state-refused"); f != nil {
 				t.Errorf("member %d: %+v", i, f)
 			}
 		}
-		lines, _ := old.export(t)
-		if got := later.takeIn(t, lines, pinset.ImportOptions{Replace: true}); !got.Signed || got.Same != 1 {
+		lines, _ := old.ExportState(t)
+		if got := later.ImportState(t, lines, pinset.ImportOptions{Replace: true}); !got.Signed || got.Same != 1 {
 			t.Errorf("import of the old version's export: %+v", got)
 		}
 	})
@@ -111,13 +111,13 @@ func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 
 func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 0, nil)
-		newest, old, developer := r.joinWithVersion("1.10.0"), r.joinWithVersion("1.9.0"), r.joinWithVersion("2.0.0-dev")
-		if f := finding(t, old, "update"); f == nil || f.Title != "p2 should update to pinfold 1.10.0" || !strings.Contains(f.Advice, "this computer") {
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 0, nil)
+		newest, old, developer := joinWithVersion(r, "1.10.0"), joinWithVersion(r, "1.9.0"), joinWithVersion(r, "2.0.0-dev")
+		if f := Finding(t, old, "update"); f == nil || f.Title != "p2 should update to pinfold 1.10.0" || !strings.Contains(f.Advice, "this computer") {
 			t.Errorf("health of the old member: %+v", f)
 		}
-		r.end(old)
+		r.End(old)
 		time.Sleep(5 * time.Minute)
 		for p, err := range developer.Peers(t.Context()) {
 			want := map[string]string{"p1": "1.10.0, ", "p2": "1.9.0, 1.10.0", "p3": "2.0.0-dev, "}[p.Name]
@@ -125,13 +125,13 @@ func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 				t.Errorf("%s: %q, %v, want %q", p.Name, got, err, want)
 			}
 		}
-		if f := finding(t, newest, "update"); f == nil || !strings.Contains(f.Advice, "ask the owners") {
+		if f := Finding(t, newest, "update"); f == nil || !strings.Contains(f.Advice, "ask the owners") {
 			t.Errorf("health of another member: %+v", f)
 		}
-		old.version = "1.10.0"
-		r.run(old)
-		r.awaitAgreement()
-		if f := finding(t, newest, "update"); f != nil {
+		old.Version = "1.10.0"
+		r.Run(old)
+		awaitAgreement(r)
+		if f := Finding(t, newest, "update"); f != nil {
 			t.Errorf("after the update: %+v", f)
 		}
 	})
@@ -140,27 +140,27 @@ func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 // The member has returned to an older version after the cluster began to use a new feature.
 func TestMemberBelowTheFeatureLevelStartsAndSaysWhy(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		ctx, r := t.Context(), newRig(t, 0, nil)
-		p := r.joinWithVersion("2.0.0")
-		r.pinAt(p, 0, p.id(t))
-		r.holders(0, p.id(t))
-		r.end(p)
-		key := valueOf(identity.LoadKey(string(p.dir) + "/identity.key"))
-		s := valueOf(daemon.OpenState(ctx, p.dir))
+	Simulated(t, func(t *testing.T) {
+		ctx, r := t.Context(), New(t, 0, nil)
+		p := joinWithVersion(r, "2.0.0")
+		r.PinAt(p, 0, p.ID(t))
+		r.Holders(0, p.ID(t))
+		r.End(p)
+		key := Must(identity.LoadKey(string(p.Dir) + "/identity.key"))
+		s := Must(daemon.OpenState(ctx, p.Dir))
 		record, _ := s.Authority().Member(key.ID())
 		record.Seq, record.Level = record.Seq+1, identity.OwnLevel+1
-		valueOf(s.Commit(ctx, pinset.Op{Key: identity.MemberKey(key.ID()), Value: valueOf(record.Seal(key, s.Authority().Founding().ID()))}))
-		valueOf(s.Commit(ctx, pinset.Op{Key: identity.FormatKey, Value: valueOf(identity.EncodeFormat(record.Level))}))
-		noError(t, s.Close())
+		Must(s.Commit(ctx, pinset.Op{Key: identity.MemberKey(key.ID()), Value: Must(record.Seal(key, s.Authority().Founding().ID()))}))
+		Must(s.Commit(ctx, pinset.Op{Key: identity.FormatKey, Value: Must(identity.EncodeFormat(record.Level))}))
+		NoError(t, s.Close())
 
-		p.version = "1.0.0"
-		r.run(p)
+		p.Version = "1.0.0"
+		r.Run(p)
 		time.Sleep(time.Minute)
-		if !p.reports(t, "state-version") || !p.holds(t, 0) {
+		if !reportsAt(t, p, "state-version") || !holdsPin(t, p, 0) {
 			t.Error("want the finding state-version, and the copy still there")
 		}
-		if _, err := p.PinWith(ctx, simulatedCID(1).String(), nil); err == nil || !strings.Contains(err.Error(), "update pinfold") {
+		if _, err := p.PinWith(ctx, SimulatedCID(1).String(), nil); err == nil || !strings.Contains(err.Error(), "update pinfold") {
 			t.Errorf("pin: %v", err)
 		}
 	})

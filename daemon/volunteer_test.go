@@ -45,51 +45,51 @@ func (namingNode) Connect(context.Context, ...string) error { return nil }
 
 // publishedArchive is a public cluster.
 type publishedArchive struct {
-	*rig
+	*Rig
 	t       *testing.T
 	records *sync.Map
 }
 
 func newPublishedArchive(t *testing.T, members int, give string, dags func(cid.Cid) (pinset.Progress, bool)) publishedArchive {
-	a := publishedArchive{newRig(t, 0, nil), t, new(sync.Map)}
-	a.world.SimulatedDAG = dags
+	a := publishedArchive{New(t, 0, nil), t, new(sync.Map)}
+	a.World.SimulatedDAG = dags
 	for range members {
-		a.add(a.prepareNaming(a.rig, give), "")
+		a.Add(a.prepareNaming(a.Rig, give), "")
 	}
-	a.setPolicy("public", "true")
+	a.SetPolicy("public", "true")
 	return a
 }
 
-func (a publishedArchive) prepareNaming(r *rig, give string) *rigPeer {
-	p := r.prepare(map[string]string{"give": give, "tracker.reserve": "0", "ipfs.gc": "true", "network.heartbeat": "30s"})
-	p.node = namingNode{p.node, a.records}
+func (a publishedArchive) prepareNaming(r *Rig, give string) *Peer {
+	p := r.Prepare(map[string]string{"give": give, "tracker.reserve": "0", "ipfs.gc": "true", "network.heartbeat": "30s"})
+	p.Node = namingNode{p.Node, a.records}
 	return p
 }
 
 func (a publishedArchive) publish() string {
 	a.t.Helper()
-	p, err := client.Get(a.t.Context(), a.peers[0], publish.Start)
+	p, err := client.Get(a.t.Context(), a.Peers[0], publish.Start)
 	if err != nil {
 		a.t.Fatal(err)
 	}
 	return p.Name
 }
 
-func (a publishedArchive) volunteer(name, give string) *rigPeer {
+func (a publishedArchive) volunteer(name, give string) *Peer {
 	a.t.Helper()
-	r := a.elsewhere()
+	r := a.Elsewhere()
 	p := a.prepareNaming(r, give)
-	o := p.options()
+	o := p.Options()
 	o.Volunteer = name
 	if _, err := daemon.Init(a.t.Context(), o, "volunteer"); err != nil {
 		a.t.Fatal(err)
 	}
-	return r.add(p, "")
+	return r.Add(p, "")
 }
 
 // awaitShare waits until a volunteer has read a list with the given number of items, or any list
 // for 0, and its node has its share and nothing else. It returns the CIDs on the node.
-func (p *rigPeer) awaitShare(t *testing.T, total int) (share follow.Share, held map[cid.Cid]bool) {
+func awaitShare(t *testing.T, p *Peer, total int) (share follow.Share, held map[cid.Cid]bool) {
 	t.Helper()
 	kubotest.Eventually(t, 10*time.Minute, "the volunteer has its share", func() error {
 		time.Sleep(5 * time.Second)
@@ -98,14 +98,14 @@ func (p *rigPeer) awaitShare(t *testing.T, total int) (share follow.Share, held 
 			return fmt.Errorf("sources: %+v, %v", all, err)
 		}
 		share, held = *all[0].Share, map[cid.Cid]bool{}
-		for pin, err := range p.node.Pins(t.Context()) {
+		for pin, err := range p.Node.Pins(t.Context()) {
 			if err != nil {
 				return err
 			}
 			held[pin.CID] = true
 		}
 		if total > 0 && share.Total != total || len(held) != share.Items+1 { // one pin is the list itself
-			return fmt.Errorf("%+v, and %d pins on the node; %+v", share, len(held), p.warnings(t))
+			return fmt.Errorf("%+v, and %d pins on the node; %+v", share, len(held), p.Warnings(t))
 		}
 		return nil
 	})
@@ -115,7 +115,7 @@ func (p *rigPeer) awaitShare(t *testing.T, total int) (share follow.Share, held 
 func (a publishedArchive) pinItems(from, to int) {
 	a.t.Helper()
 	for i := from; i < to; i++ {
-		if _, err := clienttest.Pin(a.t.Context(), a.peers[0], pinNumber(i), ""); err != nil {
+		if _, err := clienttest.Pin(a.t.Context(), a.Peers[0], PinNumber(i), ""); err != nil {
 			a.t.Fatal(err)
 		}
 	}
@@ -127,24 +127,24 @@ const itemSize = 10_000_000
 func simulateItems(n int) func(cid.Cid) (pinset.Progress, bool) {
 	items := map[cid.Cid]bool{}
 	for i := range n {
-		items[simulatedCID(i)] = true
+		items[SimulatedCID(i)] = true
 	}
 	return func(k cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 1, Bytes: itemSize}, items[k] }
 }
 
 func TestTenVolunteersHaveMostOfAnArchive(t *testing.T) {
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 1, "1TB", simulateItems(1000))
 		a.pinItems(0, 1000)
 		name, together := a.publish(), map[cid.Cid]bool{}
 		for range 10 {
 			v := a.volunteer(name, "2GB")
-			share, held := v.awaitShare(t, 1000)
+			share, held := awaitShare(t, v, 1000)
 			if share.Bytes > 2e9 {
 				t.Errorf("a volunteer keeps %d bytes", share.Bytes)
 			}
 			maps.Copy(together, held)
-			a.end(v)
+			a.End(v)
 		}
 		t.Logf("together they have %d items", len(together)-1)
 		if len(together)-1 < 850 {
@@ -154,19 +154,19 @@ func TestTenVolunteersHaveMostOfAnArchive(t *testing.T) {
 }
 
 func TestVolunteerFollowsChanges(t *testing.T) {
-	simulated(t, func(t *testing.T) {
+	Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 1, "1TB", simulateItems(100))
 		a.pinItems(0, 20)
 		v := a.volunteer(a.publish(), "205MB")
-		if share, _ := v.awaitShare(t, 20); share.Items != 20 {
+		if share, _ := awaitShare(t, v, 20); share.Items != 20 {
 			t.Fatalf("share: %+v", share)
 		}
 		a.pinItems(20, 100)
 		a.publish()
 		time.Sleep(15 * time.Minute)
-		share, held := v.awaitShare(t, 100)
+		share, held := awaitShare(t, v, 100)
 		for i := range 20 {
-			delete(held, simulatedCID(i))
+			delete(held, SimulatedCID(i))
 		}
 		if share.Items != 20 || len(held) < 5 {
 			t.Errorf("the full volunteer has taken %d new items: %+v", len(held)-1, share)
@@ -176,9 +176,9 @@ func TestVolunteerFollowsChanges(t *testing.T) {
 
 func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 	for _, raid := range []pinset.Raid{0, 2<<8 | 1} {
-		simulated(t, func(t *testing.T) {
+		Simulated(t, func(t *testing.T) {
 			a := newPublishedArchive(t, 3, "8MB", nil)
-			data, source := noise(1, 3_000_000), a.world.Node()
+			data, source := Noise(1, 3_000_000), a.World.Node()
 			var root cid.Cid
 			dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(data)})
 			for added, err := range source.Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1, Chunker: "size-50000"}, "source") {
@@ -187,11 +187,11 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 				}
 				root = added.CID
 			}
-			if _, err := clienttest.Pin(t.Context(), a.peers[0], pinset.Pin{CID: root, Split: true, Raid: raid}, ""); err != nil {
+			if _, err := clienttest.Pin(t.Context(), a.Peers[0], pinset.Pin{CID: root, Split: true, Raid: raid}, ""); err != nil {
 				t.Fatal(err)
 			}
-			kubotest.Eventually(t, rigPatience, "the parts have their copies", func() error {
-				s, err := a.peers[0].Status(t.Context(), root, false)
+			kubotest.Eventually(t, Patience, "the parts have their copies", func() error {
+				s, err := a.Peers[0].Status(t.Context(), root, false)
 				if err == nil && (s.Archive == nil || s.Archive.Copies < 2) {
 					err = fmt.Errorf("%+v", s.Archive)
 				}
@@ -199,14 +199,14 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 			})
 			source.Stop()
 			name := a.publish()
-			if share, _ := a.volunteer(name, "1500KB").awaitShare(t, 0); share.Items == share.Total || share.Bytes < 500_000 {
+			if share, _ := awaitShare(t, a.volunteer(name, "1500KB"), 0); share.Items == share.Total || share.Bytes < 500_000 {
 				t.Errorf("raid %s: the small volunteer has %+v", raid, share)
 			}
 			large := a.volunteer(name, "8MB")
-			if share, _ := large.awaitShare(t, 0); share.Bytes > 3_200_000 {
+			if share, _ := awaitShare(t, large, 0); share.Bytes > 3_200_000 {
 				t.Errorf("raid %s: the large volunteer has parity: %+v", raid, share)
 			}
-			if size, err := large.node.DAGSize(t.Context(), root, pinset.Recursive); err != nil || size.Bytes < 3_000_000 {
+			if size, err := large.Node.DAGSize(t.Context(), root, pinset.Recursive); err != nil || size.Bytes < 3_000_000 {
 				t.Errorf("raid %s: all parts together are not the file: %+v, %v", raid, size, err)
 			}
 		})

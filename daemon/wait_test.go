@@ -13,27 +13,27 @@ import (
 // waits.
 func TestClientWaitsForHolderThatReturns(t *testing.T) {
 	t.Parallel()
-	for name, fail := range map[string]func(t *testing.T, r *rig, alice, holder *rigPeer) (back func()){
-		"killed": func(_ *testing.T, r *rig, _, holder *rigPeer) func() {
-			r.end(holder)
+	for name, fail := range map[string]func(t *testing.T, r *Rig, alice, holder *Peer) (back func()){
+		"killed": func(_ *testing.T, r *Rig, _, holder *Peer) func() {
+			r.End(holder)
 			return func() {
-				r.peers = r.peers[:1]
-				r.start(holder)
-				r.peers = append(r.peers, holder)
+				r.Peers = r.Peers[:1]
+				r.Start(holder)
+				r.Peers = append(r.Peers, holder)
 			}
 		},
-		"split": func(t *testing.T, _ *rig, alice, holder *rigPeer) func() {
-			alice.d.Cut(holder.id(t))
-			return alice.d.Heal
+		"split": func(t *testing.T, _ *Rig, alice, holder *Peer) func() {
+			alice.Daemon.Cut(holder.ID(t))
+			return alice.Daemon.Heal
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			simulated(t, func(t *testing.T) {
-				r := newRig(t, 2, map[string]string{"network.heartbeat": "1s"})
-				alice, holder := r.peers[0], r.peers[1]
-				id := holder.id(t)
-				if _, err := clienttest.Pin(t.Context(), alice, pinnedAt(1, id), "pinned:1"); err != nil {
+			Simulated(t, func(t *testing.T) {
+				r := New(t, 2, map[string]string{"network.heartbeat": "1s"})
+				alice, holder := r.Peers[0], r.Peers[1]
+				id := holder.ID(t)
+				if _, err := clienttest.Pin(t.Context(), alice, PinnedAt(1, id), "pinned:1"); err != nil {
 					t.Fatal(err)
 				}
 				found := make(chan struct{}) // closed when the holder can fetch the data
@@ -45,10 +45,10 @@ func TestClientWaitsForHolderThatReturns(t *testing.T) {
 						return ctx.Err()
 					}
 				}
-				holder.node.(*ipfsclienttest.Fake).Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(fetch, ipfsclienttest.OpPin)})
+				holder.Node.(*ipfsclienttest.Fake).Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(fetch, ipfsclienttest.OpPin)})
 				answered := make(chan error, 1)
 				go func() {
-					_, err := clienttest.Pin(t.Context(), alice, pinnedAt(2, id), "pinned:1")
+					_, err := clienttest.Pin(t.Context(), alice, PinnedAt(2, id), "pinned:1")
 					answered <- err
 				}()
 				time.Sleep(time.Second)
@@ -77,10 +77,10 @@ func TestClientWaitsForHolderThatReturns(t *testing.T) {
 // timers take time.
 func TestWaitHasNoFixedDelay(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t *testing.T) {
-		r := newRig(t, 5, nil)
+	Simulated(t, func(t *testing.T) {
+		r := New(t, 5, nil)
 		pin := func(i int) {
-			if _, err := clienttest.Pin(t.Context(), r.peers[0], pinNumber(i), "pinned"); err != nil {
+			if _, err := clienttest.Pin(t.Context(), r.Peers[0], PinNumber(i), "pinned"); err != nil {
 				t.Fatal(err)
 			}
 		}
