@@ -50,7 +50,7 @@ func TestTestsDoNotSleep(t *testing.T) {
 		virtual[s.dir] = virtual[s.dir] || slices.Contains(s.imports(), "testing/synctest")
 	}
 	for _, s := range sources(t) {
-		if !s.test || virtual[s.dir] {
+		if !s.test || virtual[s.dir] || bytes.Contains(s.text, []byte("daemontest.Simulated(")) {
 			continue
 		}
 		ast.Inspect(s.tree, func(n ast.Node) bool {

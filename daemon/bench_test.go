@@ -11,30 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 )
-
-// PinAll pins the numbers from..to at a peer, over several connections with one request
-// at a time, and returns when all pins are durable.
-func PinAll(b testing.TB, p *Peer, connections, from, to int) {
-	b.Helper()
-	var next atomic.Int64
-	next.Store(int64(from))
-	var clients sync.WaitGroup
-	for range connections {
-		clients.Go(func() {
-			c := p.connect()
-			defer c.Close()
-			for i := int(next.Add(1)) - 1; i < to; i = int(next.Add(1)) - 1 {
-				if _, err := clienttest.Pin(b.Context(), c, PinNumber(i), ""); err != nil {
-					b.Error(err)
-					return
-				}
-			}
-		})
-	}
-	clients.Wait()
-}
 
 // BenchmarkPin measures durable pins per second through the REST API of one of several
 // peers, and how long it takes until all peers list them.
@@ -54,7 +33,7 @@ func BenchmarkPin(b *testing.B) {
 func BenchmarkPinWait(b *testing.B) {
 	for _, clients := range []int{1, 16} {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
-			r := New(b, 5, map[string]string{"proxy.listen": "127.0.0.1:0"})
+			r := daemontest.New(b, 5, map[string]string{"proxy.listen": "127.0.0.1:0"})
 			received := func() (n uint64) {
 				for _, p := range r.Peers {
 					bytes, _ := p.Daemon.Traffic()
@@ -64,20 +43,20 @@ func BenchmarkPinWait(b *testing.B) {
 			}
 			const first = 32 // pins before the measurement begins
 			pinWithIPFS(b, r.Peers[0], clients, 0, first)
-			before, cpu := received(), CPUTime()
+			before, cpu := received(), daemontest.CPUTime()
 			b.ResetTimer()
 			pinWithIPFS(b, r.Peers[0], clients, first, first+b.N)
 			b.StopTimer()
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "pins/s")
 			b.ReportMetric(float64(received()-before)/float64(b.N*(len(r.Peers)-1)), "wire-B/pin/peer")
-			b.ReportMetric(float64((CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/pin")
+			b.ReportMetric(float64((daemontest.CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/pin")
 		})
 	}
 }
 
 // pinWithIPFS sends the requests of `ipfs pin add` to a peer's IPFS proxy. Like the
 // command, it opens a connection for each request.
-func pinWithIPFS(b *testing.B, p *Peer, clients, from, to int) {
+func pinWithIPFS(b *testing.B, p *daemontest.Peer, clients, from, to int) {
 	b.Helper()
 	base := p.Daemon.StartInfo(b.Context()).Proxy[0]
 	ipfs := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -87,7 +66,7 @@ func pinWithIPFS(b *testing.B, p *Peer, clients, from, to int) {
 	for range clients {
 		running.Go(func() {
 			for i := int(next.Add(1)) - 1; i < to; i = int(next.Add(1)) - 1 {
-				resp, err := ipfs.Post(fmt.Sprintf("%s/api/v0/pin/add?arg=%s&encoding=json&recursive=true&stream-channels=true", base, SimulatedCID(i)), "", nil)
+				resp, err := ipfs.Post(fmt.Sprintf("%s/api/v0/pin/add?arg=%s&encoding=json&recursive=true&stream-channels=true", base, daemontest.SimulatedCID(i)), "", nil)
 				if err != nil {
 					b.Error(err)
 					return
@@ -105,22 +84,22 @@ func pinWithIPFS(b *testing.B, p *Peer, clients, from, to int) {
 }
 
 func benchPin(b *testing.B, peers, connections int) {
-	r := New(b, peers, nil)
+	r := daemontest.New(b, peers, nil)
 	b.ResetTimer()
-	begin, cpu := time.Now(), CPUTime()
+	begin, cpu := time.Now(), daemontest.CPUTime()
 	pinLight(b, r.Peers[0], connections, 0, b.N)
 	took := time.Since(begin)
 	b.StopTimer()
 	b.ReportMetric(float64(b.N)/took.Seconds(), "acknowledged/s")
-	b.ReportMetric(float64((CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/acknowledged")
+	b.ReportMetric(float64((daemontest.CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/acknowledged")
 	if s, err := r.Peers[0].StateInfo(b.Context()); err == nil {
 		b.ReportMetric(float64(b.N)/float64(s.Blocks), "pins/delta")
 	}
 	r.AwaitPins(b.N)
 	b.ReportMetric(float64(b.N)/time.Since(begin).Seconds(), "everywhere/s")
-	b.ReportMetric(float64((CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/everywhere")
+	b.ReportMetric(float64((daemontest.CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/everywhere")
 	atRest()
-	b.ReportMetric(float64((CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/at-rest")
+	b.ReportMetric(float64((daemontest.CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/at-rest")
 }
 
 // atRest waits until this process is nearly idle, so that the benchmark includes the work
@@ -130,10 +109,10 @@ func atRest() {
 	look := time.NewTicker(step)
 	defer look.Stop()
 	for quiet, tries := 0, 0; quiet < 3 && tries < 120; tries++ {
-		before := CPUTime()
+		before := daemontest.CPUTime()
 		<-look.C
 		quiet++
-		if CPUTime()-before > idle {
+		if daemontest.CPUTime()-before > idle {
 			quiet = 0
 		}
 	}
@@ -142,7 +121,7 @@ func atRest() {
 // BenchmarkVisible sends 1,000 pins per second to one of five peers, and measures how
 // long each takes to reach the others.
 func BenchmarkVisible(b *testing.B) {
-	r := New(b, 5, nil)
+	r := daemontest.New(b, 5, nil)
 	var mu sync.Mutex
 	var delays []time.Duration
 	var wait sync.WaitGroup
@@ -153,7 +132,7 @@ func BenchmarkVisible(b *testing.B) {
 		<-pace.C
 		wait.Go(func() {
 			begin := time.Now()
-			if _, err := clienttest.Pin(b.Context(), r.Peers[0], PinNumber(i), ""); err != nil {
+			if _, err := clienttest.Pin(b.Context(), r.Peers[0], daemontest.PinNumber(i), ""); err != nil {
 				b.Error(err)
 				return
 			}
@@ -162,7 +141,7 @@ func BenchmarkVisible(b *testing.B) {
 			}
 			for _, p := range r.Peers[1:] {
 				for {
-					if _, _, err := p.PinOf(b.Context(), SimulatedCID(i), ""); err == nil {
+					if _, _, err := p.PinOf(b.Context(), daemontest.SimulatedCID(i), ""); err == nil {
 						break
 					}
 				}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -63,7 +64,7 @@ func BenchmarkMillionPeer(b *testing.B) {
 func benchMillionPeer(b *testing.B, path, store string) {
 	r := million(b, map[string]string{"state.store": store})
 	p := r.Peers[0]
-	begin, cpu := time.Now(), CPUTime()
+	begin, cpu := time.Now(), daemontest.CPUTime()
 	if err := p.Compact(b.Context()); err != nil {
 		b.Fatal(err)
 	}
@@ -74,7 +75,7 @@ func benchMillionPeer(b *testing.B, path, store string) {
 		}
 		return err
 	})
-	b.Logf("epoch after %s, %s of processor, load %s", time.Since(begin).Round(time.Second), (CPUTime() - cpu).Round(time.Second), schedLatency(b))
+	b.Logf("epoch after %s, %s of processor, load %s", time.Since(begin).Round(time.Second), (daemontest.CPUTime() - cpu).Round(time.Second), schedLatency(b))
 	r.End(p)
 	dir, err := daemon.StateDir(p.Dir)
 	if err != nil {
@@ -110,7 +111,7 @@ func benchMillionPeer(b *testing.B, path, store string) {
 // joinMillion lets a new peer join over a slow connection.
 func joinMillion(b *testing.B, path string, at *process) {
 	const roundTrip = 100 * time.Millisecond
-	r := &Rig{T: b, Peers: []*Peer{{Client: at.Client}}}
+	r := &daemontest.Rig{T: b, Peers: []*daemontest.Peer{{Client: at.Client}}}
 	inv := farInvite(b, r, roundTrip)
 	dir := datadir.Dir(filepath.Join(b.TempDir(), "j"))
 	begin, before := time.Now(), at.spent(b)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -16,9 +17,9 @@ func TestRefusedChangesLeaveTheSettingsAlone(t *testing.T) {
 	o := computerOptions(t, "ann")
 	up := runComputer(t, o, "archive")
 	own := client.New(o.Dir.Socket(), "")
-	token := Must(own.AddToken(t.Context(), api.Token{Scopes: []string{"admin"}}, "")).Text
-	remote := client.New(Must(url.Parse(up["archive"].Web)).Host, token)
-	before := Must(os.ReadFile(o.Dir.Config()))
+	token := daemontest.Must(own.AddToken(t.Context(), api.Token{Scopes: []string{"admin"}}, "")).Text
+	remote := client.New(daemontest.Must(url.Parse(up["archive"].Web)).Host, token)
+	before := daemontest.Must(os.ReadFile(o.Dir.Config()))
 
 	for key, value := range map[string]string{
 		"notify.command": "touch owned", "ipfs.path": "/etc", "proxy.certificate": "/etc/passwd",
@@ -32,13 +33,13 @@ func TestRefusedChangesLeaveTheSettingsAlone(t *testing.T) {
 	}
 
 	// The peer would start without its gateway.
-	other := Must(net.Listen("tcp", "127.0.0.1:0"))
+	other := daemontest.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer other.Close()
 	busy := api.ConfigChange{Set: map[string]string{"gateway.listen": other.Addr().String()}}
 	if _, err := client.Call(t.Context(), own, api.ChangeConfig, api.BodyOf(busy)); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("a gateway on the port of another program: %v", err)
 	}
-	if after := Must(os.ReadFile(o.Dir.Config())); string(after) != string(before) {
+	if after := daemontest.Must(os.ReadFile(o.Dir.Config())); string(after) != string(before) {
 		t.Errorf("the configuration has changed:\n%s", after)
 	}
 

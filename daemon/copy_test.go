@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -25,7 +26,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 	owners := filepath.Join(t.TempDir(), "f")
 	for name, data := range map[string][]byte{
 		filepath.Join(kubo.Repo, "swarm.key"): []byte("/key/swarm/psk/1.0.0/\n/base16/\n" + strings.Repeat("ab", 32)),
-		owners:                                Noise(99, 31_000_000),
+		owners:                                daemontest.Noise(99, 31_000_000),
 	} {
 		if err := os.WriteFile(name, data, 0o600); err != nil {
 			t.Fatal(err)
@@ -33,15 +34,15 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 	}
 	kubo.Start()
 	kubo.Run("add", "-Q", owners)
-	r := NewOverTCP(t, 0, nil)
+	r := daemontest.NewOverTCP(t, 0, nil)
 	r.World = nil
 	embedded := r.Join(map[string]string{"ipfs.node": "embedded", "give": "30MB", "tracker.reserve": "0"})
 	private := r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "30MB", "tracker.reserve": "0"})
-	add := func(p *Peer, megabytes int) (root cid.Cid) {
+	add := func(p *daemontest.Peer, megabytes int) (root cid.Cid) {
 		t.Helper()
-		folder := map[string]files.Node{"empty": files.NewBytesFile(nil), "twin": files.NewBytesFile(Noise(0, 1_000_000))}
+		folder := map[string]files.Node{"empty": files.NewBytesFile(nil), "twin": files.NewBytesFile(daemontest.Noise(0, 1_000_000))}
 		for i := range megabytes {
-			folder[fmt.Sprint(i)] = files.NewBytesFile(Noise(byte(i), 1_000_000))
+			folder[fmt.Sprint(i)] = files.NewBytesFile(daemontest.Noise(byte(i), 1_000_000))
 		}
 		dir := files.NewMapDirectory(map[string]files.Node{"photos": files.NewMapDirectory(folder)})
 		template := pinset.Pin{Name: "photos", Place: 7, Include: []peer.ID{embedded.ID(t), private.ID(t)}}
@@ -53,8 +54,8 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 		}
 		return root
 	}
-	for i, p := range []*Peer{embedded, private, embedded} {
-		holder := map[*Peer]*Peer{embedded: private, private: embedded}[p]
+	for i, p := range []*daemontest.Peer{embedded, private, embedded} {
+		holder := map[*daemontest.Peer]*daemontest.Peer{embedded: private, private: embedded}[p]
 		root := add(p, 20+i)
 		kubotest.Eventually(t, 30*time.Second, "both members have the version, with the same size", func() error {
 			s, err := p.Status(t.Context(), root, false)
@@ -70,7 +71,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 			t.Errorf("version %d: %d bytes are used", i+1, s.Used)
 		}
 	}
-	for p, want := range map[*Peer]uint64{embedded: 1_000_000, private: 21_000_000} {
+	for p, want := range map[*daemontest.Peer]uint64{embedded: 1_000_000, private: 21_000_000} {
 		if got := p.Daemon.Tracker().Stats().Traffic.Today; got < want || got > want+100_000 {
 			t.Errorf("%d bytes were fetched, want %d", got, want)
 		}
@@ -78,7 +79,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 
 	// The pin of the next version claims that it is as small as the first one.
 	name := filepath.Join(t.TempDir(), "f")
-	if err := os.WriteFile(name, Noise(98, 12_000_000), 0o600); err != nil {
+	if err := os.WriteFile(name, daemontest.Noise(98, 12_000_000), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	large := cid.MustParse(strings.TrimSpace(kubo.Run("add", "-Q", name)))

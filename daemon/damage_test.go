@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -77,7 +78,7 @@ func TestDamagedFiles(t *testing.T) {
 		for part := range slices.Chunk(damages, 3) { // each part has its own cluster, because restarts take time
 			t.Run(store+"/"+part[0].what, func(t *testing.T) {
 				t.Parallel()
-				Simulated(t, func(t *testing.T) { damageOneAfterTheOther(t, store, part) })
+				daemontest.Simulated(t, func(t *testing.T) { damageOneAfterTheOther(t, store, part) })
 			})
 		}
 	}
@@ -85,7 +86,7 @@ func TestDamagedFiles(t *testing.T) {
 
 func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 	t.Helper()
-	r := New(t, 2, map[string]string{"network.heartbeat": "1s", "state.store": store})
+	r := daemontest.New(t, 2, map[string]string{"network.heartbeat": "1s", "state.store": store})
 	alice, bob := r.Peers[0], r.Peers[1]
 	self := bob.ID(t)
 	r.PinAt(alice, 0, self)
@@ -114,7 +115,7 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 		for k := range i + 2 {
 			r.Holders(k, self)
 		}
-		kubotest.Eventually(t, Patience, d.what+": they agree, and all is well", func() error {
+		kubotest.Eventually(t, daemontest.Patience, d.what+": they agree, and all is well", func() error {
 			a, err := client.Get(t.Context(), bob, members.GetAgreement)
 			if err == nil && a.Agree != 2 {
 				err = fmt.Errorf("%+v", a)
@@ -137,7 +138,7 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 }
 
 // happens damages a stopped peer, starts it again, and follows the advice if it refuses.
-func (d damaged) happens(t *testing.T, r *Rig, p *Peer) {
+func (d damaged) happens(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
 	t.Helper()
 	at := d.find(t, string(p.Dir))
 	keep, err := os.ReadFile(at)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -16,8 +17,8 @@ import (
 // take the pinset for empty before another member is online.
 func TestLostStateUnpinsNothing(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, map[string]string{"network.heartbeat": "1s"})
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, map[string]string{"network.heartbeat": "1s"})
 		alice, bob := r.Peers[0], r.Peers[1]
 		self := bob.ID(t)
 		r.PinAt(alice, 1, self)
@@ -32,7 +33,7 @@ func TestLostStateUnpinsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Run(bob)
-		kubotest.Eventually(t, Patience, "it waits for another member", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "it waits for another member", func() error {
 			_, h, err := bob.Health(t.Context())
 			if err == nil && !slices.ContainsFunc(h, func(e health.Finding) bool { return e.Code == "state-incomplete" }) {
 				err = fmt.Errorf("health: %+v", h)

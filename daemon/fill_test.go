@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -21,7 +22,7 @@ func fill(b testing.TB, dir datadir.Dir, pins, perDelta int) {
 	for at := 0; at < pins; at += perDelta {
 		ops := make([]pinset.Op, 0, perDelta)
 		for i := at; i < min(at+perDelta, pins); i++ {
-			p := PinNumber(i)
+			p := daemontest.PinNumber(i)
 			p.Created = time.Unix(1_750_000_000, 0)
 			p.Normalise()
 			value, err := p.Encode()
@@ -60,22 +61,22 @@ func diskBytes(b *testing.B, dir string) (n int64) {
 // one at a time, and if 256 clients add pins at the same time.
 func BenchmarkTraffic(b *testing.B) {
 	b.Run("single", func(b *testing.B) {
-		benchTraffic(b, func(p *Peer) {
+		benchTraffic(b, func(p *daemontest.Peer) {
 			pace := time.NewTicker(50 * time.Millisecond)
 			defer pace.Stop()
 			for i := range b.N {
 				<-pace.C
-				PinAll(b, p, 1, i, i+1)
+				daemontest.PinAll(b, p, 1, i, i+1)
 			}
 		})
 	})
 	b.Run("many", func(b *testing.B) {
-		benchTraffic(b, func(p *Peer) { PinAll(b, p, 256, 0, b.N) })
+		benchTraffic(b, func(p *daemontest.Peer) { daemontest.PinAll(b, p, 256, 0, b.N) })
 	})
 }
 
-func benchTraffic(b *testing.B, pin func(*Peer)) {
-	r := New(b, 5, map[string]string{"network.heartbeat": "30s"})
+func benchTraffic(b *testing.B, pin func(*daemontest.Peer)) {
+	r := daemontest.New(b, 5, map[string]string{"network.heartbeat": "30s"})
 	in := func() (n uint64) {
 		for _, p := range r.Peers[1:] {
 			bytes, _ := p.Daemon.Traffic()
@@ -95,8 +96,8 @@ func benchTraffic(b *testing.B, pin func(*Peer)) {
 // second.
 func BenchmarkIdle(b *testing.B) {
 	const peers = 10
-	r := New(b, peers, map[string]string{"network.heartbeat": "30s"})
-	PinAll(b, r.Peers[0], 16, 0, 100)
+	r := daemontest.New(b, peers, map[string]string{"network.heartbeat": "30s"})
+	daemontest.PinAll(b, r.Peers[0], 16, 0, 100)
 	r.AwaitPins(100)
 	settle := time.NewTimer(30 * time.Second) // wait for the messages of the start
 	<-settle.C
@@ -107,12 +108,12 @@ func BenchmarkIdle(b *testing.B) {
 		}
 		return n
 	}
-	sent, cpu := out(), CPUTime()
+	sent, cpu := out(), daemontest.CPUTime()
 	b.ResetTimer()
 	end := time.NewTimer(time.Duration(b.N) * time.Second)
 	<-end.C
 	b.StopTimer()
 	took := time.Duration(b.N) * time.Second
 	b.ReportMetric(float64(out()-sent)/peers/took.Seconds(), "sent-B/s/peer")
-	b.ReportMetric(100*(CPUTime()-cpu).Seconds()/peers/took.Seconds(), "%core/peer")
+	b.ReportMetric(100*(daemontest.CPUTime()-cpu).Seconds()/peers/took.Seconds(), "%core/peer")
 }

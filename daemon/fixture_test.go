@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -54,7 +55,7 @@ type fixtureFacts struct {
 }
 
 func eachFixture(t *testing.T, test func(t *testing.T, fixture string)) {
-	found := Must(filepath.Glob("testdata/formats/*/peers.zip"))
+	found := daemontest.Must(filepath.Glob("testdata/formats/*/peers.zip"))
 	if len(found) < datadir.LatestFormat() {
 		t.Fatalf("%d fixtures, want one for each format", len(found))
 	}
@@ -65,21 +66,21 @@ func eachFixture(t *testing.T, test func(t *testing.T, fixture string)) {
 
 func readJSON[T any](t *testing.T, path ...string) (v T) {
 	t.Helper()
-	NoError(t, json.Unmarshal(Must(os.ReadFile(filepath.Join(path...))), &v))
+	daemontest.NoError(t, json.Unmarshal(daemontest.Must(os.ReadFile(filepath.Join(path...))), &v))
 	return v
 }
 
 // unpack returns a rig with the directories of a fixture's two members. They do not run yet.
-func unpack(t *testing.T, fixture string) *Rig {
+func unpack(t *testing.T, fixture string) *daemontest.Rig {
 	t.Helper()
-	archive := Must(zip.OpenReader(filepath.Join(fixture, "peers.zip")))
+	archive := daemontest.Must(zip.OpenReader(filepath.Join(fixture, "peers.zip")))
 	defer archive.Close()
-	r := &Rig{T: t, Net: &Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
+	r := &daemontest.Rig{T: t, Net: &daemontest.Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
 	for _, name := range []string{"alice", "bob"} {
 		p := r.Prepare(nil)
-		NoError(t, os.Remove(p.Dir.Config()))
-		NoError(t, os.CopyFS(string(p.Dir), Must(fs.Sub(archive, name))))
-		NoError(t, filepath.WalkDir(string(p.Dir), func(path string, _ fs.DirEntry, _ error) error { return os.Chmod(path, 0o700) }))
+		daemontest.NoError(t, os.Remove(p.Dir.Config()))
+		daemontest.NoError(t, os.CopyFS(string(p.Dir), daemontest.Must(fs.Sub(archive, name))))
+		daemontest.NoError(t, filepath.WalkDir(string(p.Dir), func(path string, _ fs.DirEntry, _ error) error { return os.Chmod(path, 0o700) }))
 		r.Peers = append(r.Peers, p)
 	}
 	return r
@@ -91,7 +92,7 @@ func TestFixtureDirectoriesCanBeRead(t *testing.T) {
 	eachFixture(t, func(t *testing.T, fixture string) {
 		facts := readJSON[fixtureFacts](t, fixture, "facts.json")
 		for i, year := range []int{2080, 2000} {
-			Simulated(t, func(t *testing.T) {
+			daemontest.Simulated(t, func(t *testing.T) {
 				time.Sleep(time.Until(time.Date(year, 6, 1, 0, 0, 0, 0, time.UTC)))
 				r := unpack(t, fixture)
 				p := r.Peers[i]
@@ -110,22 +111,22 @@ func TestFixtureDirectoriesCanBeRead(t *testing.T) {
 	})
 }
 
-func checkFixturePins(t *testing.T, p *Peer) {
+func checkFixturePins(t *testing.T, p *daemontest.Peer) {
 	t.Helper()
 	ctx, got := t.Context(), map[string][]string{}
 	for pin, err := range p.Pins(ctx) {
-		NoError(t, err)
+		daemontest.NoError(t, err)
 		if pin.Split != (pin.Name == "archive") || pin.Metadata["from"] != "fixture" {
 			t.Errorf("pin %+v", pin)
 		}
-		if l := Must(p.Daemon.Tracker().Local(ctx, pin.CID)); !pin.Split && l.Status != pinset.StatusPinned {
+		if l := daemontest.Must(p.Daemon.Tracker().Local(ctx, pin.CID)); !pin.Split && l.Status != pinset.StatusPinned {
 			t.Errorf("copy of %s: %+v", pin.Name, l)
 		}
 		got[pin.Name] = nil
-		for _, v := range Must(client.Call(ctx, p, cluster.ListVersions, cluster.VersionQuery{CID: pin.CID})) {
+		for _, v := range daemontest.Must(client.Call(ctx, p, cluster.ListVersions, cluster.VersionQuery{CID: pin.CID})) {
 			body, _, err := p.Read(ctx, v.Pin.CID.String())
-			NoError(t, err)
-			got[pin.Name] = append(got[pin.Name], string(Must(io.ReadAll(body))))
+			daemontest.NoError(t, err)
+			got[pin.Name] = append(got[pin.Name], string(daemontest.Must(io.ReadAll(body))))
 			body.Close()
 		}
 	}
@@ -134,11 +135,11 @@ func checkFixturePins(t *testing.T, p *Peer) {
 	}
 }
 
-func checkFixtureSettings(t *testing.T, p *Peer) {
+func checkFixtureSettings(t *testing.T, p *daemontest.Peer) {
 	t.Helper()
 	var got []string
 	for m, err := range p.KnownPeers(t.Context()) {
-		NoError(t, err)
+		daemontest.NoError(t, err)
 		got = append(got, m.Name+" "+m.Role+" "+strings.Join(m.Domains, "/"))
 	}
 	slices.Sort(got)
@@ -148,17 +149,17 @@ func checkFixtureSettings(t *testing.T, p *Peer) {
 	if policy := p.Daemon.Authority().Policy(); policy.Min != 2 || policy.Max != 4 {
 		t.Errorf("policy: %+v", policy)
 	}
-	if list := Must(client.Get(t.Context(), p, rules.List)); len(list) != 1 || list[0].Rule.Name != "*.jpg" {
+	if list := daemontest.Must(client.Get(t.Context(), p, rules.List)); len(list) != 1 || list[0].Rule.Name != "*.jpg" {
 		t.Errorf("rules: %+v", list)
 	}
-	if list := Must(client.Get(t.Context(), p, gateway.ListShares)); len(list.Shares) != 1 {
+	if list := daemontest.Must(client.Get(t.Context(), p, gateway.ListShares)); len(list.Shares) != 1 {
 		t.Errorf("shares: %+v", list)
 	}
 }
 
-func checkFixtureAccess(t *testing.T, p *Peer, facts fixtureFacts) {
+func checkFixtureAccess(t *testing.T, p *daemontest.Peer, facts fixtureFacts) {
 	t.Helper()
-	tokens := Must(identity.OpenTokens(filepath.Join(string(p.Dir), "tokens")))
+	tokens := daemontest.Must(identity.OpenTokens(filepath.Join(string(p.Dir), "tokens")))
 	if token, err := tokens.Authorise(facts.Token, time.Now()); err != nil || token.Owner != "carol" {
 		t.Errorf("token: %+v, %v", token, err)
 	}
@@ -194,18 +195,18 @@ func TestFixtureClusterGoesOn(t *testing.T) {
 			t.Errorf("import: %+v", got)
 		}
 		carol := r.Prepare(fixtureSettings("carol", "east", "pebble"))
-		Must(daemon.Join(t.Context(), carol.Options(), facts.Invite))
+		daemontest.Must(daemon.Join(t.Context(), carol.Options(), facts.Invite))
 		r.Start(carol)
 		r.Peers = append(r.Peers, carol)
 		added := r.Peers[1].AddNamed(t, "new", "a new pin")
 		awaitAgreement(r)
 		body, _, err := carol.Read(t.Context(), added.String())
-		NoError(t, err)
+		daemontest.NoError(t, err)
 		defer body.Close()
-		if got := Must(io.ReadAll(body)); !bytes.Equal(got, []byte("a new pin")) {
+		if got := daemontest.Must(io.ReadAll(body)); !bytes.Equal(got, []byte("a new pin")) {
 			t.Errorf("read: %q", got)
 		}
-		if a := Must(client.Get(t.Context(), carol, members.GetAgreement)); a.Count != 6 {
+		if a := daemontest.Must(client.Get(t.Context(), carol, members.GetAgreement)); a.Count != 6 {
 			t.Errorf("agreement: %+v", a)
 		}
 	})

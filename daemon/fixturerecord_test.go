@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/url"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -20,7 +19,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/host"
@@ -34,6 +32,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -59,7 +58,7 @@ func TestRecordedRequestsGetTheirAnswers(t *testing.T) {
 		recorded := readJSON[[]message](t, fixture, "messages.json")
 		for i, m := range replay(t, fixture, recorded) {
 			var want, got any
-			NoError(t, cbor.Unmarshal(recorded[i].Answer, &want))
+			daemontest.NoError(t, cbor.Unmarshal(recorded[i].Answer, &want))
 			if err := cbor.Unmarshal(m.Answer, &got); err != nil || !hasShape(got, want) {
 				t.Errorf("%s %s: answer %.200v, %v, want the fields of %.200v", m.Protocol, m.Name, got, err, want)
 			}
@@ -90,20 +89,20 @@ func hasShape(got, want any) bool {
 // replay starts alice, sends her the requests with bob's key, and returns them with her answers.
 func replay(t *testing.T, fixture string, messages []message) []message {
 	messages = slices.Clone(messages)
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2080, 1, 1, 0, 0, 0, 0, time.UTC)))
 		r := unpack(t, fixture)
 		alice, bob := r.Peers[0], r.Peers[1]
 		r.Run(alice)
 		time.Sleep(time.Minute)
-		key := Must(identity.LoadKey(filepath.Join(string(bob.Dir), "identity.key")))
-		h := Must(bob.Host.NewHost(libp2p.Identity(key.Private()), libp2p.NoListenAddrs))
+		key := daemontest.Must(identity.LoadKey(filepath.Join(string(bob.Dir), "identity.key")))
+		h := daemontest.Must(bob.Host.NewHost(libp2p.Identity(key.Private()), libp2p.NoListenAddrs))
 		defer h.Close()
 		for i, m := range messages {
-			NoError(t, h.Connect(t.Context(), peer.AddrInfo{ID: alice.ID(t), Addrs: []ma.Multiaddr{alice.Host.Address}}))
-			s := Must(h.NewStream(t.Context(), alice.ID(t), m.Protocol))
-			Must(s.Write(append(binary.AppendUvarint(nil, uint64(len(m.Request))), m.Request...)))
-			NoError(t, s.CloseWrite())
+			daemontest.NoError(t, h.Connect(t.Context(), peer.AddrInfo{ID: alice.ID(t), Addrs: []ma.Multiaddr{alice.Host.Address}}))
+			s := daemontest.Must(h.NewStream(t.Context(), alice.ID(t), m.Protocol))
+			daemontest.Must(s.Write(append(binary.AppendUvarint(nil, uint64(len(m.Request))), m.Request...)))
+			daemontest.NoError(t, s.CloseWrite())
 			messages[i].Answer = firstFrame(s)
 			_ = s.Reset() // some answers go on
 			time.Sleep(time.Second)
@@ -163,27 +162,13 @@ func fixtureSettings(name, region, store string) map[string]string {
 	}
 }
 
-// AddNamed adds a file, or a version of it.
-func (p *Peer) AddNamed(t *testing.T, name, content string) (root cid.Cid) {
-	t.Helper()
-	dir := files.NewMapDirectory(map[string]files.Node{name: files.NewBytesFile([]byte(content))})
-	options := url.Values{"cid-version": {"1"}, "name": {name}, "from": {name}, "meta-from": {"fixture"}, "split": {fmt.Sprint(name == "archive")}}
-	for a, err := range p.Add(t.Context(), dir, options) {
-		NoError(t, err)
-		if a.CID != nil {
-			root = cid.MustParse(*a.CID)
-		}
-	}
-	return root
-}
-
 func TestRecordFixture(t *testing.T) {
 	if *recordFixture == "" {
 		t.Skip("needs -record-fixture")
 	}
 	fixture := filepath.Join("testdata", "formats", *recordFixture)
-	NoError(t, os.Mkdir(fixture, 0o755)) // never replace a fixture
-	r := &Rig{T: t, Name: "family", Net: &Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
+	daemontest.NoError(t, os.Mkdir(fixture, 0o755)) // never replace a fixture
+	r := &daemontest.Rig{T: t, Name: "family", Net: &daemontest.Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
 	alice, bob := r.Prepare(fixtureSettings("alice", "north", "badger")), r.Prepare(fixtureSettings("bob", "south", "pebble"))
 	alice.Version, bob.Version = *recordFixture, *recordFixture
 	var seen sync.Map
@@ -197,16 +182,16 @@ func TestRecordFixture(t *testing.T) {
 	facts := fillFixture(t, r)
 	r.End(bob)
 	r.End(alice)
-	Must(daemon.NewCluster(t.Context(), daemon.Options{Dir: alice.Dir, Flags: map[string]string{"give": "10MB"}}, "club"))
+	daemontest.Must(daemon.NewCluster(t.Context(), daemon.Options{Dir: alice.Dir, Flags: map[string]string{"give": "10MB"}}, "club"))
 
 	both := t.TempDir()
-	NoError(t, copyDir(string(alice.Dir), filepath.Join(both, "alice")))
-	NoError(t, copyDir(string(bob.Dir), filepath.Join(both, "bob")))
+	daemontest.NoError(t, copyDir(string(alice.Dir), filepath.Join(both, "alice")))
+	daemontest.NoError(t, copyDir(string(bob.Dir), filepath.Join(both, "bob")))
 	var packed bytes.Buffer
 	w := zip.NewWriter(&packed)
-	NoError(t, w.AddFS(os.DirFS(both)))
-	NoError(t, w.Close())
-	NoError(t, os.WriteFile(filepath.Join(fixture, "peers.zip"), packed.Bytes(), 0o644))
+	daemontest.NoError(t, w.AddFS(os.DirFS(both)))
+	daemontest.NoError(t, w.Close())
+	daemontest.NoError(t, os.WriteFile(filepath.Join(fixture, "peers.zip"), packed.Bytes(), 0o644))
 
 	var messages []message
 	for _, m := range seen.Range {
@@ -215,15 +200,15 @@ func TestRecordFixture(t *testing.T) {
 	slices.SortFunc(messages, func(a, b message) int { return strings.Compare(string(a.Protocol)+a.Name, string(b.Protocol)+b.Name) })
 	messages = slices.DeleteFunc(replay(t, fixture, messages), func(m message) bool { return len(m.Answer) == 0 })
 	for name, v := range map[string]any{"facts.json": facts, "messages.json": messages} {
-		NoError(t, os.WriteFile(filepath.Join(fixture, name), append(Must(json.MarshalIndent(v, "", "\t")), '\n'), 0o644))
+		daemontest.NoError(t, os.WriteFile(filepath.Join(fixture, name), append(daemontest.Must(json.MarshalIndent(v, "", "\t")), '\n'), 0o644))
 	}
 }
 
 // fillFixture makes nothing that expires.
-func fillFixture(t *testing.T, r *Rig) (facts fixtureFacts) {
+func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 	ctx, alice, bob := t.Context(), r.Peers[0], r.Peers[1]
 	r.SetPolicy("replication", "2..4")
-	NoError(t, client.Do(ctx, alice, members.RotateSecret, api.None{}))
+	daemontest.NoError(t, client.Do(ctx, alice, members.RotateSecret, api.None{}))
 	awaitSecret(t, alice, bob)
 	var roots []cid.Cid
 	for _, name := range []string{"letter", "diary", "archive", "latest"} {
@@ -235,12 +220,12 @@ func fillFixture(t *testing.T, r *Rig) (facts fixtureFacts) {
 			roots = append(roots, alice.AddNamed(t, name, content))
 		}
 	}
-	Must(client.Call(ctx, bob, rules.Set, rules.Change{ByID: rules.ByID{ID: "photos"}, Rule: rules.Rule{Name: "*.jpg", Min: -1, Max: -1}}))
-	Must(client.Call(ctx, bob, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: roots[0].String()})))
+	daemontest.Must(client.Call(ctx, bob, rules.Set, rules.Change{ByID: rules.ByID{ID: "photos"}, Rule: rules.Rule{Name: "*.jpg", Min: -1, Max: -1}}))
+	daemontest.Must(client.Call(ctx, bob, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: roots[0].String()})))
 	facts.Invite = newInvite(t, alice, members.InviteOptions{})
-	facts.Token = Must(alice.AddToken(ctx, api.Token{Note: "kept", Scopes: []string{"pin"}, Owner: "carol"}, "")).Text
-	revoked := Must(alice.AddToken(ctx, api.Token{Note: "revoked", Scopes: []string{"read"}}, ""))
-	NoError(t, alice.RevokeToken(ctx, revoked.ID))
+	facts.Token = daemontest.Must(alice.AddToken(ctx, api.Token{Note: "kept", Scopes: []string{"pin"}, Owner: "carol"}, "")).Text
+	revoked := daemontest.Must(alice.AddToken(ctx, api.Token{Note: "revoked", Scopes: []string{"read"}}, ""))
+	daemontest.NoError(t, alice.RevokeToken(ctx, revoked.ID))
 	facts.RevokedToken = revoked.Text
 	kubotest.Eventually(t, time.Minute, "both members have reported all copies", func() (err error) {
 		for _, root := range roots {
@@ -259,11 +244,11 @@ func fillFixture(t *testing.T, r *Rig) (facts fixtureFacts) {
 	}
 	for range bob.StatusAll(ctx, nil, nil) {
 	}
-	Must(bob.Daemon.Confirm(ctx, alice.ID(t), roots[:1]))
-	Must(bob.Recover(ctx, roots[0]))
-	Must(bob.PreviewLeave(ctx))
-	Must(client.Call(ctx, bob, audit.Get, audit.Query{Since: time.Hour, Challenges: 5}))
-	Must(client.Get(ctx, bob, link.GetTree))
+	daemontest.Must(bob.Daemon.Confirm(ctx, alice.ID(t), roots[:1]))
+	daemontest.Must(bob.Recover(ctx, roots[0]))
+	daemontest.Must(bob.PreviewLeave(ctx))
+	daemontest.Must(client.Call(ctx, bob, audit.Get, audit.Query{Since: time.Hour, Challenges: 5}))
+	daemontest.Must(client.Get(ctx, bob, link.GetTree))
 
 	awaitAgreement(r)
 	lines, _ := alice.ExportState(t)

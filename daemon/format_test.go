@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/daemon/program"
 	"github.com/pinfold/pinfold/identity"
@@ -21,14 +22,14 @@ import (
 func formatFile(dir datadir.Dir) string { return filepath.Join(string(dir), "format") }
 
 func formatOf(dir datadir.Dir) string {
-	return strings.TrimSpace(string(Must(os.ReadFile(formatFile(dir)))))
+	return strings.TrimSpace(string(daemontest.Must(os.ReadFile(formatFile(dir)))))
 }
 
 // contents returns everything below a directory, by path.
 func contents(t *testing.T, dir datadir.Dir) map[string]string {
 	t.Helper()
 	out := map[string]string{}
-	NoError(t, filepath.WalkDir(string(dir), func(path string, _ fs.DirEntry, err error) error {
+	daemontest.NoError(t, filepath.WalkDir(string(dir), func(path string, _ fs.DirEntry, err error) error {
 		raw, _ := os.ReadFile(path) // a directory has no content
 		out[path] = string(raw)
 		return err
@@ -41,15 +42,15 @@ func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 		t.Run(which, func(t *testing.T) {
 			ctx, o := t.Context(), computerOptions(t, "ann")
 			errOf := func(_ any, err error) error { return err }
-			NoError(t, errOf(daemon.NewCluster(ctx, o, "first")))
-			NoError(t, errOf(daemon.NewCluster(ctx, o, "further")))
-			newer, format := Must(o.Dir.Select(which)), datadir.LatestFormat()+1
+			daemontest.NoError(t, errOf(daemon.NewCluster(ctx, o, "first")))
+			daemontest.NoError(t, errOf(daemon.NewCluster(ctx, o, "further")))
+			newer, format := daemontest.Must(o.Dir.Select(which)), datadir.LatestFormat()+1
 			if got := formatOf(newer); got != fmt.Sprint(format-1) {
 				t.Fatalf("a new directory has the format %q", got)
 			}
-			NoError(t, os.WriteFile(formatFile(newer), fmt.Appendln(nil, format), 0o600))
-			NoError(t, os.WriteFile(newer.Config(), []byte("later_setting = true\n"), 0o600))
-			NoError(t, os.Remove(filepath.Join(string(newer), "lock")))
+			daemontest.NoError(t, os.WriteFile(formatFile(newer), fmt.Appendln(nil, format), 0o600))
+			daemontest.NoError(t, os.WriteFile(newer.Config(), []byte("later_setting = true\n"), 0o600))
+			daemontest.NoError(t, os.Remove(filepath.Join(string(newer), "lock")))
 			before, inNewer := contents(t, o.Dir), o
 			inNewer.Dir = newer
 			for command, err := range map[string]error{
@@ -78,11 +79,11 @@ func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 func TestOlderDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 	ctx, o := t.Context(), computerOptions(t, "ann")
 	errOf := func(_ any, err error) error { return err }
-	NoError(t, errOf(daemon.NewCluster(ctx, o, "first")))
-	founding := filepath.Join(filepath.Dir(Must(daemon.StateDir(o.Dir))), "founding")
-	NoError(t, os.WriteFile(founding, Must(os.ReadFile("testdata/founding-v1")), 0o600))
-	NoError(t, os.Remove(filepath.Join(string(o.Dir), "lock")))
-	invite := strings.TrimSpace(string(Must(os.ReadFile("../identity/testdata/golden/invite"))))
+	daemontest.NoError(t, errOf(daemon.NewCluster(ctx, o, "first")))
+	founding := filepath.Join(filepath.Dir(daemontest.Must(daemon.StateDir(o.Dir))), "founding")
+	daemontest.NoError(t, os.WriteFile(founding, daemontest.Must(os.ReadFile("testdata/founding-v1")), 0o600))
+	daemontest.NoError(t, os.Remove(filepath.Join(string(o.Dir), "lock")))
+	invite := strings.TrimSpace(string(daemontest.Must(os.ReadFile("../identity/testdata/golden/invite"))))
 	before := contents(t, o.Dir)
 	for command, err := range map[string]error{
 		"up":              program.Up(ctx, o, func(daemon.StartInfo) { t.Error("a peer has started") }),
@@ -107,14 +108,14 @@ func TestOlderDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 
 func TestMarkOfTheFormat(t *testing.T) {
 	ctx, o := t.Context(), computerOptions(t, "ann")
-	Must(daemon.Init(ctx, o, "archive"))
-	NoError(t, os.Remove(formatFile(o.Dir)))
-	NoError(t, daemon.SaveSettings(ctx, o))
+	daemontest.Must(daemon.Init(ctx, o, "archive"))
+	daemontest.NoError(t, os.Remove(formatFile(o.Dir)))
+	daemontest.NoError(t, daemon.SaveSettings(ctx, o))
 	if formatOf(o.Dir) != fmt.Sprint(datadir.LatestFormat()) {
 		t.Errorf("a directory from before the first release has got the format %q", formatOf(o.Dir))
 	}
 	for _, damaged := range []string{"", "0", "one", "1 unfinished", "1 more"} {
-		NoError(t, os.WriteFile(formatFile(o.Dir), []byte(damaged), 0o600))
+		daemontest.NoError(t, os.WriteFile(formatFile(o.Dir), []byte(damaged), 0o600))
 		if err := daemon.SaveSettings(ctx, o); err == nil || !strings.Contains(err.Error(), "is damaged") {
 			t.Errorf("mark %q: %v", damaged, err)
 		}

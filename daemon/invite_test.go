@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"
@@ -17,7 +18,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func createInvite(t *testing.T, p *Peer, o members.InviteOptions) pinset.Invite {
+func createInvite(t *testing.T, p *daemontest.Peer, o members.InviteOptions) pinset.Invite {
 	t.Helper()
 	invite, err := client.Call(t.Context(), p, members.Invite, o)
 	if err != nil {
@@ -28,10 +29,10 @@ func createInvite(t *testing.T, p *Peer, o members.InviteOptions) pinset.Invite 
 
 func TestInvitesEnd(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		alice, bob := r.Peers[0], r.Peers[1]
-		join := func(p *Peer, invite pinset.Invite, want error) {
+		join := func(p *daemontest.Peer, invite pinset.Invite, want error) {
 			t.Helper()
 			if _, err := daemon.Join(t.Context(), p.Options(), invite.Text); !errors.Is(err, want) {
 				t.Fatalf("join: got %v, want %v", err, want)
@@ -54,7 +55,7 @@ func TestInvitesEnd(t *testing.T) {
 		if err := client.Do(t.Context(), bob, members.CloseInvite, members.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer closes the invite of another: %v", err)
 		}
-		NoError(t, client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: closed.ID}))
+		daemontest.NoError(t, client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: closed.ID}))
 		changeAt(t, alice, members.Change{Action: members.Evict, Member: bob.ID(t), Guests: members.KeepGuests})
 		time.Sleep(3 * time.Second)
 		r.End(bob)
@@ -66,8 +67,8 @@ func TestInvitesEnd(t *testing.T) {
 
 func TestNewcomerWaitsForAWriter(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 3, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, nil)
 		maker, writer := r.Peers[0], r.Peers[1]
 		if err := client.Do(t.Context(), maker, members.SetRole, members.RoleChange{ID: r.Peers[2].ID(t), Role: "keeper"}); err != nil {
 			t.Fatal(err)
@@ -94,8 +95,8 @@ func TestNewcomerWaitsForAWriter(t *testing.T) {
 
 func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		alice, bob := r.Peers[0], r.Peers[1]
 		invite := createInvite(t, alice, members.DefaultInvite())
 		carol, dave := r.Prepare(map[string]string{"name": "carol"}), r.Prepare(map[string]string{"name": "dave"})
@@ -108,11 +109,11 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 		if err := errors.Join(first, second); err != nil {
 			t.Fatal(err)
 		}
-		for _, p := range []*Peer{alice, carol, dave} {
+		for _, p := range []*daemontest.Peer{alice, carol, dave} {
 			r.Start(p)
 		}
 		awaitFinding := func(want bool) {
-			kubotest.Eventually(t, Patience, "health changes", func() error {
+			kubotest.Eventually(t, daemontest.Patience, "health changes", func() error {
 				_, findings, err := alice.Health(t.Context())
 				if err == nil && strings.Contains(fmt.Sprint(findings), "an invite for 1: carol, dave") != want {
 					err = fmt.Errorf("%v", findings)
@@ -139,14 +140,14 @@ func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
 		"the secret changes": {invite: members.InviteOptions{Uses: 1}, rotate: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			Simulated(t, func(t *testing.T) {
-				r := New(t, 1, nil)
+			daemontest.Simulated(t, func(t *testing.T) {
+				r := daemontest.New(t, 1, nil)
 				alice, late := r.Peers[0], r.Prepare(nil)
 				_, err := daemon.Join(t.Context(), late.Options(), newInvite(t, alice, c.invite))
-				NoError(t, err)
+				daemontest.NoError(t, err)
 				time.Sleep(2 * time.Minute)
 				if c.rotate {
-					NoError(t, client.Do(t.Context(), alice, members.RotateSecret, api.None{}))
+					daemontest.NoError(t, client.Do(t.Context(), alice, members.RotateSecret, api.None{}))
 				}
 				r.Run(late)
 				time.Sleep(time.Minute)
@@ -159,9 +160,9 @@ func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
 
 				r.End(late)
 				_, err = daemon.Join(t.Context(), late.Options(), newInvite(t, alice, members.DefaultInvite()))
-				NoError(t, err)
+				daemontest.NoError(t, err)
 				r.Start(late)
-				AwaitMembers(t, alice, 2)
+				daemontest.AwaitMembers(t, alice, 2)
 			})
 		})
 	}

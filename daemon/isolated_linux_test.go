@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -97,7 +98,7 @@ func (n *publicNodes) requestsFor(k cid.Cid) (kinds []string) {
 
 // tempt gives a cluster every reason to tell the public nodes a CID. They connect to its IPFS
 // nodes, a member adds a file, and pins a CID that they claim to have.
-func (n *publicNodes) tempt(t *testing.T, r *Rig, seed byte) (added, missing cid.Cid) {
+func (n *publicNodes) tempt(t *testing.T, r *daemontest.Rig, seed byte) (added, missing cid.Cid) {
 	for _, p := range r.Peers {
 		self, err := p.Self(t.Context())
 		if err != nil || !strings.HasPrefix(self.IPFS.Agent, "pinfold/") {
@@ -109,14 +110,14 @@ func (n *publicNodes) tempt(t *testing.T, r *Rig, seed byte) (added, missing cid
 		}
 		_ = n.hosts[0].Connect(t.Context(), *info) // an isolated node refuses
 	}
-	missing = SimulatedCID(int(seed))
+	missing = daemontest.SimulatedCID(int(seed))
 	if err := n.dht.Provide(t.Context(), missing, false); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: missing, Origins: n.addrs}, ""); err != nil {
 		t.Fatal(err)
 	}
-	added = addFolder(t, r.Peers[0], Noise(seed, 600_000))
+	added = addFolder(t, r.Peers[0], daemontest.Noise(seed, 600_000))
 	kubotest.Eventually(t, time.Minute, "both members have the file", func() error {
 		s, err := r.Peers[1].Status(t.Context(), added, false)
 		if err == nil && s.Copies < 2 {
@@ -133,7 +134,7 @@ func TestPublicNodesHearNoCIDOfAnIsolatedCluster(t *testing.T) {
 		return
 	}
 	n := startPublicNodes(t)
-	isolated, public := &Rig{T: t}, &Rig{T: t}
+	isolated, public := &daemontest.Rig{T: t}, &daemontest.Rig{T: t}
 	foundIsolated(isolated, n.settings("embedded"))
 	isolated.Join(n.settings("kubo"))
 	secret, secretWish := n.tempt(t, isolated, 1)
@@ -161,10 +162,10 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 	if !kubotest.InOwnNetwork(t) {
 		return
 	}
-	n, archive, volunteers := startPublicNodes(t), &Rig{T: t}, &Rig{T: t}
+	n, archive, volunteers := startPublicNodes(t), &daemontest.Rig{T: t}, &daemontest.Rig{T: t}
 	member := archive.Join(n.settings("embedded"))
 	archive.SetPolicy("public", "true")
-	item := addFolder(t, member, Noise(1, 600_000))
+	item := addFolder(t, member, daemontest.Noise(1, 600_000))
 	var published publish.Published
 	kubotest.Eventually(t, time.Minute, "the name and the list are announced", func() (err error) {
 		if published, err = client.Get(t.Context(), member, publish.Start); err != nil {
@@ -183,7 +184,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 	}
 	volunteers.Add(v, "")
 	source, _ := follow.ListName(published.Name)
-	has := func(p *Peer) error {
+	has := func(p *daemontest.Peer) error {
 		s, err := p.Status(t.Context(), item, false)
 		if err == nil && s.Copies == 0 {
 			err = fmt.Errorf("%+v", s.Holdings)
@@ -197,7 +198,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 		return has(v)
 	})
 	archive.End(member)
-	stranger := (&Rig{T: t}).Join(n.settings("embedded"))
+	stranger := (&daemontest.Rig{T: t}).Join(n.settings("embedded"))
 	kubotest.Eventually(t, time.Minute, "the volunteer has announced the item", func() error {
 		if found, err := n.dht.FindProviders(t.Context(), item); len(found) < 2 {
 			return fmt.Errorf("providers: %v, %v", found, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -22,7 +23,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func foundIsolated(r *Rig, set map[string]string) *Peer {
+func foundIsolated(r *daemontest.Rig, set map[string]string) *daemontest.Peer {
 	r.T.Helper()
 	p := r.Prepare(set)
 	o := p.Options()
@@ -34,7 +35,7 @@ func foundIsolated(r *Rig, set map[string]string) *Peer {
 }
 
 // addFolder adds a folder with one file, and returns its CID.
-func addFolder(t *testing.T, p *Peer, data []byte) cid.Cid {
+func addFolder(t *testing.T, p *daemontest.Peer, data []byte) cid.Cid {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "file"), data, 0o600); err != nil {
@@ -44,8 +45,8 @@ func addFolder(t *testing.T, p *Peer, data []byte) cid.Cid {
 }
 
 func TestIsolatedClusterRefusesWhatWouldLeak(t *testing.T) {
-	Simulated(t, func(t *testing.T) {
-		ctx, p := t.Context(), foundIsolated(New(t, 0, nil), nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		ctx, p := t.Context(), foundIsolated(daemontest.New(t, 0, nil), nil)
 		errOf := func(_ any, err error) error { return err }
 		policy := func(key, value string) error {
 			return errOf(client.Call(ctx, p, members.SetPolicy, api.BodyOf(map[string]string{key: value})))
@@ -69,12 +70,12 @@ func TestIsolatedClusterRefusesWhatWouldLeak(t *testing.T) {
 }
 
 func TestEverybodyLearnsWhoServesStrangers(t *testing.T) {
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 1, map[string]string{"ipfs.node": "embedded"})
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 1, map[string]string{"ipfs.node": "embedded"})
 		r.Join(map[string]string{"ipfs.node": "kubo"})
 		await := func(want ...string) {
 			t.Helper()
-			kubotest.Eventually(t, Patience, "health and peers name the members", func() error {
+			kubotest.Eventually(t, daemontest.Patience, "health and peers name the members", func() error {
 				var listed, warned []string
 				for p, err := range r.Peers[0].Peers(t.Context()) {
 					if err == nil && p.ServesStrangers {
@@ -99,11 +100,11 @@ func TestEverybodyLearnsWhoServesStrangers(t *testing.T) {
 }
 
 func TestJoiningAnIsolatedClusterEndsAnonymousAccess(t *testing.T) {
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		foundIsolated(r, nil)
 		p := r.Join(map[string]string{"proxy.anonymous": "read"})
-		if got := Must(p.Dir.LoadConfig(nil)).Proxy.Anonymous; len(got) > 0 {
+		if got := daemontest.Must(p.Dir.LoadConfig(nil)).Proxy.Anonymous; len(got) > 0 {
 			t.Errorf("proxy.anonymous is %q", got)
 		}
 	})

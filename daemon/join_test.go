@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"
 )
@@ -91,7 +92,7 @@ func BenchmarkJoin(b *testing.B) {
 	const roundTrip = 100 * time.Millisecond
 	for _, tc := range []struct{ pins, perDelta int }{{100_000, 500}, {100_000, 1}} {
 		b.Run(fmt.Sprintf("pins=%d/delta=%d", tc.pins, tc.perDelta), func(b *testing.B) {
-			r := New(b, 1, nil)
+			r := daemontest.New(b, 1, nil)
 			r.End(r.Peers[0])
 			fill(b, r.Peers[0].Dir, tc.pins, tc.perDelta)
 			joinAnew(r, r.Peers[0])
@@ -107,7 +108,7 @@ func BenchmarkJoin(b *testing.B) {
 }
 
 // joinAnew restarts a stopped peer.
-func joinAnew(r *Rig, p *Peer) {
+func joinAnew(r *daemontest.Rig, p *daemontest.Peer) {
 	r.T.Helper()
 	peers := r.Peers
 	r.Peers = r.Peers[:0]
@@ -116,7 +117,7 @@ func joinAnew(r *Rig, p *Peer) {
 }
 
 // joinFrom lets a peer join that reaches the first one only through farAway.
-func joinFrom(b *testing.B, r *Rig, roundTrip time.Duration, pins int) {
+func joinFrom(b *testing.B, r *daemontest.Rig, roundTrip time.Duration, pins int) {
 	b.Helper()
 	p := r.Prepare(nil)
 	inv := farInvite(b, r, roundTrip)
@@ -134,7 +135,7 @@ func joinFrom(b *testing.B, r *Rig, roundTrip time.Duration, pins int) {
 }
 
 // farInvite returns an invite with the address of farAway.
-func farInvite(t testing.TB, r *Rig, roundTrip time.Duration) string {
+func farInvite(t testing.TB, r *daemontest.Rig, roundTrip time.Duration) string {
 	t.Helper()
 	text, err := client.Call(t.Context(), r.Peers[0], members.Invite, members.DefaultInvite())
 	if err != nil {

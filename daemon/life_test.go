@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -24,7 +25,7 @@ import (
 )
 
 // seenBy returns what a peer knows about another one.
-func seenBy(t *testing.T, p *Peer, other *Peer) (pinset.Peer, error) {
+func seenBy(t *testing.T, p *daemontest.Peer, other *daemontest.Peer) (pinset.Peer, error) {
 	t.Helper()
 	id := other.ID(t)
 	for m, err := range p.Peers(t.Context()) {
@@ -35,19 +36,10 @@ func seenBy(t *testing.T, p *Peer, other *Peer) (pinset.Peer, error) {
 	return pinset.Peer{}, fmt.Errorf("%s is not among the members", id)
 }
 
-func (p *Peer) ID(t *testing.T) peer.ID {
-	t.Helper()
-	self, err := p.Self(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return self.ID
-}
-
 // eventuallyAt waits until a peer knows what want expects about another one.
-func eventuallyAt(t *testing.T, p *Peer, other *Peer, what string, want func(pinset.Peer) bool) {
+func eventuallyAt(t *testing.T, p *daemontest.Peer, other *daemontest.Peer, what string, want func(pinset.Peer) bool) {
 	t.Helper()
-	kubotest.Eventually(t, Patience, what, func() error {
+	kubotest.Eventually(t, daemontest.Patience, what, func() error {
 		m, err := seenBy(t, p, other)
 		if err == nil && !want(m) {
 			err = fmt.Errorf("it sees %+v", m)
@@ -58,8 +50,8 @@ func eventuallyAt(t *testing.T, p *Peer, other *Peer, what string, want func(pin
 
 func TestLiveSettingsReachOthers(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		p := r.Peers[1]
 		if _, err := p.Set(t.Context(), map[string]string{"give": "2TB", "region": "fr", "household": "attic", "tags": "ssd,eu"}); err != nil {
 			t.Fatal(err)
@@ -78,8 +70,8 @@ func TestLiveSettingsReachOthers(t *testing.T) {
 }
 
 func TestSettingsThatNeedRestart(t *testing.T) {
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 1, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 1, nil)
 		p := r.Peers[0]
 		before, err := os.ReadFile(p.Dir.Config())
 		if err != nil {
@@ -114,10 +106,10 @@ func TestSettingsThatNeedRestart(t *testing.T) {
 
 // copiesIn counts which IPFS nodes have each of the first n CIDs pinned. It asks them
 // twice, in both orders, so that it does not miss a copy that moves meanwhile.
-func copiesIn(r *Rig, n int) []int {
+func copiesIn(r *daemontest.Rig, n int) []int {
 	r.T.Helper()
 	out := make([]int, n)
-	for _, peers := range [][]*Peer{r.Peers, backwards(r.Peers)} {
+	for _, peers := range [][]*daemontest.Peer{r.Peers, backwards(r.Peers)} {
 		for i, have := range held(r.T, peers, n) {
 			out[i] = max(out[i], have)
 		}
@@ -125,14 +117,14 @@ func copiesIn(r *Rig, n int) []int {
 	return out
 }
 
-func backwards(peers []*Peer) []*Peer {
+func backwards(peers []*daemontest.Peer) []*daemontest.Peer {
 	out := slices.Clone(peers)
 	slices.Reverse(out)
 	return out
 }
 
 // held asks the IPFS nodes one after the other.
-func held(t testing.TB, peers []*Peer, n int) []int {
+func held(t testing.TB, peers []*daemontest.Peer, n int) []int {
 	t.Helper()
 	out := make([]int, n)
 	for _, p := range peers {
@@ -145,9 +137,9 @@ func held(t testing.TB, peers []*Peer, n int) []int {
 	return out
 }
 
-func holdsPin(t testing.TB, p *Peer, i int) bool {
+func holdsPin(t testing.TB, p *daemontest.Peer, i int) bool {
 	t.Helper()
-	_, err := p.Node.PinOf(t.Context(), SimulatedCID(i))
+	_, err := p.Node.PinOf(t.Context(), daemontest.SimulatedCID(i))
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		t.Fatal(err)
 	}
@@ -155,16 +147,16 @@ func holdsPin(t testing.TB, p *Peer, i int) bool {
 }
 
 // keptIn pins n CIDs, and waits until each has its copies.
-func keptIn(r *Rig, n, copies int) {
+func keptIn(r *daemontest.Rig, n, copies int) {
 	r.T.Helper()
 	for i := range n {
-		pin := PinNumber(i)
+		pin := daemontest.PinNumber(i)
 		pin.Replication = pinset.Replication{Min: copies, Max: copies}
 		if _, err := clienttest.Pin(r.T.Context(), r.Peers[0], pin, ""); err != nil {
 			r.T.Fatal(err)
 		}
 	}
-	kubotest.Eventually(r.T, Patience, "all pins have their copies", func() error {
+	kubotest.Eventually(r.T, daemontest.Patience, "all pins have their copies", func() error {
 		if have := copiesIn(r, n); slices.Min(have) != copies || slices.Max(have) != copies {
 			return fmt.Errorf("copies: %v", have)
 		}
@@ -173,9 +165,9 @@ func keptIn(r *Rig, n, copies int) {
 }
 
 // watchCopies fails the test if a CID has too few copies before done returns true.
-func watchCopies(r *Rig, n, copies int, what string, done func() error) {
+func watchCopies(r *daemontest.Rig, n, copies int, what string, done func() error) {
 	r.T.Helper()
-	kubotest.Eventually(r.T, Patience, what, func() error {
+	kubotest.Eventually(r.T, daemontest.Patience, what, func() error {
 		if have := copiesIn(r, n); slices.Min(have) < copies {
 			r.T.Fatalf("%s: below the minimum of %d: %v", what, copies, have)
 		}
@@ -185,8 +177,8 @@ func watchCopies(r *Rig, n, copies int, what string, done func() error) {
 
 func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 4, map[string]string{"tracker.grace": "1s"})
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 4, map[string]string{"tracker.grace": "1s"})
 		const n = 30
 		keptIn(r, n, 2)
 		p := r.Peers[3]
@@ -218,17 +210,17 @@ func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 
 func TestAdminCommandsOnRunningPeers(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		boss, other := r.Peers[0], r.Peers[1]
 		id := other.ID(t)
-		AwaitMembers(t, boss, 2)
+		daemontest.AwaitMembers(t, boss, 2)
 		if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: id, Role: "keeper"}); err != nil {
 			t.Fatal(err)
 		}
 		eventuallyAt(t, boss, other, "the member is a keeper", func(m pinset.Peer) bool { return m.Role == "keeper" })
-		kubotest.Eventually(t, Patience, "the keeper pins nothing", func() error {
-			_, err := clienttest.Pin(t.Context(), other, PinNumber(1), "")
+		kubotest.Eventually(t, daemontest.Patience, "the keeper pins nothing", func() error {
+			_, err := clienttest.Pin(t.Context(), other, daemontest.PinNumber(1), "")
 			if pinset.KindOf(err) != pinset.KindForbidden {
 				return fmt.Errorf("pinning: %v", err)
 			}
@@ -241,14 +233,14 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 		if err := boss.RemovePeer(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		AwaitMembers(t, boss, 1)
+		daemontest.AwaitMembers(t, boss, 1)
 	})
 }
 
 func TestSharedIPFSNodeIsReported(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		p := r.Prepare(nil)
 		p.Node = r.Peers[1].Node
 		if _, err := daemon.Join(t.Context(), p.Options(), r.Invite()); err != nil {
@@ -263,7 +255,7 @@ func TestSharedIPFSNodeIsReported(t *testing.T) {
 		if err != nil || sum.Members != 3 || sum.Lent>>20 != 2*(uint64(1e12)>>20) || len(sum.Shared) != 1 || sum.Usable[1].Bytes>>20 != uint64(1e12)>>20 {
 			t.Errorf("capacity %+v, %v", sum, err)
 		}
-		kubotest.Eventually(t, Patience, "its own health reports it, too", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "its own health reports it, too", func() error {
 			_, entries, err := p.Health(t.Context())
 			if err == nil && !slices.ContainsFunc(entries, func(e health.Finding) bool { return e.Code == "shared-ipfs-node" }) {
 				err = fmt.Errorf("health: %+v", entries)
@@ -279,17 +271,17 @@ func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes a minute")
 	}
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 3, map[string]string{"network.heartbeat": "1s", "tracker.grace": "1s"})
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, map[string]string{"network.heartbeat": "1s", "tracker.grace": "1s"})
 		const n = 12
 		keptIn(r, n, 2)
 		r.SetPolicy("absent", "5s")
 		p := r.Peers[2]
 		r.End(p)
 		r.Peers = r.Peers[:2]
-		AwaitMembers(t, r.Peers[0], 2)
+		daemontest.AwaitMembers(t, r.Peers[0], 2)
 		r.SetPolicy("absent", "1h") // a busy computer can miss heartbeats
-		kubotest.Eventually(t, Patience, "the remaining members hold two copies of everything", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "the remaining members hold two copies of everything", func() error {
 			if have := copiesIn(r, n); slices.Min(have) < 2 {
 				return fmt.Errorf("copies: %v", have)
 			}
@@ -297,7 +289,7 @@ func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 		})
 		r.Peers = r.Peers[:1] // start waits until the peer knows more than one member
 		r.Start(p)
-		AwaitMembers(t, r.Peers[0], 3)
+		daemontest.AwaitMembers(t, r.Peers[0], 3)
 		eventuallyAt(t, r.Peers[0], p, "the member is active", func(m pinset.Peer) bool { return m.State == "active" && m.Connected })
 	})
 }
@@ -305,9 +297,9 @@ func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 // TestPinWithUnknownTagWaitsForMember pins with a tag that no member has yet.
 func TestPinWithUnknownTagWaitsForMember(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
-		pin := PinNumber(1)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
+		pin := daemontest.PinNumber(1)
 		pin.Tags, pin.Replication = []string{"tape"}, pinset.Replication{Min: 1, Max: 1}
 		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pin, ""); err != nil {
 			t.Fatal(err)
@@ -319,14 +311,14 @@ func TestPinWithUnknownTagWaitsForMember(t *testing.T) {
 		if _, err := r.Peers[1].Set(t.Context(), map[string]string{"tags": "tape"}); err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, Patience, "the member with the tag holds the pin", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "the member with the tag holds the pin", func() error {
 			s, err := r.Peers[0].Status(t.Context(), pin.CID, false)
 			if err == nil && (s.Copies != 1 || s.Short != 0 || s.Reason != "" || !holdsPin(t, r.Peers[1], 1)) {
 				err = fmt.Errorf("%d copies, short of %d because %q", s.Copies, s.Short, s.Reason)
 			}
 			return err
 		})
-		if _, err := clienttest.Pin(t.Context(), r.Peers[0], PinNumber(2), "seen:2"); err != nil {
+		if _, err := clienttest.Pin(t.Context(), r.Peers[0], daemontest.PinNumber(2), "seen:2"); err != nil {
 			t.Errorf("waiting for both: %v", err)
 		}
 	})
@@ -336,9 +328,9 @@ func TestPinWithUnknownTagWaitsForMember(t *testing.T) {
 // accepted and reported as short, until another member joins.
 func TestMoreCopiesThanMembers(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
-		pin := PinNumber(1)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
+		pin := daemontest.PinNumber(1)
 		pin.Replication = pinset.Replication{Min: 3, Max: 3}
 		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pin, ""); err != nil {
 			t.Fatal(err)
@@ -352,16 +344,16 @@ func TestMoreCopiesThanMembers(t *testing.T) {
 				return err
 			}
 		}
-		kubotest.Eventually(t, Patience, "the pin has as many copies as there are members", status(2, 1, "the cluster has only 2 members"))
+		kubotest.Eventually(t, daemontest.Patience, "the pin has as many copies as there are members", status(2, 1, "the cluster has only 2 members"))
 		r.Join(nil)
-		kubotest.Eventually(t, Patience, "the pin has all its copies", status(3, 0, ""))
+		kubotest.Eventually(t, daemontest.Patience, "the pin has all its copies", status(3, 0, ""))
 	})
 }
 
 func TestPauseSurvivesRestart(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		p := r.Peers[1]
 		keptIn(r, 2, 2)
 		if err := p.Pause(t.Context(), 0); err != nil {
@@ -372,14 +364,14 @@ func TestPauseSurvivesRestart(t *testing.T) {
 		r.Start(p)
 		r.Peers = append(r.Peers, p)
 		for i := 2; i < 6; i++ {
-			if _, err := clienttest.Pin(t.Context(), r.Peers[0], PinNumber(i), "seen:2,pinned:1"); err != nil {
+			if _, err := clienttest.Pin(t.Context(), r.Peers[0], daemontest.PinNumber(i), "seen:2,pinned:1"); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if !holdsPin(t, p, 0) || !holdsPin(t, p, 1) {
 			t.Error("the pause removed pins")
 		}
-		kubotest.Eventually(t, Patience, "all new pins are queued", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "all new pins are queued", func() error {
 			self, err := p.Self(t.Context())
 			if err == nil && self.Queued != 4 {
 				err = fmt.Errorf("%d items wait", self.Queued)
@@ -397,7 +389,7 @@ func TestPauseSurvivesRestart(t *testing.T) {
 		if err := p.Resume(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, Patience, "all pins have their copies", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "all pins have their copies", func() error {
 			if have := copiesIn(r, 6); slices.Min(have) < 2 {
 				return fmt.Errorf("copies: %v", have)
 			}
@@ -410,8 +402,8 @@ func TestPauseSurvivesRestart(t *testing.T) {
 // replaces another.
 func TestReplaceMovesNothingElse(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 3, map[string]string{"tracker.grace": "1s", "tracker.keep": "1m"})
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, map[string]string{"tracker.grace": "1s", "tracker.keep": "1m"})
 		const n = 20
 		keptIn(r, n, 2)
 		old := r.Peers[2]
@@ -422,7 +414,7 @@ func TestReplaceMovesNothingElse(t *testing.T) {
 			}
 		}
 		by := r.Join(map[string]string{"tracker.grace": "10m"})
-		AwaitMembers(t, r.Peers[0], 4)
+		daemontest.AwaitMembers(t, r.Peers[0], 4)
 		if err := client.Do(t.Context(), r.Peers[0], members.Replace, members.Replacement{ID: old.ID(t), By: by.ID(t)}); err != nil {
 			t.Fatal(err)
 		}
@@ -445,10 +437,10 @@ func TestReplaceMovesNothingElse(t *testing.T) {
 // While a pin update waits for copies of the new version, somebody pins the old version
 // again. The update must not remove it.
 func TestPinUpdateKeepsOldVersionIfPinnedAgain(t *testing.T) {
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		ann, bob := r.Peers[0], r.Peers[1]
-		old, next := PinNumber(1), PinNumber(2)
+		old, next := daemontest.PinNumber(1), daemontest.PinNumber(2)
 		if _, err := clienttest.Pin(t.Context(), ann, old, ""); err != nil {
 			t.Fatal(err)
 		}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -90,7 +91,7 @@ func (c *lightClient) answer() error {
 }
 
 // pinLight does the same as PinAll with light clients.
-func pinLight(b testing.TB, p *Peer, connections, from, to int) {
+func pinLight(b testing.TB, p *daemontest.Peer, connections, from, to int) {
 	b.Helper()
 	var next atomic.Int64
 	next.Store(int64(from))
@@ -104,7 +105,7 @@ func pinLight(b testing.TB, p *Peer, connections, from, to int) {
 			}
 			defer c.close()
 			for i := int(next.Add(1)) - 1; i < to; i = int(next.Add(1)) - 1 {
-				if err := c.pin(PinNumber(i)); err != nil {
+				if err := c.pin(daemontest.PinNumber(i)); err != nil {
 					b.Error(err)
 					return
 				}

@@ -15,8 +15,8 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/cluster/audit"
-	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -27,37 +27,16 @@ import (
 )
 
 // lonePeer starts a peer in its own cluster.
-func lonePeer(r *Rig) *Peer {
+func lonePeer(r *daemontest.Rig) *daemontest.Peer {
 	p := r.Prepare(nil)
 	r.Start(p)
 	return p
 }
 
-func (r *Rig) Invite() string {
-	r.T.Helper()
-	inv, err := client.Call(r.T.Context(), r.Peers[0], members.Invite, members.DefaultInvite())
-	if err != nil {
-		r.T.Fatal(err)
-	}
-	return inv.Text
-}
-
-// AwaitMembers waits until a peer knows this number of members.
-func AwaitMembers(t testing.TB, p *Peer, want int) {
-	t.Helper()
-	kubotest.Eventually(t, Patience, fmt.Sprintf("%d members", want), func() error {
-		a, err := client.Get(t.Context(), p, members.GetAgreement)
-		if err == nil && a.Members != want {
-			err = fmt.Errorf("%d members, want %d", a.Members, want)
-		}
-		return err
-	})
-}
-
 func TestJoinOnRunningDaemonReplacesEmptyCluster(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 1, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 1, nil)
 		p := lonePeer(r.Elsewhere())
 		old, err := p.Self(t.Context())
 		if err != nil {
@@ -70,7 +49,7 @@ func TestJoinOnRunningDaemonReplacesEmptyCluster(t *testing.T) {
 			t.Fatalf("the daemon ended with %v, want ErrRestart", err)
 		}
 		r.Start(p)
-		AwaitMembers(t, r.Peers[0], 2)
+		daemontest.AwaitMembers(t, r.Peers[0], 2)
 		now, err := p.Self(t.Context())
 		if err != nil || now.Name != "robert" || now.Lent != 5e9 || !slices.Equal(now.Domains, []string{"fr"}) || now.ClusterID == old.ClusterID {
 			t.Errorf("after joining: %+v, %v", now, err)
@@ -86,13 +65,13 @@ func TestJoinOnRunningDaemonReplacesEmptyCluster(t *testing.T) {
 // then, because it would write them to the old cluster.
 func TestNoPinsBetweenJoinAndRestart(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 1, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 1, nil)
 		p := lonePeer(r.Elsewhere())
 		if _, err := p.Join(t.Context(), r.Invite(), nil); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := clienttest.Pin(t.Context(), p, PinNumber(1), ""); pinset.KindOf(err) != pinset.KindUnavailable {
+		if _, err := clienttest.Pin(t.Context(), p, daemontest.PinNumber(1), ""); pinset.KindOf(err) != pinset.KindUnavailable {
 			t.Errorf("pin after joining: %v, want KindUnavailable", err)
 		}
 		if err := <-p.Done; !errors.Is(err, daemon.ErrRestart) {
@@ -104,10 +83,10 @@ func TestNoPinsBetweenJoinAndRestart(t *testing.T) {
 
 func TestJoinKeepsClusterThatHasPins(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 1, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 1, nil)
 		p := lonePeer(r.Elsewhere())
-		if _, err := clienttest.Pin(t.Context(), p, PinNumber(1), ""); err != nil {
+		if _, err := clienttest.Pin(t.Context(), p, daemontest.PinNumber(1), ""); err != nil {
 			t.Fatal(err)
 		}
 		own := p.Dir.Clusters()[0]
@@ -118,7 +97,7 @@ func TestJoinKeepsClusterThatHasPins(t *testing.T) {
 		}
 		joined, err := p.Join(t.Context(), r.Invite(), nil)
 		added("running", joined, err, 2)
-		if _, err := clienttest.Pin(t.Context(), p, PinNumber(2), ""); err != nil {
+		if _, err := clienttest.Pin(t.Context(), p, daemontest.PinNumber(2), ""); err != nil {
 			t.Errorf("pin in the first cluster after joining another: %v", err)
 		}
 		r.End(p)
@@ -134,8 +113,8 @@ func TestJoinKeepsClusterThatHasPins(t *testing.T) {
 // secret does so only for members that the peer knows.
 func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		p := r.Peers[1]
 		before := p.ID(t)
 		book := func() string {
@@ -181,7 +160,7 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 		}
 		r.Peers = r.Peers[:1]
 		r.Start(p)
-		AwaitMembers(t, r.Peers[0], 2)
+		daemontest.AwaitMembers(t, r.Peers[0], 2)
 		if p.ID(t) != before {
 			t.Error("the peer has a new ID")
 		}
@@ -190,10 +169,10 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 
 func TestLeaveStopsDaemon(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		p := r.Peers[1]
-		everywhere := PinNumber(1)
+		everywhere := daemontest.PinNumber(1)
 		everywhere.Replication = pinset.Replication{Min: 2, Max: 2}
 		if _, err := clienttest.Pin(t.Context(), p, everywhere, "pinned:2"); err != nil {
 			t.Fatal(err)
@@ -209,7 +188,7 @@ func TestLeaveStopsDaemon(t *testing.T) {
 			t.Fatalf("the daemon ended with %v", err)
 		}
 		p.Cancel = nil
-		AwaitMembers(t, r.Peers[0], 1)
+		daemontest.AwaitMembers(t, r.Peers[0], 1)
 		left := p.Daemon.StartInfo(t.Context()).Cluster
 		r.Elsewhere().Start(p) // a later start creates its own cluster
 		now, err := p.Self(t.Context())
@@ -223,11 +202,11 @@ func TestLeaveStopsDaemon(t *testing.T) {
 // leaving member alone.
 func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		stays, goes := r.Peers[0], r.Peers[1]
-		AwaitMembers(t, stays, 2) // before that, all pins are assigned to it
-		var part []int            // assigned to the leaving member
+		daemontest.AwaitMembers(t, stays, 2) // before that, all pins are assigned to it
+		var part []int                       // assigned to the leaving member
 		pins := 0
 		for ; pins < 12 || len(part) == 0; pins++ { // the allocation depends on the keys, which are random
 			if pinOnce(r, stays, pins) == goes.ID(t) {
@@ -235,12 +214,12 @@ func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 			}
 		}
 		alone := uint64(len(part))
-		kubotest.Eventually(t, Patience, "the other member has reported all pins, and this one holds its share", func() error {
-			if !goes.Daemon.CoveredEarlier(t.Context(), PinNumber(pins-1), stays.ID(t)) {
+		kubotest.Eventually(t, daemontest.Patience, "the other member has reported all pins, and this one holds its share", func() error {
+			if !goes.Daemon.CoveredEarlier(t.Context(), daemontest.PinNumber(pins-1), stays.ID(t)) {
 				return errors.New("it is not")
 			}
 			for _, i := range part {
-				if s, err := goes.Status(t.Context(), SimulatedCID(i), true); err != nil || s.Holdings[0].Status != pinset.StatusPinned {
+				if s, err := goes.Status(t.Context(), daemontest.SimulatedCID(i), true); err != nil || s.Holdings[0].Status != pinset.StatusPinned {
 					return fmt.Errorf("pin %d: %+v, %w", i, s.Holdings, err)
 				}
 			}
@@ -260,10 +239,10 @@ func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 
 func TestFormerMemberJoinsAgain(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		p := r.Peers[1]
-		if _, err := clienttest.Pin(t.Context(), p, PinNumber(1), ""); err != nil {
+		if _, err := clienttest.Pin(t.Context(), p, daemontest.PinNumber(1), ""); err != nil {
 			t.Fatal(err)
 		}
 		awaitReport(t, r.Peers[0], p.ID(t))
@@ -272,22 +251,22 @@ func TestFormerMemberJoinsAgain(t *testing.T) {
 		}
 		<-p.Done
 		p.Cancel = nil
-		AwaitMembers(t, r.Peers[0], 1)
+		daemontest.AwaitMembers(t, r.Peers[0], 1)
 		if _, err := daemon.Join(t.Context(), p.Options(), r.Invite()); err != nil {
 			t.Fatal(err)
 		}
 		r.Peers = r.Peers[:1]
 		r.Start(p)
-		AwaitMembers(t, r.Peers[0], 2)
+		daemontest.AwaitMembers(t, r.Peers[0], 2)
 		awaitReport(t, r.Peers[0], p.ID(t))
 	})
 }
 
 // awaitReport waits until a member has reported that it holds something, and checks that it did
 // not sign two histories.
-func awaitReport(t *testing.T, at *Peer, id peer.ID) {
+func awaitReport(t *testing.T, at *daemontest.Peer, id peer.ID) {
 	t.Helper()
-	kubotest.Eventually(t, Patience, "the member has reported what it holds", func() error {
+	kubotest.Eventually(t, daemontest.Patience, "the member has reported what it holds", func() error {
 		a, err := client.Call(t.Context(), at, audit.Get, audit.Query{Since: time.Hour, Challenges: 0})
 		if err != nil {
 			return err
@@ -305,8 +284,8 @@ func awaitReport(t *testing.T, at *Peer, id peer.ID) {
 
 func TestBadInvitesChangeNothing(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 1, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 1, nil)
 		good := r.Invite()
 		other := lonePeer(r.Elsewhere())
 		before, err := os.ReadDir(filepath.Join(string(other.Dir), "clusters"))
@@ -330,14 +309,14 @@ func TestBadInvitesChangeNothing(t *testing.T) {
 
 func TestPinAgainKeepsPin(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		p := New(t, 1, nil).Peers[0]
-		first, err := clienttest.Pin(t.Context(), p, PinNumber(1), "")
+	daemontest.Simulated(t, func(t *testing.T) {
+		p := daemontest.New(t, 1, nil).Peers[0]
+		first, err := clienttest.Pin(t.Context(), p, daemontest.PinNumber(1), "")
 		if err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second)
-		if again, err := clienttest.Pin(t.Context(), p, PinNumber(1), ""); err != nil || !again.Created.Equal(first.Created) {
+		if again, err := clienttest.Pin(t.Context(), p, daemontest.PinNumber(1), ""); err != nil || !again.Created.Equal(first.Created) {
 			t.Errorf("pinned at %s, and again as if at %s, %v", first.Created, again.Created, err)
 		}
 	})
@@ -350,14 +329,14 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	if testing.Short() {
 		t.Skip("tens of thousands of pins")
 	}
-	r := NewOverTCP(t, 1, nil)
+	r := daemontest.NewOverTCP(t, 1, nil)
 	r.End(r.Peers[0])
 	fill(t, r.Peers[0].Dir, 15_000, 500)
 	joinAnew(r, r.Peers[0])
 	p := r.Join(nil)
 	r.AwaitPins(15_000)
 	node := p.Node.(*ipfsclienttest.Fake)
-	kubotest.Eventually(t, Patience, "some are pinned", func() error {
+	kubotest.Eventually(t, daemontest.Patience, "some are pinned", func() error {
 		if node.Calls("pin") < 1000 {
 			return errors.New("not yet")
 		}
@@ -368,7 +347,7 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	}
 	<-p.Done
 	p.Cancel = nil
-	AwaitMembers(t, r.Peers[0], 1)
+	daemontest.AwaitMembers(t, r.Peers[0], 1)
 	r.End(r.Peers[0])
 	left := node.Calls("unpin") // what the other member already held when this one left
 	fill(t, r.Peers[0].Dir, 20_000, 500)
@@ -378,10 +357,10 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	}
 	r.Peers = r.Peers[:1]
 	r.Start(p)
-	AwaitMembers(t, r.Peers[0], 2)
+	daemontest.AwaitMembers(t, r.Peers[0], 2)
 	r.Peers = append(r.Peers, p)
 	r.AwaitPins(20_000)
-	AwaitMembers(t, r.Peers[0], 2)
+	daemontest.AwaitMembers(t, r.Peers[0], 2)
 	if n := node.Calls("unpin") - left; n > 0 {
 		t.Errorf("%d pins were removed because the member came back", n)
 	}
@@ -400,8 +379,8 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 
 func TestOnlyOneDaemonRuns(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 1, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 1, nil)
 		p := r.Peers[0]
 		if _, err := daemon.New(t.Context(), p.Options()); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("while it runs: %v", err)
@@ -422,8 +401,8 @@ func TestOnlyOneDaemonRuns(t *testing.T) {
 // Whoever has an admin token must not be able to run programs or to reach files.
 func TestAPIsChangeOnlyLiveSettings(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 1, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 1, nil)
 		p := lonePeer(r.Elsewhere())
 		before, _ := os.ReadFile(p.Dir.Config())
 		for key, value := range map[string]string{

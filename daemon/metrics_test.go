@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -42,7 +43,7 @@ func metricTable(page string) string {
 // users of ipfs-cluster use only these metrics.
 func TestMonitoringPage(t *testing.T) {
 	t.Parallel()
-	r := &Rig{T: t}
+	r := &daemontest.Rig{T: t}
 	p := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "proxy.listen": "127.0.0.1:0"})
 	resp, err := http.Post(p.Daemon.StartInfo(t.Context()).Proxy[0]+"/api/v0/version", "", nil)
 	if err != nil {
@@ -54,7 +55,7 @@ func TestMonitoringPage(t *testing.T) {
 	}}}
 	defer api.CloseIdleConnections()
 	var metrics string
-	kubotest.Eventually(t, Patience, "the IPFS node has counted its blocks", func() error {
+	kubotest.Eventually(t, daemontest.Patience, "the IPFS node has counted its blocks", func() error {
 		resp, err := api.Get("http://pinfold/metrics")
 		if err != nil {
 			return err

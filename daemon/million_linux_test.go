@@ -13,6 +13,8 @@ import (
 	"time"
 
 	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpproxy"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -34,23 +36,23 @@ type blocky struct {
 }
 
 // million starts a peer with that many pins, all held by its IPFS node.
-func million(b *testing.B, set map[string]string) *Rig {
+func million(b *testing.B, set map[string]string) *daemontest.Rig {
 	b.Helper()
-	r := New(b, 1, set)
+	r := daemontest.New(b, 1, set)
 	r.End(r.Peers[0])
 	r.Peers[0].Node = blocky{Fake: r.Peers[0].Node.(*ipfsclienttest.Fake)}
-	begin, cpu := time.Now(), CPUTime()
+	begin, cpu := time.Now(), daemontest.CPUTime()
 	fill(b, r.Peers[0].Dir, *millionPins, 500)
-	b.Logf("filled in %s, %s of processor", time.Since(begin).Round(time.Second), (CPUTime() - cpu).Round(time.Second))
+	b.Logf("filled in %s, %s of processor", time.Since(begin).Round(time.Second), (daemontest.CPUTime() - cpu).Round(time.Second))
 	joinAnew(r, r.Peers[0])
-	begin, cpu = time.Now(), CPUTime()
+	begin, cpu = time.Now(), daemontest.CPUTime()
 	settled(b, r.Peers[0])
-	b.Logf("held after %s, %s of processor", time.Since(begin).Round(time.Second), (CPUTime() - cpu).Round(time.Second))
+	b.Logf("held after %s, %s of processor", time.Since(begin).Round(time.Second), (daemontest.CPUTime() - cpu).Round(time.Second))
 	return r
 }
 
 // settled waits until a peer's IPFS node holds all pins.
-func settled(b *testing.B, p *Peer) {
+func settled(b *testing.B, p *daemontest.Peer) {
 	b.Helper()
 	const each = 1024 // bytes per DAG
 	kubotest.Eventually(b, time.Hour, "all pins have their copies", func() error {
@@ -69,7 +71,7 @@ func streamed(b *testing.B, c *http.Client, method, url string) {
 	runtime.GC()
 	var before, during runtime.MemStats
 	runtime.ReadMemStats(&before)
-	begin, cpu, n := time.Now(), CPUTime(), 0
+	begin, cpu, n := time.Now(), daemontest.CPUTime(), 0
 	req, err := http.NewRequestWithContext(b.Context(), method, url, nil)
 	if err != nil {
 		b.Fatal(err)
@@ -105,7 +107,7 @@ func streamed(b *testing.B, c *http.Client, method, url string) {
 		b.Fatalf("%d lines, want %d (%s)", n, *millionPins, resp.Status)
 	}
 	b.ReportMetric(float64(n)/took.Seconds(), "pins/s")
-	b.ReportMetric(float64((CPUTime()-cpu).Nanoseconds())/float64(n), "cpu-ns/pin")
+	b.ReportMetric(float64((daemontest.CPUTime()-cpu).Nanoseconds())/float64(n), "cpu-ns/pin")
 	b.ReportMetric(float64(first.Microseconds())/1000, "first-ms")
 	b.ReportMetric(float64(grown)/(1<<20), "grown-MiB")
 }
@@ -144,7 +146,7 @@ func BenchmarkMillionLists(b *testing.B) {
 		i := 0
 		for b.Loop() {
 			i += 7919
-			if _, _, err := r.Peers[0].PinOf(b.Context(), SimulatedCID(i%*millionPins), ""); err != nil {
+			if _, _, err := r.Peers[0].PinOf(b.Context(), daemontest.SimulatedCID(i%*millionPins), ""); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -2,14 +2,13 @@ package daemon_test
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 
-	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -17,9 +16,9 @@ import (
 )
 
 // pinOnce pins the i-th CID with one copy, and returns the holder.
-func pinOnce(r *Rig, p *Peer, i int) peer.ID {
+func pinOnce(r *daemontest.Rig, p *daemontest.Peer, i int) peer.ID {
 	r.T.Helper()
-	pin := PinNumber(i)
+	pin := daemontest.PinNumber(i)
 	pin.Replication = pinset.Replication{Min: 1, Max: 1}
 	if _, err := clienttest.Pin(r.T.Context(), p, pin, ""); err != nil {
 		r.T.Fatal(err)
@@ -31,39 +30,10 @@ func pinOnce(r *Rig, p *Peer, i int) peer.ID {
 	return holders[0]
 }
 
-// Holders waits until exactly these members hold the i-th CID.
-func (r *Rig) Holders(i int, want ...peer.ID) {
-	r.T.Helper()
-	r.HeldBy(SimulatedCID(i), want...)
-}
-
-// HeldBy waits until exactly these members hold a CID.
-func (r *Rig) HeldBy(c cid.Cid, want ...peer.ID) {
-	r.T.Helper()
-	slices.Sort(want)
-	kubotest.Eventually(r.T, Patience, fmt.Sprintf("%s is held by the expected members", c), func() error {
-		s, err := r.Peers[0].Status(r.T.Context(), c, false)
-		if err != nil {
-			return err
-		}
-		var got []peer.ID
-		for _, h := range s.Holdings {
-			if h.Status == pinset.StatusPinned {
-				got = append(got, h.Peer)
-			}
-		}
-		slices.Sort(got)
-		if !slices.Equal(got, want) {
-			err = fmt.Errorf("pinned at %v, want %v", got, want)
-		}
-		return err
-	})
-}
-
 // setMirror waits until the mirror has the expected state.
-func setMirror(t *testing.T, p *Peer, what string, want func(pinset.Mirror) bool) {
+func setMirror(t *testing.T, p *daemontest.Peer, what string, want func(pinset.Mirror) bool) {
 	t.Helper()
-	kubotest.Eventually(t, Patience, what, func() error {
+	kubotest.Eventually(t, daemontest.Patience, what, func() error {
 		all, err := client.Get(t.Context(), p, cluster.ListMirrors)
 		if err == nil && (len(all) != 1 || !want(all[0])) {
 			err = fmt.Errorf("the mirrors are %+v", all)
@@ -76,8 +46,8 @@ func setMirror(t *testing.T, p *Peer, what string, want func(pinset.Mirror) bool
 // including new pins, and nothing else.
 func TestMirrorFollowsMember(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 3, map[string]string{"tracker.grace": "1s"})
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, map[string]string{"tracker.grace": "1s"})
 		alice, mirror := r.Peers[0].ID(t), r.Peers[2]
 		self := mirror.ID(t)
 		if err := client.Do(t.Context(), mirror, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
@@ -100,9 +70,9 @@ func TestMirrorFollowsMember(t *testing.T) {
 		if err := client.Do(t.Context(), mirror, members.RemoveMirror, members.Mirrored{Of: "p1"}); err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, Patience, "the mirror unpins what is not assigned to it", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "the mirror unpins what is not assigned to it", func() error {
 			for i := range pins {
-				s, err := mirror.Status(t.Context(), SimulatedCID(i), true)
+				s, err := mirror.Status(t.Context(), daemontest.SimulatedCID(i), true)
 				if err != nil {
 					return err
 				}

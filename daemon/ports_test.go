@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -16,7 +17,7 @@ import (
 // the other.
 func TestPeersOnAnyPortMeetAfterRestart(t *testing.T) {
 	t.Parallel()
-	r := NewOverTCP(t, 2, nil)
+	r := daemontest.NewOverTCP(t, 2, nil)
 	a, b := r.Peers[0], r.Peers[1]
 	eventuallyAt(t, a, b, "the peers are connected", func(p pinset.Peer) bool { return !p.LastSeen.IsZero() })
 	for tries := 3; ; tries-- {
@@ -33,10 +34,10 @@ func TestPeersOnAnyPortMeetAfterRestart(t *testing.T) {
 }
 
 // restartBoth stops two peers, starts them again, and waits until they are connected.
-func restartBoth(t *testing.T, r *Rig, a, b *Peer) {
+func restartBoth(t *testing.T, r *daemontest.Rig, a, b *daemontest.Peer) {
 	t.Helper()
-	for _, pair := range [][2]*Peer{{a, b}, {b, a}} {
-		kubotest.Eventually(t, Patience, "each peer has saved the other's address", func() error {
+	for _, pair := range [][2]*daemontest.Peer{{a, b}, {b, a}} {
+		kubotest.Eventually(t, daemontest.Patience, "each peer has saved the other's address", func() error {
 			books, err := filepath.Glob(filepath.Join(string(pair[0].Dir), "clusters", "*", "addresses"))
 			if err != nil || len(books) != 1 {
 				return fmt.Errorf("books: %v, %v", books, err)
@@ -53,12 +54,12 @@ func restartBoth(t *testing.T, r *Rig, a, b *Peer) {
 	started := time.Now()
 	joinAnew(r, a)
 	joinAnew(r, b)
-	for _, pair := range [][2]*Peer{{a, b}, {b, a}} {
+	for _, pair := range [][2]*daemontest.Peer{{a, b}, {b, a}} {
 		eventuallyAt(t, pair[0], pair[1], "the peers are connected after the restart", func(p pinset.Peer) bool { return p.LastSeen.After(started) })
 	}
 }
 
-func reachedBy(t *testing.T, p *Peer) string {
+func reachedBy(t *testing.T, p *daemontest.Peer) string {
 	t.Helper()
 	self, err := p.Self(t.Context())
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/daemon/program"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -98,26 +99,26 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 	page := visit(up["archive"].Web, nil, "Switch to <bdi>family")
 	first := at.String()
 	visit("http://"+at.Host+regexp.MustCompile(`/session/\w+/web/clusters/open[^"]*`).FindString(page), nil, "Switch to <bdi>archive")
-	visit(first+"web/clusters/change", url.Values{"cluster": {"archive"}, "name": {"photos"}}, `href="`+strings.TrimPrefix(first, "http://"+Must(url.Parse(first)).Host)+`"><bdi>photos`)
+	visit(first+"web/clusters/change", url.Values{"cluster": {"archive"}, "name": {"photos"}}, `href="`+strings.TrimPrefix(first, "http://"+daemontest.Must(url.Parse(first)).Host)+`"><bdi>photos`)
 	visit(first+"web/clusters/change", url.Values{"form": {up["archive"].Cluster}, "cluster": {"photos"}, "name": {"Family"}}, "already has an archive called")
 
 	friend := computerOptions(t, "bob")
 	runComputer(t, friend, "choir")
 	invite := inviteFrom(t, client.New(friend.Dir.Socket(), ""))
 	own := client.New(o.Dir.Socket(), "")
-	if _, err := clienttest.Pin(t.Context(), own, PinNumber(1), ""); err != nil {
+	if _, err := clienttest.Pin(t.Context(), own, daemontest.PinNumber(1), ""); err != nil {
 		t.Fatal(err)
 	}
 	visit(first+"web/clusters/join", url.Values{"form": {"join"}, "invite": {invite}, "give": {"1000000"}}, "Cannot lend")
 	visit(first+"web/clusters/join", url.Values{"invite": {invite}, "give": {"0.01"}}, "You have joined “choir”")
 	visit(first+"web/clusters/join", url.Values{"invite": {invite}}, "You are already in “choir”")
-	if all := Must(client.Get(t.Context(), own, api.ListClusters)); len(all) != 3 || slices.ContainsFunc(all, func(c api.Cluster) bool { return !c.Running }) {
+	if all := daemontest.Must(client.Get(t.Context(), own, api.ListClusters)); len(all) != 3 || slices.ContainsFunc(all, func(c api.Cluster) bool { return !c.Running }) {
 		t.Errorf("the clusters are %+v, want three that run", all)
 	}
 
 	// A limited token gets nothing from the other clusters, and no token works in another one.
-	address := func(name string) string { return Must(url.Parse(up[name].Web)).Host }
-	limited := Must(own.AddToken(t.Context(), api.Token{Scopes: []string{"read", "pin", "add"}}, "")).Text
+	address := func(name string) string { return daemontest.Must(url.Parse(up[name].Web)).Host }
+	limited := daemontest.Must(own.AddToken(t.Context(), api.Token{Scopes: []string{"read", "pin", "add"}}, "")).Text
 	guest := client.New(address("archive"), limited)
 	if _, err := client.Call(t.Context(), guest, api.ClusterLogin, api.ByCluster{Cluster: "family"}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("login link for a limited token: %v", err)
@@ -132,23 +133,16 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 }
 
 func inviteFrom(t *testing.T, c *client.Client) string {
-	return Must(client.Call(t.Context(), c, members.Invite, members.DefaultInvite())).Text
-}
-
-func Must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
+	return daemontest.Must(client.Call(t.Context(), c, members.Invite, members.DefaultInvite())).Text
 }
 
 func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 	t.Parallel()
 	o := computerOptions(t, "ann")
-	most := pinset.FormatSize(Must(disk.Free(string(o.Dir))) / 10 * 7)
+	most := pinset.FormatSize(daemontest.Must(disk.Free(string(o.Dir))) / 10 * 7)
 	up := runComputer(t, o, "archive", "family")
 	archive, family := client.New(o.Dir.Socket(), ""), client.New(datadir.Dir(up["family"].Directory).Socket(), "")
-	Must(archive.Set(t.Context(), map[string]string{"give": most}))
+	daemontest.Must(archive.Set(t.Context(), map[string]string{"give": most}))
 	refused := func(what string, err error) {
 		if err == nil || !strings.Contains(err.Error(), "to other clusters") {
 			t.Errorf("%s: %v, want a refusal", what, err)
@@ -159,16 +153,16 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 	_, err = daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir, Flags: map[string]string{"give": most}}, "third")
 	refused("cluster new", err)
 
-	third := datadir.Dir(Must(daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir}, "third")).Directory)
-	cfg := Must(third.LoadConfig(nil))
-	if cfg.Give > Must(pinset.ParseSize(most))/3 {
+	third := datadir.Dir(daemontest.Must(daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir}, "third")).Directory)
+	cfg := daemontest.Must(third.LoadConfig(nil))
+	if cfg.Give > daemontest.Must(pinset.ParseSize(most))/3 {
 		t.Errorf("a new cluster is lent %d bytes by default, although another one is lent %s", cfg.Give, most)
 	}
-	cfg.Give = Must(pinset.ParseSize(most))
+	cfg.Give = daemontest.Must(pinset.ParseSize(most))
 	if err := third.SaveConfig(cfg); err != nil {
 		t.Fatal(err)
 	}
-	Must(family.Set(t.Context(), map[string]string{"give": "5MB"})) // lending less always works
+	daemontest.Must(family.Set(t.Context(), map[string]string{"give": "5MB"})) // lending less always works
 	_, findings, err := family.Health(t.Context())
 	if !slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Code == "lent-too-much" }) {
 		t.Errorf("health: %+v, %v; want a warning", findings, err)
@@ -177,13 +171,13 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 
 func TestFurtherPeersGetFreePorts(t *testing.T) {
 	t.Parallel()
-	busy := Must(net.Listen("tcp", "127.0.0.1:0"))
+	busy := daemontest.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer busy.Close()
 	o := computerOptions(t, "ann")
 	o.Flags["api.listen"], o.Flags["network.listen"] = busy.Addr().String(), "/ip4/127.0.0.1/tcp/9096,/ip6/::1/udp/9096/quic-v1"
 	seen := map[string]bool{}
 	for _, name := range []string{"one", "two", "three"} {
-		cfg := Must(datadir.Dir(Must(daemon.NewCluster(t.Context(), o, name)).Directory).LoadConfig(nil))
+		cfg := daemontest.Must(datadir.Dir(daemontest.Must(daemon.NewCluster(t.Context(), o, name)).Directory).LoadConfig(nil))
 		for _, addr := range append(cfg.Network.Listen, cfg.API.Listen) {
 			if seen[addr] {
 				t.Errorf("cluster %s listens on %s too", name, addr)
@@ -202,9 +196,9 @@ func TestFurtherPeersDoNotInheritPublicAddresses(t *testing.T) {
 	t.Parallel()
 	o := computerOptions(t, "ann")
 	o.Flags["api.url"], o.Flags["gateway.url"] = "https://pins.example.org", "https://files.example.org"
-	Must(daemon.NewCluster(t.Context(), o, "one"))
+	daemontest.Must(daemon.NewCluster(t.Context(), o, "one"))
 	o.Flags = nil
-	cfg := Must(datadir.Dir(Must(daemon.NewCluster(t.Context(), o, "two")).Directory).LoadConfig(nil))
+	cfg := daemontest.Must(datadir.Dir(daemontest.Must(daemon.NewCluster(t.Context(), o, "two")).Directory).LoadConfig(nil))
 	if cfg.API.URL != "" || cfg.Gateway.URL != "" {
 		t.Errorf("the second cluster has api.url %q and gateway.url %q, want none", cfg.API.URL, cfg.Gateway.URL)
 	}
@@ -223,11 +217,11 @@ func TestNewPeerAsksForNamesAndSpace(t *testing.T) {
 		answer, answers = answers[0], answers[1:]
 		return answer
 	}
-	made := Must(daemon.Init(t.Context(), o, ""))
-	if cfg := Must(o.Dir.LoadConfig(nil)); made.Name != "choir" || cfg.Name != "ann" || cfg.Give != 20e6 {
+	made := daemontest.Must(daemon.Init(t.Context(), o, ""))
+	if cfg := daemontest.Must(o.Dir.LoadConfig(nil)); made.Name != "choir" || cfg.Name != "ann" || cfg.Give != 20e6 {
 		t.Errorf("cluster %q, member %q, lends %d", made.Name, cfg.Name, cfg.Give)
 	}
-	Must(daemon.Init(t.Context(), o, "")) // a peer that exists asks nothing
+	daemontest.Must(daemon.Init(t.Context(), o, "")) // a peer that exists asks nothing
 }
 
 func TestKuboClientsOfAnIsolatedClusterNeedAToken(t *testing.T) {
@@ -248,8 +242,8 @@ func TestKuboClientsOfAnIsolatedClusterNeedAToken(t *testing.T) {
 			if c.flag != "" {
 				o.Flags["proxy.anonymous"] = c.flag
 			}
-			dir := datadir.Dir(Must(daemon.NewCluster(t.Context(), o, fmt.Sprint("cluster", i))).Directory)
-			if got := strings.Join(Must(dir.LoadConfig(nil)).Proxy.Anonymous, ","); got != c.want {
+			dir := datadir.Dir(daemontest.Must(daemon.NewCluster(t.Context(), o, fmt.Sprint("cluster", i))).Directory)
+			if got := strings.Join(daemontest.Must(dir.LoadConfig(nil)).Proxy.Anonymous, ","); got != c.want {
 				t.Errorf("%s: cluster %d has proxy.anonymous %q, want %q", name, i, got, c.want)
 			}
 			o.Flags = map[string]string{}
@@ -263,7 +257,7 @@ func TestStopDuringARestartIsNoError(t *testing.T) {
 	runComputer(t, friend, "choir")
 	invite := inviteFrom(t, client.New(friend.Dir.Socket(), ""))
 	o := computerOptions(t, "carol")
-	Must(daemon.Join(t.Context(), o, invite))
+	daemontest.Must(daemon.Join(t.Context(), o, invite))
 	ctx, stop := context.WithCancel(t.Context())
 	err := program.Up(ctx, o, func(daemon.StartInfo) {
 		go func() {
@@ -279,5 +273,5 @@ func TestStopDuringARestartIsNoError(t *testing.T) {
 			}
 		}()
 	})
-	NoError(t, err)
+	daemontest.NoError(t, err)
 }

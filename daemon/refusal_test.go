@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -22,10 +23,10 @@ import (
 )
 
 // meetAll waits until all members know each other.
-func meetAll(r *Rig) {
+func meetAll(r *daemontest.Rig) {
 	r.T.Helper()
 	for _, p := range r.Peers {
-		kubotest.Eventually(r.T, Patience, "all members know each other", func() error {
+		kubotest.Eventually(r.T, daemontest.Patience, "all members know each other", func() error {
 			n := 0
 			for _, err := range p.Peers(r.T.Context()) {
 				if err != nil {
@@ -42,7 +43,7 @@ func meetAll(r *Rig) {
 }
 
 // lineOf returns the members that can hold a pin, in the order of its allocation.
-func lineOf(r *Rig, c cid.Cid) (line []peer.ID) {
+func lineOf(r *daemontest.Rig, c cid.Cid) (line []peer.ID) {
 	r.T.Helper()
 	e, err := client.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
 	if err != nil {
@@ -58,14 +59,14 @@ func lineOf(r *Rig, c cid.Cid) (line []peer.ID) {
 
 // pinnedTwice returns the i-th pin with two copies.
 func pinnedTwice(i int) pinset.Pin {
-	p := PinNumber(i)
+	p := daemontest.PinNumber(i)
 	p.Replication = pinset.Replication{Min: 2, Max: 2}
 	return p
 }
 
 // fallingTo pins the first CID from a number on that is assigned to a member, and returns
 // its number.
-func fallingTo(r *Rig, id peer.ID, from int) int {
+func fallingTo(r *daemontest.Rig, id peer.ID, from int) int {
 	r.T.Helper()
 	for i := from; ; i++ {
 		pin := pinnedTwice(i)
@@ -85,10 +86,10 @@ func fallingTo(r *Rig, id peer.ID, from int) int {
 // keeps a temporary copy, until the holder has room and reports its own copy.
 func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		const each = 400e6
 		set := map[string]string{"network.heartbeat": "1s", "tracker.outage": "3s", "tracker.grace": "1s", "give": "4GB"}
-		r := New(t, 0, nil)
+		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 400, Bytes: each}, true }
 		for i := range 4 {
 			set["give"] = "4GB"
@@ -105,13 +106,13 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 			r.Holders(i, home)
 		}
 		n := fallingTo(r, home, 100)
-		at := lineOf(r, SimulatedCID(n))
+		at := lineOf(r, daemontest.SimulatedCID(n))
 		next := at[2]
 		first := at[(slices.Index(at, home)+1)%2] // the other holder
 
-		awaitRefused(r, SimulatedCID(n), home)
+		awaitRefused(r, daemontest.SimulatedCID(n), home)
 		r.Holders(n, first, next)
-		s, err := alice.Status(t.Context(), SimulatedCID(n), false)
+		s, err := alice.Status(t.Context(), daemontest.SimulatedCID(n), false)
 		if err != nil || s.Copies != 2 || s.Short != 0 {
 			t.Errorf("%d copies, %d too few, %v", s.Copies, s.Short, err)
 		}
@@ -120,17 +121,17 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 				t.Errorf("the next member's copy is not temporary: %+v", h)
 			}
 		}
-		notShort(r, SimulatedCID(n))
-		lineSays(r, SimulatedCID(n), home, next)
+		notShort(r, daemontest.SimulatedCID(n))
+		lineSays(r, daemontest.SimulatedCID(n), home, next)
 
 		standIn := peerOf(r, next)
-		pin, _, err := standIn.PinOf(t.Context(), SimulatedCID(n), "") // the complete pin, because the allocation depends on all fields
+		pin, _, err := standIn.PinOf(t.Context(), daemontest.SimulatedCID(n), "") // the complete pin, because the allocation depends on all fields
 		if err != nil {
 			t.Fatal(err)
 		}
 		var word sync.Map
 		standIn.Node.(*ipfsclienttest.Fake).Break(ipfsclienttest.Faults{Before: func(_ context.Context, c ipfsclienttest.Call) error {
-			if c.Op == ipfsclienttest.OpUnpin && pinset.V1(c.CID) == SimulatedCID(n) {
+			if c.Op == ipfsclienttest.OpUnpin && pinset.V1(c.CID) == daemontest.SimulatedCID(n) {
 				word.Store("said", standIn.Daemon.Covered(context.Background(), pin, home))
 			}
 			return nil
@@ -138,11 +139,11 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 		if _, err := full.Set(t.Context(), map[string]string{"give": "3GB"}); err != nil {
 			t.Fatal(err)
 		}
-		r.Holders(n, lineOf(r, SimulatedCID(n))[:2]...)
-		if !slices.Contains(lineOf(r, SimulatedCID(n))[:2], home) {
+		r.Holders(n, lineOf(r, daemontest.SimulatedCID(n))[:2]...)
+		if !slices.Contains(lineOf(r, daemontest.SimulatedCID(n))[:2], home) {
 			t.Fatal("with more space, the pin is not assigned to the same member")
 		}
-		kubotest.Eventually(t, Patience, "the temporary copy is unpinned", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "the temporary copy is unpinned", func() error {
 			if holdsPin(t, standIn, n) {
 				return fmt.Errorf("it is still there")
 			}
@@ -155,10 +156,10 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 }
 
 // awaitRefused waits until a member is shown to refuse a CID, in all lists.
-func awaitRefused(r *Rig, c cid.Cid, by peer.ID) {
+func awaitRefused(r *daemontest.Rig, c cid.Cid, by peer.ID) {
 	r.T.Helper()
 	const why = "lent by this peer are used"
-	kubotest.Eventually(r.T, Patience, "the member refuses the pin", func() error {
+	kubotest.Eventually(r.T, daemontest.Patience, "the member refuses the pin", func() error {
 		s, err := r.Peers[0].Status(r.T.Context(), c, false)
 		if err != nil {
 			return err
@@ -170,7 +171,7 @@ func awaitRefused(r *Rig, c cid.Cid, by peer.ID) {
 		}
 		return fmt.Errorf("the holdings are %+v", s.Holdings)
 	})
-	kubotest.Eventually(r.T, Patience, "the member's queue shows the pin with the reason", func() error {
+	kubotest.Eventually(r.T, daemontest.Patience, "the member's queue shows the pin with the reason", func() error {
 		q, err := peerOf(r, by).Queue(r.T.Context(), 100)
 		if err != nil {
 			return err
@@ -185,9 +186,9 @@ func awaitRefused(r *Rig, c cid.Cid, by peer.ID) {
 }
 
 // notShort waits until a CID is not listed as having too few copies.
-func notShort(r *Rig, c cid.Cid) {
+func notShort(r *daemontest.Rig, c cid.Cid) {
 	r.T.Helper()
-	kubotest.Eventually(r.T, Patience, "not listed as lacking copies", func() error {
+	kubotest.Eventually(r.T, daemontest.Patience, "not listed as lacking copies", func() error {
 		for s, err := range client.Summaries(client.Stream(r.T.Context(), r.Peers[0], overview.ListDeficit, api.None{})) {
 			if err != nil {
 				return err
@@ -202,9 +203,9 @@ func notShort(r *Rig, c cid.Cid) {
 
 // lineSays waits until `pinfold status explain` shows which member refuses a CID, and which
 // keeps a temporary copy.
-func lineSays(r *Rig, c cid.Cid, refuser, standIn peer.ID) {
+func lineSays(r *daemontest.Rig, c cid.Cid, refuser, standIn peer.ID) {
 	r.T.Helper()
-	kubotest.Eventually(r.T, Patience, "explain shows who refuses and who keeps a temporary copy", func() error {
+	kubotest.Eventually(r.T, daemontest.Patience, "explain shows who refuses and who keeps a temporary copy", func() error {
 		e, err := client.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
 		if err != nil {
 			return err
@@ -220,7 +221,7 @@ func lineSays(r *Rig, c cid.Cid, refuser, standIn peer.ID) {
 }
 
 // peer returns the peer with this id.
-func peerOf(r *Rig, id peer.ID) *Peer {
+func peerOf(r *daemontest.Rig, id peer.ID) *daemontest.Peer {
 	r.T.Helper()
 	for _, p := range r.Peers {
 		if self, err := p.Self(r.T.Context()); err != nil {

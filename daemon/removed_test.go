@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
@@ -24,13 +25,13 @@ import (
 // were.
 func TestRestoreRemovedPins(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		const pins = 30
-		r := New(t, 2, nil)
+		r := daemontest.New(t, 2, nil)
 		ann, bob := r.Peers[0], r.Peers[1]
 		before := map[string]pinset.Pin{}
 		for i := range pins {
-			p, err := clienttest.Pin(t.Context(), ann, PinNumber(i), "")
+			p, err := clienttest.Pin(t.Context(), ann, daemontest.PinNumber(i), "")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -38,7 +39,7 @@ func TestRestoreRemovedPins(t *testing.T) {
 		}
 		r.AwaitPins(pins)
 		for i := range pins {
-			if _, err := ann.Unpin(t.Context(), pinset.Removal{CID: SimulatedCID(i)}); err != nil {
+			if _, err := ann.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(i)}); err != nil {
 				t.Fatalf("removal %d: %v", i+1, err)
 			}
 		}
@@ -47,7 +48,7 @@ func TestRestoreRemovedPins(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, Patience, "the other peer knows what was removed, and by whom", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "the other peer knows what was removed, and by whom", func() error {
 			n := 0
 			for g, err := range client.Stream(t.Context(), bob, history.ListRemoved, history.Query{}) {
 				if err != nil {
@@ -68,7 +69,7 @@ func TestRestoreRemovedPins(t *testing.T) {
 }
 
 // restoreAll restores the removed pins at the second peer in several steps.
-func restoreAll(t *testing.T, r *Rig, before map[string]pinset.Pin) {
+func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 	t.Helper()
 	pins := len(before)
 	restore := func(f history.RestoreQuery) (n int) {
@@ -87,7 +88,7 @@ func restoreAll(t *testing.T, r *Rig, before map[string]pinset.Pin) {
 	if n := restore(history.RestoreQuery{Query: history.Query{Name: "pin number 3"}}); n != 1 {
 		t.Errorf("by name: %d restored", n)
 	}
-	kubotest.Eventually(t, Patience, "the events tell that the pin was restored", func() error {
+	kubotest.Eventually(t, daemontest.Patience, "the events tell that the pin was restored", func() error {
 		var texts []string
 		for e, err := range client.Stream(t.Context(), r.Peers[0], events.List, events.Query{}) {
 			if err != nil {
@@ -119,15 +120,15 @@ func restoreAll(t *testing.T, r *Rig, before map[string]pinset.Pin) {
 // An evicted member cannot ask the others whether they have an item, so it keeps its copy.
 func TestEvictedMemberKeepsItsData(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 3, map[string]string{"tracker.grace": "3s"})
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, map[string]string{"tracker.grace": "3s"})
 		boss, out := r.Peers[0], r.Peers[2]
-		all := PinNumber(1)
+		all := daemontest.PinNumber(1)
 		all.Replication = pinset.Replication{Min: pinset.Everywhere, Max: pinset.Everywhere}
 		if _, err := clienttest.Pin(t.Context(), boss, all, "pinned:3"); err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, Patience, "the member knows that the others hold the pin", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "the member knows that the others hold the pin", func() error {
 			for _, p := range r.Peers[:2] {
 				if !out.Daemon.CoveredEarlier(t.Context(), all, p.ID(t)) {
 					return fmt.Errorf("not from %s", p.Dir)
@@ -152,8 +153,8 @@ func TestEvictedMemberKeepsItsData(t *testing.T) {
 func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 	t.Parallel()
 	for _, founderStays := range []bool{true, false} {
-		Simulated(t, func(t *testing.T) {
-			r := New(t, 2, nil)
+		daemontest.Simulated(t, func(t *testing.T) {
+			r := daemontest.New(t, 2, nil)
 			boss, out := r.Peers[0], r.Peers[1]
 			if !founderStays {
 				handOver(t, boss, out)
@@ -163,12 +164,12 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 			if err := boss.RemovePeer(t.Context(), out.ID(t)); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := clienttest.Pin(t.Context(), out, PinNumber(1), ""); err != nil {
+			if _, err := clienttest.Pin(t.Context(), out, daemontest.PinNumber(1), ""); err != nil {
 				t.Fatalf("while it cannot know: %v", err)
 			}
 			boss.Daemon.Heal()
-			kubotest.Eventually(t, Patience, "the removed member refuses pins", func() error {
-				if _, err := clienttest.Pin(t.Context(), out, PinNumber(2), ""); pinset.KindOf(err) != pinset.KindForbidden {
+			kubotest.Eventually(t, daemontest.Patience, "the removed member refuses pins", func() error {
+				if _, err := clienttest.Pin(t.Context(), out, daemontest.PinNumber(2), ""); pinset.KindOf(err) != pinset.KindForbidden {
 					return fmt.Errorf("pinning: %v", err)
 				}
 				return nil
@@ -176,11 +177,11 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 			if _, found, err := out.Health(t.Context()); err != nil || !slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == "not-a-member" }) {
 				t.Errorf("health: %+v, %v", found, err)
 			}
-			if _, err := clienttest.Pin(t.Context(), boss, PinNumber(3), ""); err != nil {
+			if _, err := clienttest.Pin(t.Context(), boss, daemontest.PinNumber(3), ""); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Minute)
-			if _, _, err := out.PinOf(t.Context(), SimulatedCID(3), ""); pinset.KindOf(err) != pinset.KindNotFound {
+			if _, _, err := out.PinOf(t.Context(), daemontest.SimulatedCID(3), ""); pinset.KindOf(err) != pinset.KindNotFound {
 				t.Errorf("it can read a new pin: %v", err)
 			}
 		})
@@ -190,8 +191,8 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 // An evicted founder leaves, and tries to join again with the same key.
 func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 3, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, nil)
 		founder, admin := r.Peers[0], r.Peers[1]
 		handOver(t, founder, admin)
 		if err := admin.RemovePeer(t.Context(), founder.ID(t)); err != nil {
@@ -223,9 +224,9 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 	t.Parallel()
 	for _, sides := range [][2]int{{1, 1}, {1, 2}, {2, 2}} { // number of members on the founder's side and on the other side
-		Simulated(t, func(t *testing.T) {
+		daemontest.Simulated(t, func(t *testing.T) {
 			n := sides[0] + sides[1]
-			r := New(t, n, nil)
+			r := daemontest.New(t, n, nil)
 			boss, rival := r.Peers[0], r.Peers[sides[0]]
 			if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: rival.ID(t), Role: "admin"}); err != nil {
 				t.Fatal(err)
@@ -238,26 +239,26 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 					o.Daemon.Cut(p.ID(t))
 				}
 			}
-			if _, err := clienttest.Pin(t.Context(), boss, PinNumber(3), ""); err != nil {
+			if _, err := clienttest.Pin(t.Context(), boss, daemontest.PinNumber(3), ""); err != nil {
 				t.Fatal(err)
 			}
 			if err := rival.RemovePeer(t.Context(), boss.ID(t)); pinset.KindOf(err) != pinset.KindForbidden {
 				t.Fatalf("an admin evicts the steward: %v", err)
 			}
 			for _, p := range r.Peers[1:sides[0]] {
-				NoError(t, rival.RemovePeer(t.Context(), p.ID(t)))
+				daemontest.NoError(t, rival.RemovePeer(t.Context(), p.ID(t)))
 			}
-			NoError(t, boss.RemovePeer(t.Context(), rival.ID(t)))
+			daemontest.NoError(t, boss.RemovePeer(t.Context(), rival.ID(t)))
 			for _, p := range r.Peers {
 				p.Daemon.Heal()
 			}
-			kubotest.Eventually(t, Patience, "one of them refuses pins", func() error {
-				if _, err := clienttest.Pin(t.Context(), rival, PinNumber(1), ""); pinset.KindOf(err) != pinset.KindForbidden {
+			kubotest.Eventually(t, daemontest.Patience, "one of them refuses pins", func() error {
+				if _, err := clienttest.Pin(t.Context(), rival, daemontest.PinNumber(1), ""); pinset.KindOf(err) != pinset.KindForbidden {
 					return fmt.Errorf("pinning: %v", err)
 				}
 				return nil
 			})
-			kubotest.Eventually(t, Patience, "the others are members of one cluster", func() error {
+			kubotest.Eventually(t, daemontest.Patience, "the others are members of one cluster", func() error {
 				for _, p := range r.Peers {
 					if a, err := client.Get(t.Context(), p, members.GetAgreement); p != rival && (err != nil || a.Members != n-1 || a.Agree != n-1) {
 						return fmt.Errorf("%s: %+v, %v", p.Dir, a, err)
@@ -265,7 +266,7 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 				}
 				return nil
 			})
-			if _, err := clienttest.Pin(t.Context(), boss, PinNumber(2), ""); err != nil {
+			if _, err := clienttest.Pin(t.Context(), boss, daemontest.PinNumber(2), ""); err != nil {
 				t.Errorf("the founder: %v", err)
 			}
 		})

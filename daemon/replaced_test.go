@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -20,10 +21,10 @@ import (
 func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 	t.Parallel()
 	for _, agrees := range []bool{true, false} {
-		Simulated(t, func(t *testing.T) {
-			r := New(t, 2, nil)
+		daemontest.Simulated(t, func(t *testing.T) {
+			r := daemontest.New(t, 2, nil)
 			boss, old := r.Peers[0], r.Peers[1]
-			join := func() (joined api.Joined, question string, p *Peer) {
+			join := func() (joined api.Joined, question string, p *daemontest.Peer) {
 				p = r.Prepare(map[string]string{"name": "p2"})
 				inv, err := client.Call(t.Context(), boss, members.Invite, members.DefaultInvite())
 				if err != nil {
@@ -50,7 +51,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 				t.Errorf("it replaces %q, want the end of %s", joined.Replaced, oldID)
 			}
 			r.Start(p)
-			kubotest.Eventually(t, Patience, "health offers what is left to do", func() error {
+			kubotest.Eventually(t, daemontest.Patience, "health offers what is left to do", func() error {
 				_, found, err := boss.Health(t.Context())
 				i := slices.IndexFunc(found, func(f health.Finding) bool { return f.Code == "same-name" })
 				if err != nil || i < 0 {

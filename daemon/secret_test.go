@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -23,18 +24,11 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func NoError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // awaitSecret waits until the peers use one secret that the state calls current and safe, and
 // returns it. It must be on their disks.
-func awaitSecret(t *testing.T, peers ...*Peer) (secret identity.Secret) {
+func awaitSecret(t *testing.T, peers ...*daemontest.Peer) (secret identity.Secret) {
 	t.Helper()
-	kubotest.Eventually(t, Patience, "the members have the same secret", func() error {
+	kubotest.Eventually(t, daemontest.Patience, "the members have the same secret", func() error {
 		secret = secretsOf(t, peers[0]).Newest()
 		for _, p := range peers {
 			if a := p.Daemon.Authority(); secretsOf(t, p).Newest() != secret || !a.IsCurrentSecret(secret) || a.SecretExposed() {
@@ -46,23 +40,23 @@ func awaitSecret(t *testing.T, peers ...*Peer) (secret identity.Secret) {
 	return secret
 }
 
-func secretsOf(t *testing.T, p *Peer) *identity.Secrets {
+func secretsOf(t *testing.T, p *daemontest.Peer) *identity.Secrets {
 	t.Helper()
 	s, err := daemon.SecretsOnDisk(p.Dir)
-	NoError(t, err)
+	daemontest.NoError(t, err)
 	return s
 }
 
-func reportsAt(t *testing.T, p *Peer, code string) bool {
+func reportsAt(t *testing.T, p *daemontest.Peer, code string) bool {
 	t.Helper()
 	_, found, err := p.Health(t.Context())
-	NoError(t, err)
+	daemontest.NoError(t, err)
 	return slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == code })
 }
 
-func appoint(t *testing.T, r *Rig, p *Peer) {
+func appoint(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
 	t.Helper()
-	NoError(t, client.Do(t.Context(), r.Peers[0], members.SetRole, members.RoleChange{ID: p.ID(t), Role: "admin"}))
+	daemontest.NoError(t, client.Do(t.Context(), r.Peers[0], members.SetRole, members.RoleChange{ID: p.ID(t), Role: "admin"}))
 	for _, q := range r.Peers {
 		eventuallyAt(t, q, p, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
 	}
@@ -70,12 +64,12 @@ func appoint(t *testing.T, r *Rig, p *Peer) {
 
 func TestEvictionChangesTheSecret(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 4, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 4, nil)
 		admin, awake, sleeper, out := r.Peers[0], r.Peers[1], r.Peers[2], r.Peers[3]
 		first := awaitSecret(t, r.Peers...)
 		r.End(sleeper)
-		NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
+		daemontest.NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
 		secret := awaitSecret(t, admin, awake)
 		r.End(admin)
 		r.Run(sleeper)
@@ -94,8 +88,8 @@ func TestEvictionChangesTheSecret(t *testing.T) {
 
 func TestEvictionsOnBothSidesOfASplit(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 4, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 4, nil)
 		left, right := r.Peers[:2], r.Peers[2:]
 		appoint(t, r, right[0])
 		for _, p := range left {
@@ -104,8 +98,8 @@ func TestEvictionsOnBothSidesOfASplit(t *testing.T) {
 				q.Daemon.Cut(p.ID(t))
 			}
 		}
-		NoError(t, left[0].RemovePeer(t.Context(), right[1].ID(t)))
-		NoError(t, right[0].RemovePeer(t.Context(), left[1].ID(t)))
+		daemontest.NoError(t, left[0].RemovePeer(t.Context(), right[1].ID(t)))
+		daemontest.NoError(t, right[0].RemovePeer(t.Context(), left[1].ID(t)))
 		known := []identity.Secret{awaitSecret(t, left...), awaitSecret(t, right...)} // each evicted peer gets that of its side
 		for _, p := range r.Peers {
 			p.Daemon.Heal()
@@ -121,14 +115,14 @@ func TestEvictionsOnBothSidesOfASplit(t *testing.T) {
 
 func TestAdminDiesWithTheNewSecret(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 4, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 4, nil)
 		dies, heir, writers := r.Peers[0], r.Peers[1], r.Peers[2:]
 		appoint(t, r, heir)
 		r.End(heir)
 		lost := identity.Secret{1}
-		NoError(t, dies.Daemon.CommitSecretHash(t.Context(), lost))
-		kubotest.Eventually(t, Patience, "a member has the hash", func() error {
+		daemontest.NoError(t, dies.Daemon.CommitSecretHash(t.Context(), lost))
+		kubotest.Eventually(t, daemontest.Patience, "a member has the hash", func() error {
 			if !writers[0].Daemon.Authority().IsCurrentSecret(lost) {
 				return errors.New("not yet")
 			}
@@ -149,19 +143,19 @@ func TestAdminDiesWithTheNewSecret(t *testing.T) {
 
 func TestAbsenceKeepsTheSecret(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 3, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, nil)
 		first := awaitSecret(t, r.Peers...)
 		r.SetPolicy("absent", "1m")
 		r.End(r.Peers[2])
-		AwaitMembers(t, r.Peers[0], 2)
+		daemontest.AwaitMembers(t, r.Peers[0], 2)
 		time.Sleep(time.Minute)
 		if awaitSecret(t, r.Peers[:2]...) != first {
 			t.Error("the secret has changed")
 		}
-		NoError(t, client.Do(t.Context(), r.Peers[0], members.RotateSecret, api.None{}))
+		daemontest.NoError(t, client.Do(t.Context(), r.Peers[0], members.RotateSecret, api.None{}))
 		r.Run(r.Peers[2])
-		AwaitMembers(t, r.Peers[0], 3)
+		daemontest.AwaitMembers(t, r.Peers[0], 3)
 		if awaitSecret(t, r.Peers...) == first {
 			t.Error("the secret has not changed")
 		}
@@ -170,7 +164,7 @@ func TestAbsenceKeepsTheSecret(t *testing.T) {
 
 func TestEvictedNodeGetsNoBlocks(t *testing.T) {
 	t.Parallel()
-	r := NewOverTCP(t, 0, nil)
+	r := daemontest.NewOverTCP(t, 0, nil)
 	r.World = nil
 	set := map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "30MB", "tracker.reserve": "0"}
 	admin, out := r.Join(set), r.Join(set)
@@ -178,7 +172,7 @@ func TestEvictedNodeGetsNoBlocks(t *testing.T) {
 	add := func(text string) (root cid.Cid) {
 		dir := files.NewMapDirectory(map[string]files.Node{text: files.NewBytesFile([]byte(text))})
 		for a, err := range admin.Daemon.Cluster().Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1}, pinset.Pin{Name: text}) {
-			NoError(t, err)
+			daemontest.NoError(t, err)
 			root = a.CID
 		}
 		return root
@@ -189,26 +183,26 @@ func TestEvictedNodeGetsNoBlocks(t *testing.T) {
 		_, err := out.Daemon.Node().Reader(ctx).Get(ctx, c)
 		return err
 	}
-	NoError(t, fetch(add("for all members"), time.Minute))
-	NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
+	daemontest.NoError(t, fetch(add("for all members"), time.Minute))
+	daemontest.NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
 	if fetch(add("not for the evicted one"), 2*time.Second) == nil {
 		t.Error("the node of the evicted peer got a block")
 	}
 }
 
-func newInvite(t *testing.T, p *Peer, o members.InviteOptions) string {
+func newInvite(t *testing.T, p *daemontest.Peer, o members.InviteOptions) string {
 	t.Helper()
 	inv, err := client.Call(t.Context(), p, members.Invite, o)
-	NoError(t, err)
+	daemontest.NoError(t, err)
 	return inv.Text
 }
 
 func TestEvictedPersonGetsNowhere(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		admin, out := r.Peers[0], r.Prepare(nil)
-		refused := func(what string, p *Peer, invite string, want error) {
+		refused := func(what string, p *daemontest.Peer, invite string, want error) {
 			t.Helper()
 			if _, err := daemon.Join(t.Context(), p.Options(), invite); !errors.Is(err, want) {
 				t.Errorf("%s: got %v, want %v", what, err, want)
@@ -216,16 +210,16 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 		}
 		old := newInvite(t, admin, members.InviteOptions{})
 		_, err := daemon.Join(t.Context(), out.Options(), old)
-		NoError(t, err)
+		daemontest.NoError(t, err)
 		r.Start(out)
-		AwaitMembers(t, admin, 3)
+		daemontest.AwaitMembers(t, admin, 3)
 		own, spare := newInvite(t, out, members.InviteOptions{}), r.Prepare(nil)
 		_, err = daemon.Join(t.Context(), spare.Options(), own) // a second key is admitted, and waits
-		NoError(t, err)
-		NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
+		daemontest.NoError(t, err)
+		daemontest.NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
 		secret := awaitSecret(t, r.Peers...)
-		_, err = clienttest.Pin(t.Context(), admin, PinNumber(1), "")
-		NoError(t, err)
+		_, err = clienttest.Pin(t.Context(), admin, daemontest.PinNumber(1), "")
+		daemontest.NoError(t, err)
 
 		eventuallyAt(t, out, out, "it is evicted", func(m pinset.Peer) bool { return m.State == "left" })
 		r.End(out)
@@ -234,9 +228,9 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 		r.Run(out)
 		r.Run(spare)
 		time.Sleep(3 * time.Minute)
-		for name, p := range map[string]*Peer{"the old key": out, "the second key": spare} {
-			_, _ = clienttest.Pin(t.Context(), p, PinNumber(2), "") // whatever this peer says, the members must not get the pin
-			if _, _, err := p.PinOf(t.Context(), SimulatedCID(1), ""); err == nil {
+		for name, p := range map[string]*daemontest.Peer{"the old key": out, "the second key": spare} {
+			_, _ = clienttest.Pin(t.Context(), p, daemontest.PinNumber(2), "") // whatever this peer says, the members must not get the pin
+			if _, _, err := p.PinOf(t.Context(), daemontest.SimulatedCID(1), ""); err == nil {
 				t.Errorf("%s has got a new pin", name)
 			}
 			if slices.Contains(secretsOf(t, p).All(), secret) {
@@ -254,21 +248,21 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 
 func TestRotateSecret(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		admin, writer := r.Peers[0], r.Peers[1]
 		first := awaitSecret(t, r.Peers...)
 		limited, unlimited := newInvite(t, writer, members.DefaultInvite()), newInvite(t, writer, members.InviteOptions{})
 		if err := client.Do(t.Context(), writer, members.RotateSecret, api.None{}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer: %v", err)
 		}
-		NoError(t, client.Do(t.Context(), admin, members.RotateSecret, api.None{}))
+		daemontest.NoError(t, client.Do(t.Context(), admin, members.RotateSecret, api.None{}))
 		secret, newcomer := awaitSecret(t, r.Peers...), r.Prepare(nil)
 		if _, err := daemon.Join(t.Context(), newcomer.Options(), unlimited); !errors.Is(err, identity.ErrInviteClosed) {
 			t.Errorf("the invite without limits: %v", err)
 		}
 		_, err := daemon.Join(t.Context(), newcomer.Options(), limited)
-		NoError(t, err)
+		daemontest.NoError(t, err)
 		if got := secretsOf(t, newcomer).All(); secret == first || !slices.Equal(got, []identity.Secret{first, secret}) {
 			t.Errorf("the newcomer has %d secrets, want the first and a new one", len(got))
 		}
@@ -278,15 +272,15 @@ func TestRotateSecret(t *testing.T) {
 
 func TestLinkOfAnEvictedAdminIsReported(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		admin, out := r.Peers[0], r.Peers[1]
 		appoint(t, r, out)
 		_, err := client.Call(t.Context(), out, link.Invite, api.BodyOf(link.LinkRequest{Name: "south", Scope: identity.LinkPin}))
-		NoError(t, err)
+		daemontest.NoError(t, err)
 		time.Sleep(10 * time.Second)
 		before := reportsAt(t, admin, "link-exposed")
-		NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
+		daemontest.NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
 		if after := reportsAt(t, admin, "link-exposed"); before || !after {
 			t.Errorf("reported before the eviction: %t, after it: %t", before, after)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -30,7 +31,7 @@ var (
 type sharedKubo struct {
 	t        *testing.T
 	node     *ipfsclient.Client
-	clusters [2]*Rig
+	clusters [2]*daemontest.Rig
 	items    []*sharedItem
 }
 
@@ -152,13 +153,13 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 	s := &sharedKubo{t: t, node: node}
 	s.must(err)
 	for i := range s.clusters {
-		s.clusters[i] = &Rig{T: t}
+		s.clusters[i] = &daemontest.Rig{T: t}
 		s.clusters[i].Join(map[string]string{"tracker.keep": "0s", "ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "tracker.reserve": "1MB"})
 		s.clusters[i].SetPolicy("replication", "1")
 		s.clusters[i].SetPolicy("trash", "0s")
 	}
 	for i := range 5 {
-		s.items = append(s.items, &sharedItem{content: Noise(byte(i), 1000+i%2*300_000)})
+		s.items = append(s.items, &sharedItem{content: daemontest.Noise(byte(i), 1000+i%2*300_000)})
 		s.store(s.items[i])
 	}
 	rnd := rand.New(rand.NewPCG(*sharedSeed, 0))

@@ -7,12 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 )
 
 func unusedAddress() string {
-	l := Must(net.Listen("tcp", "127.0.0.1:0"))
+	l := daemontest.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer l.Close()
 	return l.Addr().String()
 }
@@ -23,7 +24,7 @@ func TestMetricsAndPinningServiceHaveTheirOwnPorts(t *testing.T) {
 	metrics, pinning := unusedAddress(), unusedAddress()
 	o.Flags["metrics.listen"], o.Flags["pinning.listen"], o.Flags["api.anonymous"] = metrics, pinning, "read,pin"
 	runComputer(t, o, "archive")
-	moved := PinNumber(1)
+	moved := daemontest.PinNumber(1)
 	moved.Metadata = map[string]string{"year": "2019"}
 	if _, err := clienttest.Pin(t.Context(), client.New(o.Dir.Socket(), ""), moved, ""); err != nil {
 		t.Fatal(err)
@@ -49,13 +50,13 @@ func TestMetricsAndPinningServiceHaveTheirOwnPorts(t *testing.T) {
 		{"DELETE", byCID, "", nil, 202, ""},
 		{"GET", byCID, "", nil, 404, ""},
 	} {
-		r := Must(http.NewRequest(step.method, "http://"+step.url, strings.NewReader(step.body)))
+		r := daemontest.Must(http.NewRequest(step.method, "http://"+step.url, strings.NewReader(step.body)))
 		r.Close, r.Host = true, step.header["Host"]
 		for name, value := range step.header {
 			r.Header.Set(name, value)
 		}
-		resp := Must(http.DefaultClient.Do(r))
-		body := string(Must(io.ReadAll(resp.Body)))
+		resp := daemontest.Must(http.DefaultClient.Do(r))
+		body := string(daemontest.Must(io.ReadAll(resp.Body)))
 		resp.Body.Close()
 		if resp.StatusCode != step.status || !strings.Contains(body, step.answer) {
 			t.Errorf("%s %s with %v: %d %.300s, want %d %s", step.method, step.url, step.header, resp.StatusCode, body, step.status, step.answer)

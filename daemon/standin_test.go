@@ -9,41 +9,27 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
-	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// PinnedAt returns the i-th pin with one copy, at this member.
-func PinnedAt(i int, holder peer.ID) pinset.Pin {
-	p := PinNumber(i)
-	p.Replication, p.Include = pinset.Replication{Min: 1, Max: 1}, []peer.ID{holder}
-	return p
-}
-
-func (r *Rig) PinAt(p *Peer, i int, holder peer.ID) {
-	r.T.Helper()
-	if _, err := clienttest.Pin(r.T.Context(), p, PinnedAt(i, holder), ""); err != nil {
-		r.T.Fatal(err)
-	}
-}
 
 // TestTemporaryCopyWhileHolderIsOffline pins a CID at an offline member. Another one
 // keeps a temporary copy until the holder is back and has its own.
 func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 4, map[string]string{"network.heartbeat": "1s", "tracker.outage": "3s", "tracker.grace": "2s"})
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 4, map[string]string{"network.heartbeat": "1s", "tracker.outage": "3s", "tracker.grace": "2s"})
 		alice, away := r.Peers[0], r.Peers[3]
 		self := away.ID(t)
-		AwaitMembers(t, alice, 4)
+		daemontest.AwaitMembers(t, alice, 4)
 		r.PinAt(alice, 1, self)
 		r.Holders(1, self)
-		kubotest.Eventually(t, Patience, "the holder has reported the pin", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "the holder has reported the pin", func() error {
 			for _, p := range r.Peers[:3] {
-				if !p.Daemon.CoveredEarlier(t.Context(), PinnedAt(1, self), self) {
+				if !p.Daemon.CoveredEarlier(t.Context(), daemontest.PinnedAt(1, self), self) {
 					return fmt.Errorf("not to %s", p.Dir)
 				}
 			}
@@ -53,7 +39,7 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 		r.PinAt(alice, 2, self) // before the others notice that it is offline
 		var standIn peer.ID
 		interim := func(i int) error {
-			s, err := alice.Status(t.Context(), SimulatedCID(i), false)
+			s, err := alice.Status(t.Context(), daemontest.SimulatedCID(i), false)
 			if err != nil {
 				return err
 			}
@@ -68,9 +54,9 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 			}
 			return fmt.Errorf("nobody holds it: %+v", s.Holdings)
 		}
-		kubotest.Eventually(t, Patience, "another member holds a temporary copy", func() error { return interim(2) })
+		kubotest.Eventually(t, daemontest.Patience, "another member holds a temporary copy", func() error { return interim(2) })
 		r.PinAt(alice, 3, self)
-		kubotest.Eventually(t, Patience, "another member holds a pin made while the holder was offline", func() error { return interim(3) })
+		kubotest.Eventually(t, daemontest.Patience, "another member holds a pin made while the holder was offline", func() error { return interim(3) })
 		r.Holders(1, self) // according to its last report
 		r.Peers = r.Peers[:3]
 		r.Start(away)
@@ -88,9 +74,9 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 // The next one takes over. If all are full, the pin is reported as short with the reason.
 func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		set := map[string]string{"network.heartbeat": "1s", "tracker.outage": "3s", "tracker.grace": "2s", "give": "1GB"}
-		r := New(t, 0, nil)
+		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 700, Bytes: 700e6}, true }
 		for range 3 {
 			r.Join(set)
@@ -99,16 +85,16 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		away, alice := r.Join(set), r.Peers[0]
 		r.Peers = r.Peers[:3] // the members that stay online
 		self := away.ID(t)
-		AwaitMembers(t, alice, 4)
+		daemontest.AwaitMembers(t, alice, 4)
 		r.End(away)
 		for i := range 4 {
 			r.PinAt(alice, i, self)
 		}
 		var short pinset.Summary
-		kubotest.Eventually(t, Patience, "three members hold one temporary copy each, and one pin is short", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "three members hold one temporary copy each, and one pin is short", func() error {
 			at, without := map[peer.ID]int{}, 0
 			for i := range 4 {
-				s, err := alice.Status(t.Context(), SimulatedCID(i), false)
+				s, err := alice.Status(t.Context(), daemontest.SimulatedCID(i), false)
 				if err != nil {
 					return err
 				}
@@ -129,7 +115,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		if short.Short != 1 {
 			t.Errorf("%+v", short)
 		}
-		kubotest.Eventually(t, Patience, "the list of pins with too few copies shows it, too", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "the list of pins with too few copies shows it, too", func() error {
 			for s, err := range client.Summaries(client.Stream(t.Context(), alice, overview.ListDeficit, api.None{})) {
 				if err != nil {
 					return err
@@ -143,7 +129,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		if _, err := alice.Set(t.Context(), map[string]string{"give": "4GB"}); err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, Patience, "with more space, the pin is held", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "with more space, the pin is held", func() error {
 			s, err := alice.Status(t.Context(), short.CID, false)
 			if err == nil && s.Copies != 1 {
 				err = fmt.Errorf("%+v", s)

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
 )
@@ -47,7 +48,7 @@ func runWith(b *testing.B, path string, dir datadir.Dir, set ...string) (*proces
 	if err := p.cmd.Start(); err != nil {
 		b.Fatal(err)
 	}
-	for tick := time.NewTicker(2 * time.Millisecond); time.Since(begin) < Patience; <-tick.C {
+	for tick := time.NewTicker(2 * time.Millisecond); time.Since(begin) < daemontest.Patience; <-tick.C {
 		if _, err := p.Version(b.Context()); err == nil {
 			tick.Stop()
 			return p, time.Since(begin)

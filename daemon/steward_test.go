@@ -6,26 +6,27 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
-func changeAt(t *testing.T, p *Peer, c members.Change) {
+func changeAt(t *testing.T, p *daemontest.Peer, c members.Change) {
 	t.Helper()
 	_, err := client.Call(t.Context(), p, members.ChangeRights, api.BodyOf(c))
-	NoError(t, err)
+	daemontest.NoError(t, err)
 }
 
-func handOver(t *testing.T, p *Peer, to *Peer) {
+func handOver(t *testing.T, p *daemontest.Peer, to *daemontest.Peer) {
 	t.Helper()
 	changeAt(t, p, members.Change{Action: members.GiveSteward, Member: to.ID(t)})
 	awaitSteward(t, to, to)
 }
 
-func awaitSteward(t *testing.T, p *Peer, want *Peer) {
+func awaitSteward(t *testing.T, p *daemontest.Peer, want *daemontest.Peer) {
 	t.Helper()
-	kubotest.Eventually(t, Patience, "the peer obeys the steward", func() error {
+	kubotest.Eventually(t, daemontest.Patience, "the peer obeys the steward", func() error {
 		if s, err := client.Get(t.Context(), p, members.GetSteward); err != nil || s.ID != want.ID(t) {
 			return fmt.Errorf("%+v, %v", s, err)
 		}
@@ -48,8 +49,8 @@ func TestUnattendedPeerFollowsAfterThirtyDays(t *testing.T) {
 		{"half of the writers have not accepted", true, "writer", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			Simulated(t, func(t *testing.T) {
-				r := New(t, 4, nil)
+			daemontest.Simulated(t, func(t *testing.T) {
+				r := daemontest.New(t, 4, nil)
 				steward, claimer, keeper, other := r.Peers[0], r.Peers[1], r.Peers[2], r.Peers[3]
 				changeAt(t, steward, members.Change{Action: members.GiveRole, Member: keeper.ID(t), Role: "keeper"})
 				changeAt(t, steward, members.Change{Action: members.GiveRole, Member: other.ID(t), Role: c.otherRole})
@@ -61,7 +62,7 @@ func TestUnattendedPeerFollowsAfterThirtyDays(t *testing.T) {
 				changeAt(t, claimer, members.Change{Action: members.ClaimSteward})
 				expectAfter := func(passed time.Duration) {
 					t.Helper()
-					NoError(t, keeper.Daemon.PassTime(t.Context(), passed))
+					daemontest.NoError(t, keeper.Daemon.PassTime(t.Context(), passed))
 					time.Sleep(time.Minute)
 					if got := keeper.Daemon.Authority().Steward(); got != want {
 						t.Fatalf("after %v more, the steward is %s, want %s", passed, got, want)

@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -23,7 +24,7 @@ import (
 type hashes map[string]bool
 
 // markedAt returns what pinfold pinned on a peer's IPFS node.
-func markedAt(t testing.TB, p *Peer) hashes {
+func markedAt(t testing.TB, p *daemontest.Peer) hashes {
 	t.Helper()
 	out := hashes{}
 	for pin, err := range p.Daemon.Node().Pins(t.Context()) {
@@ -38,7 +39,7 @@ func markedAt(t testing.TB, p *Peer) hashes {
 }
 
 // assignedIn returns what each member should hold.
-func assignedIn(r *Rig) map[peer.ID]hashes {
+func assignedIn(r *daemontest.Rig) map[peer.ID]hashes {
 	r.T.Helper()
 	out := map[peer.ID]hashes{}
 	for s, err := range r.Peers[0].StatusAll(r.T.Context(), url.Values{"local": {"true"}}, nil) {
@@ -57,7 +58,7 @@ func assignedIn(r *Rig) map[peer.ID]hashes {
 
 // awaitSettled waits until each IPFS node holds exactly what is assigned to it, and returns
 // that. It calls see with every intermediate state.
-func awaitSettled(r *Rig, what string, see func(map[peer.ID]hashes)) map[peer.ID]hashes {
+func awaitSettled(r *daemontest.Rig, what string, see func(map[peer.ID]hashes)) map[peer.ID]hashes {
 	r.T.Helper()
 	ids := make([]peer.ID, len(r.Peers))
 	for i, p := range r.Peers {
@@ -68,7 +69,7 @@ func awaitSettled(r *Rig, what string, see func(map[peer.ID]hashes)) map[peer.ID
 		ids[i] = self.ID
 	}
 	var have map[peer.ID]hashes
-	kubotest.Eventually(r.T, 3*Patience, what, func() error {
+	kubotest.Eventually(r.T, 3*daemontest.Patience, what, func() error {
 		have = map[peer.ID]hashes{}
 		for i, p := range r.Peers {
 			have[ids[i]] = markedAt(r.T, p)
@@ -145,7 +146,7 @@ func smallFiles(n int) files.Directory {
 
 // checkShares compares each member's share of all copies with its share of the lent
 // space.
-func checkShares(t *testing.T, when string, r *Rig, have map[peer.ID]hashes) {
+func checkShares(t *testing.T, when string, r *daemontest.Rig, have map[peer.ID]hashes) {
 	t.Helper()
 	lent, sum, copies := map[peer.ID]uint64{}, uint64(0), 0
 	for m, err := range r.Peers[0].Peers(t.Context()) {
@@ -180,8 +181,8 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 		t.Skip("takes minutes")
 	}
 	const count, least = 400, 2
-	r := &Rig{T: t}
-	join := func(give string) *Peer {
+	r := &daemontest.Rig{T: t}
+	join := func(give string) *daemontest.Peer {
 		return r.Join(map[string]string{"give": give, "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "tracker.grace": "1s", "tracker.reserve": "0"})
 	}
 	for range 2 {
@@ -238,8 +239,8 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 	}
 	<-leaver.Done
 	leaver.Cancel = nil
-	r.Peers = slices.DeleteFunc(r.Peers, func(p *Peer) bool { return p == leaver })
-	AwaitMembers(t, r.Peers[0], 8)
+	r.Peers = slices.DeleteFunc(r.Peers, func(p *daemontest.Peer) bool { return p == leaver })
+	daemontest.AwaitMembers(t, r.Peers[0], 8)
 	left := awaitSettled(r, "nothing moves when it has left", quiet)
 	delete(drained, id)
 	if moved, _ := movement(drained, left); moved != 0 {

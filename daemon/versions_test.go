@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"
@@ -27,18 +28,18 @@ func withLaterField(value []byte) []byte {
 		panic(err)
 	}
 	fields["later"] = laterValue
-	return Must(cbor.Marshal(fields))
+	return daemontest.Must(cbor.Marshal(fields))
 }
 
-func joinWithVersion(r *Rig, version string) *Peer {
+func joinWithVersion(r *daemontest.Rig, version string) *daemontest.Peer {
 	p := r.Prepare(nil)
 	p.Version = version
 	return r.Add(p, "")
 }
 
-func awaitAgreement(r *Rig) {
+func awaitAgreement(r *daemontest.Rig) {
 	r.T.Helper()
-	kubotest.Eventually(r.T, Patience, "all members have the same state", func() error {
+	kubotest.Eventually(r.T, daemontest.Patience, "all members have the same state", func() error {
 		for _, p := range r.Peers {
 			if p.Daemon.State().Summary().Digest != r.Peers[0].Daemon.State().Summary().Digest {
 				return fmt.Errorf("%s differs", p.Dir)
@@ -48,13 +49,13 @@ func awaitAgreement(r *Rig) {
 	})
 }
 
-func compactAll(r *Rig) {
+func compactAll(r *daemontest.Rig) {
 	r.T.Helper()
 	next := r.Peers[0].Daemon.State().Epoch() + 1
 	if err := r.Peers[0].Compact(r.T.Context()); err != nil {
 		r.T.Fatal(err)
 	}
-	kubotest.Eventually(r.T, Patience, "all members have compacted", func() error {
+	kubotest.Eventually(r.T, daemontest.Patience, "all members have compacted", func() error {
 		for _, p := range r.Peers {
 			if p.Daemon.State().Epoch() != next {
 				return fmt.Errorf("%s has not", p.Dir)
@@ -68,18 +69,18 @@ func compactAll(r *Rig) {
 // changes the pin and the policy, compacts, and hands the result to a new member.
 func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		ctx, r := t.Context(), New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		ctx, r := t.Context(), daemontest.New(t, 0, nil)
 		later, old := joinWithVersion(r, "1.1.0"), joinWithVersion(r, "1.0.0")
 		appoint(t, r, old)
-		pin, kind := PinNumber(1), pinset.RecordKind[string]("later")
-		Must(later.Daemon.State().Commit(ctx, Must(kind.Set("id", laterValue)),
-			pinset.Op{Key: pin.Key(), Value: withLaterField(Must(pin.Encode()))}))
-		Must(later.Daemon.State().Commit(ctx, pinset.Op{Key: identity.PolicyKey, Value: withLaterField(Must(identity.DefaultPolicy().Encode()))}))
+		pin, kind := daemontest.PinNumber(1), pinset.RecordKind[string]("later")
+		daemontest.Must(later.Daemon.State().Commit(ctx, daemontest.Must(kind.Set("id", laterValue)),
+			pinset.Op{Key: pin.Key(), Value: withLaterField(daemontest.Must(pin.Encode()))}))
+		daemontest.Must(later.Daemon.State().Commit(ctx, pinset.Op{Key: identity.PolicyKey, Value: withLaterField(daemontest.Must(identity.DefaultPolicy().Encode()))}))
 		awaitAgreement(r)
 
-		Must(old.PinWith(ctx, pin.CID.String(), url.Values{"name": {"renamed"}, "wait": {"pinned:2"}}))
-		Must(client.Call(ctx, old, members.SetPolicy, api.BodyOf(map[string]string{"replication": "3"})))
+		daemontest.Must(old.PinWith(ctx, pin.CID.String(), url.Values{"name": {"renamed"}, "wait": {"pinned:2"}}))
+		daemontest.Must(client.Call(ctx, old, members.SetPolicy, api.BodyOf(map[string]string{"replication": "3"})))
 		awaitAgreement(r)
 		compactAll(r)
 		joinWithVersion(r, "1.0.0")
@@ -87,18 +88,18 @@ func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 
 		for i, p := range r.Peers {
 			s := p.Daemon.State()
-			got, policy := Must(s.Pin(ctx, pin.CID, "")), s.Authority().Policy()
+			got, policy := daemontest.Must(s.Pin(ctx, pin.CID, "")), s.Authority().Policy()
 			if got.Name != "renamed" || policy.Min != 3 {
 				t.Errorf("member %d lacks the changes of the old version: %+v, %+v", i, got, policy)
 			}
 			for what, value := range map[string][]byte{
-				"pin": Must(got.Encode()), "policy": Must(policy.Encode()), "record": Must(s.Records(ctx, kind.Prefix()))[kind.Key("id")],
+				"pin": daemontest.Must(got.Encode()), "policy": daemontest.Must(policy.Encode()), "record": daemontest.Must(s.Records(ctx, kind.Prefix()))[kind.Key("id")],
 			} {
 				if !bytes.Contains(value, []byte(laterValue)) {
 					t.Errorf("member %d: the %s has lost what the later version wrote", i, what)
 				}
 			}
-			if f := Finding(t, p, "state-refused"); f != nil {
+			if f := daemontest.Finding(t, p, "state-refused"); f != nil {
 				t.Errorf("member %d: %+v", i, f)
 			}
 		}
@@ -111,10 +112,10 @@ func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 
 func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		newest, old, developer := joinWithVersion(r, "1.10.0"), joinWithVersion(r, "1.9.0"), joinWithVersion(r, "2.0.0-dev")
-		if f := Finding(t, old, "update"); f == nil || f.Title != "p2 should update to pinfold 1.10.0" || !strings.Contains(f.Advice, "this computer") {
+		if f := daemontest.Finding(t, old, "update"); f == nil || f.Title != "p2 should update to pinfold 1.10.0" || !strings.Contains(f.Advice, "this computer") {
 			t.Errorf("health of the old member: %+v", f)
 		}
 		r.End(old)
@@ -125,13 +126,13 @@ func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 				t.Errorf("%s: %q, %v, want %q", p.Name, got, err, want)
 			}
 		}
-		if f := Finding(t, newest, "update"); f == nil || !strings.Contains(f.Advice, "ask the owners") {
+		if f := daemontest.Finding(t, newest, "update"); f == nil || !strings.Contains(f.Advice, "ask the owners") {
 			t.Errorf("health of another member: %+v", f)
 		}
 		old.Version = "1.10.0"
 		r.Run(old)
 		awaitAgreement(r)
-		if f := Finding(t, newest, "update"); f != nil {
+		if f := daemontest.Finding(t, newest, "update"); f != nil {
 			t.Errorf("after the update: %+v", f)
 		}
 	})
@@ -140,19 +141,19 @@ func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 // The member has returned to an older version after the cluster began to use a new feature.
 func TestMemberBelowTheFeatureLevelStartsAndSaysWhy(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		ctx, r := t.Context(), New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		ctx, r := t.Context(), daemontest.New(t, 0, nil)
 		p := joinWithVersion(r, "2.0.0")
 		r.PinAt(p, 0, p.ID(t))
 		r.Holders(0, p.ID(t))
 		r.End(p)
-		key := Must(identity.LoadKey(string(p.Dir) + "/identity.key"))
-		s := Must(daemon.OpenState(ctx, p.Dir))
+		key := daemontest.Must(identity.LoadKey(string(p.Dir) + "/identity.key"))
+		s := daemontest.Must(daemon.OpenState(ctx, p.Dir))
 		record, _ := s.Authority().Member(key.ID())
 		record.Seq, record.Level = record.Seq+1, identity.OwnLevel+1
-		Must(s.Commit(ctx, pinset.Op{Key: identity.MemberKey(key.ID()), Value: Must(record.Seal(key, s.Authority().Founding().ID()))}))
-		Must(s.Commit(ctx, pinset.Op{Key: identity.FormatKey, Value: Must(identity.EncodeFormat(record.Level))}))
-		NoError(t, s.Close())
+		daemontest.Must(s.Commit(ctx, pinset.Op{Key: identity.MemberKey(key.ID()), Value: daemontest.Must(record.Seal(key, s.Authority().Founding().ID()))}))
+		daemontest.Must(s.Commit(ctx, pinset.Op{Key: identity.FormatKey, Value: daemontest.Must(identity.EncodeFormat(record.Level))}))
+		daemontest.NoError(t, s.Close())
 
 		p.Version = "1.0.0"
 		r.Run(p)
@@ -160,7 +161,7 @@ func TestMemberBelowTheFeatureLevelStartsAndSaysWhy(t *testing.T) {
 		if !reportsAt(t, p, "state-version") || !holdsPin(t, p, 0) {
 			t.Error("want the finding state-version, and the copy still there")
 		}
-		if _, err := p.PinWith(ctx, SimulatedCID(1).String(), nil); err == nil || !strings.Contains(err.Error(), "update pinfold") {
+		if _, err := p.PinWith(ctx, daemontest.SimulatedCID(1).String(), nil); err == nil || !strings.Contains(err.Error(), "update pinfold") {
 			t.Errorf("pin: %v", err)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 )
@@ -13,8 +14,8 @@ import (
 // waits.
 func TestClientWaitsForHolderThatReturns(t *testing.T) {
 	t.Parallel()
-	for name, fail := range map[string]func(t *testing.T, r *Rig, alice, holder *Peer) (back func()){
-		"killed": func(_ *testing.T, r *Rig, _, holder *Peer) func() {
+	for name, fail := range map[string]func(t *testing.T, r *daemontest.Rig, alice, holder *daemontest.Peer) (back func()){
+		"killed": func(_ *testing.T, r *daemontest.Rig, _, holder *daemontest.Peer) func() {
 			r.End(holder)
 			return func() {
 				r.Peers = r.Peers[:1]
@@ -22,18 +23,18 @@ func TestClientWaitsForHolderThatReturns(t *testing.T) {
 				r.Peers = append(r.Peers, holder)
 			}
 		},
-		"split": func(t *testing.T, _ *Rig, alice, holder *Peer) func() {
+		"split": func(t *testing.T, _ *daemontest.Rig, alice, holder *daemontest.Peer) func() {
 			alice.Daemon.Cut(holder.ID(t))
 			return alice.Daemon.Heal
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			Simulated(t, func(t *testing.T) {
-				r := New(t, 2, map[string]string{"network.heartbeat": "1s"})
+			daemontest.Simulated(t, func(t *testing.T) {
+				r := daemontest.New(t, 2, map[string]string{"network.heartbeat": "1s"})
 				alice, holder := r.Peers[0], r.Peers[1]
 				id := holder.ID(t)
-				if _, err := clienttest.Pin(t.Context(), alice, PinnedAt(1, id), "pinned:1"); err != nil {
+				if _, err := clienttest.Pin(t.Context(), alice, daemontest.PinnedAt(1, id), "pinned:1"); err != nil {
 					t.Fatal(err)
 				}
 				found := make(chan struct{}) // closed when the holder can fetch the data
@@ -48,7 +49,7 @@ func TestClientWaitsForHolderThatReturns(t *testing.T) {
 				holder.Node.(*ipfsclienttest.Fake).Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(fetch, ipfsclienttest.OpPin)})
 				answered := make(chan error, 1)
 				go func() {
-					_, err := clienttest.Pin(t.Context(), alice, PinnedAt(2, id), "pinned:1")
+					_, err := clienttest.Pin(t.Context(), alice, daemontest.PinnedAt(2, id), "pinned:1")
 					answered <- err
 				}()
 				time.Sleep(time.Second)
@@ -77,10 +78,10 @@ func TestClientWaitsForHolderThatReturns(t *testing.T) {
 // timers take time.
 func TestWaitHasNoFixedDelay(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 5, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 5, nil)
 		pin := func(i int) {
-			if _, err := clienttest.Pin(t.Context(), r.Peers[0], PinNumber(i), "pinned"); err != nil {
+			if _, err := clienttest.Pin(t.Context(), r.Peers[0], daemontest.PinNumber(i), "pinned"); err != nil {
 				t.Fatal(err)
 			}
 		}

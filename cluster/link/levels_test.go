@@ -1,7 +1,6 @@
-package daemon_test
+package link_test
 
 import (
-	"context"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -15,56 +14,19 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/daemon"
-	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
-	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// NewCluster starts another cluster in the same network.
-func (r *Rig) NewCluster(name string, peers int, set map[string]string) *Rig {
-	r.T.Helper()
-	c := r.Elsewhere()
-	c.Name = name
-	for range peers {
-		c.Join(set)
-	}
-	return c
-}
-
-// JoinAbove adds a peer that uses the cluster below as its IPFS node.
-func (r *Rig) JoinAbove(below *Rig, set map[string]string) *Peer {
-	r.T.Helper()
-	p := r.Prepare(set)
-	p.Node = nil
-	return r.Add(p, below.Link(fmt.Sprintf("%s-p%d", r.Name, len(r.Peers)+1), 0))
-}
-
-// Link returns the invite of a new link.
-func (r *Rig) Link(name string, quota uint64) string {
-	r.T.Helper()
-	invite, err := client.Call(r.T.Context(), r.Peers[0], link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: identity.LinkPin, Quota: quota}))
-	if err != nil {
-		r.T.Fatal(err)
-	}
-	return invite.Text
-}
-
-// UseCluster makes a stopped peer use another cluster as its IPFS node.
-func (p *Peer) UseCluster(invite string) (link.UsedCluster, error) {
-	o := p.Options()
-	o.Flags = map[string]string{}
-	return daemon.JoinLink(context.Background(), o, invite)
-}
-
 // awaitStored waits until the peer reports that a pin has enough copies.
-func awaitStored(t testing.TB, p *Peer, i int) {
+func awaitStored(t testing.TB, p *daemontest.Peer, i int) {
 	t.Helper()
-	kubotest.Eventually(t, Patience, fmt.Sprintf("pin number %d has its copies", i), func() error {
-		s, err := p.Status(t.Context(), SimulatedCID(i), false)
+	kubotest.Eventually(t, daemontest.Patience, fmt.Sprintf("pin number %d has its copies", i), func() error {
+		s, err := p.Status(t.Context(), daemontest.SimulatedCID(i), false)
 		if err == nil && !s.Stored() {
 			err = fmt.Errorf("%+v", s.Holdings)
 		}
@@ -74,12 +36,12 @@ func awaitStored(t testing.TB, p *Peer, i int) {
 
 func TestPinThroughThreeLevels(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		base, middle, top := r.NewCluster("base", 2, nil), r.NewCluster("middle", 0, nil), r.NewCluster("top", 0, nil)
 		middle.JoinAbove(base, nil)
 		above := top.JoinAbove(middle, nil)
-		p := PinNumber(1)
+		p := daemontest.PinNumber(1)
 		p.Metadata = map[string]string{"album": "summer"}
 		if _, err := clienttest.Pin(t.Context(), above, p, ""); err != nil {
 			t.Fatal(err)
@@ -94,8 +56,8 @@ func TestPinThroughThreeLevels(t *testing.T) {
 
 // clusterBelow is a cluster with two peers, and a peer above that uses it as its IPFS node.
 type clusterBelow struct {
-	*Rig
-	above   *Peer
+	*daemontest.Rig
+	above   *daemontest.Peer
 	missing atomic.Bool // nobody has the data of new pins
 }
 
@@ -112,13 +74,17 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 		{"offline", pinset.StatusQueued, "cluster base: none of its members can be reached",
 			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, c.End) }, func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, c.Run) }},
 		{"without IPFS nodes", pinset.StatusWaiting, "cluster base: 0 of 2 copies: p.: the IPFS node does not work: ",
-			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *Peer) { fakeOf(p).Stop() }) },
-			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *Peer) { fakeOf(p).Start() }) }},
+			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *daemontest.Peer) { fakeOf(p).Stop() }) },
+			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *daemontest.Peer) { fakeOf(p).Start() }) }},
 		{"without the data", pinset.StatusWaiting, "cluster base: 0 of 2 copies: p.: no provider found; p.: no provider found",
 			func(_ *testing.T, c *clusterBelow) { c.missing.Store(true) }, func(_ *testing.T, c *clusterBelow) { c.missing.Store(false) }},
 		{"full", pinset.StatusRefused, "cluster base: 0 of 2 copies: p.: the data needs 700 MB, but 700 MB of the 1 GB lent by this peer are used",
-			func(t *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *Peer) { setGive(t, p, "1GB") }) },
-			func(t *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *Peer) { setGive(t, p, "2GB") }) }},
+			func(t *testing.T, c *clusterBelow) {
+				eachPeer(c.Rig, func(p *daemontest.Peer) { setGive(t, p, "1GB") })
+			},
+			func(t *testing.T, c *clusterBelow) {
+				eachPeer(c.Rig, func(p *daemontest.Peer) { setGive(t, p, "2GB") })
+			}},
 		{"closed", pinset.StatusQueued, `cluster base: access denied: an admin has removed the link "top-p1"`,
 			func(t *testing.T, c *clusterBelow) {
 				if err := client.Do(t.Context(), c.Peers[0], link.Remove, link.ByName{Name: "top-p1"}); err != nil {
@@ -128,11 +94,11 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			Simulated(t, func(t *testing.T) {
-				r := New(t, 0, nil)
+			daemontest.Simulated(t, func(t *testing.T) {
+				r := daemontest.New(t, 0, nil)
 				c := &clusterBelow{}
 				r.World.SimulatedDAG = func(k cid.Cid) (pinset.Progress, bool) {
-					return pinset.Progress{Blocks: 700, Bytes: 700e6}, k == SimulatedCID(1) || k == SimulatedCID(2) && !c.missing.Load()
+					return pinset.Progress{Blocks: 700, Bytes: 700e6}, k == daemontest.SimulatedCID(1) || k == daemontest.SimulatedCID(2) && !c.missing.Load()
 				}
 				c.Rig = r.NewCluster("base", 2, nil)
 				c.above = r.NewCluster("top", 0, nil).JoinAbove(c.Rig, nil)
@@ -140,8 +106,8 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 				awaitStored(t, c.above, 1)
 				tc.damage(t, c)
 				pinVia(t, c.above, 2)
-				kubotest.Eventually(t, Patience, "the peer above shows the reason", func() error {
-					s, err := c.above.Status(t.Context(), SimulatedCID(2), false)
+				kubotest.Eventually(t, daemontest.Patience, "the peer above shows the reason", func() error {
+					s, err := c.above.Status(t.Context(), daemontest.SimulatedCID(2), false)
 					if err == nil && (s.Copies > 0 || s.Holdings[0].Status != tc.status || !regexp.MustCompile(tc.reason).MatchString(s.Holdings[0].Error)) {
 						err = fmt.Errorf("%+v", s.Holdings)
 					}
@@ -156,22 +122,22 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 	}
 }
 
-func eachPeer(r *Rig, do func(*Peer)) {
+func eachPeer(r *daemontest.Rig, do func(*daemontest.Peer)) {
 	for _, p := range r.Peers {
 		do(p)
 	}
 }
 
-func setGive(t *testing.T, p *Peer, size string) {
+func setGive(t *testing.T, p *daemontest.Peer, size string) {
 	t.Helper()
 	if _, err := p.Set(t.Context(), map[string]string{"give": size}); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func pinVia(t *testing.T, p *Peer, i int) {
+func pinVia(t *testing.T, p *daemontest.Peer, i int) {
 	t.Helper()
-	if _, err := clienttest.Pin(t.Context(), p, PinNumber(i), ""); err != nil {
+	if _, err := clienttest.Pin(t.Context(), p, daemontest.PinNumber(i), ""); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -179,8 +145,8 @@ func pinVia(t *testing.T, p *Peer, i int) {
 // A peer lends the space that it can use in the cluster below, unless the user chooses a size.
 func TestPeerLendsSpaceOfClusterBelow(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		base, top := r.NewCluster("base", 1, nil), r.NewCluster("top", 0, nil)
 		above := top.JoinAbove(base, nil)
 		lends := func(when string, want uint64) {
@@ -210,10 +176,10 @@ func TestPeerLendsSpaceOfClusterBelow(t *testing.T) {
 // A full cluster below does not stop the other members above from storing the data.
 func TestOtherMemberStoresWhatClusterBelowRefuses(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = func(k cid.Cid) (pinset.Progress, bool) {
-			return pinset.Progress{Blocks: 700, Bytes: 700e6}, k == SimulatedCID(1) || k == SimulatedCID(2)
+			return pinset.Progress{Blocks: 700, Bytes: 700e6}, k == daemontest.SimulatedCID(1) || k == daemontest.SimulatedCID(2)
 		}
 		base, top := r.NewCluster("base", 1, nil), r.NewCluster("top", 0, nil)
 		p := r.Prepare(nil)
@@ -222,8 +188,8 @@ func TestOtherMemberStoresWhatClusterBelowRefuses(t *testing.T) {
 		top.PinAt(above, 1, above.ID(t))
 		awaitStored(t, above, 1)
 		top.PinAt(above, 2, above.ID(t))
-		kubotest.Eventually(t, Patience, "the second pin exceeds the quota", func() error {
-			s, err := above.Status(t.Context(), SimulatedCID(2), false)
+		kubotest.Eventually(t, daemontest.Patience, "the second pin exceeds the quota", func() error {
+			s, err := above.Status(t.Context(), daemontest.SimulatedCID(2), false)
 			if err == nil && (s.Holdings[0].Status != pinset.StatusRefused || !strings.Contains(s.Holdings[0].Error, "cluster base: the quota of 1 GB for top is used up (unpin something")) {
 				err = fmt.Errorf("%+v", s.Holdings)
 			}
@@ -239,8 +205,8 @@ func TestOtherMemberStoresWhatClusterBelowRefuses(t *testing.T) {
 // of them is slow. That peer must not remove pins that the other one has made.
 func TestSlowPeerAboveRemovesNoPins(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		base := r.NewCluster("base", 2, nil)
 		top := r.NewCluster("top", 0, nil)
 		top.JoinAbove(base, nil)
@@ -249,7 +215,7 @@ func TestSlowPeerAboveRemovesNoPins(t *testing.T) {
 		top.SetPolicy("replication", "1")
 		const pins = 10
 		for i := range pins {
-			for _, p := range []*Peer{base.Peers[0], top.Peers[i%2]} {
+			for _, p := range []*daemontest.Peer{base.Peers[0], top.Peers[i%2]} {
 				pinVia(t, p, i)
 			}
 		}
@@ -258,7 +224,7 @@ func TestSlowPeerAboveRemovesNoPins(t *testing.T) {
 		}
 		time.Sleep(5 * time.Minute)
 		for i := range pins {
-			s, err := base.Peers[0].Status(t.Context(), SimulatedCID(i), false)
+			s, err := base.Peers[0].Status(t.Context(), daemontest.SimulatedCID(i), false)
 			if err != nil || s.Copies != 2 || len(s.Pins) != 2 {
 				t.Errorf("pin number %d has %d copies for %d owners: %v", i, s.Copies, len(s.Pins), err)
 			}
@@ -269,8 +235,8 @@ func TestSlowPeerAboveRemovesNoPins(t *testing.T) {
 // The IPFS node of the member that answers does not work, so another member takes the file.
 func TestAddUsesMemberBelowWhoseNodeWorks(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil
 		base := r.NewCluster("base", 2, nil)
 		above := r.NewCluster("top", 0, nil).JoinAbove(base, nil)
@@ -278,7 +244,7 @@ func TestAddUsesMemberBelowWhoseNodeWorks(t *testing.T) {
 			fakeOf(broken).Stop()
 			root := addFile(t, above, broken.Dir.Socket())
 			fakeOf(broken).Start()
-			kubotest.Eventually(t, Patience, "both members below have the file", func() error {
+			kubotest.Eventually(t, daemontest.Patience, "both members below have the file", func() error {
 				for _, p := range base.Peers {
 					if _, err := fakeOf(p).DAGSize(t.Context(), root, pinset.Recursive); err != nil {
 						return err
@@ -291,11 +257,11 @@ func TestAddUsesMemberBelowWhoseNodeWorks(t *testing.T) {
 }
 
 // fakeOf returns the fake IPFS node of a peer whose cluster has a name.
-func fakeOf(p *Peer) *ipfsclienttest.Fake {
-	return p.Node.(EmbeddedNode).Node.(*ipfsclienttest.Fake)
+func fakeOf(p *daemontest.Peer) *ipfsclienttest.Fake {
+	return p.Node.(daemontest.EmbeddedNode).Node.(*ipfsclienttest.Fake)
 }
 
-func addFile(t testing.TB, p *Peer, content string) (root cid.Cid) {
+func addFile(t testing.TB, p *daemontest.Peer, content string) (root cid.Cid) {
 	t.Helper()
 	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile([]byte(content))})
 	for a, err := range p.Add(t.Context(), dir, url.Values{"cid-version": {"1"}}) {
@@ -309,8 +275,8 @@ func addFile(t testing.TB, p *Peer, content string) (root cid.Cid) {
 
 func TestLoopOfThreeClustersIsRefused(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		one, two, three := r.NewCluster("one", 1, nil), r.NewCluster("two", 1, nil), r.NewCluster("three", 1, nil)
 		two.JoinAbove(one, nil)
 		three.JoinAbove(two, nil)
@@ -329,8 +295,8 @@ func TestLoopOfThreeClustersIsRefused(t *testing.T) {
 
 func TestLinkInviteWorksOnlyForOnePeer(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		base := r.NewCluster("base", 1, nil)
 		invite := base.Link("south", 0)
 		first, second := r.Prepare(nil), r.Prepare(nil)

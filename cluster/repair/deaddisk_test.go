@@ -1,20 +1,21 @@
-package daemon_test
+package repair_test
 
 import (
 	"testing"
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 )
 
 // drainedPair returns two members. needed drains the first one, and returns how many of its copies
 // keep it from leaving.
-func drainedPair(t *testing.T) (r *Rig, alice, bob *Peer, needed func() uint64) {
-	r = New(t, 2, map[string]string{"network.heartbeat": "1s"})
+func drainedPair(t *testing.T) (r *daemontest.Rig, alice, bob *daemontest.Peer, needed func() uint64) {
+	r = daemontest.New(t, 2, map[string]string{"network.heartbeat": "1s"})
 	alice, bob = r.Peers[0], r.Peers[1]
-	AwaitMembers(t, alice, 2)
+	daemontest.AwaitMembers(t, alice, 2)
 	return r, alice, bob, func() uint64 {
 		t.Helper()
 		if err := client.Do(t.Context(), alice, members.Drain, members.ByID{ID: alice.ID(t)}); err != nil {
@@ -31,7 +32,7 @@ func drainedPair(t *testing.T) (r *Rig, alice, bob *Peer, needed func() uint64) 
 
 func TestCopiesOnAFailedDiskDoNotCount(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		r, alice, bob, needed := drainedPair(t)
 		disk := bob.Node.(*ipfsclienttest.Fake)
 		root := alice.AddNamed(t, "letter", "dear bob")
@@ -55,7 +56,7 @@ func TestCopiesOnAFailedDiskDoNotCount(t *testing.T) {
 
 func TestHolderReadsItsCopyBeforeItConfirms(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		r, alice, bob, needed := drainedPair(t)
 		disk := bob.Node.(*ipfsclienttest.Fake)
 		root := alice.AddNamed(t, "letter", "dear bob")

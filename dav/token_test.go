@@ -1,4 +1,4 @@
-package daemon_test
+package dav_test
 
 import (
 	"crypto/tls"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/dav"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -14,9 +15,9 @@ import (
 
 func TestWebDAVTokenOpensWebDAVAndNothingElse(t *testing.T) {
 	t.Parallel()
-	p, ctx := NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).Peers[0], t.Context()
-	NoError(t, client.Do(ctx, p, api.SetPhoneAccess, api.Switch{On: true}))
-	access := dav.AccessOf(Must(p.AddToken(ctx, dav.Token("laptop"), "")), Must(client.Get(ctx, p, api.GetPhoneAccess)))
+	p, ctx := daemontest.NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).Peers[0], t.Context()
+	daemontest.NoError(t, client.Do(ctx, p, api.SetPhoneAccess, api.Switch{On: true}))
+	access := dav.AccessOf(daemontest.Must(p.AddToken(ctx, dav.Token("laptop"), "")), daemontest.Must(client.Get(ctx, p, api.GetPhoneAccess)))
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
 	for _, url := range []string{access.URL, access.NetworkURL} {
 		for _, tc := range []struct {
@@ -35,13 +36,13 @@ func TestWebDAVTokenOpensWebDAVAndNothingElse(t *testing.T) {
 			{"POST", "/add", "", 403},
 			{"POST", "/login-links", "", 403},
 		} {
-			r := Must(http.NewRequestWithContext(ctx, tc.method, strings.TrimSuffix(url, "/dav/")+tc.path, nil))
+			r := daemontest.Must(http.NewRequestWithContext(ctx, tc.method, strings.TrimSuffix(url, "/dav/")+tc.path, nil))
 			r.SetBasicAuth(access.User, access.Password)
 			if name, value, ok := strings.Cut(tc.header, ": "); ok {
 				r.Header.Set(name, value)
 			}
-			resp := Must(transport.RoundTrip(r))
-			body := Must(io.ReadAll(resp.Body))
+			resp := daemontest.Must(transport.RoundTrip(r))
+			body := daemontest.Must(io.ReadAll(resp.Body))
 			if resp.StatusCode != tc.status {
 				t.Errorf("%s %s %s: %d %s, want %d", tc.method, r.URL, tc.header, resp.StatusCode, body, tc.status)
 			}

@@ -1,7 +1,8 @@
 //go:build !unix
 
-package daemon_test
+package daemontest
 
 import "time"
 
+// CPUTime is not measured on this system.
 func CPUTime() time.Duration { return 0 }

@@ -1,4 +1,4 @@
-package daemon_test
+package split_test
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -19,13 +20,13 @@ import (
 
 func TestMissingFileCostsItsSpanAndNotItsShard(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		const count, size, step = 200, 4000, 25
-		folder, data := map[string]files.Node{}, Noise(1, count*size)
+		folder, data := map[string]files.Node{}, daemontest.Noise(1, count*size)
 		for i := range count {
 			folder[fmt.Sprintf("%03d", i)] = files.NewBytesFile(data[i*size:][:size])
 		}
-		c := &coded{Rig: New(t, 0, nil)}
+		c := &coded{Rig: daemontest.New(t, 0, nil)}
 		c.keep(6, nil, files.NewMapDirectory(folder), pinset.Pin{Raid: pinset.UsualRaid})
 		for round, off := range c.Peers[1:] {
 			lying(off).Stop()
@@ -35,7 +36,7 @@ func TestMissingFileCostsItsSpanAndNotItsShard(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got := Must(io.ReadAll(body)); !bytes.Equal(got, data[i*size:][:size]) {
+				if got := daemontest.Must(io.ReadAll(body)); !bytes.Equal(got, data[i*size:][:size]) {
 					t.Errorf("file %d has other bytes", i)
 				}
 				body.Close()
@@ -51,15 +52,15 @@ func TestMissingFileCostsItsSpanAndNotItsShard(t *testing.T) {
 func TestEveryDoorReadsACodedArchiveWithTwoMembersOff(t *testing.T) {
 	t.Parallel()
 	stranger := kubotest.Start(t)
-	c := &coded{Rig: NewOverTCP(t, 0, nil), data: Noise(1, 1_500_000)}
-	c.keep(6, map[string]string{"node.listen": AnyPort, "gateway.listen": "127.0.0.1:0"}, files.NewBytesFile(c.data), pinset.Pin{Raid: pinset.UsualRaid})
-	shares := Must(client.Call(t.Context(), c.Peers[0], gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: c.root.String()})))
+	c := &coded{Rig: daemontest.NewOverTCP(t, 0, nil), data: daemontest.Noise(1, 1_500_000)}
+	c.keep(6, map[string]string{"node.listen": daemontest.AnyPort, "gateway.listen": "127.0.0.1:0"}, files.NewBytesFile(c.data), pinset.Pin{Raid: pinset.UsualRaid})
+	shares := daemontest.Must(client.Call(t.Context(), c.Peers[0], gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: c.root.String()})))
 	c.lose(t, 2, false)
 
 	download := func(door, url string, header http.Header) {
-		req := Must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
+		req := daemontest.Must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
 		req.Header = header
-		resp := Must(http.DefaultClient.Do(req))
+		resp := daemontest.Must(http.DefaultClient.Do(req))
 		defer resp.Body.Close()
 		if got, err := io.ReadAll(resp.Body); err != nil || !bytes.Equal(got, c.data) {
 			t.Errorf("%s: status %d, %d of %d bytes: %v", door, resp.StatusCode, len(got), len(c.data), err)
@@ -70,7 +71,7 @@ func TestEveryDoorReadsACodedArchiveWithTwoMembersOff(t *testing.T) {
 
 	c.SetPolicy("public", "true")
 	stranger.Run("swarm", "connect", c.Peers[0].AwaitNode(t, 1)[0])
-	if got, err := KuboCat(t, stranger, c.root.String(), 2*time.Minute, io.Discard); err != nil || !bytes.Equal(got, c.data) {
+	if got, err := daemontest.KuboCat(t, stranger, c.root.String(), 2*time.Minute, io.Discard); err != nil || !bytes.Equal(got, c.data) {
 		t.Errorf("the cluster's node: %d of %d bytes: %v", len(got), len(c.data), err)
 	}
 }

@@ -1,9 +1,8 @@
-package daemon_test
+package link_test
 
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"os"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -28,12 +28,12 @@ import (
 type kuboLevels struct {
 	*testing.T
 	kubos          []*kubotest.Daemon
-	base, mid, top *Rig
-	above          *Peer // the only peer on top
+	base, mid, top *daemontest.Rig
+	above          *daemontest.Peer // the only peer on top
 }
 
 func newKuboLevels(t *testing.T) *kuboLevels {
-	r := NewOverTCP(t, 0, nil)
+	r := daemontest.NewOverTCP(t, 0, nil)
 	r.World = nil
 	l := &kuboLevels{T: t, base: r.NewCluster("base", 0, nil), mid: r.NewCluster("middle", 0, nil), top: r.NewCluster("top", 0, nil)}
 	for range 2 {
@@ -50,20 +50,14 @@ func newKuboLevels(t *testing.T) *kuboLevels {
 func (l *kuboLevels) file(seed byte, size int) cid.Cid {
 	l.Helper()
 	name := filepath.Join(l.TempDir(), "f")
-	if err := os.WriteFile(name, Noise(seed, size), 0o600); err != nil {
+	if err := os.WriteFile(name, daemontest.Noise(seed, size), 0o600); err != nil {
 		l.Fatal(err)
 	}
 	return cid.MustParse(strings.TrimSpace(l.kubos[0].Run("add", "-Q", "--pin=false", "--cid-version=1", name)))
 }
 
-func Noise(seed byte, size int) []byte {
-	out := make([]byte, size)
-	_, _ = rand.NewChaCha8([32]byte{seed}).Read(out) // never fails
-	return out
-}
-
 // pin pins a CID on top, and waits until it has its copies.
-func (l *kuboLevels) pin(p *Peer, pin pinset.Pin) {
+func (l *kuboLevels) pin(p *daemontest.Peer, pin pinset.Pin) {
 	l.Helper()
 	if _, err := clienttest.Pin(l.Context(), p, pin, "pinned"); err != nil {
 		l.Fatal(err)
@@ -110,7 +104,7 @@ func TestThreeLevelsAboveKubo(t *testing.T) {
 
 func (l *kuboLevels) largeFiles(t *testing.T) {
 	for i, size := range []int{5_000_000, 60_000_000} {
-		content := Noise(byte(i), size)
+		content := daemontest.Noise(byte(i), size)
 		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(content)})
 		var root cid.Cid
 		for a, err := range l.above.Add(t.Context(), dir, url.Values{"cid-version": {"1"}}) {
@@ -133,8 +127,8 @@ func (l *kuboLevels) details(t *testing.T) {
 	expires := time.Now().Add(1000 * time.Hour).UTC().Truncate(time.Second)
 	l.pin(l.above, pinset.Pin{CID: film, Name: "summer film", Metadata: map[string]string{"year": "1999"}, ExpireAt: expires})
 	l.pin(l.above, pinset.Pin{CID: poster, Name: "poster", Mode: pinset.Direct})
-	for _, r := range []*Rig{l.mid, l.base} {
-		owner := map[*Rig]string{l.mid: "top-p1", l.base: "middle-p1"}[r]
+	for _, r := range []*daemontest.Rig{l.mid, l.base} {
+		owner := map[*daemontest.Rig]string{l.mid: "top-p1", l.base: "middle-p1"}[r]
 		p, _, err := r.Peers[0].PinOf(t.Context(), film, owner)
 		if err != nil || p.Name != "summer film" || p.Metadata["year"] != "1999" || p.Metadata["expires"] != expires.Format(time.RFC3339) {
 			t.Errorf("cluster %s: %+v, %v", r.Name, p, err)
@@ -151,10 +145,10 @@ func (l *kuboLevels) details(t *testing.T) {
 func (l *kuboLevels) owners(t *testing.T) {
 	other := l.top.NewCluster("other", 0, nil).JoinAbove(l.base, nil)
 	shared := l.file(20, 2_000_000)
-	for _, p := range []*Peer{l.base.Peers[0], l.above, other} {
+	for _, p := range []*daemontest.Peer{l.base.Peers[0], l.above, other} {
 		l.pin(p, pinset.Pin{CID: shared})
 	}
-	for i, p := range []*Peer{l.above, l.base.Peers[0], other} {
+	for i, p := range []*daemontest.Peer{l.above, l.base.Peers[0], other} {
 		if _, err := p.Unpin(t.Context(), pinset.Removal{CID: shared}); err != nil {
 			t.Fatal(err)
 		}
@@ -234,7 +228,7 @@ func (l *kuboLevels) severalPins(t *testing.T) {
 }
 
 func (l *kuboLevels) missingData(t *testing.T) {
-	k := SimulatedCID(1)
+	k := daemontest.SimulatedCID(1)
 	if _, err := clienttest.Pin(t.Context(), l.above, pinset.Pin{CID: k}, ""); err != nil {
 		t.Fatal(err)
 	}

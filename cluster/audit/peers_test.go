@@ -1,4 +1,4 @@
-package daemon_test
+package audit_test
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -24,8 +25,8 @@ import (
 // then the missing copies of a member that died.
 func TestAuditOfWholeCluster(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil // pins without data have no blocks to challenge
 		r.Join(nil)
 		r.Join(nil)
@@ -38,7 +39,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			root = cid.MustParse(*e.CID)
 		}
 		var a audit.Audit
-		kubotest.Eventually(t, Patience, "both members have reported the pin", func() (err error) {
+		kubotest.Eventually(t, daemontest.Patience, "both members have reported the pin", func() (err error) {
 			if a, err = client.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 0}); err != nil {
 				return err
 			}
@@ -62,7 +63,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			t.Fatalf("all is well: %+v, %d short, %v", a, n, err)
 		}
 		challenged := func(what string, met bool, broken int) {
-			kubotest.Eventually(t, Patience, what, func() error { // a busy peer may answer late
+			kubotest.Eventually(t, daemontest.Patience, what, func() error { // a busy peer may answer late
 				a, err := client.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 5})
 				if err == nil && (len(a.Tests) != 1 || a.Tests[0].Met != met || a.Broken != broken) {
 					err = fmt.Errorf("%+v", a)
@@ -72,7 +73,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		}
 		challenged("a member with the blocks passes the check", true, 0)
 		var doc audit.SignedReceipt
-		kubotest.Eventually(t, Patience, "a receipt", func() (err error) {
+		kubotest.Eventually(t, daemontest.Patience, "a receipt", func() (err error) {
 			doc, err = client.Call(t.Context(), r.Peers[1], audit.GetReceipt, api.ByCID{CID: root})
 			if err == nil && len(doc.Claims.Holders) != 2 {
 				err = fmt.Errorf("%+v", doc.Claims)

@@ -1,4 +1,4 @@
-package daemon_test
+package follow_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -45,13 +46,13 @@ func (namingNode) Connect(context.Context, ...string) error { return nil }
 
 // publishedArchive is a public cluster.
 type publishedArchive struct {
-	*Rig
+	*daemontest.Rig
 	t       *testing.T
 	records *sync.Map
 }
 
 func newPublishedArchive(t *testing.T, members int, give string, dags func(cid.Cid) (pinset.Progress, bool)) publishedArchive {
-	a := publishedArchive{New(t, 0, nil), t, new(sync.Map)}
+	a := publishedArchive{daemontest.New(t, 0, nil), t, new(sync.Map)}
 	a.World.SimulatedDAG = dags
 	for range members {
 		a.Add(a.prepareNaming(a.Rig, give), "")
@@ -60,7 +61,7 @@ func newPublishedArchive(t *testing.T, members int, give string, dags func(cid.C
 	return a
 }
 
-func (a publishedArchive) prepareNaming(r *Rig, give string) *Peer {
+func (a publishedArchive) prepareNaming(r *daemontest.Rig, give string) *daemontest.Peer {
 	p := r.Prepare(map[string]string{"give": give, "tracker.reserve": "0", "ipfs.gc": "true", "network.heartbeat": "30s"})
 	p.Node = namingNode{p.Node, a.records}
 	return p
@@ -75,7 +76,7 @@ func (a publishedArchive) publish() string {
 	return p.Name
 }
 
-func (a publishedArchive) volunteer(name, give string) *Peer {
+func (a publishedArchive) volunteer(name, give string) *daemontest.Peer {
 	a.t.Helper()
 	r := a.Elsewhere()
 	p := a.prepareNaming(r, give)
@@ -89,7 +90,7 @@ func (a publishedArchive) volunteer(name, give string) *Peer {
 
 // awaitShare waits until a volunteer has read a list with the given number of items, or any list
 // for 0, and its node has its share and nothing else. It returns the CIDs on the node.
-func awaitShare(t *testing.T, p *Peer, total int) (share follow.Share, held map[cid.Cid]bool) {
+func awaitShare(t *testing.T, p *daemontest.Peer, total int) (share follow.Share, held map[cid.Cid]bool) {
 	t.Helper()
 	kubotest.Eventually(t, 10*time.Minute, "the volunteer has its share", func() error {
 		time.Sleep(5 * time.Second)
@@ -115,7 +116,7 @@ func awaitShare(t *testing.T, p *Peer, total int) (share follow.Share, held map[
 func (a publishedArchive) pinItems(from, to int) {
 	a.t.Helper()
 	for i := from; i < to; i++ {
-		if _, err := clienttest.Pin(a.t.Context(), a.Peers[0], PinNumber(i), ""); err != nil {
+		if _, err := clienttest.Pin(a.t.Context(), a.Peers[0], daemontest.PinNumber(i), ""); err != nil {
 			a.t.Fatal(err)
 		}
 	}
@@ -127,13 +128,13 @@ const itemSize = 10_000_000
 func simulateItems(n int) func(cid.Cid) (pinset.Progress, bool) {
 	items := map[cid.Cid]bool{}
 	for i := range n {
-		items[SimulatedCID(i)] = true
+		items[daemontest.SimulatedCID(i)] = true
 	}
 	return func(k cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 1, Bytes: itemSize}, items[k] }
 }
 
 func TestTenVolunteersHaveMostOfAnArchive(t *testing.T) {
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 1, "1TB", simulateItems(1000))
 		a.pinItems(0, 1000)
 		name, together := a.publish(), map[cid.Cid]bool{}
@@ -154,7 +155,7 @@ func TestTenVolunteersHaveMostOfAnArchive(t *testing.T) {
 }
 
 func TestVolunteerFollowsChanges(t *testing.T) {
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 1, "1TB", simulateItems(100))
 		a.pinItems(0, 20)
 		v := a.volunteer(a.publish(), "205MB")
@@ -166,7 +167,7 @@ func TestVolunteerFollowsChanges(t *testing.T) {
 		time.Sleep(15 * time.Minute)
 		share, held := awaitShare(t, v, 100)
 		for i := range 20 {
-			delete(held, SimulatedCID(i))
+			delete(held, daemontest.SimulatedCID(i))
 		}
 		if share.Items != 20 || len(held) < 5 {
 			t.Errorf("the full volunteer has taken %d new items: %+v", len(held)-1, share)
@@ -176,9 +177,9 @@ func TestVolunteerFollowsChanges(t *testing.T) {
 
 func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 	for _, raid := range []pinset.Raid{0, 2<<8 | 1} {
-		Simulated(t, func(t *testing.T) {
+		daemontest.Simulated(t, func(t *testing.T) {
 			a := newPublishedArchive(t, 3, "8MB", nil)
-			data, source := Noise(1, 3_000_000), a.World.Node()
+			data, source := daemontest.Noise(1, 3_000_000), a.World.Node()
 			var root cid.Cid
 			dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(data)})
 			for added, err := range source.Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1, Chunker: "size-50000"}, "source") {
@@ -190,7 +191,7 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 			if _, err := clienttest.Pin(t.Context(), a.Peers[0], pinset.Pin{CID: root, Split: true, Raid: raid}, ""); err != nil {
 				t.Fatal(err)
 			}
-			kubotest.Eventually(t, Patience, "the parts have their copies", func() error {
+			kubotest.Eventually(t, daemontest.Patience, "the parts have their copies", func() error {
 				s, err := a.Peers[0].Status(t.Context(), root, false)
 				if err == nil && (s.Archive == nil || s.Archive.Copies < 2) {
 					err = fmt.Errorf("%+v", s.Archive)

@@ -1,4 +1,4 @@
-package daemon_test
+package follow_test
 
 import (
 	"flag"
@@ -14,25 +14,16 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 var followFiles = flag.Int("follow.files", 30, "number of files in the folder that TestFollowFolder follows")
 
-func (p *Peer) Follow(t *testing.T, r follow.SourceRequest) follow.Source {
-	t.Helper()
-	s, err := client.Call(t.Context(), p, follow.Add, api.BodyOf(r))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-func syncSource(t *testing.T, p *Peer, name string) follow.Source {
+func syncSource(t *testing.T, p *daemontest.Peer, name string) follow.Source {
 	t.Helper()
 	s, err := client.Call(t.Context(), p, follow.Sync, follow.SyncQuery{Name: name})
 	if err != nil {
@@ -41,7 +32,7 @@ func syncSource(t *testing.T, p *Peer, name string) follow.Source {
 	return s
 }
 
-func awaitSource(t *testing.T, p *Peer, name, what string, want func(follow.Source) bool) {
+func awaitSource(t *testing.T, p *daemontest.Peer, name, what string, want func(follow.Source) bool) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, what, func() error {
 		all, err := client.Get(t.Context(), p, follow.List)
@@ -50,19 +41,6 @@ func awaitSource(t *testing.T, p *Peer, name, what string, want func(follow.Sour
 		}
 		return err
 	})
-}
-
-func (p *Peer) Warnings(t *testing.T) (out []health.Finding) {
-	t.Helper()
-	_, all, err := p.Health(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return slices.DeleteFunc(all, func(f health.Finding) bool { return !f.Severity.AtLeast(health.Warning) })
-}
-
-func (p *Peer) WarnsOf(t *testing.T, code string) bool {
-	return slices.ContainsFunc(p.Warnings(t), func(f health.Finding) bool { return f.Code == code })
 }
 
 func writeOldFile(t *testing.T, path, text string) {
@@ -82,9 +60,9 @@ func kuboAdd(t *testing.T, k *kubotest.Daemon, text string, flags ...string) str
 }
 
 // followRig returns two members with a Kubo each.
-func followRig(t *testing.T) (r *Rig, a, b *kubotest.Daemon) {
+func followRig(t *testing.T) (r *daemontest.Rig, a, b *kubotest.Daemon) {
 	dht := kubotest.Set("Routing.Type", "dhtserver")
-	r, a, b = &Rig{T: t}, kubotest.Start(t, dht), kubotest.Start(t, dht)
+	r, a, b = &daemontest.Rig{T: t}, kubotest.Start(t, dht), kubotest.Start(t, dht)
 	kubotest.Connect(t, a, b)
 	for _, k := range []*kubotest.Daemon{a, b} {
 		r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": k.API, "give": "1GB", "tracker.reserve": "1MB"})
@@ -167,7 +145,7 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 
 func TestFollowFolder(t *testing.T) {
 	t.Parallel()
-	r, kubo := &Rig{T: t}, kubotest.Start(t)
+	r, kubo := &daemontest.Rig{T: t}, kubotest.Start(t)
 	embedded := map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "1GB", "tracker.reserve": "1MB"}
 	r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "tracker.reserve": "1MB"})
 	r.Join(embedded)

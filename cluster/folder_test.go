@@ -1,4 +1,4 @@
-package daemon_test
+package cluster_test
 
 import (
 	"bytes"
@@ -24,23 +24,15 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// NamedFiles returns a folder in which each file has 20 kB for each letter of its name.
-func NamedFiles(names ...string) files.Directory {
-	entries := map[string]files.Node{}
-	for _, name := range names {
-		entries[name] = files.NewBytesFile(Noise(name[0]+name[len(name)-1], 20_000*len(name)))
-	}
-	return files.NewMapDirectory(entries)
-}
-
 // addAlbum adds a folder that only the given peers hold. The first one adds it.
-func addAlbum(t testing.TB, name string, dir files.Directory, holders ...*Peer) (root cid.Cid) {
+func addAlbum(t testing.TB, name string, dir files.Directory, holders ...*daemontest.Peer) (root cid.Cid) {
 	t.Helper()
 	template := pinset.Pin{Name: name, Replication: pinset.Replication{Min: len(holders), Max: len(holders)}}
 	for _, p := range holders {
@@ -60,7 +52,7 @@ func addAlbum(t testing.TB, name string, dir files.Directory, holders ...*Peer) 
 }
 
 // awaitVersions waits until a peer knows n versions of an item, and returns them.
-func awaitVersions(t testing.TB, p *Peer, k cid.Cid, n int) (versions []cluster.Version) {
+func awaitVersions(t testing.TB, p *daemontest.Peer, k cid.Cid, n int) (versions []cluster.Version) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, "the peer knows all versions", func() (err error) {
 		if versions, err = client.Call(t.Context(), p, cluster.ListVersions, cluster.VersionQuery{CID: k}); err == nil && len(versions) != n {
@@ -71,7 +63,7 @@ func awaitVersions(t testing.TB, p *Peer, k cid.Cid, n int) (versions []cluster.
 	return versions
 }
 
-func awaitCopy(t testing.TB, p *Peer, k cid.Cid) {
+func awaitCopy(t testing.TB, p *daemontest.Peer, k cid.Cid) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, "the peer holds the version", func() error {
 		if l, err := p.Daemon.Tracker().Local(t.Context(), k); err != nil || l.Status != pinset.StatusPinned {
@@ -81,7 +73,7 @@ func awaitCopy(t testing.TB, p *Peer, k cid.Cid) {
 	})
 }
 
-func expectFiles(t *testing.T, p *Peer, k cid.Cid, want string) {
+func expectFiles(t *testing.T, p *daemontest.Peer, k cid.Cid, want string) {
 	t.Helper()
 	page, err := client.Call(t.Context(), p, cluster.ListFolder, cluster.FolderQuery{CID: k, Search: "."})
 	var names []string
@@ -93,9 +85,9 @@ func expectFiles(t *testing.T, p *Peer, k cid.Cid, want string) {
 	}
 }
 
-func addTo(t *testing.T, p *Peer, k cid.Cid, path string, names ...string) cid.Cid {
+func addTo(t *testing.T, p *daemontest.Peer, k cid.Cid, path string, names ...string) cid.Cid {
 	t.Helper()
-	made, err := p.AddToFolder(t.Context(), api.FolderChange{CID: k, Path: path}, NamedFiles(names...))
+	made, err := p.AddToFolder(t.Context(), api.FolderChange{CID: k, Path: path}, daemontest.NamedFiles(names...))
 	if err != nil {
 		t.Errorf("add %q: %v", names, err)
 		return k
@@ -105,13 +97,13 @@ func addTo(t *testing.T, p *Peer, k cid.Cid, path string, names ...string) cid.C
 
 func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 	t.Parallel()
-	r := NewOverTCP(t, 0, nil)
+	r := daemontest.NewOverTCP(t, 0, nil)
 	r.World = nil
 	embedded := r.Join(map[string]string{"ipfs.node": "embedded", "give": "100MB", "tracker.reserve": "0"})
 	kubo := r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubotest.Start(t).API, "give": "100MB", "tracker.reserve": "0"})
-	for i, holder := range []*Peer{embedded, kubo} {
-		other, own := []*Peer{kubo, embedded}[i], fmt.Sprint("a-file-in-two-blocks.", i)
-		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": NamedFiles(own, "b.jpg")}), holder)
+	for i, holder := range []*daemontest.Peer{embedded, kubo} {
+		other, own := []*daemontest.Peer{kubo, embedded}[i], fmt.Sprint("a-file-in-two-blocks.", i)
+		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": daemontest.NamedFiles(own, "b.jpg")}), holder)
 		awaitVersions(t, other, first, 1)
 		second := addTo(t, other, first, "d", "c.jpg")
 		awaitCopy(t, other, second) // the only copy so far
@@ -148,21 +140,21 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 
 func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 	t.Parallel()
-	r := NewOverTCP(t, 0, nil)
+	r := daemontest.NewOverTCP(t, 0, nil)
 	r.World = nil
 	embedded := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "100MB", "tracker.reserve": "0"})
 	kubo := r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubotest.Start(t).API, "give": "100MB", "tracker.reserve": "0"})
-	for i, holder := range []*Peer{embedded, kubo} {
-		other, own := []*Peer{kubo, embedded}[i], fmt.Sprint("a.", i)
-		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": NamedFiles(own, "b.jpg")}), holder)
+	for i, holder := range []*daemontest.Peer{embedded, kubo} {
+		other, own := []*daemontest.Peer{kubo, embedded}[i], fmt.Sprint("a.", i)
+		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": daemontest.NamedFiles(own, "b.jpg")}), holder)
 		awaitVersions(t, other, first, 1)
 		move := func(q cluster.MoveQuery) (api.NewVersion, error) {
 			q.CID = first
 			return client.Call(t.Context(), other, cluster.MoveInFolder, q)
 		}
-		Must(client.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}))
-		Must(move(cluster.MoveQuery{Path: "d/b.jpg", Into: new(""), Name: new("c #1?.jpg")}))
-		last := cid.MustParse(Must(move(cluster.MoveQuery{Path: "d", Into: new("e")})).CID)
+		daemontest.Must(client.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}))
+		daemontest.Must(move(cluster.MoveQuery{Path: "d/b.jpg", Into: new(""), Name: new("c #1?.jpg")}))
+		last := cid.MustParse(daemontest.Must(move(cluster.MoveQuery{Path: "d", Into: new("e")})).CID)
 		awaitVersions(t, holder, first, 4)
 		awaitCopy(t, holder, last)
 		expectFiles(t, holder, last, "c #1?.jpg e/d/"+own)
@@ -181,11 +173,11 @@ func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 
 func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil
 		a, b := r.Join(nil), r.Join(nil)
-		first := addAlbum(t, "Photos", NamedFiles("1.jpg", "2.jpg"), a, b)
+		first := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg", "2.jpg"), a, b)
 		awaitCopy(t, b, first)
 		var uploads sync.WaitGroup
 		for _, name := range []string{"3.jpg", "4.jpg"} {
@@ -229,17 +221,17 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 // An older version that becomes the newest one again is the model for all later ones.
 func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil
 		a, ctx := r.Join(nil), t.Context()
-		first := addAlbum(t, "Photos", NamedFiles("1.jpg"), a)
+		first := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg"), a)
 		change := func(k cid.Cid, expiry time.Time, copies int) {
 			_, _, err := a.Daemon.Cluster().ChangePin(ctx, k, "", func(p pinset.Pin, _ bool) (pinset.Pin, error) {
 				p.ExpireAt, p.Replication.Max = expiry, copies
 				return p, nil
 			})
-			NoError(t, err)
+			daemontest.NoError(t, err)
 		}
 		expectFirst := func(after string, versions, copies int) {
 			all := awaitVersions(t, a, first, versions)
@@ -252,26 +244,26 @@ func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 		}
 		second := addTo(t, a, first, "", "2.jpg")
 		change(second, time.Now().Add(time.Hour), 1)
-		Must(client.Call(ctx, a, cluster.RemoveFromFolder, api.FolderChange{CID: second, Path: "2.jpg"}))
+		daemontest.Must(client.Call(ctx, a, cluster.RemoveFromFolder, api.FolderChange{CID: second, Path: "2.jpg"}))
 		expectFirst("a removal", 2, 1)
 
 		third := addTo(t, a, first, "", "3.jpg")
 		change(first, time.Now().Add(time.Hour), 1)
 		change(third, time.Time{}, 3)
-		Must(client.Call(ctx, a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: third.String()}))
+		daemontest.Must(client.Call(ctx, a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: third.String()}))
 		expectFirst("an undo", 3, 3)
 	})
 }
 
 func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil
 		a, ctx := r.Join(nil), t.Context()
-		root, twin := addAlbum(t, "Photos", NamedFiles("1.jpg", "2.jpg"), a), addAlbum(t, "Twin", NamedFiles("2.jpg"), a)
+		root, twin := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg", "2.jpg"), a), addAlbum(t, "Twin", daemontest.NamedFiles("2.jpg"), a)
 		second, err := a.PinWith(ctx, root.String(), url.Values{"name": {"Copy"}, "separate": {"true"}})
-		NoError(t, err)
+		daemontest.NoError(t, err)
 		expect := func(k cid.Cid, owner, name string, want int) {
 			t.Helper()
 			versions, err := client.Call(ctx, a, cluster.ListVersions, cluster.VersionQuery{CID: k, Owner: &owner})
@@ -279,11 +271,11 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 				t.Errorf("%s has the versions %v, want %d: %v", name, versions, want, err)
 			}
 		}
-		_, err = a.AddToFolder(ctx, api.FolderChange{CID: root, Owner: second.Pin.Owner}, NamedFiles("3.jpg"))
-		NoError(t, err)
+		_, err = a.AddToFolder(ctx, api.FolderChange{CID: root, Owner: second.Pin.Owner}, daemontest.NamedFiles("3.jpg"))
+		daemontest.NoError(t, err)
 		expect(root, "", "Photos", 1)
 		made, err := client.Call(ctx, a, cluster.RemoveFromFolder, api.FolderChange{CID: root, Path: "1.jpg"})
-		NoError(t, err)
+		daemontest.NoError(t, err)
 		expect(twin, made.Owner, "Photos", 2)
 		expect(twin, "", "Twin", 1)
 		expect(root, second.Pin.Owner, "Copy", 2)
@@ -292,13 +284,13 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 
 func TestRefusedChangesToAFolder(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 0, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil
 		a, small := r.Join(nil), r.Join(map[string]string{"give": "2MB"})
 		large := strings.Repeat("x", 150) + ".jpg" // 3 MB
-		root, twin := addAlbum(t, "Photos", NamedFiles("1.jpg", "2.jpg", large), a), addAlbum(t, "Twin", NamedFiles("2.jpg", large), a)
-		foreign := addAlbum(t, "Foreign", NamedFiles("1.jpg"), a)
+		root, twin := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg", "2.jpg", large), a), addAlbum(t, "Twin", daemontest.NamedFiles("2.jpg", large), a)
+		foreign := addAlbum(t, "Foreign", daemontest.NamedFiles("1.jpg"), a)
 		if _, _, err := a.Daemon.Cluster().Pin(t.Context(), pinset.Pin{CID: foreign, Name: "Foreign", Owner: "app", Include: []peer.ID{a.ID(t)}}); err != nil {
 			t.Fatal(err)
 		}
@@ -307,7 +299,7 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 		}
 		awaitVersions(t, small, root, 1)
 		for _, row := range []struct {
-			p    *Peer
+			p    *daemontest.Peer
 			k    cid.Cid
 			says string
 		}{{small, root, "must fetch all of it"}, {a, foreign, "belongs to another program"}} {
@@ -334,7 +326,7 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 // on the first page have 12 megapixels. Run it with -benchtime 1x.
 func BenchmarkFirstThumbnails(b *testing.B) {
 	picture := image.NewYCbCr(image.Rect(0, 0, 4000, 3000), image.YCbCrSubsampleRatio420)
-	for i, n := range Noise(1, len(picture.Y)) {
+	for i, n := range daemontest.Noise(1, len(picture.Y)) {
 		picture.Y[i] = byte(i%4000/20) + n%24
 	}
 	var photo bytes.Buffer
@@ -343,7 +335,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 	}
 	for _, node := range []string{"embedded", "kubo"} {
 		b.Run(node, func(b *testing.B) {
-			r := NewOverTCP(b, 0, nil)
+			r := daemontest.NewOverTCP(b, 0, nil)
 			r.World = nil
 			set := map[string]string{"ipfs.node": node, "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"}
 			if node == "kubo" {
@@ -360,7 +352,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 				photos[fmt.Sprintf("IMG_%05d.jpg", i)] = files.NewReaderFile(content)
 			}
 			root := addAlbum(b, "Photos", files.NewMapDirectory(photos), holder)
-			for name, p := range map[string]*Peer{"holder": holder, "other": other} {
+			for name, p := range map[string]*daemontest.Peer{"holder": holder, "other": other} {
 				kubotest.Eventually(b, time.Minute, "the page knows the copy", func() error {
 					if it, err := client.Call(b.Context(), p, overview.GetItem, overview.OneItem{CID: root}); err != nil || len(it.Holders) == 0 {
 						return fmt.Errorf("%+v, %w", it, err)
@@ -377,7 +369,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 }
 
 // timeThumbnails loads the page of an item, and then five thumbnails at once, as a browser does.
-func timeThumbnails(b *testing.B, p *Peer, root cid.Cid) (page, first, five time.Duration) {
+func timeThumbnails(b *testing.B, p *daemontest.Peer, root cid.Cid) (page, first, five time.Duration) {
 	jar, _ := cookiejar.New(nil)
 	get := func(address string) (*http.Response, []byte) {
 		resp, err := (&http.Client{Jar: jar}).Get(address)

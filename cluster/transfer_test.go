@@ -1,8 +1,6 @@
-package daemon_test
+package cluster_test
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,51 +13,24 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// ExportState returns the exported lines, and the digest in the last one.
-func (p *Peer) ExportState(t *testing.T) (lines []byte, digest string) {
-	t.Helper()
-	var last []byte
-	for line, err := range p.Export(t.Context()) {
-		if err != nil {
-			t.Fatal(err)
-		}
-		last = bytes.Clone(line)
-		lines = append(append(lines, line...), '\n')
-	}
-	var end struct{ Digest string }
-	if err := json.Unmarshal(last, &end); err != nil || end.Digest == "" {
-		t.Fatalf("the last line: %s, %v", last, err)
-	}
-	return lines, end.Digest
-}
-
-func (p *Peer) ImportState(t *testing.T, lines []byte, o pinset.ImportOptions) pinset.Import {
-	t.Helper()
-	out, err := p.Import(t.Context(), bytes.NewReader(lines), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	out.By = ""
-	return out
-}
-
 // TestExportAndImport imports an export into a new cluster. Both then have the same
 // digest. A second import changes nothing, and an interrupted one can be repeated.
 func TestExportAndImport(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		const pins = 1200 // more than two deltas
-		r := New(t, 1, nil)
+		r := daemontest.New(t, 1, nil)
 		old := r.Peers[0]
 		var group errgroup.Group
 		group.SetLimit(64) // concurrent pins share a sync of the disk
 		for i := range pins {
-			p := PinNumber(i)
+			p := daemontest.PinNumber(i)
 			if i%7 == 0 {
 				p.Owner, p.Mode, p.Tags, p.Metadata = "zoë", pinset.Direct, []string{"eu"}, map[string]string{"k": "\"v\" <č>"}
 				p.Replication, p.ExpireAt = pinset.Replication{Min: 2, Max: 5}, time.Now().Add(1000*time.Hour)
@@ -73,7 +44,7 @@ func TestExportAndImport(t *testing.T) {
 			t.Fatal(err)
 		}
 		lines, digest := old.ExportState(t)
-		fresh := New(t, 1, nil).Peers[0]
+		fresh := daemontest.New(t, 1, nil).Peers[0]
 		want := pinset.Import{DryRun: true, Lines: pins, Added: pins, BadLines: []pinset.BadLine{}, Source: "pinfold", Signed: true}
 		if diff := cmp.Diff(want, fresh.ImportState(t, lines, pinset.ImportOptions{DryRun: true})); diff != "" {
 			t.Errorf("dry (-want +got)\n%s", diff)
@@ -101,7 +72,7 @@ func TestExportAndImport(t *testing.T) {
 			t.Error("the lines of the pins differ")
 		}
 		// Existing pins that differ stay, unless the import replaces them.
-		p := PinNumber(1)
+		p := daemontest.PinNumber(1)
 		p.Name = "changed there"
 		if _, err := clienttest.Pin(t.Context(), fresh, p, ""); err != nil {
 			t.Fatal(err)
@@ -125,7 +96,7 @@ func TestImportFromIPFSCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := NewOverTCP(t, 1, nil).Peers[0]
+	p := daemontest.NewOverTCP(t, 1, nil).Peers[0]
 	got := p.ImportState(t, raw, pinset.ImportOptions{})
 	want := pinset.Import{Lines: 6, Added: 4, Expired: 1, Dropped: 1, Bad: 1, Source: "ipfs-cluster"}
 	bad := got.BadLines

@@ -1,4 +1,4 @@
-package daemon_test
+package plan_test
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -13,15 +14,15 @@ import (
 )
 
 // unequal starts peers that lend 1, 1, 2 and 4 TB, with pins of known size.
-func unequal(t *testing.T, pins int) *Rig {
+func unequal(t *testing.T, pins int) *daemontest.Rig {
 	t.Helper()
-	r := New(t, 1, map[string]string{"tracker.grace": "1s"})
+	r := daemontest.New(t, 1, map[string]string{"tracker.grace": "1s"})
 	for _, give := range []string{"1TB", "2TB", "4TB"} {
 		r.Join(map[string]string{"give": give, "tracker.grace": "1s"})
 	}
-	PinAll(t, r.Peers[0], 16, 0, pins)
+	daemontest.PinAll(t, r.Peers[0], 16, 0, pins)
 	r.AwaitPins(pins)
-	kubotest.Eventually(t, Patience, "all peers know all sizes", func() error {
+	kubotest.Eventually(t, daemontest.Patience, "all peers know all sizes", func() error {
 		for _, p := range r.Peers {
 			if o, err := client.Call(t.Context(), p, plan.Get, plan.Query{}); err != nil || o.Unsized > 0 {
 				return fmt.Errorf("%s does not know the size of %d pins: %w", p.Dir, o.Unsized, err)
@@ -36,7 +37,7 @@ func unequal(t *testing.T, pins int) *Rig {
 // leaves.
 func TestPlanComesTrue(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		r := unequal(t, 60)
 		o, err := client.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p4"}})
 		if err != nil || o.Pins != 60 || o.Moved.Copies == 0 || o.Moved.Bytes == 0 || o.Short.After != 0 {
@@ -48,12 +49,12 @@ func TestPlanComesTrue(t *testing.T) {
 		<-r.Peers[3].Done
 		r.Peers[3].Cancel = nil
 		r.Peers = r.Peers[:3]
-		AwaitMembers(t, r.Peers[0], 3)
+		daemontest.AwaitMembers(t, r.Peers[0], 3)
 		held := map[string]uint64{}
-		kubotest.Eventually(t, Patience, "the others hold it", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "the others hold it", func() error {
 			clear(held)
 			for i := range 60 {
-				s, err := r.Peers[0].Status(t.Context(), SimulatedCID(i), false)
+				s, err := r.Peers[0].Status(t.Context(), daemontest.SimulatedCID(i), false)
 				if err != nil {
 					return err
 				}
@@ -78,13 +79,13 @@ func TestPlanComesTrue(t *testing.T) {
 
 func TestExplainAndBalance(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		r := unequal(t, 40)
-		e, err := client.Call(t.Context(), r.Peers[1], plan.Explain, api.ByCID{CID: SimulatedCID(7)})
+		e, err := client.Call(t.Context(), r.Peers[1], plan.Explain, api.ByCID{CID: daemontest.SimulatedCID(7)})
 		if err != nil || len(e.Pins) != 1 {
 			t.Fatalf("%+v, %v", e, err)
 		}
-		_, holders, err := r.Peers[0].PinOf(t.Context(), SimulatedCID(7), "")
+		_, holders, err := r.Peers[0].PinOf(t.Context(), daemontest.SimulatedCID(7), "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +98,7 @@ func TestExplainAndBalance(t *testing.T) {
 		if err != nil || len(b.Members) != 4 || b.Pins != 40 || b.Spread.Mean <= 0 || b.Spread.Most < b.Spread.Mean {
 			t.Errorf("%+v, %v", b, err)
 		}
-		kubotest.Eventually(t, Patience, "the members use what is assigned to them", func() error {
+		kubotest.Eventually(t, daemontest.Patience, "the members use what is assigned to them", func() error {
 			b, err := client.Get(t.Context(), r.Peers[1], plan.GetBalance)
 			for _, m := range b.Members {
 				if err == nil && m.Used != m.Assigned.Bytes {

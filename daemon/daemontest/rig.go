@@ -1,9 +1,12 @@
-package daemon_test
+// Package daemontest runs whole peers in the process of a test, in virtual time or over TCP on
+// loopback. For peers that are processes of their own, see package testnettest.
+package daemontest
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +16,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 	"github.com/multiformats/go-multihash"
 
@@ -31,7 +35,8 @@ import (
 	"github.com/pinfold/pinfold/testnet/sim"
 )
 
-func TestMain(m *testing.M) {
+// Main runs the tests with their temporary files in memory. Call it from TestMain.
+func Main(m *testing.M) {
 	disktest.UseMemory()
 	os.Exit(m.Run())
 }
@@ -65,6 +70,7 @@ func Simulated(t *testing.T, test func(t *testing.T)) {
 // Elsewhere returns a rig for peers that found another cluster.
 func (r *Rig) Elsewhere() *Rig { return &Rig{T: r.T, World: r.World, Net: r.Net} }
 
+// Peer is a peer of a Rig, and a client of its REST API.
 type Peer struct {
 	*client.Client
 	api    localAPI
@@ -89,6 +95,7 @@ func (n EmbeddedNode) Reader(ctx context.Context) ipld.DAGService { return n.Nod
 
 func (EmbeddedNode) Offline(ctx context.Context) context.Context { return ctx }
 
+// Patience is how long tests wait for peers.
 const Patience = 5 * time.Minute
 
 // New starts a cluster. In a test it must run in virtual time.
@@ -104,6 +111,7 @@ func New(t testing.TB, peers int, set map[string]string) *Rig {
 	return r
 }
 
+// NewOverTCP is like New, but its peers use real sockets and run in real time.
 func NewOverTCP(t testing.TB, peers int, set map[string]string) *Rig {
 	t.Helper()
 	r := &Rig{T: t, World: &ipfsclienttest.World{Open: true, SimulatedDAG: ipfsclienttest.Everything}}
@@ -151,6 +159,8 @@ func (r *Rig) Add(p *Peer, link string) *Peer {
 	return p
 }
 
+// Prepare creates a peer's directory and settings, but does not start it. The peer is
+// stopped and removed when the test ends.
 func (r *Rig) Prepare(set map[string]string) *Peer {
 	r.T.Helper()
 	dir, err := os.MkdirTemp("", "pfd") // paths of unix sockets must be short
@@ -215,6 +225,7 @@ func (p *Peer) connect() *client.Client {
 	return client.New(p.Dir.Socket(), "")
 }
 
+// Options returns the options with which to open the peer.
 func (p *Peer) Options() daemon.Options {
 	o := daemon.Options{Dir: p.Dir, Node: p.Node, Version: p.Version}
 	if p.Host != nil {
@@ -226,6 +237,7 @@ func (p *Peer) Options() daemon.Options {
 	return o
 }
 
+// Runs runs a daemon that the test has opened with Options.
 func (p *Peer) Runs(d *daemon.Daemon) {
 	var ctx context.Context
 	ctx, p.Cancel = context.WithCancel(context.Background())
@@ -233,6 +245,7 @@ func (p *Peer) Runs(d *daemon.Daemon) {
 	go func() { p.Done <- d.Run(ctx) }()
 }
 
+// Start runs a peer, and waits until it is a member.
 func (r *Rig) Start(p *Peer) {
 	r.T.Helper()
 	r.Run(p)
@@ -245,6 +258,7 @@ func (r *Rig) Start(p *Peer) {
 	})
 }
 
+// End stops a peer, and waits for it.
 func (r *Rig) End(p *Peer) {
 	p.Cancel()
 	p.Cancel = nil
@@ -253,7 +267,7 @@ func (r *Rig) End(p *Peer) {
 	}
 }
 
-// list waits until every peer lists that many pins.
+// AwaitPins waits until every peer lists that many pins.
 func (r *Rig) AwaitPins(count int) {
 	r.T.Helper()
 	kubotest.Eventually(r.T, Patience, fmt.Sprintf("all peers know %d pins", count), func() error {
@@ -297,6 +311,61 @@ func SimulatedCID(i int) cid.Cid {
 	return cid.NewCidV1(cid.Raw, h)
 }
 
+// PinNumber returns a named pin of CID(i).
 func PinNumber(i int) pinset.Pin {
 	return pinset.Pin{CID: SimulatedCID(i), Name: fmt.Sprintf("pin number %d", i)}
+}
+
+// ID returns the peer's ID.
+func (p *Peer) ID(t *testing.T) peer.ID {
+	t.Helper()
+	self, err := p.Self(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return self.ID
+}
+
+// Invite returns a new invite of the first peer.
+func (r *Rig) Invite() string {
+	r.T.Helper()
+	inv, err := client.Call(r.T.Context(), r.Peers[0], members.Invite, members.DefaultInvite())
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	return inv.Text
+}
+
+// AwaitMembers waits until a peer knows this number of members.
+func AwaitMembers(t testing.TB, p *Peer, want int) {
+	t.Helper()
+	kubotest.Eventually(t, Patience, fmt.Sprintf("%d members", want), func() error {
+		a, err := client.Get(t.Context(), p, members.GetAgreement)
+		if err == nil && a.Members != want {
+			err = fmt.Errorf("%d members, want %d", a.Members, want)
+		}
+		return err
+	})
+}
+
+// Must returns v, or panics if there is an error.
+func Must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// NoError ends the test if there is an error.
+func NoError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// HTTP returns a client that sends all requests to the peer's API, with the rights of its socket.
+// The peer must run in virtual time.
+func (p *Peer) HTTP() *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: p.api.dial, DisableKeepAlives: true}}
 }

@@ -1,4 +1,4 @@
-package daemon_test
+package link_test
 
 import (
 	"bytes"
@@ -14,12 +14,13 @@ import (
 	"github.com/ipfs/boxo/files"
 	"golang.org/x/time/rate"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 )
 
 // newLevels returns the peer on top of several clusters with one peer each. Each cluster serves
 // as the IPFS node of the next.
-func newLevels(r *Rig, n int, set map[string]string) *Peer {
+func newLevels(r *daemontest.Rig, n int, set map[string]string) *daemontest.Peer {
 	r.T.Helper()
 	below := r.NewCluster("level1", 1, set)
 	for i := 2; i <= n; i++ {
@@ -36,15 +37,15 @@ func BenchmarkPinThroughLevels(b *testing.B) {
 	for n := 1; n <= 3; n++ {
 		for _, wait := range []string{"", "pinned"} {
 			b.Run(fmt.Sprintf("levels=%d/wait=%s", n, wait), func(b *testing.B) {
-				top := newLevels(NewOverTCP(b, 0, nil), n, nil)
-				i, cpu := 0, CPUTime()
+				top := newLevels(daemontest.NewOverTCP(b, 0, nil), n, nil)
+				i, cpu := 0, daemontest.CPUTime()
 				for b.Loop() {
-					if _, err := clienttest.Pin(b.Context(), top, PinNumber(i), wait); err != nil {
+					if _, err := clienttest.Pin(b.Context(), top, daemontest.PinNumber(i), wait); err != nil {
 						b.Fatal(err)
 					}
 					i++
 				}
-				b.ReportMetric(float64((CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/op")
+				b.ReportMetric(float64((daemontest.CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/op")
 			})
 		}
 	}
@@ -59,11 +60,11 @@ func BenchmarkAddThroughLevels(b *testing.B) {
 	for network, speed := range map[string]rate.Limit{"none": rate.Inf, "1Gbit": 125e6} {
 		for n := 1; n <= 3; n++ {
 			b.Run(fmt.Sprintf("network=%s/levels=%d", network, n), func(b *testing.B) {
-				r := NewOverTCP(b, 0, nil)
+				r := daemontest.NewOverTCP(b, 0, nil)
 				r.World = nil // use embedded nodes, which write to the disk
 				top := newLevels(r, n, map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"})
 				b.SetBytes(size)
-				round, cpu := uint64(0), CPUTime()
+				round, cpu := uint64(0), daemontest.CPUTime()
 				for b.Loop() {
 					for at := 0; at < size; at += block {
 						round++
@@ -77,7 +78,7 @@ func BenchmarkAddThroughLevels(b *testing.B) {
 						}
 					}
 				}
-				b.ReportMetric(float64((CPUTime()-cpu).Milliseconds())/float64(b.N), "cpu-ms/op")
+				b.ReportMetric(float64((daemontest.CPUTime()-cpu).Milliseconds())/float64(b.N), "cpu-ms/op")
 			})
 		}
 	}

@@ -1,4 +1,4 @@
-package daemon_test
+package split_test
 
 import (
 	"bytes"
@@ -20,6 +20,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -30,7 +31,7 @@ import (
 
 // coded is a file that a rig keeps as 4+2.
 type coded struct {
-	*Rig
+	*daemontest.Rig
 	root cid.Cid
 	data []byte
 }
@@ -51,24 +52,24 @@ func (n *lyingNode) LocalBlock(ctx context.Context, k cid.Cid) ([]byte, error) {
 // Connect never fails, because a tunnel would stop the virtual time.
 func (*lyingNode) Connect(context.Context, ...string) error { return nil }
 
-func lying(p *Peer) *lyingNode { return p.Node.(*lyingNode) }
+func lying(p *daemontest.Peer) *lyingNode { return p.Node.(*lyingNode) }
 
 // newCoded starts a cluster in which only the shards have the file.
 func newCoded(t *testing.T, members int) *coded {
 	t.Helper()
-	return newCodedOn(t, New(t, 0, nil), members, "")
+	return newCodedOn(t, daemontest.New(t, 0, nil), members, "")
 }
 
 // newCodedOn is like newCoded, for an empty rig. The first member gets nodeListen as node.listen.
-func newCodedOn(t *testing.T, r *Rig, members int, nodeListen string) *coded {
+func newCodedOn(t *testing.T, r *daemontest.Rig, members int, nodeListen string) *coded {
 	t.Helper()
 	return newFileOn(t, r, members, nodeListen, pinset.Pin{Raid: pinset.UsualRaid})
 }
 
 // newFileOn is like newCodedOn, but pins the file with the given options.
-func newFileOn(t *testing.T, r *Rig, members int, nodeListen string, pin pinset.Pin) *coded {
+func newFileOn(t *testing.T, r *daemontest.Rig, members int, nodeListen string, pin pinset.Pin) *coded {
 	t.Helper()
-	c := &coded{Rig: r, data: Noise(1, 1_500_000)}
+	c := &coded{Rig: r, data: daemontest.Noise(1, 1_500_000)}
 	c.keep(members, map[string]string{"node.listen": nodeListen}, files.NewBytesFile(c.data), pin)
 	return c
 }
@@ -105,7 +106,7 @@ func (c *coded) keep(members int, first map[string]string, content files.Node, p
 	}
 }
 
-func (c *coded) collect(p *Peer) {
+func (c *coded) collect(p *daemontest.Peer) {
 	for _, err := range p.Node.GC(c.T.Context()) {
 		if err != nil {
 			c.T.Fatal(err)
@@ -115,7 +116,7 @@ func (c *coded) collect(p *Peer) {
 
 func (c *coded) awaitCopies(n int) {
 	c.T.Helper()
-	kubotest.Eventually(c.T, Patience, fmt.Sprintf("the archive survives the loss of %d members", n-1), func() error {
+	kubotest.Eventually(c.T, daemontest.Patience, fmt.Sprintf("the archive survives the loss of %d members", n-1), func() error {
 		time.Sleep(time.Second)
 		s, err := c.Peers[0].Status(c.T.Context(), c.root, false)
 		if err == nil && s.Archive == nil && s.Copies == n {
@@ -146,7 +147,7 @@ func (c *coded) lose(t *testing.T, n int, evict bool) {
 	}
 }
 
-func (c *coded) read(p *Peer) error {
+func (c *coded) read(p *daemontest.Peer) error {
 	body, _, err := p.Read(c.T.Context(), c.root.String())
 	if err != nil {
 		return err
@@ -161,7 +162,7 @@ func (c *coded) read(p *Peer) error {
 
 func TestLostShardsAreRebuilt(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 8)
 		c.lose(t, 2, true)
 		time.Sleep(10 * time.Second)
@@ -170,7 +171,7 @@ func TestLostShardsAreRebuilt(t *testing.T) {
 		if err := c.read(c.Peers[1]); err != nil {
 			t.Fatal(err)
 		}
-		_, err := clienttest.Pin(t.Context(), c.Peers[0], pinset.Pin{CID: SimulatedCID(1), Raid: pinset.UsualRaid + 1}, "")
+		_, err := clienttest.Pin(t.Context(), c.Peers[0], pinset.Pin{CID: daemontest.SimulatedCID(1), Raid: pinset.UsualRaid + 1}, "")
 		if err == nil || !strings.Contains(err.Error(), "needs 7 members") {
 			t.Errorf("4+3 on six members: %v", err)
 		}
@@ -179,13 +180,13 @@ func TestLostShardsAreRebuilt(t *testing.T) {
 
 func TestCodedFileIsReadableWithoutAnyTwoNodes(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 6)
 		for i, a := range c.Peers {
 			for _, b := range c.Peers[:i] {
 				lying(a).Stop()
 				lying(b).Stop()
-				reader := c.Peers[slices.IndexFunc(c.Peers, func(p *Peer) bool { return p != a && p != b })]
+				reader := c.Peers[slices.IndexFunc(c.Peers, func(p *daemontest.Peer) bool { return p != a && p != b })]
 				if err := c.read(reader); err != nil {
 					t.Fatal(err)
 				}
@@ -199,7 +200,7 @@ func TestCodedFileIsReadableWithoutAnyTwoNodes(t *testing.T) {
 
 func TestShardWithWrongBytesCountsAsMissing(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 6)
 		c.lose(t, 1, false)
 		lying(c.Peers[4]).Stop()
@@ -218,7 +219,7 @@ func TestShardWithWrongBytesCountsAsMissing(t *testing.T) {
 // The second member goes while the others read its shards to rebuild those of the first.
 func TestRepairSurvivesAnotherLoss(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 8)
 		c.lose(t, 1, true)
 		time.Sleep(20 * time.Second)
@@ -234,9 +235,9 @@ func TestRepairSurvivesAnotherLoss(t *testing.T) {
 // A root declares 1 kB for a file that is larger than what any member lends.
 func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		const lent = 2_000_000
-		r := New(t, 0, nil)
+		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil
 		for range 3 {
 			p := r.Prepare(map[string]string{"give": fmt.Sprint(lent, "B"), "tracker.reserve": "0"})
@@ -244,7 +245,7 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 			r.Add(p, "")
 		}
 		source, root := r.World.Node(), merkledag.NodeWithData(nil)
-		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(Noise(1, 2*lent))})
+		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(daemontest.Noise(1, 2*lent))})
 		for a, err := range source.Add(t.Context(), dir, pinset.AddOptions{}, "source") {
 			if err := errors.Join(err, root.AddRawLink("f", &ipld.Link{Cid: a.CID, Size: 1000})); err != nil {
 				t.Fatal(err)
@@ -257,7 +258,7 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Minute)
-		if s, err := r.Peers[0].Status(t.Context(), root.Cid(), false); err != nil || s.Copies > 0 || Finding(t, r.Peers[0], "split-failed") == nil {
+		if s, err := r.Peers[0].Status(t.Context(), root.Cid(), false); err != nil || s.Copies > 0 || daemontest.Finding(t, r.Peers[0], "split-failed") == nil {
 			t.Errorf("%d copies, %v, and health says %+v", s.Copies, err, r.Peers[0].Warnings(t))
 		}
 		for i, p := range r.Peers {
@@ -271,11 +272,11 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 // Nobody has asked the holder for a part, only for a block of the whole file.
 func TestReadFindsABlockThatAPartHasLost(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 6)
 		time.Sleep(2 * time.Minute) // the first samples have been read
 		leaf := merkledag.NewRawNode(c.data[:50_000]).Cid()
-		has := func(p *Peer) bool {
+		has := func(p *daemontest.Peer) bool {
 			_, err := p.Node.LocalBlock(t.Context(), leaf)
 			return err == nil
 		}
@@ -295,8 +296,8 @@ func TestBlockThatAllHaveLostMakesTheArchiveLost(t *testing.T) {
 	t.Parallel()
 	for name, split := range map[string]bool{"whole": false, "split": true} {
 		t.Run(name, func(t *testing.T) {
-			Simulated(t, func(t *testing.T) {
-				c := newFileOn(t, New(t, 0, nil), 2, "", pinset.Pin{Split: split, Replication: pinset.Replication{Min: 2, Max: 2}})
+			daemontest.Simulated(t, func(t *testing.T) {
+				c := newFileOn(t, daemontest.New(t, 0, nil), 2, "", pinset.Pin{Split: split, Replication: pinset.Replication{Min: 2, Max: 2}})
 				time.Sleep(2 * time.Minute) // the first samples have been read
 				for _, p := range c.Peers {
 					lying(p).Lose(merkledag.NewRawNode(c.data[:50_000]).Cid())

@@ -1,4 +1,4 @@
-package daemon_test
+package link_test
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -25,15 +26,15 @@ var churnTime = flag.Duration("churn", 30*time.Second, "how long TestPinsSurvive
 type churn struct {
 	*testing.T
 	items []cid.Cid
-	next  atomic.Int64    // number of items that were pinned, or are about to be
-	below map[string]*Rig // clusters, by the names of the peers that use them
-	top   *Rig
+	next  atomic.Int64               // number of items that were pinned, or are about to be
+	below map[string]*daemontest.Rig // clusters, by the names of the peers that use them
+	top   *daemontest.Rig
 }
 
 func newChurn(t *testing.T, items int) *churn {
-	r := New(t, 0, nil)
+	r := daemontest.New(t, 0, nil)
 	r.World.SimulatedDAG = nil // use real blocks
-	c := &churn{T: t, below: map[string]*Rig{}, top: r.NewCluster("top", 0, nil)}
+	c := &churn{T: t, below: map[string]*daemontest.Rig{}, top: r.NewCluster("top", 0, nil)}
 	for i, name := range []string{"p1", "p2"} {
 		c.below[name] = r.NewCluster("below-"+name, 2+i, nil)
 		c.top.JoinAbove(c.below[name], nil)
@@ -118,13 +119,13 @@ func (c *churn) check(k cid.Cid) (copies int) {
 
 // Peers of two clusters come and go, while another cluster that uses both pins many items. No
 // item is lost or pinned twice, and the cluster on top never claims to have a copy that does not
-// exist. For a longer test with 5,000 items: go test ./daemon -run ChurnBelow -churn 10m
+// exist. For a longer test with 5,000 items: go test ./cluster/link -run ChurnBelow -churn 10m
 func TestPinsSurviveChurnBelow(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: takes several seconds")
 	}
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		items := 2000 // more items would take too much processor time
 		if *churnTime > time.Minute {
 			items = 5000

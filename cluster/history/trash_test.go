@@ -1,7 +1,6 @@
-package daemon_test
+package history_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,52 +10,28 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func Finding(t *testing.T, p *Peer, code string) *health.Finding {
-	t.Helper()
-	_, all, err := p.Health(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if i := slices.IndexFunc(all, func(f health.Finding) bool { return f.Code == code }); i >= 0 {
-		return &all[i]
-	}
-	return nil
-}
-
-// NodePins returns the number of pins on the IPFS nodes of all peers, after a garbage collection.
-func (r *Rig) NodePins() (n int) {
-	for _, p := range r.Peers {
-		if _, _, err := p.GC(r.T.Context()); err != nil {
-			r.T.Fatal(err)
-		}
-		for range p.Node.Pins(r.T.Context()) {
-			n++
-		}
-	}
-	return n
-}
-
 // A writer removes everything. All members notice, and the admin gets all data back.
 func TestMassRemovalCanBeUndone(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
 		const pins = 12
-		r := New(t, 3, nil)
+		r := daemontest.New(t, 3, nil)
 		admin, writer := r.Peers[0], r.Peers[1]
 		for i := range pins {
-			if _, err := clienttest.Pin(t.Context(), admin, pinset.Pin{CID: SimulatedCID(i)}, "pinned:3"); err != nil {
+			if _, err := clienttest.Pin(t.Context(), admin, pinset.Pin{CID: daemontest.SimulatedCID(i)}, "pinned:3"); err != nil {
 				t.Fatal(err)
 			}
 		}
-		remove := func(by *Peer) {
+		remove := func(by *daemontest.Peer) {
 			for i := range pins {
-				if _, err := by.Unpin(t.Context(), pinset.Removal{CID: SimulatedCID(i), Force: true}); err != nil {
+				if _, err := by.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(i), Force: true}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -68,7 +43,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		r.Run(admin)
 		time.Sleep(time.Minute)
 		for i, p := range r.Peers {
-			if f := Finding(t, p, history.MassRemovalCode); f == nil || !strings.Contains(f.Title, "removed 12 of 12 pins") {
+			if f := daemontest.Finding(t, p, history.MassRemovalCode); f == nil || !strings.Contains(f.Title, "removed 12 of 12 pins") {
 				t.Errorf("peer %d warns: %+v", i, f)
 			}
 		}
@@ -92,7 +67,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		}
 		r.AwaitPins(pins)
 		time.Sleep(time.Minute)
-		if f := Finding(t, writer, history.MassRemovalCode); f != nil {
+		if f := daemontest.Finding(t, writer, history.MassRemovalCode); f != nil {
 			t.Errorf("after the undo: %+v", f)
 		}
 
@@ -103,13 +78,13 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		for _, step := range []struct {
 			q    history.EmptyQuery
 			left int
-		}{{history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{SimulatedCID(0)}}}, pins - 1}, {history.EmptyQuery{All: true}, 0}} {
+		}{{history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{daemontest.SimulatedCID(0)}}}, pins - 1}, {history.EmptyQuery{All: true}, 0}} {
 			others := r.NodePins() * 2 / 3
 			if _, err := client.Call(t.Context(), admin, history.EmptyTrash, step.q); err != nil || r.NodePins() != others+step.left {
 				t.Errorf("%+v: %v, and %d copies are left, want %d", step.q, err, r.NodePins(), others+step.left)
 			}
 			for _, p := range r.Peers[1:] {
-				if Finding(t, p, pinset.TrashRequestCode) == nil || Finding(t, p, history.MassRemovalCode) == nil {
+				if daemontest.Finding(t, p, pinset.TrashRequestCode) == nil || daemontest.Finding(t, p, history.MassRemovalCode) == nil {
 					t.Error("a member does not see the request, or no longer sees the removal")
 				}
 				if _, err := client.Get(t.Context(), p, history.AcceptEmptying); err != nil {
@@ -120,7 +95,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 				t.Errorf("%+v: %d copies are left after all have accepted, want %d", step.q, n, 3*step.left)
 			}
 		}
-		if f := Finding(t, writer, history.MassRemovalCode); f != nil {
+		if f := daemontest.Finding(t, writer, history.MassRemovalCode); f != nil {
 			t.Errorf("after the trash was emptied: %+v", f)
 		}
 	})
@@ -129,20 +104,20 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 // Somebody who tries pinfold out gets the space back at once, and alarms nobody.
 func TestOwnNewPinsSkipTheTrash(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, nil)
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
 		for i := range 6 {
-			if _, err := clienttest.Pin(t.Context(), r.Peers[1], pinset.Pin{CID: SimulatedCID(i)}, "pinned:2"); err != nil {
+			if _, err := clienttest.Pin(t.Context(), r.Peers[1], pinset.Pin{CID: daemontest.SimulatedCID(i)}, "pinned:2"); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for i := range 6 {
-			if _, err := r.Peers[1].Unpin(t.Context(), pinset.Removal{CID: SimulatedCID(i)}); err != nil {
+			if _, err := r.Peers[1].Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(i)}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		r.AwaitPins(0)
-		if n, f := r.NodePins(), Finding(t, r.Peers[0], history.MassRemovalCode); n != 0 || f != nil {
+		if n, f := r.NodePins(), daemontest.Finding(t, r.Peers[0], history.MassRemovalCode); n != 0 || f != nil {
 			t.Errorf("%d copies are left; %+v", n, f)
 		}
 		for g, err := range client.Stream(t.Context(), r.Peers[1], history.ListRemoved, history.Query{}) {
@@ -154,7 +129,7 @@ func TestOwnNewPinsSkipTheTrash(t *testing.T) {
 }
 
 // restoreBy undoes what a member has done, and returns the pins that are back.
-func restoreBy(t *testing.T, at *Peer, by peer.ID) (back []history.Restored) {
+func restoreBy(t *testing.T, at *daemontest.Peer, by peer.ID) (back []history.Restored) {
 	t.Helper()
 	for r, err := range client.Stream(t.Context(), at, history.Restore, history.RestoreQuery{Query: history.Query{By: by}}) {
 		if err != nil {
@@ -178,12 +153,12 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 		"expiry at once":   {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(30 * time.Second) }, "has removed 6 of 6 pins"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			Simulated(t, func(t *testing.T) {
-				r := New(t, 3, map[string]string{"tracker.grace": "1s"})
+			daemontest.Simulated(t, func(t *testing.T) {
+				r := daemontest.New(t, 3, map[string]string{"tracker.grace": "1s"})
 				admin, writer := r.Peers[0], r.Peers[1]
-				pinAll := func(by *Peer, change func(*pinset.Pin), wait string) {
+				pinAll := func(by *daemontest.Peer, change func(*pinset.Pin), wait string) {
 					for i := range pins {
-						p := pinset.Pin{CID: SimulatedCID(i)}
+						p := pinset.Pin{CID: daemontest.SimulatedCID(i)}
 						change(&p)
 						if _, err := clienttest.Pin(t.Context(), by, p, wait); err != nil {
 							t.Fatal(err)
@@ -200,7 +175,7 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				f := Finding(t, admin, history.MassRemovalCode)
+				f := daemontest.Finding(t, admin, history.MassRemovalCode)
 				if n := r.NodePins(); n != 3*pins || f == nil || !strings.Contains(f.Title, tc.title) || !strings.Contains(f.Advice, self.ID.String()) {
 					t.Fatalf("%d copies are left; %+v", n, f)
 				}
@@ -211,7 +186,7 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 					}
 				}
 				time.Sleep(time.Minute)
-				if f := Finding(t, admin, history.MassRemovalCode); len(back) != pins || f != nil || len(restoreBy(t, admin, self.ID)) > 0 {
+				if f := daemontest.Finding(t, admin, history.MassRemovalCode); len(back) != pins || f != nil || len(restoreBy(t, admin, self.ID)) > 0 {
 					t.Errorf("%d pins are back; %+v", len(back), f)
 				}
 			})
@@ -221,20 +196,20 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 
 func TestPolicyOfOneCopyCanBeUndone(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 2, map[string]string{"tracker.grace": "1s"})
-		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: SimulatedCID(0)}, "pinned:2"); err != nil {
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, map[string]string{"tracker.grace": "1s"})
+		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: daemontest.SimulatedCID(0)}, "pinned:2"); err != nil {
 			t.Fatal(err)
 		}
 		r.SetPolicy("replication", "1")
 		time.Sleep(3 * time.Minute)
-		f := Finding(t, r.Peers[1], history.MassRemovalCode)
+		f := daemontest.Finding(t, r.Peers[1], history.MassRemovalCode)
 		if n := r.NodePins(); n != 2 || f == nil || !strings.Contains(f.Advice, "policy set replication=2..3") {
 			t.Fatalf("%d copies are left; %+v", n, f)
 		}
 		r.SetPolicy("replication", "2..3")
 		time.Sleep(time.Minute)
-		if f := Finding(t, r.Peers[1], history.MassRemovalCode); f != nil {
+		if f := daemontest.Finding(t, r.Peers[1], history.MassRemovalCode); f != nil {
 			t.Errorf("after the undo: %+v", f)
 		}
 	})

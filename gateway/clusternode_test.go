@@ -1,12 +1,10 @@
-package daemon_test
+package gateway_test
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,33 +13,15 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	ma "github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const AnyPort = "/ip4/127.0.0.1/tcp/0"
-
-// AwaitNode returns the addresses of the cluster's IPFS node, once the peer knows so many.
-func (p *Peer) AwaitNode(t *testing.T, addrs int) []string {
-	t.Helper()
-	var info gateway.NodeInfo
-	kubotest.Eventually(t, time.Minute, fmt.Sprintf("the cluster's IPFS node has %d addresses", addrs), func() (err error) {
-		if info, err = client.Get(t.Context(), p, gateway.GetNode); err == nil && (len(info.Addresses) != addrs || addrs == 0 && info.Here) {
-			err = fmt.Errorf("%+v", info)
-		}
-		return err
-	})
-	return info.Addresses
-}
-
-func awaitFindingCode(t *testing.T, p *Peer, code string) {
+func awaitFindingCode(t *testing.T, p *daemontest.Peer, code string) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, "health reports "+code, func() error {
 		_, all, err := p.Health(t.Context())
@@ -50,27 +30,6 @@ func awaitFindingCode(t *testing.T, p *Peer, code string) {
 		}
 		return err
 	})
-}
-
-func HostPort(t *testing.T, addr string) string {
-	_, at, err := manet.DialArgs(ma.StringCast(addr))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return at
-}
-
-// KuboCat is `ipfs cat`. It gives up after the timeout.
-func KuboCat(t *testing.T, kubo *kubotest.Daemon, root string, timeout time.Duration, progress io.Writer) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	req, _ := http.NewRequestWithContext(ctx, "POST", "http://"+HostPort(t, kubo.API)+"/api/v0/cat?arg="+root, nil)
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	return io.ReadAll(io.TeeReader(resp.Body, progress))
 }
 
 func addUnpinned(t *testing.T, kubo *kubotest.Daemon, data []byte) string {
@@ -82,11 +41,11 @@ func addUnpinned(t *testing.T, kubo *kubotest.Daemon, data []byte) string {
 }
 
 // pinWithoutHolders pins single blocks, so that strangers may have them. No member fetches them.
-func pinWithoutHolders(t *testing.T, p *Peer, blocks ...string) {
+func pinWithoutHolders(t *testing.T, p *daemontest.Peer, blocks ...string) {
 	t.Helper()
 	for _, k := range blocks {
 		_, err := clienttest.Pin(t.Context(), p, pinset.Pin{CID: cid.MustParse(k), Mode: pinset.Direct, Tags: []string{"nobody"}}, "")
-		NoError(t, err)
+		daemontest.NoError(t, err)
 	}
 }
 
@@ -106,10 +65,10 @@ func (a *afterBytes) Write(p []byte) (int, error) {
 
 func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	t.Parallel()
-	data, r := Noise(1, 12<<20), &Rig{T: t}
+	data, r := daemontest.Noise(1, 12<<20), &daemontest.Rig{T: t}
 	var root string
 	var holders []*kubotest.Daemon
-	for half, listen := range []string{AnyPort, ""} {
+	for half, listen := range []string{daemontest.AnyPort, ""} {
 		kubo := kubotest.Start(t)
 		root = addUnpinned(t, kubo, data)
 		leaves := strings.Fields(kubo.Run("refs", root))
@@ -120,7 +79,7 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 			pinWithoutHolders(t, r.Peers[0], append(leaves, root)...)
 		}
 	}
-	slow := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": AnyPort, "give": "1GB", "node.listen": AnyPort, "ipfs.send_rate": "64KiB"})
+	slow := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "give": "1GB", "node.listen": daemontest.AnyPort, "ipfs.send_rate": "64KiB"})
 	r.SetPolicy("public", "true")
 	r.Peers[1].AwaitNode(t, 2)
 	stranger := kubotest.Start(t)
@@ -135,7 +94,7 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	})
 
 	// The upload limit lets only 4 MiB through at once, so the first member cannot finish.
-	got, err := KuboCat(t, stranger, root, 90*time.Second, &afterBytes{1, func() { r.End(slow) }})
+	got, err := daemontest.KuboCat(t, stranger, root, 90*time.Second, &afterBytes{1, func() { r.End(slow) }})
 	if err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("got %d of %d bytes: %v", len(got), len(data), err)
 	}
@@ -153,7 +112,7 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	pinWithoutHolders(t, r.Peers[1], lateCID)
 	fetched := make(chan []byte)
 	go func() {
-		got, _ := KuboCat(t, stranger, lateCID, time.Minute, io.Discard)
+		got, _ := daemontest.KuboCat(t, stranger, lateCID, time.Minute, io.Discard)
 		fetched <- got
 	}()
 	kubotest.Eventually(t, time.Minute, "the stranger asks", func() error {
@@ -171,7 +130,7 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	r.SetPolicy("public", "false")
 	r.Peers[0].AwaitNode(t, 0)
 	awaitFindingCode(t, r.Peers[0], "node-not-public")
-	if conn, err := net.Dial("tcp", HostPort(t, addr)); err == nil {
+	if conn, err := net.Dial("tcp", daemontest.HostPort(t, addr)); err == nil {
 		conn.Close()
 		t.Error("the node still listens")
 	}
@@ -179,9 +138,9 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 
 func TestClusterNodeKeepsAPrivateKuboPrivate(t *testing.T) {
 	t.Parallel()
-	r, private, stranger := &Rig{T: t}, kubotest.Start(t), kubotest.Start(t)
+	r, private, stranger := &daemontest.Rig{T: t}, kubotest.Start(t), kubotest.Start(t)
 	diary := addUnpinned(t, private, []byte("dear diary"))
-	offering := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": AnyPort, "give": "1GB", "node.listen": AnyPort})
+	offering := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "give": "1GB", "node.listen": daemontest.AnyPort})
 	r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": private.API, "give": "1GB"})
 	r.SetPolicy("public", "true")
 	stranger.Run("swarm", "connect", offering.AwaitNode(t, 1)[0])
@@ -191,20 +150,8 @@ func TestClusterNodeKeepsAPrivateKuboPrivate(t *testing.T) {
 		t.Fatal(err)
 	}
 	body.Close()
-	if got, err := KuboCat(t, stranger, diary, 2*time.Second, io.Discard); err == nil {
+	if got, err := daemontest.KuboCat(t, stranger, diary, 2*time.Second, io.Discard); err == nil {
 		t.Errorf("the stranger has read %q", got)
 	}
 	awaitFindingCode(t, offering, "node-incomplete")
-}
-
-func TestClusterNodeServesACodedArchiveAfterItsRepair(t *testing.T) {
-	t.Parallel()
-	stranger := kubotest.Start(t)
-	c := newCodedOn(t, NewOverTCP(t, 0, nil), 8, AnyPort)
-	c.SetPolicy("public", "true")
-	stranger.Run("swarm", "connect", c.Peers[0].AwaitNode(t, 1)[0])
-	c.lose(t, 2, true)
-	if got, err := KuboCat(t, stranger, c.root.String(), 2*time.Minute, io.Discard); err != nil || !bytes.Equal(got, c.data) {
-		t.Fatalf("got %d of %d bytes: %v", len(got), len(c.data), err)
-	}
 }

@@ -1,4 +1,4 @@
-package daemon_test
+package rules_test
 
 import (
 	"testing"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/rules"
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -13,8 +14,8 @@ import (
 
 func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 	t.Parallel()
-	Simulated(t, func(t *testing.T) {
-		r := New(t, 3, map[string]string{"tracker.grace": "10s"})
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, map[string]string{"tracker.grace": "10s"})
 		r.SetPolicy("replication", "1")
 		a, b, rule := r.Peers[0], r.Peers[1], rules.ByID{ID: "news"}
 		must := func(_ any, err error) {
@@ -33,7 +34,7 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 		add := rules.Change{ByID: rule, Rule: rules.Rule{Name: "news/*", Min: 3, Max: 3}}
 		must(client.Call(t.Context(), a, rules.Set, add))
 		for i, name := range []string{"news/today", "other"} {
-			must(clienttest.Pin(t.Context(), b, pinset.Pin{CID: SimulatedCID(i), Name: name}, "pinned"))
+			must(clienttest.Pin(t.Context(), b, pinset.Pin{CID: daemontest.SimulatedCID(i), Name: name}, "pinned"))
 		}
 		expect("with the rule", 4)
 		r.AwaitPins(2)
@@ -44,7 +45,7 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 		}
 		must(client.Call(t.Context(), a, rules.Set, add))
 		expect("with the rule again", 4)
-		must(b.Unpin(t.Context(), pinset.Removal{CID: SimulatedCID(0)}))
+		must(b.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0)}))
 		expect("after the member has removed its new pin", 1)
 	})
 }
