@@ -311,7 +311,7 @@ func SimulatedCID(i int) cid.Cid {
 	return cid.NewCidV1(cid.Raw, h)
 }
 
-// PinNumber returns a named pin of CID(i).
+// PinNumber returns a named pin of SimulatedCID(i).
 func PinNumber(i int) pinset.Pin {
 	return pinset.Pin{CID: SimulatedCID(i), Name: fmt.Sprintf("pin number %d", i)}
 }
@@ -364,7 +364,7 @@ func NoError(t *testing.T, err error) {
 	}
 }
 
-// HTTP returns a client that sends all requests to the peer's API, with the rights of its socket.
+// HTTP returns a client that sends all requests to the peer's API, whatever their host is.
 // The peer must run in virtual time.
 func (p *Peer) HTTP() *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: p.api.dial, DisableKeepAlives: true}}
