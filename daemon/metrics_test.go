@@ -22,6 +22,8 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
+var update = flag.Bool("update", false, "write the table of metrics into the guide")
+
 // metricTable returns a table of the metrics in a response of GET /metrics.
 func metricTable(page string) string {
 	var rows []string
@@ -76,7 +78,7 @@ func TestMonitoringPage(t *testing.T) {
 	before, rest, _ := strings.Cut(string(raw), "| metric |")
 	_, after, _ := strings.Cut(rest, "\n\n")
 	want := before + metricTable(metrics) + "\n" + after
-	if flag.Lookup("update").Value.String() == "true" {
+	if *update {
 		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
