@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/dav"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"
@@ -51,7 +52,8 @@ type fixtureFacts struct {
 	Invite              string
 	Digest              string // of the state, in hex
 	Export              string
-	Receipt             audit.SignedReceipt
+	Receipt, Report     audit.SignedReceipt
+	WebDAVToken         string
 }
 
 func eachFixture(t *testing.T, test func(t *testing.T, fixture string)) {
@@ -171,6 +173,12 @@ func checkFixtureAccess(t *testing.T, p *daemontest.Peer, facts fixtureFacts) {
 	}
 	if check, err := audit.Verify(facts.Receipt, nil); err != nil || !check.Valid {
 		t.Errorf("receipt: %+v, %v", check, err)
+	}
+	if check, err := audit.Verify(facts.Report, nil); err != nil || !check.Valid {
+		t.Errorf("audit report: %+v, %v", check, err)
+	}
+	if token, err := tokens.Authorise(facts.WebDAVToken, time.Now()); err != nil || !slices.Equal(token.Scopes, dav.Token("").Scopes) {
+		t.Errorf("token for WebDAV: %+v, %v", token, err)
 	}
 }
 

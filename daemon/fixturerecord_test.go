@@ -33,6 +33,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/dav"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -227,6 +228,7 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 	revoked := daemontest.Must(alice.AddToken(ctx, api.Token{Note: "revoked", Scopes: []string{"read"}}, ""))
 	daemontest.NoError(t, alice.RevokeToken(ctx, revoked.ID))
 	facts.RevokedToken = revoked.Text
+	facts.WebDAVToken = daemontest.Must(alice.AddToken(ctx, dav.Token("laptop"), "")).Text
 	kubotest.Eventually(t, time.Minute, "both members have reported all copies", func() (err error) {
 		for _, root := range roots {
 			if s, err := bob.Status(ctx, root, false); err != nil || s.Copies < 2 {
@@ -249,6 +251,7 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 	daemontest.Must(bob.PreviewLeave(ctx))
 	daemontest.Must(client.Call(ctx, bob, audit.Get, audit.Query{Since: time.Hour, Challenges: 5}))
 	daemontest.Must(client.Get(ctx, bob, link.GetTree))
+	facts.Report = daemontest.Must(client.Call(ctx, bob, audit.GetReport, audit.ReportQuery{}))
 
 	awaitAgreement(r)
 	lines, _ := alice.ExportState(t)
