@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -87,7 +88,26 @@ func (n *notifier) Health() []health.Finding {
 		return nil
 	}
 	return []health.Finding{{Code: "notifications", Severity: health.Warning, Since: n.since, Title: "notifications cannot be sent", Detail: n.failure.Error(),
-		Advice: "check notify.webhook and notify.command in config.toml"}}
+		Advice: "check notify.webhook and notify.command: pinfold config show"}}
+}
+
+// webhookTransport keeps a webhook away from the APIs that trust every program on this computer.
+// Whoever has an admin token can choose the URL, but has no right to use those. It also sees redirects.
+type webhookTransport struct{}
+
+func (webhookTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if strings.Contains(r.URL.Path, "/api/v0/") {
+		if r.Body != nil {
+			r.Body.Close()
+		}
+		return nil, fmt.Errorf("%w: the URL is one of Kubo's RPC API", errRejected)
+	}
+	host := strings.ToLower(strings.TrimSuffix(r.URL.Hostname(), "."))
+	if ip := net.ParseIP(host); ip.IsLoopback() || ip.IsUnspecified() || host == "" || strings.HasSuffix(host, "localhost") {
+		r = r.Clone(r.Context())
+		r.Header.Set("Sec-Fetch-Site", "cross-site") // pinfold's own APIs refuse that, as they refuse other host names
+	}
+	return http.DefaultTransport.RoundTrip(r)
 }
 
 func callWebhook(ctx context.Context, cfg Notify, e health.Event) error {
@@ -104,7 +124,7 @@ func callWebhook(ctx context.Context, cfg Notify, e health.Event) error {
 	}
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("User-Agent", "pinfold")
-	resp, err := http.DefaultClient.Do(r)
+	resp, err := (&http.Client{Transport: webhookTransport{}}).Do(r)
 	var failed *url.Error
 	if errors.As(err, &failed) {
 		return fmt.Errorf("notify.webhook: %w", failed.Err) // leave out the URL, because it can contain a secret
