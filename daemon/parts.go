@@ -221,6 +221,9 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 	}
 	embedded, _ := d.node.Node.(*ipfsnode.Node)
 	stale := embedded != nil && embedded.Stale()
+	if stale {
+		_ = embedded.CheckPins(ctx) // the folder may lack blocks; after an error, the running node checks again
+	}
 	reports := d.members.Reports()
 	d.tracker, err = tracker.New(ctx, tracker.Config{
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,

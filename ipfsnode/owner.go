@@ -119,6 +119,13 @@ func (n *Node) Stale() (stale bool) {
 	return stale
 }
 
+// CheckPins finds the pins whose blocks are missing. Call it on a Stale node before anybody counts
+// its copies, because Run does that only later. It reads the structure of all pins.
+func (n *Node) CheckPins(ctx context.Context) error {
+	n.cfg.Log.Info("checking which pins still have all their blocks; this can take some minutes")
+	return n.checkPins(ctx)
+}
+
 // ForgetStale makes Stale report false.
 func (n *Node) ForgetStale() error {
 	return n.pins.change(func(tx *bolt.Tx) error { return tx.Bucket(stateBucket).Delete(staleKey) })
