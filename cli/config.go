@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -116,7 +117,10 @@ func changeConfig(c *cli.Context, change api.ConfigChange) error {
 			return err
 		}
 		if !listening(dir.Socket()) {
-			return changeStopped(c, dir, change)
+			err := changeStopped(c, dir, change)
+			if !errors.Is(err, datadir.ErrRunning) || !listening(dir.Socket()) { // otherwise the peer was only restarting
+				return err
+			}
 		}
 	}
 	running, err := connect(c)

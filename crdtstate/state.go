@@ -298,3 +298,7 @@ func OpenStore(dir string) (ds.Batching, error) {
 	}
 	return store.NewDatastore(store.WithReserve(db, dir)), nil
 }
+
+// StoreIn returns the value of Config.Store with which the state in a directory was made, or "" if
+// there is no state. The state may be open.
+func StoreIn(dir string) string { return epoch.Dir{Root: dir}.StoreInUse() }

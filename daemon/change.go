@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/ipfsnode"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,6 +25,7 @@ func ChangeConfig(ctx context.Context, o Options, change api.ConfigChange) error
 	if err != nil {
 		return err
 	}
+	defer o.Dir.LockConfig(ctx)()
 	lock, err := o.Dir.Lock()
 	if err != nil {
 		return err
@@ -30,6 +33,9 @@ func ChangeConfig(ctx context.Context, o Options, change api.ConfigChange) error
 	defer lock.Unlock()
 	for _, s := range config.Touched(change) {
 		if err := o.checkStart(ctx, s, next); err != nil {
+			return err
+		}
+		if err := o.checkStopped(s, next); err != nil {
 			return err
 		}
 	}
@@ -45,6 +51,8 @@ func (o Options) checkStart(ctx context.Context, s config.Setting, next config.C
 	case value == "":
 	case config.IsListenSetting(s) && slices.ContainsFunc(strings.Split(value, ","), config.PortInUse):
 		return pinset.Errorf(pinset.KindConflict, "%s %s: another program uses this port", s.Key, value).WithHint("stop that program, or choose another port")
+	case config.IsListenSetting(s) && !strings.HasPrefix(value, "/"):
+		return checkHost(s.Key, value)
 	case s.Key == "ipfs.path", s.Key == "proxy.certificate", s.Key == "proxy.certificate_key":
 		if _, err := os.Stat(value); err != nil {
 			return pinset.Invalid("%s: %w", s.Key, err).WithHint("check the path, and whether its disk is connected")
@@ -54,6 +62,47 @@ func (o Options) checkStart(ctx context.Context, s config.Setting, next config.C
 		return o.checkGive(ctx, next)
 	}
 	return nil
+}
+
+// checkStopped returns the errors that a running peer finds by trying to start with a setting.
+func (o Options) checkStopped(s config.Setting, next config.Config) error {
+	switch s.Key {
+	case "ipfs.path":
+		if next.NodeKind().BuiltIn {
+			return ipfsnode.CheckFolder(o.Dir.IPFS(), o.Dir.Blocks(next))
+		}
+	case "api.listen", "pinning.listen", "api.allow_remote":
+		if !next.API.AllowRemote {
+			return checkLoopback("api.allow_remote", next.API.Listen, next.Pinning.Listen)
+		}
+	case "proxy.listen", "proxy.allow_remote", "proxy.tls":
+		if !next.Proxy.AllowRemote && !next.Proxy.TLS {
+			return checkLoopback("proxy.allow_remote", next.Proxy.Listen)
+		}
+	}
+	return nil
+}
+
+// checkLoopback returns an error if other computers can reach one of the addresses. Its hint
+// names the setting that allows this.
+func checkLoopback(allow string, addrs ...string) error {
+	for _, addr := range addrs {
+		if at, err := net.ResolveTCPAddr("tcp", addr); addr != "" && err == nil && !at.IP.IsLoopback() {
+			return pinset.Errorf(pinset.KindRefused, "address %s: without TLS, everybody on the network could read the tokens", addr).
+				WithHint("use 127.0.0.1, or allow it: pinfold config set %s true", allow)
+		}
+	}
+	return nil
+}
+
+// checkHost returns an error if no program can listen at an address such as HOST:PORT.
+func checkHost(key, addr string) error {
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return pinset.Invalid("%s: this computer cannot listen at %s", key, addr).
+			WithHint("use one of its addresses, such as 127.0.0.1, and a port from 1024 to 65535")
+	}
+	return l.Close()
 }
 
 // ChangeConfig changes settings of the daemon. If one of them needs a restart, the peer stops
@@ -137,6 +186,7 @@ func NewAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon
 		return New(ctx, o)
 	}
 	o.Ask, o.AskText = nil, nil // the user is at another terminal
+	defer o.Dir.LockConfig(ctx)()
 	before, err := os.ReadFile(o.Dir.Config())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		o.undone = err

@@ -73,8 +73,7 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 }
 
 // checkGive returns an error if the user wants to lend more than the free disk space plus
-// the size of the IPFS node's data. For an embedded node that already has data, it
-// accepts any size, because only the running node knows how large this data is.
+// the size of the IPFS node's data.
 func (o Options) checkGive(ctx context.Context, cfg config.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -86,13 +85,21 @@ func (o Options) checkGive(ctx context.Context, cfg config.Config) error {
 		}
 		defer kubo.Close()
 		repo, _ = kubo.RepoStat(ctx)
-	} else if !disk.Exists(o.Dir.Blocks(cfg)) && cfg.NodeKind().BuiltIn {
+	} else if cfg.NodeKind().BuiltIn {
 		repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
+	}
+	before, err := o.Dir.SavedConfig()
+	lendsNoMore := err == nil && cfg.Give <= before.Give && o.Dir.ClusterName() != ""
+	if cfg.NodeKind().BuiltIn && cfg.Give > repo.Free && disk.Exists(o.Dir.Blocks(cfg)) {
+		if lendsNoMore {
+			return nil // a peer whose command line has --give must also start on a disk that has filled up
+		}
+		repo.Used = sizeOfFiles(o.Dir.Blocks(cfg))
 	}
 	if err := checkLent(cfg.Give, repo); err != nil {
 		return err
 	}
-	if before, err := o.Dir.SavedConfig(); err == nil && cfg.Give <= before.Give && o.Dir.ClusterName() != "" {
+	if lendsNoMore {
 		return nil // lending less always helps the other clusters
 	}
 	return o.sharedDisk(ctx, cfg).check(cfg.Give)

@@ -151,12 +151,31 @@ func (n *Node) checkBlocks() error {
 	if _, err := os.Stat(disk); err != nil {
 		return pinset.Errorf(pinset.KindUnavailable, "open the blocks of the IPFS node: %w", err).WithHint("mount the disk. If it is mounted and new, create the directory: mkdir %s", disk)
 	}
-	pins, _, err := n.pins.page(pinsBucket, []byte{0})
-	if err != nil || len(pins) == 0 {
+	return n.pins.checkNone(n.cfg.Blocks)
+}
+
+// checkNone returns an error if there are pins, although the given folder has no blocks.
+func (p *pins) checkNone(blocks string) error {
+	first, _, err := p.page(pinsBucket, []byte{0})
+	if err != nil || len(first) == 0 {
 		return err
 	}
-	return pinset.Errorf(pinset.KindUnavailable, "the IPFS node has pins, but its blocks are not in %s", n.cfg.Blocks).
-		WithHint("mount the disk with the blocks. If they are lost, remove %s, and pinfold fetches them again", n.pins.db.Path())
+	return pinset.Errorf(pinset.KindUnavailable, "the IPFS node has pins, but its blocks are not in %s", blocks).
+		WithHint("mount the disk with the blocks. To use a new place, stop the peer, and move its folder of blocks to that path first. "+
+			"Only if they are lost, remove %s, and pinfold fetches what other members have", p.db.Path())
+}
+
+// CheckFolder returns the error with which the stopped node in dir would refuse to start, if
+// its folder of blocks were at the given path.
+func CheckFolder(dir, blocks string) error {
+	if _, err := os.Stat(filepath.Join(dir, "pins.db")); err != nil || store.Exists(blocks) {
+		return nil
+	}
+	p, err := openPins(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(p.checkNone(blocks), p.db.Close())
 }
 
 // Close disconnects the node from the network, and closes its databases. New also calls

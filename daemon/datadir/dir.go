@@ -23,6 +23,7 @@ import (
 //
 //	format            the number of the directory's format
 //	config.toml       the configuration
+//	config.lock       locked while the configuration changes and the peer does not run
 //	identity.key      this peer's private key
 //	admin.token       the administrator's token for the REST API on TCP
 //	tokens            the API tokens that this peer accepts
@@ -150,9 +151,12 @@ func (d Dir) CheckUser() error {
 		WithHint("run pinfold as that user, without sudo or with: sudo -u '%s' pinfold --dir %s …", name, d)
 }
 
+// ErrRunning means that another process has locked the directory.
+var ErrRunning = errors.New("pinfold is already running")
+
 func (d Dir) alreadyRunning() error {
-	return pinset.Errorf(pinset.KindConflict, "pinfold is already running in %s", d).
-		WithHint("to see its state, use `pinfold status`. To change it, stop it first with `pinfold down`. To run a second peer, use another directory: pinfold --dir DIR up")
+	return pinset.Errorf(pinset.KindConflict, "%w in %s", ErrRunning, d).
+		WithHint("to see its state, use `pinfold status`. To change a setting, use `pinfold config set`. To stop it, use `pinfold down`. To run a second peer, use another directory: pinfold --dir DIR up")
 }
 
 func (d Dir) flock() *flock.Flock { return flock.New(d.Path("lock")) }

@@ -1,10 +1,16 @@
 package datadir
 
 import (
+	"cmp"
+	"context"
 	"maps"
 	"net"
 	"strings"
+	"time"
 
+	"github.com/gofrs/flock"
+
+	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
@@ -51,7 +57,7 @@ func (d Dir) checkChange(change api.ConfigChange, saved, next config.Config) err
 			return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", s.Key, config.EnvName(s.Key)).
 				WithHint("change the variable, and restart pinfold")
 		}
-		if err := d.checkAddresses(s, next); err != nil {
+		if err := cmp.Or(d.checkAddresses(s, next), d.checkStore(s, next)); err != nil {
 			return err
 		}
 	}
@@ -64,6 +70,19 @@ func (d Dir) checkChange(change api.ConfigChange, saved, next config.Config) err
 		if isolated, _ := AnyIsolated(current); isolated {
 			return pinset.Errorf(pinset.KindConflict, "this cluster is isolated, so it can only use the embedded IPFS node")
 		}
+	}
+	return nil
+}
+
+// checkStore returns an error if the setting names another database than the one that has the state.
+func (d Dir) checkStore(s config.Setting, next config.Config) error {
+	current, _, _ := d.ReadClusters() // after an error, the peer does not start
+	if s.Key != "state.store" || len(current) == 0 {
+		return nil
+	}
+	if have := crdtstate.StoreIn(current[0].Path("state")); have != "" && have != next.State.Store {
+		return pinset.Errorf(pinset.KindConflict, "state.store is fixed after the first start, and this peer uses %s", have).
+			WithHint("to use %s, make a new peer, and join with it: pinfold --dir OTHER config set state.store %[1]s", next.State.Store)
 	}
 	return nil
 }
@@ -90,6 +109,17 @@ func (d Dir) checkAddresses(s config.Setting, next config.Config) error {
 		}
 	}
 	return nil
+}
+
+// LockConfig waits until nobody else changes the settings of a peer that does not run. Without it,
+// a command could take a restarting peer for a stopped one, and keep it from starting. If ctx ends
+// or the file cannot be made, LockConfig returns without the lock.
+func (d Dir) LockConfig(ctx context.Context) (unlock func()) {
+	l := flock.New(d.Path("config.lock"))
+	if d.CheckUser() == nil {
+		_, _ = l.TryLockContext(ctx, 20*time.Millisecond)
+	}
+	return func() { _ = l.Unlock() }
 }
 
 // SaveChange writes a change to the configuration file, and returns the configuration that then applies.

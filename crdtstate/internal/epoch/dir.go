@@ -102,13 +102,27 @@ func (d Dir) RemoveOthers(keep uint64) error {
 	return nil
 }
 
+// formatPrefix begins the file FORMAT of an epoch. The name of the store follows it.
+const formatPrefix = "pinfold state 1 "
+
+// StoreInUse returns the name of the store that the current epoch was made with, or "" if that
+// cannot be read.
+func (d Dir) StoreInUse() string {
+	n, _ := d.readCurrent() // after an error, epoch 0 can still tell
+	format, _ := os.ReadFile(filepath.Join(d.epoch(n), "FORMAT"))
+	if name, ok := strings.CutPrefix(string(format), formatPrefix); ok {
+		return strings.TrimSpace(name)
+	}
+	return ""
+}
+
 // Open opens the store of an epoch, or creates a new one.
 func (d Dir) Open(n uint64) (store.DB, error) {
 	dir := d.epoch(n)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make state directory: %w", err)
 	}
-	path, want := filepath.Join(dir, "FORMAT"), "pinfold state 1 "+d.Store+"\n"
+	path, want := filepath.Join(dir, "FORMAT"), formatPrefix+d.Store+"\n"
 	have, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && len(have) == 0: // a crash can leave an empty file, so write it again
