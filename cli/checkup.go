@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -111,7 +112,36 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 		return []health.Finding{{Code: codeOtherCluster, Severity: f.Severity, Since: f.Since,
 			Title: fmt.Sprintf("cluster %q: %s", k.Name, f.Title), Advice: "to see more: " + dir.Program() + " health"}}
 	}
+	if lack := lackOfCopies(result.overview); lack != "" {
+		return []health.Finding{{Code: codeOtherCluster, Severity: health.Info,
+			Title: fmt.Sprintf("cluster %q: %s", k.Name, lack), Advice: "to see more: " + dir.Program() + " status"}}
+	}
 	return nil
+}
+
+// lackOfCopies describes the pins that are not safe, or returns "". A peer has no finding about
+// them while the copies may still come by themselves.
+func lackOfCopies(o overview.Overview) string {
+	unsafe := o.Items - o.Counts[overview.ItemSafe]
+	switch {
+	case o.State == overview.SafetySafe || o.Items == 0:
+		return ""
+	case o.State == overview.SafetyUnknown:
+		return "it is not known whether its pins are safe"
+	case awaited(o) != "":
+		return fmt.Sprintf("too few copies of %s, while %s is offline", count(unsafe, "pin"), awaited(o))
+	}
+	return "too few copies of " + count(unsafe, "pin")
+}
+
+// awaited returns the name of the offline member for which the most copies wait, or "".
+func awaited(o overview.Overview) string {
+	for _, b := range o.Obstacles {
+		if b.Cause == overview.CauseOffline {
+			return oneLine(b.Name)
+		}
+	}
+	return ""
 }
 
 func isProblem(f health.Finding) bool { return f.Severity.AtLeast(health.Warning) }
@@ -138,11 +168,13 @@ func (k checkup) verdict(more string) string {
 		return "This peer hears no other member, so it cannot tell whether your pins are safe.\n" + whatToDo
 	case o.State == overview.SafetyLost:
 		lost := o.Counts[overview.ItemLost] + o.Counts[overview.ItemFailed]
-		return fmt.Sprintf("Something is wrong: no copy is online of %s.\n%s", count(lost, "pin"), whatToDo)
+		return fmt.Sprintf("Something is wrong: there is no copy online of %s.\n%s", count(lost, "pin"), whatToDo)
 	case o.State == overview.SafetyShort, slices.ContainsFunc(k.findings, isProblem):
 		return "Something needs your attention.\n" + whatToDo
 	case o.State == overview.SafetyUnknown:
 		return "It is not known yet whether your pins are safe.\nTo see why: " + more
+	case o.State == overview.SafetyBusy && awaited(o) != "":
+		return fmt.Sprintf("Some copies wait for %s, which is offline.\nTo see since when: %s", awaited(o), strings.TrimSuffix(more, "health")+"peers")
 	case o.State == overview.SafetyBusy:
 		return "The members are still making copies. You need to do nothing."
 	case slices.ContainsFunc(k.findings, isWorthMention):

@@ -2,15 +2,53 @@ package cli
 
 import (
 	"encoding/json"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
+
+var waitsForCarol = overview.Overview{State: overview.SafetyBusy, Items: 3, Counts: map[overview.ItemState]int{overview.ItemSafe: 2},
+	Obstacles: []overview.Obstacle{{MissingCopy: overview.MissingCopy{Cause: overview.CauseOffline, Name: "carol"}}}}
+
+// The only copy of a new pin may be on this laptop, in a cluster that has no finding yet.
+func TestStatusNamesAnotherClusterThatLacksCopies(t *testing.T) {
+	dir, err := os.MkdirTemp("", "pf") // the path of a socket must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	l, err := net.Listen("unix", datadir.Dir(dir).Socket())
+	if err != nil {
+		t.Fatal(err)
+	}
+	answers := map[string]any{"/overview": waitsForCarol, "/health": api.Health{OK: true}}
+	srv := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(answers[r.URL.Path]) })}
+	go srv.Serve(l)
+	defer srv.Close()
+	got := checkOtherCluster(t.Context(), api.Cluster{Name: "family", Directory: dir})
+	if len(got) != 1 || !isWorthMention(got[0]) || got[0].Title != `cluster "family": too few copies of 1 pin, while carol is offline` {
+		t.Errorf("findings: %+v", got)
+	}
+}
+
+func TestStatusMarksAPinWithNoCopyOnline(t *testing.T) {
+	away := pinset.Holding{Name: "carol", Offline: true, Local: pinset.Local{Status: pinset.StatusPinned}}
+	here := pinset.Holding{Name: "alice", Local: pinset.Local{Status: pinset.StatusPinned}}
+	for want, holdings := range map[string][]pinset.Holding{"only.txt: 1 copy, none online\n": {away}, "only.txt: 2 copies\n": {away, here}} {
+		var out strings.Builder
+		writeSummary(&out, pinset.Summary{Pins: []pinset.Pin{{Name: "only.txt"}}, Copies: len(holdings), Holdings: holdings}, false)
+		contains(t, "status", out.String(), want)
+	}
+}
 
 func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 	const allRight = "Everything is all right."
@@ -27,8 +65,9 @@ func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 		{"a note", with(overview.SafetySafe), health.Info, allRight, "info: the title"},
 		{"a warning", with(overview.SafetySafe), health.Warning, "warning: the title\n\nSomething needs your attention.\nTo see what to do: pinfold health", "warning: the title"},
 		{"copying", with(overview.SafetyBusy), health.Info, "still making copies", ""},
+		{"a holder is offline", waitsForCarol, health.Info, "wait for carol, which is offline.\nTo see since when: pinfold peers", ""},
 		{"too few copies", with(overview.SafetyShort), health.Info, "needs your attention", ""},
-		{"no copy online", with(overview.SafetyLost), health.Warning, "no copy is online of 2 pins", ""},
+		{"no copy online", with(overview.SafetyLost), health.Warning, "no copy online of 2 pins", ""},
 		{"alone", with(overview.SafetyUnknown), health.Warning, "cannot tell whether your pins are safe", ""},
 		{"starting", overview.Overview{State: overview.SafetyUnknown, Reading: true, Items: 3}, health.Info, "not known yet", "has just started"},
 		{"one copy", overview.Overview{State: overview.SafetySafe, Items: 3, Fewest: 1}, health.Info, "one broken disk", "one broken disk"},

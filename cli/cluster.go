@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -150,6 +152,11 @@ func listClusters(c *cli.Context) error {
 	return show(c, all, printClusters)
 }
 
+// clusterStates has the words of `status` for the states of a running cluster.
+var clusterStates = map[overview.Safety]string{
+	overview.SafetyLost: "no copy online", overview.SafetyShort: "too few copies", overview.SafetyBusy: "waits for copies",
+}
+
 func printClusters(c *cli.Context, all []api.Cluster) {
 	if len(all) == 0 {
 		fmt.Fprintln(c.App.Writer, "You are in no cluster. `pinfold up` creates one, and `pinfold join` joins a friend's.")
@@ -157,7 +164,7 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 	}
 	t := newTable(c, "NAME", "MEMBERS", "PINS", "USED", "LENDS", "STATE")
 	for _, k := range all {
-		members, pins, used, state := "-", "-", "-", k.State
+		members, pins, used, state := "-", "-", "-", cmp.Or(clusterStates[overview.Safety(k.State)], k.State)
 		if k.Running {
 			members, pins, used = strconv.Itoa(k.Members), strconv.FormatUint(k.Pins, 10), pinset.FormatSize(k.Used)
 		}

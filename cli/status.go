@@ -25,8 +25,9 @@ import (
 func statusCommand() *cli.Command {
 	return &cli.Command{
 		Name: "status", Usage: "show whether everything is all right", ArgsUsage: "[CID …]",
-		Description: "Without a CID, lists the pins that have too few copies, and the problems of all\n" +
-			"clusters of this computer. The last line says whether you need to do something.\n" +
+		Description: "Without a CID, lists the pins that have too few copies or none online, and the\n" +
+			"problems of all clusters of this computer. The last line says whether you need\n" +
+			"to do something.\n" +
 			"With a CID or a name, shows the copies of that pin.\n" +
 			"For a pin that is called explain, type: pinfold status -- explain\n\nExample: pinfold status --all",
 		Subcommands: []*cli.Command{explainCommand()},
@@ -85,7 +86,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		}
 	}
 	everything := c.Bool("json") || c.Bool("all") || c.Bool("local") || c.IsSet("filter")
-	short, unfinished := 0, 0
+	short, unfinished, unreachable := 0, 0, 0
 	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
 	if c.Bool("all") {
 		filter.Set("newest", newestOnly(c))
@@ -100,7 +101,12 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		} else if sum.Short > 0 {
 			short++
 		}
-		if everything || (sum.Short > 0 && short <= shortListed) {
+		listed := sum.Short > 0 && short <= shortListed
+		if sum.Short == 0 && hasNoCopyOnline(sum) {
+			unreachable++
+			listed = unreachable <= shortListed
+		}
+		if everything || listed {
 			return printSummary(c, sum)
 		}
 		return nil
@@ -133,6 +139,15 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	}
 	result.print(out, inCluster(c.App, "pinfold health"))
 	return nil
+}
+
+// hasNoCopyOnline reports whether a pin has copies, but only on members that do not answer.
+func hasNoCopyOnline(s pinset.Summary) bool {
+	if s.Archive != nil {
+		return s.Copies > 0 && s.Archive.Online == 0 && len(s.Archive.Whole) == 0
+	}
+	isOnline := func(h pinset.Holding) bool { return h.Status == pinset.StatusPinned && !h.Offline }
+	return s.Copies > 0 && !slices.ContainsFunc(s.Holdings, isOnline)
 }
 
 // wasRemoved reports whether the peer runs, and is no longer a member.
@@ -287,6 +302,9 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 		}
 	default:
 		line += ": " + count(s.Copies, "copy")
+	}
+	if !local && hasNoCopyOnline(s) {
+		line += ", none online"
 	}
 	fmt.Fprintf(out, "%s\n  %s\n", line, s.CID)
 	if s.Reason != "" && !local {

@@ -90,11 +90,11 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 		if asked {
 			severity = health.Warning
 		}
-		return []health.Finding{{
+		return append(sv.checkWithoutCopy(d), health.Finding{
 			Code: "only-member", Severity: severity,
 			Title:  "you are the only member, so your pins have a single copy",
 			Advice: "invite a friend: pinfold invite",
-		}}
+		})
 	}
 	var oldest *incomplete
 	for _, it := range d.listed {
@@ -138,6 +138,24 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 	}}
 }
 
+// checkWithoutCopy reports the pins that the only member does not have, and cannot get.
+func (sv *Surveyor) checkWithoutCopy(d *survey) []health.Finding {
+	lost := 0
+	for _, it := range sv.listedItems(sv.tasks.Context(), d, time.Minute) {
+		if it.State == ItemFailed || it.State == ItemLost {
+			lost++
+		}
+	}
+	if lost == 0 {
+		return nil
+	}
+	title := "1 pin has no copy"
+	if lost > 1 {
+		title = fmt.Sprintf("%d pins have no copy", lost)
+	}
+	return []health.Finding{{Code: "copies-missing", Severity: health.Warning, Title: title, Advice: "to see which and why: pinfold status --filter short"}}
+}
+
 func reasonFor(it Item) string {
 	if len(it.Missing) == 0 {
 		return ""
@@ -157,7 +175,7 @@ func reasonFor(it Item) string {
 	case CauseUnfinished:
 		return "not all parts are made yet"
 	case CauseTooFew:
-		return "the cluster has too few members"
+		return "the cluster has too few members that may hold it"
 	}
 	return m.Name + " has not fetched the data yet"
 }
