@@ -316,7 +316,7 @@ func printLeft(out io.Writer, w leaveReply, removed bool) {
 		fmt.Fprintf(out, "- %s\n", wrap("The IPFS node is not available, so nothing is removed yet. The next `pinfold up` does it, if you run it within a day. ("+w.NodeError+")", 2))
 	}
 	if !w.Ended {
-		fmt.Fprintln(out, "- The daemon is still checking its pins and will stop after that.")
+		fmt.Fprintln(out, "- The peer is still checking its pins and will stop after that.")
 	}
 	if removed {
 		fmt.Fprintln(out, strings.TrimSpace(`

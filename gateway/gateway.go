@@ -6,10 +6,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
-	"github.com/hashicorp/golang-lru/v2"
+	lru "github.com/hashicorp/golang-lru/v2"
 	boxo "github.com/ipfs/boxo/gateway"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -177,6 +178,18 @@ func (g *Gateway) isolated() bool { return g.cfg.State.Policy().Isolated }
 // public reports whether strangers may read all pins.
 func (g *Gateway) public() bool { return g.cfg.Public && g.cfg.State.Policy().Public && !g.isolated() }
 
+// unusedAddress returns an address to suggest for the gateway. Further clusters have 8091, 8101 and so on.
+func unusedAddress(host string) (addr string) {
+	for port := 8091; port < 8291; port += 10 {
+		addr = net.JoinHostPort(host, strconv.Itoa(port))
+		if l, err := net.Listen("tcp", addr); err == nil {
+			_ = l.Close()
+			break
+		}
+	}
+	return addr
+}
+
 // Health reports that the port cannot be opened. That is a warning only if the user has set up
 // the gateway for others, because many programs use the default port.
 func (g *Gateway) Health() []health.Finding {
@@ -186,8 +199,8 @@ func (g *Gateway) Health() []health.Finding {
 	}
 	host, _, _ := net.SplitHostPort(g.cfg.Listen)
 	f := health.Finding{
-		Code: "gateway-port", Severity: health.Warning, Title: "the gateway has not started, so share links to this computer do not work", Detail: err.Error(),
-		Advice: "pinfold tries again every minute. To use another port: pinfold config set gateway.listen " + net.JoinHostPort(host, "8091"),
+		Code: "gateway-port", Severity: health.Warning, Title: "the gateway has not started, so share links to this computer do not work", Detail: pinset.Message(err),
+		Advice: "pinfold tries again every minute. To use another port: pinfold config set gateway.listen " + unusedAddress(host),
 	}
 	if host != "" && audienceOf(host) == Computer && g.cfg.URL == "" {
 		f.Severity = health.Info

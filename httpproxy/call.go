@@ -226,7 +226,7 @@ func (c *call) authorise(rules httpserver.Rules) error {
 	return pinset.Forbidden("%s needs scope %s, but %s has %s", c.cmd.name, c.cmd.scope, c.grant.Name(), c.grant.ScopeList()).WithHint("%s", hint)
 }
 
-const adminTokenHint = "the user who runs the daemon can use: ipfs --api-auth bearer:$(cat ~/.pinfold/admin.token) …"
+const adminTokenHint = "the user who runs the peer can use: ipfs --api-auth bearer:$(cat ~/.pinfold/admin.token) …"
 
 func newTokenCommand(s pinset.Scope) string { return "pinfold token add NOTE --scope " + string(s) }
 

@@ -9,6 +9,9 @@ var libraryErrors = []struct {
 	plain   string
 }{
 	{regexp.MustCompile(`(?s)(failed to open stream: )?(failed to dial|all dials failed|dial backoff).*`), "the other computer cannot be reached"},
+	{regexp.MustCompile(`(ask \w+: )?open /pinfold/\S+ to \w+: connection failed`), "the member cannot be reached"},
+	{regexp.MustCompile(`dial (tcp|unix) \S+: connect: connection refused`), "nothing listens there"},
+	{regexp.MustCompile(`listen tcp \S+: bind: address already in use`), "another program uses this port"},
 	{regexp.MustCompile(`failed to find any peer in table`), "there is no connection to the public IPFS network"},
 	{regexp.MustCompile(`routing: not found`), "it was not found in the IPFS network"},
 	{regexp.MustCompile(`failed to negotiate security protocol`), "the connection could not be set up"},

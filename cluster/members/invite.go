@@ -141,7 +141,7 @@ const (
 )
 
 func localOnlyAdvice(port int) string {
-	return fmt.Sprintf("remove network.bootstrap from the configuration, or forward port %d (TCP and UDP) on your router to this computer", port)
+	return fmt.Sprintf("forward port %d (TCP and UDP) on your router to this computer, or use the public network: pinfold config unset network.bootstrap", port)
 }
 
 // NetworkAdvice returns what the user can do to improve the peer's connections, or "" if

@@ -40,7 +40,7 @@ func (c Config) CheckPorts(program string) error {
 		addrs := slices.DeleteFunc(strings.Split(s.Text(&c), ","), func(addr string) bool { return !PortInUse(addr) })
 		if len(addrs) > 0 {
 			used = append(used, s.Key+" "+strings.Join(addrs, ", "))
-			instead = append(instead, s.Key+" "+other)
+			instead = append(instead, s.Key+" "+unusedFrom(other))
 		}
 	}
 	if len(used) == 0 {
@@ -48,6 +48,16 @@ func (c Config) CheckPorts(program string) error {
 	}
 	return pinset.Errorf(pinset.KindConflict, "other programs use these ports: %s", strings.Join(used, "; ")).
 		WithHint("stop these programs, or choose other ports: %s config set %s", program, strings.Join(instead, " "))
+}
+
+// unusedFrom returns the addresses with the first port that is not in use, in steps of ten.
+func unusedFrom(addrs string) string {
+	port := slices.Min(slices.Collect(maps.Keys(PortsIn(addrs))))
+	for tries := 0; tries < 100 && slices.ContainsFunc(strings.Split(addrs, ","), PortInUse); tries++ {
+		port += 10
+		addrs = portInAddress.ReplaceAllString(addrs, "${1}${3}"+strconv.Itoa(port))
+	}
+	return addrs
 }
 
 // PortInUse reports whether another program listens at an address. libp2p would share the

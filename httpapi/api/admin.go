@@ -15,7 +15,7 @@ var (
 	JoinCluster = Endpoint[Body[Join], Joined]{Method: "POST", Path: "/cluster/join", Scope: pinset.ScopeAdmin,
 		Doc: "Join a cluster. It replaces the current one if that has no pins and no other members, and the peer then restarts. Otherwise the program starts a further peer."}
 	LeaveCluster = Endpoint[LeaveQuery, pinset.LeaveResult]{Method: "POST", Path: "/cluster/leave", Scope: pinset.ScopeAdmin,
-		Doc: "Leave the cluster. The daemon then exits."}
+		Doc: "Leave the cluster. The peer then exits."}
 	GetQueue = Endpoint[QueueQuery, pinset.Queue]{Method: "GET", Path: "/queue", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List what this peer is fetching, and what it will fetch next."}
 	Pause = Endpoint[PauseQuery, None]{Method: "POST", Path: "/pause", Scope: pinset.ScopeAdmin,
@@ -23,7 +23,7 @@ var (
 	Resume = Endpoint[None, None]{Method: "POST", Path: "/resume", Scope: pinset.ScopeAdmin,
 		Doc: "Allow new fetches again."}
 	GetConfig = Endpoint[None, []Setting]{Method: "GET", Path: "/config", Scope: pinset.ScopeAdmin,
-		Doc: "List the daemon's effective settings."}
+		Doc: "List the peer's effective settings."}
 	SetConfig = Endpoint[Body[map[string]string], SettingsChanged]{Method: "POST", Path: "/config", Scope: pinset.ScopeAdmin,
 		Doc: "Change settings that need no restart. If one of them is invalid, nothing changes."}
 	ChangeConfig = Endpoint[Body[ConfigChange], ConfigChanged]{Method: "POST", Path: "/config/change", Scope: pinset.ScopeAdmin,

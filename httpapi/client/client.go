@@ -143,7 +143,7 @@ func (c *Client) send(ctx context.Context, q request) (*http.Response, error) {
 
 func (c *Client) sendError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
-		return pinset.Wrap(pinset.KindOf(ctx.Err()), ctx.Err(), "send the request to the daemon")
+		return pinset.Wrap(pinset.KindOf(ctx.Err()), ctx.Err(), "send the request to the peer")
 	}
 	var urlErr *url.Error
 	if errors.As(err, &urlErr) {
@@ -161,10 +161,10 @@ func (c *Client) sendError(ctx context.Context, err error) error {
 		return c.readError(io.ErrUnexpectedEOF)
 	}
 	if errors.Is(err, os.ErrPermission) {
-		return &pinset.Error{Kind: pinset.KindForbidden, Msg: fmt.Sprintf("you may not access the daemon at %s", c.address), Err: err,
+		return &pinset.Error{Kind: pinset.KindForbidden, Msg: fmt.Sprintf("you may not access the peer at %s", c.address), Err: err,
 			Hint: "Run this as the user who runs the peer, or pass a token: pinfold --api 127.0.0.1:9094 --token TOKEN"}
 	}
-	return &pinset.Error{Kind: pinset.KindUnavailable, Msg: fmt.Sprintf("no daemon answers at %s", c.address), Err: err,
+	return &pinset.Error{Kind: pinset.KindUnavailable, Msg: fmt.Sprintf("no peer answers at %s", c.address), Err: err,
 		Hint: "start it with: pinfold up"}
 }
 
@@ -192,7 +192,7 @@ func (c *Client) readError(err error) error {
 	case !errors.Is(err, io.ErrUnexpectedEOF):
 		return pinset.Errorf(pinset.KindUnavailable, "the program at %s is not pinfold, or has another version: %w", c.address, err)
 	}
-	return &pinset.Error{Kind: pinset.KindUnavailable, Msg: fmt.Sprintf("the daemon at %s disconnected in the middle of its answer", c.address), Err: err,
+	return &pinset.Error{Kind: pinset.KindUnavailable, Msg: fmt.Sprintf("the peer at %s disconnected in the middle of its answer", c.address), Err: err,
 		Hint: "check that it runs (pinfold health), then repeat the command; that is safe"}
 }
 
@@ -248,7 +248,7 @@ func eachLine[T any](ctx context.Context, c *Client, q request, decode func([]by
 func (c *Client) streamError(ctx context.Context, resp *http.Response, err error) error {
 	if err != io.EOF {
 		if ctx.Err() != nil {
-			return pinset.Wrap(pinset.KindOf(ctx.Err()), ctx.Err(), "read the daemon's answer")
+			return pinset.Wrap(pinset.KindOf(ctx.Err()), ctx.Err(), "read the peer's answer")
 		}
 		return c.readError(err)
 	}
@@ -264,7 +264,7 @@ func (c *Client) streamError(ctx context.Context, resp *http.Response, err error
 
 func decodeJSON[T any](line []byte) (v T, err error) {
 	err = json.Unmarshal(line, &v)
-	return v, pinset.Wrap(pinset.KindInternal, err, "read the daemon's answer")
+	return v, pinset.Wrap(pinset.KindInternal, err, "read the peer's answer")
 }
 
 func decodeStatus(line []byte) (pinset.Summary, error) {

@@ -41,7 +41,7 @@ func (c *Client) Tunnel(ctx context.Context, id peer.ID) (io.ReadWriteCloser, er
 	line, ok := resp.Body.(io.ReadWriteCloser)
 	if !ok || resp.StatusCode != http.StatusSwitchingProtocols {
 		_ = resp.Body.Close()
-		return nil, pinset.Errorf(pinset.KindUnavailable, "the daemon at %s did not open a connection to the member: %s", c.address, resp.Status)
+		return nil, pinset.Errorf(pinset.KindUnavailable, "the peer at %s did not open a connection to the member: %s", c.address, resp.Status)
 	}
 	return line, nil
 }

@@ -88,7 +88,7 @@ func (c Config) openTCP(addr string) (Listener, error) {
 	local := at.IP.IsLoopback()
 	if !local && !c.AllowRemote && c.TLS == nil {
 		return Listener{}, pinset.Errorf(pinset.KindRefused, "%s address %s: without TLS, everybody on the network could read the tokens", c.Name, addr).
-			WithHint("use 127.0.0.1, or set %s.allow_remote", c.Name)
+			WithHint("use 127.0.0.1, or allow it: pinfold config set %s.allow_remote true", c.Name)
 	}
 	l, err := net.ListenTCP("tcp", at)
 	if err != nil {
@@ -108,7 +108,7 @@ func (c Config) listenError(addr string, err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		_, port, _ := net.SplitHostPort(addr)
 		return pinset.Wrap(pinset.KindConflict, &pinset.Error{Kind: pinset.KindConflict, Msg: "another program is using this port",
-			Hint: fmt.Sprintf("find it with `ss -ltnp 'sport = :%s'`, or set %s.listen to another port", port, c.Name), Err: err}, "%s address %s", c.Name, addr)
+			Hint: fmt.Sprintf("find it with `ss -ltnp 'sport = :%s'`, or choose another port: pinfold config set %s.listen ADDRESS", port, c.Name), Err: err}, "%s address %s", c.Name, addr)
 	}
 	return pinset.Wrap(pinset.KindUnavailable, err, "listen on %s address %s", c.Name, addr)
 }
@@ -126,7 +126,7 @@ func (c Config) openSocket(path string) (Listener, error) {
 	}
 	if conn, err := disk.WithSocketPath(path, func(at string) (net.Conn, error) { return net.Dial("unix", at) }); err == nil {
 		_ = conn.Close()
-		return Listener{}, pinset.Errorf(pinset.KindConflict, "%s socket %s: another daemon is already running", c.Name, path).
+		return Listener{}, pinset.Errorf(pinset.KindConflict, "%s socket %s: another peer is already running", c.Name, path).
 			WithHint("stop it first, or use another directory")
 	}
 	dir, err := os.MkdirTemp(filepath.Dir(path), ".s")
