@@ -108,7 +108,7 @@ func TestChangeDuringARestartWaitsForIt(t *testing.T) {
 }
 
 // A user who moves the blocks asks whether all is safe, and then deletes the old folder.
-func TestCopiesInAnOlderFolderOfBlocksNeverCount(t *testing.T) {
+func TestOlderFolderOfBlocksIsCheckedAtTheStart(t *testing.T) {
 	t.Parallel()
 	r := &daemontest.Rig{T: t}
 	p := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "give": "10MB", "tracker.reserve": "0"})
@@ -123,9 +123,18 @@ func TestCopiesInAnOlderFolderOfBlocksNeverCount(t *testing.T) {
 
 	daemontest.NoError(t, daemon.ChangeConfig(t.Context(), daemon.Options{Dir: p.Dir}, api.ConfigChange{Set: map[string]string{"ipfs.path": disk}}))
 	r.Run(p)
-	if s := daemontest.Must(p.Status(t.Context(), root, false)); s.Copies > 0 {
-		t.Errorf("the new pin counts: %+v", s.Holdings)
+	for pin, err := range p.Daemon.Node().Pins(t.Context()) {
+		if err != nil || pinset.V1(pin.CID) == pinset.V1(root) {
+			t.Errorf("the node still lists the new pin: %+v, %v", pin, err)
+		}
 	}
+	kubotest.Eventually(t, daemontest.Patience, "the tracker has compared its ledger with the node", func() error {
+		s, err := p.Status(t.Context(), root, false)
+		if err == nil && s.Copies > 0 {
+			err = errors.New("the copy counts")
+		}
+		return err
+	})
 	r.End(p)
 }
 
