@@ -88,7 +88,7 @@ func (o Options) checkStopped(s config.Setting, next config.Config) error {
 func checkLoopback(allow string, addrs ...string) error {
 	for _, addr := range addrs {
 		if at, err := net.ResolveTCPAddr("tcp", addr); addr != "" && err == nil && !at.IP.IsLoopback() {
-			return pinset.Errorf(pinset.KindRefused, "address %s: without TLS, everybody on the network could read the tokens", addr).
+			return pinset.Errorf(pinset.KindConflict, "address %s: without TLS, everybody on the network could read the tokens", addr).
 				WithHint("use 127.0.0.1, or allow it: pinfold config set %s true", allow)
 		}
 	}

@@ -156,7 +156,7 @@ var ErrRunning = errors.New("pinfold is already running")
 
 func (d Dir) alreadyRunning() error {
 	return pinset.Errorf(pinset.KindConflict, "%w in %s", ErrRunning, d).
-		WithHint("to see its state, use `pinfold status`. To change a setting, use `pinfold config set`. To stop it, use `pinfold down`. To run a second peer, use another directory: pinfold --dir DIR up")
+		WithHint("to see its state, use `pinfold status`. To change it, stop it first with `pinfold down`; `pinfold config set` does not need that. To run a second peer, use another directory: pinfold --dir DIR up")
 }
 
 func (d Dir) flock() *flock.Flock { return flock.New(d.Path("lock")) }
