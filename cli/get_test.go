@@ -157,6 +157,7 @@ func TestGetAllGivesEachItemItsOwnName(t *testing.T) {
 
 func TestUnpackKeepsFilesButNotTheSetUserIDBit(t *testing.T) {
 	to := filepath.Join(t.TempDir(), "saved")
+	t.Cleanup(func() { _ = os.Chmod(to, 0o700) }) // only root can empty a read-only folder
 	if err := unpack(t, to, dir("x", 0o555), file("x/tool", 0o4755), dir("x/below", 0o755), file("x/below/f", 0o600), symlink("x/l", "tool")); err != nil {
 		t.Fatal(err)
 	}
