@@ -36,7 +36,7 @@ services:
       - pinfold:/data
 
   kubo:
-    image: ipfs/kubo:v0.42.0
+    image: ipfs/kubo:v0.43.1
     restart: unless-stopped
     stop_grace_period: 1m
     healthcheck:
