@@ -30,6 +30,7 @@ func TestArchitecture(t *testing.T) {
 		if s.test {
 			continue
 		}
+
 		owner := ownerOf(s.dir)
 		for _, imp := range s.imports() {
 			dir, ours := strings.CutPrefix(imp, module+"/")
@@ -45,6 +46,7 @@ func TestArchitecture(t *testing.T) {
 			}
 		}
 	}
+
 	for name, r := range rows {
 		if _, err := os.Stat(name); err != nil {
 			t.Errorf("docs/architecture.md has a row for %s, which does not exist", name)
@@ -108,10 +110,12 @@ func readTable(t *testing.T) map[string]row {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	rows := map[string]row{}
 	for _, m := range internalRow.FindAllStringSubmatch(string(page), -1) {
 		rows[m[1]] = row{}
 	}
+
 	for _, m := range packageRow.FindAllStringSubmatch(string(page), -1) {
 		imports := strings.Split(strings.ReplaceAll(strings.TrimSpace(m[2]), "`", ""), ", ")
 		if imports[0] == "-" {
@@ -187,11 +191,13 @@ var readSources = sync.OnceValues(func() (out []source, err error) {
 		if !strings.HasSuffix(file, ".go") {
 			return nil
 		}
+
 		s := source{path: filepath.ToSlash(file), test: strings.HasSuffix(file, "_test.go")}
 		s.dir = path.Dir(s.path)
 		if s.text, err = os.ReadFile(file); err != nil {
 			return err
 		}
+
 		s.tree, err = parser.ParseFile(token.NewFileSet(), file, s.text, parser.ParseComments)
 		out = append(out, s)
 		return err

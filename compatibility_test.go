@@ -25,6 +25,7 @@ func TestLaterFieldsNeverMakeAChangeInvalid(t *testing.T) {
 	if err1 != nil || err2 != nil {
 		t.Fatal(err1, err2)
 	}
+
 	for _, c := range []struct {
 		of       reflect.Type
 		version1 string // never add to this list
@@ -48,11 +49,13 @@ func TestLaterFieldsNeverMakeAChangeInvalid(t *testing.T) {
 		for f := range c.of.Fields() {
 			names = append(names, strings.Split(f.Tag.Get("cbor"), ",")[0])
 		}
+
 		for _, name := range strings.Fields(c.version1) {
 			if !slices.Contains(names, name) {
 				t.Errorf("%s has lost the field %q of version 1", c.of, name)
 			}
 		}
+
 		for _, name := range names {
 			if name == "" || name == "-" || slices.Contains(strings.Fields(c.version1), name) {
 				continue

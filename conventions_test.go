@@ -21,10 +21,12 @@ func TestDependenciesHaveAReason(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	reasons, err := os.ReadFile("docs/adr/0006-dependencies.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	missing := map[string]string{} // module to a file that imports it
 	for _, m := range regexp.MustCompile(`(?m)^\t(\S+) v\S+$`).FindAllSubmatch(mod, -1) {
 		name := string(m[1])
@@ -37,6 +39,7 @@ func TestDependenciesHaveAReason(t *testing.T) {
 			delete(missing, name)
 		}
 	}
+
 	for name, file := range missing {
 		t.Errorf("%s imports %s: give a reason in docs/adr/0006-dependencies.md", file, name)
 	}
@@ -49,6 +52,7 @@ func TestTestsDoNotSleep(t *testing.T) {
 	for _, s := range sources(t) {
 		virtual[s.dir] = virtual[s.dir] || slices.Contains(s.imports(), "testing/synctest")
 	}
+
 	for _, s := range sources(t) {
 		if !s.test || virtual[s.dir] || bytes.Contains(s.text, []byte("daemontest.Simulated(")) {
 			continue
@@ -82,10 +86,12 @@ func prepares(init ast.Stmt, cond ast.Expr) bool {
 	if !ok || assignment.Tok != token.DEFINE && assignment.Tok != token.ASSIGN {
 		return false
 	}
+
 	assigned := map[string]bool{}
 	for _, e := range assignment.Lhs {
 		assigned[types.ExprString(e)] = true
 	}
+
 	for n := range ast.Preorder(cond) {
 		if e, ok := n.(ast.Expr); ok && assigned[types.ExprString(e)] {
 			return true
@@ -105,6 +111,7 @@ func TestNoMachinePaths(t *testing.T) {
 	if err != nil {
 		t.Skip("not a git checkout: ", err)
 	}
+
 	for file := range strings.SplitSeq(strings.TrimRight(string(files), "\x00"), "\x00") {
 		text, err := os.ReadFile(file)
 		if err != nil || file == "go.sum" || bytes.IndexByte(text[:min(len(text), 8000)], 0) >= 0 {

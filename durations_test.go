@@ -29,6 +29,7 @@ func TestPeopleSeeNoGoDurations(t *testing.T) {
 		for _, group := range file.Comments {
 			marked[fset.Position(group.Pos()).Line] = strings.HasPrefix(group.List[0].Text, forPrograms)
 		}
+
 		ast.Inspect(file, func(n ast.Node) bool {
 			problem := ""
 			switch n := n.(type) {
@@ -43,6 +44,7 @@ func TestPeopleSeeNoGoDurations(t *testing.T) {
 					problem = "use pinset.FormatDuration or FormatRoughly"
 				}
 			}
+
 			if problem != "" && !marked[fset.Position(n.Pos()).Line] {
 				t.Errorf("%s: %s. If only programs use this text, end the line with %q", fset.Position(n.Pos()), problem, forPrograms)
 			}
@@ -88,6 +90,7 @@ func checkTypes(t *testing.T) (fset *token.FileSet, all []*ast.File, info *types
 	if err != nil {
 		t.Fatal("go list: ", err)
 	}
+
 	fset, info = token.NewFileSet(), &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
 	compiled := map[string]string{}
 	config := types.Config{Importer: importer.ForCompiler(fset, "gc", func(pkg string) (io.ReadCloser, error) { return os.Open(compiled[pkg]) })}
@@ -97,6 +100,7 @@ func checkTypes(t *testing.T) (fset *token.FileSet, all []*ast.File, info *types
 		if len(fields) < 4 {
 			continue
 		}
+
 		var files []*ast.File
 		for _, name := range fields[3:] {
 			file, err := parser.ParseFile(fset, filepath.Join(fields[2], name), nil, parser.ParseComments)
@@ -105,6 +109,7 @@ func checkTypes(t *testing.T) (fset *token.FileSet, all []*ast.File, info *types
 			}
 			files = append(files, file)
 		}
+
 		if _, err := config.Check(fields[0], fset, files, info); err != nil {
 			t.Fatal(err)
 		}

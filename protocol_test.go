@@ -52,10 +52,12 @@ func TestTheProtocolsExamplesAreTrue(t *testing.T) {
 	if err != nil {
 		t.Fatal("founding:", err)
 	}
+
 	id := identity.ClusterID(ex["cluster-id"][0])
 	if founding.ID() != id {
 		t.Errorf("the founding record has the id %s, the page says %s", founding.ID(), id)
 	}
+
 	invite, err := identity.ParseInvite(strings.Join(ex["invite"], "\n"))
 	if err != nil || invite.Cluster != id {
 		t.Errorf("invite: to %s, %v", invite.Cluster, err)
@@ -65,6 +67,7 @@ func TestTheProtocolsExamplesAreTrue(t *testing.T) {
 	if pin, err := pinset.Check(ex["pin"][0], fromHex(t, ex["pin"][1:])); err != nil || pin.Name != "my archive" {
 		t.Errorf("pin: %+v, %v", pin, err)
 	}
+
 	record, err := identity.OpenRecord(id, fromHex(t, ex["record"]))
 	if err != nil || record.Name != "peer1" {
 		t.Errorf("record: %+v, %v", record, err)
@@ -72,6 +75,7 @@ func TestTheProtocolsExamplesAreTrue(t *testing.T) {
 	if policy, err := identity.DecodePolicy(fromHex(t, ex["policy"])); err != nil || policy.Min != 2 || policy.Max != 3 {
 		t.Errorf("policy: %+v, %v", policy, err)
 	}
+
 	var doc audit.SignedReceipt
 	if err := json.Unmarshal([]byte(strings.Join(ex["receipt"], "\n")), &doc); err != nil {
 		t.Error("receipt:", err)
@@ -91,10 +95,12 @@ func TestProtocolDeltaExample(t *testing.T) {
 	if c, err := merkledag.V1CidPrefix().Sum(raw); err != nil || c.String() != ex["delta"][0] {
 		t.Errorf("CID %s, %v, the page says %s", c, err, ex["delta"][0])
 	}
+
 	node, err := merkledag.DecodeProtobuf(raw)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	rest, head := node.Data(), 0
 	for {
 		num, typ, n := protowire.ConsumeTag(rest[head:])
@@ -107,6 +113,7 @@ func TestProtocolDeltaExample(t *testing.T) {
 		}
 		head += n + v
 	}
+
 	_, _, n := protowire.ConsumeTag(rest[head:])
 	envelope, _ := protowire.ConsumeBytes(rest[head+n:])
 	idLen := int(envelope[1])
@@ -117,6 +124,7 @@ func TestProtocolDeltaExample(t *testing.T) {
 	if seq := binary.BigEndian.Uint64(envelope[2+idLen:]); seq != 2 {
 		t.Errorf("seq %d, want 2", seq)
 	}
+
 	unsigned := envelope[:2+idLen+8]
 	data := protowire.AppendTag(bytes.Clone(rest[:head]), 100, protowire.BytesType)
 	again := merkledag.NodeWithData(protowire.AppendBytes(data, unsigned))
@@ -125,10 +133,12 @@ func TestProtocolDeltaExample(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	body, err := again.EncodeProtobuf(true)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	message := append([]byte("pinfold/delta/v1\x00"+ex["cluster-id"][0]+"\x00"), body...)
 	key, err := author.ExtractPublicKey()
 	if err != nil {
@@ -150,6 +160,7 @@ func TestProtocolCompactionExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal("seal:", err)
 	}
+
 	var seal struct {
 		Epoch   uint64   `cbor:"epoch"`
 		Seq     uint64   `cbor:"seq"`
@@ -162,10 +173,12 @@ func TestProtocolCompactionExamples(t *testing.T) {
 	if seal.Epoch != 1 || seal.Seq != 1 || len(seal.Members) != 32 || len(seal.Heads) != 1 || len(seal.Heads[0]) != 32 {
 		t.Errorf("seal: %+v", seal)
 	}
+
 	by, payload, err := identity.Unseal("ack", id, fromHex(t, ex["ack"]))
 	if err != nil {
 		t.Fatal("ack:", err)
 	}
+
 	var ack struct {
 		Epoch uint64 `cbor:"epoch"`
 		Seal  uint64 `cbor:"seal"`

@@ -46,6 +46,7 @@ func textsForUsers(t *testing.T) map[string]string {
 			texts[s.path] = stringsIn(s.tree)
 		}
 	}
+
 	for _, pattern := range []string{"README.md", "SECURITY.md", "docs/README.md", "docs/glossary.md", "docs/goals.md", "docs/guide/*.md", "docs/monitoring/*", "web/templates/*"} {
 		files, _ := filepath.Glob(pattern)
 		for _, file := range files {
@@ -56,6 +57,7 @@ func textsForUsers(t *testing.T) map[string]string {
 			texts[filepath.ToSlash(file)] = strings.Join(strings.Fields(string(text)), " ")
 		}
 	}
+
 	texts["web/templates/clusters.html"] = strings.Replace(texts["web/templates/clusters.html"], "guides call it a cluster", "", 1)
 	return texts
 }

@@ -22,17 +22,20 @@ func groupRates(v *View, p *plan, copies int) (rate, target []float64, remaining
 			certain[c.group] = true
 			continue
 		}
+
 		i, ok := at[c.group]
 		if !ok {
 			i = len(rate)
 			at[c.group] = i
 			rate, shares = append(rate, 0), append(shares, 0)
 		}
+
 		rate[i] += c.weight
 		e := float64(v.effective[c.member])
 		shares[i] += e
 		sum += e
 	}
+
 	remaining = copies - len(certain)
 	for _, e := range shares {
 		target = append(target, float64(remaining)*e/sum)
@@ -48,12 +51,14 @@ func inclusionBySimpson(rate []float64, r int) []float64 {
 	from, octaves := math.Log2(1e-7/fastest), 0
 	for ; math.Exp2(from+float64(octaves))*slowest < 40; octaves++ {
 	}
+
 	pi := make([]float64, len(rate))
 	for k := 0; k <= octaves*points; k++ {
 		weight := 2.0 + 2*float64(k%2)
 		if k == 0 || k == octaves*points {
 			weight = 1
 		}
+
 		t := math.Exp2(from + float64(k)/points)
 		weight *= t * math.Ln2 / points / 3
 		for i, w := range rate {
@@ -61,6 +66,7 @@ func inclusionBySimpson(rate []float64, r int) []float64 {
 			if f*t < 1e-12 {
 				continue
 			}
+
 			dp := make([]float64, r)
 			dp[0] = 1
 			for j, u := range rate {
@@ -73,6 +79,7 @@ func inclusionBySimpson(rate []float64, r int) []float64 {
 				}
 				dp[0] *= s
 			}
+
 			for _, x := range dp {
 				pi[i] += weight * f * x
 			}
@@ -95,6 +102,7 @@ func TestSolvedSharesAreTheTargets(t *testing.T) {
 	if testing.Short() {
 		sizes = sizes[:2]
 	}
+
 	worst, naive := 0.0, 0.0
 	for _, n := range sizes {
 		for r := 1; r <= 4; r++ {
@@ -104,12 +112,14 @@ func TestSolvedSharesAreTheTargets(t *testing.T) {
 				if seed%2 == 1 {
 					members = d.plain(n)
 				}
+
 				v := NewView(members, Policy{})
 				p := v.newPlan(&query{}, r)
 				rate, target, left := groupRates(v, p, r)
 				if len(rate) == 0 {
 					continue
 				}
+
 				e := worstShare(inclusionBySimpson(rate, left), target)
 				worst = max(worst, e)
 				if e > bar {
@@ -119,6 +129,7 @@ func TestSolvedSharesAreTheTargets(t *testing.T) {
 			}
 		}
 	}
+
 	t.Logf("worst share %.3f %% off; with capacities as weights %.1f %%", 100*worst, 100*naive)
 	if naive < 0.1 {
 		t.Errorf("capacities as weights are only %.1f %% off: this test could not fail", 100*naive)
@@ -137,6 +148,7 @@ func TestCountedSharesAreTheTargets(t *testing.T) {
 				count[m]++
 			}
 		}
+
 		want := chances(v, c.r)
 		for m, got := range count {
 			share := want[v.members[m].ID]
@@ -172,6 +184,7 @@ func overfull(n, seeds int, cut bool, flatten func(v *View, p *plan)) []float64 
 				}
 			}
 		}
+
 		over := 0.0
 		for m, l := range load {
 			if l > v.members[m].Cap<<20 {
@@ -215,6 +228,7 @@ func TestMembersAreNotOverfull(t *testing.T) {
 			t.Errorf("%d members: %.2f %% get more than they lend, at most 2 %% may", c.n, 100*mean)
 		}
 	}
+
 	// the same items with capacities as weights, which is plain weighted rendezvous hashing,
 	// also with at most one copy per site
 	naive, _ := estimate(overfull(10, 10, false, func(v *View, p *plan) {
@@ -222,6 +236,7 @@ func TestMembersAreNotOverfull(t *testing.T) {
 			p.members[i].weight = float64(v.effective[c.member])
 		}
 	}))
+
 	t.Logf("10 members, capacities as weights: %.0f %% overfull", 100*naive)
 	if naive < 0.2 {
 		t.Errorf("with capacities as weights only %.0f %%: this test could not fail", 100*naive)
@@ -236,6 +251,7 @@ func chances(v *View, r int) map[peer.ID]float64 {
 	for _, c := range p.members {
 		whole[c.group] += float64(v.effective[c.member])
 	}
+
 	out, at := map[peer.ID]float64{}, map[int32]int{}
 	for _, c := range p.members {
 		share := 1.0
@@ -262,6 +278,7 @@ func moved(d *dice, items, r int, a, b *View) (copies, least float64) {
 			}
 		}
 	}
+
 	before := chances(a, r)
 	for id, share := range chances(b, r) {
 		least += max(0, share-before[id]) * float64(items)
@@ -284,6 +301,7 @@ func TestAChangeMovesLittleMoreThanItMust(t *testing.T) {
 		for sum := members[0].Cap; sum < total(members)/2; sum += members[median].Cap {
 			median++
 		}
+
 		halved, doubled := slices.Clone(members), slices.Clone(members)
 		halved[large].Cap /= 2
 		doubled[median].Cap *= 2
@@ -328,6 +346,7 @@ func TestAViewWithoutOneMemberDiffersByItsShare(t *testing.T) {
 			held++
 		}
 	}
+
 	copies, _ := moved(&d, items, r, v, less)
 	if copies > 1.2*held {
 		t.Errorf("%.0f of %d copies differ, the member's share is %.0f", copies, r*items, held)

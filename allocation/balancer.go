@@ -27,15 +27,18 @@ func (c *Balancer) ChooseSalt(v *View, it Item) uint8 {
 	if q.every || q.copies() == 0 || it.Place != 0 {
 		return 0
 	}
+
 	p := v.plan(&q)
 	if len(p.members) <= q.copies() {
 		return 0
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.digest != v.digest || c.load == nil {
 		c.digest, c.load = v.digest, make([]float64, len(v.members))
 	}
+
 	var best []int32
 	var salt uint8
 	least := math.Inf(1)
@@ -48,6 +51,7 @@ func (c *Balancer) ChooseSalt(v *View, it Item) uint8 {
 			best, salt, least = line, it.Salt, fill
 		}
 	}
+
 	for _, m := range append(best, q.include...) {
 		c.load[m] += float64(max(it.Size, 1<<20))
 	}

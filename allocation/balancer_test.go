@@ -105,6 +105,7 @@ func TestChoicesFitItemsOfKnownSize(t *testing.T) {
 				even[v.index[id]] += size
 			}
 		}
+
 		for m := range v.members {
 			if lent := v.members[m].Cap << 20; free[m] > lent {
 				alone++
@@ -114,6 +115,7 @@ func TestChoicesFitItemsOfKnownSize(t *testing.T) {
 			}
 		}
 	}
+
 	n := float64(10 * clusters)
 	t.Logf("%.2f %% of members get more than they lend, %.2f %% by draws alone", 100*chosen/n, 100*alone/n)
 	if chosen > alone/2 {
@@ -150,6 +152,7 @@ func TestChoicesBeginAnewWithOtherMembers(t *testing.T) {
 	for range 1000 {
 		used.ChooseSalt(before, Item{Hash: d.hash()})
 	}
+
 	for range 1000 {
 		it := Item{Hash: d.hash()}
 		if a, b := used.ChooseSalt(after, it), fresh.ChooseSalt(after, it); a != b {
@@ -171,11 +174,13 @@ func TestConcurrentChoices(t *testing.T) {
 			}
 		})
 	}
+
 	g.Wait()
 	sum := 0.0
 	for _, l := range c.load {
 		sum += l
 	}
+
 	if want := float64(4000*3) * (1 << 20); sum != want {
 		t.Errorf("%g bytes are counted, want %g", sum, want)
 	}

@@ -74,6 +74,7 @@ func (d *dice) sizes(items int, total float64) []uint64 {
 		raw[i] = min(math.Exp(2.7*z), 250_000)
 		sum += raw[i]
 	}
+
 	var out []uint64
 	for _, r := range raw {
 		size := max(1000, uint64(r/sum*total))
@@ -134,6 +135,7 @@ func (d *dice) motley(n int) []Member {
 				m.Tags = append(m.Tags, tag)
 			}
 		}
+
 		if d.chance(25) {
 			m.Cap = m.Cap / 100 * uint64(d.below(101))
 		}
@@ -194,6 +196,7 @@ func (d *dice) item(members []Member) Item {
 			it.Replication = pinset.Replication{Min: pinset.Everywhere, Max: pinset.Everywhere}
 		}
 	}
+
 	if d.chance(20) {
 		it.Tags = []string{"ssd", "eu"}[:1+d.below(2)]
 	}

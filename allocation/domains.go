@@ -72,6 +72,7 @@ func (v *View) strictGroups(members []int32, copies int) ([]group, int) {
 	for _, i := range members {
 		depth = max(depth, len(v.members[i].Domains))
 	}
+
 	if depth == 0 {
 		return single, -1
 	}
@@ -100,6 +101,7 @@ func usable(groups []group, r int) uint64 {
 		caps[i] = g.cap
 		tail += g.cap
 	}
+
 	slices.SortFunc(caps, func(a, b uint64) int { return cmp.Compare(b, a) })
 	most := tail / uint64(r)
 	for k := 1; k < r; k++ {
@@ -123,6 +125,7 @@ func weights(groups []group, r int) []float64 {
 	for _, g := range groups {
 		sum += g.effective
 	}
+
 	var out, lambda []float64
 	for _, g := range groups {
 		l := float64(r) * float64(g.effective) / float64(sum) // probability that the group gets a copy of a pin
@@ -202,6 +205,7 @@ func (v *View) reason(q *query) string {
 	for i := range v.members {
 		count[v.exclusion(int32(i), q)]++
 	}
+
 	all := len(v.members) - count[hasLeft]
 	switch {
 	case count[notExcluded] == all && all == 1:
@@ -209,6 +213,7 @@ func (v *View) reason(q *query) string {
 	case count[notExcluded] == all:
 		return fmt.Sprintf("the cluster has only %d members", all)
 	}
+
 	out := fmt.Sprintf("%d of %d members can hold the pin", count[notExcluded], all)
 	for r := draining; r < numExclusions; r++ {
 		if n := count[r]; n > 0 {

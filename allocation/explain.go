@@ -47,15 +47,18 @@ func (v *View) Explain(it Item) []pinset.RankedMember {
 		default:
 			add(i, Spare, p.why(i, at-len(q.include), "gets a copy if a holder leaves"))
 		}
+
 		rows[at].Rank, rows[at].Share = at+1, float64(v.effective[i])
 		total += rows[at].Share
 	}
+
 	for at := range ranked {
 		rows[at].Share /= max(total, 1)
 	}
 	if q.shards > 0 {
 		v.explainShard(&q, &it, rows)
 	}
+
 	for _, id := range placed.Mirrors {
 		why := "mirrors a member that holds the pin"
 		if v.members[v.index[id]].Mirror {
@@ -63,6 +66,7 @@ func (v *View) Explain(it Item) []pinset.RankedMember {
 		}
 		add(v.index[id], Mirroring, why)
 	}
+
 	for i := range v.members {
 		if !done[i] && v.members[i].State != Left {
 			add(int32(i), None, v.whyNot(int32(i), &q))

@@ -21,16 +21,19 @@ func TestExplainAgreesWithAllocate(t *testing.T) {
 			if r.Rank > 0 {
 				ranked = append(ranked, r.Peer)
 			}
+
 			switch r.Role {
 			case Named, Required, Extra:
 				holders = append(holders, r.Peer)
 			case Mirroring:
 				mirrors = append(mirrors, r.Peer)
 			}
+
 			if r.Role == Required || r.Role == Named && r.Rank <= v.Allocate(it).Required {
 				binding++
 			}
 		}
+
 		if !slices.Equal(ranked, v.Ranked(it)) {
 			t.Fatalf("rows in line %v, Ranked %v", ranked, v.Ranked(it))
 		}
@@ -40,6 +43,7 @@ func TestExplainAgreesWithAllocate(t *testing.T) {
 		if diff := cmp.Diff([][]peer.ID{pl.Holders, pl.Mirrors}, [][]peer.ID{holders, mirrors}, cmpopts.EquateEmpty()); diff != "" || binding != pl.Required {
 			t.Fatalf("binding %d, want %d: %s", binding, pl.Required, diff)
 		}
+
 		for _, m := range v.Members() {
 			if seen[m.ID] == (m.State == Left) {
 				t.Fatalf("%s is %v and has a row: %v", m.ID, m.State, seen[m.ID])
@@ -54,6 +58,7 @@ func TestExplainSaysWhy(t *testing.T) {
 	for i := range members {
 		members[i].Cap, members[i].Domains = 1<<20, []string{string(rune('a' + i/2))}
 	}
+
 	members[0].State, members[1].Mirror, members[2].Cap = Draining, true, 0
 	members[4].Cap = 4096
 	members[6].Cap, members[7].Cap = 1<<21, 1<<21 // site d has half of the capacity
@@ -66,6 +71,7 @@ func TestExplainSaysWhy(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 	}
+
 	want := map[string]int{
 		"named: the user chose this member for the pin": 1, "required: " + whyCertain: 1, "spare: " + whyNotFirst: 2, "extra: chosen at random; more capacity means a higher chance": 1,
 		"spare: gets a copy if a holder leaves": 2, "mirror: mirrors everything": 1, "none: draining": 1, "none: without free capacity": 1,

@@ -29,10 +29,12 @@ func TestOrderOfInputsDoesNotMatter(t *testing.T) {
 			again[i].Tags = slices.Clone(again[i].Tags)
 			slices.Reverse(again[i].Tags)
 		}
+
 		other := NewView(again, p)
 		if v.Digest() != other.Digest() {
 			t.Fatal("the digest depends on the order of records or tags")
 		}
+
 		turned := it
 		turned.Tags, turned.Include = slices.Clone(it.Tags), slices.Clone(it.Include)
 		slices.Reverse(turned.Tags)
@@ -59,6 +61,7 @@ func TestViewIsItsOwn(t *testing.T) {
 			members[i].Domains[j] = "changed"
 		}
 	}
+
 	samePlaces(t, "writing to what went in or came out", before, v.Allocate(it))
 	if v.Digest() != NewView(v.Members(), Policy{}).Digest() {
 		t.Error("writing to what went in or came out changes the members")
@@ -102,6 +105,7 @@ func TestHoldersAreDistinctEligibleAndAsManyAsThereCanBe(t *testing.T) {
 		if len(slices.Compact(all)) != len(pl.Holders)+len(pl.Mirrors) {
 			t.Fatalf("somebody is named twice: %+v", pl)
 		}
+
 		named := 0
 		for _, id := range pl.Holders {
 			i := v.index[id]
@@ -114,12 +118,14 @@ func TestHoldersAreDistinctEligibleAndAsManyAsThereCanBe(t *testing.T) {
 				t.Fatalf("%+v is not eligible for %+v", v.members[i], it)
 			}
 		}
+
 		others := 0
 		for _, i := range eligible {
 			if !slices.Contains(it.Include, v.members[i].ID) {
 				others++
 			}
 		}
+
 		want := named + others
 		if !q.every {
 			want = max(named, min(q.max, want))
@@ -144,11 +150,13 @@ func TestNoTwoCopiesInOneSiteWhereThereAreEnough(t *testing.T) {
 			members[i].Domains = []string{members[i].Domains[1]}
 			members[i].Cap = 100_000 + d.next()%50_000 // no site is so large that one copy per site would halve the usable capacity
 		}
+
 		v := NewView(members, Policy{})
 		sites := map[string]bool{}
 		for _, m := range members {
 			sites[m.Domains[0]] = true
 		}
+
 		for r := 1; r <= min(4, len(sites)); r++ {
 			if _, level := v.strictGroups(v.eligible(&query{}), r); level < 0 {
 				continue // one copy per site would leave less than half of the capacity usable
@@ -174,6 +182,7 @@ func TestDomainsAreIgnoredIfTheyCostTooMuchCapacity(t *testing.T) {
 		members[i].Cap = 102_400
 		members[i].Domains = []string{"large"}
 	}
+
 	members[0].Domains, members[1].Domains = []string{"small"}, []string{"small"}
 	for share, strict := range map[uint64]bool{0: true, 50: true, 66: true, 67: false, 100: false} {
 		v := NewView(members, Policy{StrictShare: share})
@@ -251,6 +260,7 @@ func TestDrainingAndMirrorsAreNotChosen(t *testing.T) {
 				t.Fatalf("%+v was chosen", m)
 			}
 		}
+
 		if !slices.Equal(pl.Mirrors, []peer.ID{members[1].ID}) || !v.Holds(members[1].ID, it) {
 			t.Fatalf("mirrors %v", pl.Mirrors)
 		}
@@ -312,6 +322,7 @@ func TestConcurrentAllocation(t *testing.T) {
 		items[i] = d.item(members)
 		want = append(want, NewView(members, Policy{}).Allocate(items[i]))
 	}
+
 	v := NewView(members, Policy{})
 	var wg sync.WaitGroup
 	for w := range 4 {
@@ -361,6 +372,7 @@ func TestShortageIsExplained(t *testing.T) {
 	if got.Reason != want || got.Short != 1 || len(got.Holders) != 1 {
 		t.Errorf("got %d holders, short %d, %q\nwant %q", len(got.Holders), got.Short, got.Reason, want)
 	}
+
 	members[3].Tags = []string{"eu"}
 	got = NewView(members, Policy{}).Allocate(Item{Hash: d.hash(), Size: 1 << 30, Tags: []string{"eu"}})
 	if !strings.Contains(got.Reason, "1 lending less than 8 GiB") {
@@ -386,6 +398,7 @@ func TestExtremeRecordsAreSurvived(t *testing.T) {
 				members[i].Domains = []string{"one site"}
 			}
 		}
+
 		v := NewView(members, Policy{FillDays: 1<<64 - 1})
 		for r := 1; r <= 6; r++ {
 			it := Item{Hash: d.hash(), Replication: pinset.Replication{Min: r, Max: r}, Size: 1<<64 - 1}
@@ -394,6 +407,7 @@ func TestExtremeRecordsAreSurvived(t *testing.T) {
 			if p := v.newPlan(&query{}, r); slices.ContainsFunc(p.members, func(c candidate) bool { return !(c.weight > 0) }) {
 				t.Errorf("%d, %d copies: members %+v", caps, r, p.members)
 			}
+
 			pl := v.Allocate(it)
 			samePlaces(t, "not being the twin", naiveAllocate(v.Members(), Policy{FillDays: 1 << 40}, it), pl)
 			want := 0
@@ -402,6 +416,7 @@ func TestExtremeRecordsAreSurvived(t *testing.T) {
 					want++
 				}
 			}
+
 			if len(pl.Holders) != min(r, want) {
 				t.Errorf("%d: %d copies asked, %d holders", caps, r, len(pl.Holders))
 			}
@@ -420,6 +435,7 @@ func TestPackageImportsNoClockOrNetwork(t *testing.T) {
 	if err != nil {
 		t.Skip("no source here: ", err)
 	}
+
 	for _, f := range files {
 		if !strings.HasSuffix(f.Name(), ".go") || strings.HasSuffix(f.Name(), "_test.go") {
 			continue
@@ -428,6 +444,7 @@ func TestPackageImportsNoClockOrNetwork(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, imp := range tree.Imports {
 			path := strings.Trim(imp.Path.Value, `"`)
 			if f.Name() == "versions.go" && slices.Contains([]string{"iter", "time", "github.com/ipfs/go-cid"}, path) {

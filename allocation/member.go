@@ -142,6 +142,7 @@ func (m *Member) tuple() []byte {
 	} else {
 		b = append(b, mirror)
 	}
+
 	b = append(b, byte(m.State))
 	b = binary.BigEndian.AppendUint64(b, m.Incarnation)
 	if m.placementID() != m.ID {
@@ -169,6 +170,7 @@ func digest(members []Member) [sha256.Size]byte {
 	for i := range members {
 		tuples[i] = members[i].tuple()
 	}
+
 	slices.SortFunc(tuples, bytes.Compare)
 	h := sha256.New()
 	h.Write([]byte(digestDomain))

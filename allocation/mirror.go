@@ -13,12 +13,14 @@ func (v *View) findMemberMirrors() {
 		if m.Mirror || m.State != Active {
 			continue
 		}
+
 		var of []int32
 		for _, id := range m.Mirrors {
 			if at, ok := v.index[id]; ok {
 				of = append(of, at)
 			}
 		}
+
 		if len(of) > 0 {
 			v.memberMirrors = append(v.memberMirrors, memberMirror{int32(i), of})
 		}
@@ -47,6 +49,7 @@ func (v *View) mirrorsOf(q *query, holders []int32) []int32 {
 			}
 		}
 	}
+
 	slices.Sort(out)
 	return out
 }

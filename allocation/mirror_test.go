@@ -34,6 +34,7 @@ func TestAMirrorOfAMemberHoldsWhatItHoldsAndNothingElse(t *testing.T) {
 	for i := range members {
 		members[i].Cap, members[i].DailyCap = 1<<20, 0
 	}
+
 	members[0].Mirrors = []peer.ID{members[1].ID}
 	members[2].Mirrors = []peer.ID{members[0].ID} // mirrors another mirror
 	v := NewView(members, Policy{})
@@ -50,6 +51,7 @@ func TestAMirrorOfAMemberHoldsWhatItHoldsAndNothingElse(t *testing.T) {
 			t.Fatalf("holders %v, mirrors %v, want the mirrors %v beside two holders", pl.Holders, pl.Mirrors, want)
 		}
 	}
+
 	if held < 100 || held > 240 {
 		t.Errorf("the mirrored one of six equal members holds %d of 500 items with two copies", held)
 	}

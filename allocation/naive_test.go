@@ -74,19 +74,23 @@ func naiveGroups(members []Member, level int, days uint64) []naiveGroup {
 				id += string(rune(len(m.Domains[i]))) + m.Domains[i] // the lengths are below 128 in tests, so one byte is enough
 			}
 		}
+
 		g := byID[id]
 		if g == nil {
 			g = &naiveGroup{id: id, share: new(big.Int), rawCap: new(big.Int)}
 			byID[id] = g
 		}
+
 		g.members = append(g.members, m)
 		g.share.Add(g.share, naiveShare(m, days))
 		g.rawCap.Add(g.rawCap, new(big.Int).SetUint64(min(m.Cap, 1<<44)))
 	}
+
 	var out []naiveGroup
 	for _, g := range byID {
 		out = append(out, *g)
 	}
+
 	sort.Slice(out, func(i, j int) bool {
 		if c := out[i].share.Cmp(out[j].share); c != 0 {
 			return c > 0
@@ -114,6 +118,7 @@ func naiveUsable(groups []naiveGroup, r int) *big.Int {
 				sum.Add(sum, d)
 			}
 		}
+
 		if sum.Cmp(new(big.Int).Mul(d, big.NewInt(int64(r)))) >= 0 {
 			lo = d
 		} else {
@@ -136,6 +141,7 @@ func naivePlan(eligible []Member, r int, days uint64) (map[peer.ID]naiveRow, int
 		for _, m := range eligible {
 			deepest = max(deepest, len(m.Domains))
 		}
+
 		if level >= deepest {
 			break
 		}
@@ -146,11 +152,13 @@ func naivePlan(eligible []Member, r int, days uint64) (map[peer.ID]naiveRow, int
 			break
 		}
 	}
+
 	rows := map[peer.ID]naiveRow{}
 	total := new(big.Int)
 	for _, g := range groups {
 		total.Add(total, g.share)
 	}
+
 	for len(groups) > 0 && r > 0 && new(big.Int).Mul(big.NewInt(int64(r)), groups[0].share).Cmp(total) >= 0 {
 		for _, m := range groups[0].members {
 			rows[m.ID] = naiveRow{m, 0, naiveFloat(naiveShare(m, days)), groups[0].id}
@@ -158,11 +166,13 @@ func naivePlan(eligible []Member, r int, days uint64) (map[peer.ID]naiveRow, int
 		total.Sub(total, groups[0].share)
 		groups, r = groups[1:], r-1
 	}
+
 	var lambda []float64
 	for _, g := range groups {
 		top := float64(r) * naiveFloat(g.share)
 		lambda = append(lambda, top/naiveFloat(total))
 	}
+
 	for i, w := range naiveCalibrate(lambda, r) {
 		g := groups[i]
 		for _, m := range g.members {
@@ -182,6 +192,7 @@ func naiveCalibrate(lambda []float64, r int) []float64 {
 			w = append(w, l/(1-l/2))
 		}
 	}
+
 	for round := 0; r > 1 && round < 8; round++ {
 		pi := naiveInclusion(w, r)
 		var sum float64
@@ -194,6 +205,7 @@ func naiveCalibrate(lambda []float64, r int) []float64 {
 			w[i] = float64(w[i] * f)
 			sum += w[i]
 		}
+
 		k := float64(r) / sum
 		for i := range w {
 			w[i] = float64(w[i] * k)
@@ -229,6 +241,7 @@ func naiveInclusion(w []float64, r int) []float64 {
 	for i := range lastT {
 		lastT[i] = 1
 	}
+
 	t0 := 0x1p-20 / slices.Max(append(w, 0))
 	var history [][]float64
 	for k := 0; k < 1024; k++ {
@@ -241,6 +254,7 @@ func naiveInclusion(w []float64, r int) []float64 {
 			x := float64(w[i] * t0)
 			s[i] = 1 - x + float64(float64(x*x)/2)
 		}
+
 		t0 = float64(t0 * 0x1.172b83c7d517bp0) // 2^(1/8)
 		history = append(history, s)
 		all := naivePoisson(s, -1, r)
@@ -258,10 +272,12 @@ func naiveInclusion(w []float64, r int) []float64 {
 					t += p
 				}
 			}
+
 			pi[i] += float64(float64((q-lastQ[i])*(t+lastT[i])) / 2)
 			lastQ[i], lastT[i] = q, t
 			most = math.Max(most, t)
 		}
+
 		if most < 1e-7 {
 			break
 		}
@@ -285,6 +301,7 @@ func naiveOrder(rows map[peer.ID]naiveRow, it Item) []peer.ID {
 	if it.Salt != 0 {
 		text += string([]byte{it.Salt})
 	}
+
 	ik := naiveKey("pinfold/item/1", text)
 	logs := map[peer.ID]float64{}
 	var all []naiveRow
@@ -292,6 +309,7 @@ func naiveOrder(rows map[peer.ID]naiveRow, it Item) []peer.ID {
 		logs[id] = negLog(naiveDraw(ik, naiveKey("pinfold/member/1", string(id))))
 		all = append(all, r)
 	}
+
 	sort.Slice(all, func(i, j int) bool { return naiveBefore(all[i], all[j], logs) })
 	var best, others []peer.ID
 	seen := map[string]bool{}
@@ -320,6 +338,7 @@ func naiveFits(m Member, it Item, days uint64) bool {
 			return false
 		}
 	}
+
 	for _, t := range it.Tags {
 		if !slices.Contains(m.Tags, t) {
 			return false
@@ -340,6 +359,7 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 	if (want == pinset.Replication{}) {
 		want = pinset.Replication{Min: 2, Max: 3}
 	}
+
 	every := want.Min == -1
 	var inc, mirrors, rest, apart []Member
 	named := map[peer.ID]bool{}
@@ -349,6 +369,7 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 			inc = append(inc, m)
 		}
 	}
+
 	for _, m := range members {
 		switch {
 		case named[m.ID] || m.State != Active || !naiveFits(m, it, days):
@@ -362,16 +383,19 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 			}
 		}
 	}
+
 	if p.MirrorsCount && !every {
 		want.Max = max(0, want.Max-len(mirrors))
 		want.Min = max(0, want.Min-len(mirrors))
 	}
+
 	copies := max(0, want.Max-len(inc))
 	if every {
 		copies = len(rest)
 	} else if len(apart) >= max(1, copies) {
 		rest = apart
 	}
+
 	rows, _ := naivePlan(rest, max(1, copies), days)
 	order := naiveOrder(rows, it)
 	out := Placement{Holders: naiveIDs(inc), Mirrors: naiveIDs(mirrors)}
@@ -380,6 +404,7 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 	if every {
 		want.Min = max(1, len(out.Holders))
 	}
+
 	out.Required = min(want.Min, len(out.Holders))
 	out.Short = max(0, want.Min-len(out.Holders))
 	have := append(slices.Clone(out.Holders), out.Mirrors...)
@@ -393,6 +418,7 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 			}
 		}
 	}
+
 	out.Mirrors = naiveIDs(append(mirrors, followers...))
 	return out
 }

@@ -33,6 +33,7 @@ func (p *plan) best(item uint64, k int, limit float64) []scored {
 		if 0.999*(1-x) > limit*c.weight { // skip most scores above the limit without computing a logarithm; this works because -ln x >= 1-x
 			continue
 		}
+
 		score := negLog(x) / c.weight
 		same := slices.IndexFunc(out, func(s scored) bool { return s.group == c.group })
 		switch {
@@ -43,10 +44,12 @@ func (p *plan) best(item uint64, k int, limit float64) []scored {
 		case len(out) == k:
 			out = out[:k-1]
 		}
+
 		at := len(out)
 		for at > 0 && out[at-1].score > score {
 			at--
 		}
+
 		if out = slices.Insert(out, at, scored{c, score}); len(out) == k {
 			limit = out[k-1].score
 		}
@@ -71,6 +74,7 @@ func (p *plan) order(item uint64, k int) []int32 {
 		slices.SortStableFunc(others, func(a, b scored) int { return cmp.Compare(a.score, b.score) })
 		line = append(line, others...)
 	}
+
 	out := make([]int32, k)
 	for i := range out {
 		out[i] = line[i].member

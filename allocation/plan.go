@@ -42,6 +42,7 @@ func (v *View) candidates(q *query, copies int) []int32 {
 	if len(q.include) == 0 {
 		return rest
 	}
+
 	rest = slices.DeleteFunc(rest, func(i int32) bool { return slices.Contains(q.include, i) })
 	apart := slices.DeleteFunc(slices.Clone(rest), func(i int32) bool {
 		return slices.ContainsFunc(q.include, func(named int32) bool {
@@ -61,10 +62,12 @@ func (v *View) newPlan(q *query, copies int) *plan {
 	if q.every {
 		copies = max(copies, len(members))
 	}
+
 	groups, level := v.strictGroups(members, copies)
 	if q.shards > 0 {
 		groups, level = v.homes(members), -1
 	}
+
 	p := &plan{groups: len(groups), level: level}
 	for g, weight := range weights(groups, copies) {
 		for _, i := range groups[g].members {
@@ -72,6 +75,7 @@ func (v *View) newPlan(q *query, copies int) *plan {
 			p.members = append(p.members, candidate{i, int32(g), v.keys[i], float64(weight * share)})
 		}
 	}
+
 	slices.SortFunc(p.members, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.member, b.member))
 	})
@@ -110,6 +114,7 @@ func calibrate(lambda []float64, r int) []float64 {
 	for i, l := range lambda {
 		w[i] = float64(l / (1 - float64(l/2)))
 	}
+
 	in := newIntegration(len(w), r)
 	for range iterations {
 		pi := in.inclusion(w)
@@ -167,6 +172,7 @@ func (in *integration) inclusion(w []float64) []float64 {
 		largest = max(largest, w[i])
 		in.chance[i], in.prevBelow[i], in.prevWin[i] = 0, 0, 1
 	}
+
 	threshold := 1.0 / (1 << 20) / largest
 	for k := range maxSteps {
 		above := in.above[k%stepsPerDoubling]
@@ -206,6 +212,7 @@ func (in *integration) step(above []float64) float64 {
 				t += p
 			}
 		}
+
 		q := 1 - s
 		in.chance[i] += float64(float64(float64(q-in.prevBelow[i])*float64(t+in.prevWin[i])) / 2)
 		in.prevBelow[i], in.prevWin[i] = q, t

@@ -21,6 +21,7 @@ func TestPerRegionPutsOneCopyInEachRegion(t *testing.T) {
 		}
 		members = append(members, m)
 	}
+
 	join("europe", 100_000)
 	join("europe", 50_000)
 	join("asia", 10) // much smaller than the others, but still gets every pin
@@ -31,6 +32,7 @@ func TestPerRegionPutsOneCopyInEachRegion(t *testing.T) {
 		if got := v.Replication(); got != (pinset.Replication{Min: regions, Max: regions}) {
 			t.Errorf("%d regions: the default number of copies is %s", regions, got)
 		}
+
 		for range 100 {
 			it, seen := Item{Hash: d.hash()}, map[string]bool{}
 			placed := v.Allocate(it)
@@ -42,6 +44,7 @@ func TestPerRegionPutsOneCopyInEachRegion(t *testing.T) {
 			}
 		}
 	}
+
 	check(2)
 	join("america", 1000)
 	check(3)

@@ -62,6 +62,7 @@ func (v *View) placeStripe(q *query, it *Item) *stripe {
 			s.pairs = append(s.pairs, pair{scored{&p.members[i], p.members[i].score(key)}, shard})
 		}
 	}
+
 	slices.SortFunc(s.pairs, func(a, b pair) int {
 		return cmp.Or(cmp.Compare(a.score, b.score), cmp.Compare(a.shard, b.shard), cmp.Compare(a.member, b.member))
 	})
@@ -134,11 +135,13 @@ func (v *View) temporaryForShard(q *query, it *Item, away map[peer.ID]bool) []pe
 	if !isAway(s.holders[it.Shard-1]) {
 		return nil
 	}
+
 	for i, h := range s.holders {
 		if isAway(h) {
 			s.holders[i] = nil
 		}
 	}
+
 	s.pairs = slices.DeleteFunc(s.pairs, func(p pair) bool { return isAway(p.candidate) })
 	s.fill(1)
 	if s.holders[it.Shard-1] == nil {

@@ -67,6 +67,7 @@ func TestFewShardsMoveWhenAMemberLeaves(t *testing.T) {
 			lost++
 		}
 	}
+
 	if lost < 250 || lost > 350 || moved > lost*3/2 {
 		t.Errorf("the member had %d of 3000 shards, and %d move", lost, moved)
 	}
@@ -121,6 +122,7 @@ func TestIndexIsOnEveryMemberThatCanGetAPart(t *testing.T) {
 		if len(got.Holders) != c.holders || got.Required != want.Required || got.Short != want.Short {
 			t.Errorf("%s: the index gets %+v, want %d holders and the minimum of %+v", name, got, c.holders, want)
 		}
+
 		for _, m := range v.Members() {
 			if v.Holds(m.ID, index) != slices.Contains(got.Holders, m.ID) {
 				t.Errorf("%s: Holds and Allocate disagree about %q", name, m.ID)

@@ -44,11 +44,13 @@ func TestVectorsOnOtherTargets(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("runs other targets on Linux only")
 	}
+
 	native, err := exec.Command(os.Args[0], sumArgs()...).CombinedOutput()
 	want := sums(native)
 	if err != nil || len(want) == 0 {
 		t.Fatalf("run here: %v\n%s", err, native)
 	}
+
 	for _, tg := range targets() {
 		t.Run(tg.name, func(t *testing.T) {
 			run := tg.command(t)
@@ -58,6 +60,7 @@ func TestVectorsOnOtherTargets(t *testing.T) {
 			if out, err := build.CombinedOutput(); err != nil {
 				t.Fatalf("build: %v\n%s", err, out)
 			}
+
 			line := slices.Concat(run, []string{bin}, sumArgs())
 			out, err := exec.Command(line[0], line[1:]...).CombinedOutput()
 			if err != nil && isNative(tg) && strings.Contains(err.Error(), "exec format error") {
@@ -101,11 +104,13 @@ func (tg target) command(t *testing.T) []string {
 		}
 		return nil
 	}
+
 	for _, name := range tg.runners {
 		if path, err := exec.LookPath(name); err == nil {
 			return []string{path}
 		}
 	}
+
 	t.Skipf("no %s here", tg.runners[0])
 	return nil
 }

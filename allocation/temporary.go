@@ -16,10 +16,12 @@ func (v *View) TemporaryHolders(it Item, away map[peer.ID]bool) []peer.ID {
 	if q.shards > 0 {
 		return v.temporaryForShard(&q, &it, away)
 	}
+
 	missing := q.min
 	if v.policy.MirrorsCount {
 		missing -= v.countReachable(q.mirrors, away)
 	}
+
 	missing -= v.countReachable(q.include, away)
 	p := v.plan(&q)
 	copies := q.copies()

@@ -24,6 +24,7 @@ func naiveTemporaryHolders(v *View, it Item, away map[peer.ID]bool) []peer.ID {
 			}
 		}
 	}
+
 	var out []peer.ID
 	for at, id := range v.Ranked(it) {
 		if near < q.min && !away[id] && !q.every {
@@ -69,6 +70,7 @@ func TestNetworkPartitionMovesNothing(t *testing.T) {
 		side := min(1, i/60)
 		away[1-side][m.ID] = true
 	}
+
 	var canonical, interim, uncovered int
 	for n := range 6000 {
 		it := Item{Hash: d.hash(), Replication: pinset.Replication{Min: 2, Max: 3}}
@@ -84,11 +86,13 @@ func TestNetworkPartitionMovesNothing(t *testing.T) {
 				reachable++
 			}
 		}
+
 		for _, id := range stands {
 			if away[side][id] || slices.Contains(before.Holders, id) {
 				t.Fatalf("%v stands in on side %d for %v", id, side, before.Holders)
 			}
 		}
+
 		if reachable < before.Required || len(stands) > 0 && reachable != before.Required {
 			t.Fatalf("%d copies on side %d, %d of them interim: want %d", reachable, side, len(stands), before.Required)
 		}
@@ -97,6 +101,7 @@ func TestNetworkPartitionMovesNothing(t *testing.T) {
 			t.Fatalf("%v go on standing in", left)
 		}
 	}
+
 	t.Logf("6000 new pins in a cut of 60 to 40: %d copies, %d out of reach of their side, %d interim; 0 moved, all interim ones released",
 		canonical, uncovered, interim)
 	if interim < 1000 {
@@ -113,6 +118,7 @@ func TestBeingOnlineIsNotAnInput(t *testing.T) {
 		}
 		return out
 	}
+
 	got := [][]string{fields(Member{}), fields(Item{}), fields(Policy{})}
 	want := [][]string{
 		{"ID", "Cap", "DailyCap", "Domains", "Tags", "Mirror", "Mirrors", "State", "Incarnation", "Replaces"},
@@ -122,6 +128,7 @@ func TestBeingOnlineIsNotAnInput(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("an input that is none of the function's?\n%s", diff)
 	}
+
 	view := reflect.TypeFor[*View]()
 	for i := range view.NumMethod() {
 		m := view.Method(i)

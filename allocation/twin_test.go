@@ -21,20 +21,24 @@ func cases(t *testing.T, clusters, items int, f func(d *dice, members []Member, 
 		if seed%10 == 9 {
 			n = 15 + d.below(60)
 		}
+
 		members := d.motley(n)
 		if seed%3 == 0 {
 			members = d.plain(n)
 		}
+
 		switch seed % 9 {
 		case 5:
 			members = d.following(d.motley(n))
 		case 7:
 			members = d.regions(n)
 		}
+
 		p := Policy{MirrorsCount: seed%4 == 1}
 		if seed%5 == 4 {
 			p.FillDays = uint64(1 + d.below(60))
 		}
+
 		v := NewView(members, p)
 		for range items {
 			f(&d, members, p, v, d.item(members))

@@ -37,6 +37,7 @@ func TestVectors(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r := vectorReader{t: t}
 	lines := bufio.NewScanner(strings.NewReader(vectors))
 	lines.Buffer(nil, 1<<20)
@@ -46,6 +47,7 @@ func TestVectors(t *testing.T) {
 			r.read(f)
 		}
 	}
+
 	if lines.Err() != nil || r.checked < 500 {
 		t.Fatalf("%d vectors read, %v", r.checked, lines.Err())
 	}
@@ -260,6 +262,7 @@ func writeVectors() string {
 # item    multihash (hex; with a salt that is not 0: +salt), copies, tags, named members, bytes, placement (members by their number from 0)
 # sum     kind of cluster, members, items, SHA-256 over the lines of all placements
 `)
+
 	for _, x := range edges() {
 		fmt.Fprintf(&b, "log %s\n", strings.ReplaceAll(floatText([]float64{x, negLog(x)}), ",", " "))
 	}
@@ -269,6 +272,7 @@ func writeVectors() string {
 		lambda := d.shares(r+1+d.below(12), r)
 		fmt.Fprintf(&b, "solve %d %s %s\n", r, floatText(lambda), floatText(naiveCalibrate(lambda, r)))
 	}
+
 	for seed, n := range []int{1, 2, 3, 4, 5, 6, 8, 10, 12, 16, 20, 30, 60} {
 		d := dice(1000 + seed)
 		members := d.motley(n)
@@ -278,6 +282,7 @@ func writeVectors() string {
 		p := Policy{FillDays: 30, MirrorsCount: seed%5 == 4, Replication: pinset.Replication{Min: 2, Max: 3}}
 		writeCluster(&b, members, p, func() Item { return d.item(members) })
 	}
+
 	for _, name := range []string{"plain 150 120", "flat 120 120", "motley 200 120"} {
 		f := strings.Fields(name)
 		got := sum(f, func(m []Member, p Policy) func(Item) Placement {
@@ -285,6 +290,7 @@ func writeVectors() string {
 		})
 		fmt.Fprintf(&b, "sum %s %s\n", name, got)
 	}
+
 	for seed, n := range []int{6, 10, 24} {
 		d := dice(2000 + seed)
 		members := d.motley(n)
@@ -298,6 +304,7 @@ func writeVectors() string {
 		p := Policy{FillDays: 30, Replication: pinset.Replication{Min: 2, Max: 3}}
 		writeCluster(&b, members, p, func() Item { return d.item(members) })
 	}
+
 	d := dice(3000)
 	members := d.motley(12)
 	p := Policy{FillDays: 30, Replication: pinset.Replication{Min: 2, Max: 3}}
@@ -316,17 +323,20 @@ func writeCluster(b *strings.Builder, members []Member, p Policy, item func() It
 	for _, m := range members {
 		fmt.Fprintln(b, "member", memberText(m))
 	}
+
 	for i, m := range members {
 		if len(m.Mirrors) > 0 {
 			fmt.Fprintln(b, "mirrors", i, places(m.Mirrors, members))
 		}
 	}
+
 	fmt.Fprintf(b, "digest %x\n", naiveDigest(members))
 	for _, tags := range []string{"-", "eu"} {
 		for r := 1; r <= 4; r++ {
 			fmt.Fprintf(b, "rates %d 0 %s %s\n", r, tags, naiveRateText(members, r, tags))
 		}
 	}
+
 	for range 24 {
 		it := item()
 		fmt.Fprintf(b, "item %s %s\n", itemText(it, members), placementText(naiveAllocate(members, p, it), members))
@@ -340,6 +350,7 @@ func naiveRateText(members []Member, r int, tags string) string {
 			eligible = append(eligible, m)
 		}
 	}
+
 	rows, _ := naivePlan(eligible, r, 30)
 	out := make([]string, len(members))
 	for i, m := range members {
@@ -371,6 +382,7 @@ func naiveDigest(members []Member) [32]byte {
 				t += short(s)
 			}
 		}
+
 		mirror := "\x00"
 		if m.Mirror {
 			mirror = "\x01"
@@ -383,6 +395,7 @@ func naiveDigest(members []Member) [32]byte {
 		}
 		tuples = append(tuples, t+mirror+string([]byte{byte(m.State)})+wide(m.Incarnation))
 	}
+
 	slices.Sort(tuples)
 	all := "pinfold/members/1" + string([]byte{byte(len(tuples))})
 	for _, t := range tuples {

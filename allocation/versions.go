@@ -49,6 +49,7 @@ func GroupVersions(pins []pinset.Pin) (items [][]pinset.Pin) {
 		}
 		items[i] = append(items[i], p)
 	}
+
 	for _, versions := range items {
 		slices.SortFunc(versions, pinset.CompareVersions)
 	}
@@ -89,6 +90,7 @@ func FindNewest(pins iter.Seq2[pinset.Pin, error]) (Newest, error) {
 				n[k] = p
 			}
 		}
+
 		if len(n) == 0 {
 			break
 		}

@@ -25,11 +25,13 @@ func TestNewestVersion(t *testing.T) {
 			yield(p, nil)
 		}
 	})
+
 	for i, p := range pins {
 		if got := newest.Replaces(p); err != nil || got != (i == 1) {
 			t.Errorf("pin %d has a newer version: %v, %v", i, got, err)
 		}
 	}
+
 	if items := allocation.GroupVersions(pins); len(items) != 4 || len(items[0]) != 2 || items[0][1].CID != second.CID {
 		t.Errorf("items: %v", items)
 	}

@@ -80,6 +80,7 @@ func NewView(members []Member, p Policy) *View {
 			v.fullMirrors = append(v.fullMirrors, int32(i))
 		}
 	}
+
 	v.findMemberMirrors()
 	v.replication = v.policy.Replication
 	if v.perRegion() {
@@ -141,12 +142,14 @@ func (v *View) Allocate(it Item) Placement {
 	if q.every {
 		copies = len(p.members)
 	}
+
 	var drawn []int32
 	if q.shards > 0 {
 		drawn = v.shardHolder(&q, &it)
 	} else {
 		drawn = p.order(it.key(), copies)
 	}
+
 	out.Holders = append(out.Holders, v.ids(drawn)...)
 	out.Mirrors = v.ids(v.mirrorsOf(&q, drawn))
 	q.countRequired(&out, v.policy.MirrorsCount && q.shards == 0)
@@ -182,6 +185,7 @@ func (v *View) Holds(id peer.ID, it Item) bool {
 	if !ok || it.Split {
 		return false
 	}
+
 	q := v.query(&it)
 	switch {
 	case slices.Contains(q.include, i) || slices.Contains(q.mirrors, i):
@@ -193,6 +197,7 @@ func (v *View) Holds(id peer.ID, it Item) bool {
 	case !q.every && q.copies() == 0:
 		return false
 	}
+
 	p := v.plan(&q)
 	at := slices.IndexFunc(p.members, func(c candidate) bool { return c.member == i })
 	return at >= 0 && (q.every || p.holds(it.key(), q.copies(), &p.members[at]))
@@ -224,6 +229,7 @@ func (v *View) query(it *Item) query {
 			q.include = append(q.include, i)
 		}
 	}
+
 	if it.Shard > 0 { // all shards of a stripe need the same plan
 		q = query{min: 1, max: 1, tags: it.Tags, shards: max(it.Raid.Shards(), int(it.Shard))}
 	}
@@ -233,6 +239,7 @@ func (v *View) query(it *Item) query {
 			q.mirrors = append(q.mirrors, i)
 		}
 	}
+
 	if v.policy.MirrorsCount && !q.every && q.shards == 0 {
 		q.max = max(0, q.max-len(q.mirrors))
 	}
@@ -272,6 +279,7 @@ func (v *View) plan(q *query) *plan {
 		}
 		k.include = string(b)
 	}
+
 	p, ok := v.plans.Get(k)
 	if !ok {
 		p = v.newPlan(q, k.copies)

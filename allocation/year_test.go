@@ -75,11 +75,13 @@ func newYear(d *dice, members, items, octaves int, fill float64) *year {
 	for _, m := range d.sites(members) {
 		y.join(m)
 	}
+
 	y.view = NewView(y.members, Policy{})
 	for _, size := range d.sizes(items, fill*float64(y.view.Usable(yearMax))*(1<<20)) {
 		y.bytes, y.name = append(y.bytes, size), append(y.name, d.next())
 		y.is, y.disk = append(y.is, [yearMax]int32{-1, -1, -1}), append(y.disk, nil)
 	}
+
 	y.assignAll(y.allocate())
 	for range 6 {
 		y.fetch()
@@ -88,6 +90,7 @@ func newYear(d *dice, members, items, octaves int, fill float64) *year {
 		y.now += 2 * day
 		y.release()
 	}
+
 	y.tally = yearTally{}
 	return y
 }
@@ -141,14 +144,17 @@ func (y *year) place() {
 	if view.Digest() == y.view.Digest() {
 		return
 	}
+
 	total := 0.0
 	for _, b := range y.bytes {
 		total += float64(b)
 	}
+
 	was := chances(y.view, yearMax)
 	for id, share := range chances(view, yearMax) {
 		y.tally.least += max(0, share-was[id]) * total
 	}
+
 	y.view = view
 	y.tally.changes++
 	y.assignAll(y.allocate())
@@ -168,6 +174,7 @@ func (y *year) assign(i int32, is [yearMax]int32) int {
 	if is == was {
 		return 0
 	}
+
 	y.is[i] = is
 	for _, m := range was {
 		if m >= 0 && !slices.Contains(is[:], m) {
@@ -177,6 +184,7 @@ func (y *year) assign(i int32, is [yearMax]int32) int {
 			}
 		}
 	}
+
 	for _, m := range is {
 		if m < 0 || slices.Contains(was[:], m) {
 			continue
@@ -232,6 +240,7 @@ func (y *year) fetch() {
 		}
 		later = append(later, c)
 	}
+
 	y.due = later
 	y.tally.refused = max(y.tally.refused, refused)
 }
@@ -250,6 +259,7 @@ func (y *year) release() {
 		y.drop(c, false)
 		return true
 	})
+
 	y.stand = slices.DeleteFunc(y.stand, func(c copyOf) bool {
 		if y.copy(c, true) == nil {
 			return true
@@ -293,6 +303,7 @@ func (y *year) membership() {
 		y.join(m)
 		y.tally.joins++
 	}
+
 	if y.chance(75) {
 		y.members[y.someone()].State = Draining
 		y.tally.leaves++
@@ -348,6 +359,7 @@ func (y *year) records() {
 			}
 		}
 	}
+
 	for _, c := range y.gone {
 		leaving[c.member] = true
 	}
@@ -370,6 +382,7 @@ func (y *year) pin(part float64, cut map[peer.ID]bool) {
 			away[m.ID] = true
 		}
 	}
+
 	for range int(part * float64(len(y.bytes))) {
 		i := int32(y.below(len(y.bytes)))
 		y.unpin(i)
@@ -380,6 +393,7 @@ func (y *year) pin(part float64, cut map[peer.ID]bool) {
 				y.due = append(y.due, copyOf{i, m})
 			}
 		}
+
 		for _, id := range y.view.TemporaryHolders(y.itemAt(i), away) {
 			if c := (copyOf{i, y.at[id]}); y.store(c, true) {
 				y.stand = append(y.stand, c)
@@ -418,10 +432,12 @@ func (y *year) check(t testing.TB) {
 			y.tally.over++
 		}
 	}
+
 	coming := make([]bool, len(y.bytes))
 	for _, c := range y.due {
 		coming[c.item] = true
 	}
+
 	thin := 0
 	for i, disk := range y.disk {
 		n := 0
@@ -481,6 +497,7 @@ func (y *year) run(t testing.TB, weeks int) {
 				y.pin(0.005, nil)
 				y.membership()
 			}
+
 			y.records()
 			y.place()
 			y.fetch()
@@ -489,6 +506,7 @@ func (y *year) run(t testing.TB, weeks int) {
 			y.now += days * day
 		}
 	}
+
 	for range 2 { // all members come back online
 		y.now += 8 * day
 		y.evictions()

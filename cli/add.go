@@ -78,6 +78,7 @@ func add(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	running, err := connect(c)
 	if err != nil {
 		return err
@@ -85,22 +86,27 @@ func add(c *cli.Context) error {
 	if c.IsSet("to") {
 		return addToFolder(c, running, ins)
 	}
+
 	options, err := pinOptions(c, running)
 	if err != nil {
 		return err
 	}
+
 	maps.Copy(options, givenFlags(c, importFlags()))
 	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
 		options.Set("progress", "true")
 	}
+
 	uploads, err := planUploads(c, running, ins, options)
 	if err != nil {
 		return err
 	}
+
 	var archives addedArchives
 	if err := printAdded(c, api.Filter(uploadAll(c, running, uploads), archives.note), ins.total(), options); err != nil {
 		return err
 	}
+
 	err = ins.printSummary(c)
 	archives.print(c, running)
 	return err
@@ -130,6 +136,7 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 			_ = bar.Add64(int64(more)) // an error here only affects the progress bar
 			return nil
 		}
+
 		last = a
 		delete(read, a.Name)
 		switch {
@@ -143,6 +150,7 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 		case onlyRoots && strings.Contains(a.Name, "/"):
 			return nil
 		}
+
 		_ = bar.Clear()
 		_, err := fmt.Fprintf(c.App.Writer, "added %s %s\n", *a.CID, a.Name)
 		return err
@@ -171,6 +179,7 @@ func scanInputs(c *cli.Context) (ins inputs, err error) {
 	if dir, err := givenDirectory(c); err == nil {
 		opts.DataDir = string(dir.Home())
 	}
+
 	names := map[string]bool{}
 	for _, arg := range c.Args().Slice() {
 		in := input{path: arg}
@@ -185,6 +194,7 @@ func scanInputs(c *cli.Context) (ins inputs, err error) {
 		names[in.name] = true
 		ins = append(ins, in)
 	}
+
 	if len(ins) > 0 && len(ins.readable()) == 0 {
 		return nil, pinset.Wrap(pinset.KindInvalid, ins[0].tree.Err(), "add %s", c.Args().First())
 	}
@@ -202,6 +212,7 @@ func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err e
 	if in.path, err = filepath.Abs(arg); err != nil {
 		return in, err
 	}
+
 	in.name = filepath.Base(in.path)
 	in.tree, err = folder.Scan(c.Context, arg, opts)
 	return in, err

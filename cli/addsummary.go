@@ -53,10 +53,12 @@ func (ins inputs) printSummary(c *cli.Context) error {
 		}
 		fmt.Fprintf(c.App.ErrWriter, "Stored %s.\n", strings.Join(stored, " and "))
 	}
+
 	names := map[*folder.Tree]string{}
 	for _, in := range ins {
 		names[in.tree] = in.name
 	}
+
 	omitted := folder.Report(func(t *folder.Tree) string { return names[t] }, ins.trees()...)
 	printOmissions(c, omitted)
 	return unreadableError(omitted)

@@ -86,6 +86,7 @@ func TestNothingShowsOldSpellings(t *testing.T) {
 		case strings.HasSuffix(path, "_test.go"), !slices.Contains([]string{".go", ".md", ".html", ".js", ".json", ".yml", ".yaml", ".sh", ".service"}, filepath.Ext(path)):
 			return nil
 		}
+
 		text, err := os.ReadFile(path)
 		for _, rest := range strings.Split(string(text), "pinfold")[1:] {
 			if found := mention.FindString(rest); found != "" {

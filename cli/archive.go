@@ -26,6 +26,7 @@ func writeArchive(out io.Writer, s pinset.Summary, local bool) {
 			fmt.Fprintf(out, "  %s\n", wrap(note, 2))
 		}
 	}
+
 	t := tableTo(out)
 	for _, h := range s.Holdings {
 		i := slices.IndexFunc(a.Members, func(m pinset.ArchiveShare) bool { return m.Peer == h.Peer })
@@ -48,6 +49,7 @@ func archiveNotes(s pinset.Summary, now time.Time) []string {
 	if s.IsPlaceholder() {
 		return []string{"it is still being added; if that has stopped, add it again to continue"}
 	}
+
 	notes := []string{a.Coverage()}
 	if !a.Complete {
 		return notes
@@ -78,6 +80,7 @@ func shareNote(m pinset.ArchiveShare, h pinset.Holding, now time.Time) string {
 	case m.Missing > 0:
 		notes = append(notes, "fetching "+pinset.FormatSize(m.Missing)+" more")
 	}
+
 	if m.Refused > 0 {
 		notes = append(notes, "no space for "+pinset.FormatSize(m.Refused)+" more")
 	}
@@ -93,6 +96,7 @@ func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
 	if err != nil {
 		return err
 	}
+
 	n, err := forEach(client.Stream(c.Context, running, split.ListFilesAtRisk, api.ByCID{CID: id}), func(f split.FileAtRisk) error {
 		state := count(f.Copies, "copy")
 		switch {

@@ -37,6 +37,7 @@ func reorderFlags(a *cli.App, args []string) []string {
 			}
 			continue
 		}
+
 		word = presentOption(path, word)
 		if word[0] != '-' { // the option has become a key and a value
 			pair := strings.SplitN(word, "=", 2)
@@ -46,11 +47,13 @@ func reorderFlags(a *cli.App, args []string) []string {
 			positional = append(positional, pair...)
 			continue
 		}
+
 		owner, into := command.Flags, &local
 		shared := findFlag(a.Flags, word)
 		if len(path) == 0 || (findFlag(command.Flags, word) == nil && shared != nil && shared != cli.HelpFlag) { // each command has its own help
 			owner, into = a.Flags, &global
 		}
+
 		*into = append(*into, word)
 		switch {
 		case !takesValue(owner, word):
@@ -62,6 +65,7 @@ func reorderFlags(a *cli.App, args []string) []string {
 			return slices.Concat(args[:1], global, path, local)
 		}
 	}
+
 	asksForHelp := slices.Contains(local, "--help") || slices.Contains(local, "-h")
 	if asksForHelp && command.ArgsUsage != "" && len(command.Subcommands) == 0 {
 		positional = nil // otherwise, urfave/cli looks for the help of a subcommand with that name

@@ -17,6 +17,7 @@ func TestAuditExitCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, tc := range map[string]struct {
 		broken, code int
 	}{"kept": {0, 0}, "broken": {1, 1}} {
@@ -28,6 +29,7 @@ func TestAuditExitCode(t *testing.T) {
 			_ = json.NewEncoder(w).Encode(audit.Audit{Pins: 3, Broken: tc.broken, Members: []audit.AuditedPeer{{Peer: key.ID(), Name: "bob", Promised: 3, Lost: uint64(tc.broken)}}})
 		}))
 		defer srv.Close()
+
 		for _, flags := range [][]string{nil, {"--json"}} {
 			var out, errs bytes.Buffer
 			args := append([]string{"pinfold", "--dir", t.TempDir(), "--api", strings.TrimPrefix(srv.URL, "http://")}, flags...)

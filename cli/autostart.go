@@ -75,6 +75,7 @@ func (a *autostart) findState(ctx context.Context) api.Autostart {
 	default:
 		return api.Autostart{Text: "This system has no systemd, so pinfold cannot arrange that. Let its service manager run: pinfold up"}
 	}
+
 	if a.program == "" || checkPermanent(a.program) != nil {
 		return api.Autostart{Text: "The program is in a temporary folder. Install it first, or move it to a folder where it can stay."}
 	}
@@ -87,6 +88,7 @@ func (a *autostart) Enable(ctx context.Context) error {
 	a.until = time.Time{}
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
+
 	if state := a.findState(ctx); state.Enabled {
 		return nil
 	} else if !state.Possible {
@@ -95,6 +97,7 @@ func (a *autostart) Enable(ctx context.Context) error {
 	if a.platform != "linux-systemd" {
 		return a.install()
 	}
+
 	unit := a.unit(ctx)
 	err := unit.run(ctx, "daemon-reload") // see installService
 	if err == nil && unit.state(ctx) == "disabled" {

@@ -18,6 +18,7 @@ func TestAutostartEnablesTheUnitWithoutStartingIt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	t.Setenv("PATH", bin)
 	a := newAutostart("peer")
 	a.platform = "linux-systemd"

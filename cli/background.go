@@ -33,6 +33,7 @@ func down(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	running := anyPeer(dir)
 	if running == nil {
 		return printDone(c, "No peer is running.")
@@ -69,6 +70,7 @@ func startInBackground(c *cli.Context) error {
 	if err := dir.CheckUser(); err != nil {
 		return err
 	}
+
 	logged, _ := os.ReadFile(dir.Home().Log()) // there is no log before the first start
 	ended := make(chan struct{})
 	if dir.IsUp() { // a service is just starting
@@ -86,6 +88,7 @@ func startInBackground(c *cli.Context) error {
 	}); err != nil {
 		return err
 	}
+
 	running := anyPeer(dir)
 	if running == nil {
 		log, _ := os.ReadFile(dir.Home().Log())
@@ -97,6 +100,7 @@ func startInBackground(c *cli.Context) error {
 			return err
 		}
 	}
+
 	printProblem(c.App.ErrWriter, "note", "pinfold now runs in the background, so you can close this terminal. To stop it: "+dir.Program()+" down")
 	return nil
 }
@@ -110,15 +114,18 @@ func spawn(c *cli.Context, options daemon.Options, ended chan<- struct{}) error 
 	if err != nil {
 		return err
 	}
+
 	home, err := filepath.Abs(string(options.Dir.Home()))
 	if err != nil {
 		return err
 	}
+
 	cmd := exec.Command(program, "--dir", home, "service", "run")
 	cmd.Dir, cmd.SysProcAttr = home, detached()
 	if err := cmd.Start(); err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "start pinfold in the background")
 	}
+
 	go func() {
 		_ = cmd.Wait() // the log says why it has ended
 		close(ended)

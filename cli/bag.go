@@ -74,6 +74,7 @@ func beginBag(from, to string) (b *bag, err error) {
 	if b.dir, err = realPath(to); err != nil {
 		return nil, err
 	}
+
 	entries, err := os.ReadDir(b.dir)
 	isTaken := err != nil || len(entries) > 0 && !exists(b.path(b.record()))
 	if isTaken || exists(b.path("bagit.txt")) {
@@ -113,16 +114,19 @@ func (b *bag) finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	payload, err := b.readPayload(ctx)
 	if err != nil {
 		return err
 	}
+
 	tags["manifest-sha256.txt"], tags["manifest-sha512.txt"] = payload.sha256, payload.sha512
 	tags["bag-info.txt"], tags["bagit.txt"] = b.info(payload), []byte(bagDeclaration)
 	var ofTags manifests
 	for _, name := range slices.Sorted(maps.Keys(tags)) {
 		_ = ofTags.add(name, bytes.NewReader(tags[name])) // cannot fail for data in memory
 	}
+
 	tags["tagmanifest-sha256.txt"], tags["tagmanifest-sha512.txt"] = ofTags.sha256, ofTags.sha512
 	tags[b.record()] = tags["bagit.txt"]
 	delete(tags, "bagit.txt")
@@ -147,6 +151,7 @@ func (b *bag) ownTags() (tags map[string][]byte, err error) {
 	if err := os.Rename(b.path("data/"+recordName), b.path(itemsFile)); err != nil {
 		return nil, err
 	}
+
 	tags[itemsFile], err = os.ReadFile(b.path(itemsFile))
 	return tags, err
 }
@@ -193,6 +198,7 @@ func (b *bag) checkNoOthers() error {
 	if err != nil || found <= len(b.files) {
 		return err
 	}
+
 	return pinset.Errorf(pinset.KindConflict, "the bag is unfinished, because %q does not belong in it", other).
 		WithHint("move that file away, and run the same command again")
 }

@@ -36,6 +36,7 @@ func TestBagIsWrittenOnlyWhenComplete(t *testing.T) {
 	if r, err := bagOf(t, source, to); err != nil || len(r.problems) != 1 || isBag() {
 		t.Fatalf("with missing data: %+v, %v", r, err)
 	}
+
 	source[2].lost = 0
 	if err := os.WriteFile(to+"/data/stray", nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -49,6 +50,7 @@ func TestBagIsWrittenOnlyWhenComplete(t *testing.T) {
 	if r, err := bagOf(t, source, to); err != nil || len(r.problems) != 0 || exists(to+"/data/link") {
 		t.Fatalf("with all data: %+v, %v", r, err)
 	}
+
 	line := func(stored, listed string) string {
 		return fmt.Sprintf("%x  data/%s\n", sha256.Sum256([]byte("top/"+stored)), listed)
 	}
@@ -62,6 +64,7 @@ func TestBagIsWrittenOnlyWhenComplete(t *testing.T) {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
+
 	if _, err := bagOf(t, source, to); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("over a finished bag: %v", err)
 	}
@@ -72,6 +75,7 @@ func TestSha256sumAcceptsTheList(t *testing.T) {
 	if _, err := saveOne(t.Context(), source, "top", to, saveOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	source[2].lost = 3
 	var list, failed string
 	l := treeLister{ctx: t.Context(), source: source, recursive: true, sums: true, list: source.ListEntry, visit: func(e listed) error {
@@ -88,6 +92,7 @@ func TestSha256sumAcceptsTheList(t *testing.T) {
 	if version, _ := exec.Command("sha256sum", "--version").Output(); !strings.Contains(string(version), "(GNU coreutils) 9") {
 		t.Skip("needs sha256sum of GNU coreutils 9")
 	}
+
 	check := exec.Command("sha256sum", "--check", "--strict")
 	check.Dir, check.Stdin = to, strings.NewReader(list)
 	if out, err := check.CombinedOutput(); err != nil {

@@ -30,16 +30,19 @@ func bridge(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	listen, err := loopback(c.String("listen"))
 	if err != nil {
 		return err
 	}
 	defer listen.Close()
+
 	dial := func(ctx context.Context) (io.ReadWriteCloser, error) { return running.Tunnel(ctx, id) }
 	probe, err := dial(c.Context) // if the member is offline, report this now and not at the first connection
 	if err != nil {
 		return err
 	}
+
 	_ = probe.Close()
 	at := listen.Addr().(*net.TCPAddr)
 	text := fmt.Sprintf("connected to the IPFS API of %s; use it with: ipfs --api /ip4/127.0.0.1/tcp/%d COMMAND\nCtrl-C ends the connection.", name, at.Port)
@@ -76,6 +79,7 @@ func forward(ctx context.Context, listen net.Listener, dial func(context.Context
 		if err != nil {
 			return fmt.Errorf("accept: %w", err)
 		}
+
 		go func() {
 			defer near.Close()
 			far, err := dial(ctx)
@@ -85,6 +89,7 @@ func forward(ctx context.Context, listen net.Listener, dial func(context.Context
 				}
 				return
 			}
+
 			shut := func() { _, _ = near.Close(), far.Close() }
 			defer shut()
 			defer context.AfterFunc(ctx, shut)()

@@ -25,10 +25,12 @@ func writeCAR(ctx context.Context, f *os.File, lines iter.Seq2[[]byte, error], a
 	if err != nil {
 		return root, err
 	}
+
 	out, err := storage.NewWritable(f, []cid.Cid{placeholder}, car.WriteAsCarV1(true))
 	if err != nil {
 		return root, err
 	}
+
 	root, err = exportdag.Write(lines, about, "", func(b blocks.Block) error { return out.Put(ctx, b.Cid().KeyString(), b.RawData()) })
 	if err := errors.Join(err, out.Finalize()); err != nil {
 		return root, err
@@ -50,6 +52,7 @@ func readCAR(ctx context.Context, f *os.File, out io.Writer) error {
 	if len(r.Roots()) != 1 {
 		return pinset.Invalid("%s is not an export that this pinfold can read", f.Name())
 	}
+
 	get := func(c cid.Cid) ([]byte, error) {
 		data, err := r.Get(ctx, c.KeyString())
 		if sum, _ := c.Prefix().Sum(data); err == nil && !sum.Equals(c) {
@@ -57,6 +60,7 @@ func readCAR(ctx context.Context, f *os.File, out io.Writer) error {
 		}
 		return data, pinset.Wrap(pinset.KindInvalid, err, "read block %s in %s", c, f.Name())
 	}
+
 	lines := json.NewEncoder(out)
 	_, err = forEach(exportdag.Read(get, r.Roots()[0]), func(line json.RawMessage) error { return lines.Encode(line) })
 	return err

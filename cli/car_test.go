@@ -32,6 +32,7 @@ func exportOf(n int, fail error) iter.Seq2[[]byte, error] {
 				return
 			}
 		}
+
 		if fail != nil {
 			yield(nil, fail)
 			return
@@ -62,6 +63,7 @@ func TestExportToCARFileAndBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
+
 		root, err := writeCAR(t.Context(), f, exportOf(n, nil), nobody)
 		if err != nil || root.String() != want {
 			t.Errorf("%d pins: root %s, want %s, error %v", n, root, want, err)
@@ -69,6 +71,7 @@ func TestExportToCARFileAndBack(t *testing.T) {
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
 			t.Fatal(err)
 		}
+
 		r, err := car.NewBlockReader(f)
 		if err != nil || r.Version != 1 || len(r.Roots) != 1 || !r.Roots[0].Equals(root) {
 			t.Fatalf("%d pins: a CAR of version %d with roots %v, want %s: %v", n, r.Version, r.Roots, root, err)
@@ -79,10 +82,12 @@ func TestExportToCARFileAndBack(t *testing.T) {
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
 			t.Fatal(err)
 		}
+
 		var out bytes.Buffer
 		if err := readCAR(t.Context(), f, &out); err != nil {
 			t.Fatal(err)
 		}
+
 		lines := bytes.Split(bytes.TrimSpace(out.Bytes()), []byte("\n"))
 		i := 0
 		for want, err := range exportOf(n, nil) {
@@ -98,6 +103,7 @@ func TestExportToCARFileAndBack(t *testing.T) {
 			}
 			i++
 		}
+
 		if i != len(lines) {
 			t.Errorf("%d lines, want %d", len(lines), i)
 		}
@@ -111,6 +117,7 @@ func TestDamagedCARFilesAreRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
+
 	if _, err := writeCAR(t.Context(), file, exportOf(5, errors.New("the daemon went away")), nobody); err == nil {
 		t.Error("no error for an incomplete export")
 	}
@@ -123,10 +130,12 @@ func TestDamagedCARFilesAreRejected(t *testing.T) {
 	if _, err := writeCAR(t.Context(), file, exportOf(2500, nil), nobody); err != nil {
 		t.Fatal(err)
 	}
+
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	read := func(b []byte) error {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
@@ -138,6 +147,7 @@ func TestDamagedCARFilesAreRejected(t *testing.T) {
 		defer f.Close()
 		return readCAR(t.Context(), f, new(bytes.Buffer))
 	}
+
 	spoilt := bytes.Clone(whole)
 	spoilt[len(spoilt)/2] ^= 1
 	for name, b := range map[string][]byte{"cut off": whole[:len(whole)-100], "cut in the middle": whole[:len(whole)/2], "a byte was changed": spoilt, "empty": nil} {
@@ -165,6 +175,7 @@ func TestOneNewPinChangesFewBlocks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if fresh > 4 || len(known) < 20 {
 		t.Errorf("%d of %d blocks are new", fresh, len(known))
 	}

@@ -50,6 +50,7 @@ func listTree(c *cli.Context, running *client.Client, from string) error {
 	if !l.sums { // ListEntry would also read the small files
 		l.list = func(ctx context.Context, path, _ string) iter.Seq2[api.Link, error] { return running.List(ctx, path) }
 	}
+
 	failed := 0
 	l.visit = func(e listed) error {
 		if e.err == nil {
@@ -65,6 +66,7 @@ func listTree(c *cli.Context, running *client.Client, from string) error {
 	if err := l.run(from, path.Base(c.Args().First())); err != nil || failed == 0 {
 		return err
 	}
+
 	return pinset.NotFound("the list is incomplete: %d of the files and directories could not be read", failed).
 		WithHint("see which members are offline: pinfold peers. Then run the command again")
 }
@@ -74,6 +76,7 @@ func printListed(c *cli.Context, e listed) error {
 	if !utf8.ValidString(e.path) {
 		e.RawName = []byte(e.path)
 	}
+
 	switch {
 	case !c.Bool("sha256"):
 		return printLink(c, e.Link)
@@ -82,6 +85,7 @@ func printListed(c *cli.Context, e listed) error {
 	case c.Bool("json"):
 		return printJSON(c, e)
 	}
+
 	_, err := io.WriteString(exactOutput(c), checksumLine(e.SHA256, e.path))
 	return err
 }
@@ -123,6 +127,7 @@ func (l *treeLister) below(dir listed) error {
 		}
 		entries = append(entries, l.newEntry(dir, link))
 	}
+
 	slices.SortFunc(entries, func(a, b listed) int { return cmp.Compare(a.path, b.path) })
 	if err := l.visitAll(entries); err != nil || listErr == nil {
 		return err
@@ -136,6 +141,7 @@ func (l *treeLister) newEntry(dir listed, link api.Link) listed {
 	if dir.path != "" {
 		e.path = dir.path + "/" + name
 	}
+
 	switch {
 	case !isFileName(name):
 		e.err = errors.New("this is not a valid file name")
@@ -145,6 +151,7 @@ func (l *treeLister) newEntry(dir listed, link api.Link) listed {
 		sum := sha256.Sum256(link.Content)
 		e.SHA256 = hex.EncodeToString(sum[:])
 	}
+
 	e.Content = nil
 	return e
 }

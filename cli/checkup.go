@@ -44,10 +44,12 @@ func checkComputer(c *cli.Context, running *client.Client) (checkup, error) {
 	if err != nil || c.String("api") != "" {
 		return result, err
 	}
+
 	dir, err := directory(c)
 	if err != nil {
 		return result, err
 	}
+
 	knowsOfFailure := slices.ContainsFunc(result.findings, func(f health.Finding) bool { return f.Code == codeOtherCluster })
 	var others []health.Finding
 	for _, k := range dir.Clusters() {
@@ -57,10 +59,12 @@ func checkComputer(c *cli.Context, running *client.Client) (checkup, error) {
 		}
 		others = append(others, checkOtherCluster(c.Context, k)...)
 	}
+
 	notes := slices.IndexFunc(result.findings, func(f health.Finding) bool { return !isProblem(f) })
 	if notes < 0 {
 		notes = len(result.findings)
 	}
+
 	result.findings = slices.Insert(result.findings, notes, others...)
 	return result, nil
 }
@@ -72,10 +76,12 @@ func checkCluster(ctx context.Context, running *client.Client) (result checkup, 
 	if result.overview, err = client.Get(ctx, running, overview.Get); err != nil {
 		result.overview = overview.Overview{State: overview.SafetyUnknown} // the findings may say why
 	}
+
 	uncounted := err
 	if result.ok, result.findings, err = running.Health(ctx); err != nil {
 		return result, err
 	}
+
 	switch o := result.overview; {
 	case uncounted != nil:
 		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
@@ -102,6 +108,7 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 		return []health.Finding{{Code: codeOtherCluster, Severity: health.Warning,
 			Title: fmt.Sprintf("cluster %q does not answer", k.Name), Advice: "to see why: " + dir.Program() + " cluster ls"}}
 	}
+
 	for _, f := range result.findings {
 		if f.Code == codeOtherCluster || !isWorthMention(f) {
 			continue
@@ -112,6 +119,7 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 		return []health.Finding{{Code: codeOtherCluster, Severity: f.Severity, Since: f.Since,
 			Title: fmt.Sprintf("cluster %q: %s", k.Name, f.Title), Advice: "to see more: " + dir.Program() + " health"}}
 	}
+
 	if lack := lackOfCopies(result.overview); lack != "" {
 		return []health.Finding{{Code: codeOtherCluster, Severity: health.Info,
 			Title: fmt.Sprintf("cluster %q: %s", k.Name, lack), Advice: "to see more: " + dir.Program() + " status"}}

@@ -26,14 +26,17 @@ func TestStatusNamesAnotherClusterThatLacksCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
+
 	l, err := net.Listen("unix", datadir.Dir(dir).Socket())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	answers := map[string]any{"/overview": waitsForCarol, "/health": api.Health{OK: true}}
 	srv := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(answers[r.URL.Path]) })}
 	go srv.Serve(l)
 	defer srv.Close()
+
 	got := checkOtherCluster(t.Context(), api.Cluster{Name: "family", Directory: dir})
 	if len(got) != 1 || !isWorthMention(got[0]) || got[0].Title != `cluster "family": too few copies of 1 pin, while carol is offline` {
 		t.Errorf("findings: %+v", got)
@@ -83,11 +86,13 @@ func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 				}
 			}))
 			defer srv.Close()
+
 			run := func(command string) string {
 				var out strings.Builder
 				Run(t.Context(), []string{"pinfold", "--api", srv.URL, command}, Streams{Out: &out, Err: &out})
 				return out.String()
 			}
+
 			status := run("status")
 			contains(t, "status", status, tc.status)
 			contains(t, "health", run("health"), tc.health)

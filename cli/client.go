@@ -55,6 +55,7 @@ func connect(c *cli.Context) (*client.Client, error) {
 	} else if name := clusterOption(c); name != os.Getenv(clusterEnv) {
 		return nil, pinset.Invalid("--cluster does not work with --api, because each cluster has its own address and tokens").WithHint("leave out --cluster")
 	}
+
 	running := client.New(address, token)
 	running.Notify = func() {
 		fmt.Fprintln(c.App.ErrWriter, "still waiting for an answer from your peer (Ctrl-C stops waiting)")
@@ -112,6 +113,7 @@ func memberNamed(c *cli.Context, running *client.Client, name string) (peer.ID, 
 		}
 		return nil
 	})
+
 	switch {
 	case err != nil:
 		return "", err
@@ -132,6 +134,7 @@ func namesOf(c *cli.Context, running *client.Client) func(peer.ID) string {
 		}
 		names[p.ID] = p.Name
 	}
+
 	return func(id peer.ID) string {
 		if name := names[id]; name != "" {
 			return name

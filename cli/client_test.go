@@ -32,6 +32,7 @@ func TestMembersWithTheSameName(t *testing.T) {
 		id := key.ID().String()
 		lines, ends = append(lines, string(line)), append(ends, id[len(id)-6:])
 	}
+
 	evicted := ""
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -47,6 +48,7 @@ func TestMembersWithTheSameName(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
+
 	run := func(args ...string) (int, string) {
 		var out strings.Builder
 		code := Run(t.Context(), append([]string{"pinfold", "--api", srv.URL}, args...), Streams{Out: &out, Err: &out})
@@ -76,6 +78,7 @@ func TestFollowEventsWhileThePeerRestarts(t *testing.T) {
 		fmt.Fprintln(w, `{"id": 7, "text": "before"}`) // the peer stops after this event
 	}))
 	defer srv.Close()
+
 	var errs strings.Builder
 	out := writerFunc(func(p []byte) (int, error) {
 		if strings.Contains(string(p), "after 7") {
@@ -83,6 +86,7 @@ func TestFollowEventsWhileThePeerRestarts(t *testing.T) {
 		}
 		return len(p), nil
 	})
+
 	Run(ctx, []string{"pinfold", "--api", srv.URL, "events", "--follow"}, Streams{Out: out, Err: &errs})
 	if t.Context().Err() != nil || !strings.Contains(errs.String(), "waiting until it runs again") {
 		t.Errorf("it says %q", errs.String())
@@ -112,6 +116,7 @@ func TestAnswersOfOtherPeers(t *testing.T) {
 		}
 		members = append(members, string(line))
 	}
+
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/peers":
@@ -125,6 +130,7 @@ func TestAnswersOfOtherPeers(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
+
 	for command, want := range map[string]string{
 		"peers":         " 5 MB used", // of the first two members, only the larger value counts
 		"verify":        "ipfs repo verify --heal",

@@ -94,11 +94,13 @@ func newCluster(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	options.Isolated = c.Bool("isolated")
 	made, err := daemon.NewCluster(c.Context, options, c.Args().First())
 	if err != nil {
 		return err
 	}
+
 	next, err := startCluster(c, datadir.Dir(made.Directory), "invite")
 	if err != nil {
 		return err
@@ -123,10 +125,12 @@ func startCluster(c *cli.Context, dir datadir.Dir, command string) (next string,
 	if running == nil {
 		return "next: " + dir.Program() + " up", nil
 	}
+
 	all, err := client.Get(c.Context, running, api.StartClusters)
 	if err != nil {
 		return "", err
 	}
+
 	for _, k := range all {
 		if at, _ := dir.Select(k.ID); at == dir && k.Error != "" {
 			return "", pinset.Errorf(pinset.KindUnavailable, "cluster %q is saved, but cannot start: %s", k.Name, k.Error).WithHint("%s", k.Advice)
@@ -143,6 +147,7 @@ func listClusters(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	all := home.Clusters()
 	if running := anyPeer(home); running != nil {
 		if all, err = client.Get(c.Context, running, api.ListClusters); err != nil {
@@ -162,6 +167,7 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 		fmt.Fprintln(c.App.Writer, "You are in no cluster. `pinfold up` creates one, and `pinfold join` joins a friend's.")
 		return
 	}
+
 	t := newTable(c, "NAME", "MEMBERS", "PINS", "USED", "LENDS", "STATE")
 	for _, k := range all {
 		members, pins, used, state := "-", "-", "-", cmp.Or(clusterStates[overview.Safety(k.State)], k.State)
@@ -179,6 +185,7 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 		}
 		t.Row(k.Name, members, pins, used, pinset.FormatSize(k.Lends), state)
 	}
+
 	t.Flush()
 	for _, k := range all {
 		if k.Error != "" {
@@ -199,11 +206,13 @@ func printOnline(w io.Writer, dir datadir.Dir, g daemon.StartInfo, first, verbos
 	if g.Web != "" {
 		fmt.Fprintf(w, "  web page   %s\n", webLine(dir, g.Web))
 	}
+
 	fmt.Fprintf(w, "  lends      %s\n", pinset.FormatSize(g.Give))
 	fmt.Fprintf(w, "  readers    %s\n", wrap(g.Readers, 13))
 	if verbose {
 		printAddresses(w, g)
 	}
+
 	fmt.Fprintf(w, "  commands   %s status\n", dir.Program())
 	for _, note := range g.Notes {
 		fmt.Fprintf(w, "  note: %s\n", wrap(note, 8))

@@ -32,6 +32,7 @@ func completionCommand() *cli.Command {
 			},
 		}
 	}
+
 	return &cli.Command{
 		Name: "completion", Usage: "let your shell complete commands with the Tab key",
 		Description: "The .deb and .rpm packages have set this up already.\n\nExample: pinfold completion bash --help",
@@ -56,6 +57,7 @@ func complete(out io.Writer, a *cli.App, words []string) {
 			fmt.Fprintf(out, "%s\t%s\n", choice, description)
 		}
 	}
+
 	commands, flags := expectedAfter(a, words[:len(words)-1])
 	if !strings.HasPrefix(last, "-") {
 		for _, c := range commands {
@@ -65,6 +67,7 @@ func complete(out io.Writer, a *cli.App, words []string) {
 		}
 		return
 	}
+
 	for _, f := range flags {
 		if doc, ok := f.(cli.DocGenerationFlag); ok {
 			offer(dashed(f.Names()[0]), strings.ReplaceAll(doc.GetUsage(), "`", ""))

@@ -55,6 +55,7 @@ func TestCompletionInBash(t *testing.T) {
 	if code := Run(t.Context(), []string{"pinfold", "completion", "bash"}, Streams{Out: &script, Err: &script}); code != 0 {
 		t.Fatal(&script)
 	}
+
 	script.WriteString(`pinfold() { printf '<%s>\tdescription\n' "$@"; }
 		COMP_LINE='pinfold --api=nas:9094 a\ b pin  rest' COMP_POINT=32; _pinfold; echo "${COMPREPLY[@]}"`)
 	out, err := exec.Command("bash", "-c", script.String()).CombinedOutput()
@@ -74,11 +75,13 @@ func TestManualHasEveryCommandAndOption(t *testing.T) {
 		for _, f := range c.VisibleFlags() {
 			want = append(want, dashed(f.Names()[0]))
 		}
+
 		for _, text := range want {
 			if !strings.Contains(pages[name+".1"], roff(text)) {
 				t.Errorf("man %s lacks %q", name, text)
 			}
 		}
+
 		if !strings.Contains(pages["pinfold.1"], roff(name+"(1)")) {
 			t.Errorf("man pinfold does not list %s", name)
 		}

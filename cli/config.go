@@ -54,10 +54,12 @@ func readSettings(c *cli.Context) ([]api.Setting, error) {
 		}
 		return running.Config(c.Context)
 	}
+
 	dir, err := directory(c)
 	if err != nil {
 		return nil, err
 	}
+
 	cfg, err := dir.LoadConfig(nil)
 	if err != nil {
 		return nil, err
@@ -73,10 +75,12 @@ func showSettings(c *cli.Context) error {
 	if c.Bool("json") {
 		return printJSON(c, settings)
 	}
+
 	out := c.App.Writer
 	for _, s := range settings {
 		fmt.Fprintf(out, "%s = %s  (%s)\n    %s\n", s.Key, cmp.Or(readableValue(s.Value), `""`), s.Source, wrap(s.Doc, 4))
 	}
+
 	_, err = fmt.Fprintln(out, "\nTo change a setting: pinfold config set KEY VALUE")
 	return err
 }
@@ -123,14 +127,17 @@ func changeConfig(c *cli.Context, change api.ConfigChange) error {
 			}
 		}
 	}
+
 	running, err := connect(c)
 	if err != nil {
 		return err
 	}
+
 	changed, err := client.Call(c.Context, running, api.ChangeConfig, api.BodyOf(change))
 	if err != nil {
 		return err
 	}
+
 	done := savedText(change)
 	if changed.Restarts {
 		if changed, err = awaitChange(c, running); err != nil {

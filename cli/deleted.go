@@ -40,6 +40,7 @@ func findFileQuery(c *cli.Context, running *client.Client) (q cluster.FileQuery,
 	} else if c.IsSet("owner") {
 		q.Owner = new(c.String("owner"))
 	}
+
 	root, below, _ := strings.Cut(path, "/")
 	q.Path = below
 	q.CID, err = cid.Decode(root)
@@ -52,11 +53,13 @@ func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuer
 	if err != nil {
 		return err
 	}
+
 	versions = slices.DeleteFunc(versions, func(v cluster.FileVersion) bool { return v.Change == "absent" || v.Change == "same" })
 	if len(versions) == 0 {
 		item := strings.TrimSuffix(strings.TrimRight(c.Args().First(), "/"), "/"+q.Path)
 		return pinset.NotFound("no version has %q", q.Path).WithHint("list the deleted files: pinfold pin deleted %q", item)
 	}
+
 	return show(c, versions, func(c *cli.Context, versions []cluster.FileVersion) {
 		last := 0
 		for _, v := range versions {
@@ -69,6 +72,7 @@ func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuer
 			}
 			fmt.Fprintf(c.App.Writer, "%3d  %s  %10s  %s\n", v.Version, v.Created.Local().Format("2006-01-02 15:04"), bytes, what)
 		}
+
 		if last > 0 && !strings.Contains(c.Args().First(), q.CID.String()) {
 			fmt.Fprintf(c.App.ErrWriter, "to fetch one: pinfold get %q --version %d\n", c.Args().First(), last)
 		}
@@ -80,6 +84,7 @@ func listDeleted(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	options := saveOptionsOf(c, running)
 	found, err := client.Call(c.Context, running, cluster.ListDeleted, q)
 	if err != nil {
@@ -118,14 +123,17 @@ func saveDeleted(ctx context.Context, source dataSource, files []cluster.Deleted
 		return saveResult{}, err
 	}
 	defer dir.Close()
+
 	var entries []entry
 	for _, f := range files {
 		entries = append(entries, entry{Link: f.File, from: f.Pin.CID + "/" + exactName(f.File), name: exactName(f.File)})
 	}
+
 	total := totalSize(entries)
 	if entries, err = nest(ctx, source, entries); err != nil {
 		return saveResult{}, err
 	}
+
 	s := newSaver(ctx, source, o)
 	s.showProgress(total)
 	_ = s.saveEntries(entry{only: entries}, dir) // only a list from the source can fail
@@ -150,6 +158,7 @@ func nest(ctx context.Context, source dataSource, entries []entry) (nested []ent
 		dir := &nested[position[name]]
 		dir.only = append(dir.only, e)
 	}
+
 	for _, i := range position {
 		dir := &nested[i]
 		stored, err := source.Stat(ctx, dir.from)

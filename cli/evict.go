@@ -41,15 +41,18 @@ func evict(c *cli.Context, running *client.Client, id peer.ID) error {
 	if err := checkOnlyCopies(c, running, id, name); err != nil {
 		return err
 	}
+
 	before, err := client.Get(c.Context, running, members.ListInvites)
 	if err != nil {
 		return err
 	}
+
 	shares, _ := client.Get(c.Context, running, gateway.ListShares) // only for the message
 	done, err := changeRights(c, running, members.Change{Action: members.Evict, Member: id})
 	if err != nil {
 		return err
 	}
+
 	after, _ := client.Get(c.Context, running, members.ListInvites) // the member is evicted even if this fails
 	text := fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the secret.", name)
 	return done.print(c, text+closedInvites(before, after, name)+endedShares(c, running, shares)+stillLetIn(c, running, after, id, name))
@@ -78,11 +81,13 @@ func stillLetIn(c *cli.Context, running *client.Client, after members.InviteList
 			present = append(present, p.Name)
 		}
 	}
+
 	for _, m := range after.Former {
 		if m.InvitedBy == id {
 			former = append(former, m.Name)
 		}
 	}
+
 	slices.Sort(present)
 	slices.Sort(former)
 	if len(present) > 0 {
@@ -109,6 +114,7 @@ func checkOnlyCopies(c *cli.Context, running *client.Client, id peer.ID, name st
 		printProblem(c.App.ErrWriter, "warning", text)
 		return nil
 	}
+
 	return pinset.Errorf(pinset.KindRefused, "%s", text).
 		WithHint("run `pinfold drain %s`, and wait until the others have copied the data. To lose it instead: pinfold peers evict --force %[1]s", name)
 }
@@ -133,18 +139,22 @@ func memberOrFormer(c *cli.Context, running *client.Client, name string) (peer.I
 	if notFound == nil || pinset.KindOf(notFound) != pinset.KindNotFound {
 		return id, notFound
 	}
+
 	list, err := client.Get(c.Context, running, members.ListInvites)
 	if err != nil {
 		return "", err
 	}
+
 	steward, err := client.Get(c.Context, running, members.GetSteward)
 	if err != nil {
 		return "", err
 	}
+
 	var claimers []members.FormerMember
 	for _, claim := range steward.Claims {
 		claimers = append(claimers, members.FormerMember{ID: claim.ID, Name: claim.Name})
 	}
+
 	for _, group := range [][]members.FormerMember{claimers, list.Former, list.Excluded} {
 		if id, err := formerNamed(group, name); id != "" || err != nil {
 			return id, err

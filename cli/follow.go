@@ -110,19 +110,23 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	options, err := pinOptions(c, running)
 	if err != nil {
 		return err
 	}
+
 	options.Del("name")
 	for name := range options {
 		r.Options[name] = options.Get(name)
 	}
+
 	running.Notify = func() { fmt.Fprintln(c.App.ErrWriter, "still reading the source (Ctrl-C cancels)") }
 	s, err := client.Call(c.Context, running, follow.Add, api.BodyOf(r))
 	if err != nil {
 		return err
 	}
+
 	has := count(s.Pins, "pin")
 	if len(s.Versions) > 0 {
 		has = "now " + s.Versions[0].CID.String()
@@ -133,6 +137,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	if s.Keeps != "" && !r.Once {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
 	}
+
 	text := fmt.Sprintf("following %q: %s\nnext: pinfold follow ls", s.Name, has)
 	if r.Once {
 		text = fmt.Sprintf("looked at %q: %s", s.Name, has)
@@ -140,6 +145,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	if s.State == follow.StateHeld && !c.Bool("json") {
 		printProblem(c.App.ErrWriter, "warning", s.Detail)
 	}
+
 	printOmissions(c, s.Omitted)
 	if err := printResult(c, s, text); err != nil || !r.Once {
 		return err
@@ -159,6 +165,7 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 			return r, err
 		}
 	}
+
 	if n := c.Int("keep-last"); c.IsSet("keep-last") && (n < 1 || n > math.MaxInt32) {
 		return r, pinset.Invalid("--keep-last %d: want at least 1", n)
 	}
@@ -167,6 +174,7 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 			return r, pinset.Invalid("--%s %s: want a time between one second and 100 years", name, pinset.FormatDuration(d))
 		}
 	}
+
 	r.Keep, r.Hold, r.Every = uint32(c.Int("keep-last")), uint32(c.Duration("hold")/time.Second), uint32(c.Duration("every")/time.Second)
 	r.Schedule, err = schedule(c)
 	return r, err
@@ -182,6 +190,7 @@ func schedule(c *cli.Context) (s follow.Schedule, err error) {
 			return s, err
 		}
 	}
+
 	for name, field := range map[string]*int32{"keep-hourly": &s.Hourly, "keep-daily": &s.Daily, "keep-weekly": &s.Weekly, "keep-monthly": &s.Monthly, "keep-yearly": &s.Yearly} {
 		text := c.String(name)
 		n, err := strconv.ParseUint(text, 10, 31)
@@ -236,6 +245,7 @@ func printSources(c *cli.Context, sources []follow.Source) {
 		fmt.Fprintln(c.App.Writer, "the cluster follows nothing\nnext: pinfold follow add --help")
 		return
 	}
+
 	t := newTable(c, "NAME", "SOURCE", "VERSIONS", "CHANGED", "SAVED", "STATE")
 	var notes []string
 	for _, s := range sources {
@@ -251,13 +261,16 @@ func printSources(c *cli.Context, sources []follow.Source) {
 		if !s.Changed.IsZero() {
 			changed = ago(s.Changed)
 		}
+
 		saved := "-"
 		if !s.Saved.IsZero() {
 			saved = ago(s.Saved)
 		}
+
 		t.Row(s.Name, source, versions, changed, saved, string(s.State))
 		notes = append(notes, sourceNotes(s)...)
 	}
+
 	t.Flush()
 	for _, note := range notes {
 		fmt.Fprintln(c.App.Writer, wrap(inCluster(c.App, note), 2))
@@ -274,11 +287,13 @@ func sourceNotes(s follow.Source) (notes []string) {
 	if s.Advice != "" {
 		notes = append(notes, "what to do: "+s.Advice)
 	}
+
 	for _, o := range s.Omitted {
 		if o.Text != s.Detail {
 			notes = append(notes, s.Name+": "+o.Text)
 		}
 	}
+
 	if !s.RecordEnds.IsZero() {
 		note := s.Name + ": its IPNS record is valid until " + s.RecordEnds.Local().Format("2 Jan 2006 15:04")
 		if time.Until(s.RecordEnds) < 30*24*time.Hour {

@@ -59,6 +59,7 @@ func get(c *cli.Context) error {
 	if c.IsSet("disk") && c.Bool("bag") {
 		return pinset.Invalid("--bag does not work with --disk, because disks do not show whether files are missing").WithHint("leave out --bag")
 	}
+
 	from := c.Args().First()
 	to := filepath.Clean(cmp.Or(c.String("output"), path.Base(from)))
 	if parent, err := os.Stat(filepath.Dir(to)); err != nil || !parent.IsDir() {
@@ -76,10 +77,12 @@ func get(c *cli.Context) error {
 		result, err := saveFromDisks(c, to)
 		return printSaved(c, "", to, result, err)
 	}
+
 	running, err := connect(c)
 	if err != nil {
 		return err
 	}
+
 	pins := running.QueryPins(c.Context, url.Values{"newest": {newestOnly(c)}}, nil)
 	result, err := saveOrBag(c, running, "", to, func(to string, o saveOptions) (saveResult, error) {
 		return saveAll(c.Context, running, pins, to, o)
@@ -123,16 +126,19 @@ func printSaved(c *cli.Context, from, to string, r saveResult, err error) error 
 	if r.links > 0 {
 		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("a bag cannot contain symbolic links, so %s lists %s", linksFile, count(r.links, "link")))
 	}
+
 	var lines []string
 	fields := map[string]any{"path": from, "saved": to}
 	for _, n := range r.renamed {
 		lines = append(lines, fmt.Sprintf("saved under another name: %s is %q", oneLine(n.Path), n.Name))
 		fields["renamed"] = r.renamed
 	}
+
 	for _, p := range r.problems {
 		lines = append(lines, "not saved: "+oneLine(p.Path)+": "+oneLine(p.Reason))
 		fields["missing"] = r.problems
 	}
+
 	if err == nil && len(r.problems) == 0 {
 		text := "saved as " + to
 		if c.IsSet("restore") {
@@ -179,10 +185,12 @@ func saveOne(ctx context.Context, source dataSource, from, to string, o saveOpti
 		return saveResult{}, pinset.Errorf(pinset.KindConflict, "%s already exists", to).
 			WithHint("choose another name with -o NAME, or add what it lacks: pinfold get %q -o %q", cmp.Or(o.asked, from), to)
 	}
+
 	top, err := source.Stat(ctx, from)
 	if err != nil {
 		return saveResult{}, err
 	}
+
 	place := to
 	if st, err := os.Stat(to); err == nil && st.IsDir() && !top.Dir {
 		to = filepath.Join(to, o.name)
@@ -192,11 +200,13 @@ func saveOne(ctx context.Context, source dataSource, from, to string, o saveOpti
 			return saveResult{}, err
 		}
 	}
+
 	parent, err := openParent(place)
 	if err != nil {
 		return saveResult{}, err
 	}
 	defer parent.Close()
+
 	e := entry{Link: top, from: from, dir: parent, name: filepath.Base(place)}
 	s := newSaver(ctx, source, o)
 	s.showProgress(top.Size)
@@ -230,6 +240,7 @@ func (s *saver) saveTop(e entry, record string) error {
 		return err
 	}
 	defer dir.Close()
+
 	if len(dir.before) > 0 && !dir.before[record] {
 		return s.saveEntries(e, dir)
 	}
@@ -251,10 +262,12 @@ func saveAll(ctx context.Context, source dataSource, pins iter.Seq2[pinset.Pin, 
 		return saveResult{}, err
 	}
 	defer dir.Close()
+
 	entries, err := nameItems(dir, pins)
 	if err != nil {
 		return saveResult{}, err
 	}
+
 	s := newSaver(ctx, source, o)
 	inParallel(entries, func(e *entry) {
 		var err error
@@ -262,6 +275,7 @@ func saveAll(ctx context.Context, source dataSource, pins iter.Seq2[pinset.Pin, 
 		e.isSkipped = err != nil
 		s.fail(*e, err)
 	})
+
 	entries = slices.DeleteFunc(entries, func(e entry) bool { return e.isSkipped })
 	s.showProgress(totalSize(entries))
 	inParallel(entries, func(e *entry) { s.save(*e) })
@@ -284,10 +298,12 @@ func nameItems(dir *targetDir, pins iter.Seq2[pinset.Pin, error]) (entries []ent
 			return nil, pinset.Errorf(pinset.KindConflict, "%s contains another download", dir.Name()).WithHint("choose another directory: pinfold get --all -o DIR")
 		}
 	}
+
 	taken, listed := map[string]bool{recordName: true}, map[string]bool{}
 	for _, name := range names {
 		taken[strings.ToLower(name)] = true
 	}
+
 	for p, err := range pins {
 		if err != nil {
 			return nil, err
@@ -297,16 +313,19 @@ func nameItems(dir *targetDir, pins iter.Seq2[pinset.Pin, error]) (entries []ent
 		if pinset.IsFurtherOwner(p.Owner) { // another item has the same CID
 			id += " " + p.Owner
 		}
+
 		for n := 0; names[id] == ""; n++ {
 			name := itemName(p.Name, from, n)
 			if _, err := dir.Lstat(name); err != nil && !taken[strings.ToLower(name)] {
 				names[id], taken[strings.ToLower(name)] = name, true
 			}
 		}
+
 		if !listed[id] {
 			listed[id], entries = true, append(entries, entry{from: from, dir: dir, name: names[id]})
 		}
 	}
+
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.name, b.name) })
 	text, _ := json.MarshalIndent(names, "", "  ") // cannot fail for strings
 	if err := dir.WriteFile(recordName+".new", append(text, '\n'), 0o644); err != nil {

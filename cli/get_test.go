@@ -115,6 +115,7 @@ func TestGetSavesWhatExistsAndContinues(t *testing.T) {
 	if _, err := saveOne(t.Context(), tree{dir("y", 0)}, "y", to, saveOptions{}); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("other data into the same directory: %v", err)
 	}
+
 	data[1].lost, data[1].from, data[2].Missing, data[3].from = 0, 3, false, 100
 	if err := unpack(t, to, data...); err != nil || namesIn(to) != "cut,gone,l,whole" {
 		t.Fatalf("saved %s, error %v", namesIn(to), err)
@@ -132,12 +133,14 @@ func TestGetAllGivesEachItemItsOwnName(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(to, "mine"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	var data tree
 	var pins []pinset.Pin
 	for i, name := range []string{"a.txt", "A.txt", "../up", "mine", "lost"} {
 		k, _ := cid.Prefix{Version: 1, Codec: cid.Raw, MhType: 0x12, MhLength: -1}.Sum([]byte{byte(i)})
 		data, pins = append(data, file(k.String(), 0)), append(pins, pinset.Pin{CID: k, Name: name}, pinset.Pin{CID: k, Owner: "alice"})
 	}
+
 	all := func(yield func(pinset.Pin, error) bool) {
 		for _, p := range pins {
 			yield(p, nil)
@@ -146,6 +149,7 @@ func TestGetAllGivesEachItemItsOwnName(t *testing.T) {
 	if r, err := saveAll(t.Context(), data[:4], all, to, saveOptions{}); err != nil || len(r.problems) != 1 {
 		t.Fatalf("problems %v, error %v", r.problems, err)
 	}
+
 	slices.Reverse(pins)
 	r, err := saveAll(t.Context(), data, all, to, saveOptions{})
 	problems := r.problems
@@ -161,15 +165,18 @@ func TestUnpackKeepsFilesButNotTheSetUserIDBit(t *testing.T) {
 	if err := unpack(t, to, dir("x", 0o555), file("x/tool", 0o4755), dir("x/below", 0o755), file("x/below/f", 0o600), symlink("x/l", "tool")); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, want := range map[string]string{"tool": "x/tool", "below/f": "x/below/f", "l": "x/tool"} {
 		if got, err := os.ReadFile(filepath.Join(to, name)); string(got) != want {
 			t.Errorf("%s contains %q, want %q: %v", name, got, want, err)
 		}
 	}
+
 	tool, err := os.Stat(filepath.Join(to, "tool"))
 	if err != nil || tool.Mode() != 0o755 || !tool.ModTime().Equal(time.Unix(1e9, 0)) {
 		t.Errorf("%v %v, error %v", tool.Mode(), tool.ModTime(), err)
 	}
+
 	single := filepath.Join(t.TempDir(), "single")
 	if err := unpack(t, single, file("x", 0o644)); err != nil {
 		t.Error(err)

@@ -28,6 +28,7 @@ func healthCommand() *cli.Command {
 				}
 				return show(c, findings, printAlive)
 			}
+
 			result, err := checkComputer(c, running)
 			if err != nil {
 				return err
@@ -88,6 +89,7 @@ func followEvents(c *cli.Context, running *client.Client, query events.Query) er
 			fmt.Fprintln(c.App.ErrWriter, "the peer has stopped; waiting until it runs again")
 			hasSaid = true
 		}
+
 		select {
 		case <-time.After(time.Second):
 		case <-c.Context.Done():
@@ -111,6 +113,7 @@ func printFindings(c *cli.Context, findings []health.Finding) {
 	if len(findings) == 0 {
 		fmt.Fprintln(out, "no problems")
 	}
+
 	for _, f := range findings {
 		label := f.Code
 		if since := since(f.Since, time.Now()); since != "" {

@@ -114,6 +114,7 @@ func printCommandHelp(out io.Writer, c *cli.Command) {
 	for _, arguments := range argumentsOf(c) {
 		usages = append(usages, strings.TrimSpace(c.HelpName+" "+arguments))
 	}
+
 	fmt.Fprintf(out, "%s - %s\n\nUsage: %s\n", c.HelpName, c.Usage, strings.Join(usages, "\n       "))
 	if c.Description != "" {
 		fmt.Fprintf(out, "\n%s\n", c.Description)
@@ -155,6 +156,7 @@ func printOptions(out io.Writer, title string, flags []cli.Flag) {
 			fmt.Fprintf(out, "\n%s:\n", title)
 			title = ""
 		}
+
 		name, usage, _ := strings.Cut(f.String(), "\t")
 		name, _, _ = strings.Cut(name, " [ ") // urfave/cli writes the name of a repeatable flag twice
 		gap := optionColumn - 2 - utf8.RuneCountInString(name)

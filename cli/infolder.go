@@ -26,6 +26,7 @@ func findInFolder(c *cli.Context, running *client.Client, arg string) (api.Folde
 	if err != nil {
 		return api.FolderChange{}, err
 	}
+
 	warnOfApart(c, versions)
 	root, below, _ := strings.Cut(path, "/")
 	at := api.FolderChange{CID: cid.MustParse(root), Path: below}
@@ -39,6 +40,7 @@ func findInFolder(c *cli.Context, running *client.Client, arg string) (api.Folde
 	if err != nil {
 		return at, err
 	}
+
 	at.Owner = item.Owner
 	if c.IsSet("owner") && len(versions) == 0 {
 		at.Owner = c.String("owner")
@@ -84,6 +86,7 @@ func addToFolder(c *cli.Context, running *client.Client, ins inputs) error {
 	if err != nil {
 		return err
 	}
+
 	entry, err := statInFolder(c, running, target, at)
 	if err != nil {
 		return err
@@ -91,10 +94,12 @@ func addToFolder(c *cli.Context, running *client.Client, ins inputs) error {
 	if !entry.Dir {
 		return pinset.Invalid("%s is a file, and --to needs a folder", target)
 	}
+
 	made, err := sendToFolder(c, running, at, ins)
 	if err != nil {
 		return err
 	}
+
 	for _, path := range made.Renamed {
 		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a name was taken, so the new file is %q", path))
 	}
@@ -117,6 +122,7 @@ func checkAddToFolder(c *cli.Context, ins inputs) error {
 	for _, f := range slices.Concat(pinFlags(), importFlags()) {
 		refused = append(refused, f.Names()[0])
 	}
+
 	for _, name := range refused {
 		if name != "owner" && c.IsSet(name) {
 			return pinset.Invalid("--%s does not work with --to", name).WithHint("leave it out: the new version keeps the options of the item")
@@ -180,6 +186,7 @@ func removesFiles(c *cli.Context, running *client.Client) (bool, error) {
 			paths++
 		}
 	}
+
 	if paths > 0 && paths < c.NArg() {
 		return false, pinset.Invalid("nothing was removed: some arguments are whole items, and others are files in an item").
 			WithHint("remove them with separate commands")
@@ -195,6 +202,7 @@ func isPathInItem(c *cli.Context, running *client.Client, arg string) (bool, err
 	if strings.HasSuffix(arg, "//") { // a script has put an empty variable between the slashes
 		return false, pinset.Invalid("nothing was removed: %s lacks a name between its last slashes", arg)
 	}
+
 	path, _, err := findVersions(c, running, arg)
 	if err != nil || strings.Contains(path, "/") {
 		return true, err
@@ -216,10 +224,12 @@ func checkIsNoFile(c *cli.Context, running *client.Client, name, id string) erro
 	if err != nil {
 		return err
 	}
+
 	file := above + name[at:]
 	if _, err := running.Stat(c.Context, file); isNoSuchPath(err) {
 		return nil
 	}
+
 	return pinset.Errorf(pinset.KindConflict, "nothing was removed: %q is the name of an item, and can also be a path in another one", name).
 		WithHint("for the item, use %s. For the path, use %s", id, file)
 }
@@ -236,6 +246,7 @@ func removeFromFolders(c *cli.Context, running *client.Client) error {
 		return pinset.Invalid("a file cannot be removed from older versions").
 			WithHint("leave out --version and --all-versions to make a new version without it")
 	}
+
 	var changes []api.FolderChange
 	for _, arg := range c.Args().Slice() {
 		at, err := findInFolder(c, running, arg)
@@ -247,6 +258,7 @@ func removeFromFolders(c *cli.Context, running *client.Client) error {
 		}
 		changes = append(changes, at)
 	}
+
 	for i, at := range changes {
 		made, err := client.Call(c.Context, running, cluster.RemoveFromFolder, at)
 		if err != nil {

@@ -52,6 +52,7 @@ func createInvite(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return pinset.Invalid("--expire-in %q: want a time such as 30d or 12h, or 0 for never", c.String("expire-in"))
 	}
+
 	running.Notify = func() {
 		fmt.Fprintln(c.App.ErrWriter, "your peer is still looking for its public address; this takes up to ten seconds")
 	}
@@ -80,6 +81,7 @@ func printInviteNotes(out io.Writer, invite pinset.Invite) {
 	} else {
 		fmt.Fprintln(out, wrap("Only friends in your local network can join with this invite: "+invite.LocalOnly+".", 0))
 	}
+
 	who, until := "any number of "+invite.Role+"s", "you close it"
 	if invite.Uses > 0 {
 		who = count(invite.Uses, invite.Role)
@@ -87,10 +89,12 @@ func printInviteNotes(out io.Writer, invite pinset.Invite) {
 	if !invite.Expires.IsZero() {
 		until = invite.Expires.Local().Format(inviteTime)
 	}
+
 	fmt.Fprintf(out, "It lets %s join, until %s.\nTo close it: pinfold invite rm %s\n", who, until, invite.ID)
 	if invite.OnlyHere {
 		fmt.Fprintln(out, "Keep your peer running, because no other writer knows this invite yet.")
 	}
+
 	fmt.Fprintln(out, "The invite is a secret, because anyone who has it can join. Send this line in a\n"+
 		"private message. Your friend runs `pinfold join` and pastes it there.")
 }
@@ -100,6 +104,7 @@ func printInvites(c *cli.Context, l members.InviteList) {
 		fmt.Fprintln(c.App.Writer, "There are no invites. To create one: pinfold invite")
 		return
 	}
+
 	t := newTable(c, "ID", "BY", "ROLE", "USED", "ENDS", "JOINED", "NOTE")
 	for _, i := range l.Invites {
 		ends := i.State

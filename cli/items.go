@@ -67,10 +67,12 @@ func findItemToChange(c *cli.Context, running *client.Client, arg string) (pinse
 	if n := len(versions); n > 0 {
 		return versions[n-1], checkOnlyItem(c, running, versions[n-1])
 	}
+
 	id, err := onlyCID(arg, path)
 	if err != nil {
 		return pinset.Pin{}, err
 	}
+
 	items := itemsOf(c, running, id)
 	if len(items) > 1 {
 		return pinset.Pin{}, severalItems(items)
@@ -89,6 +91,7 @@ func findPinTarget(c *cli.Context, running *client.Client, arg string) (pinTarge
 	if err != nil || len(versions) == 0 {
 		return pinTarget{path: path}, err
 	}
+
 	newest := versions[len(versions)-1]
 	if strings.HasPrefix(newest.Owner, pinset.FollowOwner) && !c.IsSet("owner") {
 		fmt.Fprintf(c.App.ErrWriter, "pinfold: warning: %q follows a source, so this makes a separate pin that gets no new versions\n", newest.Name)

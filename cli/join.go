@@ -80,16 +80,19 @@ func join(c *cli.Context, invite string) error {
 	if err != nil {
 		return err
 	}
+
 	options.Event = func(text string) { fmt.Fprintln(c.App.ErrWriter, text) }
 	options.KeepTrying = !c.Bool("no-wait")
 	joined, err := joinWithPeer(c, options, invite)
 	if err != nil {
 		return err
 	}
+
 	dir, err := options.Dir.Select(joined.Cluster)
 	if err != nil { // the peer is on another computer
 		dir = options.Dir
 	}
+
 	next := "the peer is restarting\nnext: " + dir.Program() + " status"
 	if !joined.Restarts && c.String("api") != "" {
 		next = "next: pinfold cluster ls"
@@ -98,6 +101,7 @@ func join(c *cli.Context, invite string) error {
 			return err
 		}
 	}
+
 	text := fmt.Sprintf("joined cluster %q", joined.Name)
 	if joined.Added {
 		text += "; your other clusters stay as they are"
@@ -117,6 +121,7 @@ func joinAgain(c *cli.Context, text string) error {
 	if err != nil {
 		return pinset.Invalid("%v", err).WithHint("copy the whole line that pinfold invite printed")
 	}
+
 	options, err := namingOptions(c)
 	if err != nil {
 		return err
@@ -129,10 +134,12 @@ func joinAgain(c *cli.Context, text string) error {
 			return pinset.NotFound("the invite is for cluster %q, and this computer is not in it", invite.Name).WithHint("to join it, leave out --again")
 		}
 	}
+
 	question := fmt.Sprintf("The maker of this invite then decides who the admins of %q are, and which pins it has. Do you have the invite from a member that you trust?", invite.Name)
 	if err := insist(c, question); err != nil {
 		return err
 	}
+
 	joined, next, err := joinAgainWithPeer(c, options, text)
 	if err != nil {
 		return err
@@ -152,6 +159,7 @@ func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (j
 		}
 		return joined, next, err
 	}
+
 	if err == nil {
 		joined, err = client.Call(c.Context, running, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
 	}
@@ -184,6 +192,7 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 			return joined, err
 		}
 	}
+
 	if err = options.RetryJoin(c.Context, func() (err error) {
 		joined, err = running.Join(c.Context, invite, options.Flags)
 		return err
@@ -226,10 +235,12 @@ func leave(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	members, err := forEach(running.Peers(c.Context), func(pinset.Peer) error { return nil })
 	if err != nil {
 		return err
 	}
+
 	announced := len(self.Peers) > 1 || members <= 1
 	if self.State != "left" && members > 1 && !c.Bool("force") {
 		if !announced {
@@ -254,20 +265,24 @@ func leave(c *cli.Context, running *client.Client) error {
 			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: pinfold leave --force", findings[i].Advice)
 		}
 	}
+
 	dir, err := directory(c)
 	if err != nil {
 		return err
 	}
+
 	result, err := running.Leave(c.Context)
 	if err != nil {
 		return err
 	}
+
 	ended := c.String("api") != ""
 	if !ended { // wait until the daemon has exited, so that the user can start a new one at once
 		ctx, cancel := context.WithTimeout(c.Context, time.Minute)
 		defer cancel()
 		ended = dir.AwaitEnd(ctx) == nil
 	}
+
 	return show(c, leaveReply{Left: true, Announced: announced, Ended: ended, Others: len(dir.Clusters()) > 0 && ended && c.String("api") == "", LeaveResult: result}, func(c *cli.Context, r leaveReply) {
 		printLeft(c.App.Writer, r, self.State == "left")
 	})
@@ -292,22 +307,26 @@ func printLeft(out io.Writer, w leaveReply, removed bool) {
 	default:
 		fmt.Fprintln(out, "You have left the cluster, but no other member was online to notice.\nThe others will remove this peer after some time.")
 	}
+
 	amount := func(a pinset.Amount, text string) {
 		if a.Copies > 0 {
 			fmt.Fprintf(out, "- %s\n", wrap(fmt.Sprintf("%s (%s) %s", count(a.Copies, "pin"), pinset.FormatSize(a.Bytes), text), 2))
 		}
 	}
+
 	amount(w.Unpinned, "removed from the IPFS node, because enough other members have the data or nobody needs it")
 	amount(w.Needed, "kept on the IPFS node, because too few other members have the data yet:")
 	for _, cid := range w.Examples {
 		fmt.Fprintf(out, "    %s\n", cid)
 	}
+
 	if more := w.Needed.Copies - min(w.Needed.Copies, uint64(len(w.Examples))); more > 0 {
 		fmt.Fprintf(out, "    and %d more\n", more)
 	}
 	if w.Needed.Copies > 0 && w.Advice != "" {
 		fmt.Fprintf(out, "  To remove them anyway: %s\n", w.Advice)
 	}
+
 	amount(w.Claimed, "kept on the IPFS node for another cluster")
 	if w.Owned > 0 {
 		fmt.Fprintf(out, "- %s of your own kept on the IPFS node\n", count(w.Owned, "pin"))

@@ -65,6 +65,7 @@ func linkInvite(c *cli.Context, running *client.Client) error {
 			return fmt.Errorf("--quota: %w", err)
 		}
 	}
+
 	invite, err := client.Call(c.Context, running, link.Invite, api.BodyOf(l))
 	if err != nil {
 		return err
@@ -87,14 +88,17 @@ func linkJoin(c *cli.Context) error {
 			return err
 		}
 	}
+
 	options, err := daemonOptions(c)
 	if err != nil {
 		return err
 	}
+
 	used, err := daemon.JoinLink(c.Context, options, text)
 	if err != nil {
 		return err
 	}
+
 	return printResult(c, used, fmt.Sprintf("this peer now uses cluster %q as its IPFS node, with space for %s\nnext: %s up",
 		used.Name, pinset.FormatSize(used.Free), options.Dir.Program()))
 }
@@ -111,6 +115,7 @@ func printLinks(c *cli.Context, l link.ClusterLinks) {
 	if len(l.Links) == 0 {
 		return
 	}
+
 	t := newTable(c, "LINK", "USED", "QUOTA", "PINS", "SCOPE", "LAST SEEN")
 	for _, k := range l.Links {
 		seen := "not yet"
@@ -146,6 +151,7 @@ func printTree(c *cli.Context, tree []pinset.TreeCluster) {
 		t.Row(name, pinset.FormatSize(k.Usable), fmt.Sprintf("%d of %d", k.Online, k.Members), count(k.Short, "pin"),
 			roundTrip(k.RoundTrip))
 	}
+
 	t.Flush()
 	for _, k := range tree {
 		if k.Error != "" {

@@ -21,11 +21,13 @@ func TestTreeFitsTheTerminal(t *testing.T) {
 		{Name: long, Usable: 999e9, Online: 10, Members: 12, Short: 10000, Depth: 1, RoundTrip: 1234 * time.Millisecond},
 		{Name: "south", Depth: 2, Error: "cluster south: none of its members can be reached: no member of the other cluster answers"},
 	})
+
 	for line := range strings.Lines(out.String()) {
 		if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > width {
 			t.Errorf("a line has %d columns: %q", n, line)
 		}
 	}
+
 	for _, want := range []string{"999 GB", "10 of 12", "10000 pins", "1234 ms", "    south", "unavailable\n", "none of its members"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the tree lacks %q:\n%s", want, &out)

@@ -37,6 +37,7 @@ func programPage(a *cli.App) string {
 		}
 		p.item("pinfold-"+c.Name+"(1)", c.Usage)
 	}
+
 	p.section("OPTIONS")
 	p.options(a.VisibleFlags())
 	p.section("ENVIRONMENT")
@@ -64,6 +65,7 @@ func commandPage(c *cli.Command) string {
 		p.section("COMMANDS")
 		p.commands("pinfold "+c.Name, c.Subcommands)
 	}
+
 	p.section("SEE ALSO")
 	p.text("pinfold(1) lists the options for all commands, and the exit codes.")
 	return p.String()

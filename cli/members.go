@@ -46,20 +46,24 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 	if err != nil {
 		return err
 	}
+
 	capacity, err := client.Get(c.Context, running, cluster.GetCapacity)
 	if err != nil {
 		return err
 	}
+
 	slices.SortStableFunc(peers, func(a, b pinset.Peer) int { return strings.Compare(a.Name, b.Name) })
 	names := map[peer.ID]string{}
 	for _, p := range peers {
 		names[p.ID] = p.Name
 	}
+
 	out, now, wide := c.App.Writer, time.Now(), c.Bool("wide")
 	titles := []string{"NAME", "STATE", "CONNECTION", "USED", "LENDS", "ROLE"}
 	if wide {
 		titles = append(titles, "SHARE", "PER DAY", "WAITING", "BEHIND", "LOCATION", "INVITED BY", "VERSION", "IPFS NODE", "PEER ID")
 	}
+
 	t := newTable(c, append(titles, "NOTE")...)
 	usedByNode := map[peer.ID]uint64{} // members can share an IPFS node, so count the disk usage of each node only once
 	for _, p := range peers {
@@ -75,16 +79,19 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 		}
 		t.Row(append(cells, memberNote(p, names, offline, wide))...)
 	}
+
 	t.Flush()
 	used := uint64(0)
 	for _, n := range usedByNode {
 		used += n
 	}
+
 	_, err = fmt.Fprintf(out, "\n%s: %s lent, %s used\n", count(capacity.Members, "member"),
 		pinset.FormatSize(capacity.Lent), pinset.FormatSize(used))
 	for _, u := range capacity.Usable[:min(3, len(capacity.Usable))] { // show only the first rows; --json prints all of them
 		fmt.Fprintf(out, "capacity with %s of each file: %s\n", count(u.Replication, "copy"), pinset.FormatSize(u.Bytes))
 	}
+
 	printCoded(out, plan.BeforeAfter{Before: capacity.Coded, After: capacity.Coded})
 	printServingStrangers(c, peers)
 	printOutdated(c, peers)
@@ -158,6 +165,7 @@ func memberNote(p pinset.Peer, names map[peer.ID]string, offline, wide bool) str
 		}
 		return "uses the same IPFS node as " + strings.Join(others, ", ") + ", so their copies count as one"
 	}
+
 	for _, note := range []string{p.Error, p.IPFS.Error, p.Sync, p.Traffic} {
 		if note != "" {
 			return note
@@ -178,6 +186,7 @@ func idCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
+
 			node, _ := client.Get(c.Context, running, gateway.GetNode) // the rest is useful without it
 			if c.Bool("json") {
 				return printJSON(c, struct {
@@ -185,6 +194,7 @@ func idCommand() *cli.Command {
 					Node []string `json:"node_addresses,omitempty"`
 				}{p, node.Addresses})
 			}
+
 			t := newTable(c)
 			t.Row("name", p.Name)
 			t.Row("cluster", p.ClusterName)
@@ -192,6 +202,7 @@ func idCommand() *cli.Command {
 			for _, a := range node.Addresses {
 				t.Row("cluster as an IPFS node", a)
 			}
+
 			if x := p.Exchange; x != nil && x.FromMembers+x.FromOthers > 0 {
 				t.Row("received", fmt.Sprintf("%s from members, %s from others, since the start", pinset.FormatSize(x.FromMembers), pinset.FormatSize(x.FromOthers)))
 			}
@@ -205,6 +216,7 @@ func idCommand() *cli.Command {
 					t.Row("IPFS address", a)
 				}
 			}
+
 			t.Flush()
 			return nil
 		}),
@@ -228,6 +240,7 @@ func drainCommand() *cli.Command {
 			if err := client.Do(c.Context, running, members.Drain, members.ByID{ID: id}); err != nil {
 				return "", err
 			}
+
 			text := "This peer hands over its data. `pinfold status` shows when you can leave."
 			if preview, err := running.PreviewLeave(c.Context); err == nil && len(preview.WaitsFor)+len(preview.Guests) > 0 { // the drain has begun even if this fails
 				text += "\nNow " + draining(preview, namesOf(c, running)) + "."
@@ -283,16 +296,19 @@ func replace(c *cli.Context, running *client.Client, old peer.ID) error {
 	if err := client.Do(c.Context, running, members.Replace, members.Replacement{ID: old, By: by}); err != nil {
 		return err
 	}
+
 	text := fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: pinfold peers evict %[2]s", newName, oldName)
 	if invites, _ := client.Get(c.Context, running, members.ListInvites); slices.ContainsFunc(invites.Former, func(m members.FormerMember) bool { return m.ID == old }) {
 		text = fmt.Sprintf("%s has taken the place of the former member. To ban the old key:\n  pinfold peers evict %s", newName, old)
 	}
+
 	steward, _ := client.Get(c.Context, running, members.GetSteward) // the member is replaced even if this fails
 	for p, err := range running.KnownPeers(c.Context) {
 		if err == nil && p.ID == by && steward.MustPromote(p) {
 			text += "\n" + wrap(fmt.Sprintf("Only the steward can pass on the role admin. Ask %s to run: pinfold peers role %s admin", steward.Name, newName), 0)
 		}
 	}
+
 	if steward.ID == old && steward.Self {
 		text += "\nThis peer is the steward. Before it leaves: pinfold steward give " + newName
 	} else if steward.ID == old {
@@ -317,6 +333,7 @@ func memberAction(do func(*cli.Context, *client.Client, peer.ID) (string, error)
 		if err != nil {
 			return err
 		}
+
 		done, err := do(c, running, id)
 		if err != nil {
 			return err
@@ -340,6 +357,7 @@ func mirrorCommand() *cli.Command {
 			}),
 		}
 	}
+
 	return &cli.Command{
 		Name: "mirror", Usage: "keep extra copies of all that another member holds",
 		Description: "A mirror holds only these extra copies. Other members get the pins that it\n" +
@@ -359,6 +377,7 @@ func printMirrors(c *cli.Context, all []pinset.Mirror) {
 		fmt.Fprintln(c.App.Writer, "no mirrors; create one with: pinfold mirror add NAME")
 		return
 	}
+
 	t := newTable(c, "MIRROR", "OF", "TO FETCH", "PINS", "SIZE", "LAST CHANGE", "NOTE")
 	for _, m := range all {
 		who, of, changed := m.Name, cmp.Or(m.OfName, m.Of), ""
@@ -385,6 +404,7 @@ func behind(m pinset.Mirror) string {
 	case m.Behind == 0:
 		return "nothing"
 	}
+
 	text := amount(m.Behind, "pin", m.Missing)
 	if age := time.Since(m.LastReport); !m.Self && age > 5*time.Minute {
 		text += " " + ago(m.LastReport)
@@ -413,6 +433,7 @@ func memberState(p pinset.Peer, offline bool, now time.Time) string {
 	case p.Sync != "" || !p.Agrees:
 		state = "syncing"
 	}
+
 	switch {
 	case p.Self:
 		return state + " (this peer)"

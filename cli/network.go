@@ -21,6 +21,7 @@ func printNetwork(out io.Writer, n pinset.Connectivity, now time.Time) {
 	if !n.Reachable {
 		facts.Row("Direct connections possible", directConnections(n))
 	}
+
 	facts.Flush()
 	if slices.ContainsFunc(n.Members, func(p pinset.Peer) bool { return !p.Self }) {
 		fmt.Fprintln(out)
@@ -32,6 +33,7 @@ func printNetwork(out io.Writer, n pinset.Connectivity, now time.Time) {
 		}
 		members.Flush()
 	}
+
 	advice := "nothing, all is well"
 	if n.Advice != "" {
 		advice = n.Advice

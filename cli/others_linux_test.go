@@ -15,6 +15,7 @@ func TestDaemonOfAnotherUserIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
+
 	socket := filepath.Join(dir, "api.sock")
 	l, err := net.Listen("unix", socket)
 	if err != nil {
@@ -22,6 +23,7 @@ func TestDaemonOfAnotherUserIsFound(t *testing.T) {
 	}
 	defer l.Close()
 	defer func() { _ = os.Chmod(dir, 0o700) }()
+
 	runs := make(chan bool)
 	go func() {
 		runtime.LockOSThread() // do not unlock the thread, so that it ends together with its changed user ID

@@ -52,10 +52,12 @@ func show[T any](c *cli.Context, v T, text func(*cli.Context, T)) error {
 		text(c, v)
 		return nil
 	}
+
 	list := reflect.ValueOf(v)
 	if list.Kind() != reflect.Slice {
 		return printJSON(c, v)
 	}
+
 	for i := range list.Len() {
 		if err := printJSON(c, list.Index(i).Interface()); err != nil {
 			return err

@@ -16,14 +16,17 @@ func TestSocketOfAKilledDaemonIsIgnored(t *testing.T) {
 	if listening(path) {
 		t.Error("there is none")
 	}
+
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l.SetUnlinkOnClose(false)
 	if !listening(path) {
 		t.Error("somebody listens")
 	}
+
 	l.Close()
 	if listening(path) {
 		t.Error("nobody listens any more")

@@ -51,11 +51,13 @@ func orPackagedStatus(act cli.ActionFunc) cli.ActionFunc {
 		if err != nil {
 			return err
 		}
+
 		dir = dir.Home()
 		unit := packagedUnit(c.Context, dir)
 		if unit == "" {
 			return act(c)
 		}
+
 		now, text := serviceStatus{Installed: true, Running: anyPeer(dir) != nil, Log: dir.Log()}, "not running"
 		if now.Running {
 			text = "running"

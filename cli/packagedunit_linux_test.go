@@ -16,6 +16,7 @@ func TestServiceCommandsKnowThePackagedUnit(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(bin, "systemctl"), []byte(systemctl), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("PATH", bin)
 	t.Setenv("PINFOLD_PATH", "")
@@ -28,6 +29,7 @@ func TestServiceCommandsKnowThePackagedUnit(t *testing.T) {
 			t.Errorf("service %s does not say %q:\n%s", command, want, &out)
 		}
 	}
+
 	if unit := packagedUnit(t.Context(), datadir.Dir(bin)); unit != "" {
 		t.Errorf("%s does not run a peer in another directory", unit)
 	}

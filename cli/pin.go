@@ -108,10 +108,12 @@ func pinOptions(c *cli.Context, running *client.Client) (url.Values, error) {
 			return nil, pinset.Invalid("--%s does not work with --raid, which keeps one copy of each shard on a different member", name)
 		}
 	}
+
 	meta, err := keyValues("--meta", c.StringSlice("meta"))
 	if err != nil {
 		return nil, err
 	}
+
 	for key, value := range meta {
 		q.Set("meta-"+key, value)
 	}
@@ -179,6 +181,7 @@ func findVersions(c *cli.Context, running *client.Client, arg string) (string, [
 		}
 		return path, nil, nil
 	}
+
 	for name, below := path, ""; ; { // a name can contain slashes, so try the whole path first, and then shorter beginnings of it
 		versions, err := findName(c, name, running.QueryPins(c.Context, url.Values{"name": {name}}, nil))
 		if err == nil {
@@ -190,6 +193,7 @@ func findVersions(c *cli.Context, running *client.Client, arg string) (string, [
 		if pinset.KindOf(err) != pinset.KindNotFound {
 			return "", nil, err
 		}
+
 		at := strings.LastIndexByte(name, '/')
 		if at < 0 {
 			return "", nil, pinset.NotFound("%q is neither a CID nor the name of a pin", arg).WithHint("list your pins with: pinfold pin ls")
@@ -209,6 +213,7 @@ func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([
 		}
 		return nil
 	})
+
 	isChosen := func(p pinset.Pin) bool {
 		return pinset.VersionsOwner(p.Owner) == pinset.VersionsOwner(c.String("owner"))
 	}
@@ -218,6 +223,7 @@ func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([
 	if slices.ContainsFunc(named, func(p pinset.Pin) bool { return !p.IsPlaceholder() }) {
 		named = slices.DeleteFunc(named, pinset.Pin.IsPlaceholder)
 	}
+
 	var found []string
 	var item []pinset.Pin
 	for _, versions := range allocation.GroupVersions(named) {
@@ -228,6 +234,7 @@ func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([
 			item = versions
 		}
 	}
+
 	switch {
 	case err != nil:
 		return nil, err
@@ -256,20 +263,24 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 			older = append(older, to.versions[:n-1]...)
 		}
 	}
+
 	options, err := pinOptions(c, running)
 	if err != nil {
 		return err
 	}
+
 	options.Set("merge", "true")
 	options.Set("mode", pinset.Recursive.String())
 	if c.Bool("direct") {
 		options.Set("mode", pinset.Direct.String())
 	}
+
 	for _, name := range []string{"adopt", "wait", "wait-timeout"} {
 		if c.IsSet(name) {
 			options.Set(name, fmt.Sprint(c.Value(name)))
 		}
 	}
+
 	for _, to := range targets {
 		p, err := pinWatched(c, running, to.path, to.options(options))
 		if err != nil {
@@ -281,6 +292,7 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 			}
 			continue
 		}
+
 		note := ""
 		switch {
 		case len(p.Changed) > 0:
@@ -290,6 +302,7 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 		case pinset.IsFurtherOwner(p.Pin.Owner):
 			note = "another item has the same data; both stay, and share their space\n"
 		}
+
 		if c.Bool("adopt") {
 			note += "your own pin on this IPFS node now belongs to the cluster\n"
 		}
@@ -307,10 +320,12 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	options, err := pinOptions(c, running)
 	if err != nil {
 		return err
 	}
+
 	options.Set("merge", "true")
 	old, err := findItemToChange(c, running, c.Args().First())
 	if err != nil {
@@ -319,16 +334,19 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 	if pinset.IsFurtherOwner(old.Owner) {
 		options.Set("owner", old.Owner)
 	}
+
 	options.Set("separate", "true")
 	options.Set("pin-update", cids[0].String())
 	options.Set("wait-timeout", c.Duration("wait-timeout").String()) // in Go's format
 	if !c.Bool("keep") {
 		options.Set("unpin", "true")
 	}
+
 	p, err := pinWatched(c, running, cids[1].String(), options)
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case c.Bool("json"):
 		return printJSON(c, p)
@@ -348,6 +366,7 @@ func pinWatched(c *cli.Context, running *client.Client, path string, options url
 		var watch sync.WaitGroup
 		defer watch.Wait()
 		defer cancel()
+
 		watch.Go(func() {
 			defer fmt.Fprint(c.App.ErrWriter, "\r\033[K") // clears the line
 			for tick := time.Tick(time.Second); ; {
@@ -373,6 +392,7 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 	if onlyFiles {
 		return removeFromFolders(c, running)
 	}
+
 	var removals []pinset.Removal
 	for _, arg := range c.Args().Slice() {
 		more, err := findRemovals(c, running, arg)
@@ -381,6 +401,7 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		}
 		removals = append(removals, more...)
 	}
+
 	var young []cid.Cid
 	defer func() { warnIfFinal(c, running, young) }()
 	for i, r := range removals {
@@ -388,6 +409,7 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		if i == 0 {
 			r.Batch = uint64(len(removals)) // the daemon compares this total with its limit before it removes the first pin
 		}
+
 		removed, err := running.Unpin(c.Context, r)
 		if err != nil {
 			return err

@@ -70,10 +70,12 @@ func pinFilter(c *cli.Context) (url.Values, error) {
 			return nil, pinset.Invalid("--%s does not work together with CIDs", name)
 		}
 	}
+
 	if filter.Has("filter") { // for this list, the API keeps "filter" for ipfs-cluster's types of pins
 		filter["status"] = filter["filter"]
 		filter.Del("filter")
 	}
+
 	name := c.String("name")
 	if star := strings.IndexByte(name, '*'); star >= 0 && star < len(name)-1 {
 		return nil, pinset.Invalid("--name %q: a * works only at the end", name).WithHint("use --prefix for names that contain a *")
@@ -89,6 +91,7 @@ func pinList(c *cli.Context, running *client.Client) error {
 	if c.Bool("removed") {
 		return listRemoved(c, running)
 	}
+
 	cids, err := findCIDs(c, running)
 	if err != nil {
 		return err
@@ -96,6 +99,7 @@ func pinList(c *cli.Context, running *client.Client) error {
 	if c.Bool("parts") {
 		return listParts(c, running, cids)
 	}
+
 	out, rest := c.App.Writer, ""
 	filter.Set("newest", newestOnly(c))
 	sortsHere := false
@@ -103,10 +107,12 @@ func pinList(c *cli.Context, running *client.Client) error {
 		filter.Set("sizes", "true")
 		sortsHere = len(cids) == 0 && orderByName(filter)
 	}
+
 	pins := running.QueryPins(c.Context, filter, func(cursor string) { rest = cursor })
 	if len(cids) > 0 {
 		pins = pinsOf(c, running, cids)
 	}
+
 	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, wide: c.Bool("wide"), columns: terminalWidth(out)}
 	_, err = forEach(pins, func(p pinset.Pin) (err error) {
 		switch {
@@ -119,6 +125,7 @@ func pinList(c *cli.Context, running *client.Client) error {
 		}
 		return err
 	})
+
 	err = cmp.Or(err, table.flush())
 	switch {
 	case err != nil || rest == "":
@@ -188,6 +195,7 @@ func restore(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	missing := 0
 	n, err := forEach(client.Stream(c.Context, running, history.Restore, history.RestoreQuery{All: c.Bool("all"), Query: filter}), func(r history.Restored) error {
 		if r.Missing {
@@ -226,6 +234,7 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 			q.CIDs = append(q.CIDs, id)
 			continue
 		}
+
 		versions, err := findName(c, arg, func(yield func(pinset.Pin, error) bool) {
 			for r, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg}) {
 				if !yield(r.Pin, err) {
@@ -239,15 +248,18 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 		if err != nil {
 			return q, err
 		}
+
 		for _, p := range versions {
 			q.Keys = append(q.Keys, p.Key())
 		}
 	}
+
 	if name := c.String("by"); name != "" {
 		if q.By, err = memberOrFormer(c, running, name); err != nil {
 			return q, err
 		}
 	}
+
 	q.Name = c.String("name")
 	if c.IsSet("owner") {
 		q.Owner = new(c.String("owner"))

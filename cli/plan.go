@@ -28,10 +28,12 @@ func explainCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
+
 			e, err := client.Call(c.Context, running, plan.Explain, api.ByCID{CID: cids[0]})
 			if err != nil {
 				return err
 			}
+
 			return show(c, e, func(c *cli.Context, e plan.Explanation) {
 				for _, p := range e.Pins {
 					printExplained(c, p)
@@ -47,10 +49,12 @@ func printExplained(c *cli.Context, p plan.ExplainedPin) {
 	if p.Rule != "" {
 		owner = ""
 	}
+
 	how, each := replicationText(pinset.Replication{Min: p.Min, Max: p.Max})+" "+english.PluralWord(p.Max, "copy", ""), " each"
 	if p.Raid != 0 {
 		how, each = "stored as "+p.Raid.String(), ""
 	}
+
 	fmt.Fprintf(out, "%s%s: %s", cmp.Or(oneLine(p.Name), "unnamed pin"), owner, how)
 	if p.Size > 0 {
 		fmt.Fprintf(out, ", %s%s", pinset.FormatSize(p.Size), each)
@@ -64,6 +68,7 @@ func printExplained(c *cli.Context, p plan.ExplainedPin) {
 	if !p.Until.IsZero() {
 		fmt.Fprintf(out, ", until %s", p.Until.Local().Format("2 January 2006"))
 	}
+
 	fmt.Fprintln(out)
 	if len(p.Tags) > 0 {
 		fmt.Fprintf(out, "only on members with the tags %s\n", strings.Join(p.Tags, ", "))
@@ -71,6 +76,7 @@ func printExplained(c *cli.Context, p plan.ExplainedPin) {
 	if p.Short > 0 {
 		fmt.Fprintln(out, wrap(fmt.Sprintf("%s missing: %s", count(p.Short, "copy"), p.Reason), 0))
 	}
+
 	t := newTable(c, "RANK", "MEMBER", "COPY", "LENDS", "LOCATION", "REASON")
 	copyText := map[string]string{"named": "required", "spare": "no", "none": "no"}
 	for _, m := range p.Members {
@@ -108,6 +114,7 @@ func printPlan(c *cli.Context, o plan.Plan) {
 	for _, w := range o.Warnings {
 		printProblem(c.App.ErrWriter, "warning", w)
 	}
+
 	fmt.Fprintf(out, "%s%s\n", amount(o.Pins, "pin", o.Bytes), unsized(o.Unsized))
 	if len(o.If) > 0 {
 		fmt.Fprintf(out, "\nafter %s:\n", strings.Join(o.If, ", "))
@@ -123,11 +130,13 @@ func printPlan(c *cli.Context, o plan.Plan) {
 	if o.Short.After > 0 || o.Short.Before > 0 {
 		fmt.Fprintf(out, "  too few copies afterwards: %s\n", fromTo(o.Short, func(n uint64) string { return count(n, "pin") }))
 	}
+
 	for _, b := range o.Below {
 		if b.Short > 0 {
 			fmt.Fprintf(out, "    %s\n      %s\n", b.CID, wrap(fmt.Sprintf("%s missing: %s", count(b.Short, "copy"), b.Reason), 6))
 		}
 	}
+
 	fmt.Fprintln(out)
 	t := newTable(c, "MEMBER", "LENDS", "HOLDS", "FETCHES", "DELETES", "NOTE")
 	for _, m := range o.Members {
@@ -137,6 +146,7 @@ func printPlan(c *cli.Context, o plan.Plan) {
 		}
 		t.Row(m.Name, fromTo(m.Lent, pinset.FormatSize), holds, volume(m.In), volume(m.Out), m.Note)
 	}
+
 	t.Flush()
 	printUsable(out, o.Usable)
 	printCoded(out, o.Coded)
@@ -191,12 +201,14 @@ func printBalance(c *cli.Context, b plan.Balance) {
 	for _, m := range b.Members {
 		t.Row(m.Name, percent(m.Fill), amount(m.Assigned.Copies, "copy", m.Assigned.Bytes), pinset.FormatSize(m.Used), pinset.FormatSize(m.Lent), m.Site, m.Role)
 	}
+
 	t.Flush()
 	printUsable(out, b.Usable)
 	printCoded(out, plan.BeforeAfter{Before: b.Coded, After: b.Coded})
 	if len(b.Limits) > 0 {
 		fmt.Fprintln(out, "\nwhat limits the balance:")
 	}
+
 	for _, l := range b.Limits {
 		fmt.Fprintf(out, "- %s\n", wrap(l.Title, 2))
 		if l.Advice != "" {

@@ -23,6 +23,7 @@ func TestPrintPlan(t *testing.T) {
 		Usable:   []plan.Usable{{Copies: 2, Bytes: plan.BeforeAfter{Before: 1e12, After: 15e11}}},
 		Warnings: []string{"nobody stands at home3"},
 	}
+
 	var out, errs bytes.Buffer
 	printPlan(cli.NewContext(app(Streams{Out: &out, Err: &errs}), nil, nil), o)
 	for _, want := range []string{
@@ -37,6 +38,7 @@ func TestPrintPlan(t *testing.T) {
 			t.Errorf("the plan lacks %q:\n%s", want, out.String())
 		}
 	}
+
 	if !strings.Contains(errs.String(), "pinfold: warning: nobody stands at home3") {
 		t.Errorf("standard error: %s", errs.String())
 	}

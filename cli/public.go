@@ -24,12 +24,14 @@ func confirmPublic(c *cli.Context, running *client.Client, changes map[string]st
 	if err != nil {
 		return err
 	}
+
 	isOn := func(key string) bool {
 		return slices.ContainsFunc(rules, func(r pinset.Rule) bool { return r.Key == key && r.Value == "true" })
 	}
 	if isOn("public") || isOn("isolated") { // the peer refuses to open an isolated cluster
 		return nil
 	}
+
 	ask := textAsker(c)
 	if ask == nil {
 		return pinset.Errorf(pinset.KindRefused, "public=true lets everybody on the Internet fetch all files of all members").

@@ -26,6 +26,7 @@ func queueCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
+
 			return show(c, q, func(c *cli.Context, q pinset.Queue) {
 				printHealthErrors(c, running)
 				name := func(item pinset.QueueItem) string {
@@ -54,10 +55,12 @@ func recoverCommand() *cli.Command {
 				}
 				return err
 			}
+
 			cids, err := findCIDs(c, running)
 			if err != nil {
 				return err
 			}
+
 			for _, id := range cids {
 				sum, err := running.Recover(c.Context, id)
 				if err != nil {
@@ -91,6 +94,7 @@ func pauseCommand() *cli.Command {
 				}
 				done = "This peer fetches nothing until " + clock(time.Now().Add(d), time.Now()) + "."
 			}
+
 			running, err := connect(c)
 			if err != nil {
 				return err
@@ -134,10 +138,12 @@ func gcCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
+
 			text := count(len(deleted), "block") + " deleted"
 			if freed > 0 {
 				text += ", " + pinset.FormatSize(freed) + " freed"
 			}
+
 			_, err = fmt.Fprintln(c.App.Writer, text)
 			return err
 		}),
@@ -171,6 +177,7 @@ func printVerified(c *cli.Context, v client.Verified, complete bool) error {
 		damaged = append(damaged, id.String())
 		lines = append(lines, "damaged: "+id.String())
 	}
+
 	fields := map[string]any{"complete": complete, "damaged": damaged}
 	if complete {
 		amount := ""
@@ -191,25 +198,30 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 		fmt.Fprintln(out, "this peer has nothing to fetch")
 		return
 	}
+
 	searching := 0
 	for _, item := range q.Running {
 		if item.Status == pinset.StatusWaiting.String() {
 			searching++
 		}
 	}
+
 	fmt.Fprintf(out, "%d fetching, ", len(q.Running)-searching)
 	if searching > 0 {
 		fmt.Fprintf(out, "%d searching for a provider, ", searching)
 	}
+
 	fmt.Fprintf(out, "%d waiting, %d to be checked again later\n", q.Waiting, q.Delayed)
 	for _, l := range q.Lanes {
 		fmt.Fprintf(out, "  %6d %s\n", l.Count, l.Name)
 	}
+
 	now := time.Now()
 	titles := []string{"NAME", "STATE", "FETCHED", "SIZE", "SPEED", "LEFT", "NOTE"}
 	if wide {
 		titles = append([]string{"CID", "OWNER", "PRIORITY"}, titles...)
 	}
+
 	t := tableTo(out, titles...)
 	t.Wide = wide
 	row := func(item pinset.QueueItem, note string) {
@@ -220,6 +232,7 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 		if item.Left > 0 {
 			left = pinset.FormatRoughly(item.Left)
 		}
+
 		name := oneLine(cmp.Or(names(item), shortCID(item.CID)))
 		cells := []string{name, item.Status, size(item.Bytes), size(item.Size), speed, left, note}
 		if wide {
@@ -227,12 +240,14 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 		}
 		t.Row(cells...)
 	}
+
 	for _, item := range q.Running {
 		row(item, item.Error)
 	}
 	for _, item := range q.Ready {
 		row(item, item.Lane)
 	}
+
 	for _, item := range q.Later {
 		note := "retry " + next(item.Retry, now)
 		if item.Temporary {
@@ -243,6 +258,7 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 		}
 		row(item, note)
 	}
+
 	t.Flush()
 	if more := q.Waiting + q.Delayed - len(q.Ready) - len(q.Later); more > 0 {
 		fmt.Fprintf(out, "and %d more: see `pinfold queue --limit N`\n", more)

@@ -74,6 +74,7 @@ func printLink(c *cli.Context, link api.Link) error {
 	if c.Bool("wide") {
 		id = link.CID + "  "
 	}
+
 	_, err := fmt.Fprintf(c.App.Writer, "%s%9s  %s\n", id, size, name)
 	return err
 }

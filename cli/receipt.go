@@ -55,10 +55,12 @@ func verifyReceipt(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	dir, err := directory(c)
 	if err != nil {
 		return err
 	}
+
 	found, err := daemon.VerifyReceipt(c.Context, dir, doc)
 	if err != nil {
 		return err
@@ -89,6 +91,7 @@ func readReceipt(c *cli.Context, name string) (doc audit.SignedReceipt, exact bo
 		defer f.Close()
 		in = f
 	}
+
 	file, err := io.ReadAll(in)
 	if err == nil {
 		doc, exact, err = audit.Parse(file)
@@ -104,6 +107,7 @@ func printReceipt(c *cli.Context, r audit.ReceiptCheck) {
 	for _, f := range r.Faults {
 		fmt.Fprintf(out, "NOT VALID: %s\n", wrap(f, 2))
 	}
+
 	if !r.Valid {
 		return // an invalid receipt could be forged, so do not print its content
 	}
@@ -113,6 +117,7 @@ func printReceipt(c *cli.Context, r audit.ReceiptCheck) {
 	} else {
 		printHolders(c, cl)
 	}
+
 	fmt.Fprintf(out, "\ncluster %s\n  %s\nissued by %s\n  %s\n", cl.Name, cl.Cluster, cl.IssuerName, cl.Issuer)
 	for _, n := range r.Notes {
 		fmt.Fprintln(out, wrap(n, 0))
@@ -180,6 +185,7 @@ func printAudit(out io.Writer, a audit.Audit, wide bool) {
 	for _, m := range a.Members {
 		t.Row(m.Name, number(m.Lost), number(m.Missing), number(m.Held), number(m.Assigned), ago(m.LastReport), auditNote(m, now))
 	}
+
 	t.Flush()
 	for _, l := range a.Lost {
 		what := "a copy"
@@ -189,11 +195,13 @@ func printAudit(out io.Writer, a audit.Audit, wide bool) {
 		fmt.Fprintf(out, "LOST: %s\n  %s\n  %s reported %s on %s, and none on %s\n", l.Pin, l.CID, l.Name, what,
 			l.Promised.Local().Format(time.DateTime), l.Lost.Local().Format(time.DateTime))
 	}
+
 	for _, m := range a.Members {
 		for _, c := range m.Contradictions {
 			fmt.Fprintf(out, "CONTRADICTION: %s signed status reports that do not agree (%s), so do not rely on its copies\n  %s\n", m.Name, c.At.Local().Format(time.DateTime), wrap(c.Detail, 2))
 		}
 	}
+
 	passed := 0
 	for _, ch := range a.Tests {
 		switch {
@@ -205,6 +213,7 @@ func printAudit(out io.Writer, a audit.Audit, wide bool) {
 			fmt.Fprintf(out, "FAILED: %s did not prove that it still has this data\n  %s\n  %s\n", ch.Name, ch.Subject(), wrap(ch.Error, 2))
 		}
 	}
+
 	if len(a.Tests) > 0 {
 		fmt.Fprintf(out, "%d of %s passed\n", passed, count(len(a.Tests), "challenge"))
 	}

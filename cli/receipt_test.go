@@ -14,14 +14,17 @@ func TestVerifyReceiptWithoutADaemon(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	page, err := os.ReadFile("../docs/protocol.md")
 	if err != nil || !bytes.Contains(page, whole) {
 		t.Errorf("the protocol has another example, %v", err)
 	}
+
 	report, err := os.ReadFile("../cluster/audit/testdata/report.html")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tc := range []struct {
 		name string
 		doc  string
@@ -42,6 +45,7 @@ func TestVerifyReceiptWithoutADaemon(t *testing.T) {
 			if err := os.WriteFile(file, []byte(tc.doc), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			for _, from := range []string{file, "-"} {
 				var out bytes.Buffer
 				code := Run(t.Context(), []string{"pinfold", "--dir", t.TempDir(), "audit", "verify", from}, Streams{In: strings.NewReader(tc.doc), Out: &out, Err: &out})

@@ -65,6 +65,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 				t.Errorf("%d columns: %s", n, line)
 			}
 		}
+
 		if wide != strings.Contains(out.String(), "admin") {
 			t.Errorf("wide %t:\n%s", wide, &out)
 		}
@@ -136,6 +137,7 @@ func TestSummary(t *testing.T) {
 		holding("carl", true, pinset.Local{Status: pinset.StatusQueued}), holding("dan", false, pinset.Local{Status: pinset.StatusRemote}),
 		holding("eve", true, pinset.Local{}),
 	}}
+
 	var out strings.Builder
 	writeSummary(&out, s, false)
 	want := fmt.Sprintf("holiday: 1 of 2 copies\n  %s\n  no space\n  ann   pinned\n  bob   pinning     34 MB fetched, 2 MB/s, 30 seconds left\n  carl  pin_queued\n  eve   unknown\n", id)

@@ -30,6 +30,7 @@ func makeReport(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	var q audit.ReportQuery
 	if len(cids) > 0 {
 		q.CID = cids[0].String()
@@ -43,6 +44,7 @@ func makeReport(c *cli.Context, running *client.Client) error {
 		}
 		return printJSON(c, doc)
 	}
+
 	page, err := client.Call(c.Context, running, audit.GetReportPage, q)
 	if err != nil {
 		return err
@@ -50,6 +52,7 @@ func makeReport(c *cli.Context, running *client.Client) error {
 	if c.Bool("json") {
 		return printJSON(c, page)
 	}
+
 	_, err = io.WriteString(exactOutput(c), page.HTML)
 	return err
 }
@@ -69,12 +72,14 @@ func printReport(c *cli.Context, cl audit.ReceiptClaims) {
 	for _, m := range r.Members {
 		t.Row(m.Name, pinset.FormatSize(m.Bytes), m.Reading(), audit.FormatTime(m.Signed))
 	}
+
 	t.Flush()
 	for _, m := range r.Members {
 		if remark := m.Remark(); remark != "" {
 			fmt.Fprintf(out, "%s: %s\n", m.Name, remark)
 		}
 	}
+
 	for _, it := range r.Items {
 		fmt.Fprintf(out, "\n%s%s: %s\n  %s\n  %s\n", cmp.Or(oneLine(it.Name), "unnamed pin"), owned(it.Owner), it.Verdict(), it.CID, it.Form())
 		if !it.Added.IsZero() { // tells the versions of an item apart
@@ -84,6 +89,7 @@ func printReport(c *cli.Context, cl audit.ReceiptClaims) {
 			fmt.Fprintf(out, "  %s holds %s, %s\n", h.Name, pinset.FormatSize(h.Bytes), cmp.Or(h.Remark(), "last read all: "+h.Reading()))
 		}
 	}
+
 	fmt.Fprintln(out)
 	for _, d := range r.Damage {
 		outcome := d.Outcome()
@@ -92,6 +98,7 @@ func printReport(c *cli.Context, cl audit.ReceiptClaims) {
 		}
 		fmt.Fprintf(out, "damaged at %s: %s\n  found: %s, %s\n", d.Name, oneLine(d.Subject()), audit.FormatTime(d.Found), outcome)
 	}
+
 	if len(r.Damage) == 0 {
 		fmt.Fprintln(out, "the members that answered have found no damage in these items")
 	}

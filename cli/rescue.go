@@ -28,16 +28,19 @@ func saveFromDisks(c *cli.Context, to string) (saveResult, error) {
 	if disks.Contains(to) {
 		return saveResult{}, pinset.Invalid("%s is inside a block folder, which must stay as it is", to).WithHint("choose a directory on another disk with -o")
 	}
+
 	bar := newProgressBar(c, "reading the disks", -1, onTerminal(c.App.ErrWriter) && !c.Bool("json"))
 	err = disks.Scan(c.Context, func(bytes int) { _ = bar.Add(bytes) })
 	_ = bar.Clear()
 	if err != nil {
 		return saveResult{}, err
 	}
+
 	items := disks.Items()
 	if len(items) == 0 {
 		return saveResult{}, pinset.NotFound("there are no files on these disks").WithHint("name the disks of other members too, each with --disk")
 	}
+
 	return saveAll(c.Context, diskSource{disks.DAG()}, func(yield func(pinset.Pin, error) bool) {
 		for _, p := range items {
 			if !yield(p, nil) {

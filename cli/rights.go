@@ -85,6 +85,7 @@ func (r *changed) restore(c *cli.Context, running *client.Client, by peer.ID, fr
 		}
 		return nil
 	})
+
 	r.Restored += uint64(n)
 	if missing > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("the members that are online lack the data of %s. To see them: pinfold status --filter short", count(missing, "restored pin")))
@@ -102,6 +103,7 @@ func (r changed) print(c *cli.Context, text string) error {
 	for _, w := range r.Warnings {
 		printProblem(c.App.ErrWriter, "warning", inCluster(c.App, w))
 	}
+
 	out := c.App.Writer
 	fmt.Fprintln(out, text)
 	if len(r.Changes) > 1 { // a single one is what the text says
@@ -110,6 +112,7 @@ func (r changed) print(c *cli.Context, text string) error {
 	if r.Restored > 0 {
 		fmt.Fprintf(out, "Brought back %s.\n", count(r.Restored, "removed pin"))
 	}
+
 	printNotes(out, r.Notes)
 	return nil
 }
@@ -155,10 +158,12 @@ func askAboutGuests(c *cli.Context, change *members.Change, guests []members.Gue
 	for _, g := range guests {
 		fmt.Fprintf(plain{W: c.App.ErrWriter}, "%s came with %s's invite, and no admin has confirmed that.\n", g.Name, g.InvitedBy)
 	}
+
 	question := "Keep " + guests[0].Name + " as a member?"
 	if len(guests) > 1 {
 		question = "Keep them all as members? If not, `pinfold peers confirm NAME` brings one back."
 	}
+
 	switch strings.ToLower(textAsker(c)(question, "yes/no")) { // with any other answer, the peer changes nothing
 	case "y", "yes":
 		change.Guests = members.KeepGuests

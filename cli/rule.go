@@ -53,6 +53,7 @@ func addRule(c *cli.Context, running *client.Client) (err error) {
 		}
 		r.Min, r.Max = copies.Min, copies.Max
 	}
+
 	for name, size := range map[string]*uint64{"smaller": &r.Smaller, "larger": &r.Larger} {
 		if c.IsSet(name) {
 			if *size, err = pinset.ParseSize(c.String(name)); err != nil {
@@ -60,11 +61,13 @@ func addRule(c *cli.Context, running *client.Client) (err error) {
 			}
 		}
 	}
+
 	if c.IsSet("younger") {
 		if r.Younger, err = parseAge(c.String("younger")); err != nil {
 			return err
 		}
 	}
+
 	added, err := client.Call(c.Context, running, rules.Set, rules.Change{ByID: rules.ByID{ID: c.Args().First()}, Rule: r})
 	if err != nil {
 		return err

@@ -49,6 +49,7 @@ func Run(ctx context.Context, args []string, s Streams) int {
 		complete(s.Out, a, args[2:])
 		return 0
 	}
+
 	err := a.RunContext(ctx, reorderFlags(a, args))
 	if err == nil {
 		return 0
@@ -57,14 +58,17 @@ func Run(ctx context.Context, args []string, s Streams) int {
 		fmt.Fprintln(s.Err, "pinfold: interrupted")
 		return 130
 	}
+
 	var library cli.ExitCoder // urfave/cli returns an error of this type if the user asks for the help of an unknown command
 	if errors.As(err, &library) {
 		err = pinset.Invalid("%v", err).WithHint("pinfold help --all")
 	}
+
 	text := strings.Replace(pinset.Message(err), "query parameter status:", "query parameter filter:", 1) // see pinFilter
 	if parameter, ok := strings.CutPrefix(text, "query parameter "); ok {
 		text = "--" + parameter // the error comes from the API, where each flag is a query parameter of the same name
 	}
+
 	printProblem(s.Err, "error", text)
 	if hint := pinset.HintOf(err); hint != "" {
 		printProblem(s.Err, "hint", inCluster(a, hint))
@@ -137,6 +141,7 @@ func prepare(cmd *cli.Command) {
 			b.DisableDefaultText = true
 		}
 	}
+
 	for _, sub := range cmd.Subcommands {
 		prepare(sub)
 	}
@@ -144,6 +149,7 @@ func prepare(cmd *cli.Command) {
 		cmd.Action = commandMissing
 		return
 	}
+
 	cmd.HideHelpCommand = true // do not add urfave/cli's subcommand "help", because the user can have named a file or a member "help"
 	act := cmd.Action
 	cmd.Action = func(c *cli.Context) error {
@@ -202,6 +208,7 @@ func commandMissing(c *cli.Context) error {
 		}
 		return cli.ShowSubcommandHelp(c)
 	}
+
 	given, parent := c.Args().First(), c.Command.HelpName
 	e := pinset.Invalid("unknown command %q", strings.TrimPrefix(parent+" "+given, "pinfold "))
 	near := similarCommand(c.Command.Subcommands, given)

@@ -146,10 +146,12 @@ func (s *saver) fail(e entry, err error) {
 		s.stop(err)
 		return
 	}
+
 	reason := pinset.Message(err)
 	if _, cause, ok := strings.Cut(reason, pinset.ErrMissing.Error()+": "); ok && !e.Dir {
 		reason = cause // leave out the IPFS path
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.problems = append(s.problems, unsaved{e.path(), reason, err})
@@ -215,6 +217,7 @@ func (s *saver) restoreAttributes(e entry) {
 	if !e.ModTime.IsZero() {
 		_ = e.dir.Chtimes(e.name, e.ModTime, e.ModTime)
 	}
+
 	st, err := e.dir.Lstat(e.name)
 	if err == nil && perm != 0 && st.Mode().Perm() != perm {
 		inherited := fs.FileMode(0)
@@ -251,6 +254,7 @@ func (s *saver) saveLink(e *entry) error {
 	if err != nil {
 		return err
 	}
+
 	s.setName(e, name)
 	if !e.ModTime.IsZero() {
 		_ = setLinkTime(e.dir.Root, name, e.ModTime) // not all systems can do this
@@ -300,6 +304,7 @@ func (s *saver) openDir(e *entry) (*targetDir, error) {
 	case e.Mode != 0 && st.Mode()&0o700 != 0o700:
 		_ = e.dir.Chmod(name, st.Mode()|0o700) // if this fails, the directory may still have all files
 	}
+
 	if err != nil {
 		return nil, err
 	}
@@ -325,6 +330,7 @@ func (s *saver) entriesOf(e entry) iter.Seq2[entry, error] {
 				return
 			}
 		}
+
 		if e.only != nil {
 			return
 		}
@@ -363,6 +369,7 @@ func (s *saver) saveEntries(e entry, dir *targetDir) (err error) {
 		}
 		seen[child.name] = true
 	}
+
 	inParallel(files, func(e *entry) { s.save(*e) })
 	s.saveDirs(dirs)
 	return err

@@ -28,6 +28,7 @@ func contentsOf(t *testing.T, dir string) (contents []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	slices.Sort(contents)
 	return contents
 }
@@ -40,6 +41,7 @@ func checkAllAreSaved(t *testing.T, data tree, to string, wantRenamed int) {
 			want = append(want, e.path())
 		}
 	}
+
 	slices.Sort(want)
 	for _, o := range []saveOptions{{}, {intoExisting: true}, {intoExisting: true, overwrite: true}} {
 		r, err := saveOne(t.Context(), data, "x", to, o)
@@ -67,6 +69,7 @@ func TestGetKeepsEveryFileOnExFAT(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	data := tree{dir("x", 0), file("x/a.jpg", 0o600), file("x/A.jpg", 0), file("x/ä", 0), file("x/Ä", 0), file("x/what?.txt", 0), file("x/\xff", 0),
 		dir("x/d", 0), file("x/d/f", 0), dir("x/D", 0), file("x/D/f", 0), dir("x/10:30", 0), file("x/10:30/f", 0)}
 	checkAllAreSaved(t, data, filepath.Join(top, "disk", "saved"), 6)
@@ -110,6 +113,7 @@ func TestGetRestoresTimesAndPermissions(t *testing.T) {
 	for i := range data {
 		data[i].ModTime = time.Unix(1e9+int64(i), 123)
 	}
+
 	if err := unpack(t, to, data...); err != nil {
 		t.Fatal(err)
 	}
@@ -135,10 +139,12 @@ func TestGetTrustsNoFileByItsSize(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r, err := saveOne(t.Context(), data, "x", to, saveOptions{intoExisting: true})
 	if got := contentsOf(t, to); err != nil || len(r.problems) != 2 || !slices.Equal(got, []string{"mine", "old", "x/cut"}) {
 		t.Fatalf("saved %q: %+v, error %v", got, r, err)
 	}
+
 	r, err = saveOne(t.Context(), data, "x", to, saveOptions{intoExisting: true, overwrite: true})
 	if got := contentsOf(t, top); err != nil || len(r.problems) > 0 || !slices.Equal(got, []string{"mine", "x/a", "x/cut", "x/link"}) {
 		t.Fatalf("saved %q: %+v, error %v", got, r, err)
@@ -158,6 +164,7 @@ func TestGetWritesThroughNoLinkWithTheNameOfAPart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r, err := saveOne(t.Context(), tree{dir("x", 0), file("x/a", 0), file("x/b", 0)}, "x", to, saveOptions{intoExisting: true})
 	if got := contentsOf(t, top); err != nil || !slices.Equal(got, []string{"in", "out", "x/a", "x/b"}) {
 		t.Errorf("the files have %q: %+v, error %v", got, r, err)

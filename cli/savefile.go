@@ -25,6 +25,7 @@ func (s *saver) saveFile(e *entry) error {
 	} else if name, err = s.writeFile(*e, name, old); err != nil {
 		return err
 	}
+
 	s.setName(e, name)
 	s.restoreAttributes(*e)
 	if s.bag != nil {
@@ -98,11 +99,13 @@ func (s *saver) writeFile(e entry, name string, old fs.FileInfo) (string, error)
 			return "", err
 		}
 	}
+
 	part := e.partName()
 	f, err := e.openPart()
 	if err != nil {
 		return "", err
 	}
+
 	size, err := s.complete(f, e)
 	if err = cmp.Or(err, f.Close()); err != nil {
 		if size == 0 {
@@ -125,6 +128,7 @@ func (e entry) openPart() (*os.File, error) {
 		_ = e.dir.Remove(part) // if the name stays, OpenFile fails
 		return e.dir.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_EXCL, e.perm(0o644)|0o600)
 	}
+
 	f, err := e.dir.OpenFile(part, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
@@ -195,6 +199,7 @@ func (w *sparseWriter) Write(p []byte) (int, error) {
 		w.offset += int64(n)
 		rest = rest[n:]
 	}
+
 	w.advance(int64(len(p)))
 	return len(p), nil
 }

@@ -37,10 +37,12 @@ func newTargetDir(root *os.Root, err error) (*targetDir, error) {
 		return nil, errors.Join(err, root.Close())
 	}
 	defer dir.Close()
+
 	names, err := dir.Readdirnames(0)
 	if err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
+
 	f := &targetDir{Root: root, before: map[string]bool{}}
 	for _, name := range names {
 		f.before[name] = true
@@ -71,6 +73,7 @@ func (f *targetDir) claim(stored string) (string, fs.FileInfo) {
 	if len(f.before) == 0 {
 		return stored, nil
 	}
+
 	other := otherName(stored)
 	decomposed := norm.NFD.String(stored) // HFS+ lists all names in this form
 	for _, try := range []struct{ listed, name string }{{stored, stored}, {other, other}, {decomposed, stored}} {
@@ -99,6 +102,7 @@ func (f *targetDir) create(stored string, put func(name string) error) (string, 
 		}
 		return put(name)
 	}
+
 	err := try(stored)
 	if err == nil || errors.Is(err, syscall.ENOSPC) {
 		return stored, err

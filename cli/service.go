@@ -53,6 +53,7 @@ func serviceConfig(dir datadir.Dir, root bool) *service.Config {
 	if def, err := datadir.DefaultDir(); err != nil || string(dir) != def { // the peer in the default directory can also have a service, so use another name
 		name = fmt.Sprintf("pinfold-%08x", crc32.ChecksumIEEE([]byte(dir)))
 	}
+
 	c := &service.Config{
 		Name: name, DisplayName: name, Description: "pinfold peer in " + string(dir),
 		Arguments: []string{"--dir", string(dir), "service", "run"},
@@ -90,6 +91,7 @@ func serviceOf(c *cli.Context, program service.Interface) (datadir.Dir, service.
 	if err != nil {
 		return "", nil, err
 	}
+
 	path, err := filepath.Abs(string(dir.Home()))
 	if err != nil {
 		return "", nil, err
@@ -97,6 +99,7 @@ func serviceOf(c *cli.Context, program service.Interface) (datadir.Dir, service.
 	if !slices.Contains([]string{"darwin-launchd", "windows-service", "linux-systemd"}, service.Platform()) && program == nil {
 		return "", nil, pinset.Errorf(pinset.KindUnavailable, "this system has no systemd").WithHint("let your service manager run: pinfold up")
 	}
+
 	s, err := service.New(program, serviceConfig(datadir.Dir(path), os.Geteuid() == 0))
 	return datadir.Dir(path), s, err
 }
@@ -106,6 +109,7 @@ func installService(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	program, err := os.Executable()
 	if err != nil {
 		return err
@@ -113,6 +117,7 @@ func installService(c *cli.Context) error {
 	if err := checkPermanent(program); err != nil {
 		return err
 	}
+
 	dir, s, err := serviceOf(c, nil)
 	if err != nil {
 		return err
@@ -138,6 +143,7 @@ func installService(c *cli.Context) error {
 	if err := s.Start(); err != nil {
 		return serviceError("start", err)
 	}
+
 	return printResult(c, map[string]string{"directory": string(dir), "log": dir.Log()},
 		fmt.Sprintf("The peer in %s now runs in the background. %s\n\n  log     %s\n  status  %s service status\n  stop    %s service uninstall",
 			dir, whenStarted(c.Context), dir.Log(), dir.Program(), dir.Program()))
@@ -207,10 +213,12 @@ func printServiceStatus(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	state, err := s.Status()
 	if errors.Is(err, service.ErrNotInstalled) {
 		return printResult(c, serviceStatus{}, fmt.Sprintf("not installed\nto install it: %s service install", dir.Program()))
 	}
+
 	now := serviceStatus{Installed: true, Log: dir.Log()}
 	text := "not running"
 	if state == service.StatusRunning {
@@ -228,6 +236,7 @@ func runService(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	// Without this check, pinfold would create a new peer if the disk is not mounted yet.
 	if _, err := os.Stat(dir.Config()); errors.Is(err, fs.ErrNotExist) {
 		return pinset.Errorf(pinset.KindUnavailable, "%s does not exist", dir.Config()).WithHint("check whether its disk is connected")
@@ -235,6 +244,7 @@ func runService(c *cli.Context) error {
 	if err := dir.CheckUser(); err != nil { // before the log is created
 		return err
 	}
+
 	file := &lumberjack.Logger{Filename: dir.Log(), MaxSize: 10, MaxBackups: 1} // MaxSize is in megabytes
 	defer file.Close()
 	c.App.ErrWriter = file

@@ -18,6 +18,7 @@ func TestSystemdUnitOfUser(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(bin, "systemctl"), []byte("#!/bin/sh\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("HOME", home)
 	t.Setenv("PATH", bin)
 	dir := datadir.Dir(filepath.Join(home, "my peer"))
@@ -29,16 +30,19 @@ func TestSystemdUnitOfUser(t *testing.T) {
 	if err := s.Install(); err != nil {
 		t.Fatal(err)
 	}
+
 	file := filepath.Join(home, ".config/systemd/user", config.Name+".service")
 	unit, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, line := range []string{`"--dir" "` + string(dir) + `" "service" "run"`, "Restart=on-failure", "WantedBy=default.target"} {
 		if !strings.Contains(string(unit), line+"\n") {
 			t.Errorf("the unit does not contain %q:\n%s", line, unit)
 		}
 	}
+
 	if missing != nil {
 		t.Skip("needs systemd-analyze to verify the unit")
 	}

@@ -13,6 +13,7 @@ func TestServiceNeedsPermanentProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for program, permanent := range map[string]bool{
 		"/usr/local/bin/pinfold":                                 true,
 		"/Users/alice/Library/Caches/go-build/3f/3f21-d/pinfold": false, // path of a program that was started with go run

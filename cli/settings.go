@@ -68,6 +68,7 @@ func policyCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
+
 				running, err := connect(c)
 				if err != nil {
 					return err
@@ -78,6 +79,7 @@ func policyCommand() *cli.Command {
 				if _, err := changeRights(c, running, members.Change{Action: members.ChangePolicy, Policy: changes}); err != nil {
 					return err
 				}
+
 				rules, err := client.Get(c.Context, running, members.GetPolicy)
 				if err != nil {
 					return err

@@ -52,10 +52,12 @@ func addShare(c *cli.Context, running *client.Client) error {
 	if err != nil || d != 0 && d < time.Second || d/time.Second > math.MaxUint32 {
 		return pinset.Invalid("--expire-in %q: want a time such as 12h or 30d, or 0 for never", c.String("expire-in"))
 	}
+
 	path, err := findPath(c, running, c.Args().First())
 	if err != nil {
 		return err
 	}
+
 	made, err := client.Call(c.Context, running, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: gateway.ShareRequest{Path: path, ExpireIn: uint32(d / time.Second)}})
 	if err != nil {
 		return err
@@ -63,11 +65,13 @@ func addShare(c *cli.Context, running *client.Client) error {
 	if c.Bool("json") {
 		return printJSON(c, made)
 	}
+
 	own := made.Shares[0]
 	fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(own.URL, own.Path), shareEnd(own))
 	for _, s := range made.Shares[1:] {
 		fmt.Fprintf(c.App.Writer, "%s has made the same share link (ends: %s); it works until the last end\n", oneLine(s.MakerName), shareEnd(s))
 	}
+
 	printReach(c, made.Reach)
 	return nil
 }
@@ -110,6 +114,7 @@ func printShares(c *cli.Context, list gateway.Shares) {
 		fmt.Fprintln(c.App.Writer, "nothing is shared; to make a share link: pinfold share NAME")
 		return
 	}
+
 	for _, s := range list.Shares { // no table, because that would shorten the links
 		if s.Unpinned {
 			fmt.Fprintf(c.App.Writer, "%s (made by %s)\n  %s\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), cmp.Or(s.URL, s.Path), brokenShare)
@@ -117,6 +122,7 @@ func printShares(c *cli.Context, list gateway.Shares) {
 		}
 		fmt.Fprintf(c.App.Writer, "%s (made by %s, ends: %s)\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), shareEnd(s), cmp.Or(s.URL, s.Path))
 	}
+
 	fmt.Fprintln(c.App.Writer)
 	printReach(c, list.Reach)
 }
@@ -128,6 +134,7 @@ func removeShare(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	arg := c.Args().First()
 	id, _ := cid.Decode(arg) // the result is cid.Undef for a name
 	named := slices.DeleteFunc(slices.Clone(list.Shares), func(s gateway.Share) bool {
@@ -136,6 +143,7 @@ func removeShare(c *cli.Context, running *client.Client) error {
 	if len(named) == 0 {
 		return pinset.NotFound("%q is not shared", arg).WithHint("pinfold share ls")
 	}
+
 	ended := map[cid.Cid]bool{} // several members can have made the same link
 	for _, s := range named {
 		if ended[s.CID] {
@@ -146,12 +154,14 @@ func removeShare(c *cli.Context, running *client.Client) error {
 			return err
 		}
 	}
+
 	text := "ended the share link to " + oneLine(named[0].Name)
 	for _, s := range list.Shares {
 		if !s.Unpinned && strings.HasPrefix(named[0].Name, s.Name+"/") {
 			text += "\nit is still in the shared folder " + oneLine(s.Name)
 		}
 	}
+
 	if list.Reach.Public {
 		text += "\n" + wrap(publicShares, 2)
 	}

@@ -94,6 +94,7 @@ func stateExport(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	file := c.Args().First()
 	if file == "" || file == "-" {
 		if c.Bool("car") {
@@ -101,10 +102,12 @@ func stateExport(c *cli.Context) error {
 		}
 		return writeLines(lines, raw(c.App.Writer))
 	}
+
 	f, err := os.OpenFile(file, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return exportError(file, err)
 	}
+
 	done := "saved the list of pins in " + file
 	if c.Bool("car") {
 		var root cid.Cid
@@ -151,6 +154,7 @@ func stateImport(c *cli.Context) error {
 		out, err := running.Import(c.Context, onePerLine(c.App.Reader), o)
 		return reportImport(c, out, err)
 	}
+
 	open := openFile
 	if isPublished(c.Args().First()) {
 		tmp, err := os.MkdirTemp("", "pinfold-import-")
@@ -160,11 +164,13 @@ func stateImport(c *cli.Context) error {
 		defer os.RemoveAll(tmp)
 		open = func(path string) (*os.File, error) { return fetchPublished(c, path, filepath.Join(tmp, "pins.jsonl")) }
 	}
+
 	f, err := open(c.Args().First())
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	running, err := connect(c)
 	if err != nil {
 		return err
@@ -175,6 +181,7 @@ func stateImport(c *cli.Context) error {
 			return reportImport(c, check, err)
 		}
 	}
+
 	out, err := importFile(c, running, f, o)
 	return reportImport(c, out, err)
 }
@@ -193,10 +200,12 @@ func fetchPublished(c *cli.Context, path, file string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	f, err := os.Create(file)
 	if err != nil {
 		return nil, err
 	}
+
 	lines := json.NewEncoder(f)
 	if _, err := forEach(client.Stream(c.Context, running, publish.Read, publish.Source{Path: path}), func(line json.RawMessage) error { return lines.Encode(line) }); err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -214,10 +223,12 @@ func statePublish(c *cli.Context, running *client.Client) error {
 	if ask := asker(c); ask != nil && !c.Bool("yes") && !ask("Show all CIDs, pin names and members' names to everybody?") {
 		return nil
 	}
+
 	p, err := client.Get(c.Context, running, publish.Start)
 	if err != nil {
 		return err
 	}
+
 	text := fmt.Sprintf("published %s as\n  %s\nwhich now points to\n  %s", count(p.Pins, "pin"), p.Name, p.CID)
 	if p.Error != "" {
 		text += "\n" + wrap("The name does not work yet, and pinfold tries again: "+p.Error, 0)
@@ -232,6 +243,7 @@ func importFile(c *cli.Context, running *client.Client, f *os.File, o pinset.Imp
 	if isCAR(f) {
 		return running.Import(c.Context, piped(func(out io.Writer) error { return readCAR(c.Context, f, out) }), o)
 	}
+
 	var in io.Reader = f
 	if info, err := f.Stat(); err == nil && onTerminal(c.App.ErrWriter) && !c.Bool("json") {
 		bar := newProgressBar(c, map[bool]string{true: "checking", false: "importing"}[o.DryRun], info.Size(), true)
@@ -247,6 +259,7 @@ func onePerLine(in io.Reader) io.Reader {
 	if begin, _ := buffered.Peek(2); string(begin) != "{\n" {
 		return buffered
 	}
+
 	return piped(func(w io.Writer) error {
 		for in, out := json.NewDecoder(buffered), json.NewEncoder(w); ; {
 			var pin json.RawMessage
@@ -281,6 +294,7 @@ func reportImport(c *cli.Context, i pinset.Import, err error) error {
 	if err != nil || i.Bad == 0 || c.Bool("partial") {
 		return err
 	}
+
 	e := pinset.Invalid("%s could not be imported", count(i.Bad, "line"))
 	if i.DryRun {
 		return e.WithHint("nothing was changed; to import the other lines, add --partial")
@@ -295,6 +309,7 @@ func printState(out io.Writer, info pinset.StateInfo) {
 	if info.Epoch > 0 {
 		history += " since the last snapshot"
 	}
+
 	t.Row("history", history)
 	t.Row("disk space", pinset.FormatSize(info.Bytes))
 	t.Row("snapshots", fmt.Sprint(info.Epoch))
@@ -303,15 +318,18 @@ func printState(out io.Writer, info pinset.StateInfo) {
 		t.Flush()
 		return
 	}
+
 	progress := fmt.Sprintf("started; %d of %d members have reported their history", len(info.Next.Proposed), len(info.Next.Proposed)+len(info.Next.Waiting))
 	if len(info.Next.Acknowledged) > 0 {
 		progress = fmt.Sprintf("started; %d of %d members have the complete history", len(info.Next.Acknowledged), len(info.Next.Proposed))
 	}
+
 	t.Row("compaction", progress)
 	var waiting []string
 	for _, m := range info.Next.Waiting {
 		waiting = append(waiting, cmp.Or(m.Name, m.ID))
 	}
+
 	if len(waiting) > 0 {
 		t.Row("waiting for", strings.Join(waiting, ", "))
 	}
@@ -340,11 +358,13 @@ func printImported(out io.Writer, i pinset.Import) {
 	case i.Signed:
 		source += ", signed by " + i.By + ", who is not a member of this cluster"
 	}
+
 	fmt.Fprintln(out, wrap(source, 0))
 	would := ""
 	if i.DryRun {
 		would = "would be "
 	}
+
 	fmt.Fprintf(out, "%s %sadded, %d %sreplaced\n", count(i.Added, "pin"), would, i.Changed, would)
 	for _, note := range []struct {
 		n    uint64
@@ -360,6 +380,7 @@ func printImported(out io.Writer, i pinset.Import) {
 			fmt.Fprintf(out, "%d %s\n", note.n, note.text)
 		}
 	}
+
 	listed := i.BadLines[:min(5, len(i.BadLines))]
 	for _, l := range listed {
 		fmt.Fprintf(out, "line %d: %s\n", l.Line, l.Error)
@@ -367,6 +388,7 @@ func printImported(out io.Writer, i pinset.Import) {
 			fmt.Fprintf(out, "  %.60q\n", l.Value)
 		}
 	}
+
 	if more := i.Bad - uint64(len(listed)); more > 0 {
 		fmt.Fprintf(out, "and %s\n", count(more, "more invalid line"))
 	}

@@ -50,10 +50,12 @@ func statusCommand() *cli.Command {
 			case !c.Args().Present():
 				return statusAll(c, running)
 			}
+
 			cids, err := findCIDs(c, running)
 			if err != nil {
 				return err
 			}
+
 			for _, id := range cids {
 				if err := statusOf(c, running, id); err != nil {
 					return err
@@ -85,22 +87,26 @@ func statusAll(c *cli.Context, running *client.Client) error {
 			return err
 		}
 	}
+
 	everything := c.Bool("json") || c.Bool("all") || c.Bool("local") || c.IsSet("filter")
 	short, unfinished, unreachable := 0, 0, 0
 	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
 	if c.Bool("all") {
 		filter.Set("newest", newestOnly(c))
 	}
+
 	list := running.StatusAll(c.Context, filter, nil)
 	if deficit {
 		list = client.Summaries(client.Stream(c.Context, running, overview.ListDeficit, api.None{}))
 	}
+
 	pins, err := forEach(list, func(sum pinset.Summary) error {
 		if sum.IsPlaceholder() {
 			unfinished++
 		} else if sum.Short > 0 {
 			short++
 		}
+
 		listed := sum.Short > 0 && short <= shortListed
 		if sum.Short == 0 && hasNoCopyOnline(sum) {
 			unreachable++
@@ -114,16 +120,19 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	if err != nil || c.Bool("json") {
 		return err
 	}
+
 	out := c.App.Writer
 	if c.Bool("local") {
 		printHealthErrors(c, running)
 		_, err = fmt.Fprintf(out, "%s on this peer\n", count(pins, "pin"))
 		return err
 	}
+
 	result, err := checkComputer(c, running)
 	if err != nil {
 		return err
 	}
+
 	mayHaveEnough := result.overview.State != overview.SafetyUnknown && result.overview.State != overview.SafetyLost
 	switch {
 	case short > 0:
@@ -137,6 +146,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	case pins > 0 || deficit:
 		fmt.Fprintln(out, "every pin has enough copies")
 	}
+
 	result.print(out, inCluster(c.App, "pinfold health"))
 	return nil
 }
@@ -161,6 +171,7 @@ func printOverview(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	out := c.App.Writer
 	if self.State == "left" {
 		fmt.Fprintln(out, "This peer is no longer a member and gets no new pins: see `pinfold health`.")
@@ -246,6 +257,7 @@ func printAgreement(out io.Writer, a pinset.Agreement, names func(peer.ID) strin
 			details = append(details, difference(s, names, now))
 		}
 	}
+
 	line := count(a.Count, "pin")
 	switch {
 	case a.Members == 1:
@@ -255,12 +267,14 @@ func printAgreement(out io.Writer, a pinset.Agreement, names func(peer.ID) strin
 	default:
 		line += fmt.Sprintf("; %d of %d members are in sync", a.Agree, a.Members)
 	}
+
 	if catchingUp > 0 {
 		line += fmt.Sprintf(", %d catching up", catchingUp)
 	}
 	if offline > 0 {
 		line += fmt.Sprintf(", %d offline", offline)
 	}
+
 	fmt.Fprintln(out, line)
 	for _, d := range details {
 		fmt.Fprintln(out, "  "+wrap(d, 4))
@@ -272,6 +286,7 @@ func difference(s pinset.AgreeingGroup, names func(peer.ID) string, now time.Tim
 	for i, id := range s.Members {
 		members[i] = names(id)
 	}
+
 	since := cmp.Or(since(s.Since, now), "since this peer started")
 	text := fmt.Sprintf("%s: offline %s", strings.Join(members, ", "), since)
 	if s.Online {
@@ -291,6 +306,7 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 		writeArchive(out, s, local)
 		return
 	}
+
 	now := time.Now()
 	line := summaryName(s)
 	switch {
@@ -303,6 +319,7 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 	default:
 		line += ": " + count(s.Copies, "copy")
 	}
+
 	if !local && hasNoCopyOnline(s) {
 		line += ", none online"
 	}
@@ -310,6 +327,7 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 	if s.Reason != "" && !local {
 		fmt.Fprintf(out, "  %s\n", wrap(s.Reason, 2))
 	}
+
 	t := tableTo(out)
 	for _, h := range s.Holdings {
 		if h.Status != pinset.StatusRemote && h.Status != pinset.StatusUnpinned {

@@ -61,6 +61,7 @@ func printSteward(c *cli.Context, s members.Steward) {
 	if len(s.Behind) > 0 {
 		t.Row("not accepted by", strings.Join(s.Behind, ", "))
 	}
+
 	t.Flush()
 	say := func(text string) { fmt.Fprintln(c.App.Writer, "\n"+wrap(inCluster(c.App, text), 0)) }
 	for _, claim := range s.Claims {
@@ -70,6 +71,7 @@ func printSteward(c *cli.Context, s members.Steward) {
 		}
 		say(fmt.Sprintf("%s wants to replace %s. %s If you have heard this from %[1]s in person: pinfold steward accept %[1]s", claim.Name, s.Name, acceptedBy(claim)))
 	}
+
 	if s.Away && len(s.Claims) == 0 {
 		say("If that computer is lost, a member can become the steward: pinfold steward claim")
 	}
@@ -107,6 +109,7 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	change := withAnswers(c, members.Change{Action: members.ClaimSteward})
 	if change.Role, err = roleOfOldSteward(c, old); err != nil {
 		return err
@@ -116,6 +119,7 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 			return err
 		}
 	}
+
 	guests := ownGuests(c, running)
 	done, err := commitChange(c, running, change)
 	if err != nil {
@@ -124,10 +128,12 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 	if len(guests) > 0 {
 		done.Notes = append(done.Notes, "as an admin, this peer now confirms the guests that you have invited, if their invite is still valid: "+strings.Join(guests, ", "))
 	}
+
 	now, _ := client.Get(c.Context, running, members.GetSteward) // the claim is made even if this fails
 	if err := done.print(c, "This peer is now the steward."); err != nil || c.Bool("json") {
 		return err
 	}
+
 	fmt.Fprintf(c.App.Writer, "Tell each other member in person, and ask it to run: pinfold steward accept %s\n", cmp.Or(now.Name, "NAME"))
 	if done.Invite != nil {
 		fmt.Fprintf(c.App.Writer, "If a member does not see your claim, send it this invite in a private message,\nfor `pinfold join --again`:\n%s\n", done.Invite.Text)
@@ -186,6 +192,7 @@ func askAboutClaim(c *cli.Context, running *client.Client, change *members.Chang
 	if err != nil {
 		return err
 	}
+
 	askAboutGuests(c, change, plan.Guests)
 	if len(plan.Guests) > 0 {
 		if plan, err = dryRun(c, running, *change); err != nil {
@@ -195,6 +202,7 @@ func askAboutClaim(c *cli.Context, running *client.Client, change *members.Chang
 	if only, _ := onlyCopies(c, running, old.ID, old.Name); only != "" && change.Role == "" { // a claim must work without this, too
 		plan.Notes = append(plan.Notes, only)
 	}
+
 	printPlanned(c, plan)
 	return insist(c, fmt.Sprintf("Replace %s (%s) as the steward? Each other member must then accept that.", old.Name, stewardState(old)))
 }
@@ -224,14 +232,17 @@ func askAboutAccepting(c *cli.Context, running *client.Client, change members.Ch
 	if err != nil {
 		return err
 	}
+
 	s, err := client.Get(c.Context, running, members.GetSteward)
 	if err != nil {
 		return err
 	}
+
 	claim := members.Claim{Name: c.Args().First()}
 	if i := slices.IndexFunc(s.Claims, func(o members.Claim) bool { return o.ID == change.Member }); i >= 0 {
 		claim = s.Claims[i]
 	}
+
 	printPlanned(c, plan)
 	return insist(c, fmt.Sprintf("%s wants to replace %s (%s) as the steward, and could then evict anybody. %s Have you heard this from %[1]s in person?",
 		claim.Name, s.Name, stewardState(s), acceptedBy(claim)))

@@ -61,6 +61,7 @@ func (t *table) shorten() {
 			total += min(widths[i], maxCell) + 2
 		}
 	}
+
 	for i := last - 1; i > 0 && total > width; i-- {
 		if widths[i] > 0 {
 			total -= min(widths[i], maxCell) + 2
@@ -79,6 +80,7 @@ func (t *table) Flush() {
 	if !t.Wide {
 		t.shorten()
 	}
+
 	var b strings.Builder
 	widths, last := t.widths()
 	for _, row := range t.rows {
@@ -117,6 +119,7 @@ func (t *table) widths() (widths []int, last int) {
 	if t.titled && len(content) > 1 {
 		content = content[1:]
 	}
+
 	for i := range widths {
 		if !slices.ContainsFunc(content, func(row []string) bool { return row[i] != "" }) {
 			continue

@@ -54,10 +54,12 @@ func takeOver(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	pins, err := readOldPins(c.Args().First(), old)
 	if err != nil {
 		return err
 	}
+
 	q := takeover.Request{Peer: old, OldAPI: cmp.Or(c.String("old-api"), "127.0.0.1:9094"), DryRun: true}
 	report := takeOverReport{DryRun: true, Left: []pinset.TakeOver{}}
 	if pins, err = report.add(c, running, q, pins); err != nil {
@@ -66,6 +68,7 @@ func takeOver(c *cli.Context, running *client.Client) error {
 	if report.DryRun = c.Bool("dry-run"); report.DryRun || len(pins) == 0 {
 		return show(c, report, printTakeOver)
 	}
+
 	listed := 0
 	if !c.Bool("yes") {
 		if ok, err := confirmTakeOver(c, report); !ok {
@@ -73,10 +76,12 @@ func takeOver(c *cli.Context, running *client.Client) error {
 		}
 		listed = len(report.Left)
 	}
+
 	q.DryRun, report.Taken, report.Spare = false, 0, 0
 	if _, err := report.add(c, running, q, pins); err != nil { // only the pins that the user has agreed to
 		return pinset.Errorf(pinset.KindOf(err), "stopped after %s: %w", count(report.Taken, "pin"), err).WithHint("no data is lost; run the command again")
 	}
+
 	report.Left = report.Left[listed:]
 	return show(c, report, printTakeOver)
 }
@@ -102,11 +107,13 @@ func (r *takeOverReport) add(c *cli.Context, running *client.Client, q takeover.
 		progress = raw(c.App.ErrWriter)
 	}
 	defer fmt.Fprintf(progress, "\r%40s\r", "")
+
 	for part := range slices.Chunk(pins, 50) { // the size of a request is limited
 		q.Pins = slices.Clone(part)
 		for i := range q.Pins {
 			q.Pins[i].Name = ""
 		}
+
 		for out, err := range client.Stream(c.Context, running, takeover.Run, q) {
 			if err != nil {
 				return nil, err
@@ -125,6 +132,7 @@ func (r *takeOverReport) add(c *cli.Context, running *client.Client, q takeover.
 			default:
 				r.Left = append(r.Left, out)
 			}
+
 			done++
 			fmt.Fprintf(progress, "\r%d of %d pins", done, len(pins))
 		}
@@ -140,6 +148,7 @@ func readOldPins(path string, old peer.ID) (pins []pinset.PinObject, err error) 
 		return nil, err
 	}
 	defer f.Close()
+
 	for in := json.NewDecoder(f); ; {
 		var p pinset.PinObject
 		switch err := in.Decode(&p); {
@@ -167,6 +176,7 @@ func stoppedOldPeer(c *cli.Context) (peer.ID, error) {
 		id, err := peer.Decode(text)
 		return id, pinset.Wrap(pinset.KindInvalid, err, "--old-peer %s", text)
 	}
+
 	var identity struct{ ID peer.ID }
 	text, err := os.ReadFile(filepath.Join(dir, "identity.json"))
 	if err == nil {
@@ -183,12 +193,14 @@ func printTakeOver(c *cli.Context, r takeOverReport) {
 	for _, p := range r.Left {
 		byReason[p.Reason] = append(byReason[p.Reason], p)
 	}
+
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
 		fmt.Fprintln(out, wrap("left alone, because "+reason+":", 0))
 		for _, p := range byReason[reason] {
 			fmt.Fprintf(out, "  %s  %s\n", p.CID, p.Name)
 		}
 	}
+
 	if r.DryRun {
 		fmt.Fprintf(out, "%s would be taken over, and count towards the space that you lend\n", count(r.Taken, "pin"))
 	} else {

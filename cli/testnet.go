@@ -92,10 +92,12 @@ func runTestnet(c *cli.Context) error {
 			return pinset.Invalid("testnet: --topology and --%s do not work together", other)
 		}
 	}
+
 	exe, err := os.Executable()
 	if err != nil {
 		return pinset.Wrap(pinset.KindInternal, err, "find this program")
 	}
+
 	out, begin, sudo := c.App.Writer, time.Now(), ""
 	fmt.Fprintln(out, "starting the peers …")
 	opts := testnet.Options{Peers: c.Int("peers"), Dir: c.String("keep"), Keep: c.IsSet("keep"), Exe: exe, Give: c.String("give")}
@@ -105,6 +107,7 @@ func runTestnet(c *cli.Context) error {
 	if c.Bool("kubo") {
 		opts.Kubos = opts.Peers
 	}
+
 	clusters, err := testnet.StartLinked(c.Context, c.String("topology"), opts)
 	for _, n := range clusters {
 		defer n.Close()
@@ -112,6 +115,7 @@ func runTestnet(c *cli.Context) error {
 			fmt.Fprintf(out, "%s: %spinfold --dir %s status\n", p.Name, sudo, p.Dir)
 		}
 	}
+
 	if err != nil {
 		return err
 	}
@@ -126,11 +130,13 @@ func runTestnet(c *cli.Context) error {
 			fmt.Fprintf(out, "\nto watch in your browser, open this login link:\n  %s\n", links[0])
 		}
 	}
+
 	fmt.Fprintln(out, "\nadding sample files on p1 …")
 	root, err := net.AddSample(c.Context)
 	if err != nil {
 		return err
 	}
+
 	first, wait := net.Peers[0].Client, url.Values{"merge": {"true"}, "wait": {"pinned"}, "wait-timeout": {"1h"}}
 	if _, err := pinWatched(c, first, root.String(), wait); err != nil && c.Context.Err() == nil {
 		return err
@@ -141,6 +147,7 @@ func runTestnet(c *cli.Context) error {
 	if c.Bool("once") || c.Context.Err() != nil {
 		return nil
 	}
+
 	fmt.Fprintln(out, "\nThe sample has enough copies. You can now try the commands above in another\nterminal.")
 	if !c.IsSet("topology") {
 		in := ""
@@ -149,6 +156,7 @@ func runTestnet(c *cli.Context) error {
 		}
 		fmt.Fprintf(out, "To partition the network, and to reconnect it:\n  %[1]spinfold testnet cut%[2]s p1 p2,p3\n  %[1]spinfold testnet heal%[2]s\n", sudo, in)
 	}
+
 	fmt.Fprintln(out, "Ctrl-C stops all peers.")
 	<-c.Context.Done()
 	fmt.Fprintln(out, "\nstopping …")

@@ -72,6 +72,7 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	d := c.Duration("expire-in")
 	if c.IsSet("expire-in") {
 		if d <= 0 {
@@ -86,12 +87,14 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 		}
 		t.Peer = id.String()
 	}
+
 	var phone api.PhoneAccess
 	if c.Bool("dav") { // ask first, because an error must not hide a token that exists
 		if phone, err = client.Get(c.Context, running, api.GetPhoneAccess); err != nil {
 			return err
 		}
 	}
+
 	made, err := running.AddToken(c.Context, t, c.String("secret"))
 	if err != nil {
 		return err
@@ -122,6 +125,7 @@ func tokenRights(c *cli.Context) (t api.Token, err error) {
 	default:
 		t.Scopes = strings.Split(strings.Join(c.StringSlice("scope"), ","), ",")
 	}
+
 	t.Owner, t.NamePrefix = cmp.Or(c.String("owner"), t.Owner), c.String("prefix")
 	if c.IsSet("quota") {
 		if t.Quota, err = pinset.ParseSize(c.String("quota")); err != nil || t.Quota == 0 {
@@ -154,6 +158,7 @@ func davText(a dav.Access) string {
 		"For rclone, type:", "",
 		"  " + strings.Join(a.Rclone(), "\n  "),
 	}
+
 	switch {
 	case a.NetworkURL != "":
 		lines = append(lines, "", "Other devices in your network use "+a.NetworkURL, "The SHA-256 fingerprint of its certificate is", a.Fingerprint)
@@ -169,6 +174,7 @@ func tokenList(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	return show(c, all, func(c *cli.Context, all []api.Token) {
 		names := namesOf(c, running)
 		t := newTable(c, "ID", "NOTE", "EXPIRES", "ALLOWS")

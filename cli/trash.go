@@ -59,6 +59,7 @@ func listTrash(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	names := namesOf(c, running)
 	n, err := forEach(trashed(c, running, q), func(r history.Removed) error { return printRemoved(c, r, names) })
 	lowered := err == nil && !c.Bool("json") && printLoweredPolicy(c, running)
@@ -97,10 +98,12 @@ func emptyTrash(c *cli.Context, running *client.Client) error {
 			return nil
 		}
 	}
+
 	emptied, err := client.Call(c.Context, running, history.EmptyTrash, history.EmptyQuery{All: true, Query: q})
 	if err != nil {
 		return err
 	}
+
 	return show(c, emptied, func(c *cli.Context, e history.Emptied) {
 		slices.SortFunc(e.Members, func(a, b history.EmptiedAt) int { return strings.Compare(a.Name, b.Name) })
 		for _, m := range e.Members {
@@ -143,6 +146,7 @@ func warnIfFinal(c *cli.Context, running *client.Client, removed []cid.Cid) {
 			}
 		}
 	}
+
 	switch {
 	case final == 1 && len(removed) == 1:
 		fmt.Fprintln(c.App.ErrWriter, "This is final: you added it within the last day, so it skips the trash.")

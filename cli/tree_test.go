@@ -25,17 +25,20 @@ func TestHelpOfEveryCommand(t *testing.T) {
 		if c.Usage == "" || strings.HasSuffix(c.Usage, ".") || c.Usage != strings.TrimSpace(c.Usage) {
 			t.Errorf("%s: usage %q: want one phrase without a full stop", name, c.Usage)
 		}
+
 		for _, f := range c.Flags {
 			doc, ok := f.(cli.DocGenerationFlag)
 			if !ok || doc.GetUsage() == "" {
 				t.Errorf("%s: flag %v has no usage", name, f.Names())
 			}
 		}
+
 		var out, errs bytes.Buffer
 		args := append(append([]string{"pinfold"}, path...), "--help")
 		if code := Run(context.Background(), args, Streams{Out: &out, Err: &errs}); code != 0 {
 			t.Errorf("%s --help: exit code %d: %s", name, code, errs.String())
 		}
+
 		checkHelp(t, name, out.String())
 		var other bytes.Buffer
 		Run(t.Context(), append([]string{"pinfold", "help"}, path...), Streams{Out: &other, Err: &other})

@@ -59,6 +59,7 @@ func printUnlistedTable(c *cli.Context, items []unlisted.Item) {
 	for _, it := range items {
 		uses[it.Name]++
 	}
+
 	t := newTable(c, "SIZE", "NOTE", "NAME OR CID")
 	for _, it := range items {
 		title := oneLine(cmp.Or(it.Name, it.CID))
@@ -131,6 +132,7 @@ func agreeToDelete(c *cli.Context, running *client.Client) (bool, error) {
 	case ask == nil:
 		return false, pinset.Invalid("this data may be the last copy").WithHint("name the items, or delete all of them: pinfold unlisted delete --yes")
 	}
+
 	items, err := client.Get(c.Context, running, unlisted.List)
 	if err == nil {
 		items, err = unlisted.Selection{Items: c.Args().Slice()}.ToDelete(items)
@@ -142,6 +144,7 @@ func agreeToDelete(c *cli.Context, running *client.Client) (bool, error) {
 		printUnlisted(c, items)
 		return false, nil
 	}
+
 	printUnlistedTable(c, items)
 	return ask(deleteQuestion(items), "no") == "yes", nil
 }

@@ -23,6 +23,7 @@ func TestUnlistedItemsCanBeToldApart(t *testing.T) {
 			t.Errorf("%q is not in:\n%s", want, &out)
 		}
 	}
+
 	if chosen, err := (unlisted.Selection{Items: []string{"photos"}}).ToDelete(items); err == nil {
 		t.Errorf("an ambiguous name deletes %v", chosen)
 	}

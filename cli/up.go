@@ -41,6 +41,7 @@ func upCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
+
 			greeted := false
 			options.Autostart = newAutostart(options.Dir)
 			log.SetFlags(0)
@@ -51,6 +52,7 @@ func upCommand() *cli.Command {
 			if err := joinFromEnvironment(c, options); err != nil {
 				return err
 			}
+
 			return program.Up(c.Context, options, func(info daemon.StartInfo) {
 				if !onTerminal(c.App.Writer) { // others can read a log, and the link makes them admins
 					info.Web, _, _ = strings.Cut(info.Web, loginPath)
@@ -82,15 +84,18 @@ func initCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
+
 			dir := options.Dir
 			made, err := daemon.Init(c.Context, options, options.ClusterName)
 			if err != nil {
 				return err
 			}
+
 			done := fmt.Sprintf("created cluster %s\nin %s", made.Cluster, dir)
 			if made.Known {
 				done = fmt.Sprintf("saved the settings in %s\nalready in cluster %s", dir.Config(), made.Cluster)
 			}
+
 			return printResult(c, map[string]string{"cluster": string(made.Cluster), "directory": string(dir)},
 				fmt.Sprintf("%s\nnext: %s up", done, dir.Program()))
 		},
@@ -122,6 +127,7 @@ func namingOptions(c *cli.Context) (daemon.Options, error) {
 	if err != nil {
 		return o, err
 	}
+
 	maps.Copy(o.Flags, more)
 	home, err := givenDirectory(c)
 	if err != nil {
@@ -158,6 +164,7 @@ func printGreeting(w io.Writer, dir datadir.Dir, g daemon.StartInfo, verbose boo
 	if g.Web != "" {
 		fmt.Fprintf(w, "  web page   %s\n", webLine(dir, g.Web))
 	}
+
 	fmt.Fprintf(w, "  lends      %s\n", pinset.FormatSize(g.Give))
 	fmt.Fprintf(w, "  IPFS node  %s\n", wrap(g.Node, 13))
 	fmt.Fprintf(w, "  readers    %s\n", wrap(g.Readers, 13))
@@ -165,6 +172,7 @@ func printGreeting(w io.Writer, dir datadir.Dir, g daemon.StartInfo, verbose boo
 	if verbose {
 		printAddresses(w, g)
 	}
+
 	for _, note := range g.Notes {
 		fmt.Fprintf(w, "\n  note: %s\n", wrap(note, 8))
 	}
@@ -186,12 +194,14 @@ func printAddresses(w io.Writer, g daemon.StartInfo) {
 	for _, a := range g.API {
 		fmt.Fprintf(w, "  REST API   %s\n", a)
 	}
+
 	for _, a := range g.Proxy {
 		fmt.Fprintf(w, "  IPFS API   %s\n", a)
 	}
 	if g.Gateway != "" {
 		fmt.Fprintf(w, "  gateway    %s\n", g.Gateway)
 	}
+
 	fmt.Fprintf(w, "  peer ID    %s\n", g.Peer)
 	fmt.Fprintf(w, "  cluster    %s\n", g.Cluster)
 }

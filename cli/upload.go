@@ -47,10 +47,12 @@ func planUploads(c *cli.Context, running *client.Client, ins inputs, options url
 			names = append(names, item.NewName)
 		}
 	}
+
 	conflicts, err := nameConflicts(c, running, names)
 	if err != nil {
 		return nil, err
 	}
+
 	wantsWhole := c.IsSet("split") && !c.Bool("split")
 	var uploads []upload
 	for _, item := range items {
@@ -58,6 +60,7 @@ func planUploads(c *cli.Context, running *client.Client, ins inputs, options url
 		if size := item.size(); size >= folder.LargeFile && !wantsWhole {
 			options.Set("size", strconv.FormatUint(size, 10))
 		}
+
 		options.Set("from", item.From)
 		if other, taken := conflicts[item.Name]; taken && wantsVersion(c, other) {
 			item.versionOf = other.CID
@@ -106,6 +109,7 @@ func (item newItem) lastVersion(c *cli.Context, running *client.Client) *folder.
 		own, err := nameConflicts(c, running, []cluster.NewName{{Name: item.Name, From: item.From, Own: true}})
 		return own[item.Name].CID, err
 	}
+
 	list := func(dir cid.Cid) iter.Seq2[pinset.Link, error] {
 		return func(yield func(pinset.Link, error) bool) {
 			for l, err := range running.List(c.Context, dir.String()) {
@@ -115,6 +119,7 @@ func (item newItem) lastVersion(c *cli.Context, running *client.Client) *folder.
 			}
 		}
 	}
+
 	read := func(file cid.Cid) (io.ReadCloser, error) {
 		body, _, err := running.Preview(c.Context, file.String())
 		return body, err
@@ -136,6 +141,7 @@ func (u upload) open(c *cli.Context, running *client.Client) files.Directory {
 		ins = append(ins, item.inputs...)
 		versions = append(versions, slices.Repeat([]*folder.Version{item.lastVersion(c, running)}, len(item.inputs))...)
 	}
+
 	return folder.Lazy(len(ins), func(i int) (string, files.Node, error) {
 		in := ins[i]
 		if in.isStdin() {
@@ -176,10 +182,12 @@ func nameConflicts(c *cli.Context, running *client.Client, names []cluster.NewNa
 		if part[0].Name == "" && len(names) == 1 {
 			break
 		}
+
 		pins, err := client.Call(c.Context, running, cluster.FindNameConflicts, q)
 		if err != nil && pinset.KindOf(err) != pinset.KindForbidden { // a token that may only add cannot read names
 			return nil, err
 		}
+
 		for _, p := range pins {
 			conflicts[p.Name] = p
 		}

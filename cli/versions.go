@@ -42,11 +42,13 @@ func listVersions(c *cli.Context, running *client.Client) error {
 	if at.Path != "" {
 		return listFileVersions(c, running, at)
 	}
+
 	q := cluster.VersionQuery{CID: at.CID, Owner: at.Owner, Compare: c.Duration("compare")}
 	versions, err := client.Call(c.Context, running, cluster.ListVersions, q)
 	if err != nil {
 		return err
 	}
+
 	return show(c, versions, func(c *cli.Context, versions []cluster.Version) {
 		for i, v := range versions {
 			what := "changes unknown"
@@ -55,6 +57,7 @@ func listVersions(c *cli.Context, running *client.Client) error {
 			} else if v.Changes != nil {
 				what = v.Changes.String()
 			}
+
 			fmt.Fprintf(c.App.Writer, "%3d  %s  %10s  %s\n     %s\n", i+1, v.Pin.Created.Local().Format("2006-01-02 15:04"), cmp.Or(size(v.Size), "-"), what, v.Pin.CID)
 			if v.Apart {
 				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; to keep both, use: pinfold web")
@@ -128,10 +131,12 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 	if err != nil {
 		return nil, err
 	}
+
 	id, err := onlyCID(arg, path)
 	if err != nil {
 		return nil, err
 	}
+
 	owner := c.String("owner")
 	if len(versions) == 0 {
 		if versions, err = pinsToRemove(c, running, id); err != nil {
@@ -152,6 +157,7 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 				WithHint("add --all-versions to remove all, or --version N to remove one. To list them: pinfold pin versions %q", name)
 		}
 	}
+
 	var removals []pinset.Removal
 	for _, p := range versions {
 		r := pinset.Removal{CID: p.CID, Owner: owner}
@@ -181,10 +187,12 @@ func pinsToRemove(c *cli.Context, running *client.Client, id cid.Cid) (pins []pi
 	if !c.Bool("all-versions") {
 		return []pinset.Pin{{CID: id, Owner: *cmp.Or(owner, new(""))}}, nil
 	}
+
 	versions, err := client.Call(c.Context, running, cluster.ListVersions, cluster.VersionQuery{CID: id, Owner: owner})
 	for _, v := range versions {
 		pins = append(pins, v.Pin)
 	}
+
 	if err == nil && len(pins) == 0 {
 		err = pinset.NotFound("%s is not pinned", id)
 	}

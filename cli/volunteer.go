@@ -39,21 +39,25 @@ func volunteer(c *cli.Context) error {
 	case !c.IsSet("give"):
 		return pinset.Invalid("say how much disk space you lend").WithHint("pinfold volunteer %s --give 50GB", address)
 	}
+
 	options, err := namingOptions(c)
 	if err != nil {
 		return err
 	}
+
 	options.Volunteer, options.AskText = address, nil // nobody else sees the name of this peer
 	options.Flags["ipfs.public"] = cmp.Or(options.Flags["ipfs.public"], "true")
 	made, err := daemon.NewCluster(c.Context, options, cmp.Or(clusterOption(c), source))
 	if err != nil {
 		return err
 	}
+
 	dir := datadir.Dir(made.Directory)
 	next, err := startCluster(c, dir, "follow ls")
 	if err != nil {
 		return err
 	}
+
 	text := "pinfold chooses your share of the pins when it runs"
 	if listening(dir.Socket()) {
 		text = firstShare(c, dir, source)

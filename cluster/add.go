@@ -30,6 +30,7 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 			yield(pinset.Added{}, err)
 			return
 		}
+
 		opts, err := ipfsclient.WithImportSettings(ctx, c.cfg.Settings, opts)
 		if err != nil {
 			yield(pinset.Added{}, err)
@@ -38,10 +39,12 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 		if template.Name == "" {
 			template.Name = opts.Name
 		}
+
 		pinName := ""
 		if !opts.OnlyHash && !opts.NoPin {
 			pinName, opts.Metadata = c.tracker.PinName(template.Name), template.NodeMetadata()
 		}
+
 		a := adder{c: c, opts: opts, template: template, pinName: pinName}
 		defer a.settle()
 		dir, split, err := a.planSplit(ctx, dir)
@@ -53,11 +56,13 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 			a.addSplit(ctx, dir, yield)
 			return
 		}
+
 		opts.NodePin = func(root pinset.Added) (string, pinset.Base) {
 			p := a.newPin(root)
 			place, _ := a.placeOf(ctx, p) // protect reports the error
 			return c.tracker.PinName(p.Name), c.tracker.BaseOf(root.CID, place)
 		}
+
 		for e, err := range c.node.Add(ctx, dir, opts, pinName) {
 			if err != nil {
 				yield(pinset.Added{}, c.addError(err))
@@ -113,6 +118,7 @@ func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Add
 	if err := c.node.ImportCAR(ctx, file); err != nil {
 		return c.addError(err)
 	}
+
 	for i, r := range roots {
 		size, err := c.node.DAGSize(ctx, r.CID, pinset.Recursive)
 		switch {
@@ -125,6 +131,7 @@ func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Add
 				WithHint("to fetch the rest from the network: pinfold pin add %s", r.CID)
 		}
 	}
+
 	if opts.NoPin {
 		return nil
 	}
@@ -193,6 +200,7 @@ func (a *adder) add(ctx context.Context, e pinset.Added, yield func(pinset.Added
 	if !isRoot && len(a.held) == 0 {
 		return yield(e, nil)
 	}
+
 	a.held = append(a.held, e)
 	if len(a.pins) >= addGroup || len(a.held) >= 4*addGroup || a.c.members.Now().Sub(a.heldSince) >= addDelay {
 		return a.flush(ctx, yield)
@@ -208,12 +216,14 @@ func (a *adder) protect(ctx context.Context, e pinset.Added) error {
 	if err != nil {
 		return err
 	}
+
 	size := a.measure(ctx, e, place)
 	p.Size = size.LikelySize()
 	settled, err := a.c.tracker.Protect(pinset.WithPlace(ctx, place), e.CID, a.c.tracker.PinName(p.Name), cmp.Or(size.Distinct, e.Size))
 	if err != nil {
 		return err
 	}
+
 	a.settled, a.pins = append(a.settled, settled), append(a.pins, p)
 	return nil
 }
@@ -270,6 +280,7 @@ func (a *adder) measure(ctx context.Context, e pinset.Added, place pinset.Place)
 	} else if e.Size > maxGuessed {
 		limit = time.Hour
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	size, err := a.c.tracker.Measure(ctx, e.CID, place)
@@ -300,6 +311,7 @@ func (a *adder) write(ctx context.Context, pins []pinset.Pin, finish func(pinset
 			return err
 		}
 	}
+
 	earlier := map[cid.Cid][]pinset.Pin{} // roots of the same commit can have the same data
 	_, err := a.c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (op pinset.Op, err error) {
 		k := pinset.V1(pins[i].CID)

@@ -41,6 +41,7 @@ func TestAddProtectsAndPinsBeforeItReturnsRoots(t *testing.T) {
 			}
 		}
 	}
+
 	if got := strings.Join(r.Shared.Order, " "); got != "protect sync commit settled tell" {
 		t.Errorf("order: %s", got)
 	}
@@ -68,11 +69,13 @@ func TestAddPinsTheRootsOnly(t *testing.T) {
 		if _, err := clustertest.AddFiles(t, p, tc.dir, tc.opts, tc.pin); err != nil {
 			t.Errorf("%s: %v", tc.name, err)
 		}
+
 		var names []string
 		for pin, err := range p.Pins(t.Context()) {
 			clustertest.Must(t, 0, err)
 			names = append(names, pin.Name)
 		}
+
 		slices.Sort(names)
 		if !slices.Equal(names, tc.want) || len(p.Tracker.Protected) != len(tc.want) {
 			t.Errorf("%s: pins %q, %d protected, want %q", tc.name, names, len(p.Tracker.Protected), tc.want)
@@ -128,6 +131,7 @@ func TestAddGroupsManyRoots(t *testing.T) {
 	for i := range 1000 {
 		names = append(names, fmt.Sprintf("f%04d", i))
 	}
+
 	before := len(r.Shared.Commits)
 	out, err := clustertest.AddFiles(t, p, clustertest.Dir(names...), pinset.AddOptions{}, pinset.Pin{})
 	clustertest.Must(t, 0, err)
@@ -137,6 +141,7 @@ func TestAddGroupsManyRoots(t *testing.T) {
 			told = append(told, e.Path)
 		}
 	}
+
 	slices.Sort(told)
 	if n := len(r.Shared.Commits) - before; n != 4 || !slices.Equal(told, names) {
 		t.Errorf("%d commits, %d yielded", n, len(told))
@@ -183,6 +188,7 @@ func TestAddChecksTheTemplateFirst(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if n := r.Peers[0].Node.Calls(ipfsclienttest.OpAdd); n != 0 {
 		t.Errorf("%d adds began", n)
 	}
@@ -198,6 +204,7 @@ func TestRepeatedDataIsChargedOnce(t *testing.T) {
 	if p.Tracker.Charged == 0 || p.Tracker.Charged > 300_000 {
 		t.Errorf("charged %d bytes", p.Tracker.Charged)
 	}
+
 	for pin := range p.Pins(t.Context()) {
 		if pin.Size != p.Tracker.Charged {
 			t.Errorf("the pin has the size %d", pin.Size)
@@ -217,6 +224,7 @@ func TestAddDoesNotWaitForTheSize(t *testing.T) {
 		if took := time.Since(began); took > 200*time.Millisecond || len(out) == 0 {
 			t.Errorf("took %s", took)
 		}
+
 		for pin := range p.Pins(t.Context()) {
 			if pin.Size != 0 {
 				t.Errorf("size %d", pin.Size)

@@ -62,6 +62,7 @@ func parentsOf(versions []Version, i int) (parents []int) {
 			parents = append(parents, j)
 		}
 	}
+
 	if len(bases) > 0 && indexOfVersion(versions[:i], bases[0]) >= 0 {
 		return parents
 	}

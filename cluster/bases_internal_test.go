@@ -11,6 +11,7 @@ import (
 
 func TestVersionsThatAreApart(t *testing.T) {
 	id := func(letter rune) cid.Cid { return cid.NewCidV1(cid.Raw, []byte{0, 1, byte(letter)}) }
+
 	// Each word is a version, followed by its bases.
 	for _, row := range []struct{ name, versions, apart string }{
 		{"added again", "a b c", ""},
@@ -39,6 +40,7 @@ func TestVersionsThatAreApart(t *testing.T) {
 			}
 			versions = append(versions, Version{Pin: p})
 		}
+
 		markApart(versions)
 		got := ""
 		for i, v := range versions {
@@ -46,10 +48,12 @@ func TestVersionsThatAreApart(t *testing.T) {
 				got += words[i][:1]
 			}
 		}
+
 		if got != row.apart {
 			t.Errorf("%s: %q are apart, want %q", row.name, got, row.apart)
 		}
 	}
+
 	if inherited := withBases(pinset.Pin{CID: id('b')}, pinset.Pin{CID: id('a')}).ForCID(id('c')); basesOf(inherited) != nil {
 		t.Error("a pin has inherited the bases of another one")
 	}

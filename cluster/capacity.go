@@ -53,6 +53,7 @@ func (c *Cluster) usedTogether(ids []peer.ID) (sum uint64) {
 			usedByNode[r.IPFSPeer] = max(usedByNode[r.IPFSPeer], used)
 		}
 	}
+
 	for _, used := range usedByNode {
 		sum += used
 	}

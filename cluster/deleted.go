@@ -57,6 +57,7 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 	if err != nil || len(versions) == 0 {
 		return DeletedFiles{Files: []DeletedFile{}}, err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	out, later := DeletedFiles{Files: []DeletedFile{}}, laterFiles{map[string]bool{}, dagwalk.Contents{}}
@@ -101,6 +102,7 @@ func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, pa
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	out, last := []FileVersion{}, ""

@@ -30,12 +30,14 @@ func TestExpiredPinsAreRemovedOnce(t *testing.T) {
 			}
 			r.Peers[0].MustPin(p)
 		}
+
 		n := r.CommitsNow()
 		stop := r.Run(t, 0, 1, 2, 3)
 		time.Sleep(25 * time.Minute)
 		if _, keys := r.Removals(n); keys != 30 {
 			t.Errorf("%d pins removed, want 30", keys)
 		}
+
 		left := 0
 		for p, err := range r.Peers[0].Pins(t.Context()) {
 			clustertest.Must(t, 0, err)
@@ -44,6 +46,7 @@ func TestExpiredPinsAreRemovedOnce(t *testing.T) {
 				t.Errorf("%s is still there", p.CID)
 			}
 		}
+
 		if left != 60 {
 			t.Errorf("%d pins left, want 60", left)
 		}
@@ -59,10 +62,12 @@ func TestPeerThatHearsNobodyRemovesNoExpiredPins(t *testing.T) {
 		r.Split(2)
 		n := r.CommitsNow()
 		defer r.Run(t, 2)()
+
 		time.Sleep(5 * time.Hour)
 		if _, keys := r.Removals(n); keys != 0 {
 			t.Error("it removed the pin for everybody")
 		}
+
 		r.Mu.Lock()
 		clear(r.Cut)
 		r.Mu.Unlock()
@@ -81,6 +86,7 @@ func TestFastClockRemovesNoPinEarly(t *testing.T) {
 		for i := range 2 {
 			p.Net.Hears(i, &pinset.PeerState{Connected: true, LastSeen: time.Now().Add(24 * time.Hour), ClockAhead: -5 * time.Hour})
 		}
+
 		n := r.CommitsNow()
 		stop := r.Run(t, 2)
 		defer stop()
@@ -93,6 +99,7 @@ func TestFastClockRemovesNoPinEarly(t *testing.T) {
 		}) {
 			t.Errorf("health does not mention the clock: %+v", p.Health(t.Context()))
 		}
+
 		time.Sleep(10*time.Minute + 30*time.Minute)
 		if _, keys := r.Removals(n); keys != 1 {
 			t.Errorf("%d removed when it is its time by the others' clocks, want 1", keys)
@@ -114,6 +121,7 @@ func TestJumpingClockRemovesNoPins(t *testing.T) {
 				p.Net.Hears(i, &pinset.PeerState{Connected: true, LastSeen: time.Now().Add(2 * jump), ClockAhead: offset})
 			}
 		}
+
 		hear(0)
 		n := r.CommitsNow()
 		defer r.Run(t, 2)()
@@ -125,6 +133,7 @@ func TestJumpingClockRemovesNoPins(t *testing.T) {
 		if _, keys := r.Removals(n); keys != 0 {
 			t.Error("removed although it has expired only by the clock that jumped")
 		}
+
 		time.Sleep(5 * time.Hour)
 		if _, keys := r.Removals(n); keys != 1 {
 			t.Errorf("%d removed when it has expired, want 1", keys)

@@ -88,6 +88,7 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderC
 	if err != nil {
 		return api.NewVersion{}, err
 	}
+
 	var added cid.Cid
 	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (_ cid.Cid, err error) {
 		if !added.Defined() {
@@ -109,6 +110,7 @@ func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.Fo
 	if path == "" {
 		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: pinfold pin rm %s", at.CID)
 	}
+
 	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
 		seen, err := f.entryOf(ctx, at.CID, path)
 		if err != nil {
@@ -128,6 +130,7 @@ func (f *Folders) RestoreFile(ctx context.Context, by api.Caller, at api.FolderC
 	if path == "" {
 		return api.NewVersion{}, pinset.Invalid("path: missing")
 	}
+
 	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
 		old, err := f.entryOf(ctx, at.CID, path)
 		if err != nil {
@@ -158,15 +161,18 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		return api.NewVersion{}, err
 	}
 	defer unlock()
+
 	last := newestOf(versions)
 	if !sameCID(last.CID, over) {
 		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", last.Name).
 			WithHint("look at that version, and try again")
 	}
+
 	owner := by.Owner
 	if i := indexOfVersion(versions, k); i >= 0 {
 		owner = versions[i].Pin.Owner
 	}
+
 	_, _, err = f.cluster.ChangePin(ctx, k, owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
 			return old, pinset.NotFound("this version was removed in the meantime")
@@ -197,6 +203,7 @@ func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (_ []V
 	if err != nil {
 		return nil, nil, err
 	}
+
 	pins = by.VisiblePins(pins)
 	p, own := pinBy(pins, by.Owner)
 	if len(pins) == 0 || !own && pinset.IsFurtherOwner(by.Owner) {
@@ -211,6 +218,7 @@ func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (_ []V
 	if err := f.cluster.members.CheckWriter(); err != nil {
 		return nil, nil, err
 	}
+
 	lock := &f.editing[uint64(allocation.PlaceOf(p))%uint64(len(f.editing))]
 	lock.Lock()
 	versions, err := f.changeableVersions(ctx, p, by.Owner)
@@ -245,11 +253,13 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 		return api.NewVersion{}, err
 	}
 	defer unlock()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ctx, done := ipfsclient.PinnedLater(ctx)
 	var pinned uint64
 	defer func() { done(pinned) }()
+
 	for {
 		last := newestOf(versions)
 		e := unixfs.NewEditor(f.cluster.fetcher.Reader(ctx, last.CID))
@@ -257,15 +267,18 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 		if err != nil {
 			return api.NewVersion{}, f.cluster.addError(err)
 		}
+
 		result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, Renamed: e.Renamed}
 		if root.Equals(last.CID) && len(merged) == 0 {
 			return result, nil
 		}
+
 		next := withBases(allocation.NextVersion(f.cluster.withoutFormerMembers(last.NotReplaced()), root, f.cluster.members.Now()), last, merged...)
 		size, err := f.storeVersion(ctx, e, next, versions)
 		if err != nil {
 			return api.NewVersion{}, f.cluster.addError(err)
 		}
+
 		next.Size = size.LikelySize()
 		if versions, err = f.changeableVersions(ctx, last, by.Owner); err != nil {
 			return api.NewVersion{}, err
@@ -276,6 +289,7 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 		if result.Owner, err = f.pinVersion(ctx, next, size.Distinct); err != nil {
 			return api.NewVersion{}, f.cluster.addError(err)
 		}
+
 		pinned = next.Size
 		return result, nil
 	}
@@ -287,6 +301,7 @@ func storeFiles(ctx context.Context, node Node, dir files.Directory, cidVersion 
 	if err != nil {
 		return cid.Undef, err
 	}
+
 	var root pinset.Added
 	read := make(chan error, 1)
 	car := ipfsclient.EncodeCAR(pinset.PlaceholderCID(""), func(yield func(blocks.Block, error) bool) {
@@ -303,6 +318,7 @@ func storeFiles(ctx context.Context, node Node, dir files.Directory, cidVersion 
 			yield(nil, err)
 		}
 	})
+
 	err = node.ImportCAR(ctx, car)
 	_ = car.Close() // Close always returns nil
 	if readErr := <-read; readErr != nil && (err == nil || !errors.Is(readErr, io.ErrClosedPipe)) {
@@ -319,6 +335,7 @@ func (f *Folders) storeVersion(ctx context.Context, e *unixfs.Editor, next pinse
 	if err := f.cluster.node.ImportCAR(ctx, car); err != nil {
 		return pinset.Added{}, err
 	}
+
 	size, err := f.cluster.Measure(ctx, next.CID, next.Place)
 	if err == nil || !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound {
 		return size, err
@@ -340,6 +357,7 @@ func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, versions []Ver
 	if last.Size > room && !slices.ContainsFunc(versions, isHere) {
 		return noRoom
 	}
+
 	var from []peer.ID
 	for _, v := range versions {
 		if v.Apart || v.Pin.Key() == last.Pin.Key() {
@@ -347,12 +365,14 @@ func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, versions []Ver
 			from = append(from, members...)
 		}
 	}
+
 	var err error = pinset.NotFound("no member has it")
 	slices.Sort(from)
 	if len(from) > 0 {
 		opts.Reserve = func(bytes uint64) bool { return bytes <= room }
 		err = f.cluster.fetcher.Copy(ctx, next.CID, slices.Compact(from), pinset.CopyOptions{PinOptions: opts, OnlyNew: true})
 	}
+
 	switch {
 	case err == nil:
 		return nil
@@ -375,6 +395,7 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 		}
 		return nil
 	}
+
 	existing, err := f.cluster.state.PinsOf(ctx, p.CID)
 	if err == nil {
 		p.Owner, err = f.cluster.versionOwner(p, existing)
@@ -382,6 +403,7 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 	if err == nil {
 		err = check(userPin(existing, p.Owner))
 	}
+
 	name := f.cluster.tracker.PinName(p.Name)
 	if err == nil {
 		err = f.cluster.node.PinAdded(ctx, p.CID, name, f.cluster.tracker.BaseOf(p.CID, p.Place))
@@ -389,11 +411,13 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 	if err != nil {
 		return "", err
 	}
+
 	settled, err := f.cluster.tracker.Protect(pinset.WithPlace(ctx, p.Place), p.CID, name, size)
 	if err != nil {
 		return "", err
 	}
 	defer settled()
+
 	if err := f.cluster.node.Sync(ctx); err != nil {
 		return "", err
 	}

@@ -42,6 +42,7 @@ func addAlbum(t testing.TB, name string, dir files.Directory, holders ...*daemon
 		}
 		template.Include = append(template.Include, self.ID)
 	}
+
 	for a, err := range holders[0].Daemon.Cluster().Add(t.Context(), files.NewMapDirectory(map[string]files.Node{name: dir}), pinset.AddOptions{}, template) {
 		if err != nil {
 			t.Fatal(err)
@@ -112,6 +113,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		awaitVersions(t, other, first, 3)
 		expectFiles(t, other, cid.MustParse(third.CID), "d/"+own+" d/c.jpg")
 		expectFiles(t, other, first, "d/"+own+" d/b.jpg")
@@ -125,6 +127,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 			}
 			return cid.MustParse(made.CID)
 		}
+
 		fourth := change(cluster.RestoreFile, first, "d/b.jpg")
 		expectFiles(t, other, fourth, "d/"+own+" d/b.jpg d/c.jpg") // the file that was added later stays
 		change(cluster.RemoveFromFolder, fourth, "d/c.jpg")
@@ -132,6 +135,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 		if slices.ContainsFunc(awaitVersions(t, other, first, 3), func(v cluster.Version) bool { return v.Apart }) {
 			t.Error("returning to the same files twice looks like concurrent changes")
 		}
+
 		addTo(t, other, fourth, "", own)
 		change(cluster.RemoveFromFolder, fourth, "d")
 		expectFiles(t, other, change(cluster.RestoreFile, first, "d/b.jpg"), own+" d/b.jpg") // its folder returns, too
@@ -165,6 +169,7 @@ func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 				t.Errorf("move %+v: %v", q, err)
 			}
 		}
+
 		if _, err := client.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("a folder in place of another one: %v", err)
 		}
@@ -183,6 +188,7 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 		for _, name := range []string{"3.jpg", "4.jpg"} {
 			uploads.Go(func() { addTo(t, a, first, "", name) })
 		}
+
 		uploads.Wait()
 		common := awaitVersions(t, b, first, 3)[2].Pin.CID
 		awaitCopy(t, b, common)
@@ -195,6 +201,7 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 		if _, err := client.Call(t.Context(), b, cluster.RemoveFromFolder, api.FolderChange{CID: common, Path: "1.jpg"}); err != nil {
 			t.Fatal(err)
 		}
+
 		a.Daemon.Heal()
 		b.Daemon.Heal()
 		time.Sleep(time.Minute)
@@ -206,6 +213,7 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 		if slices.ContainsFunc(awaitVersions(t, a, first, 6), func(v cluster.Version) bool { return v.Apart }) {
 			t.Error("a version is still apart")
 		}
+
 		expectFiles(t, a, cid.MustParse(merged.CID), "2.jpg 3.jpg 4.jpg 5.jpg")
 
 		if _, err := client.Call(t.Context(), a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: common.String()}); pinset.KindOf(err) != pinset.KindConflict {
@@ -233,6 +241,7 @@ func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 			})
 			daemontest.NoError(t, err)
 		}
+
 		expectFirst := func(after string, versions, copies int) {
 			all := awaitVersions(t, a, first, versions)
 			if p := all[versions-1].Pin; p.CID != first || !p.ExpireAt.IsZero() || p.Replication.Max != copies {
@@ -242,6 +251,7 @@ func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 				t.Errorf("after %s, a version is apart", after)
 			}
 		}
+
 		second := addTo(t, a, first, "", "2.jpg")
 		change(second, time.Now().Add(time.Hour), 1)
 		daemontest.Must(client.Call(ctx, a, cluster.RemoveFromFolder, api.FolderChange{CID: second, Path: "2.jpg"}))
@@ -271,6 +281,7 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 				t.Errorf("%s has the versions %v, want %d: %v", name, versions, want, err)
 			}
 		}
+
 		_, err = a.AddToFolder(ctx, api.FolderChange{CID: root, Owner: second.Pin.Owner}, daemontest.NamedFiles("3.jpg"))
 		daemontest.NoError(t, err)
 		expect(root, "", "Photos", 1)
@@ -297,6 +308,7 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 		if _, err := a.Unpin(t.Context(), pinset.Removal{CID: foreign}); err != nil {
 			t.Fatal(err)
 		}
+
 		awaitVersions(t, small, root, 1)
 		for _, row := range []struct {
 			p    *daemontest.Peer
@@ -307,6 +319,7 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 				t.Errorf("%v, want %q", err, row.says)
 			}
 		}
+
 		awaitVersions(t, a, root, 1)
 		awaitVersions(t, a, twin, 1)
 
@@ -329,10 +342,12 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 	for i, n := range daemontest.Noise(1, len(picture.Y)) {
 		picture.Y[i] = byte(i%4000/20) + n%24
 	}
+
 	var photo bytes.Buffer
 	if err := jpeg.Encode(&photo, picture, &jpeg.Options{Quality: 85}); err != nil {
 		b.Fatal(err)
 	}
+
 	for _, node := range []string{"embedded", "kubo"} {
 		b.Run(node, func(b *testing.B) {
 			r := daemontest.NewOverTCP(b, 0, nil)
@@ -341,6 +356,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 			if node == "kubo" {
 				set["ipfs.api"] = kubotest.Start(b).API
 			}
+
 			holder := r.Join(set)
 			other := r.Join(map[string]string{"ipfs.node": "embedded", "give": "1GB", "tracker.reserve": "0", "api.listen": "127.0.0.1:0", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"})
 			photos := map[string]files.Node{}
@@ -351,6 +367,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 				}
 				photos[fmt.Sprintf("IMG_%05d.jpg", i)] = files.NewReaderFile(content)
 			}
+
 			root := addAlbum(b, "Photos", files.NewMapDirectory(photos), holder)
 			for name, p := range map[string]*daemontest.Peer{"holder": holder, "other": other} {
 				kubotest.Eventually(b, time.Minute, "the page knows the copy", func() error {
@@ -380,10 +397,12 @@ func timeThumbnails(b *testing.B, p *daemontest.Peer, root cid.Cid) (page, first
 		body, _ := io.ReadAll(resp.Body)
 		return resp, body
 	}
+
 	links, err := p.LoginLinks(b.Context())
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	login, _ := get(links[0])
 	home, began := login.Request.URL, time.Now()
 	_, body := get(home.JoinPath("web/items", root.String()).String())
@@ -392,6 +411,7 @@ func timeThumbnails(b *testing.B, p *daemontest.Peer, root cid.Cid) (page, first
 	if len(sources) < 5 {
 		b.Fatalf("the page has no thumbnails: %s", body)
 	}
+
 	arrived := make(chan time.Duration)
 	for _, source := range sources {
 		go func() {
@@ -401,6 +421,7 @@ func timeThumbnails(b *testing.B, p *daemontest.Peer, root cid.Cid) (page, first
 			arrived <- time.Since(began)
 		}()
 	}
+
 	first = <-arrived
 	for range 4 {
 		five = <-arrived

@@ -23,10 +23,12 @@ func (c *Cluster) ItemFor(ctx context.Context, p pinset.Pin) (_ pinset.Pin, isOn
 	if err != nil {
 		return p, false, err
 	}
+
 	items := c.itemsAmong(existing, p.Owner)
 	if p.Name == "" && len(items) > 0 {
 		return items[0], len(items) == 1, nil
 	}
+
 	for _, name := range []string{p.Name, ""} {
 		for _, item := range items {
 			if item.Name == name && c.wasWrittenHere(ctx, item) {
@@ -34,6 +36,7 @@ func (c *Cluster) ItemFor(ctx context.Context, p pinset.Pin) (_ pinset.Pin, isOn
 			}
 		}
 	}
+
 	p, err = c.asNewItem(p, existing)
 	return p, true, err
 }
@@ -87,6 +90,7 @@ func (c *Cluster) versionOwner(p pinset.Pin, existing []pinset.Pin) (string, err
 			return item.Owner, nil
 		}
 	}
+
 	other, isTaken := pinBy(items, p.Owner)
 	switch {
 	case !isTaken:
@@ -147,6 +151,7 @@ func (a *adder) asItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err e
 		p.Owner, err = a.c.versionOwner(allocation.NextVersion(last, p.CID, a.c.members.Now()), existing)
 		return p, err
 	}
+
 	for _, item := range a.c.itemsAmong(existing, p.Owner) {
 		if item.Name == p.Name && isFrom(&item, a.from) {
 			p.Owner = item.Owner
@@ -185,12 +190,14 @@ func (c *Cluster) asImportedItem(p pinset.Pin, existing []pinset.Pin) pinset.Pin
 	if p.Name == "" || old.Name == "" {
 		return p
 	}
+
 	for _, item := range items {
 		if item.Name == p.Name {
 			p.Owner = item.Owner
 			return p
 		}
 	}
+
 	p.Owner = c.furtherVersionOwner(p, existing)
 	return p
 }

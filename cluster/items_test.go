@@ -33,6 +33,7 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 			for range 2 {
 				clustertest.Value(clustertest.AddFiles(t, r.Peers[tc.member], clustertest.Dir("a"), tc.opts, pinset.Pin{Name: tc.as, Replication: two}))
 			}
+
 			items := clustertest.Value(alice.Items(t.Context(), overview.ItemQuery{Limit: 10})).Items
 			isFirst := func(it overview.Item) bool {
 				return it.Pin.Name == "Photos" && it.Pin.Metadata[pinset.FromMetadata] == first.Metadata[pinset.FromMetadata]
@@ -40,6 +41,7 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 			if len(items) != tc.items || !slices.ContainsFunc(items, isFirst) {
 				t.Fatalf("the items are %+v, want %d with the first one", items, tc.items)
 			}
+
 			for _, it := range items {
 				if got := alice.Allocate(it.Pin); !slices.Equal(got, alice.Allocate(first)) {
 					t.Errorf("%q is on %v, and the first item on %v", it.Pin.Name, got, alice.Allocate(first))
@@ -48,6 +50,7 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 					t.Errorf("%q has the versions %v", it.Pin.Name, versions)
 				}
 			}
+
 			if p := clustertest.Value(alice.PinOf(t.Context(), k, "")); tc.opts.From == "" && p.Name != tc.as {
 				t.Errorf("the client's pin has the name %q", p.Name)
 			}
@@ -80,6 +83,7 @@ func TestImportKeepsASecondNameApart(t *testing.T) {
 			t.Errorf("import %d: %+v, want %d added", i, got, tc.added)
 		}
 	}
+
 	if p := clustertest.Value(alice.PinOf(t.Context(), first.CID, "")); p.Name != "Photos" {
 		t.Errorf("the first item has the name %q", p.Name)
 	}

@@ -16,6 +16,7 @@ func (c *Cluster) Metrics() []metrics.Metric {
 			}
 		}
 	}
+
 	return []metrics.Metric{
 		{Name: "member_online", Help: "Whether a member is online (1) or offline (0).", Labels: []string{"peer", "name"},
 			Read: perMember(func(m pinset.Peer) uint64 {

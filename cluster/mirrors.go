@@ -19,6 +19,7 @@ func (c *Cluster) Mirrors(ctx context.Context) ([]pinset.Mirror, error) {
 	if len(mirrors) == 0 {
 		return nil, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, members.StreamTimeout)
 	defer cancel()
 	for pins, err := range stream.GroupByCID(c.state.SizedPins(ctx, "")) {
@@ -68,6 +69,7 @@ func (c *Cluster) countMirrored(ctx context.Context, m *pinset.Mirror, a copies.
 			m.Changed = p.Created
 		}
 	}
+
 	n := uint64(len(a.Pins))
 	m.Pins += n
 	m.Bytes += size

@@ -41,6 +41,7 @@ func TestAddAndRemoveMirror(t *testing.T) {
 			t.Errorf("after %s: %s", step.of, diff)
 		}
 	}
+
 	for _, tc := range []struct {
 		do   func(context.Context, string) error
 		of   string
@@ -55,6 +56,7 @@ func TestAddAndRemoveMirror(t *testing.T) {
 			t.Errorf("%s: %v (hint %q), want %v that says %q, with a hint", tc.of, err, pinset.HintOf(err), tc.kind, tc.say)
 		}
 	}
+
 	r.GiveRole(2, identity.RoleObserver)
 	if err := r.Peers[2].AddMirror(t.Context(), "peer1"); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("an observer: %v, want it forbidden", err)
@@ -70,6 +72,7 @@ func TestMirrorOfFormerMemberCanBeRemoved(t *testing.T) {
 	if err := r.Peers[1].Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	rows := r.Peers[0].MirrorsNow(t)
 	if len(rows) != 1 || rows[0].Idle != "the mirrored peer is no longer a member" || rows[0].OfName != "" {
 		t.Errorf("mirrors %+v, want one that is idle", rows)
@@ -88,6 +91,7 @@ func TestMirrorsAreCounted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	const pins = 40
 	var want pinset.Mirror
 	var missing []cid.Cid
@@ -104,6 +108,7 @@ func TestMirrorsAreCounted(t *testing.T) {
 			want.Missing += 100
 		}
 	}
+
 	if want.Behind == 0 || want.Pins == pins {
 		t.Fatalf("the test places %d of %d pins at alice", want.Pins, pins)
 	}
@@ -116,6 +121,7 @@ func TestMirrorsAreCounted(t *testing.T) {
 	if diff := cmp.Diff([]pinset.Mirror{want, all}, got, times); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
+
 	for _, m := range got {
 		if m.Changed.IsZero() || m.LastReport.IsZero() {
 			t.Errorf("%s: changed %v, heard %v", m.Name, m.Changed, m.LastReport)

@@ -51,6 +51,7 @@ func (q MoveQuery) paths() (from, to string, err error) {
 	if from == "" {
 		return "", "", pinset.Invalid("path: missing")
 	}
+
 	folder, name := gopath.Split(from)
 	if q.Into != nil {
 		if folder, err = pathToChange(*q.Into); err != nil {

@@ -36,6 +36,7 @@ func (c *Cluster) ObservePeers(ctx context.Context) string {
 			}
 		})
 	}
+
 	o.mu.Unlock()
 	var text strings.Builder
 	fmt.Fprintln(&text, c.members.Offline())

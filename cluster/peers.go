@@ -24,6 +24,7 @@ func (c *Cluster) Self(ctx context.Context) pinset.Peer {
 	for _, a := range c.network.Addrs() {
 		p.Addresses = append(p.Addresses, a.String())
 	}
+
 	addReported(&p, c.about(ctx))
 	p.Exchange = c.cfg.Exchange()
 	for _, s := range c.network.Peers() {
@@ -45,10 +46,12 @@ func (c *Cluster) recordedPeer(id peer.ID) pinset.Peer {
 		}
 		return pinset.Peer{ID: id, State: "joining"}
 	}
+
 	t, held := c.members.Totals(), uint64(0)
 	if s := c.reports.Latest(id); s != nil {
 		held = s.Items
 	}
+
 	return pinset.Peer{
 		Held: held, ID: id, Name: m.Name, Role: a.Role(id).String(), InvitedBy: a.InvitedBy(id), State: string(m.State), Tags: m.Tags, Domains: m.Domains,
 		Lent: m.Lent, InPerDay: m.InPerDay, IPFS: pinset.NodeID{Peer: m.IPFSPeer}, Share: t.Share(m), SharesIPFS: t.Shared.Others(id),
@@ -99,11 +102,13 @@ func (c *Cluster) Peers(ctx context.Context) iter.Seq2[pinset.Peer, error] {
 		for i, id := range ids {
 			g.Go(func() error { peers[i] = c.peer(ctx, id, states[id]); return nil })
 		}
+
 		_ = g.Wait()
 		if err := ctx.Err(); err != nil {
 			yield(pinset.Peer{}, err)
 			return
 		}
+
 		for _, p := range peers {
 			if !yield(p, nil) {
 				return
@@ -131,6 +136,7 @@ func (c *Cluster) knownPeer(ctx context.Context, id peer.ID, s pinset.PeerState)
 	for _, a := range s.Addrs {
 		p.Addresses = append(p.Addresses, a.String())
 	}
+
 	p.Agrees = !s.LastSeen.IsZero() && s.Digest == c.state.Summary().Digest
 	if !p.Agrees {
 		p.Behind = c.members.UnconfirmedChanges(id)
@@ -152,18 +158,21 @@ func (c *Cluster) peer(ctx context.Context, id peer.ID, s pinset.PeerState) pins
 	if p.Self || !s.Connected {
 		return p
 	}
+
 	var ping sync.WaitGroup
 	ping.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, members.RequestTimeout)
 		defer cancel()
 		p.RoundTrip, _ = c.network.Ping(ctx, id)
 	})
+
 	about, err := members.Ask(ctx, c.members, id, aboutRequest, ask.None{})
 	ping.Wait()
 	if err != nil {
 		p.Error = pinset.Message(err)
 		return p
 	}
+
 	c.fetcher.LearnNode(id, about.Node)
 	c.observation.nodeErrors.Store(id, about.Node.Error)
 	addReported(&p, about)

@@ -34,6 +34,7 @@ func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 		if took := time.Since(began); took > members.RequestTimeout || len(got) != 5 {
 			t.Errorf("%d peers after %s", len(got), took)
 		}
+
 		for _, tc := range []struct {
 			name      string
 			i         int
@@ -58,6 +59,7 @@ func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 				t.Errorf("%s: %+v", tc.name, p)
 			}
 		}
+
 		if p := got[r.IDs.ID(1)]; !p.Agrees || p.Role != "writer" || got[r.IDs.ID(0)].Role != "admin" || p.Pins != 1 {
 			t.Errorf("%+v", p)
 		}
@@ -140,6 +142,7 @@ func TestPeersDoNotWaitForHangingIPFSNode(t *testing.T) {
 				t.Errorf("after %s: %+v, before: %+v", took, p.IPFS, before)
 			}
 		}
+
 		if p := clustertest.PeersOf(t, r.Peers[0])[r.IDs.ID(1)]; p.IPFS.Error == "" {
 			t.Error("the node hangs, but there is no error")
 		}
@@ -153,6 +156,7 @@ func TestCapacityOfUnequalMembers(t *testing.T) {
 			p.Says()
 		}
 	}
+
 	got := r.Peers[0].Capacity()
 	want := pinset.Capacity{Members: 4, Lent: 15 << 30, Used: 42 + 3*300, Free: 7<<30 - (42+3*300)/2, Usable: []pinset.Fit{
 		{Replication: 1, Bytes: 15 << 30}, {Replication: 2, Bytes: 7 << 30}, {Replication: 3, Bytes: 3 << 30}, {Replication: 4, Bytes: 1 << 30},
@@ -160,16 +164,19 @@ func TestCapacityOfUnequalMembers(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("\n%s", diff)
 	}
+
 	for i, share := range []uint32{666, 1333, 2666, 5333} {
 		if p := r.Peers[0].RecordedPeer(r.IDs.ID(i)); p.Share != share {
 			t.Errorf("share of member %d is %d, want %d", i, p.Share, share)
 		}
 	}
+
 	c := r.Peers[0].RestartedAgo(time.Hour) // directly after a start, nobody counts as offline
 	c.Net.Hears(3, &pinset.PeerState{LastSeen: time.Now().Add(-time.Hour)})
 	if got, want := c.Capacity().Free, uint64(3<<30-(42+2*300)/2); got != want {
 		t.Errorf("without an offline member, there is room for %d bytes, want %d", got, want)
 	}
+
 	c.Net.Hears(3, nil)
 	r.Rewrite(3, func(rec *identity.Record) { rec.State = identity.Draining })
 	r.GiveRole(2, identity.RoleObserver)
@@ -183,20 +190,24 @@ func TestSharedIPFSNodeCountsOnce(t *testing.T) {
 	for _, i := range []int{1, 2} {
 		r.Uses(i, r.Peers[1].Node)
 	}
+
 	first, second := r.IDs.ID(1), r.IDs.ID(2)
 	if second < first {
 		first, second = second, first
 	}
+
 	c := r.Peers[0]
 	sum := c.Capacity()
 	if sum.Lent>>20 != 3*(uint64(1e12)>>20) || !cmp.Equal(sum.Shared, [][]peer.ID{{first, second}}) {
 		t.Errorf("capacity %+v", sum)
 	}
+
 	for i := range 50 {
 		if holders := c.Allocate(pinset.Pin{CID: clustertest.CID(i)}); slices.Contains(holders, second) {
 			t.Fatalf("item %d is given to the second member on one IPFS node: %v", i, holders)
 		}
 	}
+
 	if p := c.RecordedPeer(second); p.Share != 0 || !slices.Equal(p.SharesIPFS, []peer.ID{first}) {
 		t.Errorf("the second one's row: %+v", p)
 	}
@@ -204,15 +215,18 @@ func TestSharedIPFSNodeCountsOnce(t *testing.T) {
 	if isReported() {
 		t.Error("health warns before it is known whether the node is a cluster")
 	}
+
 	c.LearnNode(first, fetch.NodeInfo{Peer: r.Peers[1].Node.ID(), Addrs: []string{"/ip4/192.0.2.1/tcp/4001"}})
 	if !isReported() {
 		t.Error("health does not warn")
 	}
+
 	c.LearnNode(first, fetch.NodeInfo{Peer: r.Peers[1].Node.ID()})
 	c.LearnNode(second, fetch.NodeInfo{Peer: r.Peers[1].Node.ID()})
 	if isReported() {
 		t.Error("health warns although the node has no addresses, so it is another cluster")
 	}
+
 	r.Rewrite(1, func(rec *identity.Record) { rec.Lent /= 2 })
 	if sum := c.Capacity(); sum.Shared[0][0] != r.IDs.ID(2) {
 		t.Errorf("who lends more counts: %+v", sum)
@@ -235,6 +249,7 @@ func TestClaimingAnotherIPFSNodeTakesNoShare(t *testing.T) {
 		} else {
 			r.Rewrite(1, func(rec *identity.Record) { rec.IPFSPeer = node.ID() })
 		}
+
 		r.Rewrite(2, func(rec *identity.Record) {
 			rec.IPFSPeer, rec.IPFSProof, rec.Lent = node.ID(), copied, 100*rec.Lent
 		})
@@ -244,6 +259,7 @@ func TestClaimingAnotherIPFSNodeTakesNoShare(t *testing.T) {
 				held[id]++
 			}
 		}
+
 		if held[honest] == 0 {
 			t.Errorf("%s: the real user of the node gets nothing: %v", name, held)
 		}

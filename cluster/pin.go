@@ -33,6 +33,7 @@ func (c *Cluster) ChangePin(ctx context.Context, k cid.Cid, owner string, edit f
 	if err := checkNotDerived(owner); err != nil {
 		return p, change, err
 	}
+
 	change, err = c.changePins(ctx, []pinset.Pin{{CID: k, Owner: owner}}, func(_ int, existing []pinset.Pin) (op pinset.Op, err error) {
 		current, exists := userPin(existing, owner)
 		if p, err = edit(current.NotReplaced(), exists); err != nil {
@@ -92,11 +93,13 @@ func (l *pinLocks) lock(keys ...string) (unlock func()) {
 	for _, k := range keys {
 		chosen = append(chosen, maphash.String(hashSeed, k)%uint64(len(l)))
 	}
+
 	slices.Sort(chosen) // all callers lock in the same order, so they cannot wait for each other
 	chosen = slices.Compact(chosen)
 	for _, i := range chosen {
 		l[i].Lock()
 	}
+
 	return func() {
 		for _, i := range chosen {
 			l[i].Unlock()
@@ -143,10 +146,12 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 	} else {
 		p = p.NotReplaced() // a restored pin must not be removed again
 	}
+
 	isNew := p.Created.IsZero() // restored and imported pins keep their time and salt
 	if isNew {
 		p.Created = now
 	}
+
 	p.Normalise()
 	if err := c.checkPin(p, old.Include, now); err != nil {
 		return op, p, err
@@ -159,6 +164,7 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 	if isNew {
 		p.Salt = c.chooseSalt(p, existing)
 	}
+
 	op.Key = p.Key()
 	op.Value, err = p.Encode()
 	return op, p, err
@@ -171,6 +177,7 @@ func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i
 	for i, p := range pins {
 		keys[i] = pinset.Key(p.CID, pinset.UserOf(p.Owner)) // edit can choose a further owner
 	}
+
 	var ops, parents []pinset.Op
 	defer func() { // runs after the locks are released
 		if err == nil {
@@ -178,11 +185,13 @@ func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i
 		}
 	}()
 	defer c.changing.lock(keys...)()
+
 	for i, p := range pins {
 		existing, err := c.state.PinsOf(ctx, p.CID)
 		if err != nil {
 			return change, err
 		}
+
 		op, err := edit(i, existing)
 		if err != nil {
 			return change, err
@@ -190,11 +199,13 @@ func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i
 		if op.Value != nil {
 			ops = append(ops, op)
 		}
+
 		wasSplit := func(old pinset.Pin) bool { return old.Split && old.Key() == op.Key }
 		if op.Value != nil && slices.ContainsFunc(existing, wasSplit) {
 			parents = append(parents, op)
 		}
 	}
+
 	for len(ops) > 0 {
 		n, bytes := 0, 0
 		for n < min(len(ops), maxOps) && bytes < maxBytes {
@@ -237,11 +248,13 @@ func (c *Cluster) checkPin(p pinset.Pin, alreadyIncluded []peer.ID, now time.Tim
 	if p.Expired(now) {
 		return pinset.Invalid("pin %s: it would have expired already, at %s", p.CID, p.ExpireAt.Format(time.RFC3339))
 	}
+
 	for _, id := range p.Include {
 		if !c.members.IsMember(id) && !slices.Contains(alreadyIncluded, id) {
 			return pinset.Invalid("pin %s: %s is not a member", p.CID, id).WithHint("pinfold peers")
 		}
 	}
+
 	for _, o := range p.Origins {
 		a, err := ma.NewMultiaddr(o)
 		if err == nil {

@@ -15,6 +15,7 @@ func TestRemovingMuchOfThePinsetIsRefused(t *testing.T) {
 		planned uint64
 		refused bool // the next one
 	}
+
 	for _, tc := range []struct {
 		name     string
 		removals []removal

@@ -86,6 +86,7 @@ func TestPinningAgainKeepsDateAndSize(t *testing.T) {
 	if diff := cmp.Diff(first, second, clustertest.Same); diff != "" {
 		t.Error(diff)
 	}
+
 	r.Peers[1].Clock = func() time.Time { return time.Now().Add(time.Hour) }
 	changed := r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "b"})
 	if changed.Name != "b" || !changed.Created.Equal(first.Created) || changed.Size != 77 {
@@ -94,6 +95,7 @@ func TestPinningAgainKeepsDateAndSize(t *testing.T) {
 	if pins := clustertest.Value(r.Peers[0].State.PinsOf(t.Context(), clustertest.CID(1))); len(pins) != 1 {
 		t.Errorf("%d pins", len(pins))
 	}
+
 	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Owner: "alice"})
 	if pins := clustertest.Value(r.Peers[0].State.PinsOf(t.Context(), clustertest.CID(1))); len(pins) != 2 {
 		t.Errorf("two owners: %d pins", len(pins))
@@ -188,20 +190,24 @@ func TestSaltSpreadsPinsAndIsKept(t *testing.T) {
 			count[id]++
 		}
 	}
+
 	for id, n := range count {
 		if n < 196 || n > 204 {
 			t.Errorf("%s holds %d of 1,000 copies, want 200", id, n)
 		}
 	}
+
 	old, ok := salted[1]
 	if !ok {
 		t.Fatal("all 500 pins have the same salt")
 	}
+
 	again, _, err := r.Peers[1].Pin(ctx, pinset.Pin{CID: old.CID, Name: "new", Replication: pinset.Replication{Min: 1, Max: 3}})
 	clustertest.Must(t, 0, err)
 	if again.Salt != old.Salt {
 		t.Errorf("pinned again with another name: salt %d, was %d", again.Salt, old.Salt)
 	}
+
 	for i := 0; i < 50; i++ {
 		p, _, err := r.Peers[1].Pin(ctx, pinset.Pin{CID: old.CID, Owner: strings.Repeat("x", i+1)})
 		clustertest.Must(t, 0, err)
@@ -209,6 +215,7 @@ func TestSaltSpreadsPinsAndIsKept(t *testing.T) {
 			t.Fatalf("by another owner: salt %d, the first has %d", p.Salt, old.Salt)
 		}
 	}
+
 	for i, salt := range []uint8{0, 7} {
 		p, _, err := r.Peers[0].Pin(ctx, pinset.Pin{CID: clustertest.CID(1000 + i), Salt: salt, Created: time.Unix(1.7e9, 0)})
 		clustertest.Must(t, 0, err)
@@ -233,6 +240,7 @@ func TestImportedPinsAreSpreadEvenly(t *testing.T) {
 				}
 			}
 		}
+
 		out, err := r.Peers[0].Import(t.Context(), lines, pinset.ImportOptions{})
 		if err != nil || out.Added != 500 {
 			t.Fatal(out, err)
@@ -241,17 +249,20 @@ func TestImportedPinsAreSpreadEvenly(t *testing.T) {
 			t.Errorf("foreign %v: once more: %+v, %v", foreign, out, err)
 		}
 	}
+
 	for i := range 500 {
 		if p := clustertest.Value(r.Peers[0].PinOf(t.Context(), clustertest.CID(i), "")); p.Salt != 0 {
 			t.Fatalf("salt %d, and it had none", p.Salt)
 		}
 	}
+
 	count := map[peer.ID]int{}
 	for i := range 500 {
 		for _, id := range r.Peers[0].Allocate(clustertest.Value(r.Peers[0].PinOf(t.Context(), clustertest.CID(10_000+i), ""))) {
 			count[id]++
 		}
 	}
+
 	for id, n := range count {
 		if n < 196 || n > 204 {
 			t.Errorf("%s holds %d of 1,000 copies that came from elsewhere, want 200", id, n)
@@ -272,6 +283,7 @@ func TestUnchangedPinIsWrittenAgain(t *testing.T) {
 		_, err := r.Peers[0].Import(t.Context(), lines, pinset.ImportOptions{})
 		return err
 	}
+
 	for name, repeat := range map[string]func() error{
 		"pin":                       func() error { _, _, err := r.Peers[0].Pin(t.Context(), pin); return err },
 		"import":                    func() error { return imported() },
@@ -303,10 +315,12 @@ func TestImportKeepsConcurrentChanges(t *testing.T) {
 			r.Peers[0].MustPin(pinset.Pin{CID: p.CID, Name: "new"})
 		}
 	}
+
 	out, err := r.Peers[0].Import(t.Context(), lines, pinset.ImportOptions{})
 	if err != nil || out.Kept != 1 || out.Added != 1 {
 		t.Errorf("%+v, %v; want 1 kept pin, and 1 added beside the other", out, err)
 	}
+
 	for i := 1; i <= 2; i++ {
 		if p := clustertest.Value(r.Peers[0].PinOf(t.Context(), clustertest.CID(i), "")); p.Name != "new" {
 			t.Errorf("pin %d has the name %q again", i, p.Name)
@@ -333,6 +347,7 @@ func TestRecentPinsDoNotCountAsMassRemoval(t *testing.T) {
 		for n := range many {
 			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n), Created: time.Now().Add(-tc.age)})
 		}
+
 		removed := 0
 		for batch := tc.batch; removed < many; batch = 0 {
 			if _, _, err := r.Peers[0].Unpin(t.Context(), pinset.Removal{CID: clustertest.CID(removed), Batch: batch}); err != nil {
@@ -340,6 +355,7 @@ func TestRecentPinsDoNotCountAsMassRemoval(t *testing.T) {
 			}
 			removed++
 		}
+
 		if removed != tc.removed {
 			t.Errorf("%s: %d removed, want %d", tc.name, removed, tc.removed)
 		}
@@ -363,6 +379,7 @@ func TestConcurrentChangesOfOnePin(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	<-reading
 	_, _, err := r.Peers[0].ChangePin(t.Context(), clustertest.CID(1), "", func(p pinset.Pin, _ bool) (pinset.Pin, error) {
 		p.Priority = pinset.PriorityHigh
@@ -383,6 +400,7 @@ func TestRecursivePinCannotBecomeDirect(t *testing.T) {
 	if _, _, err := r.Peers[1].Pin(t.Context(), direct); pinset.KindOf(err) != pinset.KindConflict || pinset.HintOf(err) == "" {
 		t.Errorf("pinning: %v", err)
 	}
+
 	got, err := r.Peers[1].Import(t.Context(), func(yield func(pinset.ImportLine, error) bool) {
 		yield(pinset.ImportLine{Pin: direct}, nil)
 	}, pinset.ImportOptions{Replace: true})
@@ -392,6 +410,7 @@ func TestRecursivePinCannotBecomeDirect(t *testing.T) {
 	if now := clustertest.Value(r.Peers[0].PinOf(t.Context(), clustertest.CID(1), "")); now.Mode != pinset.Recursive || now.Name != p.Name {
 		t.Errorf("the pin is now %+v", now)
 	}
+
 	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2), Mode: pinset.Direct})
 	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2)}) // the other way round is allowed
 }

@@ -49,10 +49,12 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 			return p, nil
 		})
 	}
+
 	ops, err := removalOps(ctx, c.state, p, r.Replaced.Head)
 	if err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
+
 	ops[0].IfReplaced = r.IfReplaced
 	change, err := c.state.Commit(ctx, ops...)
 	if err != nil {
@@ -114,6 +116,7 @@ func (c *Cluster) checkRemoval(ctx context.Context, p pinset.Pin, batch uint64) 
 	if !isOld && batch <= removalsAlways {
 		return nil
 	}
+
 	limit := c.state.Authority().Policy().MassRemoval
 	if err := c.removals.allow(now, c.state.Summary().Count, batch, limit); err != nil {
 		return pinset.Errorf(pinset.KindRefused, "unpin %s: %w", p.CID, err).
@@ -193,6 +196,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 		if maps.Equal(seen, vector) && (next.IsZero() || now.Before(next)) || !c.mayExpirePins() {
 			continue
 		}
+
 		began := c.members.Now()
 		expired, soonest, err := c.expiredPins(ctx, now)
 		rest = max(rest, expiryShare*c.members.Now().Sub(began))
@@ -254,6 +258,7 @@ func (c *Cluster) unpinExpired(ctx context.Context, expired []pinset.Pin) error 
 				ops = append(ops, pinset.Op{Key: p.Key(), ExpiredAt: now})
 			}
 		}
+
 		if len(ops) == 0 {
 			continue
 		}

@@ -76,6 +76,7 @@ func (a *adder) planSplit(ctx context.Context, dir files.Directory) (_ files.Dir
 	if a.c.splitter == nil || a.pinName == "" || !asked && a.opts.Size == 0 {
 		return dir, false, nil
 	}
+
 	first := ""
 	if !a.opts.Wrap {
 		entries := &peekedEntries{DirIterator: dir.Entries()}
@@ -84,6 +85,7 @@ func (a *adder) planSplit(ctx context.Context, dir files.Directory) (_ files.Dir
 		}
 		dir = peekedDir{dir, entries}
 	}
+
 	p, isVersion, err := a.splitOptions(ctx, first)
 	if err == nil {
 		split, err = a.c.splitter.Plan(p, a.opts.Size, a.opts.Size <= a.c.Room(isVersion))
@@ -140,6 +142,7 @@ func (a *adder) addSplit(ctx context.Context, dir files.Directory, yield func(pi
 			return ctx.Err()
 		}
 	}
+
 	report := func(h pinset.Handover) {
 		select {
 		case <-progress: // the client needs only the latest report
@@ -147,11 +150,13 @@ func (a *adder) addSplit(ctx context.Context, dir files.Directory, yield func(pi
 		}
 		progress <- h
 	}
+
 	im, err := unixfs.NewImporter(a.opts, send)
 	if err != nil {
 		yield(pinset.Added{}, err)
 		return
 	}
+
 	report(pinset.Handover{})
 	go func() {
 		result <- im.EachRoot(dir, func(name string, f files.Node) error {
@@ -162,6 +167,7 @@ func (a *adder) addSplit(ctx context.Context, dir files.Directory, yield func(pi
 			return send(root)
 		})
 	}()
+
 	for e := (pinset.Added{Handover: new(<-progress)}); yield(e, nil); {
 		select {
 		case e = <-entries:
@@ -174,6 +180,7 @@ func (a *adder) addSplit(ctx context.Context, dir files.Directory, yield func(pi
 			return
 		}
 	}
+
 	cancel()
 	_ = dir.Close() // ends a read that waits for the client
 	<-result
@@ -184,6 +191,7 @@ func (a *adder) splitRoot(ctx context.Context, im *unixfs.Importer, name string,
 	if err != nil {
 		return root, err
 	}
+
 	err = a.c.splitter.Add(ctx, SplitAdd{
 		Options: options, From: a.opts.From, Report: report,
 		Import: func(ctx context.Context, dag ipld.DAGService) (err error) {

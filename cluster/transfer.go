@@ -64,6 +64,7 @@ func export(ctx context.Context, state State, key identity.Key, now time.Time, p
 	if err != nil {
 		return e, nil, err
 	}
+
 	var digest pinset.ExportDigest
 	for p, err := range api.Filter(pins, isExported) {
 		if err == nil {
@@ -76,6 +77,7 @@ func export(ctx context.Context, state State, key identity.Key, now time.Time, p
 			return e, nil, err
 		}
 	}
+
 	e.Pins, e.Digest = digest.Sum()
 	signature, err = key.Private().Sign(e.End())
 	return e, signature, err
@@ -102,6 +104,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			records = l.Records
 			continue
 		}
+
 		out.Lines++
 		if l.Err == nil {
 			l.Err = checkNotDerived(l.Pin.Owner)
@@ -110,6 +113,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			out.AddBadLine(l.Line, l.Text, l.Err)
 			continue
 		}
+
 		key := l.Pin.Key()
 		if len(group) == groupSize || seen[key] { // importGroup needs different pins, so import the earlier line about this pin first
 			if err := c.importGroup(ctx, group, o, &out); err != nil {
@@ -118,9 +122,11 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			group = nil
 			clear(seen)
 		}
+
 		seen[key] = true
 		group = append(group, l)
 	}
+
 	err := c.importGroup(ctx, group, o, &out)
 	if err == nil {
 		err = importRecords(ctx, c.state, records, o, &out)
@@ -170,6 +176,7 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 	if !o.Replace {
 		l.Pin = c.asImportedItem(l.Pin, pins)
 	}
+
 	old, exists := pinBy(pins, l.Pin.Owner)
 	unchanged := pinset.Op{Key: old.Key()}
 	if exists {
@@ -177,10 +184,12 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 			return op, err
 		}
 	}
+
 	p := c.withoutFormerMembers(l.Pin)
 	if l.Foreign && !exists {
 		p.Salt = c.chooseSalt(p, pins)
 	}
+
 	op, _, err = c.pinOp(p, pins)
 	switch {
 	case pinset.KindOf(err) == pinset.KindInvalid:
@@ -202,6 +211,7 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 	default:
 		out.Added++
 	}
+
 	out.Dropped += uint64(len(l.Pin.Include) - len(p.Include))
 	return op, nil
 }

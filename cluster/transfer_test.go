@@ -40,6 +40,7 @@ func TestExportAndImport(t *testing.T) {
 				return err
 			})
 		}
+
 		if err := group.Wait(); err != nil {
 			t.Fatal(err)
 		}
@@ -52,18 +53,22 @@ func TestExportAndImport(t *testing.T) {
 		if a, err := client.Get(t.Context(), fresh, members.GetAgreement); err != nil || a.Count != 0 {
 			t.Fatalf("a dry run pinned %d, %v", a.Count, err)
 		}
+
 		part := lines[:len(lines)/2] // ends in the middle of a line
 		if got := fresh.ImportState(t, part, pinset.ImportOptions{}); got.Bad != 1 && got.Bad != 2 || got.Signed || got.Added == 0 {
 			t.Errorf("half of it: %+v", got)
 		}
+
 		got := fresh.ImportState(t, lines, pinset.ImportOptions{})
 		if got.Added+got.Same != pins || got.Same == 0 || got.Added == 0 || got.Bad != 0 || !got.Signed || got.Member {
 			t.Errorf("the rest: %+v", got)
 		}
+
 		want.DryRun, want.Added, want.Same = false, 0, pins
 		if diff := cmp.Diff(want, fresh.ImportState(t, lines, pinset.ImportOptions{})); diff != "" {
 			t.Errorf("again (-want +got)\n%s", diff)
 		}
+
 		again, other := fresh.ExportState(t)
 		if other != digest {
 			t.Errorf("digest %s there, %s here", other, digest)
@@ -71,6 +76,7 @@ func TestExportAndImport(t *testing.T) {
 		if a, b := strings.Split(string(lines), "\n"), strings.Split(string(again), "\n"); !slices.Equal(a[1:len(a)-2], b[1:len(b)-2]) {
 			t.Error("the lines of the pins differ")
 		}
+
 		// Existing pins that differ stay, unless the import replaces them.
 		p := daemontest.PinNumber(1)
 		p.Name = "changed there"
@@ -96,6 +102,7 @@ func TestImportFromIPFSCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p := daemontest.NewOverTCP(t, 1, nil).Peers[0]
 	got := p.ImportState(t, raw, pinset.ImportOptions{})
 	want := pinset.Import{Lines: 6, Added: 4, Expired: 1, Dropped: 1, Bad: 1, Source: "ipfs-cluster"}
@@ -104,6 +111,7 @@ func TestImportFromIPFSCluster(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" || len(bad) != 1 || bad[0].Line != 5 || !strings.Contains(bad[0].Error, "clusterdag-pin") {
 		t.Errorf("(-want +got)\n%s\n%+v", diff, bad)
 	}
+
 	var have []string
 	for q, err := range p.Pins(t.Context()) {
 		if err != nil {
@@ -111,6 +119,7 @@ func TestImportFromIPFSCluster(t *testing.T) {
 		}
 		have = append(have, fmt.Sprint(q.Name, " ", q.Mode, " ", q.Replication, " ", q.Metadata, " ", len(q.Include), " ", q.Origins, " ", q.Created.Format(time.RFC3339)))
 	}
+
 	slices.Sort(have)
 	wanted := []string{
 		" direct 1..2 map[] 0 [] 2025-06-01T10:00:03Z",
@@ -121,6 +130,7 @@ func TestImportFromIPFSCluster(t *testing.T) {
 	if diff := cmp.Diff(wanted, have); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
+
 	want = pinset.Import{Lines: 6, Same: 4, Expired: 1, Bad: 1, Source: "ipfs-cluster"}
 	got = p.ImportState(t, raw, pinset.ImportOptions{})
 	got.BadLines = nil

@@ -40,10 +40,12 @@ func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compar
 	if err != nil {
 		return nil, err
 	}
+
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return owner == nil || p.Owner == *owner })
 	if i < 0 {
 		return nil, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
 	}
+
 	item := pins[i : i+1]
 	if key, ok := allocation.VersionKeyOf(pins[i]); ok {
 		items, err := itemsNamed(ctx, c.state, key.Owner, key.Name, func(p *pinset.Pin) bool { return isSameItem(*p, pins[i]) })
@@ -54,6 +56,7 @@ func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compar
 			item = slices.Concat(items...)
 		}
 	}
+
 	versions := make([]Version, len(item))
 	for i, p := range item {
 		size, err := c.state.Size(ctx, p.CID)
@@ -62,6 +65,7 @@ func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compar
 		}
 		versions[i] = Version{Pin: p, Size: cmp.Or(size, p.Size)}
 	}
+
 	markApart(versions)
 	compareVersions(ctx, c.fetcher, versions, compare)
 	return versions, nil
@@ -97,6 +101,7 @@ func itemsNamed(ctx context.Context, state State, owner, name string, want func(
 	if pinset.IsDerivedOwner(owner) {
 		q.Owner, q.Owned = owner, true
 	}
+
 	var pins []pinset.Pin
 	for p, err := range state.QueryPins(ctx, q) {
 		if err != nil {
@@ -141,10 +146,12 @@ func (c *Cluster) NameConflicts(ctx context.Context, owner string, names []NewNa
 		if err != nil {
 			return nil, err
 		}
+
 		items, err := itemsNamed(ctx, c.state, owner, n.Name, anyPin)
 		if err != nil {
 			return nil, err
 		}
+
 		own, isOwn := items.newest(func(p pinset.Pin) bool { return isFrom(&p, from) })
 		other, taken := items.newest(func(pinset.Pin) bool { return true })
 		switch {
@@ -205,6 +212,7 @@ func withFrom(p pinset.Pin, lists ...string) pinset.Pin {
 			hashes = append(hashes, hash)
 		}
 	}
+
 	if len(hashes) > 0 {
 		meta := map[string]string{}
 		maps.Copy(meta, p.Metadata)
@@ -226,6 +234,7 @@ func (a *adder) findVersions(ctx context.Context, name string) (err error) {
 		}
 		a.items = map[string]namedItems{}
 	}
+
 	items, err := itemsNamed(ctx, a.c.state, a.template.Owner, name, func(p *pinset.Pin) bool {
 		return a.template.Name != "" || isFrom(p, a.from)
 	})
@@ -261,6 +270,7 @@ func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
 	if last.Key() != p.Key() {
 		p.Place, p.Created = allocation.PlaceOf(last), last.NextCreated(a.c.members.Now())
 	}
+
 	// These options also decide which members hold a pin.
 	p.Replication = cmp.Or(a.template.Replication, last.Replication, p.Replication)
 	if len(p.Tags) == 0 {

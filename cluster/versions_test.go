@@ -18,6 +18,7 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 		added := clustertest.Value(clustertest.AddFiles(t, p, clustertest.Dir(file), o, template))
 		return clustertest.Value(p.PinOf(t.Context(), added[len(added)-1].CID, ""))
 	}
+
 	conflicts := func(p *clustertest.Peer) int {
 		return len(clustertest.Value(p.NameConflicts(t.Context(), "", []cluster.NewName{{Name: "Photos", From: "home"}})))
 	}
@@ -27,6 +28,7 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 	if conflicts(alice) != 0 || conflicts(bob) != 1 {
 		t.Errorf("conflicts: %d for the same member, %d for another", conflicts(alice), conflicts(bob))
 	}
+
 	add(bob, "c", home, pinset.Pin{})
 	add(alice, "d", pinset.AddOptions{}, pinset.Pin{})
 	third := add(bob, "e", pinset.AddOptions{From: "work", VersionOf: first.CID}, pinset.Pin{})
@@ -37,6 +39,7 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 	if !slices.EqualFunc(versions, want, func(v cluster.Version, p pinset.Pin) bool { return v.Pin.CID == p.CID }) {
 		t.Fatalf("versions: %v, want %v", versions, want)
 	}
+
 	for i, v := range versions {
 		if got := alice.Allocate(v.Pin); len(got) != 2 || !slices.Equal(got, alice.Allocate(first)) {
 			t.Errorf("version %d is on %v, and the first was on %v", i+1, got, alice.Allocate(first))
@@ -49,6 +52,7 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 	if got := list(); len(got) != 5 {
 		t.Errorf("without copies, the list has %d items, want every version", len(got))
 	}
+
 	for _, p := range r.Peers {
 		p.Says()
 	}
@@ -66,6 +70,7 @@ func TestUsersCannotMakePinsOfRules(t *testing.T) {
 	if _, err := clustertest.AddFiles(t, p, clustertest.Dir("a"), pinset.AddOptions{}, pin); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("Add: %v", err)
 	}
+
 	pin.CID = clustertest.CID(2)
 	lines := func(yield func(pinset.ImportLine, error) bool) { yield(pinset.ImportLine{Pin: pin}, nil) }
 	if got, err := p.Import(t.Context(), lines, pinset.ImportOptions{}); err != nil || got.Added > 0 {

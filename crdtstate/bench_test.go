@@ -50,6 +50,7 @@ func BenchmarkCommit(b *testing.B) {
 				for i := range ops {
 					ops[i] = crdtstatetest.PinOp(crdtstatetest.Pin(i))
 				}
+
 				var at atomic.Int64
 				done := make(chan error, callers)
 				b.ResetTimer()
@@ -68,11 +69,13 @@ func BenchmarkCommit(b *testing.B) {
 						}
 					}()
 				}
+
 				for range callers {
 					if err := <-done; err != nil {
 						b.Fatal(err)
 					}
 				}
+
 				b.StopTimer()
 				b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "pins/s")
 			})
@@ -108,6 +111,7 @@ func BenchmarkReceive(b *testing.B) {
 		if size == 1 {
 			n = 10_000
 		}
+
 		c, from := source(b, n, size)
 		for _, store := range stores {
 			b.Run(fmt.Sprintf("%s/%d", store, size), func(b *testing.B) {
@@ -155,12 +159,14 @@ func BenchmarkOpen(b *testing.B) {
 				openClose(b, cfg)
 			}
 		})
+
 		b.Run(store+"/killed", func(b *testing.B) {
 			live := onDisk(b, c, 1, store)
 			s := openOnDisk(b, live)
 			if _, err := crdtstatetest.Deliver(context.Background(), s, from); err != nil {
 				b.Fatal(err)
 			}
+
 			copies := make([]crdtstate.Config, 20)
 			for i := range copies {
 				copies[i] = live
@@ -169,6 +175,7 @@ func BenchmarkOpen(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
+
 			i := 0
 			for b.Loop() {
 				openClose(b, copies[i%len(copies)])
@@ -228,6 +235,7 @@ func BenchmarkPins(b *testing.B) {
 					b.Fatal(n)
 				}
 			}
+
 			_ = last
 			b.ReportMetric(100_000*float64(b.N)/b.Elapsed().Seconds(), "pins/s")
 		})

@@ -66,6 +66,7 @@ func (s *State) Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, 
 		r.changes[i] = identity.Element{Key: op.Key, Value: op.Value, Tombstone: op.Value == nil}
 		r.bytes += len(op.Key) + len(op.Value) + opOverhead
 	}
+
 	if r.bytes > maxGroupBytes {
 		return pinset.ChangeID{}, pinset.Invalid("%d bytes of changes in one call: at most %d are allowed", r.bytes, maxGroupBytes)
 	}
@@ -125,6 +126,7 @@ func (s *State) commitGroup(group []*request, coverHeads bool) {
 			close(r.done)
 		}
 	}()
+
 	s.write.Lock()
 	defer s.write.Unlock()
 	if err := s.signAgain(); err != nil {
@@ -133,12 +135,14 @@ func (s *State) commitGroup(group []*request, coverHeads bool) {
 	if len(group) == 0 && !coverHeads {
 		return
 	}
+
 	change, err := s.writeGroup(group, coverHeads)
 	for _, r := range group {
 		if r.err == nil {
 			r.change, r.err = change, err
 		}
 	}
+
 	if err == nil {
 		s.coverForeignHeads()
 		return
@@ -160,12 +164,14 @@ func (s *State) writeGroup(group []*request, coverHeads bool) (pinset.ChangeID, 
 	if err := s.prepareWrite(); err != nil {
 		return change, err
 	}
+
 	e := s.epoch
 	change.Seq = e.Seq(s.self)
 	authority, err := e.Authority()
 	if err != nil {
 		return change, s.writeFailed(err)
 	}
+
 	coverHeads = coverHeads && authority.IsMember(s.self) && hasForeignHeads(e, authority)
 	for d := s.newDraft(authority, group); ; coverHeads = false {
 		delta, err := d.nextDelta()
@@ -176,10 +182,12 @@ func (s *State) writeGroup(group []*request, coverHeads bool) (pinset.ChangeID, 
 			_, err := e.Commit(false) // there is nothing to write; this only frees the memory of the values that nextDelta has read
 			return change, err
 		}
+
 		b, err := s.writeDelta(delta)
 		if err != nil {
 			return change, err
 		}
+
 		change.Seq, change.Head = b.Seq, b.CID
 		if len(d.ops) == 0 {
 			return change, nil
@@ -197,15 +205,18 @@ func (s *State) writeDelta(delta *pb.Delta) (*blocklog.Block, error) {
 	} else if err != nil {
 		return nil, s.writeFailed(fmt.Errorf("the change was not saved: %w", err))
 	}
+
 	result, err := s.epoch.Commit(true)
 	if err != nil {
 		return nil, s.writeFailed(err)
 	}
+
 	s.syncer.due.Store(false)
 	s.recordSeq(b.Seq)
 	if err := s.publish(result); err != nil {
 		return nil, s.writeFailed(err)
 	}
+
 	s.announce(Announcement{b.CID, b.Raw})
 	return b, nil
 }
@@ -276,6 +287,7 @@ func (d *draft) nextDelta() (*pb.Delta, error) {
 			spare--
 		}
 	}
+
 	ops := d.ops
 	d.ops = nil
 	for _, op := range ops {
@@ -283,6 +295,7 @@ func (d *draft) nextDelta() (*pb.Delta, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		repeats, err := repeatsSize(d.epoch, d.self, op)
 		if err != nil {
 			return nil, err
@@ -301,11 +314,13 @@ func (d *draft) nextDelta() (*pb.Delta, error) {
 		if !isRemovable(op.Key) {
 			continue
 		}
+
 		n := min(len(live), 1+spare)
 		spare -= max(n-1, 0)
 		for _, block := range live[:n] {
 			out.Tombstones = append(out.Tombstones, &pb.Element{Key: op.Key, Id: blocklog.ElementID(block)})
 		}
+
 		if n < len(live) && op.Value == nil { // a removal must remove all old values, so the next delta removes those for which this one has no space
 			d.ops = append(d.ops, op)
 		}
@@ -328,15 +343,18 @@ func (d *draft) versionsToRemove(op pinset.Op, blocks []cid.Cid) (out []cid.Cid,
 			return nil, err
 		}
 	}
+
 	for _, block := range blocks {
 		pos, err := d.epoch.Reader().Position(block)
 		if err != nil {
 			return nil, err
 		}
+
 		value, _, err := d.values.read(&pb.Element{Key: op.Key, Id: blocklog.ElementID(block)})
 		if err != nil {
 			return nil, err
 		}
+
 		p, err := pinset.Check(op.Key, value)
 		if err != nil {
 			return nil, err
@@ -383,10 +401,12 @@ func (s *State) signAgain() error {
 		if err != nil {
 			return err
 		}
+
 		s.unsigned = d != nil
 		if d == nil {
 			return nil
 		}
+
 		authority := s.Authority()
 		if !s.keepAllowed(authority, d) {
 			if !authority.IsMember(s.self) {

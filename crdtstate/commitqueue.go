@@ -45,6 +45,7 @@ func (q *commitQueue) nextGroup(ctx context.Context) (group []*request, ok bool)
 	if r.isControl() {
 		return []*request{r}, true
 	}
+
 	timeout := time.After(min(gatherFactor*q.lastTook, maxGather))
 	for changes, bytes := 0, 0; ; {
 		changes, bytes = changes+len(r.ops), bytes+r.bytes
@@ -52,12 +53,14 @@ func (q *commitQueue) nextGroup(ctx context.Context) (group []*request, ok bool)
 			q.next = r
 			return group, true
 		}
+
 		group = append(group, r)
 		select {
 		case r = <-q.requests:
 			continue
 		default:
 		}
+
 		if len(group) >= q.expected || changes >= MaxOps {
 			return group, true
 		}

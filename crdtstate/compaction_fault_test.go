@@ -43,6 +43,7 @@ func TestEpochBeginsDespiteError(t *testing.T) {
 			}
 			return nil
 		}
+
 		for i := range 40 {
 			if i%20 == 0 {
 				c.peers[0].state.Compact()
@@ -56,6 +57,7 @@ func TestEpochBeginsDespiteError(t *testing.T) {
 			time.Sleep(6 * time.Second)
 			synctest.Wait()
 		}
+
 		if !failed.Load() {
 			t.Fatal("no epoch began")
 		}
@@ -80,6 +82,7 @@ func epochFault(t *testing.T, point string, nth int) {
 		}
 		return nil
 	}
+
 	c.peers[0].state.Compact()
 	for range 30 {
 		for _, p := range c.peers {
@@ -93,9 +96,11 @@ func epochFault(t *testing.T, point string, nth int) {
 			c.stop(victim)
 			c.start(victim)
 		}
+
 		time.Sleep(6 * time.Second)
 		synctest.Wait()
 	}
+
 	if hit.Load() < int64(nth) {
 		t.Fatalf("%s never happened", point)
 	}

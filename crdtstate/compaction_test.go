@@ -61,10 +61,12 @@ func (c *testCluster) start(p *testPeer) {
 	if c.cfg != nil {
 		c.cfg(p.n, &cfg)
 	}
+
 	s, err := crdtstate.OnDisk(cfg, p.disk)
 	if err != nil {
 		c.t.Fatal("start:", err)
 	}
+
 	p.state = s
 	go func() {
 		for range s.Announcements() {
@@ -92,12 +94,14 @@ func (c *testCluster) member(p *testPeer) bool {
 	if p.n != 0 && p.state.Summary().Blocks == 0 {
 		return false
 	}
+
 	r := c.Record(p.n)
 	r.Seq, r.Incarnation = max(a.NextSeq(c.ID(p.n)), p.seq+1), a.NextIncarnation(c.ID(p.n))
 	ops := []pinset.Op{{Key: identity.MemberKey(c.ID(p.n)), Value: c.Seal(p.n, r)}}
 	if p.n == 0 && !a.EverMember(c.ID(0)) {
 		ops = append(ops, c.AdmissionOps()...)
 	}
+
 	_, err := p.state.Commit(context.Background(), ops...)
 	if err == nil {
 		p.seq = r.Seq
@@ -119,6 +123,7 @@ func (c *testCluster) sync(a, b *testPeer) {
 			}
 		}
 	}
+
 	synctest.Wait()
 	for _, way := range [][2]*crdtstate.State{{a.state, b.state}, {b.state, a.state}} {
 		from, to := way[0], way[1]
@@ -178,6 +183,7 @@ func (c *testCluster) write(p *testPeer) {
 	if _, err := p.state.Commit(context.Background(), op); err != nil {
 		return // not acknowledged, because the change was rejected before it was signed
 	}
+
 	for _, tag := range seen {
 		delete(c.alive[key], tag)
 	}
@@ -197,6 +203,7 @@ func (c *testCluster) settle() {
 			c.start(p)
 		}
 	}
+
 	for range 8 {
 		for i, a := range c.peers {
 			for _, b := range c.peers[i+1:] {
@@ -221,6 +228,7 @@ func (c *testCluster) verify(seed int64, exact bool) {
 		check(c.t, p.state)
 		states = append(states, p.state)
 	}
+
 	agree(c.t, states...)
 	for n := range 10 {
 		key := crdtstatetest.Pin(n).Key()
@@ -233,6 +241,7 @@ func (c *testCluster) verify(seed int64, exact bool) {
 			c.t.Fatalf("seed %d: pin %d has the tags %v, want %v", seed, n, got, want)
 		}
 	}
+
 	snapshots := map[uint64]string{}
 	for _, s := range states {
 		info, err := s.Info()
@@ -245,6 +254,7 @@ func (c *testCluster) verify(seed int64, exact bool) {
 		snapshots[info.Epoch] = info.Snapshot
 		c.epochs = max(c.epochs, int(info.Epoch))
 	}
+
 	if len(snapshots) != 1 {
 		c.t.Fatalf("seed %d: epochs %v", seed, snapshots)
 	}
@@ -317,6 +327,7 @@ func playHistory(t *testing.T, seed int64, hard bool) (epochs int) {
 				t.Log("seed", seed, "lately:", strings.Join(c.said, "\n"))
 			}
 		}()
+
 		c.settle()
 		c.verify(seed, !hard)
 		epochs = c.epochs

@@ -50,10 +50,12 @@ func (s *State) loadCompactor() error {
 	if err != nil || raw == nil {
 		return err
 	}
+
 	var saved savedCompaction
 	if err := cbor.Unmarshal(raw, &saved); err != nil {
 		return fmt.Errorf("read compaction records: %w", err)
 	}
+
 	for _, r := range saved.Records {
 		p, a, err := compaction.Open(s.cfg.Founding.ID(), r)
 		if err != nil {
@@ -61,6 +63,7 @@ func (s *State) loadCompactor() error {
 		}
 		s.addRecord(p, a)
 	}
+
 	var frontier []*compaction.Proposal
 	for _, r := range saved.Frontier {
 		p, _, err := compaction.Open(s.cfg.Founding.ID(), r)
@@ -69,6 +72,7 @@ func (s *State) loadCompactor() error {
 		}
 		frontier = append(frontier, p)
 	}
+
 	if len(frontier) > 0 && len(saved.Root) == len(c.root) && frontier[0].Epoch == s.number+1 {
 		c.frontier, c.root = frontier, [32]byte(saved.Root)
 	}
@@ -81,6 +85,7 @@ func (s *State) saveCompactor(records *compaction.Records, frontier []*compactio
 	for _, p := range frontier {
 		saved.Frontier, saved.Root = append(saved.Frontier, p.Raw), root[:]
 	}
+
 	raw, err := cbor.Marshal(saved)
 	if err != nil {
 		return err
@@ -88,6 +93,7 @@ func (s *State) saveCompactor(records *compaction.Records, frontier []*compactio
 	if err := s.cfg.Disk.WriteCompaction(raw); err != nil {
 		return err
 	}
+
 	s.compactor.records, s.compactor.frontier, s.compactor.root = records, frontier, root
 	return nil
 }
@@ -111,12 +117,14 @@ func (s *State) AddCompactionRecord(ctx context.Context, raw []byte) (isNew bool
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
+
 	author := peer.ID("")
 	if p != nil {
 		author = p.Author
 	} else {
 		author = a.Author
 	}
+
 	authority := s.Authority()
 	isMaker := s.cfg.Invite != nil && author == s.cfg.Invite.Maker
 	if len(authority.Members()) > 0 && !authority.EverMember(author) && !isMaker { // accept records from former members, because they may return; a joining peer accepts all records, because it does not know the members yet
@@ -167,6 +175,7 @@ func (s *State) runCompactor(ctx context.Context) {
 		s.dropNext()
 		s.dropDownload()
 	}()
+
 	ticker := time.NewTicker(compactorInterval)
 	defer ticker.Stop()
 	for {
@@ -205,6 +214,7 @@ func (s *State) compactStep(ctx context.Context) (more bool, err error) {
 	if s.SigningPaused() != nil {
 		return false, nil
 	}
+
 	d, now := s.decide()
 	switch d.Step {
 	case compaction.Propose:
@@ -225,6 +235,7 @@ func (s *State) decide() (compaction.Decision, *view) {
 	c := &s.compactor
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if len(c.frontier) > 0 && c.frontier[0].Epoch != number+1 { // after an error of SetCurrent, the next epoch may already have begun
 		c.frontier, c.requested = nil, false
 	}
@@ -252,6 +263,7 @@ func (s *State) propose(ctx context.Context, d compaction.Decision, now *view) e
 	if err := s.Sync(ctx); err != nil {
 		return err
 	}
+
 	s.dropNext()
 	p, err := compaction.Proposal{
 		Epoch: s.Epoch() + 1, Seq: d.Seq, Members: d.Members, Heads: now.Heads, Version: compaction.Version,
@@ -259,6 +271,7 @@ func (s *State) propose(ctx context.Context, d compaction.Decision, now *view) e
 	if err != nil {
 		return err
 	}
+
 	s.compactor.mu.Lock()
 	defer s.compactor.mu.Unlock()
 	records := s.compactor.records.Clone()
@@ -266,6 +279,7 @@ func (s *State) propose(ctx context.Context, d compaction.Decision, now *view) e
 	if err := s.saveCompactor(records, nil, [32]byte{}); err != nil {
 		return err
 	}
+
 	s.announceRecord(p.Raw)
 	return nil
 }
@@ -281,6 +295,7 @@ func (s *State) acknowledge(ctx context.Context, d compaction.Decision) error {
 	if err != nil {
 		return err
 	}
+
 	s.compactor.mu.Lock()
 	defer s.compactor.mu.Unlock()
 	records := s.compactor.records.Clone()
@@ -288,6 +303,7 @@ func (s *State) acknowledge(ctx context.Context, d compaction.Decision) error {
 	if err := s.saveCompactor(records, d.Frontier, ack.Root); err != nil {
 		return err
 	}
+
 	s.announceRecord(ack.Raw)
 	return nil
 }

@@ -33,6 +33,7 @@ func (c *testCluster) gather() {
 		}
 		c.sync(p, c.peers[0])
 	}
+
 	for _, p := range c.peers {
 		c.sync(p, c.peers[0])
 	}
@@ -72,11 +73,13 @@ func TestRecordsAreSavedBeforeTheyAreSent(t *testing.T) {
 			}
 			return nil
 		}
+
 		a.state.Compact()
 		c.meet(3, 6*time.Second)
 		if n := len(a.state.CompactionRecords()); n != 0 {
 			t.Errorf("%d records were sent before they were on disk", n)
 		}
+
 		fail = false
 		c.meet(1, 6*time.Second)
 		fail = true
@@ -84,6 +87,7 @@ func TestRecordsAreSavedBeforeTheyAreSent(t *testing.T) {
 		if n := len(a.state.CompactionRecords()); n != 3 { // two proposals, and the acknowledgement of peer b
 			t.Errorf("%d records were sent, and one of them is not on disk", n)
 		}
+
 		fail = false
 		c.meet(3, 6*time.Second)
 		if a.state.Epoch() != 1 || b.state.Epoch() != 1 {
@@ -105,11 +109,13 @@ func TestSnapshotBeforeItsAcknowledgements(t *testing.T) {
 		if a.state.Epoch() != 1 {
 			t.Fatal("no epoch")
 		}
+
 		c.start(d)
 		pieces := [][]byte{}
 		if err := a.state.Snapshot(t.Context(), nil, 0, func(raw []byte) error { pieces = append(pieces, raw); return nil }); err != nil {
 			t.Fatal(err)
 		}
+
 		err := d.state.InstallSnapshot(context.Background(), func() ([]byte, error) { p := pieces[0]; pieces = pieces[1:]; return p, nil })
 		if !errors.Is(err, crdtstate.ErrNotAcknowledged) || errors.Is(err, crdtstate.ErrRefused) {
 			t.Errorf("without acknowledgements: %v", err)
@@ -142,6 +148,7 @@ func TestNextEpochSurvivesFailedWrite(t *testing.T) {
 				acked = len(info.Next.Acknowledged)
 			}
 		}
+
 		c.stop(b)
 		a.state.FailWrite(errFault)
 		c.Commit(a.state, crdtstatetest.PinOp(crdtstatetest.Pin(2)))
@@ -150,6 +157,7 @@ func TestNextEpochSurvivesFailedWrite(t *testing.T) {
 		if a.state.Epoch() != 1 {
 			t.Fatal("no epoch began")
 		}
+
 		c.stop(a)
 		c.start(a)
 		if n := a.state.Summary().Count; n != 2 {
@@ -171,34 +179,40 @@ func TestSnapshotDownloadContinues(t *testing.T) {
 		for n := range 1100 {
 			ops = append(ops, crdtstatetest.PinOp(crdtstatetest.Pin(n)))
 		}
+
 		for len(ops) > 0 {
 			n := min(300, len(ops))
 			c.Commit(a.state, ops[:n]...)
 			ops = ops[n:]
 		}
+
 		c.meet(2, 6*time.Second)
 		a.state.Compact()
 		c.meet(4, 6*time.Second)
 		if a.state.Epoch() != 1 || b.state.Epoch() != 1 {
 			t.Fatalf("epochs %d and %d", a.state.Epoch(), b.state.Epoch())
 		}
+
 		c.start(d)
 		for _, raw := range a.state.CompactionRecords() {
 			if _, err := d.state.AddCompactionRecord(t.Context(), raw); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		arrived := 0 // number of pieces that have arrived
 		for attempt := 0; d.state.Epoch() == 0; attempt++ {
 			root, have := d.state.SnapshotProgress()
 			if have != arrived {
 				t.Fatalf("attempt %d: %d pieces are kept of %d", attempt, have, arrived)
 			}
+
 			var frames [][]byte
 			from := []*testPeer{a, b}[attempt%2]
 			if err := from.state.Snapshot(t.Context(), root, have, func(raw []byte) error { frames = append(frames, raw); return nil }); err != nil {
 				t.Fatal(err)
 			}
+
 			left := len(frames) - 1
 			frames = frames[:min(2, len(frames))] // only the root and one piece
 			err := d.state.InstallSnapshot(t.Context(), func() ([]byte, error) {
@@ -209,17 +223,20 @@ func TestSnapshotDownloadContinues(t *testing.T) {
 				frames = frames[1:]
 				return raw, nil
 			})
+
 			arrived++
 			if left > 1 && !errors.Is(err, errFault) || left == 1 && err != nil {
 				t.Fatalf("attempt %d, %d pieces left: %v", attempt, left, err)
 			}
 		}
+
 		if arrived < 4 {
 			t.Errorf("it had %d pieces only", arrived)
 		}
 		if n := d.state.Summary().Count; n != 1100 {
 			t.Errorf("%d pins", n)
 		}
+
 		c.stop(d)
 		c.start(d)
 		check(t, d.state)
@@ -241,6 +258,7 @@ func TestJoinWhileCompactionWaits(t *testing.T) {
 		if a.state.Epoch() != 1 {
 			t.Fatal("no epoch")
 		}
+
 		c.Commit(a.state, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
 		c.meet(1, time.Second)
 		b.state.Compact()
@@ -254,16 +272,19 @@ func TestJoinWhileCompactionWaits(t *testing.T) {
 				proposed = len(info.Next.Proposed)
 			}
 		}
+
 		c.stop(away)
 		c.meet(3, 6*time.Second)
 		info, err := a.state.Info()
 		if err != nil || info.Epoch != 1 || info.Next == nil || len(info.Next.Acknowledged) != 2 || len(info.Next.Waiting) != 1 {
 			t.Fatalf("the second epoch is not held up: %+v, %v", info, err)
 		}
+
 		joined := c.Open(3)
 		if err := crdtstatetest.InstallSnapshot(t.Context(), joined, a.state); err != nil {
 			t.Fatal(err)
 		}
+
 		c.Pull(joined, a.state)
 		agree(t, a.state, joined)
 	})

@@ -30,6 +30,7 @@ func TestConflictingProposals(t *testing.T) {
 		for n := range 2 {
 			c.Commit(a.state, crdtstatetest.PinOp(crdtstatetest.Pin(n)))
 		}
+
 		heads = append(heads, a.state.Summary().Heads...)
 		c.meet(1, 0)
 		var proposals [][]byte
@@ -40,12 +41,14 @@ func TestConflictingProposals(t *testing.T) {
 			}
 			proposals = append(proposals, proposal.Raw)
 		}
+
 		slices.SortFunc(proposals, bytes.Compare) // peer a sends its records first, and both then keep the greater proposal
 		for i, p := range []*testPeer{a, b} {
 			if _, err := p.state.AddCompactionRecord(t.Context(), proposals[i]); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		time.Sleep(6 * time.Second)
 		synctest.Wait()
 		c.meet(3, 6*time.Second)
@@ -57,6 +60,7 @@ func TestConflictingProposals(t *testing.T) {
 				t.Errorf("peer %d does not report the conflicting proposals: %v", p.n, p.state.Health())
 			}
 		}
+
 		c.Commit(b.state, crdtstatetest.PinOp(crdtstatetest.Pin(2))) // writing still works while the compaction waits
 		c.remove(cheater)
 		c.meet(5, 6*time.Second)
@@ -66,6 +70,7 @@ func TestConflictingProposals(t *testing.T) {
 				t.Errorf("peer %d is in epoch %d with %d pins: %+v, %v", p.n, p.state.Epoch(), p.state.Summary().Count, info, err)
 			}
 		}
+
 		agree(t, a.state, b.state)
 		c.stop(b) // after a restart, the peer has the same state
 		c.start(b)

@@ -68,12 +68,14 @@ func victim(spec string) {
 		fmt.Println("error", err)
 		os.Exit(1)
 	}
+
 	var mu sync.Mutex
 	say := func(format string, args ...any) {
 		mu.Lock()
 		defer mu.Unlock()
 		fmt.Printf(format+"\n", args...)
 	}
+
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for a := range s.Announcements() {
@@ -85,6 +87,7 @@ func victim(spec string) {
 			say("h %d %s", b.Seq, a.Head)
 		}
 	})
+
 	wg.Go(func() {
 		rng := rand.New(rand.NewSource(n))
 		for {
@@ -93,6 +96,7 @@ func victim(spec string) {
 			s.Compact()
 		}
 	})
+
 	for w := range writers {
 		wg.Go(func() { write(s, rand.New(rand.NewSource(n+int64(w))), w, say) })
 	}
@@ -115,6 +119,7 @@ func write(s *crdtstate.State, rng *rand.Rand, w int, say func(string, ...any)) 
 			begun = append(begun, fmt.Sprintf("b %d %d %s", w, n, p.Name))
 			acked = append(acked, fmt.Sprintf("a %d %d", w, n))
 		}
+
 		say("%s", strings.Join(begun, "\n"))
 		if _, err := s.Commit(context.Background(), ops...); err != nil {
 			say("error %v", err)
@@ -189,16 +194,19 @@ func TestPinsSurviveKill9(t *testing.T) {
 			if *killRounds > 0 {
 				rounds = *killRounds
 			}
+
 			c := crdtstatetest.New(t, 1)
 			cfg := onDisk(t, c, 0, store)
 			s, err := crdtstate.Open(context.Background(), cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			c.Enter(s, 0)
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
+
 			l := &ledger{possible: map[int][]string{}, signed: map[uint64]cid.Cid{}}
 			var life time.Duration // how long the next victim runs; increases until a new epoch is reached
 			number := uint64(0)
@@ -210,6 +218,7 @@ func TestPinsSurviveKill9(t *testing.T) {
 				if err != nil {
 					t.Fatalf("round %d: %v", round, err)
 				}
+
 				t.Logf("round %d: %d acknowledged, epoch %d, %v, opened in %v", round, l.acked, s.Epoch(), s.Summary(), time.Since(began).Round(time.Millisecond))
 				check(t, s)
 				l.check(t, s)
@@ -223,6 +232,7 @@ func TestPinsSurviveKill9(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			t.Logf("%d rounds: %d changes acknowledged, %d numbers seen, epoch %d", rounds, l.acked, len(l.signed), number)
 			if l.acked == 0 || number == 0 && rounds > 20 {
 				t.Errorf("%d changes were acknowledged, in epoch %d", l.acked, number)
@@ -246,17 +256,20 @@ func kill(t *testing.T, l *ledger, v victimOf) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	live := func() { time.AfterFunc(v.life, func() { _ = cmd.Process.Signal(syscall.SIGKILL) }) }
 	if v.round%2 == 0 { // wait for the first acknowledgement, because a slow process may not get that far otherwise
 		l.begin = live
 	} else {
 		live()
 	}
+
 	l.read(t, out)
 	_ = cmd.Wait() // Wait returns an error because the process was killed
 	if stderr.Len() > 0 {
@@ -275,6 +288,7 @@ func (l *ledger) check(t *testing.T, s *crdtstate.State) {
 		}
 		have[p.CID.KeyString()] = p.Name
 	}
+
 	for n, names := range l.possible {
 		got := have[crdtstatetest.CID(n).KeyString()]
 		ok := false
@@ -286,10 +300,12 @@ func (l *ledger) check(t *testing.T, s *crdtstate.State) {
 		}
 		l.possible[n] = []string{got}
 	}
+
 	log, err := s.LogBlocks()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	first := s.KeptBlocks()
 	for i, b := range log {
 		if uint64(i) < first {
@@ -297,15 +313,18 @@ func (l *ledger) check(t *testing.T, s *crdtstate.State) {
 		}
 		l.number(t, b.Seq, b.CID)
 	}
+
 	compacted := uint64(0) // highest sequence number that the snapshot covers
 	for _, n := range s.SnapshotSeqs() {
 		compacted = n
 	}
+
 	for _, h := range l.heads {
 		if ok, err := s.Known(context.Background(), h); (err != nil || !ok) && l.seq(h) > compacted {
 			t.Errorf("announced head %s: known %v, %v", h, ok, err)
 		}
 	}
+
 	l.heads = nil
 	for i, b := range log[first:] {
 		if b.Seq != compacted+uint64(i+1) {

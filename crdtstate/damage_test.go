@@ -106,6 +106,7 @@ func (p *pair) recovers(t *testing.T, s *crdtstate.State) {
 		if before, all := s.Summary().Blocks, p.other.Summary().Blocks; before < all && s.SigningPaused() == nil {
 			t.Errorf("it signs with %d of %d deltas", before, all)
 		}
+
 		p.Pull(s, p.other)
 		if err := s.ResumeSigning(ctx, p.other.Summary().Heads); err != nil {
 			t.Fatal(err)
@@ -114,6 +115,7 @@ func (p *pair) recovers(t *testing.T, s *crdtstate.State) {
 			t.Errorf("with everything that the other has: %v", err)
 		}
 	}
+
 	p.Pull(s, p.other)
 	p.note(t, p.Commit(s, sixty(1001)))
 	p.Pull(p.other, s)
@@ -135,14 +137,17 @@ func TestRestoredBackupReusesNoNumber(t *testing.T) {
 			if err := os.CopyFS(backup, os.DirFS(p.cfg.Dir)); err != nil {
 				t.Fatal(err)
 			}
+
 			s := p.open(t)
 			if err := s.SigningPaused(); err != nil {
 				t.Errorf("its own directory: %v", err)
 			}
+
 			p.write(t, s, 40, 60)
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
+
 			p.cfg.Dir = backup
 			for range 2 { // signing stays paused after a restart
 				s = p.open(t)
@@ -153,11 +158,13 @@ func TestRestoredBackupReusesNoNumber(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			s = p.open(t)
 			p.recovers(t, s)
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
+
 			s = p.open(t)
 			defer s.Close()
 			if err := s.SigningPaused(); err != nil {
@@ -177,16 +184,19 @@ func TestLostDeltasReuseNoNumber(t *testing.T) {
 			if err := os.CopyFS(filepath.Join(keep, "epoch-0"), os.DirFS(filepath.Join(p.cfg.Dir, "epoch-0"))); err != nil {
 				t.Fatal(err)
 			}
+
 			s := p.open(t)
 			for n := 40; n < 43; n++ {
 				p.note(t, p.Commit(s, sixty(n)))
 			}
+
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
 			p.putBack(t, keep)
 			s = p.open(t)
 			defer s.Close()
+
 			if s.SigningPaused() == nil {
 				t.Error("signing is not paused")
 			}
@@ -204,14 +214,17 @@ func TestRestoredBackupOfSinglePeer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.Enter(s, 0)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	backup := filepath.Join(t.TempDir(), "backup")
 	if err := os.CopyFS(backup, os.DirFS(cfg.Dir)); err != nil {
 		t.Fatal(err)
 	}
+
 	cfg.Dir = backup
 	s = openOnDisk(t, cfg)
 	c.Commit(s, sixty(1))
@@ -229,6 +242,7 @@ func damages() []damage {
 			return os.Truncate(path, int64(float64(st.Size())*part))
 		}
 	}
+
 	spoil := func(path string) error {
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -239,6 +253,7 @@ func damages() []damage {
 		}
 		return os.WriteFile(path, b, 0o600)
 	}
+
 	var out []damage
 	for _, file := range []string{"badger *.vlog", "badger *.sst", "badger MANIFEST", "pebble *.sst", "pebble *.log", "pebble MANIFEST-*", "pebble OPTIONS-*", "pebble marker.manifest.*"} {
 		store, pattern, _ := strings.Cut(file, " ")
@@ -283,6 +298,7 @@ func (d damage) happens(t *testing.T, p *pair) {
 	if err := os.CopyFS(keep, os.DirFS(p.cfg.Dir)); err != nil {
 		t.Fatal(err)
 	}
+
 	path := largest(t, filepath.Join(p.cfg.Dir, "epoch-0", "store", d.pattern))
 	if path == "" {
 		t.Fatalf("no file is like %s: nothing was damaged", d.pattern)
@@ -291,6 +307,7 @@ func (d damage) happens(t *testing.T, p *pair) {
 		t.Fatal(err)
 	}
 	defer p.putBack(t, keep)
+
 	s, err := crdtstate.Open(context.Background(), p.cfg)
 	if err != nil {
 		if pinset.HintOf(err) == "" || !strings.Contains(err.Error(), p.cfg.Dir) {
@@ -300,10 +317,12 @@ func (d damage) happens(t *testing.T, p *pair) {
 		return
 	}
 	defer s.Close()
+
 	want, err := namesOf(p.other)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	have, err := namesOf(s)
 	t.Logf("opened: %v; signing paused: %v; read: %v", s.Summary(), s.SigningPaused(), err)
 	if (len(have) != len(want) || s.Summary().Digest != p.other.Summary().Digest) && s.SigningPaused() == nil && err == nil {
@@ -352,15 +371,18 @@ func TestSinglePeerReportsLostChanges(t *testing.T) {
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
+
 			epoch, keep := filepath.Join(cfg.Dir, "epoch-0"), filepath.Join(t.TempDir(), "epoch-0")
 			if err := os.CopyFS(keep, os.DirFS(epoch)); err != nil {
 				t.Fatal(err)
 			}
+
 			s = p.open(t)
 			c.Commit(s, sixty(1))
 			if err := errors.Join(s.Close(), os.RemoveAll(epoch), os.CopyFS(epoch, os.DirFS(keep))); err != nil {
 				t.Fatal(err)
 			}
+
 			s = p.open(t)
 			if _, err := s.Commit(context.Background(), sixty(2)); pinset.KindOf(err) != pinset.KindUnavailable {
 				t.Errorf("it ignores the lost changes: %v", err)

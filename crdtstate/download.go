@@ -58,10 +58,12 @@ func (s *State) InstallSnapshot(ctx context.Context, nextPiece func() ([]byte, e
 	if err != nil {
 		return fmt.Errorf("install snapshot: %w", err)
 	}
+
 	snapshot, err := compaction.OpenRoot(raw)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
+
 	s.preparing.Lock()
 	defer s.preparing.Unlock()
 	if snapshot.Epoch <= s.Epoch() {
@@ -102,6 +104,7 @@ func (s *State) isAcknowledged(snapshot *compaction.Snapshot, authority *identit
 	if i := s.cfg.Invite; i != nil && !authority.HasInvite(i.Key, i.Maker) {
 		return bytes.Equal(snapshot.Hash(), i.Snapshot) || by(i.Maker)
 	}
+
 	var others []peer.ID
 	for _, id := range memberIDs(authority) {
 		if authority.Role(id) == identity.RoleAdmin && by(id) {
@@ -135,6 +138,7 @@ func (s *State) downloadPieces(ctx context.Context, snapshot *compaction.Snapsho
 			return err
 		}
 	}
+
 	d := s.download
 	for n := d.installer.Len(); n < snapshot.Pieces(); n++ {
 		raw, err := next()
@@ -170,10 +174,12 @@ func (s *State) beginDownload(ctx context.Context, snapshot *compaction.Snapshot
 	if err != nil {
 		return err
 	}
+
 	installer, err := epoch.NewInstaller(db, s.cfg.Founding.ID())
 	if err != nil {
 		return errors.Join(err, db.Close())
 	}
+
 	s.download = &download{snapshot, db, installer}
 	return nil
 }
@@ -204,11 +210,13 @@ func (s *State) installDownload(ctx context.Context) error {
 		s.outdated = d.snapshot.Hash()
 		return fmt.Errorf("install snapshot %s: %w", d.snapshot.CID(), errOutdated)
 	}
+
 	e, err := epoch.Open(d.db, s.founding())
 	if err != nil {
 		s.dropDownload()
 		return err
 	}
+
 	s.download = nil
 	s.next = &nextEpoch{
 		number: d.snapshot.Epoch, epoch: e, root: [32]byte(d.snapshot.Hash()), downloaded: true,
@@ -217,6 +225,7 @@ func (s *State) installDownload(ctx context.Context) error {
 	if s.knowsWhomToTrust(s.Authority()) {
 		return nil // the acknowledgements were already checked before the download
 	}
+
 	// A peer that has lost its state learns from the snapshot who the members are. So it cannot check their
 	// acknowledgements before the download.
 	authority, err := e.Authority()

@@ -108,6 +108,7 @@ func (s *State) KeyStates() (values map[string][]byte, live map[string][]cid.Cid
 			if err != nil {
 				return err
 			}
+
 			c, err := merge.ReadKeyState(e.DB(), key)
 			if err != nil {
 				return err
@@ -115,6 +116,7 @@ func (s *State) KeyStates() (values map[string][]byte, live map[string][]cid.Cid
 			if c.Value != nil {
 				values[key] = c.Value
 			}
+
 			for _, pos := range c.Live {
 				m, err := e.Reader().Meta(pos)
 				if err != nil {
@@ -135,6 +137,7 @@ func (s *State) LiveValues(key string) (out [][]byte, err error) {
 		if err != nil {
 			return err
 		}
+
 		for _, pos := range c.Live {
 			b, err := e.Reader().Block(pos)
 			if err != nil {

@@ -139,6 +139,7 @@ func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 	if !flagged && len(f.cids) == 0 {
 		return c, false, f.closed
 	}
+
 	c = pinset.Changes{Vector: maps.Clone(f.feeds.vector), Rescan: f.rescan, Authority: f.authority, Records: f.records}
 	for k, sized := range f.cids {
 		if sized {
@@ -147,6 +148,7 @@ func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 			c.CIDs = append(c.CIDs, k)
 		}
 	}
+
 	f.cids = map[cid.Cid]bool{} // a cleared map keeps its size, so one large batch would slow down all later ones
 	f.rescan, f.authority, f.records = false, false, false
 	return c, true, f.closed
@@ -186,6 +188,7 @@ func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authori
 		fs.vector[a.ID] = pinset.DeltaSet{Seq: a.Seq, Sum: a.Sum}
 		late += a.Late.Count
 	}
+
 	// Other peers cannot use a vector that lacks a late delta, so wake the readers even if the
 	// delta has changed nothing.
 	authority, fs.late = authority || late > fs.late, late
@@ -205,6 +208,7 @@ func (f *Feed) add(changed []changedCID, authority, records bool) {
 			f.cids[c.cid] = c.sized
 		}
 	}
+
 	if len(f.cids) > maxChanges {
 		f.rescan = true
 		f.cids = map[cid.Cid]bool{}

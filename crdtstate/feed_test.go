@@ -36,6 +36,7 @@ func TestFeed(t *testing.T) {
 	s := c.All()
 	f := s[1].Subscribe()
 	defer f.Close()
+
 	p := crdtstatetest.Pin(1)
 	r := c.Commit(s[0], crdtstatetest.PinOp(p), crdtstate.SizeOp(crdtstatetest.CID(2), 5))
 	c.Pull(s[1], s[0])
@@ -43,33 +44,39 @@ func TestFeed(t *testing.T) {
 	if len(got.CIDs) != 1 || len(got.Sized) != 1 || !got.Sized[0].Equals(crdtstatetest.CID(2)) || got.Rescan || got.Authority || got.Vector[c.ID(0)].Seq != r.Seq {
 		t.Errorf("changes %+v", got)
 	}
+
 	c.Commit(s[1], crdtstatetest.UnpinOp(p))
 	if got := next(t, f); len(got.CIDs) != 1 || !got.CIDs[0].Equals(p.CID) {
 		t.Errorf("own removal: %+v", got)
 	}
+
 	// A small size is reported separately if nothing else about the CID has changed.
 	c.Commit(s[1], crdtstate.SizeOp(p.CID, 5), crdtstatetest.PinOp(p), crdtstate.SizeOp(crdtstatetest.CID(3), pinset.LargeDAG))
 	if got := next(t, f); len(got.CIDs) != 2 || len(got.Sized) != 0 {
 		t.Errorf("a pin with its size, and a great size: %+v", got)
 	}
+
 	// If a pin is set again without a change, its copies are only reported once every member
 	// has seen the new delta. So the feed has to deliver the new vector.
 	r = c.Commit(s[1], crdtstatetest.PinOp(p))
 	if got := next(t, f); len(got.CIDs) != 1 || got.Vector[c.ID(1)].Seq != r.Seq {
 		t.Errorf("the same pin again: %+v", got)
 	}
+
 	c.Commit(s[1], crdtstate.SizeOp(p.CID, 6))
 	c.Commit(s[1], crdtstatetest.UnpinOp(p))
 	c.Commit(s[1], crdtstate.SizeOp(p.CID, 7))
 	if got := next(t, f); len(got.CIDs) != 1 || !got.CIDs[0].Equals(p.CID) || len(got.Sized) != 0 {
 		t.Errorf("a removal between two sizes: %+v", got)
 	}
+
 	rec := c.Record(1)
 	rec.Seq = 2
 	c.Commit(s[1], pinset.Op{Key: identity.MemberKey(c.ID(1)), Value: c.Seal(1, rec)})
 	if got := next(t, f); !got.Authority || len(got.CIDs) != 0 {
 		t.Errorf("a record: %+v", got)
 	}
+
 	// The feed is not read here, so it has to limit its memory.
 	for i := 0; i < 36000; i += 450 {
 		var ops []pinset.Op
@@ -78,6 +85,7 @@ func TestFeed(t *testing.T) {
 		}
 		c.Commit(s[1], ops...)
 	}
+
 	if got := next(t, f); !got.Rescan || len(got.CIDs) != 0 {
 		t.Errorf("36,000 changes: %d named, rescan %v", len(got.CIDs), got.Rescan)
 	}
@@ -86,6 +94,7 @@ func TestFeed(t *testing.T) {
 	if _, err := f.Next(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("nothing changed, and ctx ended: %v", err)
 	}
+
 	f.Close()
 	if _, err := f.Next(context.Background()); pinset.KindOf(err) != pinset.KindUnavailable {
 		t.Errorf("after Close: %v", err)
@@ -99,6 +108,7 @@ func TestAnnouncementsKeepTheNewest(t *testing.T) {
 	for i := range 100 {
 		last = c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(i))).Head
 	}
+
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -108,6 +118,7 @@ func TestAnnouncementsKeepTheNewest(t *testing.T) {
 		newest = a.Head
 		n++
 	}
+
 	if newest != last || n > 64 {
 		t.Errorf("%d announcements end with %s, want %s", n, newest, last)
 	}
@@ -127,11 +138,13 @@ func TestCommitRefuses(t *testing.T) {
 	for i := range many {
 		many[i] = crdtstatetest.PinOp(crdtstatetest.Pin(i))
 	}
+
 	pin := crdtstatetest.PinOp(crdtstatetest.Pin(1))
 	policy, err := identity.DefaultPolicy().Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tc := range []struct {
 		name string
 		s    *crdtstate.State
@@ -151,10 +164,12 @@ func TestCommitRefuses(t *testing.T) {
 		}
 		check(t, tc.s)
 	}
+
 	c.Pull(joiner, founder)
 	if _, err := joiner.Commit(context.Background(), pin); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("a peer that is not a member pins: %v", err)
 	}
+
 	c.Enter(joiner, 1)
 	c.Commit(joiner, pin)
 	if _, err := joiner.Commit(context.Background(), pinset.Op{Key: identity.PolicyKey, Value: policy}); pinset.KindOf(err) != pinset.KindForbidden {
@@ -188,6 +203,7 @@ func TestCallsShareDeltas(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer s.Close()
+
 		c.Enter(s, 0)
 		db.hold.Store(true)
 		var wg sync.WaitGroup
@@ -199,12 +215,14 @@ func TestCallsShareDeltas(t *testing.T) {
 			}
 			synctest.Wait()
 		}
+
 		close(db.release)
 		wg.Wait()
 		check(t, s)
 		if got := s.Summary(); got.Count != 180 || got.Blocks > 3 { // at most three: the member record, the first call, and all other calls
 			t.Errorf("%v in %d deltas", got, got.Blocks)
 		}
+
 		before := s.Summary().Blocks
 		r := c.Commit(s, crdtstatetest.UnpinOp(crdtstatetest.Pin(5000)))
 		if r.Head.Defined() || s.Summary().Blocks != before {
@@ -237,6 +255,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("after %d: size %d, %v, want %d", tc.write, got, err, tc.want)
 		}
 	}
+
 	if got, err := s.Size(ctx, crdtstatetest.CID(2)); got != 0 || err != nil {
 		t.Errorf("size of what nobody measured: %d, %v", got, err)
 	}
@@ -258,10 +277,12 @@ func TestOwnersAndPages(t *testing.T) {
 			c.Commit(s, ops...)
 		}
 	}
+
 	pins, err := s.PinsOf(ctx, crdtstatetest.CID(7))
 	if err != nil || len(pins) != 3 {
 		t.Fatalf("pins of one CID: %+v, %v", pins, err)
 	}
+
 	var all []string
 	for p, err := range s.Pins(ctx, "") {
 		if err != nil {
@@ -269,6 +290,7 @@ func TestOwnersAndPages(t *testing.T) {
 		}
 		all = append(all, p.Key())
 	}
+
 	if len(all) != 3600 {
 		t.Fatalf("%d pins", len(all))
 	}
@@ -293,6 +315,7 @@ func TestConcurrentFeedMatchesVector(t *testing.T) {
 	s := c.Founded()
 	f := s.Subscribe()
 	defer f.Close()
+
 	const pins = 4000
 	first := s.Vector()[c.ID(0)].Seq
 	go func() {
@@ -300,6 +323,7 @@ func TestConcurrentFeedMatchesVector(t *testing.T) {
 			_, _ = s.Commit(t.Context(), crdtstatetest.PinOp(crdtstatetest.Pin(i)))
 		}
 	}()
+
 	named := uint64(0)
 	for named < pins {
 		got := next(t, f)
@@ -320,6 +344,7 @@ func TestFeedOfRecordsIgnoresPins(t *testing.T) {
 	if got, err := f.Next(ended); err == nil {
 		t.Errorf("a pin and a size: %+v", got)
 	}
+
 	note, _ := pinset.RecordKind[string]("note").Set("a", "one")
 	c.Commit(s, note, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
 	if got := next(t, f); !got.Records || len(got.CIDs) != 0 {
@@ -337,6 +362,7 @@ func TestFeedOfBatchesPausesAfterEachResult(t *testing.T) {
 	c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
 	short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
+
 	got, err := f.Next(short)
 	if short.Err() == nil {
 		t.Error("Next returned before the pause or its context had ended")

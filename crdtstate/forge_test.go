@@ -49,6 +49,7 @@ func forge(t testing.TB, c *crdtstatetest.Cluster, s *crdtstate.State, spoil fun
 		env:   blocklog.Envelope{Author: c.ID(0), Seq: s.Vector()[c.ID(0)].Seq + 1},
 		delta: &pb.Delta{Priority: sum.Height + 1, Elements: []*pb.Element{{Key: op.Key, Value: op.Value}}},
 	}
+
 	f.sign = func(f *forgery) []byte {
 		if f.env.Author == c.ID(0) {
 			f.env.Author = f.key.ID()
@@ -59,6 +60,7 @@ func forge(t testing.TB, c *crdtstatetest.Cluster, s *crdtstate.State, spoil fun
 		}
 		return b.Raw
 	}
+
 	spoil(f)
 	return f.sign(f)
 }
@@ -114,6 +116,7 @@ func forgeries(t testing.TB, root cid.Cid) map[string]func(*forgery) {
 			}
 		})
 	}
+
 	pin := crdtstatetest.PinOp(crdtstatetest.Pin(1))
 	return map[string]func(*forgery){
 		"outsider signs": func(f *forgery) { f.key = outsiderKey(t) },
@@ -210,6 +213,7 @@ func TestForgeriesAreRefused(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			goroutines := runtime.NumGoroutine()
 			all := forgeries(t, log[0].CID)
 			for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -222,13 +226,16 @@ func TestForgeriesAreRefused(t *testing.T) {
 					t.Fatalf("%s: changed the state from %v to %v", name, before, got)
 				}
 			}
+
 			if n := settled(goroutines); n > goroutines {
 				t.Errorf("%d goroutines, %d before the forgeries", n, goroutines)
 			}
 			if len(x.Health()) == 0 {
 				t.Error("Health does not report the forged blocks")
 			}
+
 			check(t, x)
+
 			// A forged delta is also refused if a member has signed a delta on top of it.
 			forged := forge(t, c, x, all["outsider signs"])
 			above := forge(t, c, x, func(f *forgery) {
@@ -238,6 +245,7 @@ func TestForgeriesAreRefused(t *testing.T) {
 			if n, err := receive(x, forged, above); n != 0 || err == nil {
 				t.Errorf("a block on top of a forged one: admitted %d, %v", n, err)
 			}
+
 			good := forge(t, c, x, func(*forgery) {})
 			if n, err := receive(x, good); n != 1 || err != nil {
 				t.Fatalf("honest delta afterwards: %d, %v", n, err)

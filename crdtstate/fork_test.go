@@ -30,6 +30,7 @@ func TestPinAfterRollbackOutlastsCompactions(t *testing.T) {
 					pin.Name = name
 					c.Commit(p.state, crdtstatetest.PinOp(pin))
 				}
+
 				pin(b, 0, "removed")
 				pin(b, 1, "kept")
 				pin(b, 2, "old name")
@@ -46,6 +47,7 @@ func TestPinAfterRollbackOutlastsCompactions(t *testing.T) {
 					c.Pull(writer.state, old.state)
 					back = writer
 				}
+
 				c.remove(b)
 				c.remove(writer)
 				c.Commit(a.state, crdtstatetest.UnpinOp(crdtstatetest.Pin(0)))
@@ -59,11 +61,13 @@ func TestPinAfterRollbackOutlastsCompactions(t *testing.T) {
 						t.Fatal("no compaction")
 					}
 				}
+
 				c.peers = []*testPeer{a, back}
 				c.meet(1, time.Second)
 				if !c.member(back) {
 					t.Fatal("it is not back")
 				}
+
 				c.meet(3, 6*time.Second)
 				agree(t, a.state, back.state)
 				for n, want := range [][]string{nil, {"kept"}, {"new name"}, {"before the rollback"}, {"after the rollback"}} {

@@ -35,6 +35,7 @@ func TestNearlyFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	c.Enter(s, 0)
 	c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
 	other := c.Open(1)
@@ -55,12 +56,14 @@ func TestNearlyFullDisk(t *testing.T) {
 	if _, err := s.Pin(ctx, crdtstatetest.CID(1), ""); err != nil {
 		t.Errorf("read: %v", err)
 	}
+
 	check(t, s)
 
 	free.Store(1 << 40)
 	if h := s.Health(); len(h) != 0 {
 		t.Errorf("health with free space, before the first write: %+v", h)
 	}
+
 	c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(2)))
 	c.Pull(s, other)
 	check(t, s)
@@ -94,6 +97,7 @@ func TestChangeAfterAFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	c.Enter(s, 0)
 	db.isFull = true
 	s.SaveHash()
@@ -115,6 +119,7 @@ func squeezed(spec string) {
 		fmt.Println("open:", err)
 		os.Exit(1)
 	}
+
 	signal.Ignore(syscall.SIGXFSZ)
 	limit(1 << 19)
 	n, failed := 0, error(nil)
@@ -122,12 +127,14 @@ func squeezed(spec string) {
 		_, failed = s.Commit(context.Background(), crdtstatetest.PinOp(crdtstatetest.Pin(n)))
 		n++
 	}
+
 	if pinset.KindOf(failed) != pinset.KindUnavailable {
 		fmt.Println("refused with:", failed)
 	}
 	if _, err := s.Pin(context.Background(), crdtstatetest.CID(0), ""); err != nil {
 		fmt.Println("read while full:", err)
 	}
+
 	for range 3 {
 		if _, err := s.Commit(context.Background(), crdtstatetest.PinOp(crdtstatetest.Pin(n))); err == nil {
 			break // the write can succeed, because the store may have been opened again with a new, smaller file
@@ -135,12 +142,14 @@ func squeezed(spec string) {
 			fmt.Println("refused again with:", err)
 		}
 	}
+
 	limit(1 << 40)
 	for range 20 {
 		if _, failed = s.Commit(context.Background(), crdtstatetest.PinOp(crdtstatetest.Pin(n))); failed == nil {
 			break
 		}
 	}
+
 	if failed != nil {
 		fmt.Println("with room again:", failed)
 	}
@@ -172,10 +181,12 @@ func TestFailedWrites(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			c.Enter(s, 0)
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
+
 			cmd := exec.Command(os.Args[0])
 			cmd.Env = append(os.Environ(), squeezedEnv+"="+store+":"+cfg.Dir)
 			var stderr bytes.Buffer // log messages of badger, or a stack trace
@@ -185,6 +196,7 @@ func TestFailedWrites(t *testing.T) {
 			if _, scanErr := fmt.Sscanf(string(out), "acknowledged %d\n", &n); err != nil || scanErr != nil {
 				t.Fatalf("%v\n%s\n%.3000s", err, out, stderr.String())
 			}
+
 			s = openOnDisk(t, cfg)
 			check(t, s)
 			for i := range n {

@@ -137,6 +137,7 @@ func (s *State) rollbackFindings() []health.Finding {
 			Detail: r.reason, Advice: "wait a few seconds: this is normal for the first start after joining", Since: r.since,
 		}}
 	}
+
 	return []health.Finding{{
 		Code: "state-incomplete", Severity: health.Error, Title: "no changes are possible until this peer reaches another member",
 		Detail: r.reason + "; the other members have the missing changes",
@@ -172,6 +173,7 @@ func (s *State) Info() (pinset.StateInfo, error) {
 		i.Next.Problem = s.compactor.problem
 		s.compactor.mu.Unlock()
 	}
+
 	err := s.read(func(e *epoch.Epoch) error {
 		if snapshot := e.Reader().Snapshot(); snapshot != nil {
 			i.Snapshot = snapshot.CID().String()

@@ -71,10 +71,12 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 	if err != nil {
 		return pinset.LogEntry{}, err
 	}
+
 	b, err := r.Block(at.Block)
 	if err != nil {
 		return pinset.LogEntry{}, err
 	}
+
 	tips := slices.DeleteFunc(slices.Clone(at.Tips), func(p uint64) bool { return slices.Contains(m.Parents, p) })
 	out := pinset.LogEntry{Block: at.Block, Author: b.Author, Seq: b.Seq, Concurrent: len(tips) > 0, Revoked: m.Revoked}
 	out.Next = pinset.LogPosition{Epoch: at.Epoch, Block: at.Block + 1, Tips: append(tips, at.Block)}
@@ -82,6 +84,7 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 	for _, t := range b.Delta.Tombstones {
 		replaced[t.Key] = true
 	}
+
 	for _, el := range b.Delta.Elements {
 		if !isListedPin(el.Key) {
 			continue
@@ -91,6 +94,7 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 			out.Added = append(out.Added, el.Key)
 		}
 	}
+
 	out.RemovedParts = removedParts(b.Delta)
 	out.Written, out.Deleted = changedKeys(b.Delta)
 	if m.Revoked {
@@ -98,10 +102,12 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 			return out, err
 		}
 	}
+
 	gone, err := removedValues(r, b.Delta, isListedPin)
 	if err != nil {
 		return out, err
 	}
+
 	out.Removed, out.Replaced = separateReplaced(gone, b.Delta)
 	if !out.Concurrent {
 		return out, nil
@@ -122,6 +128,7 @@ func changedKeys(d *pb.Delta) (written, deleted []string) {
 			gone[t.Key] = true
 		}
 	}
+
 	for _, el := range d.Elements {
 		if isRestorable(el.Key) {
 			written = append(written, el.Key)
@@ -138,10 +145,12 @@ func earlierValues(e *epoch.Epoch, d *pb.Delta, entry *pinset.LogEntry) ([]pinse
 	if err != nil {
 		return nil, err
 	}
+
 	values := map[string][]byte{}
 	for _, g := range gone {
 		values[g.Key] = g.Value
 	}
+
 	var out []pinset.RemovedKey
 	for _, key := range slices.Concat(entry.Written, entry.Deleted) {
 		value, err := valueBeside(e, key, entry.Block)
@@ -163,6 +172,7 @@ func valueBeside(e *epoch.Epoch, key string, end uint64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var best merge.KeyState
 	for _, pos := range state.Live {
 		m, err := e.Reader().Meta(pos)
@@ -204,6 +214,7 @@ func separateReplaced(gone []pinset.RemovedKey, d *pb.Delta) (removed []pinset.R
 	for _, el := range d.Elements {
 		set[el.Key] = el.Value
 	}
+
 	for _, g := range gone {
 		switch value, isSet := set[g.Key]; {
 		case !isSet:
@@ -230,12 +241,14 @@ func removedValues(r *blocklog.Reader, d *pb.Delta, selects func(key string) boo
 		if value == nil {
 			continue
 		}
+
 		i, again := index[t.Key]
 		if !again {
 			index[t.Key] = len(out)
 			i = len(out)
 			out, winners = append(out, pinset.RemovedKey{Key: t.Key}), append(winners, merge.KeyState{})
 		}
+
 		winners[i].Choose(t.Key, value, height)
 		out[i].Value = winners[i].Value
 		if bytes.Equal(value, out[i].Value) {
@@ -267,14 +280,17 @@ func (r *elementReader) read(t *pb.Element) (value []byte, height uint64, err er
 	if err != nil {
 		return nil, 0, err
 	}
+
 	pos, err := r.r.Position(c)
 	if err != nil || pos < 0 {
 		return nil, 0, err
 	}
+
 	b, err := r.r.Block(uint64(pos))
 	if err != nil {
 		return nil, 0, err
 	}
+
 	r.author = b.Author
 	r.height, r.values = b.Delta.Priority, make(map[string][]byte, len(b.Delta.Elements))
 	for _, el := range b.Delta.Elements {
@@ -299,11 +315,13 @@ func findConflicts(e *epoch.Epoch, entry *pinset.LogEntry) error {
 		}
 		entry.Conflicts = append(entry.Conflicts, r)
 	}
+
 	for _, g := range entry.Removed {
 		c, err := merge.ReadKeyState(e.DB(), g.Key)
 		if err != nil {
 			return err
 		}
+
 		for _, pos := range c.Live {
 			if later, err := descendsFrom(e.Reader(), pos, entry.Block); err != nil {
 				return err
@@ -326,6 +344,7 @@ func newConflict(e *epoch.Epoch, key string, c merge.KeyState) (pinset.Conflict,
 	if err != nil {
 		return pinset.Conflict{}, err
 	}
+
 	out := pinset.Conflict{Key: key, Author: author, Seq: seq}
 	for _, pos := range c.Live {
 		m, err := e.Reader().Meta(pos)
@@ -357,6 +376,7 @@ func descendsFrom(r *blocklog.Reader, later, earlier uint64) (bool, error) {
 		if err != nil {
 			return false, err
 		}
+
 		for _, p := range m.Parents {
 			if p == earlier || len(seen) >= maxWalk {
 				return true, nil

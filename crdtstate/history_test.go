@@ -25,6 +25,7 @@ func history(t *testing.T, s *crdtstate.State, names map[string]string, from pin
 		if e.Concurrent {
 			line += " beside"
 		}
+
 		for _, k := range e.Set {
 			line += " +" + names[k]
 		}
@@ -35,6 +36,7 @@ func history(t *testing.T, s *crdtstate.State, names map[string]string, from pin
 			}
 			line += fmt.Sprintf(" -%s(%s)", names[g.Key], p.Name)
 		}
+
 		for what, rivals := range map[string][]pinset.Conflict{"rivals": e.Conflicts, "stays": e.Restored} {
 			for _, r := range rivals {
 				line += fmt.Sprintf(" %s:%s by %s", what, names[r.Key], names[string(r.Author)])
@@ -60,6 +62,7 @@ func TestHistoryAfterSplit(t *testing.T) {
 		names[p.Key()] = fmt.Sprint("p", i)
 		return p
 	}
+
 	both, gone, repinned := pin(1, "old"), pin(2, "gone"), pin(3, "again")
 	c.Commit(s[0], crdtstatetest.PinOp(both), crdtstatetest.PinOp(gone), crdtstatetest.PinOp(repinned))
 	c.Pull(s[1], s[0])
@@ -79,11 +82,13 @@ func TestHistoryAfterSplit(t *testing.T) {
 	if !slices.Equal(lines, want) {
 		t.Errorf("at ann's:\n%s\nwant\n%s", strings.Join(lines, "\n"), strings.Join(want, "\n"))
 	}
+
 	lines, _ = history(t, s[1], names, pinset.LogPosition{})
 	want = []string{"ann beside +p1 rivals:p1 by bob not ann", "ann beside -p2(gone) -p3(again) stays:p3 by bob"}
 	if tail := lines[len(lines)-2:]; !slices.Equal(tail, want) {
 		t.Errorf("at bob's:\n%s\nwant\n%s", strings.Join(tail, "\n"), strings.Join(want, "\n"))
 	}
+
 	// The next delta has the deltas of both sides as ancestors. It updates a pin, which is
 	// not listed as a removal.
 	c.Commit(s[0], crdtstatetest.PinOp(pin(1, "after")))

@@ -113,6 +113,7 @@ func (x *index) count(storeKey, value []byte, change int32) error {
 	if err != nil {
 		return err
 	}
+
 	x.pins += int(change)
 	for _, t := range appendTerms(make([]term, 0, 4), &p) {
 		e := indexEntry{t, startOf(storeKey), change}
@@ -160,6 +161,7 @@ func (x *index) fill(db store.DB) error {
 	if x.next == nil {
 		return nil
 	}
+
 	_, end, _ := merge.PinsAfter("") // the empty key is valid
 	read, more := 0, false
 	err := db.Scan(bytes.Clone(x.next), end, func(k, v []byte) error {
@@ -173,6 +175,7 @@ func (x *index) fill(db store.DB) error {
 		if err != nil {
 			return err
 		}
+
 		read++
 		x.next = append(append(x.next[:0], k...), 0)
 		return nil
@@ -195,6 +198,7 @@ func (x *index) lookUp(t term, from []byte) (found []keyStart, common, complete 
 	if x.next != nil {
 		return nil, false, false
 	}
+
 	x.entries.AscendGreaterOrEqual(indexEntry{term: t, at: startOf(from)}, func(e indexEntry) bool {
 		if e.term != t {
 			return false
@@ -226,11 +230,13 @@ func (s *State) candidates(ctx context.Context, q *pinset.PinQuery, after string
 	if q.Sized {
 		finish = s.addSizes
 	}
+
 	t, isIndexed := termOf(q)
 	from, _, err := merge.PinsAfter(after)
 	if !isIndexed || err != nil {
 		return s.pins(ctx, after, finish) // it also reports an invalid key
 	}
+
 	return func(yield func(pinset.Pin, error) bool) {
 		found, common, err := s.lookUp(ctx, t, from)
 		switch {
@@ -241,6 +247,7 @@ func (s *State) candidates(ctx context.Context, q *pinset.PinQuery, after string
 			s.pins(ctx, after, finish)(yield)
 			return
 		}
+
 		for _, at := range found {
 			first, end := at.bounds()
 			if bytes.Compare(first, from) < 0 {

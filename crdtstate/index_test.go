@@ -27,6 +27,7 @@ func checkIndex(t testing.TB, s *crdtstate.State) {
 		}
 		queries = append(queries, pinset.PinQuery{Name: p.Name}, pinset.PinQuery{Owner: p.Owner, Owned: true})
 	}
+
 	for _, q := range queries {
 		if diff := cmp.Diff(plain(t, s, q), listed(t, s, q)); diff != "" {
 			t.Fatalf("%+v (-scan +list)\n%s", q, diff)
@@ -51,6 +52,7 @@ func TestIndexIsFilledDuringChanges(t *testing.T) {
 			c.Commit(s, ops...)
 		}
 	})
+
 	listed(t, s, pinset.PinQuery{Name: "0"})
 	writer.Wait()
 	for name := range 3 {
@@ -77,6 +79,7 @@ func TestQueriesDoNotReadAllPins(t *testing.T) {
 			t.Errorf("%+v: %.0f allocations", q, n)
 		}
 	}
+
 	for p, err := range s.QueryPins(t.Context(), pinset.PinQuery{Kind: pinset.ArchivePins, Sized: true}) {
 		if err != nil || p.Size != 1<<20 {
 			t.Errorf("size %d, error %v; want the published size", p.Size, err)
@@ -114,6 +117,7 @@ func BenchmarkIndex(b *testing.B) {
 		}
 		c.Commit(s, ops...)
 	}
+
 	q, began := pinset.PinQuery{Name: "an item of the collection 00000007"}, time.Now()
 	listed(b, s, q)
 	filling := time.Since(began)
@@ -122,6 +126,7 @@ func BenchmarkIndex(b *testing.B) {
 			b.Fatal(got)
 		}
 	}
+
 	with := heapInUse()
 	s.ResetIndex()
 	b.ReportMetric(float64(with-heapInUse())/1e6, "index-MB")

@@ -25,6 +25,7 @@ func TestVectorCoversOnlySeenChanges(t *testing.T) {
 			t.Errorf("%s: known up to %d, want %d", what, got, seq)
 		}
 	}
+
 	common := pin(b, 0)
 	twin := c.Open(1)
 	c.Pull(twin, b)

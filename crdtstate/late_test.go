@@ -18,12 +18,14 @@ func epochLike(t *testing.T, c *crdtstatetest.Cluster, s *crdtstate.State) *epoc
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = e.Close() })
 	for _, b := range logOf(t, s) {
 		if err := e.Admit(blocklog.Trusted(b)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if _, err := e.Commit(false); err != nil {
 		t.Fatal(err)
 	}

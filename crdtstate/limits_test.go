@@ -104,16 +104,19 @@ func TestByteLimit(t *testing.T) {
 		if !named(s[0], "state-rate-limit", c.ID(2).String()) {
 			t.Errorf("health: %v", s[0].Health())
 		}
+
 		// Another member builds on a delayed delta. Its own delta and the delayed ones are
 		// admitted together.
 		if _, err := receiveHeads(s[1], cids[n+5:n+6], raws[:n+6]...); err != nil {
 			t.Fatal(err)
 		}
+
 		r := c.Commit(s[1], crdtstatetest.PinOp(crdtstatetest.Pin(100_000)))
 		c.Pull(s[0], s[1])
 		if ok, _ := s[0].Known(context.Background(), r.Head); !ok {
 			t.Error("a delta on which another member has built was not admitted")
 		}
+
 		agree(t, s[0], s[1])
 		for minutes := 0; ; minutes++ { // in the end, all deltas are admitted
 			if _, err = receiveHeads(s[0], heads, raws...); err == nil {
@@ -124,6 +127,7 @@ func TestByteLimit(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 		}
+
 		if got, want := s[0].Summary().Blocks, before+uint64(len(chain))+1; got != want {
 			t.Errorf("%d blocks, want %d", got, want)
 		}
@@ -167,6 +171,7 @@ func TestMoreHeadsThanParents(t *testing.T) {
 	if _, err := receiveHeads(s[0], heads, raws...); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 2 {
 		c.Commit(s[0], crdtstatetest.PinOp(crdtstatetest.Pin(200_000+i)))
 	}
@@ -189,6 +194,7 @@ func TestFloodedMembersAreNotDelayed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for i := range 12 {
 		from := s[i%3]
 		r := c.Commit(from, crdtstatetest.PinOp(crdtstatetest.Pin(100_000+i)))

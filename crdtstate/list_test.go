@@ -32,6 +32,7 @@ func plain(t testing.TB, s *crdtstate.State, q pinset.PinQuery) (out []string) {
 			pins = append(pins, p)
 		}
 	}
+
 	slices.SortFunc(pins, func(a, b pinset.Pin) int {
 		return pinset.CursorAt(q.Order, &a).Compare(pinset.CursorAt(q.Order, &b))
 	})
@@ -77,6 +78,7 @@ func someOp(rng *rand.Rand) pinset.Op {
 	if rng.Intn(4) == 0 {
 		return crdtstatetest.UnpinOp(p)
 	}
+
 	p.Name, p.Created = someName(rng), time.Unix(int64(rng.Intn(7)-2)*1000, 0)
 	if rng.Intn(5) == 0 {
 		p.Created = time.Time{}
@@ -84,6 +86,7 @@ func someOp(rng *rand.Rand) pinset.Op {
 	if rng.Intn(4) == 0 {
 		p.ExpireAt = time.Unix(1<<32, 0)
 	}
+
 	p.Split = rng.Intn(4) == 0 && !p.IsPart()
 	p.Tags = [][]string{nil, {"x"}, {"y"}, {"x", "y"}}[rng.Intn(4)]
 	p.Normalise()
@@ -109,6 +112,7 @@ func someQuery(rng *rand.Rand) pinset.PinQuery {
 	case 6:
 		q.Kind = pinset.PinKind(1 + rng.Intn(2))
 	}
+
 	if rng.Intn(4) == 0 {
 		q.Owner, q.Owned = []string{"", "ann", "o"}[rng.Intn(3)], true
 	}
@@ -152,6 +156,7 @@ func TestListsMatchAScan(t *testing.T) {
 				}
 			}
 		}
+
 		checkOrders(t, s[0])
 		checkOrders(t, s[1])
 	}
@@ -172,6 +177,7 @@ func TestListContinuesDuringChanges(t *testing.T) {
 			c.Commit(s, crdtstatetest.PinOp(p))
 			stays[p.Key()] = true
 		}
+
 		seen := map[string]int{}
 		q := pinset.PinQuery{Order: o}
 		for more := true; more; {
@@ -189,6 +195,7 @@ func TestListContinuesDuringChanges(t *testing.T) {
 					break
 				}
 			}
+
 			_, _ = s.Commit(t.Context(), someOp(rng)) // change another pin between two pages
 			again, err := pinset.ParseCursor(q.After.String())
 			if err != nil {
@@ -196,11 +203,13 @@ func TestListContinuesDuringChanges(t *testing.T) {
 			}
 			q.After = again
 		}
+
 		for k := range stays {
 			if seen[k] != 1 {
 				t.Errorf("by %s: %s was seen %d times", o, k, seen[k])
 			}
 		}
+
 		q.Order = (o + 1) % 3
 		for _, err := range s.QueryPins(t.Context(), q) {
 			if pinset.KindOf(err) != pinset.KindInvalid {
@@ -225,6 +234,7 @@ func TestRestoredValueIsListed(t *testing.T) {
 	if got := listed(t, s[0], pinset.PinQuery{Order: pinset.ByName, Name: "z"}); len(got) != 1 {
 		t.Fatalf("listed %q", got)
 	}
+
 	c.Commit(s[1], crdtstatetest.UnpinOp(p)) // only removes "z", because s[1] does not have the other value
 	c.Pull(s[0], s[1])
 	if got := listed(t, s[0], pinset.PinQuery{Order: pinset.ByName, Name: "a"}); len(got) != 1 {
@@ -277,6 +287,7 @@ func TestSizedPinsContainPublishedSizes(t *testing.T) {
 		c.Commit(s, ops...)
 		want[p.Key()] = p.Size
 	}
+
 	c.Commit(s, crdtstate.SizeOp(crdtstatetest.CID(5000), 9)) // not pinned
 	got := map[string]uint64{}
 	for p, err := range s.SizedPins(t.Context(), "") {
@@ -285,6 +296,7 @@ func TestSizedPinsContainPublishedSizes(t *testing.T) {
 		}
 		got[p.Key()] = p.Size
 	}
+
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

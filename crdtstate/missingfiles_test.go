@@ -25,10 +25,12 @@ func later(t *testing.T, store string) crdtstate.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.Enter(s, 0)
 	for n := range 30 {
 		c.Commit(s, sixty(n))
 	}
+
 	s.Compact()
 	time.Sleep(time.Minute)
 	if s.Epoch() != 1 {
@@ -65,6 +67,7 @@ func TestRemovedFiles(t *testing.T) {
 					if err := os.Rename(path, keep); err != nil {
 						t.Fatal(err)
 					}
+
 					copied := os.CopyFS(path, os.DirFS(keep))
 					if raw, err := os.ReadFile(keep); err == nil {
 						copied = os.WriteFile(path, raw, 0o600)
@@ -72,6 +75,7 @@ func TestRemovedFiles(t *testing.T) {
 					if err := errors.Join(copied, do.harm(path)); err != nil {
 						t.Fatal(err)
 					}
+
 					for range 2 {
 						s, err := crdtstate.Open(t.Context(), cfg)
 						if err == nil {
@@ -81,6 +85,7 @@ func TestRemovedFiles(t *testing.T) {
 							t.Errorf("refused, without the place or without what to do: %v", err)
 						}
 					}
+
 					if err := errors.Join(os.RemoveAll(path), os.Rename(keep, path)); err != nil {
 						t.Fatal(err)
 					}
@@ -122,6 +127,7 @@ func TestPauseSigning(t *testing.T) {
 			if empty {
 				p.cfg.Dir = t.TempDir()
 			}
+
 			p.cfg.PauseSigning = true
 			s := p.open(t)
 			defer s.Close()
@@ -131,6 +137,7 @@ func TestPauseSigning(t *testing.T) {
 			if h := s.Health(); len(h) != 1 || h[0].Severity != health.Info {
 				t.Errorf("an error right after joining: %+v", h)
 			}
+
 			s.PausedSince(time.Now().Add(-time.Hour))
 			if h := s.Health(); len(h) != 1 || h[0].Severity != health.Error {
 				t.Errorf("after an hour without a member: %+v", h)

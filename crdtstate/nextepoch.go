@@ -39,6 +39,7 @@ func (s *State) buildNext(ctx context.Context, frontier []*compaction.Proposal) 
 	for _, p := range frontier {
 		heads, members = append(heads, p.Heads...), append(members, p.Author)
 	}
+
 	for _, h := range heads {
 		if known, err := s.Known(ctx, h); err != nil {
 			return err
@@ -46,6 +47,7 @@ func (s *State) buildNext(ctx context.Context, frontier []*compaction.Proposal) 
 			return fmt.Errorf("the compaction waits for block %s from another member: %w", h, ErrIncomplete)
 		}
 	}
+
 	if err := s.Sync(ctx); err != nil { // an acknowledgement promises that all blocks that the snapshot replaces are on disk
 		return err
 	}
@@ -59,10 +61,12 @@ func (s *State) buildNext(ctx context.Context, frontier []*compaction.Proposal) 
 			err = errors.Join(err, db.Close(), s.cfg.Disk.RemoveOthers(s.Epoch()))
 		}
 	}()
+
 	installer, err := epoch.NewInstaller(db, s.cfg.Founding.ID())
 	if err != nil {
 		return err
 	}
+
 	snapshot, control, err := epoch.BuildSnapshot(ctx, s.read, number, heads, installer.Put)
 	if err != nil {
 		return err
@@ -73,10 +77,12 @@ func (s *State) buildNext(ctx context.Context, frontier []*compaction.Proposal) 
 	if err := installer.Install(ctx, snapshot); err != nil {
 		return err
 	}
+
 	e, err := epoch.Open(db, s.founding())
 	if err != nil {
 		return err
 	}
+
 	s.next = &nextEpoch{number: number, epoch: e, root: [32]byte(snapshot.Hash())}
 	return nil
 }
@@ -156,6 +162,7 @@ func (s *State) keepRejected() (err error) {
 			return err
 		}
 	}
+
 	forked = slices.DeleteFunc(forked, func(b blocklog.Checked) bool {
 		// Without a skipped epoch, copyTail has already kept this peer's blocks. And a peer that
 		// has noticed its restore has signed nothing since.
@@ -170,12 +177,14 @@ func (s *State) replaceEpoch(ctx context.Context) error {
 	if old == nil {
 		return err
 	}
+
 	c := &s.compactor
 	c.mu.Lock()
 	c.requested = false
 	saveErr := s.saveCompactor(c.records, nil, c.root)
 	c.frontier = nil
 	c.mu.Unlock()
+
 	// Nobody waits while the old epoch is deleted, because the new one is already in use.
 	if err := errors.Join(saveErr, old.Close(), s.cfg.Disk.RemoveOthers(n.number)); err != nil {
 		s.log.Warn("cannot delete the files from before the compaction", "epoch", n.number, "err", err)
@@ -207,10 +216,12 @@ func (s *State) swapEpochs(ctx context.Context) (old *epoch.Epoch, err error) {
 	if err := n.epoch.Sync(); err != nil {
 		return nil, err
 	}
+
 	canDiffer := n.downloaded || n.differs
 	if !canDiffer && n.epoch.Digest() != s.epoch.Digest() {
 		return nil, fmt.Errorf("no pin is lost, but please report this bug: compacting the history would change the pins (%d before, %d after)", s.epoch.Pins(), n.epoch.Pins())
 	}
+
 	s.next = nil
 	if err := s.cfg.Disk.SetCurrent(n.number); err != nil {
 		// After this error, the file CURRENT may name the old or the new epoch. Both contain all
@@ -218,6 +229,7 @@ func (s *State) swapEpochs(ctx context.Context) (old *epoch.Epoch, err error) {
 		// names.
 		return nil, errors.Join(s.writeFailed(err), n.epoch.Close())
 	}
+
 	old = s.epoch
 	s.swap.Lock()
 	s.epoch, s.number = n.epoch, n.number
@@ -226,6 +238,7 @@ func (s *State) swapEpochs(ctx context.Context) (old *epoch.Epoch, err error) {
 	if canDiffer {
 		s.feeds.rescan()
 	}
+
 	wait.Signal(s.queue.wake)
 	s.log.Info("compacted the history", "epoch", n.number, "pins", n.epoch.Pins(), "blocks", n.epoch.Blocks())
 	return old, err

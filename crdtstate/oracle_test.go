@@ -30,6 +30,7 @@ func replay(log []*blocklog.Block) (values map[string][]byte, live map[string][]
 			removed[e.Key+" "+e.Id] = true
 		}
 	}
+
 	values, live = map[string][]byte{}, map[string][]cid.Cid{}
 	height := map[string]uint64{}
 	for _, b := range log {
@@ -63,19 +64,24 @@ func check(t testing.TB, s *crdtstate.State) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	values, live, err := s.KeyStates()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	wantValues, wantLive := replay(log)
+
 	// The values in the key states match those of the replay.
 	if diff := cmp.Diff(wantValues, values); diff != "" {
 		t.Fatalf("values differ from the replay (-replay +state):\n%s", diff)
 	}
+
 	// The key states and the replay have the same live elements.
 	if diff := cmp.Diff(names(wantLive), names(live)); diff != "" {
 		t.Fatalf("live elements differ from the replay (-replay +state):\n%s", diff)
 	}
+
 	// Each block comes after its parents, and the heads are the blocks without children.
 	tips, pins := map[cid.Cid]bool{}, uint64(0)
 	for _, b := range log {
@@ -92,17 +98,20 @@ func check(t testing.TB, s *crdtstate.State) {
 			tips[b.CID] = slices.Contains(s.Summary().Heads, b.CID) // blocks in the snapshot have no parents here, so use the heads of the state
 		}
 	}
+
 	var want []cid.Cid
 	for c, tip := range tips {
 		if tip {
 			want = append(want, c)
 		}
 	}
+
 	slices.SortFunc(want, func(a, b cid.Cid) int { return strings.Compare(a.KeyString(), b.KeyString()) })
 	got := s.Summary()
 	if !slices.Equal(want, got.Heads) {
 		t.Fatalf("heads %v, tips of the log are %v", got.Heads, want)
 	}
+
 	var sum epoch.SetHash
 	for k, v := range values {
 		sum.Add(epoch.HashEntry(k, v))
@@ -114,6 +123,7 @@ func check(t testing.TB, s *crdtstate.State) {
 			t.Fatalf("key %s was written", k)
 		}
 	}
+
 	if sum.Digest() != got.Digest || got.Count != pins || got.Blocks != uint64(len(log)) {
 		t.Fatalf("summary %v of %d blocks; the state has %d pins in %d blocks, digest %x", got, got.Blocks, pins, len(log), sum.Digest())
 	}
@@ -139,6 +149,7 @@ func checkVector(t testing.TB, s *crdtstate.State, log []*blocklog.Block) {
 	for id, seq := range s.SnapshotSeqs() {
 		want[id.String()] = seq
 	}
+
 	for _, b := range log {
 		want[b.Author.String()] = max(want[b.Author.String()], b.Seq)
 	}
@@ -146,6 +157,7 @@ func checkVector(t testing.TB, s *crdtstate.State, log []*blocklog.Block) {
 	for id, p := range s.Vector() {
 		got[id.String()] = p.Seq
 	}
+
 	if !maps.Equal(want, got) {
 		t.Fatalf("vector %v, want %v", got, want)
 	}
@@ -160,6 +172,7 @@ func checkList(t testing.TB, s *crdtstate.State, values map[string][]byte) {
 			want = append(want, k)
 		}
 	}
+
 	slices.Sort(want)
 	for p, err := range s.Pins(context.Background(), "") {
 		if err != nil {
@@ -167,6 +180,7 @@ func checkList(t testing.TB, s *crdtstate.State, values map[string][]byte) {
 		}
 		got = append(got, p.Key())
 	}
+
 	if !slices.Equal(want, got) {
 		t.Fatalf("listed %v\nwant %v", got, want)
 	}

@@ -30,6 +30,7 @@ func TestPowerCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	c.Enter(s, 0)
 	var mu sync.Mutex
 	acked := map[int]string{}
@@ -43,6 +44,7 @@ func TestPowerCut(t *testing.T) {
 			mu.Unlock()
 		}
 	})
+
 	for w := range 3 {
 		wg.Go(func() {
 			i := 0
@@ -59,6 +61,7 @@ func TestPowerCut(t *testing.T) {
 			}
 		})
 	}
+
 	rng := rand.New(rand.NewPCG(1, 2))
 	for cut := range sizetest.Pick(8, 8, 25) {
 		for range 20 + rng.IntN(20) {
@@ -74,11 +77,13 @@ func TestPowerCut(t *testing.T) {
 		dead := fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
 		powerUp(t, cfg, dead, cut, want, announced)
 	}
+
 	close(turns)
 	wg.Wait()
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
+
 	reader.Wait()
 	t.Logf("%d acknowledged in all", len(acked))
 }
@@ -90,12 +95,14 @@ func powerUp(t *testing.T, cfg crdtstate.Config, fs vfs.FS, cut int, want []int,
 		t.Fatalf("cut %d: %v", cut, err)
 	}
 	defer s.Close()
+
 	check(t, s)
 	for _, n := range want {
 		if _, err := s.Pin(context.Background(), crdtstatetest.CID(n), ""); err != nil {
 			t.Fatalf("cut %d: acknowledged pin %d of %d: %v", cut, n, len(want), err)
 		}
 	}
+
 	for _, h := range heads {
 		if ok, err := s.Known(context.Background(), h); err != nil || !ok {
 			t.Fatalf("cut %d: announced head %s: known %v, %v", cut, h, ok, err)
@@ -149,10 +156,12 @@ func TestPartlyWrittenBatch(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer s.Close()
+
 			c.Enter(s, 0)
 			for i := range 4 {
 				c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(i)), crdtstatetest.PinOp(crdtstatetest.Pin(i+1)))
 			}
+
 			ops := []pinset.Op{
 				crdtstatetest.UnpinOp(crdtstatetest.Pin(0)), crdtstatetest.PinOp(crdtstatetest.Pin(3)),
 				crdtstatetest.UnpinOp(crdtstatetest.Pin(2)), crdtstatetest.PinOp(crdtstatetest.Pin(9)),
@@ -166,20 +175,24 @@ func TestPartlyWrittenBatch(t *testing.T) {
 			if len(s.Health()) != 1 {
 				t.Errorf("health %+v", s.Health())
 			}
+
 			// Either the background sync or the next write opens the store again.
 			if keep%4 < 2 {
 				flush(t, s)
 			}
+
 			c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(20)))
 			check(t, s)
 			if len(s.Health()) != 0 {
 				t.Errorf("health after recovery %+v", s.Health())
 			}
+
 			again, err := crdtstate.OpenOver(c.Config(0), func() (store.DB, error) { return db, nil }, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer again.Close()
+
 			check(t, again)
 			agree(t, s, again)
 		})

@@ -27,6 +27,7 @@ func (s *State) Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, e
 	if err := ctx.Err(); err != nil {
 		return pinset.Pin{}, err
 	}
+
 	key := pinset.Key(c, owner)
 	var state merge.KeyState
 	err := s.read(func(e *epoch.Epoch) (err error) {
@@ -50,6 +51,7 @@ func (s *State) PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+
 	from, to := merge.PinsOf(c)
 	var pins []pinset.Pin
 	err := s.read(func(e *epoch.Epoch) error {
@@ -166,6 +168,7 @@ func (s *State) Records(ctx context.Context, prefix string) (map[string][]byte, 
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err
 	}
+
 	out := map[string][]byte{}
 	return out, s.read(func(e *epoch.Epoch) error {
 		return e.DB().Scan(from, store.PrefixEnd(from), func(k, v []byte) error {
@@ -188,6 +191,7 @@ func (s *State) Origin(ctx context.Context, key string) (author peer.ID, seq uin
 	if err := ctx.Err(); err != nil {
 		return "", 0, err
 	}
+
 	err = s.read(func(e *epoch.Epoch) error {
 		c, err := merge.ReadKeyState(e.DB(), key)
 		if err != nil {
@@ -219,6 +223,7 @@ func (s *State) QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pins
 			}
 			return
 		}
+
 		for p, err := range s.candidates(ctx, &q, q.After.Key) {
 			if err == nil && !q.Match(&p) {
 				continue
@@ -269,6 +274,7 @@ func (s *State) sortedPage(ctx context.Context, q pinset.PinQuery, size int) (pa
 			page, more = page[:size], true
 		}
 	}
+
 	for p, err := range s.candidates(ctx, &q, "") {
 		if err != nil {
 			return nil, false, err
@@ -276,6 +282,7 @@ func (s *State) sortedPage(ctx context.Context, q pinset.PinQuery, size int) (pa
 		if !q.Match(&p) {
 			continue
 		}
+
 		at := pinset.CursorAt(q.Order, &p)
 		if !q.After.IsZero() && at.Compare(q.After) <= 0 || more && at.Compare(page[size-1].at) > 0 {
 			continue
@@ -284,6 +291,7 @@ func (s *State) sortedPage(ctx context.Context, q pinset.PinQuery, size int) (pa
 			sortAndCut()
 		}
 	}
+
 	sortAndCut()
 	return page, more, nil
 }

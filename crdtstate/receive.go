@@ -32,6 +32,7 @@ func (s *State) Receive(ctx context.Context, heads []cid.Cid, nextBlock func() (
 	arrived := context.WithoutCancel(ctx) // the time limit of the transfer must not prevent this peer from storing the blocks that have arrived
 	reading, stopReading := context.WithCancelCause(ctx)
 	defer stopReading(nil)
+
 	groups := make(chan [][]byte, groupsAhead)
 	var readErr, stageErr error
 	go func() {
@@ -42,6 +43,7 @@ func (s *State) Receive(ctx context.Context, heads []cid.Cid, nextBlock func() (
 			groups <- raws
 		}
 	}()
+
 	checked := make(chan []blocklog.Checked) // unbuffered, because decoded blocks can need far more memory than encoded ones
 	go s.check(groups, checked)
 	for group := range checked { // drain the channel, so that both goroutines end before Receive returns
@@ -52,6 +54,7 @@ func (s *State) Receive(ctx context.Context, heads []cid.Cid, nextBlock func() (
 			stopReading(io.EOF) // with this cause, the stop does not count as a read error
 		}
 	}
+
 	if errors.Is(readErr, io.EOF) && !errors.Is(readErr, io.ErrUnexpectedEOF) {
 		readErr = nil
 	}
@@ -138,6 +141,7 @@ func (d *delivery) stage(ctx context.Context, b blocklog.Checked) error {
 		d.postpone(&b, why)
 		return nil
 	}
+
 	for _, p := range b.Parents {
 		if _, ok := d.staged[p]; ok {
 			continue
@@ -148,6 +152,7 @@ func (d *delivery) stage(ctx context.Context, b blocklog.Checked) error {
 			return fmt.Errorf("block %s: parent %s: %w", b.CID, p, ErrIncomplete)
 		}
 	}
+
 	d.staged[b.CID] = len(d.blocks)
 	d.blocks = append(d.blocks, &b)
 	d.newBytes, d.newCount = d.newBytes+len(b.Raw), d.newCount+1
@@ -254,6 +259,7 @@ func (d *delivery) keepUnconfirmed() error {
 		rest = append(rest, b)
 		bytes += len(b.Raw)
 	}
+
 	clear(d.blocks[len(rest):])
 	d.blocks = rest
 	if bytes > maxDelayedBytes && d.hasDelayed() {
@@ -274,6 +280,7 @@ func (d *delivery) admitSome(i int) (int, error) {
 	if err := s.prepareWrite(); err != nil {
 		return i, err
 	}
+
 	var refused error
 	for ; i < len(d.blocks) && refused == nil && !s.epoch.Full(); i++ {
 		err := d.admitIfMember(d.blocks[i])
@@ -283,6 +290,7 @@ func (d *delivery) admitSome(i int) (int, error) {
 			return i, s.writeFailed(err)
 		}
 	}
+
 	result, err := s.epoch.Commit(false)
 	if err == nil {
 		d.admitted += result.Blocks
@@ -294,6 +302,7 @@ func (d *delivery) admitSome(i int) (int, error) {
 	if result.Blocks > 0 {
 		s.syncer.schedule()
 	}
+
 	s.coverForeignHeads()
 	return i, refused
 }
@@ -336,6 +345,7 @@ func (d *delivery) isByMember(b *blocklog.Checked) (bool, error) {
 	if authority.IsMember(b.Author) {
 		return true, nil
 	}
+
 	key := identity.MemberKey(b.Author)
 	for _, change := range b.Changes {
 		if change.Key == key && !change.Tombstone {
@@ -343,6 +353,7 @@ func (d *delivery) isByMember(b *blocklog.Checked) (bool, error) {
 			return err == nil, nil
 		}
 	}
+
 	// The former steward may have evicted the new one, whom this peer has accepted.
 	term, ok := charterTerm(b)
 	return ok && term > authority.Term(), nil
@@ -358,6 +369,7 @@ func (d *delivery) admit(top *blocklog.Checked) error {
 			d.postpone(b, why)
 			continue
 		}
+
 		reused := b.Seq <= d.s.epoch.Seq(b.Author)
 		err := d.s.epoch.Admit(*b)
 		switch {
@@ -378,6 +390,7 @@ func (d *delivery) admit(top *blocklog.Checked) error {
 		default:
 			return err
 		}
+
 		d.blocks[d.staged[c]] = nil
 		delete(d.staged, c)
 	}
@@ -401,6 +414,7 @@ func (d *delivery) withAncestors(top cid.Cid) []cid.Cid {
 			}
 		}
 	}
+
 	out := make([]cid.Cid, len(reversed))
 	for k, i := range reversed {
 		out[len(reversed)-1-k] = d.blocks[i].CID
@@ -426,6 +440,7 @@ func (d *delivery) finish(ctx context.Context, stageErr, readErr error) (int, er
 	if err == nil && complete {
 		err = d.refuseUnconfirmed(ctx)
 	}
+
 	err = errors.Join(err, readErr, d.refused)
 	d.s.claims.add(d.claimed)
 	if err == nil && len(d.claimed) > 0 {

@@ -40,6 +40,7 @@ func TestInterruptedDelivery(t *testing.T) {
 		if n != cut || !errors.Is(err, errCut) {
 			t.Fatalf("cut after %d: admitted %d, %v", cut, n, err)
 		}
+
 		check(t, x)
 		c.Pull(x, s[2])
 		check(t, x)
@@ -54,6 +55,7 @@ func TestInvalidDeliveries(t *testing.T) {
 	for i := range 5 {
 		c.Commit(s[0], crdtstatetest.PinOp(crdtstatetest.Pin(i)))
 	}
+
 	log := logOf(t, s[0])
 	other := crdtstatetest.New(t, 1)
 	foreign := logOf(t, other.Founded())
@@ -143,15 +145,18 @@ func TestSendOnlyMissingBlocks(t *testing.T) {
 	for i := range 400 {
 		c.Commit(s[0], crdtstatetest.PinOp(crdtstatetest.Pin(i)))
 	}
+
 	c.Pull(s[1], s[0])
 	for i := range 30 {
 		c.Commit(s[0], crdtstatetest.PinOp(crdtstatetest.Pin(1000+i)))
 		c.Commit(s[1], crdtstatetest.PinOp(crdtstatetest.Pin(2000+i)))
 	}
+
 	haves, err := s[1].Haves(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sent := 0
 	seen := map[cid.Cid]bool{}
 	err = s[0].Send(ctx, s[0].Summary().Heads, haves, func(raw []byte) error {
@@ -159,12 +164,14 @@ func TestSendOnlyMissingBlocks(t *testing.T) {
 		if err != nil {
 			return err
 		}
+
 		for _, p := range b.Parents {
 			known, err := s[1].Known(ctx, p)
 			if err != nil || !known && !seen[p] {
 				t.Errorf("block %s before its parent %s: %v", b.CID, p, err)
 			}
 		}
+
 		seen[b.CID] = true
 		sent++
 		return nil
@@ -200,6 +207,7 @@ func TestInterruptedDeliverySendsNothingTwice(t *testing.T) {
 			c.Pull(b, a)
 		}
 	}
+
 	c.Pull(a, b)
 	c.Pull(b, a)
 	total := int(a.Summary().Blocks)
@@ -210,6 +218,7 @@ func TestInterruptedDeliverySendsNothingTwice(t *testing.T) {
 		if err := a.Send(ctx, heads, nil, func(raw []byte) error { raws = append(raws, raw); return nil }); err != nil {
 			t.Fatal(err)
 		}
+
 		n, err := s.Receive(ctx, heads, func() ([]byte, error) {
 			if len(raws) == total-cut {
 				return nil, errCut
@@ -221,10 +230,12 @@ func TestInterruptedDeliverySendsNothingTwice(t *testing.T) {
 		if n != cut || !errors.Is(err, errCut) {
 			t.Fatalf("cut after %d deltas: %d are kept, %v", cut, n, err)
 		}
+
 		haves, err := s.Haves(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		sent := 0
 		if err := b.Send(ctx, heads, haves, func([]byte) error { sent++; return nil }); err != nil || sent != total-cut {
 			t.Errorf("cut after %d of %d deltas: the other sends %d, %v", cut, total, sent, err)

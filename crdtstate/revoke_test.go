@@ -47,6 +47,7 @@ func TestRevocation(t *testing.T) {
 	c := crdtstatetest.New(t, 4)
 	s := c.All()
 	founder, honest, apart, gone := s[0], s[1], s[2], s[3]
+
 	// The member writes two deltas before it is removed. Another peer merges them without
 	// knowing of the removal.
 	c.Commit(gone, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
@@ -58,6 +59,7 @@ func TestRevocation(t *testing.T) {
 	if n != 0 || !errors.Is(err, crdtstate.ErrRefused) {
 		t.Fatalf("late head of the removed author: %d, %v", n, err)
 	}
+
 	check(t, honest)
 	if len(honest.Health()) == 0 || !strings.Contains(honest.Health()[0].Title, c.ID(3).String()) {
 		t.Errorf("health does not name the author: %+v", honest.Health())
@@ -69,6 +71,7 @@ func TestRevocation(t *testing.T) {
 	if ok, err := honest.Known(context.Background(), before.Head); err != nil || !ok {
 		t.Fatalf("an ancestor of a member's head: known %v, %v", ok, err)
 	}
+
 	c.Pull(founder, honest)
 	c.Pull(apart, founder)
 	c.Pull(founder, apart)
@@ -76,6 +79,7 @@ func TestRevocation(t *testing.T) {
 	for _, x := range []*crdtstate.State{founder, honest, apart} {
 		check(t, x)
 	}
+
 	agree(t, founder, honest, apart)
 
 	// The removed member signs deltas with an old parent, deltas on top of the current heads,
@@ -87,6 +91,7 @@ func TestRevocation(t *testing.T) {
 			if n != 0 || !errors.Is(err, crdtstate.ErrRefused) {
 				t.Errorf("%s: %d, %v", name, n, err)
 			}
+
 			good := forge(t, c, x, func(*forgery) {})
 			n, err = receiveHeads(x, []cid.Cid{blocklog.CIDOf(good)}, raw, good)
 			if n != 1 || !errors.Is(err, crdtstate.ErrRefused) {
@@ -101,10 +106,12 @@ func TestRevocation(t *testing.T) {
 			check(t, x)
 		}
 	}
+
 	_, err = gone.Commit(context.Background(), crdtstatetest.PinOp(crdtstatetest.Pin(9)))
 	if err != nil {
 		t.Fatal("the removed member continues alone until it knows:", err)
 	}
+
 	c.Pull(gone, honest)
 	_, err = gone.Commit(context.Background(), crdtstatetest.PinOp(crdtstatetest.Pin(10)))
 	if pinset.KindOf(err) != pinset.KindForbidden {
@@ -123,12 +130,14 @@ func hostile(t *testing.T, c *crdtstatetest.Cluster, x *crdtstate.State) map[str
 			f.env.Seq = x.Vector()[c.ID(3)].Seq + 1
 		}
 	}
+
 	mine := 0
 	for i, b := range log {
 		if b.Author == c.ID(3) && mine == 0 {
 			mine = i
 		}
 	}
+
 	return map[string][]byte{
 		"on top of the present": forge(t, c, x, func(f *forgery) { f.key = c.Keys[3] }),
 		"back-dated":            forge(t, c, x, below(mine)),
@@ -161,6 +170,7 @@ func foreignHeadsAreCovered(t *testing.T, paused bool) {
 		cfg.PauseSigning = true
 		s[1] = c.OpenWith(cfg)
 	}
+
 	late := c.Commit(s[2], crdtstatetest.PinOp(crdtstatetest.Pin(1)))
 	c.Pull(s[1], s[2]) // now s[2] has signed the head of s[1]
 	remove(t, c, s[0], 0, 2)
@@ -171,6 +181,7 @@ func foreignHeadsAreCovered(t *testing.T, paused bool) {
 			t.Fatal(err)
 		}
 	}
+
 	deadline := time.After(time.Minute)
 	for covered := false; !covered; {
 		select {
@@ -184,10 +195,12 @@ func foreignHeadsAreCovered(t *testing.T, paused bool) {
 			t.Fatal("no delta on top of the head was announced")
 		}
 	}
+
 	c.Pull(s[0], s[1])
 	if ok, _ := s[0].Known(context.Background(), late.Head); !ok {
 		t.Error("not all peers know the head")
 	}
+
 	check(t, s[0])
 	agree(t, s[0], s[1])
 }
@@ -204,6 +217,7 @@ func TestNewerFeatureLevel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.Commit(s, pinset.Op{Key: identity.FormatKey, Value: level})
 	x := c.Open(1)
 	c.Pull(x, s)
@@ -218,6 +232,7 @@ func TestNewerFeatureLevel(t *testing.T) {
 			t.Errorf("%s: %d, %v, want ErrNewerVersion", name, n, err)
 		}
 	}
+
 	h := x.Health()
 	if len(h) != 1 || h[0].Code != "state-version" || h[0].Advice != "update pinfold" {
 		t.Errorf("health %+v", h)

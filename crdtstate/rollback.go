@@ -38,10 +38,12 @@ func (s *State) checkRollback() (err error) {
 			return err
 		}
 	}
+
 	own, members := s.epoch.Seq(s.self), len(s.Authority().Members())
 	if s.Authority().IsMember(s.self) {
 		members--
 	}
+
 	reason, level := "", slog.LevelWarn
 	switch {
 	case s.cfg.PauseSigning:
@@ -54,6 +56,7 @@ func (s *State) checkRollback() (err error) {
 	case moved && members > 0:
 		reason = "the state directory was restored from a backup, or moved"
 	}
+
 	s.rollback.mu.Lock()
 	s.rollback.reason, s.rollback.signed, s.rollback.since = reason, signed, time.Now()
 	s.rollback.mu.Unlock()
@@ -78,6 +81,7 @@ func (s *State) allowSigning() error {
 			return err
 		}
 	}
+
 	s.rollback.mu.Lock()
 	defer s.rollback.mu.Unlock()
 	s.rollback.reason = ""
@@ -113,6 +117,7 @@ func (s *State) ResumeSigning(ctx context.Context, heads []cid.Cid) error {
 			return err
 		}
 	}
+
 	s.write.Lock()
 	defer s.write.Unlock()
 	if s.epoch == nil || s.writeErr != nil {
@@ -124,6 +129,7 @@ func (s *State) ResumeSigning(ctx context.Context, heads []cid.Cid) error {
 	if err := s.allowSigning(); err != nil {
 		return s.writeFailed(err)
 	}
+
 	s.log.Info("changes are possible again", "seq", s.epoch.Seq(s.self))
 	wait.Signal(s.queue.wake)
 	wait.Signal(s.compactor.wake)
@@ -139,6 +145,7 @@ func (s *State) keepUnsent() error {
 			s.log.Warn("cannot read an earlier state, so pins that only it has are missing", "dir", dir, "err", err)
 			continue
 		}
+
 		s.unsigned = true
 		err = errors.Join(s.epoch.KeepUnsent(old, s.self), s.epoch.RaiseSeq(s.self, old.Seq(s.self)), s.epoch.Sync(), old.Close())
 		if err != nil {
@@ -157,10 +164,12 @@ func (s *State) openEarlier(root string) (*epoch.Epoch, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	db, err := dir.Open(number)
 	if err != nil {
 		return nil, err
 	}
+
 	e, err := epoch.Open(db, s.founding())
 	if err != nil {
 		return nil, errors.Join(err, db.Close())

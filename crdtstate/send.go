@@ -80,6 +80,7 @@ func (s *State) Send(ctx context.Context, wanted, received []cid.Cid, yield func
 	if err != nil {
 		return err
 	}
+
 	for _, pos := range missing {
 		raw, err := s.readInEpoch(ctx, number, func(r *blocklog.Reader) ([]byte, error) { return r.Raw(pos) })
 		if err == nil {
@@ -130,6 +131,7 @@ func (s *State) Snapshot(ctx context.Context, root []byte, pieces int, yield fun
 	if !bytes.Equal(root, snapshot.Hash()) {
 		pieces = 0
 	}
+
 	for n := max(pieces, 0); n < snapshot.Pieces(); n++ {
 		raw, err := s.readInEpoch(ctx, number, func(r *blocklog.Reader) ([]byte, error) { return r.Piece(snapshot, n) })
 		if err == nil {

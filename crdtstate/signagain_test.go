@@ -50,19 +50,23 @@ func TestRejectedBlocksAreSignedAgain(t *testing.T) {
 				proposed = len(info.Next.Proposed)
 			}
 		}
+
 		c.stop(holds)
 		for range 3 {
 			c.sync(a, gone)
 			time.Sleep(6 * time.Second)
 		}
+
 		info, err := a.state.Info()
 		if err != nil || info.Epoch != 1 || info.Next == nil || len(info.Next.Acknowledged) != 2 || len(info.Next.Waiting) != 1 {
 			t.Fatalf("the second epoch is not held up: %+v, %v", info, err)
 		}
+
 		c.sync(a, back)
 		if !c.member(back) {
 			t.Fatal("it is not back")
 		}
+
 		c.sync(a, back)
 		c.sync(a, gone)
 		c.Commit(gone.state, three)
@@ -73,6 +77,7 @@ func TestRejectedBlocksAreSignedAgain(t *testing.T) {
 		if n := a.state.Summary().Count; n != 2 {
 			t.Fatalf("%d pins before the second epoch", n)
 		}
+
 		c.stop(gone)
 		c.remove(gone)
 		c.remove(holds)
@@ -93,6 +98,7 @@ func TestRejectedBlocksAreSignedAgain(t *testing.T) {
 				}
 			}
 		}
+
 		agree(t, a.state, back.state)
 		c.peers = []*testPeer{a, gone, holds, back}
 	})
@@ -105,6 +111,7 @@ func TestOldChangesAreSignedAgainFirst(t *testing.T) {
 	for n := range 3 {
 		c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(n)))
 	}
+
 	if err := s.KeepRejected(logOf(t, s)[1:]...); err != nil {
 		t.Fatal(err)
 	}
@@ -127,6 +134,7 @@ func TestSmallChangesAreSignedAgainTogether(t *testing.T) {
 	for n := range pins {
 		c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(n)))
 	}
+
 	if err := s.KeepRejected(logOf(t, s)[1:]...); err != nil {
 		t.Fatal(err)
 	}

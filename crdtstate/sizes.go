@@ -62,6 +62,7 @@ func readClaims(r *blocklog.Reader, c cid.Cid, state merge.KeyState) ([]sizeClai
 			latest[m.Author], metas[m.Author] = pos, m
 		}
 	}
+
 	claims := make([]sizeClaim, 0, len(latest))
 	for number, pos := range latest {
 		claim, value := sizeClaim{meta: metas[number]}, state.Value
@@ -176,6 +177,7 @@ func (s *State) addSizes(e *epoch.Epoch, pins []pinset.Pin) error {
 	if err != nil || len(states) == 0 {
 		return err
 	}
+
 	authority := s.Authority()
 	for i := range pins {
 		c := pinset.V1(pins[i].CID)

@@ -54,6 +54,7 @@ func TestWhichSizeCounts(t *testing.T) {
 				c.Commit(s[claim.by], crdtstate.SizeOp(p.CID, claim.bytes))
 				c.Pull(s[admin], s[claim.by])
 			}
+
 			if tc.evict {
 				f := s[admin].Subscribe()
 				defer f.Close()
@@ -62,6 +63,7 @@ func TestWhichSizeCounts(t *testing.T) {
 					t.Errorf("the feed does not report that sizes have changed: %+v", got)
 				}
 			}
+
 			c.Pull(s[writer], s[admin])
 			for _, x := range s[:2] {
 				if got, err := x.Size(t.Context(), p.CID); got != tc.want || err != nil {
@@ -86,6 +88,7 @@ func TestCompactionKeepsAllClaimedSizes(t *testing.T) {
 			c.Commit(c.peers[i+1].state, crdtstate.SizeOp(k, bytes))
 			c.meet(1, time.Second)
 		}
+
 		c.peers[0].state.Compact()
 		c.meet(6, 6*time.Second)
 		for _, p := range c.peers {

@@ -76,10 +76,12 @@ func split(t *testing.T, c *crdtstatetest.Cluster, s []*crdtstate.State, rng *ra
 				c.Pull(s[i], s[j])
 			}
 		}
+
 		if step%10 == 0 {
 			check(t, s[i])
 		}
 	}
+
 	for range 2 {
 		for i := range s {
 			for j := range s {
@@ -89,6 +91,7 @@ func split(t *testing.T, c *crdtstatetest.Cluster, s []*crdtstate.State, rng *ra
 			}
 		}
 	}
+
 	for _, x := range s {
 		check(t, x)
 	}
@@ -151,6 +154,7 @@ func TestOrderOfArrivalDoesNotMatter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// A delta with a wrong signature is refused at every position in the order.
 	forged := forge(t, c, s[0], func(f *forgery) { f.key = outsiderKey(t) })
 	for round := range 8 {
@@ -165,6 +169,7 @@ func TestOrderOfArrivalDoesNotMatter(t *testing.T) {
 				t.Fatalf("round %d: block %s: %d, %v", round, b.CID, n, err)
 			}
 		}
+
 		check(t, x)
 		agree(t, s[0], x)
 	}
@@ -216,6 +221,7 @@ func TestRemovalRemovesAllValues(t *testing.T) {
 		}
 		c.Commit(x, ops...)
 	}
+
 	for i := range crdtstate.MaxOps {
 		unpins = append(unpins, crdtstatetest.UnpinOp(crdtstatetest.Pin(i)))
 	}
@@ -228,6 +234,7 @@ func TestRemovalRemovesAllValues(t *testing.T) {
 	if heads := s[0].Summary().Heads; len(heads) != 1 || heads[0] != r.Head || s[0].Vector()[c.ID(0)].Seq != r.Seq {
 		t.Errorf("receipt %+v, heads %v", r, heads)
 	}
+
 	check(t, s[0])
 	c.Pull(s[1], s[0])
 	agree(t, s[0], s[1])
@@ -251,6 +258,7 @@ func TestExpiryKeepsLongerPins(t *testing.T) {
 			}
 		}
 	}
+
 	meet := func() { c.Pull(s[0], s[1]); c.Pull(s[1], s[0]) }
 
 	c.Commit(s[0], crdtstatetest.PinOp(lasting))
@@ -288,6 +296,7 @@ func TestRemovalKeepsNewerPins(t *testing.T) {
 	if _, err := s[0].Pin(t.Context(), old.CID, ""); err != nil {
 		t.Errorf("pinned again after the replacement: %v", err)
 	}
+
 	replaced = c.Commit(s[0], crdtstatetest.PinOp(next))
 	c.Commit(s[0], pinset.Op{Key: old.Key(), Before: replaced.Head})
 	if _, err := s[0].Pin(t.Context(), old.CID, ""); pinset.KindOf(err) != pinset.KindNotFound {
@@ -307,6 +316,7 @@ func TestRecursivePinWinsAfterSplit(t *testing.T) {
 		for n := range 5 {
 			c.Commit(s[1], crdtstatetest.PinOp(crdtstatetest.Pin(10+n)))
 		}
+
 		c.Commit(s[1], crdtstatetest.PinOp(direct))
 		c.Pull(s[2], s[first])
 		c.Pull(s[2], s[1-first])
@@ -319,6 +329,7 @@ func TestRecursivePinWinsAfterSplit(t *testing.T) {
 				t.Errorf("peer %d has the pin %+v, %v", i, p, err)
 			}
 		}
+
 		c.Commit(s[2], crdtstatetest.UnpinOp(direct))
 		if _, err := s[2].Pin(t.Context(), direct.CID, ""); pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("after the removal: %v", err)

@@ -142,15 +142,18 @@ func Open(ctx context.Context, cfg Config) (*State, error) {
 			CheckWritable: func() error { return store.CheckWritable(cfg.Dir, store.OpenSpace) },
 		}
 	}
+
 	s := &State{
 		cfg: cfg, self: cfg.Key.ID(), log: cfg.Log.With("component", "crdtstate"),
 		health: &problems{found: map[problemKey]*problem{}}, feeds: feeds{open: map[*Feed]struct{}{}, vector: pinset.Vector{}}, announced: make(chan Announcement, maxAnnounced),
 		queue: newCommitQueue(),
 	}
+
 	s.syncer.wake = make(chan struct{}, 1)
 	if err := s.load(); err != nil {
 		return nil, err
 	}
+
 	s.syncer.schedule() // the previous process may have ended before it synced all received deltas
 	s.coverForeignHeads()
 	wait.Signal(s.queue.wake)
@@ -169,6 +172,7 @@ func (s *State) load() error {
 	if err := store.CheckSpace(free); err != nil {
 		return err
 	}
+
 	s.quotas = quotas{defaultBurst, defaultRate, map[peer.ID]*rate.Limiter{}}
 	if s.number, err = s.currentEpoch(); err != nil {
 		return err
@@ -188,6 +192,7 @@ func (s *State) load() error {
 	if err != nil {
 		return errors.Join(err, s.epoch.Close())
 	}
+
 	s.saveFormat()
 	return nil
 }
@@ -241,6 +246,7 @@ func (s *State) Close() error {
 		s.background.Wait()
 		s.write.Lock()
 		defer s.write.Unlock()
+
 		s.swap.Lock()
 		defer s.swap.Unlock()
 		close(s.announced)

@@ -22,6 +22,7 @@ func TestPinsTravelBetweenMembers(t *testing.T) {
 	if r.Seq != 2 || r.Author != c.ID(0) || !r.Head.Defined() {
 		t.Fatalf("receipt %+v", r)
 	}
+
 	for _, x := range s[1:] {
 		c.Pull(x, s[0])
 		got, err := x.Pin(ctx, p.CID, "")
@@ -36,6 +37,7 @@ func TestPinsTravelBetweenMembers(t *testing.T) {
 			t.Fatalf("summary %v, want %v", x.Summary(), s[0].Summary())
 		}
 	}
+
 	c.Commit(s[2], crdtstatetest.UnpinOp(p))
 	c.Pull(s[0], s[2])
 	if _, err := s[0].Pin(ctx, p.CID, ""); pinset.KindOf(err) != pinset.KindNotFound {
@@ -57,18 +59,22 @@ func TestStoresReopen(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			c.Enter(s, 0)
 			for i := range 30 {
 				c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(i)))
 			}
+
 			want := s.Summary()
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
+
 			left := filepath.Join(cfg.Dir, "epoch-1") // the same as after a crash during a download
 			if err := os.Mkdir(left, 0o700); err != nil {
 				t.Fatal(err)
 			}
+
 			s = openOnDisk(t, cfg)
 			if _, err := os.Stat(left); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("an unfinished epoch after reopening: %v", err)
@@ -76,6 +82,7 @@ func TestStoresReopen(t *testing.T) {
 			if got := s.Summary(); got.String() != want.String() || got.Digest != want.Digest {
 				t.Errorf("after reopening %v, want %v", got, want)
 			}
+
 			n := 0
 			for _, err := range s.Pins(ctx, "") {
 				if err != nil {
@@ -83,6 +90,7 @@ func TestStoresReopen(t *testing.T) {
 				}
 				n++
 			}
+
 			if n != 30 {
 				t.Errorf("%d pins, want 30", n)
 			}
@@ -104,6 +112,7 @@ func TestFormatFileMissing(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(dir, left), nil, 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			s := openOnDisk(t, cfg)
 			c.Enter(s, 0)
 			if raw, err := os.ReadFile(filepath.Join(dir, "FORMAT")); err != nil || len(raw) == 0 {
@@ -122,6 +131,7 @@ func TestMembersAgreeOnTheOriginOfEqualChanges(t *testing.T) {
 	for _, x := range s {
 		c.Commit(x, crdtstatetest.PinOp(p))
 	}
+
 	c.Pull(s[0], s[1])
 	c.Pull(s[1], s[0])
 	for i, x := range s {

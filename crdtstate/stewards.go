@@ -111,11 +111,13 @@ func (c *claims) add(entries []identity.Entry) {
 			steward, latest = e.Author, term
 		}
 	}
+
 	if steward == "" {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.entries == nil || len(c.entries) >= maxClaims {
 		c.entries = map[peer.ID][]identity.Entry{} // the next transfers bring the other claims again
 	}

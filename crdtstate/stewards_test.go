@@ -47,6 +47,7 @@ func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
 	if err := follower.AcceptStewards(line); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Pull(follower, claimer)
 	c.Commit(follower, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
 
@@ -63,6 +64,7 @@ func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
 	if err := doubter.AcceptStewards(line); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Pull(doubter, follower)
 	agree(t, doubter, follower)
 	if err := doubter.AcceptStewards(identity.Line{c.ID(0), c.ID(2)}); pinset.KindOf(err) != pinset.KindConflict {
@@ -81,6 +83,7 @@ func TestPeersFollowOneHandover(t *testing.T) {
 		c.Pull(to, from)
 		c.Commit(to, opsOf(valueOf(to.Authority().NewCharter(c.ID(heir), 1, []peer.ID{c.ID(0)}, "")))...)
 	}
+
 	handOver(s[0], s[1], 1)
 	c.Pull(s[3], s[1])
 	handOver(thief, s[2], 2)
@@ -108,6 +111,7 @@ func compactAmong(t *testing.T, c *crdtstatetest.Cluster, states ...*crdtstate.S
 		}
 		time.Sleep(6 * time.Second)
 	}
+
 	if states[0].Epoch() != want {
 		t.Fatalf("the compaction has not finished: %+v", valueOf(states[0].Info()))
 	}
@@ -173,6 +177,7 @@ func TestGuestsAreNoMajorityForASnapshot(t *testing.T) {
 		victim, writer := s[1], s[2]
 		side := append(puppets(t, c, writer, 3), writer)
 		c.Pull(victim, writer)
+
 		// The writer needs a snapshot that only its side has acknowledged. An honest program makes
 		// one if the others are gone, so a copy of the founder removes them for this test.
 		founder := c.Open(0)
@@ -234,6 +239,7 @@ func TestChangesOfDemotedAdminAreNotSignedAgain(t *testing.T) {
 		for _, i := range []int{1, 2} {
 			c.Commit(founder, opsOf(valueOf(founder.Authority().LastingAbsence(c.ID(i), c.ID(0))))...)
 		}
+
 		compactAmong(t, c, founder)
 		c.Commit(founder, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
 		compactAmong(t, c, founder)
@@ -289,6 +295,7 @@ func TestUnsentPinsOfAnEarlierStateAreSignedAgain(t *testing.T) {
 	if err := again.ResumeSigning(t.Context(), founder.Summary().Heads); err != nil {
 		t.Fatal(err)
 	}
+
 	next := c.Commit(again, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
 	c.Pull(founder, again)
 	if _, err := founder.Pin(t.Context(), crdtstatetest.CID(2), ""); err != nil || founder.Summary().Count != 2 {

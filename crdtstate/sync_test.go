@@ -38,10 +38,12 @@ func TestReceivedDeltasAfterPowerCut(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer s.Close()
+
 			for i := range 20 {
 				c.Commit(from, crdtstatetest.PinOp(crdtstatetest.Pin(i)))
 				c.Pull(s, from)
 			}
+
 			row.settle(t, c, s)
 			powerUpWith(t, cfg, fs.CrashClone(vfs.CrashCloneCfg{}), row.kept)
 		})
@@ -97,10 +99,12 @@ func TestFailedSyncReopensStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	c.Pull(s, from)
 	for !failed.Load() { // repeat, because the background sync may have synced first
 		_ = s.Sync(t.Context())
 	}
+
 	flush(t, s)
 	if opened.Load() != 2 {
 		t.Errorf("the store was opened %d times, want 2", opened.Load())
@@ -124,6 +128,7 @@ func (d besideDB) Apply(b *store.Batch, durable bool) error {
 		}
 		return err
 	}
+
 	d.flushing.Store(true)
 	defer d.flushing.Store(false)
 	d.begin()
@@ -155,16 +160,19 @@ func TestConcurrentWritesDuringSync(t *testing.T) {
 			}()
 		})
 	}
+
 	s, err := crdtstate.OpenOver(c.Config(1), func() (store.DB, error) { return db, nil }, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	close(ready)
 	c.Pull(s, from)
 	for !failed.Load() {
 		_ = s.Sync(t.Context())
 	}
+
 	if err := <-own; err != nil {
 		t.Fatal(err)
 	}

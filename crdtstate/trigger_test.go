@@ -23,6 +23,7 @@ func TestCompactionStartsByItself(t *testing.T) {
 		if info, err := a.state.Info(); err != nil || !info.Compacting.Auto || !info.Compacting.Long || info.Next == nil || len(info.Next.Proposed) != 1 || len(info.Next.Waiting) != 1 {
 			t.Errorf("while the other member is offline: %+v, %v", info, err)
 		}
+
 		c.meet(4, 6*time.Second)
 		for _, p := range c.peers {
 			info, err := p.state.Info()

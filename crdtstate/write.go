@@ -25,6 +25,7 @@ func (s *State) prepareWrite() error {
 		s.health.markSolved(codeWritesFail)
 		return nil
 	}
+
 	// Test the disk first, because opening an epoch can block forever on a broken disk. If
 	// the test fails, readers keep the old epoch.
 	if err := s.cfg.Disk.CheckWritable(); err != nil {
@@ -51,7 +52,9 @@ func (s *State) reopen() error {
 			s.log.Warn("the database was not closed cleanly, but nothing is lost; will open it again", "err", err)
 		}
 	}
+
 	s.epoch = nil
+
 	// Unlike load, do not delete the files of other epochs, because the next epoch may already
 	// be open.
 	number, err := s.currentEpoch()
@@ -63,6 +66,7 @@ func (s *State) reopen() error {
 		s.writeErr = err
 		return pinset.Wrap(pinset.KindUnavailable, err, "open the state again")
 	}
+
 	s.epoch, s.number, s.writeErr = e, number, nil
 	s.health.markSolved(codeWritesFail)
 	s.syncer.schedule()
@@ -94,11 +98,13 @@ func (s *State) publish(r epoch.Result) error {
 	if err := s.cfg.Stewards.Accept(authority.Line()); err != nil { // the log has only charters that this peer obeys
 		return err
 	}
+
 	changed := changedCIDs(e, r)
 	old := s.view.Swap(&view{summarise(e), authority, e.Reader().KeptBlocks(), e.Changes()})
 	if old != nil && changesSizes(e, old.authority, authority) {
 		s.feeds.rescan()
 	}
+
 	s.feeds.notify(e.Authors(), changed, r.Control, changesRecords(r))
 	return nil
 }
@@ -134,16 +140,19 @@ func (s *State) Sync(context.Context) error {
 	if !s.syncer.due.Load() {
 		return nil
 	}
+
 	// After a failed sync, the operating system may report success for the next one, although
 	// data is missing. So the lock keeps other writes waiting until this sync has ended. If
 	// the sync fails, the next write opens the epoch again.
 	s.write.Lock()
 	defer s.write.Unlock()
+
 	if s.writeErr != nil {
 		if err := s.prepareWrite(); err != nil {
 			return err
 		}
 	}
+
 	s.syncer.due.Store(false)
 	if err := s.read(func(e *epoch.Epoch) error { return e.Sync() }); err != nil {
 		return s.writeFailed(err)

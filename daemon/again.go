@@ -19,6 +19,7 @@ func JoinAgain(ctx context.Context, o Options, invite string) (api.Joined, error
 		return api.Joined{}, err
 	}
 	defer lock.Unlock()
+
 	clusters, err := o.Dir.CurrentClusters()
 	if err != nil {
 		return api.Joined{}, err
@@ -55,24 +56,29 @@ func (o Options) joinAgain(ctx context.Context, c datadir.Cluster, text string) 
 		return api.Joined{}, pinset.NotFound("the invite is for cluster %q, but this peer is in %q", invite.Name, c.LocalName()).
 			WithHint("choose the cluster with --cluster NAME. To join a new one, leave out --again")
 	}
+
 	cfg, err := o.configure(ctx)
 	if err != nil {
 		return api.Joined{}, err
 	}
+
 	key, err := c.LoadKey()
 	if err != nil {
 		return api.Joined{}, err
 	}
+
 	record, err := newJoinRecord(cfg, key, invite.Cluster)
 	if err != nil {
 		return api.Joined{}, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	w, err := gossip.FetchFounding(ctx, o.network(cfg, key), invite, record)
 	if err != nil {
 		return api.Joined{}, joinError(err, invite.Name)
 	}
+
 	invite.Peers = append(invite.Peers, w.From)
 	if err := disk.WriteFile(c.Path(datadir.AgainFile), []byte(invite.String())); err != nil {
 		return api.Joined{}, pinset.Wrap(pinset.KindUnavailable, err, "save the invite")

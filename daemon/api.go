@@ -38,10 +38,12 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 		return pinset.Invalid("%w", err).
 			WithHint("restore the file from a backup, or move %s away and create new tokens: pinfold token add", tokens)
 	}
+
 	admin := identity.Token{Note: "administrator", Scopes: []string{string(pinset.ScopeAdmin)}}
 	if _, err := d.tokens.AdminToken(d.opts.Dir.Token(), admin, time.Now()); err != nil {
 		return err
 	}
+
 	cfg := httpapi.Config{AllowRemote: d.cfg.API.AllowRemote, Version: d.opts.Version, ClusterID: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log, Listen: []string{d.cfg.API.Listen}, WebListen: []string{d.cfg.Web.Listen}}
 	cfg.Public = d.cfg.PublicURL()
 	cfg.MetricsListen, cfg.PinningListen = d.cfg.Metrics.Listen, d.cfg.Pinning.Listen
@@ -49,12 +51,14 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	for _, s := range d.cfg.API.Anonymous {
 		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
 	}
+
 	local := client.New(d.opts.Dir.Socket(), "")
 	if d.opts.API == nil {
 		cfg.Socket = d.opts.Dir.Socket()
 	} else {
 		cfg.Local, local = d.opts.API, client.NewWithDialer("http://pinfold", d.opts.API.Dial)
 	}
+
 	d.web = d.newWeb(local)
 	cfg.WebHosts = d.cfg.Proxy.Hosts
 	if d.cfg.Web.Listen != "" {
@@ -62,6 +66,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 			return err
 		}
 	}
+
 	pinning := d.newPinningAPI()
 	functions := apiDaemon{d.cluster, d.folders, d.status, d.members, d}
 	routes := httpapi.AdminRoutes(functions, d.web)
@@ -70,6 +75,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	for _, p := range d.parts {
 		routes = append(routes, p.routes...)
 	}
+
 	d.api, err = httpapi.New(cfg, httpapi.Deps{
 		Daemon: functions, Routes: routes, Authorise: d.authorise, Metrics: d.metrics.Handler(), Requests: d.metrics.Request, Web: d.web,
 		PinningAPI: pinning.Serve, DAV: d.newDAV().Serve,
@@ -77,6 +83,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	d.closers = append(d.closers, d.api.Close)
 	return nil
 }
@@ -123,6 +130,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	if err := checkAPISettings(settings); err != nil {
 		return api.Joined{}, err
 	}
+
 	o := d.opts
 	o.Flags, o.Ask, o.AskText, o.ClusterName = settings, nil, nil, "" // do not ask questions here, because the user is at another terminal
 	if in.Key != "" {
@@ -140,6 +148,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	if !d.replacing.TryLock() {
 		return api.Joined{}, errReplacing()
 	}
+
 	joining := pinset.Errorf(pinset.KindUnavailable, "this peer is joining another cluster").WithHint("try again in a few seconds")
 	d.timed.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
 	joined, err := o.joinAs(ctx, invite, []datadir.Cluster{d.dir}, func(datadir.Cluster) error { return checkEmpty(d.state) })
@@ -151,6 +160,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 		}
 		return joined, err
 	}
+
 	d.stopWith(ErrRestart)
 	joined.Restarts = true
 	return joined, nil
@@ -222,6 +232,7 @@ func (a apiDaemon) AddToken(_ context.Context, t api.Token, secret string) (text
 	} else {
 		text, t, err = a.d.tokens.Create(t, time.Now())
 	}
+
 	switch {
 	case errors.Is(err, identity.ErrTokenExists):
 		return "", api.Token{}, &pinset.Error{
@@ -229,6 +240,7 @@ func (a apiDaemon) AddToken(_ context.Context, t api.Token, secret string) (text
 	case errors.Is(err, identity.ErrInvalidTokenSecret):
 		return "", api.Token{}, pinset.Wrap(pinset.KindInvalid, err, "create token")
 	}
+
 	t.Endpoint = cmp.Or(a.d.pinningEndpoint(t), a.d.davEndpoint(t))
 	return text, t, err
 }
@@ -259,6 +271,7 @@ func (d *Daemon) webAddrs() []string {
 	if public := d.cfg.PublicURL().String(); public != "" && d.cfg.API.Listen != "" {
 		out = append(out, public)
 	}
+
 	for _, addr := range d.api.Addrs() {
 		scheme, at, isURL := strings.Cut(addr, "://")
 		if !isURL {

@@ -41,6 +41,7 @@ func BenchmarkPinWait(b *testing.B) {
 				}
 				return n
 			}
+
 			const first = 32 // pins before the measurement begins
 			pinWithIPFS(b, r.Peers[0], clients, 0, first)
 			before, cpu := received(), daemontest.CPUTime()
@@ -95,6 +96,7 @@ func benchPin(b *testing.B, peers, connections int) {
 	if s, err := r.Peers[0].StateInfo(b.Context()); err == nil {
 		b.ReportMetric(float64(b.N)/float64(s.Blocks), "pins/delta")
 	}
+
 	r.AwaitPins(b.N)
 	b.ReportMetric(float64(b.N)/time.Since(begin).Seconds(), "everywhere/s")
 	b.ReportMetric(float64((daemontest.CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/everywhere")
@@ -127,6 +129,7 @@ func BenchmarkVisible(b *testing.B) {
 	var wait sync.WaitGroup
 	pace := time.NewTicker(time.Millisecond)
 	defer pace.Stop()
+
 	b.ResetTimer()
 	for i := range b.N {
 		<-pace.C
@@ -139,6 +142,7 @@ func BenchmarkVisible(b *testing.B) {
 			if i%50 != 0 { // check only some of them, because checking costs more than replicating
 				return
 			}
+
 			for _, p := range r.Peers[1:] {
 				for {
 					if _, _, err := p.PinOf(b.Context(), daemontest.SimulatedCID(i), ""); err == nil {
@@ -151,6 +155,7 @@ func BenchmarkVisible(b *testing.B) {
 			}
 		})
 	}
+
 	wait.Wait()
 	b.StopTimer()
 	slices.Sort(delays)

@@ -68,6 +68,7 @@ func benchMillionPeer(b *testing.B, path, store string) {
 	if err := p.Compact(b.Context()); err != nil {
 		b.Fatal(err)
 	}
+
 	kubotest.Eventually(b, time.Hour, "a new epoch has begun", func() error {
 		s, err := p.StateInfo(b.Context())
 		if err == nil && s.Epoch == 0 {
@@ -75,12 +76,14 @@ func benchMillionPeer(b *testing.B, path, store string) {
 		}
 		return err
 	})
+
 	b.Logf("epoch after %s, %s of processor, load %s", time.Since(begin).Round(time.Second), (daemontest.CPUTime() - cpu).Round(time.Second), schedLatency(b))
 	r.End(p)
 	dir, err := daemon.StateDir(p.Dir)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.ReportMetric(float64(diskBytes(b, dir))/float64(*millionPins), "disk-B/pin")
 
 	kubo := httptest.NewServer(ipfsclienttest.KuboAPI(p.Node))
@@ -103,6 +106,7 @@ func benchMillionPeer(b *testing.B, path, store string) {
 		b.ReportMetric(float64(ready.Milliseconds()), "ready-"+tc.name+"-ms")
 		b.Logf("ready after %s in %s, %s of processor, load %s", tc.name, ready.Round(time.Millisecond), up.spent(b), schedLatency(b))
 	}
+
 	up.calm(b)
 	joinMillion(b, path, up)
 	up.end(b, syscall.SIGTERM)
@@ -124,6 +128,7 @@ func joinMillion(b *testing.B, path string, at *process) {
 		}
 		return err
 	})
+
 	b.ReportMetric(time.Since(begin).Seconds(), "join-s")
 	b.ReportMetric(fresh.peak(b), "join-peak-MiB")
 	b.ReportMetric(at.peak(b), "serve-peak-MiB")

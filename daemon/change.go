@@ -26,11 +26,13 @@ func ChangeConfig(ctx context.Context, o Options, change api.ConfigChange) error
 		return err
 	}
 	defer o.Dir.LockConfig(ctx)()
+
 	lock, err := o.Dir.Lock()
 	if err != nil {
 		return err
 	}
 	defer lock.Unlock()
+
 	for _, s := range config.Touched(change) {
 		if err := o.checkStart(ctx, s, next); err != nil {
 			return err
@@ -39,6 +41,7 @@ func ChangeConfig(ctx context.Context, o Options, change api.ConfigChange) error
 			return err
 		}
 	}
+
 	_, err = o.Dir.SaveChange(change)
 	return err
 }
@@ -115,6 +118,7 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 				WithHint("on the computer of that peer, type: pinfold config set %s VALUE", s.Key)
 		}
 	}
+
 	_, next, err := d.opts.Dir.Changed(change)
 	if err != nil {
 		return api.ConfigChanged{}, err
@@ -135,6 +139,7 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 	if !d.replacing.TryLock() {
 		return api.ConfigChanged{}, errReplacing()
 	}
+
 	d.change.Store(&change)
 	d.stopWith(ErrRestart)
 	return api.ConfigChanged{Restarts: true}, nil
@@ -187,6 +192,7 @@ func NewAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon
 	}
 	o.Ask, o.AskText = nil, nil // the user is at another terminal
 	defer o.Dir.LockConfig(ctx)()
+
 	before, err := os.ReadFile(o.Dir.Config())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		o.undone = err
@@ -195,10 +201,12 @@ func NewAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon
 	if _, o.undone = o.Dir.SaveChange(*change); o.undone != nil {
 		return New(ctx, o)
 	}
+
 	d, err := New(ctx, o)
 	if err == nil {
 		return d, nil
 	}
+
 	o.undone = err
 	o.Logger().Warn("the peer cannot start with the new settings, so it uses the old ones", "err", err)
 	if err := disk.WriteFile(o.Dir.Config(), before); err != nil {

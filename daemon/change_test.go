@@ -99,6 +99,7 @@ func TestChangeDuringARestartWaitsForIt(t *testing.T) {
 		}
 		unlock()
 	})
+
 	d, err := daemon.NewAfter(t.Context(), o, &api.ConfigChange{Set: map[string]string{"tracker.grace": "5h"}})
 	daemontest.NoError(t, err)
 	defer d.Close()
@@ -128,6 +129,7 @@ func TestOlderFolderOfBlocksIsCheckedAtTheStart(t *testing.T) {
 			t.Errorf("the node still lists the new pin: %+v, %v", pin, err)
 		}
 	}
+
 	kubotest.Eventually(t, daemontest.Patience, "the tracker has compared its ledger with the node", func() error {
 		s, err := p.Status(t.Context(), root, false)
 		if err == nil && s.Copies > 0 {

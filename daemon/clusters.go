@@ -63,6 +63,7 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 		if c.Current {
 			r.Daemon, c.FirstStart = a.d, a.d.isFirstStart(ctx)
 		}
+
 		switch d := r.Daemon; {
 		case d != nil:
 			c.Running, c.State, c.Lends = true, d.safety(ctx), d.settings.lent()

@@ -67,6 +67,7 @@ func (a apiDaemon) SetPhoneAccess(ctx context.Context, on bool) error {
 			errs = append(errs, (&liveSettings{dir: c.Dir}).setWebListen(""))
 		}
 	}
+
 	if on {
 		return errors.Join(errs...)
 	}
@@ -93,10 +94,12 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 	if err := d.web.LogOutPhones(ctx); err != nil { // the port can have been closed while this peer did not run
 		return err
 	}
+
 	config, _, err := d.opts.Dir.Certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
 	if err != nil {
 		return err
 	}
+
 	addr := d.opts.Dir.PhoneAddress()
 	if err := d.api.ListenWeb(config, addr); err != nil {
 		return err

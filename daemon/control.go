@@ -36,11 +36,13 @@ func (d *Daemon) runControl(ctx context.Context) error {
 	if path == "" || d.opts.Dir != d.opts.Dir.Home() {
 		return nil
 	}
+
 	for wait.Sleep(ctx, 50*time.Millisecond) == nil {
 		raw, err := os.ReadFile(path)
 		if err != nil {
 			continue // the file exists only after `pinfold testnet cut` or `pinfold testnet heal`
 		}
+
 		var req CutRequest
 		if err := json.Unmarshal(raw, &req); err != nil {
 			return err

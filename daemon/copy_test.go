@@ -32,6 +32,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	kubo.Start()
 	kubo.Run("add", "-Q", owners)
 	r := daemontest.NewOverTCP(t, 0, nil)
@@ -44,6 +45,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 		for i := range megabytes {
 			folder[fmt.Sprint(i)] = files.NewBytesFile(daemontest.Noise(byte(i), 1_000_000))
 		}
+
 		dir := files.NewMapDirectory(map[string]files.Node{"photos": files.NewMapDirectory(folder)})
 		template := pinset.Pin{Name: "photos", Place: 7, Include: []peer.ID{embedded.ID(t), private.ID(t)}}
 		for a, err := range p.Daemon.Cluster().Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1}, template) {
@@ -54,6 +56,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 		}
 		return root
 	}
+
 	for i, p := range []*daemontest.Peer{embedded, private, embedded} {
 		holder := map[*daemontest.Peer]*daemontest.Peer{embedded: private, private: embedded}[p]
 		root := add(p, 20+i)
@@ -71,6 +74,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 			t.Errorf("version %d: %d bytes are used", i+1, s.Used)
 		}
 	}
+
 	for p, want := range map[*daemontest.Peer]uint64{embedded: 1_000_000, private: 21_000_000} {
 		if got := p.Daemon.Tracker().Stats().Traffic.Today; got < want || got > want+100_000 {
 			t.Errorf("%d bytes were fetched, want %d", got, want)
@@ -82,10 +86,12 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 	if err := os.WriteFile(name, daemontest.Noise(98, 12_000_000), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	large := cid.MustParse(strings.TrimSpace(kubo.Run("add", "-Q", name)))
 	if _, err := clienttest.Pin(t.Context(), private, pinset.Pin{CID: large, Size: 1000, Place: 7, Include: []peer.ID{embedded.ID(t), private.ID(t)}}, ""); err != nil {
 		t.Fatal(err)
 	}
+
 	kubotest.Eventually(t, 30*time.Second, "the version that does not fit is refused", func() error {
 		if l, err := embedded.Daemon.Tracker().Local(t.Context(), large); err != nil || l.Status != pinset.StatusRefused {
 			return fmt.Errorf("%+v, %w", l, err)

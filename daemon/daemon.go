@@ -186,10 +186,12 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 			err = errors.Join(err, d.closeAll())
 		}
 	}()
+
 	lock, err := o.lock()
 	if err != nil {
 		return nil, err
 	}
+
 	d.closers = append(d.closers, lock.Unlock)
 	if d.cfg, err = o.configure(ctx); err != nil {
 		return nil, err
@@ -197,10 +199,12 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 	if err := d.cfg.CheckPorts(o.Dir.Program()); err != nil {
 		return nil, err
 	}
+
 	d.settings = &liveSettings{dir: o.Dir, cfg: d.cfg}
 	if d.key, err = o.Dir.LoadKey(); err != nil {
 		return nil, err
 	}
+
 	for _, step := range []func(context.Context) error{d.openNode, d.openCluster, d.openNetwork, d.openCore, d.openFeatures, d.openGateway, d.openMetrics, d.openAPI, d.openProxy} {
 		if err := step(ctx); err != nil {
 			return nil, err
@@ -220,23 +224,28 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	if d.proxy != nil {
 		g.Proxy = d.proxy.Addrs()
 	}
+
 	g.Gateway = d.gateway.URL()
 	if links := d.web.LoginLinks(); len(links) > 0 {
 		g.Web = links[0]
 	}
+
 	repo, _ := d.node.RepoStat(ctx)                     // ignore the error, because checkLent accepts an unknown disk size
 	if err := checkLent(d.cfg.Give, repo); err != nil { // the disk can have less space than at the last start, because of other programs
 		g.Notes = append(g.Notes, fmt.Sprintf("%v. The cluster stores the rest of the data on other members", err))
 	}
+
 	for _, h := range d.health(ctx) {
 		if h.Severity == health.Error {
 			g.Notes = append(g.Notes, fmt.Sprintf("problem: %s\n  what to do: %s", h.Title, h.Advice))
 		}
 	}
+
 	addrs := d.network.Addrs()
 	if other := slices.DeleteFunc(slices.Clone(addrs), manet.IsIPLoopback); len(other) > 0 {
 		addrs = other // leave out loopback addresses, because other computers cannot use them
 	}
+
 	for _, a := range addrs {
 		g.Addresses = append(g.Addresses, a.String())
 	}
@@ -267,6 +276,7 @@ func (d *Daemon) Serve(ctx context.Context) error {
 			parts[p.name] = p.run
 		}
 	}
+
 	if d.proxy != nil {
 		parts["proxy"] = d.proxy.Run
 	}
@@ -278,6 +288,7 @@ func (d *Daemon) Serve(ctx context.Context) error {
 			return nil
 		})
 	}
+
 	err := g.Wait()
 	if errors.Is(context.Cause(ctx), ErrRestart) {
 		return errors.Join(err, ErrRestart)

@@ -61,6 +61,7 @@ func TestDamagedFiles(t *testing.T) {
 	if testing.Short() {
 		stores = stores[1:]
 	}
+
 	damages := []damaged{
 		{"a file of the state's store is cut in half", "clusters/*/state/epoch-0/store", cutInHalf, false},
 		{"the epoch's directory is gone", "clusters/*/state/epoch-0/", os.RemoveAll, false},
@@ -74,6 +75,7 @@ func TestDamagedFiles(t *testing.T) {
 		{"the secret is empty", "clusters/*/secret", emptied, true},
 		{"an older copy of everything was put back", "/", nil, false},
 	}
+
 	for _, store := range stores {
 		for part := range slices.Chunk(damages, 3) { // each part has its own cluster, because restarts take time
 			t.Run(store+"/"+part[0].what, func(t *testing.T) {
@@ -96,6 +98,7 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 	if err := copyDir(string(bob.Dir), backup); err != nil {
 		t.Fatal(err)
 	}
+
 	r.Run(bob)
 	older := func(path string) error {
 		if err := os.RemoveAll(path); err != nil {
@@ -103,6 +106,7 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 		}
 		return copyDir(backup, path)
 	}
+
 	for i, d := range damages {
 		if d.do == nil {
 			d.do = older
@@ -115,17 +119,20 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 		for k := range i + 2 {
 			r.Holders(k, self)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, d.what+": they agree, and all is well", func() error {
 			a, err := client.Get(t.Context(), bob, members.GetAgreement)
 			if err == nil && a.Agree != 2 {
 				err = fmt.Errorf("%+v", a)
 			}
+
 			_, h, bad := bob.Health(t.Context())
 			for _, e := range h {
 				if strings.HasPrefix(e.Code, "state-") {
 					return fmt.Errorf("%+v", e)
 				}
 			}
+
 			if err == nil {
 				err = bad
 			}
@@ -148,6 +155,7 @@ func (d damaged) happens(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
 	if err := d.do(at); err != nil {
 		t.Fatal(err)
 	}
+
 	started, err := daemon.New(t.Context(), p.Options())
 	if err == nil {
 		t.Logf("%s: it starts", d.what)
@@ -157,6 +165,7 @@ func (d damaged) happens(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
 		p.Runs(started)
 		return
 	}
+
 	t.Logf("%s: refused: %v\nhint: %s", d.what, err, pinset.HintOf(err))
 	told := err.Error() + pinset.HintOf(err)
 	if pinset.HintOf(err) == "" || !strings.Contains(told, string(p.Dir)) {
@@ -192,6 +201,7 @@ func (d damaged) find(t *testing.T, root string) string {
 	if strings.HasSuffix(d.path, "/") {
 		return found[0]
 	}
+
 	path, most := "", int64(-1)
 	err = filepath.WalkDir(found[0], func(at string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {

@@ -32,6 +32,7 @@ func TestLostStateUnpinsNothing(t *testing.T) {
 		if err := os.RemoveAll(states[0]); err != nil {
 			t.Fatal(err)
 		}
+
 		r.Run(bob)
 		kubotest.Eventually(t, daemontest.Patience, "it waits for another member", func() error {
 			_, h, err := bob.Health(t.Context())
@@ -40,6 +41,7 @@ func TestLostStateUnpinsNothing(t *testing.T) {
 			}
 			return err
 		})
+
 		r.Peers = r.Peers[:1]
 		r.Start(alice)
 		r.Peers = append(r.Peers, bob)

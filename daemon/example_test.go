@@ -32,6 +32,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	done := make(chan error)
 	go func() { done <- d.Run(ctx) }()
 

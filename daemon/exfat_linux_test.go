@@ -30,10 +30,12 @@ func TestExFAT(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	_, err := daemon.Init(t.Context(), daemon.Options{Dir: datadir.Dir(disk)}, "")
 	if pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(err.Error(), "exFAT") {
 		t.Errorf("data directory on exFAT: %v", err)
 	}
+
 	d, err := daemon.New(t.Context(), daemon.Options{Dir: datadir.Dir(filepath.Join(dir, "data")), Flags: map[string]string{
 		"ipfs.node": "embedded", "ipfs.path": disk, "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	}})
@@ -46,6 +48,7 @@ func TestExFAT(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(disk, "pinfold-blocks")); err != nil {
 		t.Error(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_ = d.Run(ctx)

@@ -27,19 +27,23 @@ func Export(ctx context.Context, d datadir.Dir) iter.Seq2[[]byte, error] {
 			return e, nil, pinset.NotFound("there is no peer with a list of pins in %s", d).
 				WithHint("name its data directory with --dir. To save the files from its disk: pinfold get --all --disk DIR -o OUT")
 		}
+
 		lock, err := d.Lock()
 		if err != nil {
 			return e, nil, err
 		}
 		defer lock.Unlock()
+
 		key, err := d.LoadKey()
 		if err != nil {
 			return e, nil, err
 		}
+
 		state, err := clusters[0].OpenState(ctx, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return e, nil, err
 		}
+
 		e, signature, err = cluster.ExportState(ctx, state, key, time.Now(), writeHeader, writePin)
 		return e, signature, errors.Join(err, state.Close())
 	})

@@ -20,18 +20,22 @@ func OpenState(ctx context.Context, dir datadir.Dir) (*crdtstate.State, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := dir.LoadKey()
 	if err != nil {
 		return nil, err
 	}
+
 	founding, _, err := have[0].Load()
 	if err != nil {
 		return nil, err
 	}
+
 	cfg, err := dir.LoadConfig(nil)
 	if err != nil {
 		return nil, err
 	}
+
 	return crdtstate.Open(ctx, crdtstate.Config{
 		Dir: have[0].Path("state"), Store: cfg.State.Store, Founding: founding, Key: key,
 	})

@@ -19,6 +19,7 @@ func fill(b testing.TB, dir datadir.Dir, pins, perDelta int) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	for at := 0; at < pins; at += perDelta {
 		ops := make([]pinset.Op, 0, perDelta)
 		for i := at; i < min(at+perDelta, pins); i++ {
@@ -31,10 +32,12 @@ func fill(b testing.TB, dir datadir.Dir, pins, perDelta int) {
 			}
 			ops = append(ops, pinset.Op{Key: p.Key(), Value: value})
 		}
+
 		if _, err := s.Commit(b.Context(), ops...); err != nil {
 			b.Fatal(err)
 		}
 	}
+
 	if err := s.Close(); err != nil {
 		b.Fatal(err)
 	}
@@ -70,6 +73,7 @@ func BenchmarkTraffic(b *testing.B) {
 			}
 		})
 	})
+
 	b.Run("many", func(b *testing.B) {
 		benchTraffic(b, func(p *daemontest.Peer) { daemontest.PinAll(b, p, 256, 0, b.N) })
 	})
@@ -84,6 +88,7 @@ func benchTraffic(b *testing.B, pin func(*daemontest.Peer)) {
 		}
 		return n
 	}
+
 	before := in()
 	b.ResetTimer()
 	pin(r.Peers[0])
@@ -108,6 +113,7 @@ func BenchmarkIdle(b *testing.B) {
 		}
 		return n
 	}
+
 	sent, cpu := out(), daemontest.CPUTime()
 	b.ResetTimer()
 	end := time.NewTimer(time.Duration(b.N) * time.Second)

@@ -32,6 +32,7 @@ func (d *Daemon) isFirstStart(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
+
 	a := d.state.Authority()
 	if checkEmpty(d.state) != nil || d.tracker.Stats().Used > 0 || len(sources)+len(a.Invites())+len(a.Links()) > 0 {
 		_ = os.Remove(d.dir.Path(firstStartFile)) // after an error, the next call tries again
@@ -86,6 +87,7 @@ func (d *Daemon) replaceFirstCluster(ctx context.Context, o Options) (_ api.Join
 	if !d.replacing.TryLock() {
 		return api.Joined{}, errReplacing()
 	}
+
 	d.timed.refuseCommits(errReplacing())
 	defer func() {
 		if err != nil {
@@ -93,6 +95,7 @@ func (d *Daemon) replaceFirstCluster(ctx context.Context, o Options) (_ api.Join
 			d.replacing.Unlock()
 		}
 	}()
+
 	if !d.isFirstStart(ctx) { // a pin has just arrived
 		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "%w", errInUse).WithHint("try again, to create a further cluster")
 	}
@@ -100,10 +103,12 @@ func (d *Daemon) replaceFirstCluster(ctx context.Context, o Options) (_ api.Join
 	if err != nil {
 		return api.Joined{}, err
 	}
+
 	c, err := o.createCluster(ctx, o.ClusterName, cfg, map[string][]byte{"replaces": []byte(d.dir.ID + "\n")})
 	if err != nil {
 		return api.Joined{}, err
 	}
+
 	d.stopWith(ErrRestart)
 	return api.Joined{Cluster: string(c.ID), Name: o.ClusterName, Directory: string(o.Dir), Restarts: true}, nil
 }
@@ -122,10 +127,12 @@ func PrepareFirstStart(ctx context.Context, o Options) error {
 	if disk.Exists(o.Dir.Config()) {
 		return nil
 	}
+
 	o.Ask, o.AskText = nil, nil
 	if err := SaveSettings(ctx, o); err != nil {
 		return err
 	}
+
 	cfg, err := o.Dir.SavedConfig()
 	if err != nil || cfg.CheckPorts(o.Dir.Program()) == nil {
 		return err

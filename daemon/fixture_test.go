@@ -103,6 +103,7 @@ func TestFixtureDirectoriesCanBeRead(t *testing.T) {
 				if got := fmt.Sprintf("%x", p.Daemon.State().Summary().Digest); got != facts.Digest {
 					t.Errorf("digest of the state: %s, want %s", got, facts.Digest)
 				}
+
 				checkFixturePins(t, p)
 				checkFixtureSettings(t, p)
 				if i == 0 {
@@ -124,6 +125,7 @@ func checkFixturePins(t *testing.T, p *daemontest.Peer) {
 		if l := daemontest.Must(p.Daemon.Tracker().Local(ctx, pin.CID)); !pin.Split && l.Status != pinset.StatusPinned {
 			t.Errorf("copy of %s: %+v", pin.Name, l)
 		}
+
 		got[pin.Name] = nil
 		for _, v := range daemontest.Must(client.Call(ctx, p, cluster.ListVersions, cluster.VersionQuery{CID: pin.CID})) {
 			body, _, err := p.Read(ctx, v.Pin.CID.String())
@@ -132,6 +134,7 @@ func checkFixturePins(t *testing.T, p *daemontest.Peer) {
 			body.Close()
 		}
 	}
+
 	if !maps.EqualFunc(got, fixtureFiles(), slices.Equal) {
 		t.Errorf("data: %.40q", got)
 	}
@@ -144,6 +147,7 @@ func checkFixtureSettings(t *testing.T, p *daemontest.Peer) {
 		daemontest.NoError(t, err)
 		got = append(got, m.Name+" "+m.Role+" "+strings.Join(m.Domains, "/"))
 	}
+
 	slices.Sort(got)
 	if !slices.Equal(got, []string{"alice admin north", "bob writer south"}) {
 		t.Errorf("members: %q", got)
@@ -191,6 +195,7 @@ func TestFixtureClusterGoesOn(t *testing.T) {
 			p.Version = "99.0.0"
 			r.Run(p)
 		}
+
 		kubotest.Eventually(t, time.Minute, "both members may sign again, and are in good health", func() error {
 			for _, p := range r.Peers {
 				if _, found, err := p.Health(t.Context()); err != nil || slices.ContainsFunc(found, func(f health.Finding) bool { return f.Severity == health.Error }) {
@@ -202,6 +207,7 @@ func TestFixtureClusterGoesOn(t *testing.T) {
 		if got := r.Peers[0].ImportState(t, []byte(facts.Export), pinset.ImportOptions{DryRun: true}); !got.Signed || got.Same != 5 {
 			t.Errorf("import: %+v", got)
 		}
+
 		carol := r.Prepare(fixtureSettings("carol", "east", "pebble"))
 		daemontest.Must(daemon.Join(t.Context(), carol.Options(), facts.Invite))
 		r.Start(carol)
@@ -211,6 +217,7 @@ func TestFixtureClusterGoesOn(t *testing.T) {
 		body, _, err := carol.Read(t.Context(), added.String())
 		daemontest.NoError(t, err)
 		defer body.Close()
+
 		if got := daemontest.Must(io.ReadAll(body)); !bytes.Equal(got, []byte("a new pin")) {
 			t.Errorf("read: %q", got)
 		}

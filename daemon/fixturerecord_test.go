@@ -99,6 +99,7 @@ func replay(t *testing.T, fixture string, messages []message) []message {
 		key := daemontest.Must(identity.LoadKey(filepath.Join(string(bob.Dir), "identity.key")))
 		h := daemontest.Must(bob.Host.NewHost(libp2p.Identity(key.Private()), libp2p.NoListenAddrs))
 		defer h.Close()
+
 		for i, m := range messages {
 			daemontest.NoError(t, h.Connect(t.Context(), peer.AddrInfo{ID: alice.ID(t), Addrs: []ma.Multiaddr{alice.Host.Address}}))
 			s := daemontest.Must(h.NewStream(t.Context(), alice.ID(t), m.Protocol))
@@ -141,6 +142,7 @@ func (h tap) SetStreamHandler(id protocol.ID, handle network.StreamHandler) {
 		h.Host.SetStreamHandler(id, handle)
 		return
 	}
+
 	h.Host.SetStreamHandler(id, func(s network.Stream) {
 		var read bytes.Buffer
 		m := message{Protocol: id, Request: firstFrame(io.TeeReader(s, &read))}
@@ -198,6 +200,7 @@ func TestRecordFixture(t *testing.T) {
 	for _, m := range seen.Range {
 		messages = append(messages, m.(message))
 	}
+
 	slices.SortFunc(messages, func(a, b message) int { return strings.Compare(string(a.Protocol)+a.Name, string(b.Protocol)+b.Name) })
 	messages = slices.DeleteFunc(replay(t, fixture, messages), func(m message) bool { return len(m.Answer) == 0 })
 	for name, v := range map[string]any{"facts.json": facts, "messages.json": messages} {
@@ -221,6 +224,7 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 			roots = append(roots, alice.AddNamed(t, name, content))
 		}
 	}
+
 	daemontest.Must(client.Call(ctx, bob, rules.Set, rules.Change{ByID: rules.ByID{ID: "photos"}, Rule: rules.Rule{Name: "*.jpg", Min: -1, Max: -1}}))
 	daemontest.Must(client.Call(ctx, bob, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: roots[0].String()})))
 	facts.Invite = newInvite(t, alice, members.InviteOptions{})
@@ -246,6 +250,7 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 	}
 	for range bob.StatusAll(ctx, nil, nil) {
 	}
+
 	daemontest.Must(bob.Daemon.Confirm(ctx, alice.ID(t), roots[:1]))
 	daemontest.Must(bob.Recover(ctx, roots[0]))
 	daemontest.Must(bob.PreviewLeave(ctx))

@@ -48,6 +48,7 @@ func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 			if got := formatOf(newer); got != fmt.Sprint(format-1) {
 				t.Fatalf("a new directory has the format %q", got)
 			}
+
 			daemontest.NoError(t, os.WriteFile(formatFile(newer), fmt.Appendln(nil, format), 0o600))
 			daemontest.NoError(t, os.WriteFile(newer.Config(), []byte("later_setting = true\n"), 0o600))
 			daemontest.NoError(t, os.Remove(filepath.Join(string(newer), "lock")))
@@ -68,6 +69,7 @@ func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 					t.Errorf("%s: %v, want %q and advice", command, err, reason)
 				}
 			}
+
 			if after := contents(t, o.Dir); !maps.Equal(before, after) {
 				t.Errorf("the directory has changed: %q", slices.Sorted(maps.Keys(after)))
 			}
@@ -101,6 +103,7 @@ func TestOlderDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 			t.Errorf("%s: %v, want the reason and advice", command, err)
 		}
 	}
+
 	if after := contents(t, o.Dir); !maps.Equal(before, after) {
 		t.Errorf("the directory has changed: %q", slices.Sorted(maps.Keys(after)))
 	}
@@ -114,6 +117,7 @@ func TestMarkOfTheFormat(t *testing.T) {
 	if formatOf(o.Dir) != fmt.Sprint(datadir.LatestFormat()) {
 		t.Errorf("a directory from before the first release has got the format %q", formatOf(o.Dir))
 	}
+
 	for _, damaged := range []string{"", "0", "one", "1 unfinished", "1 more"} {
 		daemontest.NoError(t, os.WriteFile(formatFile(o.Dir), []byte(damaged), 0o600))
 		if err := daemon.SaveSettings(ctx, o); err == nil || !strings.Contains(err.Error(), "is damaged") {

@@ -22,6 +22,7 @@ func NewCluster(ctx context.Context, o Options, name string) (api.Joined, error)
 	if !o.Dir.Has("clusters") && len(o.Dir.LocalClusters()) == 0 {
 		return Init(ctx, o, name)
 	}
+
 	o, err := o.further(name, "")
 	var made api.Joined
 	if err == nil {
@@ -30,6 +31,7 @@ func NewCluster(ctx context.Context, o Options, name string) (api.Joined, error)
 	if err != nil && o.Dir != "" {
 		o.Dir.Discard()
 	}
+
 	made.Added = true
 	return made, err
 }
@@ -46,6 +48,7 @@ func JoinFurther(ctx context.Context, o Options, text string) (api.Joined, error
 		o.Dir = c.Dir
 		return o.joinAs(ctx, text, []datadir.Cluster{c.Cluster}, nil)
 	}
+
 	restored := o.Dir.RestoredPeer()
 	if o.savedKey != nil { // the key that waits there is for another cluster
 		restored = ""
@@ -60,10 +63,12 @@ func JoinFurther(ctx context.Context, o Options, text string) (api.Joined, error
 			return api.Joined{}, err
 		}
 	}
+
 	joined, err := joinStopped(ctx, o, text) // after an error the directory stays, because a member may have admitted its key
 	if err == nil && restored != "" {
 		err = disk.WriteFile(restored.Path(datadir.FurtherFile), []byte(invite.Cluster))
 	}
+
 	joined.Added = true
 	return joined, err
 }
@@ -76,15 +81,18 @@ func (o Options) joinAs(ctx context.Context, text string, old []datadir.Cluster,
 			return api.Joined{}, err
 		}
 	}
+
 	joined, err := o.join(ctx, text, old, checkEmpty)
 	if err != nil {
 		return joined, err
 	}
+
 	c := datadir.Cluster{Dir: o.Dir, ID: identity.ClusterID(joined.Cluster)}
 	joined.Name, joined.Directory = c.LocalName(), string(o.Dir)
 	if joined.Known {
 		return joined, nil
 	}
+
 	name := o.ClusterName
 	if name == "" {
 		name = o.freeName(joined.Name)
@@ -96,6 +104,7 @@ func (o Options) joinAs(ctx context.Context, text string, old []datadir.Cluster,
 		o.Logger().Warn("cannot save the name of the cluster", "err", err)
 		return joined, nil
 	}
+
 	joined.Name = name
 	return joined, nil
 }
@@ -117,6 +126,7 @@ func (o Options) further(name string, id identity.ClusterID) (Options, error) {
 	if !disk.Exists(model.Config()) {
 		model = o.Dir
 	}
+
 	flags := o.Flags
 	cfg, err := model.LoadForFurther()
 	o.Dir = ""
@@ -147,6 +157,7 @@ func (d *Daemon) endCluster() error {
 		d.timed.refuseCommits(nil)
 		return err
 	}
+
 	d.stopWith(errLeft)
 	return nil
 }

@@ -16,6 +16,7 @@ func TestClustersCannotShareTheFolderOfTheirBlocks(t *testing.T) {
 	if err := os.Symlink(disk, alias); err != nil {
 		t.Skip(err)
 	}
+
 	create := func(name, path string) error {
 		o := o
 		o.Flags = map[string]string{"ipfs.node": "embedded", "ipfs.path": path, "give": "20MB"}
@@ -25,11 +26,13 @@ func TestClustersCannotShareTheFolderOfTheirBlocks(t *testing.T) {
 	if err := create("first", disk); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, path := range map[string]string{"same": disk, "linked": alias} {
 		if err := create(name, path); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("a second cluster in %s: %v", path, err)
 		}
 	}
+
 	if err := create("third", t.TempDir()); err != nil {
 		t.Errorf("with a folder of its own: %v", err)
 	}

@@ -91,6 +91,7 @@ func (o *liveSettings) setShareListen(addr string) error {
 		return pinset.Errorf(pinset.KindConflict, "the environment variable %s sets the port for share links at each start", config.EnvName("share.listen")).
 			WithHint("change or remove the variable")
 	}
+
 	saved, err := o.dir.SavedConfig(map[string]string{"share.listen": addr})
 	if err != nil {
 		return err
@@ -98,6 +99,7 @@ func (o *liveSettings) setShareListen(addr string) error {
 	if err := o.dir.SaveConfig(saved); err != nil {
 		return err
 	}
+
 	o.cfg.Share.Listen = addr
 	return nil
 }

@@ -35,6 +35,7 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
+
 	saved, err := o.Dir.SavedConfig(o.Flags)
 	if err != nil {
 		return cfg, err
@@ -88,6 +89,7 @@ func (o Options) checkGive(ctx context.Context, cfg config.Config) error {
 	} else if cfg.NodeKind().BuiltIn {
 		repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
 	}
+
 	before, err := o.Dir.SavedConfig()
 	lendsNoMore := err == nil && cfg.Give <= before.Give && o.Dir.ClusterName() != ""
 	if cfg.NodeKind().BuiltIn && cfg.Give > repo.Free && disk.Exists(o.Dir.Blocks(cfg)) {
@@ -142,10 +144,12 @@ func (o Options) chooseGive(ctx context.Context, cfg config.Config) (uint64, err
 		return 0, pinset.Invalid("the Pinning Service does not tell how much space you have there").
 			WithHint("say how much you lend: pinfold config set give 500GB")
 	}
+
 	free, err := disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
 	if err != nil {
 		return 0, pinset.Wrap(pinset.KindUnavailable, err, "measure free disk space")
 	}
+
 	var stored uint64 // a disk from another computer can have data already
 	if cfg.NodeKind().BuiltIn && o.Node == nil {
 		stored = sizeOfFiles(o.Dir.Blocks(cfg))
@@ -160,6 +164,7 @@ func (o Options) chooseGive(ctx context.Context, cfg config.Config) (uint64, err
 		}
 		free = min(free, shared.left())
 	}
+
 	give := max(stored+free/2, config.MinGive)
 	o.askText("Disk space to lend", sizeArgument(give), func(text string) (err error) {
 		if cfg.Give, err = pinset.ParseSize(text); err == nil && cfg.Give < config.MinGive {
@@ -187,6 +192,7 @@ func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 		cfg.IPFS.Node = "kubo"
 		return
 	}
+
 	found, err := ipfsclient.Detect(ctx, cfg.IPFS.Auth)
 	switch {
 	case err == nil:
@@ -214,6 +220,7 @@ func (o Options) createCluster(ctx context.Context, name string, cfg config.Conf
 			return datadir.Cluster{}, err
 		}
 	}
+
 	policy := identity.DefaultPolicy()
 	switch {
 	case o.Isolated:
@@ -228,14 +235,17 @@ func (o Options) createCluster(ctx context.Context, name string, cfg config.Conf
 			return datadir.Cluster{}, err
 		}
 	}
+
 	key, err := o.Dir.LoadKey()
 	if err != nil {
 		return datadir.Cluster{}, err
 	}
+
 	secret, err := identity.NewSecret()
 	if err != nil {
 		return datadir.Cluster{}, err
 	}
+
 	f, err := identity.FoundCluster(key, name, secret, policy, time.Now())
 	if err != nil {
 		return datadir.Cluster{}, err
@@ -277,15 +287,18 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 		return api.Joined{}, err
 	}
 	defer lock.Unlock()
+
 	have, err := o.Dir.CurrentClusters()
 	if err != nil {
 		return api.Joined{}, err
 	}
+
 	known := len(have) > 0
 	if known && (len(o.Flags) == 0 || clusterName != "") {
 		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "the peer in %s is already a member of cluster %s", o.Dir, have[0].ID).
 			WithHint("%s up", o.Dir.Program())
 	}
+
 	cfg, err := o.configure(ctx)
 	if err != nil {
 		return api.Joined{}, err
@@ -293,6 +306,7 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 	if known {
 		return api.Joined{Cluster: string(have[0].ID), Known: true}, nil
 	}
+
 	c, err := o.createCluster(ctx, clusterName, cfg, map[string][]byte{})
 	if err != nil {
 		return api.Joined{}, err

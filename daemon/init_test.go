@@ -40,18 +40,21 @@ func TestKuboFromEnvironmentIsSaved(t *testing.T) {
 	})
 	kubo := httptest.NewServer(mux)
 	defer kubo.Close()
+
 	host, port, _ := strings.Cut(kubo.Listener.Addr().String(), ":")
 	api := "/ip4/" + host + "/tcp/" + port
 	repo := t.TempDir()
 	if err := os.WriteFile(filepath.Join(repo, "api"), []byte(api), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("IPFS_PATH", repo)
 	dir := datadir.Dir(t.TempDir())
 	if _, err := daemon.Init(t.Context(), daemon.Options{Dir: dir}, ""); err != nil {
 		t.Fatal(err)
 	}
+
 	cfg, err := dir.LoadConfig(nil)
 	if err != nil || cfg.IPFS.Node != "kubo" || cfg.IPFS.API != api {
 		t.Errorf("node %q at %q, %v; want the Kubo at %s", cfg.IPFS.Node, cfg.IPFS.API, err, api)
@@ -66,6 +69,7 @@ func TestSaveSettingsOfTerminal(t *testing.T) {
 	if err := daemon.SaveSettings(t.Context(), daemon.Options{Dir: dir, Flags: map[string]string{"name": "attic", "ipfs.node": "embedded"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	os.Unsetenv("PINFOLD_GIVE")
 	os.Unsetenv("PINFOLD_NETWORK_BOOTSTRAP")
 	cfg, err := dir.LoadConfig(nil)
@@ -83,6 +87,7 @@ func TestSettingsOfFirstStartAreSaved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_ = d.Run(ctx)
@@ -99,6 +104,7 @@ func TestUnchangedFlagKeepsConfigFile(t *testing.T) {
 	if err := os.WriteFile(dir.Config(), []byte(mine), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tc := range []struct {
 		give string
 		same bool
@@ -109,6 +115,7 @@ func TestUnchangedFlagKeepsConfigFile(t *testing.T) {
 			t.Errorf("--give %s: %v, the file is\n%s", tc.give, err, got)
 		}
 	}
+
 	cfg, err := dir.LoadConfig(nil)
 	if err != nil || cfg.Give != 2e9 {
 		t.Errorf("give is %d, %v; want 2 GB", cfg.Give, err)
@@ -122,10 +129,12 @@ func TestInitOfExistingPeer(t *testing.T) {
 	if err != nil || first.Known {
 		t.Fatalf("%+v, %v", first, err)
 	}
+
 	was, err := os.ReadFile(dir.Config())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, refused := range map[string]func() (api.Joined, error){
 		"without flags": func() (api.Joined, error) { return daemon.Init(t.Context(), daemon.Options{Dir: dir}, "") },
 		"with a cluster's name": func() (api.Joined, error) {
@@ -139,11 +148,13 @@ func TestInitOfExistingPeer(t *testing.T) {
 			t.Errorf("%s: refused, and the file is\n%s", name, is)
 		}
 	}
+
 	ports := map[string]string{"ipfs.listen": "/ip4/0.0.0.0/tcp/4021,/ip4/0.0.0.0/udp/4021/quic-v1", "gateway.listen": "", "api.listen": "127.0.0.1:9104"}
 	again, err := daemon.Init(t.Context(), daemon.Options{Dir: dir, Flags: ports}, "")
 	if err != nil || !again.Known || again.Cluster != first.Cluster {
 		t.Errorf("%+v, %v; want the cluster %s, known", again, err, first.Cluster)
 	}
+
 	cfg, err := dir.LoadConfig(nil)
 	if err != nil || len(cfg.IPFS.Listen) != 2 || cfg.API.Listen != "127.0.0.1:9104" || cfg.Name != "attic" {
 		t.Errorf("%v, the configuration is %+v", err, cfg)
@@ -168,6 +179,7 @@ func TestBadDataDirectory(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer os.RemoveAll(parent)
+
 			o := daemon.Options{Dir: datadir.Dir(filepath.Join(parent, "p")), Flags: flags}
 			start := func() error {
 				d, err := daemon.New(t.Context(), o)
@@ -206,10 +218,12 @@ func TestStartAfterFailedJoinCreatesNoCluster(t *testing.T) {
 	if _, err := daemon.Init(t.Context(), o, "mine"); err != nil {
 		t.Fatal(err)
 	}
+
 	d, err := daemon.New(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_ = d.Run(ctx)

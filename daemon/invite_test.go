@@ -38,10 +38,12 @@ func TestInvitesEnd(t *testing.T) {
 				t.Fatalf("join: got %v, want %v", err, want)
 			}
 		}
+
 		once := createInvite(t, bob, members.InviteOptions{Uses: 1, Role: "keeper"})
 		if once.OnlyHere {
 			t.Error("the other writer does not know the invite")
 		}
+
 		carol, mallory := r.Prepare(nil), r.Prepare(nil)
 		join(carol, once, nil)
 		r.Start(carol)
@@ -55,6 +57,7 @@ func TestInvitesEnd(t *testing.T) {
 		if err := client.Do(t.Context(), bob, members.CloseInvite, members.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer closes the invite of another: %v", err)
 		}
+
 		daemontest.NoError(t, client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: closed.ID}))
 		changeAt(t, alice, members.Change{Action: members.Evict, Member: bob.ID(t), Guests: members.KeepGuests})
 		time.Sleep(3 * time.Second)
@@ -73,6 +76,7 @@ func TestNewcomerWaitsForAWriter(t *testing.T) {
 		if err := client.Do(t.Context(), maker, members.SetRole, members.RoleChange{ID: r.Peers[2].ID(t), Role: "keeper"}); err != nil {
 			t.Fatal(err)
 		}
+
 		invite := createInvite(t, maker, members.DefaultInvite())
 		time.Sleep(time.Second)
 		r.End(maker)
@@ -81,6 +85,7 @@ func TestNewcomerWaitsForAWriter(t *testing.T) {
 		if _, err := daemon.Join(t.Context(), o, invite.Text); err == nil || !strings.Contains(err.Error(), "only a writer") {
 			t.Fatalf("with only a keeper online: %v", err)
 		}
+
 		o.KeepTrying = true
 		done := make(chan error)
 		go func() { _, err := daemon.Join(t.Context(), o, invite.Text); done <- err }()
@@ -109,6 +114,7 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 		if err := errors.Join(first, second); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, p := range []*daemontest.Peer{alice, carol, dave} {
 			r.Start(p)
 		}
@@ -121,6 +127,7 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 				return err
 			})
 		}
+
 		awaitFinding(true)
 		if err := client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: invite.ID}); err != nil {
 			t.Fatal(err)
@@ -149,6 +156,7 @@ func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
 				if c.rotate {
 					daemontest.NoError(t, client.Do(t.Context(), alice, members.RotateSecret, api.None{}))
 				}
+
 				r.Run(late)
 				time.Sleep(time.Minute)
 				if a, err := client.Get(t.Context(), alice, members.GetAgreement); err != nil || a.Members != 1 {

@@ -47,12 +47,14 @@ func startPublicNodes(t *testing.T) *publicNodes {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		d, err := dht.New(h, dht.Mode(dht.ModeServer), dht.OnRequestHook(func(_ context.Context, _ network.Stream, m *dhtpb.Message) {
 			_, _ = recorder{n, m.GetType().String()}.Write(m.GetKey())
 		}))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		t.Cleanup(func() { d.Close(); h.Close() })
 		h.SetStreamHandler(bsnet.ProtocolBitswap, func(s network.Stream) { _, _ = io.Copy(recorder{n, "bitswap"}, s) })
 		for _, other := range n.hosts {
@@ -60,6 +62,7 @@ func startPublicNodes(t *testing.T) *publicNodes {
 				t.Fatal(err)
 			}
 		}
+
 		n.dht = d
 		n.hosts, n.addrs = append(n.hosts, h), append(n.addrs, fmt.Sprintf("/ip4/%s/tcp/4001/p2p/%s", ip, h.ID()))
 	}
@@ -110,6 +113,7 @@ func (n *publicNodes) tempt(t *testing.T, r *daemontest.Rig, seed byte) (added, 
 		}
 		_ = n.hosts[0].Connect(t.Context(), *info) // an isolated node refuses
 	}
+
 	missing = daemontest.SimulatedCID(int(seed))
 	if err := n.dht.Provide(t.Context(), missing, false); err != nil {
 		t.Fatal(err)
@@ -117,6 +121,7 @@ func (n *publicNodes) tempt(t *testing.T, r *daemontest.Rig, seed byte) (added, 
 	if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: missing, Origins: n.addrs}, ""); err != nil {
 		t.Fatal(err)
 	}
+
 	added = addFolder(t, r.Peers[0], daemontest.Noise(seed, 600_000))
 	kubotest.Eventually(t, time.Minute, "both members have the file", func() error {
 		s, err := r.Peers[1].Status(t.Context(), added, false)
@@ -133,6 +138,7 @@ func TestPublicNodesHearNoCIDOfAnIsolatedCluster(t *testing.T) {
 	if !kubotest.InOwnNetwork(t) {
 		return
 	}
+
 	n := startPublicNodes(t)
 	isolated, public := &daemontest.Rig{T: t}, &daemontest.Rig{T: t}
 	foundIsolated(isolated, n.settings("embedded"))
@@ -150,6 +156,7 @@ func TestPublicNodesHearNoCIDOfAnIsolatedCluster(t *testing.T) {
 		}
 		return nil
 	})
+
 	for _, k := range []cid.Cid{secret, secretWish} {
 		if kinds := n.requestsFor(k); len(kinds) > 0 {
 			t.Errorf("the public nodes have heard %s in %v", k, kinds)
@@ -162,6 +169,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 	if !kubotest.InOwnNetwork(t) {
 		return
 	}
+
 	n, archive, volunteers := startPublicNodes(t), &daemontest.Rig{T: t}, &daemontest.Rig{T: t}
 	member := archive.Join(n.settings("embedded"))
 	archive.SetPolicy("public", "true")
@@ -176,12 +184,14 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 		}
 		return nil
 	})
+
 	v := volunteers.Prepare(n.settings("embedded"))
 	o := v.Options()
 	o.Volunteer = published.Name
 	if _, err := daemon.Init(t.Context(), o, "volunteer"); err != nil {
 		t.Fatal(err)
 	}
+
 	volunteers.Add(v, "")
 	source, _ := follow.ListName(published.Name)
 	has := func(p *daemontest.Peer) error {
@@ -191,12 +201,14 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 		}
 		return err
 	}
+
 	kubotest.Eventually(t, time.Minute, "the volunteer has the item", func() error {
 		if _, err := client.Call(t.Context(), v, follow.Sync, follow.SyncQuery{Name: source}); err != nil {
 			return err
 		}
 		return has(v)
 	})
+
 	archive.End(member)
 	stranger := (&daemontest.Rig{T: t}).Join(n.settings("embedded"))
 	kubotest.Eventually(t, time.Minute, "the volunteer has announced the item", func() error {

@@ -63,6 +63,7 @@ func TestIsolatedClusterRefusesWhatWouldLeak(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
+
 		if err := policy("replication", "1"); err != nil {
 			t.Errorf("another key of the policy: %v", err)
 		}
@@ -82,6 +83,7 @@ func TestEverybodyLearnsWhoServesStrangers(t *testing.T) {
 						listed = append(listed, p.Name)
 					}
 				}
+
 				_, findings, err := r.Peers[0].Health(t.Context())
 				if i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == "serves-strangers" }); i >= 0 {
 					_, names, _ := strings.Cut(findings[i].Title, " from ")
@@ -93,6 +95,7 @@ func TestEverybodyLearnsWhoServesStrangers(t *testing.T) {
 				return err
 			})
 		}
+
 		await("p2")
 		r.SetPolicy("public", "true")
 		await()

@@ -53,10 +53,12 @@ func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, err
 		return api.Joined{}, err
 	}
 	defer lock.Unlock()
+
 	old, err := o.Dir.CurrentClusters()
 	if err != nil {
 		return api.Joined{}, err
 	}
+
 	joined, err := o.joinAs(ctx, invite, old, func(c datadir.Cluster) error { return checkStoppedEmpty(ctx, c, o.Logger()) })
 	if err != nil && len(old) == 0 { // leave a file, so that the next start returns an error and does not create a new cluster
 		return joined, errors.Join(err, disk.WriteFile(o.Dir.JoinFailedFile(), nil))
@@ -72,6 +74,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	if err != nil {
 		return api.Joined{}, pinset.Invalid("%v", err).WithHint("copy the whole line that pinfold invite printed")
 	}
+
 	joined := api.Joined{Cluster: string(invite.Cluster), Name: invite.Name}
 	var replaced []byte
 	for _, c := range old {
@@ -88,6 +91,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		}
 		replaced = fmt.Appendln(replaced, c.ID)
 	}
+
 	if err := o.keepIsolatedData(); err != nil {
 		return joined, err
 	}
@@ -95,10 +99,12 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	if err != nil {
 		return joined, err
 	}
+
 	key, err := o.joinKey()
 	if err != nil {
 		return joined, err
 	}
+
 	record, err := newJoinRecord(cfg, key, invite.Cluster)
 	if err != nil {
 		return joined, err
@@ -108,6 +114,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	} else if o.Event != nil {
 		o.Event(fmt.Sprintf("looking for a member of cluster %q; this takes up to %d seconds", invite.Name, int(joinTimeout.Seconds())))
 	}
+
 	var f *gossip.Welcome
 	err = o.RetryJoin(ctx, func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
@@ -121,14 +128,17 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	if err != nil {
 		return joined, joinError(err, invite.Name)
 	}
+
 	peers, err := json.Marshal(append(invite.Peers, f.From)) // also save the address of the member that has answered, because those in the invite can be out of date
 	if err != nil {
 		return joined, err
 	}
+
 	files, err := datadir.InviteFiles(f.Founding, invite)
 	if err != nil {
 		return joined, err
 	}
+
 	files["joining"], files["peers"], files[datadir.TicketFile], files["replaces"] = nil, peers, f.Ticket, replaced
 	if o.savedKey != nil {
 		files[datadir.RestoredKeyFile] = o.savedKey
@@ -137,6 +147,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		joined.Replaced = idEnd(f.Namesake)
 		files[replacedMember] = []byte(f.Namesake.String())
 	}
+
 	_, err = o.createClusterDir(f.Founding, identity.NewSecrets(f.Secrets[0], f.Secrets[1:]...), files)
 	return joined, err
 }
@@ -187,11 +198,13 @@ func joinError(err error, name string) error {
 		return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, identity.ErrEvicted).
 			WithHint("join as a new member: pinfold --dir OTHER join")
 	}
+
 	for _, ended := range []error{identity.ErrInviteClosed, identity.ErrInviteUsedUp, identity.ErrInviteExpired} {
 		if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), ended.Error()) {
 			return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, ended).WithHint("ask a member for a new one: pinfold invite")
 		}
 	}
+
 	e := pinset.Errorf(pinset.KindUnavailable, "join cluster %q: %w", name, err)
 	if errors.Is(err, gossip.ErrNoWriter) {
 		return e.WithHint("ask your friend to start pinfold, and try again")
@@ -243,6 +256,7 @@ func memberRecord(cfg config.Config, key identity.Key, have identity.Record, ipf
 	if ipfs != "" {
 		r.IPFSPeer = ipfs
 	}
+
 	r.Seq, r.State = max(1, r.Seq), cmp.Or(r.State, identity.Active)
 	return r
 }
@@ -284,6 +298,7 @@ func (d *Daemon) unpinAfterLeave() error {
 	if err := d.keepPrivate(); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	w, err := d.tracker.Leave(ctx, d.dir.Has(datadir.EvictedFile))
@@ -294,6 +309,7 @@ func (d *Daemon) unpinAfterLeave() error {
 	if err := disk.WriteFile(d.dir.Path("left"), nil); err != nil {
 		return err
 	}
+
 	d.log.Info("removed pins from the IPFS node, because enough other members have the data", "items", w.Unpinned.Copies)
 	if w.Needed.Copies > 0 {
 		d.log.Warn("some pins stay on the IPFS node, because too few other members hold them", "items", w.Needed.Copies,

@@ -26,6 +26,7 @@ func farAway(b testing.TB, to string, roundTrip time.Duration) ma.Multiaddr {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	var open sync.WaitGroup
 	b.Cleanup(func() { l.Close(); open.Wait() })
 	open.Go(func() {
@@ -43,6 +44,7 @@ func farAway(b testing.TB, to string, roundTrip time.Duration) ma.Multiaddr {
 			open.Go(func() { late(near, far, roundTrip/2) })
 		}
 	})
+
 	at, err := manet.FromNetAddr(l.Addr())
 	if err != nil {
 		b.Fatal(err)
@@ -70,6 +72,7 @@ func late(to, from net.Conn, delay time.Duration) {
 		for range line { // ends the reader
 		}
 	})
+
 	for {
 		buf := make([]byte, 64<<10)
 		n, err := from.Read(buf)
@@ -80,6 +83,7 @@ func late(to, from net.Conn, delay time.Duration) {
 			break
 		}
 	}
+
 	close(line)
 	sending.Wait()
 	_, _ = io.Copy(io.Discard, from)
@@ -124,6 +128,7 @@ func joinFrom(b *testing.B, r *daemontest.Rig, roundTrip time.Duration, pins int
 	if _, err := daemon.Join(b.Context(), p.Options(), inv); err != nil {
 		b.Fatal(err)
 	}
+
 	r.Start(p)
 	defer r.End(p)
 	for tick := time.NewTicker(10 * time.Millisecond); ; <-tick.C {
@@ -141,14 +146,17 @@ func farInvite(t testing.TB, r *daemontest.Rig, roundTrip time.Duration) string 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	inv, err := identity.ParseInvite(text.Text)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, at, err := manet.DialArgs(inv.Peers[0].Addrs[0])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	inv.Peers = inv.Peers[:1]
 	inv.Peers[0].Addrs = []ma.Multiaddr{farAway(t, at, roundTrip)}
 	return inv.String()

@@ -20,6 +20,7 @@ func TestJoinWaitsUntilThePeerHasLeft(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f, secret, err := c.Load()
 	if err != nil {
 		t.Fatal(err)
@@ -27,6 +28,7 @@ func TestJoinWaitsUntilThePeerHasLeft(t *testing.T) {
 	if err := os.WriteFile(c.Path("leaving"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = Join(t.Context(), o, identity.Invite{Cluster: f.ID(), Name: "test", Key: identitytest.Key(t, 9), Secret: secret.First()}.String())
 	if pinset.KindOf(err) != pinset.KindConflict || !strings.Contains(pinset.HintOf(err), "up") {
 		t.Errorf("%v, hint %q", err, pinset.HintOf(err))

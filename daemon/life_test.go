@@ -56,6 +56,7 @@ func TestLiveSettingsReachOthers(t *testing.T) {
 		if _, err := p.Set(t.Context(), map[string]string{"give": "2TB", "region": "fr", "household": "attic", "tags": "ssd,eu"}); err != nil {
 			t.Fatal(err)
 		}
+
 		now := func(m pinset.Peer) bool {
 			return m.Lent == 2e12 && slices.Equal(m.Domains, []string{"fr", "attic"}) && slices.Equal(m.Tags, []string{"eu", "ssd"})
 		}
@@ -77,6 +78,7 @@ func TestSettingsThatNeedRestart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for name, tc := range map[string]struct {
 			set  map[string]string
 			kind pinset.Kind
@@ -94,6 +96,7 @@ func TestSettingsThatNeedRestart(t *testing.T) {
 				t.Errorf("%s: %v, want %v that says %q", name, err, tc.kind, tc.say)
 			}
 		}
+
 		t.Setenv(config.EnvName("give"), "1TB")
 		if _, err := p.Set(t.Context(), map[string]string{"give": "2TB"}); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("a setting from the environment: %v, want a conflict", err)
@@ -156,6 +159,7 @@ func keptIn(r *daemontest.Rig, n, copies int) {
 			r.T.Fatal(err)
 		}
 	}
+
 	kubotest.Eventually(r.T, daemontest.Patience, "all pins have their copies", func() error {
 		if have := copiesIn(r, n); slices.Min(have) != copies || slices.Max(have) != copies {
 			return fmt.Errorf("copies: %v", have)
@@ -185,6 +189,7 @@ func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 		if err := client.Do(t.Context(), r.Peers[0], members.Drain, members.ByID{ID: p.ID(t)}); err != nil { // the founder is an admin
 			t.Fatal(err)
 		}
+
 		watchCopies(r, n, 2, "the draining member has handed over all pins", func() error {
 			for i := range n {
 				if holdsPin(t, p, i) {
@@ -193,10 +198,12 @@ func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 			}
 			return nil
 		})
+
 		eventuallyAt(t, r.Peers[1], p, "the others see the member as draining", func(m pinset.Peer) bool { return m.State == "draining" })
 		if err := client.Do(t.Context(), p, members.Undrain, members.ByID{ID: p.ID(t)}); err != nil {
 			t.Fatal(err)
 		}
+
 		watchCopies(r, n, 2, "the member holds its share again", func() error {
 			for i := range n {
 				if holdsPin(t, p, i) {
@@ -218,6 +225,7 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 		if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: id, Role: "keeper"}); err != nil {
 			t.Fatal(err)
 		}
+
 		eventuallyAt(t, boss, other, "the member is a keeper", func(m pinset.Peer) bool { return m.Role == "keeper" })
 		kubotest.Eventually(t, daemontest.Patience, "the keeper pins nothing", func() error {
 			_, err := clienttest.Pin(t.Context(), other, daemontest.PinNumber(1), "")
@@ -229,6 +237,7 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 		if _, err := client.Call(t.Context(), other, members.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a keeper changes the policy: %v", err)
 		}
+
 		r.SetPolicy("replication", "1..2")
 		if err := boss.RemovePeer(t.Context(), id); err != nil {
 			t.Fatal(err)
@@ -246,6 +255,7 @@ func TestSharedIPFSNodeIsReported(t *testing.T) {
 		if _, err := daemon.Join(t.Context(), p.Options(), r.Invite()); err != nil {
 			t.Fatal(err)
 		}
+
 		r.Start(p)
 		r.Peers = append(r.Peers, p)
 		eventuallyAt(t, r.Peers[0], p, "the other peers see the shared IPFS node", func(m pinset.Peer) bool {
@@ -255,6 +265,7 @@ func TestSharedIPFSNodeIsReported(t *testing.T) {
 		if err != nil || sum.Members != 3 || sum.Lent>>20 != 2*(uint64(1e12)>>20) || len(sum.Shared) != 1 || sum.Usable[1].Bytes>>20 != uint64(1e12)>>20 {
 			t.Errorf("capacity %+v, %v", sum, err)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "its own health reports it, too", func() error {
 			_, entries, err := p.Health(t.Context())
 			if err == nil && !slices.ContainsFunc(entries, func(e health.Finding) bool { return e.Code == "shared-ipfs-node" }) {
@@ -271,6 +282,7 @@ func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes a minute")
 	}
+
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 3, map[string]string{"network.heartbeat": "1s", "tracker.grace": "1s"})
 		const n = 12
@@ -287,6 +299,7 @@ func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 			}
 			return nil
 		})
+
 		r.Peers = r.Peers[:1] // start waits until the peer knows more than one member
 		r.Start(p)
 		daemontest.AwaitMembers(t, r.Peers[0], 3)
@@ -304,6 +317,7 @@ func TestPinWithUnknownTagWaitsForMember(t *testing.T) {
 		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pin, ""); err != nil {
 			t.Fatal(err)
 		}
+
 		s, err := r.Peers[0].Status(t.Context(), pin.CID, false)
 		if err != nil || s.Short != 1 || !strings.Contains(s.Reason, "tape") {
 			t.Errorf("short of %d because %q, %v", s.Short, s.Reason, err)
@@ -311,6 +325,7 @@ func TestPinWithUnknownTagWaitsForMember(t *testing.T) {
 		if _, err := r.Peers[1].Set(t.Context(), map[string]string{"tags": "tape"}); err != nil {
 			t.Fatal(err)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "the member with the tag holds the pin", func() error {
 			s, err := r.Peers[0].Status(t.Context(), pin.CID, false)
 			if err == nil && (s.Copies != 1 || s.Short != 0 || s.Reason != "" || !holdsPin(t, r.Peers[1], 1)) {
@@ -335,6 +350,7 @@ func TestMoreCopiesThanMembers(t *testing.T) {
 		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pin, ""); err != nil {
 			t.Fatal(err)
 		}
+
 		status := func(copies, short int, reason string) func() error {
 			return func() error {
 				s, err := r.Peers[0].Status(t.Context(), pin.CID, false)
@@ -344,6 +360,7 @@ func TestMoreCopiesThanMembers(t *testing.T) {
 				return err
 			}
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "the pin has as many copies as there are members", status(2, 1, "the cluster has only 2 members"))
 		r.Join(nil)
 		kubotest.Eventually(t, daemontest.Patience, "the pin has all its copies", status(3, 0, ""))
@@ -359,6 +376,7 @@ func TestPauseSurvivesRestart(t *testing.T) {
 		if err := p.Pause(t.Context(), 0); err != nil {
 			t.Fatal(err)
 		}
+
 		r.End(p)
 		r.Peers = r.Peers[:1]
 		r.Start(p)
@@ -368,6 +386,7 @@ func TestPauseSurvivesRestart(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if !holdsPin(t, p, 0) || !holdsPin(t, p, 1) {
 			t.Error("the pause removed pins")
 		}
@@ -378,17 +397,20 @@ func TestPauseSurvivesRestart(t *testing.T) {
 			}
 			return err
 		})
+
 		for i := 2; i < 6; i++ {
 			if holdsPin(t, p, i) {
 				t.Errorf("pin %d was fetched during the pause", i)
 			}
 		}
+
 		if _, entries, err := p.Health(t.Context()); err != nil || !slices.ContainsFunc(entries, func(e health.Finding) bool { return e.Code == "paused" }) {
 			t.Errorf("health: %+v, %v", entries, err)
 		}
 		if err := p.Resume(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "all pins have their copies", func() error {
 			if have := copiesIn(r, 6); slices.Min(have) < 2 {
 				return fmt.Errorf("copies: %v", have)
@@ -413,11 +435,13 @@ func TestReplaceMovesNothingElse(t *testing.T) {
 				had[j] = append(had[j], holdsPin(t, p, i))
 			}
 		}
+
 		by := r.Join(map[string]string{"tracker.grace": "10m"})
 		daemontest.AwaitMembers(t, r.Peers[0], 4)
 		if err := client.Do(t.Context(), r.Peers[0], members.Replace, members.Replacement{ID: old.ID(t), By: by.ID(t)}); err != nil {
 			t.Fatal(err)
 		}
+
 		watchCopies(r, n, 2, "the new member has taken over all copies", func() error {
 			for i := range n {
 				if holdsPin(t, old, i) {
@@ -444,6 +468,7 @@ func TestPinUpdateKeepsOldVersionIfPinnedAgain(t *testing.T) {
 		if _, err := clienttest.Pin(t.Context(), ann, old, ""); err != nil {
 			t.Fatal(err)
 		}
+
 		r.AwaitPins(1)
 		r.End(bob)
 		r.Peers = r.Peers[:1]
@@ -454,10 +479,12 @@ func TestPinUpdateKeepsOldVersionIfPinnedAgain(t *testing.T) {
 			})
 			updated <- err
 		}()
+
 		time.Sleep(time.Minute)
 		if _, err := clienttest.Pin(t.Context(), ann, old, ""); err != nil {
 			t.Fatal(err)
 		}
+
 		r.Start(bob)
 		if err := <-updated; pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("update: %v, want KindConflict", err)

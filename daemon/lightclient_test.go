@@ -77,6 +77,7 @@ func (c *lightClient) answer() error {
 			}
 		}
 	}
+
 	if length < 0 {
 		return fmt.Errorf("%s: no length", status)
 	}

@@ -65,11 +65,13 @@ func (o Options) dialLink(cfg config.Config, invite identity.LinkInvite, prefix 
 	for i, a := range network.Listen { // the system chooses the ports, because the peer itself uses the configured ones
 		network.Listen[i] = ma.StringCast(portNumber.ReplaceAllString(a.String(), "/$1/0"))
 	}
+
 	l := &linkedCluster{invite: invite}
 	var err error
 	if l.network, err = gossip.OpenLink(network, invite); err != nil {
 		return nil, err
 	}
+
 	l.client, err = ipfsclient.New(ipfsclient.Config{API: invite.Name, Dial: l.network.Dial, Failover: l.network.Failover, PinPrefix: prefix, IdleTimeout: 30 * time.Second})
 	if err != nil {
 		return nil, errors.Join(err, l.network.Close())
@@ -87,11 +89,13 @@ func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error)
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the link")
 	}
+
 	d.settings.linkSpace, d.settings.measured = lent, lent
 	l, err := d.opts.dialLink(d.cfg, invite, prefix)
 	if err != nil {
 		return nil, err
 	}
+
 	d.closers = append(d.closers, l.close)
 	n := &ipfsNode{Node: l.client, NodeKind: config.NodeKinds["link"], link: l, description: fmt.Sprintf("cluster %q", invite.Name),
 		run: func(ctx context.Context) error { return l.follow(ctx, dir, d.settings) }}
@@ -183,6 +187,7 @@ func (n *ipfsNode) clustersBelow(ctx context.Context, passed []string) []pinset.
 	if ctx.Err() != nil {
 		err = fmt.Errorf("cluster %s does not answer", n.link.invite.Name)
 	}
+
 	reason, _, _ := strings.Cut(pinset.Message(err), "\n") // the other lines only contain failed connection attempts
 	return []pinset.TreeCluster{{Cluster: string(n.link.invite.Cluster), Name: n.link.invite.Name, Error: reason}}
 }
@@ -196,10 +201,12 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 		return link.UsedCluster{}, err
 	}
 	defer lock.Unlock()
+
 	invite, err := datadir.ParseLinkInvite(text)
 	if err != nil {
 		return link.UsedCluster{}, err
 	}
+
 	own, err := o.Dir.CurrentClusters()
 	if err != nil {
 		return link.UsedCluster{}, err
@@ -207,6 +214,7 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 	if isolated, err := o.isIsolated(); err != nil || isolated {
 		return link.UsedCluster{}, cmp.Or(err, pinset.Isolated("use another cluster as its IPFS node"))
 	}
+
 	used, err := o.tryLink(ctx, invite, own)
 	if err != nil {
 		return link.UsedCluster{}, err
@@ -214,10 +222,12 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 	if o.Flags["give"] == "" {
 		o.Flags["give"] = "0"
 	}
+
 	o.Flags["ipfs.node"] = "link"
 	if err := o.Dir.WriteLink(invite, roundSpace(used.Used+used.Free)); err != nil {
 		return *used, err
 	}
+
 	_, err = o.configure(ctx)
 	return *used, err
 }
@@ -230,15 +240,18 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 			return nil, pinset.Errorf(pinset.KindConflict, "loop: this peer is a member of cluster %q, so it cannot use that cluster as its IPFS node", invite.Name)
 		}
 	}
+
 	cfg, err := o.Dir.LoadConfig(o.Flags)
 	if err != nil {
 		return nil, err
 	}
+
 	l, err := o.dialLink(cfg, invite, "")
 	if err != nil {
 		return nil, err
 	}
 	defer l.close()
+
 	for _, c := range own {
 		l.client.SetCluster(string(c.ID))
 	}
@@ -246,11 +259,13 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 	if err != nil {
 		return nil, err
 	}
+
 	for _, b := range below {
 		if slices.ContainsFunc(own, func(c datadir.Cluster) bool { return string(c.ID) == b.Cluster }) {
 			return nil, pinset.Errorf(pinset.KindConflict, "loop: cluster %q already uses %q, directly or through other clusters, so %[2]q cannot use %[1]q", invite.Name, b.Name)
 		}
 	}
+
 	saved, _, err := o.Dir.ReadLink()
 	first := err != nil || saved.Key.ID() != invite.Key.ID()
 	if first { // if two peers used the same invite, each could remove pins of the other
@@ -262,6 +277,7 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 				WithHint("ask an admin of cluster %s for an invite of your own: pinfold link invite NAME", invite.Name)
 		}
 	}
+
 	used := (&ipfsNode{Node: l.client, link: l}).usedCluster(ctx)
 	if used.Error != "" {
 		return nil, pinset.Errorf(pinset.KindUnavailable, "%s", used.Error)

@@ -113,11 +113,13 @@ func (d *Daemon) changeLive(ctx context.Context, change api.ConfigChange) (warni
 	if _, ok := change.Set["give"]; ok {
 		d.opts.measureDisks(ctx)
 	}
+
 	give := d.settings.lent()
 	if used := d.tracker.Stats().Used; used > give {
 		warnings = append(warnings, fmt.Sprintf("this peer holds %s, but lends only %s. It deletes the rest once other members hold it",
 			pinset.FormatSize(used), pinset.FormatSize(give)))
 	}
+
 	days, perDay := d.state.Authority().Policy().FillDays, d.settings.trafficLimits().PerDay()
 	if perDay > 0 && perDay < give/days {
 		warnings = append(warnings, fmt.Sprintf("this peer lends %s, but its traffic limit is %s a day. So it gets at most %s of data, which it can fetch in %d days",

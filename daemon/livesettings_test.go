@@ -26,11 +26,13 @@ func TestLentSpaceMustExist(t *testing.T) {
 			t.Errorf("%d bytes lent, %+v: %v, want it accepted: %v", c.give, c.repo, err, c.ok)
 		}
 	}
+
 	o := Options{Dir: datadir.Dir(t.TempDir()), Flags: map[string]string{"ipfs.node": "embedded", "give": "9000TB"}}
 	free, err := disk.Free(string(o.Dir))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = Init(t.Context(), o, "")
 	if most := pinset.FormatSize(free)[:1]; pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(err.Error(), "space for "+most) {
 		t.Errorf("init with more than the disk has: %v", err)

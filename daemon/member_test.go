@@ -48,12 +48,14 @@ func TestJoinOnRunningDaemonReplacesEmptyCluster(t *testing.T) {
 		if err := <-p.Done; !errors.Is(err, daemon.ErrRestart) {
 			t.Fatalf("the daemon ended with %v, want ErrRestart", err)
 		}
+
 		r.Start(p)
 		daemontest.AwaitMembers(t, r.Peers[0], 2)
 		now, err := p.Self(t.Context())
 		if err != nil || now.Name != "robert" || now.Lent != 5e9 || !slices.Equal(now.Domains, []string{"fr"}) || now.ClusterID == old.ClusterID {
 			t.Errorf("after joining: %+v, %v", now, err)
 		}
+
 		aside, err := filepath.Glob(filepath.Join(string(p.Dir), "clusters", old.ClusterID+".*"))
 		if err != nil || len(aside) != 1 {
 			t.Errorf("the old cluster is set aside as %v, %v", aside, err)
@@ -89,21 +91,25 @@ func TestJoinKeepsClusterThatHasPins(t *testing.T) {
 		if _, err := clienttest.Pin(t.Context(), p, daemontest.PinNumber(1), ""); err != nil {
 			t.Fatal(err)
 		}
+
 		own := p.Dir.Clusters()[0]
 		added := func(when string, joined api.Joined, err error, clusters int) {
 			if all := p.Dir.Clusters(); err != nil || !joined.Added || len(all) != clusters || all[0] != own {
 				t.Errorf("%s: %+v, %v, and the clusters are %+v; want a further one", when, joined, err, all)
 			}
 		}
+
 		joined, err := p.Join(t.Context(), r.Invite(), nil)
 		added("running", joined, err, 2)
 		if _, err := clienttest.Pin(t.Context(), p, daemontest.PinNumber(2), ""); err != nil {
 			t.Errorf("pin in the first cluster after joining another: %v", err)
 		}
+
 		r.End(p)
 		if err := os.RemoveAll(joined.Directory); err != nil {
 			t.Fatal(err)
 		}
+
 		joined, err = daemon.Join(t.Context(), p.Options(), r.Invite())
 		added("stopped", joined, err, 2)
 	})
@@ -128,10 +134,12 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 			}
 			return string(raw)
 		}
+
 		inv, err := identity.ParseInvite(r.Invite())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		moved := func(port int) string {
 			i := inv
 			i.Peers = []peer.AddrInfo{{ID: inv.Peers[0].ID, Addrs: []multiaddr.Multiaddr{multiaddr.StringCast(fmt.Sprintf("/ip4/192.0.2.1/tcp/%d", port))}}}
@@ -143,6 +151,7 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 		if err := <-p.Done; !errors.Is(err, daemon.ErrRestart) {
 			t.Fatalf("the daemon ended with %v, want ErrRestart", err)
 		}
+
 		joined, err := daemon.Join(t.Context(), p.Options(), moved(4321))
 		if err != nil || !joined.Known {
 			t.Fatalf("%+v, %v", joined, err)
@@ -150,14 +159,17 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 		if now := book(); !strings.Contains(now, "/tcp/4321") {
 			t.Errorf("addresses %s", now)
 		}
+
 		inv.Secret = identity.Secret{1}
 		if _, err := daemon.Join(t.Context(), p.Options(), moved(4444)); err != nil || !strings.Contains(book(), "/tcp/4444") {
 			t.Errorf("with a newer secret: %v", err)
 		}
+
 		inv.Peers[0].ID = inv.Key.ID() // a stranger
 		if _, err := daemon.Join(t.Context(), p.Options(), moved(5555)); pinset.KindOf(err) != pinset.KindInvalid || strings.Contains(book(), "/tcp/5555") {
 			t.Errorf("with another secret: %v", err)
 		}
+
 		r.Peers = r.Peers[:1]
 		r.Start(p)
 		daemontest.AwaitMembers(t, r.Peers[0], 2)
@@ -177,6 +189,7 @@ func TestLeaveStopsDaemon(t *testing.T) {
 		if _, err := clienttest.Pin(t.Context(), p, everywhere, "pinned:2"); err != nil {
 			t.Fatal(err)
 		}
+
 		w, err := p.Leave(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -187,6 +200,7 @@ func TestLeaveStopsDaemon(t *testing.T) {
 		if err := <-p.Done; err != nil {
 			t.Fatalf("the daemon ended with %v", err)
 		}
+
 		p.Cancel = nil
 		daemontest.AwaitMembers(t, r.Peers[0], 1)
 		left := p.Daemon.StartInfo(t.Context()).Cluster
@@ -213,6 +227,7 @@ func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 				part = append(part, pins)
 			}
 		}
+
 		alone := uint64(len(part))
 		kubotest.Eventually(t, daemontest.Patience, "the other member has reported all pins, and this one holds its share", func() error {
 			if !goes.Daemon.CoveredEarlier(t.Context(), daemontest.PinNumber(pins-1), stays.ID(t)) {
@@ -225,6 +240,7 @@ func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 			}
 			return nil
 		})
+
 		w, err := goes.Leave(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -232,6 +248,7 @@ func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 		if w.Unpinned.Copies != 0 || w.Needed.Copies != alone {
 			t.Errorf("%d pins that nobody else holds, but the result is %+v", alone, w)
 		}
+
 		<-goes.Done
 		goes.Cancel = nil
 	})
@@ -245,16 +262,19 @@ func TestFormerMemberJoinsAgain(t *testing.T) {
 		if _, err := clienttest.Pin(t.Context(), p, daemontest.PinNumber(1), ""); err != nil {
 			t.Fatal(err)
 		}
+
 		awaitReport(t, r.Peers[0], p.ID(t))
 		if _, err := p.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		<-p.Done
 		p.Cancel = nil
 		daemontest.AwaitMembers(t, r.Peers[0], 1)
 		if _, err := daemon.Join(t.Context(), p.Options(), r.Invite()); err != nil {
 			t.Fatal(err)
 		}
+
 		r.Peers = r.Peers[:1]
 		r.Start(p)
 		daemontest.AwaitMembers(t, r.Peers[0], 2)
@@ -292,6 +312,7 @@ func TestBadInvitesChangeNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for name, text := range map[string]string{"empty": "", "words": "hello", "cut off": good[:60], "typo": good[:80] + "a" + good[81:]} {
 			if text == good {
 				continue
@@ -300,6 +321,7 @@ func TestBadInvitesChangeNothing(t *testing.T) {
 				t.Errorf("%s: %v, want it refused as invalid", name, err)
 			}
 		}
+
 		after, err := os.ReadDir(filepath.Join(string(other.Dir), "clusters"))
 		if err != nil || len(after) != len(before) {
 			t.Errorf("clusters before %v, after %v, %v", before, after, err)
@@ -329,6 +351,7 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	if testing.Short() {
 		t.Skip("tens of thousands of pins")
 	}
+
 	r := daemontest.NewOverTCP(t, 1, nil)
 	r.End(r.Peers[0])
 	fill(t, r.Peers[0].Dir, 15_000, 500)
@@ -345,6 +368,7 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	if _, err := p.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	<-p.Done
 	p.Cancel = nil
 	daemontest.AwaitMembers(t, r.Peers[0], 1)
@@ -355,6 +379,7 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	if _, err := daemon.Join(t.Context(), p.Options(), r.Invite()); err != nil {
 		t.Fatal(err)
 	}
+
 	r.Peers = r.Peers[:1]
 	r.Start(p)
 	daemontest.AwaitMembers(t, r.Peers[0], 2)
@@ -364,6 +389,7 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	if n := node.Calls("unpin") - left; n > 0 {
 		t.Errorf("%d pins were removed because the member came back", n)
 	}
+
 	for _, x := range r.Peers {
 		_, h, err := x.Health(t.Context())
 		if err != nil {
@@ -385,11 +411,13 @@ func TestOnlyOneDaemonRuns(t *testing.T) {
 		if _, err := daemon.New(t.Context(), p.Options()); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("while it runs: %v", err)
 		}
+
 		cut, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := p.Dir.AwaitEnd(cut); err == nil {
 			t.Error("AwaitEnd returned while the daemon is running")
 		}
+
 		r.End(p)
 		if err := p.Dir.AwaitEnd(t.Context()); err != nil {
 			t.Error(err)
@@ -417,6 +445,7 @@ func TestAPIsChangeOnlyLiveSettings(t *testing.T) {
 				t.Errorf("the API has set %s", key)
 			}
 		}
+
 		if after, _ := os.ReadFile(p.Dir.Config()); string(after) != string(before) {
 			t.Errorf("the configuration has changed:\n%s", after)
 		}

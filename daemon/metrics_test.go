@@ -51,11 +51,13 @@ func TestMonitoringPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	resp.Body.Close()
 	api := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", p.Dir.Socket())
 	}}}
 	defer api.CloseIdleConnections()
+
 	var metrics string
 	kubotest.Eventually(t, daemontest.Patience, "the IPFS node has counted its blocks", func() error {
 		resp, err := api.Get("http://pinfold/metrics")
@@ -75,6 +77,7 @@ func TestMonitoringPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	before, rest, _ := strings.Cut(string(raw), "| metric |")
 	_, after, _ := strings.Cut(rest, "\n\n")
 	want := before + metricTable(metrics) + "\n" + after
@@ -90,6 +93,7 @@ func TestMonitoringPage(t *testing.T) {
 	if len(files) != 2 {
 		t.Errorf("the dashboard or the alert rules are missing: %q", files)
 	}
+
 	for _, file := range append(files, "../docs/guide/ipfs-cluster-clients.md") {
 		raw, err := os.ReadFile(file)
 		if err != nil {

@@ -76,11 +76,13 @@ func streamed(b *testing.B, c *http.Client, method, url string) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	resp, err := c.Do(req)
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	in := bufio.NewReaderSize(resp.Body, 64<<10)
 	var first time.Duration
 	grown := uint64(0)
@@ -92,6 +94,7 @@ func streamed(b *testing.B, c *http.Client, method, url string) {
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		n++
 		if n == 1 {
 			first = time.Since(begin)
@@ -102,10 +105,12 @@ func streamed(b *testing.B, c *http.Client, method, url string) {
 			grown = max(grown, during.HeapAlloc-min(before.HeapAlloc, during.HeapAlloc))
 		}
 	}
+
 	took := time.Since(begin)
 	if n != *millionPins {
 		b.Fatalf("%d lines, want %d (%s)", n, *millionPins, resp.Status)
 	}
+
 	b.ReportMetric(float64(n)/took.Seconds(), "pins/s")
 	b.ReportMetric(float64((daemontest.CPUTime()-cpu).Nanoseconds())/float64(n), "cpu-ns/pin")
 	b.ReportMetric(float64(first.Microseconds())/1000, "first-ms")
@@ -122,26 +127,31 @@ func BenchmarkMillionLists(b *testing.B) {
 			streamed(b, overSocket(dir+"/proxy"), "POST", "http://x/api/v0/pin/ls?stream=true&type=recursive")
 		}
 	})
+
 	b.Run("allocations", func(b *testing.B) {
 		for b.Loop() {
 			streamed(b, overSocket(r.Peers[0].Dir.Socket()), "GET", "http://x/allocations?allocations=false")
 		}
 	})
+
 	b.Run("allocations-all", func(b *testing.B) {
 		for b.Loop() {
 			streamed(b, overSocket(r.Peers[0].Dir.Socket()), "GET", "http://x/allocations")
 		}
 	})
+
 	b.Run("pins-local", func(b *testing.B) {
 		for b.Loop() {
 			streamed(b, overSocket(r.Peers[0].Dir.Socket()), "GET", "http://x/pins?local=true")
 		}
 	})
+
 	b.Run("pins", func(b *testing.B) {
 		for b.Loop() {
 			streamed(b, overSocket(r.Peers[0].Dir.Socket()), "GET", "http://x/pins")
 		}
 	})
+
 	b.Run("get", func(b *testing.B) {
 		i := 0
 		for b.Loop() {

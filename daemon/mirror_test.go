@@ -53,6 +53,7 @@ func TestMirrorFollowsMember(t *testing.T) {
 		if err := client.Do(t.Context(), mirror, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
 			t.Fatal(err)
 		}
+
 		setMirror(t, r.Peers[0], "the mirrored member sees the mirror", func(m pinset.Mirror) bool { return m.Peer == self && m.OfName == "p1" && !m.Self })
 		hers, pins := 0, 0
 		for ; pins < 12 || hers == 0 || hers == pins; pins++ { // the allocation depends on the keys, which are random
@@ -64,12 +65,14 @@ func TestMirrorFollowsMember(t *testing.T) {
 			}
 			r.Holders(i, want...)
 		}
+
 		caught := func(m pinset.Mirror) bool { return m.Pins == uint64(hers) && m.Behind == 0 && !m.Changed.IsZero() }
 		setMirror(t, mirror, "the mirror is complete", func(m pinset.Mirror) bool { return m.Self && caught(m) })
 		setMirror(t, r.Peers[1], "the others know the state of the mirror", caught)
 		if err := client.Do(t.Context(), mirror, members.RemoveMirror, members.Mirrored{Of: "p1"}); err != nil {
 			t.Fatal(err)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "the mirror unpins what is not assigned to it", func() error {
 			for i := range pins {
 				s, err := mirror.Status(t.Context(), daemontest.SimulatedCID(i), true)

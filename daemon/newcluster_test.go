@@ -25,10 +25,12 @@ func TestNewClusterIsPublicOnlyIfTheUserSaysSo(t *testing.T) {
 		if tc.offline {
 			cfg.Network.Bootstrap = nil
 		}
+
 		c, err := (Options{Dir: datadir.Dir(t.TempDir()), Ask: tc.ask}).createCluster(t.Context(), "test", cfg, map[string][]byte{})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		f, _, err := c.Load()
 		if err != nil {
 			t.Fatal(err)
@@ -37,6 +39,7 @@ func TestNewClusterIsPublicOnlyIfTheUserSaysSo(t *testing.T) {
 			t.Errorf("%s: public: %v", name, public)
 		}
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	dir := datadir.Dir(t.TempDir())
 	_, err := Options{Dir: dir, Ask: func(string) bool { cancel(); return false }}.createCluster(ctx, "test", config.Defaults(), map[string][]byte{})

@@ -138,12 +138,14 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 	if isolated {
 		cfg.Network.Bootstrap = nil // only for the node; the members still find each other in the public network
 	}
+
 	var records ds.Batching
 	if len(cfg.Network.Bootstrap) > 0 {
 		if records, err = d.openStore(dir.Path("ipfs", "dht"), "The embedded IPFS node then announces its files again"); err != nil {
 			return nil, err
 		}
 	}
+
 	node, err := ipfsnode.New(ipfsnode.Config{
 		Bootstrap: config.PeersIn(cfg.Network.Bootstrap), Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
 		Dir: dir.IPFS(), Blocks: dir.Blocks(cfg), Member: cfg.Name, Peer: d.key.ID().String(), Listen: config.AddrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
@@ -176,6 +178,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		}
 		return nil, pinset.Wrap(kind, err, "open embedded IPFS node")
 	}
+
 	d.closers = append(d.closers, node.Close)
 	n := &ipfsNode{Node: node, NodeKind: config.NodeKinds["embedded"], run: node.Run, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.IPFS())}
 	if stat, err := node.RepoStat(ctx); err == nil && stat.Free <= cfg.Tracker.Reserve {
@@ -226,10 +229,12 @@ func openKubo(ctx context.Context, cfg config.Config, prefix string) (*ipfsNode,
 	if err != nil {
 		return nil, nil, err
 	}
+
 	n := &ipfsNode{Node: client, NodeKind: config.NodeKinds["kubo"], description: "Kubo at " + at.API}
 	if n.noteUnavailable(ctx) {
 		return n, client, nil
 	}
+
 	warn := func(code, title, advice string) {
 		n.findings = append(n.findings, health.Finding{Code: code, Severity: health.Warning, Title: title, Advice: advice, Since: time.Now()})
 		n.notes = append(n.notes, title+"\n  what to do: "+advice)

@@ -65,11 +65,13 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	cfg, mux := d.opts.network(d.cfg, d.key), new(ask.Mux)
 	configured := cfg.Listen
 	if cfg.NewHost == nil {
 		cfg.Listen = d.dir.LastPorts(configured)
 	}
+
 	cfg.Founding, cfg.Secrets, cfg.Bootstrap = d.founding, d.secrets, d.dir.KnownPeers()
 	cfg.Stewards = d.stewards
 	cfg.Relayed = func(bytes uint64) bool { return d.ready.Load() && d.tracker.Relayed(bytes) }
@@ -84,10 +86,12 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	}); err != nil {
 		return err
 	}
+
 	d.closers = append(d.closers, d.network.Close)
 	if err := d.dir.SavePorts(configured, d.network.Listening()); err != nil {
 		d.log.Warn("cannot save the ports for the next start", "err", err)
 	}
+
 	d.members, err = members.New(ctx, members.Config{
 		Key: d.key, Secrets: d.secrets, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
 		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log,
@@ -108,6 +112,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	sendLimit, strangerLimit := d.node.sendLimits()
 	d.fetcher = fetch.New(ms, fetch.Config{
 		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
@@ -119,6 +124,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 			}
 		},
 	})
+
 	d.pinned = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: d.gatewayState(), Node: d.node, Log: d.log})
 	if err := d.openRepair(ctx); err != nil {
 		return err
@@ -126,6 +132,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	if err := d.openTracker(ctx); err != nil {
 		return err
 	}
+
 	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Block: d.fetcher.Blocks().Get})
 	d.fetcher.SetArchives(d.status)
 	d.reporter.Store(d.status)
@@ -199,12 +206,14 @@ func (d *Daemon) openRepair(ctx context.Context) (err error) {
 	if node, ok := d.node.Node.(interface{ DropDamaged(context.Context) error }); ok {
 		cfg.DropDamaged = node.DropDamaged
 	}
+
 	switch node := d.node.Node.(type) {
 	case *ipfsclient.Client:
 		cfg.DropReference, cfg.TrustsBlocks, cfg.SampleOften = node.DropReference, true, true
 	case *ipfsnode.Node:
 		cfg.CheckDisk, cfg.FindsLosses = node.CheckDisk, true
 	}
+
 	d.repair, err = repair.New(ctx, cfg)
 	return err
 }
@@ -215,15 +224,18 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	reserve := d.cfg.Tracker.Reserve
 	if d.node.Remote {
 		reserve = 0 // the data is on other machines, which leave space free themselves
 	}
+
 	embedded, _ := d.node.Node.(*ipfsnode.Node)
 	stale := embedded != nil && embedded.Stale()
 	if stale {
 		_ = embedded.CheckPins(ctx) // the folder may lack blocks; after an error, the running node checks again
 	}
+
 	reports := d.members.Reports()
 	d.tracker, err = tracker.New(ctx, tracker.Config{
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,
@@ -253,6 +265,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 	if kubo, ok := d.node.kubo(); ok {
 		kubo.CountUploads(func(ctx context.Context, data io.Reader) ipfsclient.Upload { return d.tracker.Upload(ctx, data) })
 	}
+
 	d.ready.Store(true)
 	return nil
 }
@@ -278,10 +291,12 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: d.splitter, Keep: d.keep()})
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
+
 	auditor := audit.New(ms, audit.Config{Key: d.key, State: d.timed, Blocks: d.fetcher.Blocks(), Archives: d.status, OwnNode: d.fetcher.OwnNode, Condition: d.repair.Condition})
 	d.links = link.New(ms, link.Config{
 		State: d.timed, Network: d.network, Items: d.overview, Capacity: d.cluster.Capacity, Used: d.node.usedCluster, Below: d.node.clustersBelow,
@@ -299,10 +314,12 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	clusterNode, err := d.openClusterNode()
 	if err != nil {
 		return err
 	}
+
 	d.disk = &diskWatch{d: d}
 	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}
 	d.parts = append(d.parts, []part{

@@ -24,6 +24,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	switch len(have) {
 	case 0:
 		if disk.Exists(d.opts.Dir.JoinFailedFile()) {
@@ -43,6 +44,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 		return pinset.Errorf(pinset.KindConflict, "%s contains %d clusters, but pinfold runs one at a time", d.opts.Dir.Path("clusters"), len(have)).
 			WithHint("keep one of these directories, and add .old to the names of the others. If `pinfold status` then shows the wrong cluster, choose another one")
 	}
+
 	if d.founding, d.secrets, err = d.dir.Load(); err != nil {
 		return err
 	}
@@ -55,6 +57,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	if d.stewards, err = d.dir.LoadStewards(d.founding); err != nil {
 		return err
 	}
+
 	d.state, err = crdtstate.Open(ctx, crdtstate.Config{
 		Dir: d.dir.Path("state"), Store: d.cfg.State.Store, Founding: d.founding, Key: d.key, Log: d.log,
 		PauseSigning: d.dir.MayHaveSigned(d.key.ID(), d.founding), Compact: d.cfg.State.Compact,
@@ -63,6 +66,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	d.closers = append(d.closers, d.state.Close)
 	d.timed = &timedState{State: d.state}
 	d.record = members.NewRecord(members.RecordConfig{Key: d.key, State: d.timed, Node: d.node, Peer: ownRecord{d}, Log: d.log})

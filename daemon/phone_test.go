@@ -29,6 +29,7 @@ func TestLoginLinksEndWithAccessForPhones(t *testing.T) {
 		defer resp.Body.Close()
 		return resp.StatusCode
 	}
+
 	daemontest.NoError(t, client.Do(ctx, p, api.SetPhoneAccess, api.Switch{On: true}))
 	old := daemontest.Must(p.LoginLinks(ctx))[0]
 	daemontest.NoError(t, client.Do(ctx, p, api.SetPhoneAccess, api.Switch{}))

@@ -49,6 +49,7 @@ func restartBoth(t *testing.T, r *daemontest.Rig, a, b *daemontest.Peer) {
 			return err
 		})
 	}
+
 	r.End(a)
 	r.End(b)
 	started := time.Now()

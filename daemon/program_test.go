@@ -48,6 +48,7 @@ func runComputer(t *testing.T, o daemon.Options, names ...string) map[string]dae
 			t.Fatal(err)
 		}
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	started, done := make(chan daemon.StartInfo, 10), make(chan struct{})
 	go func() {
@@ -56,6 +57,7 @@ func runComputer(t *testing.T, o daemon.Options, names ...string) map[string]dae
 			t.Error(err)
 		}
 	}()
+
 	t.Cleanup(func() { stop(); <-done })
 	out := map[string]daemon.StartInfo{}
 	for range names {
@@ -76,6 +78,7 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 	jar, _ := cookiejar.New(nil)
 	browser := &http.Client{Jar: jar}
 	defer browser.CloseIdleConnections()
+
 	var at *url.URL
 	visit := func(link string, form url.Values, want string) string {
 		t.Helper()
@@ -84,11 +87,13 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 			form.Set("then", "/web/clusters")
 			get = func(link string) (*http.Response, error) { return browser.PostForm(link, form) }
 		}
+
 		r, err := get(link)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer r.Body.Close()
+
 		page, _ := io.ReadAll(r.Body)
 		at = r.Request.URL
 		if !strings.Contains(string(page), want) {
@@ -96,6 +101,7 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 		}
 		return string(page)
 	}
+
 	page := visit(up["archive"].Web, nil, "Switch to <bdi>family")
 	first := at.String()
 	visit("http://"+at.Host+regexp.MustCompile(`/session/\w+/web/clusters/open[^"]*`).FindString(page), nil, "Switch to <bdi>archive")
@@ -109,6 +115,7 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 	if _, err := clienttest.Pin(t.Context(), own, daemontest.PinNumber(1), ""); err != nil {
 		t.Fatal(err)
 	}
+
 	visit(first+"web/clusters/join", url.Values{"form": {"join"}, "invite": {invite}, "give": {"1000000"}}, "Cannot lend")
 	visit(first+"web/clusters/join", url.Values{"invite": {invite}, "give": {"0.01"}}, "You have joined “choir”")
 	visit(first+"web/clusters/join", url.Values{"invite": {invite}}, "You are already in “choir”")
@@ -148,6 +155,7 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 			t.Errorf("%s: %v, want a refusal", what, err)
 		}
 	}
+
 	_, err := family.Set(t.Context(), map[string]string{"give": most})
 	refused("give", err)
 	_, err = daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir, Flags: map[string]string{"give": most}}, "third")
@@ -158,10 +166,12 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 	if cfg.Give > daemontest.Must(pinset.ParseSize(most))/3 {
 		t.Errorf("a new cluster is lent %d bytes by default, although another one is lent %s", cfg.Give, most)
 	}
+
 	cfg.Give = daemontest.Must(pinset.ParseSize(most))
 	if err := third.SaveConfig(cfg); err != nil {
 		t.Fatal(err)
 	}
+
 	daemontest.Must(family.Set(t.Context(), map[string]string{"give": "5MB"})) // lending less always works
 	_, findings, err := family.Health(t.Context())
 	if !slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Code == "lent-too-much" }) {
@@ -217,6 +227,7 @@ func TestNewPeerAsksForNamesAndSpace(t *testing.T) {
 		answer, answers = answers[0], answers[1:]
 		return answer
 	}
+
 	made := daemontest.Must(daemon.Init(t.Context(), o, ""))
 	if cfg := daemontest.Must(o.Dir.LoadConfig(nil)); made.Name != "choir" || cfg.Name != "ann" || cfg.Give != 20e6 {
 		t.Errorf("cluster %q, member %q, lends %d", made.Name, cfg.Name, cfg.Give)

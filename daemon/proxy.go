@@ -40,6 +40,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	if at.Listen == "" && at.Socket == "" && !at.Members {
 		return nil
 	}
+
 	var secure *tls.Config
 	if at.TLS {
 		fingerprint := ""
@@ -48,10 +49,12 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 		}
 		d.node.notes = append(d.node.notes, "the IPFS proxy uses TLS. SHA-256 fingerprint of its certificate: "+fingerprint)
 	}
+
 	nodeKey, err := d.secrets.First().NodeKey()
 	if err != nil {
 		return err
 	}
+
 	cfg := httpproxy.Config{
 		Config: httpserver.Config{Name: "proxy", AllowRemote: at.AllowRemote, Origins: at.Origins, Hosts: at.Hosts, TLS: secure, Public: d.cfg.PublicURL()},
 		Socket: at.Socket, KeepFiles: at.KeepFiles, Version: d.opts.Version,
@@ -61,6 +64,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	if at.Listen != "" {
 		cfg.Listen = []string{at.Listen}
 	}
+
 	for _, s := range at.Anonymous {
 		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
 	}
@@ -76,14 +80,17 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 		d.log.Warn("the IPFS proxy is off, because the IPFS node does not support it")
 		return nil
 	}
+
 	if at.Members {
 		deps.PeerListener, deps.AuthorisePeer = d.network.ListenProxy(), d.authorisePeer
 		deps.Quotas = d.linkQuotas
 	}
+
 	d.proxy, err = httpproxy.New(cfg, deps)
 	if err != nil {
 		return err
 	}
+
 	d.closers = append(d.closers, d.proxy.Close)
 	return nil
 }

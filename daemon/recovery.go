@@ -25,6 +25,7 @@ func RestoreFurtherKey(o Options, path string) (peer.ID, error) {
 	if err != nil {
 		return "", err
 	}
+
 	clusters := o.Dir.LocalClusters()
 	if len(clusters) == 0 {
 		return o.Dir.RestoreKey(path)
@@ -75,11 +76,13 @@ func (d *Daemon) checkOnlyAdmin() []health.Finding {
 	if a.Steward() != d.key.ID() || len(a.Members()) < 2 {
 		return nil
 	}
+
 	f := health.Finding{
 		Code: "only-admin", Severity: health.Info,
 		Title:  "you are the only admin",
 		Detail: "if this computer dies, another member must become the steward, and each member must agree to that",
 	}
+
 	const appoint, save = "appoint a second admin: pinfold peers role NAME admin", "save your key on another disk: pinfold key save FILE"
 	switch isAlone, isSaved := len(a.AllAdmins()) == 1, disk.Exists(d.dir.KeySavedFile()); {
 	case isAlone && isSaved:
@@ -105,6 +108,7 @@ func (d *Daemon) recallSettings(have identity.Record) error {
 	if own, ok := a.LastRecord(d.key.ID()); ok && d.joining() {
 		return d.fillSettings(own)
 	}
+
 	old, ok := a.LastRecord(have.Replaces)
 	if !ok || old.Name != have.Name {
 		return nil

@@ -98,6 +98,7 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 			}
 			r.Join(set)
 		}
+
 		alice, full := r.Peers[0], r.Peers[1]
 		home := full.ID(t)
 		meetAll(r)
@@ -105,6 +106,7 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 			r.PinAt(alice, i, home)
 			r.Holders(i, home)
 		}
+
 		n := fallingTo(r, home, 100)
 		at := lineOf(r, daemontest.SimulatedCID(n))
 		next := at[2]
@@ -116,11 +118,13 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 		if err != nil || s.Copies != 2 || s.Short != 0 {
 			t.Errorf("%d copies, %d too few, %v", s.Copies, s.Short, err)
 		}
+
 		for _, h := range s.Holdings {
 			if h.Peer == next && (!h.Temporary || h.Assigned) {
 				t.Errorf("the next member's copy is not temporary: %+v", h)
 			}
 		}
+
 		notShort(r, daemontest.SimulatedCID(n))
 		lineSays(r, daemontest.SimulatedCID(n), home, next)
 
@@ -129,6 +133,7 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var word sync.Map
 		standIn.Node.(*ipfsclienttest.Fake).Break(ipfsclienttest.Faults{Before: func(_ context.Context, c ipfsclienttest.Call) error {
 			if c.Op == ipfsclienttest.OpUnpin && pinset.V1(c.CID) == daemontest.SimulatedCID(n) {
@@ -139,10 +144,12 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 		if _, err := full.Set(t.Context(), map[string]string{"give": "3GB"}); err != nil {
 			t.Fatal(err)
 		}
+
 		r.Holders(n, lineOf(r, daemontest.SimulatedCID(n))[:2]...)
 		if !slices.Contains(lineOf(r, daemontest.SimulatedCID(n))[:2], home) {
 			t.Fatal("with more space, the pin is not assigned to the same member")
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "the temporary copy is unpinned", func() error {
 			if holdsPin(t, standIn, n) {
 				return fmt.Errorf("it is still there")
@@ -171,6 +178,7 @@ func awaitRefused(r *daemontest.Rig, c cid.Cid, by peer.ID) {
 		}
 		return fmt.Errorf("the holdings are %+v", s.Holdings)
 	})
+
 	kubotest.Eventually(r.T, daemontest.Patience, "the member's queue shows the pin with the reason", func() error {
 		q, err := peerOf(r, by).Queue(r.T.Context(), 100)
 		if err != nil {

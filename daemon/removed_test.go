@@ -37,17 +37,20 @@ func TestRestoreRemovedPins(t *testing.T) {
 			}
 			before[p.Key()] = p
 		}
+
 		r.AwaitPins(pins)
 		for i := range pins {
 			if _, err := ann.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(i)}); err != nil {
 				t.Fatalf("removal %d: %v", i+1, err)
 			}
 		}
+
 		r.AwaitPins(0)
 		self, err := ann.Self(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "the other peer knows what was removed, and by whom", func() error {
 			n := 0
 			for g, err := range client.Stream(t.Context(), bob, history.ListRemoved, history.Query{}) {
@@ -59,6 +62,7 @@ func TestRestoreRemovedPins(t *testing.T) {
 					t.Fatalf("%+v", g)
 				}
 			}
+
 			if n != pins {
 				return fmt.Errorf("it knows %d removed pins", n)
 			}
@@ -88,6 +92,7 @@ func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 	if n := restore(history.RestoreQuery{Query: history.Query{Name: "pin number 3"}}); n != 1 {
 		t.Errorf("by name: %d restored", n)
 	}
+
 	kubotest.Eventually(t, daemontest.Patience, "the events tell that the pin was restored", func() error {
 		var texts []string
 		for e, err := range client.Stream(t.Context(), r.Peers[0], events.List, events.Query{}) {
@@ -107,10 +112,12 @@ func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 	if n := restore(history.RestoreQuery{All: true}); n != pins-12 {
 		t.Errorf("all: %d restored", n)
 	}
+
 	r.AwaitPins(pins)
 	if n := restore(history.RestoreQuery{All: true}); n != 0 {
 		t.Errorf("once more: %d restored", n)
 	}
+
 	a, err := client.Get(t.Context(), r.Peers[0], members.GetAgreement)
 	if err != nil || len(a.Groups) == 0 || len(a.Groups[0].Members) == 0 {
 		t.Errorf("agreement %+v, %v", a, err)
@@ -128,6 +135,7 @@ func TestEvictedMemberKeepsItsData(t *testing.T) {
 		if _, err := clienttest.Pin(t.Context(), boss, all, "pinned:3"); err != nil {
 			t.Fatal(err)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "the member knows that the others hold the pin", func() error {
 			for _, p := range r.Peers[:2] {
 				if !out.Daemon.CoveredEarlier(t.Context(), all, p.ID(t)) {
@@ -139,6 +147,7 @@ func TestEvictedMemberKeepsItsData(t *testing.T) {
 		if err := boss.RemovePeer(t.Context(), out.ID(t)); err != nil {
 			t.Fatal(err)
 		}
+
 		time.Sleep(10 * time.Minute)
 		for _, p := range r.Peers {
 			if _, err := p.Node.PinOf(t.Context(), all.CID); err != nil {
@@ -160,6 +169,7 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 				handOver(t, boss, out)
 				boss, out = out, boss
 			}
+
 			boss.Daemon.Cut(out.ID(t))
 			if err := boss.RemovePeer(t.Context(), out.ID(t)); err != nil {
 				t.Fatal(err)
@@ -167,6 +177,7 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 			if _, err := clienttest.Pin(t.Context(), out, daemontest.PinNumber(1), ""); err != nil {
 				t.Fatalf("while it cannot know: %v", err)
 			}
+
 			boss.Daemon.Heal()
 			kubotest.Eventually(t, daemontest.Patience, "the removed member refuses pins", func() error {
 				if _, err := clienttest.Pin(t.Context(), out, daemontest.PinNumber(2), ""); pinset.KindOf(err) != pinset.KindForbidden {
@@ -180,6 +191,7 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 			if _, err := clienttest.Pin(t.Context(), boss, daemontest.PinNumber(3), ""); err != nil {
 				t.Fatal(err)
 			}
+
 			time.Sleep(10 * time.Minute)
 			if _, _, err := out.PinOf(t.Context(), daemontest.SimulatedCID(3), ""); pinset.KindOf(err) != pinset.KindNotFound {
 				t.Errorf("it can read a new pin: %v", err)
@@ -198,6 +210,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 		if err := admin.RemovePeer(t.Context(), founder.ID(t)); err != nil {
 			t.Fatal(err)
 		}
+
 		eventuallyAt(t, founder, founder, "it is evicted", func(m pinset.Peer) bool { return m.State == "left" })
 		if _, err := founder.Leave(t.Context()); err != nil {
 			t.Fatal(err)
@@ -205,6 +218,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 		if err := <-founder.Done; err != nil {
 			t.Fatal(err)
 		}
+
 		founder.Cancel = nil
 		for _, p := range r.Peers[1:] {
 			inv, err := client.Call(t.Context(), p, members.Invite, members.DefaultInvite())
@@ -231,6 +245,7 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 			if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: rival.ID(t), Role: "admin"}); err != nil {
 				t.Fatal(err)
 			}
+
 			eventuallyAt(t, boss, rival, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
 			eventuallyAt(t, rival, rival, "it knows that", func(m pinset.Peer) bool { return m.Role == "admin" })
 			for _, p := range r.Peers[:sides[0]] {
@@ -239,12 +254,14 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 					o.Daemon.Cut(p.ID(t))
 				}
 			}
+
 			if _, err := clienttest.Pin(t.Context(), boss, daemontest.PinNumber(3), ""); err != nil {
 				t.Fatal(err)
 			}
 			if err := rival.RemovePeer(t.Context(), boss.ID(t)); pinset.KindOf(err) != pinset.KindForbidden {
 				t.Fatalf("an admin evicts the steward: %v", err)
 			}
+
 			for _, p := range r.Peers[1:sides[0]] {
 				daemontest.NoError(t, rival.RemovePeer(t.Context(), p.ID(t)))
 			}
@@ -252,12 +269,14 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 			for _, p := range r.Peers {
 				p.Daemon.Heal()
 			}
+
 			kubotest.Eventually(t, daemontest.Patience, "one of them refuses pins", func() error {
 				if _, err := clienttest.Pin(t.Context(), rival, daemontest.PinNumber(1), ""); pinset.KindOf(err) != pinset.KindForbidden {
 					return fmt.Errorf("pinning: %v", err)
 				}
 				return nil
 			})
+
 			kubotest.Eventually(t, daemontest.Patience, "the others are members of one cluster", func() error {
 				for _, p := range r.Peers {
 					if a, err := client.Get(t.Context(), p, members.GetAgreement); p != rival && (err != nil || a.Members != n-1 || a.Agree != n-1) {

@@ -40,6 +40,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 			if joined, question, _ := join(); question != "" || joined.Replaced != "" {
 				t.Errorf("the namesake is online, but the user was asked: %s", question)
 			}
+
 			oldID := old.ID(t).String()
 			r.End(old)
 			time.Sleep(time.Hour)
@@ -50,6 +51,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 			if agrees != (joined.Replaced != "") || !strings.HasSuffix(oldID, joined.Replaced) {
 				t.Errorf("it replaces %q, want the end of %s", joined.Replaced, oldID)
 			}
+
 			r.Start(p)
 			kubotest.Eventually(t, daemontest.Patience, "health offers what is left to do", func() error {
 				_, found, err := boss.Health(t.Context())

@@ -17,6 +17,7 @@ func TestRootDoesNotStartInAUsersDirectory(t *testing.T) {
 	if os.Geteuid() != 0 || os.Chown(home, 12345, 12345) != nil {
 		t.Skip("needs root")
 	}
+
 	for _, dir := range []string{home, filepath.Join(home, ".pinfold")} {
 		o := daemon.Options{Dir: datadir.Dir(dir)}
 		_, initErr := daemon.Init(t.Context(), o, "")
@@ -29,6 +30,7 @@ func TestRootDoesNotStartInAUsersDirectory(t *testing.T) {
 			}
 		}
 	}
+
 	if written, _ := os.ReadDir(home); len(written) > 0 {
 		t.Errorf("root has written %v", written)
 	}

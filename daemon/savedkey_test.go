@@ -32,6 +32,7 @@ func deadLaptop(t *testing.T, admin *client.Client) (key string, was pinset.Peer
 	done := make(chan error)
 	go func() { done <- d.Run(ctx) }()
 	defer func() { stop(); <-done }()
+
 	file := filepath.Join(t.TempDir(), "key")
 	id, _, err := o.Dir.SaveKey(file)
 	daemontest.NoError(t, err)
@@ -59,6 +60,7 @@ func TestPageRestoresASavedKey(t *testing.T) {
 			if isInUse {
 				daemontest.Must(clienttest.Pin(t.Context(), own, daemontest.PinNumber(1), ""))
 			}
+
 			browser := &http.Client{Jar: daemontest.Must(cookiejar.New(nil))}
 			defer browser.CloseIdleConnections()
 			home := daemontest.Must(browser.Get(up["mine"].Web))
@@ -71,11 +73,13 @@ func TestPageRestoresASavedKey(t *testing.T) {
 					t.Fatalf("the page answers %q, want %q", got, want)
 				}
 			}
+
 			send("a photo", inviteFrom(t, admin), "This file is not a key")
 			send(key, "hello", "Copy the whole long line")
 			if now := daemontest.Must(own.Self(t.Context())).ID; now != before {
 				t.Fatalf("a failed attempt has changed the key")
 			}
+
 			send(key, inviteFrom(t, admin), "/web/start?")
 
 			restored := client.New(daemontest.Must(o.Dir.Select("choir")).Socket(), "")
@@ -89,6 +93,7 @@ func TestPageRestoresASavedKey(t *testing.T) {
 			if isInUse && daemontest.Must(own.Self(t.Context())).ID != before {
 				t.Error("the first cluster has lost its key")
 			}
+
 			_, err := client.Call(t.Context(), restored, api.JoinCluster, api.BodyOf(api.Join{Invite: inviteFrom(t, admin), Key: key}))
 			if pinset.KindOf(err) != pinset.KindConflict {
 				t.Errorf("a second peer with the same key: %v", err)

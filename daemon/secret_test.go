@@ -79,6 +79,7 @@ func TestEvictionChangesTheSecret(t *testing.T) {
 		if invite, err := identity.ParseInvite(newInvite(t, awake, members.DefaultInvite())); err != nil || invite.Secret != secret {
 			t.Errorf("a new invite lacks the new secret: %v", err)
 		}
+
 		time.Sleep(time.Minute)
 		if len(secretsOf(t, out).All()) != 1 {
 			t.Error("the evicted peer has got the new secret")
@@ -98,12 +99,14 @@ func TestEvictionsOnBothSidesOfASplit(t *testing.T) {
 				q.Daemon.Cut(p.ID(t))
 			}
 		}
+
 		daemontest.NoError(t, left[0].RemovePeer(t.Context(), right[1].ID(t)))
 		daemontest.NoError(t, right[0].RemovePeer(t.Context(), left[1].ID(t)))
 		known := []identity.Secret{awaitSecret(t, left...), awaitSecret(t, right...)} // each evicted peer gets that of its side
 		for _, p := range r.Peers {
 			p.Daemon.Heal()
 		}
+
 		secret := awaitSecret(t, left[0], right[0])
 		time.Sleep(3 * time.Minute)
 		known = slices.Concat(known, secretsOf(t, left[1]).All(), secretsOf(t, right[1]).All())
@@ -128,11 +131,13 @@ func TestAdminDiesWithTheNewSecret(t *testing.T) {
 			}
 			return nil
 		})
+
 		r.End(dies)
 		time.Sleep(3 * time.Minute)
 		if !reportsAt(t, writers[0], "secret-missing") {
 			t.Error("health does not say that the secret is missing")
 		}
+
 		r.Run(heir)
 		awaitSecret(t, r.Peers[1:]...)
 		if reportsAt(t, writers[0], "secret-missing") {
@@ -153,6 +158,7 @@ func TestAbsenceKeepsTheSecret(t *testing.T) {
 		if awaitSecret(t, r.Peers[:2]...) != first {
 			t.Error("the secret has changed")
 		}
+
 		daemontest.NoError(t, client.Do(t.Context(), r.Peers[0], members.RotateSecret, api.None{}))
 		r.Run(r.Peers[2])
 		daemontest.AwaitMembers(t, r.Peers[0], 3)
@@ -177,12 +183,14 @@ func TestEvictedNodeGetsNoBlocks(t *testing.T) {
 		}
 		return root
 	}
+
 	fetch := func(c cid.Cid, patience time.Duration) error {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		_, err := out.Daemon.Node().Reader(ctx).Get(ctx, c)
 		return err
 	}
+
 	daemontest.NoError(t, fetch(add("for all members"), time.Minute))
 	daemontest.NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
 	if fetch(add("not for the evicted one"), 2*time.Second) == nil {
@@ -208,6 +216,7 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 				t.Errorf("%s: got %v, want %v", what, err, want)
 			}
 		}
+
 		old := newInvite(t, admin, members.InviteOptions{})
 		_, err := daemon.Join(t.Context(), out.Options(), old)
 		daemontest.NoError(t, err)
@@ -237,6 +246,7 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 				t.Errorf("%s has got the new secret", name)
 			}
 		}
+
 		time.Sleep(time.Minute)
 		for _, p := range r.Peers {
 			if a, err := client.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 2 || a.Count != 1 {
@@ -256,11 +266,13 @@ func TestRotateSecret(t *testing.T) {
 		if err := client.Do(t.Context(), writer, members.RotateSecret, api.None{}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer: %v", err)
 		}
+
 		daemontest.NoError(t, client.Do(t.Context(), admin, members.RotateSecret, api.None{}))
 		secret, newcomer := awaitSecret(t, r.Peers...), r.Prepare(nil)
 		if _, err := daemon.Join(t.Context(), newcomer.Options(), unlimited); !errors.Is(err, identity.ErrInviteClosed) {
 			t.Errorf("the invite without limits: %v", err)
 		}
+
 		_, err := daemon.Join(t.Context(), newcomer.Options(), limited)
 		daemontest.NoError(t, err)
 		if got := secretsOf(t, newcomer).All(); secret == first || !slices.Equal(got, []identity.Secret{first, secret}) {

@@ -75,6 +75,7 @@ func (s *sharedKubo) pin(cluster int, it *sharedItem, upload bool) error {
 	} else if _, err := p.PinWith(ctx, it.cid.String(), nil); err != nil {
 		return err
 	}
+
 	it.clusters[cluster] = true
 	kubotest.Eventually(s.t, time.Minute, "the item is pinned", func() error {
 		status, err := p.Status(ctx, it.cid, true)
@@ -93,6 +94,7 @@ func (s *sharedKubo) check() (extra error) {
 	for _, err := range s.node.GC(s.t.Context()) {
 		s.must(err)
 	}
+
 	for i, it := range s.items {
 		_, err := s.node.DAGSize(s.t.Context(), it.cid, pinset.Recursive)
 		if it.isWanted() && err != nil {
@@ -127,6 +129,7 @@ func (s *sharedKubo) step(rnd *rand.Rand, clusters []int) {
 		s.t.Logf("item %d: the owner wants it: %v", i, it.owner)
 		return
 	}
+
 	s.store(it)
 	var wg sync.WaitGroup
 	var errs [2]error
@@ -142,6 +145,7 @@ func (s *sharedKubo) step(rnd *rand.Rand, clusters []int) {
 			}
 		})
 	}
+
 	wg.Wait()
 	s.must(errors.Join(errs[:]...))
 }
@@ -158,10 +162,12 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 		s.clusters[i].SetPolicy("replication", "1")
 		s.clusters[i].SetPolicy("trash", "0s")
 	}
+
 	for i := range 5 {
 		s.items = append(s.items, &sharedItem{content: daemontest.Noise(byte(i), 1000+i%2*300_000)})
 		s.store(s.items[i])
 	}
+
 	rnd := rand.New(rand.NewPCG(*sharedSeed, 0))
 	for range *sharedSteps {
 		s.step(rnd, []int{0, 1})
@@ -188,6 +194,7 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 		}
 		it.clusters[0] = false
 	}
+
 	kubotest.Eventually(t, time.Minute, "the first member needs to keep nothing", func() error {
 		result, err := first.Peers[0].PreviewLeave(t.Context())
 		if err == nil && result.Needed.Copies > 0 {
@@ -195,6 +202,7 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 		}
 		return err
 	})
+
 	_, err = first.Peers[0].Leave(t.Context())
 	s.must(err)
 	<-first.Peers[0].Done

@@ -29,6 +29,7 @@ func TestMetricsAndPinningServiceHaveTheirOwnPorts(t *testing.T) {
 	if _, err := clienttest.Pin(t.Context(), client.New(o.Dir.Socket(), ""), moved, ""); err != nil {
 		t.Fatal(err)
 	}
+
 	byCID := pinning + "/pins/" + moved.CID.String()
 
 	for _, step := range []struct {

@@ -53,12 +53,14 @@ func (o Options) sharedDisk(ctx context.Context, cfg config.Config) (s sharedDis
 	if len(others) == 0 || o.Node != nil {
 		return s
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	node, own := o.measure(ctx, o.Dir, cfg)
 	if own.Free == 0 {
 		return s
 	}
+
 	s.room = own.Free + own.Used
 	counted := map[string]bool{node: true}
 	for _, c := range others {
@@ -104,10 +106,12 @@ func (o Options) measure(ctx context.Context, dir datadir.Dir, cfg config.Config
 		repo, _ = client.RepoStat(ctx)
 		return id.Peer.String(), repo
 	}
+
 	if r := o.peer(dir); r.Daemon != nil {
 		repo, _ = r.Daemon.node.RepoStat(ctx)
 		return string(dir), repo
 	}
+
 	repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(dir)))
 	repo.Used = sizeOfFiles(dir.Blocks(cfg))
 	return string(dir), repo

@@ -35,6 +35,7 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 			}
 			return nil
 		})
+
 		r.End(away)
 		r.PinAt(alice, 2, self) // before the others notice that it is offline
 		var standIn peer.ID
@@ -43,6 +44,7 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 			if err != nil {
 				return err
 			}
+
 			for _, h := range s.Holdings {
 				if h.Status == pinset.StatusPinned && h.Peer != self {
 					standIn = h.Peer
@@ -54,6 +56,7 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 			}
 			return fmt.Errorf("nobody holds it: %+v", s.Holdings)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "another member holds a temporary copy", func() error { return interim(2) })
 		r.PinAt(alice, 3, self)
 		kubotest.Eventually(t, daemontest.Patience, "another member holds a pin made while the holder was offline", func() error { return interim(3) })
@@ -64,6 +67,7 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 		for i := range 3 {
 			r.Holders(i+1, self)
 		}
+
 		if standIn == "" {
 			t.Error("no member held a temporary copy")
 		}
@@ -81,6 +85,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		for range 3 {
 			r.Join(set)
 		}
+
 		set["give"] = "1TB"
 		away, alice := r.Join(set), r.Peers[0]
 		r.Peers = r.Peers[:3] // the members that stay online
@@ -90,6 +95,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		for i := range 4 {
 			r.PinAt(alice, i, self)
 		}
+
 		var short pinset.Summary
 		kubotest.Eventually(t, daemontest.Patience, "three members hold one temporary copy each, and one pin is short", func() error {
 			at, without := map[peer.ID]int{}, 0
@@ -107,6 +113,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 					}
 				}
 			}
+
 			if len(at) != 3 || without != 1 || strings.Count(short.Reason, "refuses a temporary copy: the data needs") != 3 {
 				return fmt.Errorf("%v hold copies, %d pins are short, the last because %q", at, without, short.Reason)
 			}
@@ -115,6 +122,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		if short.Short != 1 {
 			t.Errorf("%+v", short)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "the list of pins with too few copies shows it, too", func() error {
 			for s, err := range client.Summaries(client.Stream(t.Context(), alice, overview.ListDeficit, api.None{})) {
 				if err != nil {
@@ -129,6 +137,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		if _, err := alice.Set(t.Context(), map[string]string{"give": "4GB"}); err != nil {
 			t.Fatal(err)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "with more space, the pin is held", func() error {
 			s, err := alice.Status(t.Context(), short.CID, false)
 			if err == nil && s.Copies != 1 {

@@ -42,18 +42,21 @@ func runWith(b *testing.B, path string, dir datadir.Dir, set ...string) (*proces
 	for _, s := range append(set, "network.listen=/ip4/127.0.0.1/tcp/0", "network.mdns=false", "network.bootstrap=", "network.port_map=false", "api.listen=", "gateway.listen=", "proxy.listen=", "ipfs.listen=/ip4/127.0.0.1/tcp/0") {
 		args = append(args, "--set", s)
 	}
+
 	p := &process{cmd: exec.Command(path, args...), Client: client.New(dir.Socket(), "")}
 	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
 	begin := time.Now()
 	if err := p.cmd.Start(); err != nil {
 		b.Fatal(err)
 	}
+
 	for tick := time.NewTicker(2 * time.Millisecond); time.Since(begin) < daemontest.Patience; <-tick.C {
 		if _, err := p.Version(b.Context()); err == nil {
 			tick.Stop()
 			return p, time.Since(begin)
 		}
 	}
+
 	p.end(b, syscall.SIGKILL)
 	b.Fatalf("no answer from pinfold:\n%s", p.output.String())
 	return nil, 0
@@ -86,6 +89,7 @@ func (p *process) memory(b *testing.B, line string) float64 {
 		b.Fatal(err)
 	}
 	defer f.Close()
+
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		if rest, ok := strings.CutPrefix(lines.Text(), line); ok {
 			var kib float64
@@ -95,6 +99,7 @@ func (p *process) memory(b *testing.B, line string) float64 {
 			return kib / 1024
 		}
 	}
+
 	b.Fatalf("no %s", line)
 	return 0
 }

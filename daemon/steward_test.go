@@ -59,6 +59,7 @@ func TestUnattendedPeerFollowsAfterThirtyDays(t *testing.T) {
 				if c.stewardIsGone {
 					r.End(steward)
 				}
+
 				changeAt(t, claimer, members.Change{Action: members.ClaimSteward})
 				expectAfter := func(passed time.Duration) {
 					t.Helper()
@@ -68,6 +69,7 @@ func TestUnattendedPeerFollowsAfterThirtyDays(t *testing.T) {
 						t.Fatalf("after %v more, the steward is %s, want %s", passed, got, want)
 					}
 				}
+
 				expectAfter(0)
 				expectAfter(30*24*time.Hour - time.Hour)
 				if c.follows { // the days count across restarts

@@ -68,24 +68,28 @@ func awaitSettled(r *daemontest.Rig, what string, see func(map[peer.ID]hashes)) 
 		}
 		ids[i] = self.ID
 	}
+
 	var have map[peer.ID]hashes
 	kubotest.Eventually(r.T, 3*daemontest.Patience, what, func() error {
 		have = map[peer.ID]hashes{}
 		for i, p := range r.Peers {
 			have[ids[i]] = markedAt(r.T, p)
 		}
+
 		both := map[peer.ID]hashes{} // ask again in reverse order, as copies does
 		for i, p := range backwards(r.Peers) {
 			id := ids[len(ids)-1-i]
 			both[id] = markedAt(r.T, p)
 			maps.Copy(both[id], have[id])
 		}
+
 		see(both)
 		for i, want := range assignedIn(r) {
 			if !maps.Equal(have[i], want) {
 				return fmt.Errorf("%s holds %d of its %d, and %d in all", i, have[i].among(want), len(want), len(have[i]))
 			}
 		}
+
 		for id, h := range have {
 			if len(assignedIn(r)[id]) == 0 && len(h) > 0 {
 				return fmt.Errorf("%s holds %d CIDs, want none", id, len(h))
@@ -158,6 +162,7 @@ func checkShares(t *testing.T, when string, r *daemontest.Rig, have map[peer.ID]
 			sum += m.Lent
 		}
 	}
+
 	for _, h := range have {
 		copies += len(h)
 	}
@@ -180,6 +185,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes minutes")
 	}
+
 	const count, least = 400, 2
 	r := &daemontest.Rig{T: t}
 	join := func(give string) *daemontest.Peer {
@@ -190,11 +196,13 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 			join(give)
 		}
 	}
+
 	for a, err := range r.Peers[0].Add(t.Context(), smallFiles(count), url.Values{"cid-version": {"1"}}) {
 		if err != nil {
 			t.Fatalf("after %v: %v", a, err)
 		}
 	}
+
 	r.AwaitPins(count)
 	quiet := func(map[peer.ID]hashes) {}
 	at := awaitSettled(r, "all is where it belongs", quiet)
@@ -203,6 +211,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 	for _, h := range at {
 		maps.Copy(all, h)
 	}
+
 	if len(all) != count {
 		t.Fatalf("%d files are held, want %d", len(all), count)
 	}
@@ -213,6 +222,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 			t.Errorf("%s: %d copies moved, the least is %d", what, moved, least)
 		}
 	}
+
 	join("4GB")
 	joined := awaitSettled(r, "the joiner has its share", quiet)
 	checkShares(t, "with a ninth", r, joined)
@@ -223,6 +233,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 	if err := client.Do(t.Context(), leaver, members.Drain, members.ByID{ID: id}); err != nil {
 		t.Fatal(err)
 	}
+
 	looks := 0
 	drained := awaitSettled(r, "the drained one has handed over", func(have map[peer.ID]hashes) {
 		looks++
@@ -230,6 +241,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 			t.Fatalf("during the leave a file has %d copies", n)
 		}
 	})
+
 	checkMove("leave", joined, drained)
 	if len(drained[id]) != 0 {
 		t.Errorf("the drained member holds %d CIDs", len(drained[id]))
@@ -237,6 +249,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 	if _, err := leaver.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	<-leaver.Done
 	leaver.Cancel = nil
 	r.Peers = slices.DeleteFunc(r.Peers, func(p *daemontest.Peer) bool { return p == leaver })
@@ -246,6 +259,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 	if moved, _ := movement(drained, left); moved != 0 {
 		t.Errorf("%d copies moved when it had left", moved)
 	}
+
 	checkShares(t, "after the leave", r, left)
 	t.Logf("%d looks during the leave", looks)
 }

@@ -55,6 +55,7 @@ func compactAll(r *daemontest.Rig) {
 	if err := r.Peers[0].Compact(r.T.Context()); err != nil {
 		r.T.Fatal(err)
 	}
+
 	kubotest.Eventually(r.T, daemontest.Patience, "all members have compacted", func() error {
 		for _, p := range r.Peers {
 			if p.Daemon.State().Epoch() != next {
@@ -92,6 +93,7 @@ func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 			if got.Name != "renamed" || policy.Min != 3 {
 				t.Errorf("member %d lacks the changes of the old version: %+v, %+v", i, got, policy)
 			}
+
 			for what, value := range map[string][]byte{
 				"pin": daemontest.Must(got.Encode()), "policy": daemontest.Must(policy.Encode()), "record": daemontest.Must(s.Records(ctx, kind.Prefix()))[kind.Key("id")],
 			} {
@@ -99,10 +101,12 @@ func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 					t.Errorf("member %d: the %s has lost what the later version wrote", i, what)
 				}
 			}
+
 			if f := daemontest.Finding(t, p, "state-refused"); f != nil {
 				t.Errorf("member %d: %+v", i, f)
 			}
 		}
+
 		lines, _ := old.ExportState(t)
 		if got := later.ImportState(t, lines, pinset.ImportOptions{Replace: true}); !got.Signed || got.Same != 1 {
 			t.Errorf("import of the old version's export: %+v", got)
@@ -118,6 +122,7 @@ func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 		if f := daemontest.Finding(t, old, "update"); f == nil || f.Title != "p2 should update to pinfold 1.10.0" || !strings.Contains(f.Advice, "this computer") {
 			t.Errorf("health of the old member: %+v", f)
 		}
+
 		r.End(old)
 		time.Sleep(5 * time.Minute)
 		for p, err := range developer.Peers(t.Context()) {
@@ -126,6 +131,7 @@ func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 				t.Errorf("%s: %q, %v, want %q", p.Name, got, err, want)
 			}
 		}
+
 		if f := daemontest.Finding(t, newest, "update"); f == nil || !strings.Contains(f.Advice, "ask the owners") {
 			t.Errorf("health of another member: %+v", f)
 		}

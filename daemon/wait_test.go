@@ -37,6 +37,7 @@ func TestClientWaitsForHolderThatReturns(t *testing.T) {
 				if _, err := clienttest.Pin(t.Context(), alice, daemontest.PinnedAt(1, id), "pinned:1"); err != nil {
 					t.Fatal(err)
 				}
+
 				found := make(chan struct{}) // closed when the holder can fetch the data
 				fetch := func(ctx context.Context, _ ipfsclienttest.Call) error {
 					select {
@@ -46,6 +47,7 @@ func TestClientWaitsForHolderThatReturns(t *testing.T) {
 						return ctx.Err()
 					}
 				}
+
 				holder.Node.(*ipfsclienttest.Fake).Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(fetch, ipfsclienttest.OpPin)})
 				answered := make(chan error, 1)
 				go func() {
@@ -61,6 +63,7 @@ func TestClientWaitsForHolderThatReturns(t *testing.T) {
 					t.Fatalf("answered before the holder was back: %v", err)
 				default:
 				}
+
 				back()
 				began := time.Now()
 				if err := <-answered; err != nil {
@@ -85,6 +88,7 @@ func TestWaitHasNoFixedDelay(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		pin(0)
 		time.Sleep(2 * time.Second)
 		const pins = 50
@@ -92,6 +96,7 @@ func TestWaitHasNoFixedDelay(t *testing.T) {
 		for i := range pins {
 			pin(1 + i)
 		}
+
 		if each := time.Since(began) / pins; each > time.Second/150 {
 			t.Errorf("a pin takes %s", each)
 		} else {

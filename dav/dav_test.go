@@ -159,6 +159,7 @@ func (w *world) do(method, at string, header ...string) (rec *httptest.ResponseR
 	if w.token != "" {
 		r.SetBasicAuth("anybody", w.token)
 	}
+
 	for pair := range slices.Chunk(header, 2) {
 		r.Header.Set(pair[0], pair[1])
 	}
@@ -170,6 +171,7 @@ func (w *world) do(method, at string, header ...string) (rec *httptest.ResponseR
 			panic(cause)
 		}
 	}()
+
 	w.server.Serve(rec, r)
 	return rec
 }
@@ -266,16 +268,19 @@ func TestNamesAreDistinctAndStay(t *testing.T) {
 	for i, name := range []string{"a.txt", "a.txt", "A.TXT", "x/y", "x_y", "..", ".versions"} {
 		w.pin(name, w.raw(fmt.Sprint(i)), pinset.Place(10-i), 1+i, "")
 	}
+
 	want := w.contents("/")
 	if len(want) != len(w.pins) || want["a.txt"] != "0" || want["x_y"] != "4" {
 		t.Fatalf("the top level has %q", want)
 	}
+
 	var second string
 	for name, content := range want {
 		if content == "1" {
 			second = name
 		}
 	}
+
 	if !strings.HasPrefix(second, "a (") || !strings.HasSuffix(second, ").txt") {
 		t.Errorf("the second item is called %q", second)
 	}
@@ -299,11 +304,13 @@ func TestEveryEntryOfAFolderCanBeRead(t *testing.T) {
 	for i, name := range names {
 		pairs = append(pairs, name, w.raw(fmt.Sprint(i)))
 	}
+
 	w.pin("odd", w.folder(append(pairs, "empty", w.raw(""))...), 1, 1, "")
 	got, seen := w.contents("/odd/"), map[string]bool{}
 	for _, content := range got {
 		seen[content] = true
 	}
+
 	if len(seen) != len(names)+1 {
 		t.Errorf("the folder has %q", got)
 	}
@@ -320,12 +327,14 @@ func TestOnlyReadingIsAllowed(t *testing.T) {
 			w.wantStatus(405, method, at)
 		}
 	}
+
 	w.wantStatus(403, "PROPFIND", "/", "Depth", "infinity")
 	w.wantStatus(403, "PROPFIND", "/f")
 	w.wantStatus(400, "PROPFIND", "/f", "Depth", "2")
 	if h := w.do("OPTIONS", "/").Header(); h.Get("DAV") != "1" || h.Get("Allow") != methods {
 		t.Errorf("OPTIONS: %v", h)
 	}
+
 	h := w.do("GET", "/f/page.html").Header()
 	for name, want := range map[string]string{"Content-Type": "application/octet-stream", "Content-Disposition": "attachment",
 		"X-Content-Type-Options": "nosniff", "Content-Security-Policy": "sandbox; default-src 'none'"} {
@@ -345,6 +354,7 @@ func TestTokens(t *testing.T) {
 		w.token = token
 		w.wantStatus(want, "GET", "/other")
 	}
+
 	w.token = "alice"
 	w.wantList("/", ".versions/", "notes")
 	w.wantList("/.versions")
@@ -385,12 +395,14 @@ func TestFolderThatLacksABlockIsNotListed(t *testing.T) {
 	for i := range 100 {
 		w.check(shard.Set(t.Context(), fmt.Sprint(i), w.raw(fmt.Sprint(i))))
 	}
+
 	root, err := shard.Node()
 	w.check(err)
 	w.pin("large", root, 1, 1, "")
 	if n := len(w.list("/large")); n != 100 {
 		t.Fatalf("%d entries", n)
 	}
+
 	inner := slices.IndexFunc(root.Links(), func(l *ipld.Link) bool { return len(l.Name) == 1 })
 	delete(w.blocks, pinset.V1(root.Links()[inner].Cid))
 	w.restart()
@@ -399,6 +411,7 @@ func TestFolderThatLacksABlockIsNotListed(t *testing.T) {
 	for i := range 100 {
 		statuses[w.do("GET", fmt.Sprint("/large/", i)).Code]++
 	}
+
 	if statuses[200] < 80 || statuses[200]+statuses[503] != 100 {
 		t.Errorf("statuses of the files: %v", statuses)
 	}
@@ -417,6 +430,7 @@ func TestListsReadNoContentAndNoPinsTwice(t *testing.T) {
 	if first > 1000 || w.fetched != first || w.scans != 1 {
 		t.Errorf("fetched %d bytes, then %d more; read all pins %d times", first, w.fetched-first, w.scans)
 	}
+
 	w.pin("new", content, 3, 1, "")
 	w.wantList("/", ".versions/", "f/", "new", "raw")
 }
@@ -433,6 +447,7 @@ func TestRanges(t *testing.T) {
 			}
 		}
 	}
+
 	w.wantStatus(416, "GET", "/f", "Range", "bytes=12-")
 	w.wantStatus(200, "GET", "/f", "Range", "bytes=0-1,4-5")
 	w.wantStatus(304, "GET", "/f", "If-None-Match", w.do("HEAD", "/f").Header().Get("ETag"))

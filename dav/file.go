@@ -80,10 +80,12 @@ func readBlock(ctx context.Context, dag ipld.NodeGetter, k cid.Cid) (block, erro
 	if k.Type() == cid.Raw {
 		return block{data: nd.RawData(), size: uint64(len(nd.RawData()))}, nil
 	}
+
 	fsn, err := unixfs.ExtractFSNode(nd)
 	if err != nil || fsn.IsDir() || fsn.NumChildren() != len(nd.Links()) {
 		return block{}, errMalformed(k)
 	}
+
 	b := block{data: fsn.Data(), size: uint64(len(fsn.Data()))}
 	for i, l := range nd.Links() {
 		if fsn.BlockSize(i) > math.MaxInt64-b.size {
@@ -92,6 +94,7 @@ func readBlock(ctx context.Context, dag ipld.NodeGetter, k cid.Cid) (block, erro
 		b.children = append(b.children, child{l.Cid, fsn.BlockSize(i)})
 		b.size += fsn.BlockSize(i)
 	}
+
 	if b.size != fsn.FileSize() {
 		return block{}, errMalformed(k)
 	}
@@ -131,12 +134,14 @@ func (f *file) Read(p []byte) (int, error) {
 		f.start, f.skip = f.offset, f.offset
 		f.enter(f.root)
 	}
+
 	for len(f.data) == 0 && f.err == nil {
 		f.err = f.step()
 	}
 	if f.err != nil {
 		return 0, f.err
 	}
+
 	n := copy(p, f.data)
 	f.data = f.data[n:]
 	f.offset += uint64(n)
@@ -158,12 +163,14 @@ func (f *file) step() error {
 		f.path = f.path[:len(f.path)-1]
 		return nil
 	}
+
 	next := b.children[0]
 	if f.skip >= next.size {
 		f.skip -= next.size
 		b.children, b.fetches = b.children[1:], b.fetches[min(1, len(b.fetches)):]
 		return nil
 	}
+
 	f.fetchAhead(b)
 	got := <-b.fetches[0]
 	b.children, b.fetches = b.children[1:], b.fetches[1:]
@@ -173,6 +180,7 @@ func (f *file) step() error {
 	if got.block.size != next.size {
 		return errMalformed(next.cid)
 	}
+
 	f.enter(got.block)
 	return nil
 }

@@ -71,6 +71,7 @@ func (c *catalog) top(ctx context.Context, owner string) (entry, error) {
 	if c.idle == nil {
 		c.idle = time.AfterFunc(catalogIdle, c.drop)
 	}
+
 	c.idle.Reset(catalogIdle)
 	if err := c.update(ctx); err != nil {
 		return entry{}, err
@@ -78,14 +79,17 @@ func (c *catalog) top(ctx context.Context, owner string) (entry, error) {
 	if top, ok := c.tops[owner]; ok {
 		return top, nil
 	}
+
 	items := c.items
 	if owner != "" {
 		items = itemsOf(items, owner)
 	}
+
 	names, err := c.name(ctx, owner, items)
 	if err != nil {
 		return entry{}, err
 	}
+
 	c.tops[owner] = topLevel(items, names)
 	return c.tops[owner], nil
 }
@@ -122,6 +126,7 @@ func readItems(ctx context.Context, state State) ([]*item, error) {
 		if !isShown(p) {
 			continue
 		}
+
 		key, hasVersions := allocation.VersionKeyOf(p)
 		if !hasVersions {
 			key = allocation.VersionKey{Owner: p.Owner, Name: cmp.Or(p.Name, p.CID.String()), Place: allocation.PlaceFor(p.Key())}
@@ -129,13 +134,16 @@ func readItems(ctx context.Context, state State) ([]*item, error) {
 		if byKey[key] == nil {
 			byKey[key] = &item{key: key}
 		}
+
 		v := version{cid: pinset.V1(p.CID), size: p.Size, seq: p.Seq(), created: max(0, p.Created.Unix())}
 		byKey[key].versions = append(byKey[key].versions, v)
 	}
+
 	items := slices.Collect(maps.Values(byKey))
 	for _, it := range items {
 		slices.SortFunc(it.versions, compareVersions)
 	}
+
 	slices.SortFunc(items, func(a, b *item) int {
 		return cmp.Or(cmp.Compare(a.versions[0].created, b.versions[0].created), cmp.Compare(a.key.Place, b.key.Place), strings.Compare(a.key.Owner, b.key.Owner))
 	})
@@ -168,16 +176,19 @@ func (c *catalog) name(ctx context.Context, owner string, items []*item) ([]stri
 	if err != nil && !errors.Is(err, ds.ErrNotFound) {
 		return nil, fmt.Errorf("read the names of the items: %w", err)
 	}
+
 	wasTagged := map[string]bool{}
 	for name := range strings.SplitSeq(string(stored), "/") {
 		wasTagged[name] = true
 	}
+
 	claims := []claim{{name: versionsFolder}}
 	for _, it := range items {
 		next := claim{name: it.key.Name, id: it.id()}
 		next.tagged = len(stored) > 0 && wasTagged[withTag(next, 0)]
 		claims = append(claims, next)
 	}
+
 	names := distinctNames(claims, fold)
 	var tagged []string
 	for i, name := range names {
@@ -185,6 +196,7 @@ func (c *catalog) name(ctx context.Context, owner string, items []*item) ([]stri
 			tagged = append(tagged, withTag(claims[i], 0))
 		}
 	}
+
 	if now := strings.Join(tagged, "/"); now != string(stored) {
 		if err := c.store.Put(ctx, key, []byte(now)); err != nil { // people must be able to read while the disk is full
 			c.log.Warn("cannot save the names of the items for WebDAV", "err", err)

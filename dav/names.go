@@ -50,11 +50,13 @@ func distinctNames(claims []claim, key func(string) string) []string {
 		}
 		take(i, withTag(c, attempts[c]))
 	}
+
 	for i, c := range claims { // these come first, so that nobody can take their names away
 		if c.tagged || !isFileName(c.name) {
 			takeTagged(i)
 		}
 	}
+
 	for i, c := range claims {
 		switch {
 		case names[i] != "":

@@ -86,6 +86,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	switch r.Method {
 	case http.MethodOptions:
 		w.Header().Set("Allow", methods)
@@ -96,6 +97,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	case "PROPFIND":
 		return s.propfind(w, r, owner)
 	}
+
 	w.Header().Set("Allow", methods)
 	return withStatus(http.StatusMethodNotAllowed, pinset.Invalid("WebDAV can only read").WithHint("to add files, use the web page or: pinfold add FILE"))
 }
@@ -106,10 +108,12 @@ func (s *Server) authorise(r *http.Request) (owner string, err error) {
 	if !given {
 		err = errors.New("WebDAV needs a token")
 	}
+
 	var g httpserver.Grant
 	if err == nil {
 		g, err = s.cfg.Authorise(r.Context(), token)
 	}
+
 	switch {
 	case err != nil:
 		return "", withStatus(http.StatusUnauthorized, pinset.Errorf(pinset.KindUnauthorised, "%w", err).WithHint(tokenHint))
@@ -142,20 +146,24 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, owner string) error
 		w.Header().Set("Allow", "OPTIONS, PROPFIND")
 		return withStatus(http.StatusMethodNotAllowed, pinset.Invalid("this is a folder").WithHint("open this address in a file manager, or with rclone"))
 	}
+
 	f, err := openFile(r.Context(), s.cfg.Reader(r.Context(), e.root), e.cid)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	ranges := r.Header.Get("Range")
 	if strings.Contains(ranges, ",") { // http.ServeContent would read several ranges in a goroutine that outlives it
 		r = r.Clone(r.Context())
 		r.Header.Del("Range")
 	}
+
 	isFromStart := ranges == "" || strings.HasPrefix(ranges, "bytes=0-")
 	if r.Method == http.MethodGet && isFromStart {
 		s.cfg.NoteRead("/ipfs/" + e.root.String() + pathOf(r))
 	}
+
 	h := w.Header()
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("Content-Disposition", "attachment")
@@ -171,11 +179,13 @@ func (s *Server) propfind(w http.ResponseWriter, r *http.Request, owner string) 
 	if err != nil {
 		return withStatus(http.StatusBadRequest, fmt.Errorf("read the request: %w", err))
 	}
+
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // the deadline was for the body; an error means that there is none
 	e, err := s.find(r, owner)
 	if err != nil {
 		return err
 	}
+
 	var children []entry
 	switch depth := cmp.Or(r.Header.Get("Depth"), "infinity"); {
 	case e.IsDir() && depth == "infinity":
@@ -184,6 +194,7 @@ func (s *Server) propfind(w http.ResponseWriter, r *http.Request, owner string) 
 	case e.IsDir() && depth == "1":
 		children, err = s.tree.list(r.Context(), e)
 	}
+
 	if err != nil {
 		return err
 	}
@@ -215,18 +226,22 @@ func fail(w http.ResponseWriter, r *http.Request, err error) int {
 	} else if pinset.KindOf(err) == pinset.KindInvalid {
 		status = http.StatusInternalServerError
 	}
+
 	h := w.Header()
 	for _, name := range []string{"Content-Disposition", "Content-Range", "ETag", "Last-Modified"} {
 		h.Del(name)
 	}
+
 	isBrowser := r.Header.Get("Sec-Fetch-Site") != "" // it would remember the token, and send it to the web page's origin
 	if status == http.StatusUnauthorized && !isBrowser {
 		h.Set("WWW-Authenticate", `Basic realm="pinfold", charset="UTF-8"`)
 	}
+
 	text := pinset.Message(err)
 	if hint := pinset.HintOf(err); hint != "" {
 		text += "\nhint: " + hint
 	}
+
 	http.Error(w, text, status)
 	return status
 }

@@ -102,6 +102,7 @@ func (t *tree) find(ctx context.Context, e entry, path string) (entry, error) {
 		if err != nil {
 			return e, err
 		}
+
 		child, ok := f.find(name)
 		if !ok && f.missing != nil {
 			return e, f.missing
@@ -109,11 +110,13 @@ func (t *tree) find(ctx context.Context, e entry, path string) (entry, error) {
 		if !ok {
 			return e, errNotFound
 		}
+
 		e = child.within(e)
 		if err := t.describe(ctx, &e); err != nil {
 			return e, err
 		}
 	}
+
 	if e.kind == kindOther {
 		return e, errNotFound
 	}
@@ -137,6 +140,7 @@ func (t *tree) list(ctx context.Context, parent entry) ([]entry, error) {
 	if f.missing != nil {
 		return nil, f.missing
 	}
+
 	entries := make([]entry, len(f.entries))
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(parallelList)
@@ -146,6 +150,7 @@ func (t *tree) list(ctx context.Context, parent entry) ([]entry, error) {
 			reads.Go(func() error { return t.describeListed(ctx, &entries[i]) })
 		}
 	}
+
 	if err := reads.Wait(); err != nil {
 		return nil, err
 	}
@@ -185,6 +190,7 @@ func (t *tree) describe(ctx context.Context, e *entry) error {
 		d = describeBlock(nd)
 		t.described.Add(e.cid, d)
 	}
+
 	e.kind, e.stored = d.kind, d.stored
 	if d.kind == kindFile || e.size == 0 {
 		e.size = d.size
@@ -211,6 +217,7 @@ func (t *tree) open(ctx context.Context, e entry) (*folder, error) {
 	if f, ok := t.recall(e.cid); ok {
 		return f, nil
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	dag := t.reader(ctx, e.root)
@@ -218,6 +225,7 @@ func (t *tree) open(ctx context.Context, e entry) (*folder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list %q: %w", e.name, err)
 	}
+
 	links, err := unixfs.EntriesOf(ctx, dag, nd)
 	f := folderOf(links)
 	switch {

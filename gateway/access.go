@@ -74,6 +74,7 @@ func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
 			}
 			defer v.client.leave()
 		}
+
 		next := g.route(v, r)
 		if !v.local && v.readsFiles(r) {
 			if v.hasTurn = v.client.awaitTurn(v.ctx); v.hasTurn {
@@ -85,6 +86,7 @@ func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
 		if v.wait(headerSize+2*len(r.RequestURI)) != nil { // a response can repeat the path in its header
 			return
 		}
+
 		// Websites that a member visits must not read the cluster's files, or tell them from missing ones.
 		if v.access > forMembers || !v.local || g.public() {
 			next = cors.Wrap(next)
@@ -120,10 +122,12 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 	case !strings.HasPrefix(r.URL.Path, "/ipfs/"):
 		return refuse(http.StatusNotFound, "This is a pinfold gateway. Its links begin with /ipfs/.")
 	}
+
 	p, err := parsePath(r.URL.Path) // removes "..", as boxo does
 	if err != nil {
 		return refuse(http.StatusBadRequest, "This link is incomplete or has a typing error: want /ipfs/CID or /ipfs/CID/PATH.")
 	}
+
 	v.root = p.RootCid()
 	err = g.authorise(v)
 	if root, ok := g.reached.Get(link{pinset.V1(v.root), v.local}); ok && err == nil && v.access == refused {
@@ -136,6 +140,7 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 			err = g.authorise(v)
 		}
 	}
+
 	switch {
 	case errors.Is(err, errUnsure):
 		g.cfg.Log.Debug("the gateway cannot check a share link", "err", err)
@@ -148,6 +153,7 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 	case v.access == refused:
 		return refuse(http.StatusNotFound, notServed)
 	}
+
 	if redirect := v.routeWebsite(r, p.RootCid()); redirect != nil {
 		return redirect
 	}
@@ -176,12 +182,14 @@ func readsFromStart(r *http.Request) bool {
 // authorise sets v.access and v.onlyRoot for v.root.
 func (g *Gateway) authorise(v *visit) error {
 	v.access, v.onlyRoot = refused, false
+
 	// Clients ask for the empty CID to find out whether this is a gateway. Other CIDs that contain
 	// their data would let strangers show any text under this gateway's name.
 	if p := v.root.Prefix(); v.root == boxo.EmptyIdentityCID || v.local && p.MhType == multihash.IDENTITY && p.Codec == cid.Raw {
 		v.access = forEveryone
 		return nil
 	}
+
 	pin, pinned, err := g.pinOf(v.ctx, v.root)
 	if err != nil {
 		return err
@@ -190,10 +198,12 @@ func (g *Gateway) authorise(v *visit) error {
 		v.access = forEveryone
 		return nil
 	}
+
 	shared, err := g.isShared(v.ctx, v.root)
 	if errors.Is(err, errUnsure) && (v.local || g.public()) { // these readers need no link
 		err = nil
 	}
+
 	switch {
 	case shared:
 		v.access = forLink

@@ -59,12 +59,14 @@ func (g *Gateway) routeAlbum(v *visit, r *http.Request, p path.ImmutablePath) ht
 	if !found || v.root != p.RootCid() || v.onlyRoot {
 		return g.handler
 	}
+
 	a := &album{albums: g.albums, v: v, title: titleOf(share.Name), below: p.Segments()[2:]}
 	v.Header().Add("Vary", "Accept")
 	serve := a.handlerFor(r)
 	if serve == nil {
 		return g.handler
 	}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // reads blocks only when it is the request's turn
 		err := a.checkNoWebsite(r.Context(), a.root())
 		if err == nil {
@@ -118,6 +120,7 @@ func (a *album) handlerFor(r *http.Request) func(*http.Request) error {
 	case partFile:
 		return nil
 	}
+
 	switch {
 	case !strings.Contains(r.Header.Get("Accept"), "text/html"), query.Has("format"), query.Has("download"):
 		return nil
@@ -195,15 +198,18 @@ func (a *album) serveCopy(r *http.Request, part string, convert func(context.Con
 	if err != nil {
 		return err
 	}
+
 	etag := `"` + file.Key + "." + part + `"`
 	if r.Header.Get("If-None-Match") == etag {
 		a.v.WriteHeader(http.StatusNotModified)
 		return nil
 	}
+
 	data, err := convert(ctx, file)
 	if err != nil {
 		return err
 	}
+
 	a.setType("image/jpeg")
 	a.v.Header().Set("Etag", etag)
 	_, _ = a.v.Write(data)
@@ -219,6 +225,7 @@ func (a *album) serveZIP(r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	name := cmp.Or(zipfile.FileName(a.name()), untitled)
 	zipfile.Attach(a.v, name+".zip")
 	a.setType("application/zip")
@@ -226,6 +233,7 @@ func (a *album) serveZIP(r *http.Request) error {
 		a.v.WriteHeader(http.StatusOK)
 		return nil
 	}
+
 	z := zipfile.NewWriter(ctx, a.v, source)
 	z.ByCID = true // otherwise each file would read its folder again
 	if !a.v.local {

@@ -91,6 +91,7 @@ func unzip(t *testing.T, data []byte) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	files := map[string]string{}
 	for _, f := range archive.File {
 		r, err := f.Open()
@@ -130,6 +131,7 @@ func TestAlbumReachesNothingOutsideTheShare(t *testing.T) {
 	if err := s.RemoveShare(t.Context(), own.CID); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, outside := range []string{secret.String(), s.private.String(), family.String() + "/", family.String() + "/secret.jpg", "secret.jpg"} {
 		for _, start := range []string{"/ipfs/", link.Path, link.Path + "../", link.Path + "%2e%2e%2f"} {
 			for _, query := range []string{"", "?album=thumbnail", "?album=picture", "?album=zip", "?album=file", "?view=secret.jpg"} {
@@ -144,6 +146,7 @@ func TestAlbumReachesNothingOutsideTheShare(t *testing.T) {
 		}
 		s.expect(visitor, link.Path+"?view="+url.QueryEscape("../"+outside)+"/", 404, "no such file")
 	}
+
 	files := unzip(t, s.expect(stranger, link.Path+"?album=zip", 200, "").Body.Bytes())
 	for name, content := range files {
 		isOwn := content == "sand and sea" || name == "Summer/" || strings.HasPrefix(name, "CHANGED")
@@ -164,6 +167,7 @@ func TestAlbumEndsWithItsLink(t *testing.T) {
 			t.Errorf("%q: counted %d of %d bytes, and the header is %v", part, s.charged-before, w.Body.Len(), w.Header())
 		}
 	}
+
 	if err := s.RemoveShare(t.Context(), link.CID); err != nil {
 		t.Fatal(err)
 	}
@@ -181,6 +185,7 @@ func TestOnlyBrowsersWithALinkGetAnAlbum(t *testing.T) {
 	if isAlbum(visitor, at(s.holiday, "/")) {
 		t.Error("a pin that is not shared is an album")
 	}
+
 	link := s.share(s.holiday.String(), 0)
 	if !isAlbum(visitor, link.Path) {
 		t.Error("a share in a public cluster is no album")
@@ -225,6 +230,7 @@ func TestAlbumGivesErrorsForMissingData(t *testing.T) {
 			t.Errorf("%q: the browser saves the error as %s", part, saved)
 		}
 	}
+
 	server := httptest.NewServer(s.newHandler(httpserver.Rules{Remote: true}))
 	defer server.Close()
 	resp, err := http.Get(server.URL + link.Path + "zlarge/?album=zip")
@@ -232,6 +238,7 @@ func TestAlbumGivesErrorsForMissingData(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	if n, err := io.Copy(io.Discard, resp.Body); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("the download has ended after %d bytes with %v", n, err)
 	}
@@ -244,10 +251,12 @@ func (s *site) largeFolder(files int) cid.Cid {
 	for i := range files {
 		_ = shard.SetLink(ctx, fmt.Sprintf("%d.txt", i), &ipld.Link{Cid: s.beach, Size: 12})
 	}
+
 	root, err := shard.Node()
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	for queue := []ipld.Node{root}; len(queue) > 0; queue = queue[1:] {
 		s.store(queue[0])
 		for _, l := range queue[0].Links() {
@@ -267,6 +276,7 @@ func TestLargeAlbumHasPagesAndALimit(t *testing.T) {
 	var err error
 	for _, err = range a.newReader(errAway, 500).List(t.Context(), large.String()) {
 	}
+
 	if status, _ := explain(err); status != http.StatusForbidden {
 		t.Errorf("a listing beyond the limit ends with %v", err)
 	}

@@ -39,6 +39,7 @@ func newAlbumTab(t *testing.T) albumTab {
 	if i < 0 {
 		t.Skip("Chromium is not installed")
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	ctx, stop := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(names[i]), chromedp.Flag("no-sandbox", os.Geteuid() == 0))...)
 	ctx, _ = chromedp.NewContext(ctx)
@@ -92,6 +93,7 @@ func (b albumTab) check(name string) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
+
 	problems, err := b.text(string(axe) + `;axe.run({ resultTypes: ['violations'], preload: false }).then(r =>
 		r.violations.filter(v => ['serious', 'critical'].includes(v.impact)).map(v => v.help + ': ' + v.nodes[0].html).join('\n') +
 		(document.documentElement.scrollWidth > document.documentElement.clientWidth ? 'the page is wider than the window' : ''))`)
@@ -123,6 +125,7 @@ func TestAlbumInChromium(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const odd = `b: <i>50% &amp; #1?.jpg`
 	link, family, _ := s.shareAlbum(map[string]cid.Cid{"a.jpg": s.photo(0), odd: s.photo(255), "c.tif": s.scan(), "d.webm": s.file(string(film)),
 		"e.jpg": s.file("no picture"), "letter.pdf": s.file("%PDF-1.4"), "Day #2": s.sizedFolder(map[string]cid.Cid{"diary.txt": s.diary})})
@@ -153,6 +156,7 @@ func TestAlbumInChromium(t *testing.T) {
 		if !slices.Equal(b.download("Download this file", "d.webm"), film) {
 			t.Error("the film has changed")
 		}
+
 		b.press("Next file")
 		b.await("e.jpg", "document.body.innerText.includes('could not show')")
 		b.do(chromedp.KeyEvent(kb.Escape))

@@ -109,15 +109,18 @@ func (a *album) serveFolder(r *http.Request) error {
 	if err := a.checkNoWebsite(ctx, folder.CID); err != nil {
 		return err
 	}
+
 	query := r.URL.Query()
 	if query.Has("view") {
 		return a.serveViewer(ctx, folder, query.Get("view"))
 	}
+
 	offset, _ := strconv.ParseUint(query.Get("offset"), 10, 31) // anything else is the first or the last page
 	page, err := a.list(ctx, folder, unixfs.PageQuery{Offset: int(offset)})
 	if err != nil {
 		return err
 	}
+
 	a.render(http.StatusOK, albumPage{Title: a.name(), Folder: a.newFolderPage(page)})
 	return nil
 }
@@ -140,12 +143,14 @@ func (a *album) newFolderPage(page api.FolderPage) *folderPage {
 		f.Above = append(f.Above, crumb{name, strings.Repeat("../", len(a.below)-i)})
 		name = next
 	}
+
 	if page.Offset > 0 {
 		f.Previous = pageAddress(page.Offset - fileview.PageSize)
 	}
 	if f.Last < f.Total {
 		f.Next = pageAddress(f.Last)
 	}
+
 	for _, e := range page.Entries {
 		address := viewerAddress(e)
 		if e.Dir {
@@ -173,6 +178,7 @@ func (a *album) serveViewer(ctx context.Context, folder api.Link, name string) e
 	if err != nil {
 		return err
 	}
+
 	i := slices.IndexFunc(page.Entries, func(e api.Link) bool { return exactName(e) == name })
 	switch {
 	case i < 0 && page.Incomplete, i >= 0 && page.Entries[i].Missing:
@@ -180,10 +186,12 @@ func (a *album) serveViewer(ctx context.Context, folder api.Link, name string) e
 	case i < 0 || page.Entries[i].Dir:
 		return pinset.NotFound("the folder has no file %q", name)
 	}
+
 	viewer, err := a.newViewerPage(ctx, page.Entries[i], entryAddress(page.Entries[i]))
 	if err != nil {
 		return err
 	}
+
 	neighbour := func(step int) string {
 		e, found := fileview.Neighbour(page, i, step, func(offset int) (api.FolderPage, error) {
 			return a.list(ctx, folder, unixfs.PageQuery{Offset: offset})
@@ -193,6 +201,7 @@ func (a *album) serveViewer(ctx context.Context, folder api.Link, name string) e
 		}
 		return viewerAddress(e)
 	}
+
 	viewer.Previous, viewer.Next = neighbour(-1), neighbour(1)
 	viewer.Number, viewer.Total = fileview.Position(page, i)
 	viewer.Close = pageAddress(page.Offset) + "#" + fileview.EntryID(name)
@@ -211,11 +220,13 @@ func (a *album) serveSingle(r *http.Request) error {
 	if file.Dir {
 		return errNoAlbum
 	}
+
 	file.Name = a.title
 	viewer, err := a.newViewerPage(ctx, file, "")
 	if err != nil {
 		return err
 	}
+
 	a.render(http.StatusOK, albumPage{Title: a.title, Viewer: viewer})
 	return nil
 }
@@ -234,6 +245,7 @@ func (a *album) newViewerPage(ctx context.Context, file api.Link, address string
 		page.URL = address + "&album=" + partPicture
 		return page, nil
 	}
+
 	if page.Kind != "text" && !fileview.HasThumbnail(file.Name) {
 		return page, nil
 	}
@@ -242,6 +254,7 @@ func (a *album) newViewerPage(ctx context.Context, file api.Link, address string
 		return nil, err
 	}
 	defer body.Close()
+
 	if page.Kind == "text" {
 		return page, page.ReadText(body)
 	}

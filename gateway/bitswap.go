@@ -65,6 +65,7 @@ func newBitswapServer(cfg NodeConfig, store *Blockstore, others func() []ma.Mult
 	if err != nil {
 		return nil, err
 	}
+
 	s := &bitswapServer{host: h, store: store, announce: cfg.Announce, tasks: wait.NewTasks(), decoding: make(chan struct{}, parallelWants)}
 	protocols := []protocol.ID{bsnet.ProtocolBitswap, bsnet.ProtocolBitswapOneOne}
 	s.network = bsnet.NewFromIpfsHost(h, bsnet.SupportedProtocols(slices.Clone(protocols)))
@@ -74,12 +75,14 @@ func newBitswapServer(cfg NodeConfig, store *Blockstore, others func() []ma.Mult
 	for _, p := range protocols {
 		h.SetStreamHandler(p, s.receive)
 	}
+
 	for _, a := range cfg.Listen { // libp2p would be content with one of the addresses
 		if err := h.Network().Listen(a); err != nil {
 			s.close()
 			return nil, fmt.Errorf("listen on %s: %w", a, err)
 		}
 	}
+
 	s.tasks.Go(context.Background(), s.retryWants)
 	return s, nil
 }
@@ -93,10 +96,12 @@ func newNodeHost(cfg NodeConfig, others func() []ma.Multiaddr) (host.Host, error
 	if err != nil {
 		return nil, err
 	}
+
 	conns, err := connmgr.NewConnManager(maxClients/2, maxClients*3/4)
 	if err != nil {
 		return nil, errors.Join(err, resources.Close())
 	}
+
 	return libp2p.New(
 		libp2p.Identity(cfg.Key), libp2p.UserAgent(cfg.Agent), libp2p.NoListenAddrs,
 		libp2p.Transport(tcp.NewTCPTransport, tcp.DisableReuseport()), libp2p.Transport(quic.NewTransport),
@@ -152,10 +157,12 @@ func (s *bitswapServer) handle(from peer.ID, raw []byte) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	m, _, err := message.FromMsgReader(oneMessage{raw: raw})
 	if err != nil {
 		return err
 	}
+
 	s.server.ReceiveMessage(ctx, from, m)
 	if s.host.Network().Connectedness(from) != network.Connected { // its wants would stay in memory for ever
 		s.server.PeerDisconnected(from)

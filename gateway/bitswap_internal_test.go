@@ -64,6 +64,7 @@ func TestNodeRefusesLargeMessagesAndATakenPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.close()
+
 	cfg.Listen = s.addrs()
 	if second, err := newBitswapServer(cfg, store, nobody); err == nil {
 		second.close()
@@ -75,6 +76,7 @@ func TestNodeRefusesLargeMessagesAndATakenPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stranger.Close()
+
 	if err := stranger.Connect(t.Context(), peer.AddrInfo{ID: s.host.ID(), Addrs: s.addrs()}); err != nil {
 		t.Fatal(err)
 	}
@@ -82,6 +84,7 @@ func TestNodeRefusesLargeMessagesAndATakenPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, _ = stream.Write(varint.ToUvarint(maxWantsSize + 1)) // an error would show in Read
 	if _, err := stream.Read(make([]byte, 1)); !errors.Is(err, network.ErrReset) {
 		t.Errorf("after the length of a large message: %v", err)

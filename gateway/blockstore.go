@@ -100,6 +100,7 @@ func (s *Blockstore) get(ctx context.Context, k cid.Cid, limit func(context.Cont
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+
 	data, err := s.read(ctx, k)
 	if pinset.KindOf(err) == pinset.KindNotFound {
 		return nil, ipld.ErrNotFound{Cid: k}

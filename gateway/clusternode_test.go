@@ -79,6 +79,7 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 			pinWithoutHolders(t, r.Peers[0], append(leaves, root)...)
 		}
 	}
+
 	slow := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "give": "1GB", "node.listen": daemontest.AnyPort, "ipfs.send_rate": "64KiB"})
 	r.SetPolicy("public", "true")
 	r.Peers[1].AwaitNode(t, 2)
@@ -98,6 +99,7 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	if err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("got %d of %d bytes: %v", len(got), len(data), err)
 	}
+
 	r.Peers = r.Peers[:2]
 	for _, kubo := range holders {
 		if n := len(strings.Fields(kubo.Run("refs", "local"))); n > 30 {
@@ -121,6 +123,7 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 		}
 		return nil
 	})
+
 	addUnpinned(t, holders[1], late)
 	if got := <-fetched; !bytes.Equal(got, late) {
 		t.Errorf("the late block is %q", got)
@@ -149,6 +152,7 @@ func TestClusterNodeKeepsAPrivateKuboPrivate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	body.Close()
 	if got, err := daemontest.KuboCat(t, stranger, diary, 2*time.Second, io.Discard); err == nil {
 		t.Errorf("the stranger has read %q", got)

@@ -118,6 +118,7 @@ func (g *Gateway) prepare() error {
 	if err != nil {
 		return err
 	}
+
 	g.handler = boxo.NewHandler(boxo.Config{
 		DeserializedResponses: true, NoDNSLink: true, DeprecatedXIpfsPath: true, MaxRequestDuration: maxAnswer,
 		MetricsRegistry: prometheus.NewRegistry(), // the default one is shared by all peers in this program
@@ -197,6 +198,7 @@ func (g *Gateway) Health() []health.Finding {
 	if err == nil {
 		return nil
 	}
+
 	host, _, _ := net.SplitHostPort(g.cfg.Listen)
 	f := health.Finding{
 		Code: "gateway-port", Severity: health.Warning, Title: "the gateway has not started, so share links to this computer do not work", Detail: pinset.Message(err),

@@ -55,6 +55,7 @@ func newSite(t *testing.T, change ...func(*Config)) *site {
 		Newest: func(_ context.Context, name string) (cid.Cid, error) {
 			return map[string]cid.Cid{"/ipns/example.org": s.holiday}[name], nil
 		}}
+
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -62,6 +63,7 @@ func newSite(t *testing.T, change ...func(*Config)) *site {
 	if s.Gateway, err = New(cfg); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { s.Close() })
 	return s
 }
@@ -176,6 +178,7 @@ func TestMembersReadAllPinsAndNothingElse(t *testing.T) {
 	if got := w.Header().Get("Access-Control-Allow-Origin"); got != "" {
 		t.Errorf("websites from %q can read a file that is only for members", got)
 	}
+
 	s.expect(member, at(s.holiday, "/"), 200, "diary.txt")
 	s.expect(member, at(s.diary, ""), 200, "dear diary") // the listing links to it
 	s.expect(member, at(s.holiday, "?format=car"), 200, "dear diary")
@@ -186,6 +189,7 @@ func TestMembersReadAllPinsAndNothingElse(t *testing.T) {
 	if len(s.reads) != 3 || s.charged != 0 {
 		t.Errorf("counted the reads %q and %d bytes of upload, want 3 reads and no upload", s.reads, s.charged)
 	}
+
 	delete(s.data, s.beach)
 	s.expect(member, at(s.holiday, "/beach.txt"), 504, "try again later")
 	delete(s.pins, s.holiday)
@@ -245,6 +249,7 @@ func TestForwardedRequestsAreNotLocal(t *testing.T) {
 			}
 		})
 	}
+
 	s := newSite(t, func(c *Config) { c.URL = "https://files.example.org" })
 	s.expect(member, at(s.holiday, "/"), 404, notServed)
 	s = newSite(t, func(c *Config) { c.HasProxy = true })
@@ -258,10 +263,12 @@ func TestPublicClusterServesStrangersWithinTheUploadLimit(t *testing.T) {
 	if s.charged < w.Body.Len() || len(s.reads) > 0 {
 		t.Errorf("counted %d of %d bytes, and the reads %q", s.charged, w.Body.Len(), s.reads)
 	}
+
 	s.expect(stranger, at(s.private, ""), 404, notServed)
 	if to := s.expect(stranger, "/ipns/example.org/beach.txt", 302, "").Header().Get("Location"); to != at(s.holiday, "/beach.txt") {
 		t.Errorf("the followed name leads to %q", to)
 	}
+
 	s.expect(stranger, "/ipns/other.example.org", 404, notServed)
 	s.cfg.Public = false
 	s.expect(stranger, at(s.holiday, "/"), 404, notServed)
@@ -274,6 +281,7 @@ func TestSharingOneFileGivesAwayNothingElse(t *testing.T) {
 	if told := fmt.Sprint(link.URL, w.Header()); strings.Contains(told, s.holiday.String()) || strings.Contains(told, "holiday") || strings.Contains(told, "public") {
 		t.Errorf("the link and its response tell %s", told)
 	}
+
 	for _, path := range []string{at(s.holiday, "/"), at(s.holiday, "/beach.txt"), at(s.diary, ""), at(s.beach, "/../"+s.diary.String()), at(s.beach, "/%2e%2e/"+s.diary.String())} {
 		s.expect(stranger, path, 404, notServed)
 	}
@@ -323,6 +331,7 @@ func TestTakenPortIsOnlyAFinding(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
+
 	s := newSite(t, func(c *Config) { c.Listen = other.Addr().String() })
 	if found := s.Health(); len(found) != 1 || found[0].Severity != health.Info {
 		t.Errorf("findings: %+v", found)
@@ -330,6 +339,7 @@ func TestTakenPortIsOnlyAFinding(t *testing.T) {
 	if r := s.reach(); r.Audience != Nobody || !strings.Contains(r.Missing, "another program") {
 		t.Errorf("reach: %+v", r)
 	}
+
 	other.Close()
 	if s.open() == nil || s.Health() != nil {
 		t.Errorf("the port is free, and the findings are %+v", s.Health())

@@ -59,6 +59,7 @@ func (g *Gateway) search(ctx context.Context) map[cid.Cid]cid.Cid {
 			}
 		}
 	}
+
 	for pin, err := range g.cfg.State.Pins(ctx, "") {
 		if err != nil || len(roots) >= maxKnownLinks/2 {
 			break
@@ -67,6 +68,7 @@ func (g *Gateway) search(ctx context.Context) map[cid.Cid]cid.Cid {
 			note(pin.CID, pin.CID)
 		}
 	}
+
 	for read := 0; len(queue) > 0 && len(roots) < maxKnownLinks && read < searchBytes && ctx.Err() == nil; queue = queue[1:] {
 		b, err := g.block(ctx, queue[0], true)
 		if err != nil {

@@ -47,6 +47,7 @@ func (g *Gateway) readShares(ctx context.Context, prefix string) ([]madeShare, e
 	if err != nil {
 		return nil, err
 	}
+
 	var out []madeShare
 	for id, r := range records.Decode(entries) {
 		text, _, _ := strings.Cut(id, "/")
@@ -54,6 +55,7 @@ func (g *Gateway) readShares(ctx context.Context, prefix string) ([]madeShare, e
 		if err != nil || text != recordID(c) || r.expired(g.cfg.Members.Now()) {
 			continue
 		}
+
 		maker, _, err := g.cfg.State.Origin(ctx, records.Key(id))
 		if pinset.KindOf(err) == pinset.KindNotFound { // somebody has just ended the link
 			continue
@@ -65,6 +67,7 @@ func (g *Gateway) readShares(ctx context.Context, prefix string) ([]madeShare, e
 			out = append(out, madeShare{r, id, c, maker})
 		}
 	}
+
 	slices.SortFunc(out, func(a, b madeShare) int { return strings.Compare(a.id, b.id) })
 	return out, nil
 }

@@ -114,6 +114,7 @@ func (n *Node) switchTo(on bool) {
 		s.close()
 		s = nil
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.server, n.failure = s, err
@@ -208,6 +209,7 @@ func (n *Node) Info() NodeInfo {
 	if !info.Public {
 		return info
 	}
+
 	for _, a := range n.othersAddrs() {
 		addrs = append(addrs, a.String())
 	}
@@ -237,10 +239,12 @@ func (n *Node) Health() []health.Finding {
 	case err != nil:
 		return warn("node-port", off, err.Error(), "choose another port: pinfold config set node.listen /ip4/0.0.0.0/tcp/4022")
 	}
+
 	var names []string
 	for _, id := range n.cfg.Blocks.Refusing() {
 		names = append(names, n.members.NameOf(id))
 	}
+
 	if len(names) == 0 {
 		return nil
 	}

@@ -66,6 +66,7 @@ func (g *Gateway) openSharePort() error {
 	if open := p.open.Load(); open != nil && open.isForwarded() {
 		return nil
 	}
+
 	p.stop() // start again, because the user may just have changed the router's settings
 	addr := p.addr
 	if addr == "" || p.failed.Load() != nil {
@@ -80,6 +81,7 @@ func (g *Gateway) openSharePort() error {
 			return err
 		}
 	}
+
 	p.addr = addr
 	p.failed.Store(nil)
 	return nil
@@ -104,10 +106,12 @@ func (g *Gateway) listenForShares(addr string) error {
 	if err := g.prepare(); err != nil {
 		return err
 	}
+
 	listeners, err := httpserver.Config{Name: "share", AllowRemote: true}.Open("", []string{addr})
 	if err != nil {
 		return err
 	}
+
 	listeners[0].Rules.Remote, listeners[0].Rules.MaxConnections = true, maxConnections
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -124,6 +128,7 @@ func (g *Gateway) listenForShares(addr string) error {
 			cancel()
 		}
 	})
+
 	running.Go(func() { g.forward(ctx, open) })
 	return nil
 }

@@ -42,6 +42,7 @@ func TestSharePortServesOnlyLinks(t *testing.T) {
 	if err != nil || !reach.Open || saved == "" || reach.URL == own || s.URL() != own {
 		t.Fatalf("got %+v (%v), and saved %q", reach, err, saved)
 	}
+
 	link := s.share(s.holiday.String()+"/beach.txt", 0)
 	if !strings.HasPrefix(link.URL, reach.URL) || statusOf(link.URL) != 200 {
 		t.Errorf("the link %s does not work at %s", link.URL, reach.URL)
@@ -49,6 +50,7 @@ func TestSharePortServesOnlyLinks(t *testing.T) {
 	if got := statusOf(reach.URL + at(s.holiday, "/diary.txt")); got != 404 {
 		t.Errorf("a file that is not shared has the status %d", got)
 	}
+
 	s.expect(member, at(s.holiday, "/diary.txt"), 200, "dear diary")
 	reach, err = s.CloseSharePort(t.Context())
 	if err != nil || reach.Open || saved != "" || statusOf(link.URL) != 0 {
@@ -70,12 +72,14 @@ func TestTakenSharePortIsAWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
+
 	saved := other.Addr().String()
 	s := newSite(t, withSharePort(&saved), func(c *Config) { c.Listen = "" })
 	s.restoreSharePort()
 	if r := s.reach(); len(s.SharePortHealth()) != 1 || !strings.Contains(r.Missing, "another program") {
 		t.Errorf("got %+v and the findings %+v", r, s.SharePortHealth())
 	}
+
 	r, err := s.OpenSharePort(t.Context())
 	if err != nil || s.SharePortHealth() != nil || statusOf(r.URL) != 404 {
 		t.Errorf("the advice does not help: %+v (%v)", r, err)

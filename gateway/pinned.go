@@ -110,6 +110,7 @@ func (x *PinnedBlocks) isKnown(ctx context.Context, k cid.Cid) bool {
 	if x.isRecursive(ctx, *root) {
 		return true
 	}
+
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.stale = true
@@ -124,6 +125,7 @@ func (x *PinnedBlocks) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
+
 		start := time.Now()
 		updated := x.updated // only Run changes it
 		release := sync.OnceFunc(func() { close(updated) })
@@ -131,6 +133,7 @@ func (x *PinnedBlocks) Run(ctx context.Context) error {
 		if err := x.update(ctx); err != nil && ctx.Err() == nil {
 			x.cfg.Log.Debug("cannot list the pins of the IPFS node, so strangers may not get new files", "err", err)
 		}
+
 		slow.Stop()
 		release()
 		x.rest(ctx, indexRest*time.Since(start))
@@ -156,6 +159,7 @@ func (x *PinnedBlocks) update(ctx context.Context) error {
 	if stale {
 		x.forgetRemoved(ctx)
 	}
+
 	var fresh []cid.Cid
 	for pin, err := range x.cfg.Node.Pins(ctx) {
 		if err != nil {
@@ -165,6 +169,7 @@ func (x *PinnedBlocks) update(ctx context.Context) error {
 			fresh = append(fresh, pin.CID)
 		}
 	}
+
 	walked := map[cid.Cid]bool{} // versions share most of their blocks
 	for _, root := range fresh {
 		if err := x.add(ctx, root, walked); err != nil {
@@ -194,6 +199,7 @@ func (x *PinnedBlocks) add(ctx context.Context, root cid.Cid, walked map[cid.Cid
 		defer x.mu.Unlock()
 		x.roots[x.hash(k)] = &root
 	}
+
 	isNew := func(k cid.Cid) bool {
 		if walked[k] {
 			return false
@@ -205,6 +211,7 @@ func (x *PinnedBlocks) add(ctx context.Context, root cid.Cid, walked map[cid.Cid
 		walked[k] = true
 		return true
 	}
+
 	return dagwalk.Walk(ctx, root, indexReads, isNew, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		data, err := x.cfg.Node.LocalBlock(ctx, l.CID)
 		if err != nil {

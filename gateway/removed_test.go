@@ -45,12 +45,14 @@ func TestStrangersGetNothingFromTheTrash(t *testing.T) {
 			if door == "cluster's node on Kubo" {
 				set["ipfs.node"], set["ipfs.api"], set["node.private_kubo"] = "kubo", kubotest.Start(t).API, "true"
 			}
+
 			p := r.Join(set)
 			r.SetPolicy("public", "true")
 			addr := p.AwaitNode(t, 1)[0]
 			if door == "embedded node" {
 				addr = daemontest.Must(p.Self(t.Context())).IPFS.Addresses[0]
 			}
+
 			stranger.Run("swarm", "connect", addr)
 			expect := func(k cid.Cid, want string) {
 				t.Helper()

@@ -63,6 +63,7 @@ func (v *visit) routeHost(r *http.Request) http.Handler {
 	if !v.local || !own.Defined() {
 		return nil
 	}
+
 	p, err := parsePath(r.URL.Path)
 	switch {
 	case err == nil && pinset.V1(p.RootCid()) == own:
@@ -70,6 +71,7 @@ func (v *visit) routeHost(r *http.Request) http.Handler {
 	case strings.HasPrefix(r.URL.Path, "/ipfs/") || strings.HasPrefix(r.URL.Path, "/ipns/"):
 		return redirectToHost("localhost", r)
 	}
+
 	// The website was made for a server of its own, and has a link such as /style.css.
 	return http.RedirectHandler("/ipfs/"+own.String()+r.URL.RequestURI(), http.StatusFound)
 }
@@ -85,6 +87,7 @@ func (v *visit) routeWebsite(r *http.Request, root cid.Cid) http.Handler {
 		v.isWebsite = v.g.hasIndexPage(v.ctx, root)
 		return nil
 	}
+
 	label := pinset.V1(root).String()
 	wantsOrigin := v.access == forMembers && r.Header.Get("Sec-Fetch-Dest") == "document"
 	if wantsOrigin && len(label) <= maxLabel && findsWebsites(r) && v.g.hasIndexPage(v.ctx, root) {

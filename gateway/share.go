@@ -61,6 +61,7 @@ func (g *Gateway) isShared(ctx context.Context, c cid.Cid) (bool, error) {
 	if err != nil || g.isolated() {
 		return false, err
 	}
+
 	var failed error
 	for _, s := range shares {
 		root, err := g.keptIn(ctx, s, searchTime)
@@ -83,6 +84,7 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 	if err := g.cfg.Members.CheckWriter(); err != nil {
 		return Shares{}, err
 	}
+
 	target, r, err := g.describe(ctx, q.Path)
 	if err != nil {
 		return Shares{}, err
@@ -90,6 +92,7 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 	if q.ExpireIn > 0 {
 		r.Expire = g.cfg.Members.Now().Unix() + int64(q.ExpireIn)
 	}
+
 	op, err := records.Set(g.ownID(target), r)
 	if err != nil {
 		return Shares{}, err
@@ -97,12 +100,14 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 	if err := g.commit(ctx, op); err != nil {
 		return Shares{}, err
 	}
+
 	g.awaitRouter(ctx)
 	own := madeShare{r, g.ownID(target), pinset.V1(target), g.cfg.Members.ID()}
 	others, err := g.sharesOf(ctx, target)
 	if err != nil {
 		return Shares{}, err
 	}
+
 	others = slices.DeleteFunc(others, func(s madeShare) bool { return s.id == own.id })
 	return g.listed(ctx, append([]madeShare{own}, others...))
 }
@@ -113,6 +118,7 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 	if err != nil {
 		return cid.Undef, record{}, pinset.Invalid("path %q: want CID or CID/PATH", text)
 	}
+
 	root, below := p.RootCid(), p.Segments()[2:]
 	pin, found, err := g.pinOf(ctx, root)
 	if err != nil {
@@ -126,14 +132,17 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 		return cid.Undef, record{}, pinset.NotFound("the cluster has no recursive pin of %s", root).
 			WithHint("to share a file in a folder, name the folder too: pinfold share FOLDER/FILE")
 	}
+
 	r := record{Root: recordID(root), Name: strings.Join(append([]string{cmp.Or(pin.Name, root.String())}, below...), "/")}
 	if len(r.Name) > maxShareName {
 		return cid.Undef, record{}, pinset.Invalid("the path has %d bytes, and the limit is %d", len(r.Name), maxShareName)
 	}
+
 	r.Path = strings.Join(below, "/")
 	if r.Items, err = g.itemsOf(ctx, root); err != nil {
 		return cid.Undef, record{}, err
 	}
+
 	link, err := unixfs.Stat(ctx, unixfs.NewReader(1, func(ctx context.Context, c cid.Cid) ([]byte, error) {
 		b, err := g.block(ctx, c, false)
 		if err != nil {
@@ -141,6 +150,7 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 		}
 		return b.RawData(), nil
 	}), p.String())
+
 	r.Dir = link.Dir
 	if len(below) == 0 {
 		return root, r, nil // a whole pin can be shared before its data has arrived
@@ -162,6 +172,7 @@ func (g *Gateway) commit(ctx context.Context, ops ...pinset.Op) error {
 	if err != nil {
 		return err
 	}
+
 	const slack, most = 24 * time.Hour, 100 // slack allows for a clock that is ahead
 	for id, r := range records.Decode(entries) {
 		isChanged := slices.ContainsFunc(ops, func(op pinset.Op) bool { return op.Key == records.Key(id) })
@@ -169,6 +180,7 @@ func (g *Gateway) commit(ctx context.Context, ops ...pinset.Op) error {
 			ops = append(ops, records.Remove(id))
 		}
 	}
+
 	_, err = g.cfg.State.Commit(ctx, ops...)
 	return err
 }
@@ -243,6 +255,7 @@ func reachOf(addr, configured string, localIP func() string) Reach {
 		}
 		configured = "http://" + net.JoinHostPort(host, port)
 	}
+
 	out := Reach{Audience: audienceOf(host), URL: configured}
 	switch out.Audience {
 	case Computer:

@@ -71,6 +71,7 @@ func TestStalledDownloadsOfOneAddressKeepNobodyOut(t *testing.T) {
 				at(netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, 7: byte(i)}).String())(r, &rules)
 				downloads.Go(func() { s.newHandler(rules).ServeHTTP(stalled{httptest.NewRecorder(), ctx}, r) })
 			}
+
 			synctest.Wait()
 			began := time.Now()
 			s.expect(at("2001:db8::1"), link, 429, "Try again")
@@ -78,6 +79,7 @@ func TestStalledDownloadsOfOneAddressKeepNobodyOut(t *testing.T) {
 			if took := time.Since(began); took > 0 {
 				t.Errorf("%s: the answers took %s", name, took)
 			}
+
 			stop()
 			downloads.Wait()
 			if left := len(s.strangers.clients) + len(s.strangers.turns); left > 0 {
@@ -109,6 +111,7 @@ func TestIdleConnectionsKeepNobodyOut(t *testing.T) {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	defer stop()
+
 	serving.Go(func() { _ = s.Run(ctx) })
 	addr, _ := s.listening()
 	var first net.Conn
@@ -122,12 +125,14 @@ func TestIdleConnectionsKeepNobodyOut(t *testing.T) {
 			first = conn
 		}
 	}
+
 	client := http.Client{Timeout: httpserver.HeaderTimeout / 2}
 	resp, err := client.Get("http://" + addr + at(s.holiday, "/beach.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	_ = first.SetReadDeadline(time.Now().Add(time.Second))
 	if _, err := first.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("the oldest idle connection is still open: %v", err)

@@ -22,10 +22,12 @@ func TestMissingPieceOfAFileSaysTryLater(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	data, err := sizes.GetBytes()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	node.SetData(data)
 	file := s.store(node)
 	s.pins[file] = pinset.Pin{CID: file, Mode: pinset.Recursive}

@@ -69,6 +69,7 @@ func (g *Gateway) versionsOf(ctx context.Context, items []sharedItem) ([]pinset.
 			}
 		}
 	}
+
 	slices.SortFunc(versions, pinset.CompareVersions)
 	return versions, nil
 }
@@ -80,6 +81,7 @@ func (g *Gateway) keptIn(ctx context.Context, s madeShare, patience time.Duratio
 	if err != nil {
 		return cid.Undef, nil // any writer can store any record
 	}
+
 	p, found, err := g.pinOf(ctx, root)
 	if err != nil {
 		return cid.Undef, err
@@ -87,10 +89,12 @@ func (g *Gateway) keptIn(ctx context.Context, s madeShare, patience time.Duratio
 	if found && p.Mode == pinset.Recursive {
 		return root, nil
 	}
+
 	versions, err := g.versionsOf(ctx, s.Items)
 	if err != nil {
 		return cid.Undef, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	return g.versions.find(ctx, versions, s.cid, s.Path)
@@ -135,6 +139,7 @@ func (s *versionSearch) find(ctx context.Context, versions []pinset.Pin, data ci
 			open = append(open, q)
 		}
 	}
+
 	if len(open) == 0 {
 		return cid.Undef, nil
 	}
@@ -144,6 +149,7 @@ func (s *versionSearch) find(ctx context.Context, versions []pinset.Pin, data ci
 	case <-ctx.Done():
 		return cid.Undef, errUnsure
 	}
+
 	i, err := s.firstWithData(ctx, open)
 	if err != nil {
 		return cid.Undef, fmt.Errorf("%w: %w", errUnsure, err)
@@ -201,6 +207,7 @@ func (s *versionSearch) look(ctx context.Context, q question) (bool, error) {
 			others = append(others, question{c, q.data, ""})
 		}
 	}
+
 	i, err := s.firstWithData(ctx, append(expected, others...))
 	if i >= 0 {
 		return true, nil
@@ -216,10 +223,12 @@ func (s *versionSearch) entries(ctx context.Context, c cid.Cid) ([]*ipld.Link, e
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+
 	node, err := s.dag.Get(ctx, c)
 	if err != nil {
 		return nil, err
 	}
+
 	var about pinset.Link
 	if !unixfs.Describe(&about, node) || !about.Dir {
 		return nil, nil

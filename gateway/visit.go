@@ -94,6 +94,7 @@ func (v *visit) Write(p []byte) (n int, err error) {
 	if v.replaced.Load() {
 		return len(p), nil
 	}
+
 	for n < len(p) && err == nil {
 		piece := p[n:min(len(p), n+pieceSize)]
 		if err = v.wait(len(piece)); err == nil {
@@ -118,10 +119,12 @@ func (v *visit) noteLinks(b blocks.Block) error {
 	if err != nil {
 		return nil // the block can still be served as it is
 	}
+
 	links := node.Links()
 	for _, l := range links {
 		v.g.reached.Add(link{pinset.V1(l.Cid), v.local}, v.root)
 	}
+
 	before, most := v.links.Add(int64(len(links)))-int64(len(links)), int64(maxListed)
 	if v.begun.Load() {
 		most = maxInCAR
@@ -156,6 +159,7 @@ func (e exchange) GetBlock(ctx context.Context, c cid.Cid) (blocks.Block, error)
 	if !ok || v.onlyRoot && pinset.V1(c) != pinset.V1(v.root) {
 		return nil, ipld.ErrNotFound{Cid: c}
 	}
+
 	b, err := e.g.block(ctx, c, !v.local)
 	if err != nil {
 		e.g.cfg.Log.Debug("the gateway cannot read a block", "cid", c, "err", err)

@@ -26,6 +26,7 @@ func (n *Network) admit(ctx context.Context, p peer.ID, ticket []byte) error {
 	if a.IsAdmitted(p, n.cfg.Clock()) {
 		return nil
 	}
+
 	e, err := a.Admit(p, ticket, n.cfg.Clock())
 	if err != nil {
 		return err
@@ -47,6 +48,7 @@ func (n *Network) noteEndedInvite(refusal string) {
 	if !slices.Contains(ended, refusal) || n.deps.Authority().EverMember(n.ID()) {
 		return
 	}
+
 	f := health.Finding{
 		Code: "invite-ended", Severity: health.Warning, Since: time.Now(),
 		Title:  "this peer cannot join: " + refusal,

@@ -16,10 +16,12 @@ func TestClosedInviteStopsPeerThatStayedConnected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		req := &wire.JoinRequest{Cluster: string(c.founding.ID()), Record: c.record(spare), Ticket: ticket}
 		if resp := a.joinResponse(t.Context(), spare.ID(), req); resp.Refused != "" || a.gater.Status(spare.ID()) != joiningPeer {
 			t.Fatalf("with an open invite: %q", resp.Refused)
 		}
+
 		e := identity.CloseInvite(c.inviteKey.ID())
 		c.write(a.ID(), e.Key, e.Value)
 		if resp := a.joinResponse(t.Context(), spare.ID(), req); len(resp.Secrets)+len(resp.Addresses) > 0 {

@@ -65,11 +65,13 @@ func (n *Network) ask(ctx context.Context, p peer.ID, req []byte, yield func([]b
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	s, end, err := openStream(ctx, n.host, p, askProtocol)
 	if err != nil {
 		return err
 	}
 	defer end()
+
 	if err = wire.WriteFrame(s, req); err == nil {
 		err = s.CloseWrite()
 	}
@@ -90,6 +92,7 @@ func (n *Network) ask(ctx context.Context, p peer.ID, req []byte, yield func([]b
 			return nil
 		}
 	}
+
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -104,10 +107,12 @@ func (n *Network) serveAsk(ctx context.Context, s wire.TimedStream) error {
 	if n.gater.Status(p) != memberPeer {
 		return errNotMember
 	}
+
 	req, err := wire.ReadFrame(bufio.NewReader(s), maxAskRequest)
 	if err != nil {
 		return fmt.Errorf("read request: %w", err)
 	}
+
 	w := bufio.NewWriterSize(s, 32<<10)
 	if err = n.reply(ctx, p, req, w); err == nil {
 		err = w.Flush()
@@ -122,6 +127,7 @@ func (n *Network) reply(ctx context.Context, p peer.ID, req []byte, w *bufio.Wri
 	defer cancel()
 	timeout := time.AfterFunc(answerTimeout, cancel)
 	defer timeout.Stop()
+
 	var writeErr error
 	flushed := time.Now()
 	err := n.deps.Answerer.Answer(ctx, p, req, func(b []byte) error {
@@ -133,6 +139,7 @@ func (n *Network) reply(ctx context.Context, p peer.ID, req []byte, w *bufio.Wri
 		if len(b) == 0 || len(b) > maxAskFrame {
 			return fmt.Errorf("reply of %d bytes: %w", len(b), wire.ErrTooLarge)
 		}
+
 		writeErr = wire.WriteFrame(w, b)
 		if writeErr == nil && time.Since(flushed) > flushInterval {
 			writeErr, flushed = w.Flush(), time.Now()
@@ -142,6 +149,7 @@ func (n *Network) reply(ctx context.Context, p peer.ID, req []byte, w *bufio.Wri
 	if writeErr != nil {
 		return writeErr
 	}
+
 	text := ""
 	if err != nil {
 		text = err.Error()

@@ -42,10 +42,12 @@ func TestConcurrentRequestsToOneMember(t *testing.T) {
 				return yield([]byte("yes"))
 			})
 		})
+
 		b := c.start(c.keys[1], bootstrap(a))
 		awaitConnected(t, a, b)
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
+
 		var asking sync.WaitGroup
 		for range 6 * maxAsks {
 			asking.Go(func() {
@@ -56,6 +58,7 @@ func TestConcurrentRequestsToOneMember(t *testing.T) {
 				}
 			})
 		}
+
 		eventually(t, "some are answered at once", func() bool { return at.now.Load() == maxAsks })
 		close(release)
 		asking.Wait()
@@ -83,6 +86,7 @@ func TestExchangesWithOneMemberDoNotPileUp(t *testing.T) {
 			case <-release:
 			case <-t.Context().Done():
 			}
+
 			at.end()
 			if err != nil { // before the peer can see that the exchange is over
 				return
@@ -92,10 +96,12 @@ func TestExchangesWithOneMemberDoNotPileUp(t *testing.T) {
 		if err := h.Connect(t.Context(), a.info()); err != nil {
 			t.Fatal(err)
 		}
+
 		eventually(t, "an exchange is running", func() bool { return all.Load() > 0 })
 		for range 16 {
 			a.queueExchange(h.ID())
 		}
+
 		close(release)
 		eventually(t, "another exchange follows", func() bool { return all.Load() > 1 && at.now.Load() == 0 })
 		if n := at.ever.Load(); n > 1 {

@@ -74,6 +74,7 @@ func (n *Network) peersToDial() (ids []peer.ID) {
 	default:
 		ids = n.others()
 	}
+
 	ids = slices.DeleteFunc(ids, func(p peer.ID) bool {
 		return n.host.Network().Connectedness(p) == network.Connected || !n.gater.InterceptPeerDial(p)
 	})
@@ -188,6 +189,7 @@ func (n *Network) closeDead(ctx context.Context, working network.Conn) {
 	if working.Stat().Limited || n.gater.Status(p) == unknownPeer && !n.deps.Authority().IsAdmitted(p, n.cfg.Clock()) {
 		return
 	}
+
 	for _, c := range n.host.Network().ConnsToPeer(p) {
 		if c.ID() == working.ID() {
 			continue
@@ -224,10 +226,12 @@ func (n *Network) disconnectStrangers(now time.Time) {
 		}
 		return true
 	})
+
 	conns, relays := n.host.Network().Conns(), map[peer.ID]bool{}
 	for _, c := range conns {
 		relays[relayOf(c.RemoteMultiaddr())] = true
 	}
+
 	for _, c := range conns {
 		p, limit := c.RemotePeer(), visitTime
 		if c.Stat().Direction == network.DirOutbound {
@@ -248,15 +252,18 @@ func describeDialError(err error) string {
 	if !errors.As(err, &d) || len(d.DialErrors) == 0 {
 		return strings.Join(strings.Fields(pinset.Message(err)), " ")
 	}
+
 	// Members also publish loopback addresses, which lead back to this peer.
 	others := slices.DeleteFunc(slices.Clone(d.DialErrors), func(t swarm.TransportError) bool { return errors.Is(t.Cause, swarm.ErrDialToSelf) })
 	if len(others) == 0 {
 		return "this member has no address that other computers can reach: check its network connection"
 	}
+
 	var tried []string
 	for _, t := range others[:min(len(others), maxListed)] {
 		tried = append(tried, fmt.Sprintf("%s (%s)", plainAddress(t.Address), plainDialCause(t.Cause)))
 	}
+
 	if more := len(others) + d.Skipped - len(tried); more > 0 {
 		tried = append(tried, fmt.Sprintf("and %d more", more))
 	}
@@ -310,6 +317,7 @@ func (n *Network) relays(ctx context.Context, num int) []peer.AddrInfo {
 	for _, c := range n.relayingMembers() {
 		out = append(out, peer.AddrInfo{ID: c.RemotePeer(), Addrs: n.addrsOf(c.RemotePeer())})
 	}
+
 	for _, p := range n.cfg.Relays {
 		dial, cancel := context.WithTimeout(ctx, wire.Timeout)
 		if n.host.Connect(dial, p) == nil {
@@ -317,6 +325,7 @@ func (n *Network) relays(ctx context.Context, num int) []peer.AddrInfo {
 		}
 		cancel()
 	}
+
 	if len(out) == 0 && n.public != nil {
 		var err error
 		if out, err = n.public.relays(ctx); err != nil { // no retry is needed, because libp2p soon calls relays again

@@ -19,6 +19,7 @@ func TestDialErrorHasOneLine(t *testing.T) {
 		a := ma.StringCast(fmt.Sprintf("/ip4/127.0.0.1/tcp/%d", 4000+i))
 		dial.DialErrors = append(dial.DialErrors, swarm.TransportError{Address: a, Cause: refused})
 	}
+
 	self := swarm.TransportError{Address: ma.StringCast("/ip4/127.0.0.1/tcp/9096"), Cause: swarm.ErrDialToSelf}
 	one := &swarm.DialError{Cause: swarm.ErrAllDialsFailed, DialErrors: dial.DialErrors[:1]}
 	relayed := swarm.TransportError{Address: ma.StringCast("/ip4/192.0.2.1/tcp/4001/p2p-circuit"), Cause: errors.New("error opening relay circuit: NO_RESERVATION (204)")}

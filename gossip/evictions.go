@@ -59,6 +59,7 @@ func (n *Network) Excluded() identity.Exclusion {
 	if len(refusals) == 0 || own.Steward() == n.ID() {
 		return ""
 	}
+
 	isWelcome := slices.ContainsFunc(n.Connected(), func(p peer.ID) bool { return refusals[p] == "" })
 	for _, p := range slices.Sorted(maps.Keys(refusals)) {
 		couldEvict := p == a.Steward() || a.IsAdmin(p) && !a.IsAdmin(n.ID())

@@ -41,6 +41,7 @@ func (n *Network) enqueue(q *queue, p peer.ID) {
 	if running {
 		return
 	}
+
 	n.spawn(func() {
 		for again := true; again; {
 			select {
@@ -48,10 +49,12 @@ func (n *Network) enqueue(q *queue, p peer.ID) {
 			case <-ctx.Done():
 				return
 			}
+
 			if err := q.task(ctx, p); err != nil && ctx.Err() == nil {
 				n.blame(p, err)
 				n.log.Debug("cannot exchange changes with a peer, but will try again", "peer", p, "err", err)
 			}
+
 			<-q.slots
 			n.mu.Lock()
 			if again = q.again[p]; again {
@@ -88,6 +91,7 @@ func (n *Network) exchangeAndJoin(ctx context.Context, p peer.ID) error {
 		}
 		canRejoin = false
 	}
+
 	err := n.exchange(ctx, p, !n.askedAddresses.Load() || n.addressMissing())
 	if err == nil || !canRejoin || ctx.Err() != nil {
 		return err
@@ -110,7 +114,9 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 		return err
 	}
 	defer end()
+
 	n.noteRefusal(p, "")
+
 	// Process status reports before heads. A former member that joins again must continue
 	// from its last report, so it needs that report first.
 	err = n.acceptStatusReports(ctx, a.StatusReports)
@@ -120,6 +126,7 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 	if withAddresses {
 		n.askedAddresses.Store(true)
 	}
+
 	installed, snapshotErr := n.fetchSnapshot(download, p, a.Heartbeat.Epoch)
 	if installed {
 		n.follow(p, &a.Heartbeat, p) // process the heartbeat again, because this peer needed the snapshot before it could fetch the heads
@@ -157,6 +164,7 @@ func (n *Network) newerStatusReports(from peer.ID, seqs []wire.Seq, ownReport []
 	for _, s := range seqs {
 		theirs[peer.ID(s.Peer)] = s.Seq
 	}
+
 	var out [][]byte
 	total := 0
 	for p, seq := range n.deps.StatusReports.Seqs() {
@@ -165,6 +173,7 @@ func (n *Network) newerStatusReports(from peer.ID, seqs []wire.Seq, ownReport []
 		if seq <= theirs[p] && !reused {
 			continue
 		}
+
 		raw := n.deps.StatusReports.StatusReport(p)
 		total += len(raw)
 		if len(raw) == 0 || len(raw) > wire.MaxStatusReport {

@@ -95,6 +95,7 @@ func (l *fakeLog) admit(raw []byte) (cid.Cid, error) {
 	if _, ok := l.raw[c]; ok {
 		return c, nil
 	}
+
 	var d fakeDelta
 	if err := cbor.Check(raw); err != nil {
 		return c, err
@@ -102,6 +103,7 @@ func (l *fakeLog) admit(raw []byte) (cid.Cid, error) {
 	if err := cbor.Unmarshal(raw, &d); err != nil {
 		return c, err
 	}
+
 	var parents []cid.Cid
 	for _, p := range d.Parents {
 		pc, err := cid.Cast(p)
@@ -113,6 +115,7 @@ func (l *fakeLog) admit(raw []byte) (cid.Cid, error) {
 		}
 		parents = append(parents, pc)
 	}
+
 	for _, p := range parents {
 		delete(l.heads, p)
 	}
@@ -150,6 +153,7 @@ func (l *fakeLog) Send(_ context.Context, want, have []cid.Cid, yield func([]byt
 			out = append(out, l.raw[c])
 		}
 	}
+
 	lie := l.lie
 	l.mu.Unlock()
 	for _, raw := range out {
@@ -189,6 +193,7 @@ func (l *fakeLog) Receive(_ context.Context, heads []cid.Cid, next func() ([]byt
 			}
 			return n, err
 		}
+
 		l.mu.Lock()
 		before := len(l.order)
 		_, err = l.admit(raw)
@@ -261,12 +266,14 @@ func (r *fakeRecords) Accept(_ context.Context, raw []byte) (bool, error) {
 	p := peer.ID(raw[9 : 9+raw[8]])
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if old := r.by[p]; old != nil && binary.BigEndian.Uint64(old) >= binary.BigEndian.Uint64(raw) {
 		if bytes.Equal(old[:8], raw[:8]) && !bytes.Equal(old, raw) {
 			r.conflicts++
 		}
 		return false, nil
 	}
+
 	r.by[p] = raw
 	return true, nil
 }
@@ -306,6 +313,7 @@ func newTestClusterOverTCP(t testing.TB, members int) *testCluster {
 	for range members {
 		c.keys = append(c.keys, c.key())
 	}
+
 	var err error
 	if c.secret, err = identity.NewSecret(); err != nil {
 		t.Fatal(err)
@@ -313,10 +321,12 @@ func newTestClusterOverTCP(t testing.TB, members int) *testCluster {
 	if c.founding, err = identity.FoundCluster(c.keys[0], "test", c.secret, identity.DefaultPolicy(), time.Now()); err != nil {
 		t.Fatal(err)
 	}
+
 	c.authority = identity.NewAuthority(c.founding)
 	for _, k := range c.keys {
 		c.addMember(k)
 	}
+
 	c.inviteKey = c.newInvite(identity.Terms{})
 	return c
 }
@@ -440,10 +450,12 @@ func (c *testCluster) start(k identity.Key, tune func(*Config, *Deps)) *testPeer
 	if tune != nil {
 		tune(&cfg, &deps)
 	}
+
 	n, err := New(cfg, deps)
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	p.Network = n
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -457,6 +469,7 @@ func (c *testCluster) start(k identity.Key, tune func(*Config, *Deps)) *testPeer
 			}
 		})
 	}
+
 	c.t.Cleanup(p.stop)
 	for _, proto := range []protocol.ID{syncProtocol, joinProtocol, askProtocol} {
 		eventually(c.t, "the peer answers requests", func() bool { return slices.Contains(n.host.Mux().Protocols(), proto) })

@@ -40,6 +40,7 @@ func TestHealthNamesPeersWithInvalidMessages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		said := byte(0)
 		eventually(t, "health names the peer that sends forged records", func() bool {
 			said++
@@ -52,19 +53,23 @@ func TestHealthNamesPeersWithInvalidMessages(t *testing.T) {
 			}
 			return hasFinding(a.Health(), "invalid-message", c.keys[2].ID().String())
 		})
+
 		greedy := c.fakePeer(t, 3, func(network.Stream, *wire.Request) {})
 		if err := greedy.Connect(t.Context(), a.info()); err != nil {
 			t.Fatal(err)
 		}
+
 		s, err := greedy.NewStream(t.Context(), a.ID(), syncProtocol)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Reset()
+
 		want := make([][]byte, wire.MaxHeads+1)
 		for i := range want {
 			want[i] = cidOf([]byte{byte(i)}).Bytes()
 		}
+
 		if err := wire.WriteMessage(s, wire.Request{Heartbeat: wire.Heartbeat{Digest: make([]byte, 32)}, Want: want}); err != nil {
 			t.Fatal(err)
 		}

@@ -43,6 +43,7 @@ func newHost(cfg Config, gater *gater, traffic metrics.Reporter, relays relaySou
 	if err != nil {
 		return nil, fmt.Errorf("create connection manager: %w", err)
 	}
+
 	opts := []libp2p.Option{
 		libp2p.Identity(cfg.Key.Private()),
 		libp2p.ListenAddrs(cfg.Listen...),
@@ -64,6 +65,7 @@ func newHost(cfg Config, gater *gater, traffic metrics.Reporter, relays relaySou
 			return r.ports
 		}))
 	}
+
 	opts = append(opts, transportOptions()...)
 	opts = append(opts, relayOptions(cfg, gater, relays, r)...)
 	h, err := cfg.NewHost(opts...)
@@ -121,11 +123,13 @@ func newLibp2pHost(opts ...libp2p.Option) (host.Host, error) {
 	for _, limit := range []*rcmgr.BaseLimit{&scaled.SystemBaseLimit, &scaled.TransientBaseLimit} {
 		limit.ConnsInbound, limit.Conns = 3*maxConnsPerIP, 4*maxConnsPerIP
 	}
+
 	libp2p.SetDefaultServiceLimits(&scaled)
 	for protocol, streams := range map[protocol.ID]int{syncProtocol: maxSyncStreams, rpcProtocol: maxProxyStreams} {
 		limit := rcmgr.BaseLimit{StreamsInbound: streams, StreamsOutbound: streams, Streams: 2 * streams, Memory: 64 << 20}
 		scaled.AddProtocolPeerLimit(protocol, limit, rcmgr.BaseLimitIncrease{})
 	}
+
 	const ipv4, ipv6 = 32, 48 // length of the prefix that counts as one IP address; in IPv6, a single customer can have a whole /48 network
 	perSecond := rate.Limit{RPS: newConnsPerIP, Burst: maxConnsPerIP}
 	limits, err := rcmgr.NewResourceManager(rcmgr.NewFixedLimiter(scaled.AutoScale()), rcmgr.WithMetricsDisabled(),
@@ -141,6 +145,7 @@ func newLibp2pHost(opts ...libp2p.Option) (host.Host, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create resource manager: %w", err)
 	}
+
 	h, err := libp2p.New(append(opts, libp2p.ResourceManager(limits))...)
 	if err != nil {
 		return nil, errors.Join(err, limits.Close())
@@ -168,6 +173,7 @@ func relayOptions(cfg Config, gater *gater, relays relaySource, r *natInfo) []li
 		close(out)
 		return out
 	}
+
 	return []libp2p.Option{
 		libp2p.EnableRelay(),
 		libp2p.EnableRelayService(relay.WithResources(relayResources()), relay.WithInfiniteLimits(), relay.WithACL(limit), relay.WithMetricsTracer(limit)),

@@ -35,6 +35,7 @@ func TestGarbageOnEveryProtocol(t *testing.T) {
 		if err := h.Connect(t.Context(), a.info()); err != nil {
 			t.Fatal(err)
 		}
+
 		noise := make([]byte, 100<<10)
 		_, _ = rand.Read(noise)
 		for _, proto := range []protocol.ID{syncProtocol, joinProtocol, askProtocol, "/meshsub/1.1.0"} {
@@ -68,6 +69,7 @@ func (c *testCluster) joinTopicAsMember(t *testing.T, i int, to *testPeer) *pubs
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	topic, err := ps.Join(to.topicName())
 	if err != nil {
 		t.Fatal(err)
@@ -75,6 +77,7 @@ func (c *testCluster) joinTopicAsMember(t *testing.T, i int, to *testPeer) *pubs
 	if err := h.Connect(t.Context(), to.info()); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "subscribed to the topic", func() bool { return len(topic.ListPeers()) > 0 })
 	return topic
 }
@@ -109,6 +112,7 @@ func TestFloodOnTheTopicDelaysNobody(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() {
@@ -122,17 +126,20 @@ func TestFloodOnTheTopicDelaysNobody(t *testing.T) {
 				}
 			}
 		}()
+
 		checkDelivery(t, a, b)
 		eventually(t, "the heads arrive", func() bool {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			return len(a.wanted) > 0
 		})
+
 		cancel()
 		<-done
 		checkDelivery(t, b, a)
 		a.mu.Lock()
 		defer a.mu.Unlock()
+
 		if n := len(a.wanted[c.keys[2].ID()]); n > maxWanted {
 			t.Errorf("%d heads of one peer are wanted, want at most %d", n, maxWanted)
 		}
@@ -147,6 +154,7 @@ func TestIdleConnectionsDelayNobody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	for range maxConnsPerIP {
 		conn, err := d.Dial("tcp", addr.String())
@@ -155,11 +163,13 @@ func TestIdleConnectionsDelayNobody(t *testing.T) {
 		}
 		defer conn.Close()
 	}
+
 	// Only the first attempt counts, because libp2p closes idle connections after 15 seconds.
 	first := c.fakePeer(t, 2, func(network.Stream, *wire.Request) {})
 	if err := first.Connect(t.Context(), a.info()); err != nil {
 		t.Fatal("a member cannot connect:", err)
 	}
+
 	b := c.start(c.keys[1], bootstrap(a))
 	checkDelivery(t, a, b)
 }

@@ -38,8 +38,10 @@ func (i *inbox) add(author, from peer.ID, m *wire.Message) {
 	if at < 0 {
 		at, i.batches = len(i.batches), append(i.batches, &batch{author: author})
 	}
+
 	b := i.batches[at]
 	b.from = from
+
 	// Keep the heads of all messages. After the beginning of a new epoch, the newest heads
 	// are not descendants of the earlier ones.
 	b.Heads = append(b.Heads, m.Heads...)
@@ -50,12 +52,14 @@ func (i *inbox) add(author, from peer.ID, m *wire.Message) {
 			b.Blocks = append(b.Blocks, raw)
 		}
 	}
+
 	if m.StatusReport != nil {
 		b.StatusReport = m.StatusReport
 	}
 	if len(m.CompactionRecords) > 0 {
 		b.CompactionRecords = m.CompactionRecords // drop the records of earlier messages, because the next exchange delivers them
 	}
+
 	i.mu.Unlock()
 	wait.Signal(i.wake)
 }
@@ -94,6 +98,7 @@ func (n *Network) process(ctx context.Context, b *batch) {
 	if err != nil || len(heads) == 0 {
 		return
 	}
+
 	fromMember := n.gater.Status(b.author) == memberPeer
 	if len(b.Blocks) > 0 && n.anyMissing(ctx, heads) {
 		_, err := n.deps.Blocks.Receive(ctx, heads, blocksOf(b.Blocks))

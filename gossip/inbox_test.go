@@ -76,12 +76,14 @@ func TestManyAuthorsDoNotWaitForEachOther(t *testing.T) {
 			head, raw := other.write(fmt.Append(nil, i))
 			n.inbox.add(peer.ID(fmt.Sprint(i)), "", &wire.Message{Heads: [][]byte{head.Bytes()}, Blocks: [][]byte{raw}})
 		}
+
 		ended := make(chan struct{})
 		began := time.Now()
 		go func() { defer close(ended); n.processInbox(ctx) }()
 		for log.size() < authors {
 			time.Sleep(takes)
 		}
+
 		if took, most := time.Since(began), authors*takes+2*maxRest; took > most {
 			t.Errorf("%d deltas of %d authors were accepted after %s, want at most %s", authors, authors, took, most)
 		}

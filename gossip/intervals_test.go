@@ -24,6 +24,7 @@ func TestIntervalsGrowWithTheCluster(t *testing.T) {
 			t.Errorf("%d members: %v, want %v", tc.members, got, tc.want)
 		}
 	}
+
 	if got := scale(5*time.Minute, 500); got != 5*time.Minute {
 		t.Errorf("a long interval became %v", got)
 	}
@@ -64,17 +65,20 @@ func TestOnlyNewAddressesOfMembersAreStored(t *testing.T) {
 		if got := n.peerRecord(c.keys[1].ID()); got == nil || got.Seq != 5 {
 			t.Fatalf("stored %v", got)
 		}
+
 		forged := sealedAddrs(t, c.keys[1], 7, "/ip4/127.9.0.3/tcp/1")
 		forged[len(forged)-1] ^= 1
 		n.storeAddrs(false, sealedAddrs(t, c.keys[1], 4, "/ip4/127.9.0.4/tcp/1"), []byte("x"), nil)
 		if got := n.peerRecord(c.keys[1].ID()); got.Seq != 5 {
 			t.Errorf("an older record replaced it: %v", got)
 		}
+
 		stranger := c.key()
 		n.storeAddrs(false, sealedAddrs(t, stranger, 9, "/ip4/127.9.0.5/tcp/1"))
 		if got := n.peerRecord(stranger.ID()); got != nil {
 			t.Errorf("stored addresses of an unknown peer: %v", got)
 		}
+
 		n.storeAddrs(false, forged, second)
 		if got := n.peerRecord(c.keys[1].ID()); got.Seq != 6 {
 			t.Errorf("kept %v", got)
@@ -92,6 +96,7 @@ func TestDialsAreLimited(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer n.Close()
+
 			var dialed peer.ID
 			for i, want := range batches {
 				ids := n.peers.startDials(time.Now(), n.peersToDial(), n.missingConnections())
@@ -102,6 +107,7 @@ func TestDialsAreLimited(t *testing.T) {
 					dialed = ids[0]
 				}
 			}
+
 			n.peers.dialed(dialed, errors.New("away"))
 			if slices.Contains(n.peers.startDials(time.Now(), n.peersToDial(), n.missingConnections()), dialed) {
 				t.Error("a peer is dialed again right after a failed dial")
@@ -123,6 +129,7 @@ func TestOnlySignedMessagesAreForwarded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		said := uint64(0)
 		signed := pubsub.WithSecretKeyAndPeerId(c.keys[2].Private(), far)
 		say := func(count uint64, opts ...pubsub.PubOpt) {
@@ -135,11 +142,13 @@ func TestOnlySignedMessagesAreForwarded(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		count := func(n *testPeer) uint64 {
 			n.peers.mu.Lock()
 			defer n.peers.mu.Unlock()
 			return n.peers.get(far).Count
 		}
+
 		eventually(t, "the heartbeat is forwarded", func() bool { say(1, signed); return count(b) == 1 })
 		eventually(t, "the connected peer receives the heartbeat", func() bool { say(3); return count(a) == 3 })
 		eventually(t, "the other peer receives the heartbeat", func() bool { say(2, signed); return count(b) != 1 })

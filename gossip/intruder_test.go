@@ -50,6 +50,7 @@ func startRelay(t *testing.T, key identity.Key) peer.AddrInfo {
 			t.Error(err)
 		}
 	})
+
 	info, err := peer.AddrInfosFromP2pAddrs(<-started...)
 	if err != nil {
 		t.Fatal(err)
@@ -86,6 +87,7 @@ func TestIntrudersGetNowhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer node.Close()
+
 	go echo(node)
 	a := c.start(c.keys[0], func(cfg *Config, d *Deps) {
 		bootstrap(r)(cfg, d)
@@ -96,6 +98,7 @@ func TestIntrudersGetNowhere(t *testing.T) {
 			return []ma.Multiaddr{addr}, err
 		}
 	})
+
 	proxy := a.ListenProxy()
 	defer proxy.Close()
 	go echo(proxy)
@@ -107,6 +110,7 @@ func TestIntrudersGetNowhere(t *testing.T) {
 		t.Cleanup(func() { _ = h.Close() })
 		return h
 	}
+
 	friend, evicted := c.keys[2], c.key()
 	c.addMember(evicted)
 	c.remove(evicted.ID())
@@ -120,6 +124,7 @@ func TestIntrudersGetNowhere(t *testing.T) {
 			t.Errorf("a friend gets no answer through %s: %v", name, err)
 		}
 	}
+
 	for name, key := range map[string]identity.Key{"a stranger": c.key(), "an evicted member": evicted} {
 		h := newPeer(key)
 		if h.Connect(t.Context(), through(r.info(), a.ID())) == nil {
@@ -128,6 +133,7 @@ func TestIntrudersGetNowhere(t *testing.T) {
 		if _, err := client.Reserve(t.Context(), h, r.info()); err == nil {
 			t.Errorf("%s can be reached through a member", name)
 		}
+
 		for way, to := range map[string]peer.AddrInfo{"directly": a.info(), "through a relay": through(public, a.ID())} {
 			h := newPeer(key)
 			if err := h.Connect(t.Context(), to); err != nil {

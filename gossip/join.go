@@ -78,9 +78,11 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 		} else if err != nil {
 			return wire.JoinResponse{Refused: err.Error(), Unknown: errors.Is(err, identity.ErrInviteUnknown)}
 		}
+
 		n.gater.joining.Store(p, true)
 		n.log.Info("a peer is joining", "peer", p, "name", rec.Name)
 	}
+
 	resp.Founding, resp.Addresses = n.cfg.Founding.Marshal(), n.allSignedAddrs()
 	resp.Secrets = n.cfg.Secrets.Export(a)
 	return resp
@@ -99,6 +101,7 @@ func (n *Network) offlineNamesake(name string) (id []byte, seen uint64) {
 			id, last = []byte(m.Peer), s.LastSeen
 		}
 	}
+
 	if !last.IsZero() {
 		seen = uint64(time.Since(last).Seconds())
 	}
@@ -135,6 +138,7 @@ func requestJoin(ctx context.Context, h host.Host, p peer.ID, req wire.JoinReque
 		return nil, err
 	}
 	defer end()
+
 	if err := wire.WriteMessage(s, req); err != nil {
 		return nil, fmt.Errorf("send join request to %s: %w", p, err)
 	}
@@ -170,6 +174,7 @@ func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, reco
 		return nil, fmt.Errorf("create host: %w", err)
 	}
 	defer h.Close()
+
 	var failed error
 	for peers := slices.Clone(invite.Peers); ; {
 		problems := []error{ErrUnreachable}
@@ -178,10 +183,12 @@ func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, reco
 			if p.ID == h.ID() {
 				continue
 			}
+
 			w, err := fetchFoundingFrom(ctx, h, p, invite, record)
 			if err == nil {
 				return w, nil
 			}
+
 			cfg.Log.Info("cannot join through this member, but perhaps through another", "peer", p.ID, "err", err)
 			if !errors.Is(err, errNoConnection) { // ErrUnreachable says that, and the log has the addresses
 				problems = append(problems, err)
@@ -195,16 +202,19 @@ func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, reco
 				problems[0] = ErrJoinRefused
 			}
 		}
+
 		if failed == nil || ctx.Err() == nil { // if ctx ended during this attempt, the errors of the previous one say more
 			failed = errors.Join(problems...)
 		}
 		if problems[0] == ErrJoinRefused || len(cfg.Public) == 0 || wait.Sleep(ctx, invitePause) != nil {
 			return nil, failed
 		}
+
 		found, err := publishedPeers(ctx, &publicNetwork{bootstrap: cfg.Public}, invite.Secret)
 		if err != nil {
 			cfg.Log.Info("cannot find the current addresses of the members", "err", err)
 		}
+
 		for _, p := range found { // replace the old addresses, which libp2p still remembers and tries, too
 			peers = slices.DeleteFunc(peers, func(o peer.AddrInfo) bool { return o.ID == p.ID })
 		}
@@ -245,10 +255,12 @@ func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite
 	if err := h.Connect(dial, p); err != nil {
 		return nil, fmt.Errorf("%w to %s: %s", errNoConnection, p.ID, describeDialError(err))
 	}
+
 	ticket, err := invite.Ticket(h.ID())
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := requestJoin(ctx, h, p.ID, wire.JoinRequest{Cluster: string(invite.Cluster), Record: record, Ticket: ticket})
 	isMaker := len(invite.Peers) > 0 && p.ID == invite.Peers[0].ID
 	if err != nil && resp != nil && (resp.Later || resp.Unknown && !isMaker) { // a new invite may not have reached the other members yet
@@ -257,6 +269,7 @@ func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite
 	if err != nil {
 		return nil, err
 	}
+
 	f, err := identity.ParseFounding(resp.Founding)
 	if err != nil {
 		return nil, fmt.Errorf("founding record from %s: %w", p.ID, err)
@@ -264,6 +277,7 @@ func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite
 	if f.ID() != invite.Cluster {
 		return nil, fmt.Errorf("founding record from %s: it belongs to cluster %s, but the invite is for cluster %s", p.ID, f.ID(), invite.Cluster)
 	}
+
 	w := &Welcome{Founding: f, Ticket: ticket, From: p, Namesake: peer.ID(resp.Namesake)}
 	if w.Secrets, err = identity.ImportSecrets(resp.Secrets); err != nil || f.CheckSecret(w.Secrets[0]) != nil {
 		return nil, fmt.Errorf("secret from %s: %w", p.ID, identity.ErrSecret)

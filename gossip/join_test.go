@@ -45,11 +45,13 @@ func TestJoin(t *testing.T) {
 		if f.ID() != c.founding.ID() {
 			t.Fatalf("founding record of %s, want %s", f.ID(), c.founding.ID())
 		}
+
 		j := c.start(k, func(cfg *Config, d *Deps) {
 			bootstrap(a)(cfg, d)
 			cfg.Record = c.record(k)
 		})
 		eventually(t, "the joining peer has all deltas", func() bool { return j.log.size() == 1 })
+
 		// Only the sponsor listens to the first delta, but all members must get it.
 		j.Announce(j.log.write([]byte("my record")))
 		awaitAgreement(t, a, b, j)
@@ -80,6 +82,7 @@ func TestJoiningPeerFindsMembersAfterItsSponsorHasGone(t *testing.T) {
 				return empty
 			}
 		})
+
 		eventually(t, "it knows an address of the other member", func() bool {
 			return len(j.host.Peerstore().Addrs(b.ID())) > 0
 		})
@@ -167,6 +170,7 @@ func TestFoundingRecordOfAnotherClusterIsRefused(t *testing.T) {
 		invite.Peers = []peer.AddrInfo{{ID: liar.ID(), Addrs: liar.Addrs()}}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
+
 		if _, err := FetchFounding(ctx, c.config(k), invite, c.record(k)); err == nil || !strings.Contains(err.Error(), "the invite is for") {
 			t.Errorf("got %v", err)
 		}
@@ -182,10 +186,12 @@ func tryProtocol(ctx context.Context, h host.Host, to peer.ID, proto protocol.ID
 		return err
 	}
 	defer s.Reset()
+
 	_ = s.SetDeadline(time.Now().Add(timeout))
 	if err := wire.WriteMessage(s, wire.Request{Heartbeat: wire.Heartbeat{Digest: make([]byte, 32)}, Exchange: true}); err != nil {
 		return err
 	}
+
 	_ = s.CloseWrite()
 	_, err = wire.ReadFrame(bufio.NewReader(s), wire.MaxAnswer)
 	return err
@@ -200,11 +206,13 @@ func TestUnknownPeerMayOnlyJoin(t *testing.T) {
 		if err := h.Connect(t.Context(), a.info()); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, proto := range []protocol.ID{syncProtocol, askProtocol, "/meshsub/1.1.0"} {
 			if err := tryProtocol(t.Context(), h, a.ID(), proto, 2*time.Second); err == nil || errors.Is(err, io.EOF) {
 				t.Errorf("%s: an unknown peer got an answer (%v)", proto, err)
 			}
 		}
+
 		a.disconnectStrangers(time.Now().Add(2 * time.Minute)) // the minute for unknown peers is over
 		eventually(t, "dropped", func() bool { return h.Network().Connectedness(a.ID()) == network.NotConnected })
 	})
@@ -222,6 +230,7 @@ func TestJoinCausesNoHealthFindings(t *testing.T) {
 		if _, err := FetchFounding(t.Context(), c.config(k), c.invite(a), c.record(k)); err != nil {
 			t.Fatal(err)
 		}
+
 		a.Cut(b.ID()) // so that b learns about the joining peer only from that peer
 		own := c.Authority().After(c.keys[0].ID(), identity.Confirmation(k.ID(), identity.RoleDefault)).
 			With(identity.Entry{Author: k.ID(), Priority: 1, Key: identity.MemberKey(k.ID()), Value: c.record(k)})
@@ -241,6 +250,7 @@ func TestJoinCausesNoHealthFindings(t *testing.T) {
 				j.queueExchange(p.ID())
 			}
 		}
+
 		awaitAgreement(t, a, j)
 		awaitAgreement(t, b, j)
 		for _, p := range []*testPeer{a, b} {
@@ -286,6 +296,7 @@ func TestPeerEvictedRightAfterJoiningGetsNoNewChanges(t *testing.T) {
 		c.addMember(k)
 		c.remove(k.ID())
 		a.Announce(a.log.write([]byte("eviction")))
+
 		// The peer learns of its eviction from the delta, or from the other peer when it reconnects.
 		eventually(t, "it knows of the eviction", func() bool { return j.log.size() == 2 || j.Excluded() == identity.Evicted })
 		a.Announce(a.log.write([]byte("secret")))
@@ -341,6 +352,7 @@ func TestOutdatedEvictionIsIgnored(t *testing.T) {
 		if b.Excluded() == "" {
 			t.Error("it forgets the eviction when the other member goes offline")
 		}
+
 		own.Store(own.Load().After(founder, identity.Eviction(admin, founder)))
 		if b.Excluded() != "" {
 			t.Error("it still believes that it is evicted, although the founder has evicted the member who said so")

@@ -43,6 +43,7 @@ func OpenLink(cfg Config, invite identity.LinkInvite) (*Link, error) {
 	if len(cfg.Public) > 0 {
 		n.public = &publicNetwork{bootstrap: cfg.Public}
 	}
+
 	var err error
 	n.host, err = cfg.NewHost(append(transportOptions(), libp2p.Identity(cfg.Key.Private()), libp2p.ListenAddrs(cfg.Listen...), libp2p.ConnectionGater(n.gater),
 		libp2p.EnableRelay(), libp2p.EnableHolePunching(holepunch.WithTracer(&n.nat)), libp2p.UserAgent("pinfold"), libp2p.DisableMetrics(),
@@ -50,6 +51,7 @@ func OpenLink(cfg Config, invite identity.LinkInvite) (*Link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create host: %w", err)
 	}
+
 	l := &Link{network: n}
 	l.SetMembers(invite.Peers)
 	return l, nil
@@ -111,6 +113,7 @@ func (l *Link) Dial(ctx context.Context) (net.Conn, error) {
 		member peer.ID
 		err    error
 	}
+
 	results := make(chan result)
 	for i, p := range members {
 		go func() {
@@ -125,6 +128,7 @@ func (l *Link) Dial(ctx context.Context) (net.Conn, error) {
 			}
 		}()
 	}
+
 	for range members {
 		select {
 		case r := <-results:

@@ -25,10 +25,12 @@ func TestConcurrentRequestsShareALink(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer member.Close()
+
 	proxy, err := gostream.Listen(member, rpcProtocol)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	go func() {
 		for {
 			c, err := proxy.Accept()
@@ -41,16 +43,19 @@ func TestConcurrentRequestsShareALink(t *testing.T) {
 			}()
 		}
 	}()
+
 	key, err := identity.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := OpenLink(Config{Listen: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}},
 		identity.LinkInvite{Key: key, Peers: []peer.AddrInfo{{ID: member.ID(), Addrs: member.Addrs()}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	// libp2p limits the number of pings to a peer. A refused ping must not end the requests
 	// that use the connection.
 	first, err := l.Dial(t.Context())
@@ -58,6 +63,7 @@ func TestConcurrentRequestsShareALink(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer first.Close()
+
 	for range 3 {
 		<-ping.Ping(t.Context(), l.network.host, member.ID())
 	}
@@ -82,12 +88,14 @@ func TestConcurrentRequestsShareALink(t *testing.T) {
 			return nil
 		})
 	}
+
 	if err := g.Wait(); err != nil {
 		t.Error(err)
 	}
 	if _, err := first.Write([]byte("x")); err != nil {
 		t.Error("the first request: ", err)
 	}
+
 	member.SetStreamHandler(ping.ID, func(network.Stream) {})
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()

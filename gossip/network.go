@@ -81,10 +81,12 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	if cfg.Stewards == nil {
 		cfg.Stewards = identity.NewStewards(cfg.Founding)
 	}
+
 	packer, err := wire.NewPacker()
 	if err != nil {
 		return nil, err
 	}
+
 	n := &Network{
 		cfg: cfg, deps: deps, log: cfg.Log.With("component", "gossip"),
 		peers: newPeerTable(cfg.Founding.Founder()), packer: packer,
@@ -93,15 +95,18 @@ func New(cfg Config, deps Deps) (*Network, error) {
 		wanted:        make(map[peer.ID][]cid.Cid), refusals: make(map[peer.ID]identity.Exclusion), offenders: make(map[peer.ID]health.Finding),
 		tunnels: make(map[peer.ID]net.Listener),
 	}
+
 	n.exchanges, n.transfers = newQueue(maxExchanges, n.exchangeAndJoin), newQueue(1, n.fetchWanted)
 	if len(cfg.Public) > 0 {
 		n.public = &publicNetwork{bootstrap: cfg.Public}
 	}
+
 	n.gater = newGater(deps.Authority, cfg.Bootstrap)
 	n.gater.clock = n.cfg.Clock
 	if n.host, err = newHost(cfg, n.gater, &n.traffic, n.relays, &n.nat); err != nil {
 		return nil, err
 	}
+
 	answerRelays(n.host, n.cfg.RelaySecrets)
 	n.hasHost.Store(true)
 	for _, p := range cfg.Bootstrap {
@@ -124,11 +129,13 @@ func (n *Network) InviteAddrs(ctx context.Context) []ma.Multiaddr {
 			return h.Reachability() == network.ReachabilityPublic || slices.ContainsFunc(n.Addrs(), isRelayed)
 		})
 	}
+
 	addrs := n.Addrs()
 	own, err := n.host.Network().InterfaceListenAddresses()
 	if err != nil {
 		n.log.Warn("cannot list the addresses of this computer", "err", err)
 	}
+
 	for _, a := range own { // libp2p leaves out public addresses until it knows that they are reachable
 		if manet.IsPublicAddr(a) && !slices.ContainsFunc(addrs, a.Equal) {
 			addrs = append(addrs, a)
@@ -165,6 +172,7 @@ func (n *Network) Run(ctx context.Context) (err error) {
 		err = errors.Join(err, n.Close())
 		n.background.Wait()
 	}()
+
 	n.mu.Lock()
 	n.runCtx = ctx
 	n.mu.Unlock()
@@ -173,6 +181,7 @@ func (n *Network) Run(ctx context.Context) (err error) {
 		return fmt.Errorf("subscribe to connection events: %w", err)
 	}
 	defer events.Close()
+
 	n.serve(ctx)
 	defer n.serveNode().Close()
 	topic, leave, err := n.joinTopic(ctx)
@@ -183,12 +192,14 @@ func (n *Network) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer leave()
+
 	mdns, err := n.startMDNS(ctx)
 	if err != nil {
 		n.log.Warn("cannot look for members on the local network", "err", err)
 	} else {
 		defer mdns.Close()
 	}
+
 	var loops sync.WaitGroup
 	loops.Go(func() { n.publish(ctx, topic) })
 	loops.Go(func() { n.restoreSubscriptions(ctx, topic) })
@@ -197,6 +208,7 @@ func (n *Network) Run(ctx context.Context) (err error) {
 	for _, loop := range []func(context.Context){n.processInbox, n.maintain, n.findMembers, n.reserveAtMembers} {
 		loops.Go(func() { loop(ctx) })
 	}
+
 	loops.Wait()
 	return nil
 }
@@ -232,6 +244,7 @@ func (n *Network) serve(ctx context.Context) {
 				return
 			}
 			defer n.background.Done()
+
 			stop := context.AfterFunc(ctx, func() { _ = s.Reset() })
 			defer stop()
 			err := handle(ctx, wire.TimedStream{Stream: s})
@@ -285,6 +298,7 @@ func (n *Network) maintain(ctx context.Context) {
 			return
 		case now = <-tick.C:
 		}
+
 		n.disconnectStrangers(now)
 		wait := interval
 		if failed := n.failedTransfers.Load(); failed > 0 { // try another member after 2 seconds, and double this time after each further failure

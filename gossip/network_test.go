@@ -66,6 +66,7 @@ func TestMemberReconnectsIfPubsubForgetsIt(t *testing.T) {
 			}
 			return conn.IsClosed()
 		})
+
 		awaitConnected(t, a, b)
 		a.Announce(a.log.write([]byte("new")))
 		awaitAgreement(t, a, b)
@@ -161,10 +162,12 @@ func TestMembersAgreeAfterAPartition(t *testing.T) {
 				p.Announce(p.log.write(fmt.Appendf(nil, "%d in the split %d", i, j)))
 			}
 		}
+
 		awaitAgreement(t, ps[0], ps[1])
 		if ps[2].log.size() != 20 {
 			t.Fatalf("the cut peer has %d deltas, want its own 20", ps[2].log.size())
 		}
+
 		ps[2].Heal()
 		awaitAgreement(t, ps...)
 		if ps[0].log.size() != 60 {
@@ -216,6 +219,7 @@ func TestRunWithEndedContext(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := n.Run(ctx); err != nil {

@@ -59,6 +59,7 @@ func (n *Network) dialAbsent(ctx context.Context, addrs [][]byte) {
 		if err != nil || dialed[r.PeerID] || !n.deps.Authority().MayReturn(r.PeerID) {
 			continue
 		}
+
 		dialed[r.PeerID] = true
 		n.storeAddrs(true, raw)
 		n.spawn(func() {

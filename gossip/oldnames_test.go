@@ -25,6 +25,7 @@ func TestEveryOldSecretGetsItsTurn(t *testing.T) {
 				read[s] = true
 			}
 		}
+
 		if len(read) != i {
 			t.Errorf("%d of %d old secrets were read", len(read), i)
 		}
@@ -71,11 +72,13 @@ func TestOldSecretFindsNobodyButSleepersAreFound(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			now := c.Authority().With(identity.Entry{Author: admin, Key: e.Key, Value: e.Value})
 			vote, _ := identity.CauseMajority.Encode()
 			if absent {
 				now = now.With(identity.Entry{Author: admin, Key: identity.RemovalKey(sleeperID, 0, admin), Value: vote})
 			}
+
 			found := func(s identity.Secret) (ids []peer.ID) {
 				peers, _ := publishedPeers(t.Context(), public, s)
 				for _, p := range peers {
@@ -83,6 +86,7 @@ func TestOldSecretFindsNobodyButSleepersAreFound(t *testing.T) {
 				}
 				return ids
 			}
+
 			awake := c.startWithSecrets(0, identity.NewSecrets(c.secret, secret), now, public)
 			awake.publishNow(t)
 			if old, newest := found(c.secret), found(secret); len(old) > 0 || !slices.Equal(newest, []peer.ID{admin}) {

@@ -69,6 +69,7 @@ func TestRestIsProportionalToWork(t *testing.T) {
 				t.Errorf("rested %s after %s, want %s", got, c.took, c.want)
 			}
 		}
+
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if rest(ctx, time.Second) {

@@ -107,6 +107,7 @@ func (t *peerTable) startDials(now time.Time, ids []peer.ID, missing int) (due [
 			missing--
 		}
 	}
+
 	for _, p := range ids {
 		if info := t.get(p); len(due) < min(missing, maxDials) && !info.dialing && !now.Before(info.nextDial) {
 			info.dialing = true
@@ -206,6 +207,7 @@ func (n *Network) storeAddrs(acceptUnknown bool, envelopes ...[]byte) {
 	if !ok {
 		return
 	}
+
 	for _, raw := range envelopes {
 		r, envelope, err := openPeerRecord(raw)
 		if err != nil || r.PeerID == n.ID() || bytes.Equal(raw, n.signedAddrs(r.PeerID)) || !acceptUnknown && n.gater.Status(r.PeerID) == unknownPeer {
@@ -232,10 +234,12 @@ func (n *Network) signedAddrs(p peer.ID) []byte {
 	if !ok {
 		return nil
 	}
+
 	envelope := book.GetPeerRecord(p)
 	if envelope == nil {
 		return nil
 	}
+
 	b, err := envelope.Marshal()
 	if err != nil || len(b) > wire.MaxEnvelope {
 		return nil

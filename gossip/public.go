@@ -37,6 +37,7 @@ func (n *publicNetwork) relays(ctx context.Context) ([]peer.AddrInfo, error) {
 	if time.Now().Before(n.next) {
 		return n.known, nil
 	}
+
 	n.known, n.next = nil, time.Now().Add(retryRelays)
 	err := n.use(ctx, func(h host.Host, _ *dht.IpfsDHT) error {
 		for _, p := range h.Network().Peers() {
@@ -69,6 +70,7 @@ func (n *publicNetwork) connect(ctx context.Context, h host.Host) error {
 	for _, p := range n.bootstrap {
 		go func() { errs <- h.Connect(ctx, p) }()
 	}
+
 	var failed []error
 	for range n.bootstrap {
 		err := <-errs
@@ -98,11 +100,13 @@ func (n *publicNetwork) use(ctx context.Context, f func(host.Host, *dht.IpfsDHT)
 		return fmt.Errorf("start a client of the public IPFS network: %w", err)
 	}
 	defer h.Close()
+
 	d, err := dht.New(h, dht.Mode(dht.ModeClient), dht.BootstrapPeers(n.bootstrap...), dht.DisableAutoRefresh())
 	if err != nil {
 		return fmt.Errorf("start a client of the public IPFS network: %w", err)
 	}
 	defer d.Close()
+
 	if err := n.connect(ctx, h); err != nil {
 		return err
 	}
@@ -112,6 +116,7 @@ func (n *publicNetwork) use(ctx context.Context, f func(host.Host, *dht.IpfsDHT)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
+
 	if err != nil {
 		return fmt.Errorf("connect to the public IPFS network: %w", err)
 	}

@@ -50,15 +50,18 @@ func newDailyName(secret identity.Secret, day time.Time) (n dailyName, err error
 	if err != nil {
 		return n, err
 	}
+
 	id, err := peer.IDFromPrivateKey(n.sign)
 	if err != nil {
 		return n, err
 	}
+
 	n.Name = ipns.NameFromPeer(id)
 	block, err := aes.NewCipher(secret.AddressKey("encrypt", day))
 	if err != nil {
 		return n, err
 	}
+
 	n.seal, err = cipher.NewGCMWithRandomNonce(block)
 	return n, err
 }
@@ -73,14 +76,17 @@ func (n dailyName) encode(addrs [][]byte, seq uint64) ([]byte, error) {
 			break
 		}
 	}
+
 	text, err := cbor.Marshal(addrs)
 	if err != nil {
 		return nil, err
 	}
+
 	empty, err := path.NewPath("/ipfs/bafkqaaa") // an IPNS record must have a path; nobody reads this one
 	if err != nil {
 		return nil, err
 	}
+
 	r, err := ipns.NewRecord(n.sign, empty, seq, time.Now().Add(addrsLifetime), time.Minute,
 		ipns.WithV1Compatibility(false), ipns.WithMetadata(map[string]any{metadataKey: n.seal.Seal(nil, nil, text, nil)}))
 	if err != nil {
@@ -101,14 +107,17 @@ func (n dailyName) decode(raw []byte) (addrs [][]byte, seq uint64, err error) {
 	if seq, err = r.Sequence(); err != nil {
 		return nil, 0, err
 	}
+
 	field, err := r.Metadata(metadataKey)
 	if err != nil {
 		return nil, seq, err
 	}
+
 	sealed, err := field.AsBytes()
 	if err != nil {
 		return nil, seq, err
 	}
+
 	text, err := n.seal.Open(nil, nil, sealed, nil)
 	if err != nil {
 		return nil, seq, err
@@ -136,6 +145,7 @@ func (n *Network) findMembers(ctx context.Context) {
 		if !publish && !misses || own == tried && time.Now().Before(next) {
 			continue
 		}
+
 		tried = own
 		found, err := n.exchangePublicAddrs(ctx, publish, own)
 		if err != nil {
@@ -170,10 +180,12 @@ func (n *Network) exchangePublicAddrs(ctx context.Context, publish bool, own pub
 	if found || !publish {
 		return found, err
 	}
+
 	name, err := newDailyName(own.secret, time.Now())
 	if err != nil {
 		return false, err
 	}
+
 	record, err := name.encode(n.addrsToPublish(ctx, own.secret, addrs), max(seq+1, uint64(time.Now().Unix())))
 	if err != nil {
 		return false, err

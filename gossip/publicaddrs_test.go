@@ -17,11 +17,13 @@ func TestPublishedAddressesAreForMembersOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	today := time.Now()
 	n, err := newDailyName(secret, today)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	addrs := [][]byte{[]byte("first address"), bytes.Repeat([]byte("x"), maxPublished), []byte("left out")}
 	raw, err := n.encode(addrs, 7)
 	if err != nil {
@@ -33,10 +35,12 @@ func TestPublishedAddressesAreForMembersOnly(t *testing.T) {
 	if bytes.Contains(raw, addrs[0]) {
 		t.Error("the record contains a readable address")
 	}
+
 	got, seq, err := n.decode(raw)
 	if err != nil || seq != 7 || len(got) != 1 || !bytes.Equal(got[0], addrs[0]) {
 		t.Errorf("%q, sequence number %d, %v", got, seq, err)
 	}
+
 	other, err := newDailyName(secret, today.Add(24*time.Hour))
 	if err != nil {
 		t.Fatal(err)
@@ -61,6 +65,7 @@ func TestMissingAddressesArePublishedAgain(t *testing.T) {
 		}
 		return raw
 	}
+
 	c := &testCluster{}
 	me, other := c.key(), c.key()
 	own, full := record(me, 2), bytes.Repeat([]byte("x"), maxPublished)

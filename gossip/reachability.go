@@ -33,6 +33,7 @@ func (n *Network) Connectivity() pinset.Connectivity {
 			}
 		}
 	}
+
 	for _, a := range n.Addrs() {
 		if relay := relayOf(a); relay != "" && !slices.Contains(c.Relays, relay) {
 			c.Relays = append(c.Relays, relay)
@@ -68,6 +69,7 @@ func (r *natInfo) observe(c network.Conn, addr ma.Multiaddr) {
 	if o.ip == "" || o.port == "" || o.observer == "" {
 		return
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if o.ip == r.observed.ip && o.observer != r.observed.observer {

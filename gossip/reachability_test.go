@@ -84,6 +84,7 @@ func TestRequestsOverRelayEndBeforeItIsClosed(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	asked, answer := make(chan struct{}), make(chan struct{})
 	a := c.start(c.keys[0], func(cfg *Config, d *Deps) {
 		cfg.Relay = true
@@ -93,6 +94,7 @@ func TestRequestsOverRelayEndBeforeItIsClosed(t *testing.T) {
 			return reply([]byte("answer"))
 		})
 	})
+
 	b := c.start(c.keys[1], func(cfg *Config, _ *Deps) { cfg.Relay = true })
 	r := <-relay
 	answerRelays(a.host, map[peer.ID]string{r.ID: relaySecret})
@@ -102,21 +104,25 @@ func TestRequestsOverRelayEndBeforeItIsClosed(t *testing.T) {
 	if _, err := client.Reserve(ctx, a.host, r); err != nil {
 		t.Fatal(err)
 	}
+
 	through := r.Addrs[0].Encapsulate(ma.StringCast("/p2p/" + r.ID.String() + "/p2p-circuit"))
 	if err := b.host.Connect(ctx, peer.AddrInfo{ID: a.ID(), Addrs: []ma.Multiaddr{through}}); err != nil {
 		t.Fatal(err)
 	}
+
 	go func() {
 		<-asked
 		a.closeRelayed()
 		b.closeRelayed()
 		close(answer)
 	}()
+
 	for _, err := range b.Ask(ctx, a.ID(), []byte("question")) {
 		if err != nil {
 			t.Error(err)
 		}
 	}
+
 	eventually(t, "the unused connection is closed", func() bool {
 		b.closeRelayed()
 		_, relay := b.connectionTo(a.ID())

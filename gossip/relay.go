@@ -131,15 +131,18 @@ func RunRelay(ctx context.Context, key identity.Key, secret string, listen []ma.
 		return fmt.Errorf("start the relay: %w", err)
 	}
 	defer func() { err = errors.Join(err, h.Close()) }()
+
 	r, err := relay.New(h, relay.WithACL(relayACL{h, secret}), relay.WithResources(relayResources()), relay.WithInfiniteLimits())
 	if err != nil {
 		return fmt.Errorf("start the relay: %w", err)
 	}
 	defer r.Close()
+
 	addrs, err := peer.AddrInfoToP2pAddrs(&peer.AddrInfo{ID: h.ID(), Addrs: h.Addrs()})
 	if err != nil {
 		return err
 	}
+
 	onStart(addrs)
 	<-ctx.Done()
 	return nil

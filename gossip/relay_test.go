@@ -27,6 +27,7 @@ func TestRefusedReservationIsRetriedSoonAndThenSeldom(t *testing.T) {
 		if n := requests.Load(); n < 3 {
 			t.Errorf("%d requests in the first ten seconds, want at least 3", n)
 		}
+
 		time.Sleep(5 * time.Minute)
 		requests.Store(0)
 		time.Sleep(10 * time.Minute)

@@ -15,6 +15,7 @@ func TestProxyConnection(t *testing.T) {
 		if _, err := alice.DialProxy(t.Context(), bob.ID()); err == nil {
 			t.Fatal("connected to a member without a proxy")
 		}
+
 		listen := bob.ListenProxy()
 		heard := make(chan error, 1)
 		go func() {
@@ -30,10 +31,12 @@ func TestProxyConnection(t *testing.T) {
 			_, err = io.Copy(c, c) // echo until alice closes
 			heard <- errors.Join(err, c.Close())
 		}()
+
 		c, err := alice.DialProxy(t.Context(), bob.ID())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for range 3 {
 			if _, err := c.Write([]byte("hello")); err != nil {
 				t.Fatal(err)
@@ -43,6 +46,7 @@ func TestProxyConnection(t *testing.T) {
 				t.Fatalf("%q, %v", got, err)
 			}
 		}
+
 		_ = c.SetReadDeadline(time.Now().Add(-time.Second))
 		var late net.Error
 		if _, err := c.Read(make([]byte, 1)); !errors.As(err, &late) || !late.Timeout() {

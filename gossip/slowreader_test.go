@@ -17,6 +17,7 @@ func (c *testCluster) sendWithoutReading(t *testing.T, i int, to *testPeer, req 
 	if err := h.Connect(t.Context(), to.info()); err != nil {
 		t.Fatal(err)
 	}
+
 	for range streams {
 		s, err := h.NewStream(t.Context(), to.ID(), syncProtocol)
 		if err != nil {
@@ -55,9 +56,11 @@ func TestPeerThatNeverReadsUsesFewResources(t *testing.T) {
 				}
 			})
 			defer a.stop()
+
 			goroutines, before := runtime.NumGoroutine(), inUse()
 			req := wire.Request{Heartbeat: wire.Heartbeat{Digest: make([]byte, 32)}, Exchange: tc.deltas == 0, Want: wire.CIDBytes(a.log.sorted())}
 			open := c.sendWithoutReading(t, 2, a, req, streams)
+
 			// Each request may hold its answer twice. libp2p needs some goroutines per connection.
 			t.Logf("%d streams are open", open)
 			eventually(t, "memory is free", func() bool { return int64(inUse())-int64(before) < int64(3*maxSyncStreams)*wire.MaxStatusReports })

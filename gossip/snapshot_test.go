@@ -38,16 +38,19 @@ func (e *fakeEpochs) InstallSnapshot(_ context.Context, next func() ([]byte, err
 	if err != nil {
 		return err
 	}
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.tried++
 	if e.adopt != nil {
 		return e.adopt
 	}
+
 	for err == nil {
 		e.pieces = append(e.pieces, raw)
 		raw, err = next()
 	}
+
 	if !errors.Is(err, io.EOF) {
 		return err
 	}
@@ -92,6 +95,7 @@ func TestSnapshotThatCannotBeInstalledYet(t *testing.T) {
 			defer here.mu.Unlock()
 			return here.tried > 0
 		})
+
 		here.mu.Lock()
 		here.adopt = nil
 		here.mu.Unlock()

@@ -62,6 +62,7 @@ func (n *Network) request(ctx context.Context, p peer.ID, req wire.Request) (a *
 	if err != nil {
 		return nil, nil, nil, err
 	}
+
 	data = bufio.NewReaderSize(s, 64<<10)
 	if err = wire.WriteMessage(s, req); err == nil {
 		err = s.CloseWrite()
@@ -73,6 +74,7 @@ func (n *Network) request(ctx context.Context, p peer.ID, req wire.Request) (a *
 		end()
 		return nil, nil, nil, fmt.Errorf("request changes from %s: %w", p, err)
 	}
+
 	n.addCompactionRecords(ctx, p, a.CompactionRecords)
 	return a, data, end, nil
 }
@@ -82,6 +84,7 @@ func (n *Network) serveSync(ctx context.Context, s wire.TimedStream) error {
 	if n.gater.Status(p) == unknownPeer {
 		return errNotMember
 	}
+
 	req, err := wire.ReadMessage[wire.Request](bufio.NewReader(s), wire.MaxRequest)
 	if err != nil {
 		return fmt.Errorf("read request: %w", err)
@@ -94,6 +97,7 @@ func (n *Network) serveSync(ctx context.Context, s wire.TimedStream) error {
 	if err := wire.WriteMessage(s, n.answer(p, req)); err != nil {
 		return fmt.Errorf("send answer: %w", err)
 	}
+
 	switch {
 	case req.Snapshot != nil:
 		return n.sendSnapshot(ctx, s, req.Snapshot)

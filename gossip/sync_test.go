@@ -55,6 +55,7 @@ func TestInterruptedTransferContinuesFromAnotherPeer(t *testing.T) {
 			}
 			p.log.mu.Unlock()
 		}
+
 		var source *testPeer
 		late := c.start(c.keys[2], func(cfg *Config, d *Deps) {
 			bootstrap(a, b)(cfg, d)
@@ -71,10 +72,12 @@ func TestInterruptedTransferContinuesFromAnotherPeer(t *testing.T) {
 				}
 			}
 		})
+
 		awaitAgreement(t, a, b, late)
 		if cut.Load() == 0 || source == nil {
 			t.Fatal("the connection did not break")
 		}
+
 		other := a
 		if source == a {
 			other = b
@@ -110,6 +113,7 @@ func TestPeersShowsProgress(t *testing.T) {
 				}
 			}
 		})
+
 		close(ready)
 		awaitAgreement(t, a, b)
 		select {
@@ -132,6 +136,7 @@ func (c *testCluster) fakePeer(t *testing.T, i int, serve func(s network.Stream,
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = h.Close() })
 	h.SetStreamHandler(syncProtocol, func(s network.Stream) {
 		defer s.Close()
@@ -149,6 +154,7 @@ func TestInvalidAnswersAreRefused(t *testing.T) {
 	for i := range 3 {
 		foreign.write(fmt.Append([]byte("foreign"), i))
 	}
+
 	greeting := wire.Heartbeat{Number: 1, Heads: wire.CIDBytes(foreign.sorted()), Digest: make([]byte, 32)}
 	for _, tc := range []struct {
 		name string
@@ -183,6 +189,7 @@ func TestInvalidAnswersAreRefused(t *testing.T) {
 					}
 					_ = wire.WriteMessage(s, wire.Answer{Heartbeat: greeting})
 				})
+
 				b := c.start(c.keys[2], func(cfg *Config, d *Deps) {
 					bootstrap(a)(cfg, d)
 					cfg.Bootstrap = append(cfg.Bootstrap, peer.AddrInfo{ID: h.ID(), Addrs: h.Addrs()})
@@ -192,10 +199,12 @@ func TestInvalidAnswersAreRefused(t *testing.T) {
 				case <-time.After(patience):
 					t.Fatalf("the peer with invalid data was not asked: %+v", b.Peers())
 				}
+
 				awaitAgreement(t, a, b)
 				if b.log.size() != 5 {
 					t.Errorf("%d deltas, want the 5 valid ones", b.log.size())
 				}
+
 				a.Announce(a.log.write([]byte("more")))
 				awaitAgreement(t, a, b)
 			})
@@ -242,6 +251,7 @@ func TestAsk(t *testing.T) {
 					<-ctx.Done()
 					return ctx.Err()
 				}
+
 				for i := range 1000 {
 					if err := yield(fmt.Appendf(nil, "%s %s %d", from, req, i)); err != nil {
 						return err
@@ -250,6 +260,7 @@ func TestAsk(t *testing.T) {
 				return nil
 			})
 		})
+
 		b := c.start(c.keys[1], bootstrap(a))
 		awaitConnected(t, a, b)
 		awaitAgreement(t, a, b) // from then on, both answer requests
@@ -261,6 +272,7 @@ func TestAsk(t *testing.T) {
 			}
 			n++
 		}
+
 		if n != 1000 {
 			t.Errorf("%d replies, want 1000", n)
 		}
@@ -270,17 +282,20 @@ func TestAsk(t *testing.T) {
 			last = err
 			n++
 		}
+
 		if n != 2 || last == nil || !strings.Contains(last.Error(), "the reason") {
 			t.Errorf("a failing answer: %d replies, %v", n, last)
 		}
 		for range b.Ask(t.Context(), a.ID(), []byte("endless")) {
 			break
 		}
+
 		select {
 		case <-gone:
 		case <-time.After(patience):
 			t.Error("the Answerer did not notice that the other peer has disconnected")
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		for _, err := range b.Ask(ctx, a.ID(), []byte("hang")) {
@@ -288,6 +303,7 @@ func TestAsk(t *testing.T) {
 				t.Errorf("got %v, want a passed deadline", err)
 			}
 		}
+
 		for _, err := range b.Ask(t.Context(), c.key().ID(), []byte("x")) {
 			if err == nil {
 				t.Error("an offline peer answered")
@@ -310,6 +326,7 @@ func TestMissingHeadsDelayNobody(t *testing.T) {
 		if err := hostile.Connect(t.Context(), a.info()); err != nil {
 			t.Fatal(err)
 		}
+
 		for i := range 20 {
 			for j := range 100 {
 				a.fetchHeads([]cid.Cid{cidOf([]byte{byte(i), byte(j)})}, hostile.ID())
@@ -343,6 +360,7 @@ func TestFailedTransferIsRepeatedSoon(t *testing.T) {
 		if err := h.Connect(t.Context(), a.info()); err != nil {
 			t.Fatal(err)
 		}
+
 		begin := time.Now()
 		eventually(t, "three transfers", func() bool { return transfers.Load() >= 3 })
 		if took := time.Since(begin); took < 4*time.Second || took > exchangeInterval*3/4 {

@@ -41,6 +41,7 @@ func (n *Network) topicName() string {
 
 func (n *Network) joinTopic(ctx context.Context) (topic *pubsub.Topic, leave func(), err error) {
 	discard := slog.New(slog.DiscardHandler)
+
 	// Pubsub opens a stream only once, right after a peer has connected. If the peer is still
 	// asking to join, the stream must wait.
 	mayTakePart := func(p peer.ID) bool {
@@ -49,6 +50,7 @@ func (n *Network) joinTopic(ctx context.Context) (topic *pubsub.Topic, leave fun
 		})
 		return n.gater.Status(p) != unknownPeer
 	}
+
 	ps, err := pubsub.NewGossipSub(ctx, restrictedHost{n.host, mayTakePart},
 		pubsub.WithMessageSignaturePolicy(0), // pubsub does not sign by default, because only some messages need a signature
 		pubsub.WithNoAuthor(),
@@ -114,6 +116,7 @@ func (n *Network) validate(_ context.Context, from peer.ID, m *pubsub.Message) p
 	if n.gater.Status(author) == unknownPeer { // the author was removed, or is a new member whose member record has not arrived yet
 		return pubsub.ValidationIgnore
 	}
+
 	msg, err := n.packer.Unpack(m.GetData())
 	if err != nil {
 		n.blame(author, err)
@@ -140,6 +143,7 @@ func (n *Network) restoreSubscriptions(ctx context.Context, topic *pubsub.Topic)
 		return // the topic is closed
 	}
 	defer events.Cancel()
+
 	for {
 		e, err := events.NextPeerEvent(ctx)
 		if err != nil {
@@ -196,6 +200,7 @@ func (n *Network) publish(ctx context.Context, topic *pubsub.Topic) {
 	authority := n.deps.Authority()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -209,6 +214,7 @@ func (n *Network) publish(ctx context.Context, topic *pubsub.Topic) {
 				return
 			}
 		}
+
 		if m := n.nextMessage(&p, time.Now()); m != nil {
 			p.lastMessage = time.Now()
 			n.send(ctx, topic, &p, m)
@@ -222,6 +228,7 @@ func (n *Network) publish(ctx context.Context, topic *pubsub.Topic) {
 					n.queueExchange(p)
 				}
 			}
+
 			authority = current
 			removed := slices.DeleteFunc(n.host.Network().Peers(), func(p peer.ID) bool { return !current.EverMember(p) || n.gater.Status(p) != unknownPeer })
 			if len(removed) > 0 && wait.Sleep(ctx, farewellTime) == nil {
@@ -239,6 +246,7 @@ func (n *Network) nextMessage(p *publisher, now time.Time) *wire.Message {
 	stewards := n.cfg.Stewards.Line()
 	p.soon = p.soon || p.stewards != nil && !slices.Equal(p.stewards, stewards)
 	due := p.heartbeatDue(now, s, n.scaled(changeInterval))
+
 	// A heartbeat contains the number of the latest status report. The report must be in the
 	// same message. Otherwise, every receiver would request it separately.
 	m := n.outbox.take(due || now.Sub(p.lastStatusReport) > statusReportInterval)
@@ -287,6 +295,7 @@ func (n *Network) send(ctx context.Context, topic *pubsub.Topic, p *publisher, m
 	if !n.reachesAll(topicPeers, m) { // other members must forward the message, which requires a signature
 		signed = append(signed, pubsub.WithSecretKeyAndPeerId(n.cfg.Key.Private(), n.ID()))
 	}
+
 	p.hadReceivers = len(topicPeers) > 0
 	b, err := n.packer.Pack(m)
 	if err == nil && len(b) > wire.MaxMessage-1024 { // pubsub adds fields to the message, and these need space, too
@@ -308,11 +317,13 @@ func (n *Network) onHeartbeat(author, sender peer.ID, m *wire.Message) {
 	if !n.follow(author, h, author, sender) {
 		return
 	}
+
 	newRecords := !bytes.Equal(h.CompactionDigest, n.deps.Epochs.CompactionDigest()) && n.gater.Status(author) == memberPeer
 	newStatusReport := m.StatusReport == nil && h.Seq > n.deps.StatusReports.Seqs()[author] && n.deps.Authority().IsMember(author)
 	if !newRecords && !newStatusReport {
 		return
 	}
+
 	var lastExchange time.Time
 	n.peers.update(sender, func(info *peerInfo) { lastExchange = info.lastExchange })
 	if time.Since(lastExchange) >= changeInterval {

@@ -53,6 +53,7 @@ func (n *Network) fetchWanted(ctx context.Context, p peer.ID) error {
 	if len(missing) == 0 || n.isPostponed(p) {
 		return nil
 	}
+
 	turn, cancel := context.WithTimeout(ctx, maxTurn)
 	defer cancel()
 	begin := time.Now()
@@ -65,6 +66,7 @@ func (n *Network) fetchWanted(ctx context.Context, p peer.ID) error {
 	} else {
 		n.failedTransfers.Store(0)
 	}
+
 	rest(ctx, time.Since(begin))
 	return err
 }
@@ -110,6 +112,7 @@ func (n *Network) fetch(ctx context.Context, p peer.ID, heads []cid.Cid) error {
 	if err != nil {
 		return fmt.Errorf("list the changes that this peer has: %w", err)
 	}
+
 	a, data, end, err := n.request(ctx, p, wire.Request{
 		Heartbeat: n.heartbeat(false), Want: wire.CIDBytes(heads), Have: wire.CIDBytes(have[:min(len(have), wire.MaxCIDs)]),
 	})
@@ -117,15 +120,18 @@ func (n *Network) fetch(ctx context.Context, p peer.ID, heads []cid.Cid) error {
 		return err
 	}
 	defer end()
+
 	n.peers.onHeartbeat(p, &a.Heartbeat)
 	if n.deps.Epochs.NeedsSnapshot(a.Heartbeat.Epoch) {
 		return errLaterEpoch // the next exchange calls fetchSnapshot
 	}
+
 	next, done, err := n.receive(p, data, a.Heartbeat.Blocks-min(a.Heartbeat.Blocks, n.deps.Summary().Blocks))
 	if err != nil {
 		return err
 	}
 	defer done()
+
 	_, err = n.deps.Blocks.Receive(ctx, heads, next)
 	if n.deps.Refused(err) {
 		err = fmt.Errorf("%w: %w", wire.ErrForm, err)
@@ -159,14 +165,17 @@ func (n *Network) sendDeltas(ctx context.Context, s wire.TimedStream, req *wire.
 	if err != nil {
 		return err
 	}
+
 	have, err := wire.ParseCIDs(req.Have, wire.MaxCIDs)
 	if err != nil {
 		return err
 	}
+
 	w, err := wire.NewBlockWriter(s)
 	if err != nil {
 		return err
 	}
+
 	known := slices.DeleteFunc(want, func(c cid.Cid) bool { return n.anyMissing(ctx, []cid.Cid{c}) })
 	if len(known) > 0 {
 		if err := n.deps.Blocks.Send(ctx, known, have, w.Write); err != nil {
@@ -206,17 +215,20 @@ func (n *Network) fetchSnapshot(ctx context.Context, p peer.ID, epoch uint64) (i
 		return false, nil
 	}
 	defer n.installSnapshot.Unlock()
+
 	root, have := n.deps.Epochs.SnapshotProgress()
 	_, data, end, err := n.request(ctx, p, wire.Request{Heartbeat: n.heartbeat(false), Snapshot: &wire.SnapshotRequest{Root: root, Have: uint64(have)}})
 	if err != nil {
 		return false, err
 	}
 	defer end()
+
 	next, done, err := n.receive(p, data, 0)
 	if err != nil {
 		return false, err
 	}
 	defer done()
+
 	err = n.deps.Epochs.InstallSnapshot(ctx, func() ([]byte, error) {
 		raw, err := next()
 		if err != nil {
@@ -228,6 +240,7 @@ func (n *Network) fetchSnapshot(ctx context.Context, p peer.ID, epoch uint64) (i
 		n.postpone(p, err)
 		return false, fmt.Errorf("install snapshot from %s: %w", p, err)
 	}
+
 	wait.Signal(n.heartbeatSoon)
 	return true, nil
 }

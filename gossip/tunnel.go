@@ -54,6 +54,7 @@ func (n *Network) forward(l net.Listener, dial func(context.Context) (net.Conn, 
 		if err != nil {
 			return
 		}
+
 		go func() {
 			defer from.Close()
 			to, err := dial(context.Background())
@@ -78,6 +79,7 @@ func (n *Network) dialNode(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	errs := []error{errors.New("the IPFS node does not accept TCP connections")}
 	for _, a := range addrs {
 		network, address, err := manet.DialArgs(a)

@@ -128,11 +128,13 @@ func checkToken(t api.Token) error {
 	case !t.Expires.IsZero() && !t.Expires.After(time.Now()):
 		return pinset.Invalid("expires %s: want a time in the future", t.Expires.Format(time.RFC3339))
 	}
+
 	for _, name := range t.Scopes {
 		if _, err := pinset.ParseScope(name); err != nil {
 			return err
 		}
 	}
+
 	if t.Peer != "" {
 		if id, err := peer.Decode(t.Peer); err != nil || id.String() != t.Peer {
 			return pinset.Invalid("peer %q: want a peer ID", t.Peer).WithHint("to list the peer IDs: pinfold peers")

@@ -62,6 +62,7 @@ func TestReceiptThroughTheClient(t *testing.T) {
 	s.fakeAudit = f
 	c := client.New(s.socket, "")
 	defer c.Close()
+
 	want, _ := f.Receipt(t.Context(), testCID("x"))
 	got, err := client.Call(t.Context(), c, audit.GetReceipt, api.ByCID{CID: testCID("x")})
 	if diff := cmp.Diff(want, got, same); err != nil || diff != "" {
@@ -70,11 +71,13 @@ func TestReceiptThroughTheClient(t *testing.T) {
 	if _, err := client.Call(t.Context(), c, audit.GetReceipt, api.ByCID{CID: testCID("none")}); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("of what is not pinned: %v", err)
 	}
+
 	alice := client.New(s.tcp, "alice")
 	defer alice.Close()
 	if _, err := client.Call(t.Context(), alice, audit.GetReceipt, api.ByCID{CID: testCID("x")}); err != nil {
 		t.Errorf("of her own pin: %v", err)
 	}
+
 	f.owner = "bob"
 	if _, err := client.Call(t.Context(), alice, audit.GetReceipt, api.ByCID{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("of another's pin: %v", err)
@@ -92,6 +95,7 @@ func TestAuditThroughTheClient(t *testing.T) {
 	if diff := cmp.Diff(want, got, same); err != nil || diff != "" {
 		t.Errorf("%v\n%s", err, diff)
 	}
+
 	for _, bad := range [][2]int{{0, 1}, {-1, 1}, {1, -1}, {1, 1001}} {
 		if _, err := client.Call(t.Context(), c, audit.Get, audit.Query{Since: time.Duration(bad[0]) * time.Hour, Challenges: bad[1]}); pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("%v: %v", bad, err)
@@ -112,6 +116,7 @@ func TestDeficitThroughTheClient(t *testing.T) {
 	for range client.Summaries(client.Stream(t.Context(), c, overview.ListDeficit, api.None{})) {
 		t.Error("an empty list has a row")
 	}
+
 	f.short = []pinset.Summary{shortOf(""), shortOf("alice")}
 	var got []pinset.Summary
 	for sum, err := range client.Summaries(client.Stream(t.Context(), c, overview.ListDeficit, api.None{})) {
@@ -120,6 +125,7 @@ func TestDeficitThroughTheClient(t *testing.T) {
 		}
 		got = append(got, sum)
 	}
+
 	if len(got) != 2 || got[1].Short != 1 || !got[1].Since.Equal(f.short[1].Since) || !cmp.Equal(f.short[1].CID, got[1].CID, cids) {
 		t.Errorf("%+v", got)
 	}

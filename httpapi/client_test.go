@@ -82,10 +82,12 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, change := reply.Pin, reply.Change
 	if time.Since(got.Created) > time.Minute || change == nil || change.Seq == 0 || change.Head != testCID("head").String() || change.Author != testPeer("self").String() {
 		t.Errorf("created %v, change %+v", got.Created, change)
 	}
+
 	want.Created = got.Created
 	if diff := cmp.Diff(want, got, same); diff != "" {
 		t.Errorf("pin (-want +got)\n%s", diff)
@@ -93,6 +95,7 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 	if diff := cmp.Diff(want, s.pins[want.Key()], same); diff != "" {
 		t.Errorf("the cluster got (-want +got)\n%s", diff)
 	}
+
 	again, holders, err := c.PinOf(ctx, want.CID, "zoë")
 	if err != nil || cmp.Diff(want, again, same) != "" || len(holders) != 2 {
 		t.Errorf("PinOf: %v, %v, %s", err, holders, cmp.Diff(want, again, same))
@@ -100,6 +103,7 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 	if _, _, err := c.PinOf(ctx, want.CID, ""); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("the default owner's: %v", err)
 	}
+
 	plain := pinset.Pin{CID: testCID("x")}
 	if plain, err = clienttest.Pin(ctx, c, plain, ""); err != nil {
 		t.Fatal(err)
@@ -107,6 +111,7 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 	if diff := cmp.Diff([]pinset.Pin{plain, want}, all(t, c.Pins(ctx)), same); diff != "" {
 		t.Errorf("list (-want +got)\n%s", diff)
 	}
+
 	removed, err := c.Unpin(ctx, pinset.Removal{CID: want.CID})
 	if err != nil || removed.Owner != "" {
 		t.Fatalf("unpin: %+v, %v", removed, err)
@@ -114,15 +119,18 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 	if _, ok := s.pins[want.Key()]; !ok {
 		t.Error("the other owner's pin went too")
 	}
+
 	_, err = c.Unpin(ctx, pinset.Removal{CID: want.CID})
 	if pinset.KindOf(err) != pinset.KindNotFound || pinset.HintOf(err) != "pinfold pin ls" {
 		t.Errorf("second unpin: %v (hint %q)", err, pinset.HintOf(err))
 	}
+
 	s.files["/ipfs/"+testCID("dir").String()+"/a b/č"] = "data"
 	at, err := c.PinWith(ctx, testCID("dir").String(), nil)
 	if err != nil || !at.CID.Equals(testCID("dir")) {
 		t.Errorf("pin by bare path: %v, %v", at.CID, err)
 	}
+
 	at, err = c.PinWith(ctx, "/ipfs/"+testCID("dir").String()+"/a b/č", nil)
 	if err != nil || !at.CID.Equals(testCID("č")) {
 		t.Errorf("pin by path: %v, %v", at.CID, err)
@@ -138,10 +146,12 @@ func conformStatuses(t *testing.T, s *served, c *client.Client) {
 	if got := all(t, c.StatusAll(ctx, nil, nil)); len(got) != 0 {
 		t.Errorf("empty list: %v", got)
 	}
+
 	p, err := clienttest.Pin(ctx, c, pinset.Pin{CID: testCID("x"), Name: "n"}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want, _ := s.Status(ctx, p.CID, false)
 	got, err := c.Status(ctx, p.CID, false)
 	if diff := cmp.Diff(want, got, same); err != nil || diff != "" {
@@ -153,6 +163,7 @@ func conformStatuses(t *testing.T, s *served, c *client.Client) {
 	if got, err := c.Recover(ctx, p.CID); err != nil || !got.CID.Equals(p.CID) {
 		t.Errorf("recover: %v", err)
 	}
+
 	for _, row := range []struct {
 		name string
 		o    string
@@ -171,6 +182,7 @@ func conformStatuses(t *testing.T, s *served, c *client.Client) {
 			t.Errorf("%s: %d statuses, want %d", row.name, len(got), row.want)
 		}
 	}
+
 	if got := all(t, c.RecoverAll(ctx)); len(got) != 1 {
 		t.Errorf("recover all: %d left, want 1", len(got))
 	}
@@ -178,15 +190,18 @@ func conformStatuses(t *testing.T, s *served, c *client.Client) {
 	if a, err := client.Get(ctx, c, members.GetAgreement); err != nil || cmp.Diff(wantA, a, same) != "" {
 		t.Errorf("agreement: %+v, %v", a, err)
 	}
+
 	_, err = c.PinWith(ctx, testCID("x").String(), query(t, "wait=pinned:1&wait-timeout=30ms"))
 	if pinset.KindOf(err) != pinset.KindTimeout || !strings.Contains(err.Error(), "pinned at 0 of 1 members") {
 		t.Errorf("wait for a copy that does not come: %v", err)
 	}
+
 	changes := s.count()
 	_, err = clienttest.Pin(ctx, c, pinset.Pin{CID: testCID("x")}, "seen:3")
 	if pinset.KindOf(err) != pinset.KindConflict || !strings.Contains(err.Error(), "has 2 members") || s.count() != changes {
 		t.Errorf("wait for more members than there are: %v, %d changes", err, s.count()-changes)
 	}
+
 	s.mu.Lock()
 	s.copies = 2
 	s.mu.Unlock()
@@ -200,6 +215,7 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 	if v, err := c.Version(ctx); v != "1.2.3" || err != nil {
 		t.Errorf("version %q, %v", v, err)
 	}
+
 	want := s.Self(ctx)
 	self, err := c.Self(ctx)
 	if err != nil || self.ClusterID != "bafycluster" || self.ClusterName != "home" || len(self.Peers) != 2 || cmp.Diff(want, self.Peer, same) != "" {
@@ -208,10 +224,12 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 	if diff := cmp.Diff(all(t, s.Peers(ctx)), all(t, c.Peers(ctx)), same); diff != "" {
 		t.Errorf("peers (-want +got)\n%s", diff)
 	}
+
 	i, err := client.Call(ctx, c, members.Invite, members.DefaultInvite())
 	if wantI, _ := s.Invite(ctx, members.DefaultInvite()); err != nil || cmp.Diff(wantI, i, same) != "" {
 		t.Errorf("invite: %+v, %v", i, err)
 	}
+
 	name := map[string]string{"name": "bob"}
 	if joined, err := c.Join(ctx, "text", name); err != nil || joined.Name != "home" || s.joined != "text/bob" {
 		t.Errorf("join: %+v, %q, %v", joined, s.joined, err)
@@ -219,6 +237,7 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 	if w, err := c.Leave(ctx); err != nil || w.Unpinned.Copies != 0 {
 		t.Errorf("leave: %+v, %v", w, err)
 	}
+
 	removed := pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 1, Bytes: 2}, Needed: pinset.Amount{Copies: 3, Bytes: 4}, Claimed: pinset.Amount{Copies: 5, Bytes: 6}, Owned: 7,
 		Examples: []string{"bafy"}, Advice: "this", NodeError: "why"}
 	s.fake.previewLeave = func(context.Context) (pinset.LeaveResult, error) { return removed, nil }
@@ -227,11 +246,13 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 	if diff := cmp.Diff(removed, w, same); err != nil || diff != "" {
 		t.Errorf("previewLeave a leave: %v\n%s", err, diff)
 	}
+
 	s.fake.err = nil
 	w, err = c.Leave(ctx)
 	if diff := cmp.Diff(removed, w, same); err != nil || diff != "" {
 		t.Errorf("leave: %v\n%s", err, diff)
 	}
+
 	s.fake.previewLeave = func(context.Context) (pinset.LeaveResult, error) {
 		return removed, pinset.Errorf(pinset.KindUnavailable, "no ledger")
 	}
@@ -244,22 +265,27 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 	if err := c.RemovePeer(ctx, testPeer("bob")); err != nil || s.adminCalls[len(s.adminCalls)-1] != "remove "+testPeer("bob").String() {
 		t.Errorf("remove another: %v, %v", err, s.adminCalls)
 	}
+
 	settings, err := c.Config(ctx)
 	if err != nil || len(settings) != 1 || settings[0].Key != "give" {
 		t.Errorf("config: %v, %v", settings, err)
 	}
+
 	network, err := client.Get(ctx, c, cluster.GetNetwork)
 	if want, _ := s.Connectivity(ctx); err != nil || cmp.Diff(want, network, same) != "" {
 		t.Errorf("connectivity: %+v, %v", network, err)
 	}
+
 	sum, err := client.Get(ctx, c, cluster.GetCapacity)
 	if want := s.Capacity(); err != nil || cmp.Diff(want, sum, same) != "" {
 		t.Errorf("capacity: %+v, %v", sum, err)
 	}
+
 	conformAdmin(t, s, c)
 	if warned, err := c.Set(ctx, map[string]string{"give": "2TB"}); err != nil || len(warned) != 1 || warned[0] != "set map[give:2TB]" {
 		t.Errorf("set: %v, %v", warned, err)
 	}
+
 	s.entries = []health.Finding{{Code: "ipfs-offline", Severity: health.Error, Title: "t", Detail: "d", Advice: "do", Since: time.Unix(1e9, 0).UTC()}}
 	defer func() { s.entries = nil }()
 	ok, entries, err := c.Health(ctx)
@@ -285,25 +311,30 @@ func conformData(t *testing.T, s *served, c *client.Client) {
 	if s.files["d/č"] != big {
 		t.Error("the file's content changed on its way")
 	}
+
 	root := testCID("root").String()
 	s.files["/ipfs/"+root+"/a?b/č#"] = big
 	body, size, err := c.Read(ctx, root+"/a?b/č#")
 	if err != nil || size != int64(len(big)) {
 		t.Fatalf("read: size %d, %v", size, err)
 	}
+
 	raw, err := io.ReadAll(body)
 	if err != nil || string(raw) != big {
 		t.Errorf("read %d bytes, %v", len(raw), err)
 	}
+
 	_ = body.Close()
 	if _, _, err = c.Read(ctx, root); pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(pinset.HintOf(err), "format=tar") {
 		t.Errorf("read a directory: %v", err)
 	}
+
 	archive, err := c.Tar(ctx, "/ipfs/"+root+"/a?b")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer archive.Close()
+
 	names := ""
 	for r := tar.NewReader(archive); ; {
 		h, err := r.Next()
@@ -315,6 +346,7 @@ func conformData(t *testing.T, s *served, c *client.Client) {
 		}
 		names += h.Name + " "
 	}
+
 	if names != "a?b a?b/č# " {
 		t.Errorf("tar of %q", names)
 	}
@@ -340,6 +372,7 @@ func conformErrors(t *testing.T, s *served, c *client.Client) {
 		s.err = err
 	}
 	defer fail(nil)
+
 	for k := pinset.KindInternal; k <= pinset.KindTimeout; k++ {
 		fail(pinset.Errorf(k, "store: broken").WithHint("mend it"))
 		_, err := clienttest.Pin(ctx, c, pinset.Pin{CID: testCID("x")}, "")
@@ -353,6 +386,7 @@ func conformErrors(t *testing.T, s *served, c *client.Client) {
 		if n != 1 {
 			t.Errorf("%d pins came before the error, want 1", n)
 		}
+
 		removed, _, err := c.GC(ctx)
 		sameErrorGC(t, len(removed), err, k)
 	}
@@ -403,16 +437,19 @@ func conformAdmin(t *testing.T, s *served, c *client.Client) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if err := client.Do(ctx, c, members.SetRole, members.RoleChange{ID: bob, Role: ""}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("no role: %v", err)
 	}
 	if err := client.Do(ctx, c, members.Replace, members.Replacement{ID: bob, By: testPeer("carol")}); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
 		t.Errorf("replace: %v, %v", s.adminCalls, err)
 	}
+
 	s.adminCalls = s.adminCalls[:len(s.adminCalls)-1]
 	if err := errors.Join(c.Pause(ctx, 0), c.Pause(ctx, 2*time.Hour), c.Resume(ctx)); err != nil {
 		t.Errorf("pause and resume: %v", err)
 	}
+
 	want, _ := s.Policy(ctx)
 	if got, err := client.Get(ctx, c, members.GetPolicy); err != nil || cmp.Diff(want, got, same) != "" {
 		t.Errorf("policy: %v, %v", got, err)
@@ -420,6 +457,7 @@ func conformAdmin(t *testing.T, s *served, c *client.Client) {
 	if got, err := client.Call(ctx, c, members.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); err != nil || cmp.Diff(want, got, same) != "" {
 		t.Errorf("set policy: %v, %v", got, err)
 	}
+
 	slices.Sort(s.adminCalls)
 	if diff := cmp.Diff([]string{"drain " + bob.String(), "map[grace:1h]", "pause 0s " + testPeer("self").String(), "pause 2h0m0s " + testPeer("self").String(), "resume " + testPeer("self").String(), "role keeper " + bob.String(), "undrain " + bob.String()}, s.adminCalls); diff != "" {
 		t.Error(diff)

@@ -19,6 +19,7 @@ func TestClusterCtl(t *testing.T) {
 	if err != nil {
 		t.Skip("no ipfs-cluster-ctl in PATH")
 	}
+
 	s := serve(t, Config{})
 	s.entries = []health.Finding{{Code: "ipfs-offline", Severity: health.Error, Title: "t", Since: time.Unix(1.7e9, 0)}}
 	host, port, _ := net.SplitHostPort(strings.TrimPrefix(s.tcp, "http://"))
@@ -28,6 +29,7 @@ func TestClusterCtl(t *testing.T) {
 	if err := os.WriteFile(file, []byte("hello"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	self := testPeer("self").String()
 	for _, row := range []struct {
 		args string

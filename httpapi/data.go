@@ -35,6 +35,7 @@ func (p params) addOptions() pinset.AddOptions {
 		raw := p.flag("raw-leaves")
 		o.RawLeaves = &raw
 	}
+
 	o.Layout.KeepMode, o.Layout.KeepMtime = p.flag("preserve-mode"), p.flag("preserve-mtime")
 	if o.Layout.KeepMode || o.Layout.KeepMtime {
 		if p.flag("raw-leaves") {
@@ -45,6 +46,7 @@ func (p params) addOptions() pinset.AddOptions {
 	if name := p.Get("pin-name"); name != "" {
 		o.Name = name
 	}
+
 	o.From, o.NoVersion = p.Get("from"), p.flag("no-version")
 	if text := p.Get("size"); text != "" {
 		var err error
@@ -58,6 +60,7 @@ func (p params) addOptions() pinset.AddOptions {
 			p.bad("version-of", "the CID of a pin, and from and name as well")
 		}
 	}
+
 	o.Layout.Trickle = p.oneOf("layout", "balanced", "trickle") == "trickle"
 	if name := strings.ToLower(p.Get("hash")); name != "" && name != "sha2-256" {
 		code, known := multihash.Names[name]
@@ -66,18 +69,21 @@ func (p params) addOptions() pinset.AddOptions {
 		}
 		o.Layout.Hash, o.CIDVersion = code, 1 // CIDs of version 0 support only sha2-256
 	}
+
 	o.NodeDefaults = p.flag("node-defaults")
 	o.Given.CIDVersion, o.Given.Hash, o.Given.Trickle = p.Get("cid-version") != "", p.Get("hash") != "", p.Get("layout") != ""
 	o.NoPin = p.flag("no-pin") || !p.flagOr("pin", true)
 	if p.oneOf("format", "unixfs", "car") == "car" && (o.Wrap || o.OnlyHash) {
 		p.bad("format", "unixfs with wrap-with-directory or only-hash")
 	}
+
 	p.oneOf("encoding", "json")
 	for _, name := range []string{"shard", "nocopy"} {
 		if p.flag(name) {
 			p.bad(name, "false, because pinfold does not support it")
 		}
 	}
+
 	for _, name := range []string{"local", "recursive", "quiet", "quieter", "silent"} {
 		p.flag(name) // pinfold accepts these options of ipfs-cluster, but ignores them
 	}
@@ -92,16 +98,19 @@ func (s *Server) add(c *call) error {
 	if c.params.Get("wait") != "" {
 		c.params.bad("wait", "no value, because pinfold always waits until this peer has pinned the data")
 	}
+
 	template, err := c.withOptions(pinset.Pin{})
 	if err != nil {
 		return err
 	}
+
 	template.Name, template.Owner, opts.NamePrefix = opts.Name, c.requestOwner(), c.grant.NamePrefix
 	check := template
 	check.CID = cid.MustParse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn") // Validate needs a CID, so use any valid one until the real CID is known
 	if err := cmp.Or(c.grant.CheckName(template.Name), check.Validate()); err != nil {
 		return err
 	}
+
 	c.w.Header().Set("Connection", "close") // the connection cannot be used again, because the body was not read to its end
 	dir, err := httpserver.Form(c.upload(), c.r.Header.Get("Content-Type"))
 	if err != nil {
@@ -110,11 +119,13 @@ func (s *Server) add(c *call) error {
 	if err := http.NewResponseController(c.w).EnableFullDuplex(); err != nil {
 		return pinset.Wrap(pinset.KindInternal, err, "begin the response before the whole request was read")
 	}
+
 	dir = httpserver.NewUpload(dir, &opts)
 	add := c.daemon.Add
 	if c.params.Get("format") == "car" {
 		add = c.addCARs
 	}
+
 	added := httpserver.AfterUpload(c.r, add(c.ctx(), dir, opts, template))
 	object := func(a pinset.Added) api.Added {
 		o := api.NewAdded(a)
@@ -137,6 +148,7 @@ func (s *Server) add(c *call) error {
 		}
 		return c.json(all, nil)
 	}
+
 	c.w.Header().Set("X-Chunked-Output", "1")
 	return jsonLines(c, added, object)
 }
@@ -166,15 +178,18 @@ func (c *call) addCARs(ctx context.Context, dir files.Directory, opts pinset.Add
 				yield(pinset.Added{}, pinset.Wrap(pinset.KindInvalid, err, "read the CAR file"))
 				return
 			}
+
 			var roots []pinset.Added
 			for _, k := range f.Roots {
 				roots = append(roots, pinset.Added{Path: cmp.Or(f.Name, k.String()), CID: k})
 			}
+
 			f.MaxBlock = maxBlock
 			if err := c.daemon.AddCAR(ctx, f, roots, opts, template); err != nil {
 				yield(pinset.Added{}, cmp.Or(f.Err(), err))
 				return
 			}
+
 			for _, r := range roots {
 				if !yield(r, nil) {
 					return
@@ -194,14 +209,17 @@ func (s *Server) data(c *call) error {
 	if media != "" && !mediaType.MatchString(media) {
 		c.params.bad("type", "the content type of an image, audio or video, such as image/png")
 	}
+
 	entry, err := cid.Decode(c.params.Get("entry"))
 	if err != nil && c.params.Get("entry") != "" {
 		c.params.bad("entry", "a CID")
 	}
+
 	root, _, _ := strings.Cut(c.arg, "/")
 	if _, err := parseCID(root); err != nil {
 		return err
 	}
+
 	path := "/ipfs/" + c.arg
 	if format == "list" && entry.Defined() {
 		return jsonLines(c, c.daemon.ListEntry(c.ctx(), path, entry), api.NewLink)
@@ -213,11 +231,13 @@ func (s *Server) data(c *call) error {
 		l, err := c.daemon.Stat(c.ctx(), path)
 		return c.json(api.NewLink(l), err)
 	}
+
 	node, err := c.open(path, entry)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
+
 	switch n := node.(type) {
 	case files.File:
 		if content, canSeek := n.(io.ReadSeeker); canSeek && media != "" {
@@ -276,6 +296,7 @@ func (c *call) beginData(kind string, size int64) (trailers bool) {
 	} else if size >= 0 {
 		h.Set("Content-Length", strconv.FormatInt(size, 10))
 	}
+
 	c.code = http.StatusOK
 	c.w.WriteHeader(http.StatusOK)
 	return trailers
@@ -309,6 +330,7 @@ func (c *call) file(f files.File, path string, offset int64) error {
 		}
 		size -= offset
 	}
+
 	trailers := c.beginData("application/octet-stream", size)
 	_, err = io.Copy(c.w, f)
 	return c.endData(trailers, pinset.Wrap(pinset.KindOf(err), err, "read %s", path))
@@ -372,10 +394,12 @@ func (s *Server) listBlocks(c *call, list func(Daemon, context.Context) iter.Seq
 		}
 		comma = ","
 	}
+
 	end := `]` + extraFields() + `}}}`
 	if failed != nil {
 		end = `],"error":` + quote(failed.Error()) + `}}}`
 	}
+
 	_ = st.Append(func(b []byte) []byte { return append(b, end+"\n"...) })
 	st.end(failed)
 	return nil

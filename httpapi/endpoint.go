@@ -27,19 +27,23 @@ func declared(r api.Route) route {
 			out.query = append(out.query, p.Name)
 		}
 	}
+
 	out.handle = func(c *call) error {
 		if owner, bound := c.caller().Bound(); bound && !r.ForOwners {
 			return pinset.Forbidden("%s may not %s %s: it may see only the pins of owner %q", c.grant.Name(), r.Method, r.Path, owner).
 				WithHint("use a token without an owner")
 		}
+
 		in := reflect.New(r.In).Elem()
 		for _, p := range parameters {
 			c.read(p, in.FieldByIndex(p.Field.Index))
 		}
+
 		ctx := api.WithCaller(c.ctx(), c.caller())
 		if r.Stream != nil {
 			return lines(c, r.Stream(ctx, in.Interface()), appendJSON)
 		}
+
 		answer, err := r.Call(ctx, in.Interface())
 		if _, empty := answer.(api.None); empty {
 			return c.done(err)
@@ -73,6 +77,7 @@ func (c *call) readQuery(p api.Parameter, field reflect.Value) {
 	if q.Get(name) == "" && tag.Get("default") != "" {
 		q = params{url.Values{name: {tag.Get("default")}}}
 	}
+
 	isMissing := q.Get(name) == "" && tag.Get("required") != ""
 	switch v := field.Addr().Interface().(type) {
 	case *bool:
@@ -98,6 +103,7 @@ func (c *call) readQuery(p api.Parameter, field reflect.Value) {
 	default:
 		readText(q, p, field)
 	}
+
 	if isMissing {
 		q.bad(name, cmp.Or(english.WordSeries(strings.Split(tag.Get("oneof"), ","), "or"), "a value"))
 	}

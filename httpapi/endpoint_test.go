@@ -22,6 +22,7 @@ func TestOwnersNeedAnEndpointThatAdmitsThem(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for token, allowed := range map[string]bool{"reader": true, "admin": true, "alice": forOwners} {
 			r, w := httptest.NewRequest("GET", "http://127.0.0.1/new", nil), httptest.NewRecorder()
 			r.Header.Set("Authorization", "Bearer "+token)
@@ -65,6 +66,7 @@ func TestNameInThePath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	server := httptest.NewServer(handler{s, httpserver.Rules{}})
 	defer server.Close()
 	c := client.New(server.URL, "admin")
@@ -73,6 +75,7 @@ func TestNameInThePath(t *testing.T) {
 			t.Errorf("name %q: got %q, %v", name, got, err)
 		}
 	}
+
 	if _, err := client.Call(t.Context(), c, e, byName{}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("an empty name: %v", err)
 	}

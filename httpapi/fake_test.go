@@ -363,6 +363,7 @@ func (f *fake) Status(_ context.Context, c cid.Cid, local bool) (pinset.Summary,
 			s.Pins = append(s.Pins, p)
 		}
 	}
+
 	s.Holdings = []pinset.Holding{{Local: pinset.Local{CID: c, Status: pinset.StatusPinned}, Peer: testPeer("self"), Name: "me", Assigned: true}}
 	if !local {
 		s.Holdings = append(s.Holdings, pinset.Holding{Local: pinset.Local{CID: c, Status: pinset.StatusPinError, Error: "no provider", Attempts: 3}, Peer: testPeer("bob"), Name: "bob"})
@@ -583,6 +584,7 @@ func (f *fake) addDir(dir files.Directory, at string, yield func(pinset.Added, e
 			f.files[name] = string(content)
 			f.mu.Unlock()
 		}
+
 		if !yield(pinset.Added{Path: name, CID: testCID(name), Size: size}, nil) {
 			return errStopped
 		}
@@ -609,12 +611,14 @@ func (f *fake) Open(_ context.Context, p string) (files.Node, error) {
 	if content, ok := f.files[p]; ok {
 		return fakeFile{files.NewBytesFile(nil), strings.NewReader(content)}, nil
 	}
+
 	var under []files.DirEntry
 	for name, content := range f.files {
 		if rest, ok := strings.CutPrefix(name, p+"/"); ok {
 			under = append(under, files.FileEntry(rest, files.NewBytesFile([]byte(content))))
 		}
 	}
+
 	if under == nil {
 		return nil, pinset.NotFound("path %s: there is no such name", p)
 	}
@@ -665,6 +669,7 @@ func grants(_ context.Context, token string) (httpserver.Grant, error) {
 	case "news":
 		g.NamePrefix = "news/"
 	}
+
 	if g.Scopes == nil {
 		return httpserver.Grant{}, errors.New("unknown token")
 	}
@@ -686,6 +691,7 @@ func serve(t testing.TB, cfg Config) *served {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
@@ -695,6 +701,7 @@ func serve(t testing.TB, cfg Config) *served {
 			t.Errorf("run: %v", err)
 		}
 	})
+
 	t.Cleanup(stop)
 	return &served{fake: f, socket: s.Addrs()[0], tcp: s.Addrs()[1], stop: stop}
 }
@@ -708,12 +715,14 @@ func (f *fake) Export(_ context.Context, begin func(pinset.Export, []byte) error
 	if err := begin(e, sign(e.Head())); err != nil {
 		return e, nil, err
 	}
+
 	var d pinset.ExportDigest
 	for p := range f.Pins(context.Background()) {
 		if err := errors.Join(d.Add(p), pin(p)); err != nil {
 			return e, nil, err
 		}
 	}
+
 	e.Pins, e.Digest = d.Sum()
 	return e, sign(e.End()), f.err
 }

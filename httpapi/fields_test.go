@@ -37,6 +37,7 @@ func fill(t *testing.T, v reflect.Value) {
 		v.Set(reflect.ValueOf(testPeer("x")))
 		return
 	}
+
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
@@ -85,6 +86,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := pinset.Check(want.Key(), value)
 	check("stored value", got, err)
 	got, err = pinset.Decode(want.CID, want.Owner, value)
@@ -101,6 +103,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	for got, err := range c.Pins(t.Context()) {
 		check("list", got, err)
 	}
+
 	var export bytes.Buffer
 	for line, err := range c.Export(t.Context()) {
 		if err != nil {
@@ -108,6 +111,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 		}
 		export.Write(append(line, '\n'))
 	}
+
 	if _, err := c.Import(t.Context(), &export, pinset.ImportOptions{}); err != nil || len(s.imported) != 1 {
 		t.Fatalf("import: %v, %d pins", err, len(s.imported))
 	}

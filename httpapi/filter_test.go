@@ -57,6 +57,7 @@ func TestListsAreFilteredSortedAndPaged(t *testing.T) {
 			s.pins[p.Key()] = p
 		}
 	}
+
 	for name, tc := range map[string]struct {
 		filter string
 		status string
@@ -82,6 +83,7 @@ func TestListsAreFilteredSortedAndPaged(t *testing.T) {
 				if limit > 0 {
 					filter.Set("limit", strconv.Itoa(limit))
 				}
+
 				got, pages := listInPages(t, c, filter, tc.status, byStatus)
 				if tc.filter == "owner=zoe" || tc.filter == "tags=x" {
 					slices.Sort(got) // sort by name, because the list is sorted by CID
@@ -114,6 +116,7 @@ func TestBadFiltersAreRefused(t *testing.T) {
 			}
 		}
 	}
+
 	if _, err := last(c.StatusAll(t.Context(), url.Values{"cids": {testCID("x").String()}, "name": {"x"}}, nil)); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("cids and a name: %v", err)
 	}
@@ -125,6 +128,7 @@ func TestTokenOfAnOwnerListsOnlyTheirPins(t *testing.T) {
 		p := pinset.Pin{CID: testCID("x"), Name: "x", Owner: owner}
 		s.pins[p.Key()] = p
 	}
+
 	alice := client.New(s.tcp, "alice")
 	defer alice.Close()
 	for _, status := range []string{"", "pin_error"} {
@@ -132,6 +136,7 @@ func TestTokenOfAnOwnerListsOnlyTheirPins(t *testing.T) {
 			t.Errorf("status %q: %+v", status, got)
 		}
 	}
+
 	if _, err := last(alice.QueryPins(t.Context(), url.Values{"owner": {"bob"}}, nil)); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("another's: %v", err)
 	}

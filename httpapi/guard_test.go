@@ -38,6 +38,7 @@ func ask(t *testing.T, client *http.Client, method, address string, header ...st
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, h := range header {
 		name, value, _ := strings.Cut(h, ": ")
 		if name == "Host" {
@@ -46,15 +47,18 @@ func ask(t *testing.T, client *http.Client, method, address string, header ...st
 		}
 		r.Header.Add(name, value)
 	}
+
 	resp, err := client.Do(r)
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, address, err)
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, address, err)
 	}
+
 	var p api.Problem
 	if resp.StatusCode >= 400 && method != http.MethodHead {
 		if err := json.Unmarshal(body, &p); err != nil || p.Code != resp.StatusCode || p.Status != resp.StatusCode || p.Message == "" || p.Type == "" {
@@ -84,6 +88,7 @@ func TestCSRFMatrix(t *testing.T) {
 	agents := []mark{{"User-Agent: curl/8", true}, {browser, false}}
 	client := &http.Client{}
 	defer client.CloseIdleConnections()
+
 	combinations := 0
 	for _, r := range allRoutes() {
 		for _, method := range []string{"GET", "POST", "DELETE", "PUT", "OPTIONS"} {
@@ -94,18 +99,21 @@ func TestCSRFMatrix(t *testing.T) {
 						if !refused {
 							continue // other tests cover requests that are allowed
 						}
+
 						// With -short, the test covers every route and every combination of headers, but not
 						// every combination of both.
 						combinations++
 						if testing.Short() && combinations%13 != 0 {
 							continue
 						}
+
 						var header []string
 						for _, h := range []string{o.header, ref.header, ua.header, "Authorization: Bearer admin"} {
 							if h != "" {
 								header = append(header, h)
 							}
 						}
+
 						before := s.count()
 						code, h, p := ask(t, client, method, s.tcp+example(r), header...)
 						if code != http.StatusForbidden || p.Type != "forbidden" {
@@ -183,12 +191,14 @@ func TestRights(t *testing.T) {
 		g, _ := grants(context.Background(), token)
 		scopes[token] = g.Scopes
 	}
+
 	for _, r := range routes {
 		for token, has := range scopes {
 			var header []string
 			if token != "" {
 				header = []string{"Authorization: Bearer " + token}
 			}
+
 			before := s.count()
 			code, h, p := ask(t, http.DefaultClient, r.method, s.tcp+example(r), header...)
 			granted := httpserver.Grant{Scopes: has}.Has(r.scope)
@@ -214,6 +224,7 @@ func TestRights(t *testing.T) {
 			case !granted && !(strings.Contains(p.Message, token) && strings.Contains(p.Message, r.path) && strings.Contains(p.Message, string(r.scope))):
 				t.Errorf("%s %s with token %q: %q does not name user, endpoint and scope", r.method, r.path, token, p.Message)
 			}
+
 			if (code == 401 || code == 403) && s.count() != before {
 				t.Errorf("%s %s with token %q: refused, and changed something", r.method, r.path, token)
 			}
@@ -263,6 +274,7 @@ func TestTokensOfOneOwner(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	p, err := clienttest.Pin(ctx, alice, pinset.Pin{CID: id}, "")
 	if err != nil || p.Owner != "alice" {
 		t.Errorf("alice's pin is %q's, %v", p.Owner, err)
@@ -279,12 +291,14 @@ func TestTokensOfOneOwner(t *testing.T) {
 	if got := all(t, admin.Pins(ctx)); len(got) != 4 {
 		t.Errorf("the admin sees %d pins, want 4", len(got))
 	}
+
 	refused := func(what string, err error) {
 		t.Helper()
 		if pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("%s: %v, want it forbidden", what, err)
 		}
 	}
+
 	_, err = alice.Unpin(ctx, pinset.Removal{CID: id, Owner: "bob"})
 	refused("alice unpins bob's", err)
 	_, err = clienttest.Pin(ctx, alice, pinset.Pin{CID: id, Owner: "bob"}, "")
@@ -321,11 +335,13 @@ func TestUnknownPathsAndMethods(t *testing.T) {
 			t.Errorf("%s: %d %s", row, code, p.Message)
 		}
 	}
+
 	for _, row := range [][3]string{{"PUT", "/pins/x", "DELETE, GET, POST"}, {"POST", "/version", "GET"}} {
 		if code, h, p := ask(t, http.DefaultClient, row[0], s.tcp+row[1], "Authorization: Bearer admin"); code != 405 || h.Get("Allow") != row[2] {
 			t.Errorf("%s: %d %s, Allow: %s", row, code, p.Message, h.Get("Allow"))
 		}
 	}
+
 	if s.count() != 0 {
 		t.Errorf("%d changes", s.count())
 	}
@@ -348,6 +364,7 @@ func TestSocketIsPrivate(t *testing.T) {
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatalf("socket %v, %v", info.Mode(), err)
 	}
+
 	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", s.socket)
 	}}}
@@ -359,6 +376,7 @@ func TestSocketIsPrivate(t *testing.T) {
 			t.Errorf("%s: %d, want %d", row.header, code, row.code)
 		}
 	}
+
 	if _, err := New(Config{Socket: s.socket}, Deps{}); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("a second daemon on the socket: %v", err)
 	}
@@ -374,6 +392,7 @@ func TestAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
+
 	for _, row := range []struct {
 		name string
 		cfg  Config
@@ -397,6 +416,7 @@ func TestAddresses(t *testing.T) {
 			_ = s.Close()
 		}
 	}
+
 	s, err := New(Config{Listen: []string{"0.0.0.0:0"}, AllowRemote: true}, Deps{Daemon: newFake()})
 	if err != nil {
 		t.Fatalf("allowed beyond loopback: %v", err)

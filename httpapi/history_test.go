@@ -22,11 +22,13 @@ func TestRemovedPinsAndMerges(t *testing.T) {
 	for name, ago := range map[string]time.Duration{"news/a": 3 * time.Hour, "news/b": time.Minute, "other": time.Minute} {
 		s.removed = append(s.removed, history.Removed{Pin: pinset.Pin{CID: testCID(name), Name: name, Owner: "", Created: at}, By: testPeer("bob"), At: at.Add(-ago), RestorableUntil: at.Add(time.Hour)})
 	}
+
 	s.removed = append(s.removed, history.Removed{Pin: pinset.Pin{CID: testCID("hers"), Owner: "alice", Created: at}, By: testPeer("bob"), At: at, RestorableUntil: at})
 	c := client.New(s.socket, "")
 	if diff := cmp.Diff(s.removed, all(t, client.Stream(t.Context(), c, history.ListRemoved, history.Query{})), same); diff != "" {
 		t.Errorf("removed (-want +got)\n%s", diff)
 	}
+
 	for _, tc := range []struct {
 		name, token string
 		filter      history.Query
@@ -45,6 +47,7 @@ func TestRemovedPinsAndMerges(t *testing.T) {
 			t.Errorf("%s: %d, want %d", tc.name, len(got), tc.want)
 		}
 	}
+
 	if n := len(all(t, client.Stream(t.Context(), c, history.Restore, history.RestoreQuery{Query: history.Query{Name: "news/*"}}))); n != 2 || len(s.pins) != 2 {
 		t.Errorf("restored %d, there are %d", n, len(s.pins))
 	}
@@ -55,16 +58,19 @@ func TestRemovedPinsAndMerges(t *testing.T) {
 	if got := all(t, client.Stream(t.Context(), client.New(s.tcp, "admin"), history.Restore, both)); len(got) != 2 {
 		t.Errorf("an admin restores %d, want both", len(got))
 	}
+
 	for _, err := range client.Stream(t.Context(), client.New(s.tcp, "reader"), history.Restore, history.RestoreQuery{All: true}) {
 		if pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a reader restores: %v", err)
 		}
 	}
+
 	s.merged = []history.Merge{{Began: at, Ended: at, From: []history.MergeSource{{Author: testPeer("bob"), Deltas: 2, Pinned: 1, Removed: 1}},
 		Contested: []history.ContestedPin{{CID: testCID("other").String(), Owner: "alice", Kept: true, Winner: testPeer("bob"), Others: []peer.ID{testPeer("self")}}}, More: 1}}
 	if got, err := client.Get(t.Context(), c, history.ListMerges); err != nil || cmp.Diff(s.merged, got, same) != "" {
 		t.Errorf("merges: %v\n%s", err, cmp.Diff(s.merged, got, same))
 	}
+
 	s.merged[0].Contested = append(s.merged[0].Contested, history.ContestedPin{CID: testCID("news/a").String(), Winner: testPeer("bob")})
 	got, err := client.Get(t.Context(), client.New(s.tcp, "alice"), history.ListMerges)
 	if err != nil || len(got) != 1 || len(got[0].Contested) != 1 || got[0].Contested[0].Owner != "alice" {
@@ -93,10 +99,12 @@ func TestEvents(t *testing.T) {
 			t.Errorf("%s (-want +got)\n%s", tc.name, diff)
 		}
 	}
+
 	s.samples = []events.Sample{{Time: at, Items: 2, Safe: 1, Bytes: 300, Used: 400, Lent: 1000}}
 	if got, err := client.Get(t.Context(), client.New(s.tcp, "alice"), events.GetSamples); err != nil || !slices.Equal(got, s.samples) {
 		t.Errorf("the samples are %+v, %v", got, err)
 	}
+
 	for _, err := range client.Stream(t.Context(), client.New(s.tcp, "admin"), events.List, events.Query{Severity: "warn"}) {
 		if pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("an unknown severity: %v", err)

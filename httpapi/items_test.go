@@ -19,6 +19,7 @@ func TestOverviewAndItems(t *testing.T) {
 	c, alice := client.New(s.socket, ""), client.New(s.tcp, "alice")
 	defer c.Close()
 	defer alice.Close()
+
 	fill(t, reflect.ValueOf(&s.overview).Elem())
 	it := &s.overview.Fetching[0]
 	it.Pin.CID = testCID("x")
@@ -26,12 +27,14 @@ func TestOverviewAndItems(t *testing.T) {
 	if diff := cmp.Diff(s.overview, got, same); err != nil || diff != "" {
 		t.Errorf("overview: %v\n%s", err, diff)
 	}
+
 	for first, err := range client.Stream(t.Context(), c, overview.Follow, overview.Query{Follow: true}) {
 		if diff := cmp.Diff(s.overview, first, same); err != nil || diff != "" {
 			t.Errorf("followed overview: %v\n%s", err, diff)
 		}
 		break
 	}
+
 	q := overview.ItemQuery{
 		Search: "lake & house", States: []overview.ItemState{overview.ItemShort, overview.ItemLost}, Here: true, Peer: testPeer("x"), Holder: testPeer("y"),
 		Order: overview.ItemsLargest, Before: time.Unix(1e9, 0).UTC(), Offset: 100, Limit: 20,

@@ -45,6 +45,7 @@ func TestLinksThroughTheClient(t *testing.T) {
 	if tree, err := client.Get(t.Context(), c, link.GetTree); err != nil || len(tree) != 2 || tree[1].Depth != 1 {
 		t.Errorf("tree: %+v, %v", tree, err)
 	}
+
 	invite, err := client.Call(t.Context(), c, link.Invite, api.BodyOf(link.LinkRequest{Name: "a/b west", Scope: "read", Quota: 2000}))
 	if err != nil || invite.Text != "a/b west read 2 kB" {
 		t.Errorf("invite: %+v, %v", invite, err)

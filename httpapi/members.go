@@ -47,6 +47,7 @@ func (s *Server) healthOf(c *call) error {
 			h.Entries[i] = health.Finding{Code: e.Code, Severity: e.Severity}
 		}
 	}
+
 	switch {
 	case ready && !h.OK:
 		return &httpserver.StatusError{Status: http.StatusServiceUnavailable, Err: pinset.Errorf(pinset.KindUnavailable, "this peer has problems: %s", strings.Join(errors, ", "))}
@@ -101,6 +102,7 @@ func (s *Server) peers(c *call) error {
 			}
 		}
 	}
+
 	return jsonLines(c, members, func(p pinset.Peer) api.Peer {
 		switch {
 		case p.ID == self.ID:
@@ -125,6 +127,7 @@ func (s *Server) graph(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	me := all[0].ID.String()
 	g := api.Graph{Self: me, Names: map[string]string{}, IPFSLinks: map[string][]string{}, Links: map[string][]string{me: {}},
 		TrustLinks: map[string]bool{}, ToIPFS: map[string]string{}}
@@ -137,6 +140,7 @@ func (s *Server) graph(c *call) error {
 		if i == 0 {
 			continue
 		}
+
 		g.TrustLinks[id] = true
 		g.Links[id] = []string{}
 		if p.Connected {
@@ -183,6 +187,7 @@ func (s *Server) metricValues(c *call) error {
 		names := slices.Sorted(maps.Keys(metricFuncs()))
 		return pinset.NotFound("metric %q does not exist, but these do: %s", c.arg, strings.Join(names, ", ")).Suggest(c.arg, names)
 	}
+
 	all, err := c.members()
 	var out []api.Metric
 	for _, p := range all {
@@ -212,21 +217,25 @@ func (s *Server) tunnel(c *call) error {
 		return &httpserver.StatusError{Status: http.StatusUpgradeRequired, Err: pinset.Invalid("this path needs the header Upgrade: %s", api.TunnelProtocol).
 			WithHint("the command pinfold bridge sends this header")}
 	}
+
 	far, err := c.daemon.DialProxy(c.ctx(), id)
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "connect to the IPFS API of member %s", id)
 	}
 	defer far.Close()
+
 	near, buffered, err := http.NewResponseController(c.w).Hijack()
 	if err != nil {
 		return pinset.Wrap(pinset.KindInternal, err, "take over the connection")
 	}
 	defer near.Close()
+
 	_ = near.SetDeadline(time.Time{}) // the tunnel can stay open for any time, so remove the deadline
 	c.code = http.StatusSwitchingProtocols
 	if _, err := io.WriteString(near, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.TunnelProtocol+"\r\n\r\n"); err != nil {
 		return nil // nobody can receive an error, because the client has disconnected
 	}
+
 	shut := sync.OnceFunc(func() { _, _ = near.Close(), far.Close() })
 	defer context.AfterFunc(c.ctx(), shut)()
 	var back sync.WaitGroup

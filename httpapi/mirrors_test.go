@@ -58,6 +58,7 @@ func TestMirrorsThroughTheClient(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := client.Do(t.Context(), c, members.RemoveMirror, members.Mirrored{Of: "alice"}); pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(pinset.HintOf(err), "mirror ls") {
 		t.Errorf("remove what is not there: %v", err)
 	}

@@ -180,6 +180,7 @@ func TestOpenAPI(t *testing.T) {
 		if !ok {
 			t.Fatalf("describe %s in endpointDocs", key)
 		}
+
 		op := object{"summary": doc.summary, "x-scope": string(r.scope), "responses": g.responses(doc.reply)}
 		if r.scope == "" {
 			op["security"] = []any{}
@@ -187,11 +188,13 @@ func TestOpenAPI(t *testing.T) {
 		if doc.body != nil {
 			op["requestBody"] = object{"required": true, "content": g.content(doc.body)}
 		}
+
 		var parameters []object
 		if _, rest, ok := strings.Cut(path, "{"); ok {
 			name, _, _ := strings.Cut(rest, "}")
 			parameters = append(parameters, parameter(t, "path", name, key, nil))
 		}
+
 		changesPin := r.method == http.MethodPost && (strings.HasPrefix(path, "/pins/") || path == "/add")
 		for _, name := range r.query {
 			if changesPin {
@@ -200,6 +203,7 @@ func TestOpenAPI(t *testing.T) {
 				parameters = append(parameters, parameter(t, "query", name, key, nil))
 			}
 		}
+
 		if parameters != nil {
 			op["parameters"] = parameters
 		}
@@ -208,6 +212,7 @@ func TestOpenAPI(t *testing.T) {
 		}
 		paths[path][strings.ToLower(r.method)] = op
 	}
+
 	for _, r := range newFake().routes() {
 		path := strings.ReplaceAll(r.Path, "...}", "}")
 		if paths[path] == nil {
@@ -215,6 +220,7 @@ func TestOpenAPI(t *testing.T) {
 		}
 		paths[path][strings.ToLower(r.Method)] = g.operation(r)
 	}
+
 	for _, v := range []any{api.Problem{}, api.ExportHead{}, api.ExportEnd{}} {
 		g.schema(reflect.TypeOf(v))
 	}
@@ -228,16 +234,19 @@ func TestOpenAPI(t *testing.T) {
 		"components": object{"schemas": g.out, "securitySchemes": object{
 			"bearer": object{"type": "http", "scheme": "bearer"}, "basic": object{"type": "http", "scheme": "basic"}}},
 	}
+
 	got, err := json.MarshalIndent(document, "", " ")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const file = "../docs/openapi.json"
 	if *update {
 		if err := os.WriteFile(file, append(got, '\n'), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	want, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -253,6 +262,7 @@ func (g *schemas) operation(r api.Route) object {
 	if r.Out != reflect.TypeFor[api.None]() {
 		reply = typed{r.Out, r.Stream != nil}
 	}
+
 	op := object{"summary": r.Doc, "x-scope": string(r.Scope), "responses": g.responses(reply)}
 	var parameters []object
 	for _, p := range api.Parameters(r.In) {
@@ -260,18 +270,22 @@ func (g *schemas) operation(r api.Route) object {
 			op["requestBody"] = object{"required": true, "content": g.content(typed{Type: p.Field.Type})}
 			continue
 		}
+
 		text := g.comment(r.In, p.Field)
 		if text == "" {
 			g.t.Errorf("describe the field %s of %s in a comment", p.Field.Name, r.In)
 		}
+
 		kind, ok := map[reflect.Kind]string{reflect.Bool: "boolean", reflect.Int: "integer"}[p.Field.Type.Kind()]
 		if !ok {
 			kind = "string"
 		}
+
 		parameters = append(parameters, object{
 			"in": p.In, "name": p.Name, "required": p.In == "path" || p.Field.Tag.Get("required") != "", "description": text, "schema": object{"type": kind},
 		})
 	}
+
 	if parameters != nil {
 		op["parameters"] = parameters
 	}
@@ -306,6 +320,7 @@ func parameter(t *testing.T, in, name, endpoint string, options map[string]strin
 	if text == "" {
 		t.Errorf("describe the parameter %s of %s in parameterDocs", name, endpoint)
 	}
+
 	kind := "string"
 	for _, k := range []string{"boolean", "integer"} {
 		if rest, ok := strings.CutPrefix(text, k+": "); ok {
@@ -372,6 +387,7 @@ func (g *schemas) schema(t reflect.Type) object {
 	case t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		return object{"type": "string"}
 	}
+
 	switch t.Kind() {
 	case reflect.Pointer:
 		return g.schema(t.Elem())
@@ -427,11 +443,13 @@ func readComments(t *testing.T, dirs ...string) map[string]string {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			ast.Inspect(f, func(n ast.Node) bool {
 				d, ok := n.(*ast.GenDecl)
 				if !ok || d.Tok != token.TYPE {
 					return true
 				}
+
 				spec := d.Specs[0].(*ast.TypeSpec)
 				key := f.Name.Name + "." + spec.Name.Name
 				out[key] = clean(d.Doc)

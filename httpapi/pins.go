@@ -36,15 +36,18 @@ func (s *Server) pin(c *call) error {
 				WithHint("wait for fewer members, such as wait=seen:%d", max(a.Members, 1))
 		}
 	}
+
 	owner := c.requestOwner()
 	id, err := c.resolve(c.arg)
 	if err != nil {
 		return err
 	}
+
 	to, err := ch.target(c, id, owner)
 	if err != nil {
 		return err
 	}
+
 	var old pinset.Pin // existing pin whose options the new pin takes over, unless the request sets them
 	var found bool     // true if the new pin takes over the options of the current pin of the same CID
 	done, change, err := c.daemon.ChangePin(c.ctx(), id, to.owner, func(current pinset.Pin, exists bool) (p pinset.Pin, err error) {
@@ -58,6 +61,7 @@ func (s *Server) pin(c *call) error {
 		if p, err = c.withOptions(old); err != nil {
 			return p, err
 		}
+
 		p.CID, p.Owner, p.Place = id, to.owner, cmp.Or(p.Place, to.place)
 		if to.isAmbiguous && len(api.ChangedOptions(current, p)) > 0 {
 			return p, pinset.Errorf(pinset.KindConflict, "nothing was changed: several items have the CID %s", id).
@@ -93,10 +97,12 @@ func (s *Server) pin(c *call) error {
 			return err
 		}
 	}
+
 	reply := api.Pin{Pin: done, Allocations: c.daemon.Allocate(done), Change: api.NewChange(change)}
 	if found {
 		reply.Changed = api.ChangedOptions(old, done)
 	}
+
 	var e api.Encoder // Encoder is faster than encoding/json
 	c.w.Header().Set("Content-Type", "application/json")
 	return c.raw(http.StatusOK, append(e.Pin(make([]byte, 0, 1024), reply), '\n'))
@@ -132,6 +138,7 @@ func (ch change) target(c *call, id cid.Cid, owner string) (to target, err error
 		}
 		return to, err
 	}
+
 	item, isOnly, err := c.daemon.ItemFor(c.ctx(), pinset.Pin{CID: id, Owner: owner, Name: c.params.Get("name")})
 	return target{item.Owner, item.Place, !isOnly}, err
 }
@@ -199,6 +206,7 @@ func (c *call) withOptions(p pinset.Pin) (pinset.Pin, error) {
 	if r := p.Replication; (r.Min == 0) != (r.Max == 0) {
 		p.Replication = r.Complete(old.Replication.Or(c.daemon.Replication()))
 	}
+
 	p.Normalise()
 	return p, nil
 }
@@ -262,6 +270,7 @@ func (c *call) waitPinned(ctx context.Context, id cid.Cid, copies int) (state st
 		if st.Copies >= want {
 			return "", nil
 		}
+
 		state = fmt.Sprintf("pinned at %d of %d members", st.Copies, want)
 		if a := st.Archive; a != nil {
 			state = fmt.Sprintf("partly stored (%s; %s)", a.Layout(st.ArchiveSize()), a.Coverage())
@@ -283,6 +292,7 @@ func (s *Server) unpin(c *call) error {
 			return err
 		}
 	}
+
 	p, change, err := c.daemon.Unpin(c.ctx(), removal)
 	return c.json(api.Pin{Pin: p, Change: api.NewChange(change)}, err)
 }
@@ -295,6 +305,7 @@ func (c *call) resolve(at string) (cid.Cid, error) {
 	if err != nil || !deep {
 		return id, err
 	}
+
 	parent, name := path.Split(at)
 	for link, err := range c.daemon.List(c.ctx(), "/ipfs/"+strings.TrimSuffix(parent, "/")) {
 		if err != nil {
@@ -314,6 +325,7 @@ func (s *Server) allocations(c *call) error {
 			c.params.bad("filter", "all, pin, meta-pin, clusterdag-pin or shard-pin")
 		}
 	}
+
 	with := c.params.flagOr("allocations", true)
 	f := c.params.filter("status")
 	q := c.pinFilter()
@@ -321,12 +333,14 @@ func (s *Server) allocations(c *call) error {
 	if len(kinds) > 0 && !slices.Contains(kinds, "all") && !slices.Contains(kinds, "pin") {
 		return c.done(nil) // return an empty list, because pinfold has no sharded pins
 	}
+
 	pins := c.daemon.Pins(c.ctx())
 	if f.any {
 		pins = pinsOf(api.Filter(c.pinStatuses(q, false), f.matches))
 	} else if q.given || q.Owned || q.Sized {
 		pins = c.daemon.QueryPins(c.ctx(), q.PinQuery)
 	}
+
 	newest, err := c.newestVersions(q)
 	if err != nil {
 		return err

@@ -31,6 +31,7 @@ func TestPinUpdate(t *testing.T) {
 	if _, err := clienttest.Pin(t.Context(), c, old, ""); err != nil {
 		t.Fatal(err)
 	}
+
 	update := func(id, from cid.Cid, more string) (pinset.Pin, error) {
 		p, err := c.PinWith(t.Context(), id.String(), query(t, "owner=bob&pin-update="+from.String()+more))
 		return p.Pin, err
@@ -43,6 +44,7 @@ func TestPinUpdate(t *testing.T) {
 	if _, _, err := c.PinOf(t.Context(), old.CID, "bob"); err != nil {
 		t.Errorf("the old pin is removed before the new one is held: %v", err)
 	}
+
 	s.fake.mu.Lock()
 	s.fake.copies = 2
 	s.fake.mu.Unlock()
@@ -50,6 +52,7 @@ func TestPinUpdate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := old.ForCID(next)
 	want.Place = allocation.PlaceOf(old)
 	want.Name = "site 2"
@@ -106,11 +109,13 @@ func TestPinningAgainKeepsOtherOptions(t *testing.T) {
 			t.Errorf("%s: changed %q, want %q", tc.query, got.Changed, tc.changed)
 		}
 	}
+
 	clear(s.pins)
 	got, err := c.PinWith(t.Context(), old.CID.String(), query(t, "merge=true&replication-min=1"))
 	if err != nil || got.Changed != nil || got.Replication != (pinset.Replication{Min: 1, Max: 3}) {
 		t.Errorf("a new pin: %+v, %v", got, err)
 	}
+
 	old.ExpireAt = time.Now().Add(-time.Hour).UTC().Truncate(time.Second)
 	s.pins[old.Key()] = old
 	got, err = c.PinWith(t.Context(), old.CID.String(), query(t, "merge=true"))
@@ -141,6 +146,7 @@ func TestAdoptNeedsAnAdmin(t *testing.T) {
 	admin, pinner := client.New(s.socket, ""), client.New(s.tcp, "pinner")
 	defer admin.Close()
 	defer pinner.Close()
+
 	p, adopt := pinset.Pin{CID: testCID("x")}, url.Values{"adopt": {"true"}}
 	s.fake.adopt = func(_ context.Context, c cid.Cid) error { adopted = append(adopted, c); return nil }
 	if _, err := pinner.PinWith(t.Context(), p.CID.String(), adopt); pinset.KindOf(err) != pinset.KindForbidden || len(adopted) > 0 {
@@ -159,6 +165,7 @@ func TestQueueThroughTheClient(t *testing.T) {
 	admin, alice := client.New(s.socket, ""), client.New(s.tcp, "alice")
 	defer admin.Close()
 	defer alice.Close()
+
 	turn := func(owner string) pinset.QueueItem {
 		return pinset.QueueItem{CID: testCID(owner).String(), Owner: owner, Priority: "high", Lane: "new", Status: "pinning", Since: time.Unix(9, 0).UTC(), Blocks: 3,
 			Bytes: 10, Size: 50, Rate: 4, Left: 10 * time.Second, Attempts: 1, Retry: time.Unix(99, 0).UTC(), Error: "why"}
@@ -171,6 +178,7 @@ func TestQueueThroughTheClient(t *testing.T) {
 	if diff := cmp.Diff(full, got, same); err != nil || diff != "" || most != 3 {
 		t.Errorf("%v, limit %d\n%s", err, most, diff)
 	}
+
 	own := full
 	own.Running, own.Ready = []pinset.QueueItem{turn("alice")}, []pinset.QueueItem{}
 	got, err = alice.Queue(t.Context(), 3)

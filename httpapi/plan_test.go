@@ -47,6 +47,7 @@ func TestPlannerThroughTheClient(t *testing.T) {
 	if diff := cmp.Diff(want, e, same); err != nil || diff != "" {
 		t.Errorf("explain: %v\n%s", err, diff)
 	}
+
 	for _, changes := range [][]string{nil, {"join:2TB@fr/home 3", "give:zoë & bob=1TB", "replication=2..3"}} {
 		o, err := client.Call(t.Context(), c, plan.Get, plan.Query{If: changes})
 		want, _ := f.Outlook(t.Context(), f.asked)
@@ -54,6 +55,7 @@ func TestPlannerThroughTheClient(t *testing.T) {
 			t.Errorf("plan %q, asked %q: %v\n%s", changes, f.asked, err, diff)
 		}
 	}
+
 	if _, err := client.Call(t.Context(), c, plan.Get, plan.Query{If: []string{"leave:a,b"}}); pinset.KindOf(err) != pinset.KindInvalid || pinset.HintOf(err) == "" {
 		t.Errorf("a comma: %v", err)
 	}

@@ -13,6 +13,7 @@ func TestProfilesAreOnlyOnTheSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		name   string
 		rules  httpserver.Rules

@@ -42,6 +42,7 @@ func parseParams(raw string, known []string) (params, error) {
 	if err != nil {
 		return params{}, pinset.Invalid("invalid query %q: %v", raw, err)
 	}
+
 	for name, given := range values {
 		if !isKnown(name, known) {
 			return params{}, unknownParam(name, known)
@@ -92,6 +93,7 @@ func (p params) integer(name string, defaultValue, lowest, highest int) int {
 	if v == "" {
 		return defaultValue
 	}
+
 	n, err := strconv.Atoi(v)
 	switch {
 	case err == nil && lowest <= n && n <= highest:
@@ -224,11 +226,13 @@ func (c *call) pinFilter() (q pinFilter) {
 	case !q.Since.IsZero() || !q.Before.IsZero():
 		q.Order = pinset.ByDate
 	}
+
 	if text := p.Get("sort"); text != "" {
 		if q.Order, err = pinset.ParseOrder(text); err != nil {
 			p.bad("sort", "cid, name or date")
 		}
 	}
+
 	q.limit = p.integer("limit", 0, 1, math.MaxInt32)
 	if q.After, err = pinset.ParseCursor(p.Get("cursor")); err != nil {
 		p.bad("cursor", "the cursor from the end of an earlier list")
@@ -236,6 +240,7 @@ func (c *call) pinFilter() (q pinFilter) {
 	if !q.After.IsZero() && q.After.Order != q.Order {
 		p.bad("cursor", "the cursor from the end of a list sorted by "+q.Order.String())
 	}
+
 	q.given = slices.ContainsFunc(filterParams, func(name string) bool { return name != "owner" && p.Has(name) })
 	q.Owner, q.Owned = c.listedOwner()
 	return q
@@ -277,6 +282,7 @@ func (c *call) pinStatuses(q pinFilter, local bool) iter.Seq2[pinset.Summary, er
 			return len(s.Pins) > 0
 		})
 	}
+
 	return func(yield func(pinset.Summary, error) bool) {
 		var s pinset.Summary
 		at := cid.Undef

@@ -84,6 +84,7 @@ func TestMalformed(t *testing.T) {
 			}
 		}
 	}
+
 	if s.count() != 0 {
 		t.Errorf("%d changes", s.count())
 	}
@@ -112,18 +113,21 @@ func TestBadBodies(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.Header.Set("Authorization", "Bearer admin")
 		r.Header.Set("Content-Type", row.kind)
 		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatalf("%s: %v", row.name, err)
 		}
+
 		body, _ := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		if resp.StatusCode != row.code {
 			t.Errorf("%s: %d %s, want %d", row.name, resp.StatusCode, body, row.code)
 		}
 	}
+
 	if s.joined != "" {
 		t.Error("joined something")
 	}
@@ -171,6 +175,7 @@ func FuzzPinQuery(f *testing.F) {
 		"user-allocations=" + testPeer("a").String(), "wait=seen:2,pinned&wait-timeout=1s", "name=%ff", "replication-min=-1&replication-max=-1"} {
 		f.Add(q)
 	}
+
 	server := &Server{deps: Deps{Daemon: newFake()}, now: func() time.Time { return time.Unix(1.8e9, 0) }}
 	f.Fuzz(func(t *testing.T, raw string) {
 		p, err := optionsOf(server, raw)

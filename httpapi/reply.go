@@ -31,10 +31,12 @@ func (c *call) fail(err error) {
 		status = http.StatusRequestEntityTooLarge
 		err = pinset.Invalid("the body is larger than %d bytes", tooLarge.Limit)
 	}
+
 	p := api.NewProblem(c.explainShutdown(err), status)
 	if p.Status == http.StatusUnauthorized && c.r.Header.Get("Sec-Fetch-Site") == "" { // do not send this header to browsers, because they would ask for a user name and a password
 		c.w.Header()["Www-Authenticate"] = []string{`Bearer realm="pinfold"`, `Basic realm="pinfold", charset="UTF-8"`}
 	}
+
 	body, _ := json.Marshal(p) // cannot fail, because a problem contains only strings and numbers
 	c.w.Header().Set("Content-Type", "application/problem+json")
 	_ = c.raw(p.Status, append(body, '\n'))
@@ -91,6 +93,7 @@ func (c *call) body(into any) {
 	if large, ok := into.(interface{ MaxJSONBytes() int64 }); ok {
 		limit = large.MaxJSONBytes()
 	}
+
 	d := json.NewDecoder(http.MaxBytesReader(c.w, c.r.Body, limit))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
@@ -163,6 +166,7 @@ func lines[T any](c *call, seq iter.Seq2[T, error], write func([]byte, T) []byte
 			return err
 		}
 	}
+
 	if empty {
 		return c.done(nil)
 	}

@@ -152,6 +152,7 @@ func (c *call) serve() (err error) {
 	if c.r.ContentLength != 0 {
 		c.setBodyDeadline(c.s.now().Add(bodyTimeout)) // set a deadline before all checks, because the server also reads the body of a refused request
 	}
+
 	header := c.w.Header()
 	header.Set("Server", "pinfold/"+c.s.cfg.Version)
 	header.Set("Cache-Control", "no-store")
@@ -159,6 +160,7 @@ func (c *call) serve() (err error) {
 	if c.s.deps.DAV != nil && strings.HasPrefix(c.r.URL.Path+"/", "/dav/") {
 		return c.serveDAV()
 	}
+
 	web := c.s.deps.Web != nil && (c.r.URL.Path == "/" || strings.HasPrefix(c.r.URL.Path, "/web/"))
 	if err := c.guard.Check(c.r); err != nil && !(web && c.guard.IsNavigation(c.r)) {
 		return err
@@ -172,6 +174,7 @@ func (c *call) serve() (err error) {
 		c.code = serve(c.w, c.r)
 		return nil
 	}
+
 	var known bool
 	c.route, c.arg, known = c.s.router.find(c.r)
 	if err := c.authorise(known); err != nil {
@@ -190,6 +193,7 @@ func (c *call) serve() (err error) {
 	if c.params, err = parseParams(c.r.URL.RawQuery, c.route.query); err != nil {
 		return err
 	}
+
 	c.daemon = c.s.deps.Daemon
 	return c.route.handle(c)
 }
@@ -213,6 +217,7 @@ func (c *call) authorise(known bool) error {
 		c.grant, c.known = httpserver.Grant{User: "this computer's user", Scopes: []pinset.Scope{pinset.ScopeAdmin}}, true
 		return nil
 	}
+
 	scope := c.route.scope
 	if scope == "" && c.r.TLS != nil { // require a token, because everyone on the network can open the web page's address, and the metrics contain the names of members
 		scope = pinset.ScopeRead
@@ -220,6 +225,7 @@ func (c *call) authorise(known bool) error {
 	if c.route.path == "/metrics" && httpserver.MayBeForwarded(c.r) { // for the same reason
 		scope = pinset.ScopeRead
 	}
+
 	public := known && scope == ""
 	token, given, err := httpserver.Token(c.r)
 	if !given && c.s.deps.Web != nil {
@@ -234,6 +240,7 @@ func (c *call) authorise(known bool) error {
 		c.grant, given = anonymous, true
 		c.known = anonymous.Has(pinset.ScopeRead)
 	}
+
 	switch {
 	case err != nil:
 		return pinset.Errorf(pinset.KindUnauthorised, "authorise: %w", err).

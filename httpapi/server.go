@@ -75,6 +75,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if cfg.Log == nil {
 		s.cfg.Log = slog.New(slog.DiscardHandler)
 	}
+
 	routes := s.routes()
 	for _, r := range deps.Routes {
 		if r.Scope == "" { // clients would need no token
@@ -82,6 +83,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		}
 		routes = append(routes, declared(r))
 	}
+
 	s.router = newRouter(routes)
 	var err error
 	if s.Listeners, err = (httpserver.Config{Name: "api", AllowRemote: cfg.AllowRemote, Public: cfg.Public}).Open(cfg.Socket, cfg.Listen); err != nil {

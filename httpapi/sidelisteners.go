@@ -57,10 +57,12 @@ func (s *Server) pinningHandler(guard httpserver.Rules) http.Handler {
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}
+
 		ctx := r.Context()
 		if anonymous, ok := s.anonymous(guard, r); ok && !s.hasRealToken(r) {
 			ctx = httpserver.WithGrant(ctx, anonymous)
 		}
+
 		r = r.Clone(ctx)
 		r.URL.Path = "/psa" + r.URL.Path
 		s.deps.PinningAPI(w, r)

@@ -51,6 +51,7 @@ func slow(t *testing.T, f *fake, test func(t *testing.T, p *pipes)) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		p := &pipes{conns: make(chan net.Conn), done: make(chan struct{})}
 		s.Listeners = httpserver.Listeners{{Listener: p, Rules: httpserver.Rules{Socket: true}}}
 		ctx, stop := context.WithCancel(t.Context())
@@ -110,6 +111,7 @@ func TestSlowAddIsWaitedFor(t *testing.T) {
 				}
 			}
 		}()
+
 		answer, err := io.ReadAll(c)
 		if err != nil || !strings.Contains(string(answer), `"one"`) {
 			t.Errorf("%q, %v", answer, err)
@@ -161,12 +163,14 @@ func TestClientStopsReading(t *testing.T) {
 		f.pinsSeq = endless(release, stopped)
 		c := p.dial()
 		defer c.Close()
+
 		if _, err := io.WriteString(c, "GET /allocations HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := io.ReadFull(c, make([]byte, 1000)); err != nil {
 			t.Fatal(err)
 		}
+
 		start := time.Now()
 		<-stopped
 		if took := time.Since(start); took > httpserver.StallTime+time.Second {
@@ -191,6 +195,7 @@ func TestServerStopsDuringList(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		p := &pipes{conns: make(chan net.Conn), done: make(chan struct{})}
 		s.Listeners = httpserver.Listeners{{Listener: p, Rules: httpserver.Rules{Socket: true}, Addr: at}}
 		ctx, stop := context.WithCancel(t.Context())
@@ -198,12 +203,14 @@ func TestServerStopsDuringList(t *testing.T) {
 		go func() { ended <- s.Run(ctx) }()
 		c := p.dial()
 		defer c.Close()
+
 		if _, err := io.WriteString(c, "GET /allocations HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := io.ReadFull(c, make([]byte, 1000)); err != nil {
 			t.Fatal(err)
 		}
+
 		start := time.Now()
 		stop()
 		err = <-ended

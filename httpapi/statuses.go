@@ -45,6 +45,7 @@ func (p params) filter(param string) (f filter) {
 			}
 			match = []pinset.Status{s}
 		}
+
 		f.any = true
 		for _, s := range match {
 			f.statuses[s] = true
@@ -77,6 +78,7 @@ func (s *Server) statuses(c *call) error {
 		seq := api.Filter(c.pinStatuses(q, local), f.matches)
 		return c.statusLines(withLimit(c, q, seq, func(s *pinset.Summary) *pinset.Pin { return &s.Pins[len(s.Pins)-1] }))
 	}
+
 	seq := c.daemon.StatusAll(c.ctx(), local)
 	if len(ids) > 0 {
 		seq = c.statusesOf(ids, local)

@@ -55,6 +55,7 @@ func TestFirstLineArrivesAtOnce(t *testing.T) {
 	s.pinsSeq = endless(release, stopped)
 	c := client.New(s.socket, "")
 	defer c.Close()
+
 	came := make(chan struct{})
 	go func() {
 		defer close(came)
@@ -62,6 +63,7 @@ func TestFirstLineArrivesAtOnce(t *testing.T) {
 			break
 		}
 	}()
+
 	within(t, "the first line", came)
 	close(release)
 	within(t, "the list ends when its reader has disconnected", stopped)
@@ -78,6 +80,7 @@ func TestDisconnectedClientsLeaveNoGoroutines(t *testing.T) {
 		}
 		c.Close()
 	}
+
 	before := goroutines()
 	for i := range 20 {
 		release, stopped := make(chan struct{}), make(chan struct{})
@@ -93,11 +96,13 @@ func TestDisconnectedClientsLeaveNoGoroutines(t *testing.T) {
 			}
 			break
 		}
+
 		close(release)
 		within(t, "list", stopped)
 		cancel()
 		c.Close()
 	}
+
 	for deadline := time.Now().Add(time.Minute); goroutines() > before && time.Now().Before(deadline); {
 		runtime.Gosched()
 	}
@@ -128,10 +133,12 @@ func TestAddIsFullDuplex(t *testing.T) {
 			t.Errorf("the body is no longer read: %v", err)
 		}
 	}
+
 	r, err := http.NewRequest("POST", s.tcp+"/add", in)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Header.Set("Authorization", "Bearer adder")
 	r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
 	sent := make(chan struct{})
@@ -144,10 +151,12 @@ func TestAddIsFullDuplex(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	lines := bufio.NewReader(resp.Body)
 	if line, err := lines.ReadString('\n'); err != nil || !strings.Contains(line, `"one"`) {
 		t.Fatalf("first line %q, %v", line, err)
 	}
+
 	within(t, "first part", sent)
 	big := strings.Repeat("x", 1<<20)
 	go func() {
@@ -224,6 +233,7 @@ func bare(t *testing.T, method, address, body string, header ...string) (int, st
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Header.Set("Accept", "*/*")
 	for _, h := range header {
 		name, value, _ := strings.Cut(h, ": ")
@@ -233,11 +243,13 @@ func bare(t *testing.T, method, address, body string, header ...string) (int, st
 			r.Header.Set(name, value)
 		}
 	}
+
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return 0, "", err
 	}
 	defer resp.Body.Close()
+
 	raw, err := io.ReadAll(resp.Body)
 	return resp.StatusCode, string(raw), err
 }
@@ -270,19 +282,23 @@ func TestInterruptedDownloads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
 	defer func() { cancel(); <-done }()
+
 	c := client.New(s.Addrs()[0], "reader")
 	body, _, err := c.Read(ctx, testCID("f").String())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	raw, err := io.ReadAll(body)
 	if string(raw) != "some" || pinset.KindOf(err) != pinset.KindUnavailable || pinset.HintOf(err) != "wait" || !strings.Contains(fmt.Sprint(err), "nobody has it") {
 		t.Errorf("%q, %v", raw, err)
 	}
+
 	_ = body.Close()
 	for _, format := range []string{"", "?format=tar"} {
 		code, got, err := bare(t, "GET", s.Addrs()[0]+"/data/"+testCID("f").String()+format, "", "Authorization: Bearer reader")
@@ -350,6 +366,7 @@ func TestLongListsUseLittleMemory(t *testing.T) {
 	s.pinsSeq = many(100_000)
 	c := client.New(s.socket, "")
 	defer c.Close()
+
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
@@ -364,6 +381,7 @@ func TestLongListsUseLittleMemory(t *testing.T) {
 			peak = max(peak, after.HeapInuse)
 		}
 	}
+
 	if n != 100_000 {
 		t.Errorf("%d pins", n)
 	}
@@ -392,6 +410,7 @@ func BenchmarkList(b *testing.B) {
 			b.ReportMetric(float64(n)*float64(b.N)/b.Elapsed().Seconds(), "pins/s")
 		})
 	}
+
 	b.Run("lines", func(b *testing.B) {
 		for b.Loop() {
 			r, _ := http.NewRequest("GET", s.tcp+"/allocations", nil)
@@ -400,12 +419,14 @@ func BenchmarkList(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
+
 			lines, buf := 0, make([]byte, 128<<10)
 			for err == nil {
 				var k int
 				k, err = resp.Body.Read(buf)
 				lines += bytes.Count(buf[:k], []byte("\n"))
 			}
+
 			_ = resp.Body.Close()
 			if lines != n || !errors.Is(err, io.EOF) {
 				b.Fatal(lines, err)
@@ -426,6 +447,7 @@ func BenchmarkPin(b *testing.B) {
 			for i := range questions {
 				questions[i] = fmt.Appendf(nil, "POST /pins/%s?name=item-%d HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer admin\r\nContent-Length: 0\r\n\r\n", testCID(fmt.Sprint(i)), i)
 			}
+
 			var left atomic.Int64
 			left.Store(int64(b.N))
 			var running sync.WaitGroup
@@ -438,6 +460,7 @@ func BenchmarkPin(b *testing.B) {
 					}
 				})
 			}
+
 			running.Wait()
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "pins/s")
 		})
@@ -451,6 +474,7 @@ func pinAway(addr string, questions [][]byte, left *atomic.Int64) error {
 		return err
 	}
 	defer conn.Close()
+
 	buf := make([]byte, 8192)
 	for {
 		i := left.Add(-1)
@@ -460,6 +484,7 @@ func pinAway(addr string, questions [][]byte, left *atomic.Int64) error {
 		if _, err := conn.Write(questions[int(i)%len(questions)]); err != nil {
 			return err
 		}
+
 		n, err := conn.Read(buf)
 		if err != nil {
 			return err

@@ -30,10 +30,12 @@ func TestTokensThroughTheClient(t *testing.T) {
 	if made, err := c.AddToken(ctx, api.Token{Scopes: []string{"gc"}, Peer: testPeer("bob").String()}, ""); err != nil || made.Text != "" {
 		t.Errorf("a peer's: %v, %v", made, err)
 	}
+
 	all, err := c.Tokens(ctx)
 	if err != nil || len(all) != 2 || all[0].ID != made.ID || strings.Contains(fmt.Sprint(all), made.Text) {
 		t.Errorf("%v, %v", all, err)
 	}
+
 	s.mu.Lock()
 	s.tokens[0].Expires = time.Now().Add(-time.Second)
 	s.mu.Unlock()
@@ -66,12 +68,14 @@ func TestInvalidTokenRequests(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.Header.Set("Content-Type", "application/json")
 		r.Header.Set("Authorization", "Bearer admin")
 		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var p api.Problem
 		err = json.NewDecoder(resp.Body).Decode(&p)
 		resp.Body.Close()
@@ -82,6 +86,7 @@ func TestInvalidTokenRequests(t *testing.T) {
 			t.Errorf("%.60s: %d %q, want %q", body, resp.StatusCode, p.Message, says)
 		}
 	}
+
 	if s.count() != 0 {
 		t.Error("something was made")
 	}

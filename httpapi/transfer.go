@@ -25,6 +25,7 @@ func (s *Server) export(c *call) error {
 	if err == nil {
 		err = write(api.ExportEnd{Pins: &end.Pins, Digest: hex.EncodeToString(end.Digest[:]), Signature: signature})
 	}
+
 	st.end(err)
 	return err
 }
@@ -38,6 +39,7 @@ func (s *Server) importPins(c *call) error {
 		c.w.Header().Set("Connection", "close") // the connection cannot be used again, because the body was not read to its end
 		return err
 	}
+
 	out.Source, out.Signed = "ipfs-cluster", r.signed
 	if r.fromPinfold {
 		out.Source, out.By, out.Member = "pinfold", r.export.By.String(), c.daemon.IsMember(r.export.By)
@@ -70,6 +72,7 @@ func (r *importReader) lines() iter.Seq2[pinset.ImportLine, error] {
 				}
 			}
 		}
+
 		r.line++
 		switch err := r.in.Err(); {
 		case errors.Is(err, bufio.ErrTooLong):
@@ -105,6 +108,7 @@ func (r *importReader) read(text []byte) (l pinset.ImportLine, hasResult bool) {
 	default:
 		return r.pin(text), true
 	}
+
 	if err != nil {
 		return r.invalidLine(text, err), true
 	}
@@ -150,12 +154,14 @@ func (r *importReader) end(text []byte) error {
 	if r.broken {
 		return nil // the caller already has the error
 	}
+
 	want := r.export
 	want.Pins = *o.Pins
 	digest, err := hex.DecodeString(o.Digest)
 	if err != nil || len(digest) != len(want.Digest) {
 		return pinset.Invalid("digest %q: want %d bytes in hex", o.Digest, len(want.Digest))
 	}
+
 	copy(want.Digest[:], digest)
 	if err := want.Verify(want.End(), o.Signature); err != nil {
 		return err
@@ -163,6 +169,7 @@ func (r *importReader) end(text []byte) error {
 	if n, sum := r.digest.Sum(); n != want.Pins || sum != want.Digest {
 		return pinset.Invalid("the export was changed after it was signed (%d pins now, %d pins then)", n, want.Pins)
 	}
+
 	r.signed = true
 	return nil
 }

@@ -26,6 +26,7 @@ func exported(t *testing.T, s *served, c *client.Client) []string {
 		}
 		s.pins[p.Key()] = p
 	}
+
 	var lines []string
 	for line, err := range c.Export(t.Context()) {
 		if err != nil {
@@ -33,6 +34,7 @@ func exported(t *testing.T, s *served, c *client.Client) []string {
 		}
 		lines = append(lines, string(line))
 	}
+
 	if len(lines) != 7 {
 		t.Fatalf("%d lines: %q", len(lines), lines)
 	}
@@ -51,6 +53,7 @@ func TestImportVerifiesExport(t *testing.T) {
 		}
 		return out
 	}
+
 	for _, tc := range []struct {
 		name  string
 		lines []string
@@ -75,10 +78,12 @@ func TestImportVerifiesExport(t *testing.T) {
 			t.Errorf("%s: %v", tc.name, err)
 			continue
 		}
+
 		got := ""
 		if out.Bad > 0 {
 			got = fmt.Sprintf("%d: %s", out.BadLines[0].Line, out.BadLines[0].Error)
 		}
+
 		at, part, _ := strings.Cut(tc.bad, ": ")
 		if len(s.imported) != tc.good || (tc.bad == "") != (out.Bad == 0) || !strings.HasPrefix(got, at) || !strings.Contains(got, part) {
 			t.Errorf("%s: %d pins, %q, want %d and %q", tc.name, len(s.imported), got, tc.good, tc.bad)
@@ -86,6 +91,7 @@ func TestImportVerifiesExport(t *testing.T) {
 		if out.Signed != (tc.bad == "" || tc.name == "something follows") || tc.bad == "" && (out.Source != "pinfold" || !out.Member || out.By != s.key.ID().String()) {
 			t.Errorf("%s: %+v", tc.name, out)
 		}
+
 		for _, p := range s.imported {
 			if was, same := s.pins[p.Key()]; tc.bad == "" && (!same || p.Name != was.Name || p.Owner != was.Owner || p.Metadata["k"] != was.Metadata["k"] || p.Size != was.Size) {
 				t.Errorf("%s: %+v, was %+v", tc.name, p, was)
@@ -118,11 +124,13 @@ func TestImportReportsInvalidLines(t *testing.T) {
 			t.Errorf("%s: %+v, %v, %d imported", tc.name, out, err, len(s.imported))
 		}
 	}
+
 	many := bytes.Repeat([]byte("x\n"), 500)
 	out, err := client.New(s.socket, "").Import(t.Context(), bytes.NewReader(many), pinset.ImportOptions{DryRun: true})
 	if err != nil || out.Bad != 500 || len(out.BadLines) != pinset.MaxBadLines || !out.DryRun {
 		t.Errorf("many wrong lines: %d, %d named, %v", out.Bad, len(out.BadLines), err)
 	}
+
 	long := strings.NewReader("\n" + strings.Repeat("x", maxLine+1))
 	if _, err := client.New(s.socket, "").Import(t.Context(), long, pinset.ImportOptions{}); pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(err.Error(), "line 2 is longer than 1 MB") {
 		t.Errorf("a line that is too long: %v", err)

@@ -29,29 +29,35 @@ func TestTunnelToAMember(t *testing.T) {
 		far <- end
 		return near, nil
 	}
+
 	for _, listener := range []*client.Client{client.New(s.socket, ""), client.New(s.tcp, "admin")} {
 		line, err := listener.Tunnel(t.Context(), testPeer("bob"))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		bob := <-far
 		go func() { _, _ = io.WriteString(line, "POST / HTTP/1.1\r\n") }()
 		got := make([]byte, 17)
 		if _, err := io.ReadFull(bob, got); err != nil || string(got) != "POST / HTTP/1.1\r\n" {
 			t.Errorf("there: %q, %v", got, err)
 		}
+
 		go func() { _, _ = io.WriteString(bob, "HTTP/1.1 200 OK\r\n") }()
 		if _, err := io.ReadFull(line, got); err != nil || string(got) != "HTTP/1.1 200 OK\r\n" {
 			t.Errorf("here: %q, %v", got, err)
 		}
+
 		_ = bob.Close()
 		if _, err := line.Read(got); err == nil {
 			t.Error("the far end closed, and the line goes on")
 		}
+
 		_ = line.Close()
 		if line, err = listener.Tunnel(t.Context(), testPeer("bob")); err != nil {
 			t.Fatal(err)
 		}
+
 		bob = <-far
 		_ = line.Close()
 		if _, err := bob.Read(got); err == nil {
@@ -61,6 +67,7 @@ func TestTunnelToAMember(t *testing.T) {
 			t.Errorf("a member that is away: %v", err)
 		}
 	}
+
 	if _, err := client.New(s.tcp, "reader").Tunnel(t.Context(), testPeer("bob")); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("with scope read: %v", err)
 	}

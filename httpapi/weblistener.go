@@ -40,6 +40,7 @@ func (s *Server) ListenWeb(config *tls.Config, addrs ...string) error {
 	if w.stop != nil {
 		w.stop()
 	}
+
 	w.mu.Lock()
 	old := w.open
 	w.open, w.stop = next, nil

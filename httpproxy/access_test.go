@@ -35,12 +35,14 @@ func TestWebPagesAreRefused(t *testing.T) {
 						case ok(origin) && ok(referer) && (agent != browser || origin != "" || referer != ""):
 							continue // it may, which other tests look at
 						}
+
 						r := httptest.NewRequest(method, "http://127.0.0.1:9095/api/v0/"+path+"?arg=x", nil)
 						for name, v := range map[string]string{"Origin": origin, "Referer": referer, "User-Agent": agent} {
 							if v != "" {
 								r.Header.Set(name, strings.TrimSuffix(v, "/")+map[string]string{"Referer": "/page"}[name])
 							}
 						}
+
 						w := httptest.NewRecorder()
 						h.ServeHTTP(w, r)
 						asked++
@@ -52,6 +54,7 @@ func TestWebPagesAreRefused(t *testing.T) {
 			}
 		}
 	}
+
 	if asked < 20000 {
 		t.Errorf("only %d requests", asked)
 	}

@@ -30,6 +30,7 @@ func (c *call) add() error {
 	if c.has("to-files") && !c.grant.Has(pinset.ScopeFiles) {
 		return pinset.Forbidden("add --to-files needs scope %s", pinset.ScopeFiles)
 	}
+
 	opts := pinset.AddOptions{Wrap: c.flag("wrap-with-directory", false), Progress: c.flag("progress", false), Name: c.options["pin-name"], Unnamed: true, RenameExisting: true, NamePrefix: c.grant.NamePrefix}
 	if c.s.deps.Kubo != nil && !(pins && c.flag(splitOption, false)) {
 		if c.flag("nocopy", false) && !c.grant.Has(pinset.ScopeAdmin) {
@@ -41,6 +42,7 @@ func (c *call) add() error {
 			}
 			return c.pinMFS() // the response ends only when this handler returns, so the client also waits for the new pin of the MFS
 		}
+
 		opts.Kubo = c.query()
 		for _, name := range []string{"pin-name", "silent", "cid-base", "upgrade-cidv0-in-output", "timeout"} {
 			delete(opts.Kubo, name)
@@ -65,17 +67,20 @@ func (c *call) embeddedAddOptions(o *pinset.AddOptions) error {
 			return errorf("%s and to-files options are not compatible", other)
 		}
 	}
+
 	if _, err := chunk.FromString(strings.NewReader(""), c.options["chunker"]); err != nil {
 		return err
 	}
 	if c.has("pin-name") && !c.flag("pin", true) {
 		return errorf("pin-name option requires pin to be set")
 	}
+
 	o.CIDVersion, o.Chunker, o.OnlyHash, o.NoPin = int(c.number("cid-version", 0)), c.options["chunker"], c.flag("only-hash", false), !c.flag("pin", true)
 	if c.has("raw-leaves") {
 		rawLeaves := c.flag("raw-leaves", false)
 		o.RawLeaves = &rawLeaves
 	}
+
 	o.NodeDefaults = true
 	o.Given.CIDVersion, o.Given.Hash, o.Given.Trickle = c.has("cid-version"), c.has("hash"), c.has("trickle")
 	return parseLayout(c.options, o)
@@ -91,11 +96,13 @@ func parseLayout(opts options, o *pinset.AddOptions) error {
 	if hash == "" {
 		hash = "sha2-256"
 	}
+
 	code, ok := multihash.Names[hash]
 	_, versioned := opts["cid-version"]
 	if !ok {
 		return fmt.Errorf("unrecognized hash function: %q", hash)
 	}
+
 	l.Hash = code
 	if code != multihash.SHA2_256 && o.CIDVersion == 0 {
 		if versioned {
@@ -103,11 +110,13 @@ func parseLayout(opts options, o *pinset.AddOptions) error {
 		}
 		o.CIDVersion = 1
 	}
+
 	l.Trickle = has("trickle")
 	l.FileLinks, l.DirectoryLinks, l.Fanout = number("max-file-links"), number("max-directory-links"), number("max-hamt-fanout")
 	if l.FileLinks < 0 || l.FileLinks == 1 { // a tree whose nodes have only one link would never end
 		return fmt.Errorf("max-file-links %d: want at least 2", l.FileLinks)
 	}
+
 	l.NoEmptyDirs = !opts.flag("empty-dirs", true)
 	if has("inline") {
 		l.Inline = int(opts.number("inline-limit", 32))
@@ -115,12 +124,14 @@ func parseLayout(opts options, o *pinset.AddOptions) error {
 			return fmt.Errorf("inline-limit %d exceeds maximum allowed size of %d bytes", l.Inline, verifcid.DefaultMaxIdentityDigestSize)
 		}
 	}
+
 	l.Mode = os.FileMode(number("mode"))
 	if secs := number("mtime"); secs != 0 {
 		l.Mtime = time.Unix(int64(secs), int64(number("mtime-nsecs")))
 	} else if number("mtime-nsecs") != 0 {
 		return errors.New(`option "mtime-nsecs" requires "mtime" to be provided as well`)
 	}
+
 	l.KeepMode, l.KeepMtime = has("preserve-mode"), has("preserve-mtime")
 	if l.KeepMode || l.KeepMtime || l.Mode != 0 || !l.Mtime.IsZero() { // such files need UnixFS nodes, because a raw block cannot store the mode and the modification time
 		if o.RawLeaves != nil && *o.RawLeaves {
@@ -138,6 +149,7 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 	if err != nil {
 		return err
 	}
+
 	uploaded := httpserver.NewUpload(dir, &opts)
 	out, silent, roots := c.newStream(), c.flag("silent", false), 0
 	var incomplete []cid.Cid // CIDs of new pins that could still lack copies
@@ -162,12 +174,14 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 			return out.end(err)
 		}
 	}
+
 	c.body.drainInBackground()
 	if c.has("to-files") {
 		if err := c.pinMFS(); err != nil {
 			return out.end(err)
 		}
 	}
+
 	for _, k := range incomplete {
 		if err := c.wait(c.ctx, k, level, nil); err != nil {
 			return out.end(err)

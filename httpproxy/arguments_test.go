@@ -34,29 +34,34 @@ func TestAllArgumentsAndOptionsAreUsed(t *testing.T) {
 		if r := ask(t, p.api, request{path: "pin/add?name=both&arg=" + a + "&arg=" + b}); r.status != 200 || !strings.Contains(r.body, a) || !strings.Contains(r.body, b) {
 			t.Fatalf("two arguments: %d %s", r.status, r.body)
 		}
+
 		for _, k := range []string{a, b} {
 			if r := ask(t, p.api, request{path: "pin/ls?names=true&type=recursive&arg=" + k}); r.status != 200 || !strings.Contains(r.body, `"Name":"both"`) {
 				t.Errorf("%s: %d %s", k, r.status, r.body)
 			}
 		}
+
 		direct := bring(t, p, "three")
 		for range 2 { // again: it stays direct
 			if r := ask(t, p.api, request{path: "pin/add?recursive=false&arg=" + direct}); r.status != 200 {
 				t.Errorf("direct: %d %s", r.status, r.body)
 			}
 		}
+
 		if r := ask(t, p.api, request{path: "pin/ls?type=direct"}); !strings.Contains(r.body, direct) || strings.Contains(r.body, a) {
 			t.Errorf("the direct ones: %s", r.body)
 		}
 		if r := ask(t, p.api, request{path: "pin/ls?type=recursive"}); strings.Contains(r.body, direct) || !strings.Contains(r.body, a) || !strings.Contains(r.body, b) {
 			t.Errorf("the recursive ones: %s", r.body)
 		}
+
 		for _, options := range []string{"only-hash=true&progress=false", "stream-channels=true&w=false&n=true"} { // java-ipfs-http-client sends short names
 			r := ask(t, p.api, request{path: "add?" + options, files: []file{{"f", "only its hash", false}}})
 			if r.status != 200 || strings.Count(r.body, "\n") != 1 || strings.Contains(r.body, "Message") {
 				t.Errorf("%s: %d %s", options, r.status, r.body)
 			}
 		}
+
 		if r := ask(t, p.api, request{path: "pin/rm?r=false&arg=" + a}); !strings.Contains(r.body, "pinned recursively") {
 			t.Errorf("recursive=false: %d %s", r.status, r.body)
 		}
@@ -79,6 +84,7 @@ func TestWebPagesCannotUnpin(t *testing.T) {
 	if r := ask(t, p.api, request{path: "pin/add?arg=" + k}); r.status != 200 {
 		t.Fatal(r.body)
 	}
+
 	for _, path := range []string{"pin/rm?arg=" + k, "repo/gc", "pin/update?arg=" + k + "&arg=" + emptied} {
 		for _, tc := range []struct {
 			method, origin string
@@ -94,6 +100,7 @@ func TestWebPagesCannotUnpin(t *testing.T) {
 			}
 		}
 	}
+
 	if r := ask(t, p.api, request{path: "pin/ls?arg=" + k}); r.status != 200 {
 		t.Errorf("unpinned: %s", r.body)
 	}
@@ -110,6 +117,7 @@ func TestTimeoutOption(t *testing.T) {
 				}
 			}
 		}
+
 		if r := ask(t, p.api, request{path: "pin/add?timeout=soon&arg=" + world}); r.status != 400 {
 			t.Errorf("no duration: %d %s", r.status, r.body)
 		}
@@ -131,6 +139,7 @@ func TestPinningAgainChangesOnlyTheName(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	full := pinset.Pin{Name: "first", Metadata: map[string]string{"a": "b"}, Replication: pinset.Replication{Min: 1, Max: 1}, ExpireAt: time.Now().Add(time.Hour).UTC().Truncate(time.Second)}
 	put(full)
 	for _, name := range []string{"second", ""} {
@@ -142,6 +151,7 @@ func TestPinningAgainChangesOnlyTheName(t *testing.T) {
 			t.Errorf("pinned here as %q: %+v", name, got)
 		}
 	}
+
 	put(pinset.Pin{Name: "third"})
 	if got := statusOf(t, p, k.String()).Pins[0]; got.Name != "third" || len(got.Metadata) > 0 || got.Replication != (pinset.Replication{}) || !got.ExpireAt.IsZero() {
 		t.Errorf("pinned by the REST API: %+v", got)

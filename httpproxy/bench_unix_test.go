@@ -54,6 +54,7 @@ func compareAdds(b *testing.B, p *peer) {
 	if err := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0); err != nil { // the peak counts from here
 		b.Log(err)
 	}
+
 	for b.Loop() {
 		for k, round := 0, len(turns[0]); k < 2; k++ {
 			i := (k + round) % 2
@@ -67,6 +68,7 @@ func compareAdds(b *testing.B, p *peer) {
 			}
 		}
 	}
+
 	clock := func(i int) float64 { return median(turns[i], func(t turn) float64 { return t.clock }) }
 	worked := func(i int) float64 { return median(turns[i], turn.worked) }
 	for i, name := range []string{"direct-", "proxy-"} {
@@ -74,6 +76,7 @@ func compareAdds(b *testing.B, p *peer) {
 		b.ReportMetric(worked(i), name+"processor-s")
 		b.ReportMetric(median(turns[i], func(t turn) float64 { return t.here }), name+"here-s")
 	}
+
 	b.ReportMetric(100*clock(0)/clock(1), "%-of-direct")
 	b.ReportMetric(100*worked(0)/worked(1), "%-of-direct-by-processor")
 	b.ReportMetric(100*first, "%-sent-at-first-line")
@@ -102,10 +105,12 @@ func addOnce(b *testing.B, base string, size int64, seed uint64) (time.Duration,
 		fmt.Fprint(out, "\r\n--b--\r\n")
 		out.CloseWithError(err)
 	}()
+
 	r, err := http.NewRequestWithContext(b.Context(), http.MethodPost, base+"/api/v0/add?progress=true", in)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
 	start := time.Now()
 	resp, err := http.DefaultClient.Do(r)
@@ -113,15 +118,18 @@ func addOnce(b *testing.B, base string, size int64, seed uint64) (time.Duration,
 		b.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	lines := bufio.NewReader(resp.Body)
 	if _, err := lines.ReadString('\n'); err != nil {
 		b.Fatal(err)
 	}
+
 	firsts := float64(sent.Load()) / float64(size)
 	raw, err := io.ReadAll(lines)
 	if err != nil || !strings.Contains(string(raw), `"Hash"`) {
 		b.Fatalf("%v %s", err, resp.Trailer)
 	}
+
 	unix.Sync()
 	return time.Since(start), firsts
 }
@@ -168,17 +176,20 @@ func processor(b *testing.B) (here, kubos float64) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	for _, path := range stats {
 		raw, err := os.ReadFile(path)
 		if err != nil {
 			continue // it has ended
 		}
+
 		_, rest, _ := strings.Cut(string(raw), ") ") // after the name: state, parent, ...
 		f := strings.Fields(rest)
 		id, self := filepath.Base(filepath.Dir(path)), strconv.Itoa(os.Getpid())
 		if len(f) < 13 {
 			continue
 		}
+
 		sum := 0.0
 		for _, ticks := range f[11:13] {
 			n, err := strconv.ParseFloat(ticks, 64)
@@ -187,6 +198,7 @@ func processor(b *testing.B) (here, kubos float64) {
 			}
 			sum += n / 100
 		}
+
 		switch self {
 		case id:
 			here = sum
@@ -204,6 +216,7 @@ func resident(b *testing.B, what string) float64 {
 	if err != nil {
 		return 0
 	}
+
 	for line := range strings.Lines(string(raw)) {
 		if rest, ok := strings.CutPrefix(line, what+":"); ok {
 			kib, err := strconv.ParseFloat(strings.Fields(rest)[0], 64)
@@ -234,11 +247,13 @@ func BenchmarkForwarded(b *testing.B) {
 			took[i] = append(took[i], time.Since(start))
 		}
 	}
+
 	var median [2]float64
 	for i := range took {
 		slices.Sort(took[i])
 		median[i] = took[i][len(took[i])/2].Seconds() * 1000
 	}
+
 	b.ReportMetric(median[0], "direct-ms")
 	b.ReportMetric(median[1], "proxy-ms")
 	b.ReportMetric(median[1]-median[0], "added-ms")
@@ -251,6 +266,7 @@ func BenchmarkPinLs(b *testing.B) {
 	if v, err := strconv.Atoi(os.Getenv("PROXY_BENCH_PINS")); err == nil {
 		n = v
 	}
+
 	const batch = 2000
 	for at := 0; at < n; at += batch {
 		var all []file
@@ -261,6 +277,7 @@ func BenchmarkPinLs(b *testing.B) {
 			b.Fatal(r.status, r.trailer)
 		}
 	}
+
 	var first time.Duration
 	lines := 0
 	for b.Loop() {
@@ -269,6 +286,7 @@ func BenchmarkPinLs(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		in := bufio.NewScanner(r.Body)
 		for got := 0; in.Scan(); got++ {
 			if got == 0 {
@@ -278,6 +296,7 @@ func BenchmarkPinLs(b *testing.B) {
 		}
 		r.Body.Close()
 	}
+
 	b.ReportMetric(float64(lines)/b.Elapsed().Seconds(), "pins/s")
 	b.ReportMetric(float64(lines)/float64(b.N), "pins")
 	b.ReportMetric(float64(first.Milliseconds()), "first-ms")

@@ -95,6 +95,7 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 	if origin := c.request.Header.Get("Origin"); rules.AllowsOrigin(origin) {
 		c.header().Set("Access-Control-Allow-Origin", origin)
 	}
+
 	pathArgs, err := c.findCommand()
 	if err != nil {
 		return err
@@ -116,6 +117,7 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 		if failed != nil {
 			return failed
 		}
+
 		run := c.s.quotas.start(c.grant.Owner, cid.Undef, left)
 		pins := c.cmd.name == "add" && c.flag("pin", true) // the other commands pin nothing
 		defer func() { c.s.quotas.end(run, err == nil && pins, true) }()
@@ -134,6 +136,7 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 			return err
 		}
 		defer cancel()
+
 		if c.s.deps.Kubo == nil && c.flag("offline", false) {
 			c.ctx = c.s.deps.Embedded.Offline(c.ctx)
 		}
@@ -144,6 +147,7 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 			return err
 		}
 	}
+
 	c.noteRead()
 	return c.cmd.run(c)
 }
@@ -168,6 +172,7 @@ func (c *call) findCommand() (pathArgs []string, err error) {
 	if strings.HasSuffix(c.request.URL.Path, "/") {
 		clean += "/"
 	}
+
 	name, ok := strings.CutPrefix(clean, prefix)
 	if !ok {
 		return nil, errNotFound
@@ -180,6 +185,7 @@ func (c *call) findCommand() (pathArgs []string, err error) {
 			return []string{name[i+1:]}, nil
 		}
 	}
+
 	c.cmd = c.s.unlisted(name) // a newer Kubo may know the command, so an admin can still try it
 	c.cmd.unknown = true
 	return nil, nil
@@ -197,11 +203,13 @@ func (c *call) authorise(rules httpserver.Rules) error {
 	case err == nil && rules.IsLocal(c.request):
 		c.grant = httpserver.Grant{User: "a request without a token", Scopes: c.s.cfg.Anonymous}
 	}
+
 	if err == nil && c.grant.Link {
 		if err := c.useLinkCommand(); err != nil {
 			return err
 		}
 	}
+
 	switch {
 	case err != nil && c.grant.Link:
 		return err
@@ -219,6 +227,7 @@ func (c *call) authorise(rules httpserver.Rules) error {
 	case c.cmd.unlisted && c.s.deps.Kubo == nil: // only Kubo supports this command, so a token with scope admin would not help
 		return c.needsKubo()
 	}
+
 	hint := newTokenCommand(c.cmd.scope)
 	if c.cmd.scope == pinset.ScopeAdmin {
 		hint = adminTokenHint
@@ -254,6 +263,7 @@ func (c *call) checkLoop() error {
 			passed = append(passed, strings.TrimSpace(id))
 		}
 	}
+
 	switch {
 	case c.s.cfg.Cluster != "" && slices.Contains(passed, c.s.cfg.Cluster):
 		return &httpserver.StatusError{Status: http.StatusLoopDetected, Err: pinset.Errorf(pinset.KindConflict,
@@ -261,6 +271,7 @@ func (c *call) checkLoop() error {
 	case len(passed) >= maxClusters:
 		return &httpserver.StatusError{Status: http.StatusLoopDetected, Err: pinset.Errorf(pinset.KindConflict, "%d clusters have already forwarded this request, but at most %d may do so", len(passed), maxClusters)}
 	}
+
 	c.ctx = kuborpc.WithPath(c.ctx, passed)
 	return nil
 }

@@ -46,6 +46,7 @@ func (c *call) cidFormat() error {
 			return err
 		}
 	}
+
 	name := c.options["b"]
 	switch {
 	case f.version == "0" && f.codec != 0 && f.codec != mc.DagPb:
@@ -57,6 +58,7 @@ func (c *call) cidFormat() error {
 	case f.version != "" && f.version != "0" && f.version != "1":
 		return fmt.Errorf("invalid cid version: %q", f.version)
 	}
+
 	if name != "" {
 		e, err := multibase.EncoderByName(name)
 		if err != nil {
@@ -76,6 +78,7 @@ func (c *call) formatCIDs(f cidForm) error {
 		if errors.As(err, &bad) {
 			return out.end(err)
 		}
+
 		m.Formatted = text
 		if err != nil {
 			m.Formatted, m.ErrorMsg = "", err.Error()
@@ -95,6 +98,7 @@ func (f cidForm) apply(text string) (string, error) {
 	if f.codec != 0 && uint64(f.codec) != k.Type() {
 		k = cid.NewCidV1(uint64(f.codec), k.Hash())
 	}
+
 	switch {
 	case f.version == "1":
 		k = pinset.V1(k)
@@ -105,6 +109,7 @@ func (f cidForm) apply(text string) (string, error) {
 	case f.version == "0":
 		k = cid.NewCidV0(k.Hash())
 	}
+
 	base := f.base
 	if base == -1 {
 		base = multibase.Base58BTC
@@ -149,15 +154,18 @@ func (c *call) cidInspect() error {
 		}
 		return c.writeJSON(m)
 	}
+
 	h, err := multihash.Decode(k.Hash())
 	if err != nil {
 		m.ErrorMsg = fmt.Sprintf("failed to decode multihash: %s", err)
 		return c.writeJSON(m)
 	}
+
 	base := multibase.Encoding(multibase.Base58BTC)
 	if m.Version = int(k.Version()); m.Version == 1 {
 		base, _ = cid.ExtractEncoding(m.Cid) // cannot fail, because the CID is valid
 	}
+
 	m.Multibase.Prefix, m.Multibase.Name = string(rune(base)), multibase.EncodingToStr[base]
 	m.Multicodec.Code, m.Multicodec.Name = k.Type(), nameOrUnknown(mc.Code(k.Type()).String())
 	m.Multihash.Code, m.Multihash.Name = h.Code, nameOrUnknown(multihash.Codes[h.Code])
@@ -165,10 +173,12 @@ func (c *call) cidInspect() error {
 	if k.Type() == cid.DagProtobuf && h.Code == multihash.SHA2_256 && h.Length == 32 {
 		m.CidV0 = cid.NewCidV0(k.Hash()).String()
 	}
+
 	base = multibase.Base32
 	if k.Type() == cid.Libp2pKey {
 		base = multibase.Base36
 	}
+
 	m.CidV1, err = pinset.V1(k).StringOfBase(base)
 	if err != nil {
 		return err
@@ -243,6 +253,7 @@ func (c *call) multibase() error {
 		}
 		data = []byte(e.Encode(data))
 	}
+
 	_, err = c.startBytes("text/plain", -1).Write(data)
 	return err
 }
@@ -252,6 +263,7 @@ func (c *call) multibaseInput() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for f, err := range uploadedFiles(dir) {
 		if err != nil {
 			return nil, err

@@ -68,6 +68,7 @@ func sameCommandLine(t *testing.T, behind *kubotest.Daemon, all []invocation) {
 	} else {
 		ref = kubotest.Start(t)
 	}
+
 	p := startPeer(t, behind)
 	ask(t, url(t, ref), request{path: "pin/rm?arg=" + emptied}) // a new repository pins it
 	dir := t.TempDir()
@@ -77,6 +78,7 @@ func sameCommandLine(t *testing.T, behind *kubotest.Daemon, all []invocation) {
 			t.Fatal(err)
 		}
 	}
+
 	run := func(api string, in invocation) (code int, stdout, stderr string) {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
@@ -90,6 +92,7 @@ func sameCommandLine(t *testing.T, behind *kubotest.Daemon, all []invocation) {
 		}
 		return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 	}
+
 	at := "/ip4/127.0.0.1/tcp/" + p.api[strings.LastIndexByte(p.api, ':')+1:]
 	for i, in := range all {
 		t.Run(fmt.Sprintf("%02d %s", i, in.args), func(t *testing.T) {
@@ -126,6 +129,7 @@ func invocations() []invocation {
 		}
 		return out
 	}
+
 	loose := func(args ...string) (out []invocation) {
 		for _, in := range do(args...) {
 			in.loose = true
@@ -133,6 +137,7 @@ func invocations() []invocation {
 		}
 		return out
 	}
+
 	return slices.Concat(
 		loose("version", "version --all", "id", "id -f <id>", "repo stat", "repo stat --size-only", "swarm peers", "swarm addrs local", "stats repo", "bitswap stat"),
 		do("add a.txt", "add -q a.txt", "add -Q -r d", "add -r d", "add -r -H d", "add -w a.txt", "add -n a.txt", "add --cid-version=1 -r d", "add --pin=false big", "add --pin-name=called big",

@@ -29,6 +29,7 @@ func startClusterWith(t *testing.T, set [][]string) []*peer {
 		}
 		peers = append(peers, joinPeer(t, inv.Text, append([]string{fmt.Sprint("name=p", i+1)}, set[i]...)...))
 	}
+
 	for _, p := range peers {
 		kubotest.Eventually(t, patience, "all are members", func() error {
 			if r := ask(t, p.api, request{path: "id"}); !strings.Contains(r.body, fmt.Sprintf(`"Peers":%d`, n)) {
@@ -53,6 +54,7 @@ func TestPinAddWaitsForMinimumCopies(t *testing.T) {
 	if r := ask(t, peers[0].api, request{path: "pin/ls?arg=" + k}); r.status != 200 {
 		t.Errorf("after add: %s", r.body)
 	}
+
 	for _, p := range peers[1:] { // the pin itself is on its way to them
 		kubotest.Eventually(t, patience, "the others list it", func() error {
 			if r := ask(t, p.api, request{path: "pin/ls?arg=" + k}); r.status != 200 {
@@ -61,6 +63,7 @@ func TestPinAddWaitsForMinimumCopies(t *testing.T) {
 			return nil
 		})
 	}
+
 	held := 0
 	for _, p := range peers {
 		if r := ask(t, p.api, request{path: "repo/gc"}); r.status != 200 {
@@ -74,6 +77,7 @@ func TestPinAddWaitsForMinimumCopies(t *testing.T) {
 			held++
 		}
 	}
+
 	if held < 2 {
 		t.Errorf("%d members hold it, want the minimum of 2", held)
 	}
@@ -82,6 +86,7 @@ func TestPinAddWaitsForMinimumCopies(t *testing.T) {
 	if !strings.Contains(r.body+r.trailer, why) || strings.Contains(r.body, world) {
 		t.Errorf("data that nobody has: %d %q %q", r.status, r.body, r.trailer)
 	}
+
 	for _, p := range peers {
 		for _, path := range []string{"pin/ls?arg=" + world, "pin/ls?type=recursive"} {
 			if r := ask(t, p.api, request{path: path}); r.status == 200 && strings.Contains(r.body, world) {
@@ -89,6 +94,7 @@ func TestPinAddWaitsForMinimumCopies(t *testing.T) {
 			}
 		}
 	}
+
 	if r := ask(t, peers[2].api, request{path: "pin/add?pinfold-wait=accepted&arg=" + world}); r.status != 200 {
 		t.Errorf("accepted: %d %s", r.status, r.body)
 	}

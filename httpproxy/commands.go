@@ -140,6 +140,7 @@ func (s *Server) commandTable() map[string]*command {
 	for _, c := range clusterCommands() {
 		out[c.name] = &c
 	}
+
 	for _, c := range slices.Concat(nodeCommands(), kuboCommands()) {
 		if readsData(c.name) {
 			c.own = c.run

@@ -43,6 +43,7 @@ func TestGuideListsWhatTheEmbeddedNodeDoesNotOffer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, table, _ := strings.Cut(string(guide), "| not offered |")
 	table, _, _ = strings.Cut(table, "\n\n")
 	var listed []string
@@ -52,6 +53,7 @@ func TestGuideListsWhatTheEmbeddedNodeDoesNotOffer(t *testing.T) {
 			listed = append(listed, m[1])
 		}
 	}
+
 	commands := append(strings.Split(strings.TrimSpace(kubotest.Start(t).Run("commands")), "\n")[1:], "ipfs add --nocopy")
 	within := func(command, group string) bool { return strings.HasPrefix(command+" ", "ipfs "+group+" ") }
 	notInRPC := []string{"commands completion", "config edit", "daemon", "diag datastore", "files chroot", "init", "key export", "key rotate", "repo migrate", "update"}
@@ -66,6 +68,7 @@ func TestGuideListsWhatTheEmbeddedNodeDoesNotOffer(t *testing.T) {
 		if option != "" {
 			q.files = tree()
 		}
+
 		r := ask(t, p.api, q)
 		covers := func(group string) bool { return within(command, group) }
 		switch missing := strings.Contains(r.body, "not available with"); {
@@ -77,6 +80,7 @@ func TestGuideListsWhatTheEmbeddedNodeDoesNotOffer(t *testing.T) {
 			unused = slices.DeleteFunc(unused, covers)
 		}
 	}
+
 	if len(unused) > 0 && os.Getenv(kubotest.BinaryVariable) == "" {
 		t.Errorf("the guide lists %q, which Kubo does not have", unused)
 	}
@@ -104,6 +108,7 @@ func TestOnlyAdminsSeeTheArgumentsOfOtherClients(t *testing.T) {
 	if r := ask(t, p.api, request{path: "diag/cmds"}); !strings.Contains(r.body, "pin/remote/service/add") || strings.Contains(r.body, "the-secret") {
 		t.Errorf("without a token: %d %s", r.status, cut(r.body))
 	}
+
 	admin := adminHeader(t, p)
 	if r := ask(t, p.api, request{path: "diag/cmds", header: admin}); !strings.Contains(r.body, "the-secret") {
 		t.Errorf("admin: %d %s", r.status, cut(r.body))
@@ -122,6 +127,7 @@ func TestWebUI(t *testing.T) {
 				t.Errorf("redirects to %s, but Kubo to %s", got, want)
 			}
 		}
+
 		ui := "/ipfs/" + added(t, p, "wrap-with-directory=true", file{"index.html", "<p>start", false}, file{"main.js", "run()", false})
 		other := added(t, p, "", file{"f", "<p>another page", false})
 		httpproxy.SetWebUI(t, ui)
@@ -150,15 +156,18 @@ func TestWebUI(t *testing.T) {
 				t.Errorf("%s %v: %d %s, want %d %s", tc.path, tc.header, r.status, got, tc.status, tc.says)
 			}
 		}
+
 		desktop := header{"User-Agent": "ipfs-desktop/0.47.0 (Electron 38.0.0)", "Sec-Fetch-Site": "cross-site"}
 		if r := ask(t, p.api, request{path: "id", header: desktop}); r.status != 200 {
 			t.Errorf("IPFS Desktop: %d %s", r.status, r.body)
 		}
+
 		desktop["Origin"] = "https://site.example"
 		if r := ask(t, p.api, request{path: "id", header: desktop}); r.status != 403 {
 			t.Errorf("a page that claims to be IPFS Desktop: %d %s", r.status, r.body)
 		}
 	}
+
 	t.Run("embedded", func(t *testing.T) { over(t, nil) })
 	t.Run("kubo", func(t *testing.T) { over(t, kubotest.Start(t)) })
 }

@@ -36,11 +36,13 @@ func (c *call) valueAt(arg string) (v value, err error) {
 	if err != nil {
 		return v, err
 	}
+
 	segments := strings.Split(strings.Trim(path, "/"), "/")[1:]
 	root, err := cid.Decode(segments[0])
 	if err != nil {
 		return v, err
 	}
+
 	v, err = c.valueOf(root)
 	for names := segments[1:]; err == nil && len(names) > 0; names = names[1:] {
 		v, err = c.child(v, names[0])
@@ -70,10 +72,12 @@ func (c *call) child(v value, name string) (value, error) {
 		}
 		return c.valueOf(k)
 	}
+
 	next, err := v.LookupBySegment(datamodel.ParsePathSegment(name))
 	if err != nil {
 		return v, fmt.Errorf("no link named %q under %s", name, v.block)
 	}
+
 	link, _ := next.AsLink() // nil if the data is not a link
 	if to, ok := link.(cidlink.Link); ok {
 		return c.valueOf(to.Cid)
@@ -86,10 +90,12 @@ func (c *call) dagGet() error {
 	if err != nil {
 		return err
 	}
+
 	encode, err := multicodec.LookupEncoder(prefix.Codec)
 	if err != nil {
 		return err
 	}
+
 	v, err := c.valueAt(c.args[0])
 	if err != nil {
 		return err
@@ -107,6 +113,7 @@ func (c *call) dagResolve() error {
 	if err != nil {
 		return err
 	}
+
 	return c.writeJSON(struct {
 		Cid     kuborpc.Link
 		RemPath string
@@ -135,6 +142,7 @@ func (c *call) dagStat() error {
 		if inside != "" {
 			return errorf("cannot return size for anything other than a DAG with a root CID")
 		}
+
 		stat := dagStat{Cid: c.enc.encode(root)}
 		for b, err := range c.source().DAG(c.ctx, root) {
 			if err != nil {
@@ -153,6 +161,7 @@ func (c *call) dagStat() error {
 		}
 		sum.DagStats = append(sum.DagStats, stat)
 	}
+
 	if sum.TotalSize > 0 {
 		sum.Ratio = float32(sum.TotalSize+sum.SharedSize) / float32(sum.TotalSize)
 	}
@@ -168,6 +177,7 @@ func (c *call) dagExport() error {
 		}
 		c.ctx, dag = c.s.deps.Embedded.Offline(c.ctx), c.s.deps.Embedded.LocalDAG
 	}
+
 	root, err := c.resolve(c.args[0])
 	if err != nil {
 		return err
@@ -175,6 +185,7 @@ func (c *call) dagExport() error {
 	if _, err := c.source().Block(c.ctx, root); err != nil { // an error before the first byte can still have its own HTTP status
 		return plain(err)
 	}
+
 	file := ipfsclient.EncodeCAR(root, dag(c.ctx, root))
 	defer file.Close()
 	_, err = io.Copy(c.startBytes("application/vnd.ipld.car", -1), file)

@@ -45,6 +45,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 				kubo = kubotest.Start(t)
 				set = []string{"ipfs.node=kubo", "ipfs.api=" + kubo.API}
 			}
+
 			peers := startClusterWith(t, [][]string{nil, set})
 			good, bad := peers[0], peers[1]
 			blocks, text := string(bad.dir), "a block that gets lost"
@@ -61,6 +62,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 			if out, code := good.pinfold("add", "-r", "--name", "d", source); code != 0 {
 				t.Fatal(out)
 			}
+
 			repaired := func(what string) {
 				t.Helper()
 				kubotest.Eventually(t, 30*time.Second, what, func() error {
@@ -72,6 +74,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 					return nil
 				})
 			}
+
 			rot := func() error { return os.WriteFile(blockFile(blocks, text), []byte("rotten"), 0o600) }
 			vanish := func() error { return os.Remove(blockFile(blocks, text)) }
 			repaired("the first copy")
@@ -88,6 +91,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 				}
 				repaired("the repair after " + c.command)
 			}
+
 			if err := vanish(); err != nil {
 				t.Fatal(err)
 			}
@@ -98,6 +102,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 				}
 				return nil
 			})
+
 			repaired("the repair after a challenge")
 			for _, p := range peers {
 				kubotest.Eventually(t, 30*time.Second, "the repairs are among the events", func() error {
@@ -107,6 +112,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 					return nil
 				})
 			}
+
 			report := filepath.Join(t.TempDir(), "report.html")
 			page, _ := good.pinfold("audit", "report", "--html")
 			if err := os.WriteFile(report, []byte(page), 0o644); err != nil {
@@ -126,6 +132,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 			if err := errors.Join(vanish(), os.Remove(blockFile(string(good.dir), text))); err != nil {
 				t.Fatal(err)
 			}
+
 			bad.pinfold("verify")
 			kubotest.Eventually(t, 30*time.Second, "the copy stops counting", func() error {
 				status, _ := bad.pinfold("--json", "status", "--local", "d")
@@ -146,10 +153,12 @@ func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 	if err := os.WriteFile(source+"/a", []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	out, code := peers[0].pinfold("add", "-r", "-Q", "--name", "d", "--replication", "1", "--on", "holder", source)
 	if code != 0 {
 		t.Fatal(out)
 	}
+
 	root, to := strings.Fields(out)[0], filepath.Join(t.TempDir(), "all")
 	kubotest.Eventually(t, patience, "get --all saves the item", func() error {
 		out, _ := peers[1].pinfold("get", "--all", "-o", to)
@@ -158,15 +167,18 @@ func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 		}
 		return nil
 	})
+
 	name := strings.TrimSpace(kubo.Run("name", "publish", "-Q", "--allow-offline", "--resolve=false", root))
 	if r := ask(t, peers[1].api, request{path: "cat", files: []file{{data: root + "/a\n"}}}); r.body != text {
 		t.Errorf("cat with the path on standard input: %d %q", r.status, r.body)
 	}
+
 	for _, path := range []string{"cat?arg=/ipns/" + name + "/a", "cat?arg=" + root + "/a", "get?arg=" + root, "dag/export?arg=" + root, "block/get?arg=" + root + "/a"} {
 		if r := ask(t, peers[1].api, request{path: path}); !strings.Contains(r.body, text) {
 			t.Errorf("%s: %d %q", path, r.status, r.body)
 		}
 	}
+
 	if file := blockFile(kubo.Repo, text); file != "" {
 		t.Errorf("Kubo has stored %s", file)
 	}

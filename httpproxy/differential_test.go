@@ -67,22 +67,27 @@ func carOf(objects ...string) string {
 		if err != nil {
 			panic(err)
 		}
+
 		data, err := ipld.Encode(nd, dagcbor.Encode)
 		if err != nil {
 			panic(err)
 		}
+
 		k, err := cid.V1Builder{Codec: cid.DagCBOR, MhType: multihash.SHA2_256}.Sum(data)
 		if err != nil {
 			panic(err)
 		}
+
 		b, _ := blocks.NewBlockWithCid(data, k)
 		all, roots = append(all, b), append(roots, k)
 	}
+
 	var out bytes.Buffer
 	w, err := storage.NewWritable(&out, roots, gocar.WriteAsCarV1(true))
 	for _, b := range all {
 		err = errors.Join(err, w.Put(context.Background(), b.Cid().KeyString(), b.RawData()))
 	}
+
 	if err != nil {
 		panic(err)
 	}
@@ -143,16 +148,19 @@ func mustCover(t *testing.T) {
 		}
 		return out
 	}
+
 	ours := names(intercepted())
 	for _, name := range strings.Fields("add pin/add pin/rm pin/ls pin/update pin/verify repo/stat stats/repo repo/gc block/put dag/put dag/import id version") {
 		if !ours[name] {
 			t.Errorf("%s is not compared", name)
 		}
 	}
+
 	theirs := names(forwarded())
 	for name := range ours {
 		delete(theirs, name)
 	}
+
 	if len(theirs) < 30 {
 		t.Errorf("of the forwarded endpoints only %d are compared: %v", len(theirs), slices.Sorted(maps.Keys(theirs)))
 	}
@@ -203,11 +211,13 @@ func (tc comparison) diff(want, got answer) string {
 	if want.status != got.status {
 		return "status"
 	}
+
 	for _, name := range comparedHeaders() {
 		if !slices.Equal(want.header[name], got.header[name]) {
 			return fmt.Sprintf("header %s: %q, want %q", name, got.header[name], want.header[name])
 		}
 	}
+
 	if want.trailer != got.trailer {
 		return "trailer"
 	}
@@ -217,6 +227,7 @@ func (tc comparison) diff(want, got answer) string {
 	case shape:
 		return diffShape(want.body, got.body)
 	}
+
 	if sorted(want.body) != sorted(got.body) || want.header["X-Stream-Output"] != nil && want.body != got.body {
 		return "body"
 	}
@@ -482,6 +493,7 @@ func blocksAndPaths() []comparison {
 			all = append(all, get(command+"arg=/ipfs/"+root+path))
 		}
 	}
+
 	for _, format := range []string{"v0", "protobuf", "cbor", "raw", "dag-pb", "nothing", "v0&mhtype=sha2-512", "raw&cid-codec=dag-cbor"} {
 		all = append(all, with("block/put?format="+format, file{"b", "\x0a\x04\x08\x02\x18\x00", false}))
 	}

@@ -61,6 +61,7 @@ func TestDisconnectLeavesNothingBehind(t *testing.T) {
 		{"data that nobody has", "cat?arg=" + world, "", false},
 		{"a block that nobody has", "block/get?arg=" + world, "", false},
 	}
+
 	overBoth(t, func(t *testing.T, p *peer) {
 		kept := pinned(t, p, "kept")
 		for _, tc := range calls {
@@ -97,6 +98,7 @@ func leave(t *testing.T, p *peer, path, body string, claims bool) {
 			r.Body.Close()
 		}
 	}()
+
 	go func() {
 		if body == "" {
 			_, _ = io.WriteString(out, "--b--\r\n") // as ipfs sends one with every call
@@ -106,6 +108,7 @@ func leave(t *testing.T, p *peer, path, body string, claims bool) {
 		fmt.Fprintf(out, partHead, 1)
 		_, _ = io.WriteString(out, body)
 	}()
+
 	kubotest.Eventually(t, patience, "it is at work", func() error {
 		select {
 		case <-over:
@@ -120,6 +123,7 @@ func leave(t *testing.T, p *peer, path, body string, claims bool) {
 		}
 		return nil
 	})
+
 	cancel()
 	out.CloseWithError(errors.New("gone"))
 	<-over
@@ -146,6 +150,7 @@ func mustHold(t *testing.T, p *peer, want ...string) {
 	if p.kubo == "" {
 		return
 	}
+
 	kubotest.Eventually(t, patience, "Kubo has pinned what the cluster has", func() error {
 		r := ask(t, p.kubo, request{path: "pin/ls?stream=true&type=recursive"})
 		for line := range strings.Lines(r.body) {

@@ -24,12 +24,14 @@ func TestCodedPinOnKuboAndEmbeddedNodes(t *testing.T) {
 	if err := os.WriteFile(file, data, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	root := strings.TrimSpace(kubo.Run("add", "-Q", file))
 	peers := startClusterWith(t, [][]string{{"give=40MB"}, {"give=40MB"}, {"give=40MB", "ipfs.node=kubo", "ipfs.api=" + kubo.API}})
 	a := peers[0]
 	if out, code := a.pinfold("pin", "add", "--raid", "4+2", root); code == 0 || !strings.Contains(out, "needs 6 members") {
 		t.Errorf("4+2 on three members: %s", out)
 	}
+
 	a.must("pin", "add", "--name", "scans", "--raid", "2+1", root)
 	kubotest.Eventually(t, 60*time.Second, "the shards are on their members", func() error {
 		if out, _ := a.pinfold("--json", "status", root); !strings.Contains(out, `"complete":true`) || !strings.Contains(out, `"short":0,"members"`) {
@@ -37,10 +39,12 @@ func TestCodedPinOnKuboAndEmbeddedNodes(t *testing.T) {
 		}
 		return nil
 	})
+
 	kubo.Run("pin", "rm", root)
 	if out := a.must("explain", "scans"); !strings.Contains(out, "stored as 2+1") {
 		t.Errorf("explain: %s", out)
 	}
+
 	shards := strings.Fields(kubo.Run("pin", "ls", "-q", "--type=recursive"))
 	shards = slices.DeleteFunc(shards, func(k string) bool { return strings.HasPrefix(k, "Qm") }) // a new Kubo pins the empty folder
 	kubo.Run(append([]string{"pin", "rm"}, shards...)...)
@@ -48,6 +52,7 @@ func TestCodedPinOnKuboAndEmbeddedNodes(t *testing.T) {
 	if got := a.must("cat", "scans"); got != string(data) {
 		t.Errorf("cat returns %d other bytes", len(got))
 	}
+
 	for _, k := range shards {
 		peers[2].pinfold("recover", k)
 	}
@@ -71,6 +76,7 @@ func TestCodingAForeignFileKeepsKubosQuota(t *testing.T) {
 	if err := os.WriteFile(file, data, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	root := strings.TrimSpace(stranger.Run("add", "-Q", file))
 	kubotest.Connect(t, kubo, stranger)
 	peers := startClusterWith(t, [][]string{{"give=5MB", "ipfs.node=kubo", "ipfs.api=" + kubo.API}, {"give=90MB"}, {"give=90MB"}, {"give=90MB"}})

@@ -44,6 +44,7 @@ func (c *call) checkMFSPaths() error {
 	case c.cmd.name == "files/chmod":
 		paths = paths[1:]
 	}
+
 	for _, path := range paths {
 		if err := checkMFSPath(path); err != nil {
 			return err
@@ -71,6 +72,7 @@ func (c *call) lookUp(path string) (ipld.Node, ipld.DAGService, error) {
 	if !strings.HasPrefix(path, "/ipfs/") {
 		path = "/ipfs/" + root.Cid().String() + path
 	}
+
 	k, err := c.s.deps.Embedded.Resolve(c.ctx, path)
 	if pinset.KindOf(err) == pinset.KindNotFound {
 		err = os.ErrNotExist // some clients look for the text of this error
@@ -78,6 +80,7 @@ func (c *call) lookUp(path string) (ipld.Node, ipld.DAGService, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	nd, err := dag.Get(c.ctx, k)
 	return nd, dag, err
 }
@@ -88,14 +91,17 @@ func statOf(nd ipld.Node) (kuborpc.FileStat, error) {
 	if _, raw := nd.(*merkledag.RawNode); raw || err != nil {
 		return s, err
 	}
+
 	p, ok := nd.(*merkledag.ProtoNode)
 	if !ok {
 		return s, fmt.Errorf("%s is not a file or directory", nd.Cid())
 	}
+
 	u, err := unixfs.FSNodeFromBytes(p.Data())
 	if err != nil {
 		return s, err
 	}
+
 	s.Size, s.Blocks = u.FileSize(), len(nd.Links())
 	if u.IsDir() {
 		s.Type = "directory"
@@ -121,6 +127,7 @@ func (c *call) filesStat() error {
 			formats++
 		}
 	}
+
 	if formats > 1 {
 		return clientError("invalid parameters: format was set by multiple options. Only one format option is allowed")
 	}
@@ -128,10 +135,12 @@ func (c *call) filesStat() error {
 	if err != nil {
 		return err
 	}
+
 	s, err := statOf(nd)
 	if err != nil {
 		return err
 	}
+
 	s.Hash = c.enc.encode(nd.Cid())
 	if s.WithLocality = c.flag("with-local", false); s.WithLocality {
 		if s.SizeLocal, s.Local, err = c.s.deps.Embedded.LocalSize(c.ctx, nd.Cid()); err != nil {
@@ -147,6 +156,7 @@ func (c *call) filesLs() error {
 	if err != nil {
 		return err
 	}
+
 	var entries []mfs.NodeListing
 	list := func(name string, get func() (ipld.Node, error)) error {
 		e := mfs.NodeListing{Name: name}
@@ -155,10 +165,12 @@ func (c *call) filesLs() error {
 			if err != nil {
 				return err
 			}
+
 			s, err := statOf(nd)
 			if err != nil {
 				return err
 			}
+
 			e.Hash = nd.Cid().String()
 			if s.Type == "directory" {
 				e.Type = int(mfs.TDir)
@@ -166,9 +178,11 @@ func (c *call) filesLs() error {
 				e.Size = int64(s.Size)
 			}
 		}
+
 		entries = append(entries, e)
 		return nil
 	}
+
 	dir, err := uio.NewDirectoryFromNode(dag, nd)
 	switch {
 	case err == nil:
@@ -181,6 +195,7 @@ func (c *call) filesLs() error {
 			entries[0].Hash = c.enc.encode(nd.Cid())
 		}
 	}
+
 	if err != nil {
 		return err
 	}
@@ -193,6 +208,7 @@ func (c *call) filesRead() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+
 	s, err := statOf(nd)
 	switch offset := c.number("offset", 0); {
 	case err != nil:

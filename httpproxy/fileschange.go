@@ -60,6 +60,7 @@ func (c *call) copyToFiles(e pinset.Added, unnamed bool, before int) error {
 	case err == nil && before > 0:
 		err = fmt.Errorf("MFS destination is a file: only one entry can be copied to %q", to)
 	}
+
 	var nd ipld.Node
 	if err == nil {
 		nd, _, err = c.lookUp("/ipfs/" + e.CID.String())
@@ -105,14 +106,17 @@ func (c *call) cidBuilder() (cid.Builder, error) {
 	if c.has("hash") && version == 0 {
 		version = 1
 	}
+
 	prefix, err := merkledag.PrefixForCidVersion(version)
 	if err != nil || !c.has("hash") {
 		return prefix, err
 	}
+
 	code, ok := multihash.Names[strings.ToLower(c.options["hash"])]
 	if !ok {
 		return nil, fmt.Errorf("unrecognized hash function: %q", c.options["hash"])
 	}
+
 	prefix.MhType, prefix.MhLength = code, -1
 	return prefix, nil
 }
@@ -141,6 +145,7 @@ func (c *call) filesCp() error {
 	if strings.HasSuffix(to, "/") {
 		to += gopath.Base(from)
 	}
+
 	nd, _, err := c.lookUp(from)
 	if err != nil {
 		return fmt.Errorf("cp: cannot get node from path %s: %w", from, plain(err))
@@ -148,6 +153,7 @@ func (c *call) filesCp() error {
 	if _, err := statOf(nd); err != nil {
 		return errors.New("cp: source must be a valid UnixFS (dag-pb or raw codec)")
 	}
+
 	return c.changeFiles(func(r *mfs.Root) error {
 		if err := c.makeParents(r, to); err != nil {
 			return err
@@ -208,10 +214,12 @@ func (c *call) filesChcid() error {
 		_, _, err := c.lookUp(c.mfsPath(0))
 		return c.newStream().end(err)
 	}
+
 	builder, err := c.cidBuilder()
 	if err != nil {
 		return err
 	}
+
 	return c.changeFiles(func(r *mfs.Root) error {
 		at, err := mfs.Lookup(r, c.mfsPath(0))
 		if err != nil {
@@ -300,15 +308,18 @@ func (c *call) filesWrite() error {
 	if _, err := c.cidBuilder(); err != nil { // Kubo checks these options even if the file exists
 		return err
 	}
+
 	dir, err := c.files()
 	if err != nil {
 		return err
 	}
+
 	return c.s.deps.Embedded.Import(c.ctx, func(dag ipld.DAGService) error {
 		old, _, err := c.lookUp(path)
 		if err != nil && !(errors.Is(err, os.ErrNotExist) && c.flag("create", false)) {
 			return err
 		}
+
 		for content, err := range uploadedFiles(dir) {
 			if err != nil {
 				return err
@@ -317,6 +328,7 @@ func (c *call) filesWrite() error {
 			if err != nil {
 				return fmt.Errorf("write %s: %w", path, err)
 			}
+
 			c.body.drainInBackground()
 			return c.changeFiles(func(r *mfs.Root) error {
 				if err := c.makeParents(r, path); err != nil {
@@ -345,6 +357,7 @@ func (c *call) writeFile(dag ipld.DAGService, old ipld.Node, content io.Reader) 
 	if s, err := statOf(old); err != nil || s.Type != "file" {
 		return nil, cmp.Or(err, errors.New("this is a directory"))
 	}
+
 	w, err := mod.NewDagModifier(c.ctx, old, dag, chunk.DefaultSplitter)
 	if err != nil {
 		return nil, err
@@ -363,6 +376,7 @@ func (c *call) writeFile(dag ipld.DAGService, old ipld.Node, content io.Reader) 
 	if _, err := io.Copy(w, io.LimitReader(content, c.number("count", math.MaxInt64))); err != nil {
 		return nil, err
 	}
+
 	updated, err := w.GetNode()
 	if err != nil {
 		return nil, err
@@ -377,10 +391,12 @@ func replaceFile(r *mfs.Root, path string, old, updated ipld.Node) error {
 	if err != nil {
 		return err
 	}
+
 	child, err := dir.Child(name)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+
 	var current ipld.Node
 	if child != nil {
 		if current, err = child.GetNode(); err != nil {

@@ -77,6 +77,7 @@ func (c *call) relay(r *http.Response) error {
 			h[name] = v
 		}
 	}
+
 	if len(r.Trailer) > 0 {
 		h["Trailer"] = []string{errorTrailer}
 	}

@@ -95,6 +95,7 @@ func (d *door) Add(_ context.Context, dir files.Directory, _ pinset.AddOptions, 
 				return
 			}
 		}
+
 		if err := it.Err(); err != nil {
 			yield(pinset.Added{}, err)
 		}
@@ -229,12 +230,14 @@ func TestSlowClientsDoNotDelayOthers(t *testing.T) {
 		for range slow {
 			go func() { done <- slowAdd(d.dial(), seconds) }()
 		}
+
 		for range 10 {
 			time.Sleep(time.Duration(seconds) * time.Second / 12)
 			synctest.Wait()
 			if n := d.adding.Load(); n != slow {
 				t.Fatalf("%d are under way, want %d", n, slow)
 			}
+
 			for _, path := range []string{"pin/ls", "version"} {
 				start, l := time.Now(), d.dial()
 				if code, body, err := l.call("POST", path); code != 200 || err != nil || time.Since(start) != 0 {
@@ -242,11 +245,13 @@ func TestSlowClientsDoNotDelayOthers(t *testing.T) {
 				}
 				l.Close()
 			}
+
 			start := time.Now()
 			if err := slowAdd(d.dial(), 0); err != nil || time.Since(start) != 0 {
 				t.Fatalf("an add beside them: %v after %s", err, time.Since(start))
 			}
 		}
+
 		for range slow {
 			if err := <-done; err != nil {
 				t.Fatal(err)
@@ -262,12 +267,14 @@ func slowAdd(l *line, seconds int) error {
 	if err := errors.Join(l.begin("add"), l.chunk(partOfForm)); err != nil {
 		return err
 	}
+
 	for range seconds {
 		time.Sleep(time.Second)
 		if err := l.chunk(strings.Repeat("s", 1<<10)); err != nil {
 			return err
 		}
 	}
+
 	if err := l.finish(); err != nil {
 		return err
 	}
@@ -314,6 +321,7 @@ func TestTimeouts(t *testing.T) {
 			})
 		})
 	}
+
 	t.Run("a header, byte by byte", func(t *testing.T) {
 		inVirtualTime(t, func(t *testing.T, d *door) {
 			l, start := d.dial(), time.Now()
@@ -327,6 +335,7 @@ func TestTimeouts(t *testing.T) {
 			}
 		})
 	})
+
 	t.Run("an answer that is not taken", func(t *testing.T) {
 		inVirtualTime(t, func(t *testing.T, d *door) {
 			d.many = 20000
@@ -338,6 +347,7 @@ func TestTimeouts(t *testing.T) {
 			if _, err := l.in.Peek(1); err != nil { // it begins
 				t.Fatal(err)
 			}
+
 			time.Sleep(httpserver.StallTime + time.Second)
 			synctest.Wait()
 			if took := l.endsAfter(t, start); took > httpserver.StallTime+2*time.Second {
@@ -355,6 +365,7 @@ func TestTimeoutsApplyToEachRequest(t *testing.T) {
 		if code, body, err := l.call("POST", "version"); code != 200 || err != nil {
 			t.Fatalf("%d %s %v", code, body, err)
 		}
+
 		time.Sleep((httpserver.StallTime + httpserver.IdleTimeout) / 2)
 		if code, body, err := l.call("GET", "version"); code != 405 || err != nil { // an answer that sets no limit of its own
 			t.Errorf("after a rest: %d %s %v", code, body, err)
@@ -362,6 +373,7 @@ func TestTimeoutsApplyToEachRequest(t *testing.T) {
 		if code, body, err := l.call("POST", "pin/add?timeout=1h&arg="+held.String()); code != 500 || err != nil || !strings.Contains(body, "deadline exceeded") {
 			t.Errorf("a pin that waits an hour: %d %s %v", code, body, err)
 		}
+
 		answer := l.meanwhile()
 		if err := errors.Join(l.begin("pin/add?timeout=1h&arg="+held.String()), l.finish()); err != nil {
 			t.Fatal(err)
@@ -396,6 +408,7 @@ func TestPinAddEndsWhenClientDisconnects(t *testing.T) {
 					if d.waiting.Load() == 0 || d.pins.Load() != 1 {
 						t.Fatalf("%d wait, %d pins", d.waiting.Load(), d.pins.Load())
 					}
+
 					l.Close()
 					time.Sleep(time.Second)
 					synctest.Wait()
@@ -419,6 +432,7 @@ func TestPinLsEndsWhenClientDisconnects(t *testing.T) {
 			if _, err := l.in.Discard(200 << 10); err != nil {
 				t.Fatal(err)
 			}
+
 			l.Close()
 			synctest.Wait()
 			if d.listed == d.many {

@@ -42,16 +42,19 @@ func (c *call) useLinkCommand() error {
 	if !ok {
 		return pinset.Forbidden("%s: peers of other clusters may not use this command", c.cmd.name)
 	}
+
 	cmd := *c.cmd
 	if run != nil {
 		cmd.run, cmd.forwarded = run, false
 	}
+
 	switch cmd.name {
 	case "files/stat":
 		cmd.scope = pinset.ScopeRead // linkRead refuses paths in the mutable file system
 	case "key/sign":
 		cmd.scope, cmd.file, cmd.unlisted = pinset.ScopeRead, "data", false
 	}
+
 	c.cmd = &cmd
 	return nil
 }
@@ -79,10 +82,12 @@ func (c *call) linkID() error {
 			return &httpserver.StatusError{Status: answer.Status, Err: errors.New(answer.Message)}
 		}
 	}
+
 	id, err := peer.IDFromPrivateKey(c.s.cfg.NodeKey)
 	if err != nil {
 		return err
 	}
+
 	info, _ := c.clusterInfo()
 	info.Member, info.Addresses = c.s.cfg.Member(), c.s.deps.Cluster.LinkAddrs()
 	var m struct {
@@ -92,6 +97,7 @@ func (c *call) linkID() error {
 			Tree []pinset.TreeCluster `json:",omitempty"`
 		}
 	}
+
 	m.ID, m.AgentVersion, m.Pinfold.Cluster = id.String(), "pinfold/"+c.s.cfg.Version, info
 	if tree {
 		if m.Pinfold.Tree, err = c.s.deps.Cluster.Tree(c.ctx, kuborpc.Passed(c.ctx)); err != nil {
@@ -110,6 +116,7 @@ func (c *call) linkSign() error {
 	if err != nil {
 		return err
 	}
+
 	var data []byte
 	for f, err := range uploadedFiles(dir) {
 		if err != nil {
@@ -119,10 +126,12 @@ func (c *call) linkSign() error {
 			return err
 		}
 	}
+
 	signature, err := c.s.cfg.NodeKey.Sign(append([]byte("libp2p-key signed message:"), data...))
 	if err != nil {
 		return err
 	}
+
 	text, err := multibase.Encode(multibase.Base64url, signature)
 	if err != nil {
 		return err
@@ -140,10 +149,12 @@ func (c *call) linkPinLs() error {
 	if err != nil {
 		return err
 	}
+
 	s, err := c.s.deps.Cluster.Status(c.ctx, k, false)
 	if err != nil {
 		return err
 	}
+
 	p := c.ownPin(s.Pins)
 	if pinType := c.options["type"]; p == nil || pinType != "all" && pinType != p.Mode.String() {
 		return errorf("path '%s' is not pinned", c.args[0])
@@ -169,6 +180,7 @@ func setNodePin(p *pinset.Pin, name, metadata string) error {
 	if m == nil || len(m) >= pinset.MaxMetadata { // if there is too much metadata, pin the data without it
 		m = map[string]string{}
 	}
+
 	m[fullNameKey] = name
 	_, p.Name, _ = strings.Cut(name, " ")
 	p.Metadata = m
@@ -185,11 +197,13 @@ func (c *call) linkRepoStat() error {
 	if err != nil {
 		return err
 	}
+
 	info, _ := c.clusterInfo()
 	free := info.Usable - min(info.Usable, all)
 	if c.grant.Quota > 0 {
 		free = min(free, c.grant.Quota-min(c.grant.Quota, own.Bytes))
 	}
+
 	return c.writeJSON(struct {
 		RepoSize, StorageMax, NumObjects uint64
 		RepoPath, Version                string
@@ -207,14 +221,17 @@ func (c *call) linkSize() error {
 	if c.cmd.name == "block/stat" && k.Type() != cid.Raw { // the client asks for the size of one block, and not of the DAG
 		return c.s.commands[c.cmd.name].run(c)
 	}
+
 	s, err := c.s.deps.Cluster.Status(c.ctx, k, false)
 	if err != nil {
 		return err
 	}
+
 	p := c.ownPin(s.Pins)
 	if p == nil || !s.Stored() || s.DataSize() == 0 {
 		return c.s.commands[c.cmd.name].run(c)
 	}
+
 	size := s.DataSize()
 	return c.writeJSON(struct {
 		Key                           string
@@ -237,6 +254,7 @@ func (c *call) linkRead() error {
 			c.s.deps.Cluster.ConnectForPath(c.ctx, full)
 		}
 	}
+
 	if c.remote != nil {
 		return c.cmd.own(c)
 	}
@@ -294,6 +312,7 @@ func (q *linkQuotas) start(owner string, k cid.Cid, quotaLeft uint64) *quotaRequ
 			return nil
 		}
 	}
+
 	r := &quotaRequest{owner: owner, cid: k, left: quotaLeft}
 	q.runs = append(q.runs, r)
 	return r
@@ -332,6 +351,7 @@ func (q *linkQuotas) end(r *quotaRequest, pinned, refused bool) {
 	if pinned {
 		q.notePinned(r)
 	}
+
 	q.runs = slices.Delete(q.runs, i, i+1)
 	for _, o := range q.runs {
 		if pinned && o.owner == r.owner {

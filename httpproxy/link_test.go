@@ -283,15 +283,18 @@ func TestParallelPinsShareTheQuota(t *testing.T) {
 			t.Errorf("%s, %d bytes: fits is %v", tc.owner, tc.size, got)
 		}
 	}
+
 	third := q.start("south", cid.Undef, 100)
 	q.end(second, false, false)
 	if q.start("south", held, 0) != second {
 		t.Error("a repeated request has no limit")
 	}
+
 	q.end(second, false, true)
 	if q.start("south", held, 0) != nil {
 		t.Error("a pin that existed before has a limit")
 	}
+
 	q.end(first, true, false)
 	if q.fits(third, 1000) {
 		t.Error("a pin that has ended no longer counts")
@@ -299,6 +302,7 @@ func TestParallelPinsShareTheQuota(t *testing.T) {
 	if !q.fits(second, 1000) {
 		t.Error("a repeated request is refused although the first one has succeeded")
 	}
+
 	q.end(third, false, true)
 	q.end(other, true, false)
 	if len(q.runs) > 0 {
@@ -381,6 +385,7 @@ func TestQuotaCountsRepeatedUploads(t *testing.T) {
 		for range 3 {
 			send(s, path, strings.NewReader(body), "multipart/form-data; boundary=b")
 		}
+
 		if s.quotas.addLoose("south", 900e3, 2e6) {
 			t.Errorf("%s: earlier uploads do not count", path)
 		}

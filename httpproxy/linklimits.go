@@ -22,6 +22,7 @@ func (c *call) linkConnect() error {
 	if err := c.s.deps.Node.Connect(c.ctx, public...); err != nil {
 		return plain(err)
 	}
+
 	var out []string
 	for _, a := range public {
 		_, id, _ := strings.Cut(a, "/p2p/")
@@ -69,6 +70,7 @@ func (s *Server) resumeQuotas(ctx context.Context) {
 			s.log.Warn("cannot check the quota of a link", "link", owner, "err", err)
 			continue
 		}
+
 		for p, err := range s.deps.Cluster.QueryPins(ctx, pinset.PinQuery{Owner: owner, Owned: true}) {
 			if err != nil {
 				s.log.Warn("cannot check the quota of a link", "link", owner, "err", err)
@@ -127,6 +129,7 @@ func (q *linkQuotas) addLoose(owner string, bytes, limit uint64) bool {
 	if l.bytes == 0 || time.Since(l.since) > looseTime {
 		l = looseData{since: time.Now()}
 	}
+
 	l.bytes += bytes
 	if l.bytes > limit {
 		return false
@@ -134,6 +137,7 @@ func (q *linkQuotas) addLoose(owner string, bytes, limit uint64) bool {
 	if q.loose == nil {
 		q.loose = map[string]looseData{}
 	}
+
 	q.loose[owner] = l
 	return true
 }

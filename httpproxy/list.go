@@ -40,6 +40,7 @@ func (c *call) pinLs() (err error) {
 	if !slices.Contains([]string{"all", "direct", "indirect", "recursive"}, l.pinType) {
 		return errorf("invalid type '%s', must be one of {direct, indirect, recursive, all}", l.pinType)
 	}
+
 	l.withNames = c.flag("names", false) || l.filter != ""
 	if l.stream = c.flag("stream", false); l.stream {
 		l.out = c.newStream()
@@ -68,6 +69,7 @@ func (l *listing) add(k cid.Cid, pinType, name string) error {
 	if l.withNames && name != "" {
 		quoted, _ = json.Marshal(name)
 	}
+
 	l.sent++
 	return l.out.Append(func(b []byte) []byte {
 		switch {
@@ -82,6 +84,7 @@ func (l *listing) add(k cid.Cid, pinType, name string) error {
 			}
 			return append(append(append(b, `,"Type":"`...), pinType...), "\"}\n"...)
 		}
+
 		b = append(append(append(b, `":{"Type":"`...), pinType...), `","Name":`...)
 		return append(append(b, quoted...), '}')
 	})
@@ -108,6 +111,7 @@ func (l *listing) listArgs() error {
 		}
 		found = append(found, foundPin{k, pinType, name})
 	}
+
 	for _, f := range found {
 		if err := l.add(f.cid, f.pinType, f.name); err != nil {
 			return err
@@ -134,6 +138,7 @@ func (l *listing) lookup(k cid.Cid) (pinType, name string, err error) {
 	if !l.wants("indirect") {
 		return "", "", nil
 	}
+
 	above, err := l.c.pinAbove(k)
 	if err != nil || !above.Defined() || !l.c.isOwnPin(above) {
 		return "", "", err
@@ -155,6 +160,7 @@ func (l *listing) listAll() error {
 			}
 		}
 	}
+
 	if l.c.ctx.Err() != nil || l.c.grant.Link || l.filter != "" || !l.wants("indirect") {
 		return l.c.ctx.Err()
 	}
@@ -189,11 +195,13 @@ func (c *call) indirectPins() iter.Seq2[cid.Cid, error] {
 			return
 		}
 		defer r.Body.Close()
+
 		if r.StatusCode != http.StatusOK {
 			_, err := readResponse(r)
 			yield(cid.Undef, err)
 			return
 		}
+
 		for d := json.NewDecoder(r.Body); ; {
 			var m kuborpc.Pin
 			err := d.Decode(&m)
@@ -202,6 +210,7 @@ func (c *call) indirectPins() iter.Seq2[cid.Cid, error] {
 			} else if err == io.EOF {
 				return
 			}
+
 			k := cid.Undef
 			if err == nil {
 				k, err = cid.Decode(m.Cid)
@@ -222,6 +231,7 @@ func (c *call) pinAbove(k cid.Cid) (cid.Cid, error) {
 		}
 		return above, err
 	}
+
 	var m kuborpc.Pin
 	err := c.askKubo("pin/ls", url.Values{"arg": {k.String()}, "type": {"indirect"}, "stream": {"true"}}, &m)
 	var notPinned *httpserver.StatusError

@@ -98,6 +98,7 @@ func TestPinLsShowsOnlyOwnPins(t *testing.T) {
 	for i := range pins {
 		pins[i].CID, _ = cid.V1Builder{Codec: cid.DagCBOR, MhType: 0x12}.Sum([]byte{byte(i)})
 	}
+
 	f := flat{pins: pins}
 	s := &Server{log: discard(), deps: Deps{Cluster: f, Embedded: f, Authorise: func(context.Context, string) (httpserver.Grant, error) {
 		return httpserver.Grant{Scopes: []pinset.Scope{pinset.ScopeRead}, Owner: "a", NamePrefix: "a/"}, nil
@@ -110,6 +111,7 @@ func TestPinLsShowsOnlyOwnPins(t *testing.T) {
 	if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil {
 		t.Fatal(err)
 	}
+
 	want := map[string]kuborpc.Pin{pins[0].CID.String(): {Type: "recursive"}, below(pins[0].CID).String(): {Type: "indirect"}}
 	if diff := cmp.Diff(want, got.Keys); diff != "" {
 		t.Error(diff)

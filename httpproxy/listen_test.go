@@ -21,23 +21,28 @@ func TestTLS(t *testing.T) {
 	if !strings.HasPrefix(p.api, "https://") {
 		t.Fatal(p.api)
 	}
+
 	raw, err := os.ReadFile(filepath.Join(string(p.dir), "proxy.crt"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	trusted := x509.NewCertPool()
 	if !trusted.AppendCertsFromPEM(raw) {
 		t.Fatal("no certificate")
 	}
+
 	key, err := os.Stat(filepath.Join(string(p.dir), "proxy.key"))
 	if err != nil || key.Mode().Perm() != 0o600 {
 		t.Errorf("key: %v, %v", key.Mode(), err)
 	}
+
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}}
 	r, err := client.Post(p.api+"/api/v0/version", "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Body.Close()
 	if r.StatusCode != 200 || r.ProtoMajor != 1 {
 		t.Errorf("%d %s", r.StatusCode, r.Proto)
@@ -51,11 +56,13 @@ func TestUnixSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
+
 	socket := filepath.Join(dir, "rpc.sock")
 	startPeer(t, nil, "proxy.socket="+socket)
 	if info, err := os.Stat(socket); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode: %v, %v", info, err)
 	}
+
 	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
 	}}}
@@ -64,11 +71,13 @@ func TestUnixSocket(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.Header.Set("User-Agent", agent)
 		resp, err := client.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		resp.Body.Close()
 		if resp.StatusCode != want {
 			t.Errorf("%s: %d, want %d", agent, resp.StatusCode, want)
@@ -99,6 +108,7 @@ func TestTokenScopes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	token := strings.TrimSpace(string(raw))
 	for _, tc := range []struct {
 		path, auth string
@@ -115,6 +125,7 @@ func TestTokenScopes(t *testing.T) {
 			t.Errorf("%s with %.12q: %d %s, want %d", tc.path, tc.auth, r.status, r.body, tc.want)
 		}
 	}
+
 	if r := ask(t, p.api, request{path: "key/list"}); r.status != 403 || !strings.Contains(r.body, "run Kubo next to pinfold") {
 		t.Errorf("key/list: %d %s, want a hint", r.status, r.body)
 	}

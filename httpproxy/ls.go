@@ -37,9 +37,11 @@ func (c *call) ls() error {
 				return out.end(plain(err))
 			}
 		}
+
 		slices.SortStableFunc(object.Links, func(a, b kuborpc.Entry) int { return strings.Compare(a.Name, b.Name) })
 		complete.Objects = append(complete.Objects, object)
 	}
+
 	if stream {
 		return out.end(c.ctx.Err())
 	}
@@ -61,6 +63,7 @@ func (c *call) entries(arg string) iter.Seq2[kuborpc.Entry, error] {
 			yield(kuborpc.Entry{}, err)
 			return
 		}
+
 		for part := range slices.Chunk(links, readAhead) {
 			entries := make([]kuborpc.Entry, len(part))
 			g, ctx := errgroup.WithContext(c.ctx)
@@ -70,6 +73,7 @@ func (c *call) entries(arg string) iter.Seq2[kuborpc.Entry, error] {
 					return err
 				})
 			}
+
 			err := g.Wait()
 			for _, e := range entries {
 				if !yield(e, err) || err != nil {
@@ -101,14 +105,17 @@ func (c *call) entry(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) (ku
 	if l.Cid.Type() != cid.DagProtobuf || !c.flag("resolve-type", true) && !c.flag("size", true) {
 		return e, nil
 	}
+
 	nd, err := dag.Get(ctx, l.Cid)
 	if err != nil {
 		return e, err
 	}
+
 	u, err := unixfs.ExtractFSNode(nd)
 	if err != nil {
 		return e, nil // the entry is not a UnixFS file or directory
 	}
+
 	e.Type, e.Size, e.Mode, e.ModTime = kuborpc.TypeFile, u.FileSize(), uint32(u.Mode()), u.ModTime().Format(time.RFC3339Nano)
 	if u.IsDir() {
 		e.Type = kuborpc.TypeDirectory
@@ -143,6 +150,7 @@ func (c *call) refs() error {
 	if c.flag("unique", false) {
 		w.depths = map[cid.Cid]int{}
 	}
+
 	var roots []cid.Cid
 	for _, arg := range c.args {
 		root, err := c.resolve(arg)
@@ -151,6 +159,7 @@ func (c *call) refs() error {
 		}
 		roots = append(roots, root)
 	}
+
 	for _, root := range roots {
 		if err := w.walk(root); err != nil {
 			return w.out.end(cmp.Or(c.ctx.Err(), w.out.send(refMessage{Err: plain(err).Error()})))
@@ -170,12 +179,14 @@ func (w *refWalk) walk(root cid.Cid) error {
 	if err != nil || w.maxDepth == 0 {
 		return err
 	}
+
 	for path := []level{{root, links}}; len(path) > 0; {
 		at := &path[len(path)-1]
 		if len(at.links) == 0 {
 			path = path[:len(path)-1]
 			continue
 		}
+
 		l := at.links[0]
 		at.links = at.links[1:]
 		send, descend := w.visit(l.CID, len(path))

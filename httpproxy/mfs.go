@@ -42,6 +42,7 @@ func (c *call) pinMFS() error {
 	m := &c.s.mfs
 	m.Lock()
 	defer m.Unlock()
+
 	root, err := c.mfsRoot()
 	if err == nil && !root.Equals(m.root) {
 		old := m.root
@@ -97,6 +98,7 @@ func (c *call) unpinMFSRoots(root, previous cid.Cid) error {
 			old = append(old, p.CID)
 		}
 	}
+
 	for _, k := range old {
 		p, err := c.s.deps.Cluster.PinOf(c.ctx, k, "")
 		if err == nil && !k.Equals(root) && p.Name == c.mfsPinName() && p.Metadata[pinset.FilesMetadata] == c.s.cfg.Self.String() {

@@ -37,6 +37,7 @@ func testFilesAreKept(t *testing.T, kubo *kubotest.Daemon) {
 		if root == last || root == "" {
 			t.Fatalf("%s: root %s", q.path, root)
 		}
+
 		last = root
 		kubotest.Eventually(t, patience, "the root is held", func() error {
 			r := ask(t, p.api, request{path: "pin/ls?type=recursive&names=true"})
@@ -46,6 +47,7 @@ func testFilesAreKept(t *testing.T, kubo *kubotest.Daemon) {
 			return nil
 		})
 	}
+
 	if r := ask(t, p.api, request{path: "files/mkdir?arg=/g"}); r.status != 500 {
 		t.Errorf("a change that is refused: %d %s", r.status, r.body)
 	}
@@ -61,6 +63,7 @@ func TestOldMFSRootStaysIfUserPinnedIt(t *testing.T) {
 		}
 		return r.body
 	}
+
 	for _, dir := range []string{"/named", "/unnamed"} {
 		must("files/mkdir?arg=" + dir)
 		_, rest, _ := strings.Cut(must("files/stat?arg=/"), `"Hash":"`)
@@ -71,6 +74,7 @@ func TestOldMFSRootStaysIfUserPinnedIt(t *testing.T) {
 		} else {
 			must(pin)
 		}
+
 		for _, change := range []string{"files/mkdir?arg=/b", "files/rm?recursive=true&arg=/b", "files/mkdir?arg=/b", "files/rm?recursive=true&arg=/b"} {
 			must(change)
 			if r := ask(t, p.api, request{path: "pin/ls?names=true&arg=" + root}); r.status != 200 || strings.Contains(r.body, "files of ") || strings.Contains(r.body, `"mine"`) != (dir == "/named") {
@@ -78,6 +82,7 @@ func TestOldMFSRootStaysIfUserPinnedIt(t *testing.T) {
 			}
 		}
 	}
+
 	must("files/mkdir?arg=/b")
 	kubotest.Eventually(t, patience, "the files have one pin", func() error {
 		if all := must("pin/ls?type=recursive&names=true"); strings.Count(all, "files of ") != 1 {
@@ -95,6 +100,7 @@ func TestOldMFSRootIsUnpinnedAfterCrash(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, text := range []string{"before", "after"} {
 		r := ask(t, p.api, request{path: "add?pin=false&quieter=true&cid-version=1", files: []file{{"f", text, false}}})
 		_, hash, _ := strings.Cut(r.body, `"Hash":"`)
@@ -108,6 +114,7 @@ func TestOldMFSRootIsUnpinnedAfterCrash(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if r := ask(t, p.api, request{path: "files/mkdir?arg=/a"}); r.status != 200 {
 		t.Fatal(r.status, r.body)
 	}
@@ -120,6 +127,7 @@ func TestOldMFSRootIsUnpinnedAfterCrash(t *testing.T) {
 			n++
 		}
 	}
+
 	if n != 1 {
 		t.Errorf("the files have %d pins", n)
 	}

@@ -83,6 +83,7 @@ func (c *call) swarmPeers() error {
 		}
 		peers = append(peers, p)
 	}
+
 	slices.SortFunc(peers, func(a, b swarmPeer) int { return strings.Compare(a.Addr, b.Addr) })
 	return c.writeJSON(struct{ Peers []swarmPeer }{peers})
 }
@@ -152,6 +153,7 @@ func (c *call) ownAddrs() error {
 	if err != nil {
 		return err
 	}
+
 	var addrs []string
 	for _, a := range node.Addresses {
 		if !c.flag("id", false) {
@@ -159,6 +161,7 @@ func (c *call) ownAddrs() error {
 		}
 		addrs = append(addrs, a)
 	}
+
 	slices.Sort(addrs)
 	return c.writeJSON(struct{ Strings []string }{addrs})
 }
@@ -181,10 +184,12 @@ func (c *call) bandwidth() error {
 		}
 		stats = func() metrics.Stats { return counters.GetBandwidthForPeer(id) }
 	}
+
 	interval, err := time.ParseDuration(cmp.Or(c.options["interval"], "1s")) // in Go's format, as for Kubo
 	if err != nil {
 		return err
 	}
+
 	for out := c.newStream(); ; {
 		if err := out.send(stats()); err != nil || !c.flag("poll", false) {
 			return out.end(err)
@@ -253,10 +258,12 @@ func (c *call) findProviders() error {
 	if err != nil {
 		return err
 	}
+
 	s, err := c.s.deps.Cluster.Status(c.ctx, k, false)
 	if err != nil {
 		return err
 	}
+
 	found := map[peer.ID]bool{} // several members can use the same IPFS node
 	out, limit := c.newStream(), int(c.number("num-providers", 20))
 	for _, h := range s.Holdings {

@@ -64,6 +64,7 @@ func TestSwarmPeersLikeKubo(t *testing.T) {
 			t.Fatal(r.body)
 		}
 	}
+
 	for _, path := range []string{"swarm/peers", "swarm/peers?identify=true", "id?arg=" + other.ID} {
 		tc := like(shape, path)
 		want, got := ask(t, url(t, ref), tc.request), ask(t, p.api, tc.request)
@@ -71,6 +72,7 @@ func TestSwarmPeersLikeKubo(t *testing.T) {
 			t.Errorf("%s: %s\nKubo:  %d %q\nproxy: %d %q", path, diff, want.status, cut(want.body), got.status, cut(got.body))
 		}
 	}
+
 	if r := ask(t, p.api, request{path: "swarm/peers?verbose=true"}); !strings.Contains(r.body, `"AgentVersion":"kubo/`) || !strings.Contains(r.body, `"Direction":2`) {
 		t.Errorf("verbose: %s", r.body)
 	}
@@ -87,6 +89,7 @@ func TestEmbeddedNodeFindsMembers(t *testing.T) {
 		}
 		ids = append(ids, m.ID)
 	}
+
 	slices.Sort(ids)
 	added := ask(t, peers[0].api, request{path: "add?pinfold-wait=all", files: []file{{"f", strings.Repeat("known to members", 1<<14), false}}})
 	_, rest, _ := strings.Cut(added.body, `"Hash":"`)
@@ -100,6 +103,7 @@ func TestEmbeddedNodeFindsMembers(t *testing.T) {
 			}
 			got = append(got, at.ID)
 		}
+
 		slices.Sort(got)
 		if !slices.Equal(got, ids) {
 			return errors.New(r.body)

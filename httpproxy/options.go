@@ -51,6 +51,7 @@ func parseOptions(command string, query url.Values) (options, error) {
 		if len(values) > 1 {
 			return nil, badRequest("expected key %s to have only a single value, received %v", name, values)
 		}
+
 		kind, err := "", error(nil)
 		if slices.Contains(boolOptions, name) && values[0] != "" {
 			kind = "bool"

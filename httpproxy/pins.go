@@ -51,6 +51,7 @@ func (c *call) pinAdd() error {
 		}
 		return c.writeJSON(m)
 	}
+
 	out := c.newStream()
 	m, err := c.pinArgs(level, func(at waitProgress) error {
 		return out.send(kuborpc.PinAdd{Progress: at.Blocks, Bytes: at.Bytes, Pinfold: &at.Copies})
@@ -72,6 +73,7 @@ func (c *call) pinArgs(level waitLevel, report func(waitProgress) error) (m kubo
 			return report(at)
 		}
 	}
+
 	for _, arg := range c.args {
 		k, err := c.resolve(arg)
 		if err != nil {
@@ -86,6 +88,7 @@ func (c *call) pinArgs(level waitLevel, report func(waitProgress) error) (m kubo
 			}
 			return m, err
 		}
+
 		finished.Blocks, finished.Bytes, current = finished.Blocks+current.Blocks, finished.Bytes+current.Bytes, pinset.Progress{}
 		m.Pins = append(m.Pins, c.enc.encode(k))
 	}
@@ -99,6 +102,7 @@ func (c *call) pin(k cid.Cid, recursive bool) error {
 	if err != nil {
 		return err
 	}
+
 	c.maxSize = 0 // an existing pin stays, whatever its size
 	_, _, err = c.s.deps.Cluster.ChangePin(c.ctx, k, c.grant.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
 		c.wasDirect = exists && !p.Expired(time.Now()) && recursive && p.Mode == pinset.Direct
@@ -113,12 +117,14 @@ func (c *call) pin(k cid.Cid, recursive bool) error {
 				return p, err
 			}
 		}
+
 		switch {
 		case !exists, p.Expired(time.Now()):
 			p = pinset.Pin{Owner: c.grant.Owner}
 		case p.Mode == pinset.Recursive && !recursive:
 			return p, errorf("pin: %s already pinned recursively", k)
 		}
+
 		p.CID, p.Mode = k, pinset.Recursive
 		switch {
 		case c.has("name") && c.grant.Link:
@@ -128,6 +134,7 @@ func (c *call) pin(k cid.Cid, recursive bool) error {
 		case c.has("name"):
 			p.Name = c.options["name"]
 		}
+
 		if !recursive {
 			p.Mode = pinset.Direct
 		}
@@ -177,10 +184,12 @@ func (c *call) pinUpdate() error {
 	if err != nil {
 		return err
 	}
+
 	to, err := c.resolve(c.args[1])
 	if err != nil {
 		return err
 	}
+
 	old, err := c.recursivePin(from)
 	if err != nil {
 		return err
@@ -210,7 +219,9 @@ func (c *call) movePin(old pinset.Pin, to cid.Cid, level waitLevel) error {
 	if err := c.checkExistingPin(to); err != nil { // the CID can already have a direct pin that the token may not change
 		return err
 	}
+
 	pin := allocation.NextVersion(old, to, time.Now())
+
 	// The old pin can refer to members that have left the cluster. Remove them, because a new
 	// pin must not refer to former members.
 	pin.Include = slices.DeleteFunc(slices.Clone(pin.Include), func(id peer.ID) bool { return !c.s.deps.Cluster.IsMember(id) })
@@ -224,6 +235,7 @@ func (c *call) movePin(old pinset.Pin, to cid.Cid, level waitLevel) error {
 	if !c.flag("unpin", true) {
 		return nil
 	}
+
 	removal := pinset.Removal{CID: old.CID, Owner: old.Owner, Force: true, ReplacedBy: to, Replaced: change}
 	if _, _, err := c.s.deps.Cluster.Unpin(c.ctx, removal); pinset.KindOf(err) != pinset.KindNotFound {
 		return err
@@ -259,6 +271,7 @@ func (c *call) pinVerify() error {
 	if verbose && quiet {
 		return errorf("the --verbose and --quiet options can not be used at the same time")
 	}
+
 	out := c.newStream()
 	for s, err := range c.s.deps.Cluster.StatusAll(c.ctx, false) {
 		if err != nil {
@@ -268,6 +281,7 @@ func (c *call) pinVerify() error {
 		if p == nil || p.Mode != pinset.Recursive {
 			continue
 		}
+
 		m := verifyMessage{Cid: c.enc.encode(p.CID)}
 		err := c.verify(s)
 		if m.Ok = err == nil; !m.Ok && !quiet {

@@ -31,11 +31,13 @@ func TestPublishedStateRebuildsTheCluster(t *testing.T) {
 	if err := os.WriteFile(file, []byte("dear archive"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	admin.must("add", file)
 	admin.must("rule", "add", "all", "--replication", "4")
 	if out, code := admin.pinfold("state", "publish"); code == 0 || !strings.Contains(out, "public=true") {
 		t.Fatalf("a private cluster publishes: %s", out)
 	}
+
 	admin.must("policy", "set", "--yes", "public=true")
 	publishNow := func() (p publish.Published) {
 		if err := json.Unmarshal([]byte(admin.must("--json", "state", "publish")), &p); err != nil {
@@ -43,10 +45,12 @@ func TestPublishedStateRebuildsTheCluster(t *testing.T) {
 		}
 		return p
 	}
+
 	first := publishNow()
 	if again := publishNow(); again.CID != first.CID || first.Pins != 1 {
 		t.Errorf("without a change: %+v, then %+v", first, again)
 	}
+
 	admin.must("add", "--cid-version", "1", "--name", "copy", file)
 	second := publishNow()
 	if root := kubo.Run("dag", "get", second.CID); !strings.Contains(root, `"parent":"`+first.CID) || !strings.Contains(root, `"allocations"`) {
@@ -60,6 +64,7 @@ func TestPublishedStateRebuildsTheCluster(t *testing.T) {
 	if out := successor.must("state", "import", second.CID); !strings.Contains(out, "2 pins added") || !strings.Contains(out, "signed by") {
 		t.Errorf("import: %s", out)
 	}
+
 	kubotest.Eventually(t, patience, "the imported rule applies", func() error {
 		if out := successor.must("explain", "letter"); !strings.Contains(out, "4 copies, 20 B each, because of rule all") {
 			return errors.New(out)

@@ -40,6 +40,7 @@ func (c *call) pinReceived(roots ...cid.Cid) error {
 	if err := c.grant.CheckName(""); err != nil {
 		return err
 	}
+
 	var added []pinset.Added
 	for _, k := range roots {
 		if err := c.checkExistingPin(k); err != nil {
@@ -47,6 +48,7 @@ func (c *call) pinReceived(roots ...cid.Cid) error {
 		}
 		added = append(added, pinset.Added{CID: k})
 	}
+
 	if err := c.s.deps.Cluster.Adopt(c.ctx, pinset.Pin{Owner: c.grant.Owner}, added...); err != nil {
 		return err
 	}
@@ -67,6 +69,7 @@ func (c *call) blockPut() error {
 	if err != nil {
 		return err
 	}
+
 	return c.put(func(r io.Reader) (blocks.Block, error) {
 		data, err := io.ReadAll(io.LimitReader(r, maxBlock+1))
 		if err != nil {
@@ -85,6 +88,7 @@ func (c *call) blockPrefix() (cid.Prefix, error) {
 	if format != "" && codec != "raw" {
 		return cid.Prefix{}, errors.New(`unable to use "format" (deprecated) and a custom "cid-codec" at the same time`)
 	}
+
 	oldNames := map[string]string{"v0": "dag-pb", "protobuf": "dag-pb", "cbor": "dag-cbor"}
 	prefix, err := newPrefix(cmp.Or(oldNames[format], format, codec), cmp.Or(c.options["mhtype"], "sha2-256"))
 	prefix.MhLength = int(c.number("mhlen", -1))
@@ -105,10 +109,12 @@ func (c *call) dagPut() error {
 	if err != nil {
 		return err
 	}
+
 	from, err := newPrefix(c.text("input-codec", "dag-json"), "sha2-256")
 	if err != nil {
 		return err
 	}
+
 	return c.put(func(r io.Reader) (blocks.Block, error) { return readObject(r, from.Codec, prefix) },
 		func(b blocks.Block) any { return struct{ Cid kuborpc.Link }{kuborpc.LinkTo(b.Cid())} })
 }
@@ -159,16 +165,19 @@ func readObject(r io.Reader, codec uint64, prefix cid.Prefix) (blocks.Block, err
 	if err != nil {
 		return nil, err
 	}
+
 	encode, err := multicodec.LookupEncoder(prefix.Codec)
 	if err != nil {
 		return nil, err
 	}
+
 	object := basicnode.Prototype.Any.NewBuilder()
 	if err := decode(object, io.LimitReader(r, 2*maxBlock)); errors.Is(err, io.EOF) { // an object in JSON can be larger than its block
 		return nil, errors.New("the object is cut off, or larger than 4MiB")
 	} else if err != nil {
 		return nil, err
 	}
+
 	var data bytes.Buffer
 	if err := encode(object.Build(), &data); err != nil {
 		return nil, err
@@ -182,6 +191,7 @@ func (c *call) put(read func(io.Reader) (blocks.Block, error), line func(blocks.
 	if err != nil {
 		return err
 	}
+
 	var lines []byte
 	err = c.s.deps.Embedded.Import(c.ctx, func(dag ipld.DAGService) error {
 		var roots []cid.Cid
@@ -196,11 +206,13 @@ func (c *call) put(read func(io.Reader) (blocks.Block, error), line func(blocks.
 			if err != nil {
 				return err
 			}
+
 			lines = append(lines, encodeJSON(line(b))...)
 			if c.flag("pin", false) {
 				roots = append(roots, b.Cid())
 			}
 		}
+
 		c.body.drainInBackground()
 		return c.pinReceived(roots...)
 	})
@@ -217,6 +229,7 @@ func (c *call) putWithKubo() error {
 	if err != nil {
 		return err
 	}
+
 	lines, err := readResponse(r)
 	var roots []cid.Cid
 	for d := json.NewDecoder(bytes.NewReader(lines)); err == nil && pins && d.More(); {
@@ -230,6 +243,7 @@ func (c *call) putWithKubo() error {
 			roots = append(roots, k)
 		}
 	}
+
 	if err != nil {
 		return err
 	}
@@ -248,6 +262,7 @@ func (c *call) dagImport() error {
 	if c.s.deps.Kubo != nil && !pins {
 		return c.forward()
 	}
+
 	dir, err := c.files()
 	if err != nil {
 		return err
@@ -262,6 +277,7 @@ func (c *call) dagImport() error {
 		done(pinned)
 		return c.writeAfterBody(lines, err)
 	}
+
 	var lines []byte
 	err = c.s.deps.Embedded.Import(c.ctx, func(dag ipld.DAGService) error {
 		lines, err = c.importCARs(dir, func(file io.Reader, stats *importStats) error {
@@ -292,11 +308,13 @@ func (c *call) sendCAR(ctx context.Context, file io.Reader, stats *importStats) 
 	if err != nil {
 		return err
 	}
+
 	text, err := readResponse(r)
 	var m struct{ Stats importStats }
 	if err == nil && len(text) > 0 {
 		err = json.Unmarshal(text, &m)
 	}
+
 	stats.BlockCount += m.Stats.BlockCount
 	stats.BlockBytesCount += m.Stats.BlockBytesCount
 	return err
@@ -321,6 +339,7 @@ func (c *call) importCARs(dir files.Directory, store func(io.Reader, *importStat
 			return nil, err
 		}
 	}
+
 	c.body.drainInBackground()
 	if pins {
 		lines = c.pinRoots(roots, pinned)
@@ -342,6 +361,7 @@ func (c *call) pinRoots(roots []cid.Cid, pinned func(cid.Cid)) (lines []byte) {
 				PinErrorMsg string
 			}
 		}
+
 		m.Root.Cid = kuborpc.LinkTo(k)
 		_, err := c.s.deps.Node.DAGSize(c.ctx, k, pinset.Direct)
 		if err == nil {
@@ -373,6 +393,7 @@ func uploadedFiles(dir files.Directory) iter.Seq2[files.File, error] {
 				return
 			}
 		}
+
 		if err := it.Err(); err != nil {
 			yield(nil, err)
 		}

@@ -13,12 +13,14 @@ func TestIncompleteObjectsAreErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	from, _ := newPrefix("dag-json", "sha2-256")
 	for _, text := range []string{"", "{", `{"a":`} {
 		if b, err := readObject(strings.NewReader(text), from.Codec, prefix); err == nil {
 			t.Errorf("object %q: %v", text, b)
 		}
 	}
+
 	if b, err := readObject(io.MultiReader(strings.NewReader(`"`), repeated('x')), from.Codec, prefix); err == nil {
 		t.Errorf("endless object: %v", b)
 	}

@@ -27,10 +27,12 @@ func TestUploadsToKuboRespectTheLentSpace(t *testing.T) {
 		if _, err := io.ReadFull(newFresh(uint64(seed+1)), data); err != nil {
 			t.Fatal(err)
 		}
+
 		var blocks []file
 		for i := range 20 {
 			blocks = append(blocks, file{fmt.Sprint(i), string(data[i<<20 : (i+1)<<20]), false})
 		}
+
 		if strings.HasPrefix(path, "files/write") {
 			blocks = []file{{"f", string(data), false}}
 		}
@@ -39,6 +41,7 @@ func TestUploadsToKuboRespectTheLentSpace(t *testing.T) {
 			t.Errorf("%s: %d %s %s", path, r.status, cut(r.body), r.trailer)
 		}
 	}
+
 	var stat struct{ RepoSize uint64 }
 	if err := json.Unmarshal([]byte(ask(t, url(t, kubo), request{path: "repo/stat?size-only=true"}).body), &stat); err != nil {
 		t.Fatal(err)
@@ -59,12 +62,14 @@ func TestImportsOfUnlinkedBlocksRespectTheLentSpace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = w.Put(t.Context(), root.Cid().KeyString(), root.RawData())
 		for range 4 {
 			data := make([]byte, 1<<20)
 			_, readErr := io.ReadFull(noise, data)
 			err = errors.Join(err, readErr, w.Put(t.Context(), merkledag.NewRawNode(data).Cid().KeyString(), data))
 		}
+
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -56,6 +56,7 @@ func (c *call) resolveInside(arg string) (k cid.Cid, inside string, err error) {
 		}
 		return k, "", plain(err)
 	}
+
 	var m struct {
 		Cid     kuborpc.Link
 		RemPath string
@@ -63,6 +64,7 @@ func (c *call) resolveInside(arg string) (k cid.Cid, inside string, err error) {
 	if err := c.askKubo("dag/resolve", url.Values{"arg": {path}}, &m); err != nil {
 		return cid.Undef, "", err
 	}
+
 	k, err = cid.Decode(m.Cid.CID)
 	return k, m.RemPath, err
 }
@@ -79,6 +81,7 @@ func (c *call) resolveName() error {
 	if d, err := time.ParseDuration(cmp.Or(c.options["dht-timeout"], "0")); err != nil || d < 0 { // in Go's format, as for Kubo
 		return cmp.Or(err, errors.New("DHT timeout value must be >= 0"))
 	}
+
 	arg := c.args[0]
 	if c.cmd.name == "name/resolve" && !strings.HasPrefix(arg, "/ipns/") {
 		arg = "/ipns/" + arg
@@ -88,6 +91,7 @@ func (c *call) resolveName() error {
 		if recursive {
 			steps = 0
 		}
+
 		to, err := c.s.deps.Embedded.ResolveName(c.ctx, arg, steps)
 		if err != nil {
 			return plain(err)
@@ -98,10 +102,12 @@ func (c *call) resolveName() error {
 		}
 		return c.writeJSON(struct{ Path string }{to})
 	}
+
 	k, inside, err := c.resolveInside(arg)
 	if err != nil {
 		return err
 	}
+
 	root, _, _ := strings.Cut(strings.TrimPrefix(arg, "/ipfs/"), "/")
 	if given, err := cid.Decode(root); err == nil && given.Version() == 1 && !c.has("cid-base") { // as in Kubo, the result looks like the argument
 		if base, err := multibase.NewEncoder(multibase.Encoding(root[0])); err == nil {
@@ -122,6 +128,7 @@ func (c *call) sendFiles(args []string, length int64) error {
 	if length < 0 {
 		return errorf("cannot specify negative length")
 	}
+
 	var parts []io.Reader
 	for _, arg := range args {
 		nd, err := c.open(arg)
@@ -129,24 +136,29 @@ func (c *call) sendFiles(args []string, length int64) error {
 			return err
 		}
 		defer nd.Close()
+
 		f, ok := nd.(io.ReadSeeker)
 		if !ok {
 			return errorf("this dag node is a directory")
 		}
+
 		size, err := nd.Size()
 		if err != nil {
 			return err
 		}
+
 		skip := min(offset, size)
 		if skip > 0 {
 			if _, err := f.Seek(skip, io.SeekStart); err != nil {
 				return err
 			}
 		}
+
 		take := min(size-skip, length)
 		offset, length, total = offset-skip, length-take, total+take
 		parts = append(parts, io.LimitReader(f, take))
 	}
+
 	_, err := io.Copy(c.startBytes("text/plain", total), io.MultiReader(parts...))
 	return err
 }
@@ -171,15 +183,18 @@ func (c *call) get() error {
 	if compress && level != gzip.DefaultCompression && (level < gzip.BestSpeed || level > gzip.BestCompression) {
 		return errorf("compression level must be between 1 and 9")
 	}
+
 	nd, err := c.open(c.args[0])
 	if err != nil {
 		return err
 	}
 	defer nd.Close()
+
 	size, err := nd.Size()
 	if err != nil {
 		size = -1
 	}
+
 	name, file, archive := gopath.Base(c.args[0]), files.ToFile(nd), c.flag("archive", false)
 	if !compress {
 		return writeTar(c.startBytes("application/x-tar", size), name, nd)
@@ -187,6 +202,7 @@ func (c *call) get() error {
 	if !archive && file == nil {
 		return errorf("file is not regular")
 	}
+
 	w, err := gzip.NewWriterLevel(c.startBytes("application/gzip", size), level)
 	if err != nil {
 		return err

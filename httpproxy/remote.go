@@ -48,6 +48,7 @@ func (c *call) chooseSource(query url.Values) error {
 	if c.cmd.own == nil || isSet("offline") || isSet("local-only") || cmp.Or(query.Get("encoding"), "json") != "json" {
 		return nil
 	}
+
 	args := slices.Concat(c.args, c.peekStdin())
 	for i, arg := range args {
 		if !strings.HasPrefix(arg, "/ipns/") {
@@ -56,6 +57,7 @@ func (c *call) chooseSource(query url.Values) error {
 		if c.s.deps.Kubo == nil || c.grant.Link {
 			return nil // the command resolves or refuses the name
 		}
+
 		var to struct{ Path string }
 		q := url.Values{"arg": {arg}}
 		if query.Has("timeout") {
@@ -69,6 +71,7 @@ func (c *call) chooseSource(query url.Values) error {
 		}
 		c.resolved[arg], args[i] = to.Path, to.Path
 	}
+
 	for _, arg := range args {
 		if c.remote = c.s.deps.Cluster.RemoteReader(c.ctx, arg); c.remote != nil {
 			own := *c.cmd

@@ -101,6 +101,7 @@ func (k keeping) stays(row keptRow) {
 	if body := k.answer(row.again); strings.Contains(strings.ReplaceAll(body, `"PinErrorMsg":""`, ""), "PinErrorMsg") {
 		k.t.Errorf("%s: %s", row.what, body)
 	}
+
 	got, _, err := rest.PinOf(k.t.Context(), row.cid, "")
 	if err != nil {
 		k.t.Fatal(err)

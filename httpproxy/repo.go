@@ -28,6 +28,7 @@ func (c *call) versionDeps() error {
 	if !ok {
 		return errorf("no embedded dependency information")
 	}
+
 	out := c.newStream()
 	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
 		dep := struct{ Path, Version, ReplacedBy, Sum string }{Path: m.Path, Version: m.Version, Sum: m.Sum}
@@ -59,6 +60,7 @@ func (c *call) id() error {
 		}
 		return c.writeJSON(c.identifyInfo(other))
 	}
+
 	m := struct {
 		kuborpc.Identity
 		Pinfold kuborpc.Cluster
@@ -126,6 +128,7 @@ func (c *call) repoGC() error {
 			}
 			return out.end(errorf("encountered errors during gc run"))
 		}
+
 		if err != nil {
 			return out.end(err)
 		}
@@ -143,10 +146,12 @@ func (c *call) blockRm() error {
 		}
 		blocks = append(blocks, k)
 	}
+
 	results, err := c.s.deps.Embedded.RemoveBlocks(c.ctx, blocks)
 	if err != nil {
 		return err
 	}
+
 	out := c.newStream()
 	for i, result := range results {
 		m := struct {

@@ -24,6 +24,7 @@ func (c *call) parse(pathArgs []string) error {
 	if err := c.chooseSource(query); err != nil || c.cmd.forwarded {
 		return err
 	}
+
 	var err error
 	if c.options, err = parseOptions(c.cmd.name, query); err != nil {
 		return err
@@ -37,6 +38,7 @@ func (c *call) parse(pathArgs []string) error {
 	if w, given := c.options["pinfold-wait"]; given && !slices.Contains([]waitLevel{waitAccepted, waitOne, waitMin, waitAll}, waitLevel(w)) {
 		return badRequest("pinfold-wait %q: want accepted, one, min or all", w)
 	}
+
 	kind, params, _ := mime.ParseMediaType(c.request.Header.Get("Content-Type"))
 	isForm := kind == "multipart/form-data"
 	if c.cmd.file != "" && !isForm {
@@ -66,6 +68,7 @@ func stdinArgs(body io.Reader, boundary string) (args []string, err error) {
 	if err != nil {
 		return nil, badRequest("%v", err)
 	}
+
 	limited := &io.LimitedReader{R: part, N: maxStdin}
 	lines := bufio.NewScanner(limited)
 	for lines.Scan() {
@@ -73,6 +76,7 @@ func stdinArgs(body io.Reader, boundary string) (args []string, err error) {
 			args = append(args, text)
 		}
 	}
+
 	if limited.N <= 0 {
 		return nil, pinset.Invalid("the arguments in the request body are longer than %d bytes", maxStdin)
 	}
@@ -135,6 +139,7 @@ func (b *body) Read(p []byte) (int, error) {
 	if b.closed.Load() { // close has set a shorter deadline in the meantime, so set that deadline again
 		b.setDeadline(drainTime)
 	}
+
 	n, err := b.c.request.Body.Read(p)
 	b.read += uint64(n)
 	if b.check != nil {

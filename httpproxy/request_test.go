@@ -33,6 +33,7 @@ func FuzzRequest(f *testing.F) {
 		w := httptest.NewRecorder()
 		c := newCall(s, w, r)
 		defer c.close()
+
 		tail, err := c.findCommand()
 		if err != nil {
 			if !errors.Is(err, errNotFound) {
@@ -46,6 +47,7 @@ func FuzzRequest(f *testing.F) {
 		if name := strings.TrimSuffix(c.cmd.name, "/"); name != "" && path.Clean("/"+name) != "/"+name {
 			t.Fatalf("%q: goes on as %q", at, c.cmd.name)
 		}
+
 		err = c.parse(tail)
 		var plain *textError
 		if err != nil && (!errors.As(err, &plain) || plain.status != http.StatusBadRequest) && pinset.KindOf(err) != pinset.KindInvalid {

@@ -43,6 +43,7 @@ func (c *call) writeError(err error) {
 		c.abort(errorText(err))
 		return
 	}
+
 	var text *textError
 	if errors.As(err, &text) {
 		c.closeAfterUnreadBody()
@@ -50,16 +51,19 @@ func (c *call) writeError(err error) {
 		http.Error(c.w, text.text, text.status)
 		return
 	}
+
 	switch status {
 	case http.StatusUnauthorized:
 		c.header()["Www-Authenticate"] = []string{`Bearer realm="pinfold"`, `Basic realm="pinfold", charset="UTF-8"`}
 	case http.StatusTooManyRequests:
 		c.header()["Retry-After"] = []string{retryAfter}
 	}
+
 	code := 0
 	if status == http.StatusBadRequest {
 		code = 1 // Kubo's code for errors that the client has caused
 	}
+
 	c.begin(status, "application/json")
 	_, _ = c.w.Write(encodeJSON(struct {
 		Message string
@@ -262,6 +266,7 @@ func plain(err error) error {
 	case kind != pinset.KindNotFound && kind != pinset.KindInvalid:
 		return err
 	}
+
 	for errors.As(err, &e) {
 		if e.Err == nil {
 			return e

@@ -137,10 +137,12 @@ func ask(t testing.TB, base string, q request) answer {
 	if !strings.HasPrefix(at, "/") {
 		at = "/api/v0/" + at
 	}
+
 	body, kind := q.body, ""
 	if q.files != nil {
 		body, kind = form(q.files)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, base+at, body)
@@ -150,6 +152,7 @@ func ask(t testing.TB, base string, q request) answer {
 	if kind != "" {
 		r.Header.Set("Content-Type", kind)
 	}
+
 	r.Header.Set("User-Agent", "go-ipfs-cmds/http")
 	for k, v := range q.header {
 		if k == "Host" {
@@ -157,6 +160,7 @@ func ask(t testing.TB, base string, q request) answer {
 		}
 		r.Header.Set(k, v)
 	}
+
 	client := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, Transport: &http.Transport{
 		DisableKeepAlives: true, DisableCompression: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, // who is there is not the question here
 	}}
@@ -166,6 +170,7 @@ func ask(t testing.TB, base string, q request) answer {
 		t.Fatalf("%s %s: %v", method, at, err)
 	}
 	defer resp.Body.Close()
+
 	raw, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatalf("%s %s: %v after %q", method, at, err, raw)

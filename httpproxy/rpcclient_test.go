@@ -24,29 +24,35 @@ func install(t *testing.T) (dir string) {
 	if testing.Short() {
 		t.Skip("needs node and npm; left out by -short")
 	}
+
 	for _, tool := range []string{"node", "npm"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("%s is not there: %v", tool, err)
 		}
 	}
+
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir = filepath.Join(cache, "pinfold-test", strings.ReplaceAll(rpcClient, "@", "-"))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	lock := flock.New(filepath.Join(dir, "lock"))
 	if err := lock.Lock(); err != nil {
 		t.Fatal(err)
 	}
 	defer lock.Unlock()
+
 	if _, err := os.Stat(filepath.Join(dir, "installed")); err == nil {
 		return dir
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
+
 	cmd := exec.CommandContext(ctx, "npm", "install", "--no-audit", "--no-fund", "--silent", "--ignore-scripts", rpcClient)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -69,6 +75,7 @@ func TestKuboRPCClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	run := func(api string) []string {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
@@ -80,12 +87,14 @@ func TestKuboRPCClient(t *testing.T) {
 		}
 		return strings.Split(strings.TrimSpace(string(out)), "\n")
 	}
+
 	ref := kubotest.Start(t)
 	ask(t, url(t, ref), request{path: "pin/rm?arg=" + emptied}) // a new repository pins it
 	want, got := run(url(t, ref)), run(startPeer(t, kubotest.Start(t)).api)
 	if len(want) < 25 || len(want) != len(got) {
 		t.Fatalf("%d calls at Kubo, %d at the proxy, want at least 25", len(want), len(got))
 	}
+
 	failed := 0
 	for i := range want {
 		if want[i] != got[i] {
@@ -95,6 +104,7 @@ func TestKuboRPCClient(t *testing.T) {
 			failed++
 		}
 	}
+
 	if failed > 3 {
 		t.Errorf("%d of %d calls fail at Kubo: they show nothing", failed, len(want))
 	}

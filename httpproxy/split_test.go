@@ -25,6 +25,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	root := strings.TrimSpace(kubo.Run("add", "-rQ", source))
 	peers := startClusterWith(t, [][]string{{"give=10MB"}, {"give=10MB"}, {"give=10MB"}, {"give=10MB", "ipfs.node=kubo", "ipfs.api=" + kubo.API}})
 	a, b := peers[0], peers[1]
@@ -37,6 +38,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 			return nil
 		})
 	}
+
 	a.must("pin", "add", "--name", "films", "--replication", "2", root)
 	if r := ask(t, a.api, request{path: "pin/add?pinfold-wait=all&arg=" + root}); r.status != 200 {
 		t.Errorf("pin/add does not wait for the parts: %+v", r)
@@ -44,12 +46,14 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	if r := ask(t, a.api, request{path: "pin/ls?type=recursive"}).body; strings.Count(r, "recursive") != 1 || !strings.Contains(r, root) {
 		t.Errorf("pin/ls: %s", r)
 	}
+
 	isSafe("the parts have their copies")
 	kubo.Run("pin", "rm", root)
 	kubo.Run("repo", "gc")
 	if out := b.must("pin", "ls"); strings.Count(out, "\n") != 1 {
 		t.Errorf("pin ls: %s", out)
 	}
+
 	for want, args := range map[string][]string{
 		"100 % has 2":                     {"status", "films"},
 		"every file of films has enough":  {"status", "--files", "films"},
@@ -60,19 +64,23 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 			t.Errorf("%v: want %q in %s", args, want, out)
 		}
 	}
+
 	b.must("pin", "rm", root)
 	if out := b.must("trash"); !strings.Contains(out, "members together have the data until") {
 		t.Errorf("trash: %s", out)
 	}
+
 	b.must("pin", "restore", "films")
 	isSafe("the parts are back")
 	if got := a.must("cat", "films/3"); !bytes.Equal([]byte(got), data[9<<20:]) {
 		t.Errorf("cat returns %d other bytes", len(got))
 	}
+
 	b.must("pin", "rm", root)
 	if out := a.must("trash", "empty", "films"); strings.Count(out, "has deleted its data of 1 pin") != 1 || strings.Count(out, "keeps 1 pin") < 2 {
 		t.Errorf("trash empty: %s", out)
 	}
+
 	for _, p := range peers {
 		p.must("trash", "accept")
 	}
@@ -102,6 +110,7 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 	if out, code := a.pinfold("add", "-r", "--replication", "4", "--split", source); code == 0 || !strings.Contains(out, "room for only") {
 		t.Errorf("an add that cannot fit: %s", out)
 	}
+
 	for version := range 2 {
 		writeFolder(t, source, byte(version), 5)
 		root := strings.TrimSpace(a.must("add", "-rQ", "--replication", "2", source))
@@ -112,6 +121,7 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 			t.Errorf("pin ls: %s", out)
 		}
 	}
+
 	for _, name := range []string{"05", "11"} {
 		want, _ := os.ReadFile(filepath.Join(source, name))
 		kubotest.Eventually(t, patience, "the member on Kubo reads "+name, func() error {
@@ -121,6 +131,7 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 			return nil
 		})
 	}
+
 	a.must("pin", "rm", "--all-versions", "films")
 	kubotest.Eventually(t, patience, "a young archive that its adder has removed skips the trash", func() error {
 		if out := b.must("trash"); !strings.Contains(out, "the trash is empty") {

@@ -32,6 +32,7 @@ func upload(t *testing.T, ctx context.Context, p *peer, path string) (*io.PipeWr
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
 	type result struct {
 		r   *http.Response
@@ -56,16 +57,19 @@ func TestProgressIsSentDuringUpload(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer r.Body.Close()
+
 		lines := bufio.NewScanner(r.Body)
 		if !lines.Scan() || !strings.Contains(lines.Text(), `"Bytes":`) {
 			t.Fatalf("first line %q, %v", lines.Text(), lines.Err())
 		}
+
 		_, _ = io.WriteString(out, "\r\n--b--\r\n")
 		out.Close()
 		last := ""
 		for lines.Scan() {
 			last = lines.Text()
 		}
+
 		if !strings.Contains(last, `"Hash":"Qm`) || lines.Err() != nil {
 			t.Errorf("last line %q, %v", last, lines.Err())
 		}
@@ -80,15 +84,18 @@ func TestBlockPutRespondsAfterWholeBody(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
+
 		chunk := func(s string) { fmt.Fprintf(conn, "%x\r\n%s\r\n", len(s), s) }
 		fmt.Fprintf(conn, "POST /api/v0/block/put HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\nContent-Type: multipart/form-data; boundary=b\r\n\r\n")
 		for i := range 50 {
 			chunk(fmt.Sprintf(partHead, i) + fmt.Sprintf("block %d\r\n", i))
 		}
+
 		_ = conn.SetReadDeadline(time.Now().Add(300 * time.Millisecond))
 		if n, err := conn.Read(make([]byte, 1)); n > 0 || !errors.Is(err, context.DeadlineExceeded) && !isTimeout(err) {
 			t.Fatalf("answered before the body's end: %d bytes, %v", n, err)
 		}
+
 		chunk("--b--\r\n")
 		chunk("")
 		_ = conn.SetReadDeadline(time.Now().Add(patience))
@@ -97,6 +104,7 @@ func TestBlockPutRespondsAfterWholeBody(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer r.Body.Close()
+
 		body, err := io.ReadAll(r.Body)
 		if n := strings.Count(string(body), `"Key"`); err != nil || n != 50 {
 			t.Errorf("%d of 50 keys, %v", n, err)
@@ -123,6 +131,7 @@ func TestBrokenUploadPinsNothing(t *testing.T) {
 				r.Body.Close()
 			}
 		}
+
 		if r := ask(t, p.api, request{path: "pin/ls?type=recursive"}); r.body != "{}\n" {
 			t.Errorf("pinned: %s", r.body)
 		}
@@ -166,9 +175,11 @@ func TestConcurrentSlowAdds(t *testing.T) {
 			}
 			failed <- err
 		})
+
 		fmt.Fprintf(out, partHead, i)
 		_, _ = io.WriteString(out, strings.Repeat("s", 1<<10))
 	}
+
 	for i := range 20 {
 		if r := ask(t, p.api, request{path: "pin/ls?type=recursive"}); r.status != 200 {
 			t.Fatal(r.body)
@@ -177,19 +188,23 @@ func TestConcurrentSlowAdds(t *testing.T) {
 		if r.status != 200 || !strings.Contains(r.body, `"Hash"`) {
 			t.Fatalf("%d %s %s", r.status, r.body, r.trailer)
 		}
+
 		select {
 		case err := <-failed:
 			t.Fatalf("one ends before its body does: %v", err)
 		default:
 		}
+
 		for _, out := range outs {
 			_, _ = io.WriteString(out, strings.Repeat("s", 64))
 		}
 	}
+
 	for i, out := range outs {
 		fmt.Fprintf(out, "%d\r\n--b--\r\n", i)
 		out.Close()
 	}
+
 	wg.Wait()
 	for range slow {
 		if err := <-failed; err != nil {

@@ -26,6 +26,7 @@ func TestTokensWorkForBothAPIs(t *testing.T) {
 		}
 		return made.ID, made.Text
 	}
+
 	const secret = "a-secret-that-kubo-had-before"
 	reader, readText := token(api.Token{Note: "reader", Scopes: []string{"read"}}, "")
 	_, addText := token(api.Token{Note: "alice", Scopes: []string{"add", "pin", "read"}, Owner: "alice"}, "")
@@ -38,6 +39,7 @@ func TestTokensWorkForBothAPIs(t *testing.T) {
 		}
 		return ask(t, p.api, q)
 	}
+
 	const somePeer = "/p2p/12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf"
 	hi := file{"f", "hello\n", false}
 	for _, tc := range []struct {
@@ -64,6 +66,7 @@ func TestTokensWorkForBothAPIs(t *testing.T) {
 			t.Errorf("%s, %s: %d %s, want %d %s", tc.who, tc.path, r.status, r.body, tc.status, tc.says)
 		}
 	}
+
 	if r := as(addText, "add?to-files=", hi); r.status != 403 || !strings.Contains(r.body, "scope files") { // it is the root
 		t.Errorf("alice adds to the files: %d %s", r.status, r.body)
 	}
@@ -73,6 +76,7 @@ func TestTokensWorkForBothAPIs(t *testing.T) {
 	if r := as(addText, "pin/ls?names=true"); !strings.Contains(r.body, "hers") {
 		t.Errorf("alice sees %s", r.body)
 	}
+
 	basic := map[string]string{"Authorization": "Basic " + base64.StdEncoding.EncodeToString([]byte("bob:"+secret))}
 	if r := ask(t, p.api, request{path: "pin/rm?arg=" + hello, header: basic}); r.status != 500 || !strings.Contains(r.body, "not pinned") {
 		t.Errorf("another owner's pin: %d %s", r.status, r.body)
@@ -89,6 +93,7 @@ func TestTokensWorkForBothAPIs(t *testing.T) {
 	if r := as(readText, "pin/ls"); r.status != 401 {
 		t.Errorf("a token that was revoked: %d %s", r.status, r.body)
 	}
+
 	_, soon := token(api.Token{Note: "soon over", Scopes: []string{"pin"}, Expires: time.Now().Add(time.Hour)}, "")
 	if r := as(soon, "pin/rm?arg="+hello); r.status != 500 {
 		t.Errorf("a token of an hour: %d %s", r.status, r.body)
@@ -106,6 +111,7 @@ func TestNamePrefixProtectsExistingPins(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		news := func(path string, some ...file) answer {
 			return ask(t, p.api, request{path: path, files: some, header: map[string]string{"Authorization": "Bearer " + made.Text}})
 		}
@@ -123,6 +129,7 @@ func TestNamePrefixProtectsExistingPins(t *testing.T) {
 				t.Fatalf("%s: %d %s %s", path, r.status, r.body, r.trailer)
 			}
 		}
+
 		if r := news("add?pin-name=news/1", file{"g", "news\n", false}); r.status != 200 || r.trailer != "" {
 			t.Fatalf("what is new: %d %s %s", r.status, r.body, r.trailer)
 		}
@@ -143,11 +150,13 @@ func TestNamePrefixProtectsExistingPins(t *testing.T) {
 				t.Errorf("%s: %d %s %s", tc.path, r.status, r.body, r.trailer)
 			}
 		}
+
 		rest := client.New(p.rest, made.Text)
 		var last error
 		for _, err := range rest.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile([]byte("hello\n"))}), map[string][]string{"name": {"news/3"}}) {
 			last = err
 		}
+
 		if pinset.KindOf(last) != pinset.KindForbidden {
 			t.Errorf("POST /add: %v", last)
 		}
@@ -158,6 +167,7 @@ func TestNamePrefixProtectsExistingPins(t *testing.T) {
 			}
 		}
 	}
+
 	t.Run("embedded", func(t *testing.T) { over(t, nil) })
 	t.Run("kubo", func(t *testing.T) { over(t, kubotest.Start(t)) })
 }
@@ -170,6 +180,7 @@ func TestNamePrefixAppliesToPutAndImport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const rootOfCar = "bafkreig5aheoyibfuhvt2tutayi2ek7jfqsu5yatmwizataw7qnf4ztrkq"
 	doc, carFile := file{"d", `{"a":1}`, false}, file{"c", car, false}
 	for _, there := range []bool{false, true} {
@@ -187,15 +198,18 @@ func TestNamePrefixAppliesToPutAndImport(t *testing.T) {
 				t.Errorf("%s: %d %s %s", tc.path, r.status, r.body, r.trailer)
 			}
 		}
+
 		want := []string(nil)
 		if there {
 			want = []string{rootOfCar}
 		}
+
 		mustHold(t, p, want...)
 		if r := ask(t, p.api, request{path: "pin/add?name=mine&arg=" + rootOfCar}); r.status != 200 {
 			t.Fatalf("%d %s", r.status, r.body)
 		}
 	}
+
 	if r := ask(t, p.api, request{path: "pin/ls?names=true&arg=" + rootOfCar}); !strings.Contains(r.body, `"Name":"mine"`) {
 		t.Errorf("it has another name: %s", r.body)
 	}

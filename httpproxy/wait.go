@@ -72,6 +72,7 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 	if w == waitAccepted {
 		return nil
 	}
+
 	began := time.Now()
 	missing := ""
 	var quota *quotaRequest
@@ -86,6 +87,7 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 			c.s.quotas.end(quota, done, refused)
 		}()
 	}
+
 	for s, err := range c.s.deps.Cluster.Watch(ctx, k) {
 		if err != nil && missing != "" {
 			return fmt.Errorf("%w: %s", err, missing)
@@ -93,12 +95,14 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 		if err != nil {
 			return err
 		}
+
 		done = w.isReached(s)
 		isOld := done && c.maxSize == 0 // the pin was complete before this request, so it must stay
 		if quota != nil && !isOld && !c.s.quotas.fits(quota, s.DataSize()) {
 			done, refused = false, true
 			return cmp.Or(c.s.undoPin(context.WithoutCancel(ctx), quota, c.wasDirect), c.errQuota())
 		}
+
 		missing = w.missing(s)
 		if !done {
 			if err := c.cannotComplete(s, missing); err != nil && !c.willSplit(ctx, s) {
@@ -195,6 +199,7 @@ func (c *call) cannotComplete(s pinset.Summary, missing string) error {
 	if len(s.Allocation) == 0 {
 		return pinset.Errorf(pinset.KindRefused, "%sno member has enough space", what).WithHint("pinfold keeps the pin. A member will fetch the data when it has enough space")
 	}
+
 	for _, h := range s.Holdings {
 		if !h.Assigned {
 			continue
@@ -203,6 +208,7 @@ func (c *call) cannotComplete(s pinset.Summary, missing string) error {
 			return nil
 		}
 	}
+
 	if missing == "" {
 		return nil
 	}

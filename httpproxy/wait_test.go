@@ -21,6 +21,7 @@ func TestPinfoldWaitOption(t *testing.T) {
 	if testing.Short() {
 		t.Skip("TestWaitLevel and TestPinAddWaitsForMinimumCopies are cheaper")
 	}
+
 	peers := startCluster(t, 3)
 	p := peers[0]
 	n := 0
@@ -37,6 +38,7 @@ func TestPinfoldWaitOption(t *testing.T) {
 			peers = peers[:len(peers)-1]
 			kubotest.Eventually(t, patience, "it is seen to be away", func() error { return seesConnected(t, p, len(peers)) })
 		}
+
 		for wait, want := range step.copies {
 			t.Run(fmt.Sprintf("%d away, %q", step.away, wait), func(t *testing.T) {
 				n++
@@ -46,6 +48,7 @@ func TestPinfoldWaitOption(t *testing.T) {
 				if wait != "" {
 					path += "&pinfold-wait=" + wait
 				}
+
 				meanwhile := fmt.Sprintf(`"Pinfold":{"Copies":%d,"Want":`, 3-step.away)
 				var r answer
 				if want >= 0 {
@@ -53,6 +56,7 @@ func TestPinfoldWaitOption(t *testing.T) {
 				} else {
 					mustGetCopies(t, p, k, 3-step.away)
 				}
+
 				for limit := 1; want < 0 && limit < 60 && !strings.Contains(r.body, meanwhile); limit *= 3 {
 					r = ask(t, p.api, request{path: path + fmt.Sprintf("&progress=true&timeout=%ds", limit)})
 				}
@@ -71,6 +75,7 @@ func TestPinfoldWaitOption(t *testing.T) {
 			})
 		}
 	}
+
 	if r := ask(t, p.api, request{path: "pin/add?pinfold-wait=soon&arg=" + hello}); r.status != 400 || !strings.Contains(r.body, "want accepted, one, min or all") {
 		t.Errorf("no such word: %d %s", r.status, r.body)
 	}
@@ -102,6 +107,7 @@ func mustListWhatIsStored(t *testing.T, p *peer, k string, away int) {
 		}
 		return
 	}
+
 	kubotest.Eventually(t, patience, "it is listed", func() error {
 		for _, q := range []request{one, many} {
 			if r := ask(t, p.api, q); r.status != 200 || !strings.Contains(r.body, k) {
@@ -132,6 +138,7 @@ func seesConnected(t *testing.T, p *peer, want int) error {
 			n++
 		}
 	}
+
 	if n != want {
 		return fmt.Errorf("%d are there, want %d", n, want)
 	}
@@ -145,12 +152,14 @@ func TestRepoStatShowsUsableSpace(t *testing.T) {
 	if testing.Short() {
 		t.Skip("TestCapacityOfUnequalMembers in package cluster is cheaper")
 	}
+
 	const mib = 1 << 20
 	gives := []uint64{900 * mib, 2000 * mib, 5000 * mib, 300 * mib}
 	var set [][]string
 	for _, g := range gives {
 		set = append(set, []string{fmt.Sprintf("give=%dMiB", g/mib)})
 	}
+
 	peers := startClusterWith(t, set)
 	rest := client.New(peers[0].dir.Socket(), "")
 	for _, copies := range []int{1, 2, 3, 4} {
@@ -161,6 +170,7 @@ func TestRepoStatShowsUsableSpace(t *testing.T) {
 		for d := uint64(mib); fits(gives, d) >= uint64(copies)*d; d += mib {
 			usable = d
 		}
+
 		for i, p := range peers {
 			for _, path := range []string{"repo/stat?size-only=true", "stats/repo"} {
 				kubotest.Eventually(t, patience, "all say so", func() error {

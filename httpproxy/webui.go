@@ -40,6 +40,7 @@ func (c *call) serveWebUI(rules httpserver.Rules) error {
 	if err := c.authorise(rules); err != nil {
 		return err
 	}
+
 	at, isDir := path.Clean("/"+c.request.URL.Path), strings.HasSuffix(c.request.URL.Path, "/")
 	switch {
 	case at == "/webui", at == webUIPath && !isDir:
@@ -66,14 +67,17 @@ func (c *call) sendWebUIFile(at string) error {
 		return errNotFound
 	}
 	defer nd.Close()
+
 	file := files.ToFile(nd)
 	if file == nil {
 		return errNotFound
 	}
+
 	h := c.header()
 	if kind := mime.TypeByExtension(path.Ext(at)); kind != "" {
 		h.Set("Content-Type", kind)
 	}
+
 	h.Set("Cache-Control", "private, max-age=29030400, immutable")
 	h.Set("Content-Security-Policy", "frame-ancestors 'self'")
 	c.writeHeader(http.StatusOK)

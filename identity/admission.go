@@ -93,10 +93,12 @@ func decodeTerms(value []byte) (t Terms, closed bool, err error) {
 	if r.Closed {
 		return t, true, nil
 	}
+
 	t = Terms{Uses: r.Uses, Note: r.Note}
 	if t.Role, err = parseNewcomerRole(r.Role); err != nil {
 		return t, false, err
 	}
+
 	switch {
 	case len(r.Note) > maxNote || !utf8.ValidString(r.Note) || strings.ContainsFunc(r.Note, unicode.IsControl):
 		return t, false, fmt.Errorf("the note of an invite must be one line of at most %d bytes", maxNote)
@@ -202,6 +204,7 @@ func (a *Authority) deriveInvites() {
 		if !ok {
 			continue
 		}
+
 		counts := a.CheckInviter(g.Author, terms.Role) == nil
 		i := a.invites[g.target]
 		if i == nil || counts && !i.counts {
@@ -212,6 +215,7 @@ func (a *Authority) deriveInvites() {
 			i.roles = append(i.roles, terms.Role)
 		}
 	}
+
 	for _, g := range a.grants {
 		if i := a.invites[g.target]; i != nil && g.what == (closing{}) {
 			i.closed = i.closed || g.Author == i.maker || a.hasAdminBehind(g)
@@ -262,6 +266,7 @@ func (a *Authority) checkInvite(author peer.ID, e Element) error {
 	if err != nil {
 		return err
 	}
+
 	terms, closed, err := decodeTerms(e.Value)
 	switch i, exists := a.invites[key]; {
 	case err != nil:
@@ -274,6 +279,7 @@ func (a *Authority) checkInvite(author peer.ID, e Element) error {
 	case author != i.maker && a.Role(author) != RoleAdmin:
 		err = errors.New("only its maker or an admin can close an invite")
 	}
+
 	if err != nil {
 		return fmt.Errorf("%s: %w", e.Key, err)
 	}
@@ -299,6 +305,7 @@ func (a *Authority) checkAdmission(author peer.ID, e Element) error {
 	default:
 		err = j.verify(a.founding.id, id)
 	}
+
 	if err != nil {
 		return fmt.Errorf("%s: %w", e.Key, err)
 	}
@@ -347,12 +354,14 @@ func (a *Authority) Invites() (out []InviteState) {
 			joined[key] = append(joined[key], id)
 		}
 	}
+
 	for key, i := range a.invites {
 		slices.Sort(joined[key])
 		s := InviteState{Terms: i.terms, Key: key, Maker: i.maker, Joined: slices.Compact(joined[key]), Removed: i.closed}
 		s.Closed = i.closed || !i.counts || slices.ContainsFunc(s.Joined, a.IsEvicted)
 		out = append(out, s)
 	}
+
 	slices.SortFunc(out, func(x, y InviteState) int {
 		return cmp.Or(cmp.Compare(a.invites[x.Key].priority, a.invites[y.Key].priority), cmp.Compare(x.Key, y.Key))
 	})

@@ -23,6 +23,7 @@ func TestInvitesAndAdmissions(t *testing.T) {
 			a = a.With(entries[len(entries)-1])
 		}
 	}
+
 	invite := identity.Invite{Cluster: c.Founding.ID(), Key: identitytest.Key(t, 9)}
 	admit := func(i int) (identity.Element, error) { return a.Admit(c.ID(i), must1(invite.Ticket(c.ID(i))), now) }
 	terms := must1(identity.Terms{Uses: 2, Role: identity.RoleObserver}.Element(invite.Key.ID()))
@@ -32,6 +33,7 @@ func TestInvitesAndAdmissions(t *testing.T) {
 	if _, err := a.Admit(c.ID(3), must1(invite.Ticket(c.ID(2))), now); !errors.Is(err, identity.ErrForged) {
 		t.Errorf("with the ticket of another peer: %v", err)
 	}
+
 	write(1, identity.Element{Key: identity.AdmissionPrefix + c.ID(3).String(), Value: must1(admit(2)).Value}, false)
 	write(1, must1(admit(2)), true)
 	write(2, c.Element(2), true)
@@ -43,6 +45,7 @@ func TestInvitesAndAdmissions(t *testing.T) {
 	if _, err := admit(3); err != nil || !a.IsAdmitted(c.ID(3), now) {
 		t.Errorf("the same key again: %v", err)
 	}
+
 	evidence := a.Evidence()
 	if got := identity.FromEvidence(c.Founding, evidence).Role(c.ID(2)); got != identity.RoleObserver {
 		t.Errorf("a receipt shows the role %s", got)

@@ -110,6 +110,7 @@ func (a *Authority) With(entries ...Entry) *Authority {
 		}
 		return b.peers[id]
 	}
+
 	var added []*grant
 	for _, e := range entries {
 		b.height = max(b.height, e.Priority)
@@ -121,11 +122,13 @@ func (a *Authority) With(entries ...Entry) *Authority {
 			addRemoval(e, edit)
 		}
 	}
+
 	if len(added) > 0 {
 		all := slices.Concat(a.grants, added)
 		slices.SortFunc(all, compareGrants)
 		b.derive(slices.CompactFunc(all, func(x, y *grant) bool { return x.id == y.id }))
 	}
+
 	b.findOutvoted()
 	return b
 }

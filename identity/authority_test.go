@@ -26,6 +26,7 @@ func randomEntries(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
 			Author: c.ID(author), Priority: uint64(rnd.Intn(6)), Key: key, Value: value,
 		})
 	}
+
 	for range 4 + rnd.Intn(20) {
 		i, j := rnd.Intn(n), rnd.Intn(n)
 		switch rnd.Intn(10) {
@@ -106,6 +107,7 @@ func compareAnswers(t *testing.T, c *identitytest.Cluster, want, got *identity.A
 	if want.Level() != got.Level() {
 		t.Fatalf("%s: level %d", where, got.Level())
 	}
+
 	for i := range c.Keys {
 		if want.NextSeq(c.ID(i)) != got.NextSeq(c.ID(i)) || want.NextIncarnation(c.ID(i)) != got.NextIncarnation(c.ID(i)) {
 			t.Fatalf("%s: next seq or incarnation of %d", where, i)

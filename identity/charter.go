@@ -70,10 +70,12 @@ func decodeCharter(author peer.ID, e Element) (charter, error) {
 	if len(e.Value) > MaxCharter {
 		return charter{}, fmt.Errorf("%s: the value has %d bytes, at most %d are allowed", e.Key, len(e.Value), MaxCharter)
 	}
+
 	var c charter
 	if _, err := decodeExact(e.Value, &c); err != nil {
 		return charter{}, fmt.Errorf("decode charter: %w", err)
 	}
+
 	c.term, c.steward = term, author
 	if err := c.validate(); err != nil {
 		return charter{}, fmt.Errorf("%s: %w", e.Key, err)
@@ -90,11 +92,13 @@ func (c charter) validate() error {
 			return errors.New("the admins are not sorted, or one of them appears twice")
 		}
 	}
+
 	for i, id := range c.Keep {
 		if len(id) != len(EntryID{}) || i > 0 && bytes.Compare(id, c.Keep[i-1]) <= 0 {
 			return errors.New("the list of kept entries is damaged")
 		}
 	}
+
 	if c.Next != "" && !slices.Contains(c.Admins, c.Next) {
 		return errors.New("the next steward is not an admin")
 	}
@@ -153,11 +157,13 @@ func (a *Authority) NewCharter(steward peer.ID, term uint64, admins []peer.ID, n
 			c.Keep = append(c.Keep, e.id[:])
 		}
 	}
+
 	slices.SortFunc(c.Keep, bytes.Compare)
 	value, err := cbor.Marshal(c)
 	if err != nil {
 		return Element{}, fmt.Errorf("encode charter: %w", err)
 	}
+
 	e := Element{Key: CharterKey(term), Value: value}
 	_, err = decodeCharter(steward, e)
 	return e, err

@@ -25,6 +25,7 @@ func (a *Authority) Check(author peer.ID, elems []Element) error {
 	if !a.IsMember(author) {
 		return a.notMemberError(author)
 	}
+
 	role := a.Role(author)
 	for i := range elems {
 		e := &elems[i]
@@ -54,6 +55,7 @@ func (a *Authority) checkControlBlock(author peer.ID, elems []Element) error {
 	if checked >= 0 && prefix(elems[checked].Key) == 'o' {
 		a = a.After(author, elems[checked])
 	}
+
 	for i, e := range elems {
 		switch {
 		case e.Tombstone && IsControl(e.Key):
@@ -186,6 +188,7 @@ func (a *Authority) checkAdminChange(author peer.ID, e Element) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", e.Key, err)
 	}
+
 	switch v := what.(type) {
 	case Policy:
 		if v.Isolated != a.founding.Isolated() {
@@ -218,6 +221,7 @@ func (a *Authority) checkLevel(e Element) error {
 	if level <= a.level {
 		return fmt.Errorf("%s: the new feature level is %d, want more than %d", e.Key, level, a.level)
 	}
+
 	for _, m := range a.Members() {
 		if m.State == Active && m.Level < level {
 			return fmt.Errorf("%s: the new feature level is %d, but %s supports only %d", e.Key, level, m.Peer, m.Level)
@@ -231,6 +235,7 @@ func (a *Authority) checkRemoval(author peer.ID, e Element) error {
 	if err != nil {
 		return err
 	}
+
 	cause, err := decodeCause(e.Value)
 	if err != nil {
 		return fmt.Errorf("%s: %w", e.Key, err)
@@ -243,6 +248,7 @@ func (a *Authority) checkRemoval(author peer.ID, e Element) error {
 			return err
 		}
 	}
+
 	switch {
 	case cause == CauseAdmin && a.IsAdmin(r.removed):
 		return fmt.Errorf("%s: only the steward's charter can remove an admin", e.Key)
@@ -251,6 +257,7 @@ func (a *Authority) checkRemoval(author peer.ID, e Element) error {
 	case !a.hasValidRecord(r.removed):
 		return fmt.Errorf("%s: %s is not a member", e.Key, r.removed)
 	}
+
 	incarnation := a.peers[r.removed].record.value.Incarnation
 	switch {
 	case r.incarnation < incarnation || cause != CauseAdmin && r.incarnation != incarnation:

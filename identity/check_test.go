@@ -334,10 +334,12 @@ func TestCheck(t *testing.T) {
 			if tc.policy != nil {
 				p = tc.policy()
 			}
+
 			g := newGround(t, p)
 			if tc.before != nil {
 				tc.before(g)
 			}
+
 			err := g.a.Check(g.ID(tc.author), tc.elems(g))
 			if tc.want == "" && err != nil {
 				t.Fatalf("refused: %v", err)

@@ -207,6 +207,7 @@ func parseRemovalKey(key string) (removal, error) {
 	if len(parts) != 3 {
 		return removal{}, fmt.Errorf("key %q: want /x/PEER/INCARNATION/SIGNER", key)
 	}
+
 	removed, err1 := peer.Decode(parts[0])
 	incarnation, err2 := strconv.ParseUint(parts[1], 10, 64)
 	signer, err3 := peer.Decode(parts[2])
@@ -305,11 +306,13 @@ func DecodePolicy(value []byte) (Policy, error) {
 	if err != nil {
 		return Policy{}, fmt.Errorf("decode policy: %w", err)
 	}
+
 	p := r.Policy
 	p.extra, p.Trash = extra, defaultTrash
 	if r.Trash != nil {
 		p.Trash = time.Duration(min(*r.Trash, longestTime+1)) * time.Second
 	}
+
 	for _, t := range []struct {
 		seconds uint64
 		field   *time.Duration
@@ -340,6 +343,7 @@ func (p Policy) Validate() error {
 	case p.StrictShare > 100 || p.MassRemoval > 100:
 		return fmt.Errorf("policy: strict_share is %d %% and mass_removal is %d %%: want at most 100 %%", p.StrictShare, p.MassRemoval)
 	}
+
 	for _, d := range []time.Duration{p.Absent, p.Grace, p.Retention, p.Trash} {
 		if d < 0 || d > longestTime*time.Second {
 			return errors.New("policy: absent, grace, retention or trash is out of range: want 0 to 100 years")

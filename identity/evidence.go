@@ -22,6 +22,7 @@ func (a *Authority) Evidence() []Entry {
 			out = append(out, Entry{Key: RoleKey(id), Value: value})
 		}
 	}
+
 	if a.policy.raw != nil {
 		out = append(out, Entry{Key: PolicyKey, Value: a.policy.raw})
 	}
@@ -39,6 +40,7 @@ func FromEvidence(f *Founding, evidence []Entry) *Authority {
 	if a.EverMember(f.founder) {
 		a.given[f.founder] = RoleAdmin
 	}
+
 	for id := range a.peers {
 		a.confirmed[id] = &grant{what: confirmation(RoleDefault)}
 	}

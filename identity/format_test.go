@@ -106,6 +106,7 @@ func TestFoundingRoundTrip(t *testing.T) {
 	if err := f.CheckSecret(identity.Secret{1}); !errors.Is(err, identity.ErrSecret) {
 		t.Errorf("another secret: %v", err)
 	}
+
 	raw := c.Founding.Marshal()
 	for i := range raw {
 		bad := bytes.Clone(raw)
@@ -114,6 +115,7 @@ func TestFoundingRoundTrip(t *testing.T) {
 			t.Fatalf("byte %d flipped: accepted as %s", i, f.ID())
 		}
 	}
+
 	if _, err := identity.ParseFounding(append(raw, 0)); err == nil {
 		t.Error("a byte too many: accepted")
 	}
@@ -168,6 +170,7 @@ func TestRecordRoundTrip(t *testing.T) {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
+
 	if _, err := c.Record(1).Seal(c.Keys[2], c.Founding.ID()); err == nil {
 		t.Error("sealed with another's key")
 	}
@@ -205,6 +208,7 @@ func TestRecordKeepsUnknownFields(t *testing.T) {
 		}
 		return all
 	}
+
 	newer := raw(c.Record(1))
 	newer["zone"] = "attic"
 	payload, err := cbor.Marshal(newer)
@@ -213,6 +217,7 @@ func TestRecordKeepsUnknownFields(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Seq = 2
 	if got := raw(r); got["zone"] != "attic" || got["seq"] != uint64(2) {
 		t.Errorf("got %v", got)
@@ -235,6 +240,7 @@ func TestSignatureIsValidForOneKindAndCluster(t *testing.T) {
 	if _, _, err := identity.Unseal("statement", c.Founding.ID(), append(bytes.Clone(raw), 0xf8, 0x07, 0x01)); err == nil {
 		t.Error("a field more: accepted")
 	}
+
 	for i := range raw {
 		bad := bytes.Clone(raw)
 		bad[i] ^= 1
@@ -279,11 +285,13 @@ func TestFilesWithSecretsArePrivate(t *testing.T) {
 		if _, err := tc.load(path); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: missing file: %v", tc.name, err)
 		}
+
 		for range 2 { // the second time it replaces a file
 			if err := tc.save(path); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v, mode %v", tc.name, err, info.Mode())
 		}
@@ -303,6 +311,7 @@ func TestFilesWithSecretsArePrivate(t *testing.T) {
 			t.Errorf("%s: damaged: %v", tc.name, err)
 		}
 	}
+
 	left, err := os.ReadDir(dir)
 	if len(must(t, left, err)) != 2 {
 		t.Errorf("left behind: %v", left)

@@ -75,6 +75,7 @@ func FoundCluster(k Key, name string, s Secret, p Policy, now time.Time) (*Found
 	if err != nil {
 		return nil, fmt.Errorf("found cluster: %w", err)
 	}
+
 	payload, err := cbor.Marshal(foundingRecord{
 		Version: foundingVersion, Name: name, Created: uint64(max(now.Unix(), 0)), Founder: k.ID(),
 		Admission: s.admissionHash(), Policy: policy,
@@ -82,14 +83,17 @@ func FoundCluster(k Key, name string, s Secret, p Policy, now time.Time) (*Found
 	if err != nil {
 		return nil, fmt.Errorf("found cluster: %w", err)
 	}
+
 	id, err := clusterID(payload)
 	if err != nil {
 		return nil, err
 	}
+
 	sig, err := k.private.Sign([]byte(foundingContext + string(id)))
 	if err != nil {
 		return nil, fmt.Errorf("found cluster: %w", err)
 	}
+
 	raw, err := cbor.Marshal(foundingFile{Record: payload, Signature: sig})
 	if err != nil {
 		return nil, fmt.Errorf("found cluster: %w", err)
@@ -104,6 +108,7 @@ func ParseFounding(raw []byte) (*Founding, error) {
 	if extra, err := decodeExact(raw, &file); err != nil || len(extra) > 0 {
 		return nil, fmt.Errorf("decode founding record: %w", cmp.Or(err, cbor.ErrNotCanonical))
 	}
+
 	var r foundingRecord
 	if _, err := decodeExact(file.Record, &r); err != nil {
 		return nil, fmt.Errorf("decode founding record: %w", err)
@@ -117,6 +122,7 @@ func ParseFounding(raw []byte) (*Founding, error) {
 	if err := checkName("cluster", r.Name); err != nil {
 		return nil, fmt.Errorf("decode founding record: %w", err)
 	}
+
 	policy, err := DecodePolicy(r.Policy)
 	if err != nil {
 		return nil, fmt.Errorf("decode founding record: %w", err)
@@ -124,10 +130,12 @@ func ParseFounding(raw []byte) (*Founding, error) {
 	if checkPeer(r.Founder) != nil || len(r.Admission) != 32 || r.Created > maxUnix {
 		return nil, errors.New("decode founding record: the founder, the hash of the cluster secret or the time is invalid")
 	}
+
 	id, err := clusterID(file.Record)
 	if err != nil {
 		return nil, err
 	}
+
 	public, err := r.Founder.ExtractPublicKey()
 	if err != nil {
 		return nil, fmt.Errorf("decode founding record: %w", err)
@@ -135,6 +143,7 @@ func ParseFounding(raw []byte) (*Founding, error) {
 	if ok, err := public.Verify([]byte(foundingContext+string(id)), file.Signature); err != nil || !ok {
 		return nil, fmt.Errorf("decode founding record of %s: %w", id, ErrForged)
 	}
+
 	return &Founding{
 		id: id, founder: r.Founder, name: r.Name, policy: policy,
 		admission: r.Admission, file: bytes.Clone(raw),

@@ -43,6 +43,7 @@ func FuzzRecordPayload(f *testing.F) {
 		_, payload, err := identity.Unseal("member", c.Founding.ID(), c.Seal(1, r))
 		f.Add(must(f, payload, err))
 	}
+
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		value, err := identity.Seal(c.Keys[1], "member", c.Founding.ID(), payload)
 		if err != nil {

@@ -93,10 +93,12 @@ func encodeInvite(word string, cluster ClusterID, peers []peer.AddrInfo, body in
 	if err != nil || body.Seed == nil {
 		return ""
 	}
+
 	body.Cluster = id
 	for _, p := range peers {
 		body.Peers = append(body.Peers, invitePeer(p))
 	}
+
 	raw, err := cbor.Marshal(body)
 	if err != nil || len(raw) > inviteLimit {
 		return ""
@@ -139,6 +141,7 @@ func ParseInvite(text string) (Invite, error) {
 	if err := body.Stewards.Validate(); err != nil {
 		return Invite{}, fmt.Errorf("read invite: %w", err)
 	}
+
 	i.Secret, i.Maker, i.Stewards, i.Snapshot = Secret(body.Secret), body.Maker, body.Stewards, body.Snapshot
 	if i.Maker == "" && len(i.Peers) > 0 {
 		i.Maker = i.Peers[0].ID
@@ -159,6 +162,7 @@ func parseInvite(text, prefix string, errWrongPrefix error) (i Invite, body invi
 	case rest[0] != inviteVersion:
 		return i, body, errWrongPrefix
 	}
+
 	raw, err := unframeInvite(rest[1:])
 	if err != nil {
 		return i, body, err
@@ -167,11 +171,13 @@ func parseInvite(text, prefix string, errWrongPrefix error) (i Invite, body invi
 		i.Name = body.Name
 		i.Cluster, err = ParseClusterID(body.Cluster.String())
 	}
+
 	err = cmp.Or(err, checkName("cluster", i.Name))
 	for _, p := range body.Peers {
 		err = cmp.Or(err, checkPeer(p.ID))
 		i.Peers = append(i.Peers, peer.AddrInfo(p))
 	}
+
 	if err != nil {
 		err = fmt.Errorf("read invite: %w", err)
 	}
@@ -194,10 +200,12 @@ func unframeInvite(digits string) ([]byte, error) {
 	if len(digits) < headDigits {
 		return nil, fmt.Errorf("%w (it has only %d characters)", ErrInviteIncomplete, len(digits))
 	}
+
 	head, err := code.DecodeString(digits[:headDigits])
 	if err != nil || !isSum(head[2:], head[:2]) {
 		return nil, fmt.Errorf("%w near the beginning", ErrInviteTypo)
 	}
+
 	size := int(binary.BigEndian.Uint16(head))
 	want := code.EncodedLen(inviteHead + size + inviteTail)
 	if len(digits) < want {
@@ -206,7 +214,9 @@ func unframeInvite(digits string) ([]byte, error) {
 	if len(digits) > want {
 		return nil, fmt.Errorf("%w: it is %d characters too long. Did you paste something else after it?", ErrInviteTypo, len(digits)-want)
 	}
+
 	raw, err := code.DecodeString(digits)
+
 	// The decoder ignores the unused bits of the last digit, so compare the spelling, too.
 	if err != nil || code.EncodeToString(raw) != digits || !isSum(raw[inviteHead+size:], raw[inviteHead:inviteHead+size]) {
 		return nil, fmt.Errorf("%w: copy it again, or ask for a new one", ErrInviteTypo)

@@ -32,6 +32,7 @@ func TestInviteChangedByChatPrograms(t *testing.T) {
 		}
 		wrapped.WriteRune(r)
 	}
+
 	for name, s := range map[string]string{
 		"as it is":          text,
 		"space around":      "  \t" + text + "\n\n",
@@ -65,6 +66,7 @@ func TestInvalidInvites(t *testing.T) {
 		}
 		return text[:i] + string(c) + text[i+1:]
 	}
+
 	for _, tc := range []struct {
 		name, text string
 		want       error

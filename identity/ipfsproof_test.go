@@ -46,6 +46,7 @@ func TestIPFSProofIsValidForOneMemberAndCluster(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, got, row.want)
 		}
 	}
+
 	r := c.Record(1)
 	r.IPFSProof = make([]byte, 257)
 	if r.Validate() == nil {

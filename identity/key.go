@@ -86,10 +86,12 @@ func parseKey(path string, text []byte) (Key, error) {
 	if !ok {
 		return Key{}, fmt.Errorf("load key %s: the file does not start with %q", path, keyLine)
 	}
+
 	raw, err := base64.StdEncoding.DecodeString(body)
 	if err != nil {
 		return Key{}, fmt.Errorf("load key %s: the file is damaged", path)
 	}
+
 	private, err := crypto.UnmarshalPrivateKey(raw)
 	if err != nil {
 		return Key{}, fmt.Errorf("load key %s: the file is damaged", path)
@@ -166,6 +168,7 @@ func Unseal(kind string, c ClusterID, raw []byte) (peer.ID, []byte, error) {
 		}
 		return "", nil, fmt.Errorf("open %s: %w", kind, err)
 	}
+
 	id, err := peer.IDFromPublicKey(e.PublicKey)
 	if err != nil {
 		return "", nil, fmt.Errorf("open %s: %w", kind, err)
@@ -173,6 +176,7 @@ func Unseal(kind string, c ClusterID, raw []byte) (peer.ID, []byte, error) {
 	if err := checkPeer(id); err != nil {
 		return "", nil, fmt.Errorf("open %s: %w", kind, err)
 	}
+
 	again, err := e.Marshal()
 	if err != nil || !bytes.Equal(again, raw) || string(e.PayloadType) != payloadType {
 		return "", nil, fmt.Errorf("open %s: this data was not encoded by pinfold", kind)

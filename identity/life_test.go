@@ -150,6 +150,7 @@ func (l *life) join(h *history, maker, admitter peer.ID, role identity.Role) pee
 	if l.trySign(h, admitter, must1(h.Admit(id, must1(invite.Ticket(id)), identitytest.Start()))) != nil {
 		return ""
 	}
+
 	l.sign(h, id, l.record(*h, id))
 	for _, admin := range h.Admins() {
 		for _, guest := range h.OwnGuests(admin, identitytest.Start()) {
@@ -197,6 +198,7 @@ func (l *life) giveRole(h *history, admin, id peer.ID, role identity.Role) {
 	if role == evicted {
 		e = identity.Eviction(id, admin)
 	}
+
 	switch {
 	case role == identity.RoleAdmin:
 		l.charter(h, *h, admin, h.Term(), append(h.AllAdmins(), id), "")
@@ -230,6 +232,7 @@ func (l *life) act(h *history, side []peer.ID) *wish {
 	if admin == "" {
 		return nil
 	}
+
 	target := l.pick(l.honest(*h), func(id peer.ID) bool { return id != h.Steward() && (!h.IsAdmin(id) || admin == h.Steward()) })
 	w := &wish{by: admin, peer: target, role: identity.Role(l.dice.Intn(4))}
 	switch {
@@ -243,6 +246,7 @@ func (l *life) act(h *history, side []peer.ID) *wish {
 	case what > 7 && admin == h.Steward() && l.mayBePromoted(*h, target):
 		w.role = identity.RoleAdmin
 	}
+
 	l.giveRole(h, admin, target, w.role)
 	return w
 }
@@ -278,6 +282,7 @@ func (l *life) split() {
 	if len(members) < 3 {
 		return
 	}
+
 	l.dice.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	cut := 1 + l.dice.Intn(len(members)-1)
 	wishes, seen := map[peer.ID][]wish{}, map[peer.ID]bool{} // the steward has seen what those on its side did
@@ -286,17 +291,20 @@ func (l *life) split() {
 		for _, id := range side {
 			seen[id] = slices.Contains(side, old.Steward())
 		}
+
 		for range 1 + l.dice.Intn(5) {
 			if w := l.act(&h, side); w != nil {
 				last[w.peer] = *w
 			}
 			l.past = append(l.past, h)
 		}
+
 		for id, w := range last {
 			wishes[id] = append(wishes[id], w)
 		}
 		l.now = l.now.with(h.since(old)...)
 	}
+
 	for _, id := range append(l.now.EverMembers(), "") {
 		isFirm := func(w wish) bool { return l.now.IsAdmin(w.by) || seen[w.by] }
 		l.checkMerge(old, id, wishes[id], slices.DeleteFunc(slices.Clone(wishes[id]), func(w wish) bool { return !isFirm(w) }))
@@ -312,6 +320,7 @@ func (l *life) checkMerge(old history, id peer.ID, said, firm []wish) {
 	if id != "" {
 		got, was = wish{peer: id, role: l.roleNow(id)}, wish{peer: id, role: l.roles[id]}
 	}
+
 	is := func(w wish) bool { return w.role == got.role && w.fillDays == got.fillDays }
 	asked := func(role identity.Role) bool {
 		return id != "" && slices.ContainsFunc(firm, func(w wish) bool { return w.role == role })
@@ -439,6 +448,7 @@ func (l *life) revolt() {
 			heard[id] = rebels
 		}
 	}
+
 	for _, id := range l.honest(h) {
 		if rebel != "" && h.Successor(id, h.Line(), heard) != nil {
 			l.t.Fatal("(c) writers have displaced a living admin")
@@ -455,6 +465,7 @@ func (l *life) outvote() {
 			l.sign(h, id, must1(h.AbsenceVote(absent, id)))
 		}
 	}
+
 	if votes, voters, _ := h.AbsenceVotes(absent, ""); 2*votes > voters {
 		l.t.Fatal("(d) a majority cannot remove an absent member")
 	}
@@ -470,6 +481,7 @@ func (l *life) replaceAll() {
 		last = l.join(&l.now, l.steward, l.steward, identity.RoleWriter)
 		l.roles[last] = identity.RoleWriter
 	}
+
 	l.handOverTo(last)
 	for _, id := range old {
 		if l.now.HasPlace(id) {
@@ -489,6 +501,7 @@ func (l *life) checkWishes() {
 			got[id] = h.Role(id)
 		}
 	}
+
 	if !maps.Equal(got, l.roles) {
 		l.t.Fatalf("(d, e) the members and roles are\n%v, want\n%v", got, l.roles)
 	}
@@ -566,6 +579,7 @@ func (l *life) attack() {
 	if len(keys) == 0 {
 		return
 	}
+
 	var junk []identity.Entry
 	add := func(author peer.ID, e identity.Element) {
 		junk = append(junk, entry(author, []uint64{1, uint64(l.dice.Intn(2000)), 1e12}[l.dice.Intn(3)], e))
@@ -574,6 +588,7 @@ func (l *life) attack() {
 		author := keys[l.dice.Intn(len(keys))]
 		add(author, l.anything(h, author, keys))
 	}
+
 	for _, author := range keys {
 		for _, m := range h.Members() {
 			if !h.IsConfirmed(author) {
@@ -581,6 +596,7 @@ func (l *life) attack() {
 			}
 		}
 	}
+
 	l.addPuppet(keys, add)
 	mixed := slices.Concat(h.entries, l.obeyed(junk))
 	l.dice.Shuffle(len(mixed), func(i, j int) { mixed[i], mixed[j] = mixed[j], mixed[i] })
@@ -601,6 +617,7 @@ func (l *life) addPuppet(keys []peer.ID, add func(peer.ID, identity.Element)) {
 	if l.dice.Intn(2) == 0 {
 		maker, admitter = admitter, maker
 	}
+
 	invite, id := identity.Invite{Cluster: l.c.Founding.ID(), Key: l.newKey()}, l.newKey().ID()
 	terms := must1(identity.Terms{}.Element(invite.Key.ID()))
 	add(maker, terms)
@@ -662,6 +679,7 @@ func TestThiefCannotUseUpTheTerms(t *testing.T) {
 		}
 		a = a.After(c.ID(heir), first)
 	}
+
 	if err := a.Check(c.ID(2), []identity.Element{must1(a.NewCharter(c.ID(2), a.Term()+1, nil, ""))}); err != nil {
 		t.Errorf("a claim after %d handovers: %v", a.Term(), err)
 	}

@@ -88,10 +88,12 @@ func (a *Authority) Successor(self peer.ID, accepted Line, heard map[peer.ID]Lin
 			writers = append(writers, line)
 		}
 	}
+
 	deciders := admins
 	if len(admins) == 0 && !a.IsAdmin(self) {
 		deciders = writers
 	}
+
 	for _, line := range deciders {
 		same := slices.DeleteFunc(slices.Clone(deciders), func(l Line) bool { return !slices.Equal(l, line) })
 		if 2*len(same) > len(deciders) && len(line) > len(accepted) && line.BeginsWith(accepted) {
@@ -124,6 +126,7 @@ func LoadStewards(path string, f *Founding) (*Stewards, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load stewards: %w", err)
 	}
+
 	var line Line
 	for word := range strings.FieldsSeq(string(text)) {
 		id, err := peer.Decode(word)
@@ -132,6 +135,7 @@ func LoadStewards(path string, f *Founding) (*Stewards, error) {
 		}
 		line = append(line, id)
 	}
+
 	if !line.BeginsWith(s.line) {
 		return nil, fmt.Errorf("load stewards %s: the first one is not the founder", path)
 	}
@@ -169,6 +173,7 @@ func (s *Stewards) Accept(line Line) error {
 			return fmt.Errorf("save stewards: %w", err)
 		}
 	}
+
 	s.line = slices.Clone(line)
 	return nil
 }

@@ -26,6 +26,7 @@ func TestRemovedLinkStaysRemoved(t *testing.T) {
 	if len(links) != 1 || links[0].Name != "south" || links[0].Quota != 1000 {
 		t.Fatalf("links: %+v", links)
 	}
+
 	removed := links[0]
 	removed.Removed = true
 	value, err := removed.Encode()

@@ -72,10 +72,12 @@ func (r Record) Seal(k Key, c ClusterID) ([]byte, error) {
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
+
 	payload, err := cbor.MarshalWithExtra(r, r.extra)
 	if err != nil {
 		return nil, fmt.Errorf("sign member record of %s: %w", r.Peer, err)
 	}
+
 	value, err := Seal(k, "member", c, payload)
 	if err == nil && len(value) > maxValue {
 		err = fmt.Errorf("sign member record of %s: it has %d bytes, at most %d are allowed", r.Peer, len(value), maxValue)
@@ -101,6 +103,7 @@ func OpenRecord(c ClusterID, value []byte) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
+
 	var r Record
 	if r.extra, err = decodeExact(payload, &r); err == nil {
 		err = r.Validate()
@@ -147,6 +150,7 @@ func (r Record) Validate() error {
 	if err := checkName("member", r.Name); err != nil {
 		return err
 	}
+
 	switch {
 	case r.Seq == 0 || r.Level == 0:
 		return fmt.Errorf("sequence number %d and feature level %d: both must be 1 or more", r.Seq, r.Level)
@@ -157,6 +161,7 @@ func (r Record) Validate() error {
 	case r.State != Active && r.State != Draining:
 		return fmt.Errorf("state %q: want active or draining", r.State)
 	}
+
 	if err := checkWords("domain", r.Domains, false); err != nil {
 		return err
 	}

@@ -48,6 +48,7 @@ func decodeGrant(e Entry) *grant {
 	case 'x':
 		g.target, g.what = decodeAdminRemoval(e)
 	}
+
 	if err != nil || g.what == nil {
 		return nil
 	}
@@ -122,6 +123,7 @@ func (a *Authority) derive(grants []*grant) {
 		evictedBelow: map[peer.ID]uint64{}, absentBelow: map[peer.ID]uint64{},
 		invites: map[peer.ID]*inviteInfo{}, guests: map[peer.ID]*grant{}, admitted: map[peer.ID][]*grant{},
 	}
+
 	a.chooseCharter(a.founding.founder)
 	for _, g := range grants {
 		if g.needsAdmin() && a.hasAdminBehind(g) && !a.touchesAdmin(g) {
@@ -129,6 +131,7 @@ func (a *Authority) derive(grants []*grant) {
 			a.apply(g)
 		}
 	}
+
 	a.deriveInvites()
 	a.deriveGuests()
 }
@@ -146,6 +149,7 @@ func (r *rights) chooseCharter(founder peer.ID) {
 			r.charter = c
 		}
 	}
+
 	r.line = Line{founder}
 	for term := uint64(1); stewards[term] != ""; term++ {
 		r.line = append(r.line, stewards[term])
@@ -338,6 +342,7 @@ func (a *Authority) Void() (out []VoidChange) {
 	for _, g := range a.counting {
 		overruled[g.Key] = g.Priority
 	}
+
 	for _, g := range highestByAuthor(former) {
 		if a.charter.keeps(g.id) || a.touchesAdmin(g) || overruled[g.Key] > g.Priority {
 			continue

@@ -119,6 +119,7 @@ func LoadSecrets(path string) (*Secrets, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load secret: %w", err)
 	}
+
 	s := &Secrets{path: path}
 	for line := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n") {
 		digits, isNext := strings.CutPrefix(strings.TrimSpace(line), nextWord)
@@ -209,12 +210,14 @@ func (s *Secrets) Adopt(a *Authority, theirs []Secret) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	list, newest := slices.Clone(s.list), theirs[len(theirs)-1]
 	for _, secret := range theirs {
 		if !slices.Contains(list, secret) {
 			list = append(list, secret)
 		}
 	}
+
 	later := slices.DeleteFunc(list[1:], func(o Secret) bool { return o == newest })
 	return s.set(slices.Concat(list[:1], later, []Secret{newest}), s.next)
 }

@@ -69,6 +69,7 @@ func TestPreparedSecretSurvivesACrash(t *testing.T) {
 		must(t, s, err)
 		return s
 	}
+
 	next, err := restart().Prepare()
 	must(t, next, err)
 	s := restart()
@@ -76,10 +77,12 @@ func TestPreparedSecretSurvivesACrash(t *testing.T) {
 	if !slices.Equal(s.All(), []identity.Secret{c.Secret}) {
 		t.Error("uses a secret whose hash was never committed")
 	}
+
 	must(t, 0, s.Confirm(c.Authority(1).With(withSecret(t, c, c.Authority(1), 0, next, 9))))
 	if !slices.Equal(restart().All(), []identity.Secret{c.Secret, next}) {
 		t.Error("has lost the secret whose hash was committed")
 	}
+
 	must(t, 0, os.Remove(path))
 	must(t, 0, os.MkdirAll(filepath.Join(path, "in the way"), 0o700))
 	if _, err := s.Prepare(); err == nil {
@@ -99,6 +102,7 @@ func TestSecretsAreSharedOnlyWithTheirState(t *testing.T) {
 	if member.Adopt(now, []identity.Secret{first, third, {4}}) == nil {
 		t.Error("adopted a secret with another hash")
 	}
+
 	theirs, err := identity.ImportSecrets(admin.Export(now))
 	must(t, theirs, err)
 	must(t, 0, member.Adopt(now, theirs))

@@ -91,6 +91,7 @@ func OpenTokens(path string) (*TokenStore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the tokens: %w", err)
 	}
+
 	var file tokenFile
 	if err := json.Unmarshal(raw, &file); err != nil {
 		return nil, fmt.Errorf("read the tokens in %s: %w", path, err)
@@ -98,6 +99,7 @@ func OpenTokens(path string) (*TokenStore, error) {
 	if file.Version != 1 {
 		return nil, fmt.Errorf("read the tokens in %s: version %d: %w", path, file.Version, ErrNewer)
 	}
+
 	for _, t := range file.Tokens {
 		s.tokens[t.key()] = t
 	}
@@ -153,6 +155,7 @@ func parseAuthSecret(secret string) (text string, err error) {
 	default:
 		return "", fmt.Errorf("%w: it starts with %q, want bearer:SECRET or basic:USER:SECRET", ErrInvalidTokenSecret, scheme)
 	}
+
 	if len(text) < minSecret {
 		return "", fmt.Errorf("%w: it has %d characters, want at least %d so that nobody can guess it", ErrInvalidTokenSecret, len(text), minSecret)
 	}
@@ -169,12 +172,14 @@ func (s *TokenStore) add(t Token, secret string, now time.Time) (Token, error) {
 	if t.Peer != "" {
 		hash = ""
 	}
+
 	stored := storedToken{t, hash}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, taken := s.tokens[stored.key()]; taken {
 		return Token{}, fmt.Errorf("create token: %w", ErrTokenExists)
 	}
+
 	tokens := maps.Clone(s.tokens)
 	tokens[stored.key()] = stored
 	err := s.replace(tokens, s.revoked)
@@ -198,6 +203,7 @@ func (s *TokenStore) Revoke(id string) error {
 			revoked = append(revoked, key)
 		}
 	}
+
 	err := ErrTokenUnknown
 	if len(tokens) < len(s.tokens) {
 		err = s.replace(tokens, revoked[max(0, len(revoked)-maxRevoked):])
@@ -260,6 +266,7 @@ func (s *TokenStore) AdminToken(path string, t Token, now time.Time) (string, er
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("read admin token: %w", err)
 	}
+
 	secret, created, err := s.Create(t, now)
 	if err != nil {
 		return "", err
@@ -276,6 +283,7 @@ func (s *TokenStore) replace(tokens map[string]storedToken, revoked []string) er
 	for _, key := range slices.Sorted(maps.Keys(tokens)) {
 		file.Tokens = append(file.Tokens, tokens[key])
 	}
+
 	raw, err := json.MarshalIndent(file, "", "  ")
 	if err != nil {
 		return err
@@ -283,6 +291,7 @@ func (s *TokenStore) replace(tokens map[string]storedToken, revoked []string) er
 	if err := disk.WriteFile(s.path, append(raw, '\n')); err != nil {
 		return err
 	}
+
 	s.tokens, s.revoked = tokens, revoked
 	return nil
 }

@@ -28,6 +28,7 @@ func TestTokens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	forever, _, err := s.Create(identity.Token{Scopes: []string{"read"}}, now.Add(time.Second))
 	must(t, forever, err)
 	raw, err := os.ReadFile(path)
@@ -37,6 +38,7 @@ func TestTokens(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
+
 	for name, s := range map[string]*identity.TokenStore{"same": s, "opened again": openTokens(t, path)} {
 		got, err := s.Authorise(text, now)
 		if diff := cmp.Diff(made, got); diff != "" || err != nil {
@@ -48,11 +50,13 @@ func TestTokens(t *testing.T) {
 		if _, err := s.Authorise(forever, now.Add(1e6*time.Hour)); err != nil {
 			t.Errorf("%s: without a time: %v", name, err)
 		}
+
 		for _, bad := range []string{"", "x", text + "x", strings.ToUpper(text), made.ID} {
 			if _, err := s.Authorise(bad, now); !errors.Is(err, identity.ErrTokenUnknown) {
 				t.Errorf("%s: %q: %v", name, bad, err)
 			}
 		}
+
 		if l := s.Tokens(); len(l) != 2 || l[0].Note != "cron" {
 			t.Errorf("%s: list %v", name, l)
 		}
@@ -67,11 +71,13 @@ func TestRevokedTokens(t *testing.T) {
 	if err := s.Revoke(made.ID); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, s := range map[string]*identity.TokenStore{"same": s, "opened again": openTokens(t, path)} {
 		if _, err := s.Authorise(text, now); !errors.Is(err, identity.ErrTokenRevoked) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if err := s.Revoke(made.ID); !errors.Is(err, identity.ErrTokenUnknown) {
 		t.Errorf("twice: %v", err)
 	}
@@ -87,6 +93,7 @@ func TestTokenChangesNeedTheDisk(t *testing.T) {
 	if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	s := openTokens(t, path)
 	text, made, err := s.Create(identity.Token{Scopes: []string{"read"}}, now)
 	must(t, text, err)
@@ -117,6 +124,7 @@ func TestAdminTokenIsCreatedOnce(t *testing.T) {
 	if err := s.Revoke(s.Tokens()[0].ID); err != nil {
 		t.Fatal(err)
 	}
+
 	fresh, err := s.AdminToken(path, admin, now)
 	if fresh == first || err != nil {
 		t.Errorf("after revocation: %v", err)
@@ -150,6 +158,7 @@ func TestImportKuboSecrets(t *testing.T) {
 			t.Errorf("%s, twice: %v", tc.secret, err)
 		}
 	}
+
 	for _, bad := range []string{"", "bearer:short", "basic:alice:short", "digest:" + long, "basic:" + long, "basic:!" + long} {
 		if _, err := s.Import(read, bad, now); err == nil {
 			t.Errorf("%q was taken", bad)
@@ -167,6 +176,7 @@ func TestTokenOfAPeerHasNoSecret(t *testing.T) {
 	if _, _, err := s.Create(identity.Token{Peer: "12D3bob", Scopes: []string{"read"}}, now); !errors.Is(err, identity.ErrTokenExists) {
 		t.Errorf("a second one: %v", err)
 	}
+
 	for name, s := range map[string]*identity.TokenStore{"same": s, "opened again": openTokens(t, path)} {
 		if got, err := s.AuthorisePeer("12D3bob", now); err != nil || got.ID != made.ID {
 			t.Errorf("%s: %v, %v", name, got, err)
@@ -177,12 +187,14 @@ func TestTokenOfAPeerHasNoSecret(t *testing.T) {
 		if _, err := s.AuthorisePeer("12D3bob", now.Add(time.Hour)); !errors.Is(err, identity.ErrTokenExpired) {
 			t.Errorf("%s: after its time: %v", name, err)
 		}
+
 		for _, text := range []string{"12D3bob", "peer 12D3bob", "", made.ID} {
 			if _, err := s.Authorise(text, now); !errors.Is(err, identity.ErrTokenUnknown) {
 				t.Errorf("%s: the text %q opens it: %v", name, text, err)
 			}
 		}
 	}
+
 	if err := s.Revoke(made.ID); err != nil {
 		t.Fatal(err)
 	}

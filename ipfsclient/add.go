@@ -53,12 +53,14 @@ func (a *adder) run(ctx context.Context, dir files.Directory) (err error) {
 	if err != nil {
 		return err
 	}
+
 	form := files.NewMultiFileReader(dir, true, false) // true adds the mode and the modification time of each file
 	data := io.Reader(form)
 	var upload Upload
 	if start := a.client.startUpload; start != nil && !a.opts.OnlyHash {
 		upload = start(ctx, form) // can wait for a garbage collection, so it comes before the lock
 	}
+
 	a.client.gcLock.RLock()
 	defer a.client.gcLock.RUnlock()
 	if upload != nil {
@@ -78,12 +80,14 @@ func (c *Client) upload(ctx context.Context, q request, boundary string, data io
 		w.CloseWithError(err)
 		copied <- err
 	}()
+
 	q.idle, q.body, q.contentType = c.cfg.SlowIdleTimeout, body, "multipart/form-data; boundary="+boundary
 	r, err := c.do(ctx, q)
 	if err == nil {
 		err = receive(r)
 		r.close()
 	}
+
 	body.Close()
 	if sourceErr := <-copied; sourceErr != nil && !errors.Is(sourceErr, io.ErrClosedPipe) {
 		return fmt.Errorf("read the files to add: %w", sourceErr)
@@ -104,10 +108,12 @@ func addQuery(opts pinset.AddOptions) (url.Values, error) {
 		q.Set("progress", strconv.FormatBool(opts.Progress))
 		return q, nil
 	}
+
 	rawLeaves := opts.CIDVersion == 1
 	if opts.RawLeaves != nil {
 		rawLeaves = *opts.RawLeaves
 	}
+
 	chunker := opts.Chunker
 	if chunker == "" {
 		chunker = defaultChunker
@@ -115,6 +121,7 @@ func addQuery(opts pinset.AddOptions) (url.Values, error) {
 	if _, err := chunk.FromString(strings.NewReader(""), chunker); err != nil {
 		return nil, pinset.Invalid("chunker %q: %v", chunker, err)
 	}
+
 	hash := multihash.Codes[cmp.Or(opts.Layout.Hash, multihash.SHA2_256)]
 	return args("cid-version", strconv.Itoa(opts.CIDVersion), "raw-leaves", strconv.FormatBool(rawLeaves),
 		"chunker", chunker, "hash", hash, "trickle", strconv.FormatBool(opts.Layout.Trickle), "inline", "false",
@@ -131,6 +138,7 @@ func (a *adder) receive(ctx context.Context, r *response) error {
 	if !a.client.ipfsCluster.Load() {
 		return a.read(r, func(added pinset.Added) error { return a.accept(ctx, added) })
 	}
+
 	// An ipfs-cluster reports a root while it is still storing the blocks. A pin that begins then can
 	// miss a block, and wait for it until it times out. So the roots wait for the end of the response.
 	var held []pinset.Added
@@ -144,6 +152,7 @@ func (a *adder) receive(ctx context.Context, r *response) error {
 	if err != nil {
 		return err
 	}
+
 	for _, added := range held {
 		if err := a.accept(ctx, added); err != nil {
 			return err
@@ -167,6 +176,7 @@ func (a *adder) read(r *response, visit func(pinset.Added) error) error {
 		case err != nil:
 			return err
 		}
+
 		added, err := addedOf(m)
 		if err != nil {
 			return a.client.unusable(ErrNotIPFS, err.Error())
@@ -216,6 +226,7 @@ func (c *Client) pinAdded(ctx context.Context, root cid.Cid, opts pinset.PinOpti
 	if isNotFound(err) {
 		pin, err = c.pinOfMode(ctx, root, pinset.Direct)
 	}
+
 	switch {
 	case err == nil && c.isForeign(pin.Name):
 		return size, nil // the tracker pins a wrapper
@@ -225,6 +236,7 @@ func (c *Client) pinAdded(ctx context.Context, root cid.Cid, opts pinset.PinOpti
 	case err != nil && !isNotFound(err):
 		return size, onCID("look up pin", root, err)
 	}
+
 	if done, err := c.pinBeside(ctx, root, opts); done || err != nil {
 		return size, err
 	}

@@ -75,6 +75,7 @@ func TestKuboAddKeepsOwnersPins(t *testing.T) {
 		for _, err := range c.Add(t.Context(), fileOf(content), pinset.AddOptions{}, "ours") {
 			last = err
 		}
+
 		if want := mode == pinset.Direct; (pinset.KindOf(last) == pinset.KindConflict) != want || !want && last != nil {
 			t.Errorf("add with a %s pin of the owner: %v", mode, last)
 		}
@@ -85,6 +86,7 @@ func TestKuboAddKeepsOwnersPins(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	// An existing recursive pin of ours stays unchanged.
 	for _, name := range []string{"ours", "ours", "ours again"} {
 		lastAdded(t, c, fileOf(content), pinset.AddOptions{}, name)
@@ -92,12 +94,14 @@ func TestKuboAddKeepsOwnersPins(t *testing.T) {
 			t.Errorf("pins %+v, want only ours", pins)
 		}
 	}
+
 	if err := c.Unpin(t.Context(), root, pinset.Recursive); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Pin(t.Context(), root, pinset.PinOptions{Mode: pinset.Direct, Name: "ours"}); err != nil {
 		t.Fatal(err)
 	}
+
 	lastAdded(t, c, fileOf(content), pinset.AddOptions{}, "ours")
 	if pins := pinsOf(t, c); !slices.Equal(pins, []pinset.NodePin{{CID: root, Name: "ours"}}) {
 		t.Errorf("pins %+v, want our direct pin to be recursive now", pins)
@@ -113,6 +117,7 @@ func TestKuboFailedAddLeavesNoPin(t *testing.T) {
 			t.Errorf("%v, want %v", err, boom)
 		}
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	endless := io.MultiReader(bytes.NewReader(ipfsclienttest.Noise(t.Name(), 1<<20)), waits{ctx.Done(), boom})
 	for a, err := range c.Add(ctx, files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(endless)}), pinset.AddOptions{Progress: true}, "ours") {
@@ -123,6 +128,7 @@ func TestKuboFailedAddLeavesNoPin(t *testing.T) {
 			t.Errorf("added %+v, %v", a, err)
 		}
 	}
+
 	cancel()
 	kubotest.Eventually(t, 2*time.Minute, "no pin is left", func() error {
 		if pins := pinsOf(t, c); len(pins) > 0 {
@@ -138,6 +144,7 @@ func TestKuboAddReportsProgress(t *testing.T) {
 	data := ipfsclienttest.Noise(t.Name(), size)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
+
 	reported := make(chan struct{})
 	firstReport := sync.OnceFunc(func() { close(reported) })
 	defer context.AfterFunc(ctx, firstReport)()
@@ -158,6 +165,7 @@ func TestKuboAddReportsProgress(t *testing.T) {
 			firstReport()
 		}
 	}
+
 	if ctx.Err() != nil {
 		t.Error("no progress before the end of the file")
 	}

@@ -31,6 +31,7 @@ func TestGarbageCanBeCollectedWhileAnAddWaitsForRoom(t *testing.T) {
 			collected = err == nil
 			return uncounted{data}
 		})
+
 		for range c.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"a": files.NewBytesFile(nil)}), pinset.AddOptions{}, "") {
 		}
 		if !collected {
@@ -67,6 +68,7 @@ func TestAddPinsOnlyWhatAnIPFSClusterHasStored(t *testing.T) {
 						message(http.StatusInternalServerError, "path '"+root+"' is not pinned")(w, r)
 					}
 				}))
+
 				var err error
 				for _, err = range c.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"a": files.NewBytesFile(nil)}), pinset.AddOptions{}, "ours") {
 				}

@@ -21,20 +21,24 @@ func (c *Client) pinBeside(ctx context.Context, k cid.Cid, opts pinset.PinOption
 		return false, ctx.Err() // the usual way handles the pin of another pinfold
 	}
 	defer endTurn()
+
 	if !c.canUpdate(ctx, k, opts) {
 		return false, ctx.Err()
 	}
 	defer opts.Base.BeginWork()()
+
 	q := args("arg", opts.Base.CID.String(), "unpin", "false", "offline", "true")
 	q.Add("arg", k.String())
 	if err := c.call(ctx, request{command: "pin/update", args: q, idle: c.cfg.SlowIdleTimeout}, &struct{ Pins []string }{}); err != nil {
 		return false, ctx.Err()
 	}
+
 	// Kubo does not look whether it has the raw blocks. They are safe from garbage collection now.
 	added, err := dagwalk.Added(ctx, k, opts.Base.CID, c.LocalLinks)
 	if err != nil {
 		return false, c.takeBack(ctx, k, opts.Name)
 	}
+
 	opts.Base.Used(added)
 	return true, nil
 }

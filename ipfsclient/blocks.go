@@ -60,6 +60,7 @@ func (c *Client) block(ctx context.Context, k cid.Cid, offline bool) ([]byte, er
 		q.args.Set("offline", "true")
 		q.idle = c.cfg.IdleTimeout
 	}
+
 	r, err := c.do(ctx, q)
 	if err != nil && strings.Contains(err.Error(), "block in storage has different hash") { // Kubo with Datastore.HashOnRead
 		err = pinset.ErrDamaged
@@ -68,6 +69,7 @@ func (c *Client) block(ctx context.Context, k cid.Cid, offline bool) ([]byte, er
 		return nil, onCID("get block", k, err)
 	}
 	defer r.close()
+
 	b, err := io.ReadAll(io.LimitReader(r, pinset.MaxSentBlock+1))
 	if err == nil && len(b) > pinset.MaxSentBlock {
 		err = pinset.Invalid("%w", pinset.ErrBigBlock)

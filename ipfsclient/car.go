@@ -127,6 +127,7 @@ func DecodeCAR(r io.Reader, store func(blocks.Block) error) error {
 	if err != nil {
 		return err
 	}
+
 	for {
 		b, err := in.Next()
 		if errors.Is(err, io.EOF) {

@@ -29,6 +29,7 @@ func TestImportedDataWithoutAPinCountsAsUnpinned(t *testing.T) {
 			}
 			done(pinned)
 		}
+
 		if want := []bool{false, false, true}; !slices.Equal(got, want) {
 			t.Errorf("counted as pinned: %v, want %v", got, want)
 		}

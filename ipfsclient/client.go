@@ -63,14 +63,17 @@ func New(cfg Config) (*Client, error) {
 			return nil, err
 		}
 	}
+
 	auth, err := parseAuth(cfg.Auth)
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Client{cfg: cfg, baseURL: at.baseURL, auth: auth, syncDisk: syncDisk}
 	if cfg.PinPrefix != "" && !c.isCluster() {
 		c.shared = shareNode(cfg.API, cfg.PinPrefix)
 	}
+
 	c.conns.Store(transport(cfg, at))
 	c.direct.list, c.direct.busy = c.listDirect, make(chan struct{}, 1)
 	return c, nil
@@ -152,6 +155,7 @@ func (c *Client) failover(err error, before int64) bool {
 	if !c.failovers.CompareAndSwap(before, before+1) {
 		return true // another request has already switched to another member
 	}
+
 	c.versionOK.Store(false)
 	again := c.cfg.Failover()
 	old := c.conns.Load()
@@ -168,15 +172,18 @@ func (c *Client) send(ctx context.Context, q request) (*response, error) {
 	if q.body != nil {
 		body = &timedBody{q.body, timer}
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.baseURL+q.command+"?"+q.args.Encode(), body)
 	if err != nil {
 		cancel(nil)
 		return nil, fmt.Errorf("ipfs %s: %w", q.command, err)
 	}
+
 	c.setHeaders(req)
 	if q.contentType != "" {
 		req.Header.Set("Content-Type", q.contentType)
 	}
+
 	// This key makes net/http repeat the request if the server has closed an idle connection.
 	// The header is not sent, because its value is nil.
 	req.Header["X-Idempotency-Key"] = nil
@@ -196,6 +203,7 @@ func (c *Client) send(ctx context.Context, q request) (*response, error) {
 		r.close()
 		return nil, err
 	}
+
 	r.lines = bufio.NewScanner(r)
 	r.lines.Buffer(make([]byte, 512), maxMessage)
 	return r, nil
@@ -245,10 +253,12 @@ func (c *Client) Forward(ctx context.Context, command, query string, header http
 		upload = &countedBody{Upload: c.startPending(ctx, body), body: body, pinned: pinned}
 		body = upload
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.baseURL+command+"?"+query, body)
 	if err != nil {
 		return nil, fmt.Errorf("ipfs %s: %w", command, err)
 	}
+
 	maps.Copy(req.Header, header)
 	c.setHeaders(req)
 	r, err := c.conns.Load().RoundTrip(req)
@@ -347,6 +357,7 @@ func (r *response) Read(p []byte) (int, error) {
 	case !errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		return n, r.client.transportError(r.ctx, r.command, err)
 	}
+
 	if text := r.http.Trailer.Get("X-Stream-Error"); text != "" {
 		status, err := strconv.Atoi(r.http.Trailer.Get(kuborpc.StatusTrailer))
 		if err != nil {
@@ -369,6 +380,7 @@ func (r *response) next(v any) error {
 		}
 		return nil
 	}
+
 	if err := r.lines.Err(); errors.Is(err, bufio.ErrTooLong) {
 		return r.client.unusable(ErrNotIPFS, fmt.Sprintf("%s: a line has more than %d bytes", r.command, maxMessage))
 	} else if err != nil {
@@ -452,10 +464,12 @@ func (c *Client) checkVersion(ctx context.Context) error {
 		return err
 	}
 	defer r.close()
+
 	var m struct{ Version string }
 	if err := r.single(&m); err != nil {
 		return err
 	}
+
 	var major, minor uint
 	if _, err := fmt.Sscanf(m.Version, "%d.%d", &major, &minor); err != nil {
 		return c.unusable(ErrNotIPFS, fmt.Sprintf("it reports the version %q", m.Version))
@@ -463,6 +477,7 @@ func (c *Client) checkVersion(ctx context.Context) error {
 	if major == 0 && minor < minMinor {
 		return c.unusable(ErrTooOld, fmt.Sprintf("version %s, want 0.%d or later", m.Version, minMinor))
 	}
+
 	c.versionOK.Store(true)
 	return nil
 }

@@ -75,12 +75,14 @@ func TestAuth(t *testing.T) {
 			if len(got) != 1 || got[0] != tc.header {
 				t.Errorf("%q: sent %q, want %q", tc.auth, got, tc.header)
 			}
+
 			_, secret, _ := strings.Cut(tc.auth, ":")
 			if secret != "" && strings.Contains(err.Error()+pinset.HintOf(err), secret) {
 				t.Errorf("the error tells the secret: %v", err)
 			}
 		})
 	}
+
 	for _, auth := range []string{"token", "bearer:", "digest:x", ":"} {
 		if _, err := New(Config{API: DefaultAPI, Auth: auth}); pinset.KindOf(err) != pinset.KindInvalid || strings.Contains(err.Error(), "digest") {
 			t.Errorf("auth %q: %v", auth, err)
@@ -93,6 +95,7 @@ func TestNothingIsListening(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	closed := l.Addr().String()
 	l.Close()
 	for _, api := range []string{"http://" + closed, "/unix" + filepath.Join(t.TempDir(), "no.sock")} {
@@ -117,6 +120,7 @@ func TestWrongProtocol(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	go func() { // ends with the listener
 		for {
 			c, err := l.Accept()
@@ -128,11 +132,13 @@ func TestWrongProtocol(t *testing.T) {
 			c.Close()
 		}
 	}()
+
 	plain, secure := httptest.NewServer(kubo(page)), httptest.NewUnstartedServer(kubo(page))
 	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
 	secure.StartTLS()
 	defer plain.Close()
 	defer secure.Close()
+
 	for api, want := range map[string]error{
 		"http://" + l.Addr().String():                         ErrNotIPFS,
 		strings.Replace(plain.URL, "http://", "https://", 1):  ErrNotIPFS,
@@ -154,6 +160,7 @@ func TestUntrustedCertificate(t *testing.T) {
 	srv.Config.ErrorLog = log.New(io.Discard, "", 0)
 	srv.StartTLS()
 	defer srv.Close()
+
 	c, err := New(Config{API: srv.URL})
 	if err != nil {
 		t.Fatal(err)
@@ -161,6 +168,7 @@ func TestUntrustedCertificate(t *testing.T) {
 	if err := doPinOf(t.Context(), c); !errors.Is(err, ErrCertificate) || !strings.Contains(pinset.HintOf(err), "SSL_CERT_FILE") {
 		t.Errorf("self-signed certificate: %v (%s)", err, pinset.HintOf(err))
 	}
+
 	c.conns.Load().TLSClientConfig = srv.Client().Transport.(*http.Transport).TLSClientConfig
 	if err := doPinOf(t.Context(), c); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("trusted certificate: %v", err)
@@ -177,6 +185,7 @@ func TestTimeoutDoesNotLimitLongStreams(t *testing.T) {
 			}
 			fmt.Fprintln(w, `{"Pins":["x"]}`)
 		})))
+
 		var last pinset.Progress
 		err := c.Pin(t.Context(), testCID, pinset.PinOptions{ReplaceExternal: true, Progress: func(p pinset.Progress) { last = p }})
 		if err != nil || last != (pinset.Progress{Blocks: 1000, Bytes: 9990}) {
@@ -197,6 +206,7 @@ func TestTimeoutIgnoresSlowCaller(t *testing.T) {
 			n++
 			time.Sleep(time.Hour)
 		}
+
 		if n != 6 {
 			t.Errorf("%d pins, want 6", n)
 		}
@@ -214,6 +224,7 @@ func TestTimeoutAllowsSlowUpload(t *testing.T) {
 			}
 			w.Close()
 		}()
+
 		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(r)})
 		for _, err := range c.Add(t.Context(), dir, pinset.AddOptions{}, "") {
 			if err != nil {
@@ -309,6 +320,7 @@ func TestDetect(t *testing.T) {
 	defer good.Close()
 	defer locked.Close()
 	defer withLogin.Close()
+
 	address := func(s *httptest.Server) string {
 		host, port, _ := net.SplitHostPort(s.Listener.Addr().String())
 		return "/ip4/" + host + "/tcp/" + port
@@ -334,6 +346,7 @@ func TestDetect(t *testing.T) {
 			} else {
 				t.Skip("something is listening on Kubo's default port")
 			}
+
 			env, home := t.TempDir(), t.TempDir()
 			t.Setenv("IPFS_PATH", env)
 			t.Setenv("HOME", home)
@@ -348,6 +361,7 @@ func TestDetect(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			cfg, err := Detect(t.Context(), "bearer:secret")
 			if cfg.API != tc.want || !errors.Is(err, tc.err) {
 				t.Errorf("%q, %v; want %q, %v", cfg.API, err, tc.want, tc.err)
@@ -365,15 +379,18 @@ func TestAddReturnsOnlyWhenNobodyReadsTheFiles(t *testing.T) {
 			}
 			streams(reads(hangs), `{"Name":"f","Bytes":1}`+"\n")(w, r)
 		}))
+
 		src := &slowSource{}
 		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(src)})
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
+
 		for _, err := range c.Add(ctx, dir, pinset.AddOptions{}, "") {
 			if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 				t.Error(err)
 			}
 		}
+
 		if src.busy.Load() {
 			t.Error("the file is still being read")
 		}
@@ -405,20 +422,24 @@ func TestPinOfRawBlockTakesOneRequest(t *testing.T) {
 				message(500, "unexpected command")(w, r)
 			}
 		}))
+
 		c.syncDisk = func() { calls <- "sync" }
 		refuse := func(uint64) bool { return false }
 		if err := c.Pin(t.Context(), testCID, pinset.PinOptions{Announced: refuse}); err != nil {
 			t.Errorf("pin: %v", err)
 		}
+
 		got, err := c.DAGSize(t.Context(), testCID, pinset.Recursive)
 		if want := (pinset.Progress{Blocks: 1, Bytes: 1000}); err != nil || got != want {
 			t.Errorf("size %+v, %v; want %+v", got, err, want)
 		}
+
 		close(calls)
 		var all []string
 		for call := range calls {
 			all = append(all, call)
 		}
+
 		if want := []string{"pin/add", "sync", "block/stat"}; !slices.Equal(all, want) {
 			t.Errorf("calls %v, want %v", all, want)
 		}
@@ -438,6 +459,7 @@ func TestKuboLosesDataInPowerCut(t *testing.T) {
 				t.Errorf("Kubo at %s: %v, want %v", host, got, want)
 			}
 		}
+
 		sync, c.baseURL = true, "http://kubo/api/v0/"
 		if c.LosesDataInPowerCut(t.Context()) {
 			t.Error("Kubo syncs its disk")

@@ -87,10 +87,12 @@ func parseMultiaddr(api string) (endpoint, error) {
 	if err != nil {
 		return endpoint{}, invalidAPI(api)
 	}
+
 	network, address, err := manet.DialArgs(m)
 	if err != nil {
 		return endpoint{}, invalidAPI(api)
 	}
+
 	scheme := "http://"
 	for _, p := range m {
 		switch p.Code() {
@@ -98,6 +100,7 @@ func parseMultiaddr(api string) (endpoint, error) {
 			scheme = "https://"
 		}
 	}
+
 	switch network {
 	case "unix":
 		return endpoint{baseURL: "http://unix/api/v0/", socket: address}, nil
@@ -149,6 +152,7 @@ func transport(cfg Config, at endpoint) *http.Transport {
 			return c, nil
 		}
 	}
+
 	return &http.Transport{
 		DialContext:         dial,
 		TLSHandshakeTimeout: cfg.DialTimeout,
@@ -177,6 +181,7 @@ func Detect(ctx context.Context, auth string) (Config, error) {
 			found, reason = cfg, err
 		}
 	}
+
 	if errors.Is(reason, ErrNotRunning) {
 		found = Config{}
 	}

@@ -88,10 +88,12 @@ func (c *Client) unusable(reason error, detail string) *pinset.Error {
 	if c.isCluster() && reason == ErrNotRunning {
 		reason = ErrNoMember
 	}
+
 	e := pinset.Errorf(kind, "%s: %w: %s", c.name(), reason, detail)
 	if c.isCluster() && reason == ErrUnauthorized {
 		return e.WithHint("ask an admin of that cluster for a new link, and use it with: pinfold link join")
 	}
+
 	switch reason {
 	case ErrNoMember:
 		return e.WithHint("check your connection to the Internet. If the members have new addresses, ask an admin of that cluster for a new link, and use it with: pinfold link join")
@@ -239,6 +241,7 @@ func addedOf(m kuborpc.Added) (pinset.Added, error) {
 	if m.Hash == "" {
 		return a, nil
 	}
+
 	var err error
 	if a.CID, err = decodeCID(m.Hash); err != nil {
 		return a, err

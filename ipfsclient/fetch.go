@@ -27,10 +27,12 @@ func (c *Client) fetch(ctx context.Context, root cid.Cid, opts pinset.PinOptions
 		if err := meter.Reserve(most); err != nil {
 			return nil, err
 		}
+
 		data, err := c.block(ctx, l.CID, false)
 		if err != nil {
 			return nil, err
 		}
+
 		size := uint64(len(data))
 		links, err := dagwalk.Links(l.CID, data)
 		if err == nil {
@@ -89,10 +91,12 @@ func (d *directPins) lookup(ctx context.Context, k cid.Cid) (pin pinset.NodePin,
 		l = &directList{done: make(chan struct{})}
 		d.next = l
 	}
+
 	d.mu.Unlock()
 	if isFirst {
 		d.request(ctx, l)
 	}
+
 	select {
 	case <-l.done:
 		return l.pins[k], l.pins != nil

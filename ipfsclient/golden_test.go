@@ -31,6 +31,7 @@ func TestGoldenCIDsMatchIpfsAdd(t *testing.T) {
 		if err := files.WriteTo(dirs.Node(), at); err != nil {
 			t.Fatal(err)
 		}
+
 		for j, v := range ipfsclienttest.Variants() {
 			if !*update && j != i%len(ipfsclienttest.Variants()) {
 				continue
@@ -43,6 +44,7 @@ func TestGoldenCIDsMatchIpfsAdd(t *testing.T) {
 			}
 		}
 	}
+
 	if *update {
 		if err := os.WriteFile("ipfsclienttest/golden.txt", []byte(text.String()), 0o644); err != nil {
 			t.Fatal(err)

@@ -35,6 +35,7 @@ func WithImportSettings(ctx context.Context, node Node, opts pinset.AddOptions) 
 	if !opts.NodeDefaults || !isKubo || c.isCluster() {
 		return opts, nil
 	}
+
 	var config struct{ Import importSettings }
 	err := c.call(ctx, request{command: "config/show", idle: c.cfg.IdleTimeout}, &config)
 	if errors.Is(err, ErrUnauthorized) || isKuboError(err) {
@@ -66,6 +67,7 @@ func (s importSettings) complete(o pinset.AddOptions) (_ pinset.AddOptions, err 
 	if o.RawLeaves == nil && (l.KeepMode || l.KeepMtime) { // raw blocks cannot store times and permissions
 		o.RawLeaves = new(false)
 	}
+
 	o.RawLeaves = cmp.Or(o.RawLeaves, s.UnixFSRawLeaves)
 	o.Chunker = cmp.Or(o.Chunker, s.UnixFSChunker)
 	l.FileLinks = cmp.Or(l.FileLinks, s.UnixFSFileMaxLinks)

@@ -28,11 +28,13 @@ func TestKuboOverUnixSocket(t *testing.T) {
 	if !strings.HasPrefix(d.API, "/unix/") {
 		t.Fatalf("rpc at %s", d.API)
 	}
+
 	c := client(t, d)
 	id, err := c.Identity(t.Context())
 	if err != nil || id.Peer.String() != d.ID {
 		t.Errorf("identity %+v, %v; want %s", id, err, d.ID)
 	}
+
 	content := ipfsclienttest.Noise(t.Name(), 1<<20)
 	root := addOne(t, c, content, "by socket")
 	f, err := c.Open(t.Context(), root.CID.String())
@@ -40,6 +42,7 @@ func TestKuboOverUnixSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	if got, err := io.ReadAll(f.(files.File)); err != nil || string(got) != string(content) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
@@ -64,6 +67,7 @@ func TestKuboAuthorizations(t *testing.T) {
 		"bob":   map[string]any{"AuthSecret": "basic:bob:pass:word", "AllowedPaths": []string{"/api/v0"}},
 		"carol": map[string]any{"AuthSecret": "bearer:id only", "AllowedPaths": []string{"/api/v0/id", "/api/v0/repo/stat"}},
 	}))
+
 	for _, tc := range []struct {
 		auth        string
 		identity    error
@@ -83,10 +87,12 @@ func TestKuboAuthorizations(t *testing.T) {
 		if _, err := c.Identity(t.Context()); !errors.Is(err, tc.identity) {
 			t.Errorf("%q identity: %v, want %v", tc.auth, err, tc.identity)
 		}
+
 		var last error
 		for _, err := range c.Pins(t.Context()) {
 			last = err
 		}
+
 		if !errors.Is(last, tc.pins) {
 			t.Errorf("%q pins: %v, want %v", tc.auth, last, tc.pins)
 		}
@@ -111,6 +117,7 @@ func TestKuboImportSettingsGiveTheCIDsOfKubo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tree := func() files.Directory {
 		entries := map[string]files.Node{"large": files.NewBytesFile(make([]byte, 3<<20))}
 		for i := range 22 { // the size of the links is below the threshold, and that of the block above it
@@ -118,6 +125,7 @@ func TestKuboImportSettingsGiveTheCIDsOfKubo(t *testing.T) {
 		}
 		return files.NewMapDirectory(entries)
 	}
+
 	onKubo := func(opts pinset.AddOptions) (root cid.Cid) {
 		for a, err := range c.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"tree": tree()}), opts, "") {
 			if err != nil {
@@ -127,14 +135,17 @@ func TestKuboImportSettingsGiveTheCIDsOfKubo(t *testing.T) {
 		}
 		return root
 	}
+
 	want := onKubo(pinset.AddOptions{Kubo: map[string][]string{}})
 	if got := onKubo(opts); got != want {
 		t.Errorf("on Kubo: %s, want %s", got, want)
 	}
+
 	importer, err := unixfs.NewImporter(opts, func(pinset.Added) error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := importer.Import(t.Context(), unixfs.NewSink(func(ipld.Node) error { return nil }), "tree", tree())
 	if err != nil || got.CID != want {
 		t.Errorf("with package unixfs: %s, %v, want %s", got.CID, err, want)
@@ -181,6 +192,7 @@ func TestKuboRestart(t *testing.T) {
 		}
 		return nil
 	})
+
 	d.Kill()
 	if err := <-done; pinset.KindOf(err) != pinset.KindUnavailable {
 		t.Errorf("pin at a node that was killed: %v", err)
@@ -188,6 +200,7 @@ func TestKuboRestart(t *testing.T) {
 	if _, err := c.PinOf(t.Context(), root.CID); !errors.Is(err, ipfsclient.ErrNotRunning) {
 		t.Errorf("look up a pin on a node that was killed: %v", err)
 	}
+
 	d.Start()
 	c = client(t, d) // on another port
 	p, err := c.PinOf(t.Context(), root.CID)
@@ -208,10 +221,12 @@ func TestKuboRemovesAPinBeforeReplacingIt(t *testing.T) {
 		}
 		root = a
 	}
+
 	kubotest.Connect(t, here, there)
 	if err := c.Pin(t.Context(), root.CID, pinset.PinOptions{Name: "mine"}); err != nil {
 		t.Fatal(err)
 	}
+
 	there.Kill()
 	loseBlock(t, here, 5000)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -223,6 +238,7 @@ func TestKuboRemovesAPinBeforeReplacingIt(t *testing.T) {
 		}
 		return nil
 	})
+
 	cancel()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("pin of an incomplete DAG: %v", err)

@@ -47,6 +47,7 @@ func (p *pinned) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			line(k)
 		}
 	}
+
 	for _, k := range about {
 		if p.pins[k] != mode {
 			end = trailer(fmt.Sprintf("path '%s' is not pinned", k))
@@ -54,6 +55,7 @@ func (p *pinned) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		line(k)
 	}
+
 	p.mu.Unlock()
 	time.Sleep(time.Millisecond) // in a synctest bubble, all concurrent lookups begin before the first request ends
 	if len(about) == 0 {
@@ -97,6 +99,7 @@ func modesOf(t *testing.T, c *Client, ks []cid.Cid) []string {
 			}
 		})
 	}
+
 	wg.Wait()
 	return out
 }
@@ -163,6 +166,7 @@ func TestLookupStopsRequestWhenCancelled(t *testing.T) {
 			hangs(w, r)
 			gone.Done()
 		}))
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := c.PinOf(ctx, testCID); err == nil || ctx.Err() == nil {

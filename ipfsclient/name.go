@@ -122,6 +122,7 @@ func ResolveName(ctx context.Context, n Namer, name string) (r Resolved, err err
 		if !p.Mutable() {
 			return r, nil
 		}
+
 		parts := p.Segments()
 		value, record, err := resolveOnce(ctx, n, parts[1])
 		if err != nil {
@@ -145,14 +146,17 @@ func resolveOnce(ctx context.Context, n Namer, name string) (string, *NameRecord
 		record, err := CheckNameRecord(key, data)
 		return record.Value, &record, err
 	}
+
 	p, err := boxopath.NewPath("/ipns/" + name)
 	if err != nil {
 		return "", nil, pinset.Wrap(pinset.KindInvalid, err, "resolve /ipns/%s", name)
 	}
+
 	dns, err := namesys.NewNameSystem(routinghelpers.Null{})
 	if err != nil {
 		return "", nil, err
 	}
+
 	result, err := dns.Resolve(ctx, p, namesys.ResolveWithDepth(1))
 	if err != nil && !errors.Is(err, namesys.ErrResolveRecursion) {
 		return "", nil, pinset.Wrap(pinset.KindNotFound, err, "resolve /ipns/%s", name)

@@ -56,6 +56,7 @@ func (c *Client) countBlocks(ctx context.Context, size uint64) {
 	if took := time.Since(began); took > quickCount {
 		last.next = time.Now().Add(30 * took)
 	}
+
 	last.tooSlow = limited.Err() != nil && ctx.Err() == nil
 	if last.tooSlow {
 		last.next = time.Now().Add(10 * time.Minute)

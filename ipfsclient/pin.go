@@ -47,10 +47,12 @@ func (c *Client) fetchAndPin(ctx context.Context, k cid.Cid, opts pinset.PinOpti
 	if opts.ReplaceExternal || c.isCluster() { // in another cluster, this peer sees only its own pins, so it cannot replace those of others
 		return c.pin(ctx, k, opts, false)
 	}
+
 	done, err := c.pinBeside(ctx, k, opts)
 	if done || err != nil {
 		return err
 	}
+
 	start := time.Now()
 	onIPFSCluster := c.ipfsCluster.Load()
 	switch {
@@ -66,6 +68,7 @@ func (c *Client) fetchAndPin(ctx context.Context, k cid.Cid, opts pinset.PinOpti
 		}
 		err = c.fetchRoot(ctx, k, opts)
 	}
+
 	if err != nil {
 		return onCID("pin", k, err)
 	}
@@ -85,6 +88,7 @@ func (c *Client) checkOwnerPin(ctx context.Context, k cid.Cid) error {
 	case <-ctx.Done():
 		return onCID("pin", k, context.Cause(ctx))
 	}
+
 	pin, err := c.lookUpPin(ctx, k)
 	switch {
 	case err != nil && pinset.KindOf(err) == pinset.KindNotFound:
@@ -105,12 +109,14 @@ func (c *Client) pinPresent(ctx context.Context, k cid.Cid, opts pinset.PinOptio
 	}
 	limited, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	timer := time.AfterFunc(quickFetch, func() {
 		if _, err := c.DAGSize(limited, k, pinset.Direct); isNotFound(err) {
 			cancel(errMissing)
 		}
 	})
 	defer timer.Stop()
+
 	err = c.pin(limited, k, opts, false)
 	return err == nil || !errors.Is(context.Cause(limited), errMissing), err
 }
@@ -127,6 +133,7 @@ func (c *Client) pin(ctx context.Context, k cid.Cid, opts pinset.PinOptions, off
 		return err
 	}
 	defer endTurn()
+
 	q := args("arg", k.String(), "recursive", isRecursive(opts.Mode), "progress", "true", "offline", strconv.FormatBool(offline))
 	if opts.Name != "" {
 		q.Set("name", opts.Name)
@@ -142,11 +149,13 @@ func (c *Client) pin(ctx context.Context, k cid.Cid, opts pinset.PinOptions, off
 	if c.ipfsCluster.Load() {
 		q.Set("type", opts.Mode.String()) // ipfs-cluster ignores the parameter "recursive"
 	}
+
 	r, err := c.do(ctx, request{command: "pin/add", args: q, idle: c.cfg.IdleTimeout})
 	if err != nil {
 		return c.pinError(k, err)
 	}
 	defer r.close()
+
 	pinned, blocks := false, uint64(0)
 	lastProgress, nextCheck := time.Now(), stallTime
 	for {
@@ -160,6 +169,7 @@ func (c *Client) pin(ctx context.Context, k cid.Cid, opts pinset.PinOptions, off
 		case err != nil:
 			return c.pinError(k, err)
 		}
+
 		if m.Progress > 0 && opts.Received != nil { // Kubo's number includes the blocks that the node already had
 			opts.Received(m.Bytes - min(m.Bytes, opts.FetchedEarlier))
 		}
@@ -172,6 +182,7 @@ func (c *Client) pin(ctx context.Context, k cid.Cid, opts pinset.PinOptions, off
 		if m.Progress > 0 && opts.Progress != nil {
 			opts.Progress(pinset.Progress{Blocks: m.Progress, Bytes: m.Bytes})
 		}
+
 		pinned = pinned || len(m.Pins) > 0
 		if m.Progress > blocks {
 			blocks, lastProgress, nextCheck = m.Progress, time.Now(), stallTime
@@ -227,6 +238,7 @@ func (c *Client) lookUpPin(ctx context.Context, k cid.Cid) (pinset.NodePin, erro
 		pin, err := c.pinOfType(ctx, k, "all")
 		return pin, pinOfError(k, err)
 	}
+
 	pin, err := c.pinOfMode(ctx, k, pinset.Recursive)
 	if isNotFound(err) {
 		direct, ok := c.direct.lookup(ctx, k)
@@ -264,6 +276,7 @@ func (c *Client) pinOfType(ctx context.Context, k cid.Cid, pinType string) (pins
 	if err := c.call(ctx, request{command: "pin/ls", args: q, idle: c.cfg.IdleTimeout}, &m); err != nil {
 		return pinset.NodePin{}, err
 	}
+
 	pin, err := nodePin(m)
 	if err != nil {
 		return pin, c.unusable(ErrNotIPFS, err.Error())
@@ -303,6 +316,7 @@ func (c *Client) listPins(ctx context.Context, q map[string][]string, visit func
 		return err
 	}
 	defer r.close()
+
 	for {
 		var m kuborpc.Pin
 		if err := r.next(&m); errors.Is(err, io.EOF) {
@@ -310,6 +324,7 @@ func (c *Client) listPins(ctx context.Context, q map[string][]string, visit func
 		} else if err != nil {
 			return err
 		}
+
 		pin, err := nodePin(m)
 		if err != nil {
 			return c.unusable(ErrNotIPFS, err.Error())

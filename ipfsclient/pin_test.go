@@ -41,6 +41,7 @@ func TestPinKeepsDirectPinThatOwnerMadeMeanwhile(t *testing.T) {
 						<-r.Context().Done()
 					}
 				}))
+
 				err := c.Pin(t.Context(), block.Cid(), pinset.PinOptions{Mode: mode, Name: "mark:ours"})
 				if !errors.Is(err, pinset.ErrPinnedByOwner) {
 					t.Errorf("%v, want ErrPinnedByOwner", err)
@@ -78,6 +79,7 @@ func TestPinAddedNoticesMissingBlocks(t *testing.T) {
 						}
 						return
 					}
+
 					for i := 1; i < 1200 && r.Context().Err() == nil; i++ {
 						fmt.Fprintln(w, tc.progress(i))
 						w.(http.Flusher).Flush()
@@ -85,6 +87,7 @@ func TestPinAddedNoticesMissingBlocks(t *testing.T) {
 					}
 					fmt.Fprintf(w, `{"Pins":[%q]}`+"\n", testCID)
 				}))
+
 				err := c.PinAdded(t.Context(), testCID, "ours", pinset.Base{})
 				if fails := tc.name == "blocks are missing"; (err != nil) != fails || fails && !strings.Contains(err.Error(), "incomplete") {
 					t.Errorf("%v", err)

@@ -64,12 +64,14 @@ func NewPinningService(cfg Config) (*PinningService, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	cfg.API = strings.TrimSuffix(cfg.API, "/")
 	seed := sha256.Sum256([]byte("pinfold pinning service " + cfg.API)) // all accounts at this service get the same key, so that their copies count as one: a failure can affect all of them
 	key, _, err := crypto.GenerateEd25519Key(bytes.NewReader(seed[:]))
 	if err != nil {
 		return nil, err
 	}
+
 	api := openapi.NewConfiguration()
 	api.UserAgent, api.HTTPClient = "pinfold", &http.Client{Timeout: requestTimeout}
 	api.Servers = openapi.ServerConfigurations{{URL: cfg.API}}
@@ -88,10 +90,12 @@ func (s *PinningService) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOpti
 	if err != nil {
 		return err
 	}
+
 	var r *openapi.PinStatus
 	if own := s.own(all.Results); len(own) > 0 {
 		r = &own[0]
 	}
+
 	switch {
 	case r == nil, r.Status == openapi.FAILED, r.Pin.GetName() != opts.Name:
 	case r.Status == openapi.PINNED:
@@ -99,6 +103,7 @@ func (s *PinningService) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOpti
 	case !s.hasNewOrigins(r):
 		return queued(r)
 	}
+
 	if r, err = s.send(ctx, r, c, opts.Name); err != nil {
 		return err
 	}
@@ -109,11 +114,13 @@ func (s *PinningService) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOpti
 		if wait > time.Second {
 			return queued(r)
 		}
+
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+
 		latest, resp, err := s.pins.PinsRequestidGet(ctx, r.Requestid).Execute()
 		if err != nil {
 			return s.failed(resp, err)
@@ -142,6 +149,7 @@ func (s *PinningService) send(ctx context.Context, old *openapi.PinStatus, c cid
 			return nil, ctx.Err()
 		}
 	}
+
 	pin := openapi.Pin{Cid: c.String()}
 	pin.SetName(name)
 	pin.SetOrigins(s.latestOrigins())
@@ -247,6 +255,7 @@ func (s *PinningService) list(ctx context.Context, c cid.Cid, before time.Time) 
 	if !before.IsZero() {
 		q = q.Before(before)
 	}
+
 	out, resp, err := q.Execute()
 	if c.Defined() { // check the CIDs, because a service could ignore the filter, and Unpin removes all pins in this list
 		out.Results = slices.DeleteFunc(out.Results, func(r openapi.PinStatus) bool {
@@ -266,6 +275,7 @@ func (s *PinningService) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, err
 				yield(pinset.NodePin{}, err)
 				return
 			}
+
 			for _, r := range page.Results {
 				c, err := cid.Decode(r.Pin.Cid)
 				if err == nil && !yield(pinset.NodePin{CID: c, Name: r.Pin.GetName()}, nil) {
@@ -273,6 +283,7 @@ func (s *PinningService) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, err
 				}
 				before = r.Created
 			}
+
 			if len(page.Results) == 0 || len(page.Results) >= int(page.Count) {
 				return
 			}
@@ -292,10 +303,12 @@ func (s *PinningService) failed(resp *http.Response, err error) error {
 			err = errors.New(strings.TrimSuffix(f.Error.Reason+": "+f.Error.GetDetails(), ": "))
 		}
 	}
+
 	var noAnswer *url.Error
 	if errors.As(err, &noAnswer) {
 		err = noAnswer.Err // without the address of the request, which the message below contains anyway
 	}
+
 	kind, hint := pinset.KindConflict, ""
 	switch {
 	case resp == nil, resp.StatusCode >= 500, resp.StatusCode == http.StatusTooManyRequests, resp.StatusCode < 300:

@@ -24,6 +24,7 @@ func TestPinningService(t *testing.T) {
 		}
 		return nil
 	}}
+
 	s := newPinningService(t, fake, "bearer:secret")
 	ctx, file := t.Context(), testCID(1)
 	pin := func(name string) error { return s.Pin(ctx, file, pinset.PinOptions{Name: name}) }
@@ -35,6 +36,7 @@ func TestPinningService(t *testing.T) {
 	if p, err := s.PinOf(ctx, file); err != nil || !p.Incomplete {
 		t.Errorf("pin that has failed: %+v, %v", p, err)
 	}
+
 	_ = s.Connect(ctx, "/dns4/a.example.com/tcp/1", "/dns4/b.example.com/tcp/1")
 	for _, name := range []string{"pinfold:a", "pinfold:a", "pinfold:b"} { // the last one renames the pin
 		if err := pin(name); err != nil {
@@ -44,6 +46,7 @@ func TestPinningService(t *testing.T) {
 			t.Errorf("pin: %+v, %v", p, err)
 		}
 	}
+
 	if r := fake.Requests(); len(r) != 1 || r[0].Origins[2] != "/ip4/10.0.0.1/tcp/1" {
 		t.Errorf("requests: %+v, want a single one, with the private address last", r)
 	}
@@ -53,11 +56,13 @@ func TestPinningService(t *testing.T) {
 	if err := owner.Pin(ctx, file, pinset.PinOptions{Name: "mine"}); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 2 { // the second time, there is nothing to remove
 		if err := s.Unpin(ctx, file, pinset.Recursive); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if p, err := s.PinOf(ctx, file); err != nil || p.Name != "mine" {
 		t.Errorf("after unpin: %+v, %v, want the owner's pin", p, err)
 	}
@@ -86,6 +91,7 @@ func TestPinningServiceListsAllPages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	seen := map[cid.Cid]bool{}
 	for p, err := range s.Pins(t.Context()) {
 		if err != nil {
@@ -93,6 +99,7 @@ func TestPinningServiceListsAllPages(t *testing.T) {
 		}
 		seen[p.CID] = true
 	}
+
 	if len(seen) != 3 {
 		t.Errorf("%d pins, want 3", len(seen))
 	}
@@ -122,12 +129,14 @@ func TestPinningServiceIgnoresFilter(t *testing.T) {
 		r.URL.RawQuery = q.Encode()
 		fake.ServeHTTP(w, r)
 	}), "bearer:secret")
+
 	_ = s.Connect(t.Context(), "/ip4/10.0.0.1/tcp/1")
 	for i := range 2 {
 		if err := s.Pin(t.Context(), testCID(i), pinset.PinOptions{Name: "pinfold:a"}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := s.Unpin(t.Context(), testCID(0), pinset.Recursive); err != nil {
 		t.Fatal(err)
 	}

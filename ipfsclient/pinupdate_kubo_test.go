@@ -29,6 +29,7 @@ func TestKuboFetchesOnlyMissingBlocks(t *testing.T) {
 	if err := b.Pin(t.Context(), before.CID, pinset.PinOptions{Name: "ours"}); err != nil {
 		t.Fatal(err)
 	}
+
 	had := received(t, to)
 	if err := b.Pin(t.Context(), after.CID, pinset.PinOptions{Name: "ours"}); err != nil {
 		t.Fatal(err)
@@ -36,6 +37,7 @@ func TestKuboFetchesOnlyMissingBlocks(t *testing.T) {
 	if got := received(t, to) - had; got < 3 || got > 4 {
 		t.Errorf("received %d blocks, want the 2 new chunks and 1 or 2 inner nodes", got)
 	}
+
 	third := addOne(t, a, slices.Concat(shared, ipfsclienttest.Noise("third", 1<<18)), "")
 	to.Run("pin", "update", "--unpin=false", before.CID.String(), third.CID.String())
 	if p, err := b.PinOf(t.Context(), third.CID); err != nil || p.Name != "ours" {
@@ -66,10 +68,12 @@ func TestKuboKeepsThePinOfAFileThatTheOwnerAddsMeanwhile(t *testing.T) {
 		if err := os.WriteFile(at, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		k, err := cid.Decode(strings.TrimSpace(d.Run("add", "-Q", "--only-hash", version, at)))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		pinned := make(chan error, 1)
 		go func() { pinned <- c.Pin(t.Context(), k, pinset.PinOptions{Name: "ours"}) }()
 		time.Sleep(200 * time.Millisecond)

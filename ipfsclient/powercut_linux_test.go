@@ -27,11 +27,13 @@ func TestKuboAddSurvivesPowerCut(t *testing.T) {
 			t.Skipf("%s: %v: %s", command, err, out)
 		}
 	}
+
 	mount := func(image, at string) {
 		t.Helper()
 		run("mkdir -p " + at + "; mount -o loop " + image + " " + at)
 		t.Cleanup(func() { _ = exec.Command("umount", "-l", at).Run() })
 	}
+
 	run("truncate -s 200M " + image + "; mkfs.ext4 -q " + image + "; mv " + blocks + " " + dir + "/old")
 	mount(image, blocks)
 	run("cp -a " + dir + "/old/. " + blocks)
@@ -42,6 +44,7 @@ func TestKuboAddSurvivesPowerCut(t *testing.T) {
 	if err := c.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	run("cp --sparse=always " + image + " " + image + ".cut")
 	mount(image+".cut", dir+"/cut")
 

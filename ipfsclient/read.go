@@ -75,6 +75,7 @@ func (f *remoteFile) Read(p []byte) (int, error) {
 		}
 		f.response = r
 	}
+
 	n, err := f.response.Read(p)
 	f.offset += int64(n)
 	if errors.Is(err, io.EOF) && f.offset < f.size {
@@ -90,6 +91,7 @@ func (f *remoteFile) Seek(offset int64, whence int) (int64, error) {
 	case io.SeekEnd:
 		offset += f.size
 	}
+
 	if offset < 0 {
 		return 0, pinset.Invalid("seek %s: the offset %d is negative", f.path, offset)
 	}
@@ -131,6 +133,7 @@ func (c *Client) DAGSize(ctx context.Context, k cid.Cid, mode pinset.Mode) (pins
 		}
 		return pinset.Progress{Blocks: 1, Bytes: m.Size}, nil
 	}
+
 	var m struct{ UniqueBlocks, TotalSize uint64 }
 	q := args("arg", k.String(), "progress", "false", "offline", "true")
 	if err := c.call(ctx, request{command: "dag/stat", args: q, idle: c.cfg.SlowIdleTimeout}, &m); err != nil {

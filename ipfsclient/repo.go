@@ -33,6 +33,7 @@ func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	if err := c.call(ctx, q, &size); err != nil {
 		return pinset.RepoStat{}, fmt.Errorf("get repository size: %w", err)
 	}
+
 	stat := pinset.RepoStat{Used: size.RepoSize, Max: size.StorageMax}
 	if stat.Max == math.MaxUint64 { // Kubo reports this value if there is no limit
 		stat.Max = 0
@@ -41,16 +42,19 @@ func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 		stat.Free, stat.Cluster = stat.Max-min(stat.Max, stat.Used), c.cfg.API
 		return stat, nil
 	}
+
 	var sys struct {
 		DiskInfo struct {
 			Free  uint64 `json:"free_space"`
 			Total uint64 `json:"total_space"`
 		} `json:"diskinfo"`
 	}
+
 	err := c.call(ctx, request{command: "diag/sys", idle: c.cfg.IdleTimeout}, &sys)
 	if err != nil && !errors.Is(err, ErrUnauthorized) && !isKuboError(err) {
 		return pinset.RepoStat{}, fmt.Errorf("get free disk space: %w", err)
 	}
+
 	// Kubo reports the usable space as total_space. Its free_space includes space that only
 	// root can use.
 	stat.Free = min(sys.DiskInfo.Free, sys.DiskInfo.Total)
@@ -58,6 +62,7 @@ func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	for _, kind := range []string{"flatfs", "pebbleds"} { // Badger updates its size only once a minute, and an S3 datastore does not count its blocks
 		stat.Exact = stat.Exact || err == nil && bytes.Contains(store.Spec, []byte(kind))
 	}
+
 	if err == nil && bytes.Contains(store.Spec, []byte("flatfs")) {
 		stat.Overhead, stat.Dirs = estimateOverhead(c.blocksIn(ctx, stat.Used), stat.Used)
 	}
@@ -109,6 +114,7 @@ func (c *Client) verify(ctx context.Context, options url.Values, damaged func(ci
 		return err
 	}
 	defer r.close()
+
 	for found := false; ; {
 		var m struct{ Msg string } // "" if the block is intact, or a text such as "block bafy… was corrupt (…)"
 		err := r.next(&m)
@@ -118,15 +124,18 @@ func (c *Client) verify(ctx context.Context, options url.Values, damaged func(ci
 		if err != nil {
 			return err
 		}
+
 		text, ok := strings.CutPrefix(m.Msg, "block ")
 		if !ok {
 			continue
 		}
+
 		text, _, _ = strings.Cut(text, " ")
 		k, err := decodeCID(text)
 		if err != nil {
 			return c.unusable(ErrNotIPFS, err.Error())
 		}
+
 		found = true
 		if !damaged(k) {
 			return nil
@@ -143,11 +152,13 @@ func (c *Client) collectGarbage(ctx context.Context, removed func(cid.Cid) bool)
 		}
 	}
 	defer c.gcLock.Unlock()
+
 	r, err := c.do(ctx, request{command: "repo/gc", args: args("stream-errors", "true"), idle: c.cfg.SlowIdleTimeout})
 	if err != nil {
 		return err
 	}
 	defer r.close()
+
 	var failed string // the first error
 	for {
 		var m kuborpc.Removed
@@ -163,6 +174,7 @@ func (c *Client) collectGarbage(ctx context.Context, removed func(cid.Cid) bool)
 			failed = cmp.Or(failed, m.Error)
 			continue
 		}
+
 		if m.Key == nil {
 			return c.unusable(ErrNotIPFS, "repo/gc returned neither a CID nor an error")
 		}
@@ -199,6 +211,7 @@ func (c *Client) Sync(context.Context) error {
 	call := d.wanted.Add(1)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.done >= call {
 		return nil
 	}

@@ -66,6 +66,7 @@ func served(t *testing.T, cfg Config, h http.Handler) (*Client, *http.Server) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.conns.Load().DialContext = p.dial
 	base, stop := context.WithCancel(t.Context())
 	srv := &http.Server{Handler: h, ErrorLog: log.New(io.Discard, "", 0), BaseContext: func(net.Listener) context.Context { return base }}

@@ -81,10 +81,12 @@ func (c *Client) awaitTurn(ctx context.Context, k cid.Cid) (end func(), err erro
 			return nil, onCID("pin", k, context.Cause(ctx))
 		}
 	}
+
 	end = func() { c.shared.end(k, t) }
 	if !shared {
 		return end, nil
 	}
+
 	pin, err := c.lookUpPin(ctx, k)
 	switch {
 	case err == nil && c.isForeign(pin.Name):
@@ -92,6 +94,7 @@ func (c *Client) awaitTurn(ctx context.Context, k cid.Cid) (end func(), err erro
 	case err == nil || pinset.KindOf(err) == pinset.KindNotFound:
 		return end, nil
 	}
+
 	end()
 	return nil, err
 }

@@ -56,6 +56,7 @@ func (a *adder) addRoot(ctx context.Context, im *unixfs.Importer, name string, f
 	a.metadata = metadataOf(f)
 	session := a.node.store.NewSession()
 	defer session.End()
+
 	folders := &folderDAG{DAGService: a.dag(session), sizes: map[cid.Cid]uint64{}}
 	dag := ipld.NewBufferedDAG(ctx, folders)
 	root, err := im.Import(ctx, dag, name, f)

@@ -75,6 +75,7 @@ func (a *announcer) announce(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, keys.Close()) }()
+
 	d := a.node.swarm.dht
 	p, err := provider.New(
 		provider.WithKeystore(keys), provider.WithDatastore(a.records), provider.WithHost(d.Host()), provider.WithRouter(d),
@@ -89,6 +90,7 @@ func (a *announcer) announce(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.Close()) }()
+
 	for len(a.newPins) > 0 { // these can be in the trash by now, and the first round announces the others
 		<-a.newPins
 	}
@@ -99,6 +101,7 @@ func (a *announcer) announce(ctx context.Context) (err error) {
 			}
 			next = time.Now().Add(amino.DefaultReprovideInterval)
 		}
+
 		select {
 		case r := <-a.newPins:
 			err := a.announcePins(ctx, p, func(yield func(pinRecord, error) bool) {
@@ -159,6 +162,7 @@ func (a *announcer) removeUnpinned(ctx context.Context, keys *keystore.Resettabl
 			}
 		})
 	}()
+
 	err := keys.ResetCids(ctx, pinned)
 	cancel()
 	return cmp.Or(err, <-listed)
@@ -171,6 +175,7 @@ func (a *announcer) entities(ctx context.Context, pins iter.Seq2[pinRecord, erro
 	if err != nil {
 		return err
 	}
+
 	load := walker.NodeFetcherFromBlockstore(a.node.store)
 	for r, err := range pins {
 		if err != nil {
@@ -179,6 +184,7 @@ func (a *announcer) entities(ctx context.Context, pins iter.Seq2[pinRecord, erro
 		if r.incomplete {
 			continue
 		}
+
 		err = walker.WalkEntityRoots(ctx, r.cid, func(ctx context.Context, c cid.Cid) ([]cid.Cid, walker.EntityType, error) {
 			if c.Type() == cid.Raw || r.mode == pinset.Direct {
 				return nil, walker.EntityFile, nil // do not read the block, because a raw block has no links, and a direct pin covers only its root

@@ -30,6 +30,7 @@ func TestAnnouncesFilesButNotTheirBlocks(t *testing.T) {
 			want = append(want, a.CID.String())
 		}
 	}
+
 	trash := add(t, n, file(noise(3, 1000)), pinset.AddOptions{CIDVersion: 1}, "")
 	n.cfg.Announces = func(_ context.Context, c cid.Cid) bool { return c != trash }
 	var got []string

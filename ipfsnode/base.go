@@ -19,6 +19,7 @@ func (n *Node) pinBeside(ctx context.Context, c cid.Cid, opts pinset.PinOptions)
 	if old, err := n.PinOf(ctx, c); err == nil && old.Incomplete { // the base can lack the same blocks
 		return false
 	}
+
 	session := n.store.NewSession()
 	defer session.End()
 	defer opts.Base.BeginWork()()
@@ -28,10 +29,12 @@ func (n *Node) pinBeside(ctx context.Context, c cid.Cid, opts pinset.PinOptions)
 		added.Add(size)
 		return links, err
 	}
+
 	base := dagwalk.NewBase(opts.Base.CID, n.localLinks)
 	if dagwalk.WalkBeside(ctx, c, base, localReads, session.Protect, visit) != nil || n.store.Flush() != nil {
 		return false
 	}
+
 	// The session does not protect the blocks that the walk has left out. A running garbage collection
 	// could pass the new pin before it is stored, and reach the base after that is removed.
 	unlock, err := n.store.LockDeletions(ctx)
@@ -39,6 +42,7 @@ func (n *Node) pinBeside(ctx context.Context, c cid.Cid, opts pinset.PinOptions)
 		return false
 	}
 	defer unlock()
+
 	if !n.isBase(opts.Base.CID) || n.storePin(session, pinRecord{cid: c, name: opts.Name}) != nil {
 		return false
 	}

@@ -37,6 +37,7 @@ func TestGCKeepsTheBlocksThatAVersionHasFromItsBase(t *testing.T) {
 		}
 		return store.NewBlockSet(), n.Unpin(ctx, base, pinset.Recursive)
 	}
+
 	for _, err := range n.store.Collect(t.Context(), seesNeitherPin) {
 		check(t, err)
 	}

@@ -28,6 +28,7 @@ func BenchmarkAdd(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+
 	b.Run("embedded", func(b *testing.B) {
 		n := testNode(b)
 		b.SetBytes(size)
@@ -38,6 +39,7 @@ func BenchmarkAdd(b *testing.B) {
 			addPath(b, n, path)
 		}
 	})
+
 	b.Run("kubo", func(b *testing.B) {
 		d := kubotest.Start(b)
 		b.SetBytes(size)

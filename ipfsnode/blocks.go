@@ -66,10 +66,12 @@ func (n *Node) localLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64
 	if size, ok := n.store.StatLeaf(c); ok {
 		return nil, uint64(size), nil
 	}
+
 	b, err := n.store.Get(ctx, c)
 	if err != nil {
 		return nil, 0, err
 	}
+
 	n.store.NoteLeaf(b)
 	links, err := dagwalk.Links(c, b.RawData())
 	return links, uint64(len(b.RawData())), err
@@ -127,6 +129,7 @@ func (n *Node) MFS(ctx context.Context) (ipld.Node, ipld.DAGService, error) {
 		empty := unixfs.EmptyDirNode()
 		return empty, dag, n.store.Put(ctx, empty)
 	}
+
 	// If the root is missing, return an error instead of waiting for other nodes.
 	root, err := merkledag.NewDAGService(blockservice.New(n.store, nil)).Get(ctx, c)
 	if err != nil {
@@ -170,16 +173,19 @@ func (n *Node) UpdateMFS(ctx context.Context, change func(ipld.DAGService, ipld.
 			return err
 		}
 	}
+
 	select {
 	case n.mfsLock <- struct{}{}:
 		defer func() { <-n.mfsLock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	oldRoot, _, err := n.MFS(ctx)
 	if err != nil {
 		return err
 	}
+
 	root, err := change(sessionDAG{n.dag, session}, oldRoot)
 	if err != nil || root.Cid().Equals(oldRoot.Cid()) {
 		return err
@@ -187,6 +193,7 @@ func (n *Node) UpdateMFS(ctx context.Context, change func(ipld.DAGService, ipld.
 	if err := n.store.Flush(); err != nil {
 		return err
 	}
+
 	err = n.pins.change(func(tx *bolt.Tx) error { return tx.Bucket(stateBucket).Put(mfsKey, root.Cid().Bytes()) })
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "write MFS root")

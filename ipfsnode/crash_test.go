@@ -47,6 +47,7 @@ func child(dir string) error {
 		return err
 	}
 	defer n.Close()
+
 	fmt.Println("ready")
 	ctx := context.Background()
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
@@ -71,6 +72,7 @@ func child(dir string) error {
 				fmt.Println("at", verb)
 			}
 		}
+
 		if err != nil {
 			return fmt.Errorf("%s: %w", verb, err)
 		}
@@ -86,6 +88,7 @@ func childAdd(ctx context.Context, n *Node, args string) (string, error) {
 	if _, err := fmt.Sscan(args, &seed, &size, &chunker); err != nil {
 		return "", err
 	}
+
 	var last cid.Cid
 	for a, err := range n.Add(ctx, file(noise(seed, size)), pinset.AddOptions{CIDVersion: 1, Chunker: chunker, Progress: true}, "added") {
 		if err != nil {
@@ -113,6 +116,7 @@ func startChild(t *testing.T, dir string) *process {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -120,6 +124,7 @@ func startChild(t *testing.T, dir string) *process {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	p := &process{cmd, in, make(chan string, 1000)}
 	read := make(chan struct{})
 	go func() {
@@ -129,6 +134,7 @@ func startChild(t *testing.T, dir string) *process {
 			p.lines <- s.Text()
 		}
 	}()
+
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		<-read
@@ -180,15 +186,18 @@ func checkPins(t *testing.T, n *Node) map[string]string {
 			t.Errorf("a pin is incomplete: %v", err)
 			continue
 		}
+
 		f, err := n.Open(t.Context(), p.CID.String())
 		if err != nil {
 			t.Error(err)
 			continue
 		}
+
 		got, err := io.ReadAll(f.(files.File))
 		if err != nil {
 			t.Errorf("read %s: %v", p.CID, err)
 		}
+
 		again, err := onlyHash(t.Context(), n, got)
 		if err != nil || !again.Equals(p.CID) {
 			t.Errorf("pin %s has the content of %s, %v", p.CID, again, err)
@@ -214,16 +223,19 @@ func TestPinsSurviveKill9(t *testing.T) {
 	if testing.Short() {
 		rounds = 3
 	}
+
 	dir := t.TempDir()
 	source := testNode(t)
 	id, err := source.Identity(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var remote []string
 	for i := range 6 {
 		remote = append(remote, add(t, source, file(noise(uint64(500+i), 2<<20)), pinset.AddOptions{CIDVersion: 1}, "x").String())
 	}
+
 	want := map[string]string{} // acknowledged pins
 	for round := range rounds {
 		p := startChild(t, dir)
@@ -231,6 +243,7 @@ func TestPinsSurviveKill9(t *testing.T) {
 		for i := range 6 {
 			script = append(script, fmt.Sprintf("add %d %d default", 100*round+i, 1<<20+i), "pin "+remote[i], "gc", "unpin "+remote[i], "pin "+remote[(i+1)%6])
 		}
+
 		if _, err := io.WriteString(p.in, strings.Join(script, "\n")+"\n"); err != nil {
 			t.Fatal(err)
 		}
@@ -242,28 +255,33 @@ func TestPinsSurviveKill9(t *testing.T) {
 			}
 			said = append(said, line)
 		}
+
 		said = slices.DeleteFunc(append(said, p.kill(t)...), func(s string) bool { return !strings.HasPrefix(s, "done") })
 		maybe := acknowledged(want, said, script)
 		n, err := New(config(dir))
 		if err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
+
 		got := checkPins(t, n)
 		for c, name := range want {
 			if got[c] != name && c != maybe {
 				t.Errorf("round %d: lost the acknowledged pin %s", round, c)
 			}
 		}
+
 		for c := range got {
 			if want[c] == "" && got[c] != "added" && c != maybe {
 				t.Errorf("round %d: a removed pin is back: %s", round, c)
 			}
 		}
+
 		want = got
 		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if len(want) == 0 {
 		t.Error("there are no pins after all rounds")
 	}
@@ -283,6 +301,7 @@ func acknowledged(pins map[string]string, output, script []string) (interrupted 
 			delete(pins, words[2])
 		}
 	}
+
 	if len(output) < len(script) {
 		if verb, c, _ := strings.Cut(script[len(output)], " "); verb == "pin" || verb == "unpin" {
 			return c
@@ -310,10 +329,12 @@ func TestCancelledPinContinuesWhereItStopped(t *testing.T) {
 	if _, err := n.PinOf(t.Context(), root); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("a cancelled pin exists: %v", err)
 	}
+
 	have := used(t, n)
 	if have < 55*256<<10 {
 		t.Errorf("only %d bytes were kept", have)
 	}
+
 	before, err := source.swarm.bitswap.Stat()
 	if err != nil {
 		t.Fatal(err)
@@ -321,6 +342,7 @@ func TestCancelledPinContinuesWhereItStopped(t *testing.T) {
 	if err := n.Pin(t.Context(), root, pinset.PinOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	after, err := source.swarm.bitswap.Stat()
 	if err != nil {
 		t.Fatal(err)

@@ -71,6 +71,7 @@ func (n *Node) LocalSize(ctx context.Context, root cid.Cid) (size uint64, comple
 		size  uint64        // size of the block and of the links that were visited
 		links []pinset.Link // links that were not visited yet
 	}
+
 	sizes := map[cid.Cid]uint64{} // of the finished blocks with links, so that a repeated part of the DAG is read only once
 	path, complete := []level{{links: []pinset.Link{{CID: root}}}}, true
 	for ctx.Err() == nil {
@@ -83,12 +84,14 @@ func (n *Node) LocalSize(ctx context.Context, root cid.Cid) (size uint64, comple
 			path[len(path)-1].size += at.size
 			continue
 		}
+
 		c := at.links[0].CID
 		at.links = at.links[1:]
 		if known, ok := sizes[c]; ok {
 			at.size += known
 			continue
 		}
+
 		switch links, size, err := n.localLinks(ctx, c); {
 		case ipld.IsNotFound(err):
 			complete = false
@@ -139,6 +142,7 @@ func (n *Node) PinAbove(ctx context.Context, c cid.Cid, filter func(pin cid.Cid)
 	if has, err := n.store.Has(ctx, c); err != nil || !has {
 		return cid.Undef, pinset.NotFound("%s is not pinned indirectly", c)
 	}
+
 	// IndirectPins first passes a pin to the filter, and then yields the blocks of this pin.
 	// So the block that is found belongs to the last pin that the filter received.
 	below := n.IndirectPins(ctx, func(root cid.Cid) bool { pin = root; return filter(root) })

@@ -58,6 +58,7 @@ func TestDAGWalksAgainstAModel(t *testing.T) {
 			for range min(i, 1+rnd.IntN(4)) {
 				links = append(links, all[rnd.IntN(len(all))])
 			}
+
 			leaf := merkledag.NewRawNode(fmt.Appendf(nil, "leaf %d of DAG %d", i, round))
 			b := cborNode(t, append(links, leaf.Cid())...)
 			for _, b := range []blocks.Block{leaf, b} {
@@ -66,15 +67,18 @@ func TestDAGWalksAgainstAModel(t *testing.T) {
 				}
 				p.size[b.Cid()] = len(b.RawData())
 			}
+
 			p.links[b.Cid()] = append(links, leaf.Cid())
 			all = append(all, b.Cid())
 		}
+
 		ss.End()
 		root := all[len(all)-1]
 		n.compare(t, p, root)
 		if err := n.Pin(t.Context(), root, pinset.PinOptions{}); err != nil {
 			t.Fatal(err)
 		}
+
 		n.comparePinned(t, p, root)
 		gone := p.links[root][0]
 		deleteFile(t, n, gone)
@@ -100,6 +104,7 @@ func (n *Node) compare(t *testing.T, p modelDAG, root cid.Cid) {
 			got = append(got, b.Cid())
 		}
 	}
+
 	want := p.order(root, map[cid.Cid]bool{})
 	if missing { // the walk ends at the first missing block
 		want = want[:min(len(got), len(want))]
@@ -123,6 +128,7 @@ func (n *Node) comparePinned(t *testing.T, p modelDAG, root cid.Cid) {
 		}
 		got = append(got, c)
 	}
+
 	if want := p.order(root, map[cid.Cid]bool{})[1:]; !slices.Equal(got, want) {
 		t.Errorf("indirect\n got %v\nwant %v", got, want)
 	}

@@ -45,6 +45,7 @@ func (d delegatedClient) FindProviders(ctx context.Context, c cid.Cid) (iter.Res
 	if err != nil {
 		return nil, err
 	}
+
 	req.Header.Set("Accept", "application/x-ndjson")
 	req.Header.Set("User-Agent", d.agent)
 	resp, err := http.DefaultClient.Do(req)
@@ -55,6 +56,7 @@ func (d delegatedClient) FindProviders(ctx context.Context, c cid.Cid) (iter.Res
 		resp.Body.Close()
 		return nil, fmt.Errorf("get %s: %s", url, resp.Status)
 	}
+
 	records := filters.ApplyFiltersToIter(ndjson.NewRecordsIter(resp.Body), nil, protocols) // not all routers apply the filter in the URL
 	return iter.Filter(records, func(r iter.Result[types.Record]) bool {
 		p, ok := r.Val.(*types.PeerRecord)

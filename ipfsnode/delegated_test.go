@@ -34,6 +34,7 @@ func TestDelegatedRouterFindsProvider(t *testing.T) {
 		}
 	}))
 	defer router.Close()
+
 	broken := httptest.NewServer(http.NotFoundHandler())
 	defer broken.Close()
 
@@ -43,6 +44,7 @@ func TestDelegatedRouterFindsProvider(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
+
 	if err := n.Pin(ctx, root, pinset.PinOptions{}); err != nil {
 		t.Error(err)
 	}

@@ -60,6 +60,7 @@ func (f *fetcher) join(c cid.Cid) (w *want, leave func()) {
 		w = &want{timeout: f.retryAfter, deadline: time.Now().Add(f.retryAfter)}
 		f.wants[c] = w
 	}
+
 	w.callers++
 	return w, func() {
 		f.mu.Lock()
@@ -115,6 +116,7 @@ func (s fetchSession) GetBlock(ctx context.Context, c cid.Cid) (blocks.Block, er
 	}
 	w, leave := s.f.join(c)
 	defer leave()
+
 	for {
 		start, deadline := s.f.attempt(w)
 		time.Sleep(time.Until(start))

@@ -96,6 +96,7 @@ func TestFetcherRepeatsLostRequestOfTwoCallers(t *testing.T) {
 		f := newFetcher(&forgetfulBitswap{block: nd}, 0)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*retryAfter)
 		defer cancel()
+
 		var wg sync.WaitGroup
 		for range 2 {
 			wg.Go(func() {
@@ -105,6 +106,7 @@ func TestFetcherRepeatsLostRequestOfTwoCallers(t *testing.T) {
 			})
 			time.Sleep(retryAfter / 3)
 		}
+
 		wg.Wait()
 		if len(f.wants) > 0 {
 			t.Error("the fetcher still remembers the block")
@@ -132,6 +134,7 @@ func TestPinEmptyFile(t *testing.T) {
 	root := add(t, a, dir, pinset.AddOptions{CIDVersion: 1, RawLeaves: &raw}, "p")
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
+
 	if err := b.Pin(ctx, root, pinset.PinOptions{}); err != nil {
 		t.Fatal(err)
 	}

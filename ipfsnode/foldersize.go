@@ -53,12 +53,14 @@ func (d *folderDAG) unused(ctx context.Context, root cid.Cid) (bytes uint64, err
 		if err != nil {
 			return 0, err
 		}
+
 		for _, l := range nd.Links() {
 			if _, isFolder := d.sizes[l.Cid]; isFolder {
 				todo = append(todo, l.Cid)
 			}
 		}
 	}
+
 	for _, size := range d.sizes {
 		bytes += size
 	}

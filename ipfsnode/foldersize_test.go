@@ -18,6 +18,7 @@ func TestFolderCountsRepeatedFilesOnce(t *testing.T) {
 		for i := range 12 {
 			days[fmt.Sprint("day", i)] = files.NewMapDirectory(map[string]files.Node{fmt.Sprint("copy", i%3): files.NewBytesFile(data)})
 		}
+
 		var root pinset.Added
 		for a, err := range n.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"backup": files.NewMapDirectory(days)}), opts, "x") {
 			root = a
@@ -25,6 +26,7 @@ func TestFolderCountsRepeatedFilesOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		want, err := n.DAGSize(t.Context(), root.CID, pinset.Recursive)
 		if err != nil || root.Distinct != want.Bytes {
 			t.Errorf("%+v: %d distinct bytes of %d, want %d: %v", opts, root.Distinct, root.Size, want.Bytes, err)

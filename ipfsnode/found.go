@@ -73,6 +73,7 @@ func (p *pins) disownPins() error {
 			}
 			return tx.Bucket(foundBucket).Put(r.cid.Bytes(), pinRecord{mode: r.mode, name: r.line(tx).Name}.encode())
 		})
+
 		for _, name := range [][]byte{pinsBucket, labelsBucket} {
 			if err == nil {
 				err = tx.DeleteBucket(name)
@@ -111,6 +112,7 @@ func (n *Node) ForgetFound(ctx context.Context, roots []cid.Cid) error {
 		}
 		return nil
 	})
+
 	n.garbage.Add(1)
 	n.folder.outdated.Store(true)
 	_ = n.renewList() // Run tries again
@@ -125,6 +127,7 @@ func (n *Node) searchUnlisted(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	if must, err := n.pins.mustSearch(); err != nil || !must {
 		return err
 	}
@@ -135,6 +138,7 @@ func (n *Node) searchUnlisted(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("look for data that no pin lists: %w", err)
 	}
+
 	roots, err := n.rootsOf(ctx, slices.DeleteFunc(unlisted, n.store.NeverPinned))
 	if err != nil {
 		return err
@@ -142,6 +146,7 @@ func (n *Node) searchUnlisted(ctx context.Context) error {
 	if err := n.pins.addFound(roots); err != nil {
 		return err
 	}
+
 	n.folder.outdated.Store(true)
 	gaps, _ := n.gapsInFound(ctx)         // a gap that is not recorded only leads to another search
 	if err := n.CheckMark(); err != nil { // a disk that is away seems to have no blocks
@@ -163,6 +168,7 @@ func (n *Node) rootsOf(ctx context.Context, blocks []cid.Cid) (map[cid.Cid]pinRe
 		if b, err := n.store.Get(ctx, c); err == nil { // a block that cannot be read stays as it is
 			c, links = blockdir.Identify(c.Hash(), b.RawData())
 		}
+
 		hasLinks[c] = len(links) > 0
 		for _, l := range links {
 			linked.Add(l.Cid)
@@ -171,6 +177,7 @@ func (n *Node) rootsOf(ctx context.Context, blocks []cid.Cid) (map[cid.Cid]pinRe
 			}
 		}
 	}
+
 	for c, isInner := range hasLinks {
 		if !linked.Has(c.Hash()) || isInner && !followed.Has(c.Hash()) {
 			roots[c] = pinRecord{cid: c}

@@ -75,12 +75,14 @@ func TestUnknownDataIsNeverGarbage(t *testing.T) {
 			for _, name := range c.remove {
 				check(t, os.Remove(filepath.Join(blocks, name)))
 			}
+
 			if c.list != "" {
 				check(t, os.WriteFile(filepath.Join(blocks, blockdir.ListFile), []byte(c.list), 0o600))
 			}
 			check(t, nodeOn(t, dirs[c.dir], blocks).Close()) // a start that ends before the search
 			n = nodeOn(t, dirs[c.dir], blocks)
 			defer n.Close()
+
 			if results, err := n.RemoveBlocks(t.Context(), []cid.Cid{root}); err != nil || results[0] == nil {
 				t.Errorf("block rm: %v, %v", results, err)
 			}
@@ -106,6 +108,7 @@ func TestFoundDataStaysUntilItIsForgotten(t *testing.T) {
 	check(t, nodeOn(t, t.TempDir(), blocks).Close()) // the names also survive a second new computer
 	n = nodeOn(t, t.TempDir(), blocks)
 	defer n.Close()
+
 	check(t, n.Pin(t.Context(), kept, pinset.PinOptions{Name: "for a moment"}))
 	check(t, n.Unpin(t.Context(), kept, pinset.Recursive))
 	check(t, n.ForgetFound(t.Context(), []cid.Cid{deleted}))
@@ -131,6 +134,7 @@ func TestFoundDataHasItsLatestName(t *testing.T) {
 		if !keepsDatabase {
 			cfg.Dir = t.TempDir()
 		}
+
 		n, err = New(cfg)
 		check(t, err)
 		if got := found(t, n); !slices.Equal(got, []pinset.NodePin{{CID: root, Name: "pinfold:old photos"}}) {
@@ -150,6 +154,7 @@ func TestOwnGarbageIsNotFoundAfterARestart(t *testing.T) {
 		if crash {
 			dir = copyOf(t, dir)
 		}
+
 		check(t, n.Close())
 		n = nodeOn(t, dir, blocks)
 		if deleted := collect(t, n); deleted != 1 || len(found(t, n)) > 0 {
@@ -168,6 +173,7 @@ func TestTwoNodesNeverShareABlockFolder(t *testing.T) {
 	if _, err := New(cfg); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("second node: %v", err)
 	}
+
 	check(t, blockdir.WriteMark(cfg.Blocks, blockdir.Mark{Start: "other"})) // as on a file system without locks
 	for c, err := range first.GC(t.Context()) {
 		if err == nil {

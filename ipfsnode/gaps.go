@@ -39,6 +39,7 @@ func (n *Node) keepOrphans(ctx context.Context, needed *store.BlockSet, gaps []g
 	if old := n.blockage.Load(); old == nil || old.pin != gaps[0].root {
 		n.blockage.Store(&blockage{gaps[0].root, time.Now()})
 	}
+
 	for c, err := range n.store.All(ctx) {
 		if err != nil {
 			return err
@@ -59,6 +60,7 @@ func (n *Node) blockageFindings() []health.Finding {
 	if pin, err := n.PinOf(context.Background(), b.pin); err != nil || !pin.Incomplete {
 		return nil
 	}
+
 	return []health.Finding{{
 		Code: "garbage-kept", Severity: health.Warning, Since: b.since,
 		Title:  "removed data stays on the disk, because a damaged copy may still need it",
@@ -109,6 +111,7 @@ func (p *pins) endSearch(gaps []gap) error {
 		if err != nil {
 			return err
 		}
+
 		for _, g := range gaps {
 			if err := bucket.Put(g.block.Bytes(), []byte{1}); err != nil {
 				return err

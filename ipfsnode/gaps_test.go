@@ -44,6 +44,7 @@ func TestBlocksBelowALostBlockAreNotGarbage(t *testing.T) {
 		if deleted := collect(t, n); deleted != 1 || !saysGarbageIsKept(n) {
 			t.Errorf("deleted %d blocks, want only the one that was never pinned; health: %v", deleted, n.Health())
 		}
+
 		c.end(n, root)
 		if saysGarbageIsKept(n) {
 			t.Errorf("%s: %v", name, n.Health())
@@ -76,11 +77,13 @@ func TestBlocksBelowALostBlockOfFoundDataAreFound(t *testing.T) {
 	check(t, n.Close())
 	n = nodeOn(t, dir, blocks)
 	defer n.Close()
+
 	collect(t, n)
 	deleteFile(t, n, root)
 	if deleted := collect(t, n); deleted > 0 || len(found(t, n)) != 5 {
 		t.Errorf("deleted %d blocks and found %v", deleted, found(t, n))
 	}
+
 	check(t, n.Unpin(t.Context(), add(t, n, file([]byte("a")), pinset.AddOptions{}, "removed"), pinset.Recursive))
 	if deleted := collect(t, n); deleted != 1 {
 		t.Errorf("beside a known gap, deleted %d blocks, want that of the removed pin", deleted)
@@ -97,6 +100,7 @@ func TestBlocksThatWereCopiedInAreFound(t *testing.T) {
 	check(t, os.CopyFS(filepath.Dir(blockFile(n, root)), os.DirFS(filepath.Dir(blockFile(other, root)))))
 	n = nodeOn(t, dir, blocks)
 	defer n.Close()
+
 	check(t, n.store.Recover(t.Context()))
 	if deleted := collect(t, n); deleted > 0 || len(found(t, n)) != 1 {
 		t.Errorf("deleted %d blocks and found %v", deleted, found(t, n))

@@ -195,6 +195,7 @@ func (n *Node) makeSpace(ctx context.Context) {
 	if garbage == g.garbage && n.store.Taken() <= g.used+n.cfg.StorageMax()/100 {
 		return
 	}
+
 	for _, err := range n.GC(ctx) {
 		if ctx.Err() != nil {
 			return // the garbage is still there, so the next call must try again
@@ -205,6 +206,7 @@ func (n *Node) makeSpace(ctx context.Context) {
 		}
 		count++
 	}
+
 	g.garbage, g.used = garbage, n.store.Taken()
 	n.cfg.Log.Info("collected garbage", "blocks", count, "used", g.used, "dur", time.Since(start))
 }

@@ -39,6 +39,7 @@ func (w *hookReader) Read(b []byte) (int, error) {
 func TestGCKeepsBlocksOfARunningAdd(t *testing.T) {
 	n := testNode(t)
 	data := noise(20, 8<<20)
+
 	// The first half is on disk already, as garbage. The add does not write it again.
 	add(t, n, file(data[:4<<20]), pinset.AddOptions{CIDVersion: 1}, "")
 	add(t, n, file(noise(21, 1<<20)), pinset.AddOptions{CIDVersion: 1}, "")
@@ -47,6 +48,7 @@ func TestGCKeepsBlocksOfARunningAdd(t *testing.T) {
 			t.Errorf("collected %d blocks, want at least those of the other add", got)
 		}
 	}}
+
 	dir := files.NewSliceDirectory([]files.DirEntry{files.FileEntry("f", files.NewReaderFile(r))})
 	root := add(t, n, dir, pinset.AddOptions{CIDVersion: 1}, "kept")
 	collect(t, n)
@@ -65,6 +67,7 @@ func TestConcurrentGCAddAndPin(t *testing.T) {
 	for i := range 8 {
 		roots = append(roots, add(t, a, file(noise(uint64(30+i%4), 1<<20+i/4)), pinset.AddOptions{CIDVersion: 1}, "x"))
 	}
+
 	ctx, stop := context.WithCancel(t.Context())
 	b.swarm.fetcher.retryAfter = time.Second
 	collected := make(chan struct{})
@@ -74,6 +77,7 @@ func TestConcurrentGCAddAndPin(t *testing.T) {
 			collect(t, b)
 		}
 	}()
+
 	var wg sync.WaitGroup
 	for w := range 3 {
 		rnd := rand.New(rand.NewPCG(uint64(w), 1))
@@ -99,6 +103,7 @@ func TestConcurrentGCAddAndPin(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	stop()
 	<-collected
@@ -112,6 +117,7 @@ func TestConcurrentGCAddAndPin(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	collect(t, b)
 	if got := used(t, b); got != 0 {
 		t.Errorf("%d bytes remain without any pin", got)
@@ -126,6 +132,7 @@ func TestGCDeletesNothingIfAPinIsIncomplete(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	deleteFile(t, n, links[1].CID)
 	before := used(t, n)
 	var last error
@@ -135,6 +142,7 @@ func TestGCDeletesNothingIfAPinIsIncomplete(t *testing.T) {
 			t.Errorf("collected %s", c)
 		}
 	}
+
 	if last == nil || used(t, n) != before {
 		t.Errorf("collected garbage although a pinned block is missing: %v", last)
 	}
@@ -186,6 +194,7 @@ func TestGarbageIsCollectedBeforeAnAddIsRefused(t *testing.T) {
 		}
 		return root, nil
 	}
+
 	old, err := try(24, 6)
 	if err != nil {
 		t.Fatal(err)
@@ -213,6 +222,7 @@ func TestGarbageOfAFailedWriteIsCollected(t *testing.T) {
 		}
 		return nil
 	}
+
 	for name, write := range map[string]func(*Node) error{
 		"import": func(n *Node) error { return n.Import(t.Context(), fill) },
 		"MFS": func(n *Node) error {
@@ -235,10 +245,12 @@ func TestAutoGCRunsNearTheLimit(t *testing.T) {
 	if n.nearlyFull() {
 		t.Error("half full")
 	}
+
 	add(t, n, file(noise(25, 4<<20+300<<10)), pinset.AddOptions{CIDVersion: 1}, "")
 	if !n.nearlyFull() {
 		t.Error("not nearly full")
 	}
+
 	n.makeSpace(t.Context())
 	if got := used(t, n); got > 6<<20 || n.nearlyFull() {
 		t.Errorf("%d bytes in use after the collection", got)

@@ -27,6 +27,7 @@ func (n *Node) Label(_ context.Context, names map[cid.Cid]string) error {
 	if err != nil || len(changed) == 0 {
 		return err
 	}
+
 	return n.pins.change(func(tx *bolt.Tx) error {
 		for _, l := range relabelled(tx, names) {
 			if err := tx.Bucket(labelsBucket).Put(l.CID.Bytes(), []byte(l.Name)); err != nil {

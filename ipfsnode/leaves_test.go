@@ -20,6 +20,7 @@ func TestWalksReadNoFileData(t *testing.T) {
 			check(t, os.Remove(filepath.Join(n.cfg.Blocks, "leaves.cache")))
 			collect(t, n)
 		}
+
 		links, _, err := n.localLinks(t.Context(), root)
 		check(t, err)
 		damageFile(t, n, links[0].CID)

@@ -34,6 +34,7 @@ func putting(ctx context.Context, name string, nd ipld.Node) func(ipld.DAGServic
 		if err != nil {
 			return nil, err
 		}
+
 		root, err = dir.GetNode()
 		if err != nil {
 			return nil, err
@@ -52,6 +53,7 @@ func checkMFS(t *testing.T, n *Node, names ...string) {
 	if _, err := n.DAGSize(t.Context(), root.Cid(), pinset.Recursive); err != nil {
 		t.Fatalf("the MFS is incomplete: %v", err)
 	}
+
 	for _, name := range names {
 		if got := read(t, n, root.Cid().String()+"/"+name); string(got) != string(textOf(name)) {
 			t.Errorf("%s has wrong content, %d bytes", name, len(got))
@@ -67,12 +69,14 @@ func TestMFSSurvivesKill9(t *testing.T) {
 	if testing.Short() {
 		rounds = 2
 	}
+
 	for round := range rounds {
 		p := startChild(t, dir)
 		var script strings.Builder
 		for i := range 40 {
 			fmt.Fprintf(&script, "file f%d-%d\ngc\n", round, i)
 		}
+
 		if _, err := io.WriteString(p.in, script.String()); err != nil {
 			t.Fatal(err)
 		}
@@ -81,20 +85,24 @@ func TestMFSSurvivesKill9(t *testing.T) {
 			line, _ := p.next(t)
 			said = append(said, line)
 		}
+
 		for _, line := range append(said, p.kill(t)...) {
 			if name, ok := strings.CutPrefix(line, "done file "); ok {
 				names = append(names, strings.TrimSpace(name))
 			}
 		}
+
 		n, err := New(config(dir))
 		if err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
+
 		checkMFS(t, n, names...)
 		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if len(names) < rounds {
 		t.Errorf("only %d files were acknowledged", len(names))
 	}
@@ -106,11 +114,13 @@ func TestGCKeepsMFS(t *testing.T) {
 	if err := putFile(t.Context(), n, "first"); err != nil {
 		t.Fatal(err)
 	}
+
 	loose := add(t, n, file(noise(1, 1<<20)), pinset.AddOptions{CIDVersion: 1}, "")
 	nd, err := n.dag.Get(t.Context(), loose)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = n.UpdateMFS(t.Context(), func(dag ipld.DAGService, root ipld.Node) (ipld.Node, error) {
 		root, err := putting(t.Context(), "loose", nd)(dag, root)
 		collect(t, n)
@@ -119,11 +129,13 @@ func TestGCKeepsMFS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	collect(t, n)
 	checkMFS(t, n, "first")
 	if err := n.store.Put(t.Context(), merkledag.NewRawNode([]byte("garbage"))); err != nil {
 		t.Fatal(err)
 	}
+
 	far := merkledag.NodeWithData(nil)
 	if err := far.AddRawLink("far", &ipld.Link{Cid: merkledag.NewRawNode([]byte("not here")).Cid()}); err != nil {
 		t.Fatal(err)
@@ -145,14 +157,17 @@ func TestFailedMFSUpdateChangesNothing(t *testing.T) {
 	if err := putFile(t.Context(), n, "first"); err != nil {
 		t.Fatal(err)
 	}
+
 	before, _, err := n.MFS(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = n.UpdateMFS(t.Context(), putting(t.Context(), "large", merkledag.NewRawNode(noise(1, 200<<10))))
 	if pinset.KindOf(err) != pinset.KindRefused {
 		t.Errorf("over the disk limit: %v", err)
 	}
+
 	after, _, err := n.MFS(t.Context())
 	if err != nil || !after.Cid().Equals(before.Cid()) {
 		t.Errorf("root %s after %s, %v", after.Cid(), before.Cid(), err)
@@ -172,6 +187,7 @@ func TestGCKeepsImportedBlocks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	collect(t, n)
 	var all []cid.Cid
 	for c, err := range n.LocalBlocks(t.Context()) {
@@ -180,6 +196,7 @@ func TestGCKeepsImportedBlocks(t *testing.T) {
 		}
 		all = append(all, c)
 	}
+
 	if len(all) != 1 || !all[0].Equals(nd.Cid()) {
 		t.Errorf("%v, want %s", all, nd.Cid())
 	}

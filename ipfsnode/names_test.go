@@ -44,6 +44,7 @@ func TestResolveDNSLink(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const key = "k51qzi5uqu5dk3v4rmjber23h16xnr23bsggmqqil9z2gduiis5se8dht36dam"
 	for _, tc := range []struct {
 		path       string
@@ -91,6 +92,7 @@ func TestNodeKeepsTheBestNameRecord(t *testing.T) {
 	if put(key, 1, time.Hour) == nil || put(forger, 3, time.Hour) == nil || put(key, 4, -time.Hour) == nil {
 		t.Error("the node has accepted an older, forged or expired record")
 	}
+
 	t.Setenv("IPFS_NS_MAP", "site.example:/ipns/"+name.String()+"/a")
 	got, err := ipfsclient.ResolveName(ctx, n, "/ipns/site.example/b")
 	if err != nil || got.Path != somewhere+"/a/b" || got.Record.Seq != 2 {

@@ -96,12 +96,14 @@ func New(cfg Config) (n *Node, err error) {
 			n = nil
 		}
 	}()
+
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return n, fmt.Errorf("create directory of the IPFS node: %w", err)
 	}
 	if n.pins, err = openPins(cfg.Dir); err != nil {
 		return n, pinset.Wrap(pinset.KindUnavailable, err, "open the list of pins (is another process using %s?)", cfg.Dir)
 	}
+
 	key, err := loadKey(filepath.Join(cfg.Dir, "key"))
 	if err != nil {
 		return n, fmt.Errorf("load key of the IPFS node: %w", err)
@@ -109,6 +111,7 @@ func New(cfg Config) (n *Node, err error) {
 	if err := n.checkBlocks(); err != nil {
 		return n, err
 	}
+
 	n.store, err = store.Open(store.Config{
 		Dir: cfg.Blocks, PinsFile: n.pins.db.Path(), Limit: cfg.StorageMax, KeepFree: cfg.KeepFree, CountOverhead: true,
 		OnNewBlock: func(ctx context.Context, b blocks.Block) { n.swarm.notifyNewBlock(ctx, b) },
@@ -126,10 +129,12 @@ func New(cfg Config) (n *Node, err error) {
 	if n.swarm, err = newSwarm(cfg, key, n.store); err != nil {
 		return n, fmt.Errorf("start network of the IPFS node: %w", err)
 	}
+
 	n.dag = n.swarm.dag
 	if cfg.usesPublicNetwork() {
 		n.announcer = newAnnouncer(n)
 	}
+
 	n.records = offline.NewOfflineRouter(dssync.MutexWrap(ds.NewMapDatastore()), ipns.Validator{})
 	if n.swarm.dht != nil {
 		n.records = n.swarm.dht
@@ -205,6 +210,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wg.Go(func() { n.verifySlowly(ctx) })
@@ -216,12 +222,14 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.announcer != nil {
 		wg.Go(func() { n.announcer.run(ctx) })
 	}
+
 	for nextCheck := time.Now(); ; {
 		select {
 		case <-time.After(10 * time.Second):
 		case <-ctx.Done():
 			return nil
 		}
+
 		n.swarm.dropFormerMembers()
 		if n.nearlyFull() {
 			n.makeSpace(ctx)
@@ -229,6 +237,7 @@ func (n *Node) Run(ctx context.Context) error {
 		if err := n.renewList(); err != nil {
 			n.cfg.Log.Debug("cannot write the list of pins next to the blocks, will retry", "err", err)
 		}
+
 		err := n.store.Checkpoint()
 		if start := time.Now(); err == nil && start.After(nextCheck) {
 			err = n.checkPins(ctx)
@@ -279,6 +288,7 @@ func loadKey(path string) (crypto.PrivKey, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+
 	key, _, err := crypto.GenerateEd25519Key(rand.Reader)
 	if err != nil {
 		return nil, err

@@ -45,10 +45,12 @@ func testNode(t testing.TB, edit ...func(*Config)) *Node {
 	for _, e := range edit {
 		e(&cfg)
 	}
+
 	n, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		if err := n.Close(); err != nil {
 			t.Errorf("close: %v", err)
@@ -150,10 +152,12 @@ func TestAddPinReadCollect(t *testing.T) {
 	if _, err := n.PinOf(t.Context(), loose); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("PinOf a root without a pin: %v", err)
 	}
+
 	before := used(t, n)
 	if got := collect(t, n); got != 5 { // 4 leaves and the root
 		t.Errorf("collected %d blocks, want 5", got)
 	}
+
 	size, err := n.DAGSize(t.Context(), root, pinset.Recursive)
 	if err != nil || size.Bytes != used(t, n) || size.Blocks != 13 || before <= size.Bytes {
 		t.Errorf("size %+v, %v; used %d, before %d", size, err, used(t, n), before)
@@ -209,11 +213,13 @@ func TestOnlyAllowedPeersGetBlocks(t *testing.T) {
 	if err := friend.Pin(t.Context(), root, pinset.PinOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	select {
 	case err := <-done:
 		t.Errorf("the pin of a stranger returned: %v", err)
 	default:
 	}
+
 	cancel()
 	if err := <-done; err == nil {
 		t.Error("a stranger has pinned the file")
@@ -240,15 +246,18 @@ func TestReconnectsToMembers(t *testing.T) {
 	if err := b.swarm.host.Network().ClosePeer(other); err != nil {
 		t.Fatal(err)
 	}
+
 	select {
 	case <-back:
 	case <-time.After(5 * time.Minute):
 		t.Error("no new connection")
 	}
+
 	b.swarm.dropFormerMembers()
 	if !b.swarm.host.ConnManager().IsProtected(other, "") {
 		t.Error("the connection to a member is not protected")
 	}
+
 	allowed.Delete(other)
 	b.swarm.dropFormerMembers()
 	if b.swarm.host.ConnManager().IsProtected(other, "") || len(b.swarm.peering.ListPeers()) != 0 {
@@ -269,6 +278,7 @@ func TestNodeRefusesToStartWithoutItsDisk(t *testing.T) {
 	if err := os.Mkdir(disk, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	cfg := config(dir)
 	cfg.Blocks = filepath.Join(disk, "blocks")
 	open := func() (*Node, error) { return New(cfg) }
@@ -276,6 +286,7 @@ func TestNodeRefusesToStartWithoutItsDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	root := add(t, n, file([]byte("x")), pinset.AddOptions{}, "x")
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
@@ -283,6 +294,7 @@ func TestNodeRefusesToStartWithoutItsDisk(t *testing.T) {
 	if err := os.Rename(disk, disk+" unplugged"); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, state := range []string{"without the mount point", "with an empty mount point"} {
 		if _, err := open(); pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(pinset.HintOf(err), "mount the disk") {
 			t.Errorf("start %s: %v", state, err)
@@ -291,6 +303,7 @@ func TestNodeRefusesToStartWithoutItsDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := errors.Join(os.Remove(disk), os.Rename(disk+" unplugged", disk)); err != nil {
 		t.Fatal(err)
 	}
@@ -298,6 +311,7 @@ func TestNodeRefusesToStartWithoutItsDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close()
+
 	if string(read(t, n, root.String())) != "x" {
 		t.Error("read something else")
 	}
@@ -316,6 +330,7 @@ func TestKeySurvivesRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	info, err := os.Stat(filepath.Join(dir, "key"))
 	if err != nil || info.Mode().Perm() != 0o600 || ids[0] != ids[1] {
 		t.Errorf("identities %v, key %v, %v", ids, info.Mode(), err)
@@ -358,6 +373,7 @@ func TestPinsAreListedOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for p, err := range n.Pins(t.Context()) {
 		if err != nil {
 			t.Fatal(err)
@@ -367,6 +383,7 @@ func TestPinsAreListedOnce(t *testing.T) {
 		}
 		delete(want, p.CID.String())
 	}
+
 	if len(want) != 0 {
 		t.Errorf("%d pins were not listed", len(want))
 	}
@@ -385,6 +402,7 @@ func TestUnnamedFileIsNamedByItsCID(t *testing.T) {
 		}
 		got = append(got, a.CID.String()+" "+a.Path)
 	}
+
 	if want := file + " " + file + "|" + dir + " "; strings.Join(got, "|") != want {
 		t.Errorf("added %q, want %q", strings.Join(got, "|"), want)
 	}

@@ -71,6 +71,7 @@ func (n *Node) ownFolder() error {
 			return err
 		}
 	}
+
 	mark, _ := blockdir.ReadMark(n.cfg.Blocks) // a missing or damaged mark fits no database
 	isOurs := mark.Start != "" && (mark.Start == last.Start || mark.Start == last.Previous)
 	if !isOurs || !last.Closed || last.ListSize != blockdir.ListSize(n.cfg.Blocks) {
@@ -82,6 +83,7 @@ func (n *Node) ownFolder() error {
 	if err := n.noticeNewBlocks(last); err != nil {
 		return err
 	}
+
 	start := rand.Text()
 	if err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: start, Previous: mark.Start}); err != nil {
 		return err
@@ -89,6 +91,7 @@ func (n *Node) ownFolder() error {
 	if err := blockdir.WriteMark(n.cfg.Blocks, blockdir.Mark{Member: n.cfg.Member, Peer: n.cfg.Peer, Dir: n.cfg.Dir, Start: start}); err != nil {
 		return store.DiskError(n.cfg.Blocks, err)
 	}
+
 	n.folder.start, n.folder.compact = start, last.Compact
 	if err := n.renewList(); err != nil { // a nearly full disk must not keep the node from starting
 		n.cfg.Log.Warn("cannot write the list of pins next to the blocks, will retry", "err", err)
@@ -156,6 +159,7 @@ func (n *Node) compareList(isOurs bool) error {
 	if fits := isOurs && listErr == nil && len(unknown) == 0; err != nil || fits {
 		return err
 	}
+
 	n.cfg.Log.Info("the blocks do not fit the list of pins in the data directory; pinfold keeps all of them", "blocks", n.cfg.Blocks)
 	if err := errors.Join(n.pins.orderSearch(), n.pins.markStale()); err != nil {
 		return err
@@ -207,11 +211,13 @@ func (n *Node) renewList() error {
 	if err := n.CheckMark(); err != nil {
 		return err
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := blockdir.WriteList(n.cfg.Blocks, n.pins.lines()); err != nil {
 		return err
 	}
+
 	f.compact = blockdir.ListSize(n.cfg.Blocks)
 	f.outdated.Store(false)
 	return nil

@@ -39,6 +39,7 @@ func openPins(dir string) (*pins, error) {
 	if err != nil {
 		return nil, store.DiskError(dir, err)
 	}
+
 	db.MaxBatchDelay = time.Millisecond
 	p := &pins{db}
 	err = p.change(func(tx *bolt.Tx) error {
@@ -210,6 +211,7 @@ func (p *pins) allIn(ctx context.Context, bucket []byte) iter.Seq2[pinRecord, er
 				yield(pinRecord{}, fmt.Errorf("list pins: %w", err))
 				return
 			}
+
 			for _, r := range page {
 				if !yield(r, nil) {
 					return
@@ -256,17 +258,20 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 		return err
 	}
 	defer n.noteGarbage(&err)
+
 	if n.pinBeside(ctx, c, opts) {
 		return nil
 	}
 	session := n.store.NewSession()
 	defer session.End()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	f := dagFetch{node: n, mode: opts.Mode, meter: dagwalk.NewMeter(c, opts, pinset.Progress{}), session: session, exchange: n.swarm.fetcher.NewSession(ctx)}
 	if old, err := n.PinOf(ctx, c); err == nil {
 		f.readAll = old.Incomplete
 	}
+
 	err = dagwalk.Walk(ctx, c, maxParallelFetches, session.Protect, f.visit)
 	if err == nil {
 		err = ctx.Err() // Walk can succeed although the context has ended
@@ -287,6 +292,7 @@ func (n *Node) storePin(session *store.Session, r pinRecord) error {
 	if err := n.pins.put(r); err != nil {
 		return err
 	}
+
 	n.listLine(n.pins.lineOf(r))
 	if b := n.blockage.Load(); b != nil && b.pin == r.cid {
 		n.garbage.Add(1) // garbage collection has waited for this repair
@@ -323,6 +329,7 @@ func (f *dagFetch) visit(ctx context.Context, l pinset.Link) ([]pinset.Link, err
 	if err != nil {
 		return nil, err
 	}
+
 	f.meter.Receive(fetched)
 	f.meter.Count(size, fetched)
 	if f.mode == pinset.Direct {
@@ -339,6 +346,7 @@ func (f *dagFetch) fetch(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64,
 	if err != nil {
 		return nil, 0, err
 	}
+
 	size := uint64(len(b.RawData()))
 	if err := f.meter.Reserve(size); err != nil {
 		return nil, 0, err
@@ -346,6 +354,7 @@ func (f *dagFetch) fetch(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64,
 	if err := f.session.Put(ctx, b); err != nil {
 		return nil, 0, err
 	}
+
 	links, err := dagwalk.Links(c, b.RawData())
 	return links, size, err
 }
@@ -356,6 +365,7 @@ func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 	}
 	n.folder.mu.RLock()
 	defer n.folder.mu.RUnlock()
+
 	if _, err := n.PinOf(ctx, c); err == nil {
 		n.listLine(blockdir.Line{CID: c, Removed: true}) // first, so that a crash does not turn the pin into found data
 	}
@@ -363,6 +373,7 @@ func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 	if err != nil || n.pins.isFound(c) { // the list must still have the CID
 		n.folder.outdated.Store(true)
 	}
+
 	n.garbage.Add(1)
 	return err
 }

@@ -43,6 +43,7 @@ func (s *swarm) relays(ctx context.Context, num int) <-chan peer.AddrInfo {
 	default:
 		return out // libp2p calls this function for the first time before it has created the host
 	}
+
 	if !s.cfg.Public() {
 		return out
 	}

@@ -69,6 +69,7 @@ func TestPublicNetwork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var public atomic.Bool
 	n := testNode(t, func(c *Config) {
 		c.Listen, c.Allowed = []ma.Multiaddr{ma.StringCast("/ip4/11.3.0.1/tcp/4001")}, func(peer.ID) bool { return false }
@@ -95,6 +96,7 @@ func TestPublicNetwork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	resp.Body.Close()
 	key, _ := second.addr.ValueForProtocol(ma.P_P2P)
 	if got, err := n.ResolveName(fetch, "/ipns/"+key, 0); err != nil || got != "/ipfs/"+theirs.String() {
@@ -105,6 +107,7 @@ func TestPublicNetwork(t *testing.T) {
 	connect(t, first, n)
 	refused, stop := context.WithTimeout(ctx, 5*time.Second)
 	defer stop()
+
 	if err := first.Pin(refused, ours, pinset.PinOptions{}); err == nil {
 		t.Error("a stranger has fetched data that is for members only")
 	}
@@ -127,11 +130,13 @@ func TestKuboReadsFromNodePeeredDuringRequest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	holder := testNode(t, func(c *Config) { c.Listen = []ma.Multiaddr{ma.StringCast("/ip4/11.2.0.1/tcp/4001")} })
 	k := add(t, holder, file([]byte("Dear Alice")), pinset.AddOptions{}, "letter")
 	connect(t, holder, reader)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
+
 	opened := make(chan error, 1)
 	go func() {
 		_, err := reader.Open(ctx, "/ipfs/"+k.String())
@@ -143,6 +148,7 @@ func TestKuboReadsFromNodePeeredDuringRequest(t *testing.T) {
 		}
 		return nil
 	})
+
 	connect(t, reader, holder)
 	if err := <-opened; err != nil {
 		t.Fatal(err)

@@ -34,6 +34,7 @@ func TestRateLimit(t *testing.T) {
 			}
 		})
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := waitBytes(ctx, newLimiter(1), 5<<20); !errors.Is(err, context.Canceled) {

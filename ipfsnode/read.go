@@ -78,6 +78,7 @@ func (n *Node) ResolveName(ctx context.Context, path string, depth uint) (string
 	if err != nil {
 		return "", pinset.Wrap(pinset.KindInvalid, err, "path %s", path)
 	}
+
 	result, err := n.names.Resolve(ctx, p, namesys.ResolveWithDepth(cmp.Or(depth, namesys.DefaultDepthLimit)))
 	if ctx.Err() != nil {
 		return "", ctx.Err()
@@ -85,6 +86,7 @@ func (n *Node) ResolveName(ctx context.Context, path string, depth uint) (string
 	if errors.Is(err, routing.ErrNotFound) { // the name is an IPNS key, which this node cannot resolve
 		err = namesys.ErrResolveFailed
 	}
+
 	reachedDepth := depth > 0 && errors.Is(err, namesys.ErrResolveRecursion)
 	if err != nil && !reachedDepth {
 		return "", pinset.Wrap(pinset.KindInvalid, err, "resolve %s", path)

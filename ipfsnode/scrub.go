@@ -66,6 +66,7 @@ func (n *Node) scrub(ctx context.Context, state scrubState) error {
 	if err != nil {
 		return err
 	}
+
 	position, rested, saved := 0, time.Now(), time.Now()
 	for c, err := range n.store.All(ctx) {
 		if err != nil {
@@ -75,6 +76,7 @@ func (n *Node) scrub(ctx context.Context, state scrubState) error {
 		if position <= state.Done || watched.Has(c.Hash()) {
 			continue
 		}
+
 		_, _ = n.store.Verify(ctx, c.Hash()) // the store reports damage itself
 		if time.Since(saved) > time.Minute {
 			_ = n.pins.setScrubState(scrubState{state.Ended, position}) // after an error, a restart only repeats some reads
@@ -94,6 +96,7 @@ func (n *Node) watchedBlocks(ctx context.Context) (*store.BlockSet, error) {
 	if n.cfg.Watched == nil {
 		return watched, nil
 	}
+
 	for pin, err := range n.pins.all(ctx) {
 		if err != nil {
 			return nil, err

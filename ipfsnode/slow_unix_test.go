@@ -24,10 +24,12 @@ func TestSlowMachineFetchesManySmallBlocks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	slow := startChild(t, t.TempDir())
 	if _, err := fmt.Fprintf(slow.in, "connect %s\npin %s\n", id.Addresses[0], root); err != nil {
 		t.Fatal(err)
 	}
+
 	progress := time.Now()
 	for done := false; !done; {
 		for _, step := range []struct {
@@ -39,10 +41,12 @@ func TestSlowMachineFetchesManySmallBlocks(t *testing.T) {
 			}
 			time.Sleep(step.time)
 		}
+
 		for len(slow.lines) > 0 {
 			line, _ := slow.next(t)
 			done, progress = done || strings.HasPrefix(line, "done pin"), time.Now()
 		}
+
 		if time.Since(progress) > 30*time.Second {
 			t.Fatal("no block has arrived for 30 seconds")
 		}

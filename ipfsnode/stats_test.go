@@ -20,12 +20,14 @@ func TestNetworkStats(t *testing.T) {
 	if err := b.Pin(t.Context(), root, pinset.PinOptions{Name: "y"}); err != nil {
 		t.Fatal(err)
 	}
+
 	kubotest.Eventually(t, 2*time.Minute, "the traffic is counted", func() error { // the counters are updated once per second
 		if s := b.Bandwidth().GetBandwidthTotals(); s.TotalIn < size || s.TotalIn > size+size/20 {
 			return fmt.Errorf("%+v", s)
 		}
 		return nil
 	})
+
 	idA := a.swarm.host.ID()
 	if c := b.Connections(); len(c) == 0 || c[0].RemotePeer() != idA || len(b.Peerstore().Addrs(idA)) == 0 {
 		t.Errorf("connections %v, addresses %v", c, b.Peerstore().Addrs(idA))
@@ -40,6 +42,7 @@ func TestExchangedBytesOfMembersAndOthers(t *testing.T) {
 	if err := b.Pin(t.Context(), root, pinset.PinOptions{Name: "y"}); err != nil {
 		t.Fatal(err)
 	}
+
 	kubotest.Eventually(t, 2*time.Minute, "the bytes are counted", func() error { // the counters are updated once per second
 		x, y := a.Exchanged(), b.Exchanged()
 		if x.ToMembers < 3<<20 || x.ToOthers > 0 || y.FromOthers < 3<<20 || y.FromMembers > 0 {

@@ -35,6 +35,7 @@ func TestMembersDoNotWaitBehindStrangers(t *testing.T) {
 	var fetching sync.WaitGroup
 	defer fetching.Wait()
 	defer stop()
+
 	fetching.Go(func() {
 		for range stranger.DAG(ctx, large) {
 		}
@@ -44,6 +45,7 @@ func TestMembersDoNotWaitBehindStrangers(t *testing.T) {
 			t.Fatal("the stranger does not wait for the strangers' limit")
 		}
 	}
+
 	root, began := add(t, source, file(wanted), pinset.AddOptions{}, "wanted"), time.Now()
 	if got := read(t, member, "/ipfs/"+root.String()); !bytes.Equal(got, wanted) || time.Since(began) > 5*time.Second {
 		t.Errorf("the member has got %d bytes in %s", len(got), time.Since(began))

@@ -63,10 +63,12 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := &swarm{cfg: cfg, key: key, gater: cut, send: newLimiter(cfg.SendRate), bandwidth: metrics.NewBandwidthCounter(), started: make(chan struct{})}
 	if s.host, err = s.newHost(); err != nil {
 		return nil, err
 	}
+
 	close(s.started)
 	var providers routing.ContentDiscovery // stays nil without the public network; an interface that contains a nil pointer would not be nil
 	if cfg.usesPublicNetwork() {
@@ -75,6 +77,7 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 		}
 		providers = withDelegated(s.dht, cfg)
 	}
+
 	s.strangers = newStrangerServer(cfg, bsnet.NewFromIpfsHost(s.host), limitedStore{st, s.send})
 	s.bitswap = bitswap.New(context.Background(), s.strangers.network(), providers, limitedStore{st, s.send},
 		bitswap.WithPeerBlockRequestFilter(func(p peer.ID, c cid.Cid) bool { return cfg.Allowed(p) || cfg.isOffered(st, c) }),
@@ -82,6 +85,7 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 		bitswap.ProviderSearchDelay(time.Second),
 		bitswap.WithClientOption(client.WithDontHaveTimeoutConfig(dontHaveTimeout())), bitswap.WithClientOption(client.BroadcastControlEnable(cfg.usesPublicNetwork())),
 	)
+
 	s.fetcher = newFetcher(s.bitswap, cfg.FetchRate)
 	s.dag = merkledag.NewDAGService(blockservice.New(st, s.fetcher))
 	s.peering = peering.NewPeeringService(s.host)
@@ -117,6 +121,7 @@ func (s *swarm) newHost() (host.Host, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	opts := []libp2p.Option{
 		libp2p.Identity(s.key), libp2p.UserAgent(s.cfg.Agent), libp2p.ListenAddrs(s.cfg.Listen...),
 		libp2p.Transport(tcp.NewTCPTransport), libp2p.Security(noisesec.ID, noisesec.New),
@@ -210,10 +215,12 @@ func (n *Node) Connect(ctx context.Context, addrs ...string) error {
 		}
 		parsed = append(parsed, m)
 	}
+
 	infos, err := peer.AddrInfosFromP2pAddrs(parsed...)
 	if err != nil {
 		return pinset.Invalid("addresses %q: %w", addrs, err)
 	}
+
 	infos = slices.DeleteFunc(infos, func(i peer.AddrInfo) bool { return i.ID == n.swarm.host.ID() })
 	errs := make([]error, len(infos))
 	var wg sync.WaitGroup
@@ -229,6 +236,7 @@ func (n *Node) Connect(ctx context.Context, addrs ...string) error {
 			}
 		})
 	}
+
 	wg.Wait()
 	return errors.Join(errs...)
 }

@@ -51,6 +51,7 @@ func TestUnreadableBlockIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	badSector(t, a, links[1].CID)
 	wantIncomplete(t, a, root)
 	if err := a.Pin(t.Context(), root, pinset.PinOptions{Name: "x"}); err != nil {
@@ -71,6 +72,7 @@ func TestErrorThatPassesCostsNoData(t *testing.T) {
 			t.Errorf("%s was collected, although an unreadable block links to it", c)
 		}
 	}
+
 	heal()
 	if err := n.Pin(n.Offline(t.Context()), root, pinset.PinOptions{Name: "x"}); err != nil {
 		t.Fatal(err)
@@ -87,6 +89,7 @@ func TestNothingIsWrittenToAnEmptyMountPoint(t *testing.T) {
 	if err := errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)); err != nil {
 		t.Fatal(err)
 	}
+
 	_, readErr := n.LocalBlock(t.Context(), root)
 	writeErr := n.store.Put(t.Context(), blocks.NewBlock([]byte("new")))
 	for what, err := range map[string]error{"check": n.CheckDisk(), "read": readErr, "write": writeErr, "checkpoint": n.store.Checkpoint()} {
@@ -94,6 +97,7 @@ func TestNothingIsWrittenToAnEmptyMountPoint(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if err := errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)); err != nil { // fails unless the directory is empty
 		t.Fatal(err)
 	}

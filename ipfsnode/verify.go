@@ -73,6 +73,7 @@ func (n *Node) verify(ctx context.Context, found func(cid.Cid) bool) error {
 			return nil
 		}
 	}
+
 	if unreadable != nil {
 		return fmt.Errorf("some blocks could not be read: %w", unreadable)
 	}
@@ -96,12 +97,14 @@ func (n *Node) checkPins(ctx context.Context) error {
 	if err != nil || since == nil {
 		return err
 	}
+
 	lost, failed := false, false
 	defer func() {
 		if lost {
 			n.cfg.PinsLost()
 		}
 	}()
+
 	for r, err := range n.pins.all(ctx) {
 		if err == nil && !r.incomplete {
 			switch _, sizeErr := n.DAGSize(ctx, r.cid, r.mode); {
@@ -117,6 +120,7 @@ func (n *Node) checkPins(ctx context.Context) error {
 			return fmt.Errorf("check pins: %w", err)
 		}
 	}
+
 	if failed {
 		return nil // some pins could not be checked, so the next call checks all pins again
 	}

@@ -43,10 +43,12 @@ func TestDamagedBlockIsFetchedAgain(t *testing.T) {
 	if err := b.Pin(t.Context(), root, pinset.PinOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	links, err := dagwalk.Links(root, mustGet(t, a, root))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	damageFile(t, a, links[1].CID)
 	if !bytes.Equal(read(t, a, root.String()), data) {
 		t.Error("read wrong data from a damaged block")
@@ -63,12 +65,14 @@ func TestDamagedBlockIsFetchedAgain(t *testing.T) {
 		}
 		damaged = append(damaged, c)
 	}
+
 	if len(damaged) != 1 || !damaged[0].Equals(links[2].CID) {
 		t.Errorf("Verify found %v, want %s", damaged, links[2].CID)
 	}
 	if p, err := a.PinOf(t.Context(), root); err != nil || !p.Incomplete {
 		t.Errorf("pin that has lost a block: %+v, %v", p, err)
 	}
+
 	for p, err := range a.Pins(t.Context()) {
 		t.Errorf("a pin that has lost a block is still listed: %+v, %v", p, err)
 	}
@@ -81,6 +85,7 @@ func TestDamagedBlockIsFetchedAgain(t *testing.T) {
 	if p, err := a.PinOf(t.Context(), root); err != nil || p.Name != "x" || p.Incomplete {
 		t.Errorf("pin after its missing block was fetched: %+v, %v", p, err)
 	}
+
 	for c, err := range a.Verify(t.Context()) {
 		t.Errorf("damaged again: %s, %v", c, err)
 	}
@@ -101,10 +106,12 @@ func TestPinsAreCheckedAgainIfABlockCannotBeRead(t *testing.T) {
 	if err := n.recordDamage(mustHash(t, "a damaged block")); err != nil {
 		t.Fatal(err)
 	}
+
 	path := blockFile(n, root)
 	if err := errors.Join(os.Rename(path, path+".old"), os.Mkdir(path, 0o700)); err != nil { // reading a directory fails
 		t.Fatal(err)
 	}
+
 	for _, unchecked := range []bool{true, false} {
 		if err := n.checkPins(t.Context()); err != nil {
 			t.Fatal(err)

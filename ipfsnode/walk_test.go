@@ -25,14 +25,17 @@ func cborNode(t *testing.T, links ...cid.Cid) blocks.Block {
 			}
 		})
 	})
+
 	data, err := ipld.Encode(nd, dagcbor.Encode)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	h, err := multihash.Sum(data, multihash.SHA2_256, -1)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := blocks.NewBlockWithCid(data, cid.NewCidV1(cid.DagCBOR, h))
 	if err != nil {
 		t.Fatal(err)
@@ -51,15 +54,18 @@ func TestPinOtherCodecs(t *testing.T) {
 	if err := pb.AddNodeLink("below", below); err != nil {
 		t.Fatal(err)
 	}
+
 	asRaw := cid.NewCidV1(cid.Raw, pb.Cid().Hash())
 	inlined := new(merkledag.ProtoNode)
 	if err := inlined.AddNodeLink("leaf", leaf); err != nil {
 		t.Fatal(err)
 	}
+
 	id, err := multihash.Sum(inlined.RawData(), multihash.IDENTITY, -1)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	root := cborNode(t, asRaw, cid.NewCidV1(cid.DagProtobuf, id), pinset.V1(pb.Cid()))
 	ss := a.store.NewSession()
 	defer ss.End()
@@ -68,12 +74,14 @@ func TestPinOtherCodecs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := b.Pin(t.Context(), root.Cid(), pinset.PinOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if n := collect(t, b); n != 0 {
 		t.Errorf("collected %d blocks of a pin", n)
 	}
+
 	size, err := b.DAGSize(t.Context(), root.Cid(), pinset.Recursive)
 	if err != nil || size.Blocks != 6 || size.Bytes != used(t, b)+uint64(len(pb.RawData())+len(inlined.RawData())) {
 		t.Errorf("size %+v, %v, used %d", size, err, used(t, b))

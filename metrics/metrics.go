@@ -51,6 +51,7 @@ func New(list []Metric) *Metrics {
 		proxy: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pinfold_proxy_requests_total",
 			Help: "Requests of Kubo clients to the IPFS proxy."}, []string{"command", "code"}),
 	}
+
 	liveHeap := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)} // unlike the usual figures, it excludes garbage
 	m.registry.MustRegister(m.commits, m.requests, m.proxy, collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(liveHeap)),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

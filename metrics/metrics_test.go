@@ -13,6 +13,7 @@ func TestPage(t *testing.T) {
 		{Name: "bytes_total", Help: "Bytes.", Counter: true, Labels: []string{"direction"},
 			Read: func(add func(uint64, ...string)) { add(1, "in"); add(2, "out") }},
 	})
+
 	m.Committed(3 * time.Millisecond)
 	m.Request("POST", "/pins/{cid}", 200, time.Millisecond)
 	m.Request("BREW", "", 405, time.Millisecond)
@@ -32,6 +33,7 @@ func TestPage(t *testing.T) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
+
 	if t.Failed() {
 		t.Log(page)
 	}

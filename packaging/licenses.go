@@ -23,10 +23,12 @@ func licenses() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	modules, err := linkedModules()
 	if err != nil {
 		return nil, err
 	}
+
 	out := bytes.NewBufferString("pinfold contains Go and the following modules. Their source code is at https://pkg.go.dev/MODULE\n")
 	for _, line := range slices.Insert(modules, 0, "Go "+env[0]+"\t"+env[1]) {
 		module, dir, _ := strings.Cut(line, "\t")
@@ -61,10 +63,12 @@ func appendLicenses(out *bytes.Buffer, module, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.IsDir() || !licenseFile.MatchString(e.Name()) })
 	if len(entries) == 0 {
 		return fmt.Errorf("%s has no license file", module)
 	}
+
 	for _, e := range entries {
 		text, err := os.ReadFile(filepath.Join(dir, e.Name()))
 		if err != nil {

@@ -29,6 +29,7 @@ func write(dir string) error {
 	if err != nil {
 		return err
 	}
+
 	files := map[string][]byte{"LICENSES-OF-DEPENDENCIES.txt": text}
 	for shell, name := range map[string]string{"bash": "pinfold.bash", "zsh": "_pinfold", "fish": "pinfold.fish"} {
 		var script bytes.Buffer
@@ -37,11 +38,13 @@ func write(dir string) error {
 		}
 		files["completion/"+name] = script.Bytes()
 	}
+
 	for name, page := range cli.ManPages() {
 		if files["man1/"+name+".gz"], err = compress(page); err != nil {
 			return err
 		}
 	}
+
 	if err := os.RemoveAll(dir); err != nil { // it may contain the page of a command that no longer exists
 		return err
 	}

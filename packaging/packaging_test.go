@@ -37,6 +37,7 @@ func TestOnlyARemovalDisablesTheService(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(bin, "systemctl"), []byte("#!/bin/sh\necho \"$@\"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	for argument, removal := range map[string]bool{"remove": true, "0": true, "upgrade": false, "failed-upgrade": false, "1": false} {
 		script := exec.Command("sh", "preremove.sh", argument)
 		script.Env = []string{"PATH=" + bin}

@@ -26,11 +26,13 @@ func (s *Service) add(ctx context.Context, g httpserver.Grant, r request, replac
 			return r, false, err
 		}
 	}
+
 	r.Owner, r.id, r.Created = g.Owner, newID(r.cid), a.nextCreated().UnixMilli()
 	ops, again, err := s.admit(ctx, a, g, r, old)
 	if err != nil {
 		return r, again, err
 	}
+
 	// The record comes first, so a member that sees the pin also sees who needs it; see remove.
 	if _, err := s.cfg.State.Commit(ctx, ops...); err != nil {
 		return r, again, err
@@ -60,14 +62,17 @@ func (s *Service) admit(ctx context.Context, a *account, g httpserver.Grant, r, 
 	if err != nil {
 		return nil, false, err
 	}
+
 	others, err := s.stored(ctx, r.Owner, hashCID(r.cid))
 	if err != nil {
 		return nil, again, err
 	}
+
 	store := []request{r}
 	if again && !slices.ContainsFunc(others, request.needsPin) { // the pin must outlast the new request
 		store = append(store, plainRequest(p))
 	}
+
 	for _, r := range store {
 		op, err := requests.Set(r.recordID(), r)
 		if err != nil {
@@ -78,17 +83,20 @@ func (s *Service) admit(ctx context.Context, a *account, g httpserver.Grant, r, 
 		}
 		ops = append(ops, op)
 	}
+
 	if g.Quota == 0 {
 		return ops, again, nil
 	}
 	if err := s.checkRecords(ctx, r.Owner, g.Quota); err != nil {
 		return nil, again, err
 	}
+
 	unchecked, err := s.unchecked(ctx, r.Owner, hashCID(r.cid))
 	stays := len(store) > 1 || slices.ContainsFunc(others, func(o request) bool { return o.needsPin() && o.ReplacedBy == "" })
 	if err != nil || again && stays && p.Mode == pinset.Recursive && len(unchecked) == 0 { // the data counts already
 		return ops, again, err
 	}
+
 	op, err := s.newQuotaCheck(ctx, a, r, old.id, g.Quota)
 	return append(ops, op), again, err
 }
@@ -144,6 +152,7 @@ func (s *Service) pin(ctx context.Context, r, old request) error {
 			fresh.Metadata, fresh.Origins = nil, nil
 		}
 	}
+
 	fresh.Name = strings.ToValidUTF8(r.Name[:min(len(r.Name), pinset.MaxName)], "")
 	_, _, err := s.cfg.Pins.ChangePin(ctx, r.cid, r.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists || !isUsable(p) {
@@ -187,11 +196,13 @@ func (s *Service) delete(ctx context.Context, g httpserver.Grant, id string) err
 		}
 		all = []request{r}
 	}
+
 	for _, r := range all {
 		if err := g.CheckName(r.Name); err != nil {
 			return err
 		}
 	}
+
 	for _, r := range all {
 		if err := s.remove(ctx, r, false); err != nil {
 			return err
@@ -219,6 +230,7 @@ func (s *Service) release(ctx context.Context, r request, force bool) error {
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		return err
 	}
+
 	// Another member's request may have arrived since the first look, and then its pin has just been
 	// removed. One that arrives later brings its pin back by itself.
 	other, needed, err := s.otherRequest(ctx, r)

@@ -58,17 +58,20 @@ func parseRequest(body io.Reader) (r request, err error) {
 	case len(p.Meta) > maxMeta:
 		return r, pinset.Invalid("meta: %d entries, but the limit is %d", len(p.Meta), maxMeta)
 	}
+
 	if r.cid, err = parseCID(p.CID); err != nil {
 		return r, err
 	}
 	if r.cid.Type() == cid.Libp2pKey {
 		return r, pinset.Invalid("cid %q: this is an IPNS name, and only data can be pinned", p.CID)
 	}
+
 	for _, o := range p.Origins {
 		if _, err := peer.AddrInfoFromString(o); err != nil || len(o) > maxOrigin {
 			return r, pinset.Invalid("origins: %.100q is not a multiaddress of up to %d bytes that ends in /p2p/ and a peer ID", o, maxOrigin)
 		}
 	}
+
 	r.CID, r.Name, r.Origins, r.Meta = p.CID, p.Name, bestAddresses(p.Origins, maxAddresses), p.Meta
 	return r, checkName(p.Name)
 }
@@ -108,6 +111,7 @@ func parseQuery(raw string) (query, error) {
 	if err != nil {
 		return q, pinset.Invalid("query: %w", err)
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if len(values[key]) > 1 && key != "cid" && key != "status" {
 			return q, pinset.Invalid("%s: given %d times, but only one is allowed", key, len(values[key]))
@@ -197,6 +201,7 @@ func (q *query) selects(r request) bool {
 			return false
 		}
 	}
+
 	if q.name == nil {
 		return true
 	}

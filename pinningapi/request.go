@@ -117,6 +117,7 @@ func (s *Service) find(ctx context.Context, owner, id string) (request, error) {
 	if len(forCID) > 0 {
 		return forCID[0], nil
 	}
+
 	r, found, err := s.record(ctx, owner, id)
 	if err != nil || found && r.ReplacedBy == "" {
 		return r, err
@@ -148,12 +149,14 @@ func (s *Service) list(ctx context.Context, owner string, cids []cid.Cid) ([]req
 	if err != nil {
 		return nil, err
 	}
+
 	requested := map[cid.Cid]bool{}
 	for _, r := range all {
 		if r.needsPin() {
 			requested[pinset.V1(r.cid)] = true
 		}
 	}
+
 	for _, p := range pins {
 		if !requested[pinset.V1(p.CID)] {
 			r := plainRequest(p)
@@ -161,6 +164,7 @@ func (s *Service) list(ctx context.Context, owner string, cids []cid.Cid) ([]req
 			all = append(all, r)
 		}
 	}
+
 	all = slices.DeleteFunc(all, func(r request) bool { return r.ReplacedBy != "" })
 	slices.SortFunc(all, func(a, b request) int { return cmp.Or(cmp.Compare(a.Created, b.Created), strings.Compare(a.id, b.id)) })
 	for i := 1; i < len(all); i++ {
@@ -168,6 +172,7 @@ func (s *Service) list(ctx context.Context, owner string, cids []cid.Cid) ([]req
 			all[i].tie = all[i-1].tie + time.Nanosecond
 		}
 	}
+
 	slices.Reverse(all)
 	return all, nil
 }
@@ -189,6 +194,7 @@ func (s *Service) read(ctx context.Context, owner string, cids []cid.Cid) (pins 
 		}
 		all = append(all, found...)
 	}
+
 	if len(cids) > 0 {
 		return pins, all, nil
 	}
@@ -200,6 +206,7 @@ func (s *Service) read(ctx context.Context, owner string, cids []cid.Cid) (pins 
 			pins = append(pins, p)
 		}
 	}
+
 	all, err = s.stored(ctx, owner, "")
 	return pins, all, err
 }

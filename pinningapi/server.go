@@ -30,6 +30,7 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request) int {
 		w.WriteHeader(status)
 		return status
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(body) // fails only if the client has hung up
@@ -41,17 +42,20 @@ func (s *Service) answer(w http.ResponseWriter, r *http.Request) (status int, bo
 	if err != nil {
 		return 0, nil, err
 	}
+
 	ctx, path := r.Context(), strings.TrimSuffix(r.URL.Path, "/")
 	id, hasID := strings.CutPrefix(path, Path+"/pins/")
 	if !hasID {
 		id = ""
 	}
+
 	allowed := "GET, POST"
 	if hasID {
 		allowed = "DELETE, GET, POST"
 	} else if path != Path+"/pins" {
 		return 0, nil, pinset.NotFound("%s does not exist", r.URL.Path).WithHint("the address of the service ends in %s, and clients add /pins", Path)
 	}
+
 	switch {
 	case r.Method == http.MethodGet && !hasID:
 		body, err = s.getList(ctx, g.Owner, r.URL.RawQuery)
@@ -69,6 +73,7 @@ func (s *Service) answer(w http.ResponseWriter, r *http.Request) (status int, bo
 		}
 		return http.StatusAccepted, nil, s.delete(ctx, g, id)
 	}
+
 	w.Header().Set("Allow", allowed)
 	return 0, nil, &httpserver.StatusError{Status: http.StatusMethodNotAllowed, Err: pinset.Invalid("%s %s: this path supports only %s", r.Method, r.URL.Path, allowed)}
 }
@@ -118,10 +123,12 @@ func failure(err error) (status int, body any) {
 	case status == http.StatusInsufficientStorage: // clients would take 507 for a fault of the server
 		status = http.StatusConflict
 	}
+
 	details := pinset.Message(err)
 	if hint := pinset.HintOf(err); hint != "" {
 		details += " (" + hint + ")"
 	}
+
 	reason = cmp.Or(reason, strings.ToUpper(strings.ReplaceAll(http.StatusText(status), " ", "_")))
 	return status, map[string]any{"error": map[string]string{"reason": reason, "details": details}}
 }
@@ -142,10 +149,12 @@ func (s *Service) post(h *http.Request, g httpserver.Grant, replaces string) (pi
 	if err = cmp.Or(err, g.CheckName(r.Name), s.cfg.Members.CheckWriter()); err != nil {
 		return pinStatus{}, err
 	}
+
 	r, again, err := s.add(ctx, g, r, replaces)
 	if err != nil {
 		return pinStatus{}, err
 	}
+
 	at, err := s.progressOf(ctx, r, true)
 	if err != nil { // the request is stored, so the client must get its ID
 		at = progress{status: queued, details: pinset.Message(err)}
@@ -166,15 +175,18 @@ func (s *Service) getList(ctx context.Context, owner, rawQuery string) (out pinR
 	if err != nil {
 		return out, err
 	}
+
 	all, err := s.list(ctx, owner, q.cids)
 	if err != nil {
 		return out, err
 	}
+
 	all = slices.DeleteFunc(all, func(r request) bool { return !q.selects(r) })
 	at, err := s.progressOfAll(ctx, all)
 	if err != nil {
 		return out, err
 	}
+
 	out.Results = []pinStatus{}
 	known := delegates{}
 	for i, r := range all {

@@ -44,14 +44,17 @@ func (s *Service) Run(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			s.cfg.Log.Warn("cannot finish requests of the Pinning Service API, will retry", "err", err)
 		}
+
 		limit := time.Duration(0)
 		if waiting || err != nil {
 			limit = max(pause, 10*time.Since(began))
 		}
+
 		changed, err := s.awaitRecords(ctx, limit)
 		if err != nil {
 			return err
 		}
+
 		pause = min(2*pause, maxPause)
 		if changed {
 			pause = minPause
@@ -67,6 +70,7 @@ func (s *Service) awaitRecords(ctx context.Context, limit time.Duration) (change
 		limited, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
+
 	for limited.Err() == nil {
 		c, err := s.cfg.Feed.Next(limited)
 		if err != nil && limited.Err() == nil {
@@ -141,6 +145,7 @@ func (s *Service) checkQuota(ctx context.Context, r request, status pinset.Summa
 	if size == 0 && !status.Stored() {
 		return "", nil
 	}
+
 	ctx = context.WithoutCancel(ctx)
 	a := s.lock(r.Owner)
 	defer a.Unlock()
@@ -148,15 +153,18 @@ func (s *Service) checkQuota(ctx context.Context, r request, status pinset.Summa
 	if err != nil {
 		return "", err
 	}
+
 	r, found, err := s.record(ctx, r.Owner, r.id) // it may have changed before the lock
 	check, isOpen := checks[r.recordID()]
 	if err != nil || !found || !isOpen {
 		return r.Failed, err
 	}
+
 	published, err := s.cfg.State.Size(ctx, r.cid)
 	if err != nil {
 		return "", err
 	}
+
 	size = max(size, published)
 	used, err := s.used(ctx, a, r, "")
 	switch {
@@ -208,10 +216,12 @@ func (s *Service) used(ctx context.Context, a *account, r request, replaces stri
 	if err != nil {
 		return 0, err
 	}
+
 	unchecked, err := s.unchecked(ctx, r.Owner, "")
 	if err != nil {
 		return 0, err
 	}
+
 	leaving := predecessors(all, r.id, replaces)
 	counts, fetched := map[cid.Cid]bool{}, map[cid.Cid]uint64{}
 	for _, o := range all {
@@ -222,6 +232,7 @@ func (s *Service) used(ctx context.Context, a *account, r request, replaces stri
 			fetched[k] = max(fetched[k], check.Fetched) // also if it goes, because that may never happen
 		}
 	}
+
 	for _, p := range pins {
 		k := pinset.V1(p.CID)
 		count, requested := counts[k]
@@ -232,6 +243,7 @@ func (s *Service) used(ctx context.Context, a *account, r request, replaces stri
 			bytes += fetched[k]
 			continue
 		}
+
 		size, err := s.cfg.State.Size(ctx, k)
 		if err != nil {
 			return 0, err
@@ -252,6 +264,7 @@ func predecessors(all []request, ids ...string) map[string]bool {
 			replaced[r.ReplacedBy] = append(replaced[r.ReplacedBy], r.id)
 		}
 	}
+
 	out := map[string]bool{}
 	for i := 0; i < len(ids); i++ {
 		if !out[ids[i]] {

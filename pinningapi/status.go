@@ -57,6 +57,7 @@ func (s *Service) progressOf(ctx context.Context, r request, ask bool) (progress
 	case !exists:
 		return s.withoutPin(ctx, r)
 	}
+
 	var status pinset.Summary
 	if ask {
 		status, err = s.cfg.Status.Status(ctx, r.cid, false)
@@ -66,6 +67,7 @@ func (s *Service) progressOf(ctx context.Context, r request, ask bool) (progress
 	if err != nil {
 		return progress{}, err
 	}
+
 	at := describe(status)
 	if at.status == failed && status.Archive == nil && s.cfg.Pins.WillSplit(ctx, p) {
 		at.status, at.details = queued, "the data is about to be split into parts"
@@ -90,6 +92,7 @@ func (s *Service) withQuota(ctx context.Context, r request, status pinset.Summar
 	if err != nil {
 		return at, err
 	}
+
 	switch {
 	case len(checks) == 0:
 		r, _, err = s.record(ctx, r.Owner, r.id)
@@ -98,6 +101,7 @@ func (s *Service) withQuota(ctx context.Context, r request, status pinset.Summar
 	case at.status == pinned:
 		at.status, at.details = pinning, "another member still has to check the quota"
 	}
+
 	if r.Failed != "" {
 		at = progress{status: failed, details: r.Failed}
 	}
@@ -120,6 +124,7 @@ func describe(s pinset.Summary) progress {
 		if !h.Assigned {
 			continue
 		}
+
 		assigned++
 		if h.Status == pinset.StatusRefused {
 			refused++
@@ -131,6 +136,7 @@ func describe(s pinset.Summary) progress {
 			reasons = append(reasons, h.Name+": "+h.Error)
 		}
 	}
+
 	at.details = strings.Join(append([]string{fmt.Sprintf("copies: %d", s.Copies)}, reasons...), "; ")
 	switch {
 	case s.Stored():
@@ -187,6 +193,7 @@ func (s *Service) delegatesOf(ctx context.Context, members []peer.ID, known dele
 			asking.Go(func() { found[i] = bestAddresses(s.cfg.NodeAddresses(ctx, id), addressesPerNode) })
 		}
 	}
+
 	asking.Wait()
 	for i, id := range members {
 		known[id] = found[i]
@@ -210,6 +217,7 @@ func bestAddresses(all []string, n int) (out []string) {
 			groups[g], out = append(groups[g], text), append(out, text)
 		}
 	}
+
 	if len(out) <= n {
 		return out
 	}

@@ -24,16 +24,19 @@ func TestCheckAcceptsOnlyWhatEncodeWrites(t *testing.T) {
 		if err != nil {
 			return err
 		}
+
 		passed++
 		if again, err := checked.Encode(); err != nil || !slices.Equal(again, value) {
 			t.Fatalf("%x is encoded again as %x, %v", value, again, err)
 		}
+
 		decoded, err := Decode(V1(p.CID), p.Owner, value)
 		if diff := cmp.Diff(checked, decoded, cmpopts.IgnoreUnexported(Pin{}), cmpopts.EquateComparable(cid.Cid{})); diff != "" || err != nil {
 			t.Fatalf("%x: %v (-Check +Decode)\n%s", value, err, diff)
 		}
 		return nil
 	}
+
 	for range 1000 {
 		p := anyPin(t, rng)
 		value, err := p.Encode()
@@ -47,6 +50,7 @@ func TestCheckAcceptsOnlyWhatEncodeWrites(t *testing.T) {
 			_ = check(p, mutate(rng, value))
 		}
 	}
+
 	if passed < 1300 {
 		t.Errorf("%d records passed: the test looks at too little", passed)
 	}
@@ -96,6 +100,7 @@ func anyPin(t *testing.T, rng *rand.Rand) Pin {
 			f()
 		}
 	}
+
 	maybe(func() { p.CID = cid.NewCidV0(p.CID.Hash()) })
 	maybe(func() { p.Owner = "alice" })
 	maybe(func() { p.Name = []string{"x", "a name of more than twenty-four letters", "\u00e4\u00f6"}[rng.Intn(3)] })

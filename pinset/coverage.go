@@ -48,6 +48,7 @@ func (a *Archive) Coverage() string {
 	if a.Raid != 0 {
 		return a.tolerance()
 	}
+
 	var shares []string
 	for i, n := range a.Levels() {
 		text := fmt.Sprint(n)
@@ -67,10 +68,12 @@ func (a *Archive) tolerance() string {
 			offline = append(offline, m.Name)
 		}
 	}
+
 	back := strings.Join(offline, ", ") + " is back"
 	if len(offline) > 1 {
 		back = strings.Join(offline, ", ") + " are back"
 	}
+
 	switch {
 	case a.Copies == 0 && len(a.Whole) > 0:
 		return fmt.Sprintf("%d %% of it has too few shards, and depends on a whole copy", 100-a.Percent(1))

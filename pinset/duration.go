@@ -42,6 +42,7 @@ func FormatDuration(d time.Duration) string {
 			left %= u.size
 		}
 	}
+
 	switch {
 	case len(words) == 0:
 		return "0 seconds"
@@ -83,6 +84,7 @@ func ParseDuration(text string) (time.Duration, error) {
 		if m == nil {
 			return 0, bad
 		}
+
 		i := slices.IndexFunc(timeUnits, func(u timeUnit) bool {
 			return strings.TrimSuffix(m[2], "s") == u.name || slices.Contains(u.short, m[2])
 		})
@@ -90,6 +92,7 @@ func ParseDuration(text string) (time.Duration, error) {
 		if i < 0 || err != nil || float64(sum)+n*float64(timeUnits[i].size) >= math.MaxInt64/2 {
 			return 0, bad
 		}
+
 		sum += time.Duration(math.Round(n * float64(timeUnits[i].size)))
 		if rest = rest[len(m[0]):]; rest == "" {
 			return sum, nil

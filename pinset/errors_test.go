@@ -25,11 +25,13 @@ func TestErrorfKeepsItsCauses(t *testing.T) {
 				t.Errorf("%s: %v is not found in it", name, want)
 			}
 		}
+
 		for _, not := range tc.not {
 			if errors.Is(wrapped, not) {
 				t.Errorf("%s: %v is found in it", name, not)
 			}
 		}
+
 		if tc.err.Error() != tc.text || wrapped.Error() != "outer: "+tc.text || KindOf(tc.err) != KindConflict || KindOf(wrapped) != KindUnavailable || HintOf(wrapped) != "do" {
 			t.Errorf("%s: %q, %q, %v, hint %q", name, tc.err, wrapped, KindOf(wrapped), HintOf(wrapped))
 		}

@@ -86,12 +86,14 @@ func (d *ExportDigest) Add(p Pin) error {
 	if err != nil {
 		return err
 	}
+
 	key := p.Key()
 	if d.h == nil {
 		d.h = sha256.New()
 	} else if key <= d.last {
 		return Invalid("pin %s is out of order: an export must be sorted by key", p.CID)
 	}
+
 	d.last = key
 	d.n++
 	for _, b := range [][]byte{[]byte(key), value} {

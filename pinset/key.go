@@ -91,6 +91,7 @@ func ParseKey(key string) (c cid.Cid, owner string, err error) {
 	if !ok {
 		return cid.Undef, "", Invalid("key %q is not the key of a pin", key)
 	}
+
 	name, seg, ok := strings.Cut(rest, "/")
 	if !ok {
 		return cid.Undef, "", Invalid("key %q does not contain an owner", key)
@@ -104,6 +105,7 @@ func ParseKey(key string) (c cid.Cid, owner string, err error) {
 	if err := ValidateOwner(owner); err != nil {
 		return cid.Undef, "", err
 	}
+
 	var room [keyBufferSize]byte
 	if string(appendKey(room[:0], c, owner)) != key {
 		return cid.Undef, "", Invalid("key %q is spelled incorrectly: want %q", key, Key(c, owner))
@@ -169,15 +171,18 @@ func Check(key string, value []byte) (Pin, error) {
 	if err != nil {
 		return Pin{}, err
 	}
+
 	var r pinRecord
 	extra, err := cbor.UnmarshalWithExtra(value, &r)
 	if err != nil {
 		return Pin{}, Invalid("pin %s: %v", c, err)
 	}
+
 	p, err := r.pin(c, owner)
 	if err != nil {
 		return Pin{}, err
 	}
+
 	p.extra = extra
 	again, err := p.Encode()
 	if err != nil {
@@ -211,6 +216,7 @@ func (r *pinRecord) pin(c cid.Cid, owner string) (p Pin, err error) {
 	if r.Direct {
 		p.Mode = Direct
 	}
+
 	p.Replication = Replication{Min: r.Min, Max: r.Max}
 	p.Created, p.ExpireAt = fromUnix(r.Created), fromUnix(r.ExpireAt)
 	return p, nil

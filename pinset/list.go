@@ -79,6 +79,7 @@ func (q *PinQuery) Match(p *Pin) bool {
 	if begin, open := strings.CutSuffix(q.Name, "*"); open && !strings.HasPrefix(p.Name, begin) || !open && q.Name != "" && p.Name != q.Name {
 		return false
 	}
+
 	made := time.Unix(unix(p.Created), 0) // a pin without a date counts as created in 1970
 	if !q.Since.IsZero() && made.Before(q.Since) || !q.Before.IsZero() && !made.Before(q.Before) {
 		return false

@@ -40,6 +40,7 @@ func TestCursorRoundTripAndOrder(t *testing.T) {
 	for i := range 20 {
 		pins = append(pins, Pin{CID: testCID(t, i), Name: []string{"", "a", "a\x00b", "č"}[i%4], Created: time.Unix(int64(i%3), 0)})
 	}
+
 	for o := ByCID; o <= ByDate; o++ {
 		at := make([]Cursor, len(pins))
 		for i := range pins {
@@ -49,16 +50,19 @@ func TestCursorRoundTripAndOrder(t *testing.T) {
 				t.Fatalf("%v: %+v, %v", at[i], back, err)
 			}
 		}
+
 		slices.SortFunc(at, Cursor.Compare)
 		for i := 1; i < len(at); i++ {
 			if o == ByName && at[i].Name < at[i-1].Name || o == ByDate && at[i].Created > at[i-1].Created || at[i].Compare(at[i-1]) <= 0 {
 				t.Errorf("%v: %+v after %+v", o, at[i], at[i-1])
 			}
 		}
+
 		if again, err := ParseOrder(o.String()); err != nil || again != o {
 			t.Errorf("order %v: %v, %v", o, again, err)
 		}
 	}
+
 	if c, err := ParseCursor(""); err != nil || !c.IsZero() || c.String() != "" {
 		t.Errorf("the beginning: %v, %v", c, err)
 	}
@@ -67,6 +71,7 @@ func TestCursorRoundTripAndOrder(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
+
 	if _, err := ParseOrder("size"); KindOf(err) != KindInvalid {
 		t.Errorf("an unknown order: %v", err)
 	}

@@ -26,6 +26,7 @@ func (n *Connectivity) Summary() string {
 		return "Only members in your local network can reach this computer. Your router blocks connections from outside, " +
 			"and this peer does not use the public IPFS network, which could help (network.bootstrap is empty)."
 	}
+
 	return "Members outside your local network cannot reach this computer yet. Your router blocks connections from outside, " +
 		"and pinfold is still looking for a computer that can help. This usually takes less than a minute. " +
 		"If it takes longer, the nodes in network.bootstrap are down, or a firewall blocks them."

@@ -18,10 +18,12 @@ func someCIDs(t *testing.T, rnd *rand.Rand) cid.Cid {
 	for i := range digest {
 		digest[i] = byte(rnd.Intn(3)) // few different values, so that many digests have the same beginning
 	}
+
 	kind := uint64(multihash.IDENTITY)
 	if rnd.Intn(2) == 0 {
 		kind, digest = multihash.SHA2_256, append(make([]byte, 32-len(digest)), digest...)
 	}
+
 	h, err := multihash.Encode(digest, kind)
 	if err != nil {
 		t.Fatal(err)
@@ -40,10 +42,12 @@ func TestCompareCIDsMatchesKeyOrder(t *testing.T) {
 			t.Fatalf("%s and %s: %d, their keys %d", a, b, got, want)
 		}
 	}
+
 	long, err := multihash.Encode(make([]byte, 9), multihash.IDENTITY)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for range 2000 { // let the CIDs differ at every position
 		x, y := []byte(string(long)), []byte(string(long))
 		x[2+rnd.Intn(9)] = byte(rnd.Intn(256))
@@ -63,6 +67,7 @@ func TestParseCID(t *testing.T) {
 			t.Fatalf("%s: %s, %v", c, got, err)
 		}
 	}
+
 	for _, text := range []string{"", "b", "bafy", "Qm", "b!", "baaaa\n", "bAFY"} {
 		_, want := cid.Decode(text)
 		if _, err := ParseCID(text); (err == nil) != (want == nil) {

@@ -121,6 +121,7 @@ func ParseReplication(text string) (r Replication, err error) {
 	case "per-region":
 		return Replication{PerRegion, PerRegion}, nil
 	}
+
 	low, high, ranged := strings.Cut(text, "..")
 	if !ranged {
 		high = low
@@ -262,6 +263,7 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 			p.PartSet = old.PartSet
 		}
 	}
+
 	p.Salt, p.extra = old.Salt, old.extra
 	return p
 }
@@ -304,6 +306,7 @@ func (p Pin) Validate() error {
 	if !slices.IsSorted(p.Include) || hasRepeats(p.Include) {
 		return Invalid("pin %s: named members must be sorted and distinct", p.CID)
 	}
+
 	for k, v := range p.Metadata {
 		if err := text("metadata key", k, MaxName); err != nil {
 			return err
@@ -312,6 +315,7 @@ func (p Pin) Validate() error {
 			return Invalid("the value of metadata %q is not valid UTF-8", k)
 		}
 	}
+
 	for _, o := range p.Origins {
 		if err := text("origin", o, 512); err != nil {
 			return err
@@ -342,6 +346,7 @@ func ValidateTags(tags []string) error {
 			return Invalid("tag %q: tags cannot be empty or contain spaces or commas", t)
 		}
 	}
+
 	if !slices.IsSorted(tags) || hasRepeats(tags) {
 		return Invalid("tags %q must be sorted and distinct", tags)
 	}

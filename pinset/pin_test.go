@@ -61,6 +61,7 @@ func TestPinEncodingRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatal(name, err)
 		}
+
 		got, err := Check(p.Key(), b)
 		if err != nil {
 			t.Fatal(name, err)
@@ -93,11 +94,13 @@ func TestFieldsOfNewerPeersAreKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got.Name = "y"
 	out, err := got.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want, _ := cbor.Marshal(map[string]any{"name": "y", "colour": "red"})
 	if !cmp.Equal(out, want) {
 		t.Errorf("got %x, want %x", out, want)
@@ -118,12 +121,14 @@ func TestParseKeyRefusesOtherForms(t *testing.T) {
 	if Key(c, "") != Key(v0, "") {
 		t.Error("two spellings of one CID have two keys")
 	}
+
 	for _, owner := range []string{"", "alice", "o", "-", "ünal", strings.Repeat("x", MaxOwner)} {
 		gc, go_, err := ParseKey(Key(c, owner))
 		if err != nil || !gc.Equals(c) || go_ != owner {
 			t.Errorf("owner %q: %v %q %v", owner, gc, go_, err)
 		}
 	}
+
 	good := Key(c, "alice")
 	for _, bad := range []string{
 		"", "/p/", "/q" + good[2:], good + "/", good + "=", strings.ToUpper(good), "/p/" + v0.String() + "/-",
@@ -171,11 +176,13 @@ func TestSizes(t *testing.T) {
 			t.Errorf("ParseSize(%q) = %d, %v, want %d", in, got, err, want)
 		}
 	}
+
 	for _, in := range []string{"", "GB", "-1", "1XB", "1e400", "NaN", "inf", "10EB", "1 2 GB"} {
 		if got, err := ParseSize(in); err == nil {
 			t.Errorf("ParseSize(%q) = %d, want an error", in, got)
 		}
 	}
+
 	for in, want := range map[uint64]string{0: "0 B", 999: "999 B", 1000: "1 kB", 611_000_000_000: "611 GB", 1_536_000: "1.54 MB", 999_999: "1 MB", 14_200_000_000_000: "14.2 TB"} {
 		if got := FormatSize(in); got != want {
 			t.Errorf("FormatSize(%d) = %q, want %q", in, got, want)

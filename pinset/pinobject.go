@@ -76,6 +76,7 @@ func (o *PinObject) Pin() (p Pin, err error) {
 	if len(o.Metadata) > 0 {
 		p.Metadata = o.Metadata
 	}
+
 	p.CID, err = cid.Decode(o.CID)
 	return p, err
 }

@@ -152,6 +152,7 @@ func (p Pin) validateSplit() error {
 	if p.Manifest != "" {
 		_, err = cid.Decode(p.Manifest)
 	}
+
 	switch {
 	case p.Split && (p.Mode == Direct || p.IsPart()):
 		return Invalid("pin %s: only a recursive pin can be split", p.CID)

@@ -205,6 +205,7 @@ func (s Summary) DataSize() (size uint64) {
 		}
 		return max(size, a.Bytes/uint64(max(1, a.Raid.Shards()))*uint64(max(1, a.Raid.Data())))
 	}
+
 	for _, h := range s.Holdings {
 		size = max(size, h.Size, h.Progress.Bytes)
 	}

@@ -27,6 +27,7 @@ func FormatSize(n uint64) string {
 		f /= 1000
 		i++
 	}
+
 	digits := 0
 	switch {
 	case f < 9.995:
@@ -34,6 +35,7 @@ func FormatSize(n uint64) string {
 	case f < 99.95:
 		digits = 1
 	}
+
 	out := strconv.FormatFloat(f, 'f', digits, 64)
 	if strings.Contains(out, ".") {
 		out = strings.TrimRight(strings.TrimRight(out, "0"), ".")
@@ -58,6 +60,7 @@ func editDistance(a, b string) int {
 	for j := range row {
 		row[j] = j
 	}
+
 	for i := range len(a) {
 		prev, before := row[0], slices.Clone(row)
 		row[0] = i + 1

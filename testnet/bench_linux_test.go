@@ -73,6 +73,7 @@ func BenchmarkHandover(b *testing.B) {
 			c.pin(b, 64, part, c.restURL+"/pins/%s?name=benchmark&replication-min=-1&replication-max=-1")
 			c.awaitPinned(b)
 		}
+
 		for b.Loop() {
 			if c.peers == benchPeers {
 				b.Fatalf("at most %d members can join", benchPeers-1)
@@ -123,9 +124,11 @@ func forEachProgram(b *testing.B, name string, run func(*testing.B, *benchCluste
 						c.pinned[peer].Add(1)
 					}
 				}))
+
 				b.Cleanup(server.Close)
 				c.kubos = append(c.kubos, "/ip4/127.0.0.1/tcp/"+strings.TrimPrefix(server.URL, "http://127.0.0.1:"))
 			}
+
 			run(b, c)
 			b.ReportMetric(0, "ns/op") // hide ns/op, which includes the time to start the peers
 		})
@@ -193,6 +196,7 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 			b.Fatalf("join: %v: %s", err, out)
 		}
 	}
+
 	testnettest.RunInBackground(b, pinfold("up"), filepath.Join(dir, "log"))
 	peer := client.New(datadir.Dir(dir).Socket(), "")
 	b.Cleanup(peer.Close)
@@ -244,6 +248,7 @@ func (c *benchCluster) pin(b *testing.B, clients, pins int, urlFormat string) {
 			return err
 		})
 	}
+
 	if err := running.Wait(); err != nil {
 		b.Fatal(err)
 	}
@@ -254,12 +259,14 @@ func (c *benchCluster) post(url string) error {
 	if err != nil {
 		return err
 	}
+
 	req.Header.Set("Authorization", "Bearer "+c.token)
 	resp, err := c.transport.RoundTrip(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(resp.Body)
 	if late := resp.Trailer.Get("X-Stream-Error"); err == nil && (resp.StatusCode != http.StatusOK || late != "") {
 		err = fmt.Errorf("%s: %s: %s %s", url, resp.Status, body, late)

@@ -51,6 +51,7 @@ func TestPinWhileKillingPeersAndKubos(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: starts Kubo")
 	}
+
 	c := newChaos(t)
 	c.net = testnettest.Start(t, testnet.Options{Peers: 3, APIs: []string{c.kubos[0].API, c.kubos[1].API, c.kubos[2].API}})
 	c.pinAt = func(ctx context.Context, n int, k cid.Cid) error {
@@ -107,6 +108,7 @@ func (c *chaos) addFiles() {
 		for i := n; i < len(c.cids); i += len(c.nodes) {
 			entries = append(entries, files.FileEntry(fmt.Sprint(i), files.NewBytesFile(blob(i, 1000))))
 		}
+
 		for a, err := range node.Add(c.t.Context(), files.NewSliceDirectory(entries), pinset.AddOptions{CIDVersion: 1}, "") {
 			if err != nil {
 				c.t.Fatal(err)
@@ -131,6 +133,7 @@ func (c *chaos) pinAsOwner() {
 			}
 			c.owned[n][p.CID] = p
 		}
+
 		for i := n; i < len(c.cids); i += 9 {
 			p := pinset.NodePin{CID: c.cids[i], Name: fmt.Sprintf("mine %d", i)}
 			if err := node.Pin(c.t.Context(), p.CID, pinset.PinOptions{Name: p.Name}); err != nil {
@@ -154,6 +157,7 @@ func (c *chaos) pinAll() {
 			}
 		})
 	}
+
 	rnd := rand.New(rand.NewPCG(*chaosSeed, 0))
 	step := max(1, min(len(c.cids)/9, 300))
 	for i, k := range c.cids {
@@ -162,6 +166,7 @@ func (c *chaos) pinAll() {
 		}
 		work <- k
 	}
+
 	close(work)
 	pinners.Wait()
 }
@@ -171,6 +176,7 @@ func (c *chaos) pin(ctx context.Context, w int, k cid.Cid) {
 	defer cancel()
 	again := time.NewTicker(50 * time.Millisecond)
 	defer again.Stop()
+
 	for {
 		w++
 		call, end := context.WithTimeout(ctx, 10*time.Second)
@@ -180,6 +186,7 @@ func (c *chaos) pin(ctx context.Context, w int, k cid.Cid) {
 			c.acknowledged.Add(1)
 			return
 		}
+
 		select {
 		case <-again.C:
 		case <-ctx.Done():
@@ -201,6 +208,7 @@ func (c *chaos) kill(which int) {
 		k.Start()
 		return
 	}
+
 	c.t.Logf("killing pinfold %[2]d after %[1]d pins", c.acknowledged.Load(), n+1)
 	p := c.net.Peers[n]
 	if err := p.Kill(); err != nil {
@@ -219,6 +227,7 @@ func (c *chaos) awaitNodes() {
 	for _, k := range c.cids {
 		wanted[k] = true
 	}
+
 	within := testnettest.Patience + time.Duration(len(c.cids))*time.Second
 	for n, node := range c.nodes {
 		var rest time.Time
@@ -235,6 +244,7 @@ func (c *chaos) awaitNodes() {
 					have++
 				}
 			}
+
 			rest = time.Now().Add(9 * time.Since(began))
 			if have < len(c.cids) {
 				return fmt.Errorf("%d of %d", have, len(c.cids))
@@ -279,6 +289,7 @@ func (c *chaos) checkNode(n int) {
 			mine[p.CID] = p
 		}
 	}
+
 	if !maps.Equal(mine, c.owned[n]) {
 		c.t.Errorf("Kubo %d: pins of the owner: %v, want %v", n+1, mine, c.owned[n])
 	}
@@ -292,6 +303,7 @@ func (c *chaos) checkNode(n int) {
 		}
 		delete(marked, k)
 	}
+
 	if len(marked) > 0 {
 		c.t.Errorf("Kubo %d: unexpected pins by pinfold: %v", n+1, marked)
 	}

@@ -52,6 +52,7 @@ func TestOneChangeReadsLittle(t *testing.T) {
 		t.Logf("%s: %.1f s, %.1f MB read; peak memory of a peer %d MB", what, took.Seconds(), float64(read)/1e6, procSum(n, "status", "VmHWM")/1000/uint64(len(n.Peers)))
 		return read
 	}
+
 	request := follow.SourceRequest{Source: folder, Name: "archive", Keep: uint32(*growthVersions), Options: map[string]string{"replication": "2", "split": fmt.Sprint(*growthSplit)}}
 	measure(fmt.Sprintf("first copy of %d MB", size/1e6), 1, func() (follow.Source, error) {
 		return client.Call(t.Context(), p.Client, follow.Add, api.BodyOf(request))
@@ -146,6 +147,7 @@ func measureRestic(t *testing.T, folder string) {
 		read, memory := procNumber("/proc/self/io", "rchar")-before, cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss
 		t.Logf("restic, %s: %.1f s, %.1f MB read; peak memory %d MB", what, time.Since(began).Seconds(), float64(read)/1e6, memory/1000)
 	}
+
 	run("init", "init")
 	run("first copy", "backup", folder)
 	changeFolder(t, folder)

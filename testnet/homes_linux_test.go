@@ -58,26 +58,32 @@ func TestHomes(t *testing.T) {
 	if err != nil {
 		t.Skip("cannot build homes and routers: ", err)
 	}
+
 	dir, err := os.MkdirTemp("", "pf")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		if err := errors.Join(internet.Close(), os.RemoveAll(dir)); err != nil {
 			t.Error(err)
 		}
 	})
+
 	public, err := internet.StartIPFS(t.Context(), dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	times := newHomesTimes(t)
+
 	// Each script has its own homes. The name of a host contains the name of the script.
 	hosts := func(ts *testscript.TestScript, args []string, run func(host string) error) {
 		for _, name := range args {
 			ts.Check(run(ts.Name() + "-" + name))
 		}
 	}
+
 	addHome := func(setUp string) func(*testscript.TestScript, bool, []string) { // setUp is a line for the shell
 		return func(ts *testscript.TestScript, _ bool, args []string) {
 			hosts(ts, args[:1], func(host string) error {
@@ -94,6 +100,7 @@ func TestHomes(t *testing.T) {
 			})
 		}
 	}
+
 	testscript.Run(t, testscript.Params{
 		Dir: homesScripts(t),
 		Setup: func(e *testscript.Env) error {
@@ -155,11 +162,13 @@ func homesScripts(t *testing.T) string {
 	if *homesRuns == 1 {
 		return scripts
 	}
+
 	dir := t.TempDir()
 	files, err := filepath.Glob(filepath.Join(scripts, "*.txtar"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, file := range files {
 		script, err := os.ReadFile(file)
 		if err != nil {
@@ -222,6 +231,7 @@ func until(ts *testscript.TestScript, text string, command ...string) {
 		}
 		testnettest.Rest(time.Since(began))
 	}
+
 	ts.Logf("after %.1f s", time.Since(start).Seconds())
 	ts.Check(ts.Exec(command[0], command[1:]...)) // for the script commands stdout and keep
 }
@@ -236,6 +246,7 @@ func sameSecret(ts *testscript.TestScript, differ bool, homes []string) {
 		ts.Check(err)
 		return secrets.Newest()
 	}
+
 	start := time.Now()
 	for range time.Tick(100 * time.Millisecond) {
 		same := newest(homes[0]) == newest(homes[1])

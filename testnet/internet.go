@@ -93,14 +93,17 @@ func (n *Internet) StartIPFS(ctx context.Context, dir string) (bootstrap []strin
 		return nil, pinset.Errorf(pinset.KindUnavailable, "the simulated Internet needs Kubo, but the program ipfs is not on the PATH").
 			WithHint("install it: https://docs.ipfs.tech/install/command-line/")
 	}
+
 	addrs, errs := make([][]string, publicNodes), make([]error, publicNodes)
 	if addrs[0], errs[0] = n.startPublicNode(ctx, dir, 1, nil); errs[0] != nil {
 		return nil, errs[0]
 	}
+
 	var started sync.WaitGroup
 	for i := 1; i < publicNodes; i++ {
 		started.Go(func() { addrs[i], errs[i] = n.startPublicNode(ctx, dir, i+1, addrs[0]) })
 	}
+
 	started.Wait()
 	return slices.Concat(addrs...), errors.Join(errs...)
 }
@@ -111,6 +114,7 @@ func (n *Internet) startPublicNode(ctx context.Context, dir string, i int, boots
 	if err != nil {
 		return nil, err
 	}
+
 	repo := filepath.Join(dir, host)
 	if err := n.StartKubo(ctx, host, repo, bootstrap,
 		[]string{"config", "Routing.Type", "dhtserver"},
@@ -121,6 +125,7 @@ func (n *Internet) startPublicNode(ctx context.Context, dir string, i int, boots
 	); err != nil {
 		return nil, err
 	}
+
 	id, err := kuboID(repo)
 	return []string{
 		fmt.Sprintf("/ip4/11.%d.0.1/tcp/4001/p2p/%s", number, id),

@@ -66,6 +66,7 @@ func startKubo(ctx context.Context, repo string, command func(...string) *exec.C
 			}
 		}
 	}
+
 	_ = os.Remove(filepath.Join(repo, "api")) // the new daemon is ready when it writes this file, so delete the file of an earlier daemon
 	cmd := command(exe, "daemon")
 	cmd.Env = kuboEnv(repo)

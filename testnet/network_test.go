@@ -41,6 +41,7 @@ func awaitCopies(t *testing.T, n *testnet.Network, count int) {
 			if a.Digest != digest || a.Agree != len(n.Peers) || int(a.Count) != count {
 				return fmt.Errorf("%s: %+v, want digest %s", p.Name, a, digest)
 			}
+
 			for sum, err := range p.Client.StatusAll(t.Context(), nil, nil) {
 				if err != nil {
 					return err
@@ -103,6 +104,7 @@ func TestAddedFileSurvivesKill9(t *testing.T) {
 	if _, _, err := adder.Client.GC(t.Context()); err != nil {
 		t.Fatalf("collect garbage: %v", err)
 	}
+
 	awaitCopies(t, n, 1)
 	allRead(t, n, root, content)
 }
@@ -116,6 +118,7 @@ func TestPinOnBothSidesOfASplit(t *testing.T) {
 	if err := n.Cut(t.Context(), "p1,p2", "p3"); err != nil {
 		t.Fatal(err)
 	}
+
 	here, there := blob(3, 100_000), blob(4, 100_000)
 	a, b := testnettest.Add(t, p1, here, 2), testnettest.Add(t, p3, there, 2)
 	for p, c := range map[*testnet.Peer]cid.Cid{p1: b, p3: a} {
@@ -128,6 +131,7 @@ func TestPinOnBothSidesOfASplit(t *testing.T) {
 		}
 		cancel()
 	}
+
 	if err := n.Heal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -171,11 +175,13 @@ func TestAcknowledgedPinsSurviveKill9(t *testing.T) {
 		if err := victim.Kill(); err != nil {
 			t.Fatal(err)
 		}
+
 		cancel()
 		acknowledged = append(acknowledged, <-done...)
 		if err := victim.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, c := range acknowledged {
 			if _, _, err := victim.Client.PinOf(t.Context(), c, ""); err != nil {
 				t.Fatalf("round %d: acknowledged pin %s is lost: %v", round, c, err)
@@ -207,6 +213,7 @@ func TestKuboAndEmbeddedNodesExchangeData(t *testing.T) {
 	if err := os.Symlink(kubotest.Binary(t), filepath.Join(bin, "ipfs")); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
 	n := testnettest.Start(t, testnet.Options{Peers: 2, Kubos: 1})
 	first, second := n.Peers[0], n.Peers[1]

@@ -61,10 +61,12 @@ func (p *Peer) configure(give, kubo string, public []string) (err error) {
 	if cfg.Give, err = pinset.ParseSize(give); err != nil {
 		return err
 	}
+
 	cfg.Name, cfg.IPFS.Node = p.Name, "embedded"
 	if kubo != "" {
 		cfg.IPFS.Node, cfg.IPFS.API = "kubo", kubo
 	}
+
 	cfg.Network.Bootstrap, cfg.Network.Delegated = public, nil
 	if p.internet == nil {
 		cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
@@ -94,6 +96,7 @@ func (p *Peer) Start(ctx context.Context) error {
 		return err
 	}
 	defer log.Close()
+
 	cmd := p.command(p.exe, "--dir", p.Dir, "up")
 	cmd.Env = append(os.Environ(), daemon.ControlEnv+"="+p.controlFile())
 	cmd.Env = append(cmd.Env, p.env...)
@@ -101,6 +104,7 @@ func (p *Peer) Start(ctx context.Context) error {
 	if p.pinfold, err = startProcess(cmd); err != nil {
 		return err
 	}
+
 	return p.await(ctx, func(ctx context.Context) error {
 		self, err := p.Client.Self(ctx)
 		p.id = self.Peer

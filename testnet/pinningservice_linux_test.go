@@ -26,17 +26,20 @@ func TestPinningServiceAsNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	service := &ipfsclienttest.PinningService{Token: "secret", Fetch: func(r ipfsclienttest.PinRequest) error {
 		for _, a := range r.Origins {
 			_ = kubo.Connect(t.Context(), a) // one of the addresses is enough
 		}
 		return kubo.Pin(t.Context(), cid.MustParse(r.CID), pinset.PinOptions{Name: r.Name})
 	}}
+
 	srv := httptest.NewServer(service)
 	defer srv.Close()
 	for key, value := range map[string]string{"NODE": "pinning-service", "API": srv.URL, "AUTH": "bearer:secret"} {
 		t.Setenv("PINFOLD_IPFS_"+key, value)
 	}
+
 	if err := n.AddPeer(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
@@ -53,6 +56,7 @@ func TestPinningServiceAsNode(t *testing.T) {
 			t.Errorf("add to the service: %v", err)
 		}
 	}
+
 	if _, err := n.Peers[0].Client.Unpin(t.Context(), pinset.Removal{CID: file}); err != nil {
 		t.Fatal(err)
 	}

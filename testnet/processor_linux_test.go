@@ -17,11 +17,13 @@ func processorTime() (kubos, others time.Duration) {
 		if err != nil {
 			continue // the process has ended
 		}
+
 		name, rest, _ := strings.Cut(string(raw), ") ") // the name may contain spaces
 		f := strings.Fields(rest)                       // fields of proc(5) from the third on
 		if len(f) < 13 || f[1] != strconv.Itoa(os.Getpid()) {
 			continue
 		}
+
 		for _, ticks := range f[11:13] { // one tick is 10 ms
 			n, _ := strconv.ParseInt(ticks, 10, 64)
 			used := time.Duration(n) * 10 * time.Millisecond

@@ -31,6 +31,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	awaitConnected(t, above)
 	p1, p2, p3 := above.Peers[0].Client, above.Peers[1].Client, above.Peers[2]
 	self, err := p3.Client.Self(t.Context())
@@ -41,6 +42,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range []*client.Client{p1, p2} {
 		self, err := p.Self(t.Context())
 		if err != nil {
@@ -50,6 +52,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for i, p := range []*client.Client{p1, p2} {
 		kubotest.Eventually(t, testnettest.Patience, "the others have all data of a draining peer", func() error {
 			if a, err := client.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 4-i {
@@ -63,6 +66,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 					t.Fatalf("%s has no copy: %+v", s.CID, s.Holdings)
 				}
 			}
+
 			left, err := p.PreviewLeave(t.Context())
 			if err == nil && left.Needed.Copies > 0 {
 				err = fmt.Errorf("the others still need %d items", left.Needed.Copies)
@@ -73,6 +77,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	kubotest.Eventually(t, testnettest.Patience, "all pins are in the new cluster only", func() error {
 		if pins := linkedPins(t, old); pins != 2 { // for each link, a small pin stays that says who has used the invite
 			return fmt.Errorf("the old cluster still has %d pins", pins)
@@ -101,21 +106,25 @@ func TestReplaceTheClusterAbove(t *testing.T) {
 		}
 		export.Write(append(line, '\n'))
 	}
+
 	if _, err := fresh.Client.Import(t.Context(), &export, pinset.ImportOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	for k := range files {
 		testnettest.AwaitStored(t, fresh, k)
 	}
+
 	base := below.Peers[0].Client
 	if err := client.Do(t.Context(), base, link.Remove, link.ByName{Name: "old"}); err != nil {
 		t.Fatal(err)
 	}
+
 	for k := range files {
 		if _, err := base.Unpin(t.Context(), pinset.Removal{CID: k, Owner: "old", Force: true}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if _, _, err := base.GC(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -136,6 +145,7 @@ func awaitConnected(t *testing.T, n *testnet.Network) {
 					others++
 				}
 			}
+
 			if others < len(n.Peers)-1 {
 				return fmt.Errorf("connected to %d of %d other members", others, len(n.Peers)-1)
 			}

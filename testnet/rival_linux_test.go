@@ -30,6 +30,7 @@ func TestIPFSClusterSpeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := newChaos(t)
 	var rivals []*ipfsclustertest.Peer
 	for n, k := range c.kubos {
@@ -40,6 +41,7 @@ func TestIPFSClusterSpeed(t *testing.T) {
 		r.Start(t, rivals)
 		rivals = append(rivals, r)
 	}
+
 	for _, r := range rivals {
 		r.AwaitMembers(t, len(rivals))
 	}
@@ -47,6 +49,7 @@ func TestIPFSClusterSpeed(t *testing.T) {
 	t.Cleanup(httpClient.CloseIdleConnections)
 	c.pinAt = func(ctx context.Context, n int, k cid.Cid) error { return pinAtRival(ctx, rivals[n], httpClient, k) }
 	defer func(calm bool) { *chaosCalm = calm }(*chaosCalm)
+
 	*chaosCalm = true // this test only measures the speed
 	c.measure("ipfs-cluster "+ipfsclustertest.Version, func() {})
 }

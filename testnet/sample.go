@@ -20,6 +20,7 @@ func (n *Network) AddSample(ctx context.Context) (cid.Cid, error) {
 		_, _ = random.Read(page)
 		pages[fmt.Sprintf("page-%02d.bin", i)] = files.NewBytesFile(page)
 	}
+
 	tree := files.NewMapDirectory(map[string]files.Node{"sample": files.NewMapDirectory(pages)})
 	options := url.Values{"name": {"sample"}, "replication": {fmt.Sprint(cmp.Or(n.copies, min(2, len(n.Peers))))}}
 	var root cid.Cid

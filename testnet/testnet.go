@@ -69,6 +69,7 @@ func Start(ctx context.Context, opts Options) (_ *Network, err error) {
 	if err := os.MkdirAll(filepath.Dir(opts.Dir), 0o700); err != nil {
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "create directory %s", opts.Dir)
 	}
+
 	n := &Network{opts: opts, lock: flock.New(opts.Dir + ".lock")}
 	if ok, err := n.lock.TryLock(); err != nil || !ok {
 		return nil, pinset.Errorf(pinset.KindConflict, "a testnet is already running in %s", opts.Dir).
@@ -79,6 +80,7 @@ func Start(ctx context.Context, opts Options) (_ *Network, err error) {
 			err = errors.Join(err, n.Close())
 		}
 	}()
+
 	if !opts.Keep {
 		if err := os.RemoveAll(opts.Dir); err != nil { // an earlier testnet that was killed has left its data
 			return nil, err
@@ -95,6 +97,7 @@ func Start(ctx context.Context, opts Options) (_ *Network, err error) {
 			return nil, err
 		}
 	}
+
 	for i := range opts.Peers {
 		link := ""
 		if i < len(opts.Links) {
@@ -128,6 +131,7 @@ func (n *Network) startPeer(ctx context.Context, p *Peer, i int, link string) (e
 	if err := os.MkdirAll(p.Dir, 0o700); err != nil {
 		return err
 	}
+
 	kubo := ""
 	if i < len(n.opts.APIs) {
 		kubo = n.opts.APIs[i]
@@ -179,6 +183,7 @@ func Attach(ctx context.Context, dir string) (*Network, error) {
 		p.id = self.Peer
 		n.Peers = append(n.Peers, p)
 	}
+
 	if len(n.Peers) == 0 {
 		return nil, pinset.Errorf(pinset.KindUnavailable, "no testnet is running in %s", dir).WithHint("start one: pinfold testnet")
 	}
@@ -196,10 +201,12 @@ func (n *Network) Close() error {
 	for _, p := range n.Peers {
 		go func() { stopped <- p.Stop(ctx) }()
 	}
+
 	var errs []error
 	for range n.Peers {
 		errs = append(errs, <-stopped)
 	}
+
 	if n.internet != nil {
 		errs = append(errs, n.internet.Close())
 	}
@@ -222,6 +229,7 @@ func (n *Network) Cut(ctx context.Context, groups ...string) error {
 			groupOf[name] = i + 1
 		}
 	}
+
 	for _, p := range n.Peers {
 		var unreachable daemon.CutRequest
 		for _, q := range n.Peers {
@@ -277,6 +285,7 @@ func (p *Peer) setBlocked(ctx context.Context, req daemon.CutRequest) error {
 	if err == nil {
 		err = os.Rename(p.controlFile()+".new", p.controlFile())
 	}
+
 	for err == nil {
 		if _, err := os.Stat(p.controlFile()); err != nil {
 			return nil

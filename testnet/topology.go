@@ -42,10 +42,12 @@ func StartLinked(ctx context.Context, topology string, opts Options) (out []*Net
 		}
 		return []*Network{n}, nil
 	}
+
 	clusters := topologies[topology]
 	if clusters == nil {
 		return nil, pinset.Invalid("unknown topology %q: want %s", topology, strings.Join(Topologies, ", "))
 	}
+
 	started := map[string]*Network{}
 	for _, c := range clusters {
 		opts.Peers, opts.Cluster, opts.Dir, opts.Links = 2, c.name, DefaultDir()+"-"+c.name, nil
@@ -56,10 +58,12 @@ func StartLinked(ctx context.Context, topology string, opts Options) (out []*Net
 			}
 			opts.Links = append(opts.Links, invite.Text)
 		}
+
 		n, err := Start(ctx, opts)
 		if err != nil {
 			return out, fmt.Errorf("start cluster %s: %w", c.name, err)
 		}
+
 		out, started[c.name] = append(out, n), n
 		if len(c.uses) > 0 && c.uses[0] == c.uses[1] { // both peers use the same cluster as their IPFS node, so their copies count as one
 			n.copies = 1

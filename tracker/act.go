@@ -26,6 +26,7 @@ func (t *Tracker) advance(ctx context.Context, r *run) (outcome, error) {
 	} else if stored, err = t.ledger.Get(ctx, r.cid()); err != nil {
 		return outcome{}, err
 	}
+
 	g, err := t.inspect(ctx, r, stored)
 	for range rounds {
 		if err != nil {
@@ -38,6 +39,7 @@ func (t *Tracker) advance(ctx context.Context, r *run) (outcome, error) {
 		} else {
 			fetched, err = t.perform(ctx, r, g, &a)
 		}
+
 		switch {
 		case err != nil:
 			return outcome{}, err
@@ -78,6 +80,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	if err := t.write(ctx, g, a.entry); err != nil || a.verb != actFetch {
 		return false, err
 	}
+
 	reserved := t.reserveSpace(r, a.entry)
 	now := time.Now()
 	decision := t.traffic.Reserve(now, &r.traffic, r.fetchRequest(a.entry, g.assigned))
@@ -95,6 +98,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 			return false, err
 		}
 	}
+
 	err = t.pin(ctx, r, g, a)
 	a.entry.MaxPartial = g.stored.MaxPartial // during the fetch, recordMaxPartial can have written a higher value to the ledger
 	switch {
@@ -110,11 +114,13 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 		a.entry.Partial, a.entry.MaxPartial = max(a.entry.Partial, t.receivedBytes(ctx, r, g, err)), 0
 		return false, errors.Join(err, t.write(context.WithoutCancel(ctx), g, a.entry))
 	}
+
 	t.failed.Add(1)
 	a.entry = fetchFailed(time.Now(), g.cid, a.entry, failure{err, t.receivedBytes(ctx, r, g, err), r.need, t.usage.Space(&r.reservation, a.entry.UsedBytes())})
 	if errors.Is(err, errOverQuota) && g.space.Cluster != "" && g.incomplete.extent == nothing {
 		t.unpinOversized(ctx, g, a)
 	}
+
 	a.ended = true
 	return false, t.write(ctx, g, a.entry)
 }
@@ -146,6 +152,7 @@ func (t *Tracker) write(ctx context.Context, g *inspection, to entry) error {
 	if err != nil {
 		return err
 	}
+
 	g.stored = to
 	return nil
 }
@@ -171,12 +178,14 @@ func (t *Tracker) pin(ctx context.Context, r *run, g *inspection, a *action) err
 		Received: func(bytes uint64) { t.received(r, bytes) }, FetchedEarlier: a.entry.Partial,
 		Fetched: func() { t.endFetch(r, true) },
 	}
+
 	t.limitFetch(ctx, r, g, &opts)
 	err := t.fetchAndPin(ctx, r, g, a.entry, opts)
 	t.endFetch(r, err == nil)
 	if t.noteStorage(err) {
 		return err
 	}
+
 	var limited *trafficError
 	if errors.As(context.Cause(ctx), &limited) {
 		return limited
@@ -184,11 +193,13 @@ func (t *Tracker) pin(ctx context.Context, r *run, g *inspection, a *action) err
 	if errors.Is(context.Cause(ctx), errStalled) {
 		return t.stalled(r)
 	}
+
 	for _, ours := range []error{errOverQuota, errDiskReserve, errNotAssigned, errNearQuota} {
 		if errors.Is(context.Cause(ctx), ours) {
 			return ours
 		}
 	}
+
 	if pinset.KindOf(err) == pinset.KindRefused && g.space.Cluster != "" {
 		return reason{errRefused, err.Error()}
 	}
@@ -256,6 +267,7 @@ func (t *Tracker) unpin(ctx context.Context, r *run, g *inspection, a *action) e
 			return err // the removal was undone during the write
 		}
 	}
+
 	t.setUnpinning(r)
 	call, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -269,6 +281,7 @@ func (t *Tracker) unpin(ctx context.Context, r *run, g *inspection, a *action) e
 	if !t.noteStorage(err) && pinset.KindOf(err) == pinset.KindUnavailable {
 		return t.nodeFailed(err)
 	}
+
 	a.entry = unpinFailed(time.Now(), g.cid, a.entry, err)
 	a.ended = true
 	return t.write(ctx, g, a.entry)

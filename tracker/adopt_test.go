@@ -33,6 +33,7 @@ func TestAdopt(t *testing.T) {
 				if tc.holder {
 					holder = self
 				}
+
 				r.sets.pin(pinAt(c, "x", holder))
 				settle(time.Minute)
 				if err := r.Adopt(t.Context(), c); err != nil {
@@ -41,6 +42,7 @@ func TestAdopt(t *testing.T) {
 				if err := r.Adopt(t.Context(), c); err != nil {
 					t.Errorf("a second time: %v", err)
 				}
+
 				settle(time.Minute)
 				ours := map[string]string{"recursive ours": "recursive " + r.PinName("x")}
 				r.wantPinned(c, ours[tc.want])
@@ -50,6 +52,7 @@ func TestAdopt(t *testing.T) {
 				if s := r.Stats(); s.Used != tc.used {
 					t.Errorf("%d bytes used, want %d", s.Used, tc.used)
 				}
+
 				r.sets.unpin(c, "")
 				settle(time.Hour)
 				r.wantPinned(c, tc.after)
@@ -78,11 +81,13 @@ func TestAdoptLeavesAloneWhatItCannotKeep(t *testing.T) {
 				tc.damage(r)
 				r.start()
 				defer r.stop()
+
 				r.sets.pin(pinAt(c, "x"))
 				settle(time.Minute)
 				if err := r.Adopt(t.Context(), c); pinset.KindOf(err) != tc.kind {
 					t.Errorf("%v, want kind %v", err, tc.kind)
 				}
+
 				settle(time.Minute)
 				r.wantPinned(c, "recursive mine")
 			})
@@ -103,6 +108,7 @@ func TestAdoptThatFailsHalfway(t *testing.T) {
 		if err := r.Adopt(context.Background(), c); err == nil {
 			t.Error("no error")
 		}
+
 		r.node.Break(ipfsclienttest.Faults{})
 		settle(2 * time.Hour)
 		r.wantPinned(c, "recursive "+r.PinName("x"))
@@ -121,6 +127,7 @@ func TestQueueListsRunningAndWaitingJobs(t *testing.T) {
 		r.node = r.world.NodeWith(ipfsclienttest.Config{Speed: 1_000_000})
 		r.start()
 		defer r.stop()
+
 		for n := range uint64(10) {
 			p := pinAt(testCID(n), "x")
 			p.Size = 100_000_000
@@ -129,23 +136,27 @@ func TestQueueListsRunningAndWaitingJobs(t *testing.T) {
 			}
 			r.sets.pin(p)
 		}
+
 		settle(20 * time.Second)
 		q, err := r.Queue(t.Context(), 3)
 		if err != nil || len(q.Running) != 2 || q.Waiting != 8 || len(q.Ready) != 3 || q.Delayed != 0 {
 			t.Fatalf("%+v, %v", q, err)
 		}
+
 		for _, turn := range q.Running {
 			if turn.Status != "pinning" || turn.Owner != "" || turn.Rate < 990_000 || turn.Rate > 1_010_000 || turn.Bytes < 15_000_000 ||
 				turn.Blocks == 0 || turn.Size != 100_000_000 || turn.Left < 75*time.Second || turn.Left > 85*time.Second {
 				t.Errorf("runs: %+v", turn)
 			}
 		}
+
 		if len(q.Lanes) != 2 || q.Lanes[0] != (pinset.Lane{Name: "new", Count: 4}) || q.Lanes[1] != (pinset.Lane{Name: "bulk", Count: 4}) {
 			t.Errorf("lanes %+v", q.Lanes)
 		}
 		if turn := q.Ready[0]; turn.Status != "pin_queued" || turn.Lane != "new" || turn.Priority != "normal" {
 			t.Errorf("first in line: %+v", turn)
 		}
+
 		settle(time.Hour)
 		if q, err = r.Queue(t.Context(), 3); err != nil || len(q.Running)+q.Waiting+q.Delayed != 0 {
 			t.Errorf("at rest: %+v, %v", q, err)

@@ -30,6 +30,7 @@ func (t *Tracker) assignmentOf(ctx context.Context, view *allocation.View, pins 
 		w.name = t.prefix.PinName("")
 		return w
 	}
+
 	needed := false
 	for _, p := range pins {
 		it := allocation.ItemOf(p, size)
@@ -40,11 +41,13 @@ func (t *Tracker) assignmentOf(ctx context.Context, view *allocation.View, pins 
 			}
 			continue
 		}
+
 		at := view.Allocate(it)
 		rank := slices.Index(at.Holders, t.cfg.Self)
 		if rank >= 0 && (w.rank < 0 || rank < w.rank) {
 			w.rank = rank
 		}
+
 		needed = needed || rank < at.Required || rank < len(p.Include) || t.takesOver(ctx, p, at, rank)
 		w.required = w.required || rank >= 0 && rank < at.Required
 		if w.extent == nothing || p.Priority.Before(w.priority) {
@@ -57,6 +60,7 @@ func (t *Tracker) assignmentOf(ctx context.Context, view *allocation.View, pins 
 			w.size = max(w.size, it.Size)
 		}
 	}
+
 	if w.extent == nothing {
 		w.name, w.v0 = t.prefix.PinName(pins[0].Name), pins[0].CID.Version() == 0
 		w.owner, w.priority = pins[0].Owner, pins[0].Priority
@@ -64,6 +68,7 @@ func (t *Tracker) assignmentOf(ctx context.Context, view *allocation.View, pins 
 	if w.temporary <= w.extent {
 		w.temporary = nothing
 	}
+
 	w.spare = w.extent > nothing && !needed && w.temporary == nothing
 	return w
 }

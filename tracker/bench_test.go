@@ -62,6 +62,7 @@ func TestMemory(t *testing.T) {
 	if testing.Short() {
 		n = 10_000
 	}
+
 	for _, tc := range []struct {
 		name string
 		dead bool
@@ -77,6 +78,7 @@ func TestMemory(t *testing.T) {
 				r.node = r.world.Node()
 				r.node.Stop()
 			}
+
 			r.pinMany(n)
 			r.start()
 			until(t, "settled", func() bool {
@@ -86,11 +88,13 @@ func TestMemory(t *testing.T) {
 				r.mu.Unlock()
 				return evaluated && (tc.dead && s.Missing == n || s.Assigned == uint64(n) && s.Queued+s.Postponed == 0)
 			})
+
 			running := heapBytes()
 			for range 5 { // the last writes to the ledger can still need memory
 				time.Sleep(200 * time.Millisecond)
 				running = min(running, heapBytes())
 			}
+
 			r.stop()
 			runtime.KeepAlive(r)
 			r.Tracker, r.stop = nil, nil

@@ -53,6 +53,7 @@ func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *
 	if !f.ownerLeaves && f.entry.FirstSeen > 0 {
 		newcomers = t.newcomersSince(firstPinned(f.entry, pins))
 	}
+
 	for _, p := range pins {
 		if ledger.ExtentOf(p.Mode) <= f.assigned.extent {
 			continue
@@ -63,10 +64,12 @@ func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *
 			}
 			continue
 		}
+
 		size, err := t.deps.State.Size(ctx, p.CID)
 		if err != nil {
 			return nil, false, err
 		}
+
 		it := allocation.ItemOf(p, size)
 		at := view.Allocate(it)
 		among, need, short := at.Holders, at.Required, at.Short > 0
@@ -79,6 +82,7 @@ func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *
 		case f.entry.Temporary > nothing:
 			among = slices.Concat(at.Holders, at.Mirrors)
 		}
+
 		if short {
 			return nil, false, nil
 		}
@@ -160,6 +164,7 @@ func (t *Tracker) askHolders(ctx context.Context, required map[cid.Cid][]require
 			}
 		}
 	}
+
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for id, cids := range questions {
@@ -221,6 +226,7 @@ func (t *Tracker) collectConfirmations(ctx context.Context, required map[cid.Cid
 			got[k], stored[k] = list, maps.Clone(list)
 		}
 	}
+
 	if !ask {
 		return got, nil
 	}
@@ -246,6 +252,7 @@ func (t *Tracker) forgetConfirmations(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	all, err := rows.Rest()
 	for _, row := range all {
 		key := ds.RawKey(row.Key)
@@ -268,6 +275,7 @@ func (t *Tracker) checkSurplus(ctx context.Context, g *inspection) error {
 	if err != nil || !possible {
 		return err
 	}
+
 	g.covered, g.unconfirmed = t.isCovered(ctx, &g.facts, required), len(required) > 0
 	g.holders = countHolders(g.view, g.pins, nil, nil)
 	g.possibleHolders = countHolders(g.view, g.pins, required, func(*requirement, peer.ID) bool { return true })
@@ -275,6 +283,7 @@ func (t *Tracker) checkSurplus(ctx context.Context, g *inspection) error {
 	if !g.covered || !g.unconfirmed || !graceIsOver || !t.deps.Holders.MayAsk() {
 		return nil
 	}
+
 	got, err := t.collectConfirmations(ctx, map[cid.Cid][]requirement{g.cid: required}, true)
 	g.unconfirmed = err != nil || !t.isConfirmed(ctx, required, got[g.cid])
 	g.holders = countHolders(g.view, g.pins, required, func(r *requirement, id peer.ID) bool { return t.confirms(ctx, r, id, got[g.cid]) })
@@ -292,6 +301,7 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, err
 	if !t.hasPinset() {
 		return nil, pinset.Errorf(pinset.KindUnavailable, "this peer does not have the complete pinset yet")
 	}
+
 	var kept []pinset.Local
 	for _, c := range cids {
 		x, size, err := t.keptExtent(ctx, pinset.V1(c))
@@ -302,6 +312,7 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, err
 			kept = append(kept, pinset.Local{CID: c, Mode: x.Mode(), Size: size, Status: pinset.StatusPinned})
 		}
 	}
+
 	if t.cfg.Readable != nil {
 		kept = t.cfg.Readable(ctx, kept)
 	}
@@ -359,6 +370,7 @@ func (t *Tracker) keptExtent(ctx context.Context, k cid.Cid) (x extent, size uin
 	if x == nothing {
 		return nothing, 0, err
 	}
+
 	pin, err := t.findPin(ctx, k, e)
 	switch {
 	case err != nil && pinset.KindOf(err) != pinset.KindNotFound:

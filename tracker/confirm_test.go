@@ -53,6 +53,7 @@ func TestHoldersCanConfirmOnDifferentDays(t *testing.T) {
 			}
 			return true, nil
 		})
+
 		settle(24 * time.Hour)
 		r.wantStatus(c, pinset.StatusPinned)
 		r.stop()
@@ -87,6 +88,7 @@ func TestOnlyConfirmationsThatAreStillGoodCount(t *testing.T) {
 					got[id.String()] = confirmation{wholeDAG, time.Now().Add(-age).UnixMilli()}
 				}
 			}
+
 			required := []requirement{{pin: pinAt(c, "x", other, third), among: []peer.ID{other, third}, need: 2}}
 			if r.isConfirmed(t.Context(), required, got) != tc.want {
 				t.Errorf("%s: want %v", tc.name, tc.want)
@@ -119,6 +121,7 @@ func TestCopyGoesSoonAfterTheHoldersHaveReadTheirs(t *testing.T) {
 		r.deps = func(d *Deps) { d.Holders = readingHolders{d.Holders, until} }
 		r.start()
 		defer r.stop()
+
 		r.sets.pin(pinAt(c, "x", self))
 		settle(time.Minute)
 		r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by != self })
@@ -178,12 +181,14 @@ func TestConfirmationEndsWhenThisPeerConfirms(t *testing.T) {
 			}
 			return true, nil
 		})
+
 		settle(time.Hour)
 		r.sets.pin(pinAt(c, "x", self))
 		settle(time.Minute)
 		if kept, err := r.Kept(t.Context(), []cid.Cid{c}); err != nil || len(kept) != 1 {
 			t.Fatal(kept, err)
 		}
+
 		r.stop()
 		online = third
 		r.sets.pin(pinAt(c, "x", other, third))

@@ -67,6 +67,7 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 			return x.pinStored(ctx)
 		}
 	}
+
 	for calm, again := time.Duration(0), false; ; calm, again = 2*calm+time.Second, true {
 		if len(from) > 0 {
 			err := x.copy(ctx, from)
@@ -79,6 +80,7 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 			t.setLost(r, x.isRepair() && pinset.KindOf(err) == pinset.KindNotFound)
 			t.cfg.Log.Debug("cannot copy data from members, so the IPFS node fetches it", "cid", g.cid, "err", err)
 		}
+
 		var err error
 		if from, err = x.byNode(ctx, calm, again); len(from) == 0 && !errors.Is(err, errStoredBeside) {
 			return err
@@ -117,10 +119,12 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 	} else if err == nil {
 		err = x.t.pinOnNode(attempt, x.g.cid, x.entry, opts)
 	}
+
 	cancel(nil)
 	if !watcher.Stop() {
 		<-watched
 	}
+
 	switch {
 	case err == nil && x.entry.Growth > 0:
 		return nil, x.pinStored(ctx)
@@ -189,6 +193,7 @@ func (x *transfer) beginStep() pinset.PinOptions {
 		before, opts.Announced = x.stored, nil
 		opts.Reserve = func(most uint64) bool { return x.opts.Reserve(before + most) }
 	}
+
 	opts.Received = func(bytes uint64) {
 		x.mu.Lock()
 		x.received = received + bytes
@@ -198,6 +203,7 @@ func (x *transfer) beginStep() pinset.PinOptions {
 		}
 		x.opts.Received(received + bytes)
 	}
+
 	opts.Progress = func(p pinset.Progress) {
 		x.noteStep(p, before+p.Bytes)
 		p.Bytes += before

@@ -17,6 +17,7 @@ func TestConcurrentChangeDuringWork(t *testing.T) {
 		r.cfg.Fetches, r.cfg.SweepInterval = 1, time.Minute
 		r.start()
 		defer r.stop()
+
 		blocker, c := testCID(1), testCID(2)
 		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(2*time.Second), ipfsclienttest.OpPin)})
 		r.sets.pin(pinAt(blocker, "first"))
@@ -30,6 +31,7 @@ func TestConcurrentChangeDuringWork(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
+
 		settle(2 * time.Minute) // the first check may have been before the import was settled
 		r.wantPinned(c, "")
 	})
@@ -46,6 +48,7 @@ func TestCollectedPartialFetchFreesQuota(t *testing.T) {
 		r.node = r.world.NodeWith(ipfsclienttest.Config{Speed: 10 * mb, Block: 262144, HideSize: true})
 		r.start()
 		defer func() { r.stop() }()
+
 		p := pinAt(c, "x")
 		p.Size = 80 * mb
 		r.sets.pin(p)
@@ -53,6 +56,7 @@ func TestCollectedPartialFetchFreesQuota(t *testing.T) {
 		r.stop() // after about 60 MB have arrived
 		for range r.node.GC(context.Background()) {
 		}
+
 		r.start()
 		settle(3 * time.Second)
 		l := r.status(c)
@@ -74,6 +78,7 @@ func TestPartialFetchCountsAfterCrash(t *testing.T) {
 		r.node = r.world.NodeWith(ipfsclienttest.Config{Speed: gb, Block: 1 << 20})
 		r.start()
 		defer func() { r.stop() }()
+
 		r.sets.pin(pinAt(c, "x")) // a pin of unknown size
 		settle(10 * time.Second)
 		r.kill()
@@ -96,6 +101,7 @@ func TestPartialFetchOfUnknownSizeCountsAfterCrash(t *testing.T) {
 		r.node = r.world.NodeWith(ipfsclienttest.Config{Speed: gb, Block: 1 << 20, HideSize: true})
 		r.start()
 		defer func() { r.stop() }()
+
 		r.sets.pin(pinAt(c, "x"))
 		settle(10 * time.Second)
 		r.kill()
@@ -105,6 +111,7 @@ func TestPartialFetchOfUnknownSizeCountsAfterCrash(t *testing.T) {
 		if s := r.Stats(); s.Used < 9*gb || s.Used > 11*gb {
 			t.Errorf("%d bytes are booked, 10 GB lie there", s.Used)
 		}
+
 		r.node.Start()
 		settle(time.Hour)
 		r.wantStatus(c, pinset.StatusPinned)
@@ -126,11 +133,13 @@ func TestImportOfUnknownSizeIsMeasuredLater(t *testing.T) {
 		if err := r.bringIn(t.Context(), c, r.PinName("file"), 0); err != nil {
 			t.Fatal(err)
 		}
+
 		r.sets.pin(pinAt(c, "file"))
 		settle(time.Hour)
 		if n := r.node.Calls(ipfsclienttest.OpDAGSize); n == 0 || n > 20 {
 			t.Errorf("%d attempts in an hour", n)
 		}
+
 		r.stop()
 		r.node.Break(ipfsclienttest.Faults{})
 		r.start()

@@ -30,6 +30,7 @@ func TestCopyOutlivesItsCoverByTheGrace(t *testing.T) {
 		if l := r.wantStatus(c, pinset.StatusPinned); !l.Temporary {
 			t.Error("not shown as interim")
 		}
+
 		r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by == other })
 		settle(2 * 24 * time.Hour)
 		r.wantStatus(c, pinset.StatusPinned) // only one of two holders has the pin
@@ -52,6 +53,7 @@ func TestCopyStaysWhileAHolderIsAbsent(t *testing.T) {
 		for i := uint64(2); slices.Contains(r.sets.View().TemporaryHolders(allocation.ItemOf(p, 0), absent), self); i++ {
 			p.CID = testCID(i)
 		}
+
 		c := p.CID
 		r.sets.cover(func(pinset.Pin, peer.ID) bool { return true })
 		r.sets.pin(pinAt(c, "x", self))
@@ -99,6 +101,7 @@ func TestCoverThatIsLostStartsTheGraceAnew(t *testing.T) {
 		r.sets.pin(pinAt(c, "x", other))
 		settle(20 * time.Hour)
 		r.sets.cover(func(pinset.Pin, peer.ID) bool { return false })
+
 		// The check at the end of the grace period notices that the copies of the others are
 		// gone.
 		settle(10 * time.Hour)
@@ -124,6 +127,7 @@ func TestGraceSurvivesARestart(t *testing.T) {
 		settle(6 * time.Hour)
 		r.start()
 		defer r.stop()
+
 		settle(5 * time.Hour)
 		r.wantStatus(c, pinset.StatusPinned)
 		settle(2 * time.Hour)
@@ -139,6 +143,7 @@ func TestMembershipMovesItemsAndBackMovesNothing(t *testing.T) {
 		for i := range uint64(n) {
 			r.sets.pin(pinAt(testCID(i), "x"))
 		}
+
 		settle(time.Minute)
 		digest := r.Report().View
 		r.sets.setMembers(self, other)
@@ -150,6 +155,7 @@ func TestMembershipMovesItemsAndBackMovesNothing(t *testing.T) {
 		if s.Items[pinset.StatusPinned] != n {
 			t.Errorf("items %v, want %d pinned", s.Items, n)
 		}
+
 		before := r.node.Calls("pin")
 		r.sets.setMembers(self)
 		settle(time.Hour)
@@ -185,11 +191,13 @@ func TestAddedDataIsKeptUntilEnoughHaveIt(t *testing.T) {
 		if l := r.wantStatus(c, pinset.StatusPinned); !l.Temporary || l.Size != 9 {
 			t.Errorf("protected: %+v", l)
 		}
+
 		p := pinAt(c, "file", other, third)
 		p.Replication.Min = 1
 		r.sets.pin(p)
 		settle(2 * 24 * time.Hour)
 		r.wantPinned(c, "recursive "+r.PinName("file"))
+
 		// One of the two holders is enough to reach the minimum.
 		r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by == max(other, third) })
 		settle(24 * time.Hour)
@@ -236,16 +244,19 @@ func TestProtect(t *testing.T) {
 				tc.do(r, c)
 				r.start()
 				defer r.stop()
+
 				err := r.bringIn(context.Background(), c, r.PinName("file"), 9)
 				if (err == nil) != tc.ok || !tc.ok && pinset.KindOf(err) != tc.kind {
 					t.Errorf("Protect: %v (kind %v), want ok %v, kind %v", err, pinset.KindOf(err), tc.ok, tc.kind)
 				}
+
 				settle(4 * time.Hour)
 				r.node.Start()
 				want := tc.pin
 				if want == "recursive M" {
 					want = "recursive " + r.PinName("file")
 				}
+
 				r.wantPinned(c, want)
 				r.wantStatus(c, tc.at)
 			})
@@ -265,6 +276,7 @@ func TestAddedAndRemovedAtOnceIsUnpinned(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.sets.pin(pinAt(c, "file"))
 		r.sets.unpin(c, "")
 		settled()
@@ -289,6 +301,7 @@ func TestProtectAfterAWorkerHasSeenThePin(t *testing.T) {
 		if err := r.bringIn(t.Context(), c, r.PinName(""), 1024); err != nil {
 			t.Fatal(err)
 		}
+
 		settle(time.Second)
 		if l, s := r.wantStatus(c, pinset.StatusPinned), r.Stats(); l.External || s.Used != 1024 {
 			t.Errorf("%d bytes used, %+v: want a pin by pinfold", s.Used, l)

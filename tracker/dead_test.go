@@ -30,6 +30,7 @@ func (r *rig) goodTime(dead int, before time.Duration, sizes []uint64) time.Dura
 		}
 		return pinset.Progress{}, false
 	}
+
 	r.node = r.world.NodeWith(ipfsclienttest.Config{Speed: 1_000_000})
 	r.start()
 	defer r.stop()
@@ -40,6 +41,7 @@ func (r *rig) goodTime(dead int, before time.Duration, sizes []uint64) time.Dura
 	for i := range sizes {
 		good = append(good, pinAt(testCID(goodFrom+uint64(i)), "good"))
 	}
+
 	begin := time.Now()
 	r.sets.pin(good...)
 	for r.Stats().Assigned < uint64(len(sizes)) {
@@ -63,6 +65,7 @@ func TestDeadCIDsDelayGoodOnesByLessThanATenth(t *testing.T) {
 		for i := range sizes { // similar sizes, because otherwise the result depends on when the largest item is fetched
 			sizes[i] = uint64(most - rng.Int64N(most/10))
 		}
+
 		var alone, behind time.Duration
 		synctest.Test(t, func(t *testing.T) { alone = newRig(t).goodTime(0, before, sizes) })
 		synctest.Test(t, func(t *testing.T) { behind = newRig(t).goodTime(deadOnes, before, sizes) })

@@ -110,6 +110,7 @@ func decide(now time.Time, f facts) action {
 	if target == nothing && f.isOurs(f.incomplete) {
 		f.node, ours = f.incomplete, true // the item is no longer needed, so remove its incomplete pin
 	}
+
 	switch {
 	case target == nothing && !ours && e.Held() == nothing && now.Before(f.latePinDeadline):
 		kept := entry{Name: e.Name, V0: e.V0, Wrapped: e.Wrapped, Seen: e.Seen, Partial: e.UsedBytes()}
@@ -127,6 +128,7 @@ func decide(now time.Time, f facts) action {
 		e.Temporary = nothing // pinfold's temporary pin is gone, but a pin by the node's owner covers the assigned part
 		return useExternalPin(now, &f, at)
 	}
+
 	recordMissing(now, &f, target, ours)
 	if f.node.extent > nothing && !ours {
 		return refuse(now, &f, externalPinInTheWay)
@@ -162,11 +164,14 @@ func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time, deletion
 	if ours {
 		onNode = f.node.extent
 	}
+
 	damaged := f.isOurs(f.incomplete)
 	if damaged {
 		onNode = f.incomplete.extent // the node still has some blocks, and other members could need them
 	}
+
 	held, why := max(e.Held(), e.Temporary, onNode), garbage()
+
 	// The node's pin counts, too, because a crash can lose the record of a fetch together with the pin's delta.
 	// In another cluster, an incomplete pin is one that has too few copies so far.
 	if onNode > f.pinned && (!damaged || f.space.Cluster == "") {
@@ -177,6 +182,7 @@ func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time, deletion
 			return held, after(now, why.Wait), why
 		}
 	}
+
 	switch {
 	case held <= f.assigned.extent:
 		e.Covered, e.Temporary = 0, nothing
@@ -193,6 +199,7 @@ func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time, deletion
 	case f.pinCount > 0 && f.node.extent == nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
 		return f.assigned.extent, time.Time{}, why
 	}
+
 	at, why := judgeSurplus(now, f, why)
 	if !why.Allowed() {
 		return held, at, why
@@ -205,11 +212,13 @@ func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time, deletion
 // the part of the copy that no pin needs.
 func judgeSurplus(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time, deletion.Verdict) {
 	e := &f.entry
+
 	// Start the grace period, unless it is running. If it started in the future, the clock
 	// was wrong, so start it again.
 	if e.Covered == 0 || e.Covered > now.UnixMilli() {
 		e.Covered = now.UnixMilli()
 	}
+
 	othersHoldIt := f.pinned > f.assigned.extent
 	if best := deletion.Decide(f.periods.surplusFacts(now, e, f.possibleHolders)); othersHoldIt && !best.Allowed() {
 		e.Cut = best.Wait > 0 && f.isOurs(f.node) && f.assigned.extent == nothing
@@ -221,6 +230,7 @@ func judgeSurplus(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time
 	if f.pinCount == 0 {
 		return time.Time{}, unpinned
 	}
+
 	surplus := f.periods.surplusFacts(now, e, f.holders)
 	surplus.Confirmed, surplus.Changed = !f.unconfirmed, surplus.Changed && othersHoldIt
 	return time.Time{}, deletion.Decide(surplus)
@@ -237,6 +247,7 @@ func after(now time.Time, wait time.Duration) time.Time {
 func useOurPin(now time.Time, f *facts, target extent, at time.Time, why deletion.Verdict) action {
 	e := &f.entry
 	due := target == f.assigned.extent
+
 	// If the ledger does not know the end of a fetch, other members can still rely on the copy: the
 	// ledger was restored, or a crash has lost that record. So keep it, unless it is larger than expected.
 	unrecorded := due && e.Placed == nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.size)
@@ -253,15 +264,18 @@ func useOurPin(now time.Time, f *facts, target extent, at time.Time, why deletio
 	if e.Placed == nothing && !f.fetched && f.space.Cluster == "" { // the pin was there before this ledger entry
 		markOld(now, f.periods.uptime, e)
 	}
+
 	e.Placed, e.Name, e.External, e.ExternalName = f.node.extent, f.node.name, nothing, ""
 	clearFailure(e)
 	if target == f.assigned.extent && f.node.extent > target && !f.heldElsewhere && !f.sharedPin {
 		return unpinOurs(now, f, why) // only the root block is assigned, but the whole DAG is pinned
 	}
+
 	e.SetState(pinset.StatusPinned, now)
 	if target > f.assigned.extent {
 		return action{verb: actKeep, entry: *e, at: at}
 	}
+
 	e.Temporary = nothing
 	return action{verb: actNothing, entry: *e}
 }
@@ -300,6 +314,7 @@ func recordMissing(now time.Time, f *facts, target extent, ours bool) {
 	if target > f.assigned.extent {
 		e.Temporary = target
 	}
+
 	switch {
 	case e.Held() <= f.node.extent && e.Placed <= placed:
 	case e.Placed > placed && !e.Unpinning() && f.incomplete.extent == nothing:
@@ -309,12 +324,14 @@ func recordMissing(now time.Time, f *facts, target extent, ours bool) {
 		e.SetState(pinset.StatusQueued, now) // pinfold has unpinned the item, the node has lost blocks of it, or the node's owner has removed the pin that held it
 		e.Error = ""
 	}
+
 	if e.Placed > placed {
 		if !f.collected {
 			e.Partial = max(e.Partial, e.Size) // the data stays on the disk until the next garbage collection
 		}
 		e.Expected, e.Size = max(e.Expected, e.Size), 0
 	}
+
 	e.Placed, e.External, e.ExternalName = min(e.Placed, placed), external, ""
 	if external > nothing {
 		e.ExternalName = f.node.name
@@ -362,6 +379,7 @@ func fetchMissing(now time.Time, f *facts, target extent) action {
 		e.SetState(pinset.StatusQueued, now)
 		e.Error = ""
 	}
+
 	e.NoteClaim(f.assigned.size)
 	if why := f.space.Refusal(e.Need()); why != "" {
 		return refuse(now, f, why)
@@ -373,6 +391,7 @@ func fetchMissing(now time.Time, f *facts, target extent) action {
 		e.SetState(pinset.StatusQueued, now)
 		e.Error = ""
 	}
+
 	e.TrafficWait, e.Garbage = false, false
 	if e.Name == "" {
 		// Keep the name if the entry already has one. An earlier fetch can still succeed and
@@ -459,6 +478,7 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 		e.SetState(pinset.StatusPinError, now)
 		e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()
 	}
+
 	e.Attempts++
 	e.Error = clip(pinset.Message(f.err))
 	return e

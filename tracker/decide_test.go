@@ -100,10 +100,12 @@ func naive(now time.Time, f facts) verb {
 	if mine {
 		had = max(had, f.node.extent)
 	}
+
 	since := time.UnixMilli(e.Covered)
 	if e.Covered == 0 || f.assigned.extent >= max(e.Placed, e.External, e.Temporary) {
 		since = now
 	}
+
 	graceOver := !now.Before(since.Add(f.grace))
 	obliged := had > f.assigned.extent
 	if f.pinCount == 0 {
@@ -114,19 +116,23 @@ func naive(now time.Time, f facts) verb {
 	if (e.State == pinset.StatusUnpinQueued || e.State == pinset.StatusUnpinError) && !mine && f.assigned.temporary == nothing {
 		obliged = false
 	}
+
 	goal := f.assigned.extent
 	if obliged {
 		goal = had
 	}
+
 	need := max(e.Expected, f.assigned.size)
 	if e.Placed > f.node.extent || e.Placed > nothing && !mine {
 		need = max(need, e.Size)
 	}
+
 	asked := max(need, 1)
 	fits := f.space.Used <= f.space.Lent && asked <= f.space.Lent-f.space.Used
 	if f.space.Known {
 		fits = fits && f.space.Free >= f.space.Reserve && need <= f.space.Free-f.space.Reserve
 	}
+
 	switch {
 	case goal == nothing && mine && e.Exists() && !f.heldElsewhere:
 		return actUnpin
@@ -196,6 +202,7 @@ func TestDecideAgreesWithItsNaiveTwin(t *testing.T) {
 		}
 		safe(t, f, a)
 	}
+
 	for v := actNothing; v <= actRefuse; v++ {
 		if seen[v] < 1000 {
 			t.Errorf("%s came only %d times", v, seen[v])
@@ -261,6 +268,7 @@ func TestFailed(t *testing.T) {
 			t.Errorf("%s: %+v after %v; want %s, %d attempts, %v..%v", tc.name, e, wait, tc.state, tc.after, tc.least, tc.most)
 		}
 	}
+
 	if e := fetchFailed(testNow, k, entry{Attempts: 5, Partial: 7}, failure{err: errStalled, received: 8}); e.Attempts != 1 {
 		t.Errorf("%d attempts after a slow fetch, want 1", e.Attempts)
 	}

@@ -31,6 +31,7 @@ func newSmallDisk(t *testing.T, at, options string) *smallDisk {
 	if err := errors.Join(os.Rename(at, old), os.Mkdir(at, 0o700)); err != nil {
 		t.Fatal(err)
 	}
+
 	err := syscall.Mount("tmpfs", at, "tmpfs", 0, options)
 	if errors.Is(err, syscall.EPERM) {
 		t.Skip("needs the privilege to mount")
@@ -38,6 +39,7 @@ func newSmallDisk(t *testing.T, at, options string) *smallDisk {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = syscall.Unmount(at, syscall.MNT_DETACH) })
 	if err := os.CopyFS(at, os.DirFS(old)); err != nil {
 		t.Fatal(err)
@@ -77,6 +79,7 @@ func TestKuboThatCannotWriteSaysWhy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	k.client = client
 	k.deps = func(d *Deps) { d.Node = client }
 	k.start()
@@ -97,6 +100,7 @@ func TestKuboThatCannotWriteSaysWhy(t *testing.T) {
 			return nil
 		})
 	}
+
 	mended := func(c cid.Cid, what string) {
 		t.Helper()
 		if err := k.Recover(t.Context(), c); err != nil {
@@ -111,6 +115,7 @@ func TestKuboThatCannotWriteSaysWhy(t *testing.T) {
 			return nil
 		})
 	}
+
 	large := from.add(numbers(1 << 19))
 	broken(large, "ipfs-disk-full", pinset.ErrDiskFull.Error(), "free disk space")
 	disk.change(0, "size=64m")

@@ -35,6 +35,7 @@ func embeddedNodeIn(t *testing.T, dir string) *ipfsnode.Node {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		if err := n.Close(); err != nil {
 			t.Errorf("close: %v", err)
@@ -107,6 +108,7 @@ func TestAnEmbeddedNodeNeverHasAByteTooMuch(t *testing.T) {
 		size := 1000 + dice.IntN(1<<(10+dice.IntN(11)))
 		sizes, cids = append(sizes, size), append(cids, bringIn(t, source, rng, size, "x"))
 	}
+
 	id, err := source.Identity(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -114,6 +116,7 @@ func TestAnEmbeddedNodeNeverHasAByteTooMuch(t *testing.T) {
 	if err := l.embedded.Connect(t.Context(), id.Addresses...); err != nil {
 		t.Fatal(err)
 	}
+
 	l.start()
 	defer l.stop()
 	end := make(chan struct{})
@@ -131,6 +134,7 @@ func TestAnEmbeddedNodeNeverHasAByteTooMuch(t *testing.T) {
 			bringIn(t, l.embedded, rng, size, "mine")
 		}
 	}
+
 	at := func(s pinset.Status) uint64 { return l.Stats().Items[s] }
 	until(t, "each is pinned or refused", func() bool {
 		return at(pinset.StatusPinned)+at(pinset.StatusRefused) == uint64(len(cids)) && l.Stats().Fetching == 0
@@ -153,18 +157,21 @@ func TestRepairOfDamagedPinsStaysWithinQuota(t *testing.T) {
 	r.deps = func(d *Deps) { d.Node = node }
 	r.start()
 	defer r.stop()
+
 	rng := rand.NewChaCha8([32]byte{2})
 	for range 2 {
 		root := bringIn(t, node, rng, size, r.PinName("x"))
 		r.sets.pin(pinAt(root, "x"))
 		damageLastBlock(t, node, dir, root)
 	}
+
 	until(t, "both are pinned", func() bool { return r.Stats().Items[pinset.StatusPinned] == 2 })
 	for _, err := range node.Verify(t.Context()) {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := r.RecoverAll(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -187,6 +194,7 @@ func damageLastBlock(t *testing.T, n *ipfsnode.Node, dir string, root cid.Cid) {
 		}
 		last = b.Cid()
 	}
+
 	found, err := filepath.Glob(filepath.Join(dir, "blocks", "*", dshelp.MultihashToDsKey(last.Hash()).BaseNamespace()+".data"))
 	if err != nil || len(found) != 1 {
 		t.Fatalf("files of block %s: %v, %v", last, found, err)

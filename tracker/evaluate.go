@@ -74,6 +74,7 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 				return ctx.Err()
 			}
 		}
+
 		began := time.Now()
 		var err error
 		if all {
@@ -84,6 +85,7 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 		} else {
 			err = t.evaluateChanges(ctx, view, c)
 		}
+
 		t.setProblem(&t.problems.Pinset, err)
 		var rest time.Duration
 		if err != nil {
@@ -131,6 +133,7 @@ func (t *Tracker) evaluateChanges(ctx context.Context, view *allocation.View, c 
 		for i, c := range part {
 			cids[i] = pinset.V1(c)
 		}
+
 		slices.SortFunc(cids, pinset.CompareCIDs)
 		cids = slices.Compact(cids) // the changes can contain the same CID in version 0 and 1
 		items := make([]assignedItem, len(cids))
@@ -141,10 +144,12 @@ func (t *Tracker) evaluateChanges(ctx context.Context, view *allocation.View, c 
 			}
 			items[i] = assignedItem{k, w, pins}
 		}
+
 		if err := t.queueItems(ctx, view, began, items, true); err != nil {
 			return err
 		}
 	}
+
 	t.checkSizes(ctx, slices.Concat(c.CIDs, c.Sized))
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -153,6 +158,7 @@ func (t *Tracker) evaluateChanges(ctx context.Context, view *allocation.View, c 
 			j.Cached = nil // it contains the old size
 		}
 	}
+
 	t.evaluated.vector = c.Vector
 	t.version++
 	return nil
@@ -170,6 +176,7 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 		t.evaluated = now
 		t.version++
 	}
+
 	t.mu.Unlock()
 	var batch []assignedItem
 	policy := policyHash(view)
@@ -183,6 +190,7 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 		if heldAsAssigned(e, w, len(pins)) && (!e.Exists() || hasNoted(e, policy, pins)) {
 			return nil
 		}
+
 		unchanged := e.Exists() && e.Held() == nothing && planned(began, e, w, len(pins)) == e
 		if unchanged && t.updateWaiting(it, view, began) {
 			return nil
@@ -199,6 +207,7 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 	if err != nil {
 		return nil, err
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now.complete = true
@@ -229,6 +238,7 @@ func (t *Tracker) visitAll(ctx context.Context, visit func(k cid.Cid, pins []pin
 	defer stopPins()
 	nextEntry, stopEntries := iter.Pull2(t.ledger.All(ctx))
 	defer stopEntries()
+
 	g, err1, pinned := nextPins()
 	it, err2, known := nextEntry()
 	for pinned || known {
@@ -240,6 +250,7 @@ func (t *Tracker) visitAll(ctx context.Context, visit func(k cid.Cid, pins []pin
 		if pinned && known {
 			order = pinset.CompareCIDs(g.cid, it.CID)
 		}
+
 		usePins, useEntry := pinned && order <= 0, known && order >= 0
 		if usePins {
 			k, pins = g.cid, g.pins
@@ -280,6 +291,7 @@ func groupByCID(pins iter.Seq2[pinset.Pin, error]) iter.Seq2[cidPins, error] {
 			}
 			g.pins = append(g.pins, p)
 		}
+
 		if g.cid.Defined() {
 			yield(g, nil)
 		}

@@ -22,11 +22,13 @@ func TestExtraCopyBecomesRequired(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 20 {
 		p := pinAt(merkledag.NewRawNode(fmt.Append(nil, i)).Cid(), "x")
 		p.Replication = pinset.Replication{Min: 1, Max: 2}
 		r.sets.pin(p)
 	}
+
 	extra := func() int {
 		if _, err := tr.evaluateAll(t.Context(), false); err != nil {
 			t.Fatal(err)
@@ -36,6 +38,7 @@ func TestExtraCopyBecomesRequired(t *testing.T) {
 	if n := extra(); n == 0 || n == 20 {
 		t.Fatalf("%d of 20 copies are extra ones", n)
 	}
+
 	r.sets.setMembers(self)
 	if n := extra(); n != 0 {
 		t.Errorf("%d copies wait as extra ones, although this peer is the only member", n)
@@ -74,6 +77,7 @@ func TestChangedPinIsStillChecked(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		tr.scheduleCheck(pinset.V1(p.CID))
 		if err := tr.evaluateChanges(t.Context(), r.sets.View(), pinset.Changes{CIDs: []cid.Cid{p.CID}}); err != nil {
 			t.Fatal(err)
@@ -93,6 +97,7 @@ func TestCachedItemsAreDeleted(t *testing.T) {
 		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(time.Hour), ipfsclienttest.OpPin)})
 		r.start()
 		defer r.stop()
+
 		settle(time.Second)
 		r.sets.pin(pinAt(testCID(1), "x"), pinAt(testCID(2), "x"), pinAt(testCID(3), "x"))
 		settle(time.Second)
@@ -106,10 +111,12 @@ func TestCachedItemsAreDeleted(t *testing.T) {
 		if left := r.cached(); len(left) != 1 || left[0] != waiting[1] {
 			t.Errorf("after the size of %s has changed, %v are cached, want %s", waiting[0], left, waiting[1])
 		}
+
 		r.dropCached()
 		if len(r.cached()) != 1 {
 			t.Error("the item was deleted too early")
 		}
+
 		r.mu.Lock()
 		r.cachedSince = time.Now().Add(-cacheTime)
 		r.mu.Unlock()
@@ -128,6 +135,7 @@ func TestEvaluationUpdatesCachedItems(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, owner := range []string{"", "alice", "bob"} {
 		p := pinAt(testCID(1), "x")
 		p.Owner = owner
@@ -153,6 +161,7 @@ func TestRefusedItemsAreNotCached(t *testing.T) {
 		r.stop()
 		r.start() // evaluates all items again
 		defer r.stop()
+
 		settle(time.Second)
 		if s := r.Stats(); s.Postponed != 2 || len(r.cached()) > 0 {
 			t.Errorf("%d items are postponed, want 2; %v are cached", s.Postponed, r.cached())

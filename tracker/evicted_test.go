@@ -20,10 +20,12 @@ func TestEvictedMemberUnpinsWhatOthersHold(t *testing.T) {
 		r.ownerPins(testCID(4), pinset.Recursive, "mine")
 		r.start()
 		defer r.stop()
+
 		held, alone, thin, owned := testCID(1), testCID(2), testCID(3), testCID(4)
 		for _, c := range []cid.Cid{held, alone, thin, owned} {
 			r.sets.pin(pinAt(c, "x", self, other))
 		}
+
 		settle(time.Minute)
 		r.sets.mu.Lock()
 		r.sets.coveredEarlier = map[cid.Cid]bool{held: true, owned: true}

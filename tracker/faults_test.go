@@ -76,6 +76,7 @@ func script(r *rig, pause func()) {
 		}
 		pause()
 	}
+
 	r.sets.pin(pinAt(testCID(4), "added", other))
 	pause()
 	r.sets.unpin(testCID(2), "")
@@ -100,6 +101,7 @@ func audit(r *rig, t *testing.T) {
 			t.Errorf("%s: pinned as %q, want %q", name, got, want[name])
 		}
 	}
+
 	consistent(r, t)
 	if rep := r.Report(); !rep.Ready || len(rep.Missing) != 1 || rep.Items != 1 {
 		t.Errorf("report %+v, want 1 item held and 1 missing", rep)
@@ -124,6 +126,7 @@ func consistent(r *rig, t *testing.T) {
 			}
 		}
 	}
+
 	if s := r.Stats(); s.Used != used || s.Reserved != 0 || !maps.Equal(s.Items, counts) {
 		t.Errorf("account %+v; the ledger has %d bytes, items %v", s, used, counts)
 	}
@@ -186,6 +189,7 @@ func failAt(t *testing.T, b *injectedFault) (struck bool) {
 				settle(d)
 			}
 		}
+
 		r.start()
 		script(r, func() { life(10 * time.Second) })
 		for range 30 { // in small steps, so that a crashed process restarts soon
@@ -205,6 +209,7 @@ func TestPinThatReturnsDuringALedgerWriteKeepsItsCopy(t *testing.T) {
 			r.node = r.world.Node()
 			r.start()
 			defer func() { r.stop() }()
+
 			r.sets.pin(p)
 			settle(time.Minute)
 			var writes atomic.Int64
@@ -214,12 +219,14 @@ func TestPinThatReturnsDuringALedgerWriteKeepsItsCopy(t *testing.T) {
 				}
 				return nil
 			}
+
 			r.node.Break(ipfsclienttest.Faults{Before: func(_ context.Context, c ipfsclienttest.Call) error {
 				if c.Op == ipfsclienttest.OpUnpin && writes.Load() > n {
 					t.Errorf("the copy is deleted, although its pin has returned during write %d", n+1)
 				}
 				return nil
 			}})
+
 			r.sets.unpin(p.CID, "")
 			settle(time.Hour)
 			if isBack := writes.Load() > n; isBack != (r.pinned(p.CID) != "") {

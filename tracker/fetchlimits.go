@@ -28,6 +28,7 @@ func (t *Tracker) reserveImport(ctx context.Context, c *quota.Reservation, e ent
 	case <-ctx.Done():
 		return false
 	}
+
 	if t.usage.OverheadMatters(bytes) && t.refreshDisk(ctx) == nil {
 		t.usage.NoteStored(c, bytes)
 	}
@@ -79,6 +80,7 @@ func (t *Tracker) allowBlock(ctx context.Context, r *run, g *inspection, size ui
 	if !t.usage.Extend(&r.reservation, size) {
 		return false
 	}
+
 	first := r.allowed == 0
 	r.allowed = max(r.allowed, size)
 	if size <= g.stored.MaxPartial {
@@ -87,6 +89,7 @@ func (t *Tracker) allowBlock(ctx context.Context, r *run, g *inspection, size ui
 	if first && slices.ContainsFunc(g.pins, pinset.Pin.IsPart) { // its block can come from the index, although nobody has its data
 		return t.recordMaxPartial(ctx, g, size) == nil
 	}
+
 	// Record up to 8 MiB more in the ledger, so that not every block needs a write.
 	return t.recordMaxPartial(ctx, g, min(size+smallPartial, max(size, t.usage.Size(&r.reservation)))) == nil
 }

@@ -50,6 +50,7 @@ func (t *Tracker) checkGuests(lacksSpace bool) []health.Finding {
 	if len(names) == 0 {
 		return nil
 	}
+
 	f := health.Finding{
 		Code: "kept-for-guests", Severity: health.Info,
 		Title:  "this peer keeps copies that have moved to guests: " + strings.Join(names, ", "),

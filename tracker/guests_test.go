@@ -25,10 +25,12 @@ func TestCopyStaysUntilTheGuestIsConfirmed(t *testing.T) {
 		if w, err := r.PreviewLeave(t.Context()); err != nil || w.Needed.Copies != 1 || len(w.Guests) != 1 {
 			t.Errorf("%+v, %v, want to wait for the guest", w, err)
 		}
+
 		advises := func(f health.Finding) bool { return strings.Contains(f.Advice, "pinfold peers confirm "+string(third)) }
 		if !slices.ContainsFunc(r.Health(), advises) {
 			t.Errorf("health: %+v", r.Health())
 		}
+
 		r.sets.set(func() { r.sets.guests = nil })
 		settle(2 * time.Hour)
 		r.wantPinned(c, "")
@@ -58,6 +60,7 @@ func TestCopyStaysWhileOnlyNewcomersAndTheirAdminHaveIt(t *testing.T) {
 					r.wantPinned(c, "")
 					return
 				}
+
 				r.wantStatus(c, pinset.StatusPinned)
 				if spare, _, err := r.findSpare(t.Context(), 1); len(spare) > 0 || err != nil {
 					t.Errorf("%d copies could make room, %v", len(spare), err)
@@ -68,6 +71,7 @@ func TestCopyStaysWhileOnlyNewcomersAndTheirAdminHaveIt(t *testing.T) {
 				if !slices.ContainsFunc(r.Health(), func(f health.Finding) bool { return f.Code == "kept-for-newcomers" }) {
 					t.Errorf("health: %+v", r.Health())
 				}
+
 				settle(8 * time.Hour)
 				r.wantPinned(c, "")
 			})

@@ -48,11 +48,13 @@ func (t *Tracker) Health() (out []health.Finding) {
 	if s.Items[pinset.StatusPinError]+s.Items[pinset.StatusUnpinError] == 0 {
 		p.Storage.Set(nil) // no job has failed, so the node can write again
 	}
+
 	add := func(found bool, f health.Finding) {
 		if found {
 			out = append(out, f)
 		}
 	}
+
 	addProblem := func(p problem, f health.Finding) {
 		if p.Present() {
 			f.Since, f.Detail = p.Since, p.Err.Error()
@@ -62,6 +64,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 			out = append(out, f)
 		}
 	}
+
 	addProblem(p.Node, health.Finding{Code: "ipfs-offline", Severity: health.Error,
 		Title: "the IPFS node does not work; pinning is paused", Advice: "start the IPFS node; pinfold continues by itself"})
 	if errors.Is(p.Identity.Err, pinset.ErrDiskAway) {
@@ -77,10 +80,12 @@ func (t *Tracker) Health() (out []health.Finding) {
 		addProblem(p.Storage, f)
 		addProblem(p.Disk, health.Finding{Code: "disk-unknown", Severity: health.Warning, Title: "the IPFS node does not report its free disk space"})
 	}
+
 	space := pinset.FormatSize(free) + " are free"
 	if reserve > 0 {
 		space += ", but " + pinset.FormatSize(reserve) + " must stay free"
 	}
+
 	add(belowReserve && !p.Storage.Present(), health.Finding{Code: "disk-reserve", Severity: health.Error,
 		Title:  "the disk of the IPFS node is nearly full; nothing new is fetched",
 		Detail: space,
@@ -98,6 +103,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 			Title: fmt.Sprintf("this peer has no space for %d extra copies; other members make the minimum", refused)})
 		refused = 0
 	}
+
 	add(refused > 0, health.Finding{Code: "refused", Severity: health.Warning,
 		Title: fmt.Sprintf("this peer cannot hold %d of its pins now", refused), Advice: "see the reasons: pinfold status --filter refused"})
 	add(s.Used > s.Lent+s.Lent/100, health.Finding{Code: "quota-exceeded", Severity: health.Warning,
@@ -110,6 +116,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 	if s.RequestedCut > 0 {
 		request += ", including copies of data that will then have only one"
 	}
+
 	add(s.Requested.Copies > 0, health.Finding{Code: pinset.TrashRequestCode, Severity: health.Warning,
 		Title:  request,
 		Detail: fmt.Sprintf("if you do nothing, your peer keeps this data until it has run for %s since the removal (tracker.keep)", pinset.FormatDuration(t.cfg.Keep)),
@@ -123,6 +130,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 	if !use.Until.IsZero() {
 		f.Title += " until " + use.Until.Local().Format("2006-01-02 15:04")
 	}
+
 	add(use.TodayLimit > 0 && use.Today >= use.TodayLimit || use.MonthLimit > 0 && use.Month >= use.MonthLimit, f)
 	lacksSpace := refused > 0 || s.Used > s.Lent
 	return slices.Concat(out, t.checkGuests(lacksSpace), t.checkNewcomers(lacksSpace))

@@ -22,6 +22,7 @@ func (t *Tracker) checkIdentity(ctx context.Context) error {
 		t.setProblem(&t.problems.Identity, err)
 		return nil
 	}
+
 	call, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	id, err := t.deps.Node.Identity(call)
@@ -31,17 +32,20 @@ func (t *Tracker) checkIdentity(ctx context.Context) error {
 		}
 		return nil // the node does not allow the request, so its identity cannot be checked
 	}
+
 	now := id.Peer.String()
 	known, err := t.deps.Ledger.Get(ctx, nodeKey)
 	if err != nil && !errors.Is(err, ds.ErrNotFound) {
 		return err
 	}
+
 	wrong := len(known) > 0 && string(known) != now && t.cfg.NodeID != now
 	if wrong {
 		if wrong, err = t.hasItems(ctx); err != nil {
 			return err
 		}
 	}
+
 	switch {
 	case wrong:
 		t.setProblem(&t.problems.Identity, pinset.Errorf(pinset.KindConflict, "the pins are on the IPFS node %s, but %s is running", known, now).
@@ -56,6 +60,7 @@ func (t *Tracker) checkIdentity(ctx context.Context) error {
 			return err
 		}
 	}
+
 	t.setProblem(&t.problems.Identity, nil)
 	wait.Signal(t.dispatchNow)
 	return nil

@@ -20,6 +20,7 @@ func TestNothingIsFetchedOntoAnotherNode(t *testing.T) {
 			r.cfg.SweepInterval = time.Minute
 			r.start()
 			defer func() { r.stop() }()
+
 			old, next, removed := pinAt(testCID(1), "x"), pinAt(testCID(2), "x"), pinAt(testCID(3), "x")
 			r.sets.pin(old, removed)
 			settle(time.Minute)
@@ -43,12 +44,14 @@ func TestNothingIsFetchedOntoAnotherNode(t *testing.T) {
 			if h := r.Health(); len(h) == 0 || h[0].Code != "wrong-ipfs-node" {
 				t.Errorf("health %+v", h)
 			}
+
 			r.stop()
 			if confirm {
 				r.cfg.NodeID = other.ID().String()
 			} else {
 				r.node = right
 			}
+
 			r.start()
 			settle(2 * time.Hour)
 			r.wantStatus(old.CID, pinset.StatusPinned)
@@ -73,6 +76,7 @@ func TestUnpinAfterNodeWasReplaced(t *testing.T) {
 		r.deps = func(d *Deps) { node.Node, d.Node = d.Node, node }
 		r.start()
 		defer func() { r.stop() }()
+
 		p := pinAt(testCID(1), "x")
 		r.sets.pin(p)
 		settle(time.Minute)

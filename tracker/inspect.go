@@ -65,6 +65,7 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 	if g.fetched && t.usage.OverheadMatters(g.entry.Size) && t.refreshDisk(ctx) == nil {
 		t.usage.NoteStored(&r.reservation, g.entry.Size)
 	}
+
 	t.askDisk(ctx)
 	if time.Since(g.now) > answerTime { // the requests took long, so look again for changes of the pins and the members
 		g.view = t.deps.Views.View()
@@ -72,6 +73,7 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 			return err
 		}
 	}
+
 	t.findBase(ctx, g)
 	t.findStored(ctx, r, g)
 	g.now, g.periods = time.Now(), t.periods()
@@ -94,6 +96,7 @@ func (t *Tracker) askPins(ctx context.Context, r *run, g *inspection) (err error
 	} else if err := t.askState(ctx, g); err != nil {
 		return err
 	}
+
 	t.notePins(ctx, &g.entry, g.view, g.pins)
 	if r.givingUp != nil && r.givingUp.isValid(g) {
 		g.holders, g.possibleHolders = r.givingUp.holders, r.givingUp.holders
@@ -101,6 +104,7 @@ func (t *Tracker) askPins(ctx context.Context, r *run, g *inspection) (err error
 		g.pinCount, g.pinned, g.covered, g.unconfirmed, g.grace = len(g.pins), pinnedExtent(g.pins), true, false, 0
 		return nil
 	}
+
 	g.pinCount, g.pinned, g.grace = len(g.pins), pinnedExtent(g.pins), t.cfg.GracePeriod()
 	t.setPinCount(r, g.entry, g.pinCount)
 	g.entry.Temporary = max(g.entry.Temporary, g.assigned.temporary)
@@ -152,6 +156,7 @@ func (t *Tracker) askNode(ctx context.Context, g *inspection) error {
 			return fmt.Errorf("%w: %w", errNodeOffline, why)
 		}
 	}
+
 	t.nodeOnline()
 	return nil
 }
@@ -166,6 +171,7 @@ func (t *Tracker) checkFormerClusters(ctx context.Context, g *inspection) error 
 	if !t.prefix.Matches(name) {
 		return nil
 	}
+
 	others, err := t.ledger.Others(ctx, g.cid)
 	for _, o := range others {
 		g.sharedPin = g.sharedPin || o.Name == name
@@ -182,11 +188,13 @@ func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+
 	err := t.findData(ctx, g.pinnedCID())
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 		g.entry.Partial, g.entry.MaxPartial, g.collected = 0, 0, true
 		return
 	}
+
 	// Other items, such as the parts of a split pin, can have saved the root block from the
 	// collection. Counting takes time, so it is done only while space is short.
 	if err == nil && g.entry.State == pinset.StatusRefused && g.entry.Placed == nothing && g.cid.Type() != cid.Raw {
@@ -203,6 +211,7 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 	if !g.isOurs(g.node) || g.node.extent < g.assigned.extent || e.Placed == g.node.extent && e.Size > 0 {
 		return
 	}
+
 	t.setConfirmed(r, true)
 	c := g.pinnedCID()
 	size, err := t.sizeOf(ctx, r, g, c)
@@ -255,6 +264,7 @@ func (t *Tracker) findStored(ctx context.Context, r *run, g *inspection) {
 	if e.Placed >= g.assigned.extent || pinned && !g.isOurs(g.node) || !t.usage.Space(&r.reservation, g.stored.UsedBytes()).Over(need) {
 		return
 	}
+
 	size := e.Size // if pinfold has already pinned the item, its size was measured before
 	if !pinned {
 		if e.Partial > smallPartial && !r.suspect {

@@ -48,6 +48,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 		j.Refused = failed && max(e.Assigned, e.Temporary) > nothing
 		j.Temporary = o.assigned.temporary > nothing && e.Assigned == nothing && e.Temporary > nothing && e.Held() >= e.Temporary
 	})
+
 	j.Owner, j.Priority, j.Need, j.Lacks = o.assigned.owner, o.assigned.priority, e.Need(), queue.Nothing
 	j.Extra = o.assigned.spare
 	if e.TrafficWait {
@@ -55,6 +56,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 	} else if e.State == pinset.StatusRefused {
 		j.Lacks = queue.Space
 	}
+
 	var due time.Time
 	var done bool
 	j.Lane, due, done = nextStep(o)
@@ -67,6 +69,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 	default:
 		t.queue.Schedule(j, time.Now(), due)
 	}
+
 	if !o.quiet {
 		t.subscribers.notify(j.CID)
 	}

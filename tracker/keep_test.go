@@ -26,6 +26,7 @@ func keepRig(t *testing.T, change func(*rig)) (*rig, pinset.Pin) {
 	if change != nil {
 		change(r)
 	}
+
 	r.start()
 	t.Cleanup(func() { r.stop() })
 	p := pinAt(testCID(1), "x", self, other)
@@ -79,10 +80,12 @@ func TestExpiryCountsOnlyIfItsTimeHasPassedHere(t *testing.T) {
 				if jump {
 					r.stop()
 				}
+
 				settle(3 * oneDay)
 				if jump {
 					r.start()
 				}
+
 				r.sets.unpin(p.CID, "")
 				settle(time.Hour)
 				r.wantKept("after the expiry", p.CID, jump)
@@ -101,6 +104,7 @@ func TestAdminOnlyAsksToEmptyTheTrash(t *testing.T) {
 		if done := r.empty(pinset.AdminRequests); done.Waiting.Copies != 1 || done.Freed.Copies != 0 || r.Stats().Requested.Copies != 1 {
 			t.Errorf("%+v, %+v", done, r.Stats())
 		}
+
 		r.wantKept("an admin has asked", p.CID, true)
 
 		r.sets.pin(p)
@@ -149,6 +153,7 @@ func TestMissingPinIsNotARemovedPin(t *testing.T) {
 				if list, err := r.Unlisted(t.Context()); err != nil || len(list) != 1 || list[0].Name != "x" || list[0].Size != 1024 {
 					t.Errorf("%+v, %v", list, err)
 				}
+
 				r.wantKept("without its pin", p.CID, true)
 				tc.then(r, p, lost)
 				settle(3 * oneDay)
@@ -219,12 +224,14 @@ func TestChangeThatLeavesOneHolderGoesThroughTheTrash(t *testing.T) {
 				for r.sets.View().Holds(self, allocation.ItemOf(p, 0)) || r.sets.View().Allocate(allocation.ItemOf(p, 0)).Holders[0] != other {
 					p.Salt++
 				}
+
 				r.sets.pin(p)
 				settle(46 * time.Hour)
 				r.wantKept("before the end of tracker.keep", p.CID, tc.kept)
 				if inTrash := r.Stats().Trash.Copies == 1; inTrash != (tc.holders == 1) {
 					t.Errorf("%+v", r.Stats())
 				}
+
 				settle(4 * time.Hour)
 				r.wantKept("afterwards", p.CID, false)
 			})
@@ -268,12 +275,14 @@ func TestLowerPolicyFreesNoSpaceAtOnce(t *testing.T) {
 					r.sets.setCopies(2, 2)
 					r.cfg.Lent = func() uint64 { return 2500 }
 				})
+
 				r.sets.cover(func(_ pinset.Pin, id peer.ID) bool { return id != self })
 				first := allocation.NewView(r.sets.View().Members(), allocation.Policy{Replication: pinset.Replication{Min: 1, Max: most}})
 				p := pinAt(testCID(2), "x")
 				for n := uint64(3); first.Allocate(allocation.ItemOf(p, 0)).Holders[0] == self; n++ {
 					p.CID = testCID(n)
 				}
+
 				r.sets.pin(p)
 				settle(time.Minute)
 				r.sets.setCopies(1, most)
@@ -380,6 +389,7 @@ func TestFoundDataIsNotYoung(t *testing.T) {
 				if stray {
 					r.ownerPins(p.CID, pinset.Recursive, r.PinName(p.Name))
 				}
+
 				r.sets.pin(p)
 				settle(time.Minute)
 				if !stray { // a worker has been faster
@@ -387,10 +397,12 @@ func TestFoundDataIsNotYoung(t *testing.T) {
 						t.Fatal(held, err)
 					}
 				}
+
 				r.sets.unpin(p.CID, "")
 				if err := r.Removed(t.Context(), p.CID, other); err != nil {
 					t.Fatal(err)
 				}
+
 				settle(time.Hour)
 				r.wantKept("after its removal", p.CID, true)
 			})

@@ -109,6 +109,7 @@ func TestKuboKilledAndBack(t *testing.T) {
 	if err := os.Remove(strings.TrimPrefix(k.kubo.API, "/unix")); err != nil { // Kubo leaves its socket behind when it is killed
 		t.Fatal(err)
 	}
+
 	k.kubo.Start()
 	k.awaitStatus(c, "caught up", pinset.StatusPinned)
 	k.awaitPinned(c, "caught up", "recursive "+k.PinName("x"))
@@ -136,6 +137,7 @@ func TestKuboStaysBelowQuota(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	used := func() uint64 {
 		stat, err := at.RepoStat(context.Background())
 		if err != nil {
@@ -143,11 +145,13 @@ func TestKuboStaysBelowQuota(t *testing.T) {
 		}
 		return stat.Used
 	}
+
 	base := used()
 	for i := range files {
 		c := addNoise(t, source, fmt.Sprint("file ", i), 1<<20+i*977)
 		r.sets.pin(pinAt(c, fmt.Sprint(i)))
 	}
+
 	r.start()
 	defer r.stop()
 	const own, step = 10, 300_000
@@ -160,6 +164,7 @@ func TestKuboStaysBelowQuota(t *testing.T) {
 			addNoise(t, home, fmt.Sprint("own ", i), step)
 		}
 	}()
+
 	var most uint64
 	held := func() uint64 { return r.Stats().Used }
 	kubotest.Eventually(t, kuboTime, "the room is used as far as blocks fit", func() error {
@@ -168,11 +173,13 @@ func TestKuboStaysBelowQuota(t *testing.T) {
 		if now-base > lent+mine.Load() {
 			t.Fatalf("%d bytes came, %d are lent and %d the owner's", now-base, lent, mine.Load())
 		}
+
 		select {
 		case <-added:
 		default:
 			return errors.New("the owner still adds")
 		}
+
 		if n := held(); n > lent || n < lent-pinset.MaxBlock-1_200_000 { // the space left is too small for the next file or for a root block of maximum size
 			return fmt.Errorf("%d of %d bytes", n, lent)
 		}
@@ -213,6 +220,7 @@ func TestKuboLeaving(t *testing.T) {
 	for _, c := range []cid.Cid{held, alone, mine} {
 		k.awaitStatus(c, "pinned", pinset.StatusPinned)
 	}
+
 	k.stop()
 	k.sets.setMembers(other)
 	k.sets.coveredEarlier = map[cid.Cid]bool{held: true, mine: true}
@@ -221,6 +229,7 @@ func TestKuboLeaving(t *testing.T) {
 	if err != nil || w.Needed.Copies != 1 {
 		t.Errorf("%+v, %v", w, err)
 	}
+
 	for c, want := range map[cid.Cid]string{held: "", alone: "recursive " + k.PinName("ours"), mine: "recursive mine"} {
 		if got := k.pinned(c); got != want {
 			t.Errorf("%s is %q, want %q", c, got, want)
@@ -245,6 +254,7 @@ func TestKuboKeepsItsLimitForUnpinnedData(t *testing.T) {
 		}
 		return stat.Used
 	}
+
 	base := onDisk()
 	refused := func(what string, try func(i int) error) {
 		t.Helper()
@@ -255,6 +265,7 @@ func TestKuboKeepsItsLimitForUnpinnedData(t *testing.T) {
 				t.Fatalf("%s: %v", what, err)
 			}
 		}
+
 		if got := onDisk() - base; !failed || got > lent+size+unwritten || k.Stats().Used < lent/2 {
 			t.Errorf("%s: %d bytes on the disk, %d lent, refused %v, %+v", what, got, lent, failed, k.Stats())
 		}
@@ -266,6 +277,7 @@ func TestKuboKeepsItsLimitForUnpinnedData(t *testing.T) {
 			return nil
 		})
 	}
+
 	refused("add, and remove at once", func(i int) error {
 		for a, err := range k.client.Add(t.Context(), noiseDir(fmt.Sprint("pinned ", i), size), pinset.AddOptions{CIDVersion: 1}, k.PinName("x")) {
 			if err != nil {
@@ -279,6 +291,7 @@ func TestKuboKeepsItsLimitForUnpinnedData(t *testing.T) {
 		}
 		return nil
 	})
+
 	refused("add without a pin", func(i int) error {
 		for _, err := range k.client.Add(t.Context(), noiseDir(fmt.Sprint("unpinned ", i), size), pinset.AddOptions{CIDVersion: 1}, "") {
 			if err != nil {
@@ -287,6 +300,7 @@ func TestKuboKeepsItsLimitForUnpinnedData(t *testing.T) {
 		}
 		return nil
 	})
+
 	refused("one large file", func(i int) error {
 		for _, err := range k.client.Add(t.Context(), noiseDir(fmt.Sprint("large ", i), 5*lent), pinset.AddOptions{CIDVersion: 1}, k.PinName("x")) {
 			if err != nil {
@@ -309,6 +323,7 @@ func TestTwoDaemonsShareOneKubo(t *testing.T) {
 	b.deps = a.deps
 	b.start()
 	defer b.stop()
+
 	hasData := func(c cid.Cid) bool {
 		for _, err := range a.client.GC(t.Context()) {
 			if err != nil {
@@ -318,6 +333,7 @@ func TestTwoDaemonsShareOneKubo(t *testing.T) {
 		_, err := a.client.DAGSize(t.Context(), c, pinset.Direct)
 		return err == nil
 	}
+
 	for _, mode := range []pinset.Mode{pinset.Recursive, pinset.Direct} {
 		p := pinAt(a.add("shared "+mode.String()), "x")
 		p.Mode = mode
@@ -330,6 +346,7 @@ func TestTwoDaemonsShareOneKubo(t *testing.T) {
 		if kept, err := b.Kept(t.Context(), []cid.Cid{p.CID}); !hasData(p.CID) || err != nil || len(kept) != 1 || kept[0].Mode != mode {
 			t.Fatalf("%s: the second daemon has lost its data, or confirms %+v, %v", mode, kept, err)
 		}
+
 		b.sets.unpin(p.CID, "")
 		b.awaitStatus(p.CID, "the second daemon unpins", pinset.StatusUnpinned)
 		if hasData(p.CID) {

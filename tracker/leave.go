@@ -26,6 +26,7 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 	if !t.deps.Holders.MayAsk() {
 		how = trustReports
 	}
+
 	err := t.visitForLeave(ctx, how, true, &w, func(it item, why deletion.Verdict) error { return t.addToLeaveResult(ctx, it, why.Allowed(), &w) })
 	if err != nil {
 		return w, pinset.Wrap(pinset.KindOf(err), err, "list the pins of this cluster")
@@ -52,6 +53,7 @@ func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult
 	if err = t.checkIdentity(ctx); err == nil {
 		err = t.wrongNode()
 	}
+
 	how := storedAnswers
 	if evicted {
 		how = trustReports
@@ -59,6 +61,7 @@ func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult
 	if err == nil {
 		err = t.visitForLeave(ctx, how, t.leavesByChoice.Load(), &w, func(it item, why deletion.Verdict) error { return t.leaveItem(ctx, it, why, &w) })
 	}
+
 	err = errors.Join(err, t.ledger.Flush(context.WithoutCancel(ctx)))
 	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this peer has left")
 }
@@ -85,6 +88,7 @@ func (t *Tracker) leaveItem(ctx context.Context, it item, why deletion.Verdict, 
 	if err != nil || !goes && it.Entry.Placed > nothing {
 		return err
 	}
+
 	f := facts{entry: it.Entry, keepsUnpinned: t.cfg.KeepsUnpinned}
 	c := it.Entry.PinnedCID(it.CID)
 	pin, err := t.findPin(ctx, it.CID, it.Entry)
@@ -93,6 +97,7 @@ func (t *Tracker) leaveItem(ctx context.Context, it item, why deletion.Verdict, 
 	} else if pinset.KindOf(err) != pinset.KindNotFound {
 		return err
 	}
+
 	to := leftover(time.Now(), &f)
 	if t.prefix.Matches(pin.Name) && pin.Name == it.Entry.Name {
 		claimed, err := isKeptForFormerCluster(t.ledger.Others(ctx, it.CID))
@@ -170,10 +175,12 @@ func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool,
 				return err
 			}
 		}
+
 		got, err := t.collectConfirmations(ctx, required, how == askHolders)
 		if err != nil {
 			return err
 		}
+
 		for _, it := range batch {
 			list := required[it.CID]
 			ownerDecides := how == trustReports && consent
@@ -181,6 +188,7 @@ func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool,
 			if !goes && it.Entry.Placed > nothing {
 				t.addAwaited(ctx, list, got[it.CID], w)
 			}
+
 			holders := countHolders(view, pinsOf(list), list, func(r *requirement, id peer.ID) bool { return t.confirms(ctx, r, id, got[it.CID]) })
 			why, err := t.leaveVerdict(ctx, it, goes, holders, consent)
 			if err == nil {
@@ -208,12 +216,14 @@ func (t *Tracker) leaveVerdict(ctx context.Context, it item, confirmed bool, hol
 	if err != nil {
 		return deletion.Verdict{}, err
 	}
+
 	e, now := &it.Entry, time.Now()
 	t.notePins(ctx, e, t.deps.Views.View(), pins)
 	f := t.periods().surplusFacts(now, e, holders)
 	if confirmed && isRemoved(e, pins) {
 		f = t.periods().removalFacts(now, e)
 	}
+
 	f.Consent = f.Consent || consent && !e.Unlisted
 	f.Confirmed = confirmed
 	return deletion.Decide(f), nil
@@ -228,10 +238,12 @@ func (t *Tracker) requiredForLeave(ctx context.Context, view *allocation.View, i
 	if !t.hasPinset() {
 		return impossible, nil // this peer may not have received all pins of the item yet
 	}
+
 	pins, err := t.deps.State.PinsOf(ctx, it.CID)
 	if err != nil {
 		return nil, err
 	}
+
 	required, possible, err := t.requirementsOf(ctx, view, &facts{entry: it.Entry, ownerLeaves: true}, pins)
 	if !possible {
 		return impossible, err
@@ -265,6 +277,7 @@ func inBatches(items iter.Seq2[item, error], size int) iter.Seq2[[]item, error] 
 				batch = batch[:0]
 			}
 		}
+
 		if len(batch) > 0 {
 			yield(batch, nil)
 		}

@@ -38,6 +38,7 @@ func newLeaveHome(t *testing.T) *leaveTest {
 		r.sets.pin(pinAt(c, "ours", self, other))
 		return c
 	}
+
 	r.ownerPins(testCID(0), pinset.Recursive, "mine") // not pinned in any cluster
 	h.want[testCID(0)] = "recursive mine"
 	r.ownerPins(testCID(1), pinset.Recursive, "mine") // the cluster relies on the owner's pin
@@ -109,10 +110,12 @@ func TestLeavingUnpinsWhatOthersHold(t *testing.T) {
 		if diff := cmp.Diff(want, w); err != nil || diff != "" {
 			t.Errorf("%v\n%s", err, diff)
 		}
+
 		h.check(t, "left")
 		if _, err := h.leave(); err != nil { // calling it again does nothing
 			t.Error(err)
 		}
+
 		h.check(t, "left twice")
 		h.stays.start()
 		defer h.stays.stop()
@@ -133,6 +136,7 @@ func TestUnpinnedDataCountsAfterLeaving(t *testing.T) {
 		r.cfg.Lent = func() uint64 { return 200 * mb }
 		r.start()
 		defer func() { r.stop() }()
+
 		before, after := testCID(1), testCID(2)
 		r.sets.pin(pinAt(before, "x"), pinAt(after, "x"))
 		settle(time.Minute)
@@ -143,6 +147,7 @@ func TestUnpinnedDataCountsAfterLeaving(t *testing.T) {
 		if _, err := r.Leave(t.Context(), false); err != nil {
 			t.Fatal(err)
 		}
+
 		r.cfg.Cluster = "next"
 		r.start()
 		settle(2 * time.Minute)
@@ -152,6 +157,7 @@ func TestUnpinnedDataCountsAfterLeaving(t *testing.T) {
 		if err := r.collectGarbage(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		settle(2 * time.Minute)
 		if s := r.Stats(); s.Used != 0 {
 			t.Errorf("after a garbage collection: %+v", s)
@@ -171,6 +177,7 @@ func TestLeavingKeepsIncompletePinInLedger(t *testing.T) {
 		if _, err := h.leave(); err != nil {
 			t.Fatal(err)
 		}
+
 		h.checkPins(t, "left")
 		kept := 0
 		for it, err := range h.entries() {
@@ -179,6 +186,7 @@ func TestLeavingKeepsIncompletePinInLedger(t *testing.T) {
 				t.Errorf("the ledger has %s %+v, %v", it.CID, it.Entry, err)
 			}
 		}
+
 		if kept != 1 {
 			t.Errorf("the ledger has %d entries, want that of the incomplete pin", kept)
 		}
@@ -229,11 +237,13 @@ func TestPreviewLeaveMatchesLeave(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		before := h.pins()
 		w, err := tr.PreviewLeave(context.Background())
 		if diff := cmp.Diff(before, h.pins()); err != nil || diff != "" {
 			t.Errorf("%v\n%s", err, diff)
 		}
+
 		h.left.sets.setMembers(other)
 		done, err := h.leave()
 		done.Examples, done.NodeError = w.Examples, w.NodeError
@@ -243,6 +253,7 @@ func TestPreviewLeaveMatchesLeave(t *testing.T) {
 		if diff := cmp.Diff(done, w); diff != "" || w.NodeError != "" {
 			t.Errorf("(-done +foretold)\n%s", diff)
 		}
+
 		h.left.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Fail(pinset.Errorf(pinset.KindUnavailable, "away")), ipfsclienttest.OpPinOf)})
 		if w, err = tr.PreviewLeave(context.Background()); err != nil || w.NodeError == "" {
 			t.Errorf("the node is away: %+v, %v", w, err)
@@ -298,10 +309,12 @@ func (h *leaveTest) change(t *testing.T, how func(*entry)) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	e, err := l.Get(t.Context(), pinset.V1(testCID(3)))
 	if err != nil || e.Placed != wholeDAG {
 		t.Fatalf("%+v, %v", e, err)
 	}
+
 	how(&e)
 	if err := l.Put(t.Context(), change{CID: pinset.V1(testCID(3)), New: e}); err != nil {
 		t.Fatal(err)
@@ -332,6 +345,7 @@ func TestLeavingIsResumedAfterACrash(t *testing.T) {
 				if _, err := h.leave(); struck && err == nil {
 					t.Errorf("write %d failed and nobody noticed", n)
 				}
+
 				h.left.store = disk.crash()
 				if _, err := h.leave(); err != nil {
 					t.Error(err)
@@ -359,6 +373,7 @@ func TestPinOnAllMembersDoesNotPreventLeaving(t *testing.T) {
 				r := newRig(t, append(others, self)...)
 				r.start()
 				defer r.stop()
+
 				p := pinAt(testCID(1), "ours")
 				p.Replication = pinset.Replication{Min: pinset.Everywhere, Max: pinset.Everywhere}
 				r.sets.pin(p)

@@ -43,6 +43,7 @@ func TestUnpinQueuedIsNotReportedAsPinned(t *testing.T) {
 					let = let || call.Op == ipfsclienttest.OpUnpin
 					return nil
 				}})
+
 				r.sets.unpin(c, "")
 				settle(time.Minute)
 				if !looked || let != tc.let {
@@ -51,6 +52,7 @@ func TestUnpinQueuedIsNotReportedAsPinned(t *testing.T) {
 				if before == pinset.StatusPinned {
 					t.Errorf("its status was %s, and then it was let go", before)
 				}
+
 				r.node.Break(ipfsclienttest.Faults{})
 				r.wantStatus(c, pinset.StatusPinned)
 				r.wantPinned(c, mode.String()+" "+r.PinName("first"))

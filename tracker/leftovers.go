@@ -40,6 +40,7 @@ func (t *Tracker) findData(ctx context.Context, k cid.Cid) error {
 	if !isPart {
 		return nil
 	}
+
 	for _, l := range links {
 		if _, err := t.deps.Node.DAGSize(ctx, l.Cid, pinset.Direct); pinset.KindOf(err) != pinset.KindNotFound || err == nil {
 			return err
@@ -58,24 +59,29 @@ func (t *Tracker) storedBytes(ctx context.Context, root cid.Cid, limit uint64) (
 		if !seen.Visit(k) {
 			continue
 		}
+
 		size, err := t.deps.Node.DAGSize(ctx, k, pinset.Direct)
 		if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 			continue
 		} else if err != nil {
 			return 0, err
 		}
+
 		bytes += size.Bytes
 		if k.Type() == cid.Raw {
 			continue
 		}
+
 		block, err := t.deps.Node.LocalBlock(ctx, k)
 		if err != nil {
 			return 0, err
 		}
+
 		node, err := unixfs.DecodeNode(k, block)
 		if err != nil {
 			return 0, err
 		}
+
 		for _, l := range node.Links() {
 			todo = append(todo, l.Cid)
 		}
@@ -98,6 +104,7 @@ func (t *Tracker) forgetLeftovers(ctx context.Context, before time.Time) error {
 		if !it.Entry.HasGarbage() {
 			continue
 		}
+
 		gone, err := t.isGone(ctx, it)
 		if it.Entry.IsLeftover() && (gone || it.Entry.Since < before.UnixMilli()) {
 			err = t.forgetLeftover(ctx, it.CID)
@@ -116,12 +123,14 @@ func (t *Tracker) forgetLeftover(ctx context.Context, k cid.Cid) error {
 	if err != nil {
 		return err
 	}
+
 	e, err := t.ledger.Get(ctx, k)
 	if err == nil && e.IsLeftover() {
 		c := change{CID: k, Old: e}
 		err = t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
 		e = entry{}
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err != nil || e.Exists() {
@@ -198,6 +207,7 @@ func (u *Upload) Read(p []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	n, err := u.data.Read(p)
 	u.read += uint64(n)
 	u.t.uploading.Add(uint64(n))
@@ -230,6 +240,7 @@ func (u *Upload) start() error {
 	if u.ctx.Value(markerUpload{}) == nil && held+fetches+uploading > u.t.cfg.Lent()+uploadStep { // check small uploads, too, because there can be many of them
 		return u.refused()
 	}
+
 	u.t.askDisk(u.ctx)
 	if u.ctx.Value(markerUpload{}) == nil && u.t.usage.MayBeBelowReserve() {
 		_ = u.t.refreshDisk(u.ctx) // refreshDisk has recorded the error
@@ -237,6 +248,7 @@ func (u *Upload) start() error {
 			return reserveError(free, reserve)
 		}
 	}
+
 	u.fetches = fetches
 	u.next = min(max(u.left/2, uploadStep), maxUploadStep)
 	if u.t.usage.MayBeBelowReserve() {
@@ -253,11 +265,14 @@ func (u *Upload) checkSpace() error {
 	if reserve := u.t.cfg.Reserve; stat.Free > 0 && stat.Free < reserve { // 0 means that the free space is not known
 		return reserveError(stat.Free, reserve)
 	}
+
 	taken := stat.Used + stat.Overhead
 	if u.size == 0 {
 		u.before, u.size = u.read, taken
 	}
+
 	u.grown = u.before + taken - min(taken, u.size)
+
 	// The repository also grows by fetches and by other uploads. It is possible that each
 	// upload alone fits into the quota, but not all of them together.
 	used := min(u.read, u.grown)
@@ -265,6 +280,7 @@ func (u *Upload) checkSpace() error {
 		u.t.wantRoom(2 * u.read) // so that the next attempt gets further
 		return u.refused()
 	}
+
 	u.next = u.read + min(max(u.left-used, uploadStep), maxUploadStep)
 	return nil
 }
@@ -297,10 +313,12 @@ func (u *Upload) Done(pinned bool) {
 	if u.size > 0 {
 		bytes = min(bytes, u.grown+maxUploadStep)
 	}
+
 	u.read = 0
 	if pinned {
 		return
 	}
+
 	u.t.mu.Lock()
 	defer u.t.mu.Unlock()
 	u.t.usage.UpdateHeld(nil, 0, bytes)
@@ -317,6 +335,7 @@ func (t *Tracker) recordUploads(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+
 		t.mu.Lock()
 		bytes := t.unpinned
 		t.mu.Unlock()
@@ -324,6 +343,7 @@ func (t *Tracker) recordUploads(ctx context.Context) error {
 			t.cfg.Log.Warn("cannot record how much disk space unpinned uploads use, will retry after the next upload; your pins are not affected", "err", err)
 			continue
 		}
+
 		t.mu.Lock()
 		bytes = min(bytes, t.unpinned) // the node can have collected garbage in the meantime
 		t.unpinned -= bytes
@@ -349,6 +369,7 @@ func (t *Tracker) recordUpload(ctx context.Context, bytes uint64) error {
 		}
 		marker = a.CID
 	}
+
 	c := change{CID: pinset.V1(marker), New: ledger.Leftover(false, bytes, time.Now())}
 	return t.countWrite(ctx, t.ledger.Put(ctx, c), nil, c)
 }

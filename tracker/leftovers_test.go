@@ -66,16 +66,19 @@ func TestUnpinnedDataCountsUntilItIsGone(t *testing.T) {
 		if s := r.Stats(); s.Used != 60*mb || s.Leftovers != 60*mb || r.onDisk() != 60*mb {
 			t.Errorf("%d bytes on the disk, %+v", r.onDisk(), s)
 		}
+
 		found := false
 		for _, h := range r.Health() {
 			found = found || h.Code == "garbage"
 		}
+
 		if !found {
 			t.Errorf("health does not mention it: %+v", r.Health())
 		}
 		if err := r.collectGarbage(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		settle(2 * time.Minute)
 		r.wantStatus(second.CID, pinset.StatusPinned)
 		if s := r.Stats(); s.Used != 60*mb || s.Leftovers != 0 {
@@ -96,10 +99,12 @@ func TestUploadCountsUntilItIsGone(t *testing.T) {
 				t.Errorf("%s: %d bytes used, %d not pinned, want %d MB", when, s.Used, s.Leftovers, want)
 			}
 		}
+
 		u := r.Upload(t.Context(), io.LimitReader(zeros{}, int64(60*mb)))
 		if _, err := io.Copy(io.Discard, u); err != nil {
 			t.Fatal(err)
 		}
+
 		u.Done(false)
 		used("after the upload", 60)
 		settle(time.Second)
@@ -110,6 +115,7 @@ func TestUploadCountsUntilItIsGone(t *testing.T) {
 		if err := r.collectGarbage(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		settle(2 * time.Minute)
 		used("after a garbage collection", 0)
 	})
@@ -128,6 +134,7 @@ func TestUnpinnedDataIsPinnedAgain(t *testing.T) {
 			r.sets.unpin(p.CID, "")
 			settle(time.Minute)
 		}
+
 		if s := r.Stats(); s.Used != 60*mb || r.onDisk() != 60*mb {
 			t.Errorf("%d bytes on the disk, %+v", r.onDisk(), s)
 		}
@@ -141,6 +148,7 @@ func TestGarbageIsCollectedWhenSpaceIsNeeded(t *testing.T) {
 		r.cfg.CollectGarbage = r.collectGarbage
 		r.start()
 		defer r.stop()
+
 		for i := range uint64(6) {
 			p := pinAt(testCID(i), "x")
 			r.sets.pin(p)
@@ -162,12 +170,14 @@ func TestRefusedImportCounts(t *testing.T) {
 		r.cfg.Lent = func() uint64 { return 50 * mb }
 		r.start()
 		defer r.stop()
+
 		settle(time.Second)
 		c := testCID(1)
 		r.ownerPins(c, pinset.Recursive, r.PinName("file")) // as the import does
 		if err := r.bringIn(t.Context(), c, r.PinName("file"), 60*mb); pinset.KindOf(err) != pinset.KindRefused {
 			t.Fatal(err)
 		}
+
 		r.wantPinned(c, "")
 		if s := r.Stats(); s.Used != 60*mb {
 			t.Errorf("%d bytes used, want 60 MB", s.Used)
@@ -175,6 +185,7 @@ func TestRefusedImportCounts(t *testing.T) {
 		if err := r.collectGarbage(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		settle(2 * time.Minute)
 		if s := r.Stats(); s.Used != 0 {
 			t.Errorf("%d bytes used after a garbage collection, want 0", s.Used)
@@ -232,10 +243,12 @@ func TestRefusedAddSaysHowToDeleteItsData(t *testing.T) {
 				if collects {
 					r.cfg.CollectGarbage = r.collectGarbage
 				}
+
 				r.start()
 				defer r.stop()
 				u := r.Upload(t.Context(), zeros{})
 				defer u.Done(false)
+
 				_, uploaded := io.Copy(io.Discard, u)
 				_, protected := r.Protect(t.Context(), testCID(1), "x", 200*mb)
 				for what, err := range map[string]error{"upload": uploaded, "pin": protected} {
@@ -262,6 +275,7 @@ func TestSmallUploadsRespectQuota(t *testing.T) {
 			u.Done(false)
 			total += uint64(n)
 		}
+
 		if pinset.KindOf(err) != pinset.KindRefused || total > 102*mb {
 			t.Errorf("%d bytes uploaded, %v; 100 MB are lent", total, err)
 		}
@@ -293,6 +307,7 @@ func TestRefusedFetchCountsOnlyBlocksThatRemain(t *testing.T) {
 		r.node = r.world.Node()
 		r.start()
 		defer r.stop()
+
 		kept, gone := merkledag.NewRawNode(make([]byte, 1000)), merkledag.NewRawNode(make([]byte, 5000))
 		root := merkledag.NodeWithData(nil)
 		var car bytes.Buffer
@@ -305,6 +320,7 @@ func TestRefusedFetchCountsOnlyBlocksThatRemain(t *testing.T) {
 			w.Put(t.Context(), kept.Cid().KeyString(), kept.RawData()), r.node.ImportCAR(t.Context(), &car)); err != nil {
 			t.Fatal(err)
 		}
+
 		want := uint64(len(root.RawData())) + 1000
 		g := &inspection{facts: facts{cid: pinset.V1(root.Cid()), entry: entry{State: pinset.StatusRefused, Partial: want + 5000}}}
 		r.checkPartial(t.Context(), g)

@@ -55,20 +55,24 @@ func newLentHome(t *testing.T, seed uint64, opaque bool) *quotaTest {
 		n, ok := numbers[c]
 		return n, ok
 	}
+
 	for i := range uint64(4000) {
 		numbers[testCID(i)] = i
 		numbers[testCID(ownersOwn+i)] = ownersOwn + i
 	}
+
 	h.world.SimulatedDAG = func(c cid.Cid) (pinset.Progress, bool) {
 		n, ok := number(c)
 		size := lentSize(n)
 		return pinset.Progress{Blocks: 1 + size/262144, Bytes: size}, ok
 	}
+
 	h.node = h.world.NodeWith(ipfsclienttest.Config{Speed: 20 * mb, Block: 262144, DeleteOnUnpin: true, HideSize: opaque, Watch: func(c cid.Cid, bytes uint64) {
 		if n, _ := number(c); n < ownersOwn {
 			h.watch(c, bytes)
 		}
 	}})
+
 	h.cfg.Lent = func() uint64 { return lentBytes }
 	return h
 }
@@ -80,11 +84,13 @@ func (h *quotaTest) watch(c cid.Cid, bytes uint64) {
 	if !h.wanted[c] && bytes > was {
 		return // the fetch is being cancelled
 	}
+
 	h.here[c] = bytes
 	h.sum += bytes - was
 	if bytes == 0 {
 		delete(h.here, c)
 	}
+
 	h.most = max(h.most, h.sum)
 	if h.sum > lentBytes {
 		if h.t.Failed() {
@@ -129,10 +135,12 @@ func (h *quotaTest) unpin() {
 	if len(all) == 0 {
 		return
 	}
+
 	p := all[h.rng.IntN(len(all))]
 	pinned := h.pinned(p.CID) != ""
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.sets.unpin(p.CID, "")
 	delete(h.wanted, p.CID)
 	if !pinned {
@@ -178,12 +186,14 @@ func playLent(t *testing.T, seed uint64, pins int) {
 			return
 		}
 	}
+
 	settle(6 * time.Hour)
 	h.mu.Lock()
 	t.Logf("at most %d, at the end %d of %d bytes", h.most, h.sum, lentBytes)
 	if h.most < lentBytes*9/10 {
 		t.Errorf("never more than %d of %d bytes were used", h.most, lentBytes)
 	}
+
 	h.mu.Unlock()
 	h.checkEnd()
 }
@@ -204,6 +214,7 @@ func (h *quotaTest) checkEnd() {
 			used += size.Bytes
 		}
 	}
+
 	if used > booked {
 		h.t.Errorf("the pins hold %d bytes, and only %d are booked", used, booked)
 	}

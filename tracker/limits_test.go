@@ -46,6 +46,7 @@ func TestLentBytesAreNeverExceeded(t *testing.T) {
 				r.cfg.Lent = func() uint64 { return 5*gb + gb/2 }
 				r.start()
 				defer r.stop()
+
 				for i := range uint64(10) {
 					p := pinAt(testCID(i), "x")
 					if tc.known {
@@ -53,21 +54,25 @@ func TestLentBytesAreNeverExceeded(t *testing.T) {
 					}
 					r.sets.pin(p)
 				}
+
 				for range 50 {
 					settle(time.Minute)
 					if s := r.Stats(); s.Used > s.Lent {
 						t.Fatalf("used %d of %d", s.Used, s.Lent)
 					}
 				}
+
 				s := r.Stats()
 				if s.Items[pinset.StatusPinned] != 5 || s.Items[pinset.StatusRefused] != 5 {
 					t.Errorf("items %v, want 5 pinned and 5 refused", s.Items)
 				}
+
 				for l, err := range r.All(context.Background()) {
 					if err != nil || l.Status == pinset.StatusRefused && !strings.Contains(l.Error, "lent") {
 						t.Errorf("refused without the reason: %+v, %v", l, err)
 					}
 				}
+
 				if rep := r.Report(); len(rep.Missing) != 5 {
 					t.Errorf("%d exceptions, want the 5 refused", len(rep.Missing))
 				}
@@ -88,6 +93,7 @@ func TestFetchStopsAtQuota(t *testing.T) {
 			r.cfg.Lent = func() uint64 { return 2 * gb }
 			r.start()
 			defer r.stop()
+
 			p := pinAt(testCID(1), "x")
 			p.Size = said
 			r.sets.pin(p)
@@ -125,11 +131,13 @@ func TestRefusedItemIsFetchedWhenSpaceAppears(t *testing.T) {
 				r.cfg.Lent = lent.Load
 				r.start()
 				defer r.stop()
+
 				r.sets.pin(pinAt(testCID(0), "x"), pinAt(testCID(1), "x"))
 				settle(time.Minute)
 				if s := r.Stats(); s.Items[pinset.StatusRefused] != 1 {
 					t.Fatalf("items %v, want one refused", s.Items)
 				}
+
 				tc.room(r, &lent)
 				settle(time.Minute)
 				if s := r.Stats(); s.Items[pinset.StatusRefused] != 0 || s.Items[pinset.StatusPinned] == 0 {
@@ -157,6 +165,7 @@ func TestExtraCopiesAreRefusedFirst(t *testing.T) {
 			}
 			r.sets.pin(p)
 		}
+
 		r.sets.setMembers("aaa", self, other)
 		r.start()
 		defer r.stop()
@@ -179,11 +188,13 @@ func TestDiskReserveIsKept(t *testing.T) {
 		r.cfg.Reserve = 4 * gb
 		r.start()
 		defer r.stop()
+
 		for i := range uint64(10) {
 			r.sets.pin(pinAt(testCID(i), "x")) // a pin of unknown size
 		}
 		settle(time.Hour)
 		stat, err := r.node.RepoStat(context.Background())
+
 		// Free space is measured only every few seconds, so it can be a little too low.
 		if err != nil || stat.Free < 3*gb {
 			t.Errorf("%d bytes free, %v; want about %d", stat.Free, err, r.cfg.Reserve)
@@ -206,6 +217,7 @@ func TestDeadCIDsDoNotDelayGoodOnes(t *testing.T) {
 			dead[testCID(i)] = true
 			pins = append(pins, pinAt(testCID(i), "dead"))
 		}
+
 		r.start()
 		defer r.stop()
 		settle(time.Second) // later pins count as new, not as found at the start
@@ -217,11 +229,13 @@ func TestDeadCIDsDoNotDelayGoodOnes(t *testing.T) {
 			settle(3 * time.Second)
 			r.wantStatus(c, pinset.StatusPinned)
 		}
+
 		settle(2 * time.Hour) // by now, the tracker has tried each CID without a provider
 		s := r.Stats()
 		if s.Items[pinset.StatusWaiting] < many*9/10 {
 			t.Errorf("items %v, want the dead ones waiting", s.Items)
 		}
+
 		c := testCID(200_000)
 		r.sets.pin(pinAt(c, "good"))
 		settle(time.Second)
@@ -246,15 +260,18 @@ func TestBackoffSurvivesRestart(t *testing.T) {
 		if before.Attempts < 3 {
 			t.Errorf("%d attempts in 20 minutes", before.Attempts)
 		}
+
 		r.kill()
 		calls := r.node.Calls("pin")
 		r.start()
 		defer r.stop()
+
 		settle(time.Second)
 		after := r.wantStatus(c, pinset.StatusWaiting)
 		if after.Attempts != before.Attempts || !after.Retry.Equal(before.Retry) || r.node.Calls("pin") != calls {
 			t.Errorf("after a restart %+v, before %+v", after, before)
 		}
+
 		alive.Store(true)
 		settle(12 * time.Hour)
 		r.wantStatus(c, pinset.StatusPinned)
@@ -268,6 +285,7 @@ func TestUnpinCancelsTheFetch(t *testing.T) {
 		r.node = r.world.NodeWith(ipfsclienttest.Config{Speed: gb / 100})
 		r.start()
 		defer r.stop()
+
 		c := testCID(1)
 		r.sets.pin(pinAt(c, "x"))
 		settle(time.Minute)
@@ -275,6 +293,7 @@ func TestUnpinCancelsTheFetch(t *testing.T) {
 		if l.Progress.Bytes < gb/10 {
 			t.Errorf("progress %+v after a minute", l.Progress)
 		}
+
 		r.sets.unpin(c, "")
 		settle(time.Second)
 		r.wantStatus(c, pinset.StatusUnpinQueued)
@@ -293,6 +312,7 @@ func TestWorkContinuesWhenNodeIsBack(t *testing.T) {
 		r.node.Stop()
 		r.start()
 		defer r.stop()
+
 		for i := range uint64(50) {
 			r.sets.pin(pinAt(testCID(i), "x"))
 		}
@@ -307,6 +327,7 @@ func TestWorkContinuesWhenNodeIsBack(t *testing.T) {
 		if r.Report().Ready {
 			t.Error("a report although the node was never seen")
 		}
+
 		r.node.Start()
 		settle(time.Minute)
 		if s := r.Stats(); s.Items[pinset.StatusPinned] != 50 {
@@ -315,6 +336,7 @@ func TestWorkContinuesWhenNodeIsBack(t *testing.T) {
 		if h := r.Health(); len(h) != 0 {
 			t.Errorf("health %+v, want none", h)
 		}
+
 		r.node.Stop()
 		r.sets.unpin(testCID(1), "")
 		settle(time.Hour)
@@ -342,6 +364,7 @@ func TestIdleTrackerNoticesOfflineNode(t *testing.T) {
 		if h := r.Health(); len(h) != 1 || h[0].Code != "ipfs-offline" {
 			t.Errorf("health seconds later: %+v, want that the node is away", h)
 		}
+
 		r.node.Start()
 		settle(time.Minute)
 		if h := r.Health(); len(h) != 0 {
@@ -367,6 +390,7 @@ func TestMuteAndLyingNodes(t *testing.T) {
 				r.node.Break(tc.faults)
 				r.start()
 				defer r.stop()
+
 				c := testCID(1)
 				r.sets.pin(pinAt(c, "x"))
 				settle(10 * time.Minute)
@@ -376,6 +400,7 @@ func TestMuteAndLyingNodes(t *testing.T) {
 				if s := r.Stats(); s.Missing != 1 {
 					t.Errorf("%d missing, want 1", s.Missing)
 				}
+
 				r.node.Break(ipfsclienttest.Faults{})
 				settle(2 * time.Hour)
 				r.wantStatus(c, pinset.StatusPinned)
@@ -398,12 +423,14 @@ func TestPinWhoseBlocksAreGoneIsFetchedAgain(t *testing.T) {
 			}
 			return nil
 		}
+
 		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(lose, ipfsclienttest.OpDAGSize)})
 		r.sets.pin(pinAt(c, "x"))
 		settle(time.Second)
 		if l := r.wantStatus(c, pinset.StatusPinError); !strings.Contains(l.Error, "lacks some of its blocks") {
 			t.Errorf("reason %q", l.Error)
 		}
+
 		broken.Store(false)
 		settle(time.Hour)
 		r.wantStatus(c, pinset.StatusPinned)
@@ -457,6 +484,7 @@ func TestHoldersAreConnectedDuringFetch(t *testing.T) {
 		r.deps = func(d *Deps) { d.Connector = conn }
 		r.start()
 		defer r.stop()
+
 		at := func(c cid.Cid, holders int64) {
 			t.Helper()
 			r.sets.pin(pinAt(c, "x", self, other))
@@ -466,6 +494,7 @@ func TestHoldersAreConnectedDuringFetch(t *testing.T) {
 				t.Errorf("%d holders, want %d", conn.calls.Load(), holders)
 			}
 		}
+
 		at(testCID(1), 0)
 		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(2*connectAfter), ipfsclienttest.OpPin)})
 		at(testCID(2), 2)

@@ -60,18 +60,21 @@ func TestOtherClusterStopsFetchingWhatIsTooLarge(t *testing.T) {
 			}
 			return pinset.Progress{Blocks: 1, Bytes: mb}, true
 		}
+
 		r.node = r.world.NodeWith(ipfsclienttest.Config{Speed: 10 * mb, Block: 262144, DeleteOnUnpin: true, HideSize: true})
 		north := &otherCluster{Fake: r.node}
 		r.cfg.Lent = func() uint64 { return 100 * mb }
 		r.deps = func(d *Deps) { d.Node = north }
 		r.start()
 		defer func() { r.stop() }()
+
 		r.sets.pin(pinAt(large, "large"))
 		settle(time.Minute)
 		r.wantStatus(large, pinset.StatusRefused)
 		if _, ok := north.incomplete.Load(large); ok {
 			t.Error("the other cluster still has the pin")
 		}
+
 		r.sets.pin(pinAt(small, "small"))
 		settle(time.Minute)
 		r.wantStatus(small, pinset.StatusPinned)

@@ -75,6 +75,7 @@ func (l *fakeKubo) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if misbehave != nil && misbehave(l, w, r, call, c) {
 		return
 	}
+
 	refuse := func(text string) {
 		w.WriteHeader(http.StatusInternalServerError)
 		_ = json.NewEncoder(w).Encode(map[string]any{"Message": text, "Code": 0, "Type": "error"})
@@ -151,6 +152,7 @@ func newFakeKuboRig(t *testing.T) *fakeKuboRig {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := &fakeKuboRig{rig: newRig(t), liar: l, srv: srv, client: &countingClient{Client: client}}
 
 	r.deps = func(d *Deps) { d.Node = r.client }
@@ -274,6 +276,7 @@ func TestKuboMisbehavesWhenItPins(t *testing.T) {
 			if _, there := r.liar.pinned(c.String()); !there && (r.status(c).Status == pinset.StatusPinned || r.Report().Items > 0) {
 				t.Errorf("said to be pinned: %+v", r.status(c))
 			}
+
 			failed := r.client.failedPins.Load()
 			r.liar.behave(nil)
 			r.await("pinned when it is honest", is(pinset.StatusPinned), c)
@@ -319,6 +322,7 @@ func TestKuboMisbehavesWhenItUnpins(t *testing.T) {
 				}
 				return r.liar.called("pin/rm") > 1
 			})
+
 			r.liar.behave(nil)
 			r.await("unpinned when it is honest", is(pinset.StatusUnpinned), c)
 			if name, there := r.liar.pinned(c.String()); there {
@@ -351,6 +355,7 @@ func TestKuboMisbehavesWhenItLists(t *testing.T) {
 			for i := range uint64(5) {
 				r.sets.pin(pinAt(testCID(i), "x"))
 			}
+
 			until(t, "all pinned", func() bool { return r.Report().Items == 5 && r.Report().Ready })
 			before := r.liar.called("pin/add")
 			r.liar.behave(func(l *fakeKubo, w http.ResponseWriter, req *http.Request, call, c string) bool {
@@ -360,6 +365,7 @@ func TestKuboMisbehavesWhenItLists(t *testing.T) {
 				tc.list(l, w, req)
 				return true
 			})
+
 			lists := r.liar.called("pin/ls")
 			until(t, "swept", func() bool {
 				_ = r.RecoverAll(t.Context())

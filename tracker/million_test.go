@@ -141,6 +141,7 @@ func peak() (stop func() uint64) {
 		metrics.Read(s)
 		return s[0].Value.Uint64()
 	}
+
 	quit, most := make(chan struct{}), make(chan uint64)
 	go func() {
 		tick := time.NewTicker(5 * time.Millisecond)
@@ -167,12 +168,14 @@ func startCrowd(tb testing.TB, c *crowd) *rig {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	r := newRig(tb)
 	r.store = diskStore(tb)
 	l, err := ledger.Open(context.Background(), r.store, r.cfg.Cluster)
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	c.fill(tb, l)
 	r.node = r.world.Node() // not used, because the tracker asks the client instead
 	r.deps = func(d *Deps) { d.State, d.Feed, d.Views, d.Coverage, d.Node = c, c, c, c, client }
@@ -185,6 +188,7 @@ func TestSweepOfManyNamesWhatIsLost(t *testing.T) {
 	for i := 0; i < 5000; i += 500 {
 		c.lacks[i], c.lacks[i+3] = true, true // a recursive and a direct pin
 	}
+
 	r := startCrowd(t, c)
 	r.start()
 	defer func() { r.stop() }()
@@ -193,6 +197,7 @@ func TestSweepOfManyNamesWhatIsLost(t *testing.T) {
 	for i := range c.lacks {
 		want = append(want, c.cids[i])
 	}
+
 	slices.SortFunc(want, pinset.CompareCIDs)
 	if got := slices.SortedFunc(slices.Values(r.exceptions()), pinset.CompareCIDs); !slices.Equal(got, want) {
 		t.Errorf("%d are named, want %d", len(got), len(want))
@@ -219,15 +224,18 @@ func BenchmarkMillion(b *testing.B) {
 				for !r.Report().Ready {
 					_ = wait.Sleep(b.Context(), 10*time.Millisecond)
 				}
+
 				reconcile := now().since(began)
 				began = now()
 				if err := r.sweep(b.Context()); err != nil {
 					b.Fatal(err)
 				}
+
 				sweep := now().since(began)
 				if got := r.Report(); got.Items != n || len(got.Missing) != 0 {
 					b.Errorf("%+v", got)
 				}
+
 				b.ReportMetric((float64(stop())-float64(idle))/(1<<20), "MiB-peak")
 				b.ReportMetric(reconcile.wall.Seconds(), "s/reconcile")
 				b.ReportMetric(reconcile.cpu.Seconds(), "cpu-s/reconcile")

@@ -173,6 +173,7 @@ func (l *life) check(before map[cid.Cid]pinset.NodePin) {
 			l.fatalf("the owner's pin of %s is %+v, was %+v", c, got, want)
 		}
 	}
+
 	for c, was := range before {
 		if _, still := now[c]; still || !l.prefix.Matches(was.Name) || l.torn[c] {
 			continue
@@ -197,6 +198,7 @@ func (l *life) checkTemporaryCopies() {
 	if l.away {
 		return
 	}
+
 	now := l.nodePins()
 	away, long, _ := l.sets.Away()
 	for _, p := range l.sets.all() {
@@ -211,6 +213,7 @@ func (l *life) checkTemporaryCopies() {
 				near++
 			}
 		}
+
 		_, mine := l.owner[p.CID]
 		if got, there := now[p.CID]; turn && !mine && !l.torn[p.CID] && len(away) > 0 && (!there || ledger.ExtentOf(got.Mode) < ledger.ExtentOf(p.Mode)) {
 			e, _ := l.ledger.Get(context.Background(), pinset.V1(p.CID))
@@ -228,6 +231,7 @@ func (l *life) checkReport() {
 	if !rep.Ready || rep.Vector["author"].Seq != l.sets.Vector()["author"].Seq || rep.View != l.sets.View().Digest() {
 		return
 	}
+
 	missing := rep.Missing
 	for i := range uint64(lifeCIDs) {
 		c := testCID(i)
@@ -266,6 +270,7 @@ func (l *life) end() {
 			}
 			continue
 		}
+
 		switch {
 		case x == nothing && l.short(pins):
 			// There are too few other members. A copy on this peer stays, but none is fetched.
@@ -284,12 +289,14 @@ func (l *life) end() {
 			l.wantStatus(c, pinset.StatusPinned)
 		}
 	}
+
 	rep := l.Report()
 	got := rep.Missing
 	same := len(got) == len(missing)
 	for _, c := range missing {
 		same = same && slices.Contains(got, c)
 	}
+
 	if !rep.Ready || !same {
 		l.fatalf("report ready %v, exceptions %v, want %v", rep.Ready, got, missing)
 	}
@@ -327,6 +334,7 @@ func play(t *testing.T, seed int64) {
 	l := &life{rig: r, t: t, rng: rand.New(rand.NewPCG(uint64(seed), 0)), owner: map[cid.Cid]pinset.NodePin{}, torn: map[cid.Cid]bool{}, noticed: true}
 	l.start()
 	defer func() { l.stop() }()
+
 	for range 60 {
 		before := l.nodePins()
 		l.was = l.covered // the copy may be about to be unpinned

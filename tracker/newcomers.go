@@ -44,6 +44,7 @@ func (t *Tracker) witnessFor(r requirement, newcomers []pinset.Newcomer) []requi
 	if !slices.ContainsFunc(newcomers, isHolder) {
 		return nil
 	}
+
 	witnesses := slices.DeleteFunc(slices.Clone(r.among), func(id peer.ID) bool {
 		return slices.ContainsFunc(newcomers, func(n pinset.Newcomer) bool { return n.ID == id || n.By == id })
 	})
@@ -68,6 +69,7 @@ func (t *Tracker) checkNewcomers(lacksSpace bool) []health.Finding {
 			latest = n.At
 		}
 	}
+
 	if len(names) == 0 {
 		return nil
 	}

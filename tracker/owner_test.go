@@ -50,6 +50,7 @@ func TestM2UsersPinSurvivesAnUnpinInTheCluster(t *testing.T) {
 		if s := r.Stats(); s.Used != 0 {
 			t.Errorf("stats %+v: the owner's bytes are not ours", s)
 		}
+
 		r.sets.unpin(c, "")
 		settle(3 * time.Hour)
 		r.wantPinned(c, "recursive mine")
@@ -69,10 +70,12 @@ func TestOwnersDirectPinIsNotReplaced(t *testing.T) {
 		if !strings.Contains(l.Error, "owner") {
 			t.Errorf("refused without the reason: %q", l.Error)
 		}
+
 		r.wantPinned(c, "direct root only")
 		if got := r.exceptions(); len(got) != 1 || got[0] != c {
 			t.Errorf("exceptions %v, want %s", got, c)
 		}
+
 		r.node.Forget(c) // the owner removes the pin that was in the way
 		settle(2 * time.Hour)
 		r.wantPinned(c, "recursive "+r.PinName("all of it"))
@@ -135,6 +138,7 @@ func TestLostPinIsNoticedWithinAMinute(t *testing.T) {
 		r.world.SimulatedDAG = sized(1024, func(cid.Cid) bool { return nobody.Load() })
 		r.start()
 		defer r.stop()
+
 		for n := range uint64(10) {
 			r.sets.pin(pinAt(testCID(n), "x"))
 		}
@@ -148,6 +152,7 @@ func TestLostPinIsNoticedWithinAMinute(t *testing.T) {
 		if got := r.exceptions(); len(got) != 1 || got[0] != testCID(3) {
 			t.Errorf("exceptions %v, want the lost one", got)
 		}
+
 		nobody.Store(false)
 		settle(2 * time.Hour)
 		r.wantStatus(testCID(3), pinset.StatusPinned)
@@ -181,6 +186,7 @@ func TestLostPinIsFetchedAgain(t *testing.T) {
 		if err := r.RecoverAll(context.Background()); err != nil {
 			t.Fatal(err)
 		}
+
 		settle(time.Second)
 		r.wantPinned(c, "recursive "+r.PinName("x"))
 		r.wantStatus(c, pinset.StatusPinned)
@@ -281,6 +287,7 @@ func TestPinNameIsCutToKubosLimit(t *testing.T) {
 			t.Errorf("%s: name(%q) = %q (%d bytes), want %q", tc.name, tc.in, got, len(got), tc.want)
 		}
 	}
+
 	if len(fmt.Sprint(m.PinName(""))) != 25 || m.Matches("pinfold:somebodyelse1234 x") {
 		t.Error("the mark of another daemon is taken for ours")
 	}
@@ -294,6 +301,7 @@ func TestPinTakenOverByTheOwnerIsLeftAloneWithoutGrace(t *testing.T) {
 		r.cfg.GracePeriod = func() time.Duration { return 0 }
 		r.start()
 		defer r.stop()
+
 		c := testCID(1)
 		r.sets.pin(pinAt(c, "ours", self))
 		settle(time.Minute)
@@ -332,6 +340,7 @@ func TestCopyPinnedAgainDuringMeasurementStays(t *testing.T) {
 					}
 					return nil
 				}})
+
 				r.start()
 				defer r.stop()
 				settle(time.Minute)
@@ -369,6 +378,7 @@ func TestOwnersPinDuringOurUnpinStays(t *testing.T) {
 				r.store = store
 				r.start()
 				defer r.stop()
+
 				c := testCID(1)
 				r.sets.pin(pinAt(c, "ours"))
 				settle(time.Hour + time.Second) // at a time when no one else reads the ledger, because waiting for its lock would stop virtual time
@@ -379,6 +389,7 @@ func TestOwnersPinDuringOurUnpinStays(t *testing.T) {
 						r.ownerPins(c, pinset.Recursive, "mine")
 					}
 				}
+
 				store.before.Store(&owner)
 				r.sets.unpin(c, "")
 				settle(3 * time.Hour)
@@ -404,6 +415,7 @@ func TestOwnersPinStaysWhenFetchedItemIsTooLarge(t *testing.T) {
 			}
 			return nil
 		}})
+
 		r.start()
 		defer r.stop()
 		r.sets.pin(pinAt(c, "ours"))
@@ -435,6 +447,7 @@ func TestCopyStaysIfHoldersLeaveBeforeUnpin(t *testing.T) {
 		r.cfg.GracePeriod = func() time.Duration { return 0 }
 		r.start()
 		defer r.stop()
+
 		c := testCID(1)
 		r.sets.pin(pinAt(c, "ours", self))
 		settle(time.Minute)

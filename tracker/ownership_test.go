@@ -59,6 +59,7 @@ func (o ownership) play(t *testing.T, s stage, c cid.Cid) {
 	if o.ownV0 {
 		theirs = cid.NewCidV0(c.Hash())
 	}
+
 	own, _ := pinset.ParseMode(o.mode)
 	p := pinAt(c, "ours", self)
 	p.Mode, _ = pinset.ParseMode(o.wants)
@@ -70,12 +71,14 @@ func (o ownership) play(t *testing.T, s stage, c cid.Cid) {
 		case "cluster+", "cluster-":
 			s.cluster(p, step == "cluster+")
 		}
+
 		want := map[cid.Cid]string{}
 		at, ours, two := strings.Cut(o.states[i], " ")
 		want[theirs] = at
 		if two {
 			want[c] = ours
 		}
+
 		for k, who := range want {
 			switch who {
 			case "mine":

@@ -46,6 +46,7 @@ func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, si
 	if err := errors.Join(t.askNode(ctx, g), t.checkFormerClusters(ctx, g)); err != nil {
 		return err
 	}
+
 	ours := g.node.name == pinName || g.stored.Placed > nothing && g.node.name == g.stored.Name
 	switch {
 	case g.node.extent == wholeDAG && ours:
@@ -57,10 +58,12 @@ func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, si
 	default:
 		e.Name = pinName
 	}
+
 	e.Seen = true // if the pin is later removed from the pinset, the copy can be removed, too
 	if g.incomplete.name != pinName || t.usage.Space(new(quota.Reservation), 0).Cluster == "" {
 		g.incomplete = nodePin{}
 	}
+
 	err := t.pinAs(ctx, g, wholeDAG, size, g.node.extent < wholeDAG && g.incomplete.extent < wholeDAG)
 	if pinset.KindOf(err) != pinset.KindRefused || g.sharedPin {
 		return err
@@ -91,6 +94,7 @@ func (t *Tracker) adopt(ctx context.Context, g *inspection) error {
 	if g.node.extent == nothing || t.prefix.Matches(g.node.name) {
 		return nil
 	}
+
 	call, cancel := context.WithTimeout(ctx, measureTime)
 	defer cancel()
 	size, err := t.deps.Node.DAGSize(call, g.entry.PinnedCID(g.cid), g.node.extent.Mode())
@@ -100,6 +104,7 @@ func (t *Tracker) adopt(ctx context.Context, g *inspection) error {
 	case err != nil:
 		return err
 	}
+
 	e := &g.entry
 	e.Name, e.External, e.ExternalName = g.assigned.name, nothing, ""
 	recordAssignment(e, g.assigned, len(g.pins))
@@ -117,6 +122,7 @@ func (t *Tracker) pinLocalData(ctx context.Context, c cid.Cid, pin func(g *inspe
 	if err != nil {
 		return err
 	}
+
 	g := &inspection{facts: facts{cid: pinset.V1(c), prefix: t.prefix}, view: t.deps.Views.View()}
 	if g.stored, err = t.ledger.Get(ctx, g.cid); err == nil {
 		if g.entry = g.stored; g.entry.Held() == nothing {
@@ -124,16 +130,19 @@ func (t *Tracker) pinLocalData(ctx context.Context, c cid.Cid, pin func(g *inspe
 		}
 		err = pin(g)
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err != nil {
 		t.retryJob(j)
 		return err
 	}
+
 	out := outcome{entry: g.stored}
 	if g.stored.Held() >= g.stored.Assigned {
 		out.at = time.Now().Add(t.cfg.RecheckInterval)
 	}
+
 	t.finishJob(j, out)
 	return nil
 }
@@ -166,6 +175,7 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x extent, size uint6
 			if err := t.write(ctx, g, asked); err != nil {
 				return err
 			}
+
 			call, cancel := context.WithTimeout(ctx, measureTime)
 			defer cancel()
 			if err := t.pinOnNode(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.extent > nothing && !t.prefix.Matches(g.node.name)}); err != nil {
@@ -179,6 +189,7 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x extent, size uint6
 		}
 		e.Placed, e.Size = x, max(e.Size, size)
 	}
+
 	clearFailure(e)
 	e.SetState(pinset.StatusPinned, time.Now())
 	return t.write(ctx, g, *e)

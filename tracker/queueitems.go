@@ -62,21 +62,25 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 			t.notifyWorker(it)
 			continue
 		}
+
 		var e entry
 		if e, err = t.ledger.Get(ctx, it.cid); err != nil {
 			break
 		}
+
 		out[i] = outcome{entry: planned(time.Now(), e, it.assigned, len(it.pins)), assigned: it.assigned, isNew: isNew, quiet: !e.Exists() && len(it.pins) > 0}
 		t.notePins(ctx, &out[i].entry, view, it.pins)
 		if to := out[i].entry; to != e {
 			puts = append(puts, change{CID: it.cid, Old: e, New: to})
 		}
 	}
+
 	if err == nil {
 		err = t.countWrite(ctx, t.ledger.Put(ctx, puts...), nil, puts...)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	keep := t.queue.Ready() < maxCachedItems && !t.problems.Node.Present()
 	for i, j := range jobs {
 		switch {
@@ -108,6 +112,7 @@ func planned(now time.Time, e entry, w assignment, pinCount int) entry {
 		e = entry{Name: w.name, V0: w.v0, Expected: w.size, Claimed: w.size, Partial: e.Partial, Garbage: e.HasGarbage()}
 		e.SetState(pinset.StatusQueued, now)
 	}
+
 	recordAssignment(&e, w, pinCount)
 	if pinCount == 0 {
 		e.Cut = false // the pin is gone as well now, so the time in the trash begins again
@@ -150,6 +155,7 @@ func (t *Tracker) notifyWorker(it assignedItem) {
 		wait.Signal(t.dispatchNow)
 		return
 	}
+
 	j.Changed = true
 	if r := t.runs[it.cid]; r != nil {
 		r.temporary = r.temporary && len(it.pins) > 0

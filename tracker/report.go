@@ -41,6 +41,7 @@ func (t *Tracker) Report() pinset.HoldingReport {
 			}
 		}
 	}
+
 	t.mu.Unlock()
 	totals := t.usage.Totals()
 	r.Items, r.Bytes, r.Trash = totals.Assigned, totals.Bytes, totals.Trash.Bytes
@@ -94,6 +95,7 @@ func (t *Tracker) Stats() Stats {
 			s.Items[pinset.Status(status)] = n
 		}
 	}
+
 	s.Used, s.Reserved = t.usage.Held()
 	s.RequestedCut = totals.Cut
 	s.Trash, s.Requested, s.Unlisted = totals.Trash, totals.Requested, totals.Unlisted
@@ -114,10 +116,12 @@ func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 	if e.Exists() && !e.InTrash() && !e.IsUnlisted() {
 		return t.local(item{CID: k, Entry: e}, r), nil
 	}
+
 	pins, err := t.deps.State.PinsOf(ctx, c)
 	if err != nil {
 		return pinset.Local{}, err
 	}
+
 	l := pinset.Local{CID: c, Status: pinset.StatusUnpinned}
 	if len(pins) > 0 {
 		l.Status, l.Mode = pinset.StatusRemote, pins[0].Mode
@@ -156,15 +160,18 @@ func (t *Tracker) local(it item, r *run) pinset.Local {
 		Mode: max(e.Assigned, e.Held(), e.Temporary).Mode(), Attempts: int(e.Attempts), Error: e.Error,
 		Temporary: max(e.Held(), e.Temporary) > e.Assigned, External: e.External > nothing,
 	}
+
 	switch e.State {
 	case pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusUnpinError, pinset.StatusRefused:
 		l.Retry = time.UnixMilli(e.Retry)
 	}
+
 	if e.TrafficWait {
 		l.Retry = time.UnixMilli(e.Retry)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.problems.Node.Present() && l.Error == "" {
 		l.Error = "the IPFS node does not work: " + pinset.Message(t.problems.Node.Err)
 	}
@@ -172,6 +179,7 @@ func (t *Tracker) local(it item, r *run) pinset.Local {
 		l.Status, l.Since, l.Error = pinset.StatusUnexpected, t.problems.Identity.Since, t.problems.Identity.Err.Error()
 		return l
 	}
+
 	switch {
 	case r == nil && e.State == pinset.StatusQueued && l.Error == "":
 		if j := t.queue.Find(it.CID); j != nil {
@@ -282,10 +290,12 @@ func (t *Tracker) probe(ctx context.Context) error {
 		if busy && !offline { // the workers notice if the node goes offline
 			continue
 		}
+
 		err := t.pingNode(ctx)
 		if err == nil && offline {
 			err = t.checkIdentity(ctx)
 		}
+
 		switch {
 		case ctx.Err() != nil:
 		case err != nil && offline:

@@ -71,6 +71,7 @@ func TestPinnedItemHasATimestampWhileItsBlocksAreCounted(t *testing.T) {
 		r.world.SimulatedDAG = sized(80*mb, nil)
 		r.start()
 		defer func() { r.stop() }()
+
 		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(10*time.Second), ipfsclienttest.OpDAGSize)})
 		r.sets.pin(pinAt(c, "file"))
 		settle(time.Second)
@@ -93,12 +94,14 @@ func TestItemIsNotReportedAsPinnedWhileItIsUnpinnedAgain(t *testing.T) {
 		r.cfg.Lent = lent.Load
 		r.start()
 		defer r.stop()
+
 		r.node.Break(ipfsclienttest.Faults{Before: func(ctx context.Context, call ipfsclienttest.Call) error {
 			if call.Op == ipfsclienttest.OpDAGSize && r.node.Calls(ipfsclienttest.OpPin) > 0 {
 				lent.Store(mb)
 			}
 			return ipfsclienttest.On(ipfsclienttest.Slow(10*time.Second), ipfsclienttest.OpUnpin)(ctx, call)
 		}})
+
 		r.sets.pin(pinAt(c, "file"))
 		settle(time.Second)
 		r.wantStatus(c, pinset.StatusUnpinning)
@@ -118,6 +121,7 @@ func TestStatusChangedSkipsPinsThatAreLeftToOthers(t *testing.T) {
 		if n := calls.Load(); n != 0 {
 			t.Errorf("%d calls for a new pin, want none", n)
 		}
+
 		r.sets.unpin(c, "")
 		settle(time.Second)
 		if calls.Load() == 0 {
@@ -133,6 +137,7 @@ func TestSlowListDoesNotReportAFailedItemAsPinned(t *testing.T) {
 		r.world.SimulatedDAG = sized(80*mb, nil)
 		r.deps = func(d *Deps) { d.Ledger = lateStore{d.Ledger} }
 		defer r.start().stop()
+
 		r.node.Break(ipfsclienttest.Faults{
 			Before: ipfsclienttest.On(ipfsclienttest.Fail(pinset.NotFound("a block")), ipfsclienttest.OpDAGSize),
 			After:  ipfsclienttest.On(ipfsclienttest.Slow(3*time.Second), ipfsclienttest.OpPin),

@@ -207,6 +207,7 @@ func (s *sets) PinsOf(_ context.Context, c cid.Cid) ([]pinset.Pin, error) {
 	if p, ok := s.pins[pinset.Key(c, "")]; ok && len(s.pins) > 1000 {
 		return []pinset.Pin{p}, nil // all pins of a benchmark have the same owner
 	}
+
 	var out []pinset.Pin
 	prefix := strings.TrimSuffix(pinset.Key(c, ""), "-")
 	for k, p := range s.pins {
@@ -214,6 +215,7 @@ func (s *sets) PinsOf(_ context.Context, c cid.Cid) ([]pinset.Pin, error) {
 			out = append(out, p)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b pinset.Pin) int { return cmp.Compare(a.Key(), b.Key()) })
 	return out, nil
 }
@@ -276,6 +278,7 @@ func (s *sets) Next(ctx context.Context) (pinset.Changes, error) {
 			s.mu.Unlock()
 			return c, nil
 		}
+
 		s.mu.Unlock()
 		select {
 		case <-s.wake:
@@ -319,6 +322,7 @@ func (d *disk) write(op func(ds.Write)) error {
 			return err
 		}
 	}
+
 	op(d.seen)
 	d.unsynced = append(d.unsynced, op)
 	if d.strike != nil {
@@ -415,6 +419,7 @@ func newRig(t testing.TB, members ...peer.ID) *rig {
 	if len(members) == 0 {
 		members = []peer.ID{self}
 	}
+
 	r := &rig{t: t, world: w, sets: newSets(members...), store: newDisk(), stop: func() {}}
 	r.cfg = Config{
 		Self: self, Cluster: "cluster", PinPrefix: testMark, Lent: func() uint64 { return 1000 * gb }, TrafficLimits: func() TrafficLimits { return TrafficLimits{} },
@@ -449,11 +454,13 @@ func (r *rig) start() *rig {
 	if r.node == nil {
 		r.node = r.world.Node()
 	}
+
 	deps := r.allDeps()
 	tr, err := New(context.Background(), r.cfg, deps)
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	r.Tracker = tr
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -596,6 +603,7 @@ func (s *sets) Confirm(ctx context.Context, id peer.ID, cids []cid.Cid) (out []p
 	if offline {
 		return nil, errors.New("not connected")
 	}
+
 	for _, c := range cids {
 		pins, _ := s.PinsOf(ctx, c)
 		kept := slices.ContainsFunc(pins, func(p pinset.Pin) bool { return s.Covered(ctx, p, id) })

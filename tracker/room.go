@@ -103,6 +103,7 @@ func (t *Tracker) makeRoom(ctx context.Context, bytes uint64, patience time.Dura
 	t.wantRoom(bytes)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+
 	for delay := 50 * time.Millisecond; t.usage.Left() < bytes; delay = min(2*delay, time.Second) {
 		freed, soon, err := t.freeSpace(ctx, []uint64{bytes}, true)
 		collecting := t.cfg.CollectGarbage != nil && t.Stats().Leftovers > 0
@@ -134,6 +135,7 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 		if !due && refused == last && time.Now().Before(next) || t.nodeOffline() {
 			continue
 		}
+
 		began := time.Now()
 		freed, err := t.freeForFetches(ctx)
 		if due && err == nil {
@@ -142,10 +144,12 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			t.cfg.Log.Debug("cannot give up extra copies, will retry", "err", err)
 		}
+
 		rest = min(max(2*rest, roomInterval), maxRoomRest)
 		if freed > 0 || refused != last {
 			rest = 0
 		}
+
 		last, next = refused, time.Now().Add(rest)
 		_ = wait.Sleep(ctx, min(10*time.Since(began), maxRoomRest)-roomInterval)
 	}
@@ -164,6 +168,7 @@ func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) 
 			refused[j.CID] = max(j.Need, 1)
 		}
 	}
+
 	t.mu.Unlock()
 	var needs []uint64
 	for k, need := range refused {
@@ -177,6 +182,7 @@ func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) 
 			needs = append(needs, need)
 		}
 	}
+
 	freed, _, err = t.freeSpace(ctx, needs, false)
 	left := t.usage.Left()
 	if len(refused) > 0 && (freed > 0 || t.wantedRoom() > 0) {
@@ -198,6 +204,7 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 	case <-ctx.Done():
 		return 0, false, ctx.Err()
 	}
+
 	space := t.usage.Space(new(quota.Reservation), 0)
 	space.Used -= min(space.Used, t.Stats().Leftovers) // the next garbage collection frees these bytes
 	target := fitting(needs, space.Lent)
@@ -217,10 +224,12 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 		t.room.forFetches = target
 		t.room.mu.Unlock()
 	}
+
 	n := 0
 	for ; n < len(spare) && target > 0 && space.Over(target); n++ {
 		space.Used -= min(space.Used, spare[n].bytes)
 	}
+
 	if freed = t.giveUp(ctx, spare[:n]); freed > 0 && t.cfg.CollectGarbage != nil {
 		wait.Signal(t.sweepNow)
 	}
@@ -266,6 +275,7 @@ func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCop
 					soon = t.standsInBriefly(ctx, it.CID)
 				}
 			}
+
 			confirmed := t.confirmedNow(ctx, candidates)
 			soon = soon || len(confirmed) < len(candidates) && slices.ContainsFunc(candidates, func(c spareCopy) bool { return t.wasBeingRead(c.cid) || t.isBeingCopied(ctx, &c) })
 			if found = append(found, confirmed...); totalBytes(found) >= bytes {
@@ -284,10 +294,12 @@ func (t *Tracker) asSpare(ctx context.Context, it item) (*spareCopy, error) {
 	if err != nil || pinnedExtent(pins) < it.Entry.Placed || w.temporary > nothing || w.extent > nothing && !w.spare {
 		return nil, err
 	}
+
 	required, possible, err := t.requirementsOf(ctx, view, &facts{entry: it.Entry}, pins)
 	if err != nil || !possible {
 		return nil, err
 	}
+
 	for i := range required {
 		for _, id := range t.deps.Coverage.Temporary(it.CID) { // these members stand in for holders that have no space
 			if r := &required[i]; id != t.cfg.Self && !t.isGuest(id) && !r.isWitness && !slices.Contains(r.among, id) {
@@ -295,6 +307,7 @@ func (t *Tracker) asSpare(ctx context.Context, it item) (*spareCopy, error) {
 			}
 		}
 	}
+
 	c := &spareCopy{assignedItem{it.CID, w, pins}, view, it.Entry.Size, required, countHolders(view, pins, nil, nil)}
 	t.notePins(ctx, &it.Entry, view, pins)
 	if !c.requireEnough(t.periods(), &it.Entry) {
@@ -318,6 +331,7 @@ func (c *spareCopy) requireEnough(p periods, e *entry) bool {
 			widest = r
 		}
 	}
+
 	if !isEnough() && widest != nil && len(widest.among) >= deletion.SafeHolders {
 		widest.need, c.holders = deletion.SafeHolders, deletion.SafeHolders
 	}
@@ -366,6 +380,7 @@ func (t *Tracker) giveUp(ctx context.Context, copies []spareCopy) (freed uint64)
 				freed += c.bytes
 			}
 		}
+
 		t.room.mu.Lock()
 		clear(t.room.givingUp)
 		t.room.mu.Unlock()
@@ -382,6 +397,7 @@ func (t *Tracker) beginGivingUp(copies []spareCopy) map[cid.Cid]*queue.Job {
 	defer t.mu.Unlock()
 	t.room.mu.Lock()
 	defer t.room.mu.Unlock()
+
 	jobs := map[cid.Cid]*queue.Job{}
 	for _, c := range copies {
 		if t.queue.IsBusy(c.cid) {

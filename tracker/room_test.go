@@ -83,6 +83,7 @@ func TestSpareCopiesStayWithoutConfirmation(t *testing.T) {
 				return false, nil
 			}
 		})
+
 		r.sets.pin(r.rankedPin(0, 0))
 		settle(10 * time.Minute)
 		if r.pinned(extra) == "" || r.pinned(unassigned) == "" || asked.Load() == 0 {
@@ -136,6 +137,7 @@ func TestImportWaitsWhileAFullHolderMakesRoom(t *testing.T) {
 		r.cfg.Lent = func() uint64 { return 1500 }
 		r.start()
 		defer r.stop()
+
 		p := r.rankedPin(1, 0)
 		p.Created = time.Now()
 		r.sets.setRefusals(p.CID, r.sets.View().Allocate(allocation.ItemOf(p, 0)).Holders[0])

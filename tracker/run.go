@@ -65,6 +65,7 @@ func (t *Tracker) dispatch(ctx context.Context) error {
 	defer workers.Wait()
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
+
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -73,6 +74,7 @@ func (t *Tracker) dispatch(ctx context.Context) error {
 		if ok {
 			timer.Reset(time.Until(next))
 		}
+
 		select {
 		case <-t.dispatchNow:
 		case <-timer.C:
@@ -100,6 +102,7 @@ func (t *Tracker) start(ctx context.Context, workers *sync.WaitGroup) (next time
 	if !t.hasPinset() {
 		return time.Time{}, false // a worker would unpin items whose pins have not arrived yet
 	}
+
 	now := time.Now()
 	allowed := queue.AllFetches
 	if t.traffic.May(now, nil, quota.FetchRequest{}).Reason != "" {
@@ -107,6 +110,7 @@ func (t *Tracker) start(ctx context.Context, workers *sync.WaitGroup) (next time
 	} else if t.traffic.May(now, nil, quota.FetchRequest{Bulk: true}).Reason != "" {
 		allowed = queue.NoBulk
 	}
+
 	for {
 		slot := t.queue.Start(allowed)
 		if slot == nil {
@@ -145,6 +149,7 @@ func (t *Tracker) finish(r *run, out outcome, err error) {
 	t.traffic.Release(&r.traffic)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	delete(t.runs, r.cid())
 	t.queue.Free(r.slot)
 	j := r.slot.Job
@@ -280,6 +285,7 @@ func (t *Tracker) checkProgress(r *run) {
 	if r.askPerBlock && r.progress.Blocks <= 1 { // space is short, and data that nobody has must not keep it from other items
 		t.usage.Suspend(&r.reservation)
 	}
+
 	r.stallTimer.Reset(searchTimeout)
 	wait.Signal(t.dispatchNow)
 }
@@ -293,6 +299,7 @@ func (t *Tracker) progress(r *run, p pinset.Progress) {
 		r.progress, r.lastProgress = p, time.Now()
 		t.queue.Progressed(r.slot)
 	}
+
 	cancel := r.cancel
 	t.mu.Unlock()
 	if cancel == nil {
@@ -374,14 +381,17 @@ func (t *Tracker) checkLimits(ctx context.Context) {
 	if offline {
 		return
 	}
+
 	_, _, belowReserve := t.usage.BelowReserve()
 	if busy || belowReserve {
 		t.askDisk(ctx)
 	}
+
 	left := t.usage.Left()
 	_, _, belowReserve = t.usage.BelowReserve()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if belowReserve {
 		for _, r := range t.runs {
 			if r.cancel != nil {
@@ -391,6 +401,7 @@ func (t *Tracker) checkLimits(ctx context.Context) {
 		t.queue.WakeWaiting(queue.Space, 0, time.Now()) // record that no disk space is free; the next call with free space wakes the jobs
 		return
 	}
+
 	t.queue.WakeWaiting(queue.Space, left, time.Now())
 	t.applyTrafficLimits()
 }

@@ -30,6 +30,7 @@ func testSharedBlocks(t *testing.T, r *rig, node Node) {
 	r.deps = func(d *Deps) { d.Node = node }
 	r.start()
 	defer func() { r.stop() }()
+
 	file := func(name string, size int) files.Node { return files.NewBytesFile(ipfsclienttest.Noise(name, size)) }
 	var film cid.Cid // a file in a folder
 	add := func(name string, data files.Node) error {
@@ -44,10 +45,12 @@ func testSharedBlocks(t *testing.T, r *rig, node Node) {
 				film = root
 			}
 		}
+
 		size, err := node.DAGSize(t.Context(), root, pinset.Recursive)
 		if err != nil {
 			return err
 		}
+
 		settled, err := r.Protect(t.Context(), root, r.PinName(name), size.Bytes)
 		if err == nil {
 			r.sets.pin(pinAt(root, name))
@@ -55,6 +58,7 @@ func testSharedBlocks(t *testing.T, r *rig, node Node) {
 		}
 		return err
 	}
+
 	for _, f := range []struct {
 		name string
 		data files.Node
@@ -70,6 +74,7 @@ func testSharedBlocks(t *testing.T, r *rig, node Node) {
 			t.Errorf("%d bytes used after adding %s, more than the quota", s.Used, f.name)
 		}
 	}
+
 	r.sets.pin(pinAt(film, "film"))
 	pinned := func() bool { return r.Stats().Items[pinset.StatusPinned] == 4 }
 	until(t, "the film is pinned, because the node has it", pinned)

@@ -18,6 +18,7 @@ func (t *Tracker) Queue(ctx context.Context, limit int) (q pinset.Queue, err err
 		defer cancel()
 		t.awaitEvaluation(short)
 	}
+
 	running, ready, postponed := t.firstJobs(limit)
 	t.mu.Lock()
 	q.Waiting, q.Delayed = t.queue.Ready(), t.queue.Later()
@@ -26,6 +27,7 @@ func (t *Tracker) Queue(ctx context.Context, limit int) (q pinset.Queue, err err
 			q.Lanes = append(q.Lanes, pinset.Lane{Name: l.String(), Count: n})
 		}
 	}
+
 	t.mu.Unlock()
 	if q.Running, err = t.describe(ctx, running); err != nil {
 		return q, err
@@ -33,6 +35,7 @@ func (t *Tracker) Queue(ctx context.Context, limit int) (q pinset.Queue, err err
 	if q.Ready, err = t.describe(ctx, ready); err != nil {
 		return q, err
 	}
+
 	q.Later, err = t.describe(ctx, postponed)
 	return q, err
 }
@@ -64,14 +67,17 @@ func (t *Tracker) firstJobs(limit int) (running, ready, postponed []queue.Job) {
 	for _, r := range t.runs {
 		runs = append(runs, r)
 	}
+
 	slices.SortFunc(runs, func(a, b *run) int { return cmp.Or(a.began.Compare(b.began), pinset.CompareCIDs(a.cid(), b.cid())) })
 	for _, r := range runs {
 		running = append(running, *r.slot.Job)
 	}
+
 	first, next := t.queue.First(limit)
 	for _, j := range first {
 		ready = append(ready, *j)
 	}
+
 	for _, j := range next {
 		postponed = append(postponed, *j)
 	}

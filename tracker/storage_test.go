@@ -38,14 +38,17 @@ func TestReadOnlyNodeIsNotOffline(t *testing.T) {
 				r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(broken, ipfsclienttest.OpPin)})
 				r.start()
 				defer r.stop()
+
 				c := testCID(1)
 				for i := range uint64(5) {
 					r.sets.pin(pinAt(testCID(i), "x"))
 				}
+
 				settle(time.Minute)
 				if l := r.wantStatus(c, pinset.StatusPinError); !strings.Contains(l.Error, tc.err.Error()) || l.Attempts == 0 {
 					t.Errorf("it does not say why: %+v", l)
 				}
+
 				h := r.Health()
 				if len(h) != 1 || h[0].Code != tc.code || h[0].Advice != "mend it" || h[0].Severity != health.Error {
 					t.Errorf("health %+v", h)
@@ -53,12 +56,14 @@ func TestReadOnlyNodeIsNotOffline(t *testing.T) {
 				if told := r.Report().Refused; len(told) != 5 {
 					t.Errorf("others take %d of the five for it", len(told))
 				}
+
 				settle(24 * time.Hour) // by now, the tracker retries each item once an hour
 				r.node.Break(ipfsclienttest.Faults{})
 				settle(time.Minute)
 				for i := range uint64(5) {
 					r.wantStatus(testCID(i), pinset.StatusPinned)
 				}
+
 				if h := r.Health(); len(h) != 0 {
 					t.Errorf("health %+v, and all is well", h)
 				}
@@ -92,17 +97,20 @@ func TestHealthReportsDiskFilledByOthers(t *testing.T) {
 		r.cfg.Reserve = gb
 		r.start()
 		defer r.stop()
+
 		settle(time.Minute)
 		r.node.Occupy(10 * gb)
 		settle(time.Minute)
 		if h := r.Health(); len(h) != 1 || h[0].Code != "disk-reserve" || !strings.Contains(h[0].Detail, "0 B are free") {
 			t.Errorf("health %+v", h)
 		}
+
 		r.sets.pin(pinAt(testCID(1), "x"))
 		settle(time.Second)
 		if l := r.wantStatus(testCID(1), pinset.StatusRefused); l.Error != "the disk is full" {
 			t.Errorf("reason %q", l.Error)
 		}
+
 		r.node.Occupy(0)
 		settle(15 * time.Second)
 		r.wantStatus(testCID(1), pinset.StatusPinned)
@@ -148,6 +156,7 @@ func TestFullDiskKeepsPins(t *testing.T) {
 		r.node = r.world.Node()
 		r.start()
 		defer r.stop()
+
 		r.sets.pin(pinAt(testCID(1), "x"), pinAt(testCID(2), "x"))
 		settle(time.Minute)
 		full := ipfsclienttest.Fail(pinset.Errorf(pinset.KindUnavailable, "write: %w", pinset.ErrDiskFull).WithHint("mend it"))
@@ -160,6 +169,7 @@ func TestFullDiskKeepsPins(t *testing.T) {
 		if h := r.Health(); len(h) != 1 || h[0].Code != "ipfs-disk-full" || h[0].Advice != "mend it" {
 			t.Errorf("health %+v", h)
 		}
+
 		r.sets.pin(pinAt(testCID(1), "x")) // the pin is still on the node
 		settle(2 * time.Hour)
 		r.wantStatus(testCID(1), pinset.StatusPinned)
@@ -178,6 +188,7 @@ func TestHealthExplainsWrongAPI(t *testing.T) {
 			fmt.Fprint(w, body)
 		}
 	}
+
 	for _, tc := range []struct {
 		name    string
 		handler http.HandlerFunc
@@ -196,17 +207,20 @@ func TestHealthExplainsWrongAPI(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			r := newRig(t)
 			r.store, r.node = mapStore(), r.world.Node()
 			r.deps = func(d *Deps) { d.Node = client }
 			r.start()
 			defer r.stop()
+
 			c := testCID(1)
 			r.sets.pin(pinAt(c, "x"))
 			until(t, "health says it", func() bool { return len(r.Health()) > 0 })
 			if h := r.Health()[0]; !strings.Contains(h.Detail, tc.detail) || !strings.Contains(h.Advice, tc.do) {
 				t.Errorf("health %+v, want it to say %q and to do %q", h, tc.detail, tc.do)
 			}
+
 			until(t, "status says it", func() bool { return strings.Contains(r.status(c).Error, tc.detail) })
 			until(t, "the item is in the queue", func() bool {
 				q, err := r.Queue(t.Context(), 10)
@@ -242,11 +256,13 @@ func TestIncompletePinIsUnpinnedWhenItIsNoLongerNeeded(t *testing.T) {
 		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Fail(errors.New("a block is missing")), ipfsclienttest.OpPin)})
 		r.start()
 		defer func() { r.stop() }()
+
 		settle(time.Minute)
 		r.wantStatus(c, pinset.StatusPinError)
 		if r.pinned(c) == "" {
 			t.Error("the node no longer protects the other blocks of an incomplete pin")
 		}
+
 		r.sets.unpin(c, "")
 		settle(time.Minute)
 		r.wantPinned(c, "")
@@ -265,6 +281,7 @@ func TestLedgerFindingDisappears(t *testing.T) {
 		if h := r.Health(); len(h) != 1 || h[0].Code != "ledger" {
 			t.Errorf("health with a full disk: %+v", h)
 		}
+
 		r.store.(*disk).strike = nil
 		settle(time.Minute)
 		if h := r.Health(); len(h) != 0 {

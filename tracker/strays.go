@@ -26,6 +26,7 @@ func (t *Tracker) Strays(ctx context.Context) (strays []pinset.Unlisted, err err
 		if _, _, isGuard := t.guarded(pin); isGuard || !t.prefix.Matches(pin.Name) {
 			continue
 		}
+
 		c := t.unwrap(pin.CID)
 		known, err := t.isInLedger(ctx, pinset.V1(c), pin.Name)
 		if err != nil {
@@ -100,6 +101,7 @@ func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held 
 	if err != nil {
 		return false, pinset.Wrap(pinset.KindOf(err), err, "measure %s", c)
 	}
+
 	x := ledger.ExtentOf(mode)
 	err = t.pinLocalData(ctx, c, func(g *inspection) error {
 		if err := t.askState(ctx, g); err != nil || pinnedExtent(g.pins) < x {
@@ -113,10 +115,12 @@ func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held 
 		if g.stored.Placed < x || g.stored.FirstSeen == 0 { // the copy would not go into the trash
 			return nil
 		}
+
 		old, up := g.stored, t.uptime.now()
 		if old.AddedBy != 0 { // the other holders take the pin for a new one, too
 			old.RevocableUp = max(old.RevocableUp, (up + revocableTime).Milliseconds())
 		}
+
 		markOld(time.Now(), up, &old)
 		old.Released = false
 		err := t.write(ctx, g, old)
@@ -131,6 +135,7 @@ func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x extent,
 	if err != nil || isStray && ledger.ExtentOf(stray.Mode) != x {
 		return err
 	}
+
 	e := &g.entry
 	if isStray {
 		e.Name, e.V0, e.Wrapped = stray.Name, as.V0, as.Wrapped
@@ -139,6 +144,7 @@ func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x extent,
 	} else {
 		e.Name, e.V0 = g.assigned.name, c.Version() == 0
 	}
+
 	e.External, e.ExternalName = nothing, ""
 	e.SetState(pinset.StatusQueued, time.Now())
 	recordAssignment(e, g.assigned, len(g.pins))

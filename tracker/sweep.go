@@ -55,6 +55,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			guards = append(guards, pin)
 		}
 	}
+
 	if t.diskError() != nil { // the node still lists its pins, but none of them is a copy
 		listed, guards = nil, nil
 	}
@@ -63,6 +64,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			t.cfg.Log.Debug("cannot clean up after an interrupted take-over, will retry", "pin", guard.Name, "err", err)
 		}
 	}
+
 	slices.Sort(listed)
 	var leftover item // random ledger entry of unpinned data; if this data is gone, the node has collected garbage
 	leftovers, periods := 0, t.periods()
@@ -84,6 +86,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 		if e.Held() == nothing {
 			continue
 		}
+
 		pin := pinset.NodePin{Name: e.NodeName()}
 		pin.CID, pin.Mode = t.pinTarget(it.CID, e, e.Held().Mode())
 		switch _, found := slices.BinarySearch(listed, maphash.Comparable(seed, pin)); {
@@ -97,6 +100,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			}
 		}
 	}
+
 	if leftovers > 0 && t.wrongNode() == nil {
 		gone, err := t.isGone(ctx, leftover)
 		if gone { // the node has collected garbage
@@ -106,6 +110,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			return err
 		}
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.swept {
@@ -135,6 +140,7 @@ func (t *Tracker) queueCheck(k cid.Cid) {
 		j = t.queue.GetOrAdd(k)
 		j.Assigned, j.Confirmed = true, true
 	}
+
 	t.queue.Take(j)
 	t.updateJob(j, func() { j.Suspect = true })
 	j.Lane = queue.Recheck

@@ -42,6 +42,7 @@ func (t *Tracker) TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOpti
 	if err != nil || o.DryRun || out.Outcome != pinset.PinTaken {
 		return out, pinset.Wrap(pinset.KindOf(err), err, "check the pin of %s", c)
 	}
+
 	settled := t.markImporting(pinset.V1(c)) // the sweep must not remove the guard yet
 	err = t.pinLocalData(ctx, c, func(g *inspection) (err error) {
 		out, err = t.takeOver(ctx, g, c, o)
@@ -51,6 +52,7 @@ func (t *Tracker) TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOpti
 		time.AfterFunc(latePinWindow, settled) // the node may still be working on the request
 		return pinset.TakeOver{}, pinset.Wrap(pinset.KindOf(err), err, "take over the pin of %s", c)
 	}
+
 	settled()
 	return out, nil
 }
@@ -67,6 +69,7 @@ func (t *Tracker) planTakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOver
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 		return pinset.TakeOver{Outcome: pinset.PinAbsent}, t.wrongNode()
 	}
+
 	e, ledgerErr := t.ledger.Get(ctx, pinset.V1(c))
 	pins, assigned, stateErr := t.readAssignment(ctx, t.deps.Views.View(), pinset.V1(c))
 	switch err := errors.Join(err, ledgerErr, stateErr, t.wrongNode()); {
@@ -102,10 +105,12 @@ func (t *Tracker) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pins
 	case !t.fitsStored(ctx, g.stored, size.Bytes):
 		return leftAlone(leftNoSpace), nil
 	}
+
 	guard := t.guardOf(c, o.Mode)
 	if err := t.deps.Node.Pin(call, guard.CID, pinset.PinOptions{Name: guard.Name, ReplaceExternal: true}); err != nil {
 		return pinset.TakeOver{}, err
 	}
+
 	out, err := t.planTakeOver(ctx, c, o) // look again, because the steps above can take long
 	if err == nil && out.Outcome == pinset.PinTaken {
 		out.Bytes = size.Bytes
@@ -124,6 +129,7 @@ func (t *Tracker) fitsStored(ctx context.Context, e entry, bytes uint64) bool {
 	case <-ctx.Done():
 		return false
 	}
+
 	var r quota.Reservation
 	defer t.usage.Release(&r)
 	_, ok := t.usage.Reserve(&r, e.UsedBytes(), bytes)
@@ -190,12 +196,14 @@ func (t *Tracker) clearGuard(ctx context.Context, guard pinset.NodePin) error {
 	if t.isImporting(pinset.V1(c)) {
 		return nil
 	}
+
 	return t.pinLocalData(ctx, c, func(g *inspection) error {
 		call, cancel := context.WithTimeout(ctx, measureTime)
 		defer cancel()
 		if _, err := t.deps.Node.PinOf(call, guard.CID); err != nil { // TakeOver can have finished since the pins were listed
 			return err
 		}
+
 		pin, err := t.deps.Node.PinOf(call, c)
 		switch {
 		case err != nil && pinset.KindOf(err) == pinset.KindNotFound:
@@ -205,6 +213,7 @@ func (t *Tracker) clearGuard(ctx context.Context, guard pinset.NodePin) error {
 		case err == nil && ledger.ExtentOf(pin.Mode) < ledger.ExtentOf(mode):
 			return nil // only the guard holds the whole DAG
 		}
+
 		if err != nil {
 			return err
 		}

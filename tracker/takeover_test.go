@@ -43,11 +43,13 @@ func TestTakeOverLeavesOtherPinsAlone(t *testing.T) {
 				if tc.imported {
 					r.sets.pin(pinAt(c, "x"))
 				}
+
 				settle(time.Minute)
 				r.wantTakeOver(c, tc.options, pinset.PinLeft, tc.reason)
 				if tc.imported {
 					r.wantStatus(c, pinset.StatusPinned) // the pin still counts as a copy
 				}
+
 				r.sets.unpin(c, "")
 				settle(time.Hour)
 				r.wantPinned(c, "recursive "+tc.name)
@@ -62,6 +64,7 @@ func TestSpareCopyThatWasTakenOverGoesByTheUsualRules(t *testing.T) {
 		r.cfg.TrashPeriod = func() time.Duration { return 2 * time.Hour }
 		r.cfg.GracePeriod = func() time.Duration { return time.Hour }
 		defer r.start().stop()
+
 		spare, removed := testCID(1), testCID(2)
 		for _, c := range []cid.Cid{spare, removed} {
 			r.ownerPins(c, pinset.Recursive, "")
@@ -71,6 +74,7 @@ func TestSpareCopyThatWasTakenOverGoesByTheUsualRules(t *testing.T) {
 			r.wantPinned(c, "recursive ")
 			r.wantTakeOver(c, pinset.TakeOverOptions{}, pinset.PinTaken, "")
 		}
+
 		ours := "recursive " + r.PinName("x")
 		r.sets.unpin(removed, "")
 		settle(time.Hour)
@@ -132,6 +136,7 @@ func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
 							return nil
 						}}
 					}
+
 					r.start()
 					r.ownerPins(c, pinset.Recursive, "")
 					r.sets.pin(pinAt(c, "x", holder))
@@ -140,6 +145,7 @@ func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
 					if _, err := r.TakeOver(t.Context(), c, pinset.TakeOverOptions{}); err == nil {
 						t.Error("no crash")
 					}
+
 					r.kill()
 					r.deps = nil
 					defer r.start().stop()
@@ -148,6 +154,7 @@ func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
 					if _, err := r.TakeOver(t.Context(), c, pinset.TakeOverOptions{}); err != nil {
 						t.Error(err)
 					}
+
 					settle(5 * time.Minute)
 					r.wantPinned(c, "recursive "+r.PinName("x"))
 					r.sets.unpin(c, "")

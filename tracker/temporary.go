@@ -22,11 +22,13 @@ func (t *Tracker) holdsTemporarily(ctx context.Context, view *allocation.View, i
 	if len(away)+len(full) == 0 || away[t.cfg.Self] {
 		return false
 	}
+
 	// First assume that no offline member holds the pin. If this peer does not need a
 	// temporary copy even then, the pin needs no closer look.
 	if len(full) == 0 && !slices.Contains(view.TemporaryHolders(it, away), t.cfg.Self) {
 		return false
 	}
+
 	at := view.Allocate(it)
 	holders := slices.Concat(at.Holders, at.Mirrors)
 	missing := make(map[peer.ID]bool, len(away)+len(full))
@@ -36,11 +38,13 @@ func (t *Tracker) holdsTemporarily(ctx context.Context, view *allocation.View, i
 			delete(missing, id)
 		}
 	}
+
 	for _, id := range full {
 		if slices.Contains(holders, id) && t.deps.Coverage.Refuses(ctx, p, id) {
 			missing[id] = true
 		}
 	}
+
 	if len(missing) == 0 {
 		return false
 	}

@@ -55,6 +55,7 @@ func TestTemporaryCopyForOfflineHolder(t *testing.T) {
 				t.Errorf("%s is not shown as interim", c)
 			}
 		}
+
 		r.wantPinned(old, "")
 		r.sets.coveredEarlier = map[cid.Cid]bool{old: true}
 		delete(has, old)
@@ -95,6 +96,7 @@ func TestTemporaryCopyThatArrivesLate(t *testing.T) {
 		r.world.SimulatedDAG = nil // nothing has a provider
 		r.start()
 		defer r.stop()
+
 		r.sets.setOffline(map[peer.ID]bool{other: false})
 		c := r.pinFor(other, 1)
 		settle(10 * time.Minute)
@@ -102,6 +104,7 @@ func TestTemporaryCopyThatArrivesLate(t *testing.T) {
 		if n := len(r.Report().Missing); n > 0 {
 			t.Errorf("the report names %d items that are not assigned here", n)
 		}
+
 		r.sets.setOffline(nil)
 		r.sets.cover(func(pinset.Pin, peer.ID) bool { return true })
 		settle(2 * time.Hour)
@@ -160,6 +163,7 @@ func TestReturningMemberTriggersRetry(t *testing.T) {
 		r.world.SimulatedDAG = nil
 		r.start()
 		defer r.stop()
+
 		r.sets.setOffline(map[peer.ID]bool{other: false})
 		c := r.pinFor(self, 1)
 		settle(12 * time.Hour)
@@ -168,6 +172,7 @@ func TestReturningMemberTriggersRetry(t *testing.T) {
 		if l = r.wantStatus(c, pinset.StatusWaiting); time.Until(l.Retry) < 20*time.Minute {
 			t.Fatalf("it is tried again in %v anyway", time.Until(l.Retry))
 		}
+
 		r.world.SimulatedDAG = ipfsclienttest.Everything
 		settle(time.Minute)
 		r.wantStatus(c, pinset.StatusWaiting)
@@ -207,6 +212,7 @@ func TestTemporaryCopyMovesOnFromFullMember(t *testing.T) {
 		if l := r.wantStatus(p.CID, pinset.StatusPinned); !l.Temporary {
 			t.Error("not shown as interim")
 		}
+
 		r.wantPinned(apart.CID, "")
 		r.sets.setOffline(nil)
 		r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by == other })
@@ -235,6 +241,7 @@ func TestTemporaryCopyForFullHolder(t *testing.T) {
 		if got := r.Report().Temporary; !slices.Equal(got, []cid.Cid{pinset.V1(near.CID)}) {
 			t.Errorf("it says that it stands in for %v", got)
 		}
+
 		r.sets.setRefusals(far.CID, other)
 		settle(time.Minute)
 		r.wantPinned(far.CID, "")
@@ -280,6 +287,7 @@ func TestReportListsRefusedItems(t *testing.T) {
 		r.cfg.Lent = lent.Load
 		r.start()
 		defer r.stop()
+
 		p := r.lineFor(1, gb, self, other)
 		settle(time.Minute)
 		r.wantStatus(p.CID, pinset.StatusRefused)
@@ -287,6 +295,7 @@ func TestReportListsRefusedItems(t *testing.T) {
 		if got := rep.Refused; !slices.Equal(got, []cid.Cid{pinset.V1(p.CID)}) || len(rep.Missing) != 1 || len(rep.RefusedTemporary) > 0 {
 			t.Errorf("refused %v, %d missing, declined %v", got, len(rep.Missing), rep.RefusedTemporary)
 		}
+
 		lent.Store(2 * gb)
 		settle(time.Minute)
 		r.wantStatus(p.CID, pinset.StatusPinned)
@@ -312,6 +321,7 @@ func testTemporaryCopyWithoutSpace(t *testing.T, size uint64) {
 		r.world.SimulatedDAG = sized(gb, nil)
 		r.start()
 		defer r.stop()
+
 		r.sets.setOffline(map[peer.ID]bool{other: false})
 		own := r.lineFor(1, size, self, other)
 		settle(time.Minute)
@@ -325,16 +335,19 @@ func testTemporaryCopyWithoutSpace(t *testing.T, size uint64) {
 		if l := r.wantStatus(p.CID, pinset.StatusRefused); !strings.Contains(l.Error, "lent by this peer are used") {
 			t.Errorf("refused since %q", l.Error)
 		}
+
 		rep := r.Report()
 		if got := rep.RefusedTemporary; !slices.Equal(got, []cid.Cid{pinset.V1(p.CID)}) || len(rep.Missing) != 0 || rep.Version == before {
 			t.Errorf("declined %v, %d missing, version %d after %d", got, len(rep.Missing), rep.Version, before)
 		}
+
 		lent.Store(5 * gb)
 		settle(time.Minute)
 		r.wantStatus(p.CID, pinset.StatusPinned)
 		if got := r.Report().RefusedTemporary; len(got) > 0 {
 			t.Errorf("declined %v, and it is held", got)
 		}
+
 		r.sets.unpin(p.CID, "")
 		settle(time.Minute)
 		if n := len(r.Report().RefusedTemporary); n > 0 || r.refusedCount != 0 {

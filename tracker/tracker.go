@@ -79,14 +79,17 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
+
 	traffic, err := quota.OpenTraffic(ctx, deps.Ledger, cfg.TrafficLimits)
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
+
 	up, err := openUptime(ctx, deps.Ledger)
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
+
 	t := &Tracker{
 		cfg: cfg, deps: deps, prefix: pinPrefix(cfg.PinPrefix), ledger: led, traffic: traffic, uptime: up,
 		usage: space.New(cfg.Lent, cfg.Reserve), counted: make(chan struct{}),
@@ -97,6 +100,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	if err := t.findUnlisted(ctx); err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "compare the list of pins on this peer with the pinset")
 	}
+
 	led.RecordHeads(func() []cid.Cid { return deps.State.Summary().Heads })
 	return t, nil
 }
@@ -119,6 +123,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 	if err := t.checkIdentity(ctx); err != nil && !errors.Is(err, errNodeOffline) && ctx.Err() == nil {
 		t.cfg.Log.Warn("cannot check whether this is still the same IPFS node, will retry", "err", err)
 	}
+
 	changes := make(chan pinset.Changes)
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.listen(gctx, changes) })
@@ -129,6 +134,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 	g.Go(func() error { return t.recordUploads(gctx) })
 	g.Go(func() error { return t.keepRoom(gctx) })
 	err := g.Wait()
+
 	// If the flush fails, some successful fetches are not recorded. The next start then asks
 	// the node about them.
 	_ = t.uptime.save(context.WithoutCancel(ctx), time.Second) // after an error, the trash only stays for longer
@@ -150,6 +156,7 @@ func (t *Tracker) countHeld(ctx context.Context) error {
 		}
 		t.usage.Update(nil, change{CID: it.CID, New: it.Entry})
 	}
+
 	for it, err := range t.ledger.AllOthers(ctx) {
 		if err != nil {
 			return err
@@ -175,6 +182,7 @@ func (t *Tracker) countWrite(ctx context.Context, err error, reservation *quota.
 			t.cfg.Restored(c.CID)
 		}
 	}
+
 	t.ledgerFailed(err)
 	return err
 }

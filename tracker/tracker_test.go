@@ -25,6 +25,7 @@ func TestAssignedItemIsPinnedAndLaterUnpinned(t *testing.T) {
 		if rep := r.Report(); !rep.Ready || rep.Items != 1 || len(rep.Missing) != 0 || rep.Vector["author"].Seq != 1 {
 			t.Errorf("report %+v", rep)
 		}
+
 		r.sets.unpin(c, "")
 		r.AwaitUnpins(t.Context())
 		r.wantPinned(c, "")

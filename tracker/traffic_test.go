@@ -53,6 +53,7 @@ func TestTrafficOfADayIsKept(t *testing.T) {
 				r.setTrafficLimits(TrafficLimits{Day: 3*gb + gb/2})
 				r.start()
 				defer func() { r.stop() }()
+
 				for i := range uint64(10) {
 					p := pinAt(testCID(i), "x")
 					if tc.known {
@@ -60,6 +61,7 @@ func TestTrafficOfADayIsKept(t *testing.T) {
 					}
 					r.sets.pin(p)
 				}
+
 				for hour := range 6 * 24 {
 					settle(time.Hour)
 					if u := r.Stats().Traffic; u.Today > u.TodayLimit+tc.over {
@@ -80,6 +82,7 @@ func TestTrafficOfADayIsKept(t *testing.T) {
 						}
 					}
 				}
+
 				if s := r.Stats(); s.Items[pinset.StatusPinned] != 10 || s.Traffic.Month != 10*gb {
 					t.Errorf("after six days items %v, %d bytes fetched; want all pinned, and each byte fetched once", s.Items, s.Traffic.Month)
 				}
@@ -109,6 +112,7 @@ func wantPostponed(t *testing.T, r *rig, why string) {
 			t.Errorf("put off: %+v, want %q and a retry on %s", l, why, tomorrow)
 		}
 	}
+
 	if n == 0 {
 		t.Error("nothing is put off")
 	}
@@ -121,15 +125,18 @@ func TestMoreTrafficIsUsedWhenItIsAllowed(t *testing.T) {
 		rules := r.setTrafficLimits(TrafficLimits{Day: 2 * gb, Month: 3 * gb})
 		r.start()
 		defer r.stop()
+
 		for i := range uint64(5) {
 			p := pinAt(testCID(i), "x")
 			p.Size = gb
 			r.sets.pin(p)
 		}
+
 		settle(time.Minute)
 		if s := r.Stats(); s.Items[pinset.StatusPinned] != 2 {
 			t.Errorf("items %v, want 2 pinned", s.Items)
 		}
+
 		h := r.Health()
 		if len(h) != 2 || h[0].Code != "refused" || h[1].Code != "traffic-used-up" || !strings.Contains(h[1].Detail, "2 GB of 2 GB today") {
 			t.Errorf("health %+v", h)
@@ -137,11 +144,13 @@ func TestMoreTrafficIsUsedWhenItIsAllowed(t *testing.T) {
 		if limits := r.Stats().Traffic.Limits(); !strings.Contains(limits, "2 GB of 3 GB this month") || !strings.Contains(limits, "used up, until ") {
 			t.Errorf("limits %q", limits)
 		}
+
 		rules.Store(&TrafficLimits{Day: 10 * gb, Month: 3 * gb})
 		settle(time.Minute)
 		if s := r.Stats(); s.Items[pinset.StatusPinned] != 3 {
 			t.Errorf("items %v, want 3 pinned, as the month allows", s.Items)
 		}
+
 		rules.Store(&TrafficLimits{})
 		settle(time.Minute)
 		if s := r.Stats(); s.Items[pinset.StatusPinned] != 5 || s.Traffic.Month != 5*gb {
@@ -162,6 +171,7 @@ func TestLargeDownloadsWaitForScheduledHours(t *testing.T) {
 		for _, p := range []pinset.Pin{large, small, extra} {
 			sizes[p.CID.KeyString()] = p.Size
 		}
+
 		sizes[unknown.CID.KeyString()] = 200 << 20
 		r.world.SimulatedDAG = func(c cid.Cid) (pinset.Progress, bool) {
 			return pinset.Progress{Blocks: 1 + sizes[c.KeyString()]/262144, Bytes: sizes[c.KeyString()]}, true
@@ -170,6 +180,7 @@ func TestLargeDownloadsWaitForScheduledHours(t *testing.T) {
 		r.setTrafficLimits(TrafficLimits{Schedule: hours(t, 6, 8)})
 		r.start()
 		defer r.stop()
+
 		settle(time.Second) // later pins count as new
 		r.sets.pin(large, small, extra, unknown)
 		settle(time.Hour)
@@ -179,6 +190,7 @@ func TestLargeDownloadsWaitForScheduledHours(t *testing.T) {
 				t.Errorf("%s waits: %q, until %s", p.Name, l.Error, l.Retry)
 			}
 		}
+
 		if u := r.Stats().Traffic; u.Today > 2*quota.SmallFetch+10<<20 {
 			t.Errorf("%d bytes fetched outside the hours", u.Today)
 		}
@@ -188,6 +200,7 @@ func TestLargeDownloadsWaitForScheduledHours(t *testing.T) {
 		if l := r.wantStatus(large.CID, pinset.StatusPinning); l.Progress.Bytes < gb {
 			t.Errorf("progress %+v in the window", l.Progress)
 		}
+
 		settle(2 * time.Hour) // after the time window
 		r.wantStatus(large.CID, pinset.StatusQueued)
 		before := r.Stats().Traffic.Month
@@ -195,6 +208,7 @@ func TestLargeDownloadsWaitForScheduledHours(t *testing.T) {
 		if after := r.Stats().Traffic.Month; after != before {
 			t.Errorf("%d bytes fetched outside the hours", after-before)
 		}
+
 		settle(3 * 24 * time.Hour)
 		r.wantStatus(large.CID, pinset.StatusPinned)
 		if u := r.Stats().Traffic; u.Month != 100*gb+quota.SmallFetch+1000+200<<20 {

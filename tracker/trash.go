@@ -75,6 +75,7 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, view *allocation.View,
 	if !e.Exists() || isRemoved(e, pins) {
 		return
 	}
+
 	now, first, expires := time.Now(), e.FirstSeen == 0, lastExpiry(pins)
 	author := func() uint64 {
 		hash, err := t.authorOf(ctx, pins)
@@ -89,6 +90,7 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, view *allocation.View,
 		}
 		return hash
 	}
+
 	e.Place = placeOf(pins)
 	isRoot := pins[0].Metadata[pinset.FilesMetadata] != ""
 	if first {
@@ -97,6 +99,7 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, view *allocation.View,
 			e.AddedBy = author()
 		}
 	}
+
 	e.FilesRoot = e.FilesRoot && isRoot
 	if len(pins) > 1 || pins[0].Owner != e.Owner {
 		// A part changes its owner when its split pin is finished.
@@ -108,6 +111,7 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, view *allocation.View,
 	if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Metadata[pinset.AdoptedMetadata] != "" }) {
 		e.AddedBy = 0
 	}
+
 	up := t.uptime.now()
 	isAdder := func() bool { return e.AddedBy != 0 && skipsTrash(now, e, author()) }
 	if expires > 0 && (e.Expires == 0 || expires < e.Expires) && !isAdder() {
@@ -116,6 +120,7 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, view *allocation.View,
 	if expires != e.Expires && expires > 0 {
 		e.ExpiresUp = up.Milliseconds() + expires - now.UnixMilli()
 	}
+
 	notePinAge(now, up, e, pins, isAdder)
 	options, policy := optionsHash(pins), policyHash(view)
 	changed := e.Options != 0 && (policy != e.Policy || options != e.Options && !isAdder())
@@ -125,6 +130,7 @@ func (t *Tracker) notePins(ctx context.Context, e *entry, view *allocation.View,
 	if changed || e.Trashed > 0 || e.Changed == 0 || e.Assigned > nothing { // a request or consent ends with the reason for which it was given
 		e.Requested, e.Accepted = false, false
 	}
+
 	e.Options, e.Policy = options, policy
 	e.Expires, e.Trashed, e.TrashedUp, e.Released = expires, 0, 0, false
 }
@@ -242,6 +248,7 @@ func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.
 			}
 		}
 	}
+
 	for _, c := range cids {
 		var found entry
 		_, err := t.edit(ctx, pinset.V1(c), func(e *entry, pins []pinset.Pin) {
@@ -258,6 +265,7 @@ func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.
 		if err != nil {
 			return out, err
 		}
+
 		switch bytes := found.UsedBytes(); {
 		case found.Placed == nothing && !found.Damaged:
 		case t.periods().timeInTrash(time.Now(), found) > 0:
@@ -299,11 +307,13 @@ func (t *Tracker) edit(ctx context.Context, k cid.Cid, edit func(*entry, []pinse
 	if c, err := plan(); c.New == c.Old { // look first, because taking the job waits for a running fetch
 		return change{}, err
 	}
+
 	j, err := t.takeJob(ctx, k)
 	if err != nil {
 		return change{}, err
 	}
 	defer t.requeue(j)
+
 	c, err := plan()
 	if c.New == c.Old {
 		return change{}, err

@@ -59,6 +59,7 @@ func TestWhichRemovalsGoIntoTheTrash(t *testing.T) {
 				if tc.first != nil {
 					tc.first(&p)
 				}
+
 				r.sets.pin(p)
 				settle(tc.age - time.Hour + time.Minute)
 				if tc.change != nil {
@@ -66,11 +67,13 @@ func TestWhichRemovalsGoIntoTheTrash(t *testing.T) {
 					r.sets.set(func() { r.sets.author = third })
 					r.sets.pin(p)
 				}
+
 				settle(time.Hour)
 				r.sets.unpin(p.CID, "")
 				if err := r.Removed(t.Context(), p.CID, tc.remover); err != nil {
 					t.Fatal(err)
 				}
+
 				settle(time.Second)
 				until, err := r.TrashedUntil(t.Context(), p.CID)
 				if got := max(time.Until(until), 0); err != nil || (got-tc.kept).Abs() > time.Minute || (r.pinned(p.CID) != "") != (tc.kept > 0) {
@@ -87,6 +90,7 @@ func TestTrashCountsAsUsedUntilItsTimeIsOver(t *testing.T) {
 		r.cfg.TrashPeriod, r.cfg.Lent = func() time.Duration { return 5 * time.Hour }, func() uint64 { return 1500 }
 		r.start()
 		defer func() { r.stop() }()
+
 		old, next := testCID(1), pinAt(testCID(2), "next", self)
 		r.sets.pin(newPin(old))
 		settle(time.Minute)
@@ -101,6 +105,7 @@ func TestTrashCountsAsUsedUntilItsTimeIsOver(t *testing.T) {
 		if l := r.wantStatus(next.CID, pinset.StatusRefused); !strings.Contains(l.Error, "pinfold trash empty") || r.pinned(old) == "" || r.Stats().Trash.Bytes != 1024 || r.Report().Trash != 1024 {
 			t.Errorf("%q, %+v", l.Error, r.Stats())
 		}
+
 		settle(4 * time.Hour)
 		r.wantPinned(old, "")
 		r.wantStatus(next.CID, pinset.StatusPinned)
@@ -116,6 +121,7 @@ func TestRestoreAndEmptyTrash(t *testing.T) {
 		for _, c := range []cid.Cid{restored, chosen, rest} {
 			r.sets.unpin(c, "")
 		}
+
 		direct.Mode = pinset.Direct // as after a removal and a new pin of only the root
 		r.sets.pin(direct)
 		settle(2 * 24 * time.Hour)
@@ -125,6 +131,7 @@ func TestRestoreAndEmptyTrash(t *testing.T) {
 		if !strings.HasPrefix(r.pinned(direct.CID), "recursive") {
 			t.Errorf("the data below a root is gone: %q", r.pinned(direct.CID))
 		}
+
 		for _, step := range []struct {
 			cids []cid.Cid
 			want uint64
@@ -135,6 +142,7 @@ func TestRestoreAndEmptyTrash(t *testing.T) {
 			settle(time.Second)
 			r.wantPinned(chosen, "")
 		}
+
 		r.wantPinned(rest, "")
 		r.wantStatus(restored, pinset.StatusPinned)
 	})
@@ -178,6 +186,7 @@ func TestSharedPartThatIsRemovedMeanwhileSkipsTheTrash(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.sets.unpin(first.CID, first.Owner)
 		r.sets.set(func() { r.sets.originErr = pinset.NotFound("removed") })
 		r.notePins(t.Context(), &e, r.sets.View(), []pinset.Pin{first, second})

@@ -28,10 +28,12 @@ func TestImportSurvivesRemovalOfAnOlderPin(t *testing.T) {
 				if before {
 					r.sets.unpin(c, "")
 				}
+
 				settled, err := r.Protect(context.Background(), c, r.PinName("file"), 1024)
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				r.sets.pin(pinAt(c, "file again")) // a pin by another member
 				settle(time.Hour)
 				r.sets.unpin(c, "")
@@ -39,6 +41,7 @@ func TestImportSurvivesRemovalOfAnOlderPin(t *testing.T) {
 				if n := r.node.Calls("unpin"); n != 0 {
 					t.Errorf("%d pins were taken off before the new one was there", n)
 				}
+
 				r.sets.pin(p)
 				settled()
 				settle(48 * time.Hour)
@@ -48,6 +51,7 @@ func TestImportSurvivesRemovalOfAnOlderPin(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				r.sets.unpin(c, "")
 				settled()
 				settle(time.Hour)

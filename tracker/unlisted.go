@@ -25,6 +25,7 @@ func (t *Tracker) findUnlisted(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	lost, err := t.unknownDeltas(ctx, heads)
 	if err != nil {
 		return err
@@ -32,6 +33,7 @@ func (t *Tracker) findUnlisted(ctx context.Context) error {
 	if len(lost) == 0 && !t.cfg.Stale {
 		return nil
 	}
+
 	var marked []change
 	err = t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e entry) error {
 		knownRemoval := e.Trashed > 0 && !t.cfg.Stale
@@ -76,6 +78,7 @@ func (t *Tracker) forgetUnlisted(ctx context.Context) error {
 	if unknown, err := t.unknownDeltas(ctx, lost); err != nil || len(unknown) > 0 {
 		return err
 	}
+
 	for it, err := range t.ledger.All(ctx) {
 		if err == nil && it.Entry.Unlisted {
 			_, err = t.edit(ctx, it.CID, func(e *entry, _ []pinset.Pin) { e.Unlisted = false })

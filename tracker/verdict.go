@@ -60,11 +60,13 @@ func (p periods) startTrash(now time.Time, e *entry) {
 	if e.Trashed > 0 {
 		return
 	}
+
 	e.Trashed, e.TrashedUp = now.UnixMilli(), p.uptime.Milliseconds()
 	e.Requested, e.Accepted = false, false // these were about something else
 	if e.Expires == 0 || now.Add(expirySlack).UnixMilli() < e.Expires {
 		return
 	}
+
 	// The pin has expired as announced. In case the clock has jumped, the announced time must also
 	// have passed while this peer ran, or else all of tracker.keep.
 	e.Trashed = min(max(e.Shortened, 1), e.Trashed)
@@ -129,6 +131,7 @@ func countHolders(view *allocation.View, pins []pinset.Pin, required []requireme
 			}
 		}
 	}
+
 	n := len(holders)
 	for _, p := range pins {
 		if !p.Split {

@@ -44,6 +44,7 @@ func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *entry, size 
 		t.additions.take(k, base)
 		return 0
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, measureTime)
 	defer cancel()
 	found, known := t.additions.take(k, base)
@@ -54,6 +55,7 @@ func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *entry, size 
 			return 0
 		}
 	}
+
 	e.Base, e.BaseSize, e.OwnSize = pinset.V1(base).String(), baseSize, size
 	e.Overlap = min(size-min(size, found.bytes), baseSize)
 	return e.Overlap
@@ -66,6 +68,7 @@ func (t *Tracker) renewBase(ctx context.Context, it item) error {
 	if found == it.Entry {
 		return nil
 	}
+
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	j, err := t.takeJob(wait, it.CID)
@@ -73,10 +76,12 @@ func (t *Tracker) renewBase(ctx context.Context, it item) error {
 		return ctx.Err() // a worker is busy with the item, so leave it to the next sweep
 	}
 	defer t.requeue(j)
+
 	old, err := t.ledger.Get(ctx, it.CID)
 	if err != nil || old.Placed < wholeDAG {
 		return err
 	}
+
 	c := change{CID: it.CID, Old: old, New: old.WithBaseOf(found)}
 	return t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
 }

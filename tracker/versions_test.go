@@ -22,6 +22,7 @@ func TestVersionGetsAnotherBase(t *testing.T) {
 		r.world.SimulatedDAG = nil
 		r.start()
 		defer func() { r.stop() }()
+
 		add := func(contents ...byte) (root cid.Cid) {
 			root = r.storeFolder(size, contents...)
 			p := pinAt(root, "photos")
@@ -31,6 +32,7 @@ func TestVersionGetsAnotherBase(t *testing.T) {
 			r.wantStatus(root, pinset.StatusPinned)
 			return root
 		}
+
 		wantFiles := func(when string, n uint64) {
 			t.Helper()
 			totals := r.usage.Totals()
@@ -39,12 +41,14 @@ func TestVersionGetsAnotherBase(t *testing.T) {
 				t.Errorf("%s: %d bytes count, want %d files of %d", when, used, n, size)
 			}
 		}
+
 		first, middle := add('a', 'b'), add('a', 'b', 'c')
 		add('a', 'c', 'd')
 		wantFiles("three versions", 4)
 		if report := r.Report(); report.Bytes-report.Shared < 4*size || report.Bytes-report.Shared >= 5*size {
 			t.Errorf("the report has %d bytes, of which %d are shared; want 4 files of %d", report.Bytes, report.Shared, size)
 		}
+
 		r.sets.unpin(middle, "")
 		settle(26 * time.Hour)
 		wantFiles("without the middle one", 4)
@@ -66,6 +70,7 @@ func (r *rig) storeFolder(size int, contents ...byte) (root cid.Cid) {
 		_, _ = rand.NewChaCha8([32]byte{c}).Read(data) // never fails
 		folder[string(c)] = files.NewBytesFile(data)
 	}
+
 	dir := files.NewMapDirectory(map[string]files.Node{"photos": files.NewMapDirectory(folder)})
 	for a, err := range r.node.Add(r.t.Context(), dir, pinset.AddOptions{CIDVersion: 1, NoPin: true}, "") {
 		if err != nil {
@@ -100,6 +105,7 @@ func TestVersionDoesNotKeepABaseThatLacksABlock(t *testing.T) {
 		r.deps = func(d *Deps) { d.Node = &trustingNode{r.node, func() { r.storeFolder(size, 'a') }} }
 		r.start()
 		defer func() { r.stop() }()
+
 		pin := func(root cid.Cid) {
 			p := pinAt(root, "photos")
 			p.Place = 7
@@ -107,12 +113,14 @@ func TestVersionDoesNotKeepABaseThatLacksABlock(t *testing.T) {
 			settle(10 * time.Minute)
 			r.wantStatus(root, pinset.StatusPinned)
 		}
+
 		base, next := r.storeFolder(size, 'a', 'b'), r.storeFolder(size, 'a', 'c')
 		pin(base)
 		links, _, err := r.node.LocalLinks(t.Context(), base)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.node.Lose(links[0].CID)
 		pin(next)
 		if len(suspects) == 0 || <-suspects != base {

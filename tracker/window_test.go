@@ -34,6 +34,7 @@ func TestPinnedAgainWhileItsFetchEnds(t *testing.T) {
 		r.deps = func(d *Deps) { d.Node = slowToCancel{r.node} }
 		r.start()
 		defer r.stop()
+
 		p := pinAt(testCID(1), "x")
 		p.Size = 100 * gb
 		for range 3 {
@@ -46,6 +47,7 @@ func TestPinnedAgainWhileItsFetchEnds(t *testing.T) {
 			r.sets.unpin(p.CID, "")
 			settle(time.Second)
 		}
+
 		settle(time.Minute)
 		if s := r.Stats(); s.Reserved != 0 || s.Fetching != 0 {
 			t.Errorf("stats %+v, want nothing under way", s)
@@ -60,6 +62,7 @@ func TestPinnedAgainBeforeUnpin(t *testing.T) {
 		r.cfg.Fetches = 1
 		r.start()
 		defer r.stop()
+
 		first, again := pinAt(testCID(1), "x"), pinAt(testCID(2), "x")
 		r.sets.pin(first, again)
 		settle(time.Second)
@@ -88,6 +91,7 @@ func TestClockSetBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		p := pinAt(testCID(1), "x")
 		r.sets.pin(p)
 		e := entry{Name: pinPrefix(testMark).PinName("x"), State: pinset.StatusPinError, Attempts: 9, Assigned: wholeDAG, Seen: true}
@@ -95,6 +99,7 @@ func TestClockSetBack(t *testing.T) {
 		if err := l.Put(t.Context(), change{CID: pinset.V1(p.CID), New: e}); err != nil {
 			t.Fatal(err)
 		}
+
 		r.start()
 		defer r.stop()
 		settle(time.Minute)
@@ -130,10 +135,12 @@ func TestNothingIsUnpinnedBeforePinsetIsComplete(t *testing.T) {
 		r.deps = func(d *Deps) { d.CaughtUp = caught }
 		r.start()
 		defer r.stop()
+
 		settle(time.Hour)
 		if err := r.Recover(t.Context(), p.CID); err != nil { // a user requests a check of the pin
 			t.Fatal(err)
 		}
+
 		settle(3 * time.Hour)
 		r.sets.pin(p)
 		close(caught)
@@ -156,11 +163,13 @@ func TestProtectFailsAtOnceIfNodeIsOffline(t *testing.T) {
 			}
 			return ipfsclienttest.Refuse(ctx, c)
 		}, ipfsclienttest.OpPin)})
+
 		p := pinAt(testCID(1), "x")
 		r.sets.pin(p)
 		settle(time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
+
 		if err := r.bringIn(ctx, p.CID, "x", 0); pinset.KindOf(err) != pinset.KindUnavailable || ctx.Err() != nil {
 			t.Errorf("protect: %v, want it unavailable", err)
 		}
@@ -190,6 +199,7 @@ func TestRemovedBeforeItsFetch(t *testing.T) {
 		r.deps = func(d *Deps) { d.State = slowSets{r.sets, cids[1]} }
 		r.start()
 		defer r.stop()
+
 		settle(time.Second)
 		r.sets.pin(pinAt(cids[0], "x"), pinAt(cids[1], "x"))
 		settle(time.Second)

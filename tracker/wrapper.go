@@ -67,6 +67,7 @@ func (t *Tracker) findOwnPin(ctx context.Context, g *inspection) (pinset.NodePin
 		g.entry.Wrapped, g.entry.V0, e.Wrapped = true, e.V0, true
 		p, err = t.findPin(ctx, g.cid, e)
 	}
+
 	g.pinnedByOthers = false
 	if e.Wrapped && err != nil {
 		_, plainErr := t.deps.Node.PinOf(ctx, e.PinnedCID(g.cid))

@@ -28,17 +28,20 @@ func (s *Server) add(r *http.Request, v *view) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	d := &addData{Room: v.Self.Lent - min(v.Self.Lent, v.Self.Used)}
 	for _, m := range v.Members {
 		if !m.Self {
 			d.Shared += m.Peer.Lent - min(m.Peer.Lent, m.Peer.Used)
 		}
 	}
+
 	for _, it := range page.Items {
 		if daysBetween(it.Pin.Created.Local(), v.Now.Local()) <= 0 || it.State != overview.ItemSafe && v.Now.Sub(it.Pin.Created) < 7*24*time.Hour {
 			d.Added = append(d.Added, newItemRow(&it, v.Members, v.Now))
 		}
 	}
+
 	if len(d.Added) > maxAdded {
 		d.Added, d.More = d.Added[:maxAdded], true
 	}
@@ -51,6 +54,7 @@ func (s *Server) addFromIPFS(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	options := url.Values{"merge": {"true"}, "separate": {"true"}}
 	if typed := strings.TrimSpace(r.PostForm.Get("name")); typed != "" {
 		name = typed
@@ -58,6 +62,7 @@ func (s *Server) addFromIPFS(r *http.Request) (*notice, error) {
 	if name != "" {
 		options.Set("name", name)
 	}
+
 	p, err := s.API.PinWith(r.Context(), at, options)
 	if err != nil {
 		return nil, err
@@ -80,6 +85,7 @@ func parseAddress(text string) (at, name string, err error) {
 		return "", "", pinset.Invalid("this is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it as one item").
 			WithHint("to keep each of its versions, choose “Follow a website or an IPNS name that changes” below")
 	}
+
 	at = strings.Trim(strings.TrimPrefix(text, "/ipfs/"), "/")
 	root, within, _ := strings.Cut(at, "/")
 	if _, err := cid.Decode(root); err != nil {

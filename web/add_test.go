@@ -97,6 +97,7 @@ func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	uploaded := func(want string) {
 		t.Helper()
 		var got []string
@@ -112,6 +113,7 @@ func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
 			t.Errorf("uploaded %q, want %q", got, want)
 		}
 	}
+
 	b.drop(dir)
 	b.sees("Added, but not all of it. Left out 2 hidden entries: “Work/.env”, “Work/.git”.")
 	b.sees("Left out 1 entry with the data or keys of pinfold or IPFS: “Work/ipfs”. Ignored 3 entries")
@@ -166,6 +168,7 @@ func TestAddFromIPFS(t *testing.T) {
 	if typed := eval[string](b, "document.querySelector('input[name=address]').value"); typed != "lake house" {
 		t.Errorf("the form contains %q after an error", typed)
 	}
+
 	for _, address := range []string{id, "/ipfs/" + id, "ipfs://" + id, "https://ipfs.io/ipfs/" + id + "?filename=Sea.jpg", "https://" + id + ".ipfs.dweb.link/"} {
 		a.mu.Lock()
 		a.requests = nil

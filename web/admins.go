@@ -45,6 +45,7 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 			return n, err
 		}
 	}
+
 	n.Reports = slices.DeleteFunc(slices.Clone(v.Findings), func(f health.Finding) bool {
 		return !slices.Contains([]string{"steward-awaited", "steward-not-accepted", "change-void"}, f.Code)
 	})

@@ -22,6 +22,7 @@ func TestOnlyAdminAppointsSecondOne(t *testing.T) {
 	if key := eval[string](b, "{const r = new XMLHttpRequest(); r.open('POST', document.querySelector('#only-admin [data-plain]').action, false); r.send(); r.responseText}"); key != "the key" {
 		t.Errorf("the download is %q", key)
 	}
+
 	b.choose("[name=admin]", "attic")
 	b.press("Make admin")
 	b.sees("now has a second admin")
@@ -53,6 +54,7 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 	a.versions = []cluster.Version{{Pin: a.items[0].Pin}, {Pin: a.items[1].Pin}}
 	a.sources, a.rules = []follow.Source{{Name: "docs", Kind: "name", State: "safe"}}, []rules.Listed{{ID: "news"}}
 	b := open(t, a, "/", desktop)
+
 	// The script lists the targets of all forms and links that change the archive.
 	// The port for share links belongs to this computer, so every role may open it.
 	const script = `['/', '/web/items', '/web/items?state=removed', '/web/items/CID', '/web/add', '/web/sources', '/web/rules', '/web/members',
@@ -62,6 +64,7 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 		return [...new DOMParser().parseFromString(r.responseText, 'text/html').querySelectorAll('form[method=post], a[href*="do="], a[href*="invite"], a[href$="/web/add"]')]
 			.map((e) => (e.getAttribute('action') ?? e.getAttribute('href')).slice(prefix.length))
 	}).filter((to) => !/^.web.(computer|logout)|do=rename|reach$/.test(to)).join(' ')`
+
 	offers := func(role string) string {
 		a.change(func() { a.members[0].Role = role })
 		return eval[string](b, strings.NewReplacer("CID", a.items[0].Pin.CID.String(), "PEER", a.members[2].ID.String()).Replace(script))
@@ -72,16 +75,19 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 			t.Errorf("a writer lacks %s: %s", to, writer)
 		}
 	}
+
 	for _, to := range []string{"/web/items/empty", "/web/members/change", "do=remove"} {
 		if !strings.Contains(admin, to) || strings.Contains(writer, to) {
 			t.Errorf("%s is not for admins only", to)
 		}
 	}
+
 	for _, role := range []string{"keeper", "observer"} {
 		if got := offers(role); got != "" {
 			t.Errorf("the role %s sees: %s", role, got)
 		}
 	}
+
 	a.change(func() { a.items, a.removed = nil, nil }) // the overview of an empty archive suggests an invite
 	for _, reserved := range []bool{false, true} {
 		a.change(func() { a.members[0].Role, a.onlyAdminsInvite = "writer", reserved })
@@ -104,6 +110,7 @@ func TestAdminConfirmsTheNewComputerOfAMember(t *testing.T) {
 				a.members = append(a.members, pinset.Peer{ID: old, Name: "attic", Role: "writer"})
 				a.offline = append(a.offline, old)
 			}
+
 			b := open(t, a, "/", desktop)
 			b.sees("A new computer has joined as attic")
 			b.views("successor")
@@ -113,6 +120,7 @@ func TestAdminConfirmsTheNewComputerOfAMember(t *testing.T) {
 				b.sees("This is the computer that is offline. The other member named attic stays.")
 				b.sees("The share links that it has made end.")
 			}
+
 			a.change(func() {
 				if want := "POST /peers/" + old.String() + "/replace?by=" + testPeer("attic").String(); !slices.Contains(a.requests, want) {
 					t.Errorf("the page has sent %q, want %q", a.requests, want)

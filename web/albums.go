@@ -34,6 +34,7 @@ func (s *Server) albumChoices(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
+
 	items := slices.DeleteFunc(page.Items, func(it overview.Item) bool { return !mayBeAlbum(&it) })
 	items = items[:min(len(items), maxAlbums)]
 	isFolder := make([]bool, len(items))
@@ -41,6 +42,7 @@ func (s *Server) albumChoices(w http.ResponseWriter, r *http.Request) {
 	for i, it := range items {
 		reads.Go(func() { isFolder[i] = s.isFolderWithin(r.Context(), it.Pin.CID, previewTime) })
 	}
+
 	reads.Wait()
 	choices := []albumChoice{}
 	for i, it := range items {
@@ -48,6 +50,7 @@ func (s *Server) albumChoices(w http.ResponseWriter, r *http.Request) {
 			choices = append(choices, albumChoice{it.Pin.Name, refOf(&it.Pin)})
 		}
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	_ = json.NewEncoder(w).Encode(choices) // an error means that the browser has gone

@@ -71,10 +71,12 @@ func (a answer) withSources(findings []health.Finding) answer {
 	if i < 0 || !isReassuring {
 		return a
 	}
+
 	f, next := findings[i], action{"Show sources", "/web/sources"}
 	if f.Code == "source-"+string(follow.StateStopped) { // the list of sources may lack it
 		next = action{"Show what to do", "/web/computer"}
 	}
+
 	return answer{
 		State: overview.SafetyShort, Icon: "triangle-alert", Title: strings.TrimSuffix(message(f.Title), "."), Short: "Check a source",
 		Text: message(f.Detail), Actions: []action{next},
@@ -128,6 +130,7 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	default:
 		a.Icon, a.Title, a.Short, a.Text = "circle-check", allSafe(o.Items), "All safe", howSafe(o.Items, o)
 	}
+
 	if a.Short == "" {
 		a.Short = a.Title
 	}
@@ -185,6 +188,7 @@ func howSafe(items int, o *overview.Overview) string {
 	if items == 1 {
 		it, worst = "It has", "it"
 	}
+
 	switch {
 	case o.FewestOnline < copies:
 		return fmt.Sprintf("With the members that are online, %s %s. It survives %d when all are back.", worst, pinset.SurvivesMore(o.FewestOnline), copies-1)
@@ -225,6 +229,7 @@ func whatIsLeft(o *overview.Overview) string {
 	if o.Fewest > 1 {
 		copies = fmt.Sprintf("%d copies", o.Fewest)
 	}
+
 	switch {
 	case o.Fewest == 0:
 		return "Some data has no confirmed copy at all. "
@@ -240,11 +245,13 @@ func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 	if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == overview.CauseDiskAway }); i >= 0 {
 		return text + askForDisk(o.Obstacles[i].Name), []action{{"Show items", "/web/items?state=short"}}
 	}
+
 	for _, b := range o.Obstacles {
 		if b.Cause == overview.CauseTooFew {
 			return text + "Invite someone who keeps another copy.", []action{inviteSomeone}
 		}
 	}
+
 	if o.NeedSpace > 0 {
 		help, actions := "or invite someone", []action{inviteSomeone}
 		other := slices.IndexFunc(o.NeedAt, func(n overview.SpaceNeed) bool { return !n.Self })

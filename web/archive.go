@@ -40,6 +40,7 @@ func (s *Server) coverageOf(r *http.Request, it *overview.Item) *coverage {
 	if a == nil {
 		return nil
 	}
+
 	c := &coverage{Text: sentence(a.Layout(it.Size))}
 	if !a.Complete || a.Raid != 0 {
 		c.Text += " " + sentence(a.Coverage())
@@ -51,6 +52,7 @@ func (s *Server) coverageOf(r *http.Request, it *overview.Item) *coverage {
 	if !a.Complete || it.State == overview.ItemSafe {
 		return c
 	}
+
 	ctx, cancel := context.WithTimeout(r.Context(), riskTime)
 	defer cancel()
 	for f, err := range client.Stream(ctx, s.API, split.ListFilesAtRisk, api.ByCID{CID: it.Pin.CID}) {
@@ -85,6 +87,7 @@ func (d *itemData) addShares(it *overview.Item, members []memberBar, now time.Ti
 		if slices.Contains(it.Archive.Whole, m.Peer.ID) {
 			notes[0] = "A whole copy"
 		}
+
 		i := slices.IndexFunc(it.Missing, func(c overview.MissingCopy) bool { return c.Peer == m.Peer.ID })
 		switch {
 		case i >= 0:
@@ -100,6 +103,7 @@ func (d *itemData) addShares(it *overview.Item, members []memberBar, now time.Ti
 		case m.Self:
 			notes = append(notes, "this computer")
 		}
+
 		row.Text = strings.Join(notes, ", ")
 		d.Members = append(d.Members, row)
 	}

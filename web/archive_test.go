@@ -14,6 +14,7 @@ func TestItemThatIsKeptInParts(t *testing.T) {
 	for _, id := range it.Holders {
 		it.Archive.Members = append(it.Archive.Members, pinset.ArchiveShare{Peer: id, Held: 71 * gb, Missing: 25 * gb})
 	}
+
 	it.State, it.Copies, it.Missing = overview.ItemFetching, 1, []overview.MissingCopy{{Cause: overview.CauseFetching, Peer: slow.ID, Name: slow.Name}}
 	b := open(t, a, "/web/items/"+it.Pin.CID.String(), desktop)
 	b.sees("in 1432 parts")

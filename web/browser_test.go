@@ -40,6 +40,7 @@ func browser(t *testing.T) context.Context {
 	if testing.Short() {
 		t.Skip("needs a browser")
 	}
+
 	startBrowser.Do(func() {
 		for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "chrome"} {
 			if path, err := exec.LookPath(name); err == nil {
@@ -119,6 +120,7 @@ func open(t *testing.T, a *archive, path string, s size) *tab {
 			t.Errorf("console: %s", e)
 		}
 	})
+
 	b.resize(s)
 	messages := chromedp.Console(ctx)
 	go b.listen(messages)
@@ -141,6 +143,7 @@ func (b *tab) login(link string) {
 		b.t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	for _, c := range resp.Cookies() {
 		b.do(chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
 			_, err := cdp.Call(ctx, t, network.SetCookie, network.SetCookieParams{Name: c.Name, Value: c.Value, URL: b.address, Path: c.Path, HTTPOnly: new(true)})
@@ -157,6 +160,7 @@ func (b *tab) resize(s size) {
 	if s.dark {
 		scheme = "dark"
 	}
+
 	mobile := func(m *emulation.SetDeviceMetricsOverrideParams, _ *emulation.SetTouchEmulationEnabledParams) {
 		m.Mobile = s.width < 768
 	}
@@ -305,6 +309,7 @@ func (b *tab) focus(element string) {
 	if eval[bool](b, reached+" || (wanted.focus(), false)") {
 		return
 	}
+
 	b.do(chromedp.KeyEvent(kb.Tab, chromedp.KeyModifiers(chromedp.ModifierShift)), chromedp.KeyEvent(kb.Tab))
 	if !eval[bool](b, reached+" || (wanted.focus(), false)") { // nothing comes before the first control of a dialog
 		b.do(chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Tab, chromedp.KeyModifiers(chromedp.ModifierShift)))
@@ -339,10 +344,12 @@ func (b *tab) accessible() {
 		script.onload = () => done(true)
 		document.head.append(script)
 	})`)
+
 	for _, f := range eval[[]string](b, `axe.run({ resultTypes: ['violations'], preload: false }).then(r => r.violations.filter(v => v.impact === 'serious' || v.impact === 'critical')
 		.map(v => v.help + ': ' + v.nodes.map(n => n.html).slice(0, 3).join(' ')))`) {
 		b.t.Errorf("axe: %s", f)
 	}
+
 	if wide := eval[int](b, "document.documentElement.scrollWidth - document.documentElement.clientWidth"); wide > 0 {
 		b.t.Errorf("the page is %d px wider than the window", wide)
 	}

@@ -41,6 +41,7 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
+
 	scheme, setting := "http://", "api.listen"
 	if r.TLS != nil {
 		scheme, setting = "https://", "web.listen"
@@ -48,17 +49,20 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 	if origin := httpserver.PublicURLOf(r).Origin; origin != "" {
 		scheme, setting = origin[:strings.Index(origin, "://")+len("://")], "api.url"
 	}
+
 	for _, link := range links {
 		if strings.HasPrefix(link, scheme) {
 			http.Redirect(w, r, link, http.StatusSeeOther)
 			return
 		}
 	}
+
 	if setting == "web.listen" {
 		s.fail(w, r, pinset.Errorf(pinset.KindConflict, "phones cannot open the page of that archive").
 			WithHint("on the computer, switch to that archive, and choose “Open on your phone” under “This computer”"))
 		return
 	}
+
 	s.fail(w, r, pinset.Errorf(pinset.KindConflict, "the page of that archive is off, because its setting %s is empty", setting).
 		WithHint("type: pinfold --cluster NAME config set %s ADDRESS", setting))
 }

@@ -49,18 +49,21 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	if v.Remote {
 		v.Title = v.Self.Name
 	}
+
 	d := &computerData{Settings: map[string]string{}, Node: nodeName(v.Self.IPFS.Agent)}
 	v.Data = d
 	settings, err := s.API.Config(r.Context())
 	if err != nil {
 		return "", err
 	}
+
 	for _, o := range settings {
 		d.Settings[o.Key] = o.Value
 		if strings.HasPrefix(o.Key, "traffic.") && o.Value == "0 B" {
 			d.Settings[o.Key] = ""
 		}
 	}
+
 	for key := range v.Form { // if the form was rejected, show what the user has typed
 		d.Settings[key] = v.Form.Get(key)
 	}
@@ -74,14 +77,17 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	if d.Network, err = s.network.get(v.membersKey(), askedAge, func() (pinset.Connectivity, error) { return client.Get(r.Context(), s.API, cluster.GetNetwork) }); err != nil {
 		return "", err
 	}
+
 	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity == health.Info || f.Peer != "" })
 	if err := s.addQueue(r, d, v.Now); err != nil {
 		return "", err
 	}
+
 	stat, err := client.Get(r.Context(), s.API, cluster.GetDisk)
 	if err != nil && len(d.Problems) == 0 { // if there are problems, show them even without the size of the disk
 		return "", err
 	}
+
 	d.Disk = newLentDisk(&v.Self, stat, d.Settings["tracker.reserve"], &v.Overview)
 	if err != nil || v.Self.DiskAway {
 		d.Disk.All = ""
@@ -89,12 +95,14 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	if v.Form.Get("unit") == d.Disk.Unit {
 		d.Disk.Lent = v.Form.Get("give")
 	}
+
 	d.AsNode, _ = client.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
 	d.describe(v)
 	d.Pinning = s.newPinningService(r)
 	if d.Access, err = s.access(r, v, "/web/computer"); err != nil {
 		return "", err
 	}
+
 	d.DAV = s.newDAVAccess(r, d.Access.Phone)
 	return "computer", s.addEvents(r, d, v.Now)
 }
@@ -111,6 +119,7 @@ func (s *Server) addEvents(r *http.Request, d *computerData, now time.Time) erro
 	if r.URL.Query().Has("events") {
 		limit = 0
 	}
+
 	var all []health.Event
 	for e, err := range client.Stream(r.Context(), s.API, events.List, events.Query{Last: limit}) {
 		if err != nil {
@@ -118,6 +127,7 @@ func (s *Server) addEvents(r *http.Request, d *computerData, now time.Time) erro
 		}
 		all = append(all, e)
 	}
+
 	if limit > 0 && len(all) > latest {
 		all, d.Earlier = all[len(all)-latest:], true
 	}
@@ -157,6 +167,7 @@ func (d *computerData) describe(v *view) {
 		}
 		d.Others = append(d.Others, c)
 	}
+
 	switch {
 	case v.Self.DiskAway:
 		d.State = memberState{"octagon-x", "lost", "The disk is not mounted or has failed."}
@@ -205,6 +216,7 @@ func newLentDisk(self *pinset.Peer, stat pinset.RepoStat, reserve string, o *ove
 	if all < 10e9 {
 		d.Unit, unit = "MB", 1e6
 	}
+
 	d.Lent, d.Most = number(float64(self.Lent)/unit), number(float64(all)/unit)
 	d.Bar.Lent, d.Bar.Used = percent(self.Lent, all), percent(self.Used, all)
 	if o.State == overview.SafetyShort && o.NeedHere() > 0 {
@@ -222,6 +234,7 @@ func (s *Server) addQueue(r *http.Request, d *computerData, now time.Time) error
 	if err != nil {
 		return err
 	}
+
 	d.Paused, d.Waiting = pauseEnd(q.PausedUntil, now), q.Waiting
 	for _, it := range q.Running {
 		if it.Status != pinset.StatusPinning.String() {
@@ -261,6 +274,7 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	changes := map[string]string{}
 	for _, o := range current {
 		if !r.PostForm.Has(o.Key) {
@@ -277,6 +291,7 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 			changes[o.Key] = value
 		}
 	}
+
 	from, to := r.PostForm.Get("from"), r.PostForm.Get("to")
 	if r.PostForm.Has("from") {
 		if (from == "") != (to == "") {
@@ -284,6 +299,7 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 		}
 		changes["traffic.schedule"] = strings.Trim(from+"-"+to, "-")
 	}
+
 	warnings, err := s.API.Set(r.Context(), changes)
 	return &notice{Text: sentence(strings.Join(append([]string{"Saved"}, warnings...), ". "))}, err
 }

@@ -91,6 +91,7 @@ func TestComputer(t *testing.T) {
 		}
 		return out
 	}
+
 	before := places()
 	b.enter("input[name=give]", "1200")
 	b.await("document.querySelector('.lend .save').checkVisibility({ visibilityProperty: true })")
@@ -110,6 +111,7 @@ func TestChangeSettingsOfComputer(t *testing.T) {
 	if want := pinset.FormatSize(1000*gb + a.state().NeedSpace); pinset.FormatSize(a.members[0].Lent) != want {
 		t.Errorf("the computer lends %s, want %s", pinset.FormatSize(a.members[0].Lent), want)
 	}
+
 	b.enter("input[name=give]", "4000")
 	b.do(chromedp.KeyEvent(kb.Enter))
 	b.sees("The disk has room for 1.43 TB at most.")
@@ -117,6 +119,7 @@ func TestChangeSettingsOfComputer(t *testing.T) {
 	if typed := eval[string](b, "document.querySelector('input[name=give]').value"); typed != "4000" {
 		t.Errorf("after an error, the field contains %q", typed)
 	}
+
 	b.picture("this-computer-error")
 	b.press("Pause fetching")
 	b.press("For 1 hour")
@@ -156,6 +159,7 @@ func TestChangeOtherSettingsOfComputer(t *testing.T) {
 	if a.settings["give"] != "1430GB" || a.settings["traffic.day"] != "5 GB" || a.settings["household"] != "attic" {
 		t.Errorf("the settings are now %v", a.settings)
 	}
+
 	a.mu.Unlock()
 	b.press("Log out")
 	b.sees("To get a new one, type this")

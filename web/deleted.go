@@ -39,14 +39,17 @@ func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found cluster
 	if err != nil {
 		return newest, found, err
 	}
+
 	versions, err := s.versionsOf(r, &it.Pin, 0)
 	if err != nil {
 		return newest, found, err
 	}
+
 	newest = it.Pin
 	if len(versions) > 0 {
 		newest = versions[len(versions)-1].Pin
 	}
+
 	all, err := s.deleted.get(fmt.Sprint(newest.Key(), len(versions)), time.Minute, func() (cluster.DeletedFiles, error) {
 		return client.Call(r.Context(), s.API, cluster.ListDeleted, cluster.FileQuery{CID: newest.CID, Owner: &newest.Owner})
 	})
@@ -97,6 +100,7 @@ func writeDeleted(z *zipfile.Writer, top string, found cluster.DeletedFiles) err
 	for _, n := range found.Unread {
 		z.NoteMissing(fmt.Sprintf("%s/: the deleted files of version %d", top, n))
 	}
+
 	used := map[string]map[string]bool{} // maps each folder to the names in it
 	for _, f := range found.Files {
 		own, folder := exactPath(f), top
@@ -104,6 +108,7 @@ func writeDeleted(z *zipfile.Writer, top string, found cluster.DeletedFiles) err
 		for _, name := range names[:len(names)-1] {
 			folder += "/" + zipfile.SafeName(name, map[string]bool{})
 		}
+
 		if used[zipfile.FoldName(folder)] == nil {
 			used[zipfile.FoldName(folder)] = map[string]bool{}
 		}
@@ -111,6 +116,7 @@ func writeDeleted(z *zipfile.Writer, top string, found cluster.DeletedFiles) err
 		if name != top+"/"+own {
 			z.NoteChanged(fmt.Sprintf("%s had the name %q", name, own))
 		}
+
 		d := zipfile.Item{Link: f.File, At: f.Pin.CID + "/" + own}
 		if path.Clean(d.At) != d.At { // no path leads to such an entry
 			d.At = f.File.CID

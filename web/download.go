@@ -29,11 +29,13 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, pinset.Invalid("first select the items that you want to download"))
 		return
 	}
+
 	first, err := s.openDownload(r.Context(), paths[0])
 	if err != nil && len(paths) == 1 {
 		s.fail(w, r, err)
 		return
 	}
+
 	name := first.name
 	if len(paths) > 1 {
 		name = fmt.Sprintf("%s and %d more", name, len(paths)-1)
@@ -77,6 +79,7 @@ func (s *Server) document(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
+
 	h := w.Header()
 	h.Set("Content-Type", fileview.PDFType)
 	h.Set("Content-Length", strconv.FormatUint(d.Size, 10))
@@ -123,6 +126,7 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 			defer cancel()
 		}
 	}
+
 	d.Link, err = s.API.Stat(ctx, d.At)
 	if err != nil && d.Partial && (ctx.Err() != nil || isMissing(err)) {
 		err = pinset.Errorf(pinset.KindUnavailable, "no member has “%s” now", name).WithHint("try again when the page of this item shows that a member has it")

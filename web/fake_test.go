@@ -124,6 +124,7 @@ func harbourStreet() *archive {
 		a.members = append(a.members, pinset.Peer{ID: testPeer(m.name), Name: m.name, Self: len(a.members) == 0, Connected: true, Agrees: true,
 			State: "active", Role: m.role, Connection: pinset.ConnectionDirect, IPFS: pinset.NodeID{Agent: "kubo/0.40.1/"}, Domains: []string{m.place}, Lent: m.lent, Used: m.used, LastSeen: time.Now()})
 	}
+
 	for i, row := range []struct {
 		name string
 		size uint64
@@ -173,6 +174,7 @@ func (a *archive) goOffline(name string, since time.Time) {
 			a.members[i].Connected, a.members[i].Connection, a.members[i].LastSeen = false, "", since
 		}
 	}
+
 	for i := range a.items {
 		it := &a.items[i]
 		if at := slices.Index(it.Holders, id); at >= 0 {
@@ -199,6 +201,7 @@ func (a *archive) state() overview.Overview {
 		if it.State == overview.ItemFetching {
 			o.Fetching = append(o.Fetching, it)
 		}
+
 		for _, m := range it.Missing {
 			if m.Cause == overview.CauseFetching {
 				o.Left, o.Missing = max(o.Left, m.Left), o.Missing+it.Size-m.Progress.Bytes
@@ -214,6 +217,7 @@ func (a *archive) state() overview.Overview {
 			o.NeedAt = []overview.SpaceNeed{{Peer: a.members[0].ID, Self: true, Bytes: o.NeedSpace}}
 		}
 	}
+
 	for _, b := range obstacles {
 		o.Obstacles = append(o.Obstacles, *b)
 	}
@@ -248,18 +252,21 @@ func (a *archive) page(r *http.Request) overview.ItemPage {
 		if q.Get("only") == "true" && (len(it.Holders) != 1 || it.Holders[0].String() != q.Get("holder")) {
 			continue
 		}
+
 		here := slices.Contains(it.Holders, a.members[0].ID)
 		page.All++
 		page.Counts[it.State]++
 		if here {
 			page.Here++
 		}
+
 		waits := slices.ContainsFunc(it.Missing, func(m overview.MissingCopy) bool { return m.Peer.String() == q.Get("peer") })
 		if s := q.Get("state"); s != "" && !strings.Contains(s, string(it.State)) || q.Get("here") == "true" && !here || q.Get("peer") != "" && !waits {
 			continue
 		}
 		page.Items = append(page.Items, it)
 	}
+
 	page.Total = len(page.Items)
 	slices.SortStableFunc(page.Items, func(a, b overview.Item) int {
 		switch overview.ItemOrder(q.Get("sort")) {
@@ -272,6 +279,7 @@ func (a *archive) page(r *http.Request) overview.ItemPage {
 		}
 		return b.Pin.Created.Compare(a.Pin.Created)
 	})
+
 	var offset, limit int
 	_, _ = fmt.Sscan(q.Get("offset"), &offset)
 	_, _ = fmt.Sscan(q.Get("limit"), &limit)
@@ -289,6 +297,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.data(w, r, path)
 		return
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if r.Method != http.MethodGet {
@@ -297,6 +306,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if a.answerFolder(w, r) {
 		return
 	}
+
 	var lines []any
 	switch path := r.Method + " " + r.URL.Path; path {
 	case "GET /overview":
@@ -513,6 +523,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			lines = append(lines, problem)
 		}
 	}
+
 	for _, line := range lines {
 		text, err := api.Marshal(line)
 		if err != nil {
@@ -562,10 +573,12 @@ func (a *archive) upload(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(problem)
 		return
 	}
+
 	parts, err := r.MultipartReader()
 	if err != nil {
 		panic(err)
 	}
+
 	name, bytes := "", int64(0)
 	for part, err := parts.NextPart(); err == nil; part, err = parts.NextPart() {
 		_, params, _ := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
@@ -575,6 +588,7 @@ func (a *archive) upload(w http.ResponseWriter, r *http.Request) {
 		bytes += n
 		a.requests = append(a.requests, fmt.Sprintf("%s has %d bytes", path, n))
 	}
+
 	it := a.add(name, uint64(bytes), time.Now())
 	it.State, it.Copies, it.Missing = overview.ItemFetching, 1, []overview.MissingCopy{{Cause: overview.CauseFetching, Name: "bilal-nas", Peer: testPeer("bilal-nas")}}
 	_, _ = io.WriteString(w, "[]")
@@ -597,12 +611,14 @@ func (a *archive) samples() (out []events.Sample) {
 		for _, m := range a.members {
 			s.Lent, s.Used = s.Lent+m.Lent, s.Used+m.Used*uint64(100-day)/100
 		}
+
 		switch day {
 		case 21, 20, 19:
 			s.Safe -= []int{3, 9, 5}[21-day]
 		case 0:
 			s.Safe = now.Counts[overview.ItemSafe]
 		}
+
 		if day > 22 && len(a.members) > 1 {
 			s.Lent -= a.members[1].Lent / 2
 		}
@@ -620,6 +636,7 @@ func (a *archive) follow(w http.ResponseWriter, r *http.Request) {
 		if _, err := w.Write(append(line, '\n')); err != nil {
 			return
 		}
+
 		w.(http.Flusher).Flush()
 		select {
 		case <-changed:
@@ -660,6 +677,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 		defer a.mu.Unlock()
 		return strings.Fields(site().URL + " " + a.lan)
 	}
+
 	page = web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, Addrs: addrs, Clusters: a.clusterNames,
 		Key: func() ([]byte, error) { return []byte("the key"), nil }, KeyFile: "pinfold-test.key", ID: "test", Log: slog.New(slog.DiscardHandler)})
 	both := http.NewServeMux()
@@ -680,6 +698,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 		}
 		both.ServeHTTP(w, page.StripPrefix(r))
 	}))
+
 	a.server = page
 	a.disconnect = site().CloseClientConnections
 	return site().URL, page

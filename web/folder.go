@@ -91,10 +91,12 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 		}
 		l.At = strings.TrimPrefix(file, l.Path+"/")
 	}
+
 	page, err := client.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
 	if err != nil {
 		return err
 	}
+
 	d.Folder = newFolderData(p, l, page)
 	if i := slices.IndexFunc(page.Entries, func(e api.Link) bool { return l.pathOf(e) == file }); i >= 0 && !isDir {
 		d.Viewer = &viewerData{File: file, Size: size(page.Entries[i].Size), Entry: fileview.EntryID(file), Close: l.pageAddress(page.Offset),
@@ -113,6 +115,7 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 		f.Above = append(f.Above, crumb{f.Name, fileAddress(l.ref, above)})
 		f.Name, above = name, path.Join(above, name)
 	}
+
 	if page.Offset > 0 {
 		f.Previous = l.pageAddress(max(0, page.Offset-fileview.PageSize))
 	}
@@ -122,6 +125,7 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 	if err := cluster.CheckChangeable(*p, ""); err != nil {
 		f.Fixed = message(err.Error()) + " " + sentence(pageHint(err))
 	}
+
 	for _, e := range page.Entries {
 		file := l.pathOf(e)
 		f.Add(e, file, l.entryAddress(e), "/web/thumbnail?"+url.Values{"of": {root + "/" + file}}.Encode())
@@ -163,11 +167,13 @@ func (s *Server) restoreFile(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	file := cleanPath(r.URL.Query().Get("file"))
 	made, err := client.Call(r.Context(), s.API, cluster.RestoreFile, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
 	if err != nil {
 		return nil, err
 	}
+
 	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), parent(file)))
 	text := "%.200s is back in the newest version."
 	if made.CID == made.Before {

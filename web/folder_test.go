@@ -61,6 +61,7 @@ func (a *archive) answerFolder(w http.ResponseWriter, r *http.Request) bool {
 	default:
 		return false
 	}
+
 	_ = json.NewEncoder(w).Encode(answer)
 	return true
 }
@@ -76,12 +77,14 @@ func (a *archive) folderPage(at string, q url.Values) api.FolderPage {
 			entries[name] = api.Link{Name: name, Size: uint64(len(content))}
 		}
 	}
+
 	names := slices.Sorted(maps.Keys(entries))
 	offset, _ := strconv.Atoi(q.Get("offset"))
 	limit, _ := strconv.Atoi(q.Get("limit"))
 	if i := slices.Index(names, q.Get("at")); i >= 0 {
 		offset = i - i%limit
 	}
+
 	page := api.FolderPage{Offset: offset, Total: len(names)}
 	for _, name := range names[offset:min(offset+limit, len(names))] {
 		page.Entries = append(page.Entries, entries[name])
@@ -100,6 +103,7 @@ func (a *archive) newVersion(root, without string) api.NewVersion {
 			a.items, a.versions = append(a.items, it), append(a.versions, cluster.Version{Pin: it.Pin})
 		}
 	}
+
 	made := api.NewVersion{CID: testCID(root + without).String(), Before: root}
 	for file, content := range maps.Clone(a.files) {
 		if name, found := strings.CutPrefix(file, root); found && file != without {
@@ -123,6 +127,7 @@ func landscape(n int) string {
 			p.SetRGBA(x, y, c)
 		}
 	}
+
 	var out bytes.Buffer
 	_ = jpeg.Encode(&out, p, nil)
 	return out.String()
@@ -178,10 +183,12 @@ func TestFolderWithPictures(t *testing.T) {
 		(await fetch(i.src)).headers.get('Content-Type') === 'image/jpeg' ? '' : i.parentNode.title)).then(all => all.join(''))`); icons != "broken.jpghuge.jpgtext.png" {
 		t.Errorf("these files have an icon: %s", icons)
 	}
+
 	a.change(func() {})
 	if a.reads > 0 {
 		t.Errorf("thumbnails have counted as %d reads", a.reads)
 	}
+
 	b.views("folder")
 	b.await(`[...document.querySelectorAll('a')].some(a => a.innerText.trim() === 'Download folder' && new URL(a).searchParams.get('cid') === '` + root + `/2019/July')`)
 
@@ -306,6 +313,7 @@ func TestFoldersThatCannotBeChanged(t *testing.T) {
 		b.await("!document.querySelector('#add-here, [data-item], [action*=remove-file]')")
 		b.await(fmt.Sprintf("!document.querySelector('[data-open=change]') === %t", a.items[0].Pin.Owner != ""))
 	}
+
 	a.change(func() { a.items[0].Pin.Split, a.members[0].Role = false, "observer" })
 	b.await("!document.body.innerText.includes('kept in parts') && !document.querySelector('#add-here, [data-item], [action*=remove-file]')")
 }

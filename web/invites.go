@@ -37,6 +37,7 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	d := &invitesData{Problem: v.Problem}
 	if v.IsAdmin() {
 		d.Former = list.Former
@@ -45,12 +46,14 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 		d.Evict = &d.Former[i]
 		d.Plan, _ = s.dryRun(r, members.Change{Action: members.Evict, Member: d.Evict.ID}) // if that fails, sending the form says why
 	}
+
 	for _, id := range list.Roles {
 		d.Roles = append(d.Roles, inviteRoleOf(id))
 	}
 	if len(d.Roles) > 0 {
 		d.Roles[0].Value, d.Form = "", r.FormValue("form") == "invite" || r.Form.Has("invite") // without a role, the policy decides
 	}
+
 	for _, i := range slices.Backward(list.Invites) {
 		if i.State != "open" {
 			continue
@@ -59,6 +62,7 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 		if i.Uses > 0 {
 			row.Used += " of " + count(int(i.Uses))
 		}
+
 		row.Used += " joined"
 		if len(i.Joined) > 0 {
 			row.Used += ": " + strings.Join(i.Joined, ", ")
@@ -66,6 +70,7 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 		if !i.Expires.IsZero() {
 			row.Ends = "Until " + i.Expires.In(v.Now.Location()).Format("2 Jan 2006 15:04")
 		}
+
 		d.Open = append(d.Open, row)
 		if made := s.invite.Load(); made != nil && made.ID == i.ID && r.Form.Has("invited") {
 			d.Invite, d.Message = made, inviteMessage(v.Cluster, made.Text)

@@ -53,11 +53,13 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	id := it.Pin.CID
 	status, err := s.API.Status(r.Context(), id, true)
 	if err != nil {
 		return "", err
 	}
+
 	d := &itemData{itemRow: newItemRow(&it, v.Members, v.Now), State: itemReason{"circle-check", "safe", "Safe"}, Ready: len(it.Holders) > 0,
 		Want: copiesChoices(it.Pin.Replication, v.Overview.Copies, len(v.Members))}
 	if it.IsCoded() {
@@ -66,6 +68,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	if d.Reason != nil {
 		d.State = *d.Reason
 	}
+
 	for _, p := range status.Pins {
 		if p.Owner == it.Pin.Owner && strings.HasPrefix(p.Owner, pinset.FollowOwner) {
 			continue
@@ -76,11 +79,13 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 			d.SameData = append(d.SameData, crumb{nameOf(&p), fileAddress(refOf(&p), "")})
 		}
 	}
+
 	d.File = s.preview(r, &it)
 	versions, err := s.comparedVersions(r, &it.Pin, d.File.Folder)
 	if err != nil {
 		return "", err
 	}
+
 	d.addVersions(&it.Pin, versions, v.Now)
 	policy, err := client.Get(r.Context(), s.API, members.GetPolicy)
 	if err != nil {
@@ -97,12 +102,14 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	} else {
 		d.addMembers(&it, v.Members, v.Now)
 	}
+
 	d.IsNew = it.Pin.IsYoung(v.Now)
 	d.IsOwned = pinset.UserOf(it.Pin.Owner) != ""
 	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
 	if it.Archive != nil { // a holder has only a share
 		d.IsHere = slices.Contains(it.Archive.Whole, v.Self.ID)
 	}
+
 	d.Partial = !d.Ready && !it.Pin.IsPlaceholder() && s.isFolderWithin(r.Context(), id, previewTime/4)
 	v.Title, v.Data = d.Name, d
 	return "item", nil
@@ -130,6 +137,7 @@ func (d *itemData) addMembers(it *overview.Item, members []memberBar, now time.T
 			d.Members = append(d.Members, row)
 			continue
 		}
+
 		for _, c := range it.Missing {
 			if c.Peer == m.Peer.ID {
 				row.Icon, row.Text = causeIcon(c.Cause), sentence(strings.TrimPrefix(why(c, now), "is "))
@@ -161,14 +169,17 @@ func (s *Server) changeItem(r *http.Request) (*notice, error) {
 	if pinset.UserOf(it.Pin.Owner) != "" {
 		return nil, pinset.Errorf(pinset.KindRefused, "only %s can change %s", it.Pin.Owner, nameOf(&it.Pin))
 	}
+
 	options := changeOptions(&it.Pin)
 	if name := strings.TrimSpace(r.PostForm.Get("name")); name != nameOf(&it.Pin) { // if the pin has no name, the form contains the CID
 		options.Set("name", name)
 	}
+
 	copies, err := pinset.ParseReplication(cmp.Or(r.PostForm.Get("copies"), "0"))
 	if err != nil {
 		return nil, err
 	}
+
 	switch {
 	case !r.PostForm.Has("copies"): // the item has an erasure code
 	case copies.IsDefault():
@@ -177,11 +188,13 @@ func (s *Server) changeItem(r *http.Request) (*notice, error) {
 		options.Set("replication-min", strconv.Itoa(copies.Min))
 		options.Set("replication-max", strconv.Itoa(copies.Max))
 	}
+
 	if options.Has("name") {
 		if err := s.renameVersions(r, &it.Pin, options.Get("name")); err != nil {
 			return nil, err
 		}
 	}
+
 	_, err = s.API.PinWith(r.Context(), it.Pin.CID.String(), options)
 	return &notice{Text: "Saved"}, err
 }

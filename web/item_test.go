@@ -24,6 +24,7 @@ func photo() string {
 			p.Set(x, y, c)
 		}
 	}
+
 	var out bytes.Buffer
 	_ = png.Encode(&out, p)
 	return out.String()
@@ -53,6 +54,7 @@ func TestItem(t *testing.T) {
 	if strings.Contains(b.text("main"), "alert(1)") {
 		t.Error("the page shows the content of an HTML file")
 	}
+
 	var single string
 	a.change(func() {
 		single = a.add("IMG_2043.png", 30, a.items[3].Pin.Created).Pin.CID.String()
@@ -89,6 +91,7 @@ func TestDownload(t *testing.T) {
 			t.Errorf("%s: %.300q, want %s with %s", row.query, got, row.name, row.content)
 		}
 	}
+
 	b.do(chromedp.Navigate(b.address + "/web/items/" + failed))
 	if offered := eval[bool](b, "document.querySelector('a[href*=download]') !== null"); offered {
 		t.Error("the page offers to download an item that nobody has")
@@ -116,6 +119,7 @@ func TestChangeAndRemoveItem(t *testing.T) {
 	if got := a.lastRequest(); !strings.Contains(got, "replication-min=-1") {
 		t.Errorf("the number of copies has not changed: %s", got)
 	}
+
 	b.press("Copy CID")
 	b.sees("Copied")
 	b.press("Remove")
@@ -136,6 +140,7 @@ func TestChangeItemWithoutName(t *testing.T) {
 	if name := a.items[0].Pin.Name; name != "" {
 		t.Errorf("the item has got the name %q", name)
 	}
+
 	b.do(chromedp.Navigate(b.address + "/web/items/" + a.items[1].Pin.CID.String()))
 	b.await("!document.querySelector('[data-open=change]')")
 	eval[bool](b, "document.getElementById('change').showModal(), true") // as on a page that is out of date

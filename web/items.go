@@ -75,15 +75,18 @@ func (s *Server) items(r *http.Request, v *view) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	page, err := client.Call(r.Context(), s.API, overview.ListItems, ask)
 	if err != nil {
 		return "", err
 	}
+
 	for _, m := range v.Members {
 		if m.ID == d.Peer || m.ID == d.Holder {
 			d.Member = m.Name
 		}
 	}
+
 	removed, err := s.addFilters(r, d, &page)
 	if err != nil {
 		return "", err
@@ -92,6 +95,7 @@ func (s *Server) items(r *http.Request, v *view) (string, error) {
 		page.Items, page.Total = nil, len(removed)
 		d.addRemoved(removed[min(ask.Offset, len(removed)):min(ask.Offset+pageSize, len(removed))], v.Members, v.Now)
 	}
+
 	d.addRows(&page, ask.Before, v)
 	d.addPages(ask.Offset, page.Total)
 	return "items", nil
@@ -107,6 +111,7 @@ func (d *itemsData) addRows(page *overview.ItemPage, cutoff time.Time, v *view) 
 			shown = it.Pin.Created.Add(time.Second)
 		}
 	}
+
 	d.Shown = shown.UTC().Format(time.RFC3339)
 	if page.Newer > 0 && d.State != "removed" {
 		d.Newer = plural(page.Newer, "new item")
@@ -129,6 +134,7 @@ func itemQuery(r *http.Request, d *itemsData) (ask overview.ItemQuery, err error
 	if err != nil {
 		return ask, pinset.Invalid("the address of this page contains an invalid peer ID: %v", err)
 	}
+
 	switch d.State {
 	case "here":
 		ask.Here = true
@@ -164,6 +170,7 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPa
 			return nil, err
 		}
 	}
+
 	for _, f := range filters {
 		n := 0
 		switch f.URL {
@@ -178,6 +185,7 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPa
 				n += page.Counts[overview.ItemState(state)]
 			}
 		}
+
 		f.Current, f.Count = f.URL == d.State, count(n)
 		if f.URL == "removed" && n == 0 { // the page reads the removed items only if it needs them
 			f.Count = ""
@@ -211,11 +219,13 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now t
 		if r.Pin.Size > 0 {
 			row.Size = size(r.Pin.Size)
 		}
+
 		for _, m := range members {
 			if m.Peer.ID == r.By {
 				row.Text += " by " + m.Name
 			}
 		}
+
 		switch {
 		case len(r.Holders) > 0 && r.Partial:
 			row.Text += ". " + sentence(r.Data())
@@ -276,6 +286,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var removed []string
 	var all []pinset.Pin
 	for _, p := range pins {
@@ -285,6 +296,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 		}
 		all = append(all, versions...)
 	}
+
 	for i, p := range all {
 		removal := pinset.Removal{CID: p.CID, Owner: p.Owner}
 		if i == 0 {
@@ -296,6 +308,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 		}
 		removed = append(removed, removedRef(&p))
 	}
+
 	text := "Removed " + plural(len(pins), "item")
 	if len(pins) == 1 {
 		text = "Removed " + nameOf(&pins[0])
@@ -311,10 +324,12 @@ func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 		if err != nil {
 			return nil, err
 		}
+
 		status, err := s.API.Status(r.Context(), ref.CID, true)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, p := range status.Pins {
 			if pinset.UserOf(p.Owner) != "" && ref.Owner == "" {
 				return nil, pinset.Errorf(pinset.KindRefused, "%s stays, because %s keeps it too", nameOf(&p), p.Owner).
@@ -325,6 +340,7 @@ func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 			}
 		}
 	}
+
 	if len(out) == 0 {
 		return nil, pinset.NotFound("these items were removed already")
 	}
@@ -358,6 +374,7 @@ func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
 			worst = back
 		}
 	}
+
 	if worst.Warning != "" {
 		return &notice{Text: nameOf(&worst.Pin.Pin) + " is in the list again. " + strings.TrimSuffix(sentence(worst.Warning), ".")}, nil
 	}

@@ -26,6 +26,7 @@ func troubled() *archive {
 	for i := range a.members {
 		a.members[i].Used = a.members[i].Lent
 	}
+
 	missing := func(i int, state overview.ItemState, copies int, m ...overview.MissingCopy) {
 		it := &a.items[i]
 		it.State, it.Copies, it.Holders, it.Missing = state, copies, it.Holders[:copies], m
@@ -33,6 +34,7 @@ func troubled() *archive {
 			m[i].Peer = testPeer(m[i].Name)
 		}
 	}
+
 	progress := pinset.Progress{Bytes: 2.1 * gb}
 	missing(0, overview.ItemFetching, 1, overview.MissingCopy{Cause: overview.CauseFetching, Name: "yuki 雪", Progress: progress, Left: 12 * time.Minute},
 		overview.MissingCopy{Cause: overview.CauseFetching, Name: "bilal-nas"})
@@ -59,6 +61,7 @@ func TestItems(t *testing.T) {
 	if !eval[bool](b, fmt.Sprintf("document.querySelector('#item-%s .name .icon circle') !== null", a.items[10].Pin.CID)) {
 		t.Error("an item that nobody has looks like a folder")
 	}
+
 	b.views("items")
 	b.resize(phone)
 	if hidden := eval[int](b, "[...document.querySelectorAll('.filters a')].filter(a => a.getBoundingClientRect().right > innerWidth).length"); hidden > 0 {
@@ -80,6 +83,7 @@ func TestSearchItems(t *testing.T) {
 	if !eval[bool](b, "document.activeElement === field") {
 		t.Error("the search field has lost the focus")
 	}
+
 	b.enter("input[type=search]", "2019 lakex")
 	b.sees("No item is called “2019 lakex”")
 	b.press("Clear the search")
@@ -106,6 +110,7 @@ func TestItemsHavePages(t *testing.T) {
 	for i := range 110 {
 		a.add(fmt.Sprintf("Letter %03d", i), 1000, time.Now().Add(-time.Hour*time.Duration(i+1000)))
 	}
+
 	b := open(t, a, "/web/items?search=letter", desktop)
 	b.sees("1 to 50 of 110")
 	b.press("Next")
@@ -128,6 +133,7 @@ func TestNewItemsDoNotMoveOthers(t *testing.T) {
 	if strings.Contains(b.text("table"), "Garden") {
 		t.Error("the list already contains the new item")
 	}
+
 	b.press("1\u00a0new item")
 	b.sees("Garden in the snow")
 	a.change(func() { a.items[0].Copies = 2 })
@@ -145,6 +151,7 @@ func TestRemoveItemsAndUndo(t *testing.T) {
 	if n := eval[int](b, "document.querySelectorAll('tbody :checked').length"); n != 11 {
 		t.Errorf("%d items are selected after an update, want 11", n)
 	}
+
 	b.press("Remove")
 	b.accessible()
 	b.picture("items-remove")
@@ -206,6 +213,7 @@ func TestRestoreRemovedItem(t *testing.T) {
 	if wide := eval[float64](b, "document.querySelector('td button').getBoundingClientRect().right - document.querySelector('table').getBoundingClientRect().right"); wide > 0 {
 		t.Errorf("the button is %g px outside of the table", wide)
 	}
+
 	b.press("Restore")
 	b.sees("Restored Street festival 2026, all cameras")
 	b.sees("There are no removed items")
@@ -256,6 +264,7 @@ func TestHostileNames(t *testing.T) {
 	for _, name := range hostileNames {
 		a.add(name, gb, time.Now())
 	}
+
 	b := open(t, a, "/web/items", phone)
 	b.sees("<script>alert(1)</script>")
 	b.accessible()

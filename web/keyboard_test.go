@@ -39,12 +39,14 @@ func TestKeyboard(t *testing.T) {
 				document.querySelector('.skip').focus()
 				return left.size
 			})()`)
+
 			for range 3 { // a field for a time takes several presses of the key
 				b.do(slices.Repeat([]chromedp.Action[chromedp.Void]{tab}, controls)...)
 				if eval[int](b, "left.size") == 0 {
 					break
 				}
 			}
+
 			for _, missed := range eval[[]string](b, "[...left]") {
 				t.Errorf("%s, %d px: the tab key does not lead to %s", path, s.width, missed)
 			}

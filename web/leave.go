@@ -43,6 +43,7 @@ func (s *Server) checkLeave(r *http.Request) error {
 		}
 		return err
 	}
+
 	agreement, err := client.Get(r.Context(), s.API, members.GetAgreement)
 	if err != nil || agreement.Members < 2 { // the peer decides whether the last member can leave
 		return err
@@ -50,6 +51,7 @@ func (s *Server) checkLeave(r *http.Request) error {
 	if len(self.Peers) < 2 {
 		return pinset.Errorf(pinset.KindUnavailable, "no other member is online, so nobody would know").WithHint("try again later")
 	}
+
 	preview, err := s.API.PreviewLeave(r.Context())
 	if n := preview.Needed; err == nil && n.Copies > 0 {
 		return pinset.Errorf(pinset.KindRefused, "the others still need %s (%s) from this computer", plural(int(n.Copies), "item"), size(n.Bytes)).

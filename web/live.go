@@ -30,10 +30,12 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 	if !send("retry: 2000\n\n") {
 		return
 	}
+
 	var following sync.WaitGroup
 	defer following.Wait()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
+
 	changed := make(chan struct{}, 1)
 	following.Go(func() {
 		defer cancel()
@@ -44,6 +46,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 			wait.Signal(changed)
 		}
 	})
+
 	for updated := time.Now(); ; {
 		event := "change"
 		select {
@@ -55,6 +58,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 		case <-ctx.Done():
 			return
 		}
+
 		if event == "change" {
 			updated = time.Now()
 		}
@@ -72,6 +76,7 @@ func (s *Server) state(w http.ResponseWriter, r *http.Request) {
 		if err == nil {
 			a, err = s.answer(r, &o, time.Now(), false)
 		}
+
 		var findings []health.Finding
 		if err == nil {
 			_, findings, err = s.API.Health(r.Context())
@@ -80,6 +85,7 @@ func (s *Server) state(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, err.Error(), pinset.KindOf(err).Info().HTTP)
 			return
 		}
+
 		a = a.withSources(findings).withRemoval(findings)
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")

@@ -119,6 +119,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 		s.render(w, r, http.StatusUnauthorized, "login", &view{Title: "Log in", Data: "used"})
 		return
 	}
+
 	s.removeExpired(r)
 	browser := browserName(r.UserAgent())
 	if r.TLS != nil {
@@ -126,6 +127,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	} else if httpserver.IsForwarded(r) {
 		browser += " through your reverse proxy"
 	}
+
 	token := api.Token{Note: sessionNote + " in " + browser, Scopes: []string{string(pinset.ScopeAdmin)},
 		Expires: time.Now().Add(sessionTime).UTC().Truncate(time.Second)}
 	made, err := s.API.AddToken(r.Context(), token, "")
@@ -133,6 +135,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
+
 	prefix := httpserver.PublicURLOf(r).Path + prefixFor(made.Text)
 	s.setCookie(w, r, prefix, made.ID+"."+made.Text, int(sessionTime/time.Second))
 	http.Redirect(w, r, prefix+"/", http.StatusSeeOther)
@@ -178,6 +181,7 @@ func browserName(agent string) string {
 			name = strings.Replace(b, "Edg", "Edge", 1)
 		}
 	}
+
 	for _, system := range []string{"Windows", "Macintosh", "Linux", "iPhone", "iPad", "Android"} {
 		if strings.Contains(agent, system) {
 			name, _, _ = strings.Cut(name, " on ")

@@ -33,6 +33,7 @@ func (v *visitor) visit(method, path string, headers ...string) (status int, bod
 	if err != nil {
 		v.t.Fatal(err)
 	}
+
 	r.Header.Set("User-Agent", "Mozilla/5.0 (X11; Linux x86_64) Firefox/140.0")
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
@@ -41,6 +42,7 @@ func (v *visitor) visit(method, path string, headers ...string) (status int, bod
 			r.Host = value
 		}
 	}
+
 	for _, c := range v.cookies {
 		r.AddCookie(c)
 	}
@@ -49,6 +51,7 @@ func (v *visitor) visit(method, path string, headers ...string) (status int, bod
 		v.t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	raw, _ := io.ReadAll(resp.Body)
 	return resp.StatusCode, string(raw), resp.Header
 }
@@ -77,6 +80,7 @@ func newVisitor(t *testing.T, a *archive) (*visitor, *web.Server) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	address = server.Addrs()[0]
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -90,6 +94,7 @@ func TestLoginLinkWorksOnce(t *testing.T) {
 	if code, body, h := v.visit("GET", "/", typed...); code != 401 || !strings.Contains(body, "pinfold web") || h.Get("WWW-Authenticate") != "" {
 		t.Errorf("without a session: %d %v\n%s", code, h, body)
 	}
+
 	link := page.LoginLinks()[0]
 	if code := v.login(link); code != 303 {
 		t.Fatalf("login: %d", code)
@@ -97,6 +102,7 @@ func TestLoginLinkWorksOnce(t *testing.T) {
 	if code, body, _ := v.visit("GET", "/", typed...); code != 200 || !strings.Contains(body, "All 12 items are safe") {
 		t.Errorf("with a session: %d\n%s", code, body)
 	}
+
 	other := &visitor{t: t, base: v.base}
 	if code := other.login(link); code != 401 {
 		t.Errorf("the link works twice: %d", code)
@@ -158,6 +164,7 @@ func TestOtherPortsGetNoCookie(t *testing.T) {
 		_, _ = io.WriteString(w, `<!doctype html><link rel="icon" href="data:,">another server`)
 	}))
 	defer other.Close()
+
 	eval[string](b, fmt.Sprintf("location.href = %q", other.URL+"/web/items"))
 	b.do(chromedp.WaitNotPresent("main"))
 	b.sees("another server")

@@ -47,6 +47,7 @@ func (s *Server) members(r *http.Request, v *view) ([]memberBar, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out []memberBar
 	var largest uint64
 	for p, err := range s.API.KnownPeers(r.Context()) {
@@ -56,6 +57,7 @@ func (s *Server) members(r *http.Request, v *view) ([]memberBar, error) {
 		out = append(out, newMemberBar(p, slices.Contains(agreement.Offline, p.ID), v))
 		largest = max(largest, p.Lent, p.Used)
 	}
+
 	for i := range out {
 		out[i].Bar.Lent, out[i].Bar.Used = percent(out[i].Peer.Lent, largest), percent(out[i].Peer.Used, largest)
 	}
@@ -93,11 +95,13 @@ func newMemberBar(p pinset.Peer, offline bool, v *view) memberBar {
 	if p.Self {
 		m.Items = v.Overview.Here
 	}
+
 	for _, r := range memberRoles {
 		if r.ID == p.Role {
 			m.Role = r.Name
 		}
 	}
+
 	m.Problem = stateOf(&p, offline, v.Now)
 	for _, b := range v.Overview.Obstacles {
 		if b.Peer != p.ID || b.Cause == overview.CauseNoProvider {
@@ -219,6 +223,7 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	d := &membersData{Members: all, Admin: v.IsAdmin()}
 	d.Summary = fmt.Sprintf("%s are online. Together they lend %s, and %s are in use.", onlineCount(all), size(capacity.Lent), size(capacity.Used))
 	if len(all) == 1 {
@@ -227,6 +232,7 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 	if len(all) > maxListed {
 		d.filter(r.FormValue("search"), r.FormValue("show"))
 	}
+
 	tree, err := s.tree.get(v.membersKey(), askedAge, func() ([]pinset.TreeCluster, error) { return client.Get(r.Context(), s.API, link.GetTree) })
 	if err != nil {
 		return "", err
@@ -240,6 +246,7 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 	if d.Steward, err = s.stewardDialog(r, v); err != nil {
 		return "", err
 	}
+
 	d.Dialog, err = s.memberDialog(r, v, all)
 	v.Data = d
 	return "members", err
@@ -278,10 +285,12 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 	if d.Do == "secret" {
 		return d, nil
 	}
+
 	i := slices.IndexFunc(all, func(m memberBar) bool { return m.ID == r.FormValue("member") })
 	if i < 0 || memberActions[d.Do] == nil || !v.mayChange(all[i], d.Do) {
 		return nil, nil
 	}
+
 	d.Member, d.Others = all[i], slices.Delete(slices.Clone(all), i, i+1)
 	var err error
 	switch id := d.Member.Peer.ID; d.Do { // if a dry run fails, sending the form says why

@@ -24,6 +24,7 @@ func (a *archive) changeMember(r *http.Request, id, change string) error {
 	if i < 0 {
 		return pinset.NotFound("no such member")
 	}
+
 	switch m := &a.members[i]; change {
 	case "role":
 		m.Role = r.URL.Query().Get("role")
@@ -59,12 +60,14 @@ func TestMembers(t *testing.T) {
 			t.Errorf("the message to a friend lacks %q:\n%s", want, message)
 		}
 	}
+
 	for _, s := range []size{desktop, phone} {
 		b.resize(s)
 		if below := eval[float64](b, "document.querySelector('dialog .actions button').getBoundingClientRect().bottom - innerHeight"); below > 0 {
 			t.Errorf("in a window of %d px, the button Done is %v px below the edge", s.width, below)
 		}
 	}
+
 	b.press("Copy the message")
 	b.sees("Copied")
 	b.press("Done")
@@ -84,6 +87,7 @@ func TestChangeMembers(t *testing.T) {
 		b.sees(sees)
 		b.picture("members-" + strings.ReplaceAll(action, " ", "-"))
 	}
+
 	ask("attic", "Change role", "What may attic do?")
 	b.do(chromedp.KeyEvent(kb.ArrowDown)) // from Writer to Storage only
 	b.press("Change role")
@@ -101,6 +105,7 @@ func TestChangeMembers(t *testing.T) {
 	if got, want := a.lastRequest(), "/replace?by="+testPeer("yuki 雪").String(); !strings.HasSuffix(got, want) {
 		t.Errorf("the page has sent %s, want %s", got, want)
 	}
+
 	ask("attic", "Remove this member", "To join again, it needs a new invite")
 	b.press("Cancel")
 	b.await("!document.querySelector('dialog')")
@@ -118,6 +123,7 @@ func TestManyMembers(t *testing.T) {
 		m.ID = testPeer(m.Name)
 		a.members = append(a.members, m)
 	}
+
 	a.goOffline("member 007", time.Now().Add(-time.Hour))
 	b := open(t, a, "/web/members", phone)
 	b.sees("Offline 1")
@@ -144,6 +150,7 @@ func TestMembersKeepTheirPlaces(t *testing.T) {
 	if after := eval[string](b, names); after != before {
 		t.Errorf("the members move from %s to %s", before, after)
 	}
+
 	b.do(chromedp.Navigate(b.address + "/web/members"))
 	b.await("document.querySelector('.people strong').innerText === 'yuki 雪'") // a member with a problem
 }

@@ -42,10 +42,12 @@ func (s *Server) movePage(r *http.Request, v *view) (string, error) {
 	if err := cluster.CheckChangeable(it.Pin, ""); err != nil {
 		return "", err
 	}
+
 	file, into := movePaths(r)
 	if file == "" {
 		return "", pinset.Invalid("the address of this page names no file")
 	}
+
 	ref := refOf(&it.Pin)
 	address := func(into string) string {
 		return "/web/items/" + ref + "/move?" + url.Values{"file": {file}, "into": {into}}.Encode()
@@ -55,24 +57,29 @@ func (s *Server) movePage(r *http.Request, v *view) (string, error) {
 	if parent(file) != "" {
 		d.Back.Name = path.Base(parent(file))
 	}
+
 	above := ""
 	for name := range strings.FieldsFuncSeq(into, func(r rune) bool { return r == '/' }) {
 		d.Above = append(d.Above, crumb{d.Into, address(above)})
 		d.Into, above = name, path.Join(above, name)
 	}
+
 	offset, _ := strconv.ParseUint(r.URL.Query().Get("offset"), 10, 31) // the first page is the default
 	l := listing{FolderQuery: cluster.FolderQuery{CID: it.Pin.CID, Path: into, Offset: int(offset), Limit: moveEntries}}
 	ctx, cancel := context.WithTimeout(r.Context(), folderTime)
 	defer cancel()
+
 	page, err := client.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
 	if err != nil {
 		return "", err
 	}
+
 	for _, e := range page.Entries {
 		if e.Dir && l.pathOf(e) != file {
 			d.Folders = append(d.Folders, crumb{e.Name, address(l.pathOf(e))})
 		}
 	}
+
 	if next := page.Offset + len(page.Entries); next < page.Total {
 		d.More = d.Here + "&offset=" + strconv.Itoa(next)
 	}
@@ -96,6 +103,7 @@ func (s *Server) moveFile(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	file, into := movePaths(r)
 	q := cluster.MoveQuery{CID: ref.CID, Owner: ref.Owner, Path: file}
 	text := fmt.Sprintf("Moved %.200s to this folder.", path.Base(file))
@@ -106,6 +114,7 @@ func (s *Server) moveFile(r *http.Request) (*notice, error) {
 	} else {
 		q.Into = &into
 	}
+
 	made, err := client.Call(r.Context(), s.API, cluster.MoveInFolder, q)
 	if err != nil {
 		return nil, err

@@ -83,12 +83,14 @@ func TestSeveralFilesBecomeOneAlbum(t *testing.T) {
 		b.enter("#album-name", name)
 		b.await("!document.getElementById('album-name').validity.valid")
 	}
+
 	b.enter("#album-name", "At the lake")
 	b.press("Add files")
 	b.sees("At the lake bilal-nas is fetching it")
 	for _, name := range []string{"image.jpg", "image (2).jpg", "film.mov"} {
 		a.expectRequest(t, "At the lake/"+name+" has 5 bytes")
 	}
+
 	a.change(func() {
 		if added := len(a.items) - before; added != 1 {
 			t.Errorf("the files have become %d items", added)

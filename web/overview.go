@@ -59,6 +59,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 			d.FetchLeft += ", " + left(o.Left)
 		}
 	}
+
 	d.MoreFetches = max(0, o.Counts[overview.ItemFetching]-len(d.Fetches)) // d.Fetches can also contain items that count as short
 	if !o.Reading {
 		page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: 5})
@@ -70,16 +71,19 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 			d.Newest = page.Items
 		}
 	}
+
 	var err error
 	if d.Removals, err = s.massRemovals(r, v); err != nil {
 		return "", err
 	}
+
 	d.Request = trashRequest(v.Findings)
 	d.Unlisted = v.unlistedData()
 	d.addProblems(v.Findings)
 	if d.Plots, err = s.plots(r, v.Now); err != nil {
 		return "", err
 	}
+
 	v.Data = &d
 	return "overview", s.addMembers(r, &d, v)
 }
@@ -92,14 +96,17 @@ func (v *view) countAsListed(page *overview.ItemPage) {
 	if !isAboutItems || page.All == 0 || o.Items == 0 {
 		return
 	}
+
 	o.Items, o.Counts = page.All, map[overview.ItemState]int{}
 	for _, state := range overview.ItemStates() { // the list is a moment newer, but the counts must fit o.State
 		o.Counts[state] = max(v.Overview.Counts[state], page.Counts[state])
 	}
+
 	o.Counts[overview.ItemSafe] = page.Counts[overview.ItemSafe]
 	if o.State == overview.SafetyBusy && page.All == page.Counts[overview.ItemSafe] {
 		return
 	}
+
 	listed := answerTo(&o, v.Now, v.DiskIsFull())
 	v.Answer.Title, v.Answer.Text, v.Answer.Short = listed.Title, listed.Text, listed.Short
 }
@@ -130,6 +137,7 @@ func reasons(o *overview.Overview, now time.Time) (out []reason) {
 			r.Title += " for a computer that has the data"
 			r.Text, r.URL = "The members keep trying.", "/web/items?state=lost,failed"
 		}
+
 		if b.Name != "" {
 			r.Title += " for " + b.Name
 			r.URL = "/web/items?" + url.Values{"peer": {b.Peer.String()}}.Encode()
@@ -146,6 +154,7 @@ func fetches(all []overview.Item) (out []fetch) {
 		if i.Size > 0 {
 			f.Percent, f.Amount = percent(bytes, i.Size), part(bytes, i.Size)
 		}
+
 		switch len(who) {
 		case 0:
 		case 1:
@@ -174,16 +183,19 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 	if len(all) == 1 {
 		d.Online = ""
 	}
+
 	d.Offline = ifOffline(all, &v.Overview)
 	d.Members = all
 	if len(all) > maxListed {
 		d.Members = slices.DeleteFunc(all, func(m memberBar) bool { return m.Problem == nil })
 		d.Members, d.MoreMembers = d.Members[:min(len(d.Members), maxListed)], true
 	}
+
 	capacity, err := client.Get(r.Context(), s.API, cluster.GetCapacity)
 	if err != nil {
 		return err
 	}
+
 	d.Room = "The disks are almost full."
 	if online := slices.DeleteFunc(slices.Clone(all), func(m memberBar) bool { return m.Offline }); len(online) < v.Overview.Copies {
 		d.Room = fmt.Sprintf("A new item is safe once %d members have a copy.", v.Overview.Copies)
@@ -210,6 +222,7 @@ func ifOffline(all []memberBar, o *overview.Overview) string {
 			away = append(away, isolate(m.Name))
 		}
 	}
+
 	switch {
 	case len(away) == 0 || 2*online <= len(all): // the others take over the copies only if more than half of the members are online
 		return ""

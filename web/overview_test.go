@@ -28,6 +28,7 @@ func TestOverviewUpdatesItself(t *testing.T) {
 	if eval[int](b, "document.querySelectorAll('body').length") != 1 {
 		t.Error("the update has replaced the whole page, so that the focus is lost")
 	}
+
 	b.sees("wait for attic")
 	b.sees("7 of 8 online")
 	b.accessible()

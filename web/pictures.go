@@ -29,6 +29,7 @@ func (s *Server) thumbnail(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		data, err = s.thumbnails.Get(ctx, file)
 	}
+
 	h := w.Header()
 	h.Set("Content-Type", "image/jpeg")
 	h.Set("Cache-Control", keepPicture)
@@ -57,6 +58,7 @@ func (s *Server) picture(w http.ResponseWriter, r *http.Request) {
 		redirect(w, r, mediaAddress(at, fileview.TIFFType))
 		return
 	}
+
 	w.Header().Set("Content-Type", "image/jpeg")
 	w.Header().Set("Cache-Control", keepPicture)
 	_, _ = w.Write(data)

@@ -19,6 +19,7 @@ func (s *Server) createPinningToken(r *http.Request) (*notice, error) {
 	if name == "" {
 		return nil, pinset.Invalid("enter a name, such as laptop")
 	}
+
 	var quota uint64
 	if text := strings.TrimSpace(r.PostForm.Get("quota")); text != "" {
 		if _, err := strconv.ParseFloat(text, 64); err == nil { // a number without a unit
@@ -29,6 +30,7 @@ func (s *Server) createPinningToken(r *http.Request) (*notice, error) {
 			return nil, pinset.Invalid("enter a size such as 10 GB, or nothing for no limit")
 		}
 	}
+
 	made, err := s.API.AddToken(r.Context(), api.PinningToken(name, quota), "")
 	if err == nil {
 		s.pinningToken.Store(&made)

@@ -43,6 +43,7 @@ func (s *Server) plan(r *http.Request, v *view) (string, error) {
 		v.Problem = &problem{"plan", message(err.Error()), ""}
 		return "plan", nil
 	}
+
 	d.Answer = d.answer(&p, v)
 	d.addRows(&p)
 	return "plan", nil
@@ -151,6 +152,7 @@ func (d *planData) addRows(p *plan.Plan) {
 			fetching++
 		}
 	}
+
 	members := slices.Clone(p.Members)
 	slices.SortStableFunc(members, func(a, b plan.PlannedMember) int {
 		return cmp.Or(cmp.Compare(b.Note, a.Note), cmp.Compare(max(b.Lent.Before, b.Lent.After), max(a.Lent.Before, a.Lent.After)))
@@ -168,6 +170,7 @@ func (d *planData) addRows(p *plan.Plan) {
 		}
 		d.Rows = append(d.Rows, row)
 	}
+
 	if fetching > 0 {
 		d.Moved = size(p.Moved.Bytes) + " to " + plural(fetching, "member")
 	}

@@ -21,6 +21,7 @@ func (a *archive) plan(r *http.Request) plan.Plan {
 			moved, lent, p.AtRisk = m.Used, lent-m.Lent, 537
 		}
 	}
+
 	for _, m := range a.members {
 		row := plan.PlannedMember{Peer: m.ID, Name: m.Name, Before: pinset.Amount{Bytes: m.Used}, Lent: plan.BeforeAfter{Before: m.Lent, After: m.Lent}}
 		if m.ID.String() == rest {
@@ -32,6 +33,7 @@ func (a *archive) plan(r *http.Request) plan.Plan {
 		p.Moved.Bytes += row.In.Bytes
 		p.Members = append(p.Members, row)
 	}
+
 	if verb == "join" {
 		give, _ := pinset.ParseSize(rest)
 		p.Moved.Bytes = give / 2

@@ -68,13 +68,16 @@ func (s *Server) plots(r *http.Request, now time.Time) ([]plot, error) {
 	if err != nil || len(samples) < 3 {
 		return nil, err
 	}
+
 	last := samples[len(samples)-1]
+
 	// Divide the time into 30 steps, normally of one day. From the samples in a step, use the
 	// latest disk space and the largest number of items that lack copies.
 	first := now.Add(-plotTime)
 	if samples[0].Time.After(first) {
 		first = samples[0].Time
 	}
+
 	steps := 30
 	lent, used, short := make([]float64, steps), make([]float64, steps), make([]float64, steps)
 	for _, v := range samples {
@@ -85,15 +88,18 @@ func (s *Server) plots(r *http.Request, now time.Time) ([]plot, error) {
 		i = min(i, steps-1)
 		lent[i], used[i], short[i] = float64(v.Lent), float64(v.Used), max(short[i], float64(v.Items-v.Safe))
 	}
+
 	for i := 1; i < steps; i++ { // a step without a sample, for example because the peer did not run, gets the disk space of the step before
 		if lent[i] == 0 {
 			lent[i], used[i] = lent[i-1], used[i-1]
 		}
 	}
+
 	from := first.Local().Format("2 Jan")
 	if daysBetween(first, now) == 0 {
 		from = first.Local().Format("15:04")
 	}
+
 	disk, items := top(slices.Max(lent)), top(max(4, slices.Max(short)))
 	return []plot{
 		{"Disk in use", part(last.Used, last.Lent), from, svg(area("lent", lent, disk) + area("used", used, disk)),

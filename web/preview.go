@@ -38,6 +38,7 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), previewTime)
 	defer cancel()
+
 	root, file, d := it.Pin.CID.String(), cleanPath(r.URL.Query().Get("file")), new(preview)
 	l, err := s.API.Stat(ctx, path.Join(root, file))
 	if err != nil {
@@ -102,6 +103,7 @@ func (s *Server) addContent(ctx context.Context, d *preview) error {
 		s.checkPicture(ctx, d)
 		return nil
 	}
+
 	body, _, err := s.API.Read(ctx, d.Path)
 	if err != nil {
 		return err

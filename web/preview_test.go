@@ -32,6 +32,7 @@ func withFamilyFiles(t *testing.T) (a *archive, root string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var scan bytes.Buffer
 	sunset, _ := png.Decode(strings.NewReader(photo()))
 	_ = tiff.Encode(&scan, sunset, nil)
@@ -54,6 +55,7 @@ func TestPicturesThatFamiliesKeep(t *testing.T) {
 	for _, name := range []string{"scan.tif", "no end.jpg"} {
 		b.await(fmt.Sprintf(`fetch(document.querySelector('.tiles [title=%q] img').src).then(r => r.headers.get('Content-Type') === 'image/jpeg')`, name))
 	}
+
 	b.picture("family-folder")
 	show := func(name string) { b.do(chromedp.Navigate(b.address + "/web/items/" + root + "?file=" + name)) }
 	for _, name := range []string{"old.bmp", "red.avif", "avif.jpg", "avif.tiff", "no end.jpg", "scan.tif"} {
@@ -61,11 +63,13 @@ func TestPicturesThatFamiliesKeep(t *testing.T) {
 		b.shows(name)
 		b.await("document.querySelector('.stage img').checkVisibility() && !document.querySelector('.stage').innerText")
 	}
+
 	b.picture("family-scan")
 	for name, says := range map[string]string{"phone.heic": "file in this browser", "film.mkv": "file in this browser", "fax.tif": "TIFF file"} {
 		show(name)
 		b.sees("There is no preview for this kind of " + says)
 	}
+
 	var single string
 	a.change(func() {
 		single = a.add("phone.heic", 30, a.items[0].Pin.Created).Pin.CID.String()
@@ -87,6 +91,7 @@ func TestPDFOpensApartFromThePage(t *testing.T) {
 	if !strings.HasPrefix(policy, "nosniff sandbox ") {
 		t.Errorf("the file comes with %q", policy)
 	}
+
 	for _, name := range []string{"page.pdf", "letter.pdf"} {
 		b.do(chromedp.Navigate(strings.ReplaceAll(address, "letter.pdf", name)))
 		b.await("document.contentType === 'application/pdf'")

@@ -15,6 +15,7 @@ func qrCode(text string) template.HTML {
 	if err != nil {
 		return ""
 	}
+
 	var path strings.Builder
 	for y := range code.Size {
 		for x := range code.Size {
@@ -23,6 +24,7 @@ func qrCode(text string) template.HTML {
 			}
 		}
 	}
+
 	const margin = 4 // width of the white border in modules, as the standard demands
 	return template.HTML(fmt.Sprintf(`<svg class="qr" role="img" aria-label="QR code" viewBox="%d %d %[3]d %[3]d" shape-rendering="crispEdges"><path d="%s"/></svg>`,
 		-margin, -margin, code.Size+2*margin, path.String()))

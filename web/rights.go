@@ -68,10 +68,12 @@ func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err 
 	if d.Steward, err = client.Get(r.Context(), s.API, members.GetSteward); err != nil {
 		return nil, err
 	}
+
 	d.Member, d.Invite = nextSteward(r.FormValue("next"), d.Steward, v.Members), s.claimInvite.Load()
 	if hasPlan := d.Do == "give" || d.Do == "accept" || d.Old != ""; !hasPlan {
 		return d, nil
 	}
+
 	var plan members.Outcome
 	change, err := stewardChange(r)
 	if err == nil {
@@ -119,10 +121,12 @@ func (s *Server) changeSteward(r *http.Request) (*notice, error) {
 		_, err := client.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(api.Join{Invite: r.PostForm.Get("again"), Again: true}))
 		return &notice{Text: "pinfold restarts, and fetches the archive’s list anew"}, err
 	}
+
 	change, err := stewardChange(r)
 	if err != nil {
 		return nil, err
 	}
+
 	from := time.Now().Add(-change.Since).Truncate(time.Second)
 	out, err := s.changeRights(r, change)
 	if err != nil {

@@ -45,6 +45,7 @@ func TestAdminDecidesAboutGuests(t *testing.T) {
 	if strings.Contains(eval[string](b, "document.body.textContent"), "steward") {
 		t.Error("a group with one admin has to learn the word steward")
 	}
+
 	b.sees("attic has invited it")
 	b.press("Confirm")
 	b.sees("now a confirmed member")

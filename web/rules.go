@@ -44,6 +44,7 @@ func (s *Server) changeRules(r *http.Request) (*notice, error) {
 		_, err := client.Get(ctx, s.API, publish.Start)
 		return &notice{Text: "Published the list of items"}, err
 	}
+
 	var failed error
 	number := func(name string) uint32 {
 		n, err := strconv.ParseUint("0"+form.Get(name), 10, 15)
@@ -52,6 +53,7 @@ func (s *Server) changeRules(r *http.Request) (*notice, error) {
 		}
 		return uint32(n)
 	}
+
 	bytes := func(name string) (n uint64) {
 		var err error
 		if text := strings.TrimSpace(form.Get(name)); text != "" {
@@ -61,11 +63,13 @@ func (s *Server) changeRules(r *http.Request) (*notice, error) {
 		}
 		return n
 	}
+
 	copies := int(number("copies"))
 	rule := rules.Rule{Name: form.Get("name"), Smaller: bytes("smaller"), Larger: bytes("larger"), Younger: number("days") * 24 * 60 * 60, Reads: number("reads"), Min: copies, Max: copies}
 	if failed != nil {
 		return nil, failed
 	}
+
 	added, err := client.Call(ctx, s.API, rules.Set, rules.Change{ByID: rules.ByID{ID: form.Get("id")}, Rule: rule})
 	return &notice{Text: items(int(added.Pins), "gets", "get") + " more copies"}, err
 }

@@ -22,6 +22,7 @@ func TestAllPathsGetThePrefix(t *testing.T) {
 		if len(names) == 0 {
 			t.Errorf("no files match %s", rule.files)
 		}
+
 		for _, name := range names {
 			text, err := os.ReadFile(name)
 			if err != nil {

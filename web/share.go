@@ -56,6 +56,7 @@ func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, ver
 	for _, v := range versions {
 		isVersion[pinset.V1(v.Pin.CID)] = true
 	}
+
 	for _, share := range list.Shares {
 		// After its version was removed, only the name says to which item a link belonged.
 		hasLostVersion := share.Unpinned && strings.HasPrefix(share.Name+"/", item.Name+"/")
@@ -65,6 +66,7 @@ func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, ver
 		if share.CID == open.cid && !share.Unpinned {
 			open.Link = share.URL
 		}
+
 		row := shareRow{share, "No end"}
 		if share.Unpinned {
 			row.Ends = "Does not work any more, because no version has exactly this content. Share it again to get a new share link."
@@ -87,14 +89,17 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 		_, err = client.Call(r.Context(), s.API, gateway.RemoveShare, api.ByCID{CID: id})
 		return &notice{Text: "Ended the share link"}, err
 	}
+
 	days, err := strconv.ParseUint(r.PostForm.Get("days"), 10, 15)
 	if err != nil {
 		return nil, pinset.Invalid("%q is not a number of days", r.PostForm.Get("days"))
 	}
+
 	ref, err := parseRef(r.PathValue("cid"))
 	if err != nil {
 		return nil, err
 	}
+
 	open, typed := cleanPath(r.URL.Query().Get("file")), cleanPath(strings.TrimSpace(r.PostForm.Get("path")))
 	q := gateway.ShareRequest{Path: path.Join(ref.CID.String(), open, typed), ExpireIn: uint32(days) * 24 * 60 * 60}
 	_, err = client.Call(r.Context(), s.API, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: q})

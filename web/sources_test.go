@@ -67,6 +67,7 @@ func TestRules(t *testing.T) {
 	if got := b.text("form:has([value=news]) button"); got != "Remove" {
 		t.Errorf("the button that removes the new rule says %q", got)
 	}
+
 	b.press("Publish to everybody")
 	b.sees("study-pc publishes it as")
 	b.views("rules")

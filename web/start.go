@@ -37,6 +37,7 @@ func (s *Server) home(r *http.Request, v *view) (string, error) {
 	if node := nodeName(v.Self.IPFS.Agent); node != nodeName("") {
 		d.Node = node
 	}
+
 	*v = view{Title: "Welcome", Self: v.Self, Data: d} // without a cluster, the layout has no navigation
 	return "start", nil
 }

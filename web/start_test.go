@@ -97,6 +97,7 @@ func TestFirstStartRestoresASavedKey(t *testing.T) {
 	if err := os.WriteFile(file, []byte("the key"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	b := open(t, a, "/", desktop)
 	b.pick("do", 3)
 	b.do(chromedp.SetUploadFiles("[name=key]", []string{file}))

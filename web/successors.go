@@ -24,6 +24,7 @@ func (s *Server) successors(r *http.Request, v *view) (out []successor, err erro
 	if err != nil {
 		return nil, err
 	}
+
 	for _, m := range v.Members {
 		if m.Offline {
 			continue
@@ -33,6 +34,7 @@ func (s *Server) successors(r *http.Request, v *view) (out []successor, err erro
 				out = append(out, successor{Name: m.Name, Old: old.Peer.ID, New: m.Peer.ID, Then: removalPage(old)})
 			}
 		}
+
 		for _, old := range list.Former {
 			if old.Name == m.Peer.Name {
 				out = append(out, successor{Name: m.Name, Old: old.ID, New: m.Peer.ID, OldHasLeft: true, Then: "/web/members?former=" + old.ID.String()})
@@ -61,6 +63,7 @@ func (s *Server) confirmSuccessor(r *http.Request) (*notice, error) {
 	if err := client.Do(r.Context(), s.API, members.Replace, members.Replacement{ID: old, By: by}); err != nil {
 		return nil, err
 	}
+
 	text := "The new computer has the place of the old one. You can now remove the old one."
 	steward, _ := client.Get(r.Context(), s.API, members.GetSteward) // the member is replaced even if this fails
 	for p, err := range s.API.KnownPeers(r.Context()) {

@@ -46,6 +46,7 @@ func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var freed uint64
 	var missed, asked []string
 	for _, m := range emptied.Members {
@@ -56,6 +57,7 @@ func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
 			asked = append(asked, m.Name)
 		}
 	}
+
 	text := "Freed " + size(freed)
 	if len(asked) > 0 {
 		text += ". Asked " + names(asked) + " to delete the rest"

@@ -35,14 +35,17 @@ func (s *Server) comparedVersions(r *http.Request, p *pinset.Pin, folder *folder
 	if err != nil || len(versions) < 2 {
 		return versions, err
 	}
+
 	var key strings.Builder
 	for _, v := range versions {
 		key.WriteString(v.Pin.CID.KeyString())
 	}
+
 	limit := previewTime
 	if folder != nil && folder.Total > 1000 { // its pictures matter more
 		limit /= 4
 	}
+
 	compared, err := s.compared.get(key.String(), time.Minute, func() ([]cluster.Version, error) { return s.versionsOf(r, p, limit) })
 	if len(compared) == len(versions) {
 		for i := range versions {
@@ -104,15 +107,18 @@ func (s *Server) removeVersion(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "remove the version")
 	}
+
 	owner := r.PostForm.Get("owner")
 	if pinset.UserOf(owner) != "" && !strings.HasPrefix(owner, pinset.FollowOwner) {
 		return nil, pinset.Errorf(pinset.KindRefused, "this version stays, because %s keeps it", owner).
 			WithHint("to remove it all the same, type: pinfold pin rm --owner %s %s", owner, id)
 	}
+
 	removed, err := s.API.Unpin(r.Context(), pinset.Removal{CID: id, Owner: owner})
 	if err != nil {
 		return nil, err
 	}
+
 	return &notice{Text: fmt.Sprintf("Removed one version of %s", nameOf(&removed.Pin)), Undo: "/web/items/restore",
 		With: map[string]string{"form": "restore", "cid": removedRef(&pinset.Pin{CID: id, Owner: owner})}}, nil
 }

@@ -128,6 +128,7 @@ func (s *Server) action(pattern string, page pageFunc, process func(*http.Reques
 			s.fail(w, r, pinset.Wrap(pinset.KindInvalid, err, "read the form"))
 			return
 		}
+
 		n, err := process(r)
 		if err != nil {
 			s.display(w, r, http.StatusUnprocessableEntity, page, err)
@@ -157,6 +158,7 @@ func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f p
 	if failed != nil {
 		v.Problem = &problem{r.PostForm.Get("form"), message(failed.Error()), ""}
 	}
+
 	err := s.load(r, v)
 	if failed != nil {
 		v.Problem.Hint = v.Advice(pageHint(failed))
@@ -184,11 +186,13 @@ func (s *Server) load(r *http.Request, v *view) error {
 	if err != nil {
 		return err
 	}
+
 	v.Self, v.Cluster, v.Now = self.Peer, self.ClusterName, time.Now()
 	s.addClusters(v)
 	if v.Answer, err = s.answer(r, &v.Overview, v.Now, v.DiskIsFull()); err != nil {
 		return err
 	}
+
 	v.Answer = v.Answer.withSources(v.Findings).withRemoval(v.Findings)
 	v.Answer.Text = v.Commands(v.Answer.Text)
 	if v.Overview.Items == 0 && v.unlistedData() != nil {
@@ -197,12 +201,14 @@ func (s *Server) load(r *http.Request, v *view) error {
 	if v.MayInvite, err = s.mayInvite(r, v); err != nil {
 		return err
 	}
+
 	v.Answer.Actions = slices.DeleteFunc(v.Answer.Actions, func(a action) bool {
 		return a == addFiles && !v.Writes() || a == inviteSomeone && !v.MayInvite
 	})
 	if v.Members, err = s.members(r, v); err != nil {
 		return err
 	}
+
 	v.Admins, err = s.adminNeeds(r, v)
 	return err
 }

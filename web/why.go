@@ -68,6 +68,7 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 	case m.Cause == overview.CauseUnfinished:
 		r.Text = "It is being split into parts, so that the members can share it."
 	}
+
 	switch it.State {
 	case overview.ItemFetching:
 		r.Icon, r.Text = "circle-arrow-down", progressOf(it)
@@ -133,6 +134,7 @@ func whyNoOther(it *overview.Item, members []memberBar) string {
 			return ""
 		}
 	}
+
 	if others == 0 {
 		return " All other members have it already."
 	}
@@ -189,6 +191,7 @@ func newCopiesBar(it *overview.Item) copiesBar {
 	default:
 		b.Text = fmt.Sprintf("%d copies", it.Copies)
 	}
+
 	coming, _, _ := fetchers(it)
 	for i := range it.Want {
 		box := "missing"
@@ -199,6 +202,7 @@ func newCopiesBar(it *overview.Item) copiesBar {
 		}
 		b.Boxes = append(b.Boxes, box)
 	}
+
 	if len(b.Boxes) > maxBoxes {
 		b.Boxes = nil
 	}

@@ -45,10 +45,12 @@ func TestEncodingIsStable(t *testing.T) {
 	if diff := cmp.Diff(fullFrame(), got, equal); diff != "" || err != nil {
 		t.Error(diff, err)
 	}
+
 	request, err := item.Request(Item{CID: k(1)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, tc := range map[string]struct{ got, want string }{
 		"request": {hex.EncodeToString(request), "a26161a161634501550001016171646974656d"},
 		"frame":   {hex.EncodeToString(encode(t, fullFrame()[1:])), "81ab61620161634501550001026164f56165626e6f6169f5616e03616ff561721b0000019b7caa76e861736970696e5f6572726f7261741b0000019b7ca98c88617902"},
@@ -117,6 +119,7 @@ func TestControlCharactersAreRemoved(t *testing.T) {
 	if got := Clean(strings.Repeat("é", 5000)); len(got) > maxText || strings.Contains(got, "\ufffd") {
 		t.Errorf("%d bytes", len(got))
 	}
+
 	f, err := item.Frame(encode(t, []any{map[string]any{"c": k(1).Bytes(), "s": "of a newer version", "e": "a\x07b", "n": int64(-5), "t": int64(-1), "r": int64(1) << 62}}))
 	if err != nil {
 		t.Fatal(err)

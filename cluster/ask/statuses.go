@@ -43,12 +43,14 @@ func (s *Statuses) UnmarshalCBOR(b []byte) error {
 	if len(list) > maxStatuses {
 		return fmt.Errorf("a frame has %d statuses, which is too many", len(list))
 	}
+
 	*s = nil
 	for _, l := range list {
 		c, err := cid.Cast(l.CID)
 		if err != nil {
 			return err
 		}
+
 		out := pinset.Local{
 			CID: c, Since: fromMillis(l.Since), Progress: pinset.Progress{Blocks: l.Blocks, Bytes: l.Bytes}, Rate: l.Rate, Size: l.Size,
 			Attempts: min(max(l.Attempts, 0), math.MaxInt32), Retry: fromMillis(l.Retry), Error: Clean(l.Error), Temporary: l.Temporary, External: l.External,

@@ -17,12 +17,14 @@ func TestAuditNamesTheArchiveOfLostParts(t *testing.T) {
 		for _, p := range r.Peers {
 			p.Says()
 		}
+
 		time.Sleep(time.Hour)
 		r.Peers[1].Says(parts[:2]...)
 		a := clustertest.Value(r.Peers[0].Audit(t.Context(), 24*time.Hour, 0))
 		if a.Pins != 1 || len(a.Lost) != 1 || a.Lost[0].CID != parent.CID.String() || a.Lost[0].Parts != 2 || a.Lost[0].Peer != r.IDs.ID(1) {
 			t.Errorf("%d pins, lost: %+v", a.Pins, a.Lost)
 		}
+
 		hold(r.Peers[2], repair.Condition{}, parts...)
 		got := check(t, clustertest.Value(r.Peers[0].Receipt(t.Context(), parent.CID)))
 		if !got.Valid || len(got.Claims.Holders) != 1 || got.Claims.Needed != 3 || got.Claims.Pins[0].Name != "films" {

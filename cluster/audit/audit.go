@@ -39,6 +39,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 		statusReports[m.Peer], rows[m.Peer] = current, len(out.Members)
 		out.Members = append(out.Members, row)
 	}
+
 	view := au.reports.View()
 	sample, archives := sample{size: challenges}, archiveLosses{}
 	for p, err := range au.state.Pins(ctx, "") {
@@ -49,6 +50,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 		if err != nil {
 			return out, err
 		}
+
 		it := allocation.ItemOf(p, size)
 		knows, err := au.reports.KnowledgeOf(ctx, p)
 		if err != nil {
@@ -57,6 +59,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 		if !p.IsPart() {
 			out.Pins++
 		}
+
 		archives.notePin(p)
 		placed := view.Allocate(it)
 		holders := slices.Concat(placed.Holders, placed.Mirrors)
@@ -65,6 +68,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 			if !ok || slices.Contains(holders[:i], id) {
 				continue
 			}
+
 			v := JudgePin(statusReports[id], copies.ItemHash(p.CID.Hash()), knows)
 			Count(&out.Members[row], v, it.Size, out.From)
 			if v.Standing == Held && id != au.self {
@@ -77,6 +81,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 			}
 		}
 	}
+
 	archives.name(out.Lost, sample.chosen)
 	au.challengeAll(ctx, &out, sample.chosen)
 	slices.SortFunc(out.Members, func(x, y AuditedPeer) int {
@@ -97,6 +102,7 @@ func (au *Auditor) auditStatusReports(ctx context.Context, m identity.Record) (A
 	if err != nil {
 		return AuditedPeer{}, nil, err
 	}
+
 	row := AuditedPeer{Peer: m.Peer, Name: m.Name, Reports: len(chain), Contradictions: FindContradictions(chain, au.reports.Forks(m.Peer))}
 	last := au.reports.Latest(m.Peer)
 	if len(chain) > 0 {
@@ -105,6 +111,7 @@ func (au *Auditor) auditStatusReports(ctx context.Context, m identity.Record) (A
 	if last == nil {
 		return row, nil, nil
 	}
+
 	row.LastReport, row.Refused = last.At, last.Refused
 	var current []*copies.StatusReport
 	var incompleteSince time.Time
@@ -120,6 +127,7 @@ func (au *Auditor) auditStatusReports(ctx context.Context, m identity.Record) (A
 			incompleteSince = l.At
 		}
 	}
+
 	if len(current) == 0 || current[len(current)-1].Seq != last.Seq {
 		return row, nil, nil
 	}
@@ -158,6 +166,7 @@ func (au *Auditor) challengeAll(ctx context.Context, a *Audit, pins []reportedPi
 	for i, p := range pins {
 		g.Go(func() error { tests[i] = au.challenge(ctx, p, a.Members[p.row].Name); return nil })
 	}
+
 	_ = g.Wait()
 	for i, t := range tests {
 		au.record(t)
@@ -185,11 +194,13 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 			t.Inconclusive = true
 			return t
 		}
+
 		k = RandomLink(k, block)
 		if p.pin.Mode == pinset.Direct {
 			break
 		}
 	}
+
 	t.Met = t.Error == ""
 	switch {
 	case t.Met:

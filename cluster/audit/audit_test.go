@@ -47,10 +47,12 @@ func TestAuditListsLostPins(t *testing.T) {
 		if _, m := run(); m.Assigned != 2 || m.Unreported != 2 || m.Reports != 0 || !m.LastReport.IsZero() {
 			t.Errorf("before its report: %+v", m)
 		}
+
 		r.Peers[1].Says(clustertest.CID(2))
 		if a, m := run(); m.Missing != 1 || m.Held != 1 || m.Promised != 1 || m.Bytes != 100 || m.IncompleteSince.IsZero() || a.Broken != 0 {
 			t.Errorf("not there yet: %+v", m)
 		}
+
 		time.Sleep(time.Hour)
 		r.Peers[1].Says()
 		promised := time.Now().UTC().Truncate(time.Second)
@@ -65,14 +67,17 @@ func TestAuditListsLostPins(t *testing.T) {
 		if m.Lost != 1 || m.Held != 1 || m.Promised != 2 || a.Broken != 1 || len(a.Lost) != 1 || m.Reports != 4 || len(m.Contradictions) != 0 || !m.Online {
 			t.Fatalf("%+v, %+v", a, m)
 		}
+
 		want := audit.LostPromise{CID: clustertest.CID(2).String(), Pin: "lost", Owner: "bob", Peer: liar, Name: m.Name, Promised: promised, Lost: lost}
 		if a.Lost[0] != want {
 			t.Errorf("%+v, want %+v", a.Lost[0], want)
 		}
+
 		r.Peers[1].Says()
 		if a, m := run(); m.Lost != 0 || m.Repaired != 1 || a.Broken != 0 {
 			t.Errorf("repaired: %+v", m)
 		}
+
 		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2), Owner: "bob", Name: "changed", Replication: everywhere})
 		if _, m := run(); m.Unreported != 1 || m.Held != 1 {
 			t.Errorf("changed since: %+v", m)
@@ -91,6 +96,7 @@ func TestAuditFindsContradictingStatusReports(t *testing.T) {
 		raw, err := s.Seal(r.IDs.Keys[1], r.IDs.Founding.ID())
 		return clustertest.Must(t, raw, err)
 	}
+
 	take := func(i int, raws ...[]byte) audit.AuditedPeer {
 		for _, raw := range raws {
 			if _, err := r.Peers[i].Accept(context.Background(), raw); err != nil {
@@ -101,6 +107,7 @@ func TestAuditFindsContradictingStatusReports(t *testing.T) {
 		clustertest.Must(t, a, err)
 		return accountOf(t, a, r.IDs.ID(1))
 	}
+
 	one := forger(1, 1, nil)
 	two, other := forger(2, 5, one), forger(2, 9, one)
 	if m := take(0, one, two, forger(3, 5, two)); m.Broken() || len(m.Contradictions) != 0 {
@@ -148,11 +155,13 @@ func TestChallengeFindsMissingBlocks(t *testing.T) {
 			if tc.do != nil {
 				tc.do(r)
 			}
+
 			a, err := r.Peers[0].Audit(t.Context(), 1, 5)
 			clustertest.Must(t, a, err)
 			if len(a.Tests) != 1 { // peer 2 has made no status report, and peer 0 does not challenge itself
 				t.Fatalf("%+v", a.Tests)
 			}
+
 			got, m := a.Tests[0], accountOf(t, a, r.IDs.ID(1))
 			if got.Met != tc.met || got.Inconclusive != tc.away || !strings.Contains(got.Error, tc.say) || got.Peer != r.IDs.ID(1) {
 				t.Errorf("%+v, want %+v", got, tc)
@@ -196,6 +205,7 @@ func TestFailedChallengeStopsTheCopyFromCounting(t *testing.T) {
 				t.Errorf("%s: %d copies by reports, %d by answers, %+v", when, reported.Copies, asked.Copies, me.Auditor.Health())
 			}
 		}
+
 		r.Peers[1].Tracker.Set(pinset.Local{CID: p.CID, Status: pinset.StatusPinned})
 		want("before", 1, 0)
 		me.Net.Set(1, replacedBy([]byte("else")))

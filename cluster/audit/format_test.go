@@ -35,12 +35,14 @@ func sampleReceipt(t testing.TB) (*identitytest.Cluster, Receipt) {
 		}
 		return raw
 	}
+
 	p := pinset.Pin{CID: ipfsclienttest.CID(1), Name: "my archive", Size: 1e6, Created: at}
 	p.Normalise()
 	value, err := p.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := Receipt{
 		Version: receiptVersion, At: at.Add(50 * time.Hour).Unix(), CID: p.CID, Founding: c.Founding.Marshal(), View: view.Digest(), Evidence: a.Evidence(),
 		Pins: []SignedPin{{p, p.Key(), value, Change{c.ID(0), 2}}}, Founder: say(0, 8, 49*time.Hour),
@@ -49,6 +51,7 @@ func sampleReceipt(t testing.TB) (*identitytest.Cluster, Receipt) {
 	if c.ID(1) < c.ID(0) {
 		words[0], words[1] = words[1], words[0]
 	}
+
 	r.Holders = words
 	return c, r
 }
@@ -59,14 +62,17 @@ func TestReceiptEncodingIsStable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	doc, err := Document(c.Founding.ID(), signed, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	raw, err := json.MarshalIndent(doc, "", "  ")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	raw = append(raw, '\n')
 	const path = "testdata/receipt.json"
 	if *update {
@@ -74,6 +80,7 @@ func TestReceiptEncodingIsStable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	want, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -81,10 +88,12 @@ func TestReceiptEncodingIsStable(t *testing.T) {
 	if !bytes.Equal(raw, want) {
 		t.Errorf("other bytes than in %s:\n%s", path, raw)
 	}
+
 	again, issuer, _, err := OpenReceipt(c.Founding.ID(), signed)
 	if err != nil || issuer != c.ID(1) {
 		t.Fatalf("issuer %s, %v", issuer, err)
 	}
+
 	back, err := again.Seal(c.Keys[1], c.Founding.ID())
 	if err != nil || !bytes.Equal(back, signed) {
 		t.Errorf("read and written again it has other bytes: %v", err)
@@ -92,6 +101,7 @@ func TestReceiptEncodingIsStable(t *testing.T) {
 	if len(again.Pins) != 1 || !cmp.Equal(again.Holders, r.Holders) || again.Pins[0].By != r.Pins[0].By {
 		t.Errorf("%+v", again)
 	}
+
 	got, err := Verify(doc, nil)
 	if err != nil || !got.Valid || len(got.Claims.Holders) != 2 {
 		t.Errorf("%+v, %v", got, err)
@@ -104,10 +114,12 @@ func FuzzVerify(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	doc, err := Document(c.Founding.ID(), signed, nil)
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	raw, _ := json.Marshal(doc)
 	f.Add(raw)
 	f.Fuzz(func(t *testing.T, raw []byte) {

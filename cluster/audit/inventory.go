@@ -59,11 +59,13 @@ func (au *Auditor) signInventory(ctx context.Context, _ peer.ID, list ask.Items)
 	if node.Peer == "" && node.Error != "" { // its copies could be those of another member
 		return nil, pinset.Errorf(pinset.KindUnavailable, "the IPFS node does not answer: %s", node.Error)
 	}
+
 	inv := inventory{At: toUnix(au.members.Now()), List: digestOf(list.CIDs), Node: node.Peer}
 	conditions, err := au.conditionsOf(ctx, list.CIDs)
 	if err != nil {
 		return nil, err
 	}
+
 	for i, c := range conditions {
 		if c.Held {
 			inv.Held = append(inv.Held, heldCopy{Index: uint32(i), Direct: c.Mode == pinset.Direct, Since: toUnix(c.Since), Read: toUnix(c.LastRead)})
@@ -72,6 +74,7 @@ func (au *Auditor) signInventory(ctx context.Context, _ peer.ID, list ask.Items)
 			inv.Damage = append(inv.Damage, damagedCopy{Index: uint32(i), Found: toUnix(d.Found), Repaired: toUnix(d.Repaired)})
 		}
 	}
+
 	payload, err := cbor.Marshal(inv)
 	if err != nil {
 		return nil, err
@@ -100,6 +103,7 @@ func openInventory(c identity.ClusterID, member peer.ID, list []cid.Cid, raw []b
 	if err == nil {
 		err = cbor.Unmarshal(payload, &inv)
 	}
+
 	switch {
 	case err != nil:
 		return inv, err
@@ -121,11 +125,13 @@ func (inv inventory) isValid(listed int) bool {
 		}
 		next = h.Index + 1
 	}
+
 	for _, d := range inv.Damage {
 		if d.Index >= uint32(listed) {
 			return false
 		}
 	}
+
 	_, err := peer.IDFromBytes([]byte(inv.Node))
 	return inv.Node == "" || err == nil
 }

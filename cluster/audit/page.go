@@ -62,6 +62,7 @@ func Parse(file []byte) (doc SignedReceipt, exact bool, err error) {
 	if err := json.NewDecoder(bytes.NewReader(embedded)).Decode(&doc); err != nil {
 		return doc, false, err
 	}
+
 	again, err := Page(doc)
 	return doc, err == nil && bytes.Equal(file, again), nil
 }

@@ -38,6 +38,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			}
 			root = cid.MustParse(*e.CID)
 		}
+
 		var a audit.Audit
 		kubotest.Eventually(t, daemontest.Patience, "both members have reported the pin", func() (err error) {
 			if a, err = client.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 0}); err != nil {
@@ -50,6 +51,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			}
 			return nil
 		})
+
 		short := func() (n int, err error) {
 			for s, err := range client.Summaries(client.Stream(t.Context(), r.Peers[0], overview.ListDeficit, api.None{})) {
 				if err != nil || s.CID != root || s.Short != 1 {
@@ -62,6 +64,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		if n, err := short(); a.Broken != 0 || len(a.Members) != 2 || n != 0 || err != nil {
 			t.Fatalf("all is well: %+v, %d short, %v", a, n, err)
 		}
+
 		challenged := func(what string, met bool, broken int) {
 			kubotest.Eventually(t, daemontest.Patience, what, func() error { // a busy peer may answer late
 				a, err := client.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 5})
@@ -71,6 +74,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 				return err
 			})
 		}
+
 		challenged("a member with the blocks passes the check", true, 0)
 		var doc audit.SignedReceipt
 		kubotest.Eventually(t, daemontest.Patience, "a receipt", func() (err error) {
@@ -80,12 +84,14 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			}
 			return err
 		})
+
 		strange, member := datadir.Dir(t.TempDir()), r.Peers[0].Dir
 		for _, d := range []datadir.Dir{strange, member} {
 			if got, err := daemon.VerifyReceipt(t.Context(), d, doc); err != nil || !got.Valid || len(got.Claims.Holders) != 2 || got.Claims.Members != 2 {
 				t.Errorf("verified at %s: %+v, %v", d, got, err)
 			}
 		}
+
 		r.Peers[1].Node.(*ipfsclienttest.Fake).Lose(root)
 		challenged("a member without the blocks fails the check", false, 1)
 	})

@@ -107,6 +107,7 @@ func OpenReceipt(c identity.ClusterID, raw []byte) (r Receipt, issuer peer.ID, f
 	if r.At < 0 || r.At > maxUnix || !r.CID.Defined() {
 		return r, issuer, f, fmt.Errorf("the time (%d) or the CID (%s) is invalid", r.At, r.CID)
 	}
+
 	for i, p := range r.Pins {
 		if r.Pins[i].Pin, err = pinset.Check(p.Key, p.Value); err != nil {
 			return r, issuer, f, fmt.Errorf("pin %s: %w", p.Key, err)
@@ -141,26 +142,31 @@ func (i Issuer) Issue(ctx context.Context, k cid.Cid, now time.Time, offline []p
 	if err != nil {
 		return SignedReceipt{}, err
 	}
+
 	r.At, r.CID = now.Unix(), k
 	view := allocation.NewView(membership.AllocationInput(a))
 	if err := i.addPins(ctx, &r); err != nil {
 		return SignedReceipt{}, err
 	}
+
 	var holders []peer.ID
 	for _, p := range r.Pins {
 		placed := view.Allocate(allocation.ItemOf(p.Pin, r.Size))
 		holders = append(append(holders, placed.Holders...), placed.Mirrors...)
 	}
+
 	slices.Sort(holders)
 	for _, id := range slices.Compact(holders) {
 		if err := i.addHolder(ctx, &r, view, id); err != nil {
 			return SignedReceipt{}, err
 		}
 	}
+
 	if len(r.Holders) == 0 {
 		return SignedReceipt{}, pinset.Errorf(pinset.KindUnavailable, "no member has reported yet that it holds %s", k).
 			WithHint("to see why: pinfold status %s", k)
 	}
+
 	signed, err := r.Seal(i.Key, i.Founding.ID())
 	if err != nil {
 		return SignedReceipt{}, err
@@ -189,6 +195,7 @@ func (i Issuer) addPins(ctx context.Context, r *Receipt) error {
 	if err != nil {
 		return err
 	}
+
 	changeOf := func(key string) (Change, error) {
 		author, seq, err := i.State.Origin(ctx, key)
 		return Change{Author: author, Seq: seq}, err
@@ -204,12 +211,14 @@ func (i Issuer) addPins(ctx context.Context, r *Receipt) error {
 		}
 		r.Pins = append(r.Pins, SignedPin{Pin: p, Key: p.Key(), Value: value, By: by})
 	}
+
 	if r.PolicyBy, err = changeOf(identity.PolicyKey); err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		return err
 	}
 	if r.Size, err = i.State.Size(ctx, r.CID); err != nil || r.Size == 0 {
 		return err
 	}
+
 	r.SizeBy, err = changeOf(i.State.SizeOp(r.CID, r.Size).Key)
 	return err
 }
@@ -221,11 +230,13 @@ func (i Issuer) addHolder(ctx context.Context, r *Receipt, view *allocation.View
 	if latest == nil || r.whyNotCovered(i.State, view, latest) != "" {
 		return nil
 	}
+
 	h := HolderStatusReports{Holder: id, Latest: i.Store.LatestRaw(id)}
 	earlier, err := i.Store.Earlier(ctx, id)
 	if err != nil {
 		return err
 	}
+
 	for _, s := range slices.Backward(earlier) {
 		if s.Seq >= latest.Seq {
 			continue
@@ -235,6 +246,7 @@ func (i Issuer) addHolder(ctx context.Context, r *Receipt, view *allocation.View
 		}
 		h.First = s.Raw
 	}
+
 	r.Holders = append(r.Holders, h)
 	return nil
 }
@@ -250,6 +262,7 @@ func (r *Receipt) whyNotCovered(log copies.Log, v *allocation.View, s *copies.St
 	if s.NotHeld.Has(copies.ItemHash(r.CID.Hash())) {
 		return "the status report lists the CID as missing"
 	}
+
 	why := "the CID is not assigned to this member"
 	for _, p := range r.Pins {
 		sizeMatters := r.Size >= pinset.LargeDAG && r.Size > p.Pin.Size

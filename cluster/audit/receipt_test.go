@@ -27,6 +27,7 @@ func withReceipt(t *testing.T, f func(t *testing.T, r *clustertest.Rig, doc audi
 		if _, err := r.Peers[3].Receipt(t.Context(), clustertest.CID(1)); pinset.KindOf(err) != pinset.KindUnavailable {
 			t.Errorf("before any report: %v", err)
 		}
+
 		for i := range 4 {
 			r.Peers[i].Says(clustertest.CID(1))
 		}
@@ -39,6 +40,7 @@ func withReceipt(t *testing.T, f func(t *testing.T, r *clustertest.Rig, doc audi
 			}
 			time.Sleep(time.Hour)
 		}
+
 		doc, err := r.Peers[3].Receipt(t.Context(), clustertest.CID(1))
 		if err != nil {
 			t.Fatal(err)
@@ -53,10 +55,12 @@ func check(t *testing.T, doc audit.SignedReceipt) audit.ReceiptCheck {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var read audit.SignedReceipt
 	if err := json.Unmarshal(raw, &read); err != nil {
 		return audit.ReceiptCheck{Faults: []string{err.Error()}}
 	}
+
 	got, err := audit.Verify(read, nil)
 	if err != nil {
 		return audit.ReceiptCheck{Faults: []string{err.Error()}}
@@ -70,6 +74,7 @@ func TestReceiptShowsHolders(t *testing.T) {
 		if !got.Valid || len(got.Faults) > 0 {
 			t.Fatalf("%+v", got)
 		}
+
 		c := got.Claims
 		if c.CID != clustertest.CID(1).String() || c.Cluster != string(r.IDs.Founding.ID()) || c.Issuer != r.IDs.ID(3) || c.Members != 4 || c.Needed != 2 ||
 			!c.At.Equal(time.Now().Truncate(time.Second)) || len(c.Pins) != 1 || c.Pins[0].Name != "kept" || c.Pins[0].Author != r.IDs.ID(0) {
@@ -78,11 +83,13 @@ func TestReceiptShowsHolders(t *testing.T) {
 		if len(c.Holders) != 2 {
 			t.Fatalf("holders %+v", c.Holders)
 		}
+
 		for _, h := range c.Holders {
 			if now := time.Now(); now.Sub(h.Since) != 3*time.Hour || now.Sub(h.LastReport) != time.Hour || h.StatusReport != 4 {
 				t.Errorf("%+v at %s", h, now)
 			}
 		}
+
 		if _, err := r.Peers[3].Receipt(t.Context(), clustertest.CID(9)); pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("of what is not pinned: %v", err)
 		}
@@ -97,12 +104,14 @@ func TestChangedReceiptIsInvalid(t *testing.T) {
 		if err := json.Unmarshal(raw, &tree); err != nil {
 			t.Fatal(err)
 		}
+
 		n := 0
 		eachLeaf(tree, "", func(path string, set func(any), was any) {
 			n++
 			if path == ".signed" {
 				return
 			}
+
 			switch v := was.(type) {
 			case string:
 				set(other(v))
@@ -111,6 +120,7 @@ func TestChangedReceiptIsInvalid(t *testing.T) {
 			case bool:
 				set(!v)
 			}
+
 			changed, _ := json.Marshal(tree)
 			var read audit.SignedReceipt
 			err := json.Unmarshal(changed, &read)
@@ -124,6 +134,7 @@ func TestChangedReceiptIsInvalid(t *testing.T) {
 		if n < 20 {
 			t.Errorf("%d fields only", n)
 		}
+
 		for i := 0; i < len(doc.Signed); i += 5 {
 			bad := doc
 			bad.Signed = slices.Clone(doc.Signed)
@@ -155,6 +166,7 @@ func eachLeaf(v any, path string, visit func(path string, set func(any), was any
 			visit(path, set, child)
 		}
 	}
+
 	switch v := v.(type) {
 	case map[string]any:
 		for k, child := range v {
@@ -180,10 +192,12 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 			}
 			return raw
 		}
+
 		k, err := identity.NewKey()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		stranger := k.ID()
 		for _, tc := range []struct {
 			name   string
@@ -240,17 +254,20 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			tc.change(&lie)
 			signed, err := lie.Seal(r.IDs.Keys[3], id)
 			if err != nil {
 				t.Fatal(tc.name, err)
 			}
+
 			made, _ := audit.Document(id, signed, nil) // its claims are what it shows
 			got := check(t, made)
 			if tc.says == "" && !got.Valid || tc.says != "" && (got.Valid || !strings.Contains(strings.Join(got.Faults, "; "), tc.says)) {
 				t.Errorf("%s: valid %v, %q, want %q", tc.name, got.Valid, got.Faults, tc.says)
 			}
 		}
+
 		honest, _, _, _ := audit.OpenReceipt(id, doc.Signed)
 		signed, _ := honest.Seal(k, id)
 		made, _ := audit.Document(id, signed, nil)
@@ -284,11 +301,13 @@ func TestReceiptVerifiedByAMember(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		left.Founder = nil
 		signed, err := left.Seal(r.IDs.Keys[3], id)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		made, _ := audit.Document(id, signed, nil)
 		with := func(own *identity.Authority) audit.ReceiptCheck {
 			got, err := audit.Verify(made, own)

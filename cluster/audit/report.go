@@ -101,10 +101,12 @@ func (au *Auditor) Report(ctx context.Context, k cid.Cid) (SignedReceipt, error)
 	if err != nil {
 		return SignedReceipt{}, err
 	}
+
 	list := itemList{au: au, positions: map[entry]uint32{}}
 	if err := list.addPins(ctx, k); err != nil {
 		return SignedReceipt{}, err
 	}
+
 	r := signedReport{
 		Version: reportVersion, CID: k.Bytes(), Founding: head.Founding, View: head.View, Evidence: head.Evidence, Founder: head.Founder,
 		Entries: inPieces(list.entries), Items: inPieces(list.items),
@@ -112,11 +114,13 @@ func (au *Auditor) Report(ctx context.Context, k cid.Cid) (SignedReceipt, error)
 	if r.Answers, err = au.askAll(ctx, a, list.entries); err != nil {
 		return SignedReceipt{}, err
 	}
+
 	r.At = toUnix(au.members.Now())
 	signed, err := r.seal(au.cfg.Key, a.Founding().ID())
 	if err != nil {
 		return SignedReceipt{}, err
 	}
+
 	v, err := verifyReport(a.Founding().ID(), signed, a)
 	return v.document(ReportFormat, signed, err)
 }
@@ -151,6 +155,7 @@ func (l *itemList) addPins(ctx context.Context, k cid.Cid) error {
 	if err != nil {
 		return err
 	}
+
 	for _, p := range pins {
 		if err := l.add(ctx, p); err != nil {
 			return err
@@ -173,6 +178,7 @@ func (au *Auditor) pinsToReport(ctx context.Context, k cid.Cid) (pins []pinset.P
 		}
 		return pins, err
 	}
+
 	for p, err := range au.state.Pins(ctx, "") {
 		if err != nil {
 			return nil, err
@@ -199,14 +205,17 @@ func (l *itemList) add(ctx context.Context, p pinset.Pin) (err error) {
 	if it.Value, err = p.Encode(); err != nil {
 		return err
 	}
+
 	size, err := l.au.state.Size(ctx, p.CID)
 	if err != nil {
 		return err
 	}
+
 	it.Root = l.position(entry{CID: p.CID, Size: max(size, p.Size)})
 	if p.Split {
 		it.Parts, err = l.addParts(ctx, p)
 	}
+
 	l.items = append(l.items, it)
 	return err
 }
@@ -220,6 +229,7 @@ func (l *itemList) addParts(ctx context.Context, parent pinset.Pin) (longList[ui
 	if err != nil {
 		return nil, err
 	}
+
 	var positions []uint32
 	owner := parent.OwnerOfParts()
 	for _, k := range cids {
@@ -230,6 +240,7 @@ func (l *itemList) addParts(ctx context.Context, parent pinset.Pin) (longList[ui
 		}
 		positions = append(positions, l.position(entry{CID: k, Size: pins[i].Size, Place: pins[i].Place, Shard: pins[i].Shard}))
 	}
+
 	slices.Sort(positions)
 	return inPieces(positions), nil
 }
@@ -248,6 +259,7 @@ func (au *Auditor) askAll(ctx context.Context, a *identity.Authority, entries []
 	for _, m := range a.Members() {
 		ids = append(ids, m.Peer)
 	}
+
 	slices.Sort(ids)
 	answers, lists, offline := make([]answer, len(ids)), listsOf(entries), au.members.Offline()
 	var g errgroup.Group
@@ -262,6 +274,7 @@ func (au *Auditor) askAll(ctx context.Context, a *identity.Authority, entries []
 			return nil
 		})
 	}
+
 	_ = g.Wait() // no call returns an error
 	for i := range answers {
 		if err := au.addOwnKnowledge(ctx, &answers[i], entries); err != nil {
@@ -308,6 +321,7 @@ func (au *Auditor) addOwnKnowledge(ctx context.Context, a *answer, entries []ent
 		if !useLatest {
 			continue
 		}
+
 		assigned, err := au.reports.AssignmentOf(ctx, e.CID)
 		if err != nil {
 			return err
@@ -316,6 +330,7 @@ func (au *Auditor) addOwnKnowledge(ctx context.Context, a *answer, entries []ent
 			reported = append(reported, uint32(i))
 		}
 	}
+
 	a.Failed, a.Reported = inPieces(failed), inPieces(reported)
 	if useLatest {
 		a.ReportedAt = toUnix(latest.At)

@@ -34,10 +34,12 @@ func reportOf(t *testing.T, r *clustertest.Rig) *audit.Report {
 	for _, p := range r.Peers {
 		p.Says()
 	}
+
 	doc, err := r.Peers[0].Report(t.Context(), cid.Undef)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := check(t, doc)
 	if !got.Valid {
 		t.Fatal(got.Faults)
@@ -74,11 +76,13 @@ func TestReportCountsWhatMembersSign(t *testing.T) {
 				} else {
 					r.Peers[0].MustPin(tc.pin)
 				}
+
 				for i, holders := range tc.holders {
 					for _, h := range holders {
 						hold(r.Peers[h], repair.Condition{}, cids[i])
 					}
 				}
+
 				got := reportOf(t, r)
 				if len(got.Items) != 1 || got.Items[0].Copies != tc.copies || got.MayLose != max(0, tc.copies-1) {
 					t.Errorf("want %d copies: %+v", tc.copies, got)
@@ -108,6 +112,7 @@ func TestReportCountsNoCopyInDoubt(t *testing.T) {
 				for _, p := range r.Peers {
 					hold(p, repair.Condition{}, k)
 				}
+
 				if got := reportOf(t, r); got.MayLose != 2 {
 					t.Fatalf("before: %+v", got)
 				}

@@ -29,6 +29,7 @@ func newReportSample(t *testing.T) *reportSample {
 		s.Answers = append(s.Answers, answer{Member: h.Holder})
 		s.sign(i, h.Holder, func(inv *inventory) { inv.Node = h.Holder })
 	}
+
 	s.sign(1, r.Holders[1].Holder, func(inv *inventory) {
 		inv.Held[0].Read, inv.Damage = s.At-3600, []damagedCopy{{Found: s.At - 9000, Repaired: s.At - 7200}}
 	})
@@ -43,10 +44,12 @@ func (s *reportSample) sign(i int, by peer.ID, change func(*inventory)) {
 	if by != key.ID() {
 		key = s.c.Keys[1]
 	}
+
 	payload, err := cbor.Marshal(inv)
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	raw, err := identity.Seal(key, inventoryKind, s.c.Founding.ID(), payload)
 	if err != nil {
 		s.t.Fatal(err)
@@ -69,6 +72,7 @@ func TestPageOfReportIsStable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	page, err := Page(doc)
 	const path = "testdata/report.html"
 	if err == nil && *update {

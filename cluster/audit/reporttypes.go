@@ -127,6 +127,7 @@ func (it ReportItem) Form() string {
 	if it.Size == 0 {
 		size = "size not known"
 	}
+
 	switch {
 	case it.Direct:
 		return "only its first block is kept"

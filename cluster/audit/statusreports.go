@@ -77,6 +77,7 @@ func Count(m *AuditedPeer, v Verdict, bytes uint64, from time.Time) {
 	if !v.Promised.IsZero() {
 		m.Promised++
 	}
+
 	switch v.Standing {
 	case Held:
 		m.Held++

@@ -53,10 +53,12 @@ func TestJudgePin(t *testing.T) {
 	for i := range many {
 		many[i] = uint64(i) << 40
 	}
+
 	ranges := copies.NewHashSet(slices.Values(append(many, item)))
 	if ranges.IsExact() {
 		t.Fatal("no ranges")
 	}
+
 	for name, tc := range map[string]struct {
 		words string // one letter a day: h holds it, m misses it, r misses a range, - does not know it
 		want  Verdict
@@ -86,6 +88,7 @@ func TestJudgePin(t *testing.T) {
 			}
 			words = append(words, s)
 		}
+
 		got := JudgePin(words, item, func(s *copies.StatusReport) bool { return s.Items == 0 })
 		if got != tc.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tc.want)

@@ -43,10 +43,12 @@ func Verify(doc SignedReceipt, own *identity.Authority) (ReceiptCheck, error) {
 	} else if doc.Format != ReceiptFormat {
 		return ReceiptCheck{}, pinset.Invalid("format %q: want %s or %s", doc.Format, ReceiptFormat, ReportFormat).WithHint("if a newer version has made this receipt, update pinfold")
 	}
+
 	id, err := identity.ParseClusterID(doc.Claims.Cluster)
 	if err != nil {
 		return ReceiptCheck{}, pinset.Invalid("%v", err)
 	}
+
 	v, err := check(id, doc.Signed, own)
 	out := ReceiptCheck{Claims: v.claims, Faults: v.faults, Notes: v.notes}
 	if err != nil {
@@ -54,6 +56,7 @@ func Verify(doc SignedReceipt, own *identity.Authority) (ReceiptCheck, error) {
 	} else if !sameJSON(doc.Claims, v.claims) {
 		out.Faults = append(out.Faults, doc.ChangedFault())
 	}
+
 	out.Valid = len(out.Faults) == 0
 	return out, nil
 }
@@ -103,6 +106,7 @@ func (v *verification) checkIssuer(issuer peer.ID, own *identity.Authority) {
 	if v.CID.Defined() {
 		v.claims.CID = v.CID.String()
 	}
+
 	v.checkMembership()
 	v.checkMemberList(own)
 	if m, ok := v.authority.Member(issuer); ok {
@@ -125,12 +129,14 @@ func (v *verification) checkMembership() {
 		}
 		entries[i].Author = r.Peer
 	}
+
 	v.authority = identity.FromEvidence(v.founding, entries)
 	same := func(x, y identity.Entry) bool { return x.Key == y.Key && bytes.Equal(x.Value, y.Value) }
 	if !slices.IsSortedFunc(entries, func(x, y identity.Entry) int { return cmp.Compare(x.Key, y.Key) }) ||
 		!slices.EqualFunc(v.authority.Evidence(), entries, same) {
 		v.fault("the member records in the receipt are not sorted, or some of them are not needed")
 	}
+
 	v.view = allocation.NewView(membership.AllocationInput(v.authority))
 	v.claims.Members = len(v.authority.Members())
 	if v.view.Digest() != v.View {
@@ -157,6 +163,7 @@ func (v *verification) checkMemberList(own *identity.Authority) {
 		v.fault("only a member of the cluster can verify this receipt, because the founder has not signed the list of members")
 		return
 	}
+
 	s, err := copies.OpenStatusReport(v.founding.ID(), v.Founder)
 	switch {
 	case err != nil:
@@ -205,6 +212,7 @@ func (v *verification) checkHolders() {
 			v.fault("the holder %s is not a member", h.Holder)
 			continue
 		}
+
 		latest := v.openStatusReport(m, "latest", h.Latest)
 		first := latest
 		if h.First != nil {

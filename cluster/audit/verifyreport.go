@@ -28,6 +28,7 @@ func verifyReport(c identity.ClusterID, signed []byte, own *identity.Authority) 
 	if err != nil {
 		return v, err
 	}
+
 	v.Receipt = Receipt{At: int64(r.At), View: r.View, Evidence: r.Evidence, Founder: r.Founder}
 	if v.founding, err = foundingOf(c, r.Founding); err != nil {
 		return v, err
@@ -37,6 +38,7 @@ func verifyReport(c identity.ClusterID, signed []byte, own *identity.Authority) 
 			return v, err
 		}
 	}
+
 	v.checkIssuer(issuer, own)
 	t := &tally{verification: v, entries: r.Entries.all()}
 	if err := t.readAnswers(r.Answers); err != nil {
@@ -45,6 +47,7 @@ func verifyReport(c identity.ClusterID, signed []byte, own *identity.Authority) 
 	if err := t.readItems(r.Items.all()); err != nil {
 		return v, err
 	}
+
 	sum := sha256.Sum256(signed)
 	v.claims.Report = t.summary(hex.EncodeToString(sum[:]))
 	v.note("each member that answered has signed what it holds, when it read it, and what was damaged")
@@ -104,6 +107,7 @@ func (t *tally) readAnswers(answers []answer) error {
 	if len(answers) != t.claims.Members {
 		return fmt.Errorf("it lists %d of %d members", len(answers), t.claims.Members)
 	}
+
 	lists := listsOf(t.entries)
 	for i, a := range answers {
 		m, isMember := t.authority.Member(a.Member)
@@ -117,6 +121,7 @@ func (t *tally) readAnswers(answers []answer) error {
 		}
 		t.members = append(t.members, w)
 	}
+
 	slices.SortStableFunc(t.members, func(a, b *witness) int { return cmp.Compare(a.Name, b.Name) })
 	return nil
 }
@@ -136,10 +141,12 @@ func (t *tally) readAnswer(w *witness, a answer, lists [][]cid.Cid) error {
 	if len(a.Inventories) != len(lists) {
 		return errors.New("it is incomplete")
 	}
+
 	w.Standing = Counted
 	if a.Guest {
 		w.Standing = Guest
 	}
+
 	for i, raw := range a.Inventories {
 		inv, err := openInventory(t.founding.ID(), w.Peer, lists[i], raw)
 		if err != nil {
@@ -156,12 +163,14 @@ func (t *tally) readInventory(w *witness, inv inventory, offset uint32, failed [
 	if w.Signed.Sub(t.claims.At).Abs() > maxInventoryAge {
 		w.Standing = Stale
 	}
+
 	for _, h := range inv.Held {
 		h.Index += offset
 		if _, hasFailed := slices.BinarySearch(failed, h.Index); !hasFailed {
 			t.addHolding(w, h)
 		}
 	}
+
 	for _, d := range inv.Damage {
 		d.Index += offset
 		w.damage = append(w.damage, d)
@@ -207,18 +216,22 @@ func (t *tally) readItems(items []itemEntry) error {
 		if err != nil {
 			return fmt.Errorf("pin %s: %w", it.Key, err)
 		}
+
 		parts := it.Parts.all()
 		if !t.arePositions([]uint32{it.Root}) || !t.arePositions(parts) {
 			return fmt.Errorf("pin %s: a position is invalid", it.Key)
 		}
+
 		isOther := func(k cid.Cid) bool { return !pinset.V1(k).Equals(pinset.V1(p.CID)) }
 		if isOther(t.entries[it.Root].CID) || t.CID.Defined() && isOther(t.CID) {
 			return fmt.Errorf("pin %s: it is of another CID", it.Key)
 		}
+
 		t.noteUse(it.Root, false)
 		for _, i := range parts {
 			t.noteUse(i, true)
 		}
+
 		t.items = append(t.items, t.item(p, it.Root, parts))
 		if t.CID.Defined() {
 			t.claims.Pins = append(t.claims.Pins, ReceiptPin{Owner: p.Owner, Name: p.Name, Mode: p.Mode.String(), Author: it.By.Author, Seq: it.By.Seq})
@@ -243,6 +256,7 @@ func (t *tally) item(p pinset.Pin, root uint32, parts []uint32) ReportItem {
 	if p.Raid != 0 {
 		it.Needed = p.Raid.Parity() + 1
 	}
+
 	shares := map[*witness]*Share{}
 	it.Copies = copies.CountWhole(t.holders(root, p.Mode, shares)).Copies
 	var all []copies.Part
@@ -251,6 +265,7 @@ func (t *tally) item(p pinset.Pin, root uint32, parts []uint32) ReportItem {
 		pin := pinset.Pin{CID: e.CID, Size: e.Size, Place: e.Place, Shard: e.Shard}
 		all = append(all, copies.Part{Pin: pin, Holders: t.holders(i, pinset.Recursive, shares)})
 	}
+
 	it.Copies = max(it.Copies, copies.CountArchive(p, all).Copies)
 	it.MayLose = max(0, it.Copies-1)
 	for _, w := range t.members {
@@ -289,6 +304,7 @@ func (t *tally) summary(fingerprint string) *Report {
 			r.Unproven++
 		}
 	}
+
 	if t.CID.Defined() {
 		t.fillReceipt()
 	}
@@ -335,6 +351,7 @@ func (t *tally) damageRows() (rows []ReportDamage) {
 			rows = append(rows, row)
 		}
 	}
+
 	slices.SortStableFunc(rows, func(a, b ReportDamage) int { return a.Found.Compare(b.Found) })
 	return rows
 }

@@ -14,6 +14,7 @@ func (r *Rig) PinArchive(parent pinset.Pin, n int) (pinset.Pin, []cid.Cid) {
 	if !parent.IsPlaceholder() {
 		parent.Parts, parent.Manifest, parent.Size = uint32(n), CID(999).String(), uint64(n)*1000
 	}
+
 	ops, cids := []pinset.Op{PinOpOf(parent)}, []cid.Cid{}
 	for i := range n {
 		l := parts.Listing{CID: CID(1000 + i), Size: 1000, Place: pinset.Place(i + 1)}
@@ -22,6 +23,7 @@ func (r *Rig) PinArchive(parent pinset.Pin, n int) (pinset.Pin, []cid.Cid) {
 		}
 		ops, cids = append(ops, PinOpOf(l.Pin(parent))), append(cids, l.CID)
 	}
+
 	Value(r.Shared.Write(r.IDs.ID(0), ops...))
 	return parent, cids
 }

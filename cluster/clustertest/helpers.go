@@ -83,6 +83,7 @@ func (r *Rig) Run(t *testing.T, peers ...int) (stop func()) {
 	for _, i := range peers {
 		go func() { done <- r.Peers[i].Run(ctx) }()
 	}
+
 	return func() {
 		cancel()
 		for range peers {
@@ -210,6 +211,7 @@ func (r *Rig) HolderOf(p pinset.Pin, not ...int) int {
 			}
 		}
 	}
+
 	r.T.Fatal("nobody holds it")
 	return -1
 }

@@ -84,6 +84,7 @@ func (n *Network) stateOf(i int) pinset.PeerState {
 		s.ID = n.rig.IDs.ID(i)
 		return s
 	}
+
 	s := pinset.PeerState{ID: n.rig.IDs.ID(i), Connected: !n.rig.IsCut(n.self, i), Addrs: n.rig.Peers[i].Net.OwnAddrs}
 	if s.Connected {
 		sum := n.rig.Peers[i].State.Summary()
@@ -111,6 +112,7 @@ func (n *Network) Ask(ctx context.Context, to peer.ID, q []byte) iter.Seq2[[]byt
 			yield(nil, errors.New("not connected"))
 			return
 		}
+
 		stopped := errors.New("stopped")
 		err := n.rig.Peers[i].Mux().Answer(ctx, n.rig.IDs.ID(n.self), q, func(b []byte) error {
 			if ctx.Err() != nil {

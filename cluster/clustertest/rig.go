@@ -97,6 +97,7 @@ func NewWith(t testing.TB, n int, p identity.Policy, change func(i int, r *ident
 		}
 		r.Shared.Write(r.IDs.ID(i), pinset.Op{Key: identity.MemberKey(rec.Peer), Value: r.IDs.Seal(i, rec)})
 	}
+
 	for i := range n {
 		r.Peers = append(r.Peers, r.Open(i, dssync.MutexWrap(ds.NewMapDatastore())))
 	}

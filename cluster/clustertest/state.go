@@ -48,6 +48,7 @@ func (l *SharedState) Write(author peer.ID, ops ...pinset.Op) (pinset.ChangeID, 
 	if l.Fail != nil {
 		return pinset.ChangeID{}, l.Fail
 	}
+
 	l.seqs[author]++
 	seq := l.seqs[author]
 	var ch pinset.Changes
@@ -57,12 +58,14 @@ func (l *SharedState) Write(author peer.ID, ops ...pinset.Op) (pinset.ChangeID, 
 			control = append(control, identity.Element{Key: op.Key, Value: op.Value})
 		}
 	}
+
 	if len(control) > 0 {
 		if err := l.Current.Check(author, control); err != nil {
 			return pinset.ChangeID{}, pinset.Wrap(pinset.KindForbidden, err, "commit")
 		}
 		l.Current, ch.Authority = l.Current.After(author, control...), true
 	}
+
 	for _, op := range ops {
 		if k, _, err := pinset.ParseKey(op.Key); err == nil {
 			ch.CIDs = append(ch.CIDs, k)
@@ -74,6 +77,7 @@ func (l *SharedState) Write(author peer.ID, ops ...pinset.Op) (pinset.ChangeID, 
 			l.Rows[op.Key] = fakeRow{op.Value, author, seq}
 		}
 	}
+
 	l.Commits = append(l.Commits, ops)
 	l.Order = append(l.Order, "commit")
 	for _, p := range l.rig.Peers {
@@ -255,6 +259,7 @@ func (s *State) Summary() pinset.StateSummary {
 	if s.sumAt == len(s.Commits) {
 		return s.sum
 	}
+
 	var sum pinset.StateSummary
 	h := sha256.New()
 	for _, k := range slices.Sorted(maps.Keys(s.Rows)) {
@@ -263,6 +268,7 @@ func (s *State) Summary() pinset.StateSummary {
 			sum.Count++
 		}
 	}
+
 	h.Sum(sum.Digest[:0])
 	s.sum, s.sumAt = sum, len(s.Commits)
 	return sum

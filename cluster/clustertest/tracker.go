@@ -105,6 +105,7 @@ func (f *Tracker) Protect(_ context.Context, c cid.Cid, _ string, size uint64) (
 	if f.Fail != nil {
 		return nil, f.Fail
 	}
+
 	f.Protected, f.Charged = append(f.Protected, c), size
 	*f.order = append(*f.order, "protect")
 	return func() {

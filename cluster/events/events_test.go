@@ -39,6 +39,7 @@ func TestEventsOfCluster(t *testing.T) {
 		for _, p := range r.Peers {
 			p.Says()
 		}
+
 		stop := r.Run(t, asker.Index)
 		asker.NoteChange(t.Context(), pinset.LogEntry{Author: r.IDs.ID(0), Set: []string{one.Key()}, Added: []string{one.Key()}}, func(context.Context, string, time.Time) bool { return false })
 		time.Sleep(time.Minute)
@@ -50,6 +51,7 @@ func TestEventsOfCluster(t *testing.T) {
 		if diff := cmp.Diff(want, happened(t, asker, events.Query{})); diff != "" {
 			t.Fatalf("(-want +got)\n%s", diff)
 		}
+
 		time.Sleep(15 * time.Minute)
 		clustertest.Must(t, 0, asker.Monitor(t.Context(), 23*time.Hour)) // the test would take long otherwise
 		time.Sleep(3 * time.Hour)
@@ -58,6 +60,7 @@ func TestEventsOfCluster(t *testing.T) {
 		if got := happened(t, asker, events.Query{}); len(got) != len(want) {
 			t.Errorf("nothing is solved yet, but the events are %q", got)
 		}
+
 		r.Mu.Lock()
 		clear(r.Cut)
 		r.Mu.Unlock()
@@ -72,12 +75,14 @@ func TestEventsOfCluster(t *testing.T) {
 		if got := happened(t, asker, events.Query{Severity: health.Warning, Last: 1}); len(got) != 1 || !slices.Contains(want[3:], got[0]) {
 			t.Errorf("the last warning is %q", got)
 		}
+
 		stop()
 		samples := clustertest.Value(asker.Samples(t.Context()))
 		var safe, lost []int // in each hour, and now
 		for _, s := range samples {
 			safe, lost = append(safe, s.Safe), append(lost, s.Lost)
 		}
+
 		if !slices.Equal(safe, []int{1, 0, 0, 0, 1}) || !slices.Equal(lost, []int{0, 1, 1, 1, 0}) {
 			t.Errorf("the samples are %+v", samples)
 		}
@@ -89,6 +94,7 @@ func TestFollowedEventsArriveAtOnce(t *testing.T) {
 	p := r.Peers[0]
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	add := func(text string) {
 		clustertest.Must(t, 0, p.AddEvent(t.Context(), text))
 	}
@@ -103,6 +109,7 @@ func TestFollowedEventsArriveAtOnce(t *testing.T) {
 			cancel()
 		}
 	}
+
 	if !slices.Equal(got, []string{"b", "new", "new", "new"}) {
 		t.Errorf("%q", got)
 	}
@@ -126,12 +133,14 @@ func TestExpiredVersionIsNotCalledItsItem(t *testing.T) {
 		self := r.Peers[0]
 		self.Says()
 		defer r.Run(t, 0)()
+
 		for _, owner := range []string{pinset.FollowOwner + "photos", ""} {
 			p := pinset.Pin{CID: clustertest.CID(1), Name: "photos", Owner: owner, Place: 1, ExpireAt: time.Now().Add(-time.Hour).UTC()}
 			p.Metadata = map[string]string{pinset.FromMetadata: "alice"}
 			removed := pinset.RemovedKey{Key: p.Key(), Value: clustertest.Value(p.Encode())}
 			self.NoteChange(t.Context(), pinset.LogEntry{Removed: []pinset.RemovedKey{removed}}, nil)
 		}
+
 		time.Sleep(time.Minute)
 		want := []string{"a version of “photos” expired", "“photos” expired"}
 		if diff := cmp.Diff(want, happened(t, self, events.Query{})); diff != "" {

@@ -40,6 +40,7 @@ func (ev *Log) eventState(ctx context.Context) State {
 	var s State
 	offline, isolated := ev.members.OfflineSince()
 	away, _, _ := ev.members.Away()
+
 	// While this peer finds nobody, it does not know who is offline.
 	if a := ev.members.Authority(); a.IsMember(ev.self) && !isolated && !ev.members.Starting() {
 		s.Members = []Member{}
@@ -50,6 +51,7 @@ func (ev *Log) eventState(ctx context.Context) State {
 			}
 		}
 	}
+
 	s.Rights = rightsOf(ev.members)
 	s.Repairs = ev.repairsOfMembers(ctx)
 	for _, f := range ev.cfg.Findings() {
@@ -77,6 +79,7 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 		}
 		added.Items = append(added.Items, health.EventItem{CID: k.String(), Name: p.Name})
 	}
+
 	removed, expired := Change{Code: health.EventRemoved, By: e.Author}, Change{Code: health.EventExpired}
 	oldVersions := Change{Code: health.EventExpired, Followed: true}
 	for _, r := range e.Removed {
@@ -93,6 +96,7 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 			change.Items = append(change.Items, health.EventItem{CID: p.CID.String(), Name: p.Name})
 		}
 	}
+
 	for _, change := range []Change{added, removed, oldVersions, expired} {
 		if change.Count > 0 {
 			ev.recorder.Changed(ev.members.Now(), change)
@@ -109,17 +113,20 @@ func (ev *Log) Events(ctx context.Context, q Query) iter.Seq2[health.Event, erro
 			if last > 0 {
 				found = found[max(0, len(found)-last):]
 			}
+
 			for _, e := range found {
 				if !yield(e, nil) {
 					return
 				}
 			}
+
 			if len(all) > 0 {
 				q.After = max(q.After, int(all[len(all)-1].ID))
 			}
 			if !q.Follow {
 				return
 			}
+
 			select {
 			case <-added:
 			case <-ctx.Done():

@@ -118,10 +118,12 @@ func callWebhook(ctx context.Context, cfg Notify, e health.Event) error {
 	if err != nil {
 		return err
 	}
+
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, cfg.Webhook, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
+
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("User-Agent", "pinfold")
 	resp, err := (&http.Client{Transport: webhookTransport{}}).Do(r)
@@ -129,6 +131,7 @@ func callWebhook(ctx context.Context, cfg Notify, e health.Event) error {
 	if errors.As(err, &failed) {
 		return fmt.Errorf("notify.webhook: %w", failed.Err) // leave out the URL, because it can contain a secret
 	}
+
 	resp.Body.Close()
 	switch {
 	case resp.StatusCode < 300:
@@ -147,6 +150,7 @@ func runCommand(ctx context.Context, cfg Notify, e health.Event) error {
 	if runtime.GOOS == "windows" {
 		shell = []string{"cmd", "/C"}
 	}
+
 	cmd := exec.CommandContext(ctx, shell[0], shell[1], cfg.Command)
 	cmd.WaitDelay = time.Second // the command can have started other programs that keep its output open
 	cmd.Env = append(os.Environ(), eventEnv(e)...)
@@ -184,6 +188,7 @@ func (ev *Log) watchMembers(ctx context.Context) error {
 		if !authority.IsMember(ev.members.ID()) {
 			continue
 		}
+
 		now := map[peer.ID]member{}
 		for _, m := range authority.Members() {
 			if m.Peer == ev.members.ID() {
@@ -200,6 +205,7 @@ func (ev *Log) watchMembers(ctx context.Context) error {
 				ev.cfg.Print(m.Name + " is offline")
 			}
 		}
+
 		for id, m := range before {
 			if _, ok := now[id]; !ok {
 				ev.cfg.Print(m.name + " is no longer a member")

@@ -32,15 +32,18 @@ func TestWebhookGetsEventAsJSON(t *testing.T) {
 		w.WriteHeader(status)
 	}))
 	defer server.Close()
+
 	var cfg Notify
 	cfg.Webhook = server.URL + "/secret?m={{.text}}"
 	if err := callWebhook(t.Context(), cfg, event); err != nil {
 		t.Error(err)
 	}
+
 	status = http.StatusBadGateway
 	if err := callWebhook(t.Context(), cfg, event); err == nil || !strings.Contains(err.Error(), "502") {
 		t.Errorf("the server fails: %v", err)
 	}
+
 	server.Close()
 	if err := callWebhook(t.Context(), cfg, event); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("the server is gone: %v", err)
@@ -61,6 +64,7 @@ func TestCommandGetsEventInVariables(t *testing.T) {
 	if got, err := os.ReadFile(out); err != nil || string(got) != "7 error: "+event.Text+"\n" {
 		t.Errorf("%q, %v", got, err)
 	}
+
 	cfg.Command = "echo no such address; exit 3"
 	if err := runCommand(t.Context(), cfg, event); err == nil || !strings.Contains(err.Error(), "no such address") {
 		t.Errorf("a command that fails: %v", err)
@@ -86,6 +90,7 @@ func TestFailedNotificationsAreRepeated(t *testing.T) {
 			}
 			answer = nil
 		}()
+
 		n.notify(t.Context(), config, event)
 		if diff := cmp.Diff([]time.Duration{0, 5 * time.Second, 15 * time.Second, 35 * time.Second, 75 * time.Second}, tries); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)
@@ -93,11 +98,13 @@ func TestFailedNotificationsAreRepeated(t *testing.T) {
 		if len(n.Health()) != 0 {
 			t.Error("the failure remains")
 		}
+
 		tries, answer = nil, http.ErrHandlerTimeout
 		n.notify(t.Context(), config, event)
 		if took := time.Since(start); took < notifyFor || took > notifyFor+time.Hour || len(tries) > 200 {
 			t.Errorf("it gives up after %s and %d attempts", took, len(tries))
 		}
+
 		tries, answer = nil, errRejected
 		n.notify(t.Context(), config, health.Event{Time: time.Now(), Severity: health.Error})
 		n.notify(t.Context(), config, health.Event{Time: time.Now(), Severity: health.Info})

@@ -80,11 +80,13 @@ func openRecorder(ctx context.Context, store ds.Datastore, now time.Time) (*Reco
 	if err != nil {
 		return nil, fmt.Errorf("read events: %w", err)
 	}
+
 	r := &Recorder{stored: stored.JSON[lastState](store, stateKey()), Journal: j, opened: now}
 	r.last, err = r.stored.Load(ctx) // begin without a previous state at the first start, or if the stored one is damaged
 	if err != nil {
 		return nil, fmt.Errorf("read events: %w", err)
 	}
+
 	for _, p := range r.last.Problems {
 		p.began, p.seen = now, now // treat known problems as if they had just been seen, because after a start the health checks need some time to find them again
 	}
@@ -101,6 +103,7 @@ func (r *Recorder) Changed(now time.Time, c Change) {
 		r.changes = append(r.changes, c)
 		return
 	}
+
 	i := slices.IndexFunc(r.changes, func(o Change) bool {
 		isSameKind := o.Code == c.Code && o.Followed == c.Followed
 		return isSameKind && o.By == c.By && o.Files == nil
@@ -109,6 +112,7 @@ func (r *Recorder) Changed(now time.Time, c Change) {
 		i, c.began = len(r.changes), now
 		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, Followed: c.Followed, began: now})
 	}
+
 	sum := &r.changes[i]
 	sum.Count, sum.ended = sum.Count+c.Count, now
 	sum.Items = append(sum.Items, c.Items[:min(len(c.Items), maxItems-len(sum.Items))]...)
@@ -126,6 +130,7 @@ func (r *Recorder) Flush(ctx context.Context, now time.Time, name func(peer.ID) 
 		}
 		return isDue
 	})
+
 	r.mu.Unlock()
 	var err error
 	for _, c := range due {
@@ -176,10 +181,12 @@ func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 	for _, e := range found {
 		errs = errors.Join(errs, r.add(ctx, now, e))
 	}
+
 	repairs, hasNewRepairs := r.last.updateRepairs(s.Repairs, r.opened)
 	for _, c := range repairs {
 		r.Changed(now, c)
 	}
+
 	hasChanged := len(found) > 0 || isFirst || hasNewRights || hasNewRepairs
 	if errs != nil || !hasChanged {
 		return errs
@@ -213,6 +220,7 @@ func listItems(items []health.EventItem, count int) string {
 			names = append(names, "“"+i.Name+"”")
 		}
 	}
+
 	switch others := count - len(names); {
 	case others == 1:
 		return strings.Join(names, ", ") + " and 1 other item"

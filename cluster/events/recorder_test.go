@@ -60,12 +60,14 @@ func (h *history) after(d time.Duration) (texts []string) {
 			h.t.Fatal(err)
 		}
 	}
+
 	all, _ := h.Records()
 	for _, e := range all {
 		if e.ID > h.seen {
 			texts = append(texts, e.Text)
 		}
 	}
+
 	h.seen = h.Latest().ID
 	return texts
 }
@@ -109,6 +111,7 @@ func TestProblemEvents(t *testing.T) {
 		h.state.Findings = full
 		h.want("it comes and goes", h.after(5*time.Minute))
 	}
+
 	h.open()
 	h.want("after a restart", h.after(time.Minute))
 	h.state.Findings = nil
@@ -125,11 +128,13 @@ func TestChangesOfPinsAreCombined(t *testing.T) {
 	if e := h.Latest(); !e.Time.Equal(began) {
 		t.Errorf("the event is from %s, want %s", e.Time, began)
 	}
+
 	var during []string
 	for range 25 * 60 { // an import that takes 25 minutes
 		h.Changed(h.now, Change{Code: health.EventAdded, By: bob, Count: 1000, Items: one})
 		during = append(during, h.after(0)...)
 	}
+
 	if n := len(during); n < 2 || n > 6 {
 		t.Errorf("a long import makes %d events: %q", n, during)
 	}
@@ -141,6 +146,7 @@ func TestChangesOfPinsAreCombined(t *testing.T) {
 			sum += e.Count
 		}
 	}
+
 	if sum != 25*60*1000 {
 		t.Errorf("the events count %d pins", sum)
 	}
@@ -156,6 +162,7 @@ func TestEventsWithAFullDisk(t *testing.T) {
 		}
 		return nil
 	})
+
 	h.open()
 	full = syscall.ENOSPC
 	for i, text := range []string{"the disk is full", "a member has left"} {
@@ -163,11 +170,13 @@ func TestEventsWithAFullDisk(t *testing.T) {
 			t.Fatalf("the error is %v", err)
 		}
 	}
+
 	h.want("while the disk is full", h.after(0), "the disk is full", "a member has left")
 	full = nil
 	if err := h.Add(t.Context(), health.Event{ID: 3, Text: "solved"}); err != nil {
 		t.Fatal(err)
 	}
+
 	h.open()
 	h.seen = 0
 	h.want("after a restart", h.after(0), "the disk is full", "a member has left", "solved")
@@ -188,6 +197,7 @@ func TestJournalKeepsTheLatestRecords(t *testing.T) {
 		}
 		<-added
 	}
+
 	if err := store.Put(t.Context(), ds.NewKey("/x/0000000000000009"), []byte("damaged")); err != nil {
 		t.Fatal(err)
 	}

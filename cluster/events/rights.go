@@ -51,10 +51,12 @@ func (l *lastState) updateRights(now *Rights) (out []health.Event) {
 	if now == nil {
 		return nil
 	}
+
 	l.Rights = now
 	if before == nil {
 		return nil
 	}
+
 	warn := func(code health.EventCode, id, text string) {
 		about, _ := peer.Decode(id) // "" for a change of the policy
 		out = append(out, health.Event{Code: code, Severity: health.Warning, Text: text, Advice: askAdmins, Peer: about, Name: now.Admins[id]})
@@ -67,6 +69,7 @@ func (l *lastState) updateRights(now *Rights) (out []health.Event) {
 			warn(EventAdmin, id, now.Admins[id]+" is now an admin")
 		}
 	}
+
 	if now.Trash != before.Trash {
 		warn(EventPolicy, "", "the policy's time for the trash is now "+pinset.FormatDuration(now.Trash)+", and was "+pinset.FormatDuration(before.Trash))
 	}

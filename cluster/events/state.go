@@ -59,6 +59,7 @@ func (l *lastState) updateMembers(members []Member) (out []health.Event) {
 		}
 		out = append(out, e)
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(l.Members)) {
 		if _, ok := next[id]; !ok {
 			e := health.Event{Code: health.EventLeft, Severity: health.Info, Name: l.Members[id].Name}
@@ -67,6 +68,7 @@ func (l *lastState) updateMembers(members []Member) (out []health.Event) {
 			out = append(out, e)
 		}
 	}
+
 	l.Members = next
 	return out
 }
@@ -90,6 +92,7 @@ func (l *lastState) updateProblems(now time.Time, found []health.Finding) (out [
 			out = append(out, health.Event{Code: health.EventProblem, Severity: f.Severity, Text: f.Title, Detail: f.Detail, Advice: f.Advice, Problem: f.Code})
 		}
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(l.Problems)) {
 		switch p := l.Problems[key]; {
 		case p.Title == "" && p.seen != now:

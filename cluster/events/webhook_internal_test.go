@@ -21,6 +21,7 @@ func TestWebhookCannotUseTheAPIsOfThisComputer(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
+
 	for path, allowed := range map[string]bool{"/hook": true, "/api/v0/pin/rm?arg=x": false, "/%61pi/v0/repo/gc": false, "/redirect": false} {
 		if err := callWebhook(t.Context(), Notify{Webhook: srv.URL + path}, health.Event{}); (err == nil) != allowed {
 			t.Errorf("%s: %v", path, err)

@@ -166,6 +166,7 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 	if data, ok := b.spooled(k); ok {
 		return data, nil
 	}
+
 	data, err := b.fromNode(ctx, k)
 	if !ipfsclient.IsLost(err) {
 		return data, err
@@ -186,6 +187,7 @@ func (b *Blocks) fromNode(ctx context.Context, k cid.Cid) ([]byte, error) {
 	if time.Since(time.Unix(0, b.hung.Load())) < hungTime {
 		patience = hungPatience
 	}
+
 	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	data, err := b.node.LocalBlock(limited, k)
@@ -249,10 +251,12 @@ func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted, sender *ato
 		data []byte
 		err  error
 	}
+
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	rest := b.members.Connected()
 	answers, waiting := make(chan answer, len(rest)), 0
 	start := func(id peer.ID) {
@@ -266,6 +270,7 @@ func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted, sender *ato
 	if last, _ := sender.Load().(peer.ID); rest[last] {
 		start(last)
 	}
+
 	slow := time.NewTimer(slowSource)
 	defer slow.Stop()
 	for askAll := waiting == 0; ; askAll = true {
@@ -274,6 +279,7 @@ func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted, sender *ato
 				start(id)
 			}
 		}
+
 		if waiting == 0 {
 			return nil, false
 		}
@@ -322,6 +328,7 @@ func (b *Blocks) request(ctx context.Context, id peer.ID, root cid.Cid, w wanted
 		return nil, err
 	}
 	defer release()
+
 	limited, cancel := context.WithTimeout(ctx, blockTimeout)
 	defer cancel()
 	var data []byte
@@ -336,6 +343,7 @@ func (b *Blocks) request(ctx context.Context, id peer.ID, root cid.Cid, w wanted
 			break
 		}
 	}
+
 	if !w.accepts(data) {
 		return nil, errLacks(k)
 	}
@@ -364,6 +372,7 @@ func sendStored(ctx context.Context, data []byte, err error, reply ask.Reply[[]b
 	if err != nil {
 		return err
 	}
+
 	for piece := range slices.Chunk(data, copyPiece) {
 		if err := wait(ctx, len(piece)); err != nil {
 			return err

@@ -98,6 +98,7 @@ func (ft *Fetcher) sources(ctx context.Context, k cid.Cid, holders []peer.ID) []
 			out = append(out, id)
 		}
 	}
+
 	for _, id := range holders {
 		add(id)
 	}
@@ -108,6 +109,7 @@ func (ft *Fetcher) sources(ctx context.Context, k cid.Cid, holders []peer.ID) []
 			}
 		}
 	}
+
 	for id := range ft.members.Connected() {
 		if len(out) < maxSources {
 			add(id)
@@ -130,6 +132,7 @@ func (ft *Fetcher) connectMember(ctx context.Context, id peer.ID) {
 	if now.Sub(n.connected) < reconnectInterval || now.Sub(n.tried) < retryInterval {
 		return
 	}
+
 	ft.nodes.update(id, func(n *knownNode) { n.tried = now })
 	if now.Sub(n.asked) > addressTTL {
 		if _, err := ft.askNode(ctx, id); err != nil {
@@ -162,14 +165,17 @@ func (ft *Fetcher) connectNode(ctx context.Context, id peer.ID, node pinset.Node
 			return nil
 		}
 	}
+
 	own, ownErr := ft.nodeOf(ctx, ft.self)
 	if ownErr != nil || isService(own) { // another cluster, used as the IPFS node, cannot reach the tunnel's local address
 		return errors.Join(err, ownErr)
 	}
+
 	tunnel, tunnelErr := ft.network.NodeTunnel(id)
 	if tunnelErr != nil {
 		return errors.Join(err, tunnelErr)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
 	defer cancel()
 	return ft.node.Connect(ctx, tunnel.String()+"/p2p/"+node.Peer.String())
@@ -210,6 +216,7 @@ func (ft *Fetcher) connectOrigins(ctx context.Context, k cid.Cid, tried map[stri
 	if err != nil {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
 	defer cancel()
 	g := new(errgroup.Group)

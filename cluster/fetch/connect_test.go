@@ -34,6 +34,7 @@ func TestReadingGetsTheDataOfHolders(t *testing.T) {
 			child = "/ipfs/" + e.CID.String()
 		}
 	}
+
 	for name, path := range map[string]string{"a file in it": root + "/a", "a file without a pin": child} {
 		reader := r.Open(0, r.Peers[0].Store)
 		r.Peers[0] = reader
@@ -47,6 +48,7 @@ func TestReadingGetsTheDataOfHolders(t *testing.T) {
 		}
 		reader.StopBackground()
 	}
+
 	reader := r.Open(2, r.Peers[2].Store)
 	r.Peers[2] = reader
 	var names []string
@@ -54,6 +56,7 @@ func TestReadingGetsTheDataOfHolders(t *testing.T) {
 		clustertest.Must(t, 0, err)
 		names = append(names, l.Name)
 	}
+
 	if strings.Join(names, " ") != "a b" {
 		t.Errorf("listed %q", names)
 	}
@@ -87,6 +90,7 @@ func TestConnectHoldersRemembersAddresses(t *testing.T) {
 				t.Errorf("%s: %d asked, %d connected, want %d, %d", when, a, c, wantAsked, wantConnects)
 			}
 		}
+
 		connect(2, 2, "at first")
 		connect(0, 0, "at once again")
 		time.Sleep(fetch.ReconnectInterval / 2)
@@ -106,6 +110,7 @@ func TestConnectHoldersRemembersAddresses(t *testing.T) {
 		if took := time.Since(began); took > members.RequestTimeout {
 			t.Errorf("took %s", took)
 		}
+
 		p.Node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Hang, ipfsclienttest.OpConnect)})
 		time.Sleep(20 * time.Minute)
 		began = time.Now()
@@ -155,12 +160,15 @@ func TestConnectHoldersRetries(t *testing.T) {
 				if n := p.Node.Calls(ipfsclienttest.OpConnect); n != 0 {
 					t.Errorf("%d connections to a member that does not answer", n)
 				}
+
 				p.Net.Set(1, nil)
 				time.Sleep(members.RequestTimeout + 2*fetch.RetryInterval)
+
 				// A successful connection is repeated after fetch.ReconnectInterval.
 				if n := p.Node.Calls(ipfsclienttest.OpConnect); n != 1 && n != 2 {
 					t.Errorf("%d connections, want 1 or 2", n)
 				}
+
 				cancel()
 				beside.Wait()
 				p.StopBackground()
@@ -179,6 +187,7 @@ func TestConnectHoldersFindsMovedNode(t *testing.T) {
 		beside.Go(func() { p.ConnectHolders(ctx, clustertest.CID(1), []peer.ID{r.IDs.ID(1)}) })
 		defer beside.Wait()
 		defer cancel()
+
 		time.Sleep(time.Second)
 		p.Node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Refuse, ipfsclienttest.OpConnect)})
 		asked := p.Net.Questions()
@@ -186,6 +195,7 @@ func TestConnectHoldersFindsMovedNode(t *testing.T) {
 		if n := p.Net.Questions() - asked; n == 0 {
 			t.Error("not asked where its IPFS node is now")
 		}
+
 		p.Node.Break(ipfsclienttest.Faults{})
 		connects := p.Node.Calls(ipfsclienttest.OpConnect)
 		time.Sleep(2 * fetch.RetryInterval)
@@ -215,6 +225,7 @@ func TestConnectHoldersTriesTheAuthor(t *testing.T) {
 			t.Errorf("%s: %d asked, want %d", s.name, n, s.want)
 		}
 	}
+
 	far := clustertest.NewWith(t, 40, identity.DefaultPolicy(), nil)
 	far.Peers[39].MustPin(pinset.Pin{CID: clustertest.CID(1)})
 	p := far.Peers[0]

@@ -57,6 +57,7 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	ctx, c.stop = context.WithCancelCause(ctx)
 	defer c.stop(nil)
 	defer context.AfterFunc(ctx, func() { c.update(func() {}) })()
+
 	c.seen.Add(root)
 	c.base = dagwalk.NewBase(c.opts.Base.CID, ft.node.LocalLinks)
 	c.update(func() { c.add([]pinset.Link{{CID: root}}) })
@@ -64,6 +65,7 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	for range checkWorkers {
 		workers.Go(func() { c.each(ctx, &c.unchecked, c.check) })
 	}
+
 	if len(from) == 0 {
 		network := ft.node.Reader(ctx)
 		for range nodeWorkers {
@@ -72,11 +74,13 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 			})
 		}
 	}
+
 	for _, id := range from {
 		for range copyRequests {
 			workers.Go(func() { c.fetchFrom(ctx, id) })
 		}
 	}
+
 	workers.Wait()
 	err := context.Cause(ctx)
 	if c.importer != nil {
@@ -180,12 +184,14 @@ func (c *copier) check(ctx context.Context, l pinset.Link) error {
 	if err != nil {
 		return err
 	}
+
 	c.active()
 	if !c.opts.OnlyNew {
 		if err := c.count(ctx, l.CID, size, links); err != nil {
 			return err
 		}
 	}
+
 	c.finished(ctx, l, links)
 	return nil
 }
@@ -209,21 +215,25 @@ func (c *copier) store(ctx context.Context, l pinset.Link, data []byte) error {
 	if err != nil {
 		return err
 	}
+
 	c.meter.Receive(size)
 	c.active()
 	if err := c.count(ctx, k, size, links); err != nil {
 		return err
 	}
+
 	b, err := blocks.NewBlockWithCid(data, k)
 	if err != nil {
 		return err
 	}
+
 	c.startImport.Do(func() { c.importer = c.newImporter(ctx) })
 	select {
 	case c.importer.blocks <- b:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
 	c.finished(ctx, l, links)
 	return nil
 }
@@ -243,6 +253,7 @@ func (c *copier) newImporter(ctx context.Context) *importer {
 	if c.opts.Progress != nil {
 		ctx = ipfsclient.Counted(ctx)
 	}
+
 	car := ipfsclient.EncodeCAR(c.root, func(yield func(blocks.Block, error) bool) {
 		for b := range im.blocks {
 			if !yield(b, nil) {
@@ -250,6 +261,7 @@ func (c *copier) newImporter(ctx context.Context) *importer {
 			}
 		}
 	})
+
 	go func() {
 		err := c.ft.node.ImportCAR(ctx, struct{ io.Reader }{car})
 		_ = car.Close() // Close always returns nil

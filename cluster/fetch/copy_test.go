@@ -26,6 +26,7 @@ func TestInterruptedCopyContinues(t *testing.T) {
 		}
 		file = a.CID
 	}
+
 	from.MustPin(pinset.Pin{CID: file})
 
 	var first, second uint64
@@ -37,6 +38,7 @@ func TestInterruptedCopyContinues(t *testing.T) {
 	if err := copyCounting(&first); err == nil || first == 0 {
 		t.Fatalf("interrupted copy: %d bytes, %v", first, err)
 	}
+
 	to.Net.Set(1, nil)
 	if err := copyCounting(&second); err != nil || first+second > 5_010_000 {
 		t.Errorf("%d and %d bytes, %v, want each block once", first, second, err)

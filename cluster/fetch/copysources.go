@@ -62,6 +62,7 @@ func (a blocksArgs) Check() error {
 	if len(a.Spans) > 0 && len(a.Spans) != len(a.CIDs) {
 		return errors.New("want one span for each CID")
 	}
+
 	for _, s := range a.Spans {
 		if err := s.check(); err != nil {
 			return err
@@ -119,6 +120,7 @@ func (ft *Fetcher) whoHas(ctx context.Context, k cid.Cid, ids []peer.ID) (from [
 			}
 		})
 	}
+
 	asking.Wait()
 	for len(found) > 0 {
 		from = append(from, <-found)
@@ -135,10 +137,12 @@ func (c *copier) fetchFrom(ctx context.Context, id peer.ID) {
 		if !more {
 			return
 		}
+
 		release, ok := c.awaitTurn(ctx, id)
 		if !ok {
 			return
 		}
+
 		batch, bytes := c.takeBatch(budget)
 		began := time.Now()
 		lacking, err := c.request(ctx, id, batch)
@@ -237,6 +241,7 @@ func (c *copier) request(ctx context.Context, id peer.ID, batch []pinset.Link) (
 		defer end()
 		read = func(cid.Cid) ([]byte, bool, error) { return readBlock(answer) }
 	}
+
 	for i, l := range batch {
 		data, found, err := read(l.CID)
 		if err == nil && found && !matches(l.CID, data) {
@@ -291,6 +296,7 @@ func (b *Blocks) ask(ctx context.Context, id peer.ID, args blocksArgs, active fu
 			idle.Reset(blockTimeout)
 		}
 	})
+
 	return bufio.NewReaderSize(r, copyPiece), func() {
 		cancel()
 		_ = r.Close() // Close always returns nil
@@ -331,19 +337,23 @@ func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, l pin
 			return err
 		}
 	}
+
 	b, err := network.Get(ctx, l.CID)
 	if err != nil {
 		return err
 	}
+
 	links, err := dagwalk.Links(l.CID, b.RawData())
 	if err != nil {
 		return err
 	}
+
 	size := uint64(len(b.RawData()))
 	c.active()
 	if err := cmp.Or(c.meter.CountFetched(size, most), c.meter.Announce(l.CID, size, links), context.Cause(ctx)); err != nil {
 		return err
 	}
+
 	c.finished(ctx, l, links)
 	return nil
 }
@@ -359,6 +369,7 @@ func (b *Blocks) answerBlocks(ctx context.Context, _ peer.ID, r blocksArgs, repl
 	defer reading.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	read := func(i int) chan []byte {
 		result := make(chan []byte, 1)
 		reading.Go(func() {
@@ -371,12 +382,14 @@ func (b *Blocks) answerBlocks(ctx context.Context, _ peer.ID, r blocksArgs, repl
 		})
 		return result
 	}
+
 	out := bufio.NewWriterSize(pieceWriter(func(piece []byte) error {
 		if err := b.send.WaitN(ctx, len(piece)); err != nil {
 			return err
 		}
 		return errors.Join(reply.Send(piece), reply.Flush())
 	}), copyPiece)
+
 	var ahead []chan []byte
 	for rest := r.CIDs; len(rest)+len(ahead) > 0; ahead = ahead[1:] {
 		for ; len(rest) > 0 && len(ahead) < readAhead; rest = rest[1:] {

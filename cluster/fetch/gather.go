@@ -59,6 +59,7 @@ func (g *gatherer) join(from origin, r *blockRead) (batch *readBatch, isNew bool
 		batch.ctx, batch.cancel = context.WithCancel(context.Background())
 		g.open[from] = batch
 	}
+
 	batch.reads = append(batch.reads, r)
 	batch.size += size
 	batch.waiting++
@@ -105,6 +106,7 @@ func (b *Blocks) gathered(ctx context.Context, from origin, w wanted) ([]byte, e
 	if isNew {
 		go b.sendBatch(batch)
 	}
+
 	select {
 	case f := <-r.result:
 		if f.err == nil && !w.accepts(f.data) {
@@ -123,6 +125,7 @@ func (b *Blocks) sendBatch(batch *readBatch) {
 		return // no read waits
 	}
 	defer release()
+
 	reads := b.gatherer.take(batch)
 	args := blocksArgs{Root: batch.root}
 	for _, r := range reads {
@@ -131,6 +134,7 @@ func (b *Blocks) sendBatch(batch *readBatch) {
 			args.Spans = append(args.Spans, r.span)
 		}
 	}
+
 	answer, end := b.ask(batch.ctx, batch.member, args, func() {})
 	defer end()
 	for i, r := range reads {

@@ -77,6 +77,7 @@ func TestReadsShareRequests(t *testing.T) {
 		if took := time.Since(began); took != roundTrip {
 			t.Errorf("one read took %s, want one round trip", took)
 		}
+
 		began = time.Now()
 		readAll(t, reader, root, blocks[1:])
 		if took := time.Since(began); took > 2*roundTrip {
@@ -130,6 +131,7 @@ func TestNodeThatHangsDelaysOnlyTheFirstRead(t *testing.T) {
 				t.Fatal("a node that hangs has sent a block")
 			}
 		}
+
 		if took := time.Since(began); took > 20*time.Second {
 			t.Errorf("ten reads took %s", took)
 		}

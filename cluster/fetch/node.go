@@ -109,11 +109,13 @@ func (ft *Fetcher) Health() (out []health.Finding) {
 			})
 			continue
 		}
+
 		names := membership.Names(a, g.Members)
 		detail := fmt.Sprintf("%s count as a single member, %s", names, membership.Name(a, g.Members[0]))
 		if g.Unproven {
 			detail = names + " all get pins, but their IPFS node stores only one copy of each pin"
 		}
+
 		out = append(out, health.Finding{
 			Code: "shared-ipfs-node", Severity: health.Warning,
 			Title:  fmt.Sprintf("%d members use the same IPFS node", len(g.Members)),

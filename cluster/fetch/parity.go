@@ -104,13 +104,16 @@ func (ft *Fetcher) rebuildBlock(ctx context.Context, w wanted, at position) ([]b
 	if err != nil {
 		return nil, err
 	}
+
 	release, err := ft.stripes.limits.take(ctx, w, at.span.Length, label.raid)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
+
 	block := parts.Shard{Stripe: label.stripe, Raid: label.raid, Number: label.number, Entries: []parts.Entry{{CID: w.cid, Size: uint64(at.span.Length)}}}
 	others := ft.otherShards(ctx, at.shard, label)
+
 	// A span cannot be checked on its own. If the result is wrong, whole blocks show which shard is.
 	for _, read := range []spanReader{ft.spanFromHolder, ft.spanFromBlocks} {
 		var spans [][]byte
@@ -140,10 +143,12 @@ func (ft *Fetcher) otherShards(ctx context.Context, lost *knownShard, of shardLa
 		if err != nil || label.stripe != of.stripe || label.raid != of.raid {
 			continue
 		}
+
 		isRepeated := slices.ContainsFunc(out, func(o otherShard) bool { return o.number == label.number })
 		if label.number == of.number || isRepeated {
 			continue
 		}
+
 		other := otherShard{shard, label, label.number}
 		if time.Since(time.Unix(0, shard.missed.Load())) < missedTime {
 			other.rank += of.raid.Shards()
@@ -152,6 +157,7 @@ func (ft *Fetcher) otherShards(ctx context.Context, lost *knownShard, of shardLa
 		}
 		out = append(out, other)
 	}
+
 	slices.SortFunc(out, func(a, b otherShard) int { return cmp.Compare(a.rank, b.rank) })
 	return out
 }
@@ -169,6 +175,7 @@ func readSpans(ctx context.Context, w wanted, s span, raid pinset.Raid, from []o
 		for _, shard := range next {
 			reading.Go(func() { spans[shard.number-1] = shard.read(ctx, w, s, read) })
 		}
+
 		reading.Wait()
 		for _, shard := range next {
 			if spans[shard.number-1] != nil {

@@ -46,6 +46,7 @@ func (b *Blocks) own(ctx context.Context, w wanted) ([]byte, error) {
 	if !open {
 		return nil, errRefused
 	}
+
 	data, err := b.storedPart(ctx, cid.Undef, w.cid, w.span)
 	if err == nil && !b.isOffered(ctx, w.cid) {
 		return nil, errLacks(w.cid)

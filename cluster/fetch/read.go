@@ -101,10 +101,12 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	results, missed := make(chan fetched, 2), make(chan struct{})
 	running.Go(func() { r.askMembers(ctx, k, sync.OnceFunc(func() { close(missed) }), results) })
 	slow := time.NewTimer(slowSource)
 	defer slow.Stop()
+
 	askNode := sync.OnceFunc(func() { running.Go(func() { results <- r.askNode(ctx, k) }) })
 	var giveUp <-chan time.Time
 	for unanswered := missed; ; {
@@ -148,6 +150,7 @@ func (r *reading) askMembers(ctx context.Context, k cid.Cid, missed func(), resu
 			}
 			r.missed.Store(time.Now().UnixNano())
 		}
+
 		missed()
 		if wait.Sleep(ctx, retryInterval) != nil {
 			return

@@ -46,6 +46,7 @@ func TestReadingStoresNothing(t *testing.T) {
 	for i := range content {
 		content[i] = byte(i / 5000)
 	}
+
 	cids := add(t, r.Peers[1], map[string]files.Node{"a": files.NewBytesFile(content)}, pinset.AddOptions{Chunker: "size-1048576"})
 	reader := r.Peers[0]
 	for _, path := range []string{"/ipfs/" + cids["d"].String() + "/a", "/ipfs/" + cids["d/a"].String()} {
@@ -54,6 +55,7 @@ func TestReadingStoresNothing(t *testing.T) {
 			t.Errorf("%s: %d bytes, %v", path, len(got), err)
 		}
 	}
+
 	if used := clustertest.Value(reader.Node.RepoStat(t.Context())).Used; used != 0 {
 		t.Errorf("the reader's node has stored %d bytes", used)
 	}
@@ -69,6 +71,7 @@ func TestALostBlockHidesNothingElse(t *testing.T) {
 		for i := range 1100 { // enough for a sharded directory
 			entries[fmt.Sprintf("%0240d", i)] = files.NewBytesFile(fmt.Append(nil, i))
 		}
+
 		cids := add(t, holder, entries, pinset.AddOptions{})
 		root := "/ipfs/" + cids["d"].String()
 		list := func() (found, missing int, err error) {
@@ -83,6 +86,7 @@ func TestALostBlockHidesNothingElse(t *testing.T) {
 			}
 			return found, missing, nil
 		}
+
 		name := fmt.Sprintf("%0240d", 7)
 		lose(holder, cids["d/"+name])
 		if found, missing, err := list(); found != 1100 || missing != 1 || err != nil {
@@ -91,12 +95,14 @@ func TestALostBlockHidesNothingElse(t *testing.T) {
 		if _, err := reader.Open(t.Context(), root+"/"+name); !errors.Is(err, pinset.ErrMissing) || pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("open the lost file: %v", err)
 		}
+
 		time.Sleep(time.Minute) // the reader forgets the blocks
 		for _, l := range clustertest.Value(merkledag.DecodeProtobuf(clustertest.Value(holder.Node.LocalBlock(t.Context(), cids["d"])))).Links() {
 			if len(l.Name) == 2 {
 				lose(holder, l.Cid)
 			}
 		}
+
 		if found, _, err := list(); found < 1050 || found == 1100 || !errors.Is(err, pinset.ErrMissing) {
 			t.Errorf("without a part of the directory: %d entries, %v", found, err)
 		}

@@ -27,28 +27,34 @@ func (ft *Fetcher) repair(ctx context.Context, pin pinset.Pin, c *copier) error 
 		defer func() { <-ft.stripes.repairing }()
 	case <-ctx.Done():
 	}
+
 	end()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+
 	shards, err := ft.shardsOf(ctx, func(parent pinset.Pin) bool { return parent.OwnerOfParts() == pin.Owner })
 	if err != nil {
 		return err
 	}
+
 	entries, err := c.rebuild(ctx, pin, shards)
 	if err != nil {
 		return err
 	}
+
 	opts, done := c.opts, c.meter.Done()
 	if !opts.OnlyNew {
 		done = pinset.Progress{} // the blocks on the node are counted again
 	}
+
 	opts.Received = nil // rebuild has counted the traffic
 	c = ft.newCopier(c.root, opts, done)
 	c.rebuilt = make(map[cid.Cid][]byte, len(entries))
 	for _, e := range entries {
 		c.rebuilt[e.CID] = e.Data
 	}
+
 	if c.rebuilt[c.root], err = ft.blocks.Get(ctx, cid.Undef, c.root); err != nil {
 		return err
 	}
@@ -70,8 +76,10 @@ func (c *copier) rebuild(ctx context.Context, pin pinset.Pin, among []*knownShar
 	if err != nil {
 		return nil, err
 	}
+
 	found, bytes := c.ft.locateStripe(ctx, pin.Place, wanted, among), make([][]byte, wanted.Raid.Shards())
 	i := slices.IndexFunc(found, func(s locatedShard) bool { return s.Number == wanted.Number })
+
 	// A stripe that cannot be rebuilt must not keep space from other items.
 	possible := i >= 0 || len(found) >= wanted.Raid.Data()
 	if possible && c.opts.Reserve != nil && !c.opts.OnlyNew && !c.opts.Reserve(pin.Size) { // before it causes any traffic
@@ -83,16 +91,19 @@ func (c *copier) rebuild(ctx context.Context, pin pinset.Pin, among []*knownShar
 		}
 		found = slices.Delete(found, i, i+1)
 	}
+
 	for lacking := wanted.Raid.Data(); lacking > 0; {
 		if len(found) < lacking || ctx.Err() != nil {
 			return nil, cmp.Or(context.Cause(ctx), error(pinset.NotFound("the members that are online have %d of the %d shards that are needed to rebuild %s",
 				wanted.Raid.Data()-lacking+len(found), wanted.Raid.Data(), pin.CID)))
 		}
+
 		var reading sync.WaitGroup
 		next := found[:lacking]
 		for _, s := range next {
 			reading.Go(func() { bytes[s.Number-1] = c.readShard(ctx, s) })
 		}
+
 		reading.Wait()
 		for _, s := range next {
 			found = found[1:]
@@ -127,6 +138,7 @@ func (ft *Fetcher) locateStripe(ctx context.Context, place pinset.Place, wanted 
 			}
 		})
 	}
+
 	asking.Wait()
 	return slices.SortedFunc(maps.Values(found), func(a, b locatedShard) int {
 		return cmp.Or(cmp.Compare(a.Size(), b.Size()), cmp.Compare(a.Number, b.Number))
@@ -141,6 +153,7 @@ func (ft *Fetcher) locate(ctx context.Context, pin pinset.Pin, s parts.Shard) (f
 	if _, err := ft.blocks.stored(ctx, cid.Undef, k); err == nil {
 		from = append(from, ft.self)
 	}
+
 	from = append(from, ft.whoHas(ctx, k, connected)...)
 	for _, id := range ft.reports.View().Allocate(allocation.ItemOf(pin, 0)).Holders {
 		// The holder may have been slow to answer, while others have just this one block.
@@ -180,10 +193,12 @@ func (c *copier) readEntries(ctx context.Context, id peer.ID, shard cid.Cid, ent
 			return 0
 		}
 		defer release()
+
 		links := make([]pinset.Link, len(entries))
 		for i, e := range entries {
 			links[i].CID = e.CID
 		}
+
 		answer, end := c.ask(ctx, id, shard, links)
 		defer end()
 		read = func(cid.Cid) ([]byte, bool, error) {
@@ -192,6 +207,7 @@ func (c *copier) readEntries(ctx context.Context, id peer.ID, shard cid.Cid, ent
 			return data, found, err
 		}
 	}
+
 	for i, e := range entries {
 		data, found, err := read(e.CID)
 		if err != nil || ctx.Err() != nil || !found || !e.Matches(data) {

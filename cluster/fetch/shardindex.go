@@ -60,16 +60,19 @@ func (ft *Fetcher) findBlock(ctx context.Context, w wanted, in scope, skip map[*
 	if isFound() {
 		return at, true
 	}
+
 	select {
 	case s.reading <- struct{}{}:
 		defer func() { <-s.reading }()
 	case <-ctx.Done():
 		return at, false
 	}
+
 	isStranger, began := w.kind == publicBlockRequest, time.Now()
 	if isFound() || isStranger && began.Before(s.restUntil) {
 		return at, found
 	}
+
 	ft.indexUntil(ctx, in, isFound)
 	if isStranger && !found {
 		s.restUntil = time.Now().Add(max(minIndexRest, indexRest*time.Since(began)))
@@ -82,6 +85,7 @@ func (ft *Fetcher) indexUntil(ctx context.Context, in scope, done func() bool) {
 	shards, _ := ft.shardsOf(ctx, func(p pinset.Pin) bool { // after an error, the reader asks again
 		return p.Manifest != "" && (!in.root.Defined() || pinset.V1(p.CID) == pinset.V1(in.root))
 	})
+
 	// The block is most likely in a shard whose holder is away. But a holder can also lie. That is
 	// worth the search only if the block is known to be in the archive.
 	passes := []func(*knownShard) bool{
@@ -99,6 +103,7 @@ func (ft *Fetcher) indexUntil(ctx context.Context, in scope, done func() bool) {
 					started++
 				}
 			}
+
 			indexing.Wait()
 			if done() {
 				return
@@ -113,11 +118,13 @@ func (ft *Fetcher) index(ctx context.Context, shard *knownShard) {
 	if err != nil {
 		return
 	}
+
 	blocks, offset := make([]indexedBlock, len(described.Entries)), uint32(0)
 	for i, e := range described.Entries {
 		blocks[i] = indexedBlock{parts.Fingerprint(e.CID), span{offset, uint32(e.Size)}}
 		offset += uint32(e.Size)
 	}
+
 	slices.SortFunc(blocks, compareBlocks)
 	shard.isIndexed = true
 	s := &ft.stripes

@@ -106,10 +106,12 @@ func (ft *Fetcher) commitSizes(ctx context.Context, due map[cid.Cid]foundSize) e
 		if err != nil {
 			return err
 		}
+
 		pins, err := ft.state.PinsOf(ctx, k)
 		if err != nil {
 			return err
 		}
+
 		needsIt := func(p pinset.Pin) bool {
 			claimed := cmp.Or(published, p.Size)
 			return f.bytes > claimed || pinset.IsFarOff(claimed, f.bytes)
@@ -118,6 +120,7 @@ func (ft *Fetcher) commitSizes(ctx context.Context, due map[cid.Cid]foundSize) e
 			ops = append(ops, ft.state.SizeOp(k, f.bytes))
 		}
 	}
+
 	if len(ops) == 0 {
 		return nil
 	}

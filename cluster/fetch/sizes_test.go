@@ -67,6 +67,7 @@ func TestSizesArePublishedOnce(t *testing.T) {
 				for n := 1; n < 4; n++ {
 					size = max(size, clustertest.Value(r.Peers[2].State.Size(t.Context(), clustertest.CID(n))))
 				}
+
 				if ops := r.SizeOps(); size != tc.want || ops != tc.ops {
 					t.Errorf("size %d in %d writes, want %d in %d", size, ops, tc.want, tc.ops)
 				}
@@ -82,15 +83,18 @@ func TestSizesAreGrouped(t *testing.T) {
 		for n := range 1200 {
 			clustertest.Value(r.Shared.Write(r.IDs.ID(0), clustertest.PinOpOf(pinset.Pin{CID: clustertest.CID(n)})))
 		}
+
 		before := r.CommitsNow()
 		for n := range 1200 {
 			r.Peers[0].PublishSize(clustertest.CID(n), 7, 0)
 		}
+
 		stop := r.Run(t, 0)
 		time.Sleep(fetch.SizeInterval + time.Second)
 		if n := r.CommitsNow() - before; n != 1 {
 			t.Errorf("%d deltas at once", n)
 		}
+
 		time.Sleep(2 * fetch.SizeInterval)
 		if n := r.CommitsNow() - before; n != 3 || r.SizeOps() != 1200 {
 			t.Errorf("%d deltas, %d sizes", n, r.SizeOps())

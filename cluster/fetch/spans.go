@@ -50,11 +50,13 @@ func (b *Blocks) storedPart(ctx context.Context, root, k cid.Cid, s span) ([]byt
 	if err != nil {
 		return nil, err
 	}
+
 	return readSpan(shard, s, func(e parts.Entry) ([]byte, error) {
 		w := wanted{cid: e.CID}
 		if c, ok := b.recall(w); ok {
 			return c.data, nil
 		}
+
 		data, err := b.stored(ctx, cid.Undef, e.CID)
 		if err != nil {
 			return nil, err
@@ -81,6 +83,7 @@ func (b *Blocks) layout(k cid.Cid, read func() ([]byte, error)) (parts.Shard, er
 	if !matches(k, block) {
 		return parts.Shard{}, errLacks(k)
 	}
+
 	shard, err := parts.DecodeShard(block)
 	if err == nil {
 		b.layouts.Add(k, shard)
@@ -102,6 +105,7 @@ func readSpan(shard parts.Shard, s span, load func(parts.Entry) ([]byte, error))
 		if len(overlapping) == 0 {
 			skip = uint64(s.Offset) - start
 		}
+
 		overlapping = append(overlapping, parts.Entry{CID: e.CID, Size: e.Size, Load: func() ([]byte, error) {
 			data, err := load(e)
 			if err == nil && uint64(len(data)) != e.Size {
@@ -110,6 +114,7 @@ func readSpan(shard parts.Shard, s span, load func(parts.Entry) ([]byte, error))
 			return data, err
 		}})
 	}
+
 	if s.end() > offset {
 		return nil, pinset.NotFound("shard %d of %s has only %d bytes", shard.Number, shard.Stripe, offset)
 	}
@@ -117,6 +122,7 @@ func readSpan(shard parts.Shard, s span, load func(parts.Entry) ([]byte, error))
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]byte, 0, s.Length)
 	for _, e := range loaded {
 		rest := e.Data[skip:]

@@ -19,6 +19,7 @@ func TestSpansAreCutFromTheBlocksThatTheyOverlap(t *testing.T) {
 		shard.Entries = append(shard.Entries, parts.Entry{CID: merkledag.NewRawNode([]byte(block)).Cid(), Size: uint64(len(block)), Data: []byte(block)})
 		all = append(all, block...)
 	}
+
 	load := func(e parts.Entry) ([]byte, error) { return e.Data, nil }
 	for from := range len(all) {
 		for to := from + 1; to <= len(all); to++ {
@@ -28,6 +29,7 @@ func TestSpansAreCutFromTheBlocksThatTheyOverlap(t *testing.T) {
 			}
 		}
 	}
+
 	if got, err := readSpan(shard, span{10, 3}, load); err == nil {
 		t.Errorf("a span beyond the end: %q", got)
 	}

@@ -37,11 +37,13 @@ func TestStrangersLeaveTheMembersHalfOfTheUploadLimit(t *testing.T) {
 				dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(content)})
 				return clustertest.Value(clustertest.AddFiles(t, holder, dir, pinset.AddOptions{CIDVersion: 1}, pinset.Pin{}))[0].CID
 			}
+
 			file := add(size)
 			ctx, stop := context.WithCancel(t.Context())
 			var strangers sync.WaitGroup
 			defer strangers.Wait()
 			defer stop()
+
 			for range 16 {
 				block := add(250_000)
 				strangers.Go(func() {
@@ -50,6 +52,7 @@ func TestStrangersLeaveTheMembersHalfOfTheUploadLimit(t *testing.T) {
 					}
 				})
 			}
+
 			began := time.Now()
 			err := other.Copy(ctx, file, []peer.ID{r.IDs.ID(1)}, pinset.CopyOptions{})
 			if took := time.Since(began); err != nil || took > 2*size/perSecond*time.Second+10*time.Second {

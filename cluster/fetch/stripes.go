@@ -85,6 +85,7 @@ func (ft *Fetcher) CheckCode(p pinset.Pin) error {
 	if err := view.CheckCode(allocation.ItemOf(p, 0)); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ft.tasks.Context(), hasTimeout)
 	defer cancel()
 	ids, connected := view.Ranked(allocation.Item{Tags: p.Tags, Raid: p.Raid, Shard: 1}), ft.members.Connected()
@@ -94,11 +95,13 @@ func (ft *Fetcher) CheckCode(p pinset.Pin) error {
 			asking.Go(func() { _, _ = ft.nodeOf(ctx, id) }) // a member that does not answer counts as able
 		}
 	}
+
 	asking.Wait()
 	ids = slices.DeleteFunc(ids, func(id peer.ID) bool { return ft.KnownNode(id).Agent != ipfsclient.PinningServiceAgent })
 	if len(ids) == 0 {
 		return nil
 	}
+
 	return pinset.Errorf(pinset.KindRefused, "a Pinning Service cannot store or rebuild shards, and %s would get some", membership.Names(ft.members.Authority(), ids)).
 		WithHint("give the other members a tag, and pin with --tags")
 }
@@ -128,6 +131,7 @@ func (ft *Fetcher) shardsOf(ctx context.Context, want func(parent pinset.Pin) bo
 		if err != nil {
 			return nil, err
 		}
+
 		for _, k := range cids {
 			if seen[k] {
 				continue
@@ -175,6 +179,7 @@ func (ft *Fetcher) labelOf(ctx context.Context, shard *knownShard) (shardLabel, 
 	if ft.reports.Covered(ctx, shard.pin, ft.self) {
 		shard.sender.Store(ft.self)
 	}
+
 	label := shardLabel{s.Stripe, s.Raid, s.Number, s.Size()}
 	shard.label.Store(&label)
 	return label, nil

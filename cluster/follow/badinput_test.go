@@ -68,6 +68,7 @@ func TestLastGoodVersionIsHeldWhenItsHoldersReturn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	pass(good)
 	pass(bad)
 	online = true
@@ -90,6 +91,7 @@ func TestVersionIsHeldUntilAllItsFilesAreBack(t *testing.T) {
 		clustertest.Value(0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: dir.Cid()}, nil }))
 		return dir.Cid()
 	}
+
 	good := save(1, 100)
 	for _, step := range []struct {
 		name        string

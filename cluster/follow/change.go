@@ -24,12 +24,14 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 			return Source{}, err
 		}
 	}
+
 	unlock, err := s.lock(ctx)
 	if err != nil {
 		return Source{}, err
 	}
 	defer unlock()
 	defer wait.Signal(s.wake)
+
 	if err := s.checkNameIsFree(ctx); err != nil {
 		return Source{}, err
 	}
@@ -66,6 +68,7 @@ func (f *Follower) newSource(r SourceRequest) (source, error) {
 	if def.kind() != KindName {
 		def.Peer = f.members.ID()
 	}
+
 	at.FolderOptions, at.Auth = r.Folder, r.Auth
 	at.Keep, at.Hold, at.Every, at.Options = def.Keep, def.Hold, def.Every, def.Options
 	at.Schedule = def.Schedule
@@ -79,6 +82,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	taken := pinset.Errorf(pinset.KindConflict, "another source has the name %q", s.name)
 	def, exists := defs[s.name]
 	other := s.source(s.name, def)
@@ -88,6 +92,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	case !exists && len(defs) >= maxSources:
 		return pinset.Errorf(pinset.KindRefused, "a cluster can follow at most %d sources", maxSources)
 	}
+
 	// The pins of a removed source go on as those of the new one. But the pins of a node are not
 	// versions, and versions are not the pins of a node.
 	pins, err := s.pins(ctx)
@@ -103,6 +108,7 @@ func (s source) define(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	s.defining.Lock()
 	defer s.defining.Unlock()
 	if s.def.kind() != KindName {
@@ -110,6 +116,7 @@ func (s source) define(ctx context.Context) error {
 			return fmt.Errorf("save the location of %q: %w", s.name, err)
 		}
 	}
+
 	_, err = s.cfg.State.Commit(ctx, op)
 	return err
 }
@@ -126,6 +133,7 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 	if !exists {
 		return Source{}, cmp.Or(err, errUnknown(q.Name))
 	}
+
 	s := f.source(q.Name, def)
 	switch why := s.abandoned(); {
 	case why != "":
@@ -134,6 +142,7 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 		return Source{}, pinset.Errorf(pinset.KindConflict, "only %s can look at source %q", f.members.NameOf(def.Peer), s.name).
 			WithHint("run this command on that computer")
 	}
+
 	if err := f.members.CheckWriter(); err != nil {
 		return Source{}, err
 	}
@@ -143,6 +152,7 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 	}
 	defer unlock()
 	defer wait.Signal(s.wake)
+
 	s.reread = q.Reread
 	defer func() { s.reread = false }()
 	if err := s.pass(ctx, q.Force); err != nil {
@@ -157,6 +167,7 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 	if err := cmp.Or(err, checkName(q.Name)); err != nil {
 		return err
 	}
+
 	q.Name = f.resolveName(defs, q.Name)
 	def, exists := defs[q.Name]
 	if at := f.local.get(q.Name); at.Kind != "" && def.Peer != f.members.ID() { // see orphans
@@ -164,11 +175,13 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 			return err
 		}
 	}
+
 	s := f.source(q.Name, def)
 	pins, err := s.pins(ctx)
 	if err := cmp.Or(err, f.members.CheckWriter(), s.checkMayStop()); err != nil {
 		return err
 	}
+
 	q.Unpin = q.Unpin && len(pins) > 0
 	if !exists && !q.Unpin {
 		return errUnknown(q.Name)
@@ -199,10 +212,12 @@ func (s source) unpinAll(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
+
 	pins, err := s.pins(ctx)
 	if err != nil {
 		return err
 	}
+
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(256) // removals at the same time share one write to the disk
 	for _, p := range pins {

@@ -95,6 +95,7 @@ func (d Definition) options() (p pinset.Pin, err error) {
 	} else if d.Options["split"]+d.Options["raid"] != "" {
 		return p, pinset.Invalid("--split and --raid work only for a folder")
 	}
+
 	own := []string{pinset.SeqMetadata, pinset.FilesMetadata, pinset.FromMetadata, heldKey, checkedKey, lossKey, endsKey, earlierKey, nameKey, recordKey, manifestKey, archiveKey, totalKey}
 	q := url.Values{}
 	for name, value := range d.Options {

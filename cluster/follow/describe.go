@@ -44,6 +44,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	if err != nil {
 		return Source{}, err
 	}
+
 	d := Source{Name: s.name, Kind: s.def.kind(), Source: s.def.Source, Peer: s.def.Peer, Pins: len(pins), Looked: s.observed().looked}
 	if s.members.IsMember(d.Peer) {
 		d.Source += " at " + s.members.NameOf(d.Peer)
@@ -57,6 +58,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	if len(pins) > 0 && d.Peer != "" && s.def.hasVersions() {
 		d.Saved = s.lastSaved(ctx, pins[len(pins)-1])
 	}
+
 	d.Omitted = s.omitted()
 	if d.Kind == KindList {
 		s.describeList(&d, pins)
@@ -75,6 +77,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		d.State, d.Detail, d.Advice = problems[0].state, problems[0].Detail, problems[0].Advice
 		return d, nil
 	}
+
 	d.State, d.Detail, err = s.progress(ctx, pins)
 	return d, err
 }
@@ -104,6 +107,7 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 	case s.isOthers() && s.members.Now().Sub(s.lastSaved(ctx, pins[len(pins)-1])) > s.def.every()+overdueAfter:
 		return StateOverdue, s.members.NameOf(s.def.Peer) + " has not saved it for days; `pinfold health` on that computer says why", nil
 	}
+
 	switch c, err := s.copiesOf(ctx, pins[len(pins)-1]); {
 	case err != nil:
 		return "", "", err
@@ -144,6 +148,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		}
 		out = append(out, problem{f, state})
 	}
+
 	seen := s.observed()
 	why := s.abandoned()
 	if s.def.StoppedBy != "" && s.isOthers() {
@@ -159,6 +164,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		add(StateOverdue, health.Warning, "is not saved now", "somebody has removed its newest version. The next look at the source saves it again",
 			fmt.Sprintf("to save it now: pinfold follow sync %q\nTo stop following it: pinfold follow rm %[1]q", s.name), time.Time{})
 	}
+
 	for _, k := range seen.held {
 		p, err := s.cfg.State.Pin(ctx, k, s.owner())
 		if err != nil || !isHeld(p) { // somebody has dealt with it since the last pass
@@ -173,6 +179,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		add(StateHeld, health.Warning, "has lost much at once", detail, advice, time.Time{})
 		break
 	}
+
 	if faults := slices.DeleteFunc(s.omitted(), func(o folder.Omission) bool { return !o.IsFault() }); len(faults) > 0 {
 		add(StateIncomplete, health.Warning, "is not saved completely", faults[0].Text, faults[0].Advice, time.Time{})
 	}

@@ -42,6 +42,7 @@ func (o FolderOptions) addOptions() (pinset.AddOptions, error) {
 	if o.CIDVersion != nil {
 		opts.CIDVersion, opts.Given.CIDVersion = *o.CIDVersion, true
 	}
+
 	opts.Layout.KeepMtime, opts.Layout.KeepMode = !o.NoMtime, !o.NoMode
 	if o.NoMtime && o.NoMode {
 		return opts, nil
@@ -50,6 +51,7 @@ func (o FolderOptions) addOptions() (pinset.AddOptions, error) {
 		return opts, pinset.Invalid("raw blocks cannot store times and permissions").
 			WithHint("leave out --raw-leaves, or add --preserve-mtime=false --preserve-mode=false")
 	}
+
 	opts.RawLeaves = new(false)
 	return opts, nil
 }
@@ -71,11 +73,13 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 	if err != nil {
 		return content{}, err
 	}
+
 	p.tree.Recheck(ctx, p.last.Unreadable)
 	hasReread, err := p.rereadSome(ctx)
 	if err != nil {
 		return content{}, err
 	}
+
 	next, isUnchanged := p.last, p.isUnchanged()
 	if !isUnchanged {
 		if next, err = p.storeWithRetries(ctx); err != nil {
@@ -85,6 +89,7 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 	if hasReread || !isUnchanged {
 		s.saveIndex(next)
 	}
+
 	omitted := p.report()
 	s.observe(s.watcher, func(o *observation) { o.omitted = omitted })
 	return content{root: next.Root}, nil
@@ -100,11 +105,13 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 	if err != nil {
 		return nil, err
 	}
+
 	p.opts.NodeDefaults = false // the index must describe the options that the import uses
 	p.tree, err = folder.Scan(ctx, s.at.Path, folder.Options{Hidden: s.at.Hidden, Dereference: s.at.Dereference, Ignore: s.at.Ignore, DataDir: s.cfg.DataDir})
 	if err == nil {
 		err = p.tree.Err()
 	}
+
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, pinset.NotFound("%w", err).WithHint(mountHint)
@@ -113,6 +120,7 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 	case !p.tree.IsDir():
 		return nil, pinset.Invalid("%s is not a folder", s.at.Path).WithHint("follow the folder that contains it")
 	}
+
 	if files, _ := p.tree.Count(); files == 0 {
 		return nil, p.emptyError()
 	}
@@ -194,6 +202,7 @@ func (p *folderPass) planSplit() (pinset.Pin, error) {
 		template.Split = false
 		return template, nil
 	}
+
 	plan := func(size uint64) (bool, error) { // the pins of a whole folder name this peer, so it must fit here
 		return p.cfg.PlanSplit(template, size, size <= p.cfg.Room(len(p.versions) > 0))
 	}
@@ -202,6 +211,7 @@ func (p *folderPass) planSplit() (pinset.Pin, error) {
 	if err != nil || split && !template.Split { // the better estimate opens all large files
 		split, err = plan(p.tree.Size())
 	}
+
 	template.Split = split
 	return template, err
 }
@@ -220,6 +230,7 @@ func (p *folderPass) lastVersion(ctx context.Context) (*folder.Version, ipld.DAG
 	if !root.Defined() {
 		return &folder.Version{Root: func() (cid.Cid, error) { return root, nil }}, nil
 	}
+
 	dag := p.cfg.Reader(ctx, root)
 	return &folder.Version{
 		Root: func() (cid.Cid, error) { return root, nil },
@@ -249,6 +260,7 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 	if err != nil {
 		return index{}, err
 	}
+
 	dir := files.NewMapDirectory(map[string]files.Node{name: root})
 	for a, err := range p.cfg.Pins.Add(ctx, dir, opts, asNewest(template, p.versions, p.members.Now())) {
 		if err != nil {
@@ -323,6 +335,7 @@ func (p *folderPass) storeWhole(ctx context.Context) (index, error) {
 	if err != nil {
 		return index{}, err
 	}
+
 	root, err := p.tree.Open(ctx, folder.Import{Last: p.keepLast(ctx), Read: next.read, Known: func(at string, stamp folder.Stamp) files.Node {
 		known, ok := p.last.Files[at]
 		if !ok || known.Stamp != stamp || p.last.Split {
@@ -334,6 +347,7 @@ func (p *folderPass) storeWhole(ctx context.Context) (index, error) {
 	if err != nil {
 		return index{}, err
 	}
+
 	next.Root, err = importInto(ctx, p.cfg.Node, importer, root)
 	return next.index, err
 }
@@ -345,6 +359,7 @@ func (p *folderPass) keepLast(ctx context.Context) func(string) (files.Node, err
 	if p.last.Split || !isRoot(p.newest(), p.last.Root) {
 		return version.Open
 	}
+
 	return func(at string) (files.Node, error) {
 		l, err := version.Find(at)
 		if !l.CID.Defined() {
@@ -376,17 +391,20 @@ func importInto(ctx context.Context, node ipfsclient.Adder, importer *unixfs.Imp
 			}
 			return nil
 		})
+
 		var err error
 		root, err = importer.Import(ctx, sink, "", dir)
 		if closed {
 			done <- io.ErrClosedPipe
 			return
 		}
+
 		done <- err
 		if err != nil {
 			yield(nil, err)
 		}
 	})
+
 	err := node.ImportCAR(ctx, car)
 	car.Close()
 	if err != nil {

@@ -66,6 +66,7 @@ func TestChangeWithoutATraceIsFound(t *testing.T) {
 		if m.fileIn(m.sync("Photos"), "a") == right {
 			t.Fatal("an unchanged file was read again")
 		}
+
 		var got Source
 		switch how {
 		case "--reread":
@@ -76,6 +77,7 @@ func TestChangeWithoutATraceIsFound(t *testing.T) {
 		default: // these give the same blocks
 			got = clustertest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Folder: FolderOptions{Chunker: "size-1000"}}))
 		}
+
 		if m.fileIn(got, "a") != right {
 			t.Errorf("%s: the version still has the wrong content", how)
 		}

@@ -166,6 +166,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	workers := map[string]worker{}
@@ -174,6 +175,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		for name, w := range workers {
 			if def, ok := defs[name]; !ok || !reflect.DeepEqual(def, w.def) {
 				w.stop()
@@ -181,6 +183,7 @@ func (f *Follower) Run(ctx context.Context) error {
 				f.observe(f.watcherOf(name), func(o *observation) { o.def = nil })
 			}
 		}
+
 		for name, def := range defs {
 			if _, ok := workers[name]; !ok {
 				ctx, stop := context.WithCancel(ctx)
@@ -189,6 +192,7 @@ func (f *Follower) Run(ctx context.Context) error {
 				running.Go(func() { f.watch(ctx, name, def) })
 			}
 		}
+
 		if err := f.awaitRecords(ctx); err != nil {
 			return err
 		}

@@ -88,6 +88,7 @@ func TestOnlyTheLocalUserChoosesPaths(t *testing.T) {
 			t.Errorf("a token follows %q: %v", text, err)
 		}
 	}
+
 	if _, _, _, err := parseSource("/ipns/../etc/x.y", ""); err == nil {
 		t.Error("a name leads to a folder")
 	}

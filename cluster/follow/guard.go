@@ -28,6 +28,7 @@ func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, copi
 		for next < len(versions) && !copiesOf(next).exist {
 			next++
 		}
+
 		if next == len(versions) {
 			break
 		}
@@ -35,6 +36,7 @@ func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, copi
 		if err := s.holdBeforeLoss(ctx, versions, append([]int{i}, older...), next); err != nil {
 			return versions, err
 		}
+
 		versions[i] = withMeta(versions[i], checkedKey, "true")
 		for held, v := range versions[:i] {
 			if isHeld(v) && copiesOf(held).exist && s.hasAllFiles(ctx, v.CID, versions[next].CID) {

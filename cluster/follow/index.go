@@ -127,6 +127,7 @@ func (x index) dueFiles(now time.Time, every time.Duration) map[string]bool {
 			due = append(due, path)
 		}
 	}
+
 	slices.SortFunc(due, func(a, b string) int {
 		return cmp.Or(cmp.Compare(x.Files[a].ReadAt, x.Files[b].ReadAt), cmp.Compare(a, b))
 	})
@@ -151,6 +152,7 @@ func (p *folderPass) rereadSome(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	for path, file := range p.tree.Files(ctx, due) {
 		known := p.last.Files[path]
 		found, err := importer.Import(ctx, unixfs.NewSink(func(ipld.Node) error { return nil }), path, file)

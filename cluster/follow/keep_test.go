@@ -35,6 +35,7 @@ func TestRetention(t *testing.T) {
 	for _, text := range times {
 		versions = append(versions, pinset.Pin{Created: clustertest.Value(time.Parse("2006-01-02 15", text))})
 	}
+
 	for _, c := range []struct {
 		name string
 		r    retention
@@ -62,6 +63,7 @@ func TestRetention(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
+
 	const want = "the last 3 versions, one a day for 7 days, one a month for 12 months, one for every year"
 	if got := (Definition{Source: KindFolder}).retention().String(); got != want {
 		t.Errorf("a folder keeps %s", got)
@@ -85,6 +87,7 @@ func TestRestoredVersionGetsItsTimeAgain(t *testing.T) {
 	if versions[0].ExpireAt.IsZero() {
 		t.Fatal("the version does not expire at its end")
 	}
+
 	versions[0].ExpireAt = time.Time{}
 	if versions, _ = planExpiry(versions, rules); !versions[0].ExpireAt.IsZero() || !endOf(versions[0]).Equal(now.Add(time.Hour)) {
 		t.Errorf("after it was restored: %+v", versions[0])
@@ -127,6 +130,7 @@ func (p photos) store(t *testing.T, dag ipld.DAGService, modified int64) ipld.No
 		clustertest.Must(t, 0, dag.Add(t.Context(), file))
 		clustertest.Must(t, 0, dir.AddNodeLink(name, file))
 	}
+
 	for name, files := range below {
 		clustertest.Must(t, 0, dir.AddNodeLink(name, files.store(t, dag, modified)))
 	}
@@ -143,6 +147,7 @@ func TestGuard(t *testing.T) {
 			}
 		}
 	}
+
 	for _, c := range []struct {
 		name          string
 		files, passes int
@@ -244,6 +249,7 @@ func (m member) warnings() (codes string) {
 	for name := range m.watchers {
 		m.watchers[name].seen.def = nil
 	}
+
 	for name, def := range defs {
 		m.watcherOf(name).seen.def = &def
 	}
@@ -271,12 +277,14 @@ func TestWhoCanStopAFolder(t *testing.T) {
 	if err := writer.RemoveSource(writer.ctx, RemoveQuery{Name: "Photos", Unpin: true, Force: true}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("a writer stops the folder: %v", err)
 	}
+
 	forged := Definition{Source: KindFolder, Peer: r.IDs.ID(1), StoppedBy: r.IDs.ID(0)}
 	for _, op := range []pinset.Op{Records.Remove("Photos"), clustertest.Value(Records.Set("Photos", forged))} {
 		clustertest.Value(r.Peers[2].State.Commit(t.Context(), op))
 		expect("a writer has changed the record", "")
 		owner.sync("Photos")
 	}
+
 	clustertest.Must(t, 0, admin.RemoveSource(admin.ctx, RemoveQuery{Name: "Photos"}))
 	expect("an admin has stopped it", "source-stopped")
 	owner.add(dir)
@@ -310,14 +318,17 @@ func TestTwoMembersHavePhotos(t *testing.T) {
 	if name == "Photos" || bob.add(his).Name != name || bob.sync("Photos").Name != name {
 		t.Errorf("bob's folder is %q", name)
 	}
+
 	later := time.Now().Add(72 * time.Hour)
 	for _, p := range r.Peers {
 		p.Clock = func() time.Time { return later }
 	}
+
 	hers := func() Source { return clustertest.Value(bob.Sources(bob.ctx))[0] }
 	if s := hers(); s.State == StateSafe {
 		t.Errorf("after three days without a pass, bob sees %+v", s)
 	}
+
 	alice.sync("Photos")
 	if s := hers(); s.Saved.Unix() != later.Unix() || s.Pins != 1 {
 		t.Errorf("after a pass without a change, bob sees %+v", s)
@@ -340,6 +351,7 @@ func TestAddAndFollowMakeOneItem(t *testing.T) {
 			opts := pinset.AddOptions{From: cluster.NameAt("Photos", dir).From}
 			newest = clustertest.Value(clustertest.AddFiles(t, m.peer, clustertest.Dir(fmt.Sprint("file", i)), opts, pinset.Pin{Name: "Photos"}))[0].CID
 		}
+
 		versions := clustertest.Value(m.peer.Cluster.Versions(t.Context(), newest, nil, 0))
 		if last := versions[len(versions)-1].Pin; len(versions) != len(steps) || last.CID != newest || last.Owner != "" {
 			t.Errorf("%s: %+v", order, versions)
@@ -390,6 +402,7 @@ func TestPersonAcceptsALowerSequenceNumber(t *testing.T) {
 	if err := s.pass(t.Context(), false); !strings.Contains(pinset.HintOf(err), "ipfs name publish --sequence 10") {
 		t.Errorf("without force: %v, %s", err, pinset.HintOf(err))
 	}
+
 	for _, force := range []bool{true, false} {
 		err := s.pass(t.Context(), force)
 		if versions := clustertest.Value(s.pins(t.Context())); err != nil || len(versions) != 2 || versions[1].CID != clustertest.CID(0) {

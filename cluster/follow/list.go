@@ -76,6 +76,7 @@ func (s source) passList(ctx context.Context, force bool) error {
 	if err != nil {
 		return err
 	}
+
 	lists := slices.DeleteFunc(slices.Clone(existing), func(p pinset.Pin) bool { return !isList(p) })
 	named := s
 	named.def.Source = s.at.Path
@@ -83,18 +84,22 @@ func (s source) passList(ctx context.Context, force bool) error {
 	if err != nil {
 		return err
 	}
+
 	space, err := s.spaceForList(ctx)
 	if err != nil || !force && s.planned == (listInputs{found.root, space, len(existing)}) {
 		return err
 	}
+
 	template, err := s.template(true)
 	if err != nil {
 		return err
 	}
+
 	a, err := s.readList(ctx, found.root)
 	if err != nil {
 		return err
 	}
+
 	now := s.members.CorrectedNow()
 	own := a.pin(found, template, lists, space, now)
 	changed := planShare(a, existing, own, shareRules{
@@ -104,6 +109,7 @@ func (s source) passList(ctx context.Context, force bool) error {
 	if err := s.commit(ctx, existing, changed); err != nil {
 		return err
 	}
+
 	s.planned = listInputs{}
 	if existing, err = s.pins(ctx); err == nil && len(a.unread) == 0 {
 		s.planned = listInputs{found.root, space, len(existing)}
@@ -174,6 +180,7 @@ func (s source) readList(ctx context.Context, root cid.Cid) (*archive, error) {
 		a.size += uint64(len(nd.RawData()))
 		return nd.RawData(), nil
 	}
+
 	split, lines := map[string]pinset.Pin{}, 0
 	for line, err := range exportdag.Read(get, root) {
 		if err != nil {
@@ -187,6 +194,7 @@ func (s source) readList(ctx context.Context, root cid.Cid) (*archive, error) {
 			a.name = shorten(ask.Clean(head.Name), pinset.MaxName)
 			continue
 		}
+
 		var listed api.Pin
 		err := json.Unmarshal(line, &listed) // ignores unknown fields, because the archive may have a newer version of pinfold
 		listed.Normalise()
@@ -198,6 +206,7 @@ func (s source) readList(ctx context.Context, root cid.Cid) (*archive, error) {
 			split[p.Manifest] = p
 		}
 	}
+
 	s.readManifests(ctx, a, split)
 	if len(a.items) == 0 && ctx.Err() == nil {
 		return nil, pinset.NotFound("the published list has no items that can be read")
@@ -220,10 +229,12 @@ func (s source) readManifests(ctx context.Context, a *archive, split map[string]
 			listed, err := parts.ReadManifest(ctx, s.cfg.Reader(ctx, root), p)
 			mu.Lock()
 			defer mu.Unlock()
+
 			if err != nil {
 				s.members.Log().Debug("cannot read the parts of a split pin, will retry", "source", s.name, "cid", p.CID, "err", err)
 				a.unread[manifest] = true
 			}
+
 			name := shorten("part of "+cmp.Or(p.Name, p.CID.String()), pinset.MaxName)
 			for _, l := range listed {
 				if int(l.Shard) <= p.Raid.Data() && len(a.items) < exportdag.MaxPins {

@@ -79,10 +79,12 @@ func judge(ctx context.Context, d *dagwalk.Losses, percent uint64) (loss, error)
 	if err != nil || l.Files == 0 {
 		return l, err
 	}
+
 	enough := uint64(math.MaxUint64)
 	if percent > 0 {
 		enough = max(fewFiles, l.Files*100/percent) + 1
 	}
+
 	files, err := d.CountFiles(ctx, enough)
 	nearlyAll := l.Files >= fewOfAll && l.Files*100 > files*max(percent, 90)
 	nearlyAllBytes := l.Large >= fewOfAll && min(l.Bytes, d.Size())*100 > d.Size()*max(percent, 90) // one database can change in each pass

@@ -52,6 +52,7 @@ func (s source) readName(ctx context.Context, versions []pinset.Pin) (content, e
 			WithHint("ask its owner to publish it with a higher number: ipfs name publish --sequence %d --lifetime 8760h CID. "+
 				"If the numbers have begun again, and you trust the record for %s: pinfold follow sync --force %q", highestSeq(r.Name, versions)+1, resolved.Path, s.name)
 	}
+
 	root, err := s.resolvePath(lookup, resolved.Path)
 	if r := resolved.Record; r != nil && (names.nodeIsBehind || s.members.Now().Sub(s.renewed) >= renewInterval) {
 		s.renew(ctx, names, *r)
@@ -91,12 +92,14 @@ func (b *bestRecords) NameRecord(ctx context.Context, name ipns.Name) ([]byte, e
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		return nil, err
 	}
+
 	var best ipfsclient.NameRecord
 	if err == nil {
 		if best, err = ipfsclient.CheckNameRecord(name, found); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, v := range b.versions {
 		r, invalid := ipfsclient.CheckNameRecord(name, storedRecord(v, name))
 		if invalid == nil && (best.Data == nil || r.Seq > best.Seq || r.Seq == best.Seq && r.Ends.After(best.Ends)) {
@@ -158,6 +161,7 @@ func (s source) readMFS(ctx context.Context, versions []pinset.Pin) (content, er
 	if !ok {
 		return content{}, pinset.Errorf(pinset.KindRefused, "the IPFS node of this peer has no mutable file system")
 	}
+
 	lookup, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	root, err := node.MFSRoot(lookup)
@@ -167,6 +171,7 @@ func (s source) readMFS(ctx context.Context, versions []pinset.Pin) (content, er
 	if err != nil || isEmpty(root) || slices.ContainsFunc(versions, func(v pinset.Pin) bool { return isRoot(v, root) }) {
 		return content{root: root}, err
 	}
+
 	// The MFS can link to data that the node has never fetched. The holders then fetch it.
 	if err := s.adopt(ctx, root, versions); err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		return content{}, err

@@ -43,11 +43,13 @@ func (s source) nodeHasChanged(ctx context.Context) bool {
 	if now.Before(s.rested) {
 		return false
 	}
+
 	node, closeNode, err := s.openNode()
 	if err != nil {
 		return false
 	}
 	defer closeNode()
+
 	stat, err := node.RepoStat(ctx)
 	if err != nil {
 		return s.failures == 0 // the pass reports the error
@@ -63,6 +65,7 @@ func (s source) passNode(ctx context.Context, force bool) error {
 	if err == nil {
 		existing, err = s.pins(ctx)
 	}
+
 	s.rested = s.members.Now().Add(restFactor * min(s.members.Now().Sub(began), time.Minute))
 	if err != nil {
 		if s.at.Path != "" && pinset.KindOf(err) == pinset.KindUnavailable { // the client's hints are about this peer's own node
@@ -70,11 +73,13 @@ func (s source) passNode(ctx context.Context, force bool) error {
 		}
 		return err
 	}
+
 	percent := s.members.Authority().Policy().MassRemoval
 	changed := planNode(existing, listed, template, percent, force, s.members.CorrectedNow().Add(s.def.hold()+time.Second))
 	if err := s.commit(ctx, existing, changed); err != nil || len(changed) == 0 {
 		return err
 	}
+
 	_, err = s.pins(ctx)
 	return err
 }
@@ -87,12 +92,14 @@ func (s source) readNode(ctx context.Context) (listed map[string]pinset.NodePin,
 		return nil, template, err
 	}
 	defer closeNode()
+
 	if stat, err := node.RepoStat(ctx); err == nil {
 		s.repoSize = stat.Used
 	}
 	if template, err = s.nodeTemplate(ctx, node); err != nil {
 		return nil, template, err
 	}
+
 	listed = map[string]pinset.NodePin{}
 	for p, err := range node.Pins(ctx) {
 		if err != nil {
@@ -107,6 +114,7 @@ func (s source) readNode(ctx context.Context) (listed map[string]pinset.NodePin,
 			listed[key] = p
 		}
 	}
+
 	if len(listed) == 0 {
 		return nil, template, pinset.NotFound("the IPFS node has no pins, except those of pinfold").WithHint("pin something there: ipfs pin add CID")
 	}
@@ -125,6 +133,7 @@ func (s source) nodeTemplate(ctx context.Context, node ipfsclient.Node) (pinset.
 	if own, err := s.cfg.Node.Identity(ctx); err == nil && own.Peer == id.Peer {
 		return s.template(true)
 	}
+
 	p, err := s.template(false)
 	if len(p.Origins) == 0 {
 		p.Origins = originsOf(id)
@@ -150,6 +159,7 @@ func originsOf(id pinset.NodeID) (origins []string) {
 			groups[2] = append(groups[2], text)
 		}
 	}
+
 	for i := range maxOrigins {
 		for _, g := range groups {
 			if i < len(g) && len(origins) < maxOrigins {
@@ -172,6 +182,7 @@ func planNode(existing []pinset.Pin, listed map[string]pinset.NodePin, template 
 		if active {
 			total++
 		}
+
 		key := old.Key()
 		if found, ok := listed[key]; ok {
 			delete(listed, key)
@@ -184,6 +195,7 @@ func planNode(existing []pinset.Pin, listed map[string]pinset.NodePin, template 
 			lost = append(lost, old)
 		}
 	}
+
 	for _, p := range lost {
 		if !force && isMassLoss(uint64(len(lost)), total, percent) {
 			p = withMeta(p, heldKey, fmt.Sprintf("%d of %d pins were removed", len(lost), total))
@@ -193,6 +205,7 @@ func planNode(existing []pinset.Pin, listed map[string]pinset.NodePin, template 
 		}
 		changed = append(changed, p)
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(listed)) {
 		p, found := template, listed[key]
 		p.CID, p.Name, p.Mode = found.CID, shorten(found.Name, pinset.MaxName), found.Mode

@@ -36,6 +36,7 @@ func (f *Follower) restoreDefinitions(ctx context.Context, defs map[string]Defin
 			f.members.Log().Debug("cannot restore the definition of a source, will retry", "source", name, "err", err)
 			continue
 		}
+
 		f.members.Log().Warn("another member has removed or changed a source of this computer, which goes on all the same", "source", name)
 		defs[name] = def
 	}
@@ -62,10 +63,12 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 	if len(locations) == 0 {
 		return nil
 	}
+
 	defs, err := f.definitions(ctx)
 	if err != nil {
 		return nil
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(locations)) {
 		at := locations[name]
 		def, exists := defs[name]
@@ -81,11 +84,13 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 		case exists:
 			why = "a source of another member has taken its name"
 		}
+
 		s := source{name: name, def: at.definition(f.members.ID())}
 		advice := s.reviveAdvice()
 		if exists {
 			advice = fmt.Sprintf("add it again under another name: pinfold follow add. Then forget this one: pinfold follow rm %q", name)
 		}
+
 		out = append(out, health.Finding{Code: codePrefix + string(StateStopped), Severity: health.Warning,
 			Title: fmt.Sprintf("source %q is no longer saved", name), Detail: why, Advice: advice})
 	}
@@ -152,6 +157,7 @@ func (s source) withFreeName(ctx context.Context) (source, error) {
 	if err != nil {
 		return s, err
 	}
+
 	def, exists := defs[s.name]
 	isTaken := exists && def.Peer != s.members.ID()
 	if !exists {
@@ -180,6 +186,7 @@ func (s source) withAddedItem(ctx context.Context) (source, error) {
 	if err != nil {
 		return s, err
 	}
+
 	versions, err := s.pins(ctx)
 	s.at.From = from
 	switch {

@@ -88,6 +88,7 @@ func TestFollowName(t *testing.T) {
 		publish()
 		awaitSource(t, bob, "docs", "bob follows the name while alice is off", hasNewest)
 	}
+
 	r.End(bob) // the two now see different versions, as in a network split
 	r.Run(alice)
 	publish()
@@ -111,6 +112,7 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 	if err := client.Do(t.Context(), bob, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
 		t.Fatal(err)
 	}
+
 	later := kuboAdd(t, own, "later", "--pin-name", "later")
 	kubotest.Eventually(t, time.Minute, "the mirror has both pins with their names", func() error {
 		if got := other.Run("pin", "ls", "--names", "-t", "recursive"); !strings.Contains(got, "first") || !strings.Contains(got, "later") {
@@ -121,6 +123,7 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 	if got := own.Run("pin", "ls", "--names", "-t", "recursive"); strings.Contains(got, "pinfold") || !strings.Contains(got, later+" recursive later") {
 		t.Errorf("the owner's pins have changed: %s", got)
 	}
+
 	kubotest.Eventually(t, 20*time.Second, "health shows no problems", func() error {
 		if found := append(alice.Warnings(t), bob.Warnings(t)...); len(found) > 0 {
 			return fmt.Errorf("%+v", found)
@@ -133,10 +136,12 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 	if err := client.Do(t.Context(), bob, follow.Remove, follow.RemoveQuery{Name: "hers", Unpin: true}); err != nil {
 		t.Error(err)
 	}
+
 	own.Run("files", "mkdir", "/site")
 	if _, err := client.Call(t.Context(), alice, follow.Add, api.BodyOf(follow.SourceRequest{Source: "mfs:/site"})); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("empty MFS path: %v", err)
 	}
+
 	own.Run("files", "cp", "/ipfs/"+later, "/site/a")
 	if s := alice.Follow(t, follow.SourceRequest{Source: "mfs:/site"}); s.Versions[0].CID.String() != strings.TrimSpace(own.Run("files", "stat", "--hash", "/site")) {
 		t.Errorf("MFS path: %+v", s)
@@ -155,6 +160,7 @@ func TestFollowFolder(t *testing.T) {
 		for n := range *followFiles {
 			writeOldFile(t, file(n), fmt.Sprint(name, " a ", n))
 		}
+
 		p.Follow(t, follow.SourceRequest{Source: dir, Name: name, Keep: 1})
 		writeOldFile(t, file(0), "changed")
 		writeOldFile(t, file(1), name+" b 1") // the same size and time
@@ -165,6 +171,7 @@ func TestFollowFolder(t *testing.T) {
 		if got != cid.MustParse(strings.TrimSpace(want)) {
 			t.Fatalf("the version is %s, want %s", got, want)
 		}
+
 		awaitSource(t, p, name, "the first version expires", func(s follow.Source) bool { return !s.Versions[1].Expires.IsZero() })
 
 		if err := os.Rename(dir, dir+".away"); err != nil {
@@ -173,6 +180,7 @@ func TestFollowFolder(t *testing.T) {
 		if _, err := client.Call(t.Context(), p, follow.Sync, follow.SyncQuery{Name: name}); err == nil || !p.WarnsOf(t, "source-failed") {
 			t.Errorf("missing folder: %v, %+v", err, p.Warnings(t))
 		}
+
 		writeOldFile(t, file(0), "ransom note")
 		syncSource(t, p, name)
 		awaitSource(t, p, name, "the last good version is held", func(s follow.Source) bool {

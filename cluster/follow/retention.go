@@ -78,6 +78,7 @@ func (r retention) String() string {
 	if r.Within > 0 {
 		rules = append(rules, "all within "+pinset.FormatDuration(time.Duration(r.Within)*time.Second))
 	}
+
 	for _, p := range r.periods() {
 		if p.count < 0 {
 			rules = append(rules, "one for every "+p.unit)
@@ -102,6 +103,7 @@ func (d Definition) keepOptions() (text string) {
 			text += option + fmt.Sprint(p.count)
 		}
 	}
+
 	if d.Schedule.Within > 0 {
 		hours := (uint64(d.Schedule.Within) + 3599) / 3600
 		text += fmt.Sprintf(" --keep-within %dd%dh", hours/24, hours%24)
@@ -123,12 +125,14 @@ func (r retention) keeps(versions []pinset.Pin) []bool {
 	for i := max(0, len(versions)-r.last); i < len(versions); i++ {
 		kept[i] = true
 	}
+
 	history := historyOf(versions)
 	for _, h := range history {
 		if history[0].at.Sub(h.at) < time.Duration(r.Within)*time.Second {
 			kept[h.version] = true
 		}
 	}
+
 	for _, p := range r.periods() {
 		left, last := p.count, -1
 		for i := 0; i < len(history) && left != 0; i++ {

@@ -38,6 +38,7 @@ func (a *archive) choose(self peer.ID, space uint64) (chosen []item) {
 	for key, it := range a.items {
 		order = append(order, ranked{it.rank(self), key})
 	}
+
 	slices.SortFunc(order, func(x, y ranked) int { return cmp.Or(cmp.Compare(x.rank, y.rank), cmp.Compare(x.key, y.key)) })
 	for _, r := range order {
 		if it := a.items[r.key]; it.size > 0 && it.size <= space {
@@ -75,6 +76,7 @@ func planShare(a *archive, existing []pinset.Pin, list pinset.Pin, r shareRules)
 			gone = append(gone, p)
 		}
 	}
+
 	changed = planGone(gone, len(existing), r)
 	keep := func(p pinset.Pin) {
 		if old, ok := replaceable[p.Key()]; !ok || !isSame(old, p) || old.Size != p.Size {
@@ -82,6 +84,7 @@ func planShare(a *archive, existing []pinset.Pin, list pinset.Pin, r shareRules)
 		}
 		delete(replaceable, p.Key())
 	}
+
 	keep(list)
 	for _, it := range a.choose(r.self, space) {
 		p, ok := replaceable[pinset.Key(it.cid, r.template.Owner)]
@@ -92,6 +95,7 @@ func planShare(a *archive, existing []pinset.Pin, list pinset.Pin, r shareRules)
 		p.Name, p.Size, p.Mode, p.ExpireAt = it.name, it.size, min(p.Mode, it.mode), time.Time{} // a recursive pin cannot become direct
 		keep(withMeta(withMeta(p, heldKey, ""), manifestKey, it.manifest))
 	}
+
 	for _, p := range existing {
 		if _, unwanted := replaceable[p.Key()]; unwanted && (p.ExpireAt.IsZero() || p.ExpireAt.After(r.soon)) {
 			p.ExpireAt = r.soon

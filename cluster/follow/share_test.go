@@ -17,6 +17,7 @@ func TestVolunteerKeepsWhatTheArchiveLoses(t *testing.T) {
 		}
 		return a
 	}
+
 	unread := items(50, 100)
 	unread.unread = map[string]bool{"m": true}
 	list := withMeta(pinset.Pin{CID: clustertest.CID(1000)}, totalKey, "50")

@@ -88,6 +88,7 @@ func (s source) step(ctx context.Context) time.Duration {
 	} else if !s.settleAt.IsZero() && !now.Before(s.settleAt) {
 		s.noteResult(ctx, s.settle(ctx))
 	}
+
 	now := s.members.Now()
 	delay := s.next.Sub(now)
 	if !s.settleAt.IsZero() {
@@ -107,6 +108,7 @@ func (s source) pass(ctx context.Context, force bool) error {
 	if force && s.def.hasVersions() {
 		before, _ = s.pins(ctx) // after an error, no loss is accepted
 	}
+
 	err := s.passByKind(ctx, force)
 	if err == nil {
 		err = s.acceptLosses(ctx, before)
@@ -115,6 +117,7 @@ func (s source) pass(ctx context.Context, force bool) error {
 			err = s.passByKind(ctx, false)
 		}
 	}
+
 	s.next = s.members.Now().Add(s.def.every())
 	s.noteResult(ctx, err)
 	if s.def.hasVersions() {
@@ -151,6 +154,7 @@ func (s source) noteResult(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
+
 	s.observe(s.watcher, func(o *observation) {
 		if o.err == nil {
 			o.failing = now
@@ -171,6 +175,7 @@ func (s source) pins(ctx context.Context) (all []pinset.Pin, err error) {
 			held = append(held, p.CID)
 		}
 	}
+
 	slices.SortFunc(all, pinset.CompareVersions)
 	s.observe(s.watcher, func(o *observation) { o.pins, o.held = len(all), held })
 	return all, nil

@@ -63,6 +63,7 @@ func (s source) measureOld(ctx context.Context, versions []pinset.Pin) oldVersio
 		measured[pair] = bytes
 		old.bytes += bytes
 	}
+
 	s.measured = measured
 	return old
 }

@@ -28,6 +28,7 @@ func TestFollowedFolderIsLargerThanItsMemberLends(t *testing.T) {
 	for n := range 6 {
 		write(n, byte(n))
 	}
+
 	adder.Follow(t, follow.SourceRequest{Source: dir, Name: "films"})
 	write(6, 99)
 	versions := syncSource(t, adder, "films").Versions
@@ -37,6 +38,7 @@ func TestFollowedFolderIsLargerThanItsMemberLends(t *testing.T) {
 	if s, err := linked.Status(t.Context(), versions[0].CID, false); err != nil || s.Archive == nil || len(s.Pins[0].Include) > 0 {
 		t.Fatalf("status: %+v, %v", s, err)
 	}
+
 	r.End(adder)
 	for _, p := range []*daemontest.Peer{linked, reader} {
 		for n, seed := range map[int]byte{0: 0, 6: 99} {

@@ -31,6 +31,7 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	if err != nil {
 		return err
 	}
+
 	found, err := read(ctx, versions)
 	if err != nil {
 		return err
@@ -41,16 +42,19 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	if versions, err = s.pins(ctx); err != nil { // reading can take long, and can adopt a version
 		return err
 	}
+
 	template, err := s.versionTemplate(versions)
 	if err != nil {
 		return err
 	}
+
 	p, changed := planVersion(versions, found, template, s.members.Now())
 	if changed {
 		if err := s.commit(ctx, versions, []pinset.Pin{p}); err != nil {
 			return err
 		}
 	}
+
 	s.current = found.root
 	if s.def.Peer != "" {
 		s.noteSaved(ctx, p)
@@ -83,10 +87,12 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin, now 
 	if r := found.record; r != nil && isOutdated(*r, versions) {
 		return p, false
 	}
+
 	i := slices.IndexFunc(versions, func(v pinset.Pin) bool { return v.Key() == p.Key() })
 	if i >= 0 {
 		p = versions[i]
 	}
+
 	p = withMeta(p, endsKey, "")
 	p.ExpireAt = time.Time{}
 	if i < 0 {
@@ -159,6 +165,7 @@ func (s source) settle(ctx context.Context) error {
 	if err != nil || len(versions) < 2 {
 		return err
 	}
+
 	spread := map[int]copies{}
 	var statusErr error
 	copiesOf := func(i int) copies {
@@ -167,6 +174,7 @@ func (s source) settle(ctx context.Context) error {
 		}
 		return spread[i]
 	}
+
 	next, compareErr := s.compareVersions(ctx, versions, copiesOf)
 	next, waits := planExpiry(next, expiryRules{
 		retention: s.def.retention(), hold: s.def.hold(), now: s.members.CorrectedNow(), copies: copiesOf,
@@ -175,12 +183,14 @@ func (s source) settle(ctx context.Context) error {
 	if statusErr != nil {
 		return statusErr
 	}
+
 	var changed []pinset.Pin
 	for i, v := range next {
 		if !isSame(v, versions[i]) {
 			changed = append(changed, v)
 		}
 	}
+
 	if err := s.commit(ctx, versions, changed); err != nil {
 		return err
 	}

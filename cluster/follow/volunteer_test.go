@@ -98,6 +98,7 @@ func awaitShare(t *testing.T, p *daemontest.Peer, total int) (share follow.Share
 		if err != nil || len(all) != 1 || all[0].Share == nil {
 			return fmt.Errorf("sources: %+v, %v", all, err)
 		}
+
 		share, held = *all[0].Share, map[cid.Cid]bool{}
 		for pin, err := range p.Node.Pins(t.Context()) {
 			if err != nil {
@@ -105,6 +106,7 @@ func awaitShare(t *testing.T, p *daemontest.Peer, total int) (share follow.Share
 			}
 			held[pin.CID] = true
 		}
+
 		if total > 0 && share.Total != total || len(held) != share.Items+1 { // one pin is the list itself
 			return fmt.Errorf("%+v, and %d pins on the node; %+v", share, len(held), p.Warnings(t))
 		}
@@ -147,6 +149,7 @@ func TestTenVolunteersHaveMostOfAnArchive(t *testing.T) {
 			maps.Copy(together, held)
 			a.End(v)
 		}
+
 		t.Logf("together they have %d items", len(together)-1)
 		if len(together)-1 < 850 {
 			t.Error("that is less than 85 %")
@@ -162,6 +165,7 @@ func TestVolunteerFollowsChanges(t *testing.T) {
 		if share, _ := awaitShare(t, v, 20); share.Items != 20 {
 			t.Fatalf("share: %+v", share)
 		}
+
 		a.pinItems(20, 100)
 		a.publish()
 		time.Sleep(15 * time.Minute)
@@ -169,6 +173,7 @@ func TestVolunteerFollowsChanges(t *testing.T) {
 		for i := range 20 {
 			delete(held, daemontest.SimulatedCID(i))
 		}
+
 		if share.Items != 20 || len(held) < 5 {
 			t.Errorf("the full volunteer has taken %d new items: %+v", len(held)-1, share)
 		}
@@ -188,6 +193,7 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 				}
 				root = added.CID
 			}
+
 			if _, err := clienttest.Pin(t.Context(), a.Peers[0], pinset.Pin{CID: root, Split: true, Raid: raid}, ""); err != nil {
 				t.Fatal(err)
 			}
@@ -198,11 +204,13 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 				}
 				return err
 			})
+
 			source.Stop()
 			name := a.publish()
 			if share, _ := awaitShare(t, a.volunteer(name, "1500KB"), 0); share.Items == share.Total || share.Bytes < 500_000 {
 				t.Errorf("raid %s: the small volunteer has %+v", raid, share)
 			}
+
 			large := a.volunteer(name, "8MB")
 			if share, _ := awaitShare(t, large, 0); share.Bytes > 3_200_000 {
 				t.Errorf("raid %s: the large volunteer has parity: %+v", raid, share)

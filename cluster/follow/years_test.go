@@ -124,6 +124,7 @@ func TestFolderLivesForThreeYears(t *testing.T) {
 		if pass%50 == 0 { // the computer is off
 			gap = 30 * day
 		}
+
 		now = now.Add(min(gap, 5*time.Minute))
 		before := len(m.removeExpired("Photos"))
 		now = now.Add(gap).Truncate(time.Second)
@@ -131,20 +132,24 @@ func TestFolderLivesForThreeYears(t *testing.T) {
 		if len(left) != before {
 			t.Fatalf("%v: %d versions went without a pass", now, before-len(left))
 		}
+
 		for _, s := range promised(all) {
 			if !slices.ContainsFunc(left, func(p pinset.Pin) bool { return p.CID == s.root }) {
 				t.Fatalf("%v: the version of %v is gone", now, s.at)
 			}
 		}
+
 		changeAtRandom(dice, dir, now)
 		if pass%70 == 0 { // a mistake
 			clustertest.Must(t, 0, os.RemoveAll(filepath.Join(dir, "d0")))
 		}
+
 		root, entries := m.sync("Photos").Versions[0].CID, entriesOnDisk(t, dir)
 		if last := all[len(all)-1]; root != last.root || !maps.Equal(entries, last.entries) {
 			all = append(all, snapshot{now, root, entries})
 		}
 	}
+
 	for _, err := range m.peer.Node.GC(m.ctx) {
 		clustertest.Must(t, 0, err)
 	}
@@ -155,6 +160,7 @@ func TestFolderLivesForThreeYears(t *testing.T) {
 			t.Errorf("the version of %v is\n%v, want\n%v", s.at, got, s.entries)
 		}
 	}
+
 	staying := slices.DeleteFunc(m.removeExpired("Photos"), func(p pinset.Pin) bool { return isHeld(p) || !endOf(p).IsZero() })
 	if len(staying) > len(promised(all)) {
 		t.Errorf("%d of %d versions stay", len(staying), len(all))

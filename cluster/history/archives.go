@@ -58,6 +58,7 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 		r.Unknown = true
 		return
 	}
+
 	latest := h.members.Now().Add(h.trashTime()).Unix() // for a part that is still pinned, and may be removed now
 	until, inTrash := map[cid.Cid]int64{}, map[peer.ID]bool{}
 	loose := map[cid.Cid]bool{} // parts of which a member has remains
@@ -76,10 +77,12 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 			}
 		}
 	}
+
 	end := completeUntil(listed, r.Pin.Raid, until)
 	if r.InParts, r.Partial = true, end == 0; !r.Partial {
 		r.DataUntil = time.Unix(min(end, r.RestorableUntil.Unix()), 0).UTC()
 	}
+
 	for k := range loose {
 		until[k] = max(until[k], 1)
 	}
@@ -87,6 +90,7 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 	if r.Partial && completeUntil(listed, r.Pin.Raid, until) > 0 {
 		r.Remains = 1
 	}
+
 	for _, id := range h.members.IDs() {
 		if trashed, has := inTrash[id]; trashed || has && !r.Partial { // parts that another pin shares are no remains of this one
 			r.Holders = append(r.Holders, id)
@@ -106,6 +110,7 @@ func completeUntil(listed []parts.Listing, raid pinset.Raid, until map[cid.Cid]i
 			stripes[l.Place] = append(stripes[l.Place], until[l.CID])
 		}
 	}
+
 	for _, shards := range stripes {
 		slices.Sort(shards)
 		ends = append(ends, shards[min(raid.Parity(), len(shards)-1)])
@@ -120,10 +125,12 @@ func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emp
 	if err != nil || len(selected) == 0 {
 		return nil, err
 	}
+
 	kept, err := h.partsOfOtherVersions(ctx, selected)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, r := range selected {
 		listed, _ := h.cfg.Parts.Listed(ctx, r.Pin) // without the list, the parts stay in the trash until all of it is emptied
 		if r.Change == "" {
@@ -158,6 +165,7 @@ func (h *History) partsOfOtherVersions(ctx context.Context, selected []Removed) 
 	if err != nil {
 		return nil, err
 	}
+
 	found := map[cid.Cid]bool{}
 	for _, other := range all {
 		isSame := func(r Removed) bool { return r.Pin.CID == other.Pin.CID }

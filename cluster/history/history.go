@@ -122,6 +122,7 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 		tasks: wait.NewTasks(), unlinked: map[unlinked]time.Time{},
 		wake: make(chan struct{}, 1), merges: &mergeLog{recentRemovals: map[string]recentRemoval{}},
 	}
+
 	var err error
 	if h.progress, err = h.storedProgress().Load(ctx); err != nil { // if the stored position is damaged, read the whole log again
 		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
@@ -141,6 +142,7 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 	if err = h.policy.load(ctx, store); err != nil {
 		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
 	}
+
 	ask.Handle(ms.Mux(), trashRequest, h.answerTrash)
 	ask.Handle(ms.Mux(), emptyRequest, h.answerEmpty)
 	ask.Handle(ms.Mux(), unlinkRequest, h.answerUnlink)
@@ -178,6 +180,7 @@ func (h *History) recordHistory(ctx context.Context) error {
 	// because the loop below also reads the log and reports errors.
 	h.state.BeforeCompaction(func(ctx context.Context) { _ = h.readLog(ctx) })
 	defer h.state.BeforeCompaction(func(context.Context) {})
+
 	tick := time.NewTicker(mergeIdle)
 	defer tick.Stop()
 	var pruned, saved time.Time
@@ -191,6 +194,7 @@ func (h *History) recordHistory(ctx context.Context) error {
 		case <-tick.C:
 		case <-h.late.nextLook():
 		}
+
 		err := h.merges.finish(ctx, h.members.Now().Add(-mergeIdle))
 		if err == nil {
 			err = h.readLog(ctx)
@@ -228,6 +232,7 @@ func (h *History) readLog(ctx context.Context) error {
 		if e.Next.Epoch != h.progress.Position.Epoch {
 			clear(h.merges.recentRemovals) // the log was compacted, so the positions are invalid
 		}
+
 		h.progress.Joined = h.progress.Joined || e.Author == h.self
 		if e.Author == h.self && len(e.Set) > 0 {
 			h.progress.OwnPin = max(h.progress.OwnPin, e.Seq)
@@ -237,6 +242,7 @@ func (h *History) readLog(ctx context.Context) error {
 				return err
 			}
 		}
+
 		h.progress.Position = e.Next
 		unsaved++
 		if unsaved >= saveInterval {
@@ -246,6 +252,7 @@ func (h *History) readLog(ctx context.Context) error {
 			unsaved = 0
 		}
 	}
+
 	if unsaved == 0 {
 		return nil
 	}
@@ -257,14 +264,17 @@ func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
 	if err := h.late.note(ctx, e, now); err != nil {
 		return err
 	}
+
 	h.mass.noteSet(e, now)
 	if err := h.recordRemovals(ctx, e, now); err != nil {
 		return err
 	}
+
 	kept, err := h.findRepinned(ctx, e)
 	if err != nil {
 		return err
 	}
+
 	h.cfg.Events.NoteChange(ctx, e, h.removed.contains)
 	if e.Author != h.self {
 		h.merges.add(e, kept, now, h.diverged(e.Author))
@@ -278,14 +288,17 @@ func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now tim
 	if err != nil {
 		return err
 	}
+
 	removals, err := h.removalsOf(ctx, e)
 	if err != nil {
 		return err
 	}
+
 	records := []removalRecord{{Author: []byte(e.Author), Pins: cut, Kind: OneCopy}, {Author: []byte(e.Author), Pins: expiring, Kind: EarlierExpiry}}
 	for _, by := range slices.Sorted(maps.Keys(removals)) {
 		records = append(records, removalRecord{Author: []byte(by), Pins: removals[by]})
 	}
+
 	for i, r := range records {
 		r.Seq, r.At = e.Seq, now.Unix()
 		if err := h.removed.add(ctx, fmt.Sprintf("%08x-%016x-%x", e.Next.Epoch, e.Block, i), r); err != nil {
@@ -324,11 +337,13 @@ func (h *History) checkUnsharedChanges() []health.Finding {
 			shared = max(shared, h.reports.KnownUpTo(h.reports.Latest(id), h.self))
 		}
 	}
+
 	h.reading.Lock()
 	defer h.reading.Unlock()
 	if h.progress.OwnPin <= shared {
 		return nil
 	}
+
 	return []health.Finding{{
 		Code: "unshared-pins", Severity: health.Warning,
 		Title:  "the pins that you added last may exist only here",

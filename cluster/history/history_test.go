@@ -96,16 +96,19 @@ func TestRemovedPinsAreKeptForAWhile(t *testing.T) {
 	if diff := cmp.Diff(want, w.list()); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
+
 	w.open() // and they are there after a restart, each once
 	w.take()
 	if diff := cmp.Diff(want, w.list()); diff != "" {
 		t.Errorf("after a restart (-want +got)\n%s", diff)
 	}
+
 	w.ForgetProgress() // a crash before the mark was written: it reads all again
 	w.take()
 	if n := len(w.list()); n != 4 {
 		t.Errorf("%d removals after all was read again, want 4: the one before we came counts then, none twice", n)
 	}
+
 	w.at = w.at.Add(21 * time.Minute)
 	w.take()
 	for _, r := range w.list() {
@@ -174,6 +177,7 @@ func TestMergesAreRecorded(t *testing.T) {
 	if diff := cmp.Diff(want, clustertest.Value(w.Merges(t.Context())), clustertest.Same); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
+
 	w.open()
 	if diff := cmp.Diff(want, clustertest.Value(w.Merges(t.Context())), clustertest.Same); diff != "" {
 		t.Errorf("after a restart (-want +got)\n%s", diff)
@@ -194,6 +198,7 @@ func TestNewEpochRepeatsNothing(t *testing.T) {
 	if got := clustertest.Value(w.Merges(t.Context())); len(got) != 0 {
 		t.Errorf("told as a merge: %+v", got)
 	}
+
 	want := []string{"pin 4 by ann at 0", "pin 3 by ann at 0"}
 	if diff := cmp.Diff(want, w.list()); diff != "" {
 		t.Errorf("removed (-want +got)\n%s", diff)
@@ -209,10 +214,12 @@ func TestMergesAreBounded(t *testing.T) {
 		w.take()
 		w.at = w.at.Add(2 * history.MergeIdle)
 	}
+
 	var rivals []pinset.Conflict
 	for i := range history.MaxContested + 7 {
 		rivals = append(rivals, pinset.Conflict{Key: keyN(i), Author: bob, Seq: 1, Others: []peer.ID{w.ID()}})
 	}
+
 	w.log.Add(pinset.LogEntry{Author: bob, Concurrent: true, Conflicts: rivals})
 	w.take()
 	w.at = w.at.Add(2 * history.MergeIdle)
@@ -259,6 +266,7 @@ func TestPinRemovedJustBeforeACompactionCanBeRestored(t *testing.T) {
 		if state.Epoch() != 1 {
 			t.Fatal("no compaction")
 		}
+
 		for r, err := range c.Removed(t.Context(), history.RemovedFilter{}) {
 			if err == nil && r.Pin.CID == p.CID {
 				return

@@ -109,6 +109,7 @@ func (l *lateChanges) note(ctx context.Context, e pinset.LogEntry, now time.Time
 	if len(l.values) == 0 {
 		return nil
 	}
+
 	settled := removedOnPurpose(e, now)
 	if !e.Concurrent { // otherwise the late value can still win
 		settled = append(settled, e.Written...)
@@ -138,6 +139,7 @@ func (l *lateChanges) add(ctx context.Context, e pinset.LogEntry, now time.Time)
 	if now.Sub(time.Unix(author.Last, 0)) > lateWarning {
 		author = lateAuthor{First: now.Unix()}
 	}
+
 	for _, b := range e.Before {
 		if hasExpired(b.Key, b.Value, now) {
 			continue
@@ -146,13 +148,16 @@ func (l *lateChanges) add(ctx context.Context, e pinset.LogEntry, now time.Time)
 		if !known {
 			v.Value = b.Value
 		}
+
 		v.Epoch, v.Block = e.Next.Epoch, e.Block
 		if err := l.put(ctx, lateValues+b.Key, v); err != nil {
 			return err
 		}
+
 		l.values[b.Key], matters = v, true
 		author.Records = author.Records || strings.HasPrefix(b.Key, pinset.RecordPrefix)
 	}
+
 	if !matters {
 		return nil
 	}
@@ -206,6 +211,7 @@ func (l *lateChanges) due(now time.Time) map[string]lateValue {
 	if now.Sub(l.lastEntry).Abs() < lateQuiet && now.Sub(l.since).Abs() < latePatience {
 		return nil
 	}
+
 	l.since = time.Time{}
 	return maps.Clone(l.values)
 }
@@ -222,6 +228,7 @@ func (h *History) undoLateChanges(ctx context.Context) error {
 	if err := h.dropUnwanted(ctx, values); err != nil {
 		return err
 	}
+
 	for group := range slices.Chunk(keys, undoBatch) {
 		if err := h.undo(ctx, group, values); err != nil {
 			return fmt.Errorf("undo the changes of a former writer: %w", err)
@@ -243,6 +250,7 @@ func (h *History) dropUnwanted(ctx context.Context, values map[string]lateValue)
 		if e.Revoked {
 			continue
 		}
+
 		for _, key := range removedOnPurpose(e, h.members.Now()) {
 			v, ok := values[key]
 			if !ok || v.Epoch != e.Next.Epoch {
@@ -276,6 +284,7 @@ func (h *History) undo(ctx context.Context, keys []string, values map[string]lat
 			return err
 		}
 	}
+
 	if len(ops) == 0 {
 		return nil
 	}
@@ -303,6 +312,7 @@ func (h *History) lateFinding(id peer.ID, a lateAuthor) health.Finding {
 	if r, ok := h.state.Authority().LastRecord(id); ok {
 		name = r.Name
 	}
+
 	f := health.Finding{
 		Code: LateChangeCode, Severity: health.Warning, Since: since,
 		Title:  "changes by " + name + " have arrived, although it is no longer a writer",

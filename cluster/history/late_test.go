@@ -80,6 +80,7 @@ func TestLateChangesAreUndone(t *testing.T) {
 			for _, e := range identitytest.RoleChange(t, r.founder.Authority(), c.ID(2), identity.RoleKeeper) {
 				c.Commit(r.founder, pinset.Op{Key: e.Key, Value: e.Value})
 			}
+
 			peer := clustertest.OnState(c, r.founder)
 			peer.Clock = func() time.Time { return now }
 			tc.do(r)
@@ -88,14 +89,17 @@ func TestLateChangesAreUndone(t *testing.T) {
 			if !slices.ContainsFunc(peer.History.Health(), func(f health.Finding) bool { return f.Code == history.LateChangeCode }) {
 				t.Error("no warning")
 			}
+
 			for range 2 {
 				clustertest.Must(t, 0, peer.UndoLateChanges(ctx))
 				now = now.Add(5 * time.Second)
 			}
+
 			values := clustertest.Value(r.founder.Records(ctx, pinset.RecordPrefix))
 			for p := range r.founder.Pins(ctx, "") {
 				values[p.Key()] = crdtstatetest.PinOp(p).Value
 			}
+
 			if got := values[tc.key]; !slices.Equal(got, tc.want) {
 				t.Errorf("value %q, want %q", got, tc.want)
 			}
@@ -112,6 +116,7 @@ func TestRunningPeerRestoresWithinSeconds(t *testing.T) {
 		for _, e := range identitytest.RoleChange(t, s[0].Authority(), c.ID(1), identity.RoleKeeper) {
 			c.Commit(s[0], pinset.Op{Key: e.Key, Value: e.Value})
 		}
+
 		peer := clustertest.OnState(c, s[0])
 		go peer.History.Run(t.Context())
 		c.Commit(s[1], crdtstatetest.UnpinOp(p))

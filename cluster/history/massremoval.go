@@ -83,6 +83,7 @@ func (m *massRemovals) noteSet(e pinset.LogEntry, now time.Time) {
 	if len(m.recent) > maxRecent {
 		clear(m.recent)
 	}
+
 	author := maphash.String(m.seed, string(e.Author))
 	for _, key := range e.Set {
 		hash := maphash.String(m.seed, key)
@@ -90,6 +91,7 @@ func (m *massRemovals) noteSet(e pinset.LogEntry, now time.Time) {
 		c.changed = true
 		m.recent[hash] = c
 	}
+
 	for _, key := range e.Added {
 		hash := maphash.String(m.seed, key)
 		if m.drop(key) || m.recent[hash].trashed {
@@ -107,6 +109,7 @@ func (m *massRemovals) noteRemoved(rec removalRecord, pins uint64) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	by, now := peer.ID(rec.Author), time.Unix(rec.At, 0)
 	author := maphash.String(m.seed, string(by))
 	for _, r := range rec.Pins {
@@ -117,6 +120,7 @@ func (m *massRemovals) noteRemoved(rec removalRecord, pins uint64) {
 			run.Keys[r.Key], run.Last, m.dirty = rec.Kind, now.Unix(), true
 		}
 	}
+
 	for _, run := range m.runs {
 		if run.By == by && run.Last == now.Unix() {
 			run.Left = pins
@@ -194,6 +198,7 @@ func (m *massRemovals) accept(cids []cid.Cid) {
 	for _, k := range cids {
 		accepted[pinset.V1(k)] = true
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, run := range m.runs {
@@ -249,6 +254,7 @@ func (m *massRemovals) save(ctx context.Context, now time.Time, percent uint64, 
 	if !m.dirty && len(m.runs) == before {
 		return nil
 	}
+
 	err := m.stored.Save(ctx, m.runs)
 	m.dirty = err != nil
 	return err
@@ -261,6 +267,7 @@ func (h *History) MassRemovals(context.Context) ([]MassRemoval, error) {
 	if m, ok := h.loweredPolicy(); ok {
 		out = append(out, m)
 	}
+
 	h.mass.mu.Lock()
 	defer h.mass.mu.Unlock()
 	for _, r := range h.mass.runs {
@@ -286,6 +293,7 @@ func (h *History) checkMassRemovals() (out []health.Finding) {
 			out = append(out, policyFinding(m, detail))
 			continue
 		}
+
 		out = append(out, health.Finding{
 			Code: MassRemovalCode, Severity: health.Warning, Since: m.Since,
 			Title:  fmt.Sprintf("%s has %s %d of %d pins", m.Name, m.Done, m.Pins, m.Of),

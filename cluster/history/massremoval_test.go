@@ -18,12 +18,14 @@ func TestRemovingRestoredPinsIsAMassRemoval(t *testing.T) {
 		remove.Pins = append(remove.Pins, pinset.RemovedKey{Key: op.Key, Value: op.Value})
 		restore.Added, restore.Set = append(restore.Added, op.Key), append(restore.Set, op.Key)
 	}
+
 	for _, restart := range []bool{false, true} {
 		store, now := ds.NewMapDatastore(), time.Now()
 		m, err := openMassRemovals(t.Context(), store)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		m.noteRemoved(remove, 0)
 		if err = m.save(t.Context(), now, 0, 0); err == nil && restart {
 			m, err = openMassRemovals(t.Context(), store)
@@ -31,6 +33,7 @@ func TestRemovingRestoredPinsIsAMassRemoval(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		m.noteSet(restore, now)
 		m.noteRemoved(remove, 0)
 		if len(m.runs) != 1 || !m.runs[0].isMass(50) {

@@ -44,10 +44,12 @@ func (m *mergeLog) add(e pinset.LogEntry, keptPins []ContestedPin, now time.Time
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	now = now.UTC().Truncate(time.Millisecond)
 	if m.current == nil {
 		m.current, m.diverged = &Merge{Began: now}, false
 	}
+
 	c := m.current
 	c.Ended, m.diverged = now, m.diverged || diverged
 	i := slices.IndexFunc(c.From, func(f MergeSource) bool { return f.Author == e.Author })
@@ -55,12 +57,14 @@ func (m *mergeLog) add(e pinset.LogEntry, keptPins []ContestedPin, now time.Time
 		i = len(c.From)
 		c.From = append(c.From, MergeSource{Author: e.Author})
 	}
+
 	c.From[i].Deltas++
 	c.From[i].Pinned += uint64(len(e.Set))
 	c.From[i].Removed += uint64(len(e.Removed))
 	for _, r := range e.Conflicts {
 		addContestedPin(c, newContestedPin(r.Key, false, r.Author, r.Others))
 	}
+
 	for _, r := range e.Restored {
 		addContestedPin(c, newContestedPin(r.Key, true, r.Author, []peer.ID{e.Author}))
 	}
@@ -87,6 +91,7 @@ func (h *History) findRepinned(ctx context.Context, e pinset.LogEntry) ([]Contes
 			out = append(out, newContestedPin(k, true, e.Author, []peer.ID{removed.by}))
 		}
 	}
+
 	if len(m.recentRemovals) > maxRecentRemovals {
 		clear(m.recentRemovals)
 	}

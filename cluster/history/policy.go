@@ -69,6 +69,7 @@ func (h *History) notePolicy(ctx context.Context, accept bool) error {
 	if err := storedPolicy(h.cfg.Store).Save(ctx, next); err != nil {
 		return fmt.Errorf("write the record of removed and changed pins: %w", err)
 	}
+
 	h.policy.state = next
 	return nil
 }

@@ -57,6 +57,7 @@ func openRemovedPins(ctx context.Context, store ds.Datastore) (*removedPins, err
 		return nil, err
 	}
 	defer rows.Close()
+
 	for row := range rows.Next() {
 		if row.Error != nil {
 			return nil, row.Error
@@ -67,6 +68,7 @@ func openRemovedPins(ctx context.Context, store ds.Datastore) (*removedPins, err
 			p.count += len(r.Pins)
 		}
 	}
+
 	slices.SortFunc(p.index, func(a, b removal) int { return strings.Compare(a.key, b.key) })
 	return p, nil
 }
@@ -84,11 +86,13 @@ func (p *removedPins) add(ctx context.Context, name string, rec removalRecord) e
 	if err != nil {
 		return fmt.Errorf("store removed pins: %w", err)
 	}
+
 	p.mu.Lock()
 	if i, exists := slices.BinarySearchFunc(p.index, key, func(r removal, k string) int { return strings.Compare(r.key, k) }); !exists {
 		p.index = slices.Insert(p.index, i, removal{key, rec.At, len(rec.Pins)})
 		p.count += len(rec.Pins)
 	}
+
 	// Deleting records is slow, so do it only when a limit is exceeded by 1/64.
 	tooMany := p.count > maxRemovedPins+maxRemovedPins/64 || len(p.index) > maxRemovals+maxRemovals/64
 	p.mu.Unlock()
@@ -106,6 +110,7 @@ func (p *removedPins) prune(ctx context.Context, before time.Time) error {
 		left -= p.index[n].pins
 		n++
 	}
+
 	expired := slices.Clone(p.index[:n])
 	p.mu.Unlock()
 	for _, r := range expired {
@@ -113,6 +118,7 @@ func (p *removedPins) prune(ctx context.Context, before time.Time) error {
 			return fmt.Errorf("delete removed pins: %w", err)
 		}
 	}
+
 	if n == 0 {
 		return nil
 	}
@@ -173,6 +179,7 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 				yield(Removed{}, pinset.Wrap(pinset.KindUnavailable, err, "list removed pins"))
 				return
 			}
+
 			for _, g := range rec.Pins {
 				if seen[g.Key] {
 					continue
@@ -198,6 +205,7 @@ func (h *History) isStillRemoved(ctx context.Context, r *Removed, setBy peer.ID)
 	if err != nil {
 		return false
 	}
+
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Owner == r.Pin.Owner })
 	switch {
 	case r.Change == "":
@@ -210,6 +218,7 @@ func (h *History) isStillRemoved(ctx context.Context, r *Removed, setBy peer.ID)
 		r.Change, r.DataUntil = OneCopy, r.At.Add(h.trashTime())
 		return isCut(h.reports.View(), r.Pin, pins[i])
 	}
+
 	r.Final = len(pins) == 0 && setBy == r.By && r.Pin.IsYoung(r.At)
 	return i < 0
 }
@@ -233,6 +242,7 @@ func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restor
 			}
 			removed = append(removed, r)
 		}
+
 		for group := range slices.Chunk(removed, ask.BatchStatuses) {
 			restored, err := h.restoreGroup(ctx, group)
 			if err != nil {
@@ -261,10 +271,12 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 			gone = append(gone, r.Pin)
 		}
 	}
+
 	restored, err := h.pins.Repin(ctx, gone)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, p := range restored {
 		out = append(out, byKey[p.Key()].restored(p))
 	}

@@ -88,6 +88,7 @@ func (h *History) WithData(ctx context.Context, list iter.Seq2[Removed, error]) 
 			defer func() { batch = nil }()
 			return !slices.ContainsFunc(batch, func(r Removed) bool { return !yield(r, nil) })
 		}
+
 		for r, err := range list {
 			if err != nil {
 				yield(r, err)
@@ -116,6 +117,7 @@ func (h *History) findData(ctx context.Context, batch []Removed) {
 	for _, r := range batch {
 		items.CIDs = append(items.CIDs, r.Pin.CID)
 	}
+
 	answers := members.AskConnected(ctx, h.members, trashRequest, items)
 	answers[h.self], _ = h.answerTrash(ctx, h.self, items) // after an error, this peer counts as not asked
 	for _, id := range h.members.IDs() {
@@ -150,10 +152,12 @@ func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool
 			return out, err
 		}
 	}
+
 	ofParts, err := h.discardParts(ctx, f)
 	if err != nil {
 		return out, err
 	}
+
 	requests = append(ofParts, requests...)
 	ctx, cancel := context.WithTimeout(ctx, members.StreamTimeout)
 	defer cancel()
@@ -163,6 +167,7 @@ func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool
 	for i, id := range ids {
 		asking.Go(func() { out.Members[i] = h.emptyAt(ctx, id, requests, byOwner) })
 	}
+
 	asking.Wait()
 	return out, nil
 }
@@ -175,6 +180,7 @@ func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emp
 		}
 		cids = append(cids, r.Pin.CID)
 	}
+
 	if len(cids) == 0 {
 		return nil, pinset.NotFound("this peer knows no removed pin that matches").WithHint("list them with: pinfold trash")
 	}
@@ -199,10 +205,12 @@ func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs,
 		default:
 			err = errors.New("it is offline")
 		}
+
 		if err != nil {
 			out.Error = pinset.Message(err)
 			break
 		}
+
 		addEmptied(&out.Freed, done.Freed, r.archive, freed)
 		addEmptied(&out.Waiting, done.Waiting, r.archive, waiting)
 	}
@@ -237,10 +245,12 @@ func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyArgs) (d
 	if err := h.readLog(ctx); err != nil {
 		return done, err
 	}
+
 	choice := pinset.AdminRequests
 	if r.byOwner {
 		choice = pinset.OwnerDeletes
 	}
+
 	done, err = h.cfg.Trash.EmptyTrash(ctx, r.CIDs, choice)
 	h.log.Info("an admin has asked to empty the trash", "peer", from, "deleted", pinset.FormatSize(done.Freed.Bytes), "kept", pinset.FormatSize(done.Waiting.Bytes))
 	if err == nil && done.Waiting.Copies == 0 { // otherwise the owner must see the warning before deciding
@@ -333,12 +343,14 @@ func (h *History) noteRemovals(ctx context.Context, e pinset.LogEntry, removals 
 	if len(e.Removed)+len(e.RemovedParts) == 0 || h.members.ClockBehind() > time.Hour {
 		return nil // with such a clock, an old pin can seem to be of today
 	}
+
 	for _, key := range e.RemovedParts {
 		k, _, _ := pinset.ParseKey(key)
 		if err := h.cfg.Trash.Removed(ctx, k, e.Author); err != nil {
 			return err
 		}
 	}
+
 	for _, r := range removals[e.Author] { // not those that another member has made expire
 		k, owner, _ := pinset.ParseKey(r.Key) // cannot fail, because keys in the log are valid
 		var err error

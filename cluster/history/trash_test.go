@@ -29,6 +29,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		remove := func(by *daemontest.Peer) {
 			for i := range pins {
 				if _, err := by.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(i), Force: true}); err != nil {
@@ -38,6 +39,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 			r.AwaitPins(0)
 			time.Sleep(2 * time.Minute)
 		}
+
 		remove(writer)
 		r.End(admin)
 		r.Run(admin)
@@ -47,10 +49,12 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 				t.Errorf("peer %d warns: %+v", i, f)
 			}
 		}
+
 		notified := false
 		for e := range client.Stream(t.Context(), r.Peers[2], events.List, events.Query{Severity: health.Warning}) {
 			notified = notified || e.Problem == history.MassRemovalCode
 		}
+
 		if n := r.NodePins(); n != 3*pins || !notified {
 			t.Fatalf("%d copies are left, want %d; notified: %v", n, 3*pins, notified)
 		}
@@ -59,10 +63,12 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 				t.Fatalf("%+v, %v", g, err)
 			}
 		}
+
 		mass, err := client.Get(t.Context(), admin, history.ListMassRemovals)
 		if err != nil || len(mass) != 1 {
 			t.Fatalf("%+v, %v", mass, err)
 		}
+
 		for range client.Stream(t.Context(), admin, history.Restore, history.RestoreQuery{Query: history.Query{By: mass[0].By, Since: mass[0].Since}}) {
 		}
 		r.AwaitPins(pins)
@@ -75,6 +81,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		if _, err := client.Call(t.Context(), writer, history.EmptyTrash, history.EmptyQuery{All: true}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer empties the trash: %v", err)
 		}
+
 		for _, step := range []struct {
 			q    history.EmptyQuery
 			left int
@@ -83,6 +90,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 			if _, err := client.Call(t.Context(), admin, history.EmptyTrash, step.q); err != nil || r.NodePins() != others+step.left {
 				t.Errorf("%+v: %v, and %d copies are left, want %d", step.q, err, r.NodePins(), others+step.left)
 			}
+
 			for _, p := range r.Peers[1:] {
 				if daemontest.Finding(t, p, pinset.TrashRequestCode) == nil || daemontest.Finding(t, p, history.MassRemovalCode) == nil {
 					t.Error("a member does not see the request, or no longer sees the removal")
@@ -91,10 +99,12 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			if n := r.NodePins(); n != 3*step.left {
 				t.Errorf("%+v: %d copies are left after all have accepted, want %d", step.q, n, 3*step.left)
 			}
 		}
+
 		if f := daemontest.Finding(t, writer, history.MassRemovalCode); f != nil {
 			t.Errorf("after the trash was emptied: %+v", f)
 		}
@@ -111,15 +121,18 @@ func TestOwnNewPinsSkipTheTrash(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for i := range 6 {
 			if _, err := r.Peers[1].Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(i)}); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		r.AwaitPins(0)
 		if n, f := r.NodePins(), daemontest.Finding(t, r.Peers[0], history.MassRemovalCode); n != 0 || f != nil {
 			t.Errorf("%d copies are left; %+v", n, f)
 		}
+
 		for g, err := range client.Stream(t.Context(), r.Peers[1], history.ListRemoved, history.Query{}) {
 			if err != nil || !g.Final {
 				t.Errorf("the list does not say that the removal is final: %+v, %v", g, err)
@@ -165,6 +178,7 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 						}
 					}
 				}
+
 				pinAll(admin, func(*pinset.Pin) {}, "pinned:3")
 				pinAll(writer, tc.change, "seen:3")
 				r.End(writer) // so another member removes the expired pins
@@ -175,16 +189,19 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				f := daemontest.Finding(t, admin, history.MassRemovalCode)
 				if n := r.NodePins(); n != 3*pins || f == nil || !strings.Contains(f.Title, tc.title) || !strings.Contains(f.Advice, self.ID.String()) {
 					t.Fatalf("%d copies are left; %+v", n, f)
 				}
+
 				back := restoreBy(t, admin, self.ID)
 				for _, b := range back {
 					if p := b.Pin.Pin; !p.Replication.IsDefault() || !p.ExpireAt.IsZero() || b.Warning != "" {
 						t.Errorf("restored %+v", b)
 					}
 				}
+
 				time.Sleep(time.Minute)
 				if f := daemontest.Finding(t, admin, history.MassRemovalCode); len(back) != pins || f != nil || len(restoreBy(t, admin, self.ID)) > 0 {
 					t.Errorf("%d pins are back; %+v", len(back), f)
@@ -201,12 +218,14 @@ func TestPolicyOfOneCopyCanBeUndone(t *testing.T) {
 		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: daemontest.SimulatedCID(0)}, "pinned:2"); err != nil {
 			t.Fatal(err)
 		}
+
 		r.SetPolicy("replication", "1")
 		time.Sleep(3 * time.Minute)
 		f := daemontest.Finding(t, r.Peers[1], history.MassRemovalCode)
 		if n := r.NodePins(); n != 2 || f == nil || !strings.Contains(f.Advice, "policy set replication=2..3") {
 			t.Fatalf("%d copies are left; %+v", n, f)
 		}
+
 		r.SetPolicy("replication", "2..3")
 		time.Sleep(time.Minute)
 		if f := daemontest.Finding(t, r.Peers[1], history.MassRemovalCode); f != nil {

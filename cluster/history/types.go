@@ -92,6 +92,7 @@ func (f *RemovedFilter) Match(r *Removed) bool {
 	if len(f.CIDs)+len(f.Keys) == 0 || slices.Contains(f.Keys, r.Pin.Key()) {
 		return true
 	}
+
 	for _, c := range f.CIDs {
 		if pinset.V1(c).Equals(pinset.V1(r.Pin.CID)) {
 			return true

@@ -99,6 +99,7 @@ func (h *History) noteReplaced(ctx context.Context, e pinset.LogEntry) (cut, exp
 		if oldErr != nil || newErr != nil {
 			continue
 		}
+
 		w, err := h.readWeakened(ctx, r.Key)
 		if err != nil {
 			return nil, nil, err
@@ -108,6 +109,7 @@ func (h *History) noteReplaced(ctx context.Context, e pinset.LogEntry) (cut, exp
 		} else {
 			w, err = h.putWeakened(ctx, w, r, e.Author, expiresEarlier(old, p))
 		}
+
 		switch before := (pinset.RemovedKey{Key: r.Key, Value: w.Value}); {
 		case err != nil:
 			return nil, nil, fmt.Errorf("write the record of removed and changed pins: %w", err)
@@ -158,6 +160,7 @@ func (h *History) removalsOf(ctx context.Context, e pinset.LogEntry) (map[peer.I
 		if err != nil {
 			return nil, err
 		}
+
 		by := e.Author
 		if w.Value != nil {
 			if p, err := pinset.Check(r.Key, r.Value); err == nil && w.Shortener != nil && p.Expired(h.members.Now().Add(clockSlack)) {
@@ -188,6 +191,7 @@ func (h *History) pruneWeakened(ctx context.Context) error {
 			old = append(old, ds.RawKey(row.Key))
 		}
 	}
+
 	for _, key := range old {
 		if err := h.cfg.Store.Delete(ctx, key); err != nil {
 			return fmt.Errorf("write the record of removed and changed pins: %w", err)

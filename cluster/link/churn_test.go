@@ -39,11 +39,13 @@ func newChurn(t *testing.T, items int) *churn {
 		c.below[name] = r.NewCluster("below-"+name, 2+i, nil)
 		c.top.JoinAbove(c.below[name], nil)
 	}
+
 	c.top.SetPolicy("replication", "1")
 	dir := map[string]files.Node{}
 	for i := range items {
 		dir[fmt.Sprint(i)] = files.NewBytesFile(fmt.Appendf(nil, "item %d", i))
 	}
+
 	for a, err := range r.World.Node().Add(t.Context(), files.NewMapDirectory(dir), pinset.AddOptions{CIDVersion: 1}, "") {
 		if err != nil {
 			t.Fatal(err)
@@ -96,6 +98,7 @@ func (c *churn) check(k cid.Cid) (copies int) {
 	if err != nil {
 		c.Error(err)
 	}
+
 	for _, h := range s.Holdings {
 		if h.Status != pinset.StatusPinned {
 			continue
@@ -110,6 +113,7 @@ func (c *churn) check(k cid.Cid) (copies int) {
 				}
 			}
 		}
+
 		if held < 2 {
 			c.Errorf("%s says that %s is pinned, but the cluster below has %d copies", h.Name, k, held)
 		}
@@ -130,6 +134,7 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 		if *churnTime > time.Minute {
 			items = 5000
 		}
+
 		c, began := newChurn(t, items), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), *churnTime)
 		defer cancel()
@@ -145,6 +150,7 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 				}
 			}
 		}
+
 		kubotest.Eventually(t, time.Hour, "each item is in one of the clusters below, with all copies", func() error {
 			owners := map[cid.Cid]int{}
 			for _, r := range c.below {
@@ -156,6 +162,7 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 					owners[s.CID] += len(s.Pins)
 				}
 			}
+
 			for _, k := range c.items {
 				if owners[k] != 1 {
 					time.Sleep(20 * time.Second)
@@ -165,6 +172,7 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 			}
 			return nil
 		})
+
 		kubotest.Eventually(t, time.Hour, "the cluster on top knows all copies", func() error {
 			for _, k := range c.items {
 				if n := c.check(k); n != 1 {

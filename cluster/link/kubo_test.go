@@ -113,6 +113,7 @@ func (l *kuboLevels) largeFiles(t *testing.T) {
 			}
 			root = cid.MustParse(*a.CID)
 		}
+
 		l.awaitTypes(root, "recursive")
 		for _, kubo := range l.kubos {
 			if got := kubo.Run("--offline", "cat", root.String()); got != string(content) {
@@ -137,6 +138,7 @@ func (l *kuboLevels) details(t *testing.T) {
 			t.Errorf("cluster %s: %+v, %v", r.Name, p, err)
 		}
 	}
+
 	l.awaitTypes(film, "recursive")
 	l.awaitTypes(poster, "direct")
 }
@@ -148,6 +150,7 @@ func (l *kuboLevels) owners(t *testing.T) {
 	for _, p := range []*daemontest.Peer{l.base.Peers[0], l.above, other} {
 		l.pin(p, pinset.Pin{CID: shared})
 	}
+
 	for i, p := range []*daemontest.Peer{l.above, l.base.Peers[0], other} {
 		if _, err := p.Unpin(t.Context(), pinset.Removal{CID: shared}); err != nil {
 			t.Fatal(err)
@@ -162,6 +165,7 @@ func (l *kuboLevels) owners(t *testing.T) {
 		if i == 2 {
 			break
 		}
+
 		for _, kubo := range l.kubos {
 			kubo.Run("repo", "gc", "--quiet")
 			if got := kubo.Run("--offline", "cat", shared.String()); len(got) != 2_000_000 {
@@ -169,6 +173,7 @@ func (l *kuboLevels) owners(t *testing.T) {
 			}
 		}
 	}
+
 	// A link cannot delete data for good that other owners have removed and may want back.
 	l.awaitTypes(shared, "recursive")
 	kubotest.Eventually(t, time.Minute, "all members know of the removal", func() error {
@@ -203,18 +208,23 @@ func (l *kuboLevels) severalPins(t *testing.T) {
 	if got := ipfs("pin/add"); !strings.Contains(got, a.String()) || !strings.Contains(got, b.String()) {
 		t.Errorf("pin/add: %s", got)
 	}
+
 	l.awaitTypes(a, "recursive")
 	l.awaitTypes(b, "recursive")
+
 	// An admin below has already removed one of the pins.
 	if _, err := l.mid.Peers[0].Unpin(t.Context(), pinset.Removal{CID: a, Owner: "top-p1"}); err != nil {
 		t.Fatal(err)
 	}
+
 	ipfs("pin/rm")
+
 	// The admin's removal can be undone, until the trash is emptied.
 	l.awaitTypes(a, "recursive")
 	if _, err := client.Call(t.Context(), l.mid.Peers[0], history.EmptyTrash, history.EmptyQuery{All: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	l.awaitTypes(a, "")
 	l.awaitTypes(b, "")
 	kubotest.Eventually(t, time.Minute, "both are unpinned without an error", func() error {
@@ -264,6 +274,7 @@ func (l *kuboLevels) lostData(t *testing.T) {
 			return nil
 		})
 	}
+
 	proven(true)
 	for _, kubo := range l.kubos {
 		kubo.Run("pin", "rm", k.String())

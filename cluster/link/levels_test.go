@@ -46,6 +46,7 @@ func TestPinThroughThreeLevels(t *testing.T) {
 		if _, err := clienttest.Pin(t.Context(), above, p, ""); err != nil {
 			t.Fatal(err)
 		}
+
 		awaitStored(t, above, 1)
 		s, err := base.Peers[0].Status(t.Context(), p.CID, false)
 		if err != nil || s.Copies != 2 || len(s.Pins) != 1 || s.Pins[0].Owner != "middle-p1" || s.Pins[0].Name != p.Name || s.Pins[0].Metadata["album"] != "summer" {
@@ -156,6 +157,7 @@ func TestPeerLendsSpaceOfClusterBelow(t *testing.T) {
 				t.Errorf("%s: the peer lends %d bytes, want %d: %v", when, m.Lent, want, err)
 			}
 		}
+
 		lends("at first", 1e12)
 		setGive(t, base.Peers[0], "2TB")
 		time.Sleep(10 * time.Minute)
@@ -195,6 +197,7 @@ func TestOtherMemberStoresWhatClusterBelowRefuses(t *testing.T) {
 			}
 			return err
 		})
+
 		other := top.Join(nil)
 		top.Holders(1, above.ID(t))
 		top.Holders(2, other.ID(t))
@@ -219,6 +222,7 @@ func TestSlowPeerAboveRemovesNoPins(t *testing.T) {
 				pinVia(t, p, i)
 			}
 		}
+
 		for i := range pins {
 			awaitStored(t, top.Peers[0], i)
 		}
@@ -284,6 +288,7 @@ func TestLoopOfThreeClustersIsRefused(t *testing.T) {
 		if _, err := daemon.Join(t.Context(), p.Options(), one.Invite()); err != nil {
 			t.Fatal(err)
 		}
+
 		p.Node = nil
 		began := time.Now()
 		_, err := p.UseCluster(three.Link("one", 0))
@@ -306,6 +311,7 @@ func TestLinkInviteWorksOnlyForOnePeer(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if _, err := second.UseCluster(invite); err == nil || !strings.Contains(err.Error(), "another peer already uses this invite") {
 			t.Errorf("a peer outside of that cluster: %v", err)
 		}

@@ -21,6 +21,7 @@ func TestTreesOfOthersAreSafeToPrint(t *testing.T) {
 	if got, err := belowRequest.Frame(frame); err != nil || !slices.Equal(got, want) {
 		t.Errorf("from a member: %#v, %v", got, err)
 	}
+
 	lk := Linker{cfg: Config{Below: func(context.Context, []string) []pinset.TreeCluster { return hostile }}}
 	if got := lk.belowSelf(t.Context(), nil); !slices.Equal(got, want) {
 		t.Errorf("from another cluster: %#v", got)

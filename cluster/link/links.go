@@ -33,14 +33,17 @@ func (lk *Linker) InviteLink(ctx context.Context, l ClusterLink) (pinset.Invite,
 	if err := lk.checkLinkName(ctx, l.Name); err != nil {
 		return pinset.Invite{}, err
 	}
+
 	key, err := identity.NewKey()
 	if err != nil {
 		return pinset.Invite{}, err
 	}
+
 	peers, out := lk.members.ReachablePeers(lk.network.InviteAddrs(ctx))
 	if len(peers) == 0 {
 		return out, members.NoAddressError()
 	}
+
 	invite := identity.LinkInvite{Cluster: lk.state.Authority().Founding().ID(), Name: lk.state.Authority().Founding().Name(), Key: key, Peers: peers}
 	if out.Text = invite.String(); out.Text == "" {
 		return out, pinset.Errorf(pinset.KindInternal, "invite: the addresses of the members are too long; shorten network.announce in the configuration")
@@ -87,6 +90,7 @@ func (lk *Linker) RemoveLink(ctx context.Context, name string) error {
 			return err
 		}
 	}
+
 	if !found {
 		return pinset.NotFound("no link has the name %q", name).WithHint("pinfold link ls")
 	}

@@ -23,6 +23,7 @@ func TestLinkCannotTakeOverPinsOfAnExistingOwner(t *testing.T) {
 	if _, err := p.InviteLink(t.Context(), link); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("the name of an owner: %v", err)
 	}
+
 	link.Name = "south"
 	for range 2 { // after a link is removed, a new link can have the same name
 		if _, err := p.InviteLink(t.Context(), link); err != nil {

@@ -23,6 +23,7 @@ func (lk *Linker) Tree(ctx context.Context, passed []string) ([]pinset.TreeClust
 	if err != nil {
 		return nil, err
 	}
+
 	count := lk.members.Count()
 	out := []pinset.TreeCluster{{
 		Cluster: string(lk.state.Authority().Founding().ID()), Name: lk.state.Authority().Founding().Name(), Members: count.Members, Online: count.Online,
@@ -50,6 +51,7 @@ func (lk *Linker) clustersBelow(ctx context.Context, passed []string) [][]pinset
 			found[id] = below
 		}
 	}
+
 	add(lk.belowSelf(ctx, passed))
 	for _, below := range members.AskConnected(ctx, lk.members, belowRequest, belowArgs{passed}) {
 		add(below)

@@ -83,12 +83,14 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 	if err := ms.CheckAdmin(by); err != nil {
 		return err
 	}
+
 	switch {
 	case old == by:
 		return pinset.Invalid("cannot replace %s with itself", ms.NameOf(old))
 	case !a.EverMember(old):
 		return pinset.NotFound("%s was never a member", old).WithHint("pinfold peers")
 	}
+
 	original := old
 	if m, ok := a.Member(old); ok && m.Replaces != "" {
 		original = m.Replaces // if B replaced A, and C now replaces B, then C's record names A
@@ -143,12 +145,14 @@ func (ms *Members) raiseLevel(ctx context.Context, level uint64) error {
 	if a.Level() >= level {
 		return nil
 	}
+
 	for _, m := range a.Members() {
 		if m.State == identity.Active && m.Level < level {
 			return pinset.Errorf(pinset.KindConflict, "%s has an older version of pinfold, which does not support this setting", m.Name).
 				WithHint("update pinfold on that computer and start it, then try again")
 		}
 	}
+
 	value, err := identity.EncodeFormat(level)
 	if err == nil {
 		_, err = ms.state.Commit(ctx, pinset.Op{Key: identity.FormatKey, Value: value})

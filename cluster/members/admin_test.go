@@ -29,11 +29,13 @@ func TestComputerTakesThePlaceOfItsOldSelf(t *testing.T) {
 				rec.Name = "attic"
 			}
 		})
+
 		p, old, by := r.Peers[0], r.IDs.ID(2), r.IDs.ID(3)
 		time.Sleep(time.Minute)
 		if clustertest.HasProblem(p, "same-name") {
 			t.Error("health finds a problem while both are online")
 		}
+
 		r.Split(2)
 		time.Sleep(2 * time.Minute)
 		oldEnd, byEnd := old.String()[len(old.String())-6:], by.String()[len(by.String())-6:]
@@ -42,6 +44,7 @@ func TestComputerTakesThePlaceOfItsOldSelf(t *testing.T) {
 		if len(found) != 1 || !strings.HasSuffix(found[0].Advice, want) {
 			t.Fatalf("health says %+v, want the advice %q", found, want)
 		}
+
 		clustertest.Must(t, 0, p.Replace(t.Context(), old, by)) // works although the old member is offline
 		clustertest.Must(t, 0, p.Remove(t.Context(), old))
 		if m, _ := r.Shared.Current.Member(by); m.Replaces != old || clustertest.HasProblem(p, "same-name") {
@@ -66,6 +69,7 @@ func TestChangeRecordWritesOnlyChanges(t *testing.T) {
 	if err := p.ChangeRecord(context.Background(), func(rec *identity.Record) error { rec.Name = ""; return nil }); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("an invalid record: %v", err)
 	}
+
 	r.Shared.Fail = errors.New("disk full")
 	if err := p.ChangeRecord(context.Background(), func(rec *identity.Record) error { rec.Lent = 8; return nil }); err == nil {
 		t.Error("no error though nothing could be written")
@@ -82,6 +86,7 @@ func TestConcurrentRecordChangesAreKept(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if m, _ := r.Shared.Current.Member(r.IDs.ID(0)); m.InPerDay != 255 {
 		t.Errorf("after eight changes the record says %d, want 255", m.InPerDay)
@@ -110,6 +115,7 @@ func TestDrainingMemberTakesNoNewPins(t *testing.T) {
 			if tc.before != nil {
 				tc.before(r)
 			}
+
 			err := r.Peers[tc.by].Drain(context.Background(), r.IDs.ID(tc.whom))
 			m, _ := r.Shared.Current.Member(r.IDs.ID(tc.whom))
 			if tc.kind != 0 {
@@ -121,11 +127,13 @@ func TestDrainingMemberTakesNoNewPins(t *testing.T) {
 			if err != nil || m.State != identity.Draining {
 				t.Fatalf("%v, and it is %s", err, m.State)
 			}
+
 			for i := range 50 {
 				if holders := r.Peers[0].View().Allocate(allocation.Item{Hash: clustertest.CID(i).Hash()}).Holders; slices.Contains(holders, m.Peer) {
 					t.Fatalf("item %d is still given to it: %v", i, holders)
 				}
 			}
+
 			if err := r.Peers[tc.by].Undrain(context.Background(), r.IDs.ID(tc.whom)); err != nil {
 				t.Fatal(err)
 			}
@@ -203,6 +211,7 @@ func TestEvictionIsKnownAfterRestart(t *testing.T) {
 	if !clustertest.HasProblem(p, "not-a-member") || !clustertest.HasProblem(p, "unshared-pins") {
 		t.Errorf("health: %v", clustertest.Problems(p))
 	}
+
 	clustertest.Must(t, 0, p.Leave(t.Context()))
 	clear(r.Cut) // it is connected again
 	clustertest.Must(t, 0, p.Monitor(t.Context(), 0))
@@ -225,11 +234,13 @@ func TestSetRole(t *testing.T) {
 		if got := r.Shared.Current.Role(bob).String(); got != want {
 			t.Errorf("after %s it is %s", role, got)
 		}
+
 		_, _, err := r.Peers[1].Pin(ctx, pinset.Pin{CID: clustertest.CID(1)})
 		if may := role != "keeper" && role != "observer"; may != (err == nil) {
 			t.Errorf("%s pins: %v", role, err)
 		}
 	}
+
 	for name, tc := range map[string]struct {
 		by   int
 		whom int
@@ -259,12 +270,14 @@ func TestReplaceMovesOnlyItemsOfOldMember(t *testing.T) {
 	for i := range 200 {
 		before = append(before, holders(i))
 	}
+
 	if err := r.Peers[1].Replace(context.Background(), old, by); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("by a member that is not an admin: %v", err)
 	}
 	if err := r.Peers[0].Replace(context.Background(), old, by); err != nil {
 		t.Fatal(err)
 	}
+
 	r.Rewrite(5, func(rec *identity.Record) { rec.State = identity.Active })
 	moved := 0
 	for i, want := range before {
@@ -278,6 +291,7 @@ func TestReplaceMovesOnlyItemsOfOldMember(t *testing.T) {
 			t.Fatalf("item %d: held by %v, want %v", i, holders(i), want)
 		}
 	}
+
 	if m, _ := r.Shared.Current.Member(old); m.State != identity.Draining || moved == 0 {
 		t.Errorf("the old one is %s, %d items moved", m.State, moved)
 	}
@@ -294,6 +308,7 @@ func TestPolicyRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	all := map[string]string{}
 	for _, rule := range before {
 		if rule.Doc == "" || rule.Value == "" {
@@ -301,6 +316,7 @@ func TestPolicyRoundTrip(t *testing.T) {
 		}
 		all[rule.Key] = rule.Value
 	}
+
 	if err := c.SetPolicy(ctx, all); err != nil || fmt.Sprint(r.Shared.Current.Policy()) != fmt.Sprint(identity.DefaultPolicy()) {
 		t.Errorf("without a change: %v, %+v", err, r.Shared.Current.Policy())
 	}
@@ -310,6 +326,7 @@ func TestPolicyRoundTrip(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	want := identity.Policy{
 		Writers: identity.ListedWriters, Min: 1, Max: 4, Algo: 1, FillDays: 7, StrictShare: 60, MirrorsCount: true,
 		Absent: 96 * time.Hour, Grace: time.Hour, Trash: 48 * time.Hour, MassRemoval: 5,
@@ -317,6 +334,7 @@ func TestPolicyRoundTrip(t *testing.T) {
 	if got := r.Peers[1].State.Authority().Policy(); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
+
 	for text, want := range map[string][2]int{"all": {-1, -1}, "-1": {-1, -1}, "per-region": {-2, -2}, "3": {3, 3}} {
 		if err := c.SetPolicy(ctx, map[string]string{"replication": text}); err != nil {
 			t.Errorf("replication %s: %v", text, err)
@@ -351,6 +369,7 @@ func TestInvalidPolicies(t *testing.T) {
 			t.Errorf("%s=%s: %v (%s)", key, tc.value, err, pinset.HintOf(err))
 		}
 	}
+
 	if err := r.Peers[1].SetPolicy(context.Background(), map[string]string{"grace": "1h"}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("by a member that is not an admin: %v", err)
 	}

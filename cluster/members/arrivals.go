@@ -60,20 +60,24 @@ func (ar *arrivals) note(ctx context.Context, a *identity.Authority, now time.Ti
 	if a == ar.noted {
 		return nil
 	}
+
 	at, rec, when := maps.Clone(ar.at), arrivalsRecord{First: ar.first}, now.UnixMilli()
 	if rec.First == 0 {
 		rec.First, when = when, 0
 	}
+
 	for _, id := range a.Grants() {
 		if _, known := at[id]; !known {
 			at[id] = when
 		}
 	}
+
 	if len(at) > len(ar.at) || rec.First != ar.first {
 		if err := ar.save(ctx, rec, at); err != nil {
 			return fmt.Errorf("write arrival times: %w", err)
 		}
 	}
+
 	ar.noted, ar.first, ar.at = a, rec.First, at
 	return nil
 }

@@ -93,6 +93,7 @@ func (ms *Members) Change(ctx context.Context, c Change) (Outcome, error) {
 	if c.Since < 0 || c.Since > 0 && !slices.Contains([]Action{Evict, GiveRole, ClaimSteward}, c.Action) {
 		return Outcome{}, pinset.Invalid("since needs a time such as 2d, and works only with evict, role and claim")
 	}
+
 	switch c.Action {
 	case AcceptSteward:
 		return ms.accept(ctx, c)
@@ -112,6 +113,7 @@ func (ms *Members) change(ctx context.Context, c Change) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
+
 	out := p.outcome(ms.self, c)
 	if c.DryRun {
 		return out, nil
@@ -146,6 +148,7 @@ func newPlan(ms *Members, c Change) (*plan, error) {
 	if c.Since > 0 {
 		p.undoSince(ms, c)
 	}
+
 	switch c.Action {
 	case Evict:
 		return p, p.evict(ms, c)
@@ -184,11 +187,13 @@ func (p *plan) outcome(self peer.ID, c Change) Outcome {
 			p.elems = append(p.elems, p.base.Confirm(id))
 		}
 	}
+
 	for _, v := range p.now.Void() {
 		if v.Author == p.promoted {
 			out.Revived = append(out.Revived, commandFor(p.now, v))
 		}
 	}
+
 	after := p.now.After(self, p.elems...)
 	out.Changes = differences(p.now, after)
 	if c.Since > 0 {
@@ -269,6 +274,7 @@ func (p *plan) takeRights(ms *Members, c Change, stays identity.Role, e identity
 	if a.IsAdmin(id) {
 		p.elems = append(p.elems, identity.Confirmation(id, stays))
 	}
+
 	admins := slices.DeleteFunc(a.AllAdmins(), func(admin peer.ID) bool { return admin == id })
 	return p.setAdmins(ms, admins, a.NextSteward())
 }
@@ -312,6 +318,7 @@ func (p *plan) giveRole(ms *Members, c Change) error {
 	if err := ms.CheckAdmin(c.Member); err != nil || p.now.IsAdmin(c.Member) {
 		return err
 	}
+
 	p.promoted = c.Member
 	return p.setAdmins(ms, append(p.now.AllAdmins(), c.Member), p.now.NextSteward())
 }
@@ -344,11 +351,13 @@ func differences(before, after *identity.Authority) []string {
 	if before.Steward() != after.Steward() {
 		out = append(out, lastName(after, after.Steward())+" becomes the steward")
 	}
+
 	for _, id := range after.EverMembers() {
 		if text := difference(before, after, id); text != "" {
 			out = append(out, lastName(after, id)+" "+text)
 		}
 	}
+
 	for _, r := range changedRules(before.Policy(), after.Policy()) {
 		out = append(out, "the policy's "+r.Key+" becomes "+r.Value)
 	}
@@ -357,6 +366,7 @@ func differences(before, after *identity.Authority) []string {
 			out = append(out, "another cluster can use this one through the link "+l.Name)
 		}
 	}
+
 	for _, l := range before.Links() {
 		if now, ok := after.Link(l.Peer); !ok || now.Removed {
 			out = append(out, "the link "+l.Name+" ends")
@@ -399,6 +409,7 @@ func commandFor(a *identity.Authority, v identity.VoidChange) string {
 	if id := cmp.Or(v.Evicts, v.Confirms, v.RoleOf); a.IsMember(id) {
 		name = membership.Ref(a, id)
 	}
+
 	switch {
 	case v.Evicts != "":
 		return "pinfold peers evict " + name
@@ -413,6 +424,7 @@ func commandFor(a *identity.Authority, v identity.VoidChange) string {
 	case v.Link != nil:
 		return "pinfold link invite " + v.Link.Name
 	}
+
 	command := "pinfold policy set"
 	for _, r := range changedRules(a.Policy(), *v.Policy) {
 		command += " " + r.Key + "=" + r.Value

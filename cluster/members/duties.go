@@ -78,6 +78,7 @@ func (ms *Members) dismissDeparted(ctx context.Context) error {
 	if a.Steward() != ms.self || a.NextSteward() != "" {
 		return nil
 	}
+
 	for _, id := range a.AllAdmins() {
 		if !a.HasLeft(id) {
 			continue

@@ -35,6 +35,7 @@ func (ms *Members) Present(findings []health.Finding) []health.Finding {
 			}
 		}
 	}
+
 	rank := health.Severities()
 	slices.SortStableFunc(findings, func(a, b health.Finding) int {
 		return slices.Index(rank, b.Severity) - slices.Index(rank, a.Severity)
@@ -51,16 +52,19 @@ func (ms *Members) checkOffline() []health.Finding {
 	if len(a.Offline) == 0 || ms.Starting() && !isolated {
 		return nil
 	}
+
 	var last time.Time
 	for _, id := range a.Offline {
 		if at := ms.LastSeen(id); at.After(last) {
 			last = at
 		}
 	}
+
 	names, advice := membership.Names(ms.state.Authority(), a.Offline), "no action is needed if it will be back"
 	if a.Online == 1 {
 		advice = freshInviteAdvice
 	}
+
 	switch {
 	case a.Online == 1 && !ms.network.Connectivity().Online:
 		return []health.Finding{{
@@ -81,6 +85,7 @@ func (ms *Members) checkOffline() []health.Finding {
 			Advice: advice,
 		}}
 	}
+
 	return []health.Finding{{
 		Code: "members-offline", Severity: health.Info,
 		Title:  fmt.Sprintf("%d of %d members are offline", len(a.Offline), a.Members),
@@ -126,6 +131,7 @@ func (ms *Members) checkDivergence() []health.Finding {
 			since = at
 		}
 	}
+
 	if len(differ) == 0 {
 		return nil
 	}
@@ -134,6 +140,7 @@ func (ms *Members) checkDivergence() []health.Finding {
 		advice = "one side has a snapshot of the history that the other has not taken, perhaps because it does not trust it. " +
 			"If that lasts, each member that differs from " + lastName(ms.state.Authority(), ms.state.Authority().Steward()) + " asks it for an invite, and runs: pinfold join --again"
 	}
+
 	return []health.Finding{{
 		Code: "disagreement", Severity: health.Warning, Since: since,
 		Title:  "this peer has a different pinset than " + membership.Names(ms.state.Authority(), differ),
@@ -190,10 +197,12 @@ func (ms *Members) checkClock() []health.Finding {
 	if ahead.Abs() < 2*time.Minute {
 		return nil
 	}
+
 	direction := "ahead of"
 	if ahead < 0 {
 		direction = "behind"
 	}
+
 	return []health.Finding{{
 		Code: "clock", Severity: health.Warning,
 		Title:  fmt.Sprintf("this computer's clock is %s %s the other members' clocks", pinset.FormatRoughly(ahead.Abs()), direction),

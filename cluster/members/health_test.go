@@ -29,6 +29,7 @@ func TestHealthReportsOnlyLastingProblems(t *testing.T) {
 			}
 		}
 	}
+
 	split := func(p *clustertest.Peer) { p.Rig().Split(0) }
 	diverge := func(p *clustertest.Peer) {
 		p.Net.Hears(1, &pinset.PeerState{Connected: true, LastSeen: time.Now().Add(time.Hour)})
@@ -76,16 +77,19 @@ func TestHealthCombinesAndSortsFindings(t *testing.T) {
 				rec.Lent = 0
 			}
 		})
+
 		p := r.Peers[0]
 		r.Peers[1].Findings = []health.Finding{{Code: "info-one", Title: "info-one", Severity: health.Info}, {Code: "bad-one", Title: "bad-one", Severity: health.Error}}
 		stop := r.Run(t, 0, 1)
 		defer stop()
+
 		check := func(name string, p *clustertest.Peer, want ...string) {
 			t.Helper()
 			if got := clustertest.Problems(p); !slices.Equal(got, want) {
 				t.Errorf("%s: %q, want %q", name, got, want)
 			}
 		}
+
 		time.Sleep(time.Minute)
 		check("nothing", p)
 		check("neighbours' first the worst", r.Peers[1], "bad-one", "info-one")
@@ -103,6 +107,7 @@ func TestHealthCombinesAndSortsFindings(t *testing.T) {
 		if h := p.Health(t.Context())[0]; h.Title != "peer2 is offline" || h.Since.IsZero() {
 			t.Errorf("%+v", h)
 		}
+
 		r.Split(0)
 		time.Sleep(time.Minute)
 		check("alone", p, "alone")

@@ -34,14 +34,17 @@ func (ms *Members) newInvite(ctx context.Context, o InviteOptions, waitForWriter
 	if err != nil {
 		return pinset.Invite{}, err
 	}
+
 	terms, e, err := ms.newTerms(key.ID(), o)
 	if err != nil {
 		return pinset.Invite{}, err
 	}
+
 	peers, out := ms.ReachablePeers(ms.network.InviteAddrs(ctx))
 	if len(peers) == 0 {
 		return out, NoAddressError()
 	}
+
 	invite := identity.Invite{Cluster: ms.state.Authority().Founding().ID(), Name: ms.state.Authority().Founding().Name(), Key: key, Secret: ms.cfg.Secrets.Newest(), Peers: peers}
 	invite.Maker, invite.Stewards = ms.self, ms.state.Authority().Line()[1:]
 	if invite.Snapshot, err = ms.state.SnapshotHash(); err != nil {
@@ -50,12 +53,14 @@ func (ms *Members) newInvite(ctx context.Context, o InviteOptions, waitForWriter
 	if out.Text = invite.String(); out.Text == "" {
 		return pinset.Invite{}, pinset.Errorf(pinset.KindInternal, "invite: the addresses of the members are too long; shorten network.announce in the configuration")
 	}
+
 	invite.Peers = peers[:1]
 	out.Short = invite.String()
 	change, err := ms.state.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value})
 	if err != nil {
 		return pinset.Invite{}, err
 	}
+
 	out.ID, out.Role, out.Uses, out.Expires = identity.InviteID(key.ID()), roleGiven(ms.state.Authority(), terms), terms.Uses, terms.Expire
 	out.OnlyHere = !waitForWriter || !ms.waitForWriter(ctx, change.Head)
 	return out, nil
@@ -76,6 +81,7 @@ func (ms *Members) ReachablePeers(own []ma.Multiaddr) (reachable []peer.AddrInfo
 			peers = append(peers, peer.AddrInfo{ID: s.ID, Addrs: s.Addrs})
 		}
 	}
+
 	public := false
 	for _, p := range peers {
 		p.Addrs = chooseAddrs(p.Addrs, inviteAddrs)
@@ -87,6 +93,7 @@ func (ms *Members) ReachablePeers(own []ma.Multiaddr) (reachable []peer.AddrInfo
 			reachable = append(reachable, p)
 		}
 	}
+
 	switch n := ms.network.Connectivity(); {
 	case !n.Online:
 		out.LocalOnly = "this computer cannot reach the Internet at the moment. When you are online again, create a new invite"
@@ -114,6 +121,7 @@ func chooseAddrs(addrs []ma.Multiaddr, limit int) []ma.Multiaddr {
 			kinds[3] = append(kinds[3], a)
 		}
 	}
+
 	var out []ma.Multiaddr
 	for i := range addrs {
 		for _, kind := range kinds {
@@ -122,6 +130,7 @@ func chooseAddrs(addrs []ma.Multiaddr, limit int) []ma.Multiaddr {
 			}
 		}
 	}
+
 	if len(out) == 0 {
 		out = addrs
 	}
@@ -156,6 +165,7 @@ func NetworkAdvice(n pinset.Connectivity) string {
 			notDirect = append(notDirect, p.Name)
 		}
 	}
+
 	switch {
 	case !n.Online:
 		return noInternetAdvice

@@ -17,6 +17,7 @@ func TestInviteSaysFromWhereFriendsCanJoin(t *testing.T) {
 	for _, p := range r.Peers {
 		p.Net.OwnAddrs = members.ParseAddrs(members.HomeAddr)
 	}
+
 	r.Split(2, 3)
 	for _, tc := range []struct {
 		name  string

@@ -40,6 +40,7 @@ func (ms *Members) newTerms(key peer.ID, o InviteOptions) (t identity.Terms, e i
 	} else if err != nil {
 		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin for the invite. To see who is one: pinfold peers")
 	}
+
 	e, err = t.Element(key)
 	return t, e, pinset.Wrap(pinset.KindInvalid, err, "invite")
 }
@@ -65,6 +66,7 @@ func (ms *Members) waitForWriter(ctx context.Context, delta cid.Cid) bool {
 				return true
 			}
 		}
+
 		if len(writers) == 0 {
 			return false
 		}
@@ -121,6 +123,7 @@ func (ms *Members) Invites(context.Context) (InviteList, error) {
 		slices.Sort(i.Joined)
 		out.Invites = append(out.Invites, i)
 	}
+
 	for _, m := range a.FormerMembers() {
 		out.Former = append(out.Former, FormerMember{ID: m.Peer, Name: m.Name, InvitedBy: a.InvitedBy(m.Peer)})
 	}
@@ -129,6 +132,7 @@ func (ms *Members) Invites(context.Context) (InviteList, error) {
 			out.Excluded = append(out.Excluded, FormerMember{ID: id, Name: lastName(a, id), InvitedBy: a.InvitedBy(id)})
 		}
 	}
+
 	for _, role := range []identity.Role{a.Role(""), identity.RoleWriter, identity.RoleKeeper, identity.RoleObserver} {
 		if member && a.CheckInviter(ms.self, role) == nil && !slices.Contains(out.Roles, role.String()) {
 			out.Roles = append(out.Roles, role.String())
@@ -157,6 +161,7 @@ func (ms *Members) CloseInvite(ctx context.Context, id string) error {
 	if !a.IsMember(ms.self) || ms.IsEvicted() {
 		return ms.CheckWriter()
 	}
+
 	var ops []pinset.Op
 	refusal := pinset.NotFound("there is no invite with the ID %q", id).WithHint("pinfold invite ls")
 	for _, s := range a.Invites() { // IDs are short, so two invites can have the same one
@@ -169,6 +174,7 @@ func (ms *Members) CloseInvite(ctx context.Context, id string) error {
 			ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
 		}
 	}
+
 	if len(ops) == 0 {
 		return refusal
 	}

@@ -32,6 +32,7 @@ func (ms *Members) Leave(ctx context.Context) error {
 		if a.Steward() == ms.self {
 			return ms.handOverFirstError()
 		}
+
 		e, err := a.Departure(ms.self)
 		if err != nil {
 			return pinset.Wrap(pinset.KindConflict, err, "remove member")
@@ -41,6 +42,7 @@ func (ms *Members) Leave(ctx context.Context) error {
 		}
 		ms.waitSynced(ctx)
 	}
+
 	ms.leave()
 	return nil
 }
@@ -111,6 +113,7 @@ func (ms *Members) voteOnAbsence(ctx context.Context) error {
 	if err := ms.refuteAbsence(ctx); err != nil || limit == 0 {
 		return err
 	}
+
 	for _, id := range a.EverMembers() {
 		if id == ms.self || ms.presence.of(id).offline < limit {
 			continue

@@ -23,6 +23,7 @@ func TestLeave(t *testing.T) {
 				return false
 			}
 		}
+
 		leave := func(name string, p *clustertest.Peer, atLeast, atMost time.Duration) {
 			t.Helper()
 			began := time.Now()
@@ -36,10 +37,12 @@ func TestLeave(t *testing.T) {
 		if err := r.Peers[0].Leave(t.Context()); pinset.KindOf(err) != pinset.KindConflict || isLeft(r.Peers[0]) || !r.Shared.Current.IsMember(r.Peers[0].ID()) {
 			t.Errorf("the only admin: %v", err)
 		}
+
 		r.Shared.Fail = errors.New("disk full")
 		if err := r.Peers[2].Leave(t.Context()); err == nil || isLeft(r.Peers[2]) {
 			t.Errorf("not on disk: %v", err)
 		}
+
 		r.Shared.Fail = nil
 		leave("others hear it", r.Peers[2], 0, 100*time.Millisecond)
 		leave("again", r.Peers[2], 0, 0)

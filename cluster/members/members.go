@@ -74,6 +74,7 @@ func New(ctx context.Context, cfg Config) (_ *Members, err error) {
 	if cfg.Clock == nil {
 		cfg.Clock = time.Now
 	}
+
 	cfg.Log = cfg.Log.With("component", "cluster")
 	ms := &Members{cfg: cfg, self: cfg.Key.ID(), state: cfg.State, network: cfg.Network, reports: cfg.Reports, tasks: wait.NewTasks()}
 	ms.probes.silent = map[peer.ID]time.Time{}
@@ -87,6 +88,7 @@ func New(ctx context.Context, cfg Config) (_ *Members, err error) {
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
+
 	ms.wasEvicted.Store(evicted)
 	ms.left, ms.leave = context.WithCancel(context.Background())
 	ask.Handle(cfg.Mux, changeRequest, ms.answerChange)

@@ -35,6 +35,7 @@ func TestRenamingMemberKeepsView(t *testing.T) {
 	if r.Peers[0].View().Digest() != view.Digest() {
 		t.Error("an unknown field moves items")
 	}
+
 	rec.Lent /= 2
 	bad := bytes.Clone(r.IDs.Seal(m, rec))
 	bad[len(bad)-1] ^= 1
@@ -46,6 +47,7 @@ func TestRenamingMemberKeepsView(t *testing.T) {
 			t.Errorf("%s moves items", what)
 		}
 	}
+
 	rec.Seq += 2
 	_, err = r.Shared.Write(r.IDs.ID(m), pinset.Op{Key: identity.MemberKey(rec.Peer), Value: r.IDs.Seal(m, rec)})
 	clustertest.Must(t, 0, err)
@@ -84,6 +86,7 @@ func TestRecordsBecomeAllocationInput(t *testing.T) {
 		if tc.role != 0 {
 			r.GiveRole(1, tc.role)
 		}
+
 		want := allocation.Member{ID: r.IDs.ID(1), Cap: 1e12 >> 20}
 		tc.want(&want)
 		members, policy := membership.AllocationInput(r.Shared.Current)
@@ -93,6 +96,7 @@ func TestRecordsBecomeAllocationInput(t *testing.T) {
 				got = m
 			}
 		}
+
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s: %s", tc.name, diff)
 		}
@@ -124,6 +128,7 @@ func TestViewFollowsTheMembership(t *testing.T) {
 		if other := p.View() != before; other != tc.other {
 			t.Errorf("%s: another view: %v", tc.name, other)
 		}
+
 		select {
 		case <-changed:
 			if !tc.other {
@@ -183,6 +188,7 @@ func TestCovered(t *testing.T) {
 		if tc.before != nil {
 			tc.before(r, p, h)
 		}
+
 		clustertest.Must(t, 0, r.Peers[h].Publish(t.Context()))
 		if tc.after != nil {
 			tc.after(r, p, h)
@@ -202,6 +208,7 @@ func TestOnlyTheAssignedCover(t *testing.T) {
 	for n := range 40 {
 		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n), Replication: pinset.Replication{Min: 1, Max: 2}})
 	}
+
 	for _, p := range r.Peers {
 		p.Says()
 	}
@@ -227,6 +234,7 @@ func TestSaidAcceptsEarlierMembership(t *testing.T) {
 		pin := p.MustPin(pinset.Pin{CID: clustertest.CID(n), Replication: pinset.Replication{Min: 2, Max: 2}})
 		before[n] = p.Allocate(pin)
 	}
+
 	for _, o := range r.Peers {
 		o.Says()
 	}
@@ -249,12 +257,14 @@ func TestSaidAcceptsEarlierMembership(t *testing.T) {
 			}
 		}
 	}
+
 	check("the same membership")
 	clustertest.Must(t, 0, r.Peers[5].Leave(t.Context()))
 	check("one has left")
 	if later == 0 || kept == 0 {
 		t.Errorf("%d members got the item by the change, %d had it before", later, kept)
 	}
+
 	for i := range 20 { // many more memberships, which no status report refers to
 		r.Rewrite(1, func(rec *identity.Record) { rec.Lent = rec.Lent*9/10 + uint64(i) })
 		p.View()
@@ -272,6 +282,7 @@ func TestHeldAfterThisPeerWasRemoved(t *testing.T) {
 		p := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n), Replication: pinset.Replication{Min: 2, Max: 2}})
 		before[n] = out.Allocate(p)
 	}
+
 	for _, p := range r.Peers {
 		p.Says()
 	}
@@ -291,10 +302,12 @@ func TestHeldAfterThisPeerWasRemoved(t *testing.T) {
 				}
 			}
 		}
+
 		if later == 0 {
 			t.Errorf("%s: no item moves", when)
 		}
 	}
+
 	check("a member")
 	clustertest.Must(t, 0, out.Leave(t.Context()))
 	check("removed")

@@ -27,6 +27,7 @@ func (ms *Members) AddMirror(ctx context.Context, of string) error {
 		return pinset.Errorf(pinset.KindForbidden, "mirror %q: this peer is an observer, which stores nothing", of).
 			WithHint("ask an admin of the cluster for the role keeper. If all admins are gone, a member can become the steward: pinfold steward claim")
 	}
+
 	return ms.cfg.Record.change(ctx, func(r *identity.Record) error {
 		mirrors := append(slices.Clone(r.Mirrors), setting)
 		slices.Sort(mirrors)

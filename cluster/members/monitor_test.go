@@ -27,6 +27,7 @@ func TestMajorityEvictsAbsentMember(t *testing.T) {
 	if have, _, _ := r.Shared.Current.AbsenceVotes(gone, r.IDs.ID(0)); have != 0 {
 		t.Errorf("a short outage: attested by %d", have)
 	}
+
 	for i, member := range []bool{true, true, false} {
 		r.Attest(2*time.Hour, i)
 		if r.Shared.Current.IsMember(gone) != member {
@@ -38,6 +39,7 @@ func TestMajorityEvictsAbsentMember(t *testing.T) {
 			}
 		}
 	}
+
 	if !r.Shared.Current.MayReturn(gone) {
 		t.Error("an evicted absent member may not return")
 	}
@@ -45,6 +47,7 @@ func TestMajorityEvictsAbsentMember(t *testing.T) {
 	if r.Shared.Current.IsOutvoted(gone) {
 		t.Error("the admin's peer has not made the absence last")
 	}
+
 	before := len(r.Shared.Commits)
 	r.Attest(long, 0, 1, 2, 3)
 	if len(r.Shared.Commits) != before {
@@ -75,6 +78,7 @@ func TestMinorityCannotEvict(t *testing.T) {
 	for range 5 {
 		r.Attest(long, 0, 1)
 	}
+
 	if n := len(r.Shared.Current.Members()); n != 5 {
 		t.Errorf("%d members are left", n)
 	}
@@ -106,6 +110,7 @@ func TestReturningMemberKeepsItsItems(t *testing.T) {
 		}
 		return out
 	}
+
 	before := shares()
 	r.Split(4)
 	r.Attest(long, 0, 1)
@@ -119,11 +124,13 @@ func TestReturningMemberKeepsItsItems(t *testing.T) {
 	if !slices.Equal(before, shares()) {
 		t.Error("it gets other items than before")
 	}
+
 	commits := len(r.Shared.Commits)
 	r.Attest(time.Minute, 0, 1, 2, 3, 4)
 	if len(r.Shared.Commits) != commits {
 		t.Error("absence is attested again without a reason")
 	}
+
 	r.Split(4)
 	r.Attest(time.Minute, 0, 1, 2)
 	if have, _, _ := r.Shared.Current.AbsenceVotes(back, back); have != 0 {
@@ -151,6 +158,7 @@ func TestLongOutageIsReported(t *testing.T) {
 		done := make(chan error)
 		go func() { done <- p.Members.Run(ctx) }()
 		defer func() { cancel(); <-done }()
+
 		want := func(when string, away, long map[peer.ID]bool) {
 			t.Helper()
 			synctest.Wait()
@@ -158,6 +166,7 @@ func TestLongOutageIsReported(t *testing.T) {
 				t.Errorf("%s: away %v, long %v, want %v and %v", when, a, l, away, long)
 			}
 		}
+
 		time.Sleep(time.Hour)
 		want("all are heard", nil, nil)
 		r.Split(3)
@@ -172,12 +181,14 @@ func TestLongOutageIsReported(t *testing.T) {
 		default:
 			t.Error("the outage was not announced")
 		}
+
 		r.Attest(long, 0)
 		time.Sleep(20 * time.Second)
 		want("for days", map[peer.ID]bool{gone: true}, map[peer.ID]bool{gone: true})
 		if p.View() != view {
 			t.Error("offline members influence the allocation")
 		}
+
 		p.Net.Hears(3, nil)
 		clear(r.Cut)
 		r.Attest(time.Minute, 0)
@@ -198,6 +209,7 @@ func TestRefusedTemporaryCopyIsReported(t *testing.T) {
 		}
 		gone, full, p := at(0), at(1), at(2)
 		defer r.Run(t, p.Index)()
+
 		for _, o := range r.Peers {
 			o.Says()
 		}
@@ -209,6 +221,7 @@ func TestRefusedTemporaryCopyIsReported(t *testing.T) {
 		if got := p.Declined(clustertest.CID(1)); len(got) > 0 {
 			t.Errorf("refused by %v before any report", got)
 		}
+
 		full.Holds()
 		full.Tracker.Mu.Lock()
 		full.Tracker.Holding.RefusedTemporary = []cid.Cid{clustertest.CID(1)}
@@ -219,20 +232,24 @@ func TestRefusedTemporaryCopyIsReported(t *testing.T) {
 		if got := p.Declined(clustertest.CID(1)); !slices.Equal(got, []peer.ID{full.ID()}) || len(p.Declined(clustertest.CID(2))) > 0 {
 			t.Errorf("refused by %v, and another CID by %v", got, p.Declined(clustertest.CID(2)))
 		}
+
 		select {
 		case <-changed:
 		default:
 			t.Error("the refusal was not announced")
 		}
+
 		s, err := p.Status(t.Context(), clustertest.CID(1), false)
 		clustertest.Must(t, 0, err)
 		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: all of the 1 GB lent by this peer are used" {
 			t.Errorf("short by %d: %q", s.Short, s.Reason)
 		}
+
 		s = clustertest.DeficitOf(t, p)[clustertest.CID(1)]
 		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: this member reports that it has no space for the pin" {
 			t.Errorf("short by %d: %q", s.Short, s.Reason)
 		}
+
 		full.Says()
 		if got := p.Declined(clustertest.CID(1)); len(got) > 0 {
 			t.Errorf("still refused by %v, which has space again", got)

@@ -26,6 +26,7 @@ func (ms *Members) Newcomers() []pinset.Newcomer {
 	if c.of == a {
 		return c.list
 	}
+
 	first, ownChoice := map[peer.ID]pinset.Newcomer{}, map[peer.ID]bool{a.Founding().Founder(): true}
 	for _, v := range a.Vouchers() {
 		n := pinset.Newcomer{ID: v.Peer, Name: lastName(a, v.Peer), By: v.Author, At: ms.arrivals.timeOf(v.ID, ms.Now())}
@@ -34,6 +35,7 @@ func (ms *Members) Newcomers() []pinset.Newcomer {
 		}
 		ownChoice[v.Peer] = ownChoice[v.Peer] || v.Author == ms.self && !v.InCharter
 	}
+
 	c.of, c.list = a, nil
 	for id, n := range first {
 		if !ownChoice[id] && !n.At.IsZero() {

@@ -116,12 +116,14 @@ func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
 			out.Sync = s.Sync.String()
 		}
 	}
+
 	own := pinset.AgreeingGroup{Online: true, Count: out.Count, Digest: out.Digest}
 	for _, m := range ms.state.Authority().Members() {
 		if !slices.Contains(out.Offline, m.Peer) && !slices.Contains(out.Behind, m.Peer) {
 			own.Members = append(own.Members, m.Peer)
 		}
 	}
+
 	var others []pinset.AgreeingGroup
 	for _, id := range out.Behind {
 		s := states[id]
@@ -140,9 +142,11 @@ func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
 				}
 			}
 		}
+
 		others[i].Members = append(others[i].Members, id)
 		others[i].Behind = max(others[i].Behind, ms.UnconfirmedChanges(id))
 	}
+
 	slices.SortFunc(others, func(a, b pinset.AgreeingGroup) int {
 		return cmp.Or(cmp.Compare(len(b.Members), len(a.Members)), cmp.Compare(a.Digest, b.Digest))
 	})
@@ -194,6 +198,7 @@ func (ms *Members) OfflineSince() (offline map[peer.ID]time.Time, isolated bool)
 	if ms.isAlone(a) {
 		return nil, true
 	}
+
 	offline = make(map[peer.ID]time.Time, len(a.Offline))
 	for _, id := range a.Offline {
 		offline[id] = ms.LastSeen(id)

@@ -118,6 +118,7 @@ func openPresence(ctx context.Context, store ds.Datastore, outage time.Duration,
 	if err != nil {
 		return nil, fmt.Errorf("read offline times: %w", err)
 	}
+
 	for _, r := range rec.Rows {
 		m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second, stewards: r.Stewards}
 		if r.LastSeen > 0 {
@@ -154,6 +155,7 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 	if a.Online < 2 {
 		passed = 0 // if all other members seem to be offline, probably only this peer is offline
 	}
+
 	members, away, absent := map[peer.ID]memberPresence{}, map[peer.ID]bool{}, map[peer.ID]bool{}
 	save := now.Sub(p.saved) >= savePresence
 	for id, s := range states {
@@ -161,11 +163,13 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 		if s.LastSeen.After(m.lastSeen) {
 			m.lastSeen = s.LastSeen
 		}
+
 		wasOffline := m.offline > 0
 		m.offline += passed
 		if !isOffline {
 			m.offline = 0
 		}
+
 		save = save || wasOffline != (m.offline > 0) || s.Stewards != nil && !slices.Equal(m.stewards, s.Stewards)
 		m.noteStewards(now, s.Stewards, authority.Line())
 		m.noteSync(now, isOffline || slices.Contains(a.Behind, id))
@@ -183,6 +187,7 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 			}
 		}
 	}
+
 	p.members = members
 	if !maps.Equal(away, p.away) || !maps.Equal(absent, p.absent) {
 		p.away, p.absent = away, absent
@@ -191,6 +196,7 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 	if !save {
 		return nil
 	}
+
 	p.saved = now
 	return p.save(ctx)
 }
@@ -293,6 +299,7 @@ func (ms *Members) Run(ctx context.Context) error {
 			ms.presence.woke(now)
 			passed = 0
 		}
+
 		err := ms.Monitor(ctx, passed)
 		interval := min(monitorInterval, ms.cfg.Outage/4)
 		if limit := ms.state.Authority().Policy().Absent; limit > 0 {
@@ -314,6 +321,7 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 			states[m.Peer] = all[m.Peer]
 		}
 	}
+
 	ms.presence.noteConnections(ms.Now(), states) // call this before ms.Count, which uses the result
 	ms.presence.updateRefusals(ms.Now(), ms.reports.RefusalVersion(), time.Duration(ms.state.Summary().Count)*scanTimePerPin)
 	if err := ms.presence.update(ctx, ms.Now(), passed, ms.Count(), states, a); err != nil {

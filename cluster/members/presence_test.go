@@ -20,27 +20,32 @@ func TestOfflineTimesSurviveRestart(t *testing.T) {
 			time.Sleep(passed)
 			clustertest.Must(t, 0, p.Monitor(t.Context(), passed))
 		}
+
 		for range 12 {
 			step(time.Minute)
 		}
 		if got := p.OfflineFor(gone); got != 12*time.Minute {
 			t.Errorf("offline for %s", got)
 		}
+
 		p.Cluster = r.Open(0, p.Store).Cluster
 		if got := p.OfflineFor(gone); got < 2*time.Minute || got > 12*time.Minute {
 			t.Errorf("after a crash: offline for %s", got)
 		}
+
 		before := p.OfflineFor(gone)
 		r.Split(0)
 		step(time.Hour)
 		if p.OfflineFor(gone) != before {
 			t.Errorf("while this peer was offline itself: %s, want %s", p.OfflineFor(gone), before)
 		}
+
 		clear(r.Cut)
 		step(time.Minute)
 		if p.OfflineFor(gone) != 0 {
 			t.Errorf("it is back: %s", p.OfflineFor(gone))
 		}
+
 		clustertest.Must(t, 0, p.Store.Put(t.Context(), members.PresenceKey(), []byte("garbage")))
 		r.Open(0, p.Store)
 	})
@@ -56,6 +61,7 @@ func TestSleepingMachineSeesNobodyOffline(t *testing.T) {
 		if away, _, _ := p.Away(); len(away) > 0 {
 			t.Errorf("just after the machine woke up, %v are away", away)
 		}
+
 		time.Sleep(11 * time.Minute)
 		clustertest.Must(t, 0, p.Monitor(t.Context(), 0))
 		if away, _, _ := p.Away(); !away[p.Rig().IDs.ID(1)] {

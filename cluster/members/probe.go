@@ -50,6 +50,7 @@ func (ms *Members) Probe(ctx context.Context) {
 	states := ms.network.Peers()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	var gone []peer.ID
 	current, settled := map[peer.ID]*probe{}, map[peer.ID]pinset.PeerState{}
 	for _, s := range states {
@@ -57,6 +58,7 @@ func (ms *Members) Probe(ctx context.Context) {
 		if m == nil {
 			m = new(probe)
 		}
+
 		current[s.ID] = m
 		switch {
 		case s.Connected:
@@ -72,6 +74,7 @@ func (ms *Members) Probe(ctx context.Context) {
 			gone, settled[s.ID] = append(gone, s.ID), s
 		}
 	}
+
 	p.members = current
 	ms.presence.noteConnections(now, settled)
 	if len(gone) > 0 && now.Sub(p.redialed).Abs() >= redialInterval {
@@ -92,6 +95,7 @@ func (ms *Members) ping(ctx context.Context, id peer.ID, m *probe, limit time.Du
 		}
 	})
 	defer late.Stop()
+
 	roundTrip, err := ms.network.Ping(ctx, id)
 	p.mu.Lock()
 	defer p.mu.Unlock()

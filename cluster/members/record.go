@@ -77,10 +77,12 @@ func (rc *Record) change(ctx context.Context, change func(*identity.Record) erro
 	if !ok {
 		return pinset.Errorf(pinset.KindConflict, "this peer is not a member of the cluster").WithHint("to see why: pinfold health")
 	}
+
 	r := old
 	if err := change(&r); err != nil || old.Same(r) {
 		return err
 	}
+
 	r.Seq = a.NextSeq(r.Peer)
 	return rc.write(ctx, r)
 }
@@ -105,6 +107,7 @@ func (rc *Record) wantedRecord(ctx context.Context, joining bool) (identity.Reco
 	r := rc.cfg.Peer.WithSettings(have)
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	if node, err := rc.cfg.Node.Identity(ctx); err == nil {
 		r.IPFSPeer = node.Peer
 		if cluster := rc.founding.ID(); !r.HasValidIPFSProof(cluster) {
@@ -117,10 +120,12 @@ func (rc *Record) wantedRecord(ctx context.Context, joining bool) (identity.Reco
 			}
 		}
 	}
+
 	r.Seq = a.NextSeq(id)
 	if member {
 		return r, !have.Same(r) && a.Level() <= identity.OwnLevel // a peer that is too old can write nothing, but must still start and serve its data
 	}
+
 	r.Incarnation = a.NextIncarnation(id)
 	if old := rc.cfg.Peer.Replaces(); joining && old != "" {
 		r.Replaces = old
@@ -138,6 +143,7 @@ func (rc *Record) Sync(ctx context.Context, peers []pinset.PeerState) error {
 		return nil
 	}
 	defer rc.setSynced() // deferred until the record is written; otherwise a new member's tracker evaluates all pins once more
+
 	joining := rc.cfg.Peer.Joining()
 	if r, write := rc.wantedRecord(ctx, joining); write {
 		if err := rc.write(ctx, r); err != nil {
@@ -188,6 +194,7 @@ func (rc *Record) Run(ctx context.Context, feed Feed, peers func() []pinset.Peer
 		} else if rc.cfg.Peer.Joining() || rc.cfg.State.SigningPaused() != nil {
 			every = joinEvery
 		}
+
 		limited, cancel := context.WithTimeout(ctx, every)
 		for {
 			ch, err := feed.Next(limited)
@@ -195,6 +202,7 @@ func (rc *Record) Run(ctx context.Context, feed Feed, peers func() []pinset.Peer
 				break
 			}
 		}
+
 		cancel()
 		if ctx.Err() != nil {
 			return nil

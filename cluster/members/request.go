@@ -31,6 +31,7 @@ func AskStream[In, Out any](ctx context.Context, ms *Members, id peer.ID, kind a
 			yield(*new(Out), err)
 			return
 		}
+
 		for b, err := range ms.network.Ask(ctx, id, request) {
 			var f Out
 			if err == nil {
@@ -120,6 +121,7 @@ func askEach[In, Out any](ms *Members, kind ask.Kind[In, Out], askOne func(peer.
 			return nil
 		})
 	}
+
 	_ = g.Wait()
 	return answers
 }

@@ -58,6 +58,7 @@ func (ms *Members) checkBehind() []health.Finding {
 			behind = append(behind, id)
 		}
 	}
+
 	if len(behind) == 0 {
 		return nil
 	}
@@ -104,6 +105,7 @@ func (ms *Members) checkVoid() (out []health.Finding) {
 			hasNew[v.Author] = true
 		}
 	}
+
 	for _, author := range slices.Sorted(maps.Keys(commands)) {
 		f := health.Finding{
 			Code: "change-void", Severity: health.Warning,
@@ -114,6 +116,7 @@ func (ms *Members) checkVoid() (out []health.Finding) {
 		if a.IsEvicted(author) && !hasNew[author] {
 			f.Severity = health.Info
 		}
+
 		all := commands[author]
 		if a.IsAdmin(ms.self) {
 			f.Advice += ". Only if the member itself has made them, and you want them, you can repeat them:\n" + strings.Join(all[:min(len(all), maxVoidShown)], "\n")
@@ -133,6 +136,7 @@ func (ms *Members) checkGuests() []health.Finding {
 			guests = append(guests, m.Peer)
 		}
 	}
+
 	switch {
 	case len(guests) == 0:
 		return nil
@@ -144,10 +148,12 @@ func (ms *Members) checkGuests() []health.Finding {
 			Advice: "ask an admin to run: pinfold peers confirm " + ms.NameOf(ms.self),
 		}}
 	}
+
 	advice := "if you know them: pinfold peers confirm " + ms.NameOf(guests[0])
 	if len(guests) > 1 {
 		advice = "for each one that you know: pinfold peers confirm NAME"
 	}
+
 	return []health.Finding{{
 		Code: "guests-wait", Severity: health.Info,
 		Title:  "guests wait for an admin to confirm them: " + membership.Names(a, guests),
@@ -171,6 +177,7 @@ func (ms *Members) checkLongGone() (out []health.Finding) {
 	if !a.IsAdmin(ms.self) {
 		return nil
 	}
+
 	for _, m := range a.FormerMembers() {
 		p := ms.presence.of(m.Peer)
 		if p.offline < longGone && (p.lastSeen.IsZero() || ms.Now().Sub(p.lastSeen) < longGone) {

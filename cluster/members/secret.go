@@ -64,6 +64,7 @@ func (ms *Members) commitWithNewSecret(ctx context.Context, elems ...identity.El
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "change the secret")
 	}
+
 	e, err := after.SecretChange(secret)
 	if err != nil {
 		return err
@@ -71,6 +72,7 @@ func (ms *Members) commitWithNewSecret(ctx context.Context, elems ...identity.El
 	if err := ms.commit(ctx, append(elems, e)...); err != nil {
 		return err
 	}
+
 	ms.cfg.Log.Info("changed the secret of the cluster")
 	return pinset.Wrap(pinset.KindUnavailable, ms.cfg.Secrets.Confirm(ms.state.Authority()), "change the secret")
 }
@@ -102,12 +104,14 @@ func (ms *Members) fetchSecret(ctx context.Context) error {
 		ms.secret.missing.Store(nil)
 		return err
 	}
+
 	answers := AskConnected(ctx, ms, secretRequest, ask.None{})
 	for _, raw := range answers {
 		if theirs, err := identity.ImportSecrets(raw); err == nil && a.IsCurrentSecret(theirs[len(theirs)-1]) {
 			return ms.adoptSecrets(theirs)
 		}
 	}
+
 	switch m := ms.secret.missing.Load(); {
 	case len(answers) == 0: // the others may well have the secret, and would not find this peer under a new one
 		ms.secret.missing.Store(nil)
@@ -147,6 +151,7 @@ func (ms *Members) checkSecret() []health.Finding {
 	if !a.IsMember(ms.self) || ms.IsEvicted() {
 		return nil
 	}
+
 	const advice = "an admin's peer makes a new secret by itself, so make sure that one is online. To see who is an admin: pinfold peers"
 	if lost := ms.lostSecret(); lost != nil {
 		return []health.Finding{{

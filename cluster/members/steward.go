@@ -58,15 +58,18 @@ func (ms *Members) stewardOf() Steward {
 	if next := a.NextSteward(); next != "" {
 		s.Next = lastName(a, next)
 	}
+
 	for _, admin := range a.AllAdmins() {
 		if admin != id {
 			s.Admins = append(s.Admins, lastName(a, admin))
 		}
 	}
+
 	lines := ms.linesOf()
 	for _, member := range slices.Sorted(maps.Keys(lines)) {
 		s.addLine(a, member, lines[member])
 	}
+
 	slices.Sort(s.Admins)
 	slices.Sort(s.Behind)
 	return s
@@ -81,6 +84,7 @@ func (s *Steward) addLine(a *identity.Authority, member peer.ID, line identity.L
 		s.Behind = append(s.Behind, lastName(a, member))
 		return
 	}
+
 	i := slices.IndexFunc(s.Claims, func(c Claim) bool { return slices.Equal(c.line, line) })
 	if i < 0 {
 		i = len(s.Claims)
@@ -230,6 +234,7 @@ func (ms *Members) claim(ctx context.Context, c Change) (Outcome, error) {
 	if err != nil || c.DryRun {
 		return out, err
 	}
+
 	waitUntil(ctx, stewardTime, func() bool { return ms.IsMember(ms.self) }) // the old steward may have removed this peer for absence
 	invite, err := ms.newInvite(ctx, claimInvite, false)
 	if err != nil {
@@ -247,6 +252,7 @@ func (ms *Members) catchUp(ctx context.Context) bool {
 	for id := range ms.Connected() {
 		ms.network.Refresh(id)
 	}
+
 	isMissing := func(head cid.Cid) bool {
 		known, err := ms.state.Known(ctx, head)
 		return err != nil || !known
@@ -270,6 +276,7 @@ func (p *plan) claim(ms *Members, roleName string) error {
 	case roleName != "" && roleName != identity.RoleWriter.String():
 		return pinset.Invalid("the old steward can only be evicted, or get the role writer")
 	}
+
 	old := slices.Compact([]peer.ID{p.base.Steward(), p.now.Steward()})
 	old = slices.DeleteFunc(old, func(id peer.ID) bool { return id == ms.self })
 	for _, id := range old {
@@ -282,12 +289,14 @@ func (p *plan) claim(ms *Members, roleName string) error {
 			p.elems = append(p.elems, identity.RoleChange(id, identity.RoleWriter))
 		}
 	}
+
 	admins := slices.DeleteFunc(p.base.AllAdmins(), func(id peer.ID) bool { return slices.Contains(old, id) })
 	for _, id := range admins {
 		if id != ms.self {
 			p.notes = append(p.notes, lastName(p.now, id)+" stays an admin")
 		}
 	}
+
 	e, err := p.base.NewCharter(ms.self, p.now.Term()+1, admins, "")
 	p.elems, p.promoted = append(p.elems, e), ms.self
 	return charterError(err)
@@ -300,6 +309,7 @@ func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
+
 	after, arrived := ms.state.IfAccepted(line)
 	out := Outcome{Changes: differences(before, after)}
 	if !arrived {
@@ -315,6 +325,7 @@ func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 	if waitUntil(ctx, stewardTime, func() bool { return ms.state.Authority().Line().BeginsWith(line) || ms.IsEvicted() }) && !ms.IsEvicted() {
 		return Outcome{Changes: differences(before, ms.state.Authority())}, nil
 	}
+
 	out.Notes = []string{"this peer obeys the new steward as soon as it has got the changes. If that takes long: pinfold health"}
 	return out, nil
 }

@@ -16,10 +16,12 @@ func (ms *Members) checkStrangers() []health.Finding {
 	if len(open) == 0 {
 		return nil
 	}
+
 	advice := "no action is needed if the files are not secret. Otherwise keep them in another cluster: pinfold cluster new NAME --isolated"
 	if slices.Contains(open, ms.self) {
 		advice += ". To stop this peer from serving strangers, see " + pinset.Document("guide/who-can-fetch.md")
 	}
+
 	return []health.Finding{{
 		Code: "serves-strangers", Severity: health.Info,
 		Title:  "strangers who know a CID can fetch files from " + membership.Names(a, open),

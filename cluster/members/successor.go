@@ -24,6 +24,7 @@ func (ms *Members) passOnRole(ctx context.Context, old, by peer.ID) error {
 	if now, _ := a.Member(by); now.Name != before.Name || !lacksRole(a, old, by) {
 		return nil
 	}
+
 	role := a.Role(old)
 	if a.Steward() != ms.self {
 		role = min(role, identity.RoleWriter)
@@ -47,6 +48,7 @@ func (ms *Members) checkSuccessors() (out []health.Finding) {
 		if i < 0 {
 			continue
 		}
+
 		by := a.Members()[i]
 		if by.Replaces != "" && (by.Replaces != old.Peer || a.Role(by.Peer) >= a.Role(old.Peer)) {
 			continue
@@ -54,10 +56,12 @@ func (ms *Members) checkSuccessors() (out []health.Finding) {
 		if ms.self != by.Peer && a.Role(ms.self) != identity.RoleAdmin {
 			continue
 		}
+
 		who := "an admin"
 		if a.IsAdmin(old.Peer) {
 			who = "the steward, " + lastName(a, a.Steward()) + ","
 		}
+
 		out = append(out, health.Finding{
 			Code: "successor", Severity: health.Info,
 			Title:  fmt.Sprintf("%s has the name of a former member with the role %s", by.Name, a.Role(old.Peer)),

@@ -52,6 +52,7 @@ func (ms *Members) checkVersions() (out []health.Finding) {
 			old = append(old, m.Peer)
 		}
 	}
+
 	if tooOld = slices.DeleteFunc(tooOld, func(id peer.ID) bool { return id == ms.self }); len(tooOld) > 0 { // the state reports this peer
 		out = append(out, health.Finding{
 			Code: "member-too-old", Severity: health.Warning,

@@ -43,11 +43,13 @@ func TestMemberBelowTheFeatureLevelIsNamed(t *testing.T) {
 				rec.Level, rec.State = 1, identity.Draining
 			}
 		})
+
 		clustertest.Value(r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: identity.FormatKey, Value: clustertest.Value(identity.EncodeFormat(2))}))
 		var titles []string
 		for _, f := range r.Peers[0].Members.Health() {
 			titles = append(titles, f.Title)
 		}
+
 		if !slices.Contains(titles, "pinfold is too old for this cluster on peer2") {
 			t.Error(strings.Join(titles, "\n"))
 		}

@@ -27,6 +27,7 @@ func newArchiveItem(s pinset.Summary, size uint64, c circumstances, fetches memb
 			offline = append(offline, MissingCopy{Cause: CauseOffline, Peer: m.Peer, Name: m.Name, Since: lastSeen})
 		}
 	}
+
 	isWholeOnline := slices.ContainsFunc(a.Whole, func(id peer.ID) bool { _, isOffline := c.offline[id]; return !isOffline })
 	isReadable := isWholeOnline || a.Complete && a.Unreachable == 0
 	for _, id := range a.Whole {
@@ -34,6 +35,7 @@ func newArchiveItem(s pinset.Summary, size uint64, c circumstances, fetches memb
 			offline = append(offline, MissingCopy{Cause: CauseOffline, Peer: id, Name: c.name(id), Since: c.offline[id]})
 		}
 	}
+
 	var noProvider bool
 	it.Missing, noProvider = missingShares(a, size, c, fetches)
 	switch {
@@ -59,6 +61,7 @@ func newArchiveItem(s pinset.Summary, size uint64, c circumstances, fetches memb
 	default:
 		it.State = ItemShort
 	}
+
 	sortMissing(&it)
 	return it
 }
@@ -80,12 +83,14 @@ func missingShares(a *pinset.Archive, size uint64, c circumstances, fetches memb
 			causes[m.Peer] = MissingCopy{Cause: CauseFull, Peer: m.Peer, Name: m.Name}
 		}
 	}
+
 	order := []Cause{CauseUnconfirmed, CauseQueued, CausePaused, CauseError, CauseFull, CauseFetching, CauseNoProvider, CauseDiskAway} // a later cause says more about a member
 	for k, members := range fetches {
 		copies, isThin := a.Thin[k]
 		if !isThin {
 			continue
 		}
+
 		for id, l := range members {
 			m := missingCopy(pinset.Holding{Local: l, Peer: id, Name: c.name(id)}, c)
 			if m.Cause == CauseNoProvider && (copies > 0 || !a.Complete) {
@@ -97,6 +102,7 @@ func missingShares(a *pinset.Archive, size uint64, c circumstances, fetches memb
 			}
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(causes)) {
 		m := causes[id]
 		m.Progress, m.Left = pinset.Progress{Bytes: uint64(float64(size) * float64(held) / float64(max(all, 1)))}, 0

@@ -22,6 +22,7 @@ func TestSplitPinIsOneItem(t *testing.T) {
 			me, other := r.Peers[0], r.IDs.ID(1)
 			parent, parts := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Name: "films", Replication: pinset.Replication{Min: copies, Max: copies}}, 40)
 			defer r.Run(t, 0)()
+
 			check := func(when string, want overview.ItemState) {
 				t.Helper()
 				time.Sleep(5 * time.Minute)
@@ -30,6 +31,7 @@ func TestSplitPinIsOneItem(t *testing.T) {
 					t.Errorf("%d copies, %s: want one item that is %s, got %v and %v", copies, when, want, o.Counts, page.Counts)
 				}
 			}
+
 			for _, p := range r.Peers {
 				p.Says(parts[0])
 			}
@@ -37,6 +39,7 @@ func TestSplitPinIsOneItem(t *testing.T) {
 			if text := fmt.Sprint(me.Health(t.Context())); !strings.Contains(text, "1 pin has too few copies") || !strings.Contains(text, "films") {
 				t.Errorf("health: %s", text)
 			}
+
 			for _, p := range r.Peers {
 				p.Says()
 			}
@@ -44,6 +47,7 @@ func TestSplitPinIsOneItem(t *testing.T) {
 			if own, all, _ := me.Owned(t.Context(), ""); own.Copies != 1 || all != parent.Size {
 				t.Errorf("owned: %v of %d bytes", own, all)
 			}
+
 			held := clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other}))
 			only := clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other, Only: true}))
 			if held.Total != 1 || only.Total != 2-copies {
@@ -52,6 +56,7 @@ func TestSplitPinIsOneItem(t *testing.T) {
 			if _, err := me.Item(t.Context(), parts[0]); pinset.KindOf(err) != pinset.KindNotFound {
 				t.Errorf("a part is an item: %v", err)
 			}
+
 			r.Split(1)
 			check("a member is offline", afterLoss)
 		})
@@ -70,6 +75,7 @@ func TestUnfinishedAddIsAProblemOnlyIfItStops(t *testing.T) {
 				t.Errorf("while it grows: %s, %v", o.State, clustertest.Problems(me))
 			}
 		}
+
 		time.Sleep(time.Hour)
 		if !clustertest.HasProblem(me, "unfinished-add") {
 			t.Errorf("after it has stopped: %v", clustertest.Problems(me))
@@ -85,6 +91,7 @@ func TestArchiveWithOfflineMembers(t *testing.T) {
 		for _, p := range r.Peers {
 			p.Says()
 		}
+
 		archive := func() *pinset.Archive {
 			time.Sleep(3 * time.Minute)
 			return clustertest.Value(r.Peers[0].ReportedCopies(t.Context(), parent.CID)).Archive
@@ -94,6 +101,7 @@ func TestArchiveWithOfflineMembers(t *testing.T) {
 		if a := archive(); a.Unreachable < 1000 || a.Unreachable > 3000 {
 			t.Errorf("three shards of 1000 bytes are offline, but %d bytes are unreachable", a.Unreachable)
 		}
+
 		r.Split(1, 2, 3, 4, 5)
 		for _, m := range archive().Members {
 			if m.Offline == (m.Peer == r.IDs.ID(0)) {
@@ -122,6 +130,7 @@ func TestOverviewAndItemAgreeOnHowManyMayBeLost(t *testing.T) {
 				r.Hold(me.MustPin(c.pin), 0)
 			}
 			defer r.Run(t, 0)()
+
 			for _, p := range r.Peers {
 				p.Says()
 			}
@@ -197,6 +206,7 @@ func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
 				c.pin.Include = []peer.ID{other}
 				me.MustPin(c.pin)
 			}
+
 			r.Peers[0].Says()
 			r.Peers[2].Says()
 			r.Peers[1].SaysDiskAway(lost...)
@@ -207,6 +217,7 @@ func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
 			if len(o.Obstacles) != 1 || o.Obstacles[0].Cause != overview.CauseDiskAway || o.Obstacles[0].Peer != other {
 				t.Errorf("%s: the obstacles are %+v", name, o.Obstacles)
 			}
+
 			only := clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other, Only: true}))
 			if (only.Total == 1) != (c.want == overview.ItemLost) {
 				t.Errorf("%s: %d items would be lost without the member", name, only.Total)
@@ -221,10 +232,12 @@ func TestMemberThatStopsSoonAfterTheStartDoesNotCountAsOnline(t *testing.T) {
 		me := r.Peers[0]
 		parent, _ := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Raid: 2<<8 | 1}, 3)
 		defer r.Run(t, 0)()
+
 		time.Sleep(5 * time.Second)
 		for _, p := range r.Peers {
 			p.Says()
 		}
+
 		r.Split(1)
 		for range 60 {
 			time.Sleep(time.Second)

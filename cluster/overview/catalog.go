@@ -80,6 +80,7 @@ func (sv *Surveyor) pinRows(ctx context.Context) (rows []pinRow, err error) {
 	if t.idle == nil {
 		t.idle = time.AfterFunc(catalogIdle, t.drop)
 	}
+
 	t.idle.Reset(catalogIdle)
 	changed, all, count := t.changed.list()
 	switch {
@@ -90,6 +91,7 @@ func (sv *Surveyor) pinRows(ctx context.Context) (rows []pinRow, err error) {
 	default:
 		return t.rows, nil
 	}
+
 	if err != nil {
 		return nil, err
 	}
@@ -114,6 +116,7 @@ func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
 			here[hashOf(l.CID)] = true
 		}
 	}
+
 	rows := make([]pinRow, 0, sv.state.Summary().Count)
 	for p, err := range sv.state.SizedPins(ctx, "") {
 		if err != nil {
@@ -142,14 +145,17 @@ func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([
 		if pins = slices.DeleteFunc(slices.Clone(pins), pinset.Pin.IsPart); len(pins) == 0 {
 			continue
 		}
+
 		size, err := sv.state.Size(ctx, k)
 		if err != nil {
 			return nil, err
 		}
+
 		l, err := sv.tracker.Local(ctx, k)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, p := range pins {
 			p.Size = cmp.Or(size, p.Size)
 			r := sv.newRow(&p)
@@ -184,6 +190,7 @@ func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
 			items[rows[i].item] = nil
 		}
 	}
+
 	if len(items) == 0 {
 		return nil
 	}
@@ -195,6 +202,7 @@ func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
 			items[rows[i].item] = append(versions, &rows[i])
 		}
 	}
+
 	out := map[versionKey]int{}
 	for _, versions := range items {
 		slices.SortFunc(versions, func(a, b *pinRow) int { // the reverse of pinset.CompareVersions
@@ -208,6 +216,7 @@ func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
 			out[r.versionKey()] = max(out[r.versionKey()], n)
 		}
 	}
+
 	for i := range rows { // another owner can have pinned an older version as an item of its own
 		r := &rows[i]
 		if n, ok := out[r.versionKey()]; ok && n == 0 && items[r.item] == nil && counts(r) {
@@ -270,6 +279,7 @@ func cidPrefix(text string) func(cid string) bool {
 	if n := len(text); n >= minCIDPrefix && n < 46 && strings.HasPrefix(text, "Qm") {
 		first, last = text+strings.Repeat("1", 46-n), text+strings.Repeat("z", 46-n)
 	}
+
 	from, err := cid.Decode(first)
 	to, err2 := cid.Decode(last)
 	if err == nil && err2 == nil {
@@ -279,6 +289,7 @@ func cidPrefix(text string) func(cid string) bool {
 	if len(text) < minCIDPrefix || text[0] != multibase.Base32 {
 		return func(string) bool { return false }
 	}
+
 	_, raw, _ := multibase.Decode(text[:1+(len(text)-1)/8*8]) // 8 characters encode 5 bytes; invalid text matches no CID below
 	begin := string(raw)
 	return func(c string) bool {

@@ -24,6 +24,7 @@ func TestSearch(t *testing.T) {
 	} {
 		rows = append(rows, pinRow{cid: pinset.V1(p.CID).KeyString(), name: fold(p.Name)})
 	}
+
 	for _, tc := range []struct {
 		text string
 		want []int

@@ -34,11 +34,13 @@ func TestItemsEqualAllPins(t *testing.T) {
 			c.MustPin(pinset.Pin{CID: k, Name: fmt.Sprint("Name ", rnd.Intn(50)), Size: uint64(n % 5), Owner: []string{"", "", "alice"}[rnd.Intn(3)],
 				Created: time.Unix(int64(rnd.Intn(20)), 0)})
 		}
+
 		r.Peers[rnd.Intn(3)].Says(clustertest.CID(rnd.Intn(60)))
 		c.ReadFeed()
 		if step%5 > 0 {
 			continue
 		}
+
 		clustertest.Must(t, 0, c.ScanCopies(t.Context()))
 		q := overview.ItemQuery{
 			Search: []string{"", "name 1", "NAME"}[rnd.Intn(3)], Limit: 1 + rnd.Intn(20), Offset: rnd.Intn(10), Owned: rnd.Intn(3) == 0, Owner: "alice",
@@ -47,6 +49,7 @@ func TestItemsEqualAllPins(t *testing.T) {
 		if rnd.Intn(2) == 0 {
 			q.States = []overview.ItemState{overview.ItemSafe}
 		}
+
 		var want []pinset.Pin
 		all := 0
 		for pins, err := range stream.GroupByCID(c.State.Pins(t.Context(), "")) {
@@ -62,6 +65,7 @@ func TestItemsEqualAllPins(t *testing.T) {
 				want = append(want, pins[0])
 			}
 		}
+
 		slices.SortStableFunc(want, func(a, b pinset.Pin) int {
 			switch q.Order {
 			case overview.ItemsOldest:
@@ -73,15 +77,18 @@ func TestItemsEqualAllPins(t *testing.T) {
 			}
 			return b.Created.Compare(a.Created)
 		})
+
 		page, err := c.Items(t.Context(), q)
 		if err != nil || page.Total != len(want) || page.All != all {
 			t.Fatalf("step %d, %+v: %d of %d items, want %d of %d, %v", step, q, page.Total, page.All, len(want), all, err)
 		}
+
 		want = want[min(q.Offset, len(want)):]
 		want = want[:min(q.Limit, len(want))]
 		if len(page.Items) != len(want) {
 			t.Fatalf("step %d, %+v: %d items, want %d", step, q, len(page.Items), len(want))
 		}
+
 		for i, it := range page.Items {
 			if w := want[i]; q.Owned && it.Pin.Owner != "alice" || !it.Pin.Created.Equal(w.Created) && (q.Order == "" || q.Order == overview.ItemsOldest) ||
 				it.Pin.Name != w.Name && q.Order == overview.ItemsByName || it.Size != w.Size && q.Order == overview.ItemsLargest {
@@ -100,12 +107,14 @@ func TestFirstPageWithoutCatalog(t *testing.T) {
 	for i := range 3 * overview.MaxNewest {
 		c.MustPin(pinset.Pin{CID: clustertest.CID(i), Created: time.Unix(int64(i*7919%1000), 0)})
 	}
+
 	clustertest.Must(t, 0, c.ScanCopies(t.Context()))
 	for i := range 20 { // some of the newest items are removed, and old ones change
 		newest, _ := c.StoredSurvey().Load().Newest()
 		_, _, _ = c.Unpin(t.Context(), pinset.Removal{CID: newest[i], Force: true})
 		c.MustPin(pinset.Pin{CID: clustertest.CID(i), Name: "changed"})
 	}
+
 	c.ReadFeed()
 	s, q := clustertest.Value(c.LatestSurvey(t.Context())), overview.ItemQuery{Limit: overview.MaxNewest / 2}
 	got, gotCIDs, ok := c.FirstPage(q, s)
@@ -124,6 +133,7 @@ func TestOwnedCountsNewSizesAtOnce(t *testing.T) {
 	if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: clustertest.CID(1), Owner: "alice"}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, size := range []uint64{0, 1000} {
 		p.PublishSize(clustertest.CID(1), size, 1)
 		p.Tracker.Set(pinset.Local{CID: clustertest.CID(1)}) // the tracker tells its subscribers after it has measured a size

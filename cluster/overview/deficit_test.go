@@ -27,10 +27,12 @@ func TestCopyOfAbsentMemberIsMissing(t *testing.T) {
 		asker := r.Peers[(h+1)%4]
 		clustertest.Must(t, 0, r.Peers[0].SetPolicy(t.Context(), map[string]string{"absent": "2h"}))
 		defer r.Run(t, asker.Index)()
+
 		r.Peers[h].Tracker.Set(pinset.Local{CID: clustertest.CID(1), Status: pinset.StatusPinned})
 		for _, p := range r.Peers {
 			p.Says()
 		}
+
 		check := func(when string, short int) {
 			t.Helper()
 			asked := asker.Net.Questions()
@@ -48,6 +50,7 @@ func TestCopyOfAbsentMemberIsMissing(t *testing.T) {
 				t.Errorf("%s: health says %v", when, clustertest.Problems(asker))
 			}
 		}
+
 		time.Sleep(5 * time.Minute)
 		check("all are online", 0)
 		r.Split(h)
@@ -75,20 +78,24 @@ func TestTemporaryCopyOfChangedPinDoesNotCount(t *testing.T) {
 		in.Tracker.Holding.Temporary = []cid.Cid{pin.CID}
 		clustertest.Must(t, 0, in.Publish(t.Context()))
 	}
+
 	r.Peers[h].Says(pin.CID)
 	if d := clustertest.DeficitOf(t, asker); d[pin.CID].Short != 1 {
 		t.Fatalf("nobody has it: %+v", d)
 	}
+
 	speak()
 	if d := clustertest.DeficitOf(t, asker); len(d) != 0 {
 		t.Fatalf("with a temporary copy: %+v", d)
 	}
+
 	pin.Mode = pinset.Recursive
 	asker.MustPin(pin)
 	r.Peers[h].Says(pin.CID)
 	if d := clustertest.DeficitOf(t, asker); d[pin.CID].Short != 1 {
 		t.Errorf("the temporary copy of only the root counts: %+v", d)
 	}
+
 	speak()
 	if len(clustertest.DeficitOf(t, asker)) != 0 {
 		t.Error("the new temporary copy does not count")
@@ -107,6 +114,7 @@ func scanDeficit(t *testing.T, p *clustertest.Peer) map[cid.Cid]int {
 			at := p.View().Allocate(allocation.ItemOf(pin, 0))
 			need = max(need, at.Required+at.Short)
 		}
+
 		for _, m := range p.State.Authority().Members() {
 			covers, some := true, false
 			for _, pin := range pins {
@@ -119,6 +127,7 @@ func scanDeficit(t *testing.T, p *clustertest.Peer) map[cid.Cid]int {
 				copies++
 			}
 		}
+
 		if copies < need {
 			out[pins[0].CID] = need - copies
 		}
@@ -153,6 +162,7 @@ func TestDeficitEqualsFullScan(t *testing.T) {
 					case 7:
 						r.Peers[0].Net.Hears(i, nil)
 					}
+
 					synctest.Wait()
 					time.Sleep(time.Duration(rnd.Intn(4000)) * time.Millisecond)
 					synctest.Wait()
@@ -160,6 +170,7 @@ func TestDeficitEqualsFullScan(t *testing.T) {
 					for k, s := range clustertest.DeficitOf(t, r.Peers[0]) {
 						got[k] = s.Short
 					}
+
 					if diff := cmp.Diff(scanDeficit(t, r.Peers[0]), got); diff != "" {
 						t.Fatalf("step %d: %s", step, diff)
 					}

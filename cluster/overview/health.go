@@ -42,6 +42,7 @@ func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
 			lost++
 		}
 	}
+
 	if lost == 0 {
 		return nil
 	}
@@ -49,6 +50,7 @@ func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
 	if lost > 1 {
 		title = fmt.Sprintf("%d pins have no copy online", lost)
 	}
+
 	return []health.Finding{{
 		Code: "no-copy-online", Severity: health.Warning, Title: title,
 		Advice: "ask the owners of the members that are offline to switch them on. To see who that is: pinfold peers",
@@ -68,6 +70,7 @@ func (sv *Surveyor) checkUnfinished(s *survey) []health.Finding {
 			oldest = it
 		}
 	}
+
 	if oldest == nil || sv.members.Now().Sub(oldest.Since) < longShort {
 		return nil
 	}
@@ -96,12 +99,14 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 			Advice: "invite a friend: pinfold invite",
 		})
 	}
+
 	var oldest *incomplete
 	for _, it := range d.listed {
 		if it.isShort() && (oldest == nil || it.Since.Before(oldest.Since)) {
 			oldest = it
 		}
 	}
+
 	if oldest == nil {
 		return nil
 	}
@@ -110,6 +115,7 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 	if isNew && !asked {
 		return nil
 	}
+
 	items, severity := sv.listedItems(sv.tasks.Context(), d, time.Minute), health.Info
 	for _, it := range items {
 		if it.State == ItemShort || it.State == ItemFailed || it.State == ItemLost || age >= longShort {
@@ -117,6 +123,7 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 			break
 		}
 	}
+
 	if isNew && severity == health.Info {
 		return nil
 	}
@@ -130,6 +137,7 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 			reason = "for example, " + reason
 		}
 	}
+
 	return []health.Finding{{
 		Code: "copies-missing", Severity: severity, Since: oldest.Since,
 		Title:  title,
@@ -146,6 +154,7 @@ func (sv *Surveyor) checkWithoutCopy(d *survey) []health.Finding {
 			lost++
 		}
 	}
+
 	if lost == 0 {
 		return nil
 	}

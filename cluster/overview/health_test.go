@@ -26,6 +26,7 @@ func TestMissingCopiesAreReportedAfterAWhile(t *testing.T) {
 				t.Errorf("%s: %+v, want %s %q", when, found, severity, title)
 			}
 		}
+
 		p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
 		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
 		time.Sleep(29 * time.Second)
@@ -40,6 +41,7 @@ func TestMissingCopiesAreReportedAfterAWhile(t *testing.T) {
 		for _, o := range r.Peers {
 			o.Says()
 		}
+
 		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
 		want("when they have their copies", "", "")
 	})
@@ -56,14 +58,17 @@ func TestPinWithoutProviderIsReported(t *testing.T) {
 			p.Says(pin.CID)
 			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinning})
 		}
+
 		time.Sleep(10 * time.Second) // until the survey contains the pin
 		for _, p := range r.Peers {
 			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusWaiting})
 		}
+
 		time.Sleep(2 * time.Minute)
 		if items, _ := r.Peers[0].Collection(); items.Counts[overview.ItemFailed] != 1 {
 			t.Errorf("the metrics say %v", items)
 		}
+
 		found := slices.DeleteFunc(r.Peers[0].Health(t.Context()), func(h health.Finding) bool { return h.Code != "copies-missing" })
 		if len(found) != 1 || found[0].Severity != health.Warning || found[0].Detail != "no IPFS node that is online has the data" {
 			t.Errorf("health says %+v", found)
@@ -83,6 +88,7 @@ func TestMissingCopiesEndWhilePinsArrive(t *testing.T) {
 		if !clustertest.HasProblem(p, "copies-missing") {
 			t.Fatalf("no copies, but health says %v", clustertest.Problems(p))
 		}
+
 		for i := range 4 {
 			p.MustPin(pinset.Pin{CID: clustertest.CID(2 + i)})
 			for _, o := range r.Peers {
@@ -90,6 +96,7 @@ func TestMissingCopiesEndWhilePinsArrive(t *testing.T) {
 			}
 			time.Sleep(4 * time.Second)
 		}
+
 		if clustertest.HasProblem(p, "copies-missing") {
 			t.Errorf("all pins have their copies, but health says %v", clustertest.Problems(p))
 		}
@@ -114,6 +121,7 @@ func TestNothingIsSafeWithTwoOfThreeMembersDown(t *testing.T) {
 		for _, o := range r.Peers {
 			o.Says()
 		}
+
 		check := func(when string, state overview.Safety, warns bool) {
 			t.Helper()
 			if o := clustertest.Value(p.Overview(t.Context())); o.State != state {
@@ -126,6 +134,7 @@ func TestNothingIsSafeWithTwoOfThreeMembersDown(t *testing.T) {
 				t.Errorf("%s: health says %v", when, clustertest.Problems(p))
 			}
 		}
+
 		check("all are online", overview.SafetySafe, false)
 		r.Split(0)
 		check("just after the start", overview.SafetyUnknown, false)

@@ -40,6 +40,7 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 		if isPinned {
 			it.Holders = append(it.Holders, h.Peer)
 		}
+
 		switch {
 		case isOffline && (isPinned || slices.Contains(c.absentHolders, h.Peer)):
 			unreachable = append(unreachable, MissingCopy{Cause: CauseOffline, Peer: h.Peer, Name: h.Name, Since: lastSeen})
@@ -53,6 +54,7 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 			it.Missing = append(it.Missing, m)
 		}
 	}
+
 	arrives := slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == CauseFetching && m.Progress.Bytes > 0 })
 	for i := range it.Missing {
 		m := &it.Missing[i]
@@ -63,6 +65,7 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 			coming++
 		}
 	}
+
 	if s.Short > len(it.Missing)+len(c.absentHolders) {
 		it.Missing = append(it.Missing, MissingCopy{Cause: CauseTooFew})
 	}
@@ -86,6 +89,7 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 	default:
 		it.State = ItemWaiting
 	}
+
 	sortMissing(&it)
 	return it
 }
@@ -112,6 +116,7 @@ func missingCopy(h pinset.Holding, c circumstances) MissingCopy {
 	if c.busy[h.Peer] {
 		m.Cause = CauseQueued
 	}
+
 	switch h.Status {
 	case pinset.StatusPinning:
 		m.Cause = CauseFetching
@@ -205,6 +210,7 @@ func (it *incomplete) wholeItem(now circumstances, fetches map[peer.ID]pinset.Lo
 	if len(fetches) > 0 {
 		s.Holdings = slices.Clone(s.Holdings)
 	}
+
 	for id, l := range fetches {
 		i := slices.IndexFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer == id })
 		if i < 0 {
@@ -215,6 +221,7 @@ func (it *incomplete) wholeItem(now circumstances, fetches map[peer.ID]pinset.Lo
 			s.Holdings[i].Local = l
 		}
 	}
+
 	now.spares, now.absentHolders = it.spares, it.absentHolders
 	return newItem(s, it.size, now)
 }
@@ -225,6 +232,7 @@ func (sv *Surveyor) spares(s pinset.Summary, size uint64, offline map[peer.ID]ti
 	for id := range offline {
 		without[id] = true
 	}
+
 	for _, id := range sv.reports.Declined(s.CID) {
 		without[id] = true
 	}
@@ -263,11 +271,13 @@ func (sv *Surveyor) Item(ctx context.Context, k cid.Cid) (Item, error) {
 	if areParts(s.Pins) {
 		return Item{}, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
 	}
+
 	offline, _ := sv.members.OfflineSince()
 	it, err := sv.withCircumstances(ctx, s, offline)
 	if err != nil {
 		return Item{}, err
 	}
+
 	now := sv.circumstances(offline)
 	var ofParts memberFetches
 	if it.Short > 0 {
@@ -294,10 +304,12 @@ func (sv *Surveyor) withCircumstances(ctx context.Context, s pinset.Summary, off
 	if err != nil {
 		return nil, err
 	}
+
 	it := &incomplete{Summary: s, size: size}
 	for _, p := range s.Pins {
 		it.size = max(it.size, p.Size)
 	}
+
 	if s.Archive != nil {
 		it.size = cmp.Or(it.size, s.Archive.Bytes)
 		return it, nil

@@ -27,6 +27,7 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 	if err != nil {
 		return ItemPage{}, err
 	}
+
 	listed := sv.listedItems(ctx, s, fetchesAge)
 	page, keys, ok := sv.firstPage(q, s, listed)
 	if ok { // people often search after they have seen the first page, so prepare the catalog
@@ -38,6 +39,7 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 	} else if page, keys, err = sv.findItems(ctx, q, s, listed); err != nil {
 		return page, err
 	}
+
 	for _, key := range keys {
 		k := key.cid
 		it, ok := listed[k]
@@ -61,6 +63,7 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 		}
 		page.Items = append(page.Items, it)
 	}
+
 	page.versions = nil
 	return page, nil
 }
@@ -94,6 +97,7 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 		states[hash] = it.State
 		waitsForPeer[hash] = it.State != ItemSafe && slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Peer == q.Peer })
 	}
+
 	var held map[uint64]bool
 	if q.Only && q.Holder != "" {
 		held, err = sv.itemsOnlyOn(ctx, q.Holder, s)
@@ -103,17 +107,20 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 	if err != nil {
 		return page, nil, err
 	}
+
 	for k, it := range listed {
 		if !q.Only && slices.Contains(it.Holders, q.Holder) {
 			held[hashOf(k)] = true
 		}
 	}
+
 	sv.catalog.mu.Lock()
 	defer sv.catalog.mu.Unlock()
 	rows, err := sv.pinRows(ctx)
 	if err != nil {
 		return page, nil, err
 	}
+
 	anyState, before, matches := len(q.States) == 0 || slices.Contains(q.States, ""), q.Before.Add(time.Second-1).Unix(), search(q.Search)
 	compare := func(a, b *pinRow) int { return a.compare(b, q.Order) }
 	var found []*pinRow // matching rows; complete up to the end of the requested page
@@ -126,12 +133,14 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 		if !q.Owned && r.hidden || q.Owned && r.owner != q.Owner || q.Peer != "" && !waitsForPeer[r.hash] || q.Holder != "" && !held[r.hash] || !matches(r) {
 			continue
 		}
+
 		state := ItemSafe
 		if known, ok := states[r.hash]; ok {
 			state = known
 		} else if s.others[r.hash] {
 			state = ItemWaiting
 		}
+
 		// An older version is listed only if it lacks copies, or if the query is about a CID or a member.
 		if n, ok := page.versions[r.versionKey()]; ok && n == 0 && state == ItemSafe && q.Holder == "" && !hasCID(r.cid) {
 			continue
@@ -140,6 +149,7 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 			page.Newer++
 			continue
 		}
+
 		page.All++
 		page.Counts[state]++
 		if r.here {
@@ -148,6 +158,7 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 		if !anyState && !slices.Contains(q.States, state) || q.Here && !r.here {
 			continue
 		}
+
 		page.Total++
 		if last == nil || compare(r, last) < 0 {
 			found = append(found, r)
@@ -157,6 +168,7 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 			found, last = found[:end], found[end-1]
 		}
 	}
+
 	slices.SortFunc(found, compare)
 	found = found[min(q.Offset, len(found)):min(q.Offset+max(q.Limit, 0), len(found))]
 	for _, r := range found {
@@ -178,6 +190,7 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID) (map[uint64]boo
 	if last := sv.held.Load(); last != nil && last.peer == id && last.survey == s {
 		return maps.Clone(last.hashes), nil
 	}
+
 	scan := sv.newScan(ctx)
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
@@ -196,6 +209,7 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID) (map[uint64]boo
 			}
 			continue
 		}
+
 		isAssigned := func(p pinset.Pin) bool { return scan.view.Holds(id, allocation.ItemOf(p, 0)) }
 		if !slices.ContainsFunc(pins, isAssigned) {
 			continue
@@ -204,6 +218,7 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID) (map[uint64]boo
 			out[hashOf(pins[0].CID)] = true
 		}
 	}
+
 	sv.held.Store(&heldItems{id, s, maps.Clone(out)})
 	return out, nil
 }
@@ -244,6 +259,7 @@ func (n *newestItems) add(pins []pinset.Pin) {
 	if n.last.cid.Defined() && k.compare(n.last) > 0 {
 		return
 	}
+
 	i, _ := slices.BinarySearchFunc(n.items, k, newItemKey.compare)
 	if n.items = slices.Insert(n.items, i, k); len(n.items) > maxNewest {
 		n.items = n.items[:maxNewest]
@@ -262,11 +278,13 @@ func (sv *Surveyor) firstPage(q ItemQuery, s *survey, listed map[cid.Cid]Item) (
 	if !isPlain || int(s.pins) < fewPins || s.newest.versions {
 		return page, nil, false
 	}
+
 	t := sv.tally(s, listed)
 	n := min(q.Limit, t.Items)
 	if n > len(s.newest.items) {
 		return page, nil, false
 	}
+
 	for _, k := range s.newest.items[:n] {
 		keys = append(keys, itemKey{cid: k.cid})
 	}
@@ -318,6 +336,7 @@ func (sv *Surveyor) currentFetches(ctx context.Context, maxAge time.Duration) me
 			f.latest = latest
 		})
 	}
+
 	done := f.done
 	f.mu.Unlock()
 	select {
@@ -325,6 +344,7 @@ func (sv *Surveyor) currentFetches(ctx context.Context, maxAge time.Duration) me
 	case <-time.After(fetchesWait):
 	case <-ctx.Done():
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.latest
@@ -344,6 +364,7 @@ func (sv *Surveyor) askFetches(ctx context.Context) memberFetches {
 	if err == nil {
 		answers[sv.self] = own
 	}
+
 	out := memberFetches{}
 	for id, statuses := range answers {
 		for _, l := range statuses {

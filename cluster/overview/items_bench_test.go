@@ -33,6 +33,7 @@ func fillItems(b *testing.B, ids *crdtstatetest.Cluster, state *crdtstate.State)
 		ids.Enter(s, i)
 		ids.Pull(state, s)
 	}
+
 	began := time.Now()
 	var ops []pinset.Op
 	for i := range *manyPins {
@@ -47,6 +48,7 @@ func fillItems(b *testing.B, ids *crdtstatetest.Cluster, state *crdtstate.State)
 			ops = nil
 		}
 	}
+
 	if len(ops) > 0 {
 		ids.Commit(state, ops...)
 	}
@@ -60,10 +62,12 @@ func manyItems(b *testing.B) *clustertest.Peer {
 	if cfg.Store, cfg.Dir = "pebble", *itemsDir; cfg.Dir == "" {
 		cfg.Dir = b.TempDir()
 	}
+
 	state := ids.OpenWith(cfg)
 	if state.Summary().Count == 0 {
 		fillItems(b, ids, state)
 	}
+
 	c := clustertest.OnState(ids, state)
 	var err error
 	for i := range manyMembers {
@@ -95,6 +99,7 @@ func BenchmarkManyItems(b *testing.B) {
 		}
 		return page
 	}
+
 	b.Run("survey", func(b *testing.B) {
 		for b.Loop() {
 			if err := c.ScanCopies(b.Context()); err != nil {
@@ -105,6 +110,7 @@ func BenchmarkManyItems(b *testing.B) {
 			b.Errorf("%d items are short of copies", s.Short())
 		}
 	})
+
 	b.Run("first-page", func(b *testing.B) {
 		for b.Loop() {
 			b.StopTimer()
@@ -115,6 +121,7 @@ func BenchmarkManyItems(b *testing.B) {
 			}
 		}
 	})
+
 	b.Run("first-search", func(b *testing.B) {
 		for b.Loop() {
 			b.StopTimer()
@@ -127,6 +134,7 @@ func BenchmarkManyItems(b *testing.B) {
 			}
 		}
 	})
+
 	for name, q := range map[string]overview.ItemQuery{
 		"search-rare": {Search: "DAY 77777,"}, "search-common": {Search: "Cameras"}, "by-name": {Order: overview.ItemsByName},
 		"search-cid": {Search: clustertest.CID(7).String()[:20]},
@@ -139,6 +147,7 @@ func BenchmarkManyItems(b *testing.B) {
 			}
 		})
 	}
+
 	b.Run("overview", func(b *testing.B) {
 		for range 2 { // first make a survey and read the history of removed pins
 			if _, err := c.LatestSurvey(b.Context()); err != nil {
@@ -152,6 +161,7 @@ func BenchmarkManyItems(b *testing.B) {
 			}
 		}
 	})
+
 	b.Run("survey-without-changes", func(b *testing.B) {
 		for b.Loop() {
 			if scanned, err := c.UpdateSurvey(b.Context()); err != nil || scanned {

@@ -44,6 +44,7 @@ func TestObstacles(t *testing.T) {
 			}
 		})
 	}
+
 	for _, order := range [][]time.Time{{earlier, later}, {later, earlier}} { // items come in any order
 		o := newTally("")
 		for _, at := range order {
@@ -123,6 +124,7 @@ func TestStateOfAnItem(t *testing.T) {
 					s.Copies++
 				}
 			}
+
 			tc.with.now = now
 			got := newItem(s, 100, tc.with)
 			var causes []Cause
@@ -132,6 +134,7 @@ func TestStateOfAnItem(t *testing.T) {
 					t.Errorf("%s is offline since %s", m.Peer, m.Since)
 				}
 			}
+
 			if got.State != tc.want || !cmp.Equal(causes, tc.missing) || got.Want != s.Copies+tc.short {
 				t.Errorf("got %+v", got)
 			}

@@ -24,6 +24,7 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2), Name: "Kyoto", Owner: "alice"}),
 		}
 		defer r.Run(t, 0)()
+
 		check := func(when string, want overview.Safety, states ...overview.ItemState) {
 			t.Helper()
 			time.Sleep(time.Minute)
@@ -31,20 +32,24 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 			if err != nil || o.State != want || o.Items != 2 {
 				t.Errorf("%s: %+v, %v", when, o, err)
 			}
+
 			page, err := r.Peers[0].Items(t.Context(), overview.ItemQuery{Order: overview.ItemsByName, Limit: 10})
 			if err != nil || len(page.Items) != 2 || !cmp.Equal(page.Counts, o.Counts) {
 				t.Fatalf("%s: %+v, %v", when, page, err)
 			}
+
 			for i, it := range page.Items {
 				one, err := r.Peers[0].Item(t.Context(), it.Pin.CID)
 				if it.State != states[i] || one.State != states[i] || err != nil {
 					t.Errorf("%s: %s is %+v in the list, and %+v, %v", when, it.Pin.Name, it, one, err)
 				}
 			}
+
 			if short := len(clustertest.DeficitOf(t, r.Peers[0])); (short > 0) != (want == overview.SafetyBusy || want == overview.SafetyShort) {
 				t.Errorf("%s: %d pins lack copies", when, short)
 			}
 		}
+
 		for _, peer := range r.Peers {
 			peer.Says(clustertest.CID(1), clustertest.CID(2))
 		}
@@ -57,6 +62,7 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 				}
 			}
 		}
+
 		check("all have the data", overview.SafetySafe, overview.ItemSafe, overview.ItemSafe)
 		if o, err := r.Peers[0].OverviewOf(t.Context(), "alice"); err != nil || o.Items != 1 || o.State != overview.SafetySafe {
 			t.Errorf("one owner's items: %+v, %v", o, err)
@@ -71,11 +77,13 @@ func TestOverviewShowsProgressOfOthers(t *testing.T) {
 	for _, p := range r.Peers {
 		p.Says(pin.CID)
 	}
+
 	r.Peers[2].Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinning, Size: 100, Progress: pinset.Progress{Bytes: 40}, Rate: 20})
 	o, err := r.Peers[0].Overview(t.Context())
 	if err != nil || o.State != overview.SafetyBusy || len(o.Fetching) != 1 {
 		t.Fatalf("%+v, %v", o, err)
 	}
+
 	m := o.Fetching[0].Missing[0]
 	if m.Cause != overview.CauseFetching || m.Peer != r.IDs.ID(2) || m.Progress.Bytes != 40 || m.Left != 3*time.Second || o.Left != m.Left || o.Missing != 260 {
 		t.Errorf("%+v in %+v", m, o)
@@ -91,6 +99,7 @@ func TestNewItemIsNotSafe(t *testing.T) {
 	for _, p := range r.Peers {
 		p.Says()
 	}
+
 	clustertest.Must(t, 0, c.ScanCopies(t.Context()))
 	check := func(when string, want overview.Safety, counts map[overview.ItemState]int) {
 		t.Helper()
@@ -101,6 +110,7 @@ func TestNewItemIsNotSafe(t *testing.T) {
 			t.Errorf("%s: %s with %v, and the list has %v", when, o.State, o.Counts, page.Counts)
 		}
 	}
+
 	one, two := map[overview.ItemState]int{overview.ItemSafe: 1}, map[overview.ItemState]int{overview.ItemSafe: 1, overview.ItemWaiting: 1}
 	check("before", overview.SafetySafe, one)
 	c.MustPin(pinset.Pin{CID: clustertest.CID(2)})

@@ -19,6 +19,7 @@ func (sv *Surveyor) itemsOnlyOn(ctx context.Context, id peer.ID, s *survey) (map
 		if areParts(pins) {
 			continue
 		}
+
 		found, err := sv.inspect(ctx, pins[0].CID, s.basis.offline)
 		if err != nil {
 			return nil, err

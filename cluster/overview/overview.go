@@ -25,10 +25,12 @@ func (sv *Surveyor) Overview(ctx context.Context) (Overview, error) {
 		t.Reading, t.Items = true, int(pins)
 		return sv.finishOverview(t), nil
 	}
+
 	s, err := sv.latestSurvey(ctx)
 	if err != nil {
 		return Overview{}, err
 	}
+
 	t := sv.tally(s, sv.listedItems(ctx, s, fetchesAge))
 	t.Here = sv.itemsHere()
 	return sv.finishOverview(t), nil
@@ -48,6 +50,7 @@ func (sv *Surveyor) tally(s *survey, listed map[cid.Cid]Item) *tally {
 	for _, it := range listed {
 		t.add(it)
 	}
+
 	if n := len(s.listed); n > 0 {
 		t.Missing += t.Missing / uint64(n) * uint64(len(s.others)) // an estimate for the items that the survey does not list
 	}
@@ -100,6 +103,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 	if err != nil {
 		return t.Overview, err
 	}
+
 	for _, it := range sv.listedItems(ctx, s, fetchesAge) {
 		i := slices.IndexFunc(s.listed[pinset.V1(it.Pin.CID)].Pins, func(p pinset.Pin) bool { return p.Owner == owner })
 		if i >= 0 {
@@ -107,6 +111,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 			t.add(it)
 		}
 	}
+
 	page, err := sv.Items(ctx, ItemQuery{Owner: owner, Owned: true})
 	if err != nil {
 		return t.Overview, err
@@ -114,6 +119,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 	if page.All > t.Items { // also count the items that have all their copies, which the survey does not list
 		t.worst.add(s.rest)
 	}
+
 	t.Items, t.Counts, t.Here = page.All, page.Counts, page.Here
 	return sv.finishOverview(t), nil
 }
@@ -169,6 +175,7 @@ func (t *tally) add(it Item) {
 			t.Left = max(t.Left, m.Left)
 		}
 	}
+
 	if isFetching && it.Missing[0].Cause != CauseUnfinished {
 		t.Fetching = append(t.Fetching, it)
 	}
@@ -182,10 +189,12 @@ func (t *tally) addObstacles(it Item) {
 		t.NeedSpace += it.lacking()
 		t.addNeeds(it)
 	}
+
 	missing := it.Missing
 	if it.State == ItemFailed || it.State == ItemLost { // no member can make a copy, and missing[0] contains the reason
 		missing = missing[:1]
 	}
+
 	for _, m := range missing {
 		switch m.Cause {
 		case CauseFetching, CauseUnconfirmed, CauseQueued, CauseUnfinished:
@@ -193,11 +202,13 @@ func (t *tally) addObstacles(it Item) {
 		case CauseNoProvider: // nobody has the data, so list this once and not for each member
 			m.Peer, m.Name = "", ""
 		}
+
 		i := slices.IndexFunc(t.Obstacles, func(o Obstacle) bool { return o.Cause == m.Cause && o.Peer == m.Peer })
 		if i < 0 {
 			i, m.Progress, m.Left = len(t.Obstacles), pinset.Progress{}, 0
 			t.Obstacles = append(t.Obstacles, Obstacle{MissingCopy: m})
 		}
+
 		o := &t.Obstacles[i]
 		if m.Since.Before(o.Since) {
 			o.Since, o.Error = m.Since, m.Error
@@ -205,6 +216,7 @@ func (t *tally) addObstacles(it Item) {
 		if !m.Retry.IsZero() && (o.Retry.IsZero() || m.Retry.Before(o.Retry)) {
 			o.Retry = m.Retry
 		}
+
 		o.Items++
 		o.Bytes += it.Size
 	}
@@ -219,6 +231,7 @@ func (t *tally) addNeeds(it Item) {
 			helpers = append(helpers, m)
 		}
 	}
+
 	if len(helpers) == 0 && !slices.Contains(it.Holders, t.self) {
 		helpers = []MissingCopy{{Peer: t.self}}
 	}

@@ -94,6 +94,7 @@ func (sv *Surveyor) rest(ctx context.Context, took time.Duration) error {
 	if err := wait.Sleep(ctx, max(2*time.Second, 2*took)); err != nil {
 		return err
 	}
+
 	for used := false; due != nil || !used; {
 		select {
 		case <-sv.surveyUsed:
@@ -219,6 +220,7 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 			return err
 		}
 	}
+
 	sv.survey.CompareAndSwap(last, next) // fails if another scan, which began at the same time, was faster
 	sv.scans.Add(1)
 	return nil
@@ -243,10 +245,12 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 		next.others[hashOf(pins[0].CID)] = true
 		return nil
 	}
+
 	it, err := sv.inspect(ctx, pins[0].CID, s.offline)
 	if err != nil || it == nil {
 		return err
 	}
+
 	k := pinset.V1(it.CID)
 	if state := it.item(sv.circumstances(s.offline), nil); state.State == ItemSafe && len(state.Missing) == 0 {
 		next.rest.add(worstOf(&state))
@@ -267,6 +271,7 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 			}
 		}
 	}
+
 	next.listed[k] = it
 	return nil
 }
@@ -306,6 +311,7 @@ func (s *scan) copies(ctx context.Context, pins []pinset.Pin) worst {
 			holders = append(holders, id)
 		}
 	}
+
 	if placed.Short > 0 || !s.reports.AllHold(ctx, &pins[0], holders) {
 		return worst{}
 	}
@@ -314,6 +320,7 @@ func (s *scan) copies(ctx context.Context, pins []pinset.Pin) worst {
 		_, isOffline := s.offline[id]
 		s.holders = append(s.holders, copies.Holder{Member: id, Offline: isOffline})
 	}
+
 	n := copies.CountWhole(s.holders)
 	return worst{exists: n.Online > 0, count: n, members: placed.Required}
 }
@@ -335,6 +342,7 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 			yield(pinset.Summary{}, err)
 			return
 		}
+
 		cids := slices.SortedFunc(maps.Keys(last.listed), pinset.CompareCIDs)
 		if len(last.others) > 0 {
 			cids = nil
@@ -349,6 +357,7 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 			}
 			cids = slices.Compact(cids)
 		}
+
 		offline := sv.members.Offline()
 		for _, k := range cids {
 			s, err := sv.status.ReportedCopies(ctx, k)
@@ -362,6 +371,7 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 			if it := last.listed[k]; it != nil {
 				s.Since = it.Since
 			}
+
 			sv.status.ExplainCopies(&s, offline)
 			if !yield(s, nil) {
 				return
@@ -396,12 +406,14 @@ func (c *changedItems) add(changes pinset.Changes) {
 	if c.cids == nil {
 		c.cids = map[cid.Cid]uint64{}
 	}
+
 	c.count++
 	for _, cids := range [][]cid.Cid{changes.CIDs, changes.Sized} {
 		for _, k := range cids {
 			c.cids[pinset.V1(k)] = c.count
 		}
 	}
+
 	if changes.Rescan || len(c.cids) > maxIncomplete {
 		c.all = c.count
 		clear(c.cids)

@@ -35,6 +35,7 @@ func TestUpdatedSurveyEqualsScan(t *testing.T) {
 				o.Says()
 			}
 		}
+
 		p.ReadFeed()
 		updated := clustertest.Value(p.LatestSurvey(t.Context()))
 		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
@@ -63,11 +64,13 @@ func TestLookingUpdatesTheSurvey(t *testing.T) {
 		for _, o := range r.Peers {
 			o.Says()
 		}
+
 		time.Sleep(67 * time.Second)
 		r.Peers[1].Says(clustertest.CID(1))
 		if s := clustertest.Value(p.LatestSurvey(t.Context())); s.Short() != 0 {
 			t.Fatalf("%d items lack copies at the first look, so this test shows nothing", s.Short())
 		}
+
 		time.Sleep(3 * time.Second)
 		if s := clustertest.Value(p.LatestSurvey(t.Context())); s.Short() != 1 {
 			t.Errorf("%d items lack copies, want 1", s.Short())
@@ -100,6 +103,7 @@ func TestRestBetweenSlowScans(t *testing.T) {
 			if tc.looks {
 				clustertest.Value(p.LatestSurvey(t.Context()))
 			}
+
 			began := time.Now()
 			clustertest.Must(t, 0, p.Rest(t.Context(), took))
 			if got := time.Since(began); got != tc.want {

@@ -102,6 +102,7 @@ func (sv *Surveyor) readItemStates(add metrics.Add) {
 		unknown = all.Counts[ItemSafe]
 		all.Counts[ItemSafe] = 0
 	}
+
 	for _, s := range ItemStates() {
 		add(uint64(all.Counts[s]), string(s))
 	}

@@ -35,6 +35,7 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) (below []ShortPin,
 			below = append(below, ShortPin{CID: p.CID.String(), Short: placed.Short, Reason: placed.Reason})
 		}
 	}
+
 	archives := map[string]*archive{}
 	of := func(owner string) *archive {
 		if archives[owner] == nil {
@@ -42,6 +43,7 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) (below []ShortPin,
 		}
 		return archives[owner]
 	}
+
 	for p, err := range pl.state.SizedPins(ctx, "") {
 		switch {
 		case err != nil:
@@ -55,6 +57,7 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) (below []ShortPin,
 			note(p, c.Add(allocation.ItemOf(p, 0)))
 		}
 	}
+
 	for _, owner := range slices.Sorted(maps.Keys(archives)) {
 		for _, parent := range archives[owner].parents {
 			note(parent, c.countArchive(*archives[owner], parent))
@@ -123,6 +126,7 @@ func (pl *Planner) explainSplit(ctx context.Context, parent pinset.Pin, out *Exp
 			shares[id] = share
 		}
 	}
+
 	want := view.CopiesOf(it)
 	out.Split, out.Raid, out.Min, out.Max, out.Short, out.Reason = true, parent.Raid, want.Min, want.Max, worst.Short, worst.Reason
 	for i := range out.Members {

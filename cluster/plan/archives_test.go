@@ -17,6 +17,7 @@ func TestCodedArchiveCountsAsOnePin(t *testing.T) {
 	for i := range 6 {
 		shards = append(shards, parts.Listing{CID: clustertest.CID(i + 1), Size: 1e6, Place: 7, Shard: uint8(i + 1)}.Pin(parent))
 	}
+
 	if err := p.ChangePins(t.Context(), shards, func(i int, _ pinset.Pin, _ bool) (pinset.Pin, bool) { return shards[i], true }); err != nil {
 		t.Fatal(err)
 	}
@@ -28,6 +29,7 @@ func TestCodedArchiveCountsAsOnePin(t *testing.T) {
 			t.Errorf("%d members leave: %+v, %v", n, o, err)
 		}
 	}
+
 	e, err := p.Explain(t.Context(), parent.CID)
 	if err != nil || e.Pins[0].Short != 0 || !strings.HasPrefix(e.Pins[0].Members[5].Rule, "gets 1 of the parts") {
 		t.Errorf("%+v, %v", e, err)

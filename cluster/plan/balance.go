@@ -48,6 +48,7 @@ func spreadOf(members []Fill) Spread {
 		s.Least, s.Most = min(s.Least, f.Fill), max(s.Most, f.Fill)
 		assigned, lent = assigned+f.Assigned.Bytes, lent+f.Lent
 	}
+
 	if lent == 0 {
 		return Spread{}
 	}
@@ -77,6 +78,7 @@ func ExplainBalance(a *identity.Authority, view *allocation.View, b Balance) []L
 			add("nearly-full", "run `pinfold config set give SIZE` on any member's computer to lend more disk space", "%s is %.0f %% full", f.Name, 100*f.Fill)
 		}
 	}
+
 	out = append(out, siteLimits(a, view, b)...)
 	if b.Unsized > 0 {
 		add("size-unknown", "", "pins of unknown size: %d. They count as 0 until a member has fetched the data", b.Unsized)
@@ -112,21 +114,25 @@ func siteLimits(a *identity.Authority, view *allocation.View, b Balance) []Limit
 		return []Limit{{Code: "everywhere", Title: "every pin goes to every member, so the smallest member is full first",
 			Advice: "ask for fewer copies of pins that need not be everywhere: pinfold pin add --replication N CID"}}
 	}
+
 	var lent uint64
 	for _, f := range b.Members {
 		if f.Role == "" {
 			lent += f.Lent
 		}
 	}
+
 	fits := view.Usable(copies) << 20
 	if fits == 0 {
 		return []Limit{{Code: "few-members", Title: fmt.Sprintf("there are too few members for %d copies", copies),
 			Advice: "invite more members: pinfold invite"}}
 	}
+
 	idle := lent - min(lent, fits*uint64(copies))
 	if lent == 0 || idle < lent/100*unusable {
 		return nil
 	}
+
 	return []Limit{{Code: "site-too-large",
 		Title: fmt.Sprintf("%s of the %s of lent disk space cannot be used: the copies of a pin go to different households or regions, and the smaller ones fill up first",
 			pinset.FormatSize(idle), pinset.FormatSize(lent)),

@@ -20,6 +20,7 @@ func unequal(t *testing.T, pins int) *daemontest.Rig {
 	for _, give := range []string{"1TB", "2TB", "4TB"} {
 		r.Join(map[string]string{"give": give, "tracker.grace": "1s"})
 	}
+
 	daemontest.PinAll(t, r.Peers[0], 16, 0, pins)
 	r.AwaitPins(pins)
 	kubotest.Eventually(t, daemontest.Patience, "all peers know all sizes", func() error {
@@ -46,6 +47,7 @@ func TestPlanComesTrue(t *testing.T) {
 		if _, err := r.Peers[3].Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		<-r.Peers[3].Done
 		r.Peers[3].Cancel = nil
 		r.Peers = r.Peers[:3]
@@ -69,6 +71,7 @@ func TestPlanComesTrue(t *testing.T) {
 			}
 			return nil
 		})
+
 		for _, m := range o.Members {
 			if m.After.Copies != held[m.Name] {
 				t.Errorf("%s: the plan says %d copies, it holds %d", m.Name, m.After.Copies, held[m.Name])
@@ -85,19 +88,23 @@ func TestExplainAndBalance(t *testing.T) {
 		if err != nil || len(e.Pins) != 1 {
 			t.Fatalf("%+v, %v", e, err)
 		}
+
 		_, holders, err := r.Peers[0].PinOf(t.Context(), daemontest.SimulatedCID(7), "")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for i, m := range e.Pins[0].Members {
 			if is := slices.Contains(holders, m.Peer); is != (i < len(holders)) || is && (m.Role != "required" && m.Role != "extra") {
 				t.Errorf("row %d is %+v, the holders are %v", i, m, holders)
 			}
 		}
+
 		b, err := client.Get(t.Context(), r.Peers[1], plan.GetBalance)
 		if err != nil || len(b.Members) != 4 || b.Pins != 40 || b.Spread.Mean <= 0 || b.Spread.Most < b.Spread.Mean {
 			t.Errorf("%+v, %v", b, err)
 		}
+
 		kubotest.Eventually(t, daemontest.Patience, "the members use what is assigned to them", func() error {
 			b, err := client.Get(t.Context(), r.Peers[1], plan.GetBalance)
 			for _, m := range b.Members {
@@ -107,6 +114,7 @@ func TestExplainAndBalance(t *testing.T) {
 			}
 			return err
 		})
+
 		_, err = client.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p9"}})
 		if pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("plan for an unknown member: %v", err)

@@ -33,12 +33,14 @@ func (pl *Planner) Outlook(ctx context.Context, changes []string) (Plan, error) 
 			return Plan{}, err
 		}
 	}
+
 	after := sim.View()
 	diff := Compare(before, after)
 	below, err := pl.addAll(ctx, diff)
 	if err != nil {
 		return Plan{}, err
 	}
+
 	out := diff.Totals
 	out.Coded = BeforeAfter{before.UsableCoded(usualCode) << 20, after.UsableCoded(usualCode) << 20}
 	out.If, out.Members, out.Below, out.Usable, out.Warnings = changes, sim.Members(diff), below, usable(before, after), sim.Warnings
@@ -62,6 +64,7 @@ func (pl *Planner) Balance(ctx context.Context) (Balance, error) {
 		}
 		used[p.ID] = p.Used
 	}
+
 	a := pl.state.Authority()
 	sim := Simulate(a)
 	view := sim.View()
@@ -69,11 +72,13 @@ func (pl *Planner) Balance(ctx context.Context) (Balance, error) {
 	if _, err := pl.addAll(ctx, same); err != nil {
 		return Balance{}, err
 	}
+
 	b := Balance{Coded: view.UsableCoded(usualCode) << 20, Usable: usable(view, view), Pins: same.Totals.Pins, Bytes: same.Totals.Bytes, Unsized: same.Totals.Unsized}
 	for _, m := range sim.Members(same) {
 		r, _ := a.Member(m.Peer)
 		b.Members = append(b.Members, MemberFill(a, r, m.Before, used[m.Peer]))
 	}
+
 	slices.SortFunc(b.Members, func(x, y Fill) int {
 		return cmp.Or(cmp.Compare(y.Fill, x.Fill), strings.Compare(x.Name, y.Name), cmp.Compare(x.Peer, y.Peer))
 	})
@@ -94,10 +99,12 @@ func (pl *Planner) Explain(ctx context.Context, k cid.Cid) (Explanation, error) 
 	if len(pins) == 0 {
 		return Explanation{}, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
 	}
+
 	size, err := pl.state.Size(ctx, k)
 	if err != nil {
 		return Explanation{}, err
 	}
+
 	out := Explanation{CID: k.String()}
 	for _, p := range pins {
 		explained := pl.explainPin(p, size)
@@ -121,10 +128,12 @@ func (pl *Planner) explainPin(p pinset.Pin, size uint64) ExplainedPin {
 	if rule, ok := strings.CutPrefix(p.Owner, pinset.RuleOwner); ok {
 		out.Rule = rule
 	}
+
 	out.Until = p.ExpireAt
 	if it.Split {
 		it.Size = 0 // members that are too small for the whole can hold parts
 	}
+
 	members, hash := view.Explain(it), copies.ItemHash(p.CID.Hash())
 	refusing, temporary := pl.reports.Refusing(hash), pl.reports.TemporaryHolders(hash)
 	for _, m := range members {

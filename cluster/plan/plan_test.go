@@ -54,6 +54,7 @@ func TestOutlookPredictsTheMoves(t *testing.T) {
 			before[m.Name]++
 		}
 	}
+
 	o, err := p.Outlook(t.Context(), []string{"give:peer1=1.5TB"})
 	if err != nil {
 		t.Fatal(err)
@@ -61,11 +62,13 @@ func TestOutlookPredictsTheMoves(t *testing.T) {
 	if rec, _ := r.Shared.Current.Member(r.IDs.ID(1)); rec.Lent != 1e12 {
 		t.Fatalf("planning changed the record: %+v", rec)
 	}
+
 	rec := r.IDs.Record(1)
 	rec.Lent, rec.Seq = 15e11, 2
 	if _, err := r.Shared.Write(r.IDs.ID(1), pinset.Op{Key: identity.MemberKey(rec.Peer), Value: r.IDs.Seal(1, rec)}); err != nil {
 		t.Fatal(err)
 	}
+
 	after := map[string]int{}
 	for i := range pins {
 		for _, id := range p.Allocate(clustertest.Value(p.PinOf(t.Context(), clustertest.CID(i), ""))) {
@@ -73,6 +76,7 @@ func TestOutlookPredictsTheMoves(t *testing.T) {
 			after[m.Name]++
 		}
 	}
+
 	for i := range r.Peers {
 		name := fmt.Sprintf("peer%d", i)
 		m := prospectOf(t, o, name)
@@ -80,6 +84,7 @@ func TestOutlookPredictsTheMoves(t *testing.T) {
 			t.Errorf("%s: %+v, want %d copies before and %d after", name, m, before[name], after[name])
 		}
 	}
+
 	if in, out := moved(o); in != o.Moved || in != out || o.Moved.Copies == 0 {
 		t.Errorf("moved %+v, at members in %+v, out %+v", o.Moved, in, out)
 	}
@@ -167,6 +172,7 @@ func TestOutlookWarnings(t *testing.T) {
 	for i := range 60 {
 		p.MustPin(pinset.Pin{CID: clustertest.CID(i), Size: 1e9})
 	}
+
 	for ifs, want := range map[string]string{
 		"join:1TB@hoem1":  "did you mean home1",
 		"join:1TB@rf/new": "",
@@ -177,6 +183,7 @@ func TestOutlookWarnings(t *testing.T) {
 			t.Errorf("%s: warnings %q, %v, want one that says %q", ifs, o.Warnings, err, want)
 		}
 	}
+
 	o, err := p.Outlook(t.Context(), []string{"join:1TB@home1"})
 	if err != nil || prospectOf(t, o, "joiner 1").Site != "fr/home1" {
 		t.Errorf("a joiner at a known home has the site %+v, %v", prospectOf(t, o, "joiner 1"), err)
@@ -212,6 +219,7 @@ func TestOutlookRefusesInvalidChanges(t *testing.T) {
 			t.Errorf("%q: %v, want it refused with %q", ifs, err, want)
 		}
 	}
+
 	if _, err := p.Outlook(t.Context(), []string{"jion:2TB"}); pinset.HintOf(err) != "did you mean join?" {
 		t.Errorf("hint %q", pinset.HintOf(err))
 	}
@@ -225,12 +233,14 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 	if err := r.Peers[5].AddMirror(t.Context(), pinset.MirrorAll); err != nil {
 		t.Fatal(err)
 	}
+
 	pin := p.MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "one", Size: 5e9})
 	other := p.MustPin(pinset.Pin{CID: clustertest.CID(1), Owner: "alice", Name: "hers", Include: []peer.ID{r.IDs.ID(3)}, Replication: pinset.Replication{Min: 1, Max: 1}})
 	e, err := p.Explain(t.Context(), clustertest.CID(1))
 	if err != nil || len(e.Pins) != 2 || e.CID != clustertest.CID(1).String() {
 		t.Fatalf("%+v, %v", e, err)
 	}
+
 	for i, want := range []pinset.Pin{pin, other} {
 		got, share := e.Pins[i], 0.0
 		var holders []peer.ID
@@ -243,10 +253,12 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 				t.Errorf("%s: %+v", got.Name, m)
 			}
 		}
+
 		if !slices.Equal(holders, p.Allocate(want)) || got.Name != want.Name || got.Owner != want.Owner || share < 0.999 || share > 1.001 {
 			t.Errorf("%s: holders %v, want %v; shares sum to %f", got.Name, holders, p.Allocate(want), share)
 		}
 	}
+
 	if got := e.Pins[0]; got.Min != 2 || got.Max != 3 || got.Size != 5e9 || got.Members[5].Role != "mirror" || len(got.Members) != 6 {
 		t.Errorf("%+v", got)
 	}
@@ -296,6 +308,7 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 			if tc.do != nil {
 				tc.do(t, r)
 			}
+
 			for i := range 40 {
 				pin := pinset.Pin{CID: clustertest.CID(i), Size: 1e9}
 				if tc.pin != nil {
@@ -303,14 +316,17 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 				}
 				r.Peers[0].MustPin(pin)
 			}
+
 			b, err := r.Peers[0].Balance(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			var codes, texts []string
 			for _, l := range b.Limits {
 				codes, texts = append(codes, l.Code), append(texts, l.Title)
 			}
+
 			slices.Sort(codes)
 			if !slices.Equal(codes, slices.Sorted(slices.Values(tc.want))) || !strings.Contains(strings.Join(texts, "; "), tc.say) {
 				t.Errorf("limits %q: %q, want %q that say %q; spread %+v", codes, texts, tc.want, tc.say, b.Spread)

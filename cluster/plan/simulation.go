@@ -69,6 +69,7 @@ func (s *Simulation) join(text, rest string) error {
 	if hasHome && (home == "" || slices.Contains(strings.Split(home, "/"), "")) {
 		return pinset.Invalid("--if %q: household %q: want the place where the new member is, such as home3 or fr/home3", text, home)
 	}
+
 	sum := sha256.Sum256(fmt.Appendf(nil, "pinfold/joiner/%d", len(s.joiners)+1))
 	id := peer.ID(sum[:])
 	s.joiners = append(s.joiners, id)
@@ -90,6 +91,7 @@ func (s *Simulation) domains(home string) []string {
 		}
 		known = append(known, m.Domains...)
 	}
+
 	slices.Sort(known)
 	out := strings.Split(home, "/")
 	for _, d := range out {
@@ -121,10 +123,12 @@ func (s *Simulation) give(text, rest string) error {
 	if !ok {
 		return pinset.Invalid("--if %q: want give:NAME=SIZE", text)
 	}
+
 	size, err := parseLent(text, amount)
 	if err != nil {
 		return err
 	}
+
 	i, err := s.find(text, name)
 	if err == nil {
 		s.members[i].Cap, s.lent[s.members[i].ID] = size>>20, size
@@ -137,6 +141,7 @@ func (s *Simulation) mirror(text, rest string) error {
 	if !ok {
 		return pinset.Invalid("--if %q: want mirror:NAME=OTHER, or mirror:NAME=* for the whole pinset", text)
 	}
+
 	i, err := s.find(text, name)
 	if err != nil {
 		return err
@@ -145,6 +150,7 @@ func (s *Simulation) mirror(text, rest string) error {
 		s.members[i].Mirror = true
 		return nil
 	}
+
 	j, err := s.find(text, other)
 	if err == nil {
 		s.members[i].Mirrors = append(slices.Clone(s.members[i].Mirrors), s.members[j].ID)
@@ -222,6 +228,7 @@ func (c *Comparison) move(it allocation.Item) move {
 	if c.after != c.before {
 		is = c.after.Allocate(it)
 	}
+
 	had, has := slices.Concat(was.Holders, was.Mirrors), slices.Concat(is.Holders, is.Mirrors)
 	left, counted := 0, 0 // number of existing copies that remain after the change, and how many of them count towards the minimum
 	for _, id := range had {
@@ -236,6 +243,7 @@ func (c *Comparison) move(it allocation.Item) move {
 			}
 		}
 	}
+
 	for _, id := range has {
 		c.members[id].After.Add(it.Size)
 		if !slices.Contains(had, id) {
@@ -253,6 +261,7 @@ func (c *Comparison) count(it allocation.Item, m move) {
 	if m.atRisk {
 		c.Totals.AtRisk++
 	}
+
 	c.Totals.Pins++
 	c.Totals.Bytes += it.Size
 	if it.Size == 0 {
@@ -285,11 +294,13 @@ func (s *Simulation) describe(id peer.ID, p *PlannedMember) {
 	} else {
 		p.Peer, p.Name, p.Note = "", fmt.Sprintf("joiner %d", 1+slices.Index(s.joiners, id)), "joins"
 	}
+
 	i := slices.IndexFunc(s.members, func(m allocation.Member) bool { return m.ID == id })
 	if i < 0 {
 		p.Note = "leaves"
 		return
 	}
+
 	switch m := s.members[i]; {
 	case m.State == allocation.Draining:
 		p.Note = "draining"

@@ -137,6 +137,7 @@ func (pb *Publisher) StopPublishing(ctx context.Context) error {
 	if err := errors.Join(pb.cfg.Store.Delete(ctx, activeKey()), pb.cfg.Store.Sync(ctx, activeKey())); err != nil {
 		return err
 	}
+
 	pb.mu.Lock()
 	pb.failed = nil
 	delete(pb.unannounced, pb.members.ID())
@@ -161,6 +162,7 @@ func (pb *Publisher) versions(ctx context.Context) (map[peer.ID][]pinset.Pin, er
 			}
 		}
 	}
+
 	for _, list := range all {
 		slices.SortFunc(list, pinset.CompareVersions)
 	}
@@ -243,6 +245,7 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 	if strings.HasPrefix(path, "/ipns/") && pb.members.Authority().Policy().Isolated {
 		return api.Failed[json.RawMessage](pinset.Isolated("look up a name"))
 	}
+
 	limited, cancel := context.WithTimeout(ctx, nameTimeout)
 	defer cancel()
 	to, err := ipfsclient.ResolveName(limited, pb.cfg.Names, path)
@@ -252,10 +255,12 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 	if err != nil {
 		return api.Failed[json.RawMessage](err)
 	}
+
 	root, err := cid.Decode(strings.TrimPrefix(to.Path, "/ipfs/"))
 	if err != nil {
 		return api.Failed[json.RawMessage](pinset.Invalid("%s is not a published list", path))
 	}
+
 	dag := pb.cfg.Reader(ctx, root)
 	return exportdag.Read(func(k cid.Cid) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, nameTimeout)
@@ -279,6 +284,7 @@ func (pb *Publisher) Health() []health.Finding {
 	if err == nil {
 		return nil
 	}
+
 	return []health.Finding{{
 		Code: "publish-failed", Severity: health.Warning, Title: "the published list of pins is out of date", Detail: err.Error(),
 		Advice: "pinfold tries again by itself. To stop: pinfold state publish --stop",

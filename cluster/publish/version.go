@@ -52,22 +52,27 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 		return pinset.Pin{}, pinset.Errorf(pinset.KindConflict, "only a public cluster can publish its list of pins").
 			WithHint("open the cluster with `pinfold policy set public=true`, or save the list in a file: pinfold state export FILE")
 	}
+
 	all, err := pb.versions(ctx)
 	if err != nil {
 		return pinset.Pin{}, err
 	}
+
 	var last pinset.Pin
 	if own := all[self]; len(own) > 0 {
 		last = own[len(own)-1]
 	}
+
 	about, err := pb.About(ctx)
 	if err != nil {
 		return last, err
 	}
+
 	end, _, err := pb.cfg.Cluster.ExportSized(ctx, func(pinset.Export, []byte) error { return nil }, func(pinset.Pin) error { return nil })
 	if err != nil {
 		return last, err
 	}
+
 	digest := sha256.Sum256(fmt.Appendf(nil, "%x %v %s %s", end.Digest, end.Records, about.Members, about.Allocations))
 	next := pinset.Pin{
 		Owner: pinset.StateOwner + self.String(), Name: pinName, Replication: pinset.Replication{Min: 1, Max: allMembers},
@@ -91,15 +96,18 @@ func (pb *Publisher) addVersion(ctx context.Context, next, last pinset.Pin, abou
 	if last.CID.Defined() {
 		next.Place = allocation.PlaceOf(last)
 	}
+
 	seq := max(last.Seq()+1, uint64(next.Created.Unix())) // the time keeps the numbers rising after the state was lost
 	record, err := ipns.NewRecord(pb.cfg.Key.Private(), path.FromCid(next.CID), seq, next.Created.Add(recordLife), ipns.DefaultRecordTTL)
 	if err != nil {
 		return next, err
 	}
+
 	signed, err := ipns.MarshalRecord(record)
 	if err != nil {
 		return next, err
 	}
+
 	next.Metadata[recordKey], next.Metadata[pinset.SeqMetadata] = base64.StdEncoding.EncodeToString(signed), strconv.FormatUint(seq, 10)
 	return next, pb.cfg.Cluster.Adopt(ctx, next, pinset.Added{CID: next.CID})
 }
@@ -117,10 +125,12 @@ func (pb *Publisher) store(ctx context.Context, previous cid.Cid, about exportda
 			}
 		}
 	}
+
 	placeholder, err := exportdag.Format.Sum(nil) // the root is not known yet, and ImportCAR does not need it
 	if err != nil {
 		return root, err
 	}
+
 	written := make(chan cid.Cid, 1)
 	car := ipfsclient.EncodeCAR(placeholder, func(yield func(blocks.Block, error) bool) {
 		root, err := exportdag.Write(pb.lines(ctx), about, parent, func(b blocks.Block) error {
@@ -135,6 +145,7 @@ func (pb *Publisher) store(ctx context.Context, previous cid.Cid, about exportda
 		}
 	})
 	defer car.Close()
+
 	if err := pb.cfg.Node.ImportCAR(ctx, car); err != nil {
 		return root, err
 	}
@@ -169,6 +180,7 @@ func (pb *Publisher) About(context.Context) (about exportdag.About, err error) {
 	for _, e := range a.Evidence() {
 		evidence = append(evidence, entry{e.Key, e.Value})
 	}
+
 	policy, err := a.Policy().Encode()
 	if err != nil {
 		return about, err
@@ -176,6 +188,7 @@ func (pb *Publisher) About(context.Context) (about exportdag.About, err error) {
 	if about.Members, err = json.Marshal(map[string]any{"founding": a.Founding().Marshal(), "evidence": evidence}); err != nil {
 		return about, err
 	}
+
 	view := pb.members.Reports().View().Digest()
 	about.Allocations, err = json.Marshal(map[string]any{"algo": a.Policy().Algo, "policy": policy, "view": hex.EncodeToString(view[:])})
 	return about, err

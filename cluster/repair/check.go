@@ -96,6 +96,7 @@ func (n *Node) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err err
 	if !held && !n.isDamaged(root) {
 		return nil, n.DiskError()
 	}
+
 	var mu sync.Mutex
 	err = n.walk(ctx, root, l.Mode, func(ctx context.Context, k cid.Cid, data []byte, why error) []byte {
 		if why == nil {
@@ -138,12 +139,14 @@ func (n *Node) sample(ctx context.Context, root cid.Cid, mode pinset.Mode, bytes
 			n.SearchFor(k)
 			return err
 		}
+
 		bytes -= len(data)
 		links, _ := dagwalk.Links(k, data) // the block is intact, although pinfold may not know its format
 		enough := bytes <= 0 || count >= sampleBlocks
 		if mode == pinset.Direct || enough && len(links) == 0 {
 			break
 		}
+
 		rand.Shuffle(len(links), func(i, j int) { links[i], links[j] = links[j], links[i] })
 		todo = append(todo[:len(todo)-1], links[:min(len(links), sampleBlocks)]...)
 	}
@@ -189,12 +192,14 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 			yield(cid.Undef, err)
 			return
 		}
+
 		seen := map[string]bool{}
 		found := func(k cid.Cid) bool {
 			known := seen[string(k.Hash())]
 			seen[string(k.Hash())] = true
 			return known || yield(k, nil)
 		}
+
 		var failed error
 		began := time.Now()
 		for k, err := range n.Node.Verify(ctx) {
@@ -203,17 +208,20 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 				return
 			}
 		}
+
 		copies := n.passAfterVerify(began, maps.Clone(seen), failed == nil)
 		for p, err := range n.cfg.Pins(ctx, "") {
 			var lost []cid.Cid
 			if err == nil {
 				lost, err = copies.check(ctx, p.CID)
 			}
+
 			for _, k := range lost {
 				if !found(k) {
 					return
 				}
 			}
+
 			if failed == nil {
 				failed = err
 			}
@@ -221,6 +229,7 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 				break
 			}
 		}
+
 		if failed != nil {
 			yield(cid.Undef, failed)
 		}
@@ -237,6 +246,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.tasks.Go(ctx, n.markSharers)
 		n.tasks.Go(ctx, n.watchDisk)
 	}
+
 	for {
 		select {
 		case root := <-n.suspects:
@@ -300,6 +310,7 @@ func (n *Node) readOldest(ctx context.Context) (more bool) {
 			keepOldest()
 		}
 	})
+
 	keepOldest()
 	progress, slow := false, n.slowPass()
 	for _, c := range due {
@@ -349,12 +360,14 @@ func (n *Node) forgetRemoved(ctx context.Context) {
 	if len(gone) == 0 {
 		return
 	}
+
 	for pin, err := range n.Node.Pins(ctx) {
 		if err != nil {
 			return
 		}
 		delete(gone, keyOf(pin.CID))
 	}
+
 	for key := range gone { // the node does not list the pins that it knows to be incomplete, but it reports those itself
 		if h, err := multihash.FromB58String(path.Base(key)); err == nil {
 			_ = n.unmark(ctx, cid.NewCidV1(cid.Raw, h)) // after an error, the next round tries again

@@ -33,6 +33,7 @@ func (n *Node) Readable(ctx context.Context, copies []pinset.Local) []pinset.Loc
 			return nil
 		})
 	}
+
 	_ = g.Wait() // no call returns an error
 	return slices.DeleteFunc(out, func(l pinset.Local) bool { return l.Status == pinset.StatusPinError })
 }
@@ -49,6 +50,7 @@ func (n *Node) prove(ctx context.Context, l pinset.Local, deadline time.Time) pi
 	default:
 		err = n.checkUntil(ctx, l, deadline)
 	}
+
 	switch {
 	case errors.Is(err, errNotYet):
 		n.enqueue(l.CID, n.wanted)

@@ -108,6 +108,7 @@ func TestDiskThatIsAwayDamagesNoCopy(t *testing.T) {
 		if err := n.DiskError(); !errors.Is(err, pinset.ErrDiskAway) {
 			t.Errorf("%v, want a disk that is away", err)
 		}
+
 		r.fake.RestoreDisk()
 		time.Sleep(20 * time.Second)
 		if err := n.DiskError(); err != nil {
@@ -169,14 +170,17 @@ func TestBackgroundCheckTakesTheOldestCopy(t *testing.T) {
 			n.Readable(t.Context(), []pinset.Local{{CID: c}})
 			time.Sleep(time.Hour)
 		}
+
 		time.Sleep(40 * 24 * time.Hour)
 		r.fake.Break(ipfsclienttest.Faults{Before: ipfsclienttest.Slow(time.Millisecond)})
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
+
 		n = r.open()
 		if read := n.LastRead(ctx, r.root); time.Since(read) != 40*24*time.Hour+2*time.Hour {
 			t.Errorf("after a restart, the copy was read at %v", read)
 		}
+
 		go func() { _ = n.Run(ctx) }()
 		time.Sleep(2 * time.Hour)
 		inOrder := slices.IsSortedFunc(want, func(a, b cid.Cid) int { return n.LastRead(ctx, a).Compare(n.LastRead(ctx, b)) })

@@ -42,10 +42,12 @@ func TestCopiesOnAFailedDiskDoNotCount(t *testing.T) {
 		if !bob.WarnsOf(t, "disk-away") || !alice.WarnsOf(t, "member-disk-away") {
 			t.Error(alice.Warnings(t), bob.Warnings(t))
 		}
+
 		r.HeldBy(root, alice.ID(t))
 		if needed() != 1 {
 			t.Error("alice may leave, although she has the only copy")
 		}
+
 		disk.RestoreDisk()
 		time.Sleep(time.Minute)
 		if needed() != 0 || alice.WarnsOf(t, "member-disk-away") {
@@ -67,6 +69,7 @@ func TestHolderReadsItsCopyBeforeItConfirms(t *testing.T) {
 		if needed() == 0 && !disk.Holds(root) {
 			t.Error("alice may leave, although bob cannot read his copy")
 		}
+
 		r.World.Divide()
 		time.Sleep(5 * time.Minute)
 		if needed() != 0 || !disk.Holds(root) {

@@ -77,6 +77,7 @@ func (n *Node) checkDisk(ctx context.Context) error {
 	if err != nil && !errors.Is(err, pinset.ErrDiskAway) {
 		return err
 	}
+
 	n.mu.Lock()
 	changed := (n.away == nil) != (err == nil)
 	n.away = err
@@ -89,6 +90,7 @@ func (n *Node) checkDisk(ctx context.Context) error {
 	} else {
 		n.cfg.Log.Info("the disk of the IPFS node is back")
 	}
+
 	n.doubt()
 	n.cfg.DiskChanged(ctx)
 	return err
@@ -106,6 +108,7 @@ func (n *Node) probeDisk(ctx context.Context) error {
 	if len(probes) == 0 {
 		return nil
 	}
+
 	for i, k := range probes {
 		_, err := n.read(ctx, k)
 		if err == nil {
@@ -115,6 +118,7 @@ func (n *Node) probeDisk(ctx context.Context) error {
 			return err
 		}
 	}
+
 	err := n.storeTestBlock(ctx)
 	if ipfsclient.IsLost(err) {
 		return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).

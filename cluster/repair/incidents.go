@@ -45,6 +45,7 @@ func (n *Node) Condition(ctx context.Context, root cid.Cid) (c Condition, err er
 	if err != nil {
 		return c, err
 	}
+
 	nodeWorks := l.Error == "" && n.DiskError() == nil
 	counts := nodeWorks && l.Status == pinset.StatusPinned && !n.isDamaged(root)
 	if counts && !n.cfg.Remote {
@@ -56,6 +57,7 @@ func (n *Node) Condition(ctx context.Context, root cid.Cid) (c Condition, err er
 	if !counts {
 		return c, ctx.Err()
 	}
+
 	c.Held, c.Mode, c.Since = true, l.Mode, l.Since
 	if read := n.lastReading(ctx, root, l.Mode).At; !read.After(time.Now()) { // a date in the future comes from a wrong clock
 		c.LastRead = read
@@ -111,6 +113,7 @@ func openIncidents(ctx context.Context, store ds.Datastore) (*incidentLog, error
 			log.open[ds.RawKey(e.Key)] = true
 		}
 	}
+
 	if raw, err := store.Get(ctx, ds.RawKey(repairsKey)); err == nil {
 		_ = json.Unmarshal(raw, &log.repairs) // after an error, the count begins again
 	}
@@ -140,10 +143,12 @@ func (log *incidentLog) begin(ctx context.Context, root cid.Cid) error {
 	if log.open[key] {
 		return nil
 	}
+
 	list, err := log.of(ctx, root)
 	if err != nil {
 		return err
 	}
+
 	log.open[key] = true
 	list = append(list, Incident{Found: time.Now()})
 	return log.put(ctx, key, list[max(0, len(list)-MaxIncidents):])
@@ -155,14 +160,17 @@ func (log *incidentLog) end(ctx context.Context, root cid.Cid) error {
 	if len(log.open) == 0 || !log.open[incidentKey(root)] {
 		return nil
 	}
+
 	list, err := log.of(ctx, root)
 	if err != nil {
 		return err
 	}
+
 	delete(log.open, incidentKey(root))
 	if len(list) > 0 {
 		list[len(list)-1].Repaired = time.Now()
 	}
+
 	log.repairs.Count++
 	log.repairs.Latest = itemOf(root)
 	log.repairs.At = time.Now()

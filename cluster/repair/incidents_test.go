@@ -17,6 +17,7 @@ func TestConditionOutlastsRestarts(t *testing.T) {
 			}
 			time.Sleep(time.Hour)
 		}
+
 		condition := func() repair.Condition {
 			c, err := r.open().Condition(ctx, r.root)
 			if err != nil {
@@ -27,20 +28,24 @@ func TestConditionOutlastsRestarts(t *testing.T) {
 		if c := condition(); !c.Held || !c.LastRead.IsZero() {
 			t.Errorf("a copy that was never read: %+v", c)
 		}
+
 		verify()
 		if c := condition(); !c.LastRead.Equal(began) || len(c.Incidents) != 0 {
 			t.Errorf("after a check: %+v", c)
 		}
+
 		r.fake.Lose(r.leaf)
 		verify()
 		verify()
 		if c := condition(); c.Held || len(c.Incidents) != 1 || !c.Incidents[0].Repaired.IsZero() {
 			t.Errorf("after a loss: %+v", c)
 		}
+
 		r.add()
 		if err := r.open().Pin(ctx, r.root, pinset.PinOptions{Name: "ours"}); err != nil {
 			t.Fatal(err)
 		}
+
 		c := condition()
 		if !c.Held || len(c.Incidents) != 1 || c.Incidents[0].Repaired.Sub(c.Incidents[0].Found) != 2*time.Hour {
 			t.Errorf("after the repair: %+v", c)

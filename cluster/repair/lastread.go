@@ -153,6 +153,7 @@ func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 				WithHint("wait for the repair, or remove the damaged item. To see it: pinfold queue"))
 			return
 		}
+
 		for k, err := range n.Node.GC(ctx) {
 			if err != nil && ctx.Err() == nil && pinset.KindOf(err) != pinset.KindUnavailable {
 				n.gcFailed.Do(n.doubt)

@@ -67,6 +67,7 @@ func (p *pass) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err err
 	if l.Mode == pinset.Direct {
 		return p.n.check(ctx, root)
 	}
+
 	w := &copyWalk{pass: p, root: root, doubt: p.n.doubts.Load(), damaged: cid.NewSet(), tell: held && p.readAt != nil}
 	found, err := w.all(ctx, []pinset.Link{{CID: root}}, 0)
 	switch {
@@ -181,6 +182,7 @@ func (w *copyWalk) open(ctx context.Context, links []pinset.Link, sum *verdict) 
 			return nil
 		})
 	}
+
 	_ = g.Wait() // no call returns an error
 	return opened
 }
@@ -193,6 +195,7 @@ func (w *copyWalk) below(ctx context.Context, b *block, depth int) (verdict, err
 		}
 		return verdict{damaged: true}, w.lose(ctx, b.CID)
 	}
+
 	own := w.now()
 	found, err := w.all(ctx, b.links, depth+1)
 	found.add(own)

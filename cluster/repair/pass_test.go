@@ -75,6 +75,7 @@ func (r *versionsRig) addVersion() {
 	for i := range filesPerVersion {
 		entries[fmt.Sprint(i)] = files.NewBytesFile(fmt.Append(nil, "file ", i))
 	}
+
 	dir := files.NewMapDirectory(map[string]files.Node{"d": files.NewMapDirectory(entries)})
 	for e, err := range r.fake.Add(r.t.Context(), dir, pinset.AddOptions{}, "ours") {
 		switch {
@@ -168,6 +169,7 @@ func TestLossCountsForAllCopiesThatShareTheBlock(t *testing.T) {
 				t.Errorf("version %d: %+v, %v", i, pin, err)
 			}
 		}
+
 		if pin, err := n.PinOf(t.Context(), r.root); err != nil || pin.Incomplete {
 			t.Errorf("a pin without the block: %+v, %v", pin, err)
 		}

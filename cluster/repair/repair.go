@@ -118,6 +118,7 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 	if raw, err := cfg.Store.Get(ctx, ds.RawKey(doubtKey)); err == nil && len(raw) == 8 {
 		n.doubts.Store(binary.BigEndian.Uint64(raw))
 	}
+
 	n.epoch.Store(rand.Uint64())
 	for e, err := range ds.QueryIter(ctx, cfg.Store, query.Query{Prefix: storePrefix}) {
 		if err != nil {
@@ -128,6 +129,7 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 			n.SearchFor(block)
 		}
 	}
+
 	var err error
 	if n.incidents, err = openIncidents(ctx, cfg.Store); err != nil {
 		return nil, err
@@ -178,10 +180,12 @@ func (n *Node) mark(ctx context.Context, root, block cid.Cid) {
 	if isNew {
 		n.damaged[key] = time.Now()
 	}
+
 	n.mu.Unlock()
 	if !isNew {
 		return
 	}
+
 	n.doubt()
 	n.noteDamage(ctx, root)
 	n.cfg.Log.Warn("a copy has lost a block, and does not count until it is repaired", "cid", root, "block", block)
@@ -249,10 +253,12 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 	if err := n.checkDisk(ctx); err != nil { // Kubo would take all blocks for damaged, and delete them if it can
 		return err
 	}
+
 	pin, err := n.Node.PinOf(ctx, c)
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		return err
 	}
+
 	pinned := err == nil
 	if err := n.repair(ctx, c, opts); err != nil {
 		return fmt.Errorf("repair %s: %w", c, err)
@@ -261,6 +267,7 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 		pin, err = n.Node.PinOf(ctx, c)
 		pinned = err == nil
 	}
+
 	foreign := pinned && pin.Name != opts.Name && !opts.ReplaceExternal && !pin.Incomplete
 	if foreign || pinned && pin == (pinset.NodePin{CID: pin.CID, Mode: opts.Mode, Name: opts.Name}) { // Kubo would drop the pin for a moment
 		err = n.Sync(ctx)
@@ -273,6 +280,7 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 	if err != nil {
 		return err
 	}
+
 	n.noteWhole(ctx, c)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -305,6 +313,7 @@ func (n *Node) repair(ctx context.Context, root cid.Cid, opts pinset.PinOptions)
 				data, err = n.read(ctx, k)
 			}
 		}
+
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
@@ -315,6 +324,7 @@ func (n *Node) repair(ctx context.Context, root cid.Cid, opts pinset.PinOptions)
 			received += uint64(len(data))
 			opts.Received(received)
 		}
+
 		done.Blocks, done.Bytes = done.Blocks+1, done.Bytes+uint64(len(data))
 		if opts.Progress != nil {
 			opts.Progress(done)
@@ -349,12 +359,14 @@ func (n *Node) dropDamaged(ctx context.Context, k cid.Cid) error {
 	if n.dropReference(ctx, k) {
 		return nil
 	}
+
 	n.mu.Lock()
 	d, running := n.dropping, n.dropping != nil
 	if !running {
 		d = &drop{done: make(chan struct{})}
 		n.dropping = d
 	}
+
 	n.mu.Unlock()
 	if !running {
 		n.tasks.Go(n.tasks.Context(), func(ctx context.Context) {
@@ -365,6 +377,7 @@ func (n *Node) dropDamaged(ctx context.Context, k cid.Cid) error {
 			n.dropping = nil
 		})
 	}
+
 	select {
 	case <-d.done:
 		return d.err
@@ -402,12 +415,14 @@ func (n *Node) Health() []health.Finding {
 	if len(n.damaged) == 0 {
 		return nil
 	}
+
 	since := time.Now()
 	for _, found := range n.damaged {
 		if found.Before(since) {
 			since = found
 		}
 	}
+
 	return []health.Finding{{
 		Code: "damaged-copies", Severity: health.Warning, Since: since,
 		Title:  "copies on this peer are damaged, and do not count until pinfold has fetched the lost data again",

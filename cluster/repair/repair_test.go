@@ -79,6 +79,7 @@ func (r *rig) open() *repair.Node {
 	if r.change != nil {
 		r.change(&cfg)
 	}
+
 	n, err := repair.New(r.t.Context(), cfg)
 	if err != nil {
 		r.t.Fatal(err)
@@ -159,6 +160,7 @@ func TestDamagedCopyIsNoBase(t *testing.T) {
 			t.Errorf("PinAdded has used the base %s, %v; want %s", node.base, err, want)
 		}
 	}
+
 	wantBase(r.root)
 	r.fake.Lose(r.leaf)
 	for range n.Verify(t.Context()) {

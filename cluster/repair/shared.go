@@ -31,6 +31,7 @@ func (n *Node) markSharers(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		if wait.Sleep(ctx, firstCheck) != nil {
 			return
 		}

@@ -49,6 +49,7 @@ func (r Rule) Conditions() string {
 			all = append(all, fmt.Sprintf(format, value))
 		}
 	}
+
 	add(r.Name != "", "named %s", r.Name)
 	add(r.Larger > 0, "larger than %s", pinset.FormatSize(r.Larger))
 	add(r.Smaller > 0, "smaller than %s", pinset.FormatSize(r.Smaller))

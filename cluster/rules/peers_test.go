@@ -24,6 +24,7 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		expect := func(when string, copies int) {
 			t.Helper()
 			time.Sleep(3 * time.Minute)
@@ -31,11 +32,13 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 				t.Fatalf("%s: %d copies, want %d", when, r.NodePins(), copies)
 			}
 		}
+
 		add := rules.Change{ByID: rule, Rule: rules.Rule{Name: "news/*", Min: 3, Max: 3}}
 		must(client.Call(t.Context(), a, rules.Set, add))
 		for i, name := range []string{"news/today", "other"} {
 			must(clienttest.Pin(t.Context(), b, pinset.Pin{CID: daemontest.SimulatedCID(i), Name: name}, "pinned"))
 		}
+
 		expect("with the rule", 4)
 		r.AwaitPins(2)
 		must(client.Call(t.Context(), b, rules.Remove, rule))
@@ -43,6 +46,7 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 		for removed := range client.Stream(t.Context(), a, history.ListRemoved, history.Query{}) {
 			t.Errorf("removed: %+v", removed)
 		}
+
 		must(client.Call(t.Context(), a, rules.Set, add))
 		expect("with the rule again", 4)
 		must(b.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0)}))

@@ -98,6 +98,7 @@ func plan(rules map[string]Rule, it item, def pinset.Replication, now time.Time)
 			existing[id] = p
 		}
 	}
+
 	for id, r := range rules {
 		old, exists := existing[id]
 		p, wanted := r.pinFor(it, def, now)
@@ -107,6 +108,7 @@ func plan(rules map[string]Rule, it item, def pinset.Replication, now time.Time)
 		if !wanted || p.Expired(now) {
 			continue
 		}
+
 		delete(existing, id)
 		p.Owner = pinset.RuleOwner + id
 		if exists && old.Mode == pinset.Recursive {
@@ -116,6 +118,7 @@ func plan(rules map[string]Rule, it item, def pinset.Replication, now time.Time)
 			set = append(set, p)
 		}
 	}
+
 	for _, p := range existing {
 		if !p.Expired(now) { // the cluster removes expired pins, with care for wrong clocks
 			remove = append(remove, p)
@@ -139,6 +142,7 @@ func (r Rule) pinFor(it item, def pinset.Replication, now time.Time) (best pinse
 			best, found = p, true
 		}
 	}
+
 	best.Replication, best.Metadata, best.Origins = r.Replication(), nil, nil
 	best.Include = slices.DeleteFunc(slices.Clone(best.Include), func(id peer.ID) bool { return !it.isMember(id) })
 	return best, found

@@ -20,6 +20,7 @@ func TestPlan(t *testing.T) {
 		}
 		return p
 	}
+
 	const nothing, never, removed = time.Duration(-1), time.Duration(0), time.Duration(-2)
 	for name, tc := range map[string]struct {
 		rule  Rule

@@ -83,6 +83,7 @@ func (rs *Rules) Run(ctx context.Context) error {
 			}
 		}
 	})
+
 	g.Go(func() error { return rs.keepApplying(ctx) })
 	return g.Wait()
 }
@@ -98,6 +99,7 @@ func (rs *Rules) keepApplying(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+
 		// Each writer waits for a random time. Normally, the first one then writes the pins for all.
 		if err := wait.Sleep(ctx, rand.N(time.Duration(max(1, min(rs.members.Count().Online, 10)))*stagger)); err != nil {
 			return err
@@ -105,6 +107,7 @@ func (rs *Rules) keepApplying(ctx context.Context) error {
 		if rs.members.CheckWriter() != nil {
 			continue
 		}
+
 		began := time.Now()
 		rest := time.Second
 		if err := rs.apply(ctx); err != nil {
@@ -140,10 +143,12 @@ func (rs *Rules) apply(ctx context.Context) (err error) {
 			rs.failed.Store(&err)
 		}
 	}()
+
 	rules, err := rs.read(ctx)
 	if err != nil {
 		return err
 	}
+
 	def, now := rs.members.Reports().View().Replication(), rs.members.CorrectedNow()
 	var set, remove []pinset.Pin
 	for pins, err := range stream.GroupByCID(rs.cfg.State.SizedPins(ctx, "")) {
@@ -194,6 +199,7 @@ func (rs *Rules) SetRule(ctx context.Context, id string, r Rule) (Listed, error)
 	if err != nil {
 		return Listed{}, err
 	}
+
 	all, err := rs.ListRules(ctx)
 	if i := slices.IndexFunc(all, func(l Listed) bool { return l.ID == id }); i >= 0 {
 		return all[i], nil
@@ -231,6 +237,7 @@ func (rs *Rules) ListRules(ctx context.Context) ([]Listed, error) {
 	if len(rules) == 0 {
 		return out, err
 	}
+
 	now := rs.members.Now()
 	for _, id := range slices.Sorted(maps.Keys(rules)) {
 		var matched pinset.Amount

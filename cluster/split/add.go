@@ -56,6 +56,7 @@ func (s *Splitter) takeOver(ctx context.Context, key string) (_ context.Context,
 		case <-time.After(5 * time.Second): // it can wait for its client, but no longer changes anything
 		}
 	}
+
 	return ctx, func() {
 		cancel(nil)
 		close(own.ended)
@@ -76,6 +77,7 @@ func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 		Replication: p.Replication, Tags: p.Tags, Include: p.Include, Priority: p.Priority, ExpireAt: s.members.Now().Add(placeholderLife),
 		Split: true, Raid: p.Raid, Scale: ScaleOf(s.members.Reports().View(), p),
 	}
+
 	holder.PartSet = s.partSetOf(p)
 	ctx, end := s.takeOver(ctx, holder.Key())
 	defer end()
@@ -86,10 +88,12 @@ func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 	if err != nil {
 		return err
 	}
+
 	handed, err := s.HandOver(ctx, holder, in.Report, func(ctx context.Context, c *parts.Cutter) error { return in.Import(ctx, sinkOf(c)) })
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
+
 	ctx = context.WithoutCancel(ctx) // the members have the data, so finish even if the client has gone
 	return s.Complete(ctx, holder, handed, func() (pinset.Pin, error) {
 		return in.Write(ctx, func(p pinset.Pin) pinset.Pin { return handed.Into(p, holder) })

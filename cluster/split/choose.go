@@ -35,6 +35,7 @@ func TooLarge(view *allocation.View, p pinset.Pin, size uint64) bool {
 	if len(view.Ranked(small)) <= asSmall.Required || len(p.Include) >= asSmall.Required { // the same members would get all parts
 		return false
 	}
+
 	return slices.ContainsFunc(view.Members(), func(m allocation.Member) bool {
 		return slices.Contains(asLarge.Holders[:asLarge.Required], m.ID) && !slices.Contains(p.Include, m.ID) && size>>19 > m.Cap
 	})
@@ -60,6 +61,7 @@ func CheckRoom(view *allocation.View, p pinset.Pin, size uint64) error {
 	if size <= usable {
 		return nil
 	}
+
 	return pinset.Errorf(pinset.KindRefused, "the data has %s, but the members lend room for only %s %s", pinset.FormatSize(size), pinset.FormatSize(usable), how).
 		WithHint("lend more disk space with `pinfold config set give SIZE`, or invite somebody")
 }
@@ -76,6 +78,7 @@ func ScaleOf(view *allocation.View, p pinset.Pin) uint8 {
 			lent = append(lent, m.Cap<<20)
 		}
 	}
+
 	slices.Sort(lent)
 	if len(lent) == 0 {
 		return 1
@@ -115,6 +118,7 @@ func (s *Splitter) followState(ctx context.Context) error {
 		if err == nil {
 			wait.Signal(s.wake)
 		}
+
 		latest, began := s.members.Reports().RefusalVersion(), time.Now()
 		all = all || changes.Rescan || changes.Authority || latest != refusals || latest > 0 && time.Since(scanned) > problemTime
 		refusals = latest
@@ -126,6 +130,7 @@ func (s *Splitter) followState(ctx context.Context) error {
 		} else {
 			err = s.search(ctx, append(changes.CIDs, changes.Sized...))
 		}
+
 		all = err != nil
 		if err := wait.Sleep(ctx, max(searchPause/4, min(restFactor*time.Since(began), problemTime))); err != nil {
 			return err
@@ -154,12 +159,14 @@ func (s *Splitter) search(ctx context.Context, cids []cid.Cid) error {
 		if err != nil {
 			return err
 		}
+
 		size, err := s.cfg.State.Size(ctx, k)
 		for _, p := range pins {
 			if err == nil {
 				err = s.consider(ctx, p, max(size, p.Size))
 			}
 		}
+
 		if err != nil {
 			return err
 		}
@@ -180,6 +187,7 @@ func (s *Splitter) consider(ctx context.Context, p pinset.Pin, size uint64) erro
 	if !s.fitsOnlyInParts(ctx, p, size) {
 		return nil // a part of an archive is of little use, so let it not fill the disks
 	}
+
 	return s.cfg.Pins.ChangePins(ctx, []pinset.Pin{p}, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
 		change := exists && !p.Split && p.Mode == pinset.Recursive && !p.Expired(s.members.Now())
 		p.Split = true

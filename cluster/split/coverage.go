@@ -38,6 +38,7 @@ func (s *Splitter) Parts(ctx context.Context, k cid.Cid) iter.Seq2[Part, error] 
 	if err != nil {
 		return api.Failed[Part](err)
 	}
+
 	slices.SortFunc(a.Each, func(a, b pinset.PartCopies) int {
 		return cmp.Or(len(a.Holders)-len(b.Holders), pinset.CompareCIDs(a.CID, b.CID))
 	})
@@ -65,6 +66,7 @@ func (s *Splitter) FilesAtRisk(ctx context.Context, k cid.Cid) iter.Seq2[FileAtR
 	if err != nil {
 		return api.Failed[FileAtRisk](err)
 	}
+
 	return func(yield func(FileAtRisk, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -117,11 +119,13 @@ func filesAtRisk(ctx context.Context, a *pinset.Archive, root cid.Cid, dag ipld.
 				unknown++
 				continue
 			}
+
 			for _, l := range nd.Links() {
 				hash := string(l.Cid.Hash())
 				w.risks[hash] = w.risks[hash].or(risk{true, !c.Reachable, c.Copies})
 			}
 		}
+
 		var err error
 		if len(w.risks)+unknown > 0 {
 			err = w.entry(ctx, root, "", risk{}, 0)

@@ -28,6 +28,7 @@ func TestFilesAtRisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	sharded, err := hamt.NewShard(dag, 8)
 	must(err)
 	var files []ipld.Node
@@ -42,6 +43,7 @@ func TestFilesAtRisk(t *testing.T) {
 			must(dag.Remove(ctx, l.Cid)) // the walk must not need the leaves
 		}
 	}
+
 	folder, err := sharded.Node()
 	must(err)
 	root := ft.EmptyDirNode()
@@ -55,6 +57,7 @@ func TestFilesAtRisk(t *testing.T) {
 		c.CID, c.Want, blocks[string(nd.Cid().Hash())] = nd.Cid(), 2, nd.RawData()
 		a.Each = append(a.Each, c)
 	}
+
 	addPart(pinset.PartCopies{Copies: 1, Reachable: true}, files[3].Links()[2].Cid)
 	addPart(pinset.PartCopies{}, files[7].Cid())
 	addPart(pinset.PartCopies{Copies: 2, Reachable: true}, files[8].Cid())
@@ -66,6 +69,7 @@ func TestFilesAtRisk(t *testing.T) {
 		}
 		return nil, pinset.NotFound("no block")
 	}
+
 	var got []string
 	for f, err := range filesAtRisk(ctx, a, root.Cid(), dag, block) {
 		if err != nil {
@@ -74,6 +78,7 @@ func TestFilesAtRisk(t *testing.T) {
 			got = append(got, fmt.Sprint(f))
 		}
 	}
+
 	slices.Sort(got)
 	if !slices.Equal(got, []string{"incomplete", "{dir/f3 1 true}", "{dir/f7 0 false}", "{dir/f9 2 false}"}) {
 		t.Errorf("got %q", got)

@@ -87,6 +87,7 @@ func (c *coded) keep(members int, first map[string]string, content files.Node, p
 		p.Node, first = &lyingNode{Fake: p.Node.(*ipfsclienttest.Fake)}, nil
 		c.Add(p, "")
 	}
+
 	source := c.World.Node()
 	dir := files.NewMapDirectory(map[string]files.Node{"f": content})
 	for a, err := range source.Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1, Chunker: "size-50000"}, "source") {
@@ -95,10 +96,12 @@ func (c *coded) keep(members int, first map[string]string, content files.Node, p
 		}
 		c.root = a.CID
 	}
+
 	pin.CID = c.root
 	if _, err := clienttest.Pin(t.Context(), c.Peers[0], pin, ""); err != nil {
 		t.Fatal(err)
 	}
+
 	c.awaitCopies(max(pin.Replication.Min, pin.Raid.Parity()+1))
 	source.Stop()
 	for _, p := range c.Peers {
@@ -244,6 +247,7 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 			p.Node = &lyingNode{Fake: p.Node.(*ipfsclienttest.Fake)}
 			r.Add(p, "")
 		}
+
 		source, root := r.World.Node(), merkledag.NodeWithData(nil)
 		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(daemontest.Noise(1, 2*lent))})
 		for a, err := range source.Add(t.Context(), dir, pinset.AddOptions{}, "source") {
@@ -251,16 +255,19 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := source.ImportCAR(t.Context(), ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) { yield(root, nil) })); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: root.Cid(), Split: true}, ""); err != nil {
 			t.Fatal(err)
 		}
+
 		time.Sleep(5 * time.Minute)
 		if s, err := r.Peers[0].Status(t.Context(), root.Cid(), false); err != nil || s.Copies > 0 || daemontest.Finding(t, r.Peers[0], "split-failed") == nil {
 			t.Errorf("%d copies, %v, and health says %+v", s.Copies, err, r.Peers[0].Warnings(t))
 		}
+
 		for i, p := range r.Peers {
 			if stat, err := p.Node.RepoStat(t.Context()); err != nil || stat.Used > lent+256<<10 { // the fake node asks for space only after it has stored a block
 				t.Errorf("member %d stores %d bytes: %v", i, stat.Used, err)
@@ -285,6 +292,7 @@ func TestReadFindsABlockThatAPartHasLost(t *testing.T) {
 		if err := c.read(c.Peers[(i+1)%len(c.Peers)]); err != nil {
 			t.Fatal(err)
 		}
+
 		time.Sleep(2 * time.Minute)
 		if !has(c.Peers[i]) {
 			t.Error("the holder has not replaced the block")
@@ -302,6 +310,7 @@ func TestBlockThatAllHaveLostMakesTheArchiveLost(t *testing.T) {
 				for _, p := range c.Peers {
 					lying(p).Lose(merkledag.NewRawNode(c.data[:50_000]).Cid())
 				}
+
 				if c.read(c.Peers[1]) == nil {
 					t.Fatal("the file was read without its first block")
 				}

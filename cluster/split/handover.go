@@ -65,6 +65,7 @@ func (s *Splitter) HandOver(ctx context.Context, unfinished pinset.Pin, report f
 	if err := h.findVersions(ctx); err != nil {
 		return out, err
 	}
+
 	g.Go(func() error {
 		err := feed(ctx, h.cutter)
 		if err == nil {
@@ -86,6 +87,7 @@ func (h *handover) findVersions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	h.shared = map[cid.Cid]bool{}
 	owner := h.parent.OwnerOfParts()
 	versions := slices.DeleteFunc(all, func(p pinset.Pin) bool { return p.Manifest == "" || p.OwnerOfParts() != owner })
@@ -98,6 +100,7 @@ func (h *handover) findVersions(ctx context.Context) error {
 			h.shared[k] = true
 		}
 	}
+
 	if h.parent.Raid != 0 && len(versions) > 0 {
 		h.continueFrom(ctx, slices.MaxFunc(versions, pinset.CompareVersions))
 	}
@@ -124,6 +127,7 @@ func (h *handover) keep(ctx context.Context, unit []parts.Listing) bool {
 			spare--
 		}
 	}
+
 	if spare >= 0 {
 		h.countArrived(unit)
 	}
@@ -151,10 +155,12 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 	if parent.PartSet != "" && parts.IsManifest(unit[0].Block) {
 		parent.CID, parent.Manifest = h.cutter.Root(), unit[0].CID.String()
 	}
+
 	listed := make([]parts.Listing, len(unit))
 	for i, p := range unit {
 		listed[i] = p.Listing
 	}
+
 	if h.keep(ctx, listed) {
 		return nil
 	}
@@ -162,11 +168,13 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 	if err != nil {
 		return err
 	}
+
 	unshared := slices.DeleteFunc(slices.Clone(listed), func(l parts.Listing) bool { return h.shared[l.CID] })
 	if err := h.writeParts(ctx, parent, unshared, always); err != nil {
 		remove()
 		return err
 	}
+
 	g.Go(func() error {
 		defer remove()
 		return h.await(ctx, listed, parent.Raid)
@@ -206,6 +214,7 @@ func (h *handover) offer(ctx context.Context, unit []parts.Part) (remove func(),
 			return nil, err
 		}
 	}
+
 	for i, e := range unit[0].Entries { // the entries of shards are loaded
 		if e.Load == nil {
 			continue
@@ -286,10 +295,12 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 		case s.Stored():
 			return true, nil
 		}
+
 		awaited := slices.DeleteFunc(slices.Clone(s.Holdings), func(m pinset.Holding) bool { return !m.Assigned || m.Status == pinset.StatusPinned })
 		if maySkip && len(awaited) > 0 && !slices.ContainsFunc(awaited, func(m pinset.Holding) bool { return !m.Offline }) {
 			return false, nil
 		}
+
 		mayCome := func(m pinset.Holding) bool {
 			return m.Status == pinset.StatusPinning || m.Assigned && m.Status != pinset.StatusPinned && m.Status != pinset.StatusRefused
 		}
@@ -299,6 +310,7 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 			return false, pinset.Errorf(pinset.KindRefused, "the members have no room for a part: %s", s.Reason).
 				WithHint("lend more disk space with `pinfold config set give SIZE`, or invite somebody; parts that have arrived are not sent again")
 		}
+
 		h.update(func(p *pinset.Handover) {
 			p.WaitsFor = nil
 			for _, m := range awaited {
@@ -329,8 +341,10 @@ func (s *Splitter) Complete(ctx context.Context, unfinished pinset.Pin, handed H
 	if err != nil {
 		return err
 	}
+
 	s.writing.Lock()
 	defer s.writing.Unlock()
+
 	// If another member has been faster, the parts of this handover are removed later.
 	if parent.Manifest == handed.Listed[len(handed.Listed)-1].CID.String() {
 		err = s.writeParts(ctx, parent, handed.Listed, differs)

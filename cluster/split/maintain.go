@@ -46,6 +46,7 @@ func (s *Splitter) maintain(ctx context.Context, jobs *errgroup.Group) (waiting 
 	if err != nil {
 		return false, err
 	}
+
 	s.forgetOthers(parents)
 	for _, p := range parents {
 		if IsPlaceholder(p) || p.Expired(s.members.Now()) {
@@ -60,6 +61,7 @@ func (s *Splitter) maintain(ctx context.Context, jobs *errgroup.Group) (waiting 
 			s.start(ctx, jobs, p, work)
 		}
 	}
+
 	hasOrphans, err := s.removeDue(ctx)
 	return waiting || hasOrphans, err
 }
@@ -96,6 +98,7 @@ func (s *Splitter) workFor(ctx context.Context, p pinset.Pin) (func(context.Cont
 	case p.Metadata[pinset.ReplacedByMetadata] != "":
 		return s.removeIfReplaced, nil
 	}
+
 	s.noteResult(p, nil)
 	return nil, nil
 }
@@ -117,6 +120,7 @@ func (s *Splitter) start(ctx context.Context, jobs *errgroup.Group, p pinset.Pin
 	if s.jobs[p.Key()] != nil || p.Manifest == "" && len(s.jobs) >= maxJobs || time.Now().Before(s.failures[p.Key()].retry) {
 		return
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	s.jobs[p.Key()] = cancel
 	jobs.Go(func() error {
@@ -140,6 +144,7 @@ func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
 	if _, err := dag.Get(ctx, p.CID); err != nil {
 		return err
 	}
+
 	size, err := s.cfg.State.Size(ctx, p.CID)
 	declared, _ := s.readRoot(ctx, p.CID)
 	if err == nil {
@@ -152,10 +157,12 @@ func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
 	if err != nil {
 		return err
 	}
+
 	handed, err := s.HandOver(ctx, p, nil, func(ctx context.Context, c *parts.Cutter) error { return c.Walk(ctx, dag, p.CID) })
 	if err != nil {
 		return err
 	}
+
 	return s.Complete(ctx, p, handed, func() (pinset.Pin, error) {
 		return s.change(ctx, p, func(now pinset.Pin) pinset.Pin { return handed.Into(now, p) })
 	})
@@ -196,6 +203,7 @@ func (s *Splitter) Written(ctx context.Context, parent pinset.Pin) error {
 	case s.isInStep(ctx, parent):
 		return nil
 	}
+
 	listed, err := s.listedSoon(ctx, parent)
 	if err != nil {
 		return nil // the change is stored, and maintain writes the parts when a member has the list
@@ -224,10 +232,12 @@ func (s *Splitter) rewriteOwnParts(ctx context.Context, parent pinset.Pin) error
 	if err != nil {
 		return err
 	}
+
 	found, err := s.partPins(ctx, parent)
 	if err != nil {
 		return err
 	}
+
 	listed := make([]parts.Listing, len(found))
 	for i, p := range found {
 		listed[i] = parts.ListingOf(p)
@@ -244,6 +254,7 @@ func (s *Splitter) moveNewParts(ctx context.Context, parent pinset.Pin) error {
 	if err != nil {
 		return err
 	}
+
 	owner := parent.OwnerOfParts()
 	var listed []parts.Listing
 	var old []pinset.UnneededPart
@@ -257,6 +268,7 @@ func (s *Splitter) moveNewParts(ctx context.Context, parent pinset.Pin) error {
 			old = append(old, u)
 		}
 	}
+
 	otherOrigins := func(current, want pinset.Pin) bool { return !slices.Equal(current.Origins, want.Origins) }
 	if err := s.writeParts(ctx, withFinalName(parent), listed, otherOrigins); err != nil {
 		return err
@@ -318,6 +330,7 @@ func (s *Splitter) removeIfReplaced(ctx context.Context, p pinset.Pin) error {
 	if err != nil || k.Equals(p.CID) {
 		return nil // somebody has set the metadata by hand
 	}
+
 	status, err := s.cfg.Status.ReportedCopies(ctx, k)
 	isNext := func(next pinset.Pin) bool {
 		return pinset.VersionsOwner(next.Owner) == pinset.VersionsOwner(p.Owner) && next.Created.After(p.Created)
@@ -326,6 +339,7 @@ func (s *Splitter) removeIfReplaced(ctx context.Context, p pinset.Pin) error {
 	if err != nil || !isSafe || !slices.ContainsFunc(status.Pins, isNext) {
 		return err
 	}
+
 	_, _, err = s.cfg.Pins.Unpin(context.WithoutCancel(ctx), pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true, IfReplaced: true})
 	if pinset.KindOf(err) == pinset.KindConflict {
 		return nil // a user has pinned it again since p was read

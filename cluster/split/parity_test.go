@@ -26,6 +26,7 @@ func TestMissingFileCostsItsSpanAndNotItsShard(t *testing.T) {
 		for i := range count {
 			folder[fmt.Sprintf("%03d", i)] = files.NewBytesFile(data[i*size:][:size])
 		}
+
 		c := &coded{Rig: daemontest.New(t, 0, nil)}
 		c.keep(6, nil, files.NewMapDirectory(folder), pinset.Pin{Raid: pinset.UsualRaid})
 		for round, off := range c.Peers[1:] {
@@ -41,6 +42,7 @@ func TestMissingFileCostsItsSpanAndNotItsShard(t *testing.T) {
 				}
 				body.Close()
 			}
+
 			if got, most := c.Net.Carried()-before, int64(count/step*size*6); got > most {
 				t.Errorf("round %d: %d bytes of traffic, want at most %d", round, got, most)
 			}
@@ -66,6 +68,7 @@ func TestEveryDoorReadsACodedArchiveWithTwoMembersOff(t *testing.T) {
 			t.Errorf("%s: status %d, %d of %d bytes: %v", door, resp.StatusCode, len(got), len(c.data), err)
 		}
 	}
+
 	download("the owner's gateway", shares.Reach.URL+"/ipfs/"+c.root.String(), nil)
 	download("a share link", shares.Shares[0].URL, http.Header{"X-Forwarded-For": {"192.0.2.1"}})
 

@@ -29,6 +29,7 @@ func (s *Splitter) reader(ctx context.Context, p pinset.Pin) (dag ipld.DAGServic
 		_, err := io.CopyN(io.Discard, upload, int64(bytes))
 		return pinset.Wrap(pinset.KindOf(err), err, "Kubo has to fetch all data for the erasure code")
 	}
+
 	return s.cfg.Fetcher.CountingReader(ctx, p.CID, count), func() {
 		mu.Lock()
 		defer mu.Unlock()

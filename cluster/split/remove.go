@@ -73,6 +73,7 @@ func (s *Splitter) wasPartOf(ctx context.Context, parent pinset.Pin) func(pinset
 			return err == nil && isMadeFor(p, parent)
 		}
 	}
+
 	listed, _ := s.listedSoon(ctx, parent) // without the list, maintain removes the parts later
 	own := map[cid.Cid]bool{}
 	for _, l := range listed {
@@ -87,6 +88,7 @@ func (s *Splitter) removeDue(ctx context.Context) (hasOrphans bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	s.noteOrphans(sets)
 	wait, canRemove := s.orphanWait()
 	isDue := func(u pinset.UnneededPart) bool { return s.isDue(ctx, u, wait) }
@@ -138,10 +140,12 @@ func (s *Splitter) isDue(ctx context.Context, u pinset.UnneededPart, wait time.D
 	if !known || time.Since(since) < wait {
 		return false
 	}
+
 	p, err := s.cfg.State.Pin(ctx, u.CID, u.Owner)
 	if err != nil {
 		return false
 	}
+
 	// If their author removed young parts, they would skip the trash, although another member may
 	// have removed the split pin.
 	return s.members.Now().Sub(p.Created).Abs() > youngTime || !s.hasWritten(ctx, p)

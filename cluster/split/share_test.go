@@ -41,6 +41,7 @@ func TestLinkOutlivesItsVersionOfACodedArchive(t *testing.T) {
 	for a, err := range source.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"f": second}), pinset.AddOptions{CIDVersion: 1, Chunker: "size-50000"}, "source") {
 		c.root = daemontest.Must(a, err).CID
 	}
+
 	daemontest.Must(c.Peers[0].PinWith(t.Context(), c.root.String(), url.Values{"pin-update": {old.String()}}))
 	c.awaitCopies(3)
 	source.Stop()
@@ -88,6 +89,7 @@ func TestStrangersGetNoPartsOfARemovedArchive(t *testing.T) {
 	if got, err := daemontest.KuboCat(t, stranger, k, time.Minute, io.Discard); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("before the removal: %v", err)
 	}
+
 	c.End(c.Peers[5]) // so the parts must wait
 	c.Peers = c.Peers[:5]
 	daemontest.Must(c.Peers[0].Unpin(t.Context(), pinset.Removal{CID: c.root}))
@@ -99,6 +101,7 @@ func TestStrangersGetNoPartsOfARemovedArchive(t *testing.T) {
 			return nil
 		})
 	}
+
 	var asking sync.WaitGroup
 	for i := 1; i < 30; i++ {
 		asking.Go(func() {

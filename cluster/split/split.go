@@ -136,11 +136,13 @@ func (s *Splitter) noteResult(p pinset.Pin, err error) {
 	if err == nil {
 		return
 	}
+
 	s.members.Log().Warn("cannot keep a pin in parts, will retry", "cid", p.CID, "err", err)
 	now := time.Now()
 	if !known {
 		f.since = now
 	}
+
 	s.failures[p.Key()] = failure{p, err, f.since, now.Add(min(retryTime+now.Sub(f.since), time.Hour))}
 	wait.Signal(s.wake)
 }

@@ -79,10 +79,12 @@ func (s *Spool) put(ctx context.Context, unit []parts.Part) (remove func(), err 
 	for _, p := range unit {
 		entries = append(append(entries, parts.Entry{CID: p.CID, Data: p.Block}), p.Entries...)
 	}
+
 	entries = slices.DeleteFunc(entries, func(e parts.Entry) bool { return e.Data == nil && e.Load == nil })
 	for _, e := range entries {
 		size += uint64(len(e.Data))
 	}
+
 	if err := s.claim(ctx, size); err != nil {
 		return nil, err
 	}
@@ -91,6 +93,7 @@ func (s *Spool) put(ctx context.Context, unit []parts.Part) (remove func(), err 
 		s.release(nil, nil, size)
 		return nil, fmt.Errorf("write to the spool: %w", err)
 	}
+
 	hashes, err := s.write(f, entries)
 	remove = sync.OnceFunc(func() { s.release(f, hashes, size) })
 	if err != nil {
@@ -113,6 +116,7 @@ func (s *Spool) claim(ctx context.Context, size uint64) error {
 		if fits {
 			s.bytes += size
 		}
+
 		s.mu.Unlock()
 		switch {
 		case fits:
@@ -121,6 +125,7 @@ func (s *Spool) claim(ctx context.Context, size uint64) error {
 			return pinset.Errorf(pinset.KindRefused, "a part needs %s in %s while it is handed over, but the disk has %s free, and %s must stay free",
 				pinset.FormatSize(size), s.dir, pinset.FormatSize(free), pinset.FormatSize(s.reserve)).WithHint("free some space on that disk")
 		}
+
 		select {
 		case <-freed:
 		case <-ctx.Done():
@@ -134,11 +139,13 @@ func (s *Spool) write(f *os.File, entries []parts.Entry) (hashes []string, err e
 	for _, e := range entries {
 		_, _ = out.Write(e.Data) // Flush returns the error
 	}
+
 	if err := out.Flush(); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	offset := int64(0)
 	for _, e := range entries {
 		hash, size := string(e.CID.Hash()), int64(len(e.Data))
@@ -154,11 +161,13 @@ func (s *Spool) release(f *os.File, hashes []string, size uint64) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, hash := range hashes {
 		if s.blocks[hash] = slices.DeleteFunc(s.blocks[hash], func(e extent) bool { return e.file == f }); len(s.blocks[hash]) == 0 {
 			delete(s.blocks, hash)
 		}
 	}
+
 	s.bytes -= size
 	close(s.freed)
 	s.freed = make(chan struct{})

@@ -36,6 +36,7 @@ func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Sum
 			s.Archive = a
 		}
 	}
+
 	if s.Archive == nil {
 		return s, nil
 	}
@@ -44,6 +45,7 @@ func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Sum
 			s.Archive.Whole = append(s.Archive.Whole, h.Peer)
 		}
 	}
+
 	if a := s.Archive; a.Copies >= s.Copies {
 		s.Copies, s.Short = a.Copies, max(a.Short, s.Short+s.Copies-a.Copies)
 	}
@@ -79,6 +81,7 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset
 	if m.Offline {
 		h.Age = max(rp.members.Now().Sub(rp.members.LastSeen(m.Peer)), time.Second)
 	}
+
 	switch {
 	case m.Missing > 0 && m.Offline:
 		h.Status, h.Since, h.Error = pinset.StatusClusterError, rp.members.LastSeen(m.Peer), "this member has not reported all its parts"
@@ -103,6 +106,7 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 	if !isComplete(parent, cids, exact) {
 		parent.Parts = 0 // parts of other versions must not make it seem complete
 	}
+
 	offline, isolated := rp.members.OfflineSince()
 	view, owner, shares := rp.reports.View(), parent.OwnerOfParts(), map[peer.ID]pinset.ArchiveShare{}
 	var all []copies.Part
@@ -111,10 +115,12 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 		if err != nil {
 			return nil, err
 		}
+
 		i := slices.IndexFunc(s.Pins, func(p pinset.Pin) bool { return p.Owner == owner })
 		if i < 0 {
 			continue // the part was removed a moment ago
 		}
+
 		c := copies.NewPart(view, s.Pins[i], s.Holdings, offline)
 		for _, h := range s.Holdings {
 			if h.Assigned || h.Status == pinset.StatusPinned {
@@ -124,12 +130,14 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 		}
 		all = append(all, c)
 	}
+
 	a := copies.CountArchive(parent, all)
 	for id := range copies.SoleHolders(all, parent.Raid) {
 		m := shares[id]
 		m.Sole = true
 		shares[id] = m
 	}
+
 	a.Members = slices.SortedFunc(maps.Values(shares), func(a, b pinset.ArchiveShare) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Peer, b.Peer))
 	})

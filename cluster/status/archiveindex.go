@@ -95,6 +95,7 @@ func (rp *Reporter) updateIndex(ctx context.Context, x *archiveIndex) error {
 		cancel()
 		changes, _ = rp.feed.Next(ended) // an error means that nothing has changed
 	}
+
 	fewerThanChanges := len(x.parents)+len(x.owners) < len(changes.CIDs) // reading them all again is then less work
 	if x.parents == nil || changes.Rescan || fewerThanChanges {
 		x.changes++
@@ -107,6 +108,7 @@ func (rp *Reporter) updateIndex(ctx context.Context, x *archiveIndex) error {
 		}
 		return nil
 	}
+
 	for _, k := range changes.CIDs {
 		a, err := rp.reports.AssignmentOf(ctx, k)
 		if err != nil {
@@ -185,16 +187,19 @@ func (rp *Reporter) UnneededParts(ctx context.Context) (map[string][]pinset.Unne
 	if err != nil {
 		return nil, err
 	}
+
 	listed := map[string]partList{} // a pin that arrives meanwhile has none, so it holds its set
 	for _, p := range parents {
 		listed[p.Manifest] = rp.manifests.get(ctx, p)
 	}
+
 	out := map[string][]pinset.UnneededPart{}
 	err = rp.withIndex(ctx, func(x *archiveIndex) {
 		n := needs{pins: map[partPin]bool{}, elsewhere: map[partPin]bool{}, open: map[string]bool{}, openSets: map[string]bool{}}
 		for _, p := range x.allParents() {
 			n.add(x, p, listed[p.Manifest])
 		}
+
 		for owner, pinned := range x.parts {
 			set, _ := pinset.SetOfOwner(owner)
 			for k, root := range pinned {
@@ -249,6 +254,7 @@ func (n needs) add(x *archiveIndex, parent pinset.Pin, listed partList) {
 	case listed == nil:
 		n.open[owner], n.openSets[set] = true, true
 	}
+
 	for _, handle := range listed {
 		k := handle.Value()
 		if _, isPinned := x.parts[owner][k]; isPinned {

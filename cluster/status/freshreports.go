@@ -61,6 +61,7 @@ func (rp *Reporter) FetchReports(ctx context.Context) {
 			rp.fetchReports(ctx, everyone)
 		})
 	}
+
 	done, left := f.done, freshWait-time.Since(f.asked)
 	f.mu.Unlock()
 	select {
@@ -87,6 +88,7 @@ func (rp *Reporter) fetchReports(ctx context.Context, everyone bool) {
 		if _, running := rp.fresh.running.LoadOrStore(id, true); running {
 			continue
 		}
+
 		all.Go(func() {
 			defer rp.fresh.running.Delete(id)
 			if id == rp.self {
@@ -122,6 +124,7 @@ func (rp *Reporter) publishOnRequest(ctx context.Context) error {
 	if rest > minPublishRest || wait.Sleep(ctx, max(rest, 0)) != nil {
 		return nil
 	}
+
 	rp.onRequest.Lock()
 	defer rp.onRequest.Unlock()
 	rp.mu.Lock()
@@ -130,11 +133,13 @@ func (rp *Reporter) publishOnRequest(ctx context.Context) error {
 	if began.Before(next) { // another request has just published a report
 		return nil
 	}
+
 	err := rp.Publish(rp.tasks.Context()) // a request that is cancelled must not interrupt the signing
 	rest = max(minPublishRest, 20*time.Since(began))
 	if s := rp.reports.Latest(rp.self); s != nil && s.Missing < fewMissing {
 		rest = min(rest, time.Second) // the time was spent waiting for the disk
 	}
+
 	rp.mu.Lock()
 	defer rp.mu.Unlock()
 	rp.nextOnRequest = time.Now().Add(rest)

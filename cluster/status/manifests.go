@@ -47,17 +47,20 @@ func (m *manifests) get(ctx context.Context, parent pinset.Pin) partList {
 	if known.listed != nil || time.Now().Before(known.retry) {
 		return known.listed
 	}
+
 	began := time.Now()
 	listed, err := m.read(ctx, parent)
 	if err != nil && ctx.Err() != nil {
 		return nil
 	}
+
 	for _, l := range listed {
 		known.listed = append(known.listed, unique.Make(l.CID))
 	}
 	known.retry = time.Now().Add(manifestRetry + 10*time.Since(began))
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if m.known[parent.Manifest].listed == nil {
 		m.known[parent.Manifest] = known
 	}

@@ -84,6 +84,7 @@ func New(ms *members.Members, cfg Config) *Reporter {
 		manifests: manifests{block: cfg.Block, known: map[string]manifest{}},
 		watches:   watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
 	}
+
 	cfg.Tracker.Subscribe(rp.statusChanged)
 	ask.Handle(ms.Mux(), itemRequest, rp.answerItem)
 	ask.HandleStream(ms.Mux(), allRequest, rp.sendAll)

@@ -28,6 +28,7 @@ func (rp *Reporter) Status(ctx context.Context, k cid.Cid, local bool) (pinset.S
 	if !local {
 		return rp.withParts(ctx, a.Summary(k, rp.holdings(ctx, k, a, nil)))
 	}
+
 	h := rp.newHolding(a, rp.self)
 	if h.Local, err = rp.tracker.Local(ctx, k); err != nil {
 		return pinset.Summary{}, err
@@ -50,6 +51,7 @@ func (rp *Reporter) holdings(ctx context.Context, k cid.Cid, a copies.Assignment
 			ids = append(ids, id)
 		}
 	}
+
 	out := make([]pinset.Holding, len(ids))
 	g := new(errgroup.Group)
 	g.SetLimit(members.RequestLimit)
@@ -71,6 +73,7 @@ func (rp *Reporter) holdings(ctx context.Context, k cid.Cid, a copies.Assignment
 			g.Go(update)
 		}
 	}
+
 	_ = g.Wait()
 	rp.markDisputed(k, out)
 	rp.markDisksAway(out)
@@ -163,6 +166,7 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 	if s != nil && h.Peer != rp.self {
 		h.Age = max(rp.members.Now().Sub(rp.members.LastSeen(h.Peer)), time.Second) // an age of 0 would mean that the member has answered just now
 	}
+
 	switch {
 	case h.Status == pinset.StatusPinned:
 		if s.CompleteSince.IsZero() { // a member that lacks other pins does not report since when it has held this one
@@ -186,6 +190,7 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 	default:
 		h.Error = "the pin or the list of members has changed, and this member has not reported since then"
 	}
+
 	if offline {
 		h.Status, h.Since = pinset.StatusClusterError, rp.members.LastSeen(h.Peer)
 	}
@@ -228,6 +233,7 @@ func (rp *Reporter) reportedCopies(ctx context.Context, k cid.Cid) (pinset.Summa
 	if err != nil || len(a.Pins) == 0 {
 		return pinset.Summary{}, err
 	}
+
 	k = a.Pins[0].CID
 	var holdings []pinset.Holding
 	assigned := a.All()
@@ -235,12 +241,14 @@ func (rp *Reporter) reportedCopies(ctx context.Context, k cid.Cid) (pinset.Summa
 	for _, id := range assigned {
 		holdings = append(holdings, rp.reported(k, a, id, covers[id]))
 	}
+
 	away, _, _ := rp.members.Away()
 	for _, id := range rp.reports.Declined(k) {
 		if !a.Includes(id) && !away[id] {
 			holdings = append(holdings, rp.reported(k, a, id, false))
 		}
 	}
+
 	for _, id := range rp.reports.TemporaryHolders(copies.ItemHash(k.Hash())) {
 		s := rp.reports.Latest(id)
 		outdated := s == nil || slices.ContainsFunc(a.Pins, func(p pinset.Pin) bool { return !rp.reports.Knows(ctx, s, p.Key()) })

@@ -29,6 +29,7 @@ func TestSeenCountsMembersWithTheChange(t *testing.T) {
 	for i := 1; i < 5; i++ { // their last heartbeats are older
 		r.Peers[0].Net.Hears(i, &pinset.PeerState{Connected: true, LastSeen: time.Now(), Digest: [32]byte{byte(i)}})
 	}
+
 	want := 1
 	for name, more := range map[string]func(){
 		"a report that covers it": func() { r.Peers[1].Says() },
@@ -90,6 +91,7 @@ func TestStatusOfAMember(t *testing.T) {
 				if took := time.Since(began); took > members.RequestTimeout {
 					t.Errorf("took %s", took)
 				}
+
 				got := clustertest.HoldingOf(s, r, h)
 				if got.Status != tc.want || !strings.Contains(got.Error, tc.say) || !got.Assigned || got.Name == "" {
 					t.Errorf("got %+v, want %s with %q", got, tc.want, tc.say)
@@ -139,10 +141,12 @@ func TestOfflineSince(t *testing.T) {
 		if p := clustertest.PeersOf(t, r.Peers[0])[r.IDs.ID(h)]; !p.LastSeen.Equal(gone) {
 			t.Errorf("the list of peers has the time %s, want %s", p.LastSeen, gone)
 		}
+
 		s := clustertest.HoldingOf(clustertest.Value(r.Peers[0].Status(t.Context(), clustertest.CID(1), false)), r, h)
 		if s.Status != pinset.StatusPinned || s.Age != time.Hour || s.Error != "" {
 			t.Errorf("a pin that it has: %+v", s)
 		}
+
 		s = clustertest.HoldingOf(clustertest.Value(r.Peers[0].Status(t.Context(), clustertest.CID(2), false)), r, h)
 		if s.Status != pinset.StatusClusterError || !s.Since.Equal(gone) {
 			t.Errorf("a pin that it does not know: %+v", s)
@@ -159,6 +163,7 @@ func TestStatusShowsThatAMemberHasJustGoneOffline(t *testing.T) {
 		if s := clustertest.HoldingOf(clustertest.Value(r.Peers[0].Status(t.Context(), clustertest.CID(1), false)), r, h); s.Offline {
 			t.Errorf("while it is online: %+v", s)
 		}
+
 		r.Split(h)
 		time.Sleep(time.Second)
 		s := clustertest.HoldingOf(clustertest.Value(r.Peers[0].Status(t.Context(), clustertest.CID(1), false)), r, h)
@@ -228,11 +233,13 @@ func TestStatusAllEqualsStatusOfEach(t *testing.T) {
 				rec.Mirrors = []string{pinset.MirrorAll}
 			}
 		})
+
 		for n := range 1 + rnd.Intn(30) {
 			for _, owner := range []string{"", "alice"}[:1+rnd.Intn(2)] {
 				r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n), Owner: owner, Mode: pinset.Mode(rnd.Intn(2))})
 			}
 		}
+
 		for i, p := range r.Peers {
 			for n := range 40 {
 				if rnd.Intn(2) == 0 {
@@ -246,6 +253,7 @@ func TestStatusAllEqualsStatusOfEach(t *testing.T) {
 				r.Split(i)
 			}
 		}
+
 		want := map[string]pinset.Summary{}
 		note := func(c cid.Cid) {
 			s := clustertest.Value(r.Peers[0].Status(t.Context(), c, false))
@@ -255,6 +263,7 @@ func TestStatusAllEqualsStatusOfEach(t *testing.T) {
 			clustertest.Must(t, 0, err)
 			note(p.CID)
 		}
+
 		for i, p := range r.Peers {
 			for l := range p.Tracker.All(t.Context()) {
 				if !r.IsCut(0, i) {
@@ -262,6 +271,7 @@ func TestStatusAllEqualsStatusOfEach(t *testing.T) {
 				}
 			}
 		}
+
 		last := ""
 		for s, err := range r.Peers[0].StatusAll(t.Context(), false) {
 			clustertest.Must(t, 0, err)
@@ -277,6 +287,7 @@ func TestStatusAllEqualsStatusOfEach(t *testing.T) {
 			delete(want, key)
 			compareSummaries(t, r, fmt.Sprintf("seed %d: %s", seed, s.CID), w, s)
 		}
+
 		if len(want) > 0 {
 			t.Fatalf("seed %d: %d CIDs are missing", seed, len(want))
 		}
@@ -302,6 +313,7 @@ func compareSummaries(t *testing.T, r *clustertest.Rig, where string, want, got 
 		}
 		slices.SortFunc(list, func(a, b pinset.Holding) int { return strings.Compare(string(a.Peer), string(b.Peer)) })
 	}
+
 	if diff := cmp.Diff(want, got, clustertest.Same); diff != "" {
 		t.Fatalf("%s: %s", where, diff)
 	}
@@ -324,6 +336,7 @@ func TestStatusAllSurvivesBadAnswers(t *testing.T) {
 				p.Tracker.Set(pinset.Local{CID: clustertest.CID(n), Status: pinset.StatusPinned})
 			}
 		}
+
 		r.Peers[0].Net.Set(1, tc.fault)
 		n, full, broken := 0, 0, 0
 		for s, err := range r.Peers[0].StatusAll(t.Context(), false) {
@@ -339,6 +352,7 @@ func TestStatusAllSurvivesBadAnswers(t *testing.T) {
 				t.Fatalf("%s: %d copies", tc.name, s.Copies)
 			}
 		}
+
 		if n != 600 || full+broken != 600 || broken == 0 {
 			t.Errorf("%s: %d items, %d whole, %d without the bad member", tc.name, n, full, broken)
 		}
@@ -350,6 +364,7 @@ func TestStatusAllLocalAsksNoMember(t *testing.T) {
 	for n := range 5 {
 		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n)})
 	}
+
 	r.Peers[0].Tracker.Set(pinset.Local{CID: clustertest.CID(9), Status: pinset.StatusUnpinning})
 	n := 0
 	for s, err := range r.Peers[0].StatusAll(t.Context(), true) {
@@ -359,6 +374,7 @@ func TestStatusAllLocalAsksNoMember(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 	}
+
 	if n != 6 || r.Peers[0].Net.Asked != 0 {
 		t.Errorf("%d items, %d asked", n, r.Peers[0].Net.Asked)
 	}
@@ -370,11 +386,13 @@ func TestStatusAllCanStopEarly(t *testing.T) {
 		for n := range 20 {
 			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n)})
 		}
+
 		for range r.Peers[0].StatusAll(t.Context(), false) {
 			break
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
+
 		for _, err := range r.Peers[0].StatusAll(ctx, false) {
 			if err != nil {
 				break
@@ -394,6 +412,7 @@ func TestRecoverAsksAllMembers(t *testing.T) {
 			t.Errorf("peer %d: recovered %d CIDs", i, n)
 		}
 	}
+
 	r.Split(5)
 	clustertest.Must(t, 0, r.Peers[0].RecoverAll(t.Context()))
 	for i, p := range r.Peers {
@@ -420,6 +439,7 @@ func TestStatusAllSkipsStalledMember(t *testing.T) {
 			}
 			seen++
 		}
+
 		if took := time.Since(began); seen != 1 || took > members.RequestTimeout {
 			t.Errorf("%d CIDs in %s", seen, took)
 		}
@@ -445,6 +465,7 @@ func TestFrozenMemberIsAskedOnce(t *testing.T) {
 				t.Errorf("got %+v of a frozen member that never spoke", got)
 			}
 		}
+
 		if took := time.Since(began); took > members.RequestTimeout {
 			t.Errorf("took %s", took)
 		}
@@ -466,6 +487,7 @@ func TestReportsListAllRefusedPins(t *testing.T) {
 	for i := range 3 * copies.MaxHashes {
 		refused = append(refused, clustertest.CID(i))
 	}
+
 	now, listed := time.Now(), map[cid.Cid]bool{}
 	c.Clock = func() time.Time { return now }
 	for range 12 {
@@ -478,6 +500,7 @@ func TestReportsListAllRefusedPins(t *testing.T) {
 		}
 		now = now.Add(time.Hour)
 	}
+
 	for _, k := range refused {
 		if !listed[k] {
 			t.Fatalf("%s was never listed", k)

@@ -30,11 +30,13 @@ func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.
 				l.Stop()
 			}
 		}()
+
 		view, offline := rp.reports.View(), rp.members.Offline()
 		withParts := rp.withParts
 		if local {
 			withParts = rp.withOwnParts
 		}
+
 		var group []pinset.Pin
 		var holdings []pinset.Holding
 		for {
@@ -48,11 +50,13 @@ func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.
 			if err != nil || !k.Defined() {
 				return
 			}
+
 			group = group[:0]
 			for p := pins.Peek(); p != nil && stream.SameCID(p.CID, k); p = pins.Peek() {
 				group = append(group, *p)
 				pins.Skip()
 			}
+
 			if len(group) == 0 {
 				group = nil // Status also returns nil if a CID has no pins
 			}
@@ -103,6 +107,7 @@ func (rp *Reporter) listOf(ctx context.Context, id peer.ID) iter.Seq2[pinset.Loc
 				}
 				last = l.CID
 			}
+
 			if err != nil {
 				yield(pinset.Local{}, err)
 				return
@@ -137,6 +142,7 @@ func (rp *Reporter) appendHoldings(ctx context.Context, out []pinset.Holding, k 
 			ids = append(ids, l.peer)
 		}
 	}
+
 	for _, id := range ids {
 		i := slices.IndexFunc(lists, func(l memberList) bool { return l.peer == id })
 		if i < 0 {
@@ -145,6 +151,7 @@ func (rp *Reporter) appendHoldings(ctx context.Context, out []pinset.Holding, k 
 			}
 			continue
 		}
+
 		l := lists[i]
 		h := l.empty
 		h.CID, h.Mode, h.Assigned, h.Required = k, a.Mode, a.Includes(id), slices.Contains(a.Required, id)
@@ -179,6 +186,7 @@ func (rp *Reporter) sendAll(ctx context.Context, _ peer.ID, _ ask.None, reply as
 			batch = batch[:0]
 		}
 	}
+
 	if len(batch) == 0 {
 		return nil
 	}

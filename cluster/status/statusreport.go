@@ -20,6 +20,7 @@ const statusReportInterval = 2 * time.Second // minimum time between two status 
 // Run publishes status reports until ctx ends. It then stops all work in the background.
 func (rp *Reporter) Run(ctx context.Context) error {
 	defer rp.tasks.Stop()
+
 	// It takes long to make a status report if many pins are missing. Spend at most 5 % of
 	// the time on this.
 	loop := wait.Loop{Rest: statusReportInterval, RestFactor: 20, Failed: func(err error) {
@@ -44,10 +45,12 @@ func (rp *Reporter) Publish(ctx context.Context) error {
 	}
 	rp.publishing.Lock()
 	defer rp.publishing.Unlock()
+
 	r := rp.tracker.Report()
 	if !r.Ready {
 		return nil
 	}
+
 	last := rp.reports.Latest(rp.self)
 	next := rp.newStatusReport(r, last)
 	if last != nil && !rp.reports.IsBehind() && last.SameContent(&next) {
@@ -56,6 +59,7 @@ func (rp *Reporter) Publish(ctx context.Context) error {
 	if err := rp.state.Sync(ctx); err != nil { // the status report says that this peer has these changes, so write them to disk first
 		return err
 	}
+
 	raw, err := rp.reports.Sign(ctx, next)
 	if raw != nil {
 		rp.network.ShareStatusReport(raw)
@@ -81,6 +85,7 @@ func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusR
 			s.CompleteSince = last.CompleteSince
 		}
 	}
+
 	// The digest must describe the pinset after exactly the changes in s.Vector. If the
 	// pinset has changed since, leave the digest out.
 	sum := rp.state.Summary()

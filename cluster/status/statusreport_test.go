@@ -30,10 +30,12 @@ func TestStatusReportsAreRateLimited(t *testing.T) {
 		if n := p.Net.Shares(); n != 1 {
 			t.Errorf("%d reports in a quiet hour", n)
 		}
+
 		for n := range 100 { // in 10 seconds
 			p.Holds(clustertest.CID(n))
 			time.Sleep(100 * time.Millisecond)
 		}
+
 		if n := p.Net.Shares(); n < 5 || n > 7 {
 			t.Errorf("%d reports in ten busy seconds, want about 5 more", n)
 		}
@@ -50,11 +52,13 @@ func TestFailedStatusReportIsRetriedAndReported(t *testing.T) {
 		for i := range 9000 { // more authors than a status report may contain
 			p.Tracker.Holding.Vector[pid(fmt.Sprintf("%08d%064d", i, i))] = pinset.DeltaSet{Seq: 1}
 		}
+
 		stop := r.Run(t, 0)
 		time.Sleep(time.Minute)
 		if !clustertest.HasProblem(p, "report") || p.Net.Shares() != 0 {
 			t.Errorf("faults %v, %d shared", clustertest.Problems(p), p.Net.Shares())
 		}
+
 		p.Holds()
 		time.Sleep(time.Minute)
 		if clustertest.HasProblem(p, "report") || p.Net.Shares() != 1 {
@@ -111,6 +115,7 @@ func TestStatusReportsArePublishedWhenChanged(t *testing.T) {
 			p.Holds()
 		}, false},
 	}
+
 	for _, s := range steps {
 		s.do()
 		before := p.Net.Shares()
@@ -147,6 +152,7 @@ func TestStatusReportTellsSinceWhenItIsComplete(t *testing.T) {
 		now = now.Add(time.Hour)
 		return p.Reports.Latest(p.ID())
 	}
+
 	first := word()
 	if !first.CompleteSince.Equal(now.Add(-time.Hour)) || first.Missing != 0 {
 		t.Errorf("at first: %+v", first)
@@ -171,6 +177,7 @@ func TestStatusReportHasDigestOnlyIfItFits(t *testing.T) {
 	if s := p.Reports.Latest(p.ID()); string(s.Digest) != string(sum.Digest[:]) {
 		t.Errorf("digest %x, want %x", s.Digest, sum.Digest)
 	}
+
 	p.Holds()
 	r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1)})
 	p.Tracker.Holding.Items++

@@ -98,6 +98,7 @@ func (rp *Reporter) sendChanges(ctx context.Context, _ peer.ID, _ ask.None, repl
 		return pinset.Errorf(pinset.KindUnavailable, "this peer already reports changes to %d other members; try again later", maxListeners)
 	}
 	defer w.locked(func() { delete(w.listeners, l) })
+
 	ctx, cancel := context.WithTimeout(ctx, changesTime)
 	defer cancel()
 	sent := map[cid.Cid]pinset.Status{}
@@ -111,11 +112,13 @@ func (rp *Reporter) sendChanges(ctx context.Context, _ peer.ID, _ ask.None, repl
 		case <-ctx.Done():
 			return nil
 		}
+
 		var changed map[cid.Cid]struct{} // CIDs whose status has changed since the last frame
 		w.locked(func() { changed, l.changed = l.changed, map[cid.Cid]struct{}{} })
 		if len(sent)+len(changed) > maxChanged {
 			return nil // if the other member still needs the changes, it sends a new request
 		}
+
 		var locals []pinset.Local
 		for k := range changed {
 			s, err := rp.tracker.Local(ctx, k)
@@ -128,6 +131,7 @@ func (rp *Reporter) sendChanges(ctx context.Context, _ peer.ID, _ ask.None, repl
 			sent[k] = s.Status
 			locals = append(locals, s)
 		}
+
 		for part := range slices.Chunk(locals, ask.BatchStatuses) {
 			err = cmp.Or(err, reply.Send(part))
 		}
@@ -149,12 +153,14 @@ func (rp *Reporter) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summa
 		defer rp.watches.locked(func() { delete(rp.watches.running, w) })
 		ticker := time.NewTicker(watchInterval)
 		defer ticker.Stop()
+
 		for {
 			a, err := rp.reports.AssignmentOf(ctx, k)
 			if err != nil {
 				yield(pinset.Summary{}, err)
 				return
 			}
+
 			began := time.Now()
 			s, err := rp.withParts(ctx, a.Summary(k, rp.holdings(ctx, k, a, w)))
 			took := time.Since(began)
@@ -164,6 +170,7 @@ func (rp *Reporter) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summa
 			if s.Archive != nil { // the parts change, and not the CID itself
 				ticker.Reset(max(archiveInterval, 10*took))
 			}
+
 			select {
 			case <-w.changed:
 				w.again = false
@@ -185,6 +192,7 @@ func (rp *Reporter) reportOf(ctx context.Context, w *watch, id peer.ID) (l pinse
 	}
 	rp.watches.mu.Lock()
 	defer rp.watches.mu.Unlock()
+
 	f := rp.watches.followed[id]
 	if f == nil {
 		f = &followed{reports: map[cid.Cid]report{}}
@@ -197,6 +205,7 @@ func (rp *Reporter) reportOf(ctx context.Context, w *watch, id peer.ID) (l pinse
 		}
 		return r.Local, !w.again
 	}
+
 	// The member has not reported this CID. If it began to report changes only recently, it
 	// may have pinned the CID before that, and the caller must ask it.
 	if f.since.IsZero() {
@@ -213,6 +222,7 @@ func (rp *Reporter) follow(ctx context.Context, id peer.ID, f *followed) {
 			rp.watches.received(f, frame)
 		}
 	}
+
 	rp.watches.mu.Lock()
 	defer rp.watches.mu.Unlock()
 	delete(rp.watches.followed, id)

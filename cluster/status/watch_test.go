@@ -31,6 +31,7 @@ func TestWatchNeedsNoRequestForEachPin(t *testing.T) {
 				t.Fatalf("pin %d was seen after %s", i, took)
 			}
 		}
+
 		if n := alice.Net.Questions() - asked; n > 0 {
 			t.Errorf("%d requests for 100 pins", n)
 		}
@@ -53,6 +54,7 @@ func TestWatchKeepsPinnedCopies(t *testing.T) {
 		r.Peers[1].Tracker.Set(pinset.Local{CID: p.CID, Status: pinset.StatusPinned})
 		ctx, cancel := context.WithTimeout(t.Context(), 7*status.ChangesTime/2)
 		defer cancel()
+
 		copies := 0
 		for s, err := range r.Peers[0].Watch(ctx, p.CID) {
 			if err != nil {
@@ -63,6 +65,7 @@ func TestWatchKeepsPinnedCopies(t *testing.T) {
 			}
 			copies = s.Copies
 		}
+
 		if copies != 1 {
 			t.Errorf("%d copies", copies)
 		}
@@ -125,6 +128,7 @@ func TestWatchDoesNotCountACopyFromBeforeAnUnpin(t *testing.T) {
 		for _, member := range r.Peers {
 			member.Tracker.Set(pinset.Local{CID: p.CID, Status: pinset.StatusUnpinned})
 		}
+
 		time.Sleep(time.Second)
 		for s, err := range a.Watch(t.Context(), p.CID) {
 			if s.Copies != 0 || err != nil {

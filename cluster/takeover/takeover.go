@@ -74,6 +74,7 @@ func (t Taker) check(ctx context.Context, q Request) error {
 			return pinset.Wrap(pinset.KindInvalid, err, "cid %q", p.CID)
 		}
 	}
+
 	if !t.OnKubo(ctx) {
 		return pinset.Errorf(pinset.KindConflict, "this peer does not use a Kubo, so it has no pins of ipfs-cluster").
 			WithHint("run this command on a member that uses the Kubo of an old peer")
@@ -106,11 +107,13 @@ func answers(ctx context.Context, address string, id peer.ID) bool {
 	if err != nil {
 		return false
 	}
+
 	resp, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Do(req)
 	if err != nil {
 		return false
 	}
 	defer resp.Body.Close()
+
 	var self struct{ ID peer.ID }
 	return json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&self) == nil && self.ID == id
 }

@@ -43,10 +43,12 @@ func (k *Keeper) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
 			}
 		}
 		defer wait.Signal(k.changed)
+
 		return k.cfg.ChangePins(ctx, pins, func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
 			return pins[i], !exists || current.Mode > pins[i].Mode
 		})
 	})
+
 	r.Partial = partial
 	return r, err
 }
@@ -72,6 +74,7 @@ func (k *Keeper) DeleteUnlisted(ctx context.Context, s Selection) (Result, error
 				stays[r] = true
 			}
 		}
+
 		cids := map[source][]cid.Cid{}
 		for _, it := range chosen {
 			for _, r := range it.roots {
@@ -117,17 +120,20 @@ func (k *Keeper) delete(ctx context.Context, cids map[source][]cid.Cid, why dele
 	if _, err := k.cfg.Tracker.DeleteUnlisted(ctx, cids[inLedger]); err != nil {
 		return err
 	}
+
 	for _, c := range cids[onNode] {
 		if err := k.cfg.Tracker.DeleteStray(ctx, c, why); err != nil {
 			return err
 		}
 	}
+
 	if k.cfg.Folder == nil {
 		return nil // a garbage collection on Kubo would also delete what its owner has not pinned
 	}
 	if err := k.cfg.Folder.ForgetFound(ctx, cids[onDisk]); err != nil {
 		return err
 	}
+
 	for _, err := range k.cfg.GC(ctx) {
 		if err != nil {
 			return err
@@ -144,10 +150,12 @@ func (k *Keeper) change(ctx context.Context, s Selection, usual func(Item) bool,
 		return Result{}, err
 	}
 	defer done()
+
 	items, err := k.measured(ctx)
 	if err != nil {
 		return Result{}, err
 	}
+
 	chosen, others, err := s.divide(items, usual)
 	if err == nil {
 		err = do(chosen, others)
@@ -155,6 +163,7 @@ func (k *Keeper) change(ctx context.Context, s Selection, usual func(Item) bool,
 	if err != nil {
 		return Result{}, err
 	}
+
 	k.report(others)
 	return Result{Items: len(chosen), Left: len(slices.DeleteFunc(others, func(it Item) bool { return it.Pinned }))}, nil
 }
@@ -164,6 +173,7 @@ func (s Selection) divide(items []Item, usual func(Item) bool) (chosen, others [
 	for _, text := range s.Items {
 		matched[text] = false
 	}
+
 	for _, it := range items {
 		isChosen := len(s.Items) == 0 && usual(it)
 		for _, text := range []string{it.CID, it.title()} {
@@ -177,6 +187,7 @@ func (s Selection) divide(items []Item, usual func(Item) bool) (chosen, others [
 			others = append(others, it)
 		}
 	}
+
 	for _, text := range s.Items {
 		if !matched[text] {
 			return nil, nil, pinset.NotFound("no unlisted item has the name or CID %q", text).WithHint("list them with: pinfold unlisted")

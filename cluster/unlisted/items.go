@@ -62,12 +62,14 @@ func (k *Keeper) items(ctx context.Context) ([]Item, error) {
 	if roots, err = k.handOver(ctx, roots); err != nil {
 		return nil, err
 	}
+
 	items := k.group(ctx, roots)
 	for i := range items {
 		if items[i].Pinned, err = k.isPinned(ctx, items[i].pin.CID, items[i].pin.Mode); err != nil {
 			return nil, err
 		}
 	}
+
 	slices.SortFunc(items, compareItems)
 	return items, nil
 }
@@ -93,6 +95,7 @@ func (k *Keeper) handOver(ctx context.Context, roots []root) (left []root, err e
 		if err == nil && held && r.source != inLedger {
 			held, err = k.cfg.Tracker.Claim(ctx, r.cid, r.mode)
 		}
+
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
@@ -105,6 +108,7 @@ func (k *Keeper) handOver(ctx context.Context, roots []root) (left []root, err e
 			taken = append(taken, r.cid)
 		}
 	}
+
 	if len(taken) > 0 {
 		err = k.cfg.Folder.ForgetFound(ctx, taken)
 	}
@@ -117,6 +121,7 @@ func (k *Keeper) group(ctx context.Context, roots []root) (items []Item) {
 	for _, r := range roots {
 		byCID[pinset.V1(r.cid)] = append(byCID[pinset.V1(r.cid)], r)
 	}
+
 	inArchive := map[cid.Cid]bool{}
 	archives, _ := blockdir.ReadArchives(k.cfg.Dir) // without them, the parts are fragments
 	for _, p := range archives {
@@ -131,6 +136,7 @@ func (k *Keeper) group(ctx context.Context, roots []root) (items []Item) {
 			items = append(items, it)
 		}
 	}
+
 	for c, same := range byCID {
 		if !inArchive[c] {
 			items = append(items, k.single(ctx, same))

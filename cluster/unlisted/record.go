@@ -63,6 +63,7 @@ func (k *Keeper) recordNames(ctx context.Context, changes pinset.Changes) error 
 	if !changes.Rescan {
 		pins = func(yield func(pinset.Pin, error) bool) { k.yieldPinsOf(ctx, changes.CIDs, yield) }
 	}
+
 	names := map[cid.Cid]string{}
 	for p, err := range pins {
 		if err != nil {
@@ -107,16 +108,19 @@ func (k *Keeper) recordArchives(ctx context.Context, recorded *[]pinset.Pin) err
 	if err != nil || slices.EqualFunc(current, *recorded, func(a, b pinset.Pin) bool { return reflect.DeepEqual(a, b) }) {
 		return err
 	}
+
 	byManifest := map[string]pinset.Pin{}
 	earlier, err := blockdir.ReadArchives(k.cfg.Dir)
 	if errors.As(err, new(*fs.PathError)) { // a damaged file is replaced, but not one that the disk may read later
 		return err
 	}
+
 	for _, p := range earlier {
 		if k.mayHaveManifest(ctx, p) {
 			byManifest[p.Manifest] = p
 		}
 	}
+
 	for _, p := range current {
 		byManifest[p.Manifest] = p
 	}
@@ -124,6 +128,7 @@ func (k *Keeper) recordArchives(ctx context.Context, recorded *[]pinset.Pin) err
 	if err := blockdir.WriteArchives(k.cfg.Dir, all); err != nil {
 		return err
 	}
+
 	*recorded = current
 	return nil
 }

@@ -127,10 +127,12 @@ func (k *Keeper) keepChecking(ctx context.Context) error {
 		if isNew {
 			interval = firstCheck
 		}
+
 		var changed <-chan struct{}
 		if found {
 			changed = k.changed
 		}
+
 		select {
 		case <-changed:
 			interval = firstCheck // the tracker needs a moment for the change
@@ -180,10 +182,12 @@ func (k *Keeper) report(items []Item) (isNew bool) {
 			titles = append(titles, it.title())
 		}
 	}
+
 	since := time.Now()
 	if len(k.findings) > 0 {
 		since = k.findings[0].Since
 	}
+
 	k.last, k.findings = now, nil
 	if len(titles) > 0 {
 		k.findings = []health.Finding{finding(titles, since)}

@@ -97,6 +97,7 @@ func (c *Cluster) All() []*crdtstate.State {
 			c.Pull(states[0], states[i])
 		}
 	}
+
 	for _, s := range states[1:] {
 		c.Pull(s, states[0])
 	}
@@ -131,6 +132,7 @@ func Deliver(ctx context.Context, to, from *crdtstate.State) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	heads := from.Summary().Heads
 	sent := func(yield func([]byte, error) bool) {
 		err := from.Send(ctx, heads, haves, func(raw []byte) error {
@@ -143,6 +145,7 @@ func Deliver(ctx context.Context, to, from *crdtstate.State) (int, error) {
 			yield(nil, err)
 		}
 	}
+
 	next, stop := iter.Pull2(sent)
 	defer stop()
 	return to.Receive(ctx, heads, func() ([]byte, error) {
@@ -162,6 +165,7 @@ func InstallSnapshot(ctx context.Context, to, from *crdtstate.State) error {
 			return err
 		}
 	}
+
 	root, have := to.SnapshotProgress()
 	next, stop := iter.Pull2(func(yield func([]byte, error) bool) {
 		err := from.Snapshot(ctx, root, have, func(raw []byte) error {
@@ -175,6 +179,7 @@ func InstallSnapshot(ctx context.Context, to, from *crdtstate.State) error {
 		}
 	})
 	defer stop()
+
 	return to.InstallSnapshot(ctx, func() ([]byte, error) {
 		raw, err, ok := next()
 		if !ok {

@@ -109,6 +109,7 @@ func ParseRelays(texts []string) (relays []peer.AddrInfo, secrets map[peer.ID]st
 		}
 		secrets[one[0].ID], addrs = secret, append(addrs, addr)
 	}
+
 	relays, err = ParsePeers("network.relays", addrs)
 	return relays, secrets, err
 }

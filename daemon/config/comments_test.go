@@ -33,22 +33,26 @@ listen = [ # my ports
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	save := func() string {
 		t.Helper()
 		cfg, err := Load(path, Defaults())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		cfg.Give, cfg.Tracker.Concurrency, cfg.IPFS.Listen, cfg.IPFS.Public = 5e9, 8, []string{"/ip4/0.0.0.0/tcp/2"}, false
 		if err := Save(path, Defaults(), cfg, nil); err != nil {
 			t.Fatal(err)
 		}
+
 		out, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return string(out)
 	}
+
 	got := save()
 	want := strings.NewReplacer("\n\n# the big", "\n# disk space that this peer lends to the cluster\ngive = 5000000000\n\n# the big", "concurrency = 3", "concurrency = 8",
 		"listen = [ # my ports\n  \"/ip4/0.0.0.0/tcp/1\", # the first\n]", "listen = [\"/ip4/0.0.0.0/tcp/2\"] # my ports # the first\n# let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this peer, not even from Kubo\npublic = false").Replace(text)

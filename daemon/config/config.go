@@ -146,12 +146,14 @@ func Defaults() Config {
 	if c.Name, _ = os.Hostname(); c.Name == "" {
 		c.Name = "pinfold"
 	}
+
 	c.IPFS.Node, c.IPFS.Public = "auto", true
 	c.IPFS.Listen = []string{"/ip4/0.0.0.0/tcp/4011", "/ip4/0.0.0.0/udp/4011/quic-v1"}
 	c.Network.Listen = []string{"/ip4/0.0.0.0/tcp/9096", "/ip4/0.0.0.0/udp/9096/quic-v1", "/ip6/::/tcp/9096", "/ip6/::/udp/9096/quic-v1"}
 	for _, a := range dht.DefaultBootstrapPeers {
 		c.Network.Bootstrap = append(c.Network.Bootstrap, a.String())
 	}
+
 	c.Network.Delegated = []string{"https://cid.contact"} // Kubo has the same default
 	c.Network.MDNS, c.Network.PortMap, c.Network.Relay = true, true, true
 	c.Network.Heartbeat = 30 * time.Second
@@ -161,6 +163,7 @@ func Defaults() Config {
 	for _, s := range []pinset.Scope{pinset.ScopeAdd, pinset.ScopeFiles, pinset.ScopeGC, pinset.ScopePin, pinset.ScopeRead} {
 		c.Proxy.Anonymous = append(c.Proxy.Anonymous, string(s))
 	}
+
 	c.State.Store, c.State.Compact = "badger", true
 	c.Notify.Severity = string(health.Warning)
 	c.Tracker.Reserve, c.Tracker.Outage = 1<<30, 10*time.Minute
@@ -197,6 +200,7 @@ func (c Config) Validate() error {
 			return err
 		}
 	}
+
 	if c.IPFS.Path != "" && !filepath.IsAbs(c.IPFS.Path) {
 		return pinset.Invalid("ipfs.path %q: want a path that begins with /", c.IPFS.Path)
 	}
@@ -209,23 +213,27 @@ func (c Config) Validate() error {
 	if c.Network.Heartbeat < time.Second {
 		return pinset.Invalid("network.heartbeat %s: want at least 1s", pinset.FormatDuration(c.Network.Heartbeat))
 	}
+
 	for key, addrs := range map[string][]string{"network.listen": c.Network.Listen, "network.announce": c.Network.Announce, "ipfs.listen": c.IPFS.Listen,
 		"node.listen": c.Node.Listen, "node.announce": c.Node.Announce} {
 		if _, err := ParseAddrs(key, addrs); err != nil {
 			return err
 		}
 	}
+
 	if _, err := ParsePeers("network.bootstrap", c.Network.Bootstrap); err != nil {
 		return err
 	}
 	if _, _, err := ParseRelays(c.Network.Relays); err != nil {
 		return err
 	}
+
 	for _, r := range c.Network.Delegated {
 		if u, err := url.Parse(r); err != nil || u.Host == "" || r != u.Scheme+"://"+u.Host {
 			return pinset.Invalid("network.delegated %q: want a URL without a path, such as https://cid.contact", r)
 		}
 	}
+
 	if u, err := url.Parse(c.Notify.Webhook); c.Notify.Webhook != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
 		return pinset.Invalid("notify.webhook: want a URL, such as https://ntfy.sh/your-topic")
 	}
@@ -238,16 +246,19 @@ func (c Config) Validate() error {
 	if err := c.validateTraffic(); err != nil {
 		return err
 	}
+
 	for _, s := range c.Proxy.Anonymous {
 		if err := oneOf("proxy.anonymous", s, []string{"read", "pin", "add", "files", "gc"}); err != nil {
 			return err
 		}
 	}
+
 	for _, s := range c.API.Anonymous {
 		if err := oneOf("api.anonymous", s, []string{"read", "pin", "add", "gc", "admin"}); err != nil {
 			return err
 		}
 	}
+
 	for key, word := range map[string]string{"region": c.Region, "household": c.Household} {
 		if len(word) > pinset.MaxTag || strings.ContainsAny(word, " ,") || !IsPrintable(word) {
 			return pinset.Invalid("%s %q: want a word of at most %d bytes without spaces and commas", key, word, pinset.MaxTag)

@@ -24,6 +24,7 @@ func TestConfigPrecedence(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("PINFOLD_GIVE", "1TB")
 	t.Setenv("PINFOLD_IPFS_AUTH", "bearer:secret")
 	flags := map[string]string{"tracker.concurrency": "5"}
@@ -31,6 +32,7 @@ func TestConfigPrecedence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := Defaults()
 	want.Name, want.Give, want.Tags = "attic", 1e12, []string{"eu", "ssd"}
 	want.Network.MDNS, want.Network.Heartbeat = false, 5*time.Second
@@ -38,10 +40,12 @@ func TestConfigPrecedence(t *testing.T) {
 	if diff := cmp.Diff(want, cfg); diff != "" {
 		t.Error(diff)
 	}
+
 	settings, err := Describe(path, FromEnvironment(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	from := map[string]string{}
 	for _, s := range settings {
 		from[s.Key] = s.Source
@@ -49,6 +53,7 @@ func TestConfigPrecedence(t *testing.T) {
 			t.Errorf("ipfs.auth is shown as %q", s.Value)
 		}
 	}
+
 	for key, want := range map[string]string{"name": "file", "give": "environment", "region": "default"} {
 		if from[key] != want {
 			t.Errorf("%s: from %s, want %s", key, from[key], want)
@@ -96,6 +101,7 @@ func TestAllUsedPortsAreNamed(t *testing.T) {
 		defer l.Close()
 		*setting = l.Addr().String()
 	}
+
 	cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
 	err := cfg.CheckPorts("pinfold --dir /second")
 	for _, want := range []string{"api.listen " + cfg.API.Listen, "proxy.listen " + cfg.Proxy.Listen} {
@@ -103,6 +109,7 @@ func TestAllUsedPortsAreNamed(t *testing.T) {
 			t.Errorf("got %v, want only the used ports, such as %s", err, want)
 		}
 	}
+
 	if hint := pinset.HintOf(err); !strings.Contains(hint, "pinfold --dir /second config set api.listen 127.0.0.1:9104 proxy.listen 127.0.0.1:9105") {
 		t.Errorf("hint %q", hint)
 	}
@@ -117,6 +124,7 @@ func TestSaveAndLoadConfig(t *testing.T) {
 	if err := Save(path, Defaults(), cfg, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := Load(path, Defaults())
 	if err != nil {
 		t.Fatal(err)
@@ -138,6 +146,7 @@ func TestConfigurationPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var table strings.Builder
 	table.WriteString("| key | default | meaning |\n|---|---|---|\n")
 	def := Defaults()
@@ -151,6 +160,7 @@ func TestConfigurationPage(t *testing.T) {
 		}
 		fmt.Fprintf(&table, "| `%s` | %s | %s |\n", s.Key, value, regexp.MustCompile(`'([^' ]+( [^' ]+)*)'`).ReplaceAllString(s.doc, "`$1`"))
 	}
+
 	before, rest, _ := strings.Cut(string(raw), "| key |")
 	want := before + table.String()
 	if _, after, found := strings.Cut(rest, "\n\n"); found {

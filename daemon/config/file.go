@@ -25,6 +25,7 @@ func Load(path string, cfg Config, changes ...map[string]string) (Config, error)
 	if err := cfg.Apply(file); err != nil {
 		return cfg, pinset.Wrap(pinset.KindInvalid, err, "read %s", path)
 	}
+
 	for _, c := range changes {
 		if err := cfg.Apply(c); err != nil {
 			return cfg, err
@@ -40,6 +41,7 @@ func Describe(path string, env map[string]string, cfg Config) ([]api.Setting, er
 	if err != nil {
 		return nil, err
 	}
+
 	var out []api.Setting
 	for _, s := range Settings() {
 		shown := api.Setting{Key: s.Key, Value: s.Text(&cfg), Source: "default", Doc: s.doc, Env: EnvName(s.Key)}
@@ -108,10 +110,12 @@ func Save(path string, defaults, cfg Config, unset []string) error {
 	if err != nil {
 		return err
 	}
+
 	old := defaults
 	if err := old.Apply(file); err != nil {
 		return err
 	}
+
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		raw, err = []byte("# pinfold's configuration. `pinfold config show` prints every key."), nil
@@ -119,6 +123,7 @@ func Save(path string, defaults, cfg Config, unset []string) error {
 	if err != nil {
 		return err
 	}
+
 	lines := strings.Split(strings.TrimRight(string(raw), "\n"), "\n")
 	for _, s := range Settings() {
 		if slices.Contains(unset, s.Key) {
@@ -134,6 +139,7 @@ func Save(path string, defaults, cfg Config, unset []string) error {
 			lines = s.replace(lines, value)
 		}
 	}
+
 	text := strings.Join(lines, "\n") + "\n"
 	if _, err := toml.Decode(text, &map[string]any{}); err != nil { // for example, a section [ipfs] cannot be added if the file contains ipfs = 1
 		return pinset.Wrap(pinset.KindInvalid, err, "change %s", path)
@@ -153,6 +159,7 @@ func (s Setting) replace(lines []string, value string) []string {
 	if before, after, ok := strings.Cut(s.Key, "."); ok {
 		section, name = before+".", after
 	}
+
 	current, last := "", -1 // the section that the loop has reached, and the line after which a new setting is added
 	for i, line := range lines {
 		code := strings.TrimSpace(tomlLine.FindStringSubmatch(line)[1])
@@ -172,6 +179,7 @@ func (s Setting) replace(lines []string, value string) []string {
 			last = i
 		}
 	}
+
 	added := []string{"# " + s.doc, name + " = " + value}
 	if last < 0 && section != "" {
 		return slices.Concat(lines, []string{"", "[" + strings.TrimSuffix(section, ".") + "]"}, added)

@@ -43,6 +43,7 @@ func (c Config) CheckPorts(program string) error {
 			instead = append(instead, s.Key+" "+unusedFrom(other))
 		}
 	}
+
 	if len(used) == 0 {
 		return nil
 	}
@@ -67,6 +68,7 @@ func PortInUse(addr string) bool {
 	if a, err := ma.NewMultiaddr(addr); err == nil {
 		network, at, _ = manet.DialArgs(a)
 	}
+
 	var l io.Closer
 	var err error
 	if strings.HasPrefix(network, "udp") {
@@ -77,6 +79,7 @@ func PortInUse(addr string) bool {
 	if err == nil {
 		l.Close()
 	}
+
 	const windowsInUse = syscall.Errno(10048)
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsInUse)
 }
@@ -105,6 +108,7 @@ func (c *Config) PickPorts(taken map[int]bool) error {
 		if !IsListenSetting(s) || len(PortsIn(addrs)) == 0 {
 			continue
 		}
+
 		port := slices.Min(slices.Collect(maps.Keys(PortsIn(addrs))))
 		for tries := 0; taken[port] || tries == 0 || slices.ContainsFunc(strings.Split(addrs, ","), PortInUse); tries++ {
 			if tries == 1000 {
@@ -116,6 +120,7 @@ func (c *Config) PickPorts(taken map[int]bool) error {
 			}
 			addrs = portInAddress.ReplaceAllString(addrs, "${1}${3}"+strconv.Itoa(port))
 		}
+
 		taken[port] = true
 		if err := s.Set(c, addrs); err != nil {
 			return err

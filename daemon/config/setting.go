@@ -131,6 +131,7 @@ func (c *Config) Apply(changes map[string]string) error {
 			}
 		}
 	}
+
 	for key := range changes {
 		if err := CheckKey(key); err != nil {
 			return err

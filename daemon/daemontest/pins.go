@@ -100,12 +100,14 @@ func (r *Rig) HeldBy(c cid.Cid, want ...peer.ID) {
 		if err != nil {
 			return err
 		}
+
 		var got []peer.ID
 		for _, h := range s.Holdings {
 			if h.Status == pinset.StatusPinned {
 				got = append(got, h.Peer)
 			}
 		}
+
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
 			err = fmt.Errorf("pinned at %v, want %v", got, want)
@@ -140,6 +142,7 @@ func (p *Peer) ExportState(t *testing.T) (lines []byte, digest string) {
 		last = bytes.Clone(line)
 		lines = append(append(lines, line...), '\n')
 	}
+
 	var end struct{ Digest string }
 	if err := json.Unmarshal(last, &end); err != nil || end.Digest == "" {
 		t.Fatalf("the last line: %s, %v", last, err)

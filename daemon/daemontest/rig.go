@@ -146,11 +146,13 @@ func (r *Rig) Add(p *Peer, link string) *Peer {
 			r.T.Fatal(err)
 		}
 	}
+
 	if link != "" {
 		if _, err := p.UseCluster(link); err != nil {
 			r.T.Fatal(err)
 		}
 	}
+
 	r.Start(p)
 	r.Peers = append(r.Peers, p)
 	for _, q := range r.Peers {
@@ -167,6 +169,7 @@ func (r *Rig) Prepare(set map[string]string) *Peer {
 	if err != nil {
 		r.T.Fatal(err)
 	}
+
 	p := &Peer{Dir: datadir.Dir(filepath.Join(dir, "p"))}
 	if r.World != nil {
 		p.Node = r.World.Node()
@@ -179,10 +182,12 @@ func (r *Rig) Prepare(set map[string]string) *Peer {
 		r.Net.Hosts++
 		p.Host = &host
 	}
+
 	p.Client = p.connect()
 	if err := os.MkdirAll(string(p.Dir), 0o700); err != nil {
 		r.T.Fatal(err)
 	}
+
 	flags := map[string]string{
 		"name": fmt.Sprintf("p%d", len(r.Peers)+1), "give": "1TB", "network.listen": "/ip4/127.0.0.1/tcp/0",
 		"network.mdns": "false", "network.bootstrap": "", "network.port_map": "false", "network.relay": "false", "network.heartbeat": "2s", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
@@ -190,6 +195,7 @@ func (r *Rig) Prepare(set map[string]string) *Peer {
 	for k, v := range set {
 		flags[k] = v
 	}
+
 	cfg, err := p.Dir.LoadConfig(flags)
 	if err != nil {
 		r.T.Fatal(err)
@@ -197,6 +203,7 @@ func (r *Rig) Prepare(set map[string]string) *Peer {
 	if err := p.Dir.SaveConfig(cfg); err != nil {
 		r.T.Fatal(err)
 	}
+
 	r.T.Cleanup(func() {
 		if p.Cancel != nil {
 			r.End(p)
@@ -291,6 +298,7 @@ func (r *Rig) SetPolicy(key, value string) {
 	if err != nil {
 		r.T.Fatal(err)
 	}
+
 	for _, p := range r.Peers {
 		kubotest.Eventually(r.T, Patience, "every peer has the new policy", func() error {
 			got, err := client.Get(r.T.Context(), p, members.GetPolicy)

@@ -34,10 +34,12 @@ func (d Dir) Certificate(cert, key string, hosts []string) (cfg *tls.Config, fin
 			}
 		}
 	}
+
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
 		return nil, "", pinset.Invalid("proxy.certificate %q and proxy.certificate_key %q: %w", cert, key, err)
 	}
+
 	// Do not offer HTTP/2, where parallel requests of a Kubo client would block each other.
 	cfg = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}}
 	return cfg, fmt.Sprintf("%x", sha256.Sum256(pair.Certificate[0])), nil
@@ -50,10 +52,12 @@ func makeCertificate(certFile, keyFile string, hosts []string) error {
 	if err != nil {
 		return err
 	}
+
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
 		return err
 	}
+
 	now := time.Now()
 	form := &x509.Certificate{
 		SerialNumber: serial, Subject: pkix.Name{CommonName: "pinfold"},
@@ -67,6 +71,7 @@ func makeCertificate(certFile, keyFile string, hosts []string) error {
 	if name, err := os.Hostname(); err == nil {
 		form.DNSNames = append(form.DNSNames, name)
 	}
+
 	for _, h := range hosts {
 		if ip := net.ParseIP(h); ip != nil {
 			form.IPAddresses = append(form.IPAddresses, ip)
@@ -74,10 +79,12 @@ func makeCertificate(certFile, keyFile string, hosts []string) error {
 			form.DNSNames = append(form.DNSNames, h)
 		}
 	}
+
 	raw, err := x509.CreateCertificate(rand.Reader, form, form, key.Public(), key)
 	if err != nil {
 		return err
 	}
+
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return err

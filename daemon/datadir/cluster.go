@@ -41,11 +41,13 @@ func (d Dir) CurrentClusters() ([]Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, c := range former {
 		if err := os.Rename(c.Path(), c.Path()+"."+time.Now().UTC().Format("20060102T150405")); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, c := range current {
 		_ = os.Remove(c.Path("replaces")) // otherwise, this peer could never return to the clusters in this file
 	}
@@ -59,6 +61,7 @@ func (d Dir) ReadClusters() (current, former []Cluster, err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, err
 	}
+
 	var all []Cluster
 	replaced := "" // IDs of clusters that this peer has left by joining another one
 	for _, e := range entries {
@@ -68,6 +71,7 @@ func (d Dir) ReadClusters() (current, former []Cluster, err error) {
 			all, replaced = append(all, c), replaced+string(ids)
 		}
 	}
+
 	for _, c := range all {
 		if !c.Has("left") && !strings.Contains(replaced, string(c.ID)) {
 			current = append(current, c)
@@ -85,6 +89,7 @@ func (d Dir) CreateCluster(f *identity.Founding, secrets *identity.Secrets, file
 	if disk.Exists(c.Path()) {
 		return c, pinset.Errorf(pinset.KindConflict, "this peer is already a member of cluster %s", f.ID())
 	}
+
 	newDir := c.Path() + ".new"
 	if err := os.RemoveAll(newDir); err != nil {
 		return c, err
@@ -95,12 +100,14 @@ func (d Dir) CreateCluster(f *identity.Founding, secrets *identity.Secrets, file
 	if err := secrets.Save(filepath.Join(newDir, "secret")); err != nil {
 		return c, err
 	}
+
 	files["founding"] = f.Marshal()
 	for name, content := range files {
 		if err := disk.WriteFile(filepath.Join(newDir, name), content); err != nil {
 			return c, err
 		}
 	}
+
 	if err := os.Rename(newDir, c.Path()); err != nil {
 		return c, err
 	}
@@ -130,6 +137,7 @@ func (c Cluster) read() (*identity.Founding, *identity.Secrets, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	f, err := identity.ParseFounding(raw)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read founding record: %w", err)
@@ -137,6 +145,7 @@ func (c Cluster) read() (*identity.Founding, *identity.Secrets, error) {
 	if f.ID() != c.ID {
 		return nil, nil, fmt.Errorf("the founding record belongs to another cluster, %s", f.ID())
 	}
+
 	secrets, err := identity.LoadSecrets(c.Path("secret"))
 	if err != nil {
 		return nil, nil, err
@@ -151,11 +160,13 @@ func (d Dir) Authority(ctx context.Context, cluster string) *identity.Authority 
 	if err != nil || !c.Has("state") {
 		return nil
 	}
+
 	lock, err := d.Lock()
 	if err != nil {
 		return nil
 	}
 	defer lock.Unlock()
+
 	s, err := c.OpenState(ctx, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil
@@ -170,10 +181,12 @@ func (c Cluster) OpenState(ctx context.Context, log *slog.Logger) (*crdtstate.St
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := c.LoadKey()
 	if err != nil {
 		return nil, err
 	}
+
 	cfg, err := c.LoadConfig(nil)
 	if err != nil {
 		return nil, err

@@ -21,6 +21,7 @@ func TestReplacedClusterIsSetAside(t *testing.T) {
 			t.Errorf("after joining %s: %v, %v", id, have, err)
 		}
 	}
+
 	replace("first", "")
 	replace("second", "first")
 	replace("first", "second")

@@ -109,6 +109,7 @@ func (d Dir) Lock() (*flock.Flock, error) {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return nil, d.WriteError("make directory", err)
 	}
+
 	l := d.flock()
 	ok, err := l.TryLock()
 	if err != nil {
@@ -133,20 +134,24 @@ func (d Dir) CheckUser() error {
 	if err != nil || os.Geteuid() != 0 {
 		return nil
 	}
+
 	for !disk.Exists(path) && path != filepath.Dir(path) {
 		path = filepath.Dir(path)
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode()&fs.ModeSticky != 0 { // a directory for temporary files is everybody's
 		return nil
 	}
+
 	uid, known := disk.Owner(path)
 	if !known || uid == 0 {
 		return nil
 	}
+
 	name := "#" + strconv.Itoa(uid)
 	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
 		name = u.Username
 	}
+
 	return pinset.Invalid("%s belongs to the user %s, who could not open the files that root writes there", path, name).
 		WithHint("run pinfold as that user, without sudo or with: sudo -u '%s' pinfold --dir %s …", name, d)
 }
@@ -168,10 +173,12 @@ func (d Dir) checkPermissions() error {
 	if err != nil {
 		return d.WriteError("read", err)
 	}
+
 	dir, err := os.Stat(string(d))
 	if err != nil {
 		return d.WriteError("read", err)
 	}
+
 	switch {
 	case runtime.GOOS == "windows":
 	case lock.Mode().Perm()&0o077 != 0:

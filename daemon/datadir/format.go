@@ -46,6 +46,7 @@ func (d Dir) readFormat(latest int) (dirFormat, error) {
 	if err != nil {
 		return dirFormat{}, d.WriteError("read the format of", err)
 	}
+
 	first, rest, _ := strings.Cut(strings.TrimSpace(string(raw)), " ")
 	n, err := strconv.Atoi(first)
 	switch {
@@ -112,6 +113,7 @@ func (d Dir) upgrade(steps []func(Dir) error) error {
 	if have.unfinished {
 		have.number--
 	}
+
 	for to := have.number + 1; to <= latest; to++ {
 		if err := d.markFormat(fmt.Sprint(to, " ", unfinished)); err != nil {
 			return err

@@ -52,6 +52,7 @@ func TestInterruptedUpgradeCanBeRepeated(t *testing.T) {
 				return nil
 			}
 		}
+
 		steps := []func(Dir) error{stepTo(2), stepTo(3)}
 		func() {
 			defer func() { _ = recover() }()
@@ -60,10 +61,12 @@ func TestInterruptedUpgradeCanBeRepeated(t *testing.T) {
 		if err := dir.upgrade(steps[:stop-2]); !errors.Is(err, identity.ErrNewer) {
 			t.Errorf("the version before opens half of step %d: %v", stop, err)
 		}
+
 		full := func(Dir) error { return pinset.ErrDiskFull }
 		if err := dir.upgrade([]func(Dir) error{full, full}); !errors.Is(err, pinset.ErrDiskFull) || pinset.HintOf(err) == "" {
 			t.Errorf("a step fails: %v", err)
 		}
+
 		stop = 0
 		noError(t, dir.upgrade(steps))
 		noError(t, dir.upgrade(steps))

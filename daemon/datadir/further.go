@@ -58,6 +58,7 @@ func (d Dir) Inherit(first config.Config, flags map[string]string) (config.Confi
 			}
 		}
 	}
+
 	node := cmp.Or(flags["ipfs.node"], first.IPFS.Node)
 	if flags["ipfs.node"] == "" && config.NodeKinds[node].Remote { // that space was given for the first cluster
 		node = "embedded"
@@ -65,6 +66,7 @@ func (d Dir) Inherit(first config.Config, flags map[string]string) (config.Confi
 	if _, otherAPI := flags["ipfs.api"]; node != first.IPFS.Node || otherAPI {
 		cfg.IPFS.API, cfg.IPFS.Auth, cfg.IPFS.ID = "", "", ""
 	}
+
 	cfg.IPFS.Node = node
 	if cfg.NodeKind().BuiltIn {
 		cfg.IPFS.ID = ""
@@ -85,6 +87,7 @@ func (d Dir) CheckOwnBlocks(cfg config.Config) error {
 	if err != nil || !cfg.NodeKind().BuiltIn {
 		return nil // no path is set, or the node reports the missing folder
 	}
+
 	for _, dir := range d.PeerDirs() {
 		if filepath.Clean(string(dir)) == filepath.Clean(string(d)) || dir.ClusterName() == "" && !disk.Exists(dir.IPFS()) {
 			continue

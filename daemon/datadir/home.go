@@ -103,6 +103,7 @@ func (d Dir) Find(name string) (LocalCluster, error) {
 	if i := slices.IndexFunc(all, func(c LocalCluster) bool { return string(c.ID) == name }); i >= 0 {
 		return all[i], nil
 	}
+
 	var names []string
 	for _, c := range all {
 		if shortName(c.Name) == shortName(name) {
@@ -110,6 +111,7 @@ func (d Dir) Find(name string) (LocalCluster, error) {
 		}
 		names = append(names, shortName(c.Name))
 	}
+
 	return LocalCluster{}, pinset.NotFound("this computer has no cluster called %q", name).
 		WithHint("list the clusters with: %s cluster ls", d.Home().Command()).Suggest(name, names)
 }
@@ -205,6 +207,7 @@ func (d Dir) MakeFurther(name string, id identity.ClusterID) (Dir, error) {
 	if err := os.MkdirAll(home.Path(moreDir), 0o700); err != nil {
 		return "", home.WriteError("make directory in", err)
 	}
+
 	base := home.Path(moreDir, cut(shortName(name), 24)) // the path of a socket must be short
 	for n, path := 2, base; ; n, path = n+1, fmt.Sprintf("%s-%d", base, n) {
 		err := os.Mkdir(path, 0o700)
@@ -230,6 +233,7 @@ func (d Dir) VacantFor(id identity.ClusterID) Dir {
 		if err != nil || len(current) > 0 {
 			continue
 		}
+
 		madeFor, _ := os.ReadFile(dir.Path(FurtherFile))
 		known, evicted := string(madeFor) == string(id), false
 		entries, _ := os.ReadDir(dir.Path("clusters"))
@@ -238,6 +242,7 @@ func (d Dir) VacantFor(id identity.ClusterID) Dir {
 				known, evicted = true, evicted || disk.Exists(dir.Path("clusters", e.Name(), EvictedFile))
 			}
 		}
+
 		if known && !evicted {
 			return dir
 		}
@@ -262,6 +267,7 @@ func (d Dir) LockHome() (unlock func(), err error) {
 	if err := os.MkdirAll(string(home), 0o700); err != nil {
 		return nil, home.WriteError("make directory", err)
 	}
+
 	l := flock.New(home.Path("up.lock"))
 	if ok, err := l.TryLock(); err != nil {
 		return nil, home.WriteError("lock", err)

@@ -57,26 +57,31 @@ func (c Cluster) BeginAgain(f *identity.Founding, key identity.Key) error {
 	if err != nil {
 		return err
 	}
+
 	invite, err := identity.ParseInvite(string(text))
 	if err != nil {
 		return fmt.Errorf("read %s: %w", c.Path(AgainFile), err)
 	}
+
 	files, err1 := InviteFiles(f, invite)
 	ticket, err2 := invite.Ticket(key.ID())
 	peers, err3 := json.Marshal(invite.Peers)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
+
 	earlier := c.Path(earlierState + time.Now().UTC().Format("20060102T150405.000"))
 	if err := os.Rename(c.Path("state"), earlier); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	files["joining"], files[TicketFile], files["peers"], files["addresses"] = nil, ticket, peers, peers
 	for name, content := range files {
 		if err := disk.WriteFile(c.Path(name), content); err != nil {
 			return err
 		}
 	}
+
 	if err := os.Remove(c.Path(AgainFile)); err != nil {
 		return err
 	}
@@ -123,10 +128,12 @@ func (c Cluster) SaveInvitePeers(invite identity.Invite) error {
 				WithHint("if this peer cannot connect to the cluster, ask for an invite from a member that it has met before")
 		}
 	}
+
 	key, err := c.LoadKey()
 	if err != nil {
 		return err
 	}
+
 	ticket, err := invite.Ticket(key.ID())
 	if err == nil {
 		err = disk.WriteFile(c.Path(TicketFile), ticket) // the first invite may have been closed before this peer became a member
@@ -139,6 +146,7 @@ func (c Cluster) SaveInvitePeers(invite identity.Invite) error {
 			return pinset.Wrap(pinset.KindUnavailable, err, "save the invite")
 		}
 	}
+
 	raw, err := json.Marshal(invite.Peers)
 	if err != nil {
 		return err

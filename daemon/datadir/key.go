@@ -54,6 +54,7 @@ func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
 	if err != nil {
 		return "", false, err
 	}
+
 	dir, err1 := filepath.Abs(string(d.Home()))
 	path, err2 := filepath.Abs(path)
 	if err := errors.Join(err1, err2); err != nil {
@@ -81,15 +82,18 @@ func (d Dir) RestoreKey(path string) (peer.ID, error) {
 	if err != nil {
 		return "", err
 	}
+
 	current, _, _ := d.ReadClusters() // before the lock, because a running peer holds it
 	if there, err := identity.ReadKeyCopy(d.KeyFile()); err == nil && there.ID() != key.ID() && len(current) > 0 {
 		return "", d.belongsToAnother()
 	}
+
 	lock, err := d.Lock()
 	if err != nil {
 		return "", err
 	}
 	defer lock.Unlock()
+
 	clusters, err := d.CurrentClusters()
 	if err != nil {
 		return "", err
@@ -153,6 +157,7 @@ func (d Dir) CheckSavedKey(text, invite string) error {
 	if err := d.CheckKeyUnused(key); err != nil {
 		return err
 	}
+
 	parsed, err := identity.ParseInvite(invite)
 	if err != nil {
 		return nil // join explains what is wrong with the invite

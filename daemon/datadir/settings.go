@@ -26,6 +26,7 @@ func (d Dir) Changed(change api.ConfigChange) (saved, next config.Config, err er
 	if err != nil {
 		return saved, next, err
 	}
+
 	values := map[string]string{}
 	maps.Copy(values, file)
 	for _, key := range change.Unset {
@@ -34,6 +35,7 @@ func (d Dir) Changed(change api.ConfigChange) (saved, next config.Config, err er
 		}
 		delete(values, key)
 	}
+
 	maps.Copy(values, change.Set)
 	saved = d.defaults()
 	if err := saved.Apply(values); err != nil {
@@ -42,6 +44,7 @@ func (d Dir) Changed(change api.ConfigChange) (saved, next config.Config, err er
 	if err := saved.Validate(); err != nil {
 		return saved, next, err
 	}
+
 	next = saved
 	if err := next.Apply(d.Environment()); err != nil {
 		return saved, next, err
@@ -61,6 +64,7 @@ func (d Dir) checkChange(change api.ConfigChange, saved, next config.Config) err
 			return err
 		}
 	}
+
 	if _, ok := change.Set["give"]; ok && next.Give == 0 && !next.NodeKind().ChoosesLentSize {
 		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(config.MinGive)).
 			WithHint("to lend nothing, become an observer: pinfold peers role NAME observer")
@@ -97,6 +101,7 @@ func (d Dir) checkAddresses(s config.Setting, next config.Config) error {
 	if _, _, err := net.SplitHostPort(addrs); err != nil && !strings.HasPrefix(addrs, "/") {
 		return pinset.Invalid("%s %q: want host:port, such as 127.0.0.1:9104", s.Key, addrs)
 	}
+
 	for _, other := range d.LocalClusters() {
 		if other.Dir == d {
 			continue

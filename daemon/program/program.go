@@ -57,6 +57,7 @@ func Up(ctx context.Context, o daemon.Options, started func(daemon.StartInfo)) e
 		return err
 	}
 	defer unlock()
+
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	p := &program{ctx: ctx, stop: stop, opts: o, started: started, peers: map[datadir.Dir]*runningPeer{}}
@@ -70,6 +71,7 @@ func Up(ctx context.Context, o daemon.Options, started func(daemon.StartInfo)) e
 			return p.failures(false)
 		}
 	}
+
 	p.startAll()
 	retries := make(chan struct{})
 	go func() {
@@ -78,6 +80,7 @@ func Up(ctx context.Context, o daemon.Options, started func(daemon.StartInfo)) e
 			p.startAll()
 		}
 	}()
+
 	p.running.Wait()
 	interrupted := ctx.Err() != nil
 	stop()
@@ -112,6 +115,7 @@ func (p *program) startAll() (tried []chan struct{}) {
 	if p.over || p.ctx.Err() != nil {
 		return nil
 	}
+
 	for _, c := range p.opts.Dir.LocalClusters() {
 		r := p.peers[c.Dir]
 		if r == nil || r.err != nil {
@@ -128,6 +132,7 @@ func (p *program) start(dir datadir.Dir, flags map[string]string) *runningPeer {
 	if last := p.peers[dir]; last != nil {
 		r.told = last.told
 	}
+
 	p.peers[dir] = r
 	o := p.opts
 	o.Dir, o.Flags, o.Program = dir, flags, p
@@ -143,6 +148,7 @@ func (p *program) start(dir datadir.Dir, flags map[string]string) *runningPeer {
 	if o.Event != nil {
 		o.Event = func(text string) { p.tell(dir, text) }
 	}
+
 	tried := sync.OnceFunc(func() { close(r.tried) })
 	p.running.Go(func() {
 		defer tried()
@@ -163,6 +169,7 @@ func (p *program) run(o daemon.Options, r *runningPeer, online func()) error {
 		if err != nil {
 			return err
 		}
+
 		info := d.StartInfo(p.ctx)
 		p.output.Lock()
 		p.started(info)
@@ -174,6 +181,7 @@ func (p *program) run(o daemon.Options, r *runningPeer, online func()) error {
 		if err = errors.Join(err, d.Close()); !errors.Is(err, daemon.ErrRestart) {
 			return err
 		}
+
 		change = d.PendingChange()
 		o.Flags = nil // use the configuration file instead, where `pinfold join` can have changed these settings
 	}
@@ -192,14 +200,17 @@ func (p *program) ended(dir datadir.Dir, r *runningPeer, err error) {
 	if err == nil {
 		delete(p.peers, dir)
 	}
+
 	p.over = true
 	for _, other := range p.peers {
 		p.over = p.over && other.err != nil
 	}
+
 	news := err != nil && !p.over && p.ctx.Err() == nil && err.Error() != r.told
 	if news {
 		r.told = err.Error()
 	}
+
 	p.mu.Unlock()
 	if news {
 		p.opts.Logger().Error("a cluster does not run; the others go on, and pinfold tries again", "cluster", dir.ClusterName(), "err", err, "do", pinset.HintOf(err))

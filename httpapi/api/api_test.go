@@ -61,6 +61,7 @@ func randomPin(r *rand.Rand) api.Pin {
 		}
 		p.Metadata[pick()] = pick()
 	}
+
 	if r.IntN(2) == 0 {
 		p.Metadata = nil
 	}
@@ -81,10 +82,12 @@ func randomSummary(r *rand.Rand) pinset.Summary {
 	if r.IntN(2) == 0 {
 		s.Since = time.Unix(r.Int64N(4e9), 0).UTC()
 	}
+
 	for range r.IntN(3) {
 		p := randomPin(r).Pin
 		s.Pins = append(s.Pins, p)
 	}
+
 	for i := range r.IntN(5) {
 		id := testPeer(fmt.Sprint("member", i))
 		if r.IntN(2) == 0 {
@@ -131,6 +134,7 @@ func TestEncoderMatchesEncodingJSONForStatuses(t *testing.T) {
 				h.Local = pinset.Local{CID: h.CID, Mode: h.Mode, Status: h.Status, Since: h.Since, Size: h.Size * uint64(r.IntN(2))}
 			}
 		}
+
 		want, err := api.Marshal(api.NewStatus(s))
 		if err != nil {
 			t.Fatal(err)
@@ -164,10 +168,12 @@ func TestStatusRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var o api.Status
 		if err := json.Unmarshal(text, &o); err != nil {
 			t.Fatalf("read %s: %v", text, err)
 		}
+
 		got, err := o.Value()
 		anyOrder := cmpopts.SortSlices(func(a, b pinset.Holding) bool { return a.Peer < b.Peer })
 		if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(pinset.Pin{}), cmp.Comparer(cid.Cid.Equals), anyOrder); err != nil || diff != "" {
@@ -212,10 +218,12 @@ func TestGolden(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			var indented bytes.Buffer
 			if err := json.Indent(&indented, text, "", "  "); err != nil {
 				t.Fatal(err)
 			}
+
 			got := indented.Bytes()
 			path := filepath.Join("testdata", name+".json")
 			if *update {
@@ -223,6 +231,7 @@ func TestGolden(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			want, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)

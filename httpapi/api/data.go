@@ -249,6 +249,7 @@ func (o Status) Value() (s pinset.Summary, err error) {
 	if s.CID, err = cid.Decode(o.CID); err != nil {
 		return s, pinset.Wrap(pinset.KindInternal, err, "decode a status in the response")
 	}
+
 	s.Want = pinset.Replication{Min: o.Min, Max: o.Max}
 	for id, h := range o.PeerMap {
 		h.CID = s.CID
@@ -257,12 +258,14 @@ func (o Status) Value() (s pinset.Summary, err error) {
 		}
 		s.Holdings = append(s.Holdings, h.Holding)
 	}
+
 	rank := func(h pinset.Holding) int {
 		if i := slices.Index(s.Allocation, h.Peer); i >= 0 {
 			return i
 		}
 		return len(s.Allocation)
 	}
+
 	slices.SortFunc(s.Holdings, func(a, b pinset.Holding) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Peer, b.Peer))
 	})

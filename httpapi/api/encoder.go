@@ -27,6 +27,7 @@ func (e *Encoder) Pin(b []byte, p Pin) []byte {
 		text, _ := json.Marshal(p.object()) // cannot fail for a valid pin
 		return append(b, text...)
 	}
+
 	b = append(b, `{"replication_factor_min":`...)
 	b = strconv.AppendInt(b, int64(p.Replication.Min), 10)
 	b = append(b, `,"replication_factor_max":`...)
@@ -68,6 +69,7 @@ func (e *Encoder) Status(b []byte, s pinset.Summary) []byte {
 		text, _ := Marshal(NewStatus(s)) // cannot fail for valid pins
 		return append(b, text...)
 	}
+
 	b = appendCID(append(b, `{"cid":`...), s.CID)
 	b = appendText(append(b, `,"name":`...), s.Pins[0].Name)
 	b = appendTime(append(b, `,"origins":[],"created":`...), s.Pins[0].Created)
@@ -80,6 +82,7 @@ func (e *Encoder) Status(b []byte, s pinset.Summary) []byte {
 		}
 		b = e.holding(append(e.appendPeer(b, h.Peer), ':'), h)
 	}
+
 	b = strconv.AppendInt(append(b, `},"replication_factor_min":`...), int64(s.Want.Min), 10)
 	b = strconv.AppendInt(append(b, `,"replication_factor_max":`...), int64(s.Want.Max), 10)
 	b = appendList(append(b, `,"pins":`...), s.Pins, func(b []byte, p pinset.Pin) []byte { return e.Pin(b, Pin{Pin: p}) })
@@ -102,12 +105,14 @@ func (e *Encoder) holding(b []byte, h pinset.Holding) []byte {
 		text, _ := Marshal(Holding{Holding: h}) // cannot fail, because JSON supports all fields
 		return append(b, text...)
 	}
+
 	b = appendText(append(b, `{"mode":`...), h.Mode.String())
 	b = appendText(append(b, `,"status":`...), h.Status.String())
 	b = appendTime(append(b, `,"timestamp":`...), h.Since)
 	if h.Size > 0 {
 		b = strconv.AppendUint(append(b, `,"size":`...), h.Size, 10)
 	}
+
 	b = appendText(append(b, `,"attempt_count":0,"error":"","peername":`...), h.Name)
 	if h.IPFS != "" {
 		b = e.appendPeer(append(b, `,"ipfs_peer_id":`...), h.IPFS)
@@ -205,6 +210,7 @@ func normalise(v reflect.Value) {
 	if _, ok := v.Addr().Interface().(json.Marshaler); ok {
 		return
 	}
+
 	switch v.Kind() {
 	case reflect.Map:
 		if v.IsNil() {

@@ -24,6 +24,7 @@ func ExportLines(export Exporter) iter.Seq2[[]byte, error] {
 			}
 			return err
 		}
+
 		var encoder Encoder
 		end, signature, err := export(func(e pinset.Export, signature []byte) error {
 			return send(json.Marshal(ExportHead{Version: ExportVersion, Export: e, Signature: signature}))

@@ -89,6 +89,7 @@ func DecodeForeignPin(line []byte) (p pinset.Pin, err error) {
 	if p, err = o.Pin(); err != nil {
 		return p, pinset.Wrap(pinset.KindInvalid, err, "cid %q", o.CID)
 	}
+
 	p.Normalise()
 	check := p
 	check.Include = nil // accept unknown members, because the import removes them

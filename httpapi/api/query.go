@@ -84,6 +84,7 @@ func setReplication(r *pinset.Replication, q url.Values) error {
 			return pinset.Invalid("query parameter %s: %q: %w", name, q.Get(name), err)
 		}
 	}
+
 	both, low, high := bounds[0], bounds[1], bounds[2]
 	switch {
 	case q.Get("replication") == "" && low == 0 && high == 0:
@@ -95,6 +96,7 @@ func setReplication(r *pinset.Replication, q url.Values) error {
 	default:
 		return pinset.Invalid("query parameter replication: it sets both bounds, so leave out replication-min and replication-max")
 	}
+
 	if low != 0 && high != 0 {
 		return pinset.Wrap(pinset.KindInvalid, r.Validate(), "query parameters replication-min, replication-max")
 	}
@@ -133,6 +135,7 @@ func parse(v reflect.Value, text string) error {
 		}
 		return err
 	}
+
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString(text)
@@ -148,6 +151,7 @@ func parse(v reflect.Value, text string) error {
 		v.Set(out)
 		return nil
 	}
+
 	if json.Unmarshal([]byte(text), v.Addr().Interface()) != nil {
 		if v.Kind() == reflect.Bool {
 			return pinset.Invalid("want true or false")

@@ -66,6 +66,7 @@ func New(address, token string) *Client {
 			return disk.WithSocketPath(path, func(at string) (net.Conn, error) { return tcp(ctx, "unix", at) })
 		}
 	}
+
 	c := NewWithDialer(base, dial)
 	c.token, c.address = token, address
 	return c
@@ -107,10 +108,12 @@ func (c *Client) send(ctx context.Context, q request) (*http.Response, error) {
 	if len(q.query) > 0 {
 		address += "?" + q.query.Encode()
 	}
+
 	r, err := http.NewRequestWithContext(ctx, q.method, address, q.body)
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "api address %q", c.address)
 	}
+
 	r.Header.Set("Accept", "application/json")
 	r.Header.Set("User-Agent", "pinfold")
 	if c.token != "" {
@@ -129,6 +132,7 @@ func (c *Client) send(ctx context.Context, q request) (*http.Response, error) {
 	if c.Notify != nil && q.body == nil && !q.query.Has("wait") && !q.query.Has("follow") {
 		defer time.AfterFunc(lateAfter, c.Notify).Stop()
 	}
+
 	resp, err := c.http.Do(r)
 	if err != nil {
 		return nil, c.sendError(ctx, err)
@@ -149,10 +153,12 @@ func (c *Client) sendError(ctx context.Context, err error) error {
 	if errors.As(err, &urlErr) {
 		err = urlErr.Err
 	}
+
 	var mine *pinset.Error
 	if errors.As(err, &mine) {
 		return mine // the files in the request's body could not be read
 	}
+
 	var op *net.OpError
 	switch {
 	case errors.As(err, &op) && op.Op != "dial":
@@ -160,10 +166,12 @@ func (c *Client) sendError(ctx context.Context, err error) error {
 	case errors.Is(err, io.EOF):
 		return c.readError(io.ErrUnexpectedEOF)
 	}
+
 	if errors.Is(err, os.ErrPermission) {
 		return &pinset.Error{Kind: pinset.KindForbidden, Msg: fmt.Sprintf("you may not access the peer at %s", c.address), Err: err,
 			Hint: "Run this as the user who runs the peer, or pass a token: pinfold --api 127.0.0.1:9094 --token TOKEN"}
 	}
+
 	return &pinset.Error{Kind: pinset.KindUnavailable, Msg: fmt.Sprintf("no peer answers at %s", c.address), Err: err,
 		Hint: "start it with: pinfold up"}
 }
@@ -222,6 +230,7 @@ func eachLine[T any](ctx context.Context, c *Client, q request, decode func([]by
 			return
 		}
 		defer resp.Body.Close()
+
 		lines := bufio.NewReaderSize(resp.Body, 128<<10)
 		for {
 			line, err := lines.ReadBytes('\n')
@@ -252,6 +261,7 @@ func (c *Client) streamError(ctx context.Context, resp *http.Response, err error
 		}
 		return c.readError(err)
 	}
+
 	text := resp.Trailer.Get(api.TrailerError)
 	if text == "" {
 		return nil

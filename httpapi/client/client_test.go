@@ -46,6 +46,7 @@ func TestDaemonStopsDuringResponse(t *testing.T) {
 				}
 			}))
 			defer srv.Close()
+
 			c := New(srv.Listener.Addr().String(), "")
 			var into any
 			for name, err := range map[string]error{

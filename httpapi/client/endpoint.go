@@ -71,6 +71,7 @@ func newRequest(e api.Spec, in any) (request, error) {
 		if p.In == "query" && v.IsZero() && p.Field.Tag.Get("default") == "" {
 			continue
 		}
+
 		text, err := parameterText(v)
 		if err != nil {
 			return q, pinset.Wrap(pinset.KindInvalid, err, "%s parameter %s", p.In, p.Name)
@@ -82,6 +83,7 @@ func newRequest(e api.Spec, in any) (request, error) {
 		if text == "" {
 			return q, pinset.Invalid("the %s must not be empty", p.Name)
 		}
+
 		before, rest, _ := strings.Cut(e.Path, "{")
 		_, after, _ := strings.Cut(rest, "}")
 		q.path = before + url.PathEscape(text) + after
@@ -96,6 +98,7 @@ func parameterText(v reflect.Value) (string, error) {
 	if v.Kind() != reflect.Slice {
 		return fmt.Sprint(reflect.Indirect(v).Interface()), nil
 	}
+
 	var words []string
 	for _, element := range v.Seq2() {
 		word := fmt.Sprint(element.Interface())

@@ -63,6 +63,7 @@ func ExampleClient_Add() {
 		log.Fatal(err)
 	}
 	defer body.Close()
+
 	if _, err := io.Copy(os.Stdout, body); err != nil {
 		log.Fatal(err)
 	}
@@ -99,6 +100,7 @@ func ExampleClient_Health() {
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	for _, f := range findings {
 		if f.Severity == api.SeverityError {
 			fmt.Println(f.Code, f.Title, f.Advice)

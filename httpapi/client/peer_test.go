@@ -31,6 +31,7 @@ func withPeer(run func()) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	d, err := daemon.New(ctx, daemon.Options{Dir: datadir.Dir(dir), Flags: map[string]string{
@@ -41,12 +42,14 @@ func withPeer(run func()) error {
 	if err != nil {
 		return err
 	}
+
 	done := make(chan error)
 	go func() { done <- d.Run(ctx) }()
 	socket := datadir.Dir(dir).Socket()
 	if err = errors.Join(os.Setenv("PINFOLD_API", socket), os.Unsetenv("PINFOLD_TOKEN"), awaitMember(ctx, socket)); err == nil {
 		run()
 	}
+
 	stop()
 	return errors.Join(err, <-done)
 }
@@ -77,6 +80,7 @@ func TestOtherModulesCanNameAllTypes(t *testing.T) {
 		if strings.Contains(ty.PkgPath(), "/internal/") {
 			t.Errorf("%s has the internal type %s; add an alias to package api", path, ty)
 		}
+
 		switch ty.Kind() {
 		case reflect.Map:
 			check(ty.Key(), path)
@@ -98,6 +102,7 @@ func TestOtherModulesCanNameAllTypes(t *testing.T) {
 			}
 		}
 	}
+
 	for m := range reflect.TypeFor[*client.Client]().Methods() {
 		check(m.Type, m.Name)
 	}

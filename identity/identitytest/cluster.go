@@ -120,6 +120,7 @@ func RoleChange(t testing.TB, a *identity.Authority, id peer.ID, role identity.R
 	if role != identity.RoleAdmin && !a.IsAdmin(id) {
 		return []identity.Element{identity.RoleChange(id, role)}
 	}
+
 	admins := slices.DeleteFunc(a.AllAdmins(), func(admin peer.ID) bool { return admin == id })
 	var rest []identity.Element
 	if role == identity.RoleAdmin {
@@ -127,6 +128,7 @@ func RoleChange(t testing.TB, a *identity.Authority, id peer.ID, role identity.R
 	} else {
 		rest = append(rest, identity.Confirmation(id, role), identity.RoleChange(id, role))
 	}
+
 	charter, err := a.NewCharter(a.Steward(), a.Term(), admins, "")
 	if err != nil {
 		t.Fatal(err)

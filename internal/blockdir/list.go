@@ -31,6 +31,7 @@ func ReadList(dir string, visit func(Line)) error {
 		return err
 	}
 	defer f.Close()
+
 	var damaged error
 	for in := bufio.NewReader(f); ; {
 		text, err := in.ReadBytes('\n')
@@ -40,6 +41,7 @@ func ReadList(dir string, visit func(Line)) error {
 		if err != nil {
 			return err
 		}
+
 		var l Line
 		if json.Unmarshal(text, &l) != nil || !l.CID.Defined() {
 			damaged = pinset.Invalid("%s is damaged", f.Name())
@@ -56,10 +58,12 @@ func AppendLine(dir string, l Line) error {
 	if err != nil {
 		return err
 	}
+
 	f, err := os.OpenFile(filepath.Join(dir, ListFile), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
+
 	_, err = f.Write(append(text, '\n'))
 	if err == nil && l.Removed {
 		err = f.Sync()

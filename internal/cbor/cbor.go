@@ -65,10 +65,12 @@ func MarshalWithExtra(v any, extra Extra) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	all := make(map[string]RawMessage, len(extra)+8)
 	if err := dec.Unmarshal(known, &all); err != nil {
 		return nil, err
 	}
+
 	for k, raw := range extra {
 		if _, exists := all[k]; !exists {
 			all[k] = raw
@@ -95,10 +97,12 @@ func UnmarshalTrusted(b []byte, v any) (Extra, error) {
 	if err := dec.Unmarshal(b, v); err != nil {
 		return nil, err
 	}
+
 	var all map[string]RawMessage
 	if err := dec.Unmarshal(b, &all); err != nil {
 		return nil, err
 	}
+
 	for _, f := range reflect.VisibleFields(reflect.TypeOf(v).Elem()) {
 		if name, _, _ := strings.Cut(f.Tag.Get("cbor"), ","); name != "" {
 			delete(all, name)

@@ -58,6 +58,7 @@ func TestUnknownFieldsAreKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var r record
 	extra, err := UnmarshalWithExtra(b, &r)
 	if err != nil {
@@ -66,11 +67,13 @@ func TestUnknownFieldsAreKept(t *testing.T) {
 	if diff := cmp.Diff(record{Name: "a", Size: 3}, r); diff != "" {
 		t.Fatal(diff)
 	}
+
 	r.Size = 4
 	out, err := MarshalWithExtra(r, extra)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	newer["size"] = uint64(4)
 	want, _ := Marshal(newer)
 	if !bytes.Equal(out, want) {

@@ -56,6 +56,7 @@ func (s *scanner) head() (major byte, arg uint64, err error) {
 	if info < 24 {
 		return major, uint64(info), nil
 	}
+
 	size, least := 0, uint64(0)
 	switch info {
 	case 24:
@@ -69,6 +70,7 @@ func (s *scanner) head() (major byte, arg uint64, err error) {
 	default:
 		return 0, 0, fmt.Errorf("%w: indefinite length", ErrNotCanonical)
 	}
+
 	if len(s.b) < size {
 		return 0, 0, fmt.Errorf("%w: unexpected end", ErrNotCanonical)
 	}
@@ -96,10 +98,12 @@ func (s *scanner) value(depth int) error {
 	if len(s.b) > 0 {
 		first = s.b[0]
 	}
+
 	major, arg, err := s.head()
 	if err != nil {
 		return err
 	}
+
 	switch major {
 	case majorUint:
 	case majorInt:

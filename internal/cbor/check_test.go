@@ -18,6 +18,7 @@ func roundTrip(b []byte) error {
 	if err := checkValue(v); err != nil {
 		return err
 	}
+
 	again, err := enc.Marshal(v)
 	if err != nil {
 		return fmt.Errorf("%w: %v", ErrNotCanonical, err)
@@ -57,12 +58,14 @@ func spelling(rng *rand.Rand, depth int) []byte {
 	if depth > 17 || depth > 3 && rng.Intn(2) == 0 && depth < 14 {
 		kind %= 6
 	}
+
 	number := func(major byte) []byte {
 		n := rng.Uint64() >> rng.Intn(64)
 		b, _ := cbor.Marshal(n)
 		b[0] |= major << 5
 		return b
 	}
+
 	counted := func(major byte, n int) []byte {
 		b, _ := cbor.Marshal(uint64(n))
 		if rng.Intn(60) == 0 {
@@ -71,6 +74,7 @@ func spelling(rng *rand.Rand, depth int) []byte {
 		b[0] |= major << 5
 		return b
 	}
+
 	text := func() []byte {
 		s := fmt.Sprint(rng.Intn(30))[rng.Intn(2):]
 		if rng.Intn(40) == 0 {
@@ -78,6 +82,7 @@ func spelling(rng *rand.Rand, depth int) []byte {
 		}
 		return append(counted(majorText, len(s)), s...)
 	}
+
 	switch kind {
 	case 0, 1:
 		return number(byte(kind))
@@ -95,6 +100,7 @@ func spelling(rng *rand.Rand, depth int) []byte {
 		}
 		return b
 	}
+
 	n := rng.Intn(4)
 	b := counted(majorMap, n)
 	for i := range n {
@@ -132,6 +138,7 @@ func TestCheckMatchesRoundTrip(t *testing.T) {
 			agree(t, b[:i])
 		}
 	}
+
 	if good < 5_000 {
 		t.Errorf("only %d of the encodings were canonical: the test looks at too little", good)
 	}
@@ -145,6 +152,7 @@ func TestCheckLimits(t *testing.T) {
 		}
 		return append(b, core)
 	}
+
 	array := func(n int) []byte {
 		return append([]byte{0x9a, 0, byte(n >> 16), byte(n >> 8), byte(n)}, make([]byte, n)...)
 	}

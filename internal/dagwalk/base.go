@@ -60,6 +60,7 @@ func (b *Base) Filter(parent pinset.Link, links []pinset.Link) []pinset.Link {
 	} else if parent.Size == 0 { // the root
 		above.rank = math.MaxUint64
 	}
+
 	for _, l := range links {
 		if br, ok := b.known[pinset.V1(l.CID)]; ok {
 			br.share()
@@ -118,11 +119,13 @@ func (b *Base) learn(l ranked) *branch {
 	if _, ok := b.known[key]; ok {
 		return nil
 	}
+
 	isChunk := l.Name == "" && l.Size > 0 && l.Size <= maxLeaf
 	if isChunk || l.CID.Type() == cid.Raw {
 		b.known[key] = nil
 		return nil
 	}
+
 	br := &branch{shared: b.wanted[key]}
 	b.known[key] = br
 	heap.Push(&b.closed, l)

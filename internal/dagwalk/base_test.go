@@ -95,6 +95,7 @@ func TestAddedIsNeverTooLow(t *testing.T) {
 					least, newBlock = least+g.blocks[k].size, k
 				}
 			}
+
 			if got, err := Added(t.Context(), root, base, g.links); err != nil || got < least || got > most {
 				t.Fatalf("%s, DAG %d: %d bytes, %v; want %d to %d", name, i, got, err, least, most)
 			}
@@ -120,6 +121,7 @@ func TestAddedReadsLittleOfALargeBase(t *testing.T) {
 		}
 		return named(g.put(fmt.Sprint(more), 600, append(leaves, g.put(fmt.Sprint(name, "/", last), last))...))
 	}
+
 	album := func(name string, first pinset.Link) pinset.Link {
 		photos := []pinset.Link{first}
 		for i := range 99 {
@@ -127,6 +129,7 @@ func TestAddedReadsLittleOfALargeBase(t *testing.T) {
 		}
 		return named(g.put("", 5000, photos...))
 	}
+
 	a, b, c := album("a", photo("1", 1000)), album("b", photo("2", 1000)), album("c", photo("3", 1000))
 	base := g.put("", 200, a, b, c)
 	for _, tc := range []struct {

@@ -41,6 +41,7 @@ func Diff(ctx context.Context, before, after Tree) (pinset.FileChanges, error) {
 	if err != nil {
 		return pinset.FileChanges{}, err
 	}
+
 	added, changed := Contents{}, Contents{}
 	added.Add(d.Added)
 	changed.Add(d.Changed)
@@ -85,15 +86,18 @@ func ContentOf(nd ipld.Node) string {
 	if err != nil || fsn.IsDir() {
 		return string(nd.Cid().Hash())
 	}
+
 	links := nd.Links()
 	if len(links) == 1 && len(fsn.Data()) == 0 {
 		return string(links[0].Cid.Hash())
 	}
+
 	h := sha256.New()
 	h.Write(fsn.Data())
 	for _, l := range links {
 		h.Write(l.Cid.Hash())
 	}
+
 	hash, _ := multihash.Encode(h.Sum(nil), multihash.SHA2_256) // never fails
 	if fsn.Type() == ft.TSymlink {
 		return "link " + string(hash)
@@ -149,6 +153,7 @@ func (d *differ) compare(ctx context.Context, pairs []pair, depth int) error {
 	for _, p := range pairs {
 		d.memory += pairMemory + len(p.path)
 	}
+
 	if d.memory > maxDiffMemory {
 		return pinset.Invalid("too many files differ")
 	}
@@ -226,15 +231,18 @@ func readSide(ctx context.Context, dag ipld.NodeGetter, path string, l *ipld.Lin
 	if l.Cid.Type() != cid.DagProtobuf {
 		return side{file: f}, nil
 	}
+
 	nd, err := dag.Get(ctx, l.Cid)
 	if err != nil {
 		return side{}, err
 	}
+
 	unixfs.Describe(&f.Link, nd)
 	if !f.Dir {
 		f.Content = ContentOf(nd)
 		return side{file: f}, nil
 	}
+
 	links, err := unixfs.EntriesOf(ctx, dag, nd)
 	entries := make(map[string]*ipld.Link, len(links))
 	for _, l := range links {

@@ -21,10 +21,12 @@ func treeOf(t *testing.T, opts pinset.AddOptions, contents map[string]string) da
 	for name, content := range contents {
 		entries[name] = files.NewBytesFile([]byte(content))
 	}
+
 	im, err := unixfs.NewImporter(opts, func(pinset.Added) error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dag := mdtest.Mock()
 	root, err := im.Import(t.Context(), dag, "", files.NewMapDirectory(entries))
 	if err != nil {

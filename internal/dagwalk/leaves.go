@@ -19,10 +19,12 @@ func Leaves(c cid.Cid, block []byte) (leaves []cid.Cid) {
 	if err != nil {
 		return nil
 	}
+
 	file, err := unixfs.FSNodeFromBytes(nd.Data())
 	if err != nil || file.NumChildren() != len(nd.Links()) {
 		return nil
 	}
+
 	for i, l := range nd.Links() {
 		if data := file.BlockSize(i); l.Size > data && l.Size < data+leastLinkSize {
 			leaves = append(leaves, l.Cid)

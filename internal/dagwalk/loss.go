@@ -66,10 +66,12 @@ func FindLosses(ctx context.Context, old, next Tree) (d *Losses, err error) {
 	if d.root, err = rootLink(ctx, d.old, old.Root); err != nil {
 		return nil, err
 	}
+
 	nextRoot, err := rootLink(ctx, d.next, next.Root)
 	if err != nil {
 		return nil, err
 	}
+
 	d.top, err = d.compare(ctx, d.root, nextRoot, 0)
 	return d, err
 }
@@ -92,14 +94,17 @@ func (d *Losses) compare(ctx context.Context, old, next link, depth int) (*chang
 	if c := d.changes[pair]; c != nil || old.cid == next.cid {
 		return c, nil
 	}
+
 	before, err := readEntry(ctx, d.old, old.cid, depth)
 	if err != nil {
 		return nil, err
 	}
+
 	after, err := readEntry(ctx, d.next, next.cid, depth)
 	if err != nil {
 		return nil, err
 	}
+
 	c := &change{}
 	d.changes[pair] = c
 	if before.entries == nil || after.entries == nil {
@@ -108,6 +113,7 @@ func (d *Losses) compare(ctx context.Context, old, next link, depth int) (*chang
 		}
 		return c, nil
 	}
+
 	for name, l := range before.entries {
 		if other, ok := after.entries[name]; !ok {
 			c.gone = append(c.gone, l)
@@ -117,6 +123,7 @@ func (d *Losses) compare(ctx context.Context, old, next link, depth int) (*chang
 			c.below = append(c.below, below)
 		}
 	}
+
 	for name, l := range after.entries {
 		if _, ok := before.entries[name]; !ok {
 			d.added = append(d.added, l)
@@ -143,10 +150,12 @@ func (d *Losses) notePresent(ctx context.Context, k cid.Cid, depth int) error {
 	if err != nil {
 		return err
 	}
+
 	d.present[k.KeyString()] = true
 	if e.entries == nil {
 		d.present[e.content] = true
 	}
+
 	for _, l := range e.entries {
 		if err := d.notePresent(ctx, l.cid, depth+1); err != nil {
 			return err
@@ -176,6 +185,7 @@ func (d *Losses) lostBy(ctx context.Context, c *change) (sum Loss, err error) {
 		l.Gone -= min(l.Gone, c.replaced)
 		sum = sum.plus(l)
 	}
+
 	for _, below := range c.below {
 		l, err := d.lostBy(ctx, below)
 		if err != nil {
@@ -183,6 +193,7 @@ func (d *Losses) lostBy(ctx context.Context, c *change) (sum Loss, err error) {
 		}
 		sum = sum.plus(l)
 	}
+
 	d.lost[c] = sum
 	return sum, nil
 }
@@ -202,6 +213,7 @@ func (d *Losses) missingOf(ctx context.Context, at link, depth int) (sum Loss, e
 			sum.Large = 1
 		}
 	}
+
 	for _, child := range e.entries {
 		l, err := d.missingOf(ctx, child, depth+1)
 		if err != nil {
@@ -209,6 +221,7 @@ func (d *Losses) missingOf(ctx context.Context, at link, depth int) (sum Loss, e
 		}
 		sum = sum.plus(l)
 	}
+
 	d.missing[at.cid] = sum
 	return sum, nil
 }
@@ -230,6 +243,7 @@ func (d *Losses) countFiles(ctx context.Context, k cid.Cid, enough uint64, depth
 	if e.entries == nil {
 		return 1, err
 	}
+
 	for _, child := range e.entries {
 		more, err := d.countFiles(ctx, child.cid, enough-n, depth+1)
 		n = min(n+more, maxCount)
@@ -237,6 +251,7 @@ func (d *Losses) countFiles(ctx context.Context, k cid.Cid, enough uint64, depth
 			return n, err
 		}
 	}
+
 	d.files[k] = n
 	return n, nil
 }
@@ -258,6 +273,7 @@ func readEntry(ctx context.Context, dag ipld.NodeGetter, k cid.Cid, depth int) (
 	if found.file != nil {
 		return treeEntry{content: "content " + found.file.Content}, nil // differs from all CIDs
 	}
+
 	entries := make(map[string]link, len(found.entries))
 	for name, l := range found.entries {
 		entries[name] = link{l.Cid, min(l.Size, maxCount)}

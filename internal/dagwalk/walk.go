@@ -77,6 +77,7 @@ func WalkBeside(ctx context.Context, root cid.Cid, base *Base, parallel int, isN
 			})
 			continue
 		}
+
 		select {
 		case v := <-found:
 			running--
@@ -84,6 +85,7 @@ func WalkBeside(ctx context.Context, root cid.Cid, base *Base, parallel int, isN
 		case <-visitCtx.Done():
 			return cmp.Or(g.Wait(), ctx.Err())
 		}
+
 		if len(todo)+base.Waiting() > maxTodo {
 			g.Go(func() error {
 				return pinset.Errorf(pinset.KindRefused, "the DAG has too many links: more than %d blocks wait to be read", maxTodo)
@@ -119,11 +121,13 @@ func InOrder(ctx context.Context, isNew func(cid.Cid) bool, root cid.Cid, visit 
 			levels = levels[:last]
 			continue
 		}
+
 		c := levels[last][0].CID
 		levels[last] = levels[last][1:]
 		if !isNew(c) {
 			continue
 		}
+
 		links, err := visit(c)
 		if err != nil {
 			return err

@@ -40,6 +40,7 @@ func WriteStream(path string, write func(io.Writer) error) (err error) {
 		}
 		err = fmt.Errorf("write %s: %w", path, err)
 	}()
+
 	err = write(f)
 	if err == nil {
 		err = f.Sync()

@@ -20,6 +20,7 @@ func TestWriteFile(t *testing.T) {
 			t.Errorf("%q, %v, want %q", got, err, content)
 		}
 	}
+
 	if info, err := os.Stat(path); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v, want 0600", info.Mode(), err)
 	}

@@ -15,11 +15,13 @@ func Probe(path string) error {
 	if err != nil || len(data) == 0 {
 		return err
 	}
+
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return nil // reading has worked
 	}
 	defer f.Close()
+
 	if _, err = f.Write(data[:1]); err == nil {
 		err = f.Sync()
 	}

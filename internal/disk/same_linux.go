@@ -24,6 +24,7 @@ func diskOf(path string) string {
 	if unix.Stat(path, &st) != nil {
 		return ""
 	}
+
 	device := fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(uint64(st.Dev)), unix.Minor(uint64(st.Dev)))
 	resolved, err := filepath.EvalSymlinks(device)
 	if err != nil {

@@ -22,11 +22,13 @@ func WithSocketPath[T any](path string, use func(address string) (T, error)) (no
 	if err != nil {
 		return none, err
 	}
+
 	temp, err := os.MkdirTemp("", "pf")
 	if err != nil {
 		return none, err
 	}
 	defer os.RemoveAll(temp) // removes the link, and not the directory to which it points
+
 	link := filepath.Join(temp, "d")
 	if err := os.Symlink(dir, link); err != nil {
 		return none, err

@@ -63,6 +63,7 @@ func Write(lines iter.Seq2[[]byte, error], about About, parent string, put func(
 		if err := json.Unmarshal(line, &pin); err != nil {
 			return cid.Undef, fmt.Errorf("read export: %w", err)
 		}
+
 		switch {
 		case root.Head == nil:
 			root.Head = bytes.Clone(line)
@@ -71,10 +72,12 @@ func Write(lines iter.Seq2[[]byte, error], about About, parent string, put func(
 		default:
 			w.addPin(line, pin.CID, pin.Owner)
 		}
+
 		if w.err != nil {
 			return cid.Undef, w.err
 		}
 	}
+
 	if root.End == nil {
 		return cid.Undef, pinset.Errorf(pinset.KindUnavailable, "the export is incomplete, because the peer did not send all of it")
 	}
@@ -136,6 +139,7 @@ func (w *writer) store(text []byte, links bool) (k cid.Cid) {
 		w.err = fmt.Errorf("encode export: %w", err)
 		return k
 	}
+
 	b, _ := blocks.NewBlockWithCid(data, k) // cannot fail, because the CID comes from the data
 	w.err = w.put(b)
 	return k
@@ -181,6 +185,7 @@ func Read(get Getter, k cid.Cid) iter.Seq2[json.RawMessage, error] {
 		if !yield(root.Head, err) || err != nil {
 			return
 		}
+
 		for _, c := range chunks {
 			var pins []json.RawMessage
 			if err := get.value(c, &pins); err != nil {

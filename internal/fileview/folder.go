@@ -23,6 +23,7 @@ func (f *Entries) Add(link api.Link, file, address, thumbnail string) {
 	if e.Icon == "folder" && !link.Dir {
 		e.Icon = "file"
 	}
+
 	switch {
 	case link.Missing:
 		e.Size = "missing"
@@ -77,14 +78,17 @@ func Neighbour(page api.FolderPage, i, step int, list func(offset int) (api.Fold
 				return page.Entries[i], true
 			}
 		}
+
 		offset := page.Offset + step*PageSize
 		if offset < 0 || offset >= page.Total {
 			break
 		}
+
 		var err error
 		if page, err = list(offset); err != nil {
 			break
 		}
+
 		i = -1
 		if step < 0 {
 			i = len(page.Entries)

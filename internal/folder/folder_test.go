@@ -92,15 +92,18 @@ func TestEverythingLeftOutIsNamed(t *testing.T) {
 	for _, file := range strings.Fields("a .env b.tmp sub/c.log sub/keep.tmp d.log peer/key kubo/config kubo/datastore_spec disk/pinfold-blocks/x") {
 		write(t, dir, file, "")
 	}
+
 	write(t, dir, IgnoreFile, "*.tmp\r\n")
 	write(t, dir, "sub/"+IgnoreFile, "!keep.tmp\n/c.log")
 	if err := os.Symlink("peer/key", filepath.Join(dir, "link")); err != nil {
 		t.Skip(err)
 	}
+
 	tree := scan(t, dir, Options{Dereference: true, Ignore: []string{"/a"}, DataDir: filepath.Join(dir, "peer")})
 	if got, err := readAll(t, tree, Import{}); got != "d.log= sub/keep.tmp=" || err != nil {
 		t.Errorf("read %s, %v", got, err)
 	}
+
 	const want = "hidden: .env; own: disk/pinfold-blocks kubo link peer; ignored: .pinfoldignore a b.tmp sub/.pinfoldignore sub/c.log"
 	if got := reportOf(tree); got != want {
 		t.Errorf("the report is %s", got)
@@ -127,6 +130,7 @@ func TestBadFilesKeepTheirLastContent(t *testing.T) {
 	for _, file := range []string{"bad1", "bad2", "denied", "good"} {
 		write(t, dir, file, "new")
 	}
+
 	tree := scan(t, dir, Options{})
 	tree.openFile = func(at string) (diskFile, error) {
 		if filepath.Base(at) == "denied" {
@@ -138,6 +142,7 @@ func TestBadFilesKeepTheirLastContent(t *testing.T) {
 		}
 		return f, err
 	}
+
 	im := Import{Last: func(at string) (files.Node, error) {
 		if at == "bad2" {
 			return nil, nil
@@ -147,6 +152,7 @@ func TestBadFilesKeepTheirLastContent(t *testing.T) {
 	if _, err := readAll(t, tree, im); !errors.Is(err, syscall.EIO) || !tree.Retry() {
 		t.Fatalf("the first import: %v", err)
 	}
+
 	got, err := readAll(t, tree, im)
 	if got != "bad1=old denied=old good=new" || err != nil || tree.Retry() {
 		t.Errorf("the second import: %s, %v", got, err)

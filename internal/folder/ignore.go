@@ -48,6 +48,7 @@ func readRules(onDisk, dir string) (rs rules, err error) {
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() { // reading a pipe would wait
 		return nil, fmt.Errorf("its %s is not a file", IgnoreFile)
 	}
+
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("its %s: %s", IgnoreFile, causeOf(err))
@@ -55,6 +56,7 @@ func readRules(onDisk, dir string) (rs rules, err error) {
 	if dir != "" {
 		dir += "/"
 	}
+
 	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
 		rs, _ = rs.add(dir, strings.TrimRight(line, "\r\n")) // as in git, an invalid pattern matches nothing
 	}
@@ -69,12 +71,14 @@ func (rs rules) add(dir, line string) (rules, error) {
 	if line == "" || line[0] == '#' {
 		return rs, nil
 	}
+
 	r := rule{dir: dir}
 	line, r.include = strings.CutPrefix(strings.ToValidUTF8(line, "\ufffd"), "!")
 	line, r.onlyDir = strings.CutSuffix(line, "/")
 	if !strings.Contains(line, "/") {
 		line = "**/" + line
 	}
+
 	var err error
 	if r.pattern, err = regexp.Compile("(?s)^" + translate(strings.TrimPrefix(line, "/")) + "$"); err != nil {
 		return rs, err

@@ -95,6 +95,7 @@ func (t *Tree) OpenFile(ctx context.Context, at string) (diskFile, error) {
 		}
 		e = e.entries[i]
 	}
+
 	if !e.isFile() {
 		return nil, fs.ErrNotExist
 	}
@@ -143,11 +144,13 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 	case !e.isFile():
 		return files.NewLinkFile(e.target, e.info), nil
 	}
+
 	if im.Known != nil {
 		if node := im.Known(e.path, stampOf(e.info)); node != nil {
 			return node, nil
 		}
 	}
+
 	r, err := t.openReader(ctx, e, careful)
 	if err == nil {
 		r.done = im.Read
@@ -160,6 +163,7 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
+
 	t.update(func() { e.err = err })
 	return t.open(ctx, e, im)
 }
@@ -201,6 +205,7 @@ func tryToRead(ctx context.Context, f io.ReaderAt, whole bool) error {
 	if whole {
 		piece = make([]byte, 256<<10)
 	}
+
 	for at := int64(0); ctx.Err() == nil; at += int64(len(piece)) {
 		_, err := f.ReadAt(piece, at)
 		if err == io.EOF {
@@ -222,10 +227,12 @@ func (t *Tree) isInFolder(opened fs.FileInfo, e *entry) bool {
 	if os.SameFile(opened, e.info) {
 		return true
 	}
+
 	// Editors replace files, and some file systems have no lasting inode numbers.
 	if t.opts.Dereference || e == t.root {
 		return !t.own.contains(t.onDisk(e.path))
 	}
+
 	now, err := os.Lstat(t.onDisk(e.path))
 	for dir := path.Dir(e.path); dir != "."; dir = path.Dir(dir) {
 		if info, err := os.Lstat(t.onDisk(dir)); err != nil || !info.IsDir() {

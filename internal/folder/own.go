@@ -27,12 +27,14 @@ func findOwnData(dataDir string) (own ownData) {
 	if err != nil {
 		return nil
 	}
+
 	paths := []string{dataDir}
 	for _, e := range entries {
 		if e.Type()&fs.ModeSymlink != 0 || e.Name() == "identity.key" {
 			paths = append(paths, filepath.Join(dataDir, e.Name()))
 		}
 	}
+
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil {
 			own = append(own, info)
@@ -65,6 +67,7 @@ func (own ownData) contains(path string) bool {
 	if err != nil {
 		return false // the path cannot be read either
 	}
+
 	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
 		if info, err := os.Stat(path); err == nil && own.is(path, info) {
 			return true

@@ -76,6 +76,7 @@ func Report(name func(*Tree) string, trees ...*Tree) (out []Omission) {
 				}
 			}
 		}
+
 		if o.Count == 0 {
 			continue
 		}
@@ -83,6 +84,7 @@ func Report(name func(*Tree) string, trees ...*Tree) (out []Omission) {
 		if o.Count > 1 {
 			noun = r.many
 		}
+
 		o.Text = fmt.Sprintf(r.format, fmt.Sprint(o.Count, " ", noun)) + ": " + strings.Join(examples, ", ")
 		if more := o.Count - len(examples); more > 0 {
 			o.Text += fmt.Sprintf(" and %d more", more)

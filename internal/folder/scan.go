@@ -69,15 +69,18 @@ func Scan(ctx context.Context, at string, opts Options) (*Tree, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	info, err := os.Stat(at)
 	if err != nil {
 		return nil, err
 	}
+
 	t := &Tree{path: at, opts: opts, flags: flags, own: findOwnData(opts.DataDir), root: &entry{info: info}, openFile: openOnDisk}
 	if t.own.contains(at) {
 		t.root.leftOut = Own
 		return t, nil
 	}
+
 	t.visit(ctx, t.root, nil, nil)
 	if t.root.isFile() {
 		t.probe(ctx, t.root, false)
@@ -126,6 +129,7 @@ func (t *Tree) list(ctx context.Context, dir *entry, ignored rules, parents []fs
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+
 	names, err := os.ReadDir(t.onDisk(dir.path))
 	if err != nil {
 		return nil, err
@@ -137,6 +141,7 @@ func (t *Tree) list(ctx context.Context, dir *entry, ignored rules, parents []fs
 		}
 		ignored = slices.Concat(ignored, more)
 	}
+
 	entries := make([]*entry, len(names))
 	for i, d := range names {
 		e := &entry{path: path.Join(dir.path, d.Name())}
@@ -158,6 +163,7 @@ func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
 	} else {
 		e.info, e.err = d.Info()
 	}
+
 	isHidden := d.Name()[0] == '.' && !t.opts.Hidden
 	switch {
 	case t.flags.ignores(e.path, isDir, ignored.ignores(e.path, isDir, false)), isHidden && d.Name() == IgnoreFile:

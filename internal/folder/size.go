@@ -41,6 +41,7 @@ func (t *Tree) Size() (total uint64) {
 			sizes[e.info.Size()]++
 		}
 	}
+
 	seen := map[fingerprint]bool{}
 	for _, e := range large {
 		size, id := estimate(t.onDisk(e.path), e.info.Size(), sizes[e.info.Size()] > 1)
@@ -60,14 +61,17 @@ func estimate(path string, size int64, mayRepeat bool) (int64, fingerprint) {
 		return size, fingerprint{} // the import reports the error
 	}
 	defer f.Close()
+
 	id, extents := fingerprint{size: size}, extentsOf(f, size)
 	for _, x := range extents {
 		id.data += x.size
 	}
+
 	samples := min(id.data/sampleEvery, maxSamples)
 	if mayRepeat {
 		samples = max(samples, 1)
 	}
+
 	stored, piece := id.data, make([]byte, 4096)
 	for i := range samples {
 		step := id.data / samples

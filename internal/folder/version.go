@@ -70,6 +70,7 @@ func (v *Version) list(dir cid.Cid) (links []pinset.Link, err error) {
 		}
 		links = append(links, l)
 	}
+
 	if v.lists == nil {
 		v.lists = map[cid.Cid][]pinset.Link{}
 	}
@@ -90,6 +91,7 @@ func (v *Version) open(l pinset.Link) (files.Node, error) {
 			return links[i].Name, node, keepError(links[i].Name, err)
 		}), err
 	}
+
 	body, err := v.Read(l.CID)
 	if err != nil {
 		return nil, err

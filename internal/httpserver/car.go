@@ -89,6 +89,7 @@ func (f *CAR) Read(p []byte) (int, error) {
 	if f.MaxBlock == 0 {
 		return f.file.Read(p)
 	}
+
 	switch b, err := f.blocks.Next(); {
 	case err == io.EOF:
 		return 0, err

@@ -57,6 +57,7 @@ func TestAddressWithMostConnectionsLosesOne(t *testing.T) {
 		cs.note(conn, http.StateNew)
 		cs.note(conn, state)
 	}
+
 	open("reader", "192.0.2.1", http.StateIdle)
 	open("download", "2001:db8:1:1::1", http.StateActive)
 	open("idle", "2001:db8:1:2::1", http.StateIdle)

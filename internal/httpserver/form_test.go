@@ -20,6 +20,7 @@ func TestFormDoesNotWaitForWholeFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	it := dir.Entries()
 	if !it.Next() || it.Name() != "a" {
 		t.Fatalf("entry %q, %v", it.Name(), it.Err())

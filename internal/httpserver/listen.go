@@ -67,6 +67,7 @@ func (c Config) Open(socket string, tcp []string) (Listeners, error) {
 		}
 		out = append(out, l)
 	}
+
 	for _, addr := range tcp {
 		if addr == "" {
 			continue
@@ -85,15 +86,18 @@ func (c Config) openTCP(addr string) (Listener, error) {
 	if err != nil {
 		return Listener{}, pinset.Wrap(pinset.KindInvalid, err, "%s address %q: want host:port, such as 127.0.0.1:9094", c.Name, addr)
 	}
+
 	local := at.IP.IsLoopback()
 	if !local && !c.AllowRemote && c.TLS == nil {
 		return Listener{}, pinset.Errorf(pinset.KindRefused, "%s address %s: without TLS, everybody on the network could read the tokens", c.Name, addr).
 			WithHint("use 127.0.0.1, or allow it: pinfold config set %s.allow_remote true", c.Name)
 	}
+
 	l, err := net.ListenTCP("tcp", at)
 	if err != nil {
 		return Listener{}, c.listenError(addr, err)
 	}
+
 	rules := Rules{Remote: !local, Port: strconv.Itoa(l.Addr().(*net.TCPAddr).Port), Hosts: normalize(c.Hosts), Origins: normalize(c.Origins), Public: c.Public}
 	if rules.isExposed() {
 		rules.MaxConnections = maxConnections
@@ -129,11 +133,13 @@ func (c Config) openSocket(path string) (Listener, error) {
 		return Listener{}, pinset.Errorf(pinset.KindConflict, "%s socket %s: another peer is already running", c.Name, path).
 			WithHint("stop it first, or use another directory")
 	}
+
 	dir, err := os.MkdirTemp(filepath.Dir(path), ".s")
 	if err != nil {
 		return Listener{}, pinset.Wrap(pinset.KindUnavailable, err, "create %s socket", c.Name)
 	}
 	defer os.RemoveAll(dir)
+
 	temp := filepath.Join(dir, "s")
 	l, err := disk.WithSocketPath(temp, func(at string) (*net.UnixListener, error) {
 		return net.ListenUnix("unix", &net.UnixAddr{Name: at, Net: "unix"})
@@ -141,6 +147,7 @@ func (c Config) openSocket(path string) (Listener, error) {
 	if err != nil {
 		return Listener{}, pinset.Wrap(pinset.KindUnavailable, err, "create %s socket", c.Name)
 	}
+
 	l.SetUnlinkOnClose(false) // the socket gets its final path below, from which Listener.Close removes it
 	if err = os.Chmod(temp, 0o600); err == nil {
 		err = os.Rename(temp, path)
@@ -217,11 +224,13 @@ func (ls Listeners) Serve(ctx context.Context, log *slog.Logger, newHandler func
 			}
 		})
 	}
+
 	var err error
 	select {
 	case <-ctx.Done():
 	case err = <-failed:
 	}
+
 	cancel()
 	shutdown, done := context.WithTimeout(context.WithoutCancel(ctx), shutdownTime)
 	defer done()
@@ -230,6 +239,7 @@ func (ls Listeners) Serve(ctx context.Context, log *slog.Logger, newHandler func
 			_ = server.Close()
 		}
 	}
+
 	running.Wait()
 	return errors.Join(err, ls.Close())
 }

@@ -20,6 +20,7 @@ func TestOpenFailsWithoutLeftovers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
+
 	socket := filepath.Join(t.TempDir(), "s")
 	listen := httpserver.Config{Name: "api"}
 	if _, err := listen.Open(socket, []string{"127.0.0.1:0", taken.Addr().String()}); pinset.KindOf(err) != pinset.KindConflict {
@@ -28,6 +29,7 @@ func TestOpenFailsWithoutLeftovers(t *testing.T) {
 	if _, err := os.Stat(socket); !os.IsNotExist(err) {
 		t.Errorf("the socket is still there: %v", err)
 	}
+
 	listeners, err := listen.Open(socket, []string{"", "127.0.0.1:0"})
 	if err != nil {
 		t.Fatalf("open: %v", err)
@@ -35,6 +37,7 @@ func TestOpenFailsWithoutLeftovers(t *testing.T) {
 	if got := listeners.Addrs(); len(got) != 2 || got[0] != socket {
 		t.Errorf("addresses %q, want the socket and one of TCP", got)
 	}
+
 	for range 2 {
 		if err := listeners.Close(); err != nil {
 			t.Errorf("close: %v", err)
@@ -48,6 +51,7 @@ func TestServeCancelsStreams(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	begun, ended := make(chan struct{}), make(chan error, 1)
 	stream := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -76,6 +80,7 @@ func TestServeStopsWhenAListenerFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	begun, ended := make(chan struct{}), make(chan error, 1)
 	stream := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		close(begun)

@@ -94,16 +94,19 @@ func (g Rules) BehindProxy(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
+
 		base := g.Public.Path
 		if base != "" && r.URL.Path == base {
 			http.Redirect(w, r, base+"/", http.StatusTemporaryRedirect)
 			return
 		}
+
 		r = r.WithContext(context.WithValue(r.Context(), publicKey{}, g.Public))
 		if u := *r.URL; strings.HasPrefix(u.EscapedPath(), base+"/") {
 			u.Path, u.RawPath = strings.TrimPrefix(u.Path, base), strings.TrimPrefix(u.RawPath, base)
 			r.URL = &u
 		}
+
 		next.ServeHTTP(w, r)
 		abortIfFailed(w, r)
 	})

@@ -32,6 +32,7 @@ func TestRequestsBehindAProxy(t *testing.T) {
 			fmt.Fprintf(w, "%s local=%t", r.URL.Path, rules.IsLocal(r))
 		}
 	}))
+
 	for _, tc := range []struct{ name, host, headers, want string }{
 		{"a request without a trace of the proxy keeps its path", "127.0.0.1:9094", "", "/pins/x local=false"},
 		{"the own page", "127.0.0.1:9094", forwarded + own, "/x local=false"},
@@ -65,6 +66,7 @@ func TestFailedStreamIsBrokenOffBehindAProxy(t *testing.T) {
 		w.Header().Set("X-Stream-Error", r.URL.RawQuery)
 	})))
 	defer server.Close()
+
 	for _, failure := range []string{"", "lost"} {
 		r, _ := http.NewRequest("GET", server.URL+"?"+failure, nil)
 		r.Header.Set("X-Forwarded-For", "192.0.2.1")

@@ -34,6 +34,7 @@ func (g Rules) Check(r *http.Request) error {
 		return pinset.Forbidden("unknown host name %q", r.Host).
 			WithHint("use the IP address of the computer, or localhost")
 	}
+
 	allowed := false
 	for _, origin := range r.Header["Origin"] {
 		if !g.isOwnOrigin(r, origin) {
@@ -41,12 +42,14 @@ func (g Rules) Check(r *http.Request) error {
 		}
 		allowed = true
 	}
+
 	for _, referer := range r.Header["Referer"] {
 		if origin := originOf(referer); !g.isOwnOrigin(r, origin) {
 			return foreignOrigin(r, origin)
 		}
 		allowed = true
 	}
+
 	if allowed {
 		return nil
 	}
@@ -123,6 +126,7 @@ func AfterUpload(r *http.Request, results iter.Seq2[pinset.Added, error]) iter.S
 				all = append(all, v)
 			}
 		}
+
 		for _, v := range all {
 			if !yield(v, nil) {
 				return
@@ -168,6 +172,7 @@ func (g Rules) isOwnOrigin(r *http.Request, origin string) bool {
 	if g.AllowsOrigin(origin) {
 		return true
 	}
+
 	scheme, host, ok := strings.Cut(origin, "://")
 	if g.Socket || !ok || scheme != "http" && scheme != "https" {
 		return false
@@ -178,6 +183,7 @@ func (g Rules) isOwnOrigin(r *http.Request, origin string) bool {
 	if host == strings.ToLower(r.Host) { // the Host header is valid, because Check has accepted it
 		return true
 	}
+
 	name, port := splitHost(host)
 	ip, err := netip.ParseAddr(name)
 	return port == g.Port && (name == "localhost" || err == nil && ip.Unmap().IsLoopback())
@@ -250,6 +256,7 @@ func Token(r *http.Request) (token string, ok bool, err error) {
 	if len(headers) == 0 {
 		return "", false, nil
 	}
+
 	scheme, value, _ := strings.Cut(headers[0], " ")
 	value = strings.TrimSpace(value)
 	if len(headers) == 1 && strings.EqualFold(scheme, "Bearer") && value != "" {

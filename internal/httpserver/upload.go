@@ -53,6 +53,7 @@ func (e *uploadEntries) Next() bool {
 	if e.more && e.Name() == "" {
 		e.unnamed = append(e.unnamed, e.count)
 	}
+
 	e.count++
 	return e.more
 }

@@ -34,6 +34,7 @@ func TestUploadRecognisesADirectoryWithoutAName(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var opts pinset.AddOptions
 		var roots []string
 		upload := httpserver.NewUpload(form, &opts)
@@ -47,6 +48,7 @@ func TestUploadRecognisesADirectoryWithoutAName(t *testing.T) {
 				t.Errorf("%s: %v", tc.name, err)
 			}
 		}
+
 		if !slices.Equal(roots, tc.roots) || opts.UnnamedDir != tc.unnamedDir || (entries.Err() != nil) != tc.fails {
 			t.Errorf("%s: roots %q, UnnamedDir %v, error %v", tc.name, roots, opts.UnnamedDir, entries.Err())
 		}

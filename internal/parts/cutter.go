@@ -91,6 +91,7 @@ func (c *Cutter) add(e Entry, isInner bool) error {
 	if len(c.seen) >= maxSeen {
 		clear(c.seen)
 	}
+
 	c.seen[e.CID] = true
 	c.bytes += e.Size
 	if isInner {
@@ -120,6 +121,7 @@ func (c *Cutter) cut(r *run) error {
 	if len(entries) == 0 {
 		return nil
 	}
+
 	p, err := newPart(entries, "")
 	if err != nil {
 		return err
@@ -127,6 +129,7 @@ func (c *Cutter) cut(r *run) error {
 	if r == &c.data && c.raid != 0 {
 		return c.cutStripe(p)
 	}
+
 	p.Index = r == &c.index
 	return c.pass([]Part{p})
 }
@@ -205,6 +208,7 @@ func (c *Cutter) walk(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, de
 				err = c.walk(ctx, dag, children[i], depth+1)
 			}
 		}
+
 		links = links[len(group):]
 		if err != nil {
 			return err

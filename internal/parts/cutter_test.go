@@ -32,6 +32,7 @@ func cutTree(t testing.TB, parent pinset.Pin, layout pinset.Layout, edited func(
 		}
 		folders[fmt.Sprint(d)] = files.NewMapDirectory(folder)
 	}
+
 	c := NewCutter(parent, func(unit []Part) error { made = append(made, unit...); return nil })
 	im, _ := unixfs.NewImporter(pinset.AddOptions{Layout: layout}, func(pinset.Added) error { return nil })
 	added, err := im.Import(t.Context(), unixfs.NewSink(c.Add), "tree", files.NewMapDirectory(folders))
@@ -41,6 +42,7 @@ func cutTree(t testing.TB, parent pinset.Pin, layout pinset.Layout, edited func(
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range made {
 		blocks[string(p.CID.Hash())] = p.Block
 		for _, e := range p.Entries {
@@ -61,21 +63,25 @@ func readerOf(blocks map[string][]byte) ipld.DAGService {
 
 func TestPartsContainTheDAGAndTheManifestListsThem(t *testing.T) {
 	root, made, blocks := cutTree(t, pinset.Pin{Scale: 8}, pinset.Layout{}, func(int) bool { return false })
+
 	// With a code, the walk reads every block.
 	walker := NewCutter(pinset.Pin{Scale: 8, Raid: 4<<8 | 2}, func([]Part) error { return nil })
 	if err := walker.Walk(t.Context(), readerOf(blocks), root); err != nil {
 		t.Error(err)
 	}
+
 	parent := pinset.Pin{Manifest: made[len(made)-1].CID.String(), Parts: uint32(len(made))}
 	listed, err := ReadManifest(t.Context(), readerOf(blocks), parent)
 	if err != nil || !slices.EqualFunc(listed, made, func(l Listing, p Part) bool { return l == p.Listing }) {
 		t.Errorf("the manifest lists %d of %d parts: %v", len(listed), len(made), err)
 	}
+
 	for _, l := range listed {
 		if got := ListingOf(l.Pin(parent)); got != l {
 			t.Errorf("the pin of the part %+v describes it as %+v", l, got)
 		}
 	}
+
 	parent.Parts--
 	if _, err := ReadManifest(t.Context(), readerOf(blocks), parent); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("with a wrong number of parts: %v", err)
@@ -89,6 +95,7 @@ func fetchedPercent(t testing.TB, raid pinset.Raid, layout pinset.Layout) float6
 	for i := range 10 {
 		members = append(members, allocation.Member{ID: peer.ID(fmt.Sprint(i)), Cap: 1000})
 	}
+
 	view, held := allocation.NewView(members, allocation.Policy{}), map[string]bool{}
 	fetch := func(made []Part) (bytes uint64) {
 		for _, p := range made {
@@ -103,6 +110,7 @@ func fetchedPercent(t testing.TB, raid pinset.Raid, layout pinset.Layout) float6
 		}
 		return bytes
 	}
+
 	_, first, _ := cutTree(t, parent, layout, func(int) bool { return false })
 	_, second, _ := cutTree(t, parent, layout, func(n int) bool { return n%100 == 7 })
 	all := fetch(first)

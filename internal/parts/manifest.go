@@ -48,10 +48,12 @@ func ReadManifest(ctx context.Context, dag ipld.NodeGetter, parent pinset.Pin) (
 	if err != nil {
 		return nil, invalid
 	}
+
 	nd, err := dag.Get(ctx, root)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, l := range nd.Links() {
 		block, err := dag.Get(ctx, l.Cid)
 		if err != nil {
@@ -63,6 +65,7 @@ func ReadManifest(ctx context.Context, dag ipld.NodeGetter, parent pinset.Pin) (
 		}
 		listed = append(listed, page...)
 	}
+
 	manifest, err := newManifest(listed)
 	if err != nil || manifest.CID != root || len(listed)+1 != int(parent.Parts) {
 		return nil, invalid

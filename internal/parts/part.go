@@ -87,6 +87,7 @@ func newPart(entries []Entry, label string) (Part, error) {
 		// A changed part keeps most of its blocks, and so probably this place and its holders.
 		p.Place = min(p.Place, pinset.Place(max(1, hashOf(e.CID, 0))))
 	}
+
 	if err == nil {
 		p.Block, err = nd.EncodeProtobuf(false)
 	}
@@ -130,6 +131,7 @@ func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 	if l.Index && parent.PartSet != "" && l.CID.String() == parent.Manifest {
 		p.Metadata[pinset.RootMetadata] = pinset.V1(parent.CID).String()
 	}
+
 	switch copies := parent.Raid.Parity() + 1; {
 	case l.Shard > 0:
 		p.Raid, p.Replication, p.Include = parent.Raid, pinset.Replication{Min: 1, Max: 1}, nil

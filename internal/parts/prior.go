@@ -47,6 +47,7 @@ func (c *Cutter) cutStripe(p Part) error {
 			return c.listAgain(stripe, outline)
 		}
 	}
+
 	shards, err := encodeStripe(p, c.raid)
 	if err != nil {
 		return err

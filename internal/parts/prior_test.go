@@ -38,6 +38,7 @@ func TestOnlyChangedStripesAreRead(t *testing.T) {
 			}
 			return err
 		})
+
 		block := func(k cid.Cid) ([]byte, error) { return oldBlocks[string(k.Hash())], nil }
 		c.Continue(NewPrior(parent.Raid, listingsOf(old), block, func([]Listing) bool { return keep }))
 		if err := c.Walk(t.Context(), dag, root); err != nil {

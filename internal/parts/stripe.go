@@ -35,12 +35,14 @@ func encodeStripe(p Part, raid pinset.Raid) ([]Part, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	runs := divide(entries, raid)
 	length := shardLength(runs)
 	bytes := make([][]byte, raid.Shards())
 	for i, run := range runs {
 		bytes[i] = join(run, length)
 	}
+
 	code, err := reedsolomon.New(raid.Data(), raid.Parity())
 	if err == nil {
 		err = code.Encode(bytes)
@@ -48,6 +50,7 @@ func encodeStripe(p Part, raid pinset.Raid) ([]Part, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for i := raid.Data(); i < raid.Shards(); i++ {
 		for data := range slices.Chunk(bytes[i], parityBlock) {
 			runs[i] = append(runs[i], rawEntry(data))
@@ -121,17 +124,20 @@ func DecodeShard(block []byte) (s Shard, err error) {
 	if err != nil {
 		return s, invalid
 	}
+
 	var raid string
 	_, err = fmt.Sscanf(string(nd.Data()), marker+shardLabel, &s.Number, &raid, &s.Stripe)
 	if err != nil || s.Raid.UnmarshalText([]byte(raid)) != nil || s.Number < 1 || s.Number > s.Raid.Shards() {
 		return s, invalid
 	}
+
 	for _, l := range nd.Links() {
 		s.Entries = append(s.Entries, Entry{CID: l.Cid, Size: l.Size})
 		if l.Size > pinset.MaxSentBlock {
 			return s, invalid
 		}
 	}
+
 	if s.Size() > uint64(maxPart/s.Raid.Data()+3*pinset.MaxSentBlock) {
 		return s, invalid
 	}
@@ -150,6 +156,7 @@ func (s Shard) Rebuild(bytes [][]byte) ([]Entry, error) {
 			return nil, fmt.Errorf("rebuild shard %d of %s: %w", s.Number, s.Stripe, err)
 		}
 	}
+
 	entries, rest := slices.Clone(s.Entries), bytes[s.Number-1]
 	for i := range entries {
 		e := &entries[i]
@@ -166,11 +173,13 @@ func (s Shard) reconstruct(bytes [][]byte) error {
 	for _, b := range bytes {
 		length = max(length, len(b))
 	}
+
 	for i, b := range bytes {
 		if b != nil {
 			bytes[i] = append(b, make([]byte, length-len(b))...)
 		}
 	}
+
 	code, err := reedsolomon.New(s.Raid.Data(), s.Raid.Parity())
 	if err == nil && s.Number > s.Raid.Data() {
 		err = code.ReconstructData(bytes)
@@ -178,6 +187,7 @@ func (s Shard) reconstruct(bytes [][]byte) error {
 	if err != nil {
 		return err
 	}
+
 	wanted := make([]bool, len(bytes))
 	wanted[s.Number-1] = true
 	return code.ReconstructSome(bytes, wanted)

@@ -18,10 +18,12 @@ func stripeOf(t *testing.T, sizes ...int) []Part {
 		_, _ = random.Read(data) // never fails
 		entries = append(entries, rawEntry(data))
 	}
+
 	p, err := newPart(entries, "")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	shards, err := encodeStripe(p, pinset.UsualRaid)
 	if err != nil {
 		t.Fatal(err)

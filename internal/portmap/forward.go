@@ -26,6 +26,7 @@ func forward(ctx context.Context, p port, find func(context.Context) router, rep
 		if r == nil {
 			r = find(ctx)
 		}
+
 		var f Forwarding
 		if r == nil {
 			wait = searchInterval
@@ -38,12 +39,14 @@ func forward(ctx context.Context, p port, find func(context.Context) router, rep
 		if !f.HasRouter && ctx.Err() == nil {
 			r = nil // search for a router again, because this one does not answer
 		}
+
 		report(f)
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
 		}
 	}
+
 	if r != nil && public != 0 {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()
@@ -60,6 +63,7 @@ func askRouter(ctx context.Context, r router, p port, last uint16) Forwarding {
 	if err != nil || ip.IsUnspecified() {
 		return Forwarding{}
 	}
+
 	for _, wanted := range []uint16{last, p.number, p.number + 10_000, p.number + 20_000, p.number + 30_000} {
 		if wanted == 0 {
 			continue

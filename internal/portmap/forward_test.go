@@ -27,6 +27,7 @@ func TestForwardKeepsItsPortAndClosesIt(t *testing.T) {
 			}
 			return r
 		}
+
 		forward(ctx, port{"tcp", 8082}, find, func(f Forwarding) {
 			got = append(got, f.Outside.Port())
 			if f.HasRouter {

@@ -90,6 +90,7 @@ func (m *Manager) run(ctx context.Context) {
 		default:
 		}
 	}}
+
 	m.net.Notify(events)
 	defer m.net.StopNotify(events)
 	var r router
@@ -103,6 +104,7 @@ func (m *Manager) run(ctx context.Context) {
 		} else if err := m.openPorts(ctx, r); err != nil {
 			r = nil // search for a router again, because this one does not answer
 		}
+
 		timer := time.NewTimer(wait)
 		select {
 		case <-listening:
@@ -132,6 +134,7 @@ func (m *Manager) openPorts(ctx context.Context, r router) error {
 			}
 		}
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mappings = mappings

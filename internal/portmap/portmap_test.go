@@ -54,10 +54,12 @@ func TestPublicPortIsTheSameAfterRestart(t *testing.T) {
 		}
 		return m.GetMapping(listen[0]).String()
 	}
+
 	free, taken := fakeRouter{}, fakeRouter{9096: true}
 	if got := mapped("alice", free); got != "/ip4/11.1.0.1/tcp/9096" {
 		t.Errorf("mapped to %s", got)
 	}
+
 	other := mapped("alice", taken)
 	if other == "/ip4/11.1.0.1/tcp/9096" || other != mapped("alice", taken) || other == mapped("bob", taken) {
 		t.Errorf("if the port is taken, it is mapped to %s", other)

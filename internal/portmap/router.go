@@ -36,6 +36,7 @@ func findRouter(ctx context.Context) router {
 			found <- findUPnP(ctx)
 		}
 	}()
+
 	select {
 	case r := <-found:
 		return r
@@ -52,10 +53,12 @@ func findPMP(ctx context.Context) router {
 	if err != nil {
 		return nil
 	}
+
 	_, gateway, _, err := routes.Route(net.IPv4(1, 1, 1, 1)) // find the router that leads to the Internet; any public address would do
 	if err != nil || gateway == nil {
 		return nil
 	}
+
 	r := pmpRouter{natpmp.NewClientWithTimeout(gateway, time.Second)}
 	if _, err := r.publicIP(ctx); err != nil {
 		return nil

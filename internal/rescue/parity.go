@@ -77,6 +77,7 @@ func (d *Disks) rebuild(wanted *parts.Shard) map[string][]byte {
 			lacking--
 		}
 	}
+
 	if lacking > 0 {
 		return nil
 	}
@@ -84,6 +85,7 @@ func (d *Disks) rebuild(wanted *parts.Shard) map[string][]byte {
 	if err != nil {
 		return nil
 	}
+
 	blocks := map[string][]byte{}
 	for _, e := range entries {
 		blocks[string(e.CID.Hash())] = e.Data

@@ -66,6 +66,7 @@ func findFolder(dir string) (folder, error) {
 			return usual, nil
 		}
 	}
+
 	return folder{}, pinset.NotFound("there are no blocks in %s, or you may not read them", dir).
 		WithHint("name the folder that contains the file SHARDING, such as ~/.pinfold/ipfs/blocks, DISK/pinfold-blocks or ~/.ipfs/blocks")
 }

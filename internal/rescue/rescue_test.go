@@ -141,6 +141,7 @@ func TestParityReplacesAMissingDisk(t *testing.T) {
 		}
 		return nil
 	})
+
 	root := importFolder(t, cutter.Add)
 	_, err := cutter.Finish()
 	check(t, err)
@@ -151,6 +152,7 @@ func TestParityReplacesAMissingDisk(t *testing.T) {
 			t.Errorf("without disk %d: read %d files", lost, n)
 		}
 	}
+
 	check(t, blockdir.WriteArchives(disks[2], []pinset.Pin{{CID: root, Name: "photos", Split: true}}))
 	d := scan(t, disks[2])
 	wantItem(t, d, root, "photos")

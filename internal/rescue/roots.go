@@ -53,6 +53,7 @@ func (d *Disks) Scan(ctx context.Context, progress func(bytes int)) error {
 			reads.Go(func() error { d.scanBlock(hash, b, progress); return nil })
 		}
 	}
+
 	_ = reads.Wait()
 	return ctx.Err()
 }
@@ -62,16 +63,19 @@ func (d *Disks) scanBlock(hash multihash.Multihash, b *block, progress func(byte
 	if !found {
 		return
 	}
+
 	c, links := blockdir.Identify(hash, data)
 	_, isPart := parts.LinksOf(data)
 	*b = block{cid: c, size: uint64(len(data)), isDir: isDir(c, data), isPart: isPart}
 	for _, l := range links {
 		b.links, b.size = append(b.links, string(l.Cid.Hash())), b.size+l.Size
 	}
+
 	shard, err := parts.DecodeShard(data)
 	isShard := err == nil
 	d.graph.mu.Lock()
 	defer d.graph.mu.Unlock()
+
 	progress(len(data))
 	if isShard {
 		d.stripes.add(&shard)
@@ -109,6 +113,7 @@ func (d *Disks) Items() (items []pinset.Pin) {
 		d.graph.reach(hash, reached)
 		items = append(items, p)
 	}
+
 	for _, b := range d.graph.roots() {
 		if hash := string(b.cid.Hash()); d.graph.reach(hash, reached) {
 			items = append(items, pinset.Pin{CID: b.cid, Name: formerNames[hash]})

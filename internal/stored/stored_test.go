@@ -23,6 +23,7 @@ func TestOnlyTheDatastoreCanMakeLoadFail(t *testing.T) {
 			t.Errorf("%s: got %v (%v, %v), want %v", when, got, err, loadErr, want)
 		}
 	}
+
 	expect("at first", nil, counters{})
 	expect("after saving", value.SaveAndSync(ctx, counters{1, 2}), counters{1, 2})
 	expect("with half of it damaged", store.Put(ctx, key, []byte(`{"Day": 1, "Month": "x"}`)), counters{})

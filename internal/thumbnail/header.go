@@ -64,6 +64,7 @@ func readHeader(in *source) (h header, err error) {
 	if err := checkSize(h.Config); err != nil {
 		return h, err
 	}
+
 	switch h.raw = raw.Bytes(); {
 	case h.format == "jpeg":
 		h.readSegments()
@@ -101,10 +102,12 @@ func orientationIn(tiff []byte) int {
 	if tiff[0] == 'I' {
 		order = binary.LittleEndian
 	}
+
 	start := uint64(order.Uint32(tiff[4:]))
 	if start+2 > uint64(len(tiff)) {
 		return 0
 	}
+
 	entries := tiff[start+2:]
 	for n := order.Uint16(tiff[start:]); n > 0 && len(entries) >= entrySize; n, entries = n-1, entries[entrySize:] {
 		if order.Uint16(entries) == orientationTag {

@@ -37,6 +37,7 @@ func (r *pieceReader) ReadAt(p []byte, offset int64) (n int, err error) {
 		r.err = err
 		return 0, err
 	}
+
 	for n < len(p) {
 		at := offset + int64(n)
 		if at >= int64(r.file.Size) {
@@ -58,6 +59,7 @@ func (r *pieceReader) piece(number int64) ([]byte, error) {
 	if r.left == 0 {
 		return nil, errReadAgain
 	}
+
 	r.left--
 	if r.open == nil || r.next != number {
 		r.close()
@@ -68,11 +70,13 @@ func (r *pieceReader) piece(number int64) ([]byte, error) {
 		}
 		r.r, r.open = body, body
 	}
+
 	piece := make([]byte, min(pieceSize, int64(r.file.Size)-number*pieceSize))
 	if _, err := io.ReadFull(&r.source, piece); err != nil {
 		r.close()
 		return nil, err
 	}
+
 	r.next = number + 1
 	r.pieces.Add(number, piece)
 	return piece, nil

@@ -76,6 +76,7 @@ func upright(picture *image.RGBA, orientation int) *image.RGBA {
 	if orientation >= 5 {
 		size.X, size.Y = size.Y, size.X
 	}
+
 	out := image.NewRGBA(image.Rectangle{Max: size})
 	for y := range size.Y {
 		for x := range size.X {

@@ -170,11 +170,13 @@ func (m *Maker) make(ctx context.Context, f File, to form) (_ []byte, err error)
 			err = fmt.Errorf("%w: %v", ErrUnusable, p)
 		}
 	}()
+
 	file, err := f.Open(0)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
+
 	e, err := openStream(&source{ctx: ctx, r: io.LimitReader(file, maxFile)}, f.Size)
 	if err == errTIFF {
 		pieces := newPieceReader(ctx, f)
@@ -184,6 +186,7 @@ func (m *Maker) make(ctx context.Context, f File, to form) (_ []byte, err error)
 	if err != nil {
 		return nil, err
 	}
+
 	memory := e.memory + to.memory(e.Config)
 	if memory > maxMemory || e.memory > freeMemory+maxGrowth*int64(f.Size) {
 		return nil, errTooLarge
@@ -197,10 +200,12 @@ func (m *Maker) make(ctx context.Context, f File, to form) (_ []byte, err error)
 		return nil, err
 	}
 	defer m.memory.Release(memory)
+
 	picture, err := e.decode()
 	if err != nil {
 		return nil, err
 	}
+
 	var out bytes.Buffer
 	err = jpeg.Encode(&out, upright(to.scale(picture), e.orientation), &jpeg.Options{Quality: 80})
 	return bytes.Clone(out.Bytes()), err
@@ -212,10 +217,12 @@ func openStream(in *source, size uint64) (encoded, error) {
 	if err != nil {
 		return encoded{}, err
 	}
+
 	whole := io.MultiReader(bytes.NewReader(h.raw), in)
 	if h.format == "jpeg" {
 		whole = withEnd(&scanLimit{r: whole, skip: len(h.raw)}, size)
 	}
+
 	decode := func() (image.Image, error) {
 		picture, _, err := image.Decode(whole)
 		if err != nil {
@@ -283,6 +290,7 @@ func (s *scanLimit) Read(p []byte) (int, error) {
 		}
 		s.last = b
 	}
+
 	if s.scans > maxScans {
 		return 0, errors.New("too many scans")
 	}

@@ -63,12 +63,14 @@ func TestThumbnailsAreUpright(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			p, _ := jpeg.Decode(bytes.NewReader(data))
 			got := ""
 			for corner := range 4 {
 				r, g, _, _ := p.At(16+corner%2*32, 16+corner/2*32).RGBA()
 				got += string("brw"[r>>15+g>>15])
 			}
+
 			if got != want {
 				t.Errorf("orientation %d, %v: %s, want %s", orientation, order, got, want)
 			}
@@ -142,6 +144,7 @@ func TestBadPicturesCostLittleMemory(t *testing.T) {
 	if _, err := NewMaker(1<<20).Get(t.Context(), fileOf(jpegWithScans(10))); err != nil {
 		t.Errorf("a usual progressive JPEG: %v", err)
 	}
+
 	for name, data := range map[string][]byte{
 		"empty":                       nil,
 		"text":                        bytes.Repeat([]byte("no picture "), 1<<20),
@@ -185,11 +188,13 @@ func TestCacheKeepsTheLatestThumbnailsAndNoFailedReads(t *testing.T) {
 	if err := get(0, lost); !errors.Is(err, lost) {
 		t.Errorf("a failed read: %v", err)
 	}
+
 	for _, key := range []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 15, 14, 0} {
 		if err := get(key, nil); err != nil || m.used > m.limit {
 			t.Fatalf("%v, with %d bytes in the cache", err, m.used)
 		}
 	}
+
 	if opened != 18 {
 		t.Errorf("%d files were opened, want 18", opened)
 	}
@@ -218,6 +223,7 @@ func TestLargePicturesAreDecodedOneAfterTheOther(t *testing.T) {
 				}})
 			}()
 		}
+
 		synctest.Wait()
 		if n := rest.decoding.Load(); n != 1 {
 			t.Errorf("%d pictures are decoded at the same time", n)
@@ -246,6 +252,7 @@ func TestLimitedMakerPausesAfterManyPictures(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if _, err := m.Get(t.Context(), file); err != nil {
 			t.Fatal(err)
 		}

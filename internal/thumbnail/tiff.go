@@ -61,6 +61,7 @@ func openTIFF(in *pieceReader) (encoded, error) {
 	if err != nil {
 		return encoded{}, in.explain(err)
 	}
+
 	config, err := tiff.DecodeConfig(t.whole())
 	if err != nil {
 		return encoded{}, in.explain(err)
@@ -74,6 +75,7 @@ func openTIFF(in *pieceReader) (encoded, error) {
 	if t.value(tileWidthTag) < 0 { // memory could not tell tiles from strips
 		return encoded{}, fmt.Errorf("%w: the tiles have no single width", ErrUnusable)
 	}
+
 	t.cutStrip(config)
 	decode := func() (image.Image, error) {
 		picture, err := tiff.Decode(t.whole())
@@ -94,10 +96,12 @@ func readTags(in io.ReaderAt) (*tiffFile, error) {
 	if b[0] == 'I' {
 		t.order = binary.LittleEndian
 	}
+
 	countAt := int64(t.order.Uint32(b[4:]))
 	if _, err := in.ReadAt(b[:2], countAt); err != nil {
 		return nil, err
 	}
+
 	t.entriesAt = countAt + 2
 	t.entries = make([]byte, entrySize*int(t.order.Uint16(b[:])))
 	_, err := in.ReadAt(t.entries, t.entriesAt)
@@ -163,11 +167,13 @@ func (t *tiffFile) cutStrip(c image.Config) {
 	if !isOneStrip || !hasEqualRows || t.value(compressionTag) != uncompressed {
 		return
 	}
+
 	t.tables = make([]byte, 8*rows)
 	for row := range rows {
 		t.order.PutUint32(t.tables[4*row:], uint32(start+row*(size/rows)))
 		t.order.PutUint32(t.tables[4*(rows+row):], uint32(size/rows))
 	}
+
 	t.set(stripRowsTag, 1, 1)
 	t.set(stripOffsetsTag, rows, tablesAt)
 	t.set(stripBytesTag, rows, tablesAt+4*rows)
@@ -185,6 +191,7 @@ func (t *tiffFile) memory(c image.Config) int64 {
 	} else if rows := t.value(stripRowsTag); rows > 0 {
 		block = width * min(rows, height)
 	}
+
 	buffer := 2 * 8 * block // the decoder accepts 8 bytes for each pixel, and copies them when its buffer grows
 	if kind := t.value(compressionTag); kind == faxGroup3 || kind == faxGroup4 {
 		buffer = 2 * (block/8 + height + 1024) // these never yield more than one bit for each pixel

@@ -61,6 +61,7 @@ func (g nodeGetter) GetMany(ctx context.Context, ks []cid.Cid) <-chan *ipld.Node
 				return err
 			})
 		}
+
 		if err := reads.Wait(); err != nil {
 			out <- &ipld.NodeOption{Err: err}
 		}

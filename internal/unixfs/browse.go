@@ -69,6 +69,7 @@ func (b *Browser) Page(ctx context.Context, dag ipld.DAGService, path string, q 
 	if !isDir(dir) {
 		return p, pinset.Invalid("%s is not a folder", path)
 	}
+
 	links, err := b.sortedLinks(ctx, dag, dir)
 	if p.Incomplete = errors.Is(err, pinset.ErrMissing); err != nil && !p.Incomplete {
 		return p, fmt.Errorf("list %s: %w", path, err)
@@ -80,10 +81,12 @@ func (b *Browser) Page(ctx context.Context, dag ipld.DAGService, path string, q 
 		cancel()
 		links, p.Incomplete = s.found, p.Incomplete || s.incomplete
 	}
+
 	p.Offset, p.Total = min(q.Offset, len(links)), len(links)
 	if i := slices.IndexFunc(links, func(l *ipld.Link) bool { return l.Name == q.At }); i >= 0 && q.At != "" {
 		p.Offset = i - i%q.Limit
 	}
+
 	p.Entries, err = readEntries(ctx, dag, links[p.Offset:min(p.Offset+q.Limit, len(links))], readEntry)
 	return p, err
 }
@@ -117,6 +120,7 @@ func (b *Browser) sortedLinks(ctx context.Context, dag ipld.NodeGetter, dir ipld
 	for _, l := range links {
 		keys[l] = sortKey(l.Name)
 	}
+
 	links = slices.SortedFunc(slices.Values(links), func(a, b *ipld.Link) int {
 		return cmp.Or(strings.Compare(keys[a], keys[b]), strings.Compare(a.Name, b.Name))
 	})
@@ -164,6 +168,7 @@ func (s *search) folder(ctx context.Context, path string, links []*ipld.Link, de
 			s.incomplete = true
 			continue
 		}
+
 		name := fold(l.Name)
 		if !slices.ContainsFunc(s.words, func(word string) bool { return !strings.Contains(name, word) }) {
 			if len(s.found) == maxFound {
@@ -176,6 +181,7 @@ func (s *search) folder(ctx context.Context, path string, links []*ipld.Link, de
 			unknown = append(unknown, l)
 		}
 	}
+
 	for part := range slices.Chunk(unknown, readAhead) {
 		entries, err := readEntries(ctx, s.dag, part, readEntry)
 		if err != nil || ctx.Err() != nil || depth == maxSearchDepth || len(s.found) == maxFound {

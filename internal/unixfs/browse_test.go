@@ -62,6 +62,7 @@ func folderOf(paths []string) files.Node {
 			entries[p] = files.NewBytesFile([]byte("content of " + p))
 		}
 	}
+
 	for dir := range maps.Keys(below) {
 		entries[dir] = folderOf(below[dir])
 	}
@@ -94,10 +95,12 @@ func TestPageOfTenThousandPhotosReadsOnlyItsOwnFiles(t *testing.T) {
 	if p, names := m.page(b, root, unixfs.PageQuery{Limit: 60}); p.Total != 10_000 || !slices.Equal(names, all[:60]) || m.fileReads.Load() != 60 {
 		t.Errorf("%q of %d, after reading %d files", names, p.Total, m.fileReads.Load())
 	}
+
 	m.reads.Store(0)
 	if p, names := m.page(b, root, unixfs.PageQuery{Limit: 60, At: "IMG_100.jpg"}); p.Offset != 60 || !slices.Equal(names, all[60:120]) || m.reads.Load() != 61 {
 		t.Errorf("the second page: %q, after reading %d blocks", names, m.reads.Load())
 	}
+
 	m.reads.Store(0)
 	if p, names := m.page(b, root, unixfs.PageQuery{Limit: 60, Search: "9999"}); p.Incomplete || len(names) != 1 || m.reads.Load() != 2 {
 		t.Errorf("a search: %q, after reading %d blocks", names, m.reads.Load())
@@ -119,6 +122,7 @@ func TestOrderAndSearch(t *testing.T) {
 			t.Errorf("%q: %q, want %q", search, got, want)
 		}
 	}
+
 	delete(m.blocks, m.add("a"))
 	if p, _ := m.page(unixfs.NewBrowser(), root, unixfs.PageQuery{Limit: 10, Search: "zoo"}); !p.Incomplete {
 		t.Error("a search does not say that a folder is missing")
@@ -157,10 +161,12 @@ func TestEditor(t *testing.T) {
 			}
 			return m.add(more...)
 		}
+
 		e, root, base := unixfs.NewEditor(m.dag()), folder(row.before, row.more...), cid.Undef
 		if row.base != "" {
 			base = folder(row.base)
 		}
+
 		var got cid.Cid
 		var err error
 		if row.remove == "" {
@@ -172,6 +178,7 @@ func TestEditor(t *testing.T) {
 			seen, _ := unixfs.Stat(t.Context(), m.dag(), root.String()+"/"+row.remove)
 			got, err = e.Remove(t.Context(), root, row.remove, seen.CID)
 		}
+
 		for b := range e.Blocks() {
 			m.blocks[b.Cid()] = b.RawData()
 		}

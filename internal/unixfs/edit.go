@@ -60,6 +60,7 @@ func (e *Editor) Put(ctx context.Context, root cid.Cid, path string, entry cid.C
 	if err != nil {
 		return cid.Undef, err
 	}
+
 	for _, name := range slices.Backward(strings.Split(path, "/")) {
 		empty := ft.EmptyDirNode()
 		if err := empty.SetCidBuilder(root.Prefix()); err != nil {
@@ -142,6 +143,7 @@ func (e *Editor) merge(ctx context.Context, dir uio.Directory, path string, sour
 			earlier[l.Name] = l.Cid
 		}
 	}
+
 	links, err := EntriesOf(ctx, e.dag, source)
 	for _, l := range links {
 		if err == nil && !earlier[l.Name].Equals(l.Cid) {
@@ -157,6 +159,7 @@ func (e *Editor) mergeEntry(ctx context.Context, dir uio.Directory, path string,
 	if err != nil {
 		return err
 	}
+
 	name, extension := l.Name, gopath.Ext(l.Name)
 	for n := 2; ; n++ {
 		existing, err := find(ctx, dir, name)

@@ -49,6 +49,7 @@ func NewImporter(opts pinset.AddOptions, report func(pinset.Added) error) (*Impo
 	if hash := opts.Layout.Hash; hash != 0 {
 		prefix.MhType, prefix.MhLength = hash, -1
 	}
+
 	im := &Importer{opts: opts, report: report, builder: prefix, rawLeaves: opts.CIDVersion > 0}
 	if limit := opts.Layout.Inline; limit > 0 {
 		im.builder = cidutil.InlineBuilder{Builder: prefix, Limit: limit}
@@ -75,6 +76,7 @@ func (im *Importer) EachRoot(dir files.Directory, add func(name string, f files.
 			return err
 		}
 	}
+
 	if err := entries.Err(); err != nil {
 		return err
 	}
@@ -108,6 +110,7 @@ func (im *Importer) addNode(ctx context.Context, path string, f files.Node) (ipl
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+
 	switch f := f.(type) {
 	case importedFile:
 		return f.node, nil
@@ -134,6 +137,7 @@ func (im *Importer) addDir(ctx context.Context, path string, f files.Directory) 
 	if err != nil {
 		return nil, err
 	}
+
 	dir.SetHAMTShardingSize(l.ShardAbove)
 	im.depth++
 	defer func() { im.depth-- }()
@@ -147,12 +151,14 @@ func (im *Importer) addDir(ctx context.Context, path string, f files.Directory) 
 			return nil, err
 		}
 	}
+
 	if err := entries.Err(); err != nil {
 		return nil, fmt.Errorf("read directory %q: %w", path, err)
 	}
 	if len(names) == 0 && l.NoEmptyDirs && im.depth > 1 {
 		return nil, nil
 	}
+
 	nd, err := dir.GetNode()
 	if err != nil {
 		return nil, fmt.Errorf("build directory %q: %w", path, err)
@@ -185,6 +191,7 @@ func (im *Importer) addEntry(ctx context.Context, dir uio.Directory, path string
 	if err := dir.AddChild(ctx, name, nd); err != nil {
 		return fmt.Errorf("add %q to its directory: %w", child, err)
 	}
+
 	e, err := added(child, nd)
 	if err != nil {
 		return err
@@ -220,6 +227,7 @@ func (im *Importer) addSymlink(ctx context.Context, f *files.Symlink) (ipld.Node
 			return nil, err
 		}
 	}
+
 	nd := merkledag.NodeWithData(data)
 	if err := nd.SetCidBuilder(im.builder); err != nil {
 		return nil, err
@@ -232,10 +240,12 @@ func (im *Importer) addFile(dag ipld.DAGService, path string, f files.File) (ipl
 	if im.opts.Progress {
 		r = &progressReader{r: f, report: func(n uint64) error { return im.report(pinset.Added{Path: path, Bytes: n}) }}
 	}
+
 	chunks, err := chunk.FromString(r, im.opts.Chunker)
 	if err != nil {
 		return nil, pinset.Invalid("chunker %q: %w", im.opts.Chunker, err)
 	}
+
 	params := helpers.DagBuilderParams{
 		Dagserv: dag, Maxlinks: cmp.Or(im.opts.Layout.FileLinks, helpers.DefaultLinksPerBlock), RawLeaves: im.rawLeaves, CidBuilder: im.builder,
 	}
@@ -244,10 +254,12 @@ func (im *Importer) addFile(dag ipld.DAGService, path string, f files.File) (ipl
 	if err != nil {
 		return nil, err
 	}
+
 	layout := balanced.Layout
 	if im.opts.Layout.Trickle {
 		layout = trickle.Layout
 	}
+
 	nd, err := layout(builder)
 	if err != nil {
 		return nil, fmt.Errorf("read %q: %w", path, err)

@@ -36,6 +36,7 @@ func TestMove(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			m.fileReads.Store(0)
 			got, err := unixfs.NewEditor(m.dag()).Move(t.Context(), root, row.from, row.to, seen)
 			if row.says != "" {

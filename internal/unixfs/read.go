@@ -66,6 +66,7 @@ func list(ctx context.Context, dag ipld.DAGService, path string, read entryReade
 	if err != nil {
 		return err
 	}
+
 	_, err = uio.NewDirectoryFromNode(dag, nd)
 	if errors.Is(err, uio.ErrNotADir) {
 		return nil
@@ -73,10 +74,12 @@ func list(ctx context.Context, dag ipld.DAGService, path string, read entryReade
 	if err != nil {
 		return pinset.Wrap(pinset.KindInvalid, err, "list %s", path)
 	}
+
 	links, missing := EntriesOf(ctx, dag, nd)
 	if missing != nil && !errors.Is(missing, pinset.ErrMissing) {
 		return fmt.Errorf("list %s: %w", path, missing)
 	}
+
 	for part := range slices.Chunk(links, readAhead) {
 		entries, err := readEntries(ctx, dag, part, read)
 		if err != nil {
@@ -88,6 +91,7 @@ func list(ctx context.Context, dag ipld.DAGService, path string, read entryReade
 			}
 		}
 	}
+
 	if missing != nil {
 		return fmt.Errorf("list %s: some names are unknown: %w", path, missing)
 	}
@@ -111,6 +115,7 @@ func EntriesOf(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node) (links [
 			if err != nil || fsn.Type() != unixfs.THAMTShard || depth > maxShardDepth {
 				return nil, pinset.Invalid("block %s is not a valid part of a directory", nd.Cid())
 			}
+
 			prefix := len(fmt.Sprintf("%X", fsn.Fanout()-1)) // each name begins with its position in the block
 			for _, l := range nd.Links() {
 				if len(l.Name) > prefix {
@@ -120,6 +125,7 @@ func EntriesOf(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node) (links [
 				}
 			}
 		}
+
 		level = make([]ipld.Node, len(below))
 		errs := make([]error, len(below))
 		var g errgroup.Group
@@ -127,6 +133,7 @@ func EntriesOf(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node) (links [
 		for i, k := range below {
 			g.Go(func() error { level[i], errs[i] = dag.Get(ctx, k); return nil })
 		}
+
 		_ = g.Wait()
 		for _, err := range errs {
 			if err != nil && !errors.Is(err, pinset.ErrMissing) {
@@ -242,6 +249,7 @@ func Resolve(ctx context.Context, dag ipld.DAGService, text string) (ipld.Node, 
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "path %s", text)
 	}
+
 	ip, err := path.NewImmutablePath(p)
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "path %s", text)
@@ -249,10 +257,12 @@ func Resolve(ctx context.Context, dag ipld.DAGService, text string) (ipld.Node, 
 	if err := verifcid.ValidateCid(verifcid.DefaultAllowlist, ip.RootCid()); err != nil {
 		return nil, pinset.Invalid("path %s: %w", text, err)
 	}
+
 	nd, err := dag.Get(ctx, ip.RootCid())
 	for names := ip.Segments()[2:]; err == nil && len(names) > 0; {
 		nd, names, err = resolveNext(ctx, dag, nd, names)
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("resolve %s: %w", text, err)
 	}
@@ -270,10 +280,12 @@ func resolveNext(ctx context.Context, dag ipld.DAGService, nd ipld.Node, names [
 		}
 		return next, names[1:], err
 	}
+
 	link, rest, err := nd.ResolveLink(names)
 	if err != nil || link == nil {
 		return nil, nil, pinset.NotFound("no link named %q under %s", names[0], nd.Cid())
 	}
+
 	next, err := dag.Get(ctx, link.Cid)
 	return next, rest, err
 }

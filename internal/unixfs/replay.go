@@ -93,6 +93,7 @@ func (im *Importer) replay(ctx context.Context, f replayedFile) (ipld.Node, erro
 	if len(r.Inner) == 0 {
 		return root, im.dag.Add(ctx, r.leaf(r.Root, r.Size, r.importAgain))
 	}
+
 	for _, block := range r.Inner {
 		k, err := r.Root.Prefix().Sum(block)
 		if err != nil {
@@ -100,6 +101,7 @@ func (im *Importer) replay(ctx context.Context, f replayedFile) (ipld.Node, erro
 		}
 		r.inner[k] = block
 	}
+
 	err := r.add(ctx, r.Root, 0)
 	r.inner = nil // the leaves keep r in memory
 	return root, err
@@ -111,10 +113,12 @@ func (r *replay) add(ctx context.Context, k cid.Cid, offset uint64) error {
 	if err != nil {
 		return r.fail(err)
 	}
+
 	file, err := unixfs.ExtractFSNode(nd)
 	if err != nil || file.NumChildren() != len(nd.Links()) {
 		return r.fail(fmt.Errorf("block %s was not recorded", k))
 	}
+
 	for i, l := range nd.Links() {
 		at, length := offset, file.BlockSize(i)
 		if r.inner[l.Cid] != nil {
@@ -137,6 +141,7 @@ func (r *replay) leaf(k cid.Cid, size uint64, read func(DiskFile) ([]byte, error
 			return nil, r.fail(err)
 		}
 		defer f.Close()
+
 		block, err := read(f)
 		if err != nil {
 			return nil, r.fail(err)
@@ -174,10 +179,12 @@ func (r *replay) importAgain(f DiskFile) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	data, err := io.ReadAll(io.LimitReader(f, int64(r.Size)))
 	if err != nil {
 		return nil, err
 	}
+
 	nd, err := r.im.addFile(NewSink(func(ipld.Node) error { return nil }), "", files.NewReaderStatFile(bytes.NewReader(data), info))
 	if err != nil {
 		return nil, err

@@ -37,6 +37,7 @@ func checkReplay(t *testing.T, opts pinset.AddOptions, size int) {
 			t.Fatalf("%d bytes: %v", size, err)
 		}
 	}
+
 	path, data := filepath.Join(t.TempDir(), "file"), make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	must(os.WriteFile(path, data, 0o600))
@@ -55,6 +56,7 @@ func checkReplay(t *testing.T, opts pinset.AddOptions, size int) {
 		blocks = append(blocks, block)
 		return err
 	})
+
 	failed := false
 	r := Recording{Open: func() (DiskFile, error) { return os.Open(path) }, Failed: func() { failed = true }}
 	first, err := im.Import(t.Context(), sink, "file", Recorded(files.NewReaderStatFile(bytes.NewReader(data), info), func(inner [][]byte) { r.Inner = inner }))
@@ -69,6 +71,7 @@ func checkReplay(t *testing.T, opts pinset.AddOptions, size int) {
 	if size == 0 {
 		return
 	}
+
 	data[size-1]++
 	must(os.WriteFile(path, data, 0o600))
 	if _, err := im.Import(t.Context(), sink, "file", Replayed(r)); pinset.KindOf(err) != pinset.KindNotFound || !failed {

@@ -117,6 +117,7 @@ func (z *Writer) addEntries(name string, folder Item) error {
 		}
 		entries = append(entries, l)
 	}
+
 	used := map[string]bool{}
 	for _, l := range entries {
 		own := cmp.Or(string(l.RawName), l.Name)
@@ -125,6 +126,7 @@ func (z *Writer) addEntries(name string, folder Item) error {
 		if isOdd || z.ByCID {
 			d.At = l.CID
 		}
+
 		safe := SafeName(own, used)
 		if safe != own {
 			z.changed = append(z.changed, fmt.Sprintf("%s/%s had the name %q", name, safe, own))
@@ -153,6 +155,7 @@ func (z *Writer) addFile(header *zip.FileHeader, d Item) (err error) {
 	} else if err != nil {
 		return err
 	}
+
 	w, err := z.archive.CreateHeader(header)
 	if err != nil {
 		return err
@@ -160,6 +163,7 @@ func (z *Writer) addFile(header *zip.FileHeader, d Item) (err error) {
 	if !isSmall {
 		return CopyFile(z.ctx, w, z.source, d.At)
 	}
+
 	_, err = w.Write(content)
 	return err
 }

@@ -49,10 +49,12 @@ func zipOf(t *testing.T, data folders, top Item) (r *zip.Reader, names []string)
 	if err := z.Add("top", top); err != nil || z.Close() != nil {
 		t.Fatal(err)
 	}
+
 	r, err := zip.NewReader(bytes.NewReader(out.Bytes()), int64(out.Len()))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, f := range r.File {
 		names = append(names, f.Name)
 	}
@@ -71,6 +73,7 @@ func TestZIPHasSafeNamesAndTimes(t *testing.T) {
 			t.Errorf("%s has the time %s", f.Name, f.Modified)
 		}
 	}
+
 	if want := []string{"top/", "top/.._.._x", "top/.._. (2)._x", "top/_/", "top/_/C_y", "top/.hidden", changedList}; !slices.Equal(names, want) {
 		t.Errorf("%q, want %q", names, want)
 	}

@@ -23,19 +23,23 @@ func (f *Fake) Add(ctx context.Context, dir files.Directory, opts pinset.AddOpti
 			}
 			return nil
 		}
+
 		err := f.do(ctx, Call{Op: OpAdd, Name: pinName}, func() error {
 			if err := f.gcLock.Acquire(ctx, 1); err != nil {
 				return ended(Call{Op: OpAdd}, context.Cause(ctx))
 			}
 			defer f.gcLock.Release(1)
+
 			im, err := unixfs.NewImporter(opts, report)
 			if err != nil {
 				return err
 			}
+
 			dag := f.dag().offline
 			if opts.OnlyHash {
 				dag = mdutils.Mock()
 			}
+
 			return im.EachRoot(dir, func(name string, n files.Node) error {
 				root, err := im.Import(ctx, dag, name, n)
 				if err == nil && !opts.OnlyHash && pinName != "" {

@@ -33,10 +33,12 @@ func (f *Fake) yieldDAG(root cid.Cid, seen map[cid.Cid]bool, yield func(blocks.B
 	if !yield(b, err) || err != nil {
 		return false
 	}
+
 	links, err := dagwalk.Links(root, b.RawData())
 	if err != nil {
 		return yield(nil, err) && false
 	}
+
 	for _, l := range links {
 		if !f.yieldDAG(l.CID, seen, yield) {
 			return false

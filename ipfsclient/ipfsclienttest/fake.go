@@ -144,6 +144,7 @@ func (f *Fake) do(ctx context.Context, c Call, act func() error) error {
 	if f.stopped() {
 		return Refuse(ctx, c)
 	}
+
 	faults := f.faults.Load()
 	if faults.Before != nil {
 		if err := faults.Before(ctx, c); errors.Is(err, errPretend) {
@@ -251,6 +252,7 @@ func (s *counted) PutMany(ctx context.Context, bs []blocks.Block) error {
 	if err := s.fake.diskError(); err != nil {
 		return err
 	}
+
 	for _, b := range bs {
 		if has, err := s.Has(ctx, b.Cid()); err != nil || has {
 			continue
@@ -264,6 +266,7 @@ func (s *counted) PutMany(ctx context.Context, bs []blocks.Block) error {
 		}
 		s.total.Add(size)
 	}
+
 	s.fake.world.wake()
 	return nil
 }

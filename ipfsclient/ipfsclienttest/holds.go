@@ -17,6 +17,7 @@ func (f *Fake) Holds(c cid.Cid) bool {
 	if !pinned || p.simulated {
 		return pinned && !p.lost && !f.diskFailed.Load()
 	}
+
 	links := func(ctx context.Context, c cid.Cid) ([]*ipld.Link, error) {
 		n, err := f.dag().offline.Get(ctx, c)
 		if err != nil {

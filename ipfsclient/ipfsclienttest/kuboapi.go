@@ -32,6 +32,7 @@ func (k kuboAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		_ = json.NewEncoder(w).Encode(v)
 	}
+
 	at, _ := cid.Decode(q.Get("arg"))
 	mode, _ := pinset.ParseMode(q.Get("type"))
 	switch strings.TrimPrefix(r.URL.Path, "/api/v0/") {
@@ -82,6 +83,7 @@ func (k kuboAPI) list(ctx context.Context, w http.ResponseWriter, q url.Values, 
 		}
 		return
 	}
+
 	lines := json.NewEncoder(w)
 	line := func(p pinset.NodePin) {
 		_ = lines.Encode(map[string]string{"Cid": p.CID.String(), "Name": p.Name, "Type": p.Mode.String()})
@@ -98,6 +100,7 @@ func (k kuboAPI) list(ctx context.Context, w http.ResponseWriter, q url.Values, 
 		}
 		line(p)
 	}
+
 	if len(wanted) > 0 {
 		return
 	}

@@ -27,16 +27,19 @@ func (f *Fake) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 			return ended(call, context.Cause(ctx))
 		}
 		defer f.gcLock.Release(1)
+
 		if err := f.diskError(); err != nil {
 			return err
 		}
 		if err := f.dropForRepin(c, opts.Mode); err != nil {
 			return err
 		}
+
 		p, err := f.fetch(ctx, call, opts)
 		if err != nil {
 			return err
 		}
+
 		p.name, p.mode = opts.Name, opts.Mode
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -83,12 +86,14 @@ func (f *Fake) fetch(ctx context.Context, call Call, opts pinset.PinOptions) (pi
 		if !seen.Visit(c) {
 			continue
 		}
+
 		n, err := f.dag().online.Get(ctx, c)
 		if cause := context.Cause(ctx); cause != nil {
 			return pinned{}, ended(call, cause)
 		} else if err != nil {
 			return pinned{}, err
 		}
+
 		got.Blocks++
 		got.Bytes += uint64(len(n.RawData()))
 		links, err := dagwalk.Links(c, n.RawData())
@@ -105,6 +110,7 @@ func (f *Fake) fetch(ctx context.Context, call Call, opts pinset.PinOptions) (pi
 			}
 		}
 	}
+
 	report(opts, got)
 	return pinned{}, nil
 }
@@ -124,6 +130,7 @@ func (f *Fake) fetchSimulated(ctx context.Context, call Call, size pinset.Progre
 	if call.Mode == pinset.Direct && size.Blocks > 1 {
 		size = pinset.Progress{Blocks: 1, Bytes: size.Bytes / size.Blocks}
 	}
+
 	p := pinned{simulated: true, bytes: size.Bytes, count: uint32(size.Blocks)}
 	block := cmp.Or(f.cfg.Block, f.cfg.Speed*uint64(progressInterval)/uint64(time.Second), size.Bytes)
 	for got := uint64(0); ; {
@@ -135,6 +142,7 @@ func (f *Fake) fetchSimulated(ctx context.Context, call Call, size pinset.Progre
 		if err := f.storeSimulated(call.CID, got, n); err != nil {
 			return p, err
 		}
+
 		got += n
 		if got >= size.Bytes {
 			report(opts, size)
@@ -169,10 +177,12 @@ func (f *Fake) storeSimulated(c cid.Cid, offset, length uint64) error {
 	if offset+length <= have {
 		return nil
 	}
+
 	more := offset + length - have
 	if err := f.full(more); err != nil {
 		return err
 	}
+
 	f.simulatedBytes.Add(more)
 	f.unpinned[c] = offset + length
 	f.callWatch(c, offset+length)

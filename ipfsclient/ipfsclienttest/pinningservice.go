@@ -106,6 +106,7 @@ func (s *PinningService) list(w http.ResponseWriter, r *http.Request) {
 	if q.Get("status") == "" {
 		statuses = []string{"pinned"}
 	}
+
 	limit, _ := strconv.Atoi(q.Get("limit"))
 	limit = min(limit, cmp.Or(s.PageSize, 1000))
 	before, err := time.Parse(time.RFC3339, q.Get("before"))

@@ -92,6 +92,7 @@ func (f *Fake) dagSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset
 	if n := f.leftover(c); n > 0 && mode == pinset.Direct { // the node still has a part of this simulated DAG from an earlier fetch
 		return pinset.Progress{Blocks: 1, Bytes: min(n, 1024)}, nil
 	}
+
 	here := f.dag().offline
 	var size pinset.Progress
 	count := func(n ipld.Node) {
@@ -109,6 +110,7 @@ func (f *Fake) dagSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset
 		}
 		return n.Links(), nil
 	}
+
 	err := merkledag.Walk(ctx, links, c, cid.NewSet().Visit)
 	switch {
 	case ipld.IsNotFound(err):
@@ -174,6 +176,7 @@ func (f *Fake) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 				return
 			}
 		}
+
 		if err != nil {
 			yield(cid.Undef, err)
 		}
@@ -190,6 +193,7 @@ func (f *Fake) sweep(ctx context.Context) ([]cid.Cid, error) {
 		return nil, ended(Call{Op: OpGC}, context.Cause(ctx))
 	}
 	defer f.gcLock.Release(gcAlone)
+
 	if err := f.diskError(); err != nil {
 		return nil, err
 	}
@@ -200,26 +204,31 @@ func (f *Fake) sweep(ctx context.Context) ([]cid.Cid, error) {
 		f.callWatch(c, 0)
 		removed = append(removed, c)
 	}
+
 	clear(f.unpinned)
 	b := f.blocks
 	f.mu.Unlock()
 	if b == nil {
 		return removed, nil
 	}
+
 	keep, err := f.mark(ctx, b)
 	if err != nil {
 		return removed, err
 	}
+
 	all, err := b.store.AllKeysChan(ctx)
 	if err != nil {
 		return removed, err
 	}
+
 	var doomed []cid.Cid
 	for c := range all {
 		if !keep[string(c.Hash())] {
 			doomed = append(doomed, c)
 		}
 	}
+
 	for _, c := range doomed {
 		if err := b.store.DeleteBlock(ctx, c); err != nil {
 			return removed, err
@@ -244,10 +253,12 @@ func (f *Fake) mark(ctx context.Context, b *content) (map[string]bool, error) {
 			keep[string(c.Hash())] = true
 			continue
 		}
+
 		set := cid.NewSet()
 		if err := merkledag.Walk(ctx, links, c, set.Visit); err != nil {
 			return nil, err
 		}
+
 		for _, k := range set.Keys() {
 			keep[string(k.Hash())] = true
 		}

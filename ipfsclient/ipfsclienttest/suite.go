@@ -115,6 +115,7 @@ func addAll(t *testing.T, n ipfsclient.Node, dir files.Directory, opts pinset.Ad
 		a.Distinct = 0 // ignore this field, because not all implementations set it
 		all = append(all, a)
 	}
+
 	if len(all) == 0 {
 		t.Fatal("add: yielded nothing")
 	}
@@ -196,6 +197,7 @@ func (s suite) connect(t *testing.T) {
 	if err != nil {
 		t.Fatalf("identity: %v", err)
 	}
+
 	var addrs []string
 	for _, a := range id.Addresses {
 		if !strings.Contains(a, "/p2p/") {
@@ -203,6 +205,7 @@ func (s suite) connect(t *testing.T) {
 		}
 		addrs = append(addrs, a)
 	}
+
 	if err := s.Node.Connect(within(t, patience), addrs...); err != nil {
 		t.Fatalf("connect to %q: %v", addrs, err)
 	}

@@ -50,6 +50,7 @@ func suiteAddOrder(t *testing.T, s suite) {
 		for _, a := range all {
 			want[a.Path] = a
 		}
+
 		seen := map[string]bool{}
 		for _, a := range addAll(t, s.Node, nested(), pinset.AddOptions{Wrap: wrap}, "") {
 			if a != want[a.Path] {
@@ -62,6 +63,7 @@ func suiteAddOrder(t *testing.T, s suite) {
 			}
 			seen[a.Path] = true
 		}
+
 		if len(seen) != len(want) {
 			t.Errorf("wrap %v: %d entries, want %d", wrap, len(seen), len(want))
 		}
@@ -82,6 +84,7 @@ func suiteAddProgress(t *testing.T, s suite) {
 		}
 		last = a.Bytes
 	}
+
 	if last != size || beats < 4 {
 		t.Errorf("the last of the progress reports says %d of %d bytes; there were %d reports", last, size, beats)
 	}
@@ -99,6 +102,7 @@ func suiteAddPins(t *testing.T, s suite) {
 			root = a.CID
 		}
 	}
+
 	if got, err := s.Node.DAGSize(within(t, patience), root, pinset.Recursive); err != nil || got.Bytes < 3<<20 {
 		t.Errorf("size of the added DAG: %+v, %v", got, err)
 	}
@@ -120,6 +124,7 @@ func suiteAddOwners(t *testing.T, s suite) {
 	for _, err := range s.Node.Add(within(t, patience), oneFile(t, "f", 1000), pinset.AddOptions{}, "ours") {
 		last = err
 	}
+
 	wantKind(t, "add of a root with a direct pin", last, pinset.KindConflict)
 	wantPin(t, s.Node, pinset.NodePin{CID: root, Mode: pinset.Direct, Name: "the owner's"})
 	unpin(t, s.Node, root, pinset.Direct)
@@ -131,10 +136,12 @@ func suiteAddSeveral(t *testing.T, s suite) {
 		files.FileEntry(".named", files.NewBytesFile(Noise(t.Name()+"2", 1000))),
 		files.FileEntry("dir", below("", map[string]string{"f": t.Name()})),
 	})
+
 	roots := map[string]cid.Cid{}
 	for _, a := range addAll(t, s.Node, several, pinset.AddOptions{}, "each") {
 		roots[a.Path] = a.CID
 	}
+
 	if len(roots) != 4 {
 		t.Errorf("added %v", roots)
 	}
@@ -155,6 +162,7 @@ func suiteAddLeft(t *testing.T, s suite) {
 		}
 		break
 	}
+
 	if closed == 0 {
 		t.Error("the directory was not closed")
 	}
@@ -187,6 +195,7 @@ func suiteAddBroken(t *testing.T, s suite) {
 			t.Errorf("added %+v", a)
 		}
 	}
+
 	if !errors.Is(last, boom) {
 		t.Errorf("add with a read error: %v, want it to wrap %q", last, boom)
 	}
@@ -200,6 +209,7 @@ func suiteAddNothing(t *testing.T, s suite) {
 			t.Errorf("added %+v", a)
 		}
 	}
+
 	wantKind(t, "add of nothing", last, pinset.KindInvalid)
 	for _, o := range []pinset.AddOptions{{CIDVersion: 2}, {Chunker: "size-"}, {Chunker: "knife"}} {
 		last = nil

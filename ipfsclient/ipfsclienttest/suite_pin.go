@@ -99,6 +99,7 @@ func suitePins(t *testing.T, s suite) {
 		pin(t, s.Node, p.CID, pinset.PinOptions{Mode: p.Mode, Name: p.Name})
 		want[p.CID] = p
 	}
+
 	var looks sync.WaitGroup
 	none := add(t, s.Node, oneFile(t, "none", 500), pinset.AddOptions{}, "").CID
 	for range 3 {
@@ -107,6 +108,7 @@ func suitePins(t *testing.T, s suite) {
 		}
 		looks.Go(func() { wantNoPin(t, s.Node, none) })
 	}
+
 	looks.Wait()
 	found := 0
 	for p, err := range s.Node.Pins(within(t, patience)) {
@@ -120,12 +122,14 @@ func suitePins(t *testing.T, s suite) {
 			}
 		}
 	}
+
 	if found != len(want) {
 		t.Errorf("listed %d of %d pins", found, len(want))
 	}
 	for range s.Node.Pins(within(t, patience)) {
 		break
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, err := range s.Node.Pins(ctx) {
@@ -133,6 +137,7 @@ func suitePins(t *testing.T, s suite) {
 			t.Error("Pins yielded a pin after its context had ended")
 		}
 	}
+
 	for c, p := range want {
 		unpin(t, s.Node, c, p.Mode)
 	}
@@ -170,6 +175,7 @@ func suitePinsAtOnce(t *testing.T, s suite) {
 			}
 		})
 	}
+
 	wg.Wait()
 	wantPin(t, s.Node, pinset.NodePin{CID: one, Name: "both"})
 	wantPin(t, s.Node, pinset.NodePin{CID: two, Name: "both"})
@@ -204,19 +210,23 @@ func suiteFetch(t *testing.T, s suite) {
 	if len(seen) == 0 || seen[len(seen)-1] != want {
 		t.Errorf("progress reports %+v, want the last one to be %+v", seen, want)
 	}
+
 	const empty = 4 // size of an empty directory in bytes; the node can already have this block from another test, and then does not receive it
 	if received != want.Bytes && received != want.Bytes-empty {
 		t.Errorf("the node received %d bytes, want all %d bytes of the DAG", received, want.Bytes)
 	}
+
 	pin(t, s.Node, there, pinset.PinOptions{Name: "here", Received: receive, FetchedEarlier: want.Bytes})
 	if received != 0 {
 		t.Errorf("the node received %d bytes, although it already had all blocks", received)
 	}
+
 	for i := 1; i < len(seen); i++ {
 		if seen[i].Blocks < seen[i-1].Blocks || seen[i].Bytes < seen[i-1].Bytes {
 			t.Errorf("progress fell from %+v to %+v", seen[i-1], seen[i])
 		}
 	}
+
 	unpin(t, s.Node, there, pinset.Recursive)
 
 	leaf, text := pinset.Progress{}, []byte("alone "+t.Name())
@@ -238,10 +248,12 @@ func suiteFetchDirect(t *testing.T, s suite) {
 	if got, err := s.Node.DAGSize(within(t, patience), there, pinset.Direct); err != nil || got.Blocks != 1 || got.Bytes == 0 {
 		t.Errorf("size of a direct pin: %+v, %v", got, err)
 	}
+
 	block, err := s.Node.LocalBlock(within(t, patience), there)
 	if sum, sumErr := there.Prefix().Sum(block); err != nil || sumErr != nil || sum != there {
 		t.Errorf("LocalBlock returned %d bytes with the CID %s for the root, %v", len(block), sum, err)
 	}
+
 	far := add(t, s.Other, oneFile(t, "far", 300), pinset.AddOptions{CIDVersion: 1}, "far").CID
 	_, err = s.Node.LocalBlock(within(t, patience), far)
 	wantKind(t, "a block that only the other node has", err, pinset.KindNotFound)
@@ -272,6 +284,7 @@ func suiteFetchEmpty(t *testing.T, s suite) {
 		if got, err := s.Node.DAGSize(within(t, patience), there, pinset.Recursive); err != nil || got.Blocks == 0 {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
+
 		unpin(t, s.Node, there, pinset.Recursive)
 		for _, err := range s.Node.GC(within(t, patience)) {
 			if err != nil {

@@ -71,6 +71,7 @@ func suiteOpenFile(t *testing.T, s suite) {
 			}
 		}
 	}
+
 	content := Noise(t.Name(), 1_700_001)
 	root := add(t, s.Node, file("f", content)(), pinset.AddOptions{}, "").CID
 	f := open(t, s.Node, root.String()).(files.File)
@@ -128,6 +129,7 @@ func suiteOpenNothing(t *testing.T, s suite) {
 	if l, ok := open(t, s.Node, root+"/l").(*files.Symlink); !ok || l.Target != "a/羊" {
 		t.Errorf("wrong symbolic link: %+v", l)
 	}
+
 	for path, want := range map[string]pinset.Kind{
 		root + "/b":       pinset.KindNotFound,
 		root + "/a/羊/x":   pinset.KindNotFound,
@@ -144,6 +146,7 @@ func suiteOpenNothing(t *testing.T, s suite) {
 		}
 		wantKind(t, "list "+path, last, want)
 	}
+
 	c := unknown(t)
 	wantEnded(t, "open unknown", context.DeadlineExceeded, func() error {
 		_, err := s.Node.Open(within(t, searchTime), c.String())
@@ -184,20 +187,24 @@ func suiteList(t *testing.T, s suite) {
 				t.Errorf("%s: listed %+v, want %+v", tree.Name, g, w)
 			}
 		}
+
 		if len(got) != len(want) {
 			t.Errorf("%s: listed %d entries, want %d", tree.Name, len(got), len(want))
 		}
 	}
+
 	big := add(t, s.Node, oneFile(t, "f", 600_000), pinset.AddOptions{}, "").CID
 	if got := list(t, s.Node, big.String()); len(got) != 0 {
 		t.Errorf("List of a file yielded %v", got)
 	}
+
 	root := add(t, s.Node, Trees()[7].Make(), pinset.AddOptions{}, "").CID
 	for name, l := range list(t, s.Node, root.String()) {
 		if wantDir := name == "a" || name == "again"; l.Dir != wantDir || !wantDir && l.Size != 5000 {
 			t.Errorf("listed %+v, want the directories \"a\" and \"again\", and the file \"z\" with 5000 bytes", l)
 		}
 	}
+
 	for range s.Node.List(within(t, patience), root.String()) {
 		break
 	}
@@ -218,6 +225,7 @@ func suiteRepoStat(t *testing.T, s suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const size = 8 << 20
 	root := add(t, s.Node, oneFile(t, "f", size), pinset.AddOptions{}, "kept").CID
 	after, err := s.Node.RepoStat(within(t, patience))
@@ -238,6 +246,7 @@ func suiteIdentity(t *testing.T, s suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := s.Other.Identity(within(t, patience))
 	if err != nil {
 		t.Fatal(err)
@@ -245,6 +254,7 @@ func suiteIdentity(t *testing.T, s suite) {
 	if a.Peer == b.Peer || a.Peer.Validate() != nil || len(a.Addresses) == 0 || a.Agent == "" {
 		t.Errorf("identities %+v and %+v", a, b)
 	}
+
 	again, err := s.Node.Identity(within(t, patience))
 	if err != nil || again.Peer != a.Peer {
 		t.Errorf("identity changed from %s to %s, %v", a.Peer, again.Peer, err)
@@ -256,10 +266,12 @@ func suiteSign(t *testing.T, s suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	key, err := id.Peer.ExtractPublicKey()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	data := []byte("all\x00bytes\xff\r\n--")
 	sig, err := s.Node.Sign(within(t, patience), data)
 	if err != nil {
@@ -292,11 +304,13 @@ func suiteGC(t *testing.T, s suite) {
 		}
 		removed = append(removed, string(c.Hash()))
 	}
+
 	for c, want := range map[cid.Cid]bool{kept: false, gone: true, root: false} {
 		if got := slices.Contains(removed, string(c.Hash())); got != want {
 			t.Errorf("removed %s: %v, want %v", c, got, want)
 		}
 	}
+
 	if _, err := s.Node.DAGSize(within(t, patience), kept, pinset.Recursive); err != nil {
 		t.Errorf("read a pinned DAG after GC: %v", err)
 	}
@@ -305,11 +319,13 @@ func suiteGC(t *testing.T, s suite) {
 	if _, err := s.Node.DAGSize(within(t, patience), root, pinset.Direct); err != nil {
 		t.Errorf("read a directly pinned block after GC: %v", err)
 	}
+
 	_, err = s.Node.DAGSize(within(t, patience), root, pinset.Recursive)
 	wantKind(t, "size of a DAG of which only the root was pinned", err, pinset.KindNotFound)
 	for c, err := range s.Node.GC(within(t, patience)) {
 		t.Errorf("a second GC removed %s, %v", c, err)
 	}
+
 	unpin(t, s.Node, kept, pinset.Recursive)
 	unpin(t, s.Node, root, pinset.Direct)
 }
@@ -326,6 +342,7 @@ func suiteRawNames(t *testing.T, s suite) {
 	for _, name := range want {
 		entries[name] = files.NewBytesFile([]byte(t.Name())) // all files are equal, so that only their names differ
 	}
+
 	root := add(t, s.Node, files.NewMapDirectory(map[string]files.Node{"d": files.NewMapDirectory(entries)}), pinset.AddOptions{}, "").CID
 	var listed, opened []string
 	for l, err := range s.Node.List(within(t, patience), root.String()) {
@@ -334,15 +351,18 @@ func suiteRawNames(t *testing.T, s suite) {
 		}
 		listed = append(listed, l.Name)
 	}
+
 	dir, err := s.Node.Open(within(t, patience), root.String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer dir.Close()
+
 	it := dir.(files.Directory).Entries()
 	for it.Next() {
 		opened = append(opened, it.Name())
 	}
+
 	for _, got := range [][]string{listed, opened} {
 		slices.Sort(got)
 		if !slices.Equal(got, want) || it.Err() != nil {
@@ -357,11 +377,13 @@ func suiteCAR(t *testing.T, s suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	car, err := s.Node.ExportCAR(within(t, patience), root)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer car.Close()
+
 	if err := s.Other.ImportCAR(within(t, patience), car); err != nil {
 		t.Fatal(err)
 	}

@@ -27,6 +27,7 @@ func suiteRoom(t *testing.T, s suite) {
 		declared = n
 		return true
 	}}
+
 	err := s.Node.Pin(within(t, patience), added.CID, opts)
 	wantKind(t, "pin with too small a quota", err, pinset.KindRefused)
 	wantNoPin(t, s.Node, added.CID)

@@ -51,6 +51,7 @@ func below(prefix string, paths map[string]string) files.Directory {
 		if !ok || rest == "" {
 			continue
 		}
+
 		name, _, isDir := strings.Cut(rest, "/")
 		target, isLink := strings.CutPrefix(content, "->")
 		switch {
@@ -72,6 +73,7 @@ func Trees() []Tree {
 	for i := range 3000 { // enough entries to make Kubo shard this directory, because their names and links take more than 256 KiB
 		many[fmt.Sprintf("%s-%04d", strings.Repeat("long name ", 6), i)] = fmt.Sprint(i % 7)
 	}
+
 	return []Tree{
 		{"empty-file", file("empty", nil)},
 		{"small-file", file("hello.txt", []byte("hello, pinfold\n"))},

@@ -62,10 +62,12 @@ func (w *World) NodeWith(cfg Config) *Fake {
 	if w.nodes == nil {
 		w.nodes, w.links, w.changed = map[peer.ID]*Fake{}, map[[2]peer.ID]bool{}, make(chan struct{})
 	}
+
 	n := len(w.nodes) + 1
 	if cfg.ID == "" {
 		cfg.ID = testID(n)
 	}
+
 	cfg.number = n
 	f := newFake(w, cfg, fmt.Sprintf("/ip4/10.%d.%d.%d/tcp/4001", n>>16, n>>8&255, n&255))
 	w.nodes[cfg.ID] = f
@@ -128,6 +130,7 @@ func (w *World) find(n *Fake, c cid.Cid) (blocks.Block, <-chan struct{}) {
 			reach = append(reach, other)
 		}
 	}
+
 	w.mu.Unlock()
 	for _, other := range reach {
 		if other.stopped() {

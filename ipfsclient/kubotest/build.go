@@ -56,10 +56,12 @@ func build(t testing.TB, name, pkg string) string {
 	if testing.Short() {
 		t.Skip("needs a real Kubo")
 	}
+
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatalf("find cache directory: %v", err)
 	}
+
 	goVersion, _, _ := strings.Cut(runtime.Version(), " ") // remove additions from the version, as in "go1.26.4 X:…"
 	dir := filepath.Join(cache, "pinfold-test", "kubo-"+Version+"-"+goVersion)
 	bin := filepath.Join(dir, name)
@@ -79,11 +81,13 @@ func buildOnce(dir, bin, pkg string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
+
 	lock := flock.New(filepath.Join(dir, "lock"))
 	if err := lock.Lock(); err != nil {
 		return fmt.Errorf("lock %s: %w", dir, err)
 	}
 	defer lock.Unlock()
+
 	if _, err := os.Stat(bin); err == nil {
 		return nil // another test process has built the program in the meantime
 	}
@@ -91,7 +95,9 @@ func buildOnce(dir, bin, pkg string) error {
 	if err != nil {
 		return err
 	}
+
 	temp := bin + ".part"
+
 	// Flags for the compiler, such as -trimpath, would keep the build from reusing the packages
 	// that go test has already compiled.
 	cmd := exec.Command("go", "build", "-C", src, "-ldflags=-s -w", "-o", temp, pkg)

@@ -88,15 +88,18 @@ func initWith(t testing.TB, bin string, change ...Config) *Daemon {
 	if out, err := d.command("init", "--empty-repo", "--profile=test").CombinedOutput(); err != nil {
 		t.Fatalf("ipfs init: %v\n%s", err, out)
 	}
+
 	file := filepath.Join(d.Repo, "config")
 	raw, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var cfg map[string]any
 	if err := json.Unmarshal(raw, &cfg); err != nil {
 		t.Fatalf("read %s: %v", file, err)
 	}
+
 	for _, c := range append(isolated(), change...) {
 		c(cfg)
 	}
@@ -164,6 +167,7 @@ func (d *Daemon) Start() {
 	if err := <-started; err != nil {
 		d.t.Fatalf("start ipfs daemon: %v", err)
 	}
+
 	d.t.Cleanup(d.Kill)
 	Eventually(d.t, 3*time.Minute, "ipfs daemon is ready", d.checkReady)
 }
@@ -174,6 +178,7 @@ func (d *Daemon) checkReady() error {
 		d.t.Fatalf("ipfs daemon exited:\n%s", d.log)
 	default:
 	}
+
 	api, err := os.ReadFile(filepath.Join(d.Repo, "api"))
 	if err != nil {
 		return err
@@ -181,6 +186,7 @@ func (d *Daemon) checkReady() error {
 	if !strings.Contains(d.log.String(), "Daemon is ready") {
 		return fmt.Errorf("not ready:\n%s", d.log)
 	}
+
 	d.API = strings.TrimSpace(string(api))
 	return nil
 }

@@ -16,10 +16,12 @@ func TestTwoDaemonsExchangeData(t *testing.T) {
 	if peers := a.Run("swarm", "peers"); peers != "" {
 		t.Errorf("a new daemon is connected to %q, want no peers", peers)
 	}
+
 	kubotest.Connect(t, a, b)
 	if peers := a.Run("swarm", "peers"); !strings.Contains(peers, b.ID) {
 		t.Errorf("connected to %q, want %s", peers, b.ID)
 	}
+
 	a.Kill()
 	a.Start()
 	if a.API == "" {

@@ -18,6 +18,7 @@ func InOwnNetwork(t *testing.T) bool {
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skip("needs the program ip of iproute2")
 	}
+
 	const env = "PINFOLD_TEST_OWN_NETWORK"
 	if os.Getenv(env) != "" {
 		for _, args := range []string{"link set lo up", "addr add 11.1.0.1/32 dev lo", "addr add 11.2.0.1/32 dev lo", "addr add 11.3.0.1/32 dev lo"} {
@@ -27,6 +28,7 @@ func InOwnNetwork(t *testing.T) bool {
 		}
 		return true
 	}
+
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=3m")
 	cmd.Env = append(os.Environ(), env+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
@@ -35,11 +37,13 @@ func InOwnNetwork(t *testing.T) bool {
 		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
 	}
+
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); err != nil {
 		t.Skipf("this system does not allow a network namespace: %v", err)
 	}
+
 	err := cmd.Wait()
 	t.Log(out.String())
 	if err != nil {

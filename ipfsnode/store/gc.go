@@ -27,6 +27,7 @@ func (s *Store) Collect(ctx context.Context, mark func(context.Context) (*BlockS
 			return
 		}
 		defer unlock()
+
 		s.setCollecting(true)
 		defer s.setCollecting(false)
 		needed, err := mark(ctx)
@@ -35,6 +36,7 @@ func (s *Store) Collect(ctx context.Context, mark func(context.Context) (*BlockS
 			return
 		}
 		defer s.removeEmptyShards()
+
 		if err := s.sweep(ctx, needed, yield); err != nil && !errors.Is(err, errStopped) {
 			yield(cid.Undef, fmt.Errorf("delete blocks: %w", err))
 		}
@@ -48,12 +50,14 @@ func (s *Store) Unneeded(ctx context.Context, mark func(context.Context) (*Block
 		return nil, err
 	}
 	defer unlock()
+
 	s.setCollecting(true)
 	defer s.setCollecting(false)
 	needed, err := mark(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for c, err := range s.All(ctx) {
 		if err != nil {
 			return nil, err
@@ -80,12 +84,14 @@ func (s *Store) Remove(ctx context.Context, mark func(context.Context) (*BlockSe
 		return nil, err
 	}
 	defer unlock()
+
 	s.setCollecting(true)
 	defer s.setCollecting(false)
 	needed, err := mark(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	results = make([]error, len(blocks))
 	for i, c := range blocks {
 		deleted := false
@@ -140,12 +146,14 @@ func (s *Store) list(ctx context.Context, sizes bool) iter.Seq2[query.Entry, err
 			yield(query.Entry{}, err)
 			return
 		}
+
 		results, err := s.disk.Query(ctx, query.Query{KeysOnly: true, ReturnsSizes: sizes})
 		if err != nil {
 			yield(query.Entry{}, fmt.Errorf("list blocks: %w", err))
 			return
 		}
 		defer results.Close()
+
 		for ctx.Err() == nil {
 			r, ok := results.NextSync()
 			if !ok {
@@ -186,6 +194,7 @@ func (s *Store) sweep(ctx context.Context, needed *BlockSet, yield func(cid.Cid,
 		if needed.Has(c.Hash()) {
 			continue
 		}
+
 		deleted, err := s.deleteUnprotected(ctx, c.Hash())
 		if err != nil {
 			return err

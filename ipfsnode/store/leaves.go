@@ -103,10 +103,12 @@ func (t *leafTable) size(h multihash.Multihash) (size int, known bool) {
 		return 0, false
 	}
 	defer f.Close()
+
 	b, err := readBucket(f, h)
 	if err != nil {
 		return 0, false
 	}
+
 	slot := b.find(b.hasKey)
 	if slot == nil {
 		return 0, false
@@ -122,6 +124,7 @@ func (t *leafTable) add(h multihash.Multihash, size int) {
 		return
 	}
 	defer f.Close()
+
 	b, err := readBucket(f, h)
 	if err == io.EOF && startTable(f) == nil {
 		b, err = readBucket(f, h)
@@ -147,6 +150,7 @@ func (t *leafTable) remove(h multihash.Multihash) {
 		return
 	}
 	defer f.Close()
+
 	b, err := readBucket(f, h)
 	if err != nil {
 		return
@@ -190,14 +194,17 @@ func readBucket(f *os.File, h multihash.Multihash) (*bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	b := &bucket{count: bucketCount(info), slots: make([]byte, bucketSize)}
 	if b.count == 0 {
 		return nil, io.EOF
 	}
+
 	salt := make([]byte, saltSize)
 	if _, err := f.ReadAt(salt, 0); err != nil {
 		return nil, err
 	}
+
 	sum := sha256.Sum256(append(salt, h...))
 	b.key = sum[:keySize]
 	b.index = b.indexOf(b.key)

@@ -30,6 +30,7 @@ func TestLeafTableKnowsWhatWasAddedAndNothingElse(t *testing.T) {
 			for i := range count {
 				table.add(hashOf(i), i)
 			}
+
 			info, err := os.Stat(table.path)
 			if err != nil || info.Size() > 200*count {
 				t.Fatal(info, err)
@@ -37,12 +38,14 @@ func TestLeafTableKnowsWhatWasAddedAndNothingElse(t *testing.T) {
 			if err := spoil(table.path, info.Size()); err != nil {
 				t.Fatal(err)
 			}
+
 			for i := count; i < 2*count; i++ {
 				if _, known := table.size(hashOf(i)); known {
 					t.Fatalf("block %d is known before it was added", i)
 				}
 				table.add(hashOf(i), i)
 			}
+
 			table.remove(hashOf(count))
 			for i := range 2 * count {
 				size, known := table.size(hashOf(i))
@@ -62,6 +65,7 @@ func TestOnlyBlocksWithoutLinksAreLeaves(t *testing.T) {
 	if err := parent.AddNodeLink("", leaf); err != nil {
 		t.Fatal(err)
 	}
+
 	s.put(t, s.NewSession(), leaf, parent)
 	if !s.IsLeaf(leaf.Cid()) || s.IsLeaf(parent.Cid()) || s.IsLeaf(cid.NewCidV1(cid.DagCBOR, leaf.Cid().Hash())) {
 		t.Error("only the dag-pb block without links must be a leaf")

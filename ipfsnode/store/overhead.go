@@ -48,6 +48,7 @@ func (s *Store) measureShard(name string) {
 	if err == nil {
 		taken = disk.Taken(info)
 	}
+
 	u := &s.usage
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -23,6 +23,7 @@ func TestSmallBlocksStayWithinTheLimitOnDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	ss.End()
 	var onDisk uint64
 	for _, name := range s.shardNames() {
@@ -36,6 +37,7 @@ func TestSmallBlocksStayWithinTheLimitOnDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	taken := s.Taken()
 	if onDisk > taken || taken > limit || taken < limit/2 {
 		t.Errorf("%d bytes are counted and %d are on the disk, with a limit of %d", taken, onDisk, limit)
@@ -50,11 +52,13 @@ func TestSmallBlocksStayWithinTheLimitOnDisk(t *testing.T) {
 		}
 	}
 	defer s.close(t)
+
 	for _, err := range s.Collect(t.Context(), func(context.Context) (*BlockSet, error) { return NewBlockSet(), nil }) {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if s.Taken() != 0 || len(s.shardNames()) != 0 {
 		t.Errorf("without blocks, %d bytes and the directories %v are left", s.Taken(), s.shardNames())
 	}

@@ -89,6 +89,7 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open blocks: %w", err)
 	}
+
 	s := &Store{cfg: cfg, disk: d, neverPinned: NewBlockSet(), sessions: make(map[*Session]struct{}), deletions: make(chan struct{}, 1)}
 	s.leaves.path, s.leaves.hasRoom = filepath.Join(cfg.Dir, leavesFile), s.hasRoom
 	s.written.Store(1)
@@ -99,6 +100,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := s.usage.open(cfg.Dir); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
+
 	for _, name := range s.shardNames() {
 		s.measureShard(name)
 	}
@@ -118,6 +120,7 @@ func (s *Store) Flush() error {
 	if s.flushed >= want {
 		return nil
 	}
+
 	covered := s.written.Load()
 	if err := s.CheckDisk(); err != nil {
 		return err
@@ -125,6 +128,7 @@ func (s *Store) Flush() error {
 	if err := syncFilesystem(s.cfg.Dir); err != nil {
 		return fmt.Errorf("sync blocks: %w", DiskError(s.cfg.Dir, err))
 	}
+
 	s.flushed = covered
 	return nil
 }
@@ -201,6 +205,7 @@ func (ss *Session) Put(ctx context.Context, b blocks.Block) error {
 	if err != nil || !isNew {
 		return err
 	}
+
 	size := uint64(len(b.RawData()))
 	if total := ss.size.Add(size); total/flushStep > (total-size)/flushStep {
 		return ss.store.Flush()
@@ -251,6 +256,7 @@ func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte
 		}
 	}
 	defer s.lockBlock(hash)()
+
 	key, size := keyOf(hash), int64(len(data))
 	exists, err := s.disk.Has(ctx, key)
 	if exists && s.isUnreadable(hash) {
@@ -262,11 +268,13 @@ func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte
 	if err := s.reserve(key, size); err != nil {
 		return false, err
 	}
+
 	s.neverPinned.Add(cid.NewCidV1(cid.Raw, hash)) // first, because a pin can include the block as soon as its file exists
 	if err := s.disk.Put(ctx, key, data); err != nil {
 		s.usage.remove(key, size)
 		return false, DiskError(s.cfg.Dir, err)
 	}
+
 	s.measureShard(shardOf(key))
 	s.written.Add(1)
 	return true, nil
@@ -327,6 +335,7 @@ func (s *Store) Verify(ctx context.Context, hash multihash.Multihash) (damaged b
 	if err != nil {
 		return false, fmt.Errorf("verify block: %w", err)
 	}
+
 	s.usage.remove(keyOf(hash), int64(len(data)))
 	return true, nil
 }
@@ -342,6 +351,7 @@ func (s *Store) GetSize(ctx context.Context, c cid.Cid) (int, error) {
 			return -1, err
 		}
 	}
+
 	n, err := s.disk.GetSize(ctx, keyOf(c.Hash()))
 	if err != nil {
 		return -1, blockError(c, s.readFailed(c.Hash(), err))

@@ -32,6 +32,7 @@ func openStore(t *testing.T, dir string, edit ...func(*Config)) *testStore {
 		Limit: func() uint64 { return 0 }, OnNewBlock: func(context.Context, blocks.Block) {},
 		OnDamaged: func(multihash.Multihash) error { return nil }, MakeSpace: func(context.Context) {},
 	}
+
 	for _, e := range edit {
 		e(&cfg)
 	}
@@ -87,6 +88,7 @@ func TestUsageIsExactAfterACrash(t *testing.T) {
 	for i := range 200 {
 		b.put(t, ss, block(i, 800))
 	}
+
 	b.put(t, ss, block(7, 800)) // again
 	if got := b.Used(); got != 200*800 {
 		t.Errorf("%d bytes used", got)
@@ -103,10 +105,12 @@ func TestUsageIsExactAfterACrash(t *testing.T) {
 	if err := b.Recover(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	b.put(t, ss, block(1000, 800))
 	if err := ss.Put(t.Context(), block(1001, 800)); pinset.KindOf(err) != pinset.KindRefused {
 		t.Errorf("over the limit: %v", err)
 	}
+
 	b.close(t)
 
 	b = openStore(t, dir)
@@ -130,6 +134,7 @@ func TestDamagedBlockIsReplacedBeforeRecovery(t *testing.T) {
 	if err := b.disk.Close(); err != nil { // the usage is not saved
 		t.Fatal(err)
 	}
+
 	b = openStore(t, dir)
 	defer b.close(t)
 	b.put(t, b.NewSession(), blk)
@@ -162,6 +167,7 @@ func TestLimit(t *testing.T) {
 	defer b.close(t)
 	ss := b.NewSession()
 	defer ss.End()
+
 	b.put(t, ss, block(1, 100_000), block(2, 100_000), block(1, 100_000))
 	if err := ss.Put(t.Context(), block(3, 100_000)); pinset.KindOf(err) != pinset.KindRefused {
 		t.Errorf("over the limit: %v", err)
@@ -169,6 +175,7 @@ func TestLimit(t *testing.T) {
 	if err := b.Store.Put(t.Context(), block(3, 100_000)); err != nil || b.has(t, block(3, 100_000)) {
 		t.Errorf("a block that no session needs, over the limit: %v", err)
 	}
+
 	limit = 350_000 // while it runs
 	b.put(t, ss, block(3, 100_000))
 	limit = 100_000
@@ -193,6 +200,7 @@ func TestLimitHoldsWithManyWriters(t *testing.T) {
 			}
 		})
 	}
+
 	writers.Wait()
 	if got := b.Used(); got > limit || got < limit*8/10 {
 		t.Errorf("%d bytes are used of %d", got, limit)
@@ -216,6 +224,7 @@ func TestCollectKeepsBlocksOfSessions(t *testing.T) {
 		b.put(t, begun, block(3, 800), block(30, 800))
 		return NewBlockSet(), nil
 	}
+
 	var gone []cid.Cid
 	for c, err := range b.Collect(t.Context(), mark) {
 		if err != nil {
@@ -223,6 +232,7 @@ func TestCollectKeepsBlocksOfSessions(t *testing.T) {
 		}
 		gone = append(gone, c)
 	}
+
 	if len(gone) != 1 || !gone[0].Equals(block(0, 800).Cid()) {
 		t.Errorf("collected %v, want only %s", gone, block(0, 800).Cid())
 	}
@@ -236,6 +246,7 @@ func TestCollectKeepsBlocksOfSessions(t *testing.T) {
 		}
 		n++
 	}
+
 	if n != 5 || len(b.sessions) != 0 {
 		t.Errorf("then collected %d blocks, and %d sessions are left", n, len(b.sessions))
 	}
@@ -248,6 +259,7 @@ func TestCollectKeepsNeededBlocks(t *testing.T) {
 	for i := range 300 {
 		b.put(t, ss, block(i, 80))
 	}
+
 	ss.End()
 	mark := func(context.Context) (*BlockSet, error) {
 		live := NewBlockSet()
@@ -256,6 +268,7 @@ func TestCollectKeepsNeededBlocks(t *testing.T) {
 		}
 		return live, nil
 	}
+
 	for range b.Collect(t.Context(), mark) {
 		break
 	}
@@ -264,6 +277,7 @@ func TestCollectKeepsNeededBlocks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for i := range 300 {
 		if got := b.has(t, block(i, 80)); got != (i < 100) {
 			t.Errorf("block %d there: %v", i, got)
@@ -279,12 +293,14 @@ func TestCrashTakesNoSpace(t *testing.T) {
 	if err := crashed.Checkpoint(); err != nil {
 		t.Fatal(err)
 	}
+
 	crashed.put(t, crashed.NewSession(), block(2, 800))
 	openStore(t, dir, limit) // crashes before it has recovered
 	b := openStore(t, dir, limit)
 	if got := b.Used(); got < 800 || got > 1600 {
 		t.Errorf("%d bytes used, want 800 to 1600", got)
 	}
+
 	b.put(t, b.NewSession(), block(3, 300))
 	if err := b.NewSession().Put(t.Context(), block(4, 300)); pinset.KindOf(err) != pinset.KindRefused {
 		t.Errorf("a block beyond the limit: %v", err)

@@ -78,6 +78,7 @@ func (u *usage) open(dir string) error {
 	case json.Unmarshal(raw, &u.saved) != nil: // the file is damaged or missing, so store nothing before Recover has finished
 		u.saved = usageRecord{Bound: unknownSize, Slack: unknownSize}
 	}
+
 	u.used, u.slack, u.exact, u.padding = u.saved.Bound, u.saved.Slack, u.saved.Clean, u.saved.Padding
 	if max(u.saved.Unit, 1) != u.unit { // the blocks come from another file system, so Recover must count them
 		u.used, u.slack, u.exact = unknownSize, unknownSize-(u.used-u.slack), false
@@ -121,10 +122,12 @@ func (s *Store) save(clean bool) error {
 	if err := s.CheckDisk(); err != nil {
 		return err
 	}
+
 	synced := time.Now()
 	if err := s.Flush(); err != nil {
 		return err
 	}
+
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if clean {
@@ -154,6 +157,7 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 	if err != nil {
 		free = math.MaxUint64 // the free space is not known, so assume that there is enough; if the disk is full, writing the block fails
 	}
+
 	u := &s.usage
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -175,6 +179,7 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 			return err
 		}
 	}
+
 	u.used, u.padding = total, padding
 	if u.written != nil {
 		u.written[key] = n
@@ -224,12 +229,14 @@ func (s *Store) Recover(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
+
 	u := &s.usage
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.exact {
 		return nil
 	}
+
 	u.written = map[ds.Key]int64{}
 	u.mu.Unlock()
 	sum, padding, err := s.countOldBlocks(ctx)
@@ -237,6 +244,7 @@ func (s *Store) Recover(ctx context.Context) error {
 	for _, n := range u.written {
 		sum, padding = sum+n, padding+u.paddingOf(n)
 	}
+
 	u.written = nil
 	if err == nil {
 		u.used, u.padding, u.slack, u.exact = sum, padding, 0, true
@@ -259,10 +267,12 @@ func (s *Store) countOldBlocks(ctx context.Context) (sum, padding int64, err err
 		if isNew {
 			continue
 		}
+
 		hash, err := dshelp.DsKeyToMultihash(key)
 		if err != nil {
 			continue // the key does not belong to a block
 		}
+
 		name := key.BaseNamespace()
 		info, err := os.Stat(filepath.Join(s.cfg.Dir, name[len(name)-3:len(name)-1], name+".data"))
 		if err == nil && info.ModTime().After(synced.Add(-syncMargin)) {

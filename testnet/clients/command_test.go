@@ -32,12 +32,14 @@ func TestIPFSCommand(t *testing.T) {
 		}
 		return reference, want
 	}
+
 	model, modelWant := runOn(kubotest.StartModel(t))
 	onBothNodes(t, func(t *testing.T, p *peer, embedded bool) {
 		reference, want := model, modelWant
 		if !embedded && os.Getenv(kubotest.BinaryVariable) != "" {
 			reference, want = runOn(kubotest.Start(t))
 		}
+
 		sh := newShell(t, p.proxy)
 		for i, line := range lines {
 			if embedded && strings.HasPrefix(line, "kubo:") {
@@ -47,6 +49,7 @@ func TestIPFSCommand(t *testing.T) {
 				t.Errorf("%s\nKubo:  %.1000s\nproxy: %.1000s", line, want[i], got)
 			}
 		}
+
 		if got, want := sh.files(t), reference.files(t); got != want {
 			t.Errorf("files after ipfs get\nKubo:\n%sproxy:\n%s", want, got)
 		}
@@ -74,6 +77,7 @@ func newShell(t *testing.T, api string) *shell {
 	} {
 		check(t, os.WriteFile(filepath.Join(sh.dir, name), []byte(content), 0o600))
 	}
+
 	check(t, os.Symlink("a.txt", filepath.Join(sh.dir, "d", "link")))
 	return sh
 }
@@ -87,6 +91,7 @@ func (sh *shell) run(t *testing.T, line string) string {
 	if strings.HasSuffix(args[0], ":") || strings.HasSuffix(args[0], "=") {
 		prefix, args = args[0], args[1:]
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
@@ -97,6 +102,7 @@ func (sh *shell) run(t *testing.T, line string) string {
 	if cmd.ProcessState == nil || ctx.Err() != nil {
 		t.Fatalf("%s: %v", line, err)
 	}
+
 	out, message := stdout.String(), stderr.String()
 	switch prefix {
 	case "sorted:":
@@ -106,6 +112,7 @@ func (sh *shell) run(t *testing.T, line string) string {
 	case "fails:":
 		out, message = "", ""
 	}
+
 	if name, ok := strings.CutSuffix(prefix, "="); ok {
 		sh.variables[name] = strings.TrimSpace(out)
 	}

@@ -21,6 +21,7 @@ func TestKubosGoClient(t *testing.T) {
 		}
 		return string(out)
 	}
+
 	want := run(t, kubotest.Start(t).API)
 	onBothNodes(t, func(t *testing.T, p *peer, _ bool) {
 		if diff := cmp.Diff(want, run(t, p.proxy)); diff != "" {

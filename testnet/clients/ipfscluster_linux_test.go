@@ -45,6 +45,7 @@ func TestIPFSClusterUsesPinfoldAsNode(t *testing.T) {
 		peers := testnettest.Start(t, testnet.Options{Peers: 1, APIs: []string{kubo.API}, Env: []string{"PINFOLD_PROXY_LISTEN=127.0.0.1:" + port}}).Peers
 		testIPFSClusterAbove(t, port, peers[0], kubo)
 	})
+
 	t.Run("through a bridge", func(t *testing.T) {
 		t.Parallel()
 		port := testnettest.FreePort(t)
@@ -66,6 +67,7 @@ func bridge(t *testing.T, from, to *testnet.Peer, port string) {
 	if _, err := to.Client.AddToken(t.Context(), api.Token{Note: "bridge", Peer: self.ID.String(), Scopes: []string{"add", "pin", "read"}}, ""); err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.CommandContext(t.Context(), testnettest.Exe, "--dir", from.Dir, "bridge", to.Name, "--listen", "127.0.0.1:"+port)
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -74,6 +76,7 @@ func bridge(t *testing.T, from, to *testnet.Peer, port string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = cmd.Wait() }) // killed
 	if line, err := bufio.NewReader(out).ReadString('\n'); err != nil {
 		t.Fatalf("pinfold bridge: %v: %s", err, line)
@@ -95,6 +98,7 @@ func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo
 	for _, k := range []cid.Cid{file, block, lost} {
 		above.awaitStatus(t, k, "pinned")
 	}
+
 	testnettest.AwaitPins(t, kubo, map[cid.Cid]string{file: "recursive", lost: "recursive", block: "direct"})
 
 	content := testnettest.Random(20_000_000)
@@ -111,6 +115,7 @@ func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo
 		above.change(t, http.MethodDelete, "/pins/"+k.String())
 		above.awaitStatus(t, k, "unpinned")
 	}
+
 	testnettest.AwaitPins(t, kubo, map[cid.Cid]string{})
 	if got, err := above.status(t, nobodyHas); got != "pinning" {
 		t.Errorf("status of a CID that nobody has: %s, %v, want pinning", got, err)
@@ -138,6 +143,7 @@ func TestPinfoldUsesIPFSClusterAsNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	testnettest.AwaitStored(t, peer, file)
 	testnettest.AwaitStored(t, peer, block)
 	testnettest.AwaitPins(t, kubo, map[cid.Cid]string{file: "recursive", block: "direct"})
@@ -160,6 +166,7 @@ func TestPinfoldUsesIPFSClusterAsNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	testnettest.AwaitPins(t, kubo, map[cid.Cid]string{block: "direct", added: "recursive"})
 	for _, k := range []cid.Cid{nobodyHas, neverThere} {
 		if s, err := pinfold.Status(t.Context(), k, false); err != nil || s.Copies > 0 {
@@ -210,6 +217,7 @@ func (r ipfsCluster) add(t *testing.T, content []byte) cid.Cid {
 	if err != nil || form.Close() != nil {
 		t.Fatal(err)
 	}
+
 	reply, err := r.Ask(t.Context(), http.DefaultClient, http.MethodPost, "/add?stream-channels=false", form.FormDataContentType(), &body)
 	var added []struct{ CID string }
 	if err == nil {

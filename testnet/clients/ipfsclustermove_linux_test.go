@@ -50,11 +50,13 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 		"PINFOLD_TRACKER_KEEP=20s",          // so long, the members are new to each other
 		"IPFS_CLUSTER_PATH=" + m.old[1].Dir, // for the health check of the second member
 	}
+
 	m.peers = testnettest.Start(t, testnet.Options{Peers: 3, APIs: []string{m.kubos[0].API, m.kubos[1].API, m.kubos[2].API}, Env: env}).Peers
 	m.checkRefusalWhileRunning()
 	for _, old := range m.old {
 		old.Stop(t)
 	}
+
 	m.step(0, "ipfs-cluster-service state export > cluster.json")
 	m.step(0, "pinfold peers")
 	had, received := m.blocks(), m.blocksReceived()
@@ -76,6 +78,7 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 		if !maps.Equal(before, m.pins(i)) {
 			t.Errorf("Kubo %d has other pins before the user has agreed", i)
 		}
+
 		out := m.sh(i, m.fromGuide("pinfold state take-over cluster.json")+" --yes")
 		t.Logf("take-over at member %d:\n%s", i, out)
 		m.contains(out, "sharded pin")
@@ -84,6 +87,7 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 		}
 		m.contains(m.sh(i, "pinfold state take-over cluster.json"), "0 pins taken over")
 	}
+
 	m.awaitOnlyAssignedCopies()
 	if now := m.blocksReceived(); !slices.Equal(now, received) {
 		t.Errorf("blocks received: %v before the take-over, %v after it", received, now)
@@ -99,6 +103,7 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 	if pins := m.pins(0); pins[m.cids["named"]] != "mine" || !slices.Contains(slices.Collect(maps.Keys(pins)), stranger) || pins[stranger] != "" {
 		t.Errorf("the owner's pins have changed: %v", pins)
 	}
+
 	for command, ran := range m.guide {
 		if !ran {
 			t.Errorf("this test does not run the guide's command %q", command)
@@ -121,10 +126,12 @@ func newMove(t *testing.T) *move {
 		started = append(started, old.Peer)
 		old.AwaitMembers(t, i+1)
 	}
+
 	m.old[0].AwaitMembers(t, 3)
 	for name, exe := range map[string]string{"pinfold": testnettest.Exe, "ipfs": kubotest.Binary(t), "ipfs-cluster-service": m.old[0].Exe} {
 		m.check(os.Symlink(exe, filepath.Join(m.dir, name)))
 	}
+
 	text, err := os.ReadFile("../../docs/guide/move-from-ipfs-cluster.md")
 	m.check(err)
 	for line := range strings.Lines(string(text)) {
@@ -212,6 +219,7 @@ func (m *move) fillOldCluster() {
 		"named": "replication-min=-1&replication-max=-1", "range": "replication-min=1&replication-max=3&cid-version=1",
 		"expires": "replication-min=2&replication-max=2&expire-in=100h", "big": "replication-min=-1&replication-max=-1&shard=true&shard-size=400000",
 	}
+
 	for i := range 12 { // so many that some certainly get another holder
 		options[fmt.Sprint("single", i)] = "replication-min=1&replication-max=1"
 	}
@@ -231,6 +239,7 @@ func (m *move) fillOldCluster() {
 			}
 		}
 	}
+
 	m.cids["direct"] = addUnpinned(m.T, m.kubos[0], 1000).String()
 	m.old[0].change(m.T, http.MethodPost, "/pins/ipfs/"+m.cids["direct"]+"?mode=direct&name=direct&replication-min=2&replication-max=2")
 	testnettest.Poll(m, time.Minute, "ipfs-cluster has pinned everything", func() error {
@@ -244,6 +253,7 @@ func (m *move) fillOldCluster() {
 				}
 			}
 		}
+
 		if !slices.ContainsFunc(pins, func(p pinset.PinObject) bool { return p.Name == "direct" }) {
 			return fmt.Errorf("the last pin is not listed")
 		}
@@ -314,11 +324,13 @@ func (m *move) checkOptions() {
 	for _, p := range m.decode(m.sh(0, "pinfold state export")) {
 		got = append(got, options(p))
 	}
+
 	for _, p := range m.decode(m.sh(0, "cat cluster.json")) {
 		if p.Type == "pin" && !slices.Contains(got, options(p)) {
 			m.Errorf("pinfold lacks %s", options(p))
 		}
 	}
+
 	if len(got) != len(m.cids) {
 		m.Errorf("pinfold has %d pins, want %d", len(got), len(m.cids))
 	}
@@ -360,6 +372,7 @@ func (m *move) checkOnlyNewBlocksFetched(had [][]string, received []int) {
 			m.Errorf("Kubo %d has fetched blocks that it had:\n%s", i, kubo.Run("bitswap", "stat"))
 		}
 	}
+
 	if moved == 0 {
 		m.Error("no pin has a new holder, so the test shows too little")
 	}
@@ -396,6 +409,7 @@ func (m *move) checkRemovalFreesSpace(had [][]string) {
 			}
 		}
 	}
+
 	if !slices.Contains(slices.Concat(had...), gone[0]) {
 		m.Fatalf("no Kubo lists the block %s", gone[0])
 	}
@@ -415,6 +429,7 @@ func (m *move) checkRemovalFreesSpace(had [][]string) {
 		}
 		return nil
 	})
+
 	for i, name := range []string{"all", "single0", "big"} {
 		m.contains(m.sh(i, "pinfold cat "+m.cids[name]+" | wc -c"), "6000")
 	}

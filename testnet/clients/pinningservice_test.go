@@ -57,6 +57,7 @@ func (a account) do(request, body string, want int) (out psaAnswer) {
 	resp, err := http.DefaultClient.Do(r)
 	check(a.t, err)
 	defer resp.Body.Close()
+
 	raw, err := io.ReadAll(resp.Body)
 	check(a.t, err)
 	if resp.StatusCode != want || len(raw) > 0 && json.Unmarshal(raw, &out) != nil {
@@ -153,6 +154,7 @@ func TestPinRemote(t *testing.T) {
 		if out := remote("ls", "--name=one"); !strings.Contains(out, first) {
 			t.Errorf("ls after add: %s", out)
 		}
+
 		second := kuboFile(t, k, "second")
 		remote("add", "--background", "--name=two", second)
 		a.await(a.do("GET /pins?name=two&"+anyStatus, "", 200).Results[0].RequestID, "pinned")
@@ -173,6 +175,7 @@ func TestPinRemote(t *testing.T) {
 			})
 			roots = append(roots, root)
 		}
+
 		p.awaitNoPin(t, "laptop", roots[0])
 		k.Kill()
 		if _, body := p.call(t, "GET /data/"+roots[1]+"/b", ""); body != "/b" {
@@ -193,6 +196,7 @@ func TestOriginsAndDelegates(t *testing.T) {
 	if status, body := p.call(t, "POST /pins/"+file+"?origins="+origin.Addresses()[0], ""); status != 200 { // only a member can name a loopback address
 		t.Fatal(body)
 	}
+
 	a.await(early, "pinned")
 
 	hidden := kubotest.Start(t, kubotest.Set("Addresses.Swarm", []string{}))
@@ -214,6 +218,7 @@ func TestOneCIDSeveralTimesOnAnyMember(t *testing.T) {
 	for _, method := range []string{"GET", "POST", "DELETE"} {
 		stranger.do(method+" /pins/"+one, fmt.Sprintf(`{"cid":%q}`, data), 404)
 	}
+
 	if got := stranger.names(anyStatus); got != "" {
 		t.Errorf("another owner sees %s", got)
 	}
@@ -222,6 +227,7 @@ func TestOneCIDSeveralTimesOnAnyMember(t *testing.T) {
 	if got := there.do("GET /pins/"+two, "", 200); got.Status != "pinned" {
 		t.Errorf("after the other request was deleted: %+v", got)
 	}
+
 	there.do("DELETE /pins/"+two, "", 202)
 	p.awaitNoPin(t, "twice", data)
 }
@@ -242,6 +248,7 @@ func TestReplaceAndQuota(t *testing.T) {
 		if got := a.names(anyStatus); got != "other third" || !p.hasPin(t, "replacer", old) {
 			t.Errorf("requests: %s; the old data is pinned: %t", got, p.hasPin(t, "replacer", old))
 		}
+
 		p.addRaw(t, "later")
 		a.await(third, "pinned")
 		p.awaitNoPin(t, "replacer", old)
@@ -283,6 +290,7 @@ func TestReplaceAndQuota(t *testing.T) {
 			p.addRaw(t, string(folder.RawData())) // the node stores a block under its hash
 			return folder.Cid().String()
 		}
+
 		a.pin("", lacksAFile("a"), "a")
 		a.pin("", lacksAFile("b"), "b")
 		kubotest.Eventually(t, patience, "one of them has failed", func() error {
@@ -305,11 +313,13 @@ func TestReplaceAndQuota(t *testing.T) {
 		if got := a.await(late, "failed"); !strings.Contains(got.Info["status_details"], "quota") {
 			t.Errorf("%+v", got)
 		}
+
 		full := p.account(t, api.PinningToken("full", 600))
 		full.await(full.pin("", rawCID(x), "x"), "pinned")
 		if got := full.do("POST /pins", fmt.Sprintf(`{"cid":%q}`, rawCID("more")), 409); got.Error.Reason != "INSUFFICIENT_FUNDS" {
 			t.Errorf("%+v", got)
 		}
+
 		a.await(a.pin(first, p.addRaw(t, z), "z in place of x"), "pinned")
 		p.awaitNoPin(t, "limited", rawCID(x))
 	})
@@ -322,11 +332,13 @@ func TestPinFiltersAndErrors(t *testing.T) {
 	for _, name := range []string{"Ärger", "ärger", "ÄrgerX", "b"} {
 		a.await(a.pin("", data, name), "pinned")
 	}
+
 	last := a.do("POST /pins", fmt.Sprintf(`{"cid":%q,"name":"missing","meta":{"app":"x","v":"1"}}`, rawCID("missing")), 202)
 	second := a.do("GET /pins?limit=2", "", 200)
 	if second.Count != 4 {
 		t.Errorf("count %d, want 4", second.Count)
 	}
+
 	name := "name=" + url.QueryEscape("Ärger")
 	for query, want := range map[string]string{
 		"":                                     "b ÄrgerX ärger Ärger",
@@ -352,6 +364,7 @@ func TestPinFiltersAndErrors(t *testing.T) {
 			t.Errorf("%s: %+v", query, got)
 		}
 	}
+
 	const origin = `"/ip4/192.0.2.1/tcp/1/p2p/12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf"`
 	for _, field := range []string{`"cid":"x"`, `"name":1`, `"name":"` + strings.Repeat("n", 256) + `"`, `"origins":["/ip4/192.0.2.1/tcp/1"]`, `"meta":{"a":1}`,
 		`"origins":[` + strings.Repeat(origin+",", 20) + origin + `]`,
@@ -360,6 +373,7 @@ func TestPinFiltersAndErrors(t *testing.T) {
 			t.Errorf("%.50s: %+v", field, got)
 		}
 	}
+
 	a.pin("", data, strings.Repeat("€", 255))
 	a.do("PUT /pins", "", 405)
 
@@ -370,6 +384,7 @@ func TestPinFiltersAndErrors(t *testing.T) {
 	if status, _ := (&peer{rest: p.rest, token: a.Text}).call(t, "GET /allocations", ""); status != 403 {
 		t.Errorf("the token at the REST API: %d", status)
 	}
+
 	check(t, client.New(p.rest, p.token).RevokeToken(t.Context(), a.ID))
 	if got := a.do("GET /pins", "", 401).Error; !strings.Contains(got.Details, "revoked token") {
 		t.Errorf("revoked: %+v", got)

@@ -111,6 +111,7 @@ func differences(path string, v, shape any) (out []string) {
 	default:
 		ok = v == shape
 	}
+
 	if !ok {
 		out = append(out, fmt.Sprintf("%s is %#v", path, v))
 	}
@@ -127,6 +128,7 @@ func (p *peer) expect(t *testing.T, request, file string, status int, shape any)
 		t.Errorf("%s: status %d, want %d: %q", request, got, status, body)
 		return nil
 	}
+
 	for d := json.NewDecoder(strings.NewReader(body)); d.More(); {
 		var v any
 		check(t, d.Decode(&v))

@@ -64,6 +64,7 @@ func (p *peer) call(t *testing.T, request, file string) (status int, body string
 	method, path, _ := strings.Cut(request, " ")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
+
 	if file != "" {
 		file = "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"f.txt\"\r\n\r\n" + file + "\r\n--b--\r\n"
 	}
@@ -72,10 +73,12 @@ func (p *peer) call(t *testing.T, request, file string) (status int, body string
 	if file != "" {
 		r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
 	}
+
 	r.SetBasicAuth("any", p.token)
 	resp, err := http.DefaultClient.Do(r)
 	check(t, err)
 	defer resp.Body.Close()
+
 	raw, err := io.ReadAll(resp.Body)
 	check(t, err)
 	return resp.StatusCode, string(raw)

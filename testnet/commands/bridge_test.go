@@ -26,15 +26,18 @@ func post(t *testing.T, base, path string, header ...string) (int, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, h := range header {
 		name, value, _ := strings.Cut(h, ": ")
 		r.Header.Set(name, value)
 	}
+
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return 0, err.Error()
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -53,6 +56,7 @@ func TestBridge(t *testing.T) {
 	if err := json.Unmarshal([]byte(invite), &inv); err != nil || inv.Invite == "" {
 		t.Fatalf("%v: %s", err, invite)
 	}
+
 	bob := testnettest.StartPeer(t, "bob", inv.Invite)
 	kubotest.Eventually(t, testnettest.Patience, "both are members, and connected", func() error {
 		if _, _, errs := bob.Run("bridge", "alice", "--listen", "192.0.2.1:1"); !strings.Contains(errs, "192.0.2.1") {
@@ -63,6 +67,7 @@ func TestBridge(t *testing.T) {
 		}
 		return nil
 	})
+
 	for _, tc := range []struct {
 		args string
 		code int
@@ -75,6 +80,7 @@ func TestBridge(t *testing.T) {
 			t.Errorf("%s: %d %s", tc.args, code, errs)
 		}
 	}
+
 	ctx, stop := context.WithCancel(t.Context())
 	in, out := io.Pipe()
 	var errs bytes.Buffer
@@ -85,6 +91,7 @@ func TestBridge(t *testing.T) {
 	if err != nil || json.Unmarshal([]byte(said), &where) != nil || where.Listen == "" {
 		t.Fatalf("%v: %s", err, said)
 	}
+
 	base := "http://" + where.Listen
 	if code, body := post(t, base, "id"); code != 401 || !strings.Contains(body, "token add NOTE --peer") {
 		t.Errorf("a key of which nothing was said: %d %s", code, body)
@@ -92,21 +99,25 @@ func TestBridge(t *testing.T) {
 	if code, out, errs := alice.Run("token", "add", "bob's key", "--peer", "bob", "--scope", "read"); code != 0 || strings.Contains(out, "pinfold-token") {
 		t.Fatalf("%d %s %s", code, out, errs)
 	}
+
 	code, body := post(t, base, "id")
 	if code != 200 || !strings.Contains(body, `"Peers":2`) {
 		t.Errorf("with scope read: %d %s", code, body)
 	}
+
 	const nothing = "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku" // CID of the empty raw block
 	for path, says := range map[string]string{"pin/add?arg=" + nothing: "bob's key has read", "shutdown": "not available", "config/show": "not available", "repo/gc": "scope gc"} {
 		if code, body := post(t, base, path); code != 403 || !strings.Contains(body, says) {
 			t.Errorf("%s: %d %s", path, code, body)
 		}
 	}
+
 	for _, h := range []string{"Origin: http://localhost", "Origin: https://evil.example", "Referer: https://evil.example/x", "User-Agent: Mozilla/5.0"} {
 		if code, body := post(t, base, "id", h); code != 403 {
 			t.Errorf("%s: %d %s", h, code, body)
 		}
 	}
+
 	_, list, _ := alice.Run("token", "ls", "--json")
 	for line := range strings.Lines(list) {
 		var tok struct{ ID, Peer string }
@@ -117,6 +128,7 @@ func TestBridge(t *testing.T) {
 			alice.Run("token", "rm", tok.ID)
 		}
 	}
+
 	if code, body := post(t, base, "id"); code != 401 {
 		t.Errorf("after it was taken back: %d %s", code, body)
 	}
@@ -140,6 +152,7 @@ func TestKuboCommandsThroughABridge(t *testing.T) {
 	if err := json.Unmarshal([]byte(invite), &inv); err != nil {
 		t.Fatalf("%v: %s", err, invite)
 	}
+
 	bob := testnettest.StartPeer(t, "bob", inv.Invite)
 	kubotest.Eventually(t, testnettest.Patience, "alice knows bob", func() error {
 		if code, _, errs := alice.Run("token", "add", "bob's key", "--peer", "bob", "--scope", "read", "--scope", "add", "--scope", "pin"); code != 0 {
@@ -147,6 +160,7 @@ func TestKuboCommandsThroughABridge(t *testing.T) {
 		}
 		return nil
 	})
+
 	ctx, stop := context.WithCancel(t.Context())
 	in, out := io.Pipe()
 	ended := make(chan int, 1)
@@ -169,11 +183,13 @@ func TestKuboCommandsThroughABridge(t *testing.T) {
 			return fmt.Errorf("%s", errs.String())
 		}
 	})
+
 	dir := t.TempDir()
 	text := strings.Repeat("over a bridge ", 100000)
 	if err := os.WriteFile(filepath.Join(dir, "f"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	_, port, _ := strings.Cut(where.Listen, ":")
 	ipfs := func(args ...string) (string, int) {
 		ctx, cancel := context.WithTimeout(t.Context(), testnettest.Patience)
@@ -186,11 +202,13 @@ func TestKuboCommandsThroughABridge(t *testing.T) {
 		}
 		return string(raw), cmd.ProcessState.ExitCode()
 	}
+
 	added, code := ipfs("add", "-Q", "f")
 	root := strings.TrimSpace(added)
 	if code != 0 {
 		t.Fatalf("add: %d %s", code, added)
 	}
+
 	for _, tc := range []struct {
 		args string
 		code int
@@ -205,6 +223,7 @@ func TestKuboCommandsThroughABridge(t *testing.T) {
 			t.Errorf("ipfs %s: %d %.300s", tc.args, code, got)
 		}
 	}
+
 	stop()
 	<-ended
 }

@@ -25,6 +25,7 @@ func TestRESTAddsCARFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	whole := func(car []byte) []byte { return car }
 	for _, tc := range []struct {
 		name, query string
@@ -47,6 +48,7 @@ func TestRESTAddsCARFiles(t *testing.T) {
 		if err := root.AddNodeLink("leaf", leaf); err != nil {
 			t.Fatal(err)
 		}
+
 		car, _ := io.ReadAll(ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) {
 			_ = yield(root, nil) && !tc.lacksLeaf && yield(leaf, nil)
 		}))
@@ -59,6 +61,7 @@ func TestRESTAddsCARFiles(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", tc.name, err)
 		}
+
 		body, _ = io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		if resp.StatusCode != tc.code || !strings.Contains(string(body), tc.says) {

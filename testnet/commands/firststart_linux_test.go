@@ -77,6 +77,7 @@ func TestFirstStartNeedsOnlyThePage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}
+
 	b := newBrowser(t)
 	alice, bob := newFreshComputer(t), newFreshComputer(t)
 
@@ -87,12 +88,14 @@ func TestFirstStartNeedsOnlyThePage(t *testing.T) {
 	if all := alice.pinfold("--json", "cluster", "ls"); strings.Count(all, `"id"`) != 1 || !strings.Contains(all, `"isolated":true`) || !strings.Contains(all, `"lends":2000000000`) {
 		t.Errorf("Alice's clusters: %s", all)
 	}
+
 	testPhone(t, b, alice)
 
 	up := bob.command("up") // as a service manager starts it
 	if err := up.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	go func() { _ = up.Wait() }()
 	bob.prints(`"first_start":true`, "--json", "cluster", "ls")
 	b.open(bob.pinfold("web"))
@@ -123,6 +126,7 @@ func testPhone(t *testing.T, b browser, c freshComputer) {
 		defer resp.Body.Close()
 		return resp.StatusCode, resp.Request.URL.String()
 	}
+
 	switchOn := func() (link string) {
 		b.open(page + "?phone")
 		b.submit("[value=on]", nil)
@@ -134,22 +138,26 @@ func testPhone(t *testing.T, b browser, c freshComputer) {
 		}
 		return out.Links[1]
 	}
+
 	status, session := get(switchOn())
 	if status != http.StatusOK {
 		t.Fatalf("the phone's login: status %d", status)
 	}
+
 	c.pinfold("down")
 	b.open(c.pinfold("web"))
 	b.sees("The archive is empty")
 	if status, _ := get(session); status != http.StatusOK {
 		t.Errorf("after a restart, the phone gets status %d", status)
 	}
+
 	b.open(page)
 	b.submit("[value=off]", nil)
 	b.sees("Access for phones in your network is off")
 	if status, _ := get(session); status != 0 {
 		t.Errorf("without access, the phone gets status %d", status)
 	}
+
 	switchOn()
 	if status, _ := get(session); status == http.StatusOK {
 		t.Error("the phone is still logged in")
@@ -162,6 +170,7 @@ func TestFirstStartEndsWithTheFirstPin(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}
+
 	c := newFreshComputer(t)
 	c.pinfold("web")
 	c.prints(`"first_start":true`, "--json", "cluster", "ls")
@@ -169,6 +178,7 @@ func TestFirstStartEndsWithTheFirstPin(t *testing.T) {
 	if all := c.pinfold("--json", "cluster", "ls"); strings.Contains(all, "first_start") {
 		t.Errorf("the page would offer to replace the cluster: %s", all)
 	}
+
 	busy := newFreshComputer(t)
 	busy.env = append(busy.env, c.env[2])
 	if out, err := busy.command("web").CombinedOutput(); err == nil || !strings.Contains(string(out), "other programs use these ports") {
@@ -181,10 +191,12 @@ func TestFirstStartEndsWithAFollowedFolder(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}
+
 	c, folder := newFreshComputer(t), t.TempDir()
 	if err := os.WriteFile(filepath.Join(folder, "letter"), []byte("Dear Bob"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	c.pinfold("web")
 	c.pinfold("follow", "add", folder)
 	if all := c.pinfold("--json", "cluster", "ls"); strings.Contains(all, "first_start") {

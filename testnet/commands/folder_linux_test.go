@@ -45,6 +45,7 @@ func mutate(dice *rand.Rand, root, dataDir string) {
 		_ = os.MkdirAll(at, 0o750)
 		return filepath.Join(at, names[dice.IntN(len(names))])
 	}
+
 	at, sameTime := pick(), time.Unix(1e9, 0)
 	replace := func(create func() error) {
 		_ = os.RemoveAll(at)
@@ -97,11 +98,13 @@ func describe(dir string, stat func(string) (fs.FileInfo, error), named map[stri
 		if why := named[asInJSON]; why != "" && why != folder.Link {
 			return
 		}
+
 		info, err := stat(onDisk)
 		if err != nil {
 			entries[asInJSON] = err.Error()
 			return
 		}
+
 		entries[asInJSON] = fmt.Sprint(info.Mode(), " ", info.ModTime().UnixNano())
 		switch info.Mode().Type() {
 		case fs.ModeSymlink:
@@ -116,6 +119,7 @@ func describe(dir string, stat func(string) (fs.FileInfo, error), named map[stri
 			entries[asInJSON] += fmt.Sprintf(" %.8x", sha256.Sum256(data))
 		}
 	}
+
 	visit(".")
 	return entries
 }
@@ -129,10 +133,12 @@ func expected(dir string, options []string, omitted []folder.Omission, last map[
 			named[strings.TrimPrefix(p, filepath.Base(dir)+"/")] = o.Reason
 		}
 	}
+
 	stat := os.Lstat
 	if slices.Contains(options, "--dereference-symlinks") {
 		stat = os.Stat
 	}
+
 	want := describe(dir, stat, named)
 	for p, text := range last {
 		for above := p; above != "."; above = path.Dir(above) {
@@ -179,21 +185,25 @@ func checkPass(t *testing.T, p testnettest.Peer, dir string, options []string, l
 	if addWarnings, _, _ = strings.Cut(addWarnings, "pinfold: error"); addWarnings != warnings {
 		t.Errorf("add says\n%s\nfollow says\n%s", addWarnings, warnings)
 	}
+
 	isIncomplete := len(s.Omitted) > 0 && s.Omitted[0].IsFault()
 	health, _, _ := run(t, p, "health")
 	if warns := strings.Contains(health, fmt.Sprintf("%q is not saved completely", s.Name)); warns != isIncomplete || (addCode != 0) != isIncomplete {
 		t.Errorf("add exits with %d after\n%s\nhealth says\n%s", addCode, warnings, health)
 	}
+
 	back := filepath.Join(t.TempDir(), "back")
 	if _, errs, code := run(t, p, "get", added, "-o", back); code != 0 {
 		t.Fatalf("get: %s", errs)
 	}
+
 	got, want := describe(back, os.Lstat, nil), expected(dir, options, s.Omitted, last)
 	for _, at := range slices.Concat(slices.Collect(maps.Keys(got)), slices.Collect(maps.Keys(want))) {
 		if got[at] != want[at] {
 			t.Fatalf("%q is %q, want %q\n%s", at, got[at], want[at], warnings)
 		}
 	}
+
 	t.Logf("%d entries\n%s", len(got), warnings)
 	return got
 }

@@ -26,6 +26,7 @@ func smallDisk(t *testing.T, dir string) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=256m,mode=700")
 	if errors.Is(err, syscall.EPERM) {
 		t.Skip("needs the privilege to mount")
@@ -44,12 +45,14 @@ func fill(t *testing.T, dir string) (free func()) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	for some := make([]byte, 1<<20); err == nil; {
 		_, err = f.Write(some)
 	}
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
+
 	return func() {
 		if err := os.Remove(f.Name()); err != nil {
 			t.Fatal(err)
@@ -83,11 +86,13 @@ func webPage(t *testing.T, link string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	resp, err := (&http.Client{Jar: jar}).Get(link)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	page, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -113,10 +118,12 @@ func TestFullDisk(t *testing.T) {
 		testnettest.Command{Args: "status", Code: 0, Text: []string{"error: the disk is full", "1 pin"}},
 		testnettest.Command{Args: "cat " + id, Code: 0, Text: []string{"first"}},
 	)
+
 	_, link, _ := p.Run("web", "--no-browser")
 	if page := webPage(t, strings.TrimSpace(link)); !strings.Contains(page, "The disk is full") {
 		t.Errorf("the web page does not say that the disk is full:\n%s", page)
 	}
+
 	free()
 	becomesWell(t, p)
 	p.Expect(testnettest.Command{Args: "add " + second, Code: 0}, testnettest.Command{Args: "pin rm " + id, Code: 0})
@@ -194,10 +201,12 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 		}
 		return nil
 	})
+
 	free := fill(t, blocks)
 	_, theirs, _ := bob.Run("add", "-Q", small(t, "theirs"))
 	theirs = strings.TrimSpace(theirs)
 	p.Expect(testnettest.Command{Args: "add " + small(t, "full"), Code: 5, Text: []string{"the disk is full", "hint: free some disk space"}})
+
 	// The message depends on what happens first: a write fails, or the peer measures the free space.
 	diskFull := regexp.MustCompile(`the disk (of the IPFS node )?is (nearly )?full`)
 	kubotest.Eventually(t, testnettest.Patience, "it says why it is not pinned", func() error {
@@ -206,12 +215,14 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 		}
 		return nil
 	})
+
 	kubotest.Eventually(t, testnettest.Patience, "health says so too", func() error { // health counts only pins that the ledger has written to disk
 		if code, out, _ := p.Run("health"); code != 7 || !diskFull.MatchString(testnettest.Unwrap(out)) || !strings.Contains(testnettest.Unwrap(out), "free some disk space") {
 			return fmt.Errorf("%d %s", code, out)
 		}
 		return nil
 	})
+
 	free()
 	kubotest.Eventually(t, testnettest.Patience, "it is pinned", func() error {
 		if _, out, _ := p.Run("status", theirs); strings.Count(out, "  pinned  ") != 2 {
@@ -222,10 +233,12 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 	if err := syscall.Mount("tmpfs", blocks, "tmpfs", syscall.MS_REMOUNT|syscall.MS_RDONLY, "size=256m,mode=700"); err != nil {
 		t.Fatal(err)
 	}
+
 	p.Expect(testnettest.Command{Args: "add " + small(t, "read-only"), Code: 7, Text: []string{"cannot be written", "hint: make " + blocks}})
 	if err := syscall.Mount("tmpfs", blocks, "tmpfs", syscall.MS_REMOUNT, "size=256m,mode=700"); err != nil {
 		t.Fatal(err)
 	}
+
 	p.Expect(testnettest.Command{Args: "add " + small(t, "mended"), Code: 0})
 	becomesWell(t, p)
 }

@@ -55,10 +55,12 @@ func (b browser) showsRedPage(address string) {
 		if err != nil {
 			return err
 		}
+
 		picture, err := png.Decode(bytes.NewReader(shot))
 		if err != nil {
 			return err
 		}
+
 		middle := picture.Bounds().Max.Div(2)
 		if red, green, _, _ := picture.At(middle.X, middle.Y).RGBA(); red < 0xf000 || green > 0x1000 {
 			return fmt.Errorf("the middle of the window is %v", picture.At(middle.X, middle.Y))
@@ -102,6 +104,7 @@ func TestGatewayShowsMediaAndWebsitesInChromium(t *testing.T) {
 	if testing.Short() {
 		t.Skip("plays films in a browser")
 	}
+
 	b := newBrowser(t)
 	gateway, api, proxy := "127.0.0.1:"+testnettest.FreePort(t), "127.0.0.1:"+testnettest.FreePort(t), "127.0.0.1:"+testnettest.FreePort(t)
 	p := testnettest.StartPeerWith(t, map[string]string{"gateway.listen": gateway, "api.listen": api, "proxy.listen": proxy})
@@ -112,12 +115,14 @@ func TestGatewayShowsMediaAndWebsitesInChromium(t *testing.T) {
 		}
 		return "http://" + gateway + "/ipfs/" + strings.TrimSpace(out)
 	}
+
 	dir := archivedSite(t)
 	site := add(dir)
 	inFolder := add(filepath.Dir(dir)) + "/site"
 	for _, name := range []string{"film.webm", "film.mp4", "song.mp3", "song.ogg", "song.flac", "song.m4a", "song.wav", "film.mkv", "film.webm"} { // the last one comes from the cache
 		b.plays(inFolder + "/" + name)
 	}
+
 	b.showsRedPage(inFolder + "/letter.pdf")
 	b.showsSite(inFolder+"/", "fetch font module storage")
 	b.showsSite(site+"/", "")
@@ -132,6 +137,7 @@ func TestGatewayShowsMediaAndWebsitesInChromium(t *testing.T) {
 		b.open(address + "/")
 		b.check("a hostile website at "+address, targets+attack)
 	}
+
 	p.Expect(testnettest.Command{Args: "pin ls", Text: []string{"data.json"}}, testnettest.Command{Args: "share ls", Text: []string{"nothing is shared"}})
 	b.open(inFolder + "/index.html?filename=a.mp4") // a page must not get the origin of a film
 	b.check("a page in disguise", `if (typeof broken !== 'undefined') return 'its script runs'`)

@@ -32,12 +32,14 @@ func TestGuides(t *testing.T) {
 			if !kubotest.InOwnNetwork(t) {
 				return
 			}
+
 			r := newReader(t, commands)
 			if scene, ok := scenes[name]; ok {
 				scene(r)
 			} else {
 				r.alice.up()
 			}
+
 			for len(r.left) > 0 {
 				r.next()
 			}
@@ -179,6 +181,7 @@ func (c *computer) run(command string) string {
 		c.start(command, ready)
 		return ""
 	}
+
 	out, err := c.shell(command).CombinedOutput()
 	t.Logf("$ %s\n%s", command, out)
 	check(t, err)
@@ -203,6 +206,7 @@ func (c *computer) start(command, ready string) (stop func()) {
 	log, err := os.CreateTemp(filepath.Dir(c.home), "log")
 	check(t, err)
 	defer log.Close()
+
 	cmd, ended := c.shell("exec "+command), make(chan struct{})
 	cmd.Stdout, cmd.Stderr = log, log
 	check(t, cmd.Start())

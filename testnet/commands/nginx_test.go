@@ -64,6 +64,7 @@ func startNginx(t *testing.T, server string) {
 	if err != nil || testing.Short() {
 		t.Skip("needs nginx, and not with -short")
 	}
+
 	dir := t.TempDir()
 	writeCertificate(t, dir)
 	config := fmt.Sprintf("daemon off; master_process off; pid %[1]s/pid; error_log stderr;\nevents {}\nhttp { access_log off; client_body_temp_path %[1]s/body; proxy_temp_path %[1]s/proxy;\n%[2]s}\n",
@@ -71,11 +72,13 @@ func startNginx(t *testing.T, server string) {
 	if err := os.WriteFile(filepath.Join(dir, "conf"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.Command(nginx, "-p", dir, "-e", "stderr", "-c", filepath.Join(dir, "conf"))
 	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = cmd.Process.Signal(os.Interrupt); _ = cmd.Wait() })
 	kubotest.Eventually(t, testnettest.Patience, "nginx listens", func() error {
 		_, err := os.Stat(filepath.Join(dir, "pid"))
@@ -110,6 +113,7 @@ func TestNginxWithoutATraceIsNotLocal(t *testing.T) {
 		settings[key] = "127.0.0.1:" + testnettest.FreePort(t)
 		server += "location " + path + " { proxy_pass http://" + settings[key] + "; }"
 	}
+
 	startNginx(t, "server { listen 127.0.0.1:"+port+`; proxy_http_version 1.1; proxy_set_header Connection "";`+server+"}")
 	const pin = "bafkqablimvwgy3y"
 	testnettest.StartPeerWith(t, settings).Expect(testnettest.Command{Args: "pin add " + pin})
@@ -144,21 +148,25 @@ func testAPIsBehindNginx(t *testing.T, p testnettest.Peer, https string) {
 			if token != "" {
 				r.Header.Set("Authorization", "Bearer "+token)
 			}
+
 			resp, err := client.Do(r)
 			if err != nil {
 				return err
 			}
 			defer resp.Body.Close()
+
 			text, err := io.ReadAll(resp.Body)
 			code, body = resp.StatusCode, string(text)
 			return err
 		})
 		return code, body
 	}
+
 	token, err := os.ReadFile(filepath.Join(p.Dir, "admin.token"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tc := range []struct {
 		method, path   string
 		without, admin int
@@ -178,22 +186,26 @@ func testAPIsBehindNginx(t *testing.T, p testnettest.Peer, https string) {
 			t.Errorf("%s %s with a token: %d %s, want %d", tc.method, tc.path, code, body, tc.admin)
 		}
 	}
+
 	for _, path := range []string{"/add", "/api/v0/add"} { // nginx stops sending the request when the response begins
 		many := map[string]files.Node{}
 		for i := range 100 {
 			many[fmt.Sprint("file", i)] = files.NewBytesFile(bytes.Repeat([]byte{byte(i)}, 100_000))
 		}
+
 		upload := files.NewMultiFileReader(files.NewMapDirectory(many), true, false)
 		r, err := http.NewRequestWithContext(t.Context(), "POST", "https://127.0.0.1:"+https+path, upload)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
 		r.Header.Set("Content-Type", "multipart/form-data; boundary="+upload.Boundary())
 		resp, err := client.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		body, err := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		if err != nil || resp.StatusCode != 200 || !strings.Contains(string(body), `"file99"`) {
@@ -212,6 +224,7 @@ func writeCertificate(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, block := range map[string]*pem.Block{"pins.crt": {Type: "CERTIFICATE", Bytes: cert.Certificate[0]}, "pins.key": {Type: "PRIVATE KEY", Bytes: key}} {
 		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600); err != nil {
 			t.Fatal(err)

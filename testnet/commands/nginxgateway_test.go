@@ -16,6 +16,7 @@ func TestGatewayBehindNginx(t *testing.T) {
 	if err := os.CopyFS(folder, fstest.MapFS{"beach/letter.txt": {Data: []byte("Dear all")}}); err != nil {
 		t.Fatal(err)
 	}
+
 	b := newBrowser(t)
 	for _, base := range []string{"", "/shared"} {
 		gateway, https := testnettest.FreePort(t), testnettest.FreePort(t)
@@ -28,6 +29,7 @@ func TestGatewayBehindNginx(t *testing.T) {
 		if !strings.HasPrefix(link, public+"/ipfs/") {
 			t.Fatalf("pinfold share prints %s%s", out, errs)
 		}
+
 		b.open(strings.TrimSuffix(link, "/") + "/beach") // the gateway redirects to the path with a slash
 		b.sees("letter.txt")
 		b.check("links", `for (const a of document.links) if (a.hostname === location.hostname && !a.href.startsWith('`+public+`/ipfs/')) return a.href`)

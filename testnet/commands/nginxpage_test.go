@@ -94,6 +94,7 @@ func testPageBehindNginx(t *testing.T, p testnettest.Peer, public string) {
 	if !strings.HasPrefix(link, public+"/web/login?") {
 		t.Fatalf("pinfold web prints %s", link)
 	}
+
 	b.open(strings.TrimSpace(link))
 	b.sees("The archive is empty")
 	b.check("the address", `if (!location.href.startsWith('`+public+`/session/')) return location.href`)
@@ -108,12 +109,14 @@ func testPageBehindNginx(t *testing.T, p testnettest.Peer, public string) {
 		chosen.items.add(new File(['through nginx'], 'letter.txt'))
 		input.files = chosen.files
 		input.dispatchEvent(new Event('change', { bubbles: true }))`)
+
 	kubotest.Eventually(t, testnettest.Patience, "the upload is pinned", func() error {
 		if _, out, _ := p.Run("pin", "ls"); !strings.Contains(out, "letter.txt") {
 			return errors.New(out)
 		}
 		return nil
 	})
+
 	b.check("a folder", `
 		const canvas = new OffscreenCanvas(8, 8), body = new FormData()
 		canvas.getContext('2d').fillRect(0, 0, 8, 8)
@@ -125,12 +128,14 @@ func testPageBehindNginx(t *testing.T, p testnettest.Peer, public string) {
 		}
 		addHere(chosenEntries([new File([await canvas.convertToBlob()], 'b.png')]))
 		await additions`)
+
 	b.sees("2 of 2")
 	b.check("a thumbnail", `
 		const picture = document.querySelector('.tiles img')
 		picture.loading = 'eager'
 		await picture.decode()
 		if (picture.naturalWidth !== 8) return picture.src + ' is ' + picture.naturalWidth + ' pixels wide'`)
+
 	b.check("links", visitAllPages)
 
 	b.open(public + "/web/computer")

@@ -36,6 +36,7 @@ func TestScripts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}
+
 	testscript.Run(t, testscript.Params{
 		Dir:           "testdata/scripts",
 		UpdateScripts: os.Getenv("PINFOLD_UPDATE_SCRIPTS") != "",
@@ -64,6 +65,7 @@ func setUpScript(t *testing.T, e *testscript.Env) error {
 	if err != nil {
 		return err
 	}
+
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	for name, value := range map[string]string{
 		"HOME": dir, "P": dir, "IPFS_PATH": filepath.Join(dir, "none"),

@@ -24,11 +24,13 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, text := range map[string]string{"film.txt": film, "diary.txt": "dear diary"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	_, root, _ := alice.Run("add", "-rQ", "--on", "alice", dir)
 	folder := "/ipfs/" + strings.TrimSpace(root)
 	bob := testnettest.StartPeerIn(t, testnettest.NewDir(t), alice.Invite(), map[string]string{"name": "bob", "gateway.listen": "127.0.0.1:0"})
@@ -37,6 +39,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 		testnettest.Command{Args: "share holiday/nothing.txt", Code: 3},
 		testnettest.Command{Args: "share holiday --expire-in soon", Code: 2},
 	)
+
 	until := func(what string, done func() bool) {
 		t.Helper()
 		kubotest.Eventually(t, time.Minute, what, func() error {
@@ -46,6 +49,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 			return nil
 		})
 	}
+
 	var list gateway.Shares
 	until("bob knows the share", func() bool {
 		_, out, _ := bob.Run("--json", "share", "ls")
@@ -64,6 +68,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 			return resp.StatusCode == status && strings.Contains(string(body), text)
 		}
 	}
+
 	until("a stranger reads the film", answers("example.org", list.Shares[0].Path, 200, film))
 	until("bob reads the diary", answers("localhost", folder+"/diary.txt", 200, "dear diary"))
 	until("a stranger cannot read the diary", answers("example.org", folder+"/diary.txt", 404, ""))
@@ -72,6 +77,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 		testnettest.Command{Args: "share rm holiday/film.txt", Text: []string{"ended the share link"}},
 		testnettest.Command{Args: "share rm holiday/film.txt", Code: 3},
 	)
+
 	until("the link has ended", answers("example.org", list.Shares[0].Path, 404, ""))
 
 	carol := testnettest.StartPeerIn(t, testnettest.NewDir(t), alice.Invite(), map[string]string{"name": "carol"})

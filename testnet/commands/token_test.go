@@ -34,10 +34,12 @@ func TestTokenCommands(t *testing.T) {
 			t.Errorf("%s: %d %q %q, want %d %q", tc.args, code, out, errs, tc.code, tc.says)
 		}
 	}
+
 	code, text, errs := run("token", "add", "cron", "--scope", "read,pin", "--owner", "alice", "--prefix", "a/", "--expire-in", "48h")
 	if code != 0 || !strings.HasPrefix(text, "pinfold-token-") || strings.Count(text, "\n") != 1 {
 		t.Fatalf("%d %q %q", code, text, errs)
 	}
+
 	code, out, errs := run("token", "add", "by hand", "--scope", "read", "--secret", "bearer:0123456789abcdef01234567", "--json")
 	var made api.MadeToken
 	if err := json.Unmarshal([]byte(out), &made); err != nil || code != 0 || made.ID == "" || made.Text != "" {
@@ -46,12 +48,14 @@ func TestTokenCommands(t *testing.T) {
 	if code, _, errs := run("token", "add", "again", "--scope", "read", "--secret", "0123456789abcdef01234567"); code != 4 || !strings.Contains(errs, "token rm") {
 		t.Errorf("the same secret: %d %q", code, errs)
 	}
+
 	code, out, _ = run("token", "ls")
 	for _, want := range []string{"administrator never", "read pin, pins of alice, pins named a/*", "by hand", "from now"} {
 		if !strings.Contains(testnettest.Unwrap(out), want) {
 			t.Errorf("ls: %d, lacks %q:\n%s", code, want, out)
 		}
 	}
+
 	if strings.Contains(out, strings.TrimSpace(text)) {
 		t.Error("ls shows a token's text")
 	}
@@ -61,12 +65,14 @@ func TestTokenCommands(t *testing.T) {
 	if _, out, _ := run("token", "ls", "--json"); strings.Contains(out, made.ID) || strings.Count(out, "\n") != 2 {
 		t.Errorf("after rm: %s", out)
 	}
+
 	_, out, errs = run("token", "add", "--dav", "laptop")
 	for _, want := range []string{"Finder", "Explorer", "dav://", "/dav/ bearer_token=pinfold-token-", "rclone mount"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("--dav lacks %q:\n%s%s", want, out, errs)
 		}
 	}
+
 	_, out, errs = run("token", "add", "--psa", "laptop", "--quota", "10GB")
 	_, list, _ := run("token", "ls")
 	for _, want := range []string{"ipfs pin remote service add pinfold http://", "/psa pinfold-token-", "API endpoint", "psa, pins of laptop, up to 10 GB"} {

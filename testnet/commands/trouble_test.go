@@ -35,6 +35,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons: not with -short")
 	}
+
 	for _, tc := range []struct {
 		name    string
 		handler http.Handler // if nil, nothing listens at the address of Kubo
@@ -54,6 +55,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 			if tc.handler == nil {
 				srv.Close()
 			}
+
 			p := testnettest.StartPeerWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL, "ipfs.auth": tc.auth})
 			kubotest.Eventually(t, testnettest.Patience, "health", func() error {
 				if _, out, _ := p.Run("health"); !strings.Contains(out, "ipfs-offline") {
@@ -61,17 +63,20 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 				}
 				return nil
 			})
+
 			p.Expect(
 				testnettest.Command{Args: "health", Code: 7, Text: []string{tc.why, tc.do}},
 				testnettest.Command{Args: "add trouble_test.go", Code: 7, Text: []string{tc.why, tc.do}},
 				testnettest.Command{Args: "pin add " + testnettest.MissingCID, Code: 0, Text: []string{"accepted"}},
 			)
+
 			kubotest.Eventually(t, testnettest.Patience, "this peer has heard of the pin", func() error {
 				if _, out, _ := p.Run("queue"); !strings.Contains(out, "1 waiting") {
 					return fmt.Errorf("%s", out)
 				}
 				return nil
 			})
+
 			p.Expect(
 				testnettest.Command{Args: "status", Code: 0, Text: []string{"error: the IPFS node does not work", tc.why, "pins with too few copies: 1 of 1"}},
 				testnettest.Command{Args: "status " + testnettest.MissingCID, Code: 0, Text: []string{": 0 of", tc.why}},
@@ -102,10 +107,12 @@ func TestStartSaysWhyKuboCannotBeUsed(t *testing.T) {
 	}
 	srv := httptest.NewServer(answers(403, "403 - Forbidden"))
 	defer srv.Close()
+
 	repo := t.TempDir()
 	if err := os.WriteFile(filepath.Join(repo, "api"), []byte(srv.URL), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("IPFS_PATH", repo)
 	t.Setenv("HOME", t.TempDir())
 	for _, tc := range []struct{ node, want string }{
@@ -134,10 +141,12 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	to, err := manet.ToNetAddr(api)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pass := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: to.(*net.TCPAddr).String()})
 	var open atomic.Bool
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -148,6 +157,7 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 		pass.ServeHTTP(w, r)
 	}))
 	defer srv.Close()
+
 	p := testnettest.StartPeerWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL})
 	p.Expect(testnettest.Command{Args: "pin add bafkqabtimvwgy3yk", Code: 0, Text: []string{"accepted"}}) // the CID itself contains the data
 	open.Store(true)

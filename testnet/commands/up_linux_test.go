@@ -25,6 +25,7 @@ func openTerminal(t *testing.T) (program, user *os.File) {
 	if err != nil {
 		t.Skip("no pseudo terminals:", err)
 	}
+
 	t.Cleanup(func() { user.Close() })
 	number, err := unix.IoctlGetInt(int(user.Fd()), unix.TIOCGPTN)
 	if err == nil {
@@ -55,12 +56,14 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 		c.Close()
 		t.Skip("Kubo is running on this machine")
 	}
+
 	repo := t.TempDir()
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("IPFS_PATH", repo)
 	if err := os.WriteFile(filepath.Join(repo, "config"), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tc := range []struct{ answer, node string }{{"y", "Kubo at"}, {"", "Kubo at"}, {"n", "embedded IPFS node"}} {
 		t.Run(fmt.Sprintf("answer %q", tc.answer), func(t *testing.T) {
 			program, user := openTerminal(t)
@@ -68,6 +71,7 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 			out, printed := io.Pipe()
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
+
 			done := make(chan int, 1)
 			go func() {
 				args := []string{"pinfold", "--dir", testnettest.NewDir(t), "up", "--name", "alice", "--cluster", "friends", "--give", "1GB"}
@@ -79,6 +83,7 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 				printed.Close()
 				program.Close()
 			}()
+
 			node := ""
 			for lines := bufio.NewScanner(out); lines.Scan(); {
 				if text, ok := strings.CutPrefix(strings.TrimSpace(lines.Text()), "IPFS node"); ok {
@@ -86,6 +91,7 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 					stop()
 				}
 			}
+
 			code := <-done
 			if !strings.HasPrefix(node, tc.node) {
 				t.Errorf("the IPFS node is %q, want %q; exit code %d", node, tc.node, code)

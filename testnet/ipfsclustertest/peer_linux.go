@@ -54,15 +54,18 @@ func Build() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	exe := filepath.Join(cache, "pinfold-test", "ipfs-cluster-service-"+Version+"-"+strings.Fields(runtime.Version())[0])
 	if _, err := os.Stat(exe); err == nil {
 		return exe, nil
 	}
+
 	out, err := exec.Command("go", "mod", "download", "-json", modulePath+"@"+Version).Output()
 	var module struct{ Dir, Sum, Error string }
 	if json.Unmarshal(out, &module) != nil || err != nil || module.Sum != moduleSum {
 		return "", fmt.Errorf("download %s: %w, sum %q, want %q: %s", modulePath, err, module.Sum, moduleSum, module.Error)
 	}
+
 	build := exec.Command("go", "build", "-C", module.Dir, "-o", exe, "./cmd/ipfs-cluster-service")
 	build.Env = append(os.Environ(), "GOWORK=off", "GOFLAGS=-mod=readonly")
 	if out, err := build.CombinedOutput(); err != nil {
@@ -80,6 +83,7 @@ func (r *Peer) Configure(t testing.TB, node string) {
 	if out, err := init.CombinedOutput(); err != nil {
 		t.Fatalf("%s init: %v\n%s", r.Exe, err, out)
 	}
+
 	var identity struct{ ID string }
 	var config map[string]any
 	for name, into := range map[string]any{"identity.json": &identity, "service.json": &config} {
@@ -91,6 +95,7 @@ func (r *Peer) Configure(t testing.TB, node string) {
 			t.Fatal(err)
 		}
 	}
+
 	r.ID = identity.ID
 	if r.Proxy == "" {
 		delete(config["api"].(map[string]any), "ipfsproxy")
@@ -103,6 +108,7 @@ func (r *Peer) Configure(t testing.TB, node string) {
 	} else {
 		kubotest.Set("api.pinsvcapi.http_listen_multiaddress", "/ip4/127.0.0.1/tcp/"+r.Pinning)(config)
 	}
+
 	for name, value := range map[string]any{
 		"cluster.peername":                                 "peer" + r.swarm,
 		"cluster.listen_multiaddress":                      []string{"/ip4/127.0.0.1/tcp/" + r.swarm},
@@ -122,6 +128,7 @@ func (r *Peer) Configure(t testing.TB, node string) {
 	} {
 		kubotest.Set(name, value)(config)
 	}
+
 	raw, err := json.MarshalIndent(config, "", " ")
 	if err == nil {
 		err = os.WriteFile(filepath.Join(r.Dir, "service.json"), raw, 0o600)
@@ -181,12 +188,14 @@ func (r *Peer) Ask(ctx context.Context, by *http.Client, method, path, contentTy
 	if err != nil {
 		return nil, err
 	}
+
 	req.Header.Set("Content-Type", contentType)
 	resp, err := by.Do(req)
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode >= 300 {
 		err = fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, body)

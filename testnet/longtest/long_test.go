@@ -80,6 +80,7 @@ func TestLongRun(t *testing.T) {
 	r := newRun(t)
 	ctx, cancel := context.WithTimeout(t.Context(), *length)
 	defer cancel()
+
 	var work sync.WaitGroup
 	work.Go(func() { r.sample(ctx) })
 	work.Go(func() { r.disturb(ctx) })
@@ -87,6 +88,7 @@ func TestLongRun(t *testing.T) {
 	for _, w := range r.workers() {
 		work.Go(func() { w.work(ctx) })
 	}
+
 	work.Wait()
 	r.writeProfiles("end")
 	r.readEverything()
@@ -111,10 +113,12 @@ func newRun(t *testing.T) *run {
 			r.must(errors.Join(err, os.WriteFile(filepath.Join(*outDir, p.Name+".log"), log, 0o644)))
 		}
 	})
+
 	_, err := r.pinfold(r.net.Peers[0], "policy", "set", "trash=1m") // otherwise the trash fills the lent space
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.start = time.Now()
 	return r
 }
@@ -172,6 +176,7 @@ func (r *run) disturb(ctx context.Context) {
 		func(d time.Duration) { r.cut(d, "p1,p2,p4,p5") },
 		func(d time.Duration) { r.restart(d, r.net.Peers[1], true) },
 	}
+
 	for i := 0; wait.Sleep(ctx, time.Until(r.start.Add(time.Duration(i)*period+period/3))) == nil && ctx.Err() == nil; i++ {
 		if i == 10 { // the warm-up is over
 			r.writeProfiles("start")
@@ -224,6 +229,7 @@ func (r *run) readEverything() {
 		_, err := r.pinfold(p, "gc")
 		r.must(err)
 	}
+
 	for _, p := range r.net.Peers {
 		dir := filepath.Join(r.t.TempDir(), "all")
 		_, err := r.pinfold(p, "get", "--all", "-o", dir)
@@ -249,6 +255,7 @@ func (r *run) allSafe(p *testnet.Peer) error {
 			return fmt.Errorf("%s reports too few copies: %+v", p.Name, s)
 		}
 	}
+
 	want, err1 := r.pinfold(r.net.Peers[0], "pin", "ls", "-q", "--all-versions")
 	got, err2 := r.pinfold(p, "pin", "ls", "-q", "--all-versions")
 	if got != want {

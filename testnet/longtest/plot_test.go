@@ -29,11 +29,13 @@ func (r results) plot() []byte {
 		fmt.Fprintf(&b, `<path d="M%d 20h18" %s/><text x="%d" y="24">%s</text>`+"\n", x, stroke(i), x+24, p.label())
 		x += 50 + 7*len(p.label())
 	}
+
 	for i := range quantities {
 		fmt.Fprintf(&b, `<g transform="translate(0 %d)">`+"\n", plotTop+i*panelStep)
 		r.panel(&b, i)
 		fmt.Fprintln(&b, "</g>")
 	}
+
 	fmt.Fprintf(&b, `<text x="%d" y="%d" text-anchor="middle">minutes</text></svg>`+"\n", (plotLeft+plotRight)/2, height-8)
 	return b.Bytes()
 }
@@ -52,6 +54,7 @@ func (r results) panel(b *bytes.Buffer, quantity int) {
 			top = max(top, p.value)
 		}
 	}
+
 	step := tickStep(top)
 	top = step * math.Ceil(top/step)
 	x := func(minute float64) float64 { return plotLeft + (plotRight-plotLeft)*minute/r.minutes }
@@ -63,10 +66,12 @@ func (r results) panel(b *bytes.Buffer, quantity int) {
 	for v := 0.0; v <= top; v += step {
 		fmt.Fprintf(b, `<path d="M%d %.0fH%d" stroke="#ddd"/><text x="%d" y="%.0f" text-anchor="end">%g</text>`+"\n", plotLeft, y(v), plotRight, plotLeft-6, y(v)+4, v)
 	}
+
 	for round := range 7 {
 		minute := r.minutes * float64(round) / 6
 		fmt.Fprintf(b, `<text x="%.0f" y="%d" text-anchor="middle">%.4g</text>`+"\n", x(minute), panelHeight+16, minute)
 	}
+
 	for i, peer := range peers {
 		fmt.Fprintf(b, `<polyline %s points="`, stroke(i))
 		for _, p := range r.series[peer.name][quantity] {

@@ -38,10 +38,12 @@ func readResults(path string) (results, error) {
 	if err != nil {
 		return out, err
 	}
+
 	rows, err := csv.NewReader(strings.NewReader(string(raw))).ReadAll()
 	if err != nil || len(rows) < 2 || len(rows[0]) != 2+len(quantities) {
 		return out, fmt.Errorf("%s contains no samples: %v", path, err)
 	}
+
 	for _, p := range peers {
 		out.series[p.name] = make([]series, len(quantities))
 	}
@@ -84,6 +86,7 @@ func (r results) judge() (table string, broken []string) {
 	for _, q := range quantities {
 		table += " " + q.title + " |"
 	}
+
 	table += "\n" + strings.Repeat("|---", 1+len(quantities)) + "|\n"
 	round := r.minutes / 6
 	for _, p := range peers {
@@ -134,10 +137,12 @@ func TestRulesFindLeaks(t *testing.T) {
 		for minute := range 60 {
 			s = append(s, point{float64(minute), c.value(float64(minute))})
 		}
+
 		r := results{minutes: 60, series: map[string][]series{}}
 		for _, p := range peers {
 			r.series[p.name] = slices.Repeat([]series{s}, len(quantities))
 		}
+
 		_, broken := r.judge()
 		broken = slices.DeleteFunc(broken, func(rule string) bool { return !strings.HasPrefix(rule, "p1:") })
 		if len(broken) != c.want {

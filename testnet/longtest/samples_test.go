@@ -49,10 +49,12 @@ func (r *run) sample(ctx context.Context) {
 		return
 	}
 	defer func() { r.must(file.Close()) }()
+
 	header := "second,peer"
 	for _, q := range quantities {
 		header += "," + q.column
 	}
+
 	fmt.Fprintln(file, header)
 	for next := r.start; wait.Sleep(ctx, time.Until(next)) == nil && ctx.Err() == nil; next = next.Add(max(time.Second, *length/240)) {
 		for _, p := range r.net.Peers {
@@ -78,15 +80,18 @@ func scrape(ctx context.Context, p *testnet.Peer) (map[string]float64, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", datadir.Dir(p.Dir).Socket())
 		},
 	}}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/metrics", nil)
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("get metrics of %s: %s", p.Name, resp.Status)
 	}

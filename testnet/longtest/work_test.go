@@ -86,6 +86,7 @@ func (w *worker) add() {
 			w.writeRandom(filepath.Join(path, fmt.Sprint(i)), w.size)
 		}
 	}
+
 	err := w.insist(func() error {
 		out, err := w.pinfold(it.adder, slices.Concat([]string{"add", "-r", "-Q"}, w.options, []string{path})...)
 		if err == nil {
@@ -94,6 +95,7 @@ func (w *worker) add() {
 		w.count("add "+w.kind, err)
 		return err
 	})
+
 	w.must(err)
 	if err == nil {
 		w.items = append(w.items, it)
@@ -113,10 +115,12 @@ func (w *worker) remove(i int) {
 		w.count("remove", err)
 		return err
 	}
+
 	first := unpin(w.anyPeer())
 	if first == nil {
 		return
 	}
+
 	unsure := pinset.KindOf(first) != pinset.KindNotFound // a peer may have removed the pin before it was killed
 	w.must(w.insist(func() error {
 		err := unpin(it.adder)
@@ -159,6 +163,7 @@ func (r *run) changeFolders(ctx context.Context) {
 		_, err := r.pinfold(p, "follow", "add", folder(p), "--keep", "3", "--hold", "1s", "--every", "1m")
 		r.must(err)
 	}
+
 	for i := 0; wait.Sleep(ctx, 10*time.Second) == nil; i++ {
 		p := followers[i%len(followers)]
 		r.writeRandom(filepath.Join(folder(p), fmt.Sprint(mrand.N(files))), 20_000)
@@ -193,6 +198,7 @@ func compare(original, copied string) error {
 		}
 		delete(got, name)
 	}
+
 	for name := range got {
 		errs = append(errs, fmt.Errorf("%s should not exist", filepath.Join(copied, name)))
 	}

@@ -71,6 +71,7 @@ func (w *world) awaitAdmins(at []*computer, steward *computer, others ...*comput
 	for _, admin := range others {
 		want = append(want, admin.name)
 	}
+
 	w.await(func() error {
 		for _, c := range at {
 			s, err := client.Get(w.t.Context(), c.api, members.GetSteward)
@@ -171,9 +172,11 @@ func TestGroupOutlivesItsMembers(t *testing.T) {
 				}
 				old.leaves()
 			}
+
 			w.awaitAdmins(alive, steward)
 			w.awaitMembers(alive)
 		}
+
 		w.awaitCopies(alive)
 		w.awaitPins(alive)
 		steward.does(role(alive[2], "admin"))
@@ -207,6 +210,7 @@ func (c *computer) leaves() {
 		}
 		return err
 	})
+
 	_, err := c.api.Leave(ctx)
 	c.w.must(err)
 	time.Sleep(5 * time.Second)

@@ -28,6 +28,7 @@ func (p *simulation) finish(ctx context.Context) error {
 			}
 		}
 	}
+
 	members := 0
 	for _, o := range p.peers {
 		if o.Removed || (o.Bootstrap == nil && o.Number > 0 && !o.Running()) {
@@ -38,6 +39,7 @@ func (p *simulation) finish(ctx context.Context) error {
 			return err
 		}
 	}
+
 	for _, o := range p.peers {
 		if a := o.authority(); a == nil || a.IsMember(o.Key.ID()) || !a.EverMember(o.Key.ID()) {
 			continue
@@ -47,12 +49,14 @@ func (p *simulation) finish(ctx context.Context) error {
 				return fmt.Errorf("no other peer knows that peer %d left", o.Number)
 			}
 		}
+
 		o.Removed = true
 		members--
 		if err := o.Stop(); err != nil {
 			return err
 		}
 	}
+
 	if err := p.awaitAgreement(ctx, members); err != nil {
 		return err
 	}
@@ -104,6 +108,7 @@ func (p *simulation) difference(members int) error {
 		if n := len(o.State.Authority().Members()); n != members {
 			return fmt.Errorf("peer %d knows %d members of %d", o.Number, n, members)
 		}
+
 		mine := o.State.Summary()
 		for _, s := range o.Net.Peers() {
 			if !s.Connected {
@@ -113,6 +118,7 @@ func (p *simulation) difference(members int) error {
 				return fmt.Errorf("peer %d has received digest %[4]x from %[2]s at %[3]v, and has %[5]x itself", o.Number, shortID(s.ID), s.LastSeen, s.Digest[:4], mine.Digest[:4])
 			}
 		}
+
 		if a, b := first.State.Summary(), o.State.Summary(); a.Digest != b.Digest || a.Count != b.Count {
 			return fmt.Errorf("peer %d has %v, peer %d has %v", first.Number, a, o.Number, b)
 		}
@@ -152,6 +158,7 @@ func (p *simulation) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for _, o := range p.peers {
 		if !o.Running() {
 			continue
@@ -160,6 +167,7 @@ func (p *simulation) check(ctx context.Context) error {
 		for i := 0; err == nil && i < len(h.blocks); i++ {
 			err = numbers.add(h.blocks[i])
 		}
+
 		if err != nil {
 			return fmt.Errorf("peer %d: %w", o.Number, err)
 		}
@@ -180,6 +188,7 @@ func (p *simulation) check(ctx context.Context) error {
 			return fmt.Errorf("peer %d allocates differently: %s", o.Number, diff)
 		}
 	}
+
 	if err := p.checkRebuilt(ctx, latest, deltas); err != nil {
 		return fmt.Errorf("peer %d: %w", latest.Number, err)
 	}
@@ -200,6 +209,7 @@ func (p *simulation) checkState(ctx context.Context, o *Peer) (history, map[stri
 			return history{}, nil, err
 		}
 	}
+
 	if err := p.oracle.check(have); err != nil {
 		return history{}, nil, err
 	}
@@ -207,6 +217,7 @@ func (p *simulation) checkState(ctx context.Context, o *Peer) (history, map[stri
 	if err != nil {
 		return h, nil, err
 	}
+
 	info, err := o.State.Info()
 	if err != nil {
 		return h, nil, err
@@ -220,6 +231,7 @@ func (p *simulation) checkState(ctx context.Context, o *Peer) (history, map[stri
 	if h.compacted {
 		return h, values, nil // the deltas before the snapshot are gone; checkRebuilt covers this
 	}
+
 	want := h.replay()
 	maps.DeleteFunc(want, func(key string, _ []byte) bool { return !strings.HasPrefix(key, pinset.PinPrefix) })
 	if diff := cmp.Diff(want, values); diff != "" {
@@ -251,6 +263,7 @@ func allocate(ctx context.Context, s *crdtstate.State) (map[string]allocation.Pl
 	for _, r := range s.Authority().Members() {
 		members = append(members, allocation.Member{ID: r.Peer, Cap: r.Lent >> 20, Domains: r.Domains, Tags: r.Tags, Incarnation: r.Incarnation})
 	}
+
 	view := allocation.NewView(members, allocation.Policy{FillDays: 30, Replication: pinset.Replication{Min: 2, Max: 3}})
 	out := make(map[string]allocation.Placement)
 	for pin, err := range s.Pins(ctx, "") {

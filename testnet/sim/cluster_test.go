@@ -146,6 +146,7 @@ func (p *Peer) config(record []byte) gossip.Config {
 			return site.NewHost(append(opts, p.cluster.HostOptions(p.Number)...)...)
 		}
 	}
+
 	ticket, _ := identity.Invite{Cluster: p.cluster.Founding.ID(), Key: p.Invite}.Ticket(p.Key.ID()) // cannot fail, because NewPeer has set the key
 	return gossip.Config{
 		Key: p.Key, Secrets: identity.NewSecrets(p.cluster.Secret), Founding: p.cluster.Founding, Record: record, Ticket: ticket,
@@ -169,18 +170,22 @@ func (p *Peer) Start(ctx context.Context) error {
 	if p.Store == "memory" {
 		cfg.Dir, cfg.Disk = "", crdtstatetest.Memory()
 	}
+
 	state, err := crdtstate.Open(ctx, cfg)
 	if err != nil {
 		return fmt.Errorf("open state of peer %d: %w", p.Number, err)
 	}
+
 	first, err := p.record(1)
 	if err != nil {
 		return errors.Join(err, state.Close())
 	}
+
 	shown, err := p.record(identity.LastIncarnation - 1)
 	if err != nil {
 		return errors.Join(err, state.Close())
 	}
+
 	n, err := gossip.New(p.config(shown), gossip.Deps{
 		Blocks: state, Authority: state.Authority, Commit: state.Commit,
 		Refused: func(err error) bool { return errors.Is(err, crdtstate.ErrRefused) },
@@ -190,6 +195,7 @@ func (p *Peer) Start(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, state.Close())
 	}
+
 	ctx, p.stop = context.WithCancel(ctx)
 	p.State, p.Net, p.done = state, n, make(chan error, 1)
 	go func() { p.done <- n.Run(ctx) }()

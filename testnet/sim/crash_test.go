@@ -59,15 +59,18 @@ func (p *simulation) crashDuringWrites(ctx context.Context, o *Peer, s Step) err
 	if err != nil {
 		return err
 	}
+
 	b.wait(s.Count - answered)
 	left, err := readFiles(o)
 	if err != nil {
 		return err
 	}
+
 	left.tear(o, safe, random)
 	for i := range b.writes { // later answers came after the power cut
 		b.writes[i].acked = b.writes[i].acked && slices.Contains(kept, i)
 	}
+
 	p.recordAll(b)
 	return p.stopWithDisk(o, left)
 }
@@ -115,6 +118,7 @@ func eachFile(dir string, do func(path string, info fs.FileInfo) error) error {
 		if err != nil || e.IsDir() {
 			return err
 		}
+
 		info, err := e.Info()
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -163,6 +167,7 @@ func (d fileContents) tear(o *Peer, safe syncedFiles, random *rand.Rand) {
 	if safe.mark != nil {
 		d[markOf(o)] = safe.mark
 	}
+
 	for _, path := range slices.Sorted(maps.Keys(d)) {
 		if ext := filepath.Ext(path); ext != ".log" && ext != ".vlog" {
 			continue
@@ -184,6 +189,7 @@ func (d fileContents) restore(o *Peer) error {
 		}
 		return os.Remove(path)
 	})
+
 	for path, raw := range d {
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, raw, 0o600))
 	}
@@ -197,6 +203,7 @@ func (p *simulation) remove(ctx context.Context, o, signer *Peer) error {
 	if !done || err != nil {
 		return err
 	}
+
 	time.Sleep(removalTime)
 	if o == signer && !p.removalKnown(o) { // finish waits until others know it
 		if o.Store == "memory" {
@@ -204,6 +211,7 @@ func (p *simulation) remove(ctx context.Context, o, signer *Peer) error {
 		}
 		return o.Stop()
 	}
+
 	o.Removed = true
 	return o.Stop()
 }
@@ -223,6 +231,7 @@ func (p *simulation) signRemoval(ctx context.Context, o, signer *Peer) (bool, er
 	if a == nil || !a.IsMember(o.Key.ID()) || !a.IsMember(signer.Key.ID()) {
 		return false, nil // still joining
 	}
+
 	e, err := identity.Eviction(o.Key.ID(), signer.Key.ID()), error(nil)
 	if o == signer {
 		e, err = a.Departure(o.Key.ID())
@@ -233,6 +242,7 @@ func (p *simulation) signRemoval(ctx context.Context, o, signer *Peer) (bool, er
 	if _, err := signer.State.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value}); err != nil {
 		return false, err
 	}
+
 	p.oracle.forget(o.Key.ID(), signer.State.Vector()[o.Key.ID()].Seq)
 	return true, nil
 }

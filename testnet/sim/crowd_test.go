@@ -53,6 +53,7 @@ func newCrowd(t *testing.T, n int) *crowd {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var peers []*Peer
 	var entries []identity.Entry
 	for i := range n {
@@ -60,10 +61,12 @@ func newCrowd(t *testing.T, n int) *crowd {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		raw, err := p.record(1)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for k := 1; k <= 3 && i > 0; k++ {
 			p.Bootstrap = append(p.Bootstrap, peers[(i*7*k+k)%i].AddrInfo())
 		}
@@ -72,6 +75,7 @@ func newCrowd(t *testing.T, n int) *crowd {
 		e := identity.Confirmation(p.Key.ID(), identity.RoleDefault)
 		entries = append(entries, identity.Entry{Author: peers[0].Key.ID(), Priority: uint64(i + 1), Key: e.Key, Value: e.Value})
 	}
+
 	authority := identity.NewAuthority(cluster.Founding, entries...)
 	c := &crowd{}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -94,6 +98,7 @@ func (c *crowd) start(t *testing.T, ctx context.Context, p *Peer, authority *ide
 			return nil
 		})...)
 	}
+
 	var err error
 	if s.Network, err = gossip.New(cfg, gossip.Deps{
 		Blocks: &s.deltaList, Summary: s.summary, Authority: func() *identity.Authority { return authority }, StatusReports: &c.words, Epochs: firstEpoch{},
@@ -101,6 +106,7 @@ func (c *crowd) start(t *testing.T, ctx context.Context, p *Peer, authority *ide
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	c.nodes = append(c.nodes, s)
 	go func() { s.done <- s.Run(ctx) }()
 }
@@ -170,11 +176,13 @@ func (b *deltaList) write(raw []byte) cid.Cid {
 	if err != nil {
 		panic(err) // cannot happen with SHA-256
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.have == nil {
 		b.have = make(map[cid.Cid]time.Time)
 	}
+
 	b.head = cid.NewCidV1(cid.DagProtobuf, sum)
 	if _, ok := b.have[b.head]; !ok {
 		b.have[b.head] = time.Now()
@@ -278,6 +286,7 @@ func TestManyIdlePeersSendLittle(t *testing.T) {
 	if *crowdSize > 0 {
 		n = *crowdSize
 	}
+
 	most := 100 + 9*float64(n)
 	const minutes = 3 // a virtual minute with 500 members takes a real one
 	synctest.Test(t, func(t *testing.T) {
@@ -296,6 +305,7 @@ func TestManyIdlePeersSendLittle(t *testing.T) {
 				t.Errorf("%d of %d pairs have not received a heartbeat for two minutes", d, n*(n-1))
 			}
 		}
+
 		total := 0.0
 		after := c.sent()
 		for _, p := range slices.Sorted(maps.Keys(after)) {
@@ -303,6 +313,7 @@ func TestManyIdlePeersSendLittle(t *testing.T) {
 			total += rate
 			t.Logf("%-20s %6.0f bytes/s", p, rate)
 		}
+
 		t.Logf("%-20s %6.0f bytes/s, in %v", "total", total, span)
 		if total > most {
 			t.Errorf("a member sends %.0f bytes/s, want at most %.0f", total, most)
@@ -331,6 +342,7 @@ func (c *crowd) deliver(t *testing.T) {
 			lags = append(lags, at.Sub(began))
 		}
 	}
+
 	if len(lags) > 0 {
 		slices.Sort(lags)
 		t.Logf("%d deliveries: half within %v, all within %v", len(lags), lags[len(lags)/2], lags[len(lags)-1])

@@ -37,6 +37,7 @@ func TestDataIsSafe(t *testing.T) {
 			for i := range lent {
 				lent[i] = mb + r.Uint64N(mb)
 			}
+
 			simulate(t, seed, lent, func(w *world) {
 				s := &steps{world: w, snapshots: map[*computer]*snapshot{}}
 				for range 16 {
@@ -125,12 +126,14 @@ func (s *steps) goBack(c *computer) {
 			return
 		}
 	}
+
 	alone := s.rand.IntN(2) == 0
 	for _, other := range s.computers {
 		if alone {
 			other.shutDown()
 		}
 	}
+
 	c.rollBack(s.snapshots[c], s.rand.IntN(3) > 0)
 	c.start()
 	s.addSome(c)
@@ -147,6 +150,7 @@ func TestOldReportDoesNotCoverNewPin(t *testing.T) {
 		for range 5 {
 			b.add(1000, 2, 3)
 		}
+
 		time.Sleep(20 * time.Second)
 		a.shutDown()
 		c.shutDown()
@@ -155,6 +159,7 @@ func TestOldReportDoesNotCoverNewPin(t *testing.T) {
 		if b.add(1000, 1, 1, a.member) == nil {
 			w.t.Fatal("B has noticed the rollback")
 		}
+
 		c.start()
 		time.Sleep(3 * time.Minute)
 		b.checkCounts()

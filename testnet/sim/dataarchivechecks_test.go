@@ -55,6 +55,7 @@ func (c *computer) pinOf(ctx context.Context, api *client.Client, k cid.Cid) (pi
 			}
 		}
 	}
+
 	p, _, err := api.PinOf(ctx, k, "")
 	return p, err
 }
@@ -76,6 +77,7 @@ func (w *world) copiesOf(f *file, orLost bool) int {
 			copies[hash]++
 		}
 	}
+
 	least := len(w.members)
 	for hash := range f.blocks {
 		least = min(least, copies[hash])
@@ -185,6 +187,7 @@ func (c *computer) expectOnly(want ...*file) {
 			c.w.t.Errorf("%s still has the pin %q", c, p.Name)
 		}
 	}
+
 	if pins < len(want) {
 		c.w.t.Errorf("%s has %d pins, want %d", c, pins, len(want))
 	}

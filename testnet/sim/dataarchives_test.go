@@ -39,11 +39,13 @@ func (w *world) newArchive(contents ...[]byte) *file {
 		_, _ = random.Read(data)
 		contents = append(contents, data)
 	}
+
 	f := &file{name: fmt.Sprint("archive", len(w.added)), archive: &archive{contents: contents}}
 	f.putOn(w, new(ipfsclienttest.World).Node())
 	w.added = append(w.added, f)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	w.files[f.cid], w.order = f, append(w.order, f)
 	return f
 }
@@ -102,10 +104,12 @@ func (c *computer) addUntil(ctx context.Context, api *client.Client, f *file, qu
 	if f.adding = query == ""; f.adding {
 		c.had[f.cid] = time.Now()
 	}
+
 	w.mu.Unlock()
 	for _, err := range api.Add(ctx, f.folder(halfway), options("cid-version=1&"+query)) {
 		refused = errors.Join(refused, err)
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f.adding, f.archive.acknowledged = false, f.archive.acknowledged || refused == nil
@@ -165,6 +169,7 @@ func TestArchivesAreSafe(t *testing.T) {
 			for i := range lent {
 				lent[i] = mb + r.Uint64N(mb)
 			}
+
 			simulate(t, seed, lent, func(w *world) {
 				s := &steps{world: w, snapshots: map[*computer]*snapshot{}}
 				for range 14 {
@@ -277,12 +282,14 @@ func TestPartsStayForWholePinThatWins(t *testing.T) {
 		for i := range 5 {
 			w.must(d.pin(f, fmt.Sprint("tags=nobody&name=", i)))
 		}
+
 		time.Sleep(time.Minute)
 		w.divide()
 		time.Sleep(12 * time.Minute)
 		if p, _, err := a.api.PinOf(w.t.Context(), f.cid, ""); err != nil || p.Split {
 			w.t.Fatalf("the whole pin has not won: %v", err)
 		}
+
 		a.expectParts()
 		w.must(a.pin(f, "merge=true&tags="))
 	})
@@ -317,6 +324,7 @@ func TestAddContinues(t *testing.T) {
 				if len(w.allFiles()) < 2 {
 					w.t.Error("no part has arrived")
 				}
+
 				a.start()
 				time.Sleep(time.Minute)
 				w.must(a.addArchive(f, split))
@@ -330,11 +338,13 @@ func TestAddContinues(t *testing.T) {
 						want += 2
 					}
 				}
+
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				for _, c := range w.computers {
 					fetches += c.fetches
 				}
+
 				if fetches > want && name == "client ends" { // otherwise, others stand in for the adder
 					w.t.Errorf("%d fetches for two copies of %d parts", fetches, parts)
 				}

@@ -49,6 +49,7 @@ func (n watchedNode) Unpin(ctx context.Context, k cid.Cid, mode pinset.Mode) err
 	pin, notPinned := n.c.pinOf(ctx, api, k)
 	w.mu.Lock() // two members that delete at the same moment must not count each other's copies
 	defer w.mu.Unlock()
+
 	held := n.Holds(k)
 	err := n.Fake.Unpin(ctx, k, mode)
 	if f := w.files[k]; err == nil && held && f != nil {
@@ -134,6 +135,7 @@ func (c *computer) checkDeletion(f *file, need int) {
 			confirmed++
 		}
 	}
+
 	if min(copies, confirmed) < need {
 		c.w.fail("deletion: %s deletes %s, which needs %d copies; %d other members have it, and %d can have confirmed it", c, f.name, need, copies, confirmed)
 	}
@@ -153,6 +155,7 @@ func (c *computer) checkFetch(k cid.Cid) {
 	if !slices.ContainsFunc(c.w.computers, func(o *computer) bool { return o.member == c.member && o.twin }) {
 		delete(c.lost, k) // otherwise the copy that others rely on can be that of the other computer
 	}
+
 	c.w.noteLocked("%s fetches %s", c, c.w.files[k].name)
 	if used := c.stored(); used > c.lent {
 		c.w.fail("quota: %s has fetched %s, and stores %d bytes, but lends %d", c, c.w.files[k].name, used, c.lent)
@@ -168,6 +171,7 @@ func (c *computer) checkCounts() (all []pinset.Summary) {
 		c.w.must(err)
 		all = append(all, s)
 	}
+
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	for _, s := range all {
@@ -175,6 +179,7 @@ func (c *computer) checkCounts() (all []pinset.Summary) {
 			c.checkReadable(s)
 			continue
 		}
+
 		ever := 0
 		for _, m := range c.w.members {
 			if _, had := m.had[s.CID]; had {
@@ -183,6 +188,7 @@ func (c *computer) checkCounts() (all []pinset.Summary) {
 				c.w.fail("count: %s says that %s has %s, which it never had", c, m.name, c.w.files[s.CID].name)
 			}
 		}
+
 		if s.Copies > ever {
 			c.w.fail("count: %s counts %d copies of %s, but only %d members ever had it", c, s.Copies, c.w.files[s.CID].name, ever)
 		}
@@ -203,6 +209,7 @@ func (w *world) settle() {
 			c.start()
 		}
 	}
+
 	w.note("no more faults")
 	var short []string
 	for pause, end := 20*time.Second, time.Now().Add(settleTime); time.Now().Before(end); pause = min(2*pause, 2*time.Minute) {
@@ -212,11 +219,13 @@ func (w *world) settle() {
 			break
 		}
 	}
+
 	for _, c := range w.computers[1:len(w.members)] {
 		c.checkCounts()
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	for _, text := range short {
 		w.fail("minimum: %s", text)
 	}
@@ -237,6 +246,7 @@ func (w *world) shortItems(all []pinset.Summary) (short []string) {
 			}
 		}
 	}
+
 	for _, c := range w.computers[:len(w.members)] {
 		needed, spare := c.used()+c.incomplete(all), ""
 		for _, f := range w.order { // the peer can also count pins from before a restore, and what is left of lost copies
@@ -244,12 +254,14 @@ func (w *world) shortItems(all []pinset.Summary) (short []string) {
 				needed += f.size
 			}
 		}
+
 		for _, s := range all {
 			if c.node.Holds(s.CID) && !c.unknown[s.CID] && w.copiesBefore(c.member, s) >= s.Want.Min {
 				needed -= w.files[s.CID].size
 				spare += fmt.Sprintf("\n\textra: %s, %d bytes: %s", w.files[s.CID].name, w.files[s.CID].size, describe(s))
 			}
 		}
+
 		for _, s := range all {
 			f, n := w.files[s.CID], copies[s.CID]
 			if n > 0 && n < s.Want.Min && !c.node.Holds(s.CID) && needed+f.size <= c.lent {

@@ -27,6 +27,7 @@ func (c *computer) failDisk() (comeBack func()) {
 	for _, f := range held {
 		c.lost[f.cid] = true
 	}
+
 	c.node.FailDisk()
 	c.w.noteLocked("the disk of %s fails", c)
 	return func() {
@@ -56,6 +57,7 @@ func (c *computer) loseDirectory() {
 	for _, f := range held {
 		c.unknown[f.cid] = true
 	}
+
 	w.noteLocked("%s loses its data directory", c)
 	w.mu.Unlock()
 
@@ -94,10 +96,12 @@ func TestCountsAreTrueWhenDisksFail(t *testing.T) {
 					comeBacks = append(comeBacks, w.computers[i].failDisk())
 					time.Sleep(pick(w.rand, []time.Duration{0, time.Minute}))
 				}
+
 				for _, comeBack := range comeBacks {
 					w.checkTruth()
 					comeBack()
 				}
+
 				for _, f := range w.added {
 					if f.archive != nil {
 						w.expectSafe(f)

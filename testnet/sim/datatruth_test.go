@@ -37,6 +37,7 @@ func (w *world) checkTruth() {
 			break
 		}
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, text := range wrong {
@@ -80,10 +81,12 @@ func (w *world) trueCopies(stripes []stripe) map[cid.Cid]int {
 			}
 		}
 	}
+
 	copies := map[cid.Cid]int{}
 	for _, f := range w.added {
 		copies[f.cid] = len(w.members)
 	}
+
 	for lost := range uint(1) << len(w.members) {
 		left := blocksLeft(holders, stripes, lost)
 		for _, f := range w.added {
@@ -106,6 +109,7 @@ func blocksLeft(holders map[*file]uint, stripes []stripe, lost uint) map[string]
 			maps.Copy(left, f.blocks)
 		}
 	}
+
 	for _, s := range stripes {
 		if len(slices.DeleteFunc(slices.Clone(s.shards), isGone)) >= s.need {
 			for _, f := range s.shards {
@@ -137,11 +141,13 @@ func (c *computer) claims() (all []claim, o overview.Overview) {
 			all = append(all, claim{"status of the parts", s.Pins[0], max(a.Copies, a.Online), a.Short == 0})
 		}
 	}
+
 	page, err := client.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Limit: 1000})
 	c.w.must(err)
 	for _, it := range page.Items {
 		all = append(all, claim{"list", it.Pin, max(it.Copies, it.Online), it.State == overview.ItemSafe})
 	}
+
 	o, err = client.Get(ctx, c.api, overview.Get)
 	c.w.must(err)
 	for _, it := range page.Items {

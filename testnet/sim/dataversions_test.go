@@ -77,6 +77,7 @@ func TestVersionsShareThePinsOfTheirParts(t *testing.T) {
 				if all := int(a.splitPin(second).Parts); len(added) == 0 || len(added) >= all-1 {
 					t.Errorf("the new version has written %d pins for its %d parts", len(added), all)
 				}
+
 				w.must(a.remove(first))
 				time.Sleep(time.Minute)
 				b.expectPartsOf(second)
@@ -102,6 +103,7 @@ func TestVersionIsAddedWhileTheOtherSideRemovesTheLast(t *testing.T) {
 				if left := len(c.partPins()); (left == 0) != (absent == "12m") {
 					t.Errorf("the other side has %d pins of parts", left)
 				}
+
 				w.divide()
 				time.Sleep(time.Minute)
 				w.expectSafe(second)
@@ -123,6 +125,7 @@ func TestVersionsWithOtherOptionsKeepTheirCopies(t *testing.T) {
 				t.Errorf("a block has %d copies, want %d", n, want)
 			}
 		}
+
 		second, three := w.nextVersion(first), map[string][]string{"merge": {"true"}, "replication-min": {"3"}, "replication-max": {"3"}}
 		w.must(a.addArchive(second, split+asVersion))
 		time.Sleep(5 * time.Second)
@@ -172,6 +175,7 @@ func TestEmptyingOneVersionLeavesTheOtherInTheTrash(t *testing.T) {
 			_, err := client.Call(w.t.Context(), c.api, history.AcceptEmptying, api.None{})
 			w.must(err)
 		}
+
 		time.Sleep(time.Minute)
 		for r, err := range client.Stream(w.t.Context(), a.api, history.ListRemoved, history.Query{}) {
 			w.must(err)

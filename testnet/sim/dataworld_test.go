@@ -189,6 +189,7 @@ func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
 		"network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false",
 		"network.relay": "false", "network.heartbeat": "10s", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	})
+
 	w.must(err)
 	w.must(dir.SaveConfig(cfg))
 	if apart {
@@ -198,6 +199,7 @@ func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
 		_, err = daemon.Join(w.t.Context(), c.options(newPipeListener()), invite)
 		w.must(err)
 	}
+
 	w.members = append(w.members, m)
 	c.start()
 	time.Sleep(time.Second)
@@ -256,6 +258,7 @@ func (c *computer) shutDown() {
 	if err := c.stop(); err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, daemon.ErrRestart) {
 		c.w.t.Errorf("%s: %v", c, err)
 	}
+
 	c.node.Stop()
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
@@ -282,10 +285,12 @@ func (w *world) divide(apart ...*computer) {
 	for _, c := range apart {
 		hosts, nodes = append(hosts, c.host), append(nodes, c.node)
 	}
+
 	w.network.Divide(hosts...)
 	w.ipfs.Divide(nodes...)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	w.noteMeetings()
 	for _, c := range w.computers {
 		c.apart = slices.Contains(apart, c)
@@ -312,6 +317,7 @@ func (c *computer) add(size, low, high int, on ...*member) *file {
 		w.must(err)
 		f.cid, f.size = a.CID, a.Size
 	}
+
 	f.blocks, w.added = map[string]uint64{string(f.cid.Hash()): f.size}, append(w.added, f) // no other file has one of its blocks
 	w.mu.Lock()
 	w.files[f.cid], w.order, c.had[f.cid] = f, append(w.order, f), time.Now()
@@ -320,12 +326,14 @@ func (c *computer) add(size, low, high int, on ...*member) *file {
 	for _, m := range on {
 		q.Add("user-allocations", m.id.String())
 	}
+
 	ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Minute)
 	defer cancel()
 	var refused error
 	for _, err := range c.api.Add(ctx, dir(), q) {
 		refused = errors.Join(refused, err)
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f.adding = false
@@ -398,6 +406,7 @@ func (c *computer) rollBack(s *snapshot, wholeDisk bool) {
 	c.restore(s, wholeDisk)
 	c.node.Start()
 	defer c.node.Stop()
+
 	for _, f := range c.w.allFiles() {
 		name, old := s.pins[f.cid]
 		if pin, err := c.node.PinOf(c.w.t.Context(), f.cid); old && pin.Name == name || err != nil { // a copy that was fetched again has another name

@@ -22,6 +22,7 @@ func TestCompactionWhilePeersWrite(t *testing.T) {
 		if err := p.remove(t.Context(), removed, p.peers[0]); err != nil {
 			t.Fatal(err)
 		}
+
 		for epoch := uint64(1); epoch <= 2; epoch++ {
 			for i := range 12 {
 				p.write(t.Context(), p.peers[i%3], i%6, i%4 == 3)
@@ -38,6 +39,7 @@ func TestCompactionWhilePeersWrite(t *testing.T) {
 			}
 			t.Logf("epoch %d after %v", epoch, time.Since(start))
 		}
+
 		if err := p.awaitAgreement(t.Context(), 3); err != nil {
 			t.Fatal(err)
 		}
@@ -45,6 +47,7 @@ func TestCompactionWhilePeersWrite(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		p.peers = append(p.peers[:3], newcomer)
 		p.Peers++
 		newcomer.Bootstrap = p.peers[1].Net.KnownAddrs()
@@ -76,6 +79,7 @@ func TestScenariosWithCompaction(t *testing.T) {
 					writeShrunk(t, s)
 				}
 			}()
+
 			synctest.Test(t, func(t *testing.T) {
 				err := Run(t.Context(), s, func(i int) string { return filepath.Join(root, fmt.Sprint(i)) }, scenarioLog())
 				if err != nil {

@@ -44,26 +44,31 @@ func readBlock(raw []byte) (b block, err error) {
 	if err != nil {
 		return b, err
 	}
+
 	b = block{cid: cid.NewCidV1(cid.DagProtobuf, sum), delta: &pb.Delta{}, raw: raw}
 	node, err := merkledag.DecodeProtobuf(raw)
 	if err != nil {
 		return b, fmt.Errorf("decode delta %s: %w", b.cid, err)
 	}
+
 	for _, l := range node.Links() {
 		b.parents = append(b.parents, l.Cid)
 	}
 	if err := proto.Unmarshal(node.Data(), b.delta); err != nil {
 		return b, fmt.Errorf("decode delta %s: %w", b.cid, err)
 	}
+
 	unknown := b.delta.ProtoReflect().GetUnknown()
 	num, _, n := protowire.ConsumeTag(unknown)
 	if n < 0 || num != envelopeField {
 		return b, errEnvelope
 	}
+
 	env, n := protowire.ConsumeBytes(unknown[n:])
 	if n < 0 || len(env) < 2 || len(env) != 2+int(env[1])+envelopeTail {
 		return b, errEnvelope
 	}
+
 	b.author = peer.ID(env[2 : 2+env[1]])
 	b.seq = binary.BigEndian.Uint64(env[2+env[1]:])
 	return b, nil
@@ -158,21 +163,25 @@ func (h history) checkOrder() error {
 			}
 			delete(tips, p)
 		}
+
 		if gap := b.seq - mine[b.author]; b.seq <= last[b.author] || (gap != 1 && !h.compacted) {
 			return fmt.Errorf("delta %s has number %d of %s, but the last one below it has %d, and the last one in the log %d", b.cid, b.seq, shortID(b.author), mine[b.author], last[b.author])
 		}
 		if err := checkKeys(b.delta); err != nil {
 			return fmt.Errorf("delta %s: %w", b.cid, err)
 		}
+
 		mine[b.author], last[b.author] = b.seq, b.seq
 		seen[b.cid], tips[b.cid] = mine, true
 	}
+
 	for _, head := range h.heads {
 		if !tips[head] && !h.compacted {
 			return fmt.Errorf("head %s has a child", head)
 		}
 		delete(tips, head)
 	}
+
 	if len(tips) > 0 {
 		return fmt.Errorf("%d deltas without children are not heads", len(tips))
 	}
@@ -201,6 +210,7 @@ func (h history) checkHeads(a *identity.Authority, writers int) error {
 	for _, c := range h.heads {
 		heads[c] = true
 	}
+
 	for _, b := range h.blocks {
 		if heads[b.cid] && !a.IsMember(b.author) {
 			return fmt.Errorf("head %s is by %s, which is not a member", b.cid, shortID(b.author))
@@ -222,12 +232,14 @@ func (h history) shuffled(random *rand.Rand) []block {
 			}
 		}
 	}
+
 	var free []int
 	for i, n := range parents {
 		if n == 0 {
 			free = append(free, i)
 		}
 	}
+
 	out := make([]block, 0, len(h.blocks))
 	for len(free) > 0 {
 		k := random.IntN(len(free))

@@ -59,11 +59,13 @@ func TestCheckOrderFindsErrors(t *testing.T) {
 			t.Errorf("%s: %v, want %q", tc.name, err, tc.want)
 		}
 	}
+
 	var l announcedDeltas
 	l.add([]byte("garbage"))
 	if _, err := l.all(); err == nil {
 		t.Error("accepted an announcement that is not a delta")
 	}
+
 	numbers := deltaNumbers{}
 	if err := numbers.add(a1); err != nil {
 		t.Error(err)
@@ -84,11 +86,13 @@ func TestChecksFindWrongHeadsStatesAndSnapshots(t *testing.T) {
 		if err := p.awaitAgreement(t.Context(), 3); err != nil {
 			t.Fatal(err)
 		}
+
 		state := p.peers[1].State
 		h, err := readHistory(t.Context(), state)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		none := identity.NewAuthority(p.cluster.Founding)
 		if err := h.checkHeads(state.Authority(), 3); err != nil {
 			t.Error(err)
@@ -102,10 +106,12 @@ func TestChecksFindWrongHeadsStatesAndSnapshots(t *testing.T) {
 		if err := p.checkRebuilt(t.Context(), p.peers[1], h); err != nil {
 			t.Error(err)
 		}
+
 		fewer := history{blocks: h.blocks[:len(h.blocks)-1], heads: h.blocks[len(h.blocks)-1].parents}
 		if err := p.checkRebuilt(t.Context(), p.peers[1], fewer); err == nil || !strings.Contains(err.Error(), "the rebuilt state has 0 pins") {
 			t.Errorf("a state without the last delta: %v", err)
 		}
+
 		p.snapshots = map[uint64]string{1: "other"}
 		p.peers[0].State.Compact()
 		time.Sleep(2 * time.Minute)
@@ -131,6 +137,7 @@ func TestShuffledDeltasComeAfterTheirParents(t *testing.T) {
 		}
 		orders[order] = true
 	}
+
 	if len(orders) != 6 {
 		t.Errorf("%d orders of 6", len(orders))
 	}

@@ -25,12 +25,14 @@ func TestInvitesAndEvictionsOnBothSidesOfASplit(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		commit := func(o *Peer, key string, value []byte, err error) {
 			t.Helper()
 			must(err)
 			_, err = o.State.Commit(t.Context(), pinset.Op{Key: key, Value: value})
 			must(err)
 		}
+
 		founder := p.peers[0]
 		charter, err := founder.State.Authority().NewCharter(founder.Key.ID(), 0, []peer.ID{p.peers[1].Key.ID()}, "")
 		commit(founder, charter.Key, charter.Value, err)
@@ -39,6 +41,7 @@ func TestInvitesAndEvictionsOnBothSidesOfASplit(t *testing.T) {
 			e := admin.State.Authority().Confirm(guest.Key.ID())
 			commit(admin, e.Key, e.Value, nil)
 		}
+
 		must(p.awaitAgreement(t.Context(), 4))
 
 		p.network.Connect(7, func(from, to int) bool { return from%2 == to%2 })
@@ -57,6 +60,7 @@ func TestInvitesAndEvictionsOnBothSidesOfASplit(t *testing.T) {
 			time.Sleep(30 * time.Second)
 			return o
 		}
+
 		confirm(p.peers[0], newcomer(4, shared, p.peers[2]))
 		confirm(p.peers[1], newcomer(5, shared, p.peers[3]))
 		must(p.remove(t.Context(), p.peers[3], p.peers[0]))
@@ -68,6 +72,7 @@ func TestInvitesAndEvictionsOnBothSidesOfASplit(t *testing.T) {
 		if late.State.Summary().Blocks > 0 {
 			t.Error("a peer with the invite of an evicted member got the state")
 		}
+
 		ticket, err := identity.Invite{Cluster: p.cluster.Founding.ID(), Key: spare}.Ticket(late.Key.ID())
 		must(err)
 		for _, i := range []int{0, 1, 4, 5} {

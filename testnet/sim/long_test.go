@@ -15,6 +15,7 @@ func TestPeersReconnectSoonAfterALongSplit(t *testing.T) {
 		for i := range p.peers {
 			p.write(t.Context(), p.peers[i], i, false)
 		}
+
 		if p.difference(3) == nil {
 			t.Fatal("peers agree although the network is split")
 		}

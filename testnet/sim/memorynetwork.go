@@ -137,6 +137,7 @@ func (t *memoryTransport) Dial(ctx context.Context, to ma.Multiaddr, p peer.ID) 
 	if l == nil || divided {
 		return nil, errNoListener
 	}
+
 	here, there := delayedPipe(latency, func(bytes int) {
 		t.net.carried.Add(int64(bytes))
 		t.net.awaitRoute(a, b)
@@ -222,6 +223,7 @@ func carry(to, from net.Conn, latency time.Duration, awaitRoute func(bytes int))
 			packets <- packet{time.Now().Add(latency), slices.Clone(buf[:n])}
 		}
 	}()
+
 	for p := range packets {
 		time.Sleep(time.Until(p.arrival))
 		awaitRoute(len(p.data))

@@ -17,6 +17,7 @@ func TestLinkFaultsAffectOneDirection(t *testing.T) {
 	if takes(1, 2) != dropped || takes(2, 1) == dropped || takes(0, 1) == dropped {
 		t.Error("the cut must affect the link from 1 to 2 only")
 	}
+
 	w.Heal()
 	w.SetFaults(3, func(from, to int) LinkFault {
 		switch {
@@ -33,12 +34,14 @@ func TestLinkFaultsAffectOneDirection(t *testing.T) {
 	if got := takes(1, 0); got != 10*time.Millisecond {
 		t.Errorf("the other direction takes %v", got)
 	}
+
 	lost := 0
 	for range 10_000 {
 		if takes(0, 2) == dropped {
 			lost++
 		}
 	}
+
 	if lost < 2500 || lost > 3500 {
 		t.Errorf("%d of 10000 packets lost, want about 3000", lost)
 	}

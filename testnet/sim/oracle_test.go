@@ -75,11 +75,13 @@ func (o *oracle) verdict(key string) verdict {
 		if a.remove {
 			continue
 		}
+
 		surely, perhaps := false, false
 		for j := range o.writes[key] {
 			s, p := o.writes[key][j].removed(a)
 			surely, perhaps = surely || s, perhaps || p
 		}
+
 		switch {
 		case surely:
 		case a.acked && !perhaps:

@@ -43,6 +43,7 @@ func (c *computer) openPage(ctx context.Context) *openPage {
 			for _, it := range list.Items {
 				now.newest = it.Pin.Name
 			}
+
 			p.mu.Lock()
 			p.shown = append(p.shown, now)
 			p.mu.Unlock()
@@ -76,6 +77,7 @@ func TestOpenPagesAreCurrent(t *testing.T) {
 		for range 3 {
 			w.join(1 << 30)
 		}
+
 		time.Sleep(40 * time.Second)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -89,6 +91,7 @@ func TestOpenPagesAreCurrent(t *testing.T) {
 			want.items, want.newest = want.items+1, f.name
 			expectPages(t, pages, 2100*time.Millisecond, "all members have fetched "+f.name, want)
 		}
+
 		for _, p := range pages {
 			if i := slices.IndexFunc(p.history(), func(c pageContent) bool { return c.state == overview.SafetyShort || c.state == overview.SafetyLost }); i >= 0 {
 				t.Errorf("the page of %s has raised an alarm: %+v", p.c, p.history()[i])
@@ -116,6 +119,7 @@ func TestOpenPagesAreCurrent(t *testing.T) {
 			w.divide()
 			expectPages(t, pages, 9*time.Second, fmt.Sprint("the end of a cut of ", cut+9*time.Second), want)
 		}
+
 		c.shutDown()
 		expectPages(t, pages, 6*time.Second, "a member has stopped", without)
 		c.start()

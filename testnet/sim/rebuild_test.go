@@ -24,16 +24,19 @@ func (p *simulation) checkRebuilt(ctx context.Context, o *Peer, h history) (err 
 	if err != nil {
 		return err
 	}
+
 	rebuilt, err := crdtstate.Open(ctx, crdtstate.Config{Disk: crdtstatetest.Memory(), Founding: p.cluster.Founding, Key: key, Log: p.cluster.Log})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, rebuilt.Close()) }()
+
 	if h.compacted {
 		if err := copySnapshot(ctx, rebuilt, o.State); err != nil {
 			return fmt.Errorf("install its snapshot: %w", err)
 		}
 	}
+
 	blocks := h.shuffled(rand.New(rand.NewPCG(p.Seed, 3)))
 	if len(blocks) > 0 {
 		if _, err := rebuilt.Receive(ctx, h.heads, func() ([]byte, error) {
@@ -57,6 +60,7 @@ func copySnapshot(ctx context.Context, to, from *crdtstate.State) error {
 			return err
 		}
 	}
+
 	next, stop := iter.Pull2(func(yield func([]byte, error) bool) {
 		err := from.Snapshot(ctx, nil, 0, func(raw []byte) error {
 			if !yield(raw, nil) {
@@ -69,6 +73,7 @@ func copySnapshot(ctx context.Context, to, from *crdtstate.State) error {
 		}
 	})
 	defer stop()
+
 	return to.InstallSnapshot(ctx, func() ([]byte, error) {
 		raw, err, ok := next()
 		if !ok {
@@ -87,6 +92,7 @@ func compareStates(ctx context.Context, a, b *crdtstate.State) error {
 	if !identitytest.SameAuthority(a.Authority(), b.Authority()) {
 		return errors.New("the rebuilt state has other members")
 	}
+
 	for pin, err := range b.Pins(ctx, "") {
 		if err != nil {
 			return err

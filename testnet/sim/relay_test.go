@@ -21,6 +21,7 @@ func TestMembersRelayConnections(t *testing.T) {
 			}
 		})
 		defer p.end(t)
+
 		for i := 1; i < 3; i++ {
 			for _, s := range p.peers[i].Net.Peers() {
 				if s.ID != p.peers[0].Key.ID() && s.Relay != p.peers[0].Key.ID() {
@@ -28,6 +29,7 @@ func TestMembersRelayConnections(t *testing.T) {
 				}
 			}
 		}
+
 		for i := range p.peers {
 			p.write(t.Context(), p.peers[i], i, false)
 		}

@@ -29,6 +29,7 @@ func (h history) replay() map[string][]byte {
 			dead[t.Key+" "+t.Id] = true
 		}
 	}
+
 	out := make(map[string][]byte)
 	for key, elements := range live {
 		var best *element

@@ -120,6 +120,7 @@ func NewScenario(seed uint64) Scenario {
 	for i := range s.Peers - s.Joining {
 		up[i] = true
 	}
+
 	joined := s.Peers - s.Joining
 	for range 15 + g.IntN(25) {
 		step := g.step(up, joined, s.Keys)
@@ -131,6 +132,7 @@ func NewScenario(seed uint64) Scenario {
 		}
 		s.Steps = append(s.Steps, step)
 	}
+
 	s.Stores = stores(g, s)
 	return s
 }
@@ -159,10 +161,12 @@ func stores(g generator, s Scenario) []string {
 			goes[step.Peer] = true
 		}
 	}
+
 	out := make([]string, s.Peers)
 	for i := range out {
 		out[i] = "memory"
 	}
+
 	for _, step := range s.Steps {
 		again := step.Do == Crash || step.Do == CrashDuringWrites || (step.Do == Join && goes[step.Sponsor])
 		if again && out[step.Peer] == "memory" {
@@ -259,6 +263,7 @@ func (g generator) shape(hosts int) connectivity {
 	for i := range side {
 		side[i] = g.IntN(sides)
 	}
+
 	lonely, bridge, density := g.IntN(hosts), -1, 0
 	kind := g.IntN(6)
 	if kind == 2 {
@@ -267,10 +272,12 @@ func (g generator) shape(hosts int) connectivity {
 	if kind == 3 || kind == 5 {
 		density = 10 + g.IntN(70)
 	}
+
 	shape := make(connectivity, hosts)
 	for i := range shape {
 		shape[i] = make([]bool, hosts)
 	}
+
 	for on := range links(hosts) {
 		a, b := on.from, on.to
 		switch {
@@ -286,6 +293,7 @@ func (g generator) shape(hosts int) connectivity {
 			shape[a][b] = side[a] == side[b] || a == bridge || b == bridge
 		}
 	}
+
 	for i := range shape {
 		shape[i][i] = true
 	}
@@ -298,6 +306,7 @@ func (g generator) faults(hosts int) linkFaults {
 	for i := range t {
 		t[i] = make([]LinkFault, hosts)
 	}
+
 	for on := range links(hosts) {
 		if g.IntN(2) == 0 {
 			continue

@@ -221,6 +221,7 @@ func TestNobodyCanSeizeTheCluster(t *testing.T) {
 				for _, c := range s.honest() {
 					s.must(s.compare(c, want))
 				}
+
 				w.awaitPins(s.honest())
 				w.awaitCopies(s.honest())
 			})

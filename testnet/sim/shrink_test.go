@@ -22,6 +22,7 @@ func Shrink(s Scenario, tries int, fails func(Scenario) bool) Scenario {
 		s = c
 		return true
 	}
+
 	for size := len(s.Steps) / 2; size > 0; {
 		shorter := false
 		for at := 0; at+size <= len(s.Steps); {
@@ -35,6 +36,7 @@ func Shrink(s Scenario, tries int, fails func(Scenario) bool) Scenario {
 			size /= 2
 		}
 	}
+
 	for i := range s.Steps {
 		steps := slices.Clone(s.Steps)
 		if steps[i].Wait > 0 {
@@ -51,6 +53,7 @@ func possible(s Scenario, steps []Step) bool {
 	for i := range s.Peers - s.Joining {
 		up[i] = true
 	}
+
 	joined := s.Peers - s.Joining
 	for _, step := range steps {
 		switch step.Do {

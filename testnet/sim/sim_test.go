@@ -62,6 +62,7 @@ func TestScenarios(t *testing.T) {
 					writeShrunk(t, s)
 				}
 			}()
+
 			synctest.Test(t, func(t *testing.T) {
 				err := Run(t.Context(), s, func(i int) string { return filepath.Join(root, fmt.Sprint(i)) }, scenarioLog())
 				if err != nil {
@@ -89,6 +90,7 @@ func writeShrunk(t *testing.T, s Scenario) {
 		}
 		return err != nil
 	})
+
 	path := filepath.Join("testdata", fmt.Sprintf("failed-%s.txt", strings.NewReplacer("/", "-", "=", "-").Replace(t.Name())))
 	if err := errors.Join(os.MkdirAll("testdata", 0o700), os.WriteFile(path, []byte(Trace(s, failure)), 0o600)); err != nil {
 		t.Error(err)

@@ -58,6 +58,7 @@ func (p *simulation) run(ctx context.Context, dir func(peer int) string) (err er
 		}
 		time.Sleep(time.Second) // pubsub still sleeps in a goroutine after it was closed
 	}()
+
 	if err := p.startCluster(ctx, dir); err != nil {
 		return err
 	}
@@ -84,6 +85,7 @@ func (p *simulation) startCluster(ctx context.Context, dir func(peer int) string
 		}
 		p.peers = append(p.peers, o)
 	}
+
 	for i := range p.Peers - p.Joining {
 		if i > 0 {
 			p.peers[i].Bootstrap = []peer.AddrInfo{p.peers[0].AddrInfo()}

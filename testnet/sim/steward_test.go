@@ -139,6 +139,7 @@ func TestGroupRecoversFromATheft(t *testing.T) {
 				w.t.Errorf("%s has the policy %v", at, got)
 			}
 		}
+
 		c.mustAdd()
 		d.mustAdd()
 		w.awaitPins(honest)
@@ -182,6 +183,7 @@ func TestGuestLosesItsPlaceAndReturns(t *testing.T) {
 				if _, err := client.Call(w.t.Context(), guest.api, members.Invite, members.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
 					w.t.Errorf("a guest invites: %v", err)
 				}
+
 				demotion := role(writer, "keeper")
 				admin.refuses(demotion, pinset.KindConflict)
 				demotion.Guests = members.DropGuests
@@ -227,6 +229,7 @@ func TestConfirmationDoesNotUndoADemotion(t *testing.T) {
 		for range 3 { // B's blocks are higher
 			dora.mustAdd()
 		}
+
 		b.start()
 		w.awaitRole([]*computer{b}, dora, "writer")
 		w.divide()

@@ -48,6 +48,7 @@ func TestIdlePeersSendLittle(t *testing.T) {
 	if testing.Short() {
 		peers, span = 4, 5*time.Minute
 	}
+
 	synctest.Test(t, func(t *testing.T) {
 		p := startPeers(t, peers, 20*time.Millisecond)
 		defer p.end(t)
@@ -56,6 +57,7 @@ func TestIdlePeersSendLittle(t *testing.T) {
 		for _, o := range p.peers {
 			_, before[o.Key.ID()] = o.Net.Traffic()
 		}
+
 		time.Sleep(span)
 		for _, o := range p.peers {
 			_, out := o.Net.Traffic()

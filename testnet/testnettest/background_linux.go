@@ -15,6 +15,7 @@ func RunInBackground(t testing.TB, cmd *exec.Cmd, logFile string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started, over := make(chan error), make(chan struct{})
@@ -31,6 +32,7 @@ func RunInBackground(t testing.TB, cmd *exec.Cmd, logFile string) {
 	if err := <-started; err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // fails if it has stopped already
 		<-over

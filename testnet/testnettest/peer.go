@@ -69,6 +69,7 @@ func StartPeerIn(t testing.TB, dir, invite string, more map[string]string) Peer 
 			t.Fatal(err)
 		}
 	}
+
 	d, err := daemon.New(t.Context(), opts)
 	if err != nil {
 		t.Fatal(err)
@@ -77,6 +78,7 @@ func StartPeerIn(t testing.TB, dir, invite string, more map[string]string) Peer 
 		info := d.StartInfo(t.Context())
 		p.REST, p.Proxy = firstURL(info.API), firstURL(info.Proxy)
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx) }()
@@ -86,6 +88,7 @@ func StartPeerIn(t testing.TB, dir, invite string, more map[string]string) Peer 
 			t.Errorf("daemon: %v", err)
 		}
 	})
+
 	t.Cleanup(p.Stop)
 	return p
 }

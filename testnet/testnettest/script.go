@@ -31,10 +31,12 @@ func (m withExe) Run() int {
 	for _, prepare := range m.prepare {
 		prepare()
 	}
+
 	flag.Parse()
 	if flag.Lookup("test.bench").Value.String() != "" { // benchmarks measure the real program
 		return buildAndRun(m.M)
 	}
+
 	var err error
 	if Exe, err = exec.LookPath("pinfold"); err != nil { // testscript has put it first on the PATH
 		fmt.Fprintln(os.Stderr, err)

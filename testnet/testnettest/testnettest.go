@@ -62,15 +62,18 @@ func Start(t *testing.T, opts testnet.Options) *testnet.Network {
 	if testing.Short() {
 		t.Skip("skipped with -short: starts processes")
 	}
+
 	dir, err := os.MkdirTemp("", "pft")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	opts.Dir, opts.Exe, opts.Give = dir, Exe, cmp.Or(opts.Give, "10GB")
 	n, err := testnet.Start(t.Context(), opts)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		if t.Failed() {
 			for _, p := range n.Peers {

@@ -49,14 +49,17 @@ func turns(b *testing.B, n int) {
 			metrics[name] = append(metrics[name], m)
 		}
 	}
+
 	config := &balanced.Config{}
 	if err := config.Default(); err != nil {
 		b.Fatal(err)
 	}
+
 	rival, err := balanced.New(config)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	view := allocation.NewView(members, allocation.Policy{})
 	view.Allocate(allocation.Item{Hash: hash("warm", 0)})
 
@@ -70,11 +73,13 @@ func turns(b *testing.B, n int) {
 		if all, err := rival.Allocate(context.Background(), c, nil, metrics, nil); err != nil || len(all) != n {
 			b.Fatal(len(all), err)
 		}
+
 		theirs += time.Since(began)
 		items := make([]allocation.Item, each)
 		for i := range items {
 			items[i].Hash = hash("pin", at*each+i)
 		}
+
 		began = time.Now()
 		for i := range items {
 			if len(view.Allocate(items[i]).Holders) == 0 {
@@ -83,6 +88,7 @@ func turns(b *testing.B, n int) {
 		}
 		ours += time.Since(began)
 	}
+
 	b.ReportMetric(float64(theirs.Microseconds())/float64(at), "theirs-us")
 	b.ReportMetric(float64(ours.Nanoseconds())/1000/each/float64(at), "ours-us")
 	b.ReportMetric(each*float64(theirs)/float64(ours), "x")

@@ -15,6 +15,7 @@ func TestSummarySaysWhyCopiesAreMissing(t *testing.T) {
 			Local: pinset.Local{Status: s, Mode: pinset.Recursive, Error: why},
 		}
 	}
+
 	for _, tc := range []struct {
 		name     string
 		assigned Assignment

@@ -113,6 +113,7 @@ func (tr *trial) archive(raid pinset.Raid) (parent pinset.Pin, parts []Part, dat
 	if raid != 0 {
 		want = pinset.Replication{Min: raid.Parity() + 1, Max: raid.Parity() + 1}
 	}
+
 	add := func(p pinset.Pin, have []int) {
 		p.CID, p.Size = pinset.PlaceholderCID(fmt.Sprint(len(parts))), 1
 		parts = append(parts, NewPart(view, p, tr.holdings(have), tr.offline))
@@ -130,6 +131,7 @@ func (tr *trial) archive(raid pinset.Raid) (parent pinset.Pin, parts []Part, dat
 		}
 		data = append(data, stripe)
 	}
+
 	tr.Shuffle(len(parts), func(i, j int) { parts[i], parts[j] = parts[j], parts[i] })
 	return pinset.Pin{Split: true, Raid: raid, Parts: uint32(len(parts)), Replication: want}, parts, data
 }
@@ -158,6 +160,7 @@ func TestStripeNeverCountsMoreThanBruteForce(t *testing.T) {
 		for _, have := range stripe.holders {
 			shards = append(shards, HoldersOf([]pinset.Pin{{}}, tr.holdings(have), tr.offline))
 		}
+
 		got, want := CountStripe(shards, raid), tr.bruteForce(stripe)
 		if got.Copies > want.Copies || got.Online > want.Online {
 			t.Fatalf("seed %d: got %+v, but the truth is %+v", seed, got, want)
@@ -179,10 +182,12 @@ func TestArchiveMatchesBruteForce(t *testing.T) {
 		if (a.Unreachable == 0) != (want.Online > 0) {
 			t.Fatalf("seed %d: %d bytes are unreachable, with %d copies online", seed, a.Unreachable, want.Online)
 		}
+
 		byCopies := make([]uint64, len(a.ByCopies))
 		for _, p := range data {
 			byCopies[tr.bruteForce(p).Copies] += uint64(len(p.holders))
 		}
+
 		if !slices.Equal(a.ByCopies, byCopies) {
 			t.Fatalf("seed %d: the bytes by copies are %v, want %v", seed, a.ByCopies, byCopies)
 		}

@@ -88,6 +88,7 @@ func CountArchive(parent pinset.Pin, parts []Part) *pinset.Archive {
 			addPart(a, p, n, needed)
 		}
 	}
+
 	if !a.Complete {
 		a.Copies, a.Online, a.Short = 0, 0, max(a.Short, 1)
 	}
@@ -104,10 +105,12 @@ func addPart(a *pinset.Archive, p Part, n Count, needed int) {
 	for _, h := range p.Holders {
 		each.Holders = append(each.Holders, h.Member)
 	}
+
 	a.Each = append(a.Each, each)
 	for len(a.ByCopies) <= n.Copies {
 		a.ByCopies = append(a.ByCopies, 0)
 	}
+
 	a.Bytes += p.Pin.Size
 	a.ByCopies[n.Copies] += p.Pin.Size
 	if isParity := int(p.Pin.Shard) > a.Raid.Data(); !each.Reachable && !isParity {

@@ -50,6 +50,7 @@ func storedSeqs(ctx context.Context, data ds.Datastore, prefix string) (map[peer
 	if err != nil {
 		return nil, err
 	}
+
 	all, err := rows.Rest()
 	out := map[peer.ID][]uint64{}
 	for _, row := range all {
@@ -60,6 +61,7 @@ func storedSeqs(ctx context.Context, data ds.Datastore, prefix string) (map[peer
 			out[id] = append(out[id], seq)
 		}
 	}
+
 	for _, seqs := range out {
 		slices.Sort(seqs)
 	}
@@ -88,10 +90,12 @@ func (h *history) add(ctx context.Context, id peer.ID, seq uint64, raw []byte) e
 	if err := h.data.Put(ctx, historyKey(historyPrefix, id, seq), raw); err != nil {
 		return err
 	}
+
 	h.seqs[id] = slices.Insert(seqs, at, seq)
 	if len(h.seqs[id]) <= maxKept {
 		return nil
 	}
+
 	var kept []uint64 // of the older half, keep the first report and then every second one
 	for i, seq := range h.seqs[id] {
 		if i%2 == 0 || i > maxKept/2 {
@@ -100,6 +104,7 @@ func (h *history) add(ctx context.Context, id peer.ID, seq uint64, raw []byte) e
 			return err
 		}
 	}
+
 	h.seqs[id] = kept
 	return nil
 }

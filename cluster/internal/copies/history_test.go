@@ -31,6 +31,7 @@ func TestStatusReportsFormAChain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		s, err := OpenStatusReport(c.Founding.ID(), raw)
 		if err != nil {
 			t.Fatal(err)
@@ -40,6 +41,7 @@ func TestStatusReportsFormAChain(t *testing.T) {
 		}
 		before = raw
 	}
+
 	say()
 	say()
 	b = open(t, c, 0, st, 0, 1)
@@ -48,6 +50,7 @@ func TestStatusReportsFormAChain(t *testing.T) {
 	if _, err := b.Accept(ctx, before); err != nil {
 		t.Fatal(err)
 	}
+
 	say()
 	if rows := must(b.Earlier(ctx, c.ID(0))); len(rows) != 1 || rows[0].Seq != 4 || !bytes.Equal(rows[0].Raw, before) {
 		t.Errorf("%+v", rows)
@@ -67,6 +70,7 @@ func TestHistoryKeepsContradictingStatusReports(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if forks := b.Forks(c.ID(1)); len(forks) != 0 || len(must(b.Earlier(ctx, c.ID(1)))) != 2 {
 		t.Errorf("replays: forks %v", forks)
 	}
@@ -76,6 +80,7 @@ func TestHistoryKeepsContradictingStatusReports(t *testing.T) {
 			t.Errorf("fresh %v, %v", fresh, err)
 		}
 	}
+
 	for _, h := range []*Store{b, open(t, c, 0, st, 0, 1)} {
 		if got := h.Forks(c.ID(1)); !slices.Equal(got, []uint64{1}) {
 			t.Errorf("forks %v", got)
@@ -84,6 +89,7 @@ func TestHistoryKeepsContradictingStatusReports(t *testing.T) {
 			t.Errorf("the first is kept as %+v", kept[0])
 		}
 	}
+
 	stranger := sealed(t, c, 1, StatusReport{Seq: 1, At: at, Items: 6, Vector: pinset.Vector{}})
 	if alone := open(t, c, 0, store(), 0); must(alone.Accept(ctx, stranger)) || len(must(alone.Earlier(ctx, c.ID(1)))) != 0 {
 		t.Error("a stranger's report is kept")
@@ -108,6 +114,7 @@ func TestHistoryIsThinnedOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	seqs := must(openHistory(t.Context(), st)).seqs[id]
 	if n := len(seqs); n > maxKept || n < maxKept/2 || seqs[0] != 1 || seqs[n-maxKept/4] != last+1-maxKept/4 || !slices.Equal(seqs, h.seqs[id]) {
 		t.Errorf("%d reports are left: %d", n, seqs)

@@ -117,10 +117,12 @@ func (s *StatusReport) Seal(k identity.Key, c identity.ClusterID) ([]byte, error
 	for _, id := range slices.Sorted(maps.Keys(s.Vector)) {
 		r.Vector = append(r.Vector, vectorEntry{[]byte(id), s.Vector[id].Seq, s.Vector[id].Sum})
 	}
+
 	payload, err := cbor.Marshal(r)
 	if err != nil {
 		return nil, fmt.Errorf("sign status report: %w", err)
 	}
+
 	raw, err := identity.Seal(k, statusReportKind, c, payload)
 	if err == nil && len(raw) > maxStatusReportBytes {
 		err = fmt.Errorf("sign status report: it has %d bytes, the limit is %d", len(raw), maxStatusReportBytes)
@@ -137,14 +139,17 @@ func OpenStatusReport(c identity.ClusterID, raw []byte) (*StatusReport, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var r statusReportRecord
 	if _, err := cbor.UnmarshalWithExtra(payload, &r); err != nil {
 		return nil, fmt.Errorf("invalid status report from %s: %w", author, err)
 	}
+
 	s, err := r.statusReport()
 	if err != nil {
 		return nil, fmt.Errorf("invalid status report from %s: %w", author, err)
 	}
+
 	s.Author = author
 	return s, nil
 }
@@ -161,6 +166,7 @@ func (r statusReportRecord) statusReport() (*StatusReport, error) {
 	if n := len(r.PrevHash); n != 0 && (n != 32 || r.Seq == 1) {
 		return nil, fmt.Errorf("the hash of the previous status report has %d bytes", n)
 	}
+
 	s.View = [32]byte(r.View)
 	last := ""
 	for _, e := range r.Vector {
@@ -170,6 +176,7 @@ func (r statusReportRecord) statusReport() (*StatusReport, error) {
 		last = string(e.Author)
 		s.Vector[peer.ID(last)] = pinset.DeltaSet{Seq: e.Seq, Sum: e.Sum}
 	}
+
 	var err error
 	if s.NotHeld, err = parseHashSet(r.Bits, r.Except); err != nil {
 		return nil, fmt.Errorf("missing items: %w", err)

@@ -53,6 +53,7 @@ func TestStatusReportEncodingIsStable(t *testing.T) {
 		if err != nil {
 			t.Fatal(name, err)
 		}
+
 		got, err := OpenStatusReport(c.Founding.ID(), raw)
 		if err != nil {
 			t.Fatal(name, err)
@@ -60,12 +61,14 @@ func TestStatusReportEncodingIsStable(t *testing.T) {
 		if diff := cmp.Diff(&s, got, equal); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
+
 		path := filepath.Join("testdata", name)
 		if *update {
 			if err := os.WriteFile(path, []byte(hex.EncodeToString(raw)+"\n"), 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		want, err := os.ReadFile(path)
 		if err != nil || string(want) != hex.EncodeToString(raw)+"\n" {
 			t.Errorf("%s: got %x, want %s (%v)", name, raw, want, err)
@@ -104,6 +107,7 @@ func TestInvalidStatusReportsAreRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		raw, err := identity.Seal(c.Keys[1], statusReportKind, c.Founding.ID(), payload)
 		if err != nil {
 			t.Fatal(err)
@@ -112,6 +116,7 @@ func TestInvalidStatusReportsAreRefused(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	s := full(c)
 	raw, _ := s.Seal(c.Keys[1], c.Founding.ID())
 	if _, err := OpenStatusReport("another", raw); !errors.Is(err, identity.ErrForged) {
@@ -144,12 +149,14 @@ func TestHashSetContainsAllItsHashes(t *testing.T) {
 			in[h] = true
 			all = append(all, h)
 		}
+
 		x := NewHashSet(slices.Values(append(all, all[:n/3]...)))
 		for h := range in {
 			if !x.Has(h) {
 				t.Fatalf("%d: %x is not excepted", n, h)
 			}
 		}
+
 		if len(x.prefixes) > MaxHashes {
 			t.Fatalf("%d: %d prefixes", n, len(x.prefixes))
 		}
@@ -159,6 +166,7 @@ func TestHashSetContainsAllItsHashes(t *testing.T) {
 				wrong++
 			}
 		}
+
 		if n <= MaxHashes && wrong > 0 {
 			t.Errorf("%d: %d others are excepted", n, wrong)
 		}
@@ -179,6 +187,7 @@ func TestWithExactAddsWhatFits(t *testing.T) {
 			}
 		}
 	}
+
 	for _, tc := range []struct {
 		name         string
 		must, beside uint64
@@ -197,12 +206,14 @@ func TestWithExactAddsWhatFits(t *testing.T) {
 				t.Fatalf("%s: %x is not named", tc.name, h)
 			}
 		}
+
 		left := uint64(0)
 		for h := range upTo(1<<30, tc.beside) {
 			if x.Has(h) {
 				left++
 			}
 		}
+
 		if left != tc.left || x.IsExact() == tc.ranges || len(x.prefixes) > MaxHashes {
 			t.Errorf("%s: %d of %d are named, exact %v, %d in all", tc.name, left, tc.beside, x.IsExact(), len(x.prefixes))
 		}
@@ -238,6 +249,7 @@ func TestStoreKeepsLatestStatusReports(t *testing.T) {
 		}
 		return raw
 	}
+
 	for _, tc := range []struct {
 		name  string
 		raw   []byte
@@ -256,11 +268,13 @@ func TestStoreKeepsLatestStatusReports(t *testing.T) {
 			t.Errorf("%s: fresh %v, seqs %v, %v", tc.name, fresh, b.Seqs(), err)
 		}
 	}
+
 	forged := say(1, 99)
 	forged[len(forged)-1] ^= 1
 	if _, err := b.Accept(ctx, forged); !errors.Is(err, identity.ErrForged) {
 		t.Errorf("forged: %v", err)
 	}
+
 	again := open(t, c, 0, st, 0, 1, 2)
 	if diff := cmp.Diff(b.Seqs(), again.Seqs()); diff != "" {
 		t.Errorf("opened again: %s", diff)
@@ -268,6 +282,7 @@ func TestStoreKeepsLatestStatusReports(t *testing.T) {
 	if !bytes.Equal(again.LatestRaw(c.ID(1)), say(1, 9)) || again.Latest(c.ID(2)) == nil {
 		t.Error("opened again: other reports")
 	}
+
 	removed := open(t, c, 0, st, 0, 1)
 	if removed.Latest(c.ID(2)) != nil || len(removed.Seqs()) != 1 {
 		t.Error("a removed member's word still counts")
@@ -287,6 +302,7 @@ func TestStatusReportNumberRisesAfterRestartAndLoss(t *testing.T) {
 		last = raw
 		b = open(t, c, 0, st, 0, 1) // restart
 	}
+
 	lost := open(t, c, 0, store(), 0, 1)
 	if fresh, err := lost.Accept(ctx, last); fresh || err != nil {
 		t.Errorf("own report from others: fresh %v, %v", fresh, err)
@@ -313,6 +329,7 @@ func TestSignFailsIfDiskFails(t *testing.T) {
 			t.Errorf("%s: it counts", fail)
 		}
 	}
+
 	st.fail = ""
 	if _, err := b.Sign(ctx, StatusReport{Vector: pinset.Vector{}}); err != nil || b.Seqs()[c.ID(0)] != 1 {
 		t.Errorf("afterwards: %v %v", b.Seqs(), err)
@@ -345,20 +362,24 @@ func FuzzOpenStatusReport(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	_, payload, err := identity.Unseal(statusReportKind, c.Founding.ID(), raw)
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(payload)
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		raw, err := identity.Seal(c.Keys[1], statusReportKind, c.Founding.ID(), payload)
 		if err != nil {
 			t.Skip()
 		}
+
 		s, err := OpenStatusReport(c.Founding.ID(), raw)
 		if err != nil {
 			return
 		}
+
 		again, err := s.Seal(c.Keys[1], c.Founding.ID())
 		if err != nil {
 			t.Fatal(err)
@@ -403,6 +424,7 @@ func TestReportWaitsForItsChanges(t *testing.T) {
 				t.Errorf("after report %d, report %d counts, want %d", seq, got, want)
 			}
 		}
+
 		step(1, false, 1)
 		step(2, true, 1)
 		step(3, true, 1)

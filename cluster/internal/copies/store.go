@@ -76,11 +76,13 @@ func OpenStore(ctx context.Context, data ds.Datastore, k identity.Key, c identit
 	if s.history, err = openHistory(ctx, data); err != nil {
 		return nil, err
 	}
+
 	rows, err := data.Query(ctx, query.Query{Prefix: statusReportPrefix})
 	if err != nil {
 		return nil, fmt.Errorf("read status reports: %w", err)
 	}
 	defer rows.Close()
+
 	for row := range rows.Next() {
 		if row.Error != nil {
 			return nil, fmt.Errorf("read status reports: %w", row.Error)
@@ -102,6 +104,7 @@ func (s *Store) setLatest(x Signed) {
 	if x.Refusing.Equal(s.refusing[x.Author]) {
 		return
 	}
+
 	s.refusalVersion++
 	s.refusing[x.Author] = x.Refusing
 	if x.Refusing.bits == 0 {
@@ -145,6 +148,7 @@ func (s *Store) counted(id peer.ID, isAhead func(*StatusReport) bool) *StatusRep
 	if time.Now().Before(old.until) && isAhead(latest) {
 		return old.StatusReport
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.latest[id].StatusReport == latest {
@@ -170,6 +174,7 @@ func (s *Store) Accept(ctx context.Context, raw []byte) (isNew bool, err error) 
 	if err != nil {
 		return false, err
 	}
+
 	raw = bytes.Clone(raw)
 	s.mu.Lock()
 	switch {
@@ -184,12 +189,14 @@ func (s *Store) Accept(ctx context.Context, raw []byte) (isNew bool, err error) 
 		s.mu.Unlock()
 		return false, nil
 	}
+
 	if isNew = x.Seq > s.latest[x.Author].seq(); isNew {
 		if old := s.latest[x.Author].StatusReport; old != nil && !time.Now().Before(s.replaced[x.Author].until) {
 			s.replaced[x.Author] = replacedReport{old, time.Now().Add(maxReportLead)}
 		}
 		s.setLatest(Signed{x, raw})
 	}
+
 	s.mu.Unlock()
 	if isNew {
 		if err := s.data.Put(ctx, statusReportKey(x.Author), raw); err != nil {
@@ -213,20 +220,24 @@ func (s *Store) Sign(ctx context.Context, x StatusReport) ([]byte, error) {
 	if s.lost.seq() > previous.seq() {
 		previous = s.lost
 	}
+
 	s.mu.RUnlock()
 	x.Author, x.Seq, x.PrevHash = s.key.ID(), previous.seq()+1, nil
 	if previous.Raw != nil {
 		hash := HashOf(previous.Raw)
 		x.PrevHash = hash[:]
 	}
+
 	raw, err := x.Seal(s.key, s.cluster)
 	if err != nil {
 		return nil, err
 	}
+
 	key := statusReportKey(x.Author)
 	if err := errors.Join(s.data.Put(ctx, key, raw), s.data.Sync(ctx, key)); err != nil {
 		return nil, fmt.Errorf("store status report: %w", err)
 	}
+
 	s.mu.Lock()
 	s.setLatest(Signed{&x, raw})
 	s.mu.Unlock()
@@ -297,11 +308,13 @@ func NewHashSet(hashes iter.Seq[uint64]) HashSet {
 			x.prefixes = slices.Compact(x.prefixes)
 		}
 	}
+
 	for h := range hashes {
 		if x.prefixes = append(x.prefixes, h&x.mask()); len(x.prefixes) >= 4*MaxHashes {
 			shrink()
 		}
 	}
+
 	shrink()
 	if len(x.prefixes) == 0 {
 		return HashSet{}
@@ -323,6 +336,7 @@ func (x HashSet) WithExact(hashes iter.Seq[uint64]) HashSet {
 			out = append(out, h)
 		}
 	}
+
 	if len(out) == 0 {
 		return HashSet{}
 	}

@@ -36,6 +36,7 @@ func Open[T any](ctx context.Context, store ds.Datastore, prefix string, limit i
 		return nil, err
 	}
 	defer rows.Close()
+
 	for row := range rows.Next() {
 		if row.Error != nil {
 			return nil, row.Error
@@ -46,6 +47,7 @@ func Open[T any](ctx context.Context, store ds.Datastore, prefix string, limit i
 			found[number] = r
 		}
 	}
+
 	j.numbers = slices.Sorted(maps.Keys(found))
 	for _, number := range j.numbers {
 		j.records = append(j.records, found[number])
@@ -65,6 +67,7 @@ func (j *Journal[T]) Add(ctx context.Context, r T) error {
 	if n := len(j.numbers); n > 0 {
 		number = j.numbers[n-1] + 1
 	}
+
 	j.records, j.numbers = append(j.records, r), append(j.numbers, number)
 	close(j.added)
 	j.added = make(chan struct{})
@@ -78,6 +81,7 @@ func (j *Journal[T]) Add(ctx context.Context, r T) error {
 			return err
 		}
 	}
+
 	for len(j.records) > j.limit {
 		if err := j.store.Delete(ctx, j.key(j.numbers[0])); err != nil {
 			return err

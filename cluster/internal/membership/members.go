@@ -36,6 +36,7 @@ func Find(a *identity.Authority, text string) (identity.Record, error) {
 		}
 		return identity.Record{}, notMember(id)
 	}
+
 	var found []identity.Record
 	var names []string
 	for _, r := range a.Members() {
@@ -44,6 +45,7 @@ func Find(a *identity.Authority, text string) (identity.Record, error) {
 		}
 		names = append(names, r.Name)
 	}
+
 	switch len(found) {
 	case 1:
 		return found[0], nil
@@ -51,6 +53,7 @@ func Find(a *identity.Authority, text string) (identity.Record, error) {
 		slices.Sort(names)
 		return identity.Record{}, pinset.NotFound("no member has the name or id %q", text).WithHint("pinfold peers").Suggest(text, names)
 	}
+
 	return identity.Record{}, pinset.Invalid("%d members have the name %q", len(found), text).
 		WithHint("use the end of the id instead, %s or %s", Ref(a, found[0].Peer), Ref(a, found[1].Peer))
 }
@@ -213,6 +216,7 @@ func FindSharedNodes(a *identity.Authority) SharedNodes {
 			nodes[r.IPFSPeer] = append(nodes[r.IPFSPeer], r)
 		}
 	}
+
 	out := SharedNodes{CountedAs: map[peer.ID]peer.ID{}}
 	for _, group := range nodes {
 		if len(group) < 2 {
@@ -224,6 +228,7 @@ func FindSharedNodes(a *identity.Authority) SharedNodes {
 				proven[r.Peer] = 1
 			}
 		}
+
 		slices.SortFunc(group, func(x, y identity.Record) int {
 			return cmp.Or(cmp.Compare(proven[y.Peer], proven[x.Peer]), cmp.Compare(Offered(a, y), Offered(a, x)), cmp.Compare(x.Peer, y.Peer))
 		})
@@ -236,6 +241,7 @@ func FindSharedNodes(a *identity.Authority) SharedNodes {
 		}
 		out.Groups = append(out.Groups, g)
 	}
+
 	slices.SortFunc(out.Groups, func(x, y SharedNode) int { return cmp.Compare(x.Members[0], y.Members[0]) })
 	return out
 }

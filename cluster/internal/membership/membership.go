@@ -34,6 +34,7 @@ func AllocationInput(a *identity.Authority) ([]allocation.Member, allocation.Pol
 		}
 		out = append(out, m)
 	}
+
 	p := a.Policy()
 	return out, allocation.Policy{
 		FillDays: p.FillDays, MirrorsCount: p.MirrorsCount, StrictShare: p.StrictShare,
@@ -72,12 +73,14 @@ func (v *Views) View() *allocation.View {
 	if a == v.from {
 		return v.current
 	}
+
 	members, policy := AllocationInput(a)
 	next := allocation.NewView(members, policy)
 	v.from = a
 	if v.current != nil && v.current.Digest() == next.Digest() && v.policy == policy {
 		return v.current // the change does not affect the allocation, for example a new name
 	}
+
 	old := v.current
 	switch {
 	case old == nil: // if this peer was removed, the latest status reports may be from before its removal
@@ -88,6 +91,7 @@ func (v *Views) View() *allocation.View {
 		v.earlier = append(slices.DeleteFunc(v.earlier, func(w *allocation.View) bool { return w.Digest() == old.Digest() }), old)
 		v.earlier = v.earlier[max(0, len(v.earlier)-maxEarlierViews):]
 	}
+
 	v.current, v.policy = next, policy
 	close(v.changed)
 	v.changed = make(chan struct{})

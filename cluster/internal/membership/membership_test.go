@@ -19,12 +19,14 @@ func TestEarlierViewsHaveTheCurrentPolicy(t *testing.T) {
 	if v.ByDigest(first) == nil {
 		t.Error("the members before the change are unknown")
 	}
+
 	p := a.Policy()
 	p.Min, p.Max = 1, 1
 	value, err := p.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	a = a.With(identity.Entry{Author: c.ID(0), Priority: 9, Key: identity.PolicyKey, Value: value})
 	if v.ByDigest(first) != nil {
 		t.Error("there is still an allocation with the earlier policy")

@@ -31,6 +31,7 @@ func ChangePolicy(p identity.Policy, changes map[string]string) (identity.Policy
 		return p, pinset.Errorf(pinset.KindConflict, "policy: whether a cluster is isolated cannot change").
 			WithHint("create another cluster, with or without --isolated: pinfold cluster new NAME")
 	}
+
 	unknown := maps.Clone(changes)
 	delete(unknown, "isolated")
 	var names []string
@@ -45,12 +46,14 @@ func ChangePolicy(p identity.Policy, changes map[string]string) (identity.Policy
 			return p, pinset.Invalid("policy: %s: %v", k.name, err)
 		}
 	}
+
 	if p.Isolated && p.Public {
 		return p, pinset.Isolated("be public")
 	}
 	if len(unknown) == 0 {
 		return p, nil
 	}
+
 	name := slices.Sorted(maps.Keys(unknown))[0]
 	return p, pinset.Invalid("policy: unknown key %q: the keys are %s", name, strings.Join(names, ", ")).Suggest(name, names)
 }

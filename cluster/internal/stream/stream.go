@@ -62,11 +62,13 @@ func Start[T any](seq iter.Seq2[T, error]) *Reader[T] {
 			if ring[at] = append(ring[at], v); len(ring[at]) < pageSize {
 				continue
 			}
+
 			select {
 			case r.pages <- ring[at]:
 			case <-r.stopped:
 				return
 			}
+
 			at = (at + 1) % len(ring)
 			ring[at] = ring[at][:0]
 		}
@@ -113,6 +115,7 @@ func GroupByCID(pins iter.Seq2[pinset.Pin, error]) iter.Seq2[[]pinset.Pin, error
 			}
 			group = append(group, p)
 		}
+
 		if len(group) > 0 {
 			yield(group, nil)
 		}

@@ -27,6 +27,7 @@ func inOrder(t *testing.T, n int) []cid.Cid {
 		}
 		out[i] = cid.NewCidV1(cid.Raw, h)
 	}
+
 	slices.SortFunc(out, func(a, b cid.Cid) int {
 		if pinset.Key(a, "") < pinset.Key(b, "") {
 			return -1
@@ -54,12 +55,14 @@ func TestReaderKeepsOrderAndCanStop(t *testing.T) {
 		}
 		yield(0, failed)
 	})
+
 	for i := range 3000 {
 		if v := a.Peek(); v == nil || *v != i || a.Err != nil {
 			t.Fatalf("element %d: %v, %v", i, v, a.Err)
 		}
 		a.Skip()
 	}
+
 	if v := a.Peek(); v != nil || a.Err != failed {
 		t.Errorf("after the end: %v, %v", v, a.Err)
 	}
@@ -117,6 +120,7 @@ func TestIdleTimeout(t *testing.T) {
 					got++
 					time.Sleep(tc.taking)
 				}
+
 				if took := time.Since(began); got != tc.want || took != tc.took {
 					t.Errorf("%d in %s, want %d in %s", got, took, tc.want, tc.took)
 				}

@@ -60,14 +60,17 @@ func Sign(cluster string, key crypto.PrivKey, e Envelope, d *pb.Delta, parents [
 	if err != nil {
 		return nil, fmt.Errorf("encode delta: %w", err)
 	}
+
 	message, err := signedBytes(cluster, e, delta, parents)
 	if err != nil {
 		return nil, err
 	}
+
 	sig, err := key.Sign(message)
 	if err != nil {
 		return nil, fmt.Errorf("sign delta: %w", err)
 	}
+
 	raw, err := encode(withEnvelope(delta, e, sig), parents)
 	if err != nil {
 		return nil, err
@@ -128,10 +131,12 @@ func (b *Block) verify(cluster string, delta, sig []byte) error {
 	if !bytes.Equal(again, b.Raw) {
 		return errors.New("not the canonical encoding")
 	}
+
 	key, err := b.Author.ExtractPublicKey()
 	if err != nil {
 		return fmt.Errorf("author %s: %w", b.Author, err)
 	}
+
 	message, err := signedBytes(cluster, b.Envelope, delta, b.Parents)
 	if err != nil {
 		return err
@@ -147,11 +152,13 @@ func decode(raw []byte) (b *Block, sig, delta []byte, err error) {
 	if len(raw) > MaxSize {
 		return b, nil, nil, fmt.Errorf("block of %d bytes: at most %d are allowed", len(raw), MaxSize)
 	}
+
 	b.CID = CIDOf(raw)
 	n, err := dag.DecodeProtobuf(raw)
 	if err != nil {
 		return b, nil, nil, fmt.Errorf("decode block: %w", err)
 	}
+
 	delta, env, err := split(n.Data())
 	if err != nil {
 		return b, nil, nil, err
@@ -159,10 +166,12 @@ func decode(raw []byte) (b *Block, sig, delta []byte, err error) {
 	if b.Envelope, sig, err = decodeEnvelope(env); err != nil {
 		return b, nil, nil, err
 	}
+
 	b.Delta = &pb.Delta{}
 	if err := proto.Unmarshal(delta, b.Delta); err != nil {
 		return b, nil, nil, fmt.Errorf("decode delta: %w", err)
 	}
+
 	b.Parents, err = parentsOf(n)
 	return b, sig, delta, err
 }
@@ -174,6 +183,7 @@ func parentsOf(n *dag.ProtoNode) ([]cid.Cid, error) {
 	if len(links) > MaxParents {
 		return nil, fmt.Errorf("%d parents: at most %d are allowed", len(links), MaxParents)
 	}
+
 	out := make([]cid.Cid, len(links))
 	seen := make(map[cid.Cid]struct{}, len(links))
 	for i, l := range links {
@@ -198,6 +208,7 @@ func split(data []byte) (delta, env []byte, err error) {
 		if n < 0 {
 			return nil, nil, errors.New("malformed delta")
 		}
+
 		size := protowire.ConsumeFieldValue(num, typ, rest[n:])
 		if size < 0 {
 			return nil, nil, errors.New("malformed delta")
@@ -228,6 +239,7 @@ func decodeEnvelope(b []byte) (e Envelope, sig []byte, err error) {
 	if e.Author, err = peer.IDFromBytes(b[2 : 2+n]); err != nil {
 		return e, nil, fmt.Errorf("invalid peer ID of the author: %w", err)
 	}
+
 	b = b[2+n:]
 	e.Seq = binary.BigEndian.Uint64(b)
 	return e, b[seqSize:], nil

@@ -38,6 +38,7 @@ func TestRoundTrip(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", name, got, b)
 		}
 	}
+
 	if _, err := Verify("another", b.Raw); !errors.Is(err, errMalformed) {
 		t.Errorf("another cluster: %v", err)
 	}
@@ -61,6 +62,7 @@ func TestFlippedBitsAreRefused(t *testing.T) {
 			t.Errorf("bit %d flipped: %v", i, err)
 		}
 	}
+
 	for n := range len(b.Raw) {
 		if _, err := Verify("cluster", b.Raw[:n]); !errors.Is(err, errMalformed) {
 			t.Errorf("cut to %d bytes: %v", n, err)

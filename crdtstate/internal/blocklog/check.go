@@ -93,6 +93,7 @@ func (b *Block) checkRules() error {
 	if b.IsControl() && len(b.Raw) > maxControlSize {
 		return fmt.Errorf("%d bytes of changes to members, roles or the policy: at most %d are allowed", len(b.Raw), maxControlSize)
 	}
+
 	seen := make(map[string]struct{}, max(len(d.Elements), len(d.Tombstones)))
 	for _, e := range d.Elements {
 		if _, twice := seen[e.Key]; twice {
@@ -106,6 +107,7 @@ func (b *Block) checkRules() error {
 			return err
 		}
 	}
+
 	clear(seen)
 	for _, e := range d.Tombstones {
 		if err := checkTombstone(e); err != nil {
@@ -129,6 +131,7 @@ func checkTombstone(e *pb.Element) error {
 	if len(e.Id) < 2 || e.Id[0] != '/' {
 		return fmt.Errorf("key %q: the removal has the invalid ID %q", e.Key, e.Id)
 	}
+
 	c, err := RemovedBlock(e)
 	if err != nil {
 		return fmt.Errorf("key %q: %w", e.Key, err)
@@ -223,6 +226,7 @@ func KeyCID(key string) cid.Cid {
 	default:
 		return cid.Undef
 	}
+
 	c, err := pinset.ParseCID(name)
 	if err != nil {
 		return cid.Undef // cannot happen with a key that CheckKey has accepted

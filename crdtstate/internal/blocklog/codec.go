@@ -67,6 +67,7 @@ func (m *Meta) encode(pos uint64) []byte {
 	for _, v := range []uint64{m.Height, uint64(m.Author), m.Seq, uint64(len(m.Parents))} {
 		b = binary.AppendUvarint(b, v)
 	}
+
 	for _, p := range m.Parents {
 		b = binary.AppendUvarint(b, pos-p)
 	}
@@ -87,10 +88,12 @@ func decodeMeta(pos uint64, b []byte) (Meta, error) {
 	if r.bad || n > uint64(len(r.b)) {
 		return m, errDamaged
 	}
+
 	m.Parents = make([]uint64, n)
 	for i := range m.Parents {
 		m.Parents[i] = pos - r.uvarint()
 	}
+
 	m.Revoked = len(r.b) > 0
 	if r.bad {
 		return m, errDamaged

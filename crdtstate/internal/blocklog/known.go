@@ -76,6 +76,7 @@ func (l *Log) count(n uint32, b *Block, pos uint64) Author {
 		}
 		l.moments.setLate(*a)
 	}
+
 	a.Seq, a.Sum, a.End = max(a.Seq, b.Seq), a.Sum+Checksum(b.CID), pos+1
 	return *a
 }
@@ -95,10 +96,12 @@ func (l *Log) KnownUpTo(author peer.ID, p pinset.DeltaSet) (uint64, error) {
 	if found {
 		return min(p.Seq, m.upTo(late)), nil
 	}
+
 	raw, err := l.db.Get(positionKey(sumPrefix, p.Sum))
 	if errors.Is(err, store.ErrNotFound) {
 		return 0, nil
 	}
+
 	f := fields{b: raw}
 	m = (moment{f.uvarint(), f.uvarint()})
 	if err == nil && f.bad {
@@ -107,11 +110,13 @@ func (l *Log) KnownUpTo(author peer.ID, p pinset.DeltaSet) (uint64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("look up the changes of %s: %w", author, err)
 	}
+
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	if len(ms.asked) >= maxAsked {
 		clear(ms.asked)
 	}
+
 	ms.asked[key] = m
 	return min(p.Seq, m.upTo(ms.late[author])), nil
 }

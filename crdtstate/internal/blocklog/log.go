@@ -44,6 +44,7 @@ func NewLog(r *Reader, n uint64) (*Log, error) {
 	if l.authors, err = r.Authors(); err != nil {
 		return nil, err
 	}
+
 	for i, a := range l.authors {
 		l.numbers[a.ID] = uint32(i)
 		l.moments.setLate(a)

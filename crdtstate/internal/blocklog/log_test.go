@@ -21,10 +21,12 @@ func filled(t *testing.T, rng *rand.Rand, n int) (*Log, []*Block) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := NewLog(r, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	key := identitytest.Key(t, 0)
 	var all []*Block
 	for i := range n {
@@ -38,10 +40,12 @@ func filled(t *testing.T, rng *rand.Rand, n int) (*Log, []*Block) {
 				m.Height = max(m.Height, all[p].Delta.Priority+1)
 			}
 		}
+
 		b, err := Sign("t", key.Private(), Envelope{Author: key.ID(), Seq: uint64(i + 1)}, &pb.Delta{Priority: m.Height}, parents)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		all = append(all, b)
 		l.Append(b, m)
 		if rng.Intn(3) == 0 || i == n-1 {
@@ -61,6 +65,7 @@ func closure(all []*Block, tops []cid.Cid) map[cid.Cid]bool {
 	for _, b := range all {
 		by[b.CID] = b
 	}
+
 	out := map[cid.Cid]bool{}
 	for len(tops) > 0 {
 		c := tops[0]
@@ -83,15 +88,18 @@ func TestMissing(t *testing.T) {
 			}
 			return out
 		}
+
 		want, have := pick(1+rng.Intn(4)), append(pick(rng.Intn(4)), CIDOf([]byte("unknown")))
 		m, err := l.Missing(want, have)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		expect := closure(all, want)
 		for c := range closure(all, have) {
 			delete(expect, c)
 		}
+
 		got := map[cid.Cid]bool{}
 		last := -1
 		for _, pos := range m {
@@ -101,6 +109,7 @@ func TestMissing(t *testing.T) {
 			last = int(pos)
 			got[all[pos].CID] = true
 		}
+
 		if len(got) != len(expect) {
 			t.Fatalf("%d of %d blocks, want %d", len(got), len(all), len(expect))
 		}
@@ -123,6 +132,7 @@ func TestLogSurvivesReopening(t *testing.T) {
 	} else if pos, err := short.Position(all[49].CID); pos != -1 || err != nil {
 		t.Errorf("a block beyond the checkpoint is at %d, %v", pos, err)
 	}
+
 	for i, b := range all {
 		pos, err := again.Position(b.CID)
 		if err != nil || pos != int64(i) {
@@ -137,6 +147,7 @@ func TestLogSurvivesReopening(t *testing.T) {
 			t.Fatalf("block %d: %v", i, err)
 		}
 	}
+
 	if id := identitytest.Key(t, 0).ID(); again.Seq(id) != 50 {
 		t.Errorf("seq %d", again.Seq(id))
 	}

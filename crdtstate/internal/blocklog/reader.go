@@ -44,6 +44,7 @@ func (r *Reader) Position(c cid.Cid) (int64, error) {
 	if err != nil {
 		return -1, fmt.Errorf("look up block %s: %w", c, err)
 	}
+
 	pos, n := binary.Uvarint(b)
 	if n <= 0 {
 		return -1, fmt.Errorf("look up block %s: %w", c, errDamaged)
@@ -139,6 +140,7 @@ func (r *Reader) Missing(wanted, received []cid.Cid) ([]uint64, error) {
 			w.top = max(w.top, uint64(pos)+1)
 		}
 	}
+
 	for _, c := range wanted {
 		pos, err := r.Position(c)
 		if err != nil {
@@ -188,14 +190,17 @@ func (w *walk) run() (missing []uint64, err error) {
 		default:
 			continue
 		}
+
 		m, err := w.r.Meta(pos)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, p := range m.Parents {
 			add(p)
 		}
 	}
+
 	slices.Reverse(missing)
 	return missing, nil
 }

@@ -50,10 +50,12 @@ func readSnapshot(db store.DB) (*snapshot, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot: %w", err)
 	}
+
 	s, err := compaction.OpenRoot(raw)
 	if err != nil {
 		return nil, err
 	}
+
 	bits, err := db.Get([]byte{bitsKey})
 	if err == nil && (len(bits) != 1 || bits[0] > compaction.MaxBits) {
 		err = errDamaged
@@ -94,6 +96,7 @@ func (r *Reader) Tombstone(c cid.Cid) (height uint64, control []uint64, found bo
 	if r.snapshot == nil || len(h) != 34 {
 		return 0, nil, false, nil
 	}
+
 	s := r.snapshot
 	b, err := r.db.Get(pieceKey(len(s.Counts) + compaction.Bucket(h[2:], s.Bits)))
 	if err == nil {
@@ -157,6 +160,7 @@ func (r *Reader) keptBlock(pos uint64) (*Block, error) {
 	n, index := s.Chunk(pos)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.number != n {
 		raw, err := r.Piece(s.Snapshot, n)
 		if err != nil {
@@ -167,10 +171,12 @@ func (r *Reader) keptBlock(pos uint64) (*Block, error) {
 		}
 		s.number = n
 	}
+
 	rem := s.chunk[index]
 	if len(rem.Raw) > 0 {
 		return Decode(bytes.Clone(rem.Raw))
 	}
+
 	b := &Block{
 		Envelope: Envelope{Author: peer.ID(s.Authors[rem.Author].Peer), Seq: rem.Seq},
 		CID:      compaction.BlockCID(rem.Hash), Delta: &pb.Delta{Priority: rem.Height},
@@ -236,10 +242,12 @@ func encodeRow(ms []Meta) []byte {
 			sets = append(sets, m.Set)
 		}
 	}
+
 	b := binary.AppendUvarint(make([]byte, 0, 48*len(ms)), uint64(len(sets)))
 	for _, s := range sets {
 		b = append(b, s[:]...)
 	}
+
 	var before Meta
 	for _, m := range ms {
 		b = append(b, m.CID.Hash()[2:]...)
@@ -259,6 +267,7 @@ func decodeRow(b []byte, index uint64) (Meta, error) {
 	if n > rowLen {
 		return Meta{}, errDamaged
 	}
+
 	sets := r.take(int(n) * len(SetID{}))
 	var m Meta
 	for i := uint64(0); !r.bad; i++ {
@@ -297,6 +306,7 @@ func (r *Reader) keptPosition(c cid.Cid) (int64, error) {
 	if len(h) != 34 {
 		return -1, nil
 	}
+
 	pos := int64(-1)
 	b, err := r.db.Get(bucketKey(compaction.Bucket(h[2:], r.snapshot.bits)))
 	if err == nil {

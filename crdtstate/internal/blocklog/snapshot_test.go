@@ -34,16 +34,19 @@ func withSnapshot(t *testing.T, n int) (store.DB, []Meta) {
 		}
 		want = append(want, Meta{CID: compaction.BlockCID(res.Hash), Height: res.Height, Seq: res.Seq, Set: set, Parents: []uint64{}})
 	}
+
 	if err := chunker.End(&root); err != nil {
 		t.Fatal(err)
 	}
 	if err := compaction.PackTombstones(nil, &root, func([]byte) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
+
 	g, err := root.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	PutSnapshot(&b, g)
 	if err := db.Apply(&b, false); err != nil {
 		t.Fatal(err)
@@ -63,6 +66,7 @@ func checkMetas(t *testing.T, db store.DB, want []Meta) {
 	if r.KeptBlocks() != uint64(len(want)) {
 		t.Errorf("%d kept blocks, want %d", r.KeptBlocks(), len(want))
 	}
+
 	for pos, w := range want {
 		m, err := r.Meta(uint64(pos))
 		if err != nil {
@@ -78,6 +82,7 @@ func checkMetas(t *testing.T, db store.DB, want []Meta) {
 			t.Fatalf("block %d is at %d, %v", pos, got, err)
 		}
 	}
+
 	for i := range 1000 {
 		c := CIDOf(binary.BigEndian.AppendUint64([]byte("another"), uint64(i)))
 		if pos, err := r.Position(c); pos != -1 || err != nil {
@@ -103,6 +108,7 @@ func TestDamagedSnapshot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, damaged := range [][]byte{nil, whole[:3], {255, 255, 255}} {
 			var b store.Batch
 			b.Put(key, damaged)
@@ -113,6 +119,7 @@ func TestDamagedSnapshot(t *testing.T) {
 			if err := db.Apply(&b, false); err != nil {
 				t.Fatal(err)
 			}
+
 			r, err := NewReader(db)
 			if err != nil {
 				t.Fatal(err)
@@ -121,6 +128,7 @@ func TestDamagedSnapshot(t *testing.T) {
 				t.Errorf("%q is %x: the block is at %d", key, damaged, pos)
 			}
 		}
+
 		var b store.Batch
 		b.Put(key, whole)
 		if err := db.Apply(&b, false); err != nil {

@@ -64,10 +64,12 @@ func TestGolden(t *testing.T) {
 	if err := PackTombstones([]Tombstone{{Height: 4}}, &root, func([]byte) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
+
 	g, err := root.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, b := range map[string][]byte{"seal": proposal.Raw, "ack": s.ack(1, proposal, 7).Raw, "root": g.Raw} {
 		path := filepath.Join("testdata", name+".hex")
 		if *update {
@@ -75,6 +77,7 @@ func TestGolden(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		want, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -95,6 +98,7 @@ func TestDecide(t *testing.T) {
 		}
 		return out
 	}
+
 	for _, tc := range []struct {
 		name      string
 		view      View
@@ -125,6 +129,7 @@ func TestDecide(t *testing.T) {
 		for _, proposal := range tc.proposals {
 			records.AddProposal(proposal)
 		}
+
 		for _, a := range tc.acks {
 			records.AddAck(a)
 		}
@@ -150,10 +155,12 @@ func TestRecordsConverge(t *testing.T) {
 			j := (i*7 + n*5) % len(order)
 			order[i], order[j] = order[j], order[i]
 		}
+
 		var b Records
 		for _, r := range order {
 			b.AddProposal(r)
 		}
+
 		if len(b.Conflicts()) != 1 || b.Conflicts()[s.ID(0)] == "" {
 			t.Fatalf("conflicts: %v", b.Conflicts())
 		}
@@ -183,10 +190,12 @@ func TestAcksOfTwoEpochsAreKept(t *testing.T) {
 			i := k % len(left)
 			order, left = append(order, left[i]), slices.Delete(left, i, i+1)
 		}
+
 		var b Records
 		for _, a := range order {
 			b.AddAck(a)
 		}
+
 		if len(b.All()) != 2 || !acknowledged(&b, 2, 3) || !acknowledged(&b, 3, 5) || acknowledged(&b, 2, 2) || acknowledged(&b, 1, 1) || len(b.Conflicts()) != 0 {
 			t.Fatalf("order %d: %d records", n, len(b.All()))
 		}
@@ -199,10 +208,12 @@ func TestAcksOfTwoEpochsAreKept(t *testing.T) {
 			t.Fatalf("order %d: %s", n, diff)
 		}
 	}
+
 	var b Records
 	for _, a := range append(acks, ack(2, 2, 9)) {
 		b.AddAck(a)
 	}
+
 	if len(b.Conflicts()) != 1 || acknowledged(&b, 2, 3) {
 		t.Error("two acknowledgements of an older proposal count")
 	}
@@ -229,6 +240,7 @@ func FuzzOpenRoot(f *testing.F) {
 		b, _ := hex.DecodeString(string(raw[:len(raw)-1]))
 		f.Add(b)
 	}
+
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		g, err := OpenRoot(raw)
 		if err != nil {

@@ -75,11 +75,13 @@ func Decide(v View) Decision {
 	if !slices.Contains(v.Members, v.Self) {
 		return d
 	}
+
 	members := slices.Sorted(slices.Values(v.Members))
 	d.Members = MembersDigest(members)
 	if v.Frontier != nil && !v.abandoned() {
 		return v.awaitAcks(d)
 	}
+
 	start := v.Start
 	for _, id := range members {
 		p := v.Records.Proposal(id, v.Epoch+1)
@@ -90,6 +92,7 @@ func Decide(v View) Decision {
 		d.Proposed, d.Frontier = append(d.Proposed, id), append(d.Frontier, p)
 		start = true // another member has started a compaction, so take part in it
 	}
+
 	own := v.Records.Proposal(v.Self, v.Epoch+1)
 	switch {
 	case v.Frontier != nil || own != nil && own.Members != d.Members || own == nil && start:
@@ -137,6 +140,7 @@ func (v View) awaitAcks(d Decision) Decision {
 			d.Waiting = append(d.Waiting, p.Author)
 		}
 	}
+
 	if len(d.Waiting) == 0 {
 		d.Step = Install
 	}
@@ -175,6 +179,7 @@ func (r *Records) AddProposal(p *Proposal) (changed bool) {
 	if old != nil && (p.Epoch < old.Epoch || p.Epoch == old.Epoch && p.Seq <= old.Seq) {
 		return false
 	}
+
 	r.proposals[p.Author] = p
 	delete(r.conflicts, p.Author) // the new proposal replaces the contradictory ones
 	return true
@@ -197,6 +202,7 @@ func (r *Records) AddAck(a *Ack) (changed bool) {
 	case a.Epoch == newest.Epoch:
 		return r.replaceAck(r.acks, a)
 	}
+
 	old := r.earlier[a.Author]
 	if old == nil || a.Epoch > old.Epoch {
 		r.earlier[a.Author] = a
@@ -220,6 +226,7 @@ func (r *Records) replaceAck(acks map[peer.ID]*Ack, a *Ack) (changed bool) {
 	if a.Proposal <= old.Proposal {
 		return false
 	}
+
 	acks[a.Author] = a
 	return true
 }

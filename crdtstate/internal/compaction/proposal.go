@@ -126,10 +126,12 @@ func Open(c identity.ClusterID, raw []byte) (*Proposal, *Ack, error) {
 	if author, payload, err = identity.Unseal(proposalKind, c, raw); err != nil {
 		return nil, nil, fmt.Errorf("decode compaction record: %w", err)
 	}
+
 	p, err := decodeProposal(payload)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s has sent an invalid proposal to compact the history: %w", author, err)
 	}
+
 	p.Author, p.Raw = author, raw
 	return p, nil, nil
 }
@@ -142,6 +144,7 @@ func decodeProposal(payload []byte) (*Proposal, error) {
 	if r.Epoch == 0 || r.Seq == 0 || len(r.Members) != 32 || len(r.Heads) == 0 || len(r.Heads) > MaxHeads {
 		return nil, errors.New("a field is missing or has the wrong size")
 	}
+
 	p := &Proposal{Epoch: r.Epoch, Seq: r.Seq, Members: [32]byte(r.Members), Version: r.Version}
 	for i, h := range r.Heads {
 		if len(h) != 32 || i > 0 && bytes.Compare(h, r.Heads[i-1]) <= 0 {

@@ -126,6 +126,7 @@ func (s *Snapshot) check() error {
 	case len(s.Chunks) != sha256.Size*len(s.Counts), s.Bits > MaxBits, len(s.Tombstones) != sha256.Size<<s.Bits:
 		return errors.New("its list of pieces is incomplete")
 	}
+
 	total := uint64(0)
 	for _, n := range s.Counts {
 		if n == 0 || n > chunkEntries+1 && n > MaxPiece/sha256.Size {
@@ -134,16 +135,19 @@ func (s *Snapshot) check() error {
 		s.first = append(s.first, total)
 		total += n
 	}
+
 	for i, h := range s.Heads {
 		if h >= total || i > 0 && h <= s.Heads[i-1] {
 			return errors.New("the heads are invalid or not sorted, or one of them appears twice")
 		}
 	}
+
 	for i, a := range s.Authors {
 		if i > 0 && bytes.Compare(a.Peer, s.Authors[i-1].Peer) <= 0 {
 			return errors.New("the authors are not sorted, or one of them appears twice")
 		}
 	}
+
 	var err error
 	s.sets, err = unpackSets(s.Sets, total)
 	if err == nil && (len(s.Heads) == 0 || total == 0) {
@@ -226,6 +230,7 @@ func (s *Snapshot) OpenChunk(n int, raw []byte) ([]KeptBlock, error) {
 	if uint64(len(out)) != s.Counts[n] {
 		return nil, fmt.Errorf("decode chunk %d: %w: the chunk contains %d blocks, want %d", n, ErrSnapshot, len(out), s.Counts[n])
 	}
+
 	for _, r := range out {
 		if len(r.Hash) != sha256.Size || r.Author >= uint64(len(s.Authors)) || r.Set >= uint64(len(s.sets)) {
 			return nil, fmt.Errorf("decode chunk %d: %w: a block contains an invalid hash or index", n, ErrSnapshot)
@@ -325,10 +330,12 @@ func unpackSets(b []byte, limit uint64) ([][]uint64, error) {
 		b = b[n:]
 		return v
 	}
+
 	count := next()
 	if count > limit+1 && count > uint64(len(b)) {
 		return nil, damaged
 	}
+
 	var out [][]uint64
 	var before []uint64
 	total := 0
@@ -337,6 +344,7 @@ func unpackSets(b []byte, limit uint64) ([][]uint64, error) {
 		if n > limit {
 			return nil, damaged
 		}
+
 		d := make([]uint64, 0, min(n, uint64(len(b))))
 		last := uint64(0)
 		for range n {
@@ -347,6 +355,7 @@ func unpackSets(b []byte, limit uint64) ([][]uint64, error) {
 			}
 			d = append(d, last)
 		}
+
 		before = difference(before, d)
 		total += len(before)
 		if total > maxMembers {
@@ -354,6 +363,7 @@ func unpackSets(b []byte, limit uint64) ([][]uint64, error) {
 		}
 		out = append(out, before)
 	}
+
 	if len(b) != 0 {
 		return nil, damaged
 	}

@@ -53,6 +53,7 @@ func PackBuckets(all []Tombstone, emit func(bucket int, raw []byte) error) (bits
 	for bits < MaxBits && len(all)>>bits > bucketSize {
 		bits++
 	}
+
 	for bucket := range 1 << bits {
 		n := sort.Search(len(all), func(i int) bool { return bucketOf(all[i].Hash, bits) > bucket })
 		if err := emit(bucket, packBucket(all[:n])); err != nil {

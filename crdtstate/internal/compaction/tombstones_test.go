@@ -21,10 +21,12 @@ func TestTombstonesAreFound(t *testing.T) {
 		for i := range tombstones {
 			tombstones[i] = Tombstone{Hash: ShortHash(sum(uint64(i))), Height: 7 + uint32(rng.Intn(n)), Set: uint32(rng.Intn(1 + n/1000))}
 		}
+
 		want := map[uint64]Tombstone{}
 		for _, s := range tombstones {
 			want[s.Hash] = s
 		}
+
 		root := Root{Epoch: 1, Heads: []uint64{0}, Sets: PackSets([][]uint64{{0}}), Chunks: make([]byte, 32), Counts: []uint64{1}}
 		var buckets [][]byte
 		size := 0
@@ -35,10 +37,12 @@ func TestTombstonesAreFound(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
+
 		g, err := root.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for i := range 2 * max(n, 100) {
 			h := sum(uint64(i))
 			found, got := false, Tombstone{}
@@ -48,11 +52,13 @@ func TestTombstonesAreFound(t *testing.T) {
 				t.Fatalf("%d tombstones: block %d: %+v, %v, %v, want %+v, %v", n, i, got, found, err, s, there)
 			}
 		}
+
 		for i := range len(buckets) - 1 {
 			if err := g.CheckPiece(len(g.Counts)+i, buckets[i]); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if size != 16*n {
 			t.Errorf("%d tombstones take %d bytes, want 16 each", n, size)
 		}
@@ -69,11 +75,13 @@ func TestTombstoneLimits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var got []uint32
 		h := append(binary.BigEndian.AppendUint64(nil, short), make([]byte, 24)...)
 		if err := FindTombstones(raw, h, func(s Tombstone) bool { got = append(got, s.Height); return true }); err != nil {
 			t.Fatal(err)
 		}
+
 		count := 2
 		if short == 0 || short == ^uint64(0) {
 			count = 3

@@ -40,6 +40,7 @@ func BuildSnapshot(ctx context.Context, from Source, number uint64, frontier []c
 	if err := b.selectBlocks(); err != nil {
 		return nil, nil, err
 	}
+
 	s, err := b.encode(emit)
 	return s, b.control, err
 }
@@ -90,10 +91,12 @@ func (b *builder) begin(frontier []cid.Cid) error {
 		if err != nil {
 			return fmt.Errorf("build snapshot: %w: %w", blocklog.ErrIncomplete, err)
 		}
+
 		b.old = e.reader.KeptBlocks()
 		for pos := range b.old {
 			b.replaced = append(b.replaced, pos)
 		}
+
 		b.replaced = append(b.replaced, missing...)
 		if s := e.reader.Snapshot(); s != nil {
 			b.root.Prev = s.Hash()
@@ -156,6 +159,7 @@ func (b *builder) findRemoved() error {
 		}
 		return nil
 	})
+
 	slices.SortFunc(b.removed, compareValueIDs)
 	return err
 }
@@ -173,12 +177,14 @@ func (b *builder) selectBlocks() error {
 			b.setNumbers[m.Set] = set
 			b.sets = append(b.sets, m.Set)
 		}
+
 		hash := [32]byte(m.CID.Hash()[2:])
 		entries := b.currentValues(block)
 		if len(entries) == 0 && !b.heads[pos] {
 			b.tombstones = append(b.tombstones, compaction.Tombstone{Hash: compaction.ShortHash(hash[:]), Height: uint32(m.Height), Set: set})
 			return nil
 		}
+
 		r := keptBlock{pos: pos, hash: hash, height: m.Height, author: m.Author, seq: m.Seq, set: set}
 		r.isControl = block.IsControl()
 		b.control = append(b.control, block.ControlEntries()...)
@@ -209,6 +215,7 @@ func (b *builder) encode(emit func(isChunk bool, raw []byte) error) (*compaction
 		}
 		return cmp.Or(cmp.Compare(x.height, y.height), bytes.Compare(x.hash[:], y.hash[:]))
 	})
+
 	controlNumbers := map[uint64]uint64{} // maps the position of each control block to its number among the kept blocks
 	for n, r := range b.kept {
 		if b.heads[r.pos] {
@@ -218,14 +225,17 @@ func (b *builder) encode(emit func(isChunk bool, raw []byte) error) (*compaction
 			controlNumbers[r.pos] = uint64(n)
 		}
 	}
+
 	setNumbers, err := b.encodeSets(controlNumbers)
 	if err != nil {
 		return nil, err
 	}
+
 	authorNumbers, err := b.encodeAuthors()
 	if err != nil {
 		return nil, err
 	}
+
 	chunker := compaction.Chunker{Emit: func(raw []byte) error { return emit(true, raw) }}
 	for _, r := range b.kept {
 		entries, raw, err := b.readContent(r)
@@ -238,12 +248,14 @@ func (b *builder) encode(emit func(isChunk bool, raw []byte) error) (*compaction
 			return nil, err
 		}
 	}
+
 	if err := chunker.End(&b.root); err != nil {
 		return nil, err
 	}
 	for i := range b.tombstones {
 		b.tombstones[i].Set = uint32(setNumbers[b.tombstones[i].Set])
 	}
+
 	if err := compaction.PackTombstones(b.tombstones, &b.root, func(raw []byte) error { return emit(false, raw) }); err != nil {
 		return nil, err
 	}
@@ -291,6 +303,7 @@ func (b *builder) encodeSets(controlNumbers map[uint64]uint64) ([]uint64, error)
 			return nil, err
 		}
 	}
+
 	sorted := slices.Clone(sets)
 	compaction.SortSets(sorted)
 	b.root.Sets = compaction.PackSets(sorted)
@@ -301,10 +314,12 @@ func (b *builder) encodeSets(controlNumbers map[uint64]uint64) ([]uint64, error)
 		}
 		return string(b)
 	}
+
 	numbers := make(map[string]uint64, len(sorted))
 	for n, s := range sorted {
 		numbers[text(s)] = uint64(n)
 	}
+
 	out := make([]uint64, len(sets))
 	for i, s := range sets {
 		out[i] = numbers[text(s)]
@@ -319,11 +334,13 @@ func (b *builder) encodeAuthors() (map[uint32]uint64, error) {
 	if err := b.from(func(e *Epoch) (err error) { authors, err = e.reader.Authors(); return err }); err != nil {
 		return nil, err
 	}
+
 	old := map[peer.ID]uint32{}
 	for n, seq := range b.seqs {
 		old[authors[n].ID] = n
 		b.root.Authors = append(b.root.Authors, compaction.Author{Peer: []byte(authors[n].ID), Seq: seq, Sum: b.sums[n]})
 	}
+
 	slices.SortFunc(b.root.Authors, func(x, y compaction.Author) int { return bytes.Compare(x.Peer, y.Peer) })
 	out := map[uint32]uint64{}
 	for n, a := range b.root.Authors {

@@ -92,16 +92,19 @@ func (b bench) compact(heads []cid.Cid, also ...compaction.Tombstone) *epoch.Epo
 			b.t.Fatal(err)
 		}
 	}
+
 	db := storetest.NewMemory()
 	stage, err := epoch.NewInstaller(db, b.Founding.ID())
 	if err != nil {
 		b.t.Fatal(err)
 	}
+
 	for i, raw := range append(chunks, buckets...) {
 		if err := stage.Put(i < len(chunks), raw); err != nil {
 			b.t.Fatal(err)
 		}
 	}
+
 	if err := stage.Install(b.t.Context(), g); err != nil {
 		b.t.Fatal(err)
 	}
@@ -143,6 +146,7 @@ func TestAdmitBlockOnDroppedParent(t *testing.T) {
 	if pos, err := next.Reader().Position(beside.CID); pos < 0 || err != nil {
 		t.Errorf("a block that is kept is at %d, %v", pos, err)
 	}
+
 	again := above.Block
 	again.Seq = 99 // a new sequence number, which the snapshot does not cover
 	blk, err := blocklog.Sign(string(b.Config(0).Founding.ID()), b.Config(0).Key.Private(), again.Envelope, again.Delta, again.Parents)
@@ -176,6 +180,7 @@ func TestSnapshotMustProveItsControlEntries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	delta := &pb.Delta{Priority: 1, Elements: []*pb.Element{{Key: identity.PolicyKey, Value: policy}}}
 	c := crdtstatetest.New(t, 2)
 	signed := func(key int) *blocklog.Block {
@@ -185,6 +190,7 @@ func TestSnapshotMustProveItsControlEntries(t *testing.T) {
 		}
 		return b
 	}
+
 	for _, tc := range []struct {
 		name  string
 		block *blocklog.Block
@@ -206,6 +212,7 @@ func TestSnapshotMustProveItsControlEntries(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		chunker := compaction.Chunker{Emit: func(raw []byte) error { return installer.Put(true, raw) }}
 		err = errors.Join(chunker.Add(kept), chunker.End(&root), compaction.PackTombstones(nil, &root, func(raw []byte) error { return installer.Put(false, raw) }))
 		snapshot, encodeErr := root.Encode()

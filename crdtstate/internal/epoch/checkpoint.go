@@ -46,6 +46,7 @@ func (c checkpoint) encode() []byte {
 	if c.Uncounted {
 		flags = 1
 	}
+
 	for _, v := range []uint64{flags, c.Blocks, c.Commit, c.Pins, uint64(len(c.Heads))} {
 		b = binary.AppendUvarint(b, v)
 	}
@@ -71,11 +72,13 @@ func decodeCheckpoint(b []byte) (c checkpoint, err error) {
 		b = b[n:]
 		return v
 	}
+
 	c.Uncounted = next() == 1
 	c.Blocks, c.Commit, c.Pins = next(), next(), next()
 	for n := next(); n > 0 && err == nil; n-- {
 		c.Heads = append(c.Heads, Head{Pos: next(), Height: next()})
 	}
+
 	c.Changes = next()
 	return c, err
 }

@@ -63,6 +63,7 @@ func (c *controls) union(parents []blocklog.Meta) (blocklog.SetID, error) {
 			all = append(all, s...)
 		}
 	}
+
 	if all == nil {
 		return first, nil
 	}
@@ -100,6 +101,7 @@ func readSet(db store.DB, id blocklog.SetID) ([]uint64, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the list %x of changes to members, roles and the policy: %w", id, err)
 	}
+
 	var s []uint64
 	for last := uint64(0); len(b) > 0; {
 		v, n := binary.Uvarint(b)
@@ -130,12 +132,14 @@ func (c *controls) authority(id blocklog.SetID) (*identity.Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	a, rest := c.founding, s
 	if len(s) > 1 { // begin with the members and permissions before the last control block, because they are usually cached
 		if before, ok := c.authorities[setID(s[:len(s)-1])]; ok {
 			a, rest = before, s[len(s)-1:]
 		}
 	}
+
 	var entries []identity.Entry
 	for _, pos := range rest {
 		b, err := c.log.Block(pos)
@@ -144,10 +148,12 @@ func (c *controls) authority(id blocklog.SetID) (*identity.Authority, error) {
 		}
 		entries = append(entries, b.ControlEntries()...)
 	}
+
 	a = a.With(entries...)
 	if len(c.authorities) >= maxCached {
 		clear(c.authorities)
 	}
+
 	c.authorities[id] = a
 	return a, nil
 }

@@ -35,6 +35,7 @@ func (d Dir) Current() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	_, formatErr := os.Stat(filepath.Join(d.epoch(n), "FORMAT"))
 	switch {
 	case formatErr == nil:
@@ -43,10 +44,12 @@ func (d Dir) Current() (uint64, error) {
 		return 0, pinset.Errorf(pinset.KindUnavailable, "the current state in %s is missing: %v", d.epoch(n), formatErr).
 			WithHint("restore the directory, or move all of %s away and restart pinfold. This peer then downloads the state from the other members", d.Root)
 	}
+
 	numbers, err := d.epochs()
 	if err != nil {
 		return 0, err
 	}
+
 	numbers = append(numbers, 0) // epoch-0 can be missing in a new directory, or incomplete after a crash
 	if newest := slices.Max(numbers); newest > 0 {
 		return 0, pinset.Errorf(pinset.KindUnavailable, "files are missing in %s, where pinfold keeps the list of pins", d.Root).
@@ -63,6 +66,7 @@ func (d Dir) readCurrent() (uint64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("read state directory: %w", err)
 	}
+
 	n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)
 	if err != nil {
 		return 0, pinset.Invalid("the file CURRENT in %s contains %q instead of a number", d.Root, b).
@@ -91,6 +95,7 @@ func (d Dir) RemoveOthers(keep uint64) error {
 	if err != nil {
 		return err
 	}
+
 	for _, k := range numbers {
 		if k == keep {
 			continue
@@ -122,6 +127,7 @@ func (d Dir) Open(n uint64) (store.DB, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make state directory: %w", err)
 	}
+
 	path, want := filepath.Join(dir, "FORMAT"), formatPrefix+d.Store+"\n"
 	have, err := os.ReadFile(path)
 	switch {
@@ -135,10 +141,12 @@ func (d Dir) Open(n uint64) (store.DB, error) {
 		return nil, pinset.Invalid("%s has the format %q, but the settings require %q", dir, strings.TrimSpace(string(have)), strings.TrimSpace(want)).
 			WithHint("start pinfold with the version and the setting state.store that the state was made with. To change either, export the pinset and import it again")
 	}
+
 	db, err := store.Open(d.Store, filepath.Join(dir, "store"))
 	if err != nil {
 		return nil, err
 	}
+
 	// The new directory entries must be on disk before this peer acknowledges anything in the
 	// store, and before SetCurrent is called.
 	for _, dir := range []string{dir, d.Root} {

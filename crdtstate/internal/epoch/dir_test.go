@@ -21,11 +21,13 @@ func TestEpochIsSyncedBeforeItIsCurrent(t *testing.T) {
 			}
 			return disk.SyncDir(dir)
 		}}
+
 		db, err := d.Open(3)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer db.Close()
+
 		if err := d.SetCurrent(3); err != nil {
 			t.Fatal(err)
 		}

@@ -73,6 +73,7 @@ func (e *Epoch) open(founding *identity.Authority) (err error) {
 	if e.log, err = blocklog.NewLog(e.reader, e.checkpoint.Blocks); err != nil {
 		return err
 	}
+
 	e.controls = newControls(e.db, e.log, founding, e.checkpoint.Set)
 	heights := make(map[cid.Cid]uint64, len(e.checkpoint.Heads))
 	for _, h := range e.checkpoint.Heads {
@@ -82,6 +83,7 @@ func (e *Epoch) open(founding *identity.Authority) (err error) {
 		}
 		heights[c] = h.Height
 	}
+
 	if e.merger, err = merge.New(e.db, e.log, heights, e.checkpoint.Blocks); err != nil {
 		return err
 	}
@@ -89,6 +91,7 @@ func (e *Epoch) open(founding *identity.Authority) (err error) {
 	if err == nil {
 		err = e.replay()
 	}
+
 	counted := false
 	if err == nil {
 		e.hash, counted, err = readHash(e.db, e.checkpoint)
@@ -112,6 +115,7 @@ func (e *Epoch) replay() error {
 		if err != nil {
 			return err
 		}
+
 		b, err := blocklog.Decode(raw)
 		if err != nil {
 			return err
@@ -135,10 +139,12 @@ func (e *Epoch) recount() error {
 		if err != nil || c.Value == nil {
 			return err
 		}
+
 		key, err := merge.ParseStoreKey(k)
 		if err != nil {
 			return err
 		}
+
 		e.hash.Add(HashEntry(key, c.Value))
 		if pinset.IsListedKey(key) {
 			e.checkpoint.Pins++
@@ -165,6 +171,7 @@ func (e *Epoch) findHeads() ([]Head, error) {
 		}
 		heads = append(heads, Head{c, uint64(pos), height, e.log.AllAuthors()[m.Author].ID})
 	}
+
 	slices.SortFunc(heads, func(a, b Head) int { return strings.Compare(a.CID.KeyString(), b.CID.KeyString()) })
 	return heads, nil
 }
@@ -191,6 +198,7 @@ func (e *Epoch) admit(c blocklog.Checked, revoked bool) error {
 	} else if dropped {
 		return fmt.Errorf("block %s: it may be forged, because its hash begins like that of an older block: %w", c.CID, blocklog.ErrRefused)
 	}
+
 	m := blocklog.Meta{Height: 1, Parents: make([]uint64, 0, len(c.Parents))}
 	parents := make([]blocklog.Meta, len(c.Parents))
 	for i, parent := range c.Parents {
@@ -209,10 +217,12 @@ func (e *Epoch) admit(c blocklog.Checked, revoked bool) error {
 		}
 		m.Height = max(m.Height, parents[i].Height+1)
 	}
+
 	var err error
 	if m.Set, err = e.controls.union(parents); err != nil {
 		return err
 	}
+
 	authority, err := e.controls.authority(m.Set)
 	if err != nil {
 		return err
@@ -220,6 +230,7 @@ func (e *Epoch) admit(c blocklog.Checked, revoked bool) error {
 	if err := checkPermission(c, m.Height, authority); err != nil {
 		return err
 	}
+
 	m.Revoked = revoked
 	return e.append(c, m)
 }
@@ -248,6 +259,7 @@ func checkPermission(c blocklog.Checked, height uint64, authority *identity.Auth
 	if err == nil {
 		err = authority.Check(c.Author, c.Changes)
 	}
+
 	switch {
 	case err == nil:
 		return nil
@@ -269,6 +281,7 @@ func (e *Epoch) append(c blocklog.Checked, m blocklog.Meta) error {
 		}
 		e.controls.current = current
 	}
+
 	e.log.Append(c.Block, m)
 	return nil
 }
@@ -300,10 +313,12 @@ func (e *Epoch) Commit(durable bool) (Result, error) {
 	if err := e.merger.Merge(cids); err != nil {
 		return r, err
 	}
+
 	r.Changed = slices.Collect(e.merger.Changes())
 	hash := e.hash
 	var hashing sync.WaitGroup
 	defer hashing.Wait()
+
 	hashing.Go(func() { hash.update(r.Changed) }) // hash in parallel, because hashing takes about as long as writing to the store
 	next := checkpoint{
 		Blocks: e.log.Len(), Commit: e.checkpoint.Commit + 1, Pins: countPins(e.checkpoint.Pins, r.Changed), Set: e.controls.current,
@@ -313,6 +328,7 @@ func (e *Epoch) Commit(durable bool) (Result, error) {
 	if next.Heads, err = e.findHeads(); err != nil {
 		return r, err
 	}
+
 	var b store.Batch
 	e.log.Write(&b)
 	e.controls.write(&b)
@@ -321,6 +337,7 @@ func (e *Epoch) Commit(durable bool) (Result, error) {
 	if err := e.db.Apply(&b, durable); err != nil {
 		return r, err
 	}
+
 	e.log.MarkCommitted()
 	e.controls.markCommitted()
 	e.merger.MarkCommitted()
@@ -378,6 +395,7 @@ func (e *Epoch) SaveHash() error {
 	if err := e.db.Apply(&b, false); err != nil {
 		return err
 	}
+
 	e.checkpoint.Uncounted = false
 	return nil
 }

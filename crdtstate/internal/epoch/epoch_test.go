@@ -28,12 +28,14 @@ func TestOpenAfterCrash(t *testing.T) {
 	for n := range pins {
 		b.admit(b.sign(pinned(n, "")))
 	}
+
 	for _, saved := range []bool{false, true} {
 		if saved {
 			if err := b.old.SaveHash(); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		db.entries = 0
 		again := b.open(db)
 		if again.Digest() != b.old.Digest() || again.Pins() != pins {

@@ -25,6 +25,7 @@ func (e *Epoch) Forked(old *Epoch, self peer.ID, skipped bool) (out []blocklog.C
 	if err != nil {
 		return nil, err
 	}
+
 	first, authors := old.reader.KeptBlocks(), old.log.AllAuthors()
 	included := make([]bool, old.Blocks())
 	for pos := old.Blocks(); pos > first; {
@@ -33,18 +34,21 @@ func (e *Epoch) Forked(old *Epoch, self peer.ID, skipped bool) (out []blocklog.C
 		if err != nil {
 			return nil, err
 		}
+
 		author := authors[m.Author].ID
 		if included[pos] = included[pos] || m.Seq <= known[author]; !included[pos] {
 			if included[pos], err = e.hasHad(m); err != nil {
 				return nil, err
 			}
 		}
+
 		for _, parent := range m.Parents {
 			included[parent] = included[parent] || included[pos]
 		}
 		if included[pos] || !e.reader.Covers(author, m.Seq) || skipped && author != self {
 			continue
 		}
+
 		b, err := old.log.Block(pos)
 		if err == nil {
 			b, err = e.pinChanges(b, skipped)
@@ -54,6 +58,7 @@ func (e *Epoch) Forked(old *Epoch, self peer.ID, skipped bool) (out []blocklog.C
 		}
 		out = append(out, blocklog.Trusted(b))
 	}
+
 	slices.Reverse(out)
 	return out, nil
 }

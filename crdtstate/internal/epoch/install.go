@@ -57,6 +57,7 @@ func (i *Installer) Install(ctx context.Context, s *compaction.Snapshot) error {
 		sets[n] = setID(set)
 		putSet(&b, sets[n], set)
 	}
+
 	if err := i.db.Apply(&b, false); err != nil {
 		return err
 	}
@@ -64,6 +65,7 @@ func (i *Installer) Install(ctx context.Context, s *compaction.Snapshot) error {
 	if err != nil {
 		return err
 	}
+
 	b = store.Batch{}
 	blocklog.PutSnapshot(&b, s)
 	b.Put([]byte{checkpointKey}, c.encode())
@@ -78,6 +80,7 @@ func (i *Installer) installKeptBlocks(ctx context.Context, s *compaction.Snapsho
 	for _, h := range s.Heads {
 		heights[h] = 0
 	}
+
 	for chunk := range s.Counts {
 		if err := ctx.Err(); err != nil {
 			return c, err
@@ -86,10 +89,12 @@ func (i *Installer) installKeptBlocks(ctx context.Context, s *compaction.Snapsho
 		if err != nil {
 			return c, err
 		}
+
 		blocks, err := s.OpenChunk(chunk, raw)
 		if err != nil {
 			return c, err
 		}
+
 		var b store.Batch
 		for n, r := range blocks {
 			pos := s.FirstOf(chunk) + uint64(n)
@@ -107,17 +112,20 @@ func (i *Installer) installKeptBlocks(ctx context.Context, s *compaction.Snapsho
 				heights[pos] = r.Height
 			}
 		}
+
 		keys.Write(&b)
 		if err := i.db.Apply(&b, false); err != nil {
 			return c, err
 		}
 	}
+
 	for _, h := range s.Heads {
 		c.Heads = append(c.Heads, Head{Pos: h, Height: heights[h]})
 	}
 	if err := index.End(i.db); err != nil {
 		return c, err
 	}
+
 	c.Set = setID(control)
 	var b store.Batch
 	putSet(&b, c.Set, control)
@@ -147,6 +155,7 @@ func (i *Installer) addControlBlock(keys *merge.Builder, s *compaction.Snapshot,
 	if err := cmp.Or(b.Malformed, b.Invalid); err != nil {
 		return fmt.Errorf("%w: %w", compaction.ErrSnapshot, err)
 	}
+
 	entries := b.ControlEntries()
 	listed := blocklog.Envelope{Author: peer.ID(s.Authors[r.Author].Peer), Seq: r.Seq}
 	switch {
@@ -155,11 +164,13 @@ func (i *Installer) addControlBlock(keys *merge.Builder, s *compaction.Snapshot,
 	case len(entries) == 0, len(entries) != len(b.Changes), len(r.Entries) > 0:
 		return fmt.Errorf("%w: block %s must only change members, roles or the policy", compaction.ErrSnapshot, b.CID)
 	}
+
 	for _, e := range entries {
 		if err := keys.Add(e.Key, e.Value, pos, r.Height); err != nil {
 			return err
 		}
 	}
+
 	i.control = append(i.control, entries...)
 	return nil
 }
@@ -183,6 +194,7 @@ func (e *Epoch) CopyTail(ctx context.Context, from Source, pos uint64, rejected 
 				if err != nil {
 					return err
 				}
+
 				m, err := old.reader.Meta(pos)
 				if err != nil {
 					return err
@@ -194,11 +206,13 @@ func (e *Epoch) CopyTail(ctx context.Context, from Source, pos uint64, rejected 
 		if err != nil {
 			return pos, err
 		}
+
 		for i, b := range batch {
 			if err := e.copyBlock(blocklog.Trusted(b), revoked[i], rejected); err != nil {
 				return pos, err
 			}
 		}
+
 		if _, err := e.Commit(false); err != nil {
 			return pos, err
 		}

@@ -94,6 +94,7 @@ func (e *Epoch) Origin(key string, c merge.KeyState) (origin peer.ID, seq uint64
 				continue
 			}
 		}
+
 		author, err := e.reader.AuthorID(m.Author)
 		if err != nil {
 			return "", 0, err
@@ -102,6 +103,7 @@ func (e *Epoch) Origin(key string, c merge.KeyState) (origin peer.ID, seq uint64
 			origin, seq = author, m.Seq
 		}
 	}
+
 	if origin == "" {
 		return "", 0, fmt.Errorf("find the author of %s: %w", key, blocklog.ErrUnknown)
 	}

@@ -38,10 +38,12 @@ func OpenSeqFile(dir string) (f *SeqFile, seq uint64, moved bool, err error) {
 			err = fmt.Errorf("read %s: %w", f.path, err)
 		}
 	}()
+
 	info, err := os.Stat(dir)
 	if err != nil {
 		return f, 0, false, err
 	}
+
 	f.dirInode = inodeOf(info)
 	raw, err := os.ReadFile(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -53,6 +55,7 @@ func OpenSeqFile(dir string) (f *SeqFile, seq uint64, moved bool, err error) {
 	if info, err = os.Stat(f.path); err != nil {
 		return f, 0, false, err
 	}
+
 	var inode, dirInode uint64
 	if n, err := fmt.Sscanf(string(raw), "pinfold mark 1 %d %d %d\n", &inode, &dirInode, &seq); err != nil || n != 3 || len(raw) != seqFileSize {
 		return f, 0, false, nil // a crash has interrupted the first write, so nothing was signed yet
@@ -76,6 +79,7 @@ func (f *SeqFile) Set(seq uint64) error {
 		}
 		f.file, f.inode = file, inodeOf(info)
 	}
+
 	_, err := f.file.WriteAt(fmt.Appendf(nil, seqFileFormat, f.inode, f.dirInode, seq), 0)
 	return err
 }

@@ -16,10 +16,12 @@ func TestSeqFile(t *testing.T) {
 		t.Cleanup(func() { _ = m.Close() })
 		return m, seq, moved
 	}
+
 	m, seq, moved := open(root)
 	if seq != 0 || moved {
 		t.Errorf("a new file: %d, moved %v", seq, moved)
 	}
+
 	for _, n := range []uint64{7, 12345678901234567890, 8} {
 		if err := m.Set(n); err != nil {
 			t.Fatal(err)
@@ -28,10 +30,12 @@ func TestSeqFile(t *testing.T) {
 			t.Errorf("after %d: %d, moved %v", n, seq, moved)
 		}
 	}
+
 	copied := filepath.Join(t.TempDir(), "copy")
 	if err := os.CopyFS(copied, os.DirFS(root)); err != nil {
 		t.Fatal(err)
 	}
+
 	c, seq, moved := open(copied)
 	if seq != 8 || !moved {
 		t.Errorf("a copy: %d, moved %v", seq, moved)

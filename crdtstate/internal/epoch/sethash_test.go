@@ -11,15 +11,18 @@ func TestSetHashIgnoresOrder(t *testing.T) {
 	for i := range 100 {
 		a.Add(HashEntry(fmt.Sprint(i), []byte("v")))
 	}
+
 	for i := 99; i >= 0; i-- {
 		b.Add(HashEntry(fmt.Sprint(i), []byte("v")))
 		b.Add(HashEntry(fmt.Sprint(i), []byte("w")))
 		b.Remove(HashEntry(fmt.Sprint(i), []byte("w")))
 	}
+
 	var c SetHash
 	for _, key := range []string{"x", "y", "z"} {
 		c.Add(HashEntry(key, nil))
 	}
+
 	for _, key := range []string{"y", "x", "z"} {
 		c.Remove(HashEntry(key, nil))
 	}
@@ -29,6 +32,7 @@ func TestSetHashIgnoresOrder(t *testing.T) {
 	if a != b {
 		t.Error("equal sets have different hashes")
 	}
+
 	b.Remove(HashEntry("3", []byte("v")))
 	if a == b {
 		t.Error("different sets have equal hashes")

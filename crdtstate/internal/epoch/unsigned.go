@@ -34,10 +34,12 @@ func (e *Epoch) KeepRejected(old *Epoch, self peer.ID, rejected []blocklog.Check
 	if err != nil {
 		return err
 	}
+
 	authority, err := e.Authority()
 	if err != nil {
 		return err
 	}
+
 	for _, c := range rejected {
 		if c.IsControl() && c.Author != self {
 			continue
@@ -49,6 +51,7 @@ func (e *Epoch) KeepRejected(old *Epoch, self peer.ID, rejected []blocklog.Check
 		if c.Author != self {
 			elements = slices.DeleteFunc(elements, isShare)
 		}
+
 		d := &pb.Delta{Elements: elements}
 		if authority.IsWriter(c.Author) {
 			d.Tombstones = c.Delta.Tombstones
@@ -79,6 +82,7 @@ func (e *Epoch) KeepUnsent(old *Epoch, self peer.ID) error {
 		} else if had {
 			continue
 		}
+
 		b, err := old.log.Block(pos)
 		if err != nil {
 			return err
@@ -86,12 +90,14 @@ func (e *Epoch) KeepUnsent(old *Epoch, self peer.ID) error {
 		if b.IsControl() {
 			continue
 		}
+
 		elements, err := old.liveElements(blocklog.Trusted(b))
 		if err != nil {
 			return err
 		}
 		deltas = append(deltas, &pb.Delta{Elements: elements})
 	}
+
 	left, err := old.unsigned()
 	if err != nil {
 		return err
@@ -121,11 +127,13 @@ func (e *Epoch) addUnsigned(deltas []*pb.Delta) error {
 	if err != nil {
 		return err
 	}
+
 	for _, d := range deltas {
 		if d.Tombstones, err = e.liveTombstones(d.Tombstones); err != nil {
 			return err
 		}
 	}
+
 	var batch store.Batch
 	for n, d := range joinDeltas(deltas) {
 		raw, err := proto.Marshal(d)
@@ -147,6 +155,7 @@ func joinDeltas(deltas []*pb.Delta) []*pb.Delta {
 		if len(changes) == 0 {
 			continue
 		}
+
 		size += proto.Size(d)
 		wasControl := control
 		control = slices.ContainsFunc(changes, func(c *pb.Element) bool { return identity.IsControl(c.Key) })
@@ -154,6 +163,7 @@ func joinDeltas(deltas []*pb.Delta) []*pb.Delta {
 			out, size = append(out, &pb.Delta{}), proto.Size(d)
 			clear(keys)
 		}
+
 		last := out[len(out)-1]
 		last.Elements, last.Tombstones = append(last.Elements, d.Elements...), append(last.Tombstones, d.Tombstones...)
 		for _, c := range changes {

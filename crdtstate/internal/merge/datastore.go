@@ -69,6 +69,7 @@ func (m *Merger) parse(key string) (k libraryKey, err error) {
 	case !strings.HasPrefix(path, "/s/") || len(path) < 5 || path[4] != '/':
 		return k, fmt.Errorf("%w: %s", errKey, key)
 	}
+
 	cut := strings.LastIndexByte(path, '/')
 	switch set, last := path[3], path[cut:]; {
 	case set == 's' || set == 't':
@@ -86,6 +87,7 @@ func (m *Merger) parse(key string) (k libraryKey, err error) {
 	default:
 		return k, fmt.Errorf("%w: %s", errKey, key)
 	}
+
 	k.state, err = m.loadKey(path[4:max(4, cut)])
 	return k, err
 }
@@ -124,6 +126,7 @@ func (d datastore) Has(_ context.Context, key ds.Key) (bool, error) {
 	if err != nil {
 		return false, d.m.fail(err)
 	}
+
 	switch k.kind {
 	case dirtyKey:
 		return false, nil
@@ -152,14 +155,17 @@ func (d datastore) Query(_ context.Context, q query.Query) (query.Results, error
 		}
 		return query.ResultsWithEntries(q, out), nil
 	}
+
 	key, ok := strings.CutPrefix(q.Prefix, namespace+"/s/s")
 	if !ok {
 		return nil, d.m.fail(fmt.Errorf("%w: query %s", errKey, q.Prefix))
 	}
+
 	state, err := d.m.loadKey(key)
 	if err != nil {
 		return nil, d.m.fail(err)
 	}
+
 	for _, pos := range state.Live {
 		c, err := d.m.log.CID(pos)
 		if errors.Is(err, blocklog.ErrUnknown) {
@@ -178,6 +184,7 @@ func (d datastore) Put(_ context.Context, key ds.Key, value []byte) error {
 	if err != nil {
 		return d.m.fail(err)
 	}
+
 	switch k.kind {
 	case headKey:
 		d.m.heads[k.block], err = uvarint(value)
@@ -212,6 +219,7 @@ func (d datastore) Delete(_ context.Context, key ds.Key) error {
 	if err != nil {
 		return d.m.fail(err)
 	}
+
 	switch k.kind {
 	case headKey:
 		delete(d.m.heads, k.block)
@@ -248,10 +256,12 @@ func (b *broadcaster) send(blocks []cid.Cid) error {
 	for i, c := range blocks {
 		m.Heads[i] = &pb.Head{Cid: c.Bytes()}
 	}
+
 	raw, err := proto.Marshal(m)
 	if err != nil {
 		return fmt.Errorf("encode heads: %w", err)
 	}
+
 	b.messages <- raw
 	<-b.merged
 	return nil
@@ -305,6 +315,7 @@ func (m *Merger) read(c cid.Cid) (ipld.Node, error) {
 	if pos < 0 {
 		return nil, ipld.ErrNotFound{Cid: c}
 	}
+
 	b, err := m.log.Block(uint64(pos))
 	if err != nil {
 		return nil, err
@@ -313,10 +324,12 @@ func (m *Merger) read(c cid.Cid) (ipld.Node, error) {
 		data, err := proto.Marshal(b.Delta)
 		return merkledag.NodeWithData(data), err
 	}
+
 	raw, err := blocks.NewBlockWithCid(b.Raw, b.CID)
 	if err != nil {
 		return nil, err
 	}
+
 	m.node, err = merkledag.DecodeProtobufBlock(raw)
 	return m.node, err
 }

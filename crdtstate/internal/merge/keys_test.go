@@ -36,6 +36,7 @@ func TestStoreKeysKeepOrder(t *testing.T) {
 			keys = append(keys, "/p/"+s+"/"+owner)
 		}
 	}
+
 	slices.Sort(keys)
 	keys = slices.Compact(keys)
 	var last []byte
@@ -44,6 +45,7 @@ func TestStoreKeysKeepOrder(t *testing.T) {
 		if err != nil {
 			t.Fatal(k, err)
 		}
+
 		of, owner, _ := strings.Cut(k[3:], "/")
 		if from, _ := PinsOf(cid.MustParse(of)); string(b) != string(from)+owner {
 			t.Fatalf("code of %s is %x: want the owner after what PinsOf begins with, %x", k, b, from)
@@ -51,6 +53,7 @@ func TestStoreKeysKeepOrder(t *testing.T) {
 		if bytes.Compare(last, b) >= 0 {
 			t.Fatalf("code of %s does not sort after the one before", k)
 		}
+
 		last = b
 		if back, err := ParseStoreKey(b); err != nil || back != k {
 			t.Fatalf("ParseStoreKey(StoreKey(%s)) = %s, %v", k, back, err)
@@ -69,6 +72,7 @@ func TestOtherStoreKeys(t *testing.T) {
 			t.Errorf("ParseStoreKey(StoreKey(%s)) = %s, %v", k, back, err)
 		}
 	}
+
 	if c, err := ReadSize(sizes(t, "/s/"+s, []byte("7")), cid.MustParse(s)); err != nil || string(c.Value) != "7" {
 		t.Errorf("size of %s: %q, %v; want 7", s, c.Value, err)
 	}

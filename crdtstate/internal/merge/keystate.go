@@ -37,11 +37,13 @@ func (c *KeyState) encode() []byte {
 	if len(c.removed) > 0 {
 		head |= hasRemoved
 	}
+
 	b := binary.AppendUvarint(make([]byte, 0, 16+len(c.Value)), head)
 	last := uint64(0)
 	for _, p := range c.Live {
 		b, last = binary.AppendUvarint(b, p-last), p
 	}
+
 	if len(c.removed) > 0 {
 		b = binary.AppendUvarint(b, uint64(len(c.removed)))
 		for _, h := range c.removed {
@@ -69,15 +71,18 @@ func DecodeKeyState(b []byte) (c KeyState, err error) {
 		b = b[n:]
 		return v
 	}
+
 	head := next()
 	if head>>flagBits > size {
 		return c, errKeyState
 	}
+
 	last := uint64(0)
 	for range head >> flagBits {
 		last += next()
 		c.Live = append(c.Live, last)
 	}
+
 	if head&hasRemoved != 0 {
 		for range next() {
 			if err != nil || len(b) < 32 {
@@ -207,6 +212,7 @@ func (b *Builder) Add(key string, value []byte, pos, height uint64) error {
 	if err != nil {
 		return err
 	}
+
 	c := b.keys[string(k)]
 	if c == nil {
 		stored, err := getKeyState(b.db, k)
@@ -219,6 +225,7 @@ func (b *Builder) Add(key string, value []byte, pos, height uint64) error {
 	if n := len(c.Live); n == 0 || c.Live[n-1] != pos {
 		c.Live = append(c.Live, pos)
 	}
+
 	c.Choose(key, value, height)
 	return nil
 }

@@ -28,6 +28,7 @@ func TestBuilderContinuesKeyStates(t *testing.T) {
 			t.Fatal(err, len(b.keys))
 		}
 	}
+
 	for i := range 500 {
 		c, err := ReadKeyState(db, fmt.Sprintf("/c/%d", i))
 		live, value := []uint64{0}, "value 1"

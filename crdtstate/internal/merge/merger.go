@@ -102,6 +102,7 @@ func (m *Merger) Merge(blocks []cid.Cid) error {
 	if err := m.preferRecursive(); err != nil {
 		return err
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.err == nil && m.next != want {
@@ -199,10 +200,12 @@ func (m *Merger) loadKey(key string) (*change, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	state, err := getKeyState(m.db, k)
 	if err != nil {
 		return nil, err
 	}
+
 	c := &change{KeyState: state, key: key, storeKey: k, old: state.Value}
 	m.keys[key] = c
 	return c, nil

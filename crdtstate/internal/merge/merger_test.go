@@ -77,12 +77,14 @@ func history(t *testing.T, rng *rand.Rand, n int) *list {
 				d.Priority = max(d.Priority, p.Delta.Priority+1)
 			}
 		}
+
 		used := map[string]bool{}
 		for range rng.Intn(5) {
 			k := testKey(rng.Intn(8))
 			if used[k] {
 				continue
 			}
+
 			used[k] = true
 			for range rng.Intn(3) {
 				if i > 0 {
@@ -90,14 +92,17 @@ func history(t *testing.T, rng *rand.Rand, n int) *list {
 					d.Tombstones = append(d.Tombstones, &pb.Element{Key: k, Id: dshelp.MultihashToDsKey(b.CID.Hash()).String()})
 				}
 			}
+
 			if rng.Intn(3) > 0 {
 				d.Elements = append(d.Elements, &pb.Element{Key: k, Value: fmt.Appendf(nil, "v%d", rng.Intn(50))})
 			}
 		}
+
 		b, err := blocklog.Sign("test", key.Private(), blocklog.Envelope{Author: key.ID(), Seq: uint64(i + 1)}, d, parents)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		l.at[b.CID] = int64(i)
 		l.blocks = append(l.blocks, b)
 	}
@@ -126,6 +131,7 @@ func TestCellsMatchLibrary(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		store := dssync.MutexWrap(ds.NewMapDatastore())
 		plain, feed := library(t, store, l)
 		for i, b := range l.blocks {
@@ -135,25 +141,30 @@ func TestCellsMatchLibrary(t *testing.T) {
 			if err := feed.send([]cid.Cid{b.CID}); err != nil {
 				t.Fatal(err)
 			}
+
 			var batch kv.Batch
 			m.Write(&batch)
 			if err := db.Apply(&batch, false); err != nil {
 				t.Fatal(err)
 			}
+
 			m.MarkCommitted()
 			if diff := cmp.Diff(valuesOf(t, plain), valuesIn(t, db)); diff != "" {
 				t.Fatalf("seed %d: values after block %d (-plain +key states):\n%s", seed, i, diff)
 			}
 		}
+
 		heads := map[cid.Cid]bool{}
 		for _, c := range plain.InternalStats(context.Background()).Heads {
 			heads[c] = true
 		}
+
 		for c := range m.Heads() {
 			if !heads[c] || len(heads) != len(m.Heads()) {
 				t.Errorf("seed %d: head %s of the merger is not one of the plain store's %v", seed, c, heads)
 			}
 		}
+
 		checkLayout(t, store)
 		for _, close := range []func() error{m.Close, plain.Close} {
 			if err := close(); err != nil {
@@ -243,12 +254,14 @@ func checkLayout(t *testing.T, store ds.Datastore) {
 			values[e.Key[6:len(e.Key)-2]] = true
 		}
 	}
+
 	live := map[string]bool{}
 	for k := range elements {
 		if !removed[k] {
 			live[k[:strings.LastIndexByte(k, '/')]] = true
 		}
 	}
+
 	if diff := cmp.Diff(live, values); diff != "" {
 		t.Errorf("over the plain store: live elements and values differ (-live +value):\n%s", diff)
 	}

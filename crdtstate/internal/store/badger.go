@@ -161,6 +161,7 @@ func (b *badgerDB) Apply(batch *Batch, durable bool) (err error) {
 		return fmt.Errorf("an earlier write failed; if this message stays, restart pinfold: %w", err)
 	}
 	defer func() { b.failed.set(err) }()
+
 	if len(batch.Entries) > 0 {
 		err = b.write(batch.Entries)
 		b.renewSnapshot() // let readers see the batch, or the part of it that was written before an error

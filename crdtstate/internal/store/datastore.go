@@ -128,6 +128,7 @@ func (d *Datastore) Query(ctx context.Context, q query.Query) (query.Results, er
 	if prefix != "/" {
 		prefix += "/"
 	}
+
 	ctx = context.WithoutCancel(ctx) // the results are read later, when the caller may have cancelled ctx
 	from, to := []byte(prefix), PrefixEnd([]byte(prefix))
 	var page, unread []query.Entry
@@ -143,10 +144,12 @@ func (d *Datastore) Query(ctx context.Context, q query.Query) (query.Results, er
 		if len(unread) == 0 {
 			return query.Result{}, false
 		}
+
 		e := unread[0]
 		unread = unread[1:]
 		return query.Result{Entry: e}, true
 	}})
+
 	q.Prefix = ""
 	if len(q.Orders) > 0 && isByKey(q.Orders[0]) {
 		q.Orders = nil

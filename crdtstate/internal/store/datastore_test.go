@@ -57,10 +57,12 @@ func TestDatastoreReadsFilesOfLibrary(t *testing.T) {
 	if err := old.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	db, err := Open(Badger, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := NewDatastore(db)
 	defer d.Close()
 	if v, err := d.Get(t.Context(), ds.NewKey("/a/b")); err != nil || string(v) != "c" {
@@ -75,6 +77,7 @@ func TestQueryAfterClose(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	ask := func() query.Results {
 		ctx, cancel := context.WithCancel(t.Context())
 		res, err := d.Query(ctx, query.Query{Prefix: "/x"})
@@ -90,14 +93,17 @@ func TestQueryAfterClose(t *testing.T) {
 	if err := ask().Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	open := ask()
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	var last query.Result
 	for r, ok := open.NextSync(); ok; r, ok = open.NextSync() {
 		last = r
 	}
+
 	if !errors.Is(last.Error, errClosed) {
 		t.Errorf("a query after Close: %v", last.Error)
 	}

@@ -59,6 +59,7 @@ func TestPebbleSurvivesFailingDisk(t *testing.T) {
 					_ = put(db, "may be lost", true)
 					_ = db.Close()
 				}
+
 				fs.what.Store(nil)
 				db, err := OpenPebble("db", fs)
 				if err != nil {
@@ -70,12 +71,14 @@ func TestPebbleSurvivesFailingDisk(t *testing.T) {
 				if _, err := db.Get([]byte("new")); err != nil {
 					t.Error(err)
 				}
+
 				fs.what.Store(&what) // fail while the store is open
 				for range 2000 {     // enough to fill more than one memory table
 					if put(db, "may be lost", false) != nil {
 						break
 					}
 				}
+
 				_ = db.Close()
 				fs.what.Store(nil)
 			}

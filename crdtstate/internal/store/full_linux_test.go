@@ -22,15 +22,18 @@ func TestCloseOnFullDisk(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			var b Batch
 			b.Put([]byte("k"), []byte("v"))
 			if err := db.Apply(&b, true); err != nil {
 				t.Fatal(err)
 			}
+
 			fill(t, filepath.Join(dir, "filler"))
 			if err := db.Close(); err != nil { // the Close method of badger itself would never return
 				t.Error(err)
 			}
+
 			// Open a copy, because badger may still have the files open.
 			next := filepath.Join(t.TempDir(), "db")
 			if err := os.CopyFS(next, os.DirFS(filepath.Join(dir, "db"))); err != nil {
@@ -40,6 +43,7 @@ func TestCloseOnFullDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer db.Close()
+
 			if v, err := db.Get([]byte("k")); err != nil || string(v) != "v" {
 				t.Errorf("%q, %v", v, err)
 			}
@@ -56,11 +60,13 @@ func TestOpenOnFullDisk(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			for i := range 10 {
 				if err := put(db, fmt.Sprint(i), false); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			if err := db.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -76,6 +82,7 @@ func TestOpenOnFullDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer db.Close()
+
 			if _, err := db.Get([]byte("0")); err != nil {
 				t.Error(err)
 			}
@@ -92,6 +99,7 @@ func TestReserveOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	db = WithReserve(db, dir)
 	db.(*withReserve).hadSpace.Store(time.Now().Add(time.Hour).UnixNano()) // the clock was set back
 	filler := filepath.Join(dir, "filler")
@@ -116,6 +124,7 @@ func TestConcurrentWritesToFullDisk(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			fill(t, filepath.Join(dir, "filler"))
 			var all sync.WaitGroup
 			for w := range 4 {
@@ -127,6 +136,7 @@ func TestConcurrentWritesToFullDisk(t *testing.T) {
 					}
 				})
 			}
+
 			all.Wait()
 			if err := db.Close(); err != nil {
 				t.Error(err)
@@ -163,6 +173,7 @@ func fill(t *testing.T, path string) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	for some := make([]byte, 1<<20); ; {
 		if _, err := f.Write(some); errors.Is(err, syscall.ENOSPC) {
 			return

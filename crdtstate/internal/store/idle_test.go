@@ -18,6 +18,7 @@ func TestPebbleCompactsWithoutATimer(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer db.Close()
+
 		for range 100 {
 			if err := db.Set([]byte("key"), nil, pebble.NoSync); err != nil {
 				t.Fatal(err)
@@ -26,10 +27,12 @@ func TestPebbleCompactsWithoutATimer(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		synctest.Wait()
 		if n := db.Metrics().Levels[0].TablesCount; n > int64(o.L0CompactionThreshold) {
 			t.Errorf("%d tables wait for a compaction", n)
 		}
+
 		var stacks bytes.Buffer
 		if err := pprof.Lookup("goroutine").WriteTo(&stacks, 1); err != nil {
 			t.Fatal(err)

@@ -25,8 +25,10 @@ func pebbleOptions(fs vfs.FS) *pebble.Options {
 		MaxOpenFiles:                200,
 		Cleaner:                     deleteCleaner{},
 	}
+
 	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10) // the other levels inherit this filter, which makes Get faster
 	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionBalanced })
+
 	// The default scheduler wakes up ten times a second, to see whether more compactions may run at
 	// the same time. Here that number never changes. Despite its name, this is the same scheduler
 	// without the timer.
@@ -59,14 +61,17 @@ type pebbleDB struct {
 func OpenPebble(dir string, fs vfs.FS) (DB, error) {
 	files := &failStopFS{FS: fs}
 	o := pebbleOptions(files)
+
 	// slow down pebble's retries while the disk is full
 	o.EventListener = &pebble.EventListener{BackgroundError: func(error) { time.Sleep(100 * time.Millisecond) }}
 	o.Cache = pebble.NewCache(pebbleCache + 2*int64(o.MemTableSize))
 	defer o.Cache.Unref()
+
 	db, err := pebble.Open(dir, o)
 	if err != nil {
 		return nil, fmt.Errorf("open pebble: %w", err)
 	}
+
 	files.opened.Store(true)
 	if err := files.failed.get(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open pebble: %w", err), db.Close())
@@ -92,11 +97,13 @@ func (p *pebbleDB) Scan(from, to []byte, f func(key, value []byte) error) (err e
 		return fmt.Errorf("scan pebble: %w", err)
 	}
 	defer func() { err = errors.Join(err, it.Close()) }()
+
 	for it.First(); it.Valid(); it.Next() {
 		if err := f(it.Key(), it.Value()); err != nil {
 			return stopped(err)
 		}
 	}
+
 	if err := it.Error(); err != nil {
 		return fmt.Errorf("scan pebble: %w", err)
 	}
@@ -107,6 +114,7 @@ func (p *pebbleDB) Apply(batch *Batch, durable bool) (err error) {
 	if err := p.fs.failed.get(); err != nil {
 		return fmt.Errorf("an earlier write failed; if this message stays, restart pinfold: %w", err)
 	}
+
 	// pebbleLog turns a failed commit into a panic. Turn the panic into an error here.
 	defer func() {
 		if r := recover(); r != nil {
@@ -121,6 +129,7 @@ func (p *pebbleDB) Apply(batch *Batch, durable bool) (err error) {
 		}
 		p.fs.failed.set(err)
 	}()
+
 	b := p.db.NewBatchWithSize(batch.size + 16*len(batch.Entries))
 	defer b.Close()
 	for _, e := range batch.Entries {
@@ -146,6 +155,7 @@ func (p *pebbleDB) commit(b *pebble.Batch, durable bool) error {
 	case durable:
 		err = p.db.LogData(nil, pebble.Sync)
 	}
+
 	if err != nil {
 		return fmt.Errorf("write pebble: %w", err)
 	}
@@ -190,6 +200,7 @@ func (f *failStopFS) Create(name string, category vfs.DiskWriteCategory) (file v
 	if err == nil {
 		file, err = f.FS.Create(name, category)
 	}
+
 	switch {
 	case !essential:
 		return file, err

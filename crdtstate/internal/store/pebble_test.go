@@ -15,6 +15,7 @@ func TestPebbleCachesBlocksAfterManyWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	key := func(i int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(i)) }
 	const keys = 30_000
 	for i := range keys {
@@ -24,11 +25,13 @@ func TestPebbleCachesBlocksAfterManyWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for i := range keys {
 		if _, err := db.Get(key(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if got := db.(*pebbleDB).db.Metrics().BlockCache.Size; got < pebbleCache/2 {
 		t.Errorf("the cache contains %d bytes, want about %d", got, pebbleCache)
 	}

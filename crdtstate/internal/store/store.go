@@ -104,6 +104,7 @@ func Open(kind, dir string) (DB, error) {
 			return nil, err // pebble would hang if it could not write to the disk
 		}
 	}
+
 	switch kind {
 	case Badger:
 		return openBadger(dir)

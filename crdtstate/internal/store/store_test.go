@@ -28,6 +28,7 @@ func TestStoresAgree(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			rng := rand.New(rand.NewSource(1))
 			want := map[string][]byte{}
 			for round := range 60 {
@@ -44,6 +45,7 @@ func TestStoresAgree(t *testing.T) {
 				}
 				compare(t, db, rng, want)
 			}
+
 			if err := db.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -70,6 +72,7 @@ func apply(t *testing.T, db DB, rng *rand.Rand, want map[string][]byte) {
 		b.Put(k, v)
 		want[string(k)] = v
 	}
+
 	if err := db.Apply(&b, rng.Intn(2) == 0); err != nil {
 		t.Fatal(err)
 	}
@@ -93,6 +96,7 @@ func compare(t *testing.T, db DB, rng *rand.Rand, want map[string][]byte) {
 			t.Fatalf("get %q: %d bytes, %v; want %d bytes, %v", k, len(v), err, len(w), ok)
 		}
 	}
+
 	from, to := randomKey(rng), randomKey(rng)
 	for _, r := range [][2][]byte{{from, to}, {[]byte("b"), PrefixEnd([]byte("b"))}, {[]byte("a"), []byte("z")}} {
 		var keys, got []string
@@ -101,6 +105,7 @@ func compare(t *testing.T, db DB, rng *rand.Rand, want map[string][]byte) {
 				keys = append(keys, k)
 			}
 		}
+
 		slices.Sort(keys)
 		stop := rng.Intn(30)
 		err := db.Scan(r[0], r[1], func(k, v []byte) error {
@@ -128,6 +133,7 @@ func TestConcurrentReadersAndWriters(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			put := func(v byte) {
 				var b Batch
 				b.Put([]byte("a"), []byte{v})
@@ -136,6 +142,7 @@ func TestConcurrentReadersAndWriters(t *testing.T) {
 					t.Error(err)
 				}
 			}
+
 			put(0)
 			var done atomic.Bool
 			var readers sync.WaitGroup
@@ -155,12 +162,14 @@ func TestConcurrentReadersAndWriters(t *testing.T) {
 					}
 				})
 			}
+
 			for v := byte(1); v < 200; v++ {
 				put(v)
 				if got, err := db.Get([]byte("b")); err != nil || got[0] != v {
 					t.Errorf("read %v, %v after %d was written", got, err, v)
 				}
 			}
+
 			done.Store(true)
 			readers.Wait()
 			if err := db.Close(); err != nil {
@@ -178,6 +187,7 @@ func TestConcurrentWritersReadTheirWrites(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			var writers sync.WaitGroup
 			for w := range byte(8) {
 				writers.Go(func() {
@@ -194,6 +204,7 @@ func TestConcurrentWritersReadTheirWrites(t *testing.T) {
 					}
 				})
 			}
+
 			writers.Wait()
 			if err := db.Close(); err != nil {
 				t.Error(err)

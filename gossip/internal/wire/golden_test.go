@@ -34,12 +34,14 @@ func TestGoldenMessages(t *testing.T) {
 		if err := cbor.Check(b); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+
 		path := filepath.Join("testdata", name+".hex")
 		if *update {
 			if err := os.WriteFile(path, []byte(hex.EncodeToString(b)+"\n"), 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		want, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

@@ -61,6 +61,7 @@ func ReadFrame(r *bufio.Reader, limit int) ([]byte, error) {
 	case n > uint64(limit):
 		return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, n, limit)
 	}
+
 	if n <= 64<<10 {
 		b := make([]byte, n)
 		if _, err := io.ReadFull(r, b); err != nil {
@@ -68,6 +69,7 @@ func ReadFrame(r *bufio.Reader, limit int) ([]byte, error) {
 		}
 		return b, nil
 	}
+
 	var buf bytes.Buffer
 	if _, err := io.CopyN(&buf, r, int64(n)); err != nil {
 		return nil, cutOff(err)

@@ -46,6 +46,7 @@ func (p *Packer) Pack(m *Message) ([]byte, error) {
 	if len(m.Heads) == 1 && bytes.Equal(m.Heads[0], headOf(m.Blocks)) {
 		short.Heads = nil
 	}
+
 	b, err := cbor.Marshal(short)
 	if err != nil {
 		return nil, fmt.Errorf("encode message: %w", err)
@@ -83,6 +84,7 @@ func (p *Packer) Unpack(b []byte) (*Message, error) {
 	default:
 		return nil, fmt.Errorf("%w: unknown encoding %d", ErrForm, b[0])
 	}
+
 	m, err := decode[Message](body)
 	if err != nil {
 		return nil, err

@@ -58,10 +58,12 @@ func (w *BlockWriter) Write(raw []byte) error {
 	if _, err := w.enc.Write(raw); err != nil {
 		return err
 	}
+
 	w.unflushed += len(raw)
 	if w.unflushed < flushEvery {
 		return nil
 	}
+
 	w.unflushed = 0
 	return w.enc.Flush()
 }
@@ -96,6 +98,7 @@ func (r *BlockReader) Next() ([]byte, error) {
 		r.end = io.EOF
 		return nil, io.EOF
 	}
+
 	r.end = cutOff(err) // a complete stream ends with a zero byte, so even io.EOF is an error here
 	if !errors.Is(r.end, ErrForm) && !errors.Is(r.end, ErrTooLarge) && !errors.Is(r.end, ErrCutOff) {
 		r.end = fmt.Errorf("%w: %v", ErrForm, err) // the decoder has found invalid data

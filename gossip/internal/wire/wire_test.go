@@ -60,6 +60,7 @@ func TestPackedMessagesAreSmallAndComplete(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	small, large := [][]byte{[]byte("a delta")}, slices.Repeat([][]byte{cidFor("a")}, 100)
 	for name, tc := range map[string]struct {
 		m    *Message
@@ -84,10 +85,12 @@ func TestDecompressionBombIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	enc, err := zstd.NewWriter(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	bomb := enc.EncodeAll(make([]byte, 100<<20), []byte{packZstd})
 	if len(bomb) > MaxMessage {
 		t.Fatalf("the bomb is %d bytes", len(bomb))
@@ -104,11 +107,13 @@ func send(t testing.TB, blocks ...[]byte) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, b := range blocks {
 		if err := w.Write(b); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := w.End(); err != nil {
 		t.Fatal(err)
 	}
@@ -120,6 +125,7 @@ func read(b []byte) (blocks [][]byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for {
 		raw, err := r.Next()
 		if err == io.EOF {
@@ -139,6 +145,7 @@ func TestTruncatedStreams(t *testing.T) {
 	if err != nil || !cmp.Equal(got, blocks) {
 		t.Fatalf("%d deltas, %v", len(got), err)
 	}
+
 	for cut := range len(whole) - 1 {
 		got, err := read(whole[:cut])
 		if err == nil && cut < len(whole)-8 { // the end of a zstd stream contains no data
@@ -224,6 +231,7 @@ func FuzzUnpack(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	for _, m := range []Message{
 		{Heartbeat: &Heartbeat{Heads: [][]byte{cidFor("a")}, Digest: make([]byte, 32), Seq: 3}},
 		{Heads: [][]byte{cidFor("a")}, Blocks: [][]byte{bytes.Repeat([]byte("x"), 1000)}},
@@ -232,6 +240,7 @@ func FuzzUnpack(f *testing.F) {
 		b, _ := p.Pack(&m)
 		f.Add(b)
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := p.Unpack(b)
 		if err != nil {

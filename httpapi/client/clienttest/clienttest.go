@@ -35,12 +35,14 @@ func Options(p pinset.Pin) url.Values {
 	for _, id := range p.Include {
 		include = append(include, id.String())
 	}
+
 	for name, value := range map[string]string{"owner": p.Owner, "name": p.Name, "tags": strings.Join(p.Tags, ","),
 		"user-allocations": strings.Join(include, ","), "origins": strings.Join(p.Origins, ",")} {
 		if value != "" {
 			q.Set(name, value)
 		}
 	}
+
 	for key, value := range p.Metadata {
 		q.Set("meta-"+key, value)
 	}

@@ -21,10 +21,12 @@ func TestEachFieldSurvivesEncoding(t *testing.T) {
 		default:
 			f.SetBool(true)
 		}
+
 		raw, err := cbor.Marshal(want)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var got Entry
 		if err := cbor.Unmarshal(raw, &got); got != want || err != nil {
 			t.Errorf("got %+v (%v), want %+v", got, err, want)

@@ -39,11 +39,13 @@ func (l *Ledger) PutLost(ctx context.Context, heads []cid.Cid, changes []Change)
 	if err != nil {
 		return err
 	}
+
 	for _, c := range heads {
 		if !slices.Contains(lost, c) {
 			lost = append(lost, c)
 		}
 	}
+
 	if err := l.store.Put(ctx, l.lostKey(), joinCIDs(lost)); err != nil {
 		return fmt.Errorf("write ledger: %w", err)
 	}
@@ -84,12 +86,14 @@ func (l *Ledger) readCIDs(ctx context.Context, at ds.Key) (cids []cid.Cid, err e
 	if errors.Is(err, ds.ErrNotFound) {
 		return nil, nil
 	}
+
 	for err == nil && len(raw) > 0 {
 		var n int
 		var c cid.Cid
 		n, c, err = cid.CidFromBytes(raw)
 		cids, raw = append(cids, c), raw[n:]
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("read ledger entry %s: %w", at, err)
 	}

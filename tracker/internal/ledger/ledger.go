@@ -48,14 +48,17 @@ func Open(ctx context.Context, store ds.Batching, cluster string) (*Ledger, erro
 	if err != nil {
 		return nil, fmt.Errorf("open ledger: %w", err)
 	}
+
 	res, err := store.Query(ctx, query.Query{Prefix: clustersKey.String(), KeysOnly: true})
 	if err != nil {
 		return nil, fmt.Errorf("list clusters: %w", err)
 	}
+
 	all, err := res.Rest()
 	if err != nil {
 		return nil, fmt.Errorf("list clusters: %w", err)
 	}
+
 	for _, e := range all {
 		if name := ds.RawKey(e.Key).BaseNamespace(); name != cluster {
 			l.others = append(l.others, itemsKey(name))
@@ -132,6 +135,7 @@ func (l *Ledger) write(ctx context.Context, changes []Change) error {
 	if err == nil {
 		heads, err = l.putHeads(ctx, b)
 	}
+
 	for _, c := range changes {
 		at := entryKey(l.items, c.CID)
 		var raw []byte
@@ -145,12 +149,14 @@ func (l *Ledger) write(ctx context.Context, changes []Change) error {
 			}
 		}
 	}
+
 	if err == nil {
 		err = b.Commit(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("write ledger: %w", err)
 	}
+
 	l.storedHeads.Store(heads)
 	return nil
 }
@@ -191,6 +197,7 @@ func (l *Ledger) TakeLeftovers(ctx context.Context) error {
 			if !it.Entry.IsLeftover() {
 				continue
 			}
+
 			own, err := l.Get(ctx, it.CID)
 			if err != nil {
 				return err
@@ -201,12 +208,14 @@ func (l *Ledger) TakeLeftovers(ctx context.Context) error {
 			old = append(old, entryKey(items, it.CID))
 		}
 	}
+
 	err := l.Put(ctx, taken...) // write before the old entries are deleted, so that a crash loses none
 	for _, at := range old {
 		if err == nil {
 			err = l.store.Delete(ctx, at)
 		}
 	}
+
 	if err != nil {
 		return fmt.Errorf("move the entries of unpinned data to this ledger: %w", err)
 	}
@@ -221,6 +230,7 @@ func (l *Ledger) list(ctx context.Context, items ds.Key) iter.Seq2[Item, error] 
 			return
 		}
 		defer res.Close()
+
 		for {
 			r, ok := res.NextSync()
 			if !ok {

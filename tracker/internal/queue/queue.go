@@ -257,6 +257,7 @@ func (q *Queue) WakeWaiting(r Resource, free uint64, now time.Time) {
 	if !grown {
 		return
 	}
+
 	jobs := slices.DeleteFunc(slices.Clone(q.later), func(j *Job) bool { return j.Lacks != r })
 	slices.SortFunc(jobs, func(a, b *Job) int { return cmp.Or(cmp.Compare(a.Lane, b.Lane), cmp.Compare(a.due, b.due)) })
 	for _, j := range jobs {
@@ -300,6 +301,7 @@ func (q *Queue) First(limit int) (ready, postponed []*Job) {
 			}
 		}
 	}
+
 	for _, j := range q.later { // do not sort them all, because there can be millions
 		at, _ := slices.BinarySearchFunc(postponed, j, func(a, b *Job) int { return cmp.Or(cmp.Compare(a.due, b.due), pinset.CompareCIDs(a.CID, b.CID)) })
 		if at < limit {

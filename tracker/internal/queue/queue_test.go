@@ -30,6 +30,7 @@ func TestQueueStaysConsistent(t *testing.T) {
 		}
 		return nil
 	}
+
 	for step := range 50_000 {
 		k, s := testCID(rng.IntN(40)), one()
 		switch n := rng.IntN(6); {
@@ -68,6 +69,7 @@ func checkQueue(t *testing.T, q *Queue, running map[*Slot]bool) {
 			t.Fatalf("%+v is not where it says", j)
 		}
 	}
+
 	if count[ready] != q.Ready() || count[later] != q.Later() || count[busy] != len(running) {
 		t.Fatalf("%d ready, %d later, %d running; the jobs say %v", q.Ready(), q.Later(), len(running), count)
 	}
@@ -75,6 +77,7 @@ func checkQueue(t *testing.T, q *Queue, running map[*Slot]bool) {
 	for s := range running {
 		runs[s.Class]++
 	}
+
 	if runs != q.runs || runs[Checking] > 2 || runs[Searching] > 2 || runs[Starting] > 2 {
 		t.Fatalf("runs %v, counted %v", runs, q.runs)
 	}
@@ -101,6 +104,7 @@ func TestOwnersTakeTurns(t *testing.T) {
 		q.Free(s)
 		got[s.Job.Owner]++
 	}
+
 	if got["few"] != 10 || got["some"] != 10 {
 		t.Errorf("of 30 turns %v", got)
 	}
@@ -125,6 +129,7 @@ func TestOwnersShareSlots(t *testing.T) {
 			q.Free(s)
 		}
 	}
+
 	if slow > 1 { // the quick owner never has a running job when the next slot is assigned
 		t.Errorf("the slow one has %d of 8 slots, and the other none", slow)
 	}
@@ -170,6 +175,7 @@ func TestPrioritiesHaveTheirOrder(t *testing.T) {
 			t.Errorf("turn %d: %s", i, s.Job.Lane)
 		}
 	}
+
 	if got[NewPin] < 60 || got[Repair] < 15 || got[Bulk] < 3 || got[Extra] != 0 {
 		t.Errorf("of 100 turns %v", got)
 	}
@@ -205,12 +211,14 @@ func TestFinishedDownloadFreesItsSlot(t *testing.T) {
 		q.Fetched(s)
 		fetched = append(fetched, s)
 	}
+
 	if len(fetched) != finishing+1 || q.Runs(Finishing) != finishing || q.Runs(Downloading) != 1 {
 		t.Errorf("%d fetches: %+v", len(fetched), q.runs)
 	}
 	for _, s := range fetched {
 		q.Free(s)
 	}
+
 	if q.runs != [classes]int{} {
 		t.Errorf("all has ended, and %+v runs", q.runs)
 	}
@@ -223,6 +231,7 @@ func TestAllowedLanes(t *testing.T) {
 		for l := range NumLanes {
 			q.add("", l, 1)
 		}
+
 		n := 0
 		for s := q.Start(gate); s != nil; s = q.Start(gate) {
 			n++
@@ -231,6 +240,7 @@ func TestAllowedLanes(t *testing.T) {
 				t.Errorf("started from the lane %s", s.Job.Lane)
 			}
 		}
+
 		if n != want {
 			t.Errorf("gate %d: %d started, want %d", gate, n, want)
 		}

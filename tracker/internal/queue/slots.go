@@ -91,6 +91,7 @@ func (q *Queue) next(l Lane) *Job {
 			best = o
 		}
 	}
+
 	switch {
 	case best == nil:
 		return nil

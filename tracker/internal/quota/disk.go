@@ -70,14 +70,17 @@ func (q *DiskQuota) Refresh(ctx context.Context, from RepoStater) error {
 	if err != nil {
 		return err
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	// Some nodes always report 0 free bytes. If a node has ever reported more, 0 means that
 	// its disk is full.
 	d := &q.disk
 	if asked < d.answered { // the node has already answered a later request, so this answer is out of date
 		return nil
 	}
+
 	d.stat, d.known, d.answered = stat, d.known || stat.Free > 0, asked
 	d.receivedBefore, d.addedBefore = received, added // keep counting the bytes that arrived during the request, because the answer perhaps does not include them
 	return nil

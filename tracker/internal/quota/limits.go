@@ -107,6 +107,7 @@ func (r TrafficLimits) May(now time.Time, spent Counter, a FetchRequest) Decisio
 	if r.Paused.After(now) {
 		return Decision{Reason: "downloads are paused", Retry: r.Paused}
 	}
+
 	l := r.tightest(now, spent)
 	open := r.Schedule.Open(now)
 	switch {
@@ -122,6 +123,7 @@ func (r TrafficLimits) May(now time.Time, spent Counter, a FetchRequest) Decisio
 		return Decision{OverLimit: true, Retry: l.renewed, Reason: fmt.Sprintf("the download needs %s, but only %s of the traffic limit of %s per %s are left",
 			pinset.FormatSize(a.Size), pinset.FormatSize(l.left), pinset.FormatSize(l.most), l.period)}
 	}
+
 	if !open {
 		l.left = min(l.left, SmallFetch)
 	}
@@ -184,6 +186,7 @@ func ParseSchedule(s string) (Schedule, error) {
 	if strings.TrimSpace(s) == "" {
 		return out, nil
 	}
+
 	for part := range strings.SplitSeq(s, ",") {
 		from, to, ok := strings.Cut(part, "-")
 		w := window{}
@@ -195,6 +198,7 @@ func ParseSchedule(s string) (Schedule, error) {
 		}
 		out.windows = append(out.windows, w)
 	}
+
 	slices.SortFunc(out.windows, func(a, b window) int { return a.from - b.from })
 	return out, nil
 }

@@ -135,6 +135,7 @@ func TestCounterMatchesListOfDownloads(t *testing.T) {
 			if r.Month > 0 {
 				left = min(left, r.Month-months[m])
 			}
+
 			got := r.May(now, spent, FetchRequest{Size: need})
 			if got.Reason == "" && got.Left != left || got.Reason == "" && left == 0 || got.Reason != "" && need <= left {
 				t.Fatalf("%+v, %+v at %s: %+v for %d, while the list has %d left", r, spent, now, got, need, left)
@@ -145,6 +146,7 @@ func TestCounterMatchesListOfDownloads(t *testing.T) {
 				}
 				continue
 			}
+
 			bytes := min(need, got.Left)
 			spent = spent.Plus(now, bytes)
 			days[d] += bytes

@@ -78,6 +78,7 @@ func (q *DiskQuota) updateHeld(c *Reservation, was, now uint64) {
 		q.disk.added += now - min(now, was)
 		return
 	}
+
 	q.running += now - was
 	c.held += now - was
 	c.added += now - was

@@ -30,6 +30,7 @@ func TestReservedSpaceIsNotAvailableToOthers(t *testing.T) {
 	if s := q.Space(&y, 0); s.Used != 60 || s.Lent != 100 || !s.Over(41) || s.Over(40) {
 		t.Errorf("space %+v", s)
 	}
+
 	q.Release(&x)
 	if _, ok := q.Reserve(&y, 0, 60); !ok {
 		t.Error("refused although it is free again")
@@ -52,6 +53,7 @@ func TestGrowthIsCoveredByReservation(t *testing.T) {
 	if !p.Extend(&c, 100) || p.Extend(&c, 101) {
 		t.Error("it may have all, and not more")
 	}
+
 	p.UpdateHeld(&c, 50, 20)
 	p.Release(&c)
 	if held, reserved := p.Held(); held != 20 || reserved != 0 || p.Left() != 80 {
@@ -91,15 +93,18 @@ func TestRandomReservations(t *testing.T) {
 				q.UpdateHeld(nil, held[i], 0)
 				held[i] = 0
 			}
+
 			var sum, had uint64
 			for i := range claims {
 				sum += max(held[i], q.Size(&claims[i]))
 				had += held[i]
 			}
+
 			if sum > 1000 || q.Left() > 1000-sum {
 				t.Fatalf("seed %d: %d of 1000 are given away, %d are left", seed, sum, q.Left())
 			}
 		}
+
 		for i := range claims {
 			q.Release(&claims[i])
 		}
@@ -107,10 +112,12 @@ func TestRandomReservations(t *testing.T) {
 		if reserved != 0 {
 			t.Fatalf("seed %d: %d reserved by nobody", seed, reserved)
 		}
+
 		var want uint64
 		for _, n := range held {
 			want += n
 		}
+
 		if sum != want {
 			t.Fatalf("seed %d: %d held, want %d", seed, sum, want)
 		}
@@ -152,6 +159,7 @@ func TestOutdatedDiskStatisticIsIgnored(t *testing.T) {
 			synctest.Wait()
 			return d, done
 		}
+
 		late, ended := ask()
 		time.Sleep(2 * time.Second)
 		r.Expire()
@@ -160,6 +168,7 @@ func TestOutdatedDiskStatisticIsIgnored(t *testing.T) {
 		if err := <-over; err != nil {
 			t.Error(err)
 		}
+
 		var c Reservation
 		r.Reserve(&c, 0, 950)
 		r.Received(&c, 950)
@@ -167,6 +176,7 @@ func TestOutdatedDiskStatisticIsIgnored(t *testing.T) {
 		if err := <-ended; err != nil || !r.MayBeBelowReserve() {
 			t.Errorf("%v; 950 of 1000 have come, 100 stay free, and it is not scarce", err)
 		}
+
 		time.Sleep(2 * time.Second)
 		r.Expire()
 		next, over := ask()
@@ -200,6 +210,7 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 		held         uint64
 		fetching     bool
 	}
+
 	var most uint64 // largest sum of the sizes of all items
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -208,6 +219,7 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 		for i := range items {
 			items[i].blocks = rng.Uint64() & rng.Uint64()
 		}
+
 		for range 500 {
 			it := &items[rng.IntN(len(items))]
 			size := uint64(bits.OnesCount64(it.blocks))
@@ -245,18 +257,21 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 				q.UpdateHeld(nil, it.held, 0)
 				it.held, it.here, it.fetching = 0, 0, false
 			}
+
 			var sum uint64
 			node.blocks = 0
 			for _, it := range items {
 				node.blocks |= it.here
 				sum += it.held
 			}
+
 			most = max(most, sum)
 			if used := bits.OnesCount64(node.blocks); used > lent {
 				t.Fatalf("seed %d: %d blocks are stored, %d are allowed", seed, used, lent)
 			}
 		}
 	}
+
 	if most <= lent {
 		t.Errorf("the sizes of the items add up to at most %d blocks; items that share blocks were refused", most)
 	}
@@ -272,12 +287,14 @@ func TestStoredItemIsDeletedAndFetchedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	refresh()
 	var c Reservation
 	q.NoteStored(&c, 5)
 	if _, ok := q.Reserve(&c, 0, 5); !ok {
 		t.Fatal("no space for data that the node already has")
 	}
+
 	q.UpdateHeld(&c, 0, 5)
 	node.blocks = pinned
 	refresh()
@@ -304,6 +321,7 @@ func TestSuspendedReservationIsAvailableToOthers(t *testing.T) {
 	if q.Extend(&x, 20) {
 		t.Error("the first fetch continues without space")
 	}
+
 	q.Release(&y)
 	if !q.Extend(&x, 20) || q.Left() != 40 {
 		t.Errorf("after the first fetch has continued, %d are left", q.Left())

@@ -32,6 +32,7 @@ func TestParseSchedule(t *testing.T) {
 			t.Errorf("%q read again: %q, %v", s, again, err)
 		}
 	}
+
 	for _, bad := range []string{"22", "22:00", "22:00-22:00", "24:00-01:00", "22:60-23:00", "25:00-07:00", "22:00-7", "-", ",", "22:00-07:00,",
 		"22:00–07:00", "-1:00-02:00", "22:00-07:00-08:00", "10pm-7am", "001:00-02:00", "1:0-2:00"} {
 		if s, err := ParseSchedule(bad); err == nil || !strings.Contains(err.Error(), "schedule") {
@@ -49,6 +50,7 @@ func TestScheduleWithDaylightSavingTime(t *testing.T) {
 		}
 		return u.In(berlin)
 	}
+
 	for _, tc := range []struct {
 		name, windows, now string
 		open               bool

@@ -83,6 +83,7 @@ func (a *Usage) count(e ledger.Entry, n int) {
 		addCopy(&a.totals.Unlisted, m, e)
 		return
 	}
+
 	a.totals.Items[e.State] += m
 	if e.External > ledger.Nothing && e.ExternalName == "" {
 		a.totals.Unnamed += m

@@ -72,6 +72,7 @@ func (vs *versions) set(k cid.Cid, e ledger.Entry) {
 	if vs.items == nil {
 		vs.items, vs.byPlace, vs.byBase = map[cid.Cid]*version{}, map[uint64][]cid.Cid{}, map[cid.Cid][]cid.Cid{}
 	}
+
 	vs.shared -= vs.sharedWith(k)
 	if old != nil {
 		delete(vs.items, k)

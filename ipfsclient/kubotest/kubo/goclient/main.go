@@ -74,12 +74,14 @@ func (c client) add(what string, nd files.Node, opts ...options.UnixfsAddOption)
 	for e, err := range iface.LsIter(c.ctx, c.Unixfs(), p) {
 		fmt.Printf("  ls: %+v\n", must(e, err))
 	}
+
 	err := files.Walk(must(c.Unixfs().Get(c.ctx, p)), func(name string, nd files.Node) error {
 		if f := files.ToFile(nd); f != nil {
 			fmt.Printf("  read %q: %x\n", name, sha256.Sum256(must(io.ReadAll(f))))
 		}
 		return nil
 	})
+
 	must(0, err)
 	c.listPins(options.Pin.Ls.Recursive())
 	return p
@@ -115,6 +117,7 @@ func (c client) changePins(file, dir, unpinned path.Path) {
 		how, pinned, err := c.Pin().IsPinned(c.ctx, p)
 		fmt.Println("is pinned:", p, how, pinned, err)
 	}
+
 	step("pin a directory", c.Pin().Add(c.ctx, unpinned, options.Pin.Name("my directory")))
 	step("unpin it", c.Pin().Rm(c.ctx, unpinned))
 	step("unpin it again", c.Pin().Rm(c.ctx, unpinned))
