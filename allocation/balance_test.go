@@ -7,6 +7,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -99,7 +100,7 @@ func worstShare(pi, target []float64) float64 {
 func TestSolvedSharesAreTheTargets(t *testing.T) {
 	const bar = 0.002
 	sizes := []int{5, 10, 40, 100}
-	if testing.Short() {
+	if !tiertest.All() {
 		sizes = sizes[:2]
 	}
 

@@ -9,19 +9,19 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 var full = flag.Bool("full", false, "property tests at the size of the bars: a million items")
 
-// amount returns how much work a test does: bar with -full, thorough in CI, and short
+// amount returns how much work a test does: bar with -full, all in the second tier, and first
 // otherwise.
-func amount(short, thorough, bar int) int {
+func amount(first, all, bar int) int {
 	if *full {
 		return bar
 	}
-	return sizetest.Pick(short, short, thorough)
+	return tiertest.Pick(first, all)
 }
 
 // dice is a small random number generator (splitmix64). Its numbers are the same on every

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // target is a CPU type on which the test vectors must give the same results.
@@ -38,9 +38,7 @@ func targets() []target {
 // is skipped without it. Compilers fuse floating-point operations for arm64 and amd64/v3,
 // but not for 386.
 func TestVectorsOnOtherTargets(t *testing.T) {
-	if !sizetest.Pick(false, false, true) {
-		t.Skip("builds for other targets: only with " + sizetest.Variable)
-	}
+	tiertest.Second(t, "builds the tests for other processors")
 	if runtime.GOOS != "linux" {
 		t.Skip("runs other targets on Linux only")
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // contentsOf returns the sorted contents of all files below a directory.
@@ -55,6 +56,7 @@ func checkAllAreSaved(t *testing.T, data tree, to string, wantRenamed int) {
 }
 
 func TestGetKeepsEveryFileOnExFAT(t *testing.T) {
+	tiertest.Root(t, "to mount a disk image")
 	top := t.TempDir()
 	shell := func(script string) error {
 		cmd := exec.Command("sh", "-ec", script)
@@ -62,7 +64,7 @@ func TestGetKeepsEveryFileOnExFAT(t *testing.T) {
 		return cmd.Run()
 	}
 	if err := shell(`truncate -s 20M image; mkfs.exfat image; mkdir disk; mount.exfat-fuse "$(losetup -f --show image)" disk`); err != nil {
-		t.Skip("needs root and the packages exfatprogs and exfat-fuse:", err)
+		t.Skip("needs loop devices and the packages exfatprogs and exfat-fuse:", err)
 	}
 	defer func() {
 		if err := shell(`umount disk; losetup -d "$(losetup -n -O NAME -j image)"`); err != nil {

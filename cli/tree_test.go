@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"context"
+	"path/filepath"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -96,6 +97,7 @@ func TestVersionFlag(t *testing.T) {
 	}
 }
 
+// In the table, NONE stands for a path that does not exist.
 func TestMistakesAreExplained(t *testing.T) {
 	for _, tc := range []struct {
 		args string
@@ -107,26 +109,26 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"pin ad", 2, []string{`unknown command "pin ad"`, "hint: pinfold pin add"}},
 		{"pin add", 2, []string{"wrong number of arguments (0)", "usage: pinfold pin add CID"}},
 		{"pin add --no-such-flag x", 2, []string{"no-such-flag", "pinfold pin add --help"}},
-		{"--dir /nonexistent/pinfold status", 7, []string{"no peer is running in /nonexistent/pinfold", "pinfold up"}},
-		{"add /nonexistent/file", 3, []string{"/nonexistent/file"}},
-		{"--dir /nonexistent add help", 3, []string{"stat help"}}, // "help" is the name of a file here, not the help command of urfave/cli
-		{"--dir /nonexistent/pinfold drain h", 7, []string{"pinfold up"}},
+		{"--dir NONE status", 7, []string{"no peer is running in NONE", "pinfold up"}},
+		{"add NONE", 3, []string{"NONE"}},
+		{"--dir NONE add help", 3, []string{"stat help"}}, // "help" is the name of a file here, not the help command of urfave/cli
+		{"--dir NONE drain h", 7, []string{"pinfold up"}},
 		{"add .", 2, []string{"is a directory", "pinfold add -r ."}},
-		{"--dir /nonexistent/pinfold join hello", 2, []string{"invite", "pinfold invite"}},
-		{"--dir /nonexistent/pinfold join hello --give 5XB", 2, []string{`setting give: size "5XB"`, "500GB"}},
+		{"--dir NONE join hello", 2, []string{"invite", "pinfold invite"}},
+		{"--dir NONE join hello --give 5XB", 2, []string{`setting give: size "5XB"`, "500GB"}},
 		{"testnet --peers 0", 2, []string{"0 peers", "1 to 50"}},
 		{"testnet bogus", 2, []string{"testnet bogus"}},
 		{"up --set give", 2, []string{"KEY=VALUE"}},
-		{"--dir /nonexistent/pinfold up --set netwrok.mdns=false", 2, []string{`unknown key "netwrok.mdns"`, "did you mean network.mdns?"}},
-		{"--dir /nonexistent/pinfold up extra", 2, []string{"pinfold up extra", "takes no arguments"}},
-		{"--dir /nonexistent/pinfold invite bob", 2, []string{"takes no arguments"}},
+		{"--dir NONE up --set netwrok.mdns=false", 2, []string{`unknown key "netwrok.mdns"`, "did you mean network.mdns?"}},
+		{"--dir NONE up extra", 2, []string{"pinfold up extra", "takes no arguments"}},
+		{"--dir NONE invite bob", 2, []string{"takes no arguments"}},
 		{"status explain", 2, []string{"usage: pinfold status explain CID"}},
 		{"plan leave:alice", 2, []string{"takes no arguments"}},
-		{"state import /nonexistent/file", 3, []string{"/nonexistent/file"}},
+		{"state import NONE", 3, []string{"NONE"}},
 		{"state import .", 2, []string{". is a directory"}},
-		{"audit verify /nonexistent/file", 3, []string{"/nonexistent/file"}},
+		{"audit verify NONE", 3, []string{"NONE"}},
 		{"audit verify .", 2, []string{". is a directory"}},
-		{"--dir /nonexistent/pinfold plan balance", 7, []string{"pinfold up"}},
+		{"--dir NONE plan balance", 7, []string{"pinfold up"}},
 		{"mirror add alice bob", 2, []string{"wrong number of arguments (2)", "usage: pinfold mirror add [NAME]"}},
 		{"mirror lst", 2, []string{`unknown command "mirror lst"`, "hint: pinfold mirror --help"}},
 		{"queue pause tomorrow", 2, []string{`"tomorrow"`, "2h"}},
@@ -142,23 +144,29 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"unpin CID", 2, []string{`unknown command "unpin"`, "hint: pinfold pin rm"}},
 		{"rm CID", 2, []string{"hint: pinfold pin rm"}},
 		{"peers evcit bob", 2, []string{`unknown command "peers evcit"`, "hint: pinfold peers evict"}},
-		{"--dir /nonexistent/pinfold status -- explain", 7, []string{"pinfold up"}},
+		{"--dir NONE status -- explain", 7, []string{"pinfold up"}},
 		{"members", 2, []string{"hint: pinfold peers"}},
 		{"pni ls", 2, []string{`"pni"`, "hint: pinfold pin"}},
 		{"pin add bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi --expire-in soon", 2, []string{`invalid value "soon" for flag --expire-in`, "pinfold pin add --help"}},
 		{"testnet --peers x", 2, []string{`invalid value "x" for flag --peers`}},
-		{"--dir /nonexistent/pinfold audit --since 7d", 7, []string{"pinfold up"}},
-		{"--dir /nonexistent/pinfold queue pause 3d", 7, []string{"pinfold up"}},
+		{"--dir NONE audit --since 7d", 7, []string{"pinfold up"}},
+		{"--dir NONE queue pause 3d", 7, []string{"pinfold up"}},
 		{"audit --since 7", 2, []string{"--since", "12h or 7d"}},
 		{"help bogus", 2, []string{"bogus", "pinfold help --all"}},
 	} {
+		paths := strings.NewReplacer("NONE", filepath.Join(t.TempDir(), "none"))
+		args := []string{"pinfold"}
+		for arg := range strings.FieldsSeq(tc.args) {
+			args = append(args, paths.Replace(arg))
+		}
+
 		var out, errs bytes.Buffer
-		code := Run(context.Background(), append([]string{"pinfold"}, strings.Fields(tc.args)...), Streams{Out: &out, Err: &errs})
+		code := Run(context.Background(), args, Streams{Out: &out, Err: &errs})
 		if code != tc.code {
 			t.Errorf("%s: exit code %d, want %d: %s", tc.args, code, tc.code, errs.String())
 		}
 		for _, w := range tc.want {
-			if !strings.Contains(errs.String(), w) {
+			if !strings.Contains(errs.String(), paths.Replace(w)) {
 				t.Errorf("%s: standard error lacks %q:\n%s", tc.args, w, errs.String())
 			}
 		}

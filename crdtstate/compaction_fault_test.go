@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // Each step of a compaction that writes to disk fails once before the write and once
@@ -16,7 +18,7 @@ func TestCompactionThroughFaults(t *testing.T) {
 	for _, point := range []string{"save", "begin", "clean"} {
 		for _, when := range []string{"before", "after"} {
 			for nth := 1; nth <= 3; nth++ {
-				if nth > 1 && (point != "save" || testing.Short()) {
+				if nth > 1 && (point != "save" || !tiertest.All()) {
 					continue
 				}
 				t.Run(fmt.Sprintf("%s %s %d", when, point, nth), func(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -306,7 +306,7 @@ func (c *testCluster) remove(p *testPeer) {
 }
 
 // seedsToTry returns the number of random seeds that each test uses.
-func seedsToTry() int { return cmp.Or(*epochSeeds, sizetest.Pick(1, 3, 12)) }
+func seedsToTry() int { return cmp.Or(*epochSeeds, tiertest.Pick(1, 12)) }
 
 func playHistory(t *testing.T, seed int64, hard bool) (epochs int) {
 	synctest.Test(t, func(t *testing.T) {

@@ -25,6 +25,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -46,7 +47,7 @@ func TestMain(m *testing.M) {
 
 const writers = 4
 
-var killRounds = flag.Int("kill.rounds", 0, "how often TestPinsSurviveKill9 kills, for each store; 0: 4, with -short 2")
+var killRounds = flag.Int("kill.rounds", 0, "how often TestPinsSurviveKill9 kills, for each store; 0: 2, or 4 in the second tier")
 
 // victim writes until the process is killed. It prints one line for each event:
 //
@@ -188,7 +189,7 @@ func TestPinsSurviveKill9(t *testing.T) {
 	for _, store := range stores {
 		t.Run(store, func(t *testing.T) {
 			rounds := 4
-			if testing.Short() {
+			if !tiertest.All() {
 				rounds = 2
 			}
 			if *killRounds > 0 {

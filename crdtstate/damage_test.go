@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -275,7 +276,7 @@ type damage struct {
 func TestDamagedStores(t *testing.T) {
 	for _, store := range stores {
 		for _, killed := range []bool{false, true} {
-			if killed && testing.Short() {
+			if killed && !tiertest.All() {
 				continue
 			}
 			p := newPair(t, store, killed)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -125,7 +125,7 @@ func someQuery(rng *rand.Rand) pinset.PinQuery {
 // Lists for random queries match the results of plain. Two members write at the same
 // time, so the removal of a value can make an older value visible again.
 func TestListsMatchAScan(t *testing.T) {
-	for seed := range sizetest.Pick[int64](25, 25, 200) {
+	for seed := range tiertest.Pick[int64](25, 200) {
 		rng := rand.New(rand.NewSource(seed))
 		c := crdtstatetest.New(t, 2)
 		s := c.All()

@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -57,7 +58,7 @@ func TestRemovedFiles(t *testing.T) {
 		"an older one":    {"CURRENT", func(path string) error { return os.WriteFile(path, []byte("0\n"), 0o600) }},
 	} {
 		for _, store := range stores {
-			if testing.Short() && store != "pebble" {
+			if !tiertest.All() && store != "pebble" {
 				continue // this test is about the files around the store
 			}
 			t.Run(name+"/"+store, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest/storetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -63,7 +63,7 @@ func TestPowerCut(t *testing.T) {
 	}
 
 	rng := rand.New(rand.NewPCG(1, 2))
-	for cut := range sizetest.Pick(8, 8, 25) {
+	for cut := range tiertest.Pick(8, 25) {
 		for range 20 + rng.IntN(20) {
 			turns <- struct{}{} // up to three writes may still be running after the loop
 		}

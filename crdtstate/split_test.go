@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -26,7 +27,7 @@ func TestStatesAgreeAfterSplit(t *testing.T) {
 	}{
 		{"memory", 5, 400, 6}, {"badger", 3, 120, 1}, {"pebble", 3, 120, 1},
 	} {
-		if testing.Short() {
+		if !tiertest.All() {
 			tc.steps, tc.in = tc.steps/2, min(tc.in, 2)
 		}
 		for seed := range tc.in {

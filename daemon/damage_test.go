@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -58,7 +59,7 @@ func copyDir(from, to string) error {
 // unpins anything.
 func TestDamagedFiles(t *testing.T) {
 	stores := []string{"badger", "pebble"}
-	if testing.Short() {
+	if !tiertest.All() {
 		stores = stores[1:]
 	}
 

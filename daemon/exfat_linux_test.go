@@ -10,10 +10,12 @@ import (
 
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestExFAT(t *testing.T) {
+	tiertest.Root(t, "to mount a disk image")
 	dir := t.TempDir()
 	disk := filepath.Join(dir, "disk")
 	shell := func(script string) error {
@@ -23,7 +25,7 @@ func TestExFAT(t *testing.T) {
 		return pinset.Wrap(pinset.KindInternal, err, "%s", out)
 	}
 	if err := shell(`truncate -s 100M image; mkfs.exfat image; mkdir disk; mount.exfat-fuse "$(losetup -f --show image)" disk`); err != nil {
-		t.Skip("needs root and the packages exfatprogs and exfat-fuse:", err)
+		t.Skip("needs loop devices and the packages exfatprogs and exfat-fuse:", err)
 	}
 	defer func() {
 		if err := shell(`umount disk; losetup -d "$(losetup -n -O NAME -j image)"`); err != nil {

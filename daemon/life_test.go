@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -279,9 +280,7 @@ func TestSharedIPFSNodeIsReported(t *testing.T) {
 // TestOfflineMemberIsEvictedAndComesBack expects the members to do both on their own.
 func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes a minute")
-	}
+	tiertest.Second(t, "takes a minute")
 
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 3, map[string]string{"network.heartbeat": "1s", "tracker.grace": "1s"})

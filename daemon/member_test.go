@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -348,9 +349,7 @@ func TestPinAgainKeepsPin(t *testing.T) {
 // signed earlier.
 func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("tens of thousands of pins")
-	}
+	tiertest.Second(t, "tens of thousands of pins")
 
 	r := daemontest.NewOverTCP(t, 1, nil)
 	r.End(r.Peers[0])

@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -110,10 +111,7 @@ func TestMonitoringPage(t *testing.T) {
 
 // TestAlertRules checks with Prometheus' own program that each alert fires when it should.
 func TestAlertRules(t *testing.T) {
-	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip("needs promtool, which is part of Prometheus")
-	}
+	promtool := tiertest.Program(t, "promtool")
 	if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -9,13 +9,15 @@ import (
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/daemon/program"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestRootDoesNotStartInAUsersDirectory(t *testing.T) {
+	tiertest.Root(t, "to give a folder to another user")
 	home := t.TempDir()
-	if os.Geteuid() != 0 || os.Chown(home, 12345, 12345) != nil {
-		t.Skip("needs root")
+	if err := os.Chown(home, 12345, 12345); err != nil {
+		t.Skip(err) // root of a user namespace may know no other user
 	}
 
 	for _, dir := range []string{home, filepath.Join(home, ".pinfold")} {

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -182,9 +183,7 @@ func checkShares(t *testing.T, when string, r *daemontest.Rig, have map[peer.ID]
 // little data, and no file ever has too few copies.
 func TestUnequalPeersWithRealNodes(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes minutes")
-	}
+	tiertest.Second(t, "takes minutes")
 
 	const count, least = 400, 2
 	r := &daemontest.Rig{T: t}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -20,6 +19,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 var albumPictures = flag.String("pictures", "", "write screenshots of an album into this `directory`")
@@ -31,17 +31,10 @@ type albumTab struct {
 }
 
 func newAlbumTab(t *testing.T) albumTab {
-	if testing.Short() {
-		t.Skip("starts Chromium")
-	}
-	names := []string{"chromium", "chromium-browser", "google-chrome", "chrome"}
-	i := slices.IndexFunc(names, func(name string) bool { _, err := exec.LookPath(name); return err == nil })
-	if i < 0 {
-		t.Skip("Chromium is not installed")
-	}
+	chromium := tiertest.Chromium(t)
 
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-	ctx, stop := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(names[i]), chromedp.Flag("no-sandbox", os.Geteuid() == 0))...)
+	ctx, stop := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium), chromedp.Flag("no-sandbox", os.Geteuid() == 0))...)
 	ctx, _ = chromedp.NewContext(ctx)
 	t.Cleanup(func() { _ = chromedp.Cancel(ctx); stop(); cancel() })
 	return albumTab{t, ctx}

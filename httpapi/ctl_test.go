@@ -11,14 +11,12 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // TestClusterCtl runs ipfs-cluster-ctl against the server, if the program is installed.
 func TestClusterCtl(t *testing.T) {
-	ctl, err := exec.LookPath("ipfs-cluster-ctl")
-	if err != nil {
-		t.Skip("no ipfs-cluster-ctl in PATH")
-	}
+	ctl := tiertest.Program(t, "ipfs-cluster-ctl")
 
 	s := serve(t, Config{})
 	s.entries = []health.Finding{{Code: "ipfs-offline", Severity: health.Error, Title: "t", Since: time.Unix(1.7e9, 0)}}

@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -100,10 +101,10 @@ func TestCSRFMatrix(t *testing.T) {
 							continue // other tests cover requests that are allowed
 						}
 
-						// With -short, the test covers every route and every combination of headers, but not
+						// In the first tier, the test covers every route and every combination of headers, but not
 						// every combination of both.
 						combinations++
-						if testing.Short() && combinations%13 != 0 {
+						if !tiertest.All() && combinations%13 != 0 {
 							continue
 						}
 

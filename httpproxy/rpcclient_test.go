@@ -11,6 +11,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -21,15 +22,8 @@ const rpcClient = "kubo-rpc-client@6.1.0"
 // missing.
 func install(t *testing.T) (dir string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs node and npm; left out by -short")
-	}
-
-	for _, tool := range []string{"node", "npm"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not there: %v", tool, err)
-		}
-	}
+	tiertest.Program(t, "node")
+	tiertest.Program(t, "npm")
 
 	cache, err := os.UserCacheDir()
 	if err != nil {

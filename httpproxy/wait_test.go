@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -18,9 +19,7 @@ import (
 // This also holds when members are offline.
 func TestPinfoldWaitOption(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("TestWaitLevel and TestPinAddWaitsForMinimumCopies are cheaper")
-	}
+	tiertest.Second(t, "TestWaitLevel and TestPinAddWaitsForMinimumCopies are cheaper")
 
 	peers := startCluster(t, 3)
 	p := peers[0]
@@ -149,9 +148,7 @@ func seesConnected(t *testing.T, p *peer, want int) error {
 // members.
 func TestRepoStatShowsUsableSpace(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("TestCapacityOfUnequalMembers in package cluster is cheaper")
-	}
+	tiertest.Second(t, "TestCapacityOfUnequalMembers in package cluster is cheaper")
 
 	const mib = 1 << 20
 	gives := []uint64{900 * mib, 2000 * mib, 5000 * mib, 300 * mib}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -15,9 +16,7 @@ import (
 // Kubo keeps its blocks on a disk image. A copy of the image contains what a power cut at
 // this moment would leave on the disk.
 func TestKuboAddSurvivesPowerCut(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("only root can mount a disk image")
-	}
+	tiertest.Root(t, "to mount a disk image")
 	d := kubotest.Init(t)
 	dir := t.TempDir()
 	image, blocks := filepath.Join(dir, "image"), filepath.Join(d.Repo, "blocks")

@@ -19,6 +19,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/disk/disktest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -220,7 +221,7 @@ func onlyHash(ctx context.Context, n *Node, b []byte) (c cid.Cid, err error) {
 // garbage.
 func TestPinsSurviveKill9(t *testing.T) {
 	rounds := 6
-	if testing.Short() {
+	if !tiertest.All() {
 		rounds = 3
 	}
 

@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -66,7 +67,7 @@ func TestMFSSurvivesKill9(t *testing.T) {
 	dir := t.TempDir()
 	var names []string
 	rounds := 4
-	if testing.Short() {
+	if !tiertest.All() {
 		rounds = 2
 	}
 

@@ -22,6 +22,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -230,9 +231,7 @@ func TestOnlyAllowedPeersGetBlocks(t *testing.T) {
 }
 
 func TestReconnectsToMembers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits some seconds for a new connection")
-	}
+	tiertest.Second(t, "waits some seconds for a new connection")
 	var allowed sync.Map
 	a := testNode(t)
 	b := testNode(t, func(c *Config) {

@@ -9,15 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // A node on a slow machine, which only runs 30 % of the time, fetches many small blocks.
 // Bitswap must not conclude from late answers that the other node lacks the blocks.
 func TestSlowMachineFetchesManySmallBlocks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes 15 seconds")
-	}
+	tiertest.Second(t, "takes 15 seconds")
 	source := testNode(t)
 	root := add(t, source, file(noise(60, 5<<20)), pinset.AddOptions{CIDVersion: 1, Chunker: "size-1000"}, "x")
 	id, err := source.Identity(t.Context())

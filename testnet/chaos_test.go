@@ -18,6 +18,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -48,9 +49,7 @@ type chaos struct {
 // nodes' owners must be unchanged.
 func TestPinWhileKillingPeersAndKubos(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("skipped with -short: starts Kubo")
-	}
+	tiertest.Second(t, "starts Kubo")
 
 	c := newChaos(t)
 	c.net = testnettest.Start(t, testnet.Options{Peers: 3, APIs: []string{c.kubos[0].API, c.kubos[1].API, c.kubos[2].API}})

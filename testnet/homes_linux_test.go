@@ -18,6 +18,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
 	"github.com/pinfold/pinfold/testnet/testnettest"
@@ -50,9 +51,7 @@ const homesPatience = 2 * time.Minute
 //
 // The scripts run in parallel with each other, but not with other tests, because they measure time.
 func TestHomes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts daemons: not with -short")
-	}
+	tiertest.Root(t, "for network namespaces")
 	t.Setenv("PATH", filepath.Dir(kubotest.Binary(t))+string(os.PathListSeparator)+os.Getenv("PATH"))
 	internet, err := testnet.NewInternet(t.Context(), fmt.Sprintf("pinfold-test-%d", os.Getpid()))
 	if err != nil {

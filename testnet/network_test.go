@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
@@ -206,9 +207,7 @@ func pinUntil(ctx context.Context, p *testnet.Peer, round int) (acknowledged []c
 }
 
 func TestKuboAndEmbeddedNodesExchangeData(t *testing.T) {
-	if testing.Short() {
-		t.Skip("skipped with -short: starts Kubo")
-	}
+	tiertest.Second(t, "starts Kubo")
 	bin := t.TempDir()
 	if err := os.Symlink(kubotest.Binary(t), filepath.Join(bin, "ipfs")); err != nil {
 		t.Fatal(err)

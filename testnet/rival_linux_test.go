@@ -23,7 +23,7 @@ var (
 // advantages: it acknowledges a pin before it is on disk, its Kubos are connected already, and
 // the test does not wait for its status.
 func TestIPFSClusterSpeed(t *testing.T) {
-	if testing.Short() || !*chaosRival {
+	if !*chaosRival {
 		t.Skip("needs -chaos.rival and a Go module proxy")
 	}
 	exe, err := ipfsclustertest.Build()

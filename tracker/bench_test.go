@@ -8,6 +8,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -59,7 +60,7 @@ func heapBytes() uint64 {
 // Items without a job use no memory, and items in the queue use little.
 func TestMemory(t *testing.T) {
 	n := 50_000
-	if testing.Short() {
+	if !tiertest.All() {
 		n = 10_000
 	}
 

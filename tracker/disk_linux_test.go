@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -27,6 +28,7 @@ type smallDisk struct {
 // it.
 func newSmallDisk(t *testing.T, at, options string) *smallDisk {
 	t.Helper()
+	tiertest.Root(t, "to mount a small disk")
 	old := at + ".old"
 	if err := errors.Join(os.Rename(at, old), os.Mkdir(at, 0o700)); err != nil {
 		t.Fatal(err)
@@ -67,9 +69,7 @@ func numbers(n int) string {
 // If the disk of a real Kubo is full or read-only, the health findings say which of the
 // two it is and what to do. After the problem is solved, everything works again.
 func TestKuboThatCannotWriteSaysWhy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a real Kubo")
-	}
+	tiertest.Root(t, "to mount a small disk")
 	source := kubotest.Start(t)
 	k := &kuboRig{rig: newRig(t, self, other), kubo: kubotest.Init(t)}
 	disk := newSmallDisk(t, filepath.Join(k.kubo.Repo, "blocks"), "size=2m")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -153,7 +153,7 @@ func TestEveryEffectFailsBeforeAndAfter(t *testing.T) {
 				t.Run(fmt.Sprintf("%s %s kills=%v", kind, when, kills), func(t *testing.T) {
 					t.Parallel()
 					for n := int64(1); ; n++ {
-						if n > sizetest.Pick[int64](0, 15, lastNewEffect) {
+						if n > tiertest.Pick[int64](0, lastNewEffect) {
 							n += n / 2 // 1, 3, 6, 10, 16 and so on
 						}
 						if struck := failAt(t, &injectedFault{kind: kind, when: when, n: n, kills: kills}); !struck || t.Failed() {

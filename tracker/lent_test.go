@@ -11,7 +11,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -168,7 +168,7 @@ func (h *quotaTest) event(n uint64) {
 // The node never stores a byte more than the disk quota, whatever the cluster pins. Sizes
 // are known, unknown or too small, and the node's owner adds files too.
 func TestNeverAByteOverWhatIsLent(t *testing.T) {
-	pins, seeds := sizetest.Pick(300, 300, 500), sizetest.Pick[uint64](2, 2, 3)
+	pins, seeds := tiertest.Pick(300, 500), tiertest.Pick[uint64](2, 3)
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) { playLent(t, seed, pins) })

@@ -14,7 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -212,7 +212,7 @@ func TestDeadCIDsDoNotDelayGoodOnes(t *testing.T) {
 		dead := map[cid.Cid]bool{}
 		r.world.SimulatedDAG = sized(1024, func(c cid.Cid) bool { return dead[c] })
 		var pins []pinset.Pin
-		many := sizetest.Pick[uint64](500, 1000, 10_000)
+		many := tiertest.Pick[uint64](500, 10_000)
 		for i := range many {
 			dead[testCID(i)] = true
 			pins = append(pins, pinAt(testCID(i), "dead"))

@@ -16,7 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
@@ -310,7 +310,7 @@ func (l *life) end() {
 }
 
 func TestRandomLives(t *testing.T) {
-	seeds := int64(cmp.Or(*modelSeeds, sizetest.Pick(15, 15, 80)))
+	seeds := int64(cmp.Or(*modelSeeds, tiertest.Pick(15, 80)))
 	for seed := int64(1); seed <= seeds; seed++ {
 		if *modelSeed != 0 {
 			seed = *modelSeed

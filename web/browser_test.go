@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -25,7 +24,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // pictures is a directory for screenshots. To update those in the documentation:
@@ -33,34 +32,24 @@ import (
 //	go test ./web -run Screenshots -pictures ../docs/pictures
 var pictures = flag.String("pictures", "", "write screenshots of the web page into this `directory`")
 
-// browser returns the context of a running Chromium that all tests share. If Chromium is
-// not installed, it skips the test. So does -short.
+// browser returns the context of a running Chromium that all tests share.
 func browser(t *testing.T) context.Context {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a browser")
-	}
+	path := tiertest.Chromium(t)
 
 	startBrowser.Do(func() {
-		for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "chrome"} {
-			if path, err := exec.LookPath(name); err == nil {
-				options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Flag("disable-quic", true))
-				if os.Geteuid() == 0 {
-					options = append(options, chromedp.NoSandbox) // Chromium refuses to start as root otherwise
-				}
-				ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
-				chromium, closeBrowser = chromedp.NewContext(ctx)
-				closeBrowser = func() { _ = chromedp.Cancel(chromium); stop() }
-				if err := chromedp.Do(chromium); err != nil {
-					t.Fatalf("start Chromium: %v", err)
-				}
-				return
-			}
+		options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Flag("disable-quic", true))
+		if os.Geteuid() == 0 {
+			options = append(options, chromedp.NoSandbox) // Chromium refuses to start as root otherwise
+		}
+
+		ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
+		chromium, closeBrowser = chromedp.NewContext(ctx)
+		closeBrowser = func() { _ = chromedp.Cancel(chromium); stop() }
+		if err := chromedp.Do(chromium); err != nil {
+			t.Fatalf("start Chromium: %v", err)
 		}
 	})
-	if chromium == nil {
-		t.Skip("Chromium is not installed")
-	}
 	return chromium
 }
 
@@ -176,7 +165,7 @@ func (b *tab) resize(s size) {
 func (b *tab) views(name string) {
 	b.t.Helper()
 	all, two := slices.Sorted(maps.Keys(sizes)), []string{"desktop", "phone-dark"}
-	chosen := sizetest.Pick(two, two, all)
+	chosen := tiertest.Pick(two, all)
 	if *pictures != "" {
 		chosen = all
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -125,9 +126,7 @@ func (c *churn) check(k cid.Cid) (copies int) {
 // item is lost or pinned twice, and the cluster on top never claims to have a copy that does not
 // exist. For a longer test with 5,000 items: go test ./cluster/link -run ChurnBelow -churn 10m
 func TestPinsSurviveChurnBelow(t *testing.T) {
-	if testing.Short() {
-		t.Skip("skipped with -short: takes several seconds")
-	}
+	tiertest.Second(t, "takes several seconds")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		items := 2000 // more items would take too much processor time

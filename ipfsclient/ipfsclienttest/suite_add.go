@@ -10,6 +10,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -17,7 +18,7 @@ func suiteGolden(t *testing.T, s suite) {
 	golden := Golden()
 	for _, tree := range Trees() {
 		for i, v := range Variants() {
-			if testing.Short() && i%4 != 1 {
+			if !tiertest.All() && i%4 != 1 {
 				continue
 			}
 			t.Run(tree.Name+" "+v.Name, func(t *testing.T) {

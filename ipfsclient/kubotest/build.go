@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/gofrs/flock"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // Version is the Kubo version in kubo/go.mod.
@@ -21,10 +23,11 @@ const Version = "v0.43.1"
 const BinaryVariable = "PINFOLD_TEST_KUBO"
 
 // Binary returns the path of the ipfs program. It builds the program if that has not been
-// done yet. With go test -short, it skips the test instead.
+// done yet. It puts the test into the second tier.
 func Binary(t testing.TB) string {
 	t.Helper()
-	if bin := os.Getenv(BinaryVariable); bin != "" && !testing.Short() {
+	tiertest.Second(t, "needs Kubo")
+	if bin := os.Getenv(BinaryVariable); bin != "" {
 		return bin
 	}
 	return model(t)
@@ -53,9 +56,7 @@ func GoClient(t testing.TB) string {
 // build builds a package of the module kubo/, unless the cache has a program with this name.
 func build(t testing.TB, name, pkg string) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real Kubo")
-	}
+	tiertest.Second(t, "needs Kubo")
 
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -69,7 +70,7 @@ func build(t testing.TB, name, pkg string) string {
 		bin += ".exe"
 	}
 	if err := buildOnce(dir, bin, pkg); err != nil {
-		t.Fatalf("build %s with Kubo %s: %v\nto run only the tests that do not need it: go test -short", pkg, Version, err)
+		t.Fatalf("build %s with Kubo %s: %v", pkg, Version, err)
 	}
 	return bin
 }

@@ -7,5 +7,5 @@
 // The daemons listen on loopback only, have no bootstrap peers, and do not use routing,
 // discovery or telemetry.
 //
-// With go test -short, all tests that need a daemon are skipped.
+// All tests that need a daemon belong to the second tier (see package tiertest).
 package kubotest

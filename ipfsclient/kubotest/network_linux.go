@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // InOwnNetwork runs the test in a second process. This process has a network of its own,
@@ -14,10 +16,8 @@ import (
 // process.
 func InOwnNetwork(t *testing.T) bool {
 	t.Helper()
-	Binary(t) // skips the test with -short
-	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip("needs the program ip of iproute2")
-	}
+	tiertest.Program(t, "ip")
+	Binary(t) // the second process has no network to download it
 
 	const env = "PINFOLD_TEST_OWN_NETWORK"
 	if os.Getenv(env) != "" {
@@ -41,6 +41,7 @@ func InOwnNetwork(t *testing.T) bool {
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); err != nil {
+		tiertest.Root(t, "for a network namespace on this system")
 		t.Skipf("this system does not allow a network namespace: %v", err)
 	}
 

@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
@@ -182,9 +183,7 @@ type ipfsCluster struct{ *ipfsclustertest.Peer }
 // so that the first build runs once, and does not slow down tests that have timeouts.
 func ipfsClusterProgram(t *testing.T) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("skipped with -short: starts ipfs-cluster")
-	}
+	tiertest.Second(t, "starts ipfs-cluster")
 	exe, err := ipfsclustertest.Build()
 	if err != nil {
 		t.Skipf("needs ipfs-cluster: %v", err)

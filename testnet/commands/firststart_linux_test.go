@@ -74,9 +74,6 @@ func (b browser) submit(button string, fields map[string]string) {
 
 func TestFirstStartNeedsOnlyThePage(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts daemons: not with -short")
-	}
 
 	b := newBrowser(t)
 	alice, bob := newFreshComputer(t), newFreshComputer(t)
@@ -167,9 +164,6 @@ func testPhone(t *testing.T, b browser, c freshComputer) {
 // A pin makes the cluster worth keeping, even if the user has never seen the page.
 func TestFirstStartEndsWithTheFirstPin(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts daemons: not with -short")
-	}
 
 	c := newFreshComputer(t)
 	c.pinfold("web")
@@ -188,9 +182,6 @@ func TestFirstStartEndsWithTheFirstPin(t *testing.T) {
 
 func TestFirstStartEndsWithAFollowedFolder(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts daemons: not with -short")
-	}
 
 	c, folder := newFreshComputer(t), t.TempDir()
 	if err := os.WriteFile(filepath.Join(folder, "letter"), []byte("Dear Bob"), 0o600); err != nil {

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -20,9 +21,7 @@ import (
 // smallDisk mounts a small file system in memory at the given directory.
 func smallDisk(t *testing.T, dir string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts daemons: not with -short")
-	}
+	tiertest.Root(t, "to mount a small disk")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -101,9 +101,6 @@ const attack = `
 
 func TestGatewayShowsMediaAndWebsitesInChromium(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("plays films in a browser")
-	}
 
 	b := newBrowser(t)
 	gateway, api, proxy := "127.0.0.1:"+testnettest.FreePort(t), "127.0.0.1:"+testnettest.FreePort(t), "127.0.0.1:"+testnettest.FreePort(t)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -51,11 +52,8 @@ func TestGuides(t *testing.T) {
 func needPrograms(t *testing.T, commands []string) {
 	for _, command := range commands {
 		name, _, _ := strings.Cut(command, " ")
-		if !slices.Contains([]string{"curl", "rclone", "restic"}, name) {
-			continue
-		}
-		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("%s is not installed", name)
+		if slices.Contains([]string{"curl", "rclone", "restic"}, name) {
+			tiertest.Program(t, name)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -60,10 +61,7 @@ func recipe(t *testing.T, host string) string {
 // startNginx runs nginx with the given server until the test ends.
 func startNginx(t *testing.T, server string) {
 	t.Helper()
-	nginx, err := exec.LookPath("nginx")
-	if err != nil || testing.Short() {
-		t.Skip("needs nginx, and not with -short")
-	}
+	nginx := tiertest.Program(t, "nginx")
 
 	dir := t.TempDir()
 	writeCertificate(t, dir)

@@ -33,9 +33,6 @@ const scriptPatience = 5 * time.Minute
 // a Unix socket has a maximum length.
 func TestScripts(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts daemons: not with -short")
-	}
 
 	testscript.Run(t, testscript.Params{
 		Dir:           "testdata/scripts",

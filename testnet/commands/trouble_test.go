@@ -32,9 +32,6 @@ func answers(status int, body string) http.Handler {
 // what is wrong with Kubo, and what the user can do.
 func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts daemons: not with -short")
-	}
 
 	for _, tc := range []struct {
 		name    string
@@ -102,9 +99,6 @@ func (g *greeted) Write(b []byte) (int, error) {
 }
 
 func TestStartSaysWhyKuboCannotBeUsed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts daemons: not with -short")
-	}
 	srv := httptest.NewServer(answers(403, "403 - Forbidden"))
 	defer srv.Close()
 
@@ -171,9 +165,6 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 }
 
 func TestJoinWithoutOnlineMembers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a daemon: not with -short")
-	}
 	t.Setenv("PINFOLD_NETWORK_BOOTSTRAP", "") // with the public IPFS network, join tries for 90 s
 	var invite string
 	t.Run("before", func(t *testing.T) { invite = testnettest.StartPeer(t, "alice", "").Invite() })
@@ -182,9 +173,6 @@ func TestJoinWithoutOnlineMembers(t *testing.T) {
 
 func TestJoinTheOwnClusterAgain(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts a daemon: not with -short")
-	}
 	p := testnettest.StartPeer(t, "alice", "")
 	p.Expect(testnettest.Command{Args: "join --name bob --give 5GB " + p.Invite(), Code: 0, Text: []string{"this peer is already in cluster \"alice's archive\"",
 		"the options were ignored", "pinfold --dir DIR join"}})

@@ -23,7 +23,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -282,7 +282,7 @@ func (t *byteCounter) LogSentMessageStream(n int64, p protocol.ID, _ peer.ID) {
 // An idle member may send 100 bytes/s, and 9 more for each member of the cluster. Heartbeats
 // reach all members within two minutes, and announced deltas reach them through pubsub.
 func TestManyIdlePeersSendLittle(t *testing.T) {
-	n := sizetest.Pick(12, 12, 40)
+	n := tiertest.Pick(12, 40)
 	if *crowdSize > 0 {
 		n = *crowdSize
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -30,7 +30,7 @@ const mb = 1 << 20
 // back in time, peers run twice and nodes lose blocks. The seed determines the steps, but not
 // the keys and the order of goroutines, so use -count to repeat a failure.
 func TestDataIsSafe(t *testing.T) {
-	for seed := *dataFrom; seed < *dataFrom+seeds(sizetest.Pick[uint64](2, 2, 7)); seed++ {
+	for seed := *dataFrom; seed < *dataFrom+seeds(tiertest.Pick[uint64](2, 7)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			lent := make([]uint64, 3+r.IntN(2))

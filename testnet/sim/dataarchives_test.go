@@ -17,7 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/httpapi/client"
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -162,7 +162,7 @@ func (c *computer) restorePin(f *file) {
 
 // TestArchivesAreSafe is TestDataIsSafe with split pins, coded pins and network splits.
 func TestArchivesAreSafe(t *testing.T) {
-	for seed := *dataFrom; seed < *dataFrom+seeds(sizetest.Pick[uint64](1, 1, 3)); seed++ {
+	for seed := *dataFrom; seed < *dataFrom+seeds(tiertest.Pick[uint64](1, 3)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			lent := make([]uint64, 4)

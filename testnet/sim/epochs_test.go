@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // All peers start new epochs while they write. A peer that joins later gets the snapshot.
@@ -68,7 +68,7 @@ func TestCompactionWhilePeersWrite(t *testing.T) {
 
 // TestScenariosWithCompaction is like TestScenarios, but peers also compact the history.
 func TestScenariosWithCompaction(t *testing.T) {
-	first, last := seedRange(sizetest.Pick[uint64](1, 4, 30))
+	first, last := seedRange(tiertest.Pick[uint64](1, 30))
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()

@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -88,7 +89,7 @@ func (s *stage) secondHandover() {
 // Each attack ends during a network split. crdtstate has the attacks with snapshots.
 var attacks = []struct {
 	name  string
-	short bool // whether it also runs with -short
+	first bool // whether it runs in the first tier
 	run   func(s *stage)
 }{
 	{name: "a writer", run: func(s *stage) {
@@ -110,7 +111,7 @@ var attacks = []struct {
 		s.unpin(s.mallory)
 		s.seize(s.mallory)
 	}},
-	{name: "a former admin", short: true, run: func(s *stage) {
+	{name: "a former admin", first: true, run: func(s *stage) {
 		s.demoteAdmin()
 		s.unpin(s.mallory)
 		s.seize(s.mallory)
@@ -203,8 +204,8 @@ func shortly(t *testing.T) context.Context {
 func TestNobodyCanSeizeTheCluster(t *testing.T) {
 	for _, attack := range attacks {
 		t.Run(attack.name, func(t *testing.T) {
-			if testing.Short() && !attack.short {
-				t.Skip("runs only without -short")
+			if !attack.first {
+				tiertest.Second(t, "each attack takes seconds")
 			}
 			t.Parallel()
 			group(t, 2, func(w *world) {

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pinfold/pinfold/internal/disk/disktest"
-	"github.com/pinfold/pinfold/internal/sizetest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 var (
@@ -51,7 +51,7 @@ func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)
 // TestScenarios runs random scenarios with splits, crashes, joins, pins and unpins. Once
 // the network has healed, all peers must agree, and no acknowledged write may be lost.
 func TestScenarios(t *testing.T) {
-	first, last := seedRange(sizetest.Pick[uint64](3, 3, 50))
+	first, last := seedRange(tiertest.Pick[uint64](3, 50))
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // startPeers starts n members on a simulated network, and waits until they agree.
@@ -45,7 +47,7 @@ func (p *simulation) end(t *testing.T) {
 func TestIdlePeersSendLittle(t *testing.T) {
 	t.Parallel()
 	peers, span := 10, 15*time.Minute
-	if testing.Short() {
+	if !tiertest.All() {
 		peers, span = 4, 5*time.Minute
 	}
 

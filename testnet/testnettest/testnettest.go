@@ -33,9 +33,6 @@ var Exe string
 // Main builds the pinfold program and runs the tests. Call it from TestMain.
 func Main(m *testing.M) {
 	flag.Parse()
-	if testing.Short() { // no test needs the program
-		os.Exit(m.Run())
-	}
 	os.Exit(buildAndRun(m))
 }
 
@@ -59,9 +56,6 @@ func buildAndRun(m *testing.M) (code int) {
 // Start starts a network. Its directory has a short path, because unix sockets need one.
 func Start(t *testing.T, opts testnet.Options) *testnet.Network {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("skipped with -short: starts processes")
-	}
 
 	dir, err := os.MkdirTemp("", "pft")
 	if err != nil {

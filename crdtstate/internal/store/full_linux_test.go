@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -153,6 +154,7 @@ func put(db DB, key string, durable bool) error {
 
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
+	tiertest.Root(t, "to mount a small disk")
 	dir := t.TempDir()
 	err := syscall.Mount("tmpfs", dir, "tmpfs", 0, size)
 	if errors.Is(err, syscall.EPERM) {
