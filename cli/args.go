@@ -10,7 +10,6 @@ import (
 )
 
 // reorderFlags moves all flags in front of the other arguments, as urfave/cli needs them.
-// It also replaces old spellings; see aliases.
 func reorderFlags(a *cli.App, args []string) []string {
 	if len(args) == 0 {
 		return args
@@ -27,24 +26,11 @@ func reorderFlags(a *cli.App, args []string) []string {
 			return slices.Concat(args[:1], global, path, local, []string{"--"}, positional, rest)
 		}
 		if len(word) < 2 || word[0] != '-' {
-			if present := presentCommand(path, word); present != nil && len(positional) == 0 {
-				return reorderFlags(a, slices.Concat(args[:1], global, present, local, rest))
-			}
 			if next := findCommand(command.Subcommands, word); next != nil && len(positional) == 0 {
 				path, command = append(path, word), next
 			} else {
 				positional = append(positional, word)
 			}
-			continue
-		}
-
-		word = presentOption(path, word)
-		if word[0] != '-' { // the option has become a key and a value
-			pair := strings.SplitN(word, "=", 2)
-			if len(pair) == 1 && len(rest) > 0 {
-				pair, rest = append(pair, rest[0]), rest[1:]
-			}
-			positional = append(positional, pair...)
 			continue
 		}
 

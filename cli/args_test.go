@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/urfave/cli/v2"
 )
 
 func TestFlagsWorkAfterArguments(t *testing.T) {
@@ -32,4 +34,15 @@ func TestFlagsWorkAfterArguments(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", tc.in, got, tc.want)
 		}
 	}
+}
+
+func TestOneOptionSkipsQuestions(t *testing.T) {
+	walk(app(Streams{}).Commands, nil, func(path []string, c *cli.Command) {
+		for _, f := range c.Flags {
+			name, usage := f.Names()[0], f.(cli.DocGenerationFlag).GetUsage()
+			if strings.Contains(usage, "do not ask") && name != "yes" {
+				t.Errorf("%s: --%s skips a question, so call it --yes", strings.Join(path, " "), name)
+			}
+		}
+	})
 }

@@ -70,10 +70,7 @@ func helpCommand() *cli.Command {
 // printHelpOf prints the help of a command such as "pin add".
 func printHelpOf(c *cli.Context, path []string) error {
 	found := &cli.Command{Subcommands: c.App.Commands}
-	for i, name := range path {
-		if present := presentCommand(path[:i], name); present != nil {
-			return printHelpOf(c, append(onlyCommands(c.App, present), path[i+1:]...))
-		}
+	for _, name := range path {
 		if found = findCommand(found.Subcommands, name); found == nil {
 			return pinset.Invalid("unknown command %q", strings.Join(path, " ")).WithHint("pinfold help --all")
 		}
@@ -81,17 +78,6 @@ func printHelpOf(c *cli.Context, path []string) error {
 	found.HelpName = "pinfold " + strings.Join(path, " ")
 	printCommandHelp(c.App.Writer, found)
 	return nil
-}
-
-// onlyCommands returns the words of a command without its options and arguments.
-func onlyCommands(a *cli.App, words []string) []string {
-	command := &cli.Command{Subcommands: a.Commands}
-	for i, word := range words {
-		if command = findCommand(command.Subcommands, word); command == nil {
-			return words[:i]
-		}
-	}
-	return words
 }
 
 func printAllCommands(out io.Writer, a *cli.App) {

@@ -132,7 +132,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"mirror add alice bob", 2, []string{"wrong number of arguments (2)", "usage: pinfold mirror add [NAME]"}},
 		{"mirror lst", 2, []string{`unknown command "mirror lst"`, "hint: pinfold mirror --help"}},
 		{"queue pause tomorrow", 2, []string{`"tomorrow"`, "2h"}},
-		{"give much", 2, []string{`"much"`}},
+		{"config set give much", 2, []string{`"much"`}},
 		{"config set", 2, []string{"usage: pinfold config set KEY VALUE"}},
 		{"init --regoin fr", 2, []string{"unknown flag --regoin", "did you mean --region?"}},
 		{"status --jsno", 2, []string{"unknown flag --jsno", "did you mean --json?"}},

@@ -41,7 +41,7 @@ func TestCodedPinOnKuboAndEmbeddedNodes(t *testing.T) {
 	})
 
 	kubo.Run("pin", "rm", root)
-	if out := a.must("explain", "scans"); !strings.Contains(out, "stored as 2+1") {
+	if out := a.must("status", "explain", "scans"); !strings.Contains(out, "stored as 2+1") {
 		t.Errorf("explain: %s", out)
 	}
 
@@ -54,7 +54,7 @@ func TestCodedPinOnKuboAndEmbeddedNodes(t *testing.T) {
 	}
 
 	for _, k := range shards {
-		peers[2].pinfold("recover", k)
+		peers[2].pinfold("queue", "recover", k)
 	}
 	kubotest.Eventually(t, 60*time.Second, "Kubo has its shards again", func() error {
 		out := kubo.Run("pin", "ls", "-q", "--type=recursive")

@@ -66,7 +66,7 @@ func TestPublishedStateRebuildsTheCluster(t *testing.T) {
 	}
 
 	kubotest.Eventually(t, patience, "the imported rule applies", func() error {
-		if out := successor.must("explain", "letter"); !strings.Contains(out, "4 copies, 20 B each, because of rule all") {
+		if out := successor.must("status", "explain", "letter"); !strings.Contains(out, "4 copies, 20 B each, because of rule all") {
 			return errors.New(out)
 		}
 		return nil
