@@ -64,7 +64,6 @@ require (
 	github.com/pandatix/go-abnf v0.5.5 // indirect
 	github.com/ucarion/urlpath v0.0.0-20200424170820-7ccc79b76bbb // indirect
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.71.0 // indirect
-	golang.org/x/oauth2 v0.38.0 // indirect
 )
 
 require (

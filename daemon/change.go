@@ -163,7 +163,7 @@ func (d *Daemon) checkOptionalPorts(ctx context.Context, change api.ConfigChange
 
 // needsRestart reports whether a change applies only when the peer starts.
 func (d *Daemon) needsRestart(change api.ConfigChange, next config.Config) bool {
-	if next.Give == 0 && !next.NodeKind().ChoosesLentSize { // the start chooses the size
+	if next.Give == 0 && !next.NodeKind().Remote { // the start chooses the size
 		return true
 	}
 	now := d.settings.config() // differs from d.cfg after `pinfold share open`, or if the user has edited the file

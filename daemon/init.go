@@ -56,7 +56,7 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 	if err := o.Dir.CheckOwnBlocks(cfg); err != nil {
 		return cfg, err
 	}
-	if cfg.Give == 0 && !cfg.NodeKind().ChoosesLentSize {
+	if cfg.Give == 0 && !cfg.NodeKind().Remote {
 		if cfg.Give, err = o.chooseGive(ctx, cfg); err != nil {
 			return cfg, err
 		}
@@ -140,11 +140,6 @@ func (o Options) askName(cfg config.Config) string {
 // chooseGive suggests half of the free space that is not lent to other clusters, plus the
 // blocks that are there, and asks the user.
 func (o Options) chooseGive(ctx context.Context, cfg config.Config) (uint64, error) {
-	if cfg.IPFS.Node == "pinning-service" {
-		return 0, pinset.Invalid("the Pinning Service does not tell how much space you have there").
-			WithHint("say how much you lend: pinfold config set give 500GB")
-	}
-
 	free, err := disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
 	if err != nil {
 		return 0, pinset.Wrap(pinset.KindUnavailable, err, "measure free disk space")

@@ -71,8 +71,6 @@ func (n *ipfsNode) readers(cfg config.Config, p identity.Policy) string {
 	switch {
 	case n.link != nil:
 		return fmt.Sprintf("everyone who can fetch data from cluster %q, because this peer stores its data there", n.link.invite.Name)
-	case n.Remote:
-		return "everyone to whom the Pinning Service gives it"
 	case n.Node == nil || n.IgnoresPolicy:
 		return "everyone on the Internet who knows the CID, because Kubo gives data to everybody"
 	case p.Isolated:
@@ -121,8 +119,6 @@ func (d *Daemon) openNode(ctx context.Context) (err error) {
 		}
 	case d.cfg.IPFS.Node == "link":
 		d.node, err = d.openLink(ctx, prefix)
-	case d.cfg.IPFS.Node == "pinning-service":
-		d.node, err = openPinningService(ctx, d.cfg, prefix)
 	default:
 		d.node, err = d.openEmbedded(ctx)
 	}
@@ -185,16 +181,6 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		n.notes = append(n.notes, fmt.Sprintf("this peer cannot fetch anything: %s of its disk are free, and pinfold leaves %s free for other programs\n"+
 			"  what to do: free some disk space, or use a directory on another disk: pinfold config set ipfs.path DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
 	}
-	return n, nil
-}
-
-func openPinningService(ctx context.Context, cfg config.Config, prefix string) (*ipfsNode, error) {
-	service, err := ipfsclient.NewPinningService(ipfsclient.Config{API: cfg.IPFS.API, Auth: cfg.IPFS.Auth, PinPrefix: prefix})
-	if err != nil {
-		return nil, err
-	}
-	n := &ipfsNode{Node: service, NodeKind: config.NodeKinds["pinning-service"], description: "Pinning Service " + cfg.IPFS.API}
-	n.noteUnavailable(ctx)
 	return n, nil
 }
 

@@ -349,9 +349,6 @@ var ErrBigBlock = errors.New("the data is a single block of more than 4 MiB, and
 // waiting for it. The owner's pin stays as it is.
 var ErrPinnedByOwner = errors.New("the IPFS node's owner has just pinned the same data")
 
-// ErrQueued means that a Pinning Service still has to fetch the data of a pin.
-var ErrQueued = errors.New("the Pinning Service has not fetched the data yet")
-
 // Link is an entry of a directory.
 type Link struct {
 	Name string

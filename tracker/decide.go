@@ -462,7 +462,7 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 		}
 		e.Retry = now.Add(queue.Jitter(k, e.Attempts, refusedRetry)).UnixMilli()
 		return e
-	case errors.Is(f.err, errStalled), errors.Is(f.err, pinset.ErrQueued):
+	case errors.Is(f.err, errStalled):
 		if k.Type() == cid.Raw && e.Expected > pinset.MaxSentBlock {
 			f.err = pinset.ErrBigBlock
 		}

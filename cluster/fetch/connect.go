@@ -154,7 +154,7 @@ func (ft *Fetcher) connectMember(ctx context.Context, id peer.ID) {
 // connectNode connects this peer's IPFS node to that of a member, either directly or
 // through a tunnel between the two pinfold peers.
 func (ft *Fetcher) connectNode(ctx context.Context, id peer.ID, node pinset.NodeID) error {
-	if isService(node) {
+	if isLink(node) {
 		return errors.New("the member uses another cluster as its IPFS node, so pinfold copies the data itself")
 	}
 	err := errors.New("the node has no address to which others can connect directly")
@@ -167,7 +167,7 @@ func (ft *Fetcher) connectNode(ctx context.Context, id peer.ID, node pinset.Node
 	}
 
 	own, ownErr := ft.nodeOf(ctx, ft.self)
-	if ownErr != nil || isService(own) { // another cluster, used as the IPFS node, cannot reach the tunnel's local address
+	if ownErr != nil || isLink(own) { // another cluster, used as the IPFS node, cannot reach the tunnel's local address
 		return errors.Join(err, ownErr)
 	}
 

@@ -418,11 +418,11 @@ func (send pieceWriter) Write(b []byte) (int, error) {
 // another cluster as its IPFS node. IPFS nodes cannot connect to a cluster.
 func (ft *Fetcher) copyForReading(ctx context.Context, k cid.Cid, holders []peer.ID) {
 	own, err := ft.nodeOf(ctx, ft.self)
-	viaService := func(id peer.ID) bool { return isService(own) || isService(ft.KnownNode(id)) }
+	viaLink := func(id peer.ID) bool { return isLink(own) || isLink(ft.KnownNode(id)) }
 	for err == nil {
-		if slices.ContainsFunc(ft.sources(ctx, k, holders), viaService) && ft.isPinned(ctx, k) {
+		if slices.ContainsFunc(ft.sources(ctx, k, holders), viaLink) && ft.isPinned(ctx, k) {
 			from, needed := ft.CopySources(ctx, k, pinset.PinOptions{}, holders)
-			from = slices.DeleteFunc(from, func(id peer.ID) bool { return !viaService(id) })
+			from = slices.DeleteFunc(from, func(id peer.ID) bool { return !viaLink(id) })
 			if !needed || len(from) > 0 && ft.Copy(ctx, k, from, pinset.CopyOptions{}) == nil {
 				return
 			}

@@ -64,9 +64,8 @@ func (ft *Fetcher) askNode(ctx context.Context, id peer.ID) (pinset.NodeID, erro
 	return n.ID(), err
 }
 
-// isService reports whether a peer uses another cluster or a Pinning Service instead of
-// an IPFS node.
-func isService(n pinset.NodeID) bool { return n.Peer != "" && len(n.Addresses) == 0 }
+// isLink reports whether a peer uses another cluster as its IPFS node.
+func isLink(n pinset.NodeID) bool { return n.Peer != "" && len(n.Addresses) == 0 }
 
 // identityTimeout is short, because other members wait for the answer.
 const identityTimeout = time.Second

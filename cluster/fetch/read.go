@@ -46,7 +46,7 @@ func (ft *Fetcher) CountingReader(ctx context.Context, root cid.Cid, fetched fun
 		return ft.node.Reader(ctx)
 	})
 	own, _ := ft.nodeOf(ctx, ft.self) // after an error, the members can still send the data
-	r.service = isService(own)
+	r.linked = isLink(own)
 	return unixfs.NewReader(parallelReads, r.block)
 }
 
@@ -74,14 +74,14 @@ type reading struct {
 	ft      *Fetcher
 	root    cid.Cid
 	pinned  bool
-	service bool                   // whether the IPFS node is another cluster or a Pinning Service
+	linked  bool                   // whether the IPFS node is another cluster
 	network func() ipld.DAGService // reads with the IPFS node, which fetches and stores missing blocks
 	onFetch func(bytes int) error  // can be nil
 	missed  atomic.Int64           // time at which the members last lacked a block, in Unix nanoseconds
 }
 
 func (r *reading) block(ctx context.Context, k cid.Cid) ([]byte, error) {
-	if !r.service { // a service needs a long time to find out that it lacks a block, so fetch asks it
+	if !r.linked { // a cluster needs a long time to find out that it lacks a block, so fetch asks it
 		if data, err := r.ft.blocks.stored(ctx, r.root, k); err == nil {
 			return data, nil
 		}
@@ -117,7 +117,7 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 			unanswered, giveUp = nil, r.patience(k)
 			askNode()
 		case <-slow.C:
-			if !r.pinned || r.service { // a member that hangs must not block data that may not need it
+			if !r.pinned || r.linked { // a member that hangs must not block data that may not need it
 				askNode()
 			}
 		case <-giveUp:
@@ -185,7 +185,7 @@ func (r *reading) patience(k cid.Cid) <-chan time.Time {
 		return nil
 	case !r.pinned:
 		return time.After(unpinnedPatience)
-	case !r.service && time.Since(time.Unix(0, r.ft.gaveUp.Load())) < time.Minute:
+	case !r.linked && time.Since(time.Unix(0, r.ft.gaveUp.Load())) < time.Minute:
 		return time.After(shortPatience)
 	}
 	return time.After(pinnedPatience)

@@ -11,9 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/cluster/internal/membership"
 	"github.com/pinfold/pinfold/internal/parts"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -81,29 +79,7 @@ func (s *stripes) at(place pinset.Place) []*knownShard {
 
 // CheckCode returns an error of KindRefused if the members cannot keep a pin with its erasure code.
 func (ft *Fetcher) CheckCode(p pinset.Pin) error {
-	view := ft.reports.View()
-	if err := view.CheckCode(allocation.ItemOf(p, 0)); err != nil {
-		return err
-	}
-
-	ctx, cancel := context.WithTimeout(ft.tasks.Context(), hasTimeout)
-	defer cancel()
-	ids, connected := view.Ranked(allocation.Item{Tags: p.Tags, Raid: p.Raid, Shard: 1}), ft.members.Connected()
-	var asking sync.WaitGroup
-	for _, id := range ids {
-		if connected[id] || id == ft.self {
-			asking.Go(func() { _, _ = ft.nodeOf(ctx, id) }) // a member that does not answer counts as able
-		}
-	}
-
-	asking.Wait()
-	ids = slices.DeleteFunc(ids, func(id peer.ID) bool { return ft.KnownNode(id).Agent != ipfsclient.PinningServiceAgent })
-	if len(ids) == 0 {
-		return nil
-	}
-
-	return pinset.Errorf(pinset.KindRefused, "a Pinning Service cannot store or rebuild shards, and %s would get some", membership.Names(ft.members.Authority(), ids)).
-		WithHint("give the other members a tag, and pin with --tags")
+	return ft.reports.View().CheckCode(allocation.ItemOf(p, 0))
 }
 
 // shardPin returns a pin that makes a CID a shard.

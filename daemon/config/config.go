@@ -41,9 +41,9 @@ type Config struct {
 	Household string   `key:"household" options:"live" doc:"household in which this peer is; copies are kept in different households where possible"`
 
 	IPFS struct {
-		Node      string   `key:"ipfs.node" doc:"which IPFS node stores the data: 'kubo', 'embedded' (built into pinfold), 'link' (another cluster, see 'pinfold link join'), 'pinning-service' (a remote service), or 'auto'. At the first start, 'auto' selects Kubo if Kubo is running or 'ipfs.api' is set, and the embedded node otherwise"`
-		API       string   `key:"ipfs.api" default:"Kubo's default" doc:"address of Kubo's RPC API (multiaddress, URL or unix socket), or URL of the Pinning Service"`
-		Auth      string   `key:"ipfs.auth" options:"secret" doc:"login for Kubo's RPC API or the Pinning Service: 'bearer:TOKEN' or 'basic:USER:PASSWORD'"`
+		Node      string   `key:"ipfs.node" doc:"which IPFS node stores the data: 'kubo', 'embedded' (built into pinfold), 'link' (another cluster, see 'pinfold link join'), or 'auto'. At the first start, 'auto' selects Kubo if Kubo is running or 'ipfs.api' is set, and the embedded node otherwise"`
+		API       string   `key:"ipfs.api" default:"Kubo's default" doc:"address of Kubo's RPC API (multiaddress, URL or unix socket)"`
+		Auth      string   `key:"ipfs.auth" options:"secret" doc:"login for Kubo's RPC API: 'bearer:TOKEN' or 'basic:USER:PASSWORD'"`
 		ID        string   `key:"ipfs.id" doc:"peer ID of your IPFS node; change it only when you switch to another IPFS node"`
 		GC        bool     `key:"ipfs.gc" doc:"collect garbage on Kubo when pinfold needs space; this also deletes everything that you have not pinned"`
 		Listen    []string `key:"ipfs.listen" default:"port 4011, TCP and QUIC" doc:"addresses on which the embedded node listens"`
@@ -192,7 +192,7 @@ func (c Config) Validate() error {
 		key, value string
 		possible   []string
 	}{
-		{"ipfs.node", c.IPFS.Node, []string{"auto", "kubo", "embedded", "link", "pinning-service"}},
+		{"ipfs.node", c.IPFS.Node, []string{"auto", "kubo", "embedded", "link"}},
 		{"state.store", c.State.Store, []string{"badger", "pebble"}},
 		{"notify.severity", c.Notify.Severity, []string{"info", "warning", "error"}},
 	} {

@@ -69,6 +69,7 @@ func TestConfigErrors(t *testing.T) {
 		{"size without a unit", "version = 1\ngive = 5\n", "5 B is too little: want at least 1.05 MB", ""},
 		{"bad duration", "version = 1\n[tracker]\ngrace = \"soon\"\n", "tracker.grace", ""},
 		{"bad mode", "version = 1\n[ipfs]\nnode = \"kobo\"\n", `ipfs.node "kobo"`, "kubo"},
+		{"kind of node that does not exist", "version = 1\n[ipfs]\nnode = \"pinning-service\"\n", `ipfs.node "pinning-service": want one of [auto kubo embedded link]`, ""},
 		{"bad bool", "version = 1\n[network]\nmdns = \"maybe\"\n", "want true or false", ""},
 		{"float", "version = 1\n[tracker]\nconcurrency = 1.5\n", "tracker.concurrency", ""},
 		{"name with a newline", "version = 1\nname = \"a\\nb\"\n", "without control characters", ""},

@@ -7,23 +7,21 @@ type NodeKind struct {
 	// that pinfold chooses, and deletes unpinned data by itself.
 	BuiltIn bool
 
-	// remote is true if the data is on other people's machines, which watch their disks and leave
-	// space free themselves. Their space was given for one cluster.
+	// Remote is true if the data is on other people's machines, which watch their disks and leave
+	// space free themselves. Their space was given for one cluster, and they tell how large it is.
 	Remote bool
 
-	KeepsUnpinned   bool // unpinned data takes space until the node's owner collects garbage
-	IgnoresPolicy   bool // the node gives data to strangers even if the cluster is private
-	ChoosesLentSize bool // the node tells how much this peer can lend, so the user need not
-	Fetches         int  // number of fetches at the same time, unless tracker.concurrency is set
+	KeepsUnpinned bool // unpinned data takes space until the node's owner collects garbage
+	IgnoresPolicy bool // the node gives data to strangers even if the cluster is private
+	Fetches       int  // number of fetches at the same time, unless tracker.concurrency is set
 }
 
 // NodeKinds has a row for each value of ipfs.node. "auto" has none of the traits, because the
 // first start replaces it.
 var NodeKinds = map[string]NodeKind{
-	"embedded":        {BuiltIn: true, Fetches: 16},
-	"kubo":            {KeepsUnpinned: true, IgnoresPolicy: true, Fetches: 32},
-	"link":            {Remote: true, IgnoresPolicy: true, ChoosesLentSize: true, Fetches: 32},
-	"pinning-service": {Remote: true, IgnoresPolicy: true, Fetches: 32},
+	"embedded": {BuiltIn: true, Fetches: 16},
+	"kubo":     {KeepsUnpinned: true, IgnoresPolicy: true, Fetches: 32},
+	"link":     {Remote: true, IgnoresPolicy: true, Fetches: 32},
 }
 
 // NodeKind returns the traits of the IPFS node that the settings name.

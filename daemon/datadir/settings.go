@@ -65,7 +65,7 @@ func (d Dir) checkChange(change api.ConfigChange, saved, next config.Config) err
 		}
 	}
 
-	if _, ok := change.Set["give"]; ok && next.Give == 0 && !next.NodeKind().ChoosesLentSize {
+	if _, ok := change.Set["give"]; ok && next.Give == 0 && !next.NodeKind().Remote {
 		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(config.MinGive)).
 			WithHint("to lend nothing, become an observer: pinfold peers role NAME observer")
 	}

@@ -393,21 +393,3 @@ func TestPinFiltersAndErrors(t *testing.T) {
 		t.Errorf("revoked, at the REST API: %s", body)
 	}
 }
-
-func TestPeerUsesAnotherClusterAsPinningService(t *testing.T) {
-	t.Parallel()
-	kubo := kubotest.Start(t)
-	service, home := startPeer(t, ""), startPeer(t, "", "ipfs.node=kubo", "ipfs.api="+kubo.API)
-	a := service.account(t, api.PinningToken("friends", 0))
-	self, err := client.New(service.rest, service.token).Self(t.Context())
-	check(t, err)
-	kubo.Run("swarm", "connect", self.IPFS.Addresses[0]) // the service dials no origins on a private network
-	invite := home.expect(t, "POST /cluster/invite", "", 200, object{"invite": text})
-	startPeer(t, fmt.Sprint(invite["invite"]), "name=cloud", "ipfs.node=pinning-service", "ipfs.api="+a.Endpoint, "ipfs.auth=bearer:"+a.Text)
-	home.await(t, "/peers", `"state":"active"`, 2)
-	data := home.addRaw(t, "far away")
-	home.await(t, "/pins/"+data, `"status":"pinned"`, 2)
-	if _, body := service.call(t, "GET /data/"+data, ""); body != "far away" || !service.hasPin(t, "friends", data) {
-		t.Errorf("at the service: %s", body)
-	}
-}

@@ -168,10 +168,6 @@ var scenes = map[string]func(*reader){
 		r.let("CID", r.alice.run("ipfs add -Qr holiday"))
 		token := r.find(`pinfold-token-[\w-]+`, r.through("pinfold token add"))
 		r.let("pinfold-token-…", token)
-		r.before("pinfold config set")
-		r.at = r.bob
-		r.let("TOKEN", token)
-		r.let("https://pins.example.org", "http://127.0.0.1:9094")
 	},
 	"open-in-place": func(r *reader) {
 		r.alice.up()
