@@ -4,12 +4,17 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"strings"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/dgraph-io/badger"
 	"github.com/dgraph-io/badger/options"
+	"github.com/dgraph-io/badger/table"
 	dsbadger "github.com/ipfs/go-ds-badger"
+	logging "github.com/ipfs/go-log/v2"
 
 	"github.com/pinfold/pinfold/internal/disk"
 )
@@ -36,7 +41,8 @@ func badgerOptions() *dsbadger.Options {
 }
 
 type badgerDB struct {
-	db     *badger.DB
+	store  *dsbadger.Datastore
+	db     *badger.DB // store.DB, which has ordered batches and scans of key ranges
 	dir    string
 	failed firstError
 
@@ -82,33 +88,64 @@ func (b *badgerDB) renewSnapshot() {
 }
 
 func openBadger(dir string) (DB, error) {
-	opts, log := badgerOptions().Options, &badgerLog{}
-	opts.Dir, opts.ValueDir, opts.Logger = dir, dir, log
-	db, err := badger.Open(opts)
+	_ = logging.SetLogLevel("badger", "fatal") // failed calls return their errors, so keep badger's own messages off the terminal
+
+	listed, err := listedTables(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open badger: %w", err)
 	}
-	if err := log.lost.get(); err != nil {
-		return nil, errors.Join(fmt.Errorf("a part of the database is damaged: %w", err), db.Close())
+
+	store, err := dsbadger.NewDatastore(dir, badgerOptions())
+	if err != nil {
+		return nil, fmt.Errorf("open badger: %w", err)
 	}
-	b := &badgerDB{db: db, dir: dir}
+	if err := checkTables(store.DB, dir, listed); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+
+	b := &badgerDB{store: store, db: store.DB, dir: dir}
 	b.renewSnapshot()
 	return b, nil
 }
 
-// badgerLog is the logger of badger. It records whether a table is damaged, because
-// badger then opens the store without this table and returns no error.
-type badgerLog struct{ lost firstError }
-
-func (l *badgerLog) Errorf(format string, args ...any) {
-	if err := fmt.Errorf(format, args...); strings.HasPrefix(err.Error(), "Ignoring table") {
-		l.lost.set(err)
+// listedTables returns the tables in badger's manifest by their IDs. A new store has none.
+func listedTables(dir string) (map[uint64]badger.TableManifest, error) {
+	f, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
 	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	manifest, _, err := badger.ReplayManifestFile(f)
+	return manifest.Tables, err
 }
 
-func (l *badgerLog) Warningf(string, ...any) {}
-func (l *badgerLog) Infof(string, ...any)    {}
-func (l *badgerLog) Debugf(string, ...any)   {}
+// checkTables returns an error if db lacks a table that the manifest listed before db was opened.
+// Badger opens a store without its damaged tables, and returns no error.
+func checkTables(db *badger.DB, dir string, listed map[uint64]badger.TableManifest) error {
+	missing := maps.Clone(listed)
+	for _, opened := range db.Tables(false) {
+		delete(missing, opened.ID)
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+
+	// A compaction may have replaced tables meanwhile. It removes them from the manifest first.
+	stillListed, err := listedTables(dir)
+	if err != nil {
+		return fmt.Errorf("check badger's tables: %w", err)
+	}
+	for id := range missing {
+		if _, ok := stillListed[id]; ok {
+			return fmt.Errorf("a part of the database is damaged: table %s has a wrong checksum", table.NewFilename(id, dir))
+		}
+	}
+	return nil
+}
 
 func (b *badgerDB) Get(key []byte) (value []byte, err error) {
 	err = b.view(func(tx *badger.Txn) error {
@@ -211,8 +248,8 @@ func (e Entry) writeTo(tx *badger.Txn) error {
 func (b *badgerDB) Close() error {
 	b.release(b.current)
 	if free, err := disk.Free(b.dir); err == nil && free < closeSpace || CheckWritable(b.dir, 1) != nil {
-		go b.db.Close()
+		go b.store.Close()
 		return nil
 	}
-	return b.db.Close()
+	return b.store.Close()
 }
