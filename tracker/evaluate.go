@@ -150,7 +150,7 @@ func (t *Tracker) evaluateChanges(ctx context.Context, view *allocation.View, c 
 		}
 	}
 
-	t.checkSizes(ctx, slices.Concat(c.CIDs, c.Sized))
+	t.checkSizes(ctx, c.Sized)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, k := range c.Sized {

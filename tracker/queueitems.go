@@ -51,7 +51,7 @@ func (t *Tracker) dropCached() {
 }
 
 // queueItems records in the ledger what is assigned to this peer, and queues the items
-// that need work.
+// that need work. It also checks their sizes, because it has their entries at hand.
 func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt time.Time, items []assignedItem, isNew bool) error {
 	jobs := t.takeJobs(items)
 	puts := make([]change, 0, len(items))
@@ -60,6 +60,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 	for i, it := range items {
 		if jobs[i] == nil {
 			t.notifyWorker(it)
+			t.checkSizes(ctx, []cid.Cid{it.cid})
 			continue
 		}
 
@@ -67,6 +68,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 		if e, err = t.ledger.Get(ctx, it.cid); err != nil {
 			break
 		}
+		t.checkSize(ctx, it.cid, e)
 
 		out[i] = outcome{entry: planned(time.Now(), e, it.assigned, len(it.pins)), assigned: it.assigned, isNew: isNew, quiet: !e.Exists() && len(it.pins) > 0}
 		t.notePins(ctx, &out[i].entry, view, it.pins)

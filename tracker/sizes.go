@@ -13,7 +13,7 @@ import (
 // A size that is far too large leaves a pin without holders, or makes them refuse it. So a peer
 // that has the data publishes what it has measured, even if the pin is not assigned to it.
 
-// checkSizes calls checkSize for CIDs whose pins or sizes have changed.
+// checkSizes reads the entries of CIDs from the ledger, and calls checkSize for each.
 func (t *Tracker) checkSizes(ctx context.Context, cids []cid.Cid) {
 	for _, c := range cids {
 		if e, err := t.ledger.Get(ctx, pinset.V1(c)); err == nil {

@@ -1,8 +1,13 @@
 package tracker
 
 import (
+	"context"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	ds "github.com/ipfs/go-datastore"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -40,5 +45,37 @@ func TestRefusalEndsWithTheFalseSize(t *testing.T) {
 		r.sets.pin(p)
 		settle(time.Hour)
 		r.wantStatus(p.CID, pinset.StatusPinned)
+	})
+}
+
+// readCounter counts the reads of the keys that end with a text.
+type readCounter struct {
+	ds.Batching
+	suffix string
+	reads  atomic.Int64
+}
+
+func (c *readCounter) Get(ctx context.Context, key ds.Key) ([]byte, error) {
+	if strings.HasSuffix(key.String(), c.suffix) {
+		c.reads.Add(1)
+	}
+	return c.Batching.Get(ctx, key)
+}
+
+func TestChangedPinIsReadFromLedgerOnce(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		p := pinAt(testCID(1), "x", "other")
+		store := &readCounter{Batching: mapStore(), suffix: pinset.CIDText(pinset.V1(p.CID))}
+		r := newRig(t, self, "other")
+		r.store = store
+		r.start()
+		defer r.stop()
+		settle(time.Second)
+
+		r.sets.pin(p)
+		settle(time.Second)
+		if reads := store.reads.Load(); reads != 1 {
+			t.Errorf("read the entry %d times", reads)
+		}
 	})
 }
