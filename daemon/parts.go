@@ -287,6 +287,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	log, err := events.New(ctx, ms, events.Config{
 		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Collection: d.overview.Collection, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
 		Findings: func() []health.Finding { return d.findings(d.overview.Health()) },
+		Urgent:   func() []health.Finding { return append(ms.RightsHealth(), d.history.LateHealth()...) },
 	})
 	if err != nil {
 		return err

@@ -197,6 +197,7 @@ func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, n
 	p.Log = Value(events.New(ctx, p.Members, events.Config{
 		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Collection: p.Collection, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
 		Findings: func() []health.Finding { return p.findings(p.Surveyor.Health()) },
+		Urgent:   func() []health.Finding { return append(p.RightsHealth(), p.History.LateHealth()...) },
 	}))
 	p.History = Value(history.New(ctx, p.Members, history.Config{State: state, Feed: historyFeed, Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
 	p.Auditor = audit.New(p.Members, audit.Config{Key: key, State: state, Blocks: p.Fetcher.Blocks(), Archives: p.Reporter, OwnNode: p.Fetcher.OwnNode, Condition: p.Tracker.Condition})

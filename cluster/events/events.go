@@ -27,6 +27,7 @@ type Config struct {
 	PinsOf     func(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	Changes    func(context.Context, pinset.Pin) (pinset.FileChanges, bool) // compares a version with the one before; may be nil
 	Findings   func() []health.Finding                                      // returns the current problems of all parts; only Run calls it
+	Urgent     func() []health.Finding                                      // returns at least the findings that problemKey calls urgent; must be cheap
 	Collection func() (overview.Collection, bool)                           // returns false if the copies have not been counted yet
 	Space      func() (used, lent uint64)                                   // returns the disk space of all members in bytes
 	Notify     func() Notify                                                // returns the settings, which can change at any time
@@ -47,6 +48,7 @@ type Log struct {
 	self      peer.ID
 	log       *slog.Logger
 	recorder  *Recorder
+	findings  findings // only recordEvents uses it
 	samples   *journal.Journal[Sample]
 	notifiers []*notifier
 	versions  chan newVersion // those that wait for their comparison

@@ -54,7 +54,7 @@ func (ev *Log) eventState(ctx context.Context) State {
 
 	s.Rights = rightsOf(ev.members)
 	s.Repairs = ev.repairsOfMembers(ctx)
-	for _, f := range ev.cfg.Findings() {
+	for _, f := range ev.currentFindings() {
 		if f.Severity != health.Info {
 			s.Findings = append(s.Findings, f)
 		}

@@ -322,7 +322,7 @@ func (h *History) saveProgress(ctx context.Context) error {
 
 // Health reports mass removals, changes by former writers, and pins that may exist only here.
 func (h *History) Health() []health.Finding {
-	return slices.Concat(h.checkMassRemovals(), h.checkLateChanges(), h.checkUnsharedChanges())
+	return slices.Concat(h.checkMassRemovals(), h.LateHealth(), h.checkUnsharedChanges())
 }
 
 // checkUnsharedChanges warns an evicted peer if no other member has confirmed its latest

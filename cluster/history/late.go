@@ -293,8 +293,8 @@ func (h *History) undo(ctx context.Context, keys []string, values map[string]lat
 	return err
 }
 
-// checkLateChanges warns about each member whose late changes have arrived recently.
-func (h *History) checkLateChanges() (out []health.Finding) {
+// LateHealth warns about each member whose late changes have arrived recently.
+func (h *History) LateHealth() (out []health.Finding) {
 	h.late.mu.Lock()
 	authors := maps.Clone(h.late.authors)
 	h.late.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// checkRights reports what threatens the group, or waits for an admin.
-func (ms *Members) checkRights() []health.Finding {
+// RightsHealth reports what threatens the group, or waits for an admin.
+func (ms *Members) RightsHealth() []health.Finding {
 	s := ms.stewardOf()
 	return slices.Concat(ms.checkClaims(s), ms.checkBehind(), ms.checkStewardAway(s), ms.checkVoid(), ms.checkGuests(), ms.checkLongGone())
 }
