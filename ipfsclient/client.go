@@ -69,7 +69,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 
-	c := &Client{cfg: cfg, baseURL: at.baseURL, auth: auth, syncDisk: syncDisk}
+	c := &Client{cfg: cfg, baseURL: at.baseURL, auth: auth, syncDisk: newDiskSyncer(at.baseURL)}
 	if cfg.PinPrefix != "" && !c.isCluster() {
 		c.shared = shareNode(cfg.API, cfg.PinPrefix)
 	}

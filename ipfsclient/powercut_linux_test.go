@@ -38,6 +38,9 @@ func TestKuboAddSurvivesPowerCut(t *testing.T) {
 	run("cp -a " + dir + "/old/. " + blocks)
 	d.Start()
 	c := client(t, d)
+	if err := c.Sync(t.Context()); err != nil { // the first call syncs all disks, and later ones only those of Kubo
+		t.Fatal(err)
+	}
 
 	added := lastAdded(t, c, fileOf(ipfsclienttest.Noise(t.Name(), 3<<20)), pinset.AddOptions{}, "ours")
 	if err := c.Sync(t.Context()); err != nil {

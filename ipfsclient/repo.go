@@ -188,8 +188,8 @@ func (c *Client) collectGarbage(ctx context.Context, removed func(cid.Cid) bool)
 	}
 }
 
-// diskSync writes all cached data of this machine to disk. Kubo does not do this itself, so
-// a power cut would destroy the blocks of the last half minute.
+// diskSync lets many calls of Sync share one sync. Kubo does not sync its blocks itself, so
+// a power cut would destroy those of the last half minute.
 type diskSync struct {
 	wanted atomic.Uint64 // number of calls of Sync so far
 	mu     sync.Mutex

@@ -2,4 +2,4 @@
 
 package ipfsclient
 
-func syncDisk() {}
+func newDiskSyncer(string) func() { return func() {} }

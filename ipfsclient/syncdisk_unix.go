@@ -1,7 +1,7 @@
-//go:build unix
+//go:build unix && !linux
 
 package ipfsclient
 
 import "golang.org/x/sys/unix"
 
-func syncDisk() { unix.Sync() }
+func newDiskSyncer(string) func() { return func() { unix.Sync() } }

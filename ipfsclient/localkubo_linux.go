@@ -1,0 +1,149 @@
+package ipfsclient
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// A path that Kubo reports proves nothing, because a Kubo in a container or behind a tunnel can
+// have the same path as one here. So the kernel is asked which process listens on the port of the
+// API, and which repository that process has open.
+
+// localKubo is a process on this computer that answers at the address of the API.
+type localKubo struct {
+	repo     string // folder of its repository
+	listener string // path of its descriptor for the API, such as /proc/12/fd/7
+	socket   string // target of that path, such as socket:[3456]
+}
+
+// findLocalKubo returns the Kubo at a URL, or nil unless it is certain that Kubo stores everything
+// in the folders that the result names. It cannot see the processes of other users.
+func findLocalKubo(baseURL string) *localKubo {
+	socket := listeningSocket(baseURL)
+	if socket == "" {
+		return nil
+	}
+
+	processes, _ := filepath.Glob("/proc/[0-9]*")
+	for _, process := range processes {
+		k := kuboIn(process, socket)
+		if k != nil && seesOurFiles(process) && k.hasAPI(baseURL) && k.hasUsualLayout() {
+			return k
+		}
+	}
+	return nil
+}
+
+// listeningSocket returns the name of the only socket that listens on the port of a URL with a
+// loopback address, or "".
+func listeningSocket(baseURL string) string {
+	u, err := url.Parse(baseURL)
+	if err != nil {
+		return ""
+	}
+	addr, err := netip.ParseAddrPort(u.Host)
+	if err != nil || !addr.Addr().Is4() || !addr.Addr().IsLoopback() {
+		return ""
+	}
+	table, err := os.ReadFile("/proc/net/tcp")
+	if err != nil {
+		return ""
+	}
+
+	const local, state, inode = 1, 3, 9 // columns of the table
+	const listening = "0A"
+	port := fmt.Sprintf(":%04X", addr.Port())
+	var sockets []string
+	for line := range strings.Lines(string(table)) {
+		f := strings.Fields(line)
+		if len(f) > inode && f[state] == listening && strings.HasSuffix(f[local], port) {
+			sockets = append(sockets, "socket:["+f[inode]+"]")
+		}
+	}
+
+	if len(sockets) != 1 {
+		return ""
+	}
+	return sockets[0]
+}
+
+// kuboIn returns nil unless a process has a socket open, and the lock of exactly one repository.
+func kuboIn(process, socket string) *localKubo {
+	descriptors, _ := filepath.Glob(process + "/fd/*")
+	var listener string
+	var repos []string
+	for _, fd := range descriptors {
+		target, _ := os.Readlink(fd)
+		if target == socket {
+			listener = fd
+		} else if filepath.Base(target) == "repo.lock" {
+			repos = append(repos, filepath.Dir(target))
+		}
+	}
+
+	if listener == "" || len(repos) != 1 {
+		return nil
+	}
+	return &localKubo{repo: repos[0], listener: listener, socket: socket}
+}
+
+// seesOurFiles reports whether each path means the same to a process as to this one.
+func seesOurFiles(process string) bool {
+	for _, name := range []string{"ns/mnt", "root"} {
+		theirs, theirErr := os.Stat(filepath.Join(process, name))
+		ours, ourErr := os.Stat(filepath.Join("/proc/self", name))
+		if theirErr != nil || ourErr != nil || !os.SameFile(theirs, ours) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasAPI reports whether a URL is that of Kubo's own API. Kubo can also forward ports to other nodes.
+func (k *localKubo) hasAPI(baseURL string) bool {
+	at, err := parseAPI(k.read("api"))
+	return err == nil && at.baseURL == baseURL
+}
+
+// hasUsualLayout reports whether the repository has Kubo's default datastores and no filestore,
+// whose data can be on any disk.
+func (k *localKubo) hasUsualLayout() bool {
+	var config struct {
+		Experimental struct{ FilestoreEnabled bool }
+	}
+	if json.Unmarshal([]byte(k.read("config")), &config) != nil || config.Experimental.FilestoreEnabled {
+		return false
+	}
+
+	// Kubo does not start if this file differs from its configuration.
+	type mount struct{ Mountpoint, Path, Type string }
+	var spec struct{ Mounts []mount }
+	if json.Unmarshal([]byte(k.read("datastore_spec")), &spec) != nil {
+		return false
+	}
+	return slices.Equal(spec.Mounts, []mount{{"/blocks", "blocks", "flatfs"}, {"/", "datastore", "levelds"}})
+}
+
+// read returns the text of a file in the repository, or "" after an error.
+func (k *localKubo) read(name string) string {
+	text, _ := os.ReadFile(filepath.Join(k.repo, name))
+	return strings.TrimSpace(string(text))
+}
+
+// folders returns the folders with Kubo's blocks and with its pins. Each can be a symlink or a mount
+// point. The folders below "blocks" cannot be on other disks, because Kubo renames files into them.
+func (k *localKubo) folders() []string {
+	return []string{filepath.Join(k.repo, "blocks"), filepath.Join(k.repo, "datastore")}
+}
+
+// isListening reports whether the same process still answers at the address of the API.
+func (k *localKubo) isListening() bool {
+	target, err := os.Readlink(k.listener)
+	return err == nil && target == k.socket
+}

@@ -1,0 +1,83 @@
+package ipfsclient
+
+import (
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// searchPause is the time after a failed search for Kubo's repository until the next one.
+const searchPause = 10 * time.Minute
+
+// diskSyncer writes what Kubo has stored to disk. If it has proof of where that is, it syncs only
+// those file systems, so that a pin does not wait for other disks. Otherwise it syncs all.
+type diskSyncer struct {
+	baseURL    string
+	syncAll    func()
+	kubo       *localKubo // nil without proof
+	nextSearch time.Time
+}
+
+// newDiskSyncer returns a function that writes the data of the Kubo at a URL to disk. Only one
+// goroutine at a time may call that function.
+func newDiskSyncer(baseURL string) func() {
+	return (&diskSyncer{baseURL: baseURL, syncAll: unix.Sync}).sync
+}
+
+func (s *diskSyncer) sync() {
+	if s.kubo != nil && s.kubo.isListening() && syncFileSystems(s.kubo.folders()) {
+		return
+	}
+
+	// The proof counts from the next sync on, because another Kubo may have stored the data so far.
+	s.kubo = nil
+	if !time.Now().Before(s.nextSearch) {
+		s.kubo = findLocalKubo(s.baseURL)
+		if s.kubo == nil || !syncFileSystems(s.kubo.folders()) {
+			s.kubo = nil
+			s.nextSearch = time.Now().Add(searchPause)
+		}
+	}
+	s.syncAll()
+}
+
+// plainFileSystems are those for which syncfs does as much as sync. Others, such as mergerfs, can
+// leave the data in the cache of a file system below them.
+var plainFileSystems = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, unix.TMPFS_MAGIC}
+
+// syncFileSystems syncs each file system that has one of the folders, and reports whether that
+// was enough.
+func syncFileSystems(folders []string) bool {
+	synced := map[uint64]bool{}
+	for _, folder := range folders {
+		if !syncFileSystem(folder, synced) {
+			return false
+		}
+	}
+	return true
+}
+
+func syncFileSystem(folder string, synced map[uint64]bool) bool {
+	f, err := os.Open(folder)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+
+	var fs unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &fs) != nil || !slices.Contains(plainFileSystems, uint32(fs.Type)) {
+		return false
+	}
+	var stat unix.Stat_t
+	if unix.Fstat(int(f.Fd()), &stat) != nil {
+		return false
+	}
+
+	device := uint64(stat.Dev)
+	if !synced[device] {
+		synced[device] = unix.Syncfs(int(f.Fd())) == nil
+	}
+	return synced[device]
+}

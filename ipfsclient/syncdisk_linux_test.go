@@ -1,0 +1,130 @@
+package ipfsclient
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+)
+
+const usualSpec = `{"mounts":[{"mountpoint":"/blocks","path":"blocks","shardFunc":"/repo/flatfs/shard/v1/next-to-last/2","type":"flatfs"},` +
+	`{"mountpoint":"/","path":"datastore","type":"levelds"}],"type":"mount"}`
+
+// seemingKubo makes the process of a test look like a Kubo to the kernel.
+type seemingKubo struct {
+	t        *testing.T
+	repo     string
+	listener net.Listener
+	lock     *os.File
+}
+
+func seemLikeKubo(t *testing.T) *seemingKubo {
+	k := &seemingKubo{t: t, repo: t.TempDir()}
+	var err error
+	k.listener, err = net.Listen("tcp4", "127.0.0.1:0")
+	k.check(err)
+	t.Cleanup(func() { k.listener.Close() })
+	k.lock, err = os.Create(filepath.Join(k.repo, "repo.lock"))
+	k.check(err)
+	t.Cleanup(func() { k.lock.Close() })
+
+	k.write("api", fmt.Sprint("/ip4/127.0.0.1/tcp/", k.listener.Addr().(*net.TCPAddr).Port))
+	k.write("config", "{}")
+	k.write("datastore_spec", usualSpec)
+	k.check(os.Mkdir(filepath.Join(k.repo, "blocks"), 0o700))
+	k.check(os.Mkdir(filepath.Join(k.repo, "datastore"), 0o700))
+	return k
+}
+
+func (k *seemingKubo) check(err error) {
+	k.t.Helper()
+	if err != nil {
+		k.t.Fatal(err)
+	}
+}
+
+func (k *seemingKubo) write(name, text string) {
+	k.check(os.WriteFile(filepath.Join(k.repo, name), []byte(text), 0o600))
+}
+
+// moveToOtherFS replaces a folder by a symlink to a file system that is not among plainFileSystems.
+func (k *seemingKubo) moveToOtherFS(folder string) {
+	k.check(os.Remove(filepath.Join(k.repo, folder)))
+	k.check(os.Symlink("/proc", filepath.Join(k.repo, folder)))
+}
+
+func (k *seemingKubo) url() string { return "http://" + k.listener.Addr().String() + "/api/v0/" }
+
+func TestKuboIsFoundOnlyWithProof(t *testing.T) {
+	t.Run("the usual Kubo", func(t *testing.T) {
+		if findLocalKubo(seemLikeKubo(t).url()) == nil {
+			t.Error("found nothing")
+		}
+	})
+
+	for name, change := range map[string]func(*seemingKubo){
+		"a tunnel has the port":  func(k *seemingKubo) { k.lock.Close() },
+		"Kubo has stopped":       func(k *seemingKubo) { k.listener.Close() },
+		"Kubo forwards the port": func(k *seemingKubo) { k.write("api", "/ip4/127.0.0.1/tcp/1") },
+		"Kubo has a filestore":   func(k *seemingKubo) { k.write("config", `{"Experimental":{"FilestoreEnabled":true}}`) },
+		"the blocks are elsewhere": func(k *seemingKubo) {
+			k.write("datastore_spec", strings.Replace(usualSpec, `"blocks"`, `"/mnt/blocks"`, 1))
+		},
+		"another datastore": func(k *seemingKubo) { k.write("datastore_spec", `{"path":"pebbleds","type":"pebbleds"}`) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := seemLikeKubo(t)
+			change(k)
+			if found := findLocalKubo(k.url()); found != nil {
+				t.Errorf("found %+v", found)
+			}
+		})
+	}
+}
+
+func TestAllDisksAreSyncedWhenProofEnds(t *testing.T) {
+	for name, change := range map[string]func(*seemingKubo){
+		"Kubo stops": func(k *seemingKubo) { k.listener.Close() },
+		"the blocks are on an unusual file system": func(k *seemingKubo) { k.moveToOtherFS("blocks") },
+		"the pins are on an unusual file system":   func(k *seemingKubo) { k.moveToOtherFS("datastore") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := seemLikeKubo(t)
+			if !syncFileSystems([]string{k.repo}) {
+				t.Skip("the temporary folder is on an unusual file system")
+			}
+			fullSyncs := 0
+			s := diskSyncer{baseURL: k.url(), syncAll: func() { fullSyncs++ }}
+
+			s.sync()
+			s.sync()
+			if fullSyncs != 1 {
+				t.Errorf("synced all disks %d times, want only the first time", fullSyncs)
+			}
+
+			change(k)
+			s.sync()
+			s.sync()
+			if fullSyncs != 3 {
+				t.Errorf("synced all disks %d times, want 3", fullSyncs)
+			}
+		})
+	}
+}
+
+func TestRepositoryOfRealKuboIsFound(t *testing.T) {
+	d := kubotest.Start(t)
+	at, err := parseAPI(d.API)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	want, _ := filepath.EvalSymlinks(d.Repo)
+	if found := findLocalKubo(at.baseURL); found == nil || found.repo != want {
+		t.Errorf("found %+v, want the repository %s", found, want)
+	}
+}
