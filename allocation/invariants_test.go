@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -143,7 +144,7 @@ func TestHoldersAreDistinctEligibleAndAsManyAsThereCanBe(t *testing.T) {
 }
 
 func TestNoTwoCopiesInOneSiteWhereThereAreEnough(t *testing.T) {
-	for seed := range 100 {
+	for seed := range tiertest.Seeds(0, 100) {
 		d := dice(seed)
 		members := d.plain(8 + d.below(40))
 		for i := range members {
@@ -285,7 +286,7 @@ func TestMirrorsCountWhereThePolicySaysSo(t *testing.T) {
 // With fixed rates, this is plain rendezvous hashing. Removing a member that does not
 // hold the item changes nothing, and a member with a higher weight only gains items.
 func TestOnFixedRatesOnlyTheChangedMemberMoves(t *testing.T) {
-	for seed := range 200 {
+	for seed := range tiertest.Seeds(0, 200) {
 		d := dice(seed)
 		n, r := 4+d.below(30), 1+d.below(3)
 		v := NewView(d.flat(n), Policy{})

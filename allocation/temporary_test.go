@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -53,7 +54,7 @@ func TestTemporaryHoldersAreNextInRankOrder(t *testing.T) {
 			t.Fatalf("nobody is away, and %v stand in", got)
 		}
 	})
-	if some < 200 {
+	if some < 200 && !tiertest.Searching() {
 		t.Errorf("only %d stand-ins: nothing was tested", some)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 var samePlacement = cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Placement{}, "Reason")}
@@ -15,7 +17,7 @@ var samePlacement = cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Plac
 // cases calls f with random clusters, policies and items.
 func cases(t *testing.T, clusters, items int, f func(d *dice, members []Member, p Policy, v *View, it Item)) {
 	t.Helper()
-	for seed := range clusters {
+	for seed := range tiertest.Seeds(0, clusters) {
 		d := dice(seed)
 		n := 1 + d.below(14)
 		if seed%10 == 9 {
@@ -57,7 +59,7 @@ func TestAllocateEqualsTheTwin(t *testing.T) {
 }
 
 func TestUsableEqualsTheTwin(t *testing.T) {
-	for seed := range 300 {
+	for seed := range tiertest.Seeds(0, 300) {
 		d := dice(seed)
 		members := d.flat(1 + d.below(12))
 		for r := 1; r < 8; r++ {

@@ -340,11 +340,11 @@ func playHistory(t *testing.T, seed int64, hard bool) (epochs int) {
 // acknowledged.
 func TestCompactionKeepsPins(t *testing.T) {
 	total := 0
-	for seed := range seedsToTry() {
-		total += playHistory(t, int64(*epochFrom+seed), false)
+	for seed := range tiertest.Seeds(*epochFrom, seedsToTry()) {
+		total += playHistory(t, int64(seed), false)
 	}
 	t.Logf("%d histories, %d epochs", seedsToTry(), total)
-	if total < seedsToTry() {
+	if total < seedsToTry() && !tiertest.Searching() {
 		t.Errorf("only %d epochs began in %d histories", total, seedsToTry())
 	}
 }
@@ -353,8 +353,8 @@ func TestCompactionKeepsPins(t *testing.T) {
 // removed, and come back. No acknowledged change is lost.
 func TestCompactionWithAbsentMembers(t *testing.T) {
 	total := 0
-	for seed := range seedsToTry() {
-		total += playHistory(t, int64(*epochFrom+1000+seed), true)
+	for seed := range tiertest.Seeds(*epochFrom+1000, seedsToTry()) {
+		total += playHistory(t, int64(seed), true)
 	}
 	t.Logf("%d histories, %d epochs", seedsToTry(), total)
 }

@@ -125,7 +125,7 @@ func someQuery(rng *rand.Rand) pinset.PinQuery {
 // Lists for random queries match the results of plain. Two members write at the same
 // time, so the removal of a value can make an older value visible again.
 func TestListsMatchAScan(t *testing.T) {
-	for seed := range tiertest.Pick[int64](25, 200) {
+	for seed := range tiertest.Seeds(0, tiertest.Pick[int64](25, 200)) {
 		rng := rand.New(rand.NewSource(seed))
 		c := crdtstatetest.New(t, 2)
 		s := c.All()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 var seeds = flag.Int("authority.seeds", 150, "random histories of control entries to try")
@@ -72,7 +73,7 @@ var recordEqual = cmpopts.IgnoreUnexported(identity.Record{}, identity.Policy{})
 
 func TestOrderOfEntriesDoesNotMatter(t *testing.T) {
 	c := identitytest.New(t, 4)
-	for seed := range *seeds {
+	for seed := range tiertest.Seeds(0, *seeds) {
 		rnd := rand.New(rand.NewSource(int64(seed)))
 		all := randomEntries(c, rnd)
 		want := identity.NewAuthority(c.Founding, all...)
@@ -123,7 +124,7 @@ func compareAnswers(t *testing.T, c *identitytest.Cluster, want, got *identity.A
 }
 
 func TestWithDoesNotChangeItsReceiver(t *testing.T) {
-	for seed := range 50 {
+	for seed := range tiertest.Seeds(0, 50) {
 		rnd := rand.New(rand.NewSource(int64(seed)))
 		c := identitytest.New(t, 4)
 		all := randomEntries(c, rnd)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 var lives = flag.Int("life.seeds", 6, "random lives of a cluster under attack to try")
@@ -26,7 +27,7 @@ var lives = flag.Int("life.seeds", 6, "random lives of a cluster under attack to
 //	d. After honest commands, the state is what people have asked for, also after a split.
 //	e. After a claim that goes back before a theft, nothing of the thief's counts.
 func TestRightsOverThreeGenerations(t *testing.T) {
-	for seed := range *lives {
+	for seed := range tiertest.Seeds(0, *lives) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			l := newLife(t, seed)
 			events := slices.Concat(slices.Repeat([]func(){l.command}, 12), []func(){

@@ -169,7 +169,7 @@ func (h *quotaTest) event(n uint64) {
 // are known, unknown or too small, and the node's owner adds files too.
 func TestNeverAByteOverWhatIsLent(t *testing.T) {
 	pins, seeds := tiertest.Pick(300, 500), tiertest.Pick[uint64](2, 3)
-	for seed := range seeds {
+	for seed := range tiertest.Seeds(0, seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) { playLent(t, seed, pins) })
 		})

@@ -310,20 +310,18 @@ func (l *life) end() {
 }
 
 func TestRandomLives(t *testing.T) {
-	seeds := int64(cmp.Or(*modelSeeds, tiertest.Pick(15, 80)))
-	for seed := int64(1); seed <= seeds; seed++ {
-		if *modelSeed != 0 {
-			seed = *modelSeed
-		}
+	seeds := tiertest.Seeds(1, int64(cmp.Or(*modelSeeds, tiertest.Pick(15, 80))))
+	if *modelSeed != 0 {
+		seeds = tiertest.Seeds(*modelSeed, 1)
+	}
+
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) { play(t, seed) })
 			if t.Failed() {
 				t.Logf("play it again with -tracker.seed %d", seed)
 			}
 		})
-		if *modelSeed != 0 {
-			return
-		}
 	}
 }
 

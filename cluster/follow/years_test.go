@@ -18,6 +18,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -110,9 +111,15 @@ func (m member) removeExpired(name string) (left []pinset.Pin) {
 }
 
 func TestFolderLivesForThreeYears(t *testing.T) {
+	for seed := range tiertest.Seeds(*yearsSeed, 1) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { liveForThreeYears(t, seed) })
+	}
+}
+
+func liveForThreeYears(t *testing.T, seed uint64) {
 	const life, day = 3 * 365 * 24 * time.Hour, 24 * time.Hour
 	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "stays")
-	dice, began := rand.New(rand.NewPCG(*yearsSeed, 0)), time.Date(2030, 3, 1, 12, 0, 0, 0, time.UTC)
+	dice, began := rand.New(rand.NewPCG(seed, 0)), time.Date(2030, 3, 1, 12, 0, 0, 0, time.UTC)
 	now := began
 	m.peer.Clock = func() time.Time { return now }
 	all := []snapshot{{now, m.add(dir).Versions[0].CID, entriesOnDisk(t, dir)}}

@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/internal/stream"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -136,7 +137,7 @@ func scanDeficit(t *testing.T, p *clustertest.Peer) map[cid.Cid]int {
 }
 
 func TestDeficitEqualsFullScan(t *testing.T) {
-	for seed := range int64(10) {
+	for seed := range tiertest.Seeds(0, int64(10)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				rnd := rand.New(rand.NewSource(seed))

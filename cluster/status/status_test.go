@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/internal/copies"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -226,7 +227,7 @@ func TestStatusOfUnpinnedCID(t *testing.T) {
 // Random clusters: StatusAll yields each CID once and sorted, and says the same as Status, except
 // for members that need not hold the CID.
 func TestStatusAllEqualsStatusOfEach(t *testing.T) {
-	for seed := range int64(40) {
+	for seed := range tiertest.Seeds(0, int64(40)) {
 		rnd := rand.New(rand.NewSource(seed))
 		r := clustertest.NewWith(t, 2+rnd.Intn(5), identity.DefaultPolicy(), func(i int, rec *identity.Record) {
 			if rnd.Intn(5) == 0 {

@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/cli"
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/internal/folder"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
@@ -154,7 +155,7 @@ func TestHostileFolders(t *testing.T) {
 	t.Parallel()
 	p := testnettest.StartPeer(t, "alice", "")
 	choices := [][]string{{"--dereference-symlinks"}, {"--hidden", "--ignore", "*.tmp", "--ignore", "b c"}, {"--cid-version", "1", "--chunker", "size-100000"}, nil}
-	for seed := range *seeds {
+	for seed := range tiertest.Seeds(0, *seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			dice, dir := rand.New(rand.NewPCG(uint64(seed), 0)), filepath.Join(t.TempDir(), fmt.Sprint("folder", seed))
 			var last map[string]string

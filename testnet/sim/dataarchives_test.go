@@ -162,7 +162,7 @@ func (c *computer) restorePin(f *file) {
 
 // TestArchivesAreSafe is TestDataIsSafe with split pins, coded pins and network splits.
 func TestArchivesAreSafe(t *testing.T) {
-	for seed := *dataFrom; seed < *dataFrom+seeds(tiertest.Pick[uint64](1, 3)); seed++ {
+	for seed := range tiertest.Seeds(*dataFrom, seeds(tiertest.Pick[uint64](1, 3))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			lent := make([]uint64, 4)

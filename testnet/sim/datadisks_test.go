@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // held returns the files of which the node can read every block.
@@ -81,7 +82,7 @@ func (c *computer) loseDirectory() {
 // TestCountsAreTrueWhenDisksFail lets disks fail, come back and outlive their data directory,
 // under whole, split and coded pins. The members can fail together, so some data cannot be read.
 func TestCountsAreTrueWhenDisksFail(t *testing.T) {
-	for seed := *dataFrom; seed < *dataFrom+max(1, *dataSeeds); seed++ {
+	for seed := range tiertest.Seeds(*dataFrom, max(1, *dataSeeds)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, seed, slices.Repeat([]uint64{4 * mb}, 4), func(w *world) {
 				a := w.computers[0]

@@ -68,8 +68,7 @@ func TestCompactionWhilePeersWrite(t *testing.T) {
 
 // TestScenariosWithCompaction is like TestScenarios, but peers also compact the history.
 func TestScenariosWithCompaction(t *testing.T) {
-	first, last := seedRange(tiertest.Pick[uint64](1, 30))
-	for seed := first; seed <= last; seed++ {
+	for seed := range seedRange(tiertest.Pick[uint64](1, 30)) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			s := NewScenario(seed).WithEpochs()

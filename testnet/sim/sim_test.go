@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -28,14 +29,14 @@ func TestMain(m *testing.M) {
 }
 
 // seedRange returns the seeds to run: those of the flags, or the first count ones.
-func seedRange(count uint64) (first, last uint64) {
+func seedRange(count uint64) iter.Seq[uint64] {
 	switch {
 	case *oneSeed > 0:
-		return *oneSeed, *oneSeed
+		return tiertest.Seeds(*oneSeed, 1)
 	case *seeds > 0:
-		return *from, *seeds
+		return tiertest.Seeds(*from, *seeds+1-*from)
 	}
-	return *from, count
+	return tiertest.Seeds(*from, count+1-*from)
 }
 
 // scenarioLog returns a logger that is silent unless the flag -seed is set.
@@ -51,8 +52,7 @@ func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)
 // TestScenarios runs random scenarios with splits, crashes, joins, pins and unpins. Once
 // the network has healed, all peers must agree, and no acknowledged write may be lost.
 func TestScenarios(t *testing.T) {
-	first, last := seedRange(tiertest.Pick[uint64](3, 50))
-	for seed := first; seed <= last; seed++ {
+	for seed := range seedRange(tiertest.Pick[uint64](3, 50)) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			s := NewScenario(seed)

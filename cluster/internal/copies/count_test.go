@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -137,7 +138,7 @@ func (tr *trial) archive(raid pinset.Raid) (parent pinset.Pin, parts []Part, dat
 }
 
 func TestWholeCopiesMatchBruteForce(t *testing.T) {
-	for seed := range uint64(500) {
+	for seed := range tiertest.Seeds(0, uint64(500)) {
 		tr := newTrial(seed, true)
 		have, pins := tr.Perm(trialMembers)[:tr.IntN(trialMembers+1)], []pinset.Pin{{Mode: pinset.Direct}, {}}
 		holdings, want := tr.holdings(have), tr.bruteForce(pieces{[][]int{have}, 1})
@@ -152,7 +153,7 @@ func TestWholeCopiesMatchBruteForce(t *testing.T) {
 }
 
 func TestStripeNeverCountsMoreThanBruteForce(t *testing.T) {
-	for seed := range uint64(1000) {
+	for seed := range tiertest.Seeds(0, uint64(1000)) {
 		tr := newTrial(seed, true)
 		raid := tr.raid()
 		stripe := tr.stripe(raid, 4)
@@ -172,7 +173,7 @@ func TestStripeNeverCountsMoreThanBruteForce(t *testing.T) {
 }
 
 func TestArchiveMatchesBruteForce(t *testing.T) {
-	for seed := range uint64(1000) {
+	for seed := range tiertest.Seeds(0, uint64(1000)) {
 		tr := newTrial(seed, true)
 		parent, parts, data := tr.archive([]pinset.Raid{0, tr.raid()}[seed%2])
 		a, want := CountArchive(parent, parts), tr.bruteForce(data...)
@@ -198,7 +199,7 @@ func TestArchiveMatchesBruteForce(t *testing.T) {
 }
 
 func TestSoleHoldersMatchBruteForce(t *testing.T) {
-	for seed := range uint64(500) {
+	for seed := range tiertest.Seeds(0, uint64(500)) {
 		tr := newTrial(seed, false)
 		parent, parts, data := tr.archive([]pinset.Raid{0, tr.raid()}[seed%2])
 		sole := SoleHolders(parts, parent.Raid)

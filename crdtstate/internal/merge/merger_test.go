@@ -26,6 +26,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	kv "github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // list is a log of blocks in memory.
@@ -124,7 +125,7 @@ func testKey(n int) string {
 // writes no unknown keys. This test fails if an update of the library changes its
 // behaviour.
 func TestCellsMatchLibrary(t *testing.T) {
-	for seed := range 12 {
+	for seed := range tiertest.Seeds(0, 12) {
 		l := history(t, rand.New(rand.NewSource(int64(seed))), 120)
 		db := storetest.NewMemory()
 		m, err := New(db, l, nil, 0)

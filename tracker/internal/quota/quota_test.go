@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -63,7 +64,7 @@ func TestGrowthIsCoveredByReservation(t *testing.T) {
 
 // Fetches make random reservations. The sum never exceeds the quota.
 func TestRandomReservations(t *testing.T) {
-	for seed := range uint64(50) {
+	for seed := range tiertest.Seeds(0, uint64(50)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		q := newQuota(1000, 0)
 		claims := make([]Reservation, 9)
@@ -212,7 +213,7 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 	}
 
 	var most uint64 // largest sum of the sizes of all items
-	for seed := range uint64(200) {
+	for seed := range tiertest.Seeds(0, uint64(200)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		q, node := newQuota(lent, 0), &blockNode{}
 		items := make([]item, 8)
@@ -272,7 +273,7 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 		}
 	}
 
-	if most <= lent {
+	if most <= lent && !tiertest.Searching() {
 		t.Errorf("the sizes of the items add up to at most %d blocks; items that share blocks were refused", most)
 	}
 }
