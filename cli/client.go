@@ -70,7 +70,15 @@ func listening(socket string) bool {
 	if err == nil {
 		conn.Close()
 	}
-	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ECONNREFUSED)
+
+	const windowsRefused = syscall.Errno(10061)
+	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, windowsRefused) {
+		return false
+	}
+
+	// Windows does not report a missing socket as a missing file, so look for the file.
+	_, missing := os.Lstat(socket)
+	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(missing, fs.ErrNotExist)
 }
 
 func withPeer(do func(*cli.Context, *client.Client) error) cli.ActionFunc {

@@ -109,7 +109,8 @@ func (c Config) openTCP(addr string) (Listener, error) {
 }
 
 func (c Config) listenError(addr string, err error) error {
-	if errors.Is(err, syscall.EADDRINUSE) {
+	const windowsInUse = syscall.Errno(10048)
+	if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsInUse) {
 		_, port, _ := net.SplitHostPort(addr)
 		return pinset.Wrap(pinset.KindConflict, &pinset.Error{Kind: pinset.KindConflict, Msg: "another program is using this port",
 			Hint: fmt.Sprintf("find it with `ss -ltnp 'sport = :%s'`, or choose another port: pinfold config set %s.listen ADDRESS", port, c.Name), Err: err}, "%s address %s", c.Name, addr)
