@@ -54,7 +54,10 @@ func (p *process) stop(ctx context.Context) error {
 	if p == nil {
 		return nil
 	}
-	_ = p.cmd.Process.Signal(syscall.SIGTERM) // ignore the error, because the process can already have ended
+	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		return p.kill() // Windows has no such signal, or the process has already ended
+	}
+
 	select {
 	case <-p.exited:
 		return nil
