@@ -4,10 +4,8 @@ package httpproxy_test
 
 import (
 	"bufio"
-	"encoding/binary"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -132,29 +130,6 @@ func addOnce(b *testing.B, base string, size int64, seed uint64) (time.Duration,
 
 	unix.Sync()
 	return time.Since(start), firsts
-}
-
-// fresh generates data whose chunks are all new.
-type fresh struct {
-	chunk  []byte // as large as Kubo's
-	at     int
-	number uint64
-}
-
-func newFresh(seed uint64) *fresh {
-	f := &fresh{chunk: make([]byte, 256<<10), number: seed << 32}
-	_, _ = rand.NewChaCha8([32]byte{}).Read(f.chunk)
-	return f
-}
-
-func (f *fresh) Read(p []byte) (int, error) {
-	if f.at == 0 {
-		f.number++
-		binary.BigEndian.PutUint64(f.chunk, f.number)
-	}
-	n := copy(p, f.chunk[f.at:])
-	f.at = (f.at + n) % len(f.chunk)
-	return n, nil
 }
 
 // counted counts the bytes that are read.

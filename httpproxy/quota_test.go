@@ -1,10 +1,12 @@
 package httpproxy_test
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -79,4 +81,27 @@ func TestImportsOfUnlinkedBlocksRespectTheLentSpace(t *testing.T) {
 		}
 	}
 	t.Error("Kubo has taken 32 MiB, but only 8 MiB are lent")
+}
+
+// fresh generates data whose chunks are all new.
+type fresh struct {
+	chunk  []byte // as large as Kubo's
+	at     int
+	number uint64
+}
+
+func newFresh(seed uint64) *fresh {
+	f := &fresh{chunk: make([]byte, 256<<10), number: seed << 32}
+	_, _ = rand.NewChaCha8([32]byte{}).Read(f.chunk)
+	return f
+}
+
+func (f *fresh) Read(p []byte) (int, error) {
+	if f.at == 0 {
+		f.number++
+		binary.BigEndian.PutUint64(f.chunk, f.number)
+	}
+	n := copy(p, f.chunk[f.at:])
+	f.at = (f.at + n) % len(f.chunk)
+	return n, nil
 }

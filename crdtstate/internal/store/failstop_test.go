@@ -85,3 +85,9 @@ func TestPebbleSurvivesFailingDisk(t *testing.T) {
 		})
 	}
 }
+
+func put(db DB, key string, durable bool) error {
+	var b Batch
+	b.Put([]byte(key), make([]byte, 5000))
+	return db.Apply(&b, durable)
+}

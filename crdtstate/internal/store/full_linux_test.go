@@ -146,12 +146,6 @@ func TestConcurrentWritesToFullDisk(t *testing.T) {
 	}
 }
 
-func put(db DB, key string, durable bool) error {
-	var b Batch
-	b.Put([]byte(key), make([]byte, 5000))
-	return db.Apply(&b, durable)
-}
-
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
 	tiertest.Root(t, "to mount a small disk")
