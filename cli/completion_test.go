@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"os/exec"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -48,6 +49,9 @@ func TestCompletion(t *testing.T) {
 }
 
 func TestCompletionInBash(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("bash.exe is often only the launcher of WSL")
+	}
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skip(err)
 	}

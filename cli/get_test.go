@@ -16,6 +16,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -101,6 +102,7 @@ func namesIn(dir string) string {
 }
 
 func TestGetSavesWhatExistsAndContinues(t *testing.T) {
+	disktest.NeedSymlinks(t)
 	to := filepath.Join(t.TempDir(), "saved")
 	data := tree{dir("x", 0), file("x/cut", 0o444), file("x/gone", 0), file("x/whole", 0), symlink("x/l", "whole")}
 	data[1].lost, data[2].Missing = 3, true
@@ -160,6 +162,7 @@ func TestGetAllGivesEachItemItsOwnName(t *testing.T) {
 }
 
 func TestUnpackKeepsFilesButNotTheSetUserIDBit(t *testing.T) {
+	disktest.NeedSymlinks(t)
 	to := filepath.Join(t.TempDir(), "saved")
 	t.Cleanup(func() { _ = os.Chmod(to, 0o700) }) // only root can empty a read-only folder
 	if err := unpack(t, to, dir("x", 0o555), file("x/tool", 0o4755), dir("x/below", 0o755), file("x/below/f", 0o600), symlink("x/l", "tool")); err != nil {
@@ -173,8 +176,14 @@ func TestUnpackKeepsFilesButNotTheSetUserIDBit(t *testing.T) {
 	}
 
 	tool, err := os.Stat(filepath.Join(to, "tool"))
-	if err != nil || tool.Mode() != 0o755 || !tool.ModTime().Equal(time.Unix(1e9, 0)) {
-		t.Errorf("%v %v, error %v", tool.Mode(), tool.ModTime(), err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if disktest.HasPermissions && tool.Mode() != 0o755 {
+		t.Errorf("mode %v", tool.Mode())
+	}
+	if !tool.ModTime().Equal(time.Unix(1e9, 0)) {
+		t.Errorf("modified at %v", tool.ModTime())
 	}
 
 	single := filepath.Join(t.TempDir(), "single")
@@ -204,10 +213,15 @@ func TestHostileArchivesCannotLeaveTheTarget(t *testing.T) {
 			if err := os.WriteFile(victim, []byte("mine"), 0o600); err != nil {
 				t.Fatal(err)
 			}
+			before, err := os.Stat(victim)
+			if err != nil {
+				t.Fatal(err)
+			}
+
 			if err := unpack(t, filepath.Join(parent, "saved"), entries...); err == nil {
 				t.Error("no error")
 			}
-			if st, err := os.Stat(victim); err != nil || st.Mode() != 0o600 || st.Size() != 4 {
+			if st, err := os.Stat(victim); err != nil || st.Mode() != before.Mode() || st.Size() != 4 {
 				t.Errorf("a file outside the target was changed: %v, %v", st, err)
 			}
 			if _, err := os.Lstat(filepath.Join(parent, "new")); err == nil {

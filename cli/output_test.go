@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 )
 
 func TestSocketOfAKilledDaemonIsIgnored(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(disktest.ShortDir(t), "s")
 	if listening(path) {
 		t.Error("there is none")
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 )
 
 func TestServiceNeedsPermanentProgram(t *testing.T) {
@@ -27,8 +28,7 @@ func TestServiceNeedsPermanentProgram(t *testing.T) {
 }
 
 func TestEachDirectoryHasItsOwnService(t *testing.T) {
-	home := t.TempDir()
-	t.Setenv("HOME", home)
+	home := disktest.TempHome(t)
 	t.Setenv("PINFOLD_PATH", "")
 	def := serviceConfig(datadir.Dir(filepath.Join(home, ".pinfold")), false).Name
 	second, third := serviceConfig("/a", false).Name, serviceConfig("/b", false).Name

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"context"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -99,6 +100,9 @@ func TestVersionFlag(t *testing.T) {
 
 // In the table, NONE stands for a path that does not exist.
 func TestMistakesAreExplained(t *testing.T) {
+	_, missing := os.Stat("help")
+	statHelp, _, _ := strings.Cut(missing.Error(), ":") // "stat help", but Windows names another call
+
 	for _, tc := range []struct {
 		args string
 		code int
@@ -111,7 +115,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"pin add --no-such-flag x", 2, []string{"no-such-flag", "pinfold pin add --help"}},
 		{"--dir NONE status", 7, []string{"no peer is running in NONE", "pinfold --dir NONE up"}},
 		{"add NONE", 3, []string{"NONE"}},
-		{"--dir NONE add help", 3, []string{"stat help"}}, // "help" is the name of a file here, not the help command of urfave/cli
+		{"--dir NONE add help", 3, []string{statHelp}}, // "help" is the name of a file here, not the help command of urfave/cli
 		{"--dir NONE drain h", 7, []string{"pinfold --dir NONE up"}},
 		{"add .", 2, []string{"is a directory", "pinfold add -r ."}},
 		{"--dir NONE join hello", 2, []string{"invite", "pinfold invite"}},

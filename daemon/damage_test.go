@@ -177,7 +177,7 @@ func (d damaged) happens(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
 	} else {
 		var away string
 		for _, dir := range []string{"state", "members", "ledger"} {
-			if i := strings.Index(at+"/", "/"+dir+"/"); i >= 0 {
+			if i := strings.Index(filepath.ToSlash(at)+"/", "/"+dir+"/"); i >= 0 {
 				away = at[:i+1+len(dir)]
 			}
 		}

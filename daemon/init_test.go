@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,11 +12,12 @@ import (
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestAddressOfKuboSelectsKubo(t *testing.T) {
-	t.Setenv("HOME", t.TempDir())
+	disktest.TempHome(t)
 	dir := datadir.Dir(t.TempDir())
 	flags := map[string]string{"ipfs.api": "/ip4/127.0.0.1/tcp/1"}
 	if _, err := daemon.Init(t.Context(), daemon.Options{Dir: dir, Flags: flags}, ""); err != nil {
@@ -48,7 +48,7 @@ func TestKuboFromEnvironmentIsSaved(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	t.Setenv("HOME", t.TempDir())
+	disktest.TempHome(t)
 	t.Setenv("IPFS_PATH", repo)
 	dir := datadir.Dir(t.TempDir())
 	if _, err := daemon.Init(t.Context(), daemon.Options{Dir: dir}, ""); err != nil {
@@ -62,7 +62,7 @@ func TestKuboFromEnvironmentIsSaved(t *testing.T) {
 }
 
 func TestSaveSettingsOfTerminal(t *testing.T) {
-	t.Setenv("HOME", t.TempDir())
+	disktest.TempHome(t)
 	t.Setenv("PINFOLD_GIVE", "2GB")
 	t.Setenv("PINFOLD_NETWORK_BOOTSTRAP", "") // differs from the default
 	dir := datadir.Dir(t.TempDir())
@@ -80,7 +80,7 @@ func TestSaveSettingsOfTerminal(t *testing.T) {
 
 // Settings on the command line of the first start also apply to later starts.
 func TestSettingsOfFirstStartAreSaved(t *testing.T) {
-	t.Setenv("HOME", t.TempDir())
+	disktest.TempHome(t)
 	dir := datadir.Dir(t.TempDir())
 	flags := map[string]string{"ipfs.node": "kubo", "ipfs.api": "/ip4/127.0.0.1/tcp/1", "ipfs.auth": "bearer:x", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": ""}
 	d, err := daemon.New(t.Context(), daemon.Options{Dir: dir, Flags: flags})
@@ -161,6 +161,19 @@ func TestInitOfExistingPeer(t *testing.T) {
 	}
 }
 
+// openToGroup does what chmod -R g+rwX does.
+func openToGroup(dir string) error {
+	return filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
+		if err != nil {
+			return err
+		}
+		if info.IsDir() {
+			return os.Chmod(path, info.Mode()|0o070)
+		}
+		return os.Chmod(path, info.Mode()|0o060)
+	})
+}
+
 // The errors about a data directory in a bad state say what to do.
 func TestBadDataDirectory(t *testing.T) {
 	flags := map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": ""}
@@ -169,18 +182,16 @@ func TestBadDataDirectory(t *testing.T) {
 		hint  string
 	}{
 		"other users can write to it": {func(dir string) error { return os.Chmod(dir, 0o775) }, "chmod -R go-rwx "},
-		"chmod -R g+rwX":              {func(dir string) error { return exec.Command("chmod", "-R", "g+rwX", dir).Run() }, "chmod -R go-rwx "},
-		"the node's key is cut":       {func(dir string) error { return os.Truncate(filepath.Join(dir, "ipfs", "key"), 20) }, "/ipfs/key away"},
-		"the list of tokens is empty": {func(dir string) error { return os.Truncate(filepath.Join(dir, "tokens"), 0) }, "/tokens away"},
+		"chmod -R g+rwX":              {openToGroup, "chmod -R go-rwx "},
+		"the node's key is cut":       {func(dir string) error { return os.Truncate(filepath.Join(dir, "ipfs", "key"), 20) }, filepath.FromSlash("/ipfs/key away")},
+		"the list of tokens is empty": {func(dir string) error { return os.Truncate(filepath.Join(dir, "tokens"), 0) }, filepath.FromSlash("/tokens away")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			parent, err := os.MkdirTemp("", "pfd") // paths of unix sockets must be short
-			if err != nil {
-				t.Fatal(err)
+			if strings.HasPrefix(tc.hint, "chmod") && !disktest.HasPermissions {
+				t.Skip("needs Unix permissions")
 			}
-			defer os.RemoveAll(parent)
 
-			o := daemon.Options{Dir: datadir.Dir(filepath.Join(parent, "p")), Flags: flags}
+			o := daemon.Options{Dir: datadir.Dir(filepath.Join(disktest.ShortDir(t), "p")), Flags: flags}
 			start := func() error {
 				d, err := daemon.New(t.Context(), o)
 				if err == nil {
@@ -205,7 +216,7 @@ func TestBadDataDirectory(t *testing.T) {
 
 // A cluster of one would look as if the user had joined.
 func TestStartAfterFailedJoinCreatesNoCluster(t *testing.T) {
-	t.Setenv("HOME", t.TempDir())
+	disktest.TempHome(t)
 	o := daemon.Options{Dir: datadir.Dir(t.TempDir()), Flags: map[string]string{
 		"ipfs.node": "kubo", "ipfs.api": "/ip4/127.0.0.1/tcp/1", "network.listen": "/ip4/127.0.0.1/tcp/0", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	}}

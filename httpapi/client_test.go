@@ -25,6 +25,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -465,6 +466,7 @@ func conformAdmin(t *testing.T, s *served, c *client.Client) {
 }
 
 func TestSocketInCurrentDirectory(t *testing.T) {
+	disktest.NeedSymlinks(t)
 	s := serve(t, Config{})
 	t.Chdir(t.TempDir())
 	if err := os.Symlink(s.socket, "api.sock"); err != nil {

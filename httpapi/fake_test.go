@@ -40,6 +40,7 @@ import (
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
@@ -686,7 +687,7 @@ type served struct {
 func serve(t testing.TB, cfg Config) *served {
 	t.Helper()
 	f := newFake()
-	cfg.Socket, cfg.Listen, cfg.Version, cfg.ClusterID, cfg.ClusterName = filepath.Join(t.TempDir(), "api"), []string{"127.0.0.1:0"}, "1.2.3", "bafycluster", "home"
+	cfg.Socket, cfg.Listen, cfg.Version, cfg.ClusterID, cfg.ClusterName = filepath.Join(disktest.ShortDir(t), "api"), []string{"127.0.0.1:0"}, "1.2.3", "bafycluster", "home"
 	s, err := New(cfg, Deps{Daemon: f, Routes: f.routes(), Authorise: grants, Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "pinfold_pins 1") })})
 	if err != nil {
 		t.Fatal(err)

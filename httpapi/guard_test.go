@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -362,7 +363,7 @@ func TestForwardedRequestsToTheSocketNeedAToken(t *testing.T) {
 func TestSocketIsPrivate(t *testing.T) {
 	s := serve(t, Config{})
 	info, err := os.Stat(s.socket)
-	if err != nil || info.Mode().Perm() != 0o600 {
+	if err != nil || !disktest.IsPrivate(info) {
 		t.Fatalf("socket %v, %v", info.Mode(), err)
 	}
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 )
 
 // With TLS, requests from the network need a token.
@@ -33,7 +34,7 @@ func TestTLS(t *testing.T) {
 	}
 
 	key, err := os.Stat(filepath.Join(string(p.dir), "proxy.key"))
-	if err != nil || key.Mode().Perm() != 0o600 {
+	if err != nil || !disktest.IsPrivate(key) {
 		t.Errorf("key: %v, %v", key.Mode(), err)
 	}
 
@@ -59,7 +60,7 @@ func TestUnixSocket(t *testing.T) {
 
 	socket := filepath.Join(dir, "rpc.sock")
 	startPeer(t, nil, "proxy.socket="+socket)
-	if info, err := os.Stat(socket); err != nil || info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat(socket); err != nil || !disktest.IsPrivate(info) {
 		t.Errorf("mode: %v, %v", info, err)
 	}
 

@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -292,7 +293,7 @@ func TestFilesWithSecretsArePrivate(t *testing.T) {
 			}
 		}
 
-		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
+		if info, err := os.Stat(path); err != nil || !disktest.IsPrivate(info) {
 			t.Errorf("%s: %v, mode %v", tc.name, err, info.Mode())
 		}
 		if got, err := tc.load(path); err != nil || got != tc.want {
@@ -301,7 +302,9 @@ func TestFilesWithSecretsArePrivate(t *testing.T) {
 		if err := os.Chmod(path, 0o640); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := tc.load(path); !errors.Is(err, identity.ErrExposed) || !strings.Contains(err.Error(), "chmod 600") {
+		_, err := tc.load(path)
+		refused := errors.Is(err, identity.ErrExposed) && strings.Contains(err.Error(), "chmod 600")
+		if disktest.HasPermissions && !refused {
 			t.Errorf("%s: exposed: %v", tc.name, err)
 		}
 		if err := errors.Join(os.Chmod(path, 0o600), os.WriteFile(path, []byte("damaged"), 0o600)); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 )
 
 func openTokens(t *testing.T, path string) *identity.TokenStore {
@@ -35,7 +36,7 @@ func TestTokens(t *testing.T) {
 	if strings.Contains(string(must(t, raw, err)), text) {
 		t.Error("the file holds the token itself")
 	}
-	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat(path); err != nil || !disktest.IsPrivate(info) {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
 
@@ -132,7 +133,7 @@ func TestAdminTokenIsCreatedOnce(t *testing.T) {
 	if err := os.Chmod(path, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.AdminToken(path, admin, now); !errors.Is(err, identity.ErrExposed) {
+	if _, err := s.AdminToken(path, admin, now); disktest.HasPermissions && !errors.Is(err, identity.ErrExposed) {
 		t.Errorf("a file others can read: %v", err)
 	}
 }

@@ -22,6 +22,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -98,7 +99,12 @@ func TestNothingIsListening(t *testing.T) {
 
 	closed := l.Addr().String()
 	l.Close()
-	for _, api := range []string{"http://" + closed, "/unix" + filepath.Join(t.TempDir(), "no.sock")} {
+	apis := []string{"http://" + closed}
+	if runtime.GOOS != "windows" { // a multiaddr cannot hold a path with a drive letter
+		apis = append(apis, "/unix"+filepath.Join(disktest.ShortDir(t), "no.sock"))
+	}
+
+	for _, api := range apis {
 		c, err := New(Config{API: api})
 		if err != nil {
 			t.Fatal(err)
@@ -347,9 +353,8 @@ func TestDetect(t *testing.T) {
 				t.Skip("something is listening on Kubo's default port")
 			}
 
-			env, home := t.TempDir(), t.TempDir()
+			env, home := t.TempDir(), disktest.TempHome(t)
 			t.Setenv("IPFS_PATH", env)
-			t.Setenv("HOME", home)
 			for dir, content := range map[string]string{env: tc.env, filepath.Join(home, ".ipfs"): tc.home} {
 				if content == "" {
 					continue

@@ -22,6 +22,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -331,7 +332,7 @@ func TestKeySurvivesRestart(t *testing.T) {
 	}
 
 	info, err := os.Stat(filepath.Join(dir, "key"))
-	if err != nil || info.Mode().Perm() != 0o600 || ids[0] != ids[1] {
+	if err != nil || !disktest.IsPrivate(info) || ids[0] != ids[1] {
 		t.Errorf("identities %v, key %v, %v", ids, info.Mode(), err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -30,6 +31,9 @@ func TestModuleNeedsALicense(t *testing.T) {
 }
 
 func TestOnlyARemovalDisablesTheService(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("the script is for Linux packages")
+	}
 	if _, err := exec.LookPath("sh"); err != nil {
 		t.Skip(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -54,6 +55,10 @@ func TestCommandGetsEventInVariables(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the command is for a Unix shell")
 	}
+	if _, err := exec.LookPath("sh"); err != nil {
+		t.Skip(err)
+	}
+
 	out := filepath.Join(t.TempDir(), "out")
 	var cfg Notify
 	cfg.Command = `echo "$PINFOLD_EVENT_ID $PINFOLD_EVENT_SEVERITY: $PINFOLD_EVENT_TEXT" > ` + out

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -133,7 +134,7 @@ func TestSaveAndLoadConfig(t *testing.T) {
 	if diff := cmp.Diff(cfg, got); diff != "" {
 		t.Error(diff)
 	}
-	if st, err := os.Stat(path); err != nil || st.Mode().Perm() != 0o600 {
+	if st, err := os.Stat(path); err != nil || !disktest.IsPrivate(st) {
 		t.Errorf("mode %v, %v: it may hold a secret", st.Mode(), err)
 	}
 }

@@ -50,6 +50,10 @@ func TestGuides(t *testing.T) {
 
 // needPrograms skips the test if a command needs a program that a computer may lack.
 func needPrograms(t *testing.T, commands []string) {
+	if _, err := exec.LookPath("sh"); err != nil {
+		t.Skip(err)
+	}
+
 	for _, command := range commands {
 		name, _, _ := strings.Cut(command, " ")
 		if slices.Contains([]string{"curl", "rclone", "restic"}, name) {

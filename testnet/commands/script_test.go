@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
@@ -27,7 +30,8 @@ const scriptPatience = 5 * time.Minute
 //
 //	exit CODE ARG...      runs pinfold and expects this exit code
 //	until TEXT ARG...     runs pinfold repeatedly until it prints the text
-//	keep NAME             stores the output of the last command in a variable
+//	keep NAME [REGEXP]    stores the output of the last command, or a part of it, in a variable
+//	interrupt DIR         stops the peer that runs in the background, as Ctrl-C does
 //
 // The variable $P contains a directory for peers. Its path is short, because the path of
 // a Unix socket has a maximum length.
@@ -39,8 +43,9 @@ func TestScripts(t *testing.T) {
 		UpdateScripts: os.Getenv("PINFOLD_UPDATE_SCRIPTS") != "",
 		Setup:         func(e *testscript.Env) error { return setUpScript(t, e) },
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exit": exits,
-			"keep": testnettest.Keep,
+			"exit":      exits,
+			"interrupt": interrupt,
+			"keep":      testnettest.Keep,
 			"until": func(ts *testscript.TestScript, _ bool, args []string) {
 				testnettest.Poll(t, scriptPatience, strings.Join(args, " "), func() error {
 					err := ts.Exec("pinfold", args[1:]...)
@@ -65,7 +70,7 @@ func setUpScript(t *testing.T, e *testscript.Env) error {
 
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	for name, value := range map[string]string{
-		"HOME": dir, "P": dir, "IPFS_PATH": filepath.Join(dir, "none"),
+		"P": dir, "TMPDIR": dir, "IPFS_PATH": filepath.Join(dir, "none"),
 		"PINFOLD_NETWORK_LISTEN": "/ip4/127.0.0.1/tcp/0", "PINFOLD_IPFS_LISTEN": "/ip4/127.0.0.1/tcp/0",
 		"PINFOLD_IPFS_NODE": "embedded", "PINFOLD_API_LISTEN": "", "PINFOLD_GATEWAY_LISTEN": "", "PINFOLD_PROXY_LISTEN": "",
 		"PINFOLD_NETWORK_MDNS": "false", "PINFOLD_NETWORK_BOOTSTRAP": "", "PINFOLD_NETWORK_PORT_MAP": "false", "PINFOLD_NETWORK_HEARTBEAT": "1s",
@@ -73,7 +78,28 @@ func setUpScript(t *testing.T, e *testscript.Env) error {
 	} {
 		e.Setenv(name, value)
 	}
+	for _, name := range disktest.HomeVariables {
+		e.Setenv(name, dir)
+	}
 	return nil
+}
+
+// interrupt sends the signal of Ctrl-C to the peer in a directory. Windows cannot send that
+// signal to one process, so pinfold down stops the peer there.
+func interrupt(ts *testscript.TestScript, _ bool, args []string) {
+	dir := args[0]
+	if runtime.GOOS == "windows" {
+		ts.Check(ts.Exec("pinfold", "--dir", dir, "down"))
+		return
+	}
+
+	for _, cmd := range ts.BackgroundCmds() {
+		if slices.Contains(cmd.Args, dir) || slices.Contains(cmd.Env, "PINFOLD_PATH="+dir) {
+			ts.Check(cmd.Process.Signal(os.Interrupt))
+			return
+		}
+	}
+	ts.Fatalf("no peer runs in %s", dir)
 }
 
 func exits(ts *testscript.TestScript, _ bool, args []string) {

@@ -17,6 +17,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -108,7 +109,7 @@ func TestStartSaysWhyKuboCannotBeUsed(t *testing.T) {
 	}
 
 	t.Setenv("IPFS_PATH", repo)
-	t.Setenv("HOME", t.TempDir())
+	disktest.TempHome(t)
 	for _, tc := range []struct{ node, want string }{
 		{"kubo", "what to do: Kubo's API needs a secret"},
 		{"auto", "Kubo is running, but pinfold cannot use it"},

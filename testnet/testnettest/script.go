@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -45,7 +46,16 @@ func (m withExe) Run() int {
 	return m.M.Run()
 }
 
-// Keep stores the output of the last command in a variable.
+// Keep stores the output of the last command in a variable. With a regular expression after the
+// variable's name, it stores only the first match.
 func Keep(ts *testscript.TestScript, _ bool, args []string) {
-	ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile("stdout")))
+	out := strings.TrimSpace(ts.ReadFile("stdout"))
+	if len(args) > 1 {
+		out = regexp.MustCompile(args[1]).FindString(out)
+		if out == "" {
+			ts.Fatalf("the output has no match for %s", args[1])
+		}
+	}
+
+	ts.Setenv(args[0], out)
 }

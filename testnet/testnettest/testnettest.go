@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -40,6 +41,10 @@ func buildAndRun(m *testing.M) (code int) {
 	dir, err := os.MkdirTemp("", "pinfold-exe")
 	if err == nil {
 		Exe = filepath.Join(dir, "pinfold")
+		if runtime.GOOS == "windows" {
+			Exe += ".exe"
+		}
+
 		var out []byte
 		if out, err = exec.Command("go", "build", "-o", Exe, "github.com/pinfold/pinfold").CombinedOutput(); err != nil {
 			err = fmt.Errorf("%w: %s", err, out)

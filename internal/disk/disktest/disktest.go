@@ -1,4 +1,4 @@
-// Package disktest makes tests with many small files fast.
+// Package disktest helps tests that use files to run fast, and on every operating system.
 package disktest
 
 import (
