@@ -32,3 +32,20 @@ jobs:
       - name: Let git read the checkout, which belongs to another user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+
+  first-tier:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: go test ./...
