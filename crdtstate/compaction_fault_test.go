@@ -15,6 +15,7 @@ import (
 // after it. Then the process crashes and restarts. No acknowledged change is lost, and
 // the next epoch begins.
 func TestCompactionThroughFaults(t *testing.T) {
+	tiertest.Second(t, "repeats a compaction for each fault")
 	for _, point := range []string{"save", "begin", "clean"} {
 		for _, when := range []string{"before", "after"} {
 			for nth := 1; nth <= 3; nth++ {

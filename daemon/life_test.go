@@ -422,6 +422,7 @@ func TestPauseSurvivesRestart(t *testing.T) {
 // TestReplaceMovesNothingElse checks the IPFS nodes all the time while one member
 // replaces another.
 func TestReplaceMovesNothingElse(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 3, map[string]string{"tracker.grace": "1s", "tracker.keep": "1m"})

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -126,6 +127,7 @@ func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 
 // An evicted member cannot ask the others whether they have an item, so it keeps its copy.
 func TestEvictedMemberKeepsItsData(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 3, map[string]string{"tracker.grace": "3s"})
@@ -160,6 +162,7 @@ func TestEvictedMemberKeepsItsData(t *testing.T) {
 // A member that was removed while it was cut off learns about it when it connects again. It
 // then accepts no more pins.
 func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	for _, founderStays := range []bool{true, false} {
 		daemontest.Simulated(t, func(t *testing.T) {
@@ -236,6 +239,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 // During a partition, the steward evicts an admin, who evicts the steward's neighbours. Afterwards,
 // all agree that only the admin is out, and it accepts no more pins.
 func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	for _, sides := range [][2]int{{1, 1}, {1, 2}, {2, 2}} { // number of members on the founder's side and on the other side
 		daemontest.Simulated(t, func(t *testing.T) {

@@ -13,12 +13,14 @@ import (
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
 // A computer whose disk has died joins again under its old name. It then takes the place of
 // the old member, if the user agrees.
 func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	for _, agrees := range []bool{true, false} {
 		daemontest.Simulated(t, func(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -88,6 +89,7 @@ func TestEvictionChangesTheSecret(t *testing.T) {
 }
 
 func TestEvictionsOnBothSidesOfASplit(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 4, nil)
@@ -117,6 +119,7 @@ func TestEvictionsOnBothSidesOfASplit(t *testing.T) {
 }
 
 func TestAdminDiesWithTheNewSecret(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 4, nil)

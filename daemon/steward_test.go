@@ -9,6 +9,7 @@ import (
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -36,6 +37,7 @@ func awaitSteward(t *testing.T, p *daemontest.Peer, want *daemontest.Peer) {
 
 // A writer claims the role of steward, and nobody looks after the keeper.
 func TestUnattendedPeerFollowsAfterThirtyDays(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	for _, c := range []struct {
 		name          string

@@ -20,6 +20,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // newReachableHost creates a host that believes that everybody can reach it, so that it relays.
@@ -78,6 +79,7 @@ func echo(l net.Listener) {
 // Strangers and evicted members can only ask to join, directly or through a relay. Members do not
 // relay for them.
 func TestIntrudersGetNowhere(t *testing.T) {
+	tiertest.Second(t, "waits in real time for answers that must not come")
 	t.Parallel()
 	c := newTestClusterOverTCP(t, 3)
 	public := startRelay(t, c.key())

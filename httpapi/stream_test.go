@@ -24,6 +24,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -362,6 +363,7 @@ func many(n int) iter.Seq2[pinset.Pin, error] {
 // TestLongListsUseLittleMemory checks that the memory use of the server does not depend on the length
 // of a list.
 func TestLongListsUseLittleMemory(t *testing.T) {
+	tiertest.Second(t, "streams 100,000 pins")
 	s := serve(t, Config{})
 	s.pinsSeq = many(100_000)
 	c := client.New(s.socket, "")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cli"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -36,6 +37,7 @@ func blockFile(dir, text string) (found string) {
 }
 
 func TestLostBlocksAreRepaired(t *testing.T) {
+	tiertest.Second(t, "waits for four repairs in real time")
 	for _, node := range []string{"embedded", "kubo", "owner"} {
 		t.Run(node, func(t *testing.T) {
 			t.Parallel()

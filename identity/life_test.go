@@ -1,6 +1,7 @@
 package identity_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -16,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
-var lives = flag.Int("life.seeds", 6, "random lives of a cluster under attack to try")
+var lives = flag.Int("life.seeds", 0, "random lives of a cluster under attack to try; 0: 2, or 6 in the second tier")
 
 // TestRightsOverThreeGenerations lets a cluster live through commands, splits, handovers, dead
 // stewards and thefts, while all keys that have lost a right attack it. It checks:
@@ -27,7 +28,7 @@ var lives = flag.Int("life.seeds", 6, "random lives of a cluster under attack to
 //	d. After honest commands, the state is what people have asked for, also after a split.
 //	e. After a claim that goes back before a theft, nothing of the thief's counts.
 func TestRightsOverThreeGenerations(t *testing.T) {
-	for seed := range tiertest.Seeds(0, *lives) {
+	for seed := range tiertest.Seeds(0, cmp.Or(*lives, tiertest.Pick(2, 6))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			l := newLife(t, seed)
 			events := slices.Concat(slices.Repeat([]func(){l.command}, 12), []func(){

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
 	"github.com/pinfold/pinfold/testnet/testnettest"
@@ -34,6 +35,7 @@ var (
 // TestOneChangeReadsLittle appends 100 bytes to a file in a followed folder, and counts the bytes
 // that all peers read from files and sockets. With its flags, it is also a benchmark.
 func TestOneChangeReadsLittle(t *testing.T) {
+	tiertest.Second(t, "writes and reads a large folder")
 	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: *growthMembers, Give: "200GB"})
 	p, folder := n.Peers[0], t.TempDir()

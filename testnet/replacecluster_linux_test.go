@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
@@ -20,6 +21,7 @@ import (
 // The peers of a cluster use the cluster "old" as their IPFS node. New peers, which use the
 // cluster "new", take their place. Every pin has a copy all the time.
 func TestReplaceTheClusterBelow(t *testing.T) {
+	tiertest.Second(t, "starts several clusters, and moves their data")
 	t.Parallel()
 	old, fresh := testnettest.Start(t, testnet.Options{Peers: 1, Cluster: "old"}), testnettest.Start(t, testnet.Options{Peers: 1, Cluster: "new"})
 	above := testnettest.Start(t, testnet.Options{Peers: 2, Links: []string{inviteLink(t, old, "p1"), inviteLink(t, old, "p2")}})
@@ -93,6 +95,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 // A new cluster takes over the pins of an old one. Both use the same cluster as their IPFS
 // node, which keeps the data.
 func TestReplaceTheClusterAbove(t *testing.T) {
+	tiertest.Second(t, "starts several clusters, and moves their data")
 	t.Parallel()
 	below := testnettest.Start(t, testnet.Options{Peers: 1})
 	old := testnettest.Start(t, testnet.Options{Peers: 1, Links: []string{inviteLink(t, below, "old")}}).Peers[0]

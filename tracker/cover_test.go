@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -19,6 +20,7 @@ const third = peer.ID("third")
 // A copy that is now assigned to other members stays until all required holders have
 // reported the pin, and then for the grace period.
 func TestCopyOutlivesItsCoverByTheGrace(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other, third).start()
 		defer r.stop()
@@ -45,6 +47,7 @@ func TestCopyOutlivesItsCoverByTheGrace(t *testing.T) {
 
 // A member that has been offline for long may never come back, so its report proves nothing.
 func TestCopyStaysWhileAHolderIsAbsent(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other, third, "fourth").start()
 		defer r.stop()
@@ -74,6 +77,7 @@ func TestCopyStaysWhileAHolderIsAbsent(t *testing.T) {
 // A full holder never gets the item. An old copy does not wait for it if another holder has
 // the item.
 func TestCopyDoesNotWaitForAFullHolder(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other, third).start()
 		defer r.stop()
@@ -90,6 +94,7 @@ func TestCopyDoesNotWaitForAFullHolder(t *testing.T) {
 }
 
 func TestCoverThatIsLostStartsTheGraceAnew(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other).start()
 		defer r.stop()

@@ -7,6 +7,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -14,6 +15,7 @@ import (
 // that others had reported to hold. It keeps the copies that no other member holds, and
 // its owner's pins.
 func TestEvictedMemberUnpinsWhatOthersHold(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other, third)
 		r.node = r.world.Node()
@@ -51,6 +53,7 @@ func TestEvictedMemberUnpinsWhatOthersHold(t *testing.T) {
 // become a member again, or the other member may be offline for days or no longer report
 // the pin.
 func TestReturningMemberKeepsCopiesWithinGrace(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	for name, during := range map[string]func(r *rig){
 		"it is a member again":       func(r *rig) { r.sets.setMembers(self, other) },
 		"the other is away for days": func(r *rig) { r.sets.setOffline(map[peer.ID]bool{other: true}) },

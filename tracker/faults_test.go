@@ -147,6 +147,7 @@ const lastNewEffect = 150
 // Every effect fails once before it happens, and once after it, with the answer lost. In
 // both cases, the process either continues or crashes and restarts.
 func TestEveryEffectFailsBeforeAndAfter(t *testing.T) {
+	tiertest.Second(t, "repeats a tracker's life for each effect")
 	for _, kind := range effects {
 		for _, when := range []string{"before", "after"} {
 			for _, kills := range []bool{false, true} {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -131,6 +132,7 @@ func (r *rig) loseState() (deltas map[cid.Cid]bool) {
 }
 
 func TestMissingPinIsNotARemovedPin(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	for name, tc := range map[string]struct {
 		then func(r *rig, p pinset.Pin, lost map[cid.Cid]bool)
 		kept bool
@@ -167,6 +169,7 @@ func TestMissingPinIsNotARemovedPin(t *testing.T) {
 }
 
 func TestTrashOfAStaleDataDirectoryIsUnlisted(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r, p := keepRig(t, nil)
 		r.sets.unpin(p.CID, "")
@@ -207,6 +210,7 @@ func TestLeavingDeletesTheTrashOnlyForTheOwner(t *testing.T) {
 }
 
 func TestChangeThatLeavesOneHolderGoesThroughTheTrash(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	for name, tc := range map[string]struct {
 		holders int
 		silent  peer.ID // does not confirm
@@ -240,6 +244,7 @@ func TestChangeThatLeavesOneHolderGoesThroughTheTrash(t *testing.T) {
 }
 
 func TestCopyThatAChangeHasCutStillNeedsItsHolder(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r, p := keepRig(t, nil)
 		r.sets.pin(pinAt(p.CID, "x", other))
@@ -357,6 +362,7 @@ func TestPartsWaitForARestoredArchive(t *testing.T) {
 // A writer passes an old pin off as its own of today, moves it to other members, and removes it.
 // These take it for new, and delete it at once.
 func TestHolderDoesNotRelyOnAPinThatPassesForNew(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	for name, tc := range map[string]struct {
 		change func(*pinset.Pin)
 		kept   [2]bool // after one day, and after three

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -217,6 +218,7 @@ func hangUp(w http.ResponseWriter) {
 // Kubo misbehaves in different ways when it is asked to pin. The tracker reports the
 // correct status each time. Once Kubo behaves correctly, the item is pinned exactly once.
 func TestKuboMisbehavesWhenItPins(t *testing.T) {
+	tiertest.Second(t, "waits for retries over real HTTP")
 	t.Parallel()
 	for _, tc := range []struct {
 		name string
@@ -293,6 +295,7 @@ func TestKuboMisbehavesWhenItPins(t *testing.T) {
 
 // Kubo misbehaves when it is asked to unpin. The tracker retries until the pin is gone.
 func TestKuboMisbehavesWhenItUnpins(t *testing.T) {
+	tiertest.Second(t, "waits for retries over real HTTP")
 	t.Parallel()
 	for _, tc := range []struct {
 		name string
@@ -335,6 +338,7 @@ func TestKuboMisbehavesWhenItUnpins(t *testing.T) {
 // If a list of pins is incomplete, the tracker does not treat the missing pins as lost.
 // It first asks the node about each of them.
 func TestKuboMisbehavesWhenItLists(t *testing.T) {
+	tiertest.Second(t, "waits for retries over real HTTP")
 	t.Parallel()
 	for _, tc := range []struct {
 		name string

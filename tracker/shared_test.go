@@ -8,6 +8,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -16,6 +17,7 @@ import (
 // A file is pinned alone and as a part of a folder. Its blocks are on the disk once, and
 // count once towards the disk quota.
 func TestSharedBlocksCountOnce(t *testing.T) {
+	tiertest.Second(t, "waits for real IPFS nodes")
 	t.Run("embedded node", func(t *testing.T) { testSharedBlocks(t, newRig(t), embeddedNode(t)) })
 	t.Run("Kubo", func(t *testing.T) {
 		r := newRig(t)

@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -33,6 +34,7 @@ func (r *rig) pinFor(holder peer.ID, from uint64) cid.Cid {
 // holder is back and has reported the pins, the temporary copies are removed after the
 // grace period.
 func TestTemporaryCopyForOfflineHolder(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other).start()
 		defer r.stop()
@@ -139,6 +141,7 @@ func TestTemporaryCopyOfRemovedPinGoes(t *testing.T) {
 }
 
 func TestTemporaryCopySurvivesCrash(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other).start()
 		r.sets.setOffline(map[peer.ID]bool{other: false})
@@ -199,6 +202,7 @@ func (r *rig) lineFor(from, size uint64, line ...peer.ID) pinset.Pin {
 // If a member refuses to hold a temporary copy, the next one in rank order holds it
 // instead.
 func TestTemporaryCopyMovesOnFromFullMember(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other, third).start()
 		defer r.stop()
@@ -225,6 +229,7 @@ func TestTemporaryCopyMovesOnFromFullMember(t *testing.T) {
 // copy. Members that refuse it too are skipped. The temporary copy is removed once the
 // holder has space again and has reported the pin.
 func TestTemporaryCopyForFullHolder(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other, third).start()
 		defer r.stop()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
@@ -34,6 +35,7 @@ func hours(t *testing.T, from, to int) quota.Schedule {
 }
 
 func TestTrafficOfADayIsKept(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	for _, tc := range []struct {
 		name  string
 		known bool // whether the pins have a size
@@ -160,6 +162,7 @@ func TestMoreTrafficIsUsedWhenItIsAllowed(t *testing.T) {
 }
 
 func TestLargeDownloadsWaitForScheduledHours(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other)
 		sizes := map[string]uint64{}

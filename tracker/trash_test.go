@@ -8,6 +8,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -28,6 +29,7 @@ func newPin(c cid.Cid) pinset.Pin {
 }
 
 func TestWhichRemovalsGoIntoTheTrash(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	expireIn := func(d time.Duration) func(*pinset.Pin) {
 		return func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(d).UTC().Truncate(time.Second) }
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -16,6 +17,7 @@ import (
 // new pin is in the pinset, however long that takes. It is unpinned if the new pin never
 // arrives.
 func TestImportSurvivesRemovalOfAnOlderPin(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	for name, before := range map[string]bool{"before": true, "after": false} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -16,6 +17,7 @@ import (
 // When a version in the middle goes, the later one gets the earlier one as its base. The usage is
 // never lower than the size of the distinct blocks, also after a restart.
 func TestVersionGetsAnotherBase(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		const size = 300_000
 		r := newRig(t)

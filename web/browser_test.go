@@ -29,7 +29,7 @@ import (
 
 // pictures is a directory for screenshots. To update those in the documentation:
 //
-//	go test ./web -run Screenshots -pictures ../docs/pictures
+//	PINFOLD_TEST_ALL=1 go test ./web -run Screenshots -pictures ../docs/pictures
 var pictures = flag.String("pictures", "", "write screenshots of the web page into this `directory`")
 
 // browser returns the context of a running Chromium that all tests share.

@@ -9,10 +9,12 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // One of the holders uses another cluster as its IPFS node.
 func TestFollowedFolderIsLargerThanItsMemberLends(t *testing.T) {
+	tiertest.Second(t, "waits for parts in real time")
 	t.Parallel()
 	embedded := func(give string) map[string]string {
 		return map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": give, "tracker.reserve": "1MB"}

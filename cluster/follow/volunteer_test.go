@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -136,6 +137,7 @@ func simulateItems(n int) func(cid.Cid) (pinset.Progress, bool) {
 }
 
 func TestTenVolunteersHaveMostOfAnArchive(t *testing.T) {
+	tiertest.Second(t, "runs many peers with many pins")
 	daemontest.Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 1, "1TB", simulateItems(1000))
 		a.pinItems(0, 1000)

@@ -124,7 +124,7 @@ func (c *churn) check(k cid.Cid) (copies int) {
 
 // Peers of two clusters come and go, while another cluster that uses both pins many items. No
 // item is lost or pinned twice, and the cluster on top never claims to have a copy that does not
-// exist. For a longer test with 5,000 items: go test ./cluster/link -run ChurnBelow -churn 10m
+// exist. For a longer test with 5,000 items: PINFOLD_TEST_ALL=1 go test ./cluster/link -run ChurnBelow -churn 10m
 func TestPinsSurviveChurnBelow(t *testing.T) {
 	tiertest.Second(t, "takes several seconds")
 	t.Parallel()

@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -182,6 +183,7 @@ func TestLostShardsAreRebuilt(t *testing.T) {
 }
 
 func TestCodedFileIsReadableWithoutAnyTwoNodes(t *testing.T) {
+	tiertest.Second(t, "six peers compute parity, again and again")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 6)
@@ -202,6 +204,7 @@ func TestCodedFileIsReadableWithoutAnyTwoNodes(t *testing.T) {
 }
 
 func TestShardWithWrongBytesCountsAsMissing(t *testing.T) {
+	tiertest.Second(t, "six peers compute parity, again and again")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 6)
@@ -221,6 +224,7 @@ func TestShardWithWrongBytesCountsAsMissing(t *testing.T) {
 
 // The second member goes while the others read its shards to rebuild those of the first.
 func TestRepairSurvivesAnotherLoss(t *testing.T) {
+	tiertest.Second(t, "six peers compute parity, again and again")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 8)
@@ -278,6 +282,7 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 
 // Nobody has asked the holder for a part, only for a block of the whole file.
 func TestReadFindsABlockThatAPartHasLost(t *testing.T) {
+	tiertest.Second(t, "six peers compute parity, again and again")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		c := newCoded(t, 6)
@@ -301,6 +306,7 @@ func TestReadFindsABlockThatAPartHasLost(t *testing.T) {
 }
 
 func TestBlockThatAllHaveLostMakesTheArchiveLost(t *testing.T) {
+	tiertest.Second(t, "six peers compute parity, again and again")
 	t.Parallel()
 	for name, split := range map[string]bool{"whole": false, "split": true} {
 		t.Run(name, func(t *testing.T) {

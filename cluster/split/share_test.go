@@ -19,11 +19,13 @@ import (
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestLinkOutlivesItsVersionOfACodedArchive(t *testing.T) {
+	tiertest.Second(t, "six peers compute parity, again and again")
 	t.Parallel()
 	c := &coded{Rig: daemontest.NewOverTCP(t, 0, nil)}
 	version := pinset.Pin{Name: "album", Raid: pinset.UsualRaid}

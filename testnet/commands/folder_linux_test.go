@@ -152,6 +152,7 @@ func expected(dir string, options []string, omitted []folder.Omission, last map[
 }
 
 func TestHostileFolders(t *testing.T) {
+	tiertest.Second(t, "follows random folders through many changes")
 	t.Parallel()
 	p := testnettest.StartPeer(t, "alice", "")
 	choices := [][]string{{"--dereference-symlinks"}, {"--hidden", "--ignore", "*.tmp", "--ignore", "b c"}, {"--cid-version", "1", "--chunker", "size-100000"}, nil}

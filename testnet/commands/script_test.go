@@ -16,6 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/pinfold/pinfold/internal/disk/disktest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
@@ -42,6 +43,7 @@ func TestScripts(t *testing.T) {
 		Dir:           "testdata/scripts",
 		UpdateScripts: os.Getenv("PINFOLD_UPDATE_SCRIPTS") != "",
 		Setup:         func(e *testscript.Env) error { return setUpScript(t, e) },
+		Condition:     condition,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exit":      exits,
 			"interrupt": interrupt,
@@ -57,6 +59,14 @@ func TestScripts(t *testing.T) {
 			},
 		},
 	})
+}
+
+// condition adds the condition [all] to scripts. It holds if both tiers of tests run.
+func condition(name string) (bool, error) {
+	if name != "all" {
+		return false, fmt.Errorf("unknown condition %q", name)
+	}
+	return tiertest.All(), nil
 }
 
 // setUpScript sets environment variables that make peers choose free ports and ignore

@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -146,6 +147,7 @@ func (c *computer) accepts(claimer *computer) {
 
 // Three times, each of three members is replaced. The steward dies in the first and third round.
 func TestGroupOutlivesItsMembers(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	group(t, 3, func(w *world) {
 		alive, steward := slices.Clone(w.computers), w.computers[0]
 		steward.does(policy("absent", "1m"))

@@ -282,6 +282,7 @@ func (t *byteCounter) LogSentMessageStream(n int64, p protocol.ID, _ peer.ID) {
 // An idle member may send 100 bytes/s, and 9 more for each member of the cluster. Heartbeats
 // reach all members within two minutes, and announced deltas reach them through pubsub.
 func TestManyIdlePeersSendLittle(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	n := tiertest.Pick(12, 40)
 	if *crowdSize > 0 {
 		n = *crowdSize

@@ -232,6 +232,7 @@ func withArchive(t *testing.T, scenario func(w *world, f *file, a, b *computer))
 // Some parts are only on the side that removes the archive. They must stay, even if that side has
 // not noticed the split yet.
 func TestArchiveIsRemovedAndPinnedInNetworkSplit(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	for _, unnoticed := range []time.Duration{0, 2 * time.Minute} {
 		t.Run(unnoticed.String(), func(t *testing.T) {
 			withArchive(t, func(w *world, f *file, a, d *computer) {
@@ -250,6 +251,7 @@ func TestArchiveIsRemovedAndPinnedInNetworkSplit(t *testing.T) {
 }
 
 func TestWholePinIsSplitLater(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	for _, how := range []string{split, coded} {
 		t.Run(how, func(t *testing.T) { splitLater(t, how) })
 	}
@@ -275,6 +277,7 @@ func splitLater(t *testing.T, how string) {
 // A member that has not heard of an archive pins its CID whole, and wins. Nobody can take this pin,
 // so the parts are all that is left.
 func TestPartsStayForWholePinThatWins(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
 		a, d, f := w.computers[0], w.computers[3], w.newArchive()
 		w.must(a.addArchive(f, split))
@@ -297,6 +300,7 @@ func TestPartsStayForWholePinThatWins(t *testing.T) {
 
 // The second owner's pin has no copies yet when the first owner's pin is removed.
 func TestPartsStayForAnotherOwner(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withArchive(t, func(w *world, f *file, a, b *computer) {
 		w.must(b.pin(f, "owner=bob&tags=nobody"))
 		time.Sleep(5 * time.Second)
@@ -311,6 +315,7 @@ func TestPartsStayForAnotherOwner(t *testing.T) {
 }
 
 func TestAddContinues(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	for name, fault := range map[string]func(*computer, *snapshot){
 		"client ends": func(*computer, *snapshot) {},
 		"peer stops":  func(c *computer, _ *snapshot) { c.shutDown() },
@@ -374,6 +379,7 @@ func TestAdderIsRolledBack(t *testing.T) {
 
 // The old version goes when the new one has its copies, and stays when it is restored.
 func TestArchiveIsUpdated(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withArchive(t, func(w *world, old *file, a, b *computer) {
 		next, source := w.newArchive(old.archive.contents[:10]...), w.ipfs.Node()
 		next.putOn(w, source)
@@ -393,6 +399,7 @@ func TestArchiveIsUpdated(t *testing.T) {
 
 // A pin that a user makes while `pin update` waits must stay.
 func TestReplacedArchiveIsPinnedAgain(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withArchive(t, func(w *world, old *file, a, b *computer) {
 		next := w.newArchive()
 		next.putOn(w, w.ipfs.Node())

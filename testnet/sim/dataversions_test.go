@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -64,6 +65,7 @@ func (c *computer) expectPartsOf(f *file) {
 }
 
 func TestVersionsShareThePinsOfTheirParts(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	for _, how := range []string{split, coded} {
 		t.Run(how, func(t *testing.T) {
 			withVersion(t, how, func(w *world, first *file, a, b *computer) {
@@ -88,6 +90,7 @@ func TestVersionsShareThePinsOfTheirParts(t *testing.T) {
 
 // The new version does not write the pins that it shares, so they cannot win against a removal.
 func TestVersionIsAddedWhileTheOtherSideRemovesTheLast(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	for name, absent := range map[string]string{"short split": "72h", "parts are removed": "12m"} {
 		t.Run(name, func(t *testing.T) {
 			withVersion(t, split, func(w *world, first *file, a, b *computer) {
@@ -115,6 +118,7 @@ func TestVersionIsAddedWhileTheOtherSideRemovesTheLast(t *testing.T) {
 }
 
 func TestVersionsWithOtherOptionsKeepTheirCopies(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withVersion(t, split, func(w *world, first *file, a, b *computer) {
 		expectCopies := func(f *file, want int) {
 			t.Helper()
@@ -144,6 +148,7 @@ func TestVersionsWithOtherOptionsKeepTheirCopies(t *testing.T) {
 
 // Only the adder's own removal may skip the trash.
 func TestRemovedVersionKeepsSharedPartsInTheTrash(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withVersion(t, split, func(w *world, first *file, a, b *computer) {
 		second := w.nextVersion(first)
 		w.must(a.addArchive(second, split+asVersion))
@@ -161,6 +166,7 @@ func TestRemovedVersionKeepsSharedPartsInTheTrash(t *testing.T) {
 }
 
 func TestEmptyingOneVersionLeavesTheOtherInTheTrash(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withVersion(t, split, func(w *world, first *file, a, b *computer) {
 		second := w.nextVersion(first)
 		w.must(a.addArchive(second, split+asVersion))

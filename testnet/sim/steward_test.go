@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -100,6 +101,7 @@ func TestClaimCountsWhereItIsAccepted(t *testing.T) {
 // The thief appoints a puppet, changes the policy and evicts D. It then gets C alone, and hands
 // over to the puppet, so that C cannot accept B's claim.
 func TestGroupRecoversFromATheft(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	t.Parallel()
 	group(t, 4, func(w *world) {
 		thief, b, c, d := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
@@ -147,6 +149,7 @@ func TestGroupRecoversFromATheft(t *testing.T) {
 }
 
 func TestUndoneEvictionLetsThePeerReturn(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	t.Parallel()
 	group(t, 4, func(w *world) {
 		a, admin, victim := w.computers[0], w.computers[1], w.computers[2]
@@ -167,6 +170,7 @@ func TestUndoneEvictionLetsThePeerReturn(t *testing.T) {
 }
 
 func TestGuestLosesItsPlaceAndReturns(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	for name, bringBack := range map[string]func(admin, guest *computer){
 		"confirm": func(admin, guest *computer) {
 			admin.does(members.Change{Action: members.Confirm, Member: guest.id})

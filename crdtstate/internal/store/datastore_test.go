@@ -11,12 +11,18 @@ import (
 	"github.com/ipfs/go-datastore/query"
 	dstest "github.com/ipfs/go-datastore/test"
 	dsbadger "github.com/ipfs/go-ds-badger"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // The stores on disk only run some of the tests, because all combinations of queries
 // would take minutes.
 func TestDatastore(t *testing.T) {
-	t.Run("memory", func(t *testing.T) { dstest.SubtestAll(t, NewDatastore(inMemory(t))) })
+	t.Run("memory", func(t *testing.T) {
+		tiertest.Second(t, "tries thousands of combinations of queries")
+		dstest.SubtestAll(t, NewDatastore(inMemory(t)))
+	})
+
 	for _, kind := range []string{Badger, Pebble} {
 		for name, test := range map[string]func(*testing.T, ds.Datastore){
 			"put": dstest.SubtestBasicPutGet, "absent": dstest.SubtestNotFounds, "prefix": dstest.SubtestPrefix,
