@@ -62,8 +62,10 @@ func OpenPebble(dir string, fs vfs.FS) (DB, error) {
 	files := &failStopFS{FS: fs}
 	o := pebbleOptions(files)
 
-	// slow down pebble's retries while the disk is full
-	o.EventListener = &pebble.EventListener{BackgroundError: func(error) { time.Sleep(100 * time.Millisecond) }}
+	o.EventListener = &pebble.EventListener{
+		BackgroundError: func(error) { time.Sleep(100 * time.Millisecond) }, // slows down pebble's retries while the disk is full
+		DataCorruption:  func(pebble.DataCorruptionInfo) {},                 // the read returns an error; by default, pebble would also panic
+	}
 	o.Cache = pebble.NewCache(pebbleCache + 2*int64(o.MemTableSize))
 	defer o.Cache.Unref()
 
