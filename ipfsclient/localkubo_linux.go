@@ -18,6 +18,7 @@ import (
 // localKubo is a process on this computer that answers at the address of the API.
 type localKubo struct {
 	repo     string // folder of its repository
+	lock     string // path of its descriptor for the lock of the repository
 	listener string // path of its descriptor for the API, such as /proc/12/fd/7
 	socket   string // target of that path, such as socket:[3456]
 }
@@ -76,13 +77,14 @@ func listeningSocket(baseURL string) string {
 // kuboIn returns nil unless a process has a socket open, and the lock of exactly one repository.
 func kuboIn(process, socket string) *localKubo {
 	descriptors, _ := filepath.Glob(process + "/fd/*")
-	var listener string
+	var listener, lock string
 	var repos []string
 	for _, fd := range descriptors {
 		target, _ := os.Readlink(fd)
 		if target == socket {
 			listener = fd
 		} else if filepath.Base(target) == "repo.lock" {
+			lock = fd
 			repos = append(repos, filepath.Dir(target))
 		}
 	}
@@ -90,15 +92,13 @@ func kuboIn(process, socket string) *localKubo {
 	if listener == "" || len(repos) != 1 {
 		return nil
 	}
-	return &localKubo{repo: repos[0], listener: listener, socket: socket}
+	return &localKubo{repo: repos[0], lock: lock, listener: listener, socket: socket}
 }
 
 // seesOurFiles reports whether each path means the same to a process as to this one.
 func seesOurFiles(process string) bool {
 	for _, name := range []string{"ns/mnt", "root"} {
-		theirs, theirErr := os.Stat(filepath.Join(process, name))
-		ours, ourErr := os.Stat(filepath.Join("/proc/self", name))
-		if theirErr != nil || ourErr != nil || !os.SameFile(theirs, ours) {
+		if !isSameFile(filepath.Join(process, name), filepath.Join("/proc/self", name)) {
 			return false
 		}
 	}
@@ -142,8 +142,15 @@ func (k *localKubo) folders() []string {
 	return []string{filepath.Join(k.repo, "blocks"), filepath.Join(k.repo, "datastore")}
 }
 
-// isListening reports whether the same process still answers at the address of the API.
-func (k *localKubo) isListening() bool {
+// isUnchanged reports whether the same process still answers at the address of the API, and
+// whether the path of the repository still leads to the one that it has open.
+func (k *localKubo) isUnchanged() bool {
 	target, err := os.Readlink(k.listener)
-	return err == nil && target == k.socket
+	return err == nil && target == k.socket && isSameFile(k.lock, filepath.Join(k.repo, "repo.lock"))
+}
+
+func isSameFile(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
 }

@@ -27,7 +27,7 @@ func newDiskSyncer(baseURL string) func() {
 }
 
 func (s *diskSyncer) sync() {
-	if s.kubo != nil && s.kubo.isListening() && syncFileSystems(s.kubo.folders()) {
+	if s.kubo != nil && s.kubo.isUnchanged() && syncFileSystems(s.kubo.folders()) {
 		return
 	}
 

@@ -89,6 +89,10 @@ func TestKuboIsFoundOnlyWithProof(t *testing.T) {
 func TestAllDisksAreSyncedWhenProofEnds(t *testing.T) {
 	for name, change := range map[string]func(*seemingKubo){
 		"Kubo stops": func(k *seemingKubo) { k.listener.Close() },
+		"a copy hides the repository": func(k *seemingKubo) {
+			k.check(os.Remove(filepath.Join(k.repo, "repo.lock")))
+			k.write("repo.lock", "")
+		},
 		"the blocks are on an unusual file system": func(k *seemingKubo) { k.moveToOtherFS("blocks") },
 		"the pins are on an unusual file system":   func(k *seemingKubo) { k.moveToOtherFS("datastore") },
 	} {
