@@ -98,10 +98,11 @@ func similarFlag(flags []cli.Flag, word string) string {
 	return ""
 }
 
-// otherNames maps commands of similar programs to those of pinfold.
+// otherNames maps commands of similar programs, and words that people try, to commands of pinfold.
 var otherNames = map[string]string{
 	"unpin": "pin rm", "rm": "pin rm", "remove": "pin rm", "delete": "pin rm", "undo": "pin restore", "list": "pin ls",
 	"members": "peers", "nodes": "peers", "start": "up", "run": "up", "daemon": "up", "stop": "down", "upload": "add", "download": "get",
+	"evict": "peers evict", "role": "peers role", "confirm": "peers confirm", "replace": "peers replace", "undrain": "drain --stop",
 }
 
 func similarCommand(commands []*cli.Command, given string) string {

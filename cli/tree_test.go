@@ -145,6 +145,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"policy set grace", 2, []string{"KEY=VALUE"}},
 		{"peers role bob", 2, []string{"wrong number of arguments (1)", "NAME ROLE"}},
 		{"pin remove CID", 2, []string{`unknown command "pin remove"`, "hint: pinfold pin rm"}},
+		{"undrain", 2, []string{"hint: pinfold drain --stop"}}, // the most similar command does the opposite
 		{"unpin CID", 2, []string{`unknown command "unpin"`, "hint: pinfold pin rm"}},
 		{"rm CID", 2, []string{"hint: pinfold pin rm"}},
 		{"peers evcit bob", 2, []string{`unknown command "peers evcit"`, "hint: pinfold peers evict"}},

@@ -113,7 +113,7 @@ func (c Config) listenError(addr string, err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsInUse) {
 		_, port, _ := net.SplitHostPort(addr)
 		return pinset.Wrap(pinset.KindConflict, &pinset.Error{Kind: pinset.KindConflict, Msg: "another program is using this port",
-			Hint: fmt.Sprintf("find it with `ss -ltnp 'sport = :%s'`, or choose another port: pinfold config set %s.listen ADDRESS", port, c.Name), Err: err}, "%s address %s", c.Name, addr)
+			Hint: fmt.Sprintf("find it with `ss -ltnp 'sport = :%s'`, or choose another port: pinfold config set %s.listen ADDRESS", port, c.Name)}, "%s address %s", c.Name, addr)
 	}
 	return pinset.Wrap(pinset.KindUnavailable, err, "listen on %s address %s", c.Name, addr)
 }
