@@ -6,6 +6,6 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
-// The first test that needs Kubo builds it, which takes minutes, and go test stops a package
-// after ten. go test ./... begins with this package, which has the time to spare.
+// The first test that needs Kubo builds it, which takes minutes. ./test --all begins with this
+// package, so that the build does not count towards the time limit of a larger one.
 func TestKuboBuilds(t *testing.T) { kubotest.Binary(t) }

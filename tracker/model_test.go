@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	modelSeeds = flag.Int("tracker.seeds", 0, "how many random lives to play; default 15, or 80 in CI")
+	modelSeeds = flag.Int("tracker.seeds", 0, "how many random lives to play; default 5, or 80 in the second tier")
 	modelSeed  = flag.Int64("tracker.seed", 0, "play only this life")
 )
 

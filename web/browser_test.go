@@ -39,9 +39,7 @@ func browser(t *testing.T) context.Context {
 
 	startBrowser.Do(func() {
 		options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Flag("disable-quic", true))
-		if os.Geteuid() == 0 {
-			options = append(options, chromedp.NoSandbox) // Chromium refuses to start as root otherwise
-		}
+		options = append(options, chromedp.NoSandbox) // root and many containers have none, and the browser opens only our pages
 
 		ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
 		chromium, closeBrowser = chromedp.NewContext(ctx)

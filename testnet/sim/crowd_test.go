@@ -27,7 +27,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-var crowdSize = flag.Int("crowd", 0, "number of members of TestManyIdlePeersSendLittle; default 12, or 40 in CI")
+var crowdSize = flag.Int("crowd", 0, "number of members of TestManyIdlePeersSendLittle; default 12, or 40 in the second tier")
 
 // crowd is a cluster with many members. They use the real gossip network, but a simple
 // list of deltas instead of a state.

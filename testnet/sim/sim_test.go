@@ -19,7 +19,7 @@ import (
 
 var (
 	oneSeed = flag.Uint64("seed", 0, "run only this scenario, and show its log")
-	seeds   = flag.Uint64("seeds", 0, "run the scenarios up to this one; default 3, or 50 in CI")
+	seeds   = flag.Uint64("seeds", 0, "run the scenarios up to this one; default 2, or 50 in the second tier")
 	from    = flag.Uint64("from", 1, "run the scenarios from this one on")
 )
 
