@@ -63,6 +63,20 @@ func checkMFSPath(path string) error {
 	return nil
 }
 
+// lookUpSource is like lookUp, but the path can also begin with /ipns/.
+func (c *call) lookUpSource(path string) (ipld.Node, error) {
+	if strings.HasPrefix(path, "/ipns/") {
+		k, err := c.resolve(path)
+		if err != nil {
+			return nil, err
+		}
+		path = "/ipfs/" + k.String()
+	}
+
+	nd, _, err := c.lookUp(path)
+	return nd, err
+}
+
 // lookUp returns the file or directory at a path, which begins with /ipfs/ or is in the MFS.
 func (c *call) lookUp(path string) (ipld.Node, ipld.DAGService, error) {
 	root, dag, err := c.s.deps.Embedded.MFS(c.ctx)
@@ -131,7 +145,7 @@ func (c *call) filesStat() error {
 	if formats > 1 {
 		return clientError("invalid parameters: format was set by multiple options. Only one format option is allowed")
 	}
-	nd, _, err := c.lookUp(c.mfsPath(0))
+	nd, err := c.lookUpSource(c.mfsPath(0))
 	if err != nil {
 		return err
 	}

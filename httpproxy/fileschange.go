@@ -146,7 +146,7 @@ func (c *call) filesCp() error {
 		to += gopath.Base(from)
 	}
 
-	nd, _, err := c.lookUp(from)
+	nd, err := c.lookUpSource(from)
 	if err != nil {
 		return fmt.Errorf("cp: cannot get node from path %s: %w", from, plain(err))
 	}

@@ -22,7 +22,7 @@ import (
 
 // Versions of Kubo and of its repository format that pinfold reports to clients.
 const (
-	kuboVersion = "0.42.0"
+	kuboVersion = "0.43.1"
 	repoVersion = "18"
 )
 

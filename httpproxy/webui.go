@@ -21,7 +21,7 @@ import (
 
 // webUIPath is the version of IPFS WebUI that belongs to kuboVersion. Pages on this port may
 // use the API, so it must serve no other IPFS path. Only tests change the variable.
-var webUIPath = "/ipfs/bafybeihxglpcfyarpm7apn7xpezbuoqgk3l5chyk7w4gvrjwk45rqohlmm"
+var webUIPath = "/ipfs/bafybeiciqeyipumpmhxzlxnbqdbbv6u5uij4hy4wax64dmj7kvrhusiq6y"
 
 // webUITimeout limits how long the IPFS node can take to fetch one file of IPFS WebUI.
 const webUITimeout = 2 * time.Minute
