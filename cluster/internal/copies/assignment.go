@@ -99,5 +99,7 @@ func refusals(holdings []pinset.Holding) string {
 			out = append(out, h.Name+" refuses a temporary copy: "+h.Error)
 		}
 	}
+
+	slices.Sort(out) // the holdings come in any order
 	return strings.Join(out, "; ")
 }
