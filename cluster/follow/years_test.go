@@ -168,7 +168,8 @@ func liveForThreeYears(t *testing.T, seed uint64) {
 		}
 	}
 
-	staying := slices.DeleteFunc(m.removeExpired("Photos"), func(p pinset.Pin) bool { return isHeld(p) || !endOf(p).IsZero() })
+	willEnd := func(p pinset.Pin) bool { return isHeld(p) || !endOf(p).IsZero() || !p.ExpireAt.IsZero() }
+	staying := slices.DeleteFunc(m.removeExpired("Photos"), willEnd)
 	if len(staying) > len(promised(all)) {
 		t.Errorf("%d of %d versions stay", len(staying), len(all))
 	}
