@@ -65,8 +65,13 @@ func startNginx(t *testing.T, server string) {
 
 	dir := t.TempDir()
 	writeCertificate(t, dir)
-	config := fmt.Sprintf("daemon off; master_process off; pid %[1]s/pid; error_log stderr;\nevents {}\nhttp { access_log off; client_body_temp_path %[1]s/body; proxy_temp_path %[1]s/proxy;\n%[2]s}\n",
-		dir, strings.ReplaceAll(server, "/etc/ssl", dir))
+
+	var folders string // only root can write into the default ones
+	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+		folders += fmt.Sprintf("%s_temp_path %s;\n", kind, filepath.Join(dir, kind))
+	}
+	config := fmt.Sprintf("daemon off; master_process off; pid %s/pid; error_log stderr;\nevents {}\nhttp { access_log off;\n%s%s}\n",
+		dir, folders, strings.ReplaceAll(server, "/etc/ssl", dir))
 	if err := os.WriteFile(filepath.Join(dir, "conf"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
