@@ -34,6 +34,16 @@ func TestSourceNamesWhatItLeavesOut(t *testing.T) {
 	b.sees(`Left out 1 hidden entry: "Disk/.env". Add again with --hidden`)
 }
 
+func TestSourceLeadsToItsLastGoodVersion(t *testing.T) {
+	a := harbourStreet()
+	good := a.items[1].Pin
+	a.sources = []follow.Source{{Name: "Disk", Kind: follow.KindFolder, State: follow.StateHeld, Versions: []follow.SourceVersion{
+		{CID: a.items[0].Pin.CID, Held: "34 of 100 files"}, {CID: good.CID, Held: "34 of 100 files", LastGood: true}}}}
+	b := open(t, a, "/web/sources", desktop)
+	b.press("Show the last good version")
+	b.sees(good.Name)
+}
+
 func TestSources(t *testing.T) {
 	a := harbourStreet()
 	a.addSourcesAndRules()

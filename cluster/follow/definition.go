@@ -59,6 +59,7 @@ const (
 	heldKey    = "held"     // why the pin never expires by itself
 	checkedKey = "compared" // set once the version was compared with the next one
 	lossKey    = "loss"     // set if an earlier version was held because of this one
+	damagedKey = "damaged"  // set if the version comes after a loss that nobody has accepted
 	endsKey    = "ends"     // when a version that is no longer kept may go, in Unix seconds
 	earlierKey = "earlier"  // the times of creation that the version has had before, in Unix seconds
 	nameKey    = "ipns"     // the IPNS key that has led to the version
@@ -96,7 +97,7 @@ func (d Definition) options() (p pinset.Pin, err error) {
 		return p, pinset.Invalid("--split and --raid work only for a folder")
 	}
 
-	own := []string{pinset.SeqMetadata, pinset.FilesMetadata, pinset.FromMetadata, heldKey, checkedKey, lossKey, endsKey, earlierKey, nameKey, recordKey, manifestKey, archiveKey, totalKey}
+	own := []string{pinset.SeqMetadata, pinset.FilesMetadata, pinset.FromMetadata, heldKey, checkedKey, lossKey, damagedKey, endsKey, earlierKey, nameKey, recordKey, manifestKey, archiveKey, totalKey}
 	q := url.Values{}
 	for name, value := range d.Options {
 		if key, isMeta := strings.CutPrefix(name, "meta-"); isMeta && slices.Contains(own, key) || !isMeta && !slices.Contains(allowed, name) {

@@ -65,12 +65,13 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	}
 	if s.def.hasVersions() {
 		d.Keep, d.Keeps = s.def.retention().last, s.def.retention().String()
-		for _, v := range slices.Backward(pins) {
+		good := slices.IndexFunc(pins, isLastGood)
+		for i, v := range slices.Backward(pins) {
 			measured, err := s.cfg.State.Size(ctx, v.CID) // the version of a name is pinned before its size is known
 			if err != nil {
 				return Source{}, err
 			}
-			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: s.expiryOf(v), Held: v.Metadata[heldKey]})
+			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: s.expiryOf(v), Held: v.Metadata[heldKey], LastGood: i == good})
 		}
 	}
 	if problems := s.problems(ctx); len(problems) > 0 {
@@ -165,25 +166,55 @@ func (s source) problems(ctx context.Context) (out []problem) {
 			fmt.Sprintf("to save it now: pinfold follow sync %q\nTo stop following it: pinfold follow rm %[1]q", s.name), time.Time{})
 	}
 
-	for _, k := range seen.held {
-		p, err := s.cfg.State.Pin(ctx, k, s.owner())
-		if err != nil || !isHeld(p) { // somebody has dealt with it since the last pass
-			continue
-		}
-		detail := fmt.Sprintf("%s; the version of %s stays until you accept that", p.Metadata[heldKey], p.Created.Local().Format("2 Jan 15:04"))
-		advice := fmt.Sprintf("to list the removed files: pinfold pin deleted %q\nTo get the files back: pinfold get %s\nIf you have all that you need, or the change was intended, run on %s: pinfold follow sync --force %q", p.Name, p.CID, s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), s.name)
-		if !s.def.hasVersions() {
-			detail = p.Metadata[heldKey] + "; the cluster keeps them"
-			advice = fmt.Sprintf("if that was intended, run on %s: pinfold follow sync --force %q", s.members.NameOf(s.def.Peer), s.name)
-		}
+	if detail, advice := s.describeLoss(ctx, seen.held); detail != "" {
 		add(StateHeld, health.Warning, "has lost much at once", detail, advice, time.Time{})
-		break
 	}
 
 	if faults := slices.DeleteFunc(s.omitted(), func(o folder.Omission) bool { return !o.IsFault() }); len(faults) > 0 {
 		add(StateIncomplete, health.Warning, "is not saved completely", faults[0].Text, faults[0].Advice, time.Time{})
 	}
 	return out
+}
+
+// describeLoss says what a source has lost, and what to do. held contains the pins that were held
+// at the last count. The texts are empty if somebody has dealt with all of them since then.
+func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail, advice string) {
+	accept := fmt.Sprintf("run on %s: pinfold follow sync --force %q", s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), s.name)
+	for _, k := range held {
+		p, err := s.cfg.State.Pin(ctx, k, s.owner())
+		if err != nil || !isHeld(p) {
+			continue
+		}
+		if !s.def.hasVersions() {
+			return p.Metadata[heldKey] + "; the cluster keeps them", "if that was intended, " + accept
+		}
+
+		versions, _ := s.pins(ctx) // after an error, p stands for the held versions
+		detail, advice = describeHeld(p, versions)
+		return detail, advice + "\nIf you have all that you need, or the change was intended, " + accept
+	}
+	return "", ""
+}
+
+// describeHeld names the last good version, and says how to get its files. If none of the versions
+// is held as such, it describes the held version p, and does not advise restoring it.
+func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail, advice string) {
+	const minute = "2 Jan 15:04"
+	advice = fmt.Sprintf("to list the removed files: pinfold pin deleted %q", p.Name)
+	listAll := fmt.Sprintf("pinfold pin versions %q", p.Name)
+	good := slices.IndexFunc(versions, isLastGood)
+	if good < 0 {
+		detail = fmt.Sprintf("%s; the version of %s stays until you accept that, but may itself be damaged", p.Metadata[heldKey], p.Created.Local().Format(minute))
+		return detail, advice + "\nTo list the versions: " + listAll
+	}
+
+	p = versions[good]
+	detail = fmt.Sprintf("%s; the version of %s stays until you accept that", p.Metadata[heldKey], p.Created.Local().Format(minute))
+	advice += fmt.Sprintf("\nTo get the files back: pinfold get %s", p.CID)
+	if slices.ContainsFunc(versions[good+1:], isHeld) {
+		advice += "\nLater versions stay, too. They have newer files, but can be damaged: " + listAll
+	}
+	return detail, advice
 }
 
 // omitted returns what the last good pass has left out, if this peer watches the source.

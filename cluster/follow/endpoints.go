@@ -99,6 +99,8 @@ type SourceVersion struct {
 	Size    uint64    `json:"size,omitempty"`
 	Expires time.Time `json:"expires,omitzero"` // the version goes in the first good pass after this time
 	Held    string    `json:"held,omitempty"`   // what the next version has lost, if this one stays because of that
+
+	LastGood bool `json:"last_good,omitempty"` // whether this is the version to restore after a loss that nobody has accepted
 }
 
 // SourceState says in a word how a source is doing.

@@ -36,6 +36,13 @@ type loss struct {
 	text string // describes a large loss; "" for others
 }
 
+// covers reports whether another loss is at most a tenth larger, by every measure.
+func (l loss) covers(other loss) bool {
+	return other.Files <= withTenth(l.Files) && other.Bytes <= withTenth(l.Bytes) && other.Gone <= withTenth(l.Gone)+fewBytes
+}
+
+func withTenth(n uint64) uint64 { return n + n/10 }
+
 // largeLoss returns what a later version lacks. The result has a text if that is more than the
 // policy mass_removal allows. The work grows with the change, and not with the size of the versions.
 func (s source) largeLoss(ctx context.Context, old, next cid.Cid) (loss, error) {
@@ -53,6 +60,20 @@ func (s source) largeLoss(ctx context.Context, old, next cid.Cid) (loss, error) 
 		return loss{}, err
 	}
 	return judge(ctx, d, percent)
+}
+
+// exactLoss is like largeLoss, but never counts moved files, however small the loss is.
+func (s source) exactLoss(ctx context.Context, old, next cid.Cid) (loss, error) {
+	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	defer cancel()
+	d, err := s.differenceOf(ctx, old, next)
+	if err != nil {
+		return loss{}, err
+	}
+	if err := d.FindMoved(ctx); err != nil {
+		return loss{}, err
+	}
+	return judge(ctx, d, s.members.Authority().Policy().MassRemoval)
 }
 
 // hasAllFiles reports whether a later version has each file of an old one, unchanged and at the same
