@@ -74,6 +74,7 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 		return content{}, err
 	}
 
+	isMending := p.planMending(ctx)
 	p.tree.Recheck(ctx, p.last.Unreadable)
 	hasReread, err := p.rereadSome(ctx)
 	if err != nil {
@@ -88,6 +89,9 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 	}
 	if hasReread || !isUnchanged {
 		s.saveIndex(next)
+	}
+	if isMending {
+		p.finishMending(ctx)
 	}
 
 	omitted := p.report()

@@ -10,6 +10,7 @@
 //   - A pass never removes a pin. It only sets the time at which the pin expires.
 //   - Versions expire only after a good pass, so they stay while a source is stopped or its computer is off.
 //   - A source that is missing, empty or unreadable changes nothing.
+//   - A pass stores a folder again if the members have lost data of its newest version; see mend.go.
 //   - Paths and addresses of APIs never come from the replicated state; see local.go.
 package follow
 
@@ -46,6 +47,8 @@ type Config struct {
 
 	// Status asks the members for their copies of a CID; see package status.
 	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
+	// Recover makes the members try again to fetch a CID; see package status.
+	Recover func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
 	// PlanSplit decides whether data is kept in parts; see cluster.Splitter.
 	PlanSplit func(p pinset.Pin, size uint64, fitsHere bool) (bool, error)
 	// Room returns how large data may be on this peer; see cluster.Cluster.Room.
@@ -107,6 +110,7 @@ type watcher struct {
 	current  cid.Cid    // what the source had in the last pass; undefined after a failure
 	settleAt time.Time  // when to look again whether new versions have reached their holders; zero if none is awaited
 	renewed  time.Time  // when this peer last announced the IPNS record
+	mended   time.Time  // when a folder was last stored again because of lost data; zero once its version has a copy
 	repoSize uint64     // size of a followed node before its pins were last listed
 	rested   time.Time  // when its pins may be listed again
 	planned  listInputs // from what the last complete pass of a list has made its choice

@@ -4,12 +4,17 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
 // One of the holders uses another cluster as its IPFS node.
@@ -54,4 +59,49 @@ func TestFollowedFolderIsLargerThanItsMemberLends(t *testing.T) {
 			body.Close()
 		}
 	}
+}
+
+// splitFolder returns two members, and a folder that the first one follows in parts with one copy each.
+func splitFolder(t *testing.T, options follow.FolderOptions) (r *daemontest.Rig, dir string, root cid.Cid) {
+	r, dir = &daemontest.Rig{T: t}, filepath.Join(t.TempDir(), "films")
+	for _, give := range []string{"3MB", "20MB"} {
+		r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": give, "tracker.reserve": "1MB"})
+	}
+	for n := range 4 {
+		writeOldFile(t, filepath.Join(dir, fmt.Sprint(n)), string(daemontest.Noise(byte(n), 1<<20)))
+	}
+
+	request := follow.SourceRequest{Source: dir, Folder: options, Options: map[string]string{"split": "true", "replication": "1"}}
+	return r, dir, r.Peers[0].Follow(t, request).Versions[0].CID
+}
+
+func TestSplitFolderIsMendedFromItsOriginals(t *testing.T) {
+	tiertest.Second(t, "waits for parts in real time")
+	t.Parallel()
+	r, _, root := splitFolder(t, follow.FolderOptions{})
+	adder, holder := r.Peers[0], r.Peers[1]
+	awaitCopies := func(want int) {
+		t.Helper()
+		kubotest.Eventually(t, time.Minute, fmt.Sprint("the folder has ", want, " copies"), func() error {
+			s, err := adder.Status(t.Context(), root, false)
+			if err == nil && s.Copies != want {
+				err = fmt.Errorf("it has %d", s.Copies)
+			}
+			return err
+		})
+	}
+	awaitCopies(1)
+	syncSource(t, adder, "films") // files that were new in the first pass are now in the index
+
+	r.End(holder)
+	for _, name := range []string{"blocks", "pins.db"} {
+		daemontest.NoError(t, os.RemoveAll(filepath.Join(holder.Dir.Path("ipfs"), name)))
+	}
+	r.Run(holder)
+	awaitCopies(0)
+
+	if versions := syncSource(t, adder, "films").Versions; len(versions) != 1 || versions[0].CID != root {
+		t.Errorf("versions: %+v", versions)
+	}
+	awaitCopies(1)
 }

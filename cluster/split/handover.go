@@ -177,9 +177,20 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 
 	g.Go(func() error {
 		defer remove()
+		h.remindHolders(ctx, listed)
 		return h.await(ctx, listed, parent.Raid)
 	})
 	return nil
+}
+
+// remindHolders makes the holders try again to fetch the parts that had their pins before this
+// handover. If such a part was lost, they have looked for it in vain, and now wait for a long time.
+func (h *handover) remindHolders(ctx context.Context, unit []parts.Listing) {
+	for _, l := range unit {
+		if h.shared[l.CID] {
+			_, _ = h.cfg.Status.Recover(ctx, l.CID) // after an error, they still retry by themselves
+		}
+	}
 }
 
 // currentParent returns the pin whose options the next part gets. A user can change them meanwhile.

@@ -74,6 +74,7 @@ type Pins interface {
 type Status interface {
 	Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error]
 	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
+	Recover(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
 	HasAllParts(ctx context.Context, parent pinset.Pin) (bool, error)
 	Archives(ctx context.Context) ([]pinset.Pin, error)
