@@ -82,7 +82,7 @@ func checkSourceName(name string) error {
 	return nil
 }
 
-// folderFlags are the options of `pinfold add` that also apply to a followed folder.
+// folderFlags are the options that say how a followed folder is read. Most are those of `pinfold add`.
 func folderFlags() []cli.Flag {
 	flags := slices.DeleteFunc(importFlags(), func(f cli.Flag) bool {
 		return slices.Contains([]string{"wrap-with-directory", "only-hash", "preserve-mtime", "preserve-mode"}, f.Names()[0])
@@ -90,12 +90,15 @@ func folderFlags() []cli.Flag {
 	return slices.Concat(readFlags(), flags, []cli.Flag{
 		&cli.BoolFlag{Name: "preserve-mtime", Value: true, Usage: "store the dates in a folder, unless you add =false"},
 		&cli.BoolFlag{Name: "preserve-mode", Value: true, Usage: "store the permissions in a folder, unless you add =false"},
+		&cli.BoolFlag{Name: "ignore-ctime", Usage: "do not read a file again only because its ctime or its permissions have changed"},
+		&cli.BoolFlag{Name: "ignore-inode", Usage: "like --ignore-ctime, and also if its inode has changed, as after a new mount"},
 	})
 }
 
 func folderOptions(c *cli.Context) follow.FolderOptions {
 	o := follow.FolderOptions{Hidden: c.Bool("hidden"), Dereference: c.Bool("dereference-symlinks"), Ignore: ignorePatterns(c),
-		NoMtime: !c.Bool("preserve-mtime"), NoMode: !c.Bool("preserve-mode"), Chunker: c.String("chunker")}
+		NoMtime: !c.Bool("preserve-mtime"), NoMode: !c.Bool("preserve-mode"), Chunker: c.String("chunker"),
+		IgnoreCtime: c.Bool("ignore-ctime"), IgnoreInode: c.Bool("ignore-inode")}
 	if c.IsSet("cid-version") {
 		o.CIDVersion = new(c.Int("cid-version"))
 	}
@@ -136,6 +139,9 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	}
 	if s.Keeps != "" && !r.Once {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
+	}
+	if s.IsFirst && s.Kind == follow.KindFolder {
+		has += "\nit does not keep hard links, extended attributes or owners"
 	}
 
 	text := fmt.Sprintf("following %q: %s\nnext: pinfold follow ls", s.Name, has)

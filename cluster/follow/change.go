@@ -40,6 +40,11 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 			return Source{}, err
 		}
 	}
+
+	before, err := s.pins(ctx)
+	if err != nil {
+		return Source{}, err
+	}
 	if err := s.pass(ctx, r.Force); err != nil {
 		return Source{}, fmt.Errorf("follow %q: %w", s.name, err)
 	}
@@ -48,7 +53,10 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 			return Source{}, err
 		}
 	}
-	return s.describe(ctx)
+
+	added, err := s.describe(ctx)
+	added.IsFirst = len(before) == 0
+	return added, err
 }
 
 func (f *Follower) newSource(r SourceRequest) (source, error) {

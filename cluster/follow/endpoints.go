@@ -74,6 +74,8 @@ type Source struct {
 
 	Omitted []folder.Omission `json:"omitted,omitempty"` // what the last good pass of a folder has left out or could not read; only on the peer that watches it
 
+	IsFirst bool `json:"is_first,omitempty"` // whether this request has made the first pass; only in the answer to adding a source
+
 	Share *Share `json:"share,omitempty"` // what this peer keeps of a list; nil for other sources, and before the list was read
 
 	RecordEnds time.Time `json:"record_ends,omitzero"` // when the IPNS record stops being valid

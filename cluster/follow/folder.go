@@ -24,7 +24,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// FolderOptions say how a folder is read. They mean the same as the options of `pinfold add`.
+// FolderOptions say how a folder is read. They mean the same as the options of `pinfold add`, and
+// the last two as those of restic.
 type FolderOptions struct {
 	Hidden      bool     `json:"hidden,omitempty"`               // include names that begin with a dot
 	Dereference bool     `json:"dereference_symlinks,omitempty"` // store the data behind symbolic links
@@ -34,6 +35,9 @@ type FolderOptions struct {
 	CIDVersion  *int     `json:"cid_version,omitempty"`
 	RawLeaves   *bool    `json:"raw_leaves,omitempty"` // true needs no_mtime and no_mode
 	Chunker     string   `json:"chunker,omitempty"`
+
+	IgnoreCtime bool `json:"ignore_ctime,omitempty"` // do not read a file again only because its ctime or its permissions have changed
+	IgnoreInode bool `json:"ignore_inode,omitempty"` // like ignore_ctime, and also if the inode has changed
 }
 
 // addOptions returns the options of the import, without those that come from Kubo's settings.
@@ -111,7 +115,10 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 	}
 
 	p.opts.NodeDefaults = false // the index must describe the options that the import uses
-	p.tree, err = folder.Scan(ctx, s.at.Path, folder.Options{Hidden: s.at.Hidden, Dereference: s.at.Dereference, Ignore: s.at.Ignore, DataDir: s.cfg.DataDir})
+	p.tree, err = folder.Scan(ctx, s.at.Path, folder.Options{
+		Hidden: s.at.Hidden, Dereference: s.at.Dereference, Ignore: s.at.Ignore, DataDir: s.cfg.DataDir,
+		IgnoreCtime: s.at.IgnoreCtime, IgnoreInode: s.at.IgnoreInode,
+	})
 	if err == nil {
 		err = p.tree.Err()
 	}
@@ -285,9 +292,15 @@ func (p *folderPass) replayer(ctx context.Context, next *indexer) func(string, f
 	last := p.last
 	return func(at string, stamp folder.Stamp) files.Node {
 		known, ok := last.Files[at]
-		if !ok || known.Stamp != stamp || !last.Recorded || p.stale.has(at) {
+		if !ok || !p.tree.HasSameContent(known.Stamp, stamp) || !last.Recorded || p.stale.has(at) {
 			return nil
 		}
+		if p.needsNewRoot(known, stamp) {
+			if _, err := p.setMode(&known, stamp.Mode, known.recordedRoot); err != nil {
+				return nil
+			}
+		}
+
 		next.add(at, known)
 		return unixfs.Replayed(unixfs.Recording{
 			Root: known.CID, Size: known.DAGSize, Inner: known.Inner,
@@ -340,20 +353,36 @@ func (p *folderPass) storeWhole(ctx context.Context) (index, error) {
 		return index{}, err
 	}
 
-	root, err := p.tree.Open(ctx, folder.Import{Last: p.keepLast(ctx), Read: next.read, Known: func(at string, stamp folder.Stamp) files.Node {
-		known, ok := p.last.Files[at]
-		if !ok || known.Stamp != stamp || p.last.Split {
-			return nil
-		}
-		next.Files[at] = known
-		return unixfs.Imported(known.CID, known.DAGSize)
-	}})
+	root, err := p.tree.Open(ctx, folder.Import{Last: p.keepLast(ctx), Read: next.read, Known: p.linker(ctx, next)})
 	if err != nil {
 		return index{}, err
 	}
 
 	next.Root, err = importInto(ctx, p.cfg.Node, importer, root)
 	return next.index, err
+}
+
+// linker returns a function for folder.Import.Known, which links to the files that the IPFS node has.
+func (p *folderPass) linker(ctx context.Context, next *indexer) func(string, folder.Stamp) files.Node {
+	dag := sync.OnceValue(func() ipld.DAGService { return p.cfg.Reader(ctx, p.last.Root) })
+	return func(at string, stamp folder.Stamp) files.Node {
+		known, ok := p.last.Files[at]
+		if !ok || !p.tree.HasSameContent(known.Stamp, stamp) || p.last.Split {
+			return nil
+		}
+
+		node := unixfs.Imported(known.CID, known.DAGSize)
+		if p.needsNewRoot(known, stamp) {
+			root, err := p.setMode(&known, stamp.Mode, func() (ipld.Node, error) { return dag().Get(ctx, known.CID) })
+			if err != nil {
+				return nil
+			}
+			node = unixfs.NewRoot(root)
+		}
+
+		next.add(at, known)
+		return node
+	}
 }
 
 // keepLast returns a function for folder.Import.Last. If the IPFS node has the newest version in

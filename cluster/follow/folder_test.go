@@ -1,9 +1,12 @@
 package follow
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -105,5 +108,52 @@ func TestFirstPassKeepsUnreadableContentOfAnAddedVersion(t *testing.T) {
 	s := m.add(dir)
 	if !m.fileIn(s, "d/b").Defined() || s.State != StateIncomplete || m.warnings() != "source-incomplete" {
 		t.Errorf("the source is %+v", s)
+	}
+}
+
+func TestOptionsSpareReadingAfterChmodOrANewMount(t *testing.T) {
+	const size = 600_000
+	chmod := func(file string) error { return os.Chmod(file, 0o400) }
+	mount := func(file string) error { // the same file gets another inode
+		modified := clustertest.Value(os.Stat(file)).ModTime()
+		data := clustertest.Value(os.ReadFile(file))
+		return errors.Join(os.WriteFile(file+".new", data, 0o600), os.Chtimes(file+".new", modified, modified), os.Rename(file+".new", file))
+	}
+	edit := func(file string) error { return os.Truncate(file, size-1) }
+	hasInodes := runtime.GOOS == "linux" || runtime.GOOS == "darwin"
+
+	for _, c := range []struct {
+		name    string
+		options FolderOptions
+		change  func(file string) error
+		reads   bool
+	}{
+		{"chmod", FolderOptions{}, chmod, true},
+		{"chmod, ignoring the ctime", FolderOptions{IgnoreCtime: true}, chmod, false},
+		{"chmod, ignoring the inode", FolderOptions{IgnoreInode: true}, chmod, false},
+		{"mount, ignoring the ctime", FolderOptions{IgnoreCtime: true}, mount, hasInodes},
+		{"mount, ignoring the inode", FolderOptions{IgnoreInode: true}, mount, false},
+		{"edit, ignoring the inode", FolderOptions{IgnoreInode: true}, edit, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, strings.Repeat("abc", size/3))
+			first := m.add(dir)
+			m.settledIndex(1)
+			clustertest.Must(t, 0, c.change(filepath.Join(dir, "a")))
+
+			var got Source
+			stored := m.storedBy(func() { got = clustertest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Folder: c.options})) })
+			if (stored > size/2) != c.reads {
+				t.Errorf("the pass has stored %d bytes", stored)
+			}
+			if !first.IsFirst || got.IsFirst {
+				t.Errorf("IsFirst is %v, and then %v", first.IsFirst, got.IsFirst)
+			}
+
+			want := clustertest.Value(m.SyncSource(m.ctx, SyncQuery{Name: "Photos", Reread: true}))
+			if got.Versions[0].CID != want.Versions[0].CID {
+				t.Error("reading all files gives another version")
+			}
+		})
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"encoding/gob"
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"os"
 	"slices"
 	"sync"
@@ -38,6 +40,41 @@ type indexedFile struct {
 	DAGSize uint64
 	ReadAt  int64    // when the file was last read, in Unix seconds
 	Inner   [][]byte // see unixfs.Recorded
+}
+
+// needsNewRoot reports whether the root of an unchanged file contains permissions that it no longer has.
+func (p *folderPass) needsNewRoot(f indexedFile, now folder.Stamp) bool {
+	return p.opts.Layout.KeepMode && f.Stamp.Mode != now.Mode
+}
+
+// setMode gives a file other permissions without reading it, and returns its new root. After an
+// error, the file must be read.
+func (p *folderPass) setMode(f *indexedFile, mode fs.FileMode, oldRoot func() (ipld.Node, error)) (ipld.Node, error) {
+	if p.opts.Layout.Inline > 0 {
+		return nil, errors.New("the size of the root decides the kind of its CID")
+	}
+	root, err := oldRoot()
+	if err != nil {
+		return nil, err
+	}
+	if root, err = unixfs.WithMode(root, mode); err != nil {
+		return nil, err
+	}
+
+	if n := len(f.Inner); n > 0 {
+		f.Inner = append(slices.Clone(f.Inner[:n-1]), root.RawData())
+	}
+	f.CID, f.Stamp.Mode = root.Cid(), mode
+	f.DAGSize, err = root.Size()
+	return root, err
+}
+
+// recordedRoot returns the root of a file from its field Inner.
+func (f indexedFile) recordedRoot() (ipld.Node, error) {
+	if len(f.Inner) == 0 {
+		return nil, errors.New("the file has only one block, which is not recorded")
+	}
+	return unixfs.DecodeNode(f.CID, f.Inner[len(f.Inner)-1])
 }
 
 func (p *folderPass) format() string {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -104,4 +105,19 @@ func TestSplitFolderIsMendedFromItsOriginals(t *testing.T) {
 		t.Errorf("versions: %+v", versions)
 	}
 	awaitCopies(1)
+}
+
+func TestSplitFolderGetsNewPermissionsWithIgnoreCtime(t *testing.T) {
+	tiertest.Second(t, "waits for parts in real time")
+	t.Parallel()
+	r, dir, _ := splitFolder(t, follow.FolderOptions{IgnoreCtime: true})
+	adder, file := r.Peers[0], filepath.Join(dir, "0")
+	syncSource(t, adder, "films") // files that were new in the first pass are now in the index
+
+	daemontest.NoError(t, os.Chmod(file, 0o400))
+	got := syncSource(t, adder, "films").Versions
+	want := daemontest.Must(client.Call(t.Context(), adder, follow.Sync, follow.SyncQuery{Name: "films", Reread: true})).Versions
+	if len(got) != 2 || got[0].CID != want[0].CID {
+		t.Errorf("the versions are %+v, but reading all files gives %+v", got, want)
+	}
 }

@@ -30,6 +30,10 @@ type Options struct {
 	Dereference bool     // read the data behind symbolic links, instead of the links
 	Ignore      []string // patterns with the syntax of .gitignore
 	DataDir     string   // the peer's data directory, or ""
+
+	// As in restic, these say what is no sign of new content; see Tree.HasSameContent.
+	IgnoreCtime bool // a new ctime, or new permissions
+	IgnoreInode bool // also a new inode
 }
 
 // Tree lists a file, or a folder with everything in it. It is safe for concurrent use.
@@ -211,7 +215,7 @@ func (t *Tree) Listing() []byte {
 		case e.err != nil:
 			fmt.Fprintf(sum, "%q unreadable\n", e.path)
 		case e.isFile():
-			fmt.Fprintf(sum, "%q %v\n", e.path, stampOf(e.info))
+			fmt.Fprintf(sum, "%q %v\n", e.path, t.opts.trusted(stampOf(e.info)))
 		default:
 			fmt.Fprintf(sum, "%q %q %d %d\n", e.path, e.target, e.info.Mode(), e.info.ModTime().UnixNano())
 		}

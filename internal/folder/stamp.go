@@ -20,6 +20,28 @@ func stampOf(info fs.FileInfo) Stamp {
 	return s
 }
 
+// trusted returns a stamp without the fields that the options ignore.
+func (o Options) trusted(s Stamp) Stamp {
+	if o.IgnoreInode {
+		s.Inode = 0
+	}
+	if o.ignoresCtime() {
+		s.Changed = 0
+	}
+	return s
+}
+
+func (o Options) ignoresCtime() bool { return o.IgnoreCtime || o.IgnoreInode }
+
+// HasSameContent reports whether two stamps of a file stand for the same content. If the options
+// ignore the ctime, their modes can differ.
+func (t *Tree) HasSameContent(before, now Stamp) bool {
+	if t.opts.ignoresCtime() {
+		before.Mode = now.Mode
+	}
+	return t.opts.trusted(before) == t.opts.trusted(now)
+}
+
 // isRecent reports whether a write at the given time could have left the stamp as it is.
 func (s Stamp) isRecent(now time.Time) bool {
 	for _, nanos := range []int64{s.Modified, s.Changed} {

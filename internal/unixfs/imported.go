@@ -1,7 +1,11 @@
 package unixfs
 
 import (
+	"io/fs"
+
 	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 )
@@ -33,3 +37,30 @@ type importedNode struct {
 
 func (n importedNode) Cid() cid.Cid          { return n.root }
 func (n importedNode) Size() (uint64, error) { return n.size, nil }
+
+// NewRoot stands for a file whose blocks exist already, except for the given root.
+func NewRoot(root ipld.Node) files.Node { return newRootFile{files.NewBytesFile(nil), root} }
+
+type newRootFile struct {
+	files.Node
+	root ipld.Node
+}
+
+// WithMode returns the root that an Importer would make of a file with other permissions.
+func WithMode(root ipld.Node, mode fs.FileMode) (ipld.Node, error) {
+	file, err := unixfs.ExtractFSNode(root)
+	if err != nil {
+		return nil, err
+	}
+	file.SetMode(mode)
+	data, err := file.GetBytes()
+	if err != nil {
+		return nil, err
+	}
+
+	changed := merkledag.NodeWithData(data)
+	if err := changed.SetLinks(root.Links()); err != nil {
+		return nil, err
+	}
+	return changed, changed.SetCidBuilder(root.Cid().Prefix())
+}

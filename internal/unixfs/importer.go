@@ -114,6 +114,8 @@ func (im *Importer) addNode(ctx context.Context, path string, f files.Node) (ipl
 	switch f := f.(type) {
 	case importedFile:
 		return f.node, nil
+	case newRootFile:
+		return f.root, im.dag.Add(ctx, f.root)
 	case recordedFile:
 		return im.record(path, f)
 	case replayedFile:
