@@ -354,7 +354,7 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 		_, err = fmt.Fprintf(c.App.Writer, "accepted %s\nkept %s\n", cids[1], cids[0])
 	default:
 		_, err = fmt.Fprintf(c.App.Writer, "replaced %s\nby %s\n", cids[0], cids[1])
-		warnIfFinal(c, running, cids[:1])
+		mentionTrash(c, cids[0].String())
 	}
 	return err
 }
@@ -402,8 +402,6 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		removals = append(removals, more...)
 	}
 
-	var young []cid.Cid
-	defer func() { warnIfFinal(c, running, young) }()
 	for i, r := range removals {
 		r.Force = c.Bool("force")
 		if i == 0 {
@@ -414,9 +412,6 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		if err != nil {
 			return err
 		}
-		if removed.IsYoung(time.Now()) {
-			young = append(young, r.CID)
-		}
 		if c.Bool("json") {
 			err = printJSON(c, removed)
 		} else {
@@ -425,6 +420,12 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		if err != nil {
 			return err
 		}
+	}
+
+	if len(removals) == 1 {
+		mentionTrash(c, removals[0].CID.String())
+	} else if len(removals) > 1 {
+		mentionTrash(c, "")
 	}
 	return nil
 }

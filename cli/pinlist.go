@@ -293,9 +293,6 @@ func printRemoved(c *cli.Context, r history.Removed, names func(peer.ID) string)
 			how = "expired"
 		}
 		when := fmt.Sprintf("%s on %s, listed until %s", how, r.At.Local().Format("2006-01-02 15:04"), r.RestorableUntil.Local().Format(time.DateOnly))
-		if r.Final && len(r.Holders) == 0 {
-			when = fmt.Sprintf("%s on %s, without the trash", how, r.At.Local().Format("2006-01-02 15:04"))
-		}
 		data := r.Data()
 		if r.Pin.Size > 0 {
 			data = pinset.FormatSize(r.Pin.Size) + "; " + data

@@ -1,13 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/history"
@@ -22,8 +22,9 @@ func trashCommand() *cli.Command {
 		Name: "trash", Usage: "list or delete the data of removed pins",
 		Description: "When a pin is removed, the members keep its data for 7 days (`trash` in\n" +
 			"`pinfold policy show`, and each member's setting tracker.keep), so that\n" +
-			"`pinfold pin restore` can bring it back. It counts as used disk space. A pin\n" +
-			"that you add and remove within a day does not go into the trash.",
+			"`pinfold pin restore` can bring it back. It counts as used disk space. Only\n" +
+			"fresh trash goes earlier, when a member needs its space: data that the member\n" +
+			"had for less than a day, and that nobody relies on.",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			if c.Args().Present() {
 				return commandMissing(c)
@@ -135,22 +136,14 @@ func acceptEmptying(c *cli.Context, running *client.Client) error {
 	})
 }
 
-// warnIfFinal tells the user which of the pins that were just removed have skipped the trash.
-func warnIfFinal(c *cli.Context, running *client.Client, removed []cid.Cid) {
-	final := 0
-	for part := range slices.Chunk(removed, 50) {
-		q := history.Query{CIDs: part, Since: time.Now().Add(-time.Hour)}
-		for r, err := range client.Stream(c.Context, running, history.ListRemoved, q) {
-			if err == nil && r.Final { // the removal has worked, so an error here must not fail the command
-				final++
-			}
-		}
+// mentionTrash tells the user that removed data is not gone, because it may be private. name is
+// what was removed, or "" if there were several.
+func mentionTrash(c *cli.Context, name string) {
+	if c.Bool("json") {
+		return
 	}
-
-	switch {
-	case final == 1 && len(removed) == 1:
-		fmt.Fprintln(c.App.ErrWriter, "This is final: you added it within the last day, so it skips the trash.")
-	case final > 0:
-		fmt.Fprintf(c.App.ErrWriter, "This is final for %s that you added within the last day, which skip the trash.\n", count(final, "pin"))
-	}
+	name = cmp.Or(name, "NAME")
+	fmt.Fprintln(c.App.ErrWriter, "The members keep the data in their trash, usually for 7 days.")
+	fmt.Fprintln(c.App.ErrWriter, "  to bring it back: pinfold pin restore", name)
+	fmt.Fprintln(c.App.ErrWriter, "  an admin can delete it: pinfold trash empty", name)
 }

@@ -74,7 +74,6 @@ type Cluster struct {
 	tracker Tracker
 	fetcher *fetch.Fetcher
 
-	beforeGC atomic.Pointer[func(context.Context)]
 	onRead   atomic.Pointer[func(root cid.Cid, path string)]
 	splitter Splitter // nil in a peer that cannot split pins
 	changing pinLocks

@@ -12,16 +12,10 @@ import (
 // GC collects garbage on this peer's IPFS node and yields the removed blocks.
 func (c *Cluster) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
-		if f := c.beforeGC.Load(); f != nil {
-			(*f)(ctx)
-		}
 		c.tracker.AwaitUnpins(ctx)
 		c.node.GC(ctx)(yield)
 	}
 }
-
-// BeforeGC sets a function that GC calls first. It can free further data.
-func (c *Cluster) BeforeGC(f func(context.Context)) { c.beforeGC.Store(&f) }
 
 // RepoStat returns the disk usage of this peer's IPFS node.
 func (c *Cluster) RepoStat(ctx context.Context) (pinset.RepoStat, error) {

@@ -95,7 +95,6 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 		}
 	}
 
-	out.RemovedParts = removedParts(b.Delta)
 	out.Written, out.Deleted = changedKeys(b.Delta)
 	if m.Revoked {
 		if out.Before, err = earlierValues(e, b.Delta, &out); err != nil {
@@ -189,20 +188,6 @@ func valueBeside(e *epoch.Epoch, key string, end uint64) ([]byte, error) {
 		best.Choose(key, value, m.Height)
 	}
 	return best.Value, nil
-}
-
-// removedParts returns the keys of the parts that a delta removed without setting them again.
-func removedParts(d *pb.Delta) []string {
-	keys := map[string]bool{}
-	for _, t := range d.Tombstones {
-		if pinset.IsPartKey(t.Key) {
-			keys[t.Key] = true
-		}
-	}
-	for _, el := range d.Elements {
-		delete(keys, el.Key)
-	}
-	return slices.Sorted(maps.Keys(keys))
 }
 
 // separateReplaced divides the values that a delta removed into removed pins and changed ones.

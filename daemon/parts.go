@@ -173,9 +173,6 @@ func (d *Daemon) openSplitter(spool *split.Spool) {
 	d.splitter = split.New(d.members, split.Config{
 		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Fetcher: d.fetcher, Spool: spool,
 		Upload: upload,
-		NeedsTrash: func(ctx context.Context, set string, within time.Duration) bool {
-			return d.history.NeedsTrash(ctx, set, within)
-		},
 	})
 	d.cluster.SetSplitter(d.splitter)
 }

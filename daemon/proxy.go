@@ -3,9 +3,11 @@ package daemon
 import (
 	"context"
 	"crypto/tls"
+	"iter"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster"
-	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
@@ -14,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker"
 )
 
 // proxyCluster implements the functions of the IPFS proxy.
@@ -23,16 +26,14 @@ type proxyCluster struct {
 	*members.Members
 	*overview.Surveyor
 	*link.Linker
-	history *history.History
+	tracker *tracker.Tracker
 }
 
-// Unpin removes a pin. If a linked cluster removes it, its data does not go into the trash.
-func (c proxyCluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
-	p, change, err := c.Cluster.Unpin(ctx, r)
-	if err == nil {
-		c.history.RemovedThroughLink(ctx, p)
-	}
-	return p, change, err
+// GC also deletes this peer's fresh trash, because clients of Kubo expect that unpinning and
+// collecting garbage frees the space.
+func (c proxyCluster) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
+	c.tracker.DeleteFreshTrash(ctx)
+	return c.Cluster.GC(ctx)
 }
 
 func (d *Daemon) openProxy(context.Context) (err error) {
@@ -69,7 +70,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
 	}
 	deps := httpproxy.Deps{
-		Requests: d.metrics.ProxyRequest, Read: d.cluster.NoteRead, Cluster: proxyCluster{d.cluster, d.status, d.members, d.overview, d.links, d.history}, Node: d.node, Authorise: d.authorise,
+		Requests: d.metrics.ProxyRequest, Read: d.cluster.NoteRead, Cluster: proxyCluster{d.cluster, d.status, d.members, d.overview, d.links, d.tracker}, Node: d.node, Authorise: d.authorise,
 	}
 	switch n := d.node.Node.(type) {
 	case *ipfsclient.Client:

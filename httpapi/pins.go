@@ -67,9 +67,6 @@ func (s *Server) pin(c *call) error {
 			return p, pinset.Errorf(pinset.KindConflict, "nothing was changed: several items have the CID %s", id).
 				WithHint("use the name of the one you mean. To see the names: pinfold pin ls %s", id)
 		}
-		if ch.adopt {
-			p = p.Adopted()
-		}
 		if exists {
 			if err := c.grant.CheckName(current.Name); err != nil {
 				return p, err

@@ -84,7 +84,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	for _, p := range peers {
 		p.must("trash", "accept")
 	}
-	if out := a.must("trash"); !strings.Contains(out, "the trash is empty") {
+	if out := a.must("trash"); !strings.Contains(out, "films") || !strings.Contains(out, "fresh") {
 		t.Errorf("trash after it was emptied: %s", out)
 	}
 }
@@ -133,7 +133,7 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 	}
 
 	a.must("pin", "rm", "--all-versions", "films")
-	kubotest.Eventually(t, patience, "a young archive that its adder has removed skips the trash", func() error {
+	kubotest.Eventually(t, patience, "a new archive that its adder has removed is fresh trash", func() error {
 		if out := b.must("trash"); !strings.Contains(out, "the trash is empty") {
 			return errors.New(out)
 		}

@@ -218,8 +218,17 @@ type adding struct{}
 // for data that a user adds, it asks the daemon to unpin something.
 func (n *Node) makeSpaceForBlock(ctx context.Context) {
 	n.makeSpace(ctx)
-	if limit := n.cfg.StorageMax(); ctx.Value(adding{}) != nil && n.cfg.MakeRoom != nil && limit > 0 && n.store.Taken()+pinset.MaxSentBlock > limit {
+	if ctx.Value(adding{}) != nil && n.cfg.MakeRoom != nil && n.isFull() {
 		n.cfg.MakeRoom(ctx)
 		n.makeSpace(ctx)
 	}
+}
+
+// isFull reports whether a large block would exceed StorageMax, or leave less than KeepFree.
+func (n *Node) isFull() bool {
+	if limit := n.cfg.StorageMax(); limit > 0 && n.store.Taken()+pinset.MaxSentBlock > limit {
+		return true
+	}
+	free, err := n.store.Free()
+	return err == nil && free < n.cfg.KeepFree+pinset.MaxSentBlock
 }

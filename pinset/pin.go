@@ -33,26 +33,6 @@ const (
 // member's `ipfs files`. The value is the peer ID of the member.
 const FilesMetadata = "pinfold-files"
 
-// AdoptedMetadata marks a pin that the owner of an IPFS node has handed over. Its data is older
-// than the pin, so a removal goes through the trash even on the first day.
-const AdoptedMetadata = "pinfold-adopted"
-
-// Adopted returns the pin with AdoptedMetadata.
-func (p Pin) Adopted() Pin {
-	meta := map[string]string{AdoptedMetadata: "true"}
-	maps.Copy(meta, p.Metadata)
-	p.Metadata = meta
-	return p
-}
-
-// YoungTime is the time in which the member that has added a pin can remove it for good.
-const YoungTime = 24 * time.Hour
-
-// IsYoung reports whether the member that has added a pin can still remove it without the trash.
-func (p Pin) IsYoung(now time.Time) bool {
-	return now.Sub(p.Created).Abs() < YoungTime && p.Metadata[AdoptedMetadata] == ""
-}
-
 // LargeDAG is the size in bytes from which a DAG is not assigned to members that lend
 // little disk space. Sizes below it do not influence which members hold a DAG.
 const LargeDAG = 1 << 30

@@ -76,8 +76,6 @@ type LogEntry struct {
 	Restored   []Conflict    // keys that the author removed, but that still exist because another member changed them concurrently
 	Next       LogPosition
 
-	RemovedParts []string // keys of removed parts of split pins, which the other fields leave out
-
 	// Revoked reports whether the author had no right to write pins when the delta arrived at
 	// this peer. It has had the right before, or the delta would be invalid.
 	Revoked bool
@@ -244,6 +242,16 @@ const (
 	// OwnerDeletes is both at once, for an admin at the holder's computer.
 	OwnerDeletes
 )
+
+// Trashed says what a peer has of the data of a removed pin. The zero value means nothing.
+type Trashed struct {
+	Until   int64 `cbor:"until,omitempty"`   // until when it keeps the data, in Unix seconds, or NotInTrash; longer if it is off meanwhile
+	Fresh   bool  `cbor:"fresh,omitempty"`   // the data goes earlier if its space is needed
+	Garbage bool  `cbor:"garbage,omitempty"` // it does not keep the data, but has the first block, and so perhaps all
+}
+
+// NotInTrash is the value of Trashed.Until for data that a peer keeps for another reason. It lies in the year 9999.
+const NotInTrash = 253370764800
 
 // EmptiedTrash says what a peer has done when it was asked to empty its trash.
 type EmptiedTrash struct {

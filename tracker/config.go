@@ -81,8 +81,6 @@ type State interface {
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	// Size returns the size of a DAG in bytes, or 0 if unknown.
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
-	// Origin returns the author of the change that has set the current value of a key.
-	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	// Vector returns which changes of each member are known.
 	Vector() pinset.Vector
 	// Summary returns the heads of the deltas.

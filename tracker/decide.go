@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
@@ -262,7 +263,7 @@ func useOurPin(now time.Time, f *facts, target extent, at time.Time, why deletio
 		return unpinOurs(now, f, garbage())
 	}
 	if e.Placed == nothing && !f.fetched && f.space.Cluster == "" { // the pin was there before this ledger entry
-		markOld(now, f.periods.uptime, e)
+		e.Relied = true
 	}
 
 	e.Placed, e.Name, e.External, e.ExternalName = f.node.extent, f.node.name, nothing, ""
@@ -296,6 +297,7 @@ func useExternalPin(now time.Time, f *facts, at time.Time) action {
 
 func recordExternalPin(e *entry, by nodePin) {
 	e.Placed, e.Size, e.External, e.ExternalName = nothing, 0, by.extent, by.name
+	e.Relied = true // the node's owner had the data without pinfold
 }
 
 func clearFailure(e *entry) {

@@ -15,7 +15,8 @@
 //   - It keeps a copy that is no longer assigned here until enough other members have
 //     reported that they hold it, plus a grace period. It then asks them, and deletes the
 //     copy only if they confirm theirs (confirm.go).
-//   - It keeps the data of a removed pin in the trash for some days (trash.go).
+//   - It keeps the data of a removed pin in the trash for some days (trash.go). Only fresh trash,
+//     which nobody relies on, goes earlier when its space is needed (freshtrash.go).
 //   - It unpins a copy only if package deletion allows it (verdict.go). A copy whose pin went
 //     missing without a removal stays (unlisted.go).
 //   - When space is short, it gives up extra copies for those that a pin needs (room.go).

@@ -77,6 +77,7 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 	t.findBase(ctx, g)
 	t.findStored(ctx, r, g)
 	g.now, g.periods = time.Now(), t.periods()
+	g.periods.needsSpace = r.givingWay || r.givingUp != nil && r.givingUp.isValid(g)
 	g.awaited = t.isAwaited(ctx, g.entry, g.pins)
 	g.space, g.traffic = t.usage.Space(&r.reservation, g.stored.UsedBytes()), quota.Decision{}
 	g.entry.Growth = growth(&g.facts)
@@ -97,7 +98,7 @@ func (t *Tracker) askPins(ctx context.Context, r *run, g *inspection) (err error
 		return err
 	}
 
-	t.notePins(ctx, &g.entry, g.view, g.pins)
+	t.notePins(&g.entry, g.view, g.pins)
 	if r.givingUp != nil && r.givingUp.isValid(g) {
 		g.holders, g.possibleHolders = r.givingUp.holders, r.givingUp.holders
 		g.assigned.extent, g.entry.Assigned = nothing, nothing

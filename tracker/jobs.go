@@ -85,7 +85,7 @@ func nextStep(o outcome) (l queue.Lane, due time.Time, done bool) {
 	switch {
 	case !e.Exists(), e.IsUnlisted():
 		return l, due, true
-	case e.InTrash() && !e.Released && !e.Accepted: // the sweep notices when the time in the trash is over
+	case e.InTrash() && !e.Accepted: // the sweep notices when the time in the trash is over
 		return l, due, true
 	case e.State == pinset.StatusUnpinError:
 		return queue.Recheck, retry, false

@@ -21,7 +21,7 @@ const oneDay = 24 * time.Hour
 // no trash. It holds one old pin, of which the other members report a copy.
 func keepRig(t *testing.T, change func(*rig)) (*rig, pinset.Pin) {
 	r := newRig(t, self, other, third)
-	r.cfg.Keep, r.sets.author = 2*oneDay, other
+	r.cfg.Keep = 2 * oneDay
 	r.cfg.GracePeriod = func() time.Duration { return time.Minute }
 	r.sets.cover(func(pinset.Pin, peer.ID) bool { return true })
 	if change != nil {
@@ -67,32 +67,6 @@ func TestKeepCountsOnlyWhileThePeerRuns(t *testing.T) {
 		settle(4 * time.Hour)
 		r.wantKept("after 50 hours", p.CID, false)
 	})
-}
-
-func TestExpiryCountsOnlyIfItsTimeHasPassedHere(t *testing.T) {
-	for _, jump := range []bool{false, true} {
-		t.Run("", func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				r, _ := keepRig(t, nil)
-				p := newPin(testCID(2))
-				p.ExpireAt = p.Created.Add(3 * oneDay)
-				r.sets.pin(p)
-				settle(time.Minute)
-				if jump {
-					r.stop()
-				}
-
-				settle(3 * oneDay)
-				if jump {
-					r.start()
-				}
-
-				r.sets.unpin(p.CID, "")
-				settle(time.Hour)
-				r.wantKept("after the expiry", p.CID, jump)
-			})
-		})
-	}
 }
 
 func TestAdminOnlyAsksToEmptyTheTrash(t *testing.T) {
@@ -307,21 +281,6 @@ func TestLowerPolicyFreesNoSpaceAtOnce(t *testing.T) {
 	}
 }
 
-func TestAdoptedPinIsNotYoung(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		r, _ := keepRig(t, nil)
-		p := newPin(testCID(2)).Adopted()
-		r.sets.pin(p)
-		settle(time.Minute)
-		r.sets.unpin(p.CID, "")
-		if err := r.Removed(t.Context(), p.CID, other); err != nil {
-			t.Fatal(err)
-		}
-		settle(time.Hour)
-		r.wantKept("after its removal", p.CID, true)
-	})
-}
-
 // A damaged copy can have blocks that no other member has.
 func TestDamagedCopyGoesIntoTheTrash(t *testing.T) {
 	e := entry{Name: ourName, State: pinset.StatusQueued, Seen: true, FirstSeen: 1, Partial: 10}
@@ -357,61 +316,4 @@ func TestPartsWaitForARestoredArchive(t *testing.T) {
 		settle(2 * time.Hour)
 		r.wantKept("the part, once no archive waits", part.CID, false)
 	})
-}
-
-// A writer passes an old pin off as its own of today, moves it to other members, and removes it.
-// These take it for new, and delete it at once.
-func TestHolderDoesNotRelyOnAPinThatPassesForNew(t *testing.T) {
-	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
-	for name, tc := range map[string]struct {
-		change func(*pinset.Pin)
-		kept   [2]bool // after one day, and after three
-	}{
-		"only moved":     {func(*pinset.Pin) {}, [2]bool{false, false}},
-		"added again":    {func(p *pinset.Pin) { p.Created = time.Now().UTC().Truncate(time.Second) }, [2]bool{true, false}},
-		"made into root": {func(p *pinset.Pin) { p.Metadata = map[string]string{pinset.FilesMetadata: "x"} }, [2]bool{true, true}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				r, p := keepRig(t, nil)
-				p = pinAt(p.CID, "x", other, third)
-				tc.change(&p)
-				r.sets.pin(p)
-				settle(oneDay)
-				r.wantKept("after one day", p.CID, tc.kept[0])
-				settle(2 * oneDay)
-				r.wantKept("after three days", p.CID, tc.kept[1])
-			})
-		})
-	}
-}
-
-func TestFoundDataIsNotYoung(t *testing.T) {
-	for _, stray := range []bool{false, true} {
-		t.Run("", func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				r, _ := keepRig(t, nil)
-				p := newPin(testCID(2))
-				if stray {
-					r.ownerPins(p.CID, pinset.Recursive, r.PinName(p.Name))
-				}
-
-				r.sets.pin(p)
-				settle(time.Minute)
-				if !stray { // a worker has been faster
-					if held, err := r.Claim(t.Context(), p.CID, pinset.Recursive); !held || err != nil {
-						t.Fatal(held, err)
-					}
-				}
-
-				r.sets.unpin(p.CID, "")
-				if err := r.Removed(t.Context(), p.CID, other); err != nil {
-					t.Fatal(err)
-				}
-
-				settle(time.Hour)
-				r.wantKept("after its removal", p.CID, true)
-			})
-		})
-	}
 }

@@ -218,7 +218,7 @@ func (t *Tracker) leaveVerdict(ctx context.Context, it item, confirmed bool, hol
 	}
 
 	e, now := &it.Entry, time.Now()
-	t.notePins(ctx, e, t.deps.Views.View(), pins)
+	t.notePins(e, t.deps.Views.View(), pins)
 	f := t.periods().surplusFacts(now, e, holders)
 	if confirmed && isRemoved(e, pins) {
 		f = t.periods().removalFacts(now, e)

@@ -146,7 +146,8 @@ func (t *Tracker) forgetLeftover(ctx context.Context, k cid.Cid) error {
 func (t *Tracker) collectGarbage(ctx context.Context) error {
 	s := t.Stats()
 	_, _, scarce := t.usage.BelowReserve()
-	needed := s.Leftovers > s.Lent/10 || s.Leftovers > 0 && (scarce || s.Used > s.Lent || t.wantedRoom() > t.usage.Left() || s.Items[pinset.StatusRefused] > 0)
+	isShort := scarce || s.Used > s.Lent || t.wantedRoom() > t.usage.Left() || s.Items[pinset.StatusRefused] > 0
+	needed := s.Leftovers > min(s.Lent/10, t.usage.Left()) || s.Leftovers > 0 && isShort
 	if t.cfg.CollectGarbage == nil || !needed || s.Fetching > s.Searching || t.wrongNode() != nil {
 		return nil
 	}
@@ -245,7 +246,7 @@ func (u *Upload) start() error {
 	if u.ctx.Value(markerUpload{}) == nil && u.t.usage.MayBeBelowReserve() {
 		_ = u.t.refreshDisk(u.ctx) // refreshDisk has recorded the error
 		if free, reserve, below := u.t.usage.BelowReserve(); below {
-			return reserveError(free, reserve)
+			return u.belowReserve(free, reserve)
 		}
 	}
 
@@ -263,7 +264,7 @@ func (u *Upload) checkSpace() error {
 		return err
 	}
 	if reserve := u.t.cfg.Reserve; stat.Free > 0 && stat.Free < reserve { // 0 means that the free space is not known
-		return reserveError(stat.Free, reserve)
+		return u.belowReserve(stat.Free, reserve)
 	}
 
 	taken := stat.Used + stat.Overhead
@@ -285,7 +286,8 @@ func (u *Upload) checkSpace() error {
 	return nil
 }
 
-func reserveError(free, reserve uint64) error {
+func (u *Upload) belowReserve(free, reserve uint64) error {
+	u.t.wantRoom(max(2*u.read, uploadStep)) // so that the next attempt gets further
 	return pinset.Errorf(pinset.KindRefused, "%w: %s are free, but %s must stay free", errDiskReserve, pinset.FormatSize(free), pinset.FormatSize(reserve)).
 		WithHint("free some disk space")
 }

@@ -107,6 +107,7 @@ func (t *Tracker) adopt(ctx context.Context, g *inspection) error {
 
 	e := &g.entry
 	e.Name, e.External, e.ExternalName = g.assigned.name, nothing, ""
+	e.Relied = true // the data is older than its pin
 	recordAssignment(e, g.assigned, len(g.pins))
 	return t.pinAs(ctx, g, g.node.extent, size.Bytes, true)
 }

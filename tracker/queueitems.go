@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -71,7 +72,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 		t.checkSize(ctx, it.cid, e)
 
 		out[i] = outcome{entry: planned(time.Now(), e, it.assigned, len(it.pins)), assigned: it.assigned, isNew: isNew, quiet: !e.Exists() && len(it.pins) > 0}
-		t.notePins(ctx, &out[i].entry, view, it.pins)
+		t.notePins(&out[i].entry, view, it.pins)
 		if to := out[i].entry; to != e {
 			puts = append(puts, change{CID: it.cid, Old: e, New: to})
 		}

@@ -44,7 +44,10 @@ func (t *Tracker) Report() pinset.HoldingReport {
 
 	t.mu.Unlock()
 	totals := t.usage.Totals()
-	r.Items, r.Bytes, r.Trash = totals.Assigned, totals.Bytes, totals.Trash.Bytes
+	r.Items, r.Bytes = totals.Assigned, totals.Bytes
+
+	// Others can count on the space of fresh trash, except for blocks that it may share with versions.
+	r.Trash = totals.Trash.Bytes - (totals.Fresh.Bytes - min(totals.Fresh.Bytes, totals.Shared))
 	r.Shared, r.Overhead = totals.Shared, t.usage.Overhead()
 	r.RefusedItems = totals.Items[pinset.StatusRefused]
 	return r

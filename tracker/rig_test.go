@@ -66,11 +66,9 @@ type sets struct {
 	evicted          bool
 	newcomers        []pinset.Newcomer
 	guests           []peer.ID
-	published        uint64  // the last size that the tracker has published
-	author           peer.ID // of all pins
-	originErr        error
-	onlyRanges       bool  // members with refusals only publish ranges
-	fails            error // error when pins are read
+	published        uint64 // the last size that the tracker has published
+	onlyRanges       bool   // members with refusals only publish ranges
+	fails            error  // error when pins are read
 }
 
 func newSets(members ...peer.ID) *sets {
@@ -565,12 +563,6 @@ func (r *rig) exceptions() []cid.Cid {
 }
 
 func mapStore() ds.Batching { return dssync.MutexWrap(ds.NewMapDatastore()) }
-
-func (s *sets) Origin(context.Context, string) (peer.ID, uint64, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.author, 1, s.originErr
-}
 
 // Summary returns one head for each number of changes.
 func (s *sets) Summary() pinset.StateSummary {

@@ -20,9 +20,10 @@ import (
 )
 
 // When the disk quota has no space for a copy that a pin needs, or for data that a user adds,
-// this peer gives up spare copies. It first takes those that are not assigned to it, without
-// their grace period. Then it takes those for which it is ranked after the required holders.
-// In both cases, enough other members must confirm their copies at that moment.
+// fresh trash gives way (freshtrash.go). If that is not enough, this peer gives up spare copies.
+// It first takes those that are not assigned to it, without their grace period. Then it takes
+// those for which it is ranked after the required holders. In both cases, enough other members
+// must confirm their copies at that moment.
 
 const (
 	roomInterval   = 2 * time.Second  // minimum time between two searches for spare copies in the background
@@ -45,6 +46,18 @@ type room struct {
 	uploadAt   time.Time
 	uploadDue  bool // no search has run for forUploads yet
 }
+
+// begin waits until no other search runs. The caller must call end afterwards.
+func (r *room) begin(ctx context.Context) error {
+	select {
+	case r.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (r *room) end() { <-r.turn }
 
 // spareCopy is a copy that this peer could give up.
 type spareCopy struct {
@@ -86,12 +99,16 @@ func (t *Tracker) wantRoom(bytes uint64) {
 // roomStep returns how much space to free at once for an upload of unknown size.
 func (t *Tracker) roomStep() uint64 { return min(t.cfg.Lent()/10, 256<<20) }
 
-// MakeMoreRoom gives up spare copies for data that a user is adding, and for which the IPFS node
+// MakeMoreRoom deletes fresh trash and spare copies for data that a user is adding, and for which the IPFS node
 // has no space left. It waits at most a minute, for example until other members have fetched
 // the data that was added before. The node must then collect garbage.
 func (t *Tracker) MakeMoreRoom(ctx context.Context) {
-	_ = t.refreshDisk(ctx) // refreshDisk has recorded the error
-	t.makeRoom(ctx, t.usage.Left()+t.roomStep(), importRoomWait)
+	_ = t.refreshDisk(ctx)                                                            // refreshDisk has recorded the error
+	if space := t.space(); space.Room() < t.roomStep() && !space.Over(t.roomStep()) { // the disk is full, and not the quota
+		t.giveWayFor(ctx, space.Room()+t.roomStep())
+		return
+	}
+	t.makeRoom(ctx, min(t.usage.Left()+t.roomStep(), t.cfg.Lent()), importRoomWait)
 }
 
 // makeRoom gives up spare copies until the given number of bytes of the quota are free, and
@@ -125,6 +142,8 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 	var rest time.Duration
 	var next time.Time
 	for last := 0; wait.Sleep(ctx, roomInterval) == nil; {
+		t.giveWayEarly(ctx)
+
 		t.mu.Lock()
 		refused := t.refusedCount
 		t.mu.Unlock()
@@ -194,30 +213,42 @@ func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) 
 	return freed, err
 }
 
-// freeSpace gives up spare copies so that items of the given sizes fit, as many as possible. It
-// gives up nothing for an item that would still not fit, except for an upload, whose size is
-// only a guess. soon is true if further copies will probably become spare in a moment.
+// freeSpace deletes fresh trash and spare copies so that items of the given sizes fit, as many as
+// possible. It deletes nothing for an item that would still not fit, except for an upload, whose size
+// is only a guess. soon is true if further copies will probably become spare in a moment.
 func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (freed uint64, soon bool, err error) {
-	select {
-	case t.room.turn <- struct{}{}:
-		defer func() { <-t.room.turn }()
-	case <-ctx.Done():
-		return 0, false, ctx.Err()
+	if err := t.room.begin(ctx); err != nil {
+		return 0, false, err
+	}
+	defer t.room.end()
+
+	space := t.space()
+	target := fitting(needs, space.Lent)
+	forTrash := target
+	if upload {
+		forTrash = min(needs[0], space.Lent)
 	}
 
-	space := t.usage.Space(new(quota.Reservation), 0)
-	space.Used -= min(space.Used, t.Stats().Leftovers) // the next garbage collection frees these bytes
-	target := fitting(needs, space.Lent)
-	var spare []spareCopy
-	if target > 0 && space.Over(target) && t.deps.Holders.MayAsk() {
-		if spare, soon, err = t.findSpare(ctx, space.Used+target-space.Lent); err != nil {
+	var fresh []item
+	if forTrash > 0 && space.Lacking(forTrash) > 0 {
+		if fresh, err = t.findFresh(ctx); err != nil {
 			return 0, false, err
 		}
 	}
+
+	rest := space.Without(usedBy(fresh))
+	var spare []spareCopy
+	if target > 0 && rest.Over(target) && t.deps.Holders.MayAsk() {
+		if spare, soon, err = t.findSpare(ctx, rest.Used+target-rest.Lent); err != nil {
+			return 0, false, err
+		}
+	}
+
 	if !upload {
-		reachable := space.Lent + totalBytes(spare)
-		target = fitting(needs, reachable-min(reachable, space.Used))
-		if !space.Over(target) && !t.usage.Space(new(quota.Reservation), 0).Over(target) && space.Refusal(target) != "" {
+		forTrash = fitting(needs, rest.Without(totalBytes(spare)).Room())
+		reachable := rest.Lent + totalBytes(spare)
+		target = fitting(needs, reachable-min(reachable, rest.Used))
+		if !t.usage.Space(new(quota.Reservation), 0).Over(target) && rest.Refusal(target) != "" {
 			target = 0 // the disk is full, and not the quota
 		}
 		t.room.mu.Lock()
@@ -225,15 +256,23 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 		t.room.mu.Unlock()
 	}
 
-	n := 0
-	for ; n < len(spare) && target > 0 && space.Over(target); n++ {
-		space.Used -= min(space.Used, spare[n].bytes)
+	if forTrash > 0 {
+		freed = t.giveWay(ctx, fresh, space.Lacking(forTrash))
 	}
 
-	if freed = t.giveUp(ctx, spare[:n]); freed > 0 && t.cfg.CollectGarbage != nil {
+	n := 0
+	for ; n < len(spare) && target > 0 && rest.Over(target); n++ {
+		rest = rest.Without(spare[n].bytes)
+	}
+	if freed += t.giveUp(ctx, spare[:n]); freed > 0 && t.cfg.CollectGarbage != nil {
 		wait.Signal(t.sweepNow)
 	}
 	return freed, soon || n > 0, nil
+}
+
+// space returns the used and the free space as they are after the next garbage collection.
+func (t *Tracker) space() quota.Space {
+	return t.usage.Space(new(quota.Reservation), 0).Without(t.Stats().Leftovers)
 }
 
 // fitting returns the total size of as many items as fit into the given space.
@@ -264,7 +303,9 @@ func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCop
 			}
 			var candidates []spareCopy
 			for _, it := range batch {
-				if e := it.Entry; e.Placed == nothing || e.InTrash() || e.State != pinset.StatusPinned || (e.Assigned > nothing) != assigned {
+				e := it.Entry
+				mustStay := e.InTrash() && !(e.Cut && e.IsFresh())
+				if mustStay || e.Placed == nothing || e.State != pinset.StatusPinned || (e.Assigned > nothing) != assigned {
 					continue
 				}
 				if c, err := t.asSpare(ctx, it); err != nil {
@@ -309,8 +350,10 @@ func (t *Tracker) asSpare(ctx context.Context, it item) (*spareCopy, error) {
 	}
 
 	c := &spareCopy{assignedItem{it.CID, w, pins}, view, it.Entry.Size, required, countHolders(view, pins, nil, nil)}
-	t.notePins(ctx, &it.Entry, view, pins)
-	if !c.requireEnough(t.periods(), &it.Entry) {
+	t.notePins(&it.Entry, view, pins)
+	periods := t.periods()
+	periods.needsSpace = true
+	if !c.requireEnough(periods, &it.Entry) {
 		return nil, nil
 	}
 	return c, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -48,6 +49,7 @@ type run struct {
 
 	// Only the worker and its fetch use the following fields.
 	givingUp    *spareCopy  // set if the holders have confirmed that this peer may give up its copy
+	givingWay   bool        // set if the copy is fresh trash whose space is needed
 	read        *cachedItem // used for the first inspection, then nil
 	asking      sync.Mutex
 	askPerBlock bool   // the node asks the tracker for space before it stores each block

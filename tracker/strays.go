@@ -116,13 +116,8 @@ func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held 
 			return nil
 		}
 
-		old, up := g.stored, t.uptime.now()
-		if old.AddedBy != 0 { // the other holders take the pin for a new one, too
-			old.RevocableUp = max(old.RevocableUp, (up + revocableTime).Milliseconds())
-		}
-
-		markOld(time.Now(), up, &old)
-		old.Released = false
+		old := g.stored
+		old.Relied = true // the data is older than its pin
 		err := t.write(ctx, g, old)
 		held = err == nil
 		return err
@@ -148,6 +143,6 @@ func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x extent,
 	e.External, e.ExternalName = nothing, ""
 	e.SetState(pinset.StatusQueued, time.Now())
 	recordAssignment(e, g.assigned, len(g.pins))
-	t.notePins(ctx, e, g.view, g.pins)
+	t.notePins(e, g.view, g.pins)
 	return t.pinAs(ctx, g, x, size, !isStray)
 }

@@ -150,9 +150,10 @@ func (t *Tracker) pinGuarded(ctx context.Context, g *inspection, c cid.Cid, mode
 	e, x := &g.entry, ledger.ExtentOf(mode)
 	g.node = nodePin{extent: x} // without a name, so that pinAs replaces it
 	e.Name, e.V0, e.External, e.ExternalName = g.assigned.name, c.Version() == 0, nothing, ""
+	e.Relied = true // the data is older than its pin
 	e.SetState(pinset.StatusQueued, time.Now())
 	recordAssignment(e, g.assigned, 1) // the pinset has had a pin, even if it was just removed
-	t.notePins(ctx, e, g.view, g.pins) // so that a removal goes through the trash from now on
+	t.notePins(e, g.view, g.pins)      // so that a removal goes through the trash from now on
 	if err := t.pinAs(ctx, g, x, size, true); err != nil {
 		return err
 	}

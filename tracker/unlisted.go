@@ -36,15 +36,21 @@ func (t *Tracker) findUnlisted(ctx context.Context) error {
 
 	var marked []change
 	err = t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e entry) error {
+		if t.cfg.Stale && e.Exists() && !isRemoved(&e, pins) && t.couldBecomeFresh(e) {
+			c := change{CID: k, Old: e, New: e}
+			c.New.Relied = true // this peer may have confirmed the copy after the ledger was saved
+			marked = append(marked, c)
+		}
+
 		knownRemoval := e.Trashed > 0 && !t.cfg.Stale
 		if !e.Exists() || !isRemoved(&e, pins) || knownRemoval {
 			return nil
 		}
 		c := change{CID: k, Old: e, New: e}
-		c.New.Unlisted = true
+		c.New.Unlisted, c.New.Relied = true, true
 		if t.cfg.Stale {
 			c.New.Trashed, c.New.TrashedUp = 0, 0
-			c.New.Requested, c.New.Accepted, c.New.Released = false, false, false
+			c.New.Requested, c.New.Accepted = false, false
 		}
 		marked = append(marked, c)
 		return nil

@@ -23,6 +23,8 @@ type periods struct {
 	trash  time.Duration // the policy's trash
 	keep   time.Duration // the setting tracker.keep
 	uptime time.Duration // see the type uptime
+
+	needsSpace bool // the space of this copy is needed, which ends both periods if it is fresh
 }
 
 func (t *Tracker) periods() periods {
@@ -49,7 +51,8 @@ func (p periods) removalFacts(now time.Time, e *entry) deletion.Facts {
 	}
 	p.startTrash(now, e)
 	f := p.since(now, e.Trashed, e.TrashedUp)
-	f.Claim, f.Consent, f.Exempt, f.Requested = deletion.Removed, e.Accepted, e.Released, e.Requested
+	f.Claim, f.Consent, f.Requested = deletion.Removed, e.Accepted, e.Requested
+	f.Needed = p.needsSpace && e.IsFresh()
 	return f
 }
 
@@ -63,17 +66,6 @@ func (p periods) startTrash(now time.Time, e *entry) {
 
 	e.Trashed, e.TrashedUp = now.UnixMilli(), p.uptime.Milliseconds()
 	e.Requested, e.Accepted = false, false // these were about something else
-	if e.Expires == 0 || now.Add(expirySlack).UnixMilli() < e.Expires {
-		return
-	}
-
-	// The pin has expired as announced. In case the clock has jumped, the announced time must also
-	// have passed while this peer ran, or else all of tracker.keep.
-	e.Trashed = min(max(e.Shortened, 1), e.Trashed)
-	e.TrashedUp = min(e.TrashedUp, e.ExpiresUp-(expirySlack+p.keep).Milliseconds())
-	if e.Shortened > 0 {
-		e.TrashedUp = max(e.TrashedUp, e.ShortenedUp)
-	}
 }
 
 // surplusFacts describes a copy that is still pinned, and of which the required holders have
@@ -82,7 +74,7 @@ func (p periods) surplusFacts(now time.Time, e *entry, holders int) deletion.Fac
 	f := p.since(now, e.Changed, e.ChangedUp)
 	f.Claim, f.Confirmed, f.Holders, f.Changed = deletion.Pinned, true, holders, e.Changed > 0
 	f.Consent, f.Requested = e.Accepted, e.Requested
-	f.Revocable = p.uptime.Milliseconds() < e.RevocableUp
+	f.Needed = p.needsSpace && e.IsFresh()
 	return f
 }
 

@@ -24,7 +24,6 @@ type itemData struct {
 	State    itemReason  // why the item is safe or not
 	Ready    bool        // whether a member has all data
 	IsHere   bool        // whether this computer has all data
-	IsNew    bool        // see isNew
 	Partial  bool        // whether the item is a folder of which the members have only a part
 	IsOwned  bool        // whether the pin belongs to a source or a token, so that the page cannot change it
 	Owners   []string    // owners of the pins, except the default owner
@@ -103,7 +102,6 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		d.addMembers(&it, v.Members, v.Now)
 	}
 
-	d.IsNew = it.Pin.IsYoung(v.Now)
 	d.IsOwned = pinset.UserOf(it.Pin.Owner) != ""
 	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
 	if it.Archive != nil { // a holder has only a share

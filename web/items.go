@@ -232,10 +232,13 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now t
 			d.InTrash++
 		case len(r.Holders) > 0:
 			row.Text += ". You can restore it until " + r.DataUntil.Local().Format("2 January") + "."
+			if r.Fresh {
+				row.Text += " It was new, so it goes earlier if its space is needed."
+			}
 			d.InTrash++
 		case r.Change != "":
 			row.Text += ". " + sentence(r.Data()) + " Restoring undoes the change."
-		case r.Remains > 0 || r.Unknown:
+		case r.Garbage > 0 || r.Unknown:
 			row.Text += ". " + sentence(r.Data())
 		default:
 			row.Text += ". No member that is online keeps it in the trash. Restoring works only if the data is still on some computer."

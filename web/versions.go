@@ -20,7 +20,6 @@ type versionRow struct {
 	Number                           int
 	Shown                            bool // whether the page is about this version
 	Apart                            bool // see cluster.Version
-	IsNew                            bool // see isNew
 }
 
 // versionsOf returns the versions of the item that a pin belongs to, the oldest first.
@@ -61,7 +60,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 		return
 	}
 	for i, v := range slices.Backward(versions) {
-		row := versionRow{CID: v.Pin.CID.String(), Ref: refOf(&v.Pin), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Apart: v.Apart, IsNew: v.Pin.IsYoung(now)}
+		row := versionRow{CID: v.Pin.CID.String(), Ref: refOf(&v.Pin), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Apart: v.Apart}
 		if v.Size > 0 {
 			row.Size = size(v.Size)
 		}

@@ -37,17 +37,13 @@ func TestUploadAsksAboutAName(t *testing.T) {
 	b.sees("bilal-nas is fetching it")
 }
 
-func TestRemovingANewVersionWarns(t *testing.T) {
+func TestNewVersionIsRemovedLikeAnyOther(t *testing.T) {
 	a := harbourStreet()
 	a.items[10].Pin.Created = time.Now()
 	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
 	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
-	b.await("document.getElementById('remove').textContent.includes('does not go to the trash')")
 	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
 	b.do(chromedp.KeyEvent(kb.Enter))
-	b.sees("does not go to the trash")
-	b.accessible()
-	b.press("Remove this version")
 	b.sees("Removed one version")
 }
 

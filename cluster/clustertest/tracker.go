@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -32,7 +31,6 @@ type Tracker struct {
 	subscribers  []func(cid.Cid)
 	Trash        map[cid.Cid]time.Time        // until when the data of each removed pin is kept
 	Conditions   map[cid.Cid]repair.Condition // results of Condition
-	Released     []cid.Cid                    // arguments of ReleaseSole
 }
 
 // Set sets the status of an item.
@@ -137,15 +135,6 @@ func (f *Tracker) Kept(ctx context.Context, cids []cid.Cid) (out []pinset.Local,
 	return out, nil
 }
 
-func (f *Tracker) Removed(context.Context, cid.Cid, peer.ID) error { return nil }
-
-func (f *Tracker) ReleaseSole(_ context.Context, c cid.Cid, _ string) error {
-	f.Mu.Lock()
-	defer f.Mu.Unlock()
-	f.Released = append(f.Released, c)
-	return nil
-}
-
 func (f *Tracker) EmptyTrash(_ context.Context, cids []cid.Cid, _ pinset.TrashChoice) (done pinset.EmptiedTrash, err error) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
@@ -158,12 +147,10 @@ func (f *Tracker) EmptyTrash(_ context.Context, cids []cid.Cid, _ pinset.TrashCh
 	return done, nil
 }
 
-func (f *Tracker) HasRemains(context.Context, cid.Cid) bool { return false }
-
-func (f *Tracker) TrashedUntil(_ context.Context, c cid.Cid) (time.Time, error) {
+func (f *Tracker) InTrash(_ context.Context, c cid.Cid) (pinset.Trashed, error) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
-	return f.Trash[c], nil
+	return pinset.Trashed{Until: max(f.Trash[c].Unix(), 0)}, nil
 }
 
 func (f *Tracker) Condition(_ context.Context, c cid.Cid) (repair.Condition, error) {

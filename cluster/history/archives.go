@@ -33,21 +33,6 @@ func cidsOf(listed []parts.Listing) (items ask.Items) {
 	return items
 }
 
-// NeedsTrash reports whether a split pin with the given PartSet was removed within some time, and
-// must stay restorable even if this member has just added it. After an error, it returns true.
-func (h *History) NeedsTrash(ctx context.Context, partSet string, within time.Duration) bool {
-	if partSet == "" {
-		return false
-	}
-	for r, err := range h.Removed(ctx, RemovedFilter{Since: h.members.Now().Add(-within)}) {
-		isProtected := r.By != h.self || r.Pin.Metadata[pinset.AdoptedMetadata] != ""
-		if err != nil || r.Pin.PartSet == partSet && r.Change == "" && isProtected {
-			return true
-		}
-	}
-	return false
-}
-
 // findParts is findData for a removed split pin of which no member has a whole copy.
 func (h *History) findParts(ctx context.Context, r *Removed) {
 	if r.Pin.Manifest == "" || len(r.Holders) > 0 || r.Change != "" {
@@ -61,18 +46,20 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 
 	latest := h.members.Now().Add(h.trashTime()).Unix() // for a part that is still pinned, and may be removed now
 	until, inTrash := map[cid.Cid]int64{}, map[peer.ID]bool{}
-	loose := map[cid.Cid]bool{} // parts of which a member has remains
+	loose := map[cid.Cid]bool{} // parts that a member has only as garbage
 	for group := range slices.Chunk(listed, ask.BatchStatuses) {
 		answers := members.AskConnected(ctx, h.members, trashRequest, cidsOf(group))
 		answers[h.self], _ = h.answerTrash(ctx, h.self, cidsOf(group)) // after an error, this peer counts as having none
-		for id, times := range answers {
-			for i, t := range times[:min(len(times), len(group))] {
-				if t == hasRemains && until[group[i].CID] == 0 {
+		for id, found := range answers {
+			for i, t := range found[:min(len(found), len(group))] {
+				if t.Garbage && until[group[i].CID] == 0 {
 					loose[group[i].CID] = true
 				}
-				if t > 0 {
+				if t.Until > 0 {
 					k := group[i].CID
-					until[k], inTrash[id] = max(until[k], min(t, latest)), inTrash[id] || time.Unix(t, 0).UTC().Year() < 9999
+					until[k] = max(until[k], min(t.Until, latest))
+					inTrash[id] = inTrash[id] || t.Until != pinset.NotInTrash
+					r.Fresh = r.Fresh || t.Fresh
 				}
 			}
 		}
@@ -86,13 +73,13 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 	for k := range loose {
 		until[k] = max(until[k], 1)
 	}
-	r.Remains = 0
+	r.Garbage = 0
 	if r.Partial && completeUntil(listed, r.Pin.Raid, until) > 0 {
-		r.Remains = 1
+		r.Garbage = 1
 	}
 
 	for _, id := range h.members.IDs() {
-		if trashed, has := inTrash[id]; trashed || has && !r.Partial { // parts that another pin shares are no remains of this one
+		if trashed, has := inTrash[id]; trashed || has && !r.Partial { // parts that another pin shares are not in the trash
 			r.Holders = append(r.Holders, id)
 		}
 	}

@@ -73,8 +73,6 @@ type Feed interface {
 type Pins interface {
 	Repin(ctx context.Context, removed []pinset.Pin) ([]pinset.Pin, error)
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
-	// BeforeGC sets a function that runs before a user's garbage collection.
-	BeforeGC(func(context.Context))
 }
 
 // Events is told about each change in the log; see package events.
@@ -103,7 +101,6 @@ type History struct {
 
 	reading  sync.Mutex // held while the log is read; guards the fields below
 	progress progress
-	unlinked map[unlinked]time.Time // halves of removals through a link, with the times of their arrival
 }
 
 type progress struct {
@@ -119,8 +116,8 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 	store := cfg.Store
 	h := &History{
 		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, pins: cfg.Pins, diverged: ms.Diverged,
-		tasks: wait.NewTasks(), unlinked: map[unlinked]time.Time{},
-		wake: make(chan struct{}, 1), merges: &mergeLog{recentRemovals: map[string]recentRemoval{}},
+		tasks: wait.NewTasks(),
+		wake:  make(chan struct{}, 1), merges: &mergeLog{recentRemovals: map[string]recentRemoval{}},
 	}
 
 	var err error
@@ -145,8 +142,6 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 
 	ask.Handle(ms.Mux(), trashRequest, h.answerTrash)
 	ask.Handle(ms.Mux(), emptyRequest, h.answerEmpty)
-	ask.Handle(ms.Mux(), unlinkRequest, h.answerUnlink)
-	cfg.Pins.BeforeGC(func(ctx context.Context) { _ = h.readLog(ctx) }) // after an error, the data stays in the trash
 	wait.Signal(h.wake)
 	return h, nil
 }
@@ -306,7 +301,7 @@ func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now tim
 		}
 		h.mass.noteRemoved(r, h.state.Summary().Count)
 	}
-	return h.noteRemovals(ctx, e, removals)
+	return nil
 }
 
 func (h *History) storedProgress() stored.Value[progress] {

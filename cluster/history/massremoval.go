@@ -129,7 +129,8 @@ func (m *massRemovals) noteRemoved(rec removalRecord, pins uint64) {
 }
 
 // counts reports whether a removal can be part of a mass removal. Pins that have expired as
-// planned are not, and neither are those that skip the trash.
+// planned are not, and neither are roots of `ipfs files` or a member's own pins of today,
+// which scripts remove all the time.
 func (m *massRemovals) counts(r pinset.RemovedKey, author uint64, now time.Time) bool {
 	c := m.recent[maphash.String(m.seed, r.Key)]
 	p, err := pinset.Check(r.Key, r.Value)
@@ -138,8 +139,6 @@ func (m *massRemovals) counts(r pinset.RemovedKey, author uint64, now time.Time)
 		return false
 	case p.Expired(now): // if somebody had brought the expiry forward, p would have the old one
 		return false
-	case p.Metadata[pinset.AdoptedMetadata] != "":
-		return true
 	}
 	return c.adder != author || now.Sub(time.Unix(c.at, 0)) >= 24*time.Hour
 }

@@ -190,7 +190,7 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 				if r.Pin, err = pinset.Check(g.Key, g.Value); err != nil || !f.Match(&r) {
 					continue
 				}
-				if h.isStillRemoved(ctx, &r, peer.ID(g.SetBy)) && !yield(r, nil) {
+				if h.isStillRemoved(ctx, &r) && !yield(r, nil) {
 					return
 				}
 			}
@@ -198,9 +198,8 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 	}
 }
 
-// isStillRemoved reports whether nobody has undone a removal, and sets r.Final. setBy is the member
-// that had written the pin.
-func (h *History) isStillRemoved(ctx context.Context, r *Removed, setBy peer.ID) bool {
+// isStillRemoved reports whether nobody has undone a removal.
+func (h *History) isStillRemoved(ctx context.Context, r *Removed) bool {
 	pins, err := h.state.PinsOf(ctx, r.Pin.CID)
 	if err != nil {
 		return false
@@ -218,8 +217,6 @@ func (h *History) isStillRemoved(ctx context.Context, r *Removed, setBy peer.ID)
 		r.Change, r.DataUntil = OneCopy, r.At.Add(h.trashTime())
 		return isCut(h.reports.View(), r.Pin, pins[i])
 	}
-
-	r.Final = len(pins) == 0 && setBy == r.By && r.Pin.IsYoung(r.At)
 	return i < 0
 }
 

@@ -20,33 +20,20 @@ import (
 
 // Trash is this peer's trash, which keeps the data of removed pins; see package tracker.
 type Trash interface {
-	// Removed frees the data of a pin if the member that has removed it had just added it.
-	Removed(ctx context.Context, c cid.Cid, by peer.ID) error
 	// EmptyTrash frees the data of the given removed pins, or of all if cids is nil.
 	EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.TrashChoice) (pinset.EmptiedTrash, error)
-	// ReleaseSole frees the data of a removed pin, unless another owner has had a pin of it.
-	ReleaseSole(ctx context.Context, c cid.Cid, owner string) error
-	// TrashedUntil returns until when this peer keeps the data of a removed pin, or zero.
-	TrashedUntil(ctx context.Context, c cid.Cid) (time.Time, error)
+	// InTrash says what this peer has of the data of a removed pin.
+	InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error)
 	Usage() pinset.Usage
-	// HasRemains reports whether the IPFS node has the first block of a CID.
-	HasRemains(ctx context.Context, c cid.Cid) bool
 }
-
-// hasRemains is the answer of a member that has some data of a CID, but does not keep it.
-const hasRemains = -1
 
 // The requests of this package.
 const (
-	// trashRequest returns for each CID until when the member keeps its data, in Unix seconds,
-	// or hasRemains, or 0 if it does not have it.
-	trashRequest ask.Kind[ask.Items, []int64] = "trash"
+	// trashRequest returns for each CID what the member has of its data.
+	trashRequest ask.Kind[ask.Items, []pinset.Trashed] = "trash"
 
 	// emptyRequest asks the member to delete data in its trash. Only admins may send it.
 	emptyRequest ask.Kind[emptyArgs, pinset.EmptiedTrash] = "empty"
-
-	// unlinkRequest deletes the data of a pin that a linked cluster has removed.
-	unlinkRequest ask.Kind[unlinkArgs, ask.None] = "unlinked"
 )
 
 type emptyArgs struct {
@@ -58,21 +45,11 @@ type emptyArgs struct {
 	byOwner bool   // whether the person at this computer asks; it is not sent
 }
 
-type unlinkArgs struct {
-	ask.Item
-	Owner string `cbor:"o"` // name of the link
-}
-
-func (h *History) answerTrash(ctx context.Context, _ peer.ID, items ask.Items) ([]int64, error) {
-	out := make([]int64, len(items.CIDs))
+func (h *History) answerTrash(ctx context.Context, _ peer.ID, items ask.Items) (out []pinset.Trashed, err error) {
+	out = make([]pinset.Trashed, len(items.CIDs))
 	for i, k := range items.CIDs {
-		until, err := h.cfg.Trash.TrashedUntil(ctx, k)
-		if err != nil {
+		if out[i], err = h.cfg.Trash.InTrash(ctx, k); err != nil {
 			return nil, err
-		}
-		out[i] = max(until.Unix(), 0)
-		if until.IsZero() && h.cfg.Trash.HasRemains(ctx, k) {
-			out[i] = hasRemains
 		}
 	}
 	return out, nil
@@ -126,11 +103,12 @@ func (h *History) findData(ctx context.Context, batch []Removed) {
 			case r.Change != "": // the pin still has its holders
 			case len(answers[id]) != len(batch):
 				r.NotAsked++
-			case answers[id][i] == hasRemains:
-				r.Remains++
-			case answers[id][i] > 0:
+			case answers[id][i].Garbage:
+				r.Garbage++
+			case answers[id][i].Until > 0:
+				r.Fresh = answers[id][i].Fresh && (r.Fresh || len(r.Holders) == 0)
 				r.Holders = append(r.Holders, id)
-				if until := time.Unix(min(answers[id][i], r.RestorableUntil.Unix()), 0).UTC(); until.After(r.DataUntil) {
+				if until := time.Unix(min(answers[id][i].Until, r.RestorableUntil.Unix()), 0).UTC(); until.After(r.DataUntil) {
 					r.DataUntil = until
 				}
 			}
@@ -278,90 +256,4 @@ func (h *History) endWarnings(ctx context.Context, cids []cid.Cid) error {
 	h.mass.accept(cids)
 	wait.Signal(h.wake)
 	return h.notePolicy(ctx, cids == nil)
-}
-
-// RemovedThroughLink frees the data of a pin that a linked cluster has just removed, here and
-// at the connected members. That cluster has a trash of its own. It does nothing if the pin's
-// owner is not a link.
-func (h *History) RemovedThroughLink(ctx context.Context, p pinset.Pin) {
-	r := (unlinkArgs{ask.Item{CID: p.CID}, p.Owner})
-	if h.isLink(p.Owner) {
-		h.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) { members.AskConnected(ctx, h.members, unlinkRequest, r) })
-		_, _ = h.answerUnlink(ctx, h.self, r) // after an error, the data stays in the trash
-	}
-}
-
-func (h *History) isLink(owner string) bool {
-	return slices.ContainsFunc(h.state.Authority().Links(), func(l identity.Link) bool { return l.Name == owner })
-}
-
-// answerUnlink notes that a link has removed a pin. The request can arrive before or after the
-// removal itself.
-func (h *History) answerUnlink(ctx context.Context, from peer.ID, r unlinkArgs) (ask.None, error) {
-	if !h.isLink(r.Owner) {
-		return ask.None{}, pinset.Errorf(pinset.KindForbidden, "%q is not a link", r.Owner)
-	}
-	h.reading.Lock()
-	defer h.reading.Unlock()
-	return ask.None{}, h.matchUnlinked(ctx, r.CID, unlinked{pinset.Key(r.CID, r.Owner), from, true})
-}
-
-// unlinked is one half of a removal through a link: the request, or the change in the log.
-type unlinked struct {
-	key       string
-	by        peer.ID
-	isRequest bool
-}
-
-const (
-	unlinkTime  = time.Minute // time within which both halves must arrive
-	maxUnlinked = 100_000
-)
-
-// matchUnlinked frees the data of a link's pin once the same member has both removed the pin
-// and said that it did so for the link. h.reading must be held.
-func (h *History) matchUnlinked(ctx context.Context, k cid.Cid, half unlinked) error {
-	now, other := h.members.Now(), unlinked{half.key, half.by, !half.isRequest}
-	if at, ok := h.unlinked[other]; ok && now.Sub(at) < unlinkTime {
-		delete(h.unlinked, other)
-		h.mass.forget(half.key)
-		_, owner, _ := pinset.ParseKey(half.key) // cannot fail, because one half comes from the log
-		return h.cfg.Trash.ReleaseSole(ctx, k, owner)
-	}
-	if len(h.unlinked) >= maxUnlinked {
-		clear(h.unlinked)
-	}
-	h.unlinked[half] = now
-	return nil
-}
-
-// noteRemovals tells the trash who has removed the pins in a log entry. removals is the result of removalsOf.
-func (h *History) noteRemovals(ctx context.Context, e pinset.LogEntry, removals map[peer.ID][]pinset.RemovedKey) error {
-	if e.Revoked {
-		return nil // the pins will be restored, so none may skip the trash
-	}
-	if len(e.Removed)+len(e.RemovedParts) == 0 || h.members.ClockBehind() > time.Hour {
-		return nil // with such a clock, an old pin can seem to be of today
-	}
-
-	for _, key := range e.RemovedParts {
-		k, _, _ := pinset.ParseKey(key)
-		if err := h.cfg.Trash.Removed(ctx, k, e.Author); err != nil {
-			return err
-		}
-	}
-
-	for _, r := range removals[e.Author] { // not those that another member has made expire
-		k, owner, _ := pinset.ParseKey(r.Key) // cannot fail, because keys in the log are valid
-		var err error
-		if h.isLink(owner) {
-			err = h.matchUnlinked(ctx, k, unlinked{r.Key, e.Author, false})
-		} else {
-			err = h.cfg.Trash.Removed(ctx, k, e.Author)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

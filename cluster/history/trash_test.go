@@ -111,8 +111,8 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 	})
 }
 
-// Somebody who tries pinfold out gets the space back at once, and alarms nobody.
-func TestOwnNewPinsSkipTheTrash(t *testing.T) {
+// Somebody who tries pinfold out can undo a removal, and alarms nobody.
+func TestOwnNewPinsAreFreshTrash(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
@@ -129,13 +129,13 @@ func TestOwnNewPinsSkipTheTrash(t *testing.T) {
 		}
 
 		r.AwaitPins(0)
-		if n, f := r.NodePins(), daemontest.Finding(t, r.Peers[0], history.MassRemovalCode); n != 0 || f != nil {
+		if n, f := r.NodePins(), daemontest.Finding(t, r.Peers[0], history.MassRemovalCode); n != 12 || f != nil {
 			t.Errorf("%d copies are left; %+v", n, f)
 		}
 
 		for g, err := range client.Stream(t.Context(), r.Peers[1], history.ListRemoved, history.Query{}) {
-			if err != nil || !g.Final {
-				t.Errorf("the list does not say that the removal is final: %+v, %v", g, err)
+			if err != nil || !g.Fresh || len(g.Holders) != 2 {
+				t.Errorf("the list does not say that both have it as fresh trash: %+v, %v", g, err)
 			}
 		}
 	})

@@ -19,15 +19,15 @@ type Removed struct {
 	At              time.Time  `json:"removed_at"`       // when the responding peer learned that the pin was removed
 	RestorableUntil time.Time  `json:"until"`            // time until which the pin can be restored
 	Change          Change     `json:"change,omitempty"` // if set, the pin is still there, and Pin has the options from before this change
-	Final           bool       `json:"final,omitempty"`  // the removal has skipped the trash, because the same member had just added the pin
 
 	// The list of removed pins also says whether the data is still there.
 	Holders   []peer.ID `json:"holders,omitempty"`   // members that still have the data
 	DataUntil time.Time `json:"data_until,omitzero"` // when the last of them deletes it, but not later than RestorableUntil
+	Fresh     bool      `json:"fresh,omitempty"`     // whether the data can go before DataUntil, because it is fresh trash that gives way when space is needed
 	NotAsked  int       `json:"not_asked,omitempty"` // number of members that are offline or did not answer, and may have the data, too
 	InParts   bool      `json:"in_parts,omitempty"`  // whether each holder has only some parts; DataUntil is then when the first data goes
 	Partial   bool      `json:"partial,omitempty"`   // whether the holders together lack some of the data
-	Remains   int       `json:"remains,omitempty"`   // number of other members that have some or all of it, but not in the trash
+	Garbage   int       `json:"garbage,omitempty"`   // number of other members that have some or all of it, but not in the trash
 	Unknown   bool      `json:"unknown,omitempty"`   // whether the list of its parts cannot be read, so that nobody was asked for them
 }
 
@@ -66,7 +66,7 @@ type Restored struct {
 func (r *Removed) restored(p pinset.Pin) Restored {
 	out := Restored{Pin: api.Pin{Pin: p}}
 	if len(r.Holders) == 0 || r.Partial {
-		out.Warning, out.Missing = r.Data(), r.Remains == 0 && !r.Unknown
+		out.Warning, out.Missing = r.Data(), r.Garbage == 0 && !r.Unknown
 	}
 	return out
 }
@@ -127,6 +127,14 @@ type ContestedPin struct {
 	Others []peer.ID `json:"others"` // authors of the changes that had no effect
 }
 
+func (r *Removed) dataEnd() string {
+	end := r.DataUntil.Local().Format("2006-01-02 15:04")
+	if r.Fresh {
+		return end + ", or until its space is needed, because it is fresh trash"
+	}
+	return end
+}
+
 // Data tells the user whether the data of a removed pin is still there.
 func (r *Removed) Data() string {
 	switch n := len(r.Holders); {
@@ -134,7 +142,7 @@ func (r *Removed) Data() string {
 		return "the other copies stay in the trash until " + r.DataUntil.Local().Format("2006-01-02 15:04") + ", unless it is emptied"
 	case r.Change == EarlierExpiry:
 		return "it now expires on " + r.DataUntil.Local().Format("2006-01-02 15:04")
-	case r.Remains > 0 && (n == 0 || r.Partial):
+	case r.Garbage > 0 && (n == 0 || r.Partial):
 		return "the trash does not protect its data; members may still have all of it"
 	case r.Unknown:
 		return "no member that is online has the list of its parts, so pinfold cannot tell who has the data"
@@ -143,11 +151,11 @@ func (r *Removed) Data() string {
 	case n > 0 && r.Partial:
 		return "the members have only some of the data"
 	case n > 1 && r.InParts:
-		return fmt.Sprintf("%d members together have the data until %s", n, r.DataUntil.Local().Format("2006-01-02 15:04"))
+		return fmt.Sprintf("%d members together have the data until %s", n, r.dataEnd())
 	case n == 1:
-		return "1 member has the data until " + r.DataUntil.Local().Format("2006-01-02 15:04")
+		return "1 member has the data until " + r.dataEnd()
 	case n > 1:
-		return fmt.Sprintf("%d members have the data until %s", n, r.DataUntil.Local().Format("2006-01-02 15:04"))
+		return fmt.Sprintf("%d members have the data until %s", n, r.dataEnd())
 	case r.NotAsked > 0:
 		return "no member that is online has the data any more"
 	}

@@ -239,17 +239,6 @@ func (ms *Members) clockAhead() time.Duration {
 	return -lowerMedian(offsets)
 }
 
-// ClockBehind returns how far this machine's clock is behind that of the online member whose clock
-// is furthest ahead, or 0.
-func (ms *Members) ClockBehind() (behind time.Duration) {
-	for _, s := range ms.network.Peers() {
-		if s.ID != ms.self && s.Connected && ms.IsMember(s.ID) {
-			behind = max(behind, s.ClockAhead)
-		}
-	}
-	return behind
-}
-
 func lowerMedian(offsets []time.Duration) time.Duration {
 	slices.Sort(offsets)
 	return offsets[(len(offsets)-1)/2]

@@ -101,8 +101,7 @@ func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 }
 
 // partSetOf returns the PartSet for a pin that this peer cuts. It is the same for all versions of an
-// item. It differs between members, so that the trash knows who has added a part: a member can
-// remove its own parts for good on their first day.
+// item. It differs between members.
 func (s *Splitter) partSetOf(p pinset.Pin) string {
 	item := p.Name
 	if item == "" {

@@ -28,10 +28,6 @@ const (
 	// still want them.
 	orphanTime = 10 * time.Minute
 
-	// youngTime is how long the holders may take the removal of a part by its author for the end
-	// of a pin that needs no trash: a day from when they first saw it, which can be a day late.
-	youngTime = 49 * time.Hour
-
 	usualAbsent = 72 * time.Hour // stands in for the policy's absent if that is turned off
 
 	maxOps = 500 // maximum number of changes in one commit
@@ -40,9 +36,6 @@ const (
 // Removed implements cluster.Splitter. If all members answer, nobody else can want the parts,
 // so they go at once.
 func (s *Splitter) Removed(ctx context.Context, parent pinset.Pin) {
-	if parent.Metadata[pinset.AdoptedMetadata] != "" || s.cfg.NeedsTrash(ctx, parent.PartSet, youngTime) {
-		return // its young parts would skip the trash if this peer removed them now
-	}
 	if !s.allAnswer(ctx) {
 		return
 	}
@@ -62,7 +55,7 @@ func (s *Splitter) RemoveParts(ctx context.Context, parent pinset.Pin) error {
 }
 
 // wasPartOf returns a function that reports whether an orphan belonged to a removed pin. Other
-// orphans of its set must wait, because they may need the trash.
+// orphans of its set must wait, because the other side of a network split may want them.
 func (s *Splitter) wasPartOf(ctx context.Context, parent pinset.Pin) func(pinset.UnneededPart) bool {
 	switch {
 	case parent.PartSet == "":
@@ -91,7 +84,7 @@ func (s *Splitter) removeDue(ctx context.Context) (hasOrphans bool, err error) {
 
 	s.noteOrphans(sets)
 	wait, canRemove := s.orphanWait()
-	isDue := func(u pinset.UnneededPart) bool { return s.isDue(ctx, u, wait) }
+	isDue := func(u pinset.UnneededPart) bool { return s.isDue(u, wait) }
 	for set, unneeded := range sets {
 		hasOrphans = hasOrphans || !unneeded[0].Held
 		if !canRemove || unneeded[0].Held || !slices.ContainsFunc(unneeded, isDue) {
@@ -133,27 +126,11 @@ func (s *Splitter) orphanWait() (wait time.Duration, canRemove bool) {
 }
 
 // isDue reports whether this peer should remove an orphan.
-func (s *Splitter) isDue(ctx context.Context, u pinset.UnneededPart, wait time.Duration) bool {
+func (s *Splitter) isDue(u pinset.UnneededPart, wait time.Duration) bool {
 	s.mu.Lock()
 	since, known := s.orphaned[pinset.Key(u.CID, u.Owner)]
 	s.mu.Unlock()
-	if !known || time.Since(since) < wait {
-		return false
-	}
-
-	p, err := s.cfg.State.Pin(ctx, u.CID, u.Owner)
-	if err != nil {
-		return false
-	}
-
-	// If their author removed young parts, they would skip the trash, although another member may
-	// have removed the split pin.
-	return s.members.Now().Sub(p.Created).Abs() > youngTime || !s.hasWritten(ctx, p)
-}
-
-func (s *Splitter) hasWritten(ctx context.Context, p pinset.Pin) bool {
-	author, _, err := s.cfg.State.Origin(ctx, p.Key())
-	return err != nil || author == s.members.ID()
+	return known && time.Since(since) >= wait
 }
 
 // removeOrphans removes those orphans of a set for which want returns true. If another pin still

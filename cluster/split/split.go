@@ -39,9 +39,6 @@ type Config struct {
 	Status  Status
 	Fetcher *fetch.Fetcher
 
-	// NeedsTrash is History.NeedsTrash of package history.
-	NeedsTrash func(ctx context.Context, partSet string, within time.Duration) bool
-
 	Spool *Spool // the Fetcher must read from the same one
 
 	// Upload counts data for the disk quota; see package tracker. It is nil if the IPFS node

@@ -53,13 +53,13 @@ func (k *Keeper) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
 	return r, err
 }
 
-// pinAgain returns a pin that does not expire, and that does not skip the trash like a new one.
+// pinAgain returns a pin that does not expire.
 func pinAgain(p pinset.Pin) pinset.Pin {
 	p.ExpireAt = time.Time{}
 	if pinset.IsReservedOwner(p.Owner) { // the source that has made the pin may be gone
 		p.Owner = ""
 	}
-	return p.Adopted()
+	return p
 }
 
 // DeleteUnlisted deletes the selected items. Call it only for the person at this computer.

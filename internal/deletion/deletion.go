@@ -2,7 +2,8 @@
 //
 // A peer deletes data that it keeps for the cluster for one of three reasons, and for no other:
 //
-//   - The cluster has given it up, and the holder's own time has passed.
+//   - The cluster has given it up, and the holder's own time has passed. For fresh trash, that time
+//     ends when its space is needed.
 //   - Others keep it, and have shown that they can read it.
 //   - The person at this computer says so.
 //
@@ -42,7 +43,7 @@ type Facts struct {
 	Trash     time.Duration // the policy's trash
 	Keep      time.Duration // the local setting tracker.keep
 	Age       Age
-	Exempt    bool // the removal needs no trash, such as that of a member's own pin of today
+	Needed    bool // the copy is fresh trash, and its space is needed, which ends Trash and Keep
 	Requested bool // an admin has asked to empty the trash, which ends Trash but not Keep
 	Awaited   bool // a restored archive may need the data, although its pin is not back yet
 
@@ -50,7 +51,6 @@ type Facts struct {
 	Confirmed bool // the holders that the pin requires have confirmed their copies
 	Holders   int  // number of members that have confirmed a copy
 	Changed   bool // the options of the pin, or the policy, have changed since this peer got its copy
-	Revocable bool // the pin passes for a new one, so the other holders would let it skip their trash
 }
 
 // Reason says why data may be deleted.
@@ -99,9 +99,6 @@ func Decide(f Facts) Verdict {
 }
 
 func decideRemoved(f Facts) Verdict {
-	if f.Exempt {
-		return Verdict{Reason: GivenUp}
-	}
 	if wait := f.timeLeft(); wait > 0 || f.Awaited {
 		return Verdict{Wait: wait}
 	}
@@ -110,7 +107,7 @@ func decideRemoved(f Facts) Verdict {
 
 // decidePinned needs the holders even with consent, which only ends the time in the trash.
 func decidePinned(f Facts) Verdict {
-	if !f.Confirmed || f.Revocable && !f.Consent {
+	if !f.Confirmed {
 		return Verdict{}
 	}
 	countsAsRemoval := f.Changed && f.Holders < SafeHolders
@@ -121,6 +118,9 @@ func decidePinned(f Facts) Verdict {
 }
 
 func (f Facts) timeLeft() time.Duration {
+	if f.Needed {
+		return 0
+	}
 	left := remaining(f.Keep, f.Age.Running)
 	if f.Requested {
 		return left

@@ -17,7 +17,7 @@ func TestDecide(t *testing.T) {
 		facts Facts
 		want  Verdict
 	}{
-		{"unknown data stays", Facts{Age: old, Exempt: true, Requested: true, Confirmed: true, Holders: 9}, Verdict{}},
+		{"unknown data stays", Facts{Age: old, Needed: true, Requested: true, Confirmed: true, Holders: 9}, Verdict{}},
 		{"until its owner says so", Facts{Consent: true}, Verdict{Reason: OwnerSaysSo}},
 		{"garbage goes", Facts{Claim: Garbage}, Verdict{Reason: NotACopy}},
 
@@ -28,13 +28,14 @@ func TestDecide(t *testing.T) {
 		{"an admin cannot shorten the holder's time", Facts{Claim: Removed, Requested: true, Age: Age{day, day}}, Verdict{Wait: 6 * day}},
 		{"an admin ends the policy's time", Facts{Claim: Removed, Requested: true, Age: Age{day, week}}, Verdict{Reason: GivenUp}},
 		{"the owner ends both", Facts{Claim: Removed, Consent: true, Awaited: true}, Verdict{Reason: OwnerSaysSo}},
-		{"an own pin of today", Facts{Claim: Removed, Exempt: true}, Verdict{Reason: GivenUp}},
+		{"fresh trash gives way", Facts{Claim: Removed, Needed: true}, Verdict{Reason: GivenUp}},
+		{"not if a restored archive may need it", Facts{Claim: Removed, Needed: true, Awaited: true}, Verdict{}},
 		{"a part of a restored archive", Facts{Claim: Removed, Age: old, Awaited: true}, Verdict{}},
 
-		{"pinned, not confirmed", Facts{Claim: Pinned, Age: old, Holders: 5, Consent: true, Exempt: true}, Verdict{}},
+		{"pinned, not confirmed", Facts{Claim: Pinned, Age: old, Holders: 5, Consent: true, Needed: true}, Verdict{}},
 		{"moved to its only holder", Facts{Claim: Pinned, Confirmed: true, Holders: 1}, Verdict{Reason: KeptByOthers}},
 		{"changed to two holders", Facts{Claim: Pinned, Confirmed: true, Holders: 2, Changed: true}, Verdict{Reason: KeptByOthers}},
-		{"passed off as new", Facts{Claim: Pinned, Confirmed: true, Holders: 2, Age: old, Revocable: true}, Verdict{}},
+		{"changed on its first day, and space is needed", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true, Needed: true}, Verdict{Reason: KeptByOthers}},
 		{"changed to one holder", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true}, Verdict{Wait: week}},
 		{"changed long ago", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true, Age: old}, Verdict{Reason: KeptByOthers}},
 		{"changed, and accepted", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true, Consent: true}, Verdict{Reason: KeptByOthers}},

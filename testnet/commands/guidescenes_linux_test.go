@@ -144,7 +144,7 @@ var scenes = map[string]func(*reader){
 		r.let("CID CID", films+" "+scans)
 		r.through("pinfold pin restore --since")
 		r.alice.await("pinfold pin add holiday --wait pinned")
-		r.bob.run("pinfold pin rm holiday") // what Alice removes on the day that she has added it skips the trash
+		r.bob.run("pinfold pin rm holiday")
 		r.alice.await("pinfold trash | grep holiday")
 		r.before("pinfold pin restore --by bob")
 		r.bob.await("pinfold pin rm scans")

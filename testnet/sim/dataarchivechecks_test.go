@@ -107,7 +107,7 @@ func (c *computer) checkReadable(s pinset.Summary) {
 	switch {
 	case f == nil && s.Copies > 0:
 		c.w.fail("count: %s counts %d copies of an unfinished add", c, s.Copies)
-	case f == nil || s.Copies == 0 || s.Short > 0 || f.archive.mayBeGone:
+	case f == nil || s.Copies == 0 || s.Short > 0 || c.w.leftTheTrash(f):
 	case c.w.copiesOf(f, true) == 0:
 		c.w.fail("readable: %s counts %d copies of %s, but no member has one of its blocks", c, s.Copies, f.name)
 	}
@@ -136,7 +136,7 @@ func (w *world) lostArchives(all []pinset.Summary) (lost []string) {
 	defer w.mu.Unlock()
 	for _, s := range all {
 		f := w.files[pinset.V1(s.CID)]
-		if f != nil && f.archive != nil && f.archive.acknowledged && !f.archive.damaged && !f.archive.mayBeGone && w.copiesOf(f, false) == 0 {
+		if f != nil && f.archive != nil && f.archive.acknowledged && !f.archive.damaged && !w.leftTheTrash(f) && w.copiesOf(f, false) == 0 {
 			lost = append(lost, fmt.Sprintf("%s is pinned, but no member has one of its blocks; %s", f.name, describe(s)))
 		}
 	}

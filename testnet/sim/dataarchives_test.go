@@ -28,7 +28,6 @@ type archive struct {
 
 	acknowledged bool // an add has succeeded
 	damaged      bool // a fault has destroyed a copy of one of its blocks
-	mayBeGone    bool // it was removed, and its author's removal skips the trash
 }
 
 // newArchive makes a folder that no node has yet. It begins with the given contents.
@@ -144,9 +143,6 @@ func (c *computer) pin(f *file, query string) error {
 func (c *computer) remove(f *file) error {
 	c.w.mu.Lock()
 	f.removed = time.Now()
-	if f.archive != nil {
-		f.archive.mayBeGone = true
-	}
 	c.w.mu.Unlock()
 	_, err := c.api.Unpin(c.w.t.Context(), pinset.Removal{CID: f.cid, Force: true})
 	c.w.note("%s removes %s: %v", c, f.name, err)

@@ -54,6 +54,7 @@ func (n watchedNode) Unpin(ctx context.Context, k cid.Cid, mode pinset.Mode) err
 	err := n.Fake.Unpin(ctx, k, mode)
 	if f := w.files[k]; err == nil && held && f != nil {
 		w.noteLocked("%s deletes %s", n.c, f.name)
+		f.untrashed = f.untrashed || notPinned != nil
 		if time.Since(f.removed) < 50*time.Millisecond {
 			return nil // a restore can arrive while the request to delete the copy is on its way to the node
 		}
@@ -66,6 +67,22 @@ func (n watchedNode) Unpin(ctx context.Context, k cid.Cid, mode pinset.Mode) err
 		}
 	}
 	return err
+}
+
+// leftTheTrash reports whether a member has deleted a part of a removed archive from its trash,
+// for example because the part was fresh and its space was needed. w.mu must be held.
+func (w *world) leftTheTrash(archive *file) bool {
+	for _, f := range w.order {
+		if archive.removed.IsZero() || !f.untrashed {
+			continue
+		}
+		for block := range f.blocks {
+			if archive.blocks[block] > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // fail reports a failed check. w.mu must be held.

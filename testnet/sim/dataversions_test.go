@@ -146,7 +146,6 @@ func TestVersionsWithOtherOptionsKeepTheirCopies(t *testing.T) {
 	})
 }
 
-// Only the adder's own removal may skip the trash.
 func TestRemovedVersionKeepsSharedPartsInTheTrash(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withVersion(t, split, func(w *world, first *file, a, b *computer) {

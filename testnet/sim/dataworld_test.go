@@ -58,7 +58,8 @@ type file struct {
 	size   uint64 // of all blocks
 	adding bool   // the node has the data, but the peer may still refuse it
 
-	removed time.Time // when a user last removed its pin
+	removed   time.Time // when a user last removed its pin
+	untrashed bool      // a member has deleted its copy while it had no pin
 
 	blocks  map[string]uint64 // sizes by multihash
 	part    bool

@@ -74,37 +74,26 @@ type Entry struct {
 	// Estimated is true if the node could not measure Size. Such an item cannot be a base.
 	Estimated bool `cbor:"est,omitempty"`
 
-	// The following fields decide whether the copy goes into the trash when its pin is removed.
-	FirstSeen int64  `cbor:"first,omitempty"` // when this peer first saw a pin of the item, or 0
-	AddedBy   uint64 `cbor:"by,omitempty"`    // hash of the member that had just added the only pin then, or 0
-	FilesRoot bool   `cbor:"root,omitempty"`  // this member has made the pin for `ipfs files`
-	Owner     string `cbor:"own,omitempty"`   // owner of the first pin that this peer saw
-	Shared    bool   `cbor:"many,omitempty"`  // several owners have had pins of the item
-	Expires   int64  `cbor:"exp,omitempty"`   // when the last pin expires, or 0 for never
-	Shortened int64  `cbor:"short,omitempty"` // when somebody last brought Expires forward, or 0
-	Trashed   int64  `cbor:"trash,omitempty"` // start of the copy's time in the trash, or 0
-	Released  bool   `cbor:"free,omitempty"`  // the pin was removed, and the copy need not stay in the trash
-	Requested bool   `cbor:"ask,omitempty"`   // an admin has asked to empty the trash
-	Accepted  bool   `cbor:"yes,omitempty"`   // the person at this computer has agreed to delete the copy
-	Damaged   bool   `cbor:"dmg,omitempty"`   // the copy has lost blocks, and is not repaired while it has no pin
-	Unlisted  bool   `cbor:"lost,omitempty"`  // the pin went missing together with a part of the state, and not by a removal
+	// The following fields decide how long the copy stays in the trash when its pin is removed.
+	FirstSeen int64 `cbor:"first,omitempty"` // when this peer first saw a pin of the item, or 0
+	Part      bool  `cbor:"part,omitempty"`  // that pin was a part of a split pin
+	Relied    bool  `cbor:"rely,omitempty"`  // others may rely on the copy, so it is never fresh trash
+	Trashed   int64 `cbor:"trash,omitempty"` // start of the copy's time in the trash, or 0
+	Requested bool  `cbor:"ask,omitempty"`   // an admin has asked to empty the trash
+	Accepted  bool  `cbor:"yes,omitempty"`   // the person at this computer has agreed to delete the copy
+	Damaged   bool  `cbor:"dmg,omitempty"`   // the copy has lost blocks, and is not repaired while it has no pin
+	Unlisted  bool  `cbor:"lost,omitempty"`  // the pin went missing together with a part of the state, and not by a removal
 
 	// The following fields decide whether a change of options counts as a removal.
 	Options uint32 `cbor:"opts,omitempty"` // hash of the options that select the holders, or 0
 	Policy  uint32 `cbor:"pol,omitempty"`  // hash of the policy that selects them, or 0
 	Changed int64  `cbor:"chg,omitempty"`  // when one of the two has last changed, or 0
 	Cut     bool   `cbor:"cut,omitempty"`  // the copy is in the trash, because this change has left only one holder
-	Created int64  `cbor:"made,omitempty"` // creation time of the oldest pin
 
 	// The following fields repeat times from above as the peer's total running time, in milliseconds.
-	ExpiresUp   int64 `cbor:"expup,omitempty"`
-	ShortenedUp int64 `cbor:"shortup,omitempty"`
+	FirstSeenUp int64 `cbor:"firstup,omitempty"`
 	TrashedUp   int64 `cbor:"trashup,omitempty"`
 	ChangedUp   int64 `cbor:"chgup,omitempty"`
-
-	// RevocableUp is the running time until which other holders can take the item for a new one,
-	// although this copy is older than its pin.
-	RevocableUp int64 `cbor:"revup,omitempty"`
 }
 
 // Exists reports whether this peer holds the item or should hold it.
@@ -212,6 +201,25 @@ func (m PinPrefix) ClusterName(name string) string { return strings.TrimPrefix(n
 // InTrash reports whether this peer keeps the item only in case that its removal is undone.
 func (e Entry) InTrash() bool {
 	return (e.Trashed > 0 || e.Cut) && e.isResting()
+}
+
+// FreshTime is the time for which a peer must have had a copy so that it is never fresh trash.
+const FreshTime = 24 * time.Hour
+
+// IsFresh reports whether the copy's time in the trash began less than FreshTime after this peer
+// got it, by the clock and by the running time, and whether nobody relies on it.
+func (e Entry) IsFresh() bool {
+	began, beganUp := e.Trashed, e.TrashedUp
+	if began == 0 {
+		began, beganUp = e.Changed, e.ChangedUp
+	}
+	if began == 0 || e.FirstSeen == 0 || e.Relied || e.Unlisted {
+		return false
+	}
+
+	byClock := time.Duration(began-e.FirstSeen) * time.Millisecond
+	running := time.Duration(beganUp-e.FirstSeenUp) * time.Millisecond
+	return byClock.Abs() < FreshTime && running < FreshTime
 }
 
 // IsUnlisted reports whether this peer keeps the item because it does not know what became of its pin.

@@ -100,7 +100,7 @@ func (l *Ledger) Put(ctx context.Context, changes ...Change) error {
 	if err := l.Note(ctx, changes...); err != nil {
 		return err
 	}
-	return l.sync(ctx)
+	return l.Sync(ctx)
 }
 
 // Note writes changes without waiting for the disk, so a crash can undo them. Use Note
@@ -116,10 +116,11 @@ func (l *Ledger) Flush(ctx context.Context) error {
 	if !l.unsynced.Load() {
 		return nil
 	}
-	return l.sync(ctx)
+	return l.Sync(ctx)
 }
 
-func (l *Ledger) sync(ctx context.Context) error {
+// Sync waits until all changes are on disk.
+func (l *Ledger) Sync(ctx context.Context) error {
 	l.unsynced.Store(false) // reset this before the sync, because changes that are written during the sync set it again
 	if err := l.store.Sync(context.WithoutCancel(ctx), l.items); err != nil {
 		l.unsynced.Store(true)

@@ -242,6 +242,35 @@ type Space struct {
 // Over reports whether an item of the given size exceeds the disk quota.
 func (s Space) Over(size uint64) bool { return s.Used > s.Lent || size > s.Lent-s.Used }
 
+// Lacking returns how many bytes must be freed so that an item of the given size fits into the
+// disk quota, and leaves the reserve of the disk.
+func (s Space) Lacking(size uint64) uint64 {
+	lacking := excess(s.Used+size, s.Lent)
+	if s.Known {
+		lacking = max(lacking, excess(s.Reserve+size, s.Free))
+	}
+	return lacking
+}
+
+// Room returns the size of the largest item that fits into the disk quota, and leaves the reserve.
+func (s Space) Room() uint64 {
+	room := excess(s.Lent, s.Used)
+	if s.Known {
+		room = min(room, excess(s.Free, s.Reserve))
+	}
+	return room
+}
+
+// Without returns the space as it is once some of the used bytes are deleted.
+func (s Space) Without(bytes uint64) Space {
+	s.Used = excess(s.Used, bytes)
+	s.Free += bytes
+	return s
+}
+
+// excess returns by how much a is larger than b, or 0.
+func excess(a, b uint64) uint64 { return a - min(a, b) }
+
 // Reason explains why an item of the given size does not fit. The size is 0 if it is
 // unknown.
 func (s Space) Reason(need uint64) string {

@@ -24,6 +24,7 @@ type Totals struct {
 	Bytes     uint64        // total size in bytes of the assigned items that this peer holds
 	Leftovers uint64        // bytes of unpinned data that the node has not deleted yet
 	Trash     pinset.Amount // copies of removed pins
+	Fresh     pinset.Amount // those of them that give way when their space is needed
 	Requested pinset.Amount // those of them that an admin has asked to delete
 	Cut       uint64        // how many of those are copies of pins that still exist
 	Unlisted  pinset.Amount // copies whose pins are missing
@@ -70,6 +71,9 @@ func (a *Usage) count(e ledger.Entry, n int) {
 	if e.InTrash() {
 		if !e.Accepted { // otherwise a worker is about to unpin it
 			addCopy(&a.totals.Trash, m, e)
+		}
+		if e.IsFresh() && !e.Cut && !e.Accepted {
+			addCopy(&a.totals.Fresh, m, e)
 		}
 		if e.Requested && !e.Accepted {
 			addCopy(&a.totals.Requested, m, e)

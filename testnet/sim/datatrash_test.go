@@ -1,0 +1,68 @@
+package sim_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func (w *world) expectHolders(f *file, want int) {
+	w.t.Helper()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	holders := slices.DeleteFunc(slices.Clone(w.members), func(m *member) bool { return !w.holds(m, f) })
+	if len(holders) != want {
+		w.fail("%d members have %s, want %d", len(holders), f.name, want)
+	}
+}
+
+// A script adds and removes five times as much as the members lend.
+func TestFreshTrashBlocksNobody(t *testing.T) {
+	simulate(t, 0, []uint64{2 * mb, 2 * mb}, func(w *world) {
+		a, b := w.computers[0], w.computers[1]
+		var last *file
+		for round := range 40 {
+			if last = a.add(250_000, 2, 2); last == nil {
+				w.t.Fatalf("A refuses the file of round %d", round)
+			}
+			time.Sleep(5 * time.Second)
+			w.expectHolders(last, 2)
+			w.must(a.remove(last))
+		}
+
+		time.Sleep(time.Minute)
+		w.expectHolders(last, 2) // nothing has needed its space yet
+		if b.add(3*mb/2, 2, 2) == nil {
+			w.t.Error("B refuses a file")
+		}
+	})
+}
+
+// A writer adds an old file again on other members, so that it is new to them. It then removes the
+// pin, and fills their disks.
+func TestOldDataNeverBecomesFreshTrash(t *testing.T) {
+	simulate(t, 0, []uint64{mb, mb, mb, mb}, func(w *world) {
+		a, b, c, d := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
+		f := a.add(600_000, 2, 2, a.member, b.member)
+		time.Sleep(time.Minute)
+		w.must(c.remove(f))
+		time.Sleep(time.Second)
+		w.must(c.pin(f, "replication=2&user-allocations="+c.id.String()+","+d.id.String()))
+		time.Sleep(time.Minute)
+		w.expectHolders(f, 4)
+
+		a.add(600_000, 2, 2, a.member, b.member) // the old holders ask the new ones, and give up their copies
+		time.Sleep(time.Minute)
+		w.expectHolders(f, 2)
+
+		w.must(c.remove(f))
+		time.Sleep(time.Minute)
+		a.add(300_000, 2, 2, c.member, d.member)
+		a.add(300_000, 2, 2, c.member, d.member)
+		time.Sleep(time.Minute)
+		w.expectHolders(f, 2)
+		for _, filler := range w.added[2:] {
+			_ = a.remove(filler) // the peer may have refused it
+		}
+	})
+}

@@ -1,0 +1,179 @@
+package tracker
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/queue"
+)
+
+// Trash is fresh if this peer had the copy for less than a day, and nobody relies on it (see
+// ledger.Entry.IsFresh). When an upload or a required copy does not fit, fresh trash gives way, the
+// oldest first. So a wrong add, or a script that pins and unpins all day, blocks nobody.
+//
+// An old holder deletes its copy only after a new one has confirmed it, and a confirmed copy is never
+// fresh. So nobody can make old data fresh by removing its pin and adding it again.
+
+const (
+	maxMargin       = 256 << 20 // see margin
+	maxMarginCopies = 1000      // so that unpinning tiny copies does not keep an upload waiting
+	parallelUnpins  = 8
+)
+
+// margin returns how many bytes of fresh trash give way beyond those that are needed. Without it,
+// every further pin would be refused once.
+func (t *Tracker) margin() uint64 { return min(t.cfg.Lent()/4, maxMargin) }
+
+// markRelied records on disk that this peer is about to confirm some copies to another member.
+func (t *Tracker) markRelied(ctx context.Context, copies []pinset.Local) error {
+	if len(copies) == 0 {
+		return nil
+	}
+	for _, l := range copies {
+		_, err := t.edit(ctx, pinset.V1(l.CID), func(e *entry, _ []pinset.Pin) {
+			e.Relied = e.Relied || t.couldBecomeFresh(*e)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return t.ledger.Sync(ctx)
+}
+
+// couldBecomeFresh reports whether a later removal could leave a copy as fresh trash. It ignores the
+// clock, which can be set back, and allows for the running time that a crash can lose.
+func (t *Tracker) couldBecomeFresh(e entry) bool {
+	had := t.uptime.now() - time.Duration(e.FirstSeenUp)*time.Millisecond
+	return !e.Relied && (e.FirstSeen == 0 || e.IsFresh() || had < 2*ledger.FreshTime)
+}
+
+// findFresh returns the fresh trash, the oldest first.
+func (t *Tracker) findFresh(ctx context.Context) (fresh []item, err error) {
+	if !t.hasPinset() {
+		return nil, nil // a pin may only seem to be removed
+	}
+	evaluated, cancel := context.WithTimeout(ctx, time.Second)
+	t.awaitEvaluation(evaluated) // the user may have removed something just before
+	cancel()
+
+	now, periods := time.Now(), t.periods()
+	for it, err := range t.ledger.All(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		e := &it.Entry
+		if e.Assigned > nothing || e.Placed == nothing && !e.Damaged {
+			continue
+		}
+		periods.startTrash(now, e) // a worker may not have seen the removal yet
+		if !e.IsFresh() {
+			continue
+		}
+
+		pins, err := t.deps.State.PinsOf(ctx, it.CID)
+		if err != nil {
+			return nil, err
+		}
+		if len(pins) == 0 && !t.isImporting(it.CID) && !t.isAwaited(ctx, *e, pins) {
+			fresh = append(fresh, it)
+		}
+	}
+
+	slices.SortFunc(fresh, func(a, b item) int { return cmp.Compare(a.Entry.TrashedUp, b.Entry.TrashedUp) })
+	return fresh, nil
+}
+
+func usedBy(items []item) (bytes uint64) {
+	for _, it := range items {
+		bytes += it.Entry.UsedBytes()
+	}
+	return bytes
+}
+
+// giveWay unpins the first of the given copies, until they make up the lacking bytes and the margin.
+// It returns the size of those that are gone.
+func (t *Tracker) giveWay(ctx context.Context, fresh []item, lacking uint64) uint64 {
+	if lacking == 0 {
+		return 0
+	}
+	var freed atomic.Uint64
+	var unpins errgroup.Group
+	unpins.SetLimit(parallelUnpins)
+
+	var chosen uint64
+	forMargin := 0
+	for _, it := range fresh {
+		if chosen >= lacking {
+			forMargin++
+			if chosen-lacking >= t.margin() || forMargin > maxMarginCopies {
+				break
+			}
+		}
+
+		chosen += it.Entry.UsedBytes()
+		unpins.Go(func() error {
+			gone, err := t.unpinFresh(ctx, it)
+			if gone {
+				freed.Add(it.Entry.UsedBytes())
+			}
+			return err
+		})
+	}
+
+	if err := unpins.Wait(); err != nil && ctx.Err() == nil {
+		t.cfg.Log.Debug("cannot delete fresh trash, will retry", "err", err)
+	}
+	return freed.Load()
+}
+
+// unpinFresh looks at a copy in the same way as a worker, and unpins it if it is still fresh trash.
+func (t *Tracker) unpinFresh(ctx context.Context, it item) (gone bool, err error) {
+	j, err := t.takeJob(ctx, it.CID)
+	if err != nil {
+		return false, err
+	}
+	defer t.requeue(j) // the worker finds out whether the copy is still there
+
+	r := &run{slot: &queue.Slot{Job: j, Class: queue.Checking}, givingWay: true}
+	defer t.usage.Release(&r.reservation)
+	out, err := t.advance(ctx, r)
+	return err == nil && !out.entry.Exists(), err
+}
+
+// giveWayFor deletes fresh trash, and nothing else, if the given number of bytes do not fit.
+func (t *Tracker) giveWayFor(ctx context.Context, bytes uint64) {
+	t.endFresh(ctx, t.space().Lacking(bytes))
+}
+
+// giveWayEarly keeps the margin free on a node that deletes data only in a garbage collection. That
+// takes a while, and pins would be refused meanwhile.
+func (t *Tracker) giveWayEarly(ctx context.Context) {
+	if t.cfg.KeepsUnpinned && t.usage.Totals().Fresh.Copies > 0 && !t.nodeOffline() {
+		t.giveWayFor(ctx, t.margin())
+	}
+}
+
+// DeleteFreshTrash unpins all fresh trash, so that the next garbage collection deletes it. If that
+// fails for a copy, the copy stays in the trash.
+func (t *Tracker) DeleteFreshTrash(ctx context.Context) { t.endFresh(ctx, math.MaxUint64) }
+
+func (t *Tracker) endFresh(ctx context.Context, lacking uint64) {
+	if lacking == 0 || t.room.begin(ctx) != nil {
+		return
+	}
+	defer t.room.end()
+
+	fresh, _ := t.findFresh(ctx) // after an error, the trash stays
+	if t.giveWay(ctx, fresh, lacking) > 0 && t.cfg.CollectGarbage != nil {
+		wait.Signal(t.sweepNow)
+	}
+}
