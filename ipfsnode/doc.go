@@ -10,6 +10,6 @@
 //   - Blocks never take more disk space than Config.StorageMax.
 //   - It never returns damaged data.
 //   - Garbage collection does not interrupt adds and pins.
-//   - It never collects blocks that it has found in its block folder without a pin; see Found.
+//   - It never collects blocks that it has found in its block folder without a pin; see Unlisted.
 //   - A walk over a DAG needs about 20 MB of memory for a million blocks.
 package ipfsnode

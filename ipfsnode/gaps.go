@@ -18,8 +18,8 @@ import (
 // that it shares with a removed pin. While a pin has such a gap, garbage collection deletes only
 // blocks that have never been pinned. That ends when the pin is repaired or removed.
 //
-// Nothing repairs found data, and it can be incomplete from the start. So a new gap in it leads
-// to a new search, which turns the blocks below the gap into found data of their own.
+// Nothing repairs unlisted data, and it can be incomplete from the start. So a new gap in it leads
+// to a new search, which turns the blocks below the gap into unlisted data of their own.
 
 // gap is a missing block that can have links.
 type gap struct{ root, block cid.Cid }
@@ -69,10 +69,10 @@ func (n *Node) blockageFindings() []health.Finding {
 	}}
 }
 
-// prepareDeletion finds the blocks that no pin lists, if that was ordered or if the found data has
+// prepareDeletion finds the blocks that no pin lists, if that was ordered or if the unlisted data has
 // a new gap.
 func (n *Node) prepareDeletion(ctx context.Context) error {
-	gaps, err := n.gapsInFound(ctx)
+	gaps, err := n.gapsInUnlisted(ctx)
 	if err != nil {
 		return err
 	}
@@ -84,10 +84,10 @@ func (n *Node) prepareDeletion(ctx context.Context) error {
 	return n.searchUnlisted(ctx)
 }
 
-func (n *Node) gapsInFound(ctx context.Context) ([]gap, error) {
-	gaps, err := n.markPins(ctx, store.NewBlockSet(), foundBucket, true)
+func (n *Node) gapsInUnlisted(ctx context.Context) ([]gap, error) {
+	gaps, err := n.markPins(ctx, store.NewBlockSet(), unlistedBucket, true)
 	if err != nil {
-		return nil, fmt.Errorf("read found data: %w", err)
+		return nil, fmt.Errorf("read unlisted data: %w", err)
 	}
 	return gaps, nil
 }
@@ -100,7 +100,7 @@ func (p *pins) knowsGaps(gaps []gap) (known bool) {
 	return known
 }
 
-// endSearch records that a search has finished, and which gaps the found data has.
+// endSearch records that a search has finished, and which gaps the unlisted data has.
 func (p *pins) endSearch(gaps []gap) error {
 	slices.SortFunc(gaps, func(a, b gap) int { return compareKeys(a.block, b.block) })
 	return p.change(func(tx *bolt.Tx) error {

@@ -19,7 +19,7 @@ import (
 )
 
 // GC deletes the blocks that neither a pin nor the mutable file system (MFS) needs, except
-// found data and those of running calls of Add and Pin. If it cannot read a pinned block that can have
+// unlisted data and those of running calls of Add and Pin. If it cannot read a pinned block that can have
 // links, it deletes nothing. If such a block is lost, see gaps.go. GC does not look at known leaves.
 func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
@@ -86,15 +86,15 @@ func (n *Node) claimOfUnpinned() (claim deletion.Claim, why error) {
 	return deletion.Garbage, nil
 }
 
-// listedBlocks returns the blocks of the found data, the pins and the MFS, and the gaps in the pins.
+// listedBlocks returns the blocks of the unlisted data, the pins and the MFS, and the gaps in the pins.
 func (n *Node) listedBlocks(ctx context.Context, ignoreMissing bool) (*store.BlockSet, []gap, error) {
 	needed := store.NewBlockSet()
 	gaps, err := n.markPins(ctx, needed, pinsBucket, ignoreMissing)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read pins: %w", err)
 	}
-	if _, err := n.markPins(ctx, needed, foundBucket, true); err != nil {
-		return nil, nil, fmt.Errorf("read found data: %w", err)
+	if _, err := n.markPins(ctx, needed, unlistedBucket, true); err != nil {
+		return nil, nil, fmt.Errorf("read unlisted data: %w", err)
 	}
 	if err := n.markMFS(ctx, needed); err != nil {
 		return nil, nil, fmt.Errorf("read MFS: %w", err)

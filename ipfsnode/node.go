@@ -36,7 +36,7 @@ type Config struct {
 	Dir        string                              // directory with the node's data; only one process at a time can use it
 	Blocks     string                              // directory with the blocks; its parent directory must exist
 	Member     string                              // name of the member, for the mark in Blocks
-	Peer       string                              // peer ID of the member; if it changes, all pins become found data
+	Peer       string                              // peer ID of the member; if it changes, all pins become unlisted data
 	Listen     []ma.Multiaddr                      // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
 	StorageMax func() uint64                       // returns how many bytes of the disk all blocks may take, where 0 means no limit; called before each new block is stored
 	MakeRoom   func(context.Context)               // called when Add has reached StorageMax or KeepFree; it can unpin data, which is then collected; may be nil

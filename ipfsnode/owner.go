@@ -22,7 +22,7 @@ import (
 
 // The block folder can outlive the node's database, or be newer than it. So the folder has a mark
 // of its owner, and its own list of the pins. Only if both fit the database, the node knows that
-// blocks without a pin are garbage. Otherwise, they become found data; see found.go.
+// blocks without a pin are garbage. Otherwise, they become unlisted data; see unlisted.go.
 
 // folder is what the node knows about the mark and the list in its block folder.
 type folder struct {
@@ -164,7 +164,7 @@ func (n *Node) compareList(isOurs bool) error {
 	if err := errors.Join(n.pins.orderSearch(), n.pins.markStale()); err != nil {
 		return err
 	}
-	return errors.Join(n.pins.addFound(unknown), n.checkPinsLater())
+	return errors.Join(n.pins.addUnlisted(unknown), n.checkPinsLater())
 }
 
 // CheckMark returns an error unless the block folder still has the mark that this node gave it.
@@ -223,10 +223,10 @@ func (n *Node) renewList() error {
 	return nil
 }
 
-// lines yields the list for the block folder: the found data, and then the pins.
+// lines yields the list for the block folder: the unlisted data, and then the pins.
 func (p *pins) lines() iter.Seq2[blockdir.Line, error] {
 	return func(yield func(blockdir.Line, error) bool) {
-		for _, bucket := range [][]byte{foundBucket, pinsBucket} {
+		for _, bucket := range [][]byte{unlistedBucket, pinsBucket} {
 			for r, err := range p.allIn(context.Background(), bucket) {
 				if !yield(p.lineOf(r), err) {
 					return

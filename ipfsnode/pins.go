@@ -27,11 +27,11 @@ type pins struct{ db *bolt.DB }
 
 // Buckets of the database.
 var (
-	pinsBucket   = []byte("pins")   // pins; the keys are CIDs, and the values are the results of pinRecord.encode
-	foundBucket  = []byte("found")  // roots of found data, in the same form as pins
-	labelsBucket = []byte("labels") // see Label; the keys are CIDs
-	gapsBucket   = []byte("gaps")   // the gaps that the found data had after the last search; the keys are CIDs
-	stateBucket  = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey, scrubKey and staleKey
+	pinsBucket     = []byte("pins")   // pins; the keys are CIDs, and the values are the results of pinRecord.encode
+	unlistedBucket = []byte("found")  // roots of unlisted data, in the same form as pins
+	labelsBucket   = []byte("labels") // see Label; the keys are CIDs
+	gapsBucket     = []byte("gaps")   // the gaps that the unlisted data had after the last search; the keys are CIDs
+	stateBucket    = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey, scrubKey and staleKey
 )
 
 func openPins(dir string) (*pins, error) {
@@ -43,7 +43,7 @@ func openPins(dir string) (*pins, error) {
 	db.MaxBatchDelay = time.Millisecond
 	p := &pins{db}
 	err = p.change(func(tx *bolt.Tx) error {
-		for _, name := range [][]byte{pinsBucket, foundBucket, labelsBucket, gapsBucket, stateBucket} {
+		for _, name := range [][]byte{pinsBucket, unlistedBucket, labelsBucket, gapsBucket, stateBucket} {
 			if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 				return err
 			}
@@ -367,10 +367,10 @@ func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 	defer n.folder.mu.RUnlock()
 
 	if _, err := n.PinOf(ctx, c); err == nil {
-		n.listLine(blockdir.Line{CID: c, Removed: true}) // first, so that a crash does not turn the pin into found data
+		n.listLine(blockdir.Line{CID: c, Removed: true}) // first, so that a crash does not turn the pin into unlisted data
 	}
 	err := n.pins.remove(c, mode)
-	if err != nil || n.pins.isFound(c) { // the list must still have the CID
+	if err != nil || n.pins.isUnlisted(c) { // the list must still have the CID
 		n.folder.outdated.Store(true)
 	}
 

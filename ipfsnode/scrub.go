@@ -13,7 +13,7 @@ import (
 )
 
 // Once a month, the node reads the blocks that nobody else checks, such as those of the MFS, the
-// trash and found data.
+// trash and unlisted data.
 
 const (
 	scrubInterval = 30 * 24 * time.Hour

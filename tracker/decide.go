@@ -118,7 +118,7 @@ func decide(now time.Time, f facts) action {
 		kept.SetState(pinset.StatusUnpinQueued, now)
 		return action{verb: actKeep, entry: kept, at: f.latePinDeadline}
 	case target == nothing && (!ours || f.heldElsewhere || !known):
-		return action{verb: actForget, entry: leftover(now, &f)}
+		return action{verb: actForget, entry: garbageEntry(now, &f)}
 	case target == nothing:
 		return unpinOurs(now, &f, why)
 	case ours && f.node.extent >= target && !f.broken:
@@ -141,17 +141,17 @@ func (f *facts) isOurs(p nodePin) bool {
 	return p.extent > nothing && f.prefix.Matches(p.name) && (p.name == f.entry.Name || f.sharedPin)
 }
 
-// leftover returns the new ledger entry of an item that this peer no longer holds. The
+// garbageEntry returns the new ledger entry of an item that this peer no longer holds. The
 // item's data counts towards the disk quota until the IPFS node has deleted it.
-func leftover(now time.Time, f *facts) entry {
+func garbageEntry(now time.Time, f *facts) entry {
 	bytes := f.entry.UsedBytes()
 	if !f.keepsUnpinned || f.collected || bytes == 0 || f.node.extent > nothing || f.pinnedByOthers {
 		return entry{}
 	}
-	if f.entry.IsLeftover() {
+	if f.entry.IsGarbage() {
 		now = time.UnixMilli(f.entry.Since)
 	}
-	return ledger.Leftover(f.entry.V0, bytes, now).WithBaseOf(f.entry)
+	return ledger.GarbageEntry(f.entry.V0, bytes, now).WithBaseOf(f.entry)
 }
 
 // keepExtent returns which part of the DAG this peer should keep now. A copy that is no

@@ -17,13 +17,16 @@
 //     copy only if they confirm theirs (confirm.go).
 //   - It keeps the data of a removed pin in the trash for some days (trash.go). Only fresh trash,
 //     which nobody relies on, goes earlier when its space is needed (freshtrash.go).
-//   - It unpins a copy only if package deletion allows it (verdict.go). A copy whose pin went
+//   - It unpins a copy only if package deletion allows it (deletionfacts.go). A copy whose pin went
 //     missing without a removal stays (unlisted.go).
 //   - When space is short, it gives up extra copies for those that a pin needs (room.go).
 //   - It never exceeds the disk quota. The quota is checked before and during each fetch.
 //   - It reports a pin as pinned only after the node has confirmed it.
 //   - Slow fetches do not delay other fetches. CIDs without a provider wait in a queue of
 //     their own. Owners with many pins do not delay owners with few.
+//
+// Data without a pin has three names. Trash had a pin whose removal this peer has seen. Unlisted data
+// has no pin for an unknown reason, and stays. Garbage is unpinned, and goes with the next collection.
 //
 // A network partition does not change assignments. If a holder stays offline for too long
 // or has no space, another member keeps a temporary copy.

@@ -131,7 +131,7 @@ func TestOldestFreshTrashGivesWayFirst(t *testing.T) {
 		settle(time.Minute)
 		r.wantKept("the next pin", testCID(101), true)
 		for n := range uint64(dags) {
-			r.wantKept("one for the pin, and a quarter of the space more", testCID(n), n >= 4)
+			r.wantKept("one for the pin, and a quarter of the space more", testCID(n), n >= 3)
 		}
 	})
 }

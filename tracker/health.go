@@ -121,8 +121,8 @@ func (t *Tracker) Health() (out []health.Finding) {
 		Title:  request,
 		Detail: fmt.Sprintf("if you do nothing, your peer keeps this data until it has run for %s since the removal (tracker.keep)", pinset.FormatDuration(t.cfg.Keep)),
 		Advice: "see what is in it: pinfold trash\nTo delete it: pinfold trash accept"})
-	add(s.Leftovers > 0 && t.cfg.CollectGarbage == nil && (s.Used > s.Lent || refused > 0), health.Finding{Code: "garbage", Severity: health.Warning,
-		Title: fmt.Sprintf("%s of removed pins are still on the disk of the IPFS node, and pinfold needs the space", pinset.FormatSize(s.Leftovers)),
+	add(s.Garbage > 0 && t.cfg.CollectGarbage == nil && (s.Used > s.Lent || refused > 0), health.Finding{Code: "garbage", Severity: health.Warning,
+		Title: fmt.Sprintf("%s of removed pins are still on the disk of the IPFS node, and pinfold needs the space", pinset.FormatSize(s.Garbage)),
 		Advice: "run `ipfs repo gc`, which also deletes everything that you have not pinned yourself. " +
 			"To let pinfold do this when it needs space, type: pinfold config set ipfs.gc true"})
 	f := health.Finding{Code: "traffic-used-up", Severity: health.Info, Title: "the traffic limit is reached; nothing new is fetched",

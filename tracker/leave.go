@@ -98,7 +98,7 @@ func (t *Tracker) leaveItem(ctx context.Context, it item, why deletion.Verdict, 
 		return err
 	}
 
-	to := leftover(time.Now(), &f)
+	to := garbageEntry(time.Now(), &f)
 	if t.prefix.Matches(pin.Name) && pin.Name == it.Entry.Name {
 		claimed, err := isKeptForFormerCluster(t.ledger.Others(ctx, it.CID))
 		switch {
@@ -116,7 +116,7 @@ func (t *Tracker) leaveItem(ctx context.Context, it item, why deletion.Verdict, 
 				_ = t.unpinOnNode(ctx, it.CID, it.Entry, pinset.Direct, why) // this wrapper exists only if the pin was once direct
 			}
 			f.node = nodePin{}
-			to = leftover(time.Now(), &f)
+			to = garbageEntry(time.Now(), &f)
 		}
 	}
 	return t.ledger.Note(ctx, change{CID: it.CID, Old: it.Entry, New: to})

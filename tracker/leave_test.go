@@ -151,7 +151,7 @@ func TestUnpinnedDataCountsAfterLeaving(t *testing.T) {
 		r.cfg.Cluster = "next"
 		r.start()
 		settle(2 * time.Minute)
-		if s := r.Stats(); s.Used != 120*mb || s.Leftovers != 120*mb || r.onDisk() != 120*mb {
+		if s := r.Stats(); s.Used != 120*mb || s.Garbage != 120*mb || r.onDisk() != 120*mb {
 			t.Errorf("%d bytes on the disk, %+v", r.onDisk(), s)
 		}
 		if err := r.collectGarbage(t.Context()); err != nil {

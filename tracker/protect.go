@@ -72,7 +72,7 @@ func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, si
 		_ = t.unpinOnNode(ctx, g.cid, *e, pinset.Recursive, garbage()) // if the node cannot unpin the data, it only uses more disk space
 	}
 	if !g.stored.Exists() && t.cfg.KeepsUnpinned {
-		err = errors.Join(err, t.write(ctx, g, ledger.Leftover(e.V0, size, time.Now())))
+		err = errors.Join(err, t.write(ctx, g, ledger.GarbageEntry(e.V0, size, time.Now())))
 	}
 	return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("%s", t.refusedAddHint())
 }

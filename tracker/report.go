@@ -64,8 +64,8 @@ func (t *Tracker) Usage() pinset.Usage {
 type Stats struct {
 	Items        map[pinset.Status]uint64
 	Lent         uint64        // bytes that pinfold may use
-	Used         uint64        // bytes of pinfold's pins, partial fetches and leftovers
-	Leftovers    uint64        // bytes of unpinned data that the node has not deleted yet
+	Used         uint64        // bytes of pinfold's pins, partial fetches and garbage
+	Garbage      uint64        // bytes of unpinned data that the node has not deleted yet
 	Trash        pinset.Amount // copies of removed pins, which count in Used
 	Requested    pinset.Amount // the part of Trash that an admin has asked to delete
 	RequestedCut uint64        // number of copies in Requested whose pins still exist, with one holder
@@ -87,7 +87,7 @@ type Stats struct {
 func (t *Tracker) Stats() Stats {
 	s := Stats{Lent: t.cfg.Lent(), Fetched: t.fetched.Load(), Failed: t.failed.Load(), Items: map[pinset.Status]uint64{}, Traffic: t.traffic.Use(time.Now())}
 	t.mu.Lock()
-	s.Missing, s.Leftovers = t.missingCount, t.unpinned
+	s.Missing, s.Garbage = t.missingCount, t.unpinned
 	s.Queued, s.Postponed = t.queue.Ready(), t.queue.Later()
 	s.Searching = t.queue.Runs(queue.Searching)
 	s.Fetching = t.queue.Runs(queue.Starting) + t.queue.Runs(queue.Downloading) + s.Searching
@@ -102,7 +102,7 @@ func (t *Tracker) Stats() Stats {
 	s.Used, s.Reserved = t.usage.Held()
 	s.RequestedCut = totals.Cut
 	s.Trash, s.Requested, s.Unlisted = totals.Trash, totals.Requested, totals.Unlisted
-	s.Assigned, s.Leftovers = totals.Assigned, s.Leftovers+totals.Leftovers
+	s.Assigned, s.Garbage = totals.Assigned, s.Garbage+totals.Garbage
 	return s
 }
 

@@ -123,7 +123,7 @@ func (t *Tracker) makeRoom(ctx context.Context, bytes uint64, patience time.Dura
 
 	for delay := 50 * time.Millisecond; t.usage.Left() < bytes; delay = min(2*delay, time.Second) {
 		freed, soon, err := t.freeSpace(ctx, []uint64{bytes}, true)
-		collecting := t.cfg.CollectGarbage != nil && t.Stats().Leftovers > 0
+		collecting := t.cfg.CollectGarbage != nil && t.Stats().Garbage > 0
 		if collecting {
 			wait.Signal(t.sweepNow)
 		}
@@ -272,7 +272,7 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 
 // space returns the used and the free space as they are after the next garbage collection.
 func (t *Tracker) space() quota.Space {
-	return t.usage.Space(new(quota.Reservation), 0).Without(t.Stats().Leftovers)
+	return t.usage.Space(new(quota.Reservation), 0).Without(t.Stats().Garbage)
 }
 
 // fitting returns the total size of as many items as fit into the given space.

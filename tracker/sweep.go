@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -66,17 +67,17 @@ func (t *Tracker) sweep(ctx context.Context) error {
 	}
 
 	slices.Sort(listed)
-	var leftover item // random ledger entry of unpinned data; if this data is gone, the node has collected garbage
-	leftovers, periods := 0, t.periods()
+	var sample item // random ledger entry of unpinned data; if this data is gone, the node has collected garbage
+	candidates, periods := 0, t.periods()
 	for it, err := range t.ledger.All(ctx) {
 		if err != nil {
 			return err
 		}
 		e := it.Entry
 		if e.HasGarbage() {
-			leftovers++
-			if rand.IntN(leftovers) == 0 {
-				leftover = it
+			candidates++
+			if rand.IntN(candidates) == 0 {
+				sample = it
 			}
 		}
 		if e.InTrash() && periods.timeInTrash(time.Now(), e) == 0 {
@@ -101,10 +102,10 @@ func (t *Tracker) sweep(ctx context.Context) error {
 		}
 	}
 
-	if leftovers > 0 && t.wrongNode() == nil {
-		gone, err := t.isGone(ctx, leftover)
+	if candidates > 0 && t.wrongNode() == nil {
+		gone, err := t.isGone(ctx, sample)
 		if gone { // the node has collected garbage
-			err = t.forgetLeftovers(ctx, time.UnixMilli(leftover.Entry.Since))
+			err = t.forgetCollected(ctx, time.UnixMilli(sample.Entry.Since))
 		}
 		if err != nil {
 			return err

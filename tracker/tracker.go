@@ -147,7 +147,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 }
 
 func (t *Tracker) countHeld(ctx context.Context) error {
-	if err := t.ledger.TakeLeftovers(ctx); err != nil {
+	if err := t.ledger.TakeGarbage(ctx); err != nil {
 		t.cfg.Log.Warn("data of clusters that you have left can count as used disk space even after it was deleted; to correct this, restart your peer", "err", err)
 	}
 	for it, err := range t.ledger.All(ctx) {

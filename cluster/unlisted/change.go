@@ -122,7 +122,7 @@ func (k *Keeper) delete(ctx context.Context, cids map[source][]cid.Cid, why dele
 	}
 
 	for _, c := range cids[onNode] {
-		if err := k.cfg.Tracker.DeleteStray(ctx, c, why); err != nil {
+		if err := k.cfg.Tracker.DeleteUnlistedPin(ctx, c, why); err != nil {
 			return err
 		}
 	}
@@ -130,7 +130,7 @@ func (k *Keeper) delete(ctx context.Context, cids map[source][]cid.Cid, why dele
 	if k.cfg.Folder == nil {
 		return nil // a garbage collection on Kubo would also delete what its owner has not pinned
 	}
-	if err := k.cfg.Folder.ForgetFound(ctx, cids[onDisk]); err != nil {
+	if err := k.cfg.Folder.ForgetUnlisted(ctx, cids[onDisk]); err != nil {
 		return err
 	}
 

@@ -18,7 +18,7 @@ func (it Item) title() string { return cmp.Or(it.Name, it.CID) }
 
 // roots returns all DAGs that this peer keeps without knowing a pin for them.
 func (k *Keeper) roots(ctx context.Context) (roots []root, err error) {
-	lists := []func(context.Context) ([]pinset.Unlisted, error){inLedger: k.cfg.Tracker.Unlisted, onNode: k.cfg.Tracker.Strays, onDisk: k.found}
+	lists := []func(context.Context) ([]pinset.Unlisted, error){inLedger: k.cfg.Tracker.Unlisted, onNode: k.cfg.Tracker.UnlistedPins, onDisk: k.found}
 	for i, list := range lists {
 		all, err := list(ctx)
 		if err != nil {
@@ -42,7 +42,7 @@ func (k *Keeper) found(ctx context.Context) (all []pinset.Unlisted, err error) {
 	if k.cfg.Folder == nil {
 		return nil, nil
 	}
-	for pin, err := range k.cfg.Folder.Found(ctx) {
+	for pin, err := range k.cfg.Folder.Unlisted(ctx) {
 		if err != nil {
 			return nil, err
 		}
@@ -110,7 +110,7 @@ func (k *Keeper) handOver(ctx context.Context, roots []root) (left []root, err e
 	}
 
 	if len(taken) > 0 {
-		err = k.cfg.Folder.ForgetFound(ctx, taken)
+		err = k.cfg.Folder.ForgetUnlisted(ctx, taken)
 	}
 	return left, err
 }

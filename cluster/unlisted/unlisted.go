@@ -69,8 +69,8 @@ type Feed interface {
 type Tracker interface {
 	Unlisted(ctx context.Context) ([]pinset.Unlisted, error)
 	DeleteUnlisted(ctx context.Context, cids []cid.Cid) (pinset.Amount, error)
-	Strays(ctx context.Context) ([]pinset.Unlisted, error)
-	DeleteStray(ctx context.Context, c cid.Cid, why deletion.Verdict) error
+	UnlistedPins(ctx context.Context) ([]pinset.Unlisted, error)
+	DeleteUnlistedPin(ctx context.Context, c cid.Cid, why deletion.Verdict) error
 	Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held bool, err error)
 }
 
@@ -82,8 +82,8 @@ type Node interface {
 
 // Folder is the block folder of the embedded node. See ipfsnode.Node.
 type Folder interface {
-	Found(ctx context.Context) iter.Seq2[pinset.NodePin, error]
-	ForgetFound(ctx context.Context, roots []cid.Cid) error
+	Unlisted(ctx context.Context) iter.Seq2[pinset.NodePin, error]
+	ForgetUnlisted(ctx context.Context, roots []cid.Cid) error
 	Label(ctx context.Context, names map[cid.Cid]string) error
 	LabelOf(c cid.Cid) string
 }

@@ -97,13 +97,13 @@ type Entry struct {
 }
 
 // Exists reports whether this peer holds the item or should hold it.
-func (e Entry) Exists() bool { return e.State != pinset.StatusUndefined && !e.IsLeftover() }
+func (e Entry) Exists() bool { return e.State != pinset.StatusUndefined && !e.IsGarbage() }
 
-// IsLeftover reports whether the entry is only for unpinned data on the node's disk.
-func (e Entry) IsLeftover() bool { return e.State == pinset.StatusUnpinned }
+// IsGarbage reports whether the entry is only for unpinned data on the node's disk.
+func (e Entry) IsGarbage() bool { return e.State == pinset.StatusUnpinned }
 
-// Leftover returns the ledger entry for unpinned data that is still on the node's disk.
-func Leftover(v0 bool, bytes uint64, now time.Time) Entry {
+// GarbageEntry returns the ledger entry for unpinned data that is still on the node's disk.
+func GarbageEntry(v0 bool, bytes uint64, now time.Time) Entry {
 	e := Entry{V0: v0, Partial: bytes}
 	e.SetState(pinset.StatusUnpinned, now)
 	return e
@@ -232,7 +232,7 @@ func (e Entry) isResting() bool {
 }
 
 // HasGarbage reports whether the entry counts unpinned data that a garbage collection frees.
-func (e Entry) HasGarbage() bool { return e.IsLeftover() || e.Garbage && e.Partial > 0 }
+func (e Entry) HasGarbage() bool { return e.IsGarbage() || e.Garbage && e.Partial > 0 }
 
 // IsForeign reports whether a pin's name shows that another pinfold daemon made the pin.
 func (m PinPrefix) IsForeign(name string) bool {

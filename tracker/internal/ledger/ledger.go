@@ -185,9 +185,9 @@ func (l *Ledger) AllOthers(ctx context.Context) iter.Seq2[Item, error] {
 	}
 }
 
-// TakeLeftovers moves all leftovers from the ledgers of former clusters to this ledger.
-// See Entry.IsLeftover.
-func (l *Ledger) TakeLeftovers(ctx context.Context) error {
+// TakeGarbage moves all entries of garbage from the ledgers of former clusters to this ledger.
+// See Entry.IsGarbage.
+func (l *Ledger) TakeGarbage(ctx context.Context) error {
 	var taken []Change
 	var old []ds.Key
 	for _, items := range l.others {
@@ -195,7 +195,7 @@ func (l *Ledger) TakeLeftovers(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if !it.Entry.IsLeftover() {
+			if !it.Entry.IsGarbage() {
 				continue
 			}
 

@@ -22,7 +22,7 @@ type Totals struct {
 	Items     [pinset.StatusClusterError + 1]uint64
 	Assigned  uint64        // number of assigned items that this peer holds
 	Bytes     uint64        // total size in bytes of the assigned items that this peer holds
-	Leftovers uint64        // bytes of unpinned data that the node has not deleted yet
+	Garbage   uint64        // bytes of unpinned data that the node has not deleted yet
 	Trash     pinset.Amount // copies of removed pins
 	Fresh     pinset.Amount // those of them that give way when their space is needed
 	Requested pinset.Amount // those of them that an admin has asked to delete
@@ -63,7 +63,7 @@ func (a *Usage) Update(reservation *quota.Reservation, c ledger.Change) {
 func (a *Usage) count(e ledger.Entry, n int) {
 	m := uint64(n)
 	if e.HasGarbage() {
-		a.totals.Leftovers += m * e.Partial
+		a.totals.Garbage += m * e.Partial
 	}
 	if !e.Exists() {
 		return

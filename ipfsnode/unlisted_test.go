@@ -39,7 +39,7 @@ func copyOf(t *testing.T, dir string) string {
 
 func found(t *testing.T, n *Node) (all []pinset.NodePin) {
 	t.Helper()
-	for pin, err := range n.Found(t.Context()) {
+	for pin, err := range n.Unlisted(t.Context()) {
 		check(t, err)
 		all = append(all, pin)
 	}
@@ -111,7 +111,7 @@ func TestFoundDataStaysUntilItIsForgotten(t *testing.T) {
 
 	check(t, n.Pin(t.Context(), kept, pinset.PinOptions{Name: "for a moment"}))
 	check(t, n.Unpin(t.Context(), kept, pinset.Recursive))
-	check(t, n.ForgetFound(t.Context(), []cid.Cid{deleted}))
+	check(t, n.ForgetUnlisted(t.Context(), []cid.Cid{deleted}))
 	if got := found(t, n); !slices.Equal(got, []pinset.NodePin{{CID: kept, Name: "a"}}) {
 		t.Errorf("found %v, want only a", got)
 	}

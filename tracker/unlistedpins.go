@@ -14,11 +14,11 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
-// A stray is a pin on the IPFS node that has this peer's name, but is in none of its ledgers,
+// An unlisted pin is a pin on the IPFS node that has this peer's name, but is in none of its ledgers,
 // because the ledger was lost or comes from a backup. The tracker never removes it by itself.
 
-// Strays returns the items that have a stray pin. It reads all pins of the node.
-func (t *Tracker) Strays(ctx context.Context) (strays []pinset.Unlisted, err error) {
+// UnlistedPins returns the items that have an unlisted pin. It reads all pins of the node.
+func (t *Tracker) UnlistedPins(ctx context.Context) (unlisted []pinset.Unlisted, err error) {
 	for pin, err := range t.deps.Node.Pins(ctx) {
 		if err != nil {
 			return nil, err
@@ -33,10 +33,10 @@ func (t *Tracker) Strays(ctx context.Context) (strays []pinset.Unlisted, err err
 			return nil, err
 		}
 		if !known {
-			strays = append(strays, pinset.Unlisted{CID: c, Mode: pin.Mode, Name: t.prefix.ClusterName(pin.Name)})
+			unlisted = append(unlisted, pinset.Unlisted{CID: c, Mode: pin.Mode, Name: t.prefix.ClusterName(pin.Name)})
 		}
 	}
-	return strays, nil
+	return unlisted, nil
 }
 
 // unwrap returns the item that one of this peer's wrappers holds. It returns other CIDs as they are.
@@ -62,8 +62,8 @@ func (t *Tracker) isInLedger(ctx context.Context, k cid.Cid, name string) (bool,
 	return slices.ContainsFunc(others, func(o entry) bool { return o.Name == name }), err
 }
 
-// findStray returns the stray pin of the inspected item, and an entry that describes it.
-func (t *Tracker) findStray(ctx context.Context, g *inspection, c cid.Cid) (pin pinset.NodePin, e entry, found bool, err error) {
+// findUnlistedPin returns the unlisted pin of the inspected item, and an entry that describes it.
+func (t *Tracker) findUnlistedPin(ctx context.Context, g *inspection, c cid.Cid) (pin pinset.NodePin, e entry, found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for _, wrapped := range []bool{false, true} {
@@ -80,10 +80,10 @@ func (t *Tracker) findStray(ctx context.Context, g *inspection, c cid.Cid) (pin 
 	return pin, e, false, nil
 }
 
-// DeleteStray removes the stray pin of an item, if it has one. why is the result of deletion.Decide.
-func (t *Tracker) DeleteStray(ctx context.Context, c cid.Cid, why deletion.Verdict) error {
+// DeleteUnlistedPin removes the unlisted pin of an item, if it has one. why is the result of deletion.Decide.
+func (t *Tracker) DeleteUnlistedPin(ctx context.Context, c cid.Cid, why deletion.Verdict) error {
 	return t.pinLocalData(ctx, c, func(g *inspection) error {
-		pin, e, found, err := t.findStray(ctx, g, c)
+		pin, e, found, err := t.findUnlistedPin(ctx, g, c)
 		if err != nil || !found {
 			return err
 		}
@@ -91,7 +91,7 @@ func (t *Tracker) DeleteStray(ctx context.Context, c cid.Cid, why deletion.Verdi
 	})
 }
 
-// Claim makes a copy of data that is already on the IPFS node, with a stray pin or with none. The
+// Claim makes a copy of data that is already on the IPFS node, with an unlisted pin or with none. The
 // copy stays until enough members hold the item, even if it is not assigned here. held is false
 // if the pinset has no pin of the item, or if the data is incomplete or does not fit.
 func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held bool, err error) {
@@ -126,14 +126,14 @@ func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held 
 }
 
 func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x extent, size uint64) error {
-	stray, as, isStray, err := t.findStray(ctx, g, c)
-	if err != nil || isStray && ledger.ExtentOf(stray.Mode) != x {
+	own, as, isUnlisted, err := t.findUnlistedPin(ctx, g, c)
+	if err != nil || isUnlisted && ledger.ExtentOf(own.Mode) != x {
 		return err
 	}
 
 	e := &g.entry
-	if isStray {
-		e.Name, e.V0, e.Wrapped = stray.Name, as.V0, as.Wrapped
+	if isUnlisted {
+		e.Name, e.V0, e.Wrapped = own.Name, as.V0, as.Wrapped
 	} else if _, err := t.deps.Node.PinOf(ctx, c); err == nil || pinset.KindOf(err) != pinset.KindNotFound {
 		return err // the pin is somebody else's, or a worker is about to record it
 	} else {
@@ -144,5 +144,5 @@ func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x extent,
 	e.SetState(pinset.StatusQueued, time.Now())
 	recordAssignment(e, g.assigned, len(g.pins))
 	t.notePins(e, g.view, g.pins)
-	return t.pinAs(ctx, g, x, size, !isStray)
+	return t.pinAs(ctx, g, x, size, !isUnlisted)
 }

@@ -9,154 +9,10 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/parts"
-	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
-
-// After unpinning, Kubo keeps the data until the next garbage collection. Such data is
-// called a leftover. It counts towards the disk quota, so it has an entry in the ledger.
-
-func (t *Tracker) isGone(ctx context.Context, it item) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	err := t.findData(ctx, it.Entry.PinnedCID(it.CID))
-	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
-		return false, t.nodeFailed(err)
-	}
-	return err != nil, nil
-}
-
-// findData returns an error of KindNotFound if the node has nothing of a DAG. Usually, the root
-// block tells that. But the block of a part is also in an index part, so there its links decide.
-func (t *Tracker) findData(ctx context.Context, k cid.Cid) error {
-	if _, err := t.deps.Node.DAGSize(ctx, k, pinset.Direct); err != nil || k.Version() == 0 || k.Type() != cid.DagProtobuf {
-		return err
-	}
-	block, _ := t.deps.Node.LocalBlock(ctx, k) // if in doubt, the data counts
-	links, isPart := parts.LinksOf(block)
-	if !isPart {
-		return nil
-	}
-
-	for _, l := range links {
-		if _, err := t.deps.Node.DAGSize(ctx, l.Cid, pinset.Direct); pinset.KindOf(err) != pinset.KindNotFound || err == nil {
-			return err
-		}
-	}
-	return pinset.NotFound("the IPFS node has no data of part %s", k)
-}
-
-// storedBytes returns the size of those blocks of a DAG that the node has and that can be reached
-// from the root. It stops counting at limit.
-func (t *Tracker) storedBytes(ctx context.Context, root cid.Cid, limit uint64) (bytes uint64, err error) {
-	seen := cid.NewSet()
-	for todo := []cid.Cid{root}; len(todo) > 0 && bytes < limit; {
-		k := todo[len(todo)-1]
-		todo = todo[:len(todo)-1]
-		if !seen.Visit(k) {
-			continue
-		}
-
-		size, err := t.deps.Node.DAGSize(ctx, k, pinset.Direct)
-		if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
-			continue
-		} else if err != nil {
-			return 0, err
-		}
-
-		bytes += size.Bytes
-		if k.Type() == cid.Raw {
-			continue
-		}
-
-		block, err := t.deps.Node.LocalBlock(ctx, k)
-		if err != nil {
-			return 0, err
-		}
-
-		node, err := unixfs.DecodeNode(k, block)
-		if err != nil {
-			return 0, err
-		}
-
-		for _, l := range node.Links() {
-			todo = append(todo, l.Cid)
-		}
-	}
-	return min(bytes, limit), nil
-}
-
-// forgetLeftovers is called after a garbage collection. It deletes the ledger entries of
-// unpinned data that is gone. That includes all leftovers from before the given time, at which
-// the collection had not begun. Their root block can still be there, for example in a part.
-func (t *Tracker) forgetLeftovers(ctx context.Context, before time.Time) error {
-	t.mu.Lock()
-	t.usage.UpdateHeld(nil, t.unpinned, 0)
-	t.unpinned = 0
-	t.mu.Unlock()
-	for it, err := range t.ledger.All(ctx) {
-		if err != nil {
-			return err
-		}
-		if !it.Entry.HasGarbage() {
-			continue
-		}
-
-		gone, err := t.isGone(ctx, it)
-		if it.Entry.IsLeftover() && (gone || it.Entry.Since < before.UnixMilli()) {
-			err = t.forgetLeftover(ctx, it.CID)
-		} else if gone {
-			t.scheduleUnassigned(it.CID) // the worker finds that the data is gone
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (t *Tracker) forgetLeftover(ctx context.Context, k cid.Cid) error {
-	j, err := t.takeJob(ctx, k)
-	if err != nil {
-		return err
-	}
-
-	e, err := t.ledger.Get(ctx, k)
-	if err == nil && e.IsLeftover() {
-		c := change{CID: k, Old: e}
-		err = t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
-		e = entry{}
-	}
-
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err != nil || e.Exists() {
-		t.retryJob(j)
-	} else {
-		t.finishJob(j, outcome{})
-	}
-	return err
-}
-
-// collectGarbage lets the node delete all unpinned data if pinfold needs the space. It
-// does nothing during downloads, because garbage collection would block new pins.
-func (t *Tracker) collectGarbage(ctx context.Context) error {
-	s := t.Stats()
-	_, _, scarce := t.usage.BelowReserve()
-	isShort := scarce || s.Used > s.Lent || t.wantedRoom() > t.usage.Left() || s.Items[pinset.StatusRefused] > 0
-	needed := s.Leftovers > min(s.Lent/10, t.usage.Left()) || s.Leftovers > 0 && isShort
-	if t.cfg.CollectGarbage == nil || !needed || s.Fetching > s.Searching || t.wrongNode() != nil {
-		return nil
-	}
-	began := time.Now()
-	if err := t.cfg.CollectGarbage(ctx); err != nil {
-		return t.nodeFailed(err)
-	}
-	return t.forgetLeftovers(ctx, began)
-}
 
 // Upload is data that a user sends to the node through pinfold. If it is not pinned in
 // the end, it counts towards the disk quota until the next garbage collection.
@@ -372,6 +228,6 @@ func (t *Tracker) recordUpload(ctx context.Context, bytes uint64) error {
 		marker = a.CID
 	}
 
-	c := change{CID: pinset.V1(marker), New: ledger.Leftover(false, bytes, time.Now())}
+	c := change{CID: pinset.V1(marker), New: ledger.GarbageEntry(false, bytes, time.Now())}
 	return t.countWrite(ctx, t.ledger.Put(ctx, c), nil, c)
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Found data was in the block folder when the node started, but the database had no pin of it.
+// Unlisted data was in the block folder when the node started, but the database had no pin of it.
 // It is not pinned, because it can be incomplete. But garbage collection keeps it until somebody
-// calls ForgetFound.
+// calls ForgetUnlisted.
 
 // searchKey is a key in stateBucket. It exists while the node still has to find the blocks that
 // no pin lists. Until then, it does not know what is garbage.
@@ -36,16 +36,16 @@ func (p *pins) mustSearch() (must bool, err error) {
 	return must, err
 }
 
-// isRecorded reports whether the database has a CID as a pin or as found data.
+// isRecorded reports whether the database has a CID as a pin or as unlisted data.
 func isRecorded(tx *bolt.Tx, c cid.Cid) bool {
-	return tx.Bucket(pinsBucket).Get(c.Bytes()) != nil || tx.Bucket(foundBucket).Get(c.Bytes()) != nil
+	return tx.Bucket(pinsBucket).Get(c.Bytes()) != nil || tx.Bucket(unlistedBucket).Get(c.Bytes()) != nil
 }
 
-func (p *pins) addFound(found map[cid.Cid]pinRecord) error {
+func (p *pins) addUnlisted(found map[cid.Cid]pinRecord) error {
 	sorted := slices.SortedFunc(maps.Keys(found), compareKeys) // bbolt is very slow with many keys in random order
 	return p.change(func(tx *bolt.Tx) error {
 		for _, c := range sorted {
-			if err := tx.Bucket(foundBucket).Put(c.Bytes(), found[c].encode()); err != nil {
+			if err := tx.Bucket(unlistedBucket).Put(c.Bytes(), found[c].encode()); err != nil {
 				return err
 			}
 		}
@@ -55,15 +55,15 @@ func (p *pins) addFound(found map[cid.Cid]pinRecord) error {
 
 func compareKeys(a, b cid.Cid) int { return slices.Compare(a.Bytes(), b.Bytes()) }
 
-func (p *pins) isFound(c cid.Cid) (found bool) {
+func (p *pins) isUnlisted(c cid.Cid) (found bool) {
 	_ = p.db.View(func(tx *bolt.Tx) error { // fails only after Close
-		found = tx.Bucket(foundBucket).Get(c.Bytes()) != nil
+		found = tx.Bucket(unlistedBucket).Get(c.Bytes()) != nil
 		return nil
 	})
 	return found
 }
 
-// disownPins turns all pins into found data, because another peer has made them.
+// disownPins turns all pins into unlisted data, because another peer has made them.
 func (p *pins) disownPins() error {
 	return p.change(func(tx *bolt.Tx) error {
 		err := tx.Bucket(pinsBucket).ForEach(func(key, value []byte) error {
@@ -71,7 +71,7 @@ func (p *pins) disownPins() error {
 			if err != nil {
 				return err
 			}
-			return tx.Bucket(foundBucket).Put(r.cid.Bytes(), pinRecord{mode: r.mode, name: r.line(tx).Name}.encode())
+			return tx.Bucket(unlistedBucket).Put(r.cid.Bytes(), pinRecord{mode: r.mode, name: r.line(tx).Name}.encode())
 		})
 
 		for _, name := range [][]byte{pinsBucket, labelsBucket} {
@@ -86,11 +86,11 @@ func (p *pins) disownPins() error {
 	})
 }
 
-// Found yields the roots of the found data, with the names that their pins had, if these are
+// Unlisted yields the roots of the unlisted data, with the names that their pins had, if these are
 // known. While the node is still searching, it can find more.
-func (n *Node) Found(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
+func (n *Node) Unlisted(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 	return func(yield func(pinset.NodePin, error) bool) {
-		for r, err := range n.pins.allIn(ctx, foundBucket) {
+		for r, err := range n.pins.allIn(ctx, unlistedBucket) {
 			if !yield(r.nodePin(), err) {
 				return
 			}
@@ -98,15 +98,15 @@ func (n *Node) Found(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 	}
 }
 
-// ForgetFound ends the protection of found data, and ignores other CIDs. Call it only if a copy
+// ForgetUnlisted ends the protection of unlisted data, and ignores other CIDs. Call it only if a copy
 // of the cluster keeps the data from now on, or at the request of the person at this computer.
-func (n *Node) ForgetFound(ctx context.Context, roots []cid.Cid) error {
+func (n *Node) ForgetUnlisted(ctx context.Context, roots []cid.Cid) error {
 	if err := n.searchUnlisted(ctx); err != nil { // a later search would find the blocks again
 		return err
 	}
 	err := n.pins.change(func(tx *bolt.Tx) error {
 		for _, c := range roots {
-			if err := tx.Bucket(foundBucket).Delete(c.Bytes()); err != nil {
+			if err := tx.Bucket(unlistedBucket).Delete(c.Bytes()); err != nil {
 				return err
 			}
 		}
@@ -119,7 +119,7 @@ func (n *Node) ForgetFound(ctx context.Context, roots []cid.Cid) error {
 	return err
 }
 
-// searchUnlisted records the blocks that no pin lists as found data, if that was ordered.
+// searchUnlisted records the blocks that no pin lists as unlisted data, if that was ordered.
 func (n *Node) searchUnlisted(ctx context.Context) error {
 	select {
 	case n.searching <- struct{}{}:
@@ -143,12 +143,12 @@ func (n *Node) searchUnlisted(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := n.pins.addFound(roots); err != nil {
+	if err := n.pins.addUnlisted(roots); err != nil {
 		return err
 	}
 
 	n.folder.outdated.Store(true)
-	gaps, _ := n.gapsInFound(ctx)         // a gap that is not recorded only leads to another search
+	gaps, _ := n.gapsInUnlisted(ctx)      // a gap that is not recorded only leads to another search
 	if err := n.CheckMark(); err != nil { // a disk that is away seems to have no blocks
 		return err
 	}

@@ -63,7 +63,7 @@ func TestUnpinnedDataCountsUntilItIsGone(t *testing.T) {
 		r.sets.pin(second)
 		settle(time.Hour)
 		r.wantStatus(second.CID, pinset.StatusRefused)
-		if s := r.Stats(); s.Used != 60*mb || s.Leftovers != 60*mb || r.onDisk() != 60*mb {
+		if s := r.Stats(); s.Used != 60*mb || s.Garbage != 60*mb || r.onDisk() != 60*mb {
 			t.Errorf("%d bytes on the disk, %+v", r.onDisk(), s)
 		}
 
@@ -81,7 +81,7 @@ func TestUnpinnedDataCountsUntilItIsGone(t *testing.T) {
 
 		settle(2 * time.Minute)
 		r.wantStatus(second.CID, pinset.StatusPinned)
-		if s := r.Stats(); s.Used != 60*mb || s.Leftovers != 0 {
+		if s := r.Stats(); s.Used != 60*mb || s.Garbage != 0 {
 			t.Errorf("after a garbage collection: %+v", s)
 		}
 	})
@@ -95,8 +95,8 @@ func TestUploadCountsUntilItIsGone(t *testing.T) {
 		defer func() { r.stop() }()
 		used := func(when string, want uint64) {
 			t.Helper()
-			if s := r.Stats(); s.Used/mb != want || s.Leftovers/mb != want {
-				t.Errorf("%s: %d bytes used, %d not pinned, want %d MB", when, s.Used, s.Leftovers, want)
+			if s := r.Stats(); s.Used/mb != want || s.Garbage/mb != want {
+				t.Errorf("%s: %d bytes used, %d not pinned, want %d MB", when, s.Used, s.Garbage, want)
 			}
 		}
 
