@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -88,6 +89,16 @@ func (l *kuboLevels) awaitTypes(k cid.Cid, want string) {
 	})
 }
 
+// emptyTrash empties the trash of each admin, because a removal waits there at every level.
+func (l *kuboLevels) emptyTrash(admins ...*daemontest.Peer) {
+	l.Helper()
+	for _, admin := range admins {
+		if _, err := client.Call(l.Context(), admin, history.EmptyTrash, history.EmptyQuery{All: true}); err != nil {
+			l.Fatal(err)
+		}
+	}
+}
+
 // TestThreeLevelsAboveKubo shows that a cluster can use another one like a Kubo, even if there
 // is a third one in between.
 func TestThreeLevelsAboveKubo(t *testing.T) {
@@ -156,6 +167,7 @@ func (l *kuboLevels) owners(t *testing.T) {
 			t.Fatal(err)
 		}
 		kubotest.Eventually(t, time.Minute, "the pin is gone at the bottom", func() error {
+			l.emptyTrash(l.above, l.mid.Peers[0], other)
 			s, err := l.base.Peers[0].Status(t.Context(), shared, false)
 			if err == nil && len(s.Pins) != 2-i {
 				err = fmt.Errorf("%d pins", len(s.Pins))
@@ -221,12 +233,13 @@ func (l *kuboLevels) severalPins(t *testing.T) {
 
 	// The admin's removal can be undone, until the trash is emptied.
 	l.awaitTypes(a, "recursive")
-	if _, err := client.Call(t.Context(), l.mid.Peers[0], history.EmptyTrash, history.EmptyQuery{All: true}); err != nil {
-		t.Fatal(err)
-	}
-
-	l.awaitTypes(a, "")
-	l.awaitTypes(b, "")
+	kubotest.Eventually(t, time.Minute, "the Kubos have unpinned both", func() error {
+		l.emptyTrash(l.above, l.mid.Peers[0], l.base.Peers[0])
+		if got := slices.Concat(l.pinTypes(a), l.pinTypes(b)); strings.Join(got, "") != "" {
+			return fmt.Errorf("the pins are %q", got)
+		}
+		return nil
+	})
 	kubotest.Eventually(t, time.Minute, "both are unpinned without an error", func() error {
 		for _, k := range []cid.Cid{a, b} {
 			if s, err := l.above.Status(t.Context(), k, true); err != nil || len(s.Holdings) != 1 || s.Holdings[0].Status != pinset.StatusUnpinned {

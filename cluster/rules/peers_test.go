@@ -50,6 +50,6 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 		must(client.Call(t.Context(), a, rules.Set, add))
 		expect("with the rule again", 4)
 		must(b.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0)}))
-		expect("after the member has removed its new pin", 1)
+		expect("with the removed pin in the trash", 4)
 	})
 }
