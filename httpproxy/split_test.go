@@ -84,7 +84,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	for _, p := range peers {
 		p.must("trash", "accept")
 	}
-	if out := a.must("trash"); !strings.Contains(out, "films") || !strings.Contains(out, "fresh") {
+	if out := a.must("trash"); !strings.Contains(out, "the trash is empty") {
 		t.Errorf("trash after it was emptied: %s", out)
 	}
 }
@@ -134,7 +134,7 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 
 	a.must("pin", "rm", "--all-versions", "films")
 	kubotest.Eventually(t, patience, "a new archive that its adder has removed is fresh trash", func() error {
-		if out := b.must("trash"); !strings.Contains(out, "the trash is empty") {
+		if out := b.must("trash"); !strings.Contains(out, "films") || !strings.Contains(out, "fresh") {
 			return errors.New(out)
 		}
 		return nil
