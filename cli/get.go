@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
-	"net/url"
 	"os"
 	"path"
 	"path/filepath"
@@ -83,11 +82,43 @@ func get(c *cli.Context) error {
 		return err
 	}
 
-	pins := running.QueryPins(c.Context, url.Values{"newest": {newestOnly(c)}}, nil)
+	pins := pinsToSave(c, running)
 	result, err := saveOrBag(c, running, "", to, func(to string, o saveOptions) (saveResult, error) {
 		return saveAll(c.Context, running, pins, to, o)
 	})
 	return printSaved(c, "", to, result, err)
+}
+
+// pinsToSave yields the pins for `get --all`, sorted by key. Besides older versions, it leaves out
+// nothing without a warning.
+func pinsToSave(c *cli.Context, running *client.Client) iter.Seq2[pinset.Pin, error] {
+	return func(yield func(pinset.Pin, error) bool) {
+		var all []pinset.Pin
+		for p, err := range running.Pins(c.Context) {
+			if err != nil {
+				yield(p, err)
+				return
+			}
+			all = append(all, p)
+		}
+
+		newest := pinset.Newest{}
+		for _, item := range pinset.GroupItems(all) {
+			for _, p := range item.Unfinished {
+				printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("%q is left out, because adding it has not ended", p.Title()))
+			}
+			if len(item.Versions) > 1 && !c.Bool("all-versions") {
+				newest[item.Key] = item.Newest()
+				warnOfConflicts(c, item)
+			}
+		}
+
+		for _, p := range all {
+			if !p.IsPlaceholder() && !newest.Replaces(p) && !yield(p, nil) {
+				return
+			}
+		}
+	}
 }
 
 // saveOrBag calls save, with --bag for the payload of a bag. from is the IPFS path, or "" for all pins.

@@ -20,14 +20,23 @@ import (
 // `pinfold add --to` and `pinfold pin rm NAME/PATH` change single files in a folder. They send the
 // same requests as the web page.
 
-// findInFolder returns the file or folder that an argument of the form NAME[/PATH] stands for.
+// findInFolder returns the file or folder that an argument of the form NAME[/PATH] stands for. It
+// says so if a change will first merge a conflict.
 func findInFolder(c *cli.Context, running *client.Client, arg string) (api.FolderChange, error) {
+	at, item, err := findFolder(c, running, arg)
+	for _, i := range item.Conflicts {
+		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a change of %q also brings in the files of version %d, which was made at the same time as the newest", item.Name, i+1))
+	}
+	return at, err
+}
+
+// findFolder is like findInFolder, but prints nothing. It returns the item if arg has its name.
+func findFolder(c *cli.Context, running *client.Client, arg string) (api.FolderChange, pinset.Item, error) {
 	path, versions, err := findVersions(c, running, arg)
 	if err != nil {
-		return api.FolderChange{}, err
+		return api.FolderChange{}, pinset.Item{}, err
 	}
 
-	warnOfApart(c, versions)
 	root, below, _ := strings.Cut(path, "/")
 	at := api.FolderChange{CID: cid.MustParse(root), Path: below}
 	var item pinset.Pin
@@ -38,14 +47,14 @@ func findInFolder(c *cli.Context, running *client.Client, arg string) (api.Folde
 		item, err = findItemToChange(c, running, root)
 	}
 	if err != nil {
-		return at, err
+		return at, pinset.Item{}, err
 	}
 
 	at.Owner = item.Owner
 	if c.IsSet("owner") && len(versions) == 0 {
 		at.Owner = c.String("owner")
 	}
-	return at, checkOwnFolder(c, running, at)
+	return at, itemOf(versions), checkOwnFolder(c, running, at)
 }
 
 // checkOwnFolder refuses the pin of a source or a program if the user has an item with the same
@@ -100,9 +109,7 @@ func addToFolder(c *cli.Context, running *client.Client, ins inputs) error {
 		return err
 	}
 
-	for _, path := range made.Renamed {
-		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a name was taken, so the new file is %q", path))
-	}
+	printRenamed(c, made)
 	text := fmt.Sprintf("added to %s; the new version is %s", target, made.CID)
 	if made.CID == made.Before {
 		text = target + " already has these files"
@@ -111,6 +118,12 @@ func addToFolder(c *cli.Context, running *client.Client, ins inputs) error {
 		return err
 	}
 	return ins.printSummary(c)
+}
+
+func printRenamed(c *cli.Context, made api.NewVersion) {
+	for _, path := range made.Renamed {
+		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a name was taken, so the new file is %q", path))
+	}
 }
 
 // checkAddToFolder refuses what makes sense only for a new pin.

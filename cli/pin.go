@@ -13,7 +13,6 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -60,7 +59,7 @@ func pinCommand() *cli.Command {
 				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset, or a version of an item that two members have changed at once"}},
 			Action: withPeer(pinRemove),
 		},
-			versionsCommand(),
+			versionsCommand(), mergeCommand(),
 			deletedCommand(),
 			restoreCommand(),
 			pinListCommand(),
@@ -162,7 +161,7 @@ func onlyCID(arg, path string) (cid.Cid, error) {
 // findPath replaces the name of a pin at the beginning of a path by its CID.
 func findPath(c *cli.Context, running *client.Client, arg string) (string, error) {
 	path, versions, err := findVersions(c, running, arg)
-	warnOfApart(c, versions)
+	warnOfConflicts(c, itemOf(versions))
 	return path, err
 }
 
@@ -184,6 +183,12 @@ func findVersions(c *cli.Context, running *client.Client, arg string) (string, [
 
 	for name, below := path, ""; ; { // a name can contain slashes, so try the whole path first, and then shorter beginnings of it
 		versions, err := findName(c, name, running.QueryPins(c.Context, url.Values{"name": {name}}, nil))
+		if plain, ok := strings.CutSuffix(name, pinset.UnfinishedSuffix); ok && pinset.KindOf(err) == pinset.KindNotFound {
+			versions, err = findName(c, name, running.QueryPins(c.Context, url.Values{"name": {plain}}, nil))
+		}
+		if err == nil {
+			versions, err = withRenamedVersions(c, running, versions)
+		}
 		if err == nil {
 			if versions, err = chosenVersion(c, versions); err != nil {
 				return "", nil, err
@@ -208,25 +213,27 @@ func findVersions(c *cli.Context, running *client.Client, arg string) (string, [
 func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([]pinset.Pin, error) {
 	var named []pinset.Pin
 	_, err := forEach(pins, func(p pinset.Pin) error {
-		if p.Name == name && !strings.HasPrefix(p.Owner, pinset.RuleOwner) { // the API treats a * at the end of the name as a wildcard, so it can also return pins with other names
+		if p.Title() == name { // the API treats a * at the end of the name as a wildcard, so it can also return pins with other names
 			named = append(named, p)
 		}
 		return nil
 	})
 
-	isChosen := func(p pinset.Pin) bool {
-		return pinset.VersionsOwner(p.Owner) == pinset.VersionsOwner(c.String("owner"))
+	items := pinset.GroupItems(named)
+	isChosen := func(it pinset.Item) bool {
+		return slices.ContainsFunc(pinsOfItem(it), func(p pinset.Pin) bool { return p.Owner == c.String("owner") })
 	}
-	if c.IsSet("owner") && slices.ContainsFunc(named, isChosen) {
-		named = slices.DeleteFunc(named, func(p pinset.Pin) bool { return !isChosen(p) })
-	}
-	if slices.ContainsFunc(named, func(p pinset.Pin) bool { return !p.IsPlaceholder() }) {
-		named = slices.DeleteFunc(named, pinset.Pin.IsPlaceholder)
+	hasNewest := func(it pinset.Item) bool { return it.Newest().CID.Defined() && it.Newest().Owner == c.String("owner") }
+	for _, is := range []func(pinset.Item) bool{isChosen, hasNewest} {
+		if c.IsSet("owner") && slices.ContainsFunc(items, is) {
+			items = slices.DeleteFunc(items, func(it pinset.Item) bool { return !is(it) })
+		}
 	}
 
 	var found []string
 	var item []pinset.Pin
-	for _, versions := range allocation.GroupVersions(named) {
+	for _, it := range items {
+		versions := pinsOfItem(it)
 		if newest := versions[len(versions)-1].CID.String(); !slices.Contains(found, newest) {
 			found = append(found, newest)
 		}
@@ -245,6 +252,28 @@ func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([
 			WithHint(`use the CID of the one you mean. To rename it: pinfold pin add CID --owner "" --name NAME`)
 	}
 	return item, nil
+}
+
+// pinsOfItem returns the versions of an item, or else its placeholders.
+func pinsOfItem(it pinset.Item) []pinset.Pin {
+	if len(it.Versions) == 0 {
+		return it.Unfinished
+	}
+	return it.Versions
+}
+
+// withRenamedVersions completes the result of findName with the versions that have another name.
+// A name that only older versions have stands for these alone.
+func withRenamedVersions(c *cli.Context, running *client.Client, named []pinset.Pin) ([]pinset.Pin, error) {
+	last := named[len(named)-1]
+	if last.Item == 0 { // no version is older than this one
+		return named, nil
+	}
+	all, err := allVersionsOf(c, running, last.CID, &last.Owner)
+	if err != nil || itemOf(all).Name != last.Name {
+		return named, err
+	}
+	return all, nil
 }
 
 func pinAdd(c *cli.Context, running *client.Client) error {

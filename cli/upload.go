@@ -53,6 +53,11 @@ func planUploads(c *cli.Context, running *client.Client, ins inputs, options url
 		return nil, err
 	}
 
+	continued, err := nameConflicts(c, running, ownNames(names))
+	if err != nil {
+		return nil, err
+	}
+
 	wantsWhole := c.IsSet("split") && !c.Bool("split")
 	var uploads []upload
 	for _, item := range items {
@@ -66,7 +71,10 @@ func planUploads(c *cli.Context, running *client.Client, ins inputs, options url
 			item.versionOf = other.CID
 			options.Set("name", item.Name)
 			options.Set("version-of", other.CID.String())
+			continued[item.Name] = other
 		}
+		warnOfReplacedConflicts(c, running, continued[item.Name])
+
 		if last := len(uploads) - 1; last >= 0 && uploads[last].options.Encode() == options.Encode() {
 			uploads[last].items = append(uploads[last].items, item)
 		} else {
@@ -74,6 +82,28 @@ func planUploads(c *cli.Context, running *client.Client, ins inputs, options url
 		}
 	}
 	return uploads, nil
+}
+
+// ownNames returns the names with which nameConflicts finds the items that the data continues.
+func ownNames(names []cluster.NewName) []cluster.NewName {
+	own := slices.Clone(names)
+	for i := range own {
+		own[i].Own = true
+	}
+	return own
+}
+
+// warnOfReplacedConflicts says so if new data comes after versions that nobody has merged. last is
+// the newest of them, or zero.
+func warnOfReplacedConflicts(c *cli.Context, running *client.Client, last pinset.Pin) {
+	if last.Item == 0 { // a first version has no conflicts
+		return
+	}
+	versions, _ := allVersionsOf(c, running, last.CID, &last.Owner) // the add reports a peer that fails
+	for _, i := range itemOf(versions).Conflicts {
+		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("versions %d and %d of %q were made at the same time. The new version replaces both, and they stay as older versions",
+			i+1, len(versions), last.Name))
+	}
 }
 
 // newItems returns the name of each pin, and where its data comes from. Both together identify

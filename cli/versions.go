@@ -59,8 +59,8 @@ func listVersions(c *cli.Context, running *client.Client) error {
 			}
 
 			fmt.Fprintf(c.App.Writer, "%3d  %s  %10s  %s\n     %s\n", i+1, v.Pin.Created.Local().Format("2006-01-02 15:04"), cmp.Or(size(v.Size), "-"), what, v.Pin.CID)
-			if v.Apart {
-				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; to keep both, use: pinfold web")
+			if v.Conflict {
+				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; to keep both: pinfold pin merge", v.Pin.CID)
 			}
 			if !v.Pin.ExpireAt.IsZero() {
 				fmt.Fprintf(c.App.Writer, "     expires on %s\n", v.Pin.ExpireAt.Local().Format("2006-01-02 15:04"))
@@ -69,33 +69,58 @@ func listVersions(c *cli.Context, running *client.Client) error {
 	})
 }
 
-const mergeHint = "to keep the files of both, open the item on the web page: pinfold web"
-
-// warnOfApart says so if the newest of an item's versions lacks the changes of another one.
-func warnOfApart(c *cli.Context, versions []pinset.Pin) {
-	apart := cluster.ApartVersions(versions)
-	for _, n := range apart {
-		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("the newest version of %q lacks the changes of version %d, which was made at the same time", versions[0].Name, n))
-	}
-	if len(apart) > 0 {
-		printProblem(c.App.ErrWriter, "hint", mergeHint)
+// warnOfConflicts names the versions whose changes the newest one lacks.
+func warnOfConflicts(c *cli.Context, item pinset.Item) {
+	for _, i := range item.Conflicts {
+		k := item.Versions[i].CID
+		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("the newest version of %q lacks the changes of version %d, which was made at the same time", item.Name, i+1))
+		printProblem(c.App.ErrWriter, "hint", fmt.Sprintf("to keep the files of both: pinfold pin merge %s. To save that version: pinfold get %[1]s", k))
 	}
 }
 
-// checkNotApart refuses to remove any version while one is apart. That one can have the only copy
-// of a file, and without the versions around it, pinfold may no longer see that it is apart.
-func checkNotApart(c *cli.Context, running *client.Client, p pinset.Pin) error {
-	versions, err := client.Call(c.Context, running, cluster.ListVersions, cluster.VersionQuery{CID: p.CID, Owner: &p.Owner})
+// itemOf returns the item that the result of findVersions forms.
+func itemOf(versions []pinset.Pin) pinset.Item {
+	return append(pinset.GroupItems(versions), pinset.Item{})[0]
+}
+
+// allVersionsOf returns all versions of a pin's item, the oldest first.
+func allVersionsOf(c *cli.Context, running *client.Client, id cid.Cid, owner *string) (pins []pinset.Pin, err error) {
+	versions, err := client.Call(c.Context, running, cluster.ListVersions, cluster.VersionQuery{CID: id, Owner: owner})
+	for _, v := range versions {
+		pins = append(pins, v.Pin)
+	}
+	return pins, err
+}
+
+func mergeCommand() *cli.Command {
+	return &cli.Command{
+		Name: "merge", Usage: "keep the files of versions that were made at the same time", ArgsUsage: "NAME",
+		Description: "If two members change a folder while they do not hear each other, the newest\n" +
+			"version lacks the changes of one of them. This makes a version with the files\n" +
+			"of both. A file whose name is taken gets one such as \"a (2).jpg\".\n\n" +
+			"Example: pinfold pin merge Photos",
+		Flags:  []cli.Flag{ownerFlag()},
+		Action: withPeer(mergeVersions),
+	}
+}
+
+func mergeVersions(c *cli.Context, running *client.Client) error {
+	arg := c.Args().First()
+	at, _, err := findFolder(c, running, arg)
 	if err != nil {
 		return err
 	}
-	for i, v := range versions {
-		if v.Apart {
-			return pinset.Errorf(pinset.KindConflict, "nothing was removed: the newest version of %q lacks the changes of version %d", p.Name, i+1).
-				WithHint(mergeHint + ". To remove the version anyway, add --force")
-		}
+	if at.Path != "" {
+		return pinset.Invalid("%s: this command needs an item without a path", arg)
 	}
-	return nil
+
+	made, err := client.Call(c.Context, running, cluster.MergeVersion, cluster.MergeQuery{CID: at.CID, Owner: at.Owner})
+	if err != nil {
+		return err
+	}
+
+	printRenamed(c, made)
+	return printVersion(c, made, fmt.Sprintf("merged %s; the new version is %s", arg, made.CID))
 }
 
 // chosenVersion returns only the version in the option --version, or all without this option.
@@ -145,11 +170,6 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 	} else if err := checkOnlyItem(c, running, versions[len(versions)-1]); err != nil {
 		return nil, err
 	}
-	if c.IsSet("version") && !c.Bool("force") {
-		if err := checkNotApart(c, running, versions[0]); err != nil {
-			return nil, err
-		}
-	}
 	if len(versions) > 1 && !c.Bool("all-versions") {
 		name := versions[0].Name
 		if ask := asker(c); ask == nil || !ask(fmt.Sprintf("Remove all %d versions of %q?", len(versions), name)) {
@@ -160,7 +180,7 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 
 	var removals []pinset.Removal
 	for _, p := range versions {
-		r := pinset.Removal{CID: p.CID, Owner: owner}
+		r := pinset.Removal{CID: p.CID, Owner: owner, AllVersions: len(versions) > 1}
 		if isOwnPin(c, p) || !c.IsSet("owner") && strings.HasPrefix(p.Owner, pinset.FollowOwner) {
 			r.Owner = p.Owner
 		}
@@ -188,11 +208,7 @@ func pinsToRemove(c *cli.Context, running *client.Client, id cid.Cid) (pins []pi
 		return []pinset.Pin{{CID: id, Owner: *cmp.Or(owner, new(""))}}, nil
 	}
 
-	versions, err := client.Call(c.Context, running, cluster.ListVersions, cluster.VersionQuery{CID: id, Owner: owner})
-	for _, v := range versions {
-		pins = append(pins, v.Pin)
-	}
-
+	pins, err = allVersionsOf(c, running, id, owner)
 	if err == nil && len(pins) == 0 {
 		err = pinset.NotFound("%s is not pinned", id)
 	}

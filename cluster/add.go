@@ -317,6 +317,9 @@ func (a *adder) write(ctx context.Context, pins []pinset.Pin, finish func(pinset
 		k := pinset.V1(pins[i].CID)
 		existing = slices.Concat(earlier[k], existing)
 		p, err := a.pinAmong(ctx, pins[i], existing)
+		if err == nil {
+			p, err = a.overtake(ctx, p)
+		}
 		if err != nil {
 			return op, err
 		}

@@ -61,7 +61,7 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	out, later := DeletedFiles{Files: []DeletedFile{}}, laterFiles{map[string]bool{}, dagwalk.Contents{}}
-	path, newer := cleanPath(path), newestOf(versions)
+	path, newer := cleanPath(path), versions[len(versions)-1].Pin
 	for i, v := range slices.Backward(versions[:len(versions)-1]) {
 		d, err := dagwalk.Compare(ctx, c.tree(ctx, v.Pin), c.tree(ctx, newer))
 		if err != nil {
@@ -140,7 +140,7 @@ func changeOf(before, after string) string {
 // the oldest version, and if the data could not be read.
 func (c *Cluster) Changes(ctx context.Context, p pinset.Pin) (pinset.FileChanges, bool) {
 	versions, err := c.Versions(ctx, p.CID, &p.Owner, 0)
-	i := indexOfVersion(versions, p.CID)
+	i := slices.IndexFunc(versions, func(v Version) bool { return sameCID(v.Pin.CID, p.CID) })
 	if err != nil || i < 1 {
 		return pinset.FileChanges{}, false
 	}

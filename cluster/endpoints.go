@@ -37,11 +37,11 @@ var (
 	MoveInFolder = api.Endpoint[MoveQuery, api.NewVersion]{Method: "POST", Path: "/folders/{cid}/move", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version of an item in which one file or folder has another name or place. The error is 409 if the new path is taken."}
 	MergeVersion = api.Endpoint[MergeQuery, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/merge", Scope: pinset.ScopePin, ForOwners: true,
-		Doc: "Make a new version from the newest one and the files that were added in a version that is apart."}
+		Doc: "Make a new version from the newest one and the files that were added in the versions that conflict with it. The error is 409 if there are none."}
 	RestoreFile = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/restore-file", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version from the newest one and one file or folder of an older version. This overwrites nothing."}
 	RestoreVersion = api.Endpoint[RestoreQuery, api.NewVersion]{Method: "POST", Path: "/versions/{cid}/restore", Scope: pinset.ScopePin, ForOwners: true,
-		Doc: "Make an older version the newest one again."}
+		Doc: "Make an older version the newest one again. The error is 409 while the item has a conflict."}
 )
 
 // FolderQuery contains the parameters of ListFolder.
@@ -81,7 +81,7 @@ type RestoreQuery struct {
 
 // MergeQuery contains the parameters of MergeVersion.
 type MergeQuery struct {
-	CID   cid.Cid `path:"cid"`    // CID of the version that is apart
+	CID   cid.Cid `path:"cid"`    // CID of any version of the item
 	Owner string  `query:"owner"` // owner of the pin, if several items have this CID
 }
 

@@ -29,7 +29,7 @@ import (
 type Folders struct {
 	cluster *Cluster
 	browser *unixfs.Browser
-	editing [64]sync.Mutex // one of them, chosen by the item's place, is held while a folder is changed
+	editing [64]sync.Mutex // one of them, chosen by the item's ID, is held while a folder is changed
 }
 
 // NewFolders returns the folders of a cluster. Call it once for each cluster, so that changes of the
@@ -55,8 +55,9 @@ func (f *Folders) Preview(ctx context.Context, path string) (files.Node, error) 
 }
 
 // A change to a folder makes a new version of its item, and the older ones stay pinned. The change
-// applies to the newest version that this peer knows, whichever one the user has seen. Like all
-// added data, the new version is whole on this peer's IPFS node before its pin is written.
+// applies to the newest version that this peer knows, whichever one the user has seen. If the item
+// has conflicts, a version that merges them comes first. Like all added data, the new version is
+// whole on this peer's IPFS node before its pin is written.
 
 // CheckChangeable returns an error of KindRefused if the files of a pin cannot be changed in the
 // name of an owner. The error says what to do instead.
@@ -90,13 +91,13 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderC
 	}
 
 	var added cid.Cid
-	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (_ cid.Cid, err error) {
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (_ cid.Cid, err error) {
 		if !added.Defined() {
 			if added, err = storeFiles(ctx, f.cluster.node, dir, int(at.CID.Version())); err != nil {
 				return cid.Undef, err
 			}
 		}
-		return e.Add(ctx, newestOf(versions).CID, path, added, cid.Undef)
+		return e.Add(ctx, item.Newest().CID, path, added, cid.Undef)
 	})
 }
 
@@ -111,12 +112,12 @@ func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.Fo
 		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: pinfold pin rm %s", at.CID)
 	}
 
-	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error) {
 		seen, err := f.entryOf(ctx, at.CID, path)
 		if err != nil {
 			return cid.Undef, err
 		}
-		return e.Remove(ctx, newestOf(versions).CID, path, seen.CID)
+		return e.Remove(ctx, item.Newest().CID, path, seen.CID)
 	})
 }
 
@@ -131,168 +132,221 @@ func (f *Folders) RestoreFile(ctx context.Context, by api.Caller, at api.FolderC
 		return api.NewVersion{}, pinset.Invalid("path: missing")
 	}
 
-	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error) {
 		old, err := f.entryOf(ctx, at.CID, path)
 		if err != nil {
 			return cid.Undef, err
 		}
-		return e.Put(ctx, newestOf(versions).CID, path, old.CID)
+		return e.Put(ctx, item.Newest().CID, path, old.CID)
 	})
 }
 
-// MergeVersion makes a new version from the newest one and the files that were added in a version
-// that is apart; see Version.Apart. It removes no file. Otherwise it works as AddToFolder does.
+// MergeVersion makes a new version from the newest one and the files that were added in the
+// versions that conflict with it. k is any version. It removes no file. Otherwise it works as
+// AddToFolder does.
 func (f *Folders) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error) {
-	return f.changeFolder(ctx, by, k, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
-		i := indexOfVersion(versions, k)
-		if i < 0 || !versions[i].Apart {
-			return cid.Undef, pinset.Errorf(pinset.KindConflict, "the newest version already contains the changes of this one")
+	return f.changeFolder(ctx, by, k, nil)
+}
+
+// mergeConflicts is the folderEdit that adds the new files of all conflicts to the newest version.
+func mergeConflicts(ctx context.Context, e *unixfs.Editor, item pinset.Item) (root cid.Cid, err error) {
+	root = item.Newest().CID
+	for _, i := range item.Conflicts {
+		if root, err = e.Add(ctx, root, "", item.Versions[i].CID, item.CommonBase(i)); err != nil {
+			return cid.Undef, err
 		}
-		return e.Add(ctx, newestOf(versions).CID, "", k, commonBase(versions, i))
-	}, k)
+	}
+	return root, nil
 }
 
 // RestoreVersion makes an older version the newest one again, with the copies that the newest one
 // has now. The error is KindConflict unless over is that version, so that nobody undoes a change
-// that they have not seen.
+// that they have not seen. For the same reason, the item must have no conflicts.
 func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid.Cid) (api.NewVersion, error) {
-	versions, unlock, err := f.lockItem(ctx, by, k)
+	item, unlock, err := f.lockItem(ctx, by, k)
 	if err != nil {
 		return api.NewVersion{}, err
 	}
 	defer unlock()
 
-	last := newestOf(versions)
+	last := item.Newest()
 	if !sameCID(last.CID, over) {
 		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", last.Name).
 			WithHint("look at that version, and try again")
 	}
+	if len(item.Conflicts) > 0 {
+		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "two members have changed %q at the same time", last.Name).
+			WithHint("first keep the files of both: pinfold pin merge %s", last.CID)
+	}
 
 	owner := by.Owner
-	if i := indexOfVersion(versions, k); i >= 0 {
-		owner = versions[i].Pin.Owner
+	if i := slices.IndexFunc(item.Versions, func(v pinset.Pin) bool { return sameCID(v.CID, k) }); i >= 0 {
+		owner = item.Versions[i].Owner
 	}
 
 	_, _, err = f.cluster.ChangePin(ctx, k, owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
 			return old, pinset.NotFound("this version was removed in the meantime")
 		}
-		p := old
-		p.Place, p.Created, p.ExpireAt = allocation.PlaceOf(last), last.NextCreated(f.cluster.members.Now()), last.ExpireAt
+		p := old.After(item.Versions, f.cluster.self, f.cluster.members.Now())
+		p.Place = allocation.PlaceOf(last)
+		p.ExpireAt = last.ExpireAt
 		if !p.Split { // the copies of a split pin are those of its parts
 			p.Replication, p.Tags, p.Include = last.Replication, last.Tags, f.cluster.withoutFormerMembers(last).Include
 		}
-		return overOlder(withBases(p, last), old), nil
+		return overOlder(p, old), nil
 	})
 	return api.NewVersion{CID: k.String(), Owner: owner, Before: last.CID.String(), BeforeOwner: last.Owner}, err
 }
 
 // overOlder returns the pin of a new version that has the same CID as an older one, and so replaces
-// it. The data stays at least as long as before, and the older bases still count.
+// it. The data stays at least as long as before.
 func overOlder(p, older pinset.Pin) pinset.Pin {
 	if older.ExpireAt.IsZero() || !p.ExpireAt.IsZero() && older.ExpireAt.After(p.ExpireAt) {
 		p.ExpireAt = older.ExpireAt
 	}
-	return namingBases(p, append(basesOf(p), basesOf(older)...))
+	return p
 }
 
-// lockItem returns the versions of the item that a client wants to change, the oldest first. Other
+// lockItem returns the item that a client wants to change. Other
 // changes of the item on this peer wait until unlock is called.
-func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (_ []Version, unlock func(), err error) {
+func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item pinset.Item, unlock func(), err error) {
 	pins, err := f.cluster.state.PinsOf(ctx, k)
 	if err != nil {
-		return nil, nil, err
+		return item, nil, err
 	}
 
 	pins = by.VisiblePins(pins)
 	p, own := pinBy(pins, by.Owner)
 	if len(pins) == 0 || !own && pinset.IsFurtherOwner(by.Owner) {
-		return nil, nil, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
+		return item, nil, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
 	}
 	if !own {
 		p = append(pinset.DefaultPins(pins), pins...)[0]
 	}
 	if !strings.HasPrefix(p.Name, by.NamePrefix) {
-		return nil, nil, pinset.Forbidden("%s may only change pins whose name starts with %q", by.Name, by.NamePrefix)
+		return item, nil, pinset.Forbidden("%s may only change pins whose name starts with %q", by.Name, by.NamePrefix)
 	}
 	if err := f.cluster.members.CheckWriter(); err != nil {
-		return nil, nil, err
+		return item, nil, err
 	}
 
-	lock := &f.editing[uint64(allocation.PlaceOf(p))%uint64(len(f.editing))]
+	lock := &f.editing[uint64(p.ID())%uint64(len(f.editing))]
 	lock.Lock()
-	versions, err := f.changeableVersions(ctx, p, by.Owner)
+	item, err = f.changeableItem(ctx, p, by.Owner)
 	if err != nil {
 		lock.Unlock()
-		return nil, nil, err
+		return item, nil, err
 	}
-	return versions, lock.Unlock, nil
+	return item, lock.Unlock, nil
 }
 
-// changeableVersions returns the versions of a pin's item, if an owner can change the newest one.
-func (f *Folders) changeableVersions(ctx context.Context, p pinset.Pin, owner string) ([]Version, error) {
-	versions, err := f.cluster.Versions(ctx, p.CID, &p.Owner, 0)
+// changeableItem returns a pin's item, if an owner can change the newest version.
+func (f *Folders) changeableItem(ctx context.Context, p pinset.Pin, owner string) (pinset.Item, error) {
+	if p.IsPlaceholder() || p.IsDerived() {
+		return pinset.Item{}, CheckChangeable(p, "")
+	}
+	item, err := pinset.FindItem(ctx, f.cluster.state, p.ItemKey())
 	if err != nil {
-		return nil, err
+		return item, err
 	}
-	if len(versions) == 0 {
-		return nil, pinset.NotFound("%q was removed in the meantime", p.Name)
+	if len(item.Versions) == 0 {
+		return item, pinset.NotFound("%q was removed in the meantime", p.Name)
 	}
-	return versions, CheckChangeable(newestOf(versions), owner)
+	return item, CheckChangeable(item.Newest(), owner)
 }
 
 // folderEdit returns the root of the next version. It is called again if another member has made a
 // version in the meantime.
-type folderEdit func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error)
+type folderEdit func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error)
 
-// changeFolder pins the result of an edit as the newest version of the item that k belongs to.
-// merged lists further versions whose changes the result contains.
-func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, edit folderEdit, merged ...cid.Cid) (api.NewVersion, error) {
-	versions, unlock, err := f.lockItem(ctx, by, k)
+// errOvertaken means that an item has got another version while an edit was made.
+var errOvertaken = pinset.Errorf(pinset.KindConflict, "somebody has made another version in the meantime").WithHint("try again")
+
+// maxAttempts limits how often one change of a folder merges, or begins again.
+const maxAttempts = 20
+
+// changeFolder pins the result of an edit as the newest version of the item that k belongs to. A
+// new version counts as including all older ones, so changeFolder first merges the conflicts. The
+// merge is a version of its own, which stays if somebody undoes the edit.
+//
+// If edit is nil, changeFolder only merges.
+func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, edit folderEdit) (api.NewVersion, error) {
+	item, unlock, err := f.lockItem(ctx, by, k)
 	if err != nil {
 		return api.NewVersion{}, err
 	}
 	defer unlock()
 
+	// Blocks that an attempt has stored must stay for the next one.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ctx, done := ipfsclient.PinnedLater(ctx)
 	var pinned uint64
 	defer func() { done(pinned) }()
 
-	for {
-		last := newestOf(versions)
-		e := unixfs.NewEditor(f.cluster.fetcher.Reader(ctx, last.CID))
-		root, err := edit(ctx, e, versions)
-		if err != nil {
+	var renamed []string
+	for range maxAttempts {
+		step, isLast := edit, true
+		if len(item.Conflicts) > 0 {
+			step, isLast = mergeConflicts, edit == nil
+		} else if edit == nil {
+			return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "the newest version of %q already contains the changes of all others", item.Name)
+		}
+
+		made, size, err := f.applyEdit(ctx, item, step)
+		if err != nil && !errors.Is(err, errOvertaken) {
 			return api.NewVersion{}, f.cluster.addError(err)
 		}
 
-		result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, Renamed: e.Renamed}
-		if root.Equals(last.CID) && len(merged) == 0 {
-			return result, nil
+		pinned += size
+		renamed = append(renamed, made.Renamed...)
+		if err == nil && isLast {
+			made.Renamed = renamed
+			return made, nil
 		}
-
-		next := withBases(allocation.NextVersion(f.cluster.withoutFormerMembers(last.NotReplaced()), root, f.cluster.members.Now()), last, merged...)
-		size, err := f.storeVersion(ctx, e, next, versions)
-		if err != nil {
-			return api.NewVersion{}, f.cluster.addError(err)
-		}
-
-		next.Size = size.LikelySize()
-		if versions, err = f.changeableVersions(ctx, last, by.Owner); err != nil {
+		if item, err = f.changeableItem(ctx, item.Newest(), by.Owner); err != nil {
 			return api.NewVersion{}, err
 		}
-		if newestOf(versions).Key() != last.Key() {
-			continue
-		}
-		if result.Owner, err = f.pinVersion(ctx, next, size.Distinct); err != nil {
-			return api.NewVersion{}, f.cluster.addError(err)
-		}
-
-		pinned = next.Size
-		return result, nil
 	}
+	return api.NewVersion{}, errOvertaken
+}
+
+// applyEdit pins the result of an edit as the version after those of an item. It also returns the
+// size of the new version in bytes. The error is errOvertaken if the item has changed meanwhile.
+func (f *Folders) applyEdit(ctx context.Context, item pinset.Item, edit folderEdit) (_ api.NewVersion, bytes uint64, err error) {
+	last := item.Newest()
+	e := unixfs.NewEditor(f.cluster.fetcher.Reader(ctx, last.CID))
+	root, err := edit(ctx, e, item)
+	if err != nil {
+		return api.NewVersion{}, 0, err
+	}
+
+	result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, Renamed: e.Renamed}
+	if root.Equals(last.CID) && len(item.Conflicts) == 0 {
+		return result, 0, nil
+	}
+
+	model := f.cluster.withoutFormerMembers(last.NotReplaced())
+	next := allocation.NextVersion(model, root, item.Versions, f.cluster.self, f.cluster.members.Now())
+	size, err := f.storeVersion(ctx, e, next, item)
+	if err != nil {
+		return api.NewVersion{}, 0, err
+	}
+	next.Size = size.LikelySize()
+
+	now, err := pinset.FindItem(ctx, f.cluster.state, item.Key)
+	if err != nil {
+		return api.NewVersion{}, 0, err
+	}
+	if !sameCID(now.Newest().CID, last.CID) || len(now.Conflicts) != len(item.Conflicts) {
+		return api.NewVersion{}, 0, errOvertaken
+	}
+
+	if result.Owner, err = f.pinVersion(ctx, next, size.Distinct); err != nil {
+		return api.NewVersion{}, 0, err
+	}
+	return result, next.Size, nil
 }
 
 // storeFiles puts a folder on the IPFS node without pinning it, and returns its CID.
@@ -329,7 +383,7 @@ func storeFiles(ctx context.Context, node Node, dir files.Directory, cidVersion 
 
 // storeVersion brings all blocks of an edit's result to the IPFS node, and returns their size in
 // bytes.
-func (f *Folders) storeVersion(ctx context.Context, e *unixfs.Editor, next pinset.Pin, versions []Version) (pinset.Added, error) {
+func (f *Folders) storeVersion(ctx context.Context, e *unixfs.Editor, next pinset.Pin, item pinset.Item) (pinset.Added, error) {
 	car := ipfsclient.EncodeCAR(next.CID, e.Blocks())
 	defer car.Close()
 	if err := f.cluster.node.ImportCAR(ctx, car); err != nil {
@@ -340,33 +394,39 @@ func (f *Folders) storeVersion(ctx context.Context, e *unixfs.Editor, next pinse
 	if err == nil || !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound {
 		return size, err
 	}
-	if err := f.fetchRest(ctx, next, versions); err != nil {
+	if err := f.fetchRest(ctx, next, item); err != nil {
 		return pinset.Added{}, err
 	}
 	return f.cluster.Measure(ctx, next.CID, next.Place)
 }
 
 // fetchRest copies the blocks of a new version that only the holders of the older ones have.
-func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, versions []Version) error {
+func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, item pinset.Item) error {
 	opts := pinset.PinOptions{Base: f.cluster.tracker.BaseOf(next.CID, next.Place)}
-	last, room := versions[len(versions)-1], f.cluster.Room(false)
+	last, room := item.Newest(), f.cluster.Room(false)
+	published, err := f.cluster.state.Size(ctx, last.CID)
+	if err != nil {
+		return err
+	}
+
+	last.Size = cmp.Or(published, last.Size)
 	noRoom := pinset.Errorf(pinset.KindRefused, "to change %q, this computer must fetch all of it (%s), but it has only %s left of the space that it lends",
-		last.Pin.Name, pinset.FormatSize(last.Size), pinset.FormatSize(room)).
+		last.Name, pinset.FormatSize(last.Size), pinset.FormatSize(room)).
 		WithHint("make the change on a member that has the item, or lend more disk space: pinfold config set give SIZE")
-	isHere := func(v Version) bool { return f.cluster.holds(ctx, v.Pin.CID) }
-	if last.Size > room && !slices.ContainsFunc(versions, isHere) {
+	isHere := func(v pinset.Pin) bool { return f.cluster.holds(ctx, v.CID) }
+	if last.Size > room && !slices.ContainsFunc(item.Versions, isHere) {
 		return noRoom
 	}
 
 	var from []peer.ID
-	for _, v := range versions {
-		if v.Apart || v.Pin.Key() == last.Pin.Key() {
-			members, _ := f.cluster.fetcher.CopySources(ctx, v.Pin.CID, opts, f.cluster.Allocate(v.Pin))
+	for _, v := range item.Versions {
+		if item.IsInConflict(v) || v.Key() == last.Key() {
+			members, _ := f.cluster.fetcher.CopySources(ctx, v.CID, opts, f.cluster.Allocate(v))
 			from = append(from, members...)
 		}
 	}
 
-	var err error = pinset.NotFound("no member has it")
+	err = pinset.NotFound("no member has it")
 	slices.Sort(from)
 	if len(from) > 0 {
 		opts.Reserve = func(bytes uint64) bool { return bytes <= room }
@@ -379,7 +439,7 @@ func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, versions []Ver
 	case pinset.KindOf(err) == pinset.KindRefused:
 		return noRoom
 	case pinset.KindOf(err) == pinset.KindNotFound:
-		return pinset.Errorf(pinset.KindUnavailable, "no member that is online has all of %q, so nothing was changed", last.Pin.Name).
+		return pinset.Errorf(pinset.KindUnavailable, "no member that is online has all of %q, so nothing was changed", last.Name).
 			WithHint("try again when a member that has it is online")
 	}
 	return err
@@ -389,7 +449,7 @@ func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, versions []Ver
 // the owner of the pin. size is what counts towards the disk quota, in bytes.
 func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (owner string, err error) {
 	check := func(old pinset.Pin, exists bool) error { // an owner has only one pin for each CID
-		if exists && !isSameItem(old, p) {
+		if exists && old.ItemKey() != p.ItemKey() {
 			return pinset.Errorf(pinset.KindConflict, "after this change, the folder would be the same as the item %q", old.Name).
 				WithHint("remove one of the two items instead")
 		}

@@ -132,7 +132,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 		expectFiles(t, other, fourth, "d/"+own+" d/b.jpg d/c.jpg") // the file that was added later stays
 		change(cluster.RemoveFromFolder, fourth, "d/c.jpg")
 		change(cluster.RestoreFile, fourth, "d/c.jpg")
-		if slices.ContainsFunc(awaitVersions(t, other, first, 3), func(v cluster.Version) bool { return v.Apart }) {
+		if slices.ContainsFunc(awaitVersions(t, other, first, 3), func(v cluster.Version) bool { return v.Conflict }) {
 			t.Error("returning to the same files twice looks like concurrent changes")
 		}
 
@@ -205,12 +205,22 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 		a.Daemon.Heal()
 		b.Daemon.Heal()
 		time.Sleep(time.Minute)
-		apart := awaitVersions(t, b, first, 5)[3]
+		versions := awaitVersions(t, b, first, 5)
+		for _, v := range versions[3:] {
+			if _, err := a.Unpin(t.Context(), pinset.Removal{CID: v.Pin.CID}); pinset.KindOf(err) != pinset.KindConflict {
+				t.Errorf("removing one side of a conflict: %v", err)
+			}
+		}
+		if _, err := client.Call(t.Context(), a, cluster.RestoreVersion, cluster.RestoreQuery{CID: first, Over: versions[4].Pin.CID.String()}); pinset.KindOf(err) != pinset.KindConflict {
+			t.Errorf("restoring a version over a conflict: %v", err)
+		}
+
+		apart := versions[3]
 		merged, err := client.Call(t.Context(), b, cluster.MergeVersion, cluster.MergeQuery{CID: apart.Pin.CID})
-		if !apart.Apart || err != nil {
+		if !apart.Conflict || err != nil {
 			t.Fatalf("%+v, %v", apart, err)
 		}
-		if slices.ContainsFunc(awaitVersions(t, a, first, 6), func(v cluster.Version) bool { return v.Apart }) {
+		if slices.ContainsFunc(awaitVersions(t, a, first, 6), func(v cluster.Version) bool { return v.Conflict }) {
 			t.Error("a version is still apart")
 		}
 
@@ -247,7 +257,7 @@ func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 			if p := all[versions-1].Pin; p.CID != first || !p.ExpireAt.IsZero() || p.Replication.Max != copies {
 				t.Errorf("after %s, the newest version is %s, with %d copies until %v", after, p.CID, p.Replication.Max, p.ExpireAt)
 			}
-			if slices.ContainsFunc(all, func(v cluster.Version) bool { return v.Apart }) {
+			if slices.ContainsFunc(all, func(v cluster.Version) bool { return v.Conflict }) {
 				t.Errorf("after %s, a version is apart", after)
 			}
 		}

@@ -3,8 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"fmt"
+	"crypto/rand"
 	"maps"
 	"slices"
 
@@ -15,7 +14,7 @@ import (
 // Adding never changes another item. If an item has the CID already, the new pin gets a further
 // owner; see pinset.IsFurtherOwner. The functions in this file choose that owner.
 
-// ItemFor returns p with the owner and the place under which a user of this peer can pin it. That is
+// ItemFor returns p with the owner, the ID and the place under which a user of this peer can pin it. That is
 // an existing item if p has no name, or if this member has pinned the CID with this name or none.
 // isOnly is false if p has no name and there are several items.
 func (c *Cluster) ItemFor(ctx context.Context, p pinset.Pin) (_ pinset.Pin, isOnly bool, err error) {
@@ -48,7 +47,7 @@ func (c *Cluster) VersionOwner(ctx context.Context, p pinset.Pin) (string, error
 	if err != nil {
 		return "", err
 	}
-	isUnnamed := func(o pinset.Pin) bool { return o.Owner == p.Owner && o.Name == "" }
+	isUnnamed := func(o pinset.Pin) bool { return o.Owner == pinset.UserOf(p.Owner) && o.Name == "" }
 	return c.versionOwner(p, slices.DeleteFunc(slices.Clone(existing), isUnnamed))
 }
 
@@ -60,8 +59,7 @@ func (c *Cluster) wasWrittenHere(ctx context.Context, p pinset.Pin) bool {
 // itemsAmong returns those pins of a CID that a user has made for an owner, and that still count.
 func (c *Cluster) itemsAmong(pins []pinset.Pin, owner string) (items []pinset.Pin) {
 	for _, p := range pins {
-		isItem := p.Metadata[pinset.FilesMetadata] == "" && !p.Expired(c.members.Now())
-		if isItem && pinset.UserOf(p.Owner) == pinset.UserOf(owner) {
+		if !hasEnded(p, c.members.Now()) && pinset.UserOf(p.Owner) == pinset.UserOf(owner) {
 			items = append(items, p)
 		}
 	}
@@ -78,39 +76,35 @@ func (c *Cluster) asNewItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, 
 	if pinset.UserOf(p.Owner) != "" {
 		return p, checkSameName(p, items[0])
 	}
-	p.Owner, p.Place = c.freeOwner(pinset.ItemOwner, p.Name, existing), cmp.Or(p.Place, allocation.PlaceOf(items[0]))
+
+	p = p.AsNewItem(newItemID())
+	p.Owner = p.Item.FurtherOwner()
+	p.Place = cmp.Or(p.Place, allocation.PlaceOf(items[0]))
 	return p, nil
 }
 
-// versionOwner returns the owner for a version p, given the existing pins of its CID.
+// newItemID returns an ID that no other item has.
+func newItemID() pinset.ItemID { return pinset.ItemIDFor(rand.Text()) }
+
+// versionOwner returns the owner for a version p, given the existing pins of its CID. The pin must
+// have the field Item.
 func (c *Cluster) versionOwner(p pinset.Pin, existing []pinset.Pin) (string, error) {
 	items := c.itemsAmong(existing, p.Owner)
 	for _, item := range items {
-		if isSameItem(item, p) {
+		if item.ItemKey() == p.ItemKey() {
 			return item.Owner, nil
 		}
 	}
 
-	other, isTaken := pinBy(items, p.Owner)
+	user := pinset.UserOf(p.Owner)
+	other, isTaken := pinBy(items, user)
 	switch {
 	case !isTaken:
-		return p.Owner, nil
-	case pinset.UserOf(p.Owner) != "":
-		return p.Owner, checkSameName(p, other)
+		return user, nil
+	case user != "":
+		return user, checkSameName(p, other)
 	}
-	return c.furtherVersionOwner(p, existing), nil
-}
-
-func isSameItem(a, b pinset.Pin) bool {
-	return a.Name == b.Name && allocation.PlaceOf(a) == allocation.PlaceOf(b) && itemOwner(a) == itemOwner(b)
-}
-
-// itemOwner returns the owner that all versions of a pin's item count as.
-func itemOwner(p pinset.Pin) string {
-	if allocation.IsFollowedVersion(p) {
-		return ""
-	}
-	return pinset.VersionsOwner(p.Owner)
+	return p.Item.FurtherOwner(), nil
 }
 
 // checkSameName refuses a second item for an owner other than the default one.
@@ -122,33 +116,14 @@ func checkSameName(p, other pinset.Pin) error {
 		WithHint("use that item, or rename it")
 }
 
-// furtherVersionOwner returns an unused owner under which p stays a version of its item.
-func (c *Cluster) furtherVersionOwner(p pinset.Pin, existing []pinset.Pin) string {
-	return c.freeOwner(cmp.Or(pinset.VersionsOwner(p.Owner), pinset.ItemOwner)+".", p.Name, existing)
-}
-
-// freeOwner returns an owner with the given prefix that no existing pin has. It depends on this
-// member, so that members who add the same data at the same time choose different ones.
-func (c *Cluster) freeOwner(prefix, name string, existing []pinset.Pin) string {
-	for attempt := 0; ; attempt++ {
-		owner := fmt.Sprintf("%s%.4x", prefix, sha256.Sum256(fmt.Appendf(nil, "%s %d %s", c.self, attempt, name)))
-		if _, isTaken := pinBy(existing, owner); !isTaken {
-			return owner
-		}
-	}
-}
-
 // asItem chooses the owner of an added root. Without AddOptions.From, the client speaks the API of
 // Kubo or ipfs-cluster, and expects one pin for each CID.
 func (a *adder) asItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err error) {
 	if a.opts.From == "" {
 		return p, nil
 	}
-	if last, found := a.lastVersion(p.Name); found {
-		if allocation.IsFollowedVersion(last) { // the source must not let the new pin expire
-			last.Owner = ""
-		}
-		p.Owner, err = a.c.versionOwner(allocation.NextVersion(last, p.CID, a.c.members.Now()), existing)
+	if item, found := a.itemToContinue(p.Name); found {
+		p.Owner, err = a.c.versionOwner(p.AsNewItem(item.Key.ID), existing)
 		return p, err
 	}
 
@@ -163,28 +138,31 @@ func (a *adder) asItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err e
 
 // keepAddedItem is called before an add replaces the pin old by p. A client of Kubo or ipfs-cluster
 // expects that the pin gets its name. If old comes from `pinfold add` or the web page, it then goes
-// on under a further owner. The result is p.
+// on under a further owner. The result is p, which is then a new item.
 func (a *adder) keepAddedItem(ctx context.Context, p, old pinset.Pin, existing []pinset.Pin) (pinset.Pin, error) {
 	isAddedItem := old.Owner == "" && old.Metadata[pinset.FromMetadata] != "" && !old.Expired(a.c.members.Now())
-	if !isAddedItem || p.Name == old.Name {
+	if !isAddedItem || p.Name == old.Name || a.opts.From != "" {
 		return p, nil
 	}
-	old.Owner = a.c.furtherVersionOwner(old, existing)
+
+	old.Item = old.ID() // the ID would otherwise change with the owner
+	old.Owner = old.Item.FurtherOwner()
 	op, _, err := a.c.pinOp(a.c.withoutFormerMembers(old), existing)
 	if err == nil {
 		_, err = a.c.state.Commit(ctx, op)
 	}
+
 	p.Metadata = maps.Clone(p.Metadata)
 	delete(p.Metadata, pinset.FromMetadata)
-	return p, err
+	return p.AsNewItem(newItemID()), err
 }
 
 // asImportedItem keeps an imported pin apart from an item that has the same CID and another name. If
-// both were created at the same time, they are one item that was renamed.
+// both have the same ID, they are one item that was renamed.
 func (c *Cluster) asImportedItem(p pinset.Pin, existing []pinset.Pin) pinset.Pin {
 	items := c.itemsAmong(existing, p.Owner)
 	old, exists := pinBy(items, p.Owner)
-	if !exists || p.Owner != "" || p.Created.Equal(old.Created) {
+	if !exists || p.Owner != "" || p.ID() == old.ID() {
 		return p
 	}
 	if p.Name == "" || old.Name == "" {
@@ -192,12 +170,16 @@ func (c *Cluster) asImportedItem(p pinset.Pin, existing []pinset.Pin) pinset.Pin
 	}
 
 	for _, item := range items {
-		if item.Name == p.Name {
+		if item.Name == p.Name || item.ID() == p.ID() {
 			p.Owner = item.Owner
 			return p
 		}
 	}
 
-	p.Owner = c.furtherVersionOwner(p, existing)
+	if p.Item == 0 && p.Created.IsZero() { // all such lines with this CID have the same ID
+		p.Item = newItemID()
+	}
+	p.Item = p.ID()
+	p.Owner = p.Item.FurtherOwner()
 	return p
 }

@@ -88,3 +88,17 @@ func TestImportKeepsASecondNameApart(t *testing.T) {
 		t.Errorf("the first item has the name %q", p.Name)
 	}
 }
+
+func TestOverviewCountsItems(t *testing.T) {
+	alice := clustertest.New(t, 1).Peers[0]
+	last := alice.MustPin(pinset.Pin{CID: clustertest.CID(0), Name: "Photos"})
+	alice.MustPin(clustertest.Value(alice.NextVersion(t.Context(), last, clustertest.CID(1))))
+	twin, _, err := alice.ItemFor(t.Context(), pinset.Pin{CID: last.CID, Name: "Copy"})
+	clustertest.Must(t, 0, err)
+	alice.MustPin(twin)
+
+	page := clustertest.Value(alice.Items(t.Context(), overview.ItemQuery{}))
+	if o := clustertest.Value(alice.Overview(t.Context())); o.Items != page.All {
+		t.Errorf("the overview counts %d items, and the list %d", o.Items, page.All)
+	}
+}

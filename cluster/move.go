@@ -22,8 +22,8 @@ func (f *Folders) MakeFolder(ctx context.Context, by api.Caller, q NewFolderQuer
 	if err := unixfs.CheckName(q.Name); err != nil {
 		return api.NewVersion{}, err
 	}
-	return f.changeFolder(ctx, by, q.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
-		return e.MakeFolder(ctx, newestOf(versions).CID, gopath.Join(parent, q.Name))
+	return f.changeFolder(ctx, by, q.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error) {
+		return e.MakeFolder(ctx, item.Newest().CID, gopath.Join(parent, q.Name))
 	})
 }
 
@@ -34,12 +34,12 @@ func (f *Folders) MoveInFolder(ctx context.Context, by api.Caller, q MoveQuery) 
 	if err != nil {
 		return api.NewVersion{}, err
 	}
-	return f.changeFolder(ctx, by, q.CID, func(ctx context.Context, e *unixfs.Editor, versions []Version) (cid.Cid, error) {
+	return f.changeFolder(ctx, by, q.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error) {
 		seen, err := f.entryOf(ctx, q.CID, from)
 		if err != nil {
 			return cid.Undef, err
 		}
-		return e.Move(ctx, newestOf(versions).CID, from, to, seen)
+		return e.Move(ctx, item.Newest().CID, from, to, seen)
 	})
 }
 

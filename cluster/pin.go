@@ -141,6 +141,9 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 		return op, p, pinset.Errorf(pinset.KindConflict, "%s is already kept in parts, and their erasure code cannot change", p.CID).
 			WithHint("pin it again with another --owner, and then remove the old pin")
 	}
+	if exists && p.Item == 0 && hasEnded(old, now) && old.Name != "" && p.Name != old.Name {
+		p = p.AsNewItem(newItemID())
+	}
 	if exists {
 		p = p.InPlaceOf(old)
 	} else {
@@ -168,6 +171,12 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 	op.Key = p.Key()
 	op.Value, err = p.Encode()
 	return op, p, err
+}
+
+// hasEnded reports whether users no longer see a pin, or never have. A pin with another name that
+// replaces it is no version of its item.
+func hasEnded(p pinset.Pin, now time.Time) bool {
+	return p.Expired(now) || p.Metadata[pinset.FilesMetadata] != ""
 }
 
 // changePins commits the changes that edit returns. For pins[i], edit receives i and the

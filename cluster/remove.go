@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -17,7 +18,7 @@ import (
 )
 
 // Unpin removes one owner's pin and returns it. It refuses to remove too many pins within
-// a short time.
+// a short time, and a version that is in conflict.
 func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
 	if err := c.members.CheckWriter(); err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
@@ -26,6 +27,11 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 	if err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
+	if !r.Force && !r.AllVersions {
+		if err := c.checkNoConflict(ctx, p); err != nil {
+			return pinset.Pin{}, pinset.ChangeID{}, err
+		}
+	}
 	if !r.Force {
 		if err := c.checkRemoval(ctx, p, r.Batch); err != nil {
 			return pinset.Pin{}, pinset.ChangeID{}, err
@@ -33,7 +39,7 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 	}
 	if r.ReplacedBy.Defined() {
 		next, err := c.state.PinsOf(ctx, r.ReplacedBy)
-		isNext := func(o pinset.Pin) bool { return pinset.VersionsOwner(o.Owner) == pinset.VersionsOwner(r.Owner) }
+		isNext := func(o pinset.Pin) bool { return o.Owner == r.Owner || o.ItemKey() == p.ItemKey() }
 		if err != nil || !slices.ContainsFunc(next, isNext) {
 			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "%s was unpinned in the meantime", r.ReplacedBy)
 		}
@@ -69,6 +75,21 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		c.splitter.Removed(ctx, p)
 	}
 	return p, change, nil
+}
+
+// checkNoConflict returns an error if a pin is one side of a conflict. No other version has its
+// changes, and nobody has chosen to give them up.
+func (c *Cluster) checkNoConflict(ctx context.Context, p pinset.Pin) error {
+	if p.Item == 0 { // all later versions include the first one
+		return nil
+	}
+	item, err := pinset.FindItem(ctx, c.state, p.ItemKey())
+	if err != nil || !item.IsInConflict(p) {
+		return err
+	}
+	return pinset.Errorf(pinset.KindConflict, "version %d of %q stays, because it was made at the same time as another one, and no other version has its changes",
+		item.Index(p)+1, cmp.Or(item.Name, p.CID.String())).
+		WithHint("to keep the files of both: pinfold pin merge %s. To remove it anyway: pinfold pin rm --force %[1]s", p.CID)
 }
 
 // removalOps returns the changes that remove a pin; see pinset.Op for before. The pins of rules

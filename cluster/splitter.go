@@ -99,7 +99,8 @@ func (a *adder) splitOptions(ctx context.Context, path string) (p pinset.Pin, is
 	if err := a.findVersions(ctx, p.Name); err != nil {
 		return p, false, err
 	}
-	last, isVersion := a.lastVersion(p.Name)
+	item, isVersion := a.itemToContinue(p.Name)
+	last := item.Newest()
 	if p = a.asVersion(p, pinset.Pin{}); last.Split && (p.Raid == 0 || p.Raid == last.Raid) {
 		p.Split, p.Raid, p.Scale = true, last.Raid, last.Scale
 	}

@@ -28,8 +28,8 @@ type Version struct {
 	Size    uint64              `json:"size"`              // size in bytes, 0 if not known
 	Changes *pinset.FileChanges `json:"changes,omitempty"` // difference from the version before; missing for the first one, and if the data could not be read in time
 
-	// Apart is true if a newer version was made at the same time, and so lacks the changes of this one.
-	Apart bool `json:"apart,omitempty"`
+	// Conflict is true if a newer version was made at the same time, and so lacks the changes of this one.
+	Conflict bool `json:"conflict,omitempty"`
 }
 
 // Versions returns all versions of the item that a pin belongs to, the oldest first. If owner is
@@ -46,29 +46,43 @@ func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compar
 		return nil, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
 	}
 
-	item := pins[i : i+1]
-	if key, ok := allocation.VersionKeyOf(pins[i]); ok {
-		items, err := itemsNamed(ctx, c.state, key.Owner, key.Name, func(p *pinset.Pin) bool { return isSameItem(*p, pins[i]) })
-		if err != nil {
-			return nil, err
-		}
-		if len(items) > 0 { // the pin may have just been changed
-			item = slices.Concat(items...)
-		}
+	item, err := c.itemOf(ctx, pins[i])
+	if err != nil {
+		return nil, err
 	}
 
-	versions := make([]Version, len(item))
-	for i, p := range item {
+	versions := make([]Version, len(item.Versions))
+	for i, p := range item.Versions {
 		size, err := c.state.Size(ctx, p.CID)
 		if err != nil {
 			return nil, err
 		}
-		versions[i] = Version{Pin: p, Size: cmp.Or(size, p.Size)}
+		versions[i] = Version{Pin: p, Size: cmp.Or(size, p.Size), Conflict: slices.Contains(item.Conflicts, i)}
 	}
 
-	markApart(versions)
 	compareVersions(ctx, c.fetcher, versions, compare)
 	return versions, nil
+}
+
+// itemOf returns the item of which a pin is a version. A placeholder, a derived pin, and a pin whose
+// item has just been removed stand alone.
+func (c *Cluster) itemOf(ctx context.Context, p pinset.Pin) (pinset.Item, error) {
+	item, err := pinset.FindItem(ctx, c.state, p.ItemKey())
+	if p.IsPlaceholder() || len(item.Versions) == 0 {
+		item = pinset.Item{Key: p.ItemKey(), Name: p.Name, Versions: []pinset.Pin{p}}
+	}
+	return item, err
+}
+
+// NextVersion returns a pin of another CID with the options and the holders of an old pin, as the
+// newest version of its item. It does not store the pin.
+func (c *Cluster) NextVersion(ctx context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error) {
+	item, err := c.itemOf(ctx, old)
+	return allocation.NextVersion(old, to, item.Versions, c.self, c.members.Now()), err
+}
+
+func sameCID(a, b cid.Cid) bool {
+	return a.Defined() && b.Defined() && pinset.V1(a).Equals(pinset.V1(b))
 }
 
 // compareVersions sets the field Changes. One comparison gets at most half of the time, so that a
@@ -88,44 +102,34 @@ func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Ver
 	}
 }
 
-// namedItems are items with the same name. An item is a list of its versions, the oldest first.
-type namedItems [][]pinset.Pin
+// namedItems are items with the same name.
+type namedItems []pinset.Item
 
-// itemsNamed returns an owner's items with a name. Only recursive pins count for which want
-// returns true.
-func itemsNamed(ctx context.Context, state State, owner, name string, want func(*pinset.Pin) bool) (namedItems, error) {
+// itemsNamed returns the items with a name to which an owner can add versions.
+func itemsNamed(ctx context.Context, state State, owner, name string) (namedItems, error) {
 	if name == "" {
 		return nil, nil
 	}
-	q := pinset.PinQuery{Name: name}
-	if pinset.IsDerivedOwner(owner) {
-		q.Owner, q.Owned = owner, true
+	canContinue := func(p pinset.Pin) bool {
+		user := pinset.UserOf(owner)
+		isOwned := pinset.UserOf(p.Owner) == user || user == "" && p.IsFollowedFolder()
+		return isOwned && p.Name == name && p.Mode == pinset.Recursive // a name that ends in * matches others, too
 	}
 
-	var pins []pinset.Pin
-	for p, err := range state.QueryPins(ctx, q) {
-		if err != nil {
-			return nil, err
-		}
-		isOwned := pinset.UserOf(itemOwner(p)) == pinset.UserOf(owner)
-		isVersion := p.Name == name && p.Mode == pinset.Recursive // a name that ends in * matches others, too
-		if isOwned && isVersion && want(&p) {
-			pins = append(pins, p)
-		}
-	}
-	return allocation.GroupVersions(pins), nil
+	items, err := pinset.FindItems(ctx, state, pinset.PinQuery{Name: name})
+	return slices.DeleteFunc(items, func(it pinset.Item) bool { return !slices.ContainsFunc(it.Versions, canContinue) }), err
 }
 
-func anyPin(*pinset.Pin) bool { return true }
-
-// newest returns the newest pin of all items that have a version for which has returns true.
-func (items namedItems) newest(has func(pinset.Pin) bool) (p pinset.Pin, found bool) {
-	for _, versions := range items {
-		if last := versions[len(versions)-1]; slices.ContainsFunc(versions, has) && (!found || pinset.CompareVersions(last, p) > 0) {
-			p, found = last, true
+// with returns an item that has a version for which has returns true. Of several, it returns the
+// one that has changed last.
+func (items namedItems) with(has func(pinset.Pin) bool) (item pinset.Item, found bool) {
+	for _, it := range items {
+		isLater := !found || it.Newest().Created.After(item.Newest().Created)
+		if isLater && slices.ContainsFunc(it.Versions, has) {
+			item, found = it, true
 		}
 	}
-	return p, found
+	return item, found
 }
 
 // NewName is the name of something that a user is about to add.
@@ -147,18 +151,18 @@ func (c *Cluster) NameConflicts(ctx context.Context, owner string, names []NewNa
 			return nil, err
 		}
 
-		items, err := itemsNamed(ctx, c.state, owner, n.Name, anyPin)
+		items, err := itemsNamed(ctx, c.state, owner, n.Name)
 		if err != nil {
 			return nil, err
 		}
 
-		own, isOwn := items.newest(func(p pinset.Pin) bool { return isFrom(&p, from) })
-		other, taken := items.newest(func(pinset.Pin) bool { return true })
+		own, isOwn := items.with(func(p pinset.Pin) bool { return isFrom(&p, from) })
+		other, taken := items.with(func(pinset.Pin) bool { return true })
 		switch {
 		case n.Own && isOwn:
-			conflicts = append(conflicts, own)
+			conflicts = append(conflicts, own.Newest())
 		case !n.Own && !isOwn && taken:
-			conflicts = append(conflicts, other)
+			conflicts = append(conflicts, other.Newest())
 		}
 	}
 	return conflicts, nil
@@ -183,9 +187,9 @@ func (c *Cluster) AddedFrom(ctx context.Context, name, path string) (from string
 	if from, err = hashFrom(c.cfg.Key, NameAt(name, path).From); err != nil {
 		return "", newest, err
 	}
-	items, err := itemsNamed(ctx, c.state, "", name, anyPin)
-	newest, _ = items.newest(func(p pinset.Pin) bool { return isFrom(&p, from) })
-	return from, newest, err
+	items, err := itemsNamed(ctx, c.state, "", name)
+	item, _ := items.with(func(p pinset.Pin) bool { return isFrom(&p, from) })
+	return from, item.Newest(), err
 }
 
 // hashFrom returns the hash that stands for this peer and a folder in pinset.FromMetadata. It
@@ -235,40 +239,62 @@ func (a *adder) findVersions(ctx context.Context, name string) (err error) {
 		a.items = map[string]namedItems{}
 	}
 
-	items, err := itemsNamed(ctx, a.c.state, a.template.Owner, name, func(p *pinset.Pin) bool {
-		return a.template.Name != "" || isFrom(p, a.from)
-	})
-	if err == nil {
-		a.items[name] = items
+	items, err := itemsNamed(ctx, a.c.state, a.template.Owner, name)
+	if err != nil {
+		return err
 	}
-	return err
+
+	isFromHere := func(p pinset.Pin) bool { return isFrom(&p, a.from) }
+	a.items[name] = slices.DeleteFunc(items, func(it pinset.Item) bool {
+		return a.template.Name == "" && !slices.ContainsFunc(it.Versions, isFromHere)
+	})
+	return nil
 }
 
-// lastVersion returns the newest version of the item of which a root is the next version.
-func (a *adder) lastVersion(name string) (last pinset.Pin, found bool) {
+// itemToContinue returns the item of which a root is the next version.
+func (a *adder) itemToContinue(name string) (item pinset.Item, found bool) {
 	if a.opts.NoVersion {
-		return last, false
+		return item, false
 	}
-	return a.items[name].newest(func(v pinset.Pin) bool {
+	return a.items[name].with(func(v pinset.Pin) bool {
 		if a.opts.VersionOf.Defined() {
-			return pinset.V1(v.CID).Equals(pinset.V1(a.opts.VersionOf))
+			return sameCID(v.CID, a.opts.VersionOf)
 		}
 		return isFrom(&v, a.from)
 	})
 }
 
+// overtake returns a new version with a number above those that were made while its data was read.
+// It does not include their changes, so those of other members become conflicts.
+func (a *adder) overtake(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
+	known, found := a.itemToContinue(p.Name)
+	if !found || p.Item == 0 {
+		return p, nil
+	}
+	now, err := pinset.FindItem(ctx, a.c.state, known.Key)
+	if err != nil || now.Newest().Number <= known.Newest().Number {
+		return p, err
+	}
+
+	unseen := pinset.Pin{Item: known.Key.ID, Number: now.Newest().Number}
+	return p.After(append(slices.Clone(known.Versions), unseen), a.c.self, a.c.members.Now()), nil
+}
+
 // asVersion makes a new pin the newest version of its item, if there is one. old is the owner's
 // existing pin of the same CID, or zero.
 func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
-	last, found := a.lastVersion(p.Name)
+	item, found := a.itemToContinue(p.Name)
 	if !found {
 		if from := old.Metadata[pinset.FromMetadata]; old.Name == p.Name && from != "" {
 			return withFrom(p, from) // somebody else has added the same data, and the item stays theirs
 		}
 		return withFrom(p, a.from)
 	}
+
+	last := item.Newest()
 	if last.Key() != p.Key() {
-		p.Place, p.Created = allocation.PlaceOf(last), last.NextCreated(a.c.members.Now())
+		p = p.After(item.Versions, a.c.self, a.c.members.Now())
+		p.Place = allocation.PlaceOf(last)
 	}
 
 	// These options also decide which members hold a pin.

@@ -56,7 +56,10 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 	for _, p := range r.Peers {
 		p.Says()
 	}
-	if got := list(); len(got) != 3 || got[0].Pin.CID != first.CID || got[0].Versions != 3 {
+
+	// All were added within a second, so their order in the list says nothing.
+	isFirst := func(it overview.Item) bool { return it.Pin.CID == first.CID && it.Versions == 3 }
+	if got := list(); len(got) != 3 || !slices.ContainsFunc(got, isFirst) {
 		t.Errorf("with copies, the list is %+v, want 3 items", got)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// index tells where in the store the pins with a name, an owner or a kind are. It is kept in
+// index tells where in the store the pins with a name, an owner, an item or a kind are. It is kept in
 // memory, and is filled when the first query needs it.
 //
 // To stay small, it has only hashes of the names and the beginnings of the keys. So it can point
@@ -29,7 +29,7 @@ type index struct {
 	pins    int    // number of pins before next
 }
 
-// term is the hash of a name, an owner or a kind.
+// term is the hash of a name, an owner, an item or a kind.
 type term uint32
 
 // keyStart is the beginning of a pin's store key, padded with zeros. For usual CIDs, it includes
@@ -64,6 +64,7 @@ var nameSeed, ownerSeed = maphash.MakeSeed(), maphash.MakeSeed()
 
 func nameTerm(name string) term         { return term(maphash.String(nameSeed, name)) }
 func ownerTerm(owner string) term       { return term(maphash.String(ownerSeed, owner)) }
+func itemTerm(id pinset.ItemID) term    { return term(id) }
 func kindTerm(kind pinset.PinKind) term { return term(kind) }
 
 // appendTerms appends the terms under which a pin can be found. The default owner is left out,
@@ -74,6 +75,9 @@ func appendTerms(terms []term, p *pinset.Pin) []term {
 	}
 	if p.Owner != "" {
 		terms = append(terms, ownerTerm(p.Owner))
+	}
+	if !p.IsDerived() {
+		terms = append(terms, itemTerm(p.ID()))
 	}
 	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.ArchivePins} {
 		if kind.Includes(p) {
@@ -86,6 +90,8 @@ func appendTerms(terms []term, p *pinset.Pin) []term {
 // termOf returns a term that all pins of a query have, or false if there is none.
 func termOf(q *pinset.PinQuery) (term, bool) {
 	switch {
+	case q.Item != 0:
+		return itemTerm(q.Item), true
 	case q.Owned && q.Owner != "" && (q.Name == "" || isPattern(q.Name)):
 		return ownerTerm(q.Owner), true
 	case q.Name != "" && !isPattern(q.Name):
@@ -115,7 +121,7 @@ func (x *index) count(storeKey, value []byte, change int32) error {
 	}
 
 	x.pins += int(change)
-	for _, t := range appendTerms(make([]term, 0, 4), &p) {
+	for _, t := range appendTerms(make([]term, 0, 5), &p) {
 		e := indexEntry{t, startOf(storeKey), change}
 		old, existed := x.entries.ReplaceOrInsert(e)
 		if !existed {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -17,7 +16,6 @@ import (
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -44,24 +42,20 @@ type catalog struct {
 }
 
 type item struct {
-	key      allocation.VersionKey
+	key      pinset.ItemKey
+	name     string
 	versions []version // the oldest first
 }
 
 // version contains only what this package needs of a pin, because there can be a million.
 type version struct {
-	cid       cid.Cid
-	size, seq uint64
-	created   int64 // in Unix seconds
-}
-
-// compareVersions is like pinset.CompareVersions.
-func compareVersions(a, b version) int {
-	return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(a.created, b.created), strings.Compare(a.cid.KeyString(), b.cid.KeyString()))
+	cid     cid.Cid
+	size    uint64
+	created int64 // in Unix seconds
 }
 
 // id is the same for all versions of an item, and on all members.
-func (it *item) id() string { return fmt.Sprintf("%q %d", it.key.Owner, it.key.Place) }
+func (it *item) id() string { return fmt.Sprintf("%q %d", it.key.User, it.key.ID) }
 
 // top returns the top level, with the pins of one owner, or of all if owner is "".
 func (c *catalog) top(ctx context.Context, owner string) (entry, error) {
@@ -118,50 +112,40 @@ func (c *catalog) update(ctx context.Context) error {
 
 // readItems returns all items that can be files or folders, the oldest first.
 func readItems(ctx context.Context, state State) ([]*item, error) {
-	byKey := map[allocation.VersionKey]*item{}
-	for p, err := range state.SizedPins(ctx, "") {
+	var items []*item
+	pins := func(yield func(pinset.Pin, error) bool) { state.SizedPins(ctx, "")(yield) }
+	for found, err := range pinset.Items(pins) {
 		if err != nil {
 			return nil, err
 		}
-		if !isShown(p) {
+		if len(found.Versions) == 0 || !isShown(found.Newest()) {
 			continue
 		}
 
-		key, hasVersions := allocation.VersionKeyOf(p)
-		if !hasVersions {
-			key = allocation.VersionKey{Owner: p.Owner, Name: cmp.Or(p.Name, p.CID.String()), Place: allocation.PlaceFor(p.Key())}
+		it := &item{key: found.Key, name: cmp.Or(found.Name, found.Newest().CID.String())}
+		for _, p := range found.Versions {
+			if isShown(p) {
+				it.versions = append(it.versions, version{cid: pinset.V1(p.CID), size: p.Size, created: max(0, p.Created.Unix())})
+			}
 		}
-		if byKey[key] == nil {
-			byKey[key] = &item{key: key}
-		}
-
-		v := version{cid: pinset.V1(p.CID), size: p.Size, seq: p.Seq(), created: max(0, p.Created.Unix())}
-		byKey[key].versions = append(byKey[key].versions, v)
-	}
-
-	items := slices.Collect(maps.Values(byKey))
-	for _, it := range items {
-		slices.SortFunc(it.versions, compareVersions)
+		items = append(items, it)
 	}
 
 	slices.SortFunc(items, func(a, b *item) int {
-		return cmp.Or(cmp.Compare(a.versions[0].created, b.versions[0].created), cmp.Compare(a.key.Place, b.key.Place), strings.Compare(a.key.Owner, b.key.Owner))
+		return cmp.Or(cmp.Compare(a.versions[0].created, b.versions[0].created), cmp.Compare(a.key.ID, b.key.ID), strings.Compare(a.key.User, b.key.User))
 	})
 	return items, nil
 }
 
-// isShown leaves out the pins that only keep data of other pins, and those without a whole file.
+// isShown reports whether a pin can be a whole file or folder.
 func isShown(p pinset.Pin) bool {
-	if pinset.IsDerivedOwner(p.Owner) {
-		return false
-	}
 	return p.CID.Type() == cid.Raw || p.CID.Type() == cid.DagProtobuf && p.Mode == pinset.Recursive
 }
 
 // itemsOf returns the items of an owner that a token can have. All their versions have that owner.
 func itemsOf(all []*item, owner string) (items []*item) {
 	for _, it := range all {
-		if it.key.Owner == owner {
+		if it.key.User == owner {
 			items = append(items, it)
 		}
 	}
@@ -184,7 +168,7 @@ func (c *catalog) name(ctx context.Context, owner string, items []*item) ([]stri
 
 	claims := []claim{{name: versionsFolder}}
 	for _, it := range items {
-		next := claim{name: it.key.Name, id: it.id()}
+		next := claim{name: it.name, id: it.id()}
 		next.tagged = len(stored) > 0 && wasTagged[withTag(next, 0)]
 		claims = append(claims, next)
 	}

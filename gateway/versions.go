@@ -10,11 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/golang-lru/v2"
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -30,15 +29,10 @@ const (
 // errUnsure means that the search through the versions could not finish.
 var errUnsure = errors.New("cannot read the versions of the shared item")
 
-// sharedItem is what the versions of an item have in common.
+// sharedItem is a pinset.ItemKey in the record of a share.
 type sharedItem struct {
-	Name  string `cbor:"name"`
-	Place uint64 `cbor:"place"`
-}
-
-func itemOf(p pinset.Pin) (sharedItem, bool) {
-	key, ok := allocation.VersionKeyOf(p)
-	return sharedItem{key.Name, uint64(key.Place)}, ok && !p.IsDerived()
+	User string        `cbor:"user,omitempty"`
+	ID   pinset.ItemID `cbor:"id"`
 }
 
 // itemsOf returns the items of which a CID is a version.
@@ -46,7 +40,7 @@ func (g *Gateway) itemsOf(ctx context.Context, root cid.Cid) ([]sharedItem, erro
 	pins, err := g.cfg.State.PinsOf(ctx, root)
 	var items []sharedItem
 	for _, p := range pins {
-		if item, ok := itemOf(p); ok && !slices.Contains(items, item) {
+		if item := sharedItem(p.ItemKey()); !p.IsDerived() && !slices.Contains(items, item) {
 			items = append(items, item)
 		}
 	}
@@ -57,21 +51,16 @@ func (g *Gateway) itemsOf(ctx context.Context, root cid.Cid) ([]sharedItem, erro
 func (g *Gateway) versionsOf(ctx context.Context, items []sharedItem) ([]pinset.Pin, error) {
 	var versions []pinset.Pin
 	for _, want := range items[:min(len(items), maxSharedItems)] {
-		if want.Name == "" { // the query would select all pins
+		if want.ID == 0 { // the query would read all pins
 			continue
 		}
-		for p, err := range g.cfg.State.QueryPins(ctx, pinset.PinQuery{Name: want.Name}) {
-			if err != nil {
-				return nil, err
-			}
-			if item, ok := itemOf(p); ok && item == want && !p.Expired(g.cfg.Members.Now()) {
-				versions = append(versions, p)
-			}
+		item, err := pinset.FindItem(ctx, g.cfg.State, pinset.ItemKey(want))
+		if err != nil {
+			return nil, err
 		}
+		versions = append(versions, item.Versions...)
 	}
-
-	slices.SortFunc(versions, pinset.CompareVersions)
-	return versions, nil
+	return slices.DeleteFunc(versions, func(p pinset.Pin) bool { return p.Expired(g.cfg.Members.Now()) }), nil
 }
 
 // keptIn returns the CID of a pin that contains the data of a share, or cid.Undef. It searches for
@@ -135,7 +124,7 @@ func (s *versionSearch) find(ctx context.Context, versions []pinset.Pin, data ci
 		if found {
 			return q.folder, nil
 		}
-		if !known && !v.IsPlaceholder() {
+		if !known {
 			open = append(open, q)
 		}
 	}

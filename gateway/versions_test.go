@@ -24,7 +24,7 @@ func (s *site) QueryPins(_ context.Context, q pinset.PinQuery) iter.Seq2[pinset.
 // replace pins a folder as the next version of an item, and removes the older version.
 func (s *site) replace(old cid.Cid, entries map[string]cid.Cid) cid.Cid {
 	next := s.folder(entries)
-	s.pins[next] = allocation.NextVersion(s.pins[old], next, s.now)
+	s.pins[next] = allocation.NextVersion(s.pins[old], next, nil, "", s.now)
 	delete(s.pins, old)
 	return next
 }

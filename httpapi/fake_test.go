@@ -23,6 +23,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/cluster/events"
@@ -224,6 +225,10 @@ func (f *fake) ItemFor(_ context.Context, p pinset.Pin) (pinset.Pin, bool, error
 }
 
 func (f *fake) VersionOwner(_ context.Context, p pinset.Pin) (string, error) { return p.Owner, nil }
+
+func (f *fake) NextVersion(_ context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error) {
+	return allocation.NextVersion(old, to, nil, "", time.Now()), nil
+}
 
 func (f *fake) ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(pinset.Pin, bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error) {
 	current, err := f.PinOf(ctx, c, owner)

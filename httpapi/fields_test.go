@@ -94,7 +94,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 
 	got = pinset.Pin{}
 	err = api.SetOptions(&got, clienttest.Options(want))
-	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Place", "Scale", "Parts", "Manifest", "PartSet", "Created") // the server sets these fields
+	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Place", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created") // the server sets these fields
 
 	s := serve(t, Config{})
 	c := client.New(s.socket, "")

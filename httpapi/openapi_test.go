@@ -71,6 +71,7 @@ var endpointDocs = map[string]endpointDoc{
 var parameterDocs = map[string]string{
 	"adopt":               "boolean: whether to hand over a pin of the IPFS node's owner to the cluster; this needs scope admin",
 	"allocations":         "boolean: whether to include the assigned members; true by default",
+	"all-versions":        "boolean: the user has agreed to remove all versions of the item, so remove this one even if it is in conflict with another",
 	"batch":               "integer: number of removals that the client is about to make; the limit on mass removal is checked for all of them at the first one",
 	"before":              "only pins that were created before this time, in the same format as since",
 	"chunker":             "how to split files into blocks, as in Kubo, such as size-262144",

@@ -16,7 +16,6 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
@@ -63,6 +62,9 @@ func (s *Server) pin(c *call) error {
 		}
 
 		p.CID, p.Owner, p.Place = id, to.owner, cmp.Or(p.Place, to.place)
+		if !exists {
+			p.Item = cmp.Or(p.Item, to.item)
+		}
 		if to.isAmbiguous && len(api.ChangedOptions(current, p)) > 0 {
 			return p, pinset.Errorf(pinset.KindConflict, "nothing was changed: several items have the CID %s", id).
 				WithHint("use the name of the one you mean. To see the names: pinfold pin ls %s", id)
@@ -119,8 +121,9 @@ type change struct {
 // target says which pin of a CID a request writes.
 type target struct {
 	owner       string
-	place       pinset.Place // for a new pin; 0 if it needs none
-	isAmbiguous bool         // whether the request could also mean another item
+	place       pinset.Place  // for a new pin; 0 if it needs none
+	item        pinset.ItemID // likewise
+	isAmbiguous bool          // whether the request could also mean another item
 }
 
 func (ch change) target(c *call, id cid.Cid, owner string) (to target, err error) {
@@ -137,7 +140,7 @@ func (ch change) target(c *call, id cid.Cid, owner string) (to target, err error
 	}
 
 	item, isOnly, err := c.daemon.ItemFor(c.ctx(), pinset.Pin{CID: id, Owner: owner, Name: c.params.Get("name")})
-	return target{item.Owner, item.Place, !isOnly}, err
+	return target{item.Owner, item.Place, item.Item, !isOnly}, err
 }
 
 func (p params) change() (ch change) {
@@ -165,7 +168,10 @@ func (ch change) template(c *call, id cid.Cid, owner string) (pinset.Pin, error)
 	if err != nil {
 		return old, err
 	}
-	return allocation.NextVersion(old, id, c.s.now()), c.grant.CheckName(old.Name)
+	if err := c.grant.CheckName(old.Name); err != nil {
+		return old, err
+	}
+	return c.daemon.NextVersion(c.ctx(), old, id)
 }
 
 // withOptions applies the options in the request to a pin. An empty value clears an
@@ -278,6 +284,7 @@ func (c *call) waitPinned(ctx context.Context, id cid.Cid, copies int) (state st
 
 func (s *Server) unpin(c *call) error {
 	removal := pinset.Removal{Batch: uint64(c.params.integer("batch", 0, 0, math.MaxInt32)), Force: c.params.flag("force")}
+	removal.AllVersions = c.params.flag("all-versions")
 	var err error
 	removal.Owner = c.requestOwner()
 	if removal.CID, err = c.resolve(c.arg); err != nil {
@@ -350,12 +357,12 @@ func (s *Server) allocations(c *call) error {
 
 // newestVersions returns the newest versions among the pins that a filter selects, on all pages of
 // the list. It returns nil unless the request has newest=true.
-func (c *call) newestVersions(q pinFilter) (allocation.Newest, error) {
+func (c *call) newestVersions(q pinFilter) (pinset.Newest, error) {
 	if !c.params.flag("newest") {
 		return nil, nil
 	}
 	q.Order, q.After, q.Sized = pinset.ByCID, pinset.Cursor{}, false
-	return allocation.FindNewest(func(yield func(pinset.Pin, error) bool) { c.daemon.QueryPins(c.ctx(), q.PinQuery)(yield) })
+	return pinset.FindNewest(c.daemon.QueryPins(c.ctx(), q.PinQuery))
 }
 
 func (c *call) pinLines(pins iter.Seq2[pinset.Pin, error], allocations bool) error {

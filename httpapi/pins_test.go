@@ -28,7 +28,8 @@ func TestPinUpdate(t *testing.T) {
 	defer c.Close()
 	old := pinset.Pin{CID: testCID("old"), Owner: "bob", Name: "site", Replication: pinset.Replication{Min: 2, Max: 3}, Tags: []string{"eu"},
 		Priority: pinset.PriorityBulk, Metadata: map[string]string{"k": "v"}, Size: 7}
-	if _, err := clienttest.Pin(t.Context(), c, old, ""); err != nil {
+	stored, err := clienttest.Pin(t.Context(), c, old, "")
+	if err != nil {
 		t.Fatal(err)
 	}
 
@@ -37,7 +38,7 @@ func TestPinUpdate(t *testing.T) {
 		return p.Pin, err
 	}
 	next := testCID("new")
-	_, err := update(next, old.CID, "&name=site+2&tags=&unpin=true&wait-timeout=50ms")
+	_, err = update(next, old.CID, "&name=site+2&tags=&unpin=true&wait-timeout=50ms")
 	if pinset.KindOf(err) != pinset.KindTimeout {
 		t.Errorf("nobody holds the new one: %v, want a timeout", err)
 	}
@@ -55,6 +56,7 @@ func TestPinUpdate(t *testing.T) {
 
 	want := old.ForCID(next)
 	want.Place = allocation.PlaceOf(old)
+	want.Item, want.Number = stored.ID(), 1
 	want.Name = "site 2"
 	if diff := cmp.Diff(want, got, same, cmpopts.IgnoreFields(pinset.Pin{}, "Created")); diff != "" {
 		t.Errorf("the new pin (-want +got)\n%s", diff)

@@ -30,7 +30,7 @@ type route struct {
 // Query parameters that several endpoints have in common.
 var (
 	pinQuery   = append(api.PinParameters(), "expire-in", "shard-size", "owner", "wait", "wait-timeout")
-	unpinQuery = []string{"owner", "batch", "force"}
+	unpinQuery = []string{"owner", "batch", "force", "all-versions"}
 	addQuery   = []string{"layout", "chunker", "raw-leaves", "progress", "cid-version", "hash", "nocopy", "local", "recursive", "hidden",
 		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "size", "node-defaults"}
 )

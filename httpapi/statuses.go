@@ -8,7 +8,6 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -18,7 +17,7 @@ type filter struct {
 	any      bool // whether the filter has any condition; without conditions it selects all CIDs
 	statuses [pinset.StatusClusterError + 1]bool
 	short    bool
-	newest   allocation.Newest // without conditions, older versions are left out if they have enough copies
+	newest   pinset.Newest // without conditions, older versions are left out if they have enough copies
 }
 
 // filter reads a list of status names. It accepts the names of pinset.Status, the groups

@@ -73,9 +73,16 @@ func (c *call) mfsRoot() (cid.Cid, error) {
 }
 
 func (c *call) pinMFSRoot(root cid.Cid) error {
-	_, _, err := c.s.deps.Cluster.ChangePin(c.ctx, root, "", func(p pinset.Pin, exists bool) (pinset.Pin, error) {
+	name := c.mfsPinName()
+	next := pinset.Pin{CID: root, Name: name, Item: pinset.ItemIDFor(name), Place: allocation.PlaceFor(name), Metadata: map[string]string{pinset.FilesMetadata: c.s.cfg.Self.String()}}
+	earlier, err := pinset.FindItem(c.ctx, c.s.deps.Cluster, next.ItemKey())
+	if err != nil {
+		return err
+	}
+
+	_, _, err = c.s.deps.Cluster.ChangePin(c.ctx, root, "", func(p pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists || p.Expired(time.Now()) {
-			return pinset.Pin{CID: root, Name: c.mfsPinName(), Place: allocation.PlaceFor(c.mfsPinName()), Metadata: map[string]string{pinset.FilesMetadata: c.s.cfg.Self.String()}}, nil
+			return next.After(earlier.Versions, "", time.Now()), nil
 		}
 		p.Mode, p.ExpireAt = pinset.Recursive, time.Time{} // a user has pinned the same CID: keep that pin, but make it permanent and recursive
 		return p, nil

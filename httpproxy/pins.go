@@ -12,7 +12,6 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/kuborpc"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -220,7 +219,10 @@ func (c *call) movePin(old pinset.Pin, to cid.Cid, level waitLevel) error {
 		return err
 	}
 
-	pin := allocation.NextVersion(old, to, time.Now())
+	pin, err := c.s.deps.Cluster.NextVersion(c.ctx, old, to)
+	if err != nil {
+		return err
+	}
 
 	// The old pin can refer to members that have left the cluster. Remove them, because a new
 	// pin must not refer to former members.

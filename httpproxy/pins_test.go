@@ -33,6 +33,10 @@ func (k kept) ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(
 	return k.Pin(ctx, p)
 }
 
+func (k kept) NextVersion(_ context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error) {
+	return allocation.NextVersion(old, to, nil, "", time.Now()), nil
+}
+
 func (k kept) PinOf(_ context.Context, c cid.Cid, _ string) (pinset.Pin, error) {
 	if p, ok := k.pins[c.String()]; ok {
 		return p, nil
@@ -91,7 +95,7 @@ func TestExpiredPinCountsAsRemoved(t *testing.T) {
 		{"what is over moves nowhere", "pin/update?arg=" + held.String() + "&arg=" + other.String(), "", pinset.Pin{ExpireAt: past},
 			map[string]pinset.Pin{held.String(): {CID: held, ExpireAt: past}}, 500},
 		{"a member that is gone is not named anew", "pin/update?arg=" + held.String() + "&arg=" + other.String(), "", pinset.Pin{Name: "a", ExpireAt: future, Include: both},
-			map[string]pinset.Pin{other.String(): {CID: other, Name: "a", ExpireAt: future, Include: []peer.ID{here}, Place: allocation.PlaceOf(pinset.Pin{CID: held})}}, 200},
+			map[string]pinset.Pin{other.String(): {CID: other, Name: "a", ExpireAt: future, Include: []peer.ID{here}, Place: allocation.PlaceOf(pinset.Pin{CID: held}), Item: pinset.Pin{CID: held}.ID(), Number: 1}}, 200},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.old.CID = held

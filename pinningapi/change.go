@@ -9,7 +9,6 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -147,7 +146,9 @@ func (s *Service) pin(ctx context.Context, r, old request) error {
 			return err
 		}
 		if exists {
-			fresh = allocation.NextVersion(before, r.cid, time.Now())
+			if fresh, err = s.cfg.Pins.NextVersion(ctx, before, r.cid); err != nil {
+				return err
+			}
 			fresh.Include = slices.DeleteFunc(slices.Clone(fresh.Include), func(id peer.ID) bool { return !s.cfg.Members.IsMember(id) })
 			fresh.Metadata, fresh.Origins = nil, nil
 		}

@@ -57,6 +57,7 @@ type PinQuery struct {
 	Prefix string // text with which the name of the pin must begin
 	Owner  string // owner of the pins, where "" is the default owner; used only if Owned is set
 	Owned  bool
+	Item   ItemID // ID of the pin's item; 0 selects every item
 	Kind   PinKind
 	Tags   []string // tags that the pin must have
 	Since  time.Time
@@ -71,6 +72,9 @@ type PinQuery struct {
 // their owner or their kind selects derived pins.
 func (q *PinQuery) Match(p *Pin) bool {
 	if q.Owned && p.Owner != q.Owner || !strings.HasPrefix(p.Name, q.Prefix) {
+		return false
+	}
+	if q.Item != 0 && p.ID() != q.Item {
 		return false
 	}
 	if anyKind := q.Owned && q.Kind == ListedPins; !anyKind && !q.Kind.Includes(p) {

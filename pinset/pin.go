@@ -185,6 +185,9 @@ type Pin struct {
 	Size        uint64            `cbor:"size,omitempty" json:"size,omitempty"`                      // size in bytes, with repeated blocks counted once; 0 if not known
 	Salt        uint8             `cbor:"salt,omitempty" json:"salt,omitempty"`                      // number that influences which members hold the pin; set when the CID is pinned for the first time
 	Place       Place             `cbor:"place,omitempty" json:"place,omitempty"`                    // selects the holders in place of CID and salt; all versions of an item have the same one
+	Item        ItemID            `cbor:"item,omitempty" json:"item,omitempty"`                      // ID of the item of which the pin is a version; most first versions have none
+	Number      uint64            `cbor:"n,omitempty" json:"number,omitempty"`                       // orders the versions of an item; higher than in the version before
+	Seen        map[string]uint64 `cbor:"seen,omitempty" json:"seen,omitempty"`                      // for the hash of each member, the highest number of its versions that this one includes
 	Origins     []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                // addresses of peers that have the data, as multiaddresses with /p2p/
 	Metadata    map[string]string `cbor:"meta,omitempty" json:"-" query:"meta-*"`                    // key-value pairs that the user can choose freely
 	Priority    Priority          `cbor:"prio,omitempty" json:"priority,omitempty" query:"priority"` // high, normal or bulk
@@ -204,11 +207,12 @@ type Pin struct {
 // Key returns the key under which peers store the pin.
 func (p Pin) Key() string { return Key(p.CID, p.Owner) }
 
-// ForCID returns a copy of the pin for another CID, with the same owner and options.
+// ForCID returns a copy of the pin for another CID, with the same owner and options. It is
+// an item of its own.
 func (p Pin) ForCID(to cid.Cid) Pin {
 	p.CID, p.Size, p.Salt, p.Created = to, 0, 0, time.Time{}
 	p.Parts, p.Manifest, p.PartSet = 0, "", ""
-	return p
+	return p.AsNewItem(0)
 }
 
 // expiresKey is the key of the expiry time in the result of Pin.NodeMetadata.
@@ -226,7 +230,8 @@ func (p Pin) NodeMetadata() map[string]string {
 }
 
 // InPlaceOf returns a copy of p that can replace an existing pin of the same CID. The
-// copy gets Salt and missing values from the existing pin.
+// copy gets Salt and missing values from the existing pin. Unless p names an item, it stays
+// the same version of the same item.
 func (p Pin) InPlaceOf(old Pin) Pin {
 	if p.Created.IsZero() {
 		p.Created = old.Created
@@ -236,6 +241,12 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	}
 	if p.Place == 0 {
 		p.Place = old.Place
+	}
+	if p.Item == 0 && !p.IsDerived() {
+		p.Item, p.Number, p.Seen = old.Item, old.Number, old.Seen
+		if unix(p.Created) != unix(old.Created) {
+			p.Item = old.ID()
+		}
 	}
 	if old.Split && p.Manifest == "" { // a pin is never joined again
 		p.Split, p.Raid, p.Scale, p.Parts, p.Manifest = true, old.Raid, cmp.Or(old.Scale, p.Scale), old.Parts, old.Manifest
@@ -418,7 +429,10 @@ type Removal struct {
 	// Batch is the number of pins that the caller is about to remove, if there are
 	// several. The limit on mass removal is checked for all of them at once.
 	Batch uint64
-	Force bool // remove the pin even if that exceeds the limit on mass removal
+	Force bool // remove the pin even if that exceeds the limit on mass removal, or if it is in conflict
+	// AllVersions says that the user has agreed to remove all versions of the item. The pin is
+	// then removed even if it is in conflict; see Item.IsInConflict.
+	AllVersions bool
 	// ReplacedBy is the CID of the pin that replaces the removed one, or undefined. The
 	// removal fails if somebody has changed one of them in the meantime.
 	ReplacedBy cid.Cid

@@ -91,7 +91,7 @@ const (
 	FollowOwner = "follow:" // followed by the name of a source
 	RuleOwner   = "rule:"   // followed by the name of a rule
 	PartOwner   = "part-"   // followed by a hash; see Pin.OwnerOfParts
-	ItemOwner   = "item:"   // followed by a hash; see IsFurtherOwner
+	ItemOwner   = "item:"   // followed by an ItemID; see IsFurtherOwner
 	StateOwner  = "state:"  // followed by the ID of the admin who publishes the state
 )
 

@@ -83,12 +83,12 @@ func IsPartKey(key string) bool {
 // is not that of the data, so nobody else can continue.
 func (p Pin) IsPlaceholder() bool { return p.Split && p.Manifest == "" && IsPlaceholderKey(p.Key()) }
 
-// UnfinishedSuffix ends the name of a placeholder.
+// UnfinishedSuffix ends the title of a placeholder. It is never stored.
 const UnfinishedSuffix = " (unfinished)"
 
 // Title returns the name under which people see a pin. It can be "".
 func (p Pin) Title() string {
-	if p.IsPlaceholder() && !strings.HasSuffix(p.Name, "(unfinished)") {
+	if p.IsPlaceholder() {
 		return strings.TrimSpace(p.Name + UnfinishedSuffix)
 	}
 	return p.Name

@@ -2,46 +2,93 @@ package pinset
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
-)
 
-// SeqMetadata is the metadata key of the sequence number that the publisher of an IPNS
-// name gave to a version.
-const SeqMetadata = "seq"
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+)
 
 // FromMetadata is the metadata key that says from which members and folders the versions of an
 // item were added. The value is a list of keyed hashes, separated by spaces.
 const FromMetadata = "pinfold-from"
 
-// BasesMetadata is the metadata key that says from which versions a changed folder was made. The
-// value is the pin's own CID, followed by the CIDs of those versions, separated by spaces.
-const BasesMetadata = "pinfold-bases"
-
-// CompareVersions orders the versions of an item from the oldest to the newest: by
-// sequence number, then by time of creation, then by CID. All peers get the same order.
+// CompareVersions orders the versions of an item from the oldest to the newest: by Number, then by
+// CID and owner. No clock takes part, and all peers get the same order.
 func CompareVersions(a, b Pin) int {
-	return cmp.Or(cmp.Compare(a.Seq(), b.Seq()), a.Created.Compare(b.Created), cmp.Compare(V1(a.CID).KeyString(), V1(b.CID).KeyString()))
+	if a.Number != b.Number {
+		return cmp.Compare(a.Number, b.Number)
+	}
+	return cmp.Or(cmp.Compare(V1(a.CID).KeyString(), V1(b.CID).KeyString()), cmp.Compare(a.Owner, b.Owner))
 }
 
-// Seq returns the sequence number of a version, or 0 if it has none.
-func (p Pin) Seq() uint64 {
-	n, err := strconv.ParseUint(p.Metadata[SeqMetadata], 10, 64)
-	if err != nil {
-		return 0
+// After returns p as the version that a member makes after the given ones, which must be all
+// versions of an item, the oldest first. Without versions, p keeps its field Item.
+//
+// The result counts as including all these versions. So a caller that changes single files must
+// first merge the item's conflicts, or refuse. If by is "", the result never conflicts.
+func (p Pin) After(versions []Pin, by peer.ID, now time.Time) Pin {
+	p.Created = now.UTC().Truncate(time.Second)
+	if len(versions) == 0 {
+		return p.AsNewItem(p.Item)
 	}
-	return n
+
+	newest := versions[len(versions)-1]
+	p = p.AsNewItem(newest.ID())
+	p.Number = max(newest.Number, newest.Number+1) // any writer can have stored the highest number
+	if by == "" {
+		return p
+	}
+
+	p.Seen = map[string]uint64{seenKey(by): p.Number}
+	for _, v := range versions {
+		for member, n := range v.Seen {
+			p.Seen[member] = max(p.Seen[member], n)
+		}
+	}
+	return p
 }
 
-// NextCreated returns the time of creation for the version after p. It is later than that of p,
-// even within the same second or if the clocks of the members differ.
-func (p Pin) NextCreated(now time.Time) time.Time {
-	if next := p.Created.Add(time.Second); next.After(now) {
-		return next
+// seenKey returns what stands for a member in Pin.Seen.
+func seenKey(member peer.ID) string {
+	sum := sha256.Sum256([]byte(member))
+	return hex.EncodeToString(sum[:4])
+}
+
+// Includes reports whether p was made with knowledge of an older version of its item.
+func (p Pin) Includes(older Pin) bool {
+	for member, n := range older.Seen {
+		if p.Seen[member] < n {
+			return false
+		}
 	}
-	return now
+	return len(older.Seen) == 0 || p.Number > older.Number
+}
+
+// conflictsOf returns the indexes of the older versions that no later one includes.
+func conflictsOf(versions []Pin) (conflicts []int) {
+	for i := range len(versions) - 1 {
+		includesIt := func(later Pin) bool { return later.Includes(versions[i]) }
+		if !slices.ContainsFunc(versions[i+1:], includesIt) {
+			conflicts = append(conflicts, i)
+		}
+	}
+	return conflicts
+}
+
+// CommonBase returns the latest version that both version i and the newest one include, or
+// cid.Undef.
+func (it Item) CommonBase(i int) cid.Cid {
+	for _, v := range slices.Backward(it.Versions[:i]) {
+		if it.Versions[i].Includes(v) && it.Newest().Includes(v) {
+			return v.CID
+		}
+	}
+	return cid.Undef
 }
 
 // FileChanges counts the files in which a version differs from the one before.

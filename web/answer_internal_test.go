@@ -52,27 +52,6 @@ func TestOthersTakeOverOnlyIfThereAreEnough(t *testing.T) {
 	}
 }
 
-func TestHeadlineCountsAsTheListDoes(t *testing.T) {
-	type counts = map[overview.ItemState]int
-	safe, short := overview.ItemSafe, overview.ItemShort
-	for want, c := range map[string]struct {
-		state        overview.Safety
-		cids, listed counts
-	}{
-		"All 8 items are safe":      {overview.SafetySafe, counts{safe: 6}, counts{safe: 8}},
-		"All 4 items are safe":      {overview.SafetySafe, counts{safe: 6}, counts{safe: 4}},
-		"2 items need another copy": {overview.SafetyShort, counts{safe: 5, short: 1}, counts{safe: 6, short: 2}},
-		"1 item needs another copy": {overview.SafetyShort, counts{safe: 5, short: 1}, counts{safe: 8}}, // the list is newer
-	} {
-		v := view{Overview: overview.Overview{State: c.state, Items: 6, Counts: c.cids, Fewest: 2, FewestOnline: 2}}
-		v.Answer = answerTo(&v.Overview, v.Now, false)
-		v.countAsListed(&overview.ItemPage{All: c.listed[safe] + c.listed[short], Counts: c.listed})
-		if v.Answer.Title != want {
-			t.Errorf("got %q, want %q", v.Answer.Title, want)
-		}
-	}
-}
-
 func TestStoppedBackupIsNotGreen(t *testing.T) {
 	safe := answerTo(&overview.Overview{State: overview.SafetySafe, Items: 1, Fewest: 2, FewestOnline: 2}, time.Now(), false)
 	for _, code := range []string{"source-stopped", "source-inactive", "source-failed", "source-overdue", "source-held", "source-incomplete"} {

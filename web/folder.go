@@ -194,7 +194,7 @@ func (s *Server) restoreVersion(r *http.Request) (*notice, error) {
 	return &notice{Text: "This is the newest version again"}, err
 }
 
-// mergeVersion adds the files of a version that is apart to the newest one.
+// mergeVersion adds the files of the versions that conflict with the newest one to it.
 func (s *Server) mergeVersion(r *http.Request) (*notice, error) {
 	ref, err := parseRef(r.PathValue("cid"))
 	if err != nil {

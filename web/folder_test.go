@@ -267,7 +267,7 @@ func TestAddAndRemoveFilesInAFolder(t *testing.T) {
 		t.Errorf("Undo has sent %s", got)
 	}
 
-	a.change(func() { a.refuse, a.versions[2].Apart = pinset.Errorf(pinset.KindRefused, "the disk is full"), true })
+	a.change(func() { a.refuse, a.versions[2].Conflict = pinset.Errorf(pinset.KindRefused, "the disk is full"), true })
 	b.sees("The newest version lacks the changes of version 3")
 	b.drop(long)
 	b.sees("Not added. The disk is full.")

@@ -292,16 +292,18 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 
 	var removed []string
 	var all []pinset.Pin
+	isWhole := map[pinset.ItemKey]bool{}
 	for _, p := range pins {
 		versions, err := s.withOlderVersions(r, p)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, versions...)
+		isWhole[p.ItemKey()] = isWhole[p.ItemKey()] || len(versions) > 1
 	}
 
 	for i, p := range all {
-		removal := pinset.Removal{CID: p.CID, Owner: p.Owner}
+		removal := pinset.Removal{CID: p.CID, Owner: p.Owner, AllVersions: isWhole[p.ItemKey()]}
 		if i == 0 {
 			removal.Batch = uint64(len(all)) // the peer compares this number with its limit for removals before it removes the first pin
 		}

@@ -66,7 +66,6 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		v.countAsListed(&page)
 		if len(d.Fetches) == 0 && len(d.Reasons) == 0 {
 			d.Newest = page.Items
 		}
@@ -86,29 +85,6 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 
 	v.Data = &d
 	return "overview", s.addMembers(r, &d, v)
-}
-
-// countAsListed makes the answer count items as the list does. The overview counts CIDs, but the
-// list leaves out older versions, and has a row for each item that shares its data with another.
-func (v *view) countAsListed(page *overview.ItemPage) {
-	o := v.Overview
-	isAboutItems := v.Answer.Title == answerTo(&o, v.Now, v.DiskIsFull()).Title
-	if !isAboutItems || page.All == 0 || o.Items == 0 {
-		return
-	}
-
-	o.Items, o.Counts = page.All, map[overview.ItemState]int{}
-	for _, state := range overview.ItemStates() { // the list is a moment newer, but the counts must fit o.State
-		o.Counts[state] = max(v.Overview.Counts[state], page.Counts[state])
-	}
-
-	o.Counts[overview.ItemSafe] = page.Counts[overview.ItemSafe]
-	if o.State == overview.SafetyBusy && page.All == page.Counts[overview.ItemSafe] {
-		return
-	}
-
-	listed := answerTo(&o, v.Now, v.DiskIsFull())
-	v.Answer.Title, v.Answer.Text, v.Answer.Short = listed.Title, listed.Text, listed.Short
 }
 
 func (d *overviewData) addProblems(findings []health.Finding) {

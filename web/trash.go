@@ -8,7 +8,6 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -95,11 +94,11 @@ type removedItem struct {
 // groupRemoved makes one item of the versions that a member has removed within a minute. Those
 // whose data is gone stay apart from the others.
 func groupRemoved(all []history.Removed) (items []removedItem) {
-	latest := map[allocation.VersionKey]int{} // index in items
+	latest := map[pinset.ItemKey]int{} // index in items
 	for _, r := range all {
-		key, hasKey := allocation.VersionKeyOf(r.Pin)
+		key := r.Pin.ItemKey()
 		i, found := latest[key]
-		if !hasKey || !found || items[i].Change != r.Change || items[i].By != r.By || items[i].At.Sub(r.At).Abs() > time.Minute || (len(items[i].Holders) > 0) != (len(r.Holders) > 0) {
+		if !found || items[i].Change != r.Change || items[i].By != r.By || items[i].At.Sub(r.At).Abs() > time.Minute || (len(items[i].Holders) > 0) != (len(r.Holders) > 0) {
 			i, latest[key] = len(items), len(items)
 			items = append(items, removedItem{Removed: r})
 		} else if pinset.CompareVersions(r.Pin, items[i].Pin) > 0 {

@@ -19,7 +19,7 @@ type versionRow struct {
 	Ref                              string // see itemRef
 	Number                           int
 	Shown                            bool // whether the page is about this version
-	Apart                            bool // see cluster.Version
+	Conflict                         bool // see cluster.Version
 }
 
 // versionsOf returns the versions of the item that a pin belongs to, the oldest first.
@@ -60,7 +60,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 		return
 	}
 	for i, v := range slices.Backward(versions) {
-		row := versionRow{CID: v.Pin.CID.String(), Ref: refOf(&v.Pin), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Apart: v.Apart}
+		row := versionRow{CID: v.Pin.CID.String(), Ref: refOf(&v.Pin), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Conflict: v.Conflict}
 		if v.Size > 0 {
 			row.Size = size(v.Size)
 		}
@@ -74,7 +74,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 
 // withOlderVersions returns a pin, and all older versions if it is the newest one.
 func (s *Server) withOlderVersions(r *http.Request, p pinset.Pin) (pins []pinset.Pin, err error) {
-	if p.Place == 0 { // this is the first version
+	if p.Item == 0 { // this is the first version
 		return []pinset.Pin{p}, nil
 	}
 	versions, err := s.versionsOf(r, &p, 0)
@@ -87,7 +87,7 @@ func (s *Server) withOlderVersions(r *http.Request, p pinset.Pin) (pins []pinset
 	return pins, nil
 }
 
-// renameVersions gives all versions of an item a new name, so that they stay together.
+// renameVersions gives all versions of an item a new name.
 func (s *Server) renameVersions(r *http.Request, p *pinset.Pin, name string) error {
 	versions, err := s.versionsOf(r, p, 0)
 	for _, v := range versions {

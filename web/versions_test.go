@@ -50,7 +50,7 @@ func TestNewVersionIsRemovedLikeAnyOther(t *testing.T) {
 func TestRemovedVersionsReturnTogether(t *testing.T) {
 	a := harbourStreet()
 	for range 3 {
-		a.items[0].Pin.Name, a.items[0].Pin.Place = "Summer", 7
+		a.items[0].Pin.Name, a.items[0].Pin.Item = "Summer", 7
 		a.move(a.items[0].Pin.CID.String(), &a.items, &a.removed)
 	}
 	b := open(t, a, "/web/items?state=removed", desktop)

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -77,7 +76,7 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 		} else if len(e.Added) == 1 && ev.compareLater(p, e.Author) {
 			added.Count--
 		}
-		added.Items = append(added.Items, health.EventItem{CID: k.String(), Name: p.Name})
+		added.Items = append(added.Items, health.EventItem{CID: k.String(), Name: p.Title()})
 	}
 
 	removed, expired := Change{Code: health.EventRemoved, By: e.Author}, Change{Code: health.EventExpired}
@@ -87,13 +86,13 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 		change := &removed
 		if err == nil && p.Expired(ev.members.Now()) {
 			change = &expired
-			if allocation.IsFollowedVersion(p) {
+			if p.IsFollowedFolder() {
 				change = &oldVersions
 			}
 		}
 		change.Count++
 		if change.Count <= 2 {
-			change.Items = append(change.Items, health.EventItem{CID: p.CID.String(), Name: p.Name})
+			change.Items = append(change.Items, health.EventItem{CID: p.CID.String(), Name: p.Title()})
 		}
 	}
 

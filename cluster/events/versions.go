@@ -24,7 +24,7 @@ type newVersion struct {
 
 // compareLater reports whether recordVersions will record a new pin.
 func (ev *Log) compareLater(p pinset.Pin, by peer.ID) bool {
-	if p.Place == 0 || p.Name == "" || ev.cfg.Changes == nil { // the first version of an item has no place
+	if p.Number == 0 || p.Name == "" || ev.cfg.Changes == nil { // a first version has no number
 		return false
 	}
 	select {

@@ -185,17 +185,20 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 	}
 
 	s := f.source(q.Name, def)
-	pins, err := s.pins(ctx)
+	pins, unfinished, err := s.allPins(ctx)
 	if err := cmp.Or(err, f.members.CheckWriter(), s.checkMayStop()); err != nil {
 		return err
 	}
 
+	pins = append(unfinished, pins...)
 	q.Unpin = q.Unpin && len(pins) > 0
 	if !exists && !q.Unpin {
 		return errUnknown(q.Name)
 	}
-	if q.Unpin { // the first removal fails if all of them are too many, and then nothing has changed
-		if _, _, err := f.cfg.Pins.Unpin(ctx, pinset.Removal{CID: pins[0].CID, Owner: s.owner(), Batch: uint64(len(pins)), Force: q.Force}); err != nil {
+	if q.Unpin {
+		// The first removal fails if all of them are too many, or if the newest version is in
+		// conflict. Then nothing has changed.
+		if _, _, err := f.cfg.Pins.Unpin(ctx, pinset.Removal{CID: pins[len(pins)-1].CID, Owner: s.owner(), Batch: uint64(len(pins)), Force: q.Force}); err != nil {
 			return pinset.Errorf(pinset.KindOf(err), "%v", err).WithHint("to remove them anyway, add --force")
 		}
 	}
@@ -221,14 +224,14 @@ func (s source) unpinAll(ctx context.Context) error {
 	}
 	defer unlock()
 
-	pins, err := s.pins(ctx)
+	pins, unfinished, err := s.allPins(ctx)
 	if err != nil {
 		return err
 	}
 
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(256) // removals at the same time share one write to the disk
-	for _, p := range pins {
+	for _, p := range append(pins, unfinished...) {
 		g.Go(func() error {
 			_, _, err := s.cfg.Pins.Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true})
 			if pinset.KindOf(err) == pinset.KindNotFound {

@@ -53,7 +53,11 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		d.Path = s.at.Path
 	}
 	if len(pins) > 0 {
-		d.Changed, d.RecordEnds = pins[len(pins)-1].Created, recordEnd(pins[len(pins)-1])
+		last := pins[len(pins)-1]
+		if !s.def.hasVersions() {
+			last = slices.MaxFunc(pins, func(a, b pinset.Pin) int { return a.Created.Compare(b.Created) })
+		}
+		d.Changed, d.RecordEnds = last.Created, recordEnd(last)
 	}
 	if len(pins) > 0 && d.Peer != "" && s.def.hasVersions() {
 		d.Saved = s.lastSaved(ctx, pins[len(pins)-1])

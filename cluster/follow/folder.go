@@ -262,7 +262,11 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	const name = "folder"
-	template.Name, template.Place = p.itemName(p.versions), p.place()
+	template, err := p.asNextVersion(ctx, template, p.versions)
+	if err != nil {
+		return index{}, err
+	}
+
 	next, opts := p.newIndexer(), p.opts
 	next.Split, opts.RenameExisting = true, true
 	next.Recorded = opts.Layout.Inline == 0
@@ -273,7 +277,7 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 	}
 
 	dir := files.NewMapDirectory(map[string]files.Node{name: root})
-	for a, err := range p.cfg.Pins.Add(ctx, dir, opts, asNewest(template, p.versions, p.members.Now())) {
+	for a, err := range p.cfg.Pins.Add(ctx, dir, opts, template) {
 		if err != nil {
 			return index{}, err
 		}

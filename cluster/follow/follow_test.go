@@ -63,7 +63,7 @@ func TestOlderAndForgedRecordsAreRefused(t *testing.T) {
 		return clustertest.Value(ipns.MarshalRecord(r))
 	}
 	stored := clustertest.Value(ipfsclient.CheckNameRecord(name, sign(key, 5)))
-	version, _ := planVersion(nil, content{root: clustertest.CID(5), record: &stored}, pinset.Pin{}, time.Now())
+	version, _ := planVersion(nil, content{root: clustertest.CID(5), record: &stored}, pinset.Pin{})
 	resolve := func(r oneRecord) (ipfsclient.Resolved, error) {
 		return ipfsclient.ResolveName(t.Context(), &bestRecords{Namer: r, versions: []pinset.Pin{version}}, "/ipns/"+name.String())
 	}

@@ -56,7 +56,7 @@ func TestRetention(t *testing.T) {
 			c.r.zone = time.UTC
 		}
 		got := ""
-		for _, kept := range c.r.keeps(versions) {
+		for _, kept := range c.r.keeps(versions, versions[len(versions)-1].Created) {
 			got += map[bool]string{true: "x", false: "."}[kept]
 		}
 		if got != c.want {
@@ -67,6 +67,35 @@ func TestRetention(t *testing.T) {
 	const want = "the last 3 versions, one a day for 7 days, one a month for 12 months, one for every year"
 	if got := (Definition{Source: KindFolder}).retention().String(); got != want {
 		t.Errorf("a folder keeps %s", got)
+	}
+}
+
+func TestWrongClockCostsNoOtherVersionItsPeriod(t *testing.T) {
+	day := func(n int) time.Time { return time.Date(2025, 1, n, 12, 0, 0, 0, time.UTC) }
+	r := retention{last: 1, Schedule: Schedule{Daily: 3, Within: 3600}, zone: time.UTC}
+	for _, c := range []struct {
+		name      string
+		days      []int // of the versions, in their order
+		now       int
+		wantKeeps string
+	}{
+		{"a year ahead", []int{1, 367, 3, 4, 5}, 5, ".xxxx"},
+		{"its date has passed", []int{1, 367, 3, 368, 369, 370}, 370, "...xxx"},
+		{"years behind", []int{1, 2, 3, -2000, 4}, 4, ".xx.x"},
+		{"still years behind", []int{1, 2, 3, 4, -2000}, -2000, "xxxxx"},
+	} {
+		var versions []pinset.Pin
+		for _, n := range c.days {
+			versions = append(versions, pinset.Pin{Created: day(n)})
+		}
+
+		got := ""
+		for _, kept := range r.keeps(versions, day(c.now)) {
+			got += map[bool]string{true: "x", false: "."}[kept]
+		}
+		if got != c.wantKeeps {
+			t.Errorf("%s: got %s, want %s", c.name, got, c.wantKeeps)
+		}
 	}
 }
 
@@ -97,9 +126,9 @@ func TestRestoredVersionGetsItsTimeAgain(t *testing.T) {
 func TestVersionThatReturnsKeepsItsYear(t *testing.T) {
 	at := func(year, month int) time.Time { return time.Date(year, time.Month(month), 1, 0, 0, 0, 0, time.UTC) }
 	versions := []pinset.Pin{{CID: clustertest.CID(0), Created: at(2023, 1)}, {CID: clustertest.CID(1), Created: at(2023, 12)}, {CID: clustertest.CID(2), Created: at(2024, 1)}}
-	back, _ := planVersion(versions, content{root: clustertest.CID(1)}, pinset.Pin{}, at(2024, 2))
+	back, _ := planVersion(versions, content{root: clustertest.CID(1)}, pinset.Pin{}.After(versions, "", at(2024, 2)))
 	versions = []pinset.Pin{versions[0], versions[2], back, {Created: at(2024, 3)}}
-	if got := (retention{Schedule: Schedule{Yearly: 2}, zone: time.UTC}).keeps(versions); !slices.Equal(got, []bool{false, false, true, true}) {
+	if got := (retention{Schedule: Schedule{Yearly: 2}, zone: time.UTC}).keeps(versions, at(2024, 3)); !slices.Equal(got, []bool{false, false, true, true}) {
 		t.Errorf("kept: %v", got)
 	}
 }

@@ -256,7 +256,9 @@ func (a *archive) pin(found content, template pinset.Pin, lists []pinset.Pin, sp
 	if a.size > space/10 {
 		template.Mode, template.Size = pinset.Direct, 0
 	}
-	p, _ := planVersion(lists, found, template, now)
+
+	template.Item = pinset.ItemIDFor(template.Owner)
+	p, _ := planVersion(lists, found, template.After(lists, "", now))
 	return withMeta(withMeta(p, archiveKey, a.name), totalKey, strconv.Itoa(len(a.items)))
 }
 

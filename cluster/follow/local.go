@@ -34,8 +34,9 @@ type location struct {
 
 	Schedule Schedule `json:"schedule,omitzero"`
 
-	From  string       `json:"from,omitempty"`  // stands for the folder in pinset.FromMetadata
-	Place pinset.Place `json:"place,omitempty"` // of the versions, if it is not the usual one
+	From  string        `json:"from,omitempty"`  // stands for the folder in pinset.FromMetadata
+	Place pinset.Place  `json:"place,omitempty"` // of the versions, if it is not the usual one
+	Item  pinset.ItemID `json:"item,omitempty"`  // that `pinfold add` had made of the folder before
 
 	Unpinned cid.Cid `json:"unpinned,omitzero"` // set if the user has removed the source with its pins; the newest of them
 }

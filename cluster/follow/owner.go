@@ -12,7 +12,6 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -194,8 +193,7 @@ func (s source) withAddedItem(ctx context.Context) (source, error) {
 		s.at.Place = versions[len(versions)-1].Place
 	case last.CID.Defined():
 		s.at.Place = allocation.PlaceOf(last)
-		now := s.members.Now()
-		err = wait.Sleep(ctx, min(last.NextCreated(now).Sub(now), 2*time.Second)) // the first version must be newer
+		s.at.Item = last.ID()
 	}
 	return s, err
 }
@@ -221,7 +219,7 @@ func (s source) publishedSave(ctx context.Context) time.Time {
 func (s source) noteSaved(ctx context.Context, newest pinset.Pin) {
 	now := s.members.Now()
 	s.observe(s.watcher, func(o *observation) { o.saved, o.savedAs = now, newest.CID })
-	if now.Sub(newest.Created) < savedInterval || now.Sub(s.publishedSave(ctx)) < savedInterval {
+	if now.Sub(newest.Created).Abs() < savedInterval || now.Sub(s.publishedSave(ctx)) < savedInterval {
 		return
 	}
 	op, err := saves.Set(s.name, now.Unix())
@@ -235,5 +233,8 @@ func (s source) noteSaved(ctx context.Context, newest pinset.Pin) {
 
 // lastSaved returns when the source was last known to be the same as its newest version.
 func (s source) lastSaved(ctx context.Context, newest pinset.Pin) time.Time {
+	if newest.Created.After(s.members.Now().Add(24 * time.Hour)) { // the clock was wrong
+		newest.Created = time.Time{}
+	}
 	return slices.MaxFunc([]time.Time{newest.Created, s.publishedSave(ctx), s.observed().saved}, time.Time.Compare)
 }

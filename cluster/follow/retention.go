@@ -118,15 +118,26 @@ func counted(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
+// clockTolerance is by how much a date can be ahead without counting as in the future.
+const clockTolerance = time.Minute
+
 // keeps reports for each version whether it stays. The oldest version comes first. As in restic, a
 // rule that has periods left over also keeps the oldest version.
-func (r retention) keeps(versions []pinset.Pin) []bool {
+//
+// A date in the future comes from a wrong clock. Such a version stays until its date has passed, and
+// takes the place of no other one in a period.
+func (r retention) keeps(versions []pinset.Pin, now time.Time) []bool {
 	kept := make([]bool, len(versions))
 	for i := max(0, len(versions)-r.last); i < len(versions); i++ {
 		kept[i] = true
 	}
 
 	history := historyOf(versions)
+	for len(history) > 0 && history[0].at.After(now.Add(clockTolerance)) {
+		kept[history[0].version] = true
+		history = history[1:]
+	}
+
 	for _, h := range history {
 		if history[0].at.Sub(h.at) < time.Duration(r.Within)*time.Second {
 			kept[h.version] = true
@@ -208,7 +219,7 @@ type expiryRules struct {
 // a pass after that end.
 func planExpiry(versions []pinset.Pin, r expiryRules) (next []pinset.Pin, waits bool) {
 	next = slices.Clone(versions)
-	kept := r.keeps(versions)
+	kept := r.keeps(versions, r.now)
 	for i, v := range versions {
 		end := endOf(v)
 		switch {
@@ -246,5 +257,5 @@ func (r expiryRules) isReplaced(versions []pinset.Pin, kept []bool, candidate in
 			stored = append(stored, v)
 		}
 	}
-	return !r.keeps(stored)[position]
+	return !r.keeps(stored, r.now)[position]
 }

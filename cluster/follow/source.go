@@ -163,22 +163,33 @@ func (s source) noteResult(ctx context.Context, err error) {
 	})
 }
 
-// pins returns the pins of the source, the oldest version first.
-func (s source) pins(ctx context.Context) (all []pinset.Pin, err error) {
+// pins returns the pins of the source, the oldest version first. It leaves out the placeholder of a
+// pass that has not ended.
+func (s source) pins(ctx context.Context) ([]pinset.Pin, error) {
+	pins, _, err := s.allPins(ctx)
+	return pins, err
+}
+
+// allPins is like pins, and also returns the placeholders.
+func (s source) allPins(ctx context.Context) (pins, unfinished []pinset.Pin, err error) {
 	var held []cid.Cid
 	for p, err := range s.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: s.owner(), Owned: true}) {
 		if err != nil {
-			return nil, fmt.Errorf("list the pins of %q: %w", s.name, err)
+			return nil, nil, fmt.Errorf("list the pins of %q: %w", s.name, err)
 		}
-		all = append(all, p)
+		if p.IsPlaceholder() {
+			unfinished = append(unfinished, p)
+			continue
+		}
+		pins = append(pins, p)
 		if isHeld(p) {
 			held = append(held, p.CID)
 		}
 	}
 
-	slices.SortFunc(all, pinset.CompareVersions)
-	s.observe(s.watcher, func(o *observation) { o.pins, o.held = len(all), held })
-	return all, nil
+	slices.SortFunc(pins, pinset.CompareVersions)
+	s.observe(s.watcher, func(o *observation) { o.pins, o.held = len(pins), held })
+	return pins, unfinished, nil
 }
 
 // template returns a new pin of the source, without a CID. With here, this peer is a holder.
@@ -211,7 +222,8 @@ func (s source) commit(ctx context.Context, before, changed []pinset.Pin) error 
 
 // isSame reports whether two states of a pin agree in all that a pass changes.
 func isSame(a, b pinset.Pin) bool {
-	return a.Name == b.Name && a.Mode == b.Mode && a.Created.Equal(b.Created) && a.ExpireAt.Equal(b.ExpireAt) && maps.Equal(a.Metadata, b.Metadata)
+	hasSameTimes := a.Created.Equal(b.Created) && a.ExpireAt.Equal(b.ExpireAt)
+	return a.Name == b.Name && a.Mode == b.Mode && a.Number == b.Number && hasSameTimes && maps.Equal(a.Metadata, b.Metadata)
 }
 
 func isHeld(p pinset.Pin) bool { return p.Metadata[heldKey] != "" }

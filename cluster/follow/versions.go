@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -43,12 +42,12 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 		return err
 	}
 
-	template, err := s.versionTemplate(versions)
+	template, err := s.versionTemplate(ctx, versions)
 	if err != nil {
 		return err
 	}
 
-	p, changed := planVersion(versions, found, template, s.members.Now())
+	p, changed := planVersion(versions, found, template)
 	if changed {
 		if err := s.commit(ctx, versions, []pinset.Pin{p}); err != nil {
 			return err
@@ -62,10 +61,28 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	return s.settle(ctx)
 }
 
-func (s source) versionTemplate(versions []pinset.Pin) (pinset.Pin, error) {
+// versionTemplate returns the next version without its CID. versions are those of the source.
+func (s source) versionTemplate(ctx context.Context, versions []pinset.Pin) (pinset.Pin, error) {
 	p, err := s.template(s.def.kind() != KindName)
-	p.Name, p.Place = s.itemName(versions), s.place()
-	return p, err
+	if err != nil {
+		return p, err
+	}
+	return s.asNextVersion(ctx, p, versions)
+}
+
+// asNextVersion returns a pin that comes after the versions of the source, and after those that
+// `pinfold add` has made of the same item.
+func (s source) asNextVersion(ctx context.Context, p pinset.Pin, versions []pinset.Pin) (pinset.Pin, error) {
+	p.Name = s.itemName(versions)
+	p.Place = s.place()
+	p.Item = cmp.Or(s.at.Item, pinset.ItemIDFor(s.owner()))
+	if len(versions) > 0 {
+		p.Item = versions[len(versions)-1].ID()
+	}
+
+	// All writers watch a name, and see the same changes. It has no Peer, so it never conflicts.
+	item, err := pinset.FindItem(ctx, s.cfg.State, p.ItemKey())
+	return p.After(item.Versions, s.def.Peer, s.members.Now()), err
 }
 
 // itemName returns the name of the next version. It differs from that of the source if somebody
@@ -80,8 +97,9 @@ func (s source) itemName(versions []pinset.Pin) string {
 // maxStoredRecord is the size of the largest IPNS record that is stored with a version, in bytes.
 const maxStoredRecord = 8 << 10
 
-// planVersion returns the pin for what a source has now, and whether it must be stored.
-func planVersion(versions []pinset.Pin, found content, template pinset.Pin, now time.Time) (p pinset.Pin, changed bool) {
+// planVersion returns the pin for what a source has now, and whether it must be stored. template
+// is the result of versionTemplate.
+func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p pinset.Pin, changed bool) {
 	p = template
 	p.CID = found.root
 	if r := found.record; r != nil && isOutdated(*r, versions) {
@@ -95,13 +113,14 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin, now 
 
 	p = withMeta(p, endsKey, "")
 	p.ExpireAt = time.Time{}
-	if i < 0 {
-		p = asNewest(p, versions, now)
-	} else if i < len(versions)-1 && !found.unordered {
-		p = asNewest(withEarlier(p), versions, now)
+	if i >= 0 && i < len(versions)-1 {
+		isTied := p.Number == versions[len(versions)-1].Number // neither is known to be older
+		if !found.unordered || isTied {
+			p = asNewest(withEarlier(p), template)
+		}
 	}
 	if r := found.record; r != nil {
-		p = withMeta(p, pinset.SeqMetadata, strconv.FormatUint(max(p.Seq(), r.Seq), 10))
+		p.Number = max(p.Number, r.Seq)
 		if len(r.Data) <= maxStoredRecord {
 			p = withMeta(withMeta(p, nameKey, r.Name.String()), recordKey, base64.StdEncoding.EncodeToString(r.Data))
 		}
@@ -109,18 +128,12 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin, now 
 	return p, i < 0 || !isSame(p, versions[i])
 }
 
-// asNewest returns a copy of a pin that comes after all given versions.
-func asNewest(p pinset.Pin, versions []pinset.Pin, now time.Time) pinset.Pin {
+// asNewest returns an older version in the position of the next one.
+func asNewest(p, next pinset.Pin) pinset.Pin {
 	p = withMeta(withMeta(withMeta(p, heldKey, ""), checkedKey, ""), lossKey, "")
-	p.Created = now.UTC().Truncate(time.Second)
-	if len(versions) == 0 {
-		return p
-	}
-	newest := versions[len(versions)-1]
-	if !p.Created.After(newest.Created) {
-		p.Created = newest.Created.Add(time.Second)
-	}
-	return withMeta(p, pinset.SeqMetadata, newest.Metadata[pinset.SeqMetadata])
+	p.Item, p.Number, p.Seen = next.Item, next.Number, next.Seen
+	p.Created = next.Created
+	return p
 }
 
 // adopt pins a DAG on this peer's IPFS node as a version, unless it is one already. The error is
@@ -130,11 +143,11 @@ func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin) 
 	if err != nil {
 		return err
 	}
-	template, err := s.versionTemplate(versions)
+	template, err := s.versionTemplate(ctx, versions)
 	if err != nil {
 		return err
 	}
-	return s.cfg.Pins.Adopt(ctx, asNewest(template, versions, s.members.Now()), size)
+	return s.cfg.Pins.Adopt(ctx, template, size)
 }
 
 // copies describes how far a version has spread.
@@ -196,7 +209,7 @@ func (s source) settle(ctx context.Context) error {
 	}
 	if waits || slices.ContainsFunc(next[:len(next)-1], awaitsComparison) {
 		now := s.members.Now()
-		s.settleAt = now.Add(min(max(now.Sub(next[len(next)-1].Created)/4, 2*time.Second), 10*time.Minute))
+		s.settleAt = now.Add(min(max(now.Sub(next[len(next)-1].Created).Abs()/4, 2*time.Second), 10*time.Minute))
 	}
 	if len(changed) > 0 {
 		_, _ = s.pins(ctx) // only updates the figures

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -35,22 +34,24 @@ type pinRow struct {
 	name    string // name of the pin, converted by fold
 	owner   string
 	size    uint64
-	created int64  // in Unix seconds
-	item    uint64 // hash of the pin's allocation.VersionKey, or 0 if it has none
-	seq     uint64 // sequence number of the version
-	placed  bool   // whether the pin has a place; an item with several versions has such a pin
-	here    bool   // whether this peer has the data
-	further bool   // whether an earlier row contains another owner's pin of the same CID
-	hidden  bool   // whether the list leaves the row out, because an earlier one stands for it
+	created int64         // in Unix seconds
+	item    pinset.ItemID // 0 if the pin is no version
+	number  uint64        // see pinset.Pin.Number
+	hasItem bool          // whether the pin stores its ID; an item with several versions has such a pin
+	here    bool          // whether this peer has the data
+	further bool          // whether an earlier row contains another owner's pin of the same CID
+	hidden  bool          // whether the list leaves the row out, because an earlier one stands for it
 }
 
-// furtherOwner returns the owner of the pin if it is a further one, and otherwise "".
-func (r *pinRow) furtherOwner() string {
-	if pinset.IsFurtherOwner(r.owner) {
-		return r.owner
+// furtherOwner returns an owner if it is a further one, and otherwise "".
+func furtherOwner(owner string) string {
+	if pinset.IsFurtherOwner(owner) {
+		return owner
 	}
 	return ""
 }
+
+func (r *pinRow) furtherOwner() string { return furtherOwner(r.owner) }
 
 // versionKey is like itemKey, with the hash of the CID.
 type versionKey struct {
@@ -171,11 +172,8 @@ func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
 	if !p.Created.IsZero() {
 		r.created = p.Created.Unix()
 	}
-	if k, ok := allocation.VersionKeyOf(*p); ok {
-		r.item, r.placed = maphash.Comparable(hashSeed, k), p.Place != 0
-	}
-	if len(p.Metadata) > 0 {
-		r.seq = p.Seq()
+	if !p.IsDerived() && !p.IsPlaceholder() {
+		r.item, r.number, r.hasItem = p.ID(), p.Number, p.Item != 0
 	}
 	return r
 }
@@ -184,42 +182,42 @@ func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
 // that are only older versions. It leaves out most items that have only
 // one version.
 func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
-	items := map[uint64][]*pinRow{}
+	ids := map[pinset.ItemID]bool{}
 	for i := range rows {
-		if rows[i].placed {
-			items[rows[i].item] = nil
+		if rows[i].hasItem {
+			ids[rows[i].item] = true
 		}
 	}
 
-	if len(items) == 0 {
+	if len(ids) == 0 {
 		return nil
 	}
 	counts := func(r *pinRow) bool {
 		return (!q.Owned || r.owner == q.Owner) && !strings.HasPrefix(r.owner, pinset.RuleOwner)
 	}
+	var pins []pinset.Pin
 	for i := range rows {
-		if versions, ok := items[rows[i].item]; ok && counts(&rows[i]) {
-			items[rows[i].item] = append(versions, &rows[i])
+		if r := &rows[i]; ids[r.item] && counts(r) {
+			k, _ := cid.Cast([]byte(r.cid)) // the row was made from a valid CID
+			pins = append(pins, pinset.Pin{CID: k, Owner: r.owner, Item: r.item, Number: r.number})
 		}
 	}
 
 	out := map[versionKey]int{}
-	for _, versions := range items {
-		slices.SortFunc(versions, func(a, b *pinRow) int { // the reverse of pinset.CompareVersions
-			return cmp.Or(cmp.Compare(b.seq, a.seq), cmp.Compare(b.created, a.created), strings.Compare(b.cid, a.cid))
-		})
-		for i, r := range versions {
+	for _, it := range pinset.GroupItems(pins) {
+		for i, p := range it.Versions {
 			n := 0
-			if i == 0 {
-				n = len(versions)
+			if i == len(it.Versions)-1 {
+				n = len(it.Versions)
 			}
-			out[r.versionKey()] = max(out[r.versionKey()], n)
+			key := versionKey{hashOf(p.CID), furtherOwner(p.Owner)}
+			out[key] = max(out[key], n)
 		}
 	}
 
 	for i := range rows { // another owner can have pinned an older version as an item of its own
 		r := &rows[i]
-		if n, ok := out[r.versionKey()]; ok && n == 0 && items[r.item] == nil && counts(r) {
+		if n, ok := out[r.versionKey()]; ok && n == 0 && !ids[r.item] && counts(r) {
 			out[r.versionKey()] = 1
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Health reports items with too few copies, according to the last survey. It does not wait.
+// Health reports items with too few copies or with conflicts, according to the last survey. It does not wait.
 func (sv *Surveyor) Health() []health.Finding { return sv.check(sv.survey.Load(), false) }
 
 // LatestHealth is like Health, but first updates the survey. It is for people who ask, so it has
@@ -27,7 +27,7 @@ func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
 }
 
 func (sv *Surveyor) check(s *survey, asked bool) []health.Finding {
-	return slices.Concat(sv.checkCopies(s, asked), sv.checkOnline(s), sv.checkUnfinished(s))
+	return slices.Concat(sv.checkCopies(s, asked), sv.checkOnline(s), sv.checkUnfinished(s), checkConflicts(s))
 }
 
 // checkOnline reports items that only members who are offline have. It goes on when their copies
@@ -76,7 +76,7 @@ func (sv *Surveyor) checkUnfinished(s *survey) []health.Finding {
 	}
 	return []health.Finding{{
 		Code: "unfinished-add", Severity: health.Warning, Since: oldest.Since,
-		Title:  fmt.Sprintf("adding %q has stopped after %s", oldest.Pins[0].Name, pinset.FormatSize(oldest.size)),
+		Title:  fmt.Sprintf("adding %q has stopped after %s", cmp.Or(oldest.Pins[0].Name, oldest.CID.String()), pinset.FormatSize(oldest.size)),
 		Advice: "to continue, add it again on the same member. To give up: pinfold pin rm " + oldest.CID.String(),
 	}}
 }

@@ -47,8 +47,12 @@ func (sv *Surveyor) itemsHere() int {
 // items in s.listed.
 func (sv *Surveyor) tally(s *survey, listed map[cid.Cid]Item) *tally {
 	t := newTally(sv.self)
-	for _, it := range listed {
+	for k, it := range listed {
 		t.add(it)
+		if s.listed[k].isOlder && it.State == ItemSafe {
+			t.Items--
+			t.Counts[ItemSafe]--
+		}
 	}
 
 	if n := len(s.listed); n > 0 {

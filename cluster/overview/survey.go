@@ -24,13 +24,15 @@ import (
 type survey struct {
 	basis  basis
 	pins   uint64 // number of pins
-	items  int    // number of items; between two scans, each new pin counts as an item
+	items  int    // number of rows in the list of items; between two scans, each new pin counts as an item
 	bytes  uint64 // total size of the items at the last scan, without those of unknown size
 	short  int    // number of listed items with fewer copies than their minimum
 	rest   worst  // the least safe of the items that have all their copies
 	newest newestItems
 	listed map[cid.Cid]*incomplete // items that lack a copy, or of which no copy can be reached; at most maxIncomplete
 	others map[uint64]bool         // hashes of further items that may lack a copy; users see them as ItemWaiting
+
+	conflicts []pinset.Item // items with conflicts at the last scan, sorted by name
 
 	parts, partsHere int // number of parts of split pins at the last scan, and of those that this peer has
 }
@@ -41,6 +43,8 @@ const maxIncomplete = 1 << 13
 type incomplete struct {
 	pinset.Summary
 	size          uint64
+	state         ItemState // at the time of the survey
+	isOlder       bool      // whether the CID is safe, and only an older version; it then counts as no item
 	spares        int       // number of members that make temporary copies of the item
 	absentHolders []peer.ID // members that have the item, but have been offline for so long that their copies no longer count
 }
@@ -208,11 +212,17 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 		basis: sv.basis(), pins: sv.state.Summary().Count, listed: map[cid.Cid]*incomplete{}, others: map[uint64]bool{},
 	}
 	s := sv.newScan(ctx)
+	versioned := map[pinset.ItemKey]bool{}
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err == nil && areParts(pins) {
 			err = sv.countPart(ctx, next, pins[0].CID)
 		} else if err == nil {
-			next.items++
+			next.items += rowsOf(pins, nil)
+			for _, p := range pins {
+				if p.Item != 0 {
+					versioned[p.ItemKey()] = true
+				}
+			}
 			next.bytes += pins[0].Size
 			err = sv.surveyItem(ctx, next, s, pins, last)
 		}
@@ -221,6 +231,9 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 		}
 	}
 
+	if err := sv.surveyVersions(ctx, next, versioned); err != nil {
+		return err
+	}
 	sv.survey.CompareAndSwap(last, next) // fails if another scan, which began at the same time, was faster
 	sv.scans.Add(1)
 	return nil
@@ -252,7 +265,9 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 	}
 
 	k := pinset.V1(it.CID)
-	if state := it.item(sv.circumstances(s.offline), nil); state.State == ItemSafe && len(state.Missing) == 0 {
+	state := it.item(sv.circumstances(s.offline), nil)
+	it.state = state.State
+	if state.State == ItemSafe && len(state.Missing) == 0 {
 		next.rest.add(worstOf(&state))
 		return nil
 	}

@@ -81,7 +81,7 @@ func (sv *Surveyor) Run(ctx context.Context) error {
 // Metrics returns the metrics about the collection.
 func (sv *Surveyor) Metrics() []metrics.Metric {
 	return []metrics.Metric{
-		{Name: "cluster_items", Help: "CIDs that are pinned in the cluster, by state. Items that are short, failed or lost need attention. " +
+		{Name: "cluster_items", Help: "Items in the cluster, by state. An older version counts only while it lacks copies. Items that are short, failed or lost need attention. " +
 			"Items are unknown, and not safe, while this peer hears no other member or has not counted them yet.", Labels: []string{"state"},
 			Read: sv.readItemStates},
 		{Name: "cluster_bytes", Help: "Total size of the CIDs that are pinned in the cluster. Each CID counts once, and CIDs of unknown size do not count.",
@@ -117,6 +117,7 @@ type State interface {
 	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	// Size returns the published size of a CID in bytes, or 0 if there is none.
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	// Vector returns which changes of each member are known.

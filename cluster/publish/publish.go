@@ -182,7 +182,7 @@ func isSignedBy(admin peer.ID, version pinset.Pin) bool {
 	}
 	seq, seqErr := record.Sequence()
 	value, err := record.Value()
-	return seqErr == nil && err == nil && seq == version.Seq() && value.String() == "/ipfs/"+version.CID.String()
+	return seqErr == nil && err == nil && seq == version.Number && value.String() == "/ipfs/"+version.CID.String()
 }
 
 func (pb *Publisher) announceAll(ctx context.Context) error {

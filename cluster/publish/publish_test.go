@@ -2,7 +2,6 @@ package publish
 
 import (
 	"math"
-	"strconv"
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
@@ -17,12 +16,12 @@ func TestWriterCannotChooseTheSequenceNumber(t *testing.T) {
 	admin, writer := r.Peers[0], r.Peers[1]
 	pb := New(admin.Members, Config{Key: r.IDs.Keys[0], Cluster: admin.Cluster, Node: admin.Node})
 	first := clustertest.Value(pb.publish(t.Context()))
-	forged := pinset.Pin{CID: clustertest.CID(1), Owner: first.Owner, Name: first.Name, Metadata: map[string]string{
-		recordKey: first.Metadata[recordKey], pinset.SeqMetadata: strconv.FormatUint(math.MaxUint64-1, 10),
+	forged := pinset.Pin{CID: clustertest.CID(1), Owner: first.Owner, Name: first.Name, Item: first.Item, Number: math.MaxUint64 - 1, Metadata: map[string]string{
+		recordKey: first.Metadata[recordKey],
 	}}
 	writer.MustPin(forged)
 	writer.MustPin(pinset.Pin{CID: clustertest.CID(2)})
-	if next := clustertest.Value(pb.publish(t.Context())); next.Seq() <= first.Seq() || next.Seq() > first.Seq()+3600 {
-		t.Errorf("sequence number %d after %d", next.Seq(), first.Seq())
+	if next := clustertest.Value(pb.publish(t.Context())); next.Number <= first.Number || next.Number > first.Number+3600 {
+		t.Errorf("sequence number %d after %d", next.Number, first.Number)
 	}
 }

@@ -97,8 +97,9 @@ func (pb *Publisher) addVersion(ctx context.Context, next, last pinset.Pin, abou
 		next.Place = allocation.PlaceOf(last)
 	}
 
-	seq := max(last.Seq()+1, uint64(next.Created.Unix())) // the time keeps the numbers rising after the state was lost
-	record, err := ipns.NewRecord(pb.cfg.Key.Private(), path.FromCid(next.CID), seq, next.Created.Add(recordLife), ipns.DefaultRecordTTL)
+	next.Item = pinset.ItemIDFor(next.Owner)
+	next.Number = max(last.Number+1, uint64(next.Created.Unix())) // the time keeps the numbers rising after the state was lost
+	record, err := ipns.NewRecord(pb.cfg.Key.Private(), path.FromCid(next.CID), next.Number, next.Created.Add(recordLife), ipns.DefaultRecordTTL)
 	if err != nil {
 		return next, err
 	}
@@ -108,7 +109,7 @@ func (pb *Publisher) addVersion(ctx context.Context, next, last pinset.Pin, abou
 		return next, err
 	}
 
-	next.Metadata[recordKey], next.Metadata[pinset.SeqMetadata] = base64.StdEncoding.EncodeToString(signed), strconv.FormatUint(seq, 10)
+	next.Metadata[recordKey] = base64.StdEncoding.EncodeToString(signed)
 	return next, pb.cfg.Cluster.Adopt(ctx, next, pinset.Added{CID: next.CID})
 }
 

@@ -145,7 +145,7 @@ func (r Rule) pinFor(it item, def pinset.Replication, now time.Time) (best pinse
 
 	best.Replication, best.Metadata, best.Origins = r.Replication(), nil, nil
 	best.Include = slices.DeleteFunc(slices.Clone(best.Include), func(id peer.ID) bool { return !it.isMember(id) })
-	return best, found
+	return best.AsNewItem(0), found
 }
 
 // demandEnd returns until when the demand for a CID adds copies. old is the rule's pin of the

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	ipld "github.com/ipfs/go-ipld-format"
@@ -73,7 +72,7 @@ func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 	p := in.Options
 	holder := pinset.Pin{
 		CID: pinset.PlaceholderCID(fmt.Sprintf("%s %q %q %s", s.members.ID(), p.Name, in.From, p.Raid)), Owner: p.Owner,
-		Name:        strings.TrimSpace(strings.ToValidUTF8(p.Name[:min(len(p.Name), pinset.MaxName-len(pinset.UnfinishedSuffix))], "") + pinset.UnfinishedSuffix),
+		Name: p.Name, Item: p.Item,
 		Replication: p.Replication, Tags: p.Tags, Include: p.Include, Priority: p.Priority, ExpireAt: s.members.Now().Add(placeholderLife),
 		Split: true, Raid: p.Raid, Scale: ScaleOf(s.members.Reports().View(), p),
 	}

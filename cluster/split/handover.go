@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -206,16 +205,7 @@ func (h *handover) currentParent(ctx context.Context) (pinset.Pin, error) {
 		return parent, err
 	}
 	parent.Manifest, parent.Raid = "", h.parent.Raid
-	return withFinalName(parent), nil
-}
-
-// withFinalName returns an unfinished pin with the name that it will have, which its parts copy.
-func withFinalName(p pinset.Pin) pinset.Pin {
-	if p.IsPlaceholder() {
-		p.Name = strings.TrimSuffix(" "+p.Name, pinset.UnfinishedSuffix) // a placeholder without a name begins with the bracket
-		p.Name = strings.TrimPrefix(p.Name, " ")
-	}
-	return p
+	return parent, nil
 }
 
 // offer puts parts into the spool. If a block cannot be read when a holder asks for it, the handover fails.

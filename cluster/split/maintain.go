@@ -270,7 +270,7 @@ func (s *Splitter) moveNewParts(ctx context.Context, parent pinset.Pin) error {
 	}
 
 	otherOrigins := func(current, want pinset.Pin) bool { return !slices.Equal(current.Origins, want.Origins) }
-	if err := s.writeParts(ctx, withFinalName(parent), listed, otherOrigins); err != nil {
+	if err := s.writeParts(ctx, parent, listed, otherOrigins); err != nil {
 		return err
 	}
 	return s.removeParts(ctx, old)
@@ -333,7 +333,7 @@ func (s *Splitter) removeIfReplaced(ctx context.Context, p pinset.Pin) error {
 
 	status, err := s.cfg.Status.ReportedCopies(ctx, k)
 	isNext := func(next pinset.Pin) bool {
-		return pinset.VersionsOwner(next.Owner) == pinset.VersionsOwner(p.Owner) && next.Created.After(p.Created)
+		return next.ItemKey() == p.ItemKey() && pinset.CompareVersions(next, p) > 0
 	}
 	isSafe := status.Stored() && status.Short == 0 && !s.members.RestsOnGuests(status)
 	if err != nil || !isSafe || !slices.ContainsFunc(status.Pins, isNext) {

@@ -39,6 +39,9 @@ func (c *Client) Unpin(ctx context.Context, r pinset.Removal) (removed api.Pin, 
 	q := ownerQuery(r.Owner)
 	q.Set("batch", strconv.FormatUint(r.Batch, 10))
 	q.Set("force", strconv.FormatBool(r.Force))
+	if r.AllVersions {
+		q.Set("all-versions", "true")
+	}
 	err = c.doJSON(ctx, request{method: http.MethodDelete, path: "/pins/" + r.CID.String(), query: q}, &removed)
 	return removed, err
 }

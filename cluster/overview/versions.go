@@ -1,0 +1,96 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The survey counts the copies of each CID, but people count items. This file finds the difference,
+// and the items that have conflicts.
+
+// rowsOf returns the number of rows that the pins of one CID have in the list of items: one for each
+// further pin, and one for those of all other owners. Older versions have none.
+func rowsOf(pins []pinset.Pin, newest pinset.Newest) int {
+	further, others := 0, 0
+	for _, p := range pins {
+		switch {
+		case p.IsDerived() || newest.Replaces(p):
+		case pinset.IsFurtherOwner(p.Owner):
+			further++
+		default:
+			others = 1
+		}
+	}
+	return further + others
+}
+
+// surveyVersions takes the older versions of the given items out of s.items, and notes their
+// conflicts. A CID that lacks copies still counts, as in the list of items.
+func (sv *Surveyor) surveyVersions(ctx context.Context, s *survey, keys map[pinset.ItemKey]bool) error {
+	newest := pinset.Newest{}
+	older := map[cid.Cid]bool{}
+	for key := range keys {
+		item, err := pinset.FindItem(ctx, sv.state, key)
+		if err != nil {
+			return err
+		}
+		if len(item.Versions) < 2 {
+			continue
+		}
+
+		newest[key] = item.Newest()
+		for _, p := range item.Versions[:len(item.Versions)-1] {
+			older[pinset.V1(p.CID)] = true
+		}
+		if len(item.Conflicts) > 0 {
+			s.conflicts = append(s.conflicts, item)
+		}
+	}
+
+	slices.SortFunc(s.conflicts, func(a, b pinset.Item) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Key.ID, b.Key.ID))
+	})
+
+	for k := range older {
+		if it := s.listed[k]; it != nil && it.state != ItemSafe || s.others[hashOf(k)] {
+			continue
+		}
+		pins, err := sv.state.PinsOf(ctx, k)
+		if err != nil {
+			return err
+		}
+
+		rows := rowsOf(pins, newest)
+		s.items -= rowsOf(pins, nil) - rows
+		if rows == 0 && s.listed[k] != nil {
+			s.listed[k].isOlder = true
+		}
+	}
+	return nil
+}
+
+// checkConflicts reports the items whose newest version lacks the changes of another one.
+func checkConflicts(s *survey) []health.Finding {
+	if s == nil || len(s.conflicts) == 0 {
+		return nil
+	}
+	first := s.conflicts[0]
+	newest := first.Newest().CID
+	title := fmt.Sprintf("two versions of %q were made at the same time", cmp.Or(first.Name, newest.String()))
+	if n := len(s.conflicts); n > 1 {
+		title = fmt.Sprintf("%d items have versions that were made at the same time, such as %q", n, cmp.Or(first.Name, newest.String()))
+	}
+
+	return []health.Finding{{
+		Code: "version-conflict", Severity: health.Warning, Title: title,
+		Detail: fmt.Sprintf("the newest version lacks the changes of version %d", first.Conflicts[0]+1),
+		Advice: fmt.Sprintf("to keep the files of both: pinfold pin merge %s. To give up that version: pinfold pin rm --force %s", newest, first.Versions[first.Conflicts[0]].CID),
+	}}
+}

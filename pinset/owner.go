@@ -1,0 +1,37 @@
+package pinset
+
+import "strings"
+
+// An owner has one pin for each CID. But people add the same data under several names, and each is
+// an item of its own. So the default owner can have further pins of a CID: a version whose CID
+// another item has under the owner "" gets the owner item:ID.
+
+// FurtherOwner returns the owner of an item's further pins.
+func (id ItemID) FurtherOwner() string { return ItemOwner + id.String() }
+
+// IsFurtherOwner reports whether an owner stands for a further pin of the default owner.
+func IsFurtherOwner(owner string) bool { return strings.HasPrefix(owner, ItemOwner) }
+
+// UserOf returns the owner as users and tokens know it, which is "" for further pins.
+func UserOf(owner string) string {
+	if IsFurtherOwner(owner) {
+		return ""
+	}
+	return owner
+}
+
+// IsFollowedFolder reports whether a pin is a version that a source has made of a folder. The
+// default owner can add versions to the same item.
+func (p Pin) IsFollowedFolder() bool {
+	return p.Metadata[FromMetadata] != "" && strings.HasPrefix(p.Owner, FollowOwner)
+}
+
+// DefaultPins returns the pins of the default owner, with the further ones.
+func DefaultPins(pins []Pin) (own []Pin) {
+	for _, p := range pins {
+		if UserOf(p.Owner) == "" {
+			own = append(own, p)
+		}
+	}
+	return own
+}
