@@ -116,6 +116,7 @@ func printPlan(c *cli.Context, o plan.Plan) {
 	}
 
 	fmt.Fprintf(out, "%s%s\n", amount(o.Pins, "pin", o.Bytes), unsized(o.Unsized))
+	printOlder(out, o.Older)
 	if len(o.If) > 0 {
 		fmt.Fprintf(out, "\nafter %s:\n", strings.Join(o.If, ", "))
 		fmt.Fprintf(out, "  data to copy between members: %s\n", amount(o.Moved.Copies, "copy", o.Moved.Bytes))
@@ -193,9 +194,17 @@ func balanceCommand() *cli.Command {
 	}
 }
 
+// printOlder explains the sizes if some items have older versions.
+func printOlder(out io.Writer, versions uint64) {
+	if versions > 0 {
+		fmt.Fprintf(out, "sizes are a minimum: the changes in %s do not count\n", count(versions, "older version"))
+	}
+}
+
 func printBalance(c *cli.Context, b plan.Balance) {
 	out := c.App.Writer
 	fmt.Fprintf(out, "%s%s\n", amount(b.Pins, "pin", b.Bytes), unsized(b.Unsized))
+	printOlder(out, b.Older)
 	fmt.Fprintf(out, "members are %s to %s full, on average %s\n\n", percent(b.Spread.Least), percent(b.Spread.Most), percent(b.Spread.Mean))
 	t := newTable(c, "MEMBER", "FULL", "ASSIGNED", "USED", "LENDS", "LOCATION", "NOTE")
 	for _, m := range b.Members {

@@ -25,7 +25,7 @@ type memberBar struct {
 	Here             bool                         // whether the browser runs on the member's computer
 	Place            string                       // region and household
 	Role             string                       // what the member may do, in words for people
-	Items            int                          // number of items that the member has
+	Items            int                          // number of copies that the member has, with those of older versions
 	Waiting          int                          // number of items of which the member should have a copy but has none
 	Bar              struct{ Lent, Used float64 } // bars for the lent and the used disk space, in percent of the largest lent disk space in the cluster
 	Problem          *memberState

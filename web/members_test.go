@@ -93,7 +93,7 @@ func TestChangeMembers(t *testing.T) {
 	b.press("Change role")
 	b.sees("Changed the role of attic")
 	b.sees("attic Kiel Online 1.3 of 1.5 TB 6 Storage only")
-	ask("attic", "Move its copies to others", "The other members copy")
+	ask("attic", "Move its copies to others", "The other members get its")
 	b.press("Move its copies")
 	b.sees("Leaving: others copy its items")
 	b.press("Undo")

@@ -110,6 +110,10 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 	case v.Answer.State != overview.SafetySafe:
 		a.State, a.Title, a.Text = overview.SafetyUnknown, "Nothing would get worse", v.Answer.Title+" now. "+a.Text
 	}
+
+	if p.Older > 0 {
+		a.Text += " Sizes are a minimum, because each item counts with its largest version only."
+	}
 	return a
 }
 

@@ -3,7 +3,6 @@ package plan
 import (
 	"context"
 	"fmt"
-	"maps"
 	"math/bits"
 	"slices"
 
@@ -19,7 +18,6 @@ import (
 // archive is what a Comparison knows about the split pins that share an owner of parts. Each of
 // them counts as if it had all these parts.
 type archive struct {
-	parents      []pinset.Pin
 	was, is      allocation.Placement
 	lost, atRisk bool
 	stripes      map[pinset.Place]stripe // the versions of a stripe have the same place and holders
@@ -27,44 +25,6 @@ type archive struct {
 
 // stripe has a bit for each number of a shard that is in the pinset, and that the change loses.
 type stripe struct{ pinned, lost uint64 }
-
-// addAll adds all pins to a comparison. It returns the first ones that lack copies after the change.
-func (pl *Planner) addAll(ctx context.Context, c *Comparison) (below []ShortPin, err error) {
-	note := func(p pinset.Pin, placed allocation.Placement) {
-		if placed.Short > 0 && len(below) < maxBelow {
-			below = append(below, ShortPin{CID: p.CID.String(), Short: placed.Short, Reason: placed.Reason})
-		}
-	}
-
-	archives := map[string]*archive{}
-	of := func(owner string) *archive {
-		if archives[owner] == nil {
-			archives[owner] = &archive{stripes: map[pinset.Place]stripe{}}
-		}
-		return archives[owner]
-	}
-
-	for p, err := range pl.state.SizedPins(ctx, "") {
-		switch {
-		case err != nil:
-			return nil, err
-		case p.Split:
-			a := of(p.OwnerOfParts())
-			a.parents = append(a.parents, p)
-		case p.IsPart():
-			of(p.Owner).addPart(p, c.move(allocation.ItemOf(p, 0)))
-		default:
-			note(p, c.Add(allocation.ItemOf(p, 0)))
-		}
-	}
-
-	for _, owner := range slices.Sorted(maps.Keys(archives)) {
-		for _, parent := range archives[owner].parents {
-			note(parent, c.countArchive(*archives[owner], parent))
-		}
-	}
-	return below, nil
-}
 
 func (a *archive) addPart(p pinset.Pin, m move) {
 	a.was, a.is = worse(a.was, m.was), worse(a.is, m.is)
@@ -88,16 +48,15 @@ func worse(a, b allocation.Placement) allocation.Placement {
 	return a
 }
 
-// countArchive counts a split pin, and returns its worst placement after the change.
-func (c *Comparison) countArchive(a archive, parent pinset.Pin) allocation.Placement {
+// judgeArchive says what a change does to a split pin.
+func (c *Comparison) judgeArchive(a archive, parent pinset.Pin) move {
 	it := allocation.ItemOf(parent, 0)
 	a.was, a.is = worse(codeShort(c.before, it), a.was), worse(codeShort(c.after, it), a.is)
 	for _, s := range a.stripes {
 		left := bits.OnesCount64(s.pinned &^ s.lost)
 		a.lost = a.lost || left < it.Raid.Data() && parent.Manifest != ""
 	}
-	c.count(it, move{a.was, a.is, a.lost, a.atRisk})
-	return a.is
+	return move{a.was, a.is, a.lost, a.atRisk}
 }
 
 // codeShort returns a placement that lacks a copy if the shards of a split pin must share members or homes.

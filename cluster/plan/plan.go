@@ -73,7 +73,7 @@ func (pl *Planner) Balance(ctx context.Context) (Balance, error) {
 		return Balance{}, err
 	}
 
-	b := Balance{Coded: view.UsableCoded(usualCode) << 20, Usable: usable(view, view), Pins: same.Totals.Pins, Bytes: same.Totals.Bytes, Unsized: same.Totals.Unsized}
+	b := Balance{Coded: view.UsableCoded(usualCode) << 20, Usable: usable(view, view), Pins: same.Totals.Pins, Bytes: same.Totals.Bytes, Unsized: same.Totals.Unsized, Older: same.Totals.Older}
 	for _, m := range sim.Members(same) {
 		r, _ := a.Member(m.Peer)
 		b.Members = append(b.Members, MemberFill(a, r, m.Before, used[m.Peer]))

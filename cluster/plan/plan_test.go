@@ -337,3 +337,26 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 		})
 	}
 }
+
+func TestItemCountsWithItsLargestVersion(t *testing.T) {
+	p := filled(t, 0, 10, 10).Peers[0]
+	both := pinset.Replication{Min: 2, Max: 2}
+	last := p.MustPin(pinset.Pin{CID: clustertest.CID(0), Name: "Photos", Size: 1e6, Replication: pinset.Replication{Min: 1, Max: 1}})
+	for i, size := range []uint64{3e6, 2e6} {
+		next := clustertest.Value(p.NextVersion(t.Context(), last, clustertest.CID(i+1)))
+		next.Size, next.Replication = size, both
+		last = p.MustPin(next)
+	}
+
+	var lost uint64
+	for _, change := range []string{"leave:peer0", "leave:peer1"} {
+		o := clustertest.Value(p.Outlook(t.Context(), []string{change}))
+		if o.Pins != 1 || o.Older != 2 || o.Bytes != 3e6 || o.Members[0].Before.Bytes != 3e6 {
+			t.Errorf("%s: %+v", change, o)
+		}
+		lost += o.Lost
+	}
+	if lost != 1 {
+		t.Errorf("the version with one copy is lost in %d plans, want 1", lost)
+	}
+}

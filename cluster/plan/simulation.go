@@ -221,26 +221,35 @@ type move struct {
 	lost, atRisk bool
 }
 
-// move counts the copies of a pin for its members.
-func (c *Comparison) move(it allocation.Item) move {
+// judge says what the change does to a pin. It counts nothing.
+func (c *Comparison) judge(it allocation.Item) move {
 	was := c.before.Allocate(it)
 	is := was
 	if c.after != c.before {
 		is = c.after.Allocate(it)
 	}
 
-	had, has := slices.Concat(was.Holders, was.Mirrors), slices.Concat(is.Holders, is.Mirrors)
+	had := slices.Concat(was.Holders, was.Mirrors)
 	left, counted := 0, 0 // number of existing copies that remain after the change, and how many of them count towards the minimum
 	for _, id := range had {
-		c.members[id].Before.Add(it.Size)
-		if !slices.Contains(has, id) {
-			c.members[id].Out.Add(it.Size)
-		}
 		if c.after.Has(id) {
 			left++
 			if !slices.Contains(is.Mirrors, id) {
 				counted++
 			}
+		}
+	}
+	return move{was, is, left == 0 && len(had) > 0, counted < is.Required+is.Short}
+}
+
+// move is like judge, and counts the copies of the pin for its members.
+func (c *Comparison) move(it allocation.Item) move {
+	m := c.judge(it)
+	had, has := slices.Concat(m.was.Holders, m.was.Mirrors), slices.Concat(m.is.Holders, m.is.Mirrors)
+	for _, id := range had {
+		c.members[id].Before.Add(it.Size)
+		if !slices.Contains(has, id) {
+			c.members[id].Out.Add(it.Size)
 		}
 	}
 
@@ -251,7 +260,7 @@ func (c *Comparison) move(it allocation.Item) move {
 			c.Totals.Moved.Add(it.Size)
 		}
 	}
-	return move{was, is, left == 0 && len(had) > 0, counted < is.Required+is.Short}
+	return m
 }
 
 func (c *Comparison) count(it allocation.Item, m move) {

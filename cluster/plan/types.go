@@ -8,13 +8,15 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Plan predicts how a change of the members or the policy affects the current pins.
+// Plan predicts how a change of the members or the policy affects the current pins. All
+// versions of an item count as one pin.
 type Plan struct {
 	If       []string        `json:"if"`
 	Pins     uint64          `json:"pins"`
-	Bytes    uint64          `json:"bytes"`   // total size of all pins in bytes, without pins of unknown size
-	Unsized  uint64          `json:"unsized"` // number of pins of unknown size
-	Moved    pinset.Amount   `json:"moved"`   // copies that members would have to fetch
+	Bytes    uint64          `json:"bytes"`                    // total size of all pins in bytes, without pins of unknown size
+	Unsized  uint64          `json:"unsized"`                  // number of pins of unknown size
+	Older    uint64          `json:"older_versions,omitempty"` // number of older versions; if there are any, all sizes are a minimum, because an item counts with its largest version only
+	Moved    pinset.Amount   `json:"moved"`                    // copies that members would have to fetch
 	Members  []PlannedMember `json:"members"`
 	Short    BeforeAfter     `json:"short"`   // number of pins that cannot get their minimum number of copies
 	AtRisk   uint64          `json:"at_risk"` // number of pins that would temporarily have too few copies if all leaving members went offline at once
@@ -66,8 +68,9 @@ type Balance struct {
 	Coded   uint64   `json:"usable_coded,omitempty"` // how much data fits with the erasure code 4+2
 	Pins    uint64   `json:"pins"`
 	Bytes   uint64   `json:"bytes"`
-	Unsized uint64   `json:"unsized"` // number of pins of unknown size, whose data Bytes does not include
-	Limits  []Limit  `json:"limits"`  // reasons why the data cannot be distributed more evenly, the most important first
+	Unsized uint64   `json:"unsized"`                  // number of pins of unknown size, whose data Bytes does not include
+	Older   uint64   `json:"older_versions,omitempty"` // number of older versions; if there are any, all sizes are a minimum, because an item counts with its largest version only
+	Limits  []Limit  `json:"limits"`                   // reasons why the data cannot be distributed more evenly, the most important first
 }
 
 // Fill shows how full one member is.

@@ -1,0 +1,104 @@
+package plan
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Versions share most of their blocks, but only their holders know how many. So an item counts with
+// its largest version, and the sums are a minimum. It is as safe as its worst version.
+
+// counter adds the items of a pinset to a Comparison.
+type counter struct {
+	*Comparison
+	archives map[string]*archive // by the owner of the parts
+	extra    map[extraKey][]pinset.Pin
+	below    []ShortPin
+}
+
+// extraKey is the same for the pins that a rule has made for the versions of an item.
+type extraKey struct {
+	rule  string
+	place pinset.Place
+}
+
+// addAll adds all items to a comparison. It returns the first ones that lack copies after the change.
+func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error) {
+	n := counter{Comparison: c, archives: map[string]*archive{}, extra: map[extraKey][]pinset.Pin{}}
+	hasDerived := false
+	pins := func(yield func(pinset.Pin, error) bool) {
+		for p, err := range pl.state.SizedPins(ctx, "") {
+			if err == nil && p.IsDerived() && !hasDerived {
+				n.addDerived(p)
+			}
+			if !yield(p, err) {
+				return
+			}
+		}
+		hasDerived = true // Items reads all pins once before it yields an item
+	}
+
+	for item, err := range pinset.Items(pins) {
+		if err != nil {
+			return nil, err
+		}
+		c.Totals.Older += uint64(max(len(item.Versions)-1, 0))
+		n.addItem(append(item.Versions, item.Unfinished...))
+	}
+
+	for _, versions := range n.extra {
+		n.addItem(versions)
+	}
+	return n.below, nil
+}
+
+func (n *counter) addDerived(p pinset.Pin) {
+	if p.IsPart() {
+		n.archiveOf(p.Owner).addPart(p, n.move(allocation.ItemOf(p, 0)))
+		return
+	}
+	key := extraKey{p.Owner, allocation.PlaceOf(p)}
+	n.extra[key] = append(n.extra[key], p)
+}
+
+func (n *counter) archiveOf(owner string) *archive {
+	if n.archives[owner] == nil {
+		n.archives[owner] = &archive{stripes: map[pinset.Place]stripe{}}
+	}
+	return n.archives[owner]
+}
+
+// addItem counts some versions as one item.
+func (n *counter) addItem(versions []pinset.Pin) {
+	slices.SortStableFunc(versions, func(a, b pinset.Pin) int { return cmp.Compare(b.Size, a.Size) })
+
+	var worst move
+	var short pinset.Pin
+	hasCopies := false // whether a whole version counts for the members' disks
+	for _, p := range versions {
+		var m move
+		switch it := allocation.ItemOf(p, 0); {
+		case p.Split:
+			m = n.judgeArchive(*n.archiveOf(p.OwnerOfParts()), p)
+		case hasCopies:
+			m = n.judge(it)
+		default:
+			m = n.move(it)
+			hasCopies = true
+		}
+
+		if m.is.Short > worst.is.Short {
+			short = p
+		}
+		worst = move{worse(worst.was, m.was), worse(worst.is, m.is), worst.lost || m.lost, worst.atRisk || m.atRisk}
+	}
+
+	n.count(allocation.ItemOf(versions[0], 0), worst)
+	if worst.is.Short > 0 && len(n.below) < maxBelow {
+		n.below = append(n.below, ShortPin{CID: short.CID.String(), Short: worst.is.Short, Reason: worst.is.Reason})
+	}
+}
