@@ -19,6 +19,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	ds "github.com/ipfs/go-datastore"
 	manet "github.com/multiformats/go-multiaddr/net"
@@ -56,7 +57,8 @@ type Options struct {
 	Dir     datadir.Dir
 	Flags   map[string]string // maps keys of settings to their values on the command line
 	Version string
-	Node    ipfsclient.Node // IPFS node to use in tests; if nil, the daemon opens the node in the configuration
+	Node    ipfsclient.Node  // IPFS node to use in tests; if nil, the daemon opens the node in the configuration
+	Clock   func() time.Time // wrong clock to use in tests, for the dates of pins and messages; time.Now if nil
 	Log     *slog.Logger
 	Ask     func(question string) bool // asks the user a yes-or-no question; nil if the daemon cannot ask the user
 	Event   func(text string)          // called with messages for the user, for example when another member goes offline; may be nil

@@ -94,7 +94,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 
 	d.members, err = members.New(ctx, members.Config{
 		Key: d.key, Secrets: d.secrets, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
-		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log,
+		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log, Clock: d.opts.Clock,
 	})
 	return err
 }

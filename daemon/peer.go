@@ -114,7 +114,7 @@ func (o Options) network(cfg config.Config, key identity.Key) gossip.Config {
 	out := gossip.Config{
 		Public: config.PeersIn(at.Bootstrap),
 		Key:    key, Listen: config.AddrsIn(at.Listen), Announce: config.AddrsIn(at.Announce), MDNS: at.MDNS,
-		PortMap: at.PortMap, Relay: at.Relay, Heartbeat: at.Heartbeat, Log: o.Logger(),
+		PortMap: at.PortMap, Relay: at.Relay, Heartbeat: at.Heartbeat, Log: o.Logger(), Clock: o.Clock,
 	}
 	out.Relays, out.RelaySecrets, _ = config.ParseRelays(at.Relays) // there is no error, because the configuration was validated
 	if o.Network != nil {
