@@ -61,9 +61,7 @@ func (t *Tracker) findFresh(ctx context.Context) (fresh []item, err error) {
 	if !t.hasPinset() {
 		return nil, nil // a pin may only seem to be removed
 	}
-	evaluated, cancel := context.WithTimeout(ctx, time.Second)
-	t.awaitEvaluation(evaluated) // the user may have removed something just before
-	cancel()
+	t.awaitRemovals(ctx)
 
 	now, periods := time.Now(), t.periods()
 	for it, err := range t.ledger.All(ctx) {

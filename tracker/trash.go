@@ -90,6 +90,7 @@ func (t *Tracker) isAwaited(ctx context.Context, e entry, pins []pinset.Pin) boo
 // is nil. It returns what it has found. The IPFS node unpins the freed data a moment later.
 func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.TrashChoice) (out pinset.EmptiedTrash, err error) {
 	if cids == nil {
+		t.awaitRemovals(ctx)
 		for it, err := range t.ledger.All(ctx) {
 			if err != nil {
 				return out, err
@@ -126,6 +127,13 @@ func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.
 		}
 	}
 	return out, nil
+}
+
+// awaitRemovals waits a moment until the ledger shows what the user may have removed just before.
+func (t *Tracker) awaitRemovals(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	t.awaitEvaluation(ctx)
 }
 
 // belongsInTrash reports whether a copy is in the trash, or will be once a worker has seen its removal.

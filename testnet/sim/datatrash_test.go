@@ -51,6 +51,9 @@ func TestOldDataNeverBecomesFreshTrash(t *testing.T) {
 	simulate(t, 0, []uint64{mb, mb, mb, mb}, func(w *world) {
 		a, b, c, d := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
 		f := a.add(600_000, 2, 2, a.member, b.member)
+		if f == nil {
+			w.t.Fatal("A refuses the file")
+		}
 		time.Sleep(time.Minute)
 		w.must(c.remove(f))
 		time.Sleep(time.Second)
