@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -325,7 +326,7 @@ func (c *computer) add(size, low, high int, on ...*member) *file {
 	w.mu.Unlock()
 	q := url.Values{"cid-version": {"1"}, "replication-min": {strconv.Itoa(low)}, "replication-max": {strconv.Itoa(high)}}
 	for _, m := range on {
-		q.Add("user-allocations", m.id.String())
+		q.Set("user-allocations", strings.TrimPrefix(q.Get("user-allocations")+","+m.id.String(), ","))
 	}
 
 	ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Minute)
