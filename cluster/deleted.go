@@ -146,6 +146,6 @@ func (c *Cluster) Changes(ctx context.Context, p pinset.Pin) (pinset.FileChanges
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	changes, err := dagwalk.Diff(ctx, c.tree(ctx, versions[i-1].Pin), c.tree(ctx, p))
+	changes, err := dagwalk.Diff(ctx, c.tree(ctx, baseOf(versions, i).Pin), c.tree(ctx, p))
 	return changes, err == nil
 }

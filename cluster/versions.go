@@ -26,7 +26,7 @@ import (
 type Version struct {
 	Pin     pinset.Pin          `json:"pin"`
 	Size    uint64              `json:"size"`              // size in bytes, 0 if not known
-	Changes *pinset.FileChanges `json:"changes,omitempty"` // difference from the version before; missing for the first one, and if the data could not be read in time
+	Changes *pinset.FileChanges `json:"changes,omitempty"` // difference from the version that it was made from; missing for the first one, and if the data could not be read in time
 
 	// Conflict is true if a newer version was made at the same time, and so lacks the changes of this one.
 	Conflict bool `json:"conflict,omitempty"`
@@ -85,6 +85,17 @@ func sameCID(a, b cid.Cid) bool {
 	return a.Defined() && b.Defined() && pinset.V1(a).Equals(pinset.V1(b))
 }
 
+// baseOf returns the version from which version i was made. Beside a version that was made at the
+// same time, it would seem to have removed the files of that one. i must be at least 1.
+func baseOf(versions []Version, i int) Version {
+	for _, v := range slices.Backward(versions[:i]) {
+		if versions[i].Pin.Includes(v.Pin) {
+			return v
+		}
+	}
+	return versions[i-1]
+}
+
 // compareVersions sets the field Changes. One comparison gets at most half of the time, so that a
 // version whose data is missing leaves time for the others.
 func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Version, limit time.Duration) {
@@ -95,7 +106,7 @@ func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Ver
 		tree := func(v Version) dagwalk.Tree {
 			return dagwalk.Tree{DAG: fetcher.Reader(ctx, v.Pin.CID), Root: v.Pin.CID}
 		}
-		if changes, err := dagwalk.Diff(ctx, tree(versions[i-1]), tree(versions[i])); err == nil {
+		if changes, err := dagwalk.Diff(ctx, tree(baseOf(versions, i)), tree(versions[i])); err == nil {
 			versions[i].Changes = &changes
 		}
 		cancel()
