@@ -109,7 +109,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(s.Used > s.Lent+s.Lent/100, health.Finding{Code: "quota-exceeded", Severity: health.Warning,
 		Title:  fmt.Sprintf("pinfold uses %s, but you lend only %s", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)),
 		Advice: "wait until other members have copies, or lend more disk space: pinfold config set give SIZE"})
-	add(s.Trash.Bytes > 0 && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
+	add(s.Trash.Bytes > t.usage.Totals().Fresh.Bytes && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
 		Title:  fmt.Sprintf("this peer cannot store some pins, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
 		Advice: "see what is in it: pinfold trash\nAn admin can delete that data for good: pinfold trash empty"})
 	request := fmt.Sprintf("an admin asks you to delete %s in the trash for good", pinset.FormatSize(s.Requested.Bytes))

@@ -235,7 +235,7 @@ func (t *Tracker) hasRoot(ctx context.Context, c cid.Cid) bool {
 
 // trashHint begins a hint for a user whose data does not fit. It is "" if the trash is empty.
 func (t *Tracker) trashHint() string {
-	if bytes := t.Stats().Trash.Bytes; bytes > 0 {
+	if bytes := t.space().Trash; bytes > 0 {
 		return fmt.Sprintf("%s are in the trash, which an admin can empty with `pinfold trash empty`. Or ", pinset.FormatSize(bytes))
 	}
 	return ""

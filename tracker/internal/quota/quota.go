@@ -232,7 +232,7 @@ type Space struct {
 	Used     uint64 // bytes used by all other items, including reservations
 	Free     uint64 // free bytes on the disk, valid if Known is set
 	Reserve  uint64 // bytes that must stay free on the disk
-	Trash    uint64 // the part of Used that the data of removed pins uses
+	Trash    uint64 // the part of Used that the data of removed pins uses, except fresh trash
 	Overhead uint64 // the part of Used that files take in addition to their sizes
 	Wanted   uint64 // bytes that the item must leave for more important data
 	Known    bool

@@ -110,6 +110,6 @@ func (a *Usage) Space(c *quota.Reservation, size uint64) quota.Space {
 	s := a.DiskQuota.Space(c, size)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s.Trash = a.totals.Trash.Bytes
+	s.Trash = a.totals.Trash.Bytes - a.totals.Fresh.Bytes // nobody needs to empty what gives way
 	return s
 }
