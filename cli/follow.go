@@ -242,7 +242,7 @@ func followRemove(c *cli.Context, running *client.Client) error {
 	pins := "its pins stay"
 	if q.Unpin {
 		pins = "removed its pins"
-		defer mentionTrash(c, "")
+		defer mentionTrash(c, q.Name)
 	}
 	return printResult(c, map[string]string{"removed": q.Name}, fmt.Sprintf("no longer following %q; %s", q.Name, pins))
 }

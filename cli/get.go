@@ -320,6 +320,25 @@ func totalSize(entries []entry) (bytes uint64) {
 	return bytes
 }
 
+// newestFirst puts the older versions of items last, so that the newest ones get the plain names.
+func newestFirst(pins iter.Seq2[pinset.Pin, error]) (all []pinset.Pin, err error) {
+	for p, err := range pins {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, p)
+	}
+
+	age := map[string]int{} // number of newer versions, by key
+	for _, item := range pinset.GroupItems(all) {
+		for i, v := range item.Versions {
+			age[v.Key()] = len(item.Versions) - 1 - i
+		}
+	}
+	slices.SortStableFunc(all, func(a, b pinset.Pin) int { return cmp.Compare(age[a.Key()], age[b.Key()]) })
+	return all, nil
+}
+
 // nameItems chooses a name in a directory for each pinned CID, and records the names there. A
 // CID keeps its name from earlier runs. If a name is taken, the CID is added to it.
 func nameItems(dir *targetDir, pins iter.Seq2[pinset.Pin, error]) (entries []entry, err error) {
@@ -335,10 +354,12 @@ func nameItems(dir *targetDir, pins iter.Seq2[pinset.Pin, error]) (entries []ent
 		taken[strings.ToLower(name)] = true
 	}
 
-	for p, err := range pins {
-		if err != nil {
-			return nil, err
-		}
+	all, err := newestFirst(pins)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, p := range all {
 		from := p.CID.String()
 		id := from
 		if pinset.IsFurtherOwner(p.Owner) { // another item has the same CID

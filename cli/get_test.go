@@ -15,8 +15,10 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -228,5 +230,35 @@ func TestHostileArchivesCannotLeaveTheTarget(t *testing.T) {
 				t.Error("a file was created outside the target")
 			}
 		})
+	}
+}
+
+func TestNewestVersionGetsItsNameFirst(t *testing.T) {
+	var pins []pinset.Pin
+	for i, number := range []uint64{1, 3, 2} {
+		pins = append(pins, pinset.Pin{CID: ipfsclienttest.CID(uint64(i)), Name: "Docs", Item: 7, Number: number})
+	}
+
+	got, err := newestFirst(func(yield func(pinset.Pin, error) bool) {
+		for _, p := range pins {
+			yield(p, nil)
+		}
+	})
+	if err != nil || got[0].Number != 3 {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+func TestNameRestoresOnlyTheVersionsThatWereRemovedLast(t *testing.T) {
+	now := time.Now()
+	all := func(yield func(history.Removed, error) bool) {
+		for i, ago := range []time.Duration{0, time.Second, time.Hour} {
+			yield(history.Removed{Pin: pinset.Pin{CID: ipfsclienttest.CID(uint64(i)), Item: 7}, At: now.Add(-ago)}, nil)
+		}
+	}
+
+	n, err := forEach(removedLast(all), func(history.Removed) error { return nil })
+	if n != 2 || err != nil {
+		t.Errorf("%d versions, want 2; %v", n, err)
 	}
 }

@@ -453,6 +453,8 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 
 	if len(removals) == 1 {
 		mentionTrash(c, removals[0].CID.String())
+	} else if c.NArg() == 1 {
+		mentionTrash(c, c.Args().First())
 	} else if len(removals) > 1 {
 		mentionTrash(c, "")
 	}

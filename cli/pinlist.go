@@ -236,7 +236,11 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 		}
 
 		versions, err := findName(c, arg, func(yield func(pinset.Pin, error) bool) {
-			for r, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg}) {
+			removed := client.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg})
+			if c.Command.Name == "restore" && !c.IsSet("since") && !c.IsSet("by") {
+				removed = removedLast(removed)
+			}
+			for r, err := range removed {
 				if !yield(r.Pin, err) {
 					return
 				}
@@ -268,6 +272,19 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 		q.Since, err = api.ParsePast(text, time.Now())
 	}
 	return q, pinset.Wrap(pinset.KindInvalid, err, "--since")
+}
+
+// removedLast leaves out the versions that somebody had removed before the rest of their item, and
+// so on purpose. The latest removal must come first.
+func removedLast(all iter.Seq2[history.Removed, error]) iter.Seq2[history.Removed, error] {
+	latest := map[pinset.ItemKey]history.Removed{}
+	return api.Filter(all, func(r *history.Removed) bool {
+		last, known := latest[r.Pin.ItemKey()]
+		if !known {
+			latest[r.Pin.ItemKey()] = *r
+		}
+		return !known || r.Together(&last)
+	})
 }
 
 func listRemoved(c *cli.Context, running *client.Client) error {

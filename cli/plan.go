@@ -115,7 +115,7 @@ func printPlan(c *cli.Context, o plan.Plan) {
 		printProblem(c.App.ErrWriter, "warning", w)
 	}
 
-	fmt.Fprintf(out, "%s%s\n", amount(o.Pins, "pin", o.Bytes), unsized(o.Unsized))
+	fmt.Fprintf(out, "%s%s\n", amount(o.Pins, "item", o.Bytes), unsized(o.Unsized))
 	printOlder(out, o.Older)
 	if len(o.If) > 0 {
 		fmt.Fprintf(out, "\nafter %s:\n", strings.Join(o.If, ", "))
@@ -203,7 +203,7 @@ func printOlder(out io.Writer, versions uint64) {
 
 func printBalance(c *cli.Context, b plan.Balance) {
 	out := c.App.Writer
-	fmt.Fprintf(out, "%s%s\n", amount(b.Pins, "pin", b.Bytes), unsized(b.Unsized))
+	fmt.Fprintf(out, "%s%s\n", amount(b.Pins, "item", b.Bytes), unsized(b.Unsized))
 	printOlder(out, b.Older)
 	fmt.Fprintf(out, "members are %s to %s full, on average %s\n\n", percent(b.Spread.Least), percent(b.Spread.Most), percent(b.Spread.Mean))
 	t := newTable(c, "MEMBER", "FULL", "ASSIGNED", "USED", "LENDS", "LOCATION", "NOTE")

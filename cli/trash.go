@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -143,6 +144,10 @@ func mentionTrash(c *cli.Context, name string) {
 		return
 	}
 	name = cmp.Or(name, "NAME")
+	if strings.Contains(name, " ") {
+		name = strconv.Quote(name)
+	}
+
 	fmt.Fprintln(c.App.ErrWriter, "The members keep the data in their trash, usually for 7 days.")
 	fmt.Fprintln(c.App.ErrWriter, "  to bring it back: pinfold pin restore", name)
 	fmt.Fprintln(c.App.ErrWriter, "  an admin can delete it: pinfold trash empty", name)

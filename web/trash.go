@@ -98,7 +98,7 @@ func groupRemoved(all []history.Removed) (items []removedItem) {
 	for _, r := range all {
 		key := r.Pin.ItemKey()
 		i, found := latest[key]
-		if !found || items[i].Change != r.Change || items[i].By != r.By || items[i].At.Sub(r.At).Abs() > time.Minute || (len(items[i].Holders) > 0) != (len(r.Holders) > 0) {
+		if !found || items[i].Change != r.Change || !r.Together(&items[i].Removed) || (len(items[i].Holders) > 0) != (len(r.Holders) > 0) {
 			i, latest[key] = len(items), len(items)
 			items = append(items, removedItem{Removed: r})
 		} else if pinset.CompareVersions(r.Pin, items[i].Pin) > 0 {

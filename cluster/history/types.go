@@ -40,6 +40,11 @@ const (
 	EarlierExpiry Change = "earlier-expiry" // the pin expires earlier than before
 )
 
+// Together reports whether two versions of an item were removed in one go.
+func (r *Removed) Together(other *Removed) bool {
+	return r.By == other.By && r.At.Sub(other.At).Abs() <= time.Minute
+}
+
 // InTrash reports whether members keep data that a restore would save.
 func (r *Removed) InTrash(now time.Time) bool {
 	return len(r.Holders) > 0 || r.Change != "" && now.Before(r.DataUntil)

@@ -91,6 +91,6 @@ func checkConflicts(s *survey) []health.Finding {
 	return []health.Finding{{
 		Code: "version-conflict", Severity: health.Warning, Title: title,
 		Detail: fmt.Sprintf("the newest version lacks the changes of version %d", first.Conflicts[0]+1),
-		Advice: fmt.Sprintf("to keep the files of both: pinfold pin merge %s. To give up that version: pinfold pin rm --force %s", newest, first.Versions[first.Conflicts[0]].CID),
+		Advice: fmt.Sprintf("to keep the files of both, type `pinfold pin merge %s`. To give up version %d instead: pinfold pin rm --force %s", newest, first.Conflicts[0]+1, first.Versions[first.Conflicts[0]].CID),
 	}}
 }

@@ -17,7 +17,9 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -43,7 +45,7 @@ func TestIPFSClusterUsesPinfoldAsNode(t *testing.T) {
 		t.Parallel()
 		port := testnettest.FreePort(t)
 		kubo := kubotest.Start(t)
-		peers := testnettest.Start(t, testnet.Options{Peers: 1, APIs: []string{kubo.API}, Env: []string{"PINFOLD_PROXY_LISTEN=127.0.0.1:" + port}}).Peers
+		peers := testnettest.Start(t, testnet.Options{Peers: 1, APIs: []string{kubo.API}, Env: []string{"PINFOLD_PROXY_LISTEN=127.0.0.1:" + port, noKeep}}).Peers
 		testIPFSClusterAbove(t, port, peers[0], kubo)
 	})
 
@@ -51,7 +53,7 @@ func TestIPFSClusterUsesPinfoldAsNode(t *testing.T) {
 		t.Parallel()
 		port := testnettest.FreePort(t)
 		kubo := kubotest.Start(t)
-		peers := testnettest.Start(t, testnet.Options{Peers: 2, APIs: []string{kubo.API}}).Peers
+		peers := testnettest.Start(t, testnet.Options{Peers: 2, APIs: []string{kubo.API}, Env: []string{noKeep}}).Peers
 		bridge(t, peers[1], peers[0], port)
 		testIPFSClusterAbove(t, port, peers[0], kubo)
 	})
@@ -84,8 +86,15 @@ func bridge(t *testing.T, from, to *testnet.Peer, port string) {
 	}
 }
 
+// With noKeep and the policy trash=0, a removed pin leaves Kubo at once, as with ipfs-cluster.
+const noKeep = "PINFOLD_TRACKER_KEEP=0s"
+
 // testIPFSClusterAbove starts an ipfs-cluster that uses a peer's IPFS proxy at a local port.
 func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo *kubotest.Daemon) {
+	if _, err := client.Call(t.Context(), pinfold.Client, members.SetPolicy, api.BodyOf(map[string]string{"trash": "0"})); err != nil {
+		t.Fatal(err)
+	}
+
 	above := newIPFSCluster(t)
 	above.Configure(t, "/ip4/127.0.0.1/tcp/"+port)
 	above.Start(t, nil)
