@@ -192,6 +192,10 @@ func (a *archive) state() overview.Overview {
 	o.FewestOnline = 3
 	obstacles := map[string]*overview.Obstacle{}
 	for _, it := range a.items {
+		if it.Older && it.State == overview.ItemSafe { // the daemon does not count it either
+			o.Items--
+			continue
+		}
 		o.Counts[it.State]++
 		o.Fewest = min(o.Fewest, it.Copies)
 		o.FewestOnline = o.Fewest

@@ -57,7 +57,7 @@ func TestOldDataNeverBecomesFreshTrash(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.must(c.remove(f))
 		time.Sleep(time.Second)
-		w.must(c.pin(f, "replication=2&user-allocations="+c.id.String()+","+d.id.String()))
+		w.must(c.pin(f, "replication-min=2&replication-max=2&user-allocations="+c.id.String()+","+d.id.String()))
 		time.Sleep(time.Minute)
 		w.expectHolders(f, 4)
 
