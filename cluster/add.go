@@ -84,7 +84,7 @@ func (c *Cluster) addError(err error) error {
 	case !errors.As(err, &e):
 	case e.Kind == pinset.KindRefused && c.tracker.Usage().Trash > 0 && !errors.Is(err, pinset.ErrDiskFull):
 		return pinset.Errorf(e.Kind, "cannot store this, because %s are in the trash: %w", pinset.FormatSize(c.tracker.Usage().Trash), e).
-			WithHint("an admin can delete that data for good: pinfold trash empty. Or lend more disk space: pinfold config set give SIZE")
+			WithHint("try again in a moment, because fresh trash gives way. An admin can delete the rest for good: pinfold trash empty. Or lend more disk space: pinfold config set give SIZE")
 	case e.Kind == pinset.KindRefused:
 		return e
 	case errors.Is(err, pinset.ErrDiskFull):

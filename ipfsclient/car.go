@@ -40,6 +40,9 @@ type countedKey struct{}
 // disk quota itself.
 func Counted(ctx context.Context) context.Context { return context.WithValue(ctx, countedKey{}, true) }
 
+// IsCounted reports whether a context comes from Counted.
+func IsCounted(ctx context.Context) bool { return ctx.Value(countedKey{}) != nil }
+
 type pendingKey struct{}
 
 // pendingImports are uploads of which it is not known yet whether they will be pinned.
@@ -85,7 +88,7 @@ func (c *Client) startPending(ctx context.Context, data io.Reader) Upload {
 }
 
 func (c *Client) ImportCAR(ctx context.Context, data io.Reader) error {
-	if c.startUpload != nil && ctx.Value(countedKey{}) == nil {
+	if c.startUpload != nil && !IsCounted(ctx) {
 		upload := c.startPending(ctx, data)
 		defer upload.Done(true)
 		data = upload

@@ -21,7 +21,7 @@ func (n *Node) Add(ctx context.Context, dir files.Directory, opts pinset.AddOpti
 	return func(yield func(pinset.Added, error) bool) {
 		defer dir.Close()
 		a := adder{node: n, opts: opts, pinName: pinName, yield: yield}
-		if err := a.add(context.WithValue(ctx, adding{}, true), dir); err != nil && !errors.Is(err, errStopped) {
+		if err := a.add(ctx, dir); err != nil && !errors.Is(err, errStopped) {
 			yield(pinset.Added{}, fmt.Errorf("add: %w", err))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -100,6 +101,9 @@ type sessionDAG struct {
 func (d sessionDAG) Add(ctx context.Context, nd ipld.Node) error {
 	if err := cmp.Or(ctx.Err(), checkHash(nd.Cid())); err != nil {
 		return err
+	}
+	if !ipfsclient.IsCounted(ctx) {
+		ctx = context.WithValue(ctx, adding{}, true)
 	}
 	return d.session.Put(ctx, nd)
 }

@@ -211,7 +211,7 @@ func (n *Node) makeSpace(ctx context.Context) {
 	n.cfg.Log.Info("collected garbage", "blocks", count, "used", g.used, "dur", time.Since(start))
 }
 
-// adding is the context key that marks the blocks of Add.
+// adding is the context key that marks the blocks that a user sends, through any door.
 type adding struct{}
 
 // makeSpaceForBlock is called when a block does not fit. If garbage collection is not enough

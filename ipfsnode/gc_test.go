@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -254,5 +256,25 @@ func TestAutoGCRunsNearTheLimit(t *testing.T) {
 	n.makeSpace(t.Context())
 	if got := used(t, n); got > 6<<20 || n.nearlyFull() {
 		t.Errorf("%d bytes in use after the collection", got)
+	}
+}
+
+// Followed folders, edits and the proxy import their blocks without Add.
+func TestEveryUploadAsksForRoom(t *testing.T) {
+	for _, counted := range []bool{false, true} {
+		var asked atomic.Bool
+		n := testNode(t, func(c *Config) {
+			c.StorageMax = func() uint64 { return 100_000 }
+			c.MakeRoom = func(context.Context) { asked.Store(true) }
+		})
+
+		ctx := t.Context()
+		if counted {
+			ctx = ipfsclient.Counted(ctx)
+		}
+		err := n.Import(ctx, func(dag ipld.DAGService) error { return dag.Add(ctx, merkledag.NewRawNode(noise(1, 200_000))) })
+		if err == nil || asked.Load() == counted {
+			t.Errorf("counted by the tracker: %t; asked for room: %t; %v", counted, asked.Load(), err)
+		}
 	}
 }

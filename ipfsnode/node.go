@@ -39,7 +39,7 @@ type Config struct {
 	Peer       string                              // peer ID of the member; if it changes, all pins become unlisted data
 	Listen     []ma.Multiaddr                      // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
 	StorageMax func() uint64                       // returns how many bytes of the disk all blocks may take, where 0 means no limit; called before each new block is stored
-	MakeRoom   func(context.Context)               // called when Add has reached StorageMax or KeepFree; it can unpin data, which is then collected; may be nil
+	MakeRoom   func(context.Context)               // called when data from a user has reached StorageMax or KeepFree; it can unpin data, which is then collected; may be nil
 	KeepFree   uint64                              // disk space in bytes that must stay free for other programs
 	SendRate   uint64                              // limit for sending blocks, in bytes per second; 0 means no limit
 	FetchRate  uint64                              // limit for fetching blocks, in bytes per second; 0 means no limit
