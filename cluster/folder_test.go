@@ -275,6 +275,25 @@ func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 	})
 }
 
+func TestRestoredVersionWhoseNumberIsTakenIsInConflict(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
+		r.World.SimulatedDAG = nil
+		a, ctx := r.Join(nil), t.Context()
+		first := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg"), a)
+		removed := daemontest.Must(a.Unpin(ctx, pinset.Removal{CID: addTo(t, a, first, "", "2.jpg")})).Pin
+		addTo(t, a, addTo(t, a, first, "", "3.jpg"), "", "4.jpg")
+
+		daemontest.Must(a.Daemon.Cluster().Repin(ctx, []pinset.Pin{removed}))
+		for _, v := range awaitVersions(t, a, first, 4) {
+			if v.Conflict != (v.Pin.CID == removed.CID) {
+				t.Errorf("version %d, %s: conflict is %t", v.Pin.Number, v.Pin.CID, v.Conflict)
+			}
+		}
+	})
+}
+
 func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {

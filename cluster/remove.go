@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -175,6 +176,23 @@ func (g *removalGuard) allow(now time.Time, pins, planned, percent uint64) error
 	return nil
 }
 
+// asRestored returns a removed version as it comes back. If another version has taken its number
+// meanwhile, the later ones would seem to include it. It then gets a mark in Seen that they lack.
+func (c *Cluster) asRestored(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
+	if len(p.Seen) == 0 {
+		return p, nil
+	}
+	item, err := pinset.FindItem(ctx, c.state, p.ItemKey())
+	hasItsNumber := func(v pinset.Pin) bool {
+		return v.Number == p.Number && maps.Equal(v.Seen, p.Seen) && !sameCID(v.CID, p.CID)
+	}
+	if slices.ContainsFunc(item.Versions, hasItsNumber) {
+		p.Seen = maps.Clone(p.Seen)
+		p.Seen[fmt.Sprintf("%.4x", sha256.Sum256(p.CID.Hash()))] = p.Number
+	}
+	return p, err
+}
+
 // Repin adds the given removed pins again, and returns them. It leaves out pins
 // that have expired, and pins that somebody has already added again.
 func (c *Cluster) Repin(ctx context.Context, removed []pinset.Pin) (restored []pinset.Pin, err error) {
@@ -182,7 +200,12 @@ func (c *Cluster) Repin(ctx context.Context, removed []pinset.Pin) (restored []p
 		if _, exists := pinBy(existing, removed[i].Owner); exists {
 			return pinset.Op{}, nil
 		}
-		op, p, err := c.pinOp(c.withoutFormerMembers(removed[i]), existing)
+		p, err := c.asRestored(ctx, removed[i])
+		if err != nil {
+			return pinset.Op{}, err
+		}
+
+		op, p, err := c.pinOp(c.withoutFormerMembers(p), existing)
 		if pinset.KindOf(err) == pinset.KindInvalid { // the pin has expired
 			return pinset.Op{}, nil
 		}
