@@ -264,7 +264,8 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 	for ; n < len(spare) && target > 0 && rest.Over(target); n++ {
 		rest = rest.Without(spare[n].bytes)
 	}
-	if freed += t.giveUp(ctx, spare[:n]); freed > 0 && t.cfg.CollectGarbage != nil {
+	freed += t.giveUp(ctx, spare[:n])
+	if freed > 0 && t.cfg.CollectGarbage != nil {
 		wait.Signal(t.sweepNow)
 	}
 	return freed, soon || n > 0, nil

@@ -59,20 +59,14 @@ func TestOldDataNeverBecomesFreshTrash(t *testing.T) {
 		time.Sleep(time.Second)
 		w.must(c.pin(f, "replication-min=2&replication-max=2&user-allocations="+c.id.String()+","+d.id.String()))
 		time.Sleep(time.Minute)
-		w.expectHolders(f, 4)
-
-		a.add(600_000, 2, 2, a.member, b.member) // the old holders ask the new ones, and give up their copies
-		time.Sleep(time.Minute)
-		w.expectHolders(f, 2)
+		w.expectHolders(f, 2) // the old holders have asked the new ones, and deleted their copies
 
 		w.must(c.remove(f))
 		time.Sleep(time.Minute)
-		a.add(300_000, 2, 2, c.member, d.member)
-		a.add(300_000, 2, 2, c.member, d.member)
+		if a.add(600_000, 2, 2, c.member, d.member) == nil {
+			w.t.Fatal("A refuses the file that fills the disks")
+		}
 		time.Sleep(time.Minute)
 		w.expectHolders(f, 2)
-		for _, filler := range w.added[2:] {
-			_ = a.remove(filler) // the peer may have refused it
-		}
 	})
 }
