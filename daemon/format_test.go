@@ -22,7 +22,7 @@ import (
 func formatFile(dir datadir.Dir) string { return filepath.Join(string(dir), "format") }
 
 func formatOf(dir datadir.Dir) string {
-	return strings.TrimSpace(string(daemontest.Must(os.ReadFile(formatFile(dir)))))
+	return strings.Fields(string(daemontest.Must(os.ReadFile(formatFile(dir)))))[0]
 }
 
 // contents returns everything below a directory, by path.
@@ -116,6 +116,12 @@ func TestMarkOfTheFormat(t *testing.T) {
 	daemontest.NoError(t, daemon.SaveSettings(ctx, o))
 	if formatOf(o.Dir) != fmt.Sprint(datadir.LatestFormat()) {
 		t.Errorf("a directory from before the first release has got the format %q", formatOf(o.Dir))
+	}
+
+	daemontest.NoError(t, os.WriteFile(formatFile(o.Dir), []byte("1\n"), 0o600))
+	before := contents(t, o.Dir)
+	if err := daemon.SaveSettings(ctx, o); !errors.Is(err, identity.ErrOlder) || !maps.Equal(before, contents(t, o.Dir)) {
+		t.Errorf("a directory whose items have no IDs was accepted or changed: %v", err)
 	}
 
 	for _, damaged := range []string{"", "0", "one", "1 unfinished", "1 more"} {

@@ -20,6 +20,10 @@ const (
 	unfinished = "unfinished"
 )
 
+// firstMark is the content of formatFile for format 1. That format has changed before the first
+// release, and directories from before the change have only the number.
+const firstMark = "1 r2"
+
 // upgrades contains the steps from each format to the next one, beginning with the step from 1
 // to 2. A step runs while the directory is locked, and before anything in it is opened. It must
 // sync what it writes, and must be able to run again after it was stopped at any point.
@@ -47,7 +51,15 @@ func (d Dir) readFormat(latest int) (dirFormat, error) {
 		return dirFormat{}, d.WriteError("read the format of", err)
 	}
 
-	first, rest, _ := strings.Cut(strings.TrimSpace(string(raw)), " ")
+	mark := strings.TrimSpace(string(raw))
+	switch mark {
+	case firstMark:
+		return dirFormat{number: 1, marked: true}, nil
+	case "1":
+		return dirFormat{}, d.olderError(errNoItemIDs{})
+	}
+
+	first, rest, _ := strings.Cut(mark, " ")
 	n, err := strconv.Atoi(first)
 	switch {
 	case err == nil && n > latest:
@@ -55,7 +67,7 @@ func (d Dir) readFormat(latest int) (dirFormat, error) {
 			WithHint("install the version of pinfold that has last used the directory, or a later one. Nothing in it was changed")
 	case err != nil || n < 1 || rest != "" && (rest != unfinished || n == 1):
 		return dirFormat{}, pinset.Invalid("%s is damaged: want the number of a format, not %.20q", d.Path(formatFile), raw).
-			WithHint("restore the file from a backup. If this version of pinfold was the last to use the directory, write the number %d into the file", latest)
+			WithHint("restore the file from a backup. If this version of pinfold was the last to use the directory, write %q into the file", markOf(latest))
 	}
 	return dirFormat{n, rest == unfinished, true}, nil
 }
@@ -75,12 +87,32 @@ func (d Dir) refuseOlder() error {
 	for _, c := range clusters {
 		raw, _ := os.ReadFile(c.Path("founding"))
 		if _, err := identity.ParseFounding(raw); errors.Is(err, identity.ErrOlder) {
-			return pinset.Errorf(pinset.KindConflict, "cannot use %s: %w", d, err).
-				WithHint("nothing in it was changed. Save the pins with that version: pinfold state export > pins.json. " +
-					"Keep its peers running, found a new cluster in another directory, and run there: pinfold state import pins.json")
+			return d.olderError(err)
 		}
 	}
 	return nil
+}
+
+// errNoItemIDs is an identity.ErrOlder with another reason.
+type errNoItemIDs struct{}
+
+func (errNoItemIDs) Error() string {
+	return "it is from an early version of pinfold, in which items had no IDs"
+}
+func (errNoItemIDs) Unwrap() error { return identity.ErrOlder }
+
+func (d Dir) olderError(why error) error {
+	return pinset.Errorf(pinset.KindConflict, "cannot use %s: %w", d, why).
+		WithHint("nothing in it was changed. Save the pins with that version: pinfold state export > pins.json. " +
+			"Keep its peers running, found a new cluster in another directory, and run there: pinfold state import pins.json")
+}
+
+// markOf returns the content of formatFile for a format.
+func markOf(format int) string {
+	if format == 1 {
+		return firstMark
+	}
+	return strconv.Itoa(format)
 }
 
 // RefuseNewer returns an error if a newer version has upgraded the directory of any peer of this
@@ -104,7 +136,7 @@ func (d Dir) upgrade(steps []func(Dir) error) error {
 		return err
 	}
 	if !have.marked && latest == 1 {
-		_ = d.markFormat("1") // a peer must also start on a full disk, and no mark means the same
+		_ = d.markFormat(firstMark) // a peer must also start on a full disk, and no mark means the same
 		return nil
 	}
 	if !have.marked && !disk.Exists(d.KeyFile()) && !d.Has("clusters") { // the directory is new
