@@ -26,7 +26,13 @@ func (c *Cluster) Pin(ctx context.Context, p pinset.Pin) (pinset.Pin, pinset.Cha
 
 // ChangePin replaces one owner's pin of a CID with the result of edit, and returns once
 // the new pin is on this peer's disk.
-func (c *Cluster) ChangePin(ctx context.Context, k cid.Cid, owner string, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (p pinset.Pin, change pinset.ChangeID, err error) {
+func (c *Cluster) ChangePin(ctx context.Context, k cid.Cid, owner string, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error) {
+	return c.ChangePinWith(ctx, k, owner, nil, edit)
+}
+
+// ChangePinWith is like ChangePin, and stores a few records in the same delta. So a member has
+// either the pin and the records, or neither.
+func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, records []pinset.Op, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (p pinset.Pin, change pinset.ChangeID, err error) {
 	if !k.Defined() {
 		return p, change, pinset.Invalid("cid: missing")
 	}
@@ -46,7 +52,7 @@ func (c *Cluster) ChangePin(ctx context.Context, k cid.Cid, owner string, edit f
 		}
 		op, p, err = c.pinOp(p, existing)
 		return op, err
-	})
+	}, records...)
 	if err != nil {
 		return pinset.Pin{}, change, err
 	}
@@ -180,14 +186,15 @@ func hasEnded(p pinset.Pin, now time.Time) bool {
 }
 
 // changePins commits the changes that edit returns. For pins[i], edit receives i and the
-// existing pins of the same CID.
-func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i int, existing []pinset.Pin) (pinset.Op, error)) (change pinset.ChangeID, err error) {
+// existing pins of the same CID. The records are committed together with the first pin.
+func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i int, existing []pinset.Pin) (pinset.Op, error), records ...pinset.Op) (change pinset.ChangeID, err error) {
 	keys := make([]string, len(pins))
 	for i, p := range pins {
 		keys[i] = pinset.Key(p.CID, pinset.UserOf(p.Owner)) // edit can choose a further owner
 	}
 
-	var ops, parents []pinset.Op
+	ops := slices.Clone(records)
+	var parents []pinset.Op
 	defer func() { // runs after the locks are released
 		if err == nil {
 			err = rewriteParts(ctx, c.splitter, parents)

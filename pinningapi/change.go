@@ -2,7 +2,6 @@ package pinningapi
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -32,12 +31,8 @@ func (s *Service) add(ctx context.Context, g httpserver.Grant, r request, replac
 		return r, again, err
 	}
 
-	// The record comes first, so a member that sees the pin also sees who needs it; see remove.
-	if _, err := s.cfg.State.Commit(ctx, ops...); err != nil {
+	if err := s.pin(ctx, r, old, ops); err != nil {
 		return r, again, err
-	}
-	if err := s.pin(ctx, r, old); err != nil {
-		return r, again, errors.Join(err, s.forget(ctx, r))
 	}
 	if replaces != "" {
 		err = s.markReplaced(ctx, old, r.id)
@@ -138,7 +133,10 @@ func (s *Service) newQuotaCheck(ctx context.Context, a *account, r request, repl
 // pin stores the pin of a request. An existing pin keeps its name and options, but is written again,
 // so that it survives a removal by a member that does not know the request yet. If the request replaces
 // old, a new pin gets the same holders, which then fetch only the new blocks.
-func (s *Service) pin(ctx context.Context, r, old request) error {
+//
+// The request's records are in the same delta as the pin. A member that had only the pin would not
+// know who needs it. One that had only the records could delete the request, and the pin would stay.
+func (s *Service) pin(ctx context.Context, r, old request, records []pinset.Op) error {
 	fresh := pinset.Pin{CID: r.cid}
 	if old.id != "" {
 		before, exists, err := s.pinOf(ctx, old.cid, old.Owner)
@@ -155,7 +153,7 @@ func (s *Service) pin(ctx context.Context, r, old request) error {
 	}
 
 	fresh.Name = strings.ToValidUTF8(r.Name[:min(len(r.Name), pinset.MaxName)], "")
-	_, _, err := s.cfg.Pins.ChangePin(ctx, r.cid, r.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
+	_, _, err := s.cfg.Pins.ChangePinWith(ctx, r.cid, r.Owner, records, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists || !isUsable(p) {
 			p = fresh
 		}
@@ -238,7 +236,7 @@ func (s *Service) release(ctx context.Context, r request, force bool) error {
 	if err != nil || !needed {
 		return err
 	}
-	return s.pin(ctx, other, request{})
+	return s.pin(ctx, other, request{}, nil)
 }
 
 // otherRequest returns another request that needs the same pin as r.

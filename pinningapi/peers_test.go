@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinningapi"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // answer has the fields of a request's status, and those of a list.
@@ -57,6 +58,32 @@ func TestRequestOutlivesARemovalOnTheOtherSideOfAPartition(t *testing.T) {
 			if len(got) != 1 || got[0].RequestID != second.RequestID || got[0].Status != "pinned" {
 				t.Errorf("%s lists %+v, want only %s, pinned", p.Dir, got, second.RequestID)
 			}
+		}
+	})
+}
+
+// With two changes, another member could delete the request between them, and the pin would stay.
+func TestRequestAndItsPinAreOneChange(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		p := daemontest.New(t, 1, nil).Peers[0]
+		body := fmt.Sprintf(`{"cid":%q}`, daemontest.SimulatedCID(1))
+		lastChange := func() uint64 {
+			_, change, err := p.Daemon.Cluster().Pin(t.Context(), pinset.Pin{CID: daemontest.SimulatedCID(2)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return change.Seq
+		}
+		call(t, p, "POST /pins", body)
+		lastChange()
+		time.Sleep(5 * time.Minute) // the sizes are published
+
+		before := lastChange()
+		call(t, p, "GET /pins", "")
+		between := lastChange()
+		call(t, p, "POST /pins", body)
+		if n := (lastChange() - between) - (between - before); n != 1 {
+			t.Errorf("a request makes %d changes more than a query, want 1", n)
 		}
 	})
 }

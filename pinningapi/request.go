@@ -178,7 +178,7 @@ func (s *Service) list(ctx context.Context, owner string, cids []cid.Cid) ([]req
 }
 
 // read returns an owner's pins and records: all, or those of the given CIDs. It reads the pins first,
-// because a record is written before its pin.
+// so that it never sees a pin without its record.
 func (s *Service) read(ctx context.Context, owner string, cids []cid.Cid) (pins []pinset.Pin, all []request, err error) {
 	for _, k := range cids {
 		p, exists, err := s.pinOf(ctx, k, owner)

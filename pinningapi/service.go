@@ -47,7 +47,7 @@ type Feed interface {
 type Pins interface {
 	PinOf(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
-	ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error)
+	ChangePinWith(ctx context.Context, c cid.Cid, owner string, records []pinset.Op, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error)
 	// NextVersion returns a pin of another CID with the options of an old pin, as the newest version of its item.
 	NextVersion(ctx context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error)
 	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
