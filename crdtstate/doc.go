@@ -16,9 +16,10 @@
 //     digest of 32 bytes.
 //   - Nothing is lost when the network splits. Both sides continue to write, and merge later.
 //     If one side removes a pin and the other side adds it again, the pin stays. If both
-//     sides change a pin, the delta with the greater height wins. The height of a delta is
-//     the length of the longest chain from the first delta to it. If the heights are equal,
-//     the value whose bytes sort last wins.
+//     sides change a pin, a recursive pin wins against a direct one, and a later version
+//     against an earlier one. Otherwise, the delta with the greater height wins. The height of
+//     a delta is the length of the longest chain from the first delta to it. If the heights
+//     are equal, the value whose bytes sort last wins.
 //
 // Package blocklog stores the deltas as signed blocks, each after its parents. Package
 // merge merges them with go-ds-crdt. Package epoch uses both, and writes several deltas at

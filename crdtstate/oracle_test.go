@@ -22,7 +22,7 @@ import (
 // replay computes the expected state from a set of deltas, in any order. An element is
 // live unless a tombstone removes it. The value of a key is the live element with the
 // greatest height. If several have this height, the greatest value wins. But a direct pin
-// never wins against a recursive one.
+// never wins against a recursive one, nor an earlier version against a later one.
 func replay(log []*blocklog.Block) (values map[string][]byte, live map[string][]cid.Cid) {
 	removed := map[string]bool{}
 	for _, b := range log {
@@ -40,10 +40,7 @@ func replay(log []*blocklog.Block) (values map[string][]byte, live map[string][]
 				continue
 			}
 			live[e.Key] = append(live[e.Key], b.CID)
-			p := b.Delta.Priority
-			if !isDirect(e.Key, e.Value) {
-				p += 1 << 32 // greater than the height of every direct pin
-			}
+			p := b.Delta.Priority + bonus(e.Key, e.Value)
 			if p > height[e.Key] || p == height[e.Key] && bytes.Compare(e.Value, values[e.Key]) > 0 {
 				height[e.Key], values[e.Key] = p, e.Value
 			}
@@ -52,9 +49,16 @@ func replay(log []*blocklog.Block) (values map[string][]byte, live map[string][]
 	return values, live
 }
 
-func isDirect(key string, value []byte) bool {
+// bonus returns what a pin adds to its height. In tests, heights and version numbers are below 1<<24.
+func bonus(key string, value []byte) uint64 {
 	p, err := pinset.Check(key, value)
-	return err == nil && p.Mode == pinset.Direct
+	switch {
+	case err != nil:
+		return 0
+	case p.Mode == pinset.Direct:
+		return p.Number << 24
+	}
+	return 1<<48 + p.Number<<24
 }
 
 // check verifies everything that must be true for a state after each commit.

@@ -338,6 +338,41 @@ func TestRecursivePinWinsAfterSplit(t *testing.T) {
 	}
 }
 
+// During a partition, one member returns to an old version, which gets the next number. Another one
+// changes an option of that old version, and has the longer history. The edit must not be undone.
+func TestLaterVersionWinsAfterSplit(t *testing.T) {
+	for _, first := range []int{0, 1} {
+		c := crdtstatetest.New(t, 3)
+		s := c.All()
+		earlier := crdtstatetest.Pin(1).AsNewItem(7)
+		later := earlier
+		earlier.Number, later.Number = 1, 3
+
+		c.Commit(s[0], crdtstatetest.PinOp(later))
+		for n := range 5 {
+			c.Commit(s[1], crdtstatetest.PinOp(crdtstatetest.Pin(10+n)))
+		}
+		c.Commit(s[1], crdtstatetest.PinOp(earlier))
+
+		c.Pull(s[2], s[first])
+		c.Pull(s[2], s[1-first])
+		c.Pull(s[0], s[1])
+		c.Pull(s[1], s[0])
+		agree(t, s...)
+		for i := range s {
+			check(t, s[i])
+			if p, err := s[i].Pin(t.Context(), later.CID, ""); err != nil || p.Number != later.Number {
+				t.Errorf("peer %d has the pin %+v, %v", i, p, err)
+			}
+		}
+
+		c.Commit(s[2], crdtstatetest.PinOp(earlier))
+		if p, err := s[2].Pin(t.Context(), later.CID, ""); err != nil || p.Number != earlier.Number {
+			t.Errorf("a write that knows both values: %+v, %v", p, err)
+		}
+	}
+}
+
 // A member decides to end `pin update`, and a user pins the old CID again before the commit.
 func TestPinThatIsNoLongerReplacedStays(t *testing.T) {
 	c := crdtstatetest.New(t, 1)

@@ -2,6 +2,7 @@ package merge
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -99,30 +100,36 @@ func DecodeKeyState(b []byte) (c KeyState, err error) {
 	return c, err
 }
 
-// Choose makes the given value the current one if it wins against the old value. A
-// recursive pin wins against a direct pin. Otherwise, the value from the block with the
-// greater height wins. If the heights are equal, the greater value wins.
+// Choose makes the given value the current one if it wins against the old value. A recursive
+// pin wins against a direct pin, and then a later version against an earlier one. Otherwise, the
+// value from the block with the greater height wins. If the heights are equal, the greater value wins.
 func (c *KeyState) Choose(key string, value []byte, height uint64) {
 	if c.Value != nil {
-		isSmaller := isDirect(key, value)
-		if isSmaller != isDirect(key, c.Value) {
-			if isSmaller {
-				return
-			}
-		} else if height < c.Priority || height == c.Priority && bytes.Compare(value, c.Value) <= 0 {
+		order := cmp.Or(comparePins(key, value, c.Value), cmp.Compare(height, c.Priority), bytes.Compare(value, c.Value))
+		if order <= 0 {
 			return
 		}
 	}
 	c.Value, c.Priority = bytes.Clone(value), height
 }
 
-func isDirect(key string, value []byte) bool {
-	c, owner, err := pinset.ParseKey(key)
-	if err != nil {
-		return false // the key is not the key of a pin
+// comparePins orders two values of a key by what the loser would take with it: the blocks below
+// the root, or an edit. It returns 0 if the key is not the key of a pin.
+func comparePins(key string, a, b []byte) int {
+	k, owner, err := pinset.ParseKey(key)
+	if err != nil || bytes.Equal(a, b) {
+		return 0
 	}
-	p, err := pinset.Decode(c, owner, value)
-	return err == nil && p.Mode == pinset.Direct
+
+	p, _ := pinset.Decode(k, owner, a) // a delta with an invalid pin is not admitted
+	q, _ := pinset.Decode(k, owner, b)
+	switch {
+	case p.Mode == q.Mode:
+		return cmp.Compare(p.Number, q.Number)
+	case p.Mode == pinset.Direct:
+		return -1
+	}
+	return 1
 }
 
 func (c *KeyState) empty() bool { return c.Value == nil && len(c.Live) == 0 && len(c.removed) == 0 }

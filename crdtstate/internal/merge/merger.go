@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,6 +27,7 @@ import (
 
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Log is the block log, including blocks that are not committed yet.
@@ -99,7 +101,7 @@ func (m *Merger) Merge(blocks []cid.Cid) error {
 	if err := m.feed.send(blocks); err != nil {
 		return err
 	}
-	if err := m.preferRecursive(); err != nil {
+	if err := m.choosePins(); err != nil {
 		return err
 	}
 
@@ -111,26 +113,33 @@ func (m *Merger) Merge(blocks []cid.Cid) error {
 	return m.err
 }
 
-// preferRecursive makes sure that a recursive pin wins if two members add a recursive and
-// a direct pin of the same CID at the same time. go-ds-crdt does not know what the values
-// mean, and may choose the direct pin. Then the data of the recursive pin would be lost.
-func (m *Merger) preferRecursive() error {
+// choosePins lets KeyState.Choose decide between pins that several members have written at the
+// same time. go-ds-crdt does not know what the values mean, and looks only at the heights.
+func (m *Merger) choosePins() error {
+	rivals := map[uint64]map[string]*change{} // by the position of a block, so that each is read once
 	for _, c := range m.keys {
-		if !c.dirty || len(c.Live) < 2 || !isDirect(c.key, c.Value) {
+		if !c.dirty || len(c.Live) < 2 || !strings.HasPrefix(c.key, pinset.PinPrefix) {
 			continue
 		}
 		for _, pos := range c.Live {
-			b, err := m.log.Block(pos)
-			if errors.Is(err, blocklog.ErrUnknown) {
-				continue // after a crash, this block is not in the log until Epoch.replay adds it
+			if rivals[pos] == nil {
+				rivals[pos] = map[string]*change{}
 			}
-			if err != nil {
-				return err
-			}
-			for _, e := range b.Delta.Elements {
-				if e.Key == c.key {
-					c.Choose(c.key, e.Value, b.Delta.Priority)
-				}
+			rivals[pos][c.key] = c
+		}
+	}
+
+	for pos, keys := range rivals {
+		b, err := m.log.Block(pos)
+		if errors.Is(err, blocklog.ErrUnknown) {
+			continue // after a crash, this block is not in the log until Epoch.replay adds it
+		}
+		if err != nil {
+			return err
+		}
+		for _, e := range b.Delta.Elements {
+			if c := keys[e.Key]; c != nil {
+				c.Choose(c.key, e.Value, b.Delta.Priority)
 			}
 		}
 	}
