@@ -263,15 +263,18 @@ func pinsOfItem(it pinset.Item) []pinset.Pin {
 }
 
 // withRenamedVersions completes the result of findName with the versions that have another name.
-// A name that only older versions have stands for these alone.
+// A name that only older versions have stands for these alone. That gets a warning, because it also
+// happens when somebody edits an item while another member renames it.
 func withRenamedVersions(c *cli.Context, running *client.Client, named []pinset.Pin) ([]pinset.Pin, error) {
 	last := named[len(named)-1]
-	if last.Item == 0 { // no version is older than this one
-		return named, nil
-	}
 	all, err := allVersionsOf(c, running, last.CID, &last.Owner)
-	if err != nil || itemOf(all).Name != last.Name {
-		return named, err
+	if err != nil {
+		return nil, err
+	}
+
+	if newest := itemOf(all); newest.Name != last.Name {
+		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("%q is the name of an older version. The newest one is %s", last.Name, pinName(newest.Newest())))
+		return named, nil
 	}
 	return all, nil
 }
