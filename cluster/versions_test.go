@@ -1,12 +1,14 @@
 package cluster_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -78,5 +80,35 @@ func TestUsersCannotMakePinsOfRules(t *testing.T) {
 	lines := func(yield func(pinset.ImportLine, error) bool) { yield(pinset.ImportLine{Pin: pin}, nil) }
 	if got, err := p.Import(t.Context(), lines, pinset.ImportOptions{}); err != nil || got.Added > 0 {
 		t.Errorf("Import: %+v, %v", got, err)
+	}
+}
+
+// Bob adds two versions after Alice's add has looked for earlier ones, and before it writes its pin.
+func TestSlowAddBecomesTheNewestVersion(t *testing.T) {
+	r := clustertest.New(t, 2)
+	alice, bob := r.Peers[0], r.Peers[1]
+	add := func(p *clustertest.Peer, o pinset.AddOptions, file string) pinset.Pin {
+		added := clustertest.Value(clustertest.AddFiles(t, p, clustertest.Dir(file), o, pinset.Pin{Name: "notes"}))
+		return clustertest.Value(p.PinOf(t.Context(), added[0].CID, ""))
+	}
+
+	home := pinset.AddOptions{From: "home"}
+	first := add(alice, home, "first")
+	var bobs pinset.Pin
+	meanwhile := func(context.Context, ipfsclienttest.Call) error {
+		work := pinset.AddOptions{From: "work", VersionOf: first.CID}
+		add(bob, work, "second")
+		bobs = add(bob, work, "third")
+		return nil
+	}
+	alice.Node.Break(ipfsclienttest.Faults{After: ipfsclienttest.On(meanwhile, ipfsclienttest.OpSync)})
+	slow := add(alice, home, "slow")
+
+	if slow.ID() != first.ID() || slow.Number != bobs.Number+1 {
+		t.Errorf("the slow add is number %d of item %v, want %d of %v", slow.Number, slow.ID(), bobs.Number+1, first.ID())
+	}
+	item := clustertest.Value(pinset.FindItem(t.Context(), alice.State, pinset.ItemKey{ID: first.ID()}))
+	if len(item.Conflicts) != 1 || item.Versions[item.Conflicts[0]].CID != bobs.CID {
+		t.Errorf("the conflicts are %v, want only Bob's last version", item.Conflicts)
 	}
 }
