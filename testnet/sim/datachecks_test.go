@@ -51,10 +51,13 @@ func (n watchedNode) Unpin(ctx context.Context, k cid.Cid, mode pinset.Mode) err
 	defer w.mu.Unlock()
 
 	held := n.Holds(k)
+	if n.c.isShortOfSpace() {
+		n.c.shortAt = time.Now()
+	}
 	err := n.Fake.Unpin(ctx, k, mode)
 	if f := w.files[k]; err == nil && held && f != nil {
 		w.noteLocked("%s deletes %s", n.c, f.name)
-		f.untrashed = f.untrashed || notPinned != nil
+		f.gaveWay = f.gaveWay || notPinned != nil && time.Since(n.c.shortAt) < time.Minute // several copies give way at once
 		if time.Since(f.removed) < 50*time.Millisecond {
 			return nil // a restore can arrive while the request to delete the copy is on its way to the node
 		}
@@ -69,11 +72,26 @@ func (n watchedNode) Unpin(ctx context.Context, k cid.Cid, mode pinset.Mode) err
 	return err
 }
 
-// leftTheTrash reports whether a member has deleted a part of a removed archive from its trash,
-// for example because the part was fresh and its space was needed. w.mu must be held.
+// isShortOfSpace reports whether the node's copies, all others that it may be asked to hold, and the
+// margin of fresh trash exceed what the member lends. w.mu must be held.
+func (c *computer) isShortOfSpace() bool {
+	wanted := c.lent / 4
+	for _, f := range c.w.order {
+		switch {
+		case f.adding:
+			wanted += 2 * f.size // a refused upload asks for twice its size
+		case f.archive == nil || c.node.Holds(f.cid):
+			wanted += f.size
+		}
+	}
+	return wanted > c.lent
+}
+
+// leftTheTrash reports whether a member that was short of space has deleted a part of a removed
+// archive from its trash. w.mu must be held.
 func (w *world) leftTheTrash(archive *file) bool {
 	for _, f := range w.order {
-		if archive.removed.IsZero() || !f.untrashed {
+		if archive.removed.IsZero() || !f.gaveWay {
 			continue
 		}
 		for block := range f.blocks {

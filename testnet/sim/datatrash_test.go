@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 func (w *world) expectHolders(f *file, want int) {
@@ -68,5 +70,20 @@ func TestOldDataNeverBecomesFreshTrash(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		w.expectHolders(f, 2)
+	})
+}
+
+// The shards of all rounds together are larger than what the members lend.
+func TestFreshShardsGiveWay(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts, and hours pass")
+	simulate(t, 0, slices.Repeat([]uint64{mb}, 3), func(w *world) {
+		a := w.computers[0]
+		for range 9 {
+			f := w.newArchive()
+			w.must(a.addArchive(f, coded))
+			w.expectSafe(f)
+			w.must(a.remove(f))
+			time.Sleep(12 * time.Minute) // until the pins of its parts are removed
+		}
 	})
 }

@@ -59,8 +59,8 @@ type file struct {
 	size   uint64 // of all blocks
 	adding bool   // the node has the data, but the peer may still refuse it
 
-	removed   time.Time // when a user last removed its pin
-	untrashed bool      // a member has deleted its copy while it had no pin
+	removed time.Time // when a user last removed its pin
+	gaveWay bool      // a member that was short of space has deleted its copy while it had no pin
 
 	blocks  map[string]uint64 // sizes by multihash
 	part    bool
@@ -87,6 +87,8 @@ type computer struct {
 	twin bool
 
 	apart bool // on the smaller side of a network split
+
+	shortAt time.Time // when the node was last short of space as it deleted a copy
 
 	fetches int // number of copies that the node has fetched
 	fetched map[cid.Cid]time.Time
