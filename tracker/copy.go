@@ -176,7 +176,10 @@ func (x *transfer) isSlow() bool {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.step.Blocks == 0 {
+
+	// The first block of a part can come from the index, and then does not show that the node gets data.
+	onlyPartRoot := x.step.Blocks == 1 && x.entry.Part
+	if x.step.Blocks == 0 || onlyPartRoot {
 		return time.Since(x.stepAt) >= firstBlockTime
 	}
 	return time.Since(x.stepAt) >= nextBlockTime || x.step.Blocks >= manyBlocks && x.step.Bytes/x.step.Blocks < smallBlock

@@ -262,7 +262,9 @@ func useOurPin(now time.Time, f *facts, target extent, at time.Time, why deletio
 		e.SetState(pinset.StatusRefused, now)
 		return unpinOurs(now, f, garbage())
 	}
-	if e.Placed == nothing && !f.fetched && f.space.Cluster == "" { // the pin was there before this ledger entry
+
+	requested := f.fetched || f.latePinDeadline.UnixMilli() > 0     // a cancelled fetch can still have made the pin
+	if e.Placed == nothing && !requested && f.space.Cluster == "" { // the pin was there before this ledger entry
 		e.Relied = true
 	}
 

@@ -37,9 +37,24 @@ func (t *Tracker) reserveImport(ctx context.Context, c *quota.Reservation, e ent
 		t.usage.NoteStored(c, bytes)
 		_, ok = t.usage.Reserve(c, e.UsedBytes(), bytes)
 	}
-	if !ok && t.makeRoom(ctx, bytes-min(bytes, e.UsedBytes()), importRoomWait) {
-		_, ok = t.usage.Reserve(c, e.UsedBytes(), bytes)
+	return ok || t.makeRoomForImport(ctx, c, e, bytes)
+}
+
+// makeRoomForImport frees space for imported data, and reserves it. It counts garbage as gone,
+// because the node has the data already, and cannot collect garbage until the import has ended.
+func (t *Tracker) makeRoomForImport(ctx context.Context, c *quota.Reservation, e entry, bytes uint64) bool {
+	var revived uint64 // the item's own garbage, which no collection will free
+	if e.HasGarbage() {
+		revived = min(e.Partial, t.collectable())
 	}
+	counted := e.UsedBytes() - revived
+	if !t.makeRoom(ctx, bytes-min(bytes, counted), t.leftAfterCollection, importRoomWait) {
+		return false
+	}
+
+	defer t.requestCollection()
+	garbage := t.collectable()
+	_, ok := t.usage.ReserveAhead(c, e.UsedBytes(), bytes, garbage-min(garbage, revived))
 	return ok
 }
 

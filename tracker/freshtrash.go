@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -32,6 +31,15 @@ const (
 // margin returns how many bytes of fresh trash give way beyond those that are needed. Without it,
 // every further pin would be refused once.
 func (t *Tracker) margin() uint64 { return min(t.cfg.Lent()/4, maxMargin) }
+
+// freshRoom returns how much space new data can count on, because fresh trash gives way. That leaves
+// out the bytes that it may share with other items.
+func (t *Tracker) freshRoom(fresh, shared uint64) uint64 {
+	if t.cfg.KeepsUnpinned && t.cfg.CollectGarbage == nil {
+		return 0 // unpinning frees nothing
+	}
+	return fresh - min(fresh, shared)
+}
 
 // markRelied records on disk that this peer is about to confirm some copies to another member.
 func (t *Tracker) markRelied(ctx context.Context, copies []pinset.Local) error {
@@ -171,7 +179,7 @@ func (t *Tracker) endFresh(ctx context.Context, lacking uint64) {
 	defer t.room.end()
 
 	fresh, _ := t.findFresh(ctx) // after an error, the trash stays
-	if t.giveWay(ctx, fresh, lacking) > 0 && t.cfg.CollectGarbage != nil {
-		wait.Signal(t.sweepNow)
+	if t.giveWay(ctx, fresh, lacking) > 0 {
+		t.requestCollection()
 	}
 }

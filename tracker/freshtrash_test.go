@@ -1,11 +1,14 @@
 package tracker
 
 import (
+	"context"
+	"io"
 	"testing"
 	"time"
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -149,5 +152,194 @@ func TestDeleteFreshTrashLeavesEverythingElse(t *testing.T) {
 		r.wantKept("fresh trash", fresh.CID, false)
 		r.wantKept("other trash", old.CID, true)
 		r.wantKept("a pin", pinned.CID, true)
+	})
+}
+
+// collectingRig returns a rig like Kubo with ipfs.gc that lends 100 MB. Each DAG has 60 MB.
+func collectingRig(t *testing.T) *rig {
+	r := newKuboLikeRig(t)
+	r.cfg.Keep, r.cfg.SweepInterval, r.cfg.CollectGarbage = week, time.Hour, r.collectGarbage
+	t.Cleanup(func() { r.stop() })
+	return r
+}
+
+// trash makes a DAG fresh trash.
+func (r *rig) trash(c cid.Cid) {
+	r.sets.pin(newPin(c))
+	settle(time.Minute)
+	r.sets.unpin(c, "")
+	settle(time.Minute)
+	r.wantKept("while nothing needs its space", c, true)
+}
+
+func TestFreshTrashGivesWayOnAFullDisk(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := collectingRig(t)
+		r.node = r.world.NodeWith(ipfsclienttest.Config{Disk: gb + 100*mb})
+		r.cfg.Lent, r.cfg.Reserve = func() uint64 { return 120*mb + mb/2 }, gb
+		r.start().trash(testCID(1))
+
+		r.sets.pin(sizedPin(2, 60*mb))
+		settle(10 * time.Second)
+		r.wantKept("when the disk is full", testCID(1), false)
+		r.wantKept("the next pin", testCID(2), true)
+	})
+}
+
+func TestRefusedCopyDoesNotWaitForLaterTrash(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := collectingRig(t).start()
+		r.sets.pin(newPin(testCID(1)))
+		settle(time.Minute)
+		r.sets.pin(sizedPin(2, 60*mb))
+		settle(70 * time.Second) // the searches find nothing, and become rare
+		r.wantStatus(testCID(2), pinset.StatusRefused)
+
+		r.sets.unpin(testCID(1), "")
+		settle(roomInterval + time.Second)
+		r.wantKept("the refused pin", testCID(2), true)
+	})
+}
+
+func TestRefusedCopyDoesNotWaitForTheNextSweep(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := collectingRig(t).start()
+		settle(time.Minute)
+		u := r.Upload(t.Context(), zeros{})
+		if _, err := io.CopyN(io.Discard, u, int64(50*mb)); err != nil {
+			t.Fatal(err)
+		}
+		u.Done(false)
+
+		r.sets.pin(sizedPin(1, 60*mb))
+		settle(roomInterval + time.Second)
+		r.wantKept("a pin that only garbage was in the way of", testCID(1), true)
+	})
+}
+
+// growingNode adds the running uploads to the size of its repository.
+type growingNode struct {
+	Node
+	r *rig
+}
+
+func (n growingNode) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
+	stat, err := n.Node.RepoStat(ctx)
+	stat.Used += n.r.uploading.Load()
+	return stat, err
+}
+
+func TestUploadFitsOnItsSecondTry(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := collectingRig(t)
+		r.deps = func(d *Deps) { d.Node = growingNode{d.Node, r} }
+		r.start().trash(testCID(1))
+		upload := func() error {
+			u := r.Upload(t.Context(), io.LimitReader(zeros{}, int64(70*mb)))
+			_, err := io.Copy(io.Discard, u)
+			u.Done(err == nil)
+			return err
+		}
+
+		if err := upload(); pinset.KindOf(err) != pinset.KindRefused {
+			t.Fatalf("first try: %v", err)
+		}
+		if err := upload(); err != nil {
+			t.Errorf("second try: %v", err)
+		}
+	})
+}
+
+// Kubo collects no garbage until an add has ended.
+func TestImportDoesNotWaitForAGarbageCollection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, ended := collectingRig(t), make(chan struct{})
+		r.cfg.CollectGarbage = func(ctx context.Context) error {
+			<-ended
+			return r.collectGarbage(ctx)
+		}
+		r.start().trash(testCID(1))
+
+		r.ownerPins(testCID(2), pinset.Recursive, r.PinName("x"))
+		err := r.bringIn(t.Context(), testCID(2), "x", 60*mb)
+		close(ended)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		settle(time.Second)
+		if used := r.onDisk(); used != 60*mb {
+			t.Errorf("%d bytes are on the disk after the import", used)
+		}
+	})
+}
+
+// cancelledNode makes the pin just when the request is cancelled.
+type cancelledNode struct{ Node }
+
+func (n cancelledNode) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
+	<-ctx.Done()
+	_ = n.Node.Pin(context.Background(), c, pinset.PinOptions{Mode: opts.Mode, Name: opts.Name})
+	return context.Cause(ctx)
+}
+
+func TestPinOfCancelledFetchIsFreshTrash(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := collectingRig(t)
+		r.deps = func(d *Deps) { d.Node = cancelledNode{d.Node} }
+		r.start().sets.pin(newPin(testCID(1)))
+		settle(100 * time.Millisecond)
+		r.sets.unpin(testCID(1), "")
+		settle(time.Minute)
+
+		r.DeleteFreshTrash(t.Context())
+		r.wantKept("fresh trash", testCID(1), false)
+	})
+}
+
+func TestFreshTrashCountsAsRoom(t *testing.T) {
+	for name, tc := range map[string]struct {
+		collects bool
+		used     uint64
+	}{
+		"with ipfs.gc":    {true, 0},
+		"without ipfs.gc": {false, 60 * mb},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := collectingRig(t)
+				if !tc.collects {
+					r.cfg.CollectGarbage = nil
+				}
+				r.start().trash(testCID(1))
+				if own, reported := r.Usage().Used, r.Report().Trash; own != tc.used || reported != tc.used {
+					t.Errorf("it uses %d bytes and reports %d, want %d", own, reported, tc.used)
+				}
+			})
+		})
+	}
+}
+
+// sharingNode says that all its DAGs together take 70 MB.
+type sharingNode struct{ Node }
+
+func (n sharingNode) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
+	stat, err := n.Node.RepoStat(ctx)
+	stat.Used, stat.Exact = min(stat.Used, 70*mb), true
+	return stat, err
+}
+
+func TestReportCountsSharedBlocksOnce(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newKuboLikeRig(t)
+		r.cfg.Lent = func() uint64 { return gb }
+		r.deps = func(d *Deps) { d.Node = sharingNode{d.Node} }
+		defer r.start().stop()
+		r.sets.pin(newPin(testCID(1)), newPin(testCID(2)))
+		settle(2 * time.Minute)
+
+		if own, report := r.Usage().Used, r.Report(); own != 70*mb || report.Bytes-report.Shared != own {
+			t.Errorf("it uses %d bytes, and reports %d, of which %d are shared", own, report.Bytes, report.Shared)
+		}
 	})
 }

@@ -8,7 +8,10 @@ import (
 
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/queue"
+	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
 // After unpinning, Kubo keeps the data until the next garbage collection. This garbage
@@ -136,6 +139,27 @@ func (t *Tracker) forgetGarbage(ctx context.Context, k cid.Cid) error {
 	return err
 }
 
+// collectable returns how many bytes of garbage pinfold may have the node delete.
+func (t *Tracker) collectable() uint64 {
+	if t.cfg.CollectGarbage == nil {
+		return 0
+	}
+	return t.Stats().Garbage
+}
+
+// leftAfterCollection returns how many bytes of the quota are free once that garbage is gone.
+func (t *Tracker) leftAfterCollection() uint64 {
+	s := t.usage.Space(new(quota.Reservation), 0).Without(t.collectable())
+	return s.Lent - min(s.Lent, s.Used)
+}
+
+// requestCollection has collectGarbage called soon, if there is garbage.
+func (t *Tracker) requestCollection() {
+	if t.collectable() > 0 {
+		wait.Signal(t.sweepNow)
+	}
+}
+
 // collectGarbage lets the node delete all unpinned data if pinfold needs the space. It
 // does nothing during downloads, because garbage collection would block new pins.
 func (t *Tracker) collectGarbage(ctx context.Context) error {
@@ -150,5 +174,18 @@ func (t *Tracker) collectGarbage(ctx context.Context) error {
 	if err := t.cfg.CollectGarbage(ctx); err != nil {
 		return t.nodeFailed(err)
 	}
+	defer t.retryRefused(ctx)
 	return t.forgetCollected(ctx, began)
+}
+
+// retryRefused retries as many refused fetches as fit now.
+func (t *Tracker) retryRefused(ctx context.Context) {
+	_ = t.refreshDisk(ctx) // refreshDisk has recorded the error
+	left := t.usage.Left()
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.queue.WakeWaiting(queue.Space, 0, time.Now()) // the space was short, even if checkLimits has not seen that
+	t.queue.WakeWaiting(queue.Space, left, time.Now())
+	wait.Signal(t.dispatchNow)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
+	"github.com/pinfold/pinfold/tracker/internal/space"
 )
 
 // Report returns which items this peer holds, lacks or refuses.
@@ -46,18 +47,26 @@ func (t *Tracker) Report() pinset.HoldingReport {
 	totals := t.usage.Totals()
 	r.Items, r.Bytes = totals.Assigned, totals.Bytes
 
-	// Others can count on the space of fresh trash, except for blocks that it may share with versions.
-	r.Trash = totals.Trash.Bytes - (totals.Fresh.Bytes - min(totals.Fresh.Bytes, totals.Shared))
-	r.Shared, r.Overhead = totals.Shared, t.usage.Overhead()
+	r.Shared, r.Overhead = t.sharedBytes(totals), t.usage.Overhead()
+	r.Trash = totals.Trash.Bytes - t.freshRoom(totals.Fresh.Bytes, r.Shared)
 	r.RefusedItems = totals.Items[pinset.StatusRefused]
 	return r
 }
 
-// Usage returns a summary of the disk space and traffic that this cluster uses on the
-// IPFS node.
+// sharedBytes returns how many bytes the sizes of the assigned copies and of the trash count twice.
+// The ledger knows that for versions. For other items, only the size of the node's repository shows it.
+func (t *Tracker) sharedBytes(totals space.Totals) uint64 {
+	held, reserved := t.usage.Held()
+	sum := totals.Bytes + totals.Trash.Bytes + t.usage.Overhead()
+	return max(totals.Shared, sum-min(sum, held+reserved))
+}
+
+// Usage returns a summary of the disk space and traffic that this cluster uses on the IPFS node.
+// As in the status report, the space of fresh trash counts as free. Trash includes it.
 func (t *Tracker) Usage() pinset.Usage {
-	s := t.Stats()
-	return pinset.Usage{Used: s.Used, Trash: s.Trash.Bytes, Queued: uint64(s.Queued + s.Postponed), Traffic: s.Traffic.Limits()}
+	s, totals := t.Stats(), t.usage.Totals()
+	used := s.Used - min(s.Used, t.freshRoom(totals.Fresh.Bytes, t.sharedBytes(totals)))
+	return pinset.Usage{Used: used, Trash: s.Trash.Bytes, Queued: uint64(s.Queued + s.Postponed), Traffic: s.Traffic.Limits()}
 }
 
 // Stats counts this peer's items, their disk space and the running jobs.

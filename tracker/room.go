@@ -44,7 +44,8 @@ type room struct {
 	forFetches uint64           // bytes that refused fetches need, as far as spare copies can provide them
 	forUploads uint64           // bytes that the last upload has asked for
 	uploadAt   time.Time
-	uploadDue  bool // no search has run for forUploads yet
+	uploadDue  bool   // no search has run for forUploads yet
+	forRetry   uint64 // bytes that a refused upload has asked for, until the next upload begins
 }
 
 // begin waits until no other search runs. The caller must call end afterwards.
@@ -96,6 +97,28 @@ func (t *Tracker) wantRoom(bytes uint64) {
 	t.room.forUploads, t.room.uploadAt, t.room.uploadDue = bytes, time.Now(), true
 }
 
+// wantRoomForRetry is wantRoom for an upload that was refused. If the next upload begins before
+// that space is free, it waits for it.
+func (t *Tracker) wantRoomForRetry(bytes uint64) {
+	t.wantRoom(bytes)
+	t.room.mu.Lock()
+	defer t.room.mu.Unlock()
+	t.room.forRetry = bytes
+}
+
+// roomForUpload returns how much space to free before an upload begins.
+func (t *Tracker) roomForUpload() uint64 {
+	t.room.mu.Lock()
+	retry := t.room.forRetry
+	t.room.forRetry = 0
+	if time.Since(t.room.uploadAt) > roomKept {
+		retry = 0
+	}
+	t.room.mu.Unlock()
+
+	return max(t.roomStep(), min(retry, t.cfg.Lent()))
+}
+
 // roomStep returns how much space to free at once for an upload of unknown size.
 func (t *Tracker) roomStep() uint64 { return min(t.cfg.Lent()/10, 256<<20) }
 
@@ -108,41 +131,91 @@ func (t *Tracker) MakeMoreRoom(ctx context.Context) {
 		t.giveWayFor(ctx, space.Room()+t.roomStep())
 		return
 	}
-	t.makeRoom(ctx, min(t.usage.Left()+t.roomStep(), t.cfg.Lent()), importRoomWait)
+	t.makeRoom(ctx, min(t.usage.Left()+t.roomStep(), t.cfg.Lent()), t.usage.Left, importRoomWait)
 }
 
-// makeRoom gives up spare copies until the given number of bytes of the quota are free, and
-// reports whether they are. It waits for copies that other members are about to make.
-func (t *Tracker) makeRoom(ctx context.Context, bytes uint64, patience time.Duration) bool {
-	if t.usage.Left() >= bytes || bytes > t.cfg.Lent() || !t.hasPinset() {
-		return t.usage.Left() >= bytes
+// makeRoom deletes fresh trash and spare copies until left returns the given number of bytes, and
+// reports whether it does. It waits for copies that other members are about to make, and for a
+// garbage collection if that would help.
+func (t *Tracker) makeRoom(ctx context.Context, bytes uint64, left func() uint64, patience time.Duration) bool {
+	if left() >= bytes || bytes > t.cfg.Lent() || !t.hasPinset() {
+		return left() >= bytes
 	}
 	t.wantRoom(bytes)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 
-	for delay := 50 * time.Millisecond; t.usage.Left() < bytes; delay = min(2*delay, time.Second) {
+	for delay := 50 * time.Millisecond; left() < bytes; delay = min(2*delay, time.Second) {
 		freed, soon, err := t.freeSpace(ctx, []uint64{bytes}, true)
-		collecting := t.cfg.CollectGarbage != nil && t.Stats().Garbage > 0
-		if collecting {
-			wait.Signal(t.sweepNow)
-		}
-		if err != nil || freed == 0 && !soon && !collecting || t.usage.Left() < bytes && wait.Sleep(ctx, delay) != nil {
+		collecting := left() < t.leftAfterCollection()
+		if err != nil || freed == 0 && !soon && !collecting || left() < bytes && wait.Sleep(ctx, delay) != nil {
 			break
 		}
 	}
-	return t.usage.Left() >= bytes
+	return left() >= bytes
 }
 
-// keepRoom gives up spare copies for fetches that were refused for lack of space.
+// shortage changes whenever a refused copy may have got a chance.
+type shortage struct {
+	version uint64 // see Tracker.version
+	fresh   uint64 // bytes of fresh trash
+	garbage uint64 // bytes that pinfold can have collected
+}
+
+func (t *Tracker) shortage() shortage {
+	s := shortage{fresh: t.usage.Totals().Fresh.Bytes, garbage: t.collectable()}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s.version = t.version
+	return s
+}
+
+// trashIsInTheWay reports whether a refused copy, which is not an extra one, would fit without the
+// fresh trash and the garbage.
+func (t *Tracker) trashIsInTheWay(s shortage) bool {
+	if s.fresh+s.garbage == 0 {
+		return false
+	}
+	space := t.usage.Space(new(quota.Reservation), 0)
+	roomNow, roomThen := space.Room(), space.Without(s.fresh+s.garbage).Room()
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.refusedCount == 0 {
+		return false
+	}
+	for j := range t.queue.All() {
+		need := max(j.Need, 1)
+		lacksSpace := j.Refused && j.Lacks == queue.Space && need > roomNow
+		if lacksSpace && !j.Extra && need <= roomThen {
+			return true
+		}
+	}
+	return false
+}
+
+// keepRoom makes space for fetches that were refused. It rests after each search, and for longer
+// if that has found nothing. But no copy waits for the end of a rest while only trash is in its way.
 func (t *Tracker) keepRoom(ctx context.Context) error {
 	if !t.awaitPinset(ctx) {
 		return ctx.Err()
 	}
 	var rest time.Duration
-	var next time.Time
+	var rested, next time.Time // the earliest next search, and its time if nothing changes
+	var seen shortage
 	for last := 0; wait.Sleep(ctx, roomInterval) == nil; {
 		t.giveWayEarly(ctx)
+
+		if t.nodeOffline() {
+			continue
+		}
+
+		current := t.shortage()
+		urgent := current != seen && t.trashIsInTheWay(current)
+		seen = current
+		if !urgent && time.Now().Before(rested) {
+			continue
+		}
 
 		t.mu.Lock()
 		refused := t.refusedCount
@@ -151,7 +224,8 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 		upload, due := t.room.forUploads, t.room.uploadDue
 		t.room.uploadDue = false
 		t.room.mu.Unlock()
-		if !due && refused == last && time.Now().Before(next) || t.nodeOffline() {
+		changed := urgent || refused != last
+		if !due && !changed && time.Now().Before(next) {
 			continue
 		}
 
@@ -165,12 +239,12 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 		}
 
 		rest = min(max(2*rest, roomInterval), maxRoomRest)
-		if freed > 0 || refused != last {
+		if freed > 0 || changed {
 			rest = 0
 		}
 
 		last, next = refused, time.Now().Add(rest)
-		_ = wait.Sleep(ctx, min(10*time.Since(began), maxRoomRest)-roomInterval)
+		rested = time.Now().Add(min(10*time.Since(began), maxRoomRest))
 	}
 	return ctx.Err()
 }
@@ -203,6 +277,10 @@ func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) 
 	}
 
 	freed, _, err = t.freeSpace(ctx, needs, false)
+	if t.collectable() > 0 {
+		return freed, err // a running fetch would put off the collection, which retries them anyway
+	}
+
 	left := t.usage.Left()
 	if len(refused) > 0 && (freed > 0 || t.wantedRoom() > 0) {
 		t.mu.Lock()
@@ -265,8 +343,8 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 		rest = rest.Without(spare[n].bytes)
 	}
 	freed += t.giveUp(ctx, spare[:n])
-	if freed > 0 && t.cfg.CollectGarbage != nil {
-		wait.Signal(t.sweepNow)
+	if len(needs) > 0 { // garbage counts as free above, also that which was there before
+		t.requestCollection()
 	}
 	return freed, soon || n > 0, nil
 }

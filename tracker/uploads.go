@@ -82,7 +82,7 @@ func (u *Upload) prepare() error {
 		_ = u.t.refreshDisk(u.ctx) // the real disk usage can be lower, because items can share blocks
 	}
 	if u.ctx.Value(markerUpload{}) == nil { // Kubo cannot collect garbage during an upload, so make room before it
-		u.t.makeRoom(u.ctx, u.t.roomStep(), uploadRoomWait)
+		u.t.makeRoom(u.ctx, u.t.roomForUpload(), u.t.usage.Left, uploadRoomWait)
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func (u *Upload) checkSpace() error {
 	// upload alone fits into the quota, but not all of them together.
 	used := min(u.read, u.grown)
 	if used > u.left || u.grown > u.left+u.fetches {
-		u.t.wantRoom(2 * u.read) // so that the next attempt gets further
+		u.t.wantRoomForRetry(2 * u.read) // so that the next attempt gets further
 		return u.refused()
 	}
 

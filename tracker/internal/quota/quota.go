@@ -139,7 +139,12 @@ func (q *DiskQuota) Space(c *Reservation, size uint64) Space {
 // Reserve reserves disk space for an item's total size, which is 0 if unknown. It returns
 // how many bytes remain free, and false if the item does not fit.
 func (q *DiskQuota) Reserve(c *Reservation, used, total uint64) (left uint64, ok bool) {
-	lent := q.lent()
+	return q.ReserveAhead(c, used, total, 0)
+}
+
+// ReserveAhead is like Reserve, but counts on some bytes that other items are about to free.
+func (q *DiskQuota) ReserveAhead(c *Reservation, used, total, freed uint64) (left uint64, ok bool) {
+	lent := q.lent() + freed
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.running += used - c.held
