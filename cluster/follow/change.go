@@ -3,6 +3,7 @@ package follow
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 
@@ -45,18 +46,40 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	if err != nil {
 		return Source{}, err
 	}
-	if err := s.pass(ctx, r.Force); err != nil {
-		return Source{}, fmt.Errorf("follow %q: %w", s.name, err)
+	if r.Once {
+		err = s.pass(ctx, r.Force)
+	} else {
+		err = s.start(ctx, r.Force)
 	}
-	if !r.Once {
-		if err := s.define(ctx); err != nil {
-			return Source{}, err
-		}
+	if err != nil {
+		return Source{}, fmt.Errorf("follow %q: %w", s.name, err)
 	}
 
 	added, err := s.describe(ctx)
 	added.IsFirst = len(before) == 0
 	return added, err
+}
+
+// start makes the first pass, and defines the source. If the peer stops before that is done, the
+// source goes on after the next start. If the pass fails or the user cancels it, the source is forgotten.
+func (s source) start(ctx context.Context, force bool) (err error) {
+	if s.def.kind() != KindName { // a name has no location, and its pass is one lookup
+		err = s.local.begin(s.name, s.at)
+	}
+	if err == nil {
+		err = s.pass(ctx, force)
+	}
+	if err == nil {
+		return s.define(ctx)
+	}
+
+	if s.isStopping() {
+		return err
+	}
+	if cancelErr := s.local.cancel(s.name); cancelErr != nil {
+		return errors.Join(err, cancelErr)
+	}
+	return err
 }
 
 func (f *Follower) newSource(r SourceRequest) (source, error) {

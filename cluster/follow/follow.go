@@ -91,6 +91,7 @@ type Follower struct {
 
 	mu       sync.Mutex
 	watchers map[string]*watcher // by the name of the source
+	stopping <-chan struct{}     // closed when the peer stops; nil before Run
 }
 
 // New returns a Follower. Call Run to watch the sources.
@@ -171,6 +172,10 @@ func (f *Follower) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 
+	f.mu.Lock()
+	f.stopping = ctx.Done()
+	f.mu.Unlock()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	workers := map[string]worker{}
@@ -200,6 +205,18 @@ func (f *Follower) Run(ctx context.Context) error {
 		if err := f.awaitRecords(ctx); err != nil {
 			return err
 		}
+	}
+}
+
+// isStopping reports whether the peer is stopping, which also cancels all requests.
+func (f *Follower) isStopping() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	select {
+	case <-f.stopping:
+		return true
+	default:
+		return false
 	}
 }
 

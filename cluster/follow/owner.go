@@ -36,7 +36,7 @@ func (f *Follower) restoreDefinitions(ctx context.Context, defs map[string]Defin
 			continue
 		}
 
-		f.members.Log().Warn("another member has removed or changed a source of this computer, which goes on all the same", "source", name)
+		f.members.Log().Warn("a source of this computer goes on, although its first pass was cut off, or another member has removed or changed it", "source", name)
 		defs[name] = def
 	}
 }

@@ -207,7 +207,7 @@ type expiryRules struct {
 	retention
 	hold    time.Duration
 	now     time.Time
-	current func(pinset.Pin) bool // reports whether the source has this version now
+	current func(pinset.Pin) bool // reports whether the source has this version now, or a conflict needs it
 	copies  func(version int) copies
 }
 

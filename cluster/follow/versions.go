@@ -82,7 +82,37 @@ func (s source) asNextVersion(ctx context.Context, p pinset.Pin, versions []pins
 
 	// All writers watch a name, and see the same changes. It has no Peer, so it never conflicts.
 	item, err := pinset.FindItem(ctx, s.cfg.State, p.ItemKey())
-	return p.After(item.Versions, s.def.Peer, s.members.Now()), err
+	return p.After(s.versionsToReplace(item, versions), s.def.Peer, s.members.Now()), err
+}
+
+// versionsToReplace returns the versions of an item that the next one of the source counts as
+// including. Nobody watches a pass, so it does not end a conflict: the other side stays in conflict
+// until a person has dealt with it.
+func (s source) versionsToReplace(item pinset.Item, versions []pinset.Pin) []pinset.Pin {
+	if len(item.Conflicts) == 0 {
+		return item.Versions
+	}
+
+	own := s.lastOwnVersion(versions)
+	known := slices.DeleteFunc(slices.Clone(item.Versions), func(v pinset.Pin) bool {
+		isOwn := isRoot(v, own.CID) && v.Owner == own.Owner
+		return !isOwn && !own.Includes(v)
+	})
+	return append(known, pinset.Pin{Item: item.Key.ID, Number: item.Newest().Number}) // the next version still is the newest
+}
+
+// lastOwnVersion returns the newest version that names this member as a holder, or else the newest
+// one. During a network partition, two members can have had a source with the same name.
+func (s source) lastOwnVersion(versions []pinset.Pin) pinset.Pin {
+	for _, v := range slices.Backward(versions) {
+		if slices.Contains(v.Include, s.members.ID()) {
+			return v
+		}
+	}
+	if len(versions) == 0 {
+		return pinset.Pin{}
+	}
+	return versions[len(versions)-1]
 }
 
 // itemName returns the name of the next version. It differs from that of the source if somebody
@@ -179,6 +209,11 @@ func (s source) settle(ctx context.Context) error {
 		return err
 	}
 
+	item, err := pinset.FindItem(ctx, s.cfg.State, versions[len(versions)-1].ItemKey())
+	if err != nil {
+		return err
+	}
+
 	spread := map[int]copies{}
 	var statusErr error
 	copiesOf := func(i int) copies {
@@ -191,7 +226,7 @@ func (s source) settle(ctx context.Context) error {
 	next, compareErr := s.compareVersions(ctx, versions, copiesOf)
 	next, waits := planExpiry(next, expiryRules{
 		retention: s.def.retention(), hold: s.def.hold(), now: s.members.CorrectedNow(), copies: copiesOf,
-		current: func(v pinset.Pin) bool { return isRoot(v, s.current) },
+		current: func(v pinset.Pin) bool { return isRoot(v, s.current) || item.IsInConflict(v) },
 	})
 	if statusErr != nil {
 		return statusErr
