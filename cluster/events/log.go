@@ -65,18 +65,26 @@ func (ev *Log) eventState(ctx context.Context) State {
 // a pin was removed after the given time.
 func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved func(ctx context.Context, key string, since time.Time) bool) {
 	added := Change{Code: health.EventAdded, By: e.Author, Count: len(e.Added)}
-	for _, key := range e.Added[:min(len(e.Added), 2)] {
+	items := map[pinset.ItemKey]bool{}
+	for i, key := range e.Added {
+		if len(items) == maxItems { // an import can add very many
+			break
+		}
 		k, owner, _ := pinset.ParseKey(key) // ParseKey cannot fail, because keys in the log are valid
 		p, _ := ev.cfg.Pin(ctx, k, owner)   // if the pin was removed in the meantime, Pin fails, and the event shows the CID instead of the name
 		if p.CID.Defined() {
 			k = p.CID // the CID as the user gave it
 		}
-		if !p.Created.IsZero() && wasRemoved(ctx, key, p.Created) { // the pin is older than its removal, so somebody has restored it
+		if i < 2 && !p.Created.IsZero() && wasRemoved(ctx, key, p.Created) { // the pin is older than its removal, so somebody has restored it
 			added.Code = health.EventRestored
 		} else if len(e.Added) == 1 && ev.compareLater(p, e.Author) {
 			added.Count--
 		}
 		added.Items = append(added.Items, health.EventItem{CID: k.String(), Name: p.Title()})
+
+		p.CID = k // so that removed pins do not seem to be one item
+		added.Of = append(added.Of, p.ItemKey())
+		items[p.ItemKey()] = true
 	}
 
 	removed, expired := Change{Code: health.EventRemoved, By: e.Author}, Change{Code: health.EventExpired}
@@ -91,9 +99,8 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 			}
 		}
 		change.Count++
-		if change.Count <= 2 {
-			change.Items = append(change.Items, health.EventItem{CID: p.CID.String(), Name: p.Title()})
-		}
+		change.Items = append(change.Items, health.EventItem{CID: p.CID.String(), Name: p.Title()})
+		change.Of = append(change.Of, p.ItemKey())
 	}
 
 	for _, change := range []Change{added, removed, oldVersions, expired} {

@@ -69,7 +69,47 @@ type Change struct {
 
 	Followed bool // whether the expired pins are versions of followed folders
 
+	Of []pinset.ItemKey // the item of each entry in Items; can be nil
+
 	began, ended time.Time
+
+	seen    map[pinset.ItemKey]bool
+	firsts  []health.EventItem // like Items, but with one version of each item
+	repeats int                // number of pins whose item was seen before
+}
+
+// maxSeen limits Change.seen. Beyond it, each version counts as an item.
+const maxSeen = 10_000
+
+// include adds the pins of a later change.
+func (c *Change) include(later Change) {
+	c.Count += later.Count
+	c.Items = append(c.Items, later.Items[:min(len(later.Items), maxItems-len(c.Items))]...)
+
+	for i, key := range later.Of {
+		if c.seen[key] {
+			c.repeats++
+			continue
+		}
+		if len(c.seen) < maxSeen {
+			c.seen[key] = true
+		}
+		if len(c.firsts) < maxItems {
+			c.firsts = append(c.firsts, later.Items[i])
+		}
+	}
+}
+
+// list names the items of a change. The versions of an item count once.
+func (c Change) list() string {
+	switch items := c.Count - c.repeats; {
+	case c.repeats == 0:
+		return listItems(c.Items, c.Count)
+	case items == 1:
+		return fmt.Sprintf("%d versions of %s", c.Count, listItems(c.firsts, 1))
+	default:
+		return listItems(c.firsts, items)
+	}
 }
 
 func stateKey() ds.Key { return ds.NewKey("/events-state") }
@@ -110,12 +150,11 @@ func (r *Recorder) Changed(now time.Time, c Change) {
 	})
 	if i < 0 {
 		i, c.began = len(r.changes), now
-		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, Followed: c.Followed, began: now})
+		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, Followed: c.Followed, began: now, seen: map[pinset.ItemKey]bool{}})
 	}
 
-	sum := &r.changes[i]
-	sum.Count, sum.ended = sum.Count+c.Count, now
-	sum.Items = append(sum.Items, c.Items[:min(len(c.Items), maxItems-len(sum.Items))]...)
+	r.changes[i].include(c)
+	r.changes[i].ended = now
 }
 
 // Flush stores recorded changes as events. Unless all is set, it keeps the latest changes
@@ -141,7 +180,7 @@ func (r *Recorder) Flush(ctx context.Context, now time.Time, name func(peer.ID) 
 
 func (c Change) event(author string) health.Event {
 	e := health.Event{Code: c.Code, Severity: health.Info, Peer: c.By, Name: author, Items: c.Items, Count: c.Count}
-	switch list := listItems(c.Items, c.Count); c.Code {
+	switch list := c.list(); c.Code {
 	case health.EventAdded:
 		e.Text = author + " added " + list
 		if c.Files != nil {

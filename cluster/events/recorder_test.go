@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/internal/journal"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -226,6 +227,18 @@ func TestVersionsAreNamedOnce(t *testing.T) {
 	h := newHistory(t)
 	h.Changed(h.now, Change{Code: health.EventRemoved, By: ann, Count: 3, Items: []health.EventItem{{Name: "Summer"}, {Name: "Summer"}, {Name: "Summer"}}})
 	h.want("an item was removed", h.after(time.Minute), "ann removed 3 versions of “Summer”")
+
+	summer, winter := pinset.ItemKey{ID: 1}, pinset.ItemKey{ID: 2}
+	restore := func(name string, item pinset.ItemKey, versions int) {
+		for range versions {
+			h.Changed(h.now, Change{Code: health.EventRestored, By: ann, Count: 1, Items: []health.EventItem{{Name: name}}, Of: []pinset.ItemKey{item}})
+		}
+	}
+	restore("Summer", summer, 12)
+	h.want("many versions", h.after(time.Minute), "ann restored 12 versions of “Summer”")
+	restore("Summer", summer, 3)
+	restore("Winter", winter, 2)
+	h.want("two items", h.after(time.Minute), "ann restored “Summer” and “Winter”")
 }
 
 func TestRepairInTheFirstReportOfAMember(t *testing.T) {

@@ -46,8 +46,9 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error
 		if err != nil {
 			return nil, err
 		}
-		c.Totals.Older += uint64(max(len(item.Versions)-1, 0))
-		n.addItem(append(item.Versions, item.Unfinished...))
+		pins := append(item.Versions, item.Unfinished...)
+		c.Totals.Older += uint64(len(pins) - 1) // only one of them counts
+		n.addItem(pins)
 	}
 
 	for _, versions := range n.extra {
