@@ -85,6 +85,9 @@ func listDeleted(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
+	versions, _ := allVersionsOf(c, running, q.CID, q.Owner) // the next request reports a missing pin
+	warnOfConflicts(c, running, itemOf(versions))
+
 	options := saveOptionsOf(c, running)
 	found, err := client.Call(c.Context, running, cluster.ListDeleted, q)
 	if err != nil {

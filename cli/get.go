@@ -109,7 +109,7 @@ func pinsToSave(c *cli.Context, running *client.Client) iter.Seq2[pinset.Pin, er
 			}
 			if len(item.Versions) > 1 && !c.Bool("all-versions") {
 				newest[item.Key] = item.Newest()
-				warnOfConflicts(c, item)
+				warnOfConflicts(c, running, item)
 			}
 		}
 

@@ -56,7 +56,7 @@ func pinCommand() *cli.Command {
 				"without that file or folder.\n\n" +
 				"Example: pinfold pin rm CID",
 			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"),
-				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset, or a version of an item that two members have changed at once"}},
+				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset, or a version with files that no other one has"}},
 			Action: withPeer(pinRemove),
 		},
 			versionsCommand(), mergeCommand(),
@@ -134,9 +134,13 @@ func pinOptions(c *cli.Context, running *client.Client) (url.Values, error) {
 // findCIDs returns the CIDs of a command's arguments. An argument can also be the name of
 // a pin.
 func findCIDs(c *cli.Context, running *client.Client) ([]cid.Cid, error) {
+	return findCIDsWith(c, func(arg string) (string, error) { return findPath(c, running, arg) })
+}
+
+func findCIDsWith(c *cli.Context, pathOf func(arg string) (string, error)) ([]cid.Cid, error) {
 	var out []cid.Cid
 	for _, arg := range c.Args().Slice() {
-		path, err := findPath(c, running, arg)
+		path, err := pathOf(arg)
 		if err != nil {
 			return nil, err
 		}
@@ -161,7 +165,7 @@ func onlyCID(arg, path string) (cid.Cid, error) {
 // findPath replaces the name of a pin at the beginning of a path by its CID.
 func findPath(c *cli.Context, running *client.Client, arg string) (string, error) {
 	path, versions, err := findVersions(c, running, arg)
-	warnOfConflicts(c, itemOf(versions))
+	warnOfConflicts(c, running, itemOf(versions))
 	return path, err
 }
 
@@ -348,7 +352,10 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 }
 
 func pinUpdate(c *cli.Context, running *client.Client) error {
-	cids, err := findCIDs(c, running)
+	cids, err := findCIDsWith(c, func(arg string) (string, error) {
+		path, _, err := findVersions(c, running, arg)
+		return path, err
+	})
 	if err != nil {
 		return err
 	}
@@ -367,10 +374,17 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 		options.Set("owner", old.Owner)
 	}
 
+	// One side of a conflict stays, because no other version has its changes.
+	replaced := pinset.Pin{CID: cids[0], Owner: options.Get("owner")}
+	versions, _ := allVersionsOf(c, running, replaced.CID, &replaced.Owner) // the update reports a missing pin
+	item := itemOf(versions)
+	keep := c.Bool("keep") || item.IsInConflict(replaced)
+	warnOfReplacedConflicts(c, running, item)
+
 	options.Set("separate", "true")
 	options.Set("pin-update", cids[0].String())
 	options.Set("wait-timeout", c.Duration("wait-timeout").String()) // in Go's format
-	if !c.Bool("keep") {
+	if !keep {
 		options.Set("unpin", "true")
 	}
 
@@ -382,7 +396,7 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 	switch {
 	case c.Bool("json"):
 		return printJSON(c, p)
-	case c.Bool("keep"):
+	case keep:
 		_, err = fmt.Fprintf(c.App.Writer, "accepted %s\nkept %s\n", cids[1], cids[0])
 	default:
 		_, err = fmt.Fprintf(c.App.Writer, "replaced %s\nby %s\n", cids[0], cids[1])
@@ -438,6 +452,10 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		r.Force = c.Bool("force")
 		if i == 0 {
 			r.Batch = uint64(len(removals)) // the daemon compares this total with its limit before it removes the first pin
+		}
+
+		if err := confirmRemoval(c, running, r); err != nil {
+			return err
 		}
 
 		removed, err := running.Unpin(c.Context, r)

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"iter"
 	"net/url"
 	"slices"
@@ -113,7 +114,7 @@ func pinList(c *cli.Context, running *client.Client) error {
 		pins = pinsOf(c, running, cids)
 	}
 
-	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, wide: c.Bool("wide"), columns: terminalWidth(out)}
+	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, wide: c.Bool("wide"), columns: terminalWidth(out), isInConflict: conflictMarks(c, running)}
 	_, err = forEach(pins, func(p pinset.Pin) (err error) {
 		switch {
 		case c.Bool("json"):
@@ -292,31 +293,65 @@ func listRemoved(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	names := namesOf(c, running)
-	_, err = forEach(client.Stream(c.Context, running, history.ListRemoved, filter), func(r history.Removed) error { return printRemoved(c, r, names) })
+	_, err = printRemovedPins(c, client.Stream(c.Context, running, history.ListRemoved, filter), namesOf(c, running))
 	return err
 }
 
-func printRemoved(c *cli.Context, r history.Removed, names func(peer.ID) string) (err error) {
-	out := c.App.Writer
-	switch {
-	case c.Bool("json"):
-		err = printJSON(c, r)
-	case c.Bool("quiet"):
-		_, err = fmt.Fprintln(out, r.Pin.CID)
-	default:
-		how := r.Done() + " by " + names(r.By)
-		if r.Pin.Expired(r.At) { // any member can remove an expired pin, so do not show who did it
-			how = "expired"
+// printRemovedPins prints a list of removed pins, and returns the number of its entries. In a list
+// for people, versions that were removed together are one entry.
+func printRemovedPins(c *cli.Context, list iter.Seq2[history.Removed, error], names func(peer.ID) string) (int, error) {
+	var all []history.Removed
+	n, err := forEach(list, func(r history.Removed) (err error) {
+		switch {
+		case c.Bool("json"):
+			err = printJSON(c, r)
+		case c.Bool("quiet"):
+			_, err = fmt.Fprintln(c.App.Writer, r.Pin.CID)
+		default:
+			all = append(all, r)
 		}
-		when := fmt.Sprintf("%s on %s, listed until %s", how, r.At.Local().Format("2006-01-02 15:04"), r.RestorableUntil.Local().Format(time.DateOnly))
-		data := r.Data()
-		if r.Pin.Size > 0 {
-			data = pinset.FormatSize(r.Pin.Size) + "; " + data
-		}
-		_, err = fmt.Fprintf(out, "%s\n  %s\n  %s\n  %s\n", pinName(r.Pin), r.Pin.CID, wrap(when, 2), wrap(data, 2))
+		return err
+	})
+	if len(all) == 0 {
+		return n, err
 	}
-	return err
+
+	items := history.GroupRemoved(all)
+	for _, versions := range items {
+		_, writeErr := io.WriteString(c.App.Writer, removedText(versions, names))
+		err = cmp.Or(err, writeErr)
+	}
+	return len(items), err
+}
+
+// removedText describes some removed versions of an item. The newest one must come first.
+func removedText(versions []history.Removed, names func(peer.ID) string) string {
+	const minute = "2006-01-02 15:04"
+	r := versions[0]
+	text := pinName(r.Pin)
+	switch {
+	case len(versions) > 1:
+		text += ", " + count(len(versions), "version") + "\n"
+		for _, v := range versions {
+			text += fmt.Sprintf("  %s  %s\n", v.Pin.CID, v.Pin.Created.Local().Format(minute))
+		}
+	case r.Pin.Number > 0:
+		text += fmt.Sprintf(", version of %s\n  %s\n", r.Pin.Created.Local().Format(minute), r.Pin.CID)
+	default:
+		text += fmt.Sprintf("\n  %s\n", r.Pin.CID)
+	}
+
+	how := r.Done() + " by " + names(r.By)
+	if r.Pin.Expired(r.At) { // any member can remove an expired pin, so do not show who did it
+		how = "expired"
+	}
+	when := fmt.Sprintf("%s on %s, listed until %s", how, r.At.Local().Format(minute), r.RestorableUntil.Local().Format(time.DateOnly))
+
+	data := r.Data()
+	if r.Pin.Size > 0 {
+		data = pinset.FormatSize(r.Pin.Size) + "; " + data
+	}
+	return text + fmt.Sprintf("  %s\n  %s\n", wrap(when, 2), wrap(data, 2))
 }
 
 // replicationText returns text such as "2..3" or "all".

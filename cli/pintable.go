@@ -22,11 +22,12 @@ const nameColumn = 22
 
 // pinTable prints the lines of `pin ls`.
 type pinTable struct {
-	out, notes io.Writer
-	sorts      bool // whether rows wait until flush, which sorts them by name
-	wide       bool
-	columns    int // width of the terminal, or 0 to print one line for each pin
-	rows       []pinRow
+	out, notes   io.Writer
+	sorts        bool // whether rows wait until flush, which sorts them by name
+	wide         bool
+	columns      int                   // width of the terminal, or 0 to print one line for each pin
+	isInConflict func(pinset.Pin) bool // can be nil
+	rows         []pinRow
 }
 
 type pinRow struct{ name, text string }
@@ -59,6 +60,9 @@ func (t *pinTable) flush() error {
 // format puts the CID on a second line if the terminal is too narrow for one.
 func (t *pinTable) format(p pinset.Pin) string {
 	name, bytes := pinName(p), cmp.Or(size(p.Size), "-")
+	if t.isInConflict != nil && t.isInConflict(p) {
+		name += " (conflict)"
+	}
 	if t.wide {
 		return fmt.Sprintf("%-30s  %10s  %-7s  %-9s  %s\n", name, bytes, replicationText(p.Replication), p.Mode, p.CID)
 	}

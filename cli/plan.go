@@ -120,16 +120,16 @@ func printPlan(c *cli.Context, o plan.Plan) {
 	if len(o.If) > 0 {
 		fmt.Fprintf(out, "\nafter %s:\n", strings.Join(o.If, ", "))
 		fmt.Fprintf(out, "  data to copy between members: %s\n", amount(o.Moved.Copies, "copy", o.Moved.Bytes))
-		fmt.Fprintf(out, "  too few copies until then: %s\n", count(o.AtRisk, "pin"))
+		fmt.Fprintf(out, "  too few copies until then: %s\n", count(o.AtRisk, "item"))
 		if o.Lost > 0 {
-			fmt.Fprintf(out, "  LOST, because no other member has a copy: %s\n", count(o.Lost, "pin"))
+			fmt.Fprintf(out, "  LOST, because no other member has a copy: %s\n", count(o.Lost, "item"))
 		}
 		if o.AtRisk > 0 && slices.ContainsFunc(o.If, func(change string) bool { return strings.HasPrefix(change, "leave:") }) {
 			fmt.Fprintln(out, "  (none, if the member hands over its data first: see `pinfold drain`)")
 		}
 	}
 	if o.Short.After > 0 || o.Short.Before > 0 {
-		fmt.Fprintf(out, "  too few copies afterwards: %s\n", fromTo(o.Short, func(n uint64) string { return count(n, "pin") }))
+		fmt.Fprintf(out, "  too few copies afterwards: %s\n", fromTo(o.Short, func(n uint64) string { return count(n, "item") }))
 	}
 
 	for _, b := range o.Below {

@@ -28,7 +28,7 @@ func TestPrintPlan(t *testing.T) {
 	printPlan(cli.NewContext(app(Streams{Out: &out, Err: &errs}), nil, nil), o)
 	for _, want := range []string{
 		"1 item, 5 GB (3 of unknown size)\n", "after join:2TB@home3, leave:alice:\n", "data to copy between members: 7 copies, 30 GB\n",
-		"too few copies until then: 2 pins\n", "LOST, because no other member has a copy: 1 pin\n", "too few copies afterwards: 0 pins → 1 pin\n",
+		"too few copies until then: 2 items\n", "LOST, because no other member has a copy: 1 item\n", "too few copies afterwards: 0 items → 1 item\n",
 		"    bafy\n      1 copy missing: 1 of 2 members can take it\n",
 		"alice     1 TB → 0 B  4 GB → nothing                4 GB     leaves\n",
 		"joiner 1  0 B → 2 TB  nothing → 7 copies  7 copies           joins\n",

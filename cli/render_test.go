@@ -113,14 +113,14 @@ func TestAgreement(t *testing.T) {
 		a    pinset.Agreement
 		want []string
 	}{
-		{all, []string{"120 pins; all 5 members are in sync\n"}},
-		{recent, []string{"1 pin; 2 of 5 members are in sync, 2 catching up\n"}},
-		{split, []string{"synchronising: 3 deltas\n", "1 pin; 2 of 5 members are in sync, 2 offline\n",
+		{all, []string{"5 items (120 pins); all 5 members are in sync\n"}},
+		{recent, []string{"1 item; 2 of 5 members are in sync, 2 catching up\n"}},
+		{split, []string{"synchronising: 3 deltas\n", "1 item; 2 of 5 members are in sync, 2 offline\n",
 			"  carl: not in sync since 11:00; has 4 pins; 2 changes behind; 1 change that\n    this peer has not received yet\n",
 			"  dan, eve: offline since this peer started; 1 change behind\n"}},
 	} {
 		var out strings.Builder
-		printAgreement(&out, tc.a, names, noon)
+		printAgreement(&out, tc.a, min(int(tc.a.Count), 5), names, noon)
 		contains(t, tc.want[0], out.String(), tc.want...)
 	}
 }

@@ -180,7 +180,7 @@ func printOverview(c *cli.Context, running *client.Client) error {
 		if err != nil {
 			return err
 		}
-		printAgreement(out, agreement, namesOf(c, running), time.Now())
+		printAgreement(out, agreement, countItems(c, running), namesOf(c, running), time.Now())
 		printClaimInTheWay(c, running, agreement)
 	}
 	if self.State == "draining" {
@@ -192,6 +192,18 @@ func printOverview(c *cli.Context, running *client.Client) error {
 		fmt.Fprintf(out, "this peer: %s\n", self.Traffic)
 	}
 	return nil
+}
+
+// countItems returns the number of items, or 0 if it is not known.
+func countItems(c *cli.Context, running *client.Client) int {
+	if c.Bool("local") { // the overview asks other members
+		return 0
+	}
+	o, err := client.Get(c.Context, running, overview.Get)
+	if err != nil || o.Reading {
+		return 0
+	}
+	return o.Items
 }
 
 func printSummary(c *cli.Context, s pinset.Summary) error {
@@ -207,8 +219,19 @@ func statusMerges(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
+	items, err := itemsInConflict(c, running)
+	if err != nil {
+		return err
+	}
+	for _, item := range items {
+		warnOfConflicts(c, running, item)
+	}
+
 	return show(c, merges, func(c *cli.Context, merges []history.Merge) {
-		if len(merges) == 0 {
+		if len(items) > 0 {
+			fmt.Fprintf(c.App.Writer, "conflicts between versions: %s\n", count(len(items), "item"))
+		} else if len(merges) == 0 {
 			fmt.Fprintln(c.App.Writer, "no conflicts, and no late changes after a network partition")
 		}
 		printMerges(c.App.Writer, merges, namesOf(c, running))
@@ -239,7 +262,7 @@ func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	return "; it waits for " + strings.Join(list, ", ") + " to confirm a copy"
 }
 
-func printAgreement(out io.Writer, a pinset.Agreement, names func(peer.ID) string, now time.Time) {
+func printAgreement(out io.Writer, a pinset.Agreement, items int, names func(peer.ID) string, now time.Time) {
 	if a.Sync != "" {
 		fmt.Fprintln(out, a.Sync)
 	}
@@ -259,6 +282,12 @@ func printAgreement(out io.Writer, a pinset.Agreement, names func(peer.ID) strin
 	}
 
 	line := count(a.Count, "pin")
+	if uint64(items) == a.Count {
+		line = count(items, "item")
+	} else if items > 0 {
+		line = fmt.Sprintf("%s (%s)", count(items, "item"), line) // each version is a pin
+	}
+
 	switch {
 	case a.Members == 1:
 		line += "; this peer is the only member (pinfold invite: invite a friend)"

@@ -62,15 +62,14 @@ func listTrash(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	names := namesOf(c, running)
-	n, err := forEach(trashed(c, running, q), func(r history.Removed) error { return printRemoved(c, r, names) })
+	n, err := printRemovedPins(c, trashed(c, running, q), namesOf(c, running))
 	lowered := err == nil && !c.Bool("json") && printLoweredPolicy(c, running)
 	switch {
 	case err != nil || c.Bool("json"), n == 0 && lowered:
 	case n == 0:
 		_, err = fmt.Fprintln(c.App.Writer, "the trash is empty")
 	default:
-		_, err = fmt.Fprintf(c.App.Writer, "%s in the trash. To bring one back: pinfold pin restore NAME\n", count(n, "pin"))
+		_, err = fmt.Fprintf(c.App.Writer, "%s in the trash. To bring one back: pinfold pin restore NAME\n", count(n, "item"))
 	}
 	return err
 }

@@ -73,7 +73,7 @@ func planUploads(c *cli.Context, running *client.Client, ins inputs, options url
 			options.Set("version-of", other.CID.String())
 			continued[item.Name] = other
 		}
-		warnOfReplacedConflicts(c, running, continued[item.Name])
+		warnOfReplacedConflicts(c, running, itemOfPin(c, running, continued[item.Name]))
 
 		if last := len(uploads) - 1; last >= 0 && uploads[last].options.Encode() == options.Encode() {
 			uploads[last].items = append(uploads[last].items, item)
@@ -91,19 +91,6 @@ func ownNames(names []cluster.NewName) []cluster.NewName {
 		own[i].Own = true
 	}
 	return own
-}
-
-// warnOfReplacedConflicts says so if new data comes after versions that nobody has merged. last is
-// the newest of them, or zero.
-func warnOfReplacedConflicts(c *cli.Context, running *client.Client, last pinset.Pin) {
-	if last.Item == 0 { // a first version has no conflicts
-		return
-	}
-	versions, _ := allVersionsOf(c, running, last.CID, &last.Owner) // the add reports a peer that fails
-	for _, i := range itemOf(versions).Conflicts {
-		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("versions %d and %d of %q were made at the same time. The new version replaces both, and they stay as older versions",
-			i+1, len(versions), last.Name))
-	}
 }
 
 // newItems returns the name of each pin, and where its data comes from. Both together identify

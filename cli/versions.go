@@ -59,7 +59,9 @@ func listVersions(c *cli.Context, running *client.Client) error {
 			}
 
 			fmt.Fprintf(c.App.Writer, "%3d  %s  %10s  %s\n     %s\n", i+1, v.Pin.Created.Local().Format("2006-01-02 15:04"), cmp.Or(size(v.Size), "-"), what, v.Pin.CID)
-			if v.Conflict {
+			if v.Conflict && strings.HasPrefix(versions[len(versions)-1].Pin.Owner, pinset.FollowOwner) {
+				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; copy them to the source to keep both")
+			} else if v.Conflict {
 				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; to keep both: pinfold pin merge", v.Pin.CID)
 			}
 			if !v.Pin.ExpireAt.IsZero() {
@@ -67,15 +69,6 @@ func listVersions(c *cli.Context, running *client.Client) error {
 			}
 		}
 	})
-}
-
-// warnOfConflicts names the versions whose changes the newest one lacks.
-func warnOfConflicts(c *cli.Context, item pinset.Item) {
-	for _, i := range item.Conflicts {
-		k := item.Versions[i].CID
-		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("the newest version of %q lacks the changes of version %d, which was made at the same time", item.Name, i+1))
-		printProblem(c.App.ErrWriter, "hint", fmt.Sprintf("to keep the files of both: pinfold pin merge %s. To save that version: pinfold get %[1]s", k))
-	}
 }
 
 // itemOf returns the item that the result of findVersions forms.

@@ -26,7 +26,7 @@ type DeletedFile struct {
 	File    api.Link   `json:"file"`    // its name is its path in the item
 	Version int        `json:"version"` // number of that version; the oldest one is 1
 	Pin     VersionRef `json:"pin"`
-	Gone    time.Time  `json:"gone"` // time of the next version
+	Gone    time.Time  `json:"gone"` // time of the next version that was made from that one
 }
 
 // VersionRef names the pin of a version.
@@ -51,7 +51,8 @@ func (c *Cluster) tree(ctx context.Context, p pinset.Pin) dagwalk.Tree {
 }
 
 // DeletedFiles returns the deleted files at or below a path, for the item that Versions finds.
-// A file that was moved or has come back does not count.
+// A file that was moved or has come back does not count. Neither does one of a version that waits
+// for a merge, because nobody has deleted it.
 func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, path string) (DeletedFiles, error) {
 	versions, err := c.Versions(ctx, k, owner, 0)
 	if err != nil || len(versions) == 0 {
@@ -61,16 +62,23 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	out, later := DeletedFiles{Files: []DeletedFile{}}, laterFiles{map[string]bool{}, dagwalk.Contents{}}
-	path, newer := cleanPath(path), versions[len(versions)-1].Pin
+	newest := versions[len(versions)-1].Pin
+	path, newer := cleanPath(path), newest
 	for i, v := range slices.Backward(versions[:len(versions)-1]) {
+		if !newest.Includes(v.Pin) {
+			continue
+		}
 		d, err := dagwalk.Compare(ctx, c.tree(ctx, v.Pin), c.tree(ctx, newer))
 		if err != nil {
 			out.Unread = append(out.Unread, i+1)
 			continue
 		}
+
+		next := slices.IndexFunc(versions[i+1:], func(o Version) bool { return o.Pin.Includes(v.Pin) })
+		gone := versions[i+1+next].Pin.Created
 		for _, f := range later.deleted(d) {
 			if path == "" || strings.HasPrefix(f.Name+"/", path+"/") {
-				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), i + 1, refOf(v.Pin), newer.Created})
+				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), i + 1, refOf(v.Pin), gone})
 			}
 		}
 		newer = v.Pin
@@ -96,7 +104,8 @@ func (l laterFiles) deleted(d dagwalk.Difference) []dagwalk.File {
 	})
 }
 
-// FileVersions says what each version has at a path, for the item that Versions finds.
+// FileVersions says what each version has at a path, for the item that Versions finds. It compares
+// a version with the one from which it was made.
 func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, path string) ([]FileVersion, error) {
 	versions, err := c.Versions(ctx, k, owner, 0)
 	if err != nil {
@@ -105,7 +114,8 @@ func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, pa
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	out, last := []FileVersion{}, ""
+	out := []FileVersion{}
+	contents := map[string]string{} // by the key of the version
 	for i, v := range versions {
 		row := FileVersion{Version: i + 1, Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
 		f, err := dagwalk.StatContent(ctx, c.fetcher.Reader(ctx, v.Pin.CID), v.Pin.CID.String()+"/"+cleanPath(path))
@@ -113,8 +123,15 @@ func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, pa
 		if err == nil {
 			row.File = new(api.NewLink(f.Link))
 		}
+
+		before := ""
+		if i > 0 {
+			before = contents[baseOf(versions, i).Pin.Key()]
+		}
+		contents[v.Pin.Key()] = before // an unreadable version counts as unchanged for the next one
 		if err == nil || isAbsent {
-			row.Change, last = changeOf(last, f.Content), f.Content
+			row.Change = changeOf(before, f.Content)
+			contents[v.Pin.Key()] = f.Content
 		}
 		out = append(out, row)
 	}

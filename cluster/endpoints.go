@@ -26,6 +26,8 @@ var (
 		Doc: "Say what each version of an item has at a path, the oldest first."}
 	ListDeleted = api.Endpoint[FileQuery, DeletedFiles]{Method: "GET", Path: "/versions/{cid}/deleted", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List the files that older versions of an item have and the newest one lacks, without those that were moved."}
+	ListOnlyFiles = api.Endpoint[OnlyQuery, OnlyFiles]{Method: "GET", Path: "/versions/{cid}/only", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Name the files of a version that no other version has, neither at the same path nor with the same content."}
 	FindNameConflicts = api.Endpoint[NameQuery, []pinset.Pin]{Method: "POST", Path: "/name-conflicts", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the newest pin of each name that only other members or other folders have used. This changes nothing."}
 	ListFolder = api.Endpoint[FolderQuery, api.FolderPage]{Method: "GET", Path: "/folders/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
@@ -99,6 +101,13 @@ type FileQuery struct {
 	Path  string  `query:"path"`  // path of a file or folder inside the item; by default, the whole item
 }
 
+// OnlyQuery contains the parameters of ListOnlyFiles.
+type OnlyQuery struct {
+	CID      cid.Cid `path:"cid"`       // CID of the version
+	Owner    *string `query:"owner"`    // owner of the pin; by default, the first one who has pinned the CID
+	Unmerged bool    `query:"unmerged"` // instead, name the files that the version has added or changed, and that the newest one lacks
+}
+
 // NameQuery contains the parameters of FindNameConflicts.
 type NameQuery struct {
 	Owner *string   `query:"owner"` // owner of the new pins
@@ -114,6 +123,7 @@ type service interface {
 	Versions(ctx context.Context, k cid.Cid, owner *string, compare time.Duration) ([]Version, error)
 	FileVersions(ctx context.Context, k cid.Cid, owner *string, path string) ([]FileVersion, error)
 	DeletedFiles(ctx context.Context, k cid.Cid, owner *string, path string) (DeletedFiles, error)
+	OnlyFiles(ctx context.Context, k cid.Cid, owner *string, unmerged bool) (OnlyFiles, error)
 	NameConflicts(ctx context.Context, owner string, names []NewName) ([]pinset.Pin, error)
 }
 
@@ -159,6 +169,13 @@ func Routes(s service) []api.Route {
 				return DeletedFiles{}, err
 			}
 			return s.DeletedFiles(ctx, q.CID, owner, q.Path)
+		}),
+		api.Handle(ListOnlyFiles, func(ctx context.Context, q OnlyQuery) (OnlyFiles, error) {
+			owner, err := listedOwner(ctx, q.Owner)
+			if err != nil {
+				return OnlyFiles{}, err
+			}
+			return s.OnlyFiles(ctx, q.CID, owner, q.Unmerged)
 		}),
 		api.Handle(FindNameConflicts, func(ctx context.Context, q NameQuery) ([]pinset.Pin, error) {
 			owner, err := api.CallerOf(ctx).Changed(q.Owner)

@@ -215,6 +215,23 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 			t.Errorf("restoring a version over a conflict: %v", err)
 		}
 
+		// Neither side has removed the file of the other one.
+		for _, v := range daemontest.Must(client.Call(t.Context(), a, cluster.ListFileVersions, cluster.FileQuery{CID: first, Path: "5.jpg"})) {
+			if v.Change != "absent" && v.Change != "added" {
+				t.Errorf("5.jpg in version %d: %s", v.Version, v.Change)
+			}
+		}
+		for _, f := range daemontest.Must(client.Call(t.Context(), a, cluster.ListDeleted, cluster.FileQuery{CID: first})).Files {
+			if f.File.Name != "1.jpg" {
+				t.Errorf("%s counts as deleted", f.File.Name)
+			}
+		}
+
+		page := daemontest.Must(client.Call(t.Context(), b, overview.ListItems, overview.ItemQuery{Search: "Photos", Limit: 10}))
+		if !slices.ContainsFunc(page.Items, func(it overview.Item) bool { return it.Conflict }) {
+			t.Errorf("the list shows no conflict: %+v", page.Items)
+		}
+
 		apart := versions[3]
 		merged, err := client.Call(t.Context(), b, cluster.MergeVersion, cluster.MergeQuery{CID: apart.Pin.CID})
 		if !apart.Conflict || err != nil {

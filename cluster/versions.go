@@ -36,17 +36,7 @@ type Version struct {
 // nil, it uses the first pin of the CID. For at most the given time, it compares each version with
 // the one before, beginning with the newest.
 func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compare time.Duration) ([]Version, error) {
-	pins, err := c.state.PinsOf(ctx, k)
-	if err != nil {
-		return nil, err
-	}
-
-	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return owner == nil || p.Owner == *owner })
-	if i < 0 {
-		return nil, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
-	}
-
-	item, err := c.itemOf(ctx, pins[i])
+	item, _, err := c.itemOfCID(ctx, k, owner)
 	if err != nil {
 		return nil, err
 	}
@@ -62,6 +52,22 @@ func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compar
 
 	compareVersions(ctx, c.fetcher, versions, compare)
 	return versions, nil
+}
+
+// itemOfCID returns an owner's pin of a CID, and its item. If owner is nil, it uses the first pin.
+func (c *Cluster) itemOfCID(ctx context.Context, k cid.Cid, owner *string) (item pinset.Item, p pinset.Pin, err error) {
+	pins, err := c.state.PinsOf(ctx, k)
+	if err != nil {
+		return item, p, err
+	}
+
+	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return owner == nil || p.Owner == *owner })
+	if i < 0 {
+		return item, p, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
+	}
+
+	item, err = c.itemOf(ctx, pins[i])
+	return item, pins[i], err
 }
 
 // itemOf returns the item of which a pin is a version. A placeholder, a derived pin, and a pin whose

@@ -518,6 +518,10 @@ func (f *fake) RestoreVersion(context.Context, api.Caller, cid.Cid, cid.Cid) (ap
 
 func (f *fake) Preview(ctx context.Context, p string) (files.Node, error) { return f.Open(ctx, p) }
 
+func (f *fake) OnlyFiles(context.Context, cid.Cid, *string, bool) (cluster.OnlyFiles, error) {
+	return cluster.OnlyFiles{}, nil
+}
+
 func (f *fake) NameConflicts(context.Context, string, []cluster.NewName) ([]pinset.Pin, error) {
 	return []pinset.Pin{}, f.err
 }

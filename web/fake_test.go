@@ -65,6 +65,7 @@ type archive struct {
 	items     []overview.Item
 	removed   []overview.Item
 	versions  []cluster.Version // versions of every item
+	onlyFiles cluster.OnlyFiles // of every version
 	files     map[string]string // content of each file by its path in the form CID/name
 	reads     int               // number of reads that count for the rules on demand
 	sources   []follow.Source
@@ -468,7 +469,9 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.tokens = append(a.tokens, api.MadeToken{Token: ask.Token, Text: "secret-" + ask.ID})
 		lines = append(lines, a.tokens[len(a.tokens)-1])
 	default:
-		if strings.HasPrefix(path, "GET /versions/") {
+		if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/only") {
+			lines = append(lines, a.onlyFiles)
+		} else if strings.HasPrefix(path, "GET /versions/") {
 			lines = append(lines, append([]cluster.Version{}, a.versions...))
 		} else if strings.HasPrefix(path, "GET /archives/") {
 			lines = append(lines, split.FileAtRisk{Path: "1998/summer.mkv", Copies: 1, Reachable: true}, split.FileAtRisk{Path: "2003/lake.mkv", Copies: 1})

@@ -272,6 +272,9 @@ func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
 	} else if it.Versions > 1 {
 		row.Note = plural(it.Versions, "version")
 	}
+	if it.Conflict {
+		row.Note += ", changed by two members at once"
+	}
 	return row
 }
 

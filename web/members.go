@@ -92,9 +92,6 @@ func newMemberBar(p pinset.Peer, offline bool, v *view) memberBar {
 		ID: p.ID.String(), Name: visible(p.Name, p.ID.String()), Amount: part(p.Used, p.Lent), Self: p.Self, Here: p.Self && !v.Remote, Offline: offline,
 		Place: strings.Join(p.Domains, ", "), Items: int(p.Held), Peer: p,
 	}
-	if p.Self {
-		m.Items = v.Overview.Here
-	}
 
 	for _, r := range memberRoles {
 		if r.ID == p.Role {

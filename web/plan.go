@@ -113,6 +113,8 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 
 	if p.Older > 0 {
 		a.Text += " Sizes are a minimum, because each item counts with its largest version only."
+	} else if p.Unsized > 0 {
+		a.Text += " Sizes are a minimum, because the size of some items is not known yet."
 	}
 	return a
 }

@@ -91,20 +91,14 @@ type removedItem struct {
 	Refs []string // of all these versions; see removedRef
 }
 
-// groupRemoved makes one item of the versions that a member has removed within a minute. Those
-// whose data is gone stay apart from the others.
+// groupRemoved returns the rows of the list of removed items.
 func groupRemoved(all []history.Removed) (items []removedItem) {
-	latest := map[pinset.ItemKey]int{} // index in items
-	for _, r := range all {
-		key := r.Pin.ItemKey()
-		i, found := latest[key]
-		if !found || items[i].Change != r.Change || !r.Together(&items[i].Removed) || (len(items[i].Holders) > 0) != (len(r.Holders) > 0) {
-			i, latest[key] = len(items), len(items)
-			items = append(items, removedItem{Removed: r})
-		} else if pinset.CompareVersions(r.Pin, items[i].Pin) > 0 {
-			items[i].Removed = r
+	for _, versions := range history.GroupRemoved(all) {
+		item := removedItem{Removed: versions[0]}
+		for _, r := range versions {
+			item.Refs = append(item.Refs, removedRef(&r.Pin))
 		}
-		items[i].Refs = append(items[i].Refs, removedRef(&r.Pin))
+		items = append(items, item)
 	}
 	return items
 }

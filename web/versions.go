@@ -113,6 +113,16 @@ func (s *Server) removeVersion(r *http.Request) (*notice, error) {
 			WithHint("to remove it all the same, type: pinfold pin rm --owner %s %s", owner, id)
 	}
 
+	if !r.PostForm.Has("anyway") {
+		files, err := client.Call(r.Context(), s.API, cluster.ListOnlyFiles, cluster.OnlyQuery{CID: id, Owner: &owner})
+		if err != nil {
+			return nil, err
+		}
+		if warning := files.Warning(); warning != "" {
+			return nil, pinset.Errorf(pinset.KindConflict, "this version stays: %s", warning).WithHint("to remove it, choose “Remove anyway”")
+		}
+	}
+
 	removed, err := s.API.Unpin(r.Context(), pinset.Removal{CID: id, Owner: owner})
 	if err != nil {
 		return nil, err

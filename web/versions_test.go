@@ -47,6 +47,20 @@ func TestNewVersionIsRemovedLikeAnyOther(t *testing.T) {
 	b.sees("Removed one version")
 }
 
+func TestPageAsksBeforeTheOnlyVersionOfAFileGoes(t *testing.T) {
+	a := harbourStreet()
+	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
+	a.onlyFiles = cluster.OnlyFiles{Paths: []string{"dog.jpg"}, Count: 1}
+	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
+	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
+	b.do(chromedp.KeyEvent(kb.Enter))
+	b.sees("dog.jpg")
+	b.expectError("422")
+	b.focus(`document.querySelector('[aria-label="Remove anyway: version 2"]')`)
+	b.do(chromedp.KeyEvent(kb.Enter))
+	b.sees("Removed one version")
+}
+
 func TestRemovedVersionsReturnTogether(t *testing.T) {
 	a := harbourStreet()
 	for range 3 {

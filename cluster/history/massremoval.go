@@ -20,7 +20,7 @@ import (
 
 const (
 	massPeriod = 10 * time.Minute // removals by one member belong together if no pause between them is longer
-	massFewest = 5                // fewer pins are never a mass removal
+	massFewest = 5                // fewer items are never a mass removal, however many versions they have
 	maxRecent  = 200_000          // when recent has more entries, it is cleared, and more removals count
 )
 
@@ -46,6 +46,8 @@ type removalRun struct {
 	Last  int64             `json:"last"`
 	Left  uint64            `json:"left"` // number of pins in the pinset after the last removal
 	Keys  map[string]Change `json:"keys"` // pins that are still removed, or changed in such a way
+
+	Items map[string]pinset.ItemID `json:"items"` // the item of each pin that is or was in Keys
 }
 
 // massRemovals finds mass removals, and remembers them until they are undone or accepted.
@@ -113,11 +115,12 @@ func (m *massRemovals) noteRemoved(rec removalRecord, pins uint64) {
 	by, now := peer.ID(rec.Author), time.Unix(rec.At, 0)
 	author := maphash.String(m.seed, string(by))
 	for _, r := range rec.Pins {
-		if m.counts(r, author, now) {
+		if p, err := pinset.Check(r.Key, r.Value); err == nil && m.counts(p, r.Key, author, now) {
 			m.recent[maphash.String(m.seed, r.Key)] = recentChange{changed: true, trashed: true}
 			m.drop(r.Key) // the change that has made the pin expire can be in an earlier run
 			run := m.runOf(by, now)
 			run.Keys[r.Key], run.Last, m.dirty = rec.Kind, now.Unix(), true
+			run.noteItem(r.Key, p.ID())
 		}
 	}
 
@@ -131,11 +134,10 @@ func (m *massRemovals) noteRemoved(rec removalRecord, pins uint64) {
 // counts reports whether a removal can be part of a mass removal. Pins that have expired as
 // planned are not, and neither are roots of `ipfs files` or a member's own pins of today,
 // which scripts remove all the time.
-func (m *massRemovals) counts(r pinset.RemovedKey, author uint64, now time.Time) bool {
-	c := m.recent[maphash.String(m.seed, r.Key)]
-	p, err := pinset.Check(r.Key, r.Value)
+func (m *massRemovals) counts(p pinset.Pin, key string, author uint64, now time.Time) bool {
+	c := m.recent[maphash.String(m.seed, key)]
 	switch {
-	case err != nil, p.Metadata[pinset.FilesMetadata] != "" && !c.changed:
+	case p.Metadata[pinset.FilesMetadata] != "" && !c.changed:
 		return false
 	case p.Expired(now): // if somebody had brought the expiry forward, p would have the old one
 		return false
@@ -211,8 +213,26 @@ func (m *massRemovals) accept(cids []cid.Cid) {
 
 // isMass reports whether enough pins of a run are still removed for a warning.
 func (r *removalRun) isMass(percent uint64) bool {
-	n := uint64(len(r.Keys))
-	return n >= massFewest && n*100 > r.before()*percent
+	return r.hasEnoughItems() && uint64(len(r.Keys))*100 > r.before()*percent
+}
+
+func (r *removalRun) noteItem(key string, id pinset.ItemID) {
+	if r.Items == nil {
+		r.Items = map[string]pinset.ItemID{}
+	}
+	r.Items[key] = id
+}
+
+// hasEnoughItems reports whether the pins that are still removed belong to at least massFewest items.
+func (r *removalRun) hasEnoughItems() bool {
+	items := map[pinset.ItemID]bool{}
+	for key := range r.Keys {
+		items[r.Items[key]] = true
+		if len(items) == massFewest {
+			return true
+		}
+	}
+	return false
 }
 
 // count returns how many pins of a run have had a kind of change. The kind "" is a removal.

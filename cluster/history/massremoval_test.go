@@ -41,3 +41,21 @@ func TestRemovingRestoredPinsIsAMassRemoval(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionsOfOneItemAreNoMassRemoval(t *testing.T) {
+	remove := removalRecord{Author: []byte("\x00\x03ann"), At: time.Now().Unix()}
+	for n := range 2 * massFewest {
+		op := crdtstatetest.PinOp(crdtstatetest.Pin(n).AsNewItem(1))
+		remove.Pins = append(remove.Pins, pinset.RemovedKey{Key: op.Key, Value: op.Value})
+	}
+
+	m, err := openMassRemovals(t.Context(), ds.NewMapDatastore())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	m.noteRemoved(remove, 0)
+	if len(m.runs) != 1 || m.runs[0].isMass(50) {
+		t.Errorf("runs: %+v", m.runs)
+	}
+}

@@ -45,6 +45,29 @@ func (r *Removed) Together(other *Removed) bool {
 	return r.By == other.By && r.At.Sub(other.At).Abs() <= time.Minute
 }
 
+// GroupRemoved puts the versions of an item together that a member has removed in one go, the newest
+// version first. Those whose data is gone stay apart from the others.
+func GroupRemoved(all []Removed) (items [][]Removed) {
+	belongsTo := func(r, other *Removed) bool {
+		return r.Change == other.Change && r.Together(other) && (len(r.Holders) > 0) == (len(other.Holders) > 0)
+	}
+	latest := map[pinset.ItemKey]int{} // index in items
+	for _, r := range all {
+		i, found := latest[r.Pin.ItemKey()]
+		if !found || !belongsTo(&r, &items[i][0]) {
+			i = len(items)
+			latest[r.Pin.ItemKey()] = i
+			items = append(items, nil)
+		}
+		items[i] = append(items[i], r)
+	}
+
+	for _, versions := range items {
+		slices.SortStableFunc(versions, func(a, b Removed) int { return pinset.CompareVersions(b.Pin, a.Pin) })
+	}
+	return items
+}
+
 // InTrash reports whether members keep data that a restore would save.
 func (r *Removed) InTrash(now time.Time) bool {
 	return len(r.Holders) > 0 || r.Change != "" && now.Before(r.DataUntil)

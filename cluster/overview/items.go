@@ -60,6 +60,11 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 		}
 		if n, ok := page.versions[versionKey{hashOf(k), key.further}]; ok && n != 1 {
 			it.Versions, it.Older = n, n == 0
+			item, err := pinset.FindItem(ctx, sv.state, it.Pin.ItemKey())
+			if err != nil {
+				return page, err
+			}
+			it.Conflict = item.IsInConflict(it.Pin)
 		}
 		page.Items = append(page.Items, it)
 	}

@@ -51,6 +51,16 @@ func TestUpdatedSurveyEqualsScan(t *testing.T) {
 	}
 }
 
+func TestSizeOfAllItemsLeavesOutOlderVersions(t *testing.T) {
+	p := clustertest.New(t, 1).Peers[0]
+	first := p.MustPin(pinset.Pin{CID: clustertest.CID(1), Size: 1000})
+	p.MustPin(pinset.Pin{CID: clustertest.CID(2), Size: 1100}.After([]pinset.Pin{first}, "", time.Now()))
+	clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+	if all, _ := p.Collection(); all.Bytes != 1100 {
+		t.Errorf("the item has %d bytes", all.Bytes)
+	}
+}
+
 // While nobody looks at a large collection, its copies are counted rarely. When somebody
 // looks, they are counted again soon.
 func TestLookingUpdatesTheSurvey(t *testing.T) {

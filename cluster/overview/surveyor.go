@@ -84,7 +84,7 @@ func (sv *Surveyor) Metrics() []metrics.Metric {
 		{Name: "cluster_items", Help: "Items in the cluster, by state. An older version counts only while it lacks copies. Items that are short, failed or lost need attention. " +
 			"Items are unknown, and not safe, while this peer hears no other member or has not counted them yet.", Labels: []string{"state"},
 			Read: sv.readItemStates},
-		{Name: "cluster_bytes", Help: "Total size of the CIDs that are pinned in the cluster. Each CID counts once, and CIDs of unknown size do not count.",
+		{Name: "cluster_bytes", Help: "Total size of the items in the cluster, each with its newest version. Equal data counts once, and items of unknown size do not count.",
 			Read: func(add metrics.Add) {
 				all, _ := sv.Collection()
 				add(all.Bytes)

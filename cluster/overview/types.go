@@ -91,6 +91,7 @@ type Item struct {
 
 	Versions int  `json:"versions,omitempty"` // only in lists: number of versions, if this is the newest of several
 	Older    bool `json:"older,omitempty"`    // only in lists: whether the item has a newer version
+	Conflict bool `json:"conflict,omitempty"` // only in lists: whether this version and another one were made at the same time, and nobody has merged them
 
 	MembersNeeded int `json:"members_needed"` // number of members that the item needs for its minimum of copies, or for its shards
 }
@@ -114,7 +115,7 @@ type Overview struct {
 	At        time.Time         `json:"at"`                // time at which this peer last knew whether the items are safe; earlier than now if it hears no other member
 	Items     int               `json:"items"`
 	Counts    map[ItemState]int `json:"counts"`                  // number of items in each state
-	Here      int               `json:"here"`                    // number of items that this computer has
+	Here      int               `json:"here"`                    // number of copies that this computer has, with those of older versions
 	Copies    int               `json:"copies"`                  // minimum number of copies according to the cluster's policy
 	Fewest    int               `json:"fewest"`                  // smallest number of copies that any item has
 	Obstacles []Obstacle        `json:"obstacles"`               // reasons why members cannot make the missing copies now, the one with the most items first

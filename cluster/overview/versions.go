@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ipfs/go-cid"
 
@@ -31,8 +32,8 @@ func rowsOf(pins []pinset.Pin, newest pinset.Newest) int {
 	return further + others
 }
 
-// surveyVersions takes the older versions of the given items out of s.items, and notes their
-// conflicts. A CID that lacks copies still counts, as in the list of items.
+// surveyVersions takes the older versions of the given items out of s.items and s.bytes, and notes
+// their conflicts. A CID that lacks copies still counts as an item, as in the list of items.
 func (sv *Surveyor) surveyVersions(ctx context.Context, s *survey, keys map[pinset.ItemKey]bool) error {
 	newest := pinset.Newest{}
 	older := map[cid.Cid]bool{}
@@ -59,15 +60,23 @@ func (sv *Surveyor) surveyVersions(ctx context.Context, s *survey, keys map[pins
 	})
 
 	for k := range older {
-		if it := s.listed[k]; it != nil && it.state != ItemSafe || s.others[hashOf(k)] {
-			continue
-		}
 		pins, err := sv.state.PinsOf(ctx, k)
 		if err != nil {
 			return err
 		}
 
 		rows := rowsOf(pins, newest)
+		if rows == 0 && len(pins) > 0 {
+			size, err := sv.state.Size(ctx, k)
+			if err != nil {
+				return err
+			}
+			s.bytes -= min(s.bytes, cmp.Or(size, pins[0].Size))
+		}
+
+		if it := s.listed[k]; it != nil && it.state != ItemSafe || s.others[hashOf(k)] {
+			continue
+		}
 		s.items -= rowsOf(pins, nil) - rows
 		if rows == 0 && s.listed[k] != nil {
 			s.listed[k].isOlder = true
@@ -91,6 +100,15 @@ func checkConflicts(s *survey) []health.Finding {
 	return []health.Finding{{
 		Code: "version-conflict", Severity: health.Warning, Title: title,
 		Detail: fmt.Sprintf("the newest version lacks the changes of version %d", first.Conflicts[0]+1),
-		Advice: fmt.Sprintf("to keep the files of both, type `pinfold pin merge %s`. To give up version %d instead: pinfold pin rm --force %s", newest, first.Conflicts[0]+1, first.Versions[first.Conflicts[0]].CID),
+		Advice: ConflictAdvice(first, first.Conflicts[0]),
 	}}
+}
+
+// ConflictAdvice says how to end the conflict between version i of an item and its newest one.
+func ConflictAdvice(item pinset.Item, i int) string {
+	k := item.Versions[i].CID
+	if strings.HasPrefix(item.Newest().Owner, pinset.FollowOwner) { // the source would undo a merge
+		return fmt.Sprintf("save version %d with `pinfold get %s`, and copy what you need to the source. Then: pinfold pin rm --force %[2]s", i+1, k)
+	}
+	return fmt.Sprintf("to keep the files of both, type `pinfold pin merge %s`. To save version %d: `pinfold get %s`. To give it up: pinfold pin rm --force %[3]s", item.Newest().CID, i+1, k)
 }

@@ -55,7 +55,7 @@ var scenes = map[string]func(*reader){
 		r.alice.run("echo new > Photos/fish.jpg")
 		r.through("pinfold pin rm Pictures --version 1")
 		for range 2 { // with several versions, the last command needs a terminal
-			r.alice.run("pinfold pin rm Pictures --version 1")
+			r.alice.run("pinfold pin rm Pictures --version 1 --force")
 		}
 	},
 	"follow-a-folder": func(r *reader) {
