@@ -35,54 +35,25 @@ func awaitSteward(t *testing.T, p *daemontest.Peer, want *daemontest.Peer) {
 	})
 }
 
-// A writer claims the role of steward, and nobody looks after the keeper.
-func TestUnattendedPeerFollowsAfterThirtyDays(t *testing.T) {
+// The steward is gone, all other members have accepted a claim, and nobody looks after the keeper.
+func TestUnattendedPeerNeverFollowsAClaim(t *testing.T) {
 	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
-	for _, c := range []struct {
-		name          string
-		stewardIsGone bool
-		otherRole     string // of a member that does not accept
-		follows       bool
-	}{
-		{"the steward is gone", true, "keeper", true},
-		{"the steward is heard", false, "keeper", false},
-		{"an admin has not accepted", true, "admin", false},
-		{"half of the writers have not accepted", true, "writer", false},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			daemontest.Simulated(t, func(t *testing.T) {
-				r := daemontest.New(t, 4, nil)
-				steward, claimer, keeper, other := r.Peers[0], r.Peers[1], r.Peers[2], r.Peers[3]
-				changeAt(t, steward, members.Change{Action: members.GiveRole, Member: keeper.ID(t), Role: "keeper"})
-				changeAt(t, steward, members.Change{Action: members.GiveRole, Member: other.ID(t), Role: c.otherRole})
-				time.Sleep(time.Second)
-				want := steward.ID(t)
-				if c.stewardIsGone {
-					r.End(steward)
-				}
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, nil)
+		steward, claimer, keeper := r.Peers[0], r.Peers[1], r.Peers[2]
+		changeAt(t, steward, members.Change{Action: members.GiveRole, Member: keeper.ID(t), Role: "keeper"})
+		time.Sleep(time.Second)
+		want := steward.ID(t)
+		r.End(steward)
+		changeAt(t, claimer, members.Change{Action: members.ClaimSteward})
 
-				changeAt(t, claimer, members.Change{Action: members.ClaimSteward})
-				expectAfter := func(passed time.Duration) {
-					t.Helper()
-					daemontest.NoError(t, keeper.Daemon.PassTime(t.Context(), passed))
-					time.Sleep(time.Minute)
-					if got := keeper.Daemon.Authority().Steward(); got != want {
-						t.Fatalf("after %v more, the steward is %s, want %s", passed, got, want)
-					}
-				}
-
-				expectAfter(0)
-				expectAfter(30*24*time.Hour - time.Hour)
-				if c.follows { // the days count across restarts
-					time.Sleep(10 * time.Minute) // until the offline times are saved
-					r.End(keeper)
-					r.Run(keeper)
-					expectAfter(0)
-					want = claimer.ID(t)
-				}
-				expectAfter(time.Hour)
-			})
-		})
-	}
+		for _, passed := range []time.Duration{0, 365 * 24 * time.Hour} {
+			daemontest.NoError(t, keeper.Daemon.PassTime(t.Context(), passed))
+			time.Sleep(time.Minute)
+			if got := keeper.Daemon.Authority().Steward(); got != want {
+				t.Fatalf("after %v, the steward is %s, want %s", passed, got, want)
+			}
+		}
+	})
 }

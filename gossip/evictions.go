@@ -24,7 +24,7 @@ func (n *Network) explainRefusal(p peer.ID, resp *wire.JoinResponse) {
 	default:
 		resp.Excluded = string(identity.Dropped)
 	}
-	resp.Stewards = n.cfg.Stewards.Line()[1:]
+	resp.Stewards, resp.StewardName = n.ownStewards()
 }
 
 // noteResponse stores whether p has said that this peer has no place.
@@ -32,7 +32,7 @@ func (n *Network) noteResponse(p peer.ID, resp *wire.JoinResponse) {
 	why := identity.Exclusion(resp.Excluded)
 	if why != identity.Evicted && why != identity.Dropped {
 		n.noteRefusal(p, "")
-	} else if n.deps.Authority().EverMember(p) && n.peers.setStewards(p, resp.Stewards) {
+	} else if n.deps.Authority().EverMember(p) && n.peers.setStewards(p, resp.Stewards, resp.StewardName) {
 		n.noteRefusal(p, why)
 	}
 }
@@ -48,23 +48,32 @@ func (n *Network) noteRefusal(p peer.ID, why identity.Exclusion) {
 	}
 }
 
-// Excluded returns why the members refuse this peer, or "". Nobody can check their word. So it
-// counts only if it comes from a member who could evict this peer, or from all connected members.
-// The steward believes nobody.
-func (n *Network) Excluded() identity.Exclusion {
+// Refusals returns the members that refuse this peer, with the reason that each gives. Nobody can
+// check their word. Excluded says whether it counts.
+func (n *Network) Refusals() map[peer.ID]identity.Exclusion {
 	n.mu.Lock()
 	refusals := maps.Clone(n.refusals)
 	n.mu.Unlock()
+
+	a := n.deps.Authority()
+	maps.DeleteFunc(refusals, func(p peer.ID, _ identity.Exclusion) bool { return !a.IsMember(p) })
+	return refusals
+}
+
+// Excluded returns why the members refuse this peer, or "". Only the word of a member who could
+// evict this peer counts, however many others agree. The steward believes nobody.
+func (n *Network) Excluded() identity.Exclusion {
+	refusals := n.Refusals()
 	a, own := n.deps.Authority(), n.cfg.Stewards.Line()
 	if len(refusals) == 0 || own.Steward() == n.ID() {
 		return ""
 	}
 
-	isWelcome := slices.ContainsFunc(n.Connected(), func(p peer.ID) bool { return refusals[p] == "" })
 	for _, p := range slices.Sorted(maps.Keys(refusals)) {
-		couldEvict := p == a.Steward() || a.IsAdmin(p) && !a.IsAdmin(n.ID())
+		isSteward := p == a.Steward() || p == own.Steward() // a peer never gets the charter of a claim that evicts it
+		couldEvict := isSteward || a.IsAdmin(p) && !a.IsAdmin(n.ID())
 		isBehind := !identity.Line(n.state(p).Stewards).BeginsWith(own)
-		if a.IsMember(p) && !isBehind && (couldEvict || !isWelcome) {
+		if couldEvict && !isBehind {
 			return refusals[p]
 		}
 	}

@@ -338,9 +338,13 @@ func TestOutdatedEvictionIsIgnored(t *testing.T) {
 		c := newTestCluster(t, 3)
 		founder, admin, evicted := c.keys[0].ID(), c.keys[1].ID(), c.keys[2]
 		var own atomic.Pointer[identity.Authority]
-		own.Store(c.Authority())
+		charter, err := c.Authority().NewCharter(founder, 0, []peer.ID{admin}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		own.Store(c.Authority().After(founder, charter))
 		a := c.start(c.keys[1], func(_ *Config, d *Deps) {
-			known := c.Authority().After(founder, identity.Eviction(evicted.ID(), founder))
+			known := own.Load().After(admin, identity.Eviction(evicted.ID(), admin))
 			d.Authority = func() *identity.Authority { return known }
 		})
 		b := c.start(evicted, func(cfg *Config, d *Deps) {
@@ -353,7 +357,7 @@ func TestOutdatedEvictionIsIgnored(t *testing.T) {
 			t.Error("it forgets the eviction when the other member goes offline")
 		}
 
-		own.Store(own.Load().After(founder, identity.Eviction(admin, founder)))
+		own.Store(c.Authority().After(founder, identity.Eviction(admin, founder)))
 		if b.Excluded() != "" {
 			t.Error("it still believes that it is evicted, although the founder has evicted the member who said so")
 		}

@@ -22,6 +22,7 @@ import (
 type peerInfo struct {
 	pinset.PeerState // without the fields that Network.state sets
 
+	stewardName  string // what the peer calls the last of its Stewards, or ""
 	lastExchange time.Time
 	postponed    postponement
 
@@ -67,7 +68,7 @@ func (t *peerTable) update(p peer.ID, f func(*peerInfo)) {
 // heartbeat is invalid.
 func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, ok bool) {
 	heads, err := wire.ParseCIDs(h.Heads, wire.MaxHeads)
-	if err != nil || len(h.Digest) != 32 || !t.setStewards(p, h.Stewards) {
+	if err != nil || len(h.Digest) != 32 || !t.setStewards(p, h.Stewards, h.StewardName) {
 		return nil, false
 	}
 	t.update(p, func(info *peerInfo) {
@@ -79,13 +80,40 @@ func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, 
 	return heads, true
 }
 
-// setStewards stores the stewards after the founder that p has accepted, unless they are invalid.
-func (t *peerTable) setStewards(p peer.ID, later []peer.ID) (ok bool) {
-	if identity.Line(later).Validate() != nil {
+// setStewards stores the stewards after the founder that p has accepted, and the name of the last
+// one, unless they are invalid.
+func (t *peerTable) setStewards(p peer.ID, later []peer.ID, name string) (ok bool) {
+	if identity.Line(later).Validate() != nil || name != "" && !identity.IsMemberName(name) {
 		return false
 	}
-	t.update(p, func(info *peerInfo) { info.Stewards = append([]peer.ID{t.founder}, later...) })
+	t.update(p, func(info *peerInfo) {
+		info.Stewards = append([]peer.ID{t.founder}, later...)
+		info.stewardName = name
+	})
 	return true
+}
+
+// ownStewards returns the stewards after the founder that this peer has accepted, and the name of
+// the last one if it is known.
+func (n *Network) ownStewards() (later []peer.ID, name string) {
+	line := n.cfg.Stewards.Line()
+	if m, ok := n.deps.Authority().LastRecord(line.Steward()); ok && len(line) > 1 {
+		name = m.Name
+	}
+	return line[1:], name
+}
+
+// StewardName returns what the members that obey a steward call it, or "". A peer that has been
+// away needs that for a steward who has joined meanwhile. Nothing proves the name.
+func (n *Network) StewardName(steward peer.ID) (name string) {
+	for _, p := range n.others() {
+		n.peers.update(p, func(info *peerInfo) {
+			if name == "" && identity.Line(info.Stewards).Steward() == steward {
+				name = info.stewardName
+			}
+		})
+	}
+	return name
 }
 
 // silentTime is longer than the time between two regular heartbeats of any member.

@@ -47,8 +47,9 @@ func (n *Network) heartbeat(withAddrs bool) wire.Heartbeat {
 	h := wire.Heartbeat{
 		Number: uint64(n.cfg.Clock().UnixMicro()), Heads: wire.CIDBytes(s.Heads[:min(len(s.Heads), wire.MaxHeads)]),
 		Count: s.Count, Digest: s.Digest[:], Height: s.Height, Blocks: s.Blocks, Seq: n.deps.StatusReports.Seqs()[n.ID()],
-		Epoch: n.deps.Epochs.Epoch(), CompactionDigest: n.deps.Epochs.CompactionDigest(), Stewards: n.cfg.Stewards.Line()[1:],
+		Epoch: n.deps.Epochs.Epoch(), CompactionDigest: n.deps.Epochs.CompactionDigest(),
 	}
+	h.Stewards, h.StewardName = n.ownStewards()
 	if withAddrs {
 		h.Addrs = n.signedAddrs(n.ID())
 	}

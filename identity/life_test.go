@@ -24,7 +24,7 @@ var lives = flag.Int("life.seeds", 0, "random lives of a cluster under attack to
 //
 //	a. The same entries in any order give the same rights.
 //	b. Keys that are evicted, demoted or unconfirmed can do only what their present role allows.
-//	c. Writers cannot displace an admin from whom a peer hears, and admins not each other.
+//	c. No peer obeys a claim by itself, and no admin can displace another.
 //	d. After honest commands, the state is what people have asked for, also after a split.
 //	e. After a claim that goes back before a theft, nothing of the thief's counts.
 func TestRightsOverThreeGenerations(t *testing.T) {
@@ -32,7 +32,7 @@ func TestRightsOverThreeGenerations(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			l := newLife(t, seed)
 			events := slices.Concat(slices.Repeat([]func(){l.command}, 12), []func(){
-				l.split, l.split, l.split, l.backdate, l.handOver, l.stewardDies, l.theft, l.rogue, l.revolt, l.outvote,
+				l.split, l.split, l.split, l.backdate, l.handOver, l.stewardDies, l.theft, l.rogue, l.outvote,
 			})
 			for step := 1; step <= 60; step++ {
 				l.past = append(l.past, l.now)
@@ -439,25 +439,6 @@ func (l *life) comeBack() {
 	}
 }
 
-// revolt lets all writers name a new steward, while a peer hears from an admin.
-func (l *life) revolt() {
-	h := l.now
-	rebel, admin := l.pick(l.honest(h), func(id peer.ID) bool { return !h.IsAdmin(id) }), l.pick(l.honest(h), h.IsAdmin)
-	rebels := append(slices.Clone(h.Line()), rebel)
-	heard := map[peer.ID]identity.Line{admin: h.Line()}
-	for _, id := range l.honest(h) {
-		if !h.IsAdmin(id) {
-			heard[id] = rebels
-		}
-	}
-
-	for _, id := range l.honest(h) {
-		if rebel != "" && h.Successor(id, h.Line(), heard) != nil {
-			l.t.Fatal("(c) writers have displaced a living admin")
-		}
-	}
-}
-
 // outvote lets all others remove a member for its absence, which needs no admin. It then returns.
 func (l *life) outvote() {
 	h := &l.now
@@ -636,36 +617,21 @@ func rightsOf(a *identity.Authority) map[string]any {
 	return out
 }
 
-func TestUnattendedPeerFollowsTheMajority(t *testing.T) {
-	c := identitytest.New(t, 7)
-	a := c.Authority(7)
-	a = a.After(c.ID(0), must1(a.NewCharter(c.ID(0), 0, []peer.ID{c.ID(1), c.ID(2)}, "")), identity.RoleChange(c.ID(6), identity.RoleKeeper))
-	old, claimed := a.Line(), identity.Line{c.ID(0), c.ID(3)}
-	for _, tc := range []struct {
-		name         string
-		self         int
-		with, others []int // the peers that it hears, with and without the new line
-		follows      bool
-	}{
-		{"the steward is heard", 6, []int{1, 2, 3, 4}, []int{0}, false},
-		{"all admins have accepted", 6, []int{1, 2}, []int{3, 4, 5}, true},
-		{"half of the admins have", 6, []int{1, 3, 4, 5}, []int{2}, false},
-		{"the only admin that is heard has", 6, []int{1}, nil, true},
-		{"most writers have, and no admin is heard", 6, []int{3, 4}, []int{5}, true},
-		{"half of the writers have", 6, []int{3}, []int{5}, false},
-		{"an admin does not follow writers", 1, []int{3, 4, 5}, nil, false},
-		{"keepers decide nothing", 5, []int{6}, nil, false},
-		{"the steward follows nobody", 0, []int{1, 2, 3, 4, 5}, nil, false},
-	} {
-		heard := map[peer.ID]identity.Line{}
-		for _, i := range tc.with {
-			heard[c.ID(i)] = claimed
+func TestLastClaimSkipsHandovers(t *testing.T) {
+	c := identitytest.New(t, 3)
+	a := c.Authority(3)
+	for _, step := range []struct {
+		steward  int
+		handover bool
+		want     uint64
+	}{{1, true, 0}, {2, false, 2}, {0, true, 2}, {1, false, 4}} {
+		next := c.ID(step.steward)
+		if step.handover {
+			a = a.After(a.Steward(), must1(a.NewCharter(a.Steward(), a.Term(), []peer.ID{next}, next)))
 		}
-		for _, i := range tc.others {
-			heard[c.ID(i)] = old
-		}
-		if got := a.Successor(c.ID(tc.self), old, heard); (got != nil) != tc.follows {
-			t.Errorf("%s: follows %v", tc.name, got)
+		a = a.After(next, must1(a.NewCharter(next, a.Term()+1, nil, "")))
+		if got := a.LastClaim(); got != step.want {
+			t.Errorf("in term %d, the last claim is in term %d, want %d", a.Term(), got, step.want)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 // No rule about entries can end the highest key, which can always sign a second handover and
 // date it back. So each peer remembers whom it obeys, and admits no other steward's charter.
+// Only a handover or the peer's user changes that, however many members obey somebody else.
 
 // ErrOtherSteward means that changes depend on a steward whom this peer has not accepted.
 var ErrOtherSteward = errors.New("this peer has not accepted the steward of these changes")
@@ -69,39 +70,25 @@ func (a *Authority) Obeys(accepted Line, term uint64, author peer.ID) bool {
 	return isNext && term <= maxHandover && author == a.NextSteward()
 }
 
-// Successor returns the line that a peer follows without asking its user, or nil. heard contains
-// the lines of the peers from which it has lately heard.
-//
-// While the steward is among them, nothing changes. Otherwise, more than half of the other admins
-// decide. If there are none, and the peer is no admin itself, the confirmed writers do.
-func (a *Authority) Successor(self peer.ID, accepted Line, heard map[peer.ID]Line) Line {
-	if _, ok := heard[a.Steward()]; ok || self == a.Steward() {
-		return nil
-	}
-	var admins, writers []Line
-	for id, line := range heard {
-		switch {
-		case id == self:
-		case a.IsAdmin(id):
-			admins = append(admins, line)
-		case a.IsConfirmed(id) && a.Role(id) == RoleWriter:
-			writers = append(writers, line)
+// LastClaim returns the latest term that has begun without a handover, or 0. A peer whose line
+// ends before that term follows only when its user accepts.
+func (a *Authority) LastClaim() uint64 {
+	named := map[uint64]peer.ID{} // whom the last charter of the term before names
+	for _, g := range a.grants {
+		if c, ok := g.what.(charter); ok {
+			named[c.term+1] = c.Next
 		}
 	}
 
-	deciders := admins
-	if len(admins) == 0 && !a.IsAdmin(self) {
-		deciders = writers
+	term := uint64(len(a.line) - 1)
+	for term > 0 && named[term] == a.line[term] {
+		term--
 	}
-
-	for _, line := range deciders {
-		same := slices.DeleteFunc(slices.Clone(deciders), func(l Line) bool { return !slices.Equal(l, line) })
-		if 2*len(same) > len(deciders) && len(line) > len(accepted) && line.BeginsWith(accepted) {
-			return line
-		}
-	}
-	return nil
+	return term
 }
+
+// IsMemberName reports whether a member record can have the name.
+func IsMemberName(name string) bool { return checkName("member", name) == nil }
 
 // Stewards contains the line that this peer has accepted. Each change is on disk before it takes
 // effect. Stewards is safe for concurrent use.

@@ -81,6 +81,7 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 
 	a.change(func() {
 		a.removed, a.items = a.items[:1], a.items[1:]
+		a.steward.Behind = []string{"attic"}
 		a.outcome.Undone, a.outcome.Invite = []peer.ID{a.members[1].ID}, &pinset.Invite{Text: strings.Repeat("pinfold1again", 90)}
 	})
 	b.press("Actions for bilal-nas")
@@ -91,6 +92,7 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 	b.sees("This would change")
 	b.press("Become the steward")
 	b.sees("pinfold1again")
+	b.sees("These computers have not accepted yet: attic")
 	b.views("claimed")
 	a.hasMade(t, members.Change{Action: members.ClaimSteward, Since: 48 * time.Hour, Revive: true})
 	a.change(func() {

@@ -56,6 +56,10 @@ func (n *Network) Refresh(peer.ID) {}
 
 func (n *Network) Excluded() identity.Exclusion { return n.Exclusion }
 
+func (n *Network) Refusals() map[peer.ID]identity.Exclusion { return nil }
+
+func (n *Network) StewardName(peer.ID) string { return "" }
+
 func (n *Network) Peers() []pinset.PeerState {
 	var out []pinset.PeerState
 	for i := range n.rig.Peers {

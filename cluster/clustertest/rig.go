@@ -154,6 +154,10 @@ func (n *connectedNetwork) Connected() []peer.ID { return ConnectedIDs(n.states)
 
 func (n *connectedNetwork) Excluded() identity.Exclusion { return "" }
 
+func (n *connectedNetwork) Refusals() map[peer.ID]identity.Exclusion { return nil }
+
+func (n *connectedNetwork) StewardName(peer.ID) string { return "" }
+
 func (n *connectedNetwork) Connectivity() pinset.Connectivity {
 	return pinset.Connectivity{Online: true}
 }

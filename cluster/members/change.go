@@ -196,6 +196,9 @@ func (p *plan) outcome(self peer.ID, c Change) Outcome {
 
 	after := p.now.After(self, p.elems...)
 	out.Changes = differences(p.now, after)
+	if c.Action == ClaimSteward {
+		out.Notes = append(out.Notes, mustAcceptNote(after)...)
+	}
 	if c.Since > 0 {
 		out.Undone = p.undone(self, c, after)
 	}

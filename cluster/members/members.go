@@ -155,6 +155,10 @@ type Network interface {
 	// Excluded returns why the other members refuse this peer, or "". The state may still show
 	// it as a member.
 	Excluded() identity.Exclusion
+	// Refusals returns all members that refuse this peer, also those whose word does not count.
+	Refusals() map[peer.ID]identity.Exclusion
+	// StewardName returns what the members that obey a steward call it, or "".
+	StewardName(peer.ID) string
 	// Ask sends a request to a connected member and yields the frames of the answer.
 	Ask(ctx context.Context, to peer.ID, request []byte) iter.Seq2[[]byte, error]
 }

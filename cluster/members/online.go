@@ -32,7 +32,7 @@ func (ms *Members) IsMember(id peer.ID) bool { return ms.state.Authority().IsMem
 func (ms *Members) NameOf(id peer.ID) string { return membership.Ref(ms.state.Authority(), id) }
 
 // LastNameOf is like NameOf, but also knows the names of former members.
-func (ms *Members) LastNameOf(id peer.ID) string { return uniqueName(ms.state.Authority(), id) }
+func (ms *Members) LastNameOf(id peer.ID) string { return ms.uniqueName(ms.state.Authority(), id) }
 
 // DiskAway reports whether a member's latest report says that its disk is not mounted or has failed.
 func (ms *Members) DiskAway(id peer.ID) bool {

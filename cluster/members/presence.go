@@ -71,19 +71,6 @@ func (m *memberPresence) noteStewards(now time.Time, theirs, own identity.Line) 
 	}
 }
 
-// linesHeardWithin returns the lines of the peers that were offline for less than the given time.
-func (p *presence) linesHeardWithin(limit time.Duration) map[peer.ID]identity.Line {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	lines := map[peer.ID]identity.Line{}
-	for id, m := range p.members {
-		if m.stewards != nil && m.offline < limit {
-			lines[id] = m.stewards
-		}
-	}
-	return lines
-}
-
 const (
 	// After a pause of sleepGap between two updates, this machine was probably asleep.
 	sleepGap = 2 * time.Minute
@@ -333,5 +320,5 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	if err := ms.voteOnAbsence(ctx); err != nil {
 		return err
 	}
-	return errors.Join(ms.followMajority(), ms.doDuties(ctx), ms.followSecret(ctx))
+	return errors.Join(ms.doDuties(ctx), ms.followSecret(ctx))
 }

@@ -18,7 +18,7 @@ import (
 // RightsHealth reports what threatens the group, or waits for an admin.
 func (ms *Members) RightsHealth() []health.Finding {
 	s := ms.stewardOf()
-	return slices.Concat(ms.checkClaims(s), ms.checkBehind(), ms.checkStewardAway(s), ms.checkVoid(), ms.checkGuests(), ms.checkLongGone())
+	return slices.Concat(ms.checkClaims(s), ms.checkBehind(), ms.checkRefusals(), ms.checkStewardAway(s), ms.checkVoid(), ms.checkGuests(), ms.checkLongGone())
 }
 
 // checkClaims leaves out a handover, whose charter arrives a moment after the heartbeat.
@@ -48,14 +48,24 @@ func (ms *Members) checkClaims(s Steward) (out []health.Finding) {
 	return out
 }
 
-// checkBehind reports online members that have not accepted this peer's steward.
+// checkBehind reports online members that have not accepted this peer's steward. The steward also
+// sees the offline ones that will not follow by themselves.
 func (ms *Members) checkBehind() []health.Finding {
-	a, offline := ms.state.Authority(), ms.Offline()
-	var behind []peer.ID
-	for id, line := range ms.linesOf() {
+	a, offline, lines := ms.state.Authority(), ms.Offline(), ms.linesOf()
+	behind := map[peer.ID]bool{}
+	for id, line := range lines {
 		isBehind := len(line) < len(a.Line()) && a.Line().BeginsWith(line)
 		if isBehind && a.IsMember(id) && !slices.Contains(offline, id) && ms.presence.of(id).disagrees(ms.Now(), settleTime) {
-			behind = append(behind, id)
+			behind[id] = true
+		}
+	}
+
+	if a.Steward() == ms.self {
+		for _, id := range ms.yetToAccept(a) {
+			seen := ms.presence.of(id)
+			if lines[id] != nil || seen.isLong(ms.Now()) { // a newcomer's first heartbeat may be on its way
+				behind[id] = true
+			}
 		}
 	}
 
@@ -65,10 +75,37 @@ func (ms *Members) checkBehind() []health.Finding {
 	name := lastName(a, a.Steward())
 	return []health.Finding{{
 		Code: "steward-not-accepted", Severity: health.Warning,
-		Title:  fmt.Sprintf("these members have not accepted %s as the steward: %s", name, membership.Names(a, behind)),
+		Title:  fmt.Sprintf("these members have not accepted %s as the steward: %s", name, membership.Names(a, slices.Collect(maps.Keys(behind)))),
 		Detail: "they get no new changes, so the others make temporary copies of their share",
 		Advice: "ask each of them to run: pinfold steward accept " + name,
 	}}
+}
+
+// checkRefusals reports the members that refuse this peer, although they could not evict it.
+func (ms *Members) checkRefusals() (out []health.Finding) {
+	a, refusals := ms.state.Authority(), ms.network.Refusals()
+	if len(refusals) == 0 || ms.IsEvicted() || !a.HasPlace(ms.self) {
+		return nil
+	}
+
+	advice := "ask " + lastName(a, a.Steward()) + ", the steward, whether that is true"
+	if a.Steward() == ms.self {
+		advice = "ask that member why. To see whether somebody claims your role: pinfold steward"
+	}
+
+	for _, id := range slices.Sorted(maps.Keys(refusals)) {
+		reason := "it was evicted"
+		if refusals[id] == identity.Dropped {
+			reason = "it has lost its place as a guest"
+		}
+		out = append(out, health.Finding{
+			Code: "refused-by-member", Severity: health.Warning,
+			Title:  fmt.Sprintf("%s refuses this peer and says that %s. No admin has confirmed that", lastName(a, id), reason),
+			Detail: "this peer goes on working, but that member takes no changes from it",
+			Advice: advice,
+		})
+	}
+	return out
 }
 
 func (ms *Members) checkStewardAway(s Steward) []health.Finding {

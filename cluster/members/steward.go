@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -69,6 +70,14 @@ func (ms *Members) stewardOf() Steward {
 	for _, member := range slices.Sorted(maps.Keys(lines)) {
 		s.addLine(a, member, lines[member])
 	}
+	for i, c := range s.Claims {
+		s.Claims[i].Name = ms.uniqueName(a, c.ID)
+	}
+	for _, member := range ms.yetToAccept(a) {
+		if lines[member] == nil {
+			s.Behind = append(s.Behind, lastName(a, member))
+		}
+	}
 
 	slices.Sort(s.Admins)
 	slices.Sort(s.Behind)
@@ -88,21 +97,42 @@ func (s *Steward) addLine(a *identity.Authority, member peer.ID, line identity.L
 	i := slices.IndexFunc(s.Claims, func(c Claim) bool { return slices.Equal(c.line, line) })
 	if i < 0 {
 		i = len(s.Claims)
-		s.Claims = append(s.Claims, Claim{ID: line.Steward(), Name: uniqueName(a, line.Steward()), Accepted: []string{}, Rival: !line.BeginsWith(a.Line()), line: line})
+		s.Claims = append(s.Claims, Claim{ID: line.Steward(), Accepted: []string{}, Rival: !line.BeginsWith(a.Line()), line: line})
 	}
 	if member != line.Steward() {
 		s.Claims[i].Accepted = append(s.Claims[i].Accepted, lastName(a, member))
 	}
 }
 
-// uniqueName is like lastName, but returns the end of the peer ID if another member has the name.
-// Otherwise a claimer could pose as that member.
-func uniqueName(a *identity.Authority, id peer.ID) string {
-	name := lastName(a, id)
-	if slices.ContainsFunc(a.Members(), func(m identity.Record) bool { return m.Name == name && m.Peer != id }) {
+// uniqueName is like lastName, but takes the name of a steward that this peer does not know from the
+// other members. It returns the end of the peer ID if another member has the name. Otherwise a
+// claimer could pose as that member.
+func (ms *Members) uniqueName(a *identity.Authority, id peer.ID) string {
+	name, others := lastName(a, id), a.Members()
+	if !a.EverMember(id) {
+		name = cmp.Or(ms.network.StewardName(id), name)
+		others = slices.Concat(others, a.FormerMembers())
+	}
+	if slices.ContainsFunc(others, func(m identity.Record) bool { return m.Name == name && m.Peer != id }) {
 		return endOf(id)
 	}
 	return name
+}
+
+// yetToAccept returns the other members that are not known to have accepted the last claim.
+func (ms *Members) yetToAccept(a *identity.Authority) (ids []peer.ID) {
+	term := a.LastClaim()
+	if term == 0 {
+		return nil
+	}
+
+	before, lines := a.Line()[:term], ms.linesOf()
+	for _, m := range a.Members() {
+		if m.Peer != ms.self && before.BeginsWith(lines[m.Peer]) {
+			ids = append(ids, m.Peer)
+		}
+	}
+	return ids
 }
 
 // MustPromote reports whether a member has the name of an admin, but not the role. That is so
@@ -302,6 +332,22 @@ func (p *plan) claim(ms *Members, roleName string) error {
 	return charterError(err)
 }
 
+// mustAcceptNote names the computers that must accept a claim. after is the state with that claim.
+func mustAcceptNote(after *identity.Authority) []string {
+	var names []string
+	for _, m := range slices.Concat(after.Members(), after.FormerMembers()) {
+		if m.Peer != after.Steward() && !after.HasLeft(m.Peer) {
+			names = append(names, m.Name)
+		}
+	}
+
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return []string{"somebody must accept you as the steward on each of these computers: " + strings.Join(names, ", ")}
+}
+
 // accept makes this peer obey a member who has claimed the role of steward.
 func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 	before := ms.state.Authority()
@@ -313,8 +359,11 @@ func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 	after, arrived := ms.state.IfAccepted(line)
 	out := Outcome{Changes: differences(before, after)}
 	if !arrived {
-		out.Changes = []string{lastName(before, c.Member) + " becomes the steward"}
+		out.Changes = []string{ms.uniqueName(before, c.Member) + " becomes the steward"}
 		out.Notes = []string{"the new steward's changes have not arrived yet, so pinfold cannot say what else changes"}
+	}
+	if !before.EverMember(c.Member) {
+		out.Notes = append(out.Notes, "this peer does not know the new steward yet, and anybody can choose a name. Ask whether its peer ID is "+c.Member.String())
 	}
 	if c.DryRun {
 		return out, nil
@@ -336,7 +385,7 @@ func (ms *Members) claimedLine(id peer.ID) (identity.Line, error) {
 	claims := slices.DeleteFunc(s.Claims, func(c Claim) bool { return c.ID != id })
 	own := ms.linesOf()[id]
 	i := max(0, slices.IndexFunc(claims, func(c Claim) bool { return slices.Equal(c.line, own) }))
-	switch name := lastName(ms.state.Authority(), id); {
+	switch name := ms.uniqueName(ms.state.Authority(), id); {
 	case len(claims) == 0 && s.ID == id:
 		return nil, pinset.Errorf(pinset.KindConflict, "%s is the steward already", name)
 	case len(claims) == 0:
@@ -357,22 +406,6 @@ func (ms *Members) follow(line identity.Line) error {
 	ms.cfg.Log.Info("accepted a new steward", "peer", line.Steward())
 	for id := range ms.Connected() {
 		ms.network.Refresh(id)
-	}
-	return nil
-}
-
-// StewardSilence is how long a peer must have been online without hearing from the steward,
-// before it follows the other members to a new one. It is no policy, which a thief could change.
-const StewardSilence = 30 * 24 * time.Hour
-
-// followMajority lets an unattended peer accept the steward that the others have accepted.
-func (ms *Members) followMajority() error {
-	a := ms.state.Authority()
-	if ms.presence.of(a.Steward()).offline < StewardSilence {
-		return nil
-	}
-	if line := a.Successor(ms.self, ms.state.Stewards(), ms.presence.linesHeardWithin(StewardSilence)); line != nil {
-		return ms.follow(line)
 	}
 	return nil
 }

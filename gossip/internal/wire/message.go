@@ -97,6 +97,7 @@ type Heartbeat struct {
 	Epoch            uint64    `cbor:"e,omitempty"`
 	CompactionDigest []byte    `cbor:"z,omitempty"` // digest of the compaction records that the sender has
 	Stewards         []peer.ID `cbor:"o,omitempty"` // stewards after the founder that the sender has accepted
+	StewardName      string    `cbor:"w,omitempty"` // name of the last of these, if the sender knows it
 }
 
 // Message is a pubsub message on the cluster's topic.
@@ -153,14 +154,16 @@ type JoinRequest struct {
 // JoinResponse answers a JoinRequest. If the peer may not join, Refused contains the
 // reason.
 type JoinResponse struct {
-	Refused   string    `cbor:"r,omitempty"`
-	Unknown   bool      `cbor:"u,omitempty"` // true if the sender does not know the invite
-	Later     bool      `cbor:"l,omitempty"` // true if the invite is valid, but another member must admit the receiver
-	Secrets   [][]byte  `cbor:"s,omitempty"` // all secrets of the cluster, oldest first
-	Excluded  string    `cbor:"x,omitempty"` // "evicted" or "dropped" if the receiver was a member, and has no place now
-	Stewards  []peer.ID `cbor:"o,omitempty"` // stewards after the founder that the sender has accepted; only with Excluded
-	Founding  []byte    `cbor:"f,omitempty"`
-	Addresses [][]byte  `cbor:"k,omitempty"` // signed peer records, which contain the addresses of the members
+	Refused   string   `cbor:"r,omitempty"`
+	Unknown   bool     `cbor:"u,omitempty"` // true if the sender does not know the invite
+	Later     bool     `cbor:"l,omitempty"` // true if the invite is valid, but another member must admit the receiver
+	Secrets   [][]byte `cbor:"s,omitempty"` // all secrets of the cluster, oldest first
+	Excluded  string   `cbor:"x,omitempty"` // "evicted" or "dropped" if the receiver was a member, and has no place now
+	Founding  []byte   `cbor:"f,omitempty"`
+	Addresses [][]byte `cbor:"k,omitempty"` // signed peer records, which contain the addresses of the members
+
+	Stewards    []peer.ID `cbor:"o,omitempty"` // stewards after the founder that the sender has accepted; only with Excluded
+	StewardName string    `cbor:"w,omitempty"` // name of the last of these, if the sender knows it
 
 	Namesake     []byte `cbor:"n,omitempty"` // ID of an offline member with the same name as the receiver
 	NamesakeSeen uint64 `cbor:"t,omitempty"` // how many seconds ago this offline member was last seen; 0 if unknown
