@@ -24,7 +24,7 @@ func TestUnfetchedVersionPushesNothingOut(t *testing.T) {
 	versions := []pinset.Pin{old, {CID: clustertest.CID(2)}}
 	for _, reached := range []bool{false, true} {
 		got, waits := planExpiry(versions, expiryRules{
-			retention: retention{last: 1}, now: time.Now(), current: func(pinset.Pin) bool { return false },
+			retention: retention{last: 1}, now: time.Now(), corrected: time.Now(), current: func(pinset.Pin) bool { return false },
 			copies: func(i int) copies { return copies{exist: true, reached: reached || i == 0} },
 		})
 		if endOf(got[0]).IsZero() == reached || waits == reached || !endOf(got[1]).IsZero() {

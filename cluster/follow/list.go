@@ -100,7 +100,7 @@ func (s source) passList(ctx context.Context, force bool) error {
 		return err
 	}
 
-	now := s.members.CorrectedNow()
+	now := s.members.Now()
 	own := a.pin(found, template, lists, space, now)
 	changed := planShare(a, existing, own, shareRules{
 		self: s.members.ID(), space: space, template: template, percent: s.members.Authority().Policy().MassRemoval, force: force,

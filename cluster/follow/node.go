@@ -75,7 +75,7 @@ func (s source) passNode(ctx context.Context, force bool) error {
 	}
 
 	percent := s.members.Authority().Policy().MassRemoval
-	changed := planNode(existing, listed, template, percent, force, s.members.CorrectedNow().Add(s.def.hold()+time.Second))
+	changed := planNode(existing, listed, template, percent, force, s.members.Now().Add(s.def.hold()+time.Second))
 	if err := s.commit(ctx, existing, changed); err != nil || len(changed) == 0 {
 		return err
 	}

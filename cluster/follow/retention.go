@@ -205,10 +205,11 @@ func endOf(v pinset.Pin) time.Time { return parseUnix(v.Metadata[endsKey]) }
 // expiryRules contains the inputs of planExpiry besides the versions.
 type expiryRules struct {
 	retention
-	hold    time.Duration
-	now     time.Time
-	current func(pinset.Pin) bool // reports whether the source has this version now, or a conflict needs it
-	copies  func(version int) copies
+	hold      time.Duration
+	now       time.Time             // by this peer's clock, which sets the ends
+	corrected time.Time             // says whether an end has passed; see members.CorrectedNow
+	current   func(pinset.Pin) bool // reports whether the source has this version now, or a conflict needs it
+	copies    func(version int) copies
 }
 
 // planExpiry returns a copy of the versions with the right ends, and whether one of them waits for
@@ -219,14 +220,14 @@ type expiryRules struct {
 // a pass after that end.
 func planExpiry(versions []pinset.Pin, r expiryRules) (next []pinset.Pin, waits bool) {
 	next = slices.Clone(versions)
-	kept := r.keeps(versions, r.now)
+	kept := r.keeps(versions, r.corrected)
 	for i, v := range versions {
 		end := endOf(v)
 		switch {
 		case kept[i] || isHeld(v) || r.current(v):
 			next[i] = withMeta(v, endsKey, "")
 			next[i].ExpireAt = time.Time{}
-		case !v.ExpireAt.IsZero() || r.now.Before(end):
+		case !v.ExpireAt.IsZero() || r.corrected.Before(end):
 		case !r.isReplaced(versions, kept, i):
 			waits = true
 		case end.IsZero():
@@ -257,5 +258,5 @@ func (r expiryRules) isReplaced(versions []pinset.Pin, kept []bool, candidate in
 			stored = append(stored, v)
 		}
 	}
-	return !r.keeps(stored, r.now)[position]
+	return !r.keeps(stored, r.corrected)[position]
 }

@@ -225,7 +225,7 @@ func (s source) settle(ctx context.Context) error {
 
 	next, compareErr := s.compareVersions(ctx, versions, copiesOf)
 	next, waits := planExpiry(next, expiryRules{
-		retention: s.def.retention(), hold: s.def.hold(), now: s.members.CorrectedNow(), copies: copiesOf,
+		retention: s.def.retention(), hold: s.def.hold(), now: s.members.Now(), corrected: s.members.CorrectedNow(), copies: copiesOf,
 		current: func(v pinset.Pin) bool { return isRoot(v, s.current) || item.IsInConflict(v) },
 	})
 	if statusErr != nil {

@@ -245,5 +245,6 @@ func lowerMedian(offsets []time.Duration) time.Duration {
 }
 
 // CorrectedNow returns the current time, or the members' median if this machine's clock
-// is ahead.
+// is ahead. Use it only to decide whether a deadline has passed. Set deadlines with Now, or a
+// member with a slow clock could shorten them.
 func (ms *Members) CorrectedNow() time.Time { return ms.Now().Add(-max(0, ms.clockAhead())) }

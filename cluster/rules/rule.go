@@ -90,8 +90,9 @@ type item struct {
 }
 
 // plan returns the pins of rules that must be written for a CID, and those that must be removed.
-// def is the policy's number of copies.
-func plan(rules map[string]Rule, it item, def pinset.Replication, now time.Time) (set, remove []pinset.Pin) {
+// def is the policy's number of copies. ownNow sets expiry times, and now decides whether they
+// have passed; see members.CorrectedNow.
+func plan(rules map[string]Rule, it item, def pinset.Replication, ownNow, now time.Time) (set, remove []pinset.Pin) {
 	existing := map[string]pinset.Pin{}
 	for _, p := range it.pins {
 		if id, ok := strings.CutPrefix(p.Owner, pinset.RuleOwner); ok {
@@ -103,7 +104,7 @@ func plan(rules map[string]Rule, it item, def pinset.Replication, now time.Time)
 		old, exists := existing[id]
 		p, wanted := r.pinFor(it, def, now)
 		if wanted && r.Reads > 0 {
-			p.ExpireAt = earlier(p.ExpireAt, r.demandEnd(it.reads, old, now))
+			p.ExpireAt = earlier(p.ExpireAt, r.demandEnd(it.reads, old, ownNow, now))
 		}
 		if !wanted || p.Expired(now) {
 			continue
@@ -150,10 +151,10 @@ func (r Rule) pinFor(it item, def pinset.Replication, now time.Time) (best pinse
 
 // demandEnd returns until when the demand for a CID adds copies. old is the rule's pin of the
 // CID, or zero. The result is now if there is no demand.
-func (r Rule) demandEnd(reads int, old pinset.Pin, now time.Time) time.Time {
+func (r Rule) demandEnd(reads int, old pinset.Pin, ownNow, now time.Time) time.Time {
 	switch {
-	case reads >= int(r.Reads) && old.ExpireAt.Sub(now) < demandPeriod/2:
-		return now.Add(demandPeriod).Truncate(time.Second)
+	case reads >= int(r.Reads) && old.ExpireAt.Sub(ownNow) < demandPeriod/2:
+		return ownNow.Add(demandPeriod).Truncate(time.Second)
 	case old.ExpireAt.IsZero():
 		return now
 	}

@@ -49,7 +49,7 @@ func TestPlan(t *testing.T) {
 		"too early to extend":      {Rule{Reads: 10}, []pinset.Pin{user, ruled(5 * day)}, 10, nothing},
 	} {
 		tc.rule.Min, tc.rule.Max = 5, 5
-		set, remove := plan(map[string]Rule{"r": tc.rule}, item{pins: tc.pins, reads: tc.reads}, pinset.Replication{Min: 2, Max: 3}, now)
+		set, remove := plan(map[string]Rule{"r": tc.rule}, item{pins: tc.pins, reads: tc.reads}, pinset.Replication{Min: 2, Max: 3}, now, now)
 		got := nothing
 		if len(remove) > 0 {
 			got = removed
@@ -60,5 +60,12 @@ func TestPlan(t *testing.T) {
 		if got != tc.want {
 			t.Errorf("%s: got %v, want %v", name, got, tc.want)
 		}
+	}
+}
+
+func TestSlowClockOfAnotherMemberDoesNotShortenDemand(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	if end := (Rule{Reads: 1}).demandEnd(1, pinset.Pin{}, now, now.Add(-demandPeriod)); !end.Equal(now.Add(demandPeriod)) {
+		t.Errorf("the demand ends at %s", end)
 	}
 }

@@ -155,7 +155,7 @@ func (rs *Rules) apply(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		s, r := plan(rules, item{pins, rs.members.IsMember, rs.demand.count(pins[0].CID, now)}, def, now)
+		s, r := plan(rules, item{pins, rs.members.IsMember, rs.demand.count(pins[0].CID, now)}, def, rs.members.Now(), now)
 		if set, remove = append(set, s...), append(remove, r...); len(set)+len(remove) >= batchSize {
 			if err := rs.commit(ctx, set, remove); err != nil {
 				return err
