@@ -79,7 +79,7 @@ func TestTheProtocolsExamplesAreTrue(t *testing.T) {
 	var doc audit.SignedReceipt
 	if err := json.Unmarshal([]byte(strings.Join(ex["receipt"], "\n")), &doc); err != nil {
 		t.Error("receipt:", err)
-	} else if got, err := audit.Verify(doc, nil); err != nil || !got.Valid || got.Claims.Cluster != string(id) {
+	} else if got, err := audit.Verify(doc, nil, ""); err != nil || got.ValidIfSteward == nil || got.Claims.Cluster != string(id) {
 		t.Errorf("receipt: %q, %v", got.Faults, err)
 	}
 	if err := cbor.Check(fromHex(t, ex["removal"][1:])); err != nil || !strings.HasPrefix(ex["removal"][0], identity.RemovalPrefix) {

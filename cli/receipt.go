@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/audit"
@@ -45,7 +46,11 @@ func verifyReceiptCommand() *cli.Command {
 	return &cli.Command{
 		Name: "verify", Usage: "check a receipt or an audit report, also as a page", ArgsUsage: "FILE",
 		Description: "Works offline and without a running peer. With -, reads standard input. The exit\n" +
-			"code is 1 if the file is not valid.",
+			"code is 0 only if the file is valid.\n\n" +
+			"The steward signs the list of members. If you are not a member, ask one for the\n" +
+			"steward's ID, which `pinfold steward` shows. Members need --steward only for a\n" +
+			"file that a former steward has signed.",
+		Flags:  []cli.Flag{&cli.StringFlag{Name: "steward", Usage: "the peer `ID` of the steward", DefaultText: "your peer's steward"}},
 		Action: verifyReceipt,
 	}
 }
@@ -56,29 +61,45 @@ func verifyReceipt(c *cli.Context) error {
 		return err
 	}
 
-	dir, err := directory(c)
+	found, err := checkReceipt(c, doc)
 	if err != nil {
 		return err
-	}
-
-	found, err := daemon.VerifyReceipt(c.Context, dir, doc)
-	if err != nil {
-		return err
-	}
-	if !found.Valid { // a running peer has locked its state, which may confirm the list of members
-		if running, err := connect(c); err == nil {
-			if own, err := client.Call(c.Context, running, audit.VerifyReceipt, api.BodyOf(doc)); err == nil {
-				found = own
-			}
-		}
 	}
 	if !exact && !slices.Contains(found.Faults, doc.ChangedFault()) {
-		found.Valid, found.Faults = false, append(found.Faults, doc.ChangedFault())
+		found.Valid, found.ValidIfSteward = false, nil
+		found.Faults = append(found.Faults, doc.ChangedFault())
 	}
+
 	if err := show(c, found, printReceipt); err != nil || found.Valid {
 		return err
 	}
+	if found.ValidIfSteward != nil {
+		return pinset.Errorf(pinset.KindInternal, "cannot tell whether the %s is valid without the steward's ID", doc.Kind()).
+			WithHint("ask a member that you trust for it, and run: pinfold audit verify --steward ID FILE")
+	}
 	return pinset.Errorf(pinset.KindInternal, "the %s is not valid: %s", doc.Kind(), found.Faults[0]).WithHint("do not rely on it, and ask for a new one")
+}
+
+// checkReceipt asks the running peer, which has locked its state. Without one, it checks offline.
+func checkReceipt(c *cli.Context, doc audit.SignedReceipt) (found audit.ReceiptCheck, err error) {
+	var steward peer.ID
+	if c.IsSet("steward") {
+		if steward, err = peer.Decode(c.String("steward")); err != nil {
+			return found, pinset.Invalid("--steward %q is not a peer ID", c.String("steward")).WithHint("a member sees the ID with: pinfold steward")
+		}
+	}
+
+	if running, err := connect(c); err == nil {
+		if found, err := client.Call(c.Context, running, audit.VerifyReceipt, audit.VerifyQuery{Steward: steward, Receipt: doc}); err == nil {
+			return found, nil
+		}
+	}
+
+	dir, err := directory(c)
+	if err != nil {
+		return found, err
+	}
+	return daemon.VerifyReceipt(c.Context, dir, doc, steward)
 }
 
 func readReceipt(c *cli.Context, name string) (doc audit.SignedReceipt, exact bool, err error) {
@@ -108,9 +129,16 @@ func printReceipt(c *cli.Context, r audit.ReceiptCheck) {
 		fmt.Fprintf(out, "NOT VALID: %s\n", wrap(f, 2))
 	}
 
-	if !r.Valid {
+	if len(r.Faults) > 0 {
 		return // an invalid receipt could be forged, so do not print its content
 	}
+
+	verdict := "valid"
+	if r.ValidIfSteward != nil {
+		verdict = fmt.Sprintf("valid if %s is the steward. Ask a member.", r.ValidIfSteward)
+	}
+	fmt.Fprintf(out, "%s\n\n", wrap(verdict, 0))
+
 	cl := r.Claims
 	if cl.Report != nil {
 		printReport(c, cl)

@@ -67,7 +67,7 @@ func exactOutput(c *cli.Context) io.Writer {
 
 func printReport(c *cli.Context, cl audit.ReceiptClaims) {
 	out, r := c.App.Writer, cl.Report
-	fmt.Fprintf(out, "valid audit report of %s\n%s\n\n", audit.FormatTime(cl.At), r.Verdict())
+	fmt.Fprintf(out, "audit report of %s\n%s\n\n", audit.FormatTime(cl.At), r.Verdict())
 	t := newTable(c, "MEMBER", "HOLDS", "LAST READ ALL", "SIGNED")
 	for _, m := range r.Members {
 		t.Row(m.Name, pinset.FormatSize(m.Bytes), m.Reading(), audit.FormatTime(m.Signed))

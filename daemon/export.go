@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/daemon/datadir"
@@ -50,7 +52,7 @@ func Export(ctx context.Context, d datadir.Dir) iter.Seq2[[]byte, error] {
 }
 
 // VerifyReceipt checks a receipt without a daemon. If a stopped peer of the receipt's cluster
-// is in the directory, its state shows who the members are.
-func VerifyReceipt(ctx context.Context, d datadir.Dir, doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
-	return audit.Verify(doc, d.Authority(ctx, doc.Claims.Cluster))
+// is in the directory, its state shows who the steward and the members are. See audit.Verify.
+func VerifyReceipt(ctx context.Context, d datadir.Dir, doc audit.SignedReceipt, steward peer.ID) (audit.ReceiptCheck, error) {
+	return audit.Verify(doc, d.Authority(ctx, doc.Claims.Cluster), steward)
 }

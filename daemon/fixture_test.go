@@ -175,10 +175,10 @@ func checkFixtureAccess(t *testing.T, p *daemontest.Peer, facts fixtureFacts) {
 	if all := p.Dir.Clusters(); len(all) != 2 || all[0].Name != "family" || all[1].Name != "club" {
 		t.Errorf("clusters: %+v", all)
 	}
-	if check, err := audit.Verify(facts.Receipt, nil); err != nil || !check.Valid {
+	if check, err := audit.Verify(facts.Receipt, nil, ""); err != nil || check.ValidIfSteward == nil {
 		t.Errorf("receipt: %+v, %v", check, err)
 	}
-	if check, err := audit.Verify(facts.Report, nil); err != nil || !check.Valid {
+	if check, err := audit.Verify(facts.Report, nil, ""); err != nil || check.ValidIfSteward == nil {
 		t.Errorf("audit report: %+v, %v", check, err)
 	}
 	if token, err := tokens.Authorise(facts.WebDAVToken, time.Now()); err != nil || !slices.Equal(token.Scopes, dav.Token("").Scopes) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/cluster/overview"
@@ -131,8 +132,8 @@ func TestDeficitThroughTheClient(t *testing.T) {
 	}
 }
 
-func (*fakeAudit) VerifyReceipt(doc audit.SignedReceipt) (audit.ReceiptCheck, error) {
-	return audit.Verify(doc, nil)
+func (*fakeAudit) VerifyReceipt(doc audit.SignedReceipt, steward peer.ID) (audit.ReceiptCheck, error) {
+	return audit.Verify(doc, nil, steward)
 }
 
 func (f *fakeAudit) Report(ctx context.Context, c cid.Cid) (audit.SignedReceipt, error) {

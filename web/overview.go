@@ -163,7 +163,7 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 	d.Offline = ifOffline(all, &v.Overview)
 	d.Members = all
 	if len(all) > maxListed {
-		d.Members = slices.DeleteFunc(all, func(m memberBar) bool { return m.Problem == nil })
+		d.Members = slices.DeleteFunc(slices.Clone(all), func(m memberBar) bool { return m.Problem == nil })
 		d.Members, d.MoreMembers = d.Members[:min(len(d.Members), maxListed)], true
 	}
 

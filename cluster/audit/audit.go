@@ -230,6 +230,6 @@ func (au *Auditor) issuer() Issuer {
 }
 
 // VerifyReceipt is like Verify with this peer's state.
-func (au *Auditor) VerifyReceipt(doc SignedReceipt) (ReceiptCheck, error) {
-	return Verify(doc, au.state.Authority())
+func (au *Auditor) VerifyReceipt(doc SignedReceipt, steward peer.ID) (ReceiptCheck, error) {
+	return Verify(doc, au.state.Authority(), steward)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
@@ -21,8 +22,8 @@ var (
 		Doc: "Ask all members, and return a signed audit report: who holds what, when they last read it, what was repaired, and how many members may be lost."}
 	GetReportPage = api.Endpoint[ReportQuery, ReportPage]{Method: "GET", Path: "/audit/report/page", Scope: pinset.ScopeRead,
 		Doc: "Return an audit report as a web page for printing."}
-	VerifyReceipt = api.Endpoint[api.Body[SignedReceipt], ReceiptCheck]{Method: "POST", Path: "/receipts/verify", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Check a receipt or an audit report, and compare its list of members with the one that this peer knows."}
+	VerifyReceipt = api.Endpoint[VerifyQuery, ReceiptCheck]{Method: "POST", Path: "/receipts/verify", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Check a receipt or an audit report, and whether the steward has signed its list of members. Without that signature, compare the list with the one that this peer knows."}
 )
 
 // Query contains the parameters of Get.
@@ -36,6 +37,12 @@ type ReportQuery struct {
 	CID string `query:"cid"` // the item; without it, the report is about the whole cluster
 }
 
+// VerifyQuery contains the parameters of VerifyReceipt.
+type VerifyQuery struct {
+	Steward peer.ID       `query:"steward"` // peer ID of the steward who must have signed the members; by default, this peer's steward
+	Receipt SignedReceipt `body:"json"`
+}
+
 // ReportPage is a report for people.
 type ReportPage struct {
 	HTML string `json:"html"` // a complete page, which passes its check only if it is saved unchanged
@@ -46,15 +53,15 @@ type service interface {
 	Audit(ctx context.Context, maxAge time.Duration, challenges int) (Audit, error)
 	Receipt(ctx context.Context, c cid.Cid) (SignedReceipt, error)
 	Report(ctx context.Context, c cid.Cid) (SignedReceipt, error)
-	VerifyReceipt(doc SignedReceipt) (ReceiptCheck, error)
+	VerifyReceipt(doc SignedReceipt, steward peer.ID) (ReceiptCheck, error)
 }
 
 // Routes returns the endpoints of this package with their handlers.
 func Routes(s service) []api.Route {
 	h := handlers{s}
 	return []api.Route{api.Handle(Get, h.audit), api.Handle(GetReceipt, h.receipt), api.Handle(GetReport, h.report), api.Handle(GetReportPage, h.reportPage),
-		api.Handle(VerifyReceipt, func(_ context.Context, in api.Body[SignedReceipt]) (ReceiptCheck, error) {
-			return s.VerifyReceipt(in.Value)
+		api.Handle(VerifyReceipt, func(_ context.Context, q VerifyQuery) (ReceiptCheck, error) {
+			return s.VerifyReceipt(q.Receipt, q.Steward)
 		})}
 }
 

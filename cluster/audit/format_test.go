@@ -45,9 +45,9 @@ func sampleReceipt(t testing.TB) (*identitytest.Cluster, Receipt) {
 
 	r := Receipt{
 		Version: receiptVersion, At: at.Add(50 * time.Hour).Unix(), CID: p.CID, Founding: c.Founding.Marshal(), View: view.Digest(), Evidence: a.Evidence(),
-		Pins: []SignedPin{{p, p.Key(), value, Change{c.ID(0), 2}}}, Founder: say(0, 8, 49*time.Hour),
+		Pins: []SignedPin{{p, p.Key(), value, Change{c.ID(0), 2}}}, Steward: say(0, 8, 49*time.Hour),
 	}
-	words := []HolderStatusReports{{Holder: c.ID(0), Latest: r.Founder}, {Holder: c.ID(1), First: say(1, 1, time.Hour), Latest: say(1, 5, 48*time.Hour)}}
+	words := []HolderStatusReports{{Holder: c.ID(0), Latest: r.Steward}, {Holder: c.ID(1), First: say(1, 1, time.Hour), Latest: say(1, 5, 48*time.Hour)}}
 	if c.ID(1) < c.ID(0) {
 		words[0], words[1] = words[1], words[0]
 	}
@@ -102,7 +102,7 @@ func TestReceiptEncodingIsStable(t *testing.T) {
 		t.Errorf("%+v", again)
 	}
 
-	got, err := Verify(doc, nil)
+	got, err := Verify(doc, nil, c.ID(0))
 	if err != nil || !got.Valid || len(got.Claims.Holders) != 2 {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -127,7 +127,7 @@ func FuzzVerify(f *testing.F) {
 		if json.Unmarshal(raw, &got) != nil {
 			return
 		}
-		if found, err := Verify(got, nil); err == nil && found.Valid && !bytes.Equal(got.Signed, signed) {
+		if found, err := Verify(got, nil, c.ID(0)); err == nil && found.Valid && !bytes.Equal(got.Signed, signed) {
 			t.Errorf("valid: %s", raw)
 		}
 	})

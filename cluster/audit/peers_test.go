@@ -87,7 +87,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 
 		strange, member := datadir.Dir(t.TempDir()), r.Peers[0].Dir
 		for _, d := range []datadir.Dir{strange, member} {
-			if got, err := daemon.VerifyReceipt(t.Context(), d, doc); err != nil || !got.Valid || len(got.Claims.Holders) != 2 || got.Claims.Members != 2 {
+			if got, err := daemon.VerifyReceipt(t.Context(), d, doc, r.Peers[0].ID(t)); err != nil || !got.Valid || len(got.Claims.Holders) != 2 || got.Claims.Members != 2 {
 				t.Errorf("verified at %s: %+v, %v", d, got, err)
 			}
 		}

@@ -24,12 +24,12 @@ const (
 	maxUnix         = 253402300799 // last second of the year 9999, because JSON does not support later times
 )
 
-// Receipt shows which members hold a CID. Anybody can verify it without a network,
-// without the cluster's secret, and without trusting the member that issued it. For this
-// purpose, a receipt contains:
+// Receipt shows which members hold a CID. Anybody who knows the steward's ID can verify it
+// without a network, without the cluster's secret, and without trusting the member that issued
+// it. For this purpose, a receipt contains:
 //
 //   - the founding record, whose hash is the cluster id
-//   - the signed records of all members, and the founder's latest status report, which
+//   - the signed records of all members, and the steward's latest status report, which
 //     confirms this membership
 //   - the pins of the CID, because the pins and the membership determine which members
 //     should hold the CID
@@ -48,7 +48,7 @@ type Receipt struct {
 	Size     uint64                `cbor:"size,omitempty"` // size of the DAG in bytes, as published by members, 0 if unknown
 	SizeBy   Change                `cbor:"sizeby,omitzero"`
 	PolicyBy Change                `cbor:"policyby,omitzero"` // change that set the policy, zero if the policy has not changed since the founding
-	Founder  []byte                `cbor:"founder,omitempty"` // founder's latest status report, nil if the founder has left or is offline
+	Steward  []byte                `cbor:"steward,omitempty"` // steward's latest status report, nil if the steward is away and has not signed these members
 	Holders  []HolderStatusReports `cbor:"holders"`
 }
 
@@ -176,13 +176,13 @@ func (i Issuer) Issue(ctx context.Context, k cid.Cid, now time.Time, offline []p
 
 // begin returns a receipt with only the proof of who the members are.
 func (i Issuer) begin(a *identity.Authority, offline []peer.ID) (Receipt, error) {
-	founder, view := i.Founding.Founder(), allocation.NewView(membership.AllocationInput(a))
+	steward, view := a.Steward(), allocation.NewView(membership.AllocationInput(a))
 	r := Receipt{Version: receiptVersion, Founding: i.Founding.Marshal(), View: view.Digest(), Evidence: a.Evidence()}
-	if s := i.Store.Latest(founder); s != nil && s.View == r.View {
-		r.Founder = i.Store.LatestRaw(founder)
-	} else if a.IsMember(founder) && !slices.Contains(offline, founder) {
-		return r, pinset.Errorf(pinset.KindUnavailable, "the list of members has changed, and the cluster's founder has not signed it yet").
-			WithHint("the founder's pinfold does this automatically; try again in a minute")
+	if s := i.Store.Latest(steward); s != nil && s.View == r.View {
+		r.Steward = i.Store.LatestRaw(steward)
+	} else if a.IsMember(steward) && !slices.Contains(offline, steward) {
+		return r, pinset.Errorf(pinset.KindUnavailable, "the list of members has changed, and the steward has not signed it yet").
+			WithHint("the steward's pinfold does this automatically; try again in a minute")
 	}
 	return r, nil
 }

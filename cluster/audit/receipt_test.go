@@ -14,10 +14,11 @@ import (
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/internal/copies"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// withReceipt runs f in a cluster of four. The founder, 0, holds nothing. 1 and 2 have said for
+// withReceipt runs f in a cluster of four. The steward, 0, holds nothing. 1 and 2 have said for
 // two hours that they hold clustertest.CID(1), and 3 issues the receipt.
 func withReceipt(t *testing.T, f func(t *testing.T, r *clustertest.Rig, doc audit.SignedReceipt)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -49,6 +50,7 @@ func withReceipt(t *testing.T, f func(t *testing.T, r *clustertest.Rig, doc audi
 	})
 }
 
+// check verifies a receipt like an outsider who knows that member 0 is the steward.
 func check(t *testing.T, doc audit.SignedReceipt) audit.ReceiptCheck {
 	t.Helper()
 	raw, err := json.Marshal(doc) // as it travels
@@ -61,7 +63,7 @@ func check(t *testing.T, doc audit.SignedReceipt) audit.ReceiptCheck {
 		return audit.ReceiptCheck{Faults: []string{err.Error()}}
 	}
 
-	got, err := audit.Verify(read, nil)
+	got, err := audit.Verify(read, nil, identitytest.New(t, 1).ID(0))
 	if err != nil {
 		return audit.ReceiptCheck{Faults: []string{err.Error()}}
 	}
@@ -223,11 +225,11 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 				x.Evidence[0].Value[len(x.Evidence[0].Value)-1] ^= 1
 			}, "the record of member"},
 			{"a record twice", func(x *audit.Receipt) { x.Evidence = append(x.Evidence[:1:1], x.Evidence...) }, "some of them are not needed"},
-			{"without the founder's report", func(x *audit.Receipt) { x.Founder = nil }, "only a member of the cluster can verify"},
-			{"the report of another member instead of the founder's", func(x *audit.Receipt) { x.Founder = x.Holders[0].Latest }, "founder's status report is signed by"},
-			{"with an old report of the founder", func(x *audit.Receipt) {
-				x.Founder = word(0, func(s *copies.StatusReport) { s.View[0] ^= 1 })
-			}, "is not the one that the founder signed"},
+			{"without the steward's report", func(x *audit.Receipt) { x.Steward = nil }, "only a member of the cluster can verify"},
+			{"the report of another member instead of the steward's", func(x *audit.Receipt) { x.Steward = x.Holders[0].Latest }, "and not by the steward"},
+			{"with an old report of the steward", func(x *audit.Receipt) {
+				x.Steward = word(0, func(s *copies.StatusReport) { s.View[0] ^= 1 })
+			}, "is not the one that the steward signed"},
 			{"no holder", func(x *audit.Receipt) { x.Holders = nil }, "no member has reported"},
 			{"a holder that is not a member", func(x *audit.Receipt) { x.Holders[0].Holder = stranger }, "is not a member"},
 			{"an invalid holder id", func(x *audit.Receipt) { x.Holders[0].Holder = "nobody" }, "peer ID"},
@@ -278,13 +280,13 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 }
 
 // Without it, people outside the cluster cannot verify the receipt.
-func TestReceiptNeedsStatusReportOfFounder(t *testing.T) {
+func TestReceiptNeedsStatusReportOfSteward(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
 		r.Peers[1].Says()
 		if _, err := r.Peers[2].Receipt(t.Context(), clustertest.CID(1)); pinset.KindOf(err) != pinset.KindUnavailable {
-			t.Errorf("before the founder's report: %v", err)
+			t.Errorf("before the steward's report: %v", err)
 		}
 		r.Peers[0].Says()
 		if doc, err := r.Peers[2].Receipt(t.Context(), clustertest.CID(1)); err != nil || !check(t, doc).Valid {
@@ -293,7 +295,7 @@ func TestReceiptNeedsStatusReportOfFounder(t *testing.T) {
 	})
 }
 
-// The founder has left the cluster.
+// The steward is away.
 func TestReceiptVerifiedByAMember(t *testing.T) {
 	withReceipt(t, func(t *testing.T, r *clustertest.Rig, doc audit.SignedReceipt) {
 		id := r.IDs.Founding.ID()
@@ -302,7 +304,7 @@ func TestReceiptVerifiedByAMember(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		left.Founder = nil
+		left.Steward = nil
 		signed, err := left.Seal(r.IDs.Keys[3], id)
 		if err != nil {
 			t.Fatal(err)
@@ -310,7 +312,7 @@ func TestReceiptVerifiedByAMember(t *testing.T) {
 
 		made, _ := audit.Document(id, signed, nil)
 		with := func(own *identity.Authority) audit.ReceiptCheck {
-			got, err := audit.Verify(made, own)
+			got, err := audit.Verify(made, own, "")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -322,7 +324,10 @@ func TestReceiptVerifiedByAMember(t *testing.T) {
 		if got := with(r.IDs.Authority(2)); got.Valid {
 			t.Error("valid although the receipt lists members that this peer does not know")
 		}
-		if got := with(nil); got.Valid {
+		if got := with(r.Shared.Current.After(r.IDs.ID(0), identity.Eviction(r.IDs.ID(3), r.IDs.ID(0)))); got.Valid {
+			t.Error("valid although the issuer is evicted")
+		}
+		if got := with(nil); got.Valid || got.ValidIfSteward != nil {
 			t.Error("valid for an outsider")
 		}
 	})

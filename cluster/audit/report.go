@@ -39,7 +39,7 @@ type signedReport struct {
 	Founding []byte              `cbor:"founding"`
 	View     [32]byte            `cbor:"view"`
 	Evidence []identity.Entry    `cbor:"evidence"`
-	Founder  []byte              `cbor:"founder,omitempty"`
+	Steward  []byte              `cbor:"steward,omitempty"`
 	Entries  longList[entry]     `cbor:"entries"`
 	Items    longList[itemEntry] `cbor:"items"`
 	Answers  []answer            `cbor:"answers"` // one for each member, sorted by ID
@@ -108,7 +108,7 @@ func (au *Auditor) Report(ctx context.Context, k cid.Cid) (SignedReceipt, error)
 	}
 
 	r := signedReport{
-		Version: reportVersion, CID: k.Bytes(), Founding: head.Founding, View: head.View, Evidence: head.Evidence, Founder: head.Founder,
+		Version: reportVersion, CID: k.Bytes(), Founding: head.Founding, View: head.View, Evidence: head.Evidence, Steward: head.Steward,
 		Entries: inPieces(list.entries), Items: inPieces(list.items),
 	}
 	if r.Answers, err = au.askAll(ctx, a, list.entries); err != nil {
@@ -121,7 +121,7 @@ func (au *Auditor) Report(ctx context.Context, k cid.Cid) (SignedReceipt, error)
 		return SignedReceipt{}, err
 	}
 
-	v, err := verifyReport(a.Founding().ID(), signed, a)
+	v, err := verifyReport(a.Founding().ID(), signed, trust{own: a})
 	return v.document(ReportFormat, signed, err)
 }
 

@@ -22,7 +22,7 @@ type reportSample struct {
 func newReportSample(t *testing.T) *reportSample {
 	c, r := sampleReceipt(t)
 	s := &reportSample{t, c, signedReport{
-		Version: reportVersion, At: uint64(r.At), Founding: r.Founding, View: r.View, Evidence: r.Evidence, Founder: r.Founder,
+		Version: reportVersion, At: uint64(r.At), Founding: r.Founding, View: r.View, Evidence: r.Evidence, Steward: r.Steward,
 		Entries: inPieces([]entry{{CID: r.CID, Size: 1e6}}), Items: inPieces([]itemEntry{{SignedPin: r.Pins[0]}}),
 	}}
 	for i, h := range r.Holders {
@@ -62,7 +62,7 @@ func (s *reportSample) document() (SignedReceipt, error) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	v, err := verifyReport(s.c.Founding.ID(), signed, nil)
+	v, err := verifyReport(s.c.Founding.ID(), signed, trust{})
 	return v.document(ReportFormat, signed, err)
 }
 

@@ -143,9 +143,19 @@ type Holder struct {
 type ReceiptCheck struct {
 	Claims ReceiptClaims `json:"claims"`
 	Valid  bool          `json:"valid"`
-	Faults []string      `json:"faults"` // reasons why the receipt is invalid; empty if it is valid
+	Faults []string      `json:"faults"` // reasons why the receipt is invalid
 	Notes  []string      `json:"notes"`  // facts that the receipt does not prove
+
+	ValidIfSteward *Signer `json:"valid_if_steward,omitempty"` // set in place of valid if there is no fault, but the verifier does not know who the steward is
 }
+
+// Signer is the member who has signed the list of members in a receipt.
+type Signer struct {
+	ID   peer.ID `json:"id"`
+	Name string  `json:"name"` // as the receipt gives it; only the ID proves anything
+}
+
+func (s Signer) String() string { return s.Name + " (" + s.ID.String() + ")" }
 
 // Subject names the data that a challenge was about.
 func (c *Challenge) Subject() string {

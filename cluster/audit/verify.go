@@ -22,7 +22,7 @@ import (
 // Document returns a signed receipt with a readable summary of its content. own is the
 // state of this peer, or nil.
 func Document(c identity.ClusterID, signed []byte, own *identity.Authority) (SignedReceipt, error) {
-	v, err := verify(c, signed, own)
+	v, err := verify(c, signed, trust{own: own})
 	return v.document(ReceiptFormat, signed, err)
 }
 
@@ -35,8 +35,9 @@ func (v *verification) document(format string, signed []byte, err error) (Signed
 }
 
 // Verify returns the claims of a receipt or report, and its faults. own is the state of this peer,
-// or nil. It only counts if it belongs to the cluster of the receipt.
-func Verify(doc SignedReceipt, own *identity.Authority) (ReceiptCheck, error) {
+// or nil. It only counts if it belongs to the cluster of the receipt. steward is who must have
+// signed the list of members. If it is "", that is the steward in own.
+func Verify(doc SignedReceipt, own *identity.Authority, steward peer.ID) (ReceiptCheck, error) {
 	check := verify
 	if doc.Format == ReportFormat {
 		check = verifyReport
@@ -49,7 +50,7 @@ func Verify(doc SignedReceipt, own *identity.Authority) (ReceiptCheck, error) {
 		return ReceiptCheck{}, pinset.Invalid("%v", err)
 	}
 
-	v, err := check(id, doc.Signed, own)
+	v, err := check(id, doc.Signed, trust{own, steward})
 	out := ReceiptCheck{Claims: v.claims, Faults: v.faults, Notes: v.notes}
 	if err != nil {
 		out.Faults = append(out.Faults, err.Error())
@@ -57,7 +58,9 @@ func Verify(doc SignedReceipt, own *identity.Authority) (ReceiptCheck, error) {
 		out.Faults = append(out.Faults, doc.ChangedFault())
 	}
 
-	out.Valid = len(out.Faults) == 0
+	if len(out.Faults) == 0 {
+		out.Valid, out.ValidIfSteward = v.unconfirmed == nil, v.unconfirmed
+	}
 	return out, nil
 }
 
@@ -65,6 +68,13 @@ func sameJSON(a, b any) bool {
 	x, errX := json.Marshal(a)
 	y, errY := json.Marshal(b)
 	return errX == nil && errY == nil && bytes.Equal(x, y)
+}
+
+// trust is what a verifier knows from other sources than the receipt. A receipt cannot prove who
+// the steward is, because a former steward can sign one in which it still has the role.
+type trust struct {
+	own     *identity.Authority // state of this peer, or nil
+	steward peer.ID             // steward that the user has named, or ""
 }
 
 type verification struct {
@@ -75,6 +85,8 @@ type verification struct {
 	claims    ReceiptClaims
 	faults    []string
 	notes     []string
+
+	unconfirmed *Signer // who has signed the members, if the verifier does not know the steward
 }
 
 func (v *verification) fault(format string, args ...any) {
@@ -85,21 +97,21 @@ func (v *verification) note(format string, args ...any) {
 	v.notes = append(v.notes, fmt.Sprintf(format, args...))
 }
 
-func verify(c identity.ClusterID, signed []byte, own *identity.Authority) (*verification, error) {
+func verify(c identity.ClusterID, signed []byte, known trust) (*verification, error) {
 	v := &verification{}
 	r, issuer, f, err := OpenReceipt(c, signed)
 	if err != nil {
 		return v, err
 	}
 	v.Receipt, v.founding = r, f
-	v.checkIssuer(issuer, own)
+	v.checkIssuer(issuer, known)
 	v.checkPins()
 	v.checkHolders()
 	return v, nil
 }
 
 // checkIssuer checks who the members are, and that the issuer is one of them.
-func (v *verification) checkIssuer(issuer peer.ID, own *identity.Authority) {
+func (v *verification) checkIssuer(issuer peer.ID, known trust) {
 	v.claims = ReceiptClaims{
 		Cluster: string(v.founding.ID()), Name: v.founding.Name(), At: time.Unix(v.At, 0).UTC(), Issuer: issuer, Membership: hex.EncodeToString(v.View[:]),
 	}
@@ -108,7 +120,7 @@ func (v *verification) checkIssuer(issuer peer.ID, own *identity.Authority) {
 	}
 
 	v.checkMembership()
-	v.checkMemberList(own)
+	v.checkMemberList(issuer, known)
 	if m, ok := v.authority.Member(issuer); ok {
 		v.claims.IssuerName = m.Name
 	} else {
@@ -144,37 +156,66 @@ func (v *verification) checkMembership() {
 	}
 }
 
-// checkMemberList checks that all members in the receipt belong to the cluster. Without
-// the cluster's state, only the founder's signature can prove this.
-func (v *verification) checkMemberList(own *identity.Authority) {
-	if own != nil && own.Founding().ID() == v.founding.ID() {
-		members := v.authority.Members()
-		i := slices.IndexFunc(members, func(m identity.Record) bool { return !own.EverMember(m.Peer) })
-		if i < 0 {
-			v.note("this peer belongs to the cluster, and has checked the list of members itself")
-			return
-		}
-		if v.Founder == nil { // otherwise the founder decides, because this peer's state can be out of date
-			v.fault("%s (%s) was never a member, as far as this peer knows", members[i].Name, members[i].Peer)
-			return
-		}
+// checkMemberList checks that all members in the receipt belong to the cluster.
+func (v *verification) checkMemberList(issuer peer.ID, known trust) {
+	if known.own != nil && known.own.Founding().ID() != v.founding.ID() {
+		known.own = nil
 	}
-	if v.Founder == nil {
-		v.fault("only a member of the cluster can verify this receipt, because the founder has not signed the list of members")
+
+	switch {
+	case v.Steward != nil:
+		v.checkSteward(known)
+	case known.own != nil:
+		v.compareMembers(issuer, known.own)
+	default:
+		v.fault("only a member of the cluster can verify this receipt, because the steward has not signed the list of members")
+	}
+}
+
+// checkSteward checks that the list of members is signed, and by the steward.
+func (v *verification) checkSteward(known trust) {
+	s, err := copies.OpenStatusReport(v.founding.ID(), v.Steward)
+	if err != nil {
+		v.fault("the steward's status report: %v", err)
+		return
+	}
+	if s.View != v.View {
+		v.fault("the list of members in the receipt is not the one that the steward signed")
 		return
 	}
 
-	s, err := copies.OpenStatusReport(v.founding.ID(), v.Founder)
-	switch {
-	case err != nil:
-		v.fault("the founder's status report: %v", err)
-	case s.Author != v.founding.Founder():
-		v.fault("the founder's status report is signed by %s", s.Author)
-	case s.View != v.View:
-		v.fault("the list of members in the receipt is not the one that the founder signed")
-	default:
-		v.note("the founder confirmed these members on %s", s.At.Format(time.RFC3339))
+	record, _ := v.authority.Member(s.Author)
+	signer := Signer{ID: s.Author, Name: cmp.Or(record.Name, "a former member")}
+	steward := known.steward
+	if steward == "" && known.own != nil {
+		steward = known.own.Steward()
 	}
+
+	switch {
+	case steward == "":
+		v.unconfirmed = &signer
+	case steward == signer.ID:
+	case known.steward == "" && slices.Contains(known.own.Line(), signer.ID):
+		v.fault("the list of members is signed by %s, who is no longer the steward. If you still trust that key, name it with --steward", signer)
+	default:
+		v.fault("the list of members is signed by %s, and not by the steward %s", signer, steward)
+	}
+	v.note("%s confirmed these members on %s", signer.Name, s.At.Format(time.RFC3339))
+}
+
+// compareMembers checks a list of members that no steward has signed against this peer's state.
+func (v *verification) compareMembers(issuer peer.ID, own *identity.Authority) {
+	for _, m := range v.authority.Members() {
+		if !own.EverMember(m.Peer) {
+			v.fault("%s (%s) was never a member, as far as this peer knows", m.Name, m.Peer)
+			return
+		}
+	}
+	if !own.HasPlace(issuer) {
+		v.fault("the issuer %s is evicted or has lost its place, and the steward has not signed the list of members", issuer)
+		return
+	}
+	v.note("this peer belongs to the cluster, and has checked the list of members itself")
 }
 
 func (v *verification) checkPins() {

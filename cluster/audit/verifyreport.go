@@ -22,14 +22,14 @@ import (
 const maxInventoryAge = 24 * time.Hour
 
 // verifyReport is like verify, for a report.
-func verifyReport(c identity.ClusterID, signed []byte, own *identity.Authority) (*verification, error) {
+func verifyReport(c identity.ClusterID, signed []byte, known trust) (*verification, error) {
 	v := &verification{}
 	r, issuer, err := openReport(c, signed)
 	if err != nil {
 		return v, err
 	}
 
-	v.Receipt = Receipt{At: int64(r.At), View: r.View, Evidence: r.Evidence, Founder: r.Founder}
+	v.Receipt = Receipt{At: int64(r.At), View: r.View, Evidence: r.Evidence, Steward: r.Steward}
 	if v.founding, err = foundingOf(c, r.Founding); err != nil {
 		return v, err
 	}
@@ -39,7 +39,7 @@ func verifyReport(c identity.ClusterID, signed []byte, own *identity.Authority) 
 		}
 	}
 
-	v.checkIssuer(issuer, own)
+	v.checkIssuer(issuer, known)
 	t := &tally{verification: v, entries: r.Entries.all()}
 	if err := t.readAnswers(r.Answers); err != nil {
 		return v, err
