@@ -150,7 +150,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "IPFS node", run: d.node.run, health: d.node.Health},
 		{name: "blocks for strangers", run: d.pinned.Run},
 		{name: "settings", health: d.settings.Health},
-		{name: "key", health: d.checkOnlyAdmin},
+		{name: "key", health: d.checkSteward},
 		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},
 		{name: "members", run: ms.Run, routes: members.Routes(ms), health: ms.Health, metrics: ms.Metrics()},
 		{name: "rights", run: func(ctx context.Context) error { return ms.RunDuties(ctx, rights) }},

@@ -69,32 +69,31 @@ func (d *Daemon) downloadKey() ([]byte, error) {
 	return text, disk.WriteFile(d.dir.KeySavedFile(), nil)
 }
 
-// checkOnlyAdmin tells the steward how its role can survive this computer. A founder without
+// checkSteward tells the steward how its role can survive this computer. A founder without
 // other members has nobody to appoint, and nobody to rejoin with the key.
-func (d *Daemon) checkOnlyAdmin() []health.Finding {
+func (d *Daemon) checkSteward() (found []health.Finding) {
 	a := d.state.Authority()
 	if a.Steward() != d.key.ID() || len(a.Members()) < 2 {
 		return nil
 	}
 
-	f := health.Finding{
-		Code: "only-admin", Severity: health.Info,
-		Title:  "you are the only admin",
-		Detail: "if this computer dies, another member must become the steward, and each member must agree to that",
+	if !disk.Exists(d.dir.KeySavedFile()) {
+		found = append(found, health.Finding{
+			Code: "key-not-saved", Severity: health.Info,
+			Title:  "only you can appoint admins, and your key has no copy",
+			Detail: "whoever has it can hand over your role. Without it, somebody must accept a new steward on every computer",
+			Advice: "save your key on another disk: pinfold key save FILE",
+		})
 	}
-
-	const appoint, save = "appoint a second admin: pinfold peers role NAME admin", "save your key on another disk: pinfold key save FILE"
-	switch isAlone, isSaved := len(a.AllAdmins()) == 1, disk.Exists(d.dir.KeySavedFile()); {
-	case isAlone && isSaved:
-		f.Detail, f.Advice = "while this computer is off, nobody can confirm or evict a member", appoint
-	case isAlone:
-		f.Advice = save + "\nAlso " + appoint
-	case isSaved:
-		return nil
-	default:
-		f.Code, f.Title, f.Advice = "key-not-saved", "only you can appoint admins, and your key has no copy", save
+	if len(a.AllAdmins()) == 1 {
+		found = append(found, health.Finding{
+			Code: "only-admin", Severity: health.Info,
+			Title:  "you are the only admin",
+			Detail: "while this computer is off, nobody can confirm or evict a member",
+			Advice: "appoint a second admin: pinfold peers role NAME admin",
+		})
 	}
-	return []health.Finding{f}
+	return found
 }
 
 // placeTaken is a file that exists once this peer has taken the place of the member that it replaces.

@@ -21,8 +21,9 @@ func (v *view) Writes() bool { return v.IsAdmin() || v.Self.Role == "writer" && 
 
 // adminNeeds says what the group needs so that it keeps an admin.
 type adminNeeds struct {
-	OnlyAdmin bool        // this peer is the only admin, and its key is not saved
-	Choices   []memberBar // members that can become an admin
+	OnlyAdmin   bool        // this peer is the only admin
+	KeyNotSaved bool        // this peer is the steward, and its key has no copy
+	Choices     []memberBar // members that can become an admin
 
 	Successors []successor // new members with the name of one that is away
 
@@ -36,6 +37,7 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 		return slices.ContainsFunc(v.Findings, func(f health.Finding) bool { return f.Code == code })
 	}
 	n.OnlyAdmin = has("only-admin")
+	n.KeyNotSaved = has("key-not-saved")
 	n.Choices = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return m.Peer.Role == "admin" })
 	if has("guests-wait") {
 		n.Guests = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return !m.Peer.Guest })

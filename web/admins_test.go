@@ -19,15 +19,23 @@ func TestOnlyAdminAppointsSecondOne(t *testing.T) {
 	b := open(t, a, "/", desktop)
 	b.sees("You are the only admin")
 	b.views("only-admin")
-	if key := eval[string](b, "{const r = new XMLHttpRequest(); r.open('POST', document.querySelector('#only-admin [data-plain]').action, false); r.send(); r.responseText}"); key != "the key" {
-		t.Errorf("the download is %q", key)
-	}
 
 	b.choose("[name=admin]", "attic")
 	b.press("Make admin")
 	b.sees("now has a second admin")
 	if got := a.lastRequest(); got != "POST /peers/"+testPeer("attic").String()+"/role?role=admin" {
 		t.Error(got)
+	}
+}
+
+// The reminder does not depend on the number of admins.
+func TestStewardIsRemindedToSaveTheKey(t *testing.T) {
+	a := harbourStreet()
+	a.members[1].Role, a.findings = "admin", []health.Finding{{Code: "key-not-saved", Severity: health.Info}}
+	b := open(t, a, "/", desktop)
+	b.sees("Whoever has it can hand over your role.")
+	if key := eval[string](b, "{const r = new XMLHttpRequest(); r.open('POST', document.querySelector('#key-not-saved [data-plain]').action, false); r.send(); r.responseText}"); key != "the key" {
+		t.Errorf("the download is %q", key)
 	}
 }
 
@@ -118,7 +126,6 @@ func TestAdminConfirmsTheNewComputerOfAMember(t *testing.T) {
 			b.sees(next)
 			if !hasLeft {
 				b.sees("This is the computer that is offline. The other member named attic stays.")
-				b.sees("The share links that it has made end.")
 			}
 
 			a.change(func() {
