@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -26,8 +24,7 @@ func evictCommand() *cli.Command {
 			"them by themselves, and let them return. To keep such a member out, or one\n" +
 			"that has left, evict it.\n\nExample: pinfold peers evict bob",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "force", Usage: "evict the member even if it has the only copy of an item"},
-			sinceFlag("the member"), guestsFlag(),
+			loseFlag(), sinceFlag("the member"), guestsFlag(),
 		},
 		Action: onMember(evict),
 	}
@@ -37,9 +34,6 @@ func evict(c *cli.Context, running *client.Client, id peer.ID) error {
 	name := c.Args().First()
 	if self, err := running.Self(c.Context); err == nil && self.ID == id {
 		return pinset.Invalid("evict %s: this is your own peer", name).WithHint("pinfold leave")
-	}
-	if err := checkOnlyCopies(c, running, id, name); err != nil {
-		return err
 	}
 
 	before, err := client.Get(c.Context, running, members.ListInvites)
@@ -97,39 +91,6 @@ func stillLetIn(c *cli.Context, running *client.Client, after members.InviteList
 		text += "\n" + wrap(fmt.Sprintf("Former members whom %s had let in: %s. They can return unless you evict them, too.", name, strings.Join(former, ", ")), 0)
 	}
 	return text
-}
-
-// checkOnlyCopies refuses to evict a member that has the only copy of an item. With --force,
-// it only prints a warning.
-func checkOnlyCopies(c *cli.Context, running *client.Client, id peer.ID, name string) error {
-	text, err := onlyCopies(c, running, id, name)
-	if err != nil && c.Bool("force") {
-		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("cannot check whether %s has the only copy of an item: %v", name, err))
-		return nil
-	}
-	if text == "" {
-		return err
-	}
-	if c.Bool("force") {
-		printProblem(c.App.ErrWriter, "warning", text)
-		return nil
-	}
-
-	return pinset.Errorf(pinset.KindRefused, "%s", text).
-		WithHint("run `pinfold drain %s`, and wait until the others have copied the data. To lose it instead: pinfold peers evict --force %[1]s", name)
-}
-
-// onlyCopies says of which items a member has the only copy, or returns "".
-func onlyCopies(c *cli.Context, running *client.Client, id peer.ID, name string) (string, error) {
-	page, err := client.Call(c.Context, running, overview.ListItems, overview.ItemQuery{Holder: id, Only: true, Limit: 3})
-	if err != nil || page.Total == 0 {
-		return "", err
-	}
-	var names []string
-	for _, it := range page.Items {
-		names = append(names, cmp.Or(it.Pin.Name, it.Pin.CID.String()))
-	}
-	return fmt.Sprintf("%s has the only copy of %s: %s", name, count(page.Total, "item"), firstNames(names, page.Total)), nil
 }
 
 // memberOrFormer is like memberNamed. If no member has the name, it looks among those who claim the

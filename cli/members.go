@@ -262,7 +262,7 @@ func roleCommand() *cli.Command {
 			"             (writers=list)\n\n" +
 			"Only the steward can change who is an admin; see `pinfold steward`.\n\n" +
 			"Example: pinfold peers role bob writer",
-		Flags: []cli.Flag{sinceFlag("the member"), guestsFlag(), yesFlag("agree that changes of a former admin count again")},
+		Flags: []cli.Flag{sinceFlag("the member"), guestsFlag(), loseFlag(), yesFlag("agree that changes of a former admin count again")},
 		Action: onMember(func(c *cli.Context, running *client.Client, id peer.ID) error {
 			name, role := c.Args().Get(0), c.Args().Get(1)
 			done, err := changeRights(c, running, members.Change{Action: members.GiveRole, Member: id, Role: role})

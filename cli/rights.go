@@ -36,18 +36,34 @@ type changed struct {
 	Warnings []string `json:"warnings"`
 }
 
-// changeRights asks the questions that a change raises, and makes it.
+// changeRights asks the questions that a change raises, says what it costs, and makes it.
 func changeRights(c *cli.Context, running *client.Client, change members.Change) (changed, error) {
 	change = withAnswers(c, change)
+	plan, err := planWithGuests(c, running, &change)
+	if err != nil {
+		return changed{}, err
+	}
+	if err := checkOnlyCopies(c, running, plan.Leaving); err != nil {
+		return changed{}, err
+	}
+
 	if asker(c) != nil {
-		plan, err := dryRun(c, running, change)
-		if err != nil {
-			return changed{}, err
-		}
-		askAboutGuests(c, &change, plan.Guests)
 		askAboutRevived(c, &change, plan.Revived)
 	}
+	if !c.Bool("json") {
+		printNotes(plain{W: c.App.ErrWriter}, plan.Costs)
+	}
 	return commitChange(c, running, change)
+}
+
+// planWithGuests returns what a change would do. In a terminal, it first asks about the guests.
+func planWithGuests(c *cli.Context, running *client.Client, change *members.Change) (members.Outcome, error) {
+	plan, err := dryRun(c, running, *change)
+	if err != nil || len(plan.Guests) == 0 || change.Guests != "" || asker(c) == nil {
+		return plan, err
+	}
+	askAboutGuests(c, change, plan.Guests)
+	return dryRun(c, running, *change)
 }
 
 // withAnswers adds the options of the command to a change.
@@ -150,15 +166,13 @@ func insist(c *cli.Context, question string) error {
 	return nil
 }
 
-// askAboutGuests sets Change.Guests if that is needed and there is a terminal.
+// askAboutGuests sets Change.Guests to the user's answer. It needs a terminal.
 func askAboutGuests(c *cli.Context, change *members.Change, guests []members.Guest) {
-	if len(guests) == 0 || change.Guests != "" || asker(c) == nil {
-		return
-	}
 	for _, g := range guests {
 		fmt.Fprintf(plain{W: c.App.ErrWriter}, "%s came with %s's invite, and no admin has confirmed that.\n", g.Name, g.InvitedBy)
 	}
 
+	fmt.Fprintln(plain{W: c.App.ErrWriter}, "If you do not keep a guest, its copies no longer count, and its share links end.")
 	question := "Keep " + guests[0].Name + " as a member?"
 	if len(guests) > 1 {
 		question = "Keep them all as members? If not, `pinfold peers confirm NAME` brings one back."

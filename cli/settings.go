@@ -62,7 +62,7 @@ func policyCommand() *cli.Command {
 			Name: "set", Usage: "change the policy (admins only)", ArgsUsage: "KEY=VALUE [KEY=VALUE …]",
 			Description: "The change applies to all members. `pinfold policy show` lists the keys.\n\n" +
 				"Example: pinfold policy set replication=2..3 grace=2d",
-			Flags: []cli.Flag{yesFlag("do not ask before the cluster becomes public"), guestsFlag()},
+			Flags: []cli.Flag{yesFlag("do not ask before the cluster becomes public"), guestsFlag(), loseFlag()},
 			Action: func(c *cli.Context) error {
 				changes, err := keyValues("policy set", c.Args().Slice())
 				if err != nil {

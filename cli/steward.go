@@ -28,7 +28,7 @@ func stewardCommand() *cli.Command {
 		Subcommands: []*cli.Command{{
 			Name: "give", Usage: "hand the role over to another member (steward only)", ArgsUsage: "NAME",
 			Description: "The member must be online. All peers follow by themselves. You stay an admin,\n" +
-				"until the new steward changes that.\n\nExample: pinfold steward give bob",
+				"until the new steward changes that. Only that member can give the role back.\n\nExample: pinfold steward give bob",
 			Flags:  []cli.Flag{yesFlag("agree that changes of a former admin count again")},
 			Action: onMember(giveSteward),
 		}, {
@@ -54,6 +54,7 @@ func stewardCommand() *cli.Command {
 func printSteward(c *cli.Context, s members.Steward) {
 	t := newTable(c)
 	t.Row("steward", s.Name+" ("+stewardState(s)+")")
+	t.Row("steward's ID", s.ID.String())
 	t.Row("other admins", cmp.Or(strings.Join(s.Admins, ", "), "none"))
 	if s.Next != "" {
 		t.Row("hands over to", s.Next)
@@ -118,6 +119,8 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 		if err := askAboutClaim(c, running, &change, old); err != nil {
 			return err
 		}
+	} else if plan, err := dryRun(c, running, change); err == nil { // otherwise the claim fails, and says why
+		printCosts(c, running, plan)
 	}
 
 	guests := ownGuests(c, running)
@@ -188,29 +191,20 @@ func roleOfOldSteward(c *cli.Context, old members.Steward) (string, error) {
 
 // askAboutClaim shows what a claim would change, and returns an error unless the user agrees.
 func askAboutClaim(c *cli.Context, running *client.Client, change *members.Change, old members.Steward) error {
-	plan, err := dryRun(c, running, *change)
+	plan, err := planWithGuests(c, running, change)
 	if err != nil {
 		return err
 	}
 
-	askAboutGuests(c, change, plan.Guests)
-	if len(plan.Guests) > 0 {
-		if plan, err = dryRun(c, running, *change); err != nil {
-			return err
-		}
-	}
-	if only, _ := onlyCopies(c, running, old.ID, old.Name); only != "" && change.Role == "" { // a claim must work without this, too
-		plan.Notes = append(plan.Notes, only)
-	}
-
-	printPlanned(c, plan)
+	printPlanned(c, running, plan)
 	return insist(c, fmt.Sprintf("Replace %s (%s) as the steward? Each other member must then accept that.", old.Name, stewardState(old)))
 }
 
-func printPlanned(c *cli.Context, plan members.Outcome) {
+func printPlanned(c *cli.Context, running *client.Client, plan members.Outcome) {
 	out := plain{W: c.App.ErrWriter}
 	printList(out, "This would change:", plan.Changes)
 	printNotes(out, plan.Notes)
+	printCosts(c, running, plan)
 }
 
 func acceptSteward(c *cli.Context, running *client.Client, id peer.ID) error {
@@ -243,7 +237,7 @@ func askAboutAccepting(c *cli.Context, running *client.Client, change members.Ch
 		claim = s.Claims[i]
 	}
 
-	printPlanned(c, plan)
+	printPlanned(c, running, plan)
 	return insist(c, fmt.Sprintf("%s wants to replace %s (%s) as the steward, and could then evict anybody. %s Have you heard this from %[1]s in person?",
 		claim.Name, s.Name, stewardState(s), acceptedBy(claim)))
 }

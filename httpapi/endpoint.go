@@ -100,6 +100,14 @@ func (c *call) readQuery(p api.Parameter, field reflect.Value) {
 		if *v, err = peer.Decode(q.Get(name)); isMissing || err != nil && q.Get(name) != "" {
 			q.bad(name, "the peer ID of a member")
 		}
+	case *[]peer.ID:
+		for _, word := range q.words(name) {
+			id, err := peer.Decode(word)
+			if err != nil {
+				q.bad(name, "peer IDs, separated by commas")
+			}
+			*v = append(*v, id)
+		}
 	default:
 		readText(q, p, field)
 	}

@@ -254,7 +254,8 @@ func (a *archive) page(r *http.Request) overview.ItemPage {
 		if ask := (overview.ItemQuery{Search: q.Get("search")}); !ask.Finds(&it.Pin) || it.Older {
 			continue
 		}
-		if q.Get("only") == "true" && (len(it.Holders) != 1 || it.Holders[0].String() != q.Get("holder")) {
+		stays := func(id peer.ID) bool { return !strings.Contains(q.Get("holder")+q.Get("with"), id.String()) }
+		if q.Get("only") == "true" && (len(it.Holders) == 0 || slices.ContainsFunc(it.Holders, stays)) {
 			continue
 		}
 

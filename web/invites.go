@@ -19,7 +19,7 @@ type invitesData struct {
 
 	Former []members.FormerMember // those who can return without an invite; only for admins
 	Evict  *members.FormerMember  // the one that the dialog asks about, or nil
-	Plan   members.Outcome        // what else evicting it would do
+	Plan   rightsPlan             // what else evicting it would do
 
 	Invite  *pinset.Invite // the new invite, if the page shows it
 	Message string         // text with which the user invites a friend
@@ -44,7 +44,7 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 	}
 	if i := slices.IndexFunc(d.Former, func(m members.FormerMember) bool { return m.ID.String() == r.FormValue("former") }); i >= 0 {
 		d.Evict = &d.Former[i]
-		d.Plan, _ = s.dryRun(r, members.Change{Action: members.Evict, Member: d.Evict.ID}) // if that fails, sending the form says why
+		d.Plan, _ = s.planRights(r, members.Change{Action: members.Evict, Member: d.Evict.ID}) // if that fails, sending the form says why
 	}
 
 	for _, id := range list.Roles {

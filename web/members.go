@@ -181,11 +181,10 @@ type membersData struct {
 type memberDialog struct {
 	Do      string // secret, or an action in memberActions
 	Member  memberBar
-	Others  []memberBar       // members that can take the place of Member
-	Only    overview.ItemPage // items of which Member has the only copy, if Do is "remove"
+	Others  []memberBar // members that can take the place of Member
 	Roles   any
-	Role    string          // the chosen one, if Do is "role"
-	Plan    members.Outcome // what else removing the member or giving it Role would do
+	Role    string     // the chosen one, if Do is "role"
+	Plan    rightsPlan // what else removing the member or giving it Role would do
 	Problem *problem
 }
 
@@ -289,23 +288,16 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 	}
 
 	d.Member, d.Others = all[i], slices.Delete(slices.Clone(all), i, i+1)
-	var err error
 	switch id := d.Member.Peer.ID; d.Do { // if a dry run fails, sending the form says why
 	case "role":
 		d.Role = cmp.Or(r.PostForm.Get("role"), d.Member.Peer.Role)
 		if r.PostForm.Has("role") {
-			d.Plan, _ = s.dryRun(r, members.Change{Action: members.GiveRole, Member: id, Role: d.Role})
+			d.Plan, _ = s.planRights(r, members.Change{Action: members.GiveRole, Member: id, Role: d.Role})
 		}
 	case "remove":
-		d.Plan, _ = s.dryRun(r, members.Change{Action: members.Evict, Member: id})
-		d.Only, err = s.onlyCopies(r, id)
+		d.Plan, _ = s.planRights(r, members.Change{Action: members.Evict, Member: id})
 	}
-	return d, err
-}
-
-// onlyCopies returns the first of the items that would be lost without a member.
-func (s *Server) onlyCopies(r *http.Request, id peer.ID) (overview.ItemPage, error) {
-	return client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Holder: id, Only: true, Limit: 5})
+	return d, nil
 }
 
 // memberActions are the changes that an admin can make to a member, and the member's own renaming.
@@ -330,15 +322,6 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 		return &notice{Text: "The copies of " + name + " now move to the other member"}, client.Do(r.Context(), s.API, members.Replace, members.Replacement{ID: id, By: by})
 	},
 	"remove": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		if r.PostForm.Get("lose") == "" {
-			only, err := s.onlyCopies(r, id)
-			if err != nil {
-				return nil, err
-			}
-			if only.Total > 0 {
-				return nil, pinset.Errorf(pinset.KindRefused, "nothing was changed, because items would be lost").WithHint("move the copies to others first, or tick the box")
-			}
-		}
 		_, err := s.changeRights(r, members.Change{Action: members.Evict, Member: id})
 		return &notice{Text: name + " is no longer a member"}, err
 	},

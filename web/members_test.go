@@ -158,8 +158,10 @@ func TestMembersKeepTheirPlaces(t *testing.T) {
 func TestRemovingTheOnlyHolderNeedsConfirmation(t *testing.T) {
 	a := harbourStreet()
 	a.items[0].Holders = append(a.items[0].Holders[:0:0], testPeer("attic"))
+	a.outcome = members.Outcome{Leaving: []members.Leaver{{ID: testPeer("attic"), Name: "attic"}}, Costs: []string{"any share links made by attic end"}}
 	b := open(t, a, "/web/members?do=remove&member="+testPeer("attic").String(), desktop)
 	b.sees("attic has the only copy of 1 item")
+	b.sees("Any share links made by attic end.")
 	b.accessible()
 	b.press("Remove attic")
 	b.sees("Nothing was changed")
@@ -167,4 +169,17 @@ func TestRemovingTheOnlyHolderNeedsConfirmation(t *testing.T) {
 	b.press("Remove attic")
 	b.sees("attic is no longer a member")
 	b.expectError("422")
+}
+
+func TestRemovalNamesWhatOnlyGuestsHave(t *testing.T) {
+	a := harbourStreet()
+	a.items[0].Holders = append(a.items[0].Holders[:0:0], testPeer("attic"), testPeer("dora"))
+	a.outcome = members.Outcome{
+		Leaving: []members.Leaver{{ID: testPeer("attic"), Name: "attic"}},
+		Guests:  []members.Guest{{ID: testPeer("dora"), Name: "dora", InvitedBy: "attic"}},
+	}
+	b := open(t, a, "/web/members?do=remove&member="+testPeer("attic").String(), desktop)
+	b.sees("If you do not keep the guests:")
+	b.sees("attic and dora have the only copies of 1 item")
+	b.sees("Lose these items")
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -24,6 +25,59 @@ func (s *Server) dryRun(r *http.Request, c members.Change) (members.Outcome, err
 	return client.Call(r.Context(), s.API, members.ChangeRights, api.BodyOf(c))
 }
 
+// rightsPlan is what a change of rights would do, with the items that it would lose.
+type rightsPlan struct {
+	members.Outcome
+	Loss           loss // through those who lose their place in any case
+	LossWithGuests loss // if the user also drops the guests; zero unless that loses more
+}
+
+// loss contains the first of the items that would be lost without some members.
+type loss struct {
+	overview.ItemPage
+	Holders []members.Leaver
+}
+
+// planRights returns what a change would do and cost.
+func (s *Server) planRights(r *http.Request, c members.Change) (p rightsPlan, err error) {
+	if p.Outcome, err = s.dryRun(r, c); err != nil {
+		return p, err
+	}
+
+	p.Loss, _ = s.lossOf(r, p.Leaving) // changeRights checks this again, and a claim must work without it
+	if len(p.Guests) > 0 {
+		if more, _ := s.lossOf(r, p.LeavingWithGuests()); more.Total > p.Loss.Total {
+			p.LossWithGuests = more
+		}
+	}
+	return p, nil
+}
+
+func (s *Server) lossOf(r *http.Request, leaving []members.Leaver) (loss, error) {
+	if len(leaving) == 0 {
+		return loss{}, nil
+	}
+	q := overview.ItemQuery{Holder: leaving[0].ID, Only: true, Limit: 5}
+	for _, m := range leaving[1:] {
+		q.With = append(q.With, m.ID)
+	}
+	page, err := client.Call(r.Context(), s.API, overview.ListItems, q)
+	return loss{page, leaving}, err
+}
+
+// checkLoss refuses a change that would lose items, unless the user has ticked the box. A change
+// of the steward may be urgent, so it only shows them.
+func (s *Server) checkLoss(r *http.Request, c members.Change, leaving []members.Leaver) error {
+	if r.PostForm.Has("lose") || c.Action == members.ClaimSteward || c.Action == members.AcceptSteward {
+		return nil
+	}
+	lost, err := s.lossOf(r, leaving)
+	if err != nil || lost.Total == 0 {
+		return err
+	}
+	return pinset.Errorf(pinset.KindRefused, "nothing was changed, because items would be lost").WithHint("move the copies to others first, or tick the box")
+}
+
 // changeRights makes a change with the answers from the template "questions". If one is missing,
 // the dialog appears again and asks for it.
 func (s *Server) changeRights(r *http.Request, c members.Change) (members.Outcome, error) {
@@ -35,6 +89,9 @@ func (s *Server) changeRights(r *http.Request, c members.Change) (members.Outcom
 	lacksGuests, lacksRevive := len(plan.Guests) > 0 && c.Guests == "", len(plan.Revived) > 0 && !c.Revive
 	if lacksGuests || lacksRevive {
 		return plan, pinset.Errorf(pinset.KindConflict, "nothing has changed yet").WithHint("answer the question above first")
+	}
+	if err := s.checkLoss(r, c, plan.Leaving); err != nil {
+		return plan, err
 	}
 	return client.Call(r.Context(), s.API, members.ChangeRights, api.BodyOf(c))
 }
@@ -52,11 +109,11 @@ func (s *Server) confirmGuest(r *http.Request) (*notice, error) {
 type stewardDialog struct {
 	Do      string // give, claim, claimed, accept or again
 	Steward members.Steward
-	Member  members.Claim    // the next steward, for give and accept
-	Old     string           // for claim: evict or writer; "" until the user has chosen
-	Since   string           // for claim: how far to go back, as the user has typed it
-	Plan    *members.Outcome // nil if there is none yet, or if Problem says why not
-	Invite  *pinset.Invite   // for claimed
+	Member  members.Claim  // the next steward, for give and accept
+	Old     string         // for claim: evict or writer; "" until the user has chosen
+	Since   string         // for claim: how far to go back, as the user has typed it
+	Plan    *rightsPlan    // nil if there is none yet, or if Problem says why not
+	Invite  *pinset.Invite // for claimed
 	Problem *problem
 }
 
@@ -74,10 +131,10 @@ func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err 
 		return d, nil
 	}
 
-	var plan members.Outcome
+	var plan rightsPlan
 	change, err := stewardChange(r)
 	if err == nil {
-		plan, err = s.dryRun(r, change)
+		plan, err = s.planRights(r, change)
 	}
 	if err != nil {
 		d.Problem = &problem{Text: message(err.Error()), Hint: v.Advice(pageHint(err))}

@@ -64,6 +64,8 @@ type Outcome struct {
 	Guests  []Guest        `json:"guests,omitempty"`  // guests who lose their place, unless they are kept
 	Revived []string       `json:"revived,omitempty"` // a former admin's changes that count again, as commands
 	Undone  []peer.ID      `json:"undone,omitempty"`  // keys whose changes `since` undoes; the client should restore the pins that they have removed in that time
+	Leaving []Leaver       `json:"leaving,omitempty"` // who loses its place, with the guests only if they are dropped; the client should name the items that only these members have
+	Costs   []string       `json:"costs,omitempty"`   // what stops working, such as share links
 	Notes   []string       `json:"notes,omitempty"`   // what else the user should know
 	Invite  *pinset.Invite `json:"invite,omitempty"`  // after a claim: for `pinfold join --again` on peers that were cut off
 }
@@ -198,6 +200,11 @@ func (p *plan) outcome(self peer.ID, c Change) Outcome {
 	out.Changes = differences(p.now, after)
 	if c.Action == ClaimSteward {
 		out.Notes = append(out.Notes, mustAcceptNote(after)...)
+	}
+	if c.Guests == "" {
+		out.addCosts(p.now, after, out.Guests)
+	} else {
+		out.addCosts(p.now, after, nil)
 	}
 	if c.Since > 0 {
 		out.Undone = p.undone(self, c, after)

@@ -358,7 +358,9 @@ func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 
 	after, arrived := ms.state.IfAccepted(line)
 	out := Outcome{Changes: differences(before, after)}
-	if !arrived {
+	if arrived {
+		out.addCosts(before, after, nil)
+	} else {
 		out.Changes = []string{ms.uniqueName(before, c.Member) + " becomes the steward"}
 		out.Notes = []string{"the new steward's changes have not arrived yet, so pinfold cannot say what else changes"}
 	}

@@ -143,11 +143,30 @@ func (it *Item) lacking() (bytes uint64) {
 	return bytes
 }
 
-// isArchiveOnlyOn reports whether some data of a split pin would be lost without a member.
-func isArchiveOnlyOn(it Item, id peer.ID) bool {
+// isArchiveOnlyOn reports whether some data of a split pin would be lost without some members.
+// With several members and an erasure code, it can also report true if their shards belong to
+// different stripes.
+func isArchiveOnlyOn(it Item, ids []peer.ID) bool {
 	a := it.Archive
-	if slices.ContainsFunc(a.Whole, func(other peer.ID) bool { return other != id }) {
+	if !areAmong(a.Whole, ids) {
 		return false
 	}
-	return it.Share(id).Sole || len(a.Whole) > 0 && a.Copies == 0
+	if len(a.Whole) > 0 && a.Copies == 0 {
+		return true
+	}
+
+	holders := 0
+	for _, id := range ids {
+		share := it.Share(id)
+		if share.Sole {
+			return true
+		}
+		if share.Held > 0 {
+			holders++
+		}
+	}
+
+	return holders > 1 && slices.ContainsFunc(a.Each, func(p pinset.PartCopies) bool {
+		return len(p.Holders) > 0 && areAmong(p.Holders, ids) && p.Copies <= holders
+	})
 }

@@ -105,7 +105,7 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 
 	var held map[uint64]bool
 	if q.Only && q.Holder != "" {
-		held, err = sv.itemsOnlyOn(ctx, q.Holder, s)
+		held, err = sv.itemsOnlyOn(ctx, append([]peer.ID{q.Holder}, q.With...), s)
 	} else {
 		held, err = sv.itemsHeldBy(ctx, q.Holder)
 	}

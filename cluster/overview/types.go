@@ -140,6 +140,7 @@ type ItemQuery struct {
 	Peer   peer.ID     `query:"peer"`                                    // peer ID of a member; only items with a missing copy that this member should have
 	Holder peer.ID     `query:"holder"`                                  // peer ID of a member; only items that this member has
 	Only   bool        `query:"only"`                                    // with holder: only items that no other member has
+	With   []peer.ID   `query:"with"`                                    // with only: peer IDs of further members, separated by commas; only items that would be lost without the holder and all of these
 	Order  ItemOrder   `query:"sort" oneof:"newest,oldest,name,largest"` // newest (the default), oldest, name or largest
 	Before time.Time   `query:"before"`                                  // only items that were added before this time, such as 2027-01-31T12:00:00Z, or 2h for two hours ago
 	Offset int         `query:"offset"`                                  // number of items to leave out at the beginning

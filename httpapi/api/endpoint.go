@@ -88,7 +88,7 @@ func Failed[Out any](err error) iter.Seq2[Out, error] {
 //	body:"json"   the body of the request
 //
 // A query parameter can be a bool, an int, a string, a *string (nil if the parameter is
-// missing), a time.Duration, a time.Time in the past, a peer.ID, or a slice of strings or CIDs.
+// missing), a time.Duration, a time.Time in the past, a peer.ID, or a slice of strings, CIDs or peer IDs.
 // The variable in the path can be a string, a cid.Cid or a peer.ID. These tags restrict a
 // query parameter:
 //

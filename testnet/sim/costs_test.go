@@ -1,0 +1,46 @@
+package sim_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
+)
+
+func TestEvictionSaysWhatItCosts(t *testing.T) {
+	t.Parallel()
+	group(t, 2, func(w *world) {
+		admin, writer := w.computers[0], w.computers[1]
+		guest := w.joinWith(writer, members.DefaultInvite(), 50*mb)
+		w.awaitRole(w.computers, guest, "writer guest")
+
+		for answer, want := range map[string]int{"": 1, members.KeepGuests: 1, members.DropGuests: 2} {
+			plan, err := admin.tries(members.Change{Action: members.Evict, Member: writer.id, Guests: answer, DryRun: true})
+			w.must(err)
+			if len(plan.Leaving) != want || len(plan.LeavingWithGuests()) != 2 || len(plan.Costs) != 2 {
+				w.t.Errorf("with the answer %q: %+v", answer, plan)
+			}
+		}
+
+		plan, err := admin.tries(members.Change{Action: members.GiveRole, Member: writer.id, Role: "keeper", Guests: members.KeepGuests, DryRun: true})
+		w.must(err)
+		if want := []string{"any folders followed by " + writer.name + " are no longer saved"}; len(plan.Leaving) > 0 || !slices.Equal(plan.Costs, want) {
+			w.t.Errorf("a demotion: %+v", plan)
+		}
+
+		guest.add(20_000, 2, 2, writer.member, guest.member)
+		q := overview.ItemQuery{Holder: writer.id, Only: true, With: []peer.ID{guest.id}, Limit: 3}
+		w.await(func() error {
+			page, err := client.Call(w.t.Context(), admin.api, overview.ListItems, q)
+			if err == nil && page.Total != 1 {
+				err = fmt.Errorf("%d items are only on the writer and its guest", page.Total)
+			}
+			return err
+		})
+	})
+}
