@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -262,10 +263,15 @@ func TestNextCompaction(t *testing.T) {
 }
 
 func TestStateShowsWhoDelaysACompaction(t *testing.T) {
-	info := pinset.StateInfo{Epoch: 1, Next: &pinset.NextEpoch{Proposed: []pinset.NamedPeer{{Name: "alice"}}, Waiting: []pinset.NamedPeer{{Name: "bob"}}}}
+	info := pinset.StateInfo{Epoch: 1, Next: &pinset.NextEpoch{Proposed: []pinset.NamedPeer{{Name: "alice"}}, Waiting: []pinset.NamedPeer{{ID: peer.ID("b").String(), Name: "bob"}}}}
 	var out strings.Builder
-	printState(&out, info)
+	printState(&out, info, members.Steward{ID: "a"})
 	contains(t, "state", out.String(), "1 of 2 members have reported", "waiting for  bob\n")
+
+	steward := members.Steward{ID: "b", Name: "bob"}
+	printState(&out, info, steward)
+	contains(t, "state", out.String(), "waiting for  bob, the steward\n")
+	contains(t, "compact", compactionNews(steward), "waiting for bob, the steward")
 }
 
 func TestLeft(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -59,18 +60,14 @@ func stateCommand() *cli.Command {
 			Action: stateImport,
 		}, takeOverCommand(), {
 			Name: "info", Usage: "show the length of the history and when it is compacted",
-			Action: shows(api.GetState, func(c *cli.Context, info pinset.StateInfo) { printState(c.App.Writer, info) }),
+			Action: withPeer(stateInfo),
 		}, {
 			Name: "compact", Usage: "replace the history by a snapshot of the current pins",
-			Description: "This needs an answer from every member, but nobody has to stop working.\n" +
+			Description: "This needs an answer from every member and from the steward, even if the steward\n" +
+				"has been away for long. Nobody has to stop working.\n" +
 				"`pinfold state info` shows who has not answered. If a member will not return, an\n" +
 				"admin can remove it with `pinfold peers evict NAME`.",
-			Action: withPeer(func(c *cli.Context, running *client.Client) error {
-				if err := running.Compact(c.Context); err != nil {
-					return err
-				}
-				return printDone(c, "The members now compact the history. `pinfold state info` shows the progress.")
-			}),
+			Action: withPeer(stateCompact),
 		}},
 	}
 }
@@ -302,7 +299,40 @@ func reportImport(c *cli.Context, i pinset.Import, err error) error {
 	return e
 }
 
-func printState(out io.Writer, info pinset.StateInfo) {
+func stateCompact(c *cli.Context, running *client.Client) error {
+	if err := running.Compact(c.Context); err != nil {
+		return err
+	}
+	steward, err := client.Get(c.Context, running, members.GetSteward)
+	if err != nil {
+		return err
+	}
+	return printDone(c, compactionNews(steward)+" `pinfold state info` shows the progress.")
+}
+
+func compactionNews(steward members.Steward) string {
+	if !steward.Online {
+		return "The compaction is waiting for " + steward.Name + ", the steward."
+	}
+	return "The members now compact the history."
+}
+
+func stateInfo(c *cli.Context, running *client.Client) error {
+	info, err := client.Get(c.Context, running, api.GetState)
+	if err != nil {
+		return err
+	}
+
+	var steward members.Steward
+	if info.Next != nil {
+		if steward, err = client.Get(c.Context, running, members.GetSteward); err != nil {
+			return err
+		}
+	}
+	return show(c, info, func(c *cli.Context, info pinset.StateInfo) { printState(c.App.Writer, info, steward) })
+}
+
+func printState(out io.Writer, info pinset.StateInfo, steward members.Steward) {
 	t := tableTo(out)
 	t.Row("pins", fmt.Sprint(info.Pins))
 	history := count(info.Blocks, "change")
@@ -327,11 +357,15 @@ func printState(out io.Writer, info pinset.StateInfo) {
 	t.Row("compaction", progress)
 	var waiting []string
 	for _, m := range info.Next.Waiting {
-		waiting = append(waiting, cmp.Or(m.Name, m.ID))
+		name := cmp.Or(m.Name, m.ID)
+		if m.ID == steward.ID.String() {
+			name += ", the steward"
+		}
+		waiting = append(waiting, name)
 	}
 
 	if len(waiting) > 0 {
-		t.Row("waiting for", strings.Join(waiting, ", "))
+		t.Row("waiting for", strings.Join(waiting, "; "))
 	}
 	if info.Next.Problem != "" {
 		t.Row("problem", info.Next.Problem)

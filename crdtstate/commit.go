@@ -196,6 +196,12 @@ func (s *State) writeGroup(group []*request, coverHeads bool) (pinset.ChangeID, 
 }
 
 func (s *State) writeDelta(delta *pb.Delta) (*blocklog.Block, error) {
+	if s.beginsTerm(delta) { // first, so that no crash leaves a steward without its acknowledgement
+		if err := s.acknowledgeCurrent(); err != nil {
+			return nil, pinset.Wrap(pinset.KindUnavailable, err, "sign the snapshot as the new steward")
+		}
+	}
+
 	b, err := s.sign(delta)
 	if err != nil {
 		return nil, err

@@ -23,6 +23,7 @@ type compactor struct {
 	records   *compaction.Records
 	frontier  []*compaction.Proposal // proposals on which the acknowledged snapshot is based; nil if this peer has not acknowledged a snapshot
 	root      [32]byte               // hash of the snapshot that this peer has acknowledged
+	kept      []*compaction.Ack      // the stewards' acknowledgements of the current snapshot; see acks.go
 	requested bool                   // true if Compact was called, and the compaction has not finished
 	problem   string                 // error of the last compaction step, or ""
 	wake      chan struct{}
@@ -40,6 +41,7 @@ type savedCompaction struct {
 	Records  [][]byte `cbor:"records"`
 	Frontier [][]byte `cbor:"frontier,omitempty"`
 	Root     []byte   `cbor:"root,omitempty"`
+	Kept     [][]byte `cbor:"kept,omitempty"`
 }
 
 func (s *State) loadCompactor() error {
@@ -64,6 +66,10 @@ func (s *State) loadCompactor() error {
 		s.addRecord(p, a)
 	}
 
+	if c.kept, err = s.openAcks(saved.Kept); err != nil {
+		return fmt.Errorf("read compaction records: %w", err)
+	}
+
 	var frontier []*compaction.Proposal
 	for _, r := range saved.Frontier {
 		p, _, err := compaction.Open(s.cfg.Founding.ID(), r)
@@ -81,7 +87,7 @@ func (s *State) loadCompactor() error {
 
 // saveCompactor saves the progress to disk before it updates the fields in memory.
 func (s *State) saveCompactor(records *compaction.Records, frontier []*compaction.Proposal, root [32]byte) error {
-	saved := savedCompaction{Records: records.All()}
+	saved := savedCompaction{Records: records.All(), Kept: rawAcks(s.compactor.kept)}
 	for _, p := range frontier {
 		saved.Frontier, saved.Root = append(saved.Frontier, p.Raw), root[:]
 	}
@@ -108,7 +114,7 @@ func (s *State) addRecord(p *compaction.Proposal, a *compaction.Ack) (changed bo
 }
 
 // AddCompactionRecord adds a proposal or an acknowledgement of another member. It reports
-// whether the record was new. It ignores records of peers that were never members.
+// whether the record was new. It ignores records of peers that were never members or stewards.
 func (s *State) AddCompactionRecord(ctx context.Context, raw []byte) (isNew bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err
@@ -126,8 +132,8 @@ func (s *State) AddCompactionRecord(ctx context.Context, raw []byte) (isNew bool
 	}
 
 	authority := s.Authority()
-	isMaker := s.cfg.Invite != nil && author == s.cfg.Invite.Maker
-	if len(authority.Members()) > 0 && !authority.EverMember(author) && !isMaker { // accept records from former members, because they may return; a joining peer accepts all records, because it does not know the members yet
+	isSteward := slices.Contains(s.Stewards(), author)
+	if len(authority.Members()) > 0 && !authority.EverMember(author) && !isSteward { // accept records from former members, because they may return; a joining peer accepts all records, because it does not know the members yet
 		return false, nil
 	}
 	if isNew = s.addRecord(p, a); isNew {
@@ -160,7 +166,7 @@ func (s *State) Epoch() uint64 {
 	return s.number
 }
 
-// Compact requests a compaction, which finishes when all members have taken part in it.
+// Compact requests a compaction, which finishes when all members and the steward have taken part in it.
 func (s *State) Compact() {
 	s.compactor.mu.Lock()
 	s.compactor.requested = true
@@ -211,6 +217,9 @@ func (s *State) recordProblem(err error) {
 func (s *State) compactStep(ctx context.Context) (more bool, err error) {
 	s.preparing.Lock()
 	defer s.preparing.Unlock()
+	if err := s.keepLaterAcks(); err != nil {
+		return false, err
+	}
 	if s.SigningPaused() != nil {
 		return false, nil
 	}
@@ -240,7 +249,8 @@ func (s *State) decide() (compaction.Decision, *view) {
 		c.frontier, c.requested = nil, false
 	}
 	return compaction.Decide(compaction.View{
-		Self: s.self, Epoch: number, Members: memberIDs(now.authority), Records: c.records, Frontier: c.frontier, Root: c.root,
+		Self: s.self, Epoch: number, Members: memberIDs(now.authority), Steward: s.Stewards().Steward(),
+		Records: c.records, Frontier: c.frontier, Root: c.root,
 		Start: c.requested || s.cfg.Compact && isOpen && now.isLong(),
 	}), now
 }

@@ -96,8 +96,9 @@ func TestRecordsAreSavedBeforeTheyAreSent(t *testing.T) {
 	})
 }
 
-// A snapshot can arrive before its acknowledgements. It must not be reported as forged.
-func TestSnapshotBeforeItsAcknowledgements(t *testing.T) {
+// An honest member may not have the acknowledgement of a new steward yet. Its snapshot must not be
+// reported as forged.
+func TestSnapshotWithoutItsAcknowledgements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := gathered(t, 4, nil)
 		defer c.end()
@@ -116,6 +117,7 @@ func TestSnapshotBeforeItsAcknowledgements(t *testing.T) {
 			t.Fatal(err)
 		}
 
+		pieces[1] = []byte{0x80} // an empty list
 		err := d.state.InstallSnapshot(context.Background(), func() ([]byte, error) { p := pieces[0]; pieces = pieces[1:]; return p, nil })
 		if !errors.Is(err, crdtstate.ErrNotAcknowledged) || errors.Is(err, crdtstate.ErrRefused) {
 			t.Errorf("without acknowledgements: %v", err)
@@ -213,8 +215,8 @@ func TestSnapshotDownloadContinues(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			left := len(frames) - 1
-			frames = frames[:min(2, len(frames))] // only the root and one piece
+			left := len(frames) - 2
+			frames = frames[:min(3, len(frames))] // only the root, its acknowledgements and one piece
 			err := d.state.InstallSnapshot(t.Context(), func() ([]byte, error) {
 				if len(frames) == 0 {
 					return nil, errFault

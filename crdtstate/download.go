@@ -1,15 +1,13 @@
 package crdtstate
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
+	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/compaction"
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
@@ -22,7 +20,28 @@ type download struct {
 	snapshot  *compaction.Snapshot
 	db        store.DB
 	installer *epoch.Installer
+	acks      []*compaction.Ack // as the last sender has sent them
+
+	// Until the snapshot is trusted, this peer takes only its control blocks, which come first.
+	trusted bool
+	control []identity.Entry
+	bytes   int // size of the chunks from which control was read
 }
+
+// maxUntrusted is how many bytes of a snapshot this peer takes before it knows whom to ask for an acknowledgement.
+const maxUntrusted = 64 << 20
+
+// refusal describes the last snapshot that lacked rights. This peer does not download it again
+// until its own entries change.
+type refusal struct {
+	root      [32]byte
+	authority *identity.Authority
+}
+
+// LastDownload identifies the last time that this peer has installed a downloaded snapshot, or is
+// "" if it never has. The result changes together with the pins. A pin that is gone after such a
+// change is missing, and may never have been removed.
+func (s *State) LastDownload() string { return s.view.Load().download }
 
 // NeedsSnapshot reports whether this peer must download a snapshot to begin the given
 // epoch. A peer that has acknowledged the snapshot can compute it without a download.
@@ -45,23 +64,19 @@ func (s *State) SnapshotProgress() (root []byte, pieces int) {
 }
 
 // InstallSnapshot downloads the snapshot of a later epoch, and switches to that epoch. It
-// calls nextPiece for the root of the snapshot, and then for each missing piece in order.
-// After an error, a later call continues the download.
+// calls nextPiece for the root of the snapshot, for its acknowledgements, and then for each
+// missing piece in order. After an error, a later call continues the download.
 //
 // Changes that the snapshot lacks are copied from the previous epoch.
 //
 // Errors: KindConflict if this peer already has this epoch or a later one, ErrRefused if
-// the snapshot is invalid, ErrNotAcknowledged if too few members have acknowledged it,
-// identity.ErrOtherSteward if it has the charter of a steward that this peer has not accepted.
+// the snapshot is invalid, ErrNotAcknowledged if this peer's steward has not acknowledged it,
+// identity.ErrOtherSteward if it has the charter of a steward that this peer has not accepted,
+// identity.ErrLacksRights if it would take a right away.
 func (s *State) InstallSnapshot(ctx context.Context, nextPiece func() ([]byte, error)) error {
-	raw, err := nextPiece()
+	snapshot, acks, err := s.readRoot(nextPiece)
 	if err != nil {
-		return fmt.Errorf("install snapshot: %w", err)
-	}
-
-	snapshot, err := compaction.OpenRoot(raw)
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrRefused, err)
+		return err
 	}
 
 	s.preparing.Lock()
@@ -69,67 +84,95 @@ func (s *State) InstallSnapshot(ctx context.Context, nextPiece func() ([]byte, e
 	if snapshot.Epoch <= s.Epoch() {
 		return pinset.Errorf(pinset.KindConflict, "snapshot %d of the history is not needed, because this peer already has snapshot %d", snapshot.Epoch, s.Epoch())
 	}
-	if authority := s.Authority(); s.knowsWhomToTrust(authority) && !s.isAcknowledged(snapshot, authority) {
-		return fmt.Errorf("install snapshot %s: %w", snapshot.CID(), ErrNotAcknowledged)
+	attempt := refusal{[32]byte(snapshot.Hash()), s.Authority()}
+	if attempt == s.refused {
+		return identity.ErrLacksRights
 	}
-	if bytes.Equal(snapshot.Hash(), s.outdated) && !s.isAcknowledgedByAdmin(snapshot) {
-		return fmt.Errorf("install snapshot %s: %w", snapshot.CID(), errOutdated)
-	}
-	if err := s.downloadPieces(ctx, snapshot, nextPiece); err != nil {
+
+	if err := s.downloadPieces(ctx, snapshot, acks, nextPiece); err != nil {
 		return err
 	}
 	if err := s.installDownload(ctx); err != nil {
 		return err
 	}
-	return s.activateNext(ctx)
+
+	err = s.activateNext(ctx)
+	if errors.Is(err, identity.ErrLacksRights) {
+		s.refused = attempt
+	}
+	return err
 }
 
-// knowsWhomToTrust reports whether this peer can judge a snapshot before it has downloaded it.
-func (s *State) knowsWhomToTrust(authority *identity.Authority) bool {
-	return len(authority.Members()) > 0 || s.cfg.Invite != nil
+// readRoot reads what precedes the pieces of a snapshot.
+func (s *State) readRoot(next func() ([]byte, error)) (*compaction.Snapshot, []*compaction.Ack, error) {
+	raw, err := next()
+	if err != nil {
+		return nil, nil, fmt.Errorf("install snapshot: %w", err)
+	}
+	snapshot, err := compaction.OpenRoot(raw)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+
+	if raw, err = next(); err != nil {
+		return nil, nil, fmt.Errorf("install snapshot: %w", err)
+	}
+	acks, err := s.decodeAcks(raw)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	return snapshot, acks, nil
 }
 
-// isAcknowledged reports whether an admin, or more than half of the other confirmed members, have
-// acknowledged a snapshot. One admin is enough, because the admin may have removed all
-// other members while this peer was offline.
-//
-// A newcomer may know the members of any earlier time. Until it has the entry of its invite, it
-// trusts only the maker of that invite.
-func (s *State) isAcknowledged(snapshot *compaction.Snapshot, authority *identity.Authority) bool {
-	s.compactor.mu.Lock()
-	defer s.compactor.mu.Unlock()
-	by := func(members ...peer.ID) bool {
-		return s.compactor.records.Acknowledged(members, snapshot.Epoch, [32]byte(snapshot.Hash()))
+// checkTrust returns the line of stewards that results from the control entries of a snapshot. It
+// returns an error unless the last of them has acknowledged the snapshot.
+func (s *State) checkTrust(snapshot *compaction.Snapshot, control []identity.Entry, acks []*compaction.Ack) (identity.Line, error) {
+	line, err := s.lineWith(control)
+	if err == nil && !s.isTrusted(snapshot, line, acks) {
+		err = ErrNotAcknowledged
 	}
-	if i := s.cfg.Invite; i != nil && !authority.HasInvite(i.Key, i.Maker) {
-		return bytes.Equal(snapshot.Hash(), i.Snapshot) || by(i.Maker)
+	if err != nil {
+		return nil, fmt.Errorf("install snapshot %s: %w", snapshot.CID(), err)
+	}
+	return line, nil
+}
+
+// checkEarly reads the control entries in the n-th chunk. After the last of them, it decides
+// whether the pins are worth fetching. swapEpochs decides again, with all entries.
+func (s *State) checkEarly(d *download, n int, chunk []byte) error {
+	d.trusted = d.trusted || s.isTrusted(d.snapshot, s.Stewards(), d.acks)
+	if d.trusted {
+		return nil
 	}
 
-	var others []peer.ID
-	for _, id := range memberIDs(authority) {
-		if authority.Role(id) == identity.RoleAdmin && by(id) {
-			return true
+	blocks, err := d.snapshot.OpenChunk(n, chunk)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+
+	d.bytes += len(chunk)
+	isLast := n == len(d.snapshot.Counts)-1 || d.bytes > maxUntrusted
+	for _, kept := range blocks {
+		if len(kept.Raw) == 0 {
+			isLast = true
+			continue
 		}
-		if id != s.self && authority.IsConfirmed(id) {
-			others = append(others, id)
+		b := blocklog.Check(string(s.cfg.Founding.ID()), kept.Raw)
+		if err := cmp.Or(b.Malformed, b.Invalid); err != nil {
+			return fmt.Errorf("%w: %w", ErrRefused, err)
 		}
+		d.control = append(d.control, b.ControlEntries()...)
 	}
-	return by(others...)
+	if !isLast {
+		return nil
+	}
+
+	_, err = s.checkTrust(d.snapshot, d.control, d.acks)
+	d.trusted, d.control = err == nil, nil
+	return err
 }
 
-// errOutdated means that a snapshot lacks the current steward's term. Members may have
-// acknowledged it while they obeyed a thief, and it would hide which pins the thief has removed.
-var errOutdated = fmt.Errorf("it was made under an earlier steward: %w", ErrNotAcknowledged)
-
-func (s *State) isAcknowledgedByAdmin(snapshot *compaction.Snapshot) bool {
-	s.compactor.mu.Lock()
-	defer s.compactor.mu.Unlock()
-	return slices.ContainsFunc(s.Authority().Admins(), func(id peer.ID) bool {
-		return s.compactor.records.Acknowledged([]peer.ID{id}, snapshot.Epoch, [32]byte(snapshot.Hash()))
-	})
-}
-
-func (s *State) downloadPieces(ctx context.Context, snapshot *compaction.Snapshot, next func() ([]byte, error)) error {
+func (s *State) downloadPieces(ctx context.Context, snapshot *compaction.Snapshot, acks []*compaction.Ack, next func() ([]byte, error)) error {
 	if d := s.download; d != nil && d.snapshot.CID() != snapshot.CID() {
 		s.dropDownload()
 	}
@@ -140,6 +183,7 @@ func (s *State) downloadPieces(ctx context.Context, snapshot *compaction.Snapsho
 	}
 
 	d := s.download
+	d.acks = acks
 	for n := d.installer.Len(); n < snapshot.Pieces(); n++ {
 		raw, err := next()
 		if errors.Is(err, io.EOF) {
@@ -157,7 +201,12 @@ func (s *State) downloadPieces(ctx context.Context, snapshot *compaction.Snapsho
 		if err := snapshot.CheckPiece(n, raw); err != nil {
 			return fmt.Errorf("%w: %w", ErrRefused, err)
 		}
-		if err := d.installer.Put(n < len(snapshot.Counts), raw); err != nil {
+
+		err = s.checkEarly(d, n, raw)
+		if err == nil {
+			err = d.installer.Put(n < len(snapshot.Counts), raw)
+		}
+		if err != nil {
 			s.dropDownload()
 			return err
 		}
@@ -180,7 +229,7 @@ func (s *State) beginDownload(ctx context.Context, snapshot *compaction.Snapshot
 		return errors.Join(err, db.Close())
 	}
 
-	s.download = &download{snapshot, db, installer}
+	s.download = &download{snapshot: snapshot, db: db, installer: installer}
 	return nil
 }
 
@@ -201,15 +250,6 @@ func (s *State) installDownload(ctx context.Context) error {
 		s.dropDownload()
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if err := s.checkStewards(d.installer.ControlEntries()); err != nil {
-		s.dropDownload()
-		return fmt.Errorf("install snapshot %s: %w", d.snapshot.CID(), err)
-	}
-	if s.founding().With(d.installer.ControlEntries()...).Term() < s.Authority().Term() && !s.isAcknowledgedByAdmin(d.snapshot) {
-		s.dropDownload()
-		s.outdated = d.snapshot.Hash()
-		return fmt.Errorf("install snapshot %s: %w", d.snapshot.CID(), errOutdated)
-	}
 
 	e, err := epoch.Open(d.db, s.founding())
 	if err != nil {
@@ -220,20 +260,39 @@ func (s *State) installDownload(ctx context.Context) error {
 	s.download = nil
 	s.next = &nextEpoch{
 		number: d.snapshot.Epoch, epoch: e, root: [32]byte(d.snapshot.Hash()), downloaded: true,
-		skipped: d.snapshot.Epoch - s.Epoch() - 1,
+		skipped: d.snapshot.Epoch - s.Epoch() - 1, control: d.installer.ControlEntries(), acks: d.acks,
 	}
-	if s.knowsWhomToTrust(s.Authority()) {
-		return nil // the acknowledgements were already checked before the download
+	return nil
+}
+
+// checkRights returns identity.ErrLacksRights if a downloaded epoch lacks this peer's record, a
+// charter of its steward, or an admin's entry that counts. Call it after copyTail, with s.write held.
+func (s *State) checkRights(n *nextEpoch) error {
+	now := s.Authority()
+	next, err := n.epoch.Authority()
+	if err != nil {
+		return err
+	}
+	if now.EverMember(s.self) && !next.EverMember(s.self) {
+		return identity.ErrLacksRights
 	}
 
-	// A peer that has lost its state learns from the snapshot who the members are. So it cannot check their
-	// acknowledgements before the download.
-	authority, err := e.Authority()
-	if err == nil && !s.isAcknowledged(d.snapshot, authority) {
-		err = fmt.Errorf("install snapshot %s: %w", d.snapshot.CID(), ErrNotAcknowledged)
+	stays := map[identity.EntryID]bool{}
+	for _, id := range next.Grants() {
+		stays[id] = true
 	}
-	if err != nil {
-		s.dropNext()
+	for _, b := range n.rejected {
+		for _, e := range b.ControlEntries() {
+			if e.Author == s.self && !isCharter(e) { // this peer signs it again
+				stays[e.ID()] = true
+			}
+		}
 	}
-	return err
+
+	for _, e := range now.Indispensable(n.control) {
+		if !stays[e.ID()] {
+			return identity.ErrLacksRights
+		}
+	}
+	return nil
 }

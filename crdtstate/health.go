@@ -189,7 +189,7 @@ func (s *State) Info() (pinset.StateInfo, error) {
 func named(authority *identity.Authority, ids []peer.ID) []pinset.NamedPeer {
 	out := []pinset.NamedPeer{}
 	for _, id := range ids {
-		m, _ := authority.Member(id)
+		m, _ := authority.LastRecord(id) // the steward may be absent
 		out = append(out, pinset.NamedPeer{ID: id.String(), Name: m.Name})
 	}
 	return out

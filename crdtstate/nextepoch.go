@@ -2,6 +2,7 @@ package crdtstate
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/compaction"
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -24,6 +26,9 @@ type nextEpoch struct {
 	root       [32]byte
 	downloaded bool   // true if the snapshot was downloaded from another member
 	skipped    uint64 // number of epochs between the current epoch and this one
+
+	control []identity.Entry  // control entries of a downloaded snapshot
+	acks    []*compaction.Ack // acknowledgements that came with it
 
 	copied   uint64             // position in the current log up to which the blocks were copied
 	rejected []blocklog.Checked // blocks that could not be copied; this peer has to sign their changes again
@@ -113,8 +118,11 @@ func (s *State) installNext(ctx context.Context, d compaction.Decision) error {
 		}
 	}
 	n := s.next
-	if n.root != s.compactor.root {
-		return fmt.Errorf("no pin is lost, but please report this bug: compacting the history twice had different results (%x and %x)", s.compactor.root[:6], n.root[:6])
+	s.compactor.mu.Lock()
+	acknowledged := s.compactor.root
+	s.compactor.mu.Unlock()
+	if n.root != acknowledged {
+		return fmt.Errorf("no pin is lost, but please report this bug: compacting the history twice had different results (%x and %x)", acknowledged[:6], n.root[:6])
 	}
 	return s.activateNext(ctx)
 }
@@ -192,6 +200,30 @@ func (s *State) replaceEpoch(ctx context.Context) error {
 	return err
 }
 
+// approveNext returns an error unless the next epoch may begin. It saves the acknowledgements of
+// its snapshot, and where that came from. s.write must be held, so that the steward cannot change.
+func (s *State) approveNext() error {
+	n := s.next
+	snapshot := n.epoch.Reader().Snapshot()
+	line, err := s.checkTrust(snapshot, n.control, n.acks)
+	if err != nil {
+		return err
+	}
+
+	download := s.epoch.LastDownload()
+	if n.downloaded {
+		if err := s.checkRights(n); err != nil {
+			return err
+		}
+		download = rand.Text() // not the hash, because a peer that joins again can get the same snapshot twice
+	}
+
+	if err := n.epoch.SetLastDownload(download); err != nil {
+		return err
+	}
+	return s.keepAcks(s.number, s.acksOf(snapshot, line, n.acks))
+}
+
 // swapEpochs replaces the current epoch by the next one, and returns the old epoch.
 // Writers have to wait while it copies the last blocks.
 func (s *State) swapEpochs(ctx context.Context) (old *epoch.Epoch, err error) {
@@ -202,6 +234,9 @@ func (s *State) swapEpochs(ctx context.Context) (old *epoch.Epoch, err error) {
 		return nil, pinset.Wrap(pinset.KindUnavailable, s.writeErr, "begin epoch %d", n.number)
 	}
 	if err := s.copyTail(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.approveNext(); err != nil {
 		return nil, err
 	}
 	if err := s.keepRejected(); err != nil {

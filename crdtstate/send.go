@@ -8,8 +8,8 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
-	"github.com/pinfold/pinfold/crdtstate/internal/compaction"
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
+	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -109,31 +109,34 @@ func (s *State) readInEpoch(ctx context.Context, number uint64, f func(*blocklog
 	return raw, err
 }
 
-// Snapshot calls yield for the root of the current snapshot, and then for each piece that
-// the receiver lacks. The arguments root and pieces are the results of SnapshotProgress
-// at the receiver.
+// Snapshot calls yield for the root of the current snapshot, for the stewards' acknowledgements
+// of it, and then for each piece that the receiver lacks. The arguments root and pieces are the
+// results of SnapshotProgress at the receiver.
 func (s *State) Snapshot(ctx context.Context, root []byte, pieces int, yield func(raw []byte) error) error {
-	var snapshot *compaction.Snapshot
-	var number uint64
-	err := s.read(func(e *epoch.Epoch) error {
-		snapshot, number = e.Reader().Snapshot(), s.number
-		return nil
-	})
-	if err == nil && snapshot == nil {
-		err = pinset.NotFound("the history was not compacted yet, so there is no snapshot")
-	}
-	if err == nil {
-		err = yield(snapshot.Raw)
-	}
+	snapshot, err := s.currentSnapshot()
 	if err != nil {
 		return err
 	}
+	if snapshot == nil {
+		return pinset.NotFound("the history was not compacted yet, so there is no snapshot")
+	}
+
+	acks, err := cbor.Marshal(rawAcks(s.acksOf(snapshot, s.Stewards(), nil)))
+	if err != nil {
+		return err
+	}
+	for _, raw := range [][]byte{snapshot.Raw, acks} {
+		if err := yield(raw); err != nil {
+			return err
+		}
+	}
+
 	if !bytes.Equal(root, snapshot.Hash()) {
 		pieces = 0
 	}
 
 	for n := max(pieces, 0); n < snapshot.Pieces(); n++ {
-		raw, err := s.readInEpoch(ctx, number, func(r *blocklog.Reader) ([]byte, error) { return r.Piece(snapshot, n) })
+		raw, err := s.readInEpoch(ctx, snapshot.Epoch, func(r *blocklog.Reader) ([]byte, error) { return r.Piece(snapshot, n) })
 		if err == nil {
 			err = yield(raw)
 		}

@@ -47,9 +47,7 @@ type Config struct {
 
 // Invite is what a joining peer knows about the state from its invite.
 type Invite struct {
-	Key      peer.ID `json:"key"` // public key of the invite
-	Maker    peer.ID `json:"maker"`
-	Snapshot []byte  `json:"snapshot,omitempty"` // the maker's SnapshotHash
+	Snapshot []byte `json:"snapshot,omitempty"` // the maker's SnapshotHash
 }
 
 const reserve = 64 << 20 // minimum free disk space for writes, in bytes
@@ -99,7 +97,7 @@ type State struct {
 	rollback  rollback
 
 	preparing sync.Mutex // held while the next epoch is prepared; guards the three fields below
-	outdated  []byte     // hash of the last snapshot for which errOutdated was returned
+	refused   refusal
 	download  *download
 	next      *nextEpoch // epoch that can replace the current one, or nil
 
@@ -120,6 +118,7 @@ type view struct {
 	authority *identity.Authority
 	kept      uint64 // number of blocks that the snapshot has kept; StateSummary.Blocks includes them
 	changes   uint64 // how many values were set or removed since the snapshot
+	download  string // see LastDownload
 }
 
 // Open opens the state in cfg.Dir, or creates an empty one. The caller must make sure that
@@ -278,8 +277,8 @@ var (
 	// ErrNotMember is returned together with ErrRefused if the author of a valid delta is not
 	// a member. The delta is accepted later if a member has signed one of its descendants.
 	ErrNotMember = blocklog.ErrNotMember
-	// ErrNotAcknowledged means that too few members have acknowledged a snapshot yet.
-	ErrNotAcknowledged = errors.New("waiting until an admin or more than half of the other members confirm the snapshot")
+	// ErrNotAcknowledged means that this peer's steward has not acknowledged a snapshot.
+	ErrNotAcknowledged = identity.ErrNotAcknowledged
 	// ErrNewerVersion means that only a newer version of pinfold can read a delta.
 	ErrNewerVersion = blocklog.ErrNewerVersion
 	// ErrOverQuota means that the author has sent too much data. The delta is accepted when

@@ -8,7 +8,6 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -39,27 +38,31 @@ func (s *State) IfAccepted(line identity.Line) (*identity.Authority, bool) {
 	return a, slices.Equal(a.Line(), line)
 }
 
-// checkStewards returns identity.ErrOtherSteward unless this peer obeys all charters among the
-// control entries of a snapshot.
-func (s *State) checkStewards(entries []identity.Entry) error {
+// lineWith returns the line that this peer obeys once it has followed the handovers among the
+// control entries of a snapshot. The error is identity.ErrOtherSteward unless it obeys all their charters.
+func (s *State) lineWith(entries []identity.Entry) (identity.Line, error) {
 	term := func(e identity.Entry) uint64 {
 		n, _ := identity.CharterTerm(e.Key)
 		return n
 	}
 	charters := slices.DeleteFunc(slices.Clone(entries), func(e identity.Entry) bool { return !isCharter(e) })
 	slices.SortFunc(charters, func(x, y identity.Entry) int { return cmp.Compare(term(x), term(y)) })
-	known, own := s.Authority(), s.founding()
+	accepted, known, own := s.Stewards(), s.Authority(), s.founding()
 	for _, e := range charters {
-		if !known.Obeys(s.Stewards(), term(e), e.Author) {
+		if !known.Obeys(accepted, term(e), e.Author) {
 			s.claims.add(limitClaim(entries))
-			return identity.ErrOtherSteward
+			return nil, identity.ErrOtherSteward
 		}
 		if term(e) > own.Term()+1 {
-			return fmt.Errorf("%w: the charter of a steward is missing", ErrRefused)
+			return nil, fmt.Errorf("%w: the charter of a steward is missing", ErrRefused)
 		}
 		known, own = known.With(e), own.With(e)
 	}
-	return nil
+
+	if accepted.BeginsWith(known.Line()) {
+		return accepted, nil
+	}
+	return known.Line(), nil
 }
 
 func isCharter(e identity.Entry) bool {
@@ -68,14 +71,12 @@ func isCharter(e identity.Entry) bool {
 }
 
 // SnapshotHash returns the hash of the snapshot with which the history begins, or nil.
-func (s *State) SnapshotHash() (hash []byte, err error) {
-	err = s.read(func(e *epoch.Epoch) error {
-		if snapshot := e.Reader().Snapshot(); snapshot != nil {
-			hash = snapshot.Hash()
-		}
-		return nil
-	})
-	return hash, err
+func (s *State) SnapshotHash() ([]byte, error) {
+	snapshot, err := s.currentSnapshot()
+	if snapshot == nil {
+		return nil, err
+	}
+	return snapshot.Hash(), nil
 }
 
 // Limits for the changes that wait for their steward. They are kept only to show them to the user.

@@ -3,6 +3,7 @@ package crdtstate_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -153,65 +154,117 @@ func TestNewStewardTakesNoSnapshotOfTheThief(t *testing.T) {
 	})
 }
 
-// puppets lets a writer bring in guests, and returns their states.
-func puppets(t *testing.T, c *crdtstatetest.Cluster, writer *crdtstate.State, n int) (states []*crdtstate.State) {
-	invite := identity.Invite{Cluster: c.Founding.ID(), Key: identitytest.Key(t, 100)}
-	c.Commit(writer, opsOf(valueOf(identity.Terms{}.Element(invite.Key.ID())))...)
-	for range n {
-		i := len(c.Keys)
-		c.Keys = append(c.Keys, identitytest.Key(t, i))
-		c.Commit(writer, opsOf(valueOf(writer.Authority().Admit(c.ID(i), valueOf(invite.Ticket(c.ID(i))), time.Now())))...)
-		s := c.Open(i)
-		c.Pull(s, writer)
-		c.Enter(s, i)
-		c.Pull(writer, s)
-		states = append(states, s)
-	}
-	return states
+// forged returns a snapshot of the next epoch that lacks some keys, and that the given peers acknowledge.
+func forged(c *crdtstatetest.Cluster, from *crdtstate.State, omit string, signers ...identity.Key) *crdtstatetest.Forgery {
+	return valueOf(crdtstatetest.Forge(c.T.Context(), from, func(key string) bool { return strings.HasPrefix(key, omit) }, signers...))
 }
 
-func TestGuestsAreNoMajorityForASnapshot(t *testing.T) {
+func TestAllOtherMembersCannotSignASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := crdtstatetest.New(t, 3)
+		c := crdtstatetest.New(t, 4)
 		s := c.All()
-		victim, writer := s[1], s[2]
-		side := append(puppets(t, c, writer, 3), writer)
-		c.Pull(victim, writer)
+		c.Commit(s[0], opsOf(identitytest.RoleChange(t, s[0].Authority(), c.ID(2), identity.RoleAdmin)...)...)
+		c.Commit(s[0], crdtstatetest.PinOp(crdtstatetest.Pin(1)))
+		compactAmong(t, c, s...)
 
-		// The writer needs a snapshot that only its side has acknowledged. An honest program makes
-		// one if the others are gone, so a copy of the founder removes them for this test.
-		founder := c.Open(0)
-		c.Pull(founder, writer)
-		remove(t, c, founder, 0, 1)
-		remove(t, c, founder, 0, 0)
-		c.Pull(writer, founder)
-		compactAmong(t, c, side...)
-		if err := crdtstatetest.InstallSnapshot(t.Context(), victim, writer); !errors.Is(err, crdtstate.ErrNotAcknowledged) {
-			t.Errorf("a snapshot by a writer and three guests: %v", err)
+		forgery := forged(c, s[2], pinset.PinPrefix, c.Keys[2], c.Keys[3])
+		for name, victim := range map[string]*crdtstate.State{"the steward": s[0], "a member": s[1], "a member without a state": c.Open(1)} {
+			if err := forgery.InstallAt(t.Context(), victim); !errors.Is(err, crdtstate.ErrNotAcknowledged) {
+				t.Errorf("%s: %v", name, err)
+			}
+			if _, pieces := victim.SnapshotProgress(); pieces > 0 {
+				t.Errorf("%s keeps %d pieces", name, pieces)
+			}
 		}
 	})
 }
 
-func TestNewcomerTrustsOnlyTheMakerOfItsInvite(t *testing.T) {
+func TestSnapshotTakesNoRightAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := crdtstatetest.New(t, 3)
+		s := c.All()
+		c.Commit(s[0], opsOf(identitytest.RoleChange(t, s[0].Authority(), c.ID(2), identity.RoleAdmin)...)...)
+		c.Commit(s[0], pinset.Op{Key: identity.PolicyKey, Value: valueOf(identity.DefaultPolicy().Encode())})
+		c.Commit(s[0], crdtstatetest.PinOp(crdtstatetest.Pin(1)))
+		compactAmong(t, c, s...)
+
+		victim := s[1]
+		for _, omit := range []string{identity.MemberKey(c.ID(1)), identity.CharterPrefix, identity.PolicyKey} {
+			if err := forged(c, s[0], omit, c.Keys[0]).InstallAt(t.Context(), victim); !errors.Is(err, identity.ErrLacksRights) {
+				t.Errorf("without %s: %v", omit, err)
+			}
+		}
+		if victim.Epoch() != 1 || victim.LastDownload() != "" {
+			t.Fatalf("epoch %d, download %q", victim.Epoch(), victim.LastDownload())
+		}
+
+		if err := forged(c, s[0], pinset.PinPrefix, c.Keys[0]).InstallAt(t.Context(), victim); err != nil || victim.LastDownload() == "" {
+			t.Errorf("without the pins: %v, download %q", err, victim.LastDownload())
+		}
+	})
+}
+
+func TestNewcomerTrustsItsInviteAndItsSteward(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := crdtstatetest.New(t, 3)
 		s := c.Founded()
 		compactAmong(t, c, s)
+		byMember, bySteward := forged(c, s, pinset.PinPrefix, c.Keys[1]), forged(c, s, pinset.PinPrefix, c.Keys[0])
 		for name, tc := range map[string]struct {
-			invite crdtstate.Invite
-			want   error
+			offered *crdtstatetest.Forgery
+			named   []byte
+			want    error
 		}{
-			"the invite names it":           {crdtstate.Invite{Maker: c.ID(1), Snapshot: valueOf(s.SnapshotHash())}, nil},
-			"the maker has acknowledged it": {crdtstate.Invite{Maker: c.ID(0)}, nil},
-			"only its own members have":     {crdtstate.Invite{Maker: c.ID(1)}, crdtstate.ErrNotAcknowledged},
+			"the invite names it":             {byMember, byMember.Hash, nil},
+			"the steward has acknowledged it": {bySteward, nil, nil},
+			"only another member has":         {byMember, nil, crdtstate.ErrNotAcknowledged},
 		} {
 			cfg := c.Config(2)
-			cfg.Invite = &tc.invite
-			if err := crdtstatetest.InstallSnapshot(t.Context(), c.OpenWith(cfg), s); !errors.Is(err, tc.want) {
+			cfg.Invite = &crdtstate.Invite{Snapshot: tc.named}
+			if err := tc.offered.InstallAt(t.Context(), c.OpenWith(cfg)); !errors.Is(err, tc.want) {
 				t.Errorf("%s: %v, want %v", name, err, tc.want)
 			}
 		}
 	})
+}
+
+// The new steward took no part in the compaction. A member passes its acknowledgement on, also
+// after a restart.
+func TestNewStewardAcknowledgesItsSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := crdtstatetest.New(t, 4)
+		founder := c.Founded()
+		compactAmong(t, c, founder)
+		claimer, cfg := c.Open(1), c.Config(2)
+		member := c.OpenWith(cfg)
+		must(t, crdtstatetest.InstallSnapshot(t.Context(), claimer, founder))
+		must(t, crdtstatetest.InstallSnapshot(t.Context(), member, founder))
+		c.Enter(claimer, 1)
+		claim(c, claimer, 1)
+
+		must(t, member.AcceptStewards(claimer.Stewards()))
+		c.Pull(member, claimer)
+		for _, raw := range claimer.CompactionRecords() {
+			valueOf(member.AddCompactionRecord(t.Context(), raw))
+		}
+		synctest.Wait()
+		must(t, member.Close())
+		member = c.OpenWith(cfg)
+
+		sleeper := c.Open(3)
+		must(t, sleeper.AcceptStewards(claimer.Stewards()))
+		if err := crdtstatetest.InstallSnapshot(t.Context(), sleeper, founder); !errors.Is(err, crdtstate.ErrNotAcknowledged) {
+			t.Errorf("with the acknowledgement of the old steward: %v", err)
+		}
+		must(t, crdtstatetest.InstallSnapshot(t.Context(), sleeper, member))
+	})
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // An admin sleeps through two compactions, with a demoted admin's changes in its log.

@@ -100,7 +100,7 @@ func (s *State) publish(r epoch.Result) error {
 	}
 
 	changed := changedCIDs(e, r)
-	old := s.view.Swap(&view{summarise(e), authority, e.Reader().KeptBlocks(), e.Changes()})
+	old := s.view.Swap(&view{summarise(e), authority, e.Reader().KeptBlocks(), e.Changes(), e.LastDownload()})
 	if old != nil && changesSizes(e, old.authority, authority) {
 		s.feeds.rescan()
 	}

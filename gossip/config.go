@@ -127,10 +127,10 @@ type Epochs interface {
 	// the number of pieces that have arrived.
 	SnapshotProgress() (root []byte, pieces int)
 	// InstallSnapshot installs a snapshot. The function nextPiece returns the root, then
-	// each piece, and then io.EOF.
+	// its acknowledgements, then each piece, and then io.EOF.
 	InstallSnapshot(ctx context.Context, nextPiece func() ([]byte, error)) error
-	// Snapshot yields the root and the pieces of the current snapshot. It leaves out the
-	// pieces that the receiver has according to its SnapshotProgress.
+	// Snapshot yields the root, the acknowledgements and the pieces of the current snapshot. It
+	// leaves out the pieces that the receiver has according to its SnapshotProgress.
 	Snapshot(ctx context.Context, root []byte, pieces int, yield func(raw []byte) error) error
 }
 

@@ -29,12 +29,16 @@ func (n *Network) blame(p peer.ID, err error) {
 	}
 }
 
-// Health returns a finding for each member that has recently sent invalid data. A peer whose
-// invite has ended before it became a member reports only that.
+// Health returns a finding for each member that has recently sent invalid data, or a snapshot that
+// this peer does not take. A peer whose invite has ended before it became a member reports only that.
 func (n *Network) Health() []health.Finding {
 	if f := n.inviteEnded.Load(); f != nil && !n.deps.Authority().EverMember(n.ID()) {
 		return []health.Finding{*f}
 	}
+	return append(n.snapshotFindings(), n.offenderFindings()...)
+}
+
+func (n *Network) offenderFindings() []health.Finding {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	maps.DeleteFunc(n.offenders, func(_ peer.ID, f health.Finding) bool { return time.Since(f.Since) > blameTime })

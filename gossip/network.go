@@ -29,6 +29,8 @@ import (
 // Network connects this peer to the other members of a cluster. It is safe for concurrent
 // use.
 type Network struct {
+	refusedSnapshots refusedSnapshots
+
 	cfg  Config
 	deps Deps
 	log  *slog.Logger

@@ -237,6 +237,7 @@ func (n *Network) fetchSnapshot(ctx context.Context, p peer.ID, epoch uint64) (i
 		return raw[1:], nil
 	})
 	if err != nil {
+		n.refusedSnapshots.note(p, epoch, err)
 		n.postpone(p, err)
 		return false, fmt.Errorf("install snapshot from %s: %w", p, err)
 	}

@@ -402,14 +402,6 @@ func (a *Authority) admission(id peer.ID) *grant {
 	return cmp.Or(a.guests[id], all[len(all)-1])
 }
 
-// HasInvite reports whether the terms that a maker has given to an invite are known.
-func (a *Authority) HasInvite(key, maker peer.ID) bool {
-	return slices.ContainsFunc(a.grants, func(g *grant) bool {
-		_, isTerms := g.what.(Terms)
-		return isTerms && g.target == key && g.Author == maker
-	})
-}
-
 // OwnGuests returns the guests that an admin's peer confirms by itself: members that came with the
 // admin's own invite, if Admit would let them in now. The result is sorted.
 func (a *Authority) OwnGuests(admin peer.ID, now time.Time) (out []peer.ID) {

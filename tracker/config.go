@@ -87,6 +87,9 @@ type State interface {
 	Summary() pinset.StateSummary
 	// Known reports whether this peer has merged a delta.
 	Known(ctx context.Context, delta cid.Cid) (bool, error)
+	// LastDownload changes together with the pins whenever this peer installs a downloaded
+	// snapshot. It is "" before the first one.
+	LastDownload() string
 }
 
 // Feed reports changes of the pinset.

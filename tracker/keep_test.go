@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -136,6 +137,56 @@ func TestMissingPinIsNotARemovedPin(t *testing.T) {
 				r.wantKept("in the end", p.CID, tc.kept)
 				if s := r.Stats(); s.Unlisted.Copies != 0 {
 					t.Errorf("%+v", s)
+				}
+			})
+		})
+	}
+}
+
+// downloadEmpty replaces the pinset by an empty one, as a downloaded snapshot can.
+func (s *sets) downloadEmpty() {
+	s.set(func() {
+		clear(s.pins)
+		s.download, s.rescan = s.download+"x", true
+	})
+	wait.Signal(s.wake)
+}
+
+func TestPinThatVanishesWithASnapshotIsUnlisted(t *testing.T) {
+	for name, vanish := range map[string]func(r *rig){
+		"while the peer runs": func(r *rig) { r.sets.downloadEmpty() },
+		"just before a crash": func(r *rig) {
+			r.stop()
+			r.sets.downloadEmpty()
+			r.start()
+		},
+		"and the snapshot claims the lost deltas": func(r *rig) {
+			r.stop()
+			deltas := r.sets.deltas
+			r.sets = newSets(self, other, third)
+			r.start()
+			settle(time.Minute)
+			r.sets.downloadEmpty()
+			r.sets.set(func() { r.sets.deltas = deltas })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, p := keepRig(t, func(r *rig) { r.cfg.SweepInterval = time.Minute })
+				vanish(r)
+				settle(5 * time.Minute)
+				r.empty(pinset.OwnerDeletes)
+				r.wantKept("without its pin", p.CID, true)
+				if s := r.Stats(); s.Unlisted.Copies != 1 || s.Trash.Copies != 0 {
+					t.Errorf("without its pin: %+v", s)
+				}
+
+				r.sets.pin(p)
+				settle(time.Minute)
+				r.sets.unpin(p.CID, "")
+				settle(time.Minute)
+				if s := r.Stats(); s.Unlisted.Copies != 0 || s.Trash.Copies != 1 {
+					t.Errorf("after a real removal: %+v", s)
 				}
 			})
 		})

@@ -260,3 +260,5 @@ func (c *crowd) Temporary(cid.Cid) []peer.ID { return nil }
 
 func (*crowd) Summary() pinset.StateSummary                 { return pinset.StateSummary{} }
 func (*crowd) Known(context.Context, cid.Cid) (bool, error) { return true, nil }
+
+func (*crowd) LastDownload() string { return "" }

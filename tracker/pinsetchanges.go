@@ -38,6 +38,10 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 		if err != nil {
 			return pinset.Wrap(pinset.KindInternal, err, "read changes of the pinset")
 		}
+		if c.Rescan {
+			wait.Signal(t.rescanned)
+		}
+
 		t.changesReceived.Add(1)
 		select {
 		case out <- c:

@@ -51,6 +51,7 @@ type sets struct {
 	seq              uint64
 	changed          map[cid.Cid]cid.Cid
 	deltas           map[cid.Cid]bool
+	download         string // see LastDownload
 	told             uint64
 	rescan           bool
 	wake             chan struct{}
@@ -616,4 +617,10 @@ func (s *sets) set(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
+}
+
+func (s *sets) LastDownload() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.download
 }

@@ -40,13 +40,15 @@ type Tracker struct {
 	fetched   atomic.Uint64 // number of successful fetches since the start
 	failed    atomic.Uint64 // number of failed fetches since the start
 
-	leavesByChoice atomic.Bool // see ConsentToLeave
+	leavesByChoice atomic.Bool  // see ConsentToLeave
+	markedDownload atomic.Value // the last result of State.LastDownload for which markVanished has finished
 
 	changesReceived, changesEvaluated atomic.Uint64 // how many pinset.Changes the tracker has received, and how many of them it has evaluated
 
 	work        chan *run     // passes jobs to idle workers
 	dispatchNow chan struct{} // wakes the dispatcher
 	sweepNow    chan struct{} // requests an immediate comparison of the ledger with the node's pins
+	rescanned   chan struct{} // tells watchDownloads that any pin may have changed
 	diskLow     chan struct{} // tells the dispatcher that the free disk space could be below the reserve
 	uploaded    chan struct{} // tells recordUploads that there is uploaded data without a pin
 
@@ -95,8 +97,16 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		usage: space.New(cfg.Lent, cfg.Reserve), counted: make(chan struct{}),
 		room: room{turn: make(chan struct{}, 1), givingUp: map[cid.Cid]bool{}},
 		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1), uploaded: make(chan struct{}, 1),
-		queue: queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
+		rescanned: make(chan struct{}, 1),
+		queue:     queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
 	}
+
+	marked, err := led.MarkedDownload(ctx)
+	if err != nil {
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
+	}
+	t.markedDownload.Store(marked)
+
 	if err := t.findUnlisted(ctx); err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "compare the list of pins on this peer with the pinset")
 	}
@@ -130,6 +140,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 	g.Go(func() error { return t.evaluate(gctx, changes) })
 	g.Go(func() error { return t.dispatch(gctx) })
 	g.Go(func() error { return t.sweepAlways(gctx) })
+	g.Go(func() error { return t.watchDownloads(gctx) })
 	g.Go(func() error { return t.probe(gctx) })
 	g.Go(func() error { return t.recordUploads(gctx) })
 	g.Go(func() error { return t.keepRoom(gctx) })

@@ -31,8 +31,10 @@ func pinnedExtent(pins []pinset.Pin) (x extent) {
 // notePins records in a ledger entry what the trash needs to know about the item's pins, which
 // will be gone by then. It takes the item out of the trash if it is pinned again.
 func (t *Tracker) notePins(e *entry, view *allocation.View, pins []pinset.Pin) {
+	t.noteVanished(e, pins)
 	if (e.Unlisted || e.Damaged) && !isRemoved(e, pins) {
-		e.Unlisted, e.Damaged, e.Accepted = false, false, false
+		e.Unlisted, e.Vanished = false, false
+		e.Damaged, e.Accepted = false, false
 	}
 	pins = withoutRules(pins)
 	if !e.Exists() || isRemoved(e, pins) {
@@ -160,6 +162,7 @@ func (t *Tracker) edit(ctx context.Context, k cid.Cid, edit func(*entry, []pinse
 			return change{}, err
 		}
 		c := change{CID: k, Old: e, New: e}
+		t.noteVanished(&c.New, pins)
 		edit(&c.New, pins)
 		return c, nil
 	}

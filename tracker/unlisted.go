@@ -3,6 +3,7 @@ package tracker
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/ipfs/go-cid"
 
@@ -17,6 +18,84 @@ import (
 //
 // If the ledger is as old as the state, only the block folder can tell; see Config.Stale. Then the
 // copies in the trash are unlisted, too, because their pins may have been restored in the meantime.
+//
+// A downloaded snapshot does not show who has removed a pin, or whether anybody has. So the copies
+// whose pins vanish with it are unlisted, too. Only their pin or the person at this computer ends that.
+
+// noteVanished marks a copy without a pin, from the download of a snapshot until markVanished has
+// seen all copies. Call it after reading the pins, and before any decision about the copy.
+func (t *Tracker) noteVanished(e *entry, pins []pinset.Pin) {
+	if !mayHaveVanished(e, pins) {
+		return
+	}
+	if _, ok := t.unmarkedDownload(); ok {
+		e.Unlisted, e.Vanished, e.Relied = true, true, true
+	}
+}
+
+// mayHaveVanished reports whether a copy has lost its pin, and this peer has not seen a removal.
+func mayHaveVanished(e *entry, pins []pinset.Pin) bool {
+	hadPin := e.FirstSeen > 0 || e.Unlisted
+	return e.Exists() && hadPin && e.Trashed == 0 && isRemoved(e, pins)
+}
+
+// unmarkedDownload returns the last download of a snapshot, unless markVanished has finished with it.
+func (t *Tracker) unmarkedDownload() (id string, ok bool) {
+	id = t.deps.State.LastDownload()
+	return id, id != "" && id != t.markedDownload.Load()
+}
+
+// watchDownloads calls markVanished after each download of a snapshot.
+func (t *Tracker) watchDownloads(ctx context.Context) error {
+	if !t.awaitPinset(ctx) {
+		return ctx.Err()
+	}
+	for {
+		var retry <-chan time.Time
+		if err := t.markVanished(ctx); err != nil {
+			t.cfg.Log.Debug("cannot look for pins that a snapshot lacks, will retry", "err", err)
+			retry = time.After(stateRetry)
+		}
+
+		select {
+		case <-t.rescanned:
+		case <-retry:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// markVanished marks all copies whose pins have vanished with the last downloaded snapshot.
+func (t *Tracker) markVanished(ctx context.Context) error {
+	id, ok := t.unmarkedDownload()
+	if !ok {
+		return nil
+	}
+
+	var vanished []cid.Cid
+	err := t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e entry) error {
+		if !e.Vanished && mayHaveVanished(&e, pins) {
+			vanished = append(vanished, k)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+
+	for _, k := range vanished {
+		if _, err := t.edit(ctx, k, t.noteVanished); err != nil {
+			return err
+		}
+	}
+
+	if err := t.ledger.PutMarkedDownload(ctx, id); err != nil {
+		return err
+	}
+	t.markedDownload.Store(id)
+	return nil
+}
 
 // findUnlisted marks the copies without a pin if the state has lost deltas since the last run, or
 // if the data directory is stale.
@@ -75,7 +154,8 @@ func (t *Tracker) unknownDeltas(ctx context.Context, deltas []cid.Cid) (unknown 
 }
 
 // forgetUnlisted ends the marks once other members have sent all deltas that the state had lost.
-// A pin that is still missing was then removed, and its copy goes into the trash.
+// A pin that is still missing was then removed, and its copy goes into the trash. That does not
+// hold for a pin that has vanished with a snapshot, which can claim deltas that it leaves out.
 func (t *Tracker) forgetUnlisted(ctx context.Context) error {
 	lost, err := t.ledger.LostHeads(ctx)
 	if err != nil || len(lost) == 0 {
@@ -87,7 +167,7 @@ func (t *Tracker) forgetUnlisted(ctx context.Context) error {
 
 	for it, err := range t.ledger.All(ctx) {
 		if err == nil && it.Entry.Unlisted {
-			_, err = t.edit(ctx, it.CID, func(e *entry, _ []pinset.Pin) { e.Unlisted = false })
+			_, err = t.edit(ctx, it.CID, func(e *entry, _ []pinset.Pin) { e.Unlisted = e.Vanished })
 		}
 		if err != nil {
 			return err

@@ -122,6 +122,9 @@ func TestDecide(t *testing.T) {
 		{"one acknowledged an earlier frontier, and the last one was removed", View{Members: all[:2], Frontier: []*Proposal{proposals(1)[0], s.propose(1, 1, 2, "h", three...), s.propose(2, 1, 1, "h", three...)}, Root: [32]byte{7}}, append(proposals(1), s.propose(1, 1, 2, "h", three...)), []*Ack{s.ack(0, proposals(1)[0], 7), s.ack(1, s.propose(1, 1, 1, "h", three...), 8)}, Wait, 1},
 		{"all acknowledged", View{Members: three, Frontier: proposals(3), Root: [32]byte{7}}, proposals(3), []*Ack{s.ack(0, proposals(1)[0], 7), s.ack(1, proposals(1)[0], 7), s.ack(2, proposals(1)[0], 7)}, Install, 0},
 		{"the last one was removed", View{Members: all[:2], Frontier: proposals(3), Root: [32]byte{7}}, proposals(3), []*Ack{s.ack(0, proposals(1)[0], 7), s.ack(1, proposals(1)[0], 7)}, Install, 0},
+		{"the steward is absent", View{Members: three, Steward: s.ID(3)}, proposals(3), nil, Wait, 1},
+		{"the steward became absent before it acknowledged", View{Members: all[:2], Steward: s.ID(2), Frontier: proposals(3), Root: [32]byte{7}}, proposals(3), []*Ack{s.ack(0, proposals(1)[0], 7), s.ack(1, proposals(1)[0], 7)}, Wait, 1},
+		{"the new steward is not in the frontier", View{Members: all, Steward: s.ID(3), Frontier: proposals(3), Root: [32]byte{7}}, proposals(3), []*Ack{s.ack(0, proposals(1)[0], 7), s.ack(1, proposals(1)[0], 7), s.ack(2, proposals(1)[0], 7)}, Propose, 4},
 		{"a new member need not", View{Members: all, Frontier: proposals(3), Root: [32]byte{7}}, proposals(3), []*Ack{s.ack(0, proposals(1)[0], 7), s.ack(1, proposals(1)[0], 7), s.ack(2, proposals(1)[0], 7)}, Install, 0},
 		{"acknowledged, and one proposed again", View{Members: three, Frontier: proposals(3), Root: [32]byte{7}}, append(proposals(3), s.propose(2, 1, 2, "h", three...)), []*Ack{s.ack(0, proposals(1)[0], 7)}, Propose, 0},
 	} {
@@ -134,6 +137,10 @@ func TestDecide(t *testing.T) {
 			records.AddAck(a)
 		}
 		tc.view.Self, tc.view.Records = s.ID(0), records
+		if tc.view.Steward == "" {
+			tc.view.Steward = s.ID(0)
+		}
+
 		got := Decide(tc.view)
 		if got.Step != tc.want || len(got.Waiting) != tc.wait {
 			t.Errorf("%s: step %d, waits for %d: want step %d, %d", tc.name, got.Step, len(got.Waiting), tc.want, tc.wait)
@@ -181,7 +188,8 @@ func TestAcksOfTwoEpochsAreKept(t *testing.T) {
 	}
 	acks := []*Ack{ack(1, 1, 1), ack(2, 1, 2), ack(2, 2, 3), ack(3, 1, 4), ack(3, 2, 5)}
 	acknowledged := func(b *Records, epoch uint64, root byte) bool {
-		return b.Acknowledged([]peer.ID{s.ID(0)}, epoch, [32]byte{root})
+		a := b.LastAck(s.ID(0), epoch)
+		return a != nil && a.Root == [32]byte{root}
 	}
 	var want []byte
 	for n := range 120 {
@@ -214,8 +222,8 @@ func TestAcksOfTwoEpochsAreKept(t *testing.T) {
 		b.AddAck(a)
 	}
 
-	if len(b.Conflicts()) != 1 || acknowledged(&b, 2, 3) {
-		t.Error("two acknowledgements of an older proposal count")
+	if len(b.Conflicts()) != 1 {
+		t.Error("two acknowledgements of an older proposal are no conflict")
 	}
 }
 

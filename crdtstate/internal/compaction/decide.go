@@ -28,6 +28,7 @@ type View struct {
 	Self    peer.ID
 	Epoch   uint64 // current epoch of this member
 	Members []peer.ID
+	Steward peer.ID // whom this member obeys; it may be absent
 	Records *Records
 	Start   bool // true if this member wants to start a compaction
 
@@ -55,7 +56,7 @@ type Decision struct {
 	Frontier     []*Proposal
 	Proposed     []peer.ID // members that have signed a proposal for the next epoch and the current set of members
 	Acknowledged []peer.ID // members that have acknowledged the same snapshot as this member
-	Waiting      []peer.ID // members whose proposal or acknowledgement is missing
+	Waiting      []peer.ID // members whose proposal or acknowledgement is missing; the steward counts even if it is absent
 }
 
 // Decide returns the next step of a member. The rules are:
@@ -63,13 +64,14 @@ type Decision struct {
 //   - A member signs a proposal if it wants to start a compaction, or if another member has
 //     signed one. When members were added or removed, it signs a new proposal with the next
 //     sequence number.
-//   - When each member has signed a proposal for the same set of members, these proposals
-//     form the frontier. Each member computes the snapshot of the frontier, and acknowledges it.
+//   - When each member has signed a proposal for the same set of members, and the steward is one
+//     of them, these proposals form the frontier. Each member computes the snapshot of the frontier, and acknowledges it.
 //   - After its acknowledgement, a member signs no more proposals for this epoch. There is one
-//     exception: if the members can no longer all acknowledge one snapshot, they propose again.
+//     exception: if the members and the steward can no longer all acknowledge one snapshot, they
+//     propose again.
 //   - A member installs the snapshot when all members of the frontier have acknowledged it.
-//     It does not wait for members that were removed since then. New members download the
-//     snapshot.
+//     It does not wait for members that were removed since then, except for the steward. New
+//     members download the snapshot.
 func Decide(v View) Decision {
 	d := Decision{}
 	if !slices.Contains(v.Members, v.Self) {
@@ -93,6 +95,10 @@ func Decide(v View) Decision {
 		start = true // another member has started a compaction, so take part in it
 	}
 
+	if !slices.Contains(members, v.Steward) {
+		d.Waiting = append(d.Waiting, v.Steward)
+	}
+
 	own := v.Records.Proposal(v.Self, v.Epoch+1)
 	switch {
 	case v.Frontier != nil || own != nil && own.Members != d.Members || own == nil && start:
@@ -105,6 +111,10 @@ func Decide(v View) Decision {
 
 // abandoned reports whether the compaction can no longer get all acknowledgements.
 func (v View) abandoned() bool {
+	if !slices.ContainsFunc(v.Frontier, func(p *Proposal) bool { return p.Author == v.Steward }) {
+		return true
+	}
+
 	isMember := func(p *Proposal) bool { return slices.Contains(v.Members, p.Author) }
 	removed := slices.ContainsFunc(v.Frontier, func(p *Proposal) bool { return !isMember(p) })
 	return slices.ContainsFunc(v.Frontier, func(p *Proposal) bool {
@@ -126,8 +136,8 @@ func (v View) nextSeq() uint64 {
 	return 1
 }
 
-// awaitAcks returns Install if all members have acknowledged the same snapshot, and
-// otherwise Wait.
+// awaitAcks returns Install if all members and the steward have acknowledged the same
+// snapshot, and otherwise Wait.
 func (v View) awaitAcks(d Decision) Decision {
 	d.Frontier = v.Frontier
 	for _, p := range v.Frontier {
@@ -136,7 +146,7 @@ func (v View) awaitAcks(d Decision) Decision {
 		switch {
 		case ack != nil && ack.Root == v.Root && ack.Proposal == p.Seq:
 			d.Acknowledged = append(d.Acknowledged, p.Author)
-		case slices.Contains(v.Members, p.Author):
+		case p.Author == v.Steward, slices.Contains(v.Members, p.Author):
 			d.Waiting = append(d.Waiting, p.Author)
 		}
 	}
@@ -152,7 +162,7 @@ func (v View) awaitAcks(d Decision) Decision {
 type Records struct {
 	proposals map[peer.ID]*Proposal
 	acks      map[peer.ID]*Ack
-	earlier   map[peer.ID]*Ack   // each member's acknowledgement for an earlier compaction, with which new members check the current snapshot
+	earlier   map[peer.ID]*Ack   // each member's acknowledgement for an earlier compaction, which counts if that member becomes the steward
 	conflicts map[peer.ID]string // describes the contradictory records of each member that has signed such records
 }
 
@@ -265,17 +275,15 @@ func (r *Records) Ack(id peer.ID, epoch uint64) *Ack {
 	return a
 }
 
-// Acknowledged reports whether more than half of the members have acknowledged a
-// snapshot.
-func (r *Records) Acknowledged(members []peer.ID, epoch uint64, root [32]byte) bool {
-	matches := func(a *Ack) bool { return a != nil && a.Epoch == epoch && a.Root == root }
-	n := 0
-	for _, id := range members {
-		if (matches(r.acks[id]) || matches(r.earlier[id])) && r.conflicts[id] == "" {
-			n++
+// LastAck returns a member's newest acknowledgement for an epoch, or nil. Unlike Ack, it also
+// returns one that no longer counts for a running compaction.
+func (r *Records) LastAck(id peer.ID, epoch uint64) *Ack {
+	for _, a := range []*Ack{r.acks[id], r.earlier[id]} {
+		if a != nil && a.Epoch == epoch {
+			return a
 		}
 	}
-	return 2*n > len(members)
+	return nil
 }
 
 // All returns all signed records. Peers with the same records get the same order.

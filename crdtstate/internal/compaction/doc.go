@@ -13,6 +13,8 @@
 //  4. When all members have acknowledged the same snapshot, each of them replaces the old
 //     blocks by the snapshot.
 //
+// The steward must be one of these members. While it is absent, the history just grows.
+//
 // Members can continue to write during a compaction. The remaining blocks keep their
 // CIDs. So members that have finished the compaction can exchange blocks with members
 // that have not. A member that lacks dropped blocks downloads the snapshot instead.

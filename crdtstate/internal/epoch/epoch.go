@@ -43,6 +43,7 @@ type Epoch struct {
 	controls   *controls
 	hash       SetHash // hash of all current keys and values
 	checkpoint checkpoint
+	download   string // see LastDownload
 }
 
 // Head is a block that is not a parent of any other block.
@@ -65,6 +66,9 @@ func Open(db store.DB, founding *identity.Authority) (*Epoch, error) {
 
 func (e *Epoch) open(founding *identity.Authority) (err error) {
 	if e.checkpoint, err = readCheckpoint(e.db); err != nil {
+		return err
+	}
+	if e.download, err = readDownload(e.db); err != nil {
 		return err
 	}
 	if e.reader, err = blocklog.NewReader(e.db); err != nil {

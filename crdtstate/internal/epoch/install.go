@@ -247,3 +247,26 @@ func (e *Epoch) KeepSums(old *Epoch) error {
 	e.log.KeepSums(&b, old.log)
 	return e.db.Apply(&b, false)
 }
+
+// LastDownload returns what SetLastDownload has stored, or "".
+func (e *Epoch) LastDownload() string { return e.download }
+
+// SetLastDownload stores a text that identifies the last download of a snapshot, for this epoch or
+// an earlier one.
+func (e *Epoch) SetLastDownload(id string) error {
+	if id == e.download {
+		return nil
+	}
+	var b store.Batch
+	b.Put([]byte{downloadKey}, []byte(id))
+	e.download = id
+	return e.db.Apply(&b, false)
+}
+
+func readDownload(db store.DB) (string, error) {
+	id, err := db.Get([]byte{downloadKey})
+	if errors.Is(err, store.ErrNotFound) {
+		return "", nil
+	}
+	return string(id), err
+}

@@ -99,3 +99,27 @@ func (l *Ledger) readCIDs(ctx context.Context, at ds.Key) (cids []cid.Cid, err e
 	}
 	return cids, nil
 }
+
+func (l *Ledger) downloadKey() ds.Key {
+	return ds.NewKey("/tracker/download/" + l.items.BaseNamespace())
+}
+
+// MarkedDownload returns what PutMarkedDownload has stored, or "".
+func (l *Ledger) MarkedDownload(ctx context.Context) (string, error) {
+	id, err := l.store.Get(ctx, l.downloadKey())
+	if err != nil && !errors.Is(err, ds.ErrNotFound) {
+		return "", fmt.Errorf("read ledger entry %s: %w", l.downloadKey(), err)
+	}
+	return string(id), nil
+}
+
+// PutMarkedDownload records that the entries show which pins have vanished with a download of a snapshot.
+func (l *Ledger) PutMarkedDownload(ctx context.Context, id string) error {
+	if err := l.Flush(ctx); err != nil {
+		return err
+	}
+	if err := l.store.Put(ctx, l.downloadKey(), []byte(id)); err != nil {
+		return fmt.Errorf("write ledger: %w", err)
+	}
+	return nil
+}
