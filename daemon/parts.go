@@ -248,6 +248,9 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		Readable:       d.repair.Readable,
 		DiskError:      d.repair.DiskError,
 		SweepInterval:  time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID,
+		UnneededParts: func(ctx context.Context) (map[string][]pinset.UnneededPart, error) {
+			return d.status.UnneededParts(ctx)
+		},
 		KeepsUnpinned: d.node.KeepsUnpinned, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,

@@ -56,6 +56,8 @@ type Config struct {
 	// AwaitsParts reports whether a split pin lacks pins of its parts, for example because it was
 	// just restored. No part leaves the trash meanwhile. It can be nil.
 	AwaitsParts func(context.Context) bool
+	// UnneededParts returns the pins of parts that no split pin is known to list. It can be nil.
+	UnneededParts func(context.Context) (map[string][]pinset.UnneededPart, error)
 	// Readable returns those of this peer's copies that it has shown it can read, and with
 	// StatusQueued those that it is still reading. If it is nil, the node's pins are enough.
 	Readable func(context.Context, []pinset.Local) []pinset.Local

@@ -33,7 +33,8 @@ func pinnedExtent(pins []pinset.Pin) (x extent) {
 func (t *Tracker) notePins(e *entry, view *allocation.View, pins []pinset.Pin) {
 	t.noteVanished(e, pins)
 	if (e.Unlisted || e.Damaged) && !isRemoved(e, pins) {
-		e.Unlisted, e.Vanished = false, false
+		e.Vanished = e.Vanished && !e.Unlisted // a part can have its own pin without its split pin
+		e.Unlisted = false
 		e.Damaged, e.Accepted = false, false
 	}
 	pins = withoutRules(pins)

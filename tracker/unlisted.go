@@ -21,6 +21,7 @@ import (
 //
 // A downloaded snapshot does not show who has removed a pin, or whether anybody has. So the copies
 // whose pins vanish with it are unlisted, too. Only their pin or the person at this computer ends that.
+// A part vanishes with its split pin. Its own pin goes later, when a member finds it unneeded.
 
 // noteVanished marks a copy without a pin, from the download of a snapshot until markVanished has
 // seen all copies. Call it after reading the pins, and before any decision about the copy.
@@ -28,7 +29,7 @@ func (t *Tracker) noteVanished(e *entry, pins []pinset.Pin) {
 	if !mayHaveVanished(e, pins) {
 		return
 	}
-	if _, ok := t.unmarkedDownload(); ok {
+	if _, ok := t.unmarkedDownload(); ok || e.Vanished {
 		e.Unlisted, e.Vanished, e.Relied = true, true, true
 	}
 }
@@ -90,10 +91,42 @@ func (t *Tracker) markVanished(ctx context.Context) error {
 		}
 	}
 
+	if err := t.markVanishedParts(ctx); err != nil {
+		return err
+	}
+
 	if err := t.ledger.PutMarkedDownload(ctx, id); err != nil {
 		return err
 	}
 	t.markedDownload.Store(id)
+	return nil
+}
+
+// markVanishedParts marks the copies of parts that no split pin lists. They become unlisted when
+// they lose their own pins.
+func (t *Tracker) markVanishedParts(ctx context.Context) error {
+	if t.cfg.UnneededParts == nil {
+		return nil
+	}
+	sets, err := t.cfg.UnneededParts(ctx)
+	if err != nil {
+		return err
+	}
+
+	mark := func(e *entry, pins []pinset.Pin) {
+		e.Vanished = e.Vanished || e.Trashed == 0
+		t.noteVanished(e, pins)
+	}
+	for _, parts := range sets {
+		for _, part := range parts {
+			if part.Replaced {
+				continue
+			}
+			if _, err := t.edit(ctx, pinset.V1(part.CID), mark); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
 }
 

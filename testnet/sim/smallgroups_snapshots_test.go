@@ -46,6 +46,7 @@ var snapshotCases = []struct {
 	{name: "newcomers with old invites", run: (*snapshotGroup).lateNewcomers},
 	{name: "a member loses its state", run: (*snapshotGroup).amnesia},
 	{name: "a member returns after a year", run: (*snapshotGroup).year},
+	{name: "a split pin vanishes before its parts", least: 3, run: (*snapshotGroup).partsOutliveTheirPin},
 	{name: "a member sleeps through a claim and a compaction", least: 3, run: (*snapshotGroup).sleepThroughClaim},
 	{name: "the loser of two claims has the last pins", least: 3, run: (*snapshotGroup).rivalHasLastPins},
 }
@@ -255,6 +256,31 @@ func (g *snapshotGroup) year() {
 	g.divide()
 	g.awaitMembers(g.running())
 	g.awaitUnlisted([]*computer{g.m}, removed)
+}
+
+// The snapshot still has the pins of the parts, because m did not answer when the split pin went.
+func (g *snapshotGroup) partsOutliveTheirPin() {
+	g.steward.does(policy("absent", "1m"))
+	films := g.newArchive()
+	g.must(g.steward.addArchive(films, split))
+	g.expectSafe(films)
+
+	g.m.shutDown()
+	_, err := g.steward.api.Unpin(g.t.Context(), pinset.Removal{CID: films.cid})
+	g.must(err)
+	g.awaitRole(g.running(), g.m, "")
+	g.compactTwice(g.steward)
+
+	g.m.start()
+	g.awaitEpoch([]*computer{g.m}, 2)
+	time.Sleep(20 * time.Minute) // the members remove the parts after ten
+	g.await(func() error {
+		_, found, err := g.m.api.Health(g.t.Context())
+		if !slices.ContainsFunc(found, func(f api.Finding) bool { return f.Code == unlisted.Code }) {
+			return fmt.Errorf("%s has no unlisted data: %+v, %v", g.m, found, err)
+		}
+		return nil
+	})
 }
 
 // The claimer hands over to a newcomer, and they compact. Then m accepts the claim.

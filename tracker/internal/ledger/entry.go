@@ -83,7 +83,7 @@ type Entry struct {
 	Accepted  bool  `cbor:"yes,omitempty"`   // the person at this computer has agreed to delete the copy
 	Damaged   bool  `cbor:"dmg,omitempty"`   // the copy has lost blocks, and is not repaired while it has no pin
 	Unlisted  bool  `cbor:"lost,omitempty"`  // the pin went missing together with a part of the state, and not by a removal
-	Vanished  bool  `cbor:"gone,omitempty"`  // it went missing with a downloaded snapshot, so no delta can show that it was removed
+	Vanished  bool  `cbor:"gone,omitempty"`  // it, or its split pin, went missing with a downloaded snapshot, so no delta can show that it was removed
 
 	// The following fields decide whether a change of options counts as a removal.
 	Options uint32 `cbor:"opts,omitempty"` // hash of the options that select the holders, or 0
