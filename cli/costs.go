@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -20,7 +21,7 @@ func loseFlag() cli.Flag {
 // checkOnlyCopies refuses a change that takes away the only copy of an item. With --force, it only
 // prints a warning.
 func checkOnlyCopies(c *cli.Context, running *client.Client, leaving []members.Leaver) error {
-	text, err := onlyCopies(c, running, leaving)
+	text, holders, err := onlyCopies(c, running, leaving)
 	if err != nil && c.Bool("force") {
 		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("cannot check whether an item would lose its only copy: %v", err))
 		return nil
@@ -34,36 +35,45 @@ func checkOnlyCopies(c *cli.Context, running *client.Client, leaving []members.L
 	}
 
 	var drains []string
-	for _, m := range leaving {
-		drains = append(drains, "`pinfold drain "+m.Name+"`")
+	for _, name := range holders {
+		drains = append(drains, "`pinfold drain "+name+"`")
 	}
 	return pinset.Errorf(pinset.KindRefused, "%s", text).
 		WithHint("run %s, and wait until the others have copied the data. To lose it instead, repeat the command with --force", strings.Join(drains, " and "))
 }
 
-// onlyCopies says which items would be lost without some members, or returns "".
-func onlyCopies(c *cli.Context, running *client.Client, leaving []members.Leaver) (string, error) {
+// onlyCopies says which items would be lost without some members, or returns "". It also returns
+// the names of those that hold these items.
+func onlyCopies(c *cli.Context, running *client.Client, leaving []members.Leaver) (text string, holders []string, err error) {
 	if len(leaving) == 0 {
-		return "", nil
+		return "", nil, nil
 	}
 
 	q := overview.ItemQuery{Holder: leaving[0].ID, Only: true, Limit: 3}
-	who, have := leaving[0].Name, "has the only copy"
 	for _, m := range leaving[1:] {
 		q.With = append(q.With, m.ID)
-		who, have = who+" and "+m.Name, "have the only copies"
 	}
-
 	page, err := client.Call(c.Context, running, overview.ListItems, q)
 	if err != nil || page.Total == 0 {
-		return "", err
+		return "", nil, err
+	}
+
+	for _, m := range leaving {
+		isHeld := func(it overview.Item) bool { return slices.Contains(it.Holders, m.ID) }
+		if page.Total > len(page.Items) || slices.ContainsFunc(page.Items, isHeld) {
+			holders = append(holders, m.Name)
+		}
+	}
+	have := "has the only copy"
+	if len(holders) > 1 {
+		have = "have the only copies"
 	}
 
 	var names []string
 	for _, it := range page.Items {
 		names = append(names, cmp.Or(it.Pin.Name, it.Pin.CID.String()))
 	}
-	return fmt.Sprintf("%s %s of %s: %s", who, have, count(page.Total, "item"), firstNames(names, page.Total)), nil
+	return fmt.Sprintf("%s %s of %s: %s", strings.Join(holders, " and "), have, count(page.Total, "item"), firstNames(names, page.Total)), holders, nil
 }
 
 // printCosts says what a change of the steward costs. It refuses nothing, because such a change
@@ -71,7 +81,7 @@ func onlyCopies(c *cli.Context, running *client.Client, leaving []members.Leaver
 func printCosts(c *cli.Context, running *client.Client, plan members.Outcome) {
 	out := plain{W: c.App.ErrWriter}
 	printNotes(out, plan.Costs)
-	if only, _ := onlyCopies(c, running, plan.Leaving); only != "" {
+	if only, _, _ := onlyCopies(c, running, plan.Leaving); only != "" {
 		printNotes(out, []string{only})
 	}
 }

@@ -77,7 +77,7 @@ func verifyReceipt(c *cli.Context) error {
 		return pinset.Errorf(pinset.KindInternal, "cannot tell whether the %s is valid without the steward's ID", doc.Kind()).
 			WithHint("ask a member that you trust for it, and run: pinfold audit verify --steward ID FILE")
 	}
-	return pinset.Errorf(pinset.KindInternal, "the %s is not valid: %s", doc.Kind(), found.Faults[0]).WithHint("do not rely on it, and ask for a new one")
+	return pinset.Errorf(pinset.KindInternal, "the %s is not valid: %s", doc.Kind(), found.Faults[0]).WithHint("do not rely on it as it is; a member can make a new one")
 }
 
 // checkReceipt asks the running peer, which has locked its state. Without one, it checks offline.

@@ -314,6 +314,9 @@ func compactionNews(steward members.Steward) string {
 	if !steward.Online {
 		return "The compaction is waiting for " + steward.Name + ", the steward."
 	}
+	if len(steward.Behind) > 0 {
+		return "The compaction is waiting for " + strings.Join(steward.Behind, ", ") + " to accept " + steward.Name + " as the steward."
+	}
 	return "The members now compact the history."
 }
 
