@@ -194,7 +194,7 @@ func (d *Daemon) searchFor(block cid.Cid) {
 // openRepair creates d.repair, through which the tracker sees the IPFS node.
 func (d *Daemon) openRepair(ctx context.Context) (err error) {
 	cfg := repair.Config{
-		Node: d.node, Store: d.store, Log: d.log, Pins: d.timed.Pins, Block: d.fetcher.Blocks().Get,
+		Node: d.node, Store: d.store, Log: d.log, Pins: d.timed.Pins, Block: d.fetcher.Replacement,
 		Recover:     func(ctx context.Context, c cid.Cid) error { return d.tracker.Recover(ctx, c) },
 		Local:       func(ctx context.Context, c cid.Cid) (pinset.Local, error) { return d.tracker.Local(ctx, c) },
 		Remote:      d.node.Remote,

@@ -29,7 +29,8 @@ var errNoSource = pinset.NotFound("no member that is online has the rest of the 
 
 // Copy stores the missing blocks of a DAG on this peer's IPFS node, without pinning them. They
 // come from the given members, or, if there are none, the node fetches them itself. The error is
-// KindRefused if opts.Reserve or opts.Announced refuses. A shard that the members lack is rebuilt.
+// KindRefused if opts.Reserve or opts.Announced refuses. The blocks of a shard that no member has
+// are rebuilt.
 //
 // Do not pin the DAG at the same time: a running Pin can miss the blocks that Copy stores.
 func (ft *Fetcher) Copy(ctx context.Context, root cid.Cid, from []peer.ID, opts pinset.CopyOptions) error {
@@ -48,12 +49,12 @@ func (ft *Fetcher) newCopier(root cid.Cid, opts pinset.CopyOptions, done pinset.
 	if opts.OnlyNew || opts.Mode == pinset.Direct { // the size of the whole DAG does not matter
 		opts.Announced = nil
 	}
-	return &copier{ft: ft, root: root, opts: opts, meter: dagwalk.NewMeter(root, opts.PinOptions, done)}
+	return &copier{ft: ft, root: root, opts: opts, seen: cid.NewSet(), meter: dagwalk.NewMeter(root, opts.PinOptions, done)}
 }
 
 func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	ft, root := c.ft, c.root
-	c.seen, c.sources, c.changed.L = cid.NewSet(), len(from)*copyRequests, &c.mu
+	c.sources, c.changed.L = len(from)*copyRequests, &c.mu
 	ctx, c.stop = context.WithCancelCause(ctx)
 	defer c.stop(nil)
 	defer context.AfterFunc(ctx, func() { c.update(func() {}) })()

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
@@ -74,6 +74,34 @@ func (b *Blocks) remoteOrRebuilt(ctx context.Context, w wanted) ([]byte, error) 
 	return nil, err
 }
 
+// Replacement returns a block that this peer's copy of root has lost. If no member sends the block
+// and root is a shard, it computes the block. It stores nothing.
+func (ft *Fetcher) Replacement(ctx context.Context, root, k cid.Cid) ([]byte, error) {
+	data, notSent := ft.blocks.Get(ctx, cid.Undef, k)
+	pin, isShard := ft.shardPin(ctx, root)
+	if notSent == nil || !isShard {
+		return data, notSent
+	}
+
+	shards, err := ft.shardsBeside(ctx, pin)
+	if err != nil {
+		return nil, err
+	}
+	described, err := ft.describe(ctx, pin.CID)
+	if err != nil {
+		return nil, err
+	}
+
+	own := slices.IndexFunc(shards, func(s *knownShard) bool { return s.pin.CID == pin.CID })
+	for _, b := range described.Blocks() {
+		if own >= 0 && b.CID == k {
+			at := position{shards[own], span{uint32(b.Offset), uint32(b.Size)}}
+			return ft.rebuildBlock(ctx, wanted{cid: k, kind: blockRequest}, at)
+		}
+	}
+	return nil, notSent
+}
+
 // fromParity rebuilds a block that no member has sent, if it is in a shard.
 func (ft *Fetcher) fromParity(ctx context.Context, w wanted, in scope) ([]byte, bool) {
 	if ft.stripes.archives == nil {
@@ -95,9 +123,6 @@ func (ft *Fetcher) fromParity(ctx context.Context, w wanted, in scope) ([]byte, 
 	}
 }
 
-// spanReader reads a span that is not empty, and lies within the shard.
-type spanReader func(ctx context.Context, w wanted, shard *knownShard, s span) ([]byte, error)
-
 // rebuildBlock computes a block from the other shards of its stripe, and checks it against its CID.
 func (ft *Fetcher) rebuildBlock(ctx context.Context, w wanted, at position) ([]byte, error) {
 	label, err := ft.labelOf(ctx, at.shard)
@@ -111,21 +136,29 @@ func (ft *Fetcher) rebuildBlock(ctx context.Context, w wanted, at position) ([]b
 	}
 	defer release()
 
-	block := parts.Shard{Stripe: label.stripe, Raid: label.raid, Number: label.number, Entries: []parts.Entry{{CID: w.cid, Size: uint64(at.span.Length)}}}
-	others := ft.otherShards(ctx, at.shard, label)
-
-	// A span cannot be checked on its own. If the result is wrong, whole blocks show which shard is.
-	for _, read := range []spanReader{ft.spanFromHolder, ft.spanFromBlocks} {
-		var spans [][]byte
-		if spans, err = readSpans(ctx, w, at.span, label.raid, others, read); err != nil {
-			return nil, err
-		}
-		var entries []parts.Entry
-		if entries, err = block.Rebuild(spans); err == nil {
-			return entries[0].Data, nil
+	var spans, blocks, heldBlocks []parts.Source
+	for _, other := range ft.otherShards(ctx, at.shard, label) {
+		spans = append(spans, ft.spanSource(ctx, w, other))
+		source := ft.blockSource(ctx, w, other)
+		blocks = append(blocks, source)
+		if len(ft.holdersInReach(other.pin)) > 0 {
+			heldBlocks = append(heldBlocks, source)
 		}
 	}
-	return nil, err
+
+	// Spans cause the least traffic. But a holder sends no span that touches a bad block, although
+	// the blocks beside it can be needed.
+	block := []parts.Block{{Entry: parts.Entry{CID: w.cid, Size: uint64(at.span.Length)}, Offset: uint64(at.span.Offset)}}
+	rebuilt, err := parts.Rebuild(label.raid, label.number, block, append(spans, heldBlocks...))
+
+	// A span cannot be checked on its own. If the result is wrong, whole blocks show which shard is.
+	if err != nil && pinset.KindOf(err) == pinset.KindInvalid {
+		rebuilt, err = parts.Rebuild(label.raid, label.number, block, blocks)
+	}
+	if err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
+	}
+	return rebuilt[0].Data, nil
 }
 
 // otherShard is a shard of the stripe that a block is rebuilt from.
@@ -162,44 +195,20 @@ func (ft *Fetcher) otherShards(ctx context.Context, lost *knownShard, of shardLa
 	return out
 }
 
-// readSpans reads one span of as many shards as the code needs. The result is for Shard.Rebuild.
-func readSpans(ctx context.Context, w wanted, s span, raid pinset.Raid, from []otherShard, read spanReader) ([][]byte, error) {
-	spans := make([][]byte, raid.Shards())
-	for lacking := raid.Data(); lacking > 0; {
-		if len(from) < lacking || ctx.Err() != nil {
-			return nil, cmp.Or(ctx.Err(), error(pinset.NotFound("too few shards are online to rebuild %s", w.cid)))
-		}
-		next := from[:lacking]
-		from = from[lacking:]
-		var reading sync.WaitGroup
-		for _, shard := range next {
-			reading.Go(func() { spans[shard.number-1] = shard.read(ctx, w, s, read) })
-		}
-
-		reading.Wait()
-		for _, shard := range next {
-			if spans[shard.number-1] != nil {
-				lacking--
+// spanSource returns a source that asks the holder of a shard for spans.
+func (ft *Fetcher) spanSource(ctx context.Context, w wanted, shard otherShard) parts.Source {
+	read := func(spans []parts.Span) (pieces []parts.Piece) {
+		for _, s := range spans {
+			data, err := ft.spanFromHolder(ctx, w, shard.knownShard, span{uint32(s.Start), uint32(s.End - s.Start)})
+			if err == nil {
+				pieces = append(pieces, parts.Piece{Offset: s.Start, Data: data})
+			} else if ctx.Err() == nil {
+				shard.missed.Store(time.Now().UnixNano())
 			}
 		}
+		return pieces
 	}
-	return spans, nil
-}
-
-// read returns a span of the shard without its padding, or nil if nobody has sent it.
-func (o otherShard) read(ctx context.Context, w wanted, s span, read spanReader) []byte {
-	s = s.within(o.size)
-	if s.isZero() {
-		return []byte{}
-	}
-	data, err := read(ctx, w, o.knownShard, s)
-	if err == nil {
-		return data
-	}
-	if ctx.Err() == nil {
-		o.missed.Store(time.Now().UnixNano())
-	}
-	return nil
+	return parts.Source{Number: shard.number, Size: shard.size, Read: read}
 }
 
 // spanFromHolder gets a span from the member that has the shard. Nothing checks the bytes.
@@ -216,17 +225,34 @@ func (ft *Fetcher) spanFromHolder(ctx context.Context, w wanted, shard *knownSha
 	return b.own(ctx, w) // the shard may have moved here
 }
 
-// spanFromBlocks cuts a span out of the blocks of a shard, which are checked against their CIDs.
-func (ft *Fetcher) spanFromBlocks(ctx context.Context, w wanted, shard *knownShard, s span) ([]byte, error) {
-	described, err := ft.describe(ctx, shard.pin.CID)
-	if err != nil {
-		return nil, err
-	}
-	return readSpan(described, s, func(e parts.Entry) ([]byte, error) {
-		block := wanted{cid: e.CID, kind: w.kind}
-		if data, err := ft.blocks.own(ctx, block); err == nil && e.Matches(data) {
-			return data, nil
+// blockSource returns a source that asks the members for whole blocks of a shard.
+func (ft *Fetcher) blockSource(ctx context.Context, w wanted, shard otherShard) parts.Source {
+	load := func(entries []parts.Entry) {
+		var loading errgroup.Group
+		loading.SetLimit(parallelReads)
+		for i, e := range entries {
+			loading.Go(func() error {
+				block := wanted{cid: e.CID, kind: w.kind}
+				data, err := ft.blocks.own(ctx, block)
+				if err != nil || !e.Matches(data) {
+					data, err = ft.blocks.remoteFor(ctx, cid.Undef, block)
+				}
+				entries[i].Data = data
+				return err
+			})
 		}
-		return ft.blocks.remoteFor(ctx, cid.Undef, block)
-	})
+
+		if loading.Wait() != nil && ctx.Err() == nil {
+			shard.missed.Store(time.Now().UnixNano())
+		}
+	}
+
+	read := func(spans []parts.Span) []parts.Piece {
+		described, err := ft.describe(ctx, shard.pin.CID)
+		if err != nil {
+			return nil
+		}
+		return described.Source(load).Read(spans)
+	}
+	return parts.Source{Number: shard.number, Size: shard.size, Read: read}
 }

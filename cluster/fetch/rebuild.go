@@ -3,23 +3,22 @@ package fetch
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"sync"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The member that should hold a shard rebuilds it if nobody has it. So nobody coordinates
-// repairs, and they write nothing to the replicated state. The other shards stay in memory.
+// The member that should hold a shard rebuilds the blocks of it that nobody has. So nobody coordinates
+// repairs, and they write nothing to the replicated state. The blocks of the other shards stay in memory.
 
-// repair rebuilds a shard, and stores the blocks that the IPFS node lacks. c is the copy
-// that has found no source; the counts continue from it.
+// repair rebuilds and stores the blocks of a shard that the IPFS node lacks. If some are lost, it
+// stores the others, and fails. c is the copy that has found no source; the counts continue from it.
 func (ft *Fetcher) repair(ctx context.Context, pin pinset.Pin, c *copier) error {
 	end := c.keepActive()
 	select {
@@ -33,95 +32,113 @@ func (ft *Fetcher) repair(ctx context.Context, pin pinset.Pin, c *copier) error 
 		return context.Cause(ctx)
 	}
 
-	shards, err := ft.shardsOf(ctx, func(parent pinset.Pin) bool { return parent.OwnerOfParts() == pin.Owner })
+	rebuilt, lost, err := c.rebuild(ctx, pin)
 	if err != nil {
 		return err
 	}
 
-	entries, err := c.rebuild(ctx, pin, shards)
-	if err != nil {
-		return err
+	if len(rebuilt) > 0 || len(lost) == 0 {
+		err = c.storeRebuilt(ctx, rebuilt, lost)
 	}
+	if err == nil && len(lost) > 0 {
+		return pinset.NotFound("the members that are online have too little of the other shards to rebuild %s; number of missing blocks: %d", pin.CID, len(lost))
+	}
+	return err
+}
 
+// storeRebuilt copies a shard again, with the rebuilt blocks and without the lost ones.
+func (c *copier) storeRebuilt(ctx context.Context, rebuilt map[cid.Cid][]byte, lost []parts.Block) (err error) {
 	opts, done := c.opts, c.meter.Done()
 	if !opts.OnlyNew {
 		done = pinset.Progress{} // the blocks on the node are counted again
 	}
 
 	opts.Received = nil // rebuild has counted the traffic
-	c = ft.newCopier(c.root, opts, done)
-	c.rebuilt = make(map[cid.Cid][]byte, len(entries))
-	for _, e := range entries {
-		c.rebuilt[e.CID] = e.Data
+	again := c.ft.newCopier(c.root, opts, done)
+	again.rebuilt = rebuilt
+	for _, b := range lost {
+		again.seen.Add(b.CID)
 	}
 
-	if c.rebuilt[c.root], err = ft.blocks.Get(ctx, cid.Undef, c.root); err != nil {
+	if again.rebuilt[c.root], err = c.ft.blocks.Get(ctx, cid.Undef, c.root); err != nil {
 		return err
 	}
-	return c.run(ctx, []peer.ID{ft.self})
+	return again.run(ctx, []peer.ID{c.ft.self})
 }
 
-// locatedShard is a shard with the members that seem to have it.
+// locatedShard is a shard with the members to ask for its blocks.
 type locatedShard struct {
 	parts.Shard
-	cid  cid.Cid
-	from []peer.ID
+	cid      cid.Cid
+	from     []peer.ID
+	doubtful bool // none of them seems to have the shard, but they may have some of it
 }
 
-// rebuild returns the blocks of a shard. among must contain the other shards of its stripe. A
-// shard with a missing or wrong block counts as lost.
-func (c *copier) rebuild(ctx context.Context, pin pinset.Pin, among []*knownShard) ([]parts.Entry, error) {
+// rebuild returns the blocks of a shard that the IPFS node lacks. lost contains those that it could
+// neither get nor compute.
+func (c *copier) rebuild(ctx context.Context, pin pinset.Pin) (rebuilt map[cid.Cid][]byte, lost []parts.Block, err error) {
 	defer c.keepActive()() // each request has a timeout
+	among, err := c.ft.shardsBeside(ctx, pin)
+	if err != nil {
+		return nil, nil, err
+	}
 	wanted, err := c.ft.describe(ctx, pin.CID)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-
-	found, bytes := c.ft.locateStripe(ctx, pin.Place, wanted, among), make([][]byte, wanted.Raid.Shards())
-	i := slices.IndexFunc(found, func(s locatedShard) bool { return s.Number == wanted.Number })
 
 	// A stripe that cannot be rebuilt must not keep space from other items.
-	possible := i >= 0 || len(found) >= wanted.Raid.Data()
-	if possible && c.opts.Reserve != nil && !c.opts.OnlyNew && !c.opts.Reserve(pin.Size) { // before it causes any traffic
-		return nil, c.meter.NoSpace()
-	}
-	if i >= 0 {
-		if bytes[wanted.Number-1] = c.readShard(ctx, found[i]); bytes[wanted.Number-1] != nil {
-			return wanted.Rebuild(bytes)
-		}
-		found = slices.Delete(found, i, i+1)
+	stripe := c.ft.locateStripe(ctx, pin.Place, wanted, among)
+	if seemsReadable(stripe, wanted) && c.opts.Reserve != nil && !c.opts.OnlyNew && !c.opts.Reserve(pin.Size) { // before it causes any traffic
+		return nil, nil, c.meter.NoSpace()
 	}
 
-	for lacking := wanted.Raid.Data(); lacking > 0; {
-		if len(found) < lacking || ctx.Err() != nil {
-			return nil, cmp.Or(context.Cause(ctx), error(pinset.NotFound("the members that are online have %d of the %d shards that are needed to rebuild %s",
-				wanted.Raid.Data()-lacking+len(found), wanted.Raid.Data(), pin.CID)))
-		}
-
-		var reading sync.WaitGroup
-		next := found[:lacking]
-		for _, s := range next {
-			reading.Go(func() { bytes[s.Number-1] = c.readShard(ctx, s) })
-		}
-
-		reading.Wait()
-		for _, s := range next {
-			found = found[1:]
-			if bytes[s.Number-1] != nil {
-				lacking--
+	rebuilt = map[cid.Cid][]byte{}
+	lost = slices.DeleteFunc(wanted.Blocks(), func(b parts.Block) bool {
+		data, err := c.ft.blocks.stored(ctx, cid.Undef, b.CID)
+		return err == nil && b.Matches(data)
+	})
+	take := func(entries []parts.Entry) {
+		for _, e := range entries {
+			if e.Data != nil {
+				rebuilt[e.CID] = e.Data
 			}
 		}
+		lost = slices.DeleteFunc(lost, func(b parts.Block) bool { return rebuilt[b.CID] != nil })
 	}
-	return wanted.Rebuild(bytes)
+
+	// A block that a member has costs a K-th of the traffic of one that is computed.
+	var sources []parts.Source
+	for _, s := range stripe {
+		if s.Number == wanted.Number {
+			take(c.readBlocks(ctx, s, lost))
+			continue
+		}
+		source := s.Source(func(entries []parts.Entry) { c.load(ctx, s, entries) })
+		source.Doubtful = s.doubtful
+		sources = append(sources, source)
+	}
+
+	computed, err := parts.Rebuild(wanted.Raid, wanted.Number, lost, sources)
+	if err != nil {
+		c.ft.log.Debug("cannot rebuild all blocks of a shard", "shard", pin.CID, "err", err)
+	}
+	take(computed)
+	return rebuilt, lost, context.Cause(ctx)
 }
 
-// locateStripe returns those shards of a stripe that a connected member or this peer seems to
-// have, the smallest first. It asks for one block of each, so that a stripe which cannot be
-// rebuilt costs little traffic.
+// seemsReadable reports whether the members seem to have a shard, or enough others of its stripe.
+func seemsReadable(stripe []locatedShard, wanted parts.Shard) bool {
+	found := slices.DeleteFunc(slices.Clone(stripe), func(s locatedShard) bool { return s.doubtful })
+	return len(found) >= wanted.Raid.Data() || slices.ContainsFunc(found, func(s locatedShard) bool { return s.Number == wanted.Number })
+}
+
+// locateStripe returns the shards of a stripe, the smallest first and the doubtful ones last. It asks
+// for one block of each, so that a stripe which cannot be rebuilt costs little traffic.
 func (ft *Fetcher) locateStripe(ctx context.Context, place pinset.Place, wanted parts.Shard, among []*knownShard) []locatedShard {
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	found := map[int]locatedShard{}
+	var found, doubtful []locatedShard
 	for _, known := range among {
 		if known.pin.Place != place {
 			continue
@@ -131,66 +148,91 @@ func (ft *Fetcher) locateStripe(ctx context.Context, place pinset.Place, wanted 
 			if err != nil || s.Stripe != wanted.Stripe || s.Raid != wanted.Raid {
 				return
 			}
-			if from := ft.locate(ctx, known.pin, s); len(from) > 0 {
-				mu.Lock()
-				defer mu.Unlock()
-				found[s.Number] = locatedShard{s, known.pin.CID, from}
+
+			located := ft.locate(ctx, known.pin, s)
+			mu.Lock()
+			defer mu.Unlock()
+			if located.doubtful {
+				doubtful = append(doubtful, located)
+			} else {
+				found = append(found, located)
 			}
 		})
 	}
 
 	asking.Wait()
-	return slices.SortedFunc(maps.Values(found), func(a, b locatedShard) int {
+	bySize := func(a, b locatedShard) int {
 		return cmp.Or(cmp.Compare(a.Size(), b.Size()), cmp.Compare(a.Number, b.Number))
-	})
+	}
+	slices.SortFunc(found, bySize)
+	slices.SortFunc(doubtful, bySize)
+	return append(found, doubtful...)
 }
 
-func (ft *Fetcher) locate(ctx context.Context, pin pinset.Pin, s parts.Shard) (from []peer.ID) {
+func (ft *Fetcher) locate(ctx context.Context, pin pinset.Pin, s parts.Shard) locatedShard {
+	out := locatedShard{Shard: s, cid: pin.CID, from: []peer.ID{ft.self}}
 	if len(s.Entries) == 0 {
-		return []peer.ID{ft.self}
-	}
-	k, connected := s.Entries[len(s.Entries)-1].CID, ft.network.Connected()
-	if _, err := ft.blocks.stored(ctx, cid.Undef, k); err == nil {
-		from = append(from, ft.self)
+		return out
 	}
 
-	from = append(from, ft.whoHas(ctx, k, connected)...)
-	for _, id := range ft.reports.View().Allocate(allocation.ItemOf(pin, 0)).Holders {
-		// The holder may have been slow to answer, while others have just this one block.
-		if slices.Contains(connected, id) && !slices.Contains(from, id) && ft.reports.Covered(ctx, pin, id) {
-			from = append(from, id)
-		}
-	}
-	return from
-}
+	last := s.Entries[len(s.Entries)-1].CID
+	_, err := ft.blocks.stored(ctx, cid.Undef, last)
+	out.from = append(out.from, ft.whoHas(ctx, last, ft.network.Connected())...)
+	out.doubtful = err != nil && len(out.from) == 1 && ft.isAway(ctx, pin)
 
-// readShard returns the blocks of a shard, one after the other, or nil if one is missing.
-func (c *copier) readShard(ctx context.Context, s locatedShard) []byte {
-	out, rest := make([]byte, 0, s.Size()), s.Entries
-	for _, id := range s.from {
-		for complete := true; complete && len(rest) > 0; {
-			batch := rest[:min(len(rest), max(1, maxCIDs/2/(rest[0].CID.ByteLen()+8)))]
-			n := c.readEntries(ctx, id, s.cid, batch, &out)
-			rest, complete = rest[n:], n == len(batch)
+	// A holder may have been slow to answer, or may have lost just this one block.
+	for _, id := range ft.holdersInReach(pin) {
+		if !slices.Contains(out.from, id) {
+			out.from = append(out.from, id)
 		}
-	}
-	if len(rest) > 0 {
-		return nil
 	}
 	return out
 }
 
-// readEntries appends blocks that a member sends to out, up to the first that is missing or
-// wrong. It returns their number.
-func (c *copier) readEntries(ctx context.Context, id peer.ID, shard cid.Cid, entries []parts.Entry, out *[]byte) int {
+// readBlocks returns the entries of some blocks of a shard, with the Data that a member has sent.
+func (c *copier) readBlocks(ctx context.Context, s locatedShard, blocks []parts.Block) []parts.Entry {
+	entries := make([]parts.Entry, len(blocks))
+	for i, b := range blocks {
+		entries[i] = b.Entry
+	}
+	c.load(ctx, s, entries)
+	return entries
+}
+
+// load sets the Data of those entries of a shard that one of its members has intact.
+func (c *copier) load(ctx context.Context, s locatedShard, entries []parts.Entry) {
+	var rest []*parts.Entry
+	for i := range entries {
+		rest = append(rest, &entries[i])
+	}
+
+	for _, id := range s.from {
+		if len(rest) == 0 {
+			return
+		}
+		for batch := range slices.Chunk(rest, max(1, maxCIDs/2/sizeInRequest(rest[0].CID))) {
+			if !c.loadFrom(ctx, id, s.cid, batch) {
+				break
+			}
+		}
+		rest = slices.DeleteFunc(rest, func(e *parts.Entry) bool { return e.Data != nil })
+	}
+}
+
+// loadFrom sets the Data of the entries that a member sends intact. It reports whether the member
+// has answered for all of them.
+func (c *copier) loadFrom(ctx context.Context, id peer.ID, shard cid.Cid, entries []*parts.Entry) bool {
 	read := func(k cid.Cid) ([]byte, bool, error) {
 		data, err := c.ft.blocks.stored(ctx, cid.Undef, k)
+		if ipfsclient.IsLost(err) {
+			return nil, false, nil
+		}
 		return data, true, err
 	}
 	if id != c.ft.self {
 		release, ok := c.awaitTurn(ctx, id)
 		if !ok {
-			return 0
+			return false
 		}
 		defer release()
 
@@ -208,12 +250,14 @@ func (c *copier) readEntries(ctx context.Context, id peer.ID, shard cid.Cid, ent
 		}
 	}
 
-	for i, e := range entries {
+	for _, e := range entries {
 		data, found, err := read(e.CID)
-		if err != nil || ctx.Err() != nil || !found || !e.Matches(data) {
-			return i
+		if err != nil || ctx.Err() != nil {
+			return false
 		}
-		*out = append(*out, data...)
+		if found && e.Matches(data) {
+			e.Data = data
+		}
 	}
-	return len(entries)
+	return true
 }

@@ -33,14 +33,6 @@ func (s span) check() error {
 	return nil
 }
 
-// within returns the part of the span that a shard of the given size has. The rest is padding.
-func (s span) within(size uint64) span {
-	if uint64(s.Offset) >= size {
-		return span{}
-	}
-	return span{s.Offset, uint32(min(s.end(), size) - uint64(s.Offset))}
-}
-
 // storedPart is like stored. If the span is not zero, k is a shard, and it returns that span.
 func (b *Blocks) storedPart(ctx context.Context, root, k cid.Cid, s span) ([]byte, error) {
 	if s.isZero() {

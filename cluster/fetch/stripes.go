@@ -121,6 +121,11 @@ func (ft *Fetcher) shardsOf(ctx context.Context, want func(parent pinset.Pin) bo
 	return out, err
 }
 
+// shardsBeside returns the shards of the split pins that a shard can belong to.
+func (ft *Fetcher) shardsBeside(ctx context.Context, shard pinset.Pin) ([]*knownShard, error) {
+	return ft.shardsOf(ctx, func(parent pinset.Pin) bool { return parent.OwnerOfParts() == shard.Owner })
+}
+
 func (ft *Fetcher) knownShard(ctx context.Context, k cid.Cid) *knownShard {
 	s := &ft.stripes
 	s.mu.Lock()
@@ -163,7 +168,16 @@ func (ft *Fetcher) labelOf(ctx context.Context, shard *knownShard) (shardLabel, 
 
 // isAway reports whether no holder of a part or shard is connected and has reported it.
 func (ft *Fetcher) isAway(ctx context.Context, p pinset.Pin) bool {
-	return !slices.ContainsFunc(ft.reports.View().Allocate(allocation.ItemOf(p, 0)).Holders, func(id peer.ID) bool {
-		return (id == ft.self || slices.Contains(ft.network.Connected(), id)) && ft.reports.Covered(ctx, p, id)
-	})
+	return !slices.ContainsFunc(ft.holdersInReach(p), func(id peer.ID) bool { return ft.reports.Covered(ctx, p, id) })
+}
+
+// holdersInReach returns the members that should hold a part or shard, and are connected or this peer.
+func (ft *Fetcher) holdersInReach(p pinset.Pin) (ids []peer.ID) {
+	connected := ft.network.Connected()
+	for _, id := range ft.reports.View().Allocate(allocation.ItemOf(p, 0)).Holders {
+		if id == ft.self || slices.Contains(connected, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }

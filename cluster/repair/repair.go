@@ -65,7 +65,7 @@ type Config struct {
 	Local func(ctx context.Context, c cid.Cid) (pinset.Local, error)
 	// Recover makes the tracker look at the node's pin of a CID.
 	Recover func(ctx context.Context, c cid.Cid) error
-	// Block returns a block from any member.
+	// Block returns a block of the copy of root from any member, or computes it from parity.
 	Block func(ctx context.Context, root, c cid.Cid) ([]byte, error)
 	// DropDamaged deletes the damaged blocks of the node. It is nil if the node does that itself.
 	DropDamaged func(ctx context.Context) error
@@ -304,7 +304,7 @@ func (n *Node) repair(ctx context.Context, root cid.Cid, opts pinset.PinOptions)
 	err := n.walk(ctx, root, opts.Mode, func(ctx context.Context, k cid.Cid, data []byte, lost error) []byte {
 		var err error
 		if lost != nil && pinset.KindOf(lost) != pinset.KindNotFound {
-			err = n.dropDamaged(ctx, k)
+			err = n.dropDamaged(ctx, root, k)
 		}
 		if lost != nil && err == nil {
 			limited, cancel := context.WithTimeout(ctx, blockTimeout)
@@ -350,10 +350,10 @@ type drop struct {
 	err  error
 }
 
-// dropDamaged makes the node delete a damaged block, if a member has an intact one. The node
+// dropDamaged makes the node delete a damaged block, if the members can replace it. The node
 // reads all its blocks for that, so it continues in the background if ctx ends.
-func (n *Node) dropDamaged(ctx context.Context, k cid.Cid) error {
-	if _, err := n.cfg.Block(ctx, cid.Undef, k); err != nil || n.cfg.DropDamaged == nil {
+func (n *Node) dropDamaged(ctx context.Context, root, k cid.Cid) error {
+	if _, err := n.cfg.Block(ctx, root, k); err != nil || n.cfg.DropDamaged == nil {
 		return err
 	}
 	if n.dropReference(ctx, k) {

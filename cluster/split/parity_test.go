@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -48,6 +50,68 @@ func TestMissingFileCostsItsSpanAndNotItsShard(t *testing.T) {
 			}
 			lying(off).Start()
 		}
+	})
+}
+
+type heldShard struct {
+	parts.Shard
+	holder *daemontest.Peer
+}
+
+// largestStripe returns the shards, by their numbers, of the stripe whose first shard is largest.
+func (c *coded) largestStripe(t *testing.T) (largest map[int]heldShard) {
+	stripes := map[string]map[int]heldShard{}
+	for _, p := range c.Peers {
+		for pin, err := range p.Node.Pins(t.Context()) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			s, err := parts.DecodeShard(daemontest.Must(p.Node.LocalBlock(t.Context(), pin.CID)))
+			if err != nil {
+				continue // a part of the index
+			}
+			if stripes[s.Stripe] == nil {
+				stripes[s.Stripe] = map[int]heldShard{}
+			}
+			stripes[s.Stripe][s.Number] = heldShard{s, p}
+		}
+	}
+
+	for _, shards := range stripes {
+		if shards[1].Size() > largest[1].Size() {
+			largest = shards
+		}
+	}
+	return largest
+}
+
+func TestBadBlocksAtDifferentOffsetsAreRepaired(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		c := newFileOn(t, daemontest.New(t, 0, nil), 4, "", pinset.Pin{Raid: 3<<8 | 1})
+		time.Sleep(2 * time.Minute) // the first samples have been read
+
+		shards := c.largestStripe(t)
+		first, second := shards[1], shards[2]
+		holders := map[cid.Cid]*daemontest.Peer{
+			first.Entries[len(first.Entries)-1].CID: first.holder,
+			second.Entries[0].CID:                   second.holder,
+		}
+		for k, p := range holders {
+			lying(p).Lose(k)
+		}
+
+		if err := c.read(shards[4].holder); err != nil {
+			t.Fatal(err)
+		}
+		for k, p := range holders {
+			kubotest.Eventually(t, daemontest.Patience, "the holder has replaced its block", func() error {
+				time.Sleep(5 * time.Second)
+				_, err := p.Node.LocalBlock(t.Context(), k)
+				return err
+			})
+		}
+		c.awaitCopies(2)
 	})
 }
 

@@ -147,52 +147,6 @@ func DecodeShard(block []byte) (s Shard, err error) {
 // Size returns the total size of the shard's blocks in bytes, without its own block.
 func (s Shard) Size() uint64 { return sizeOf(s.Entries) }
 
-// Rebuild returns the entries of a shard with their Data. bytes[i] contains the blocks of shard
-// i+1 of the stripe, one after the other, or is nil if that shard is missing. Rebuild changes
-// bytes. It checks each block that it returns against its CID.
-func (s Shard) Rebuild(bytes [][]byte) ([]Entry, error) {
-	if bytes[s.Number-1] == nil {
-		if err := s.reconstruct(bytes); err != nil {
-			return nil, fmt.Errorf("rebuild shard %d of %s: %w", s.Number, s.Stripe, err)
-		}
-	}
-
-	entries, rest := slices.Clone(s.Entries), bytes[s.Number-1]
-	for i := range entries {
-		e := &entries[i]
-		n := min(e.Size, uint64(len(rest)))
-		if e.Data, rest = rest[:n:n], rest[n:]; !e.Matches(e.Data) {
-			return nil, pinset.Invalid("rebuild shard %d of %s: the other shards do not yield block %s", s.Number, s.Stripe, e.CID)
-		}
-	}
-	return entries, nil
-}
-
-func (s Shard) reconstruct(bytes [][]byte) error {
-	length := 1
-	for _, b := range bytes {
-		length = max(length, len(b))
-	}
-
-	for i, b := range bytes {
-		if b != nil {
-			bytes[i] = append(b, make([]byte, length-len(b))...)
-		}
-	}
-
-	code, err := reedsolomon.New(s.Raid.Data(), s.Raid.Parity())
-	if err == nil && s.Number > s.Raid.Data() {
-		err = code.ReconstructData(bytes)
-	}
-	if err != nil {
-		return err
-	}
-
-	wanted := make([]bool, len(bytes))
-	wanted[s.Number-1] = true
-	return code.ReconstructSome(bytes, wanted)
-}
-
 // Matches reports whether data is the block of an entry of a shard.
 func (e Entry) Matches(data []byte) bool {
 	sum, err := e.CID.Prefix().Sum(data)

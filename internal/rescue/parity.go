@@ -1,25 +1,29 @@
 package rescue
 
 import (
-	"sync"
-
 	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/parts"
 )
 
-// keptShards is the number of rebuilt shards that stay in memory.
-const keptShards = 8
+// keptBlocks is the number of blocks that stay in memory after others were computed from them. One
+// block of parity serves hundreds of small files.
+const keptBlocks = 64
 
 // stripes contains the shards of all erasure codes on the disks.
 type stripes struct {
 	shards  map[stripeID][]*parts.Shard
-	inShard map[string][]*parts.Shard // maps the hash of a block to the data shards that contain it
+	inShard map[string][]position // maps the hash of a block to its positions in data shards
+	recent  *lru.Cache[cid.Cid, []byte]
+}
 
-	mu      sync.Mutex
-	rebuilt *lru.Cache[*parts.Shard, map[string][]byte]
-	lost    map[*parts.Shard]bool
+// position is where a block lies in a shard.
+type position struct {
+	shard  *parts.Shard
+	entry  int // index in shard.Entries
+	offset uint64
 }
 
 // stripeID contains the code, because the same data can be kept with two codes.
@@ -28,8 +32,8 @@ type stripeID struct{ stripe, raid string }
 func stripeOf(s *parts.Shard) stripeID { return stripeID{s.Stripe, s.Raid.String()} }
 
 func (s *stripes) init() {
-	s.shards, s.inShard, s.lost = map[stripeID][]*parts.Shard{}, map[string][]*parts.Shard{}, map[*parts.Shard]bool{}
-	s.rebuilt, _ = lru.New[*parts.Shard, map[string][]byte](keptShards) // fails only for a size below 1
+	s.shards, s.inShard = map[stripeID][]*parts.Shard{}, map[string][]position{}
+	s.recent, _ = lru.New[cid.Cid, []byte](keptBlocks) // fails only for a size below 1
 }
 
 func (s *stripes) add(shard *parts.Shard) {
@@ -37,9 +41,9 @@ func (s *stripes) add(shard *parts.Shard) {
 	if isParity(shard) {
 		return
 	}
-	for _, e := range shard.Entries {
-		hash := string(e.CID.Hash())
-		s.inShard[hash] = append(s.inShard[hash], shard)
+	for i, b := range shard.Blocks() {
+		hash := string(b.CID.Hash())
+		s.inShard[hash] = append(s.inShard[hash], position{shard, i, b.Offset})
 	}
 }
 
@@ -47,61 +51,28 @@ func isParity(s *parts.Shard) bool { return s.Number > s.Raid.Data() }
 
 // rebuilt returns a block that it has computed from the other shards of its stripe.
 func (d *Disks) rebuilt(hash multihash.Multihash) (data []byte, found bool) {
-	s := &d.stripes
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, shard := range s.inShard[string(hash)] {
-		blocks, known := s.rebuilt.Get(shard)
-		if !known && !s.lost[shard] {
-			blocks = d.rebuild(shard)
+	for _, at := range d.stripes.inShard[string(hash)] {
+		var sources []parts.Source
+		for _, shard := range d.stripes.shards[stripeOf(at.shard)] {
+			sources = append(sources, shard.Source(d.load))
 		}
-		if blocks == nil {
-			s.lost[shard] = true
-			continue
+
+		block := parts.Block{Entry: at.shard.Entries[at.entry], Offset: at.offset}
+		if rebuilt, err := parts.Rebuild(at.shard.Raid, at.shard.Number, []parts.Block{block}, sources); err == nil {
+			return rebuilt[0].Data, true
 		}
-		s.rebuilt.Add(shard, blocks)
-		return blocks[string(hash)], true
 	}
 	return nil, false
 }
 
-// rebuild returns the blocks of a shard by their hashes, or nil if too few other shards are whole.
-func (d *Disks) rebuild(wanted *parts.Shard) map[string][]byte {
-	bytes, lacking := make([][]byte, wanted.Raid.Shards()), wanted.Raid.Data()
-	for _, other := range d.stripes.shards[stripeOf(wanted)] {
-		if lacking == 0 || other.Number == wanted.Number || bytes[other.Number-1] != nil {
-			continue
-		}
-		bytes[other.Number-1] = d.readShard(other)
-		if bytes[other.Number-1] != nil {
-			lacking--
+// load sets the Data of the entries that some disk has intact.
+func (d *Disks) load(entries []parts.Entry) {
+	for i, e := range entries {
+		if data, found := d.stripes.recent.Get(e.CID); found {
+			entries[i].Data = data
+		} else if data, found := d.stored(e.CID.Hash()); found {
+			entries[i].Data = data
+			d.stripes.recent.Add(e.CID, data)
 		}
 	}
-
-	if lacking > 0 {
-		return nil
-	}
-	entries, err := wanted.Rebuild(bytes)
-	if err != nil {
-		return nil
-	}
-
-	blocks := map[string][]byte{}
-	for _, e := range entries {
-		blocks[string(e.CID.Hash())] = e.Data
-	}
-	return blocks
-}
-
-// readShard returns the blocks of a shard, one after the other, or nil if one is missing.
-func (d *Disks) readShard(s *parts.Shard) []byte {
-	out := make([]byte, 0, s.Size())
-	for _, e := range s.Entries {
-		data, found := d.stored(e.CID.Hash())
-		if !found {
-			return nil
-		}
-		out = append(out, data...)
-	}
-	return out
 }

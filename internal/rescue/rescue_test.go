@@ -126,10 +126,14 @@ func TestDamagedBlockComesFromAnotherDisk(t *testing.T) {
 	}
 }
 
-func TestParityReplacesAMissingDisk(t *testing.T) {
-	disks := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+// codedDisks returns three disks with the shards of a folder under the code 2+1.
+func codedDisks(t *testing.T) (disks []string, root cid.Cid, shards map[uint8][]parts.Entry) {
+	t.Helper()
+	shards = map[uint8][]parts.Entry{}
+	disks = []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	cutter := parts.NewCutter(pinset.Pin{Scale: 8, Raid: 2<<8 | 1}, func(made []parts.Part) error {
 		for _, p := range made {
+			shards[p.Shard] = append(shards[p.Shard], p.Entries...)
 			for i, dir := range disks {
 				if p.Index || int(p.Shard) == i+1 {
 					for _, e := range append(slices.Clone(p.Entries), parts.Entry{CID: p.CID, Data: p.Block}) {
@@ -142,9 +146,23 @@ func TestParityReplacesAMissingDisk(t *testing.T) {
 		return nil
 	})
 
-	root := importFolder(t, cutter.Add)
+	root = importFolder(t, cutter.Add)
 	_, err := cutter.Finish()
 	check(t, err)
+	return disks, root, shards
+}
+
+func TestBadBlockBesideAMissingDiskCostsOnlyItsColumn(t *testing.T) {
+	disks, root, shards := codedDisks(t)
+	check(t, os.Remove(blockFile(disks[1], shards[2][0].CID)))
+	put(t, disks[1], shards[2][0].CID, []byte("damaged"))
+	if n := readable(t, scan(t, disks[1:]...), root); n != len(names)-2 {
+		t.Errorf("read %d files, want all but the first of each data shard", n)
+	}
+}
+
+func TestParityReplacesAMissingDisk(t *testing.T) {
+	disks, root, _ := codedDisks(t)
 	for lost := range disks {
 		d := scan(t, slices.Delete(slices.Clone(disks), lost, lost+1)...)
 		wantItem(t, d, root, "")
