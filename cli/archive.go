@@ -68,7 +68,7 @@ func archiveNotes(s pinset.Summary, now time.Time) []string {
 	return notes
 }
 
-const diskAwayNote = "its disk is not mounted or has failed"
+const diskAwayNote = "its IPFS node or its disk does not work"
 
 func shareNote(m pinset.ArchiveShare, h pinset.Holding, now time.Time) string {
 	var notes []string

@@ -429,7 +429,7 @@ func memberState(p pinset.Peer, offline bool, now time.Time) string {
 	case p.State != "active":
 		state = p.State // one of "draining", "joining" and "left"
 	case p.DiskAway:
-		state = "no disk"
+		state = "broken"
 	case p.Sync != "" || !p.Agrees:
 		state = "syncing"
 	}

@@ -175,7 +175,7 @@ type HoldingReport struct {
 	Refused          []cid.Cid // missing pins for which this peer has no space
 	RefusedTemporary []cid.Cid // temporary copies for which this peer has no space
 	Temporary        []cid.Cid // temporary copies that this peer holds
-	DiskAway         bool      // whether the disk of the IPFS node is not mounted or has failed
+	DiskAway         bool      // whether the IPFS node or its disk does not work
 }
 
 // Usage describes how much of this peer's IPFS node the cluster uses.

@@ -200,7 +200,7 @@ type ArchiveShare struct {
 	Offline bool    `json:"offline,omitempty"`
 	Sole    bool    `json:"sole,omitempty"` // whether some data would be lost without the member
 
-	DiskAway bool `json:"disk_away,omitempty"` // whether the member reports that its disk is not mounted or has failed
+	DiskAway bool `json:"disk_away,omitempty"` // whether the member reports that its IPFS node or its disk does not work
 }
 
 // PartCopies says how safe the blocks of one part are.

@@ -13,6 +13,7 @@ import (
 
 type problems struct {
 	Node     problem // requests to the IPFS node fail
+	Outage   problem // they have failed for restartTime, and the copies no longer count
 	Identity problem // the daemon is connected to the wrong IPFS node, which does not have the pins, or the node's disk is away
 	Storage  problem // writes to the node's repository fail
 	Disk     problem // the node does not report its disk space
@@ -65,8 +66,13 @@ func (t *Tracker) Health() (out []health.Finding) {
 		}
 	}
 
+	offline := "the IPFS node does not work; pinning is paused"
+	if p.Outage.Present() {
+		offline += ", and the copies on this peer do not count"
+	}
+
 	addProblem(p.Node, health.Finding{Code: "ipfs-offline", Severity: health.Error,
-		Title: "the IPFS node does not work; pinning is paused", Advice: "start the IPFS node; pinfold continues by itself"})
+		Title: offline, Advice: "start the IPFS node; pinfold continues by itself"})
 	if errors.Is(p.Identity.Err, pinset.ErrDiskAway) {
 		addProblem(p.Identity, health.Finding{Code: "disk-away", Severity: health.Error,
 			Title: "the disk of the IPFS node is not mounted or has failed; the copies on this peer do not count"})

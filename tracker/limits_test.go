@@ -324,8 +324,8 @@ func TestWorkContinuesWhenNodeIsBack(t *testing.T) {
 		if h := r.Health(); len(h) != 1 || h[0].Code != "ipfs-offline" || h[0].Severity != health.Error {
 			t.Errorf("health %+v", h)
 		}
-		if r.Report().Ready {
-			t.Error("a report although the node was never seen")
+		if got := r.Report(); !got.Ready || !got.DiskAway || len(got.Missing) != 50 {
+			t.Errorf("report %+v, want all pins missing, because the node was never seen", got)
 		}
 
 		r.node.Start()

@@ -173,8 +173,14 @@ func (t *Tracker) pin(ctx context.Context, r *run, g *inspection, a *action) err
 	t.startFetch(r, cancel, g.assigned.extent == nothing)
 	opts := pinset.PinOptions{
 		Mode: a.mode, Name: a.entry.Name, Metadata: metadataOf(g.pins),
-		Missing:  func(reason string) { t.setMissing(r, reason) },
-		Progress: func(p pinset.Progress) { t.progress(r, p); t.recordReceived(ctx, r, g, p.Bytes) },
+		Missing: func(reason string) { t.setMissing(r, reason) },
+		Progress: func(p pinset.Progress) {
+			if g.space.Cluster != "" { // the other cluster receives the data, and reports only its progress
+				t.noteArrived(r, p.Bytes)
+			}
+			t.progress(r, p)
+			t.recordReceived(ctx, r, g, p.Bytes)
+		},
 		Received: func(bytes uint64) { t.received(r, bytes) }, FetchedEarlier: a.entry.Partial,
 		Fetched: func() { t.endFetch(r, true) },
 	}

@@ -21,10 +21,11 @@ import (
 // Report returns which items this peer holds, lacks or refuses.
 func (t *Tracker) Report() pinset.HoldingReport {
 	t.mu.Lock()
+	unable := t.problems.cannotServe()
 	r := pinset.HoldingReport{
 		Ready: t.evaluated.complete && t.swept, Version: t.version,
 		View: t.evaluated.digest, Vector: maps.Clone(t.evaluated.vector),
-		DiskAway: errors.Is(t.problems.Identity.Err, pinset.ErrDiskAway),
+		DiskAway: unable.Present(),
 	}
 	if r.Ready && t.missingCount+t.refusedCount+t.temporaryCount > 0 {
 		for j := range t.queue.All() {
@@ -37,7 +38,7 @@ func (t *Tracker) Report() pinset.HoldingReport {
 				r.Refused = append(r.Refused, j.CID)
 			case j.Refused:
 				r.RefusedTemporary = append(r.RefusedTemporary, j.CID)
-			case j.Temporary && !t.problems.Identity.Present():
+			case j.Temporary && !unable.Present():
 				r.Temporary = append(r.Temporary, j.CID)
 			}
 		}
@@ -187,8 +188,8 @@ func (t *Tracker) local(it item, r *run) pinset.Local {
 	if t.problems.Node.Present() && l.Error == "" {
 		l.Error = "the IPFS node does not work: " + pinset.Message(t.problems.Node.Err)
 	}
-	if t.problems.Identity.Present() && e.State == pinset.StatusPinned {
-		l.Status, l.Since, l.Error = pinset.StatusUnexpected, t.problems.Identity.Since, t.problems.Identity.Err.Error()
+	if unable := t.problems.cannotServe(); unable.Present() && e.State == pinset.StatusPinned {
+		l.Status, l.Since, l.Error = pinset.StatusUnexpected, unable.Since, unable.Err.Error()
 		return l
 	}
 
@@ -207,7 +208,7 @@ func (t *Tracker) local(it item, r *run) pinset.Local {
 		l.Status, l.Since = pinset.StatusUnpinning, r.began
 	case r.cancel != nil:
 		l.Status, l.Since, l.Progress, l.Error = pinset.StatusPinning, r.began, r.progress, ""
-		l.Rate = r.rate()
+		l.Rate = r.speed.perSecond(time.Now())
 		isSearching := r.slot.Class == queue.Searching && time.Since(r.lastProgress) > stallTimeout
 		if isSearching || r.lost {
 			l.Status, l.Error = pinset.StatusWaiting, cmp.Or(r.missing, errStalled.Error())
@@ -232,6 +233,7 @@ func (t *Tracker) nodeOnline() {
 		wait.Signal(t.sweepNow)
 	}
 	t.problems.Node.Set(nil)
+	t.problems.Outage.Set(nil)
 	t.problems.Item.Set(nil)
 }
 
@@ -299,7 +301,7 @@ func (t *Tracker) probe(ctx context.Context) error {
 		if n%6 == 0 {
 			t.retryStorage()
 		}
-		if busy && !offline { // the workers notice if the node goes offline
+		if busy && !offline && n%3 != 0 { // workers notice most faults, but take a node that hangs for a slow fetch
 			continue
 		}
 
@@ -316,6 +318,7 @@ func (t *Tracker) probe(ctx context.Context) error {
 			_ = t.nodeFailed(err) // marks the node as offline, if it did not answer
 		case offline:
 			t.nodeOnline()
+		case busy: // the dispatcher asks for the free space
 		case n%6 == 0, t.usage.OverheadIsOld():
 			t.askDisk(ctx) // other programs can fill the disk, so update the free space
 		}

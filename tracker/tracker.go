@@ -142,6 +142,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 	g.Go(func() error { return t.sweepAlways(gctx) })
 	g.Go(func() error { return t.watchDownloads(gctx) })
 	g.Go(func() error { return t.probe(gctx) })
+	g.Go(func() error { return t.watchOutages(gctx) })
 	g.Go(func() error { return t.recordUploads(gctx) })
 	g.Go(func() error { return t.keepRoom(gctx) })
 	err := g.Wait()

@@ -34,8 +34,7 @@ type run struct {
 	began        time.Time
 	lastProgress time.Time
 	progress     pinset.Progress
-	first        pinset.Progress // first progress report of the fetch, which includes data from earlier attempts
-	firstAt      time.Time
+	speed        speed
 	stallTimer   *time.Timer
 	missing      string // why another pinfold cluster, which serves as the IPFS node, has too few copies; "" if unknown
 	lost         bool   // the copy is damaged, and nobody has sent its lost blocks when asked
@@ -191,6 +190,7 @@ func (t *Tracker) startFetch(r *run, cancel context.CancelCauseFunc, temporary b
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.cancel, r.temporary, r.lastProgress, r.progress, r.missing = cancel, temporary, time.Now(), pinset.Progress{}, ""
+	r.speed = speed{}
 	r.stallTimer = time.AfterFunc(t.patience(r), func() { t.checkProgress(r) })
 	r.cancelUnwanted()
 }
@@ -237,14 +237,6 @@ func (t *Tracker) stalled(r *run) error {
 		return errStalled
 	}
 	return reason{errStalled, r.missing}
-}
-
-// rate returns the average download speed in bytes per second. t.mu must be held.
-func (r *run) rate() uint64 {
-	if took := time.Since(r.firstAt); r.progress.Bytes > r.first.Bytes && took > 0 {
-		return uint64(float64(r.progress.Bytes-r.first.Bytes) / took.Seconds())
-	}
-	return 0
 }
 
 func (t *Tracker) isFetching(r *run) bool {
@@ -295,9 +287,6 @@ func (t *Tracker) checkProgress(r *run) {
 func (t *Tracker) progress(r *run, p pinset.Progress) {
 	t.mu.Lock()
 	if p.Blocks > r.progress.Blocks || p.Bytes > r.progress.Bytes {
-		if r.progress == (pinset.Progress{}) {
-			r.first, r.firstAt = p, time.Now()
-		}
 		r.progress, r.lastProgress = p, time.Now()
 		t.queue.Progressed(r.slot)
 	}
@@ -326,7 +315,15 @@ func (t *Tracker) recordCopyProgress(r *run) {
 	}
 }
 
+// noteArrived records how many bytes of a fetch have come over the network.
+func (t *Tracker) noteArrived(r *run, bytes uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r.speed.note(time.Now(), bytes)
+}
+
 func (t *Tracker) received(r *run, bytes uint64) {
+	t.noteArrived(r, bytes)
 	if over := t.traffic.Received(time.Now(), &r.traffic, bytes); over.Reason != "" {
 		t.cancelFetch(r, &trafficError{over})
 	}

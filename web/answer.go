@@ -217,7 +217,7 @@ func whyLost(o *overview.Overview, now time.Time) string {
 }
 
 func askForDisk(member string) string {
-	return diskAway(isolate(member)) + " Its owner has to connect or replace it."
+	return diskAway(isolate(member)) + " Its owner has to start the node, or connect or replace the disk."
 }
 
 // whatIsLeft says how bad it is that items lack copies.

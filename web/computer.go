@@ -170,7 +170,7 @@ func (d *computerData) describe(v *view) {
 
 	switch {
 	case v.Self.DiskAway:
-		d.State = memberState{"octagon-x", "lost", "The disk is not mounted or has failed."}
+		d.State = memberState{"octagon-x", "lost", "The IPFS node or its disk does not work."}
 	case v.Self.IPFS.Error != "":
 		d.State = memberState{"octagon-x", "lost", "The IPFS node does not answer."}
 	case !d.Network.Online:

@@ -121,7 +121,7 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 	case offline:
 		return &memberState{"wifi-off", "short", "Offline " + since(p.LastSeen, now)}
 	case p.DiskAway:
-		return &memberState{"hard-drive", "short", "Its disk is not mounted or has failed"}
+		return &memberState{"hard-drive", "short", "Its IPFS node or its disk does not work"}
 	case p.State == "draining":
 		return &memberState{"circle-arrow-down", "busy", "Leaving: others copy its items"}
 	case p.State == "joining":

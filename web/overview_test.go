@@ -137,7 +137,7 @@ func TestDiskOfAnotherMemberIsNoProblemOfThisComputer(t *testing.T) {
 	a.findings = []health.Finding{{Code: "member-disk-away", Severity: health.Error, Peer: other.ID, Title: "the disk of " + other.Name + " has failed"}}
 	b := open(t, a, "/", desktop)
 	b.sees("Problems of other members")
-	b.sees("Its disk is not mounted or has failed")
+	b.sees("Its IPFS node or its disk does not work")
 	if strings.Contains(b.text("main"), "Problems on this computer") {
 		t.Error("the page blames this computer")
 	}

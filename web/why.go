@@ -40,7 +40,7 @@ func why(m overview.MissingCopy, now time.Time) string {
 	case overview.CauseOffline:
 		return "is " + offline(m, now)
 	case overview.CauseDiskAway:
-		return "has a disk that is not mounted or has failed"
+		return "has an IPFS node or a disk that does not work"
 	case overview.CauseFull:
 		return "has no disk space left"
 	case overview.CauseNoProvider:
@@ -78,7 +78,7 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 		case overview.CauseOffline:
 			r.Text = "Waits for " + m.Name + ", " + offline(m, now) + "." + whyNoOther(it, members)
 		case overview.CauseDiskAway:
-			r.Text = "Waits for " + m.Name + ", whose disk is not mounted or has failed."
+			r.Text = "Waits for " + m.Name + ", whose IPFS node or disk does not work."
 		case overview.CauseFull:
 			r.Text = "Waits for " + m.Name + ", which has no disk space left."
 		case overview.CauseTooFew:
@@ -112,7 +112,7 @@ func whyItemIsLost(it *overview.Item, m overview.MissingCopy, now time.Time) str
 }
 
 func diskAway(member string) string {
-	return "The disk of " + member + " is not mounted or has failed."
+	return "The IPFS node or the disk of " + member + " does not work."
 }
 
 func offline(m overview.MissingCopy, now time.Time) string {

@@ -162,6 +162,8 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		add(StateStopped, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})
 	} else if why != "" {
 		add(StateInactive, health.Warning, "is inactive", why, s.reviveAdvice(), time.Time{})
+	} else if stalled := s.work.Findings(); len(stalled) > 0 {
+		add(StateOverdue, health.Warning, "is not saved now, because the look at it has stopped", stalled[0].Detail, stalled[0].Advice, stalled[0].Since)
 	} else if seen.err != nil && s.isWatchedHere() {
 		advice := cmp.Or(pinset.HintOf(seen.err), fmt.Sprintf("to try again now: pinfold follow sync %q", s.name))
 		add(StateFailed, health.Error, "cannot be followed, and its pins stay as they are", pinset.Message(seen.err), advice, seen.failing)

@@ -118,7 +118,7 @@ const (
 	StateFailed   SourceState = "failed"   // the last pass on this peer has failed
 	StateInactive SourceState = "inactive" // no member watches the source
 	StateStopped  SourceState = "stopped"  // an admin has stopped the source of another member
-	StateOverdue  SourceState = "overdue"  // the member that watches the source has not saved it for days, or its newest version was removed
+	StateOverdue  SourceState = "overdue"  // the member that watches the source has not saved it for days, its pass has stopped, or its newest version was removed
 
 	StateIncomplete SourceState = "incomplete" // the last pass could not read some entries of a folder properly
 )

@@ -31,6 +31,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/folder"
+	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -104,6 +105,7 @@ func New(ms *members.Members, cfg Config) (*Follower, error) {
 type watcher struct {
 	turn chan struct{} // held during a pass
 	wake chan struct{}
+	work stall.Watch
 
 	// These fields belong to the holder of turn.
 	next     time.Time  // when the next pass is due

@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -173,6 +174,7 @@ func (s source) readList(ctx context.Context, root cid.Cid) (*archive, error) {
 	get := func(k cid.Cid) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, listBlockTimeout)
 		defer cancel()
+		defer stall.Progress(ctx)
 		nd, err := dag.Get(ctx, k)
 		if err != nil {
 			return nil, pinset.Errorf(pinset.KindUnavailable, "fetch the published list: %v", err)
@@ -226,6 +228,7 @@ func (s source) readManifests(ctx context.Context, a *archive, split map[string]
 			defer cancel()
 			p := split[manifest]
 			root, _ := cid.Decode(manifest) // Validate has checked it
+			defer stall.Progress(ctx)
 			listed, err := parts.ReadManifest(ctx, s.cfg.Reader(ctx, root), p)
 			mu.Lock()
 			defer mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -102,6 +103,7 @@ func (s source) readNode(ctx context.Context) (listed map[string]pinset.NodePin,
 
 	listed = map[string]pinset.NodePin{}
 	for p, err := range node.Pins(ctx) {
+		stall.Progress(ctx)
 		if err != nil {
 			return nil, template, fmt.Errorf("list the pins of the IPFS node: %w", err)
 		}

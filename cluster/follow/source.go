@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -75,7 +76,15 @@ func (s source) isWatchedHere() bool {
 const (
 	surveyInterval = 5 * time.Minute // how often a peer counts the pins of a source that others watch
 	firstRetry     = time.Minute
+	stallTime      = time.Hour // time without progress after which a source is not saved
 )
+
+// beginWork watches a look at the source.
+func (s source) beginWork(ctx context.Context) (_ context.Context, end func()) {
+	return s.work.Begin(ctx, stallTime, health.Finding{
+		Advice: "check that the source can be read, that the IPFS node works, and that the members are online: pinfold peers",
+	})
+}
 
 // step does what is due, and returns the time until more can be due.
 func (s source) step(ctx context.Context) time.Duration {
@@ -83,6 +92,9 @@ func (s source) step(ctx context.Context) time.Duration {
 		_, _ = s.pins(ctx) // after an error, the last figures stay
 		return surveyInterval
 	}
+
+	ctx, end := s.beginWork(ctx)
+	defer end()
 	if now := s.members.Now(); !now.Before(s.next) || s.def.kind() == KindNode && s.nodeHasChanged(ctx) {
 		_ = s.pass(ctx, false) // health shows the error
 	} else if !s.settleAt.IsZero() && !now.Before(s.settleAt) {
@@ -103,6 +115,9 @@ func (s source) step(ctx context.Context) time.Duration {
 // pass reads the source, and brings its pins up to date. With force, it accepts what the source
 // has lost, or that the numbers of its IPNS records have begun again.
 func (s source) pass(ctx context.Context, force bool) error {
+	ctx, end := s.beginWork(ctx)
+	defer end()
+
 	s.settleAt = time.Time{}
 	var before []pinset.Pin
 	if force && s.def.hasVersions() {

@@ -34,7 +34,7 @@ func (ms *Members) NameOf(id peer.ID) string { return membership.Ref(ms.state.Au
 // LastNameOf is like NameOf, but also knows the names of former members.
 func (ms *Members) LastNameOf(id peer.ID) string { return ms.uniqueName(ms.state.Authority(), id) }
 
-// DiskAway reports whether a member's latest report says that its disk is not mounted or has failed.
+// DiskAway reports whether a member's latest report says that its IPFS node or its disk does not work.
 func (ms *Members) DiskAway(id peer.ID) bool {
 	r := ms.reports.Latest(id)
 	return r != nil && r.DiskAway

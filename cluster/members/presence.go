@@ -18,8 +18,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Away returns the members that have been offline for longer than Config.Outage. The
-// second map contains only members whose copies no longer count. The channel is closed
+// Away returns the members that have been offline, or unable to serve their copies, for longer
+// than Config.Outage. The second map contains only members that have been offline for so long
+// that their copies no longer count. The channel is closed
 // when the caller should check its pins again. Do not modify the maps.
 func (ms *Members) Away() (away, absent map[peer.ID]bool, changed <-chan struct{}) {
 	return ms.presence.offlineMembers()
@@ -49,6 +50,7 @@ type memberPresence struct {
 	unlinked time.Time     // time at which this peer noticed that it is not connected to the member, zero if it is connected
 	differs  time.Time     // time since which the member has been offline or has had a different pinset than this peer, or zero
 	returned time.Time     // last time at which the member got back in sync, after it had been offline or out of sync for longer than settleTime
+	unable   time.Time     // time since which the member reports that it cannot serve its copies, or zero
 
 	stewards  identity.Line // stewards that the member had accepted when this peer last heard from it; stored on disk
 	otherLine time.Time     // time since which these differ from this peer's, or zero
@@ -130,6 +132,19 @@ func (p *presence) noteConnections(now time.Time, states map[peer.ID]pinset.Peer
 	}
 }
 
+// noteUnable records whether a member reports that it cannot serve its copies.
+func (p *presence) noteUnable(now time.Time, id peer.ID, unable bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.members[id]
+	if !unable {
+		m.unable = time.Time{}
+	} else if m.unable.IsZero() {
+		m.unable = now
+	}
+	p.members[id] = m
+}
+
 // update processes the latest state of the other members. The copies of a member that has
 // been offline for absentAfter no longer count. If absentAfter is 0, they always count.
 //
@@ -165,6 +180,9 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 			continue
 		}
 		if m.disagrees(now, p.outage) { // the member does not hear of new pins
+			away[id] = true
+		}
+		if !m.unable.IsZero() && now.Sub(m.unable) > p.outage-p.outage/10 { // the member has waited before it reported that
 			away[id] = true
 		}
 		if now.Sub(m.lastSeen) > p.outage && now.Sub(p.awake) > p.outage {
@@ -306,6 +324,7 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	for _, m := range slices.Concat(a.Members(), a.FormerMembers()) {
 		if m.Peer != ms.self {
 			states[m.Peer] = all[m.Peer]
+			ms.presence.noteUnable(ms.Now(), m.Peer, ms.DiskAway(m.Peer))
 		}
 	}
 

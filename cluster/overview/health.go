@@ -174,7 +174,7 @@ func reasonFor(it Item) string {
 	case CauseOffline:
 		return m.Name + " is offline"
 	case CauseDiskAway:
-		return "the disk of " + m.Name + " is not mounted or has failed"
+		return "the IPFS node or the disk of " + m.Name + " does not work"
 	case CauseFull:
 		return m.Name + " has no disk space left"
 	case CauseNoProvider:

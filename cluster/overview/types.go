@@ -56,7 +56,7 @@ const (
 	CauseQueued      Cause = "queued"      // the member fetches other items first
 	CausePaused      Cause = "paused"      // fetching is paused, or allowed only at certain hours
 	CauseOffline     Cause = "offline"     // the member is offline
-	CauseDiskAway    Cause = "disk_away"   // the member's disk is not mounted or has failed
+	CauseDiskAway    Cause = "disk_away"   // the member's IPFS node or its disk does not work
 	CauseFull        Cause = "full"        // the member has no disk space left
 	CauseNoProvider  Cause = "no_provider" // no IPFS node that is online has the data
 	CauseError       Cause = "error"       // the member's IPFS node reports an error

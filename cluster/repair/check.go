@@ -16,6 +16,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -29,9 +31,21 @@ const (
 	maxDue       = 4096             // maximum number of copies that one round of the background check reads
 )
 
+// stallTime is how long a check or a repair may go without reading a block.
+const stallTime = 30 * time.Minute
+
+// beginReading watches a check or a repair of one copy.
+func (n *Node) beginReading(ctx context.Context) (_ context.Context, end func()) {
+	return n.reading.Begin(ctx, stallTime, health.Finding{
+		Code: "check-stalled", Title: "a check or a repair of the copies on this peer has stopped",
+		Advice: "check the disk and its cable, and restart the IPFS node",
+	})
+}
+
 // read returns a block of the node. It returns no data and no error if the node has the block,
 // but cannot send it.
 func (n *Node) read(ctx context.Context, k cid.Cid) ([]byte, error) {
+	defer stall.Progress(ctx)
 	if data, ok := inlineData(k); ok {
 		return data, nil
 	}
@@ -59,6 +73,8 @@ func (n *Node) readTwice(ctx context.Context, k cid.Cid) ([]byte, error) {
 // each one, or with the reason why it is lost. It follows the links in the data that visit
 // returns. It stops if the whole disk is away.
 func (n *Node) walk(ctx context.Context, root cid.Cid, mode pinset.Mode, visit func(ctx context.Context, k cid.Cid, data []byte, lost error) []byte) error {
+	ctx, end := n.beginReading(ctx)
+	defer end()
 	return dagwalk.Walk(ctx, root, parallel, cid.NewSet().Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		data, err := n.readTwice(ctx, l.CID)
 		if err := n.nodeError(ctx, err); err != nil {
@@ -127,6 +143,9 @@ func (n *Node) markIfHeld(ctx context.Context, root, block cid.Cid) {
 // sample reads random paths from the root of a copy to its leaves: one, and more until it has read
 // the given number of bytes. It marks the copy if a block is lost.
 func (n *Node) sample(ctx context.Context, root cid.Cid, mode pinset.Mode, bytes int) error {
+	ctx, end := n.beginReading(ctx)
+	defer end()
+
 	todo := []pinset.Link{{CID: root}}
 	for count := 1; len(todo) > 0; count++ {
 		k := todo[len(todo)-1].CID

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -67,6 +68,9 @@ func (p *pass) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err err
 	if l.Mode == pinset.Direct {
 		return p.n.check(ctx, root)
 	}
+
+	ctx, end := p.n.beginReading(ctx)
+	defer end()
 
 	w := &copyWalk{pass: p, root: root, doubt: p.n.doubts.Load(), damaged: cid.NewSet(), tell: held && p.readAt != nil}
 	found, err := w.all(ctx, []pinset.Link{{CID: root}}, 0)
@@ -148,6 +152,7 @@ func (w *copyWalk) all(ctx context.Context, links []pinset.Link, depth int) (sum
 		if err := w.rest(ctx); err != nil {
 			return sum, err
 		}
+		stall.Progress(ctx)
 		for _, b := range w.open(ctx, some, &sum) {
 			found, err := w.below(ctx, b, depth)
 			if err != nil {

@@ -29,6 +29,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -91,6 +92,7 @@ type Node struct {
 	checkNow  chan struct{} // wakes the background check
 	searchNow chan struct{} // wakes markSharers
 	gcFailed  rate.Sometimes
+	reading   stall.Watch        // the running checks and repairs
 	diskCall  singleflight.Group // the running call of CheckDisk
 
 	epoch  atomic.Uint64 // a random number that changes with each start and each call of doubt
@@ -404,8 +406,10 @@ func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 	return n.unmark(ctx, c)
 }
 
-// Health reports damaged copies, and recent repairs.
-func (n *Node) Health() []health.Finding {
+// Health reports damaged copies, recent repairs, and checks and repairs that have stopped.
+func (n *Node) Health() []health.Finding { return append(n.damageHealth(), n.reading.Findings()...) }
+
+func (n *Node) damageHealth() []health.Finding {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	const advice = "check the disk, for example with smartctl. Then check all blocks: pinfold verify"

@@ -11,13 +11,16 @@ import (
 	"github.com/ipfs/go-cid"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
-	maxWaiting = 64              // maximum number of parts or stripes that wait for their holders
-	fullTime   = 3 * time.Minute // time that full members have to make room for a part
+	maxWaiting = 64               // maximum number of parts or stripes that wait for their holders
+	fullTime   = 3 * time.Minute  // time that full members have to make room for a part
+	stallTime  = 30 * time.Minute // time without progress after which a handover is a problem
 )
 
 // Handed is the result of a handover.
@@ -55,6 +58,12 @@ type handover struct {
 //
 // To finish, call Complete.
 func (s *Splitter) HandOver(ctx context.Context, unfinished pinset.Pin, report func(pinset.Handover), feed func(context.Context, *parts.Cutter) error) (out Handed, err error) {
+	ctx, end := s.handovers.Begin(ctx, stallTime, health.Finding{
+		Code: "split-stalled", Title: "the parts of " + cmp.Or(unfinished.Name, unfinished.CID.String()) + " do not reach the members",
+		Advice: "see which members are offline or have a problem: pinfold peers",
+	})
+	defer end()
+
 	outer, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	g, ctx := errgroup.WithContext(outer)
@@ -128,7 +137,7 @@ func (h *handover) keep(ctx context.Context, unit []parts.Listing) bool {
 	}
 
 	if spare >= 0 {
-		h.countArrived(unit)
+		h.countArrived(ctx, unit)
 	}
 	return spare >= 0
 }
@@ -147,6 +156,7 @@ func (h *handover) isOnline(ctx context.Context, k cid.Cid) bool {
 
 // put pins a part or the shards of a stripe, and keeps them in the spool until they have arrived.
 func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part) error {
+	stall.Progress(ctx)
 	parent, err := h.currentParent(ctx)
 	if err != nil {
 		return err
@@ -269,11 +279,12 @@ func (h *handover) await(ctx context.Context, unit []parts.Listing, raid pinset.
 			spare--
 		}
 	}
-	h.countArrived(unit)
+	h.countArrived(ctx, unit)
 	return nil
 }
 
-func (h *handover) countArrived(unit []parts.Listing) {
+func (h *handover) countArrived(ctx context.Context, unit []parts.Listing) {
+	stall.Progress(ctx)
 	var bytes uint64
 	for _, l := range unit {
 		if !l.Index && int(l.Shard) <= h.parent.Raid.Data() {
@@ -287,6 +298,7 @@ func (h *handover) countArrived(unit []parts.Listing) {
 // instead of waiting for holders who are offline.
 func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arrived bool, err error) {
 	fullSince := time.Now()
+	var fetched uint64 // the most bytes of the part that a holder has had
 	for s, err := range h.cfg.Status.Watch(ctx, k) {
 		switch {
 		case err != nil:
@@ -298,6 +310,12 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 		}
 
 		awaited := slices.DeleteFunc(slices.Clone(s.Holdings), func(m pinset.Holding) bool { return !m.Assigned || m.Status == pinset.StatusPinned })
+		for _, m := range awaited {
+			if m.Progress.Bytes > fetched {
+				fetched = m.Progress.Bytes
+				stall.Progress(ctx)
+			}
+		}
 		if maySkip && len(awaited) > 0 && !slices.ContainsFunc(awaited, func(m pinset.Holding) bool { return !m.Offline }) {
 			return false, nil
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -86,6 +87,8 @@ type Splitter struct {
 	spool   *Spool
 	wake    chan struct{} // makes maintain run
 
+	handovers stall.Watch
+
 	writing sync.Mutex // held while the parts of a finished pin are written or removed
 
 	mu       sync.Mutex
@@ -145,8 +148,9 @@ func (s *Splitter) noteResult(p pinset.Pin, err error) {
 	wait.Signal(s.wake)
 }
 
-// Health reports the pins whose parts this peer cannot make.
-func (s *Splitter) Health() (out []health.Finding) {
+// Health reports the pins whose parts this peer cannot make or hand over.
+func (s *Splitter) Health() []health.Finding {
+	out := s.handovers.Findings()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, f := range s.failures {

@@ -86,7 +86,7 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset
 	case m.Missing > 0 && m.Offline:
 		h.Status, h.Since, h.Error = pinset.StatusClusterError, rp.members.LastSeen(m.Peer), "this member has not reported all its parts"
 	case m.Missing > 0 && m.DiskAway:
-		h.Status, h.Error = pinset.StatusPinError, pinset.ErrDiskAway.Error()
+		h.Status, h.Error = pinset.StatusPinError, cannotServe
 	case m.Missing > 0 || !s.Archive.Complete:
 		h.Status = pinset.StatusPinning
 	case m.Refused > 0 && s.Archive.Short > 0:

@@ -101,6 +101,8 @@ func (rp *Reporter) askItem(ctx context.Context, k cid.Cid, id peer.ID, w *watch
 	return f[0], nil
 }
 
+const cannotServe = "the IPFS node or the disk of this member does not work"
+
 const failedChallenge = "this member could not send a part of the data when this peer asked for it"
 
 // markDisputed stops counting the copies of members that have failed a challenge.
@@ -113,12 +115,12 @@ func (rp *Reporter) markDisputed(k cid.Cid, holdings []pinset.Holding) {
 	}
 }
 
-// markDisksAway explains the missing copies of members whose disk is away.
+// markDisksAway explains the missing copies of members whose IPFS node or disk does not work.
 func (rp *Reporter) markDisksAway(holdings []pinset.Holding) {
 	for i := range holdings {
 		h := &holdings[i]
 		if h.Assigned && h.Status != pinset.StatusPinned && rp.members.DiskAway(h.Peer) {
-			h.Error = pinset.ErrDiskAway.Error()
+			h.Error = cannotServe
 		}
 	}
 }
@@ -182,7 +184,7 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 	case s == nil:
 		h.Error = "this member has never reported what it holds"
 	case s.DiskAway:
-		h.Error = pinset.ErrDiskAway.Error()
+		h.Error = cannotServe
 	case rp.reports.Disputed(h.Peer, copies.ItemHash(h.CID.Hash())):
 		h.Error = failedChallenge
 	case s.NotHeld.Has(copies.ItemHash(h.CID.Hash())):

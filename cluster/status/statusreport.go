@@ -114,7 +114,7 @@ func itemHashes(cids []cid.Cid) []uint64 {
 	return hashes
 }
 
-// Health reports the members whose disk is away, and if this peer cannot publish its status reports.
+// Health reports the members that cannot serve their copies, and if this peer cannot publish its status reports.
 func (rp *Reporter) Health() []health.Finding { return append(rp.disksAway(), rp.reportHealth()...) }
 
 func (rp *Reporter) disksAway() (out []health.Finding) {
@@ -125,8 +125,8 @@ func (rp *Reporter) disksAway() (out []health.Finding) {
 		name := rp.members.NameOf(m.Peer)
 		out = append(out, health.Finding{
 			Code: "member-disk-away", Severity: health.Error, Peer: m.Peer,
-			Title:  "the disk of " + name + " is not mounted or has failed; the copies on it do not count",
-			Advice: "ask the owner of " + name + " to connect and mount the disk, or to replace it",
+			Title:  "the IPFS node or the disk of " + name + " does not work; its copies do not count",
+			Advice: "ask the owner of " + name + " to start the IPFS node, or to mount or replace the disk",
 		})
 	}
 	return out

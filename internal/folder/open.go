@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/files"
+
+	"github.com/pinfold/pinfold/internal/stall"
 )
 
 // Import contains what an import knows about the one before. All fields are optional.
@@ -128,6 +130,7 @@ func (t *Tree) update(change func()) {
 }
 
 func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error) {
+	stall.Progress(ctx)
 	t.mu.Lock()
 	unreadable, careful := e.err != nil, t.careful
 	t.mu.Unlock()
@@ -182,7 +185,7 @@ var errReplaced = errors.New("it was replaced while the folder was read")
 
 // openReader opens a file, and tries to read its first byte, or with whole all of it.
 func (t *Tree) openReader(ctx context.Context, e *entry, whole bool) (*reader, error) {
-	r := &reader{tree: t, entry: e, openedAt: time.Now()}
+	r := &reader{tree: t, entry: e, openedAt: time.Now(), progress: func() { stall.Progress(ctx) }}
 	var err error
 	if r.diskFile, err = t.openFile(t.onDisk(e.path)); err != nil {
 		return nil, err
@@ -208,6 +211,7 @@ func tryToRead(ctx context.Context, f io.ReaderAt, whole bool) error {
 
 	for at := int64(0); ctx.Err() == nil; at += int64(len(piece)) {
 		_, err := f.ReadAt(piece, at)
+		stall.Progress(ctx)
 		if err == io.EOF {
 			return nil
 		}
@@ -249,6 +253,7 @@ type reader struct {
 	entry    *entry
 	info     fs.FileInfo // when it was opened
 	openedAt time.Time
+	progress func()
 	done     func(path string, s Stamp) // may be nil
 	err      error
 }
@@ -258,6 +263,7 @@ func (r *reader) Read(p []byte) (n int, err error) {
 		return 0, r.err
 	}
 	n, r.err = r.diskFile.Read(p)
+	r.progress()
 	switch {
 	case r.err == io.EOF:
 		r.finish()

@@ -22,6 +22,8 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+
+	"github.com/pinfold/pinfold/internal/stall"
 )
 
 // Options say which entries of a folder are read.
@@ -151,6 +153,7 @@ func (t *Tree) list(ctx context.Context, dir *entry, ignored rules, parents []fs
 		e := &entry{path: path.Join(dir.path, d.Name())}
 		entries[i] = e
 		t.describe(e, d, ignored)
+		stall.Progress(ctx)
 		if e.leftOut == "" && e.err == nil {
 			t.visit(ctx, e, ignored, append(parents, dir.info))
 		}

@@ -27,8 +27,8 @@ var (
 const mb = 1 << 20
 
 // TestDataIsSafe adds and removes files on members that are nearly full, while directories go
-// back in time, peers run twice and nodes lose blocks. The seed determines the steps, but not
-// the keys and the order of goroutines, so use -count to repeat a failure.
+// back in time, peers run twice, and nodes fail and lose blocks. The seed determines the steps, but
+// not the keys and the order of goroutines, so use -count to repeat a failure.
 func TestDataIsSafe(t *testing.T) {
 	for seed := range tiertest.Seeds(*dataFrom, seeds(tiertest.Pick[uint64](1, 7))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -43,6 +43,11 @@ func TestDataIsSafe(t *testing.T) {
 				for range 16 {
 					s.next()
 					time.Sleep([]time.Duration{0, 100 * time.Millisecond, 3 * time.Second, 12 * time.Second}[w.rand.IntN(4)])
+					if c := pick(r, w.computers); r.IntN(8) == 0 && c.api != nil {
+						comeBack := c.failNode(pick(r, nodeFaults))
+						time.Sleep(pick(r, []time.Duration{10 * time.Second, reportTime}))
+						comeBack()
+					}
 					s.running().checkCounts()
 				}
 			})

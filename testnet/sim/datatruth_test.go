@@ -76,7 +76,7 @@ func (w *world) trueCopies(stripes []stripe) map[cid.Cid]int {
 	holders := map[*file]uint{} // one bit for each member
 	for _, f := range w.order {
 		for i, m := range w.members {
-			if w.holds(m, f) {
+			if w.serves(m, f) {
 				holders[f] |= 1 << i
 			}
 		}

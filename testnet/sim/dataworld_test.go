@@ -86,6 +86,8 @@ type computer struct {
 	as   *ipfsclienttest.Fake // the node whose key this computer's node has
 	twin bool
 
+	nodeFault nodeFault // "" while the node works
+
 	apart bool // on the smaller side of a network split
 
 	shortAt time.Time // when the node was last short of space as it deleted a copy

@@ -54,7 +54,7 @@ type StatusReport struct {
 	Refusing      HashSet       `cbor:"-"`                  // pins that the author refuses to hold, either as an assigned member or in place of an offline one
 	Temporary     HashSet       `cbor:"-"`                  // pins that the author holds in place of offline members; incomplete if there are very many
 	CompleteSince time.Time     `cbor:"-"`                  // time since which the author has held all pins that are assigned to it, zero if any is missing now
-	DiskAway      bool          `cbor:"nodisk,omitempty"`   // whether the disk of the author's IPFS node is not mounted or has failed
+	DiskAway      bool          `cbor:"nodisk,omitempty"`   // whether the author's IPFS node or its disk does not work
 	Repairs       uint64        `cbor:"repairs,omitempty"`  // number of damaged copies that the author has ever repaired
 	Repaired      []byte        `cbor:"repaired,omitempty"` // CID of the latest of them, or nil
 	RepairedAt    int64         `cbor:"repairat,omitempty"` // time of that repair in Unix seconds

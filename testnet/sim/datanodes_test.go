@@ -1,0 +1,196 @@
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// nodeFault is a way in which an IPFS node does not work while its peer runs.
+type nodeFault string
+
+const (
+	nodeStops   nodeFault = "stops"
+	nodeHangs   nodeFault = "hangs"
+	nodeRefuses nodeFault = "refuses the token"
+)
+
+var nodeFaults = []nodeFault{nodeStops, nodeHangs, nodeRefuses}
+
+// failNode makes the node useless for its peer and for other nodes, until comeBack is called.
+func (c *computer) failNode(how nodeFault) (comeBack func()) {
+	back := make(chan struct{})
+	c.node.Break(ipfsclienttest.Faults{Before: func(ctx context.Context, call ipfsclienttest.Call) error {
+		switch how {
+		case nodeStops:
+			return ipfsclienttest.Refuse(ctx, call)
+		case nodeRefuses:
+			return pinset.Errorf(pinset.KindUnavailable, "access denied")
+		}
+		select {
+		case <-back:
+			return nil
+		case <-ctx.Done():
+			return ipfsclienttest.Hang(ctx, call)
+		}
+	}})
+	if how == nodeStops {
+		c.node.Stop()
+	}
+
+	c.setNodeFault(how)
+	return func() {
+		c.node.Break(ipfsclienttest.Faults{})
+		c.node.Start()
+		close(back)
+		c.setNodeFault("")
+	}
+}
+
+func (c *computer) setNodeFault(how nodeFault) {
+	c.w.mu.Lock()
+	defer c.w.mu.Unlock()
+	c.nodeFault = how
+	c.w.noteLocked("the fault of the node of %s is now %q", c, how)
+}
+
+// serves reports whether a computer of the member can send all of a file. w.mu must be held.
+func (w *world) serves(m *member, f *file) bool {
+	return slices.ContainsFunc(w.computers, func(c *computer) bool { return c.member == m && c.nodeFault == "" && c.node.Holds(f.cid) })
+}
+
+// expectExactCounts waits until no peer counts more or fewer copies than the nodes can serve.
+func (w *world) expectExactCounts() {
+	w.t.Helper()
+	w.checkTruth()
+	var wrong []string
+	for end := time.Now().Add(settleTime); time.Now().Before(end); time.Sleep(20 * time.Second) {
+		wrong = nil
+		truth := w.trueCopies(w.stripes())
+		for _, c := range w.computers {
+			all, _ := c.claims()
+			for _, said := range all {
+				if has := truth[pinset.V1(said.pin.CID)]; said.where != "overview" && said.copies != has {
+					wrong = append(wrong, fmt.Sprintf("the %s of %s gives %q %d copies, but it has %d", said.where, c, said.pin.Name, said.copies, has))
+				}
+			}
+		}
+		if len(wrong) == 0 {
+			return
+		}
+	}
+	w.t.Errorf("truth: %q", wrong)
+}
+
+func (w *world) fetchCount() (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, c := range w.computers {
+		n += c.fetches
+	}
+	return n
+}
+
+func TestOthersStandInForANodeThatDoesNotWork(t *testing.T) {
+	for _, how := range tiertest.Pick([]nodeFault{nodeHangs}, nodeFaults) {
+		t.Run(string(how), func(t *testing.T) {
+			simulate(t, 0, slices.Repeat([]uint64{4 * mb}, 3), func(w *world) {
+				a, b := w.computers[0], w.computers[1]
+				f := a.add(100_000, 2, 2, b.member)
+				time.Sleep(time.Minute)
+				fetched := w.fetchCount()
+
+				comeBack := b.failNode(how)
+				for range 5 {
+					time.Sleep(9 * time.Second)
+					if text := a.warning("member-disk-away"); text != "" {
+						t.Errorf("a restart causes an alarm: %s", text)
+					}
+				}
+				comeBack()
+				time.Sleep(20 * time.Second)
+
+				comeBack = b.failNode(how)
+				time.Sleep(reportTime)
+				w.expectExactCounts()
+				a.awaitFinding("member-disk-away")
+				if w.fetchCount() != fetched {
+					t.Error("a member has fetched a copy too early")
+				}
+
+				time.Sleep(10 * time.Minute)
+				if n := w.trueCopies(nil)[f.cid]; n != 2 {
+					t.Errorf("the nodes that work have %d copies, want 2", n)
+				}
+				w.expectExactCounts()
+
+				comeBack()
+				w.expectExactCounts()
+			})
+		})
+	}
+}
+
+// TestCountsAreTrueWhenNodesFail lets random nodes fail and return, under whole, split and coded pins.
+func TestCountsAreTrueWhenNodesFail(t *testing.T) {
+	tiertest.Second(t, "it simulates four members with archives")
+	for seed := range tiertest.Seeds(*dataFrom, seeds(2)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			simulate(t, seed, slices.Repeat([]uint64{4 * mb}, 4), func(w *world) {
+				a := w.computers[0]
+				a.add(100_000, 2, 2)
+				a.add(100_000, 3, 3)
+				w.must(a.addArchive(w.newArchive(), split))
+				w.must(a.addArchive(w.newArchive(), coded))
+				time.Sleep(20 * time.Second)
+
+				var comeBacks []func()
+				for _, i := range w.rand.Perm(len(w.computers))[:1+w.rand.IntN(3)] {
+					comeBacks = append(comeBacks, w.computers[i].failNode(pick(w.rand, nodeFaults)))
+					time.Sleep(pick(w.rand, []time.Duration{0, time.Minute}))
+				}
+
+				time.Sleep(reportTime)
+				for _, comeBack := range comeBacks {
+					w.checkTruth()
+					comeBack()
+				}
+				w.expectExactCounts()
+			})
+		})
+	}
+}
+
+func TestHandoverThatWaitsInVainIsAFinding(t *testing.T) {
+	tiertest.Second(t, "it simulates more than half an hour")
+	simulate(t, 0, []uint64{4 * mb, 4 * mb}, func(w *world) {
+		a, f := w.computers[0], w.newArchive()
+		comeBack := w.computers[1].failNode(nodeStops)
+		ended := make(chan error)
+		go func() {
+			var failed error
+			for _, err := range a.api.Add(w.t.Context(), f.folder(nil), options("cid-version=1&"+split)) {
+				failed = errors.Join(failed, err)
+			}
+			ended <- failed
+		}()
+
+		time.Sleep(32 * time.Minute)
+		if a.warning("split-stalled") == "" {
+			t.Error("no finding while the handover waits")
+		}
+
+		comeBack()
+		w.must(<-ended)
+		if text := a.warning("split-stalled"); text != "" {
+			t.Errorf("after the handover: %s", text)
+		}
+	})
+}

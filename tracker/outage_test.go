@@ -1,0 +1,61 @@
+package tracker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestCopiesCountOnlyWhileTheNodeWorks(t *testing.T) {
+	for name, fault := range map[string]ipfsclienttest.Fault{
+		"stopped":           ipfsclienttest.Refuse,
+		"hanging":           ipfsclienttest.Hang,
+		"refuses the token": ipfsclienttest.Fail(pinset.Errorf(pinset.KindUnavailable, "access denied")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := newRig(t).start()
+				defer r.stop()
+				r.sets.pin(pinAt(testCID(1), "x"))
+				settle(10 * time.Second)
+				expect := func(when string, missing int, status pinset.Status) {
+					t.Helper()
+					r.wantStatus(testCID(1), status)
+					if got := r.Report(); !got.Ready || got.DiskAway != (missing > 0) || len(got.Missing) != missing {
+						t.Errorf("%s: %+v", when, got)
+					}
+				}
+
+				r.node.Break(ipfsclienttest.Faults{Before: fault})
+				settle(55 * time.Second)
+				expect("during a restart", 0, pinset.StatusPinned)
+				settle(50 * time.Second)
+				expect("later", 1, pinset.StatusUnexpected)
+
+				r.node.Break(ipfsclienttest.Faults{})
+				settle(time.Minute)
+				expect("when it is back", 0, pinset.StatusPinned)
+			})
+		})
+	}
+}
+
+func TestSpeedCountsOnlyWhatArrivesNow(t *testing.T) {
+	var s speed
+	began := time.Now()
+	at := func(second int) time.Time { return began.Add(time.Duration(second) * time.Second) }
+	const there = 1 << 30
+	for second := range 60 {
+		s.note(at(second), there+1000*uint64(second))
+		if got := s.perSecond(at(second)); got != 1000*uint64(min(second, 1)) {
+			t.Fatalf("after %d seconds: %d", second, got)
+		}
+	}
+
+	s.note(at(70), there+59_000)
+	if got := s.perSecond(at(70)); got != 0 {
+		t.Errorf("while nothing arrives: %d", got)
+	}
+}
